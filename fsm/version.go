@@ -14,6 +14,11 @@ const ReadsEntry = newestEntry
 // cut only if its [Turn].Version is this or above: else a member would halt at it.
 const VersionCut = 2
 
+// VersionTxn is the first version of the entry that has [OpRetime]. It is also a
+// feature level: when [Turn].Version is this or above, every member reads the record
+// formats and forwarded operations that were introduced with it.
+const VersionTxn = 3
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

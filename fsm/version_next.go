@@ -2,6 +2,6 @@
 
 package fsm
 
-// A version that no release has, with the body of version 2: what tests take for
+// A version that no release has, with the body of version 3: what tests take for
 // the release after this one.
-const newestEntry = 3
+const newestEntry = 4

@@ -2,4 +2,4 @@
 
 package fsm
 
-const newestEntry = 2
+const newestEntry = 3
