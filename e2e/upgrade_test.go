@@ -12,8 +12,8 @@ import (
 
 // The newest versions of the entry that this build and the next one read.
 const (
-	thisEntry = 2
-	nextEntry = 3
+	thisEntry = 3
+	nextEntry = 4
 )
 
 // startBuild starts a node with another build of limitd.

@@ -1,10 +1,13 @@
 package fsm
 
+import "slices"
+
 // batch applies the record effects of an entry shard by shard. Its memory is used again for the next entry.
 type batch struct {
 	ops, sorted []op
 	start       [shards + 1]int32
-	clears      []clearing
+	bulks       []bulk
+	chains      []chain
 	splices     bool
 }
 
@@ -15,19 +18,27 @@ type op struct {
 	size int32  // possible only: length of the state after it
 }
 
-// clearing is one OpClear or OpClearAll.
-type clearing struct {
-	pos uint32
-	ns  uint8
-	all bool
+// chain is a cell of the hash table with which possible finds a shard's earlier ops on
+// a record. Cell i holds the newest op of hash chain i and the op that follows op i in
+// its chain. Both are positions in the shard's group plus 1; 0 ends a chain.
+type chain struct{ head, next int32 }
+
+// bulk is a change to all shards: an OpClear, an OpClearAll or a run of OpRetime.
+type bulk struct {
+	pos     uint32
+	ns      uint8
+	all     bool
+	retimes retimes // nil for a clear
 }
 
 // load sorts the effects of the entry by shard, in the entry's order within a shard.
 func (b *batch) load(t *Table, e *entry) {
-	b.ops, b.clears, b.splices = b.ops[:0], b.clears[:0], false
+	clear(b.bulks) // retimes alias the previous entry
+	b.ops, b.bulks, b.splices = b.ops[:0], b.bulks[:0], false
 	b.start = [shards + 1]int32{}
 	for d := e.effects(0); len(d.rest) > 0; {
 		pos := uint32(len(e.body) - len(d.rest))
+		previous := d.effect.Op
 		d.mustNext()
 		switch x := &d.effect; x.Op {
 		case OpReplace, OpSplice, OpDelete:
@@ -36,7 +47,13 @@ func (b *batch) load(t *Table, e *entry) {
 			b.start[h>>56+1]++
 			b.splices = b.splices || x.Op == OpSplice
 		case OpClear, OpClearAll:
-			b.clears = append(b.clears, clearing{pos, x.NS, x.Op == OpClearAll})
+			b.bulks = append(b.bulks, bulk{pos: pos, ns: x.NS, all: x.Op == OpClearAll})
+		case OpRetime:
+			if previous != OpRetime {
+				b.bulks = append(b.bulks, bulk{pos: pos, retimes: retimes{}})
+			}
+			run := b.bulks[len(b.bulks)-1].retimes
+			run[string(x.Ident)] = append(run[string(x.Ident)], *x)
 		}
 	}
 	for i := range shards {
@@ -66,11 +83,18 @@ func (b *batch) possible(t *Table, e *entry, now int64) bool {
 	}
 	for i := range t.shard {
 		group := b.ofShard(i)
+		if len(group) == 0 {
+			continue
+		}
+		b.chains = slices.Grow(b.chains[:0], len(group))[:len(group)]
+		clear(b.chains)
 		for j := range group {
 			o := &group[j]
 			d := e.effects(int(o.pos))
 			d.mustNext()
 			x := &d.effect
+			head := &b.chains[(o.hash+t.Hash(0, x.Ident))%uint64(len(group))].head
+			b.chains[j].next, *head = *head, int32(j+1)
 			switch {
 			case x.Op == OpDelete || x.Expiry <= now:
 				o.size = 0
@@ -82,7 +106,7 @@ func (b *batch) possible(t *Table, e *entry, now int64) bool {
 			if x.Op != OpSplice {
 				continue
 			}
-			before := b.before(t, e, group[:j], o, x, now)
+			before := b.before(t, e, group, j, x, now)
 			kept := before - x.Drop - x.Cut
 			if kept < 0 || kept+len(x.State) > MaxState {
 				return false
@@ -95,58 +119,70 @@ func (b *batch) possible(t *Table, e *entry, now int64) bool {
 	return true
 }
 
-// before is the length of the state that the splice x, at o, starts from.
-func (b *batch) before(t *Table, e *entry, earlier []op, o *op, x *Effect, now int64) int {
-	cleared := -1
-	for _, c := range b.clears {
-		if c.pos < o.pos && (c.all || c.ns == x.NS) {
-			cleared = int(c.pos)
+// before is the length of the state that the splice x, at group[j], starts from.
+func (b *batch) before(t *Table, e *entry, group []op, j int, x *Effect, now int64) int {
+	o := &group[j]
+	length, since := 0, uint32(0)
+	if p := b.previous(e, group, j, x); p != nil {
+		length, since = int(p.size), p.pos
+	} else {
+		s := t.of(o.hash)
+		s.mu.RLock()
+		if blk, _ := s.live(name{tagOf(o.hash), x.NS, x.Key, x.Ident}, now); blk != nil {
+			length = blk.stateLen()
 		}
+		s.mu.RUnlock()
 	}
-	n := name{tagOf(o.hash), x.NS, x.Key, x.Ident}
-	for j := len(earlier) - 1; j >= 0 && int(earlier[j].pos) > cleared; j-- {
-		if earlier[j].hash != o.hash {
+	for _, c := range b.bulks {
+		if c.pos < since || c.pos > o.pos {
 			continue
 		}
-		d := e.effects(int(earlier[j].pos))
-		d.mustNext()
-		if y := &d.effect; y.NS == n.ns && string(y.Key) == string(n.key) && string(y.Ident) == string(n.ident) {
-			return int(earlier[j].size)
+		if c.retimes == nil && (c.all || c.ns == x.NS) || c.retimes.expire(x.Ident, length, now) {
+			return 0
 		}
 	}
-	if cleared >= 0 {
-		return 0
+	return length
+}
+
+// previous returns the last op before group[j] on the record of x, or nil.
+func (b *batch) previous(e *entry, group []op, j int, x *Effect) *op {
+	for i := b.chains[j].next; i != 0; i = b.chains[i-1].next {
+		p := &group[i-1]
+		if p.hash != group[j].hash {
+			continue
+		}
+		d := e.effects(int(p.pos))
+		d.mustNext()
+		if y := &d.effect; y.NS == x.NS && string(y.Key) == string(x.Key) && string(y.Ident) == string(x.Ident) {
+			return p
+		}
 	}
-	s := t.of(o.hash)
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if blk, _ := s.live(n, now); blk != nil {
-		return blk.stateLen()
-	}
-	return 0
+	return nil
 }
 
 // apply makes the changes, with one lock per shard.
 func (b *batch) apply(t *Table, e *entry, now int64) {
-	for _, c := range b.clears {
-		t.wiped.add(c.ns, c.all)
+	for _, c := range b.bulks {
+		if c.retimes == nil {
+			t.wiped.add(c.ns, c.all)
+		}
 	}
 	for i := range t.shard {
 		group := b.ofShard(i)
-		if len(group) == 0 && len(b.clears) == 0 {
+		if len(group) == 0 && len(b.bulks) == 0 {
 			continue
 		}
-		s, clears := &t.shard[i], b.clears
+		s, bulks := &t.shard[i], b.bulks
 		s.mu.Lock()
 		s.warm(group)
 		for j := range group {
-			for ; len(clears) > 0 && clears[0].pos < group[j].pos; clears = clears[1:] {
-				s.wipe(clears[0].ns, clears[0].all)
+			for ; len(bulks) > 0 && bulks[0].pos < group[j].pos; bulks = bulks[1:] {
+				s.changeAll(bulks[0], now)
 			}
 			s.change(&group[j], e, now)
 		}
-		for _, c := range clears {
-			s.wipe(c.ns, c.all)
+		for _, c := range bulks {
+			s.changeAll(c, now)
 		}
 		s.account()
 		s.mu.Unlock()
@@ -163,7 +199,7 @@ func (s *shard) warm(group []op) {
 		s.touched += s.slots[s.home(tagOf(group[j].hash))].tag
 	}
 	for j := range group {
-		if r := s.slots[s.seek(tagOf(group[j].hash))].ref; r != 0 {
+		if r := s.slots[s.seek(tagOf(group[j].hash))].ref; r != 0 && r != bucketRef {
 			s.touched += uint32(s.at(r)[blkNS])
 		}
 	}
@@ -181,6 +217,14 @@ func (s *shard) change(o *op, e *entry, now int64) {
 		s.mark(s.splice(n, x.Drop, x.Cut, x.State, x.Expiry, now))
 	case OpDelete:
 		s.remove(n)
+	}
+}
+
+func (s *shard) changeAll(c bulk, now int64) {
+	if c.retimes != nil {
+		s.retime(c.retimes, now)
+	} else {
+		s.wipe(c.ns, c.all)
 	}
 }
 

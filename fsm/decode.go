@@ -36,6 +36,10 @@ func (d *decoder) next() error {
 	switch e.Op {
 	case OpReplace, OpSplice, OpDelete:
 		return d.record(e, cuts)
+	case OpRetime:
+		if d.version >= VersionTxn {
+			return d.record(e, false)
+		}
 	case OpClear:
 		ns, err := d.bytes(1)
 		if err != nil {
@@ -59,13 +63,15 @@ func (d *decoder) next() error {
 }
 
 func (d *decoder) record(e *Effect, cuts bool) error {
-	ns, err := d.bytes(1)
-	if err != nil {
-		return err
-	}
-	e.NS = ns[0]
-	if e.Key, err = d.sized(MaxKey); err != nil {
-		return fmt.Errorf("key: %w", err)
+	if e.Op != OpRetime {
+		ns, err := d.bytes(1)
+		if err != nil {
+			return err
+		}
+		e.NS = ns[0]
+		if e.Key, err = d.sized(MaxKey); err != nil {
+			return fmt.Errorf("key: %w", err)
+		}
 	}
 	n, err := d.bytes(1)
 	if err != nil {

@@ -13,6 +13,11 @@ const (
 	OpClearAll   Op = 5 // all records are removed
 	OpSetCluster Op = 6 // State = 16 bytes cluster id, 8 bytes generation (little endian); only while none is set
 	OpSetOffset  Op = 7 // State = 8 bytes calendar offset ns (little endian)
+
+	// OpRetime overwrites the start of the state with State, and sets Expiry, in every
+	// live record of any namespace that has this Ident and at least len(State) bytes of
+	// state. It needs [VersionTxn]. It scans the table; consecutive ones share a scan.
+	OpRetime Op = 8
 )
 
 // Bounds of a record, in bytes. What exceeds them could not be kept in the snapshot file.

@@ -29,8 +29,8 @@ var errDamaged = errors.New("damaged entry")
 // allocates only what dst lacks.
 //
 // It panics on a version above [ReadsEntry], on an effect that no record can have
-// (see [MaxKey]), on one whose state is not what its op says, and on a cut in a
-// version below [VersionCut]: once committed, such an entry would halt nodes.
+// (see [MaxKey]), on one whose state is not what its op says, and on a cut or a
+// retime that the version lacks: once committed, such an entry would halt nodes.
 func AppendEntry(dst []byte, t Turn, effects []Effect) []byte {
 	start := len(dst)
 	version := max(t.Version, 1)
@@ -84,6 +84,14 @@ func appendEffect(dst []byte, version byte, at int64, e *Effect) []byte {
 		if same {
 			return dst
 		}
+		dst = binary.AppendUvarint(dst, uint64(len(e.State)))
+		return append(dst, e.State...)
+	case OpRetime:
+		if version < VersionTxn || len(e.Ident) == 0 || len(e.Ident) > MaxIdent || len(e.State) > MaxState {
+			panic(fmt.Sprintf("fsm: retime in an entry of version %d, with an identity of %d bytes and a state of %d", version, len(e.Ident), len(e.State)))
+		}
+		dst = append(append(dst, byte(e.Op), byte(len(e.Ident))), e.Ident...)
+		dst = binary.AppendVarint(dst, int64(uint64(e.Expiry)-uint64(at)))
 		dst = binary.AppendUvarint(dst, uint64(len(e.State)))
 		return append(dst, e.State...)
 	case OpClear:

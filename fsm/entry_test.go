@@ -63,6 +63,10 @@ var goldens = []struct {
 	{"testdata/entry-v2.hex", append(slices.Clone(goldenEffects),
 		Effect{Op: OpSplice, NS: 1, Key: []byte("log"), Ident: []byte{7, 0}, Drop: 32, Cut: 300, State: []byte("abc"), Expiry: 1_700_000_000_000_000_001},
 		Effect{Op: OpSplice, Key: []byte("log"), Ident: []byte{1}, Cut: 16, Expiry: 1_700_000_001_000_000_000})},
+	{"testdata/entry-v3.hex", append(slices.Clone(goldenEffects),
+		cut("log", 0, 16, "", 1_700_000_001_000_000_000),
+		retime("\x02day", "abc", 1_700_000_001_000_000_000),
+		retime("\x01", "", 1_699_999_999_999_999_999))},
 }
 
 // The files are what each version wrote: this limitd writes the same, and every later one must read it.
@@ -131,6 +135,9 @@ func TestEntryThatCannotBeRead(t *testing.T) {
 	with := func(count byte, effects ...byte) []byte {
 		return seal(append(append(bytes.Clone(head), count), effects...))
 	}
+	v3 := func(effect ...byte) []byte {
+		return seal(slices.Concat([]byte{VersionTxn}, head[1:], []byte{1}, effect))
+	}
 	cutting := func(effect ...byte) []byte {
 		return seal(append(append([]byte{VersionCut}, head[1:]...), append([]byte{1}, effect...)...))
 	}
@@ -148,7 +155,10 @@ func TestEntryThatCannotBeRead(t *testing.T) {
 		{"more effects counted", with(2, byte(OpClearAll)), errDamaged, "effect 2 of 2: ends too early"},
 		{"fewer effects counted", with(1, byte(OpClearAll), byte(OpClearAll)), errDamaged, "1 bytes after the last effect"},
 		{"op 0", with(1, 0), errDamaged, "unknown op 0"},
-		{"op 8", with(1, 8), errDamaged, "unknown op 8"},
+		{"op 9", v3(9), errDamaged, "unknown op 9"},
+		{"a retime in version 2", cutting(byte(OpRetime), 1, 1, 0, 0), errDamaged, "unknown op 8"},
+		{"a retime without identity", v3(byte(OpRetime), 0, 0, 0), errDamaged, "empty identity"},
+		{"a retime cut short", v3(byte(OpRetime), 1, 1, 0, 2, 'x'), errDamaged, "state: ends"},
 		{"unknown flag", with(1, 0x40|byte(OpClearAll)), errDamaged, "flags"},
 		{"flag on a delete", with(1, flagStateIsExp|byte(OpDelete), 0, 1, 'k', 1, 1), errDamaged, "flags"},
 		{"clear without namespace", with(1, byte(OpClear)), errDamaged, "too early"},
@@ -199,7 +209,10 @@ func TestAppendEntryRefusesWhatWouldHaltEveryNode(t *testing.T) {
 		"drop and cut too large": {Op: OpSplice, Ident: []byte{1}, Drop: MaxState, Cut: 1},
 		"cut beyond all numbers": {Op: OpSplice, Ident: []byte{1}, Drop: 1, Cut: math.MaxInt},
 		"op 0":                   {},
-		"op 8":                   {Op: 8},
+		"op 9":                   {Op: 9},
+		"retime of no identity":  {Op: OpRetime},
+		"retime, long identity":  {Op: OpRetime, Ident: long[:MaxIdent+1]},
+		"retime, long state":     {Op: OpRetime, Ident: []byte{1}, State: long},
 		"offset of 7 bytes":      {Op: OpSetOffset, State: long[:7]},
 		"cluster id of 16 bytes": {Op: OpSetCluster, State: []byte("0123456789abcdef")},
 		"cluster id of zeros":    {Op: OpSetCluster, State: long[:24]},

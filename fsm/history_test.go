@@ -111,6 +111,34 @@ func TestGoldenHistoryV2(t *testing.T) {
 	})
 }
 
+func TestGoldenHistoryV3(t *testing.T) {
+	compareHistory(t, 3, retimeHistory(), []step{
+		{"halt: decided on a batch that this node has not seen", 9, 2, Turn{9, 2, 1_700_000_000_000_000_000, 3}, nil},
+	})
+}
+
+// retimeHistory is what version 3 adds.
+func retimeHistory() []step {
+	const (
+		t0    = int64(1_700_000_000_000_000_000)
+		never = int64(1 << 62)
+	)
+	return []step{
+		{"some records", 3, 2, Turn{0, 2, t0, 3}, []Effect{
+			setCluster(0xc1, 1), replace("k", "12345", never), replace("short", "1", never), replace("expired", "12345", t0+1),
+			replace("long", "0123456789", never), replace("tat", string(le64(never)), never),
+			{Op: OpReplace, NS: 7, Key: []byte("k"), Ident: []byte{1}, State: []byte("12"), Expiry: never},
+			{Op: OpReplace, Key: []byte("k"), Ident: []byte{1, 1}, State: []byte("other"), Expiry: never},
+		}},
+		{"a retime, with the offset", 4, 2, Turn{3, 2, t0 + 1, 3}, []Effect{{Op: OpSetOffset, State: le64(5)}, retime("\x01", "ab", never+5)}},
+		{"it sees the effects before it only", 5, 2, Turn{4, 2, t0 + 1, 3}, []Effect{
+			replace("before", "123456", never), retime("\x01", "uvwxyz", never+6), replace("after", "123456", never),
+		}},
+		{"void: a drop from a record that a retime has expired", 6, 2, Turn{5, 2, t0 + 1, 3}, []Effect{retime("\x01", "", t0), splice("k", 1, "", never)}},
+		{"an expired record is not revived", 7, 2, Turn{5, 2, t0 + 1, 3}, []Effect{retime("\x01", "123456789", t0), retime("\x01", "123456789", never)}},
+	}
+}
+
 // compareHistory writes down what steps do, the stream, and what the last ones do, of which the last halts.
 func compareHistory(t *testing.T, version int, steps, last []step) {
 	path := fmt.Sprintf("testdata/history-v%d.txt", version)
@@ -176,6 +204,7 @@ func TestEntriesOfTheGoldenHistoriesAreReadAgain(t *testing.T) {
 	}{
 		"testdata/history-v1.txt": {len(goldenHistory()) + len(goldenClearing()), 21, 20},
 		"testdata/history-v2.txt": {len(cutHistory()) + 1, 13, 8},
+		"testdata/history-v3.txt": {len(retimeHistory()) + 1, 9, 7},
 	} {
 		f := New(nil)
 		n := 0

@@ -10,7 +10,7 @@ package fsm
 // one pass, and a scan in hash order is a walk. The slots run on behind the last
 // home, and the last slot is always empty.
 //
-// The records of one key have one tag: they are neighbours.
+// The records of one key have one tag: they are neighbours, or in a [bucket].
 type index struct {
 	slots []slot
 	homes int
@@ -33,6 +33,19 @@ func (x *index) seek(tag uint32) int {
 		i++
 	}
 	return i
+}
+
+// run returns the slots that have the tag.
+func (x *index) run(tag uint32) []slot {
+	if x.n == 0 {
+		return nil
+	}
+	i := x.seek(tag)
+	end := i
+	for x.slots[end].ref != 0 && x.slots[end].tag == tag {
+		end++
+	}
+	return x.slots[i:end]
 }
 
 // insert adds a slot. Two equal tags are two blocks.

@@ -73,6 +73,12 @@ func (m *model) apply(l *raft.Log) Outcome {
 					delete(m.records, n)
 				}
 			}
+		case OpRetime:
+			for n, old := range m.alive() {
+				if _, _, ident, _ := snapshot.SplitName([]byte(n)); bytes.Equal(ident, e.Ident) && len(old.State) >= len(e.State) {
+					m.records[n] = snapshot.Record{State: slices.Concat(e.State, old.State[len(e.State):]), Expiry: e.Expiry}
+				}
+			}
 		case OpSetCluster:
 			copy(m.state.ClusterID[:], e.State)
 			m.state.Generation = 1
@@ -111,6 +117,9 @@ func (w *world) machine() *FSM {
 	return f
 }
 
+// modelIdents are a plain identity and two counted ones.
+var modelIdents = []string{"\x01", "\xff", "\xffa"}
+
 // extend adds a batch to the log, and says what it does.
 func (w *world) extend(t *rapid.T) {
 	m := w.at[len(w.at)-1].clone()
@@ -126,12 +135,15 @@ func (w *world) extend(t *rapid.T) {
 			Op:    rapid.SampledFrom([]Op{OpReplace, OpReplace, OpReplace, OpSplice, OpSplice, OpDelete}).Draw(t, "op"),
 			NS:    uint8(rapid.IntRange(0, 2).Draw(t, "ns")),
 			Key:   fmt.Append(nil, "key", rapid.IntRange(0, 25).Draw(t, "key")),
-			Ident: []byte{byte(rapid.IntRange(1, 3).Draw(t, "ident"))},
+			Ident: []byte(rapid.SampledFrom(modelIdents).Draw(t, "ident")),
 		}
 		if rapid.IntRange(0, 40).Draw(t, "clear") == 0 {
 			e.Op = rapid.SampledFrom([]Op{OpClear, OpClearAll}).Draw(t, "clear what")
 		}
-		if e.Op == OpReplace || e.Op == OpSplice {
+		if turn.Version >= VersionTxn && rapid.IntRange(0, 3).Draw(t, "retime") == 0 {
+			e.Op = OpRetime
+		}
+		if e.Op == OpReplace || e.Op == OpSplice || e.Op == OpRetime {
 			e.Expiry = turn.At + rapid.Int64Range(-2, 40).Draw(t, "life")
 			e.State = state.Draw(t, "state")
 			if len(e.State) == 8 && rapid.Bool().Draw(t, "state is expiry") {
@@ -154,6 +166,12 @@ func (w *world) extend(t *rapid.T) {
 			}
 		}
 		effects = append(effects, e)
+		if (e.Op == OpReplace || e.Op == OpDelete) && len(e.State) <= 100 && rapid.IntRange(0, 9).Draw(t, "bucket") == 0 {
+			for i := range rapid.SampledFrom([]int{maxRun - 1, maxRun, 3 * maxRun}).Draw(t, "records") {
+				e.Ident = []byte{2, byte(i)}
+				effects = append(effects, e)
+			}
+		}
 	}
 	if len(w.log) == 0 {
 		turn.Base, effects = 0, append(effects, setCluster(9, 1))
@@ -357,13 +375,16 @@ func (w *world) check() {
 	t := w.f.Table()
 	got, live, alive := map[string]snapshot.Record{}, map[string]bool{}, m.alive()
 	var count, seen [256]int
-	blocks := 0
+	blocks, counted := 0, map[string]int{}
 	for ns := range uint8(3) {
 		for key := range 26 {
 			key := fmt.Append(nil, "key", key)
 			h := t.Hash(ns, key)
 			t.Records(h, ns, key, func(r Record) {
 				seen[ns]++
+				if r.Ident[0] == CountedIdent {
+					counted[string(r.Ident)]++
+				}
 				if state, expiry, ok := t.Get(h, ns, key, r.Ident, nil); !ok || expiry != r.Expiry || !bytes.Equal(state, r.State) {
 					w.t.Fatalf("Get and Records differ on %q", key)
 				}
@@ -401,6 +422,20 @@ func (w *world) check() {
 		}
 	}
 	w.equal("table", got, alive)
+	for _, ident := range modelIdents {
+		if n := t.Count([]byte(ident)); n != counted[ident] || len(t.counts.of) != len(counted) {
+			w.t.Fatalf("Count(%q) is %d, with %d identities tracked; want %v", ident, n, len(t.counts.of), counted)
+		}
+	}
+	idents, wantIdents := map[string]int{}, map[string]int{}
+	t.Idents(m.state.T, func(ident []byte) { idents[string(ident)]++ })
+	for n := range alive {
+		_, _, ident, _ := snapshot.SplitName([]byte(n))
+		wantIdents[string(ident)]++
+	}
+	if !maps.Equal(idents, wantIdents) {
+		w.t.Fatalf("Idents gives %v, want %v", idents, wantIdents)
+	}
 
 	bytes, dirty := int64(0), 0
 	for i := range t.shard {
@@ -425,6 +460,10 @@ func (w *world) check() {
 			w.t.Fatalf("%d dirty of %d, %d pending of %d", marked, s.dirty, pending, s.pending)
 		}
 		blocks -= s.n
+		for _, k := range s.buckets {
+			blocks -= len(k.members) - 1
+			bytes += k.bytes()
+		}
 		dirty += marked
 	}
 	if n, _ := w.f.Pending(); n != dirty || t.Bytes() != bytes || blocks != 0 {

@@ -17,6 +17,9 @@ import (
 //	15  key, identity
 //	    length of the state, 4 bytes, and the state; absent with flagSame
 //
+// With flagGap there is a gap between the length and the state. It starts with its own
+// size as a uvarint, which always fits in it.
+//
 // A GCRA record of a 24-byte key, whose state is its expiry, takes 40 bytes.
 type block []byte
 
@@ -38,6 +41,7 @@ const (
 	flagSame              // the state is the expiry in 8 bytes
 	flagEven              // changed since the last snapshot, or not yet copied into the running one:
 	flagOdd               // the two take turns, see dirty.go
+	flagGap               // unused bytes precede the state
 	flagDirty = flagEven | flagOdd
 )
 
@@ -87,7 +91,7 @@ func (b block) isRecord(n name) bool {
 	return b.isKey(n.ns, n.key) && b.identLen() == len(n.ident) && bytes.Equal(b.ident(), n.ident)
 }
 
-// size is the bytes of the record in the block.
+// size is the bytes of the record in the block, without a gap.
 func (b block) size() int {
 	return sizeOf(b.keyLen(), b.identLen(), b.stateLen(), b.is(flagSame))
 }
@@ -104,7 +108,7 @@ func (b block) state() []byte {
 	if b.is(flagSame) {
 		return b[blkExpiry : blkExpiry+8 : blkExpiry+8]
 	}
-	i, n := blkName+b.keyLen()+b.identLen()+4, b.stateLen()
+	i, n := blkName+b.keyLen()+b.identLen()+4+b.gap(), b.stateLen()
 	return b[i : i+n : i+n]
 }
 
@@ -127,12 +131,26 @@ func (b block) setState(state []byte, same bool, expiry int64) {
 		return
 	}
 	b.clear(flagSame)
-	copy(b.stretch(len(state)), state)
+	copy(b.stretch(0, len(state)), state)
 }
 
-// stretch sets the length of a state that is not the expiry, and returns it.
-func (b block) stretch(n int) []byte {
+// gap is the number of unused bytes in front of a state that is not the expiry.
+func (b block) gap() int {
+	if !b.is(flagGap) {
+		return 0
+	}
+	gap, _ := binary.Uvarint(b[blkName+b.keyLen()+b.identLen()+4:])
+	return int(gap)
+}
+
+// stretch sets the gap and the length of a state that is not the expiry, and returns the state.
+func (b block) stretch(gap, n int) []byte {
 	i := blkName + b.keyLen() + b.identLen()
 	binary.LittleEndian.PutUint32(b[i:], uint32(n))
-	return b[i+4 : i+4+n]
+	b.clear(flagGap)
+	if gap > 0 {
+		b.set(flagGap)
+		binary.PutUvarint(b[i+4:], uint64(gap))
+	}
+	return b[i+4+gap:][:n]
 }

@@ -52,11 +52,14 @@ func (s *shard) scan(ns uint8, tag uint32, count, look int, now int64, keys [][]
 			}
 			tag, group = x.tag, len(keys)
 		}
-		b := s.at(x.ref)
-		if b[blkNS] != ns || b.is(flagTomb) || b.expiry() <= now || seen(keys[group:], b.key()) {
-			continue
+		blocks := s.expand(s.slots[i : i+1])
+		look -= len(blocks) - 1
+		for _, m := range blocks {
+			b := s.at(m.ref)
+			if b[blkNS] == ns && !b.is(flagTomb) && b.expiry() > now && !seen(keys[group:], b.key()) {
+				keys = append(keys, bytes.Clone(b.key()))
+			}
 		}
-		keys = append(keys, bytes.Clone(b.key()))
 	}
 	return keys, look, 0
 }

@@ -20,9 +20,9 @@ func (t *Table) sweepStep(n int, now int64) (dropped int) {
 		s := &t.shard[w.shard]
 		s.mu.Lock()
 		if w.page < len(s.pages) {
-			n -= 1 + s.walk(w.page, func(r uint32, b block) {
+			n -= 1 + s.walk(w.page, func(_ uint32, b block) {
 				if !b.is(flagTomb) && b.expiry() <= now {
-					s.bury(r, b)
+					s.bury(b)
 					dropped++
 				}
 			})
@@ -55,12 +55,21 @@ func (s *shard) compact() {
 		if s.slots[i].ref == 0 {
 			continue
 		}
-		from := old.at(s.slots[i].ref)
-		size := from.size()
-		r := s.alloc(size)
-		to := s.at(r)
-		copy(to[:blkUnits], from)
-		copy(to[blkExpiry:size], from[blkExpiry:])
-		s.slots[i].ref = r
+		blocks := s.expand(s.slots[i : i+1])
+		for j := range blocks {
+			blocks[j].ref = s.clone(old.at(blocks[j].ref))
+		}
 	}
+}
+
+// clone copies a block of another arena into this one, without its gap.
+func (a *arena) clone(from block) uint32 {
+	r := a.alloc(from.size())
+	to := a.at(r)
+	copy(to[:blkUnits], from)
+	copy(to[blkExpiry:], from[blkExpiry:blkName+from.keyLen()+from.identLen()])
+	if !from.is(flagSame) {
+		copy(to.stretch(0, from.stateLen()), from.state())
+	}
+	return r
 }

@@ -25,6 +25,8 @@ type Table struct {
 	idle    atomic.Int64 // of bytes, in free lists
 	dirty   atomic.Int64 // blocks changed since the last snapshot began
 
+	counts identCounts
+
 	wiped wipes // namespaces cleared since the last snapshot began
 
 	sweep sweeper
@@ -42,6 +44,8 @@ func newTable(clusterID [16]byte) *Table {
 	t := &Table{
 		k0: binary.LittleEndian.Uint64(clusterID[:8]),
 		k1: binary.LittleEndian.Uint64(clusterID[8:]),
+
+		counts: identCounts{of: map[string]*int{}},
 	}
 	for i := range t.shard {
 		t.shard[i].table = t
@@ -91,11 +95,8 @@ func (t *Table) Records(h uint64, ns uint8, key []byte, fn func(r Record)) {
 	s, tag := t.of(h), tagOf(h)
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.n == 0 {
-		return
-	}
-	for i := s.seek(tag); s.slots[i].ref != 0 && s.slots[i].tag == tag; i++ {
-		if b := s.at(s.slots[i].ref); b.isKey(ns, key) && !b.is(flagTomb) {
+	for _, x := range s.expand(s.run(tag)) {
+		if b := s.at(x.ref); b.isKey(ns, key) && !b.is(flagTomb) {
 			fn(Record{Ident: b.ident(), State: b.state(), Expiry: b.expiry()})
 		}
 	}
@@ -107,11 +108,8 @@ func (t *Table) Memory(h uint64, ns uint8, key []byte, now int64) (n int64) {
 	s, tag := t.of(h), tagOf(h)
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	if s.n == 0 {
-		return 0
-	}
-	for i := s.seek(tag); s.slots[i].ref != 0 && s.slots[i].tag == tag; i++ {
-		if b := s.at(s.slots[i].ref); b.isKey(ns, key) && !b.is(flagTomb) && b.expiry() > now {
+	for _, x := range s.expand(s.run(tag)) {
+		if b := s.at(x.ref); b.isKey(ns, key) && !b.is(flagTomb) && b.expiry() > now {
 			n += int64(s.room(b)) + slotSize
 		}
 	}

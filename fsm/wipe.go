@@ -54,9 +54,9 @@ func (s *shard) wipe(ns uint8, all bool) {
 		return
 	}
 	for p := range len(s.pages) {
-		s.walk(p, func(r uint32, b block) {
+		s.walk(p, func(_ uint32, b block) {
 			if b[blkNS] == ns && !b.is(flagTomb) {
-				s.bury(r, b)
+				s.bury(b)
 			}
 		})
 	}
@@ -78,6 +78,7 @@ func (s *shard) reset() {
 			s.keep(b)
 			if !b.is(flagTomb) {
 				gone[b[blkNS]]++
+				s.table.counts.add(b.ident(), -1)
 			}
 		})
 	}
@@ -88,4 +89,5 @@ func (s *shard) reset() {
 	}
 	s.table.dirty.Add(-int64(s.dirty))
 	s.dirty, s.index, s.arena = 0, index{}, arena{open: -1}
+	s.buckets, s.bucketBytes = nil, 0
 }

@@ -92,7 +92,7 @@ type Part struct {
 
 // Effect is what an entry did to one record.
 type Effect struct {
-	Op       string `json:"op"` // replace, splice, delete, clear, clearall, setcluster, setoffset
+	Op       string `json:"op"` // replace, splice, delete, clear, clearall, setcluster, setoffset, retime
 	NS       uint8  `json:"ns,omitempty"`
 	Key      string `json:"key,omitempty"`
 	Identity string `json:"identity,omitempty"` // hex
