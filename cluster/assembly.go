@@ -38,6 +38,7 @@ func (n *Node) startRaft(first *raft.Configuration) error {
 	if n.isStopping() {
 		return errStopped
 	}
+	n.adoptFirstLevel(first)
 	notes := make(chan bool, 16)
 	cfg := n.raftConfig(notes)
 	n.trans = newTransport(n, n.peers.StreamLayer(), cfg.Logger)

@@ -39,7 +39,7 @@ func (n *Node) enterCluster() error {
 func (n *Node) bootstrap() *bootstrap {
 	return &bootstrap{
 		Self: n.cfg.self(), RaftID: n.raftID, Members: n.cfg.Members, Logger: n.log,
-		Ask:     n.peers.askStatus,
+		Ask:     n.askAndNote,
 		Joining: n.joining.state,
 		Told:    func(s *peerStatus) { n.configs.noteTold(s) },
 		Run:     func() error { return n.startRaft(nil) },

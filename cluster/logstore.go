@@ -104,7 +104,7 @@ func (s *logStore) stored(logs []*raft.Log) {
 			continue
 		}
 		s.command.Store(l.Index)
-		s.versions.note(l)
+		s.noteVersion(l)
 		// What a leader sends of an earlier term was decided at a time that nobody knows.
 		if at, ok := s.at(l.Data); ok && l.Term == current && s.onEntry != nil {
 			s.onEntry(at, l.Term)

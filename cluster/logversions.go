@@ -11,9 +11,10 @@ import (
 // entry of it.
 type logVersions [256]atomic.Uint64
 
-func (v *logVersions) note(l *raft.Log) {
+func (s *logStore) noteVersion(l *raft.Log) {
 	if l.Type == raft.LogCommand && len(l.Data) > 0 {
-		v[l.Data[0]].Store(l.Index)
+		s.versions[l.Data[0]].Store(l.Index)
+		s.marks.level.raise(l.Data[0])
 	}
 }
 

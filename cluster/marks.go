@@ -32,11 +32,13 @@ type mark struct {
 	current     uint64 // CurrentTerm
 	voteTerm    uint64
 	votedFor    string // in voteTerm
+
+	adopted uint8 // feature level; only in a note
 }
 
 const (
 	incarnationKey = "Incarnation"
-	noteVersion    = 1
+	noteVersion    = 2 // adds the feature level; a note without one is written as version 1
 )
 
 // marks is the newest mark.
@@ -44,6 +46,7 @@ type marks struct {
 	mu sync.Mutex
 	mark
 	candidateOf uint64 // LastVoteTerm while its LastVoteCand is still to come
+	level       featureLevel
 }
 
 func (m *marks) get() mark {
@@ -99,11 +102,16 @@ func (m *marks) note() []byte {
 	if v.incarnation == 0 {
 		return nil // not opened yet
 	}
+	v.adopted = m.level.get()
 	return v.appendNote(nil)
 }
 
 func (m mark) appendNote(dst []byte) []byte {
-	dst = append(dst, noteVersion)
+	if m.adopted == 0 {
+		dst = append(dst, 1)
+	} else {
+		dst = append(dst, noteVersion, m.adopted)
+	}
 	for _, n := range []uint64{m.incarnation, m.index, m.term, m.current, m.voteTerm} {
 		dst = binary.LittleEndian.AppendUint64(dst, n)
 	}
@@ -120,10 +128,17 @@ func decodeNote(b []byte) (m mark, err error) {
 	if len(b) == 0 {
 		return m, short
 	}
-	if b[0] != noteVersion {
+	switch b[0] {
+	case 1:
+		b = b[1:]
+	case noteVersion:
+		if len(b) < 2 || b[1] == 0 {
+			return m, errors.New("the note of the log has no feature level")
+		}
+		m.adopted, b = b[1], b[2:]
+	default:
 		return m, fmt.Errorf("%w: the note of the log has version %d, this limitd reads %d", ErrVersion, b[0], noteVersion)
 	}
-	b = b[1:]
 	for _, n := range []*uint64{&m.incarnation, &m.index, &m.term, &m.current, &m.voteTerm} {
 		if len(b) < 8 {
 			return m, short
@@ -190,6 +205,7 @@ func (s *logStore) checkNote(raftID, path string, note []byte) error {
 	if noted.raftID != raftID {
 		return otherNode(path, noted.raftID, raftID)
 	}
+	s.marks.level.raise(noted.adopted)
 	var failed error
 	behind := have.behind(noted, func(index uint64) uint64 {
 		var l raft.Log

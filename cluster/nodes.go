@@ -93,6 +93,7 @@ func (n *Node) askPeer(m NodeInfo) bootAnswer {
 }
 
 func (n *Node) notePolled(s peerStatus) {
+	n.learnLevel(&s)
 	n.polled.mu.Lock()
 	if n.polled.peers == nil {
 		n.polled.peers = map[string]polledPeer{}

@@ -40,8 +40,9 @@ func (n *Node) Begin() (fsm.Turn, error) {
 
 // turnOf is what a batch of leadership l is decided on. Nothing may be in flight.
 func (n *Node) turnOf(l *leadership) fsm.Turn {
+	n.adoptLevel()
 	s := n.fsm.State()
-	return fsm.Turn{Base: s.Last, Term: l.term, At: n.batchTime(l, s.T), Version: n.writes().entry}
+	return fsm.Turn{Base: s.Last, Term: l.term, At: n.batchTime(l, s.T), Version: n.EntryVersion()}
 }
 
 // Commit proposes the entry and returns, ending the turn, when it is applied here
@@ -111,14 +112,14 @@ const (
 )
 
 // tick proposes an empty batch if nothing was committed for a while, or since a follower came
-// back, which learns the time from it.
+// back, which learns the time from it. A new feature level is announced the same way.
 func (n *Node) tick() {
 	l := n.reign()
 	if l == nil {
 		return
 	}
 	last := max(n.committed.Load(), l.since)
-	if n.clock.Boot()-last < int64(tickEvery) && n.returned.Load() < last {
+	if !n.adoptLevel() && n.clock.Boot()-last < int64(tickEvery) && n.returned.Load() < last {
 		return
 	}
 	turn, err := n.Begin()

@@ -53,7 +53,7 @@ func (n *Node) Status() Status {
 		Ready:        n.inTouch(),
 		BoundedClock: n.boundedBases.Load(),
 		LogStore:     n.store,
-		WritesEntry:  n.writes().entry,
+		WritesEntry:  n.EntryVersion(),
 	}
 	if id := st.ClusterID; id != [16]byte{} {
 		s.ClusterID = hex.EncodeToString(id[:])
@@ -122,7 +122,7 @@ func (n *Node) ownStatus() peerStatus {
 	s := peerStatus{
 		RaftID: n.raftID, Empty: n.empty(), Listed: nodeIDs(n.cfg.Members),
 		Resp: n.cfg.self().Resp, Applied: n.fsm.Applied(), Time: n.fsm.Time(), Version: n.cfg.Version,
-		ReadsEntry: n.reads.entry, ReadsStream: n.reads.stream,
+		ReadsEntry: n.reads.entry, ReadsStream: n.reads.stream, Level: n.level(),
 		DiskFree: n.diskFree.Load(), DiskLow: n.diskLow.Load(), Wall: n.clock.Wall(),
 	}
 	s.setLineage(n.lineage())

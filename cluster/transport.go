@@ -97,6 +97,7 @@ func (t *transport) receive() {
 				t.freeLoop()
 			}
 		case *raft.InstallSnapshotRequest:
+			rpc.Reader = t.node.withSenderLevel(string(req.Addr), rpc.Reader)
 			rpc = t.watchInstall(rpc)
 		case *raft.RequestVoteRequest:
 			t.freeLoop()

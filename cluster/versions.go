@@ -16,7 +16,8 @@ import (
 // writes, turn by turn, the newest that every member of the configuration reads, and
 // sends a snapshot in one that its receiver reads. A member that was not heard of
 // since this process started counts as one that reads version 1: that is slow to
-// use what is new, and never wrong. A node that still meets what it does not read
+// use what is new, and never wrong. Entry versions from fsm.VersionTxn on are also
+// feature levels, which never go down (level.go). A node that still meets what it does not read
 // (it was upgraded, and then downgraded) stops before it takes it into its log.
 
 // ErrVersion is why a node stops, or does not start, that holds or was sent what a
@@ -63,11 +64,15 @@ func (n *Node) readsOf(id raft.ServerID) versions {
 
 // writes are the newest versions that every member reads, this node among them.
 func (n *Node) writes() versions {
+	w := n.readBy(n.configuration().Servers)
+	w.entry = max(w.entry, n.level())
+	return w
+}
+
+// readBy returns the newest versions that this node and all of servers read.
+func (n *Node) readBy(servers []raft.Server) versions {
 	w := n.reads
-	if w == firstVersions {
-		return w
-	}
-	for _, s := range n.configuration().Servers {
+	for _, s := range servers {
 		if s.ID != n.serverID() {
 			w = w.atMost(n.readsOf(s.ID))
 		}
@@ -93,7 +98,15 @@ func (n *Node) unreadable(s peerStatus) error {
 	if err != nil {
 		return err
 	}
-	inUse = max(inUse, n.writes().entry)
+	// Only a member known to be old holds the version down. An unreachable one may
+	// have raised the level already.
+	possible := n.reads.entry
+	for _, m := range n.configuration().Servers {
+		if p, ok := n.polledPeer(name(m)); ok && p.status.RaftID == string(m.ID) {
+			possible = min(possible, p.status.reads().entry)
+		}
+	}
+	inUse = max(inUse, n.level(), possible)
 	if reads := s.reads().entry; reads < inUse {
 		return fmt.Errorf("%s (limitd %s) reads entries up to version %d, and version %d is in use here: start it with the limitd that the members run",
 			s.RaftID, s.Version, reads, inUse)

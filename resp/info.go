@@ -181,6 +181,7 @@ func infoRaft(s *Server, w *infoWriter) {
 	w.field("raft_log_writes", st.LogWrites)
 	w.field("raft_log_write_p99_usec", st.LogWriteP99.Microseconds())
 	w.field("clock_bounded", st.BoundedClock)
+	w.field("feature_level", st.WritesEntry)
 }
 
 func infoLimiter(s *Server, w *infoWriter) {
