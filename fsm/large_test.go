@@ -178,3 +178,47 @@ func BenchmarkView(b *testing.B) {
 		})
 	}
 }
+
+// The lengths include those that just fill a block, where a state has the least room to slide.
+func TestDropAndAppendMovesBytesInProportionToTheChange(t *testing.T) {
+	lengths := []int{largeLog}
+	for n := 40; n < 1200; n += 1 + n/200 {
+		lengths = append(lengths, n)
+	}
+	for _, entries := range lengths {
+		s := &newTable([16]byte{}).shard[0]
+		n := name{tag: 1, key: []byte("log"), ident: []byte{1}}
+		all, length := logEntries(0, 2*entries), entries*logEntry
+		b, moved := s.put(n, all[:length], false, largeLives), 0
+		for at := length; at < len(all); at += logEntry {
+			first := &b.state()[logEntry]
+			if b = s.splice(n, logEntry, 0, all[at:at+logEntry], largeLives, 1); &b.state()[0] != first {
+				moved += length
+			}
+			if moved > 17*length {
+				t.Fatalf("%d entries: %d bytes moved for %d appended", entries, moved, at-length)
+			}
+		}
+		if !bytes.Equal(b.state(), all[length:]) || s.room(b) > length*3/2+64 {
+			t.Fatalf("%d entries: wrong state, or too large a block (%d bytes)", entries, s.room(b))
+		}
+		compacted := arena{open: -1}
+		if !bytes.Equal(compacted.at(compacted.clone(b)).state(), all[length:]) {
+			t.Fatalf("%d entries: compaction changes the state", entries)
+		}
+	}
+}
+
+// BenchmarkApplySplice encodes, validates and applies an entry that drops and appends 16 bytes.
+func BenchmarkApplySplice(b *testing.B) {
+	for _, entries := range []int{1000, largeLog, 1_000_000} {
+		b.Run(fmt.Sprint(entries), func(b *testing.B) {
+			f := New(nil)
+			apply(b, f, 1, 1, replace("log", string(logEntries(0, entries)), largeLives))
+			e := splice("log", logEntry, string(logEntries(0, 1)), largeLives)
+			for b.Loop() {
+				apply(b, f, f.Applied()+1, 1, e)
+			}
+		})
+	}
+}
