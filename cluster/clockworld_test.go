@@ -223,7 +223,7 @@ func (w *world) drain(taps []tap) drained {
 	w.commit(func(n *testNode, turn fsm.Turn, asked int64) (effects []fsm.Effect) {
 		last = n
 		d := drained{turn.At, asked, w.now(), map[string]int64{}}
-		effects = append(effects, fsm.Effect{Op: fsm.OpReplace, Key: []byte(mark(len(tries))), Ident: []byte{1}, State: []byte{1}, Expiry: turn.At + int64(time.Hour)})
+		effects = append(effects, fsm.Effect{Op: fsm.OpReplace, Key: []byte(mark(len(tries))), Ident: []byte{1}, State: []byte{1}, Expiry: turn.At + int64(putLife)})
 		tries = append(tries, d)
 		table := n.FSM().Table()
 		for _, tp := range taps {

@@ -288,16 +288,20 @@ func tryPut(n *testNode, key string) (uint64, fsm.Outcome) {
 	return n.Commit(putEntry(turn, key))
 }
 
+// putLife is longer than any test moves a clock, so the sweep never takes what put wrote.
+const putLife = 10 * 365 * 24 * time.Hour
+
 func putEntry(turn fsm.Turn, key string) []byte {
 	return fsm.AppendEntry(nil, turn, []fsm.Effect{{
-		Op: fsm.OpReplace, Key: []byte(key), Ident: []byte{1}, State: []byte("state of " + key), Expiry: turn.At + int64(time.Hour),
+		Op: fsm.OpReplace, Key: []byte(key), Ident: []byte{1}, State: []byte("state of " + key), Expiry: turn.At + int64(putLife),
 	}})
 }
 
+// has reports whether the record of put is live. An expired one is not, swept or unswept.
 func has(n *testNode, key string) bool {
 	t := n.FSM().Table()
-	_, _, ok := t.Get(t.Hash(0, []byte(key)), 0, []byte(key), []byte{1}, nil)
-	return ok
+	_, expiry, ok := t.Get(t.Hash(0, []byte(key)), 0, []byte(key), []byte{1}, nil)
+	return ok && expiry > n.FSM().Time()
 }
 
 // eventually polls until ok, for as long as a test may wait.

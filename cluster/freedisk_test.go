@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/fsm"
+	"limitd/internal/testenv"
 )
 
 // One that is away and one that fills up are a majority of three.
@@ -53,16 +54,12 @@ func TestVotersThatDoNotAnswerCountAsLostWithThoseThatFillUp(t *testing.T) {
 	}
 }
 
-// smallDisk mounts a file system of size bytes. That needs root;
-// LIMITD_REQUIRE_ROOT turns the skip into a failure.
+// smallDisk mounts a file system of size bytes. That needs root.
 func smallDisk(t testing.TB, size int) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("size=", size)); err != nil {
-		if os.Getenv("LIMITD_REQUIRE_ROOT") != "" {
-			t.Fatal("mount: ", err)
-		}
-		t.Skip("NOT TESTED: a disk of its own needs root to mount a file system: ", err)
+		testenv.Missing(t, "needs root to mount a file system: %v", err)
 	}
 	t.Cleanup(func() { unix.Unmount(dir, unix.MNT_DETACH) })
 	return dir

@@ -16,6 +16,7 @@ import (
 // allowed is what was charged.
 func TestAdmitOfThePageChargesOnce(t *testing.T) {
 	t.Parallel()
+	python := needPython(t)
 	const before, after = 100, 400
 	blocks := snippets(t, "clients.md")
 	at := slices.IndexFunc(blocks, func(s snippet) bool { return strings.Contains(s.code, "def admit(") })
@@ -37,7 +38,7 @@ print(allowed + sum(one() for _ in range(%d)))
 `, before, after)
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, tools.python, "-c", script)
+	cmd := exec.CommandContext(ctx, python, "-c", script)
 	var stderr output
 	cmd.Stderr = &stderr
 	stdin, err := cmd.StdinPipe()

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/testenv"
 )
 
 // reply is the reply of CL.THROTTLE: limited, limit, remaining, retry_after, reset_after.
@@ -133,7 +135,7 @@ func notCharged(err error) bool {
 // redisCLI asks with redis-cli.
 func redisCLI(t testing.TB, port string, args ...string) string {
 	t.Helper()
-	out, err := exec.Command(tools.redisCLI, append([]string{"-p", port}, args...)...).CombinedOutput()
+	out, err := exec.Command(testenv.Program(t, "redis-cli"), append([]string{"-p", port}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("redis-cli %v: %v\n%s", args, err, out)
 	}
@@ -144,7 +146,7 @@ func redisCLI(t testing.TB, port string, args ...string) string {
 func python(t testing.TB, port string, args ...string) string {
 	t.Helper()
 	script := "import redis, sys; print(redis.Redis(port=int(sys.argv[1])).execute_command(*sys.argv[2:]))"
-	out, err := exec.Command(tools.python, append([]string{"-c", script, port}, args...)...).CombinedOutput()
+	out, err := exec.Command(needPython(t), append([]string{"-c", script, port}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("python3-redis %v: %v\n%s", args, err, out)
 	}

@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // TestCountGoesOnWhereItWasAfterKillOfTheLeader is what limitd is for, as a
@@ -17,6 +19,8 @@ import (
 // nodes, kill -9 of the leader, and the printed line to start it again.
 func TestCountGoesOnWhereItWasAfterKillOfTheLeader(t *testing.T) {
 	t.Parallel()
+	testenv.Program(t, "redis-cli")
+	needPython(t)
 	const limit = 16
 	dir := t.TempDir()
 	port := reserveLocal(t, 3)

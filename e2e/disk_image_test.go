@@ -15,6 +15,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"limitd/internal/testenv"
 )
 
 // disk is an ext4 file system of its own, in a file: it can lose its power, stall
@@ -30,7 +32,6 @@ const diskSize = 1 << 30 // of which only what is written takes space
 
 // newDisk makes a disk and mounts it at mount, or at a place of its own if mount is
 // "". That needs root, mkfs.ext4 and a kernel that lets it mount.
-// LIMITD_REQUIRE_ROOT (set where all tests must run) turns the skip into a failure.
 func newDisk(t testing.TB, mount string) *disk {
 	t.Helper()
 	dir := t.TempDir()
@@ -38,12 +39,8 @@ func newDisk(t testing.TB, mount string) *disk {
 		mount = filepath.Join(dir, "disk")
 	}
 	d := &disk{t: t, image: filepath.Join(dir, "disk.img"), mount: mount}
-	switch err := d.make(); {
-	case err == nil:
-	case os.Getenv("LIMITD_REQUIRE_ROOT") != "":
-		t.Fatal(err)
-	default:
-		t.Skip("NOT TESTED: ", err)
+	if err := d.make(); err != nil {
+		testenv.Missing(t, "%v", err)
 	}
 	t.Cleanup(func() {
 		exec.Command("umount", "-l", d.mount).Run()

@@ -1,10 +1,8 @@
 package e2e
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -12,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // inject makes a system call on one file of a running node fail, until undo or
@@ -20,18 +20,14 @@ import (
 func inject(t testing.TB, nd *node, file, fault string) (undo func()) {
 	t.Helper()
 	call, _, _ := strings.Cut(fault, ":")
-	cmd := exec.Command("strace", "-f", "-o", "/dev/null", "-p", fmt.Sprint(nd.pid()),
+	cmd := exec.Command(testenv.Program(t, "strace"), "-f", "-o", "/dev/null", "-p", fmt.Sprint(nd.pid()),
 		"-P", filepath.Join(nd.data, file), "-e", "trace="+call, "-e", "inject="+fault)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} // then it lets the node go
 	said, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
 	}
-	switch {
-	case err == nil:
-	case errors.Is(err, exec.ErrNotFound) && os.Getenv("LIMITD_REQUIRE_ROOT") == "":
-		t.Skip("NOT TESTED: a failing disk needs strace: apt-get install strace")
-	default:
+	if err != nil {
 		t.Fatal(err)
 	}
 	words := make([]byte, 0, 1<<10)
@@ -40,6 +36,9 @@ func inject(t testing.TB, nd *node, file, fault string) (undo func()) {
 		n, err := said.Read(some)
 		if words = append(words, some[:n]...); err != nil {
 			cmd.Wait()
+			if strings.Contains(string(words), "Operation not permitted") {
+				testenv.Missing(t, "needs permission to trace another process: %s", words)
+			}
 			t.Fatalf("strace of %s: %s (%v)", nd.id, words, err)
 		}
 	}

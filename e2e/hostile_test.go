@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 var hostileFor = flag.Duration("hostile", 0, "how long TestHostileClients measures beside them `DURATION` (default 15s, with -short 5s)")
@@ -44,7 +46,7 @@ func TestHostileClients(t *testing.T) {
 		t.Fatal(err)
 	}
 	if need := uint64(idleClients + slowClients + deafClients + 200); files.Cur < need {
-		t.Fatalf("this test opens %d files, and may open %d: raise it (ulimit -n %d)", need, files.Cur, need+1000)
+		testenv.Missing(t, "this test opens %d files, and may open %d: raise it (ulimit -n %d)", need, files.Cur, need+1000)
 	}
 	c := startCluster(t, 3)
 	nd := c.leader()

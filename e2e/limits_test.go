@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // Periods are long: nothing comes back, and no window ends, while a test runs.
@@ -196,6 +198,8 @@ func remaining(c client, key, limit string) int64 {
 // What a person would type.
 func TestSeveralLimitsByHand(t *testing.T) {
 	t.Parallel()
+	testenv.Program(t, "redis-cli")
+	needPython(t)
 	c := startCluster(t, 3)
 	port := portOf(c.nodes[1].resp)
 	words := strings.Fields("RL.TAKEALL 2 ip:1.2.3.4 log:2/10m global 100/1d")

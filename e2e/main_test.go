@@ -10,14 +10,14 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
+
+	"limitd/internal/testenv"
 )
 
-// tools are what TestMain found or built.
+// tools are what TestMain built.
 var tools struct {
-	dir      string // of what is built
-	limitd   string // the binary under test
-	redisCLI string
-	python   string // a python3 that can import redis
+	dir    string // of what is built
+	limitd string // the binary under test
 }
 
 func TestMain(m *testing.M) {
@@ -43,19 +43,27 @@ func TestMain(m *testing.M) {
 
 func prepare(dir string) (err error) {
 	tools.dir = dir
-	if tools.limitd, err = build(""); err != nil {
-		return err
-	}
-	if tools.redisCLI, err = exec.LookPath("redis-cli"); err != nil {
-		return fmt.Errorf("redis-cli is missing, and the tests need it: apt-get install redis-tools (%w)", err)
-	}
-	for _, python := range []string{"/usr/bin/python3", "python3"} { // Debian's package serves Debian's python
-		if exec.Command(python, "-c", "import redis").Run() == nil {
-			tools.python = python
-			return nil
+	tools.limitd, err = build("")
+	return err
+}
+
+// findPython returns a python3 that can import redis, or "". It tries each one in PATH,
+// because Debian's package serves only Debian's interpreter.
+var findPython = sync.OnceValue(func() string {
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		if path := filepath.Join(dir, "python3"); exec.Command(path, "-c", "import redis").Run() == nil {
+			return path
 		}
 	}
-	return fmt.Errorf("no python3 can import redis, and the tests need it: apt-get install python3-redis")
+	return ""
+})
+
+func needPython(t testing.TB) string {
+	t.Helper()
+	if findPython() == "" {
+		testenv.Missing(t, "needs python3 with the redis module")
+	}
+	return findPython()
 }
 
 var builds struct {

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // TestOperateDocument pastes docs/operate.md into a shell, block by block, with
@@ -86,7 +88,7 @@ func paste(t *testing.T, script string) string {
 	cmd := exec.Command("bash", "-e", "-x", "-s")
 	cmd.Stdin = strings.NewReader(script)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "PATH="+bin+":"+filepath.Dir(tools.redisCLI)+":"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "PATH="+bin+":"+filepath.Dir(testenv.Program(t, "redis-cli"))+":"+os.Getenv("PATH"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = 5 * time.Second // for what the script left running, which holds its output
 	var out output

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/testenv"
 	"limitd/limiter"
 )
 
@@ -21,7 +22,7 @@ func TestPagesAskACluster(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
 	bin := t.TempDir()
-	if err := os.Symlink(tools.redisCLI, filepath.Join(bin, "redis-cli")); err != nil {
+	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)
 	}
 	for page, least := range map[string]int{"limits.md": 10, "clients.md": 12, "migrate.md": 10} {

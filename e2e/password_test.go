@@ -11,6 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/internal/testenv"
 	"limitd/proc/ports"
 )
 
@@ -45,10 +46,12 @@ func TestPasswords(t *testing.T) {
 		{"--user app -a sekret2 --no-auth-warning CL.THROTTLE k 1 1 3600", "NOPERM this user has no permissions to access one of the keys"},
 		{"--user app -a sekret2 --no-auth-warning FLUSHALL", "NOPERM this user has no permissions to run the 'flushall' command"},
 	} {
-		out, _ := exec.Command(tools.redisCLI, append([]string{"-p", port, "--no-raw"}, strings.Fields(tc.args)...)...).CombinedOutput()
-		if !strings.Contains(string(out), tc.want) {
-			t.Errorf("redis-cli %s: %q, want %q", tc.args, out, tc.want)
-		}
+		t.Run("redis-cli "+tc.args, func(t *testing.T) {
+			out, _ := exec.Command(testenv.Program(t, "redis-cli"), append([]string{"-p", port, "--no-raw"}, strings.Fields(tc.args)...)...).CombinedOutput()
+			if !strings.Contains(string(out), tc.want) {
+				t.Errorf("redis-cli %s: %q, want %q", tc.args, out, tc.want)
+			}
+		})
 	}
 	for _, tc := range []struct {
 		env, args string

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"limitd/internal/testenv"
 )
 
 // goModule is where Go snippets of some headings are built: all in one program, which
@@ -123,7 +125,7 @@ func buildGo(t *testing.T, all []snippet) {
 
 func goProgram(t *testing.T, s *snippet) []*exec.Cmd {
 	if s.program == nil {
-		t.Skipf("NOT TESTED: %s is missing", moduleOf(s).dir)
+		testenv.Missing(t, "%s is missing", moduleOf(s).dir)
 	}
 	return []*exec.Cmd{s.program(t)}
 }

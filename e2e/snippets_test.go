@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // snippet is a block of a page in a programming language. What it prints stands in
@@ -119,7 +121,7 @@ func TestPagesRun(t *testing.T) {
 		})
 	}
 	for language, least := range map[string]int{"python": 5, "go": 3, "toml": 1} {
-		if ran[language] < least {
+		if ran[language] < least && (language != "python" || findPython() != "") {
 			t.Errorf("%d snippets of %s ran, not %d", ran[language], language, least)
 		}
 	}
@@ -174,10 +176,9 @@ func oneIf(b bool) int {
 }
 
 // languages make the commands that run a snippet, one for each version of its library.
-// Python and go-redis are needed by all tests; what else is missing is skipped.
 var languages = map[string]func(*testing.T, *snippet) []*exec.Cmd{
 	"python": func(t *testing.T, s *snippet) []*exec.Cmd {
-		return []*exec.Cmd{exec.Command(tools.python, "-c", s.code)}
+		return []*exec.Cmd{exec.Command(needPython(t), "-c", s.code)}
 	},
 	"go":     goProgram,
 	"js":     jsProgram,
@@ -185,13 +186,13 @@ var languages = map[string]func(*testing.T, *snippet) []*exec.Cmd{
 	"ruby":   interpreted("ruby", "redis", "%s", "-e", "require 'redis'"),
 	"perl":   interpreted("perl", "Redis", "%s", "-e", "use Redis"),
 	"lua":    interpreted("lua5.1", "redis", "%s", "-e", "require 'redis'"),
-	"erlang": interpreted("escript", "eredis", "#!/usr/bin/env escript\nmain(_) ->\n%s"),
+	"erlang": erlangProgram,
 	"c":      cProgram,
 	"toml": func(t *testing.T, s *snippet) []*exec.Cmd {
 		return []*exec.Cmd{exec.Command(tools.limitd, "config", "check", file(t, "cluster.toml", s.code))}
 	},
 	"haproxy": func(t *testing.T, s *snippet) []*exec.Cmd {
-		return []*exec.Cmd{exec.Command(needs(t, "haproxy"), "-c", "-f", file(t, "haproxy.cfg", s.code))}
+		return []*exec.Cmd{exec.Command(testenv.Program(t, "haproxy"), "-c", "-f", file(t, "haproxy.cfg", s.code))}
 	},
 }
 
@@ -205,37 +206,33 @@ func file(t *testing.T, name, text string) string {
 	return path
 }
 
-// needs finds a program, or skips what needs it.
-func needs(t *testing.T, program string) string {
-	t.Helper()
-	path, err := exec.LookPath(program)
-	if err != nil {
-		t.Skipf("NOT TESTED: %v", err)
-	}
-	return path
-}
-
 // interpreted makes a runner for an interpreter, which must pass the probe.
 func interpreted(program, library, frame string, probe ...string) func(*testing.T, *snippet) []*exec.Cmd {
 	return func(t *testing.T, s *snippet) []*exec.Cmd {
-		path := needs(t, program)
+		path := testenv.Program(t, program)
 		if probe != nil {
 			if out, err := exec.Command(path, probe...).CombinedOutput(); err != nil {
-				t.Skipf("NOT TESTED: %s has no library %s: %s", program, library, out)
+				testenv.Missing(t, "%s has no library %s: %s", program, library, out)
 			}
 		}
 		return []*exec.Cmd{exec.Command(path, file(t, "snippet", fmt.Sprintf(frame, s.code)))}
 	}
 }
 
+func erlangProgram(t *testing.T, s *snippet) []*exec.Cmd {
+	const frame = "#!/usr/bin/env escript\nmain(_) ->\n%s"
+	probe := file(t, "probe", fmt.Sprintf(frame, "eredis:module_info().\n"))
+	return interpreted("escript", "eredis", frame, probe)(t, s)
+}
+
 func phpProgram(t *testing.T, s *snippet) []*exec.Cmd {
-	php, frame := needs(t, "php"), "<?php\n%s"
+	php, frame := testenv.Program(t, "php"), "<?php\n%s"
 	class := "Redis"
 	if strings.Contains(s.code, "Predis") {
 		class, frame = "Predis\\Client", "<?php\n@include 'Predis/autoload.php';\n%s"
 	}
 	if exec.Command(php, file(t, "probe.php", fmt.Sprintf(frame, fmt.Sprintf("exit(class_exists('%s') ? 0 : 1);", class)))).Run() != nil {
-		t.Skipf("NOT TESTED: PHP has no class %s", class)
+		testenv.Missing(t, "PHP has no class %s", class)
 	}
 	return []*exec.Cmd{exec.Command(php, file(t, "snippet.php", fmt.Sprintf(frame, s.code)))}
 }
@@ -243,9 +240,9 @@ func phpProgram(t *testing.T, s *snippet) []*exec.Cmd {
 func cProgram(t *testing.T, s *snippet) []*exec.Cmd {
 	source := file(t, "snippet.c", "#include <hiredis/hiredis.h>\n#include <stdio.h>\nint main(void) {\n"+s.code+"}\n")
 	bin := filepath.Join(t.TempDir(), "snippet")
-	if out, err := exec.Command(needs(t, "cc"), "-Wall", "-o", bin, source, "-lhiredis").CombinedOutput(); err != nil {
+	if out, err := exec.Command(testenv.Program(t, "cc"), "-Wall", "-o", bin, source, "-lhiredis").CombinedOutput(); err != nil {
 		if strings.Contains(string(out), "hiredis.h: No such file") {
-			t.Skip("NOT TESTED: libhiredis-dev is missing")
+			testenv.Missing(t, "libhiredis-dev is missing")
 		}
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -261,7 +258,7 @@ var jsPackages = map[string][]string{
 }
 
 func jsProgram(t *testing.T, s *snippet) (cmds []*exec.Cmd) {
-	node := needs(t, "node")
+	node := testenv.Program(t, "node")
 	m := regexp.MustCompile(`from '(.*)'`).FindStringSubmatch(s.code)
 	if m == nil || jsPackages[m[1]] == nil {
 		t.Fatalf("imports none of %v", jsPackages)
@@ -269,7 +266,7 @@ func jsProgram(t *testing.T, s *snippet) (cmds []*exec.Cmd) {
 	installed, _ := filepath.Abs("../clients/node/node_modules")
 	for _, version := range jsPackages[m[1]] {
 		if _, err := os.Stat(filepath.Join(installed, version)); err != nil {
-			t.Skipf("NOT TESTED: %v (make clients installs it)", err)
+			testenv.Missing(t, "%v (make clients installs it)", err)
 		}
 		program := file(t, "snippet.mjs", s.code+"\nprocess.exit(0);\n")
 		link := filepath.Join(filepath.Dir(program), "node_modules", m[1])

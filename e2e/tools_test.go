@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // TestTools: what people look at a Redis with looks at a node.
@@ -20,9 +22,9 @@ func TestTools(t *testing.T) {
 	for i := range int64(20) {
 		nd.r.mustThrottle(fmt.Sprint("user:", i), 15, 16, 86400, 1)
 	}
-	cli := func(args ...string) string {
+	cli := func(t *testing.T, args ...string) string {
 		t.Helper()
-		out, err := exec.Command(tools.redisCLI, append([]string{"-p", port}, args...)...).CombinedOutput()
+		out, err := exec.Command(testenv.Program(t, "redis-cli"), append([]string{"-p", port}, args...)...).CombinedOutput()
 		if err != nil {
 			t.Errorf("redis-cli %v: %v\n%s", args, err, out)
 		}
@@ -38,31 +40,31 @@ func TestTools(t *testing.T) {
 	}
 
 	t.Run("stat", func(t *testing.T) {
-		term := openTerminal(t, tools.redisCLI, "-p", port, "--stat", "-i", "0.1")
+		term := openTerminal(t, testenv.Program(t, "redis-cli"), "-p", port, "--stat", "-i", "0.1")
 		// keys, memory, clients, blocked, requests, connections
 		row := regexp.MustCompile(`(?m)^20 +\d+\.\d\d[KM] +\d+ +0 +\d+ \(\+\d+\) +\d+`)
 		eventually(t, 10*time.Second, "three rows", func() bool { return len(row.FindAllString(term.screen(), -1)) > 2 })
 	})
 	t.Run("latency", func(t *testing.T) {
-		want(t, cli("--latency", "--raw", "-i", "0.2"), `^\d+ \d+ \d+\.\d\d [1-9]\d*\n$`)
+		want(t, cli(t, "--latency", "--raw", "-i", "0.2"), `^\d+ \d+ \d+\.\d\d [1-9]\d*\n$`)
 	})
 	t.Run("bigkeys", func(t *testing.T) {
-		want(t, cli("--bigkeys"), `Sampled 20 keys in the keyspace!`, `Total key length in bytes is 130`, `20 limits with 0 \?`)
+		want(t, cli(t, "--bigkeys"), `Sampled 20 keys in the keyspace!`, `Total key length in bytes is 130`, `20 limits with 0 \?`)
 	})
 	t.Run("memkeys", func(t *testing.T) {
-		want(t, cli("--memkeys"), `Sampled 20 keys in the keyspace!`, `Biggest +limit found '"user:\d+"' has [3-9]\d bytes`, `20 limits with [6-9]\d\d bytes`)
+		want(t, cli(t, "--memkeys"), `Sampled 20 keys in the keyspace!`, `Biggest +limit found '"user:\d+"' has [3-9]\d bytes`, `20 limits with [6-9]\d\d bytes`)
 	})
 	t.Run("hotkeys", func(t *testing.T) {
-		out, _ := exec.Command(tools.redisCLI, "-p", port, "--hotkeys").CombinedOutput() // it ends with an error, on a Redis too
+		out, _ := exec.Command(testenv.Program(t, "redis-cli"), "-p", port, "--hotkeys").CombinedOutput() // it ends with an error, on a Redis too
 		want(t, string(out), `An LFU maxmemory policy is not selected`)
 	})
 	t.Run("scan", func(t *testing.T) {
-		if n := len(strings.Fields(cli("--scan", "--pattern", "user:*"))); n != 20 {
+		if n := len(strings.Fields(cli(t, "--scan", "--pattern", "user:*"))); n != 20 {
 			t.Errorf("%d keys of 20", n)
 		}
 	})
 	t.Run("hints", func(t *testing.T) {
-		term := openTerminal(t, tools.redisCLI, "-p", port)
+		term := openTerminal(t, testenv.Program(t, "redis-cli"), "-p", port)
 		term.await("> ")
 		term.typeIn("help cl.throttle\r")
 		term.await("CL.THROTTLE key max_burst count period [quantity]")
@@ -89,10 +91,7 @@ func TestTools(t *testing.T) {
 
 // exporterScrapes runs the Prometheus exporter for Redis and reads what it exports.
 func exporterScrapes(t *testing.T, nd *node) {
-	path, err := exec.LookPath("prometheus-redis-exporter")
-	if err != nil {
-		t.Fatalf("prometheus-redis-exporter is missing, and the test needs it: apt-get install prometheus-redis-exporter (%v)", err)
-	}
+	path := testenv.Program(t, "prometheus-redis-exporter")
 	at := addr(reservePorts(t, 1)[0])
 	p := launchBinary(t, path, nil, t.TempDir(), "exporter", "-redis.addr", "redis://"+nd.resp, "-web.listen-address", at,
 		"-export-client-list", "-ping-on-connect", "-include-config-metrics", "-include-system-metrics", "-count-keys", "db0=user:*")

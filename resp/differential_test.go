@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // Handshakes, errors, and everything else that does not depend on what limitd is for
@@ -79,10 +81,7 @@ func sum(list []int) (n int) {
 // redisServer starts the reference until the test ends.
 func redisServer(t *testing.T, settings ...string) (addr string) {
 	t.Helper()
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Fatalf("redis-server is missing, and the test needs it: apt-get install redis-server (%v)", err)
-	}
+	path := testenv.Program(t, "redis-server")
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "write what the commands print now into the files that show it")
@@ -117,7 +119,7 @@ func (c *console) retype(text string) string {
 }
 
 func (c *console) run(command string) string {
-	cmd := exec.Command("bash", "-c", command)
+	cmd := exec.Command(testenv.Program(c.t, "bash"), "-c", command)
 	cmd.Dir = c.dir
 	cmd.Env = append(os.Environ(), "PATH="+c.bin+":"+os.Getenv("PATH"), "LC_ALL=C", "TZ=America/New_York")
 	var out bytes.Buffer

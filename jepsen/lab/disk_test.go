@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"limitd/internal/testenv"
 )
 
 func exists(n Node, file string) bool {
@@ -70,10 +72,7 @@ func TestAHangingDiskDoesNotKeepItsNode(t *testing.T) {
 func TestWritesAreMadeToFail(t *testing.T) {
 	l := open(t, Options{Nodes: 1})
 	if err := l.Able(SlowDisk); err != nil {
-		if os.Getenv("LIMITD_REQUIRE_ROOT") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("NOT TESTED: ", err)
+		testenv.Missing(t, "%v", err)
 	}
 	n := l.Node("n1")
 	must(t, n.Inject("fsync:error=EIO"))

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/internal/testenv"
 )
 
 // doomedEnv names the directory of a harness that will be killed.
@@ -48,7 +50,7 @@ func doomed(dir string) int {
 // names them when their mount is gone.
 func TestNothingOutlivesAKilledHarness(t *testing.T) {
 	if !Inside() {
-		t.Skip("NOT TESTED: needs namespaces")
+		testenv.Missing(t, "needs namespaces")
 	}
 	for _, place := range []string{t.TempDir(), "/dev/shm"} {
 		dir, err := os.MkdirTemp(place, "limitd-lab-doomed-")

@@ -12,10 +12,12 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // TestMain runs the tests in namespaces of their own. Where that cannot be, it says
-// what is not tested; LIMITD_REQUIRE_ROOT makes that a failure.
+// what is not tested; LIMITD_TEST_REQUIRE_ALL makes that a failure.
 func TestMain(m *testing.M) {
 	if dir := os.Getenv(doomedEnv); dir != "" {
 		os.Exit(doomed(dir))
@@ -26,7 +28,7 @@ func TestMain(m *testing.M) {
 	code, err := Enter()
 	if err != nil {
 		fmt.Println("NOT TESTED: all of the lab but its proxies:", err)
-		if os.Getenv("LIMITD_REQUIRE_ROOT") != "" {
+		if testenv.Required() {
 			os.Exit(1)
 		}
 		code = runTests(m)
@@ -70,7 +72,7 @@ func open(t *testing.T, o Options) Lab {
 func prepare(t *testing.T, o Options) Lab {
 	t.Helper()
 	if !o.Proxy && !Inside() {
-		t.Skip("NOT TESTED: needs namespaces")
+		testenv.Missing(t, "needs namespaces")
 	}
 	o.Dir = inMemory(t)
 	l, err := Open(o)

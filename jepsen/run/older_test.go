@@ -7,15 +7,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/internal/testenv"
 )
 
 // repository is one with these commits, oldest first: each is what files hold from then
 // on. Its commits are named c0, c1, …
 func repository(t *testing.T, commits ...map[string]string) string {
 	t.Helper()
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("NOT TESTED: needs git")
-	}
+	testenv.Program(t, "git")
 	dir, in := t.TempDir(), strings.Builder{}
 	for i, files := range commits {
 		fmt.Fprintf(&in, "commit refs/heads/main\nmark :%d\ncommitter test <test@example.com> %d +0000\ndata 0\n", i+1, i)
