@@ -12,7 +12,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build test ci lint fuzz failpoint nextformat bolt mutants e2e churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -21,17 +21,25 @@ run: build
 build:
 	$(GO) build -o bin/limitd ./cmd/limitd
 
-# Everything, with the race detector (what judges histories also without it, where it judges
-# more of them); the tests of the built binary in their short form.
-# -count=1: what the binary is built from is no input that the test cache knows.
+# The short form of the tests, which needs only Go. With FULL=1, the full form under the race
+# detector, which needs gcc. The packages that mostly wait start first; `make lint` runs vet.
+# -count=1: the test cache does not know the sources of the binaries that tests build.
 test:
+ifeq ($(FULL),1)
 	$(GO) test -race -parallel 4 $$($(GO) list ./... | grep -v '/e2e$$')
 	$(GO) test ./jepsen/check/...
-	$(GO) test -race -short -count=1 -timeout 10m -parallel 4 ./e2e
+	$(GO) test -race -short -count=1 -timeout 10m -parallel 4 -skip '^TestRelease' ./e2e
+else
+	$(GO) test -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease' ./e2e ./cluster ./...
+	@echo 'Tests that need root or a missing program were skipped; see CONTRIBUTING.md.'
+endif
 
-# What is too long for `make test`.
-ci: lint failpoint nextformat bolt mutants fuzz jepsen e2e clients-ci
-	$(MAKE) churn CHURN=1m
+# Everything that `make test FULL=1` does not run. bolt and churn mostly wait, so they share the
+# machine. The suites that measure latency or need their processor time run alone.
+ci:
+	$(MAKE) -j2 -O bolt lint failpoint nextformat mutants
+	$(MAKE) -j1 fuzz jepsen e2e clients-ci
+	$(MAKE) -j2 -O compat churn CHURN=1m
 
 lint:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt these files:"; echo "$$unformatted"; exit 1; }
@@ -70,7 +78,11 @@ fuzz:
 
 # The tests of the built binary that have a short form, in their long one.
 e2e:
-	$(GO) test -count=1 -timeout 10m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$' ./e2e
+	$(GO) test -count=1 -timeout 10m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|^TestRelease' ./e2e
+
+# Data, backups and a rolling upgrade from the last release, which is built from Git history.
+compat:
+	$(GO) test -count=1 -run '^TestRelease' ./e2e
 
 # All membership operations in random order, with nodes killed meanwhile, for CHURN. It prints the seed that does it again.
 churn:

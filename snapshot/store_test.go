@@ -278,7 +278,7 @@ func TestRecordsThatCannotBeStreamedAreRefused(t *testing.T) {
 	}
 }
 
-func TestReleaseAtAnyTimeAndSinksThatWereNotUsed(t *testing.T) {
+func TestSinkReleaseAtAnyTimeAndSinksThatWereNotUsed(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
 	k := create(t, s, 1)
 	k.Release() // never committed

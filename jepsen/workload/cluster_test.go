@@ -28,7 +28,7 @@ func startCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{t.TempDir(), map[string]string{}, map[string]*proc.Process{}}
 	binary := filepath.Join(c.dir, "limitd")
-	if out, err := exec.Command("go", "build", "-o", binary, "limitd/cmd/limitd").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", binary, "limitd/cmd/limitd").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	config := "[raft]\nheartbeat = \"300ms\"\nelection = \"300ms\"\nlease = \"300ms\"\n[limits]\nmin_free_disk = \"1MiB\"\n"
