@@ -57,6 +57,8 @@ type expr struct {
 	limit    int64     // per period, as written
 	period   int64     // ns; 0: a calendar window
 	calendar *calendar // nil: windows are counted from the epoch
+
+	roundDown bool // sliding: floor the previous window's share
 }
 
 // Verdict is the answer to one decision. Durations are in ns, exact.
@@ -121,6 +123,10 @@ func (l Limit) Decide(state []byte, now, offset, cost int64, buf []byte) (v Verd
 
 // DecideInto is Decide, with the results in v and e, which must be zero: it saves copying them.
 func (l *Limit) DecideInto(v *Verdict, e *Effect, state []byte, now, offset, cost int64, buf []byte) {
+	if l.Burst == 0 {
+		l.zero(v, cost)
+		return
+	}
 	switch l.Algorithm {
 	case Throttle, GCRA, Token:
 		l.gcra(v, e, state, now, cost, buf)

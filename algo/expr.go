@@ -97,7 +97,7 @@ func (p *exprParser) parse() Limit {
 		p.rest = p.rest[i+1:]
 	}
 	limitAt := p.pos()
-	l.limit = p.number("limit", "/")
+	l.limit = p.number("limit", "/", 0)
 	if p.err == nil && !strings.HasPrefix(p.rest, "/") {
 		p.failAt(p.pos(), "a limit is written limit/period, like 100/1m: the period is missing")
 		return Limit{}
@@ -118,16 +118,12 @@ func (p *exprParser) parse() Limit {
 	return l
 }
 
-// number reads a positive integer that ends at one of the characters of stop.
-func (p *exprParser) number(what, stop string) int64 {
+// number reads an integer, least or more, that ends at one of the characters of stop.
+func (p *exprParser) number(what, stop string, least int64) int64 {
 	at := p.pos()
 	s := p.until(stop + ",")
 	if p.err != nil {
 		return 0
-	}
-	least := int64(1)
-	if what == "queue" || what == "hour" {
-		least = 0
 	}
 	if s == "" {
 		p.failAt(at, "%s is missing: it is a whole number, %d or more", what, least)

@@ -73,10 +73,10 @@ func TestParseAndPrint(t *testing.T) {
 func TestParseSaysWhatIsWrongAndWhere(t *testing.T) {
 	long := "10/1m" + strings.Repeat(",", 124)
 	for _, c := range []struct{ text, want string }{
-		{"", `"": limit is missing: it is a whole number, 1 or more (character 1)`},
+		{"", `"": limit is missing: it is a whole number, 0 or more (character 1)`},
 		{"10", `10: a limit is written limit/period, like 100/1m: the period is missing (character 3)`},
 		{"10,burst=3/1m", `10,burst=3/1m: a limit is written limit/period, like 100/1m: the period is missing (character 3)`},
-		{"/1m", `/1m: limit is missing: it is a whole number, 1 or more (character 1)`},
+		{"/1m", `/1m: limit is missing: it is a whole number, 0 or more (character 1)`},
 		{"10/", `10/: the period is missing: a number and a unit, like 1m; use ms, s, m, h, d, w (character 4)`},
 		{"10/,burst=1", `10/,burst=1: the period is missing: a number and a unit, like 1m; use ms, s, m, h, d, w (character 4)`},
 		{"10/1x", `10/1x: unknown unit "x", use ms, s, m, h, d, w (character 5)`},
@@ -101,7 +101,8 @@ func TestParseSaysWhatIsWrongAndWhere(t *testing.T) {
 		{"log:1/2305843009214ms", `log:1/2305843009214ms: the period is too long: at most 2^61 ns (73 years) for this algorithm (character 7)`},
 		{"fixed:1/3813w", `fixed:1/3813w: the period is too long: at most 2^61 ns (73 years) for this algorithm (character 9)`},
 		{"sliding:1/3813w", `sliding:1/3813w: the period is too long: at most 2^61 ns (73 years) for this algorithm (character 11)`},
-		{"0/1m", `0/1m: limit must be 1 or more, not 0 (character 1)`},
+		{"1/1m,round=down", `1/1m,round=down: round is an option of sliding (character 6)`},
+		{"sliding:1/1m,round=", `sliding:1/1m,round=: round must be up or down, not "" (character 20)`},
 		{"-5/1m", `-5/1m: limit is not a whole number: unexpected "-" (character 1)`},
 		{"+5/1m", `+5/1m: limit is not a whole number: unexpected "+" (character 1)`},
 		{"1e3/1m", `1e3/1m: limit is not a whole number: unexpected "e" (character 2)`},

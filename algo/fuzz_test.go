@@ -17,6 +17,7 @@ func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"100/1m", "gcra:30/1m,burst=16", "log:3/10m", "leaky:10/1s,queue=50", "fixed:1000/day,tz=Asia/Dhaka",
 		"fixed:1/week,start=sun,hour=23", "sliding:7/1w2d3h4m5s6ms", "token:1/4611686018427ms", "10/1x", "10/", "é", "",
+		"0/1h,burst=3", "sliding:2/1s,round=down",
 	} {
 		f.Add(text)
 	}
@@ -37,7 +38,7 @@ func FuzzParse(f *testing.F) {
 		if id, err := algo.ReadIdent(l.Ident()); err != nil || id.Algorithm != l.Algorithm || id.Period != l.Period() {
 			t.Fatalf("%s: identity %+v, %v", l, id, err)
 		}
-		if l.Burst < 1 || l.Interval < 0 || l.Interval > 0 && l.Burst > (1<<62)/l.Interval {
+		if l.Burst < 0 || (l.Burst == 0) != (l.PerPeriod() == 0) || l.Interval < 0 || l.Interval > 0 && l.Burst > (1<<62)/l.Interval {
 			t.Fatalf("%s: %+v", l, l)
 		}
 		for _, cost := range []int64{0, 1, l.Burst, math.MaxInt64, math.MinInt64} {
@@ -128,7 +129,7 @@ func checkSane(t *testing.T, l algo.Limit, state []byte, now, offset, cost int64
 	if cost > l.Burst && v.RetryAfter != algo.Never {
 		t.Fatalf("%s, cost %d: it can never pass, but %+v", l, cost, v)
 	}
-	if (v.Allowed && cost != 0) != (e.Op != algo.None) {
+	if (v.Allowed && cost != 0 && l.Burst > 0) != (e.Op != algo.None) {
 		t.Fatalf("%s, cost %d: verdict %+v with effect %+v", l, cost, v, e)
 	}
 	if e.Op == algo.None || l.Interval > 0 && now < 0 { // before 1970 a debt may not fit

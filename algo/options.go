@@ -40,15 +40,20 @@ func (p *exprParser) options(l *Limit) options {
 		at = p.pos()
 		switch name {
 		case "burst":
-			o.burst, o.burstAt = p.number(name, ""), at
+			o.burst, o.burstAt = p.number(name, "", min(1, l.limit)), at
 		case "queue":
-			o.queue, o.queueAt = p.number(name, ""), at
+			o.queue, o.queueAt = p.number(name, "", 0), at
 		case "hour":
-			h := p.number(name, "")
+			h := p.number(name, "", 0)
 			if h > 23 {
 				p.failAt(at, "hour must be 0 to 23, not %d", h)
 			}
 			l.calendar.hour = int(h)
+		case "round":
+			s := p.until(",")
+			if l.roundDown = s == "down"; !l.roundDown && s != "up" {
+				p.failAt(at, "round must be up or down, not %s", strconv.Quote(s))
+			}
 		case "start":
 			p.weekday(l, at)
 		case "tz":
@@ -65,6 +70,8 @@ func (l *Limit) has(name string) bool {
 		return l.Algorithm == GCRA || l.Algorithm == Token
 	case "queue":
 		return l.Algorithm == Leaky
+	case "round":
+		return l.Algorithm == Sliding
 	case "tz", "hour":
 		return l.calendar != nil
 	case "start":
@@ -79,6 +86,8 @@ func (l *Limit) optionError(name string) string {
 		return "burst is an option of gcra and token"
 	case "queue":
 		return "queue is an option of leaky"
+	case "round":
+		return "round is an option of sliding"
 	case "tz", "hour":
 		return name + " is an option of fixed with day, week, month or year"
 	case "start":
@@ -87,7 +96,7 @@ func (l *Limit) optionError(name string) string {
 		return "an option is missing behind the comma"
 	}
 	var use []string
-	for _, n := range []string{"burst", "queue", "tz", "start", "hour"} {
+	for _, n := range []string{"burst", "queue", "round", "tz", "start", "hour"} {
 		if l.has(n) {
 			use = append(use, n)
 		}
@@ -140,6 +149,10 @@ func (p *exprParser) measure(l *Limit, o options, limitAt, periodAt int) {
 		if l.expr.period > l.longest() {
 			p.failAt(periodAt, "the period is too long: at most 2^61 ns (73 years) for this algorithm")
 		}
+		return
+	}
+	if l.limit == 0 { // Burst stays 0 whatever the options say; Interval stays safe to divide by
+		l.Interval = l.expr.period
 		return
 	}
 	// Rounded up, so that the limit is never exceeded by rounding.

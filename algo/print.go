@@ -15,6 +15,10 @@ func (l Limit) String() string {
 	return "throttle of " + strconv.FormatInt(l.Burst, 10) + ", one per " + strconv.FormatInt(l.Interval, 10) + " ns"
 }
 
+// Extended reports whether l is a zero limit or has round=down. Nodes that predate
+// these features cannot decode such a limit. They decode the canonical form of any other.
+func (l Limit) Extended() bool { return l.Burst == 0 || l.RoundsDown() }
+
 // Name is the algorithm as an expression names it.
 func (a Algorithm) Name() string {
 	if a == Throttle {
@@ -40,6 +44,9 @@ func (l Limit) print(o options) string {
 	}
 	if o.queue > 0 {
 		number("queue", o.queue)
+	}
+	if l.roundDown {
+		b.WriteString(",round=down")
 	}
 	if c := l.calendar; c != nil {
 		if c.zone != "UTC" {

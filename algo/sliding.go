@@ -12,7 +12,10 @@ import (
 // cluster time, the units admitted in it (cur), those in the window before (prev).
 // With e = time into the current window, in exact integers of 128 bits:
 //
-//	allowed = prev*(W-e) + (cur+cost)*W <= limit*W
+//	allowed = round(prev*(W-e)/W) + cur + cost <= limit
+//
+// round is the ceiling by default and the floor with round=down. Both use the same
+// record, so its expiry and ResetAfter do not depend on the rounding.
 //
 // The estimate assumes that the older window's units came evenly. The record
 // means nothing when both windows have passed.
@@ -77,8 +80,8 @@ func (l Limit) sliding(v *Verdict, e *Effect, state []byte, now, cost int64, buf
 		e.replaceSliding(s, now, w, buf)
 	case cost > l.Burst:
 		v.RetryAfter = Never
-	case !fitsWindow(s.prev, w-into, s.cur+cost, l.Burst, w):
-		v.RetryAfter = s.wait(now, w, l.Burst-cost)
+	case l.share(s.prev, w-into)+s.cur+cost > l.Burst:
+		v.RetryAfter = l.slidingWait(s, now, l.Burst-cost)
 	case cost == 0:
 		v.Allowed = true
 	default:
@@ -86,7 +89,7 @@ func (l Limit) sliding(v *Verdict, e *Effect, state []byte, now, cost int64, buf
 		s.cur += cost
 		e.replaceSliding(s, now, w, buf)
 	}
-	v.Remaining = roomInWindow(s.prev, w-into, s.cur, l.Burst, w)
+	v.Remaining = max(0, l.Burst-s.cur-l.share(s.prev, w-into))
 	v.ResetAfter = max(0, s.expiry(now, w)-now)
 }
 
@@ -101,46 +104,43 @@ func (s slidingState) expiry(now, w int64) int64 {
 	return now
 }
 
-// wait is the time until at most room units are used, which is not so at now.
-func (s slidingState) wait(now, w, room int64) int64 {
-	if s.cur <= room { // the older window's share shrinks to what is left
-		return s.start + shrunk(s.prev, room-s.cur, w) - now
+// RoundsDown reports whether l has the option round=down.
+func (l Limit) RoundsDown() bool { return l.expr != nil && l.roundDown }
+
+// share is what n units of the previous window count for when left ns of the current
+// window remain.
+func (l Limit) share(n, left int64) int64 {
+	hi, lo := bits.Mul64(uint64(n), uint64(left))
+	q, rest := bits.Div64(hi, lo, uint64(l.period)) // at most n
+	if rest > 0 && !l.roundDown {
+		q++
 	}
-	return s.start + w + shrunk(s.cur, room, w) - now // and of the next window, this one is the older
+	return int64(q)
 }
 
-// shrunk is the time into a window, 0 to w, at which n units of the window before
-// count as room or less: the smallest e with n*(w-e) <= room*w.
-func shrunk(n, room, w int64) int64 {
+// slidingWait is the time until at most room units are used, which is not so at now.
+func (l Limit) slidingWait(s slidingState, now, room int64) int64 {
+	if s.cur <= room { // the older window's share shrinks to what is left
+		return s.start + l.shrunk(s.prev, room-s.cur) - now
+	}
+	return s.start + l.period + l.shrunk(s.cur, room) - now // and of the next window, this one is the older
+}
+
+// shrunk is the first time e into a window, 0 to W, at which the share of n units is room
+// or less: n*(W-e) <= room*W, or n*(W-e) < (room+1)*W with round=down.
+func (l Limit) shrunk(n, room int64) int64 {
 	if n <= room {
 		return 0
 	}
-	hi, lo := bits.Mul64(uint64(room), uint64(w)) // room < n, so the quotient is below w
-	q, _ := bits.Div64(hi, lo, uint64(n))
-	return w - int64(q)
-}
-
-// fitsWindow says that prev*left + cur*w <= limit*w.
-func fitsWindow(prev, left, cur, limit, w int64) bool {
-	if cur > limit {
-		return false
+	if l.roundDown {
+		room++
 	}
-	ph, pl := bits.Mul64(uint64(prev), uint64(left))
-	rh, rl := bits.Mul64(uint64(limit-cur), uint64(w))
-	return ph < rh || ph == rh && pl <= rl
-}
-
-// roomInWindow is the most units that fit: floor(((limit-cur)*w - prev*left) / w), at least 0.
-func roomInWindow(prev, left, cur, limit, w int64) int64 {
-	if !fitsWindow(prev, left, cur, limit, w) {
-		return 0
+	hi, lo := bits.Mul64(uint64(room), uint64(l.period)) // room <= n, so the quotient is at most W
+	left, rest := bits.Div64(hi, lo, uint64(n))
+	if l.roundDown && rest == 0 {
+		left--
 	}
-	ph, pl := bits.Mul64(uint64(prev), uint64(left))
-	rh, rl := bits.Mul64(uint64(limit-cur), uint64(w))
-	lo, borrow := bits.Sub64(rl, pl, 0)
-	hi, _ := bits.Sub64(rh, ph, borrow)
-	q, _ := bits.Div64(hi, lo, uint64(w)) // at most limit-cur
-	return int64(q)
+	return l.period - int64(left)
 }
 
 func (e *Effect) replaceSliding(s slidingState, now, w int64, buf []byte) {

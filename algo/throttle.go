@@ -15,11 +15,12 @@ const maxSpan = 1 << 62
 //	T     = floor(period * 10^9 / count)   ns
 //	Burst = max_burst + 1
 //
-// The rate that is kept is 1/T. It is an [*ArgError] if an argument is negative,
+// The rate that is kept is 1/T. A max_burst of -1 is the zero limit, which denies
+// every call. It is an [*ArgError] if an argument is otherwise negative,
 // if the rate is zero (count or period 0) or above 10^9 per second (T would be
 // 0), and if T * Burst is above 2^62.
 func NewThrottle(maxBurst, count, period int64) (Limit, error) {
-	if maxBurst < 0 || count < 1 || period < 1 {
+	if maxBurst < -1 || count < 1 || period < 1 {
 		return Limit{}, rangeError(maxBurst, count, period)
 	}
 	hi, lo := bits.Mul64(uint64(period), 1e9)
@@ -49,7 +50,7 @@ func (l Limit) Check() error {
 	if l.Algorithm != Throttle || l.expr != nil {
 		return fmt.Errorf("algorithm %d has no limit without an expression", l.Algorithm)
 	}
-	if l.Interval < 1 || l.Burst < 1 || !fits(uint64(l.Interval), uint64(l.Burst)) {
+	if l.Interval < 1 || l.Burst < 0 || !fits(uint64(l.Interval), uint64(l.Burst)) {
 		return fmt.Errorf("limit out of range: interval %d ns, burst %d", l.Interval, l.Burst)
 	}
 	return nil
@@ -91,8 +92,8 @@ func fits(interval, units uint64) bool {
 
 func rangeError(maxBurst, count, period int64) error {
 	switch {
-	case maxBurst < 0:
-		return &ArgError{"max_burst", fmt.Sprintf("max_burst must be 0 or more, not %d", maxBurst)}
+	case maxBurst < -1:
+		return &ArgError{"max_burst", fmt.Sprintf("max_burst must be 0 or more, or -1 to deny every call, not %d", maxBurst)}
 	case count < 0:
 		return &ArgError{"count", fmt.Sprintf("count must be 1 or more, not %d", count)}
 	case period < 0:

@@ -13,7 +13,7 @@ func TestNewThrottleErrorsNameTheArgument(t *testing.T) {
 		maxBurst, count, period int64
 		arg, text               string
 	}{
-		{-1, 1, 1, "max_burst", "not -1"},
+		{-2, 1, 1, "max_burst", "not -2"},
 		{math.MinInt64, 1, 1, "max_burst", "max_burst must be 0 or more"},
 		{0, -1, 1, "count", "not -1"},
 		{0, 1, -1, "period", "not -1"},
@@ -98,7 +98,7 @@ func TestCheckRefusesWhatNoConstructorMakes(t *testing.T) {
 		{algo.Limit{}, false},
 		{algo.Limit{Algorithm: 200, Interval: 1, Burst: 1}, false},
 		{algo.Limit{Algorithm: algo.Throttle, Interval: 0, Burst: 1}, false},
-		{algo.Limit{Algorithm: algo.Throttle, Interval: 1, Burst: 0}, false},
+		{algo.Limit{Algorithm: algo.Throttle, Interval: 1, Burst: -1}, false},
 		{algo.Limit{Algorithm: algo.Throttle, Interval: -1, Burst: -1}, false},
 		{algo.Limit{Algorithm: algo.Throttle, Interval: 1<<31 + 1, Burst: 1 << 31}, false},
 		{algo.Limit{Algorithm: algo.Throttle, Interval: 1 << 32, Burst: 1 << 32}, false}, // 2^64 wraps to 0
@@ -155,7 +155,7 @@ func TestCheckTakesWhatTheConstructorMakesAndNothingElse(t *testing.T) {
 		{Algorithm: 99, Interval: 1, Burst: 1},
 		{Algorithm: algo.Throttle, Interval: 0, Burst: 1},
 		{Algorithm: algo.Throttle, Interval: -1, Burst: 1},
-		{Algorithm: algo.Throttle, Interval: 1, Burst: 0},
+		{Algorithm: algo.Throttle, Interval: 1, Burst: -1},
 		{Algorithm: algo.Throttle, Interval: 1 << 40, Burst: 1 << 40},
 	} {
 		if l.Check() == nil {

@@ -20,16 +20,23 @@ package algo
 // the first, so some of the first window still counts: with prev >= a, left >= 1
 // of W, a*left + c*W <= limit*W, and so c < limit if a > 0. And a <= limit. It is
 // reached when nearly a whole window lies between: limit units at the end of one,
-// limit-1 just before the end of the next (if limit <= W/2 ns; above, almost).
+// limit-1 just before the end of the next (if limit <= W/2 ns; above, almost). With
+// round=down the first window's share reaches 0 before then, so the bound is 2*limit.
 //
 // Log: limit, which is its definition.
 func (l Limit) WorstCase() int64 {
+	if l.Burst == 0 {
+		return 0
+	}
 	switch l.Algorithm {
 	case GCRA, Token, Leaky:
 		return l.Burst + (l.expr.period-1)/l.Interval
 	case Fixed:
 		return 2 * l.Burst
 	case Sliding:
+		if l.roundDown {
+			return 2 * l.Burst
+		}
 		return 2*l.Burst - 1
 	case Log:
 		return l.Burst

@@ -78,7 +78,7 @@ func TestThrottleRefusesMalformedArguments(t *testing.T) {
 		{"k 99999999999999999999999999 1 1", "max_burst: Couldn't parse as integer"},
 		{"k 1\r\n+OK 1 1", "-ERR max_burst: Couldn't parse as integer: 1  +OK\r\n"},
 		{"k " + strings.Repeat("9", 300) + " 1 1", "integer: " + strings.Repeat("9", 128) + "\r\n"},
-		{"k -1 1 1", "max_burst"},
+		{"k -2 1 1", "max_burst"},
 		{"k 1 0 1", "Zero rates are not supported"},
 		{"k 1 1 0", "Zero rates are not supported"},
 		{"k 1 -1 1", "count"},

@@ -6,6 +6,8 @@ import "math/big"
 // the units of the window before now's count by as much of that window as lies in
 // the last period. The zero value is empty.
 type Sliding struct {
+	RoundDown bool // drop the fraction of a unit from the usage; may change between calls
+
 	all events
 }
 
@@ -16,8 +18,14 @@ type Sliding struct {
 func (s *Sliding) Take(now, window, limit, cost *big.Int) Answer {
 	a := Answer{Wait: new(big.Int), Delay: new(big.Int)}
 	top := new(big.Rat).SetInt(limit)
+	counted := func(t *big.Int) *big.Rat {
+		if s.RoundDown {
+			return new(big.Rat).SetInt(floor(s.used(t, window)))
+		}
+		return s.used(t, window)
+	}
 	fits := func(t *big.Int) bool {
-		return new(big.Rat).Add(s.used(t, window), new(big.Rat).SetInt(cost)).Cmp(top) <= 0
+		return new(big.Rat).Add(counted(t), new(big.Rat).SetInt(cost)).Cmp(top) <= 0
 	}
 	this := index(now, window)
 	twoOn := new(big.Int).Mul(add(this, big.NewInt(2)), window) // whatever was admitted is over
@@ -38,7 +46,7 @@ func (s *Sliding) Take(now, window, limit, cost *big.Int) Answer {
 	default: // what is used only becomes less
 		a.Wait = sub(first(now, twoOn, fits), now)
 	}
-	room := floor(new(big.Rat).Sub(top, s.used(now, window)))
+	room := floor(new(big.Rat).Sub(top, counted(now)))
 	a.Remaining = maxInt(room, new(big.Int))
 	a.Reset = sub(first(now, twoOn, func(t *big.Int) bool { return s.used(t, window).Sign() == 0 }), now)
 	return a

@@ -16,17 +16,7 @@ type row struct {
 
 // writeExplanation writes all that is to be known about a limit, in words.
 func writeExplanation(b *strings.Builder, l algo.Limit, date int64) {
-	rows := []row{{"canonical", []string{l.String()}}}
-	switch l.Algorithm {
-	case algo.GCRA, algo.Token, algo.Leaky:
-		rows = append(rows, explainBucket(l)...)
-	case algo.Fixed:
-		rows = append(rows, explainFixed(l, date)...)
-	case algo.Sliding:
-		rows = append(rows, explainSliding(l)...)
-	case algo.Log:
-		rows = append(rows, explainLog(l)...)
-	}
+	rows := append([]row{{"canonical", []string{l.String()}}}, explain(l, date)...)
 	for _, r := range rows {
 		for i, line := range r.lines {
 			name := r.name
@@ -36,6 +26,25 @@ func writeExplanation(b *strings.Builder, l algo.Limit, date int64) {
 			fmt.Fprintf(b, "%-11s %s\n", name, line)
 		}
 	}
+}
+
+func explain(l algo.Limit, date int64) []row {
+	switch {
+	case l.Burst == 0:
+		return []row{
+			{"algorithm", []string{l.Algorithm.Name() + " with a limit of 0"}},
+			{"passes", []string{"nothing"}},
+			{"denied", []string{"every call: retry_after is -1"}},
+			{"state", []string{"none; usage recorded under a higher limit is left as it is"}},
+		}
+	case l.Algorithm == algo.Fixed:
+		return explainFixed(l, date)
+	case l.Algorithm == algo.Sliding:
+		return explainSliding(l)
+	case l.Algorithm == algo.Log:
+		return explainLog(l)
+	}
+	return explainBucket(l)
 }
 
 // explainBucket is for the three that keep one time: how long until the bucket is
@@ -104,17 +113,28 @@ func explainFixed(l algo.Limit, date int64) []row {
 func explainSliding(l algo.Limit) []row {
 	limit, period := l.Burst, l.Period()
 	worst := ": only 1, as with log"
-	if limit > 1 {
-		worst = fmt.Sprintf(": %d at the end of a window, %d just before the end of the next", limit, limit-1)
+	if l.WorstCase() > 1 {
+		worst = fmt.Sprintf(": %d at the end of a window, %d just before the end of the next", limit, l.WorstCase()-limit)
 	}
 	// The longest wait for one unit: all was taken at the beginning of a window.
 	wait := spell(l.PeriodLength() + (l.PeriodLength()-1)/limit + 1)
+	waitAll := spell(2 * l.PeriodLength())
+	rate := fmt.Sprintf("%d per %s", limit-1, period)
+	if limit == 1 {
+		rate = "1 per " + waitAll
+	}
+	sustained := fmt.Sprintf("%s, because the older window's share is rounded up; round=down sustains %d per %s", rate, limit, period)
+	if l.RoundsDown() {
+		wait, waitAll = spell(l.PeriodLength()+1), spell(2*l.PeriodLength()-(l.PeriodLength()-1)/limit)
+		sustained = fmt.Sprintf("%d per %s: evenly spaced calls below that rate are never denied", limit, period)
+	}
 	return []row{
 		{"algorithm", []string{"sliding: the counters of two windows, the older one weighted by what of it is less than " + period + " ago"}},
 		{"passes", []string{fmt.Sprintf("%d in the last %s, as well as two counters can tell: right if calls come evenly", limit, period)}},
+		{"sustained", []string{sustained}},
 		{"worst case", []string{anyPeriod(l.WorstCase(), l) + worst}},
 		{"denied", []string{
-			"retry_after is the shortest wait that suffices: at most " + wait + " for one unit" + forAll(limit, spell(2*l.PeriodLength())),
+			"retry_after is the shortest wait that suffices: at most " + wait + " for one unit" + forAll(limit, waitAll),
 			never(limit)}},
 		{"starts anew", []string{"bit by bit, as the older window moves out; a key means nothing after at most " + spell(2*l.PeriodLength())}},
 		{"state", []string{"24 bytes per key: the start of the window, and two counters"}},

@@ -25,7 +25,7 @@ func newThrottle() *cobra.Command {
 		Long: `Ask CL.THROTTLE whether QTY (default 1) may pass now: at most BURST+1 at once,
 and COUNT per PERIOD seconds in the long run. QTY 0 only looks.
 
-A negative QTY gives back.`,
+A negative QTY gives back. A BURST of -1 denies every call.`,
 		Example: `  limitd throttle user:42 15 16 86400
   limitd throttle user:42 15 16 86400 && send-the-mail
   limitd throttle user:42 15 16 86400 -1`,
@@ -42,16 +42,30 @@ A negative QTY gives back.`,
 	return cmd
 }
 
-// quantityIsNoFlag keeps a negative quantity at the end from being read as a flag.
+// quantityIsNoFlag keeps a negative burst or quantity from being read as a flag: it moves
+// the flags to the front and puts "--" before the other arguments.
 func quantityIsNoFlag(args []string) []string {
-	last := len(args) - 1
-	if last < 1 || args[0] != "throttle" || slices.Contains(args, "--") {
+	negative := func(s string) bool { return len(s) > 1 && s[0] == '-' && strings.Trim(s[1:], "0123456789") == "" }
+	if !slices.ContainsFunc(args, negative) || args[0] != "throttle" || slices.Contains(args, "--") {
 		return args
 	}
-	if q := args[last]; len(q) < 2 || q[0] != '-' || strings.Trim(q[1:], "0123456789") != "" {
-		return args
+	known := newThrottle().PersistentFlags()
+	flags, rest := []string{args[0]}, []string{"--"}
+	for i := 1; i < len(args); i++ {
+		a := args[i]
+		if len(a) < 2 || a[0] != '-' || negative(a) {
+			rest = append(rest, a)
+			continue
+		}
+		flags = append(flags, a)
+		if f := known.Lookup(a[2:]); f != nil && f.NoOptDefVal == "" { // the next argument is its value
+			if i++; i == len(args) {
+				return flags // cobra reports the missing value
+			}
+			flags = append(flags, args[i])
+		}
 	}
-	return slices.Insert(slices.Clone(args), last, "--")
+	return append(flags, rest...)
 }
 
 func parseThrottle(reply any) (throttleReply, error) {
