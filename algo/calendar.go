@@ -3,7 +3,6 @@ package algo
 import (
 	"sync/atomic"
 	"time"
-	_ "time/tzdata" // for machines that have none
 )
 
 // calendarUnit is the length of a calendar window. The values are part of a record's

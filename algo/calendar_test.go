@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"limitd/algo"
 )
 
 // windowOf is the calendar window of a date, in the clocks of the limit's zone.
@@ -23,7 +25,7 @@ func windowOf(t *testing.T, expr, at string, zone *time.Location) (start, end ti
 
 func zoneOf(t *testing.T, name string) *time.Location {
 	t.Helper()
-	zone, err := time.LoadLocation(name)
+	zone, err := algo.LoadZone(name)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -67,6 +67,9 @@ func FuzzReadIdent(f *testing.F) {
 		if id.Start != "" {
 			text += ",start=" + id.Start
 		}
+		if loc, err := algo.LoadZone(id.Zone); err == nil && loc.String() != id.Zone {
+			return // a spelling that Parse canonicalises
+		}
 		l, err := algo.Parse(text)
 		if err != nil && strings.Contains(err.Error(), "time zone") {
 			return

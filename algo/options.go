@@ -118,21 +118,13 @@ func (p *exprParser) weekday(l *Limit, at int) {
 	p.failAt(at, "unknown day %s, use mon, tue, wed, thu, fri, sat, sun", strconv.Quote(s))
 }
 
-// maxZone is the longest name of a time zone, so that the identity fits into a record.
-const maxZone = 64
-
 func (p *exprParser) zone(l *Limit, at int) {
-	s := p.until(",")
-	if s == "" || s == "Local" || s == "localtime" || len(s) > maxZone { // no node's own zone: it is not the others'
-		p.failAt(at, "unknown time zone %s, use a name like UTC or Asia/Dhaka", strconv.Quote(s))
-		return
-	}
-	loc, err := time.LoadLocation(s)
+	loc, err := LoadZone(p.until(","))
 	if err != nil {
-		p.failAt(at, "unknown time zone %s, use a name like UTC or Asia/Dhaka", strconv.Quote(s))
+		p.failAt(at, "%v", err)
 		return
 	}
-	l.calendar.zone, l.calendar.loc = s, loc
+	l.calendar.zone, l.calendar.loc = loc.String(), loc
 }
 
 // measure turns what was read into the numbers that a decision needs.

@@ -159,7 +159,7 @@ func (s shape) oracle() oracle {
 			return m.Take(big(now), windows, big(n.limit), big(cost))
 		}
 	}
-	zone, err := time.LoadLocation(s.zone)
+	zone, err := algo.LoadZone(s.zone)
 	if err != nil {
 		panic(err)
 	}

@@ -217,7 +217,7 @@ func calendarOf(l algo.Limit) (*time.Location, string) {
 	if err != nil {
 		panic(err) // Parse made it
 	}
-	loc, err := time.LoadLocation(id.Zone)
+	loc, err := algo.LoadZone(id.Zone)
 	if err != nil {
 		panic(err) // Parse has loaded it
 	}
