@@ -215,9 +215,14 @@ func (b *boltLog) Get(key []byte) (v []byte, err error) {
 	return v, err
 }
 
-// Set writes a value in a synced transaction.
-func (b *boltLog) Set(key, value []byte) error {
+// Set writes the values in one synced transaction.
+func (b *boltLog) Set(key, value []byte, with ...stableValue) error {
 	return b.update(func(tx *bbolt.Tx, _ *logTally) error {
+		for _, v := range with {
+			if err := tx.Bucket(bucketStable).Put(v.key, v.sealed); err != nil {
+				return err
+			}
+		}
 		return tx.Bucket(bucketStable).Put(key, value)
 	})
 }

@@ -76,11 +76,11 @@ func (b *brokenBolt) StoreLogs(logs []*raft.Log) error {
 	return b.logFile.StoreLogs(logs)
 }
 
-func (b *brokenBolt) Set(k, v []byte) error {
+func (b *brokenBolt) Set(k, v []byte, with ...stableValue) error {
 	if err := b.write(); err != nil {
 		return err
 	}
-	return b.logFile.Set(k, v)
+	return b.logFile.Set(k, v, with...)
 }
 
 func (b *brokenBolt) DeleteRange(lo, hi uint64) error {

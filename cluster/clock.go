@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"strings"
 	"sync"
@@ -11,7 +12,7 @@ import (
 // for the time of the machine when a decision depends on it.
 type Clock interface {
 	Boot() int64    // CLOCK_BOOTTIME, ns: goes on while the machine sleeps, never jumps
-	BootID() string // changes with each boot of the machine
+	BootID() string // changes with each boot of the machine, and with the offset of Boot in a time namespace
 	Wall() int64    // unix ns
 }
 
@@ -31,5 +32,21 @@ var bootID = sync.OnceValue(func() string {
 	if err != nil {
 		return ""
 	}
-	return strings.TrimSpace(string(b))
+	offsets, err := os.ReadFile("/proc/self/timens_offsets")
+	if err != nil && !errors.Is(err, os.ErrNotExist) { // absent without time namespaces
+		return ""
+	}
+	return strings.TrimSpace(string(b)) + bootOffset(string(offsets))
 })
+
+// bootOffset returns a suffix for the boot id if timens_offsets shifts the boot
+// clock. Readings under different offsets are not comparable.
+func bootOffset(offsets string) string {
+	for line := range strings.Lines(offsets) {
+		f := strings.Fields(line) // clock (Linux 5.6 gives its number), seconds, nanoseconds
+		if len(f) == 3 && (f[0] == "boottime" || f[0] == "7") && (f[1] != "0" || f[2] != "0") {
+			return "/" + f[1] + "/" + f[2]
+		}
+	}
+	return ""
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/fsm"
+	"limitd/internal/osutil"
 )
 
 func TestLogMustContinueTheSnapshot(t *testing.T) {
@@ -132,7 +133,7 @@ func TestDamagedSnapshotFile(t *testing.T) {
 			if l := c.leader(); !has(l, "key3") || !has(l, "later") {
 				t.Error("the log holds everything, and the state was not rebuilt")
 			}
-			if aside, _ := filepath.Glob(n.snapshots().Path() + ".damaged-*"); len(aside) != 1 {
+			if aside, _ := osutil.Glob(n.cfg.DataDir, snapshotName+".damaged-*"); len(aside) != 1 {
 				t.Errorf("the damaged file was not set aside: %v", aside)
 			}
 			_, n = oneStopped(t, true)

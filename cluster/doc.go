@@ -51,6 +51,8 @@
 //     meanwhile, the receiver would need the next one, and the next (trailing.go).
 //   - A vote is refused to a candidate that the voter's own configuration, which may be
 //     old, does not know as a voter: a majority could stay without a leader (candidate.go).
+//   - A vote is stored in two calls, and a restart forgets the leader whose read lease
+//     counts on this node (vote.go).
 //   - Leadership, as raft tells it, is not yet leadership: a barrier, the same term
 //     after it, a clock, a first batch come first (leadership.go).
 //   - A transfer of leadership can leave raft refusing writes for ever: one at a
@@ -97,5 +99,5 @@
 // comes back as a stranger (handshake.go). FORMAT.md describes what is on the wire and in the
 // rows of the log.
 //
-// The package imports fsm and snapshot, and nothing else of limitd.
+// The package imports fsm, snapshot and internal/osutil, and nothing else of limitd.
 package cluster

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
 
@@ -24,7 +25,8 @@ const (
 type logFile interface {
 	raft.LogStore
 	Get(key []byte) ([]byte, error)
-	Set(key, value []byte) error
+	// Set writes the value, and the others with it, atomically.
+	Set(key, value []byte, with ...stableValue) error
 	Close() error
 }
 
@@ -60,7 +62,7 @@ func openDB(path string, readOnly bool) (*bbolt.DB, error) {
 		ReadOnly:        readOnly,
 		FreelistType:    bbolt.FreelistMapType,
 		NoFreelistSync:  true,
-		InitialMmapSize: logMmap,
+		InitialMmapSize: osutil.MapSize(logMmap),
 	})
 }
 

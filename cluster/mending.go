@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"limitd/fsm"
+	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
 
@@ -29,8 +29,8 @@ func damagedLog(path string, err error) error {
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return fmt.Errorf("open raft log %s: another process has it open: stop that process, or give this node a directory of its own", path)
-	case errors.Is(err, fs.ErrPermission):
-		return fmt.Errorf("open raft log %s: %w", path, err)
+	case osutil.IsResourceError(err):
+		return fmt.Errorf("open raft log %s: %w; check the process's limits, its permissions and the free space, and try again", path, err)
 	case errors.Is(err, ErrVersion):
 		return fmt.Errorf("raft log %s: %w", path, err)
 	}
@@ -87,21 +87,22 @@ func (m mended) Unwrap() error { return m.error }
 // mending is what to type when the data directory of this node cannot be trusted
 // any more.
 func (c Config) mending() string {
-	away := c.freeName()
-	restore := fmt.Sprintf("`limitd snapshot restore %s --data-dir %s --node %s --peer-listen %s`", c.newestBackup(away), c.DataDir, c.ID, c.self().Peer)
+	free := c.freeName()
+	dir, away := osutil.ShellQuote(c.DataDir), osutil.ShellQuote(free)
+	restore := fmt.Sprintf("`limitd snapshot restore %s --data-dir %s --node %s --peer-listen %s`", osutil.ShellQuote(c.newestBackup(free)), dir, c.ID, c.self().Peer)
 	if c.LogStore != "" && c.LogStore != NewStore {
 		restore = strings.TrimSuffix(restore, "`") + " --log-store " + c.LogStore + "`"
 	}
 	replace := func(member string) string {
-		return fmt.Sprintf("`limitd cluster remove %s --addr %s`, `mv %s %s`, and start this node with `--join %s`", c.ID, member, c.DataDir, away, member)
+		return fmt.Sprintf("`limitd cluster remove %s --addr %s`, `mv %s %s`, and start this node with `--join %s`", c.ID, member, dir, away, member)
 	}
 	for _, m := range c.Members {
 		if m.ID != c.ID {
 			return fmt.Sprintf("To replace it: %s (or another member that is well). If too few nodes are well for that: `limitd recover` on the one of them with the highest last entry; if none is: `mv %s %s`, %s, and the others join",
-				replace(m.Resp), c.DataDir, away, restore)
+				replace(m.Resp), dir, away, restore)
 		}
 	}
-	return fmt.Sprintf("If this node is the only one: `mv %s %s`, and %s. If it is one of several, with the client address of another: %s", c.DataDir, away, restore, replace("ADDRESS"))
+	return fmt.Sprintf("If this node is the only one: `mv %s %s`, and %s. If it is one of several, with the client address of another: %s", dir, away, restore, replace("ADDRESS"))
 }
 
 // freeName is a name for the data directory to be moved to.
@@ -118,7 +119,7 @@ func (c Config) freeName() string {
 // newestBackup is the newest saved snapshot in the data directory, once that is
 // moved to away; FILE if there is none.
 func (c Config) newestBackup(away string) string {
-	saved, _ := filepath.Glob(filepath.Join(c.DataDir, backupsDir, "*.snapshot"))
+	saved, _ := osutil.Glob(filepath.Join(c.DataDir, backupsDir), "*.snapshot")
 	if len(saved) == 0 {
 		return "FILE"
 	}

@@ -54,6 +54,7 @@ type Node struct {
 
 	reads         versions
 	acks          acks
+	votesFrom     int64 // boot clock; no vote is granted earlier
 	arrivals      arrivals
 	followerClock atomic.Pointer[followerClock]
 	leaderNews    broadcast
@@ -124,6 +125,7 @@ func (n *Node) openStores() (err error) {
 	if err := n.openSnapshots(dir); err != nil {
 		return err
 	}
+	n.holdVotes()
 	n.acks.self = n.serverID()
 	if err := n.joining.load(dir); err != nil {
 		return err

@@ -16,12 +16,16 @@ type stableStore struct {
 	disk *disk
 
 	marks *marks // nil: nobody asks
+
+	// Only raft's main loop reads and writes votes (vote.go).
+	voteTerm []byte // held back until the candidate arrives
+	voted    bool   // this process has stored a vote
 }
 
 var _ raft.StableStore = (*stableStore)(nil)
 
 // stableKeys are the keys that raft uses.
-var stableKeys = []string{"CurrentTerm", "LastVoteTerm", "LastVoteCand"}
+var stableKeys = []string{"CurrentTerm", voteTermKey, voteCandidateKey}
 
 // check reads every value that raft may ask for, and the node's own.
 func (s *stableStore) check() error {
@@ -48,11 +52,23 @@ func (s *stableStore) read(key []byte) ([]byte, error) {
 
 // Set implements raft.StableStore.
 func (s *stableStore) Set(key, value []byte) error {
-	err := s.disk.write(func() error { return s.file.Set(key, sealValue(key, value)) })
+	if string(key) == voteTermKey {
+		s.voteTerm = value
+		return nil
+	}
+	var with []stableValue
+	if string(key) == voteCandidateKey && s.voteTerm != nil {
+		with = []stableValue{{[]byte(voteTermKey), sealValue([]byte(voteTermKey), s.voteTerm)}}
+		s.voted = true
+	}
+	err := s.disk.write(func() error { return s.file.Set(key, sealValue(key, value), with...) })
 	if err != nil {
 		s.disk.failAndExit(fmt.Errorf("write %s to %s: %w", key, s.path, err))
 	}
 	if s.marks != nil {
+		if with != nil {
+			s.marks.valueStored(voteTermKey, s.voteTerm)
+		}
 		s.marks.valueStored(string(key), value)
 	}
 	return nil
@@ -64,6 +80,9 @@ func (s *stableStore) Get(key []byte) ([]byte, error) {
 	if err == nil {
 		var v []byte
 		if v, err = s.read(key); err == nil || errors.Is(err, errNoValue) {
+			if err == nil && string(key) == voteCandidateKey && !s.voted {
+				v = []byte(unknownCandidate)
+			}
 			return v, err
 		}
 	}

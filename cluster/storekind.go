@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"limitd/internal/osutil"
 )
 
 // The log and the stable store are kept by one of two stores, and a data directory
@@ -103,7 +105,7 @@ func checkStore(dir, want string) (made string, named bool, err error) {
 	made, named, err = madeWith(dir)
 	if err == nil && made != "" && want != "" && made != want {
 		err = fmt.Errorf("data directory %[1]s was made with the log store %[2]q, and raft.log_store is %[3]q: take that line (or flag) away or set it to %[2]q, or convert the directory: `limitd migrate-log --data-dir %[1]s --to %[3]s`",
-			dir, made, want)
+			osutil.ShellQuote(dir), made, want)
 	}
 	return made, named, err
 }

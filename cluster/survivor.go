@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/fsm"
+	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
 
@@ -67,6 +68,9 @@ func readSurvivor(dir string) (*survivor, error) {
 func readIdentity(dir string) (string, error) {
 	path := filepath.Join(dir, identityFile)
 	b, err := os.ReadFile(path)
+	if osutil.IsResourceError(err) {
+		return "", err
+	}
 	if err != nil {
 		return "", fmt.Errorf("%w: it says which node this is; restore it, or %s", err, otherSource)
 	}
@@ -87,6 +91,9 @@ func (s *survivor) readSnapshot() (m snapshot.Meta, err error) {
 		defer r.Close()
 		m = r.Meta()
 		err = s.state.Restore(r)
+	}
+	if osutil.IsResourceError(err) {
+		return m, err
 	}
 	if errors.Is(err, snapshot.ErrDamaged) {
 		return m, fmt.Errorf("%w; if %s reaches back to the first entry, the state can do without this file: move it away and try again; else %s", err, logNames[s.store], otherSource)
@@ -147,13 +154,13 @@ func (s *survivor) readLog(snap snapshot.Meta) error {
 		}
 		return nil
 	})
-	if err != nil {
+	if err != nil && !osutil.IsResourceError(err) {
 		if !errors.As(err, &untrusted{}) { // else it names the file
 			err = fmt.Errorf("raft log %s cannot be used: %w", path, err)
 		}
 		return fmt.Errorf("%w; %s", err, otherSource)
 	}
-	return nil
+	return err
 }
 
 // checkNote refuses an old copy of the log, whose last entry is at index last.

@@ -90,6 +90,10 @@ func (t *transport) receive() {
 		case <-t.done:
 			return
 		}
+		if refusal := t.node.heldVote(rpc.Command); refusal != nil {
+			rpc.Respond(refusal, nil)
+			continue
+		}
 		switch req := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
 			t.node.heard(req)

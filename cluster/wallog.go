@@ -243,9 +243,9 @@ func (w *walLog) writes(f func(*wal.WAL) error) error {
 // Get reads a value as it was set.
 func (w *walLog) Get(key []byte) ([]byte, error) { return w.meta.Get(key) }
 
-// Set writes a value in a synced transaction.
-func (w *walLog) Set(key, value []byte) error {
-	return w.writes(func(*wal.WAL) error { return w.meta.Set(key, value) })
+// Set writes the values in one synced transaction.
+func (w *walLog) Set(key, value []byte, with ...stableValue) error {
+	return w.writes(func(*wal.WAL) error { return w.meta.Set(key, value, with...) })
 }
 
 // Close closes all files.

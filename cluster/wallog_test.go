@@ -17,6 +17,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/types"
+
+	"limitd/internal/osutil"
 )
 
 // smallWal is a log in small segments.
@@ -211,7 +213,7 @@ func TestSegmentThatWasSealedAndNotNamedSo(t *testing.T) {
 
 func segmentsOf(t *testing.T, dir string) []string {
 	t.Helper()
-	names, err := filepath.Glob(filepath.Join(dir, walName, "*.wal"))
+	names, err := osutil.Glob(filepath.Join(dir, walName), "*.wal")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
 
+	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
 
@@ -143,7 +144,7 @@ func (m *walMeta) removeUnnamed() error {
 	if err != nil {
 		return err
 	}
-	files, err := filepath.Glob(filepath.Join(m.dir, "*.wal"))
+	files, err := osutil.Glob(m.dir, "*.wal")
 	if err != nil {
 		return err
 	}
@@ -159,7 +160,7 @@ func (m *walMeta) removeUnnamed() error {
 
 // unnamed says that a segment holds something, though no segment is named.
 func (m *walMeta) unnamed() (string, error) {
-	files, err := filepath.Glob(filepath.Join(m.dir, "*.wal"))
+	files, err := osutil.Glob(m.dir, "*.wal")
 	if err != nil {
 		return "", err
 	}

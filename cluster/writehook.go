@@ -29,9 +29,9 @@ func (f hookedFile) StoreLogs(logs []*raft.Log) error {
 }
 
 // Set writes a value.
-func (f hookedFile) Set(key, value []byte) error {
+func (f hookedFile) Set(key, value []byte, with ...stableValue) error {
 	if string(key) == incarnationKey {
-		return f.logFile.Set(key, value)
+		return f.logFile.Set(key, value, with...)
 	}
-	return f.hook(func() error { return f.logFile.Set(key, value) })
+	return f.hook(func() error { return f.logFile.Set(key, value, with...) })
 }

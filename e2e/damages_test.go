@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
+
+	"limitd/internal/osutil"
 )
 
 // The files of a node. The log and the stable store (terms, votes) lie in raft.wal, meta.db
@@ -33,7 +35,7 @@ func pathsOf(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	paths := map[string]string{}
 	for _, pattern := range []string{logFile, filepath.Join(walDir, "*.*"), snapshotFile, identity} {
-		found, err := filepath.Glob(filepath.Join(dir, pattern))
+		found, err := osutil.Glob(filepath.Split(filepath.Join(dir, pattern)))
 		if err != nil {
 			t.Fatal(err)
 		}

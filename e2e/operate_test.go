@@ -103,7 +103,7 @@ func paste(t *testing.T, script string) string {
 	select {
 	case err := <-ended:
 		if err != nil {
-			logs, _ := exec.Command("sh", "-c", "tail -n 15 "+filepath.Join(dir, "*", "n?.log")).CombinedOutput()
+			logs, _ := exec.Command("sh", "-c", `tail -n 15 "$0"/*/n?.log`, dir).CombinedOutput()
 			t.Fatalf("the page stops (%v) after:\n%s\n%s", err, tail(out.String(), 30), logs)
 		}
 	case <-time.After(3 * time.Minute):

@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"limitd/internal/osutil"
 )
 
 // The layout of a bbolt file, version 2, in the machine's byte order. A page begins with id(8) flags(2) count(2) overflow(4); a meta
@@ -79,7 +81,9 @@ func (c *boltCheck) metas() (root, freelist uint64, err error) {
 	for i := range uint64(2) {
 		var b [boltPageHeader + boltMetaLen]byte
 		at := int64(i * c.pageSize)
-		if _, err := c.f.ReadAt(b[:], at); err != nil {
+		if _, err := c.f.ReadAt(b[:], at); osutil.IsResourceError(err) {
+			return 0, 0, err
+		} else if err != nil {
 			return 0, 0, c.bad("it has %d bytes and no meta page %d", c.size, i)
 		}
 		m := b[boltPageHeader:]

@@ -10,6 +10,8 @@ import (
 	bolt "go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
+
+	"limitd/internal/osutil"
 )
 
 const (
@@ -84,7 +86,7 @@ func openBolt(path string, mmap int64) (db *bolt.DB, err error) {
 			Timeout:         lockWait,
 			FreelistType:    bolt.FreelistMapType,
 			NoFreelistSync:  true,
-			InitialMmapSize: int(mmap),
+			InitialMmapSize: osutil.MapSize(mmap),
 		})
 		return err
 	})

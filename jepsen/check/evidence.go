@@ -9,6 +9,7 @@ import (
 	"sort"
 	"strings"
 
+	"limitd/internal/osutil"
 	"limitd/jepsen/check/model"
 	"limitd/jepsen/history"
 	"limitd/trace"
@@ -120,7 +121,7 @@ func load(dir string) (*evidence, error) {
 	if e.health, err = history.ReadHealth(dir); err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}
-	files, err := filepath.Glob(filepath.Join(dir, "trace", "*.jsonl"))
+	files, err := osutil.Glob(filepath.Join(dir, "trace"), "*.jsonl")
 	if err != nil {
 		return nil, err
 	}

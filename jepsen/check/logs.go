@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"limitd/internal/osutil"
 )
 
 // alarms are what no node may print, whatever is done to it.
@@ -14,7 +16,7 @@ var alarms = []string{"panic:", "fatal error:", "DATA RACE", "[signal SIG", "has
 // checkLogs: no line of log/*.log holds one of the alarms. It trusts that the logs are
 // whole.
 func checkLogs(e *evidence, r *result) {
-	files, _ := filepath.Glob(filepath.Join(e.dir, "log", "*.log"))
+	files, _ := osutil.Glob(filepath.Join(e.dir, "log"), "*.log")
 	for _, f := range files {
 		if err := scanLog(f, r); err != nil {
 			r.open(Example{Says: err.Error()})

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"limitd/internal/osutil"
 	"limitd/trace"
 )
 
@@ -64,7 +65,7 @@ type audit struct {
 
 func readAudit(dir string, nodes []string) (*audit, error) {
 	a := &audit{map[string]string{}, map[string]string{}, map[string][]uint64{}, map[string]string{}}
-	files, err := filepath.Glob(TraceFile(dir, "*"))
+	files, err := osutil.Glob(filepath.Split(TraceFile(dir, "*")))
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"limitd/internal/osutil"
 )
 
 // CPU bounds the processor time of the node's processes, also of later ones.
@@ -71,7 +73,7 @@ func (n *node) Inject(spec string) error {
 
 // raftLog is the file to which the node writes its log.
 func (n *node) raftLog() string {
-	segments, _ := filepath.Glob(filepath.Join(n.Data(), "raft.wal", "*.wal")) // in order; none: the other store
+	segments, _ := osutil.Glob(filepath.Join(n.Data(), "raft.wal"), "*.wal") // in order; none: the other store
 	if len(segments) > 0 {
 		return segments[len(segments)-1]
 	}

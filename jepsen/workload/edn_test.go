@@ -2,11 +2,12 @@ package workload
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+
+	"limitd/internal/osutil"
 )
 
 // ednLine is an operation of a projection.
@@ -67,7 +68,7 @@ func judgeSet(t *testing.T, file string, want int) {
 // acknowledged when it began, and at most what was attempted when it ended.
 func judgeCounters(t *testing.T, dir string) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "*.edn"))
+	files, err := osutil.Glob(dir, "*.edn")
 	if err != nil {
 		t.Fatal(err)
 	}

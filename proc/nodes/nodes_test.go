@@ -53,7 +53,7 @@ func TestANodeThatEndsAtOnceIsNotWaitedFor(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = c.Start(t.Context())
-	want := regexp.MustCompile("refused: serve --config " + filepath.Join(dir, "cluster.toml") + " --node (n1 --of n1|n2 --of n2|n3 --of n3)")
+	want := regexp.MustCompile("refused: serve --config " + regexp.QuoteMeta(filepath.Join(dir, "cluster.toml")) + " --node (n1 --of n1|n2 --of n2|n3 --of n3)")
 	if err == nil || !want.MatchString(err.Error()) {
 		t.Errorf("it is told as %v", err)
 	}

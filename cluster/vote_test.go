@@ -1,0 +1,108 @@
+package cluster
+
+import (
+	"encoding/binary"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// restartedVoters returns two restarted members that never start an election.
+// prepare runs on the voter's stores before the restart.
+func restartedVoters(t *testing.T, store string, prepare func(voter *Node, candidate string)) (voter, candidate *testNode) {
+	c := startTestCluster(t, 2, func(cfg *Config) { cfg.LogStore = store })
+	put(t, c.leader(), "k")
+	c.stop()
+	voter, candidate = c.nodes[0], c.nodes[1]
+	n, err := Open(voter.cfg, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	prepare(n, candidate.cfg.self().Peer)
+	n.Close()
+	for _, tn := range c.nodes {
+		tn.cfg.Heartbeat, tn.cfg.Election, tn.cfg.DiskStall = time.Minute, time.Minute, time.Hour
+		c.start(tn)
+	}
+	return voter, candidate
+}
+
+func granted(t *testing.T, voter, candidate *testNode, req raft.RequestVoteRequest) bool {
+	t.Helper()
+	req.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate.raftID), Addr: []byte(candidate.cfg.self().Peer)}
+	var resp raft.RequestVoteResponse
+	if err := candidate.trans.RequestVote(voter.serverID(), raft.ServerAddress(voter.cfg.self().Peer), &req, &resp); err != nil {
+		t.Fatal(err)
+	}
+	return resp.Granted
+}
+
+func TestVoteIsStoredInOneWrite(t *testing.T) {
+	for _, store := range LogStores {
+		logs, stable := openTestLogOf(t, t.TempDir(), store, func(err error) { t.Error(err) })
+		candidates := map[uint64]string{2: "b", 5: "c"}
+		writes := 0
+		stable.file = WriteHook(func(write func() error) error {
+			err := write()
+			writes++
+			crashed := stableStore{file: logs.file, marks: &marks{}}
+			if err := crashed.check(); err != nil {
+				t.Error(err)
+			}
+			if m := crashed.marks.get(); m.voteTerm == 0 || m.votedFor != candidates[m.voteTerm] {
+				t.Errorf("%s: a crash leaves a vote for %q in term %d", store, m.votedFor, m.voteTerm)
+			}
+			return err
+		}).around(logs.file)
+		for term, candidate := range candidates {
+			stable.SetUint64([]byte(voteTermKey), term)
+			stable.Set([]byte(voteCandidateKey), []byte(candidate))
+		}
+		if writes != len(candidates) {
+			t.Errorf("%s: %d writes for %d votes", store, writes, len(candidates))
+		}
+	}
+}
+
+func TestTornVoteOnDiskElectsNoStaleCandidate(t *testing.T) {
+	t.Parallel()
+	for _, store := range LogStores {
+		voter, candidate := restartedVoters(t, store, func(n *Node, candidate string) {
+			key := []byte(voteTermKey)
+			n.stable.SetUint64([]byte(currentTermKey), 1000)
+			n.stable.SetUint64(key, 999)
+			n.stable.Set([]byte(voteCandidateKey), []byte(candidate))
+			if err := n.stable.file.Set(key, sealValue(key, binary.BigEndian.AppendUint64(nil, 1000))); err != nil {
+				t.Fatal(err)
+			}
+		})
+		voter.clock.boot.Add(int64(time.Minute))
+		if granted(t, voter, candidate, raft.RequestVoteRequest{Term: 1000, LastLogIndex: 1, LastLogTerm: 1}) {
+			t.Errorf("%s: a candidate with a stale log got the vote", store)
+		}
+		for range 2 {
+			if !granted(t, voter, candidate, raft.RequestVoteRequest{Term: 1001, LastLogIndex: 999, LastLogTerm: 999}) {
+				t.Errorf("%s: a current candidate was refused in the next term", store)
+			}
+		}
+	}
+}
+
+func TestRestartedNodeCastsNoVoteInsideTheReadLease(t *testing.T) {
+	t.Parallel()
+	voter, candidate := restartedVoters(t, testStore(), func(*Node, string) {})
+	req := raft.RequestVoteRequest{Term: 1000, LastLogIndex: 999, LastLogTerm: 999}
+	if granted(t, voter, candidate, req) {
+		t.Error("it voted within a heartbeat timeout of its start")
+	}
+	req.LeadershipTransfer = true
+	if !granted(t, voter, candidate, req) {
+		t.Error("it refused a leadership transfer")
+	}
+	voter.clock.boot.Add(int64(time.Minute))
+	req.Term, req.LeadershipTransfer = 1001, false
+	if !granted(t, voter, candidate, req) {
+		t.Error("it refused after the lease")
+	}
+}
