@@ -2,15 +2,18 @@ package algo
 
 import (
 	"fmt"
-	"math"
-	"math/bits"
+	"regexp"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // MaxExpr is the longest limit expression, in bytes.
 const MaxExpr = 128
+
+const (
+	blanks = " \t"
+	digits = "0123456789"
+)
 
 // ExprError says what is wrong with a limit expression, and where.
 type ExprError struct {
@@ -44,7 +47,8 @@ var algorithmNames = map[string]Algorithm{
 //	[algorithm:]limit/period[,option...]
 //
 // such as "100/1m", "gcra:30/1m,burst=16", "log:3/10m", "leaky:10/1s,queue=50",
-// "fixed:1000/day,tz=Asia/Dhaka". The error is an [*ExprError].
+// "fixed:1000/day,tz=Asia/Dhaka". Other common spellings, such as "100 per minute"
+// and "10r/s", give the same Limit as their canonical form. The error is an [*ExprError].
 func Parse(text string) (Limit, error) {
 	p := &exprParser{text: text, rest: text}
 	l := p.parse()
@@ -69,7 +73,8 @@ func (p *exprParser) failAt(pos int, format string, args ...any) {
 	}
 }
 
-// until takes what is before the first of the characters, which stays.
+// until takes what is before the first of the characters, which stays. Trailing
+// blanks are dropped.
 func (p *exprParser) until(chars string) string {
 	i := strings.IndexAny(p.rest, chars)
 	if i < 0 {
@@ -77,8 +82,11 @@ func (p *exprParser) until(chars string) string {
 	}
 	s := p.rest[:i]
 	p.rest = p.rest[i:]
-	return s
+	return strings.TrimRight(s, blanks)
 }
+
+// skip drops n bytes and the blanks after them.
+func (p *exprParser) skip(n int) { p.rest = strings.TrimLeft(p.rest[n:], blanks) }
 
 func (p *exprParser) parse() Limit {
 	if len(p.text) > MaxExpr {
@@ -86,23 +94,20 @@ func (p *exprParser) parse() Limit {
 		return Limit{}
 	}
 	l := Limit{Algorithm: GCRA, expr: &expr{}}
+	p.skip(0)
 	if i := strings.IndexAny(p.rest, ":/"); i >= 0 && p.rest[i] == ':' {
-		name := p.rest[:i]
-		a, ok := algorithmNames[name]
+		at := p.pos()
+		name := p.until(":")
+		a, ok := algorithmNames[strings.ToLower(name)]
 		if !ok {
-			p.failAt(0, "unknown algorithm %s, use gcra, token, leaky, fixed, sliding, log", strconv.Quote(name))
+			p.failAt(at, "unknown algorithm %s, use gcra, token, leaky, fixed, sliding, log", strconv.Quote(name))
 			return Limit{}
 		}
 		l.Algorithm = a
-		p.rest = p.rest[i+1:]
+		p.skip(1)
 	}
 	limitAt := p.pos()
-	l.limit = p.number("limit", "/", 0)
-	if p.err == nil && !strings.HasPrefix(p.rest, "/") {
-		p.failAt(p.pos(), "a limit is written limit/period, like 100/1m: the period is missing")
-		return Limit{}
-	}
-	p.rest = strings.TrimPrefix(p.rest, "/")
+	l.limit = p.amount()
 	periodAt := p.pos()
 	p.period(&l)
 	o := p.options(&l)
@@ -116,6 +121,25 @@ func (p *exprParser) parse() Limit {
 	l.text = l.print(o)
 	l.ident = l.identity()
 	return l
+}
+
+// perSign is what separates the limit from the period: /, r/, "per", "requests per".
+var perSign = regexp.MustCompile(`(?i)^(r|reqs?|requests?)?[ \t]*(/|per\b)`)
+
+// amount reads the limit and the separator after it.
+func (p *exprParser) amount() int64 {
+	n := p.number("limit", "/rR"+blanks, 0)
+	p.skip(0)
+	sign := perSign.FindString(p.rest)
+	switch {
+	case sign != "":
+		p.skip(len(sign))
+	case strings.IndexAny(strings.TrimPrefix(p.rest, ","), digits) == 0:
+		p.failAt(p.pos(), "write the limit without separators, then / and the period, like 1000/1h")
+	default:
+		p.failAt(p.pos(), "a limit is written limit/period, like 100/1m: the period is missing")
+	}
+	return n
 }
 
 // number reads an integer, least or more, that ends at one of the characters of stop.
@@ -150,87 +174,4 @@ func firstRune(s string) string {
 		return string(r)
 	}
 	return ""
-}
-
-// durationUnits are in the order in which a duration is printed.
-var durationUnits = []struct {
-	name string
-	ns   int64
-}{
-	{"w", 7 * 24 * int64(time.Hour)}, {"d", 24 * int64(time.Hour)}, {"h", int64(time.Hour)},
-	{"m", int64(time.Minute)}, {"s", int64(time.Second)}, {"ms", int64(time.Millisecond)},
-}
-
-// period reads a duration, or the name of a calendar window.
-func (p *exprParser) period(l *Limit) {
-	at := p.pos()
-	s := p.until(",")
-	if p.err != nil {
-		return
-	}
-	for u, name := range unitNames {
-		if s != name || name == "" {
-			continue
-		}
-		if l.Algorithm != Fixed {
-			p.failAt(at, "%s is a calendar window, which only fixed has: write fixed:%d/%s, or a duration like 1d", s, l.limit, s)
-			return
-		}
-		l.calendar = &calendar{unit: calendarUnit(u), zone: "UTC", loc: time.UTC, start: time.Monday}
-		return
-	}
-	l.expr.period = p.duration(s, at)
-}
-
-func (p *exprParser) duration(s string, at int) int64 {
-	const use = "use ms, s, m, h, d, w"
-	if s == "" {
-		p.failAt(at, "the period is missing: a number and a unit, like 1m; %s", use)
-		return 0
-	}
-	sum, begin := int64(0), at
-	for last := int64(math.MaxInt64); s != ""; {
-		digits := 0
-		for digits < len(s) && s[digits] >= '0' && s[digits] <= '9' {
-			digits++
-		}
-		if digits == 0 {
-			p.failAt(at, "period: a number was expected, not %s; write a number and a unit, like 1m", strconv.Quote(firstRune(s)))
-			return 0
-		}
-		letters := digits
-		for letters < len(s) && (s[letters] < '0' || s[letters] > '9') {
-			letters++
-		}
-		name := s[digits:letters]
-		size := int64(0)
-		for _, u := range durationUnits {
-			if u.name == name {
-				size = u.ns
-			}
-		}
-		n, err := strconv.ParseInt(s[:digits], 10, 64)
-		hi, lo := bits.Mul64(uint64(n), uint64(size))
-		switch {
-		case name == "":
-			p.failAt(at+digits, "the unit of the period is missing, %s", use)
-		case size == 0:
-			p.failAt(at+digits, "unknown unit %s, %s", strconv.Quote(name), use)
-		case size >= last:
-			p.failAt(at+digits, "unit %s stands behind a smaller or equal one: write the larger unit first, each once", name)
-		case err != nil || hi > 0 || lo > maxSpan-uint64(sum):
-			p.failAt(at, "the period is too long: at most 2^62 ns (146 years)")
-		}
-		if p.err != nil {
-			return 0
-		}
-		sum += int64(lo)
-		last = size
-		at += letters
-		s = s[letters:]
-	}
-	if sum == 0 {
-		p.failAt(begin, "the period must be longer than 0")
-	}
-	return sum
 }

@@ -17,7 +17,7 @@ func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"100/1m", "gcra:30/1m,burst=16", "log:3/10m", "leaky:10/1s,queue=50", "fixed:1000/day,tz=Asia/Dhaka",
 		"fixed:1/week,start=sun,hour=23", "sliding:7/1w2d3h4m5s6ms", "token:1/4611686018427ms", "10/1x", "10/", "é", "",
-		"0/1h,burst=3", "sliding:2/1s,round=down",
+		"0/1h,burst=3", "sliding:2/1s,round=down", "LOG: 100 per 1.5 hours", "10r/s, burst = 2",
 	} {
 		f.Add(text)
 	}

@@ -21,9 +21,9 @@ func (p *exprParser) options(l *Limit) options {
 	o := options{burstAt: -1, queueAt: -1}
 	seen := map[string]bool{}
 	for p.err == nil && p.rest != "" {
-		p.rest = p.rest[1:] // the comma
+		p.skip(1) // the comma
 		at := p.pos()
-		name := p.until("=,")
+		name := strings.ToLower(p.until("=,"))
 		switch {
 		case !l.has(name):
 			p.failAt(at, "%s", l.optionError(name))
@@ -36,7 +36,7 @@ func (p *exprParser) options(l *Limit) options {
 			return o
 		}
 		seen[name] = true
-		p.rest = p.rest[1:]
+		p.skip(1)
 		at = p.pos()
 		switch name {
 		case "burst":
@@ -50,7 +50,7 @@ func (p *exprParser) options(l *Limit) options {
 			}
 			l.calendar.hour = int(h)
 		case "round":
-			s := p.until(",")
+			s := strings.ToLower(p.until(","))
 			if l.roundDown = s == "down"; !l.roundDown && s != "up" {
 				p.failAt(at, "round must be up or down, not %s", strconv.Quote(s))
 			}
@@ -110,7 +110,7 @@ func (l *Limit) optionError(name string) string {
 func (p *exprParser) weekday(l *Limit, at int) {
 	s := p.until(",")
 	for d, name := range weekdays {
-		if s == name {
+		if strings.EqualFold(s, name) || strings.EqualFold(s, time.Weekday(d).String()) {
 			l.calendar.start = time.Weekday(d)
 			return
 		}

@@ -47,7 +47,7 @@ func TestWrongKeysAreNamedWithTheirLine(t *testing.T) {
 		{"disk stall", "[raft]\ndisk_stall = \"off\"", "f.toml:14: raft.disk_stall: 0s is below 1s"},
 		{"wrong type", "[limits]\nmax_queue_requests = \"many\"", "f.toml:14: limits.max_queue_requests:"},
 		{"negative", "[limits]\nmax_queue_requests = -1", "f.toml:14: limits.max_queue_requests: -1 is not within"},
-		{"size unit", "[limits]\nmax_queue_bytes = \"64MB\"", "f.toml:14: limits.max_queue_bytes: \"64MB\" is no size"},
+		{"size unit", "[limits]\nmax_queue_bytes = \"64Mbit\"", "f.toml:14: limits.max_queue_bytes: \"64Mbit\" is no size"},
 		{"size overflow", "[limits]\nmax_queue_bytes = \"9999999999GiB\"", "f.toml:14: limits.max_queue_bytes: \"9999999999GiB\" is too large"},
 		{"memory share", "[limits]\nmax_memory = \"101%\"", "f.toml:14: limits.max_memory: \"101%\" is no share of memory"},
 		{"memory too small", "[limits]\nmax_memory = 1024", "f.toml:14: limits.max_memory: 1KiB is not within 16MiB to"},

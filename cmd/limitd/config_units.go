@@ -1,9 +1,9 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"math"
+	"math/big"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -46,7 +46,7 @@ func (c *Count) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Size is a number of bytes, written as an integer or with a unit: B, KiB, MiB, GiB.
+// Size is a number of bytes, written as an integer or with a unit (see parseSize).
 type Size int64
 
 // UnmarshalText reads a size.
@@ -110,20 +110,27 @@ func sizeUnits() []sizeUnit {
 	return []sizeUnit{{"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10}, {"B", 1}}
 }
 
+var sizeSyntax = regexp.MustCompile(`^([+-]?[0-9]+(?:\.[0-9]+)?) *(?:b|([kmgt])(i?b?))?$`)
+
+// parseSize reads a size in any case. K, M, G and T are powers of 1000, and KB, MB and so
+// on are powers of 1024, as in redis.conf. So are Ki and KiB. A fraction is rounded down
+// to whole bytes.
 func parseSize(s string) (int64, error) {
-	number, unit := s, int64(1)
-	for _, u := range sizeUnits() {
-		if n, ok := strings.CutSuffix(s, u.name); ok {
-			number, unit = n, u.bytes
-			break
-		}
+	m := sizeSyntax.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s)))
+	if m == nil || len(s) > 64 || m[2] == "" && strings.Contains(s, ".") {
+		return 0, fmt.Errorf(`%.64q is no size: write whole bytes, or a number with a unit, like "512MiB" or "1.5GB"`, s)
 	}
-	v, err := strconv.ParseInt(number, 10, 64)
-	if errors.Is(err, strconv.ErrRange) || err == nil && (v > math.MaxInt64/unit || v < math.MinInt64/unit) {
+	v, _ := new(big.Rat).SetString(m[1])
+	base := big.NewRat(1024, 1)
+	if m[3] == "" {
+		base.SetInt64(1000)
+	}
+	for range strings.Index(" kmgt", m[2]) {
+		v.Mul(v, base)
+	}
+	n := new(big.Int).Quo(v.Num(), v.Denom())
+	if !n.IsInt64() {
 		return 0, fmt.Errorf("%q is too large for a size", s)
 	}
-	if err != nil {
-		return 0, fmt.Errorf(`%q is no size: write bytes, or a whole number with KiB, MiB or GiB`, s)
-	}
-	return v * unit, nil
+	return n.Int64(), nil
 }

@@ -7,7 +7,11 @@ import (
 )
 
 func TestSizesReadBackAsTheyPrint(t *testing.T) {
-	for text, want := range map[string]Size{"0": 0, "1B": 1, "1023": 1023, "64KiB": 64 << 10, "3MiB": 3 << 20, "1GiB": 1 << 30, "-1": -1} {
+	for text, want := range map[string]Size{
+		"0": 0, "1B": 1, "1023": 1023, "64KiB": 64 << 10, "3MiB": 3 << 20, "1GiB": 1 << 30, "-1": -1, "+010KiB": 10 << 10,
+		"512Mi": 512 << 20, "512MB": 512 << 20, "1gb": 1 << 30, "1.5GiB": 3 << 29, "1 MiB": 1 << 20, "2TiB": 2 << 40,
+		"512M": 512e6, "1k": 1000, "0.1KiB": 102, "9223372036854775807": 1<<63 - 1,
+	} {
 		var s, again Size
 		if err := s.UnmarshalText([]byte(text)); err != nil || s != want {
 			t.Errorf("%q = %d, %v; want %d", text, s, err, want)
@@ -16,7 +20,7 @@ func TestSizesReadBackAsTheyPrint(t *testing.T) {
 			t.Errorf("%d prints as %q and reads back as %d, %v", s, s, again, err)
 		}
 	}
-	for _, text := range []string{"", "KiB", "1.5MiB", "1 MiB", "1kb", "0x10", "9223372036854775808", "8589934592GiB"} {
+	for _, text := range []string{"", "KiB", "1.5", "1.000B", "1,5GiB", "1iB", "1Mbit", "1e9", "0x10", "9223372036854775808", "8589934592GiB"} {
 		var s Size
 		if err := s.UnmarshalText([]byte(text)); err == nil {
 			t.Errorf("%q was read as %d", text, s)
