@@ -32,16 +32,15 @@ func (l Limit) CalendarWindow(date int64) (start, end int64, ok bool) {
 }
 
 // StateSize is the size of a record's state in bytes, at most: a log has
-// [LogEntry] for each admitted call of the last period, which is the limit of them
+// an entry for each admitted call of the last period, which is the limit of them
 // if each takes one unit. (A log of limits too high to count is as large as that.)
+// Tracked charges add to it: see FORMAT.md.
 func (l Limit) StateSize() int64 {
-	switch l.Algorithm {
-	case Fixed:
-		return fixedSize
-	case Sliding:
-		return slidingSize
-	case Log:
-		return min(l.Burst, maxSpan/LogEntry) * LogEntry
+	switch {
+	case l.Algorithm != Log:
+		return int64(l.Algorithm.coreSize())
+	case l.Burst <= PlainLogEntries:
+		return l.Burst * LogEntry
 	}
-	return tatSize
+	return 8 + min(l.Burst, maxSpan/IndexedLogEntry)*IndexedLogEntry
 }

@@ -16,8 +16,7 @@
 // whatever the bytes of the state are.
 //
 // The state of a record belongs to its algorithm alone; everyone else stores
-// and moves opaque bytes with an expiry. The layouts are described where the
-// algorithm is: gcra.go, fixed.go, sliding.go, log.go.
+// and moves opaque bytes with an expiry. The layouts are described in FORMAT.md.
 package algo
 
 import "fmt"
@@ -90,6 +89,8 @@ type Effect struct {
 	Cut    int
 	State  []byte // aliases the buffer given to Decide
 	Expiry int64  // cluster time from which the record means the same as no record
+
+	Entries int // of a log, after the change
 }
 
 // The one-byte identity of CL.THROTTLE's record. Not modified by anyone.
@@ -123,24 +124,7 @@ func (l Limit) Decide(state []byte, now, offset, cost int64, buf []byte) (v Verd
 
 // DecideInto is Decide, with the results in v and e, which must be zero: it saves copying them.
 func (l *Limit) DecideInto(v *Verdict, e *Effect, state []byte, now, offset, cost int64, buf []byte) {
-	if l.Burst == 0 {
-		l.zero(v, cost)
-		return
-	}
-	switch l.Algorithm {
-	case Throttle, GCRA, Token:
-		l.gcra(v, e, state, now, cost, buf)
-	case Leaky:
-		l.leaky(v, e, state, now, cost, buf)
-	case Fixed:
-		l.fixed(v, e, state, now, offset, cost, buf)
-	case Sliding:
-		l.sliding(v, e, state, now, cost, buf)
-	case Log:
-		l.log(v, e, state, now, cost, buf)
-	default:
-		panic(l.unmade())
-	}
+	l.Apply(v, e, State{Head: state}, &Request{Now: now, Offset: offset, Cost: cost}, buf)
 }
 
 func (l Limit) unmade() string {

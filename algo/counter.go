@@ -27,11 +27,11 @@ func units(back, used int64) int64 {
 }
 
 // decidable says that the sums of a counter's decision fit into an int64: cluster
-// time and date are in 1933 to 2116, their difference is below 36 years. Otherwise
+// time and date are in 1933 to 2116, their difference is below 73 years. Otherwise
 // everything is denied: a counter that may have wrapped must not admit.
 func decidable(now, offset int64) bool {
 	inTime := func(t int64) bool { return firstDate <= t && t < maxSpan }
-	return inTime(now) && firstDate <= offset && offset <= -firstDate && inTime(now+offset)
+	return inTime(now) && 2*firstDate <= offset && offset <= -2*firstDate && inTime(now+offset)
 }
 
 // unreadable fills in the answer to a call on a state that no decision made. It must

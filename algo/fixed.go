@@ -11,11 +11,8 @@ import "encoding/binary"
 //
 //	allowed = used + cost <= limit     used is 0 from the end on
 //
-// The window of a record is over when its date reaches the end, and not before,
-// whatever happens to the offset: a key never gets back to a window that it left.
-// The expiry holds for the offset of the decision. Whoever moves the offset back
-// moves the expiry of calendar records on by as much, or they are forgotten early;
-// those that are gone by then, because their window was over, start again.
+// The window of a record is over when its date reaches the end. End and expiry hold for
+// the offset of the decision: whoever changes the offset rewrites both, see [Redate].
 
 const fixedSize = 16
 
@@ -79,6 +76,17 @@ func (l Limit) windowEnd(date int64) int64 {
 		return l.calendar.end(date)
 	}
 	return date - mod(date, l.period) + l.period
+}
+
+// ValidOffset reports whether calendar windows can be decided at now with an offset.
+func ValidOffset(now, offset int64) bool { return decidable(now, offset) }
+
+// Redate returns the new first bytes and expiry of the live records of an identity when the
+// calendar offset changes at now. They move the usage into the window of the new date.
+// It reports false for records that do not depend on the date.
+func Redate(ident []byte, now, offset int64) (prefix []byte, expiry int64, ok bool) {
+	end, ok := CalendarEnd(ident, now+offset)
+	return appendWord(nil, end), end - offset, ok
 }
 
 func (e *Effect) replaceFixed(end, used, offset, now int64, buf []byte) {

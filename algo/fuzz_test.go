@@ -82,7 +82,7 @@ func FuzzReadIdent(f *testing.F) {
 
 // A target for each decoder of a state: any bytes, any time, any cost. No panic, an
 // answer that can be, and what cannot be read never admits.
-func FuzzGCRAState(f *testing.F)  { fuzzState(f, 8, "1000/10s", "token:1/1ms,burst=1000000000") }
+func FuzzGCRAState(f *testing.F)  { fuzzState(f, 24, "1000/10s", "token:1/1ms,burst=1000000000") }
 func FuzzLeakyState(f *testing.F) { fuzzState(f, 8, "leaky:1000/10s,queue=7", "leaky:1/7000w") }
 func FuzzFixedState(f *testing.F) {
 	fuzzState(f, 16, "fixed:5/10s", "fixed:1000000000/3812w", "fixed:5/day,tz=America/New_York,hour=2", "fixed:5/year,tz=Pacific/Apia")
@@ -99,6 +99,7 @@ func fuzzState(f *testing.F, size int, limits ...string) {
 	f.Add(bytes.Repeat([]byte{255}, 2*size), int64(math.MinInt64), int64(-1), int64(math.MinInt64), byte(2))
 	for i, limit := range limits {
 		_, e := mustParse(f, limit).Decide(nil, now, 0, 1, nil)
+		f.Add(tracked(mustParse(f, limit), now), now+1, int64(0), int64(1), byte(i))
 		f.Add(e.State, now+1, int64(0), int64(2), byte(i))
 		f.Add(e.State, now+1, int64(-3600e9), int64(-1), byte(i))
 		f.Add(append(e.State, e.State...), now+9e9, int64(0), int64(1), byte(i))
@@ -106,12 +107,24 @@ func fuzzState(f *testing.F, size int, limits ...string) {
 	f.Fuzz(func(t *testing.T, state []byte, now, offset, cost int64, which byte) {
 		l := mustParse(t, limits[int(which)%len(limits)])
 		before := bytes.Clone(state)
+		receipt := algo.Receipt{Mark: algo.Mark{Tag: 7, End: int64(which)}, At: now - 1, Until: math.MaxInt64, Interval: l.Interval}
+		if _, _, n := l.Undo(algo.State{Head: state}, &algo.Request{Now: now, Offset: offset, Cost: -2}, receipt, nil); n < 0 || n > 2 {
+			t.Fatalf("%s: a refund of 2 returned %d", l, n)
+		}
+		indexed := l.Algorithm == algo.Log && len(state) >= 16 && state[15] >= 0x80
+		if indexed && len(state) > algo.PlainLogEntries*algo.IndexedLogEntry {
+			l.Decide(state, now, offset, cost, nil) // its inner entries are not validated; it must not panic
+			return
+		}
 		v := checkSane(t, l, state, now, offset, cost)
 		if !bytes.Equal(state, before) {
 			t.Fatal("the state was written to")
 		}
-		wrong := len(state) != size
-		if l.Algorithm == algo.Log {
+		ledger := len(state) >= size+12 && state[size]&^1 == 0xa0
+		wrong := len(state) != size && !ledger && (l.Interval == 0 || len(state) != 8)
+		if indexed {
+			wrong = len(state)%algo.IndexedLogEntry != 8
+		} else if l.Algorithm == algo.Log {
 			wrong = len(state)%size != 0
 		}
 		if len(state) > 0 && wrong && v.Allowed && !(l.Interval > 0 && cost < 0) {

@@ -22,7 +22,8 @@ import (
 // A tat says nothing of the parameters it was made with, so a call may bring
 // others than the call before: the debt stays, its price changes. If they
 // shrank, the debt may exceed tau; then nothing is left, and even a peek is
-// denied until it has run down to tau.
+// denied until it has run down to tau. That is the rule for CL.THROTTLE and leaky;
+// gcra and token carry units over instead (bucket.go).
 //
 // Why nothing wraps. The constructor keeps tau <= 2^62, and a charge is tried
 // only with cost <= Burst, so T*cost <= tau. The sums are written as differences

@@ -1,117 +1,94 @@
 package algo
 
-import "encoding/binary"
+import "sort"
 
 // The exact sliding log: the time and weight of each admitted call of the last
-// period W.
+// period W, oldest first. logstate.go has the two layouts.
 //
-// State: 16 bytes for each, little endian: time in ns of cluster time, weight;
-// oldest first. One that was made at s counts at now if s > now - W, so in any
-// (t-W, t] at most limit units are admitted. With used = the sum of those that count:
+// An entry that was made at s counts at now if s > now - W, so in any (t-W, t] at
+// most limit units are admitted. With used = the sum of those that count:
 //
 //	allowed = used + cost <= limit
 //
 // An admission drops what does not count any more and appends itself; nothing
 // else of the state is written again. A refund takes from the newest.
 
-// LogEntry is the size of an entry of a log's state, in bytes.
-const LogEntry = 16
-
-// logState is the entries that count.
-type logState []byte
-
-func (s logState) len() int           { return len(s) / LogEntry }
-func (s logState) time(i int) int64   { return int64(binary.LittleEndian.Uint64(s[i*LogEntry:])) }
-func (s logState) weight(i int) int64 { return int64(binary.LittleEndian.Uint64(s[i*LogEntry+8:])) }
-
 // log fills in v and e, which are zero.
-func (l Limit) log(v *Verdict, e *Effect, state []byte, now, cost int64, buf []byte) {
+func (l *Limit) log(v *Verdict, e *Effect, state State, q *Request, buf []byte) (m Mark) {
+	now, cost := q.Now, q.Cost
 	v.Limit = l.Burst
 	if !decidable(now, 0) {
 		v.RetryAfter = Never
-		return
+		return m
 	}
-	s := logState(state)
-	gone := 0
-	for ; gone < s.len() && s.time(gone) <= now-l.period; gone++ {
-	}
-	s = s[gone*LogEntry:]
-	used, ok := s.sum()
-	if !ok || len(state)%LogEntry != 0 {
+	s, ok := readLog(state, now-l.period)
+	if !ok {
 		l.unreadable(v, cost)
-		return
+		return m
 	}
-	newest := now - l.period // of an empty log
-	if s.len() > 0 {
-		newest = s.time(s.len() - 1)
-	}
+	used, newest := s.used, s.newest(s.n)
 	switch {
 	case cost < 0:
 		v.Allowed = true
-		back := units(-cost, used)
-		used -= back
-		newest = s.refund(e, back, now-l.period, buf)
-		e.Drop, e.Expiry = gone*LogEntry, newest+l.period
+		used -= units(-cost, used)
+		last, before := s.reach(used)
+		w := s.rewrite(last, buf)
+		if used > before {
+			w = w.add(s.time(last), used-before, s.tag(last))
+		}
+		newest = w.finish(e, l.period)
 	case cost > l.Burst:
 		v.RetryAfter = Never
 	case used > l.Burst-cost:
-		v.RetryAfter = s.wait(now, l.period, used-(l.Burst-cost))
+		i, _ := s.reach(used - (l.Burst - cost) - 1)
+		v.RetryAfter = min(max(s.time(i), s.since+1), newest) + l.period - now
 	case cost == 0:
 		v.Allowed = true
 	default:
 		v.Allowed = true
 		used += cost
-		newest = max(now, newest) // it cannot be later: time does not go back
-		e.Op, e.Drop, e.Expiry = Splice, gone*LogEntry, newest+l.period
-		e.State = appendLogEntry(buf[:0], newest, cost)
+		w := s.rewrite(s.n, buf)
+		if s.wantsIndex(q) != s.indexed {
+			w = s.convert(buf)
+		}
+		if w.indexed {
+			m.Tag = q.Tag
+		}
+		newest = w.add(max(now, newest), cost, q.Tag).finish(e, l.period)
 	}
 	v.Remaining = max(0, l.Burst-used)
 	v.ResetAfter = newest + l.period - now
+	return m
 }
 
-// sum adds up the weights; false: this is not what charges make. A decision reads all
-// that counts, 1 to 2 ns an entry (BenchmarkLog), so this loop compares as little as it can.
-func (s logState) sum() (used int64, ok bool) {
-	before := int64(-maxSpan)
-	for ; len(s) >= LogEntry; s = s[LogEntry:] {
-		at, w := s.time(0), s.weight(0)
-		if used += w; at < before || w < 1 || w > maxUnits || used > 2*maxUnits {
-			return 0, false
+// undoLog takes units off the entry of a charge and writes the later entries again. An
+// untracked charge is matched by its time alone. If it returns 0, v and e are untouched.
+func (l *Limit) undoLog(v *Verdict, e *Effect, state State, q *Request, r Receipt, buf []byte) (refunded int64) {
+	s, ok := readLog(state, q.Now-l.period)
+	if !ok {
+		return 0
+	}
+	i := s.first + sort.Search(s.n-s.first, func(i int) bool { return s.time(s.first+i) >= r.At })
+	for i < s.n && s.time(i) == r.At && s.tag(i) != r.Tag {
+		i++
+	}
+	if i == s.n || s.time(i) != r.At {
+		return 0
+	}
+	w := s.rewrite(i, buf)
+	for ; i < s.n; i++ {
+		weight := s.weight(i)
+		if s.time(i) == r.At && s.tag(i) == r.Tag {
+			back := max(0, min(weight, -q.Cost-refunded, s.used-refunded))
+			weight, refunded = weight-back, refunded+back
 		}
-		before = at
+		if weight > 0 {
+			w = w.add(s.time(i), weight, s.tag(i))
+		}
 	}
-	return used, before <= maxSpan // the newest is the largest
-}
-
-// wait is the time until over units, or more, count no longer.
-func (s logState) wait(now, period, over int64) int64 {
-	i := 0
-	for ; i < s.len()-1 && over > s.weight(i); i++ {
-		over -= s.weight(i)
+	if refunded > 0 {
+		w.finish(e, l.period)
+		*v = Verdict{Allowed: true, Limit: l.Burst, Remaining: max(0, l.Burst-s.used+refunded), ResetAfter: e.Expiry - q.Now}
 	}
-	return s.time(i) + period - now
-}
-
-// refund takes back units off the newest entries, and returns the time of the
-// newest that is left, or of none.
-func (s logState) refund(e *Effect, back, none int64, buf []byte) (newest int64) {
-	e.Op, e.State = Splice, buf[:0]
-	n := s.len()
-	for ; n > 0 && back >= s.weight(n-1); n-- {
-		back -= s.weight(n - 1)
-		e.Cut += LogEntry
-	}
-	if n == 0 {
-		return none
-	}
-	if back > 0 {
-		e.Cut += LogEntry
-		e.State = appendLogEntry(buf[:0], s.time(n-1), s.weight(n-1)-back)
-	}
-	return s.time(n - 1)
-}
-
-func appendLogEntry(dst []byte, time, weight int64) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(time))
-	return binary.LittleEndian.AppendUint64(dst, uint64(weight))
+	return refunded
 }

@@ -74,6 +74,7 @@ func checkSequence(t *rapid.T, algorithm string, cost func(t *rapid.T, capacity 
 		now     = rapid.Int64Range(0, 41e17).Draw(t, "start")
 		offset  = rapid.SampledFrom([]int64{0, 1, -1, 3600e9, -86400e9}).Draw(t, "offset")
 		said    algo.Verdict
+		charged = map[shape]int64{}
 		ns      = make([]numbers, len(shapes))
 	)
 	for i, s := range shapes {
@@ -101,11 +102,16 @@ func checkSequence(t *rapid.T, algorithm string, cost func(t *rapid.T, capacity 
 		v, e := l.Decide(state, now, offset, cost, nil)
 		want := oracles[s](ns[i], now, now+offset, cost)
 		checkModel(t, l, v, want, s.capacity(ns[i]))
-		checkRecord(t, l, state, v, e, now, cost)
+		if v.Allowed && cost > 0 {
+			charged[s] = l.Interval
+		}
+		// A bucket's record is kept until it is full at the rate of its last charge.
+		faster := (l.Algorithm == algo.GCRA || l.Algorithm == algo.Token) && l.Interval < charged[s]
+		checkRecord(t, l, state, v, e, now, cost, faster)
 		if r.apply(e); e.Op != algo.None {
 			r.drop(now)
 		}
-		checkMoments(t, l, r, v, now, offset, cost)
+		checkMoments(t, l, r, v, now, offset, cost, faster)
 		said = v
 	}
 }
@@ -155,7 +161,7 @@ func checkModel(t *rapid.T, l algo.Limit, v algo.Verdict, want model.Answer, cap
 }
 
 // checkRecord checks what a decision does to the record.
-func checkRecord(t *rapid.T, l algo.Limit, state []byte, v algo.Verdict, e algo.Effect, now, cost int64) {
+func checkRecord(t *rapid.T, l algo.Limit, state []byte, v algo.Verdict, e algo.Effect, now, cost int64, faster bool) {
 	t.Helper()
 	if !v.Allowed || cost == 0 {
 		if e.Op != algo.None {
@@ -163,13 +169,13 @@ func checkRecord(t *rapid.T, l algo.Limit, state []byte, v algo.Verdict, e algo.
 		}
 		return
 	}
-	if e.Expiry != now+v.ResetAfter {
+	if e.Expiry < now+v.ResetAfter || e.Expiry > now+v.ResetAfter && !faster {
 		t.Fatalf("%s: the record lives %d ns, but means nothing after %d", l, e.Expiry-now, v.ResetAfter)
 	}
-	size := map[algo.Algorithm]int{algo.GCRA: 8, algo.Token: 8, algo.Leaky: 8, algo.Fixed: 16, algo.Sliding: 24}[l.Algorithm]
+	size := map[algo.Algorithm]int{algo.GCRA: 24, algo.Token: 24, algo.Leaky: 8, algo.Fixed: 16, algo.Sliding: 24}[l.Algorithm]
 	switch {
 	case l.Algorithm != algo.Log:
-		if e.Op != algo.Replace || len(e.State) != size || e.Drop != 0 || e.Cut != 0 {
+		if e.Op != algo.Replace || len(e.State) != size && e.Expiry > now || e.Drop != 0 || e.Cut != 0 {
 			t.Fatalf("%s: effect %+v", l, e)
 		}
 	case e.Op != algo.Splice || e.Drop%algo.LogEntry != 0 || e.Cut%algo.LogEntry != 0 || e.Drop+e.Cut > len(state):
@@ -182,7 +188,7 @@ func checkRecord(t *rapid.T, l algo.Limit, state []byte, v algo.Verdict, e algo.
 }
 
 // checkMoments looks at the times that were said, and a ns before.
-func checkMoments(t *rapid.T, l algo.Limit, r *record, v algo.Verdict, now, offset, cost int64) {
+func checkMoments(t *rapid.T, l algo.Limit, r *record, v algo.Verdict, now, offset, cost int64, faster bool) {
 	t.Helper()
 	after := func(wait, cost int64) algo.Verdict {
 		w, _ := l.Decide(r.at(now+wait), now+wait, offset, cost, nil)
@@ -204,7 +210,7 @@ func checkMoments(t *rapid.T, l algo.Limit, r *record, v algo.Verdict, now, offs
 	for _, cost := range []int64{0, 1, l.Burst, -1} {
 		there, _ := l.Decide(r.state, end, offset, cost, nil)
 		gone, _ := l.Decide(nil, end, offset, cost, nil)
-		if there != gone || r.at(end) != nil {
+		if there != gone || r.at(end) != nil && !faster {
 			t.Fatalf("%s: the record still means something after %d ns: %+v", l, v.ResetAfter, there)
 		}
 	}

@@ -132,7 +132,7 @@ func (s shape) oracle() oracle {
 	big := big.NewInt
 	switch s.algorithm {
 	case "gcra", "token":
-		var m model.Bucket
+		var m model.PlanBucket
 		return func(n numbers, now, _, cost int64) model.Answer {
 			return m.Take(big(now), big(s.interval(n)), big(s.capacity(n)), big(cost))
 		}

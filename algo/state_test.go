@@ -108,7 +108,7 @@ func TestCountersDenyAtTimesThatCannotBe(t *testing.T) {
 			dated       bool // the offset matters to calendars alone
 		}{
 			{last, 0, false}, {math.MaxInt64, 0, false}, {-most - 1, 0, false}, {math.MinInt64, 0, false},
-			{last - 1, 1, true}, {-most, -1, true}, {1e18, most + 1, true}, {1e18, -most - 1, true},
+			{last - 1, 1, true}, {-most, -1, true}, {1e18, 2*most + 1, true}, {2e18, -2*most - 1, true},
 			{1e18, math.MaxInt64, true}, {1e18, math.MinInt64, true}, {-most, math.MinInt64, true}, {last - 1, math.MaxInt64, true},
 		} {
 			for _, cost := range []int64{0, 1, -1} {

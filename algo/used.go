@@ -12,10 +12,16 @@ func (l *Limit) Dated() bool { return l.expr != nil && l.calendar != nil }
 // gcra, token, leaky and CL.THROTTLE, else units (of sliding those of both windows as
 // they count now, rounded up). It is 0 for a state or identity that cannot be read.
 func Used(ident, state []byte, now, offset int64) int64 {
+	return Usage(ident, State{Head: state}, now, offset)
+}
+
+// Usage is [Used] for a state that may be in two parts.
+func Usage(ident []byte, s State, now, offset int64) int64 {
 	id, err := ReadIdent(ident)
 	if err != nil {
 		return 0
 	}
+	state := new(ledgers).split(id.Algorithm, s.Head)
 	switch id.Algorithm {
 	case Fixed:
 		if id.period > 0 {
@@ -37,16 +43,28 @@ func Used(ident, state []byte, now, offset int64) int64 {
 		}
 		return s.cur + int64(weighed)
 	case Log:
-		used, s := int64(0), logState(state)
-		for i := range s.len() {
-			if s.time(i) > now-id.period {
-				used += s.weight(i)
-			}
+		if log, ok := readLog(s, now-id.period); ok {
+			return log.used
 		}
-		return used
-	}
-	if len(state) != tatSize {
 		return 0
 	}
-	return max(0, int64(binary.LittleEndian.Uint64(state))-now)
+	if len(state) != tatSize && len(state) != id.Algorithm.coreSize() {
+		return 0
+	}
+	return max(0, word(state, 0)-now)
+}
+
+// Refundable is the most units that a refund without a receipt can return from a state.
+func (l *Limit) Refundable(s State, now, offset int64) int64 {
+	core, interval := new(ledgers).split(l.Algorithm, s.Head), l.Interval
+	switch l.Algorithm {
+	case Sliding:
+		counts, _ := readSliding(core, now, l.period)
+		return counts.cur + counts.prev
+	case GCRA, Token:
+		if b, ok := readBucket(core); ok {
+			interval = b.interval
+		}
+	}
+	return ceilDiv(Usage(l.Ident(), s, now, offset), max(1, interval))
 }

@@ -123,7 +123,7 @@ func TestAccessors(t *testing.T) {
 		expr                string
 		limit, period, size int64
 	}{
-		{"100/1m,burst=7", 100, 60e9, 8},
+		{"100/1m,burst=7", 100, 60e9, 24},
 		{"leaky:10/1s", 10, 1e9, 8},
 		{"fixed:10/month", 10, 0, 16},
 		{"sliding:10/1s", 10, 1e9, 24},

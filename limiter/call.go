@@ -1,6 +1,9 @@
 package limiter
 
-import "limitd/algo"
+import (
+	"limitd/algo"
+	"limitd/internal/txn"
+)
 
 // Op is what a call asks.
 type Op uint8
@@ -9,12 +12,16 @@ const (
 	Take     Op = iota // decide Limit with Cost on Key (0: a peek; negative: a refund)
 	Reset              // remove all records of Key and More; N = keys that held state
 	Exists             // N = how many of Key and More hold state
-	Type               // N = 1 if Key holds state, else 0
+	Type               // N = the type of Key, see TypeName; 0 if it holds no state
 	TTL                // N = ns until Key means nothing, NoKey if it holds no state
 	Flush              // remove all records of NS
 	FlushAll           // remove all records
 	TakeAll            // decide all Parts: all are charged, or none is
 	List               // Parts = the records of Key
+	Exec               // run Body.Calls in order, in one round and one entry
+	Command            // run the command in Body.Args; the answer is Body.Reply
+
+	opCount
 )
 
 // MaxParts is the most limits of one TakeAll.
@@ -29,17 +36,20 @@ const Namespaces = 16
 // Call is one request and its answer. Key, More and Limit must stay valid until
 // Do returns.
 type Call struct {
-	Op     Op
-	NS     uint8
-	Key    []byte
-	More   [][]byte // further keys of Reset and Exists
-	Limit  algo.Limit
-	Cost   int64
-	Peek   bool   // Take, TakeAll: say whether Cost would pass, and charge nothing
-	Parts  []Part // of TakeAll, at most MaxParts of different records; the answer of List
-	Traced bool   // Take, TakeAll: Origin is asked for
-	ID     []byte // Take, TakeAll: what is charged under it is charged once, see id.go; empty: none
-	Tag    uint64 // by which traces name the call; 0: none
+	Op          Op
+	NS          uint8
+	CountRefund bool // Take with a negative Cost: N = the units that were refunded
+	Key         []byte
+	More        [][]byte // further keys of Reset and Exists
+	Limit       algo.Limit
+	Cost        int64
+	Peek        bool   // Take, TakeAll: say whether Cost would pass, and charge nothing
+	Parts       []Part // of TakeAll, at most MaxParts of different records; the answer of List
+	Traced      bool   // Take, TakeAll: Origin is asked for
+	ID          []byte // Take, TakeAll: what is charged under it is charged once, see id.go; empty: none
+	Tag         uint64 // by which traces name the call; 0: none
+	Owner       Owner  // of ID
+	Body        *Body  // of Exec and Command
 
 	Status   Status       // OK, or why there is no answer
 	Verdict  algo.Verdict // of Take; of TakeAll Allowed, and the longest RetryAfter
@@ -51,6 +61,34 @@ type Call struct {
 	hash    uint64 // of Key, by the table that the task names
 	idHash  uint64 // of ID
 	changes bool   // its answer depends on an entry of its own being committed
+
+	undecodable bool   // another node forwarded it, and this one does not understand it
+	paid        uint32 // for traces: the parts that a retry did not charge again
+}
+
+// Body holds the arguments and results of the operations that have no fields in [Call].
+type Body struct {
+	Calls []Call   // Exec: each gets its own status and answer; none is an Exec
+	Args  [][]byte // Command: its name, then its arguments
+	Reply Reply    // Command
+}
+
+func (c *Call) key() txn.Key { return txn.Key{Hash: c.hash, NS: c.NS, Name: c.Key} }
+
+func (c *Call) idKey() txn.Key { return txn.Key{Hash: c.idHash, NS: c.NS + idSpace, Name: c.ID} }
+
+// MayHaveChanged reports whether an answered call changed state or is in doubt, so that
+// sending it again could apply it twice.
+func (c *Call) MayHaveChanged() bool {
+	switch {
+	case c.Status != OK:
+		return c.Status == InDoubt
+	case c.Op == Exec:
+		return c.anySub((*Call).MayHaveChanged)
+	case (c.Op == Take || c.Op == TakeAll) && !c.Verdict.Allowed:
+		return false
+	}
+	return !c.ReadOnly()
 }
 
 // Part is one limit of a TakeAll and its answer, or one record of a List.
@@ -66,17 +104,7 @@ type Part struct {
 	hash uint64
 }
 
-// frees says that the call can give capacity back, so that a denial decided
-// before it may no longer hold.
-func (c *Call) frees() bool {
-	switch c.Op {
-	case Take:
-		return c.Cost < 0
-	case Reset, Flush, FlushAll:
-		return true
-	}
-	return false
-}
+func (p *Part) key(ns uint8) txn.Key { return txn.Key{Hash: p.hash, NS: ns, Name: p.Key} }
 
 // size is what the call costs in the queue, in bytes.
 func (c *Call) size() int64 {
@@ -90,15 +118,15 @@ func (c *Call) size() int64 {
 	for i := range c.Parts {
 		n += int64(len(c.Parts[i].Key)) + 128
 	}
-	return n
-}
-
-// keys calls fn for each key of the call, in order.
-func (c *Call) keys(fn func(key []byte)) {
-	fn(c.Key)
-	for _, k := range c.More {
-		fn(k)
+	if c.Body != nil {
+		for i := range c.Body.Calls {
+			n += c.Body.Calls[i].size()
+		}
+		for _, arg := range c.Body.Args {
+			n += int64(len(arg)) + 24
+		}
 	}
+	return n
 }
 
 // Chunk is what one read of a connection yields: calls that are decided in order
@@ -109,7 +137,7 @@ type Chunk struct {
 
 	task  *task  // kept from one Do to the next, for its channel
 	frame []byte // memory of the request to the leader
-	next  [stateRoom]byte
+	local *round // for local answers
 }
 
 // partsKept is how many parts' memory a chunk keeps.

@@ -36,7 +36,7 @@ const testStart = int64(1_700_000_000_000_000_000)
 func newFake() *fakeCluster {
 	c := &fakeCluster{f: fsm.New(nil)}
 	c.leading.Store(true)
-	c.version.Store(fsm.VersionCut)
+	c.version.Store(fsm.VersionTxn)
 	c.touch.Store(true)
 	c.clock.Store(testStart)
 	c.forward = func([]byte, time.Duration) ([]byte, fsm.Outcome) { return nil, fsm.Refused }
@@ -69,6 +69,7 @@ func (c *fakeCluster) Commit(entry []byte) (uint64, fsm.Outcome) {
 	return apply(), fsm.Applied
 }
 
+func (c *fakeCluster) EntryVersion() uint8              { return uint8(c.version.Load()) }
 func (c *fakeCluster) Abort()                           { c.turn.Unlock() }
 func (c *fakeCluster) Leading() bool                    { return c.leading.Load() }
 func (c *fakeCluster) Touch() (int64, bool)             { return c.clock.Load(), c.touch.Load() }

@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -110,7 +111,7 @@ func (s *sequential) do(c Call) Call {
 				c.Parts = append(c.Parts, Part{Ident: []byte(k.ident), N: algo.Used([]byte(k.ident), r.state, s.now, 0), Verdict: algo.Verdict{ResetAfter: r.expiry - s.now}})
 			}
 		}
-		c.sortParts()
+		slices.SortFunc(c.Parts, func(a, b Part) int { return bytes.Compare(a.Ident, b.Ident) })
 	case Reset, Exists, Type, TTL:
 		longest := int64(0)
 		c.keys(func(k []byte) {
@@ -123,7 +124,7 @@ func (s *sequential) do(c Call) Call {
 			}
 		})
 		if c.Op == TTL {
-			c.N = ttl(longest)
+			c.N = cmp.Or(longest, NoKey)
 		}
 	case Flush, FlushAll:
 		maps.DeleteFunc(s.records, func(n recordName, _ recordState) bool { return c.Op == FlushAll || n.ns == c.NS })

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"reflect"
+	"slices"
 	"testing"
 
 	"limitd/algo"
@@ -40,7 +41,7 @@ func expr(t testing.TB, text string) algo.Limit {
 
 func TestRequestBytes(t *testing.T) {
 	calls := frameCalls(t)
-	b := appendRequest(nil, calls)
+	b := appendRequest(nil, frameV1, calls)
 	const want = "010c" +
 		"000307757365723a34320180c0a791a9ba0220" + "02" +
 		"0000000180a8d6b90702" + "01" +
@@ -76,7 +77,7 @@ func TestReplyRoundTrip(t *testing.T) {
 	calls[11].Origin = &Origin{Index: 1, Base: 2, Term: 3, Round: 4, Seq: 5, Node: "n1"}
 	calls[2].N, calls[3].Status, calls[5].N = 2, InDoubt, NoKey
 	for n := range len(calls) + 1 {
-		b := appendReply(nil, 77, calls[:n])
+		b := appendReply(nil, frameV1, 77, calls[:n])
 		got := frameCalls(t)
 		answered, index, err := readReply(got, b)
 		if err != nil || answered != n || index != 77 || !reflect.DeepEqual(got[:n], calls[:n]) {
@@ -91,14 +92,14 @@ func TestReplyRoundTrip(t *testing.T) {
 }
 
 func TestAHostileRequestIsRefused(t *testing.T) {
-	good := appendRequest(nil, frameCalls(t))
+	good := appendRequest(nil, frameV1, frameCalls(t))
 	for i := range good { // truncated anywhere
 		if _, err := readRequest(nil, good[:i], &Limits{}); err == nil {
 			t.Errorf("the first %d bytes are taken", i)
 		}
 	}
 	for name, b := range map[string][]byte{
-		"other version":     append([]byte{2}, good[1:]...),
+		"other version":     append([]byte{3}, good[1:]...),
 		"trailing bytes":    append(bytes.Clone(good), 0),
 		"count beyond":      {1, 0xff, 0xff, 0xff, 0xff, 0x0f},
 		"unknown op":        {1, 1, 9, 0, 0},
@@ -115,20 +116,22 @@ func TestAHostileRequestIsRefused(t *testing.T) {
 		"too many parts":    append([]byte{1, 1, 7, 0, 0, 0, 33}, bytes.Repeat([]byte("\x00\x041/1s\x02"), 33)...),
 		"the same part":     append([]byte{1, 1, 7, 0, 0, 0, 2}, bytes.Repeat([]byte("\x00\x041/1s\x02"), 2)...),
 	} {
-		if _, err := readRequest(nil, b, &Limits{}); err == nil {
+		if calls, err := readRequest(nil, b, &Limits{}); err == nil && !calls[0].undecodable {
 			t.Errorf("%s: taken", name)
 		}
 	}
 }
 
 func FuzzReadRequest(f *testing.F) {
-	f.Add(appendRequest(nil, frameCalls(f)))
+	f.Add(appendRequest(nil, frameV1, frameCalls(f)))
+	f.Add(appendRequest(nil, frameV2, append(frameCalls(f), callsV2(f)...)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		calls, err := readRequest(nil, b, &Limits{})
 		if err != nil {
 			return
 		}
-		again, err := readRequest(nil, appendRequest([]byte{}, calls), &Limits{})
+		calls = append([]Call(nil), slices.DeleteFunc(calls, func(c Call) bool { return c.undecodable })...)
+		again, err := readRequest(nil, appendRequest([]byte{}, b[0], calls), &Limits{})
 		if err != nil || !reflect.DeepEqual(again, calls) {
 			t.Fatalf("%v: %+v became %+v", err, calls, again)
 		}
@@ -136,15 +139,16 @@ func FuzzReadRequest(f *testing.F) {
 }
 
 func FuzzReadReply(f *testing.F) {
-	f.Add(appendReply(nil, 1, frameCalls(f)))
+	f.Add(appendReply(nil, frameV1, 1, frameCalls(f)))
+	f.Add(appendReply(nil, frameV2, 1, append(frameCalls(f), callsV2(f)...)))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		calls := frameCalls(t)
+		calls := append(frameCalls(t), callsV2(t)...)
 		n, index, err := readReply(calls, b)
 		if err != nil {
 			return
 		}
-		got := frameCalls(t)
-		if m, i, err := readReply(got, appendReply([]byte{}, index, calls[:n])); err != nil || m != n || i != index || !reflect.DeepEqual(got[:n], calls[:n]) {
+		got := append(frameCalls(t), callsV2(t)...)
+		if m, i, err := readReply(got, appendReply([]byte{}, frameV2, index, calls[:n])); err != nil || m != n || i != index || !reflect.DeepEqual(got[:n], calls[:n]) {
 			t.Fatalf("%v", err)
 		}
 	})

@@ -1,20 +1,26 @@
 package limiter
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"slices"
 
 	"limitd/algo"
+	"limitd/fsm"
+	"limitd/internal/txn"
 	"limitd/mutant"
 )
 
-// A call may carry a token, its ID. What was charged under it is remembered in the
-// entry that charges it, for IDTTL of cluster time: the same call under the ID gets
-// the same answer, and is not charged again. So a caller may repeat what was in doubt.
-// What was denied is not remembered: it is decided afresh.
+// A call may carry an idempotency key, its ID. What was charged under it is stored in the
+// entry that charges it, for IDTTL of cluster time: the same call with the same ID gets the
+// same answer and is not charged again. A call that was denied or fully refunded is decided
+// afresh.
 //
-// A remembered charge is a record like others, in a namespace of its own beside that of
-// its keys, with the token as its key. FORMAT.md describes its state.
+// The stored charge is a record whose key is the ID and whose subkey is its owner, in a
+// namespace beside that of the call. One owner's ID does not affect another's calls on
+// other keys. Any caller who names the charged key can retry or refund the charge; the
+// front end has checked that they may use that key.
 
 // MaxID is the longest token, in bytes.
 const MaxID = 128
@@ -22,187 +28,163 @@ const MaxID = 128
 // idSpace is added to a call's namespace for what is remembered of it.
 const idSpace = Namespaces
 
-// idIdent is the identity of such a record.
-var idIdent = []byte{255}
+// Owner identifies the user whose ID space and quota a call uses. Zero is the default user.
+type Owner uint64
 
-const chargeVersion = 1
-
-// charge is a call that was charged under an ID.
-type charge struct {
-	digest [16]byte // of the call
-	at     int64    // cluster time of the decision
-	parts  []charged
+// OwnerOf returns the owner for a user's name.
+func OwnerOf(user string) Owner {
+	if user == "default" {
+		return 0
+	}
+	sum := sha256.Sum256([]byte(user))
+	return Owner(binary.LittleEndian.Uint64(sum[:]) | 1)
 }
 
-// charged is what one limit was charged.
-type charged struct {
-	place    uint64 // of the record: a digest of key and identity
-	cost     int64
-	until    int64 // cluster time at which the charge counts no more
-	refunded bool
-	verdict  algo.Verdict
+// ident is the subkey of the owner's charges.
+func (o Owner) ident() []byte {
+	ident := append(make([]byte, 0, 9), fsm.CountedIdent)
+	if o == 0 {
+		return ident
+	}
+	return binary.LittleEndian.AppendUint64(ident, uint64(o))
 }
 
-// digestOf tells calls apart: the command, its keys, limits and costs.
-func digestOf(c *Call) (d [16]byte) {
-	b := make([]byte, 0, 256)
-	b = append(b, byte(c.Op))
-	if c.Op == Take {
-		b = appendBytes(b, c.Key)
-		b = appendString(b, c.Limit.String())
-		b = binary.AppendVarint(b, c.Cost)
+// owner is the owner of the call's ID. Older members know only the default one.
+func (r *round) owner(c *Call) Owner {
+	if r.legacy() {
+		return 0
 	}
-	for i := range c.Parts {
-		p := &c.Parts[i]
-		b = appendBytes(b, p.Key)
-		b = appendString(b, p.Limit.String())
-		b = binary.AppendVarint(b, p.Cost)
-	}
-	sum := sha256.Sum256(b)
-	copy(d[:], sum[:])
-	return d
+	return c.Owner
 }
 
-// placeOf names a record in 64 bits.
-func placeOf(key, ident []byte) uint64 {
-	sum := sha256.Sum256(appendBytes(appendBytes(make([]byte, 0, 128), key), ident))
-	return binary.LittleEndian.Uint64(sum[:])
-}
-
-// repeats answers a call whose ID is known, and says so.
-func (r *round) repeats(c *Call) bool {
-	f := r.find(c.idHash, c.NS+idSpace, c.ID, idIdent)
-	if f.state == nil {
-		return false
-	}
-	ch, ok := readCharge(f.state)
-	if !ok || ch.digest != digestOf(c) || len(ch.parts) != max(1, len(c.Parts)) {
-		c.Status = IDTaken
-		return true
-	}
-	c.At, c.Repeated = ch.at, true
-	c.changes = f.rec != nil // while the round may yet fail, so may what it remembers
-	if c.Op == Take {
-		c.Verdict = ch.parts[0].verdict
-		return true
-	}
-	for i := range c.Parts {
-		c.Parts[i].Verdict = ch.parts[i].verdict
-	}
-	c.conclude()
-	return true
-}
-
-// remember keeps what the call was charged under its ID. until are the times at which
-// the parts' charges count no more.
-func (r *round) remember(c *Call, until []int64) {
-	ch := charge{digest: digestOf(c), at: r.now}
-	if c.Op == Take {
-		ch.parts = []charged{{placeOf(c.Key, c.Limit.Ident()), c.Cost, until[0], false, c.Verdict}}
-	}
-	for i := range c.Parts {
-		p := &c.Parts[i]
-		ch.parts = append(ch.parts, charged{placeOf(p.Key, p.Limit.Ident()), p.Cost, until[i], false, p.Verdict})
-	}
-	f := r.find(c.idHash, c.NS+idSpace, c.ID, idIdent)
-	if mutant.On("id-not-kept") {
-		return
-	}
-	r.keep(c.idHash, c.NS+idSpace, c.ID, idIdent, f, algo.Effect{
-		Op: algo.Replace, State: appendCharge(nil, &ch), Expiry: r.now + int64(r.l.cfg.IDTTL),
+// charges returns what is stored under the call's ID: the caller's own charge first, then
+// those of other owners, newest first.
+func (r *round) charges(c *Call) (all []charge) {
+	r.tx.Range(c.idKey(), func(ident []byte, v txn.Value) {
+		ch, ok := readCharge(v.Head)
+		if !ok {
+			ch = charge{parts: []charged{{cost: 1}}} // matches no call, so the ID counts as used
+		}
+		if ch.expiry = v.Expiry; len(ident) == 9 {
+			ch.owner = Owner(binary.LittleEndian.Uint64(ident[1:]))
+		}
+		all = append(all, ch)
 	})
-	r.ids++
+	own := r.owner(c)
+	slices.SortFunc(all, func(a, b charge) int {
+		return cmp.Or(cmp.Compare(oneIf(a.owner != own), oneIf(b.owner != own)), cmp.Compare(b.at, a.at), cmp.Compare(a.owner, b.owner))
+	})
+	return all
 }
 
-// refundID gives back, once, what the call of the ID was charged, at most -Cost.
+// chargeFor returns the charge to fill in for a call with an ID. If the ID settles the
+// call, it sets c.Repeated and the verdicts, or c.Status, and returns nil.
+func (r *round) chargeFor(c *Call, parts []Part) *charge {
+	fresh := &charge{digest: digestOf(c), owner: r.owner(c), parts: make([]charged, len(parts))}
+	for i := range parts {
+		fresh.parts[i].place = placeOf(parts[i].Key, parts[i].Limit.Ident())
+	}
+	all, taken := r.charges(c), false
+	for i := range all {
+		ch := &all[i]
+		switch same := ch.digest == fresh.digest && len(ch.parts) == len(parts); {
+		case ch.cancelled():
+			if ch.owner == fresh.owner {
+				fresh.expiry = ch.expiry
+			}
+		case same && ch.intact():
+			c.At, c.Repeated = ch.at, true
+			c.changes = r.tx.Changed(c.idKey(), ch.owner.ident()) // then the round may yet fail
+			for i := range parts {
+				parts[i].Verdict = ch.parts[i].verdict
+			}
+			return nil
+		case same:
+			for i := range parts {
+				c.paid |= uint32(oneIf(ch.paid(i))) << i
+			}
+			return ch
+		default:
+			elsewhere := slices.ContainsFunc(fresh.parts, func(p charged) bool { return ch.part(p.place) == nil })
+			taken = taken || ch.owner == fresh.owner || !elsewhere
+		}
+	}
+	if taken {
+		c.Status = IDTaken
+		return nil
+	}
+	return fresh
+}
+
+// newTag returns a tag that no other charge has, in any round of any leader.
+func (r *round) newTag() uint64 {
+	r.tags++
+	return max(1, (uint64(r.now)+r.turn.Base*0x9e3779b97f4a7c15+r.tags*0xc2b2ae3d27d4eb4f)&(1<<63-1))
+}
+
+// remember stores a call's charge under its ID, in place of any cancelled run of the call.
+func (r *round) remember(c *Call, ch *charge) Status {
+	if mutant.On("id-not-kept") {
+		return OK
+	}
+	if ch.expiry == 0 {
+		if r.tab.Count(ch.owner.ident())+r.ids[ch.owner] >= r.l.cfg.MaxIDs {
+			return IDsFull
+		}
+		r.ids[ch.owner]++
+		r.added += int64(len(c.ID)) + 16
+	}
+	for _, old := range r.charges(c) {
+		if old.digest == ch.digest && old.owner != ch.owner {
+			if err := r.tx.Delete(c.idKey(), old.owner.ident()); err != nil {
+				return statusOf(err)
+			}
+		}
+	}
+	ch.at, ch.expiry = r.now, r.now+int64(r.l.cfg.IDTTL)
+	return r.putCharge(c, ch)
+}
+
+func (r *round) putCharge(c *Call, ch *charge) Status {
+	return statusOf(r.tx.Put(c.idKey(), ch.owner.ident(), appendCharge(r.next[:0], ch, r.legacy()), ch.expiry))
+}
+
+// refundID refunds up to -Cost units of what the ID's call was charged for one limit.
+// Only the first refund has an effect, so a refund is safe to repeat.
 func (r *round) refundID(c *Call) {
-	c.At = r.now
-	f := r.find(c.idHash, c.NS+idSpace, c.ID, idIdent)
-	ch, ok := readCharge(f.state)
-	if f.state == nil || !ok {
+	all, place := r.charges(c), placeOf(c.Key, c.Limit.Ident())
+	i := slices.IndexFunc(all, func(ch charge) bool { return ch.part(place) != nil })
+	if i < 0 {
 		c.Status = IDUnknown
 		return
 	}
-	var part *charged
-	for i, place := 0, placeOf(c.Key, c.Limit.Ident()); i < len(ch.parts); i++ {
-		if ch.parts[i].place == place {
-			part = &ch.parts[i]
+	part := all[i].part(place)
+	q := algo.Request{Now: r.now, Offset: r.offset, Cost: max(c.Cost, -part.cost)}
+	if c.Repeated = part.refunded; c.Repeated {
+		q.Cost = 0
+	}
+	if q.Cost < 0 && part.receipt.Interval == 0 {
+		part.receipt.Interval = part.intervalOf(&c.Limit)
+	}
+	var e algo.Effect
+	var size int
+	var returned int64
+	r.view(c.key(), &c.Limit, func(s algo.State) {
+		size = s.Len()
+		c.Verdict, e, returned = c.Limit.Undo(s, &q, part.receipt, r.next)
+	})
+	if q.Cost < 0 {
+		if !mutant.On("refund-id-twice") {
+			part.refunded, part.cost, part.returned = true, part.cost+q.Cost, returned
 		}
+		r.atomically(c, func() {
+			if c.Status = r.store(c.key(), c.Limit.Ident(), &e, size); c.Status == OK {
+				c.Status = r.putCharge(c, &all[i])
+			}
+		})
 	}
-	if part == nil {
-		c.Status = IDUnknown
-		return
+	if c.CountRefund {
+		c.N = part.returned
 	}
-	units := part.cost
-	if n := -c.Cost; n > 0 {
-		units = min(units, n)
-	}
-	rec := r.find(c.hash, c.NS, c.Key, c.Limit.Ident())
-	r.must, c.changes = true, true // the answer is an agreed one
-	if part.refunded || part.until <= r.now || units < 1 {
-		c.Verdict, _ = r.run(&c.Limit, rec.state, 0)
-		c.Verdict.Allowed, c.Verdict.RetryAfter, c.Verdict.Delay = true, 0, 0
-		c.Repeated = part.refunded
-		return
-	}
-	v, e := c.Limit.Refund(rec.state, r.now, r.offset, units, ch.at, r.next[:0])
-	if c.Status = r.refuse(c, &rec, &e, false); c.Status != OK {
-		return
-	}
-	if e.Op != algo.None {
-		r.keep(c.hash, c.NS, c.Key, c.Limit.Ident(), rec, e)
-	}
-	part.refunded = !mutant.On("refund-id-twice")
-	f = r.find(c.idHash, c.NS+idSpace, c.ID, idIdent)
-	expiry := f.expiry
-	r.keep(c.idHash, c.NS+idSpace, c.ID, idIdent, f, algo.Effect{Op: algo.Replace, State: appendCharge(nil, &ch), Expiry: expiry})
-	c.Verdict = v
-}
-
-func appendCharge(dst []byte, ch *charge) []byte {
-	dst = append(dst, chargeVersion)
-	dst = append(dst, ch.digest[:]...)
-	dst = binary.AppendVarint(dst, ch.at)
-	dst = append(dst, byte(len(ch.parts)))
-	for i := range ch.parts {
-		p := &ch.parts[i]
-		dst = binary.LittleEndian.AppendUint64(dst, p.place)
-		dst = binary.AppendVarint(dst, p.cost)
-		dst = binary.AppendVarint(dst, p.until)
-		dst = append(dst, oneIf(p.refunded))
-		dst = binary.AppendVarint(dst, p.verdict.Limit)
-		dst = binary.AppendVarint(dst, p.verdict.Remaining)
-		dst = binary.AppendVarint(dst, p.verdict.ResetAfter)
-		dst = binary.AppendVarint(dst, p.verdict.Delay)
-	}
-	return dst
-}
-
-// readCharge reads what appendCharge wrote; false: it did not.
-func readCharge(b []byte) (ch charge, ok bool) {
-	r := frameReader{b: b}
-	if r.byte() != chargeVersion || len(r.b) < len(ch.digest) {
-		return ch, false
-	}
-	r.b = r.b[copy(ch.digest[:], r.b):]
-	ch.at = r.varint()
-	n := int(r.byte())
-	if n > MaxParts {
-		return ch, false
-	}
-	ch.parts = make([]charged, n)
-	for i := range ch.parts {
-		p := &ch.parts[i]
-		if len(r.b) < 8 {
-			return ch, false
-		}
-		p.place = binary.LittleEndian.Uint64(r.b)
-		r.b = r.b[8:]
-		p.cost, p.until = r.varint(), r.varint()
-		p.refunded = r.byte() == 1
-		v := &p.verdict
-		v.Allowed = true
-		v.Limit, v.Remaining, v.ResetAfter, v.Delay = r.varint(), r.varint(), r.varint(), r.varint()
-	}
-	return ch, !r.bad && len(r.b) == 0
+	r.agreed(c)
 }

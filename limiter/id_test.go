@@ -210,11 +210,10 @@ func TestARefundByIDGivesBackItsOwnChargeOnce(t *testing.T) {
 	}
 }
 
-// What others were charged after a reset is given back by a refund of a charge from before
-// it, but of a log, which knows each charge by its time (docs/promises.md, P1).
+// Refunding a charge from before a reset leaves what others were charged after it.
 func TestARefundOfAChargeFromBeforeAReset(t *testing.T) {
 	for limit, left := range map[string]int64{
-		"9/1h": 0, "token:9/1h": 0, "leaky:9/1h,queue=8": 0, "fixed:9/1h": 0, "fixed:9/year": 0, "sliding:9/1h": 0, "log:9/1h": 2,
+		"9/1h": 800e9, "token:9/1h": 800e9, "leaky:9/1h,queue=8": 800e9, "fixed:9/1h": 2, "fixed:9/year": 2, "sliding:9/1h": 2, "log:9/1h": 2,
 	} {
 		f := newFake()
 		l := f.limiter(t, nil)
@@ -252,13 +251,13 @@ func TestARefundNeedsAnIDThatIsKnown(t *testing.T) {
 }
 
 func FuzzReadCharge(f *testing.F) {
-	f.Add(appendCharge(nil, &charge{at: 7, parts: []charged{{place: 1, cost: 2, until: 3, verdict: algo.Verdict{Allowed: true, Limit: 4}}, {refunded: true, verdict: algo.Verdict{Allowed: true}}}}))
+	f.Add(appendCharge(nil, &charge{at: 7, parts: []charged{{place: 1, cost: 2, receipt: algo.Receipt{Until: 3}, verdict: algo.Verdict{Allowed: true, Limit: 4}}, {refunded: true, verdict: algo.Verdict{Allowed: true}}}}, false))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		ch, ok := readCharge(b)
 		if !ok {
 			return
 		}
-		again, ok := readCharge(appendCharge(nil, &ch))
+		again, ok := readCharge(appendCharge(nil, &ch, b[0] == 1))
 		if !ok || !reflect.DeepEqual(again, ch) {
 			t.Fatalf("%+v became %+v", ch, again)
 		}
@@ -266,9 +265,14 @@ func FuzzReadCharge(f *testing.F) {
 }
 
 func TestChargeBytes(t *testing.T) {
-	ch := charge{digest: [16]byte{1, 15: 2}, at: 64, parts: []charged{{place: 0x0102030405060708, cost: 1, until: 100, refunded: true, verdict: algo.Verdict{Allowed: true, Limit: 10, Remaining: 9, ResetAfter: 36}}}}
+	ch := charge{digest: [16]byte{1, 15: 2}, at: 64, parts: []charged{{place: 0x0102030405060708, cost: 1, returned: 1, receipt: algo.Receipt{Mark: algo.Mark{Tag: 9, End: 4}, At: 61, Until: 100, Interval: 36}, refunded: true, verdict: algo.Verdict{Allowed: true, Limit: 10, Remaining: 9, ResetAfter: 36}}}}
 	want := append([]byte{1, 1, 15: 0, 16: 2}, 0x80, 1, 1, 8, 7, 6, 5, 4, 3, 2, 1, 2, 0xc8, 1, 1, 20, 18, 72, 0)
-	if got := appendCharge(nil, &ch); !bytes.Equal(got, want) {
+	if got := appendCharge(nil, &ch, true); !bytes.Equal(got, want) {
 		t.Errorf("version 1 changed:\n got %x\nwant %x", got, want)
+	}
+	want = append(want, 9, 0, 0, 0, 0, 0, 0, 0, 8, 72, 6, 2)
+	want[0] = 2
+	if got := appendCharge(nil, &ch, false); !bytes.Equal(got, want) {
+		t.Errorf("version 2 changed:\n got %x\nwant %x", got, want)
 	}
 }

@@ -39,30 +39,32 @@ type Router interface {
 
 // Config of a limiter.
 type Config struct {
-	Node           string          // this node's id, which answers with TRACE name
-	RequestTimeout time.Duration   // bound on the time of one Do; 1 s
-	LeaderWait     time.Duration   // how long a call waits for a leader; 200 ms
-	MaxQueue       int             // requests that may wait for a round; 65536
-	MaxQueueBytes  int64           // and their bytes; 64 MiB
-	MaxMemory      int64           // bytes of table in use above which new records are refused; 0: no bound
-	MaxLogEntries  int             // of one sliding log; 100000
-	MaxIDs         int             // charges that are remembered by an ID; 1000000
-	IDTTL          time.Duration   // for how long, in cluster time; 60 s
-	DiskLow        func() bool     // free disk is below the floor: charges are refused; may be nil
-	Trace          func(trace.Row) // is told of each decision; nil: nobody is
-	Loading        func() bool     // this node is still loading its state: nothing is decided or routed; may be nil
+	Node             string          // this node's id, which answers with TRACE name
+	RequestTimeout   time.Duration   // bound on the time of one Do; 1 s
+	LeaderWait       time.Duration   // how long a call waits for a leader; 200 ms
+	MaxQueue         int             // requests that may wait for a round; 65536
+	MaxQueueBytes    int64           // and their bytes; 64 MiB
+	MaxMemory        int64           // bytes of table in use above which new records are refused; 0: no bound
+	MaxLogEntries    int             // of one sliding log; 100000
+	MaxIDs           int             // charges that are remembered by an ID, for each owner; 1000000
+	MaxRecordsPerKey int             // limits of one key; 1024; 0: no bound
+	IDTTL            time.Duration   // for how long, in cluster time; 60 s
+	DiskLow          func() bool     // free disk is below the floor: charges are refused; may be nil
+	Trace            func(trace.Row) // is told of each decision; nil: nobody is
+	Loading          func() bool     // this node is still loading its state: nothing is decided or routed; may be nil
 }
 
 // DefaultConfig returns the values to start from.
 func DefaultConfig() Config {
 	return Config{
-		RequestTimeout: time.Second,
-		LeaderWait:     200 * time.Millisecond,
-		MaxQueue:       65536,
-		MaxQueueBytes:  64 << 20,
-		MaxLogEntries:  100_000,
-		MaxIDs:         1_000_000,
-		IDTTL:          time.Minute,
+		RequestTimeout:   time.Second,
+		LeaderWait:       200 * time.Millisecond,
+		MaxQueue:         65536,
+		MaxQueueBytes:    64 << 20,
+		MaxLogEntries:    100_000,
+		MaxIDs:           1_000_000,
+		MaxRecordsPerKey: 1024,
+		IDTTL:            time.Minute,
 	}
 }
 
@@ -75,11 +77,11 @@ type Limiter struct {
 
 	start  time.Time
 	q      queue
-	ws     *writeSet
 	fence  atomic.Uint64 // local denials wait until this index is applied here
 	stats  counters
 	limits Limits
 	round  uint64 // counts rounds; the rounds' goroutine only
+	yield  bool   // the last round was ended by its work; the same
 
 	inFlight struct { // the tasks of the round that is proposed
 		sync.Mutex
@@ -94,7 +96,7 @@ type Limiter struct {
 
 // New makes a limiter over the applied state of f and starts its rounds.
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
-	l := &Limiter{cfg: cfg, f: f, p: p, r: r, start: time.Now(), ws: newWriteSet(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
+	l := &Limiter{cfg: cfg, f: f, p: p, r: r, start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.stopped.Add(2)
 	go l.runRounds()
@@ -119,7 +121,7 @@ func (l *Limiter) Do(c *Chunk) {
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		failAll(c.Calls, Loading)
 	} else if n := l.answerAlone(c); n < len(c.Calls) {
-		l.agree(c, c.Calls[n:])
+		l.negotiate(c, c.Calls[n:])
 	}
 	l.stats.count(c.Calls)
 }
@@ -130,16 +132,6 @@ func (l *Limiter) Parse(expr []byte) (algo.Limit, error) { return l.limits.Parse
 // Size is the number of records of a namespace on this node, expired ones
 // that are not yet dropped included.
 func (l *Limiter) Size(ns uint8) int { return l.f.Table().Len(ns) }
-
-// countIDs is the number of charges that are remembered by their IDs, expired ones that
-// are not yet dropped included.
-func (l *Limiter) countIDs() (n int) {
-	tab := l.f.Table()
-	for ns := uint8(idSpace); ns < idSpace+Namespaces; ns++ {
-		n += tab.Len(ns)
-	}
-	return n
-}
 
 // Memory is about the bytes that a key takes in the table of this node; 0 if it holds no state.
 func (l *Limiter) Memory(ns uint8, key []byte) int64 {

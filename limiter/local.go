@@ -13,7 +13,7 @@ const followerMargin = int64(20 * time.Millisecond)
 
 // stateRoom is the room for a state, and for a decision's new state, that needs
 // no allocation.
-const stateRoom = 32
+const stateRoom = 64
 
 // answerAlone answers the calls at the front that need no agreement and returns
 // how many that were. Denials stay true whatever is in flight, since that can
@@ -35,6 +35,8 @@ func (l *Limiter) answerAlone(chunk *Chunk) int {
 	if chunk.dated() {
 		offset = l.f.State().Offset
 	}
+	r := chunk.reader(tab, now, offset)
+	defer r.tx.BeginReadOnly(nil, 0) // an idle chunk must not keep a replaced table alive
 	var room [stateRoom]byte
 	local := uint64(0)
 	i := 0
@@ -53,34 +55,34 @@ loop:
 			var v algo.Verdict
 			var e algo.Effect
 			if c.Peek || c.Limit.Algorithm == algo.Log {
-				v = decideOn(tab, c.hash, c.NS, c.Key, &c.Limit, now, offset, c.Cost, c.Peek, chunk.next[:0])
+				v = r.peek(c.key(), &c.Limit, c.Cost)
 			} else { // the same, written out: this is what a flood of denials does
 				state, expiry, found := tab.Get(c.hash, c.NS, c.Key, c.Limit.Ident(), room[:0])
 				if !found || expiry <= now {
 					state = nil
 				}
-				c.Limit.DecideInto(&v, &e, state, now, offset, c.Cost, chunk.next[:0])
+				c.Limit.DecideInto(&v, &e, state, now, offset, c.Cost, r.next)
 			}
 			if !c.Peek && (v.Allowed && c.Cost > 0 || !answersAlone(&v, leading, false)) {
 				break loop
 			}
 			c.Verdict = v
 			c.At = now
-		case TakeAll:
-			if !l.takeAllAlone(c, tab, now, offset, leading, chunk.next[:0]) {
+		case TakeAll: // one limit that denies is enough
+			c.place(tab)
+			r.peekParts(c.NS, c.Parts, nil)
+			if c.conclude(); c.Verdict.Allowed && !c.Peek || !answersAlone(&c.Verdict, leading, c.Peek) {
 				break loop
 			}
-		case List:
-			if !leading {
-				break loop
-			}
-			l.list(c, tab, now)
-			continue
+			c.At = now
+		case Exec, Command: // these need one consistent state, which only a round has
+			break loop
 		default:
-			if !leading || c.frees() {
+			if !leading || !c.ReadOnly() {
 				break loop
 			}
-			l.read(c, now)
+			c.place(tab)
+			operations[c.Op].exec(r, c)
 			continue
 		}
 		if c.Traced {
@@ -99,40 +101,31 @@ loop:
 	return i
 }
 
-// decideOn decides on the applied state. A log may be large, so it is read in place;
-// to copy the others is less work.
-func decideOn(tab *fsm.Table, h uint64, ns uint8, key []byte, limit *algo.Limit, now, offset, cost int64, asks bool, buf []byte) (v algo.Verdict) {
-	if limit.Algorithm == algo.Log {
-		read := func(state []byte, expiry int64) { v = verdictOn(limit, state, expiry, now, offset, cost, asks, buf) }
-		if !tab.View(h, ns, key, limit.Ident(), read) {
-			read(nil, 0)
-		}
-		return v
+// reader returns the chunk's read-only round on the applied state.
+func (c *Chunk) reader(tab *fsm.Table, now, offset int64) *round {
+	if c.local == nil {
+		c.local = &round{next: make([]byte, 0, stateRoom)}
 	}
-	var room [stateRoom]byte
-	state, expiry, ok := tab.Get(h, ns, key, limit.Ident(), room[:0])
-	if !ok {
-		state = nil
-	}
-	return verdictOn(limit, state, expiry, now, offset, cost, asks, buf)
+	c.local.now, c.local.offset = now, offset
+	c.local.tx.BeginReadOnly(tab, now)
+	return c.local
 }
 
-func verdictOn(limit *algo.Limit, state []byte, expiry, now, offset, cost int64, asks bool, buf []byte) algo.Verdict {
-	if expiry <= now {
-		state = nil
+// answersAlone says whether a node may give the verdict, which changes nothing, by
+// its own. A follower's time is a lower bound: it leaves peeks to the leader, and
+// denials that are over in a moment.
+func answersAlone(v *algo.Verdict, leading, peeks bool) bool {
+	if leading {
+		return true
 	}
-	if asks {
-		return peek(limit, state, now, offset, cost, buf)
-	}
-	v, _ := limit.Decide(state, now, offset, cost, buf)
-	return v
+	return !peeks && !v.Allowed && (v.RetryAfter == algo.Never || v.RetryAfter >= followerMargin)
 }
 
 // dated says that a call of the chunk asks for a calendar window.
 func (c *Chunk) dated() bool {
 	for i := range c.Calls {
 		call := &c.Calls[i]
-		if call.Limit.Dated() {
+		if call.Limit.Dated() || call.Op == List {
 			return true
 		}
 		for j := range call.Parts {
@@ -142,34 +135,4 @@ func (c *Chunk) dated() bool {
 		}
 	}
 	return false
-}
-
-// read answers Exists, Type and TTL from the applied state at now.
-func (l *Limiter) read(c *Call, now int64) {
-	c.N = 0
-	longest := int64(0)
-	c.keys(func(key []byte) {
-		if e := l.expiry(c.NS, key); e > now {
-			c.N++
-			longest = max(longest, e-now)
-		}
-	})
-	if c.Op == TTL {
-		c.N = ttl(longest)
-	}
-}
-
-// expiry is the latest expiry of a key's records, 0 if it has none.
-func (l *Limiter) expiry(ns uint8, key []byte) int64 {
-	tab := l.f.Table()
-	latest := int64(0)
-	tab.Records(tab.Hash(ns, key), ns, key, func(r fsm.Record) { latest = max(latest, r.Expiry) })
-	return latest
-}
-
-func ttl(left int64) int64 {
-	if left <= 0 {
-		return NoKey
-	}
-	return left
 }

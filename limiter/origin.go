@@ -1,10 +1,6 @@
 package limiter
 
-import (
-	"encoding/binary"
-
-	"limitd/fsm"
-)
+import "encoding/binary"
 
 // Origin is where a decision was made: what a call with Traced is told.
 type Origin struct {
@@ -17,16 +13,18 @@ type Origin struct {
 }
 
 // trace notes where a call of a round is decided.
-func (r *round) trace(c *Call, turn fsm.Turn, seq int) {
+func (r *round) trace(c *Call) {
 	if c.Traced {
-		c.Origin = &Origin{Base: turn.Base, Term: turn.Term, Round: r.l.round, Seq: uint64(seq), Node: r.l.cfg.Node}
+		c.Origin = &Origin{Base: r.turn.Base, Term: r.turn.Term, Round: r.l.round, Seq: uint64(r.seq), Node: r.l.cfg.Node}
 	}
 }
 
-// traceEntry adds the entry that holds what the task's calls of the round have changed.
-func (t *task) traceEntry(index uint64) {
-	for i := t.next; i < t.upTo; i++ {
-		if c := &t.calls[i]; c.Origin != nil && c.changes && !c.Repeated {
+// traceEntry adds the entry that holds what the calls have changed.
+func traceEntry(calls []Call, index uint64) {
+	for i := range calls {
+		if c := &calls[i]; c.Op == Exec {
+			traceEntry(c.sub(), index)
+		} else if c.Origin != nil && c.changes && !c.Repeated {
 			c.Origin.Index = index
 		}
 	}

@@ -130,7 +130,12 @@ func (q *queue) take(dst []*task, max int) []*task {
 }
 
 // putBack returns tasks that their round did not finish to the front, in order.
-func (q *queue) putBack(ts []*task) {
+func (q *queue) putBack(ts []*task) { q.requeue(ts, false) }
+
+// putLast returns them to the end, so that others go first.
+func (q *queue) putLast(ts []*task) { q.requeue(ts, true) }
+
+func (q *queue) requeue(ts []*task, last bool) {
 	if len(ts) == 0 {
 		return
 	}
@@ -142,7 +147,11 @@ func (q *queue) putBack(ts []*task) {
 		q.calls += len(t.calls) - t.next
 		q.bytes += t.bytes
 	}
-	q.tasks = append(append(make([]*task, 0, len(ts)+len(q.tasks)), ts...), q.tasks...)
+	if last {
+		q.tasks = append(q.tasks, ts...)
+	} else {
+		q.tasks = append(append(make([]*task, 0, len(ts)+len(q.tasks)), ts...), q.tasks...)
+	}
 	q.signal()
 }
 

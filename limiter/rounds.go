@@ -8,8 +8,10 @@ import (
 )
 
 const (
-	roundCalls = 8192      // most calls of one round
-	roundBytes = 256 << 10 // a round stops deciding when its effects have about this size
+	roundCalls = 8192           // most calls of one round
+	roundMost  = 4 * roundCalls // the same, counting the calls inside transactions
+	roundBytes = 256 << 10      // a round stops deciding when its effects have about this size
+	roundWork  = 1 << 18        // or when it has done this much work, see round.work
 	// deadlineStep is how often deadlines are looked at.
 	deadlineStep = 10 * time.Millisecond
 )
@@ -18,7 +20,7 @@ const (
 func (l *Limiter) runRounds() {
 	defer l.stopped.Done()
 	defer close(l.roundsOver)
-	rd := &round{l: l, ws: l.ws, next: make([]byte, 0, 64), big: make([]byte, 0, 64)}
+	rd := &round{l: l, ids: map[Owner]int{}, next: make([]byte, 0, 512)}
 	var tasks []*task
 	for {
 		select {
@@ -56,11 +58,12 @@ func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 		l.q.putBack(tasks[taken:])
 		tasks = tasks[:taken]
 	}
+	l.yield = rd.work() >= roundWork
 	l.pace.round(tasks)
 	l.stats.rounds.Add(1)
 	l.stats.roundCalls.Add(uint64(n))
 
-	effects := l.ws.effectsOf()
+	effects := append(rd.tx.Effects(), rd.final...)
 	if len(effects) == 0 && !rd.must {
 		if _, ok := l.r.Touch(); ok && l.r.Leading() {
 			l.p.Abort()
@@ -74,7 +77,7 @@ func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 		}
 		// Out of touch: only a committed entry shows that the state was current.
 	}
-	entry := fsm.AppendEntry(make([]byte, 0, l.ws.bytes+l.ws.bytes/4+64), turn, effects) // raft keeps it
+	entry := fsm.AppendEntry(make([]byte, 0, rd.tx.Size()+64), turn, effects) // raft keeps it
 	if l.cfg.Trace != nil {
 		l.traceRound(turn, tasks, entry)
 	}
@@ -111,34 +114,24 @@ func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 // decideTasks decides calls in order until the round is full. It returns how
 // many calls it decided and how many tasks it began.
 func (r *round) decideTasks(turn fsm.Turn, tasks []*task) (calls, begun int) {
-	r.ws.reset()
-	r.now, r.must, r.tab = turn.At, false, r.l.f.Table()
-	r.ids = r.l.countIDs()
-	r.offset, r.cuts = r.l.f.State().Offset, turn.Version >= fsm.VersionCut
+	r.begin(turn)
 	for i, t := range tasks {
 		if t.tab != r.tab {
 			r.rehash(t)
 		}
 		j := t.next
-		for ; j < len(t.calls); j++ {
-			if r.ws.bytes >= roundBytes {
-				break
-			}
-			c := &t.calls[j]
-			c.Status, c.changes, c.Repeated = OK, false, false
-			r.trace(c, turn, calls)
-			r.decide(c)
-			calls++
+		for ; j < len(t.calls) && !r.full(); j++ {
+			r.decide(&t.calls[j])
 		}
 		t.upTo = j
 		if j == t.next {
-			return calls, i
+			return r.seq, i
 		}
 		if j < len(t.calls) {
-			return calls, i + 1
+			return r.seq, i + 1
 		}
 	}
-	return calls, len(tasks)
+	return r.seq, len(tasks)
 }
 
 // rehash is for tasks that were hashed by a table that has been replaced.
@@ -161,7 +154,7 @@ func (l *Limiter) propose(tasks []*task) {
 }
 
 // finish answers what the round decided. Tasks with calls left go back to the
-// queue's front.
+// queue's front, or to its end if their work filled the round.
 func (l *Limiter) finish(tasks []*task, index uint64) {
 	var more []*task
 	for _, t := range tasks {
@@ -170,7 +163,7 @@ func (l *Limiter) finish(tasks []*task, index uint64) {
 		}
 		if index > 0 {
 			t.index = index
-			t.traceEntry(index)
+			traceEntry(t.calls[t.next:t.upTo], index)
 		}
 		t.next = t.upTo
 		if t.next < len(t.calls) {
@@ -181,7 +174,11 @@ func (l *Limiter) finish(tasks []*task, index uint64) {
 		t.undone = false
 		t.settle()
 	}
-	l.q.putBack(more)
+	if l.yield {
+		l.q.putLast(more)
+	} else {
+		l.q.putBack(more)
+	}
 }
 
 // runDeadlines answers tasks that are over their deadline: those that wait are

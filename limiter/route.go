@@ -57,7 +57,7 @@ func (l *Limiter) route(c *Chunk, calls []Call, deadline int64) (n int, s Status
 		n, s = l.decideHere(c, calls, deadline)
 		return n, s, false
 	}
-	c.frame = appendRequest(c.frame[:0], calls)
+	c.frame = appendRequest(c.frame[:0], l.frameVersion(), calls)
 	switch reply, o := l.r.Forward(c.frame, time.Duration(deadline-l.now())); o {
 	case fsm.Applied:
 		n, s = l.takeReply(calls, reply)
@@ -66,7 +66,7 @@ func (l *Limiter) route(c *Chunk, calls []Call, deadline int64) (n int, s Status
 		return 0, OK, true
 	}
 	for i := range calls {
-		if calls[i].changesNothing() {
+		if calls[i].ReadOnly() {
 			calls[i].Status = TryAgain
 		} else {
 			calls[i].Status = InDoubt
@@ -112,24 +112,14 @@ func failAll(calls []Call, s Status) {
 	}
 }
 
-// changesNothing says that the call never changes state.
-func (c *Call) changesNothing() bool {
-	switch c.Op {
-	case Exists, Type, TTL, List:
-		return true
-	case Take:
-		return c.Cost == 0 || c.Peek
-	case TakeAll:
-		return c.Peek
-	}
-	return false
-}
-
 // place hashes the keys by the table.
 func (c *Call) place(t *fsm.Table) {
 	c.hash = t.Hash(c.NS, c.Key)
 	if len(c.ID) > 0 {
 		c.idHash = t.Hash(c.NS+idSpace, c.ID)
+	}
+	for i := range c.sub() {
+		c.Body.Calls[i].place(t)
 	}
 	if c.Op == TakeAll {
 		for i := range c.Parts {

@@ -5,7 +5,8 @@ import "time"
 // remoteTask is a task that came from another node, with the memory of its calls.
 type remoteTask struct {
 	task
-	answer func([]byte)
+	answer  func([]byte)
+	version uint8 // of the request, and so of the reply
 }
 
 // Serve is the handler for payloads that Forward sent on another node. It calls
@@ -29,11 +30,12 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 		return
 	}
 	t.calls, t.next, t.index, t.answer = calls, 0, 0, reply
+	t.version = payload[0]
 	t.deadline = l.now() + int64(timeout)
 	l.prepare(&t.task)
 	if s := l.q.push(&t.task); s != OK {
 		failAll(t.calls, s)
-		reply(appendReply(nil, 0, t.calls))
+		reply(appendReply(nil, t.version, 0, t.calls))
 		l.remote.Put(t)
 	}
 }
@@ -42,7 +44,7 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 func (l *Limiter) answerRemote(t *remoteTask) {
 	var frame []byte
 	if t.next > 0 {
-		frame = appendReply(nil, t.index, t.calls[:t.next])
+		frame = appendReply(nil, t.version, t.index, t.calls[:t.next])
 	}
 	answer := t.answer
 	t.answer = nil

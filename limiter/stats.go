@@ -26,6 +26,8 @@ func (s *counters) count(calls []Call) {
 		switch {
 		case c.Status != OK:
 			s.status[c.Status].Add(1)
+		case c.Op == Exec:
+			s.count(c.sub())
 		case c.Op != Take && c.Op != TakeAll:
 		case c.Verdict.Allowed:
 			allowed++

@@ -151,7 +151,7 @@ func TestAnAdmissionOfALargeLogIsASmallEntry(t *testing.T) {
 		}
 	}
 	_, after := f.f.Pending()
-	if n := (after - before) / 100; n > 80 {
+	if n := (after - before) / 100; n > 64+algo.IndexedLogEntry {
 		t.Errorf("an admission at 10,000 entries is an entry of %d bytes", n)
 	}
 	if n := used(l, "user:42", limit); n != 10_100 {

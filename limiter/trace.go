@@ -6,8 +6,6 @@ import (
 	"limitd/trace"
 )
 
-var opNames = [...]string{Take: "take", Reset: "reset", Exists: "exists", Type: "type", TTL: "ttl", Flush: "flush", FlushAll: "flushall", TakeAll: "takeall", List: "list"}
-
 // traceRound notes what a round has decided, before its entry is proposed. No entry:
 // there is nothing to propose.
 func (l *Limiter) traceRound(turn fsm.Turn, tasks []*task, entry []byte) {
@@ -17,7 +15,7 @@ func (l *Limiter) traceRound(turn fsm.Turn, tasks []*task, entry []byte) {
 	}
 	for _, t := range tasks {
 		for i := t.next; i < t.upTo; i++ {
-			row.Calls = appendTraced(row.Calls, &t.calls[i])
+			row.Calls = appendTraced(row.Calls, &t.calls[i], max(1, turn.Version))
 		}
 	}
 	l.cfg.Trace(row)
@@ -34,7 +32,7 @@ func (l *Limiter) traceLocal(calls []Call, now int64, index, upto uint64, leadin
 	row := trace.Row{Kind: trace.Local, At: now, Index: index, Upto: upto, Leading: leading}
 	for i := range calls {
 		if calls[i].Tag != 0 {
-			row.Calls = appendTraced(row.Calls, &calls[i])
+			row.Calls = appendTraced(row.Calls, &calls[i], 0)
 		}
 	}
 	if len(row.Calls) > 0 {
@@ -43,8 +41,17 @@ func (l *Limiter) traceLocal(calls []Call, now int64, index, upto uint64, leadin
 }
 
 // appendTraced appends a call as traces have it.
-func appendTraced(dst []trace.Call, c *Call) []trace.Call {
-	x := trace.Call{Tag: c.Tag, Op: opNames[c.Op], NS: c.NS, Key: trace.Key(c.Key), N: c.N, Status: c.Status.Code()}
+func appendTraced(dst []trace.Call, c *Call, version uint8) []trace.Call {
+	if c.undecodable {
+		return dst
+	}
+	if c.Op == Exec {
+		for i := 0; i < len(c.sub()) && c.Status == OK; i++ {
+			dst = appendTraced(dst, &c.Body.Calls[i], version)
+		}
+		return dst
+	}
+	x := trace.Call{Tag: c.Tag, Op: operations[c.Op].name, NS: c.NS, Key: trace.Key(c.Key), N: c.N, Status: c.Status.Code()}
 	if c.Op == Take {
 		v := &c.Verdict
 		x.Algorithm, x.Interval, x.Burst, x.Cost = uint8(c.Limit.Algorithm), c.Limit.Interval, c.Limit.Burst, c.Cost
@@ -65,7 +72,7 @@ func appendTraced(dst []trace.Call, c *Call) []trace.Call {
 		}
 	}
 	if len(c.ID) > 0 {
-		x.ID, x.Repeated = trace.Key(c.ID), c.Repeated
+		x.ID, x.Repeated, x.Version, x.Paid = trace.Key(c.ID), c.Repeated, version, c.paid
 	}
 	for _, k := range c.More {
 		x.More = append(x.More, trace.Key(k))

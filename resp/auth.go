@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"limitd/limiter"
 )
 
 const (
@@ -37,7 +39,7 @@ func (c *client) userName() string {
 // become makes the client somebody, or with nil nobody.
 func (c *client) become(u *User) {
 	c.who.Store(u)
-	c.free = u != nil && u.free()
+	c.free, c.owner = u != nil && u.free(), limiter.OwnerOf(c.userName())
 	if c.s != nil {
 		c.s.parser.strict = u == nil
 	}

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/tidwall/redcon"
+
+	"limitd/limiter"
 )
 
 var (
@@ -38,6 +40,7 @@ type client struct {
 	command atomic.Pointer[command] // the latest
 	who     atomic.Pointer[User]    // nil: has not said so
 	tracks  atomic.Bool             // CLIENT TRACKING is on
+	queuing atomic.Int32            // in a transaction: 1 + its commands
 	mu      sync.Mutex
 	name    string // under mu, as the next two
 	libName string
@@ -52,6 +55,9 @@ type client struct {
 	turn     turn
 	quit     error
 
+	owner limiter.Owner // of its user's IDs
+	tx    transaction
+	batch batch
 	track tracking
 	subs  subscriptions
 
@@ -82,6 +88,7 @@ func (c *client) reset() {
 	c.track.stop()
 	c.tracks.Store(false)
 	c.subs.clear()
+	c.endTransaction()
 	c.setName("")
 }
 
@@ -121,6 +128,7 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 		if len(args) == 0 {
 			continue
 		}
+		c.batch.unread = len(b) - n
 		c.exec(args)
 		c.remember(b[n-taken:n], args)
 		if len(c.s.out)+len(c.s.literals) > min(flushSize, c.srv.cfg.OutputBuffer) || c.slow > slowMax {
@@ -138,7 +146,9 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 		c.count()
 		return n, false, c.quit
 	}
+	c.batch.unread = len(b) - n
 	c.settle()
+	c.batch.end()
 	c.turn.end()
 	c.flush()
 	return n, more, c.quit
@@ -150,6 +160,7 @@ func (c *client) exec(args [][]byte) {
 	cmd := c.lookup(args)
 	if cmd == nil {
 		c.stats.commands++
+		c.tx.failed = true
 		return
 	}
 	if cmd != c.stats.command {
@@ -163,6 +174,8 @@ func (c *client) exec(args [][]byte) {
 	case !c.free && c.refused(cmd, args):
 	case c.subs.only && !cmd.pubsub && c.p() == 2:
 		c.reject(cmd, errSubscribed(cmd.name))
+	case c.tx.open && cmd.inMulti != immediate:
+		c.enqueue(cmd, args)
 	case cmd.ask != nil:
 		if err := cmd.ask(c, args); err != nil {
 			c.fail("ERR " + err.Error())
@@ -174,7 +187,7 @@ func (c *client) exec(args [][]byte) {
 		}
 		c.reply(cmd.run(c, c.begin(), args))
 	}
-	if c.track.on {
+	if c.track.on && !c.tx.open {
 		c.invalidate(cmd, args)
 	}
 }

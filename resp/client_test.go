@@ -208,7 +208,7 @@ func TestTableIsComplete(t *testing.T) {
 			t.Errorf("%s is said to be unsupported", cmd.name)
 		case cmd.ask != nil && cmd.run != nil, cmd.ask == nil && cmd.run == nil && cmd.subs == nil:
 			t.Errorf("%s cannot be executed in one way", cmd.name)
-		case cmd.ask != nil && !strings.Contains(cmd.flags, "write") && !strings.Contains(cmd.flags, "readonly"):
+		case cmd.ask != nil && cmd.name != "exec" && !strings.Contains(cmd.flags, "write") && !strings.Contains(cmd.flags, "readonly"):
 			t.Errorf("%s neither reads nor writes", cmd.name)
 		}
 		seen[cmd.name] = true
@@ -226,7 +226,7 @@ func TestTableIsComplete(t *testing.T) {
 			t.Errorf("%s is not found", cmd.name)
 		}
 	}
-	for _, name := range []string{"throttle", "sentinel", "evalsha", "multi", "sync", "monitor", "", strings.Repeat("x", 100)} {
+	for _, name := range []string{"throttle", "sentinel", "evalsha", "sync", "monitor", "", strings.Repeat("x", 100)} {
 		if table.find([]byte(name)) != nil {
 			t.Errorf("%q must stay unknown", name)
 		}

@@ -90,6 +90,10 @@ func (c *client) line(now time.Time) string {
 	if c.kind() == "pubsub" {
 		flags += "P"
 	}
+	queued := c.queuing.Load() - 1
+	if queued >= 0 {
+		flags += "x"
+	}
 	redirect := -1
 	if c.tracks.Load() {
 		flags += "t"
@@ -102,9 +106,9 @@ func (c *client) line(now time.Time) string {
 	n := &c.subs.n
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=-1 cmd=%s user=%s redir=%d lib-name=%s lib-ver=%s resp=%d\n",
+	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d cmd=%s user=%s redir=%d lib-name=%s lib-ver=%s resp=%d\n",
 		c.id, c.addr, c.laddr, c.name, int(age.Seconds()), int(max(0, idle).Seconds()), flags, c.db.Load(),
-		n[toChannel].Load(), n[toPattern].Load(), n[toShard].Load(), cmd, c.userName(), redirect, c.libName, c.libVer, c.proto.Load())
+		n[toChannel].Load(), n[toPattern].Load(), n[toShard].Load(), queued, cmd, c.userName(), redirect, c.libName, c.libVer, c.proto.Load())
 }
 
 // killing is which clients CLIENT KILL is to end: those for which all is true.

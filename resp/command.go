@@ -236,6 +236,8 @@ func (cmd *command) categories() string {
 	switch cmd.group {
 	case "generic":
 		cats = append(cats, "@keyspace")
+	case "transactions":
+		cats = append(cats, "@transaction")
 	case "connection":
 		cats = append(cats, "@connection")
 	}

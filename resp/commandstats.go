@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/bits"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -106,6 +107,11 @@ func (c *client) erred(cmd *command, reply []byte) {
 // reject refuses to execute cmd.
 func (c *client) reject(cmd *command, text string) {
 	cmd.cost.rejected.Add(1)
+	c.tx.failed = true
+	if cmd.name == "exec" { // as in Redis, a rejected EXEC ends the transaction
+		c.endTransaction()
+		text = "EXECABORT Transaction discarded because of: " + strings.TrimPrefix(text, "ERR ")
+	}
 	c.fail(text)
 }
 

@@ -59,7 +59,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c.client.start()
 	c.in.of, c.ob.held.of = &s.buffers, &s.buffers
 	c.ob.init(nc, c.rc, s.cfg.WriteTimeout, s.cfg.OutputBuffer)
-	c.try = c.tryRead
+	c.try, c.batch.arrived = c.tryRead, c.inputArrived
 	return c
 }
 
@@ -68,6 +68,7 @@ func (c *conn) serve() {
 	defer c.srv.remove(c)
 	err := c.run()
 	c.in.hold(0)
+	c.endTransaction()
 	if c.s != nil {
 		c.srv.pool.put(c.s)
 		c.s = nil
@@ -149,6 +150,7 @@ func (c *conn) read() error {
 			c.seal()
 		}
 		c.s.w += c.n
+		c.batch.filled = c.s.w == len(c.s.in)
 		c.srv.counters.bytesIn.Add(uint64(c.n))
 		return nil
 	}

@@ -73,6 +73,18 @@ func (l *fakeLimiter) Do(c *limiter.Chunk) {
 func (l *fakeLimiter) call(c *limiter.Call) {
 	keys := append([][]byte{c.Key}, c.More...)
 	switch c.Op {
+	case limiter.Exec:
+		for _, sub := range c.Body.Calls {
+			c.Status = max(c.Status, l.status[string(sub.Key)])
+		}
+		for i := 0; i < len(c.Body.Calls) && c.Status == limiter.OK; i++ {
+			l.call(&c.Body.Calls[i])
+		}
+	case limiter.Command: // echoes its arguments
+		c.Body.Reply.Type = limiter.ReplyArray
+		for _, arg := range c.Body.Args {
+			c.Body.Reply.Items = append(c.Body.Reply.Items, limiter.Reply{Type: limiter.ReplyBulk, Text: string(arg)})
+		}
 	case limiter.TakeAll, limiter.List:
 		l.several(c)
 	case limiter.Take:

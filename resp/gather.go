@@ -26,6 +26,9 @@ const (
 	taken                // as RL.TAKE
 	takenAll             // as RL.TAKEALL
 	listed               // as RL.LIST
+	typed                // as the limiter.Reply says
+	executed             // as EXEC: the next end replies are those of the transaction
+	deferred             // by running the command scratch.deferred[end]
 )
 
 // append renders the number of a call that is not a decision. The forms are the
@@ -33,10 +36,7 @@ const (
 func (f form) append(dst []byte, n int64) []byte {
 	switch f {
 	case kind:
-		if n > 0 {
-			return append(dst, "+limit\r\n"...)
-		}
-		return append(dst, "+none\r\n"...)
+		return redcon.AppendString(dst, limiter.TypeName(n))
 	case okay:
 		return redcon.AppendOK(dst)
 	case seconds:
@@ -66,7 +66,7 @@ func (c *client) call(r form) *limiter.Call {
 	}
 	c.s.pending = append(c.s.pending, pending{form: r, cmd: uint16(c.stats.command.index)})
 	call := c.s.chunk.Add()
-	call.NS = uint8(c.db.Load())
+	call.NS, call.Owner = uint8(c.db.Load()), c.owner
 	call.Tag, c.tag = c.tag, 0
 	return call
 }
@@ -105,44 +105,21 @@ func (c *client) fail(text string) {
 }
 
 // settle lets the gathered calls be answered and brings all replies into order.
-func (c *client) settle() {
+// It reports whether all calls succeeded.
+func (c *client) settle() bool {
 	s := c.s
 	if len(s.pending) == 0 {
-		return
+		return true
 	}
 	if len(s.chunk.Calls) > 0 {
 		c.turn.end()
 		c.srv.limiter.Do(&s.chunk)
+		c.batch.note(s.chunk.Calls)
 	}
-	out, calls, from := s.out, s.chunk.Calls, 0
-	for _, p := range s.pending {
-		if p.form == literal {
-			out = append(out, s.literals[from:p.end]...)
-			from = p.end
-			continue
-		}
-		call := &calls[0]
-		calls = calls[1:]
-		switch {
-		case p.form == unheard:
-		case call.Status != limiter.OK:
-			start := len(out)
-			out = redcon.AppendError(out, call.Status.Error())
-			c.erred(c.srv.table.all[p.cmd], out[start:])
-		case p.form == verdict:
-			out = appendThrottle(out, &call.Verdict)
-		case p.form == taken:
-			out = appendTaken(out, call)
-		case p.form == takenAll:
-			out = appendTakenAll(out, call)
-		case p.form == listed:
-			out = appendListed(out, call)
-		default:
-			out = p.form.append(out, call.N)
-		}
-	}
-	s.out = out
+	r := renderer{c: c}
+	s.out = r.append(s.out, s.pending, s.chunk.Calls)
 	s.settled()
+	return !r.failed
 }
 
 // flush counts what was done and writes the replies. After an error the client

@@ -44,6 +44,8 @@ func changeCommand(op ChangeOp) func(*client, []byte, [][]byte) []byte {
 		switch {
 		case err == nil:
 			return redcon.AppendOK(dst)
+		case errors.Is(err, ErrNotNow) && !c.batch.resendable():
+			return redcon.AppendError(dst, withoutResend("TRYAGAIN "+ch.String()+": "+err.Error()))
 		case errors.Is(err, ErrNotNow):
 			return redcon.AppendError(dst, "TRYAGAIN "+ch.String()+": "+err.Error())
 		}

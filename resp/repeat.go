@@ -45,7 +45,7 @@ func (c *client) again(b []byte) int {
 // plain says that nothing is special about the session's next command: it may be sent, is
 // answered, nobody is told of it, and it begins where the parser is.
 func (c *client) plain() bool {
-	return c.free && !c.mute && !c.skip && !c.skipNext && !c.track.on && !c.subs.only && c.s.parser.at == 0
+	return c.free && !c.tx.open && !c.mute && !c.skip && !c.skipNext && !c.track.on && !c.subs.only && c.s.parser.at == 0
 }
 
 // remember notes the command that was just executed, if it was gathered as a call that again
@@ -56,7 +56,7 @@ func (c *client) remember(raw []byte, args [][]byte) {
 		return
 	}
 	call, form := &s.chunk.Calls[len(s.chunk.Calls)-1], s.pending[len(s.pending)-1].form
-	if call.Op != limiter.Take || form != verdict && form != taken || call.ID != nil || call.Traced || len(call.Key) == 0 || len(args[1]) == 0 || &call.Key[0] != &args[1][0] {
+	if call.Op != limiter.Take || form != verdict && form != taken || call.ID != nil || call.Traced || call.CountRefund || len(call.Key) == 0 || len(args[1]) == 0 || &call.Key[0] != &args[1][0] {
 		return
 	}
 	// Lengths are written in one way only, so their own lengths tell where the key is.

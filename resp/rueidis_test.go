@@ -35,16 +35,18 @@ func TestRueidis(t *testing.T) {
 		t.Error("it does not track, and the test tests nothing")
 	}
 
-	// It wants to read in a transaction, which limitd does not have.
-	for range 3 {
-		if r := c.DoCache(ctx, c.B().Pttl().Key("user:42").Cache(), time.Minute); r.Error() == nil || ctx.Err() != nil {
-			t.Fatalf("%v, %v", r, ctx.Err())
-		}
-		for _, r := range c.DoMultiCache(ctx, rueidis.CT(c.B().Pttl().Key("user:42").Cache(), time.Minute), rueidis.CT(c.B().Ttl().Key("b").Cache(), time.Minute)) {
-			if r.Error() == nil || ctx.Err() != nil {
-				t.Fatalf("%v, %v", r, ctx.Err())
-			}
-		}
+	// It reads in a transaction, and is told at once that the reply is stale.
+	for want := int64(5400); want > 5397; want-- {
+		eventually(t, "a cached read in a transaction is current", func() bool {
+			one, _ := c.DoCache(ctx, c.B().Ttl().Key("user:42").Cache(), time.Minute).AsInt64()
+			both := c.DoMultiCache(ctx, rueidis.CT(c.B().Ttl().Key("user:42").Cache(), time.Minute), rueidis.CT(c.B().Ttl().Key("b").Cache(), time.Minute))
+			first, _ := both[0].AsInt64()
+			second, _ := both[1].AsInt64()
+			return one == want && first == want && second == -2
+		})
+		l.mu.Lock()
+		l.now += 1e9
+		l.mu.Unlock()
 	}
 
 	// Without one, it caches the reply until it is told that it is stale: at once.

@@ -35,6 +35,7 @@ type scratch struct {
 	chunk    limiter.Chunk
 	calls    calls
 	pending  []pending
+	deferred []queued
 	literals []byte // replies that wait for the calls before them
 	out      []byte
 }
@@ -44,6 +45,7 @@ func (s *scratch) settled() {
 	s.chunk.Reset()
 	s.pending = s.pending[:0]
 	s.literals = s.literals[:0]
+	s.deferred = nil
 	clear(s.more)
 	s.more = s.more[:0]
 }

@@ -18,6 +18,7 @@ type command struct {
 	ask     func(c *client, args [][]byte) error              // gathers a call, or says what is wrong
 	run     func(c *client, dst []byte, args [][]byte) []byte // appends the reply
 	settles bool                                              // run sees the effects of the calls before it
+	inMulti inMulti
 	subs    []*command
 	later   []string // subcommands whose names are taken
 
@@ -88,7 +89,7 @@ func (t *table) find(name []byte) *command {
 // newTable makes the table; traced says that RL.TRACE is in it.
 func newTable(traced bool) *table {
 	t := &table{byName: map[string]*command{}}
-	for _, list := range [][]*command{limitCommands(), keyCommands(), sessionCommands(), clientCommands(), pubsubCommands(), serverCommands(), watchCommands(), clusterCommands()} {
+	for _, list := range [][]*command{limitCommands(), keyCommands(), sessionCommands(), transactionCommands(), clientCommands(), pubsubCommands(), serverCommands(), watchCommands(), clusterCommands()} {
 		t.list = append(t.list, list...)
 	}
 	if traced {
@@ -169,7 +170,8 @@ func limitCommands() []*command {
 		},
 		&command{
 			name: "rl.refund", arity: -4, ask: refund,
-			flags: "write fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], argument{name: "n", kind: "integer"}, id),
+			flags: "write fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], argument{name: "n", kind: "integer"}, id,
+				argument{name: "withcount", kind: "pure-token", token: "WITHCOUNT", optional: true}),
 			summary: "Gives n units back to a limit of a key, at most what is used.",
 		},
 		&command{
@@ -234,13 +236,13 @@ func sessionCommands() []*command {
 		{name: "ping", arity: -1, run: ping, pubsub: true, flags: "fast", summary: "Returns PONG or the message.",
 			args: []argument{{name: "message", kind: "string", optional: true}}},
 		{name: "echo", arity: 2, run: echo, flags: "fast", summary: "Returns the message.", args: []argument{{name: "message", kind: "string"}}},
-		{name: "hello", arity: -1, run: hello, flags: flags + " no_auth", summary: "Selects the protocol version.",
+		{name: "hello", arity: -1, run: hello, inMulti: barred, flags: flags + " no_auth", summary: "Selects the protocol version.",
 			args: []argument{{name: "protover", kind: "integer", optional: true}, {name: "clientname", kind: "string", token: "SETNAME", optional: true}}},
-		{name: "auth", arity: -2, run: auth, flags: flags + " no_auth", summary: "Authenticates the connection.",
+		{name: "auth", arity: -2, run: auth, inMulti: barred, flags: flags + " no_auth", summary: "Authenticates the connection.",
 			args: []argument{{name: "username", kind: "string", optional: true}, {name: "password", kind: "string"}}},
 		{name: "select", arity: 2, run: selectDB, flags: "loading stale fast", summary: "Selects a namespace, 0 to 15.", args: []argument{{name: "index", kind: "integer"}}},
-		{name: "quit", arity: -1, run: quit, pubsub: true, flags: flags + " no_auth", summary: "Closes the connection."},
-		{name: "reset", arity: 1, run: reset, pubsub: true, flags: flags + " no_auth", summary: "Returns the connection to its beginning."},
+		{name: "quit", arity: -1, run: quit, inMulti: immediate, pubsub: true, flags: flags + " no_auth", summary: "Closes the connection."},
+		{name: "reset", arity: 1, run: reset, inMulti: immediate, pubsub: true, flags: flags + " no_auth", summary: "Returns the connection to its beginning."},
 	}
 	return grouped("connection", list)
 }

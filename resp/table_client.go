@@ -29,7 +29,7 @@ func clientCommands() []*command {
 					{name: "maxage", kind: "integer", token: "MAXAGE", optional: true},
 				}},
 			}}}},
-		{name: "client|reply", arity: 3, run: clientReply, flags: flags, summary: "Turns replies on, off, or skips the next.",
+		{name: "client|reply", arity: 3, run: clientReply, inMulti: barred, flags: flags, summary: "Turns replies on, off, or skips the next.",
 			args: []argument{{name: "mode", kind: "string"}}},
 		{name: "client|no-evict", arity: 3, run: clientSwitch, flags: flags, summary: "Accepted; clients are never evicted.", args: onOff},
 		{name: "client|no-touch", arity: 3, run: clientSwitch, flags: flags, summary: "Accepted; reading a key never changes it.", args: onOff},

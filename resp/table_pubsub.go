@@ -17,7 +17,7 @@ func pubsubCommands() []*command {
 		{name: "sunsubscribe", arity: -1, run: unsubscribe(toShard), summary: "Unsubscribes from shard channels, or from all.", args: names("shardchannel", true)},
 	}
 	for _, cmd := range list {
-		cmd.flags, cmd.pubsub = flags, true
+		cmd.flags, cmd.pubsub, cmd.inMulti = flags, true, barred
 	}
 	list = append(list,
 		&command{name: "publish", arity: 3, run: publish, flags: "pubsub loading stale fast", summary: "Returns 0: nobody gets the message, as limitd delivers none.", args: message},

@@ -111,21 +111,25 @@ func takes(peek bool) func(*client, [][]byte) error {
 	}
 }
 
-// refund is RL.REFUND key limit n [ID token].
+// refund is RL.REFUND key limit n [ID token] [WITHCOUNT].
 func refund(c *client, args [][]byte) error {
 	limit, err := c.limitOf(args[1], args[2])
 	if err != nil {
 		return err
 	}
 	var o takeOptions
-	switch {
-	case len(args) > 4 && !is(args[4], "id"):
-		return fmt.Errorf("unknown option %s, use ID token", quoted(args[4]))
-	case len(args) > 6:
-		return fmt.Errorf("%s does not go here: nothing follows ID token", quoted(args[6]))
-	default:
-		if err := o.read(args[4:], 0); err != nil {
-			return err
+	count := false
+	for rest := args[4:]; len(rest) > 0; {
+		switch name := rest[0]; {
+		case is(name, "withcount") && !count:
+			count, rest = true, rest[1:]
+		case is(name, "id") && o.id == nil:
+			if err := o.read(rest[:min(2, len(rest))], 0); err != nil {
+				return err
+			}
+			rest = rest[2:]
+		default:
+			return fmt.Errorf("unknown option %s, use ID token and WITHCOUNT, each at most once", quoted(name))
 		}
 	}
 	n, ok := parseInt(args[3])
@@ -137,7 +141,7 @@ func refund(c *client, args [][]byte) error {
 	}
 	call := c.call(taken)
 	call.Op, call.Key, call.Limit, call.Cost = limiter.Take, args[1], limit, -n
-	call.ID = o.id
+	call.ID, call.CountRefund = o.id, count
 	return nil
 }
 

@@ -8,10 +8,11 @@ import (
 )
 
 // appendTaken is the reply of RL.TAKE: allowed, limit, remaining, retry_after_ms,
-// reset_after_ms, delay_ms, at_ms, with TRACE the origin. The same in RESP2 and RESP3.
+// reset_after_ms, delay_ms, at_ms, with TRACE the origin, with WITHCOUNT the units refunded.
+// The same in RESP2 and RESP3.
 func appendTaken(dst []byte, call *limiter.Call) []byte {
 	v := &call.Verdict
-	if call.Traced {
+	if call.Traced || call.CountRefund {
 		dst = append(dst, "*8\r\n"...)
 	} else {
 		dst = append(dst, "*7\r\n"...)
@@ -19,7 +20,9 @@ func appendTaken(dst []byte, call *limiter.Call) []byte {
 	dst = appendInt(dst, int64(oneIf(v.Allowed)))
 	dst = appendLimitOf(dst, v)
 	dst = appendInt(dst, ceilMS(call.At))
-	if call.Traced {
+	if call.CountRefund {
+		dst = appendInt(dst, call.N)
+	} else if call.Traced {
 		dst = appendOrigin(dst, call)
 	}
 	return dst

@@ -10,7 +10,7 @@ import (
 // traceCommand is RL.TRACE, which only nodes that write a trace know.
 func traceCommand() *command {
 	return &command{
-		name: "rl.trace", arity: 2, run: tagNext,
+		name: "rl.trace", arity: 2, run: tagNext, inMulti: immediate,
 		flags: "fast", group: "limit", since: "0.1.0",
 		args:    []argument{{name: "tag", kind: "integer"}},
 		summary: "Names the next call of this connection in the node's trace.",

@@ -98,7 +98,7 @@ func lolwut(c *client, dst []byte, args [][]byte) []byte {
 
 // unsupported are commands of Redis that a person may try here, and what to do instead.
 // They are not in the table, so that no tool takes them for commands of limitd. What
-// clients probe a server for (SENTINEL, EVALSHA, MULTI, SYNC, …) stays an unknown
+// clients probe a server for (SENTINEL, EVALSHA, SYNC, …) stays an unknown
 // command, because they look for that very error.
 var unsupported = map[string]string{
 	"debug":        "ERR DEBUG is not supported by limitd: RL.CLUSTER STATUS, RL.HASH and INFO tell about a node",

@@ -64,6 +64,8 @@ type Call struct {
 
 	ID       string `json:"id,omitempty"`       // take, takeall: see Key
 	Repeated bool   `json:"repeated,omitempty"` // take, takeall: the answer is that of an earlier call with the ID; a refund was made before
+	Version  uint8  `json:"version,omitempty"`  // with an ID: the entry version of the round, which selects the refund rules
+	Paid     uint32 `json:"paid,omitempty"`     // takeall: bit i is set if an earlier call with the ID has paid for part i
 
 	Limit string `json:"limit,omitempty"` // take: as an expression; of CL.THROTTLE none
 	Peek  bool   `json:"peek,omitempty"`  // take, takeall: nothing was to be charged

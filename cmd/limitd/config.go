@@ -50,6 +50,7 @@ type LimitsConfig struct {
 	MaxLogEntries    int      `toml:"max_log_entries"`
 	IDTTL            Duration `toml:"id_ttl"`
 	MaxIDs           int      `toml:"max_ids"`
+	MaxRecordsPerKey int      `toml:"max_records_per_key"`
 }
 
 // RESPConfig bounds what one client connection may ask.
@@ -92,6 +93,7 @@ func DefaultConfig() Config {
 			MaxLogEntries:    100_000,
 			IDTTL:            Duration(time.Minute),
 			MaxIDs:           1_000_000,
+			MaxRecordsPerKey: 1024,
 		},
 		RESP: RESPConfig{
 			MaxArgs:         1024,

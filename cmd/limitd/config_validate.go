@@ -127,6 +127,7 @@ func (c *Config) validateLimits(es *KeyErrors) {
 	sizeWithin(es, "limits.max_key", l.MaxKey, 1, fsm.MaxKey)
 	atLeast(es, "limits.id_ttl", l.IDTTL, time.Second)
 	within(es, "limits.max_ids", l.MaxIDs, 1, 1<<30)
+	within(es, "limits.max_records_per_key", l.MaxRecordsPerKey, 1, 1<<16)
 	within(es, "limits.max_log_entries", l.MaxLogEntries, 1, fsm.MaxState/algo.LogEntry)
 }
 

@@ -89,7 +89,7 @@ func explainBucket(l algo.Limit) []row {
 	}
 	return append(rows,
 		row{"starts anew", []string{"bit by bit, one unit each " + step + "; a key means nothing when all is back, after at most " + full}},
-		row{"state", []string{"8 bytes per key: a time"}})
+		row{"state", []string{fmt.Sprintf("%d bytes per key", l.StateSize())}})
 }
 
 func explainFixed(l algo.Limit, date int64) []row {
@@ -142,6 +142,10 @@ func explainSliding(l algo.Limit) []row {
 }
 
 func explainLog(l algo.Limit) []row {
+	entry := algo.LogEntry
+	if l.Burst > algo.PlainLogEntries {
+		entry = algo.IndexedLogEntry
+	}
 	limit, period := l.Burst, l.Period()
 	return []row{
 		{"algorithm", []string{"log: the time of each admitted call of the last " + period}},
@@ -151,7 +155,7 @@ func explainLog(l algo.Limit) []row {
 			"retry_after is the time until enough of the oldest calls are " + period + " ago: at most " + period, never(limit)}},
 		{"starts anew", []string{"call by call, each " + period + " after it was admitted"}},
 		{"state", []string{
-			fmt.Sprintf("%d bytes for each admitted call of the last %s: at most %d bytes per key", algo.LogEntry, period, l.StateSize())}},
+			fmt.Sprintf("%d bytes for each admitted call of the last %s: at most %d bytes per key", entry, period, l.StateSize())}},
 	}
 }
 

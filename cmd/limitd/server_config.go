@@ -48,17 +48,18 @@ func (s *server) clusterConfig(cfg Config, self NodeConfig, join joining) cluste
 
 func (s *server) limiterConfig(l LimitsConfig, maxMemory int64) limiter.Config {
 	return limiter.Config{
-		Node:           s.node.Status().ID,
-		RequestTimeout: time.Duration(l.RequestTimeout),
-		LeaderWait:     time.Duration(l.LeaderWait),
-		MaxQueue:       l.MaxQueueRequests,
-		MaxQueueBytes:  int64(l.MaxQueueBytes),
-		MaxMemory:      maxMemory,
-		MaxLogEntries:  l.MaxLogEntries,
-		MaxIDs:         l.MaxIDs,
-		IDTTL:          time.Duration(l.IDTTL),
-		DiskLow:        s.node.DiskLow,
-		Loading:        s.loading.Load,
+		Node:             s.node.Status().ID,
+		RequestTimeout:   time.Duration(l.RequestTimeout),
+		LeaderWait:       time.Duration(l.LeaderWait),
+		MaxQueue:         l.MaxQueueRequests,
+		MaxQueueBytes:    int64(l.MaxQueueBytes),
+		MaxMemory:        maxMemory,
+		MaxLogEntries:    l.MaxLogEntries,
+		MaxIDs:           l.MaxIDs,
+		MaxRecordsPerKey: l.MaxRecordsPerKey,
+		IDTTL:            time.Duration(l.IDTTL),
+		DiskLow:          s.node.DiskLow,
+		Loading:          s.loading.Load,
 	}
 }
 

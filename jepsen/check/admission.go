@@ -41,7 +41,7 @@ func checkOverAdmission(e *evidence, r *result) {
 			continue
 		}
 		for i := range d.parts {
-			if d.parts[i].cost != 0 && !(d.parts[i].cost < 0 && d.call.Repeated) {
+			if d.parts[i].cost != 0 && !d.paid(i) && !(d.parts[i].cost < 0 && d.call.Repeated) {
 				r.Checked++
 				a.take(d, &d.parts[i])
 			}

@@ -43,8 +43,8 @@ func checkAllOrNone(e *evidence, r *result) {
 			if !d.charges() {
 				continue
 			}
-			for _, p := range d.parts {
-				if p.cost > 0 && !changed[p.record] && !undone(calls[i+1:], p.record) {
+			for j, p := range d.parts {
+				if p.cost > 0 && !d.paid(j) && !changed[p.record] && !undone(calls[i+1:], p.record) {
 					r.bad(d.example(fmt.Sprintf("call %d of the round was allowed, and entry %d does not charge %q under algorithm %d", d.seq, x.Index, p.record.Key, p.record.Kind.Algorithm)))
 				}
 			}
@@ -56,8 +56,8 @@ func checkAllOrNone(e *evidence, r *result) {
 func explained(calls []*decision, rec model.Record) bool {
 	for _, d := range calls {
 		if d.charges() || d.call.Op == "take" && d.call.Cost < 0 && !d.call.Repeated {
-			for _, p := range d.parts {
-				if p.cost != 0 && p.record == rec {
+			for j, p := range d.parts {
+				if p.cost != 0 && !d.paid(j) && p.record == rec {
 					return true
 				}
 			}

@@ -294,6 +294,9 @@ func (d *decision) charges() bool {
 	return slices.ContainsFunc(d.parts, func(p part) bool { return p.cost > 0 })
 }
 
+// paid reports whether an earlier call with the same ID has paid for part i.
+func (d *decision) paid(i int) bool { return d.call.Paid&(1<<i) != 0 }
+
 // changes says that the decision changes state.
 func (d *decision) changes() bool { return d.frees() || d.charges() }
 

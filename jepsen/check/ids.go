@@ -7,7 +7,7 @@ import (
 )
 
 // checkIDs counts the effects of each ID over the whole history. For two charges under
-// one ID that took effect, at times s <= t, with nothing flushed in between:
+// one ID that took effect, at times s <= t, with no flush and no full refund in between:
 //
 //	t >= s + id_ttl
 //
@@ -45,10 +45,15 @@ func checkIDs(e *evidence, r *result) {
 		case !d.tookEffect() || c.Repeated:
 		case d.charges():
 			charged++
-			if u != nil && u.charge.order >= flushed[c.NS] && d.row.At < u.charge.row.At+e.idTTL() {
+			if u != nil && u.charge.order >= flushed[c.NS] && d.row.At < u.charge.row.At+e.idTTL() && !u.reopens(d) {
 				r.bad(d.against(u.charge, fmt.Sprintf("the ID %q was charged at %d, and again at %d, %d ns later; it is remembered for %d ns", c.ID, u.charge.row.At, d.row.At, d.row.At-u.charge.row.At, e.idTTL())))
 			}
 			ids[id] = &used{charge: d, refunds: map[model.Record]*decision{}}
+			for i, p := range d.parts {
+				if u != nil && d.paid(i) {
+					ids[id].refunds[p.record] = u.refunds[p.record]
+				}
+			}
 		case c.Cost < 0 && u != nil && d.wroteID():
 			for _, p := range d.parts {
 				if before := u.refunds[p.record]; before != nil {
@@ -75,6 +80,17 @@ func checkIDs(e *evidence, r *result) {
 type used struct {
 	charge  *decision
 	refunds map[model.Record]*decision
+}
+
+// reopens reports whether each limit of the earlier charge was either fully refunded or is
+// not charged again by d.
+func (u *used) reopens(d *decision) bool {
+	for i, p := range u.charge.parts {
+		if refund := u.refunds[p.record]; p.cost > 0 && !d.paid(i) && (refund == nil || -refund.call.Cost < p.cost) {
+			return false
+		}
+	}
+	return true
 }
 
 // wroteID says that the decision's entry has an effect on what is remembered of its ID.

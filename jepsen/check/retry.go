@@ -62,8 +62,8 @@ type waits struct {
 func (w *waits) collect() {
 	byKey := map[key][]model.Record{}
 	for _, d := range w.e.agreed() {
-		for _, p := range d.parts {
-			if d.call.Repeated {
+		for i, p := range d.parts {
+			if d.call.Repeated || d.paid(i) {
 				continue
 			}
 			if w.asked[p.record] == nil {

@@ -38,7 +38,10 @@ func checkOverAdmissionWall(e *evidence, r *result) {
 	resets := map[key][]*op{}
 	var floods []*op
 	asked := map[model.ID]int64{} // when an ID was first named
-	told := map[string]bool{}
+	told, refunded := map[string]bool{}, map[string]bool{}
+	for _, o := range e.ops {
+		refunded[o.id] = refunded[o.id] || o.typ != history.Fail && o.refunds()
+	}
 	for _, o := range e.ops {
 		first := o.from()
 		if o.id != "" && o.verb != other {
@@ -59,7 +62,15 @@ func checkOverAdmissionWall(e *evidence, r *result) {
 		switch {
 		case o.typ == history.Fail:
 		case o.admitted():
-			for _, p := range o.parts {
+			for i, p := range o.parts {
+				if o.id != "" && o.verb == takeAll && len(o.reply) == 4+5*len(o.parts) {
+					// After a refund of another limit, a retry repeats this one's answer.
+					answer := fmt.Sprint(o.id, p.record, o.reply[4+5*i:9+5*i])
+					if told[answer] && refunded[o.id] {
+						continue
+					}
+					told[answer] = true
+				}
 				if p.cost > 0 {
 					if groups[p.record] == nil {
 						groups[p.record] = map[model.Limit][]admission{}

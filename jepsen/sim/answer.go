@@ -77,9 +77,10 @@ func prices(c *trace.Call, given int64) (all []priced) {
 		l, err := model.LimitOf(c)
 		add(c.Key, l, err, c.Cost)
 	case c.Op == "takeall":
-		for _, p := range c.Parts {
-			l, err := model.ParseLimit(p.Limit)
-			add(p.Key, l, err, p.Cost)
+		for i, p := range c.Parts {
+			if l, err := model.ParseLimit(p.Limit); c.Paid&(1<<i) == 0 {
+				add(p.Key, l, err, p.Cost)
+			}
 		}
 	}
 	return all

@@ -124,13 +124,27 @@ func (c *clients) draw(rng *rand.Rand, call *limiter.Call) {
 	}
 }
 
+// transact sends calls as one transaction, as MULTI and EXEC do.
+func (c *clients) transact(p *process, calls []limiter.Call) {
+	exec := []limiter.Call{{Op: limiter.Exec, Body: &limiter.Body{Calls: calls}}}
+	p.limiter.Do(&limiter.Chunk{Calls: exec})
+	c.w.count("transactions", 1)
+	for i := 0; i < len(calls) && exec[0].Status != limiter.OK; i++ {
+		calls[i].Status = exec[0].Status
+	}
+}
+
 // slack is what an answer may take beyond the request timeout.
 const slack = 100 * time.Millisecond
 
 // ask has a chunk answered, and has the oracle judge what it is told.
 func (c *clients) ask(p *process, chunk *limiter.Chunk) {
 	begun := time.Now()
-	p.limiter.Do(chunk)
+	if len(chunk.Calls) > 1 && chunk.Calls[0].Tag%2 == 0 {
+		c.transact(p, chunk.Calls)
+	} else {
+		p.limiter.Do(chunk)
+	}
 	if took := time.Since(begun); took > limiter.DefaultConfig().RequestTimeout+slack && !p.ending.Load() {
 		c.w.fail("%s took %s for an answer", p.name, took)
 	}

@@ -3,6 +3,7 @@ package sim
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -218,11 +219,16 @@ func (o *oracle) takeEffect(p *process, r *trace.Row, x *round) {
 		h.versions = append(h.versions, version{r.Index, s})
 	}
 	for id, ch := range x.charges {
-		if n := len(o.ids[id]); n > 0 && o.ids[id][n-1].charge.At != ch.At && ch.At < o.ids[id][n-1].charge.Over {
+		if n := len(o.ids[id]); n > 0 && o.ids[id][n-1].charge.At != ch.At && ch.At < o.ids[id][n-1].charge.Over && !o.ids[id][n-1].charge.Reopened() && !x.refunds(id) {
 			o.fail("%s: entry %d charges the ID %s again, at %d; it was charged at %d", p.name, r.Index, id.Token, ch.At, o.ids[id][n-1].charge.At)
 		}
 		o.ids[id] = append(o.ids[id], charged{r.Index, ch})
 	}
+}
+
+// refunds reports whether the round has a refund under an ID.
+func (x *round) refunds(id model.ID) bool {
+	return slices.ContainsFunc(x.Calls, func(c trace.Call) bool { return c.ID == id.Token && c.Cost < 0 })
 }
 
 // compareTime compares cluster time with true time. A failover loses what a message took;

@@ -49,7 +49,7 @@ type Decided struct {
 // the call is none that this model knows.
 func Decide(c *trace.Call, now, idTTL int64, v View) (Decided, error) {
 	d := Decided{Call: *c, At: now}
-	d.Call.Status, d.Call.Repeated = "ok", false
+	d.Call.Status, d.Call.Repeated, d.Call.Paid = "ok", false, 0
 	var err error
 	switch c.Op {
 	case "take":
@@ -106,11 +106,23 @@ func (d *Decided) take(now, idTTL int64, v View) error {
 	if !a.Allowed || c.Cost == 0 {
 		return nil
 	}
-	d.Change.set(r, after)
-	if c.ID != "" {
-		d.remember(now, idTTL, []charged{{r, c.Cost, now + a.Reset, false, a}})
+	if p := d.charge(l, r, s, after, now, c.Cost, a); c.ID != "" {
+		d.remember(now, idTTL, []charged{p})
 	}
 	return nil
+}
+
+// charge records that a call changed a record from s to after.
+func (d *Decided) charge(l Limit, r Record, s, after State, now, cost int64, a Answer) charged {
+	p := charged{record: r, cost: cost, at: now, until: now + a.Reset, answer: a}
+	if d.Call.ID != "" && d.Call.Version >= tracksSince {
+		p.owner = new(byte)
+	}
+	if l.Algorithm != Throttle {
+		after = l.withLots(s, after, now, cost, p.owner)
+	}
+	d.Change.set(r, after)
+	return p
 }
 
 // takeAll: all parts on one state, and all are charged or none.
@@ -128,25 +140,33 @@ func (d *Decided) takeAll(now, idTTL int64, v View) error {
 		return nil
 	}
 	answers, after := make([]Answer, len(c.Parts)), make([]State, len(c.Parts))
-	allowed := true
+	allowed, earlier := true, d.known(now, v)
+	paid := func(i int) bool { return earlier != nil && earlier.call == Text(c) && earlier.parts[i].cost > 0 }
 	for i, l := range limits {
 		p := &c.Parts[i]
 		answers[i], after[i] = l.Take(v.State(Record{c.NS, p.Key, l.Identity}), now, p.Cost)
-		allowed = allowed && answers[i].Allowed
+		allowed = allowed && (answers[i].Allowed || paid(i))
 	}
 	var all []charged
 	for i, l := range limits {
 		p := &c.Parts[i]
 		r := Record{c.NS, p.Key, l.Identity}
 		switch {
+		case paid(i):
+			all, answers[i] = append(all, earlier.parts[i]), earlier.parts[i].answer
+			if c.Paid |= 1 << i; !allowed {
+				answers[i].Delay = 0
+			}
+			if c.Version < tracksSince {
+				all[i].at = now // one time is stored for all parts
+			}
 		case c.Peek || !allowed:
 			answers[i] = PeekPart(l, v.State(r), now, p.Cost, allowed)
 			all = append(all, charged{})
 		case p.Cost > 0:
-			d.Change.set(r, after[i])
-			all = append(all, charged{r, p.Cost, now + answers[i].Reset, false, answers[i]})
+			all = append(all, d.charge(l, r, v.State(r), after[i], now, p.Cost, answers[i]))
 		default:
-			all = append(all, charged{r, 0, 0, false, answers[i]})
+			all = append(all, charged{record: r, answer: answers[i]})
 		}
 		setPart(p, answers[i])
 	}
@@ -229,6 +249,8 @@ func (d *Decided) Differs(c *trace.Call) string {
 	switch {
 	case c.Repeated != w.Repeated:
 		return fmt.Sprintf("%s under the ID %s: repeated %v, the model %v", c.Op, c.ID, c.Repeated, w.Repeated)
+	case c.Paid != w.Paid:
+		return fmt.Sprintf("%s under the ID %s: parts %b are not charged again, the model %b", c.Op, c.ID, c.Paid, w.Paid)
 	case c.Op == "take":
 		got, want := Answer{c.Allowed, c.Remaining, c.Retry, c.Reset, c.Delay}, Answer{w.Allowed, w.Remaining, w.Retry, w.Reset, w.Delay}
 		if got != want {

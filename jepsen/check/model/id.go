@@ -2,6 +2,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"limitd/trace"
@@ -10,7 +11,7 @@ import (
 // IDs. What is charged under an ID is remembered for a time (limits.id_ttl of cluster
 // time): the same call under it is answered the same and charges nothing, another one is
 // refused. What was denied is not remembered. A refund that names the ID gives back, once
-// for each limit, at most what was charged.
+// for each limit, at most what was charged. A retry charges a fully refunded limit again.
 
 // ID names what was charged under a token.
 type ID struct {
@@ -28,10 +29,17 @@ type Charge struct {
 // charged is what one limit was charged.
 type charged struct {
 	record   Record
-	cost     int64
+	cost     int64 // less what a refund asked for
+	owner    *byte // of its lot, if it is tracked
+	at       int64
 	until    int64 // from when on the charge counts no more
 	refunded bool
 	answer   Answer
+}
+
+// Reopened reports whether some limit of the charge was fully refunded.
+func (ch *Charge) Reopened() bool {
+	return slices.ContainsFunc(ch.parts, func(p charged) bool { return p.refunded && p.cost == 0 })
 }
 
 // Text tells calls under one ID apart: the command, its keys, limits and costs.
@@ -57,11 +65,13 @@ func (d *Decided) repeats(now int64, v View) bool {
 	c := &d.Call
 	ch := d.known(now, v)
 	switch {
-	case ch == nil:
+	case ch == nil, c.Version > 0 && !slices.ContainsFunc(ch.parts, func(p charged) bool { return p.cost > 0 }):
 		return false
 	case ch.call != Text(c):
 		c.Status = "err"
 		return true
+	case c.Version > 0 && ch.Reopened():
+		return false
 	}
 	c.Repeated, d.At = true, ch.At
 	if c.Op == "take" {
@@ -98,19 +108,21 @@ func (d *Decided) refund(l Limit, r Record, now int64, v View) {
 	p := ch.parts[which]
 	s := v.State(r)
 	units := min(p.cost, -c.Cost)
-	if p.refunded || p.until <= now || units < 1 {
-		a, _ := l.Take(s, now, 0)
-		a.Allowed, a.Retry, a.Delay = true, 0, 0
-		d.answer(a)
-		c.Repeated = p.refunded
-		return
+	if c.Repeated = p.refunded; !p.refunded && units > 0 && (c.Version > 0 || p.until > now) {
+		before := s
+		s = l.undo(s, now, units, &p, c.Version)
+		if d.Given = units; l.bucket() && c.Version > 0 {
+			d.Given = Ceil(before.Debt(now)-s.Debt(now), l.Interval)
+		}
+		d.Change.set(r, s)
+		next := *ch
+		next.parts = slices.Clone(ch.parts)
+		if next.parts[which].refunded = true; c.Version > 0 {
+			next.parts[which].cost -= units
+		}
+		d.Change.remember(ID{c.NS, c.ID}, &next)
 	}
-	a, after := l.Refund(s, now, units, ch.At)
+	a, _ := l.Take(s, now, 0)
+	a.Allowed, a.Retry, a.Delay = true, 0, 0
 	d.answer(a)
-	d.Given = units
-	d.Change.set(r, after)
-	next := *ch
-	next.parts = append([]charged(nil), ch.parts...)
-	next.parts[which].refunded = true
-	d.Change.remember(ID{c.NS, c.ID}, &next)
 }

@@ -32,6 +32,7 @@ const Never = -1
 type State struct {
 	tat  *big.Int // of a bucket, ns of cluster time
 	kept []kept   // of a counter, oldest first; never modified
+	lots []lot    // whose units those are; never modified
 }
 
 // kept are units that a counter holds: of a log those that were admitted at a time, of a

@@ -1,0 +1,111 @@
+package limiter
+
+import (
+	"encoding/binary"
+
+	"limitd/fsm"
+)
+
+// command is a row of the table behind [Command], the generic operation: arguments in,
+// a typed reply out. It runs on the leader, and an error reply discards its writes.
+type command struct {
+	since    uint8 // the entry version that all members must read
+	readOnly bool
+	frees    bool // it can return capacity
+	run      func(r *round, ns uint8, args [][]byte) Reply
+}
+
+var commands = map[string]command{
+	CommandCalendar:       {since: fsm.VersionTxn, frees: true, run: (*round).setCalendar},
+	CommandCalendarOffset: {since: fsm.VersionTxn, readOnly: true, run: (*round).calendarOffset},
+}
+
+// command returns the row that the call names, or a zero row.
+func (c *Call) command() command {
+	if len(c.Body.Args) == 0 {
+		return command{}
+	}
+	return commands[string(c.Body.Args[0])]
+}
+
+func (r *round) command(c *Call) {
+	cmd := c.command()
+	if cmd.run == nil {
+		c.Status = Unsupported
+		return
+	}
+	sp := r.tx.Savepoint()
+	if c.Body.Reply = cmd.run(r, c.NS, c.Body.Args[1:]); c.Body.Reply.Type == ReplyError {
+		r.tx.Rollback(sp)
+		return
+	}
+	r.tx.Release()
+	if !cmd.readOnly {
+		r.agreed(c)
+	}
+}
+
+// ReplyType is the type of a [Reply]. The values are sent between nodes: never renumber.
+type ReplyType uint8
+
+const (
+	ReplyNull   ReplyType = iota
+	ReplyInt              // Int
+	ReplyBulk             // Text
+	ReplyStatus           // Text, such as OK
+	ReplyError            // Text, beginning with the error prefix
+	ReplyArray            // Items
+)
+
+// Reply is the answer of a [Command], independent of the client's protocol.
+type Reply struct {
+	Type  ReplyType
+	Int   int64
+	Text  string
+	Items []Reply
+}
+
+// maxReplyDepth bounds the nesting of arrays in a forwarded reply.
+const maxReplyDepth = 16
+
+var commandArgs = codec{
+	func(dst []byte, c *Call) []byte { return appendList(dst, c.Body.Args) },
+	func(r *frameReader, c *Call) { c.Body = &Body{Args: r.list(fsm.MaxState)} },
+}
+
+var commandAnswer = codec{
+	func(dst []byte, c *Call) []byte { return c.Body.Reply.append(dst) },
+	func(r *frameReader, c *Call) { c.Body.Reply = r.reply(0) },
+}
+
+func (v *Reply) append(dst []byte) []byte {
+	dst = append(dst, byte(v.Type))
+	switch v.Type {
+	case ReplyInt:
+		dst = binary.AppendVarint(dst, v.Int)
+	case ReplyBulk, ReplyStatus, ReplyError:
+		dst = appendString(dst, v.Text)
+	case ReplyArray:
+		dst = binary.AppendUvarint(dst, uint64(len(v.Items)))
+		for i := range v.Items {
+			dst = v.Items[i].append(dst)
+		}
+	}
+	return dst
+}
+
+func (r *frameReader) reply(depth int) (v Reply) {
+	switch v.Type = ReplyType(r.byte()); {
+	case v.Type > ReplyArray || depth > maxReplyDepth:
+		r.fail()
+	case v.Type == ReplyInt:
+		v.Int = r.varint()
+	case v.Type == ReplyArray:
+		for n := r.count(len(r.b)); n > 0 && !r.bad; n-- {
+			v.Items = append(v.Items, r.reply(depth+1))
+		}
+	case v.Type != ReplyNull:
+		v.Text = string(r.bytes(fsm.MaxState))
+	}
+	return v
+}

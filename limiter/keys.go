@@ -1,0 +1,74 @@
+package limiter
+
+import (
+	"bytes"
+	"slices"
+
+	"limitd/algo"
+	"limitd/internal/txn"
+)
+
+// Operations on whole keys and namespaces.
+
+// reset removes all records of the keys, or none if that is too much for one entry.
+func (r *round) reset(c *Call) {
+	c.N = 0
+	r.atomically(c, func() {
+		c.keys(func(key []byte) {
+			if c.Status != OK {
+				return
+			}
+			existed, err := r.tx.DeleteKey(r.tx.Key(c.NS, key))
+			c.N += int64(oneIf(existed))
+			c.Status = statusOf(err)
+		})
+	})
+	r.agreed(c)
+}
+
+func (r *round) flush(c *Call) {
+	if c.Status = statusOf(r.tx.Clear(c.NS)); c.Status == OK {
+		c.Status = statusOf(r.tx.Clear(c.NS + idSpace))
+	}
+	r.agreed(c)
+}
+
+func (r *round) flushAll(c *Call) {
+	c.Status = statusOf(r.tx.ClearAll())
+	r.agreed(c)
+}
+
+func (r *round) exists(c *Call) {
+	c.N = 0
+	c.keys(func(key []byte) { c.N += int64(min(1, r.records(r.tx.Key(c.NS, key)))) })
+}
+
+// records counts the live records of a key.
+func (r *round) records(k txn.Key) (n int) {
+	r.tx.Range(k, func([]byte, txn.Value) { n++ })
+	return n
+}
+
+func (r *round) typeOf(c *Call) {
+	c.N = 0
+	r.tx.Range(c.key(), func(ident []byte, _ txn.Value) { c.N = kindOf(ident).keyType })
+}
+
+func (r *round) ttl(c *Call) {
+	c.N = NoKey
+	r.tx.Range(c.key(), func(_ []byte, v txn.Value) { c.N = max(c.N, v.Expiry-r.now) })
+}
+
+// list reports the records of a key in the order of their subkeys.
+func (r *round) list(c *Call) {
+	c.Parts = nil
+	r.tx.Range(c.key(), func(ident []byte, v txn.Value) {
+		c.Parts = append(c.Parts, Part{
+			Ident:   bytes.Clone(ident),
+			N:       kindOf(ident).used(ident, algo.State{Head: v.Head, Tail: v.Tail}, r.now, r.offset),
+			Verdict: algo.Verdict{ResetAfter: v.Expiry - r.now},
+		})
+	})
+	r.listed += len(c.Parts)
+	slices.SortFunc(c.Parts, func(a, b Part) int { return bytes.Compare(a.Ident, b.Ident) })
+}

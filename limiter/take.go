@@ -1,0 +1,127 @@
+package limiter
+
+import (
+	"slices"
+
+	"limitd/algo"
+	"limitd/fsm"
+	"limitd/internal/txn"
+)
+
+// take decides a call on one record.
+func (r *round) take(c *Call) {
+	c.At, c.N = r.now, 0
+	switch {
+	case len(c.ID) > 0 && c.Cost < 0:
+		r.refundID(c)
+	case c.Peek:
+		c.Verdict = r.peek(c.key(), &c.Limit, c.Cost)
+	case len(c.ID) > 0:
+		parts := [1]Part{{Key: c.Key, Limit: c.Limit, Cost: c.Cost, hash: c.hash}}
+		r.takeParts(c, parts[:])
+		c.Verdict = parts[0].Verdict
+	case c.Cost < 0:
+		r.refund(c)
+	default:
+		r.charge(c, c.key(), &c.Limit, c.Cost, 0, &c.Verdict)
+	}
+}
+
+// refund returns units without naming a charge.
+func (r *round) refund(c *Call) {
+	held := func() (n int64) {
+		if c.CountRefund {
+			r.view(c.key(), &c.Limit, func(s algo.State) { n = c.Limit.Refundable(s, r.now, r.offset) })
+		}
+		return n
+	}
+	before := held()
+	r.charge(c, c.key(), &c.Limit, c.Cost, 0, &c.Verdict)
+	c.N = before - held()
+	r.agreed(c)
+}
+
+// view calls fn with the state of a limit's record, in place.
+func (r *round) view(k txn.Key, l *algo.Limit, fn func(algo.State)) {
+	r.tx.View(k, l.Ident(), func(v txn.Value) { fn(algo.State{Head: v.Head, Tail: v.Tail}) })
+}
+
+// peek reports whether cost would be admitted, and what is left without it.
+func (r *round) peek(k txn.Key, l *algo.Limit, cost int64) (v algo.Verdict) {
+	r.view(k, l, func(s algo.State) {
+		q := algo.Request{Now: r.now, Offset: r.offset, Cost: cost, Legacy: true}
+		if l.Apply(&v, &algo.Effect{}, s, &q, r.next); v.Allowed && cost > 0 {
+			var left algo.Verdict
+			q.Cost = 0
+			l.Apply(&left, &algo.Effect{}, s, &q, r.next)
+			v.Remaining, v.ResetAfter = left.Remaining, left.ResetAfter
+		}
+	})
+	return v
+}
+
+// charge decides cost on one record, stores the result and sets v. If the result cannot
+// be stored, it fails c. A non-zero tag tracks the charge for a refund.
+func (r *round) charge(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64, v *algo.Verdict) algo.Receipt {
+	var e algo.Effect
+	var mark algo.Mark
+	size := 0
+	*v = algo.Verdict{}
+	r.view(k, l, func(s algo.State) {
+		size = s.Len()
+		mark = l.Apply(v, &e, s, &algo.Request{Now: r.now, Offset: r.offset, Cost: cost, Tag: tag, Legacy: r.legacy()}, r.next)
+	})
+	if e.Op != algo.None && cost > 0 {
+		c.Status = r.reserve(c, k, l, &e, size == 0)
+	}
+	if e.Op != algo.None && c.Status == OK {
+		c.Status = r.store(k, l.Ident(), &e, size)
+		c.changes = c.Status == OK
+	}
+	return algo.Receipt{Mark: mark, At: r.now, Until: e.Expiry, Interval: l.Interval}
+}
+
+// reserve checks the effect of a charge against the configured bounds.
+func (r *round) reserve(c *Call, k txn.Key, l *algo.Limit, e *algo.Effect, isNew bool) Status {
+	cfg := &r.l.cfg
+	switch {
+	case e.Entries > cfg.MaxLogEntries:
+		return LogFull
+	case cfg.DiskLow != nil && cfg.DiskLow():
+		return OOM
+	case !isNew:
+		return OK
+	case cfg.MaxMemory > 0 && r.tab.Used()+r.added+c.size() > cfg.MaxMemory:
+		return OOM
+	case cfg.MaxRecordsPerKey > 0 && r.records(k) >= cfg.MaxRecordsPerKey:
+		return KeyFull
+	}
+	r.added += int64(len(k.Name) + len(l.Ident()) + len(e.State) + 8)
+	return OK
+}
+
+// store writes the effect of a decision on a state of size bytes.
+func (r *round) store(k txn.Key, ident []byte, e *algo.Effect, size int) Status {
+	if cap(e.State) > cap(r.next) {
+		r.next = e.State[:0]
+	}
+	switch {
+	case e.Op == algo.None:
+		return OK
+	case e.Op == algo.Replace:
+		return statusOf(r.tx.Put(k, ident, e.State, e.Expiry))
+	case e.Cut == 0 || r.turn.Version >= fsm.VersionCut:
+		return statusOf(r.tx.Splice(k, ident, e.Drop, e.Cut, e.State, e.Expiry))
+	case size > wholeState:
+		return Upgrading
+	}
+	state, _, _ := r.tx.Get(k, ident)
+	if len(state) != size {
+		return statusOf(txn.ErrRange)
+	}
+	return statusOf(r.tx.Put(k, ident, slices.Concat(state[e.Drop:size-e.Cut], e.State), e.Expiry))
+}
+
+// wholeState is the largest state, in bytes, that is written again as a whole while not
+// all members are known to read an effect that cuts it.
+const wholeState = 4096 * algo.LogEntry

@@ -1,0 +1,99 @@
+package resp
+
+import (
+	"github.com/tidwall/redcon"
+
+	"limitd/limiter"
+)
+
+// renderer turns pending replies and their answered calls into bytes.
+type renderer struct {
+	c          *client
+	from       int  // where the next literal begins
+	failed     bool // a call has failed
+	resendable bool // set at the first failure
+}
+
+func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []byte {
+	c := r.c
+	for i := 0; i < len(list); i++ {
+		p := list[i]
+		switch p.form {
+		case literal:
+			out, r.from = append(out, c.s.literals[r.from:p.end]...), p.end
+			continue
+		case deferred:
+			out = c.runDeferred(out, &c.s.deferred[p.end])
+			continue
+		}
+		call, start := &calls[0], len(out)
+		calls = calls[1:]
+		var inner []pending // the replies of a transaction
+		if p.form == executed {
+			inner, i = list[i+1:i+1+p.end], i+p.end
+		}
+		switch {
+		case p.form == unheard:
+			continue
+		case call.Status != limiter.OK:
+			out = r.appendFailure(out, call.Status, inner)
+		case p.form == verdict:
+			out = appendThrottle(out, &call.Verdict)
+		case p.form == taken:
+			out = appendTaken(out, call)
+		case p.form == takenAll:
+			out = appendTakenAll(out, call)
+		case p.form == listed:
+			out = appendListed(out, call)
+		case p.form == typed:
+			out = c.p().appendTyped(out, &call.Body.Reply)
+		case p.form == executed:
+			failed := r.failed
+			out = r.append(out, inner, call.Body.Calls)
+			r.failed = failed
+		default:
+			out = p.form.append(out, call.N)
+		}
+		if out[start] == '-' {
+			c.erred(c.srv.table.all[p.cmd], out[start:])
+		}
+	}
+	return out
+}
+
+// appendFailure renders the error of a call, in place of the replies in skipped.
+func (r *renderer) appendFailure(out []byte, s limiter.Status, skipped []pending) []byte {
+	for _, p := range skipped {
+		if p.form == literal {
+			r.from = p.end
+		}
+	}
+	if !r.failed {
+		r.failed, r.resendable = true, r.c.batch.resendable()
+	}
+	if triggersResend(s) && !r.resendable {
+		return redcon.AppendError(out, withoutResend(s.Error()))
+	}
+	return redcon.AppendError(out, s.Error())
+}
+
+// appendTyped renders the reply of a generic command.
+func (p proto) appendTyped(dst []byte, v *limiter.Reply) []byte {
+	switch v.Type {
+	case limiter.ReplyInt:
+		return appendInt(dst, v.Int)
+	case limiter.ReplyBulk:
+		return redcon.AppendBulkString(dst, v.Text)
+	case limiter.ReplyStatus:
+		return redcon.AppendString(dst, v.Text)
+	case limiter.ReplyError:
+		return redcon.AppendError(dst, v.Text)
+	case limiter.ReplyArray:
+		dst = redcon.AppendArray(dst, len(v.Items))
+		for i := range v.Items {
+			dst = p.appendTyped(dst, &v.Items[i])
+		}
+		return dst
+	}
+	return p.null(dst)
+}
