@@ -48,13 +48,14 @@ type Config struct {
 	TrailingFloor              uint64        // 1024 entries of it are kept whatever their bytes
 	MinFreeDisk                int64         // 256 MiB; below it charges are refused
 
-	Version string // of the binary, shown to peers
-	Logger  *slog.Logger
-	Clock   Clock       // nil: the machine's
-	Network Network     // of the peers; nil: the machine's. With another one the node is simulated: it rests nowhere to let others run
-	Write   WriteHook   // nil; around each write to the log, and of a term or vote: simulates a disk
-	Removed func(error) // called once when the node is no member any more (wraps ErrRemoved): stop it in order; nil: Fatal
-	Fatal   func(error) // called once when the node must not go on (fail-stop); cmd prints the reason and exits
+	Version  string // of the binary, shown to peers
+	ZoneData string // version of the time zone data, compared with the peers'
+	Logger   *slog.Logger
+	Clock    Clock       // nil: the machine's
+	Network  Network     // of the peers; nil: the machine's. With another one the node is simulated: it rests nowhere to let others run
+	Write    WriteHook   // nil; around each write to the log, and of a term or vote: simulates a disk
+	Removed  func(error) // called once when the node is no member any more (wraps ErrRemoved): stop it in order; nil: Fatal
+	Fatal    func(error) // called once when the node must not go on (fail-stop); cmd prints the reason and exits
 }
 
 func (c Config) withDefaults() Config {

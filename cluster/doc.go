@@ -14,7 +14,7 @@
 //
 // # Time
 //
-// Cluster time starts at the first leader's wall clock and then follows elapsed
+// Cluster time starts at the voters' median wall clock and then follows elapsed
 // time only, on the boot clock of whoever leads (leaderclock.go). Each node notes a
 // receipt when an entry with its time arrives (receipts.go); a new leader goes on
 // from its newest receipt. So a failover loses a network delay and gains nothing,

@@ -60,7 +60,7 @@ var errNoMajority = errors.New("no majority of the voters answered for the time"
 //  2. without one (restarted on a rebooted machine): by the largest of the
 //     voters' receipts;
 //  3. if nobody has one (all machines were rebooted): the lowest wall clock of a
-//     majority.
+//     majority, less the calendar offset.
 //
 // It is never below the applied time, and at most maxLead above it.
 func (n *Node) electClock(ctx context.Context) (*leaderClock, error) {
@@ -69,14 +69,20 @@ func (n *Node) electClock(ctx context.Context) (*leaderClock, error) {
 	base, ok := n.receipts.estimate(boot)
 	switch {
 	case ok:
-	case applied == 0: // nothing was ever decided: the first leader's wall clock starts cluster time
-		base = n.clock.Wall()
+	case applied == 0: // nothing was ever decided: the voters' median wall clock starts cluster time
+		if base, ok = n.firstTime(); !ok {
+			return nil, errNoMajority
+		}
+		boot = n.clock.Boot()
 	default:
 		said, err := n.hearVoters(ctx)
 		if err != nil {
 			return nil, err
 		}
 		boot = n.clock.Boot()
+		for i := range said {
+			said[i].wall -= n.fsm.State().Offset // a wall clock tells the date
+		}
 		base = baseOf(said)
 	}
 	base, bounded := boundBase(base, applied)

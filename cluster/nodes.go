@@ -33,6 +33,7 @@ func (n *Node) poll() {
 	t := time.NewTicker(checkEvery)
 	defer t.Stop()
 	var told versions
+	var reminders calendarReminders
 	for {
 		news := n.configs.news.next()
 		if n.configs.isListed(n.serverID()) {
@@ -49,6 +50,7 @@ func (n *Node) poll() {
 		}
 		n.pollOnce()
 		n.tellVersions(&told)
+		n.checkCalendar(&reminders)
 	}
 }
 
@@ -111,6 +113,13 @@ func (n *Node) polledPeer(id string) (polledPeer, bool) {
 	defer n.polled.mu.Unlock()
 	p, ok := n.polled.peers[id]
 	return p, ok
+}
+
+// polledMember is polledPeer, unless the answer came from another data directory
+// with the same node id.
+func (n *Node) polledMember(id raft.ServerID) (polledPeer, bool) {
+	p, ok := n.polledPeer(nodeID(string(id)))
+	return p, ok && p.status.RaftID == string(id)
 }
 
 // roster is the configuration file's nodes and raft's members, each once.

@@ -30,6 +30,11 @@ type Status struct {
 
 	WritesEntry uint8 // newest version of the entry that all members read; a leader writes it
 
+	Drift          time.Duration // the date minus the voters' median wall clock
+	DriftKnown     bool          // false without a leader or recent readings from a quorum
+	ZoneData       string        // version of this node's time zone data
+	ZoneMismatches int           // members with other zone data
+
 	LogStore     string        // that keeps the log
 	LogWrites    uint64        // since the start
 	LogWriteP99  time.Duration // upper bound, of those
@@ -64,6 +69,8 @@ func (n *Node) Status() Status {
 			s.Ready = n.Leading()
 		}
 	}
+	s.Drift, s.DriftKnown = n.drift(st.Offset)
+	s.ZoneData, s.ZoneMismatches = n.cfg.ZoneData, len(n.otherZoneData())
 	s.Saves = n.fsm.Saves()
 	s.Unsaved, _ = n.fsm.Pending()
 	if n.disk.failed() == nil {
@@ -122,7 +129,7 @@ func (n *Node) ownStatus() peerStatus {
 	s := peerStatus{
 		RaftID: n.raftID, Empty: n.empty(), Listed: nodeIDs(n.cfg.Members),
 		Resp: n.cfg.self().Resp, Applied: n.fsm.Applied(), Time: n.fsm.Time(), Version: n.cfg.Version,
-		ReadsEntry: n.reads.entry, ReadsStream: n.reads.stream, Level: n.level(),
+		ReadsEntry: n.reads.entry, ReadsStream: n.reads.stream, Level: n.level(), ZoneData: n.cfg.ZoneData,
 		DiskFree: n.diskFree.Load(), DiskLow: n.diskLow.Load(), Wall: n.clock.Wall(),
 	}
 	s.setLineage(n.lineage())

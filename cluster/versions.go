@@ -55,8 +55,8 @@ func (s *peerStatus) reads() versions {
 
 // readsOf is what a member reads, as far as this node has heard.
 func (n *Node) readsOf(id raft.ServerID) versions {
-	p, ok := n.polledPeer(nodeID(string(id)))
-	if !ok || p.status.RaftID != string(id) { // another disk had that node id
+	p, ok := n.polledMember(id)
+	if !ok {
 		return firstVersions
 	}
 	return p.status.reads()
@@ -102,7 +102,7 @@ func (n *Node) unreadable(s peerStatus) error {
 	// have raised the level already.
 	possible := n.reads.entry
 	for _, m := range n.configuration().Servers {
-		if p, ok := n.polledPeer(name(m)); ok && p.status.RaftID == string(m.ID) {
+		if p, ok := n.polledMember(m.ID); ok {
 			possible = min(possible, p.status.reads().entry)
 		}
 	}

@@ -182,6 +182,12 @@ func infoRaft(s *Server, w *infoWriter) {
 	w.field("raft_log_write_p99_usec", st.LogWriteP99.Microseconds())
 	w.field("clock_bounded", st.BoundedClock)
 	w.field("feature_level", st.WritesEntry)
+	w.field("calendar_date_ms", time.Duration(st.Time+st.Offset).Milliseconds())
+	w.field("calendar_offset_ms", time.Duration(st.Offset).Milliseconds())
+	w.field("calendar_drift_ms", st.Drift.Milliseconds())
+	w.field("calendar_drift_known", oneIf(st.DriftKnown))
+	w.field("zone_data", st.ZoneData)
+	w.field("zone_data_mismatches", st.ZoneMismatches)
 }
 
 func infoLimiter(s *Server, w *infoWriter) {

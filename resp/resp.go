@@ -114,6 +114,11 @@ type Status struct {
 	SaveFailed bool          // it was not written
 	Unsaved    int           // records that changed since the last one began
 
+	Drift          time.Duration // the date minus the voters' median wall clock
+	DriftKnown     bool          // false without a leader or recent readings from a quorum
+	ZoneData       string        // version of this node's time zone data
+	ZoneMismatches int           // members with other zone data
+
 	LogStore     string        // that keeps the log: bolt or wal
 	LogWrites    uint64        // synced writes of log, term and vote since the start
 	LogWriteP99  time.Duration // upper bound, of those

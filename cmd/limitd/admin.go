@@ -50,6 +50,11 @@ func (a admin) Status() resp.Status {
 		LogWrites:    s.LogWrites,
 		LogWriteP99:  s.LogWriteP99,
 		BoundedClock: s.BoundedClock,
+
+		Drift:          s.Drift,
+		DriftKnown:     s.DriftKnown,
+		ZoneData:       s.ZoneData,
+		ZoneMismatches: s.ZoneMismatches,
 	}
 }
 

@@ -25,6 +25,7 @@ func newCluster() *cobra.Command {
 		newClusterRemove(&c),
 		newClusterLeave(&c),
 		newClusterTransfer(&c),
+		newClusterCalendar(&c),
 	)
 	return cmd
 }

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"limitd/internal/osutil"
 )
 
 // peerPortOffset is how far a local node's peer port is from its client port.
@@ -87,7 +89,7 @@ func keepLocalFile(file, text string) error {
 		return err
 	case string(have) != text:
 		return fmt.Errorf("%s describes another cluster than --nodes and --port ask for, or was edited: "+
-			"give the same flags as before, another --dir, or start its nodes with `limitd serve --config %s --node ID`", file, file)
+			"give the same flags as before, another --dir, or start its nodes with `limitd serve --config %s --node ID`", file, osutil.ShellQuote(file))
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
+	"limitd/internal/osutil"
 )
 
 // recoverFlags are the flags of `limitd recover`.
@@ -149,7 +150,7 @@ func (f recoverFlags) nextLines(cfg Config, self NodeConfig) string {
 	b.WriteString("Then the others, one after the other. Their old data must not come back: if it is still there, move it away first.\n")
 	for _, n := range cfg.Nodes {
 		if n.ID != self.ID {
-			fmt.Fprintf(&b, "  mv %s %s.lost\n  %s --join %s\n", n.Data, strings.TrimRight(n.Data, "/"), serveLine(f.peers, n, n.Data), self.RESP)
+			fmt.Fprintf(&b, "  mv %s %s.lost\n  %s --join %s\n", osutil.ShellQuote(n.Data), osutil.ShellQuote(strings.TrimRight(n.Data, "/")), serveLine(f.peers, n, n.Data), self.RESP)
 		}
 	}
 	return b.String()
@@ -157,9 +158,9 @@ func (f recoverFlags) nextLines(cfg Config, self NodeConfig) string {
 
 // serveLine starts a node that the file lists, with its data in dataDir.
 func serveLine(file string, n NodeConfig, dataDir string) string {
-	line := fmt.Sprintf("limitd serve --config %s --node %s", file, n.ID)
+	line := fmt.Sprintf("limitd serve --config %s --node %s", osutil.ShellQuote(file), n.ID)
 	if !samePath(n.Data, dataDir) {
-		line += " --data-dir " + dataDir
+		line += " --data-dir " + osutil.ShellQuote(dataDir)
 	}
 	return line
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
+	"limitd/internal/osutil"
 )
 
 // restoreFlags are the flags of `limitd snapshot restore`.
@@ -89,7 +90,7 @@ func (f restoreFlags) resolve() (self cluster.Member, store, next string, err er
 		if err != nil {
 			return self, "", "", fmt.Errorf("--peer-listen: %w", err)
 		}
-		next = fmt.Sprintf("Start it, with --listen ADDRESS unless that is %s:\n  limitd serve --node %s --peer-listen %s --data-dir %s\n", "127.0.0.1:6380", f.node, f.peerListen, f.dataDir)
+		next = fmt.Sprintf("Start it, with --listen ADDRESS unless that is %s:\n  limitd serve --node %s --peer-listen %s --data-dir %s\n", "127.0.0.1:6380", f.node, f.peerListen, osutil.ShellQuote(f.dataDir))
 		return cluster.Member{ID: f.node, Peer: f.peerListen}, f.store, next, nil
 	}
 	cfg, err := LoadConfig(f.config)
