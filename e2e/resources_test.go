@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testenv"
 )
 
 // startLimited starts a node under a resource limit, given as arguments of ulimit.
@@ -66,7 +68,7 @@ func TestRestartInAnotherTimeNamespaceRefillsNothing(t *testing.T) {
 	t.Parallel()
 	shift := []string{"-UrT", "--boottime", "108000", "--kill-child", tools.limitd}
 	if out, err := exec.Command("unshare", append(shift, "version")...).CombinedOutput(); err != nil {
-		t.Skipf("NOT TESTED: needs unshare with user and time namespaces: %v: %s", err, out)
+		testenv.Missing(t, "needs unshare with user and time namespaces: %v: %s", err, out)
 	}
 	c := startCluster(t, 1)
 	nd := c.nodes[0]

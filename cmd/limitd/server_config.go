@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"limitd/algo"
 	"limitd/cluster"
 	"limitd/limiter"
 	"limitd/resp"
@@ -31,6 +32,7 @@ func (s *server) clusterConfig(cfg Config, self NodeConfig, join joining) cluste
 		TrailingBytes:     256 << 20,
 		MinFreeDisk:       int64(cfg.Limits.MinFreeDisk),
 		Version:           version,
+		ZoneData:          algo.ZoneData(),
 		Logger:            s.log,
 		Removed:           func(err error) { s.removed <- removal{err, s.leaving.Load() > 0} },
 		Fatal:             s.fatal,
