@@ -21,17 +21,24 @@ run: build
 build:
 	$(GO) build -o bin/limitd ./cmd/limitd
 
+# Left to FULL=1: the tests of the benchmark, client and Jepsen harnesses, and the tests of the
+# built binary that compile further programs or start hundreds of processes or connections.
+HARNESSES := ^limitd/(bench|clients|jepsen)
+HEAVY_E2E := ^Test(ACrashWhileA(Large)?Snapshot|RollingUpgradeUnderLoad|PagesRun|HostileClients|DamageOfAllNodes|DamagedFilesOfASingleNode|DamagedNodeUnderLoad)
+
 # The short form of the tests, which needs only Go. With FULL=1, the full form under the race
 # detector, which needs gcc. The packages that mostly wait start first; `make lint` runs vet.
 # -count=1: the test cache does not know the sources of the binaries that tests build.
+# GOGC speeds up the compiler and the linker; the tests run without it.
 test:
 ifeq ($(FULL),1)
 	$(GO) test -race -parallel 4 $$($(GO) list ./... | grep -v '/e2e$$')
 	$(GO) test ./jepsen/check/...
 	$(GO) test -race -short -count=1 -timeout 10m -parallel 4 -skip '^TestRelease' ./e2e
 else
-	$(GO) test -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease' ./e2e ./cluster ./...
-	@echo 'Tests that need root or a missing program were skipped; see CONTRIBUTING.md.'
+	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease|$(HEAVY_E2E)' \
+		./e2e ./cluster $$($(GO) list ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
+	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
 
 # Everything that `make test FULL=1` does not run. bolt and churn mostly wait, so they share the

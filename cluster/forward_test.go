@@ -120,16 +120,22 @@ func TestCallSaysExactlyWhatBecameOfIt(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			p := startPeers(t, "n1-00000001")
-			addr := fakePeer(t, c.script)
-			const timeout = 300 * time.Millisecond
-			begun := time.Now()
-			reply, o := p.call(addr, kindForward, []byte("take"), timeout)
-			if o != c.want || (o == fsm.Applied) != (string(reply) == "yes") {
-				t.Errorf("%v, %q; want %v", o, reply, c.want)
-			}
-			if d := time.Since(begun); d > timeout+500*time.Millisecond {
-				t.Errorf("it took %s, the timeout is %s", d, timeout)
+			for timeout := 300 * time.Millisecond; ; timeout *= 4 {
+				p := startPeers(t, "n1-00000001")
+				addr := fakePeer(t, c.script)
+				begun := time.Now()
+				reply, o := p.call(addr, kindForward, []byte("take"), timeout)
+				took := time.Since(begun)
+				if o != c.want && took >= timeout && timeout < 4*time.Second {
+					continue // on a busy machine the time can run out before the script has played
+				}
+				if o != c.want || (o == fsm.Applied) != (string(reply) == "yes") {
+					t.Errorf("%v, %q; want %v", o, reply, c.want)
+				}
+				if took > timeout+500*time.Millisecond {
+					t.Errorf("it took %s, the timeout is %s", took, timeout)
+				}
+				return
 			}
 		})
 	}

@@ -30,6 +30,18 @@ func tryMany(n *testNode, first, count int, life time.Duration) fsm.Outcome {
 	return o
 }
 
+// awaitLargeSnapshot waits for a node's first snapshot. Writing it has its own, longer
+// deadline, because the writer rests between steps and yields to a busy machine.
+func awaitLargeSnapshot(t *testing.T, n *testNode) {
+	t.Helper()
+	written := func() bool { return n.Status().SnapshotIndex != 0 }
+	eventually(t, "a snapshot to begin", func() bool { return n.FSM().Saves().Running || written() })
+	for deadline := time.Now().Add(5 * testPatience); n.FSM().Saves().Running && time.Now().Before(deadline); {
+		time.Sleep(20 * time.Millisecond)
+	}
+	eventually(t, "the snapshot to be written", written)
+}
+
 func TestSnapshotIsTakenWhenManyRecordsHaveChanged(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold, cfg.SnapshotRecords = 1<<40, 50_000 })
@@ -41,7 +53,7 @@ func TestSnapshotIsTakenWhenManyRecordsHaveChanged(t *testing.T) {
 		}
 		putMany(t, n, i*batch, batch, time.Hour)
 	}
-	eventually(t, "a snapshot", func() bool { return n.Status().SnapshotIndex != 0 })
+	awaitLargeSnapshot(t, n)
 	eventually(t, "nothing to be dirty", func() bool { records, _ := n.FSM().Pending(); return records == 0 })
 }
 
@@ -57,7 +69,7 @@ func TestSnapshotIsTakenSoonerWhenTheTableIsNearlyFull(t *testing.T) {
 		}
 		putMany(t, n, i*batch, batch, time.Hour)
 	}
-	eventually(t, "a snapshot", func() bool { return n.Status().SnapshotIndex != 0 })
+	awaitLargeSnapshot(t, n)
 }
 
 func TestExpiredRecordsAreDropped(t *testing.T) {

@@ -76,9 +76,13 @@ func (e *env) where() string {
 		first, _, _ := strings.Cut(string(text), "\n")
 		memory = strings.Join(strings.Fields(first)[1:], " ")
 	}
-	redis, _ := exec.Command("redis-server", "--version").Output()
+	redis := "no Redis server"
+	version, _ := exec.Command("redis-server", "--version").Output()
+	if words := strings.Fields(string(version)); len(words) >= 3 {
+		redis = strings.Join(words[:3], " ")
+	}
 	return fmt.Sprintf("Commit %s, %d × %s, %s of memory, %s, %s. Load of the machine before the start: %s.",
-		strings.TrimSpace(string(commit)), runtime.NumCPU(), model, memory, runtime.Version(), strings.Join(strings.Fields(string(redis))[:3], " "), e.loadBefore)
+		strings.TrimSpace(string(commit)), runtime.NumCPU(), model, memory, runtime.Version(), redis, e.loadBefore)
 }
 
 // markdown is the result as a line of the table.

@@ -49,7 +49,7 @@ func TestGoodRunsAreValid(t *testing.T) {
 // TestALargeRunIsJudgedSoon: 20,000 operations in less than 10 s of one processor.
 func TestALargeRunIsJudgedSoon(t *testing.T) {
 	seconds, least := int64(55), int64(20000)
-	if testing.Short() || race {
+	if race {
 		seconds, least = 8, 2000
 	}
 	dir := simulate(1, "", seconds, 450).save(t)

@@ -293,8 +293,8 @@ func (w *world) followed(index uint64) bool {
 
 func TestEachDefectIsReportedByItsCheck(t *testing.T) {
 	for i, d := range defects {
-		if (testing.Short() || race) && i%5 > 0 {
-			continue // slow; the full form without the race detector runs all of them
+		if race && i%5 > 0 {
+			continue // slow, and without it all of them are run
 		}
 		t.Run(d.name, func(t *testing.T) {
 			t.Parallel()

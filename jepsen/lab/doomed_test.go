@@ -49,7 +49,6 @@ func doomed(dir string) int {
 // in a frozen file system. Where the files lie makes a difference to how the kernel
 // names them when their mount is gone.
 func TestNothingOutlivesAKilledHarness(t *testing.T) {
-	skipOverlayIfShort(t)
 	if !Inside() {
 		testenv.Missing(t, "needs namespaces")
 	}

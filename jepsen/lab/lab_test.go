@@ -3,7 +3,6 @@ package lab
 import (
 	"bufio"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -23,7 +22,7 @@ func TestMain(m *testing.M) {
 	if dir := os.Getenv(doomedEnv); dir != "" {
 		os.Exit(doomed(dir))
 	}
-	if flag.Parse(); Inside() || testing.Short() {
+	if Inside() {
 		os.Exit(runTests(m))
 	}
 	code, err := Enter()
@@ -56,18 +55,9 @@ var echo = sync.OnceValues(func() (string, error) {
 	return binary, BuildWithClock(binary, "", "./testdata/echo", "", builds)
 })
 
-// skipOverlayIfShort precedes a use of BuildWithClock.
-func skipOverlayIfShort(t *testing.T) {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: it compiles a patched standard library")
-	}
-}
-
 // open opens a lab of echo nodes for one test, and starts them.
 func open(t *testing.T, o Options) Lab {
 	t.Helper()
-	skipOverlayIfShort(t)
 	var err error
 	o.Binary, err = echo()
 	must(t, err)

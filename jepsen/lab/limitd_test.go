@@ -14,7 +14,6 @@ import (
 // knows it.
 func TestLimitdRunsInEveryNetwork(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "limitd")
-	skipOverlayIfShort(t)
 	must(t, BuildWithClock(binary, "", "limitd/cmd/limitd", "", t.TempDir()))
 	for _, kind := range networks {
 		t.Run(kind.name, func(t *testing.T) {
