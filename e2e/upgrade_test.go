@@ -142,7 +142,7 @@ func (c *cluster) refusesOld(nd *node, message *regexp.Regexp) {
 // format, the node's own and a saved one, is refused by the old release too.
 func (c *cluster) checkSnapshotOfNextRelease(next string, nd *node) {
 	c.t.Helper()
-	eventually(c.t, 10*time.Second, nd.id+" knows what all nodes read", func() bool { return nd.r.writesEntry() == nextEntry })
+	eventually(c.t, 10*time.Second, nd.id+" knows what all nodes read", nd.r.hasHeardAll)
 	saved, err := nd.r.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Text()
 	if err != nil {
 		c.t.Fatal(err)

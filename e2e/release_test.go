@@ -1,0 +1,192 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+// releaseCommit is the release whose data and nodes this build must work with.
+const releaseCommit = "f8d3a70"
+
+var buildRelease = sync.OnceValues(func() (string, error) {
+	src := filepath.Join(tools.dir, "release")
+	if err := os.Mkdir(src, 0o700); err != nil {
+		return "", err
+	}
+	archive, bin := src+".tar", filepath.Join(tools.dir, "limitd-"+releaseCommit)
+	for _, args := range [][]string{
+		{"git", "-C", "..", "archive", "-o", archive, releaseCommit},
+		{"tar", "-xf", archive, "-C", src},
+		{"go", "build", "-C", src, "-buildvcs=false", "-o", bin, "./cmd/limitd"},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%v: %w\n%s", args, err, out)
+		}
+	}
+	return bin, nil
+})
+
+// startRelease starts a cluster of the released binary and returns the binary too.
+func startRelease(t *testing.T, nodes int, settings string) (*cluster, string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("NOT TESTED in the short form: builds " + releaseCommit + " from git history; run make compat")
+	}
+	bin, err := buildRelease()
+	if err != nil {
+		t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
+	}
+	c := newCluster(t, nodes, settings+"\n[limits]\nid_ttl = \"30m\"")
+	for _, nd := range c.nodes {
+		c.startBuild(bin, nd)
+	}
+	c.awaitAllDecide()
+	return c, bin
+}
+
+// slowLimits returns a limit of each algorithm that regains nothing during a test.
+func slowLimits() []string {
+	now, hours := time.Now().Unix()/3600, int64(1000)
+	for now/hours != (now+1)/hours {
+		hours++
+	}
+	zone := "Asia/Dhaka"
+	if now%24 > 12 { // its midnight is at 18:00 UTC
+		zone = "America/Chicago"
+	}
+	return []string{
+		"gcra:1/1h,burst=50000", "token:1/1h,burst=50000", "leaky:1/1h,queue=50000", "log:50000/1d",
+		fmt.Sprintf("fixed:50000/%dh", hours), fmt.Sprintf("sliding:50000/%dh", hours), "fixed:50000/day,tz=" + zone,
+	}
+}
+
+// ints sends a command until it is decided and returns its reply.
+func (c client) ints(args ...any) (reply []int64) {
+	c.t.Helper()
+	eventually(c.t, 20*time.Second, fmt.Sprint("an answer to ", args), func() bool {
+		var err error
+		if reply, err = c.Do(c.t.Context(), args...).Int64Slice(); err != nil && !notCharged(err) {
+			c.t.Fatalf("%v: %v", args, err)
+		}
+		return err == nil
+	})
+	return reply
+}
+
+// wantUsed checks how many units a key has used, by comparison with an unused key.
+func (c client) wantUsed(key, limit string, want int64) {
+	c.t.Helper()
+	if used := c.ints("RL.PEEK", "unused", limit)[2] - c.ints("RL.PEEK", key, limit)[2]; used != want {
+		c.t.Errorf("%s has used %d of %s, want %d", key, used, limit, want)
+	}
+}
+
+// writeSample charges keys under a prefix. The function it returns checks that a
+// node has their counts and IDs, and can go on changing them.
+func writeSample(old client, prefix string) (check func(client)) {
+	const logLimit, logEntries, records = "log:5000/1d", 2500, 1100
+	wide := func(i int) string { return fmt.Sprintf("10/%dh", 24+i) }
+	limits, replies := slowLimits(), map[string][]int64{}
+	take := func(r client, limit string) []int64 {
+		return r.ints("RL.TAKE", prefix+limit, limit, "COST", 5, "ID", prefix+limit)
+	}
+	for _, limit := range limits {
+		old.ints("RL.TAKE", prefix+limit, limit, "COST", 9)
+		old.ints("RL.REFUND", prefix+limit, limit, 2)
+		replies[limit] = take(old, limit)
+	}
+	for range logEntries {
+		old.ints("RL.TAKE", prefix+"long", logLimit)
+	}
+	for i := range records {
+		old.ints("RL.TAKE", prefix+"wide", wide(i), "COST", 1+i%9)
+	}
+	old.mustThrottle(prefix+"cell", 9, 1, 3600, 4)
+
+	return func(r client) {
+		for _, limit := range limits {
+			key := prefix + limit
+			r.wantUsed(key, limit, 12)
+			if again := take(r, limit); !slices.Equal(again[:3], replies[limit][:3]) {
+				r.t.Errorf("%s: the retry got %v, the call %v", key, again, replies[limit])
+			}
+			r.wantUsed(key, limit, 12)
+			r.ints("RL.REFUND", key, limit, 5, "ID", key)
+			r.ints("RL.TAKE", key, limit)
+			r.wantUsed(key, limit, 8)
+		}
+		r.wantUsed(prefix+"long", logLimit, logEntries)
+		r.ints("RL.TAKE", prefix+"long", logLimit)
+		r.wantUsed(prefix+"long", logLimit, logEntries+1)
+		for i := range records {
+			r.wantUsed(prefix+"wide", wide(i), int64(1+i%9))
+		}
+		r.ints("RL.TAKE", prefix+"wide", wide(0))
+		r.wantUsed(prefix+"wide", wide(0), 2)
+		if left := r.mustThrottle(prefix+"cell", 9, 1, 3600, 1)[2]; left != 5 {
+			r.t.Errorf("CL.THROTTLE has %d left, want 5", left)
+		}
+	}
+}
+
+func (c client) backup() string {
+	c.t.Helper()
+	path, err := c.Do(c.t.Context(), "RL.SNAPSHOT", "SAVE").Text()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return path
+}
+
+func (c *cluster) wantLevel(nd *node, want int64) {
+	c.t.Helper()
+	if got := nd.r.writesEntry(); got != want {
+		c.t.Errorf("%s is at feature level %d, want %d", nd.id, got, want)
+	}
+}
+
+func TestReleaseDataAndBackupOpen(t *testing.T) {
+	forEachStore(t, func(t *testing.T, settings string) {
+		c, release := startRelease(t, 1, settings)
+		nd := c.nodes[0]
+		inSnapshot := writeSample(nd.r, "snapshot:")
+		backup := nd.r.backup()
+		inLog := writeSample(nd.r, "log:")
+		nd.kill()
+
+		c.startAll()
+		c.wantLevel(nd, thisEntry)
+		inSnapshot(nd.r)
+		inLog(nd.r)
+
+		// The release must refuse the directory even if no new entry is left to replay.
+		nd.r.backup()
+		nd.terminate()
+		c.startBuild(release, nd)
+		nd.wantRefusal("a newer limitd is needed")
+
+		c = newCluster(t, 1, settings)
+		nd = c.nodes[0]
+		if _, stderr, code := limitd(t, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file); code != 0 {
+			t.Fatal(stderr)
+		}
+		c.startAll()
+		c.wantLevel(nd, thisEntry)
+		inSnapshot(nd.r)
+	})
+}
+
+// wantRefusal waits for the process to fail with a message.
+func (p *process) wantRefusal(pattern string) {
+	p.t.Helper()
+	if code := p.wait(20 * time.Second); code == 0 || !regexp.MustCompile(pattern).MatchString(p.out.String()) {
+		p.t.Errorf("%s ended with code %d, want a failure that says %q", p.name, code, pattern)
+	}
+}

@@ -1,0 +1,205 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// ledger is a client that knows exactly what it has used of one limit: each of its
+// calls has an ID and is retried on the next node until it is answered.
+type ledger struct {
+	c      *cluster
+	limit  string // also its key
+	calls  int
+	used   int64
+	rounds atomic.Int64
+}
+
+func (l *ledger) call(args ...any) (reply []int64, err error) {
+	ctx, cancel := context.WithTimeout(l.c.t.Context(), time.Minute)
+	defer cancel()
+	for {
+		l.calls++
+		reply, err = l.c.nodes[l.calls%len(l.c.nodes)].r.Do(ctx, args...).Int64Slice()
+		if err == nil || code(err) == "ERR" || ctx.Err() != nil {
+			return reply, err
+		}
+		time.Sleep(5 * time.Millisecond) // backoff
+	}
+}
+
+// round takes 2 units, repeats the call on another node, and refunds every third round.
+func (l *ledger) round() error {
+	round := l.rounds.Add(1)
+	id := fmt.Sprint(l.limit, "#", round)
+	take := []any{"RL.TAKE", l.limit, l.limit, "COST", 2, "ID", id}
+	first, err := l.call(take...)
+	if err != nil || first[0] != 1 {
+		return fmt.Errorf("%v: %v, %v", take, first, err)
+	}
+	if again, err := l.call(take...); err != nil || !slices.Equal(first[:3], again[:3]) {
+		return fmt.Errorf("%v: first %v, then %v, %v", take, first, again, err)
+	}
+	if round%3 != 0 {
+		l.used += 2
+		return nil
+	}
+	_, err = l.call("RL.REFUND", l.limit, l.limit, 2, "ID", id)
+	return err
+}
+
+// startLedgers runs a ledger for each algorithm until stop is called.
+func (c *cluster) startLedgers() (ledgers []*ledger, stop func()) {
+	var stopped atomic.Bool
+	var running sync.WaitGroup
+	for _, limit := range slowLimits() {
+		l := &ledger{c: c, limit: limit}
+		ledgers = append(ledgers, l)
+		running.Go(func() {
+			for pace := time.Tick(10 * time.Millisecond); !stopped.Load(); <-pace { // the limit must last
+				if err := l.round(); err != nil {
+					c.t.Error(err)
+					return
+				}
+			}
+		})
+	}
+	stop = func() { stopped.Store(true); running.Wait() }
+	return ledgers, stop
+}
+
+func (c *cluster) makeLeader(nd *node) {
+	c.t.Helper()
+	eventually(c.t, 20*time.Second, nd.id+" leads", func() bool {
+		nd.r.Do(c.t.Context(), "RL.CLUSTER", "TRANSFER", nd.id)
+		return nd.r.info()["raft_role"] == "leader"
+	})
+	c.awaitAllDecide()
+}
+
+func TestReleaseRollingUpgrade(t *testing.T) {
+	c, release := startRelease(t, 3, "")
+	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
+	const cellLimit = 1_000_000
+	cell := startLoad(t, "cell", cellLimit, 1, first.resp, second.resp, last.resp)
+	stopCell := sync.OnceValue(cell.end)
+	defer stopCell()
+	ledgers, stop := c.startLedgers()
+	defer stop()
+	progress := func() {
+		t.Helper()
+		for _, l := range ledgers {
+			want := l.rounds.Load() + 7
+			eventually(t, 20*time.Second, "calls under "+l.limit, func() bool { return l.rounds.Load() >= want })
+		}
+	}
+	restart := func(nd *node, bin string) {
+		t.Helper()
+		nd.terminate()
+		progress()
+		c.startBuild(bin, nd)
+		c.awaitDecides(nd)
+	}
+
+	progress()
+	for _, nd := range []*node{first, second} {
+		restart(nd, tools.limitd)
+		eventually(t, 10*time.Second, nd.id+" has heard of all nodes", nd.r.hasHeardAll)
+		for _, leader := range []*node{nd, last} {
+			c.makeLeader(leader)
+			progress()
+			c.wantLevel(nd, 2)
+			if info := nd.r.info(); info["zone_data"] == "" || info["zone_data_mismatches"] == "0" {
+				t.Errorf("%s does not report that the release uses other zone data: %v", nd.id, info)
+			}
+			first.r.checkNewFeatures(nd.id+" upgraded, "+leader.id+" leads", false)
+		}
+	}
+	second.r.backup() // the release must read the new binary's snapshot file
+	restart(second, release)
+	c.makeLeader(second)
+	restart(second, tools.limitd)
+
+	restart(last, tools.limitd)
+	for _, nd := range c.nodes {
+		eventually(t, 20*time.Second, nd.id+" is at the new level", func() bool { return nd.r.writesEntry() == thisEntry })
+		nd.r.checkNewFeatures("upgraded "+nd.id, true)
+	}
+	progress()
+	ports := reservePorts(t, 2)
+	launchBinary(t, release, nil, c.dir, "n4", "serve", "--node", "n4", "--data-dir", t.TempDir(),
+		"--listen", addr(ports[0]), "--peer-listen", addr(ports[1]), "--join", first.resp).wantRefusal("reads entries up to version 2")
+
+	for _, nd := range c.nodes {
+		nd.kill()
+	}
+	c.start(first)
+	c.start(second)
+	for _, nd := range c.others(last) {
+		c.awaitDecides(nd)
+		c.wantLevel(nd, thisEntry)
+		nd.r.checkNewFeatures("restarted "+nd.id, true)
+	}
+	progress()
+	stop()
+	stopCell()
+
+	c.startAll()
+	c.awaitSameHash(c.nodes...)
+	for _, l := range ledgers {
+		t.Logf("%s: %d rounds", l.limit, l.rounds.Load())
+		last.r.wantUsed(l.limit, l.limit, l.used)
+	}
+	all := cell.sum()
+	t.Log("CL.THROTTLE: ", all)
+	if all.denied > 0 || len(all.strange) > 0 {
+		t.Errorf("unexpected replies to CL.THROTTLE: %v", all)
+	}
+	checkCount(t, last.r, "cell", cellLimit, all)
+}
+
+// checkNewFeatures sends the features that the release lacks in one pipeline with
+// ordinary calls. They must work, or else fail alone and charge nothing.
+func (c client) checkNewFeatures(key string, available bool) {
+	c.t.Helper()
+	const plain, queued, sliding = "log:10/1d", "log:10/2d", "sliding:10/1000h"
+	ctx, pipe := c.t.Context(), c.Pipeline()
+	features := []int{1, 5, 7}
+	for _, args := range [][]any{
+		{"RL.TAKE", key, plain},
+		{"RL.TAKE", key, sliding + ",round=down"},
+		{"RL.TAKE", key, plain},
+		{"MULTI"}, {"RL.TAKE", key, queued}, {"EXEC"},
+		{"RL.TAKE", key, plain},
+		{"RL.CLUSTER", "CALENDAR", -1},
+		{"RL.TAKE", key, plain},
+	} {
+		pipe.Do(ctx, args...)
+	}
+	cmds, _ := pipe.Exec(ctx) // each command has its own error
+	for i, cmd := range cmds {
+		if err := cmd.Err(); available || !slices.Contains(features, i) {
+			if err != nil {
+				c.t.Errorf("%s: %v", key, cmd)
+			}
+		} else if code(err) != "ERR" || !strings.Contains(err.Error(), "upgrade") {
+			c.t.Errorf("%s: %v, want an ERR that asks for the upgrade", key, cmd)
+		}
+	}
+	charged, rounded := int64(0), sliding
+	if available {
+		charged, rounded = 1, sliding+",round=down"
+	}
+	c.wantUsed(key, plain, 4)
+	c.wantUsed(key, queued, charged)
+	c.wantUsed(key, rounded, charged)
+	eventually(c.t, 10*time.Second, fmt.Sprint("calendar offset ", -charged), func() bool {
+		return c.info()["calendar_offset_ms"] == fmt.Sprint(-charged)
+	})
+}
