@@ -16,6 +16,7 @@ require (
 	github.com/tidwall/redcon v1.6.4
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.50.0
+	golang.org/x/text v0.41.0
 	pgregory.net/rapid v1.3.0
 )
 

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
@@ -23,12 +25,13 @@ func LoadConfig(file string) (Config, error) {
 }
 
 func parseConfig(file string, doc []byte) (Config, error) {
+	doc = bytes.TrimPrefix(doc, []byte("\ufeff")) // Windows editors write a byte order mark
 	c := DefaultConfig()
 	dec := toml.NewDecoder(bytes.NewReader(doc))
 	dec.DisallowUnknownFields()
 	lines := keyLines(doc)
 	if err := dec.Decode(&c); err != nil {
-		return Config{}, decodeErrors(file, lines, err)
+		return Config{}, decodeErrors(file, doc, lines, err)
 	}
 	for i := range c.Nodes {
 		if c.Nodes[i].Data == "" {
@@ -47,7 +50,7 @@ func parseConfig(file string, doc []byte) (Config, error) {
 }
 
 // decodeErrors turns the decoder's errors into ours.
-func decodeErrors(file string, lines map[string]int, err error) error {
+func decodeErrors(file string, doc []byte, lines map[string]int, err error) error {
 	var unknown *toml.StrictMissingError
 	if errors.As(err, &unknown) {
 		var es KeyErrors
@@ -62,7 +65,7 @@ func decodeErrors(file string, lines map[string]int, err error) error {
 	var bad *toml.DecodeError
 	if errors.As(err, &bad) {
 		line, column := bad.Position()
-		msg := strings.TrimPrefix(bad.Error(), "toml: ")
+		msg := decodeMessage(doc, bad)
 		for key, l := range lines {
 			if l == line {
 				return KeyErrors{{Key: key, Where: fmt.Sprintf("%s:%d", file, line), Msg: msg}}
@@ -71,6 +74,29 @@ func decodeErrors(file string, lines map[string]int, err error) error {
 		return fmt.Errorf("%s:%d:%d: %s", file, line, column, msg)
 	}
 	return fmt.Errorf("%s: %w", file, err)
+}
+
+var quotedScalar = regexp.MustCompile(`^cannot decode TOML string into .* of type (u?int\d*|bool)$`)
+
+// decodeMessage names the cause where the decoder speaks of Go types or single bytes.
+func decodeMessage(doc []byte, bad *toml.DecodeError) string {
+	if bytes.HasPrefix(doc, []byte("\xff\xfe")) || bytes.HasPrefix(doc, []byte("\xfe\xff")) {
+		return "the file is UTF-16; save it as UTF-8"
+	}
+	msg := strings.TrimPrefix(bad.Error(), "toml: ")
+	if m := quotedScalar.FindStringSubmatch(msg); m != nil {
+		if m[1] == "bool" {
+			return "expected true or false, without quotes"
+		}
+		return "expected a whole number, without quotes"
+	}
+	line, column := bad.Position()
+	if rows := bytes.Split(doc, []byte("\n")); line >= 1 && line <= len(rows) && column >= 1 && column <= len(rows[line-1]) {
+		if c, size := utf8.DecodeRune(rows[line-1][column-1:]); size > 1 {
+			return fmt.Sprintf("unexpected character %#U; use plain spaces and straight quotes", c)
+		}
+	}
+	return msg
 }
 
 // unknownKey says of keys that other versions know that it is not a spelling mistake.

@@ -6,26 +6,36 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"limitd/algo"
+	"limitd/internal/calltrace"
 )
 
 func newSimulate() *cobra.Command {
-	var file string
+	var file, zone string
+	var opts calltrace.Options
 	var each bool
 	c := &cobra.Command{
 		Use:   "simulate LIMIT --trace FILE",
 		Short: "Replay calls from a file against a limit, and say what would have passed",
-		Long: `Replay the calls of FILE (- is standard input) against LIMIT, as one key would see
-them: how many pass, what the others are told, and the most units in any window
-of the period. It asks no server, and a file may have any length.
+		Long: `Replay the calls of FILE (- is standard input) against LIMIT: how many pass, what
+the others are told, and the most units in any window of the period. It asks no
+server, and a file may have any length.
 
-A line of FILE is time or time,cost. The time is seconds as a decimal or RFC 3339,
-exact to the nanosecond, and never goes back. The cost is 1 unless it is given;
-0 looks and takes nothing, below 0 gives back. A first line of names is skipped.`,
+FILE is CSV (with commas, tabs, semicolons or |), JSON lines, or an nginx or Apache
+access log, and may be gzipped. The time, cost and key columns are found by their
+names or chosen with flags. Without a header, a line is time or time,cost.
+
+A time is a number or a date. The cost defaults to 1; 0 is a peek and a negative
+cost is a refund. Each key is limited separately. Assumptions about the file are
+printed to standard error. See docs/limits.md.`,
 		Example: `  limitd simulate 100/1m --trace calls.csv
+  limitd simulate 10r/s --trace access.log.gz
+  limitd simulate 50000/day --trace usage.jsonl --key-column org --cost-column usage.tokens
   seq 0 0.1 120 | limitd simulate log:100/1m --trace -
   limitd simulate leaky:10/1s,queue=5 --trace calls.csv --each`,
 		Args: cobra.ExactArgs(1),
@@ -43,13 +53,33 @@ exact to the nanosecond, and never goes back. The cost is 1 unless it is given;
 				defer f.Close()
 				name, in = file, f
 			}
+			if zone != "" {
+				if opts.Zone, err = algo.LoadZone(zone); err != nil {
+					return fmt.Errorf("--time-zone: %w", err)
+				}
+			}
+			// Warnings wait until the end, so that they cannot split a line of --each.
+			var warnings strings.Builder
+			opts.Warn = func(s string) { warnings.WriteString("limitd: warning: " + s + "\n") }
+			trace, err := calltrace.NewReader(name, in, opts)
+			if err != nil {
+				return err
+			}
 			out := bufio.NewWriter(cmd.OutOrStdout())
-			err = simulate(out, l, newTraceReader(name, in), each)
-			return errors.Join(err, out.Flush())
+			err = errors.Join(simulate(out, l, trace, each), out.Flush())
+			fmt.Fprint(cmd.ErrOrStderr(), warnings.String())
+			return err
 		},
 	}
 	c.Flags().StringVar(&file, "trace", "", "the `FILE` with the calls, - for standard input")
 	c.Flags().BoolVar(&each, "each", false, "print a line for each call too; durations are seconds, -1 is never")
+	c.Flags().StringVar(&opts.Time, "time-column", "", "`COLUMN` with the time: a name, or a position from 1")
+	c.Flags().StringVar(&opts.Cost, "cost-column", "", "`COLUMN` with the cost, or none to charge 1 per call")
+	c.Flags().StringVar(&opts.Key, "key-column", "", "`COLUMN` with the key, or none to replay all calls on one key")
+	c.Flags().StringVar(&opts.Unit, "time-unit", "", "`UNIT` of numeric times: s, ms, us or ns (default: from the column's name or the number's size)")
+	c.Flags().StringVar(&zone, "time-zone", "", "`ZONE` of times without an offset (default UTC)")
+	c.Flags().StringVar(&opts.DateOrder, "date-order", "", "`ORDER` of dates like 03/04/2026: dmy or mdy")
+	c.Flags().IntVar(&opts.Reorder, "reorder", calltrace.DefaultReorder, "sort rows that are up to this many `ROWS` late; 0 requires a sorted file")
 	if err := c.MarkFlagRequired("trace"); err != nil {
 		panic(err) // it has been added above
 	}
@@ -57,30 +87,35 @@ exact to the nanosecond, and never goes back. The cost is 1 unless it is given;
 }
 
 // simulate replays a trace to its end.
-func simulate(w io.Writer, l algo.Limit, trace *traceReader, each bool) error {
+func simulate(w io.Writer, l algo.Limit, trace *calltrace.Reader, each bool) error {
 	r := newReplay(l)
 	width := 0 // of the times, as the first one is
 	for {
-		c, err := trace.next()
+		c, err := trace.Next()
 		if err == io.EOF {
 			break
 		}
 		if err != nil {
 			return err
 		}
+		r.keyed = trace.Keyed()
 		v, err := r.call(c)
 		if err != nil {
-			return trace.bad("%v", err)
+			return trace.At(c.Line, err)
 		}
 		if !each {
 			continue
 		}
+		keyTitle, key := "", ""
+		if r.keyed {
+			keyTitle, key = "  key", "  "+strconv.Quote(c.Key)
+		}
 		if width == 0 {
 			width = 12
-			if len(c.text) > width { // a date, perhaps with a fraction
+			if len(c.Text) > width { // a date, perhaps with a fraction
 				width = len("2006-01-02T15:04:05.000000000Z")
 			}
-			writeEach(w, width, "time", "cost", "allowed", "remaining", "retry_after", "reset_after", "delay")
+			writeEach(w, width, "time", "cost", "allowed", "remaining", "retry_after", "reset_after", "delay", keyTitle)
 		}
 		allowed := "no"
 		if v.Allowed {
@@ -90,10 +125,10 @@ func simulate(w io.Writer, l algo.Limit, trace *traceReader, each bool) error {
 		if v.RetryAfter == algo.Never {
 			retry = "-1"
 		}
-		writeEach(w, width, c.text, c.cost, allowed, v.Remaining, retry, seconds(v.ResetAfter), seconds(v.Delay))
+		writeEach(w, width, c.Text, c.Cost, allowed, v.Remaining, retry, seconds(v.ResetAfter), seconds(v.Delay), key)
 	}
 	if r.calls == 0 {
-		return fmt.Errorf("%s: no calls in it", trace.name)
+		return fmt.Errorf("%s: no calls in it", trace.Name())
 	}
 	if each {
 		fmt.Fprintln(w)
@@ -102,6 +137,6 @@ func simulate(w io.Writer, l algo.Limit, trace *traceReader, each bool) error {
 	return nil
 }
 
-func writeEach(w io.Writer, width int, time, cost, allowed, remaining, retry, reset, delay any) {
-	fmt.Fprintf(w, "%-*v %6v %8v %10v %12v %12v %12v\n", width, time, cost, allowed, remaining, retry, reset, delay)
+func writeEach(w io.Writer, width int, time, cost, allowed, remaining, retry, reset, delay, key any) {
+	fmt.Fprintf(w, "%-*v %6v %8v %10v %12v %12v %12v%v\n", width, time, cost, allowed, remaining, retry, reset, delay, key)
 }

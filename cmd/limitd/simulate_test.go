@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"limitd/algo"
+	"limitd/internal/calltrace"
 )
 
 func mustParseLimit(t testing.TB, text string) algo.Limit {
@@ -19,6 +20,15 @@ func mustParseLimit(t testing.TB, text string) algo.Limit {
 		t.Fatal(err)
 	}
 	return l
+}
+
+func openTrace(t *testing.T, name string, in io.Reader) *calltrace.Reader {
+	t.Helper()
+	r, err := calltrace.NewReader(name, in, calltrace.Options{Reorder: calltrace.DefaultReorder})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return r
 }
 
 // The window with the most, against a sum over all pairs.
@@ -31,7 +41,7 @@ func TestMostInAWindowIsExact(t *testing.T) {
 		for range 200 {
 			now += rng.Int64N(4) * rng.Int64N(10)
 			units := 1 + rng.Int64N(5)
-			w.add(traceCall{at: now}, units)
+			w.add(calltrace.Call{At: now}, units)
 			all = append(all, admission{now, units})
 			sum := int64(0)
 			for _, a := range all {
@@ -53,7 +63,7 @@ func TestMostInAHugeWindowIsAnUpperBound(t *testing.T) {
 	const n = 3*maxAdmissions + 17
 	w := windowMax{length: n / 2}
 	for at := range int64(n) {
-		w.add(traceCall{at: at}, 1)
+		w.add(calltrace.Call{At: at}, 1)
 	}
 	if !w.coarse || w.most < n/2 || w.most > n/2+8 || cap(w.held) > 2*maxAdmissions {
 		t.Errorf("%d, coarse %v, room for %d; exactly it is %d", w.most, w.coarse, cap(w.held), n/2)
@@ -112,9 +122,9 @@ func TestSimulateAsOfAllAlgorithms(t *testing.T) {
 			fmt.Fprintf(&trace, "%s,%d\n", seconds(at), rng.Int64N(4))
 		}
 		r := newReplay(l)
-		reader := newTraceReader("x", strings.NewReader(trace.String()))
+		reader := openTrace(t, "x", strings.NewReader(trace.String()))
 		for {
-			c, err := reader.next()
+			c, err := reader.Next()
 			if err == io.EOF {
 				break
 			}
@@ -130,7 +140,7 @@ func TestSimulateAsOfAllAlgorithms(t *testing.T) {
 
 func TestCostsThatAddUpTooFarAreRefused(t *testing.T) {
 	var out bytes.Buffer
-	trace := newTraceReader("calls.csv", strings.NewReader(strings.Repeat("0,2305843009213693952\n", 4)))
+	trace := openTrace(t, "calls.csv", strings.NewReader(strings.Repeat("0,2305843009213693952\n", 4)))
 	err := simulate(&out, mustParseLimit(t, "1/1s"), trace, false)
 	if err == nil || !strings.Contains(err.Error(), "calls.csv:4: the costs up to here add up to more than") {
 		t.Errorf("got %v\n%s", err, &out)
@@ -163,9 +173,9 @@ func TestAHugeTraceIsNotKept(t *testing.T) {
 	runtime.GC()
 	runtime.ReadMemStats(&before)
 	r := newReplay(mustParseLimit(t, "fixed:1000000000/1s"))
-	reader := newTraceReader("x", &endless{n: 500_000, line: "1000000000.123456789," + strings.Repeat("0", 42) + "1\n"})
+	reader := openTrace(t, "x", &endless{n: 500_000, line: "1000000000.123456789," + strings.Repeat("0", 42) + "1\n"})
 	for {
-		c, err := reader.next()
+		c, err := reader.Next()
 		if err == io.EOF {
 			break
 		}

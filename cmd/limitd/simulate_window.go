@@ -1,5 +1,7 @@
 package main
 
+import "limitd/internal/calltrace"
+
 // maxAdmissions is how many admissions a windowMax tells apart: 16 MB of them.
 const maxAdmissions = 1 << 20
 
@@ -15,22 +17,22 @@ type windowMax struct {
 	sum    int64       // their units
 	gone   int         // of held, those in front that are in the window no more
 	most   int64
-	until  traceCall // the last call of the window with the most
-	coarse bool      // most is an upper bound
+	until  calltrace.Call // the last call of the window with the most
+	coarse bool           // most is an upper bound
 }
 
 // add counts an admission that is not earlier than the ones before.
-func (w *windowMax) add(c traceCall, units int64) {
-	for w.gone < len(w.held) && w.held[w.gone].at <= c.at-w.length {
+func (w *windowMax) add(c calltrace.Call, units int64) {
+	for w.gone < len(w.held) && w.held[w.gone].at <= c.At-w.length {
 		w.sum -= w.held[w.gone].units
 		w.gone++
 	}
 	w.sum += units
-	if last := len(w.held) - 1; last >= w.gone && w.held[last].at == c.at {
+	if last := len(w.held) - 1; last >= w.gone && w.held[last].at == c.At {
 		w.held[last].units += units
 	} else {
 		w.makeRoom()
-		w.held = append(w.held, admission{c.at, units})
+		w.held = append(w.held, admission{c.At, units})
 	}
 	if w.sum > w.most {
 		w.most, w.until = w.sum, c
