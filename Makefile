@@ -32,12 +32,12 @@ HEAVY_E2E := ^Test(ACrashWhileA(Large)?Snapshot|RollingUpgradeUnderLoad|PagesRun
 # GOGC speeds up the compiler and the linker; the tests run without it.
 test:
 ifeq ($(FULL),1)
-	$(GO) test -race -parallel 4 $$($(GO) list ./... | grep -v '/e2e$$')
+	$(GO) test -race -parallel 4 $$($(GO) list -json=false ./... | grep -v '/e2e$$')
 	$(GO) test ./jepsen/check/...
 	$(GO) test -race -short -count=1 -timeout 10m -parallel 4 -skip '^TestRelease' ./e2e
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease|$(HEAVY_E2E)' \
-		./e2e ./cluster $$($(GO) list ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
+		./e2e ./cluster $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
 	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
 
