@@ -126,7 +126,7 @@ func code(err error) string {
 // notCharged says that the call had certainly no effect.
 func notCharged(err error) bool {
 	switch code(err) {
-	case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "OOM":
+	case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "OOM", "BUSY":
 		return true
 	}
 	return false

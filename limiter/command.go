@@ -10,6 +10,7 @@ import (
 // a typed reply out. It runs on the leader, and an error reply discards its writes.
 type command struct {
 	since    uint8 // the entry version that all members must read
+	keys     int   // how many of the first arguments are keys
 	readOnly bool
 	frees    bool // it can return capacity
 	run      func(r *round, ns uint8, args [][]byte) Reply

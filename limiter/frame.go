@@ -112,7 +112,7 @@ func (r *frameReader) call(c *Call) bool {
 		flags = r.byte()
 	}
 	c.Op, c.NS = Op(op), r.byte()
-	if c.Op >= opCount || flags&^(frameFlagsV1|frameCountRefund) != 0 || r.version == frameV1 && operations[op].since >= fsm.VersionTxn {
+	if !c.Op.Known() || flags&^(frameFlagsV1|frameCountRefund) != 0 || r.version == frameV1 && operations[op].since >= fsm.VersionTxn {
 		return false
 	}
 	c.Traced, c.CountRefund = flags&frameTraced != 0, flags&frameCountRefund != 0

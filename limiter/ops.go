@@ -4,14 +4,14 @@ import "limitd/fsm"
 
 // operation is a row of the operation table: all that the limiter knows about an [Op].
 type operation struct {
-	name     string              // in traces
-	since    uint8               // the entry version that all members must read
-	exec     func(*round, *Call) // decides the call
-	keys     func(*Call, func(key []byte))
-	readOnly func(*Call) bool // the call never changes state
-	frees    func(*Call) bool // the call can return capacity, so earlier denials may no longer hold
-	args     codec            // in a forwarded request
-	answer   codec            // in its reply
+	name     string                              // in traces
+	since    uint8                               // the entry version that all members must read
+	exec     func(*round, *Call)                 // decides the call
+	key      func(c *Call, i int) ([]byte, bool) // see KeyAt
+	readOnly func(*Call) bool                    // the call never changes state
+	frees    func(*Call) bool                    // the call can return capacity, so earlier denials may no longer hold
+	args     codec                               // in a forwarded request
+	answer   codec                               // in its reply
 }
 
 // operations is indexed by Op. A feature that needs no fast path adds a row to commands
@@ -33,7 +33,7 @@ func init() {
 		Exec: {"exec", fsm.VersionTxn, (*round).exec, noKeys,
 			func(c *Call) bool { return !c.anySub(func(s *Call) bool { return !s.ReadOnly() }) },
 			func(c *Call) bool { return c.anySub((*Call).frees) }, codec{appendSubCalls, readSubCalls}, codec{appendSubAnswers, readSubAnswers}},
-		Command: {"command", fsm.VersionTxn, (*round).command, noKeys,
+		Command: {"command", fsm.VersionTxn, (*round).command, commandKeys,
 			func(c *Call) bool { return c.command().readOnly }, func(c *Call) bool { return c.command().frees }, commandArgs, commandAnswer},
 	}
 }
@@ -41,20 +41,35 @@ func init() {
 func always(*Call) bool { return true }
 func never(*Call) bool  { return false }
 
-func noKeys(*Call, func([]byte)) {}
+func noKeys(*Call, int) ([]byte, bool) { return nil, false }
 
-func ownKeys(c *Call, fn func([]byte)) {
-	fn(c.Key)
-	for _, k := range c.More {
-		fn(k)
+func ownKeys(c *Call, i int) ([]byte, bool) {
+	if i == 0 || i > len(c.More) {
+		return c.Key, i == 0
 	}
+	return c.More[i-1], true
 }
 
-func partKeys(c *Call, fn func([]byte)) {
-	for i := range c.Parts {
-		fn(c.Parts[i].Key)
+func partKeys(c *Call, i int) ([]byte, bool) {
+	if i >= len(c.Parts) {
+		return nil, false
 	}
+	return c.Parts[i].Key, true
 }
+
+func commandKeys(c *Call, i int) ([]byte, bool) {
+	if i >= min(c.command().keys, len(c.Body.Args)-1) {
+		return nil, false
+	}
+	return c.Body.Args[1+i], true
+}
+
+// Known reports whether the operation exists.
+func (op Op) Known() bool { return op < opCount }
+
+// KeyAt returns the i-th key that the call names, or false if it has no more. The keys of
+// an Exec are those of its calls.
+func (c *Call) KeyAt(i int) ([]byte, bool) { return operations[c.Op].key(c, i) }
 
 // ReadOnly reports whether the call never changes state, whatever its outcome.
 func (c *Call) ReadOnly() bool { return operations[c.Op].readOnly(c) }
@@ -62,7 +77,15 @@ func (c *Call) ReadOnly() bool { return operations[c.Op].readOnly(c) }
 func (c *Call) frees() bool { return operations[c.Op].frees(c) }
 
 // keys calls fn for each key of the call, in order.
-func (c *Call) keys(fn func(key []byte)) { operations[c.Op].keys(c, fn) }
+func (c *Call) keys(fn func(key []byte)) {
+	for i := 0; ; i++ {
+		key, ok := c.KeyAt(i)
+		if !ok {
+			return
+		}
+		fn(key)
+	}
+}
 
 // version is the entry version that all members must read before the call can be used.
 func (c *Call) version() uint8 {

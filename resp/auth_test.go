@@ -4,17 +4,20 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
-	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"limitd/internal/auth"
+	"limitd/resp/internal/wire"
 )
 
 // guarded is a server for the default user, whose password is sekret, an
 // application that may decide about its own keys, and a person who only reads.
 func guarded() Config {
 	return Config{Users: []User{
-		{Name: "default", Password: sha256.Sum256([]byte("sekret")), May: mayAll},
+		{Name: "default", Password: sha256.Sum256([]byte("sekret")), May: auth.MayAll},
 		{Name: "app", Password: sha256.Sum256([]byte("sekret2")), May: MayLimit, Keys: []string{"app:*", "shared:?"}},
 		{Name: "eye", Password: sha256.Sum256([]byte("sekret3")), May: MayRead},
 	}}
@@ -23,14 +26,14 @@ func guarded() Config {
 // sessionOf is a session whose failed logins cost no time.
 func sessionOf(t *testing.T, cfg Config) *session {
 	s := newSession(t, cfg)
-	s.srv.failures.pause = func(time.Duration) {}
+	s.srv.svc.Users.Failures.Pause = func(time.Duration) {}
 	return s
 }
 
 const (
 	noAuth    = "-" + errNoAuth + "\r\n"
 	wrongPass = "-" + errWrongPass + "\r\n"
-	noPermKey = "-" + errNoPermKey + "\r\n"
+	noPermKey = "-" + "NOPERM this user has no permissions to access one of the keys used as arguments" + "\r\n"
 )
 
 func noPerm(command string) string {
@@ -122,7 +125,7 @@ func TestScanShowsTheKeysOfItsUser(t *testing.T) {
 // may send grows within it.
 func TestPasswordWithinAPipeline(t *testing.T) {
 	s := sessionOf(t, guarded())
-	long := strings.Repeat("x", strictArgBytes+1)
+	long := strings.Repeat("x", wire.StrictArgBytes+1)
 	got, err := s.feed(append(commandBytes("AUTH", "sekret"), commandBytes("ECHO", long)...))
 	if want := "+OK\r\n$" + fmt.Sprint(len(long)) + "\r\n" + long + "\r\n"; got != want || err != nil {
 		t.Errorf("%d bytes, %v", len(got), err)
@@ -153,55 +156,19 @@ func TestLittleIsAcceptedBeforeAPassword(t *testing.T) {
 	}
 }
 
-func TestFailuresCostTime(t *testing.T) {
-	now := time.Unix(0, 0)
-	var paused []time.Duration
-	f := failures{now: func() time.Time { return now }, pause: func(d time.Duration) { paused = append(paused, d) }, of: map[netip.Addr]failure{}}
-	a, b := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
-	for range 7 {
-		f.wait(a)
-	}
-	f.wait(b)
-	now = now.Add(forgiveAfter)
-	f.wait(a)
-	want := fmt.Sprint([]time.Duration{50e6, 100e6, 200e6, 400e6, 800e6, 1e9, 1e9, 50e6, 50e6})
-	if got := fmt.Sprint(paused); got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
-}
-
-// However many addresses fail, a bounded number is remembered, and those that are not
-// wait longest.
-func TestFailuresAreBounded(t *testing.T) {
-	now, last := time.Unix(0, 0), time.Duration(0)
-	f := failures{now: func() time.Time { return now }, pause: func(d time.Duration) { last = d }, of: map[netip.Addr]failure{}}
-	address := func(i int) netip.Addr { return netip.AddrFrom4([4]byte{10, 0, byte(i >> 8), byte(i)}) }
-	for i := range maxFailing {
-		f.wait(address(i))
-	}
-	if f.wait(address(maxFailing)); last != maxPenalty || len(f.of) != maxFailing {
-		t.Errorf("waited %v with %d remembered", last, len(f.of))
-	}
-	now = now.Add(forgiveAfter)
-	if f.wait(address(maxFailing)); last != minPenalty || len(f.of) != 1 {
-		t.Errorf("waited %v with %d remembered", last, len(f.of))
-	}
-}
-
 // While as many wait as may, whoever fails is told so and closed, and whoever gets it
 // right comes in.
 func TestTooManyGuessers(t *testing.T) {
 	s, addr := listen(t, guarded(), newFakeLimiter())
 	gate := make(chan struct{})
-	s.failures.pause = func(time.Duration) { <-gate }
+	var waiting atomic.Int32
+	s.svc.Users.Failures.Pause = func(time.Duration) { waiting.Add(1); <-gate }
 	defer close(gate)
-	for range maxSlowed {
+	for range auth.MaxSlowed {
 		io.WriteString(dial(t, addr), "PING\r\nAUTH no\r\n")
 	}
 	eventually(t, "all wait", func() bool {
-		s.failures.mu.Lock()
-		defer s.failures.mu.Unlock()
-		return s.failures.waiting == maxSlowed
+		return waiting.Load() == auth.MaxSlowed
 	})
 	c := dial(t, addr)
 	io.WriteString(c, "PING\r\nAUTH no\r\nPING\r\n")
@@ -209,4 +176,12 @@ func TestTooManyGuessers(t *testing.T) {
 	c = dial(t, addr)
 	io.WriteString(c, "AUTH sekret\r\nPING\r\n")
 	expect(t, c, "+OK\r\n+PONG\r\n")
+}
+
+func TestPipelinedCallsRunAsTheUserWhoSentThem(t *testing.T) {
+	s := sessionOf(t, guarded())
+	got, _ := s.feed(script("AUTH sekret;DEL k;RESET;DEL k;MULTI"))
+	if want := "+OK\r\n:0\r\n+RESET\r\n" + noAuth + noAuth; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

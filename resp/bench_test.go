@@ -7,6 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 // yes answers every call at once, so that what is measured is the wire.
@@ -25,7 +26,7 @@ func pipeline(n int) []byte {
 
 func hotSession(tb testing.TB) *session {
 	s := newSession(tb, Config{})
-	s.srv.limiter = yes{s.limiter}
+	s.use(NewServer(s.srv.cfg, yes{s.limiter}, s.admin))
 	s.out = io.Discard
 	return s
 }
@@ -49,13 +50,13 @@ func BenchmarkThrottle(b *testing.B) {
 
 func BenchmarkParser(b *testing.B) {
 	input := pipeline(64)
-	p := parser{bounds: bounds{1024, 64 << 10, 1 << 20}}
-	p.begin()
+	p := wire.Parser{Bounds: wire.Bounds{Args: 1024, ArgBytes: 64 << 10, RequestBytes: 1 << 20}}
+	p.Begin()
 	var args [][]byte
 	b.ReportAllocs()
 	for i := 0; i < b.N; i += 64 {
 		for rest := input; len(rest) > 0; {
-			a, n, err := p.next(rest, args[:0])
+			a, n, err := p.Next(rest, args[:0])
 			if err != nil {
 				b.Fatal(err)
 			}

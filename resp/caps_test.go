@@ -21,7 +21,7 @@ func TestConnectionCap(t *testing.T) {
 	c := dial(t, addr)
 	io.WriteString(c, "PING\r\n") // clients speak first; the refusal must reach them all the same
 	expectClosed(t, c, "-ERR max number of clients reached\r\n")
-	if n := s.counters.rejected.Load(); n != 1 {
+	if n := s.svc.Metrics.Rejected.Load(); n != 1 {
 		t.Errorf("%d rejected", n)
 	}
 	a.Close()

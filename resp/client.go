@@ -9,14 +9,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidwall/redcon"
+	"limitd/internal/auth"
+	"limitd/resp/internal/wire"
 
-	"limitd/limiter"
+	"github.com/tidwall/redcon"
 )
 
 var (
-	errQuit  = errors.New("the client said QUIT")
-	errAlien = errors.New("not a Redis client: HTTP")
+	errQuit = errors.New("the client said QUIT")
 
 	errGuessing = errors.New("too many clients fail to authenticate")
 )
@@ -55,7 +55,6 @@ type client struct {
 	turn     turn
 	quit     error
 
-	owner limiter.Owner // of its user's IDs
 	tx    transaction
 	batch batch
 	track tracking
@@ -72,8 +71,8 @@ func (c *client) p() proto { return proto(c.proto.Load()) }
 // start makes a new client what it is before it says anything: the default user if
 // nobody needs a password, else nobody.
 func (c *client) start() {
-	if len(c.srv.users) == 0 {
-		c.become(anyone)
+	if c.srv.svc.Users.Open() {
+		c.become(auth.Anyone)
 		return
 	}
 	c.become(nil)
@@ -108,12 +107,12 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 			n += taken
 			continue
 		}
-		args, taken, err := c.s.parser.next(b[n:], c.s.args[:0])
+		args, taken, err := c.s.parser.Next(b[n:], c.s.args[:0])
 		c.s.args = args[:0]
-		if err == errIncomplete {
+		if err == wire.ErrIncomplete {
 			break
 		}
-		if err == errAlien {
+		if err == wire.ErrHTTP {
 			c.quit = err
 			break
 		}
@@ -141,7 +140,7 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 			c.slow = 0
 		}
 	}
-	if c.quit == errAlien {
+	if c.quit == wire.ErrHTTP {
 		c.s.drop()
 		c.count()
 		return n, false, c.quit
@@ -181,7 +180,8 @@ func (c *client) exec(args [][]byte) {
 			c.fail("ERR " + err.Error())
 		}
 	default:
-		if cmd.settles {
+		// Gathered calls run as the user who sent them, so they go before a change of user.
+		if cmd.settles || cmd.noAuth && !c.srv.svc.Users.Open() {
 			c.slow++
 			c.settle()
 		}
@@ -201,12 +201,12 @@ func (c *client) stop(cmd *command) {
 // lookup finds the command or subcommand, or replies that there is none.
 func (c *client) lookup(args [][]byte) *command {
 	cmd := c.last
-	if name := args[0]; cmd == nil || string(name) != cmd.upper && !is(name, cmd.name) {
+	if name := args[0]; cmd == nil || string(name) != cmd.upper && !wire.Is(name, cmd.name) {
 		if cmd = c.srv.table.find(name); cmd == nil {
 			c.stop(nil)
-			if is(name, "post") || is(name, "host:") {
-				c.quit = errAlien
-			} else if text := unsupported[lowered(name[:min(len(name), maxCommand)])]; text != "" {
+			if wire.Is(name, "post") || wire.Is(name, "host:") {
+				c.quit = wire.ErrHTTP
+			} else if text := unsupported[wire.Lowered(name[:min(len(name), maxCommand)])]; text != "" {
 				c.fail(text)
 			} else {
 				c.fail(errUnknown(args))
@@ -223,7 +223,7 @@ func (c *client) lookup(args [][]byte) *command {
 	}
 	c.stop(nil)
 	for _, l := range cmd.later {
-		if is(args[1], l) {
+		if wire.Is(args[1], l) {
 			c.fail(fmt.Sprintf("ERR %s %s is not supported by this version of limitd", cmd.upper, quoted(args[1])))
 			return nil
 		}

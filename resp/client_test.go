@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 const allowed = "*5\r\n:0\r\n:1\r\n:0\r\n:-1\r\n:10\r\n"
@@ -123,7 +124,7 @@ func TestHTTPIsCutOff(t *testing.T) {
 		"HEAD / HTTP/1.0\n", "PUT /a?b=\"c HTTP/2\r\n", "OPTIONS * HTTP/1.1 \r\n", "PING HTTP/1.1\r\n", "PRI * HTTP/2.0\r\n", "POST /\r\n",
 	} {
 		s := newSession(t, Config{})
-		if got, err := s.feed([]byte(in)); got != "" || err != errAlien || len(s.limiter.chunks()) > 0 {
+		if got, err := s.feed([]byte(in)); got != "" || err != wire.ErrHTTP || len(s.limiter.chunks()) > 0 {
 			t.Errorf("%q: %q, %v", in, got, err)
 		}
 	}

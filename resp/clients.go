@@ -6,16 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"limitd/resp/internal/wire"
+
 	"github.com/tidwall/redcon"
 )
-
-// hasUser says that there is a user of that name.
-func (s *Server) hasUser(name []byte) bool {
-	if len(s.users) == 0 {
-		return string(name) == defaultUser
-	}
-	return s.users[string(name)] != nil
-}
 
 // whoAmI is ACL WHOAMI.
 func whoAmI(c *client, dst []byte, _ [][]byte) []byte {
@@ -36,7 +30,7 @@ func (c *client) kind() string {
 // clients of the types master and replica.
 func kindOf(b []byte) (kind, text string) {
 	for _, k := range []string{"normal", "pubsub", "replica", "slave", "master"} {
-		if is(b, k) {
+		if wire.Is(b, k) {
 			return k, ""
 		}
 	}
@@ -52,16 +46,16 @@ func clientList(c *client, dst []byte, args [][]byte) []byte {
 	wanted := func(*client) bool { return true }
 	switch opts := args[2:]; {
 	case len(opts) == 0:
-	case is(opts[0], "type") && len(opts) == 2:
+	case wire.Is(opts[0], "type") && len(opts) == 2:
 		kind, text := kindOf(opts[1])
 		if text != "" {
 			return redcon.AppendError(dst, text)
 		}
 		wanted = func(o *client) bool { return o.kind() == kind }
-	case is(opts[0], "id") && len(opts) > 1:
+	case wire.Is(opts[0], "id") && len(opts) > 1:
 		ids := map[int64]bool{}
 		for _, arg := range opts[1:] {
-			id, ok := parseInt(arg)
+			id, ok := wire.ParseInt(arg)
 			if !ok {
 				return redcon.AppendError(dst, "ERR Invalid client ID")
 			}
@@ -126,33 +120,33 @@ func (k *killing) read(s *Server, opts [][]byte) (text string) {
 	for ; len(opts) > 1; opts = opts[2:] {
 		value := opts[1]
 		switch name := opts[0]; {
-		case is(name, "id"):
+		case wire.Is(name, "id"):
 			var ok bool
-			if k.id, ok = parseInt(value); !ok || k.id < 1 {
+			if k.id, ok = wire.ParseInt(value); !ok || k.id < 1 {
 				return "ERR client-id should be greater than 0"
 			}
-		case is(name, "type"):
+		case wire.Is(name, "type"):
 			if k.kind, text = kindOf(value); text != "" {
 				return text
 			}
-		case is(name, "addr"):
+		case wire.Is(name, "addr"):
 			k.addr = string(value)
-		case is(name, "laddr"):
+		case wire.Is(name, "laddr"):
 			k.laddr = string(value)
-		case is(name, "user"):
-			if !s.hasUser(value) {
+		case wire.Is(name, "user"):
+			if !s.svc.Users.Has(value) {
 				return fmt.Sprintf("ERR No such user '%s'", quoted(value))
 			}
 			k.user = string(value)
-		case is(name, "maxage"):
-			n, ok := parseInt(value)
+		case wire.Is(name, "maxage"):
+			n, ok := wire.ParseInt(value)
 			if !ok || n < 1 || n > math.MaxInt64/int64(time.Second) {
 				return "ERR maxage is not an integer or out of range"
 			}
 			k.age = time.Duration(n) * time.Second
-		case is(name, "skipme") && is(value, "yes"):
+		case wire.Is(name, "skipme") && wire.Is(value, "yes"):
 			k.self = false
-		case is(name, "skipme") && is(value, "no"):
+		case wire.Is(name, "skipme") && wire.Is(value, "no"):
 			k.self = true
 		default:
 			return errSyntax

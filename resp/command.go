@@ -4,6 +4,9 @@ import (
 	"strings"
 	"sync"
 
+	"limitd/internal/glob"
+	"limitd/resp/internal/wire"
+
 	"github.com/tidwall/redcon"
 )
 
@@ -76,15 +79,15 @@ func commandList(c *client, dst []byte, args [][]byte) []byte {
 	keep := func(*command) bool { return true }
 	switch {
 	case len(args) == 2:
-	case len(args) != 5 || !is(args[2], "filterby"):
+	case len(args) != 5 || !wire.Is(args[2], "filterby"):
 		return redcon.AppendError(dst, errSyntax)
-	case is(args[3], "pattern"):
-		pattern := []byte(lowered(args[4]))
-		keep = func(cmd *command) bool { return glob(pattern, []byte(cmd.name)) }
-	case is(args[3], "module"):
+	case wire.Is(args[3], "pattern"):
+		pattern := []byte(wire.Lowered(args[4]))
+		keep = func(cmd *command) bool { return glob.Match(pattern, []byte(cmd.name)) }
+	case wire.Is(args[3], "module"):
 		keep = func(*command) bool { return false }
-	case is(args[3], "aclcat"):
-		cat := "@" + lowered(args[4])
+	case wire.Is(args[3], "aclcat"):
+		cat := "@" + wire.Lowered(args[4])
 		keep = func(cmd *command) bool { return strings.Contains(" "+cmd.categories()+" ", " "+cat+" ") }
 	default:
 		return redcon.AppendError(dst, errSyntax)
@@ -145,7 +148,7 @@ func (cmd *command) isOf(container string) bool {
 // find finds a subcommand by its own name, in whatever case.
 func (cmd *command) find(name []byte) *command {
 	for _, sub := range cmd.subs {
-		if is(name, sub.sub()) {
+		if wire.Is(name, sub.sub()) {
 			return sub
 		}
 	}
@@ -154,7 +157,7 @@ func (cmd *command) find(name []byte) *command {
 
 // findFull finds a command, or a subcommand by its full name container|sub.
 func (t *table) findFull(name []byte) *command {
-	full := lowered(name)
+	full := wire.Lowered(name)
 	container, _, found := strings.Cut(full, "|")
 	cmd := t.byName[container]
 	if cmd == nil || !found {

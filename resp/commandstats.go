@@ -1,14 +1,13 @@
 package resp
 
 import (
+	"bytes"
 	"fmt"
 	"maps"
-	"math/bits"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
-	"time"
+
+	"limitd/internal/metrics"
 
 	"github.com/tidwall/redcon"
 )
@@ -18,95 +17,18 @@ import (
 // the agreement. Each of its commands has an equal share of it as usec, and all of it
 // as latency, because no reply leaves before.
 
-// latencyBuckets is the number of powers of two of µs, from 1 µs to 134 s, that latencies are counted by.
-const latencyBuckets = 28
-
-// cost of the calls of a command since the start of the server.
-type cost struct {
-	rejected atomic.Uint64 // before they were executed
-	errors   atomic.Uint64 // replies that were errors, of the rejected ones too
-	nanos    atomic.Uint64
-	latency  [latencyBuckets]atomic.Uint64 // calls, those that were rejected too, by the power of two of µs that their latency is at most
-}
-
-// add counts n calls of a chunk of total calls that took d.
-func (t *cost) add(n, total uint64, d time.Duration) {
-	t.nanos.Add(uint64(d) * n / total)
-	us := (max(1, uint64(d)) + 999) / 1000
-	t.latency[min(bits.Len64(us-1), latencyBuckets-1)].Add(n)
-}
-
-// spread is latency at one moment: cumulative, and the number of all calls.
-func (t *cost) spread() (upTo [latencyBuckets]uint64, calls uint64) {
-	for i := range t.latency {
-		calls += t.latency[i].Load()
-		upTo[i] = calls
-	}
-	return upTo, calls
-}
-
-// percentile is an upper bound, in µs, of the latency of a part of the calls.
-func percentile(upTo [latencyBuckets]uint64, part float64) int64 {
-	calls := upTo[latencyBuckets-1]
-	for i, n := range upTo {
-		if float64(n) >= part*float64(calls) {
-			return 1 << i
-		}
-	}
-	return 1 << (latencyBuckets - 1)
-}
-
-// errorCodes counts error replies by their first word. The words are limitd's own, so
-// they are few.
-type errorCodes struct {
-	mu sync.Mutex
-	n  map[string]uint64
-}
-
-func (e *errorCodes) count(reply []byte) {
-	code := reply[1:]
-	for i, c := range code {
-		if c == ' ' || c == '\r' {
-			code = code[:i]
-			break
-		}
-	}
-	e.mu.Lock()
-	if e.n == nil {
-		e.n = map[string]uint64{}
-	}
-	e.n[string(code)]++
-	e.mu.Unlock()
-}
-
-// codeCount is how often an error was replied.
-type codeCount struct {
-	name string
-	n    uint64
-}
-
-func (e *errorCodes) sorted() []codeCount {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	var list []codeCount
-	for _, name := range slices.Sorted(maps.Keys(e.n)) {
-		list = append(list, codeCount{name, e.n[name]})
-	}
-	return list
-}
-
 // erred counts an error reply of cmd; nil: of no command.
 func (c *client) erred(cmd *command, reply []byte) {
 	c.stats.errors++
-	c.srv.codes.count(reply)
+	c.srv.svc.Metrics.CountError(reply[1:bytes.IndexAny(reply, " \r")])
 	if cmd != nil {
-		cmd.cost.errors.Add(1)
+		cmd.cost.Errors.Add(1)
 	}
 }
 
 // reject refuses to execute cmd.
 func (c *client) reject(cmd *command, text string) {
-	cmd.cost.rejected.Add(1)
+	cmd.cost.Rejected.Add(1)
 	c.tx.failed = true
 	if cmd.name == "exec" { // as in Redis, a rejected EXEC ends the transaction
 		c.endTransaction()
@@ -119,31 +41,32 @@ func (c *client) reject(cmd *command, text string) {
 // command's share of its chunks' time.
 func infoCommandstats(s *Server, w *infoWriter) {
 	for _, cmd := range s.table.all {
-		t := &cmd.cost
-		_, calls := t.spread()
-		rejected := t.rejected.Load()
+		t := cmd.cost
+		_, calls := t.Spread()
+		rejected := t.Rejected.Load()
 		if calls == 0 {
 			continue
 		}
-		usec := t.nanos.Load() / 1000
+		usec := t.Nanos.Load() / 1000
 		executed := calls - min(rejected, calls)
 		w.field("cmdstat_"+cmd.name, fmt.Sprintf("calls=%d,usec=%d,usec_per_call=%.2f,rejected_calls=%d,failed_calls=%d",
-			executed, usec, float64(usec)/float64(max(1, executed)), rejected, max(t.errors.Load(), rejected)-rejected))
+			executed, usec, float64(usec)/float64(max(1, executed)), rejected, max(t.Errors.Load(), rejected)-rejected))
 	}
 }
 
 func infoErrorstats(s *Server, w *infoWriter) {
-	for _, code := range s.codes.sorted() {
-		w.field("errorstat_"+code.name, fmt.Sprintf("count=%d", code.n))
+	codes := s.svc.Metrics.ErrorCodes()
+	for _, code := range slices.Sorted(maps.Keys(codes)) {
+		w.field("errorstat_"+code, fmt.Sprintf("count=%d", codes[code]))
 	}
 }
 
 // infoLatencystats bounds the latencies of each command from above, by powers of two.
 func infoLatencystats(s *Server, w *infoWriter) {
 	for _, cmd := range s.table.all {
-		if upTo, calls := cmd.cost.spread(); calls > 0 {
+		if upTo, calls := cmd.cost.Spread(); calls > 0 {
 			w.field("latency_percentiles_usec_"+cmd.name, fmt.Sprintf("p50=%d.000,p99=%d.000,p99.9=%d.000",
-				percentile(upTo, .5), percentile(upTo, .99), percentile(upTo, .999)))
+				metrics.Percentile(upTo, .5), metrics.Percentile(upTo, .99), metrics.Percentile(upTo, .999)))
 		}
 	}
 }
@@ -162,12 +85,12 @@ func latencyHistogram(c *client, dst []byte, args [][]byte) []byte {
 	}
 	type row struct {
 		name  string
-		upTo  [latencyBuckets]uint64
+		upTo  [metrics.LatencyBuckets]uint64
 		calls uint64
 	}
 	var rows []row
 	for _, cmd := range list {
-		if upTo, calls := cmd.cost.spread(); calls > 0 {
+		if upTo, calls := cmd.cost.Spread(); calls > 0 {
 			rows = append(rows, row{cmd.name, upTo, calls})
 		}
 	}

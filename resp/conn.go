@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"limitd/resp/internal/wire"
+
 	"github.com/tidwall/redcon"
 )
 
@@ -74,10 +76,10 @@ func (c *conn) serve() {
 		c.s = nil
 	}
 	switch {
-	case err == errAlien:
+	case err == wire.ErrHTTP:
 		c.srv.tellOfHTTP(c.addr)
 		c.nc.Close()
-	case err == errQuit, err == errDraining, err == errGuessing, errors.As(err, new(protocolError)), errors.As(err, new(panicError)):
+	case err == errQuit, err == errDraining, err == errGuessing, errors.As(err, new(wire.ProtocolError)), errors.As(err, new(panicError)):
 		c.ob.wait()
 		linger(c.nc)
 	case err == errBuffers:
@@ -151,7 +153,7 @@ func (c *conn) read() error {
 		}
 		c.s.w += c.n
 		c.batch.filled = c.s.w == len(c.s.in)
-		c.srv.counters.bytesIn.Add(uint64(c.n))
+		c.srv.svc.Metrics.BytesIn.Add(uint64(c.n))
 		return nil
 	}
 	if errors.Is(c.readErr, os.ErrDeadlineExceeded) && c.srv.draining.Load() {
@@ -194,7 +196,7 @@ func (c *conn) tryRead(fd uintptr) bool {
 func (c *conn) room() []byte {
 	if c.s == nil {
 		c.s = c.srv.pool.get()
-		c.s.parser.strict = c.user() == nil
+		c.s.parser.Strict = c.user() == nil
 		if c.half.in != nil {
 			c.s.resume(&c.half)
 		}

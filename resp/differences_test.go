@@ -3,6 +3,8 @@ package resp
 import (
 	"regexp"
 	"strings"
+
+	"limitd/resp/internal/wiretest"
 )
 
 // password is that of the default user of both, where they want one.
@@ -42,7 +44,7 @@ var differences = []difference{
 		"HELLO 3 SETNAME n FOO\r\nCLIENT GETNAME\r\n"),
 	found(`(?i)^\*7\r\n\$5\r\nhello\r\n\$1\r\n2\r\n\$7\r\nsetname\r\n\$4\r\nAUTH\r\n\$1\r\na\r\n`, "after an error of HELLO nothing has changed; Redis keeps the name"),
 	bytesOf("names that clients give themselves are bounded", "CLIENT SETNAME "+strings.Repeat("n", 129)+"\r\n", "HELLO 2 SETNAME "+strings.Repeat("n", 129)+"\r\n"),
-	bytesOf("subscriptions are bounded", "SUBSCRIBE "+strings.Join(repeated(maxChannels+1), " ")+"\r\n"),
+	bytesOf("subscriptions are bounded", "SUBSCRIBE "+strings.Join(wiretest.Repeated(maxChannels+1), " ")+"\r\n"),
 	bytesOf("control characters are shown as blanks", "\"no\\x01such\" \"\\x00\"\r\n", "CLIENT \"\\x1b[1m\"\r\n"),
 	bytesOf("a bound that is a setting is named behind the text of Redis",
 		"*1\r\n$9223372036854775807\r\n", "*9000000000000000000\r\n", "*2147483648\r\n", "*1025\r\n", "*1\r\n$65537\r\n",

@@ -3,7 +3,6 @@ package resp
 import (
 	"bytes"
 	"crypto/sha256"
-	"fmt"
 	"io"
 	"net"
 	"os/exec"
@@ -12,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/auth"
 	"limitd/internal/testenv"
 )
 
@@ -31,8 +31,8 @@ func TestAnswersAsRedisDoes(t *testing.T) {
 // The same where nobody may do much before the password.
 func TestAnswersAsRedisDoesWithAPassword(t *testing.T) {
 	redis := redisServer(t, "--requirepass", password)
-	s, ours := listen(t, Config{Users: []User{{Name: defaultUser, Password: sha256.Sum256([]byte(password)), May: mayAll}}}, newFakeLimiter())
-	s.failures.pause = func(time.Duration) {}
+	s, ours := listen(t, Config{Users: []User{{Name: auth.DefaultUser, Password: sha256.Sum256([]byte(password)), May: auth.MayAll}}}, newFakeLimiter())
+	s.svc.Users.Failures.Pause = func(time.Duration) {}
 	both := knownTo(t, redis, commandBytes("AUTH", password))
 	compare(t, redis, ours, lockedCases(both), lockedDifferences, 300)
 }
@@ -164,11 +164,3 @@ func knownTo(t *testing.T, redis string, hello []byte) (list []*command) {
 
 // words are the arguments that name a command.
 func (cmd *command) words() []string { return strings.Split(cmd.upper, "|") }
-
-// repeated is n arguments.
-func repeated(n int) (list []string) {
-	for i := range n {
-		list = append(list, fmt.Sprint("a", i))
-	}
-	return list
-}

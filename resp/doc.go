@@ -11,7 +11,7 @@
 //	          └ arguments alias the read buffer; a command that is not whole yet
 //	            is continued at the next read, never parsed again from its start
 //
-// Three kinds of commands stand in the table (table.go). Those that ask the
+// Three kinds of commands stand in the table (cmd_*.go). Those that ask the
 // limiter are gathered. Those that concern the connection alone are rendered in
 // place and do not split the chunk. Those that read state or the cluster (INFO,
 // DBSIZE, SCAN, RL.CLUSTER, …) first let the gathered calls be answered, so that
@@ -29,15 +29,16 @@
 //
 // Where users are configured, a connection is nobody until it has said who it is
 // (auth.go): less is read of it, and only AUTH, HELLO, RESET and QUIT are executed. Who
-// may run what follows from a command's flags (user.go), and is listed in
+// may run what follows from a command's flags (needsOf), and is listed in
 // testdata/permissions.golden.
 //
 // Texts and shapes of replies are those of Redis 7 where the command is one of
 // its own, because clients compare them; differences_test.go lists where they are
 // not, and why. What clients insist on though it means nothing here is answered
-// too: CLIENT TRACKING (tracking.go) and SUBSCRIBE (pubsub.go). Errors of CL.THROTTLE keep the phrases
+// too: CLIENT TRACKING (tracking.go) and SUBSCRIBE (cmd_pubsub.go). Errors of CL.THROTTLE keep the phrases
 // of redis-cell behind "ERR ". A reply is an error exactly if its first byte is
 // '-'.
 //
-// resp imports limiter and algo; what it needs of the node it asks of [Admin].
+// resp only translates. Users, validation, metrics, the limiter and the cluster are behind
+// internal/service, which checks every request again.
 package resp

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"runtime"
@@ -12,47 +11,14 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/internal/service"
+	"limitd/resp/internal/wire"
+	"limitd/resp/internal/wiretest"
 )
 
 // What anybody may send: any bytes, in any pieces. The replies do not depend on the
 // pieces, memory and work are bounded by what is sent and what is answered.
-
-// killers have killed or stopped servers of this protocol.
-var killers = []string{
-	"*1\r\n$9223372036854775807\r\n",
-	"*9000000000000000000\r\n",
-	"*1\r\n$-9223372036854775808\r\n",
-	"*-9223372036854775808\r\n",
-	strings.Repeat("*1\r\n", 1000),
-	strings.Repeat("*-1\r\n", 500) + "PING\r\n",
-	"*3\r\n$-1\r\n$-1\r\n$-1\r\n",
-	"ECHO " + strings.Repeat("\"a\"'", 300) + "\r\n",
-	"ECHO \"" + strings.Repeat("\\x41", 300) + "\"\r\n",
-	"*500\r\n$6\r\nEXISTS\r\n" + strings.Repeat("$0\r\n\r\n", 499),
-	strings.Repeat("A\n", 500),
-	strings.Repeat("\n", 2000),
-	strings.Repeat("a ", 1025) + "\r\n",
-	"CLIENT TRACKING ON BCAST PREFIX a PREFIX b\r\nHELLO 3\r\nEXISTS a b c\r\nSUBSCRIBE a a a\r\nUNSUBSCRIBE\r\n",
-	"SUBSCRIBE " + strings.Repeat("a ", 500) + "\r\n",
-	"SUBSCRIBE " + strings.Join(repeated(200), " ") + "\r\n",
-	"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
-	"COMMAND GETKEYS RL.TAKEALL 99999999999 a 1/1s\r\n",
-}
-
-// pieces cuts b: how is a length for all, or above 127 the seed of lengths.
-func pieces(b []byte, how uint8) (list [][]byte) {
-	r := rand.New(rand.NewPCG(uint64(how), 0))
-	for len(b) > 0 {
-		n := int(how) + 1
-		if how > 127 {
-			n = 1 + r.IntN(1<<r.IntN(12))
-		}
-		n = min(n, len(b))
-		list = append(list, b[:n:n])
-		b = b[n:]
-	}
-	return list
-}
 
 // request is what the parser makes of input, in lower case.
 type request struct {
@@ -60,17 +26,26 @@ type request struct {
 	broken bool // it ends with a protocol error
 }
 
-func requestOf(b bounds, input []byte) (r request) {
-	cmds, err := frames(b, input)
-	for i, cmd := range cmds {
-		for j := range cmd {
-			cmds[i][j] = strings.ToLower(cmd[j])
+func requestOf(b wire.Bounds, input []byte) (r request) {
+	p := wire.Parser{Bounds: b}
+	p.Begin()
+	for rest := bytes.Clone(input); ; {
+		args, n, err := p.Next(rest, nil)
+		if err != nil {
+			r.broken = errors.As(err, new(wire.ProtocolError))
+			return r
+		}
+		var cmd []string
+		for _, arg := range args {
+			cmd = append(cmd, strings.ToLower(string(arg)))
+		}
+		if rest = rest[n:]; cmd != nil {
+			r.cmds = append(r.cmds, cmd)
 		}
 	}
-	return request{cmds, errors.As(err, new(protocolError))}
 }
 
-// has says that a command or a subcommand begins with one of the words.
+// has says that a command begins with the words.
 func (r *request) has(words ...string) bool { return r.count(words...) > 0 }
 
 func (r *request) count(words ...string) (n int) {
@@ -107,7 +82,7 @@ func checkReplies(t failer, s func() *session, input []byte, how uint8) {
 		rest = next
 		n++
 	}
-	ended := errors.Is(err, errQuit) || errors.Is(err, errAlien)
+	ended := errors.Is(err, errQuit) || errors.Is(err, wire.ErrHTTP)
 	// CLIENT REPLY takes replies away; SUBSCRIBE has one per channel, and CLIENT TRACKING adds messages.
 	other := r.has("reply", "subscribe", "psubscribe", "ssubscribe", "unsubscribe", "punsubscribe", "sunsubscribe", "tracking")
 	if n != want && !ended && !other {
@@ -121,7 +96,7 @@ func checkReplies(t failer, s func() *session, input []byte, how uint8) {
 	}
 	cut := s()
 	var got strings.Builder
-	for _, p := range pieces(input, how) {
+	for _, p := range wiretest.Pieces(input, how) {
 		o, err := cut.feed(p)
 		got.WriteString(o)
 		if err != nil {
@@ -146,7 +121,7 @@ const (
 func checkMemory(t failer, s func() *session, input []byte, how uint8) {
 	t.Helper()
 	r := requestOf(s().srv.pool.bounds, input)
-	list := pieces(bytes.Clone(input), how)
+	list := wiretest.Pieces(bytes.Clone(input), how)
 	least := uint64(1 << 62)
 	var most uint64
 	for range 3 { // others of the process allocate too, now and then
@@ -189,52 +164,12 @@ func (s *session) take() bool {
 	return true
 }
 
-// checkWork counts the bytes that the parser looks at: each once, and at each call the
-// line again whose end is yet to come.
-func checkWork(t failer, b bounds, input []byte, how uint8) {
-	t.Helper()
-	p := parser{bounds: b}
-	p.begin()
-	buf := bytes.Clone(input)
-	looked, steps, from, to := 0, 0, 0, 0
-	for _, piece := range pieces(input, how) {
-		to += len(piece)
-		for {
-			at := p.at
-			_, n, err := p.next(buf[from:to:to], nil)
-			steps++
-			switch {
-			case err == errIncomplete:
-				again := 0
-				if p.bulk < 0 && buf[from] == '*' {
-					again = to - from - p.at
-				}
-				if again > maxDigits+4 {
-					t.Fatalf("%q (%d): %d bytes will be looked at again", input, how, again)
-				}
-				looked += p.at - at + again
-			case err == nil:
-				looked += n - at
-			default:
-				return
-			}
-			if most := 2*to + (maxDigits+4)*steps; looked > most {
-				t.Fatalf("%q (%d): %d bytes were looked at of %d in %d steps", input, how, looked, to, steps)
-			}
-			from += n
-			if err != nil || from == to {
-				break
-			}
-		}
-	}
-}
-
 // smallSession makes sessions of one server with small bounds, each with state of its own.
 func smallSession(tb testing.TB) func() *session {
 	srv := newSession(tb, Config{MaxPipeline: 8, OutputBuffer: 4096}).srv
 	return func() *session {
 		s := &session{limiter: newFakeLimiter(), admin: newFakeAdmin()}
-		srv.limiter, srv.admin = s.limiter, s.admin
+		srv.svc = service.New(service.Config{MaxKey: srv.cfg.MaxKey}, s.limiter, s.admin)
 		s.use(srv)
 		return s
 	}
@@ -250,16 +185,9 @@ func addSessions(f *testing.F) {
 	}
 }
 
-func addKillers(f *testing.F) {
-	for _, in := range killers {
-		f.Add([]byte(in), uint8(0))
-		f.Add([]byte(in), uint8(200))
-	}
-}
-
 func FuzzCommands(f *testing.F) {
 	addSessions(f)
-	addKillers(f)
+	wiretest.AddKillers(f)
 	small := smallSession(f)
 	f.Fuzz(func(t *testing.T, input []byte, how uint8) {
 		checkReplies(t, small, input, how)
@@ -277,7 +205,6 @@ func TestLargeKillers(t *testing.T) {
 		for _, how := range []uint8{0, 100, 200} {
 			checkReplies(t, s, []byte(in), how)
 			checkMemory(t, s, []byte(in), how)
-			checkWork(t, testBounds, []byte(in), how)
 		}
 	}
 }
@@ -290,7 +217,6 @@ func TestManyArgumentsAreCheap(t *testing.T) {
 	s := func() *session { return newSession(t, Config{MaxArgs: 100000}) }
 	for _, how := range []uint8{0, 200} {
 		checkMemory(t, s, input, how)
-		checkWork(t, s().srv.pool.bounds, input, how)
 	}
 }
 
@@ -323,18 +249,19 @@ func pair(t testing.TB, s *Server) (client net.Conn, over chan struct{}) {
 // nothing behind.
 func FuzzConnection(f *testing.F) {
 	addSessions(f)
-	addKillers(f)
+	wiretest.AddKillers(f)
 	f.Fuzz(func(t *testing.T, input []byte, how uint8) {
-		want, end := newSession(t, Config{}).feed(bytes.Clone(input))
-		r := requestOf(testBounds, input)
-		if errors.Is(end, errAlien) {
+		whole := newSession(t, Config{})
+		want, end := whole.feed(bytes.Clone(input))
+		r := requestOf(whole.srv.pool.bounds, input)
+		if errors.Is(end, wire.ErrHTTP) {
 			return // what was not written is dropped
 		}
 		s := NewServer(Config{Logger: quiet()}, newFakeLimiter(), newFakeAdmin())
 		c, over := pair(t, s)
 		defer c.Close()
 		c.SetDeadline(time.Now().Add(10 * time.Second))
-		list := pieces(input, how)
+		list := wiretest.Pieces(input, how)
 		go func() {
 			sent := uint64(0)
 			for i, p := range list {
@@ -347,7 +274,7 @@ func FuzzConnection(f *testing.F) {
 					break
 				}
 				for range 100 { // for the server to read it before the next
-					if s.counters.bytesIn.Load() >= sent {
+					if s.svc.Metrics.BytesIn.Load() >= sent {
 						break
 					}
 					runtime.Gosched()
@@ -371,4 +298,9 @@ func FuzzConnection(f *testing.F) {
 			return s.buffers.used.Load() == 0 && s.connected() == 0 && len(s.turns) == 0
 		})
 	})
+}
+
+type failer interface {
+	Helper()
+	Fatalf(string, ...any)
 }

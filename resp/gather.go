@@ -66,7 +66,7 @@ func (c *client) call(r form) *limiter.Call {
 	}
 	c.s.pending = append(c.s.pending, pending{form: r, cmd: uint16(c.stats.command.index)})
 	call := c.s.chunk.Add()
-	call.NS, call.Owner = uint8(c.db.Load()), c.owner
+	call.NS = uint8(c.db.Load())
 	call.Tag, c.tag = c.tag, 0
 	return call
 }
@@ -111,12 +111,13 @@ func (c *client) settle() bool {
 	if len(s.pending) == 0 {
 		return true
 	}
+	r := renderer{c: c}
 	if len(s.chunk.Calls) > 0 {
 		c.turn.end()
-		c.srv.limiter.Do(&s.chunk)
-		c.batch.note(s.chunk.Calls)
+		if r.refused = c.srv.svc.Do(c.user(), &s.chunk); r.refused == nil {
+			c.batch.note(s.chunk.Calls)
+		}
 	}
-	r := renderer{c: c}
 	s.out = r.append(s.out, s.pending, s.chunk.Calls)
 	s.settled()
 	return !r.failed

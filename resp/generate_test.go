@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+
+	"limitd/resp/internal/wiretest"
 )
 
 // The cases of the differential test: written ones, and ones that are drawn from a
@@ -40,10 +42,10 @@ func (l *caseList) arity(both []*command) {
 	for _, cmd := range both {
 		w := cmd.words()
 		if n := abs(cmd.arity); n > len(w) {
-			l.add(commandBytes(append(w, repeated(n-1-len(w))...)...))
+			l.add(commandBytes(append(w, wiretest.Repeated(n-1-len(w))...)...))
 		}
 		if cmd.arity > 0 {
-			l.add(commandBytes(append(w, repeated(cmd.arity+1-len(w))...)...))
+			l.add(commandBytes(append(w, wiretest.Repeated(cmd.arity+1-len(w))...)...))
 		}
 	}
 }

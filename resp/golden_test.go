@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 var update = flag.Bool("update", false, "write the replies into the golden files")
@@ -71,8 +72,8 @@ func replay(t *testing.T, session []byte) []byte {
 				}
 			}
 		case strings.HasPrefix(line, ">"):
-			p := parser{bounds: s.srv.pool.bounds}
-			args, err := p.split([]byte(rest), nil)
+			p := wire.Parser{Bounds: s.srv.pool.bounds}
+			args, _, err := p.Next([]byte(rest+"\n"), nil)
 			if err != nil {
 				t.Fatalf("%q: %v", line, err)
 			}

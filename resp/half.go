@@ -1,6 +1,10 @@
 package resp
 
-import "time"
+import (
+	"time"
+
+	"limitd/resp/internal/wire"
+)
 
 // largeHalf is the length above which a half-sent command keeps its read buffer.
 const largeHalf = 4 << 10
@@ -14,7 +18,7 @@ const wholeWithin = 60 * time.Second
 type half struct {
 	in     []byte // what was sent; the first byte is the first of the command
 	own    bool   // in is a read buffer, with room behind it
-	parser parser
+	parser wire.Parser
 }
 
 // park puts what the window holds into h, and leaves the scratch as a new one is.
@@ -28,17 +32,15 @@ func (s *scratch) park(h *half) {
 	} else {
 		h.in = append([]byte(nil), window...)
 	}
-	h.parser = s.parser
-	h.parser.spans = append([]span(nil), s.parser.spans...)
+	h.parser.CopyFrom(&s.parser)
 	s.r, s.w = 0, 0
-	s.parser.begin()
+	s.parser.Begin()
 }
 
 // resume brings the window back.
 func (s *scratch) resume(h *half) {
-	spans := s.parser.spans[:0]
-	s.parser = h.parser
-	s.parser.spans = append(spans, h.parser.spans...)
+	s.parser.CopyFrom(&h.parser)
+	h.parser.Shrink()
 	if h.own {
 		s.spare, s.in = s.in, h.in[:cap(h.in)]
 		s.r, s.w = 0, len(h.in)

@@ -5,8 +5,13 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
+	"syscall"
 	"time"
+
+	"limitd/internal/metrics"
+	"limitd/resp/internal/wire"
 
 	"limitd/limiter"
 )
@@ -47,7 +52,7 @@ func info(c *client, dst []byte, args [][]byte) []byte {
 	if len(args) > 1 {
 		wanted = func(sec section) bool {
 			for _, a := range args[1:] {
-				if is(a, sec.name) || is(a, "all") || is(a, "everything") || is(a, "default") && !sec.extra {
+				if wire.Is(a, sec.name) || wire.Is(a, "all") || wire.Is(a, "everything") || wire.Is(a, "default") && !sec.extra {
 					return true
 				}
 			}
@@ -90,25 +95,25 @@ func infoClients(s *Server, w *infoWriter) {
 }
 
 func infoMemory(s *Server, w *infoWriter) {
-	m := readMemory()
-	w.field("used_memory", m.used)
-	w.field("used_memory_human", human(m.used))
-	w.field("used_memory_rss", m.rss)
-	w.field("used_memory_rss_human", human(m.rss))
-	w.field("used_memory_peak", m.peak)
-	w.field("used_memory_peak_human", human(m.peak))
-	w.field("go_heap_allocs", m.allocs)
+	m := metrics.ReadMemory()
+	w.field("used_memory", m.Used)
+	w.field("used_memory_human", human(m.Used))
+	w.field("used_memory_rss", m.RSS)
+	w.field("used_memory_rss_human", human(m.RSS))
+	w.field("used_memory_peak", m.Peak)
+	w.field("used_memory_peak_human", human(m.Peak))
+	w.field("go_heap_allocs", m.Allocs)
 	w.field("mem_clients_normal", s.buffers.used.Load())
 	w.field("maxmemory", s.cfg.MaxMemory)
 	w.field("maxmemory_human", human(s.cfg.MaxMemory))
 	w.field("maxmemory_policy", "noeviction")
-	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", float64(m.rss)/float64(max(m.used, 1))))
+	w.field("mem_fragmentation_ratio", fmt.Sprintf("%.2f", float64(m.RSS)/float64(max(m.Used, 1))))
 }
 
 // infoPersistence: each answer that changed state is on disk before it is given, in
 // the log. What Redis says of its dumps is said of the snapshots.
 func infoPersistence(s *Server, w *infoWriter) {
-	st := s.admin.Status()
+	st := s.svc.Status()
 	w.field("loading", oneIf(st.Loading))
 	w.field("aof_enabled", 1)
 	w.field("aof_rewrite_in_progress", 0)
@@ -133,27 +138,27 @@ func infoPersistence(s *Server, w *infoWriter) {
 }
 
 func infoStats(s *Server, w *infoWriter) {
-	n := &s.counters
-	r := s.rates.now(time.Now(), sample{n.commands.Load(), n.bytesIn.Load(), n.bytesOut.Load()})
-	w.field("total_connections_received", n.accepted.Load())
-	w.field("total_commands_processed", n.commands.Load())
-	w.field("instantaneous_ops_per_sec", int64(r.commands))
-	w.field("total_net_input_bytes", n.bytesIn.Load())
-	w.field("total_net_output_bytes", n.bytesOut.Load())
-	w.field("instantaneous_input_kbps", fmt.Sprintf("%.2f", r.in/1024))
-	w.field("instantaneous_output_kbps", fmt.Sprintf("%.2f", r.out/1024))
-	w.field("rejected_connections", n.rejected.Load())
+	n := s.svc.Metrics
+	r := n.Rates(time.Now())
+	w.field("total_connections_received", n.Accepted.Load())
+	w.field("total_commands_processed", n.Commands.Load())
+	w.field("instantaneous_ops_per_sec", int64(r.Commands))
+	w.field("total_net_input_bytes", n.BytesIn.Load())
+	w.field("total_net_output_bytes", n.BytesOut.Load())
+	w.field("instantaneous_input_kbps", fmt.Sprintf("%.2f", r.In/1024))
+	w.field("instantaneous_output_kbps", fmt.Sprintf("%.2f", r.Out/1024))
+	w.field("rejected_connections", n.Rejected.Load())
 	w.field("expired_keys", 0)
 	w.field("evicted_keys", 0)
 	w.field("keyspace_hits", 0)
 	w.field("keyspace_misses", 0)
-	w.field("total_error_replies", n.errors.Load())
-	w.field("acl_access_denied_auth", n.failedLogins.Load())
+	w.field("total_error_replies", n.Errors.Load())
+	w.field("acl_access_denied_auth", s.svc.Users.FailedLogins())
 }
 
 // infoReplication says master on every node, as ROLE does.
 func infoReplication(s *Server, w *infoWriter) {
-	st := s.admin.Status()
+	st := s.svc.Status()
 	w.field("role", "master")
 	w.field("connected_slaves", 0)
 	w.field("master_replid", fmt.Sprintf("%x", sha1.Sum([]byte(st.ClusterID))))
@@ -161,7 +166,7 @@ func infoReplication(s *Server, w *infoWriter) {
 }
 
 func infoRaft(s *Server, w *infoWriter) {
-	st := s.admin.Status()
+	st := s.svc.Status()
 	w.field("node_id", st.ID)
 	w.field("raft_id", st.RaftID)
 	w.field("raft_role", st.Role)
@@ -191,7 +196,7 @@ func infoRaft(s *Server, w *infoWriter) {
 }
 
 func infoLimiter(s *Server, w *infoWriter) {
-	st := s.limiter.Stats()
+	st := s.svc.Stats()
 	w.field("allowed", st.Allowed)
 	w.field("denied", st.Denied)
 	w.field("denied_local", st.DeniedLocal)
@@ -211,8 +216,32 @@ func infoCluster(_ *Server, w *infoWriter) { w.field("cluster_enabled", 0) }
 // infoKeyspace has a line for each namespace that is not empty. Every record expires.
 func infoKeyspace(s *Server, w *infoWriter) {
 	for ns := range uint8(limiter.Namespaces) {
-		if n := s.limiter.Size(ns); n > 0 {
+		if n := s.svc.Size(ns); n > 0 {
 			w.field(fmt.Sprintf("db%d", ns), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", n, n))
 		}
 	}
+}
+
+func infoCPU(_ *Server, w *infoWriter) {
+	var ru syscall.Rusage
+	if syscall.Getrusage(syscall.RUSAGE_SELF, &ru) != nil {
+		return
+	}
+	w.field("used_cpu_sys", fmt.Sprintf("%.6f", cpuSeconds(ru.Stime)))
+	w.field("used_cpu_user", fmt.Sprintf("%.6f", cpuSeconds(ru.Utime)))
+}
+
+func cpuSeconds(t syscall.Timeval) float64 { return float64(t.Sec) + float64(t.Usec)/1e6 }
+
+// human writes a size as Redis does: 895.36K.
+func human(n int64) string {
+	if n < 1024 {
+		return strconv.FormatInt(n, 10) + "B"
+	}
+	f, unit := float64(n)/1024, 0
+	for f >= 1024 && unit < 4 {
+		f /= 1024
+		unit++
+	}
+	return fmt.Sprintf("%.2f%c", f, "KMGTP"[unit])
 }

@@ -4,14 +4,16 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 // renderer turns pending replies and their answered calls into bytes.
 type renderer struct {
 	c          *client
-	from       int  // where the next literal begins
-	failed     bool // a call has failed
-	resendable bool // set at the first failure
+	refused    error // why the service ran none of the calls
+	from       int   // where the next literal begins
+	failed     bool  // a call has failed
+	resendable bool  // set at the first failure
 }
 
 func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []byte {
@@ -35,7 +37,7 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 		switch {
 		case p.form == unheard:
 			continue
-		case call.Status != limiter.OK:
+		case call.Status != limiter.OK || r.refused != nil:
 			out = r.appendFailure(out, call.Status, inner)
 		case p.form == verdict:
 			out = appendThrottle(out, &call.Verdict)
@@ -71,6 +73,9 @@ func (r *renderer) appendFailure(out []byte, s limiter.Status, skipped []pending
 	if !r.failed {
 		r.failed, r.resendable = true, r.c.batch.resendable()
 	}
+	if r.refused != nil {
+		return redcon.AppendError(out, refusal(r.refused))
+	}
 	if triggersResend(s) && !r.resendable {
 		return redcon.AppendError(out, withoutResend(s.Error()))
 	}
@@ -81,7 +86,7 @@ func (r *renderer) appendFailure(out []byte, s limiter.Status, skipped []pending
 func (p proto) appendTyped(dst []byte, v *limiter.Reply) []byte {
 	switch v.Type {
 	case limiter.ReplyInt:
-		return appendInt(dst, v.Int)
+		return wire.AppendInt(dst, v.Int)
 	case limiter.ReplyBulk:
 		return redcon.AppendBulkString(dst, v.Text)
 	case limiter.ReplyStatus:

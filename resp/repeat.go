@@ -5,6 +5,7 @@ import (
 
 	"limitd/algo"
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 // repeat is the latest call for one key under one limit, by its bytes. Most clients send the
@@ -31,9 +32,9 @@ func (c *client) again(b []byte) int {
 	if r.cmd == nil || r.cmd != c.stats.command || !c.plain() || !bytes.HasPrefix(b, r.ends[:r.head]) {
 		return 0
 	}
-	length, key := shortLine(b, r.head)
+	length, key := wire.ShortLine(b, r.head)
 	end := key + length
-	if key == 0 || length > c.srv.cfg.MaxKey || end > len(b) || !bytes.HasPrefix(b[end:], r.ends[r.head:r.both]) {
+	if key == 0 || end > len(b) || length > c.srv.svc.MaxKey() || !bytes.HasPrefix(b[end:], r.ends[r.head:r.both]) {
 		return 0
 	}
 	c.stats.calls++
@@ -45,7 +46,7 @@ func (c *client) again(b []byte) int {
 // plain says that nothing is special about the session's next command: it may be sent, is
 // answered, nobody is told of it, and it begins where the parser is.
 func (c *client) plain() bool {
-	return c.free && !c.tx.open && !c.mute && !c.skip && !c.skipNext && !c.track.on && !c.subs.only && c.s.parser.at == 0
+	return c.free && !c.tx.open && !c.mute && !c.skip && !c.skipNext && !c.track.on && !c.subs.only && c.s.parser.Idle()
 }
 
 // remember notes the command that was just executed, if it was gathered as a call that again

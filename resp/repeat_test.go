@@ -57,9 +57,9 @@ func TestRepeatedCallsMeanTheSame(t *testing.T) {
 			t.Fatalf("seed %d: %s\nanswered %q, %v\nand parsed   %q, %v", seed, strings.Join(sent, "\n"), got, gotErr, want, wantErr)
 		}
 		for i := range quick.srv.table.all {
-			a, b := &quick.srv.table.all[i].cost, &slow.srv.table.all[i].cost
-			_, calls := a.spread()
-			if _, parsed := b.spread(); calls != parsed || a.errors.Load() != b.errors.Load() {
+			a, b := quick.srv.table.all[i].cost, slow.srv.table.all[i].cost
+			_, calls := a.Spread()
+			if _, parsed := b.Spread(); calls != parsed || a.Errors.Load() != b.Errors.Load() {
 				t.Fatalf("seed %d: %s: %d calls are counted, and %d when they are parsed", seed, quick.srv.table.all[i].name, calls, parsed)
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/algo"
+	"limitd/resp/internal/wire"
 )
 
 // proto is the protocol version of a connection: 2 or 3. The types that differ
@@ -93,10 +94,10 @@ func appendThrottle(dst []byte, v *algo.Verdict) []byte {
 			retry = algo.CeilSeconds(v.RetryAfter)
 		}
 	}
-	dst = appendInt(dst, v.Limit)
-	dst = appendInt(dst, v.Remaining)
-	dst = appendInt(dst, retry)
-	return appendInt(dst, algo.CeilSeconds(v.ResetAfter))
+	dst = wire.AppendInt(dst, v.Limit)
+	dst = wire.AppendInt(dst, v.Remaining)
+	dst = wire.AppendInt(dst, retry)
+	return wire.AppendInt(dst, algo.CeilSeconds(v.ResetAfter))
 }
 
 // ceilMS turns ns into ms, rounded up.

@@ -4,8 +4,9 @@ import (
 	"log/slog"
 	"time"
 
-	"limitd/algo"
-	"limitd/limiter"
+	"limitd/internal/admin"
+	"limitd/internal/auth"
+	"limitd/internal/service"
 )
 
 // Config holds the bounds of a server. A field that is zero gets the value of
@@ -76,72 +77,35 @@ func orInt(v *int, d int) {
 	}
 }
 
-// Limiter is what the server needs of the limiter: [limiter.Limiter] is one.
-// All methods are called from many goroutines.
-type Limiter interface {
-	Do(*limiter.Chunk)
-	Parse(expr []byte) (algo.Limit, error)
-	Size(ns uint8) int
-	Scan(ns uint8, cursor uint64, count int) ([][]byte, uint64)
-	Memory(ns uint8, key []byte) int64 // about the bytes of a key's records on this node; 0: none
-	Stats() limiter.Stats
-}
+// The types that [NewServer] and [Config] take. They are shared with other front ends.
+type (
+	Limiter    = service.Limiter
+	User       = auth.User
+	Permission = auth.Permission
+	Admin      = admin.Admin
+	Status     = admin.Status
+	NodeInfo   = admin.NodeInfo
+	HashPoint  = admin.HashPoint
+	Change     = admin.Change
+	ChangeOp   = admin.ChangeOp
+)
 
-// Status is what INFO, ROLE, TIME, RL.TIME and RL.CLUSTER STATUS show of the
-// cluster, as this node knows it.
-type Status struct {
-	ID, RaftID           string
-	LeaderID, LeaderAddr string // empty: none known
-	Role                 string // leader, follower, candidate, nonvoter; before it is a member: waiting, joining; afterwards: none
-	ClusterID            string
-	Generation           uint64
-	Term                 uint64
-	Commit, Applied      uint64 // Raft indexes
-	Last                 uint64 // Raft index of the last batch that took effect
-	Time                 int64  // cluster time, ns; an estimate on a follower
-	Offset               int64  // calendar offset, ns: a date is Time + Offset
-	WallOffset           int64  // cluster time minus this node's wall clock, ns
-	Voters               int
-	DiskFree             int64 // bytes
-	DiskLow              bool  // its disk, or the disks of too many voters, have little space left: a leader refuses charges
-	WritesEntry          uint8 // newest version of the log's entries that all members read
-	Ready                bool  // this node answers
-	Loading              bool  // the state is still being loaded
+// Permissions of a [User].
+const (
+	MayLimit = auth.MayLimit
+	MayRead  = auth.MayRead
+	MayAdmin = auth.MayAdmin
+)
 
-	Saving     bool          // a snapshot is being written
-	Saved      time.Time     // wall clock at the end of the last one; zero: none since the start
-	SaveTook   time.Duration // the last one, written or not
-	SaveFailed bool          // it was not written
-	Unsaved    int           // records that changed since the last one began
+// Operations of a [Change].
+const (
+	ChangeJoin     = admin.ChangeJoin
+	ChangePromote  = admin.ChangePromote
+	ChangeDemote   = admin.ChangeDemote
+	ChangeRemove   = admin.ChangeRemove
+	ChangeLeave    = admin.ChangeLeave
+	ChangeTransfer = admin.ChangeTransfer
+)
 
-	Drift          time.Duration // the date minus the voters' median wall clock
-	DriftKnown     bool          // false without a leader or recent readings from a quorum
-	ZoneData       string        // version of this node's time zone data
-	ZoneMismatches int           // members with other zone data
-
-	LogStore     string        // that keeps the log: bolt or wal
-	LogWrites    uint64        // synced writes of log, term and vote since the start
-	LogWriteP99  time.Duration // upper bound, of those
-	BoundedClock uint64        // leaderships here whose clock was too far ahead to be believed
-}
-
-// NodeInfo is one row of RL.CLUSTER NODES.
-type NodeInfo struct {
-	ID, RaftID, Resp, Peer string
-	Role                   string // leader, voter, nonvoter; none: listed, and no member
-	ContactMS              int64
-	Applied                uint64
-	Version                string
-}
-
-// HashPoint is one pair of RL.HASH: the chain hash over the entries up to Index.
-type HashPoint struct{ Index, Hash uint64 }
-
-// Admin is what the server needs of the node.
-type Admin interface {
-	Status() Status
-	Nodes() []NodeInfo
-	Change(Change) error // nil: it is committed, or was so already
-	Hashes() []HashPoint // the newest applied index last
-	SaveSnapshot() (path string, err error)
-}
+// ErrNotNow marks a refused [Change] that may succeed later. Clients get -TRYAGAIN.
+var ErrNotNow = admin.ErrNotNow

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 // readSize is what one read takes at most: a few hundred commands of a pipeline.
@@ -28,7 +29,7 @@ type scratch struct {
 	r, w  int    // the window: in[r:w] is read and not yet taken
 	spare []byte // its own buffer, while in is that of a large half-sent command
 
-	parser   parser
+	parser   wire.Parser
 	args     [][]byte
 	repeat   repeat
 	more     [][]byte // further keys of calls
@@ -95,16 +96,16 @@ func (s *scratch) room(max int, mem *share) []byte {
 	return s.in[s.w:]
 }
 
-func newScratch(b bounds) *scratch {
-	s := &scratch{in: make([]byte, readSize), parser: parser{bounds: b}}
-	s.parser.begin()
+func newScratch(b wire.Bounds) *scratch {
+	s := &scratch{in: make([]byte, readSize), parser: wire.Parser{Bounds: b}}
+	s.parser.Begin()
 	return s
 }
 
 // pool hands out scratches.
 type pool struct {
 	p      sync.Pool
-	bounds bounds
+	bounds wire.Bounds
 }
 
 func (p *pool) get() *scratch {
@@ -117,7 +118,7 @@ func (p *pool) get() *scratch {
 // put takes a scratch back, without what an unusual chunk has made large.
 func (p *pool) put(s *scratch) {
 	s.r, s.w = 0, 0
-	s.parser.begin()
+	s.parser.Begin()
 	s.drop()
 	if s.spare != nil {
 		s.in, s.spare = s.spare, nil
@@ -138,7 +139,8 @@ func (p *pool) put(s *scratch) {
 		s.pending = nil
 	}
 	if cap(s.args) > keepSize/64 {
-		s.args, s.parser.spans = nil, nil
+		s.args = nil
+		s.parser.Shrink()
 	}
 	if cap(s.more) > keepSize/64 {
 		s.more = nil

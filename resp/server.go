@@ -12,6 +12,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"limitd/internal/service"
+	"limitd/resp/internal/wire"
 )
 
 // keepAlive finds peers that are gone without a word within two minutes.
@@ -19,22 +22,16 @@ var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 60 * time.Second, Interv
 
 // Server serves RESP on one or more listeners.
 type Server struct {
-	cfg     Config
-	limiter Limiter
-	admin   Admin
-	log     *slog.Logger
+	cfg Config
+	svc *service.Service
+	log *slog.Logger
 
-	table    *table
-	pool     pool
-	counters counters
-	codes    errorCodes
-	users    map[string]*User // by name; none: nobody needs a password
-	failures failures
-	buffers  budget
-	turns    chan struct{} // taken by those whose chunk is much work
-	rates    rates
-	started  time.Time
-	runID    string
+	table   *table
+	pool    pool
+	buffers budget
+	turns   chan struct{} // taken by those whose chunk is much work
+	started time.Time
+	runID   string
 
 	draining    atomic.Bool
 	lastCall    time.Duration
@@ -54,14 +51,20 @@ type Server struct {
 
 // NewServer makes a server. It does nothing until [Server.Serve].
 func NewServer(cfg Config, l Limiter, a Admin) *Server {
+	return NewFrontEnd(cfg, service.New(service.Config{Users: cfg.Users, MaxKey: cfg.withDefaults().MaxKey}, l, a))
+}
+
+// NewFrontEnd is [NewServer] over a service that other front ends can share. The service
+// has its own users; those of cfg are ignored.
+func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 	cfg = cfg.withDefaults()
 	cfg.MaxRequestBytes = min(cfg.MaxRequestBytes, 1<<30) // a place in a request is an int32
 	var id [20]byte
 	rand.Read(id[:])
 	s := &Server{
-		cfg: cfg, limiter: l, admin: a, log: cfg.Logger,
+		cfg: cfg, svc: svc, log: cfg.Logger,
 		table:       newTable(cfg.Trace),
-		pool:        pool{bounds: bounds{cfg.MaxArgs, cfg.MaxArgBytes, cfg.MaxRequestBytes}},
+		pool:        pool{bounds: wire.Bounds{Args: cfg.MaxArgs, ArgBytes: cfg.MaxArgBytes, RequestBytes: cfg.MaxRequestBytes}},
 		started:     time.Now(),
 		lastCall:    lastCall,
 		wholeWithin: wholeWithin,
@@ -71,11 +74,9 @@ func NewServer(cfg Config, l Limiter, a Admin) *Server {
 		listeners:   map[net.Listener]struct{}{},
 		conns:       map[int64]*conn{},
 		perIP:       map[netip.Addr]int{},
-		users:       map[string]*User{},
-		failures:    failures{pause: time.Sleep, now: time.Now, of: map[netip.Addr]failure{}},
 	}
-	for _, u := range cfg.Users {
-		s.users[u.Name] = &u
+	for _, cmd := range s.table.all {
+		cmd.cost = svc.Metrics.Command(cmd.name)
 	}
 	return s
 }
@@ -121,7 +122,7 @@ func (s *Server) Serve(ln net.Listener) error {
 
 // admit starts serving a connection, or refuses it.
 func (s *Server) admit(nc net.Conn) {
-	s.counters.accepted.Add(1)
+	s.svc.Metrics.Accepted.Add(1)
 	c := newConn(s, nc)
 	s.mu.Lock()
 	full, closed := s.full(c.ip), s.closed
@@ -137,7 +138,7 @@ func (s *Server) admit(nc net.Conn) {
 	case closed:
 		nc.Close()
 	case full != "":
-		s.counters.rejected.Add(1)
+		s.svc.Metrics.Rejected.Add(1)
 		s.turnAway(nc, full)
 	default:
 		go c.serve()

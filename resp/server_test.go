@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/resp/internal/wire"
 )
 
 func TestServesManyClients(t *testing.T) {
@@ -46,7 +48,7 @@ func TestServesManyClients(t *testing.T) {
 	if size := l.Size(0); size != n*50 {
 		t.Errorf("%d keys, want %d", size, n*50)
 	}
-	if got := s.counters.commands.Load(); got != 2*n*50 {
+	if got := s.svc.Metrics.Commands.Load(); got != 2*n*50 {
 		t.Errorf("%d commands counted, want %d", got, 2*n*50)
 	}
 	eventually(t, "connections are forgotten", func() bool { return s.connected() == 0 })
@@ -143,7 +145,7 @@ func TestLargeCommands(t *testing.T) {
 
 // The read buffer of a large command is not kept.
 func TestLargeBuffersAreGivenBack(t *testing.T) {
-	s := newScratch(bounds{1024, 1 << 20, 1 << 20})
+	s := newScratch(wire.Bounds{Args: 1024, ArgBytes: 1 << 20, RequestBytes: 1 << 20})
 	mem := &share{of: &budget{max: 1 << 20}}
 	s.w = copy(s.room(1<<20, mem), "x")
 	for s.w < 300<<10 {

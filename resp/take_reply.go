@@ -5,6 +5,7 @@ import (
 
 	"limitd/algo"
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 // appendTaken is the reply of RL.TAKE: allowed, limit, remaining, retry_after_ms,
@@ -17,11 +18,11 @@ func appendTaken(dst []byte, call *limiter.Call) []byte {
 	} else {
 		dst = append(dst, "*7\r\n"...)
 	}
-	dst = appendInt(dst, int64(oneIf(v.Allowed)))
+	dst = wire.AppendInt(dst, int64(oneIf(v.Allowed)))
 	dst = appendLimitOf(dst, v)
-	dst = appendInt(dst, ceilMS(call.At))
+	dst = wire.AppendInt(dst, ceilMS(call.At))
 	if call.CountRefund {
-		dst = appendInt(dst, call.N)
+		dst = wire.AppendInt(dst, call.N)
 	} else if call.Traced {
 		dst = appendOrigin(dst, call)
 	}
@@ -32,10 +33,10 @@ func appendTaken(dst []byte, call *limiter.Call) []byte {
 // and for each limit limit, remaining, retry_after_ms, reset_after_ms, delay_ms; with TRACE the origin.
 func appendTakenAll(dst []byte, call *limiter.Call) []byte {
 	dst = redcon.AppendArray(dst, 4+len(call.Parts)+oneIf(call.Traced))
-	dst = appendInt(dst, int64(oneIf(call.Verdict.Allowed)))
-	dst = appendInt(dst, call.N)
-	dst = appendInt(dst, waitMS(call.Verdict.RetryAfter))
-	dst = appendInt(dst, ceilMS(call.At))
+	dst = wire.AppendInt(dst, int64(oneIf(call.Verdict.Allowed)))
+	dst = wire.AppendInt(dst, call.N)
+	dst = wire.AppendInt(dst, waitMS(call.Verdict.RetryAfter))
+	dst = wire.AppendInt(dst, ceilMS(call.At))
 	for i := range call.Parts {
 		dst = append(dst, "*5\r\n"...)
 		dst = appendLimitOf(dst, &call.Parts[i].Verdict)
@@ -48,11 +49,11 @@ func appendTakenAll(dst []byte, call *limiter.Call) []byte {
 
 // appendLimitOf is limit, remaining, retry_after_ms, reset_after_ms, delay_ms.
 func appendLimitOf(dst []byte, v *algo.Verdict) []byte {
-	dst = appendInt(dst, v.Limit)
-	dst = appendInt(dst, v.Remaining)
-	dst = appendInt(dst, waitMS(v.RetryAfter))
-	dst = appendInt(dst, waitMS(v.ResetAfter))
-	return appendInt(dst, waitMS(v.Delay))
+	dst = wire.AppendInt(dst, v.Limit)
+	dst = wire.AppendInt(dst, v.Remaining)
+	dst = wire.AppendInt(dst, waitMS(v.RetryAfter))
+	dst = wire.AppendInt(dst, waitMS(v.ResetAfter))
+	return wire.AppendInt(dst, waitMS(v.Delay))
 }
 
 // appendListed is the reply of RL.LIST: for each record algorithm, period (of
@@ -68,8 +69,8 @@ func appendListed(dst []byte, call *limiter.Call) []byte {
 		dst = redcon.AppendArray(dst, 4)
 		dst = redcon.AppendBulkString(dst, name)
 		dst = redcon.AppendBulkString(dst, period)
-		dst = appendInt(dst, p.N)
-		dst = appendInt(dst, waitMS(p.Verdict.ResetAfter))
+		dst = wire.AppendInt(dst, p.N)
+		dst = wire.AppendInt(dst, waitMS(p.Verdict.ResetAfter))
 	}
 	return dst
 }

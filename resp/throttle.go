@@ -6,6 +6,7 @@ import (
 
 	"limitd/algo"
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 // throttleUsage is redis-cell's usage line.
@@ -36,24 +37,24 @@ func throttle(c *client, args [][]byte) error {
 	if len(args) > 6 {
 		return errors.New(throttleUsage[len("ERR "):])
 	}
-	if err := c.checkKeys(args[1:2]); err != nil {
+	if err := c.srv.svc.CheckKeys(args[1]); err != nil {
 		return err
 	}
-	maxBurst, ok := parseInt(args[2])
+	maxBurst, ok := wire.ParseInt(args[2])
 	if !ok {
 		return notInteger("max_burst", args[2])
 	}
-	count, ok := parseInt(args[3])
+	count, ok := wire.ParseInt(args[3])
 	if !ok {
 		return notInteger("count", args[3])
 	}
-	period, ok := parseInt(args[4])
+	period, ok := wire.ParseInt(args[4])
 	if !ok {
 		return notInteger("period", args[4])
 	}
 	cost := int64(1)
 	if len(args) == 6 {
-		if cost, ok = parseInt(args[5]); !ok {
+		if cost, ok = wire.ParseInt(args[5]); !ok {
 			return notInteger("quantity", args[5])
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 func TestThrottleReply(t *testing.T) {
@@ -145,12 +146,12 @@ func TestParseInt(t *testing.T) {
 		"9223372036854775807": 1<<63 - 1, "-9223372036854775808": -1 << 63, "+9223372036854775807": 1<<63 - 1,
 		"0000000000000000000000009": 9,
 	} {
-		if got, ok := parseInt([]byte(in)); !ok || got != want {
+		if got, ok := wire.ParseInt([]byte(in)); !ok || got != want {
 			t.Errorf("%q: %d, %v", in, got, ok)
 		}
 	}
 	for _, in := range []string{"", "+", "-", "--1", "1 ", " 1", "1.", "9223372036854775808", "-9223372036854775809", "18446744073709551616", "92233720368547758070", "a"} {
-		if got, ok := parseInt([]byte(in)); ok {
+		if got, ok := wire.ParseInt([]byte(in)); ok {
 			t.Errorf("%q: %d, want none", in, got)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 
+	"limitd/resp/internal/wire"
+
 	"github.com/tidwall/redcon"
 )
 
@@ -36,30 +38,30 @@ func clientTracking(c *client, dst []byte, args [][]byte) []byte {
 	want := tracking{on: true}
 	for opts := args[3:]; len(opts) > 0; opts = opts[1:] {
 		switch {
-		case is(opts[0], "redirect") && len(opts) > 1:
-			if _, ok := parseInt(opts[1]); !ok {
+		case wire.Is(opts[0], "redirect") && len(opts) > 1:
+			if _, ok := wire.ParseInt(opts[1]); !ok {
 				return redcon.AppendError(dst, errInteger)
 			}
 			return redcon.AppendError(dst, "ERR REDIRECT is not supported by limitd: only a RESP3 connection is told, and only of what it has read itself")
-		case is(opts[0], "prefix") && len(opts) > 1:
+		case wire.Is(opts[0], "prefix") && len(opts) > 1:
 			opts = opts[1:]
 			want.prefixes = append(want.prefixes, opts[0])
-		case is(opts[0], "bcast"):
+		case wire.Is(opts[0], "bcast"):
 			want.bcast = true
-		case is(opts[0], "optin"):
+		case wire.Is(opts[0], "optin"):
 			want.optIn = true
-		case is(opts[0], "optout"):
+		case wire.Is(opts[0], "optout"):
 			want.optOut = true
-		case is(opts[0], "noloop"):
+		case wire.Is(opts[0], "noloop"):
 			want.noLoop = true
 		default:
 			return redcon.AppendError(dst, errSyntax)
 		}
 	}
 	switch {
-	case is(args[2], "off"):
+	case wire.Is(args[2], "off"):
 		c.track.stop()
-	case !is(args[2], "on"):
+	case !wire.Is(args[2], "on"):
 		return redcon.AppendError(dst, errSyntax)
 	default:
 		if text := c.track.change(want); text != "" {
@@ -131,11 +133,11 @@ func clientCaching(c *client, dst []byte, args [][]byte) []byte {
 	switch t := &c.track; {
 	case !t.on:
 		return redcon.AppendError(dst, "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled")
-	case is(args[2], "yes") && !t.optIn:
+	case wire.Is(args[2], "yes") && !t.optIn:
 		return redcon.AppendError(dst, "ERR CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.")
-	case is(args[2], "no") && !t.optOut:
+	case wire.Is(args[2], "no") && !t.optOut:
 		return redcon.AppendError(dst, "ERR CLIENT CACHING NO is only valid when tracking is enabled in OPTOUT mode.")
-	case !is(args[2], "yes") && !is(args[2], "no"):
+	case !wire.Is(args[2], "yes") && !wire.Is(args[2], "no"):
 		return redcon.AppendError(dst, errSyntax)
 	}
 	c.track.caching = true

@@ -93,7 +93,7 @@ func TestWrongChangeVerbsAskNothing(t *testing.T) {
 		{"leave", "--addr is missing: say which node is to leave"},
 		{"leave n4 --addr " + at, "unknown command"},
 		{"join n4 --addr " + at, "accepts 2 arg(s)"},
-		{"join n4 7384 --addr " + at, "peer-address: '7384' is no host:port"},
+		{"join n4 7384 --addr " + at, "peer-address: '7384' is not host:port"},
 		{"join n4 127.0.0.1:7384 --force --addr " + at, "unknown flag: --force"},
 		{"remove --addr " + at, "accepts 1 arg(s)"},
 		{"promote n4 n5 --addr " + at, "accepts 1 arg(s)"},

@@ -1,4 +1,4 @@
-package resp
+package wire
 
 import (
 	"bytes"
@@ -10,18 +10,20 @@ import (
 	"testing"
 	"time"
 
+	"limitd/resp/internal/wiretest"
+
 	"github.com/tidwall/redcon"
 	"pgregory.net/rapid"
 )
 
-var testBounds = bounds{args: 1024, argBytes: 64 << 10, requestBytes: 1 << 20}
+var testBounds = Bounds{Args: 1024, ArgBytes: 64 << 10, RequestBytes: 1 << 20}
 
 // frames is what a parser makes of input that arrives in pieces: the commands,
 // and the error that ended it (nil if none). cuts are the lengths of the pieces;
 // the last takes the rest.
-func frames(b bounds, input []byte, cuts ...int) (cmds [][]string, err error) {
-	p := parser{bounds: b}
-	p.begin()
+func frames(b Bounds, input []byte, cuts ...int) (cmds [][]string, err error) {
+	p := Parser{Bounds: b}
+	p.Begin()
 	buf, from := bytes.Clone(input), 0
 	for to := 0; ; cuts = cuts[min(1, len(cuts)):] {
 		if len(cuts) > 0 {
@@ -30,8 +32,8 @@ func frames(b bounds, input []byte, cuts ...int) (cmds [][]string, err error) {
 			to = len(buf)
 		}
 		for {
-			args, n, err := p.next(buf[from:to:to], nil)
-			if err == errIncomplete {
+			args, n, err := p.Next(buf[from:to:to], nil)
+			if err == ErrIncomplete {
 				break
 			}
 			if err != nil {
@@ -81,7 +83,7 @@ func TestParserFrames(t *testing.T) {
 
 // Texts are those of Redis up to the colon or the end; bounds are named behind.
 func TestParserRefuses(t *testing.T) {
-	small := bounds{args: 4, argBytes: 16, requestBytes: 64}
+	small := Bounds{Args: 4, ArgBytes: 16, RequestBytes: 64}
 	for _, c := range []struct{ in, want string }{
 		// A bulk length near 2^63, an array count of 9·10^18.
 		{"*1\r\n$9223372036854775807\r\n", "invalid bulk length: more than resp.max_arg_bytes = 16"},
@@ -123,7 +125,7 @@ func TestParserRefuses(t *testing.T) {
 	} {
 		for _, cut := range []int{len(c.in), 1} {
 			cmds, err := frames(small, []byte(c.in), slices.Repeat([]int{cut}, len(c.in))...)
-			if pe := protocolError(""); !errors.As(err, &pe) || !strings.HasPrefix(string(pe), c.want) {
+			if pe := ProtocolError(""); !errors.As(err, &pe) || !strings.HasPrefix(string(pe), c.want) {
 				t.Errorf("%q in pieces of %d: %q, %v; want %q", c.in, cut, cmds, err, c.want)
 			}
 		}
@@ -132,7 +134,7 @@ func TestParserRefuses(t *testing.T) {
 
 // The bounds themselves are allowed.
 func TestParserTakesWhatIsAtTheBounds(t *testing.T) {
-	small := bounds{args: 3, argBytes: 16, requestBytes: 64}
+	small := Bounds{Args: 3, ArgBytes: 16, RequestBytes: 64}
 	for _, in := range []string{
 		"*3\r\n" + strings.Repeat("$1\r\na\r\n", 3),
 		"*1\r\n$16\r\n" + strings.Repeat("a", 16) + "\r\n",
@@ -189,13 +191,13 @@ func sameAsRedcon(t failer, input []byte) {
 	if err != nil {
 		return
 	}
-	p := parser{bounds: testBounds}
-	p.begin()
+	p := Parser{Bounds: testBounds}
+	p.Begin()
 	for rest := input; len(rest) > 0; {
 		if rest[0] != '*' {
 			return // inline, which next would unquote in place
 		}
-		_, n, err := p.next(rest, nil)
+		_, n, err := p.Next(rest, nil)
 		if err != nil || rest[1] == '0' || rest[1] == '-' {
 			return // incomplete or empty
 		}
@@ -223,18 +225,21 @@ func TestRedconReadsTheSame(t *testing.T) {
 // A request of 80,000 tiny arguments that arrives byte by byte is looked at
 // once per byte, not once per byte for each byte before it.
 func TestParsingIsLinearInTheInput(t *testing.T) {
-	b := bounds{args: 100000, argBytes: 1 << 10, requestBytes: 1 << 20}
+	b := Bounds{Args: 100000, ArgBytes: 1 << 10, RequestBytes: 1 << 20}
 	spend := func(n int) time.Duration {
-		input := append(header(nil, '*', n), bytes.Repeat([]byte("$1\r\na\r\n"), n)...)
-		p := parser{bounds: b}
-		p.begin()
+		input := append(redcon.AppendArray(nil, n), bytes.Repeat([]byte("$1\r\na\r\n"), n)...)
+		p := Parser{Bounds: b}
+		p.Begin()
+		for _, how := range []uint8{0, 6, 200} {
+			checkWork(t, b, input, how)
+		}
 		start := time.Now()
 		for i := range len(input) - 1 {
-			if _, _, err := p.next(input[:i+1], nil); err != errIncomplete {
+			if _, _, err := p.Next(input[:i+1], nil); err != ErrIncomplete {
 				t.Fatal(err)
 			}
 		}
-		args, used, err := p.next(input, nil)
+		args, used, err := p.Next(input, nil)
 		if err != nil || used != len(input) || len(args) != n {
 			t.Fatalf("%d arguments, %d bytes, %v", len(args), used, err)
 		}
@@ -248,15 +253,15 @@ func TestParsingIsLinearInTheInput(t *testing.T) {
 }
 
 func TestInlineIsLinearInTheInput(t *testing.T) {
-	p := parser{bounds: testBounds}
-	p.begin()
+	p := Parser{Bounds: testBounds}
+	p.Begin()
 	input := append(bytes.Repeat([]byte("a"), 60<<10), "\r\n"...)
 	for i := range len(input) - 1 {
-		if _, _, err := p.next(input[:i+1], nil); err != errIncomplete || p.at != i+1 {
+		if _, _, err := p.Next(input[:i+1], nil); err != ErrIncomplete || p.at != i+1 {
 			t.Fatalf("at byte %d: %v, %d bytes done with", i, err, p.at)
 		}
 	}
-	if args, n, err := p.next(input, nil); len(args) != 1 || n != len(input) || err != nil {
+	if args, n, err := p.Next(input, nil); len(args) != 1 || n != len(input) || err != nil {
 		t.Fatal(len(args), n, err)
 	}
 }
@@ -269,14 +274,62 @@ func FuzzReader(f *testing.F) {
 		f.Add([]byte(s), uint8(3))
 	}
 	f.Add([]byte("\"*\rb\"\r\n"), uint8(3)) // an inline command that would begin with '*' once unquoted in place
-	addKillers(f)
+	wiretest.AddKillers(f)
 	f.Fuzz(func(t *testing.T, input []byte, how uint8) {
 		var cuts []int
-		for _, p := range pieces(input, how) {
+		for _, p := range wiretest.Pieces(input, how) {
 			cuts = append(cuts, len(p))
 		}
 		sameInPieces(t, input, cuts)
 		sameAsRedcon(t, input)
 		checkWork(t, testBounds, input, how)
 	})
+}
+
+// checkWork counts the bytes that the parser looks at: each once, and at each call the
+// line again whose end is yet to come.
+func checkWork(t failer, b Bounds, input []byte, how uint8) {
+	t.Helper()
+	p := Parser{Bounds: b}
+	p.Begin()
+	buf := bytes.Clone(input)
+	looked, steps, from, to := 0, 0, 0, 0
+	for _, piece := range wiretest.Pieces(input, how) {
+		to += len(piece)
+		for {
+			at := p.at
+			_, n, err := p.Next(buf[from:to:to], nil)
+			steps++
+			switch {
+			case err == ErrIncomplete:
+				again := 0
+				if p.bulk < 0 && buf[from] == '*' {
+					again = to - from - p.at
+				}
+				if again > maxDigits+4 {
+					t.Fatalf("%q (%d): %d bytes will be looked at again", input, how, again)
+				}
+				looked += p.at - at + again
+			case err == nil:
+				looked += n - at
+			default:
+				return
+			}
+			if most := 2*to + (maxDigits+4)*steps; looked > most {
+				t.Fatalf("%q (%d): %d bytes were looked at of %d in %d steps", input, how, looked, to, steps)
+			}
+			from += n
+			if err != nil || from == to {
+				break
+			}
+		}
+	}
+}
+
+func commandBytes(args ...string) []byte {
+	b := redcon.AppendArray(nil, len(args))
+	for _, a := range args {
+		b = redcon.AppendBulkString(b, a)
+	}
+	return b
 }

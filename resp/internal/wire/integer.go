@@ -1,10 +1,10 @@
-package resp
+package wire
 
 import "math"
 
-// parseInt reads a signed 64 bit decimal as redis-cell does: an optional + or
+// ParseInt reads a signed 64 bit decimal as redis-cell does: an optional + or
 // -, then digits, leading zeros allowed; no blanks, no point, no exponent.
-func parseInt(b []byte) (int64, bool) {
+func ParseInt(b []byte) (int64, bool) {
 	neg := false
 	if len(b) > 0 && (b[0] == '-' || b[0] == '+') {
 		neg = b[0] == '-'
@@ -40,8 +40,8 @@ func parseInt(b []byte) (int64, bool) {
 	return int64(n), true
 }
 
-// parseUint reads an unsigned 64 bit decimal: digits only.
-func parseUint(b []byte) (uint64, bool) {
+// ParseUint reads an unsigned 64 bit decimal: digits only.
+func ParseUint(b []byte) (uint64, bool) {
 	if len(b) == 0 {
 		return 0, false
 	}

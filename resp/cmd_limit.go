@@ -5,8 +5,71 @@ import (
 	"fmt"
 
 	"limitd/algo"
+	"limitd/internal/service"
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
+
+func limitCommands() []*command {
+	throttleArgs := []argument{
+		{name: "key", kind: "key"}, {name: "max_burst", kind: "integer"}, {name: "count", kind: "integer"},
+		{name: "period", kind: "integer"}, {name: "quantity", kind: "integer", optional: true},
+	}
+	var list []*command
+	for _, name := range []string{"cl.throttle", "rl.throttle"} {
+		list = append(list, &command{
+			name: name, arity: -5, usage: throttleUsage, ask: throttle,
+			flags: "write denyoom fast", lastKey: 1, group: "limit", since: "0.1.0", args: throttleArgs,
+			summary: "Charges quantity (default 1) to a limit of count per period seconds with a burst of max_burst + 1, if it fits.",
+		})
+	}
+	const limitSummary = "A limit is [algorithm:]limit/period[,option...], as in 100/1m or log:3/10m."
+	keyLimit := []argument{{name: "key", kind: "key"}, {name: "limit", kind: "string"}}
+	cost := argument{name: "units", kind: "integer", token: "COST", optional: true}
+	traced := argument{name: "trace", kind: "pure-token", token: "TRACE", optional: true}
+	id := argument{name: "token", kind: "string", token: "ID", optional: true}
+	peek := argument{name: "peek", kind: "pure-token", token: "PEEK", optional: true}
+	return append(list,
+		&command{
+			name: "rl.take", arity: -3, ask: takes(false),
+			flags: "write denyoom fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], cost, peek, id, traced),
+			summary: "Charges COST (default 1) to a limit of a key, if it fits. " + limitSummary,
+		},
+		&command{
+			name: "rl.peek", arity: -3, ask: takes(true),
+			flags: "readonly fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], cost),
+			summary: "Says whether COST (default 1) would pass, and what is left, and charges nothing.",
+		},
+		&command{
+			name: "rl.refund", arity: -4, ask: refund,
+			flags: "write fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], argument{name: "n", kind: "integer"}, id,
+				argument{name: "withcount", kind: "pure-token", token: "WITHCOUNT", optional: true}),
+			summary: "Gives n units back to a limit of a key, at most what is used.",
+		},
+		&command{
+			name: "rl.takeall", arity: -4, ask: takeAll, keysOf: keysOfTakeAll,
+			flags: "write denyoom movablekeys", group: "limit", since: "0.1.0",
+			args: []argument{{name: "count", kind: "integer"}, {name: "limit", kind: "block", multiple: true, oneOf: keyLimit},
+				{name: "cost", kind: "oneof", optional: true, oneOf: []argument{{name: "units", kind: "integer", token: "COST"}, {name: "units", kind: "integer", token: "COSTS", multiple: true}}}, peek, id, traced},
+			summary: "Charges up to 32 limits of any keys if all have room, else none, and says which one denied.",
+		},
+		&command{
+			name: "rl.list", arity: 2, ask: listOf,
+			flags: "readonly fast", lastKey: 1, group: "limit", since: "0.1.0", args: keyArg,
+			summary: "Returns algorithm, period, what is used and ms to expiry of each limit that a key holds.",
+		},
+		&command{
+			name: "rl.reset", arity: -2, ask: keyed(limiter.Reset, number),
+			flags: "write", lastKey: -1, group: "limit", since: "0.1.0", args: keyArgs,
+			summary: "Removes all limits of keys, so that they are full again.",
+		},
+		&command{
+			name: "rl.time", arity: 1, run: rlTime, settles: true,
+			flags: "readonly fast", group: "limit", since: "0.1.0",
+			summary: "Returns cluster time, calendar offset, cluster time minus wall clock (all in ms), term and leader.",
+		},
+	)
+}
 
 // The RL commands that decide under limit expressions.
 
@@ -27,7 +90,7 @@ func (o *takeOptions) read(args [][]byte, n int) error {
 	for len(args) > 0 {
 		name := args[0]
 		switch {
-		case is(name, "cost") && !cost:
+		case wire.Is(name, "cost") && !cost:
 			if len(args) < 2 {
 				return errors.New("COST needs a value: the units to charge, 0 or more")
 			}
@@ -36,24 +99,21 @@ func (o *takeOptions) read(args [][]byte, n int) error {
 				return err
 			}
 			cost, args = true, args[2:]
-		case is(name, "costs") && !cost && n > 0:
+		case wire.Is(name, "costs") && !cost && n > 0:
 			if len(args) < 1+n {
 				return fmt.Errorf("COSTS needs a value for each of the %d limits", n)
 			}
 			o.costs, cost, args = args[1:1+n], true, args[1+n:]
-		case is(name, "peek") && !peek:
+		case wire.Is(name, "peek") && !peek:
 			o.peek, peek, args = true, true, args[1:]
-		case is(name, "id") && o.id == nil:
+		case wire.Is(name, "id") && o.id == nil:
 			if len(args) < 2 {
 				return errors.New("ID needs a value: the token of the call")
 			}
-			if o.id = args[1]; len(o.id) == 0 || len(o.id) > limiter.MaxID {
-				return fmt.Errorf("ID must have 1 to %d bytes, not %d", limiter.MaxID, len(o.id))
-			}
-			args = args[2:]
-		case is(name, "trace") && !o.trace:
+			o.id, args = args[1], args[2:]
+		case wire.Is(name, "trace") && !o.trace:
 			o.trace, args = true, args[1:]
-		case is(name, "cost"), is(name, "costs"), is(name, "peek"), is(name, "id"), is(name, "trace"):
+		case wire.Is(name, "cost"), wire.Is(name, "costs"), wire.Is(name, "peek"), wire.Is(name, "id"), wire.Is(name, "trace"):
 			return fmt.Errorf("%s does not go here: COST or COSTS, PEEK, ID and TRACE, each at most once; COSTS only with RL.TAKEALL", quoted(name))
 		default:
 			options := "COST n, PEEK, ID token, TRACE"
@@ -63,30 +123,27 @@ func (o *takeOptions) read(args [][]byte, n int) error {
 			return fmt.Errorf("unknown option %s, use %s", quoted(name), options)
 		}
 	}
-	if o.peek && o.id != nil {
-		return errors.New("ID does not go with PEEK, which charges nothing")
+	if o.id != nil {
+		return service.CheckID(o.id, o.peek)
 	}
 	return nil
 }
 
 // costOf reads units to charge.
 func costOf(arg string, b []byte) (int64, error) {
-	n, ok := parseInt(b)
+	n, ok := wire.ParseInt(b)
 	if !ok {
 		return 0, notInteger(arg, b)
 	}
-	if n < 0 {
-		return 0, fmt.Errorf("%s must be 0 or more, not %d: RL.REFUND gives back", arg, n)
-	}
-	return n, nil
+	return n, service.CheckCost(arg, n)
 }
 
 // limitOf reads a key and its limit.
 func (c *client) limitOf(key, expr []byte) (algo.Limit, error) {
-	if err := c.checkKeys([][]byte{key}); err != nil {
+	if err := c.srv.svc.CheckKeys(key); err != nil {
 		return algo.Limit{}, err
 	}
-	l, err := c.srv.limiter.Parse(expr)
+	l, err := c.srv.svc.Parse(expr)
 	if err != nil {
 		return algo.Limit{}, fmt.Errorf("limit %w", err)
 	}
@@ -121,9 +178,9 @@ func refund(c *client, args [][]byte) error {
 	count := false
 	for rest := args[4:]; len(rest) > 0; {
 		switch name := rest[0]; {
-		case is(name, "withcount") && !count:
+		case wire.Is(name, "withcount") && !count:
 			count, rest = true, rest[1:]
-		case is(name, "id") && o.id == nil:
+		case wire.Is(name, "id") && o.id == nil:
 			if err := o.read(rest[:min(2, len(rest))], 0); err != nil {
 				return err
 			}
@@ -132,7 +189,7 @@ func refund(c *client, args [][]byte) error {
 			return fmt.Errorf("unknown option %s, use ID token and WITHCOUNT, each at most once", quoted(name))
 		}
 	}
-	n, ok := parseInt(args[3])
+	n, ok := wire.ParseInt(args[3])
 	switch {
 	case !ok:
 		return notInteger("n", args[3])
@@ -147,12 +204,12 @@ func refund(c *client, args [][]byte) error {
 
 // takeAll is RL.TAKEALL count key limit [key limit ...] [COST n|COSTS n1 ...] [PEEK] [ID token] [TRACE].
 func takeAll(c *client, args [][]byte) error {
-	count, ok := parseInt(args[1])
+	count, ok := wire.ParseInt(args[1])
 	if !ok {
 		return notInteger("count", args[1])
 	}
-	if count < 1 || count > limiter.MaxParts {
-		return fmt.Errorf("count must be 1 to %d, not %d: it is the number of limits", limiter.MaxParts, count)
+	if err := service.CheckCount(count); err != nil {
+		return err
 	}
 	n := int(count)
 	if len(args) < 2+2*n {
@@ -187,7 +244,7 @@ func takeAll(c *client, args [][]byte) error {
 
 // keysOfTakeAll is where the keys of RL.TAKEALL are; nil: they cannot be told.
 func keysOfTakeAll(args [][]byte) (keys [][]byte) {
-	n, ok := parseInt(args[1])
+	n, ok := wire.ParseInt(args[1])
 	if !ok || n < 1 || n > limiter.MaxParts || len(args) < 2+2*int(n) {
 		return nil
 	}
@@ -212,7 +269,7 @@ func ordinal(n int) string {
 
 // listOf is RL.LIST key.
 func listOf(c *client, args [][]byte) error {
-	if err := c.checkKeys(args[1:2]); err != nil {
+	if err := c.srv.svc.CheckKeys(args[1]); err != nil {
 		return err
 	}
 	call := c.call(listed)

@@ -1,4 +1,4 @@
-package resp
+package wire
 
 import (
 	"math"
@@ -13,7 +13,7 @@ func TestIntegersAreRedcons(t *testing.T) {
 		want := string(redcon.AppendInt([]byte("before "), n))
 		for _, room := range []int{0, 1, 30} { // with and without room behind what there is
 			dst := append(make([]byte, 0, 7+room), "before "...)
-			if got := string(appendInt(dst, n)); got != want {
+			if got := string(AppendInt(dst, n)); got != want {
 				t.Fatalf("%d: %q, want %q", n, got, want)
 			}
 		}
@@ -29,7 +29,7 @@ func TestIntegersAreRedcons(t *testing.T) {
 }
 
 func BenchmarkAppendInt(b *testing.B) {
-	for name, f := range map[string]func([]byte, int64) []byte{"own": appendInt, "redcon": redcon.AppendInt} {
+	for name, f := range map[string]func([]byte, int64) []byte{"own": AppendInt, "redcon": redcon.AppendInt} {
 		b.Run(name, func(b *testing.B) {
 			buf := make([]byte, 0, 100)
 			for i := int64(0); b.Loop(); i++ {

@@ -1,10 +1,11 @@
-package resp
+// Package glob matches the patterns of SCAN and of key permissions.
+package glob
 
-// glob matches as Redis does, byte by byte: * any bytes, ? one byte, [abc],
+// Match matches as Redis does, byte by byte: * any bytes, ? one byte, [abc],
 // [a-z] and [^a] one byte of a class, \ the next byte as it is. A class that is
 // not closed ends with the pattern. Work is at most len(pattern) × len(s): only
 // the latest * is tried again.
-func glob(pattern, s []byte) bool {
+func Match(pattern, s []byte) bool {
 	p, i := 0, 0
 	star, from := -1, 0
 	for i < len(s) {

@@ -1,4 +1,4 @@
-package resp
+package wire
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 // blanks, "…" with the escapes \n \r \t \b \a \xHH, '…' with \'. A closing quote
 // must be followed by a blank or the end. The line is unquoted in place: an
 // argument is never longer than what it was written as.
-func (p *parser) split(line []byte, args [][]byte) ([][]byte, error) {
+func (p *Parser) split(line []byte, args [][]byte) ([][]byte, error) {
 	for i := 0; ; {
 		for i < len(line) && blank(line[i]) {
 			i++
@@ -28,15 +28,15 @@ func (p *parser) split(line []byte, args [][]byte) ([][]byte, error) {
 			}
 			n, end, ok := unquote(line[i+1:], line[w:w:len(line)], q)
 			if i += 1 + end; !ok || i < len(line) && !blank(line[i]) {
-				return args, protocolError("unbalanced quotes in request")
+				return args, ProtocolError("unbalanced quotes in request")
 			}
 			w += n
 		}
 		switch {
-		case len(args) == p.args:
-			return args, protocolError(fmt.Sprintf("too many arguments in inline request: more than resp.max_args = %d", p.args))
-		case w-start > p.argBytes:
-			return args, protocolError(fmt.Sprintf("too big argument in inline request: more than resp.max_arg_bytes = %d", p.argBytes))
+		case len(args) == p.Args:
+			return args, ProtocolError(fmt.Sprintf("too many arguments in inline request: more than resp.max_args = %d", p.Args))
+		case w-start > p.ArgBytes:
+			return args, ProtocolError(fmt.Sprintf("too big argument in inline request: more than resp.max_arg_bytes = %d", p.ArgBytes))
 		}
 		args = append(args, line[start:w:w])
 	}

@@ -1,4 +1,5 @@
-package resp
+// Package wire parses RESP requests within fixed bounds, and reads and writes integers.
+package wire
 
 import (
 	"bytes"
@@ -13,49 +14,71 @@ const maxLine = 64 << 10
 // bounds what is read again when such a line arrives in pieces.
 const maxDigits = 20
 
-// protocolError ends a connection. Its text goes to the client behind "-ERR ".
-type protocolError string
+// ProtocolError ends a connection. Its text goes to the client behind "-ERR ".
+type ProtocolError string
 
-func (e protocolError) Error() string { return "Protocol error: " + string(e) }
+func (e ProtocolError) Error() string { return "Protocol error: " + string(e) }
 
-// errIncomplete says that more bytes are needed.
-var errIncomplete = errors.New("incomplete")
+// What a client that has not said who it is may send, as in Redis.
+const (
+	strictArgs     = 10
+	StrictArgBytes = 16384
+)
 
-// bounds of what a parser accepts, see [Config].
-type bounds struct{ args, argBytes, requestBytes int }
+// ErrHTTP means that the peer speaks HTTP.
+var ErrHTTP = errors.New("not a Redis client: HTTP")
+
+// ErrIncomplete says that more bytes are needed.
+var ErrIncomplete = errors.New("incomplete")
+
+// Bounds of what a parser accepts.
+type Bounds struct{ Args, ArgBytes, RequestBytes int }
 
 // span is an argument: where it begins in the command, and its length.
 type span struct{ off, len int32 }
 
-// parser frames commands: arrays of bulk strings, or inline commands. It keeps
+// Parser frames commands: arrays of bulk strings, or inline commands. It keeps
 // its place in a command that is not whole yet, so that the work is linear in
 // the input however the input is cut. It holds no bytes itself.
-type parser struct {
-	bounds
+type Parser struct {
+	Bounds
 	at    int    // bytes of the command that are done with
 	left  int    // arguments to come; 0: the command has not begun
 	bulk  int    // length of the argument being read; -1: its length line is next
 	spans []span // arguments so far
 
-	strict bool // the client has not said who it is: less is accepted
+	Strict bool // the client has not said who it is: less is accepted
 }
 
-// begin makes the parser ready for a new command.
-func (p *parser) begin() {
+// Begin makes the parser ready for a new command.
+func (p *Parser) Begin() {
 	p.at, p.left, p.bulk = 0, 0, -1
 	p.spans = p.spans[:0]
 }
 
-// next takes one command from the front of b, whose first byte must be the first
+// Idle reports whether no part of a command has been read.
+func (p *Parser) Idle() bool { return p.at == 0 }
+
+// CopyFrom continues where another parser is, without sharing memory with it.
+func (p *Parser) CopyFrom(other *Parser) {
+	spans := append(p.spans[:0], other.spans...)
+	*p = *other
+	p.spans = spans
+}
+
+// Shrink releases the memory of an idle parser.
+func (p *Parser) Shrink() { p.spans = nil }
+
+// Next takes one command from the front of b, whose first byte must be the first
 // of the command, and which must only have grown if the call before was
 // incomplete. It appends the arguments to args, aliasing b, and returns the
 // bytes taken. No arguments mean an empty command, to be ignored. Inline
 // arguments are unquoted in place.
 //
-// The error is errIncomplete, a protocolError, or errAlien for a request line of HTTP.
-func (p *parser) next(b []byte, args [][]byte) ([][]byte, int, error) {
+// The error is ErrIncomplete, a ProtocolError, or ErrHTTP for a request line of HTTP.
+func (p *Parser) Next(b []byte, args [][]byte) ([][]byte, int, error) {
 	if len(b) == 0 {
-		return args, 0, errIncomplete
+		return args, 0, ErrIncomplete
 	}
 	if p.left == 0 {
 		if b[0] != '*' {
@@ -65,11 +88,11 @@ func (p *parser) next(b []byte, args [][]byte) ([][]byte, int, error) {
 		if err != nil {
 			return args, 0, err
 		}
-		if p.strict && n > strictArgs {
-			return args, 0, protocolError("unauthenticated multibulk length")
+		if p.Strict && n > strictArgs {
+			return args, 0, ProtocolError("unauthenticated multibulk length")
 		}
-		if n > p.args {
-			return args, 0, protocolError(fmt.Sprintf("invalid multibulk length: more than resp.max_args = %d", p.args))
+		if n > p.Args {
+			return args, 0, ProtocolError(fmt.Sprintf("invalid multibulk length: more than resp.max_args = %d", p.Args))
 		}
 		if n <= 0 {
 			return args, end, nil
@@ -82,9 +105,9 @@ func (p *parser) next(b []byte, args [][]byte) ([][]byte, int, error) {
 				return args, 0, p.more(b)
 			}
 			if c := b[p.at]; c != '$' {
-				return args, 0, protocolError(fmt.Sprintf("expected '$', got '%c'", printable(c)))
+				return args, 0, ProtocolError(fmt.Sprintf("expected '$', got '%c'", printable(c)))
 			}
-			n, end := shortLine(b, p.at+1)
+			n, end := ShortLine(b, p.at+1)
 			var err error
 			if end == 0 {
 				n, end, err = p.lengthLine(b, p.at+1, "bulk length", "bulk count string")
@@ -93,12 +116,12 @@ func (p *parser) next(b []byte, args [][]byte) ([][]byte, int, error) {
 			case err != nil:
 				return args, 0, err
 			case n < 0:
-				return args, 0, protocolError("invalid bulk length")
-			case p.strict && n > strictArgBytes:
-				return args, 0, protocolError("unauthenticated bulk length")
-			case n > p.argBytes:
-				return args, 0, protocolError(fmt.Sprintf("invalid bulk length: more than resp.max_arg_bytes = %d", p.argBytes))
-			case end+n+2 > p.requestBytes:
+				return args, 0, ProtocolError("invalid bulk length")
+			case p.Strict && n > StrictArgBytes:
+				return args, 0, ProtocolError("unauthenticated bulk length")
+			case n > p.ArgBytes:
+				return args, 0, ProtocolError(fmt.Sprintf("invalid bulk length: more than resp.max_arg_bytes = %d", p.ArgBytes))
+			case end+n+2 > p.RequestBytes:
 				return args, 0, p.tooLarge()
 			}
 			p.at, p.bulk = end, n
@@ -108,7 +131,7 @@ func (p *parser) next(b []byte, args [][]byte) ([][]byte, int, error) {
 			return args, 0, p.more(b)
 		}
 		if b[end] != '\r' || b[end+1] != '\n' {
-			return args, 0, protocolError("expected CRLF behind a bulk of the announced length")
+			return args, 0, ProtocolError("expected CRLF behind a bulk of the announced length")
 		}
 		p.spans = append(p.spans, span{int32(p.at), int32(p.bulk)})
 		p.at, p.bulk = end+2, -1
@@ -118,13 +141,13 @@ func (p *parser) next(b []byte, args [][]byte) ([][]byte, int, error) {
 	for _, s := range p.spans {
 		args = append(args, b[s.off:s.off+s.len:s.off+s.len])
 	}
-	p.begin()
+	p.Begin()
 	return args, n, nil
 }
 
-// shortLine is lengthLine for what nearly all lines are: one or two digits. end
+// ShortLine is lengthLine for what nearly all lines are: one or two digits. end
 // is 0 for all others.
-func shortLine(b []byte, i int) (n, end int) {
+func ShortLine(b []byte, i int) (n, end int) {
 	if i+4 > len(b) {
 		return 0, 0
 	}
@@ -143,7 +166,7 @@ func shortLine(b []byte, i int) (n, end int) {
 // lengthLine reads a decimal number at b[i:] that ends with CRLF, as Redis
 // does: no plus sign, no leading zeros, no blanks. end is the index behind the
 // line. A number below zero is returned as -1.
-func (p *parser) lengthLine(b []byte, i int, what, line string) (n, end int, err error) {
+func (p *Parser) lengthLine(b []byte, i int, what, line string) (n, end int, err error) {
 	start, neg := i, false
 	if i < len(b) && b[i] == '-' {
 		neg = true
@@ -156,20 +179,20 @@ func (p *parser) lengthLine(b []byte, i int, what, line string) (n, end int, err
 			break
 		}
 		if i-start >= maxDigits {
-			return 0, 0, protocolError("too big " + line)
+			return 0, 0, ProtocolError("too big " + line)
 		}
 		if n < 1<<31 { // above any bound; more digits cannot make it smaller
 			n = n*10 + int(c)
 		}
 		if b[first] == '0' && (i > first || neg) {
-			return 0, 0, protocolError("invalid " + what)
+			return 0, 0, ProtocolError("invalid " + what)
 		}
 	}
 	switch {
 	case i >= len(b), b[i] == '\r' && i > first && i+1 == len(b):
 		return 0, 0, p.more(b)
 	case b[i] != '\r', i == first, b[i+1] != '\n':
-		return 0, 0, protocolError("invalid " + what)
+		return 0, 0, ProtocolError("invalid " + what)
 	case neg:
 		n = -1
 	}
@@ -177,37 +200,37 @@ func (p *parser) lengthLine(b []byte, i int, what, line string) (n, end int, err
 }
 
 // inline reads a command that is one line of blank separated arguments.
-func (p *parser) inline(b []byte, args [][]byte) ([][]byte, int, error) {
-	limit := min(maxLine, p.requestBytes)
+func (p *Parser) inline(b []byte, args [][]byte) ([][]byte, int, error) {
+	limit := min(maxLine, p.RequestBytes)
 	nl := bytes.IndexByte(b[p.at:], '\n')
 	if nl < 0 {
 		if p.at = len(b); p.at >= limit {
-			return args, 0, protocolError("too big inline request")
+			return args, 0, ProtocolError("too big inline request")
 		}
-		return args, 0, errIncomplete
+		return args, 0, ErrIncomplete
 	}
 	end := p.at + nl
 	if end > limit {
-		return args, 0, protocolError("too big inline request")
+		return args, 0, ProtocolError("too big inline request")
 	}
-	p.begin()
+	p.Begin()
 	if isHTTP(b[:end]) {
-		return args, 0, errAlien
+		return args, 0, ErrHTTP
 	}
 	args, err := p.split(b[:end], args)
 	return args, end + 1, err
 }
 
 // more says that the command needs more bytes, or that it may not have them.
-func (p *parser) more(b []byte) error {
-	if len(b) >= p.requestBytes {
+func (p *Parser) more(b []byte) error {
+	if len(b) >= p.RequestBytes {
 		return p.tooLarge()
 	}
-	return errIncomplete
+	return ErrIncomplete
 }
 
-func (p *parser) tooLarge() error {
-	return protocolError(fmt.Sprintf("too big request: more than resp.max_request_bytes = %d", p.requestBytes))
+func (p *Parser) tooLarge() error {
+	return ProtocolError(fmt.Sprintf("too big request: more than resp.max_request_bytes = %d", p.RequestBytes))
 }
 
 // printable makes c fit for an error line.

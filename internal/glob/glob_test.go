@@ -1,4 +1,4 @@
-package resp
+package glob
 
 import (
 	"strings"
@@ -19,7 +19,7 @@ func TestGlob(t *testing.T) {
 		{`a\`, `a\`, true}, {"[a-]", "-", false}, {"[a-", "-", true}, {"[^", "a", true}, {"[", "[", false}, {"[]a]", "a", false}, {"a[", "a", false}, {"h[^e]llo", "hello", false}, {"h[^e]llo", "hallo", true},
 		{"?", "é", false}, {"??", "é", true}, {"\xff", "\xfe", false}, {"a*", "A", false},
 	} {
-		if got := glob([]byte(c.pattern), []byte(c.s)); got != c.want {
+		if got := Match([]byte(c.pattern), []byte(c.s)); got != c.want {
 			t.Errorf("glob(%q, %q) = %v", c.pattern, c.s, got)
 		}
 	}
@@ -28,7 +28,7 @@ func TestGlob(t *testing.T) {
 // A pattern of many stars must not take exponential time.
 func TestGlobIsBounded(t *testing.T) {
 	start := time.Now()
-	if glob([]byte(strings.Repeat("a*", 500)+"b"), []byte(strings.Repeat("a", 1024))) {
+	if Match([]byte(strings.Repeat("a*", 500)+"b"), []byte(strings.Repeat("a", 1024))) {
 		t.Error("matched")
 	}
 	if d := time.Since(start); d > time.Second {

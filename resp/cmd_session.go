@@ -6,7 +6,25 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
+
+func sessionCommands() []*command {
+	const flags = "noscript loading stale fast"
+	list := []*command{
+		{name: "ping", arity: -1, run: ping, pubsub: true, flags: "fast", summary: "Returns PONG or the message.",
+			args: []argument{{name: "message", kind: "string", optional: true}}},
+		{name: "echo", arity: 2, run: echo, flags: "fast", summary: "Returns the message.", args: []argument{{name: "message", kind: "string"}}},
+		{name: "hello", arity: -1, run: hello, inMulti: barred, flags: flags + " no_auth", summary: "Selects the protocol version.",
+			args: []argument{{name: "protover", kind: "integer", optional: true}, {name: "clientname", kind: "string", token: "SETNAME", optional: true}}},
+		{name: "auth", arity: -2, run: authCommand, inMulti: barred, flags: flags + " no_auth", summary: "Authenticates the connection.",
+			args: []argument{{name: "username", kind: "string", optional: true}, {name: "password", kind: "string"}}},
+		{name: "select", arity: 2, run: selectDB, flags: "loading stale fast", summary: "Selects a namespace, 0 to 15.", args: []argument{{name: "index", kind: "integer"}}},
+		{name: "quit", arity: -1, run: quit, inMulti: immediate, pubsub: true, flags: flags + " no_auth", summary: "Closes the connection."},
+		{name: "reset", arity: 1, run: reset, inMulti: immediate, pubsub: true, flags: flags + " no_auth", summary: "Returns the connection to its beginning."},
+	}
+	return grouped("connection", list)
+}
 
 // redisVersion is what clients are told they talk to. Below 8 because some
 // clients then expect commands of Redis 8.
@@ -37,7 +55,7 @@ func echo(c *client, dst []byte, args [][]byte) []byte { return redcon.AppendBul
 func hello(c *client, dst []byte, args [][]byte) []byte {
 	version, name, named, user := c.p(), "", false, c.user()
 	if len(args) > 1 {
-		v, ok := parseInt(args[1])
+		v, ok := wire.ParseInt(args[1])
 		if !ok {
 			return redcon.AppendError(dst, "ERR Protocol version is not an integer or out of range")
 		}
@@ -47,12 +65,12 @@ func hello(c *client, dst []byte, args [][]byte) []byte {
 		version = proto(v)
 		for opts := args[2:]; len(opts) > 0; {
 			switch {
-			case is(opts[0], "auth") && len(opts) > 2:
+			case wire.Is(opts[0], "auth") && len(opts) > 2:
 				if user = c.login(opts[1], opts[2]); user == nil {
 					return redcon.AppendError(c.begin(), errWrongPass)
 				}
 				opts = opts[3:]
-			case is(opts[0], "setname") && len(opts) > 1:
+			case wire.Is(opts[0], "setname") && len(opts) > 1:
 				if text := badName(opts[1]); text != "" {
 					return redcon.AppendError(dst, text)
 				}
@@ -82,7 +100,7 @@ func hello(c *client, dst []byte, args [][]byte) []byte {
 }
 
 func selectDB(c *client, dst []byte, args [][]byte) []byte {
-	n, ok := parseInt(args[1])
+	n, ok := wire.ParseInt(args[1])
 	switch {
 	case !ok:
 		return redcon.AppendError(dst, errInteger)

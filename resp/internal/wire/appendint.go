@@ -1,4 +1,4 @@
-package resp
+package wire
 
 import (
 	"encoding/binary"
@@ -7,9 +7,9 @@ import (
 	"github.com/tidwall/redcon"
 )
 
-// appendInt renders an integer as redcon.AppendInt does, in half of the time: it was a seventh
+// AppendInt renders an integer as redcon.AppendInt does, in half of the time: it was a seventh
 // of a denial.
-func appendInt(dst []byte, n int64) []byte {
+func AppendInt(dst []byte, n int64) []byte {
 	const (
 		half = 1e8
 		room = 24 // for the type and two words of eight digits

@@ -1,0 +1,134 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+
+	"limitd/algo"
+	"limitd/internal/auth"
+	"limitd/limiter"
+)
+
+var (
+	errNamespace = fmt.Errorf("the database must be 0 to %d", limiter.Namespaces-1)
+	errMalformed = errors.New("malformed call")
+)
+
+// MaxKey is the length of the longest key, in bytes.
+func (s *Service) MaxKey() int { return s.maxKey }
+
+// CheckKeys refuses keys that are too long. Any bytes are a key, including none.
+func (s *Service) CheckKeys(keys ...[]byte) error {
+	for _, k := range keys {
+		if len(k) > s.maxKey {
+			return fmt.Errorf("key is too long: %d bytes are more than limits.max_key = %d", len(k), s.maxKey)
+		}
+	}
+	return nil
+}
+
+// CheckID validates the idempotency key of a call.
+func CheckID(id []byte, peek bool) error {
+	switch {
+	case len(id) == 0 || len(id) > limiter.MaxID:
+		return fmt.Errorf("ID must have 1 to %d bytes, not %d", limiter.MaxID, len(id))
+	case peek:
+		return errors.New("ID cannot be used with PEEK, which charges nothing")
+	}
+	return nil
+}
+
+// CheckCount validates the number of limits in one call.
+func CheckCount(count int64) error {
+	if count < 1 || count > limiter.MaxParts {
+		return fmt.Errorf("count must be 1 to %d, not %d: it is the number of limits", limiter.MaxParts, count)
+	}
+	return nil
+}
+
+// CheckCost validates the units to charge. arg is the argument's name.
+func CheckCost(arg string, cost int64) error {
+	if cost < 0 {
+		return fmt.Errorf("%s must be 0 or more, not %d: use RL.REFUND to return units", arg, cost)
+	}
+	return nil
+}
+
+// admit validates and authorizes calls, and makes u the owner of their idempotency keys.
+func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err error) {
+	unrestricted := u.Unrestricted()
+	for i := 0; i < len(calls) && err == nil; i++ {
+		c := &calls[i]
+		if c.Op == limiter.Exec && c.Body != nil && !nested {
+			err = s.admit(u, c.Body.Calls, true)
+		} else if err = s.validate(c); err == nil && !unrestricted {
+			err = authorize(u, c)
+		}
+		if len(c.ID) > 0 {
+			c.Owner = limiter.OwnerOf(u.Name)
+		}
+	}
+	return err
+}
+
+func (s *Service) validate(c *limiter.Call) error {
+	if len(c.ID) > 0 {
+		if err := CheckID(c.ID, c.Peek); err != nil {
+			return err
+		}
+	}
+	switch {
+	case c.NS >= limiter.Namespaces:
+		return errNamespace
+	case len(c.Key) > s.maxKey:
+		return s.CheckKeys(c.Key)
+	case c.Op == limiter.Take && c.Limit.Algorithm != 0:
+		return c.Limit.CheckCost(c.Cost)
+	case c.Op == limiter.TakeAll:
+		return s.validateParts(c.Parts)
+	case !c.Op.Known(), c.Op == limiter.Take, c.Op == limiter.Exec, len(c.ID) > 0, c.Op == limiter.Command && c.Body == nil:
+		return errMalformed
+	}
+	for i := 0; ; i++ {
+		if key, ok := c.KeyAt(i); !ok || len(key) > s.maxKey {
+			return s.CheckKeys(key)
+		}
+	}
+}
+
+func (s *Service) validateParts(parts []limiter.Part) error {
+	if err := CheckCount(int64(len(parts))); err != nil {
+		return err
+	}
+	for i := range parts {
+		p := &parts[i]
+		if p.Limit.Algorithm <= algo.Throttle {
+			return errMalformed
+		}
+		if err := errors.Join(s.CheckKeys(p.Key), CheckCost("cost", p.Cost)); err != nil {
+			return err
+		}
+	}
+	return limiter.CheckParts(parts)
+}
+
+// authorize derives what a call needs from the operation table. A call that names no key
+// affects all of them, so it needs the admin permission.
+func authorize(u *auth.User, c *limiter.Call) error {
+	if _, keyed := c.KeyAt(0); !keyed {
+		return u.Authorize(auth.MayAdmin)
+	}
+	need := auth.MayLimit
+	if c.ReadOnly() {
+		need |= auth.MayRead
+	}
+	for i := 0; ; i++ {
+		key, ok := c.KeyAt(i)
+		if !ok {
+			return nil
+		}
+		if err := u.Authorize(need, key); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,134 @@
+// Package service is the only way from a front end to the limiter and the cluster.
+//
+// A front end parses its protocol, authenticates against [Service.Users], and passes the
+// user with every request. The service checks permissions and arguments itself, so a front
+// end that omits a check cannot bypass it. Front ends may check earlier, to answer in their
+// protocol's own words.
+package service
+
+import (
+	"slices"
+
+	"limitd/algo"
+	"limitd/internal/admin"
+	"limitd/internal/auth"
+	"limitd/internal/metrics"
+	"limitd/limiter"
+)
+
+// Limiter decides calls; [limiter.Limiter] is one. Its methods are called concurrently.
+type Limiter interface {
+	Do(*limiter.Chunk)
+	Parse(expr []byte) (algo.Limit, error)
+	Size(ns uint8) int
+	Scan(ns uint8, cursor uint64, count int) ([][]byte, uint64)
+	Memory(ns uint8, key []byte) int64 // about the bytes of a key's records on this node; 0: none
+	Stats() limiter.Stats
+}
+
+// Config configures a service.
+type Config struct {
+	Users  []auth.User // none: no password is required
+	MaxKey int         // bytes of a key
+}
+
+// Service is shared by all front ends of a node. It is safe for concurrent use.
+type Service struct {
+	Users   *auth.Store
+	Metrics *metrics.Registry
+
+	limiter Limiter
+	admin   admin.Admin
+	maxKey  int
+}
+
+// New returns a service over a node's limiter and administration.
+func New(cfg Config, l Limiter, a admin.Admin) *Service {
+	return &Service{Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, maxKey: cfg.MaxKey}
+}
+
+// Do answers the calls on behalf of u. If any is forbidden or invalid, it runs none and
+// returns the reason.
+func (s *Service) Do(u *auth.User, chunk *limiter.Chunk) error {
+	if u == nil {
+		return auth.ErrNoAuth
+	}
+	if err := s.admit(u, chunk.Calls, false); err != nil {
+		return err
+	}
+	s.limiter.Do(chunk)
+	return nil
+}
+
+// Parse reads a limit expression.
+func (s *Service) Parse(expr []byte) (algo.Limit, error) { return s.limiter.Parse(expr) }
+
+// Size is the number of records in a namespace on this node. Like Stats and Status, it
+// names no key and needs no permission.
+func (s *Service) Size(ns uint8) int { return s.limiter.Size(ns) }
+
+// Stats returns the limiter's counters.
+func (s *Service) Stats() limiter.Stats { return s.limiter.Stats() }
+
+// Status returns this node's view of the cluster.
+func (s *Service) Status() admin.Status { return s.admin.Status() }
+
+// maxScan bounds the keys that one Scan visits, and so its memory.
+const maxScan = 10000
+
+// Scan visits about count keys of this node from cursor on. It returns those that u may
+// use, and the next cursor.
+func (s *Service) Scan(u *auth.User, ns uint8, cursor uint64, count int64) ([][]byte, uint64, error) {
+	if err := u.Authorize(auth.MayRead); err != nil {
+		return nil, 0, err
+	}
+	if ns >= limiter.Namespaces {
+		return nil, 0, errNamespace
+	}
+	keys, next := s.limiter.Scan(ns, cursor, int(min(count, maxScan)))
+	return slices.DeleteFunc(keys, func(k []byte) bool { return !u.MayUse(k) }), next, nil
+}
+
+// Memory is about the bytes that a key takes on this node. It is 0 if the key is absent or
+// hidden from u.
+func (s *Service) Memory(u *auth.User, ns uint8, key []byte) int64 {
+	if u.Authorize(auth.MayLimit|auth.MayRead, key) != nil || ns >= limiter.Namespaces {
+		return 0
+	}
+	return s.limiter.Memory(ns, key)
+}
+
+// Nodes lists the members.
+func (s *Service) Nodes(u *auth.User) ([]admin.NodeInfo, error) {
+	if err := u.Authorize(auth.MayRead); err != nil {
+		return nil, err
+	}
+	return s.admin.Nodes(), nil
+}
+
+// Hashes returns recent values of the chain hash.
+func (s *Service) Hashes(u *auth.User) ([]admin.HashPoint, error) {
+	if err := u.Authorize(auth.MayRead); err != nil {
+		return nil, err
+	}
+	return s.admin.Hashes(), nil
+}
+
+// Change changes the membership or the leader.
+func (s *Service) Change(u *auth.User, ch admin.Change) error {
+	if err := u.Authorize(auth.MayAdmin); err != nil {
+		return err
+	}
+	if err := ch.Check(); err != nil {
+		return err
+	}
+	return s.admin.Change(ch)
+}
+
+// SaveSnapshot writes a backup on this node and returns its path.
+func (s *Service) SaveSnapshot(u *auth.User) (string, error) {
+	if err := u.Authorize(auth.MayAdmin); err != nil {
+		return "", err
+	}
+	return s.admin.SaveSnapshot()
+}

@@ -1,0 +1,239 @@
+package resp
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/auth"
+	"limitd/limiter"
+	"limitd/resp/internal/wire"
+)
+
+func clusterCommands() []*command {
+	idAndForce := []argument{{name: "id", kind: "string"}, {name: "force", kind: "pure-token", token: "FORCE", optional: true}}
+	list := []*command{
+		{name: "rl.cluster", arity: -2, summary: "Commands about the nodes.",
+			subs: []*command{
+				{name: "rl.cluster|nodes", arity: 2, run: clusterNodes, settles: true, flags: "admin stale", summary: "Returns one flat array of name and value per node."},
+				{name: "rl.cluster|status", arity: 2, run: clusterStatus, settles: true, flags: "admin stale", summary: "Returns this node's view of the cluster as name and value in turn."},
+				{name: "rl.cluster|join", arity: -4, run: changeCommand(ChangeJoin), needs: MayAdmin, inMulti: barred, settles: true, flags: "admin",
+					summary: "Takes in a node that waits at its peer address, as a non-voter; it gets its vote once it is caught up.",
+					args: []argument{{name: "id", kind: "string"}, {name: "peer-address", kind: "string"},
+						{name: "nonvoter", kind: "pure-token", token: "NONVOTER", optional: true}}},
+				{name: "rl.cluster|promote", arity: -3, run: changeCommand(ChangePromote), needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", args: idAndForce,
+					summary: "Gives a vote to a non-voter that is caught up."},
+				{name: "rl.cluster|demote", arity: -3, run: changeCommand(ChangeDemote), needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", args: idAndForce,
+					summary: "Takes the vote from a node, which stays a member."},
+				{name: "rl.cluster|remove", arity: -3, run: changeCommand(ChangeRemove), needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", args: idAndForce,
+					summary: "Removes a member, dead or alive; if it runs, it stops itself."},
+				{name: "rl.cluster|leave", arity: -2, run: changeCommand(ChangeLeave), needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", args: idAndForce[1:],
+					summary: "Removes the node that is asked, which then stops."},
+				{name: "rl.cluster|transfer", arity: -2, run: changeCommand(ChangeTransfer), needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", summary: "Hands leadership over.",
+					args: []argument{{name: "id", kind: "string", optional: true}}},
+				{name: "rl.cluster|calendar", arity: -2, ask: calendar, needs: MayAdmin, inMulti: barred, flags: "write admin",
+					summary: "Returns or sets the offset from cluster time to the date. Usage in current calendar windows is kept.",
+					args:    []argument{{name: "offset_ms", kind: "integer", optional: true}}},
+			}},
+		{name: "rl.hash", arity: 1, run: rlHash, settles: true, flags: "admin stale",
+			summary: "Returns [index, hash] pairs of the chain hash over applied entries; the newest applied index comes last."},
+		{name: "rl.snapshot", arity: -2, summary: "Commands about snapshots.", subs: []*command{
+			{name: "rl.snapshot|save", arity: 2, run: snapshotSave, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", summary: "Writes a snapshot on this node and returns its path."},
+		}},
+		{name: "cluster", arity: -2, run: noCluster, needs: auth.MayAll, flags: "admin stale", summary: "Redis Cluster is not spoken on this port: every node takes every command."},
+		{name: "readonly", arity: 1, run: noCluster, flags: "loading stale fast", summary: "Redis Cluster is not spoken on this port."},
+		{name: "readwrite", arity: 1, run: noCluster, flags: "loading stale fast", summary: "Redis Cluster is not spoken on this port."},
+		{name: "asking", arity: 1, run: noCluster, flags: "fast", summary: "Redis Cluster is not spoken on this port."},
+	}
+	return grouped("cluster", list)
+}
+
+// role says master on every node, because every node takes every command and
+// some clients refuse nodes that say otherwise. INFO's Raft section has the truth.
+func role(c *client, dst []byte, _ [][]byte) []byte {
+	dst = redcon.AppendArray(dst, 3)
+	dst = redcon.AppendBulkString(dst, "master")
+	dst = redcon.AppendInt(dst, int64(c.srv.svc.Status().Applied))
+	return redcon.AppendArray(dst, 0)
+}
+
+// clock is TIME: the date by cluster time and calendar offset, as two strings.
+func clock(c *client, dst []byte, _ [][]byte) []byte {
+	st := c.srv.svc.Status()
+	us := (st.Time + st.Offset) / 1000
+	dst = redcon.AppendArray(dst, 2)
+	dst = redcon.AppendBulkInt(dst, us/1e6)
+	return redcon.AppendBulkInt(dst, us%1e6)
+}
+
+// wait is WAIT numreplicas timeout. What was answered is on disk at a majority,
+// so the answer is known without waiting: the other nodes of the smallest one.
+func wait(c *client, dst []byte, args [][]byte) []byte {
+	if _, ok := wire.ParseInt(args[1]); !ok {
+		return redcon.AppendError(dst, errInteger)
+	}
+	switch timeout, ok := wire.ParseInt(args[2]); {
+	case !ok:
+		return redcon.AppendError(dst, "ERR timeout is not an integer or out of range")
+	case timeout < 0:
+		return redcon.AppendError(dst, "ERR timeout is negative")
+	}
+	return redcon.AppendInt(dst, int64(c.srv.svc.Status().Voters/2))
+}
+
+// rlTime is RL.TIME: cluster time, calendar offset and cluster time minus the
+// wall clock in ms, term, leader id.
+func rlTime(c *client, dst []byte, _ [][]byte) []byte {
+	st := c.srv.svc.Status()
+	dst = redcon.AppendArray(dst, 5)
+	dst = redcon.AppendInt(dst, ceilMS(st.Time))
+	dst = redcon.AppendInt(dst, ceilMS(st.Offset))
+	dst = redcon.AppendInt(dst, ceilMS(st.WallOffset))
+	dst = redcon.AppendInt(dst, int64(st.Term))
+	return redcon.AppendBulkString(dst, st.LeaderID)
+}
+
+func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
+	nodes, err := c.srv.svc.Nodes(c.user())
+	if err != nil {
+		return redcon.AppendError(dst, refusal(err))
+	}
+	dst = redcon.AppendArray(dst, len(nodes))
+	for _, n := range nodes {
+		dst = redcon.AppendArray(dst, 16)
+		dst = appendPair(dst, "id", n.ID)
+		dst = appendPair(dst, "raft_id", n.RaftID)
+		dst = appendPair(dst, "resp", n.Resp)
+		dst = appendPair(dst, "peer", n.Peer)
+		dst = appendPair(dst, "role", n.Role)
+		dst = appendIntPair(dst, "contact_ms", n.ContactMS)
+		dst = appendIntPair(dst, "applied", int64(n.Applied))
+		dst = appendPair(dst, "version", n.Version)
+	}
+	return dst
+}
+
+func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
+	st := c.srv.svc.Status()
+	dst = redcon.AppendArray(dst, 2*18)
+	dst = appendPair(dst, "id", st.ID)
+	dst = appendPair(dst, "raft_id", st.RaftID)
+	dst = appendPair(dst, "role", st.Role)
+	dst = appendPair(dst, "leader_id", st.LeaderID)
+	dst = appendPair(dst, "leader_addr", st.LeaderAddr)
+	dst = appendPair(dst, "cluster_id", st.ClusterID)
+	dst = appendIntPair(dst, "generation", int64(st.Generation))
+	dst = appendIntPair(dst, "term", int64(st.Term))
+	dst = appendIntPair(dst, "commit_index", int64(st.Commit))
+	dst = appendIntPair(dst, "applied_index", int64(st.Applied))
+	dst = appendIntPair(dst, "last_batch", int64(st.Last))
+	dst = appendIntPair(dst, "at_ms", ceilMS(st.Time))
+	dst = appendIntPair(dst, "offset_ms", ceilMS(st.Offset))
+	dst = appendIntPair(dst, "wall_offset_ms", ceilMS(st.WallOffset))
+	dst = appendIntPair(dst, "voters", int64(st.Voters))
+	dst = appendIntPair(dst, "disk_free", st.DiskFree)
+	dst = appendIntPair(dst, "writes_entry", int64(st.WritesEntry))
+	return appendIntPair(dst, "ready", int64(oneIf(st.Ready)))
+}
+
+func rlHash(c *client, dst []byte, _ [][]byte) []byte {
+	points, err := c.srv.svc.Hashes(c.user())
+	if err != nil {
+		return redcon.AppendError(dst, refusal(err))
+	}
+	dst = redcon.AppendArray(dst, len(points))
+	for _, p := range points {
+		dst = redcon.AppendArray(dst, 2)
+		dst = redcon.AppendInt(dst, int64(p.Index))
+		dst = redcon.AppendBulkString(dst, fmt.Sprintf("%016x", p.Hash))
+	}
+	return dst
+}
+
+func snapshotSave(c *client, dst []byte, _ [][]byte) []byte {
+	path, err := c.srv.svc.SaveSnapshot(c.user())
+	if err != nil {
+		return redcon.AppendError(dst, "ERR no snapshot was saved: "+err.Error())
+	}
+	return redcon.AppendBulkString(dst, path)
+}
+
+func noCluster(_ *client, dst []byte, _ [][]byte) []byte {
+	return redcon.AppendError(dst, "ERR This instance has cluster support disabled")
+}
+
+func noElements(_ *client, dst []byte, _ [][]byte) []byte { return redcon.AppendArray(dst, 0) }
+func zero(_ *client, dst []byte, _ [][]byte) []byte       { return redcon.AppendInt(dst, 0) }
+func done(_ *client, dst []byte, _ [][]byte) []byte       { return redcon.AppendOK(dst) }
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// changeCommand makes the handler of a change.
+func changeCommand(op ChangeOp) func(*client, []byte, [][]byte) []byte {
+	return func(c *client, dst []byte, args [][]byte) []byte {
+		ch, wrong := parseChange(op, args)
+		if wrong != "" {
+			return redcon.AppendError(dst, wrong)
+		}
+		err := c.srv.svc.Change(c.user(), ch)
+		switch {
+		case err == nil:
+			return redcon.AppendOK(dst)
+		case errors.Is(err, ErrNotNow) && !c.batch.resendable():
+			return redcon.AppendError(dst, withoutResend("TRYAGAIN "+ch.String()+": "+err.Error()))
+		case errors.Is(err, ErrNotNow):
+			return redcon.AppendError(dst, "TRYAGAIN "+ch.String()+": "+err.Error())
+		}
+		return redcon.AppendError(dst, "ERR "+ch.String()+": "+err.Error())
+	}
+}
+
+// parseChange reads the arguments behind RL.CLUSTER and the subcommand; wrong is
+// the error to answer.
+func parseChange(op ChangeOp, args [][]byte) (ch Change, wrong string) {
+	ch = Change{Op: op}
+	rest := args[2:] // the command table knows how many there are at least
+	if op != ChangeLeave && len(rest) > 0 {
+		if ch.ID, rest = string(rest[0]), rest[1:]; ch.ID == "" {
+			return ch, "ERR id: must not be empty"
+		}
+	}
+	if op == ChangeJoin {
+		ch.Peer, rest = string(rest[0]), rest[1:]
+	}
+	if err := ch.Check(); err != nil {
+		return ch, refusal(err)
+	}
+	switch {
+	case len(rest) == 0:
+	case len(rest) > 1 || op == ChangeTransfer:
+		return ch, errArity("rl.cluster|" + string(op))
+	case op == ChangeJoin && wire.Is(rest[0], "nonvoter"):
+		ch.NonVoter = true
+	case op != ChangeJoin && wire.Is(rest[0], "force"):
+		ch.Force = true
+	default:
+		return ch, errSyntax
+	}
+	return ch, ""
+}
+
+// calendar is RL.CLUSTER CALENDAR [offset_ms]: it shows or sets the calendar offset.
+func calendar(c *client, args [][]byte) error {
+	if len(args) > 3 {
+		return errors.New(errArity("rl.cluster|calendar")[len("ERR "):])
+	}
+	name := limiter.CommandCalendarOffset
+	if len(args) == 3 {
+		name = limiter.CommandCalendar
+	}
+	call := c.call(typed)
+	call.Op, call.Body = limiter.Command, &limiter.Body{Args: append([][]byte{[]byte(name)}, args[2:]...)}
+	return nil
+}
