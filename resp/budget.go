@@ -7,7 +7,7 @@ import (
 
 // errBuffers ends a connection that needs more memory for what it has half sent, or
 // has not read, than there is for all connections together.
-var errBuffers = errors.New("half-sent commands and unread replies of all connections reach resp.max_buffers")
+var errBuffers = errors.New("partial commands and unread replies of all connections reach resp.max_buffers")
 
 // budget is the memory of what waits for clients: commands of which more must come,
 // and replies that are not read. What a connection works on is not in it.

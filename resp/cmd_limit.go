@@ -38,13 +38,13 @@ func limitCommands() []*command {
 		&command{
 			name: "rl.peek", arity: -3, ask: takes(true),
 			flags: "readonly fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], cost),
-			summary: "Says whether COST (default 1) would pass, and what is left, and charges nothing.",
+			summary: "Reports whether COST (default 1) would be admitted, without charging it.",
 		},
 		&command{
 			name: "rl.refund", arity: -4, ask: refund,
 			flags: "write fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], argument{name: "n", kind: "integer"}, id,
 				argument{name: "withcount", kind: "pure-token", token: "WITHCOUNT", optional: true}),
-			summary: "Gives n units back to a limit of a key, at most what is used.",
+			summary: "Refunds up to n used units of a limit.",
 		},
 		&command{
 			name: "rl.takeall", arity: -4, ask: takeAll, keysOf: keysOfTakeAll,
@@ -114,7 +114,7 @@ func (o *takeOptions) read(args [][]byte, n int) error {
 		case wire.Is(name, "trace") && !o.trace:
 			o.trace, args = true, args[1:]
 		case wire.Is(name, "cost"), wire.Is(name, "costs"), wire.Is(name, "peek"), wire.Is(name, "id"), wire.Is(name, "trace"):
-			return fmt.Errorf("%s does not go here: COST or COSTS, PEEK, ID and TRACE, each at most once; COSTS only with RL.TAKEALL", quoted(name))
+			return fmt.Errorf("unexpected %s: use COST or COSTS, PEEK, ID and TRACE, each at most once; COSTS only with RL.TAKEALL", quoted(name))
 		default:
 			options := "COST n, PEEK, ID token, TRACE"
 			if n > 0 {
@@ -194,7 +194,7 @@ func refund(c *client, args [][]byte) error {
 	case !ok:
 		return notInteger("n", args[3])
 	case n < 1:
-		return fmt.Errorf("n must be 1 or more, not %d: it is the number of units to give back", n)
+		return fmt.Errorf("n must be 1 or more, not %d: it is the number of units to refund", n)
 	}
 	call := c.call(taken)
 	call.Op, call.Key, call.Limit, call.Cost = limiter.Take, args[1], limit, -n

@@ -30,7 +30,7 @@ func pubsubCommands() []*command {
 	list = append(list,
 		&command{name: "publish", arity: 3, run: publish, flags: "pubsub loading stale fast", summary: "Returns 0: nobody gets the message, as limitd delivers none.", args: message},
 		&command{name: "spublish", arity: 3, run: publish, flags: "pubsub loading stale fast", summary: "Returns 0: nobody gets the message, as limitd delivers none.", args: message},
-		&command{name: "pubsub", arity: -2, summary: "Tells that nobody gets messages, as limitd delivers none.", subs: []*command{
+		&command{name: "pubsub", arity: -2, summary: "Reports no subscribers, because limitd delivers no messages.", subs: []*command{
 			{name: "pubsub|channels", arity: -2, run: noElements, flags: "pubsub loading stale", summary: "Returns an empty list.",
 				args: []argument{{name: "pattern", kind: "pattern", optional: true}}},
 			{name: "pubsub|numsub", arity: -2, run: numSub, flags: "pubsub loading stale", summary: "Returns 0 for each channel.", args: channels},

@@ -12,9 +12,9 @@ func serverCommands() []*command {
 	names := []argument{{name: "command-name", kind: "string", optional: true, multiple: true}}
 	const open = "loading stale"
 	list := []*command{
-		{name: "info", arity: -1, run: info, settles: true, flags: open, summary: "Tells about the node, in sections.",
+		{name: "info", arity: -1, run: info, settles: true, flags: open, summary: "Returns information and statistics about the node.",
 			args: []argument{{name: "section", kind: "string", optional: true, multiple: true}}},
-		{name: "role", arity: 1, run: role, settles: true, flags: open + " fast", summary: "Returns master: every node takes every command."},
+		{name: "role", arity: 1, run: role, settles: true, flags: open + " fast", summary: "Returns master: every node accepts every command."},
 		{name: "time", arity: 1, run: clock, settles: true, flags: open + " fast", summary: "Returns the date by cluster time: seconds and microseconds."},
 		{name: "wait", arity: 3, run: wait, settles: true, flags: "blocking",
 			summary: "Returns how many other nodes are certain to hold what was answered on this connection.",

@@ -21,7 +21,7 @@ func sessionCommands() []*command {
 			args: []argument{{name: "username", kind: "string", optional: true}, {name: "password", kind: "string"}}},
 		{name: "select", arity: 2, run: selectDB, flags: "loading stale fast", summary: "Selects a namespace, 0 to 15.", args: []argument{{name: "index", kind: "integer"}}},
 		{name: "quit", arity: -1, run: quit, inMulti: immediate, pubsub: true, flags: flags + " no_auth", summary: "Closes the connection."},
-		{name: "reset", arity: 1, run: reset, inMulti: immediate, pubsub: true, flags: flags + " no_auth", summary: "Returns the connection to its beginning."},
+		{name: "reset", arity: 1, run: reset, inMulti: immediate, pubsub: true, flags: flags + " no_auth", summary: "Resets the connection."},
 	}
 	return grouped("connection", list)
 }

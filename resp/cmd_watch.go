@@ -22,7 +22,7 @@ func watchCommands() []*command {
 			{name: "slowlog|len", arity: 2, run: zero, flags: "admin " + open, summary: "Returns 0."},
 			{name: "slowlog|reset", arity: 2, run: done, flags: "admin " + open, summary: "Returns OK."},
 		}},
-		{name: "latency", arity: -2, summary: "Tells latencies of commands. No events are recorded.", subs: []*command{
+		{name: "latency", arity: -2, summary: "Reports command latencies. No events are recorded.", subs: []*command{
 			{name: "latency|latest", arity: 2, run: noElements, flags: "admin noscript " + open, summary: "Returns an empty list."},
 			{name: "latency|history", arity: 3, run: noElements, flags: "admin noscript " + open, summary: "Returns an empty list.", args: []argument{event}},
 			{name: "latency|reset", arity: -2, run: zero, flags: "admin noscript " + open, summary: "Returns 0.",
@@ -35,11 +35,11 @@ func watchCommands() []*command {
 		}},
 		{name: "memory", arity: -2, summary: "Tells memory of keys.", later: []string{"stats", "malloc-stats", "purge"}, subs: []*command{
 			{name: "memory|usage", arity: -3, run: memoryUsage, settles: true, flags: "readonly", firstKey: 2, lastKey: 2,
-				summary: "Returns about the bytes that a key takes on this node, null if it holds no state.",
+				summary: "Returns the approximate size of a key in bytes on this node, null if it holds no state.",
 				args:    []argument{keyArg[0], {name: "count", kind: "integer", token: "SAMPLES", optional: true}}},
 			{name: "memory|doctor", arity: 2, run: memoryDoctor, flags: "", summary: "Says where to look."},
 		}},
-		{name: "object", arity: -2, summary: "Tells what tools ask of keys.", subs: []*command{
+		{name: "object", arity: -2, summary: "Inspects a key.", subs: []*command{
 			ofKey("encoding", objectEncoding, "Returns raw, null if the key holds no state on this node."),
 			ofKey("freq", objectFreq, "Accepted; how often a key is used is not counted."),
 			ofKey("idletime", objectIdleTime, "Returns 0, null if the key holds no state on this node."),
@@ -85,7 +85,7 @@ func memoryUsage(c *client, dst []byte, args [][]byte) []byte {
 }
 
 func memoryDoctor(c *client, dst []byte, _ [][]byte) []byte {
-	return c.p().text(dst, "limitd does not examine its memory. INFO memory tells how much the process holds, INFO limiter how much of it is the table.\n")
+	return c.p().text(dst, "limitd does not examine its memory. INFO memory shows how much the process holds, INFO limiter how much of it is the table.\n")
 }
 
 // objectEncoding and its like are what redis-cli and other tools ask about a key.
@@ -131,7 +131,7 @@ func slowlogGet(_ *client, dst []byte, args [][]byte) []byte {
 }
 
 func latencyDoctor(c *client, dst []byte, _ [][]byte) []byte {
-	return c.p().text(dst, "limitd records no latency events. LATENCY HISTOGRAM and INFO latencystats tell the latencies of each command, INFO raft those of the disk.\n")
+	return c.p().text(dst, "limitd records no latency events. LATENCY HISTOGRAM and INFO latencystats show the latencies of each command, INFO raft those of the disk.\n")
 }
 
 func latencyGraph(_ *client, dst []byte, args [][]byte) []byte {
@@ -153,13 +153,13 @@ func lolwut(c *client, dst []byte, args [][]byte) []byte {
 // clients probe a server for (SENTINEL, EVALSHA, SYNC, …) stays an unknown
 // command, because they look for that very error.
 var unsupported = map[string]string{
-	"debug":        "ERR DEBUG is not supported by limitd: RL.CLUSTER STATUS, RL.HASH and INFO tell about a node",
+	"debug":        "ERR DEBUG is not supported by limitd: RL.CLUSTER STATUS, RL.HASH and INFO describe a node",
 	"monitor":      "ERR MONITOR is not supported by limitd: INFO commandstats counts the calls of each command",
 	"shutdown":     "ERR SHUTDOWN is not supported by limitd: send SIGTERM to the process, or RL.CLUSTER LEAVE to remove the node",
 	"save":         "ERR SAVE is not supported by limitd, which has everything on disk before it answers: RL.SNAPSHOT SAVE writes a copy",
 	"bgsave":       "ERR BGSAVE is not supported by limitd, which has everything on disk before it answers: RL.SNAPSHOT SAVE writes a copy",
-	"bgrewriteaof": "ERR BGREWRITEAOF is not supported by limitd, which shortens its log by itself",
+	"bgrewriteaof": "ERR BGREWRITEAOF is not supported by limitd, which compacts its log automatically",
 	"replicaof":    "ERR REPLICAOF is not supported by limitd: RL.CLUSTER JOIN adds a node, RL.CLUSTER REMOVE removes one",
 	"slaveof":      "ERR SLAVEOF is not supported by limitd: RL.CLUSTER JOIN adds a node, RL.CLUSTER REMOVE removes one",
-	"failover":     "ERR FAILOVER is not supported by limitd: RL.CLUSTER TRANSFER hands leadership over",
+	"failover":     "ERR FAILOVER is not supported by limitd: RL.CLUSTER TRANSFER transfers leadership",
 }

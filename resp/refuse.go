@@ -52,7 +52,7 @@ func linger(nc net.Conn) {
 // closedFor tells the log why connections are closed, seldom.
 func (s *Server) closedFor(client string, err error) {
 	if s.said.now(time.Now()) {
-		s.log.Warn("closing a connection; others may go the same way unsaid for 10 s", "client", client, "reason", err)
+		s.log.Warn("closing a connection; suppressing similar messages for 10s", "client", client, "reason", err)
 	}
 }
 
@@ -67,7 +67,7 @@ func (s *seldom) now(t time.Time) bool {
 // tellOfHTTP tells the log that a connection was closed because it spoke HTTP, seldom.
 func (s *Server) tellOfHTTP(client string) {
 	if s.saidHTTP.now(time.Now()) {
-		s.log.Warn("HTTP on the RESP port: the connection is closed without a reply", "client", client)
+		s.log.Warn("HTTP on the RESP port; closed the connection", "client", client)
 	}
 }
 

@@ -42,7 +42,7 @@ func clientTracking(c *client, dst []byte, args [][]byte) []byte {
 			if _, ok := wire.ParseInt(opts[1]); !ok {
 				return redcon.AppendError(dst, errInteger)
 			}
-			return redcon.AppendError(dst, "ERR REDIRECT is not supported by limitd: only a RESP3 connection is told, and only of what it has read itself")
+			return redcon.AppendError(dst, "ERR REDIRECT is not supported by limitd: invalidations go only to the RESP3 connection that read the key")
 		case wire.Is(opts[0], "prefix") && len(opts) > 1:
 			opts = opts[1:]
 			want.prefixes = append(want.prefixes, opts[0])
