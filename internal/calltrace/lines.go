@@ -80,7 +80,7 @@ func (l *lines) next() (string, error) {
 }
 
 // blank reports whether a row has only delimiters, spaces or a DOS end-of-file mark.
-func blank(row string) bool { return strings.TrimSpace(strings.Trim(row, " \t\x1a"+delimiters)) == "" }
+func blank(row string) bool { return strings.TrimSpace(strings.Trim(row, " \x1a"+delimiters)) == "" }
 
 var spreadsheetError = regexp.MustCompile(`^(#N/A|#[A-Z/0]+[!?]|##+[,;|\t])`)
 
