@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"limitd/cluster/internal/datadir"
+
 	"go.etcd.io/bbolt"
 )
 
@@ -142,7 +144,7 @@ func TestLogThatIsNotItsTallyIsNamed(t *testing.T) {
 			if err := errors.Join(db.Update(change), db.Close()); err != nil {
 				t.Fatal(err)
 			}
-			if b, err := openBolt(s.path); !errors.As(err, &untrusted{}) {
+			if b, err := openBolt(s.path); !errors.As(err, &datadir.UntrustedError{}) {
 				t.Errorf("%v", err)
 				b.Close()
 			}

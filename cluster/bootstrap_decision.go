@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -66,7 +68,7 @@ func decideBootstrap(self Member, raftID string, members []Member, answers []boo
 				return bootDecision{action: bootRun, told: exists}
 			case sv.RaftID == raftID:
 				return bootDecision{reason: "this node is being taken in"}
-			case nodeID(sv.RaftID) == self.ID:
+			case datadir.NodeID(sv.RaftID) == self.ID:
 				err := fmt.Errorf("the cluster of %s does not know this node: %s", exists.RaftID, stranger(raftID, sv.RaftID))
 				return bootDecision{action: bootRefuse, err: err}
 			}
@@ -120,7 +122,7 @@ func bootServers(self Member, raftID string, members []Member, answers []bootAns
 				why = append(why, fmt.Sprintf("%s: %v", m.ID, a.err))
 			case s == nil:
 				why = append(why, m.ID+": no answer")
-			case nodeID(s.RaftID) != m.ID:
+			case datadir.NodeID(s.RaftID) != m.ID:
 				why = append(why, fmt.Sprintf("%s answers at the peer address of %s (%s): correct the peer addresses", s.RaftID, m.ID, m.Peer))
 			case !s.Empty || s.ClusterID != "":
 				why = append(why, m.ID+" holds data of a cluster, and does not know its members yet")

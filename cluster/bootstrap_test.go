@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -151,7 +153,7 @@ func (f *fakeNode) known(raftID string) (bool, string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, s := range f.config.Servers {
-		if string(s.ID) != raftID && nodeID(string(s.ID)) == nodeID(raftID) {
+		if string(s.ID) != raftID && datadir.NodeID(string(s.ID)) == datadir.NodeID(raftID) {
 			return false, string(s.ID)
 		}
 	}
@@ -184,7 +186,7 @@ func fakeNodes(t *testing.T, log *lockedBuffer, raftIDs ...string) []*fakeNode {
 				return nil
 			},
 		}
-		members = append(members, Member{ID: nodeID(id), Peer: f.Addr()})
+		members = append(members, Member{ID: datadir.NodeID(id), Peer: f.Addr()})
 		nodes = append(nodes, f)
 	}
 	for i, f := range nodes {

@@ -3,6 +3,8 @@ package cluster
 import (
 	"time"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -32,7 +34,7 @@ func (n *Node) cede(ceded *int64) {
 		n.log.Warn("the disk of this leader hangs, and nobody can take over", "error", err)
 		return
 	}
-	n.log.Warn("the disk of this leader hangs: another node shall lead", "to", nodeID(string(to.ID)), "waiting", time.Duration(boot-begun))
+	n.log.Warn("the disk of this leader hangs: another node shall lead", "to", datadir.NodeID(string(to.ID)), "waiting", time.Duration(boot-begun))
 	n.background.Go(func() {
 		if err := <-answer; err != nil {
 			n.log.Warn("the leadership was not handed over; the others will elect", "error", err)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -150,7 +151,7 @@ func (n *Node) order(c Change, left time.Duration) error {
 		return err
 	}
 	reply, o := n.peers.call(addr, kindChange, b, left)
-	who := nodeID(string(leader)) + ", the leader,"
+	who := datadir.NodeID(string(leader)) + ", the leader,"
 	switch {
 	case o == fsm.Refused:
 		return passing(who + " was not reached, or does not lead any more")

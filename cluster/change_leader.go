@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -52,8 +53,8 @@ func (n *Node) makeChange(ctx context.Context, c Change) error {
 // notMember is the answer to a change of somebody who is no member. Who was one, or
 // may be one, is removed already.
 func (n *Node) notMember(base indexedConfiguration, c Change) error {
-	if s, ok := findServer(base.servers, nodeID(c.ID)); ok {
-		return fmt.Errorf("%s is no member of the cluster; the member %s is %s", c.ID, nodeID(c.ID), s.ID)
+	if s, ok := findServer(base.servers, datadir.NodeID(c.ID)); ok {
+		return fmt.Errorf("%s is no member of the cluster; the member %s is %s", c.ID, datadir.NodeID(c.ID), s.ID)
 	}
 	if _, listed := n.cfg.member(c.ID); c.Op == ChangeRemove && (listed || n.configs.hasSeen(c.ID)) {
 		return nil
@@ -158,4 +159,4 @@ func (n *Node) submit(ctx context.Context, change func(*raft.Raft) raft.Future) 
 }
 
 // name is the node id of a member.
-func name(s raft.Server) string { return nodeID(string(s.ID)) }
+func name(s raft.Server) string { return datadir.NodeID(string(s.ID)) }

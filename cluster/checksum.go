@@ -96,3 +96,17 @@ func openValue(key, sealed []byte) ([]byte, error) {
 	}
 	return value, nil
 }
+
+// castagnoli is the CRC32C polynomial.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// newerRow says that a row or value of the raft log, whose first byte is its version,
+// has another one than ours. valid says that all the rest is as in our version: then
+// that byte is damaged.
+func newerRow(row []byte, valid bool) bool {
+	return len(row) > 0 && row[0] != rowVersion && row[0] != 0 && !valid
+}
+
+func unknownRow(what string, version byte) error {
+	return fmt.Errorf("%w: %s has the format %d, this limitd reads %d", ErrVersion, what, version, rowVersion)
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -23,7 +24,7 @@ func (n *Node) openLog(dir string) error {
 	n.store = store
 	path := logPath(dir, store)
 	if noLog(dir, store) {
-		if !absent(filepath.Join(dir, identityFile)) {
+		if !datadir.MissingOrEmpty(filepath.Join(dir, datadir.IdentityFile)) {
 			return damagedLog(path, errors.New("it is missing, though this directory is a node's"))
 		}
 		if err := writeStore(dir, store); err != nil {
@@ -51,10 +52,10 @@ func (n *Node) openLog(dir string) error {
 	if err := n.restoreIdentity(dir); err != nil {
 		return err
 	}
-	if last, err := n.logs.LastIndex(); err == nil && last > 0 && absent(filepath.Join(dir, identityFile)) {
-		return untrusted{fmt.Errorf("data directory %s holds a raft log and no %s file: put the file back, if there is a copy", dir, identityFile)}
+	if last, err := n.logs.LastIndex(); err == nil && last > 0 && datadir.MissingOrEmpty(filepath.Join(dir, datadir.IdentityFile)) {
+		return datadir.Untrustedf("data directory %s holds a raft log and no %s file: put the file back, if there is a copy", dir, datadir.IdentityFile)
 	}
-	if n.raftID, _, err = loadIdentity(dir, n.cfg.ID); err != nil {
+	if n.raftID, _, err = datadir.LoadIdentity(dir, n.cfg.ID); err != nil {
 		return err
 	}
 	if err := n.logs.scan(); err != nil {
@@ -66,7 +67,7 @@ func (n *Node) openLog(dir string) error {
 // nameStore writes which store keeps the log, if the directory does not say so.
 func (n *Node) nameStore(dir, made string, named bool) error {
 	for _, other := range LogStores {
-		if other != n.store && present(logPath(dir, other)) {
+		if other != n.store && datadir.Exists(logPath(dir, other)) {
 			n.log.Warn("a log that is not used takes room; `limitd migrate-log` was interrupted, or finds it out of place: run it again, with the node stopped, and it goes",
 				"unused", logPath(dir, other), "store", n.store)
 		}
@@ -74,7 +75,7 @@ func (n *Node) nameStore(dir, made string, named bool) error {
 	if named {
 		return nil
 	}
-	if present(filepath.Join(dir, storeFile)) || made == StoreWal {
+	if datadir.Exists(filepath.Join(dir, storeFile)) || made == StoreWal {
 		n.log.Warn("the file that names the log store is written anew, by what is there", "file", filepath.Join(dir, storeFile), "store", made)
 	}
 	return writeStore(dir, made)
@@ -84,19 +85,19 @@ func (n *Node) nameStore(dir, made string, named bool) error {
 // raft.db knows whose it is.
 func (n *Node) restoreIdentity(dir string) error {
 	raftID := n.logs.marks.get().raftID
-	if nodeID(raftID) != n.cfg.ID {
+	if datadir.NodeID(raftID) != n.cfg.ID {
 		return nil // loadIdentity tells
 	}
-	path := filepath.Join(dir, identityFile)
+	path := filepath.Join(dir, datadir.IdentityFile)
 	b, err := os.ReadFile(path)
 	if err == nil {
-		_, err = parseIdentity(b)
+		_, err = datadir.ParseIdentity(b)
 	}
-	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, errIdentity) {
+	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, datadir.ErrIdentity) {
 		return nil
 	}
 	n.log.Warn("the identity file is written anew, by what the log says", "file", path, "raft_id", raftID, "reason", err)
-	return writeIdentity(path, raftID)
+	return datadir.WriteIdentity(path, raftID)
 }
 
 // openSnapshots opens the snapshot file.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/internal/osutil"
 )
@@ -386,13 +387,13 @@ func TestFirstStartThatWasKilled(t *testing.T) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)
 			}
-			write(t, filepath.Join(dir, identityFile+".tmp"), "limitd")
+			write(t, filepath.Join(dir, datadir.IdentityFile+".tmp"), "limitd")
 		},
 		"before the snapshot file": func(dir string) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)
 			}
-			if _, _, err := loadIdentity(dir, "n1"); err != nil {
+			if _, _, err := datadir.LoadIdentity(dir, "n1"); err != nil {
 				t.Fatal(err)
 			}
 		},

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/cluster/internal/datadir"
 )
 
 func TestDataPathIsNotAPattern(t *testing.T) {
@@ -28,8 +30,8 @@ func TestDataPathIsNotAPattern(t *testing.T) {
 		const segment = "00000000000000000099-0000000000000063.wal"
 		neighbour, orphan := plant("n1", walName, segment), plant(name, walName, segment)
 		c.start(tn)
-		if !has(c.leader(), "k") || !present(neighbour) || present(orphan) {
-			t.Errorf("%s: has its record: %t, neighbour's segment kept: %t, own orphan kept: %t", name, has(tn, "k"), present(neighbour), present(orphan))
+		if !has(c.leader(), "k") || !datadir.Exists(neighbour) || datadir.Exists(orphan) {
+			t.Errorf("%s: has its record: %t, neighbour's segment kept: %t, own orphan kept: %t", name, has(tn, "k"), datadir.Exists(neighbour), datadir.Exists(orphan))
 		}
 		if advice := tn.cfg.mending(); !strings.Contains(advice, "`mv '"+tn.cfg.DataDir+"' '") {
 			t.Errorf("a shell would expand the path: %s", advice)

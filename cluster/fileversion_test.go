@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -47,7 +49,7 @@ func TestVersionIsLookedAtBeforeAnythingElse(t *testing.T) {
 		"value of the stable store": {rowVersion, func(v byte, n int) error { _, err := openValue([]byte("CurrentTerm"), behind(v, n)); return err }},
 		"note":                      {noteVersion, func(v byte, n int) error { _, err := decodeNote(behind(v, n)); return err }},
 		"identity": {1, func(v byte, n int) error {
-			_, err := parseIdentity(sealedText(fmt.Sprintf("limitd-identity %d", v), string(noise(n))))
+			_, err := datadir.ParseIdentity(sealedText(fmt.Sprintf("limitd-identity %d", v), string(noise(n))))
 			return err
 		}},
 		"joining": {1, func(v byte, n int) error {
@@ -100,7 +102,7 @@ func TestDamagedVersionIsDamage(t *testing.T) {
 				return err
 			}(),
 			"identity": func() error {
-				_, err := parseIdentity(bytes.Replace(formatIdentity("n1-3f9a0c11"), []byte(" 1\n"), []byte{' ', '1' ^ 1<<bit, '\n'}, 1))
+				_, err := datadir.ParseIdentity(bytes.Replace(datadir.FormatIdentity("n1-3f9a0c11"), []byte(" 1\n"), []byte{' ', '1' ^ 1<<bit, '\n'}, 1))
 				return err
 			}(),
 			"joining": func() error {
@@ -120,9 +122,9 @@ func TestDamagedVersionIsDamage(t *testing.T) {
 func TestNodeLeavesTheFilesOfANewerLimitdAlone(t *testing.T) {
 	t.Parallel()
 	for file, content := range map[string][]byte{
-		identityFile:    sealedText("limitd-identity 2", "n1\n3f9a0c11\n"),
-		joiningFile:     sealedText("limitd-joining 2", "witness\n"),
-		replacementFile: sealedText("limitd-unfinished 2", "moved\n"),
+		datadir.IdentityFile: sealedText("limitd-identity 2", "n1\n3f9a0c11\n"),
+		datadir.JoiningFile:  sealedText("limitd-joining 2", "witness\n"),
+		replacementFile:      sealedText("limitd-unfinished 2", "moved\n"),
 	} {
 		t.Run(file, func(t *testing.T) {
 			c := startTestCluster(t, 1)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -68,6 +70,6 @@ func (c Config) noSecondCluster(h hello) error {
 		why = "and looks for " + h.expect + " here"
 	}
 	return errors.New(fmt.Sprintf("%s calls at peer address %s, %s: the data directory %s is empty, and this node founds no second cluster. ", h.raftID, c.self().Peer, why, c.DataDir) +
-		fmt.Sprintf("If its disk was lost: `limitd cluster remove %s --addr MEMBER`, and start this node with `--join MEMBER`, where MEMBER is the address for clients of %s or of another member. ", c.ID, nodeID(h.raftID)) +
+		fmt.Sprintf("If its disk was lost: `limitd cluster remove %s --addr MEMBER`, and start this node with `--join MEMBER`, where MEMBER is the address for clients of %s or of another member. ", c.ID, datadir.NodeID(h.raftID)) +
 		"To found a cluster of its own, give it another peer address")
 }

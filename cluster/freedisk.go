@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 )
@@ -58,7 +60,7 @@ func (n *Node) judgeDisks() {
 			}
 			continue
 		}
-		switch p, ok := n.polledPeer(nodeID(string(s.ID))); {
+		switch p, ok := n.polledPeer(datadir.NodeID(string(s.ID))); {
 		case ok && p.status.DiskLow: // also of one that has stopped since
 			low++
 		case !ok || boot-p.heard > int64(unheard):
@@ -88,10 +90,10 @@ func (n *Node) leadElsewhere() {
 			return
 		}
 		if err != nil {
-			n.log.Warn("the disk of this leader is nearly full, and another node with room should lead", "to", nodeID(to), "error", err)
+			n.log.Warn("the disk of this leader is nearly full, and another node with room should lead", "to", datadir.NodeID(to), "error", err)
 			return
 		}
-		n.log.Warn("the disk of this node is nearly full: another one leads", "to", nodeID(to))
+		n.log.Warn("the disk of this node is nearly full: another one leads", "to", datadir.NodeID(to))
 	})
 }
 
@@ -103,7 +105,7 @@ func (n *Node) roomiest() (raftID string) {
 		if s.Suffrage != raft.Voter || s.ID == n.serverID() {
 			continue
 		}
-		p, ok := n.polledPeer(nodeID(string(s.ID)))
+		p, ok := n.polledPeer(datadir.NodeID(string(s.ID)))
 		if ok && boot-p.heard <= int64(unheard) && !p.status.DiskLow && p.status.DiskFree > most {
 			raftID, most = string(s.ID), p.status.DiskFree
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+
+	"limitd/cluster/internal/datadir"
 )
 
 // The handshake is the first exchange of every peer connection, before anything
@@ -163,12 +165,12 @@ func otherGeneration(a string, of lineage, b string, bOf lineage) string {
 		a, of, b, bOf = b, bOf, a, of
 	}
 	return fmt.Sprintf("%s is of generation %d of the cluster, %s of generation %d: the cluster was recovered without %s (limitd recover). Stop %s, move its data directory away, and start it with --join",
-		a, of.generation, b, bOf.generation, a, nodeID(a))
+		a, of.generation, b, bOf.generation, a, datadir.NodeID(a))
 }
 
 // wrongReceiver says what is wrong if got answers where want was expected.
 func wrongReceiver(want, got string) string {
-	if nodeID(want) == nodeID(got) {
+	if datadir.NodeID(want) == datadir.NodeID(got) {
 		return fmt.Sprintf("the member here is %s, but %s answers: its data directory is new. %s", want, got, replaceMember(want))
 	}
 	return fmt.Sprintf("the member here is %s, but %s answers: correct the peer addresses in the configuration", want, got)
@@ -176,9 +178,9 @@ func wrongReceiver(want, got string) string {
 
 // stranger says what is wrong with a raft id whose node id is a member's.
 func stranger(raftID, member string) string {
-	return fmt.Sprintf("%s is no member, but %s is: the data directory of %s is new. %s", raftID, member, nodeID(raftID), replaceMember(member))
+	return fmt.Sprintf("%s is no member, but %s is: the data directory of %s is new. %s", raftID, member, datadir.NodeID(raftID), replaceMember(member))
 }
 
 func replaceMember(old string) string {
-	return fmt.Sprintf("Put the old data directory back, or remove member %s from the cluster (limitd cluster remove %s) and start the node with --join", old, nodeID(old))
+	return fmt.Sprintf("Put the old data directory back, or remove member %s from the cluster (limitd cluster remove %s) and start the node with --join", old, datadir.NodeID(old))
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/datadir"
 )
 
 func knows(raftID, conflict string) func(*peersConfig) {
@@ -152,7 +154,7 @@ func TestListenerClosesWhatIsNoHandshake(t *testing.T) {
 		"bytes left over":    edit(func(b []byte) []byte { b[11]++; return append(b, 0) }),
 		"no raft id":         appendHello(nil, hello{version: peerVersion, purpose: purposeRPC}),
 		"raft id with lines": appendHello(nil, hello{version: peerVersion, purpose: purposeRPC, raftID: "n2\nx-00000002"}),
-		"long raft id":       appendHello(nil, hello{version: peerVersion, purpose: purposeRPC, raftID: strings.Repeat("n", maxRaftID+1)}),
+		"long raft id":       appendHello(nil, hello{version: peerVersion, purpose: purposeRPC, raftID: strings.Repeat("n", datadir.MaxRaftID+1)}),
 	} {
 		a, err := exchange(t, p.Addr(), b)
 		var ne net.Error

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -44,12 +45,12 @@ func (q *invitation) lineage() (of lineage, err error) {
 // address, if it has another one.
 func (n *Node) takeIn(ctx context.Context, base indexedConfiguration, c Change) error {
 	member, is := findServer(base.servers, c.ID)
-	byRaftID := nodeID(c.ID) != ""
+	byRaftID := datadir.NodeID(c.ID) != ""
 	if is && byRaftID && string(member.Address) == c.Peer {
 		return nil
 	}
 	if byRaftID && !is {
-		if s, ok := findServer(base.servers, nodeID(c.ID)); ok {
+		if s, ok := findServer(base.servers, datadir.NodeID(c.ID)); ok {
 			return alreadyMember(s)
 		}
 	}
@@ -71,12 +72,12 @@ func (n *Node) takeIn(ctx context.Context, base indexedConfiguration, c Change) 
 		return alreadyMember(member)
 	case err != nil:
 		return err
-	case status.RaftID != c.ID && nodeID(status.RaftID) != c.ID:
+	case status.RaftID != c.ID && datadir.NodeID(status.RaftID) != c.ID:
 		return fmt.Errorf("%s answers at %s, not %s: correct the peer address", status.RaftID, c.Peer, c.ID)
 	case is && status.RaftID == string(member.ID):
 		return n.moveTo(ctx, base, member, c.Peer)
 	}
-	if s, ok := findServer(base.servers, nodeID(status.RaftID)); ok {
+	if s, ok := findServer(base.servers, datadir.NodeID(status.RaftID)); ok {
 		return alreadyMember(s)
 	}
 	return n.submit(ctx, func(r *raft.Raft) raft.Future {

@@ -3,11 +3,12 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+
+	"limitd/cluster/internal/datadir"
 )
 
 // A node that waits to be taken in keeps in one file that it does, and whether it
@@ -19,10 +20,7 @@ import (
 //	<CRC32C of the two lines, newlines included: 8 hex digits>
 //
 // The file goes when the node has its vote. So a member that is demoted stays so.
-const (
-	joiningFile   = "joining"
-	joiningHeader = "limitd-joining 1"
-)
+const joiningHeader = "limitd-joining 1"
 
 // joinIntent is what a node that joins wants to be.
 type joinIntent string
@@ -56,7 +54,7 @@ var errJoining = errors.New("damaged file")
 
 // load reads the file of dataDir, if there is one.
 func (j *joining) load(dataDir string) error {
-	j.path = filepath.Join(dataDir, joiningFile)
+	j.path = filepath.Join(dataDir, datadir.JoiningFile)
 	b, err := os.ReadFile(j.path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
@@ -105,14 +103,11 @@ func (j *joining) setLocked(want joinIntent) (err error) {
 		if err = os.Remove(j.path); errors.Is(err, os.ErrNotExist) {
 			err = nil
 		}
-	} else {
-		tmp := j.path + ".tmp"
-		if err = writeSynced(tmp, formatJoining(want)); err == nil {
-			err = os.Rename(tmp, j.path)
+		if err == nil {
+			err = datadir.SyncDir(filepath.Dir(j.path))
 		}
-	}
-	if err == nil {
-		err = syncDir(filepath.Dir(j.path))
+	} else {
+		err = datadir.WriteFile(j.path, formatJoining(want))
 	}
 	if err != nil {
 		return fmt.Errorf("keep intent to join: %w", err)
@@ -129,19 +124,13 @@ func (j *joining) found() bool {
 	return j.founding
 }
 
-func formatJoining(i joinIntent) []byte {
-	s := joiningHeader + "\n" + string(i) + "\n"
-	return fmt.Appendf(nil, "%s%08x\n", s, crc32.Checksum([]byte(s), castagnoli))
-}
+func formatJoining(i joinIntent) []byte { return datadir.FormatText(joiningHeader, string(i)) }
 
 func parseJoining(b []byte) (joinIntent, error) {
-	if err := newerText(b, joiningHeader); err != nil {
-		return "", err
+	line, err := datadir.ParseText(b, joiningHeader, errJoining)
+	i := joinIntent(line)
+	if err == nil && i != joinsAsVoter && i != joinsAsNonVoter {
+		return "", fmt.Errorf("%w: unknown role %.40q", errJoining, line)
 	}
-	for _, i := range []joinIntent{joinsAsVoter, joinsAsNonVoter} {
-		if string(b) == string(formatJoining(i)) {
-			return i, nil
-		}
-	}
-	return "", fmt.Errorf("%w: header, line or checksum are wrong", errJoining)
+	return i, err
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/cluster/internal/datadir"
 )
 
 func TestJoiningFile(t *testing.T) {
@@ -14,7 +16,7 @@ func TestJoiningFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	path := filepath.Join(dir, joiningFile)
+	path := filepath.Join(dir, datadir.JoiningFile)
 	load := func() (*joining, error) {
 		j := &joining{}
 		return j, j.load(dir)

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
@@ -47,7 +48,7 @@ func createBoltFile(dir, name string) error {
 		err = os.Rename(next, path)
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = datadir.SyncDir(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("create raft log %s: %w", path, err)
@@ -123,10 +124,4 @@ func (s *logStore) scan() error {
 		}
 	}
 	return nil
-}
-
-// absent says that a file is not there or holds nothing.
-func absent(path string) bool {
-	fi, err := os.Stat(path)
-	return err == nil && fi.Size() == 0 && !fi.IsDir() || errors.Is(err, os.ErrNotExist)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -28,7 +29,7 @@ func TestDamagedLogIsNamedOrHarmless(t *testing.T) {
 			stable.Set([]byte(k), []byte("12345678"))
 		}
 		s.file.Close()
-		if _, _, err := loadIdentity(dir, "n1"); err != nil {
+		if _, _, err := datadir.LoadIdentity(dir, "n1"); err != nil {
 			t.Fatal(err)
 		}
 	}()
@@ -59,7 +60,7 @@ func TestDamagedLogIsNamedOrHarmless(t *testing.T) {
 		}
 		if err := readAll(dir); err != nil {
 			named++
-			if !strings.Contains(err.Error(), path) || !errors.As(err, &untrusted{}) {
+			if !strings.Contains(err.Error(), path) || !errors.As(err, &datadir.UntrustedError{}) {
 				t.Fatalf("byte %d: the error must name the file and be one that says what mends it: %v", at, err)
 			}
 		}
@@ -87,7 +88,7 @@ func TestLogThatLostItsTailIsNamed(t *testing.T) {
 		mustStore(t, s, entries(i, i))
 	}
 	s.file.Close()
-	if _, _, err := loadIdentity(dir, "n1"); err != nil {
+	if _, _, err := datadir.LoadIdentity(dir, "n1"); err != nil {
 		t.Fatal(err)
 	}
 	whole, err := os.ReadFile(s.path)
@@ -105,7 +106,7 @@ func TestLogThatLostItsTailIsNamed(t *testing.T) {
 			}
 			if err := readAll(dir); err != nil {
 				named++
-				if !errors.As(err, &untrusted{}) {
+				if !errors.As(err, &datadir.UntrustedError{}) {
 					t.Fatalf("page %d, bit %d: %v", page, bit, err)
 				}
 			}

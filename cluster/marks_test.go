@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"limitd/cluster/internal/datadir"
 )
 
 func TestMarksOfVersion1(t *testing.T) {
@@ -273,12 +275,12 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	t.Parallel()
 	_, a := oneStopped(t, false)
 	_, b := oneStopped(t, false)
-	for _, name := range []string{identityFile, logNames[a.cfg.LogStore], "snapshot.db"} {
+	for _, name := range []string{datadir.IdentityFile, logNames[a.cfg.LogStore], "snapshot.db"} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(a.cfg.DataDir, name)
 			own := treeOf(t, path)
 			putTree(t, path, treeOf(t, filepath.Join(b.cfg.DataDir, name)))
-			refuses(t, a, a.cfg.DataDir, identityFile, a.raftID, b.raftID, mendsAlone)
+			refuses(t, a, a.cfg.DataDir, datadir.IdentityFile, a.raftID, b.raftID, mendsAlone)
 			putTree(t, path, own)
 		})
 	}
@@ -294,10 +296,10 @@ func TestLostIdentityIsWrittenAnew(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, n := oneStopped(t, false)
-			want, path := n.raftID, filepath.Join(n.cfg.DataDir, identityFile)
+			want, path := n.raftID, filepath.Join(n.cfg.DataDir, datadir.IdentityFile)
 			lose(path)
 			c.start(n)
-			if b, _ := os.ReadFile(path); n.raftID != want || string(b) != string(formatIdentity(want)) {
+			if b, _ := os.ReadFile(path); n.raftID != want || string(b) != string(datadir.FormatIdentity(want)) {
 				t.Errorf("it is %s now, the file has %q; it was %s", n.raftID, b, want)
 			}
 		})

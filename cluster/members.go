@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/hashicorp/raft"
+import (
+	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/datadir"
+)
 
 // clusterID is the id of the cluster, zeros before the first leader has made one.
 func (n *Node) clusterID() [16]byte { return n.fsm.State().ClusterID }
@@ -19,7 +23,7 @@ func (n *Node) configuration() raft.Configuration {
 
 // member is a member as the configuration file lists it, or as it told of itself.
 func (n *Node) member(id raft.ServerID) Member {
-	node := nodeID(string(id))
+	node := datadir.NodeID(string(id))
 	m, ok := n.cfg.member(node)
 	if !ok {
 		m.ID = node
@@ -47,7 +51,7 @@ func (n *Node) known(raftID string) (ok bool, conflict string) {
 		if string(s.ID) == raftID {
 			return true, ""
 		}
-		if nodeID(string(s.ID)) == nodeID(raftID) {
+		if datadir.NodeID(string(s.ID)) == datadir.NodeID(raftID) {
 			conflict = string(s.ID)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/internal/osutil"
 	"limitd/snapshot"
@@ -16,12 +17,6 @@ import (
 
 // backupsDir is where saved snapshots are, in the data directory.
 const backupsDir = "backups"
-
-// untrusted is why this node must not go on with its data directory: it may have
-// forgotten what others count on. What mends it is said once, by mend.
-type untrusted struct{ error }
-
-func (u untrusted) Unwrap() error { return u.error }
 
 // damagedLog is the refusal to go on with a log or a stable store that cannot be
 // trusted.
@@ -37,12 +32,12 @@ func damagedLog(path string, err error) error {
 	if !errors.Is(err, snapshot.ErrDamaged) { // else it says so, and names the file
 		err = fmt.Errorf("%s is damaged: %w", path, err)
 	}
-	return untrusted{fmt.Errorf("raft log %w; this node may have forgotten entries and votes that others count on", err)}
+	return datadir.Untrustedf("raft log %w; this node may have forgotten entries and votes that others count on", err)
 }
 
 // staleLog is the same for one that is whole and older than what the node had.
 func staleLog(path, how string) error {
-	return untrusted{fmt.Errorf("raft log %s is an old copy: %s; this node would have forgotten entries and votes that others count on: put the newest copy back, if there is one", path, how)}
+	return datadir.Untrustedf("raft log %s is an old copy: %s; this node would have forgotten entries and votes that others count on: put the newest copy back, if there is one", path, how)
 }
 
 // lostBetween is the refusal of a log that begins after entry from, and a snapshot
@@ -52,24 +47,24 @@ func lostBetween(log, snapshot string, from, index uint64) error {
 	if index == 0 {
 		what = "missing, or empty"
 	}
-	return untrusted{fmt.Errorf("snapshot file %s is %s, and the raft log %s goes on from entry %d: what is between is lost; put the newest copy back, if there is one", snapshot, what, log, from)}
+	return datadir.Untrustedf("snapshot file %s is %s, and the raft log %s goes on from entry %d: what is between is lost; put the newest copy back, if there is one", snapshot, what, log, from)
 }
 
 // otherNode is the refusal of a file that another node, or the node that was here
 // before this one joined, has written.
 func otherNode(path, of, self string) error {
-	return untrusted{fmt.Errorf("%s is of raft id %s, and the file %s beside it says %s: one of the two is an old copy or of another node: put the right one back, if there is one", path, of, identityFile, self)}
+	return datadir.Untrustedf("%s is of raft id %s, and the file %s beside it says %s: one of the two is an old copy or of another node: put the right one back, if there is one", path, of, datadir.IdentityFile, self)
 }
 
 // mend adds to an error that is for ever how the node comes back. All others it
 // returns as they are.
 func (n *Node) mend(err error) error {
-	var u untrusted
+	var u datadir.UntrustedError
 	var m mended
 	switch {
 	case err == nil, errors.As(err, &m), errors.Is(err, ErrVersion):
 		return err
-	case errors.As(err, &u), errors.Is(err, snapshot.ErrDamaged), errors.Is(err, fsm.ErrUntrusted), errors.Is(err, errIdentity):
+	case errors.As(err, &u), errors.Is(err, snapshot.ErrDamaged), errors.Is(err, fsm.ErrUntrusted), errors.Is(err, datadir.ErrIdentity):
 		return mended{err, n.cfg.mending()}
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 
 	bolterrors "go.etcd.io/bbolt/errors"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -28,7 +29,7 @@ func TestOnlyWhatIsForEverIsToldHowToReplaceTheNode(t *testing.T) {
 		{"a snapshot that does not reach the log", lostBetween("raft.db", "snapshot.db", 9, 5), true},
 		{"a damaged snapshot file", fmt.Errorf("snapshot.db is %w", snapshot.ErrDamaged), true},
 		{"a state that diverged", fmt.Errorf("entry 5: %w", fsm.ErrUntrusted), true},
-		{"a damaged identity", fmt.Errorf("identity: %w", errIdentity), true},
+		{"a damaged identity", fmt.Errorf("identity: %w", datadir.ErrIdentity), true},
 
 		{"another process", damagedLog("raft.db", bolterrors.ErrTimeout), false},
 		{"a file that may not be read", damagedLog("raft.db", &fs.PathError{Op: "open", Path: "raft.db", Err: fs.ErrPermission}), false},

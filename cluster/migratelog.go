@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/snapshot"
 )
 
@@ -69,7 +70,7 @@ func MigrateLog(dataDir, to string) (Migration, error) {
 // clear removes what is not the log of the store.
 func (m *Migration) clear(dir, store string) error {
 	for _, path := range []string{filepath.Join(dir, migrateDir), logPath(dir, StoreBolt), logPath(dir, StoreWal)} {
-		if path == logPath(dir, store) || !present(path) {
+		if path == logPath(dir, store) || !datadir.Exists(path) {
 			continue
 		}
 		if err := os.RemoveAll(path); err != nil {
@@ -78,7 +79,7 @@ func (m *Migration) clear(dir, store string) error {
 		m.Removed = append(m.Removed, path)
 		snapshot.Failpoint("migrate.removed")
 	}
-	return syncDir(dir)
+	return datadir.SyncDir(dir)
 }
 
 // migrate makes the new log, and makes it the node's.
@@ -87,7 +88,7 @@ func (m *Migration) migrate(dir string) error {
 		return err
 	}
 	if noLog(dir, m.From) {
-		if !absent(filepath.Join(dir, identityFile)) {
+		if !datadir.MissingOrEmpty(filepath.Join(dir, datadir.IdentityFile)) {
 			return damagedLog(logPath(dir, m.From), errors.New("it is missing, though this directory is a node's"))
 		}
 		return writeStore(dir, m.To) // the first start had not come further
@@ -107,7 +108,7 @@ func (m *Migration) migrate(dir string) error {
 	snapshot.Failpoint("migrate.copied")
 	err = os.Rename(logPath(next, m.To), logPath(dir, m.To))
 	if err == nil {
-		err = errors.Join(os.Remove(next), syncDir(dir))
+		err = errors.Join(os.Remove(next), datadir.SyncDir(dir))
 	}
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -277,3 +278,18 @@ func (n *Node) isHalted() bool {
 
 // serverID is this node's raft id as raft wants it.
 func (n *Node) serverID() raft.ServerID { return raft.ServerID(n.raftID) }
+
+// lockDir takes the data directory for a node, unless an offline command on it was
+// interrupted.
+func lockDir(dir string) (*os.File, error) {
+	f, err := datadir.Lock(dir)
+	if err == nil {
+		if err = refuseUnfinished(dir); err != nil {
+			f.Close()
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}

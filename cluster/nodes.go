@@ -4,6 +4,8 @@ import (
 	"sync"
 	"time"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -87,7 +89,7 @@ func (n *Node) askPeer(m NodeInfo) bootAnswer {
 		return a
 	}
 	a.status = &s
-	if nodeID(s.RaftID) != m.ID || m.RaftID != "" && s.RaftID != m.RaftID {
+	if datadir.NodeID(s.RaftID) != m.ID || m.RaftID != "" && s.RaftID != m.RaftID {
 		return a
 	}
 	n.notePolled(s)
@@ -100,8 +102,8 @@ func (n *Node) notePolled(s peerStatus) {
 	if n.polled.peers == nil {
 		n.polled.peers = map[string]polledPeer{}
 	}
-	led := n.polled.peers[nodeID(s.RaftID)].status.Leads
-	n.polled.peers[nodeID(s.RaftID)] = polledPeer{s, n.clock.Boot()}
+	led := n.polled.peers[datadir.NodeID(s.RaftID)].status.Leads
+	n.polled.peers[datadir.NodeID(s.RaftID)] = polledPeer{s, n.clock.Boot()}
 	n.polled.mu.Unlock()
 	if s.Leads && !led {
 		n.leaderNews.announce() // for those that wait on a node which knows it by hearsay
@@ -118,7 +120,7 @@ func (n *Node) polledPeer(id string) (polledPeer, bool) {
 // polledMember is polledPeer, unless the answer came from another data directory
 // with the same node id.
 func (n *Node) polledMember(id raft.ServerID) (polledPeer, bool) {
-	p, ok := n.polledPeer(nodeID(string(id)))
+	p, ok := n.polledPeer(datadir.NodeID(string(id)))
 	return p, ok && p.status.RaftID == string(id)
 }
 
@@ -132,7 +134,7 @@ func (n *Node) roster() []NodeInfo {
 		rows = append(rows, NodeInfo{ID: m.ID, Resp: m.Resp, Peer: m.Peer, Role: "none", ContactMS: -1})
 	}
 	for _, s := range n.configuration().Servers {
-		id := nodeID(string(s.ID))
+		id := datadir.NodeID(string(s.ID))
 		i, ok := at[id]
 		if !ok {
 			i = len(rows)

@@ -5,7 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+
+	"limitd/cluster/internal/datadir"
 )
 
 const (
@@ -15,7 +16,6 @@ const (
 	purposeRPC     = 2 // frames follow
 	handshakeHead  = 12
 	maxHandshake   = 1024 // bytes after the head
-	maxRaftID      = 128
 	maxRefusalText = 600
 	lineageLength  = 16 + 8
 )
@@ -147,8 +147,8 @@ func readAnswer(r io.Reader) (a answer, err error) {
 
 // checkRaftID refuses what cannot be a raft id: it goes into logs and answers.
 func checkRaftID(id string) error {
-	if id == "" || len(id) > maxRaftID || strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return fmt.Errorf("%w: raft id %.40q: 1 to %d printable ASCII characters are allowed", errHandshake, id, maxRaftID)
+	if !datadir.ValidRaftID(id) {
+		return fmt.Errorf("%w: raft id %.40q: 1 to %d printable ASCII characters are allowed", errHandshake, id, datadir.MaxRaftID)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -93,7 +94,7 @@ func (s *peerStatus) lists(raftID string) (ok bool, other string) {
 		if sv.RaftID == raftID {
 			return true, ""
 		}
-		if nodeID(sv.RaftID) == nodeID(raftID) {
+		if datadir.NodeID(sv.RaftID) == datadir.NodeID(raftID) {
 			other = sv.RaftID
 		}
 	}
@@ -136,7 +137,7 @@ func parseStatus(b []byte) (s peerStatus, err error) {
 		ids = append(ids, sv.RaftID)
 	}
 	for _, id := range ids {
-		if nodeID(id) == "" || checkRaftID(id) != nil {
+		if datadir.NodeID(id) == "" || checkRaftID(id) != nil {
 			return peerStatus{}, fmt.Errorf("status of a peer: %.40q is no raft id", id)
 		}
 	}

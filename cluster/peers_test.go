@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -17,7 +18,7 @@ func startPeers(t testing.TB, raftID string, change ...func(*peersConfig)) *peer
 	t.Helper()
 	cfg := peersConfig{
 		Listen:  "127.0.0.1:0",
-		Self:    Member{ID: nodeID(raftID), Peer: "127.0.0.1:0"},
+		Self:    Member{ID: datadir.NodeID(raftID), Peer: "127.0.0.1:0"},
 		RaftID:  raftID,
 		Lineage: func() lineage { return lineage{} },
 		Lookup:  func(string) string { return "" },

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"limitd/cluster/internal/datadir"
 )
 
 // A cluster that lost its majority for good decides nothing any more. An offline
@@ -124,7 +126,7 @@ func prepareRecovery(dataDir string, self Member) (*replacement, error) {
 		return nil, err
 	}
 	rep := &replacement{By: byRecover, Peer: self.Peer, Recovery: Recovery{
-		Survey: s.Survey, NewRaftID: newRaftID(s.ID), Generation: s.Survey.Generation + 1, Backup: backup,
+		Survey: s.Survey, NewRaftID: datadir.NewRaftID(s.ID), Generation: s.Survey.Generation + 1, Backup: backup,
 	}}
 	if err := s.succeed(rep); err != nil {
 		os.RemoveAll(filepath.Join(dataDir, nextDir))
@@ -150,7 +152,7 @@ func NodeOf(dataDir string) (id string, err error) {
 		return "", err
 	}
 	raftID, err := readIdentity(dataDir)
-	return nodeID(raftID), err
+	return datadir.NodeID(raftID), err
 }
 
 // lockStopped takes the data directory of a node that does not run.
@@ -158,7 +160,7 @@ func lockStopped(dataDir string) (*os.File, error) {
 	if err := checkNodeDir(dataDir); err != nil {
 		return nil, err
 	}
-	return lockAnyDir(dataDir)
+	return datadir.Lock(dataDir)
 }
 
 // checkNodeDir refuses a directory that is no node's.
@@ -166,10 +168,10 @@ func checkNodeDir(dataDir string) error {
 	if _, err := os.Stat(dataDir); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	for _, name := range []string{identityFile, logName, walName, snapshotName, replacementFile} {
+	for _, name := range []string{datadir.IdentityFile, logName, walName, snapshotName, replacementFile} {
 		if _, err := os.Lstat(filepath.Join(dataDir, name)); err == nil {
 			return nil
 		}
 	}
-	return fmt.Errorf("data directory %s %w: name the directory in which %s, %s (or %s) and %s of a surviving node are", dataDir, ErrNoNode, identityFile, logName, walName, snapshotName)
+	return fmt.Errorf("data directory %s %w: name the directory in which %s, %s (or %s) and %s of a surviving node are", dataDir, ErrNoNode, datadir.IdentityFile, logName, walName, snapshotName)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -23,7 +24,7 @@ func dirContents(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
-		if err != nil || d.IsDir() || d.Name() == lockName || d.Name() == "snapshot.lock" {
+		if err != nil || d.IsDir() || d.Name() == datadir.LockFile || d.Name() == "snapshot.lock" {
 			return err
 		}
 		b, err := os.ReadFile(path)
@@ -74,7 +75,7 @@ func TestRecoveredNodeGoesOnAloneWithAllThatItHad(t *testing.T) {
 	want := n3.FSM().State()
 	old := dirContents(t, n3.cfg.DataDir)
 	r := recovered(t, n3)
-	if r.ID != "n3" || r.RaftID != n3.raftID || r.NewRaftID == r.RaftID || nodeID(r.NewRaftID) != "n3" ||
+	if r.ID != "n3" || r.RaftID != n3.raftID || r.NewRaftID == r.RaftID || datadir.NodeID(r.NewRaftID) != "n3" ||
 		r.Survey.Generation != 1 || r.Generation != 2 || r.Last < want.Last || r.Time < want.T || r.Records != 21 || len(r.Voters) != 3 {
 		t.Errorf("it says %+v of a node with %+v", r, want)
 	}
@@ -185,8 +186,8 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 		{"a log that was cut off", map[string]string{logName: file(logName)[:9000]}, []string{logName, "cut off"}},
 		{"a damaged entry", map[string]string{logName: flip(file(logName), logged)}, []string{logName, "entry", "checksum"}},
 		{"a damaged record", map[string]string{snapshotName: flip(file(snapshotName), inside)}, []string{snapshotName, "key7", "move it away"}},
-		{"no identity", map[string]string{identityFile: ""}, []string{identityFile, "which node"}},
-		{"a damaged identity", map[string]string{identityFile: flip(file(identityFile), 20)}, []string{identityFile}},
+		{"no identity", map[string]string{datadir.IdentityFile: ""}, []string{datadir.IdentityFile, "which node"}},
+		{"a damaged identity", map[string]string{datadir.IdentityFile: flip(file(datadir.IdentityFile), 20)}, []string{datadir.IdentityFile}},
 		{"nothing but an identity", map[string]string{logName: "", snapshotName: ""}, []string{logName}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -221,7 +222,7 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 	}
 	t.Run("the snapshot can be done without", func(t *testing.T) {
 		dir := t.TempDir()
-		for _, name := range []string{identityFile, logName} {
+		for _, name := range []string{datadir.IdentityFile, logName} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(sound[name]), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -199,7 +201,7 @@ func (e *removedError) Is(t error) bool { return t == ErrRemoved }
 
 // findOther is the member with the node id of raftID under another raft id.
 func findOther(servers []raft.Server, raftID string) string {
-	if s, ok := findServer(servers, nodeID(raftID)); ok && string(s.ID) != raftID {
+	if s, ok := findServer(servers, datadir.NodeID(raftID)); ok && string(s.ID) != raftID {
 		return string(s.ID)
 	}
 	return ""

@@ -4,13 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/snapshot"
 )
 
@@ -27,11 +26,11 @@ const (
 
 // replaced are the files of a node that an offline command makes anew, in the order in
 // which they are put in place: without a log the node does not start. It has one log.
-var replaced = []string{identityFile, snapshotName, storeFile, walName, logName}
+var replaced = []string{datadir.IdentityFile, snapshotName, storeFile, walName, logName}
 
 // outdated are files that the new node does not need: how the old one came into its
 // cluster.
-var outdated = []string{joiningFile}
+var outdated = []string{datadir.JoiningFile}
 
 // The commands that replace files.
 const (
@@ -84,15 +83,11 @@ func readReplacement(dir string) (*replacement, error) {
 }
 
 func parseReplacement(b []byte) (*replacement, error) {
-	if err := newerText(b, replacementHeader); err != nil {
+	body, err := datadir.ParseText(b, replacementHeader, errors.New("corrupt file"))
+	if err != nil {
 		return nil, err
 	}
-	header, rest, _ := strings.Cut(string(b), "\n")
-	body, sum, _ := strings.Cut(rest, "\n")
 	rep := &replacement{}
-	if header != replacementHeader || sum != fmt.Sprintf("%08x\n", crc32.Checksum([]byte(header+"\n"+body+"\n"), castagnoli)) {
-		return nil, errors.New("header or checksum is wrong")
-	}
 	if err := json.Unmarshal([]byte(body), rep); err != nil {
 		return nil, err
 	}
@@ -104,15 +99,14 @@ func (rep *replacement) format() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := replacementHeader + "\n" + string(body) + "\n"
-	return fmt.Appendf(nil, "%s%08x\n", s, crc32.Checksum([]byte(s), castagnoli)), nil
+	return datadir.FormatText(replacementHeader, string(body)), nil
 }
 
 // write puts the file in place.
 func (rep *replacement) write(dir string) error {
 	b, err := rep.format()
 	if err == nil {
-		err = writeWhole(filepath.Join(dir, replacementFile), b)
+		err = datadir.WriteFile(filepath.Join(dir, replacementFile), b)
 	}
 	if err != nil {
 		return fmt.Errorf("note what is under way: %w", err)
@@ -153,7 +147,7 @@ func (rep *replacement) finish(dir string) error {
 	}
 	for _, name := range replaced {
 		from, to := filepath.Join(next, name), filepath.Join(dir, name)
-		if absent(from) {
+		if datadir.MissingOrEmpty(from) {
 			continue
 		}
 		if err := rename(from, to); err != nil {
@@ -161,14 +155,14 @@ func (rep *replacement) finish(dir string) error {
 		}
 		snapshot.Failpoint("replace.in")
 	}
-	if err := errors.Join(syncDir(dir), os.RemoveAll(next)); err != nil {
+	if err := errors.Join(datadir.SyncDir(dir), os.RemoveAll(next)); err != nil {
 		return err
 	}
 	snapshot.Failpoint("replace.done")
 	if err := os.Remove(filepath.Join(dir, replacementFile)); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return datadir.SyncDir(dir)
 }
 
 // moveOut moves the files that next replaces, and what belongs to them, to backup.
@@ -177,7 +171,7 @@ func moveOut(dir, next, backup string) error {
 		return err
 	}
 	for _, name := range slices.Concat(replaced, outdated) {
-		if slices.Contains(replaced, name) && absent(filepath.Join(next, name)) {
+		if slices.Contains(replaced, name) && datadir.MissingOrEmpty(filepath.Join(next, name)) {
 			continue // it is the new one that is in place
 		}
 		from := filepath.Join(dir, name)
@@ -189,7 +183,7 @@ func moveOut(dir, next, backup string) error {
 		}
 		snapshot.Failpoint("replace.out")
 	}
-	return errors.Join(syncDir(backup), syncDir(dir))
+	return errors.Join(datadir.SyncDir(backup), datadir.SyncDir(dir))
 }
 
 // rename moves a file and never over another one.

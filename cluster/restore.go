@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/snapshot"
 )
 
@@ -32,7 +33,7 @@ func RestoreDir(file, dataDir string, self Member, store string) (Survey, error)
 	if err := os.MkdirAll(dataDir, 0o700); err != nil {
 		return Survey{}, fmt.Errorf("make data directory: %w", err)
 	}
-	lock, err := lockAnyDir(dataDir)
+	lock, err := datadir.Lock(dataDir)
 	if err != nil {
 		return Survey{}, err
 	}
@@ -41,7 +42,7 @@ func RestoreDir(file, dataDir string, self Member, store string) (Survey, error)
 		return Survey{}, err
 	}
 	rep := &replacement{By: byRestore, Peer: self.Peer, Recovery: Recovery{
-		Survey: Survey{ID: self.ID}, NewRaftID: newRaftID(self.ID), Generation: 1,
+		Survey: Survey{ID: self.ID}, NewRaftID: datadir.NewRaftID(self.ID), Generation: 1,
 	}}
 	if err := rep.write(dataDir); err != nil {
 		return Survey{}, err
@@ -68,7 +69,7 @@ func checkEmpty(dir string) error {
 	}
 	for _, f := range files {
 		switch f.Name() {
-		case lockName, "lost+found":
+		case datadir.LockFile, "lost+found":
 		default:
 			return fmt.Errorf("data directory %s is not empty (%s): restore makes a new node, so give it a new directory", dir, f.Name())
 		}

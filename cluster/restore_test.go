@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/datadir"
 )
 
 // savedState is a running cluster of one, and a file with its state.
@@ -55,7 +57,7 @@ func TestRestoredNodeIsANewClusterWithTheSavedState(t *testing.T) {
 		t.Error("it does not hold what was saved")
 	}
 	st := n.FSM().State()
-	if st.ClusterID == was.ClusterID || st.Generation != 1 || n.raftID != s.RaftID || nodeID(n.raftID) != "x1" || s.Records != 2 {
+	if st.ClusterID == was.ClusterID || st.Generation != 1 || n.raftID != s.RaftID || datadir.NodeID(n.raftID) != "x1" || s.Records != 2 {
 		t.Errorf("it goes on as %s with %+v and told %+v", n.raftID, st, s)
 	}
 	if gone := time.Duration(st.T - s.Time); gone < 59*time.Minute || gone > 61*time.Minute {

@@ -3,13 +3,12 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/internal/osutil"
 )
 
@@ -39,13 +38,10 @@ var logNames = map[string]string{StoreBolt: logName, StoreWal: walName}
 // logPath is where a store keeps the log of the directory.
 func logPath(dir, store string) string { return filepath.Join(dir, logNames[store]) }
 
-func formatStore(store string) []byte {
-	s := storeHeader + "\n" + store + "\n"
-	return fmt.Appendf(nil, "%s%08x\n", s, crc32.Checksum([]byte(s), castagnoli))
-}
+func formatStore(store string) []byte { return datadir.FormatText(storeHeader, store) }
 
 func writeStore(dir, store string) error {
-	if err := writeWhole(filepath.Join(dir, storeFile), formatStore(store)); err != nil {
+	if err := datadir.WriteFile(filepath.Join(dir, storeFile), formatStore(store)); err != nil {
 		return fmt.Errorf("write the name of the log store: %w", err)
 	}
 	return nil
@@ -58,13 +54,12 @@ func readStore(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := newerText(b, storeHeader); err != nil {
-		return "", fmt.Errorf("%s: %w", path, err)
+	store, err := datadir.ParseText(b, storeHeader, errStore)
+	if err == nil && !slices.Contains(LogStores, store) {
+		err = fmt.Errorf("%w: unknown store %.40q", errStore, store)
 	}
-	_, store, _ := strings.Cut(string(b), "\n")
-	store, _, _ = strings.Cut(store, "\n")
-	if string(b) != string(formatStore(store)) || !slices.Contains(LogStores, store) {
-		return "", fmt.Errorf("%s: %w: header, lines or checksum are wrong", path, errStore)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	return store, nil
 }
@@ -81,22 +76,16 @@ func madeWith(dir string) (store string, named bool, err error) {
 	if !missing && !errors.Is(err, errStore) {
 		return "", false, err
 	}
-	bolt, wal := present(logPath(dir, StoreBolt)), present(logPath(dir, StoreWal))
+	bolt, wal := datadir.Exists(logPath(dir, StoreBolt)), datadir.Exists(logPath(dir, StoreWal))
 	switch {
 	case bolt && wal && !missing:
-		return "", false, untrusted{fmt.Errorf("%w; %s and %s are both there, and it would say which of them is the log: put the file back, if there is a copy", err, logName, walName)}
+		return "", false, datadir.Untrustedf("%w; %s and %s are both there, and it would say which of them is the log: put the file back, if there is a copy", err, logName, walName)
 	case bolt:
 		return StoreBolt, false, nil
 	case wal:
 		return StoreWal, false, nil
 	}
 	return "", false, nil
-}
-
-// present says that there is something under a name.
-func present(path string) bool {
-	_, err := os.Lstat(path)
-	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // checkStore refuses a directory that was made with another store than the node shall
@@ -138,9 +127,9 @@ func openLogOf(dir, store string, readOnly bool) (logFile, error) {
 // noLog says that the log of a store is not there or holds nothing.
 func noLog(dir, store string) bool {
 	if store == StoreWal {
-		return !present(logPath(dir, store))
+		return !datadir.Exists(logPath(dir, store))
 	}
-	return absent(logPath(dir, store))
+	return datadir.MissingOrEmpty(logPath(dir, store))
 }
 
 // deleteStep is how many entries a store deletes at a time.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/snapshot"
 )
 
@@ -113,5 +114,5 @@ func makeLog(next string, m mark, store string) error {
 	if err = errors.Join(err, file.Close()); err != nil {
 		return err
 	}
-	return writeIdentity(filepath.Join(next, identityFile), m.raftID)
+	return datadir.WriteIdentity(filepath.Join(next, datadir.IdentityFile), m.raftID)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/internal/osutil"
 	"limitd/snapshot"
@@ -43,7 +44,7 @@ func readSurvivor(dir string) (*survivor, error) {
 	if s.RaftID, err = readIdentity(dir); err != nil {
 		return nil, err
 	}
-	s.ID = nodeID(s.RaftID)
+	s.ID = datadir.NodeID(s.RaftID)
 	snap, err := s.readSnapshot()
 	if err != nil {
 		return nil, err
@@ -66,7 +67,7 @@ func readSurvivor(dir string) (*survivor, error) {
 
 // readIdentity is the raft id of the node whose directory it is.
 func readIdentity(dir string) (string, error) {
-	path := filepath.Join(dir, identityFile)
+	path := filepath.Join(dir, datadir.IdentityFile)
 	b, err := os.ReadFile(path)
 	if osutil.IsResourceError(err) {
 		return "", err
@@ -74,7 +75,7 @@ func readIdentity(dir string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: it says which node this is; restore it, or %s", err, otherSource)
 	}
-	raftID, err := parseIdentity(b)
+	raftID, err := datadir.ParseIdentity(b)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w: restore it, or %s", path, err, otherSource)
 	}
@@ -155,7 +156,7 @@ func (s *survivor) readLog(snap snapshot.Meta) error {
 		return nil
 	})
 	if err != nil && !osutil.IsResourceError(err) {
-		if !errors.As(err, &untrusted{}) { // else it names the file
+		if !errors.As(err, &datadir.UntrustedError{}) { // else it names the file
 			err = fmt.Errorf("raft log %s cannot be used: %w", path, err)
 		}
 		return fmt.Errorf("%w; %s", err, otherSource)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/mutant"
 )
 
@@ -56,7 +57,7 @@ func (n *Node) handOver(id string) error {
 		return err
 	}
 	if err != nil {
-		err = passing(fmt.Sprintf("the leadership did not go to %s: %v", nodeID(string(to.ID)), err))
+		err = passing(fmt.Sprintf("the leadership did not go to %s: %v", datadir.NodeID(string(to.ID)), err))
 	}
 	return err
 }
@@ -78,7 +79,7 @@ func (n *Node) successor(id string) (raft.Server, error) {
 	var best raft.Server
 	var bestMatch uint64
 	for _, s := range n.configuration().Servers {
-		name := nodeID(string(s.ID))
+		name := datadir.NodeID(string(s.ID))
 		if id != "" && name != id && string(s.ID) != id {
 			continue
 		}

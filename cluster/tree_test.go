@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/cluster/internal/datadir"
 )
 
 // treeOf is a file, or all files of a directory, by their paths in it.
@@ -55,7 +57,7 @@ func topNames(t testing.TB, dir string) (names []string) {
 
 // replacedOf are the files of a node that an offline command makes anew.
 func replacedOf(store string) []string {
-	names := []string{identityFile, storeFile, logNames[store], snapshotName}
+	names := []string{datadir.IdentityFile, storeFile, logNames[store], snapshotName}
 	slices.Sort(names)
 	return names
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -22,7 +23,7 @@ import (
 
 // ErrVersion is why a node stops, or does not start, that holds or was sent what a
 // newer limitd wrote. Nothing is damaged.
-var ErrVersion = errors.New("a newer limitd is needed")
+var ErrVersion = datadir.ErrVersion
 
 // newer wraps an error about a version that this limitd does not read into
 // [ErrVersion], and leaves others as they are, and one that it has wrapped before.

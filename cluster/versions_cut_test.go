@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
@@ -18,7 +19,7 @@ func TestTurnAllowsACutOnceAllMembersReadIt(t *testing.T) {
 	c.start(old, reading(firstVersions))
 	heardAll := func(n *testNode) bool {
 		for _, s := range n.configuration().Servers {
-			if p, ok := n.polledPeer(nodeID(string(s.ID))); s.ID != n.serverID() && (!ok || p.status.RaftID != string(s.ID)) {
+			if p, ok := n.polledPeer(datadir.NodeID(string(s.ID))); s.ID != n.serverID() && (!ok || p.status.RaftID != string(s.ID)) {
 				return false
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -52,7 +53,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	}
 	allHeard := func() bool {
 		for _, s := range leader.configuration().Servers {
-			if _, ok := leader.polledPeer(nodeID(string(s.ID))); !ok && s.ID != leader.serverID() {
+			if _, ok := leader.polledPeer(datadir.NodeID(string(s.ID))); !ok && s.ID != leader.serverID() {
 				return false
 			}
 		}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/segment"
@@ -59,7 +61,7 @@ func createWal(dir string) error {
 		err = os.Rename(next, path)
 	}
 	if err == nil {
-		err = syncDir(dir)
+		err = datadir.SyncDir(dir)
 	}
 	if err != nil {
 		return fmt.Errorf("create raft log %s: %w", path, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/types"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/internal/osutil"
 )
 
@@ -277,7 +278,7 @@ func TestDamagedWalIsNamedOrHarmless(t *testing.T) {
 				return
 			}
 			named++
-			if strings.Contains(err.Error(), "TAKEN") || !errors.As(err, &untrusted{}) || !strings.Contains(err.Error(), walName) {
+			if strings.Contains(err.Error(), "TAKEN") || !errors.As(err, &datadir.UntrustedError{}) || !strings.Contains(err.Error(), walName) {
 				t.Errorf("%s, %s: %v", filepath.Base(path), what, err)
 			}
 		}
@@ -301,7 +302,7 @@ func TestDamagedWalIsNamedOrHarmless(t *testing.T) {
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
-		if err := readWal(dir, last); !errors.As(err, &untrusted{}) || !strings.Contains(err.Error(), filepath.Base(path)) {
+		if err := readWal(dir, last); !errors.As(err, &datadir.UntrustedError{}) || !strings.Contains(err.Error(), filepath.Base(path)) {
 			t.Errorf("without %s: %v", path, err)
 		}
 		if err := os.WriteFile(path, whole, 0o600); err != nil {
@@ -400,7 +401,7 @@ func TestLostPageIsNotAnInterruptedWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		batches := (end - left - lost) / 40
-		if err := readWal(dir, 40); err == nil || batches > maxStored && !errors.As(err, &untrusted{}) {
+		if err := readWal(dir, 40); err == nil || batches > maxStored && !errors.As(err, &datadir.UntrustedError{}) {
 			t.Errorf("without the bytes %d to %d of %d: %v", lost, end-left, end, err)
 		}
 	}

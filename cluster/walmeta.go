@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
 
+	"limitd/cluster/internal/datadir"
 	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
@@ -91,7 +92,7 @@ func (m *walMeta) commit(st types.PersistentState) error {
 // how long that is: size, or less while no spare file is ready.
 func (m *walMeta) makeSegment(path string, size uint32) (uint32, error) {
 	if m.spare.take(path) {
-		return size, syncDir(m.dir)
+		return size, datadir.SyncDir(m.dir)
 	}
 	small := min(size, firstSegment)
 	err := zeroSegment(path, int64(small))
@@ -99,7 +100,7 @@ func (m *walMeta) makeSegment(path string, size uint32) (uint32, error) {
 		m.deletes.all.Wait()
 		m.spare.all.Wait()
 		if m.spare.take(path) {
-			return size, syncDir(m.dir)
+			return size, datadir.SyncDir(m.dir)
 		}
 		m.spare.discard()
 		err = zeroSegment(path, int64(small))
@@ -107,7 +108,7 @@ func (m *walMeta) makeSegment(path string, size uint32) (uint32, error) {
 	if err != nil {
 		return 0, err
 	}
-	return small, syncDir(m.dir)
+	return small, datadir.SyncDir(m.dir)
 }
 
 // asMade is a segment as its file was made.

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"limitd/cluster/internal/datadir"
+
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
@@ -42,7 +44,7 @@ func TestASegmentIsMadeOfZerosThatWereWritten(t *testing.T) {
 			t.Errorf("segment %d has a hole at %d of %d (%v)", n, hole, 1<<20, err)
 		}
 		w.spare.all.Wait()
-		if present(filepath.Join(dir, walName, walSpareName)) {
+		if datadir.Exists(filepath.Join(dir, walName, walSpareName)) {
 			t.Fatalf("there is a spare file when segment %d was just begun", n)
 		}
 		end := next + 600
@@ -67,7 +69,7 @@ func TestASegmentIsMadeOfZerosThatWereWritten(t *testing.T) {
 			t.Errorf("%s has not the length that it was made with: %d (%v)", path, st.Size(), err)
 		}
 	}
-	if present(filepath.Join(dir, walName, walSpareName)) {
+	if datadir.Exists(filepath.Join(dir, walName, walSpareName)) {
 		t.Error("the spare file is there after a clean stop")
 	}
 	s, w = smallWal(t, dir)
@@ -197,7 +199,7 @@ func TestHalfASpareIsGivenUpForASegment(t *testing.T) {
 	if err := w.failure(); err != nil {
 		t.Error(err)
 	}
-	if present(filepath.Join(dir, walName, walSpareName)) {
+	if datadir.Exists(filepath.Join(dir, walName, walSpareName)) {
 		t.Error("half a spare file is there")
 	}
 	if got := bounds(t, s); got != [2]uint64{1, next - 1} {
@@ -225,7 +227,7 @@ func TestASegmentOfACrashedStartDoesNotTakeTheNextOneAlong(t *testing.T) {
 		s, w = smallWal(t, dir)
 		mustStore(t, s, entries(next, next))
 		w.Close() // and what is removed is gone
-		if !present(path) {
+		if !datadir.Exists(path) {
 			t.Errorf("after %d entries: %s was made and is gone", entriesBefore, path)
 		}
 		s, w = smallWal(t, dir)

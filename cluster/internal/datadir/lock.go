@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"errors"
@@ -11,28 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// lockName is the file whose lock says that a process uses the data directory.
-const lockName = "LOCK"
+// LockFile is the file whose lock says that a process uses the data directory.
+const LockFile = "LOCK"
 
-// lockDir takes the data directory for a node, unless an offline command on it was
-// interrupted.
-func lockDir(dir string) (*os.File, error) {
-	f, err := lockAnyDir(dir)
-	if err == nil {
-		if err = refuseUnfinished(dir); err != nil {
-			f.Close()
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return f, nil
-}
-
-// lockAnyDir takes the data directory for this process, or says who has it. The
+// Lock takes the data directory for this process, or says who has it. The
 // lock ends with the file or the process.
-func lockAnyDir(dir string) (*os.File, error) {
-	path := filepath.Join(dir, lockName)
+func Lock(dir string) (*os.File, error) {
+	path := filepath.Join(dir, LockFile)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("lock data directory %s: %w", dir, err)

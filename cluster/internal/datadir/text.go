@@ -1,6 +1,7 @@
-package cluster
+package datadir
 
 import (
+	"bytes"
 	"fmt"
 	"hash/crc32"
 	"strconv"
@@ -29,13 +30,25 @@ func newerText(b []byte, header string) error {
 	return fmt.Errorf("%w: it begins with %.40q, this limitd reads %q", ErrVersion, first, header)
 }
 
-// newerRow says that a row or value of the raft log, whose first byte is its version,
-// has another one than ours. valid says that all the rest is as in our version: then
-// that byte is damaged.
-func newerRow(row []byte, valid bool) bool {
-	return len(row) > 0 && row[0] != rowVersion && row[0] != 0 && !valid
+// castagnoli is the CRC32C polynomial.
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// FormatText returns a text file with the given header and one line of content.
+func FormatText(header, line string) []byte {
+	s := header + "\n" + line + "\n"
+	return fmt.Appendf(nil, "%s%08x\n", s, crc32.Checksum([]byte(s), castagnoli))
 }
 
-func unknownRow(what string, version byte) error {
-	return fmt.Errorf("%w: %s has the format %d, this limitd reads %d", ErrVersion, what, version, rowVersion)
+// ParseText returns the content of a text file. The error wraps [ErrVersion] if the
+// file has another version, and corrupt if it is invalid.
+func ParseText(b []byte, header string, corrupt error) (string, error) {
+	if err := newerText(b, header); err != nil {
+		return "", err
+	}
+	_, rest, _ := strings.Cut(string(b), "\n")
+	line, _, _ := strings.Cut(rest, "\n")
+	if !bytes.Equal(b, FormatText(header, line)) {
+		return "", fmt.Errorf("%w: invalid header or checksum", corrupt)
+	}
+	return line, nil
 }
