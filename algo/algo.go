@@ -40,6 +40,8 @@ const (
 //
 //	Throttle, GCRA, Token, Leaky: Interval >= 1, Burst >= 1, Interval*Burst <= 2^62
 //	Fixed, Sliding, Log:          Burst >= 1; a period, or a calendar
+//
+// except that a zero limit has Burst 0.
 type Limit struct {
 	Algorithm Algorithm
 	Interval  int64 // emission interval T, ns for one unit; 0 for counters

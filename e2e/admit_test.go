@@ -11,17 +11,17 @@ import (
 	"time"
 )
 
-// TestAdmitOfThePageChargesOnce: the function of docs/clients.md that asks again under
+// TestAdmitOfThePageChargesOnce: the function of docs/errors.md that asks again under
 // one ID is answered for each request across a kill of the leader, and what it was
 // allowed is what was charged.
 func TestAdmitOfThePageChargesOnce(t *testing.T) {
 	t.Parallel()
 	python := needPython(t)
 	const before, after = 100, 400
-	blocks := snippets(t, "clients.md")
+	blocks := snippets(t, "errors.md")
 	at := slices.IndexFunc(blocks, func(s snippet) bool { return strings.Contains(s.code, "def admit(") })
 	if at < 0 {
-		t.Fatal("docs/clients.md has no function admit")
+		t.Fatal("docs/errors.md has no function admit")
 	}
 	admit, _, _ := strings.Cut(blocks[at].code, "\nprint(")
 

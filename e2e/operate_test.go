@@ -15,7 +15,7 @@ import (
 	"limitd/internal/testenv"
 )
 
-// TestOperateDocument pastes docs/operate.md into a shell, block by block, with
+// TestOperateDocument pastes the operator's pages into a shell, block by block, with
 // other ports, and watches the count of the one key that the page charges: each
 // step must find exactly what the steps before have left. The last one finds what
 // the backup held.
@@ -24,13 +24,16 @@ func TestOperateDocument(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT TESTED in the short form: it starts 14 nodes, one after the other")
 	}
-	text, err := os.ReadFile("../docs/operate.md")
-	if err != nil {
-		t.Fatal(err)
+	var blocks []string
+	for _, page := range []string{"operate.md", "time.md", "storage.md", "backup.md"} {
+		text, err := os.ReadFile("../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		blocks = append(blocks, shellBlocks(string(text))...)
 	}
-	blocks := shellBlocks(string(text))
 	if len(blocks) < 9 {
-		t.Fatalf("docs/operate.md has %d blocks", len(blocks))
+		t.Fatalf("the pages have %d blocks", len(blocks))
 	}
 	out := paste(t, otherPorts(t, strings.Join(blocks, "\n")))
 

@@ -25,7 +25,7 @@ func TestPagesAskACluster(t *testing.T) {
 	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)
 	}
-	for page, least := range map[string]int{"limits.md": 10, "clients.md": 8, "idempotency.md": 6, "transactions.md": 1, "migrate.md": 10} {
+	for page, least := range map[string]int{"commands.md": 18, "clients.md": 2, "idempotency.md": 6, "transactions.md": 1, "migrate.md": 10} {
 		t.Run(page, func(t *testing.T) {
 			c.flush(c.nodes[0])
 			if asked := c.typePage(t, page, bin); asked < least {
@@ -75,11 +75,11 @@ func (c *cluster) flush(nd *node) {
 	eventually(c.t, 20*time.Second, "FLUSHALL", func() bool { return nd.r.FlushAll(context.Background()).Err() == nil })
 }
 
-// docs/clients.md has each error that says what became of a call, and what the wire
+// docs/errors.md has each error that says what became of a call, and what the wire
 // refuses, word for word.
-func TestClientsPageHasTheErrors(t *testing.T) {
+func TestErrorReferenceIsComplete(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/clients.md")
+	page, err := os.ReadFile("../docs/errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,10 +88,10 @@ func TestClientsPageHasTheErrors(t *testing.T) {
 		if want := words[0]; want == "ERR" {
 			want = strings.Join(words[:3], " ") // ERR and what it is about
 			if !strings.Contains(string(page), "`-"+want) {
-				t.Errorf("docs/clients.md has no `-%s`", want)
+				t.Errorf("docs/errors.md has no `-%s`", want)
 			}
 		} else if !regexp.MustCompile("`-" + want + "[ `]").Match(page) {
-			t.Errorf("docs/clients.md has no `-%s …`", want)
+			t.Errorf("docs/errors.md has no `-%s …`", want)
 		}
 	}
 
@@ -114,7 +114,7 @@ func TestClientsPageHasTheErrors(t *testing.T) {
 		answer, _ := bufio.NewReader(conn).ReadString('\n')
 		conn.Close()
 		if answer = strings.TrimSpace(answer); !strings.HasPrefix(answer, "-ERR ") || !strings.Contains(string(page), answer) {
-			t.Errorf("%.40q is answered %q, which docs/clients.md does not have", sent, answer)
+			t.Errorf("%.40q is answered %q, which docs/errors.md does not have", sent, answer)
 		}
 	}
 }

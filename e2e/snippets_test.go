@@ -77,7 +77,10 @@ func TestPagesRun(t *testing.T) {
 	startSingle(t, t.TempDir(), ports) // where the pages have a Redis with redis-cell
 	awaitAnswer(t, addr(ports[0]))
 
-	all := append(snippets(t, "clients.md"), snippets(t, "migrate.md")...)
+	var all []snippet
+	for _, page := range []string{"clients.md", "errors.md", "failover.md", "authentication.md", "migrate.md"} {
+		all = append(all, snippets(t, page)...)
+	}
 	slices.SortStableFunc(all, func(a, b snippet) int { return oneIf(a.firstIsDown) - oneIf(b.firstIsDown) })
 	proxy := newLossy(t, c.nodes[0].resp, "user:42")
 	for i := range all {

@@ -6,13 +6,16 @@ import (
 	"testing"
 )
 
-const limitsPage = "../../docs/limits.md"
-
 // TestLimitsDocument types the commands of docs/limits.md, one block after the other
 // in the same place, and looks that they print what the page shows.
 func TestLimitsDocument(t *testing.T) {
 	t.Parallel()
-	text := readFile(t, limitsPage)
+	typeDocument(t, "../../docs/limits.md", 10)
+	typeDocument(t, "../../docs/simulate.md", 3)
+}
+
+func typeDocument(t *testing.T, page string, least int) {
+	text := readFile(t, page)
 	const begin, end = "```console\n", "```\n"
 	c := newConsole(t)
 	var now strings.Builder
@@ -29,30 +32,30 @@ func TestLimitsDocument(t *testing.T) {
 		}
 		now.WriteString(begin + c.retype(block) + end)
 	}
-	if blocks < 10 {
+	if blocks < least {
 		t.Errorf("%d blocks", blocks)
 	}
-	compare(t, limitsPage, text, now.String())
+	compare(t, page, text, now.String())
 }
 
-// Each verb is in the table of docs/operate.md, and no other.
+// Each verb is in the table of docs/cli.md, and no other.
 func TestOperatorsPageHasEachVerb(t *testing.T) {
-	_, table, _ := strings.Cut(readFile(t, "../../docs/operate.md"), "\n## Verbs\n")
-	table, _, _ = strings.Cut(table, "\nThe verbs")
+	_, table, _ := strings.Cut(readFile(t, "../../docs/cli.md"), "\n## Subcommands\n")
+	table, _, _ = strings.Cut(table, "\n## ")
 	verbs := map[string]bool{}
 	for _, c := range newRoot().Commands() {
 		verbs[c.Name()] = true
 	}
-	shown := map[string]bool{"serve": true, "local": true, "config": true, "version": true} // elsewhere in it
+	shown := map[string]bool{}
 	for _, m := range regexp.MustCompile("`limitd ([a-z-]+)").FindAllStringSubmatch(table, -1) {
 		if !verbs[m[1]] && m[1] != "completion" {
-			t.Errorf("docs/operate.md has limitd %s, which does not exist", m[1])
+			t.Errorf("docs/cli.md has limitd %s, which does not exist", m[1])
 		}
 		shown[m[1]] = true
 	}
 	for verb := range verbs {
 		if !shown[verb] {
-			t.Errorf("docs/operate.md does not have limitd %s among its verbs", verb)
+			t.Errorf("docs/cli.md does not have limitd %s among its verbs", verb)
 		}
 	}
 }

@@ -32,7 +32,7 @@ names or chosen with flags. Without a header, a line is time or time,cost.
 
 A time is a number or a date. The cost defaults to 1; 0 is a peek and a negative
 cost is a refund. Each key is limited separately. Assumptions about the file are
-printed to standard error. See docs/limits.md.`,
+printed to standard error. See docs/simulate.md.`,
 		Example: `  limitd simulate 100/1m --trace calls.csv
   limitd simulate 10r/s --trace access.log.gz
   limitd simulate 50000/day --trace usage.jsonl --key-column org --cost-column usage.tokens

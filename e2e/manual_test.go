@@ -1,0 +1,75 @@
+package e2e
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func readText(t *testing.T, path string) string {
+	t.Helper()
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
+}
+
+// projectFiles lists the files with a suffix, without dependencies and fixtures.
+func projectFiles(t *testing.T, suffix string) (paths []string) {
+	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+		case d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || path != ".." && d.Name()[0] == '.'):
+			return fs.SkipDir
+		case strings.HasSuffix(path, suffix):
+			paths = append(paths, path)
+		}
+		return err
+	})
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("no %s files: %v", suffix, err)
+	}
+	return paths
+}
+
+func TestManualLinksResolve(t *testing.T) {
+	link, punctuation := regexp.MustCompile(`\]\(([^):# ]*)(?:#([^)]*))?\)`), regexp.MustCompile(`[^\w -]`)
+	for _, page := range projectFiles(t, ".md") {
+		for _, m := range link.FindAllStringSubmatch(readText(t, page), -1) {
+			target := page
+			if m[1] != "" {
+				target = filepath.Join(filepath.Dir(page), m[1])
+			}
+			isHeading := func(line string) bool {
+				title := strings.ToLower(punctuation.ReplaceAllString(strings.TrimLeft(line, "# "), ""))
+				return strings.HasPrefix(line, "#") && strings.ReplaceAll(title, " ", "-") == m[2]
+			}
+			if _, err := os.Stat(target); err != nil || m[2] != "" && !slices.ContainsFunc(strings.Split(readText(t, target), "\n"), isHeading) {
+				t.Errorf("%s: broken link %s", page, m[0])
+			}
+		}
+	}
+}
+
+// The configuration tests hold the example file to the real keys and defaults.
+func TestManualHasEveryConfigurationKey(t *testing.T) {
+	page, table := readText(t, "../docs/configuration.md"), ""
+	for line := range strings.SplitSeq(readText(t, "../cluster.example.toml"), "\n") {
+		if strings.HasPrefix(line, "[") {
+			table = strings.Trim(line, "[]")
+		} else if key, value, ok := strings.Cut(line, " = "); ok && line[0] != '#' {
+			row := "| `" + table + "." + key + "` |"
+			if table != "node" {
+				row += " `" + value + "` |"
+			}
+			if !strings.Contains(page, row) {
+				t.Errorf("docs/configuration.md has no row %s", row)
+			}
+		}
+	}
+}
