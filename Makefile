@@ -37,7 +37,7 @@ ifeq ($(FULL),1)
 	$(GO) test -race -short -count=1 -timeout 10m -parallel 4 -skip '^TestRelease' ./e2e
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease|$(HEAVY_E2E)' \
-		./e2e ./cluster $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
+		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
 	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
 
@@ -68,12 +68,12 @@ failpoint:
 
 # The tests of a node with the other log store, bolt.
 bolt:
-	LIMITD_TEST_LOG_STORE=bolt $(GO) test -parallel 6 ./cluster
+	LIMITD_TEST_LOG_STORE=bolt $(GO) test -parallel 6 ./cluster/...
 
 # The build whose formats are those that the next release might have.
 nextformat:
 	$(GO) test -tags nextformat ./fsm ./snapshot
-	$(GO) test -tags nextformat -run 'Version|Newer|Read|Upgrade|SavedSnap' ./cluster
+	$(GO) test -tags nextformat -run 'Version|Newer|Read|Upgrade|SavedSnap' ./cluster/...
 
 # Each known defect changes what it should, and the simulation finds those that show there.
 mutants:

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"time"
 
+	"limitd/cluster/internal/logstore"
+
 	"github.com/hashicorp/raft"
 )
 
 const (
 	commitTimeout = 25 * time.Millisecond // how soon an idle follower hears of a commit index
-	maxAppend     = 8                     // entries of one request; they may have 256 KiB each
+	maxAppend     = logstore.MaxAppend    // entries of one request; they may have 256 KiB each
 	cachedEntries = 64
 )
 
@@ -24,7 +26,7 @@ func (n *Node) raftConfig(notify chan<- bool) *raft.Config {
 	c.CommitTimeout = commitTimeout
 	c.MaxAppendEntries = maxAppend
 	c.SnapshotInterval, c.SnapshotThreshold = n.cfg.SnapshotInterval, n.cfg.SnapshotThreshold
-	c.TrailingLogs = maxTrailing
+	c.TrailingLogs = logstore.MaxTrailing
 	c.ShutdownOnRemove = false // a node that is removed stops in order (removed.go)
 	c.NoLegacyTelemetry = true
 	c.NotifyCh = notify
@@ -49,12 +51,12 @@ func (n *Node) startRaft(first *raft.Configuration) error {
 				return err
 			}
 		}
-		r, err = raft.NewRaft(cfg, machine{n.fsm, n}, n.cache, n.stable, n.snapshots(), n.trans)
+		r, err = raft.NewRaft(cfg, machine{n.fsm, n}, n.cache, n.logs, n.snapshots(), n.trans)
 		if err == nil {
 			return nil
 		}
 		if err = n.loadFailed(err); err == nil {
-			r, err = raft.NewRaft(cfg, machine{n.fsm, n}, n.cache, n.stable, n.snapshots(), n.trans)
+			r, err = raft.NewRaft(cfg, machine{n.fsm, n}, n.cache, n.logs, n.snapshots(), n.trans)
 		}
 		return err
 	})
@@ -94,7 +96,7 @@ func (n *Node) guarded(f func() error) error {
 			if p := recover(); p != nil {
 				err = fmt.Errorf("%v", p)
 			}
-			if failed := n.disk.failed(); failed != nil {
+			if failed := n.disk.Failed(); failed != nil {
 				err = failed
 			}
 			result <- err
@@ -107,7 +109,7 @@ func (n *Node) guarded(f func() error) error {
 // bootstrapLog writes the first entry. A node that was stopped in the middle of
 // it has a term and still an empty log.
 func (n *Node) bootstrapLog(cfg *raft.Config, c raft.Configuration) error {
-	err := raft.BootstrapCluster(cfg, n.cache, n.stable, n.snapshots(), n.trans, c)
+	err := raft.BootstrapCluster(cfg, n.cache, n.logs, n.snapshots(), n.trans, c)
 	if errors.Is(err, raft.ErrCantBootstrap) && n.empty() {
 		err = n.cache.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)})
 	}

@@ -1,16 +1,16 @@
 package cluster
 
 import (
-	"errors"
 	"sync"
+
+	"limitd/cluster/internal/logstore"
 
 	"github.com/hashicorp/raft"
 )
 
 // brokenBolt is a bolt file that fails as told.
 type brokenBolt struct {
-	logFile
-	deletes int // how many truncations succeed; 0: all
+	logstore.Backend
 
 	mu   sync.Mutex
 	fail error         // of every write
@@ -57,37 +57,26 @@ func (b *brokenBolt) read() {
 	}
 }
 
-func (b *brokenBolt) FirstIndex() (uint64, error) { b.read(); return b.logFile.FirstIndex() }
-func (b *brokenBolt) LastIndex() (uint64, error)  { b.read(); return b.logFile.LastIndex() }
+func (b *brokenBolt) FirstIndex() (uint64, error) { b.read(); return b.Backend.FirstIndex() }
+func (b *brokenBolt) LastIndex() (uint64, error)  { b.read(); return b.Backend.LastIndex() }
 
 func (b *brokenBolt) GetLog(i uint64, l *raft.Log) error {
 	b.read()
-	return b.logFile.GetLog(i, l)
+	return b.Backend.GetLog(i, l)
 }
 
-func (b *brokenBolt) Get(k []byte) ([]byte, error) { b.read(); return b.logFile.Get(k) }
-
-func (b *brokenBolt) StoreLog(l *raft.Log) error { return b.StoreLogs([]*raft.Log{l}) }
+func (b *brokenBolt) Values() (logstore.Values, error) { b.read(); return b.Backend.Values() }
 
 func (b *brokenBolt) StoreLogs(logs []*raft.Log) error {
 	if err := b.write(); err != nil {
 		return err
 	}
-	return b.logFile.StoreLogs(logs)
+	return b.Backend.StoreLogs(logs)
 }
 
-func (b *brokenBolt) Set(k, v []byte, with ...stableValue) error {
+func (b *brokenBolt) SetValues(v logstore.Values) error {
 	if err := b.write(); err != nil {
 		return err
 	}
-	return b.logFile.Set(k, v, with...)
-}
-
-func (b *brokenBolt) DeleteRange(lo, hi uint64) error {
-	if b.deletes == 1 {
-		b.deletes = -1
-	} else if b.deletes < 0 {
-		return errors.New("interrupted")
-	}
-	return b.logFile.DeleteRange(lo, hi)
+	return b.Backend.SetValues(v)
 }

@@ -12,7 +12,7 @@ import (
 // than a heartbeat timeout. Then it cannot lead, and raft does not notice: its main
 // loop waits for that write while its heartbeats go on. So a stuck leader says
 // nothing to its followers, and hands over.
-func (n *Node) stuck(boot int64) bool { return n.disk.stalled(boot) > n.cfg.Heartbeat }
+func (n *Node) stuck(boot int64) bool { return n.disk.Stalled(boot) > n.cfg.Heartbeat }
 
 // cede hands the leadership of a stuck node to another voter, once for each write
 // that is stuck, and not while the newest hand-over may still be going on: voters on one
@@ -20,7 +20,7 @@ func (n *Node) stuck(boot int64) bool { return n.disk.stalled(boot) > n.cfg.Hear
 // elect, two to four heartbeat timeouts later.
 func (n *Node) cede(ceded *int64) {
 	boot := n.clock.Boot()
-	begun := n.disk.writing.Load()
+	begun := n.disk.Writing.Load()
 	if !n.stuck(boot) || begun == *ceded || n.awake.paused(boot, int64(n.cfg.Heartbeat)) || !n.leads() {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -159,7 +160,7 @@ func TestANodeWhoseDiskHangsCanBeClosed(t *testing.T) {
 	defer release()
 	n.background.Go(func() { disk.write() }) // a chore that writes, too
 	go tryPut(n, "stuck")
-	eventually(t, "a write to be under way", func() bool { return n.disk.writing.Load() != idle })
+	eventually(t, "a write to be under way", func() bool { return n.disk.Writing.Load() != logstore.Idle })
 	begun := time.Now()
 	err := n.Close()
 	if took := time.Since(begun); err == nil || took > 3*shutdownTime {

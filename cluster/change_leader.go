@@ -152,7 +152,7 @@ func (n *Node) submit(ctx context.Context, change func(*raft.Raft) raft.Future) 
 	case outcomeOf(err) == fsm.Refused:
 		return passing("the leader changed meanwhile, or hands over")
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown), errors.Is(err, errClosed),
-		ctx.Err() != nil, n.disk.failed() != nil:
+		ctx.Err() != nil, n.disk.Failed() != nil:
 		return &verdictError{changeInDoubt, fmt.Errorf("the change was not committed in time: %w", err)}
 	}
 	return passing("raft has refused the change: " + err.Error()) // the configuration is another one by now

@@ -8,6 +8,8 @@ import (
 	"net"
 	"slices"
 	"time"
+
+	"limitd/cluster/internal/logstore"
 )
 
 // Member is one node as the configuration lists it: its id, its RESP address
@@ -68,7 +70,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.SnapshotThreshold, 4096)
 	setDefault(&c.SnapshotRecords, snapshotRecords)
 	setDefault(&c.TrailingBytes, 256<<20)
-	setDefault(&c.TrailingFloor, minTrailing)
+	setDefault(&c.TrailingFloor, logstore.MinTrailing)
 	setDefault(&c.MinFreeDisk, 256<<20)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

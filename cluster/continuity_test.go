@@ -14,36 +14,11 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 	"limitd/internal/osutil"
+	"limitd/snapshot"
 )
-
-func TestLogMustContinueTheSnapshot(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		name        string
-		first, last uint64
-		termAt      uint64
-		index, term uint64
-		want        continuity
-	}{
-		{"nothing at all", 0, 0, 0, 0, 0, continues},
-		{"a log from the first entry on", 1, 50, 0, 0, 0, continues},
-		{"no snapshot, and a log that starts later", 7, 50, 0, 0, 0, gap},
-		{"a snapshot and no log", 0, 0, 0, 100, 3, continues},
-		{"the log goes on where the snapshot ends", 101, 150, 0, 100, 3, continues},
-		{"the log holds the snapshot's last entry", 40, 150, 3, 100, 3, continues},
-		{"the log ends with the snapshot's last entry", 40, 100, 3, 100, 3, continues},
-		{"entries between the two are gone", 102, 150, 0, 100, 3, gap},
-		{"the log ends before the snapshot", 40, 99, 0, 100, 3, diverges},
-		{"the log has another entry there", 40, 150, 2, 100, 3, diverges},
-		{"the log starts with another entry there", 100, 150, 2, 100, 3, diverges},
-	} {
-		if got := judgeLog(tc.first, tc.last, tc.termAt, tc.index, tc.term); got != tc.want {
-			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
-		}
-	}
-}
 
 // oneStopped is a cluster of one that took a snapshot, wrote some more, and was
 // stopped. With cut, its log does not reach back to the first entry.
@@ -117,7 +92,7 @@ func TestMissingSnapshotFile(t *testing.T) {
 	}
 	_, n = oneStopped(t, true)
 	remove(t, n.snapshots().Path())
-	refuses(t, n, n.snapshots().Path(), n.logs.path, "is lost", mendsAlone)
+	refuses(t, n, n.snapshots().Path(), n.logs.Path, "is lost", mendsAlone)
 }
 
 func TestDamagedSnapshotFile(t *testing.T) {
@@ -134,7 +109,7 @@ func TestDamagedSnapshotFile(t *testing.T) {
 			if l := c.leader(); !has(l, "key3") || !has(l, "later") {
 				t.Error("the log holds everything, and the state was not rebuilt")
 			}
-			if aside, _ := osutil.Glob(n.cfg.DataDir, snapshotName+".damaged-*"); len(aside) != 1 {
+			if aside, _ := osutil.Glob(n.cfg.DataDir, snapshot.FileName+".damaged-*"); len(aside) != 1 {
 				t.Errorf("the damaged file was not set aside: %v", aside)
 			}
 			_, n = oneStopped(t, true)
@@ -186,14 +161,14 @@ func TestMissingLogIsRefused(t *testing.T) {
 	for name, lose := range map[string]func(path string){
 		"gone": func(path string) { putTree(t, path, nil) },
 		"empty": func(path string) {
-			putTree(t, path, map[string]string{map[bool]string{true: walMetaName}[strings.HasSuffix(path, walName)]: ""})
+			putTree(t, path, map[string]string{map[bool]string{true: "meta.db"}[strings.HasSuffix(path, logstore.WalName)]: ""})
 		},
 	} {
 		_, n := oneStopped(t, false)
-		lose(n.logs.path)
+		lose(n.logs.Path)
 		t.Run(name, func(t *testing.T) {
-			refuses(t, n, n.logs.path, mendsAlone)
-			refuses(t, n, n.logs.path, mendsAlone) // and the refusal leaves nothing that would let it in
+			refuses(t, n, n.logs.Path, mendsAlone)
+			refuses(t, n, n.logs.Path, mendsAlone) // and the refusal leaves nothing that would let it in
 		})
 	}
 }
@@ -303,7 +278,7 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 			last, _ := old.logs.LastIndex()
 			for i := first; i <= last; i++ {
 				var l raft.Log
-				if err := old.logs.read(i, &l); err != nil {
+				if err := old.logs.Read(i, &l); err != nil {
 					t.Fatal(err)
 				}
 				if bytes.Equal(l.Data, stale) {
@@ -372,12 +347,12 @@ func TestLateInstallKeepsAcknowledgedEntries(t *testing.T) {
 func TestFirstStartThatWasKilled(t *testing.T) {
 	t.Parallel()
 	create := func(dir string) error {
-		return errors.Join(writeStore(dir, testStore()), createLog(dir, testStore()))
+		return logstore.Init(dir, testStore())
 	}
 	for name, leave := range map[string]func(dir string){
-		"with an empty log file":                 func(dir string) { write(t, logPath(dir, StoreBolt), "") },
-		"in the middle of the log's first write": func(dir string) { write(t, logPath(dir, testStore())+".new", "half a page") },
-		"before the log":                         func(dir string) { writeStore(dir, testStore()) },
+		"with an empty log file":                 func(dir string) { write(t, logstore.Path(dir, StoreBolt), "") },
+		"in the middle of the log's first write": func(dir string) { write(t, logstore.Path(dir, testStore())+".new", "half a page") },
+		"before the log":                         func(dir string) { create(dir); os.RemoveAll(logstore.Path(dir, testStore())) },
 		"before the identity": func(dir string) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)

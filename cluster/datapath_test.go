@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
 )
 
 func TestDataPathIsNotAPattern(t *testing.T) {
@@ -28,7 +29,7 @@ func TestDataPathIsNotAPattern(t *testing.T) {
 		put(t, tn, "k")
 		tn.Close()
 		const segment = "00000000000000000099-0000000000000063.wal"
-		neighbour, orphan := plant("n1", walName, segment), plant(name, walName, segment)
+		neighbour, orphan := plant("n1", logstore.WalName, segment), plant(name, logstore.WalName, segment)
 		c.start(tn)
 		if !has(c.leader(), "k") || !datadir.Exists(neighbour) || datadir.Exists(orphan) {
 			t.Errorf("%s: has its record: %t, neighbour's segment kept: %t, own orphan kept: %t", name, has(tn, "k"), datadir.Exists(neighbour), datadir.Exists(orphan))

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -29,7 +30,7 @@ func (tn *testNode) held(t *testing.T) held {
 }
 
 func (tn *testNode) logSize(t *testing.T) (size int64) {
-	path := logPath(tn.cfg.DataDir, tn.cfg.LogStore)
+	path := logstore.Path(tn.cfg.DataDir, tn.cfg.LogStore)
 	if tn.cfg.LogStore == StoreBolt {
 		return highWater(t, path)
 	}

@@ -13,14 +13,12 @@ import (
 	"testing"
 
 	"limitd/cluster/internal/datadir"
-
-	"github.com/hashicorp/raft"
 )
 
 // sealedText is a small text file of any content with a right checksum.
 func sealedText(header, content string) []byte {
 	s := header + "\n" + content
-	return fmt.Appendf(nil, "%s%08x\n", s, crc32.Checksum([]byte(s), castagnoli))
+	return fmt.Appendf(nil, "%s%08x\n", s, crc32.Checksum([]byte(s), crc32.MakeTable(crc32.Castagnoli)))
 }
 
 // Whatever a newer limitd puts behind the version of a file, a row or a message, this
@@ -34,7 +32,6 @@ func TestVersionIsLookedAtBeforeAnythingElse(t *testing.T) {
 		}
 		return b
 	}
-	behind := func(version byte, n int) []byte { return append([]byte{version}, noise(n)...) }
 	hello := func(version byte, n int) []byte {
 		b := binary.BigEndian.AppendUint16(append([]byte(peerMagic), version, 77), uint16(n))
 		return append(b, noise(n)...)
@@ -43,21 +40,12 @@ func TestVersionIsLookedAtBeforeAnythingElse(t *testing.T) {
 		version uint8
 		read    func(version byte, n int) error // what reads version with n bytes behind it says
 	}{
-		"row of the log": {rowVersion, func(v byte, n int) error {
-			return decodeRow(5, behind(v, n), &raft.Log{})
-		}},
-		"value of the stable store": {rowVersion, func(v byte, n int) error { _, err := openValue([]byte("CurrentTerm"), behind(v, n)); return err }},
-		"note":                      {noteVersion, func(v byte, n int) error { _, err := decodeNote(behind(v, n)); return err }},
 		"identity": {1, func(v byte, n int) error {
 			_, err := datadir.ParseIdentity(sealedText(fmt.Sprintf("limitd-identity %d", v), string(noise(n))))
 			return err
 		}},
 		"joining": {1, func(v byte, n int) error {
 			_, err := parseJoining(sealedText(fmt.Sprintf("limitd-joining %d", v), string(noise(n))))
-			return err
-		}},
-		"unfinished": {1, func(v byte, n int) error {
-			_, err := parseReplacement(sealedText(fmt.Sprintf("limitd-unfinished %d", v), string(noise(n))))
 			return err
 		}},
 		"hello": {peerVersion, func(v byte, n int) error {
@@ -91,16 +79,8 @@ func TestVersionIsLookedAtBeforeAnythingElse(t *testing.T) {
 // A version that was damaged, with all the rest as it was written, is damage: a newer
 // limitd would not help.
 func TestDamagedVersionIsDamage(t *testing.T) {
-	l := raft.Log{Index: 5, Term: 2, Data: []byte("data")}
-	row := appendRow(nil, &l)
-	value := sealValue([]byte("CurrentTerm"), []byte("12345678"))
 	for bit := range 8 {
 		for name, err := range map[string]error{
-			"row": decodeRow(5, append([]byte{row[0] ^ 1<<bit}, row[1:]...), &raft.Log{}),
-			"value": func() error {
-				_, err := openValue([]byte("CurrentTerm"), append([]byte{value[0] ^ 1<<bit}, value[1:]...))
-				return err
-			}(),
 			"identity": func() error {
 				_, err := datadir.ParseIdentity(bytes.Replace(datadir.FormatIdentity("n1-3f9a0c11"), []byte(" 1\n"), []byte{' ', '1' ^ 1<<bit, '\n'}, 1))
 				return err
@@ -124,7 +104,7 @@ func TestNodeLeavesTheFilesOfANewerLimitdAlone(t *testing.T) {
 	for file, content := range map[string][]byte{
 		datadir.IdentityFile: sealedText("limitd-identity 2", "n1\n3f9a0c11\n"),
 		datadir.JoiningFile:  sealedText("limitd-joining 2", "witness\n"),
-		replacementFile:      sealedText("limitd-unfinished 2", "moved\n"),
+		"unfinished":         sealedText("limitd-unfinished 2", "moved\n"),
 	} {
 		t.Run(file, func(t *testing.T) {
 			c := startTestCluster(t, 1)

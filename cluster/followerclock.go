@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"github.com/hashicorp/raft"
+
+	"limitd/fsm"
 )
 
 // followerClock is cluster time as a follower knows it: it was at least at when this
@@ -43,7 +45,7 @@ func (n *Node) hearTime(req *raft.AppendEntriesRequest, told arrival, boot int64
 		if e.Type != raft.LogCommand || e.Term != req.Term {
 			continue
 		}
-		if at, ok := n.logs.at(e.Data); ok {
+		if at, ok := fsm.EntryTime(e.Data); ok {
 			n.followerClock.Store(&followerClock{at, boot, req.Term})
 			return
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
@@ -27,7 +28,7 @@ func (n *Node) checkDisk() {
 	n.diskFree.Store(free)
 	floor := n.cfg.MinFreeDisk
 	if n.store == StoreWal {
-		floor += segmentSize // so that the next one finds room, and the node need not stop
+		floor += logstore.SegmentSize // so that the next one finds room, and the node need not stop
 	}
 	was := n.diskLow.Load()
 	if was {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 	"limitd/internal/testenv"
 )
@@ -110,7 +111,7 @@ func TestInstallOnAFullDiskSucceedsWhenThereIsRoom(t *testing.T) {
 	c.converge()
 	behind := victim.Status().LogLast
 	victim.Close()
-	patiently(t, "a file of some pages", func() bool { return tryMany(c.leader(victim), 0, 2*minTrailing, time.Hour) == fsm.Applied })
+	patiently(t, "a file of some pages", func() bool { return tryMany(c.leader(victim), 0, 2*logstore.MinTrailing, time.Hour) == fsm.Applied })
 	patiently(t, "the logs to be cut down", func() bool { // of whoever may lead
 		compact(c.leader(victim))
 		cut := true

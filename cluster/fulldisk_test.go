@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/fsm"
+	"limitd/internal/osutil"
 )
 
 // replaceFile puts another file under the descriptor by which this process holds
@@ -74,7 +75,7 @@ func TestFullDiskUnderTheLogStopsTheNodeUntilThereIsRoom(t *testing.T) {
 			}
 			eventually(t, "the node to stop", func() bool { return victim.fatalReason() != nil })
 			reason := victim.fatalReason()
-			for _, words := range []string{victim.logs.path, "no space left on device", "free space there, then start this node again"} {
+			for _, words := range []string{victim.logs.Path, "no space left on device", "free space there, then start this node again"} {
 				if !strings.Contains(reason.Error(), words) {
 					t.Errorf("the reason does not say %q: %v", words, reason)
 				}
@@ -146,8 +147,11 @@ func TestFailedDiskUnderTheSnapshotFileStopsTheNode(t *testing.T) {
 func (tn *testNode) logFile(t *testing.T) string {
 	t.Helper()
 	if tn.cfg.LogStore == StoreBolt {
-		return tn.logs.path
+		return tn.logs.Path
 	}
-	segments := segmentsOf(t, tn.cfg.DataDir)
+	segments, err := osutil.Glob(tn.logs.Path, "*.wal")
+	if err != nil {
+		t.Fatal(err)
+	}
 	return segments[len(segments)-1]
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -49,10 +50,10 @@ func (n *Node) findLineage() error {
 	var at uint64
 	for i := first; i <= lineageEntries; i++ {
 		var l raft.Log
-		if err := n.logs.read(i, &l); errors.Is(err, raft.ErrLogNotFound) {
+		if err := n.logs.Read(i, &l); errors.Is(err, raft.ErrLogNotFound) {
 			return nil
 		} else if err != nil {
-			return damagedLog(n.logs.path, err)
+			return logstore.Corrupt(n.logs.Path, err)
 		}
 		if l.Type != raft.LogCommand {
 			continue

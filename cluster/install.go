@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
 	"limitd/snapshot"
 )
 
@@ -50,7 +52,7 @@ func (t *transport) watchInstall(rpc raft.RPC) raft.RPC {
 		}
 		t.installs.Add(-1)
 		if errors.Is(resp.Error, snapshot.ErrVersion) {
-			t.node.fatal(newer(fmt.Errorf("snapshot of the leader: %w", resp.Error)))
+			t.node.fatal(datadir.WrapVersion(fmt.Errorf("snapshot of the leader: %w", resp.Error)))
 		}
 		<-body.left // what raft has not read is no message of its own
 		outer <- resp
@@ -75,10 +77,10 @@ func (n *Node) installMoved() {
 // idle: none is.
 func (n *Node) newestStep() int64 {
 	if n.trans.installs.Load() == 0 {
-		return idle
+		return logstore.Idle
 	}
 	at := n.trans.progress.Load()
-	if cut := n.disk.deleting.Load(); cut != idle {
+	if cut := n.disk.Deleting.Load(); cut != logstore.Idle {
 		at = max(at, cut)
 	}
 	return at
@@ -97,14 +99,14 @@ type body struct {
 func (t *transport) takeIn(from io.Reader) *body {
 	r, w := io.Pipe()
 	b := &body{PipeReader: r, giveUp: w, left: make(chan struct{})}
-	b.waits.Store(idle)
+	b.waits.Store(logstore.Idle)
 	t.moved()
 	t.installs.Add(1)
 	t.bodies.Store(b, true)
 	arriving := readerFunc(func(p []byte) (int, error) {
 		b.waits.Store(t.node.clock.Boot())
 		n, err := from.Read(p)
-		b.waits.Store(idle)
+		b.waits.Store(logstore.Idle)
 		if n > 0 {
 			t.moved()
 		}

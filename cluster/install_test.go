@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -30,7 +31,7 @@ func installCluster(t *testing.T) *testCluster {
 	}
 	for _, n := range c.nodes {
 		patiently(t, n.cfg.ID+" to keep only the floor", func() bool {
-			return n.raft.Load() != nil && n.raft.Load().ReloadableConfig().TrailingLogs == minTrailing
+			return n.raft.Load() != nil && n.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing
 		})
 	}
 	return c
@@ -151,7 +152,7 @@ func fillLog(n *testNode, count int) {
 
 // compact fills the log with more than stays behind a snapshot, and takes one.
 func compact(n *testNode) {
-	fillLog(n, minTrailing+100)
+	fillLog(n, logstore.MinTrailing+100)
 	n.takeSnapshot(n.raft.Load()) // whether it did is looked at where it matters
 }
 
@@ -224,7 +225,7 @@ func TestFollowerCatchesUpThoughTheLeaderCompactsMeanwhile(t *testing.T) {
 		sent := from.keeps(f)
 		compact(from)
 		compact(from)
-		if m, _ := from.snapshots().Meta(); m.Index < sent+minTrailing {
+		if m, _ := from.snapshots().Meta(); m.Index < sent+logstore.MinTrailing {
 			return // it leads no more, and got nothing into its log
 		}
 		if first, _ := from.logs.FirstIndex(); first > sent+1 {
@@ -236,7 +237,7 @@ func TestFollowerCatchesUpThoughTheLeaderCompactsMeanwhile(t *testing.T) {
 	load.endAndCheck(c)
 	l := c.leader()
 	patiently(t, "the leader to keep only the floor again", func() bool {
-		return l.raft.Load().ReloadableConfig().TrailingLogs == minTrailing
+		return l.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing
 	})
 }
 

@@ -3,7 +3,6 @@ package cluster
 import (
 	"io"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,28 +10,8 @@ import (
 	"limitd/fsm"
 )
 
-// featureLevel is the highest entry version, from fsm.VersionTxn on, that the
-// cluster has adopted, or 0. Features depend on it, so it never goes down, even
-// while members are unreachable.
-//
-// The leader, or the node that bootstraps the cluster, adopts a version once every
-// member reads it. Other nodes learn it from log entries and peer statuses. It
-// survives a restart in the log and, after compaction, in the snapshot file's note.
-type featureLevel struct{ version atomic.Uint32 }
-
-func (l *featureLevel) get() uint8 { return uint8(l.version.Load()) }
-
-func (l *featureLevel) raise(version uint8) {
-	for version >= fsm.VersionTxn {
-		old := l.version.Load()
-		if old >= uint32(version) || l.version.CompareAndSwap(old, uint32(version)) {
-			return
-		}
-	}
-}
-
 // level is the adopted feature level, as far as this node supports it.
-func (n *Node) level() uint8 { return min(n.logs.marks.level.get(), n.reads.entry) }
+func (n *Node) level() uint8 { return min(n.logs.Level.Get(), n.reads.entry) }
 
 // EntryVersion returns the entry version that all members are known to read, which
 // is the cluster's feature level. It is valid on every member. From
@@ -59,7 +38,7 @@ func (n *Node) adoptLevel() bool {
 	}
 	if all := n.writes().entry; all > before && all >= fsm.VersionTxn {
 		if c, committed := n.newestConfiguration(); committed {
-			n.logs.marks.level.raise(min(all, n.readBy(c.servers).entry))
+			n.logs.Level.Raise(min(all, n.readBy(c.servers).entry))
 		}
 	}
 	return n.level() > before
@@ -69,9 +48,9 @@ func (n *Node) adoptLevel() bool {
 // cluster with the configuration first or is its only member.
 func (n *Node) adoptFirstLevel(first *raft.Configuration) {
 	if first != nil {
-		n.logs.marks.level.raise(n.readBy(first.Servers).entry)
+		n.logs.Level.Raise(n.readBy(first.Servers).entry)
 	} else if s := n.stored.Servers; len(s) == 1 && s[0].ID == n.serverID() {
-		n.logs.marks.level.raise(n.reads.entry)
+		n.logs.Level.Raise(n.reads.entry)
 	}
 }
 
@@ -81,7 +60,7 @@ func (n *Node) learnLevel(s *peerStatus) {
 		return
 	}
 	if member, _ := s.lists(n.raftID); member || s.isOf(n.lineage()) {
-		n.logs.marks.level.raise(s.Level)
+		n.logs.Level.Raise(s.Level)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -97,8 +98,8 @@ func TestLevelWaitsForTheLastMemberAndArrivesWithASnapshot(t *testing.T) {
 	noPolls := func(raft.ServerID) error { return errCut }
 	last.trans.cut.Store(&noPolls)
 	eventually(t, "the snapshot", func() bool { return has(last, "upgraded") })
-	if m, err := decodeNote(last.snapshots().Note()); err != nil || m.adopted != fsm.ReadsEntry {
-		t.Errorf("the installed snapshot notes level %d: %v", m.adopted, err)
+	if m, err := logstore.DecodeNote(last.snapshots().Note()); err != nil || m.Level != fsm.ReadsEntry {
+		t.Errorf("the installed snapshot notes level %d: %v", m.Level, err)
 	}
 }
 

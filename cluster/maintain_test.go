@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -87,10 +88,10 @@ func TestLogBehindASnapshotStaysWithinItsBytes(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 1, func(cfg *Config) { cfg.TrailingBytes = 1 })
 	n := c.leader()
-	if got := n.raft.Load().ReloadableConfig().TrailingLogs; got < minTrailing {
-		t.Fatalf("%d entries stay, the floor is %d", got, minTrailing)
+	if got := n.raft.Load().ReloadableConfig().TrailingLogs; got < logstore.MinTrailing {
+		t.Fatalf("%d entries stay, the floor is %d", got, logstore.MinTrailing)
 	}
-	eventually(t, "raft to keep only the floor", func() bool { return n.raft.Load().ReloadableConfig().TrailingLogs == minTrailing })
+	eventually(t, "raft to keep only the floor", func() bool { return n.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing })
 }
 
 func TestCloseInTheMiddleOfTheBootstrap(t *testing.T) {

@@ -7,140 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
 )
-
-func TestMarksOfVersion1(t *testing.T) {
-	golden, err := os.ReadFile(filepath.Join("testdata", "marks_v1.golden"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := mark{raftID: "n1-3f9a0c11", incarnation: 3, base: 7, index: 258, term: 5, current: 9, voteTerm: 8, votedFor: "127.0.0.1:7382"}
-	got := fmt.Sprintf("note: %x\nIncarnation: %x\n", m.appendNote(nil), m.appendIncarnation(nil))
-	if got != string(golden) {
-		t.Errorf("the marks are\n%s, version 1 is\n%s", got, golden)
-	}
-	m.base = 0 // not noted
-	if back, err := decodeNote(m.appendNote(nil)); err != nil || back != m {
-		t.Errorf("%+v came back as %+v (%v)", m, back, err)
-	}
-}
-
-func FuzzDecodeNote(f *testing.F) {
-	f.Add(mark{raftID: "n1-3f9a0c11", votedFor: "127.0.0.1:7382"}.appendNote(nil))
-	f.Add([]byte{noteVersion})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		m, err := decodeNote(b)
-		if err == nil && string(m.appendNote(nil)) != string(b) {
-			t.Errorf("%x was read as %+v, which is written otherwise", b, m)
-		}
-	})
-}
-
-// What a crash may leave must pass, and what only an old copy can look like must not.
-func TestMarkThatIsBehindItsNote(t *testing.T) {
-	noted := mark{raftID: "n1-3f9a0c11", incarnation: 3, index: 50, term: 5, current: 6, voteTerm: 6, votedFor: "b"}
-	for _, tc := range []struct {
-		name   string
-		change func(*mark)
-		termAt uint64 // of entry 50
-		want   string // in the refusal; "": none
-	}{
-		{"as noted", func(*mark) {}, 5, ""},
-		{"it went on, and died before the next note", func(m *mark) { m.index, m.current, m.voteTerm, m.votedFor = 60, 7, 7, "c" }, 5, ""},
-		{"compacted up to the noted entry", func(m *mark) { m.index = 60 }, 0, ""},
-		{"cut for a new leader, and nothing stored yet", func(m *mark) { m.incarnation, m.index = 4, 40 }, 0, ""},
-		{"started, and died before the snapshot file noted it", func(m *mark) { m.incarnation = 4 }, 5, ""},
-		{"a new term, and no vote in it", func(m *mark) { m.current = 7 }, 5, ""},
-
-		{"of an earlier start", func(m *mark) { m.incarnation = 2 }, 5, "start 2"},
-		{"of an earlier start, and it has more", func(m *mark) { m.incarnation, m.index, m.current = 2, 70, 9 }, 5, "start 2"},
-		{"without its end", func(m *mark) { m.index = 49 }, 0, "ends at entry 49"},
-		{"empty", func(m *mark) { m.index, m.term = 0, 0 }, 0, "ends at entry 0"},
-		{"another history", func(m *mark) { m.index = 60 }, 4, "entry 50 is of term 4"},
-		{"an older term", func(m *mark) { m.current = 5 }, 5, "term is 5"},
-		{"an older term after a cut", func(m *mark) { m.incarnation, m.current = 4, 5 }, 5, "term is 5"},
-		{"an older vote", func(m *mark) { m.voteTerm = 5 }, 5, "of term 5"},
-		{"another vote in the same term", func(m *mark) { m.votedFor = "c" }, 5, `voted for "b"`},
-	} {
-		m := noted
-		tc.change(&m)
-		got := m.behind(noted, func(index uint64) uint64 {
-			if index != 50 {
-				t.Errorf("%s: asked for entry %d", tc.name, index)
-			}
-			return tc.termAt
-		})
-		if (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
-			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
-		}
-	}
-}
-
-// Between the deletion of a log's end and the first entry after it, the log is
-// shorter than noted. The note must not outlive the cut, wherever the process dies.
-func TestLogThatIsCutIsNotTakenForAnOldCopy(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	s, _ := openTestLog(t, dir, func(error) {})
-	mustStore(t, s, entries(1, 50))
-	if err := s.incarnate(func(*mark) {}); err != nil {
-		t.Fatal(err)
-	}
-	notes := []mark{s.marks.get()}
-	bolt := s.file
-	s.file = observedBolt{bolt, func() { notes = append(notes, s.marks.get()) }}
-	if err := s.DeleteRange(41, 50); err != nil {
-		t.Fatal(err)
-	}
-	notes = append(notes, s.marks.get())
-	if end := notes[2]; end.index != 40 || end.term != 1 {
-		t.Errorf("after the cut the log is noted to end at %d in term %d", end.index, end.term)
-	}
-	bolt.Close()
-	again, stable := openTestLog(t, dir, func(error) {})
-	stable.marks = &again.marks
-	if err := errors.Join(stable.check(), again.scan()); err != nil {
-		t.Fatal(err)
-	}
-	for i, noted := range notes {
-		if why := again.marks.get().behind(noted, func(uint64) uint64 { return 0 }); why != "" {
-			t.Errorf("noted in step %d: %s", i, why)
-		}
-	}
-}
-
-// observedBolt tells of each truncation before it is made.
-type observedBolt struct {
-	logFile
-	truncated func()
-}
-
-func (b observedBolt) DeleteRange(lo, hi uint64) error {
-	b.truncated()
-	return b.logFile.DeleteRange(lo, hi)
-}
-
-// A log that cannot count its next incarnation must not be cut.
-func TestLogIsNotCutBeforeThatIsOnDisk(t *testing.T) {
-	t.Parallel()
-	s, _ := openTestLog(t, t.TempDir(), func(error) {})
-	mustStore(t, s, entries(1, 50))
-	full := &brokenBolt{logFile: s.file}
-	full.failWrites(syscall.ENOSPC)
-	s.file = full
-	before := s.marks.get()
-	if err := s.DeleteRange(41, 50); !errors.Is(err, syscall.ENOSPC) {
-		t.Fatal(err)
-	}
-	s.disk.err.Store(nil)
-	if got := bounds(t, s); got != [2]uint64{1, 50} || s.marks.get() != before {
-		t.Errorf("the log goes from %d to %d, its mark is %+v", got[0], got[1], s.marks.get())
-	}
-}
 
 // staleFile starts a stopped node once more, lets it write, stops it, and puts back
 // the file as it was before.
@@ -157,9 +30,9 @@ func staleFile(t *testing.T, c *testCluster, n *testNode, name string) {
 func TestOldCopyOfTheLogIsRefused(t *testing.T) {
 	t.Parallel()
 	c, n := oneStopped(t, false)
-	staleFile(t, c, n, logNames[n.cfg.LogStore])
+	staleFile(t, c, n, logstore.Path("", n.cfg.LogStore))
 	for range 2 { // and the refusal leaves nothing that would let it in
-		refuses(t, n, n.logs.path, "old copy", "start 1 ", "start 2", mendsAlone)
+		refuses(t, n, n.logs.Path, "old copy", "start 1 ", "start 2", mendsAlone)
 	}
 	if _, err := Inspect(n.cfg.DataDir); err == nil || !strings.Contains(err.Error(), "old copy") {
 		t.Errorf("a recovery would take it: %v", err)
@@ -172,11 +45,11 @@ func TestOldCopyOfTheSameStartIsRefused(t *testing.T) {
 	c, n := oneStopped(t, false)
 	c.start(n)
 	put(t, c.leader(), "before the copy")
-	old := treeOf(t, n.logs.path)
+	old := treeOf(t, n.logs.Path)
 	put(t, n, "after the copy")
 	n.Close()
-	putTree(t, n.logs.path, old)
-	refuses(t, n, n.logs.path, "old copy", "ends at entry", mendsAlone)
+	putTree(t, n.logs.Path, old)
+	refuses(t, n, n.logs.Path, "old copy", "ends at entry", mendsAlone)
 }
 
 func TestOldCopyOfTheSnapshotFile(t *testing.T) {
@@ -190,7 +63,7 @@ func TestOldCopyOfTheSnapshotFile(t *testing.T) {
 
 	c, n = oneStopped(t, false)
 	staleFile(t, c, n, "snapshot.db")
-	changeLog(t, n, func(b logFile) error {
+	changeLog(t, n, func(b logstore.Backend) error {
 		m, _ := n.snapshots().Meta()
 		return b.DeleteRange(1, m.Index+2)
 	})
@@ -213,7 +86,7 @@ func TestEmptiedLogNeedsItsSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	m, _ := n.snapshots().Meta()
-	n.logs.marks.update(func(v *mark) { v.base = m.Index })
+	n.logs.SetBase(m.Index)
 	if err := n.logs.DeleteRange(1, 1<<40); err != nil {
 		t.Fatal(err)
 	}
@@ -250,20 +123,17 @@ func TestOldTermOrVoteIsRefused(t *testing.T) {
 	} {
 		t.Run(key, func(t *testing.T) {
 			_, n := oneStopped(t, false)
-			changeLog(t, n, func(b logFile) error {
-				return b.Set([]byte(key), sealValue([]byte(key), tc.value))
+			changeLog(t, n, func(b logstore.Backend) error {
+				return b.SetValues(logstore.Values{key: tc.value})
 			})
-			refuses(t, n, n.logs.path, "old copy", tc.want, mendsAlone)
+			refuses(t, n, n.logs.Path, "old copy", tc.want, mendsAlone)
 		})
 	}
 }
 
-func changeLog(t *testing.T, n *testNode, change func(logFile) error) {
+func changeLog(t *testing.T, n *testNode, change func(logstore.Backend) error) {
 	t.Helper()
-	b, err := openLogOf(n.cfg.DataDir, n.cfg.LogStore, false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := openTestLog(t, n.cfg.DataDir).Backend
 	if err := errors.Join(change(b), b.Close()); err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +145,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 	t.Parallel()
 	_, a := oneStopped(t, false)
 	_, b := oneStopped(t, false)
-	for _, name := range []string{datadir.IdentityFile, logNames[a.cfg.LogStore], "snapshot.db"} {
+	for _, name := range []string{datadir.IdentityFile, logstore.Path("", a.cfg.LogStore), "snapshot.db"} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(a.cfg.DataDir, name)
 			own := treeOf(t, path)
@@ -304,4 +174,51 @@ func TestLostIdentityIsWrittenAnew(t *testing.T) {
 			}
 		})
 	}
+}
+
+// After a restart the newest term is read from the log.
+func TestNewestTermIsKnownAfterARestart(t *testing.T) {
+	t.Parallel()
+	for _, cut := range []bool{false, true} {
+		_, tn := oneStopped(t, cut)
+		n, err := Open(tn.cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.Close()
+		term := tn.logs.CurrentTerm()
+		last, _ := tn.logs.LastIndex()
+		for i := range last + 1 {
+			got, was := n.logs.Term.Covers(term, i), tn.logs.Term.Covers(term, i)
+			if got && !was || !cut && got != was || i == last && !got {
+				t.Errorf("cut %v: entry %d is in term %d: %t, before the restart: %t", cut, i, term, got, was)
+			}
+		}
+	}
+}
+
+// openTestLog opens the log of node n1 and accepts entries of any version.
+func openTestLog(t *testing.T, dir string) *logstore.Store {
+	t.Helper()
+	s, err := logstore.Open(logstore.Options{Dir: dir, NodeID: "n1", Logger: testLogger(t, "n1"), Disk: logstore.NewDisk(&movedClock{}, func(err error) { t.Error(err) })})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	s.Readable = nil
+	return s
+}
+
+func mustStore(t *testing.T, s *logstore.Store, logs []*raft.Log) {
+	t.Helper()
+	if err := s.StoreLogs(logs); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func entries(from, to uint64) (logs []*raft.Log) {
+	for i := from; i <= to; i++ {
+		logs = append(logs, &raft.Log{Index: i, Term: 1 + i/100, Type: raft.LogCommand, Data: fmt.Append(nil, "data of ", i)})
+	}
+	return logs
 }

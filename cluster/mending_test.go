@@ -12,6 +12,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -24,16 +25,15 @@ func TestOnlyWhatIsForEverIsToldHowToReplaceTheNode(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{"a damaged log", damagedLog("raft.db", errors.New("entry 5 is missing")), true},
-		{"an old copy", staleLog("raft.db", "it ends at entry 5"), true},
-		{"a snapshot that does not reach the log", lostBetween("raft.db", "snapshot.db", 9, 5), true},
+		{"a damaged log", logstore.Corrupt("raft.db", errors.New("entry 5 is missing")), true},
+		{"an old copy", datadir.Untrustedf("raft.db ends at entry 5"), true},
 		{"a damaged snapshot file", fmt.Errorf("snapshot.db is %w", snapshot.ErrDamaged), true},
 		{"a state that diverged", fmt.Errorf("entry 5: %w", fsm.ErrUntrusted), true},
 		{"a damaged identity", fmt.Errorf("identity: %w", datadir.ErrIdentity), true},
 
-		{"another process", damagedLog("raft.db", bolterrors.ErrTimeout), false},
-		{"a file that may not be read", damagedLog("raft.db", &fs.PathError{Op: "open", Path: "raft.db", Err: fs.ErrPermission}), false},
-		{"a newer limitd", damagedLog("raft.db", fmt.Errorf("row: %w", ErrVersion)), false},
+		{"another process", logstore.Corrupt("raft.db", bolterrors.ErrTimeout), false},
+		{"a file that may not be read", logstore.Corrupt("raft.db", &fs.PathError{Op: "open", Path: "raft.db", Err: fs.ErrPermission}), false},
+		{"a newer limitd", logstore.Corrupt("raft.db", fmt.Errorf("row: %w", ErrVersion)), false},
 		{"a write that failed", errors.New("write raft.db: input/output error"), false},
 	} {
 		err := n.mend(tc.err)

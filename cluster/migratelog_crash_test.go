@@ -9,7 +9,7 @@ const crashTo = "LIMITD_CLUSTER_CRASH_TO" // migrate to this log store
 // Where a migration may be killed, and which store is the node's then: the old one, or
 // the new one.
 var migrationPoints = map[string]bool{
-	"migrate.created": false, "migrate.batch=1": false, "migrate.batch=2": false, "migrate.copied": false, "migrate.renamed": false,
+	"migrate.created": false, "migrate.batch": false, "migrate.copied": false, "migrate.renamed": false,
 	"migrate.compared": false, "migrate.named": true, "migrate.removed": true,
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/cluster/internal/logstore"
 )
 
 // otherStore is the one that a directory is migrated to.
@@ -47,7 +49,7 @@ func TestMigratedNodeGoesOn(t *testing.T) {
 		}
 
 		m, err := MigrateLog(dir, to)
-		if err != nil || m.From != from || m.To != to || m.Last == 0 || m.Values < 2 || !slices.Equal(m.Removed, []string{logPath(dir, from)}) {
+		if err != nil || m.From != from || m.To != to || m.Last == 0 || m.Values < 2 || !slices.Equal(m.Removed, []string{logstore.Path(dir, from)}) {
 			t.Fatalf("it did %+v, %v", m, err)
 		}
 		if again, err := MigrateLog(dir, to); err != nil || again.From != to || again.Last != 0 || len(again.Removed) != 0 {
@@ -128,7 +130,7 @@ func TestStoreIsKnownWithoutItsFile(t *testing.T) {
 				n := c.nodes[0]
 				put(t, c.leader(), "before")
 				n.Close()
-				path := filepath.Join(n.cfg.DataDir, storeFile)
+				path := filepath.Join(n.cfg.DataDir, logstore.KindFile)
 				whole, err := os.ReadFile(path)
 				if err != nil {
 					t.Fatal(err)
@@ -161,9 +163,9 @@ func TestMigrationRefusesWhatItCannotTrust(t *testing.T) {
 		if _, err := MigrateLog(dir, "rocks"); err == nil || !strings.Contains(err.Error(), `"rocks"`) {
 			t.Errorf("another store: %v", err)
 		}
-		path := logPath(dir, store)
+		path := logstore.Path(dir, store)
 		if store == StoreWal {
-			path = filepath.Join(path, walMetaName)
+			path = filepath.Join(path, "meta.db")
 		}
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -176,7 +178,7 @@ func TestMigrationRefusesWhatItCannotTrust(t *testing.T) {
 		if _, err := MigrateLog(dir, otherStore(store)); err == nil || !strings.Contains(err.Error(), "damaged") {
 			t.Errorf("a damaged %s: %v", store, err)
 		}
-		if made, named, err := madeWith(dir); made != store || !named || err != nil {
+		if made, named, err := logstore.KindOf(dir); made != store || !named || err != nil {
 			t.Errorf("afterwards it is of %s, %v, %v", made, named, err)
 		}
 		if _, err := MigrateLog(t.TempDir(), StoreWal); err == nil || !strings.Contains(err.Error(), "holds no node") {

@@ -4,8 +4,6 @@ package cluster
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -19,33 +17,6 @@ import (
 func choose(t *testing.T, name string) {
 	t.Cleanup(func() { mutant.Choose("") })
 	mutant.Choose(name)
-}
-
-func TestDefectOfTheLogsSyncShows(t *testing.T) {
-	choose(t, "nosync")
-	s, _ := openTestLog(t, t.TempDir(), func(error) {})
-	db, unsynced := s.file.(*boltLog).db, 0
-	for i := uint64(1); i <= 64; i++ {
-		mustStore(t, s, entries(i, i))
-		if db.NoSync {
-			unsynced++
-		}
-	}
-	if unsynced != 62 {
-		t.Errorf("%d of 64 writes were not synced, want 62", unsynced)
-	}
-	f, err := os.Create(filepath.Join(t.TempDir(), "segment"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.Close() // so a sync fails
-	if err := (walFile{File: f}).Sync(); err != nil {
-		t.Errorf("a segment of the wal is synced: %v", err)
-	}
-	mutant.Choose("")
-	if err := (walFile{File: f}).Sync(); err == nil {
-		t.Error("without the defect a segment is not synced either")
-	}
 }
 
 func TestDefectOfALeadersTimeShows(t *testing.T) {

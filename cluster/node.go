@@ -12,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/recovery"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -28,9 +30,8 @@ type Node struct {
 	lock     *os.File
 	store    string // that keeps the log
 	raftID   string
-	disk     *disk
-	logs     *logStore
-	stable   *stableStore
+	disk     *logstore.Disk
+	logs     *logstore.Store
 	snaps    atomic.Pointer[snapshot.Store]
 	fsm      *fsm.FSM
 	receipts receipts
@@ -99,10 +100,10 @@ func Open(cfg Config, h Handler) (*Node, error) {
 	n.awake = newAwake(n.clock, cfg.Heartbeat)
 	n.receipts.clock = n.clock
 	n.pacing.off = cfg.Network != nil
-	n.disk = newDisk(n.clock, n.fatal)
+	n.disk = logstore.NewDisk(n.clock, n.fatal)
 	if err := n.openStores(); err != nil {
 		n.closeStores()
-		return nil, n.mend(newer(err))
+		return nil, n.mend(datadir.WrapVersion(err))
 	}
 	return n, nil
 }
@@ -114,7 +115,7 @@ func (n *Node) openStores() (err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make data directory: %w", err)
 	}
-	if _, _, err := checkStore(dir, n.cfg.LogStore); err != nil {
+	if _, _, err := logstore.CheckKind(dir, n.cfg.LogStore); err != nil {
 		return err
 	}
 	if n.lock, err = lockDir(dir); err != nil {
@@ -137,7 +138,8 @@ func (n *Node) openStores() (err error) {
 	if err := n.findLineage(); err != nil {
 		return err
 	}
-	return n.checkVersions()
+	m, _ := n.snapshots().Meta()
+	return n.logs.CheckReadable(m.Index, n.reads.entry)
 }
 
 // SetHandler sets the handler of payloads from other nodes, before Start.
@@ -246,7 +248,7 @@ func (n *Node) Close() error {
 func (n *Node) settle() error {
 	n.background.Wait()
 	var err error
-	if s := n.snapshots(); s != nil && n.disk.failed() == nil && !n.isHalted() {
+	if s := n.snapshots(); s != nil && n.disk.Failed() == nil && !n.isHalted() {
 		err = s.SaveLocal()
 	}
 	return errors.Join(err, n.closeStores())
@@ -259,7 +261,7 @@ func (n *Node) closeStores() error {
 		errs = append(errs, s.Close())
 	}
 	if n.logs != nil {
-		errs = append(errs, n.logs.file.Close())
+		errs = append(errs, n.logs.Close())
 	}
 	if n.lock != nil {
 		errs = append(errs, n.lock.Close())
@@ -284,7 +286,7 @@ func (n *Node) serverID() raft.ServerID { return raft.ServerID(n.raftID) }
 func lockDir(dir string) (*os.File, error) {
 	f, err := datadir.Lock(dir)
 	if err == nil {
-		if err = refuseUnfinished(dir); err != nil {
+		if err = recovery.CheckFinished(dir); err != nil {
 			f.Close()
 		}
 	}

@@ -14,7 +14,9 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
+	"limitd/snapshot"
 )
 
 func (tn *testNode) member() Member { return tn.cfg.self() }
@@ -171,8 +173,8 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 		b[at] ^= 1
 		return string(b)
 	}
-	inside := strings.Index(file(snapshotName), "state of key7")
-	logged := strings.LastIndex(file(logName), "state of later")
+	inside := strings.Index(file(snapshot.FileName), "state of key7")
+	logged := strings.LastIndex(file(logstore.BoltName), "state of later")
 	if inside < 0 || logged < 0 {
 		t.Fatal("the files do not hold what they should")
 	}
@@ -181,14 +183,14 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 		files map[string]string // "": the file is removed
 		words []string
 	}{
-		{"no log", map[string]string{logName: ""}, []string{logName, "snapshot restore"}},
-		{"an empty log", map[string]string{logName: " "}, []string{logName, "snapshot restore"}},
-		{"a log that was cut off", map[string]string{logName: file(logName)[:9000]}, []string{logName, "cut off"}},
-		{"a damaged entry", map[string]string{logName: flip(file(logName), logged)}, []string{logName, "entry", "checksum"}},
-		{"a damaged record", map[string]string{snapshotName: flip(file(snapshotName), inside)}, []string{snapshotName, "key7", "move it away"}},
+		{"no log", map[string]string{logstore.BoltName: ""}, []string{logstore.BoltName, "snapshot restore"}},
+		{"an empty log", map[string]string{logstore.BoltName: " "}, []string{logstore.BoltName, "snapshot restore"}},
+		{"a log that was cut off", map[string]string{logstore.BoltName: file(logstore.BoltName)[:9000]}, []string{logstore.BoltName, "cut off"}},
+		{"a damaged entry", map[string]string{logstore.BoltName: flip(file(logstore.BoltName), logged)}, []string{logstore.BoltName, "entry", "checksum"}},
+		{"a damaged record", map[string]string{snapshot.FileName: flip(file(snapshot.FileName), inside)}, []string{snapshot.FileName, "key7", "move it away"}},
 		{"no identity", map[string]string{datadir.IdentityFile: ""}, []string{datadir.IdentityFile, "which node"}},
 		{"a damaged identity", map[string]string{datadir.IdentityFile: flip(file(datadir.IdentityFile), 20)}, []string{datadir.IdentityFile}},
-		{"nothing but an identity", map[string]string{logName: "", snapshotName: ""}, []string{logName}},
+		{"nothing but an identity", map[string]string{logstore.BoltName: "", snapshot.FileName: ""}, []string{logstore.BoltName}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -222,7 +224,7 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 	}
 	t.Run("the snapshot can be done without", func(t *testing.T) {
 		dir := t.TempDir()
-		for _, name := range []string{datadir.IdentityFile, logName} {
+		for _, name := range []string{datadir.IdentityFile, logstore.BoltName} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(sound[name]), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -32,10 +32,7 @@ func TestCrashChild(t *testing.T) {
 	}
 	self := Member{ID: "n1", Peer: os.Getenv(crashPeer)}
 	var err error
-	if to := os.Getenv(crashTo); to == "open" {
-		err = writeToWal(dir)
-	} else if to != "" {
-		copyBytes = 1
+	if to := os.Getenv(crashTo); to != "" {
 		_, err = MigrateLog(dir, to)
 	} else if file := os.Getenv(crashFile); file != "" {
 		_, err = RestoreDir(file, dir, self, testStore())
@@ -153,17 +150,17 @@ func TestACrashOfARestoreLeavesADirectoryThatDoesNotStart(t *testing.T) {
 			}
 		})
 	}
-	nobodyForgets(t, slices.Concat(points, beforeReplacement, amidReplacement, slices.Collect(maps.Keys(migrationPoints)), walPoints))
+	nobodyForgets(t, slices.Concat(points, beforeReplacement, amidReplacement, slices.Collect(maps.Keys(migrationPoints))))
 }
 
-// nobodyForgets wants each crash point of this package among those given.
+// nobodyForgets wants each crash point of the offline commands among those given.
 func nobodyForgets(t *testing.T, tested []string) {
-	files, err := filepath.Glob("*.go")
+	files, err := filepath.Glob("internal/recovery/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	call := regexp.MustCompile(`\bFailpoint\("([^"]+)"\)`)
-	for _, f := range files {
+	for _, f := range append(files, "internal/logstore/migrate.go") {
 		src, err := os.ReadFile(f)
 		if err != nil {
 			t.Fatal(err)

@@ -6,8 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -19,8 +18,8 @@ func (c *testCluster) startBreakable(tn *testNode) *brokenBolt {
 		c.t.Fatal(err)
 	}
 	tn.Node = n
-	b := &brokenBolt{logFile: n.logs.file}
-	n.logs.file, n.stable.file = b, b
+	b := &brokenBolt{Backend: n.logs.Backend}
+	n.logs.Backend = b
 	if err := n.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -68,7 +67,7 @@ func TestOthersElectWhenTheLeadersDiskHangs(t *testing.T) {
 		t.Errorf("who looks at raft's loop sees %v", err)
 	}
 	eventually(t, "the node to stop", func() bool { return l.fatalReason() != nil })
-	if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.logs.path) {
+	if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.logs.Path) {
 		t.Errorf("the reason names neither key nor file: %s", err)
 	}
 	if o := <-outcome; o != fsm.Unknown {
@@ -207,29 +206,29 @@ func closedChannel() chan struct{} {
 
 func TestStalledWriteHasAnAge(t *testing.T) {
 	clock := &fixedClock{boot: 1000}
-	d := newDisk(clock, func(error) {})
-	if d.stalled(5000) != 0 {
+	d := logstore.NewDisk(clock, func(error) {})
+	if d.Stalled(5000) != 0 {
 		t.Error("no write is under way, and it has an age")
 	}
-	d.write(func() error {
-		if got := d.stalled(1400); got != 400 {
+	d.Write(func() error {
+		if got := d.Stalled(1400); got != 400 {
 			t.Errorf("a write that began 400 ns ago is %d old", got)
 		}
 		return nil
 	})
-	if d.stalled(5000) != 0 {
+	if d.Stalled(5000) != 0 {
 		t.Error("it has ended, and has an age")
 	}
 }
 
 func TestWriteAndTruncationUnderWayAreTimed(t *testing.T) {
 	clock := &fixedClock{boot: 1000}
-	d := newDisk(clock, func(error) {})
+	d := logstore.NewDisk(clock, func(error) {})
 	var w writesUnderWay
 	if w.look(d, 100) != 0 {
 		t.Error("nothing is under way, and it has lasted")
 	}
-	for name, run := range map[string]func(func() error) error{"write": d.write, "truncation": d.truncate} {
+	for name, run := range map[string]func(func() error) error{"write": d.Write, "truncation": d.Truncate} {
 		run(func() error {
 			first := w.look(d, 200)
 			clock.boot += 450 // 200 was 50 ns ago
@@ -240,7 +239,7 @@ func TestWriteAndTruncationUnderWayAreTimed(t *testing.T) {
 			if later := w.look(d, 800); later != 600 {
 				t.Errorf("a %s beside which the process ran for 600 ns has lasted %d", name, later)
 			}
-			if name == "truncation" && d.stalled(clock.boot) != 0 {
+			if name == "truncation" && d.Stalled(clock.boot) != 0 {
 				t.Error("a truncation silences the leader")
 			}
 			return nil
@@ -250,23 +249,3 @@ func TestWriteAndTruncationUnderWayAreTimed(t *testing.T) {
 		t.Error("both have ended, and it lasts")
 	}
 }
-
-func TestLatencyQuantile(t *testing.T) {
-	var h histogram
-	if q, n := h.quantile(0.99); q != 0 || n != 0 {
-		t.Errorf("of nothing: %s of %d", q, n)
-	}
-	for range 98 {
-		h.observe(900 * time.Microsecond)
-	}
-	h.observe(40 * time.Millisecond)
-	h.observe(40 * time.Millisecond)
-	if q, n := h.quantile(0.5); q < 900*time.Microsecond || q > 2*time.Millisecond || n != 100 {
-		t.Errorf("the median is %s of %d", q, n)
-	}
-	if q, _ := h.quantile(0.99); q < 40*time.Millisecond || q > 80*time.Millisecond {
-		t.Errorf("the 99th percentile is %s", q)
-	}
-}
-
-var _ raft.LogStore = (*brokenBolt)(nil)

@@ -73,14 +73,14 @@ func (n *Node) Status() Status {
 	s.ZoneData, s.ZoneMismatches = n.cfg.ZoneData, len(n.otherZoneData())
 	s.Saves = n.fsm.Saves()
 	s.Unsaved, _ = n.fsm.Pending()
-	if n.disk.failed() == nil {
+	if n.disk.Failed() == nil {
 		s.LogFirst, _ = n.logs.FirstIndex()
 		s.LogLast, _ = n.logs.LastIndex()
 	}
 	if m, ok := n.snapshots().Meta(); ok {
 		s.SnapshotIndex = m.Index
 	}
-	s.LogWriteP99, s.LogWrites = n.disk.latency.quantile(0.99)
+	s.LogWriteP99, s.LogWrites = n.disk.WriteLatency(0.99)
 	return s
 }
 

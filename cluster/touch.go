@@ -76,6 +76,6 @@ func (n *Node) hasApplied(commit uint64) bool {
 	if r == nil || r.CommitIndex() < commit {
 		return false
 	}
-	newest := n.logs.command.Load()
+	newest := n.logs.LastCommand.Load()
 	return newest <= commit && applied >= newest
 }

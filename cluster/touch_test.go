@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/logstore"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -145,12 +147,12 @@ func TestFirstRequestOfANewLeaderIsNoProof(t *testing.T) {
 	if _, ok := f.Touch(); ok {
 		t.Error("it answers from what the leader before committed, as far as the new one knows")
 	}
-	f.logs.term.note(commit+1, term) // the new leader's first entry
+	f.logs.Term.Note(commit+1, term) // the new leader's first entry
 	f.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
 	if _, ok := f.Touch(); ok {
 		t.Error("the first entry of the term counts before it is committed")
 	}
-	f.logs.term.note(commit, term)
+	f.logs.Term.Note(commit, term)
 	f.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
 	if _, ok := f.Touch(); !ok {
 		t.Error("an entry of the term is committed and applied, and does not count")
@@ -195,7 +197,7 @@ func TestRequestCountsFromItsArrivalThoughTheMainLoopIsBusy(t *testing.T) {
 	release := disks[f].holdWrites()
 	defer release()
 	go tryPut(l, "b")
-	eventually(t, "its main loop to wait for the disk", func() bool { return f.disk.writing.Load() != idle })
+	eventually(t, "its main loop to wait for the disk", func() bool { return f.disk.Writing.Load() != logstore.Idle })
 	c.sever(f)
 	term, commit := f.raft.Load().CurrentTerm(), f.raft.Load().CommitIndex()
 	for range 5 {
@@ -228,7 +230,7 @@ func TestAppliedUpToACommitIndexThatIsNoCommand(t *testing.T) {
 	if n.hasApplied(commit + 1) {
 		t.Error("an entry that is not committed here counts as applied")
 	}
-	n.logs.command.Store(commit) // as if the newest entry were a command
+	n.logs.LastCommand.Store(commit) // as if the newest entry were a command
 	if n.hasApplied(commit) {
 		t.Error("a command that is not applied counts")
 	}

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"time"
 
+	"limitd/cluster/internal/logstore"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -22,7 +24,7 @@ func (n *Node) setTrailing(r *raft.Raft) {
 		return
 	}
 	c := r.ReloadableConfig()
-	want := n.logs.trailing(n.cfg.TrailingBytes, n.cfg.TrailingFloor, first, last)
+	want := n.logs.Trailing(n.cfg.TrailingBytes, n.cfg.TrailingFloor, first, last)
 	want = max(want, n.heldBack(r.CurrentTerm(), last, want))
 	if diff := max(want, c.TrailingLogs) - min(want, c.TrailingLogs); diff*10 <= c.TrailingLogs {
 		return
@@ -59,7 +61,7 @@ const (
 // holdLog keeps the log from index on for a follower, until it has caught up after
 // the end of the sending, which the caller tells.
 func (n *Node) holdLog(id raft.ServerID, index uint64) (ended func()) {
-	h := &hold{from: index, written: n.logs.written.Load(), sending: true}
+	h := &hold{from: index, written: n.logs.Written.Load(), sending: true}
 	n.trans.holds.mu.Lock()
 	if n.trans.holds.of == nil {
 		n.trans.holds.of = map[raft.ServerID]*hold{}
@@ -87,14 +89,14 @@ func (n *Node) heldBack(term, last, want uint64) (count uint64) {
 			delete(n.trans.holds.of, id)
 			continue
 		}
-		count = max(count, 2*(last-min(last, h.from))+maxTrailing)
+		count = max(count, 2*(last-min(last, h.from))+logstore.MaxTrailing)
 	}
 	return count
 }
 
 // holdIsOver says that a follower has caught up, or that it is not waited for.
 func (n *Node) holdIsOver(id raft.ServerID, h *hold, term, last, want uint64) bool {
-	if n.diskLow.Load() || n.logs.written.Load()-h.written > holdBytes {
+	if n.diskLow.Load() || n.logs.Written.Load()-h.written > holdBytes {
 		return true
 	}
 	if h.sending {

@@ -4,13 +4,15 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/logstore"
+
 	"github.com/hashicorp/raft"
 )
 
 // What is kept for a follower must end: when it has caught up, when nobody waits for
 // it any more, and before it fills the disk.
 func TestLogIsHeldBackOnlyWhileAFollowerNeedsIt(t *testing.T) {
-	const term, last, want = 7, 50_000, minTrailing
+	const term, last, want = 7, 50_000, logstore.MinTrailing
 	for _, tc := range []struct {
 		name    string
 		sending bool
@@ -32,7 +34,7 @@ func TestLogIsHeldBackOnlyWhileAFollowerNeedsIt(t *testing.T) {
 		{name: "the disk fills up", sending: true, diskLow: true, from: 10_000},
 	} {
 		clock := &fixedClock{boot: int64(time.Hour * 2)}
-		n := &Node{clock: clock, logs: &logStore{}, trans: &transport{}}
+		n := &Node{clock: clock, logs: &logstore.Store{}, trans: &transport{}}
 		n.trans.node = n
 		const id = raft.ServerID("n2-x")
 		ended := n.holdLog(id, tc.from)
@@ -46,7 +48,7 @@ func TestLogIsHeldBackOnlyWhileAFollowerNeedsIt(t *testing.T) {
 		if tc.match > 0 {
 			n.acks.note(id, term, peerAck{sent: at, heard: at, match: tc.match}, raft.Configuration{})
 		}
-		n.logs.written.Add(tc.written)
+		n.logs.Written.Add(tc.written)
 		n.diskLow.Store(tc.diskLow)
 		count := n.heldBack(term, last, want)
 		if (count > 0) != tc.held {

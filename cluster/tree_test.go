@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
+	"limitd/snapshot"
 )
 
 // treeOf is a file, or all files of a directory, by their paths in it.
@@ -57,7 +59,7 @@ func topNames(t testing.TB, dir string) (names []string) {
 
 // replacedOf are the files of a node that an offline command makes anew.
 func replacedOf(store string) []string {
-	names := []string{datadir.IdentityFile, storeFile, logNames[store], snapshotName}
+	names := []string{datadir.IdentityFile, logstore.KindFile, logstore.Path("", store), snapshot.FileName}
 	slices.Sort(names)
 	return names
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"io"
 
@@ -24,18 +23,6 @@ import (
 // ErrVersion is why a node stops, or does not start, that holds or was sent what a
 // newer limitd wrote. Nothing is damaged.
 var ErrVersion = datadir.ErrVersion
-
-// newer wraps an error about a version that this limitd does not read into
-// [ErrVersion], and leaves others as they are, and one that it has wrapped before.
-func newer(err error) error {
-	if errors.Is(err, ErrVersion) {
-		return err
-	}
-	if errors.Is(err, fsm.ErrVersion) || errors.Is(err, snapshot.ErrVersion) {
-		return fmt.Errorf("%w: %w", ErrVersion, err)
-	}
-	return err
-}
 
 // versions are the newest versions of the formats that somebody reads.
 type versions struct{ entry, stream uint8 }
@@ -95,7 +82,7 @@ func (n *Node) tellVersions(told *versions) {
 // use, which is what the log holds and what this node would write as the leader.
 // Snapshots are sent in a version that their receiver reads.
 func (n *Node) unreadable(s peerStatus) error {
-	inUse, err := n.logs.newestVersion()
+	inUse, err := n.logs.NewestVersion()
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func newestVersionOf(t *testing.T, tn *testNode) byte {
 	last, _ := tn.logs.LastIndex()
 	for ; last > 0; last-- {
 		var l raft.Log
-		if err := tn.logs.read(last, &l); err != nil {
+		if err := tn.logs.Read(last, &l); err != nil {
 			t.Fatal(err)
 		}
 		if l.Type == raft.LogCommand {

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -24,14 +25,14 @@ const nextEntry = fsm.ReadsEntry + 1 // a version that no node of this build rea
 // inVersion is the entry under another version.
 func inVersion(version byte, entry []byte) []byte {
 	b := append([]byte{version}, entry[1:len(entry)-4]...)
-	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }
 
 // reading makes a node one that reads no more than v: what it tells, and what it takes into its log.
 func reading(v versions) func(*Node) {
 	return func(n *Node) {
 		n.reads = v
-		n.logs.readable = func(data []byte) error {
+		n.logs.Readable = func(data []byte) error {
 			if len(data) > 0 && data[0] > v.entry {
 				return fmt.Errorf("%w %d", fsm.ErrVersion, data[0])
 			}
@@ -70,7 +71,7 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 	var victim atomic.Pointer[Node]
 	for _, tn := range c.nodes {
 		c.start(tn, func(n *Node) {
-			n.logs.readable = func(data []byte) error {
+			n.logs.Readable = func(data []byte) error {
 				if victim.Load() == n {
 					return fsm.CheckVersion(data)
 				}
@@ -109,10 +110,10 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 		t.Error("it leads")
 	}
 	var l raft.Log
-	if err := old.logs.file.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := old.logs.Backend.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("the entry is in its log: %v", err)
 	}
-	if err := old.logs.file.GetLog(last, &l); err != nil {
+	if err := old.logs.Backend.GetLog(last, &l); err != nil {
 		t.Errorf("the entry before is not: %v", err)
 	}
 }
@@ -137,7 +138,7 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 		return tn, last
 	}
 	rewrite := func(t *testing.T, tn *testNode, from, to uint64) {
-		s, _ := openTestLogOf(t, tn.cfg.DataDir, tn.cfg.LogStore, func(err error) { t.Error(err) })
+		s := openTestLog(t, tn.cfg.DataDir)
 		last, err := s.LastIndex()
 		if err != nil {
 			t.Fatal(err)
@@ -146,7 +147,7 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 		for i := from; i <= to; i++ {
 			l := raft.Log{Index: i, Term: 2, Type: raft.LogCommand, Data: fsm.AppendEntry(nil, fsm.Turn{Term: 2, At: 1}, nil)}
 			var have raft.Log
-			if err := s.read(i, &have); err == nil {
+			if err := s.Read(i, &have); err == nil {
 				l = have
 			}
 			if l.Type == raft.LogCommand {
@@ -154,11 +155,11 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 			}
 			logs = append(logs, &l)
 		}
-		if err := s.file.DeleteRange(from, last); err != nil {
+		if err := s.Backend.DeleteRange(from, last); err != nil {
 			t.Fatal(err)
 		}
 		mustStore(t, s, logs)
-		if err := s.file.Close(); err != nil {
+		if err := s.Backend.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -183,14 +184,14 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 	t.Run("every entry of the log", func(t *testing.T) {
 		tn, last := stopped(t, false)
 		rewrite(t, tn, 1, last)
-		s, _ := openTestLogOf(t, tn.cfg.DataDir, tn.cfg.LogStore, func(err error) { t.Error(err) })
+		s := openTestLog(t, tn.cfg.DataDir)
 		first := uint64(1)
 		for l := (raft.Log{}); l.Type != raft.LogCommand || l.Index == 0; first++ {
-			if err := s.read(first, &l); err != nil {
+			if err := s.Read(first, &l); err != nil {
 				t.Fatal(err)
 			}
 		}
-		s.file.Close()
+		s.Backend.Close()
 		refuses(t, tn, unknownEntry(first-1))
 	})
 	t.Run("entries that the snapshot holds are not needed", func(t *testing.T) {
@@ -261,7 +262,7 @@ type member struct {
 
 // leaderOf is a node, as far as it is needed here, that leads those members and reads own.
 func leaderOf(own versions, members ...member) *Node {
-	n := &Node{reads: own, raftID: "n0-00000000", clock: &movedClock{}, logs: &logStore{file: emptyLog{}, disk: newDisk(machineClock{}, nil)}}
+	n := &Node{reads: own, raftID: "n0-00000000", clock: &movedClock{}, logs: &logstore.Store{Backend: emptyLog{}}}
 	n.stored.Servers = []raft.Server{{ID: n.serverID()}}
 	for _, m := range members {
 		n.stored.Servers = append(n.stored.Servers, raft.Server{ID: raft.ServerID(m.id), Suffrage: raft.Nonvoter})
@@ -273,7 +274,7 @@ func leaderOf(own versions, members ...member) *Node {
 }
 
 // emptyLog is a log that holds nothing.
-type emptyLog struct{ logFile }
+type emptyLog struct{ logstore.Backend }
 
 func (emptyLog) FirstIndex() (uint64, error) { return 0, nil }
 func (emptyLog) LastIndex() (uint64, error)  { return 0, nil }
@@ -351,7 +352,7 @@ func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {
 	if err := n.unreadable(old); err != nil {
 		t.Errorf("version 1 is in use: %v", err)
 	}
-	s, _ := openTestLog(t, t.TempDir(), func(err error) { t.Error(err) })
+	s := openTestLog(t, t.TempDir())
 	logs := entriesOfVersion1(1, 30)
 	logs[9].Data = inVersion(2, logs[9].Data)
 	mustStore(t, s, logs)
@@ -383,7 +384,7 @@ func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {
 	if err := s.DeleteRange(30, 40); err != nil {
 		t.Fatal(err)
 	}
-	if v, err := s.newestVersion(); v != 1 || err != nil {
+	if v, err := s.NewestVersion(); v != 1 || err != nil {
 		t.Errorf("an empty log holds version %d, %v", v, err)
 	}
 }

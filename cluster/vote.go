@@ -2,25 +2,12 @@ package cluster
 
 import "github.com/hashicorp/raft"
 
-// Raft stores a vote with two calls, first the term and then the candidate, and
-// repeats a stored vote without comparing logs. A crash between two writes would
-// pair the new term with an earlier candidate, so stableStore writes them together.
-const (
-	voteTermKey      = "LastVoteTerm"
-	voteCandidateKey = "LastVoteCand"
-)
-
-// unknownCandidate replaces the candidate of a vote found at startup, which an
-// earlier release may have torn. It is nobody's address, so the vote counts as cast
-// and is not repeated. That costs at most one election round.
-const unknownCandidate = "(voted before the restart)"
-
 // holdVotes is called once the stores are open. The previous process may have just
 // acknowledged a leader, whose read lease (acks.go) assumes that this node elects
 // no other for a heartbeat timeout. Raft forgets that leader at a restart.
 func (n *Node) holdVotes() {
 	n.votesFrom = never
-	if n.logs.marks.get().current > 0 {
+	if n.logs.CurrentTerm() > 0 {
 		n.votesFrom = n.clock.Boot() + int64(n.cfg.Heartbeat)
 	}
 }
@@ -32,11 +19,11 @@ func (n *Node) heldVote(request any) any {
 	switch req := request.(type) {
 	case *raft.RequestVoteRequest:
 		if !req.LeadershipTransfer && n.clock.Boot() < n.votesFrom {
-			return &raft.RequestVoteResponse{RPCHeader: header, Term: n.logs.marks.get().current}
+			return &raft.RequestVoteResponse{RPCHeader: header, Term: n.logs.CurrentTerm()}
 		}
 	case *raft.RequestPreVoteRequest:
 		if n.clock.Boot() < n.votesFrom {
-			return &raft.RequestPreVoteResponse{RPCHeader: header, Term: n.logs.marks.get().current}
+			return &raft.RequestPreVoteResponse{RPCHeader: header, Term: n.logs.CurrentTerm()}
 		}
 	}
 	return nil

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/logstore"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -38,42 +40,15 @@ func granted(t *testing.T, voter, candidate *testNode, req raft.RequestVoteReque
 	return resp.Granted
 }
 
-func TestVoteIsStoredInOneWrite(t *testing.T) {
-	for _, store := range LogStores {
-		logs, stable := openTestLogOf(t, t.TempDir(), store, func(err error) { t.Error(err) })
-		candidates := map[uint64]string{2: "b", 5: "c"}
-		writes := 0
-		stable.file = WriteHook(func(write func() error) error {
-			err := write()
-			writes++
-			crashed := stableStore{file: logs.file, marks: &marks{}}
-			if err := crashed.check(); err != nil {
-				t.Error(err)
-			}
-			if m := crashed.marks.get(); m.voteTerm == 0 || m.votedFor != candidates[m.voteTerm] {
-				t.Errorf("%s: a crash leaves a vote for %q in term %d", store, m.votedFor, m.voteTerm)
-			}
-			return err
-		}).around(logs.file)
-		for term, candidate := range candidates {
-			stable.SetUint64([]byte(voteTermKey), term)
-			stable.Set([]byte(voteCandidateKey), []byte(candidate))
-		}
-		if writes != len(candidates) {
-			t.Errorf("%s: %d writes for %d votes", store, writes, len(candidates))
-		}
-	}
-}
-
 func TestTornVoteOnDiskElectsNoStaleCandidate(t *testing.T) {
 	t.Parallel()
 	for _, store := range LogStores {
 		voter, candidate := restartedVoters(t, store, func(n *Node, candidate string) {
-			key := []byte(voteTermKey)
-			n.stable.SetUint64([]byte(currentTermKey), 1000)
-			n.stable.SetUint64(key, 999)
-			n.stable.Set([]byte(voteCandidateKey), []byte(candidate))
-			if err := n.stable.file.Set(key, sealValue(key, binary.BigEndian.AppendUint64(nil, 1000))); err != nil {
+			key := []byte("LastVoteTerm")
+			n.logs.SetUint64([]byte("CurrentTerm"), 1000)
+			n.logs.SetUint64(key, 999)
+			n.logs.Set([]byte("LastVoteCand"), []byte(candidate))
+			if err := n.logs.Backend.SetValues(logstore.Values{"LastVoteTerm": binary.BigEndian.AppendUint64(nil, 1000)}); err != nil {
 				t.Fatal(err)
 			}
 		})

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/cluster/internal/logstore"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -35,7 +37,7 @@ func (n *Node) watchFailures(w *writesUnderWay) {
 		return
 	}
 	if err := n.snapshots().Failed(); err != nil {
-		n.fatal(withRemedy(err))
+		n.fatal(logstore.WithRemedy(err))
 		return
 	}
 	if wait := w.look(n.disk, n.awake.ran.Load()); wait > n.cfg.DiskStall {
@@ -49,15 +51,15 @@ func (n *Node) watchFailures(w *writesUnderWay) {
 
 // unfinishedWrite is the reason of a node whose disk hangs.
 func (n *Node) unfinishedWrite(wait time.Duration) error {
-	return fmt.Errorf("the disk of %s has not finished a write for %s (raft.disk_stall is %s): start this node again when the disk answers", n.logs.path, wait.Round(time.Second), n.cfg.DiskStall)
+	return fmt.Errorf("the disk of %s has not finished a write for %s (raft.disk_stall is %s): start this node again when the disk answers", n.logs.Path, wait.Round(time.Second), n.cfg.DiskStall)
 }
 
 // writesUnderWay is the write and the truncation that wait for the disk.
 type writesUnderWay struct{ write, truncation oneWrite }
 
 // look tells for how long the older of the two has been under way, 0: there is none.
-func (w *writesUnderWay) look(d *disk, ran int64) time.Duration {
-	return max(w.write.waits(&d.writing, d.clock, ran), w.truncation.waits(&d.deleting, d.clock, ran))
+func (w *writesUnderWay) look(d *logstore.Disk, ran int64) time.Duration {
+	return max(w.write.waits(&d.Writing, d.Clock, ran), w.truncation.waits(&d.Deleting, d.Clock, ran))
 }
 
 // oneWrite is a write by the boot time at which it began.
@@ -65,9 +67,9 @@ type oneWrite struct{ lasting[int64] }
 
 // waits tells for how long it has been under way. When a write is first seen, ran may be a
 // step old, and would make the write as much older than it is.
-func (w *oneWrite) waits(began *atomic.Int64, c Clock, ran int64) time.Duration {
+func (w *oneWrite) waits(began *atomic.Int64, c logstore.BootClock, ran int64) time.Duration {
 	at := began.Load()
-	if at == idle {
+	if at == logstore.Idle {
 		return 0
 	}
 	return min(w.look(at, ran), time.Duration(c.Boot()-at))
@@ -145,7 +147,7 @@ func (n *Node) loopStuck(w *lasting[int64]) error {
 	if wait <= n.cfg.DiskStall {
 		return nil
 	}
-	if n.disk.stalled(n.clock.Boot()) > n.cfg.DiskStall/2 { // it waits for that, whoever notices first
+	if n.disk.Stalled(n.clock.Boot()) > n.cfg.DiskStall/2 { // it waits for that, whoever notices first
 		return n.unfinishedWrite(wait)
 	}
 	return fmt.Errorf("raft's main loop has not answered for %s", wait.Round(time.Second))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
 
@@ -59,7 +60,7 @@ func TestInstallIsNotAStuckLoopWhileItMoves(t *testing.T) {
 	w := lasting[int64]{n.newestStep(), n.awake.ran.Load()}
 	for i, moves := range []func(){
 		n.installMoved,
-		func() { n.disk.truncate(func() error { return n.loopStuck(&w) }) },
+		func() { n.disk.Truncate(func() error { return n.loopStuck(&w) }) },
 		func() { installs[0].RespChan <- raft.RPCResponse{}; <-answers[0]; n.installMoved() },
 		n.installMoved,
 	} {
@@ -95,7 +96,7 @@ func TestPauseIsNotTakenForAFailure(t *testing.T) {
 	release := disk.holdWrites()
 	done := make(chan bool)
 	go func() { _, o := tryPut(n, "during"); done <- o == fsm.Applied }()
-	eventually(t, "a write to be under way", func() bool { return n.disk.writing.Load() != idle })
+	eventually(t, "a write to be under way", func() bool { return n.disk.Writing.Load() != logstore.Idle })
 	probed := make(chan bool)
 	answer := make(chan struct{})
 	go func() { probed <- n.awaitProbe(answer) }()

@@ -1,0 +1,136 @@
+//go:build failpoint
+
+package logstore
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// walPoints are where the first write to a wal may be killed.
+var walPoints = []string{"wal.cleared", "wal.sealed", "wal.made", "wal.named"}
+
+// writeToWal is the child: it opens the log in dir and writes.
+func writeToWal(dir string) error {
+	w, err := openWal(filepath.Join(dir, WalName), false)
+	if err != nil {
+		return err
+	}
+	w.size = 1 << 16
+	return errors.Join(w.SetValues(Values{"key": []byte("value")}), w.Close())
+}
+
+// A start that is killed while it begins a new segment, behind a write that was
+// interrupted, leaves a log that another start goes on with.
+func TestACrashOfTheFirstWriteToAWal(t *testing.T) {
+	for _, point := range walPoints {
+		t.Run(point, func(t *testing.T) {
+			dir := t.TempDir()
+			s, w := smallWal(t, dir)
+			w.size = 1 << 16
+			mustStore(t, s, entries(1, 20))
+			path := segmentsOf(t, dir)[0]
+			mustStore(t, s, entries(21, 35)) // some sectors
+			w.Close()
+			b, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			clear(b[(written(b)/sector)*sector:])
+			if err := os.WriteFile(path, b, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			for range 2 {
+				crashAt(t, point, dir, "wal")
+				if err := readWal(dir, 20); err != nil {
+					t.Fatal(err)
+				}
+				if point != "wal.made" {
+					break // it is past this point now
+				}
+			}
+			for next := uint64(21); next < 100; next += 20 {
+				s, w := smallWal(t, dir)
+				w.size = 1 << 16
+				mustStore(t, s, entries(next, next+19))
+				w.Close()
+				if err := readWal(dir, next+19); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+// TestCrashChild is the process that crashAt kills.
+func TestCrashChild(t *testing.T) {
+	action, dir, _ := strings.Cut(os.Getenv("LIMITD_CRASH_CHILD"), ":")
+	if action == "" {
+		return
+	}
+	copyBytes = 1
+	var err error
+	if to, ok := strings.CutPrefix(action, "migrate "); ok {
+		_, err = Migrate(dir, to)
+	} else {
+		err = writeToWal(dir)
+	}
+	t.Fatal("the child survived:", err)
+}
+
+// crashAt runs the child and wants it to die at the point.
+func crashAt(t *testing.T, point, dir, action string) {
+	t.Helper()
+	cmd := exec.Command(os.Args[0], "-test.run=^TestCrashChild$")
+	cmd.Env = append(os.Environ(), "LIMITD_CRASH_CHILD="+action+":"+dir, "LIMITD_FAILPOINT="+point)
+	out, err := cmd.CombinedOutput()
+	var exit *exec.ExitError
+	if !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
+		t.Fatalf("the child was not killed at %s: %v\n%s", point, err, out)
+	}
+}
+
+func TestCrashHalfwayThroughAMigration(t *testing.T) {
+	for from, to := range map[string]string{Bolt: Wal, Wal: Bolt} {
+		dir := t.TempDir()
+		s := openTestLogOf(t, dir, from, nil)
+		mustStore(t, s, entries(1, 5))
+		s.Close()
+		crashAt(t, "migrate.batch=2", dir, "migrate "+to)
+		if m, err := Migrate(dir, to); err != nil || m.From != from {
+			t.Fatalf("%+v, %v", m, err)
+		}
+		s = openTestLogOf(t, dir, to, nil)
+		wants(t, s, 1, 5)
+	}
+}
+
+func TestEveryFailpointIsTested(t *testing.T) {
+	tested := slices.Concat(walPoints, []string{"migrate.batch"})
+	files, err := filepath.Glob("*.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	call := regexp.MustCompile(`\bFailpoint\("([^"]+)"\)`)
+	for _, f := range files {
+		if f == "migrate.go" {
+			continue // tested with a running node in package cluster
+		}
+		src, err := os.ReadFile(f)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range call.FindAllStringSubmatch(string(src), -1) {
+			if !slices.ContainsFunc(tested, func(p string) bool { return p == m[1] || strings.HasPrefix(p, m[1]+"=") }) {
+				t.Error("nobody crashes at", m[1])
+			}
+		}
+	}
+}
