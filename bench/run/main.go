@@ -44,6 +44,8 @@ var rows = []row{
 	{"denied", true, deniedAtLeader.measure},
 	{"denied-follower", true, deniedAtFollower.measure},
 	{"wal", false, walAdmitted},
+	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
+	{"previous-denied", false, againstPrevious(deniedAtLeader)},
 	{"hot-key", false, hotKey},
 	{"flood-all-ports", false, floodAllPorts},
 	{"flood-cpu", false, floodCPU},
@@ -110,6 +112,7 @@ type env struct {
 	tools               map[string]bool // programs of bench/peers that were built
 	cellModule          string          // file of redis-cell
 	increxRedis         string          // redis-server that knows INCREX
+	previous            string          // another limitd to compare with
 }
 
 // scaled shortens a load, but not below what redis-benchmark can time.
@@ -154,6 +157,10 @@ func run(ctx context.Context) (err error) {
 	cell := flag.String("redis-cell-module", "", "`FILE` of the module redis-cell (libredis_cell.so), for the rows redis-cell-*")
 	increx := flag.String("increx-redis", "", "redis-server `PROGRAM` of Redis 8.8 or newer, for the rows increx-*")
 	keep := flag.Bool("keep", false, "keep the directory with configuration, data and logs, and print its path")
+	flag.Func("previous", "another limitd `PROGRAM`, for the rows previous-*", func(name string) (err error) {
+		e.previous, err = filepath.Abs(name)
+		return err
+	})
 	flag.IntVar(&e.rounds, "rounds", 5, "rounds of each load")
 	flag.IntVar(&e.kills, "kills", 10, "kills of the leader")
 	flag.IntVar(&e.keys, "keys", 1_000_000, "live keys of the restart and of the joins")
@@ -299,6 +306,9 @@ func (e *env) lacking() (prefixes []string) {
 	}
 	if e.increxRedis == "" {
 		prefixes = append(prefixes, "increx-")
+	}
+	if e.previous == "" {
+		prefixes = append(prefixes, "previous-")
 	}
 	return prefixes
 }

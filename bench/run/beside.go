@@ -1,0 +1,60 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"limitd/proc/nodes"
+)
+
+// walAdmitted compares the load of the row admitted on the nodes of all rows, and on
+// nodes with the other log store.
+func walAdmitted(ctx context.Context, e *env) (*result, error) {
+	res := &result{name: `admitted with raft.log_store = "wal", the default / with "bolt"`, unit: "calls/s", ratio: true, free: true, other: "bolt"}
+	return admittedAtLeader.beside(ctx, e, res, nodes.Config{Program: e.cluster.Program, Settings: "[raft]\nlog_store = \"bolt\"\n\n"})
+}
+
+// againstPrevious compares a load with the same load on the binary that -previous names.
+func againstPrevious(r rates) func(context.Context, *env) (*result, error) {
+	return func(ctx context.Context, e *env) (*result, error) {
+		res := &result{name: r.name + " / the previous limitd", unit: "calls/s", ratio: true, bound: 0.9, other: "previous"}
+		if e.previous == "" {
+			res.missing = "name another limitd binary with -previous"
+			return res, nil
+		}
+		return r.beside(ctx, e, res, nodes.Config{Program: e.previous})
+	}
+}
+
+// beside alternates a load between the cluster of all rows and a second one.
+func (r rates) beside(ctx context.Context, e *env, res *result, cfg nodes.Config) (_ *result, err error) {
+	if cfg.Dir, err = os.MkdirTemp(e.dir, res.other); err != nil {
+		return nil, err
+	}
+	c, err := nodes.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, c.Stop()) }()
+	if _, err := c.Start(ctx); err != nil {
+		return nil, err
+	}
+	other := &env{cluster: c, baseline: e.baseline, scale: e.scale}
+	if err := errors.Join(r.prepare(ctx, e), r.prepare(ctx, other)); err != nil {
+		return nil, err
+	}
+	l := benchmark{e.scaled(r.ours), r.keys, append(words("CL.THROTTLE key:__rand_int__"), words(r.args)...)}
+	for range e.rounds {
+		mine, err := r.run(ctx, e, l)
+		if err != nil {
+			return nil, err
+		}
+		theirs, err := r.run(ctx, other, l)
+		if err != nil {
+			return nil, err
+		}
+		res.add(mine, theirs)
+	}
+	return res, nil
+}
