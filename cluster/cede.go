@@ -21,7 +21,7 @@ func (n *Node) stuck(boot int64) bool { return n.disk.Stalled(boot) > n.cfg.Hear
 func (n *Node) cede(ceded *int64) {
 	boot := n.clock.Boot()
 	begun := n.disk.Writing.Load()
-	if !n.stuck(boot) || begun == *ceded || n.awake.paused(boot, int64(n.cfg.Heartbeat)) || !n.leads() {
+	if !n.stuck(boot) || begun == *ceded || n.awake.Paused(boot, int64(n.cfg.Heartbeat)) || !n.leads() {
 		return
 	}
 	if n.rest() > 0 {

@@ -62,7 +62,7 @@ func (n *Node) Change(c Change) error {
 	if err := n.checkChange(&c); err != nil {
 		return err
 	}
-	ctx, cancel := n.awake.timeout(changeTime)
+	ctx, cancel := n.awake.Timeout(changeTime)
 	defer cancel()
 	end := time.Now().Add(changeTime)
 	first, _ := n.leader()
@@ -142,7 +142,7 @@ func (n *Node) order(c Change, left time.Duration) error {
 		n.AwaitLeader(min(left, n.cfg.Election))
 		return passing("no leader is known")
 	case n.serverID():
-		ctx, cancel := n.awake.timeout(left)
+		ctx, cancel := n.awake.Timeout(left)
 		defer cancel()
 		return n.makeChange(ctx, c)
 	}
@@ -171,7 +171,7 @@ func (n *Node) answerChange(payload []byte, timeout time.Duration, reply func([]
 			reply(nil)
 			return
 		}
-		ctx, cancel := n.awake.timeout(timeout * 9 / 10) // the answer must arrive before the caller gives up
+		ctx, cancel := n.awake.Timeout(timeout * 9 / 10) // the answer must arrive before the caller gives up
 		defer cancel()
 		var c Change
 		err := json.Unmarshal(payload, &c)

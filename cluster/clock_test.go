@@ -4,6 +4,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/clock"
 )
 
 // clusterTime is the time of the leader's next decision.
@@ -52,11 +54,11 @@ func lostByFailover(t *testing.T) time.Duration {
 		n.clock.boot.Add(int64(passed)) // on every machine, as time does
 	}
 	want := clusterTime(t, old)
-	begun := machineClock{}.Boot()
+	begun := clock.Machine{}.Boot()
 	c.sever(old)
 	next := c.leader(old)
 	got := clusterTime(t, next)
-	elapsed := machineClock{}.Boot() - begun
+	elapsed := clock.Machine{}.Boot() - begun
 	if got > want+elapsed {
 		t.Errorf("cluster time gained %s", time.Duration(got-want-elapsed))
 	}
@@ -72,7 +74,7 @@ func (c *testCluster) reboot(kept *testNode, walls ...time.Duration) {
 		n.clock.wall.Store(int64(walls[i]))
 		if n != kept {
 			n.clock.bootID = "another boot"
-			n.clock.boot.Store(-machineClock{}.Boot()) // it starts at 0
+			n.clock.boot.Store(-clock.Machine{}.Boot()) // it starts at 0
 		}
 		c.start(n)
 	}
@@ -111,12 +113,12 @@ func TestOneReceiptIsEnough(t *testing.T) {
 	put(t, c.leader(), "a")
 	c.converge()
 	before := clusterTime(t, c.leader())
-	begun := machineClock{}.Boot()
+	begun := clock.Machine{}.Boot()
 	keeper := c.others(c.leader())[0]
 	c.reboot(keeper, 10*time.Hour, 20*time.Hour, 30*time.Hour)
 	eventually(t, "the keeper of a receipt to be up", func() bool { _, ok := keeper.receipts.estimate(keeper.clock.Boot()); return ok })
 	got := clusterTime(t, c.leader())
-	near(t, "with one receipt left", got, before+machineClock{}.Boot()-begun, time.Second)
+	near(t, "with one receipt left", got, before+clock.Machine{}.Boot()-begun, time.Second)
 }
 
 // A process that is killed gets no chance to write down what it knows.
@@ -164,11 +166,11 @@ func TestKilledNodeDoesNotFollowTheWallClock(t *testing.T) {
 	put(t, n, "a")
 	eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.snapshots().Receipt(); return ok })
 	before := clusterTime(t, n)
-	begun := machineClock{}.Boot()
+	begun := clock.Machine{}.Boot()
 	n.kill()
 	n.clock.wall.Add(int64(time.Hour))
 	c.start(n)
-	near(t, "killed, with a wall clock that was put ahead", clusterTime(t, c.leader()), before+machineClock{}.Boot()-begun, time.Second)
+	near(t, "killed, with a wall clock that was put ahead", clusterTime(t, c.leader()), before+clock.Machine{}.Boot()-begun, time.Second)
 }
 
 func TestWallClockFarAheadIsNotBelieved(t *testing.T) {

@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/clock"
 )
 
 // clockCase is something that happens to clocks and nodes, and by how much cluster
@@ -67,14 +69,14 @@ func TestRefillNeverExceedsElapsedTimeWhateverTheClocksSay(t *testing.T) {
 func (w *world) check(t *testing.T, tc clockCase, taps []tap) {
 	t.Helper()
 	w.settle()
-	began := machineClock{}.Boot()
+	began := clock.Machine{}.Boot()
 	before := w.drain(taps)
 	w.best = max(w.best, before.at-before.from)
 	w.wallsRight(before.at, before.to)
 	tc.happen(w)
 	after := w.drain(taps)
 	w.best += int64(tc.gain)
-	costly := time.Duration(machineClock{}.Boot() - began) // a hand-over, or nobody who leads: no more than the case took
+	costly := time.Duration(clock.Machine{}.Boot() - began) // a hand-over, or nobody who leads: no more than the case took
 
 	moved := after.at - before.at
 	if moved < 0 {

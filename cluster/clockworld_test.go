@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/cluster/internal/clock"
 	"limitd/fsm"
 )
 
@@ -37,7 +38,7 @@ func (c *worldClock) Boot() int64    { return c.w.now() + c.boot.Load() }
 func (c *worldClock) Wall() int64    { return c.w.now() + c.wall.Load() }
 func (c *worldClock) BootID() string { return *c.id.Load() }
 
-func (w *world) now() int64 { return machineClock{}.Boot() + w.passed.Load() }
+func (w *world) now() int64 { return clock.Machine{}.Boot() + w.passed.Load() }
 
 // worldHeartbeat is long enough for a voter to be heard on a busy machine. Nothing
 // waits for it to run out: leaders are made by asking a node to campaign.
@@ -49,7 +50,7 @@ func newWorld(t *testing.T) *world {
 	w.testCluster = newTestCluster(t, 3, func(cfg *Config) {
 		cfg.Heartbeat, cfg.Election, cfg.Lease = worldHeartbeat, worldHeartbeat, worldHeartbeat
 	})
-	wall := machineClock{}.Wall() - w.now()
+	wall := clock.Machine{}.Wall() - w.now()
 	for _, n := range w.nodes {
 		c := &worldClock{w: w}
 		c.wall.Store(wall)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clock"
 	"limitd/fsm"
 	"limitd/proc/ports"
 )
@@ -25,8 +26,8 @@ type movedClock struct {
 	bootID     string
 }
 
-func (c *movedClock) Boot() int64 { return machineClock{}.Boot() + c.boot.Load() }
-func (c *movedClock) Wall() int64 { return machineClock{}.Wall() + c.wall.Load() }
+func (c *movedClock) Boot() int64 { return clock.Machine{}.Boot() + c.boot.Load() }
+func (c *movedClock) Wall() int64 { return clock.Machine{}.Wall() + c.wall.Load() }
 func (c *movedClock) BootID() string {
 	if c.bootID == "" {
 		return "boot-1"

@@ -9,12 +9,16 @@ import (
 	"slices"
 	"time"
 
+	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/logstore"
 )
 
 // Member is one node as the configuration lists it: its id, its RESP address
 // and its peer address.
 type Member struct{ ID, Resp, Peer string }
+
+// Clock supplies boot time, a boot ID and wall time. Tests replace the system clock.
+type Clock = clock.Clock
 
 // Handler answers payloads that Forward sent from another node. reply(nil) says
 // that this node does not lead and that the payload had no effect. The payload
@@ -76,7 +80,7 @@ func (c Config) withDefaults() Config {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Clock == nil {
-		c.Clock = machineClock{}
+		c.Clock = clock.Machine{}
 	}
 	if c.Fatal == nil {
 		c.Fatal = func(err error) { panic(err) }

@@ -42,7 +42,7 @@ func (n *Node) FoundingWait() time.Duration {
 // foundAlone founds a cluster of this node, unless it hears meanwhile that there is
 // one that it may have been a member of, or is invited to one.
 func (n *Node) foundAlone() error {
-	listens, cancel := n.awake.timeout(n.cfg.FoundingWait) // what arrived during a pause is read first
+	listens, cancel := n.awake.Timeout(n.cfg.FoundingWait) // what arrived during a pause is read first
 	defer cancel()
 	select {
 	case <-listens.Done():

@@ -268,7 +268,7 @@ func TestTransferAfterASlowBatchEnds(t *testing.T) {
 	go func() { done <- l.handOver(to.cfg.ID) }()
 	eventually(t, "the hand-over to begin", l.transferring.Load)
 	defer disks[to].holdWrites()()
-	l.awake.ran.Add(int64(l.transferTime() - testHeartbeat/2))
+	l.awake.Advance(l.transferTime() - testHeartbeat/2)
 	l.endTurn()
 	if err := <-done; err == nil {
 		t.Errorf("%s leads, and cannot write its vote", to.cfg.ID)

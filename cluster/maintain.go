@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/clock"
 )
 
 const (
@@ -28,7 +30,7 @@ const (
 // maintain does the chores of a node until Close: snapshots when enough has
 // changed, sweeping, the free disk.
 func (n *Node) maintain() {
-	step, check := time.NewTicker(stepEvery), time.NewTicker(checkEvery)
+	step, check := time.NewTicker(clock.StepEvery), time.NewTicker(checkEvery)
 	defer step.Stop()
 	defer check.Stop()
 	var pace snapshotPace
@@ -137,7 +139,7 @@ func (n *Node) takeSnapshot(r *raft.Raft) error {
 func (n *Node) proposeTicks() {
 	t := time.NewTicker(checkEvery)
 	defer t.Stop()
-	var w lasting[achieved]
+	var w clock.Lasting[achieved]
 	one := make(chan struct{}, 1) // holds a token while a tick is under way
 	for {
 		select {

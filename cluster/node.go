@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/recovery"
@@ -23,7 +24,7 @@ import (
 type Node struct {
 	cfg     Config
 	clock   Clock
-	awake   *awake
+	awake   *clock.Awake
 	log     *slog.Logger
 	handler Handler
 
@@ -97,7 +98,7 @@ func Open(cfg Config, h Handler) (*Node, error) {
 		stopping: make(chan struct{}),
 		halted:   make(chan struct{}),
 	}
-	n.awake = newAwake(n.clock, cfg.Heartbeat)
+	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
 	n.receipts.clock = n.clock
 	n.pacing.off = cfg.Network != nil
 	n.disk = logstore.NewDisk(n.clock, n.fatal)
@@ -172,7 +173,7 @@ func (n *Node) Start() error {
 	if err != nil {
 		return err
 	}
-	n.background.Go(func() { n.awake.run(n.stopping) })
+	n.background.Go(func() { n.awake.Run(n.stopping) })
 	n.checkDisk()
 	if n.empty() {
 		err = n.enterCluster()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clock"
 	"limitd/fsm"
 )
 
@@ -95,7 +96,7 @@ func listenPeers(cfg peersConfig) (*peers, error) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	if cfg.Clock == nil {
-		cfg.Clock = machineClock{}
+		cfg.Clock = clock.Machine{}
 	}
 	if cfg.Network == nil {
 		cfg.Network = machineNetwork{cfg.Insecure}

@@ -56,7 +56,7 @@ func (n *Node) wantsVote(s raft.Server) bool {
 }
 
 func (n *Node) promoteOne(id raft.ServerID) error {
-	ctx, cancel := n.awake.timeout(changeTime / 2)
+	ctx, cancel := n.awake.Timeout(changeTime / 2)
 	defer cancel()
 	return n.makeChange(ctx, Change{Op: ChangePromote, ID: string(id), wanted: true})
 }

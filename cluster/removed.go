@@ -6,9 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"limitd/cluster/internal/datadir"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/datadir"
 )
 
 // A follower that is removed is told nothing: the leader stops speaking to it. What
@@ -33,10 +34,10 @@ type removal struct {
 	mu  sync.Mutex
 	why error
 
-	judging  sync.Mutex    // guards the next three: one judgement at a time
-	unlisted lasting[bool] // it is on its way in, and a leader does not list it
-	unknown  lasting[bool] // of those that answer nobody knows it
-	doubted  bool          // that was warned of
+	judging  sync.Mutex          // guards the next three: one judgement at a time
+	unlisted clock.Lasting[bool] // it is on its way in, and a leader does not list it
+	unknown  clock.Lasting[bool] // of those that answer nobody knows it
+	doubted  bool                // that was warned of
 
 	warned string // the peer address that was warned of; followMembership's
 }
@@ -150,16 +151,16 @@ func (n *Node) judgeMembership(answers []bootAnswer) {
 	if h.listed != nil {
 		n.configs.noteTold(h.listed)
 	}
-	at, ran := n.arrivals.heard.Load(), n.awake.ran.Load()
+	at, ran := n.arrivals.heard.Load(), n.awake.Ran()
 	alone := !h.known && !n.Leading() && (at == 0 || n.clock.Boot()-at >= int64(removedAfter))
 	unlisted, unknown := alone && h.unlisted != "", alone && h.doubt != ""
 	if unlisted || !alone { // that nobody answers changes nothing
-		if lasts := n.removed.unlisted.look(unlisted, ran); unlisted && lasts >= removedAfter {
+		if lasts := n.removed.unlisted.Observe(unlisted, ran); unlisted && lasts >= removedAfter {
 			n.noteRemoved(fmt.Sprintf("%s is in touch with the leader, and has had no place for it for %s", h.unlisted, removedAfter), "")
 			return
 		}
 	}
-	lasts := n.removed.unknown.look(unknown, ran)
+	lasts := n.removed.unknown.Observe(unknown, ran)
 	switch {
 	case !unknown:
 		n.removed.doubted = false

@@ -43,7 +43,7 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 		n := arriving(t)
 		answers := says(9, id2, id3)
 		hears := func(longer time.Duration) error {
-			n.awake.ran.Add(int64(longer))
+			n.awake.Advance(longer)
 			n.judgeMembership(answers)
 			return n.removedReason()
 		}
@@ -63,13 +63,13 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 		n.logged = lineage{[16]byte{15: 0x0c}, 1}
 		answers := []bootAnswer{{status: &peerStatus{RaftID: old2, Servers: []peerServer{{RaftID: old2}}, ConfigIndex: 9, ConfigCommitted: true, Current: true}}}
 		n.judgeMembership(answers)
-		n.awake.ran.Add(int64(2 * removedAfter))
+		n.awake.Advance(2 * removedAfter)
 		if n.judgeMembership(answers); n.removedReason() != nil {
 			t.Fatalf("by one of no cluster: %v", n.removedReason())
 		}
 		answers[0].status.setLineage(n.logged)
 		n.judgeMembership(answers)
-		n.awake.ran.Add(int64(removedAfter))
+		n.awake.Advance(removedAfter)
 		n.judgeMembership(answers)
 		n.awaitRemoved(old2+" is in touch with the leader", "no place for it")
 	})

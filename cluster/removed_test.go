@@ -227,10 +227,10 @@ func TestLastSurvivorIsNotToldByStrangersThatItIsRemoved(t *testing.T) {
 	}
 	n.judgeMembership(strange)
 	for range 2 {
-		n.awake.ran.Add(int64(2 * removedAfter))
+		n.awake.Advance(2 * removedAfter)
 		n.pollOnce()
 		n.judgeMembership(strange)
-		n.awake.ran.Add(int64(2 * removedAfter))
+		n.awake.Advance(2 * removedAfter)
 		n.judgeMembership(strange)
 	}
 	if err := n.removedReason(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
@@ -63,7 +64,7 @@ func TestOthersElectWhenTheLeadersDiskHangs(t *testing.T) {
 		t.Fatalf("it stopped before raft.disk_stall was over: %v", err)
 	}
 	l.runFor(4 * time.Second)
-	if err := l.loopStuck(&lasting[int64]{is: l.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
+	if err := l.loopStuck(&clock.Lasting[int64]{Value: l.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
 		t.Errorf("who looks at raft's loop sees %v", err)
 	}
 	eventually(t, "the node to stop", func() bool { return l.fatalReason() != nil })

@@ -187,9 +187,9 @@ const saveWait = 5
 
 // awaitCurrent waits until this node's state is current enough to deny from.
 func (n *Node) awaitCurrent(d time.Duration) bool {
-	ctx, cancel := n.awake.timeout(d)
+	ctx, cancel := n.awake.Timeout(d)
 	defer cancel()
-	t := time.NewTicker(n.awake.every)
+	t := time.NewTicker(n.awake.Every)
 	defer t.Stop()
 	for {
 		if n.inTouch() {

@@ -246,9 +246,3 @@ func TestTouchAllocatesNothing(t *testing.T) {
 		}
 	}
 }
-
-func BenchmarkBootClock(b *testing.B) {
-	for b.Loop() {
-		machineClock{}.Boot()
-	}
-}

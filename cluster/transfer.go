@@ -36,7 +36,7 @@ func (n *Node) handOver(id string) error {
 	if to.ID == n.serverID() {
 		return nil
 	}
-	ctx, cancel := n.awake.timeout(n.transferTime())
+	ctx, cancel := n.awake.Timeout(n.transferTime())
 	defer cancel()
 	select { // what is in flight shall be answered by this node
 	case n.turn <- struct{}{}:
@@ -49,7 +49,7 @@ func (n *Node) handOver(id string) error {
 	defer func() { n.transferred.Store(n.clock.Boot()) }()
 
 	r := n.raft.Load()
-	ends, cancel := n.awake.timeout(n.transferTime()) // whatever the turn took
+	ends, cancel := n.awake.Timeout(n.transferTime()) // whatever the turn took
 	defer cancel()
 	err = n.await(ends, r.LeadershipTransferToServer(to.ID, to.Address))
 	if errors.Is(err, context.Canceled) { // only by its end
@@ -120,7 +120,7 @@ func (n *Node) successor(id string) (raft.Server, error) {
 // can stay set for ever when leadership is lost in the middle of one; only a new
 // process clears it then.
 func (n *Node) noteRefusal(err error) {
-	now := n.awake.ran.Load() + 1 // 0: not refused
+	now := n.awake.Ran() + 1 // 0: not refused
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || mutant.On("transfer-without-guard") {
 		n.refusedSince.Store(0)
 		return

@@ -147,7 +147,7 @@ func (n *Node) heard(req *raft.AppendEntriesRequest) {
 	if len(req.Entries) > 0 {
 		n.hearTime(req, n.arrivals.before(word, boot-int64(n.cfg.Heartbeat)), boot)
 	}
-	if !n.awake.paused(boot, int64(n.cfg.Heartbeat)) && n.logs.Term.Covers(req.Term, req.LeaderCommitIndex) {
+	if !n.awake.Paused(boot, int64(n.cfg.Heartbeat)) && n.logs.Term.Covers(req.Term, req.LeaderCommitIndex) {
 		n.arrivals.push(word, n.hasApplied)
 	}
 }

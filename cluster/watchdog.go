@@ -5,15 +5,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"limitd/cluster/internal/logstore"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/logstore"
 )
 
 // watch looks for failures until Close. It does nothing else, and nothing that could
 // wait for the disk.
 func (n *Node) watch() {
-	t := time.NewTicker(stepEvery)
+	t := time.NewTicker(clock.StepEvery)
 	defer t.Stop()
 	var writes writesUnderWay
 	var ceded int64
@@ -40,7 +41,7 @@ func (n *Node) watchFailures(w *writesUnderWay) {
 		n.fatal(logstore.WithRemedy(err))
 		return
 	}
-	if wait := w.look(n.disk, n.awake.ran.Load()); wait > n.cfg.DiskStall {
+	if wait := w.look(n.disk, n.awake.Ran()); wait > n.cfg.DiskStall {
 		n.fatal(n.unfinishedWrite(wait))
 		return
 	}
@@ -63,7 +64,7 @@ func (w *writesUnderWay) look(d *logstore.Disk, ran int64) time.Duration {
 }
 
 // oneWrite is a write by the boot time at which it began.
-type oneWrite struct{ lasting[int64] }
+type oneWrite struct{ clock.Lasting[int64] }
 
 // waits tells for how long it has been under way. When a write is first seen, ran may be a
 // step old, and would make the write as much older than it is.
@@ -72,7 +73,7 @@ func (w *oneWrite) waits(began *atomic.Int64, c logstore.BootClock, ran int64) t
 	if at == logstore.Idle {
 		return 0
 	}
-	return min(w.look(at, ran), time.Duration(c.Boot()-at))
+	return min(w.Observe(at, ran), time.Duration(c.Boot()-at))
 }
 
 // achieved is a reign and its newest batch that took effect.
@@ -83,13 +84,13 @@ type achieved struct {
 
 // watchWrites stops a node that leads and cannot write: its heartbeats would keep
 // the others from electing one that can.
-func (n *Node) watchWrites(w *lasting[achieved]) {
+func (n *Node) watchWrites(w *clock.Lasting[achieved]) {
 	l := n.reign()
 	if l == nil {
-		*w = lasting[achieved]{}
+		*w = clock.Lasting[achieved]{}
 		return
 	}
-	quiet := w.look(achieved{l, n.committed.Load()}, n.awake.ran.Load())
+	quiet := w.Observe(achieved{l, n.committed.Load()}, n.awake.Ran())
 	if quiet > max(writesDead*tickEvery, n.cfg.DiskStall) {
 		n.fatal(fmt.Errorf("this node leads, and no write has succeeded for %s", quiet.Round(time.Second)))
 	}
@@ -120,7 +121,7 @@ func (n *Node) probe(r *raft.Raft) {
 // awaitProbe waits for the answer; false if the node is over. While a snapshot is
 // being installed the loop answers nothing.
 func (n *Node) awaitProbe(answered <-chan struct{}) bool {
-	w := lasting[int64]{n.newestStep(), n.awake.ran.Load()}
+	w := clock.Lasting[int64]{Value: n.newestStep(), Since: n.awake.Ran()}
 	t := time.NewTicker(checkEvery)
 	defer t.Stop()
 	for {
@@ -142,8 +143,8 @@ func (n *Node) awaitProbe(answered <-chan struct{}) bool {
 
 // loopStuck says that the loop has had the time in which it must answer; while a
 // snapshot is being installed, from its newest step on.
-func (n *Node) loopStuck(w *lasting[int64]) error {
-	wait := w.look(n.newestStep(), n.awake.ran.Load())
+func (n *Node) loopStuck(w *clock.Lasting[int64]) error {
+	wait := w.Observe(n.newestStep(), n.awake.Ran())
 	if wait <= n.cfg.DiskStall {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
 )
@@ -15,7 +16,7 @@ import (
 // runFor lets a node's watchdogs believe that the process ran for so long.
 func (tn *testNode) runFor(d time.Duration) {
 	tn.clock.boot.Add(int64(d))
-	tn.awake.ran.Add(int64(d))
+	tn.awake.Advance(d)
 }
 
 // stopsBecause waits until the node stops, and checks the reason.
@@ -57,7 +58,7 @@ func TestInstallIsNotAStuckLoopWhileItMoves(t *testing.T) {
 		installs[i] = n.trans.watchInstall(raft.RPC{Reader: strings.NewReader("the last bytes"), RespChan: answers[i]})
 		io.ReadAll(installs[i].Reader)
 	}
-	w := lasting[int64]{n.newestStep(), n.awake.ran.Load()}
+	w := clock.Lasting[int64]{Value: n.newestStep(), Since: n.awake.Ran()}
 	for i, moves := range []func(){
 		n.installMoved,
 		func() { n.disk.Truncate(func() error { return n.loopStuck(&w) }) },
@@ -102,7 +103,10 @@ func TestPauseIsNotTakenForAFailure(t *testing.T) {
 	go func() { probed <- n.awaitProbe(answer) }()
 
 	n.clock.boot.Add(int64(time.Hour))
-	eventually(t, "the watchdogs to look", func() bool { return n.awake.resumed.Load() != never })
+	eventually(t, "the watchdogs to look", func() bool {
+		now := n.clock.Boot()
+		return n.awake.Paused(now, int64(time.Hour)) && !n.awake.Paused(now, 0)
+	})
 	time.Sleep(2 * checkEvery)
 	release()
 	close(answer)

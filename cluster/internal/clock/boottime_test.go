@@ -1,4 +1,4 @@
-package cluster
+package clock
 
 import (
 	"sync"
@@ -93,7 +93,7 @@ func TestMachineClockIsTheBootClock(t *testing.T) {
 			last := askBoot() - int64(time.Millisecond)
 			for range 20_000 {
 				least := askBoot()
-				now := machineClock{}.Boot()
+				now := Machine{}.Boot()
 				if most := askBoot(); now < last || now > most || now < least-int64(time.Millisecond) {
 					t.Errorf("%d, after %d, with the system's clock at %d to %d", now, last, least, most)
 					return
@@ -108,7 +108,7 @@ func TestMachineClockIsTheBootClock(t *testing.T) {
 func BenchmarkBoot(b *testing.B) {
 	b.Run("read", func(b *testing.B) {
 		for b.Loop() {
-			machineClock{}.Boot()
+			Machine{}.Boot()
 		}
 	})
 	b.Run("asked", func(b *testing.B) {
@@ -116,4 +116,17 @@ func BenchmarkBoot(b *testing.B) {
 			askBoot()
 		}
 	})
+}
+
+func TestBootOffset(t *testing.T) {
+	for offsets, want := range map[string]string{
+		"":                                   "",
+		"monotonic 5 0\nboottime    0   0\n": "",
+		"monotonic 0 0\nboottime 108000 0\n": "/108000/0",
+		"1 0 0\n7 -3 500\n":                  "/-3/500",
+	} {
+		if got := bootOffset(offsets); got != want {
+			t.Errorf("%q: %q, want %q", offsets, got, want)
+		}
+	}
 }

@@ -1,4 +1,6 @@
-package cluster
+// Package clock reads the boot and wall clocks, and measures how long the process
+// has run, excluding suspends and other pauses.
+package clock
 
 import (
 	"errors"
@@ -8,7 +10,7 @@ import (
 	"time"
 )
 
-// Clock is the machine's time, or a test's. Nothing else in the package asks
+// Clock is the machine's time, or a test's. Nothing else in a node asks
 // for the time of the machine when a decision depends on it.
 type Clock interface {
 	Boot() int64    // CLOCK_BOOTTIME, ns: goes on while the machine sleeps, never jumps
@@ -16,14 +18,14 @@ type Clock interface {
 	Wall() int64    // unix ns
 }
 
-// machineClock is the clock of this machine.
-type machineClock struct{}
+// Machine is the clock of this machine.
+type Machine struct{}
 
-func (machineClock) Boot() int64 { return machineBoot.now() }
+func (Machine) Boot() int64 { return machineBoot.now() }
 
-func (machineClock) BootID() string { return bootID() }
+func (Machine) BootID() string { return bootID() }
 
-func (machineClock) Wall() int64 { return time.Now().UnixNano() }
+func (Machine) Wall() int64 { return time.Now().UnixNano() }
 
 // bootID is empty where the kernel does not tell; then no receipt outlives the
 // process.
