@@ -6,9 +6,10 @@ import (
 	"slices"
 	"strings"
 
-	"limitd/cluster/internal/datadir"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 )
 
 // bootAnswer is what one listed node said in a round: a status, or why not.
@@ -69,7 +70,7 @@ func decideBootstrap(self Member, raftID string, members []Member, answers []boo
 			case sv.RaftID == raftID:
 				return bootDecision{reason: "this node is being taken in"}
 			case datadir.NodeID(sv.RaftID) == self.ID:
-				err := fmt.Errorf("the cluster of %s does not know this node: %s", exists.RaftID, stranger(raftID, sv.RaftID))
+				err := fmt.Errorf("the cluster of %s does not know this node: %s", exists.RaftID, peer.MismatchText(raftID, sv.RaftID))
 				return bootDecision{action: bootRefuse, err: err}
 			}
 		}
@@ -96,9 +97,9 @@ func whatExists(answers []bootAnswer) (exists *peerStatus, refused error) {
 		if s := a.status; s != nil && len(s.Servers) > 0 && s.newerThan(exists) {
 			exists = s
 		}
-		var ref *refusal
-		if errors.As(a.err, &ref) && ref.code == refusedStranger && !ref.local {
-			refused = fmt.Errorf("%s refuses this node: %s", ref.raftID, ref.text)
+		var ref *peer.Refusal
+		if errors.As(a.err, &ref) && ref.Code == peer.RefusedMismatch && !ref.Local {
+			refused = fmt.Errorf("%s refuses this node: %s", ref.RaftID, ref.Text)
 		}
 	}
 	return exists, refused

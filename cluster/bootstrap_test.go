@@ -10,9 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"limitd/cluster/internal/datadir"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 )
 
 var (
@@ -49,7 +50,7 @@ func uncommitted(s peerStatus, votes bool) peerStatus {
 }
 
 func TestBootstrapDecision(t *testing.T) {
-	stranger := &refusal{code: refusedStranger, raftID: id3, text: "n1-00000001 is no member, but n1-000000ff is"}
+	stranger := &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id3, Text: "n1-00000001 is no member, but n1-000000ff is"}
 	for _, c := range []struct {
 		name    string
 		self    int // 1: the first listed
@@ -83,7 +84,7 @@ func TestBootstrapDecision(t *testing.T) {
 		{"our disk is new, we are first", 1, []bootAnswer{says(2, memberOf(id2, 1, old1, id2, id3)), says(3, emptyNode(id3))}, bootRefuse, []string{id1, old1}},
 		{"a member refuses us", 1, []bootAnswer{says(2, emptyNode(id2)), silent(3, fmt.Errorf("peer: %w", stranger))}, bootRefuse, []string{id3, old1}},
 		{"a member that lags refuses us, the cluster has us", 1, []bootAnswer{says(2, memberOf(id2, 9, id1, id2, id3)), silent(3, stranger)}, bootRun, nil},
-		{"another cluster refuses us", 1, []bootAnswer{says(2, emptyNode(id2)), silent(3, &refusal{code: refusedCluster, raftID: id3, text: "of cluster 02"})}, bootWait, []string{"of cluster 02"}},
+		{"another cluster refuses us", 1, []bootAnswer{says(2, emptyNode(id2)), silent(3, &peer.Refusal{Code: peer.RefusedCluster, RaftID: id3, Text: "of cluster 02"})}, bootWait, []string{"of cluster 02"}},
 		{"a cluster exists without us", 2, []bootAnswer{says(1, memberOf(id1, 1, id1, id3)), says(3, memberOf(id3, 1, id1, id3))}, bootWait, []string{"without this node", "--join"}},
 		{"a cluster exists without us, who are first", 1, []bootAnswer{says(2, memberOf(id2, 1, id2, id3)), says(3, emptyNode(id3))}, bootWait, []string{"without this node"}},
 		{"we were removed from the newer configuration", 2, []bootAnswer{says(1, memberOf(id1, 9, id1, id3)), says(3, memberOf(id3, 5, id1, old2, id3))}, bootWait, []string{"without this node"}},
@@ -130,7 +131,7 @@ func TestStatusThatIsNoneIsRefused(t *testing.T) {
 
 // fakeNode is a node whose raft is a note that it was started.
 type fakeNode struct {
-	*peers
+	*peer.Port
 	boot bootstrap
 	stop chan struct{}
 	done chan error
@@ -168,10 +169,12 @@ func fakeNodes(t *testing.T, log *lockedBuffer, raftIDs ...string) []*fakeNode {
 	var members []Member
 	for _, id := range raftIDs {
 		f := &fakeNode{stop: make(chan struct{}), done: make(chan error, 1)}
-		f.peers = startPeers(t, id, withHandler(kindStatus, answerStatus(func() peerStatus { return f.status() })),
-			func(c *peersConfig) { c.Known = f.known })
+		f.Port = startPeers(t, id, func(c *peer.Config) {
+			c.Known, c.Handlers = f.known, map[uint8]peer.Handler{peer.KindStatus: answerStatus(f.status)}
+		})
 		f.boot = bootstrap{
-			RaftID: id, Logger: slog.New(slog.NewTextHandler(log, nil)), Ask: f.askStatus,
+			RaftID: id, Logger: slog.New(slog.NewTextHandler(log, nil)),
+			Ask:     func(addr string, d time.Duration) (peerStatus, error) { return askStatus(f.Port, addr, d) },
 			Joining: func() (bool, string) { return false, "" }, Found: func() bool { return true }, Told: func(*peerStatus) {},
 			Run: func() error {
 				f.mu.Lock()
@@ -202,7 +205,7 @@ func TestThreeEmptyNodesMakeOneClusterWithTheRaftIDsTheyTold(t *testing.T) {
 	nodes := fakeNodes(t, &log, id1, id2, id3)
 	nodes[1].start()
 	nodes[2].start()
-	until(t, "the others wait for the first", func() bool { return strings.Count(log.String(), "listed first, makes the cluster") == 2 })
+	eventually(t, "the others wait for the first", func() bool { return strings.Count(log.String(), "listed first, makes the cluster") == 2 })
 	select {
 	case err := <-nodes[1].done:
 		t.Fatalf("n2 did not wait: %v", err)
@@ -254,7 +257,7 @@ func TestWaitingForTheClusterEndsWhenToldAndIsLoggedOnce(t *testing.T) {
 	nodes := fakeNodes(t, &log, id1, id2)
 	nodes[1].Close()
 	nodes[0].start()
-	until(t, "it waits", func() bool { return strings.Contains(log.String(), "waiting for the cluster") })
+	eventually(t, "it waits", func() bool { return strings.Contains(log.String(), "waiting for the cluster") })
 	time.Sleep(3 * pollEvery)
 	close(nodes[0].stop)
 	if err := <-nodes[0].done; !errors.Is(err, errStopped) {

@@ -48,7 +48,7 @@ func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
 		t.Error("the others elected by themselves: nobody handed over to them")
 	}
 	put(t, next, "after")
-	if _, err := next.peers.askStatus(l.Node.cfg.self().Peer, testPatience); err != nil {
+	if _, err := askStatus(next.peers, l.Node.cfg.self().Peer, testPatience); err != nil {
 		t.Fatalf("its peers' questions wait for its disk, and their calls behind them: %v", err)
 	}
 	if s := l.Status(); s.LogLast == 0 {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 )
 
@@ -150,7 +151,7 @@ func (n *Node) order(c Change, left time.Duration) error {
 	if err != nil {
 		return err
 	}
-	reply, o := n.peers.call(addr, kindChange, b, left)
+	reply, o := n.peers.Call(addr, peer.KindChange, b, left)
 	who := datadir.NodeID(string(leader)) + ", the leader,"
 	switch {
 	case o == fsm.Refused:
@@ -163,7 +164,7 @@ func (n *Node) order(c Change, left time.Duration) error {
 	return nil
 }
 
-// answerChange handles kindChange: a Change as JSON in; its verdict out, and the
+// answerChange handles peer.KindChange: a Change as JSON in; its verdict out, and the
 // reason in words if that is not changeDone.
 func (n *Node) answerChange(payload []byte, timeout time.Duration, reply func([]byte)) {
 	n.background.Go(func() {

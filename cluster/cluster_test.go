@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 	"limitd/proc/ports"
 )
@@ -313,4 +315,43 @@ func eventually(t testing.TB, what string, ok func() bool) {
 			t.Fatalf("waited %s for %s", testPatience, what)
 		}
 	}
+}
+
+// startPeers runs a peer port on loopback until the test ends.
+func startPeers(t testing.TB, raftID string, change ...func(*peer.Config)) *peer.Port {
+	t.Helper()
+	cfg := peer.Config{
+		Listen:   "127.0.0.1:0",
+		RaftID:   raftID,
+		Identity: func() peer.Identity { return peer.Identity{} },
+		Lookup:   func(string) string { return "" },
+		Known:    func(string) (bool, string) { return false, "" },
+	}
+	for _, f := range change {
+		f(&cfg)
+	}
+	p, err := peer.Listen(cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { p.Close() })
+	return p
+}
+
+// lockedBuffer is a log that several goroutines write.
+type lockedBuffer struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lockedBuffer) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lockedBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
 }

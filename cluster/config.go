@@ -11,6 +11,7 @@ import (
 
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peer"
 )
 
 // Member is one node as the configuration lists it: its id, its RESP address
@@ -19,6 +20,9 @@ type Member struct{ ID, Resp, Peer string }
 
 // Clock supplies boot time, a boot ID and wall time. Tests replace the system clock.
 type Clock = clock.Clock
+
+// Network carries the connections between nodes. The default is TCP.
+type Network = peer.Network
 
 // Handler answers payloads that Forward sent from another node. reply(nil) says
 // that this node does not lead and that the payload had no effect. The payload
@@ -58,7 +62,8 @@ type Config struct {
 	ZoneData string // version of the time zone data, compared with the peers'
 	Logger   *slog.Logger
 	Clock    Clock       // nil: the machine's
-	Network  Network     // of the peers; nil: the machine's. With another one the node is simulated: it rests nowhere to let others run
+	Network  Network     // of the peers; nil: the machine's
+	NoPacing bool        // read and install snapshots without yielding the CPU; for simulations
 	Write    WriteHook   // nil; around each write to the log, and of a term or vote: simulates a disk
 	Removed  func(error) // called once when the node is no member any more (wraps ErrRemoved): stop it in order; nil: Fatal
 	Fatal    func(error) // called once when the node must not go on (fail-stop); cmd prints the reason and exits

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -32,10 +31,6 @@ func TestVersionIsLookedAtBeforeAnythingElse(t *testing.T) {
 		}
 		return b
 	}
-	hello := func(version byte, n int) []byte {
-		b := binary.BigEndian.AppendUint16(append([]byte(peerMagic), version, 77), uint16(n))
-		return append(b, noise(n)...)
-	}
 	for name, newest := range map[string]struct {
 		version uint8
 		read    func(version byte, n int) error // what reads version with n bytes behind it says
@@ -48,23 +43,9 @@ func TestVersionIsLookedAtBeforeAnythingElse(t *testing.T) {
 			_, err := parseJoining(sealedText(fmt.Sprintf("limitd-joining %d", v), string(noise(n))))
 			return err
 		}},
-		"hello": {peerVersion, func(v byte, n int) error {
-			h, err := readHello(bytes.NewReader(hello(v, n)))
-			if err == nil && h.version == v && h.raftID == "" {
-				err = ErrVersion // the handshake answers with a refusal that says so
-			}
-			return err
-		}},
-		"answer": {peerVersion, func(v byte, n int) error {
-			a, err := readAnswer(bytes.NewReader(hello(v, n)))
-			if err == nil && a.version == v && a.raftID == "" {
-				err = ErrVersion
-			}
-			return err
-		}},
 	} {
 		for version := byte(1); version != 0; version++ {
-			if version <= newest.version && name != "hello" && name != "answer" || version == newest.version {
+			if version <= newest.version {
 				continue
 			}
 			for _, n := range []int{0, 1, 4, 9, 40, 900} {

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"time"
 
-	"limitd/cluster/internal/datadir"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 )
 
 // A node that lists nobody but itself founds a cluster when its directory is empty.
@@ -18,14 +19,11 @@ import (
 
 // foundingWait is how long it listens: members ask for each other's status every
 // checkEvery, and a link that failed is dialled again after maxRedial at the latest.
-const foundingWait = checkEvery + 2*maxRedial
-
-// hasCluster says that the dialer belongs to a cluster, or looks for a member of one.
-func (h hello) hasCluster() bool { return h.of.cluster != [16]byte{} || h.expect != "" }
+const foundingWait = checkEvery + 2*peer.MaxRedial
 
 // noteHello takes down that a node with a cluster called.
-func (n *Node) noteHello(h hello) {
-	if h.hasCluster() {
+func (n *Node) noteHello(h peer.Hello) {
+	if h.HasCluster() {
 		n.caller.CompareAndSwap(nil, &h)
 	}
 }
@@ -64,12 +62,12 @@ func (n *Node) foundAlone() error {
 
 // noSecondCluster is why a node does not found a cluster that was called by a node
 // that has one, and what to do.
-func (c Config) noSecondCluster(h hello) error {
+func (c Config) noSecondCluster(h peer.Hello) error {
 	why := "a cluster is there already"
-	if h.expect != "" {
-		why = "and looks for " + h.expect + " here"
+	if h.Expect != "" {
+		why = "and looks for " + h.Expect + " here"
 	}
-	return errors.New(fmt.Sprintf("%s calls at peer address %s, %s: the data directory %s is empty, and this node founds no second cluster. ", h.raftID, c.self().Peer, why, c.DataDir) +
-		fmt.Sprintf("If its disk was lost: `limitd cluster remove %s --addr MEMBER`, and start this node with `--join MEMBER`, where MEMBER is the address for clients of %s or of another member. ", c.ID, datadir.NodeID(h.raftID)) +
+	return errors.New(fmt.Sprintf("%s calls at peer address %s, %s: the data directory %s is empty, and this node founds no second cluster. ", h.RaftID, c.self().Peer, why, c.DataDir) +
+		fmt.Sprintf("If its disk was lost: `limitd cluster remove %s --addr MEMBER`, and start this node with `--join MEMBER`, where MEMBER is the address for clients of %s or of another member. ", c.ID, datadir.NodeID(h.RaftID)) +
 		"To found a cluster of its own, give it another peer address")
 }

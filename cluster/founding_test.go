@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"limitd/cluster/internal/peer"
 )
 
 // A cluster of one that was started by flags has grown; its first node loses its disk,
@@ -56,7 +58,7 @@ func TestNodeAloneFoundsWhenNoMemberCalls(t *testing.T) {
 	go func() {
 		var err error
 		for range 100 {
-			if _, err = other.askAnyone(n.cfg.self().Peer, time.Second); err == nil {
+			if _, err = askAnyone(other, n.cfg.self().Peer, time.Second); err == nil {
 				break
 			}
 			time.Sleep(5 * time.Millisecond)
@@ -113,14 +115,14 @@ func TestNodeThatIsInvitedWhileItListensJoins(t *testing.T) {
 func TestWhichHelloTellsOfACluster(t *testing.T) {
 	for _, c := range []struct {
 		name string
-		h    hello
+		h    peer.Hello
 		want bool
 	}{
-		{"a new node", hello{raftID: id2}, false},
-		{"one of a cluster", hello{raftID: id2, of: lineage{[16]byte{1}, 1}}, true},
-		{"a founder that has not heard of a leader", hello{raftID: id2, expect: old1}, true},
+		{"a new node", peer.Hello{RaftID: id2}, false},
+		{"one of a cluster", peer.Hello{RaftID: id2, Identity: peer.Identity{Cluster: [16]byte{1}, Generation: 1}}, true},
+		{"a founder that has not heard of a leader", peer.Hello{RaftID: id2, Expect: old1}, true},
 	} {
-		if got := c.h.hasCluster(); got != c.want {
+		if got := c.h.HasCluster(); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

@@ -6,13 +6,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 )
 
 // lineage is this node's: that of the applied state or, before that is loaded, of
 // the snapshot file or the log. A node that has just started has applied nothing
 // until it hears of a commit index, and must be told from one that was wiped.
-func (n *Node) lineage() lineage {
+func (n *Node) lineage() peer.Identity {
 	h := n.fsm.State().Header
 	if h.ClusterID == [16]byte{} {
 		m, _ := n.snapshots().Meta()
@@ -21,14 +22,14 @@ func (n *Node) lineage() lineage {
 	if h.ClusterID == [16]byte{} {
 		return n.logged
 	}
-	return lineage{h.ClusterID, h.Generation}
+	return peer.Identity{Cluster: h.ClusterID, Generation: h.Generation}
 }
 
 // allegiance is the lineage by which peers take this node: before it has one, that of
 // the cluster that has invited it, so that no other one speaks to it any more.
-func (n *Node) allegiance() lineage {
+func (n *Node) allegiance() peer.Identity {
 	of := n.lineage()
-	if into := n.joining.into.Load(); into != nil && of.cluster == [16]byte{} {
+	if into := n.joining.into.Load(); into != nil && of.Cluster == [16]byte{} {
 		return *into
 	}
 	return of
@@ -46,7 +47,7 @@ func (n *Node) findLineage() error {
 	if err != nil || first != 1 {
 		return err
 	}
-	var given lineage
+	var given peer.Identity
 	var at uint64
 	for i := first; i <= lineageEntries; i++ {
 		var l raft.Log
@@ -63,7 +64,7 @@ func (n *Node) findLineage() error {
 			return nil
 		}
 		if id, generation, ok := fsm.EntryCluster(l.Data); ok {
-			given, at = lineage{id, generation}, i
+			given, at = peer.Identity{Cluster: id, Generation: generation}, i
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 )
 
@@ -426,7 +427,7 @@ func TestSenderThatStallsDoesNotHoldTheVote(t *testing.T) {
 		time.Sleep(worldHeartbeat)
 		return next.Leading()
 	})
-	if took := time.Since(begun); took >= progressTimeout && !busy() { // by then the transfer is cut off
+	if took := time.Since(begun); took >= peer.ProgressTimeout && !busy() { // by then the transfer is cut off
 		t.Errorf("the others elected after %s", took)
 	}
 	close(over)

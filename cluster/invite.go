@@ -12,13 +12,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 )
 
 // inviteTimeout is what a node that waits has to answer an invitation.
 const inviteTimeout = 3 * time.Second
 
-// invitation is what the leader asks the node at a peer address (kindInvite) before
+// invitation is what the leader asks the node at a peer address (peer.KindInvite) before
 // it takes it in: so that a mistaken address, a disk with old data and a node of
 // another cluster show before they are in the configuration.
 type invitation struct {
@@ -31,13 +32,13 @@ type invitation struct {
 }
 
 // lineage is what the leader belongs to; zeros: it does not say.
-func (q *invitation) lineage() (of lineage, err error) {
+func (q *invitation) lineage() (of peer.Identity, err error) {
 	b, err := hex.DecodeString(q.ClusterID)
-	if err != nil || len(b) != 0 && len(b) != len(of.cluster) {
+	if err != nil || len(b) != 0 && len(b) != len(of.Cluster) {
 		return of, fmt.Errorf("%.40q is no cluster id", q.ClusterID)
 	}
-	of.generation = q.Generation
-	copy(of.cluster[:], b)
+	of.Generation = q.Generation
+	copy(of.Cluster[:], b)
 	return of, nil
 }
 
@@ -68,7 +69,7 @@ func (n *Node) takeIn(ctx context.Context, base indexedConfiguration, c Change) 
 	}
 	status, err := n.invite(c, invitation{RaftID: string(member.ID), Voter: !c.NonVoter, Leader: n.cfg.self().Peer})
 	switch {
-	case err != nil && is && !byRaftID && refusedAs(err, refusedReceiver, refusedStranger):
+	case err != nil && is && !byRaftID && refusedAs(err, peer.RefusedReceiver, peer.RefusedMismatch):
 		return alreadyMember(member)
 	case err != nil:
 		return err
@@ -106,18 +107,18 @@ func alreadyMember(s raft.Server) error {
 // invite asks the node that waits at a peer address. The answer is its status.
 func (n *Node) invite(c Change, q invitation) (peerStatus, error) {
 	of := n.lineage()
-	q.ClusterID, q.Generation = hex.EncodeToString(of.cluster[:]), of.generation
+	q.ClusterID, q.Generation = hex.EncodeToString(of.Cluster[:]), of.Generation
 	b, err := json.Marshal(q)
 	if err != nil {
 		return peerStatus{}, err
 	}
-	reply, o := n.peers.call(c.Peer, kindInvite, b, inviteTimeout)
+	reply, o := n.peers.Call(c.Peer, peer.KindInvite, b, inviteTimeout)
 	if o != fsm.Applied || len(reply) == 0 {
-		err := errNoAnswer
-		if last := n.peers.lastError(c.Peer); last != nil {
+		err := peer.ErrNoAnswer
+		if last := n.peers.LastError(c.Peer); last != nil {
 			err = last
 		}
-		var ref *refusal
+		var ref *peer.Refusal
 		if errors.As(err, &ref) {
 			return peerStatus{}, fmt.Errorf("the node at %s cannot join: %w", c.Peer, err)
 		}
@@ -137,20 +138,20 @@ func (n *Node) invite(c Change, q invitation) (peerStatus, error) {
 }
 
 // refusedAs says that a handshake was refused for one of these reasons.
-func refusedAs(err error, codes ...refusalCode) bool {
-	var ref *refusal
+func refusedAs(err error, codes ...peer.RefusalCode) bool {
+	var ref *peer.Refusal
 	if !errors.As(err, &ref) {
 		return false
 	}
 	for _, c := range codes {
-		if ref.code == c {
+		if ref.Code == c {
 			return true
 		}
 	}
 	return false
 }
 
-// answerInvite handles kindInvite: an invitation as JSON in; a 0 byte and this node's
+// answerInvite handles peer.KindInvite: an invitation as JSON in; a 0 byte and this node's
 // status out, or a 1 byte and why it cannot join.
 func (n *Node) answerInvite(payload []byte, _ time.Duration, reply func([]byte)) {
 	n.background.Go(func() {
@@ -187,13 +188,13 @@ func (n *Node) accept(q invitation) error {
 		return fmt.Errorf("%s holds data of a cluster already: stop it, move its data directory away, and start it with --join", n.raftID)
 	}
 	if into := n.joining.into.Load(); into != nil && *into != of {
-		return fmt.Errorf("%s was invited into cluster %x, generation %d, a moment ago, and joins no other one until it is started again", n.raftID, into.cluster, into.generation)
+		return fmt.Errorf("%s was invited into cluster %x, generation %d, a moment ago, and joins no other one until it is started again", n.raftID, into.Cluster, into.Generation)
 	}
 	if err := n.joining.setLocked(intentOf(!q.Voter)); err != nil {
 		return fmt.Errorf("%s: %w", n.raftID, err)
 	}
 	n.joining.leader = q.Leader
-	if of.cluster != [16]byte{} {
+	if of.Cluster != [16]byte{} {
 		n.joining.into.Store(&of)
 	}
 	return nil

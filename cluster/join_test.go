@@ -7,9 +7,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/peer"
 )
 
 // waiting is a node without --join that waits for somebody to have it taken in: the
@@ -209,14 +210,14 @@ func TestNewNodeDoesNotGiveUpWhenAMemberLagsBehind(t *testing.T) {
 		t.Run(fmt.Sprint("joins: ", joins), func(t *testing.T) {
 			d := decideBootstrap(three[1], id2, three, []bootAnswer{
 				says(1, memberOf(id1, 9, id1, id3)),
-				silent(3, &refusal{code: refusedStranger, raftID: id3, text: "n2-00000002 is no member, but " + old2 + " is"}),
+				silent(3, &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id3, Text: "n2-00000002 is no member, but " + old2 + " is"}),
 			})
 			if d.action != bootWait {
 				t.Errorf("a member lags: %+v", d)
 			}
 			d = decideBootstrap(three[1], id2, three, []bootAnswer{
 				silent(1, errors.New("connection refused")),
-				silent(3, &refusal{code: refusedStranger, raftID: id3, text: "n2-00000002 is no member, but " + old2 + " is"}),
+				silent(3, &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id3, Text: "n2-00000002 is no member, but " + old2 + " is"}),
 			})
 			if joins {
 				d = d.joining(three[1])
@@ -226,18 +227,6 @@ func TestNewNodeDoesNotGiveUpWhenAMemberLagsBehind(t *testing.T) {
 			}
 		})
 	}
-}
-
-// Two who dial one another do not agree on who is a member, and both are of the
-// cluster: the one that lags must not keep the other away.
-func TestMemberThatLagsTakesANewMemberUnderAKnownNodeID(t *testing.T) {
-	l := startPeers(t, "n5-00000005", withCluster(1), knows("n3-00000003", "n3-0000000f"))
-	d := startPeers(t, "n3-00000003", withCluster(1))
-	conn, err := d.dial(t.Context(), l.Addr(), purposeRPC, time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn.Close()
 }
 
 func TestMemberIsMovedToAnotherPeerAddress(t *testing.T) {
@@ -336,7 +325,7 @@ func TestNodeThatTwoClustersInviteJoinsTheFirst(t *testing.T) {
 	})
 	a.start(x)
 	ask := Change{Op: ChangeJoin, ID: "x", Peer: x.cfg.self().Peer, NonVoter: true}
-	if _, err := lb.peers.askStatus(ask.Peer, testPatience); err != nil { // it has a connection from before
+	if _, err := askStatus(lb.peers, ask.Peer, testPatience); err != nil { // it has a connection from before
 		t.Fatal(err)
 	}
 	if _, err := la.invite(ask, invitation{Leader: la.cfg.self().Peer}); err != nil {
@@ -346,11 +335,11 @@ func TestNodeThatTwoClustersInviteJoinsTheFirst(t *testing.T) {
 	for _, to := range []struct {
 		from, to *testNode
 	}{{lb, x}, {x, lb}} {
-		conn, err := to.from.peers.dial(t.Context(), to.to.cfg.self().Peer, purposeRaft, testPatience)
+		conn, err := to.from.peers.StreamLayer().Dial(raft.ServerAddress(to.to.cfg.self().Peer), testPatience)
 		if err == nil {
 			conn.Close()
 		}
-		if !refusedAs(err, refusedCluster) {
+		if !refusedAs(err, peer.RefusedCluster) {
 			t.Errorf("%s speaks to %s: %v", to.from.raftID, to.to.raftID, err)
 		}
 	}

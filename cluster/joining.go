@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 )
 
 // A node that waits to be taken in keeps in one file that it does, and whether it
@@ -41,8 +42,8 @@ func intentOf(nonVoter bool) joinIntent {
 // joining is a node's intent, and what it heard while it waits.
 type joining struct {
 	path   string
-	intent atomic.Value            // joinIntent, as on disk: read without waiting for it
-	into   atomic.Pointer[lineage] // of who invited it; nil: nobody since the start
+	intent atomic.Value                  // joinIntent, as on disk: read without waiting for it
+	into   atomic.Pointer[peer.Identity] // of who invited it; nil: nobody since the start
 
 	mu       sync.Mutex // also held while the disk is written
 	founding bool       // it is founding a cluster and cannot join another one any more

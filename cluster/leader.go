@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 )
 
@@ -60,7 +61,7 @@ func (n *Node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outco
 	if id == "" || id == n.serverID() {
 		return nil, fsm.Refused
 	}
-	return n.peers.call(addr, kindForward, payload, timeout)
+	return n.peers.Call(addr, peer.KindForward, payload, timeout)
 }
 
 // watchLeader announces what raft observes of other nodes' leaderships.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 	"limitd/mutant"
 )
@@ -128,7 +129,7 @@ func (n *Node) hearVoters(ctx context.Context) ([]testimony, error) {
 	answers := make(chan *testimony, len(others))
 	for _, s := range others {
 		go func() {
-			b, o := n.peers.call(string(s.Address), kindReceipt, nil, n.cfg.Heartbeat)
+			b, o := n.peers.Call(string(s.Address), peer.KindReceipt, nil, n.cfg.Heartbeat)
 			if t, err := decodeTestimony(b); o == fsm.Applied && err == nil {
 				answers <- &t
 				return

@@ -66,7 +66,7 @@ func (n *Node) learnLevel(s *peerStatus) {
 
 // askAndNote asks a peer for its status and records the answer.
 func (n *Node) askAndNote(addr string, timeout time.Duration) (peerStatus, error) {
-	s, err := n.peers.askStatus(addr, timeout)
+	s, err := askStatus(n.peers, addr, timeout)
 	if err == nil {
 		n.notePolled(s)
 	}

@@ -14,6 +14,7 @@ import (
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peer"
 	"limitd/cluster/internal/recovery"
 	"limitd/fsm"
 	"limitd/snapshot"
@@ -36,18 +37,18 @@ type Node struct {
 	snaps    atomic.Pointer[snapshot.Store]
 	fsm      *fsm.FSM
 	receipts receipts
-	peers    *peers
+	peers    *peer.Port
 	trans    *transport
 	pacing   pacing // of snapshots that are read or installed
 	cache    *raft.LogCache
 	stored   raft.Configuration // what the stores held at Open
-	logged   lineage            // that of the log at Open, if it holds the beginning
+	logged   peer.Identity      // that of the log at Open, if it holds the beginning
 	raft     atomic.Pointer[raft.Raft]
 
 	configs  configurations
 	joining  joining
-	caller   atomic.Pointer[hello] // the first node with a cluster that called
-	changing chan struct{}         // holds one token while the membership is being changed
+	caller   atomic.Pointer[peer.Hello] // the first node with a cluster that called
+	changing chan struct{}              // holds one token while the membership is being changed
 	removed  removal
 
 	turn     chan struct{} // holds one token while a batch is decided and in flight
@@ -100,7 +101,7 @@ func Open(cfg Config, h Handler) (*Node, error) {
 	}
 	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
 	n.receipts.clock = n.clock
-	n.pacing.off = cfg.Network != nil
+	n.pacing.off = cfg.NoPacing
 	n.disk = logstore.NewDisk(n.clock, n.fatal)
 	if err := n.openStores(); err != nil {
 		n.closeStores()
@@ -159,15 +160,15 @@ func (n *Node) Start() error {
 	}
 	n.started = true
 	var err error
-	n.peers, err = listenPeers(peersConfig{
-		Listen: n.cfg.self().Peer, Self: n.cfg.self(), RaftID: n.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
-		Lineage: n.allegiance, Lookup: n.lookup, Known: n.known, Hello: n.noteHello, Logger: n.log,
-		Handlers: map[uint8]rpcHandler{
-			kindForward: n.answerForward,
-			kindStatus:  answerStatus(n.ownStatus),
-			kindReceipt: n.answerReceipt,
-			kindChange:  n.answerChange,
-			kindInvite:  n.answerInvite,
+	n.peers, err = peer.Listen(peer.Config{
+		Listen: n.cfg.self().Peer, Advertise: n.cfg.self().Peer, RaftID: n.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
+		Identity: n.allegiance, Lookup: n.lookup, Known: n.known, Hello: n.noteHello, Logger: n.log,
+		Handlers: map[uint8]peer.Handler{
+			peer.KindForward: n.answerForward,
+			peer.KindStatus:  answerStatus(n.ownStatus),
+			peer.KindReceipt: n.answerReceipt,
+			peer.KindChange:  n.answerChange,
+			peer.KindInvite:  n.answerInvite,
 		},
 	})
 	if err != nil {
@@ -196,7 +197,7 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// answerForward handles kindForward.
+// answerForward handles peer.KindForward.
 func (n *Node) answerForward(payload []byte, timeout time.Duration, reply func([]byte)) {
 	if n.handler == nil {
 		reply(nil)
@@ -217,7 +218,7 @@ func (n *Node) fatal(err error) {
 		n.log.Error("the node stops", "error", err)
 		n.cedeAtTheEnd()
 		if n.peers != nil {
-			n.peers.sever() // a disk that hangs may keep the process, and others would wait for its answers
+			n.peers.Sever() // a disk that hangs may keep the process, and others would wait for its answers
 		}
 		n.cfg.Fatal(err)
 	})

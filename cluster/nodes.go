@@ -84,7 +84,7 @@ func (n *Node) askPeer(m NodeInfo) bootAnswer {
 	if a.err = n.trans.severed(raft.ServerID(m.RaftID)); a.err != nil {
 		return a
 	}
-	s, err := n.peers.askAnyone(m.Peer, checkEvery)
+	s, err := askAnyone(n.peers, m.Peer, checkEvery)
 	if a.err = err; err != nil {
 		return a
 	}

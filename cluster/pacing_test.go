@@ -24,3 +24,18 @@ func TestWorkRestsForAsLongAsItTookAndNotForLonger(t *testing.T) {
 		t.Errorf("%d steps without work took %v: it rests at each", steps, took)
 	}
 }
+
+func TestPacingDoesNotDependOnTheNetwork(t *testing.T) {
+	for _, off := range []bool{false, true} {
+		cfg := newTestCluster(t, 1).nodes[0].cfg
+		cfg.Network, cfg.NoPacing = struct{ Network }{}, off
+		n, err := Open(cfg, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n.pacing.off != off {
+			t.Errorf("NoPacing is %v, but pacing.off is %v", off, !off)
+		}
+		n.Close()
+	}
+}

@@ -3,20 +3,19 @@ package cluster
 import (
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/fsm"
+	"limitd/cluster/internal/peer"
 )
 
 // maxStatus bounds an encoded peerStatus.
 const maxStatus = 64 << 10
 
-// peerStatus is what a node says of itself (kindStatus). It travels as JSON:
+// peerStatus is what a node says of itself (peer.KindStatus). It travels as JSON:
 // fields may be added, and a reader skips those that it does not know.
 type peerStatus struct {
 	RaftID     string   `json:"raft_id"`
@@ -102,20 +101,20 @@ func (s *peerStatus) lists(raftID string) (ok bool, other string) {
 }
 
 // setLineage notes what it belongs to; zeros: nothing yet.
-func (s *peerStatus) setLineage(of lineage) {
-	s.ClusterID, s.Generation = "", of.generation
-	if of.cluster != [16]byte{} {
-		s.ClusterID = hex.EncodeToString(of.cluster[:])
+func (s *peerStatus) setLineage(of peer.Identity) {
+	s.ClusterID, s.Generation = "", of.Generation
+	if of.Cluster != [16]byte{} {
+		s.ClusterID = hex.EncodeToString(of.Cluster[:])
 	}
 }
 
 // isOf says that it is of this generation of this cluster.
-func (s *peerStatus) isOf(of lineage) bool {
-	return of.cluster != [16]byte{} && s.ClusterID == hex.EncodeToString(of.cluster[:]) && s.Generation == of.generation
+func (s *peerStatus) isOf(of peer.Identity) bool {
+	return of.Cluster != [16]byte{} && s.ClusterID == hex.EncodeToString(of.Cluster[:]) && s.Generation == of.Generation
 }
 
-// answerStatus is the handler of kindStatus. status must not block.
-func answerStatus(status func() peerStatus) rpcHandler {
+// answerStatus is the handler of peer.KindStatus. status must not block.
+func answerStatus(status func() peerStatus) peer.Handler {
 	return func(_ []byte, _ time.Duration, reply func([]byte)) {
 		b, err := json.Marshal(status())
 		if err != nil || len(b) > maxStatus {
@@ -137,38 +136,28 @@ func parseStatus(b []byte) (s peerStatus, err error) {
 		ids = append(ids, sv.RaftID)
 	}
 	for _, id := range ids {
-		if datadir.NodeID(id) == "" || checkRaftID(id) != nil {
+		if datadir.NodeID(id) == "" || !datadir.ValidRaftID(id) {
 			return peerStatus{}, fmt.Errorf("status of a peer: %.40q is no raft id", id)
 		}
 	}
 	return s, nil
 }
 
-// errNoAnswer is for a peer that was reached and did not answer.
-var errNoAnswer = errors.New("no answer")
-
 // askStatus asks the member at addr for its status. The error says why there is
-// none; a refused handshake is a *refusal.
-func (p *peers) askStatus(addr string, timeout time.Duration) (peerStatus, error) {
-	return askOver(p.link(addr), timeout)
+// none; a refused handshake is a *peer.Refusal.
+func askStatus(p *peer.Port, addr string, timeout time.Duration) (peerStatus, error) {
+	return statusReply(p.Ask(addr, peer.KindStatus, timeout))
 }
 
 // askAnyone is askStatus of whoever answers at addr: a node that was away may look
 // for a member where there is another one now, which can tell what has become of both.
-func (p *peers) askAnyone(addr string, timeout time.Duration) (peerStatus, error) {
-	return askOver(p.linkTo(linkKey{addr: addr, anyone: true}), timeout)
+func askAnyone(p *peer.Port, addr string, timeout time.Duration) (peerStatus, error) {
+	return statusReply(p.AskAnyone(addr, peer.KindStatus, timeout))
 }
 
-func askOver(l *link, timeout time.Duration) (peerStatus, error) {
-	if l == nil {
-		return peerStatus{}, errPeersClosed
-	}
-	b, o := l.call(kindStatus, nil, timeout)
-	if o == fsm.Applied {
-		return parseStatus(b)
-	}
-	if err := l.lastError(); err != nil {
+func statusReply(b []byte, err error) (peerStatus, error) {
+	if err != nil {
 		return peerStatus{}, err
 	}
-	return peerStatus{}, errNoAnswer
+	return parseStatus(b)
 }

@@ -74,7 +74,7 @@ func (n *Node) caughtUp(s raft.Server) (peerStatus, error) {
 	if why := n.shortOf(s.ID); why != "" {
 		return peerStatus{}, fmt.Errorf("%s %s", name(s), why)
 	}
-	status, err := n.peers.askStatus(string(s.Address), checkEvery)
+	status, err := askStatus(n.peers, string(s.Address), checkEvery)
 	if err != nil {
 		return status, fmt.Errorf("%s does not tell how far it is: %w", name(s), err)
 	}

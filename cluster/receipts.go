@@ -140,7 +140,7 @@ func decodeTestimony(b []byte) (testimony, error) {
 	}, nil
 }
 
-// answerReceipt handles kindReceipt.
+// answerReceipt handles peer.KindReceipt.
 func (n *Node) answerReceipt(_ []byte, _ time.Duration, reply func([]byte)) {
 	reply(n.receipts.testify().encode())
 }

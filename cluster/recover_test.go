@@ -15,6 +15,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 	"limitd/snapshot"
 )
@@ -282,10 +283,10 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 	if _, o := tryPut(old, "of the old one"); o != fsm.Applied {
 		t.Logf("the old majority: outcome %v", o)
 	}
-	var ref *refusal
+	var ref *peer.Refusal
 	eventually(t, "n3 to refuse the old leader, and to say why", func() bool {
-		_, err := old.peers.askAnyone(n3.member().Peer, checkEvery)
-		return errors.As(err, &ref) && ref.code == refusedGeneration
+		_, err := askAnyone(old.peers, n3.member().Peer, checkEvery)
+		return errors.As(err, &ref) && ref.Code == peer.RefusedGeneration
 	})
 	for _, w := range []string{"generation 1", "generation 2", "Stop " + old.cfg.ID, "--join"} {
 		if !strings.Contains(ref.Error(), w) {
@@ -293,8 +294,8 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 		}
 	}
 	eventually(t, "the old nodes to be refused by n3", func() bool {
-		_, err := n3.peers.askAnyone(old.member().Peer, checkEvery)
-		return errors.As(err, &ref) && ref.code == refusedGeneration
+		_, err := askAnyone(n3.peers, old.member().Peer, checkEvery)
+		return errors.As(err, &ref) && ref.Code == peer.RefusedGeneration
 	})
 	// What they agree on meanwhile stays with them, though raft tries all the time.
 	for i := range 30 {
@@ -378,7 +379,7 @@ func TestTwoRecoveriesOfOneClusterDoNotTakeEachOtherForTheirOwn(t *testing.T) {
 	for i, tn := range both {
 		eventually(t, tn.cfg.ID+" to lead alone", tn.Leading)
 		put(t, tn, "its own")
-		_, err := tn.peers.askAnyone(both[1-i].member().Peer, checkEvery)
+		_, err := askAnyone(tn.peers, both[1-i].member().Peer, checkEvery)
 		if err != nil {
 			t.Errorf("it does not hear the other: %v", err)
 		}

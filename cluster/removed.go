@@ -10,6 +10,7 @@ import (
 
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 )
 
 // A follower that is removed is told nothing: the leader stops speaking to it. What
@@ -94,8 +95,8 @@ func hearOfSelf(self string, listed uint64, believed func(*peerStatus) bool, ans
 	for _, a := range answers {
 		s := a.status
 		if s == nil {
-			var ref *refusal
-			if errors.As(a.err, &ref) && ref.code == refusedStranger && !ref.local {
+			var ref *peer.Refusal
+			if errors.As(a.err, &ref) && ref.Code == peer.RefusedMismatch && !ref.Local {
 				h.doubt = a.err.Error()
 			}
 			continue
@@ -132,7 +133,7 @@ func hearOfSelf(self string, listed uint64, believed func(*peerStatus) bool, ans
 // of its cluster.
 func (n *Node) believed(s *peerStatus) bool {
 	of, seen := n.lineage(), n.configs.hasSeen(s.RaftID)
-	if of.cluster == [16]byte{} {
+	if of.Cluster == [16]byte{} {
 		return seen
 	}
 	is, _ := s.lists(n.raftID)

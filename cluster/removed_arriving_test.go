@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/peer"
 )
 
 // A node that is removed before it has heard of its own membership never sees a
@@ -60,7 +62,7 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 	})
 	t.Run("nobody had, and all that it has seen are gone", func(t *testing.T) {
 		n := arriving(t)
-		n.logged = lineage{[16]byte{15: 0x0c}, 1}
+		n.logged = peer.Identity{Cluster: [16]byte{15: 0x0c}, Generation: 1}
 		answers := []bootAnswer{{status: &peerStatus{RaftID: old2, Servers: []peerServer{{RaftID: old2}}, ConfigIndex: 9, ConfigCommitted: true, Current: true}}}
 		n.judgeMembership(answers)
 		n.awake.Advance(2 * removedAfter)

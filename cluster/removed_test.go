@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 )
 
@@ -122,7 +123,7 @@ func TestRemovedNodeHandsItsCallsOn(t *testing.T) {
 
 func TestWhatTheOthersSayOfANode(t *testing.T) {
 	const self = id1
-	of := lineage{[16]byte{15: 0x0c}, 1}
+	of := peer.Identity{Cluster: [16]byte{15: 0x0c}, Generation: 1}
 	n, err := Open(newTestCluster(t, 1).nodes[0].cfg, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -136,12 +137,12 @@ func TestWhatTheOthersSayOfANode(t *testing.T) {
 		s.ConfigCommitted = committed
 		return bootAnswer{status: &s}
 	}
-	from := func(a bootAnswer, raftID string, of lineage) bootAnswer {
+	from := func(a bootAnswer, raftID string, of peer.Identity) bootAnswer {
 		a.status.RaftID = raftID
 		a.status.setLineage(of)
 		return a
 	}
-	strange := bootAnswer{err: &refusal{code: refusedStranger, raftID: id2, text: "it is strange"}}
+	strange := bootAnswer{err: &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id2, Text: "it is strange"}}
 	for _, c := range []struct {
 		name    string
 		answers []bootAnswer
@@ -160,13 +161,13 @@ func TestWhatTheOthersSayOfANode(t *testing.T) {
 		{name: "it is not committed", answers: []bootAnswer{says(9, false, id2)}, known: true},
 		{name: "older than the one with it", answers: []bootAnswer{says(4, true, id2)}, known: true},
 		{name: "of the same index, that another leader made", answers: []bootAnswer{says(5, true, id2)}, known: true},
-		{name: "another cluster", answers: []bootAnswer{from(says(9, true, id2), id2, lineage{[16]byte{15: 0x0d}, of.generation})}, doubt: true},
-		{name: "another generation", answers: []bootAnswer{from(says(9, true, id2), id2, lineage{of.cluster, of.generation + 1})}, doubt: true},
+		{name: "another cluster", answers: []bootAnswer{from(says(9, true, id2), id2, peer.Identity{Cluster: [16]byte{15: 0x0d}, Generation: of.Generation})}, doubt: true},
+		{name: "another generation", answers: []bootAnswer{from(says(9, true, id2), id2, peer.Identity{Cluster: of.Cluster, Generation: of.Generation + 1})}, doubt: true},
 		{name: "nobody answers", answers: []bootAnswer{{err: errors.New("connection refused")}}},
 		{name: "it is refused", answers: []bootAnswer{strange}, doubt: true},
-		{name: "a new disk answers for another node", answers: []bootAnswer{{err: &refusal{code: refusedStranger, raftID: id3, local: true}}}},
-		{name: "another node answers", answers: []bootAnswer{{err: &refusal{code: refusedReceiver, raftID: id3}}}},
-		{name: "another cluster refuses it", answers: []bootAnswer{{err: &refusal{code: refusedCluster, raftID: id2}}}},
+		{name: "a new disk answers for another node", answers: []bootAnswer{{err: &peer.Refusal{Code: peer.RefusedMismatch, RaftID: id3, Local: true}}}},
+		{name: "another node answers", answers: []bootAnswer{{err: &peer.Refusal{Code: peer.RefusedReceiver, RaftID: id3}}}},
+		{name: "another cluster refuses it", answers: []bootAnswer{{err: &peer.Refusal{Code: peer.RefusedCluster, RaftID: id2}}}},
 	} {
 		h := hearOfSelf(self, 5, n.believed, c.answers)
 		if (h.removed != "") != c.removed || h.other != c.other || h.known != c.known || (h.doubt != "") != c.doubt || h.unlisted != "" {
@@ -218,12 +219,12 @@ func TestLastSurvivorIsNotToldByStrangersThatItIsRemoved(t *testing.T) {
 	})
 	c.start(n)
 	eventually(t, "the new disk to be heard", func() bool {
-		_, err := n.peers.askAnyone(wiped.cfg.self().Peer, checkEvery)
-		return refusedAs(err, refusedStranger)
+		_, err := askAnyone(n.peers, wiped.cfg.self().Peer, checkEvery)
+		return refusedAs(err, peer.RefusedMismatch)
 	})
 	strange := []bootAnswer{
-		{err: &refusal{code: refusedReceiver, raftID: wiped.raftID, text: "the member here is another one"}},
-		{err: &refusal{code: refusedStranger, raftID: l.raftID, text: "it is strange"}},
+		{err: &peer.Refusal{Code: peer.RefusedReceiver, RaftID: wiped.raftID, Text: "the member here is another one"}},
+		{err: &peer.Refusal{Code: peer.RefusedMismatch, RaftID: l.raftID, Text: "it is strange"}},
 	}
 	n.judgeMembership(strange)
 	for range 2 {
@@ -256,7 +257,7 @@ func TestNodeKnowsItsClusterBeforeItHearsOfALeader(t *testing.T) {
 		tn.Close()
 	}
 	c.start(l)
-	if got := l.lineage(); l.clusterID() != [16]byte{} || got != want || got.generation != 1 {
+	if got := l.lineage(); l.clusterID() != [16]byte{} || got != want || got.Generation != 1 {
 		t.Errorf("%+v, want %+v; applied: %x", got, want, l.clusterID())
 	}
 }

@@ -10,7 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
 )
 
 // savedState is a running cluster of one, and a file with its state.
@@ -72,9 +75,9 @@ func TestRestoredNodeIsANewClusterWithTheSavedState(t *testing.T) {
 
 	// The two are strangers from now on.
 	for _, way := range [][2]*testNode{{from, n}, {n, from}} {
-		var ref *refusal
-		_, err := way[0].peers.dial(t.Context(), way[1].member().Peer, purposeRaft, time.Second)
-		if !errors.As(err, &ref) || ref.code != refusedCluster {
+		var ref *peer.Refusal
+		_, err := way[0].peers.StreamLayer().Dial(raft.ServerAddress(way[1].member().Peer), time.Second)
+		if !errors.As(err, &ref) || ref.Code != peer.RefusedCluster {
 			t.Errorf("%s meets %s: %v", way[0].raftID, way[1].raftID, err)
 		}
 	}

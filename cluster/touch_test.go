@@ -246,3 +246,34 @@ func TestTouchAllocatesNothing(t *testing.T) {
 		}
 	}
 }
+
+// A follower that was cut off hears its leader again by what was on its way when the cut
+// began. Denied by that, a client would miss resets of any age.
+func TestRequestThatWasOnItsWayForLongIsNoProof(t *testing.T) {
+	c := startTestCluster(t, 3)
+	l := c.leader()
+	put(t, l, "a")
+	f := c.others(l)[0]
+	inTouch(t, f)
+	late, err := l.peers.StreamLayer().Dial(raft.ServerAddress(f.cfg.self().Peer), testPatience)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer late.Close()
+	if _, err := late.Write([]byte{0}); err != nil { // only the type byte of an AppendEntries
+		t.Fatal(err)
+	}
+	eventually(t, "the open request to be older than a heartbeat timeout", func() bool {
+		now := f.clock.Boot()
+		return now-f.peers.SentAfter(l.raftID, now) > int64(f.cfg.Heartbeat)
+	})
+	stops(t, f)
+	f.heard(&raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ID: []byte(l.serverID())}, Term: l.raft.Load().CurrentTerm(), LeaderCommitIndex: f.raft.Load().CommitIndex(),
+	})
+	if _, ok := f.Touch(); ok {
+		t.Error("a request that may be older than a heartbeat timeout proves that the state is current")
+	}
+	late.Close()
+	inTouch(t, f)
+}

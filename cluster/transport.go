@@ -143,7 +143,7 @@ func (n *Node) heard(req *raft.AppendEntriesRequest) {
 	}
 	boot := n.clock.Boot()
 	n.arrivals.heard.Store(boot)
-	word := arrival{n.peers.raft.ages.sentAfter(string(req.RPCHeader.ID), boot), req.LeaderCommitIndex}
+	word := arrival{n.peers.SentAfter(string(req.RPCHeader.ID), boot), req.LeaderCommitIndex}
 	if len(req.Entries) > 0 {
 		n.hearTime(req, n.arrivals.before(word, boot-int64(n.cfg.Heartbeat)), boot)
 	}

@@ -96,6 +96,7 @@ func (p *process) open() (err error) {
 	w := p.m.w
 	c := w.settings
 	c.ID, c.DataDir, c.Clock, c.Network, c.Write, c.Fatal = p.m.member.ID, p.dir, p.m.clock, p.nic, p.write, p.fatal
+	c.NoPacing = true
 	c.Logger = slog.New(slog.NewTextHandler(&w.diary, nil)).With("node", p.name)
 	node, err := cluster.Open(c, nil)
 	if err != nil {

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bytes"
@@ -14,8 +14,8 @@ import (
 	"limitd/cluster/internal/datadir"
 )
 
-func knows(raftID, conflict string) func(*peersConfig) {
-	return func(c *peersConfig) {
+func knows(raftID, conflict string) func(*Config) {
+	return func(c *Config) {
 		c.Known = func(id string) (bool, string) {
 			if id == raftID {
 				return false, conflict
@@ -25,22 +25,22 @@ func knows(raftID, conflict string) func(*peersConfig) {
 	}
 }
 
-func both(f, g func(*peersConfig)) func(*peersConfig) {
-	return func(c *peersConfig) { f(c); g(c) }
+func both(f, g func(*Config)) func(*Config) {
+	return func(c *Config) { f(c); g(c) }
 }
 
-func expects(raftID string) func(*peersConfig) {
-	return func(c *peersConfig) { c.Lookup = func(string) string { return raftID } }
+func expects(raftID string) func(*Config) {
+	return func(c *Config) { c.Lookup = func(string) string { return raftID } }
 }
 
 func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 	const a, b = "n1-00000001", "n2-00000002"
-	none := func(*peersConfig) {}
+	none := func(*Config) {}
 	for _, c := range []struct {
 		name             string
-		dialer, listener func(*peersConfig)
+		dialer, listener func(*Config)
 		dialerID         string
-		code             refusalCode
+		code             RefusalCode
 		local            bool // the dialer refused
 		text             []string
 	}{
@@ -50,16 +50,16 @@ func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 		{name: "the same cluster", dialer: withCluster(1), listener: withCluster(1)},
 		{name: "the expected raft id", dialer: expects(b), listener: none},
 
-		{name: "another cluster", dialer: withCluster(1), listener: withCluster(2), code: refusedCluster, text: []string{a, b, "01", "02", "peer addresses"}},
-		{name: "the dialer was left behind by a recovery", dialer: withLineage(1, 1), listener: withLineage(1, 2), code: refusedGeneration, text: []string{a + " is of generation 1", b + " of generation 2", "Stop n1", "--join"}},
-		{name: "the listener was left behind by a recovery", dialer: withLineage(1, 3), listener: withLineage(1, 2), code: refusedGeneration, text: []string{b + " is of generation 2", a + " of generation 3", "Stop n2", "--join"}},
-		{name: "the listener got its raft id in a recovery", dialer: both(withLineage(1, 1), expects("n2-0000000f")), listener: withLineage(1, 2), code: refusedGeneration, text: []string{"Stop n1"}},
+		{name: "another cluster", dialer: withCluster(1), listener: withCluster(2), code: RefusedCluster, text: []string{a, b, "01", "02", "peer addresses"}},
+		{name: "the dialer was left behind by a recovery", dialer: withLineage(1, 1), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{a + " is of generation 1", b + " of generation 2", "Stop n1", "--join"}},
+		{name: "the listener was left behind by a recovery", dialer: withLineage(1, 3), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{b + " is of generation 2", a + " of generation 3", "Stop n2", "--join"}},
+		{name: "the listener got its raft id in a recovery", dialer: both(withLineage(1, 1), expects("n2-0000000f")), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{"Stop n1"}},
 		{name: "a fresh node dials a recovered cluster", dialer: none, listener: withLineage(1, 2)},
-		{name: "the listener's disk is new", dialer: expects("n2-0000000f"), listener: none, code: refusedReceiver, text: []string{b, "n2-0000000f", "remove member", "--join"}},
-		{name: "another node listens", dialer: expects("n3-00000003"), listener: none, code: refusedReceiver, text: []string{b, "n3-00000003", "correct the peer addresses"}},
-		{name: "the dialer's disk is new", dialer: none, listener: knows(a, "n1-0000000f"), code: refusedStranger, text: []string{a, "n1-0000000f", "remove member", "--join"}},
-		{name: "the dialer knows better", dialer: knows(b, "n2-0000000f"), listener: none, code: refusedStranger, local: true, text: []string{b, "n2-0000000f", "remove member"}},
-		{name: "a copied data directory", dialer: none, listener: none, dialerID: b, code: refusedSelf, text: []string{b, "copied"}},
+		{name: "the listener's disk is new", dialer: expects("n2-0000000f"), listener: none, code: RefusedReceiver, text: []string{b, "n2-0000000f", "remove member", "--join"}},
+		{name: "another node listens", dialer: expects("n3-00000003"), listener: none, code: RefusedReceiver, text: []string{b, "n3-00000003", "correct the peer addresses"}},
+		{name: "the dialer's disk is new", dialer: none, listener: knows(a, "n1-0000000f"), code: RefusedMismatch, text: []string{a, "n1-0000000f", "remove member", "--join"}},
+		{name: "the dialer knows better", dialer: knows(b, "n2-0000000f"), listener: none, code: RefusedMismatch, local: true, text: []string{b, "n2-0000000f", "remove member"}},
+		{name: "a copied data directory", dialer: none, listener: none, dialerID: b, code: RefusedSelf, text: []string{b, "copied"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			if c.dialerID == "" {
@@ -77,12 +77,12 @@ func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 					conn.Close()
 					continue
 				}
-				var ref *refusal
+				var ref *Refusal
 				if !errors.As(err, &ref) {
 					t.Fatalf("not a refusal: %v", err)
 				}
-				if ref.code != c.code || ref.local != c.local {
-					t.Errorf("refused with code %d, local %v: %v; want %d, %v", ref.code, ref.local, err, c.code, c.local)
+				if ref.Code != c.code || ref.Local != c.local {
+					t.Errorf("refused with code %d, local %v: %v; want %d, %v", ref.Code, ref.Local, err, c.code, c.local)
 				}
 				for _, want := range c.text {
 					if !strings.Contains(err.Error(), want) {
@@ -122,16 +122,16 @@ func exchange(t *testing.T, addr string, b []byte) (answer, error) {
 
 func TestHandshakeRefusesOtherVersionsPurposesAndNotesRaftIsNotThere(t *testing.T) {
 	p := startPeers(t, "n1-00000001")
-	ask := hello{version: peerVersion, purpose: purposeRPC, raftID: "n2-00000002"}
+	ask := Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2-00000002"}
 	for _, c := range []struct {
 		name   string
-		change func(*hello)
-		want   refusalCode
+		change func(*Hello)
+		want   RefusalCode
 	}{
-		{"fine", func(*hello) {}, handshakeOK},
-		{"newer version", func(h *hello) { h.version = peerVersion + 1 }, refusedVersion},
-		{"unknown purpose", func(h *hello) { h.purpose = 9 }, refusedPurpose},
-		{"raft does not run", func(h *hello) { h.purpose = purposeRaft }, refusedNotReady},
+		{"fine", func(*Hello) {}, handshakeOK},
+		{"newer version", func(h *Hello) { h.version = peerVersion + 1 }, RefusedVersion},
+		{"unknown purpose", func(h *Hello) { h.purpose = 9 }, RefusedPurpose},
+		{"raft does not run", func(h *Hello) { h.purpose = purposeRaft }, RefusedNotReady},
 	} {
 		h := ask
 		c.change(&h)
@@ -144,7 +144,7 @@ func TestHandshakeRefusesOtherVersionsPurposesAndNotesRaftIsNotThere(t *testing.
 
 func TestListenerClosesWhatIsNoHandshake(t *testing.T) {
 	p := startPeers(t, "n1-00000001")
-	good := appendHello(nil, hello{version: peerVersion, purpose: purposeRPC, raftID: "n2-00000002"})
+	good := appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2-00000002"})
 	edit := func(f func(b []byte) []byte) []byte { return f(bytes.Clone(good)) }
 	for name, b := range map[string][]byte{
 		"a Redis client":     []byte("*1\r\n$4\r\nPING\r\n"),
@@ -152,9 +152,9 @@ func TestListenerClosesWhatIsNoHandshake(t *testing.T) {
 		"too short":          edit(func(b []byte) []byte { b[10], b[11] = 0, 3; return b[:15] }),
 		"string beyond":      edit(func(b []byte) []byte { b[37] = 200; return b }),
 		"bytes left over":    edit(func(b []byte) []byte { b[11]++; return append(b, 0) }),
-		"no raft id":         appendHello(nil, hello{version: peerVersion, purpose: purposeRPC}),
-		"raft id with lines": appendHello(nil, hello{version: peerVersion, purpose: purposeRPC, raftID: "n2\nx-00000002"}),
-		"long raft id":       appendHello(nil, hello{version: peerVersion, purpose: purposeRPC, raftID: strings.Repeat("n", datadir.MaxRaftID+1)}),
+		"no raft id":         appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC}),
+		"raft id with lines": appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2\nx-00000002"}),
+		"long raft id":       appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: strings.Repeat("n", datadir.MaxRaftID+1)}),
 	} {
 		a, err := exchange(t, p.Addr(), b)
 		var ne net.Error
@@ -166,7 +166,7 @@ func TestListenerClosesWhatIsNoHandshake(t *testing.T) {
 
 func TestSilentStrangersAreCutOffAndDoNotLockOutPeers(t *testing.T) {
 	t.Parallel()
-	p := startPeers(t, "n1-00000001", withHandler(kindForward, echo))
+	p := startPeers(t, "n1-00000001", withHandler(KindForward, echo))
 	begun := time.Now()
 	silent := make([]net.Conn, maxHandshakes)
 	for i := range silent {
@@ -189,7 +189,7 @@ func TestSilentStrangersAreCutOffAndDoNotLockOutPeers(t *testing.T) {
 	}
 	d := startPeers(t, "n2-00000002")
 	until(t, "a peer gets in", func() bool {
-		_, o := d.call(p.Addr(), kindForward, []byte("x"), time.Second)
+		_, o := d.Call(p.Addr(), KindForward, []byte("x"), time.Second)
 		return o == 0
 	})
 	until(t, "only the connection of the peer is held", func() bool {
@@ -200,7 +200,7 @@ func TestSilentStrangersAreCutOffAndDoNotLockOutPeers(t *testing.T) {
 }
 
 func TestHandshakeIsReadToItsLastByteAndNoFurther(t *testing.T) {
-	h := hello{version: peerVersion, purpose: purposeRPC, of: lineage{[16]byte{1, 2, 3}, 9}, raftID: "n2-00000002", expect: "n1-00000001"}
+	h := Hello{version: peerVersion, purpose: purposeRPC, Identity: Identity{[16]byte{1, 2, 3}, 9}, RaftID: "n2-00000002", Expect: "n1-00000001"}
 	r := bytes.NewReader(append(appendHello(nil, h), "frames"...))
 	got, err := readHello(r)
 	if err != nil || got != h {
@@ -212,8 +212,8 @@ func TestHandshakeIsReadToItsLastByteAndNoFurther(t *testing.T) {
 }
 
 func FuzzHandshake(f *testing.F) {
-	f.Add(appendHello(nil, hello{version: peerVersion, purpose: purposeRaft, raftID: "n1-00000001", expect: "n2-00000002"}))
-	f.Add(appendAnswer(nil, answer{version: peerVersion, code: refusedCluster, raftID: "n1-00000001", text: "no"}))
+	f.Add(appendHello(nil, Hello{version: peerVersion, purpose: purposeRaft, RaftID: "n1-00000001", Expect: "n2-00000002"}))
+	f.Add(appendAnswer(nil, answer{version: peerVersion, code: RefusedCluster, raftID: "n1-00000001", text: "no"}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if h, err := readHello(bytes.NewReader(b)); err == nil && h.version == peerVersion {
 			if out := appendHello(nil, h); !bytes.HasPrefix(b, out) {
@@ -252,10 +252,10 @@ func goldenPeer(t *testing.T) map[string][]byte {
 
 func TestPeerProtocolVersion2IsReadAndWrittenAsItWas(t *testing.T) {
 	golden := goldenPeer(t)
-	of := lineage{[16]byte{0x0c, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}, 2}
-	h := hello{version: 2, purpose: purposeRaft, of: of, raftID: "n1-3f9a0c11", expect: "n2-77aa0001"}
-	a := answer{version: 2, code: refusedStranger, of: of, raftID: "n2-77aa0001", text: "no"}
-	q := rpcRequest{id: 7, kind: kindForward, remaining: 950, payload: []byte("take")}
+	of := Identity{[16]byte{0x0c, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}, 2}
+	h := Hello{version: 2, purpose: purposeRaft, Identity: of, RaftID: "n1-3f9a0c11", Expect: "n2-77aa0001"}
+	a := answer{version: 2, code: RefusedMismatch, of: of, raftID: "n2-77aa0001", text: "no"}
+	q := rpcRequest{id: 7, kind: KindForward, remaining: 950, payload: []byte("take")}
 	r := rpcResponse{id: 7, status: statusAnswer, payload: []byte("given")}
 	for name, b := range map[string][]byte{
 		"hello":    appendHello(nil, h),
@@ -283,18 +283,18 @@ func TestPeerProtocolVersion2IsReadAndWrittenAsItWas(t *testing.T) {
 
 func TestDialerDoesNotRelyOnTheListenersJudgement(t *testing.T) {
 	const self, expected = "n1-00000001", "n2-00000002"
-	good := answer{version: peerVersion, of: lineage{[16]byte{15: 1}, 1}, raftID: expected}
+	good := answer{version: peerVersion, of: Identity{[16]byte{15: 1}, 1}, raftID: expected}
 	for _, c := range []struct {
 		name   string
 		change func(*answer)
-		want   refusalCode
+		want   RefusalCode
 	}{
 		{"as it should be", func(*answer) {}, handshakeOK},
-		{"another version", func(a *answer) { a.version++ }, refusedVersion},
-		{"another cluster", func(a *answer) { a.of.cluster[15] = 2 }, refusedCluster},
-		{"another generation", func(a *answer) { a.of.generation = 2 }, refusedGeneration},
-		{"a new disk", func(a *answer) { a.raftID = "n2-0000000f" }, refusedReceiver},
-		{"another node", func(a *answer) { a.raftID = "n3-00000003" }, refusedReceiver},
+		{"another version", func(a *answer) { a.version++ }, RefusedVersion},
+		{"another cluster", func(a *answer) { a.of.Cluster[15] = 2 }, RefusedCluster},
+		{"another generation", func(a *answer) { a.of.Generation = 2 }, RefusedGeneration},
+		{"a new disk", func(a *answer) { a.raftID = "n2-0000000f" }, RefusedReceiver},
+		{"another node", func(a *answer) { a.raftID = "n3-00000003" }, RefusedReceiver},
 	} {
 		a := good
 		c.change(&a)
@@ -305,11 +305,11 @@ func TestDialerDoesNotRelyOnTheListenersJudgement(t *testing.T) {
 		})
 		d := startPeers(t, self, withCluster(1), expects(expected))
 		conn, err := d.dial(t.Context(), addr, purposeRaft, time.Second)
-		var ref *refusal
+		var ref *Refusal
 		switch {
 		case c.want == handshakeOK && err == nil:
 			conn.Close()
-		case !errors.As(err, &ref) || ref.code != c.want || !ref.local:
+		case !errors.As(err, &ref) || ref.Code != c.want || !ref.Local:
 			t.Errorf("%s: %v; want refusal %d by the dialer", c.name, err, c.want)
 		}
 	}
@@ -317,8 +317,39 @@ func TestDialerDoesNotRelyOnTheListenersJudgement(t *testing.T) {
 		readHello(conn)
 		conn.Write(appendAnswer(nil, answer{version: peerVersion, raftID: self}))
 	})
-	var ref *refusal
-	if _, err := startPeers(t, self).dial(t.Context(), addr, purposeRaft, time.Second); !errors.As(err, &ref) || ref.code != refusedSelf {
+	var ref *Refusal
+	if _, err := startPeers(t, self).dial(t.Context(), addr, purposeRaft, time.Second); !errors.As(err, &ref) || ref.Code != RefusedSelf {
 		t.Errorf("itself: %v", err)
+	}
+}
+
+// Two who dial one another do not agree on who is a member, and both are of the
+// cluster: the one that lags must not keep the other away.
+func TestMemberThatLagsTakesANewMemberUnderAKnownNodeID(t *testing.T) {
+	l := startPeers(t, "n5-00000005", withCluster(1), knows("n3-00000003", "n3-0000000f"))
+	d := startPeers(t, "n3-00000003", withCluster(1))
+	conn, err := d.dial(t.Context(), l.Addr(), purposeRPC, time.Second)
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
+}
+
+// The body of another version is not parsed, so the refusal can name the version.
+func TestHandshakeOfAnotherVersionIsNotMalformed(t *testing.T) {
+	for v := 1; v <= 255; v++ {
+		if v == peerVersion {
+			continue
+		}
+		for _, n := range []int{0, 1, 7, 40, 300, maxHandshake} {
+			b := append([]byte(peerMagic), byte(v), purposeRPC, byte(n>>8), byte(n))
+			b = append(b, bytes.Repeat([]byte{0xa5}, n)...)
+			if h, err := readHello(bytes.NewReader(b)); err != nil || int(h.version) != v || h.RaftID != "" {
+				t.Errorf("hello of version %d with %d bytes: %+v, %v", v, n, h, err)
+			}
+			if a, err := readAnswer(bytes.NewReader(b)); err != nil || int(a.version) != v || a.raftID != "" {
+				t.Errorf("answer of version %d with %d bytes: %+v, %v", v, n, a, err)
+			}
+		}
 	}
 }

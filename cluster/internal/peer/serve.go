@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bufio"
@@ -23,7 +23,7 @@ const (
 // rpcConn answers the calls of one peer.
 type rpcConn struct {
 	conn     net.Conn
-	handlers map[uint8]rpcHandler
+	handlers map[uint8]Handler
 
 	mu     sync.Mutex
 	wake   sync.Cond      // the writer waits for answers
@@ -35,7 +35,7 @@ type rpcConn struct {
 }
 
 // serveRPC reads requests from conn and answers them until it ends.
-func serveRPC(conn net.Conn, handlers map[uint8]rpcHandler) {
+func serveRPC(conn net.Conn, handlers map[uint8]Handler) {
 	c := &rpcConn{conn: conn, handlers: handlers, open: make(map[uint64]int)}
 	c.wake.L, c.room.L = &c.mu, &c.mu
 	done := make(chan struct{})
@@ -61,7 +61,7 @@ func (s *stampedReader) Read(b []byte) (int, error) {
 }
 
 func (c *rpcConn) read() {
-	in := &stampedReader{progressReader: &progressReader{Conn: c.conn, limit: progressTimeout}}
+	in := &stampedReader{progressReader: &progressReader{Conn: c.conn, limit: ProgressTimeout}}
 	r := bufio.NewReaderSize(in, frameBuffer)
 	for {
 		in.inMessage = r.Buffered() > 0

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bufio"
@@ -79,7 +79,7 @@ func TestCallSaysExactlyWhatBecameOfIt(t *testing.T) {
 		{"answers the handshake with garbage", func(_ int, conn net.Conn) { readHello(conn); conn.Write([]byte("-ERR unknown command\r\n")) }, fsm.Refused},
 		{"refuses the handshake", func(_ int, conn net.Conn) {
 			readHello(conn)
-			conn.Write(appendAnswer(nil, answer{version: peerVersion, code: refusedCluster, raftID: "n2-00000002", text: "no"}))
+			conn.Write(appendAnswer(nil, answer{version: peerVersion, code: RefusedCluster, raftID: "n2-00000002", text: "no"}))
 		}, fsm.Refused},
 		{"is silent in the handshake", func(_ int, conn net.Conn) { io.Copy(io.Discard, conn) }, fsm.Refused},
 		{"closes in the middle of the frame", func(_ int, conn net.Conn) { welcome(conn); io.ReadFull(conn, make([]byte, 5)) }, fsm.Unknown},
@@ -124,7 +124,7 @@ func TestCallSaysExactlyWhatBecameOfIt(t *testing.T) {
 				p := startPeers(t, "n1-00000001")
 				addr := fakePeer(t, c.script)
 				begun := time.Now()
-				reply, o := p.call(addr, kindForward, []byte("take"), timeout)
+				reply, o := p.Call(addr, KindForward, []byte("take"), timeout)
 				took := time.Since(begun)
 				if o != c.want && took >= timeout && timeout < 4*time.Second {
 					continue // on a busy machine the time can run out before the script has played
@@ -141,19 +141,19 @@ func TestCallSaysExactlyWhatBecameOfIt(t *testing.T) {
 	}
 	t.Run("nobody listens", func(t *testing.T) {
 		p := startPeers(t, "n1-00000001")
-		if _, o := p.call("127.0.0.1:1", kindForward, nil, time.Second); o != fsm.Refused {
+		if _, o := p.Call("127.0.0.1:1", KindForward, nil, time.Second); o != fsm.Refused {
 			t.Errorf("%v, want Refused", o)
 		}
 	})
 	t.Run("no time is left", func(t *testing.T) {
 		p := startPeers(t, "n1-00000001")
-		if _, o := p.call("127.0.0.1:1", kindForward, nil, 0); o != fsm.Refused {
+		if _, o := p.Call("127.0.0.1:1", KindForward, nil, 0); o != fsm.Refused {
 			t.Errorf("%v, want Refused", o)
 		}
 	})
 	t.Run("too large", func(t *testing.T) {
 		p := startPeers(t, "n1-00000001")
-		if _, o := p.call("127.0.0.1:1", kindForward, make([]byte, maxRequest+1), time.Second); o != fsm.Refused {
+		if _, o := p.Call("127.0.0.1:1", KindForward, make([]byte, maxRequest+1), time.Second); o != fsm.Refused {
 			t.Errorf("%v, want Refused", o)
 		}
 	})
@@ -174,10 +174,10 @@ func TestLateAnswerIsNotAnotherCallsAnswer(t *testing.T) {
 		<-second
 	})
 	p := startPeers(t, "n1-00000001")
-	if _, o := p.call(addr, kindForward, nil, 50*time.Millisecond); o != fsm.Unknown {
+	if _, o := p.Call(addr, KindForward, nil, 50*time.Millisecond); o != fsm.Unknown {
 		t.Fatalf("the first: %v, want Unknown", o)
 	}
-	reply, o := p.call(addr, kindForward, nil, 2*time.Second)
+	reply, o := p.Call(addr, KindForward, nil, 2*time.Second)
 	close(second)
 	if o != fsm.Applied || string(reply) != "to the second" {
 		t.Errorf("the second: %q, %v", reply, o)
@@ -185,27 +185,27 @@ func TestLateAnswerIsNotAnotherCallsAnswer(t *testing.T) {
 }
 
 func TestOversizedAnswerIsUnknownNotRefused(t *testing.T) {
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
 		reply(make([]byte, int(p[0])+maxResponse))
 	}))
 	a := startPeers(t, "n1-00000001")
-	if r, o := a.call(b.Addr(), kindForward, []byte{0}, 2*time.Second); o != fsm.Applied || len(r) != maxResponse {
+	if r, o := a.Call(b.Addr(), KindForward, []byte{0}, 2*time.Second); o != fsm.Applied || len(r) != maxResponse {
 		t.Errorf("the largest answer: %v, %d bytes", o, len(r))
 	}
-	if _, o := a.call(b.Addr(), kindForward, []byte{1}, 2*time.Second); o != fsm.Unknown {
+	if _, o := a.Call(b.Addr(), KindForward, []byte{1}, 2*time.Second); o != fsm.Unknown {
 		t.Errorf("an answer too large to send: %v, want Unknown: the handler took the call", o)
 	}
 }
 
 func TestHandlerThatRepliesTwiceIsHeardOnce(t *testing.T) {
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
 		reply(append([]byte("first "), p...))
 		reply([]byte("again"))
 	}))
 	a := startPeers(t, "n1-00000001")
 	for i := range 100 {
 		want := fmt.Sprintf("first %d", i)
-		if r, o := a.call(b.Addr(), kindForward, fmt.Appendf(nil, "%d", i), time.Second); o != fsm.Applied || string(r) != want {
+		if r, o := a.Call(b.Addr(), KindForward, fmt.Appendf(nil, "%d", i), time.Second); o != fsm.Applied || string(r) != want {
 			t.Fatalf("%q, %v; want %q", r, o, want)
 		}
 	}
@@ -213,12 +213,12 @@ func TestHandlerThatRepliesTwiceIsHeardOnce(t *testing.T) {
 
 func TestHandlerIsToldTheTimeThatIsLeft(t *testing.T) {
 	told := make(chan time.Duration, 1)
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(_ []byte, left time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(_ []byte, left time.Duration, reply func([]byte)) {
 		told <- left
 		reply(nil)
 	}))
 	a := startPeers(t, "n1-00000001")
-	a.call(b.Addr(), kindForward, nil, 700*time.Millisecond)
+	a.Call(b.Addr(), KindForward, nil, 700*time.Millisecond)
 	if d := <-told; d > 700*time.Millisecond || d < 100*time.Millisecond {
 		t.Errorf("%s of 700ms are left", d)
 	}
@@ -227,16 +227,16 @@ func TestHandlerIsToldTheTimeThatIsLeft(t *testing.T) {
 func TestRequestThatWaitedTooLongIsRefusedNotHandled(t *testing.T) {
 	release := make(chan struct{})
 	var taken atomic.Int32
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
 		if taken.Add(1) == 1 {
 			<-release // a slow handler holds up what is behind it
 		}
 		reply(p)
 	}))
 	conn := rawRPC(t, b.Addr())
-	out := appendRequest(nil, rpcRequest{id: 1, kind: kindForward, remaining: 10_000, payload: []byte("a")})
-	out = appendRequest(out, rpcRequest{id: 2, kind: kindForward, remaining: 50, payload: []byte("b")})
-	out = appendRequest(out, rpcRequest{id: 3, kind: kindForward, remaining: 10_000, payload: []byte("c")})
+	out := appendRequest(nil, rpcRequest{id: 1, kind: KindForward, remaining: 10_000, payload: []byte("a")})
+	out = appendRequest(out, rpcRequest{id: 2, kind: KindForward, remaining: 50, payload: []byte("b")})
+	out = appendRequest(out, rpcRequest{id: 3, kind: KindForward, remaining: 10_000, payload: []byte("c")})
 	conn.Write(out)
 	until(t, "the first is with the handler", func() bool { return taken.Load() == 1 })
 	time.AfterFunc(100*time.Millisecond, func() { close(release) })
@@ -253,9 +253,9 @@ func TestRequestThatWaitedTooLongIsRefusedNotHandled(t *testing.T) {
 }
 
 func TestPeerThatUsesAnIDTwiceIsCutOff(t *testing.T) {
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func([]byte, time.Duration, func([]byte)) {})) // keeps it open
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func([]byte, time.Duration, func([]byte)) {})) // keeps it open
 	conn := rawRPC(t, b.Addr())
-	q := appendRequest(nil, rpcRequest{id: 5, kind: kindForward, remaining: 10_000})
+	q := appendRequest(nil, rpcRequest{id: 5, kind: KindForward, remaining: 10_000})
 	conn.Write(append(q, q...))
 	if a, err := readResponse(bufio.NewReader(conn)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("%+v, %v; want a closed connection: an answer could be the other request's", a, err)
@@ -271,7 +271,7 @@ func rawRPC(t *testing.T, addr string) net.Conn {
 	}
 	t.Cleanup(func() { conn.Close() })
 	conn.SetDeadline(time.Now().Add(10 * time.Second))
-	conn.Write(appendHello(nil, hello{version: peerVersion, purpose: purposeRPC, raftID: "n9-00000009"}))
+	conn.Write(appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n9-00000009"}))
 	if a, err := readAnswer(conn); err != nil || a.code != handshakeOK {
 		t.Fatalf("handshake: %+v, %v", a, err)
 	}
@@ -282,7 +282,7 @@ func TestRequestsOfOneConnectionReachTheHandlerInOrder(t *testing.T) {
 	const n = 5000
 	var mu sync.Mutex
 	var got []uint32
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
 		mu.Lock()
 		got = append(got, binary.BigEndian.Uint32(p))
 		mu.Unlock()
@@ -290,7 +290,7 @@ func TestRequestsOfOneConnectionReachTheHandlerInOrder(t *testing.T) {
 	}))
 	l := newLink("", nil)
 	for i := range uint32(n) {
-		l.queue = append(l.queue, &call{kind: kindForward, deadline: time.Now().Add(time.Minute), payload: binary.BigEndian.AppendUint32(nil, i), done: make(chan struct{}, 1)})
+		l.queue = append(l.queue, &call{kind: KindForward, deadline: time.Now().Add(time.Minute), payload: binary.BigEndian.AppendUint32(nil, i), done: make(chan struct{}, 1)})
 	}
 	conn := rawRPC(t, b.Addr())
 	for len(l.queue) > 0 {
@@ -315,7 +315,7 @@ func TestRequestsOfOneConnectionReachTheHandlerInOrder(t *testing.T) {
 
 func TestManyCallersShareOneConnection(t *testing.T) {
 	var conns, taken atomic.Int64
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
 		taken.Add(1)
 		go func() { reply(p) }()
 	}))
@@ -327,7 +327,7 @@ func TestManyCallersShareOneConnection(t *testing.T) {
 			for i := range 200 {
 				want := fmt.Appendf(nil, "%d/%d", g, i)
 				payload := bytes.Clone(want)
-				got, o := a.call(addr, kindForward, payload, 5*time.Second)
+				got, o := a.Call(addr, KindForward, payload, 5*time.Second)
 				clear(payload) // it is ours again
 				if o != fsm.Applied || !bytes.Equal(got, want) {
 					t.Errorf("%s: %q, %v", want, got, o)

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"context"
@@ -15,7 +15,7 @@ const (
 	gatherBytes    = 256 << 10
 
 	minRedial = 25 * time.Millisecond
-	maxRedial = 250 * time.Millisecond
+	MaxRedial = 250 * time.Millisecond
 
 	// A peer that has been asked and has said nothing for so long is cut off when a
 	// call to it times out: what follows is then refused, instead of vanishing.
@@ -82,7 +82,7 @@ func newLink(addr string, dial func(context.Context) (net.Conn, error)) *link {
 	return l
 }
 
-// call is peers.call to this peer.
+// call is Port.Call to this peer.
 func (l *link) call(kind uint8, payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
 	if timeout <= 0 || len(payload) > maxRequest {
 		return nil, fsm.Refused

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"net"
@@ -7,7 +7,7 @@ import (
 
 // accept takes connections until Close. A failing accept (no file descriptors
 // left) is tried again with a growing pause.
-func (p *peers) accept() {
+func (p *Port) accept() {
 	defer p.wg.Done()
 	pause := 5 * time.Millisecond
 	for {
@@ -43,7 +43,7 @@ func (p *peers) accept() {
 }
 
 // serve makes the handshake and hands the connection to who it is for.
-func (p *peers) serve(conn net.Conn) {
+func (p *Port) serve(conn net.Conn) {
 	defer p.wg.Done()
 	began := p.cfg.Clock.Boot()
 	conn.SetDeadline(time.Now().Add(handshakeTimeout))
@@ -57,11 +57,11 @@ func (p *peers) serve(conn net.Conn) {
 	switch h.purpose {
 	case purposeRaft:
 		var c *raftConn
-		c = newRaftConn(conn, progressTimeout, func() {
+		c = newRaftConn(conn, ProgressTimeout, func() {
 			p.raft.ages.remove(&c.age)
 			p.untrack(conn)
 		})
-		p.raft.ages.add(&c.age, h.raftID, began, p.cfg.Clock.Boot)
+		p.raft.ages.add(&c.age, h.RaftID, began, p.cfg.Clock.Boot)
 		p.raft.offer(c)
 	case purposeRPC:
 		serveRPC(conn, p.cfg.Handlers)
@@ -71,7 +71,7 @@ func (p *peers) serve(conn net.Conn) {
 
 // track notes an accepted connection, so that Close can close it; false if there
 // are too many or the port is closed. It also counts a goroutine for serve.
-func (p *peers) track(conn net.Conn) bool {
+func (p *Port) track(conn net.Conn) bool {
 	p.mu.Lock()
 	full, closed := len(p.accepted) >= maxAccepted, p.closed
 	if !full && !closed {
@@ -86,7 +86,7 @@ func (p *peers) track(conn net.Conn) bool {
 }
 
 // untrack closes an accepted connection and forgets it.
-func (p *peers) untrack(conn net.Conn) {
+func (p *Port) untrack(conn net.Conn) {
 	conn.Close()
 	p.mu.Lock()
 	delete(p.accepted, conn)

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"net"
@@ -9,16 +9,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// progressTimeout bounds each wait for the next bytes of a message that has
+// ProgressTimeout bounds each wait for the next bytes of a message that has
 // begun. A node hears nothing else while it installs a snapshot, so a sender
 // that stalls in the middle must not hold it for longer.
-const progressTimeout = 10 * time.Second
+const ProgressTimeout = 10 * time.Second
 
 var _ raft.StreamLayer = (*streamLayer)(nil)
 
 // streamLayer gives raft's transport connections that have passed the handshake.
 type streamLayer struct {
-	p     *peers
+	p     *Port
 	addr  peerAddr
 	conns chan net.Conn
 
@@ -28,8 +28,8 @@ type streamLayer struct {
 	closed    chan struct{}
 }
 
-func newStreamLayer(p *peers) *streamLayer {
-	addr := peerAddr(p.cfg.Self.Peer)
+func newStreamLayer(p *Port) *streamLayer {
+	addr := peerAddr(p.cfg.Advertise)
 	if _, port, err := net.SplitHostPort(string(addr)); err != nil || port == "0" {
 		addr = peerAddr(p.Addr())
 	}

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bytes"
@@ -9,25 +9,23 @@ import (
 	"testing"
 	"time"
 
-	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
 )
 
 // startPeers runs a peer port on loopback until the test ends.
-func startPeers(t testing.TB, raftID string, change ...func(*peersConfig)) *peers {
+func startPeers(t testing.TB, raftID string, change ...func(*Config)) *Port {
 	t.Helper()
-	cfg := peersConfig{
-		Listen:  "127.0.0.1:0",
-		Self:    Member{ID: datadir.NodeID(raftID), Peer: "127.0.0.1:0"},
-		RaftID:  raftID,
-		Lineage: func() lineage { return lineage{} },
-		Lookup:  func(string) string { return "" },
-		Known:   func(string) (bool, string) { return false, "" },
+	cfg := Config{
+		Listen:   "127.0.0.1:0",
+		RaftID:   raftID,
+		Identity: func() Identity { return Identity{} },
+		Lookup:   func(string) string { return "" },
+		Known:    func(string) (bool, string) { return false, "" },
 	}
 	for _, f := range change {
 		f(&cfg)
 	}
-	p, err := listenPeers(cfg)
+	p, err := Listen(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,20 +33,20 @@ func startPeers(t testing.TB, raftID string, change ...func(*peersConfig)) *peer
 	return p
 }
 
-func withHandler(kind uint8, h rpcHandler) func(*peersConfig) {
-	return func(c *peersConfig) {
+func withHandler(kind uint8, h Handler) func(*Config) {
+	return func(c *Config) {
 		if c.Handlers == nil {
-			c.Handlers = map[uint8]rpcHandler{}
+			c.Handlers = map[uint8]Handler{}
 		}
 		c.Handlers[kind] = h
 	}
 }
 
-func withCluster(id byte) func(*peersConfig) { return withLineage(id, 1) }
+func withCluster(id byte) func(*Config) { return withLineage(id, 1) }
 
-func withLineage(id byte, generation uint64) func(*peersConfig) {
-	return func(c *peersConfig) {
-		c.Lineage = func() lineage { return lineage{[16]byte{15: id}, generation} }
+func withLineage(id byte, generation uint64) func(*Config) {
+	return func(c *Config) {
+		c.Identity = func() Identity { return Identity{[16]byte{15: id}, generation} }
 	}
 }
 
@@ -73,8 +71,8 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-func withLog(w *lockedBuffer) func(*peersConfig) {
-	return func(c *peersConfig) { c.Logger = slog.New(slog.NewTextHandler(w, nil)) }
+func withLog(w *lockedBuffer) func(*Config) {
+	return func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(w, nil)) }
 }
 
 // until polls a condition for up to 5 s.
@@ -89,24 +87,24 @@ func until(t testing.TB, what string, cond func() bool) {
 
 func TestCallIsAnsweredByTheHandlerOfItsKind(t *testing.T) {
 	b := startPeers(t, "n2-00000002",
-		withHandler(kindForward, echo),
-		withHandler(kindStatus, func(_ []byte, _ time.Duration, reply func([]byte)) { reply([]byte{}) }))
+		withHandler(KindForward, echo),
+		withHandler(KindStatus, func(_ []byte, _ time.Duration, reply func([]byte)) { reply([]byte{}) }))
 	a := startPeers(t, "n1-00000001")
 
-	if got, o := a.call(b.Addr(), kindForward, []byte("hello"), time.Second); o != fsm.Applied || string(got) != "hello" {
+	if got, o := a.Call(b.Addr(), KindForward, []byte("hello"), time.Second); o != fsm.Applied || string(got) != "hello" {
 		t.Fatalf("echo: %q, %v", got, o)
 	}
-	if got, o := a.call(b.Addr(), kindStatus, nil, time.Second); o != fsm.Applied || got == nil || len(got) != 0 {
+	if got, o := a.Call(b.Addr(), KindStatus, nil, time.Second); o != fsm.Applied || got == nil || len(got) != 0 {
 		t.Fatalf("an empty answer is an answer: %v, %v", got, o)
 	}
-	if _, o := a.call(b.Addr(), kindChange, nil, time.Second); o != fsm.Refused {
+	if _, o := a.Call(b.Addr(), KindChange, nil, time.Second); o != fsm.Refused {
 		t.Fatalf("a kind without a handler: %v, want Refused", o)
 	}
 }
 
 func TestPeerAddressBeyondLoopbackNeedsInsecure(t *testing.T) {
 	for _, listen := range []string{"0.0.0.0:0", ":0", "[::]:0"} {
-		p, err := listenPeers(peersConfig{Listen: listen, RaftID: "n1-00000001"})
+		p, err := Listen(Config{Listen: listen, RaftID: "n1-00000001"})
 		if err == nil {
 			p.Close()
 			t.Errorf("listen on %s: no error", listen)
@@ -120,10 +118,10 @@ func TestPeerAddressBeyondLoopbackNeedsInsecure(t *testing.T) {
 	p := startPeers(t, "n1-00000001")
 	for _, addr := range []string{"192.0.2.1:7381", "[2001:db8::1]:7381"} {
 		begun := time.Now()
-		if _, o := p.call(addr, kindStatus, nil, 5*time.Second); o != fsm.Refused {
+		if _, o := p.Call(addr, KindStatus, nil, 5*time.Second); o != fsm.Refused {
 			t.Errorf("call to %s: %v, want Refused", addr, o)
 		}
-		if err := p.lastError(addr); err == nil || !strings.Contains(err.Error(), "peers.insecure") || !strings.Contains(err.Error(), addr) {
+		if err := p.LastError(addr); err == nil || !strings.Contains(err.Error(), "peers.insecure") || !strings.Contains(err.Error(), addr) {
 			t.Errorf("call to %s: %v", addr, err)
 		}
 		if _, err := p.StreamLayer().Dial("192.0.2.1:7381", time.Second); err == nil || !strings.Contains(err.Error(), "peers.insecure") {
@@ -136,21 +134,21 @@ func TestPeerAddressBeyondLoopbackNeedsInsecure(t *testing.T) {
 }
 
 func TestPeerPortServesNamesAndInsecureAddresses(t *testing.T) {
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, echo), func(c *peersConfig) { c.Listen, c.Insecure = "0.0.0.0:0", true })
-	a := startPeers(t, "n1-00000001", func(c *peersConfig) { c.Listen = "localhost:0" })
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, echo), func(c *Config) { c.Listen, c.Insecure = "0.0.0.0:0", true })
+	a := startPeers(t, "n1-00000001", func(c *Config) { c.Listen = "localhost:0" })
 	_, port, _ := net.SplitHostPort(b.Addr())
-	if _, o := a.call("localhost:"+port, kindForward, []byte("x"), time.Second); o != fsm.Applied {
-		t.Fatalf("by name: %v (%v)", o, a.lastError("localhost:"+port))
+	if _, o := a.Call("localhost:"+port, KindForward, []byte("x"), time.Second); o != fsm.Applied {
+		t.Fatalf("by name: %v (%v)", o, a.LastError("localhost:"+port))
 	}
 }
 
 func TestClosedPeersRefuseAtOnce(t *testing.T) {
 	hold := make(chan struct{})
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(_ []byte, _ time.Duration, _ func([]byte)) { close(hold) }))
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(_ []byte, _ time.Duration, _ func([]byte)) { close(hold) }))
 	a := startPeers(t, "n1-00000001")
 	got := make(chan fsm.Outcome, 1)
 	go func() {
-		_, o := a.call(b.Addr(), kindForward, nil, time.Minute)
+		_, o := a.Call(b.Addr(), KindForward, nil, time.Minute)
 		got <- o
 	}()
 	<-hold
@@ -158,7 +156,7 @@ func TestClosedPeersRefuseAtOnce(t *testing.T) {
 	if o := <-got; o != fsm.Unknown {
 		t.Errorf("a call that was taken when the port closed: %v, want Unknown", o)
 	}
-	if _, o := a.call(b.Addr(), kindForward, nil, time.Minute); o != fsm.Refused {
+	if _, o := a.Call(b.Addr(), KindForward, nil, time.Minute); o != fsm.Refused {
 		t.Errorf("after Close: %v, want Refused", o)
 	}
 	if _, err := a.StreamLayer().Dial("127.0.0.1:1", time.Second); err == nil {

@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"encoding/binary"
@@ -20,51 +20,51 @@ const (
 	lineageLength  = 16 + 8
 )
 
-// lineage says what a node belongs to: a cluster, and its generation, which each
+// Identity says what a node belongs to: a cluster, and its generation, which each
 // offline recovery of the cluster moves by one (Recover).
-type lineage struct {
-	cluster    [16]byte // zeros: none yet
-	generation uint64   // from 1 on; 0 without a cluster
+type Identity struct {
+	Cluster    [16]byte // zeros: none yet
+	Generation uint64   // from 1 on; 0 without a cluster
 }
 
-// hello is what the dialer says.
-type hello struct {
-	version uint8
-	purpose uint8
-	of      lineage
-	raftID  string // the dialer's
-	expect  string // the raft id it wants to reach; "" if it knows none
+// Hello is what the dialer says.
+type Hello struct {
+	version  uint8
+	purpose  uint8
+	Identity Identity
+	RaftID   string // the dialer's
+	Expect   string // the raft id it wants to reach; "" if it knows none
 }
 
 // answer is what the listener says.
 type answer struct {
 	version uint8
-	code    refusalCode // handshakeOK, or why not
-	of      lineage
+	code    RefusalCode // handshakeOK, or why not
+	of      Identity
 	raftID  string // the listener's
 	text    string // of a refusal, for the operator
 }
 
-// refusalCode says why a handshake was refused. The numbers are on the wire.
-type refusalCode uint8
+// RefusalCode says why a handshake was refused. The numbers are on the wire.
+type RefusalCode uint8
 
 const (
-	handshakeOK       refusalCode = 0
-	refusedVersion    refusalCode = 1 // another protocol version
-	refusedPurpose    refusalCode = 2 // unknown purpose
-	refusedCluster    refusalCode = 3 // another cluster id
-	refusedReceiver   refusalCode = 4 // the dialer wanted another raft id
-	refusedStranger   refusalCode = 5 // the dialer's node id is a member's under another raft id
-	refusedSelf       refusalCode = 6 // both sides have the same raft id
-	refusedNotReady   refusalCode = 7 // raft does not run here (yet)
-	refusedGeneration refusalCode = 8 // the cluster was recovered without one of the two
+	handshakeOK       RefusalCode = 0
+	RefusedVersion    RefusalCode = 1 // another protocol version
+	RefusedPurpose    RefusalCode = 2 // unknown purpose
+	RefusedCluster    RefusalCode = 3 // another cluster id
+	RefusedReceiver   RefusalCode = 4 // the dialer wanted another raft id
+	RefusedMismatch   RefusalCode = 5 // the dialer's node id is a member's under another raft id
+	RefusedSelf       RefusalCode = 6 // both sides have the same raft id
+	RefusedNotReady   RefusalCode = 7 // raft does not run here (yet)
+	RefusedGeneration RefusalCode = 8 // the cluster was recovered without one of the two
 )
 
 // errHandshake is for bytes that are no handshake.
 var errHandshake = errors.New("damaged peer handshake")
 
-func appendHello(dst []byte, h hello) []byte {
-	return appendHandshake(dst, h.version, h.purpose, h.of, h.raftID, h.expect)
+func appendHello(dst []byte, h Hello) []byte {
+	return appendHandshake(dst, h.version, h.purpose, h.Identity, h.RaftID, h.Expect)
 }
 
 func appendAnswer(dst []byte, a answer) []byte {
@@ -72,12 +72,12 @@ func appendAnswer(dst []byte, a answer) []byte {
 }
 
 // appendHandshake appends a hello or an answer: they have one form.
-func appendHandshake(dst []byte, version, second uint8, of lineage, a, b string) []byte {
+func appendHandshake(dst []byte, version, second uint8, of Identity, a, b string) []byte {
 	dst = append(dst, peerMagic...)
 	dst = append(dst, version, second)
 	dst = binary.BigEndian.AppendUint16(dst, uint16(lineageLength+2+len(a)+2+len(b)))
-	dst = append(dst, of.cluster[:]...)
-	dst = binary.BigEndian.AppendUint64(dst, of.generation)
+	dst = append(dst, of.Cluster[:]...)
+	dst = binary.BigEndian.AppendUint64(dst, of.Generation)
 	for _, s := range [...]string{a, b} {
 		dst = binary.BigEndian.AppendUint16(dst, uint16(len(s)))
 		dst = append(dst, s...)
@@ -87,7 +87,7 @@ func appendHandshake(dst []byte, version, second uint8, of lineage, a, b string)
 
 // readHandshake reads one hello or answer, and no byte more. What follows the
 // head is read for any version, and left out of the result if it is not ours.
-func readHandshake(r io.Reader) (version, second uint8, of lineage, a, b string, err error) {
+func readHandshake(r io.Reader) (version, second uint8, of Identity, a, b string, err error) {
 	var head [handshakeHead]byte
 	if _, err = io.ReadFull(r, head[:]); err != nil {
 		return
@@ -110,8 +110,8 @@ func readHandshake(r io.Reader) (version, second uint8, of lineage, a, b string,
 		err = fmt.Errorf("%w: %d bytes are too few", errHandshake, n)
 		return
 	}
-	copy(of.cluster[:], body)
-	of.generation = binary.BigEndian.Uint64(body[16:])
+	copy(of.Cluster[:], body)
+	of.Generation = binary.BigEndian.Uint64(body[16:])
 	body = body[lineageLength:]
 	for _, s := range [...]*string{&a, &b} {
 		if len(body) < 2 || len(body)-2 < int(binary.BigEndian.Uint16(body)) {
@@ -127,10 +127,10 @@ func readHandshake(r io.Reader) (version, second uint8, of lineage, a, b string,
 	return
 }
 
-func readHello(r io.Reader) (h hello, err error) {
-	h.version, h.purpose, h.of, h.raftID, h.expect, err = readHandshake(r)
+func readHello(r io.Reader) (h Hello, err error) {
+	h.version, h.purpose, h.Identity, h.RaftID, h.Expect, err = readHandshake(r)
 	if err == nil && h.version == peerVersion {
-		err = checkRaftID(h.raftID)
+		err = checkRaftID(h.RaftID)
 	}
 	return h, err
 }
@@ -138,7 +138,7 @@ func readHello(r io.Reader) (h hello, err error) {
 func readAnswer(r io.Reader) (a answer, err error) {
 	var code uint8
 	a.version, code, a.of, a.raftID, a.text, err = readHandshake(r)
-	a.code = refusalCode(code)
+	a.code = RefusalCode(code)
 	if err == nil && a.version == peerVersion {
 		err = checkRaftID(a.raftID)
 	}
@@ -152,3 +152,6 @@ func checkRaftID(id string) error {
 	}
 	return nil
 }
+
+// HasCluster says that the dialer belongs to a cluster, or looks for a member of one.
+func (h Hello) HasCluster() bool { return h.Identity.Cluster != [16]byte{} || h.Expect != "" }

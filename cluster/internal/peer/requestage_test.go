@@ -1,11 +1,9 @@
-package cluster
+package peer
 
 import (
 	"net"
 	"testing"
 	"time"
-
-	"github.com/hashicorp/raft"
 )
 
 // A cut holds a request up, and it arrives when the cut is over. All that is certain of
@@ -54,26 +52,4 @@ func TestRequestIsOnlyYoungerThanTheAnswerBeforeIt(t *testing.T) {
 	if got := ages.sentAfter("l", 901); got != 901 {
 		t.Errorf("the connection is closed, and a request was sent after %d", got)
 	}
-}
-
-// A follower that was cut off hears its leader again by what was on its way when the cut
-// began. Denied by that, a client would miss resets of any age.
-func TestRequestThatWasOnItsWayForLongIsNoProof(t *testing.T) {
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	put(t, l, "a")
-	f := c.others(l)[0]
-	inTouch(t, f)
-	var late requestAge
-	f.peers.raft.ages.add(&late, string(l.serverID()), f.clock.Boot()-int64(time.Hour), f.clock.Boot)
-	late.open.Store(true)
-	stops(t, f)
-	f.heard(&raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ID: []byte(l.serverID())}, Term: l.raft.Load().CurrentTerm(), LeaderCommitIndex: f.raft.Load().CommitIndex(),
-	})
-	if _, ok := f.Touch(); ok {
-		t.Error("a request that may be an hour old proves that the state is current")
-	}
-	late.answer()
-	inTouch(t, f)
 }

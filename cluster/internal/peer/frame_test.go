@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bufio"
@@ -13,7 +13,7 @@ import (
 func framed(b []byte) *bufio.Reader { return bufio.NewReader(bytes.NewReader(b)) }
 
 func TestDamagedFramesAreErrors(t *testing.T) {
-	q := appendRequest(nil, rpcRequest{id: 1, kind: kindForward, remaining: 1, payload: []byte("x")})
+	q := appendRequest(nil, rpcRequest{id: 1, kind: KindForward, remaining: 1, payload: []byte("x")})
 	length := func(n uint32) []byte { return append(binary.BigEndian.AppendUint32(nil, n), q[4:]...) }
 	for _, c := range []struct {
 		name string
@@ -71,7 +71,7 @@ func TestAnnouncedMemoryIsNotTakenBeforeItArrives(t *testing.T) {
 }
 
 func FuzzFrame(f *testing.F) {
-	f.Add(appendRequest(nil, rpcRequest{id: 1, kind: kindForward, remaining: 100, payload: []byte("abc")}))
+	f.Add(appendRequest(nil, rpcRequest{id: 1, kind: KindForward, remaining: 100, payload: []byte("abc")}))
 	f.Add(appendResponse(nil, rpcResponse{id: 1, status: statusRefused}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if q, err := readRequest(framed(b)); err == nil && !bytes.HasPrefix(b, appendRequest(nil, q)) {

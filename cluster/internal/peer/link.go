@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bufio"
@@ -60,7 +60,7 @@ func (l *link) run(ctx context.Context) {
 		l.err = err
 		if err != nil {
 			l.refuseQueued()
-			pause = min(2*pause, maxRedial)
+			pause = min(2*pause, MaxRedial)
 		} else {
 			pause = minRedial
 			l.conn, l.broken, l.asked = conn, false, false

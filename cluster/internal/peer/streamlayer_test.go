@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 )
 
 // raftOver is raft's own transport over a peer port.
-func raftOver(t *testing.T, p *peers) *raft.NetworkTransport {
+func raftOver(t *testing.T, p *Port) *raft.NetworkTransport {
 	t.Helper()
 	tr := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: p.StreamLayer(), MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 2 * time.Second, Logger: hclog.NewNullLogger(),
@@ -70,13 +70,13 @@ func TestClosingWithAConnectionThatRaftHasNotTakenYet(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(testPatience):
+	case <-time.After(30 * time.Second):
 		t.Fatal("Close waits for itself")
 	}
 }
 
 func TestRaftIsToldTheConfiguredAddress(t *testing.T) {
-	p := startPeers(t, "n1-00000001", func(c *peersConfig) { c.Self.Peer = "db-1.example:7381" })
+	p := startPeers(t, "n1-00000001", func(c *Config) { c.Advertise = "db-1.example:7381" })
 	if got := p.StreamLayer().Addr().String(); got != "db-1.example:7381" {
 		t.Errorf("%s, want the name: the others resolve it", got)
 	}

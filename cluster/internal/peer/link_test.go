@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"encoding/binary"
@@ -44,7 +44,7 @@ func TestOutcomesAreTrueWhenConnectionsBreakAnywhere(t *testing.T) {
 	}
 	const callers, each = 16, 400
 	all := make([]seen, callers*each)
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
 		i := binary.BigEndian.Uint32(p)
 		switch {
 		case i%7 == 0:
@@ -66,7 +66,7 @@ func TestOutcomesAreTrueWhenConnectionsBreakAnywhere(t *testing.T) {
 				n := uint32(g*each + i)
 				payload := make([]byte, 4+rand.N(2000))
 				binary.BigEndian.PutUint32(payload, n)
-				reply, o := a.call(addr, kindForward, payload, time.Millisecond+rand.N(30*time.Millisecond))
+				reply, o := a.Call(addr, KindForward, payload, time.Millisecond+rand.N(30*time.Millisecond))
 				clear(payload)
 				if o == fsm.Applied && (len(reply) != 4 || binary.BigEndian.Uint32(reply) != n) {
 					t.Errorf("call %d got the answer %x", n, reply)
@@ -147,7 +147,7 @@ func TestPeerThatNeverReadsCostsBoundedMemoryAndNoTime(t *testing.T) {
 	for range 64 {
 		wg.Go(func() {
 			begun := time.Now()
-			_, o := p.call(addr, kindForward, payload, timeout)
+			_, o := p.Call(addr, KindForward, payload, timeout)
 			if o == fsm.Unknown && time.Since(begun) < timeout {
 				t.Errorf("unknown before the timeout")
 			}
@@ -191,7 +191,7 @@ func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 	p := startPeers(t, "n1-00000001")
 	begun := time.Now()
 	until(t, "calls are refused", func() bool {
-		_, o := p.call(addr, kindForward, nil, 100*time.Millisecond)
+		_, o := p.Call(addr, KindForward, nil, 100*time.Millisecond)
 		return o == fsm.Refused
 	})
 	if d := time.Since(begun); d < quietLimit {
@@ -205,14 +205,14 @@ func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 func TestCallersThatDoNotReadAnswersAreNotReadFrom(t *testing.T) {
 	t.Parallel()
 	var taken atomic.Int64
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, func(_ []byte, _ time.Duration, reply func([]byte)) {
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(_ []byte, _ time.Duration, reply func([]byte)) {
 		taken.Add(1)
 		reply(make([]byte, 256<<10))
 	}))
 	conn := rawRPC(t, b.Addr())
 	conn.SetWriteDeadline(time.Now().Add(2 * time.Second))
 	for id := uint64(1); ; id++ {
-		if _, err := conn.Write(appendRequest(nil, rpcRequest{id: id, kind: kindForward, remaining: 60_000, payload: make([]byte, 64<<10)})); err != nil {
+		if _, err := conn.Write(appendRequest(nil, rpcRequest{id: id, kind: KindForward, remaining: 60_000, payload: make([]byte, 64<<10)})); err != nil {
 			break
 		}
 		if id > 1000 {
@@ -225,20 +225,20 @@ func TestCallersThatDoNotReadAnswersAreNotReadFrom(t *testing.T) {
 }
 
 func TestLinkComesBackWhenThePeerDoes(t *testing.T) {
-	b := startPeers(t, "n2-00000002", withHandler(kindForward, echo))
+	b := startPeers(t, "n2-00000002", withHandler(KindForward, echo))
 	addr := b.Addr()
 	a := startPeers(t, "n1-00000001")
-	if _, o := a.call(addr, kindForward, nil, time.Second); o != fsm.Applied {
+	if _, o := a.Call(addr, KindForward, nil, time.Second); o != fsm.Applied {
 		t.Fatal(o)
 	}
 	b.Close()
-	until(t, "the peer is missed", func() bool { _, o := a.call(addr, kindForward, nil, time.Second); return o == fsm.Refused })
-	if a.lastError(addr) == nil {
+	until(t, "the peer is missed", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Refused })
+	if a.LastError(addr) == nil {
 		t.Error("no reason is told")
 	}
-	startPeers(t, "n2-00000002", withHandler(kindForward, echo), func(c *peersConfig) { c.Listen = addr })
-	until(t, "the peer is back", func() bool { _, o := a.call(addr, kindForward, nil, time.Second); return o == fsm.Applied })
-	if err := a.lastError(addr); err != nil {
+	startPeers(t, "n2-00000002", withHandler(KindForward, echo), func(c *Config) { c.Listen = addr })
+	until(t, "the peer is back", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Applied })
+	if err := a.LastError(addr); err != nil {
 		t.Errorf("it answers, and the error is still %v", err)
 	}
 }
@@ -249,7 +249,7 @@ func TestDeadPeerIsNotDialedInABusyLoop(t *testing.T) {
 	p := startPeers(t, "n1-00000001")
 	end := time.Now().Add(time.Second)
 	for time.Now().Before(end) {
-		p.call(addr, kindForward, nil, time.Second)
+		p.Call(addr, KindForward, nil, time.Second)
 	}
 	if n := dials.Load(); n < 3 || n > 20 {
 		t.Errorf("dialed %d times in a second", n)
@@ -259,7 +259,7 @@ func TestDeadPeerIsNotDialedInABusyLoop(t *testing.T) {
 // BenchmarkCall is one forwarded chunk of 64 commands: 3 KB there, 1 KB back.
 func BenchmarkCall(b *testing.B) {
 	answer := make([]byte, 1024)
-	server := startPeers(b, "n2-00000002", withHandler(kindForward, func(_ []byte, _ time.Duration, reply func([]byte)) { reply(answer) }))
+	server := startPeers(b, "n2-00000002", withHandler(KindForward, func(_ []byte, _ time.Duration, reply func([]byte)) { reply(answer) }))
 	client := startPeers(b, "n1-00000001")
 	addr := server.Addr()
 	payload := make([]byte, 3<<10)
@@ -267,7 +267,7 @@ func BenchmarkCall(b *testing.B) {
 	b.SetParallelism(100)
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			if _, o := client.call(addr, kindForward, payload, 10*time.Second); o != fsm.Applied {
+			if _, o := client.Call(addr, KindForward, payload, 10*time.Second); o != fsm.Applied {
 				b.Error(o)
 				return
 			}
@@ -288,13 +288,13 @@ func TestCallWhoseTimeRanOutInTheQueueIsNotSent(t *testing.T) {
 // Each mistaken address of an operator, and each that a member has left, would cost a
 // goroutine for ever.
 func TestLinkThatNobodyAsksForIsDropped(t *testing.T) {
-	old := startPeers(t, "n2-00000002", withHandler(kindForward, echo))
-	used := startPeers(t, "n3-00000003", withHandler(kindForward, echo))
-	fresh := startPeers(t, "n4-00000004", withHandler(kindForward, echo))
+	old := startPeers(t, "n2-00000002", withHandler(KindForward, echo))
+	used := startPeers(t, "n3-00000003", withHandler(KindForward, echo))
+	fresh := startPeers(t, "n4-00000004", withHandler(KindForward, echo))
 	p := startPeers(t, "n1-00000001")
-	call := func(to *peers) {
+	call := func(to *Port) {
 		t.Helper()
-		if _, o := p.call(to.Addr(), kindForward, nil, time.Second); o != fsm.Applied {
+		if _, o := p.Call(to.Addr(), KindForward, nil, time.Second); o != fsm.Applied {
 			t.Errorf("a call to %s: %v", to.Addr(), o)
 		}
 	}

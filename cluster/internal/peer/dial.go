@@ -1,4 +1,4 @@
-package cluster
+package peer
 
 import (
 	"context"
@@ -11,12 +11,12 @@ const dialTimeout = 2 * time.Second // connect and handshake of a link
 
 // dial connects to the member at addr and makes the handshake, all within timeout.
 // An error means that nothing but the handshake was sent.
-func (p *peers) dial(ctx context.Context, addr string, purpose uint8, timeout time.Duration) (net.Conn, error) {
+func (p *Port) dial(ctx context.Context, addr string, purpose uint8, timeout time.Duration) (net.Conn, error) {
 	return p.dialFor(ctx, addr, p.cfg.Lookup(addr), purpose, timeout)
 }
 
 // dialFor is dial for the node with raft id expect; "": for whoever answers.
-func (p *peers) dialFor(ctx context.Context, addr, expect string, purpose uint8, timeout time.Duration) (net.Conn, error) {
+func (p *Port) dialFor(ctx context.Context, addr, expect string, purpose uint8, timeout time.Duration) (net.Conn, error) {
 	deadline := time.Now().Add(timeout)
 	conn, err := p.cfg.Network.Dial(ctx, addr, deadline)
 	if err != nil {
@@ -27,7 +27,7 @@ func (p *peers) dialFor(ctx context.Context, addr, expect string, purpose uint8,
 	conn.SetDeadline(deadline)
 	err = p.introduce(conn, addr, expect, purpose)
 	if !stop() && err == nil {
-		err = errPeersClosed
+		err = errClosed
 	}
 	if err != nil {
 		conn.Close()

@@ -1,6 +1,10 @@
-package cluster
+// Package peer carries Raft's streams and request-reply calls between nodes over one
+// port. Every connection starts with a handshake that checks the Raft IDs and the
+// cluster identity. cluster/FORMAT.md describes the wire format.
+package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,11 +21,11 @@ import (
 
 // What a call asks for. The numbers are on the wire (FORMAT.md).
 const (
-	kindForward uint8 = 1 // a chunk of commands, for the leader
-	kindStatus  uint8 = 2 // peerStatus
-	kindReceipt uint8 = 3 // the newest receipt
-	kindChange  uint8 = 4 // a change of membership or leadership, for the leader
-	kindInvite  uint8 = 5 // the leader asks a node that waits whether it would join
+	KindForward uint8 = 1 // a chunk of commands, for the leader
+	KindStatus  uint8 = 2 // the node's status
+	KindReceipt uint8 = 3 // the newest receipt
+	KindChange  uint8 = 4 // a change of membership or leadership, for the leader
+	KindInvite  uint8 = 5 // the leader asks a node that waits whether it would join
 )
 
 const (
@@ -32,35 +36,35 @@ const (
 	linkIdle         = 5 * time.Minute // far more than a call takes; then the next new link ends this one
 )
 
-// rpcHandler answers calls of one kind. It runs on the goroutine that reads the
+// Handler answers calls of one kind. It runs on the goroutine that reads the
 // connection and must not block there: it answers when it likes, on any
 // goroutine, by one call of reply, which copies the answer. reply(nil) says that
 // it did not take the call and that nothing happened. The payload is the
 // handler's until it replies. timeout is what is left of the caller's time.
-type rpcHandler func(payload []byte, timeout time.Duration, reply func([]byte))
+type Handler func(payload []byte, timeout time.Duration, reply func([]byte))
 
-// peersConfig says who this node is and what it knows of the others. The
+// Config says who this node is and what it knows of the others. The
 // functions are called from many goroutines and must not block.
-type peersConfig struct {
-	Listen   string // address to bind
-	Self     Member // Self.Peer is the address told to raft
-	RaftID   string
-	Insecure bool // peers.insecure
-	Network  Network
-	Clock    Clock
+type Config struct {
+	Listen    string // address to bind
+	Advertise string // address given to Raft; the bound address if empty or with port 0
+	RaftID    string
+	Insecure  bool // peers.insecure
+	Network   Network
+	Clock     clock.Clock
 
-	Lineage  func() lineage
+	Identity func() Identity
 	Lookup   func(addr string) (raftID string)              // by raft's configuration; "" if unknown
 	Known    func(raftID string) (ok bool, conflict string) // a member? else the member with the same node id under another raft id
-	Hello    func(hello)                                    // nil, or called with each hello, before it is judged
+	Hello    func(Hello)                                    // nil, or called with each hello, before it is judged
 	Logger   *slog.Logger
-	Handlers map[uint8]rpcHandler
+	Handlers map[uint8]Handler
 }
 
-// peers is the peer port: one listener, and a link to each peer that was called.
+// Port is the peer port: one listener, and a link to each peer that was called.
 // FORMAT.md describes what goes over it.
-type peers struct {
-	cfg  peersConfig
+type Port struct {
+	cfg  Config
 	ln   net.Listener
 	raft *streamLayer
 	log  *refusalLog
@@ -83,11 +87,11 @@ type linkKey struct {
 	anyone bool
 }
 
-// errPeersClosed is what calls and dials get after Close.
-var errPeersClosed = errors.New("the peer port is closed")
+// errClosed is what calls and dials get after Close.
+var errClosed = errors.New("the peer port is closed")
 
-// listenPeers binds the peer address and starts to answer.
-func listenPeers(cfg peersConfig) (*peers, error) {
+// Listen binds the peer address and starts to answer.
+func Listen(cfg Config) (*Port, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -106,7 +110,7 @@ func listenPeers(cfg peersConfig) (*peers, error) {
 		cancel()
 		return nil, fmt.Errorf("listen on peer address %q: %w", cfg.Listen, err)
 	}
-	p := &peers{
+	p := &Port{
 		cfg:        cfg,
 		ln:         ln,
 		log:        newRefusalLog(cfg.Logger),
@@ -122,14 +126,14 @@ func listenPeers(cfg peersConfig) (*peers, error) {
 	return p, nil
 }
 
-// Addr is the address that is bound; it differs from Self.Peer when that left the
+// Addr is the address that is bound; it differs from Advertise when that left the
 // port to the kernel.
-func (p *peers) Addr() string { return p.ln.Addr().String() }
+func (p *Port) Addr() string { return p.ln.Addr().String() }
 
 // StreamLayer is what raft's transport dials and accepts through. There is one.
-func (p *peers) StreamLayer() raft.StreamLayer { return p.raft }
+func (p *Port) StreamLayer() raft.StreamLayer { return p.raft }
 
-// call sends payload to the peer at addr and waits for the answer, for at most
+// Call sends payload to the peer at addr and waits for the answer, for at most
 // timeout. The payload may be reused when it returns; the reply is the caller's.
 //
 //	Applied: reply is the answer
@@ -137,7 +141,7 @@ func (p *peers) StreamLayer() raft.StreamLayer { return p.raft }
 //	Unknown: a handler may have taken it
 //
 // It never sends twice.
-func (p *peers) call(addr string, kind uint8, payload []byte, timeout time.Duration) (reply []byte, o fsm.Outcome) {
+func (p *Port) Call(addr string, kind uint8, payload []byte, timeout time.Duration) (reply []byte, o fsm.Outcome) {
 	l := p.link(addr)
 	if l == nil {
 		return nil, fsm.Refused
@@ -145,20 +149,44 @@ func (p *peers) call(addr string, kind uint8, payload []byte, timeout time.Durat
 	return l.call(kind, payload, timeout)
 }
 
-// lastError says why the newest attempt to reach addr failed; nil if it did not.
-// A refusal by the peer's handshake is a *refusal.
-func (p *peers) lastError(addr string) error {
+// Ask calls the member at addr without a payload. The error says why there is no reply.
+func (p *Port) Ask(addr string, kind uint8, timeout time.Duration) ([]byte, error) {
+	return ask(p.link(addr), kind, timeout)
+}
+
+// AskAnyone is like Ask, but accepts any Raft ID at addr.
+func (p *Port) AskAnyone(addr string, kind uint8, timeout time.Duration) ([]byte, error) {
+	return ask(p.linkTo(linkKey{addr: addr, anyone: true}), kind, timeout)
+}
+
+func ask(l *link, kind uint8, timeout time.Duration) ([]byte, error) {
+	if l == nil {
+		return nil, errClosed
+	}
+	if b, o := l.call(kind, nil, timeout); o == fsm.Applied {
+		return b, nil
+	}
+	return nil, cmp.Or(l.lastError(), ErrNoAnswer)
+}
+
+// SentAfter returns a boot time, at most now, after which every unanswered Raft request
+// from raftID was sent.
+func (p *Port) SentAfter(raftID string, now int64) int64 { return p.raft.ages.sentAfter(raftID, now) }
+
+// LastError says why the newest attempt to reach addr failed; nil if it did not.
+// A refusal by the peer's handshake is a *Refusal.
+func (p *Port) LastError(addr string) error {
 	if l := p.link(addr); l != nil {
 		return l.lastError()
 	}
-	return errPeersClosed
+	return errClosed
 }
 
 // link is the link to the member at addr.
-func (p *peers) link(addr string) *link { return p.linkTo(linkKey{addr: addr}) }
+func (p *Port) link(addr string) *link { return p.linkTo(linkKey{addr: addr}) }
 
 // linkTo returns a link and starts it if there is none.
-func (p *peers) linkTo(to linkKey) *link {
+func (p *Port) linkTo(to linkKey) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -191,7 +219,7 @@ func (p *peers) linkTo(to linkKey) *link {
 
 // dropIdle ends the links that nobody has asked for lately: to addresses at which no
 // member is any more, or none ever was. p.mu is held.
-func (p *peers) dropIdle() {
+func (p *Port) dropIdle() {
 	for to, l := range p.links {
 		if time.Since(l.used) > linkIdle {
 			l.close()
@@ -202,14 +230,14 @@ func (p *peers) dropIdle() {
 
 // Close stops listening, breaks all connections and waits for the goroutines
 // that served them; so no handler may be blocked. Calls under way end as broken.
-func (p *peers) Close() error {
-	err := p.sever()
+func (p *Port) Close() error {
+	err := p.Sever()
 	p.wg.Wait()
 	return err
 }
 
-// sever is Close without the wait.
-func (p *peers) sever() error {
+// Sever is Close without the wait.
+func (p *Port) Sever() error {
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
@@ -228,3 +256,6 @@ func (p *peers) sever() error {
 	p.raft.Close()
 	return err
 }
+
+// ErrNoAnswer is for a peer that was reached and did not answer.
+var ErrNoAnswer = errors.New("no answer")

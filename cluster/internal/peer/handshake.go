@@ -1,0 +1,186 @@
+package peer
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+
+	"limitd/cluster/internal/datadir"
+)
+
+// The handshake is the first exchange of every peer connection, before anything
+// else is read: hello from the dialer, answer from the listener (hello.go).
+// Each side checks the other, so that a node of another cluster, a mistaken
+// address and a disk that was wiped show at once, with what to do about them.
+
+// Refusal is the error of a handshake that one of the two sides refused.
+type Refusal struct {
+	Code   RefusalCode
+	Text   string
+	RaftID string // of the other side
+	Local  bool   // this side refused
+}
+
+func (r *Refusal) Error() string {
+	if r.Local {
+		return r.Text
+	}
+	return fmt.Sprintf("refused by %s: %s", r.RaftID, r.Text)
+}
+
+// answer makes the listener's half of the handshake.
+func (p *Port) answer(conn net.Conn) (Hello, error) {
+	h, err := readHello(conn)
+	if err != nil {
+		if !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
+			host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
+			p.log.warn("hello "+host, "a connection to the peer port is no peer", "remote", conn.RemoteAddr(), "error", err)
+		}
+		return h, err
+	}
+	if p.cfg.Hello != nil {
+		p.cfg.Hello(h)
+	}
+	ref := p.check(h)
+	a := answer{version: peerVersion, of: p.cfg.Identity(), raftID: p.cfg.RaftID}
+	if ref != nil {
+		a.code, a.text = ref.Code, ref.Text[:min(len(ref.Text), maxRefusalText)]
+		if ref.Code != RefusedNotReady {
+			p.log.warn(fmt.Sprintf("in %s %d", h.RaftID, ref.Code), "refused a peer", "peer", h.RaftID, "remote", conn.RemoteAddr(), "reason", ref.Text)
+		}
+	}
+	if _, err := conn.Write(appendAnswer(nil, a)); err != nil {
+		return h, err
+	}
+	if ref != nil {
+		return h, ref
+	}
+	return h, nil
+}
+
+// check is the listener's judgement of a dialer; nil: welcome.
+func (p *Port) check(h Hello) *Refusal {
+	self := p.cfg.RaftID
+	no := func(code RefusalCode, format string, args ...any) *Refusal {
+		return &Refusal{Code: code, Text: fmt.Sprintf(format, args...), RaftID: h.RaftID, Local: true}
+	}
+	if h.version != peerVersion {
+		return no(RefusedVersion, "peer protocol version %d meets version %d of %s: upgrade in smaller steps, one release after the other", h.version, peerVersion, self)
+	}
+	if h.purpose != purposeRaft && h.purpose != purposeRPC {
+		return no(RefusedPurpose, "unknown purpose %d of a peer connection", h.purpose)
+	}
+	if h.RaftID == self {
+		return no(RefusedSelf, "both ends have raft id %s: a node's peer address is listed for another node, or its data directory was copied", self)
+	}
+	own := p.cfg.Identity()
+	if text := otherGeneration(h.RaftID, h.Identity, self, own); text != "" { // it also explains the raft ids that do not match
+		return no(RefusedGeneration, "%s", text)
+	}
+	if h.Expect != "" && h.Expect != self {
+		return no(RefusedReceiver, "%s", wrongReceiver(h.Expect, self))
+	}
+	if text := otherCluster(h.RaftID, h.Identity, self, own); text != "" {
+		return no(RefusedCluster, "%s", text)
+	}
+	// One that knows the cluster is no wiped disk: it was a member before, and shall
+	// hear that it is none any more; or it is one now, and this node lags behind.
+	if ok, conflict := p.cfg.Known(h.RaftID); !ok && conflict != "" && h.Identity.Cluster == [16]byte{} {
+		return no(RefusedMismatch, "%s", MismatchText(h.RaftID, conflict))
+	}
+	if h.purpose == purposeRaft && !p.raft.ready() {
+		return no(RefusedNotReady, "raft does not run on %s yet", self)
+	}
+	return nil
+}
+
+// introduce makes the dialer's half of the handshake.
+func (p *Port) introduce(conn net.Conn, addr, expect string, purpose uint8) error {
+	h := Hello{version: peerVersion, purpose: purpose, Identity: p.cfg.Identity(), RaftID: p.cfg.RaftID, Expect: expect}
+	if _, err := conn.Write(appendHello(nil, h)); err != nil {
+		return fmt.Errorf("handshake: %w", err)
+	}
+	a, err := readAnswer(conn)
+	if err != nil {
+		return fmt.Errorf("handshake: %w", err)
+	}
+	ref := p.checkAnswer(h, a)
+	if ref == nil {
+		return nil
+	}
+	if ref.Code != RefusedNotReady {
+		p.log.warn(fmt.Sprintf("out %s %d", addr, ref.Code), "no connection to a peer", "address", addr, "reason", ref.Error())
+	}
+	return ref
+}
+
+// checkAnswer is the dialer's judgement; it does not rely on the listener's.
+func (p *Port) checkAnswer(h Hello, a answer) *Refusal {
+	no := func(code RefusalCode, text string) *Refusal {
+		return &Refusal{Code: code, Text: text, RaftID: a.raftID, Local: true}
+	}
+	switch {
+	case a.version != peerVersion:
+		return no(RefusedVersion, fmt.Sprintf("it speaks peer protocol version %d, this node version %d: upgrade in smaller steps, one release after the other", a.version, peerVersion))
+	case a.code != handshakeOK:
+		return &Refusal{Code: a.code, Text: a.text, RaftID: a.raftID}
+	}
+	if text := otherGeneration(a.raftID, a.of, h.RaftID, h.Identity); text != "" {
+		return no(RefusedGeneration, text)
+	}
+	switch {
+	case h.Expect != "" && a.raftID != h.Expect:
+		return no(RefusedReceiver, wrongReceiver(h.Expect, a.raftID))
+	case a.raftID == h.RaftID:
+		return no(RefusedSelf, "it has this node's raft id "+h.RaftID)
+	}
+	if text := otherCluster(a.raftID, a.of, h.RaftID, h.Identity); text != "" {
+		return no(RefusedCluster, text)
+	}
+	if ok, conflict := p.cfg.Known(a.raftID); !ok && conflict != "" && a.of.Cluster == [16]byte{} { // as in check
+		return no(RefusedMismatch, MismatchText(a.raftID, conflict))
+	}
+	return nil
+}
+
+// otherCluster says what is wrong if the two have different cluster ids. A node
+// without one (fresh, or not caught up) fits to any cluster: its raft id decides.
+func otherCluster(a string, of Identity, b string, bOf Identity) string {
+	if of.Cluster == bOf.Cluster || of.Cluster == [16]byte{} || bOf.Cluster == [16]byte{} {
+		return ""
+	}
+	return fmt.Sprintf("%s is of cluster %s, %s of cluster %s: correct the peer addresses; a data directory of another cluster must be removed, then the node joined",
+		a, hex.EncodeToString(of.Cluster[:]), b, hex.EncodeToString(bOf.Cluster[:]))
+}
+
+// otherGeneration says what is wrong if the two are of one cluster that was
+// recovered without one of them. That one's state has another history since.
+func otherGeneration(a string, of Identity, b string, bOf Identity) string {
+	if of.Cluster != bOf.Cluster || of.Generation == bOf.Generation || of.Cluster == [16]byte{} {
+		return ""
+	}
+	if of.Generation > bOf.Generation {
+		a, of, b, bOf = b, bOf, a, of
+	}
+	return fmt.Sprintf("%s is of generation %d of the cluster, %s of generation %d: the cluster was recovered without %s (limitd recover). Stop %s, move its data directory away, and start it with --join",
+		a, of.Generation, b, bOf.Generation, a, datadir.NodeID(a))
+}
+
+// wrongReceiver says what is wrong if got answers where want was expected.
+func wrongReceiver(want, got string) string {
+	if datadir.NodeID(want) == datadir.NodeID(got) {
+		return fmt.Sprintf("the member here is %s, but %s answers: its data directory is new. %s", want, got, replaceMember(want))
+	}
+	return fmt.Sprintf("the member here is %s, but %s answers: correct the peer addresses in the configuration", want, got)
+}
+
+// MismatchText says what is wrong with a raft id whose node id is a member's.
+func MismatchText(raftID, member string) string {
+	return fmt.Sprintf("%s is no member, but %s is: the data directory of %s is new. %s", raftID, member, datadir.NodeID(raftID), replaceMember(member))
+}
+
+func replaceMember(old string) string {
+	return fmt.Sprintf("Put the old data directory back, or remove member %s from the cluster (limitd cluster remove %s) and start the node with --join", old, datadir.NodeID(old))
+}
