@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"os"
 
+	"limitd/internal/boltfile"
+
 	bolt "go.etcd.io/bbolt"
 )
 
@@ -18,7 +20,7 @@ type builder struct {
 	point string    // failpoint after each step
 
 	f        *os.File
-	tree     *tree
+	tree     *boltfile.Builder
 	last     []byte // the name that was put last
 	at       int64  // where the next pages go
 	unsynced int
@@ -44,7 +46,7 @@ func (s *Store) build(path, point string, m *fileMeta) (*builder, error) {
 	}
 	m.tally = tally{}
 	page := os.Getpagesize()
-	return &builder{s: s, path: path, m: m, point: point, f: f, tree: newTree(page, s.steps.page), at: int64(2 * page)}, nil
+	return &builder{s: s, path: path, m: m, point: point, f: f, tree: boltfile.NewBuilder(page, s.steps.page), at: int64(2 * page)}, nil
 }
 
 // put adds a record, of which it keeps nothing: its name, and its value as appendValue makes it.
@@ -54,8 +56,8 @@ func (b *builder) put(name, value []byte, crc uint32) error {
 	}
 	b.last = append(b.last[:0], name...)
 	b.m.add(crc)
-	b.tree.put(name, value)
-	if len(b.tree.out) < b.s.steps.written {
+	b.tree.Put(name, value)
+	if len(b.tree.Out) < b.s.steps.written {
 		return nil
 	}
 	return b.write()
@@ -63,10 +65,10 @@ func (b *builder) put(name, value []byte, crc uint32) error {
 
 // write writes the pages that are made.
 func (b *builder) write() error {
-	n, err := b.f.WriteAt(b.tree.out, b.at)
+	n, err := b.f.WriteAt(b.tree.Out, b.at)
 	b.at += int64(n)
 	b.unsynced += n
-	b.tree.out = b.tree.out[:0]
+	b.tree.Out = b.tree.Out[:0]
 	Failpoint(b.point + ".batch")
 	if err == nil && b.unsynced >= b.s.steps.synced {
 		b.unsynced = 0
@@ -79,7 +81,7 @@ func (b *builder) write() error {
 
 // end writes the pages that are left.
 func (b *builder) end() error {
-	metas := b.tree.end()
+	metas := b.tree.End(bucketLocal, bucketMeta, bucketRecords)
 	err := b.write()
 	if err == nil {
 		_, err = b.f.WriteAt(metas, 0)

@@ -6,12 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+
+	"limitd/internal/boltfile"
 )
 
 // What callers branch on. Every error that leaves the package names the file it is about.
 var (
-	ErrDamaged    = errors.New("damaged")                        // what was read is not what was written
-	ErrVersion    = errors.New("unknown format version")         // written by another version of limitd; not damage
+	ErrDamaged    = boltfile.ErrCorrupt                          // what was read is not what was written
+	ErrVersion    = boltfile.ErrVersion                          // written by another version of limitd; not damage
 	ErrLocked     = errors.New("another process holds it")       // stop that process or use another data directory
 	ErrSuperseded = errors.New("superseded by a newer snapshot") // Commit: the file is already past this index
 	ErrStale      = errors.New("older than what this node has")  // install: refused before the rename
@@ -19,6 +21,14 @@ var (
 	ErrClosed     = errors.New("closed")                         // the store or reader was closed
 	ErrExpired    = errors.New("reader gave up its place")       // a reader that was idle or open for too long
 )
+
+// CheckBolt verifies the page structure of the bbolt file at path, which nobody may be writing.
+// Call it before bolt.Open, which panics on malformed pages. Errors wrap [ErrDamaged] or
+// [ErrVersion], or come from the operating system.
+func CheckBolt(path string) error {
+	_, err := boltfile.Check(path)
+	return err
+}
 
 func damaged(path, format string, args ...any) error {
 	return fmt.Errorf("%s is %w: %s", path, ErrDamaged, fmt.Sprintf(format, args...))

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/internal/boltfile"
+
 	bolt "go.etcd.io/bbolt"
 )
 
@@ -164,20 +166,14 @@ func TestNoFlippedBitIsServed(t *testing.T) {
 	}
 }
 
-// inUse returns the number of pages of a bbolt file, without what the file grew ahead.
+// inUse returns the number of pages that a valid bbolt file uses.
 func inUse(t testing.TB, path string) uint64 {
 	t.Helper()
-	f, err := os.Open(path)
+	info, err := boltfile.Check(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
-	st, _ := f.Stat()
-	c := boltCheck{f: f, path: path, size: st.Size()}
-	if _, _, err := c.metas(); err != nil {
-		t.Fatal(err)
-	}
-	return c.high
+	return info.Pages
 }
 
 // pagesInUse reads a bbolt file without what it grew ahead.

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"os"
 
+	"limitd/internal/boltfile"
+
 	bolt "go.etcd.io/bbolt"
 )
 
@@ -54,7 +56,7 @@ func (s *Store) touches(records []Record) (pages, there int, err error) {
 			for i := 0; i+1 < len(records); i += max(1, len(records)/spreadSamples) {
 				n := 0
 				for name, v := c.Seek(records[i].Name); n < page && name != nil && bytes.Compare(name, records[i+1].Name) < 0; name, v = c.Next() {
-					n += boltElement + len(name) + len(v)
+					n += boltfile.ElementSize + len(name) + len(v)
 				}
 				between += min(n, page)
 				looked++

@@ -3,7 +3,6 @@ package snapshot
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -143,20 +142,7 @@ func checkTree(t *rapid.T, path string, want map[string][]byte) {
 	}
 }
 
-// No branch leads to one page only, as in bbolt's own files, and what is put twice or out of order is refused.
-func TestBranchesOfTheTree(t *testing.T) {
-	for n := range 200 {
-		tr := newTree(512, 64) // at most three to a branch
-		for i := range n {
-			tr.put(fmt.Appendf(nil, "%08d", i), []byte("v"))
-		}
-		tr.end()
-		for at := 0; at < len(tr.out); at += 512 {
-			if flags, count := binary.NativeEndian.Uint16(tr.out[at+8:]), binary.NativeEndian.Uint16(tr.out[at+10:]); flags == boltBranch && count < 2 {
-				t.Fatalf("%d records: a branch to %d", n, count)
-			}
-		}
-	}
+func TestBuildRefusesUnorderedNames(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
 	for _, second := range []string{"b", "a"} {
 		b, err := s.build(filepath.Join(s.dir, nextName), "test", &fileMeta{})

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"limitd/cluster/internal/walfile"
 )
 
 // walPoints are where the first write to a wal may be killed.
@@ -43,7 +45,7 @@ func TestACrashOfTheFirstWriteToAWal(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			clear(b[(written(b)/sector)*sector:])
+			clear(b[(walfile.Written(b)/sector)*sector:])
 			if err := os.WriteFile(path, b, 0o600); err != nil {
 				t.Fatal(err)
 			}

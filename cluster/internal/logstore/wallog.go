@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/walfile"
 
 	"github.com/hashicorp/raft"
 	wal "github.com/hashicorp/raft-wal"
@@ -33,7 +34,7 @@ type walLog struct {
 	meta *walMeta
 	size int // of a segment
 
-	segments []*walSegment // before the first write
+	segments []*walfile.Segment // before the first write
 
 	writing sync.Mutex // taken by the first write
 	wal     atomic.Pointer[wal.WAL]
@@ -117,7 +118,7 @@ func (w *walLog) read() error {
 		case i > 0 && info.BaseIndex != st.Segments[i-1].MaxIndex+1:
 			return fmt.Errorf("%s: entries between %d and %d are missing", walMetaName, st.Segments[i-1].MaxIndex, info.BaseIndex)
 		}
-		s, err := openSegment(w.dir, info)
+		s, err := walfile.Open(w.dir, info, walRows)
 		if err != nil {
 			return err
 		}
@@ -133,10 +134,10 @@ func (w *walLog) bounds() (first, last uint64) {
 		return 0, 0
 	}
 	tail := w.segments[n-1]
-	if n == 1 && len(tail.offsets) == 0 {
+	if n == 1 && tail.Len() == 0 {
 		return 0, 0
 	}
-	return w.segments[0].MinIndex, tail.BaseIndex + uint64(len(tail.offsets)) - 1
+	return w.segments[0].MinIndex, tail.BaseIndex + tail.Len() - 1
 }
 
 // FirstIndex is the index of the first entry, 0 if there is none.
@@ -209,7 +210,11 @@ func (w *walLog) readSegment(index uint64, l *raft.Log) error {
 	}
 	for _, s := range w.segments {
 		if s.SealTime.IsZero() || index <= s.MaxIndex {
-			return s.read(index, l)
+			row, err := s.Read(index)
+			if err != nil {
+				return err
+			}
+			return decodeRow(index, row, l)
 		}
 	}
 	return raft.ErrLogNotFound
@@ -271,7 +276,7 @@ func (w *walLog) Close() error {
 
 func (w *walLog) closeSegments() {
 	for _, s := range w.segments {
-		s.f.Close()
+		s.Close()
 	}
 	w.segments = nil
 }
@@ -290,3 +295,9 @@ func (walCodec) Encode(l *raft.Log, w io.Writer) error {
 
 // Decode implements wal.Codec. The index is in the entry.
 func (walCodec) Decode(row []byte, l *raft.Log) error { return decodeRow(l.Index, row, l) }
+
+// walRows lets walfile recognize our rows among the remains of a torn write.
+var walRows = walfile.Rows{
+	Version: rowVersion, MinLen: rowFixed, MaxBatch: 2 * MaxAppend,
+	Valid: func(index uint64, row []byte) bool { return decodeRow(index, row, &raft.Log{}) == nil },
+}

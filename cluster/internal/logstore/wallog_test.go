@@ -2,10 +2,8 @@ package logstore
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,14 +11,15 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
-	"github.com/hashicorp/raft-wal/types"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/walfile"
 	"limitd/internal/osutil"
 )
+
+const sector = 512
 
 // smallWal is a log in small segments.
 func smallWal(t *testing.T, dir string) (*Store, *walLog) {
@@ -195,13 +194,11 @@ func TestSegmentThatWasSealedAndNotNamedSo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tail := r.segments[0]
-	b, err := os.ReadFile(path)
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	copy(b[tail.end:], tail.appendSeal(nil))
-	if err := errors.Join(r.Close(), os.WriteFile(path, b, 0o600), readWal(dir, 5)); err != nil {
+	if err := errors.Join(r.segments[0].Seal(f), f.Close(), r.Close(), readWal(dir, 5)); err != nil {
 		t.Fatal(err)
 	}
 	s, w = smallWal(t, dir)
@@ -392,7 +389,7 @@ func TestLostPageIsNotAnInterruptedWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Close()
-	end := int(written(whole))
+	end := int(walfile.Written(whole))
 	const left = 40 // the last batch
 	for lost := 40; lost < end-left-sector; lost += 8 {
 		b := bytes.Clone(whole)
@@ -401,7 +398,7 @@ func TestLostPageIsNotAnInterruptedWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		batches := (end - left - lost) / 40
-		if err := readWal(dir, 40); err == nil || batches > maxStored && !errors.As(err, &datadir.UntrustedError{}) {
+		if err := readWal(dir, 40); err == nil || uint64(batches) > walRows.MaxBatch && !errors.As(err, &datadir.UntrustedError{}) {
 			t.Errorf("without the bytes %d to %d of %d: %v", lost, end-left, end, err)
 		}
 	}
@@ -420,44 +417,4 @@ func copyMeta(t *testing.T, dir, from, to string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// Whatever the bytes of a segment are, it is read or named, and nothing panics.
-func FuzzSegment(f *testing.F) {
-	info := types.SegmentInfo{ID: 1, BaseIndex: 5, MinIndex: 5, Codec: walCodecID, SizeLimit: 1 << 10}
-	whole := appendSegmentHeader(nil, info)
-	s := walSegment{SegmentInfo: info}
-	for i := uint64(5); i < 8; i++ {
-		from := len(whole)
-		if i == 5 {
-			from = 0
-		}
-		row := appendRow(nil, &raft.Log{Index: i, Term: 1, Data: []byte("data")})
-		s.offsets = append(s.offsets, uint32(len(whole)))
-		whole = binary.LittleEndian.AppendUint32(append(whole, frameEntry, 0, 0, 0), uint32(len(row)))
-		whole = append(append(whole, row...), make([]byte, padded(int64(len(row)))-int64(len(row)))...)
-		whole = binary.LittleEndian.AppendUint32(append(whole, frameCommit, 0, 0, 0), crc32.Checksum(whole[from:], castagnoli))
-	}
-	full := func(b []byte) []byte { return append(bytes.Clone(b), make([]byte, 1<<10-len(b))...) }
-	f.Add(full(whole), false)
-	f.Add(full(s.appendSeal(bytes.Clone(whole))), true)
-	f.Add(full(whole[:len(whole)-9]), false)
-	f.Add(full(nil), false)
-	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
-		s := walSegment{SegmentInfo: info}
-		if sealed {
-			s.SealTime, s.MaxIndex, s.IndexStart = time.Unix(1, 0), 7, uint64(len(whole)+walFrame)
-		}
-		if err := s.check(b); err != nil {
-			return
-		}
-		if sealed && len(s.offsets) < 3 {
-			t.Errorf("a segment of %d entries passes for one of 3", len(s.offsets))
-		}
-		for i, at := range s.offsets {
-			if end := int64(at) + walFrame; end > int64(len(b)) || end+int64(binary.LittleEndian.Uint32(b[at+4:])) > s.end {
-				t.Errorf("entry %d is at %d, the last batch ends at %d", i, at, s.end)
-			}
-		}
-	})
 }

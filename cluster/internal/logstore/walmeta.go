@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/walfile"
 	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
@@ -163,7 +164,7 @@ func (m *walMeta) unnamed() (string, error) {
 	}
 	for _, f := range files {
 		b, err := os.ReadFile(f)
-		if err != nil || written(b) > 0 {
+		if err != nil || walfile.Written(b) > 0 {
 			return f, err
 		}
 	}

@@ -63,41 +63,30 @@ func (w *walLog) sealTail() error {
 		return nil
 	}
 	tail := w.segments[len(w.segments)-1]
-	f, err := os.OpenFile(tail.path, os.O_RDWR, 0)
+	f, err := os.OpenFile(tail.Path, os.O_RDWR, 0)
 	if err != nil {
 		return err
 	}
 	file := walFile{File: f}
 	defer file.Close()
-	if tail.rest > tail.end {
-		if err := file.clear(tail.end, tail.rest); err != nil {
-			return err
-		}
-		tail.rest = 0
-		snapshot.Failpoint("wal.cleared")
+	if err := tail.ClearTorn(file); err != nil {
+		return err
 	}
-	if len(tail.offsets) == 0 {
+	snapshot.Failpoint("wal.cleared")
+	if tail.Len() == 0 {
 		return nil
 	}
-	if tail.index == 0 {
-		seal := tail.appendSeal(nil)
-		if _, err := file.WriteAt(seal, tail.end); err != nil {
-			return err
-		}
-		if err := file.Sync(); err != nil {
-			return err
-		}
-		tail.index = uint64(tail.end) + walFrame
-		tail.end += int64(len(seal))
-		snapshot.Failpoint("wal.sealed")
+	if err := tail.Seal(file); err != nil {
+		return err
 	}
+	snapshot.Failpoint("wal.sealed")
 	st, err := w.meta.Load(w.dir)
 	if err != nil {
 		return err
 	}
 	sealed := &st.Segments[len(st.Segments)-1]
-	sealed.SealTime, sealed.IndexStart = time.Now(), tail.index
-	sealed.MaxIndex = tail.BaseIndex + uint64(len(tail.offsets)) - 1
+	sealed.SealTime, sealed.IndexStart = time.Now(), tail.Index
+	sealed.MaxIndex = tail.BaseIndex + tail.Len() - 1
 	st.Segments = append(st.Segments, types.SegmentInfo{
 		ID: st.NextSegmentID, BaseIndex: sealed.MaxIndex + 1, MinIndex: sealed.MaxIndex + 1,
 		Codec: walCodecID, CreateTime: time.Now(), SizeLimit: uint32(w.size),
@@ -107,13 +96,5 @@ func (w *walLog) sealTail() error {
 		return err
 	}
 	snapshot.Failpoint("wal.named")
-	return file.Truncate(tail.end) // a segment that is sealed early gives back the rest
-}
-
-// clear writes zeros.
-func (f walFile) clear(from, to int64) error {
-	if _, err := f.WriteAt(make([]byte, to-from), from); err != nil {
-		return err
-	}
-	return f.Sync()
+	return file.Truncate(tail.End) // a segment that is sealed early gives back the rest
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/walfile"
 
 	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/segment"
@@ -50,8 +51,8 @@ func TestASegmentIsMadeOfZerosThatWereWritten(t *testing.T) {
 		end := next + 600
 		fill(func() bool { return next >= end })
 		w.spare.all.Wait()
-		if b, err := os.ReadFile(filepath.Join(dir, WalName, walSpareName)); err != nil || len(b) != 1<<20 || written(b) != 0 {
-			t.Fatalf("a spare file of %d bytes, written up to %d, when more than half of segment %d is written (%v)", len(b), written(b), n, err)
+		if b, err := os.ReadFile(filepath.Join(dir, WalName, walSpareName)); err != nil || len(b) != 1<<20 || walfile.Written(b) != 0 {
+			t.Fatalf("a spare file of %d bytes, written up to %d, when more than half of segment %d is written (%v)", len(b), walfile.Written(b), n, err)
 		}
 	}
 	if st, err := w.meta.Load(""); err != nil || len(st.Segments) != 4 {

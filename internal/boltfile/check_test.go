@@ -1,4 +1,4 @@
-package snapshot
+package boltfile
 
 import (
 	"encoding/binary"
@@ -70,7 +70,7 @@ var boltKinds = map[string]*bolt.Options{
 
 func TestWholeFilesPass(t *testing.T) {
 	for what, o := range boltKinds {
-		if err := CheckBolt(boltFile(t, o)); err != nil {
+		if _, err := Check(boltFile(t, o)); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -80,7 +80,7 @@ func TestWholeFilesPass(t *testing.T) {
 		t.Fatal(err)
 	}
 	db.Close()
-	if err := CheckBolt(path); err != nil {
+	if _, err := Check(path); err != nil {
 		t.Error("an empty database:", err)
 	}
 }
@@ -129,13 +129,13 @@ func TestSpoiltFilesAreNamed(t *testing.T) {
 				t.Fatal(err)
 			}
 			spoil(t, path)
-			err := CheckBolt(path)
-			if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), path) {
+			_, err := Check(path)
+			if !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), path) {
 				t.Fatal(err)
 			}
 		})
 	}
-	if err := CheckBolt(filepath.Join(t.TempDir(), "absent")); !errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrDamaged) {
+	if _, err := Check(filepath.Join(t.TempDir(), "absent")); !errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrCorrupt) {
 		t.Error(err)
 	}
 }
@@ -173,12 +173,12 @@ func TestAFreeListThatNamesPagesInUse(t *testing.T) {
 	if !spoilt {
 		t.Fatal("no free list in the file")
 	}
-	if err := CheckBolt(path); !errors.Is(err, ErrDamaged) {
+	if _, err := Check(path); !errors.Is(err, ErrCorrupt) {
 		t.Fatal(err)
 	}
 }
 
-// Whatever the bytes are, CheckBolt returns; and what it lets pass, bbolt opens and walks without ending the process.
+// Whatever the bytes are, Check returns; and what it lets pass, bbolt opens and walks without ending the process.
 func FuzzCheckBolt(f *testing.F) {
 	path := filepath.Join(f.TempDir(), "small.db")
 	db, err := bolt.Open(path, 0o600, &bolt.Options{PageSize: 1024, NoFreelistSync: true})
@@ -223,7 +223,7 @@ func FuzzCheckBolt(f *testing.F) {
 		if err := os.WriteFile(path, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if CheckBolt(path) != nil {
+		if _, err := Check(path); err != nil {
 			return
 		}
 		db, err := bolt.Open(path, 0o600, &bolt.Options{NoFreelistSync: true, PreLoadFreelist: true})
@@ -240,4 +240,31 @@ func FuzzCheckBolt(f *testing.F) {
 			t.Fatal(err)
 		}
 	})
+}
+
+// inUse returns the number of pages that a valid bbolt file uses.
+func inUse(t testing.TB, path string) uint64 {
+	t.Helper()
+	info, err := Check(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return info.Pages
+}
+
+func flip(t testing.TB, path string, at int64, bits byte) {
+	t.Helper()
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	var b [1]byte
+	if _, err := f.ReadAt(b[:], at); err != nil {
+		t.Fatal(err)
+	}
+	b[0] ^= bits
+	if _, err := f.WriteAt(b[:], at); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -1,7 +1,10 @@
-package snapshot
+// Package boltfile is the only code that knows bbolt's page layout. It verifies a file
+// before bbolt opens it, and builds a file from sorted records without transactions.
+package boltfile
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"os"
@@ -19,7 +22,7 @@ const (
 	boltPageHeader = 16
 	boltMetaLen    = 64
 	boltBucketLen  = 16 // root page, sequence; a small bucket follows as a page of its own if the root is 0
-	boltElement    = 16 // branch: pos(4) ksize(4) page(8); leaf: flags(4) pos(4) ksize(4) vsize(4); pos counts from the element
+	ElementSize    = 16 // branch: pos(4) ksize(4) page(8); leaf: flags(4) pos(4) ksize(4) vsize(4); pos counts from the element
 	boltNoFreelist = ^uint64(0)
 	boltMaxDepth   = 64
 
@@ -27,7 +30,20 @@ const (
 	boltBucket                                   = 1           // flag of a leaf element
 )
 
-// CheckBolt says whether bbolt can open the file at path without harm, and otherwise what is wrong with it: both meta pages, the size,
+// The errors that [Check] wraps.
+var (
+	ErrCorrupt = errors.New("damaged")
+	ErrVersion = errors.New("unknown format version")
+)
+
+// Info describes a valid file.
+type Info struct {
+	Pages   uint64 // pages in use, including free ones
+	TxID    uint64 // ID of the newest transaction
+	EmptyTx bool   // that transaction changed no bucket
+}
+
+// Check says whether bbolt can open the file at path without harm, and otherwise what is wrong with it: both meta pages, the size,
 // and every page that is reachable. It must come before bolt.Open, which panics on pages that are missing or out of shape, in part in a
 // goroutine where nobody can recover, and leaves its lock behind when somebody does. It is stricter than bbolt in one point: bbolt
 // goes back one transaction, without a word, when the newer meta page fails its checksum. For a database whose transactions were
@@ -35,32 +51,32 @@ const (
 // sector that the meta data takes.
 //
 // Contents are not checked, since bbolt keeps no checksums of them: its users must. Nobody may be writing to the file. Errors wrap
-// ErrDamaged, or come from the system: an absent file is os.ErrNotExist, an empty one is damaged.
-func CheckBolt(path string) error {
+// ErrCorrupt, or come from the system: an absent file is os.ErrNotExist, an empty one is damaged.
+func Check(path string) (Info, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return err
+		return Info{}, err
 	}
 	defer f.Close()
 	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_WILLNEED) // all of it will be read, here and by bolt, in no order
 	st, err := f.Stat()
 	if err != nil {
-		return err
+		return Info{}, err
 	}
 	c := boltCheck{f: f, path: path, size: st.Size()}
 	root, freelist, err := c.metas()
 	if err != nil {
-		return err
+		return Info{}, err
 	}
 	c.seen = make([]uint64, c.high/64+1)
 	c.seen[0] = 3 // the meta pages
 	if err := c.tree(root, nil, nil, 0); err != nil {
-		return err
+		return Info{}, err
 	}
 	if freelist != boltNoFreelist {
-		return c.free(freelist)
+		err = c.free(freelist)
 	}
-	return nil
+	return Info{Pages: c.high, TxID: c.txid, EmptyTx: c.roots[0] == c.roots[1]}, err
 }
 
 type boltCheck struct {
@@ -68,16 +84,19 @@ type boltCheck struct {
 	path     string
 	size     int64
 	pageSize uint64
+	txid     uint64
+	roots    [2]uint64                // of each meta page
 	high     uint64                   // pages at and above it are not in use
 	seen     []uint64                 // a bit for each page that something refers to
 	pages    [boltMaxDepth + 1][]byte // the page that is being looked at on each level
 }
 
-func (c *boltCheck) bad(format string, args ...any) error { return damaged(c.path, format, args...) }
+func (c *boltCheck) bad(format string, args ...any) error {
+	return fmt.Errorf("%s is %w: %s", c.path, ErrCorrupt, fmt.Sprintf(format, args...))
+}
 
 // metas checks the meta pages and the size, and returns root page and freelist page of the newer.
 func (c *boltCheck) metas() (root, freelist uint64, err error) {
-	var newest uint64
 	for i := range uint64(2) {
 		var b [boltPageHeader + boltMetaLen]byte
 		at := int64(i * c.pageSize)
@@ -101,9 +120,9 @@ func (c *boltCheck) metas() (root, freelist uint64, err error) {
 		case size < 1024 || size&(size-1) != 0 || i == 1 && size != c.pageSize:
 			return 0, 0, c.bad("meta page %d says that pages have %d bytes", i, size)
 		}
-		c.pageSize = size
-		if txid := ne.Uint64(m[48:]); i == 0 || txid > newest {
-			newest = txid
+		c.pageSize, c.roots[i] = size, ne.Uint64(m[16:])
+		if txid := ne.Uint64(m[48:]); i == 0 || txid > c.txid {
+			c.txid = txid
 			root, freelist, c.high = ne.Uint64(m[16:]), ne.Uint64(m[32:]), ne.Uint64(m[40:])
 		}
 	}

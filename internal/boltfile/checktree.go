@@ -1,4 +1,4 @@
-package snapshot
+package boltfile
 
 import (
 	"bytes"
@@ -60,7 +60,7 @@ func (c *boltCheck) tree(id uint64, low, high []byte, depth int) error {
 	}
 	ne := binary.NativeEndian
 	key := low
-	at := boltPageHeader + count*boltElement // where the next key must be
+	at := boltPageHeader + count*ElementSize // where the next key must be
 	for i := range count {
 		next := high
 		e, err := c.element(id, page, i, count)
@@ -76,7 +76,7 @@ func (c *boltCheck) tree(id uint64, low, high []byte, depth int) error {
 			return err
 		}
 		if i+1 < count {
-			e := e + boltElement
+			e := e + ElementSize
 			if next, err = c.bytes(id, page, e, int(ne.Uint32(page[e:])), int(ne.Uint32(page[e+4:]))); err != nil {
 				return err
 			}
@@ -93,7 +93,7 @@ func (c *boltCheck) tree(id uint64, low, high []byte, depth int) error {
 func (c *boltCheck) leaf(id uint64, page []byte, count int, low, high []byte, depth int) error {
 	ne := binary.NativeEndian
 	key := low
-	at := boltPageHeader + count*boltElement // where the next key must be
+	at := boltPageHeader + count*ElementSize // where the next key must be
 	for i := range count {
 		e, err := c.element(id, page, i, count)
 		if err != nil {
@@ -142,10 +142,10 @@ func (c *boltCheck) bucket(id uint64, name, v []byte, depth int) error {
 
 // element returns where element i of the page is.
 func (c *boltCheck) element(id uint64, page []byte, i, count int) (int, error) {
-	if boltPageHeader+count*boltElement > len(page) {
+	if boltPageHeader+count*ElementSize > len(page) {
 		return 0, c.bad("page %d has %d bytes and says that it has %d elements", id, len(page), count)
 	}
-	return boltPageHeader + i*boltElement, nil
+	return boltPageHeader + i*ElementSize, nil
 }
 
 // bytes returns the n bytes of the page at pos from the element at e.

@@ -1,18 +1,18 @@
-package snapshot
+package boltfile
 
 import (
 	"encoding/binary"
 	"hash/fnv"
 )
 
-// tree makes the pages of a bbolt file that has its records from the beginning, in name order, each page once and the leaves before what
+// Builder makes the pages of a bbolt file that has its records from the beginning, in name order, each page once and the leaves before what
 // branches to them. check.go describes the layout. bbolt's own transactions take some five times as long for that, and leave the collector
-// some 500 bytes for each record (bench/NOTES.md; BenchmarkRebuild100kOf1M, before and after).
-type tree struct {
+// some 500 bytes for each record (BenchmarkRebuild100kOf1M, before and after).
+type Builder struct {
 	pageSize int
 	fill     int     // a page is full at so many bytes; a single record may take more, and further pages
 	next     uint64  // the page that comes next
-	out      []byte  // pages that are made and not yet written
+	Out      []byte  // pages that are made and not yet written
 	levels   []*node // the pages that grow: the last leaf, the last branch to leaves, and so on
 }
 
@@ -27,17 +27,20 @@ type element struct {
 	ref        uint64 // flags in a leaf, the page in a branch
 }
 
-func newTree(pageSize, fill int) *tree { return &tree{pageSize: pageSize, fill: fill, next: 2} }
+// NewBuilder returns a Builder that fills each page to fill bytes.
+func NewBuilder(pageSize, fill int) *Builder {
+	return &Builder{pageSize: pageSize, fill: fill, next: 2}
+}
 
-// put adds a record. Names must ascend.
-func (t *tree) put(name, value []byte) { t.add(0, element{len(name), len(value), 0}, name, value) }
+// Put adds a record. Names must ascend.
+func (t *Builder) Put(name, value []byte) { t.add(0, element{len(name), len(value), 0}, name, value) }
 
-func (t *tree) add(level int, e element, key, value []byte) {
+func (t *Builder) add(level int, e element, key, value []byte) {
 	if level == len(t.levels) {
 		t.levels = append(t.levels, &node{})
 	}
 	n := t.levels[level]
-	if full := n.size()+boltElement+len(key)+len(value) > t.fill; level == 0 && full && len(n.elements) > 0 {
+	if full := n.size()+ElementSize+len(key)+len(value) > t.fill; level == 0 && full && len(n.elements) > 0 {
 		t.cut(level, 0)
 	} else if level > 0 && full && len(n.elements) > 2 {
 		t.cut(level, 1) // a branch to one page only is none, so the next gets one more
@@ -47,7 +50,7 @@ func (t *tree) add(level int, e element, key, value []byte) {
 }
 
 // cut makes the page of a level, of all but the last elements, which stay for the next one.
-func (t *tree) cut(level, stay int) {
+func (t *Builder) cut(level, stay int) {
 	n := t.levels[level]
 	count, size := len(n.elements)-stay, len(n.data)
 	for _, e := range n.elements[count:] {
@@ -67,16 +70,16 @@ func kind(level int) uint16 {
 	return boltBranch
 }
 
-func (n *node) size() int { return boltPageHeader + boltElement*len(n.elements) + len(n.data) }
+func (n *node) size() int { return boltPageHeader + ElementSize*len(n.elements) + len(n.data) }
 
 // page makes a page, with those that it overflows to, and returns its number.
-func (t *tree) page(kind uint16, elements []element, data []byte) (id uint64) {
-	size := boltPageHeader + boltElement*len(elements) + len(data)
+func (t *Builder) page(kind uint16, elements []element, data []byte) (id uint64) {
+	size := boltPageHeader + ElementSize*len(elements) + len(data)
 	pages := (size + t.pageSize - 1) / t.pageSize
 	id = t.next
 	t.next += uint64(pages)
-	t.out = appendPage(t.out, id, kind, pages, elements, data)
-	t.out = append(t.out, make([]byte, pages*t.pageSize-size)...)
+	t.Out = appendPage(t.Out, id, kind, pages, elements, data)
+	t.Out = append(t.Out, make([]byte, pages*t.pageSize-size)...)
 	return id
 }
 
@@ -86,7 +89,7 @@ func appendPage(b []byte, id uint64, kind uint16, pages int, elements []element,
 	b = ne.AppendUint16(b, kind)
 	b = ne.AppendUint16(b, uint16(len(elements)))
 	b = ne.AppendUint32(b, uint32(pages-1))
-	pos := boltElement * len(elements) // from an element to its key
+	pos := ElementSize * len(elements) // from an element to its key
 	for _, e := range elements {
 		if kind == boltBranch {
 			b = ne.AppendUint32(b, uint32(pos))
@@ -98,14 +101,14 @@ func appendPage(b []byte, id uint64, kind uint16, pages int, elements []element,
 			b = ne.AppendUint32(b, uint32(e.key))
 			b = ne.AppendUint32(b, uint32(e.value))
 		}
-		pos += e.key + e.value - boltElement
+		pos += e.key + e.value - ElementSize
 	}
 	return append(b, data...)
 }
 
-// end makes the pages that still grow, and those that a file has beside: the list of free pages, and the page of the buckets, of which only
-// that of the records has anything. It returns the meta pages, which come first in the file.
-func (t *tree) end() (metas []byte) {
+// End finishes the file with the named buckets, in ascending order. The last holds the records
+// and the others are empty. It returns the two meta pages, which precede Out in the file.
+func (t *Builder) End(names ...[]byte) (metas []byte) {
 	var records uint64
 	if len(t.levels) == 0 {
 		records = t.page(boltLeaf, nil, nil)
@@ -123,13 +126,13 @@ func (t *tree) end() (metas []byte) {
 	ne := binary.NativeEndian
 	empty := appendPage(make([]byte, boltBucketLen), 0, boltLeaf, 1, nil, nil) // a bucket that is a page within the value
 	var root node
-	for _, b := range []struct{ name, value []byte }{
-		{bucketLocal, empty},
-		{bucketMeta, empty},
-		{bucketRecords, ne.AppendUint64(ne.AppendUint64(nil, records), 0)},
-	} {
-		root.elements = append(root.elements, element{len(b.name), len(b.value), boltBucket})
-		root.data = append(append(root.data, b.name...), b.value...)
+	for i, name := range names {
+		value := empty
+		if i == len(names)-1 {
+			value = ne.AppendUint64(ne.AppendUint64(nil, records), 0)
+		}
+		root.elements = append(root.elements, element{len(name), len(value), boltBucket})
+		root.data = append(append(root.data, name...), value...)
 	}
 	buckets := t.page(boltLeaf, root.elements, root.data)
 

@@ -1,22 +1,28 @@
-package logstore
+package walfile
 
 import (
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-
-	"github.com/hashicorp/raft"
 )
 
 // errNotTorn is for what follows the last whole batch of a segment and is no part of
 // a batch that was being written when the machine failed.
 var errNotTorn = errors.New("it is not what an interrupted write leaves")
 
+// Rows describes the payloads of entry frames.
+type Rows struct {
+	Version  byte // first byte of every row
+	MinLen   int64
+	MaxBatch uint64 // upper bound on the entries in one write
+	Valid    func(index uint64, row []byte) bool
+}
+
 const sector = 512 // a disk writes so much, or leaves it as it was
 
-// written is behind the last byte that is not zero.
-func written(b []byte) int64 {
+// Written is behind the last byte that is not zero.
+func Written(b []byte) int64 {
 	n := len(b)
 	for n > 0 && b[n-1] == 0 {
 		n--
@@ -33,18 +39,18 @@ func written(b []byte) int64 {
 // one on. A batch whose last frame is there, without a sector of zeros, was written as
 // a whole; so was each before another one. And a row that is left knows its index: if that
 // is further from last, the entry before, than a batch is long, others were between.
-func interrupted(b []byte, from, to int64, last uint64) error {
+func (r Rows) interrupted(b []byte, from, to int64, last uint64) error {
 	if to <= from {
 		return nil
 	}
 	err := fmt.Errorf("what follows byte %d is damaged: %w", from, errNotTorn)
 	left := b[:min((to+7)&^7, int64(len(b)))]
-	if wholeBatch(left, from) || farRow(left, from, last) {
+	if wholeBatch(left, from) || r.farRow(left, from, last) {
 		return err
 	}
 	for at := from; at < to; {
 		next := min((at/sector+1)*sector, int64(len(b)))
-		if written(b[at:next]) == 0 {
+		if Written(b[at:next]) == 0 {
 			return nil
 		}
 		at = next
@@ -52,7 +58,7 @@ func interrupted(b []byte, from, to int64, last uint64) error {
 	if isCommit(b, (to-1)&^7) {
 		return err
 	}
-	return endsEarly(b, from, min((to+sector-1)/sector*sector, int64(len(b))), err)
+	return r.endsEarly(b, from, min((to+sector-1)/sector*sector, int64(len(b))), err)
 }
 
 // wholeBatch says that a whole batch follows the damage.
@@ -70,25 +76,21 @@ func wholeBatch(b []byte, from int64) bool {
 	return false
 }
 
-// maxStored is how many entries raft gives at once, and some more.
-const maxStored = 2 * MaxAppend
-
 // mostWork is how many bytes are summed up to find the index of a row.
 const mostWork = 64 << 20
 
 // farRow says that there is a row of an entry that cannot be of the batch after last.
-func farRow(b []byte, from int64, last uint64) bool {
+func (r Rows) farRow(b []byte, from int64, last uint64) bool {
 	work := mostWork
-	for at := (from + 7) &^ 7; at+walFrame+rowFixed <= int64(len(b)) && work > 0; at += walFrame {
+	for at := (from + 7) &^ 7; at+walFrame+r.MinLen <= int64(len(b)) && work > 0; at += walFrame {
 		n, body := int64(binary.LittleEndian.Uint32(b[at+4:])), at+walFrame
-		if binary.LittleEndian.Uint32(b[at:]) != frameEntry || n < rowFixed || body+n > int64(len(b)) || b[body] != rowVersion {
+		if binary.LittleEndian.Uint32(b[at:]) != frameEntry || n < r.MinLen || body+n > int64(len(b)) || b[body] != r.Version {
 			continue
 		}
 		row := b[body : body+n]
-		most := last + uint64((at-from)/(walFrame+rowFixed)) + 1 // so many rows fit before it
+		most := last + uint64((at-from)/(walFrame+r.MinLen)) + 1 // so many rows fit before it
 		for i := last + 1; i <= most && work > 0; i++ {
-			var l raft.Log
-			if work -= len(row); decodeRow(i, row, &l) == nil && i > last+maxStored {
+			if work -= len(row); r.Valid(i, row) && i > last+r.MaxBatch {
 				return true
 			}
 		}
@@ -101,7 +103,7 @@ func isCommit(b []byte, at int64) bool {
 }
 
 // endsEarly wants frames that go on behind the last sector that was written.
-func endsEarly(b []byte, from, end int64, err error) error {
+func (r Rows) endsEarly(b []byte, from, end int64, err error) error {
 	at := from
 	if at == 0 {
 		at = walHeader
@@ -110,7 +112,7 @@ func endsEarly(b []byte, from, end int64, err error) error {
 		n, body := int64(binary.LittleEndian.Uint32(b[at+4:])), at+walFrame
 		switch first := b[body:end]; b[at] {
 		case frameEntry:
-			if len(first) > 0 && first[0] != rowVersion {
+			if len(first) > 0 && first[0] != r.Version {
 				return err
 			}
 		case frameIndex:

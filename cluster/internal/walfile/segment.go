@@ -1,4 +1,6 @@
-package logstore
+// Package walfile is the only code that knows raft-wal's segment layout. It verifies
+// segments before raft-wal opens them, and tells a torn write from corruption.
+package walfile
 
 import (
 	"encoding/binary"
@@ -8,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/hashicorp/raft"
 	"github.com/hashicorp/raft-wal/segment"
 	"github.com/hashicorp/raft-wal/types"
 )
@@ -29,45 +30,48 @@ const (
 	frameEntry, frameIndex, frameCommit = 1, 2, 3
 )
 
-// walSegment is a segment that was read.
-type walSegment struct {
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Segment is a segment that was read.
+type Segment struct {
 	types.SegmentInfo
+	rows    Rows
 	f       *os.File
-	path    string
+	Path    string
 	offsets []uint32 // of the frames of its entries, from BaseIndex on
-	end     int64    // behind the last whole batch, 0: there is none
+	End     int64    // behind the last whole batch, 0: there is none
 	rest    int64    // behind the last byte of a batch that is not whole; at most end: there is none
-	index   uint64   // where the offsets are in the file, if it is sealed there, else 0
+	Index   uint64   // where the offsets are in the file, if it is sealed there, else 0
 }
 
-// openSegment reads and checks a segment. One that has not been sealed, and was
+// Open reads and checks a segment. One that has not been sealed, and was
 // written when the machine failed, may end with a part of a batch.
-func openSegment(dir string, info types.SegmentInfo) (*walSegment, error) {
-	s := &walSegment{SegmentInfo: info, path: filepath.Join(dir, segment.FileName(info))}
-	b, err := os.ReadFile(s.path)
+func Open(dir string, info types.SegmentInfo, rows Rows) (*Segment, error) {
+	s := &Segment{SegmentInfo: info, rows: rows, Path: filepath.Join(dir, segment.FileName(info))}
+	b, err := os.ReadFile(s.Path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("%s is missing", s.path)
+		return nil, fmt.Errorf("%s is missing", s.Path)
 	}
 	if err != nil {
 		return nil, err
 	}
 	if err := s.check(b); err != nil {
-		return nil, fmt.Errorf("%s: %w", s.path, err)
+		return nil, fmt.Errorf("%s: %w", s.Path, err)
 	}
-	s.f, err = os.Open(s.path)
+	s.f, err = os.Open(s.Path)
 	return s, err
 }
 
 // check compares what is in the file with what is known of it.
-func (s *walSegment) check(b []byte) error {
+func (s *Segment) check(b []byte) error {
 	s.walk(b)
 	sealed := !s.SealTime.IsZero()
 	last := s.BaseIndex + uint64(len(s.offsets)) - 1
 	switch {
-	case s.end > 0 && !s.headed(b):
+	case s.End > 0 && !s.headed(b):
 		return errors.New("its header is another segment's")
-	case sealed && (s.index == 0 || s.index != s.IndexStart):
-		return fmt.Errorf("what follows byte %d is damaged", s.end)
+	case sealed && (s.Index == 0 || s.Index != s.IndexStart):
+		return fmt.Errorf("what follows byte %d is damaged", s.End)
 	case sealed && s.MaxIndex > last:
 		return fmt.Errorf("it ends at entry %d instead of %d", last, s.MaxIndex)
 	case sealed:
@@ -76,19 +80,19 @@ func (s *walSegment) check(b []byte) error {
 		return fmt.Errorf("it has %d bytes, and was made with %d", len(b), s.SizeLimit)
 	case len(s.offsets) > 0 && s.MinIndex > last:
 		return fmt.Errorf("it ends at entry %d, before its first one, %d", last, s.MinIndex)
-	case s.index == 0:
-		s.rest = written(b)
-		return interrupted(b, s.end, s.rest, last)
+	case s.Index == 0:
+		s.rest = Written(b)
+		return s.rows.interrupted(b, s.End, s.rest, last)
 	}
 	return nil
 }
 
 // walk finds the whole batches at the beginning.
-func (s *walSegment) walk(b []byte) {
+func (s *Segment) walk(b []byte) {
 	var offsets []uint32 // of the batch
 	var index uint64
 	at := int64(walHeader)
-	for s.index == 0 && at+walFrame <= int64(len(b)) {
+	for s.Index == 0 && at+walFrame <= int64(len(b)) {
 		n := int64(binary.LittleEndian.Uint32(b[at+4:]))
 		switch b[at] {
 		case frameEntry:
@@ -96,12 +100,12 @@ func (s *walSegment) walk(b []byte) {
 		case frameIndex:
 			index = uint64(at + walFrame)
 		case frameCommit:
-			if crc32.Checksum(b[s.end:at], castagnoli) != uint32(n) {
+			if crc32.Checksum(b[s.End:at], castagnoli) != uint32(n) {
 				return
 			}
 			s.offsets, offsets = append(s.offsets, offsets...), nil
-			s.index = index
-			s.end = at + walFrame
+			s.Index = index
+			s.End = at + walFrame
 			n = 0
 		default:
 			return
@@ -113,7 +117,7 @@ func (s *walSegment) walk(b []byte) {
 func padded(n int64) int64 { return (n + 7) &^ 7 }
 
 // headed says that the file begins with the header of this segment.
-func (s *walSegment) headed(b []byte) bool {
+func (s *Segment) headed(b []byte) bool {
 	h := appendSegmentHeader(nil, s.SegmentInfo)
 	return string(b[:walHeader]) == string(h)
 }
@@ -126,22 +130,54 @@ func appendSegmentHeader(dst []byte, info types.SegmentInfo) []byte {
 	return dst
 }
 
-// read gets and checks the entry at index i, which the segment holds.
-func (s *walSegment) read(i uint64, l *raft.Log) error {
+// Read returns the row at index i, which the segment holds.
+func (s *Segment) Read(i uint64) ([]byte, error) {
 	var head [walFrame]byte
 	at := int64(s.offsets[i-s.BaseIndex])
 	if _, err := s.f.ReadAt(head[:], at); err != nil {
-		return err
+		return nil, err
 	}
 	row := make([]byte, binary.LittleEndian.Uint32(head[4:]))
 	if _, err := s.f.ReadAt(row, at+walFrame); err != nil {
+		return nil, err
+	}
+	return row, nil
+}
+
+// Len returns the number of entries, counted from BaseIndex.
+func (s *Segment) Len() uint64 { return uint64(len(s.offsets)) }
+
+// Close closes the file.
+func (s *Segment) Close() error { return s.f.Close() }
+
+// ClearTorn zeroes the remains of a torn write in f, the segment's file.
+func (s *Segment) ClearTorn(f types.WritableFile) error {
+	if s.rest <= s.End {
+		return nil
+	}
+	if _, err := f.WriteAt(make([]byte, s.rest-s.End), s.End); err != nil {
 		return err
 	}
-	return decodeRow(i, row, l)
+	s.rest = 0
+	return f.Sync()
+}
+
+// Seal appends the index to f, the segment's file, unless it has one.
+func (s *Segment) Seal(f types.WritableFile) error {
+	if s.Index != 0 {
+		return nil
+	}
+	seal := s.appendSeal(nil)
+	if _, err := f.WriteAt(seal, s.End); err != nil {
+		return err
+	}
+	s.Index = uint64(s.End) + walFrame
+	s.End += int64(len(seal))
+	return f.Sync()
 }
 
 // appendSeal appends the batch that seals the segment.
-func (s *walSegment) appendSeal(dst []byte) []byte {
+func (s *Segment) appendSeal(dst []byte) []byte {
 	from := len(dst)
 	dst = binary.LittleEndian.AppendUint32(append(dst, frameIndex, 0, 0, 0), uint32(4*len(s.offsets)))
 	for _, o := range s.offsets {
