@@ -186,7 +186,7 @@ func (c *testCluster) running(but *testNode) []*Node {
 	defer c.mu.Unlock()
 	var up []*Node
 	for _, tn := range c.nodes {
-		if tn != but && tn.Node != nil && !tn.isStopping() {
+		if tn != but && tn.Node != nil && !tn.life.isStopping() {
 			up = append(up, tn.Node)
 		}
 	}
@@ -240,25 +240,25 @@ var errCut = errors.New("cut")
 func (c *testCluster) sever(tn *testNode) {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		eventually(c.t, n.cfg.ID+" to run raft", func() bool { return n.raft.Load() != nil })
+		eventually(c.t, n.cfg.ID+" to run raft", func() bool { return n.replica.raft.Load() != nil })
 	}
 	all := func(raft.ServerID) error { return errCut }
-	tn.trans.cut.Store(&all)
+	tn.replica.trans.cut.Store(&all)
 	for _, o := range c.others(tn) {
 		one := func(id raft.ServerID) error {
-			if id == tn.serverID() {
+			if id == tn.replica.serverID() {
 				return errCut
 			}
 			return nil
 		}
-		o.trans.cut.Store(&one)
+		o.replica.trans.cut.Store(&one)
 	}
 }
 
 func (c *testCluster) heal() {
 	for _, tn := range c.nodes {
-		if tn.raft.Load() != nil {
-			tn.trans.cut.Store(nil)
+		if tn.replica.raft.Load() != nil {
+			tn.replica.trans.cut.Store(nil)
 		}
 	}
 }

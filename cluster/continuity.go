@@ -13,16 +13,18 @@ import (
 
 // openLog opens and checks the log, and learns this node's Raft ID.
 func (n *Node) openLog(dir string) (err error) {
-	n.logs, err = logstore.Open(logstore.Options{
+	n.replica.logs, err = logstore.Open(logstore.Options{
 		Dir: dir, Kind: n.cfg.LogStore, NodeID: n.cfg.ID, Disk: n.disk, Logger: n.log, Hook: n.cfg.Write,
-		OnEntry:         n.receipts.note,
-		OnConfiguration: func(index uint64, c raft.Configuration) { n.configs.noteStored(n.serverID(), index, c.Servers) },
+		OnEntry: n.time.receipts.note,
+		OnConfiguration: func(index uint64, c raft.Configuration) {
+			n.replica.configs.noteStored(n.replica.serverID(), index, c.Servers)
+		},
 	})
 	if err != nil {
 		return err
 	}
-	n.store, n.raftID = n.logs.Kind, n.logs.RaftID
-	n.cache, err = raft.NewLogCache(cachedEntries, n.logs)
+	n.replica.raftID = n.replica.logs.RaftID
+	n.cache, err = raft.NewLogCache(cachedEntries, n.replica.logs)
 	return err
 }
 
@@ -35,40 +37,28 @@ func (n *Node) openSnapshots(dir string) error {
 	if err != nil {
 		return err
 	}
-	n.snaps.Store(s)
+	n.replica.snaps.Store(s)
 	if rc, ok := s.Receipt(); ok {
-		n.receipts.restore(rc)
+		n.time.receipts.restore(rc)
 	}
-	n.fsm = fsm.New(s)
+	n.replica.fsm = fsm.New(s)
 	if n.cfg.SnapshotPortion > 0 {
-		n.fsm.SetPortion(n.cfg.SnapshotPortion)
+		n.replica.fsm.SetPortion(n.cfg.SnapshotPortion)
 	}
 	return nil
 }
 
-// snapshots is the snapshot file. A damaged one is replaced while raft starts,
-// when peers may ask for this node's status already.
-func (n *Node) snapshots() *snapshot.Store { return n.snaps.Load() }
-
 func (n *Node) snapshotOptions() snapshot.Options {
 	return snapshot.Options{
-		Applied: n.handedOn, OnInstall: n.installed, Receipt: n.receipts.saved, Progress: n.installMoved, Stopping: n.isStopping,
-		Note: n.logs.Note, Writes: func() uint8 { return n.writes().stream },
+		Applied: n.replica.handedOn, OnInstall: n.installed, Receipt: n.time.receipts.saved, Progress: n.compactor.installMoved, Stopping: n.life.isStopping,
+		Note: n.replica.logs.Note, Writes: func() uint8 { return n.formats.writes().stream },
 	}
-}
-
-// handedOn is the newest index that the state machine has applied or will.
-func (n *Node) handedOn() uint64 {
-	if r := n.raft.Load(); r != nil {
-		return r.AppliedIndex()
-	}
-	return n.fsm.Applied()
 }
 
 // replaceSnapshot sets a damaged snapshot file aside, if the log holds everything
 // from the first entry on and can rebuild the state.
 func (n *Node) replaceSnapshot(damage error) (*snapshot.Store, error) {
-	first, err := n.logs.FirstIndex()
+	first, err := n.replica.logs.FirstIndex()
 	if err != nil {
 		return nil, err
 	}
@@ -86,27 +76,27 @@ func (n *Node) replaceSnapshot(damage error) (*snapshot.Store, error) {
 // loadFailed is called when raft could not load the snapshot. If that is because
 // a record is damaged, the file is replaced, and nil says: try again.
 func (n *Node) loadFailed(cause error) error {
-	metas, err := n.snapshots().List()
+	metas, err := n.replica.snapshots().List()
 	if err != nil || len(metas) == 0 {
 		return cause
 	}
 	if err = n.readSnapshot(metas[0].ID); !errors.Is(err, snapshot.ErrDamaged) {
 		return cause
 	}
-	if err := n.snapshots().Close(); err != nil {
+	if err := n.replica.snapshots().Close(); err != nil {
 		return err
 	}
 	s, err := n.replaceSnapshot(err)
 	if err != nil {
 		return err
 	}
-	n.snaps.Store(s)
+	n.replica.snaps.Store(s)
 	return s.SaveLocal()
 }
 
 // readSnapshot reads all records of the snapshot file.
 func (n *Node) readSnapshot(id string) error {
-	_, rc, err := n.snapshots().Open(id)
+	_, rc, err := n.replica.snapshots().Open(id)
 	if err != nil {
 		return err
 	}
@@ -118,22 +108,22 @@ func (n *Node) readSnapshot(id string) error {
 // fitLog makes the log continue the snapshot at index and term. It returns the
 // last index that the log had if it was deleted, else 0.
 func (n *Node) fitLog(index, term uint64) (deleted uint64, err error) {
-	first, err := n.logs.FirstIndex()
+	first, err := n.replica.logs.FirstIndex()
 	if err != nil {
 		return 0, err
 	}
-	last, err := n.logs.LastIndex()
+	last, err := n.replica.logs.LastIndex()
 	if err != nil {
 		return 0, err
 	}
 	if index > 0 {
-		defer n.logs.Term.Note(index, term) // after what is deleted
+		defer n.replica.logs.Term.Note(index, term) // after what is deleted
 	}
-	if ok, err := n.logs.Continues(n.snapshots().Path(), index, term); ok || err != nil {
+	if ok, err := n.replica.logs.Continues(n.replica.snapshots().Path(), index, term); ok || err != nil {
 		return 0, err
 	}
 	n.log.Info("deleting a log that does not continue the snapshot", "first", first, "last", last, "snapshot", index)
-	n.logs.SetBase(index)
+	n.replica.logs.SetBase(index)
 	return last, n.cache.DeleteRange(first, last)
 }
 
@@ -141,36 +131,36 @@ func (n *Node) fitLog(index, term uint64) (deleted uint64, err error) {
 // log of another history beside the snapshot and send its entries to others, and
 // panic over a gap.
 func (n *Node) checkContinuity() error {
-	if err := n.logs.CheckNote(n.snapshots().Path(), n.snapshots().Note()); err != nil {
+	if err := n.replica.logs.CheckNote(n.replica.snapshots().Path(), n.replica.snapshots().Note()); err != nil {
 		return err
 	}
-	m, _ := n.snapshots().Meta()
+	m, _ := n.replica.snapshots().Meta()
 	if _, err := n.fitLog(m.Index, m.Term); err != nil {
 		return err
 	}
-	if err := n.logs.BeginIncarnation(); err != nil {
+	if err := n.replica.logs.BeginIncarnation(); err != nil {
 		return err
 	}
-	if err := n.snapshots().SaveLocal(); err != nil {
+	if err := n.replica.snapshots().SaveLocal(); err != nil {
 		return err
 	}
-	return n.findConfiguration(m)
+	return n.replica.findConfiguration(m)
 }
 
 // findConfiguration takes the newest configuration out of the snapshot and the log.
-func (n *Node) findConfiguration(m snapshot.Meta) error {
+func (rp *replica) findConfiguration(m snapshot.Meta) error {
 	kept := indexedConfiguration{m.ConfigurationIndex, m.Configuration.Servers}
 	logged := kept
-	if i := n.logs.LastConfiguration; i > 0 {
+	if i := rp.logs.LastConfiguration; i > 0 {
 		var l raft.Log
-		if err := n.logs.Read(i, &l); err == nil {
+		if err := rp.logs.Read(i, &l); err == nil {
 			logged = indexedConfiguration{i, raft.DecodeConfiguration(l.Data).Servers}
 		} else if !errors.Is(err, raft.ErrLogNotFound) {
-			return logstore.Corrupt(n.logs.Path, err)
+			return logstore.Corrupt(rp.logs.Path, err)
 		}
 	}
-	n.stored = raft.Configuration{Servers: logged.servers}
-	n.configs.load(n.serverID(), kept, logged)
+	rp.stored = raft.Configuration{Servers: logged.servers}
+	rp.configs.load(rp.serverID(), kept, logged)
 	return nil
 }
 

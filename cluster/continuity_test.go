@@ -29,10 +29,10 @@ func oneStopped(t *testing.T, cut bool) (*testCluster, *testNode) {
 	for i := range 20 {
 		put(t, n, fmt.Sprint("key", i))
 	}
-	if err := n.takeSnapshot(n.raft.Load()); err != nil {
+	if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
 		t.Fatal(err)
 	}
-	m, _ := n.snapshots().Meta()
+	m, _ := n.replica.snapshots().Meta()
 	put(t, n, "later")
 	if cut {
 		if err := n.cache.DeleteRange(1, m.Index-3); err != nil {
@@ -85,14 +85,14 @@ func TestNodeGoesOnFromSnapshotAndLog(t *testing.T) {
 func TestMissingSnapshotFile(t *testing.T) {
 	t.Parallel()
 	c, n := oneStopped(t, false)
-	remove(t, n.snapshots().Path())
+	remove(t, n.replica.snapshots().Path())
 	c.start(n)
 	if l := c.leader(); !has(l, "key3") || !has(l, "later") {
 		t.Error("the log holds everything, and the state was not rebuilt")
 	}
 	_, n = oneStopped(t, true)
-	remove(t, n.snapshots().Path())
-	refuses(t, n, n.snapshots().Path(), n.logs.Path, "is lost", mendsAlone)
+	remove(t, n.replica.snapshots().Path())
+	refuses(t, n, n.replica.snapshots().Path(), n.replica.logs.Path, "is lost", mendsAlone)
 }
 
 func TestDamagedSnapshotFile(t *testing.T) {
@@ -104,7 +104,7 @@ func TestDamagedSnapshotFile(t *testing.T) {
 	for name, hurt := range damage {
 		t.Run(name, func(t *testing.T) {
 			c, n := oneStopped(t, false)
-			rewrite(t, n.snapshots().Path(), hurt)
+			rewrite(t, n.replica.snapshots().Path(), hurt)
 			c.start(n)
 			if l := c.leader(); !has(l, "key3") || !has(l, "later") {
 				t.Error("the log holds everything, and the state was not rebuilt")
@@ -113,8 +113,8 @@ func TestDamagedSnapshotFile(t *testing.T) {
 				t.Errorf("the damaged file was not set aside: %v", aside)
 			}
 			_, n = oneStopped(t, true)
-			rewrite(t, n.snapshots().Path(), hurt)
-			refuses(t, n, n.snapshots().Path(), "damaged", mendsAlone)
+			rewrite(t, n.replica.snapshots().Path(), hurt)
+			refuses(t, n, n.replica.snapshots().Path(), "damaged", mendsAlone)
 		})
 	}
 }
@@ -124,7 +124,7 @@ func TestDamagedSnapshotFile(t *testing.T) {
 func TestStatusWhileADamagedSnapshotIsReplaced(t *testing.T) {
 	t.Parallel()
 	c, tn := oneStopped(t, false)
-	rewrite(t, tn.snapshots().Path(), func(b []byte) []byte {
+	rewrite(t, tn.replica.snapshots().Path(), func(b []byte) []byte {
 		return bytes.Replace(b, []byte("state of key3"), []byte("state of KEY3"), 1)
 	})
 	n, err := Open(tn.cfg, nil)
@@ -165,10 +165,10 @@ func TestMissingLogIsRefused(t *testing.T) {
 		},
 	} {
 		_, n := oneStopped(t, false)
-		lose(n.logs.Path)
+		lose(n.replica.logs.Path)
 		t.Run(name, func(t *testing.T) {
-			refuses(t, n, n.logs.Path, mendsAlone)
-			refuses(t, n, n.logs.Path, mendsAlone) // and the refusal leaves nothing that would let it in
+			refuses(t, n, n.replica.logs.Path, mendsAlone)
+			refuses(t, n, n.replica.logs.Path, mendsAlone) // and the refusal leaves nothing that would let it in
 		})
 	}
 }
@@ -233,13 +233,13 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 				put(t, old, "before")
 				c.converge()
 				c.sever(old)
-				from = old.raft.Load().LastIndex() + 1
+				from = old.replica.raft.Load().LastIndex() + 1
 				stale = putEntry(fsm.Turn{}, fmt.Sprint("never committed ", from))
 				for range tc.stale { // unanswered: there is no majority
-					old.raft.Load().Apply(stale, time.Second)
+					old.replica.raft.Load().Apply(stale, time.Second)
 				}
 				for began := time.Now(); time.Since(began) < testHeartbeat; time.Sleep(testHeartbeat / 100) {
-					if old.raft.Load().LastIndex() >= from+uint64(tc.stale)-1 {
+					if old.replica.raft.Load().LastIndex() >= from+uint64(tc.stale)-1 {
 						return true
 					}
 				}
@@ -252,10 +252,10 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 			}
 			for _, n := range c.others(old) { // the old leader needs a snapshot
 				eventually(t, "the entries to be everywhere", func() bool { return has(n, fmt.Sprint("key", tc.puts-1)) })
-				if err := n.takeSnapshot(n.raft.Load()); err != nil {
+				if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
 					t.Fatal(err)
 				}
-				m, _ := n.snapshots().Meta()
+				m, _ := n.replica.snapshots().Meta()
 				if err := n.cache.DeleteRange(1, m.Index); err != nil {
 					t.Fatal(err)
 				}
@@ -271,14 +271,14 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 				c.start(old)
 			}
 			eventually(t, "the old leader to catch up", func() bool { return has(old, "last") })
-			if m, ok := old.snapshots().Meta(); !ok || m.Index < from {
+			if m, ok := old.replica.snapshots().Meta(); !ok || m.Index < from {
 				t.Fatalf("it was not sent a snapshot: %+v", m)
 			}
-			first, _ := old.logs.FirstIndex()
-			last, _ := old.logs.LastIndex()
+			first, _ := old.replica.logs.FirstIndex()
+			last, _ := old.replica.logs.LastIndex()
 			for i := first; i <= last; i++ {
 				var l raft.Log
-				if err := old.logs.Read(i, &l); err != nil {
+				if err := old.replica.logs.Read(i, &l); err != nil {
 					t.Fatal(err)
 				}
 				if bytes.Equal(l.Data, stale) {
@@ -303,15 +303,15 @@ func TestLateInstallKeepsAcknowledgedEntries(t *testing.T) {
 	f := c.others(l)[0]
 	for _, n := range []*testNode{l, f} {
 		eventually(t, "everything to be applied", func() bool { return n.FSM().Applied() >= want.Applied })
-		if err := n.takeSnapshot(n.raft.Load()); err != nil {
+		if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	metas, err := l.snapshots().List()
+	metas, err := l.replica.snapshots().List()
 	if err != nil || len(metas) != 1 {
 		t.Fatal(metas, err)
 	}
-	m, rc, err := l.snapshots().Open(metas[0].ID)
+	m, rc, err := l.replica.snapshots().Open(metas[0].ID)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -321,17 +321,17 @@ func TestLateInstallKeepsAcknowledgedEntries(t *testing.T) {
 	}
 	put(t, l, "acknowledged")
 	eventually(t, "it to be everywhere", func() bool { return has(f, "acknowledged") })
-	before, _ := f.logs.LastIndex()
+	before, _ := f.replica.logs.LastIndex()
 
-	term := l.raft.Load().CurrentTerm()
+	term := l.replica.raft.Load().CurrentTerm()
 	req := &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.raftID), Addr: []byte(l.cfg.self().Peer)},
+		RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.replica.raftID), Addr: []byte(l.cfg.self().Peer)},
 		SnapshotVersion: 1, Term: term, LastLogIndex: m.Index, LastLogTerm: m.Term, Size: int64(len(body)),
 		Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
 	}
 	var resp raft.InstallSnapshotResponse
-	l.trans.NetworkTransport.InstallSnapshot(f.serverID(), raft.ServerAddress(f.cfg.self().Peer), req, &resp, bytes.NewReader(body))
-	if after, _ := f.logs.LastIndex(); after < before {
+	l.replica.trans.NetworkTransport.InstallSnapshot(f.replica.serverID(), raft.ServerAddress(f.cfg.self().Peer), req, &resp, bytes.NewReader(body))
+	if after, _ := f.replica.logs.LastIndex(); after < before {
 		t.Errorf("the log ended at %d, after a late snapshot of %d it ends at %d", before, m.Index, after)
 	}
 	if !has(f, "acknowledged") {

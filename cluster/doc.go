@@ -15,12 +15,12 @@
 // # Time
 //
 // Cluster time starts at the voters' median wall clock and then follows elapsed
-// time only, on the boot clock of whoever leads (leaderclock.go). Each node notes a
-// receipt when an entry with its time arrives (receipts.go); a new leader goes on
+// time only, on the boot clock of whoever leads (clustertime.go). Each node notes a
+// receipt when an entry with its time arrives (clustertime_samples.go); a new leader goes on
 // from its newest receipt. So a failover loses a network delay and gains nothing,
 // whatever the wall clocks say. A node restarted on a rebooted machine has no
 // receipt and asks the voters. What a follower denies by is behind, never ahead, and only
-// by the way of an entry (followerclock.go).
+// by the way of an entry (clustertime.go).
 //
 // # What raft is not trusted with
 //
@@ -33,10 +33,10 @@
 //     what the snapshot file notes (marks.go, mending.go).
 //   - Raft's main loop waits for a write that is stuck in the disk, and its heartbeats
 //     go on. So a leader hands over beside raft, and sends nothing; when the write stays
-//     stuck, the process stops (cede.go, transport.go, watchdog.go). Nobody else may wait
+//     stuck, the process stops (transfer.go, transport.go, health.go). Nobody else may wait
 //     for the disk with it (logends.go).
 //   - A full disk stops a node. So that not all of them fill up together, charges are
-//     refused before (freedisk.go).
+//     refused before (health_disk.go).
 //   - After each failed request raft waits twice as long before it replicates again, and
 //     a follower that comes back would be of no use for as long (transport.go).
 //   - Heartbeats have no shortcut past raft's main loop: it changes terms beside
@@ -46,13 +46,13 @@
 //     raft would keep a log of another history and send its entries to others
 //     (continuity.go).
 //   - The main loop waits for a snapshot that is being sent to it: it is freed when the
-//     sender stalls and somebody asks for the vote (install.go). The leader keeps the
+//     sender stalls and somebody asks for the vote (transport_snapshot.go). The leader keeps the
 //     log behind the snapshot until its receiver has caught up; compacted away
-//     meanwhile, the receiver would need the next one, and the next (trailing.go).
+//     meanwhile, the receiver would need the next one, and the next (compactor.go).
 //   - A vote is refused to a candidate that the voter's own configuration, which may be
-//     old, does not know as a voter: a majority could stay without a leader (candidate.go).
+//     old, does not know as a voter: a majority could stay without a leader (replica.go).
 //   - A vote is stored in two calls, and a restart forgets the leader whose read lease
-//     counts on this node (vote.go).
+//     counts on this node (lease.go).
 //   - Leadership, as raft tells it, is not yet leadership: a barrier, the same term
 //     after it, a clock, a first batch come first (leadership.go).
 //   - A transfer of leadership can leave raft refusing writes for ever: one at a
@@ -61,21 +61,21 @@
 // # Membership
 //
 // The first node listed founds the cluster, once all listed nodes have answered
-// that they are empty (bootstrap.go). Later ones join ([Config.Join], join.go): the
-// leader asks the node whether it is what it shall be (invite.go) and makes it a
-// non-voter, and gives it its vote when it is caught up (promote.go). What a node wants
-// to be it keeps itself (joining.go), so a change of the leader loses nothing. A node
+// that they are empty (membership_bootstrap.go). Later ones join ([Config.Join], membership.go): the
+// leader asks the node whether it is what it shall be (membership_invite.go) and makes it a
+// non-voter, and gives it its vote when it is caught up (membership_promote.go). What a node wants
+// to be it keeps itself (membership_intent.go), so a change of the leader loses nothing. A node
 // never runs raft on an empty log before it knows that it is a member: it would grant
 // its vote to anybody.
 //
 // [Node.Change] is asked of any node and made by the leader, one change at a time, on
-// the committed configuration (change.go, change_leader.go). One after which too few
-// voters would answer is refused (quorum.go). A leader that shall go hands over first.
+// the committed configuration (membership_change.go, membership_leader.go). One after which too few
+// voters would answer is refused (membership_leader.go). A leader that shall go hands over first.
 //
 // Raft tells neither the index of a configuration nor whether it is committed
-// (configurations.go), and it does not tell a follower that it was removed. A node
+// (replica_configurations.go), and it does not tell a follower that it was removed. A node
 // learns that from a committed configuration, its own or another node's, that is
-// newer than the newest one with it (removed.go); then [Config.Removed] is called.
+// newer than the newest one with it (membership_removal.go); then [Config.Removed] is called.
 //
 // # Stopping
 //

@@ -75,7 +75,7 @@ func TestFullDiskUnderTheLogStopsTheNodeUntilThereIsRoom(t *testing.T) {
 			}
 			eventually(t, "the node to stop", func() bool { return victim.fatalReason() != nil })
 			reason := victim.fatalReason()
-			for _, words := range []string{victim.logs.Path, "no space left on device", "free space there, then start this node again"} {
+			for _, words := range []string{victim.replica.logs.Path, "no space left on device", "free space there, then start this node again"} {
 				if !strings.Contains(reason.Error(), words) {
 					t.Errorf("the reason does not say %q: %v", words, reason)
 				}
@@ -99,19 +99,19 @@ func TestFullDiskUnderTheSnapshotFileStopsNothing(t *testing.T) {
 	c := startTestCluster(t, 1)
 	n := c.leader()
 	put(t, n, "before")
-	eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.snapshots().Receipt(); return ok })
-	drain := fill(t, n.snapshots().Path())
-	if _, err := n.SaveSnapshot(); err == nil || !strings.Contains(err.Error(), n.snapshots().Path()+": no space left on device") {
+	eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.replica.snapshots().Receipt(); return ok })
+	drain := fill(t, n.replica.snapshots().Path())
+	if _, err := n.SaveSnapshot(); err == nil || !strings.Contains(err.Error(), n.replica.snapshots().Path()+": no space left on device") {
 		t.Errorf("a snapshot on a full disk: %v", err)
 	}
 	n.clock.boot.Add(2 * int64(receiptEvery))
 	put(t, n, "during") // with a newer receipt
-	if err := n.keepReceipt(); !errors.Is(err, unix.ENOSPC) {
+	if err := n.time.keepReceipt(); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("a receipt on a full disk: %v", err)
 	}
 	put(t, n, "still going on")
 	drain()
-	if err := n.keepReceipt(); err != nil {
+	if err := n.time.keepReceipt(); err != nil {
 		t.Errorf("a receipt when there is room again: %v", err)
 	}
 	if _, err := n.SaveSnapshot(); err != nil {
@@ -130,16 +130,16 @@ func TestFailedDiskUnderTheSnapshotFileStopsTheNode(t *testing.T) {
 	victim := c.others(l)[0]
 	put(t, l, "before")
 	c.converge()
-	unwritable, err := os.Open(victim.snapshots().Path())
+	unwritable, err := os.Open(victim.replica.snapshots().Path())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer unwritable.Close()
-	replaceFile(t, victim.snapshots().Path(), unwritable)
+	replaceFile(t, victim.replica.snapshots().Path(), unwritable)
 	if _, err := victim.SaveSnapshot(); err == nil {
 		t.Fatal("a snapshot was written to a disk that fails")
 	}
-	stopsBecause(t, victim, victim.snapshots().Path())
+	stopsBecause(t, victim, victim.replica.snapshots().Path())
 	put(t, l, "after")
 }
 
@@ -147,9 +147,9 @@ func TestFailedDiskUnderTheSnapshotFileStopsTheNode(t *testing.T) {
 func (tn *testNode) logFile(t *testing.T) string {
 	t.Helper()
 	if tn.cfg.LogStore == StoreBolt {
-		return tn.logs.Path
+		return tn.replica.logs.Path
 	}
-	segments, err := osutil.Glob(tn.logs.Path, "*.wal")
+	segments, err := osutil.Glob(tn.replica.logs.Path, "*.wal")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,6 +15,18 @@ import (
 	"limitd/mutant"
 )
 
+// leaderState records whether this node may decide as leader.
+type leaderState struct {
+	clock   Clock
+	life    *lifecycle
+	replica *replica
+
+	current      atomic.Pointer[leadership]
+	mu           sync.Mutex // orders publishing a leadership and losing it
+	transferring atomic.Bool
+	news         broadcast // the leader may have changed, here or elsewhere
+}
+
 // leadership is one reign of this node, published when it may decide.
 type leadership struct {
 	term  uint64
@@ -21,15 +34,15 @@ type leadership struct {
 	since int64 // boot clock
 }
 
-// Leading says that this node leads and may decide.
-func (n *Node) Leading() bool { return n.reign() != nil }
+// leading implements [Node.Leading].
+func (ls *leaderState) leading() bool { return ls.reign() != nil }
 
 // reign is the leadership under which this node may decide now, nil if there is
 // none. Raft steps down a moment before it says so, and not at all while it waits for
 // the disk.
-func (n *Node) reign() *leadership {
-	l := n.lead.Load()
-	if l == nil || n.transferring.Load() || n.raft.Load().State() != raft.Leader || n.stuck(n.clock.Boot()) {
+func (ls *leaderState) reign() *leadership {
+	l := ls.current.Load()
+	if l == nil || ls.transferring.Load() || ls.replica.raft.Load().State() != raft.Leader || ls.replica.stuck(ls.clock.Boot()) {
 		return nil
 	}
 	return l
@@ -37,29 +50,23 @@ func (n *Node) reign() *leadership {
 
 // watchLeadership follows raft's notes of leadership won and lost. Raft waits for
 // its reader, so nothing here may wait for raft.
-func (n *Node) watchLeadership(notes <-chan bool) {
+func (pr *proposer) watchLeadership(notes <-chan bool) {
 	cancel := context.CancelFunc(func() {})
 	for {
 		select {
 		case won := <-notes:
-			n.leadMu.Lock()
-			cancel()
-			n.lead.Store(nil)
-			n.leadMu.Unlock()
+			pr.lead.revoke(cancel)
 			cancel = func() {}
 			if won {
 				var ctx context.Context
 				ctx, cancel = context.WithCancel(context.Background())
-				n.background.Go(func() { n.takeOver(ctx) })
+				pr.life.background.Go(func() { pr.takeOver(ctx) })
 			} else {
-				n.log.Info("leadership lost")
+				pr.log.Info("leadership lost")
 			}
-			n.leaderNews.announce()
-		case <-n.stopping:
-			n.leadMu.Lock()
-			cancel()
-			n.lead.Store(nil)
-			n.leadMu.Unlock()
+			pr.lead.news.announce()
+		case <-pr.life.stopping:
+			pr.lead.revoke(cancel)
 			return
 		}
 	}
@@ -67,23 +74,23 @@ func (n *Node) watchLeadership(notes <-chan bool) {
 
 // takeOver makes a won election a leadership that may decide: everything of the
 // terms before is applied, cluster time has a clock, the cluster has an id.
-func (n *Node) takeOver(ctx context.Context) {
+func (pr *proposer) takeOver(ctx context.Context) {
 	for {
 		if mutant.On("void-batch-applied") {
-			n.leadAtOnce(ctx)
+			pr.leadAtOnce(ctx)
 		}
-		l, err := n.prepare(ctx)
-		if err == nil && n.publish(ctx, l) {
-			n.log.Info("leading", "term", l.term, "cluster_time", time.Unix(0, l.clock.Load().base).UTC())
+		l, err := pr.prepare(ctx)
+		if err == nil && pr.lead.publish(ctx, l) {
+			pr.log.Info("leading", "term", l.term, "cluster_time", time.Unix(0, l.clock.Load().base).UTC())
 			return
 		}
 		if err != nil && ctx.Err() == nil {
-			n.log.Warn("cannot lead yet", "error", err)
+			pr.log.Warn("cannot lead yet", "error", err)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-n.stopping:
+		case <-pr.life.stopping:
 			return
 		case <-time.After(50 * time.Millisecond):
 		}
@@ -93,75 +100,85 @@ func (n *Node) takeOver(ctx context.Context) {
 var errTermChanged = errors.New("the term changed meanwhile")
 
 // prepare does what comes before the first decision.
-func (n *Node) prepare(ctx context.Context) (*leadership, error) {
-	r := n.raft.Load()
+func (pr *proposer) prepare(ctx context.Context) (*leadership, error) {
+	r := pr.replica.raft.Load()
 	term := r.CurrentTerm()
-	n.acks.begin(term, n.configuration())
-	err := n.await(ctx, r.Barrier(n.cfg.Heartbeat))
-	n.noteRefusal(err)
+	pr.lease.acks.begin(term, pr.replica.configuration())
+	err := pr.life.await(ctx, r.Barrier(pr.cfg.Heartbeat))
+	pr.noteRefusal(err)
 	if err != nil {
 		return nil, err
 	}
 	if r.CurrentTerm() != term || r.State() != raft.Leader {
 		return nil, errTermChanged
 	}
-	clock, err := n.electClock(ctx)
+	clock, err := pr.time.electClock(ctx)
 	if err != nil {
 		return nil, err
 	}
-	l := &leadership{term: term, since: n.clock.Boot()}
+	l := &leadership{term: term, since: pr.clock.Boot()}
 	l.clock.Store(clock)
-	return l, n.firstBatch(ctx, l)
+	return l, pr.firstBatch(ctx, l)
 }
 
 // firstBatch commits the first batch of a leadership, so that all nodes have a
 // receipt of its clock: receipts of another leader's may be ahead of it, by what
 // the new one got later. The first batch ever gives the cluster its id.
-func (n *Node) firstBatch(ctx context.Context, l *leadership) error {
+func (pr *proposer) firstBatch(ctx context.Context, l *leadership) error {
 	select {
-	case n.turn <- struct{}{}:
+	case pr.turn <- struct{}{}:
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	defer n.endTurn()
+	defer pr.endTurn()
 	var effects []fsm.Effect
-	if n.clusterID() == [16]byte{} {
+	if pr.replica.clusterID() == [16]byte{} {
 		state := make([]byte, 16, 24)
 		rand.Read(state)
 		state = binary.LittleEndian.AppendUint64(state, 1) // generation
 		effects = []fsm.Effect{{Op: fsm.OpSetCluster, State: state}}
 	}
-	entry := fsm.AppendEntry(nil, n.turnOf(l), effects)
-	if _, o := n.propose(l.term, entry); o != fsm.Applied {
+	entry := fsm.AppendEntry(nil, pr.turnOf(l), effects)
+	if _, o := pr.propose(l.term, entry); o != fsm.Applied {
 		return errors.New("the first batch of the leadership was not applied")
 	}
 	return nil
 }
 
 // publish opens the reign, unless it is over already.
-func (n *Node) publish(ctx context.Context, l *leadership) bool {
-	n.leadMu.Lock()
-	defer n.leadMu.Unlock()
-	if ctx.Err() != nil || n.isHalted() {
+func (ls *leaderState) publish(ctx context.Context, l *leadership) bool {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ctx.Err() != nil || ls.life.isHalted() {
 		return false
 	}
-	n.lead.Store(l)
-	n.leaderNews.announce()
+	ls.current.Store(l)
+	ls.news.announce()
 	return true
 }
 
-// await waits for a future of raft; raft does not answer all when it shuts down.
-func (n *Node) await(ctx context.Context, f raft.Future) error {
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-n.stopping:
-		return errClosed
-	case <-n.halted:
-		return errClosed
+// revoke ends the leadership. cancel runs under the lock, so that a takeover in
+// progress cannot publish afterwards.
+func (ls *leaderState) revoke(cancel func()) {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	cancel()
+	ls.current.Store(nil)
+}
+
+// leadAtOnce is part of a known defect (package mutant): it opens a won leadership
+// before the entries of the terms before are applied, so that batches are decided on a
+// state that is about to change. The guard makes them void.
+func (pr *proposer) leadAtOnce(ctx context.Context) {
+	if pr.replica.clusterID() == [16]byte{} {
+		return // the first batch ever has nothing to come after
 	}
+	term := pr.replica.raft.Load().CurrentTerm()
+	clock, err := pr.time.electClock(ctx)
+	if err != nil {
+		return
+	}
+	l := &leadership{term: term, since: pr.clock.Boot()}
+	l.clock.Store(clock)
+	pr.lead.publish(ctx, l)
 }

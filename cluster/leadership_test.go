@@ -128,13 +128,13 @@ func TestRestartKeepsStateAndIdentity(t *testing.T) {
 	want := c.converge()
 	ids := map[string]string{}
 	for _, n := range c.nodes {
-		ids[n.cfg.ID] = n.raftID
+		ids[n.cfg.ID] = n.replica.raftID
 	}
 	c.stop()
 	for _, n := range c.nodes {
 		c.start(n)
-		if n.raftID != ids[n.cfg.ID] {
-			t.Errorf("%s came back as %s, it was %s", n.cfg.ID, n.raftID, ids[n.cfg.ID])
+		if n.replica.raftID != ids[n.cfg.ID] {
+			t.Errorf("%s came back as %s, it was %s", n.cfg.ID, n.replica.raftID, ids[n.cfg.ID])
 		}
 	}
 	l := c.leader()
@@ -191,7 +191,7 @@ func TestForwardReachesTheLeaderOrNobody(t *testing.T) {
 		t.Errorf("the leader forwards to itself: %v, want refused", o)
 	}
 	for _, f := range c.others(l) {
-		eventually(t, f.cfg.ID+" to know the leader", f.leaderKnown)
+		eventually(t, f.cfg.ID+" to know the leader", f.peers.leaderKnown)
 		reply, o := f.Forward([]byte("x"), time.Second)
 		if want := l.cfg.ID + " got x"; o != fsm.Applied || string(reply) != want {
 			t.Errorf("%s got %q, %v; want %q", f.cfg.ID, reply, o, want)
@@ -211,7 +211,7 @@ func TestTransferToANamedNode(t *testing.T) {
 	if err := asked.Transfer("n9"); err == nil || !strings.Contains(err.Error(), "n9") {
 		t.Errorf("to nobody: %v", err)
 	}
-	eventually(t, "the successor to be caught up", func() bool { _, err := old.successor(to.cfg.ID); return err == nil })
+	eventually(t, "the successor to be caught up", func() bool { _, err := old.transfers.successor(to.cfg.ID); return err == nil })
 	if err := asked.Transfer(to.cfg.ID); err != nil {
 		t.Fatal(err)
 	}
@@ -227,19 +227,19 @@ func TestTransfersAreSpaced(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
 	l := c.leader()
-	l.transferred.Store(l.clock.Boot())
-	if err := l.handOver(""); err == nil || !strings.Contains(err.Error(), "has just ended") {
+	l.transfers.transferred.Store(l.clock.Boot())
+	if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "has just ended") {
 		t.Errorf("right after a transfer: %v", err)
 	}
-	l.transferred.Store(0)
-	l.transferring.Store(true)
-	if err := l.handOver(""); err == nil || !strings.Contains(err.Error(), "under way") {
+	l.transfers.transferred.Store(0)
+	l.lead.transferring.Store(true)
+	if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "under way") {
 		t.Errorf("during a transfer: %v", err)
 	}
 	if _, ok := l.Touch(); ok || l.Leading() {
 		t.Error("while it hands over it still answers")
 	}
-	l.transferring.Store(false)
+	l.lead.transferring.Store(false)
 }
 
 func TestNobodyToTransferTo(t *testing.T) {
@@ -248,7 +248,7 @@ func TestNobodyToTransferTo(t *testing.T) {
 	l := c.leader()
 	c.sever(l)
 	l.clock.boot.Add(int64(testHeartbeat)) // what was acknowledged is old
-	if err := l.handOver(""); err == nil || !strings.Contains(err.Error(), "no other voter") {
+	if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "no other voter") {
 		t.Errorf("cut off: %v", err)
 	}
 }
@@ -261,15 +261,15 @@ func TestTransferAfterASlowBatchEnds(t *testing.T) {
 	l := c.leader()
 	put(t, l, "before")
 	to := c.others(l)[0]
-	eventually(t, "the successor to be caught up", func() bool { _, err := l.successor(to.cfg.ID); return err == nil })
-	l.turn <- struct{}{} // a batch in flight
-	l.transferred.Store(0)
+	eventually(t, "the successor to be caught up", func() bool { _, err := l.transfers.successor(to.cfg.ID); return err == nil })
+	l.proposer.turn <- struct{}{} // a batch in flight
+	l.transfers.transferred.Store(0)
 	done := make(chan error)
-	go func() { done <- l.handOver(to.cfg.ID) }()
-	eventually(t, "the hand-over to begin", l.transferring.Load)
+	go func() { done <- l.transfers.handOver(to.cfg.ID) }()
+	eventually(t, "the hand-over to begin", l.lead.transferring.Load)
 	defer disks[to].holdWrites()()
-	l.awake.Advance(l.transferTime() - testHeartbeat/2)
-	l.endTurn()
+	l.awake.Advance(l.transfers.transferTime() - testHeartbeat/2)
+	l.proposer.endTurn()
 	if err := <-done; err == nil {
 		t.Errorf("%s leads, and cannot write its vote", to.cfg.ID)
 	}
@@ -284,20 +284,20 @@ func TestStuckTransferStopsTheNode(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 1)
 	l := c.leader()
-	l.noteRefusal(raft.ErrLeadershipTransferInProgress)
+	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
 	l.runFor(2 * testHeartbeat)
-	l.noteRefusal(nil) // a write went through in between
-	l.noteRefusal(raft.ErrLeadershipTransferInProgress)
+	l.proposer.noteRefusal(nil) // a write went through in between
+	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
 	if err := l.fatalReason(); err != nil {
 		t.Fatal(err)
 	}
 	l.clock.boot.Add(int64(time.Hour)) // a pause is no time for a transfer to end
-	l.noteRefusal(raft.ErrLeadershipTransferInProgress)
+	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
 	if err := l.fatalReason(); err != nil {
 		t.Fatalf("right after a pause: %v", err)
 	}
 	l.runFor(2*testHeartbeat + 1)
-	l.noteRefusal(raft.ErrLeadershipTransferInProgress)
+	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
 	if err := l.fatalReason(); err == nil || !strings.Contains(err.Error(), "transfer") {
 		t.Errorf("writes are refused for too long: %v", err)
 	}

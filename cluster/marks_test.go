@@ -32,7 +32,7 @@ func TestOldCopyOfTheLogIsRefused(t *testing.T) {
 	c, n := oneStopped(t, false)
 	staleFile(t, c, n, logstore.Path("", n.cfg.LogStore))
 	for range 2 { // and the refusal leaves nothing that would let it in
-		refuses(t, n, n.logs.Path, "old copy", "start 1 ", "start 2", mendsAlone)
+		refuses(t, n, n.replica.logs.Path, "old copy", "start 1 ", "start 2", mendsAlone)
 	}
 	if _, err := Inspect(n.cfg.DataDir); err == nil || !strings.Contains(err.Error(), "old copy") {
 		t.Errorf("a recovery would take it: %v", err)
@@ -45,11 +45,11 @@ func TestOldCopyOfTheSameStartIsRefused(t *testing.T) {
 	c, n := oneStopped(t, false)
 	c.start(n)
 	put(t, c.leader(), "before the copy")
-	old := treeOf(t, n.logs.Path)
+	old := treeOf(t, n.replica.logs.Path)
 	put(t, n, "after the copy")
 	n.Close()
-	putTree(t, n.logs.Path, old)
-	refuses(t, n, n.logs.Path, "old copy", "ends at entry", mendsAlone)
+	putTree(t, n.replica.logs.Path, old)
+	refuses(t, n, n.replica.logs.Path, "old copy", "ends at entry", mendsAlone)
 }
 
 func TestOldCopyOfTheSnapshotFile(t *testing.T) {
@@ -64,7 +64,7 @@ func TestOldCopyOfTheSnapshotFile(t *testing.T) {
 	c, n = oneStopped(t, false)
 	staleFile(t, c, n, "snapshot.db")
 	changeLog(t, n, func(b logstore.Backend) error {
-		m, _ := n.snapshots().Meta()
+		m, _ := n.replica.snapshots().Meta()
 		return b.DeleteRange(1, m.Index+2)
 	})
 	refuses(t, n, "snapshot.db", "old copy", "what is between is lost", mendsAlone)
@@ -75,19 +75,19 @@ func TestOldCopyOfTheSnapshotFile(t *testing.T) {
 func TestEmptiedLogNeedsItsSnapshot(t *testing.T) {
 	t.Parallel()
 	c, n := oneStopped(t, false)
-	path := n.snapshots().Path()
+	path := n.replica.snapshots().Path()
 	before, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.start(n)
 	put(t, c.leader(), "later still")
-	if err := n.takeSnapshot(n.raft.Load()); err != nil {
+	if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
 		t.Fatal(err)
 	}
-	m, _ := n.snapshots().Meta()
-	n.logs.SetBase(m.Index)
-	if err := n.logs.DeleteRange(1, 1<<40); err != nil {
+	m, _ := n.replica.snapshots().Meta()
+	n.replica.logs.SetBase(m.Index)
+	if err := n.replica.logs.DeleteRange(1, 1<<40); err != nil {
 		t.Fatal(err)
 	}
 	n.Close()
@@ -126,7 +126,7 @@ func TestOldTermOrVoteIsRefused(t *testing.T) {
 			changeLog(t, n, func(b logstore.Backend) error {
 				return b.SetValues(logstore.Values{key: tc.value})
 			})
-			refuses(t, n, n.logs.Path, "old copy", tc.want, mendsAlone)
+			refuses(t, n, n.replica.logs.Path, "old copy", tc.want, mendsAlone)
 		})
 	}
 }
@@ -150,7 +150,7 @@ func TestFilesOfTwoNodes(t *testing.T) {
 			path := filepath.Join(a.cfg.DataDir, name)
 			own := treeOf(t, path)
 			putTree(t, path, treeOf(t, filepath.Join(b.cfg.DataDir, name)))
-			refuses(t, a, a.cfg.DataDir, datadir.IdentityFile, a.raftID, b.raftID, mendsAlone)
+			refuses(t, a, a.cfg.DataDir, datadir.IdentityFile, a.replica.raftID, b.replica.raftID, mendsAlone)
 			putTree(t, path, own)
 		})
 	}
@@ -166,11 +166,11 @@ func TestLostIdentityIsWrittenAnew(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, n := oneStopped(t, false)
-			want, path := n.raftID, filepath.Join(n.cfg.DataDir, datadir.IdentityFile)
+			want, path := n.replica.raftID, filepath.Join(n.cfg.DataDir, datadir.IdentityFile)
 			lose(path)
 			c.start(n)
-			if b, _ := os.ReadFile(path); n.raftID != want || string(b) != string(datadir.FormatIdentity(want)) {
-				t.Errorf("it is %s now, the file has %q; it was %s", n.raftID, b, want)
+			if b, _ := os.ReadFile(path); n.replica.raftID != want || string(b) != string(datadir.FormatIdentity(want)) {
+				t.Errorf("it is %s now, the file has %q; it was %s", n.replica.raftID, b, want)
 			}
 		})
 	}
@@ -186,10 +186,10 @@ func TestNewestTermIsKnownAfterARestart(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.Close()
-		term := tn.logs.CurrentTerm()
-		last, _ := tn.logs.LastIndex()
+		term := tn.replica.logs.CurrentTerm()
+		last, _ := tn.replica.logs.LastIndex()
 		for i := range last + 1 {
-			got, was := n.logs.Term.Covers(term, i), tn.logs.Term.Covers(term, i)
+			got, was := n.replica.logs.Term.Covers(term, i), tn.replica.logs.Term.Covers(term, i)
 			if got && !was || !cut && got != was || i == last && !got {
 				t.Errorf("cut %v: entry %d is in term %d: %t, before the restart: %t", cut, i, term, got, was)
 			}

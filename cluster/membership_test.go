@@ -33,7 +33,7 @@ func (c *testCluster) newcomer(id string, change ...func(*Config)) *testNode {
 func (c *testCluster) joinFor(tn *testNode) func(context.Context, string, bool) error {
 	return func(_ context.Context, raftID string, nonVoter bool) error {
 		for _, member := range c.running(tn) {
-			if member.raft.Load() == nil {
+			if member.replica.raft.Load() == nil {
 				continue
 			}
 			err := member.Change(Change{Op: ChangeJoin, ID: raftID, Peer: tn.cfg.self().Peer, NonVoter: nonVoter})
@@ -80,16 +80,16 @@ func (c *testCluster) awaitMembers(nodes []*testNode, voters ...*testNode) {
 	c.t.Helper()
 	want := map[string]bool{}
 	for _, tn := range nodes {
-		want[tn.raftID] = false
+		want[tn.replica.raftID] = false
 	}
 	for _, tn := range voters {
-		want[tn.raftID] = true
+		want[tn.replica.raftID] = true
 	}
 	for _, tn := range nodes {
 		var got map[string]bool
 		for deadline := time.Now().Add(testPatience); ; time.Sleep(5 * time.Millisecond) {
 			got = map[string]bool{}
-			for _, s := range tn.configuration().Servers {
+			for _, s := range tn.replica.configuration().Servers {
 				got[string(s.ID)] = s.Suffrage == raft.Voter
 			}
 			if fmt.Sprint(got) == fmt.Sprint(want) {
@@ -111,7 +111,7 @@ func (c *testCluster) awaitVoters(nodes ...*testNode) {
 // cluster the others need not wait for it.
 func (tn *testNode) awaitListed() {
 	tn.cluster.t.Helper()
-	eventually(tn.cluster.t, tn.cfg.ID+" to know that it is a member", func() bool { return tn.listedAt() > 0 })
+	eventually(tn.cluster.t, tn.cfg.ID+" to know that it is a member", func() bool { return tn.members.listedAt() > 0 })
 }
 
 // awaitRemoved waits until a node was told that it is no member any more.
@@ -123,7 +123,7 @@ func (tn *testNode) awaitRemoved(words ...string) {
 	if !errors.Is(err, ErrRemoved) {
 		t.Errorf("%v is no ErrRemoved", err)
 	}
-	for _, w := range append(words, tn.raftID, tn.cfg.DataDir, "--join") {
+	for _, w := range append(words, tn.replica.raftID, tn.cfg.DataDir, "--join") {
 		if !strings.Contains(err.Error(), w) {
 			t.Errorf("%q is not said: %v", w, err)
 		}

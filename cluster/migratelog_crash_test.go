@@ -56,7 +56,7 @@ func TestACrashOfAMigrationLeavesOneStoreOrTheOther(t *testing.T) {
 				}
 				n.cfg.LogStore = to
 				c.start(n)
-				if c.leader(); !has(n, "before") || !has(n, "later") || n.raftID != stopped.nodes[0].raftID {
+				if c.leader(); !has(n, "before") || !has(n, "later") || n.replica.raftID != stopped.nodes[0].replica.raftID {
 					t.Error("after the migration keys are gone")
 				}
 				n.Close()

@@ -49,13 +49,13 @@ func TestDefectOfTransfersShows(t *testing.T) {
 	l := c.leader()
 	to := c.others(l)[0]
 	c.sever(to)
-	l.transferred.Store(l.clock.Boot())
-	if s, err := l.successor(to.cfg.ID); err != nil || s.ID != to.serverID() || l.rest() != 0 {
-		t.Errorf("to %s, who is cut off, right after a transfer: %v, %v, a rest of %s", to.cfg.ID, s.ID, err, l.rest())
+	l.transfers.transferred.Store(l.clock.Boot())
+	if s, err := l.transfers.successor(to.cfg.ID); err != nil || s.ID != to.replica.serverID() || l.transfers.rest() != 0 {
+		t.Errorf("to %s, who is cut off, right after a transfer: %v, %v, a rest of %s", to.cfg.ID, s.ID, err, l.transfers.rest())
 	}
 	for range 3 {
 		l.clock.boot.Add(int64(time.Minute))
-		l.noteRefusal(raft.ErrLeadershipTransferInProgress)
+		l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
 	}
 	if err := l.fatalReason(); err != nil {
 		t.Errorf("it noticed that raft refuses writes: %v", err)
@@ -67,14 +67,14 @@ func TestDefectOfTransfersShows(t *testing.T) {
 func TestDefectOfTheBarrierShows(t *testing.T) {
 	c := startTestCluster(t, 1)
 	n := c.leader()
-	n.leadMu.Lock()
-	n.lead.Store(nil)
-	n.leadMu.Unlock()
+	n.lead.mu.Lock()
+	n.lead.current.Store(nil)
+	n.lead.mu.Unlock()
 	if _, err := n.Begin(); !errors.Is(err, errNotLeading) {
 		t.Fatal(err)
 	}
 	choose(t, "void-batch-applied")
-	n.leadAtOnce(t.Context())
+	n.proposer.leadAtOnce(t.Context())
 	first, err := n.Begin()
 	if err != nil {
 		t.Fatal("it waits for its barrier: ", err)

@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,11 +16,9 @@ import (
 	"limitd/cluster/internal/peer"
 	"limitd/cluster/internal/recovery"
 	"limitd/fsm"
-	"limitd/snapshot"
 )
 
-// Node is one member of the cluster. Its methods may be used by many goroutines
-// at once.
+// Node is one member of the cluster. It is safe for concurrent use.
 type Node struct {
 	cfg     Config
 	clock   Clock
@@ -29,58 +26,79 @@ type Node struct {
 	log     *slog.Logger
 	handler Handler
 
-	lock     *os.File
-	store    string // that keeps the log
-	raftID   string
-	disk     *logstore.Disk
-	logs     *logstore.Store
-	snaps    atomic.Pointer[snapshot.Store]
-	fsm      *fsm.FSM
-	receipts receipts
-	peers    *peer.Port
-	trans    *transport
-	pacing   pacing // of snapshots that are read or installed
-	cache    *raft.LogCache
-	stored   raft.Configuration // what the stores held at Open
-	logged   peer.Identity      // that of the log at Open, if it holds the beginning
-	raft     atomic.Pointer[raft.Raft]
+	lock  *os.File // on the data directory
+	disk  *logstore.Disk
+	cache *raft.LogCache
 
-	configs  configurations
-	joining  joining
-	caller   atomic.Pointer[peer.Hello] // the first node with a cluster that called
-	changing chan struct{}              // holds one token while the membership is being changed
-	removed  removal
+	life      *lifecycle
+	replica   *replica
+	peers     *peerView
+	lead      *leaderState
+	formats   *formatVersions
+	time      *clusterTime
+	lease     *readLease
+	proposer  *proposer
+	transfers *transfers
+	health    *health
+	compactor *compactor
+	members   *membership
 
-	turn     chan struct{} // holds one token while a batch is decided and in flight
-	turnTerm uint64        // of the turn
-	lead     atomic.Pointer[leadership]
-	leadMu   sync.Mutex // orders publishing a leadership and losing it
+	started   bool
+	closeOnce sync.Once
+	closeErr  error
+}
 
-	reads         versions
-	acks          acks
-	votesFrom     int64 // boot clock; no vote is granted earlier
-	arrivals      arrivals
-	followerClock atomic.Pointer[followerClock]
-	leaderNews    broadcast
-
-	committed    atomic.Int64 // boot clock of the newest batch that took effect here
-	returned     atomic.Int64 // boot clock when a follower that was out of reach had last caught up
-	transferring atomic.Bool
-	transferred  atomic.Int64  // boot clock of the end of the newest transfer, or of the newest order to lead
-	refusedSince atomic.Int64  // how long the process had run when raft began to refuse writes for a transfer
-	boundedBases atomic.Uint64 // how often a clock of a leadership was too far ahead
-	diskFree     atomic.Int64
-	diskLow      atomic.Bool // of this node
-	votersLow    atomic.Bool // of so many voters that a majority would be lost
-	polled       pollCache
-
-	background sync.WaitGroup
-	stopping   chan struct{}
-	halted     chan struct{} // closed when the node must not go on
-	haltOnce   sync.Once
-	started    bool
-	closeOnce  sync.Once
-	closeErr   error
+// newNode connects the parts of a node. Each part holds only parts created before it;
+// calls in the other direction go through function fields.
+func newNode(cfg Config) *Node {
+	n := &Node{cfg: cfg, clock: cfg.Clock, log: cfg.Logger}
+	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
+	n.disk = logstore.NewDisk(n.clock, n.fatal)
+	n.life = &lifecycle{fatal: n.fatal, stopping: make(chan struct{}), halted: make(chan struct{})}
+	n.replica = &replica{cfg: &n.cfg, disk: n.disk}
+	n.lead = &leaderState{clock: n.clock, life: n.life, replica: n.replica}
+	n.peers = &peerView{
+		cfg: &n.cfg, clock: n.clock, life: n.life, replica: n.replica, lead: n.lead,
+		onStatus:  func(s *peerStatus) { n.formats.learnLevel(s) },
+		isRemoved: func() bool { return n.members.removed.reason() != nil },
+	}
+	n.formats = &formatVersions{
+		cfg: &n.cfg, log: n.log, replica: n.replica, peers: n.peers, lead: n.lead,
+		reads: ownVersions,
+	}
+	n.time = &clusterTime{
+		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
+		receipts: receipts{clock: n.clock},
+	}
+	n.lease = &readLease{
+		cfg: &n.cfg, clock: n.clock, awake: n.awake, replica: n.replica, peers: n.peers,
+		lead: n.lead, time: n.time,
+	}
+	n.proposer = &proposer{
+		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, life: n.life, replica: n.replica,
+		lead: n.lead, formats: n.formats, time: n.time, lease: n.lease,
+		turn: make(chan struct{}, 1),
+	}
+	n.transfers = &transfers{
+		cfg: &n.cfg, clock: n.clock, awake: n.awake, life: n.life, replica: n.replica,
+		lead: n.lead, lease: n.lease, proposer: n.proposer,
+	}
+	n.health = &health{
+		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
+		replica: n.replica, peers: n.peers, lead: n.lead, time: n.time, lease: n.lease,
+		proposer: n.proposer, transfers: n.transfers,
+	}
+	n.compactor = &compactor{
+		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, lease: n.lease,
+		health: n.health, mend: n.mend, pacing: pacing{off: cfg.NoPacing},
+	}
+	n.members = &membership{
+		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
+		replica: n.replica, peers: n.peers, lead: n.lead, formats: n.formats, lease: n.lease,
+		proposer: n.proposer, transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus,
+		changing: make(chan struct{}, 1),
+	}
+	return n
 }
 
 // Open takes the data directory, opens and checks the stores, and loads nothing
@@ -91,18 +109,8 @@ func Open(cfg Config, h Handler) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{
-		cfg: cfg, clock: cfg.Clock, log: cfg.Logger, handler: h,
-		reads:    ownVersions,
-		turn:     make(chan struct{}, 1),
-		changing: make(chan struct{}, 1),
-		stopping: make(chan struct{}),
-		halted:   make(chan struct{}),
-	}
-	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
-	n.receipts.clock = n.clock
-	n.pacing.off = cfg.NoPacing
-	n.disk = logstore.NewDisk(n.clock, n.fatal)
+	n := newNode(cfg)
+	n.handler = h
 	if err := n.openStores(); err != nil {
 		n.closeStores()
 		return nil, n.mend(datadir.WrapVersion(err))
@@ -129,19 +137,19 @@ func (n *Node) openStores() (err error) {
 	if err := n.openSnapshots(dir); err != nil {
 		return err
 	}
-	n.holdVotes()
-	n.acks.self = n.serverID()
-	if err := n.joining.load(dir); err != nil {
+	n.lease.holdVotes()
+	n.lease.acks.self = n.replica.serverID()
+	if err := n.members.joining.load(dir); err != nil {
 		return err
 	}
 	if err := n.checkContinuity(); err != nil {
 		return err
 	}
-	if err := n.findLineage(); err != nil {
+	if err := n.replica.findLineage(); err != nil {
 		return err
 	}
-	m, _ := n.snapshots().Meta()
-	return n.logs.CheckReadable(m.Index, n.reads.entry)
+	m, _ := n.replica.snapshots().Meta()
+	return n.replica.logs.CheckReadable(m.Index, n.formats.reads.entry)
 }
 
 // SetHandler sets the handler of payloads from other nodes, before Start.
@@ -149,7 +157,7 @@ func (n *Node) SetHandler(h Handler) { n.handler = h }
 
 // FSM is the replicated state, from Open on. It is empty until Start has loaded
 // the snapshot.
-func (n *Node) FSM() *fsm.FSM { return n.fsm }
+func (n *Node) FSM() *fsm.FSM { return n.replica.fsm }
 
 // Start opens the peer port and loads the state. It returns before a leader is
 // known; a cluster of one leads by then or a moment later. Before a node founds a
@@ -160,40 +168,40 @@ func (n *Node) Start() error {
 	}
 	n.started = true
 	var err error
-	n.peers, err = peer.Listen(peer.Config{
-		Listen: n.cfg.self().Peer, Advertise: n.cfg.self().Peer, RaftID: n.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
-		Identity: n.allegiance, Lookup: n.lookup, Known: n.known, Hello: n.noteHello, Logger: n.log,
+	n.peers.port, err = peer.Listen(peer.Config{
+		Listen: n.cfg.self().Peer, Advertise: n.cfg.self().Peer, RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
+		Identity: n.members.allegiance, Lookup: n.replica.lookup, Known: n.replica.known, Hello: n.members.noteHello, Logger: n.log,
 		Handlers: map[uint8]peer.Handler{
 			peer.KindForward: n.answerForward,
 			peer.KindStatus:  answerStatus(n.ownStatus),
-			peer.KindReceipt: n.answerReceipt,
-			peer.KindChange:  n.answerChange,
-			peer.KindInvite:  n.answerInvite,
+			peer.KindReceipt: n.time.answerReceipt,
+			peer.KindChange:  n.members.answerChange,
+			peer.KindInvite:  n.members.answerInvite,
 		},
 	})
 	if err != nil {
 		return err
 	}
-	n.background.Go(func() { n.awake.Run(n.stopping) })
-	n.checkDisk()
-	if n.empty() {
-		err = n.enterCluster()
+	n.life.background.Go(func() { n.awake.Run(n.life.stopping) })
+	n.health.checkDisk()
+	if n.replica.empty() {
+		err = n.members.enterCluster()
 	} else {
 		if n.cfg.Join != nil {
-			n.log.Info("this node has been a member before: it does not ask to join", "raft_id", n.raftID)
+			n.log.Info("this node has been a member before: it does not ask to join", "raft_id", n.replica.raftID)
 		}
 		err = n.startRaft(nil)
 	}
 	if err != nil {
 		return err
 	}
-	n.background.Go(n.watch)
-	n.background.Go(n.maintain)
-	n.background.Go(n.proposeTicks)
-	n.background.Go(n.keepReceipts)
-	n.background.Go(n.poll)
-	n.background.Go(n.promoteCaughtUp)
-	n.background.Go(n.followMembership)
+	n.life.background.Go(n.health.watch)
+	n.life.background.Go(n.maintain)
+	n.life.background.Go(n.proposeTicks)
+	n.life.background.Go(n.time.keepReceipts)
+	n.life.background.Go(n.poll)
+	n.life.background.Go(n.members.promoteCaughtUp)
+	n.life.background.Go(n.members.followMembership)
 	return nil
 }
 
@@ -209,16 +217,14 @@ func (n *Node) answerForward(payload []byte, timeout time.Duration, reply func([
 // fatal stops the use of the node: it cannot go on without risking what it
 // promised.
 func (n *Node) fatal(err error) {
-	n.haltOnce.Do(func() {
-		close(n.halted)
-		n.leadMu.Lock()
-		n.lead.Store(nil)
-		n.leadMu.Unlock()
+	n.life.haltOnce.Do(func() {
+		close(n.life.halted)
+		n.lead.revoke(func() {})
 		err = n.mend(err)
 		n.log.Error("the node stops", "error", err)
-		n.cedeAtTheEnd()
-		if n.peers != nil {
-			n.peers.Sever() // a disk that hangs may keep the process, and others would wait for its answers
+		n.transfers.cedeAtTheEnd()
+		if n.peers.port != nil {
+			n.peers.port.Sever() // a disk that hangs may keep the process, and others would wait for its answers
 		}
 		n.cfg.Fatal(err)
 	})
@@ -227,12 +233,12 @@ func (n *Node) fatal(err error) {
 // Close stops the node. It is a plain stop: the node stays a member.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
-		close(n.stopping)
-		if r := n.raft.Load(); r != nil {
+		close(n.life.stopping)
+		if r := n.replica.raft.Load(); r != nil {
 			n.stopRaft(r)
 		}
-		if n.peers != nil {
-			n.closeErr = errors.Join(n.closeErr, n.peers.Close())
+		if n.peers.port != nil {
+			n.closeErr = errors.Join(n.closeErr, n.peers.port.Close())
 		}
 		rest := make(chan error, 1)
 		go func() { rest <- n.settle() }()
@@ -248,9 +254,9 @@ func (n *Node) Close() error {
 
 // settle ends what still runs, and closes the stores.
 func (n *Node) settle() error {
-	n.background.Wait()
+	n.life.background.Wait()
 	var err error
-	if s := n.snapshots(); s != nil && n.disk.Failed() == nil && !n.isHalted() {
+	if s := n.replica.snapshots(); s != nil && n.disk.Failed() == nil && !n.life.isHalted() {
 		err = s.SaveLocal()
 	}
 	return errors.Join(err, n.closeStores())
@@ -259,29 +265,17 @@ func (n *Node) settle() error {
 // closeStores closes what is open.
 func (n *Node) closeStores() error {
 	var errs []error
-	if s := n.snapshots(); s != nil {
+	if s := n.replica.snapshots(); s != nil {
 		errs = append(errs, s.Close())
 	}
-	if n.logs != nil {
-		errs = append(errs, n.logs.Close())
+	if n.replica.logs != nil {
+		errs = append(errs, n.replica.logs.Close())
 	}
 	if n.lock != nil {
 		errs = append(errs, n.lock.Close())
 	}
 	return errors.Join(errs...)
 }
-
-func (n *Node) isHalted() bool {
-	select {
-	case <-n.halted:
-		return true
-	default:
-		return false
-	}
-}
-
-// serverID is this node's raft id as raft wants it.
-func (n *Node) serverID() raft.ServerID { return raft.ServerID(n.raftID) }
 
 // lockDir takes the data directory for a node, unless an offline command on it was
 // interrupted.

@@ -2,91 +2,104 @@ package cluster
 
 import (
 	"errors"
+	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"limitd/cluster/internal/clock"
 	"limitd/fsm"
+	"limitd/mutant"
 )
+
+// proposer commits one batch at a time, starting with the first batch of each leadership.
+type proposer struct {
+	cfg     *Config
+	clock   Clock
+	awake   *clock.Awake
+	log     *slog.Logger
+	life    *lifecycle
+	replica *replica
+	lead    *leaderState
+	formats *formatVersions
+	time    *clusterTime
+	lease   *readLease
+
+	turn         chan struct{} // holds one token while a batch is decided and in flight
+	turnTerm     uint64        // of the turn
+	committed    atomic.Int64  // boot clock of the newest batch that took effect here
+	refusedSince atomic.Int64  // how long the process had run when raft began to refuse writes for a transfer
+}
 
 // errNotLeading says that this node cannot decide now.
 var errNotLeading = errors.New("this node does not lead")
 
-// errClosed says that the node was closed.
-var errClosed = errors.New("the node is closed")
-
-// Begin waits until no batch is in flight and takes the turn to decide on the
-// applied state. An error says that this node cannot decide now; then there is no
-// turn to end. Commit or Abort ends the turn.
-func (n *Node) Begin() (fsm.Turn, error) {
-	if !n.Leading() {
+// begin implements [Node.Begin].
+func (pr *proposer) begin() (fsm.Turn, error) {
+	if !pr.lead.leading() {
 		return fsm.Turn{}, errNotLeading
 	}
 	select {
-	case n.turn <- struct{}{}:
-	case <-n.stopping:
+	case pr.turn <- struct{}{}:
+	case <-pr.life.stopping:
 		return fsm.Turn{}, errClosed
-	case <-n.halted:
+	case <-pr.life.halted:
 		return fsm.Turn{}, errNotLeading
 	}
-	l := n.reign()
+	l := pr.lead.reign()
 	if l == nil {
-		n.endTurn()
+		pr.endTurn()
 		return fsm.Turn{}, errNotLeading
 	}
-	n.turnTerm = l.term
-	return n.turnOf(l), nil
+	pr.turnTerm = l.term
+	return pr.turnOf(l), nil
 }
 
 // turnOf is what a batch of leadership l is decided on. Nothing may be in flight.
-func (n *Node) turnOf(l *leadership) fsm.Turn {
-	n.adoptLevel()
-	s := n.fsm.State()
-	return fsm.Turn{Base: s.Last, Term: l.term, At: n.batchTime(l, s.T), Version: n.EntryVersion()}
+func (pr *proposer) turnOf(l *leadership) fsm.Turn {
+	pr.formats.adoptLevel()
+	s := pr.replica.fsm.State()
+	return fsm.Turn{Base: s.Last, Term: l.term, At: pr.time.batchTime(l, s.T), Version: pr.formats.entryVersion()}
 }
 
-// Commit proposes the entry and returns, ending the turn, when it is applied here
-// or has failed. The entry belongs to raft from now on. The index is the entry's,
-// if it was applied.
-func (n *Node) Commit(entry []byte) (uint64, fsm.Outcome) {
-	defer n.endTurn()
-	return n.propose(n.turnTerm, entry)
+// commit implements [Node.Commit].
+func (pr *proposer) commit(entry []byte) (uint64, fsm.Outcome) {
+	defer pr.endTurn()
+	return pr.propose(pr.turnTerm, entry)
 }
 
-// Abort ends the turn; nothing is proposed.
-func (n *Node) Abort() { n.endTurn() }
-
-func (n *Node) endTurn() { <-n.turn }
+func (pr *proposer) endTurn() { <-pr.turn }
 
 // propose puts the entry into the log and waits. The caller holds the turn, and
 // keeps it until raft has said what became of the entry: a batch that is decided
 // while another one's outcome is open would be decided on a guess.
-func (n *Node) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
-	r := n.raft.Load()
+func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
+	r := pr.replica.raft.Load()
 	if r.CurrentTerm() != term {
 		return 0, fsm.Refused // decided under another leadership
 	}
-	f := r.Apply(entry, n.cfg.Heartbeat)
+	f := r.Apply(entry, pr.cfg.Heartbeat)
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {
 	case err := <-done:
 		if err != nil {
-			n.noteRefusal(err)
+			pr.noteRefusal(err)
 			return 0, outcomeOf(err)
 		}
-	case <-n.stopping: // raft does not answer all futures when it shuts down
+	case <-pr.life.stopping: // raft does not answer all futures when it shuts down
 		return 0, fsm.Unknown
-	case <-n.halted:
+	case <-pr.life.halted:
 		return 0, fsm.Unknown
 	}
-	n.noteRefusal(nil)
+	pr.noteRefusal(nil)
 	res, ok := f.Response().(fsm.Result)
 	if !ok || res.Err != nil {
 		return 0, fsm.Unknown
 	}
 	if res.Outcome == fsm.Applied {
-		n.committed.Store(n.clock.Boot())
+		pr.committed.Store(pr.clock.Boot())
 	}
 	return f.Index(), res.Outcome
 }
@@ -113,18 +126,35 @@ const (
 
 // tick proposes an empty batch if nothing was committed for a while, or since a follower came
 // back, which learns the time from it. A new feature level is announced the same way.
-func (n *Node) tick() {
-	l := n.reign()
+func (pr *proposer) tick() {
+	l := pr.lead.reign()
 	if l == nil {
 		return
 	}
-	last := max(n.committed.Load(), l.since)
-	if !n.adoptLevel() && n.clock.Boot()-last < int64(tickEvery) && n.returned.Load() < last {
+	last := max(pr.committed.Load(), l.since)
+	if !pr.formats.adoptLevel() && pr.clock.Boot()-last < int64(tickEvery) && pr.lease.returned.Load() < last {
 		return
 	}
-	turn, err := n.Begin()
+	turn, err := pr.begin()
 	if err != nil {
 		return
 	}
-	n.Commit(fsm.AppendEntry(nil, turn, nil))
+	pr.commit(fsm.AppendEntry(nil, turn, nil))
+}
+
+// noteRefusal watches for writes that raft refuses because of a transfer. Its flag
+// can stay set for ever when leadership is lost in the middle of one; only a new
+// process clears it then.
+func (pr *proposer) noteRefusal(err error) {
+	now := pr.awake.Ran() + 1 // 0: not refused
+	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || mutant.On("transfer-without-guard") {
+		pr.refusedSince.Store(0)
+		return
+	}
+	if pr.refusedSince.CompareAndSwap(0, now) || pr.lead.transferring.Load() {
+		return
+	}
+	if now-pr.refusedSince.Load() > 2*int64(pr.cfg.Election) {
+		pr.life.fatal(errors.New("raft refuses writes because of a leadership transfer that is long over: the process must be started again"))
+	}
 }

@@ -51,7 +51,7 @@ func threeStopped(t *testing.T, change ...func(*Config)) *testCluster {
 	}
 	n3 := c.nodes[2]
 	eventually(t, "n3 to have the keys", func() bool { return has(n3, "key19") })
-	if err := n3.takeSnapshot(n3.raft.Load()); err != nil {
+	if err := n3.compactor.takeSnapshot(n3.replica.raft.Load()); err != nil {
 		t.Fatal(err)
 	}
 	put(t, l, "later")
@@ -78,7 +78,7 @@ func TestRecoveredNodeGoesOnAloneWithAllThatItHad(t *testing.T) {
 	want := n3.FSM().State()
 	old := dirContents(t, n3.cfg.DataDir)
 	r := recovered(t, n3)
-	if r.ID != "n3" || r.RaftID != n3.raftID || r.NewRaftID == r.RaftID || datadir.NodeID(r.NewRaftID) != "n3" ||
+	if r.ID != "n3" || r.RaftID != n3.replica.raftID || r.NewRaftID == r.RaftID || datadir.NodeID(r.NewRaftID) != "n3" ||
 		r.Survey.Generation != 1 || r.Generation != 2 || r.Last < want.Last || r.Time < want.T || r.Records != 21 || len(r.Voters) != 3 {
 		t.Errorf("it says %+v of a node with %+v", r, want)
 	}
@@ -96,8 +96,8 @@ func TestRecoveredNodeGoesOnAloneWithAllThatItHad(t *testing.T) {
 	}
 	put(t, n3, "new")
 	st := n3.FSM().State()
-	if st.Generation != 2 || st.ClusterID != want.ClusterID || n3.raftID != r.NewRaftID || st.T < r.Time {
-		t.Errorf("%s goes on with %+v", n3.raftID, st)
+	if st.Generation != 2 || st.ClusterID != want.ClusterID || n3.replica.raftID != r.NewRaftID || st.T < r.Time {
+		t.Errorf("%s goes on with %+v", n3.replica.raftID, st)
 	}
 	n3.Close()
 	c.start(n3) // its log continues the new snapshot
@@ -118,7 +118,7 @@ func TestUncertainEntriesAreCountedAndKept(t *testing.T) {
 	if _, o := tryPut(l, "perhaps"); o == fsm.Applied {
 		t.Fatal("a batch took effect without a majority")
 	}
-	end, err := l.logs.LastIndex()
+	end, err := l.replica.logs.LastIndex()
 	if err != nil || end <= sure {
 		t.Fatalf("the log ends at %d, the last batch is %d (%v)", end, sure, err)
 	}
@@ -158,8 +158,8 @@ func TestInspectionChangesNothing(t *testing.T) {
 		t.Error("files have changed")
 	}
 	c.start(c.nodes[2]) // and the node is what it was
-	if c.nodes[2].raftID != s.RaftID {
-		t.Errorf("%s was %s", c.nodes[2].raftID, s.RaftID)
+	if c.nodes[2].replica.raftID != s.RaftID {
+		t.Errorf("%s was %s", c.nodes[2].replica.raftID, s.RaftID)
 	}
 }
 
@@ -285,7 +285,7 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 	}
 	var ref *peer.Refusal
 	eventually(t, "n3 to refuse the old leader, and to say why", func() bool {
-		_, err := askAnyone(old.peers, n3.member().Peer, checkEvery)
+		_, err := askAnyone(old.peers.port, n3.member().Peer, checkEvery)
 		return errors.As(err, &ref) && ref.Code == peer.RefusedGeneration
 	})
 	for _, w := range []string{"generation 1", "generation 2", "Stop " + old.cfg.ID, "--join"} {
@@ -294,7 +294,7 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 		}
 	}
 	eventually(t, "the old nodes to be refused by n3", func() bool {
-		_, err := askAnyone(n3.peers, old.member().Peer, checkEvery)
+		_, err := askAnyone(n3.peers.port, old.member().Peer, checkEvery)
 		return errors.As(err, &ref) && ref.Code == peer.RefusedGeneration
 	})
 	// What they agree on meanwhile stays with them, though raft tries all the time.
@@ -302,8 +302,8 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 		put(t, n3, fmt.Sprint("new", i))
 		tryPut(old, fmt.Sprint("old", i))
 	}
-	first, _ := n3.logs.FirstIndex()
-	last, _ := n3.logs.LastIndex()
+	first, _ := n3.replica.logs.FirstIndex()
+	last, _ := n3.replica.logs.LastIndex()
 	for i := first; i <= last; i++ {
 		l := entryAt(t, n3, i)
 		if bytes.Contains(l, []byte("old")) {
@@ -348,7 +348,7 @@ func TestReceiptOfAnotherBootIsNotUsedAfterARecovery(t *testing.T) {
 func entryAt(t testing.TB, n *testNode, i uint64) []byte {
 	t.Helper()
 	var l raft.Log
-	if err := n.logs.GetLog(i, &l); err != nil {
+	if err := n.replica.logs.GetLog(i, &l); err != nil {
 		t.Fatal(err)
 	}
 	return l.Data
@@ -379,7 +379,7 @@ func TestTwoRecoveriesOfOneClusterDoNotTakeEachOtherForTheirOwn(t *testing.T) {
 	for i, tn := range both {
 		eventually(t, tn.cfg.ID+" to lead alone", tn.Leading)
 		put(t, tn, "its own")
-		_, err := askAnyone(tn.peers, both[1-i].member().Peer, checkEvery)
+		_, err := askAnyone(tn.peers.port, both[1-i].member().Peer, checkEvery)
 		if err != nil {
 			t.Errorf("it does not hear the other: %v", err)
 		}

@@ -62,7 +62,7 @@ func opens(t *testing.T, tn *testNode) (string, error) {
 		return "", err
 	}
 	defer n.Close()
-	return n.raftID, nil
+	return n.replica.raftID, nil
 }
 
 // Where the old files are still what the node starts with.
@@ -87,7 +87,7 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 			raftID, err := opens(t, n)
 			switch {
 			case slices.Contains(beforeReplacement, point):
-				if err != nil || raftID != stopped.raftID {
+				if err != nil || raftID != stopped.replica.raftID {
 					t.Errorf("the old node does not start any more: %q, %v", raftID, err)
 				}
 			case err == nil || !strings.Contains(err.Error(), "run it again"):
@@ -109,8 +109,8 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 			wantReplaced(t, n, r.Backup, nil)
 			c.start(n)
 			c.leader()
-			if !has(n, "key3") || !has(n, "later") || n.FSM().State().Generation != 2 || n.raftID != r.NewRaftID || r.RaftID != stopped.raftID {
-				t.Errorf("%s goes on with %+v after %+v", n.raftID, n.FSM().State(), r)
+			if !has(n, "key3") || !has(n, "later") || n.FSM().State().Generation != 2 || n.replica.raftID != r.NewRaftID || r.RaftID != stopped.replica.raftID {
+				t.Errorf("%s goes on with %+v after %+v", n.replica.raftID, n.FSM().State(), r)
 			}
 			n.Close()
 		})

@@ -19,8 +19,8 @@ func (c *testCluster) startBreakable(tn *testNode) *brokenBolt {
 		c.t.Fatal(err)
 	}
 	tn.Node = n
-	b := &brokenBolt{Backend: n.logs.Backend}
-	n.logs.Backend = b
+	b := &brokenBolt{Backend: n.replica.logs.Backend}
+	n.replica.logs.Backend = b
 	if err := n.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -64,11 +64,11 @@ func TestOthersElectWhenTheLeadersDiskHangs(t *testing.T) {
 		t.Fatalf("it stopped before raft.disk_stall was over: %v", err)
 	}
 	l.runFor(4 * time.Second)
-	if err := l.loopStuck(&clock.Lasting[int64]{Value: l.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
+	if err := l.health.loopStuck(&clock.Lasting[int64]{Value: l.health.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
 		t.Errorf("who looks at raft's loop sees %v", err)
 	}
 	eventually(t, "the node to stop", func() bool { return l.fatalReason() != nil })
-	if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.logs.Path) {
+	if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.replica.logs.Path) {
 		t.Errorf("the reason names neither key nor file: %s", err)
 	}
 	if o := <-outcome; o != fsm.Unknown {
@@ -138,7 +138,7 @@ func TestUnreadableEntryStopsEveryNode(t *testing.T) {
 			}
 			if n.Leading() && time.Since(asked) > 2*testHeartbeat { // a leader may be deposed before it is committed
 				l, asked = n, time.Now()
-				l.raft.Load().Apply([]byte("no entry of limitd"), time.Second)
+				l.replica.raft.Load().Apply([]byte("no entry of limitd"), time.Second)
 			}
 		}
 		return false
@@ -175,21 +175,21 @@ func TestMainLoopThatDoesNotAnswerIsFound(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 1, func(cfg *Config) { cfg.DiskStall = time.Second })
 	n := c.leader()
-	if !n.awaitProbe(closedChannel()) {
+	if !n.health.awaitProbe(closedChannel()) {
 		t.Fatal("an answer was not taken for one")
 	}
 	done := make(chan bool)
-	go func() { done <- n.awaitProbe(make(chan struct{})) }()
+	go func() { done <- n.health.awaitProbe(make(chan struct{})) }()
 	installing := time.Now()
-	n.trans.installs.Add(1)
+	n.replica.trans.installs.Add(1)
 	for time.Since(installing) < 1500*time.Millisecond { // a snapshot that moves is no stuck loop
-		n.trans.moved()
+		n.replica.trans.moved()
 		time.Sleep(10 * time.Millisecond)
 	}
 	if err := n.fatalReason(); err != nil {
 		t.Fatalf("while a snapshot was being installed: %v", err)
 	}
-	n.trans.installs.Add(-1)
+	n.replica.trans.installs.Add(-1)
 	n.runFor(3 * time.Second)
 	if <-done {
 		t.Error("no answer was taken for one")

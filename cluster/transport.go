@@ -21,22 +21,56 @@ const (
 // errStalled is why a leader whose disk does not answer sends nothing.
 var errStalled = errors.New("the disk of this node has not finished a write for a heartbeat timeout; it stays silent so that the others elect a leader")
 
+// transportLease is the read lease as the transport uses it.
+type transportLease interface {
+	heard(*raft.AppendEntriesRequest)
+	heldVote(request any) (refusal any)
+	sending(term uint64)
+	acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest, sent int64)
+	failed(id raft.ServerID, term uint64)
+	inContact(id raft.ServerID, term uint64) bool
+}
+
+// transportReplica is the Raft state that the transport consults.
+type transportReplica interface {
+	isBehind(term uint64) bool
+	votes() bool
+	admitCandidate(*raft.RPCHeader)
+	replicatesTo(id raft.ServerID, target raft.ServerAddress, term uint64) bool
+	stuck(boot int64) bool
+}
+
+// transportFormats adapts snapshot streams to the versions of both ends.
+type transportFormats interface {
+	fitStream(id raft.ServerID, req *raft.InstallSnapshotRequest, data io.Reader) error
+	withSenderLevel(sender string, stream io.Reader) io.Reader
+}
+
+type transportConfig struct {
+	clock     Clock
+	heartbeat time.Duration
+	life      *lifecycle
+	lease     transportLease
+	replica   transportReplica
+	formats   transportFormats
+	holdLog   func(id raft.ServerID, index uint64) (ended func())
+}
+
 // transport is raft's network transport, seen through by the node: it notes which
 // requests were acknowledged and which arrived, and keeps a leader silent whose
 // disk is stuck. All requests go through raft's main loop, heartbeats too: raft's
 // shortcut for them changes term and state beside it.
 type transport struct {
 	*raft.NetworkTransport // concrete, so that its optional methods stay visible
-	node                   *Node
+	transportConfig
 
 	in   chan raft.RPC
 	done chan struct{}
 	cut  atomic.Pointer[func(raft.ServerID) error] // tests cut the network here
 
-	installs atomic.Int64 // snapshots that are being installed here
-	bodies   sync.Map     // *body: of them
-	progress atomic.Int64 // boot clock of the newest step of one
-	holds    holds
+	installs atomic.Int64                              // snapshots that are being installed here
+	bodies   sync.Map                                  // *body: of them
+	progress atomic.Int64                              // boot clock of the newest step of one
 	slow     atomic.Pointer[func(io.Reader) io.Reader] // tests hold a snapshot up here that is being sent
 }
 
@@ -46,7 +80,7 @@ var (
 	_ raft.WithClose   = (*transport)(nil)
 )
 
-func newTransport(n *Node, stream raft.StreamLayer, logger hclog.Logger) *transport {
+func newTransport(cfg transportConfig, stream raft.StreamLayer, logger hclog.Logger) *transport {
 	t := &transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  stream,
@@ -57,9 +91,9 @@ func newTransport(n *Node, stream raft.StreamLayer, logger hclog.Logger) *transp
 			MaxRPCsInFlight: 1,
 			Logger:          logger,
 		}),
-		node: n,
-		in:   make(chan raft.RPC, waitingRPCs),
-		done: make(chan struct{}),
+		transportConfig: cfg,
+		in:              make(chan raft.RPC, waitingRPCs),
+		done:            make(chan struct{}),
 	}
 	go t.receive()
 	return t
@@ -90,27 +124,27 @@ func (t *transport) receive() {
 		case <-t.done:
 			return
 		}
-		if refusal := t.node.heldVote(rpc.Command); refusal != nil {
+		if refusal := t.lease.heldVote(rpc.Command); refusal != nil {
 			rpc.Respond(refusal, nil)
 			continue
 		}
 		switch req := rpc.Command.(type) {
 		case *raft.AppendEntriesRequest:
-			t.node.heard(req)
-			if r := t.node.raft.Load(); r != nil && req.Term > r.CurrentTerm() {
+			t.lease.heard(req)
+			if t.replica.isBehind(req.Term) {
 				t.freeLoop()
 			}
 		case *raft.InstallSnapshotRequest:
-			rpc.Reader = t.node.withSenderLevel(string(req.Addr), rpc.Reader)
+			rpc.Reader = t.formats.withSenderLevel(string(req.Addr), rpc.Reader)
 			rpc = t.watchInstall(rpc)
 		case *raft.RequestVoteRequest:
 			t.freeLoop()
-			t.node.admitCandidate(&req.RPCHeader)
+			t.replica.admitCandidate(&req.RPCHeader)
 		case *raft.RequestPreVoteRequest:
 			t.freeLoop()
-			t.node.admitCandidate(&req.RPCHeader)
+			t.replica.admitCandidate(&req.RPCHeader)
 		case *raft.TimeoutNowRequest:
-			if !t.node.votes() {
+			if !t.replica.votes() {
 				rpc.Respond(&raft.TimeoutNowResponse{}, errNoVote)
 				continue
 			}
@@ -131,27 +165,6 @@ func (t *transport) deliver(rpc raft.RPC) bool {
 	}
 }
 
-// heard notes a leader's request. One of an older term is no leader's any more,
-// and a new leader's first ones do not tell all that was committed before it. When
-// this process has just gone on after a pause, nobody knows how long a request has
-// lain in the kernel: for a heartbeat timeout none proves anything of the state. The time
-// of an entry may count before: only if its connection tells that it is new.
-func (n *Node) heard(req *raft.AppendEntriesRequest) {
-	r := n.raft.Load()
-	if r == nil || req.Term < r.CurrentTerm() {
-		return
-	}
-	boot := n.clock.Boot()
-	n.arrivals.heard.Store(boot)
-	word := arrival{n.peers.SentAfter(string(req.RPCHeader.ID), boot), req.LeaderCommitIndex}
-	if len(req.Entries) > 0 {
-		n.hearTime(req, n.arrivals.before(word, boot-int64(n.cfg.Heartbeat)), boot)
-	}
-	if !n.awake.Paused(boot, int64(n.cfg.Heartbeat)) && n.logs.Term.Covers(req.Term, req.LeaderCommitIndex) {
-		n.arrivals.push(word, n.hasApplied)
-	}
-}
-
 // AppendEntries implements raft.Transport. After each request that fails raft waits
 // longer before it replicates to that follower again, up to 10 s, though its heartbeats
 // are answered long since: a node that comes back would be no help to the majority for
@@ -160,7 +173,7 @@ func (n *Node) heard(req *raft.AppendEntriesRequest) {
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	err := t.appendEntries(id, target, req, resp)
 	if err != nil && replicates(req) {
-		t.node.acks.lose(id, req.Term)
+		t.lease.failed(id, req.Term)
 		t.awaitContact(id, target, req.Term)
 	}
 	return err
@@ -169,10 +182,9 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, r
 // awaitContact waits until a follower answers heartbeats, or this node does not
 // replicate to it any more.
 func (t *transport) awaitContact(id raft.ServerID, target raft.ServerAddress, term uint64) {
-	n := t.node
-	look := time.NewTicker(n.cfg.Heartbeat / 10)
+	look := time.NewTicker(t.heartbeat / 10)
 	defer look.Stop()
-	for n.replicatesTo(id, target, term) && !n.inContact(id, term) {
+	for t.replica.replicatesTo(id, target, term) && !t.lease.inContact(id, term) {
 		select {
 		case <-look.C:
 		case <-t.done:
@@ -181,42 +193,21 @@ func (t *transport) awaitContact(id raft.ServerID, target raft.ServerAddress, te
 	}
 }
 
-// inContact says that a follower has just answered.
-func (n *Node) inContact(id raft.ServerID, term uint64) bool {
-	ack, ok := n.acks.peer(id, term)
-	return ok && n.clock.Boot()-ack.heard < int64(n.cfg.Heartbeat/2)
-}
-
 // replicates tells a request that replicates from a heartbeat, which has nothing in it.
 func replicates(req *raft.AppendEntriesRequest) bool {
 	return req.PrevLogEntry > 0 || req.LeaderCommitIndex > 0 || len(req.Entries) > 0
 }
 
-// replicatesTo says whether this node leads in term and has that member at target.
-func (n *Node) replicatesTo(id raft.ServerID, target raft.ServerAddress, term uint64) bool {
-	r := n.raft.Load()
-	if r == nil || r.State() != raft.Leader || r.CurrentTerm() != term {
-		return false
-	}
-	for _, s := range n.configuration().Servers {
-		if s.ID == id {
-			return s.Address == target
-		}
-	}
-	return false
-}
-
 // appendEntries sends a request once.
 func (t *transport) appendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	n := t.node
 	if err := t.severed(id); err != nil {
 		return err
 	}
-	sent := n.clock.Boot()
-	if n.stuck(sent) {
+	sent := t.clock.Boot()
+	if t.replica.stuck(sent) {
 		return errStalled
 	}
-	n.acks.begin(req.Term, n.configuration())
+	t.lease.sending(req.Term)
 	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
 		return err
 	}
@@ -224,11 +215,7 @@ func (t *transport) appendEntries(id raft.ServerID, target raft.ServerAddress, r
 		return err
 	}
 	if resp.Success && resp.Term == req.Term {
-		ack := peerAck{sent: sent, heard: n.clock.Boot(), match: req.PrevLogEntry + uint64(len(req.Entries))}
-		n.acks.note(id, req.Term, ack, n.configuration())
-		if ack.match >= req.LeaderCommitIndex && replicates(req) && n.acks.regain(id, req.Term) {
-			n.returned.Store(ack.heard)
-		}
+		t.lease.acknowledged(id, req, sent)
 	}
 	return nil
 }

@@ -8,14 +8,14 @@ import (
 
 // replicate sends b what a leader sends to tell of its commit index.
 func replicate(l, b *testNode) <-chan error {
-	r := l.raft.Load()
+	r := l.replica.raft.Load()
 	req := &raft.AppendEntriesRequest{
-		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.raftID), Addr: []byte(l.Node.cfg.self().Peer)},
+		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.replica.raftID), Addr: []byte(l.Node.cfg.self().Peer)},
 		Term:      r.CurrentTerm(), LeaderCommitIndex: 1,
 	}
 	done := make(chan error, 1)
 	go func() {
-		done <- l.trans.AppendEntries(b.serverID(), raft.ServerAddress(b.Node.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
+		done <- l.replica.trans.AppendEntries(b.replica.serverID(), raft.ServerAddress(b.Node.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
 	}()
 	return done
 }
@@ -28,20 +28,20 @@ func TestFollowerThatComesBackIsReplicatedToAtOnce(t *testing.T) {
 	l := c.leader()
 	back := c.others(l)[0]
 	put(t, l, "before")
-	term, at := l.raft.Load().CurrentTerm(), raft.ServerAddress(back.Node.cfg.self().Peer)
+	term, at := l.replica.raft.Load().CurrentTerm(), raft.ServerAddress(back.Node.cfg.self().Peer)
 	c.sever(back)
-	eventually(t, "the leader to miss it", func() bool { return !l.inContact(back.serverID(), term) })
+	eventually(t, "the leader to miss it", func() bool { return !l.lease.inContact(back.replica.serverID(), term) })
 	done := replicate(l, back)
 	put(t, l, "meanwhile")
 	select {
 	case err := <-done:
-		if l.replicatesTo(back.serverID(), at, term) {
+		if l.replica.replicatesTo(back.replica.serverID(), at, term) {
 			t.Errorf("raft hears at each attempt that there is no contact, and waits longer after each: %v", err)
 		}
 	default:
 		c.heal()
 		<-done
-		if l.replicatesTo(back.serverID(), at, term) && !l.inContact(back.serverID(), term) {
+		if l.replica.replicatesTo(back.replica.serverID(), at, term) && !l.lease.inContact(back.replica.serverID(), term) {
 			t.Error("raft is to replicate again though there is no contact")
 		}
 	}

@@ -18,8 +18,8 @@ func TestTurnAllowsACutOnceAllMembersReadIt(t *testing.T) {
 	c.start(c.nodes[1])
 	c.start(old, reading(firstVersions))
 	heardAll := func(n *testNode) bool {
-		for _, s := range n.configuration().Servers {
-			if p, ok := n.polledPeer(datadir.NodeID(string(s.ID))); s.ID != n.serverID() && (!ok || p.status.RaftID != string(s.ID)) {
+		for _, s := range n.replica.configuration().Servers {
+			if p, ok := n.peers.polledPeer(datadir.NodeID(string(s.ID))); s.ID != n.replica.serverID() && (!ok || p.status.RaftID != string(s.ID)) {
 				return false
 			}
 		}

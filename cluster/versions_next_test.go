@@ -24,10 +24,10 @@ func asOld(n *Node) { reading(oldVersions)(n) }
 // newestVersionOf is the version of the newest batch in a node's log.
 func newestVersionOf(t *testing.T, tn *testNode) byte {
 	t.Helper()
-	last, _ := tn.logs.LastIndex()
+	last, _ := tn.replica.logs.LastIndex()
 	for ; last > 0; last-- {
 		var l raft.Log
-		if err := tn.logs.Read(last, &l); err != nil {
+		if err := tn.replica.logs.Read(last, &l); err != nil {
 			t.Fatal(err)
 		}
 		if l.Type == raft.LogCommand {
@@ -52,8 +52,8 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		leader = c.leader(old)
 	}
 	allHeard := func() bool {
-		for _, s := range leader.configuration().Servers {
-			if _, ok := leader.polledPeer(datadir.NodeID(string(s.ID))); !ok && s.ID != leader.serverID() {
+		for _, s := range leader.replica.configuration().Servers {
+			if _, ok := leader.peers.polledPeer(datadir.NodeID(string(s.ID))); !ok && s.ID != leader.replica.serverID() {
 				return false
 			}
 		}

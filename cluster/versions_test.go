@@ -31,8 +31,8 @@ func inVersion(version byte, entry []byte) []byte {
 // reading makes a node one that reads no more than v: what it tells, and what it takes into its log.
 func reading(v versions) func(*Node) {
 	return func(n *Node) {
-		n.reads = v
-		n.logs.Readable = func(data []byte) error {
+		n.formats.reads = v
+		n.replica.logs.Readable = func(data []byte) error {
 			if len(data) > 0 && data[0] > v.entry {
 				return fmt.Errorf("%w %d", fsm.ErrVersion, data[0])
 			}
@@ -71,7 +71,7 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 	var victim atomic.Pointer[Node]
 	for _, tn := range c.nodes {
 		c.start(tn, func(n *Node) {
-			n.logs.Readable = func(data []byte) error {
+			n.replica.logs.Readable = func(data []byte) error {
 				if victim.Load() == n {
 					return fsm.CheckVersion(data)
 				}
@@ -93,7 +93,7 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 	victim.Store(old.Node)
 	var last uint64
 	for {
-		last, _ = leader.logs.LastIndex() // and nobody proposes while the turn is held
+		last, _ = leader.replica.logs.LastIndex() // and nobody proposes while the turn is held
 		if _, o := leader.Commit(inVersion(nextEntry, putEntry(turn, "after"))); o != fsm.Refused {
 			break
 		}
@@ -110,10 +110,10 @@ func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 		t.Error("it leads")
 	}
 	var l raft.Log
-	if err := old.logs.Backend.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := old.replica.logs.Backend.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("the entry is in its log: %v", err)
 	}
-	if err := old.logs.Backend.GetLog(last, &l); err != nil {
+	if err := old.replica.logs.Backend.GetLog(last, &l); err != nil {
 		t.Errorf("the entry before is not: %v", err)
 	}
 }
@@ -131,7 +131,7 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		last, _ = tn.logs.LastIndex()
+		last, _ = tn.replica.logs.LastIndex()
 		if err := tn.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -234,21 +234,21 @@ func TestNodeStopsAtASnapshotThatItDoesNotRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Bytes()[len("LIMITD")] = snapshot.Reads + 1
-	before, _ := old.snapshots().Meta()
-	r := old.raft.Load()
+	before, _ := old.replica.snapshots().Meta()
+	r := old.replica.raft.Load()
 	rpc := raft.RPC{
 		Command: &raft.InstallSnapshotRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.raftID)}, SnapshotVersion: raft.SnapshotVersionMax,
+			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.replica.raftID)}, SnapshotVersion: raft.SnapshotVersionMax,
 			Term: r.CurrentTerm(), LastLogIndex: r.LastIndex() + 1000, LastLogTerm: r.CurrentTerm(), Size: int64(b.Len()),
-			Configuration: raft.EncodeConfiguration(old.configuration()), ConfigurationIndex: 1,
+			Configuration: raft.EncodeConfiguration(old.replica.configuration()), ConfigurationIndex: 1,
 		},
 		Reader:   &b,
 		RespChan: make(chan raft.RPCResponse, 1),
 	}
-	old.trans.deliver(old.trans.watchInstall(rpc))
+	old.replica.trans.deliver(old.replica.trans.watchInstall(rpc))
 	eventually(t, "the follower to stop", func() bool { return old.fatalReason() != nil })
 	wantNewer(t, old.fatalReason(), "snapshot of the leader", fmt.Sprintf("unknown format version %d, this limitd reads versions up to %d", snapshot.Reads+1, snapshot.Reads))
-	if after, _ := old.snapshots().Meta(); after.Index != before.Index {
+	if after, _ := old.replica.snapshots().Meta(); after.Index != before.Index {
 		t.Errorf("the snapshot at %d was replaced by one at %d", before.Index, after.Index)
 	}
 	put(t, leader, "the others go on")
@@ -262,12 +262,14 @@ type member struct {
 
 // leaderOf is a node, as far as it is needed here, that leads those members and reads own.
 func leaderOf(own versions, members ...member) *Node {
-	n := &Node{reads: own, raftID: "n0-00000000", clock: &movedClock{}, logs: &logstore.Store{Backend: emptyLog{}}}
-	n.stored.Servers = []raft.Server{{ID: n.serverID()}}
+	n := newNode(Config{Clock: &movedClock{}})
+	n.formats.reads, n.replica.raftID = own, "n0-00000000"
+	n.replica.logs = &logstore.Store{Backend: emptyLog{}}
+	n.replica.stored.Servers = []raft.Server{{ID: n.replica.serverID()}}
 	for _, m := range members {
-		n.stored.Servers = append(n.stored.Servers, raft.Server{ID: raft.ServerID(m.id), Suffrage: raft.Nonvoter})
+		n.replica.stored.Servers = append(n.replica.stored.Servers, raft.Server{ID: raft.ServerID(m.id), Suffrage: raft.Nonvoter})
 		if m.reads != (versions{}) {
-			n.notePolled(peerStatus{RaftID: m.id, ReadsEntry: m.reads.entry, ReadsStream: m.reads.stream})
+			n.peers.notePolled(peerStatus{RaftID: m.id, ReadsEntry: m.reads.entry, ReadsStream: m.reads.stream})
 		}
 	}
 	return n
@@ -296,13 +298,13 @@ func TestLeaderWritesTheNewestVersionThatAllMembersRead(t *testing.T) {
 		{"one knows nothing of versions", versions{2, 2}, []member{{n1, versions{2, 2}}, {n2, versions{0, 2}}}, versions{1, 2}},
 	} {
 		n := leaderOf(c.own, c.members...)
-		if got := n.writes(); got != c.want {
+		if got := n.formats.writes(); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 	n := leaderOf(versions{2, 2}, member{n1, versions{2, 2}})
-	n.stored.Servers[1].ID = "n1-99999999" // replaced, and not heard of under its new raft id
-	if got := n.writes(); got != firstVersions {
+	n.replica.stored.Servers[1].ID = "n1-99999999" // replaced, and not heard of under its new raft id
+	if got := n.formats.writes(); got != firstVersions {
 		t.Errorf("what the dead n1 read counts for the new one: %v", got)
 	}
 }
@@ -317,18 +319,18 @@ func TestSnapshotIsSentInAVersionThatItsReceiverReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	for reads := uint8(0); reads <= snapshot.Reads+1; reads++ {
-		tn.notePolled(peerStatus{RaftID: "n7-77777777", ReadsStream: reads})
+		tn.peers.notePolled(peerStatus{RaftID: "n7-77777777", ReadsStream: reads})
 		for id, want := range map[raft.ServerID]uint8{"n7-77777777": min(max(reads, 1), snapshot.Reads), "n8-88888888": 1} {
-			list, err := tn.snapshots().List()
+			list, err := tn.replica.snapshots().List()
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, rc, err := tn.snapshots().Open(list[0].ID)
+			_, rc, err := tn.replica.snapshots().Open(list[0].ID)
 			if err != nil {
 				t.Fatal(err)
 			}
 			req := raft.InstallSnapshotRequest{}
-			err = tn.fitStream(id, &req, rc)
+			err = tn.formats.fitStream(id, &req, rc)
 			b, readErr := io.ReadAll(rc)
 			rc.Close()
 			if err != nil || readErr != nil || b[len("LIMITD")] != want || int64(len(b)) != req.Size {
@@ -336,7 +338,7 @@ func TestSnapshotIsSentInAVersionThatItsReceiverReads(t *testing.T) {
 			}
 		}
 	}
-	if err := tn.fitStream("n7-77777777", &raft.InstallSnapshotRequest{}, strings.NewReader("no snapshot")); err == nil {
+	if err := tn.formats.fitStream("n7-77777777", &raft.InstallSnapshotRequest{}, strings.NewReader("no snapshot")); err == nil {
 		t.Error("something else is sent")
 	}
 }
@@ -345,31 +347,31 @@ func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {
 	t.Parallel()
 	old := peerStatus{RaftID: "n9-99999999", Version: "0.0", ReadsEntry: 1}
 	n := leaderOf(versions{2, 2}, member{"n1-11111111", versions{2, 2}})
-	if err := n.unreadable(old); err == nil || !strings.Contains(err.Error(), "n9-99999999 (limitd 0.0) reads entries up to version 1, and version 2 is in use") {
+	if err := n.formats.unreadable(old); err == nil || !strings.Contains(err.Error(), "n9-99999999 (limitd 0.0) reads entries up to version 1, and version 2 is in use") {
 		t.Errorf("this leader writes version 2: %v", err)
 	}
 	n = leaderOf(versions{2, 2}, member{"n1-11111111", versions{1, 1}})
-	if err := n.unreadable(old); err != nil {
+	if err := n.formats.unreadable(old); err != nil {
 		t.Errorf("version 1 is in use: %v", err)
 	}
 	s := openTestLog(t, t.TempDir())
 	logs := entriesOfVersion1(1, 30)
 	logs[9].Data = inVersion(2, logs[9].Data)
 	mustStore(t, s, logs)
-	n.logs = s
-	if err := n.unreadable(old); err == nil {
+	n.replica.logs = s
+	if err := n.formats.unreadable(old); err == nil {
 		t.Error("the log holds version 2, from before this node led")
 	}
 	if err := s.DeleteRange(1, 9); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.unreadable(old); err == nil {
+	if err := n.formats.unreadable(old); err == nil {
 		t.Error("the log still holds version 2")
 	}
 	if err := s.DeleteRange(10, 10); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.unreadable(old); err != nil {
+	if err := n.formats.unreadable(old); err != nil {
 		t.Errorf("the log holds nothing of version 2 any more: %v", err)
 	}
 	l := *logs[20]
@@ -378,7 +380,7 @@ func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {
 	if err := errors.Join(s.DeleteRange(30, 31), s.StoreLogs(entriesOfVersion1(30, 40)), s.DeleteRange(11, 29)); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.unreadable(old); err != nil {
+	if err := n.formats.unreadable(old); err != nil {
 		t.Errorf("the entry of version 2 was taken back, and others came in its place: %v", err)
 	}
 	if err := s.DeleteRange(30, 40); err != nil {

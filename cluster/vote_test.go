@@ -32,9 +32,9 @@ func restartedVoters(t *testing.T, store string, prepare func(voter *Node, candi
 
 func granted(t *testing.T, voter, candidate *testNode, req raft.RequestVoteRequest) bool {
 	t.Helper()
-	req.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate.raftID), Addr: []byte(candidate.cfg.self().Peer)}
+	req.RPCHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(candidate.replica.raftID), Addr: []byte(candidate.cfg.self().Peer)}
 	var resp raft.RequestVoteResponse
-	if err := candidate.trans.RequestVote(voter.serverID(), raft.ServerAddress(voter.cfg.self().Peer), &req, &resp); err != nil {
+	if err := candidate.replica.trans.RequestVote(voter.replica.serverID(), raft.ServerAddress(voter.cfg.self().Peer), &req, &resp); err != nil {
 		t.Fatal(err)
 	}
 	return resp.Granted
@@ -45,10 +45,10 @@ func TestTornVoteOnDiskElectsNoStaleCandidate(t *testing.T) {
 	for _, store := range LogStores {
 		voter, candidate := restartedVoters(t, store, func(n *Node, candidate string) {
 			key := []byte("LastVoteTerm")
-			n.logs.SetUint64([]byte("CurrentTerm"), 1000)
-			n.logs.SetUint64(key, 999)
-			n.logs.Set([]byte("LastVoteCand"), []byte(candidate))
-			if err := n.logs.Backend.SetValues(logstore.Values{"LastVoteTerm": binary.BigEndian.AppendUint64(nil, 1000)}); err != nil {
+			n.replica.logs.SetUint64([]byte("CurrentTerm"), 1000)
+			n.replica.logs.SetUint64(key, 999)
+			n.replica.logs.Set([]byte("LastVoteCand"), []byte(candidate))
+			if err := n.replica.logs.Backend.SetValues(logstore.Values{"LastVoteTerm": binary.BigEndian.AppendUint64(nil, 1000)}); err != nil {
 				t.Fatal(err)
 			}
 		})

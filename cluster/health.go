@@ -1,0 +1,220 @@
+package cluster
+
+import (
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/clock"
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
+)
+
+// health watches the disk, Raft's main loop and the calendar. It warns, transfers
+// leadership or stops the node.
+type health struct {
+	cfg       *Config
+	clock     Clock
+	awake     *clock.Awake
+	log       *slog.Logger
+	disk      *logstore.Disk
+	life      *lifecycle
+	replica   *replica
+	peers     *peerView
+	lead      *leaderState
+	time      *clusterTime
+	lease     *readLease
+	proposer  *proposer
+	transfers *transfers
+
+	diskFree  atomic.Int64
+	diskLow   atomic.Bool // of this node
+	votersLow atomic.Bool // of so many voters that a majority would be lost
+}
+
+// watch looks for failures until Close. It does nothing else, and nothing that could
+// wait for the disk.
+func (hl *health) watch() {
+	t := time.NewTicker(clock.StepEvery)
+	defer t.Stop()
+	var writes writesUnderWay
+	var ceded int64
+	for {
+		select {
+		case <-hl.life.stopping:
+			return
+		case <-t.C:
+		}
+		hl.watchFailures(&writes)
+		hl.cede(&ceded)
+	}
+}
+
+// watchFailures stops the node when its state machine has, or when a write has
+// been waiting for the disk for too long. Such a write cannot be taken back, and
+// may land at any time.
+func (hl *health) watchFailures(w *writesUnderWay) {
+	if err := hl.replica.fsm.Halted(); err != nil {
+		hl.life.fatal(err)
+		return
+	}
+	if err := hl.replica.snapshots().Failed(); err != nil {
+		hl.life.fatal(logstore.WithRemedy(err))
+		return
+	}
+	if wait := w.look(hl.disk, hl.awake.Ran()); wait > hl.cfg.DiskStall {
+		hl.life.fatal(hl.unfinishedWrite(wait))
+		return
+	}
+	if r := hl.replica.raft.Load(); r != nil && r.State() == raft.Shutdown && !hl.life.isStopping() {
+		hl.life.fatal(fmt.Errorf("raft has stopped on %s", hl.replica.raftID))
+	}
+}
+
+// unfinishedWrite is the reason of a node whose disk hangs.
+func (hl *health) unfinishedWrite(wait time.Duration) error {
+	return fmt.Errorf("the disk of %s has not finished a write for %s (raft.disk_stall is %s): start this node again when the disk answers", hl.replica.logs.Path, wait.Round(time.Second), hl.cfg.DiskStall)
+}
+
+// writesUnderWay is the write and the truncation that wait for the disk.
+type writesUnderWay struct{ write, truncation oneWrite }
+
+// look tells for how long the older of the two has been under way, 0: there is none.
+func (w *writesUnderWay) look(d *logstore.Disk, ran int64) time.Duration {
+	return max(w.write.waits(&d.Writing, d.Clock, ran), w.truncation.waits(&d.Deleting, d.Clock, ran))
+}
+
+// oneWrite is a write by the boot time at which it began.
+type oneWrite struct{ clock.Lasting[int64] }
+
+// waits tells for how long it has been under way. When a write is first seen, ran may be a
+// step old, and would make the write as much older than it is.
+func (w *oneWrite) waits(began *atomic.Int64, c logstore.BootClock, ran int64) time.Duration {
+	at := began.Load()
+	if at == logstore.Idle {
+		return 0
+	}
+	return min(w.Observe(at, ran), time.Duration(c.Boot()-at))
+}
+
+// achieved is a reign and its newest batch that took effect.
+type achieved struct {
+	reign     *leadership
+	committed int64
+}
+
+// watchWrites stops a node that leads and cannot write: its heartbeats would keep
+// the others from electing one that can.
+func (hl *health) watchWrites(w *clock.Lasting[achieved]) {
+	l := hl.lead.reign()
+	if l == nil {
+		*w = clock.Lasting[achieved]{}
+		return
+	}
+	quiet := w.Observe(achieved{l, hl.proposer.committed.Load()}, hl.awake.Ran())
+	if quiet > max(writesDead*tickEvery, hl.cfg.DiskStall) {
+		hl.life.fatal(fmt.Errorf("this node leads, and no write has succeeded for %s", quiet.Round(time.Second)))
+	}
+}
+
+// probe asks raft's main loop for an answer again and again. What it asks for, to
+// bootstrap with nobody in it, every state refuses at once.
+func (hl *health) probe(r *raft.Raft) {
+	t := time.NewTicker(checkEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-hl.life.stopping:
+			return
+		case <-t.C:
+		}
+		answered := make(chan struct{})
+		go func() {
+			r.BootstrapCluster(raft.Configuration{}).Error()
+			close(answered)
+		}()
+		if !hl.awaitProbe(answered) {
+			return
+		}
+	}
+}
+
+// awaitProbe waits for the answer; false if the node is over. While a snapshot is
+// being installed the loop answers nothing.
+func (hl *health) awaitProbe(answered <-chan struct{}) bool {
+	w := clock.Lasting[int64]{Value: hl.newestStep(), Since: hl.awake.Ran()}
+	t := time.NewTicker(checkEvery)
+	defer t.Stop()
+	for {
+		select {
+		case <-answered:
+			return true
+		case <-hl.life.stopping:
+			return false
+		case <-hl.life.halted:
+			return false
+		case <-t.C:
+		}
+		if err := hl.loopStuck(&w); err != nil {
+			hl.life.fatal(err)
+			return false
+		}
+	}
+}
+
+// loopStuck says that the loop has had the time in which it must answer; while a
+// snapshot is being installed, from its newest step on.
+func (hl *health) loopStuck(w *clock.Lasting[int64]) error {
+	wait := w.Observe(hl.newestStep(), hl.awake.Ran())
+	if wait <= hl.cfg.DiskStall {
+		return nil
+	}
+	if hl.disk.Stalled(hl.clock.Boot()) > hl.cfg.DiskStall/2 { // it waits for that, whoever notices first
+		return hl.unfinishedWrite(wait)
+	}
+	return fmt.Errorf("raft's main loop has not answered for %s", wait.Round(time.Second))
+}
+
+// newestStep is the boot clock at the newest step of the installs that are under way;
+// idle: none is.
+func (hl *health) newestStep() int64 {
+	if hl.replica.trans.installs.Load() == 0 {
+		return logstore.Idle
+	}
+	at := hl.replica.trans.progress.Load()
+	if cut := hl.disk.Deleting.Load(); cut != logstore.Idle {
+		at = max(at, cut)
+	}
+	return at
+}
+
+// cede hands the leadership of a stuck node to another voter, once for each write
+// that is stuck, and not while the newest hand-over may still be going on: voters on one
+// slow disk would pass it round, a term each time. Should the message get lost, the silence of this node makes the others
+// elect, two to four heartbeat timeouts later.
+func (hl *health) cede(ceded *int64) {
+	boot := hl.clock.Boot()
+	begun := hl.disk.Writing.Load()
+	if !hl.replica.stuck(boot) || begun == *ceded || hl.awake.Paused(boot, int64(hl.cfg.Heartbeat)) || !hl.replica.leads() {
+		return
+	}
+	if hl.transfers.rest() > 0 {
+		return
+	}
+	*ceded = begun
+	hl.lead.news.announce()
+	to, answer, err := hl.transfers.pass()
+	if err != nil {
+		hl.log.Warn("the disk of this leader hangs, and nobody can take over", "error", err)
+		return
+	}
+	hl.log.Warn("the disk of this leader hangs: another node shall lead", "to", datadir.NodeID(string(to.ID)), "waiting", time.Duration(boot-begun))
+	hl.life.background.Go(func() {
+		if err := <-answer; err != nil {
+			hl.log.Warn("the leadership was not handed over; the others will elect", "error", err)
+		}
+	})
+}

@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/logstore"
+)
+
+// A full disk stops a node: what cannot be written cannot be promised. So that not
+// all of them fill up together, charges are refused while little is left on the
+// leader's disk, or on the disks of so many voters that a majority would be lost. A
+// leader whose disk is the only one hands over to a voter that has room. One
+// follower that fills up stops alone, and the others go on without it.
+
+// checkDisk looks at the free space of the data directory. Once it was low, an
+// eighth more must be free before it counts as enough again.
+func (hl *health) checkDisk() {
+	var st unix.Statfs_t
+	if err := unix.Statfs(hl.cfg.DataDir, &st); err != nil {
+		hl.log.Warn("cannot tell the free disk", "error", fmt.Errorf("statfs %s: %w", hl.cfg.DataDir, err))
+		return
+	}
+	free := int64(st.Bavail) * int64(st.Bsize)
+	hl.diskFree.Store(free)
+	floor := hl.cfg.MinFreeDisk
+	if hl.replica.logs.Kind == StoreWal {
+		floor += logstore.SegmentSize // so that the next one finds room, and the node need not stop
+	}
+	was := hl.diskLow.Load()
+	if was {
+		floor += floor / 8
+	}
+	low := free < floor
+	hl.diskLow.Store(low)
+	switch {
+	case low && !was:
+		hl.log.Warn("the disk is nearly full: free space there; if it fills up, this node stops",
+			"directory", hl.cfg.DataDir, "free", free, "limits.min_free_disk", hl.cfg.MinFreeDisk)
+	case was && !low:
+		hl.log.Info("the disk has room again", "directory", hl.cfg.DataDir, "free", free)
+	}
+}
+
+// judgeDisks finds out whether a majority of the voters would be lost with those
+// that have little disk left. Voters that do not answer are lost already.
+func (hl *health) judgeDisks() {
+	boot := hl.clock.Boot()
+	voters, low, gone := 0, 0, 0
+	for _, s := range hl.replica.configuration().Servers {
+		if s.Suffrage != raft.Voter {
+			continue
+		}
+		voters++
+		if s.ID == hl.replica.serverID() {
+			if hl.diskLow.Load() {
+				low++
+			}
+			continue
+		}
+		switch p, ok := hl.peers.polledPeer(datadir.NodeID(string(s.ID))); {
+		case ok && p.status.DiskLow: // also of one that has stopped since
+			low++
+		case !ok || boot-p.heard > int64(unheard):
+			gone++
+		}
+	}
+	lost := low > 0 && voters-low-gone < voters/2+1
+	if lost != hl.votersLow.Swap(lost) && hl.lead.leading() {
+		hl.log.Warn("charges are refused while so many voters have a nearly full disk that a majority could be lost",
+			"refused", lost, "voters", voters, "low", low, "not heard", gone)
+	}
+}
+
+// leadElsewhere hands over from a leader whose disk is nearly full to the voter with
+// the most room: the cluster need not refuse what the others could keep.
+func (hl *health) leadElsewhere() {
+	if !hl.diskLow.Load() || hl.votersLow.Load() || !hl.lead.leading() || hl.transfers.rest() > 0 {
+		return
+	}
+	to := hl.roomiest()
+	if to == "" {
+		return
+	}
+	hl.life.background.Go(func() {
+		err := hl.transfers.handOver(to)
+		if hl.life.isStopping() {
+			return
+		}
+		if err != nil {
+			hl.log.Warn("the disk of this leader is nearly full, and another node with room should lead", "to", datadir.NodeID(to), "error", err)
+			return
+		}
+		hl.log.Warn("the disk of this node is nearly full: another one leads", "to", datadir.NodeID(to))
+	})
+}
+
+// roomiest is the raft id of the other voter that has the most free disk, and enough of
+// it; "": none that was heard of lately.
+func (hl *health) roomiest() (raftID string) {
+	boot, most := hl.clock.Boot(), int64(-1)
+	for _, s := range hl.replica.configuration().Servers {
+		if s.Suffrage != raft.Voter || s.ID == hl.replica.serverID() {
+			continue
+		}
+		p, ok := hl.peers.polledPeer(datadir.NodeID(string(s.ID)))
+		if ok && boot-p.heard <= int64(unheard) && !p.status.DiskLow && p.status.DiskFree > most {
+			raftID, most = string(s.ID), p.status.DiskFree
+		}
+	}
+	return raftID
+}
+
+// unheard is for how long a voter that answers is not taken for lost.
+const unheard = 5 * checkEvery
+
+// refusesCharges implements [Node.DiskLow].
+func (hl *health) refusesCharges() bool { return hl.diskLow.Load() || hl.votersLow.Load() }

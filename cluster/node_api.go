@@ -1,0 +1,87 @@
+package cluster
+
+import (
+	"time"
+
+	"limitd/cluster/internal/peer"
+	"limitd/fsm"
+)
+
+// Touch returns a cluster time (ns) that is not ahead of the leader's, and
+// whether a denial may be answered now from the state applied here. Denials stay
+// true while nothing gives capacity back, so what matters is that a reset made
+// elsewhere is not missed for long: in touch, it is missed for less than a
+// heartbeat timeout.
+//
+// A leader is in touch while a quorum has acknowledged requests that it sent less
+// than a heartbeat timeout ago. A follower is in touch while the newest commit
+// index that it has applied was sent less than a heartbeat timeout ago, by a
+// leader that knew all that was committed before it. It also needs to know the
+// time, which comes with an entry (clustertime.go).
+//
+// It is called for each chunk of requests: it takes no lock and allocates
+// nothing.
+func (n *Node) Touch() (now int64, ok bool) { return n.lease.touch() }
+
+// Leading says that this node leads and may decide.
+func (n *Node) Leading() bool { return n.lead.leading() }
+
+// Begin waits until no batch is in flight and takes the turn to decide on the
+// applied state. An error says that this node cannot decide now; then there is no
+// turn to end. Commit or Abort ends the turn.
+func (n *Node) Begin() (fsm.Turn, error) { return n.proposer.begin() }
+
+// Commit proposes the entry and returns, ending the turn, when it is applied here
+// or has failed. The entry belongs to raft from now on. The index is the entry's,
+// if it was applied.
+func (n *Node) Commit(entry []byte) (uint64, fsm.Outcome) { return n.proposer.commit(entry) }
+
+// Abort ends the turn; nothing is proposed.
+func (n *Node) Abort() { n.proposer.endTurn() }
+
+// EntryVersion returns the entry version that all members are known to read, which
+// is the cluster's feature level. It is valid on every member. From
+// [fsm.VersionTxn] on it never decreases and costs one atomic load. A node that is
+// still waiting to become a member reports 1.
+func (n *Node) EntryVersion() uint8 { return n.formats.entryVersion() }
+
+// DiskLow says that charges must be refused because the disk is nearly full: this
+// node's, or the disks of so many voters that a majority would be lost.
+func (n *Node) DiskLow() bool { return n.health.refusesCharges() }
+
+// Change makes the change and returns when it is committed, on whatever node it is
+// asked for: the leader makes it. A change that is made already is no error. An
+// error says why nothing was changed, or that it is not known and how to see.
+//
+// Leaders change and transfers end, so a change is tried again until it is done or
+// refused, for about 10 s. A transfer is done when another node leads than at first.
+func (n *Node) Change(c Change) error { return n.members.change(c) }
+
+// Transfer hands the leadership to the node with this id, or to any voter that is
+// caught up if id is "". A node that does not lead asks the leader to.
+func (n *Node) Transfer(id string) error { return n.Change(Change{Op: ChangeTransfer, ID: id}) }
+
+// FoundingWait is what Start of this node takes longer, once in its life, because it
+// is about to found a cluster of one; 0: it founds none. Ask before Start.
+func (n *Node) FoundingWait() time.Duration {
+	if len(n.cfg.Members) > 1 || n.cfg.Join != nil || n.members.joining.wants() != joinsNot || !n.replica.empty() {
+		return 0
+	}
+	return n.cfg.FoundingWait
+}
+
+// Forward sends payload to the leader's handler.
+//
+//	Applied: the reply is its answer
+//	Refused: certainly no leader took it
+//	Unknown: neither is known
+func (n *Node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
+	id, addr := n.peers.leader()
+	if id == "" || id == n.replica.serverID() {
+		return nil, fsm.Refused
+	}
+	return n.peers.port.Call(addr, peer.KindForward, payload, timeout)
+}
+
+// AwaitLeader waits until a leader is known, here or elsewhere.
+func (n *Node) AwaitLeader(d time.Duration) bool { return n.peers.awaitLeader(d) }

@@ -1,0 +1,134 @@
+package cluster
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/clock"
+)
+
+const (
+	checkEvery = time.Second
+
+	sweepSlots = 4096 // looked at in one step
+	sweepMore  = 1024 // dropped in one step: look on at once
+)
+
+// maintain does the chores of a node until Close: snapshots when enough has
+// changed, sweeping, the free disk.
+func (n *Node) maintain() {
+	step, check := time.NewTicker(clock.StepEvery), time.NewTicker(checkEvery)
+	defer step.Stop()
+	defer check.Stop()
+	var pace snapshotPace
+	pace.rest(snapshotRest / 2)
+	for {
+		select {
+		case <-n.life.stopping:
+			return
+		case <-step.C:
+			for n.replica.fsm.Sweep(sweepSlots) >= sweepMore {
+				if n.life.isStopping() {
+					return
+				}
+			}
+			n.compactor.snapshotIfDue(&pace)
+		case <-check.C:
+			n.health.checkDisk()
+			n.health.leadElsewhere()
+			if r := n.replica.raft.Load(); r != nil {
+				n.compactor.setTrailing(r)
+			}
+		}
+	}
+}
+
+// proposeTicks keeps an idle leader's log moving, and looks on when that does not
+// succeed. A tick may wait for ever, for the turn or for its own entry; the look
+// must not.
+func (n *Node) proposeTicks() {
+	t := time.NewTicker(checkEvery)
+	defer t.Stop()
+	var w clock.Lasting[achieved]
+	one := make(chan struct{}, 1) // holds a token while a tick is under way
+	for {
+		select {
+		case <-n.life.stopping:
+			return
+		case <-t.C:
+		}
+		n.health.watchWrites(&w)
+		select {
+		case one <- struct{}{}:
+			n.life.background.Go(func() {
+				n.proposer.tick()
+				<-one
+			})
+		default:
+		}
+	}
+}
+
+// poll asks the other nodes for their status every second, and at once when there
+// is a configuration without this node.
+func (n *Node) poll() {
+	t := time.NewTicker(checkEvery)
+	defer t.Stop()
+	var told versions
+	var reminders calendarReminders
+	for {
+		news := n.replica.configs.news.next()
+		if n.replica.configs.isListed(n.replica.serverID()) {
+			news = nil
+		}
+		select {
+		case <-n.life.stopping:
+			return
+		case <-news:
+		case <-t.C:
+		}
+		if n.replica.raft.Load() == nil {
+			continue // the bootstrap asks
+		}
+		n.pollOnce()
+		n.formats.tellVersions(&told)
+		n.health.checkCalendar(&reminders)
+	}
+}
+
+// pollOnce asks all once, and judges by what they say.
+func (n *Node) pollOnce() {
+	var (
+		mu      sync.Mutex
+		asked   sync.WaitGroup
+		answers []bootAnswer
+	)
+	for _, m := range n.peers.roster() {
+		if m.RaftID == n.replica.raftID || m.ID == n.cfg.ID && m.RaftID == "" || m.Peer == n.cfg.self().Peer {
+			continue // itself, or who was there before: a node that joins has old members in its log
+		}
+		asked.Go(func() {
+			a := n.peers.askPeer(m)
+			mu.Lock()
+			answers = append(answers, a)
+			mu.Unlock()
+		})
+	}
+	asked.Wait()
+	n.health.judgeDisks()
+	n.members.judgeMembership(answers)
+}
+
+// watchLeader announces what raft observes of other nodes' leaderships.
+func (n *Node) watchLeader(seen <-chan raft.Observation) {
+	for {
+		select {
+		case <-seen:
+			n.lead.news.announce()
+		case <-n.life.stopping:
+			return
+		}
+	}
+}

@@ -1,0 +1,208 @@
+package cluster
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/fsm"
+)
+
+// Status is what RL.CLUSTER STATUS, INFO and RL.TIME show.
+type Status struct {
+	ID, RaftID, LeaderID, LeaderRaftID, LeaderResp string // LeaderResp: its RESP address
+	Role                                           string // leader, follower, candidate, nonvoter; before it is a member: waiting, joining; afterwards: none
+	ClusterID                                      string // hex; "": none yet
+	Generation, Term, Commit, Applied, Last        uint64
+	Time, Offset, WallOffset                       int64 // estimate of cluster time now; calendar offset; cluster time minus wall clock, ns
+	LogFirst, LogLast, SnapshotIndex               uint64
+	Saves                                          fsm.Saves
+	Unsaved                                        int // records that changed since the last snapshot began
+	Voters                                         int
+	DiskFree                                       int64 // bytes
+	DiskLow                                        bool
+	Ready                                          bool // leader: may decide; follower: in touch
+
+	WritesEntry uint8 // newest version of the entry that all members read; a leader writes it
+
+	Drift          time.Duration // the date minus the voters' median wall clock
+	DriftKnown     bool          // false without a leader or recent readings from a quorum
+	ZoneData       string        // version of this node's time zone data
+	ZoneMismatches int           // members with other zone data
+
+	LogStore     string        // that keeps the log
+	LogWrites    uint64        // since the start
+	LogWriteP99  time.Duration // upper bound, of those
+	BoundedClock uint64        // how often a clock by which this node leads, or was to lead, was more than 400 days ahead
+}
+
+// Status says how the node stands.
+func (n *Node) Status() Status {
+	st := n.replica.fsm.State()
+	now, _ := n.Touch()
+	id, _ := n.peers.leader()
+	leader := n.peers.member(id)
+	s := Status{
+		ID: n.cfg.ID, RaftID: n.replica.raftID,
+		LeaderID: leader.ID, LeaderRaftID: string(id), LeaderResp: leader.Resp,
+		Role:       n.members.role(),
+		Generation: st.Generation, Applied: st.Applied, Last: st.Last,
+		Time: now, Offset: st.Offset, WallOffset: now - n.clock.Wall(),
+		Voters:   n.replica.voters(),
+		DiskFree: n.health.diskFree.Load(), DiskLow: n.DiskLow(),
+		Ready:        n.lease.inTouch(),
+		BoundedClock: n.time.boundedBases.Load(),
+		LogStore:     n.replica.logs.Kind,
+		WritesEntry:  n.EntryVersion(),
+	}
+	if id := st.ClusterID; id != [16]byte{} {
+		s.ClusterID = hex.EncodeToString(id[:])
+	}
+	if r := n.replica.raft.Load(); r != nil {
+		s.Term, s.Commit = r.CurrentTerm(), r.CommitIndex()
+		if r.State() == raft.Leader {
+			s.Ready = n.Leading()
+		}
+	}
+	s.Drift, s.DriftKnown = n.health.drift(st.Offset)
+	s.ZoneData, s.ZoneMismatches = n.cfg.ZoneData, len(n.health.otherZoneData())
+	s.Saves = n.replica.fsm.Saves()
+	s.Unsaved, _ = n.replica.fsm.Pending()
+	if n.disk.Failed() == nil {
+		s.LogFirst, _ = n.replica.logs.FirstIndex()
+		s.LogLast, _ = n.replica.logs.LastIndex()
+	}
+	if m, ok := n.replica.snapshots().Meta(); ok {
+		s.SnapshotIndex = m.Index
+	}
+	s.LogWriteP99, s.LogWrites = n.disk.WriteLatency(0.99)
+	return s
+}
+
+// ownStatus is what this node tells its peers.
+func (n *Node) ownStatus() peerStatus {
+	s := peerStatus{
+		RaftID: n.replica.raftID, Empty: n.replica.empty(), Listed: nodeIDs(n.cfg.Members),
+		Resp: n.cfg.self().Resp, Applied: n.replica.fsm.Applied(), Time: n.replica.fsm.Time(), Version: n.cfg.Version,
+		ReadsEntry: n.formats.reads.entry, ReadsStream: n.formats.reads.stream, Level: n.formats.level(), ZoneData: n.cfg.ZoneData,
+		DiskFree: n.health.diskFree.Load(), DiskLow: n.health.diskLow.Load(), Wall: n.clock.Wall(),
+	}
+	s.setLineage(n.replica.lineage())
+	s.Leads = n.Leading()
+	s.Current = s.Leads || n.lease.inTouch()
+	s.setConfiguration(n.replica.newestConfiguration())
+	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
+	return s
+}
+
+// Hashes is the chain hash at the multiples of 256 that were applied last, and at
+// the newest applied index.
+func (n *Node) Hashes() []fsm.HashPoint { return n.replica.fsm.Hashes() }
+
+// SaveSnapshot writes the state as a verified stream into the directory backups of
+// the data directory and returns the file's path. The leader's has all that was answered before
+// the call; a follower's may lack what was agreed in the last heartbeat timeout. Without a leader it
+// is what this node knows.
+func (n *Node) SaveSnapshot() (string, error) {
+	r := n.replica.raft.Load()
+	if r == nil {
+		return "", errors.New("save snapshot: this node is not in a cluster yet")
+	}
+	if !n.awaitCurrent(saveWait * n.cfg.Heartbeat) {
+		if n.peers.leaderKnown() {
+			return "", errors.New("save snapshot: this node has not applied all that was agreed yet: ask again in a moment, or ask another node")
+		}
+		n.log.Warn("a snapshot is saved while no leader is known: it may lack what was admitted last")
+	}
+	if err := n.compactor.takeSnapshot(r); err != nil {
+		return "", fmt.Errorf("save snapshot: %w", err)
+	}
+	dir, err := filepath.Abs(filepath.Join(n.cfg.DataDir, backupsDir))
+	if err != nil {
+		return "", fmt.Errorf("save snapshot: %w", err)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", fmt.Errorf("save snapshot: %w", err)
+	}
+	m, _ := n.replica.snapshots().Meta()
+	if m.Index == 0 {
+		return "", errors.New("save snapshot: this node has applied nothing yet, so there is nothing to save")
+	}
+	at := time.Unix(0, n.clock.Wall()).UTC().Format("20060102T150405Z")
+	path := filepath.Join(dir, fmt.Sprintf("limitd-%s-%d.snapshot", at, m.Index))
+	if _, err := n.replica.snapshots().SaveTo(path); err != nil {
+		return "", err
+	}
+	return path, nil
+}
+
+// saveWait is for how many heartbeat timeouts a backup waits for a state that is current: a
+// node that was just started applies its log first.
+const saveWait = 5
+
+// awaitCurrent waits until this node's state is current enough to deny from.
+func (n *Node) awaitCurrent(d time.Duration) bool {
+	ctx, cancel := n.awake.Timeout(d)
+	defer cancel()
+	t := time.NewTicker(n.awake.Every)
+	defer t.Stop()
+	for {
+		if n.lease.inTouch() {
+			return true
+		}
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			return false
+		case <-n.life.stopping:
+			return false
+		}
+	}
+}
+
+// NodeInfo is one row of RL.CLUSTER NODES.
+type NodeInfo struct {
+	ID, RaftID, Resp, Peer string // RaftID: "" of a listed node that is no member
+	Role                   string // leader, voter, nonvoter; none: listed, and no member
+	ContactMS              int64  // since this node last heard from it; 0 for itself, -1 unknown
+	Applied                uint64
+	Version                string
+}
+
+// Nodes lists the nodes of the cluster as this one sees them.
+func (n *Node) Nodes() []NodeInfo {
+	rows := n.peers.roster()
+	leader, _ := n.peers.leader()
+	boot := n.clock.Boot()
+	for i := range rows {
+		r := &rows[i]
+		if r.Resp == "" && r.RaftID != "" {
+			r.Resp = n.peers.member(raft.ServerID(r.RaftID)).Resp
+		}
+		if r.ID == n.cfg.ID {
+			r.ContactMS, r.Applied, r.Version = 0, n.replica.fsm.Applied(), n.cfg.Version
+			continue
+		}
+		heard := int64(0)
+		if p, ok := n.peers.polledPeer(r.ID); ok && (r.RaftID == "" || r.RaftID == p.status.RaftID) {
+			heard, r.Applied, r.Version = p.heard, p.status.Applied, p.status.Version
+		}
+		if l := n.replica.raft.Load(); l != nil {
+			if ack, ok := n.lease.acks.peer(raft.ServerID(r.RaftID), l.CurrentTerm()); ok {
+				heard = max(heard, ack.heard)
+			}
+		}
+		if r.RaftID != "" && raft.ServerID(r.RaftID) == leader {
+			heard = max(heard, n.lease.arrivals.heard.Load())
+		}
+		if heard != 0 {
+			r.ContactMS = time.Duration(max(boot-heard, 0)).Milliseconds()
+		}
+	}
+	return rows
+}

@@ -1,0 +1,195 @@
+package cluster
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
+)
+
+// peerView is what this node knows about the others: their latest statuses and who leads.
+type peerView struct {
+	cfg       *Config
+	clock     Clock
+	life      *lifecycle
+	replica   *replica
+	lead      *leaderState
+	onStatus  func(*peerStatus) // called for each status before it is recorded
+	isRemoved func() bool
+
+	port   *peer.Port
+	polled pollCache
+}
+
+// pollCache holds what the peers said of themselves.
+type pollCache struct {
+	mu    sync.Mutex
+	peers map[string]polledPeer // by node id
+}
+
+type polledPeer struct {
+	status peerStatus
+	heard  int64 // boot clock
+}
+
+// leader is who raft takes for the leader; a leader that may not decide yet is
+// one too. Raft hears nothing of the next one while it waits for the disk.
+func (pv *peerView) leader() (raft.ServerID, string) {
+	r := pv.replica.raft.Load()
+	if r == nil {
+		return "", ""
+	}
+	addr, id := r.LeaderWithID()
+	if id == "" && pv.isRemoved() || id == pv.replica.serverID() && pv.replica.stuck(pv.clock.Boot()) {
+		return pv.leaderByHearsay()
+	}
+	return id, string(addr)
+}
+
+// leaderByHearsay is the leader as a node knows it that has been removed, or whose
+// disk hangs: it still hands its clients' calls on.
+func (pv *peerView) leaderByHearsay() (raft.ServerID, string) {
+	pv.polled.mu.Lock()
+	defer pv.polled.mu.Unlock()
+	var leads peerStatus
+	var newest int64
+	for _, p := range pv.polled.peers {
+		if p.status.Leads && p.heard > newest {
+			leads, newest = p.status, p.heard
+		}
+	}
+	// What it says of itself is newer than this node's log, which may hold nothing yet.
+	for _, s := range append(leads.configuration(), pv.replica.configuration().Servers...) {
+		if string(s.ID) == leads.RaftID {
+			return s.ID, string(s.Address)
+		}
+	}
+	return "", ""
+}
+
+// member is a member as the configuration file lists it, or as it told of itself.
+func (pv *peerView) member(id raft.ServerID) Member {
+	node := datadir.NodeID(string(id))
+	m, ok := pv.cfg.member(node)
+	if !ok {
+		m.ID = node
+		if p, ok := pv.polledPeer(node); ok && p.status.RaftID == string(id) {
+			m.Resp = p.status.Resp
+		}
+	}
+	return m
+}
+
+// roster is the configuration file's nodes and raft's members, each once.
+func (pv *peerView) roster() []NodeInfo {
+	leader, _ := pv.leader()
+	var rows []NodeInfo
+	at := map[string]int{}
+	for _, m := range pv.cfg.Members {
+		at[m.ID] = len(rows)
+		rows = append(rows, NodeInfo{ID: m.ID, Resp: m.Resp, Peer: m.Peer, Role: "none", ContactMS: -1})
+	}
+	for _, s := range pv.replica.configuration().Servers {
+		id := datadir.NodeID(string(s.ID))
+		i, ok := at[id]
+		if !ok {
+			i = len(rows)
+			rows = append(rows, NodeInfo{ID: id, ContactMS: -1})
+		}
+		r := &rows[i]
+		r.RaftID, r.Peer = string(s.ID), string(s.Address)
+		switch {
+		case s.ID == leader:
+			r.Role = "leader"
+		case s.Suffrage == raft.Voter:
+			r.Role = "voter"
+		default:
+			r.Role = "nonvoter"
+		}
+	}
+	return rows
+}
+
+func (pv *peerView) askPeer(m NodeInfo) bootAnswer {
+	a := bootAnswer{member: Member{ID: m.ID, Peer: m.Peer}}
+	if a.err = pv.replica.trans.severed(raft.ServerID(m.RaftID)); a.err != nil {
+		return a
+	}
+	s, err := askAnyone(pv.port, m.Peer, checkEvery)
+	if a.err = err; err != nil {
+		return a
+	}
+	a.status = &s
+	if datadir.NodeID(s.RaftID) != m.ID || m.RaftID != "" && s.RaftID != m.RaftID {
+		return a
+	}
+	pv.notePolled(s)
+	return a
+}
+
+// askAndNote asks a peer for its status and records the answer.
+func (pv *peerView) askAndNote(addr string, timeout time.Duration) (peerStatus, error) {
+	s, err := askStatus(pv.port, addr, timeout)
+	if err == nil {
+		pv.notePolled(s)
+	}
+	return s, err
+}
+
+func (pv *peerView) notePolled(s peerStatus) {
+	pv.onStatus(&s)
+	pv.polled.mu.Lock()
+	if pv.polled.peers == nil {
+		pv.polled.peers = map[string]polledPeer{}
+	}
+	led := pv.polled.peers[datadir.NodeID(s.RaftID)].status.Leads
+	pv.polled.peers[datadir.NodeID(s.RaftID)] = polledPeer{s, pv.clock.Boot()}
+	pv.polled.mu.Unlock()
+	if s.Leads && !led {
+		pv.lead.news.announce() // for those that wait on a node which knows it by hearsay
+	}
+}
+
+func (pv *peerView) polledPeer(id string) (polledPeer, bool) {
+	pv.polled.mu.Lock()
+	defer pv.polled.mu.Unlock()
+	p, ok := pv.polled.peers[id]
+	return p, ok
+}
+
+// polledMember is polledPeer, unless the answer came from another data directory
+// with the same node id.
+func (pv *peerView) polledMember(id raft.ServerID) (polledPeer, bool) {
+	p, ok := pv.polledPeer(datadir.NodeID(string(id)))
+	return p, ok && p.status.RaftID == string(id)
+}
+
+// awaitLeader waits until a leader is known, here or elsewhere.
+func (pv *peerView) awaitLeader(d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	for {
+		news := pv.lead.news.next()
+		if pv.leaderKnown() {
+			return true
+		}
+		select {
+		case <-news:
+		case <-timer.C:
+			return pv.leaderKnown()
+		case <-pv.life.stopping:
+			return false
+		}
+	}
+}
+
+func (pv *peerView) leaderKnown() bool {
+	if pv.lead.leading() {
+		return true
+	}
+	id, _ := pv.leader()
+	return id != "" && id != pv.replica.serverID()
+}
