@@ -23,7 +23,7 @@ build:
 
 # Left to FULL=1: the tests of the benchmark, client and Jepsen harnesses, and the tests of the
 # built binary that compile further programs or start hundreds of processes or connections.
-HARNESSES := ^limitd/(bench|clients|jepsen)
+HARNESSES := ^limitd/(bench|e2e/clients|jepsen)
 HEAVY_E2E := ^Test(ACrashWhileA(Large)?Snapshot|RollingUpgradeUnderLoad|PagesRun|HostileClients|DamageOfAllNodes|DamagedFilesOfASingleNode|DamagedNodeUnderLoad)
 
 # The short form of the tests, which needs only Go. With FULL=1, the full form under the race
@@ -55,11 +55,11 @@ lint:
 	$(GO) vet -tags failpoint $(FAILPOINTS)
 	$(GO) vet -tags nextformat ./...
 	$(GO) vet -tags mutant ./...
-	$(GO) -C clients/go mod tidy -diff
-	$(GO) -C clients/go vet ./...
+	$(GO) -C e2e/clients/go mod tidy -diff
+	$(GO) -C e2e/clients/go vet ./...
 	$(GO) run $(STATICCHECK) ./...
 	$(GO) run $(STATICCHECK) -tags failpoint $(FAILPOINTS)
-	cd clients/go && $(GO) run $(STATICCHECK) ./...
+	cd e2e/clients/go && $(GO) run $(STATICCHECK) ./...
 	GO=$(GO) .ci/vulncheck $(GOVULNCHECK)
 
 # A crash at each step that writes, in the packages that have such steps.
@@ -142,10 +142,10 @@ profile:
 	$(GO) run ./bench/run -profiles $(PROFILES)
 
 # Real Redis clients against three nodes that are broken under them, and the table
-# of docs/clients.md. clients/README.md lists what must be installed.
+# of docs/clients.md. e2e/clients/README.md lists what must be installed.
 clients:
-	$(GO) run ./clients -write docs/clients.md
+	$(GO) run ./e2e/clients -write docs/clients.md
 
 # The same with one kill of the leader, and no table.
 clients-ci:
-	$(GO) run ./clients -kills 1 -limit 60
+	$(GO) run ./e2e/clients -kills 1 -limit 60

@@ -20,9 +20,9 @@ type goModule struct {
 	imports map[string]string // by heading; "": of all others
 }
 
-// The Go clients besides go-redis are in the module of ../clients, if it is there.
+// The Go clients besides go-redis are in the module of ./clients, if it is there.
 var goModules = []goModule{
-	{dir: "../clients/go", imports: map[string]string{
+	{dir: "./clients/go", imports: map[string]string{
 		"rueidis":  `"github.com/redis/rueidis"`,
 		"redigo":   `"github.com/gomodule/redigo/redis"`,
 		"radix v4": `"github.com/mediocregopher/radix/v4"`,

@@ -252,7 +252,7 @@ func cProgram(t *testing.T, s *snippet) []*exec.Cmd {
 	return []*exec.Cmd{exec.Command(bin)}
 }
 
-// Where ../clients keeps the versions of the packages of Node.js.
+// Where ./clients keeps the versions of the packages of Node.js.
 var jsPackages = map[string][]string{
 	"redis":                {"redis4", "redis6"},
 	"ioredis":              {"ioredis5", "ioredis6"},
@@ -266,7 +266,7 @@ func jsProgram(t *testing.T, s *snippet) (cmds []*exec.Cmd) {
 	if m == nil || jsPackages[m[1]] == nil {
 		t.Fatalf("imports none of %v", jsPackages)
 	}
-	installed, _ := filepath.Abs("../clients/node/node_modules")
+	installed, _ := filepath.Abs("./clients/node/node_modules")
 	for _, version := range jsPackages[m[1]] {
 		if _, err := os.Stat(filepath.Join(installed, version)); err != nil {
 			testenv.Missing(t, "%v (make clients installs it)", err)

@@ -8,7 +8,7 @@
 // exactly L without a fault, and across a fault what count.go says. Afterwards the
 // server must have nothing left, so that the count is of all there was.
 //
-// clients/README.md tells how the clients are driven, and how to add one.
+// e2e/clients/README.md tells how the clients are driven, and how to add one.
 package main
 
 import (

@@ -1,4 +1,4 @@
-# Drives Redis.pm (the line protocol: clients/README.md). Without `reconnect` an
+# Drives Redis.pm (the line protocol: e2e/clients/README.md). Without `reconnect` an
 # object is dead for good once its connection is lost.
 use strict;
 use warnings;

@@ -1,4 +1,4 @@
-module limitd/clients/go
+module limitd/e2e/clients/go
 
 go 1.26.0
 

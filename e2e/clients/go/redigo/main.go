@@ -4,7 +4,7 @@ package main
 import (
 	"github.com/gomodule/redigo/redis"
 
-	"limitd/clients/go/line"
+	"limitd/e2e/clients/go/line"
 )
 
 func main() {

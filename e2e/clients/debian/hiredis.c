@@ -1,4 +1,4 @@
-/* Drives hiredis (the line protocol: clients/README.md). A context with an error
+/* Drives hiredis (the line protocol: e2e/clients/README.md). A context with an error
    is of no more use, so that a new one is made after a failure. */
 #include <hiredis/hiredis.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
 <?php
-// Drives phpredis (the line protocol: clients/README.md). An object whose
+// Drives phpredis (the line protocol: e2e/clients/README.md). An object whose
 // connection was lost may stay dead, so that a new one is made after a failure.
 
 [, $host, $port, $user, $password] = $argv;

@@ -1,4 +1,4 @@
--- Drives lua-redis (the line protocol: clients/README.md). An object whose
+-- Drives lua-redis (the line protocol: e2e/clients/README.md). An object whose
 -- connection was lost is dead, so that a new one is made after a failure.
 local redis = require 'redis'
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Drives one redis-cli that reads commands from a pipe (the line protocol:
-# clients/README.md). Arguments before the four of the protocol are passed on:
+# e2e/clients/README.md). Arguments before the four of the protocol are passed on:
 # -3 for RESP3. It has one of its own for pipelining, --pipe, which counts replies
 # and errors, but does not show them.
 set -u

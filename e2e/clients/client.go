@@ -25,13 +25,13 @@ type client struct {
 
 func clients() []*client {
 	node := func(driver, library string) []string {
-		return []string{"node", "clients/node/" + driver + ".mjs", library}
+		return []string{"node", "e2e/clients/node/" + driver + ".mjs", library}
 	}
 	return []*client{
-		{name: "redis-cli", driver: []string{"clients/debian/redis-cli.sh"}, blindPipe: true},
-		{name: "redis-cli -3", driver: []string{"clients/debian/redis-cli.sh", "-3"}, blindPipe: true},
+		{name: "redis-cli", driver: []string{"e2e/clients/debian/redis-cli.sh"}, blindPipe: true},
+		{name: "redis-cli -3", driver: []string{"e2e/clients/debian/redis-cli.sh", "-3"}, blindPipe: true},
 		{name: "redis-benchmark", generator: true},
-		{name: "redis-py", driver: []string{"/usr/bin/python3", "clients/debian/redis-py.py"}},
+		{name: "redis-py", driver: []string{"/usr/bin/python3", "e2e/clients/debian/redis-py.py"}},
 		{name: "go-redis", driver: []string{"bin/goredis"}},
 		{name: "rueidis", driver: []string{"bin/rueidis"}},
 		{name: "redigo", driver: []string{"bin/redigo"}},
@@ -42,12 +42,12 @@ func clients() []*client {
 		{name: "ioredis 6", driver: node("ioredis", "ioredis6")},
 		{name: "iovalkey", driver: node("ioredis", "iovalkey")},
 		{name: "valkey-glide", driver: node("glide", "@valkey/valkey-glide")},
-		{name: "phpredis", driver: []string{"php", "clients/debian/phpredis.php"}},
-		{name: "redis-rb", driver: []string{"ruby", "clients/debian/redis-rb.rb"}},
+		{name: "phpredis", driver: []string{"php", "e2e/clients/debian/phpredis.php"}},
+		{name: "redis-rb", driver: []string{"ruby", "e2e/clients/debian/redis-rb.rb"}},
 		{name: "hiredis", driver: []string{"bin/hiredis"}},
-		{name: "Redis.pm", driver: []string{"perl", "clients/debian/redis.pl"}},
-		{name: "lua-redis", driver: []string{"lua5.1", "clients/debian/lua-redis.lua"}},
-		{name: "eredis", driver: []string{"escript", "clients/debian/eredis.escript"}, noUser: true},
+		{name: "Redis.pm", driver: []string{"perl", "e2e/clients/debian/redis.pl"}},
+		{name: "lua-redis", driver: []string{"lua5.1", "e2e/clients/debian/lua-redis.lua"}},
+		{name: "eredis", driver: []string{"escript", "e2e/clients/debian/eredis.escript"}, noUser: true},
 	}
 }
 
@@ -58,9 +58,9 @@ func build(ctx context.Context, dir string, ours bool) error {
 		return err
 	}
 	steps := [][]string{
-		{"go", "build", "-C", "clients/go", "-o", bin + "/", "./..."},
-		{"cc", "-O1", "-Wall", "-Wextra", "-o", filepath.Join(bin, "hiredis"), "clients/debian/hiredis.c", "-lhiredis"},
-		{"npm", "ci", "--prefix", "clients/node", "--no-audit", "--no-fund", "--loglevel=error"},
+		{"go", "build", "-C", "e2e/clients/go", "-o", bin + "/", "./..."},
+		{"cc", "-O1", "-Wall", "-Wextra", "-o", filepath.Join(bin, "hiredis"), "e2e/clients/debian/hiredis.c", "-lhiredis"},
+		{"npm", "ci", "--prefix", "e2e/clients/node", "--no-audit", "--no-fund", "--loglevel=error"},
 	}
 	if ours {
 		steps = append(steps, []string{"go", "build", "-o", bin + "/", "./cmd/limitd"})
@@ -72,7 +72,7 @@ func build(ctx context.Context, dir string, ours bool) error {
 		}
 	}
 	if errs != nil {
-		return fmt.Errorf("%w\n(run this in the root of the module; clients/README.md lists what must be installed)", errors.Join(errs...))
+		return fmt.Errorf("%w\n(run this in the root of the module; e2e/clients/README.md lists what must be installed)", errors.Join(errs...))
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package line is the drivers' side of the line protocol (clients/README.md).
+// Package line is the drivers' side of the line protocol (e2e/clients/README.md).
 package line
 
 import (

@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"limitd/clients/go/line"
+	"limitd/e2e/clients/go/line"
 )
 
 func main() {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"limitd/clients/go/line"
+	"limitd/e2e/clients/go/line"
 )
 
 func main() {

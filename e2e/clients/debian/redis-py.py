@@ -1,4 +1,4 @@
-"""Drives redis-py with its default options (the line protocol: clients/README.md)."""
+"""Drives redis-py with its default options (the line protocol: e2e/clients/README.md)."""
 import sys
 
 import redis

@@ -1,4 +1,4 @@
-# Drives redis-rb with its default options (the line protocol: clients/README.md).
+# Drives redis-rb with its default options (the line protocol: e2e/clients/README.md).
 require "redis"
 
 $stdout.sync = true

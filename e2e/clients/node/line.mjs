@@ -1,4 +1,4 @@
-// The drivers' side of the line protocol (clients/README.md).
+// The drivers' side of the line protocol (e2e/clients/README.md).
 import { createInterface } from 'node:readline';
 import { readFileSync } from 'node:fs';
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env escript
-%% Drives eredis with its default options (the line protocol: clients/README.md).
+%% Drives eredis with its default options (the line protocol: e2e/clients/README.md).
 %% It has no user names, and sends its password inline.
 -mode(compile).
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mediocregopher/radix/v4"
 
-	"limitd/clients/go/line"
+	"limitd/e2e/clients/go/line"
 )
 
 func main() {
