@@ -9,10 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"limitd/internal/client"
+
 	"github.com/spf13/cobra"
 )
 
-func newClusterCalendar(c *client) *cobra.Command {
+func newClusterCalendar(c *remote) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "calendar [OFFSET | --sync]",
 		Short: "Show or correct the cluster's date",
@@ -48,7 +50,7 @@ Usage in the current windows carries over to the windows of the new date.`,
 		if err != nil {
 			return err
 		}
-		if _, err := c.call(cmd.Context(), clientTimeout, "RL.CLUSTER", "CALENDAR", offset); err != nil {
+		if _, err := c.Call(cmd.Context(), client.Timeout, "RL.CLUSTER", "CALENDAR", offset); err != nil {
 			return err
 		}
 		return c.printCalendar(cmd, []pair{{"offset_ms", offset}})
@@ -96,8 +98,8 @@ type calendarInfo struct {
 	driftKnown          bool
 }
 
-func (c *client) calendar(ctx context.Context) (calendarInfo, error) {
-	reply, err := c.call(ctx, clientTimeout, "INFO", "raft")
+func (c *remote) calendar(ctx context.Context) (calendarInfo, error) {
+	reply, err := c.Call(ctx, client.Timeout, "INFO", "raft")
 	if err != nil {
 		return calendarInfo{}, err
 	}
@@ -117,8 +119,8 @@ func (c *client) calendar(ctx context.Context) (calendarInfo, error) {
 
 // syncedOffset returns the offset that cancels the drift. A node that has just
 // started needs a few seconds to measure it.
-func (c *client) syncedOffset(ctx context.Context) (int64, error) {
-	for deadline := time.Now().Add(clientTimeout); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
+func (c *remote) syncedOffset(ctx context.Context) (int64, error) {
+	for deadline := time.Now().Add(client.Timeout); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
 		if cal, err := c.calendar(ctx); err != nil || cal.driftKnown {
 			return cal.offset - cal.drift, err
 		}
@@ -126,7 +128,7 @@ func (c *client) syncedOffset(ctx context.Context) (int64, error) {
 	return 0, errors.New("the node cannot reach the leader and a quorum of the voters: check `limitd cluster nodes`")
 }
 
-func (c *client) showCalendar(cmd *cobra.Command) error {
+func (c *remote) showCalendar(cmd *cobra.Command) error {
 	cal, err := c.calendar(cmd.Context())
 	if err != nil {
 		return err
@@ -138,7 +140,7 @@ func (c *client) showCalendar(cmd *cobra.Command) error {
 	return c.printCalendar(cmd, ps)
 }
 
-func (c *client) printCalendar(cmd *cobra.Command, ps []pair) error {
+func (c *remote) printCalendar(cmd *cobra.Command, ps []pair) error {
 	if c.json {
 		return printJSON(cmd.OutOrStdout(), object(ps))
 	}

@@ -3,10 +3,10 @@ package main
 import (
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
-	"github.com/redis/go-redis/v9"
+	"limitd/internal/client"
+
 	"github.com/spf13/cobra"
 )
 
@@ -16,8 +16,8 @@ const changeTimeout = 15 * time.Second
 
 // change asks for a change of the membership. said is what to tell a person once
 // it is made, made what to tell a program.
-func (c *client) change(cmd *cobra.Command, said string, made map[string]any, call ...any) error {
-	if _, err := c.call(cmd.Context(), changeTimeout, append([]any{"RL.CLUSTER"}, call...)...); err != nil {
+func (c *remote) change(cmd *cobra.Command, said string, made map[string]any, call ...any) error {
+	if _, err := c.Call(cmd.Context(), changeTimeout, append([]any{"RL.CLUSTER"}, call...)...); err != nil {
 		return doubtful(err)
 	}
 	if c.json {
@@ -29,9 +29,7 @@ func (c *client) change(cmd *cobra.Command, said string, made map[string]any, ca
 
 // doubtful says of a call that was sent and not answered that it may have been done.
 func doubtful(err error) error {
-	var answered redis.Error
-	var op *net.OpError
-	if errors.As(err, &answered) || errors.As(err, &op) && op.Op == "dial" {
+	if _, replied := client.ErrorReply(err); replied || errors.Is(err, client.ErrConnect) {
 		return err
 	}
 	return fmt.Errorf("no answer, so the change may have been made: see `limitd cluster nodes` (%w)", err)
@@ -51,7 +49,7 @@ func withForce(force bool, call ...any) []any {
 	return call
 }
 
-func newClusterJoin(c *client) *cobra.Command {
+func newClusterJoin(c *remote) *cobra.Command {
 	var nonVoter bool
 	cmd := &cobra.Command{
 		Use:   "join ID PEER-ADDRESS",
@@ -82,7 +80,7 @@ member first) or the same peer address, or if the node is of another cluster.`,
 	return cmd
 }
 
-func newClusterPromote(c *client) *cobra.Command {
+func newClusterPromote(c *remote) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "promote ID",
 		Short: "Give a non-voter its vote",
@@ -98,7 +96,7 @@ and 1 s of cluster time behind the leader.`,
 	return cmd
 }
 
-func newClusterDemote(c *client) *cobra.Command {
+func newClusterDemote(c *remote) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demote ID",
 		Short: "Take a node's vote; it stays a member",
@@ -116,7 +114,7 @@ Refused if too few voters would answer afterwards, and for the last voter.`,
 	return cmd
 }
 
-func newClusterRemove(c *client) *cobra.Command {
+func newClusterRemove(c *remote) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove ID",
 		Short: "Remove a member, dead or alive",
@@ -140,7 +138,7 @@ To replace a node whose disk died, at the same address:
 	return cmd
 }
 
-func newClusterLeave(c *client) *cobra.Command {
+func newClusterLeave(c *remote) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "leave --addr HOST:PORT",
 		Short: "Have a node leave the cluster and stop",
@@ -156,15 +154,15 @@ Refused if too few voters would answer afterwards, and for the last voter.`,
 	}
 	force := forceFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if c.addr == "" {
+		if c.Addr == "" {
 			return errors.New("--addr is missing: say which node is to leave")
 		}
-		return c.change(cmd, "the node at "+c.addr+" has left and stops", map[string]any{"left": c.addr}, withForce(*force, "LEAVE")...)
+		return c.change(cmd, "the node at "+c.Addr+" has left and stops", map[string]any{"left": c.Addr}, withForce(*force, "LEAVE")...)
 	}
 	return cmd
 }
 
-func newClusterTransfer(c *client) *cobra.Command {
+func newClusterTransfer(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer [ID]",
 		Short: "Hand leadership to a node, or to any voter that is caught up",

@@ -3,11 +3,13 @@ package main
 import (
 	"fmt"
 
+	"limitd/internal/client"
+
 	"github.com/spf13/cobra"
 )
 
 func newCluster() *cobra.Command {
-	var c client
+	var c remote
 	cmd := &cobra.Command{
 		Use:   "cluster",
 		Short: "Look at a running cluster, and change who is in it",
@@ -30,14 +32,14 @@ func newCluster() *cobra.Command {
 	return cmd
 }
 
-func newClusterStatus(c *client) *cobra.Command {
+func newClusterStatus(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:     "status",
 		Short:   "Show how the node asked sees the cluster",
 		Example: "  limitd cluster status --addr 127.0.0.1:6382",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			reply, err := c.call(cmd.Context(), clientTimeout, "RL.CLUSTER", "STATUS")
+			reply, err := c.Call(cmd.Context(), client.Timeout, "RL.CLUSTER", "STATUS")
 			if err != nil {
 				return err
 			}
@@ -53,7 +55,7 @@ func newClusterStatus(c *client) *cobra.Command {
 	}
 }
 
-func newClusterNodes(c *client) *cobra.Command {
+func newClusterNodes(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:   "nodes",
 		Short: "List the nodes with their roles",
@@ -61,7 +63,7 @@ func newClusterNodes(c *client) *cobra.Command {
   limitd cluster nodes --json | jq -r '.[] | select(.role=="leader").id'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			reply, err := c.call(cmd.Context(), clientTimeout, "RL.CLUSTER", "NODES")
+			reply, err := c.Call(cmd.Context(), client.Timeout, "RL.CLUSTER", "NODES")
 			if err != nil {
 				return err
 			}

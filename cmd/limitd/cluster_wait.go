@@ -16,7 +16,7 @@ const (
 	waitLevel = 1000 // entries that a member may be behind the node that leads
 )
 
-func newClusterWait(c *client) *cobra.Command {
+func newClusterWait(c *remote) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait [ID ...]",
@@ -48,12 +48,12 @@ address for clients.`,
 
 // all asks the node at addr (empty: the one that --addr names) for a flat reply
 // of RL.CLUSTER: one row of STATUS, or the rows of NODES.
-func (c *client) all(ctx context.Context, addr, what string) ([]object, error) {
+func (c *remote) all(ctx context.Context, addr, what string) ([]object, error) {
 	at := *c
 	if addr != "" {
-		at.addr = addr
+		at.Addr = addr
 	}
-	reply, err := at.call(ctx, time.Second, "RL.CLUSTER", what)
+	reply, err := at.Call(ctx, time.Second, "RL.CLUSTER", what)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (c *client) all(ctx context.Context, addr, what string) ([]object, error) {
 	return rows, nil
 }
 
-// waitForCluster polls until nothing is missing. ask is client.all.
+// waitForCluster polls until nothing is missing. ask is remote.all.
 func waitForCluster(ctx context.Context, ask func(ctx context.Context, addr, what string) ([]object, error), ids []string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

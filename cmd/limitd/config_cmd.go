@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"limitd/internal/config"
+
 	"github.com/spf13/cobra"
 )
 
@@ -36,7 +38,7 @@ func newConfigCheck() *cobra.Command {
   limitd config check cluster.toml && systemctl restart limitd`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg, err := LoadConfig(args[0])
+			cfg, err := config.Load(args[0])
 			if asJSON {
 				v := configVerdict{File: args[0], OK: err == nil, Nodes: len(cfg.Nodes), Errors: []string{}}
 				if err != nil {

@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 
+	"limitd/internal/client"
+
 	"github.com/spf13/cobra"
 )
 
@@ -14,8 +16,8 @@ type decision interface {
 
 // decide asks a node a command that limits and prints the reply, which parse reads. A
 // denial ends the verb with errDenied, for its exit code.
-func decide[D decision](cmd *cobra.Command, c *client, parse func(reply any) (D, error), args ...any) error {
-	reply, err := c.call(cmd.Context(), clientTimeout, args...)
+func decide[D decision](cmd *cobra.Command, c *remote, parse func(reply any) (D, error), args ...any) error {
+	reply, err := c.Call(cmd.Context(), client.Timeout, args...)
 	if err != nil {
 		return err
 	}

@@ -3,14 +3,13 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"limitd/algo"
+	"limitd/internal/explain"
 )
 
 func newExplain() *cobra.Command {
@@ -42,7 +41,7 @@ default), token, leaky, fixed, sliding, log; see docs/limits.md.`,
 				if i > 0 {
 					b.WriteByte('\n')
 				}
-				writeExplanation(&b, l, date)
+				explain.Describe(&b, l, date)
 			}
 			_, err = cmd.OutOrStdout().Write([]byte(b.String()))
 			return err
@@ -57,74 +56,19 @@ func dateOf(at string) (int64, error) {
 	if at == "" {
 		return time.Now().UnixNano(), nil
 	}
-	ns, err := parseDate(at)
+	ns, err := explain.ParseDate(at)
 	if err != nil {
 		return 0, fmt.Errorf("--at %s: %w", at, err)
 	}
 	return ns, nil
 }
 
-// parseDate reads a time of RFC 3339 to the ns, exactly.
-func parseDate(s string) (int64, error) {
-	t, err := time.Parse(time.RFC3339Nano, s)
-	if err != nil {
-		return 0, errors.New("not a time of RFC 3339, like 2026-03-28T12:00:00Z")
-	}
-	// time.Parse drops what is finer than a nanosecond.
-	if i := strings.IndexAny(s, ".,"); i >= 0 && len(s[i+1:])-len(strings.TrimLeft(s[i+1:], "0123456789")) > 9 {
-		return 0, errFine
-	}
-	if t.Unix() < 0 || t.Unix() >= maxTime/int64(time.Second) {
-		return 0, errRange
-	}
-	return t.UnixNano(), nil
-}
-
-// maxTime is the latest time that the limiters are made for, in ns since 1970.
-const maxTime = math.MaxInt64 / 2
-
-var (
-	errFine  = errors.New("finer than a nanosecond: at most 9 digits behind the point")
-	errRange = errors.New("out of range: from 1970 to 2116")
-)
-
 // parseLimits reads all of them, or says what is wrong with each that is wrong.
 func parseLimits(args []string) (limits []algo.Limit, err error) {
 	var errs []error
 	for _, a := range args {
-		l, err := parseLimit(a)
+		l, err := explain.ParseLimit(a)
 		limits, errs = append(limits, l), append(errs, err)
 	}
 	return limits, errors.Join(errs...)
-}
-
-// parseLimit reads a limit; an error is shown under the character that is wrong.
-func parseLimit(text string) (algo.Limit, error) {
-	l, err := algo.Parse(text)
-	var bad *algo.ExprError
-	if errors.As(err, &bad) {
-		line, at := underline(bad.Expr, bad.Pos)
-		err = fmt.Errorf("%s\n  %s\n  %s^", bad.Msg, line, strings.Repeat(" ", at))
-	}
-	return l, err
-}
-
-// underline is text as one line in which each byte's column is known, and the column
-// of the byte pos. What is not printable ASCII is escaped; a long text is cut.
-func underline(text string, pos int) (line string, column int) {
-	cut := len(text) > algo.MaxExpr
-	if cut {
-		text = text[:algo.MaxExpr]
-	}
-	pos = min(pos, len(text))
-	escape := func(s string) string {
-		s = strconv.QuoteToASCII(s)
-		return strings.ReplaceAll(s[1:len(s)-1], `\"`, `"`)
-	}
-	before := escape(text[:pos])
-	line = before + escape(text[pos:])
-	if cut {
-		line += "..."
-	}
-	return line, len(before)
 }

@@ -4,10 +4,8 @@
 // `limitd local` a whole cluster on this machine. The other verbs are clients:
 // they speak RESP to a running node, as any Redis client could.
 //
-// This package only connects: flags and the configuration file (config*.go)
-// become the configurations of the rooms below, serve.go and server.go open
-// them in order and close them in the opposite order, and each verb has a file
-// of its own. Nothing here decides, agrees or stores.
+// This package holds only flags, subcommands and their output. The work is done in
+// internal/config, internal/server, internal/local, internal/client and internal/explain.
 //
 // Exit codes, the same for every verb: 0 allowed or done, 1 denied, 2 an error,
 // 3 the node stopped itself because going on would not have been safe.
@@ -19,6 +17,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"limitd/internal/server"
 
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/spf13/cobra"
@@ -35,12 +35,6 @@ const (
 // nothing is printed for it.
 var errDenied = errors.New("denied")
 
-// fatalError is why a node stopped itself (fail-stop).
-type fatalError struct{ reason error }
-
-func (e *fatalError) Error() string { return e.reason.Error() }
-func (e *fatalError) Unwrap() error { return e.reason }
-
 func main() {
 	logging.Disable() // the client library's: its errors are returned too
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
@@ -55,7 +49,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	root.SetErr(log)
 	err := root.ExecuteContext(ctx)
 	log.end()
-	var fatal *fatalError
+	var fatal *server.FatalError
 	switch {
 	case err == nil:
 		return exitOK

@@ -70,3 +70,22 @@ func printRow(w io.Writer, row object, cell func(pair) any) {
 	}
 	fmt.Fprintln(w)
 }
+
+// pair is one name and value of a flat reply.
+type pair struct {
+	name  string
+	value any
+}
+
+// pairs reads a flat array of name, value, name, value.
+func pairs(reply any) ([]pair, error) {
+	flat, ok := reply.([]any)
+	if !ok || len(flat)%2 != 0 {
+		return nil, fmt.Errorf("unexpected reply %v: is this a limitd node of this version?", reply)
+	}
+	out := make([]pair, 0, len(flat)/2)
+	for i := 0; i < len(flat); i += 2 {
+		out = append(out, pair{fmt.Sprint(flat[i]), flat[i+1]})
+	}
+	return out, nil
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
+	"limitd/internal/config"
 	"limitd/internal/osutil"
 )
 
@@ -58,7 +59,7 @@ interrupted, the node does not start, and a second run finishes.`,
 }
 
 func (f recoverFlags) run(out io.Writer) error {
-	cfg, err := LoadConfig(f.peers)
+	cfg, err := config.Load(f.peers)
 	if err != nil {
 		return fmt.Errorf("--peers: %w", err)
 	}
@@ -141,7 +142,7 @@ From here nobody can tell whether there is any. Such admissions are forgotten, a
 }
 
 // nextLines are what to type after a recovery.
-func (f recoverFlags) nextLines(cfg Config, self NodeConfig) string {
+func (f recoverFlags) nextLines(cfg config.Config, self config.Node) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nStart %s:\n  %s\n", self.ID, serveLine(f.peers, self, f.dataDir))
 	if len(cfg.Nodes) == 1 {
@@ -157,7 +158,7 @@ func (f recoverFlags) nextLines(cfg Config, self NodeConfig) string {
 }
 
 // serveLine starts a node that the file lists, with its data in dataDir.
-func serveLine(file string, n NodeConfig, dataDir string) string {
+func serveLine(file string, n config.Node, dataDir string) string {
 	line := fmt.Sprintf("limitd serve --config %s --node %s", osutil.ShellQuote(file), n.ID)
 	if !samePath(n.Data, dataDir) {
 		line += " --data-dir " + osutil.ShellQuote(dataDir)

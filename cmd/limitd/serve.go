@@ -1,19 +1,17 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
-	"limitd/proc/timeslice"
+	"limitd/internal/config"
+	"limitd/internal/server"
 )
 
 // serveFlags are the flags of `limitd serve`.
@@ -22,8 +20,8 @@ type serveFlags struct {
 
 	passFile, store string
 
-	lab  labFlags
-	join joining
+	lab  server.Lab
+	join server.Join
 	asks bool // --join was given
 }
 
@@ -59,7 +57,7 @@ connections are drained and the node stops. A second signal stops it at once.`,
 				return err
 			}
 			log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil)).With("node", self.ID)
-			return serve(cmd.Context(), cfg, self, f.join, f.lab, log)
+			return server.Run(cmd.Context(), server.Options{Config: cfg, Node: self, Join: f.join, Lab: f.lab, Version: version, Log: log})
 		},
 	}
 	c.Flags().StringVar(&f.config, "config", "", "configuration `FILE` (TOML) of the cluster")
@@ -67,11 +65,11 @@ connections are drained and the node stops. A second signal stops it at once.`,
 	c.Flags().StringVar(&f.listen, "listen", "127.0.0.1:6380", "`ADDRESS` for clients, without --config")
 	c.Flags().StringVar(&f.peerListen, "peer-listen", "127.0.0.1:7380", "`ADDRESS` for other nodes, without --config")
 	c.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` (default: the node's `data`, or limitd-data without --config)")
-	c.Flags().StringVar(&f.join.member, "join", "", "join the cluster of the member with this `ADDRESS` for clients, if the data directory is empty")
-	c.Flags().BoolVar(&f.join.nonVoter, "non-voter", false, "with --join: get no vote until promoted")
+	c.Flags().StringVar(&f.join.Member, "join", "", "join the cluster of the member with this `ADDRESS` for clients, if the data directory is empty")
+	c.Flags().BoolVar(&f.join.NonVoter, "non-voter", false, "with --join: get no vote until promoted")
 	c.Flags().StringVar(&f.passFile, "requirepass-file", "", "`FILE` whose first line is the password that clients need, without --config")
 	c.Flags().StringVar(&f.store, "log-store", "", "log `STORE`, bolt or wal, without --config (default: that of the data directory, "+cluster.NewStore+" in a new one)")
-	f.lab.add(c)
+	addLabFlags(c, &f.lab)
 	c.MarkFlagsMutuallyExclusive("config", "listen")
 	c.MarkFlagsMutuallyExclusive("config", "peer-listen")
 	c.MarkFlagsMutuallyExclusive("config", "requirepass-file")
@@ -80,55 +78,55 @@ connections are drained and the node stops. A second signal stops it at once.`,
 }
 
 // resolve makes the configuration that the flags ask for, and picks this node's part.
-func (f serveFlags) resolve() (Config, NodeConfig, error) {
-	if f.join.nonVoter && !f.asks {
-		return Config{}, NodeConfig{}, errors.New("--non-voter is for a node that joins: add --join with the address of a member")
+func (f serveFlags) resolve() (config.Config, config.Node, error) {
+	if f.join.NonVoter && !f.asks {
+		return config.Config{}, config.Node{}, errors.New("--non-voter is for a node that joins: add --join with the address of a member")
 	}
 	if f.config == "" {
 		return f.single()
 	}
-	cfg, err := LoadConfig(f.config)
+	cfg, err := config.Load(f.config)
 	if err != nil {
-		return Config{}, NodeConfig{}, err
+		return config.Config{}, config.Node{}, err
 	}
 	ids := make([]string, len(cfg.Nodes))
 	for i, n := range cfg.Nodes {
 		ids[i] = n.ID
 	}
 	if f.node == "" {
-		return Config{}, NodeConfig{}, fmt.Errorf("--node is missing: say which node of %s this is (%s)", f.config, strings.Join(ids, ", "))
+		return config.Config{}, config.Node{}, fmt.Errorf("--node is missing: say which node of %s this is (%s)", f.config, strings.Join(ids, ", "))
 	}
 	self, ok := cfg.Node(f.node)
 	if !ok {
-		return Config{}, NodeConfig{}, fmt.Errorf("--node %s is not in %s, which lists %s", f.node, f.config, strings.Join(ids, ", "))
+		return config.Config{}, config.Node{}, fmt.Errorf("--node %s is not in %s, which lists %s", f.node, f.config, strings.Join(ids, ", "))
 	}
 	if f.dataDir != "" {
 		self.Data = f.dataDir
 	}
 	if f.asks {
-		err = f.join.check(cfg, self)
+		err = f.join.Check(cfg, self)
 	}
 	return cfg, self, err
 }
 
 // single is a node without a file: a cluster of one, or one that joins.
-func (f serveFlags) single() (Config, NodeConfig, error) {
-	cfg := DefaultConfig()
-	self := NodeConfig{ID: f.node, RESP: f.listen, Peer: f.peerListen, Data: f.dataDir}
+func (f serveFlags) single() (config.Config, config.Node, error) {
+	cfg := config.Default()
+	self := config.Node{ID: f.node, RESP: f.listen, Peer: f.peerListen, Data: f.dataDir}
 	if self.Data == "" {
 		self.Data = "limitd-data"
 	}
 	if self.ID == "" {
 		self.ID = "n-000000" // for the check below; the real one needs the data directory
 	}
-	cfg.Nodes = []NodeConfig{self}
+	cfg.Nodes = []config.Node{self}
 	cfg.Raft.LogStore = f.store
 	var err error
 	if cfg.RequirePass, err = f.readPassword(); err != nil {
-		return Config{}, NodeConfig{}, err
+		return config.Config{}, config.Node{}, err
 	}
 	err = cfg.Validate()
-	var es KeyErrors
+	var es config.KeyErrors
 	if errors.As(err, &es) {
 		flags := strings.NewReplacer("node[0].resp", "--listen", "node[0].peer", "--peer-listen", "node[0].id", "--node", "node[0].data", "--data-dir", "raft.log_store", "--log-store")
 		for _, e := range es {
@@ -137,15 +135,15 @@ func (f serveFlags) single() (Config, NodeConfig, error) {
 				e.Msg = open + ": say --requirepass-file with a file that holds one, or use a loopback address such as 127.0.0.1"
 			}
 		}
-		return Config{}, NodeConfig{}, es
+		return config.Config{}, config.Node{}, es
 	}
 	if f.asks {
-		if err := f.join.check(cfg, self); err != nil { // before anything is written
-			return Config{}, NodeConfig{}, err
+		if err := f.join.Check(cfg, self); err != nil { // before anything is written
+			return config.Config{}, config.Node{}, err
 		}
 	}
-	if self.ID, err = nodeID(self.Data, f.node); err != nil {
-		return Config{}, NodeConfig{}, err
+	if self.ID, err = server.NodeID(self.Data, f.node); err != nil {
+		return config.Config{}, config.Node{}, err
 	}
 	cfg.Nodes[0] = self
 	return cfg, self, nil
@@ -167,73 +165,15 @@ func (f serveFlags) readPassword() (string, error) {
 	return password, nil
 }
 
-// serve runs a node until a signal, until it is no member any more, or until it
-// must not go on.
-func serve(ctx context.Context, cfg Config, self NodeConfig, join joining, lab labFlags, log *slog.Logger) error {
-	signals := make(chan os.Signal, 2)
-	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
-	defer signal.Stop(signals)
-	defer paceCollector()()
-	if err := timeslice.Shorten(); err != nil { // a node works for some microseconds at a time; bench/NOTES.md has what it does
-		log.Info("the system's scheduler keeps its time slices: beside a busy program answers may take longer", "err", err)
-	}
-
-	if lab.profiles != "" {
-		end, err := serveProfiles(lab.profiles)
-		if err != nil {
-			return fmt.Errorf("--profiles: %w", err)
+// addLabFlags adds the hidden flags for fault tests and benchmarks.
+func addLabFlags(c *cobra.Command, l *server.Lab) {
+	c.Flags().StringVar(&l.Trace, "trace", "", "write every decision to `FILE`, for checkers (trace/FORMAT.md)")
+	c.Flags().Uint64Var(&l.SnapshotEvery, "snapshot-every", 0, "take a snapshot each `N` entries, and keep no more of the log behind it")
+	c.Flags().IntVar(&l.Portion, "snapshot-portion", 0, "make snapshots of `N` changed records or more as those of very many are made")
+	c.Flags().StringVar(&l.Profiles, "profiles", "", "answer requests for profiles on the Unix socket `FILE` (net/http/pprof)")
+	for _, name := range []string{"trace", "snapshot-every", "snapshot-portion", "profiles"} {
+		if err := c.Flags().MarkHidden(name); err != nil {
+			panic(err) // it has been added above
 		}
-		defer end()
 	}
-	s, err := openServer(cfg, self, join, lab, log)
-	if errors.Is(err, cluster.ErrVersion) {
-		return &fatalError{err} // as if it had met that while it ran
-	}
-	if err != nil {
-		return err
-	}
-	var gone removal
-	select {
-	case <-ctx.Done():
-	case sig := <-signals:
-		log.Info("stopping; a second signal stops at once", "signal", sig.String())
-	case gone = <-s.removed:
-		log.Info("stopping: the calls under way are answered first")
-	case err := <-s.failed:
-		return s.abandon(err)
-	}
-	stopped := make(chan error, 1)
-	go func() { stopped <- s.stop() }()
-	select {
-	case err := <-stopped:
-		if err == nil {
-			err = s.end(gone)
-		}
-		return err
-	case err := <-s.failed:
-		return s.abandon(err)
-	case sig := <-signals:
-		return fmt.Errorf("stopped at once by a signal (%v) while it was stopping", sig)
-	}
-}
-
-// abandon leaves everything as it is, except that clients are cut off: the state is
-// not to be touched again, not even by an orderly close. A disk that hangs keeps what
-// is left of the process, and its open connections with it, until it answers.
-func (s *server) abandon(why error) error {
-	s.resp.Close()
-	return why
-}
-
-// end is how an orderly stop is told, in the last line.
-func (s *server) end(gone removal) error {
-	switch {
-	case gone.reason == nil:
-		s.log.Info("stopped")
-	case gone.asked:
-		s.log.Info("stopped: this node has left the cluster, as it was asked to; it comes back with an empty data directory and --join")
-	default:
-		return &fatalError{gone.reason}
-	}
-	return nil
 }

@@ -4,15 +4,14 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"limitd/algo"
 	"limitd/internal/calltrace"
+	"limitd/internal/explain"
 )
 
 func newSimulate() *cobra.Command {
@@ -40,7 +39,7 @@ printed to standard error. See docs/simulate.md.`,
   limitd simulate leaky:10/1s,queue=5 --trace calls.csv --each`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := parseLimit(args[0])
+			l, err := explain.ParseLimit(args[0])
 			if err != nil {
 				return err
 			}
@@ -66,7 +65,7 @@ printed to standard error. See docs/simulate.md.`,
 				return err
 			}
 			out := bufio.NewWriter(cmd.OutOrStdout())
-			err = errors.Join(simulate(out, l, trace, each), out.Flush())
+			err = errors.Join(explain.Simulate(out, l, trace, each), out.Flush())
 			fmt.Fprint(cmd.ErrOrStderr(), warnings.String())
 			return err
 		},
@@ -84,59 +83,4 @@ printed to standard error. See docs/simulate.md.`,
 		panic(err) // it has been added above
 	}
 	return c
-}
-
-// simulate replays a trace to its end.
-func simulate(w io.Writer, l algo.Limit, trace *calltrace.Reader, each bool) error {
-	r := newReplay(l)
-	width := 0 // of the times, as the first one is
-	for {
-		c, err := trace.Next()
-		if err == io.EOF {
-			break
-		}
-		if err != nil {
-			return err
-		}
-		r.keyed = trace.Keyed()
-		v, err := r.call(c)
-		if err != nil {
-			return trace.At(c.Line, err)
-		}
-		if !each {
-			continue
-		}
-		keyTitle, key := "", ""
-		if r.keyed {
-			keyTitle, key = "  key", "  "+strconv.Quote(c.Key)
-		}
-		if width == 0 {
-			width = 12
-			if len(c.Text) > width { // a date, perhaps with a fraction
-				width = len("2006-01-02T15:04:05.000000000Z")
-			}
-			writeEach(w, width, "time", "cost", "allowed", "remaining", "retry_after", "reset_after", "delay", keyTitle)
-		}
-		allowed := "no"
-		if v.Allowed {
-			allowed = "yes"
-		}
-		retry := seconds(v.RetryAfter)
-		if v.RetryAfter == algo.Never {
-			retry = "-1"
-		}
-		writeEach(w, width, c.Text, c.Cost, allowed, v.Remaining, retry, seconds(v.ResetAfter), seconds(v.Delay), key)
-	}
-	if r.calls == 0 {
-		return fmt.Errorf("%s: no calls in it", trace.Name())
-	}
-	if each {
-		fmt.Fprintln(w)
-	}
-	r.report(w)
-	return nil
-}
-
-func writeEach(w io.Writer, width int, time, cost, allowed, remaining, retry, reset, delay, key any) {
-	fmt.Fprintf(w, "%-*v %6v %8v %10v %12v %12v %12v%v\n", width, time, cost, allowed, remaining, retry, reset, delay, key)
 }

@@ -17,7 +17,7 @@ import (
 const saveTimeout = 10 * time.Minute
 
 func newSnapshot() *cobra.Command {
-	var c client
+	var c remote
 	cmd := &cobra.Command{
 		Use:   "snapshot",
 		Short: "Save the state of a node, look into saved states, and start a cluster from one",
@@ -29,14 +29,14 @@ func newSnapshot() *cobra.Command {
 	return cmd
 }
 
-func newSnapshotSave(c *client) *cobra.Command {
+func newSnapshotSave(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:     "save",
 		Short:   "Write the state to a file on the node asked, and print its path there",
 		Example: "  limitd snapshot save --addr 127.0.0.1:6381",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			path, err := c.call(cmd.Context(), saveTimeout, "RL.SNAPSHOT", "SAVE")
+			path, err := c.Call(cmd.Context(), saveTimeout, "RL.SNAPSHOT", "SAVE")
 			if err != nil {
 				return err
 			}
@@ -49,7 +49,7 @@ func newSnapshotSave(c *client) *cobra.Command {
 	}
 }
 
-func newSnapshotInspect(c *client) *cobra.Command {
+func newSnapshotInspect(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Check a saved state from end to end and show what is in it",

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
+	"limitd/internal/config"
 	"limitd/internal/osutil"
 )
 
@@ -19,7 +20,7 @@ type restoreFlags struct {
 	dataDir, node, config, peerListen, store string
 }
 
-func newSnapshotRestore(c *client) *cobra.Command {
+func newSnapshotRestore(c *remote) *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
@@ -80,10 +81,10 @@ func (f restoreFlags) resolve() (self cluster.Member, store, next string, err er
 		return self, "", "", fmt.Errorf("--log-store: %q is unknown: use bolt or wal", f.store)
 	}
 	if f.config == "" {
-		if err := checkNodeID(f.node); err != nil {
+		if err := config.CheckNodeID(f.node); err != nil {
 			return self, "", "", fmt.Errorf("--node: %w", err)
 		}
-		loopback, err := checkAddress(f.peerListen)
+		loopback, err := config.CheckAddress(f.peerListen)
 		if err == nil && !loopback {
 			err = fmt.Errorf("%s is beyond loopback: list the node in a file with peers.insecure = true, and give that with --config", f.peerListen)
 		}
@@ -93,7 +94,7 @@ func (f restoreFlags) resolve() (self cluster.Member, store, next string, err er
 		next = fmt.Sprintf("Start it, with --listen ADDRESS unless that is %s:\n  limitd serve --node %s --peer-listen %s --data-dir %s\n", "127.0.0.1:6380", f.node, f.peerListen, osutil.ShellQuote(f.dataDir))
 		return cluster.Member{ID: f.node, Peer: f.peerListen}, f.store, next, nil
 	}
-	cfg, err := LoadConfig(f.config)
+	cfg, err := config.Load(f.config)
 	if err != nil {
 		return self, "", "", err
 	}

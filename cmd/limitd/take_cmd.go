@@ -22,7 +22,7 @@ type takeReply struct {
 
 func newTake() *cobra.Command {
 	var (
-		c    client
+		c    remote
 		cost int64
 		peek bool
 		id   string

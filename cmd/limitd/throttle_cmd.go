@@ -18,7 +18,7 @@ type throttleReply struct {
 }
 
 func newThrottle() *cobra.Command {
-	var c client
+	var c remote
 	cmd := &cobra.Command{
 		Use:   "throttle KEY BURST COUNT PERIOD [QTY]",
 		Short: "Ask CL.THROTTLE; the exit code is the answer: 0 allowed, 1 denied",

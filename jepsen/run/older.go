@@ -140,7 +140,7 @@ func fit(dir, commit string) error {
 			return fmt.Errorf("limitd of %.10s does not know serve --%s", commit, f)
 		}
 	}
-	if _, err := git(dir, "grep", "-q", labSetting, commit, "--", ":(top)cmd/limitd/"); err != nil {
+	if _, err := git(dir, "grep", "-q", labSetting, commit, "--", ":(top)cmd/limitd/", ":(top)internal/config/"); err != nil {
 		return fmt.Errorf("limitd of %.10s does not know limits.%s", commit, labSetting)
 	}
 	formats := [2]string{}

@@ -56,6 +56,7 @@ func TestTheOlderCommitMakesAnotherBinary(t *testing.T) {
 		{"not the same one", "", []map[string]string{{}, base, {"fsm/fsm.go": "package fsm // 1"}, {"fsm/fsm.go": "package fsm"}}, "c2", ""},
 		{"the one asked for", "c0", []map[string]string{base, {"fsm/fsm.go": "package fsm // 2"}, {"fsm/fsm.go": "package fsm // 3"}}, "c0", ""},
 		{"HEAD, if asked for", "HEAD", []map[string]string{base}, "c0", ""},
+		{"settings in their own package", "HEAD", []map[string]string{{serve: `"trace", "snapshot-every"`, "internal/config/config.go": "id_ttl", format: "Version 1"}}, "c0", ""},
 		{"one that is not there", "c9", []map[string]string{base}, "", "c9"},
 		{"no flags for a lab", "", []map[string]string{{serve: "package main", format: "Version 1"}, {serve: knows}}, "", "does not know serve --trace"},
 		{"traces of another version", "", []map[string]string{base, {format: "Version 2; of today", "fsm/fsm.go": "package fsm // 2"}}, "", `of "Version 1", those of today of "Version 2"`},

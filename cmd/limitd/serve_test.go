@@ -1,0 +1,57 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"limitd/proc/ports"
+)
+
+// freeAddress is a loopback address that nobody else gets until the test ends.
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	r, err := ports.Reserve(ports.Loopback, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(r.Close)
+	return fmt.Sprintf("127.0.0.1:%d", r.Port)
+}
+
+func TestLabFlagsAreHidden(t *testing.T) {
+	c := newServe()
+	if help := c.UsageString(); strings.Contains(help, "--trace") || strings.Contains(help, "--snapshot-") {
+		t.Errorf("the help shows flags of the lab:\n%s", help)
+	}
+}
+
+func TestWrongJoinFlagsAreRefusedBeforeAnythingIsWritten(t *testing.T) {
+	file := threeNodesFile(t, t.TempDir(), 6381)
+	for _, c := range []struct{ args, want string }{
+		{"--non-voter", "--non-voter is for a node that joins: add --join"},
+		{"--config " + file + " --node n1 --non-voter", "--non-voter is for a node that joins"},
+		{"--join=", `--join: "" is no host:port`},
+		{"--join 127.0.0.1", `--join: "127.0.0.1" is no host:port`},
+		{"--join 127.0.0.1:0", `--join: "127.0.0.1:0" has no port from 1 to 65535`},
+		{"--join 127.0.0.1:6380", "--join 127.0.0.1:6380: that is this node itself"},
+		{"--join 127.0.0.1:7380", "--join 127.0.0.1:7380: that is this node itself"},
+		{"--config " + file + " --node n3 --join 127.0.0.1:6383", "that is this node itself"},
+		{"--config " + file + " --node n3 --join 127.0.0.1:7381", "that is the peer address of n1: give its address for clients, 127.0.0.1:6381"},
+		{"--config " + file + " --node n4 --join 127.0.0.1:6381", "--node n4 is not in " + file},
+	} {
+		dir := filepath.Join(t.TempDir(), "data")
+		var out bytes.Buffer
+		args := append([]string{"serve", "--data-dir", dir}, strings.Fields(c.args)...)
+		if code := run(context.Background(), args, &out, &out); code != exitError || !strings.Contains(out.String(), c.want) {
+			t.Errorf("%s: code %d, want %q\n%s", c.args, code, c.want, &out)
+		}
+		if _, err := os.Stat(dir); err == nil {
+			t.Errorf("%s: the data directory was made", c.args)
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package client
+
+import (
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestConnectionErrors(t *testing.T) {
+	for want, serve := range map[string]func(*net.TCPConn){
+		"connection closed before a reply arrived": func(c *net.TCPConn) { c.CloseWrite() },
+		"invalid reply":                 func(c *net.TCPConn) { io.WriteString(c, "HTTP/1.1 400 Bad Request\r\n\r\n") },
+		"timed out waiting for a reply": nil,
+	} {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close()
+		timeout := time.Millisecond
+		if serve != nil {
+			timeout = Timeout
+			go func() {
+				if c, err := ln.Accept(); err == nil {
+					defer c.Close()
+					c.Read(make([]byte, 1))
+					serve(c.(*net.TCPConn))
+					io.Copy(io.Discard, c)
+				}
+			}()
+		}
+		addr := ln.Addr().String()
+		_, err = Client{Addr: addr}.Call(t.Context(), timeout, "PING")
+		if err == nil || !strings.HasPrefix(err.Error(), addr+": "+want) || errors.Is(err, ErrConnect) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+// Package config reads and validates the TOML file that the nodes of a cluster share.
+package config
+
+import "time"
+
+// Config is everything that a node can be told. It is read from one TOML file
+// that all nodes of a cluster share; every key has a default ([Default])
+// and cluster.example.toml shows them all.
+type Config struct {
+	RequirePass string  `toml:"requirepass"` // the password of the default user; empty: there is none
+	Users       []User  `toml:"user"`
+	Cluster     Cluster `toml:"cluster"`
+	Nodes       []Node  `toml:"node"`
+	Raft        Raft    `toml:"raft"`
+	Limits      Limits  `toml:"limits"`
+	RESP        RESP    `toml:"resp"`
+	Peers       Peers   `toml:"peers"`
+}
+
+// Cluster names the cluster.
+type Cluster struct {
+	Name string `toml:"name"` // in messages only: what tells clusters apart is their random id
+}
+
+// Node is one [[node]]. The first one listed founds the cluster.
+type Node struct {
+	ID   string `toml:"id"`
+	RESP string `toml:"resp"` // host:port for clients
+	Peer string `toml:"peer"` // host:port for the other nodes
+	Data string `toml:"data"` // directory; a relative one starts at the working directory of the process
+}
+
+// Raft holds the timings of the agreement and the storage of its log.
+type Raft struct {
+	Heartbeat Duration `toml:"heartbeat"`
+	Election  Duration `toml:"election"`
+	Lease     Duration `toml:"lease"`
+	LogStore  string   `toml:"log_store"` // bolt or wal; empty: what the data directory was made with, see cluster.NewStore
+	DiskStall Duration `toml:"disk_stall"`
+}
+
+// Limits bounds what one node takes on.
+type Limits struct {
+	RequestTimeout   Duration `toml:"request_timeout"`
+	LeaderWait       Duration `toml:"leader_wait"`
+	MaxQueueRequests int      `toml:"max_queue_requests"`
+	MaxQueueBytes    Size     `toml:"max_queue_bytes"`
+	MaxMemory        Memory   `toml:"max_memory"`
+	MinFreeDisk      Size     `toml:"min_free_disk"`
+	MaxKey           Size     `toml:"max_key"`
+	MaxLogEntries    int      `toml:"max_log_entries"`
+	IDTTL            Duration `toml:"id_ttl"`
+	MaxIDs           int      `toml:"max_ids"`
+	MaxRecordsPerKey int      `toml:"max_records_per_key"`
+}
+
+// RESP bounds what one client connection may ask.
+type RESP struct {
+	MaxArgs         int      `toml:"max_args"`
+	MaxArgBytes     Size     `toml:"max_arg_bytes"`
+	MaxRequestBytes Size     `toml:"max_request_bytes"`
+	MaxPipeline     int      `toml:"max_pipeline"`
+	MaxClients      int      `toml:"max_clients"`
+	MaxClientsPerIP Count    `toml:"max_clients_per_ip"`
+	IdleTimeout     Duration `toml:"idle_timeout"`
+	WriteTimeout    Duration `toml:"write_timeout"`
+	OutputBuffer    Size     `toml:"output_buffer"`
+	MaxBuffers      Size     `toml:"max_buffers"`
+}
+
+// Peers says how nodes trust each other.
+type Peers struct {
+	Insecure bool `toml:"insecure"` // allow peer addresses beyond loopback
+}
+
+// Default returns the defaults, without any node.
+func Default() Config {
+	return Config{
+		Cluster: Cluster{Name: "limitd"},
+		Raft: Raft{
+			Heartbeat: Duration(time.Second),
+			Election:  Duration(time.Second),
+			Lease:     Duration(time.Second),
+			DiskStall: Duration(60 * time.Second),
+		},
+		Limits: Limits{
+			RequestTimeout:   Duration(time.Second),
+			LeaderWait:       Duration(200 * time.Millisecond),
+			MaxQueueRequests: 65536,
+			MaxQueueBytes:    64 << 20,
+			MaxMemory:        Memory{Percent: 50},
+			MinFreeDisk:      256 << 20,
+			MaxKey:           1 << 10,
+			MaxLogEntries:    100_000,
+			IDTTL:            Duration(time.Minute),
+			MaxIDs:           1_000_000,
+			MaxRecordsPerKey: 1024,
+		},
+		RESP: RESP{
+			MaxArgs:         1024,
+			MaxArgBytes:     64 << 10,
+			MaxRequestBytes: 1 << 20,
+			MaxPipeline:     10000,
+			MaxClients:      20000,
+			MaxClientsPerIP: 0,
+			IdleTimeout:     0,
+			WriteTimeout:    Duration(5 * time.Second),
+			OutputBuffer:    8 << 20,
+			MaxBuffers:      256 << 20,
+		},
+	}
+}
+
+// Node finds a node by its id.
+func (c *Config) Node(id string) (Node, bool) {
+	for _, n := range c.Nodes {
+		if n.ID == id {
+			return n, true
+		}
+	}
+	return Node{}, false
+}

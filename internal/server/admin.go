@@ -1,0 +1,98 @@
+package server
+
+import (
+	"errors"
+
+	"limitd/cluster"
+	"limitd/internal/admin"
+)
+
+var _ admin.Admin = nodeAdmin{}
+
+// nodeAdmin adapts a cluster node to [admin.Admin].
+type nodeAdmin struct {
+	node    *cluster.Node
+	change  func(cluster.Change) error
+	loading func() bool
+}
+
+func (a nodeAdmin) Status() admin.Status {
+	s := a.node.Status()
+	return admin.Status{
+		ID:         s.ID,
+		RaftID:     s.RaftID,
+		LeaderID:   s.LeaderID,
+		LeaderAddr: s.LeaderResp,
+		Role:       s.Role,
+		ClusterID:  s.ClusterID,
+		Generation: s.Generation,
+		Term:       s.Term,
+		Commit:     s.Commit,
+		Applied:    s.Applied,
+		Last:       s.Last,
+		Time:       s.Time,
+		Offset:     s.Offset,
+		WallOffset: s.WallOffset,
+		Voters:     s.Voters,
+		DiskFree:   s.DiskFree,
+		DiskLow:    s.DiskLow,
+		Ready:      s.Ready,
+		Loading:    a.loading(),
+
+		Saving:     s.Saves.Running,
+		Saved:      s.Saves.Saved,
+		SaveTook:   s.Saves.Took,
+		SaveFailed: s.Saves.Failed,
+		Unsaved:    s.Unsaved,
+
+		WritesEntry:  s.WritesEntry,
+		LogStore:     s.LogStore,
+		LogWrites:    s.LogWrites,
+		LogWriteP99:  s.LogWriteP99,
+		BoundedClock: s.BoundedClock,
+
+		Drift:          s.Drift,
+		DriftKnown:     s.DriftKnown,
+		ZoneData:       s.ZoneData,
+		ZoneMismatches: s.ZoneMismatches,
+	}
+}
+
+func (a nodeAdmin) Nodes() []admin.NodeInfo {
+	nodes := a.node.Nodes()
+	out := make([]admin.NodeInfo, len(nodes))
+	for i, n := range nodes {
+		out[i] = admin.NodeInfo(n)
+	}
+	return out
+}
+
+func (a nodeAdmin) Hashes() []admin.HashPoint {
+	points := a.node.Hashes()
+	out := make([]admin.HashPoint, len(points))
+	for i, p := range points {
+		out[i] = admin.HashPoint(p)
+	}
+	return out
+}
+
+func (a nodeAdmin) Change(c admin.Change) error {
+	err := a.change(cluster.Change{
+		Op:       cluster.ChangeOp(c.Op),
+		ID:       c.ID,
+		Peer:     c.Peer,
+		NonVoter: c.NonVoter,
+		Force:    c.Force,
+	})
+	if errors.Is(err, cluster.ErrNotNow) {
+		return notNow{err}
+	}
+	return err
+}
+
+// notNow is an error that wraps cluster.ErrNotNow, as the wire knows it.
+type notNow struct{ error }
+
+func (notNow) Is(target error) bool { return target == admin.ErrNotNow }
+
+func (a nodeAdmin) SaveSnapshot() (string, error) { return a.node.SaveSnapshot() }

@@ -1,0 +1,87 @@
+package server
+
+import (
+	"log/slog"
+	"os"
+	"time"
+
+	"limitd/algo"
+	"limitd/cluster"
+	"limitd/internal/client"
+	"limitd/internal/config"
+	"limitd/limiter"
+	"limitd/resp"
+)
+
+// What each room is told of the configuration.
+
+func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) cluster.Config {
+	members := make([]cluster.Member, len(cfg.Nodes))
+	for i, n := range cfg.Nodes {
+		members[i] = cluster.Member{ID: n.ID, Resp: n.RESP, Peer: n.Peer}
+	}
+	c := cluster.Config{
+		ID:                self.ID,
+		Members:           members,
+		DataDir:           self.Data,
+		Insecure:          cfg.Peers.Insecure,
+		Heartbeat:         time.Duration(cfg.Raft.Heartbeat),
+		Election:          time.Duration(cfg.Raft.Election),
+		Lease:             time.Duration(cfg.Raft.Lease),
+		DiskStall:         time.Duration(cfg.Raft.DiskStall),
+		LogStore:          cfg.Raft.LogStore,
+		SnapshotInterval:  30 * time.Second,
+		SnapshotThreshold: 4096,
+		TrailingBytes:     256 << 20,
+		MinFreeDisk:       int64(cfg.Limits.MinFreeDisk),
+		ZoneData:          algo.ZoneData(),
+		Logger:            s.log,
+		Removed:           func(err error) { s.removed <- removal{err, s.leaving.Load() > 0} },
+		Fatal:             s.fatal,
+	}
+	if join.Member != "" {
+		member := client.Client{Addr: join.Member}
+		if os.Getenv(client.EnvPassword) == "" {
+			member.User, member.Password = cfg.AdminLogin()
+		}
+		j := &joiner{member: member, peer: self.Peer, log: s.log, remind: joinRemind}
+		c.Join, c.NonVoter = j.ask, join.NonVoter
+	}
+	return c
+}
+
+func (s *server) limiterConfig(l config.Limits, maxMemory int64) limiter.Config {
+	return limiter.Config{
+		Node:             s.node.Status().ID,
+		RequestTimeout:   time.Duration(l.RequestTimeout),
+		LeaderWait:       time.Duration(l.LeaderWait),
+		MaxQueue:         l.MaxQueueRequests,
+		MaxQueueBytes:    int64(l.MaxQueueBytes),
+		MaxMemory:        maxMemory,
+		MaxLogEntries:    l.MaxLogEntries,
+		MaxIDs:           l.MaxIDs,
+		MaxRecordsPerKey: l.MaxRecordsPerKey,
+		IDTTL:            time.Duration(l.IDTTL),
+		DiskLow:          s.node.DiskLow,
+		Loading:          s.loading.Load,
+	}
+}
+
+func respConfig(cfg config.Config, maxMemory int64, log *slog.Logger) resp.Config {
+	r := cfg.RESP
+	return resp.Config{
+		MaxArgs:         r.MaxArgs,
+		MaxArgBytes:     int(r.MaxArgBytes),
+		MaxRequestBytes: int(r.MaxRequestBytes),
+		MaxPipeline:     r.MaxPipeline,
+		MaxClients:      r.MaxClients,
+		MaxClientsPerIP: int(r.MaxClientsPerIP),
+		IdleTimeout:     time.Duration(r.IdleTimeout),
+		WriteTimeout:    time.Duration(r.WriteTimeout),
+		OutputBuffer:    int(r.OutputBuffer),
+		MaxBuffers:      int64(r.MaxBuffers),
+		MaxKey:          int(cfg.Limits.MaxKey),
+		MaxMemory:       maxMemory,
+		Logger:          log,
+	}
+}

@@ -1,0 +1,105 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"limitd/cluster"
+	"limitd/internal/config"
+	"limitd/proc/timeslice"
+)
+
+// Options configures a node.
+type Options struct {
+	Config  config.Config
+	Node    config.Node // this node's entry of the configuration
+	Join    Join
+	Lab     Lab
+	Version string
+	Log     *slog.Logger
+}
+
+// StopTime is the longest that an orderly stop waits for leadership and clients to move.
+const StopTime = grace + drainTime
+
+// FatalError is why a node stopped itself: continuing would have been unsafe.
+type FatalError struct{ reason error }
+
+func (e *FatalError) Error() string { return e.reason.Error() }
+func (e *FatalError) Unwrap() error { return e.reason }
+
+// Run runs a node until a signal, until it is no member any more, or until it
+// must not go on.
+func Run(ctx context.Context, o Options) error {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
+	defer signal.Stop(signals)
+	defer paceCollector()()
+	if err := timeslice.Shorten(); err != nil { // a node works for some microseconds at a time; bench/NOTES.md has what it does
+		o.Log.Info("the system's scheduler keeps its time slices: beside a busy program answers may take longer", "err", err)
+	}
+
+	if o.Lab.Profiles != "" {
+		end, err := serveProfiles(o.Lab.Profiles)
+		if err != nil {
+			return fmt.Errorf("--profiles: %w", err)
+		}
+		defer end()
+	}
+	s, err := openServer(o)
+	if errors.Is(err, cluster.ErrVersion) {
+		return &FatalError{err} // as if it had met that while it ran
+	}
+	if err != nil {
+		return err
+	}
+	var gone removal
+	select {
+	case <-ctx.Done():
+	case sig := <-signals:
+		o.Log.Info("stopping; a second signal stops at once", "signal", sig.String())
+	case gone = <-s.removed:
+		o.Log.Info("stopping: the calls under way are answered first")
+	case err := <-s.failed:
+		return s.abandon(err)
+	}
+	stopped := make(chan error, 1)
+	go func() { stopped <- s.stop() }()
+	select {
+	case err := <-stopped:
+		if err == nil {
+			err = s.end(gone)
+		}
+		return err
+	case err := <-s.failed:
+		return s.abandon(err)
+	case sig := <-signals:
+		return fmt.Errorf("stopped at once by a signal (%v) while it was stopping", sig)
+	}
+}
+
+// abandon leaves everything as it is, except that clients are cut off: the state is
+// not to be touched again, not even by an orderly close. A disk that hangs keeps what
+// is left of the process, and its open connections with it, until it answers.
+func (s *server) abandon(why error) error {
+	s.resp.Close()
+	return why
+}
+
+// end is how an orderly stop is told, in the last line.
+func (s *server) end(gone removal) error {
+	switch {
+	case gone.reason == nil:
+		s.log.Info("stopped")
+	case gone.asked:
+		s.log.Info("stopped: this node has left the cluster, as it was asked to; it comes back with an empty data directory and --join")
+	default:
+		return &FatalError{gone.reason}
+	}
+	return nil
+}
