@@ -166,10 +166,10 @@ func damages(t testing.TB, n int) []damage {
 	}
 	return append(all,
 		damage{logFile, "the log without its end, whole otherwise", func(now, old []byte) []byte {
-			end := lastKey(t, old, "logs")
+			end := lastEntry(t, old)
 			return edited(t, now, func(tx *bolt.Tx) error {
 				c := tx.Bucket([]byte("logs")).Cursor()
-				for k, _ := c.Last(); bytes.Compare(k, end) > 0; k, _ = c.Last() {
+				for bytes.Compare(seekLastEntry(c), end) > 0 {
 					if err := c.Delete(); err != nil {
 						return err
 					}
@@ -252,10 +252,16 @@ func pagesOf(t testing.TB, b []byte, bucket string) (pages []int) {
 	return pages
 }
 
-func lastKey(t testing.TB, b []byte, bucket string) (key []byte) {
+// seekLastEntry moves to the last entry of the log, which precedes the tally.
+func seekLastEntry(c *bolt.Cursor) []byte {
+	c.Last()
+	k, _ := c.Prev()
+	return k
+}
+
+func lastEntry(t testing.TB, b []byte) (key []byte) {
 	view(t, b, func(tx *bolt.Tx) error {
-		k, _ := tx.Bucket([]byte(bucket)).Cursor().Last()
-		key = bytes.Clone(k)
+		key = bytes.Clone(seekLastEntry(tx.Bucket([]byte("logs")).Cursor()))
 		return nil
 	})
 	return key

@@ -1,12 +1,15 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -169,8 +172,19 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 		// The release must refuse the directory even if no new entry is left to replay.
 		nd.r.backup()
 		nd.terminate()
+		c.wantRefusedAsNewer(release, nd)
+
+		// Rollback: the release restores the backup from before the upgrade.
+		c = newCluster(t, 1, settings)
+		nd = c.nodes[0]
+		if out, err := exec.Command(release, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file).CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
 		c.startBuild(release, nd)
-		nd.wantRefusal("a newer limitd is needed")
+		c.awaitDecides(nd)
+		for _, limit := range slowLimits() {
+			nd.r.wantUsed("snapshot:"+limit, limit, 12)
+		}
 
 		c = newCluster(t, 1, settings)
 		nd = c.nodes[0]
@@ -181,6 +195,21 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 		c.wantLevel(nd, thisEntry)
 		inSnapshot(nd.r)
 	})
+}
+
+// wantRefusedAsNewer checks that the release refuses a stopped node's upgraded log,
+// does not call it corrupt, and changes nothing.
+func (c *cluster) wantRefusedAsNewer(release string, nd *node) {
+	c.t.Helper()
+	before := readFiles(c.t, nd.data)
+	c.startBuild(release, nd)
+	nd.wantRefusal(`raft log \S+: a newer limitd is needed`)
+	if out := nd.out.String(); strings.Contains(out, "damaged") {
+		c.t.Errorf("the release reports corruption:\n%s", out)
+	}
+	if !maps.EqualFunc(before, readFiles(c.t, nd.data), bytes.Equal) {
+		c.t.Error("the release changed the data directory")
+	}
 }
 
 // wantRefusal waits for the process to fail with a message.

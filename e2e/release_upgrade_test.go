@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -83,8 +84,10 @@ func (c *cluster) makeLeader(nd *node) {
 	c.awaitAllDecide()
 }
 
-func TestReleaseRollingUpgrade(t *testing.T) {
-	c, release := startRelease(t, 3, "")
+func TestReleaseRollingUpgrade(t *testing.T) { forEachStore(t, upgradeFromRelease) }
+
+func upgradeFromRelease(t *testing.T, settings string) {
+	c, release := startRelease(t, 3, settings)
 	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
 	const cellLimit = 1_000_000
 	cell := startLoad(t, "cell", cellLimit, 1, first.resp, second.resp, last.resp)
@@ -121,9 +124,19 @@ func TestReleaseRollingUpgrade(t *testing.T) {
 			first.r.checkNewFeatures(nd.id+" upgraded, "+leader.id+" leads", false)
 		}
 	}
-	second.r.backup() // the release must read the new binary's snapshot file
-	restart(second, release)
+
+	// Roll one node back: remove it, and rejoin it empty through an upgraded leader.
+	c.makeLeader(first)
+	second.terminate()
+	c.wantRefusedAsNewer(release, second)
+	c.change(first, "remove", second.id)
+	if err := os.RemoveAll(second.data); err != nil {
+		t.Fatal(err)
+	}
+	second.process = launchBinary(t, release, nil, c.dir, second.id, append(second.args, "--join", first.resp)...)
+	c.awaitVoters(30*time.Second, c.nodes...)
 	c.makeLeader(second)
+	progress()
 	restart(second, tools.limitd)
 
 	restart(last, tools.limitd)

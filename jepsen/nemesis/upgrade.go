@@ -3,6 +3,7 @@ package nemesis
 import (
 	"context"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,10 @@ const (
 
 // needsNewer is in the last line of a binary that was given what only a newer one reads.
 const needsNewer = "this limitd reads"
+
+// newerLogFormat matches an older binary's refusal of a log file that the newer one has
+// converted. That happens at a node's first start, whatever the other members run.
+var newerLogFormat = regexp.MustCompile(`raft log \S+\.db: a newer limitd is needed`)
 
 var upgrades = []Nemesis{
 	{"upgrade", "a file or a frame of the older binary that the newer one takes for something else, or an entry that a node which is older still does not read", Nodes, []lab.Ability{lab.Older},
@@ -43,7 +48,8 @@ func (e *Env) roll() (r roll) {
 // upgrade has all members on the older binary, which found the cluster or are rolled
 // back to it, and then rolls them on to the newer one. With back, one that was on the
 // newer one already goes back while others have not been there yet: there is a way back
-// as long as one member is older, for the leader writes what all of them read.
+// as long as one member is older, for the leader writes what all of them read, unless
+// the newer binary has converted the node's log file.
 //
 // Where there is no way back, since the formats differ and all members were on the newer
 // one, the first that is to go back must say so, and that is all.
@@ -138,8 +144,12 @@ func (e *Env) restartAs(id string, older, kill, newer bool) error {
 		if e.awaitReady(id); n.Running() {
 			return nil
 		}
-		e.judgeEnd(id, newer)
-		return e.start(id)
+		if !newerLogFormat.MatchString(lastLine(n)) {
+			e.judgeEnd(id, newer)
+		}
+		err := e.start(id)
+		e.awaitReady(id)
+		return err
 	})
 }
 

@@ -135,3 +135,23 @@ func TestARunThatIsAskedForUpgradesBeginsWithOneAndOthersDoAtTimes(t *testing.T)
 		t.Errorf("of 400 runs: asked for %v, not %d, without such nemeses %d", begun, unasked, none)
 	}
 }
+
+func TestDowngradeMayRefuseOnlyAConvertedLogFile(t *testing.T) {
+	for refusal, complaints := range map[string]int{
+		"raft log /d/raft.wal/meta.db: a newer limitd is needed: the value of Tally has the format 3, this limitd reads 2": 0,
+		"a newer limitd is needed: entry 7 of the log: this limitd reads versions up to 2":                                 1,
+		"raft log /d/raft.db is damaged": 1,
+	} {
+		inBubble(t, "", func(t *testing.T, ctx context.Context) {
+			e, l, _ := upgraded(t, ctx, "downgrade", 1, func(l *fakeLab) {
+				asFounded(l)
+				for _, n := range l.nodes {
+					n.refuses = refusal
+				}
+			})
+			if len(e.Complaints()) != complaints || l.older() > 0 {
+				t.Errorf("%s: complaints %q, %d older", refusal, e.Complaints(), l.older())
+			}
+		})
+	}
+}

@@ -2,219 +2,229 @@ package logstore
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 
-	"limitd/mutant"
+	"limitd/cluster/internal/datadir"
+	"limitd/internal/boltfile"
+	"limitd/snapshot"
 )
 
-// boltLog is the file raft.db: the log and the stable store, a bucket each of one
-// bbolt file. It is written instead of used (raft-boltdb has the same two buckets)
-// for one row: the tally of the log changes in the transaction that changes the log,
-// so that a page that was lost, or is the one of an earlier transaction, shows when
-// the file is opened, with checksums that are all right.
+// BoltName is the file of the bolt log store.
+const BoltName = "raft.db"
+
+// The buckets of raft-boltdb, which format 2 has too.
+var bucketLogs, bucketStable = []byte("logs"), []byte("conf")
+
+// boltLog is raft.db, or the meta.db of a WAL. It stays read-only until the first write,
+// which also upgrades a file of format 2, so a node that refuses to start changes nothing.
 type boltLog struct {
-	db *bbolt.DB
+	path string
 
-	mu    sync.Mutex // one write at a time
-	tally logTally
+	mu      sync.RWMutex // against replacing file
+	file    source
+	writer  *boltStore // the same as file, from the first write on
+	refusal error      // why there will be no writer
 }
 
-var (
-	bucketLogs   = []byte("logs") // index, 8 bytes big endian -> entry
-	bucketStable = []byte("conf") // key -> sealed value
-	tallyKey     = []byte("Tally")
-)
-
-// logTally is how the file knows which entries it holds: the last, how many, and the
-// sum of their checksums; and which transaction wrote it.
-type logTally struct{ last, entries, sum, txid uint64 }
-
-func (t *logTally) add(row []byte) { t.entries++; t.sum += rowSum(row) }
-func (t *logTally) sub(row []byte) { t.entries--; t.sum -= rowSum(row) }
-
-func (t *logTally) encode() []byte {
-	b := make([]byte, 0, 4*8)
-	for _, n := range []uint64{t.last, t.entries, t.sum, t.txid} {
-		b = binary.BigEndian.AppendUint64(b, n)
+// createBoltFile creates an empty store. It is built beside path, so it is complete
+// once it has its name.
+func createBoltFile(path string) error {
+	b, err := newBoltStore(path + ".new")
+	if err == nil {
+		err = b.Close()
 	}
-	return b
-}
-
-func decodeTally(b []byte) (t logTally) {
-	for _, n := range []*uint64{&t.last, &t.entries, &t.sum, &t.txid} {
-		*n = number(b)
-		b = b[min(len(b), 8):]
+	if err == nil {
+		err = os.Rename(path+".new", path)
 	}
-	return t
+	if err == nil {
+		err = datadir.SyncDir(filepath.Dir(path))
+	}
+	if err != nil {
+		return fmt.Errorf("create raft log %s: %w", path, err)
+	}
+	return nil
 }
 
-func (t logTally) String() string {
-	return fmt.Sprintf("%d entries up to %d with the sum %x in transaction %d", t.entries, t.last, t.sum, t.txid)
+// openLogFile opens and verifies the file at path.
+func openLogFile(path string, readOnly bool) (*boltLog, error) {
+	file, err := readBolt(path)
+	if err != nil {
+		return nil, Corrupt(path, err)
+	}
+	b := &boltLog{path: path, file: file}
+	if readOnly {
+		b.refusal = errors.New("the log is open read-only")
+	}
+	return b, nil
 }
 
-// update runs f in a synced transaction, with the tally to be changed.
-func (b *boltLog) update(f func(*bbolt.Tx, *logTally) error) error {
+// readBolt opens and verifies a file of either format for reading.
+func readBolt(path string) (file source, err error) {
+	info, err := boltfile.Check(path)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if r := recover(); r != nil { // bbolt panics on some corrupt files
+			err = fmt.Errorf("bbolt: %v", r)
+		}
+		if err != nil && file != nil {
+			file, err = nil, errors.Join(err, file.Close())
+		}
+	}()
+	db, err := bbolt.Open(path, 0o600, boltOptions(true))
+	if err != nil {
+		return nil, err
+	}
+	legacy := legacyBolt{db}
+	file = legacy
+	var sealed []byte
+	err = db.View(func(tx *bbolt.Tx) error {
+		if tx.Bucket(bucketLogs) == nil || tx.Bucket(bucketStable) == nil {
+			return errors.New("a bucket is missing")
+		}
+		sealed = bytes.Clone(tx.Bucket(bucketStable).Get(tallyKey))
+		return nil
+	})
+	if err != nil {
+		return file, err
+	}
+	if stored, err := openValue(tallyKey, sealed); err == nil {
+		return file, legacy.verify(stored)
+	}
+	b := &boltStore{}
+	if err := db.Close(); err != nil {
+		return nil, err
+	}
+	if err := b.open(path, true); err != nil {
+		return nil, err
+	}
+	file = b
+	return file, b.load(info)
+}
+
+// writable returns the store, reopening it for writing the first time.
+func (b *boltLog) writable() (*boltStore, error) {
+	b.mu.RLock()
+	w := b.writer
+	b.mu.RUnlock()
+	if w != nil {
+		return w, nil
+	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	next := b.tally
-	err := b.db.Update(func(tx *bbolt.Tx) error {
-		next.txid = uint64(tx.ID())
-		if err := f(tx, &next); err != nil {
-			return err
-		}
-		if mutant.On("nosync") {
-			b.db.NoSync = next.last > b.tally.last && next.txid%32 != 0
-		}
-		return tx.Bucket(bucketStable).Put(tallyKey, sealValue(tallyKey, next.encode()))
-	})
-	if err == nil {
-		b.tally = next
+	if b.writer == nil && b.refusal == nil {
+		b.writer, b.refusal = b.reopen()
 	}
-	return err
+	return b.writer, b.refusal
 }
 
-// initialize makes the buckets of a new file.
-func (b *boltLog) initialize() error {
-	return b.update(func(tx *bbolt.Tx, _ *logTally) error {
-		_, err := tx.CreateBucket(bucketLogs)
-		if err == nil {
-			_, err = tx.CreateBucket(bucketStable)
+func (b *boltLog) reopen() (*boltStore, error) {
+	if _, old := b.file.(legacyBolt); old {
+		if err := b.upgrade(); err != nil {
+			return nil, fmt.Errorf("upgrade %s to format %d: %w", b.path, boltVersion, err)
 		}
+	}
+	w := b.file.(*boltStore)
+	// Always sync: an earlier process may have died right after its rename.
+	if err := errors.Join(datadir.SyncDir(filepath.Dir(b.path)), w.Close()); err != nil {
+		return nil, err
+	}
+	if err := w.open(b.path, false); err != nil {
+		return nil, err
+	}
+	snapshot.Failpoint("bolt.opened")
+	return w, nil
+}
+
+// upgrade builds a copy in the current format, verifies it and renames it over the old
+// file. Until the rename, the previous release can still use the directory.
+func (b *boltLog) upgrade() error {
+	next := b.path + ".new"
+	defer os.Remove(next)
+	w, err := newBoltStore(next)
+	if err != nil {
 		return err
-	})
+	}
+	snapshot.Failpoint("upgrade.created")
+	if err := errors.Join(copyAll(w, b.file, b.path), w.Close()); err != nil {
+		return err
+	}
+	snapshot.Failpoint("upgrade.copied")
+	file, err := readBolt(next)
+	if err != nil {
+		return fmt.Errorf("verify the copy: %v", err) // not wrapped: the node's own log is intact
+	}
+	if err = verifyCopy(file, b.file); err == nil {
+		err = os.Rename(next, b.path)
+	}
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	snapshot.Failpoint("upgrade.renamed")
+	old := b.file
+	b.file = file
+	return old.Close()
 }
 
-// load takes over the tally and compares it with what the file holds.
-func (b *boltLog) load() error {
-	return b.db.View(func(tx *bbolt.Tx) error {
-		for _, name := range [][]byte{bucketLogs, bucketStable} {
-			if tx.Bucket(name) == nil {
-				return fmt.Errorf("it has no bucket %q", name)
-			}
-		}
-		sealed := tx.Bucket(bucketStable).Get(tallyKey)
-		if sealed == nil {
-			return errors.New("it has no tally of its entries")
-		}
-		v, err := openValue(tallyKey, sealed)
-		if err != nil {
-			return err
-		}
-		has := logTally{txid: uint64(tx.ID())}
-		c := tx.Bucket(bucketLogs).Cursor()
-		for k, row := c.First(); k != nil; k, row = c.Next() {
-			has.add(row)
-			has.last = number(k)
-		}
-		if b.tally = decodeTally(v); b.tally != has {
-			return fmt.Errorf("a page of it was lost, or is an old one: %v are there, by its own tally %v", has, b.tally)
-		}
-		return nil
-	})
-}
-
-func (b *boltLog) Close() error { return b.db.Close() }
-
-// FirstIndex is the index of the first entry, 0 if there is none.
-func (b *boltLog) FirstIndex() (uint64, error) {
-	return b.bound((*bbolt.Cursor).First)
-}
-
-// LastIndex is the index of the last entry, 0 if there is none.
-func (b *boltLog) LastIndex() (uint64, error) {
-	return b.bound((*bbolt.Cursor).Last)
-}
-
-func (b *boltLog) bound(end func(*bbolt.Cursor) (key, row []byte)) (index uint64, err error) {
-	err = b.db.View(func(tx *bbolt.Tx) error {
-		k, _ := end(tx.Bucket(bucketLogs).Cursor())
-		index = number(k)
-		return nil
-	})
-	return index, err
-}
-
-// GetLog reads and checks an entry.
-func (b *boltLog) GetLog(index uint64, l *raft.Log) error {
-	return b.db.View(func(tx *bbolt.Tx) error {
-		row := tx.Bucket(bucketLogs).Get(indexKey(index))
-		if row == nil {
-			return raft.ErrLogNotFound
-		}
-		return decodeRow(index, row, l)
-	})
-}
-
-// StoreLogs writes entries in one synced transaction.
 func (b *boltLog) StoreLogs(logs []*raft.Log) error {
-	return b.update(func(tx *bbolt.Tx, t *logTally) error {
-		bucket := tx.Bucket(bucketLogs)
-		bucket.FillPercent = 1 // entries come in order
-		for _, l := range logs {
-			key := indexKey(l.Index)
-			if l.Index <= t.last {
-				if old := bucket.Get(key); old != nil {
-					t.sub(old)
-				}
-			}
-			row := appendRow(make([]byte, 0, rowFixed+len(l.Data)), l)
-			if err := bucket.Put(key, row); err != nil {
-				return err
-			}
-			t.add(row)
-			t.last = max(t.last, l.Index)
-		}
-		return nil
-	})
+	w, err := b.writable()
+	if err != nil {
+		return err
+	}
+	return w.StoreLogs(logs)
 }
 
-// DeleteRange deletes the entries from lo to hi in one synced transaction.
 func (b *boltLog) DeleteRange(lo, hi uint64) error {
-	return b.update(func(tx *bbolt.Tx, t *logTally) error {
-		c := tx.Bucket(bucketLogs).Cursor()
-		if k, _ := c.Seek(indexKey(lo)); k == nil || number(k) > hi {
-			return nil
-		}
-		before, _ := c.Prev() // not Last at the end: it never returns when all pages have become empty
-		k, row := c.Seek(indexKey(lo))
-		for ; k != nil && number(k) <= hi; k, row = c.Next() {
-			t.sub(row)
-			if err := c.Delete(); err != nil {
-				return err
-			}
-		}
-		if k == nil {
-			t.last = number(before)
-		}
-		return nil
-	})
-}
-
-func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
-
-func (b *boltLog) Values() (Values, error) {
-	values := Values{}
-	err := b.db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(bucketStable).ForEach(func(k, sealed []byte) (err error) {
-			values[string(k)], err = openValue(k, bytes.Clone(sealed))
-			return err
-		})
-	})
-	delete(values, string(tallyKey))
-	return values, err
+	w, err := b.writable()
+	if err != nil {
+		return err
+	}
+	return w.DeleteRange(lo, hi)
 }
 
 func (b *boltLog) SetValues(values Values) error {
-	return b.update(func(tx *bbolt.Tx, _ *logTally) (err error) {
-		for k, v := range values {
-			err = errors.Join(err, tx.Bucket(bucketStable).Put([]byte(k), sealValue([]byte(k), v)))
-		}
+	w, err := b.writable()
+	if err != nil {
 		return err
-	})
+	}
+	return w.SetValues(values)
+}
+
+func (b *boltLog) FirstIndex() (uint64, error) {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.file.FirstIndex()
+}
+
+func (b *boltLog) LastIndex() (uint64, error) {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.file.LastIndex()
+}
+
+func (b *boltLog) GetLog(index uint64, l *raft.Log) error {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.file.GetLog(index, l)
+}
+
+func (b *boltLog) Values() (Values, error) {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.file.Values()
+}
+
+func (b *boltLog) Close() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.refusal = os.ErrClosed
+	return b.file.Close()
 }

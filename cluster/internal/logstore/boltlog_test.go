@@ -3,11 +3,16 @@ package logstore
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"limitd/cluster/internal/datadir"
+	"limitd/internal/boltfile"
 
+	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 )
 
@@ -94,7 +99,7 @@ func TestPageOfAnEarlierTransactionIsNamed(t *testing.T) {
 func contents(t *testing.T, path string) string {
 	t.Helper()
 	var out bytes.Buffer
-	db, err := openDB(path, true)
+	db, err := bbolt.Open(path, 0o600, boltOptions(true))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +107,7 @@ func contents(t *testing.T, path string) string {
 	err = db.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {
-				out.WriteString(string(name) + " " + string(k) + " " + string(v) + "\n")
+				fmt.Fprintf(&out, "%s %x %x\n", name, k, v)
 				return nil
 			})
 		})
@@ -113,76 +118,107 @@ func contents(t *testing.T, path string) string {
 	return out.String()
 }
 
-// What is whole, and not what was written.
-func TestLogThatIsNotItsTallyIsNamed(t *testing.T) {
-	t.Parallel()
-	for name, change := range map[string]func(tx *bbolt.Tx) error{
-		"nothing but a transaction": func(*bbolt.Tx) error { return nil },
-		"the last entry is gone":    func(tx *bbolt.Tx) error { return tx.Bucket(bucketLogs).Delete(indexKey(60)) },
-		"the first entry is gone":   func(tx *bbolt.Tx) error { return tx.Bucket(bucketLogs).Delete(indexKey(1)) },
-		"an entry of another term": func(tx *bbolt.Tx) error {
-			l := entries(30, 30)[0]
-			l.Term = 7
-			return tx.Bucket(bucketLogs).Put(indexKey(30), appendRow(nil, l))
-		},
-		"no tally":  func(tx *bbolt.Tx) error { return tx.Bucket(bucketStable).Delete(tallyKey) },
-		"no log":    func(tx *bbolt.Tx) error { return tx.DeleteBucket(bucketLogs) },
-		"no stable": func(tx *bbolt.Tx) error { return tx.DeleteBucket(bucketStable) },
-		"short tally": func(tx *bbolt.Tx) error {
-			return tx.Bucket(bucketStable).Put(tallyKey, sealValue(tallyKey, []byte("1")))
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s := openTestLog(t, t.TempDir(), func(error) {})
-			mustStore(t, s, entries(1, 60))
-			s.Backend.Close()
-			db, err := openDB(s.Path, false)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := errors.Join(db.Update(change), db.Close()); err != nil {
-				t.Fatal(err)
-			}
-			if b, err := openBolt(s.Path); !errors.As(err, &datadir.UntrustedError{}) {
-				t.Errorf("%v", err)
-				b.Close()
-			}
-		})
-	}
-}
-
-// A write that failed, or that writes over an entry, must leave a tally that is right.
-func TestTallyFollowsEveryWrite(t *testing.T) {
-	t.Parallel()
-	s := openTestLog(t, t.TempDir(), func(error) {})
-	b := s.Backend.(*boltLog)
-	failed := errors.New("failed")
-	mustStore(t, s, entries(1, 20))
-	if err := b.update(func(tx *bbolt.Tx, tally *logTally) error {
-		tally.add(appendRow(nil, entries(21, 21)[0]))
-		return failed
-	}); err != failed {
-		t.Fatal(err)
-	}
-	mustStore(t, s, entries(15, 30)) // six of them are there
-	s.SetUint64([]byte("CurrentTerm"), 5)
-	for _, cut := range [][2]uint64{{1, 4}, {28, 30}, {40, 50}} {
-		if err := s.DeleteRange(cut[0], cut[1]); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want := b.tally
-	if want.last != 27 || want.entries != 23 {
-		t.Errorf("the tally is %v", want)
-	}
-	s.Backend.Close()
-	again, err := openBolt(s.Path)
+func must(t *testing.T, err error) {
+	t.Helper()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer again.Close()
-	if again.tally != want {
-		t.Errorf("opened again, it is %v, was %v", again.tally, want)
+}
+
+// editBolt runs one transaction on a closed file.
+func editBolt(t *testing.T, path string, f func(*bbolt.Tx) error) {
+	t.Helper()
+	db, err := bbolt.Open(path, 0o600, boltOptions(false))
+	must(t, err)
+	must(t, errors.Join(db.Update(f), db.Close()))
+}
+
+// Each change leaves valid checksums and is followed by an empty transaction, so that
+// the transaction ID alone does not reveal it.
+func TestContentsMustMatchTheTally(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name        string
+		bucket, key []byte // no key: delete the bucket
+		stale       bool   // put the earlier value back instead of deleting it
+		want        string
+	}{
+		{"no first entry", bucketLogs, indexKey(1), false, "entry 1 is missing"},
+		{"hole", bucketLogs, indexKey(4), false, "entry 4 is missing"},
+		{"no last entry", bucketLogs, indexKey(9), false, "entry 9 is missing"},
+		{"stale entry", bucketLogs, indexKey(9), true, "checksums sum to"},
+		{"no log tally", bucketLogs, indexKey(tallyIndex), false, "tally"},
+		{"stale log tally", bucketLogs, indexKey(tallyIndex), true, "at transaction"},
+		{"no values", bucketStable, tallyKey, false, "stable store"},
+		{"stale values", bucketStable, tallyKey, true, "at transaction"},
+		{"no log", bucketLogs, nil, false, "bucket"},
+		{"no stable store", bucketStable, nil, false, "bucket"},
+	} {
+		dir := t.TempDir()
+		s := openTestLog(t, dir, nil)
+		must(t, errors.Join(s.StoreLogs(entries(1, 9)), s.Close()))
+		var earlier []byte
+		editBolt(t, s.Path, func(tx *bbolt.Tx) error { earlier = bytes.Clone(tx.Bucket(tc.bucket).Get(tc.key)); return nil })
+		s = openTestLog(t, dir, nil)
+		must(t, errors.Join(s.DeleteRange(9, 9), s.StoreLog(&raft.Log{Index: 9, Term: 7})))
+		if bytes.Equal(tc.bucket, bucketLogs) {
+			must(t, s.SetUint64([]byte(currentTermKey), 8))
+		}
+		s.Close()
+		editBolt(t, s.Path, func(tx *bbolt.Tx) error {
+			switch {
+			case tc.key == nil:
+				return tx.DeleteBucket(tc.bucket)
+			case tc.stale:
+				return tx.Bucket(tc.bucket).Put(tc.key, earlier)
+			}
+			return tx.Bucket(tc.bucket).Delete(tc.key)
+		})
+		editBolt(t, s.Path, func(*bbolt.Tx) error { return nil })
+		if _, err := openLogFile(s.Path, true); !errors.As(err, &datadir.UntrustedError{}) || !strings.Contains(err.Error(), tc.want) {
+			t.Errorf("%s: %v", tc.name, err)
+		}
 	}
+}
+
+// This also fails if raft-boltdb stops committing exactly one transaction per call.
+func TestTallyFollowsEveryWrite(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), BoltName)
+	must(t, createBoltFile(path))
+	var b *boltLog
+	for i, step := range []struct {
+		write       func() error
+		first, last uint64
+		rows        int
+	}{
+		{func() error { return b.StoreLogs(entries(1, 300)) }, 1, 300, 300},
+		{func() error { return b.DeleteRange(0, 100) }, 101, 300, 200},
+		{func() error { return b.SetValues(Values{"k": nil}) }, 101, 300, 200},
+		{func() error { return b.DeleteRange(201, 999) }, 101, 200, 100},
+		{func() error { return b.DeleteRange(400, 500) }, 101, 200, 100},
+		{func() error { return b.DeleteRange(101, 200) }, 0, 0, 0},
+		{func() error { return b.StoreLogs(entries(50, 51)) }, 50, 51, 2},
+	} {
+		var err error
+		b, err = openLogFile(path, false)
+		must(t, err)
+		must(t, errors.Join(step.write(), b.Close()))
+		if info, err := boltfile.Check(path); err != nil || info.TxID != b.writer.txID {
+			t.Fatalf("step %d: %+v, %v; counted transaction %d", i, info, err, b.writer.txID)
+		}
+		again, err := readBolt(path)
+		must(t, err)
+		first, last, err := logBounds(again)
+		must(t, errors.Join(err, again.Close()))
+		if rows := countRows(t, path); first != step.first || last != step.last || rows != step.rows {
+			t.Errorf("step %d: entries %d to %d in %d rows", i, first, last, rows)
+		}
+	}
+}
+
+// countRows counts the rows of the log other than its tally.
+func countRows(t *testing.T, path string) (n int) {
+	editBolt(t, path, func(tx *bbolt.Tx) error { n = tx.Bucket(bucketLogs).Stats().KeyN - 1; return nil })
+	return n
 }

@@ -66,39 +66,6 @@ func rowSum(row []byte) uint64 {
 	return uint64(binary.LittleEndian.Uint32(row[len(row)-4:]))
 }
 
-// sealValue is a value of the stable store with its checksum, which covers the
-// key too.
-func sealValue(key, value []byte) []byte {
-	out := make([]byte, 0, sumLen+len(value))
-	out = append(append(out, rowVersion), value...)
-	return binary.LittleEndian.AppendUint32(out, valueSum(key, value))
-}
-
-func valueSum(key, value []byte) uint32 {
-	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
-}
-
-// openValue checks a sealed value and returns what is in it.
-func openValue(key, sealed []byte) ([]byte, error) {
-	var value []byte
-	valid := false
-	if n := len(sealed) - 4; n > 0 {
-		value = sealed[1:n]
-		valid = binary.LittleEndian.Uint32(sealed[n:]) == valueSum(key, value)
-	}
-	switch {
-	case newerRow(sealed, valid):
-		return nil, unknownRow(fmt.Sprintf("the value of %s", key), sealed[0])
-	case len(sealed) < sumLen:
-		return nil, fmt.Errorf("value of %s: no checksum", key)
-	case sealed[0] != rowVersion:
-		return nil, fmt.Errorf("value of %s: its version, %d", key, sealed[0])
-	case !valid:
-		return nil, fmt.Errorf("value of %s: the checksum does not match", key)
-	}
-	return value, nil
-}
-
 // castagnoli is the CRC32C polynomial.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 

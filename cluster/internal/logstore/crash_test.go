@@ -4,6 +4,7 @@ package logstore
 
 import (
 	"errors"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +14,9 @@ import (
 	"syscall"
 	"testing"
 
+	"limitd/snapshot"
+
+	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/walfile"
 )
 
@@ -81,6 +85,10 @@ func TestCrashChild(t *testing.T) {
 	var err error
 	if to, ok := strings.CutPrefix(action, "migrate "); ok {
 		_, err = Migrate(dir, to)
+	} else if action == "start" {
+		err = start(dir)
+	} else if cut, ok := cuts[action]; ok {
+		err = openTestLog(t, dir, nil).DeleteRange(cut.lo, cut.hi)
 	} else {
 		err = writeToWal(dir)
 	}
@@ -115,7 +123,7 @@ func TestCrashHalfwayThroughAMigration(t *testing.T) {
 }
 
 func TestEveryFailpointIsTested(t *testing.T) {
-	tested := slices.Concat(walPoints, []string{"migrate.batch"})
+	tested := slices.Concat(walPoints, slices.Collect(maps.Keys(upgradePoints)), []string{"bolt.deleting"})
 	files, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -133,6 +141,77 @@ func TestEveryFailpointIsTested(t *testing.T) {
 			if !slices.ContainsFunc(tested, func(p string) bool { return p == m[1] || strings.HasPrefix(p, m[1]+"=") }) {
 				t.Error("nobody crashes at", m[1])
 			}
+		}
+	}
+}
+
+// upgradePoints maps each crash point to whether the file still has format 2 there.
+var upgradePoints = map[string]bool{
+	"upgrade.created": true, "migrate.batch=2": true, "upgrade.copied": true, "upgrade.renamed": false, "bolt.opened": false,
+}
+
+func TestCrashDuringAnUpgrade(t *testing.T) {
+	for _, kind := range Kinds {
+		for point, legacy := range upgradePoints {
+			if kind == Wal && point == "migrate.batch=2" {
+				continue // meta.db has no entries
+			}
+			t.Run(kind+" "+point, func(t *testing.T) {
+				dir, file := goldenDir(t, 2, kind)
+				for range 3 {
+					crashAt(t, point, dir, "start")
+					wantGolden(t, dir, legacy)
+					if point == "upgrade.renamed" {
+						break
+					}
+				}
+				must(t, start(dir))
+				wantGolden(t, dir, false)
+				if datadir.Exists(file + ".new") {
+					t.Error("the temporary file is left")
+				}
+			})
+		}
+	}
+}
+
+func TestFailpointBadCopyDoesNotReplaceTheLog(t *testing.T) {
+	defer func() { snapshot.OnFailpoint = nil }()
+	for name, spoil := range map[string]func(*boltLog) error{
+		"value":  func(b *boltLog) error { return b.SetValues(Values{currentTermKey: indexKey(1)}) },
+		"bounds": func(b *boltLog) error { return b.DeleteRange(60, 60) },
+		"entry":  func(b *boltLog) error { return errors.Join(b.DeleteRange(60, 60), b.StoreLogs(bigEntry(60, 1))) },
+		"pages":  func(b *boltLog) error { return errors.Join(b.Close(), os.Truncate(b.path, 8192)) },
+	} {
+		dir, file := goldenDir(t, 2, Bolt)
+		snapshot.OnFailpoint = func(point string) {
+			if point == "upgrade.copied" {
+				b, err := openLogFile(file+".new", false)
+				must(t, err)
+				must(t, errors.Join(spoil(b), b.Close()))
+			}
+		}
+		if err := start(dir); err == nil || errors.Is(err, snapshot.ErrDamaged) || errors.As(err, &datadir.UntrustedError{}) {
+			t.Errorf("%s: %v", name, err)
+		}
+		wantGolden(t, dir, true)
+	}
+}
+
+// cuts are deletions from the golden log, and the first and next index afterwards.
+var cuts = map[string]struct{ lo, hi, first, next uint64 }{"prefix": {11, 30, 31, 61}, "suffix": {41, 60, 11, 41}, "all": {11, 60, 20, 20}}
+
+func TestCrashBetweenTheTallyAndTheDeletion(t *testing.T) {
+	for name, cut := range cuts {
+		dir, file := goldenDir(t, 3, Bolt)
+		crashAt(t, "bolt.deleting", dir, name)
+		s := openTestLog(t, dir, nil)
+		must(t, errors.Join(s.StoreLogs(entries(cut.next, cut.next)), s.Close()))
+		s = openTestLog(t, dir, nil)
+		wants(t, s, cut.first, cut.next)
+		must(t, errors.Join(s.DeleteRange(cut.first, cut.next), s.Close()))
+		if n := countRows(t, file); n != 0 {
+			t.Errorf("%s: %d rows are never deleted", name, n)
 		}
 	}
 }

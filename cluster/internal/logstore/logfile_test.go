@@ -120,7 +120,7 @@ func TestLogThatLostItsTailIsNamed(t *testing.T) {
 // with what was written.
 func readAll(dir string) error {
 	path := filepath.Join(dir, BoltName)
-	bolt, err := openBolt(path)
+	bolt, err := openLogFile(path, false)
 	if err != nil {
 		return err
 	}
@@ -145,10 +145,9 @@ func TestRowsOfVersion2(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := raft.Log{Index: 258, Term: 7, Type: raft.LogCommand, Data: []byte("an entry")}
-	tally := logTally{last: 258, txid: 9}
-	tally.add(appendRow(nil, &e))
+	tally := appendNumbers(nil, 258, 1, rowSum(appendRow(nil, &e)), 9)
 	got := fmt.Sprintf("entry 258 term 7 %q: %x\nCurrentTerm 7: %x\nTally: %x\n",
-		e.Data, appendRow(nil, &e), sealValue([]byte("CurrentTerm"), []byte{0, 0, 0, 0, 0, 0, 0, 7}), sealValue(tallyKey, tally.encode()))
+		e.Data, appendRow(nil, &e), sealValue([]byte("CurrentTerm"), []byte{0, 0, 0, 0, 0, 0, 0, 7}), sealValue(tallyKey, tally))
 	if got != string(golden) {
 		t.Errorf("the rows are\n%s, version 2 is\n%s", got, golden)
 	}
@@ -161,12 +160,16 @@ func TestRowsOfVersion2(t *testing.T) {
 	}
 }
 
-func TestHoleInTheLogIsNamed(t *testing.T) {
+func TestBackendsRefuseHolesAndOverwrites(t *testing.T) {
 	t.Parallel()
-	s := openTestLog(t, t.TempDir(), func(error) {})
-	mustStore(t, s, entries(1, 3))
-	mustStore(t, s, entries(5, 6))
-	if err := s.scan(); err == nil || !strings.Contains(err.Error(), "entry 4 is missing") {
-		t.Errorf("a log without entry 4: %v", err)
+	for _, kind := range Kinds {
+		s := openTestLogOf(t, t.TempDir(), kind, nil)
+		mustStore(t, s, entries(1, 3))
+		for i, err := range []error{s.Backend.StoreLogs(entries(5, 6)), s.Backend.StoreLogs(entries(3, 4)), s.Backend.DeleteRange(2, 2)} {
+			if err == nil {
+				t.Errorf("%s: write %d succeeded", kind, i)
+			}
+		}
+		wants(t, s, 1, 3)
 	}
 }

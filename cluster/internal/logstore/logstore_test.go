@@ -122,7 +122,7 @@ func TestTruncationInStepsLeavesNoHole(t *testing.T) {
 					t.Errorf("interrupted %v: %v", interrupted, err)
 				}
 				s.Backend.Close()
-				if again, err := openBolt(s.Path); err != nil {
+				if again, err := openLogFile(s.Path, false); err != nil {
 					t.Errorf("interrupted %v: %v", interrupted, err)
 				} else {
 					again.Close()

@@ -5,6 +5,7 @@ package logstore
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"testing"
 
 	"limitd/mutant"
@@ -14,15 +15,9 @@ func TestDefectOfTheLogsSyncShows(t *testing.T) {
 	mutant.Choose("nosync")
 	defer mutant.Choose("")
 	s := openTestLog(t, t.TempDir(), func(error) {})
-	db, unsynced := s.Backend.(*boltLog).db, 0
-	for i := uint64(1); i <= 64; i++ {
-		mustStore(t, s, entries(i, i))
-		if db.NoSync {
-			unsynced++
-		}
-	}
-	if unsynced != 62 {
-		t.Errorf("%d of 64 writes were not synced, want 62", unsynced)
+	mustStore(t, s, entries(1, 1))
+	if db := reflect.ValueOf(s.Backend.(*boltLog).writer.db).Elem().FieldByName("conn").Elem(); !db.FieldByName("NoSync").Bool() {
+		t.Error("appends to raft.db are synced")
 	}
 	f, err := os.Create(filepath.Join(t.TempDir(), "segment"))
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package logstore is a node's Raft log and stable store, with two backends: a bbolt
-// file, or raft-wal segments. It detects corrupt files and stale copies before Raft
+// Package logstore is a node's Raft log and stable store, with two backends: a
+// raft-boltdb file, or raft-wal segments. It detects corrupt files and stale copies before Raft
 // sees them. cluster/FORMAT.md describes the files.
 package logstore
 
@@ -53,6 +53,7 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
+	legacy := isLegacy(s.Backend)
 	s.Backend, s.Readable = o.Hook.around(s.Backend), fsm.CheckVersion
 	s.onEntry, s.onConfiguration = o.OnEntry, o.OnConfiguration
 	if err = s.loadIdentity(o); err == nil {
@@ -61,7 +62,19 @@ func Open(o Options) (*Store, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	if legacy {
+		o.Logger.Info("upgrading the raft log format; older releases will refuse this data directory", "path", s.Path, "format", boltVersion)
+	}
 	return s, nil
+}
+
+// isLegacy reports whether the first write to a newly opened backend will upgrade it.
+func isLegacy(b Backend) bool {
+	if w, ok := b.(*walLog); ok {
+		b = w.meta.boltLog
+	}
+	_, old := b.(*boltLog).file.(legacyBolt)
+	return old
 }
 
 // OpenOffline opens and verifies the log of the stopped node raftID for reading.

@@ -104,7 +104,7 @@ func createLog(dir, store string) error {
 	if store == Wal {
 		return createWal(dir)
 	}
-	return createBolt(dir)
+	return createBoltFile(Path(dir, Bolt))
 }
 
 // openLogOf opens the log of a store and checks that it is whole.

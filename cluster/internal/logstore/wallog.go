@@ -56,7 +56,7 @@ func createWal(dir string) error {
 		err = os.Mkdir(next, 0o700)
 	}
 	if err == nil {
-		err = createBoltFile(next, walMetaName)
+		err = createBoltFile(filepath.Join(next, walMetaName))
 	}
 	if err == nil {
 		err = os.Rename(next, path)
@@ -281,7 +281,7 @@ func (w *walLog) closeSegments() {
 	w.segments = nil
 }
 
-// walCodec writes the rows that a boltLog writes.
+// walCodec writes entries as checksummed rows.
 type walCodec struct{}
 
 // ID implements wal.Codec.
