@@ -150,7 +150,7 @@ func (p *exprParser) number(what, stop string, least int64) int64 {
 		return 0
 	}
 	if s == "" {
-		p.failAt(at, "%s is missing: it is a whole number, %d or more", what, least)
+		p.failAt(at, "%s is missing: expected a whole number, %d or more", what, least)
 		return 0
 	}
 	for i := range len(s) {

@@ -56,7 +56,7 @@ func (id Identity) String() string {
 
 // ReadIdent reads what [Limit.Ident] returned.
 func ReadIdent(ident []byte) (Identity, error) {
-	bad := fmt.Errorf("record of unknown identity %x", ident)
+	bad := fmt.Errorf("record has unknown subkey %x", ident)
 	if len(ident) == 0 {
 		return Identity{}, bad
 	}

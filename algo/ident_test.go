@@ -114,7 +114,7 @@ func TestReadIdentRefusesWhatIdentCannotHaveReturned(t *testing.T) {
 	} {
 		if id, err := algo.ReadIdent([]byte(bad)); err == nil {
 			t.Errorf("%q reads as %+v", bad, id)
-		} else if want := fmt.Sprintf("record of unknown identity %x", bad); err.Error() != want {
+		} else if want := fmt.Sprintf("record has unknown subkey %x", bad); err.Error() != want {
 			t.Errorf("%q: %v", bad, err)
 		}
 	}

@@ -93,7 +93,7 @@ func (l *Limit) optionError(name string) string {
 	case "start":
 		return "start is an option of fixed with week"
 	case "":
-		return "an option is missing behind the comma"
+		return "an option is missing after the comma"
 	}
 	var use []string
 	for _, n := range []string{"burst", "queue", "round", "tz", "start", "hour"} {
@@ -102,7 +102,7 @@ func (l *Limit) optionError(name string) string {
 		}
 	}
 	if use == nil {
-		return fmt.Sprintf("unknown option %s, there is none here", strconv.Quote(name))
+		return fmt.Sprintf("unknown option %s, this limit takes no options", strconv.Quote(name))
 	}
 	return fmt.Sprintf("unknown option %s, use %s", strconv.Quote(name), strings.Join(use, ", "))
 }
@@ -161,7 +161,7 @@ func (p *exprParser) measure(l *Limit, o options, limitAt, periodAt int) {
 		l.Burst = l.limit
 	}
 	if hi, lo := bits.Mul64(uint64(l.Interval), uint64(l.Burst)); hi > 0 || lo > maxSpan {
-		p.failAt(max(at, limitAt), "%s is too large: at %d ns for one unit, it stands for more than 2^62 ns (146 years)", name, l.Interval)
+		p.failAt(max(at, limitAt), "%s is too large: at %d ns per unit, it would take more than 2^62 ns (146 years)", name, l.Interval)
 	}
 }
 

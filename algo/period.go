@@ -61,7 +61,7 @@ func (p *exprParser) duration(l *Limit, s string, at int) int64 {
 			if number == "" {
 				number = firstRune(s)
 			}
-			p.failAt(at, "period: a number was expected, not %q; write a number and a unit, like 1m", number)
+			p.failAt(at, "period: expected a number, not %q; write a number and a unit, like 1m", number)
 			return 0
 		}
 		s = strings.TrimLeft(s[len(number):], blanks)
@@ -72,7 +72,7 @@ func (p *exprParser) duration(l *Limit, s string, at int) int64 {
 		ms := n.Mul(n, big.NewRat(size, 1e6))
 		switch {
 		case size >= last:
-			p.failAt(unitAt, "unit %s stands behind a smaller or equal one: write the larger unit first, each once", name)
+			p.failAt(unitAt, "unit %s is repeated or out of order: write larger units first", name)
 		case ms.Cmp(big.NewRat(maxSpan-sum, 1e6)) > 0:
 			p.failAt(at, "the period is too long: at most 2^62 ns (146 years)")
 		case !ms.IsInt():

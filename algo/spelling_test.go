@@ -54,7 +54,7 @@ func TestAmbiguousSpellingsAreRefusedWithAdvice(t *testing.T) {
 		"100/1,5h":         "the unit of the period is missing",
 		"100/1 5m":         "the unit of the period is missing",
 		"100/1.5ms":        "whole number of milliseconds",
-		"100/1.2.3s":       `a number was expected, not "1.2.3"`,
+		"100/1.2.3s":       `expected a number, not "1.2.3"`,
 		"100/1e3s":         `unknown unit "e"`,
 		"100/1hs":          `unknown unit "hs"`,
 		"100 per":          "the period is missing",

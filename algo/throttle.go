@@ -38,7 +38,7 @@ func NewThrottle(maxBurst, count, period int64) (Limit, error) {
 	burst := uint64(maxBurst) + 1
 	if !fits(interval, burst) {
 		return Limit{}, &ArgError{"max_burst", fmt.Sprintf(
-			"max_burst %d is too large: at %d ns for one unit, a bucket of %d would take more than 2^62 ns (146 years) to fill",
+			"max_burst %d is too large: at %d ns per unit, a bucket of %d would take more than 2^62 ns (146 years) to fill",
 			maxBurst, interval, burst)}
 	}
 	return Limit{Algorithm: Throttle, Interval: int64(interval), Burst: int64(burst)}, nil
@@ -48,7 +48,7 @@ func NewThrottle(maxBurst, count, period int64) (Limit, error) {
 // whose numbers came over a wire.
 func (l Limit) Check() error {
 	if l.Algorithm != Throttle || l.expr != nil {
-		return fmt.Errorf("algorithm %d has no limit without an expression", l.Algorithm)
+		return fmt.Errorf("algorithm %d requires a limit expression", l.Algorithm)
 	}
 	if l.Interval < 1 || l.Burst < 0 || !fits(uint64(l.Interval), uint64(l.Burst)) {
 		return fmt.Errorf("limit out of range: interval %d ns, burst %d", l.Interval, l.Burst)
@@ -71,7 +71,7 @@ func (l Limit) CheckCost(cost int64) error {
 		return nil
 	}
 	return &ArgError{"quantity", fmt.Sprintf(
-		"quantity %d is out of range: at %d ns for one unit, it stands for more than 2^62 ns (146 years)", cost, l.Interval)}
+		"quantity %d is out of range: at %d ns per unit, it would take more than 2^62 ns (146 years)", cost, l.Interval)}
 }
 
 // CeilSeconds turns a duration in ns into whole seconds, rounded up, so that

@@ -59,7 +59,7 @@ func wantNewer(t *testing.T, err error, words ...string) {
 }
 
 func unknownEntry(index uint64) string {
-	return fmt.Sprintf("entry %d of the log: unknown entry version %d, this limitd reads versions up to %d: a newer one wrote the entry; start this node with the limitd that the other nodes run",
+	return fmt.Sprintf("entry %d of the log: unknown entry version %d, this limitd reads versions up to %d: a newer release wrote the entry; upgrade this node to match the others",
 		index, nextEntry, fsm.ReadsEntry)
 }
 

@@ -146,7 +146,7 @@ func TestANodeThatJoinsThroughNobody(t *testing.T) {
 	first := c.nodes[0]
 	n2 := c.newcomer("n2", first) // which does not run
 	c.start(n2)
-	c.says(n2, "waiting to be taken in")
+	c.says(n2, "cannot join the cluster yet")
 	began := time.Now()
 	if _, err := n2.r.throttle("k", 9, 1, 60, 1); code(err) != "CLUSTERDOWN" {
 		t.Errorf("a client is told %v", err)
@@ -165,7 +165,7 @@ func TestANodeThatJoinsThroughNobody(t *testing.T) {
 	c.ends(n2, 2, "--join")
 	n2.args = joining
 	c.start(n2)
-	c.says(n2, "waiting to be taken in")
+	c.says(n2, "cannot join the cluster yet")
 	c.start(first)
 	c.awaitDecides(first)
 	tr := startTraffic(t, 2, twoKeys, first, n2)

@@ -89,7 +89,7 @@ func TestLocalSaysWhichNodeCannotStart(t *testing.T) {
 	if code := p.wait(30 * time.Second); code != 2 {
 		t.Errorf("code %d", code)
 	}
-	for _, want := range []string{"n2 has died while starting", "address already in use", filepath.Join("limitd-local", "n2.log")} {
+	for _, want := range []string{"n2 exited during startup", "address already in use", filepath.Join("limitd-local", "n2.log")} {
 		if !strings.Contains(p.out.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, p.out)
 		}

@@ -85,7 +85,7 @@ func TestPasswords(t *testing.T) {
 			return false
 		}
 	})
-	if out := stranger.out.String(); !strings.Contains(out, "NOAUTH Authentication required.: give this node's file the requirepass of the cluster") {
+	if out := stranger.out.String(); !strings.Contains(out, "NOAUTH Authentication required.: configure the cluster's requirepass") {
 		t.Errorf("the stranger said:\n%s", tail(out, 5))
 	}
 	n3 := c.list("n3")
@@ -105,7 +105,7 @@ func TestWithoutAPasswordNoPortIsOpen(t *testing.T) {
 	port := reserveOn(t, ports.All)
 	args := []string{"serve", "--listen", "0.0.0.0:" + strconv.Itoa(port), "--peer-listen", addr(reservePorts(t, 1)[0]), "--data-dir", filepath.Join(dir, "d")}
 	_, stderr, code := limitd(t, args...)
-	if code != 2 || !strings.Contains(stderr, "is reachable from other machines, and clients need no password: say --requirepass-file") {
+	if code != 2 || !strings.Contains(stderr, "is reachable from other machines, and clients need no password: pass --requirepass-file") {
 		t.Errorf("code %d: %s", code, stderr)
 	}
 	file := filepath.Join(dir, "password")

@@ -79,7 +79,7 @@ func TestRollingUpgradeUnderLoad(t *testing.T) {
 	victim := c.others(c.leader())[0]
 	victim.terminate()
 	l.awaitMore(t, 200, "in the new format")
-	unread := regexp.MustCompile(fmt.Sprintf(`this node has stopped itself: .*entry \d+ of the log: unknown entry version %d, this limitd reads versions up to %d: .*start this node with the limitd that the other nodes run`,
+	unread := regexp.MustCompile(fmt.Sprintf(`this node has stopped itself: .*entry \d+ of the log: unknown entry version %d, this limitd reads versions up to %d: .*upgrade this node to match the others`,
 		nextEntry, thisEntry))
 	c.refusesOld(victim, unread) // by what the leader sends, or by what is in its log
 	c.refusesOld(victim, unread)

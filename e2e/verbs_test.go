@@ -29,7 +29,7 @@ func TestThrottleVerbAnswersByItsExitCode(t *testing.T) {
 		{"JSON", []string{"--json", "k2", "1", "1", "3600", "0"}, 0, `"remaining": 1`},
 		{"no integer", []string{"k", "many", "1", "3600"}, 2, "many"},
 		{"zero rate", []string{"k", "1", "0", "3600"}, 2, "Zero rates are not supported"},
-		{"too few arguments", []string{"k", "1", "1"}, 2, "accepts between 4 and 5 arg"},
+		{"too few arguments", []string{"k", "1", "1"}, 2, "wrong number of arguments"},
 		{"unknown flag", []string{"--adr", "x", "k", "1", "1", "60"}, 2, "unknown flag: --adr"},
 	} {
 		stdout, stderr, code := limitd(t, append([]string{"throttle", "--addr", at}, tc.args...)...)
@@ -64,7 +64,7 @@ func TestTakeVerbAnswersByItsExitCode(t *testing.T) {
 		{"JSON", []string{"--json", "k", "log:2/1h", "--peek"}, 0, `"remaining": 1`},
 		{"a bad limit", []string{"k", "2/1x"}, 2, `2/1x: unknown unit "x", use ms, s, m, h, d, w (character 4)`},
 		{"a bad cost", []string{"k", "2/1h", "--cost", "-1"}, 2, "COST must be 0 or more"},
-		{"no limit", []string{"k"}, 2, "accepts 2 arg"},
+		{"no limit", []string{"k"}, 2, "wrong number of arguments"},
 	} {
 		stdout, stderr, code := limitd(t, append([]string{"take", "--addr", at}, tc.args...)...)
 		if code != tc.code || !strings.Contains(stdout+stderr, tc.out) {

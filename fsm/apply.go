@@ -50,7 +50,7 @@ func (f *FSM) applyEntry(l *raft.Log) Result {
 	f.logBytes.Add(int64(len(l.Data)))
 	next := f.State()
 	if e.Base > next.Last {
-		return f.halt("entry %d of the log was decided after entry %d took effect, which this node has not seen (its last is %d); %w", l.Index, e.Base, next.Last, ErrUntrusted)
+		return f.halt("entry %d of the log depends on entry %d, which this node has not applied (last applied: %d); %w", l.Index, e.Base, next.Last, ErrUntrusted)
 	}
 	stale := (e.Base < next.Last || e.Term != l.Term) && !mutant.On("void-batch-applied")
 	if stale || tooFarAhead(e.At, next.T) || !next.set(&e) {

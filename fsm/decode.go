@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-var errShort = errors.New("ends too early")
+var errShort = errors.New("truncated")
 
 // decoder reads effects one after the other. The slices of its effect alias the
 // entry; it allocates only errors.
@@ -55,7 +55,7 @@ func (d *decoder) next() error {
 			return err
 		}
 		if e.Op == OpSetCluster && [16]byte(e.State) == [16]byte{} {
-			return errors.New("cluster id of zeros")
+			return errors.New("cluster ID is zero")
 		}
 		return nil
 	}

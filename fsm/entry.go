@@ -23,7 +23,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-var errDamaged = errors.New("damaged entry")
+var errDamaged = errors.New("corrupt entry")
 
 // AppendEntry appends the entry that proposes effects at turn to dst, and
 // allocates only what dst lacks.

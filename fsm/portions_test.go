@@ -92,7 +92,7 @@ func TestAPortionThatCannotBeReadAgainHaltsTheMachine(t *testing.T) {
 	if err := persist(t, f, s, 1); err == nil || steps < 20 {
 		t.Fatal("damaged portions were written:", err)
 	}
-	if err := f.Halted(); err == nil || !strings.Contains(err.Error(), "cannot be read again") {
+	if err := f.Halted(); err == nil || !strings.Contains(err.Error(), "cannot recover the changes") {
 		t.Error(err)
 	}
 	if _, err := f.Snapshot(); err == nil {

@@ -13,7 +13,7 @@ import (
 // being written goes on with the old one and is not merged back.
 func (f *FSM) Restore(rc io.ReadCloser) error {
 	if err := f.Halted(); err != nil {
-		return fmt.Errorf("no restore into a halted machine: %w", err)
+		return fmt.Errorf("cannot restore a halted state machine: %w", err)
 	}
 	r, ok := snapshot.FromReader(rc)
 	if !ok {
@@ -21,7 +21,7 @@ func (f *FSM) Restore(rc io.ReadCloser) error {
 	}
 	m := r.Meta()
 	if applied := f.Applied(); m.Index < applied {
-		return fmt.Errorf("restore: the snapshot's index %d is below %d, which is applied", m.Index, applied)
+		return fmt.Errorf("restore: snapshot index %d is below applied index %d", m.Index, applied)
 	} else if m.Index > applied || applied == 0 {
 		if err := f.load(r, m); err != nil {
 			return fmt.Errorf("restore: snapshot at index %d: %w", m.Index, err)

@@ -36,7 +36,7 @@ const (
 // One at a time: raft releases each before it asks for the next.
 func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	if err := f.Halted(); err != nil {
-		return nil, fmt.Errorf("no snapshot of a halted machine: %w", err)
+		return nil, fmt.Errorf("cannot snapshot a halted state machine: %w", err)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -56,7 +56,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 func (s *stateSnapshot) Persist(sink raft.SnapshotSink) error {
 	k, ok := sink.(*snapshot.Sink)
 	if !ok {
-		return fmt.Errorf("a snapshot goes to the snapshot store, not to %T", sink)
+		return fmt.Errorf("unsupported snapshot sink %T", sink)
 	}
 	s.sink = k
 	err := s.gather()
@@ -132,6 +132,6 @@ func (s *stateSnapshot) giveBack() {
 		return
 	}
 	if err := s.sink.Added(s.table.putBack); err != nil {
-		s.fsm.halt("what a snapshot had taken and did not write cannot be read again, start this node again: %w", err)
+		s.fsm.halt("cannot recover the changes of an unfinished snapshot; restart this node: %w", err)
 	}
 }

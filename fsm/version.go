@@ -38,6 +38,6 @@ func CheckVersion(data []byte) error {
 func readable(version byte) bool { return version >= 1 && version <= ReadsEntry }
 
 func unknownVersion(version byte) error {
-	return fmt.Errorf("%w %d, this limitd reads versions up to %d: a newer one wrote the entry; start this node with the limitd that the other nodes run",
+	return fmt.Errorf("%w %d, this limitd reads versions up to %d: a newer release wrote the entry; upgrade this node to match the others",
 		ErrVersion, version, ReadsEntry)
 }

@@ -50,16 +50,16 @@ func TestChangeVerbsAskForWhatTheySay(t *testing.T) {
 		text string
 		json string
 	}{
-		{"join n4 127.0.0.1:7384", resp.Change{Op: resp.ChangeJoin, ID: "n4", Peer: "127.0.0.1:7384"}, "n4 is a member; it gets its vote once it is caught up", `"joined": "n4"`},
-		{"join n4 127.0.0.1:7384 --non-voter", resp.Change{Op: resp.ChangeJoin, ID: "n4", Peer: "127.0.0.1:7384", NonVoter: true}, "n4 is a member without a vote", `"joined": "n4"`},
-		{"promote n4", resp.Change{Op: resp.ChangePromote, ID: "n4"}, "n4 has a vote", `"promoted": "n4"`},
-		{"demote n4 --force", resp.Change{Op: resp.ChangeDemote, ID: "n4", Force: true}, "n4 has no vote any more", `"demoted": "n4"`},
-		{"remove n4-0a1b2c3d", resp.Change{Op: resp.ChangeRemove, ID: "n4-0a1b2c3d"}, "n4-0a1b2c3d is no member any more", `"removed": "n4-0a1b2c3d"`},
-		{"remove n4 --force", resp.Change{Op: resp.ChangeRemove, ID: "n4", Force: true}, "n4 is no member any more", `"removed": "n4"`},
-		{"leave", resp.Change{Op: resp.ChangeLeave}, "the node at " + at + " has left and stops", `"left": "` + at + `"`},
+		{"join n4 127.0.0.1:7384", resp.Change{Op: resp.ChangeJoin, ID: "n4", Peer: "127.0.0.1:7384"}, "n4 is a member; it will be promoted to voter once it has caught up", `"joined": "n4"`},
+		{"join n4 127.0.0.1:7384 --non-voter", resp.Change{Op: resp.ChangeJoin, ID: "n4", Peer: "127.0.0.1:7384", NonVoter: true}, "n4 is a non-voting member", `"joined": "n4"`},
+		{"promote n4", resp.Change{Op: resp.ChangePromote, ID: "n4"}, "n4 is now a voter", `"promoted": "n4"`},
+		{"demote n4 --force", resp.Change{Op: resp.ChangeDemote, ID: "n4", Force: true}, "n4 is now a non-voter", `"demoted": "n4"`},
+		{"remove n4-0a1b2c3d", resp.Change{Op: resp.ChangeRemove, ID: "n4-0a1b2c3d"}, "n4-0a1b2c3d was removed", `"removed": "n4-0a1b2c3d"`},
+		{"remove n4 --force", resp.Change{Op: resp.ChangeRemove, ID: "n4", Force: true}, "n4 was removed", `"removed": "n4"`},
+		{"leave", resp.Change{Op: resp.ChangeLeave}, "the node at " + at + " has left and is stopping", `"left": "` + at + `"`},
 		{"leave --force", resp.Change{Op: resp.ChangeLeave, Force: true}, "has left", `"left"`},
-		{"transfer", resp.Change{Op: resp.ChangeTransfer}, "leadership is handed over", `"transferred": true`},
-		{"transfer n2", resp.Change{Op: resp.ChangeTransfer, ID: "n2"}, "leadership is handed over", `"transferred": true`},
+		{"transfer", resp.Change{Op: resp.ChangeTransfer}, "leadership transferred", `"transferred": true`},
+		{"transfer n2", resp.Change{Op: resp.ChangeTransfer, ID: "n2"}, "leadership transferred", `"transferred": true`},
 	} {
 		for _, asJSON := range []bool{false, true} {
 			f.changes, f.err = nil, nil
@@ -90,13 +90,13 @@ func TestWrongChangeVerbsAskNothing(t *testing.T) {
 	f := &fakeNode{}
 	at := f.listen(t)
 	for _, c := range []struct{ args, want string }{
-		{"leave", "--addr is missing: say which node is to leave"},
+		{"leave", "--addr is missing: specify the node that should leave"},
 		{"leave n4 --addr " + at, "unknown command"},
-		{"join n4 --addr " + at, "accepts 2 arg(s)"},
+		{"join n4 --addr " + at, "wrong number of arguments"},
 		{"join n4 7384 --addr " + at, "peer-address: '7384' is not host:port"},
 		{"join n4 127.0.0.1:7384 --force --addr " + at, "unknown flag: --force"},
-		{"remove --addr " + at, "accepts 1 arg(s)"},
-		{"promote n4 n5 --addr " + at, "accepts 1 arg(s)"},
+		{"remove --addr " + at, "wrong number of arguments"},
+		{"promote n4 n5 --addr " + at, "wrong number of arguments"},
 		{"demote n4 --non-voter --addr " + at, "unknown flag: --non-voter"},
 		{"transfer n2 --force --addr " + at, "unknown flag: --force"},
 	} {

@@ -12,7 +12,7 @@ func newCluster() *cobra.Command {
 	var c remote
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Look at a running cluster, and change who is in it",
+		Short: "Inspect a running cluster and change its membership",
 		Args:  cobra.NoArgs,
 		RunE:  showHelp,
 	}
@@ -35,7 +35,7 @@ func newCluster() *cobra.Command {
 func newClusterStatus(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:     "status",
-		Short:   "Show how the node asked sees the cluster",
+		Short:   "Show a node's view of the cluster",
 		Example: "  limitd cluster status --addr 127.0.0.1:6382",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

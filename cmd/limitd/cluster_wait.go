@@ -20,13 +20,12 @@ func newClusterWait(c *remote) *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait [ID ...]",
-		Short: "Wait until every member answers and is level, and these have a vote",
-		Long: `Wait until every member of the cluster answers, sees a leader and has applied what
-the leader has; and until each ID, if any is given, is a member with a vote.
+		Short: "Wait until all members are caught up and the named nodes are voters",
+		Long: `Wait until every member is reachable, knows the leader and has caught up with it,
+and until each ID is a voter. Each member is queried at its own client address.
 
-It is what to run between two steps: after starting a cluster, after a node has
-joined, before the next node is restarted. Each member is asked at its own
-address for clients.`,
+Run it after starting a cluster, after adding a node, and between the steps of a
+rolling restart.`,
 		Example: `  limitd cluster wait
   limitd cluster wait n4 n5 --addr 127.0.0.1:6381
   limitd cluster wait --timeout 5m && systemctl restart limitd`,
@@ -38,7 +37,7 @@ address for clients.`,
 			if c.json {
 				return printJSON(cmd.OutOrStdout(), map[string]bool{"level": true})
 			}
-			fmt.Fprintln(cmd.OutOrStdout(), "every member answers and is level")
+			fmt.Fprintln(cmd.OutOrStdout(), "all members are caught up")
 			return nil
 		},
 	}
@@ -84,7 +83,7 @@ func waitForCluster(ctx context.Context, ask func(ctx context.Context, addr, wha
 			if context.Cause(ctx) != context.DeadlineExceeded {
 				return ctx.Err()
 			}
-			return fmt.Errorf("not within %v: %s", timeout, strings.Join(missing, "; "))
+			return fmt.Errorf("timed out after %v: %s", timeout, strings.Join(missing, "; "))
 		case <-time.After(waitPoll):
 		}
 	}
@@ -104,7 +103,7 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 			continue
 		}
 		if role == "nonvoter" && slices.Contains(ids, id) {
-			missing = append(missing, id+" has no vote yet")
+			missing = append(missing, id+" is not a voter yet")
 		}
 		applied, err := askMember(ctx, ask, n.text("resp"))
 		if err != nil {
@@ -126,7 +125,7 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 	}
 	for _, id := range ids {
 		if !slices.ContainsFunc(nodes, func(n object) bool { return n.text("id") == id && n.text("role") != "none" }) {
-			missing = append(missing, id+" is no member")
+			missing = append(missing, id+" is not a member")
 		}
 	}
 	return missing
@@ -135,7 +134,7 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 // askMember asks a member itself whether it is ready, and how far it is.
 func askMember(ctx context.Context, ask func(ctx context.Context, addr, what string) ([]object, error), addr string) (applied int64, err error) {
 	if addr == "" {
-		return 0, errors.New("its address for clients is not known yet")
+		return 0, errors.New("its client address is not known yet")
 	}
 	status, err := ask(ctx, addr, "STATUS")
 	if err != nil {

@@ -50,14 +50,14 @@ func TestWaitSaysWhatIsMissing(t *testing.T) {
 	}{
 		{"all is well", nil, func(*fakeCluster) {}, ""},
 		{"those named have a vote", []string{"n1", "n2"}, func(*fakeCluster) {}, ""},
-		{"a non-voter has none", []string{"n3"}, func(*fakeCluster) {}, "n3 has no vote yet"},
-		{"a listed node is no member", []string{"n4"}, func(*fakeCluster) {}, "n4 is no member"},
-		{"an unknown node is no member", []string{"n9"}, func(*fakeCluster) {}, "n9 is no member"},
+		{"a non-voter has none", []string{"n3"}, func(*fakeCluster) {}, "n3 is not a voter yet"},
+		{"a listed node is no member", []string{"n4"}, func(*fakeCluster) {}, "n4 is not a member"},
+		{"an unknown node is no member", []string{"n9"}, func(*fakeCluster) {}, "n9 is not a member"},
 		{"a member is down", nil, func(f *fakeCluster) { delete(f.status, "a2") }, "n2: a2: connection refused"},
 		{"a member is not ready", nil, func(f *fakeCluster) { f.status["a3"] = standing(0, 5000) }, "n3: it is not ready"},
 		{"a member is behind", nil, func(f *fakeCluster) { f.status["a3"] = standing(1, 3999) }, "n3 is 1001 entries behind"},
 		{"nobody leads", nil, func(f *fakeCluster) { f.nodes[0] = member("n1", "voter", "a1") }, "no leader is known"},
-		{"an address is unknown", nil, func(f *fakeCluster) { f.nodes[1] = member("n2", "voter", "") }, "n2: its address for clients is not known yet"},
+		{"an address is unknown", nil, func(f *fakeCluster) { f.nodes[1] = member("n2", "voter", "") }, "n2: its client address is not known yet"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := level()

@@ -33,10 +33,10 @@ func newConfigCheck() *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "check FILE",
-		Short: "Check a configuration file and name every key that is wrong, with its line",
+		Short: "Validate a configuration file",
 		Example: `  limitd config check cluster.toml
   limitd config check cluster.toml && systemctl restart limitd`,
-		Args: cobra.ExactArgs(1),
+		Args: withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(args[0])
 			if asJSON {

@@ -16,17 +16,16 @@ func newExplain() *cobra.Command {
 	var at string
 	c := &cobra.Command{
 		Use:   "explain LIMIT [LIMIT ...]",
-		Short: "Say in words what a limit does, and the most that it may ever pass",
-		Long: `Say in words what each LIMIT does: what passes, the most that may pass within one
-period if somebody chooses the worst moments, what a client is told, when a key
-starts anew, and what a key costs. It asks no server.
+		Short: "Describe a limit and its worst case",
+		Long: `Describe each LIMIT: what it allows, its worst case within one period, how long
+denied clients wait, when it resets, and its memory per key. No server is needed.
 
-A limit is written [algorithm:]limit/period[,option...]. Algorithms are gcra (the
-default), token, leaky, fixed, sliding, log; see docs/limits.md.`,
+A limit is written [algorithm:]limit/period[,option...]. The algorithms are gcra
+(the default), token, leaky, fixed, sliding and log. See docs/limits.md.`,
 		Example: `  limitd explain 100/1m
   limitd explain log:3/10m sliding:3/10m
   limitd explain fixed:1000/day,tz=Asia/Dhaka --at 2026-03-28T12:00:00Z`,
-		Args: cobra.MinimumNArgs(1),
+		Args: withUsage(cobra.MinimumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			date, err := dateOf(at)
 			if err != nil {
@@ -47,7 +46,7 @@ default), token, leaky, fixed, sliding, log; see docs/limits.md.`,
 			return err
 		},
 	}
-	c.Flags().StringVar(&at, "at", "", "show the calendar windows from this `TIME` on (RFC 3339) instead of from now")
+	c.Flags().StringVar(&at, "at", "", "show calendar windows as of `TIME` (RFC 3339; default: now)")
 	return c
 }
 

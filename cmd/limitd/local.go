@@ -12,11 +12,11 @@ func newLocal() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "local",
 		Short: "Run a cluster of several nodes on this machine",
-		Long: `Run a cluster on this machine: one process per node, each with its own data
-directory, until Ctrl-C. The data stay, and the next run continues with them.
+		Long: `Run a cluster on this machine until Ctrl-C, with one process and one data
+directory per node. The data is kept for the next run.
 
-The configuration is DIRECTORY/cluster.toml, the log of node n2 DIRECTORY/n2.log.
-A node that died is not started again; the line that does it is printed.`,
+The configuration is in DIRECTORY/cluster.toml and the log of node n2 is in
+DIRECTORY/n2.log. If a node exits, the command to restart it is printed.`,
 		Example: `  limitd local
   limitd local --nodes 5 --port 9001 --dir ./five`,
 		Args: cobra.NoArgs,
@@ -24,7 +24,7 @@ A node that died is not started again; the line that does it is printed.`,
 			return local.Run(cmd.Context(), cmd.OutOrStdout(), dir, nodes, port)
 		},
 	}
-	cmd.Flags().IntVar(&nodes, "nodes", 3, "how `MANY` nodes")
+	cmd.Flags().IntVar(&nodes, "nodes", 3, "`NUMBER` of nodes")
 	cmd.Flags().StringVar(&dir, "dir", "limitd-local", "`DIRECTORY` for data, logs and cluster.toml")
 	cmd.Flags().IntVar(&port, "port", 6381, "client `PORT` of the first node; peers use this port + 1000")
 	return cmd

@@ -67,13 +67,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "limitd",
-		Short: "A rate limiter that Redis clients talk to",
-		Long: `limitd answers CL.THROTTLE exactly, on one node or on three that agree.
+		Short: "A replicated rate limiter for Redis clients",
+		Long: `limitd is a Raft-replicated rate limiter that speaks the Redis protocol.
 
-Start a single durable node:          limitd serve
-Start three nodes on this machine:    limitd local
-Ask:                                  redis-cli -p 6380 CL.THROTTLE user:42 15 16 86400
-Read what a limit does, and try it:   limitd explain 100/1m
+Start a single node:                 limitd serve
+Start three nodes on this machine:   limitd local
+Check a limit:                       redis-cli -p 6380 CL.THROTTLE user:42 15 16 86400
+Describe a limit:                    limitd explain 100/1m
 
 Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 		Args:          cobra.NoArgs,
@@ -81,6 +81,7 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
+	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
 		newServe(),
 		newLocal(),

@@ -20,15 +20,14 @@ func newMigrateLog() *cobra.Command {
 	var f migrateFlags
 	cmd := &cobra.Command{
 		Use:   "migrate-log",
-		Short: "Give the log of a stopped node to the other log store",
-		Long: `Give the log of a stopped node, and its terms and votes, to another log store:
-bolt (one file, raft.db) or wal (segments in a directory, raft.wal). A node
-takes the one that its directory has; if raft.log_store says another, it does
-not start.
+		Short: "Convert a stopped node's log to another log store",
+		Long: `Convert the Raft log of a stopped node to another log store: bolt (the file
+raft.db) or wal (the directory raft.wal). A node uses the store that it finds in
+its data directory, and refuses to start if raft.log_store names the other one.
 
-The copy is compared with the old log entry by entry before it takes its place,
-and the old one is removed after that. When it was interrupted, run it again.
-The nodes of a cluster may differ: stop, migrate and start one after the other.`,
+The copy is verified entry by entry before it replaces the old log. If the command
+is interrupted, run it again. The nodes of a cluster may use different stores, so
+stop, migrate and restart them one at a time.`,
 		Example: `  limitd migrate-log --data-dir limitd-data/n1 --to wal
   limitd migrate-log --data-dir limitd-data/n1 --to bolt`,
 		Args: cobra.NoArgs,
@@ -68,9 +67,9 @@ func (f migrateFlags) run(out io.Writer) error {
 		return err
 	}
 	if m.From == m.To {
-		_, err = fmt.Fprintf(out, "\nThe log store of %s was %s already.\n", f.dataDir, m.To)
+		_, err = fmt.Fprintf(out, "\nThe log store of %s is already %s.\n", f.dataDir, m.To)
 	} else {
-		_, err = fmt.Fprintf(out, "\nThe log store of %s is %s now. If the node's configuration has raft.log_store (serve --log-store, without one), it must be %q too.\n", f.dataDir, m.To, m.To)
+		_, err = fmt.Fprintf(out, "\nThe log store of %s is now %s. If you set raft.log_store or --log-store, change it to %q.\n", f.dataDir, m.To, m.To)
 	}
 	return err
 }

@@ -28,29 +28,28 @@ func newRecover() *cobra.Command {
 	var f recoverFlags
 	cmd := &cobra.Command{
 		Use:   "recover",
-		Short: "Rebuild a cluster that lost its majority for good, from one survivor",
-		Long: `Rebuild a cluster that lost its majority for good, from one survivor.
+		Short: "Rebuild a cluster from one node after permanent loss of quorum",
+		Long: `Rebuild a cluster from one surviving node after permanent loss of quorum.
 
-All nodes must be stopped. Without --yes it shows what the data directory holds
-and changes nothing: compare the survivors, and recover the one with the highest
-last_term, of equal ones the one with the highest last_entry. Recover one only.
+Stop all nodes first. Without --yes, this only shows what the data directory holds.
+Compare the survivors and recover exactly one: the one with the highest last_term
+or, if those are equal, the highest last_entry.
 
-With --yes the node becomes the only voter of the same cluster, in the next
-generation and under a new raft id, so that nodes which come back with their old
-data are refused. All that its log holds is kept, committed or not. What others
-agreed on and this node never got is lost: those admissions are forgotten, and
-can be given a second time. The other nodes join again with empty directories.
+With --yes, the node becomes the cluster's only voter. It gets a new generation and
+Raft ID, so nodes that return with old data are rejected; they must rejoin with
+empty directories. Its whole log is kept, including uncommitted entries. Charges
+that never reached it are lost, so those units can be admitted again.
 
-The old files are moved to before-recovery-<n> in the data directory. When it was
-interrupted, the node does not start, and a second run finishes.`,
+The old files are moved to before-recovery-<n> in the data directory. If recovery
+is interrupted, the node does not start until you run the command again.`,
 		Example: `  limitd recover --data-dir limitd-data/n3 --peers cluster.toml
   limitd recover --data-dir limitd-data/n3 --peers cluster.toml --yes`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd.OutOrStdout()) },
 	}
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` of the survivor")
-	cmd.Flags().StringVar(&f.peers, "peers", "", "configuration `FILE` (TOML) of the cluster; it lists the survivor, whose peer address counts")
-	cmd.Flags().BoolVar(&f.yes, "yes", false, "do it")
+	cmd.Flags().StringVar(&f.peers, "peers", "", "configuration `FILE` (TOML) of the cluster, which supplies the survivor's peer address")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "perform the recovery")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 	for _, name := range []string{"data-dir", "peers"} {
 		_ = cmd.MarkFlagRequired(name)
@@ -69,7 +68,7 @@ func (f recoverFlags) run(out io.Writer) error {
 	}
 	self, ok := cfg.Node(id)
 	if !ok {
-		return fmt.Errorf("--peers: %s does not list node %s, to which %s belongs: list it, with the addresses that it will have", f.peers, id, f.dataDir)
+		return fmt.Errorf("--peers: %s does not list node %s, which owns %s: add the node with its new addresses", f.peers, id, f.dataDir)
 	}
 	if !f.yes {
 		s, err := cluster.Inspect(f.dataDir)
@@ -128,15 +127,15 @@ func recoveryPairs(r cluster.Recovery) []pair {
 func surveyText(s cluster.Survey) string {
 	var b strings.Builder
 	if !slices.Contains(s.Voters, s.RaftID) {
-		fmt.Fprintf(&b, "\nWARNING: by the newest configuration that it knows, %s is no voter. It may have been removed, or be far behind: take another survivor if there is one.\n", s.ID)
+		fmt.Fprintf(&b, "\nWARNING: %s is not a voter in its latest configuration. It may have been removed or be far behind. Use another survivor if possible.\n", s.ID)
 	}
-	fmt.Fprintf(&b, "\nKept: all up to entry %d.", s.LastIndex())
+	fmt.Fprintf(&b, "\nKept: everything up to entry %d.", s.LastIndex())
 	if s.Uncertain > 0 {
-		fmt.Fprintf(&b, " %d of them, above entry %d, may never have been committed; what they charged stays charged.", s.Uncertain, s.CommittedAtLeast)
+		fmt.Fprintf(&b, " %d of them, above entry %d, may never have been committed; their charges are kept.", s.Uncertain, s.CommittedAtLeast)
 	}
 	fmt.Fprintf(&b, `
-Lost: what the other nodes agreed on and %s never got, after entry %d or in the place of its last ones.
-From here nobody can tell whether there is any. Such admissions are forgotten, and can be given a second time.
+Lost: any committed entries that %s never received, after entry %d or replacing its last entries.
+This node cannot tell whether there are any. The units they charged can be admitted again.
 `, s.ID, s.LastIndex())
 	return b.String()
 }
@@ -148,7 +147,7 @@ func (f recoverFlags) nextLines(cfg config.Config, self config.Node) string {
 	if len(cfg.Nodes) == 1 {
 		return b.String()
 	}
-	b.WriteString("Then the others, one after the other. Their old data must not come back: if it is still there, move it away first.\n")
+	b.WriteString("Then start the other nodes one at a time. Move their old data away first.\n")
 	for _, n := range cfg.Nodes {
 		if n.ID != self.ID {
 			fmt.Fprintf(&b, "  mv %s %s.lost\n  %s --join %s\n", osutil.ShellQuote(n.Data), osutil.ShellQuote(strings.TrimRight(n.Data, "/")), serveLine(f.peers, n, n.Data), self.RESP)

@@ -15,6 +15,6 @@ type remote struct {
 func (c *remote) flags(cmd *cobra.Command) {
 	cmd.PersistentFlags().StringVar(&c.Addr, "addr", "", "`HOST:PORT` of a node (default: 127.0.0.1:6380, then 127.0.0.1:6381)")
 	cmd.PersistentFlags().BoolVar(&c.json, "json", false, "print JSON")
-	cmd.PersistentFlags().StringVar(&c.User, "user", "", "`NAME` to log in with, if the node asks for a password (default: $"+client.EnvUser+")")
-	cmd.PersistentFlags().StringVar(&c.Password, "password", "", "`PASSWORD` to log in with (default: $"+client.EnvPassword+", which other users of the machine do not see)")
+	cmd.PersistentFlags().StringVar(&c.User, "user", "", "`NAME` to log in with (default: $"+client.EnvUser+")")
+	cmd.PersistentFlags().StringVar(&c.Password, "password", "", "`PASSWORD` to log in with (default: $"+client.EnvPassword+", which is not visible in the process list)")
 }

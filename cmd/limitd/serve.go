@@ -11,6 +11,7 @@ import (
 
 	"limitd/cluster"
 	"limitd/internal/config"
+	"limitd/internal/osutil"
 	"limitd/internal/server"
 )
 
@@ -32,18 +33,18 @@ func newServe() *cobra.Command {
 		Short: "Run one node",
 		Long: `Run one node until SIGTERM or SIGINT.
 
-With --config, the node named by --node of the cluster that FILE describes.
-Without, a cluster of one: durable, and ready at once.
+With --config, run the node that --node selects from the file. Without it, run a
+durable single-node cluster.
 
-With --join, a node with an empty data directory asks a running cluster, through
-any member, to take it in; it gets the state, and its vote once it is caught up.
-A node that is a member already starts as ever, with --join or without.
+With --join, a node with an empty data directory joins a running cluster through
+any member, and is promoted to voter once it has caught up. A node that is
+already a member ignores --join.
 
-A node that was removed from its cluster says so and stops: with exit code 0 if
-it was asked to leave (limitd cluster leave), else with 3.
+A node stops when it is removed from its cluster. The exit code is 0 after
+"limitd cluster leave" and 3 otherwise.
 
-On the first signal a leader hands over and keeps answering for 2 s, then
-connections are drained and the node stops. A second signal stops it at once.`,
+On the first signal, a leader transfers leadership and keeps serving for 2s. The
+node then drains its connections and stops. A second signal stops it immediately.`,
 		Example: `  limitd serve
   limitd serve --listen 127.0.0.1:6390 --data-dir /var/lib/limitd
   limitd serve --config cluster.toml --node n1
@@ -64,11 +65,11 @@ connections are drained and the node stops. A second signal stops it at once.`,
 	c.Flags().StringVar(&f.node, "node", "", "`ID` of this node (without --config: kept in the data directory)")
 	c.Flags().StringVar(&f.listen, "listen", "127.0.0.1:6380", "`ADDRESS` for clients, without --config")
 	c.Flags().StringVar(&f.peerListen, "peer-listen", "127.0.0.1:7380", "`ADDRESS` for other nodes, without --config")
-	c.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` (default: the node's `data`, or limitd-data without --config)")
-	c.Flags().StringVar(&f.join.Member, "join", "", "join the cluster of the member with this `ADDRESS` for clients, if the data directory is empty")
-	c.Flags().BoolVar(&f.join.NonVoter, "non-voter", false, "with --join: get no vote until promoted")
+	c.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` (default: the node's data setting, or limitd-data without --config)")
+	c.Flags().StringVar(&f.join.Member, "join", "", "join a cluster through a member's client `ADDRESS`, if the data directory is empty")
+	c.Flags().BoolVar(&f.join.NonVoter, "non-voter", false, "with --join, remain a non-voter until promoted")
 	c.Flags().StringVar(&f.passFile, "requirepass-file", "", "`FILE` whose first line is the password that clients need, without --config")
-	c.Flags().StringVar(&f.store, "log-store", "", "log `STORE`, bolt or wal, without --config (default: that of the data directory, "+cluster.NewStore+" in a new one)")
+	c.Flags().StringVar(&f.store, "log-store", "", "log `STORE`, bolt or wal, without --config (default: the data directory's store, or "+cluster.NewStore+" in a new one)")
 	addLabFlags(c, &f.lab)
 	c.MarkFlagsMutuallyExclusive("config", "listen")
 	c.MarkFlagsMutuallyExclusive("config", "peer-listen")
@@ -80,7 +81,7 @@ connections are drained and the node stops. A second signal stops it at once.`,
 // resolve makes the configuration that the flags ask for, and picks this node's part.
 func (f serveFlags) resolve() (config.Config, config.Node, error) {
 	if f.join.NonVoter && !f.asks {
-		return config.Config{}, config.Node{}, errors.New("--non-voter is for a node that joins: add --join with the address of a member")
+		return config.Config{}, config.Node{}, errors.New("--non-voter requires --join with the address of a member")
 	}
 	if f.config == "" {
 		return f.single()
@@ -94,7 +95,7 @@ func (f serveFlags) resolve() (config.Config, config.Node, error) {
 		ids[i] = n.ID
 	}
 	if f.node == "" {
-		return config.Config{}, config.Node{}, fmt.Errorf("--node is missing: say which node of %s this is (%s)", f.config, strings.Join(ids, ", "))
+		return config.Config{}, config.Node{}, fmt.Errorf("--node is missing: choose a node from %s (%s)", f.config, strings.Join(ids, ", "))
 	}
 	self, ok := cfg.Node(f.node)
 	if !ok {
@@ -132,7 +133,7 @@ func (f serveFlags) single() (config.Config, config.Node, error) {
 		for _, e := range es {
 			e.Key, e.Msg = flags.Replace(e.Key), flags.Replace(e.Msg)
 			if open, _, found := strings.Cut(e.Msg, ": add the line"); found {
-				e.Msg = open + ": say --requirepass-file with a file that holds one, or use a loopback address such as 127.0.0.1"
+				e.Msg = open + ": pass --requirepass-file, or use a loopback address such as 127.0.0.1"
 			}
 		}
 		return config.Config{}, config.Node{}, es
@@ -156,7 +157,7 @@ func (f serveFlags) readPassword() (string, error) {
 	}
 	b, err := os.ReadFile(f.passFile)
 	if err != nil {
-		return "", fmt.Errorf("--requirepass-file: %w", err)
+		return "", fmt.Errorf("--requirepass-file %s: %w", f.passFile, osutil.Cause(err))
 	}
 	password, _, _ := strings.Cut(string(b), "\n")
 	if password = strings.TrimSuffix(password, "\r"); password == "" {
@@ -168,9 +169,9 @@ func (f serveFlags) readPassword() (string, error) {
 // addLabFlags adds the hidden flags for fault tests and benchmarks.
 func addLabFlags(c *cobra.Command, l *server.Lab) {
 	c.Flags().StringVar(&l.Trace, "trace", "", "write every decision to `FILE`, for checkers (trace/FORMAT.md)")
-	c.Flags().Uint64Var(&l.SnapshotEvery, "snapshot-every", 0, "take a snapshot each `N` entries, and keep no more of the log behind it")
-	c.Flags().IntVar(&l.Portion, "snapshot-portion", 0, "make snapshots of `N` changed records or more as those of very many are made")
-	c.Flags().StringVar(&l.Profiles, "profiles", "", "answer requests for profiles on the Unix socket `FILE` (net/http/pprof)")
+	c.Flags().Uint64Var(&l.SnapshotEvery, "snapshot-every", 0, "take a snapshot every `N` entries, and keep only N trailing entries")
+	c.Flags().IntVar(&l.Portion, "snapshot-portion", 0, "treat snapshots with `N` or more changed records as large")
+	c.Flags().StringVar(&l.Profiles, "profiles", "", "serve profiles on the Unix socket `FILE` (net/http/pprof)")
 	for _, name := range []string{"trace", "snapshot-every", "snapshot-portion", "profiles"} {
 		if err := c.Flags().MarkHidden(name); err != nil {
 			panic(err) // it has been added above

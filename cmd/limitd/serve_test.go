@@ -33,15 +33,15 @@ func TestLabFlagsAreHidden(t *testing.T) {
 func TestWrongJoinFlagsAreRefusedBeforeAnythingIsWritten(t *testing.T) {
 	file := threeNodesFile(t, t.TempDir(), 6381)
 	for _, c := range []struct{ args, want string }{
-		{"--non-voter", "--non-voter is for a node that joins: add --join"},
-		{"--config " + file + " --node n1 --non-voter", "--non-voter is for a node that joins"},
-		{"--join=", `--join: "" is no host:port`},
-		{"--join 127.0.0.1", `--join: "127.0.0.1" is no host:port`},
-		{"--join 127.0.0.1:0", `--join: "127.0.0.1:0" has no port from 1 to 65535`},
-		{"--join 127.0.0.1:6380", "--join 127.0.0.1:6380: that is this node itself"},
-		{"--join 127.0.0.1:7380", "--join 127.0.0.1:7380: that is this node itself"},
-		{"--config " + file + " --node n3 --join 127.0.0.1:6383", "that is this node itself"},
-		{"--config " + file + " --node n3 --join 127.0.0.1:7381", "that is the peer address of n1: give its address for clients, 127.0.0.1:6381"},
+		{"--non-voter", "--non-voter requires --join"},
+		{"--config " + file + " --node n1 --non-voter", "--non-voter requires --join"},
+		{"--join=", `--join: "" is not host:port`},
+		{"--join 127.0.0.1", `--join: "127.0.0.1" is not host:port`},
+		{"--join 127.0.0.1:0", `--join: "127.0.0.1:0" needs a port from 1 to 65535`},
+		{"--join 127.0.0.1:6380", "--join 127.0.0.1:6380: that is this node's own address"},
+		{"--join 127.0.0.1:7380", "--join 127.0.0.1:7380: that is this node's own address"},
+		{"--config " + file + " --node n3 --join 127.0.0.1:6383", "that is this node's own address"},
+		{"--config " + file + " --node n3 --join 127.0.0.1:7381", "that is the peer address of n1: give its client address, 127.0.0.1:6381"},
 		{"--config " + file + " --node n4 --join 127.0.0.1:6381", "--node n4 is not in " + file},
 	} {
 		dir := filepath.Join(t.TempDir(), "data")

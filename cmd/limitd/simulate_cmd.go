@@ -12,6 +12,7 @@ import (
 	"limitd/algo"
 	"limitd/internal/calltrace"
 	"limitd/internal/explain"
+	"limitd/internal/osutil"
 )
 
 func newSimulate() *cobra.Command {
@@ -20,10 +21,10 @@ func newSimulate() *cobra.Command {
 	var each bool
 	c := &cobra.Command{
 		Use:   "simulate LIMIT --trace FILE",
-		Short: "Replay calls from a file against a limit, and say what would have passed",
-		Long: `Replay the calls of FILE (- is standard input) against LIMIT: how many pass, what
-the others are told, and the most units in any window of the period. It asks no
-server, and a file may have any length.
+		Short: "Replay recorded calls against a limit",
+		Long: `Replay the calls of FILE (- is standard input) against LIMIT: report how many are
+allowed, the longest wait, and the most units in any one period. No server is
+needed, and the file may have any length.
 
 FILE is CSV (with commas, tabs, semicolons or |), JSON lines, or an nginx or Apache
 access log, and may be gzipped. The time, cost and key columns are found by their
@@ -37,7 +38,7 @@ printed to standard error. See docs/simulate.md.`,
   limitd simulate 50000/day --trace usage.jsonl --key-column org --cost-column usage.tokens
   seq 0 0.1 120 | limitd simulate log:100/1m --trace -
   limitd simulate leaky:10/1s,queue=5 --trace calls.csv --each`,
-		Args: cobra.ExactArgs(1),
+		Args: withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			l, err := explain.ParseLimit(args[0])
 			if err != nil {
@@ -47,7 +48,7 @@ printed to standard error. See docs/simulate.md.`,
 			if file != "-" {
 				f, err := os.Open(file)
 				if err != nil {
-					return err
+					return fmt.Errorf("--trace %s: %w", file, osutil.Cause(err))
 				}
 				defer f.Close()
 				name, in = file, f
@@ -71,7 +72,7 @@ printed to standard error. See docs/simulate.md.`,
 		},
 	}
 	c.Flags().StringVar(&file, "trace", "", "the `FILE` with the calls, - for standard input")
-	c.Flags().BoolVar(&each, "each", false, "print a line for each call too; durations are seconds, -1 is never")
+	c.Flags().BoolVar(&each, "each", false, "also print each call; durations are in seconds, and -1 means never")
 	c.Flags().StringVar(&opts.Time, "time-column", "", "`COLUMN` with the time: a name, or a position from 1")
 	c.Flags().StringVar(&opts.Cost, "cost-column", "", "`COLUMN` with the cost, or none to charge 1 per call")
 	c.Flags().StringVar(&opts.Key, "key-column", "", "`COLUMN` with the key, or none to replay all calls on one key")

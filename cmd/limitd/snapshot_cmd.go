@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"limitd/internal/osutil"
 	"limitd/snapshot"
 )
 
@@ -20,7 +21,7 @@ func newSnapshot() *cobra.Command {
 	var c remote
 	cmd := &cobra.Command{
 		Use:   "snapshot",
-		Short: "Save the state of a node, look into saved states, and start a cluster from one",
+		Short: "Save, inspect and restore backups",
 		Args:  cobra.NoArgs,
 		RunE:  showHelp,
 	}
@@ -32,7 +33,7 @@ func newSnapshot() *cobra.Command {
 func newSnapshotSave(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:     "save",
-		Short:   "Write the state to a file on the node asked, and print its path there",
+		Short:   "Save a snapshot on the node's disk and print its path",
 		Example: "  limitd snapshot save --addr 127.0.0.1:6381",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -52,16 +53,16 @@ func newSnapshotSave(c *remote) *cobra.Command {
 func newSnapshotInspect(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "Check a saved state from end to end and show what is in it",
-		Long: `Check a saved state from end to end and show what is in it. No node is asked.
+		Short: "Verify a snapshot file and summarize its contents",
+		Long: `Verify a snapshot file and summarize its contents. No server is needed.
 
-Two nodes that stand at the same batch save the same bytes: same last_batch, same sha256.`,
+Snapshots of one cluster with the same last_batch have the same sha256.`,
 		Example: "  limitd snapshot inspect limitd-data/backups/FILE",
-		Args:    cobra.ExactArgs(1),
+		Args:    withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ps, err := inspectSnapshot(args[0])
 			if err != nil {
-				return fmt.Errorf("%s: %w", args[0], err)
+				return fmt.Errorf("%s: %w", args[0], osutil.Cause(err))
 			}
 			if c.json {
 				return printJSON(cmd.OutOrStdout(), object(ps))

@@ -24,15 +24,15 @@ func newSnapshotRestore(c *remote) *cobra.Command {
 	var f restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore FILE",
-		Short: "Make the data directory of a new cluster that starts with a saved state",
-		Long: `Make the data directory of a new cluster that starts with a saved state. No node
-is asked, and none of the old cluster fits the new one: it has another id.
+		Short: "Create a new cluster from a snapshot file",
+		Long: `Create the data directory of a new cluster from a snapshot file. No server is
+needed. The cluster gets a new ID, so it rejects the nodes of the old one.
 
-The directory must be new. The node is the only voter; others --join it with
-empty directories. What was admitted after the state was saved is forgotten.`,
+The directory must be new. The node is the only voter; others --join it with empty
+directories. Charges made after the snapshot are lost.`,
 		Example: `  limitd snapshot restore FILE --data-dir limitd-data/n1 --node n1 --config cluster.toml
   limitd snapshot restore FILE --data-dir limitd-data --node n1`,
-		Args: cobra.ExactArgs(1),
+		Args: withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd.OutOrStdout(), args[0], c.json) },
 	}
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "new data `DIRECTORY`")
@@ -86,7 +86,7 @@ func (f restoreFlags) resolve() (self cluster.Member, store, next string, err er
 		}
 		loopback, err := config.CheckAddress(f.peerListen)
 		if err == nil && !loopback {
-			err = fmt.Errorf("%s is beyond loopback: list the node in a file with peers.insecure = true, and give that with --config", f.peerListen)
+			err = fmt.Errorf("%s is not a loopback address: list the node in a file with peers.insecure = true, and pass it with --config", f.peerListen)
 		}
 		if err != nil {
 			return self, "", "", fmt.Errorf("--peer-listen: %w", err)
@@ -105,7 +105,7 @@ func (f restoreFlags) resolve() (self cluster.Member, store, next string, err er
 	var b strings.Builder
 	fmt.Fprintf(&b, "Start it:\n  %s\n", serveLine(f.config, n, f.dataDir))
 	if len(cfg.Nodes) > 1 {
-		b.WriteString("Then the others, with empty data directories, one after the other:\n")
+		b.WriteString("Then start the other nodes one at a time, with empty data directories:\n")
 	}
 	for _, o := range cfg.Nodes {
 		if o.ID != n.ID {

@@ -29,13 +29,13 @@ func newTake() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "take KEY LIMIT",
-		Short: "Ask RL.TAKE; the exit code is the answer: 0 allowed, 1 denied",
-		Long: `Ask RL.TAKE whether --cost (default 1) may pass now under LIMIT, and charge it.
-A LIMIT is written [algorithm:]limit/period[,option...]; limitd explain says what one does.`,
+		Short: "Call RL.TAKE; exit with 0 if allowed, 1 if denied",
+		Long: `Call RL.TAKE to charge --cost units (default 1) to KEY, if LIMIT allows them.
+LIMIT is written [algorithm:]limit/period[,option...]; see "limitd explain".`,
 		Example: `  limitd take otp:42 log:3/10m
   limitd take user:42 100/1m,burst=20 --cost 5 --id 7f3a && call-the-model
   limitd take api fixed:1000/day,tz=Asia/Dhaka --peek`,
-		Args: cobra.ExactArgs(2),
+		Args: withUsage(cobra.ExactArgs(2)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := algo.Parse(args[1]); err != nil {
 				return fmt.Errorf("limit %w", err)
@@ -52,15 +52,15 @@ A LIMIT is written [algorithm:]limit/period[,option...]; limitd explain says wha
 	}
 	c.flags(cmd)
 	cmd.Flags().Int64Var(&cost, "cost", 1, "units to charge")
-	cmd.Flags().BoolVar(&peek, "peek", false, "only say whether they would pass")
-	cmd.Flags().StringVar(&id, "id", "", "`TOKEN` of this call: repeated with it, it is not charged again")
+	cmd.Flags().BoolVar(&peek, "peek", false, "check the limit without charging")
+	cmd.Flags().StringVar(&id, "id", "", "idempotency key; a retry with the same `TOKEN` is not charged again")
 	return cmd
 }
 
 func parseTake(reply any) (takeReply, error) {
 	var v [7]int64
 	if !fill(v[:], reply) {
-		return takeReply{}, fmt.Errorf("unexpected reply %v: seven integers are the reply of RL.TAKE", reply)
+		return takeReply{}, fmt.Errorf("unexpected reply %v: expected seven integers from RL.TAKE", reply)
 	}
 	return takeReply{v[0] == 1, v[1], v[2], v[3], v[4], v[5], v[6]}, nil
 }

@@ -21,15 +21,15 @@ func newThrottle() *cobra.Command {
 	var c remote
 	cmd := &cobra.Command{
 		Use:   "throttle KEY BURST COUNT PERIOD [QTY]",
-		Short: "Ask CL.THROTTLE; the exit code is the answer: 0 allowed, 1 denied",
-		Long: `Ask CL.THROTTLE whether QTY (default 1) may pass now: at most BURST+1 at once,
-and COUNT per PERIOD seconds in the long run. QTY 0 only looks.
+		Short: "Call CL.THROTTLE; exit with 0 if allowed, 1 if denied",
+		Long: `Call CL.THROTTLE to charge QTY units (default 1) to KEY. The limit allows BURST+1
+units at once and a sustained rate of COUNT per PERIOD seconds.
 
-A negative QTY gives back. A BURST of -1 denies every call.`,
+A QTY of 0 is a peek and a negative QTY is a refund. A BURST of -1 denies every call.`,
 		Example: `  limitd throttle user:42 15 16 86400
   limitd throttle user:42 15 16 86400 && send-the-mail
   limitd throttle user:42 15 16 86400 -1`,
-		Args: cobra.RangeArgs(4, 5),
+		Args: withUsage(cobra.RangeArgs(4, 5)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			call := []any{"CL.THROTTLE"}
 			for _, a := range args {
@@ -71,7 +71,7 @@ func quantityIsNoFlag(args []string) []string {
 func parseThrottle(reply any) (throttleReply, error) {
 	var v [5]int64
 	if !fill(v[:], reply) {
-		return throttleReply{}, fmt.Errorf("unexpected reply %v: five integers are the reply of CL.THROTTLE", reply)
+		return throttleReply{}, fmt.Errorf("unexpected reply %v: expected five integers from CL.THROTTLE", reply)
 	}
 	return throttleReply{v[0] == 1, v[1], v[2], v[3], v[4]}, nil
 }

@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"limitd/internal/osutil"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
@@ -19,7 +20,7 @@ import (
 func Load(file string) (Config, error) {
 	doc, err := os.ReadFile(file)
 	if err != nil {
-		return Config{}, fmt.Errorf("read configuration: %w", err)
+		return Config{}, fmt.Errorf("cannot read configuration %s: %w", file, osutil.Cause(err))
 	}
 	return Parse(file, doc)
 }
@@ -52,6 +53,12 @@ func Parse(file string, doc []byte) (Config, error) {
 
 // decodeErrors turns the decoder's errors into ours.
 func decodeErrors(file string, doc []byte, lines map[string]int, err error) error {
+	if es := typeErrors(doc); len(es) > 0 {
+		for _, e := range es {
+			e.Where = where(file, lines, e.Key)
+		}
+		return es
+	}
 	var unknown *toml.StrictMissingError
 	if errors.As(err, &unknown) {
 		var es KeyErrors
@@ -77,20 +84,12 @@ func decodeErrors(file string, doc []byte, lines map[string]int, err error) erro
 	return fmt.Errorf("%s: %w", file, err)
 }
 
-var quotedScalar = regexp.MustCompile(`^cannot decode TOML string into .* of type (u?int\d*|bool)$`)
-
-// decodeMessage names the cause where the decoder speaks of Go types or single bytes.
+// decodeMessage names the cause where the decoder speaks of single bytes.
 func decodeMessage(doc []byte, bad *toml.DecodeError) string {
 	if bytes.HasPrefix(doc, []byte("\xff\xfe")) || bytes.HasPrefix(doc, []byte("\xfe\xff")) {
 		return "the file is UTF-16; save it as UTF-8"
 	}
 	msg := strings.TrimPrefix(bad.Error(), "toml: ")
-	if m := quotedScalar.FindStringSubmatch(msg); m != nil {
-		if m[1] == "bool" {
-			return "expected true or false, without quotes"
-		}
-		return "expected a whole number, without quotes"
-	}
 	line, column := bad.Position()
 	if rows := bytes.Split(doc, []byte("\n")); line >= 1 && line <= len(rows) && column >= 1 && column <= len(rows[line-1]) {
 		if c, size := utf8.DecodeRune(rows[line-1][column-1:]); size > 1 {
@@ -106,7 +105,7 @@ func unknownKey(key string) string {
 	case "node.http":
 		return "HTTP is not supported by this version yet"
 	}
-	return "unknown key: cluster.example.toml shows all there are"
+	return "unknown key: see docs/configuration.md"
 }
 
 // where is the line of a key, or of the closest thing above it that was written.
@@ -115,7 +114,16 @@ func where(file string, lines map[string]int, key string) string {
 		if line, ok := lines[key]; ok {
 			return fmt.Sprintf("%s:%d", file, line)
 		}
-		key = key[:max(strings.LastIndexByte(key, '.'), 0)]
+		first := 0 // a table may appear only through its elements or dotted keys
+		for k, line := range lines {
+			if (strings.HasPrefix(k, key+".") || strings.HasPrefix(k, key+"[")) && (first == 0 || line < first) {
+				first = line
+			}
+		}
+		if first > 0 {
+			return fmt.Sprintf("%s:%d", file, first)
+		}
+		key = key[:max(strings.LastIndexAny(key, ".["), 0)]
 	}
 	return file
 }

@@ -16,7 +16,7 @@ func (m Memory) Resolve() (int64, error) {
 	}
 	var info unix.Sysinfo_t
 	if err := unix.Sysinfo(&info); err != nil {
-		return 0, fmt.Errorf("ask for the machine's memory (write a size such as \"1GiB\" instead of a share): %w", err)
+		return 0, fmt.Errorf("cannot determine total memory (write a size such as \"1GiB\" instead of a percentage): %w", err)
 	}
 	total := int64(info.Totalram) * int64(info.Unit)
 	return min(total, containerMemory("/sys/fs/cgroup", total)) / 100 * int64(m.Percent), nil

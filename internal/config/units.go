@@ -21,7 +21,7 @@ func (d *Duration) UnmarshalText(text []byte) error {
 	}
 	v, err := time.ParseDuration(string(text))
 	if err != nil {
-		return fmt.Errorf(`%q is no duration: write it like "200ms", "5s" or "1m30s"`, text)
+		return fmt.Errorf(`%q is not a duration: write it like "200ms", "5s" or "1m30s"`, text)
 	}
 	*d = Duration(v)
 	return nil
@@ -40,7 +40,7 @@ func (c *Count) UnmarshalText(text []byte) error {
 	}
 	v, err := strconv.Atoi(string(text))
 	if err != nil {
-		return fmt.Errorf(`%q is no count: write a number, or "off"`, text)
+		return fmt.Errorf(`%q is not a count: write a number, or "off"`, text)
 	}
 	*c = Count(v)
 	return nil
@@ -80,7 +80,7 @@ func (m *Memory) UnmarshalText(text []byte) error {
 	if p, ok := strings.CutSuffix(string(text), "%"); ok {
 		v, err := strconv.Atoi(p)
 		if err != nil || v < 1 || v > 100 {
-			return fmt.Errorf("%q is no share of memory: write 1%% to 100%%", text)
+			return fmt.Errorf("%q is not a valid percentage: write 1%% to 100%%", text)
 		}
 		*m = Memory{Percent: v}
 		return nil
@@ -118,7 +118,7 @@ var sizeSyntax = regexp.MustCompile(`^([+-]?[0-9]+(?:\.[0-9]+)?) *(?:b|([kmgt])(
 func parseSize(s string) (int64, error) {
 	m := sizeSyntax.FindStringSubmatch(strings.ToLower(strings.TrimSpace(s)))
 	if m == nil || len(s) > 64 || m[2] == "" && strings.Contains(s, ".") {
-		return 0, fmt.Errorf(`%.64q is no size: write whole bytes, or a number with a unit, like "512MiB" or "1.5GB"`, s)
+		return 0, fmt.Errorf(`%.64q is not a size: write whole bytes, or a number with a unit, like "512MiB" or "1.5GB"`, s)
 	}
 	v, _ := new(big.Rat).SetString(m[1])
 	base := big.NewRat(1024, 1)

@@ -42,25 +42,25 @@ func (c *Config) validateUsers(es *KeyErrors) {
 		first, twice := names[u.Name]
 		switch {
 		case u.Name == "" || len(u.Name) > 64 || strings.ContainsFunc(u.Name, func(r rune) bool { return r <= ' ' || r > '~' }):
-			es.add(key("name"), "%q is no name: use 1 to 64 printable ASCII characters without blanks", u.Name)
+			es.add(key("name"), "%q is not a valid name: use 1 to 64 printable ASCII characters without spaces", u.Name)
 		case u.Name == defaultUser:
-			es.add(key("name"), "%q is the user of requirepass: set that, or use another name", u.Name)
+			es.add(key("name"), "%q is reserved for requirepass: set that, or use another name", u.Name)
 		case twice:
-			es.add(key("name"), "%q is the name of user[%d] too", u.Name, first)
+			es.add(key("name"), "%q is already used by user[%d]", u.Name, first)
 		}
 		names[u.Name] = i
 		switch _, err := hex.DecodeString(u.PasswordSHA256); {
 		case u.Password == "" && u.PasswordSHA256 == "":
 			es.add(key("password"), "is missing: give a password, or its SHA-256 as password_sha256")
 		case u.Password != "" && u.PasswordSHA256 != "":
-			es.add(key("password_sha256"), "stands beside a password: give one of them")
+			es.add(key("password_sha256"), "conflicts with password: set only one")
 		case len(u.Password) > maxPassword:
 			es.add(key("password"), "is longer than %d bytes", maxPassword)
 		case u.PasswordSHA256 != "" && (err != nil || len(u.PasswordSHA256) != 2*sha256.Size):
-			es.add(key("password_sha256"), "is no SHA-256: it has 64 hex digits, as in `printf %%s PASSWORD | sha256sum`")
+			es.add(key("password_sha256"), "is not a SHA-256 hash: expected 64 hex digits, as printed by `printf %%s PASSWORD | sha256sum`")
 		}
 		if len(u.Commands) == 0 {
-			es.add(key("commands"), `is missing: say what the user may run, of "limit", "read" and "admin"`)
+			es.add(key("commands"), `is missing: list one or more of "limit", "read" and "admin"`)
 		}
 		for _, name := range u.Commands {
 			if permissions[name] == 0 {
@@ -72,7 +72,7 @@ func (c *Config) validateUsers(es *KeyErrors) {
 		}
 		for _, pattern := range u.Keys {
 			if pattern == "" {
-				es.add(key("keys"), "a pattern is empty: it would match no key but the empty one")
+				es.add(key("keys"), "a pattern is empty: it would match only the empty key")
 			}
 		}
 	}

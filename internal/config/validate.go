@@ -70,7 +70,7 @@ func (c *Config) validateNodes(es *KeyErrors) {
 		if err := CheckNodeID(n.ID); err != nil {
 			es.add(key("id"), "%v", err)
 		} else if first, ok := ids[n.ID]; ok {
-			es.add(key("id"), "%q is the id of node[%d] too", n.ID, first)
+			es.add(key("id"), "%q is already used by node[%d]", n.ID, first)
 		} else {
 			ids[n.ID] = i
 		}
@@ -83,11 +83,11 @@ func (c *Config) validateNodes(es *KeyErrors) {
 			case err != nil:
 				es.add(key(a.name), "%v", err)
 			case twice:
-				es.add(key(a.name), "%s is %s too", a.address, used)
+				es.add(key(a.name), "%s is already used by %s", a.address, used)
 			case !loopback && a.name == "resp" && !c.guarded():
 				es.add(key(a.name), "%s is reachable from other machines, and clients need no password: add the line  requirepass = %q  at the top of the file, above all tables, or use a loopback address such as 127.0.0.1", a.address, newPassword())
 			case !loopback && a.name == "peer" && !c.Peers.Insecure:
-				es.add(key(a.name), "%s is reachable from other machines, and peers are not authenticated: use a loopback address, or set peers.insecure = true if the network is yours alone", a.address)
+				es.add(key(a.name), "%s is reachable from other machines, and peers are not authenticated: use a loopback address, or set peers.insecure = true on a trusted network", a.address)
 			}
 			addresses[a.address] = key(a.name)
 		}
@@ -166,13 +166,13 @@ func atLeast(es *KeyErrors, key string, d Duration, least time.Duration) {
 
 func within(es *KeyErrors, key string, v, least, most int) {
 	if v < least || v > most {
-		es.add(key, "%d is not within %d to %d", v, least, most)
+		es.add(key, "%d is outside the range %d to %d", v, least, most)
 	}
 }
 
 func sizeWithin(es *KeyErrors, key string, v, least, most Size) {
 	if v < least || v > most {
-		es.add(key, "%v is not within %v to %v", v, least, most)
+		es.add(key, "%v is outside the range %v to %v", v, least, most)
 	}
 }
 
@@ -184,7 +184,7 @@ func CheckNodeID(id string) error {
 		ok = ok && (alnum || i > 0 && (c == '-' || c == '_'))
 	}
 	if !ok {
-		return fmt.Errorf("%q is no node id: use 1 to 32 letters, digits, '-' and '_', beginning with a letter or digit", id)
+		return fmt.Errorf("%q is not a valid node ID: use 1 to 32 letters, digits, '-' and '_', beginning with a letter or digit", id)
 	}
 	return nil
 }
@@ -194,10 +194,10 @@ func CheckNodeID(id string) error {
 func CheckAddress(address string) (loopback bool, err error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
-		return false, fmt.Errorf("%q is no host:port", address)
+		return false, fmt.Errorf("%q is not host:port", address)
 	}
 	if p, err := strconv.Atoi(port); err != nil || p < 1 || p > 65535 {
-		return false, fmt.Errorf("%q has no port from 1 to 65535", address)
+		return false, fmt.Errorf("%q needs a port from 1 to 65535", address)
 	}
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback(), nil

@@ -52,20 +52,20 @@ func explain(l algo.Limit, date int64) []row {
 // full, or the queue empty, again.
 func explainBucket(l algo.Limit) []row {
 	burst, step, full := l.Burst, spell(l.Interval), spell(l.Interval*l.Burst)
-	algorithm := "gcra: a bucket of " + count(burst, "unit") + " that is filled again evenly"
-	passes := fmt.Sprintf("up to %d at once, when there were no calls for %s", burst, full)
+	algorithm := "gcra: a bucket of " + count(burst, "unit") + " that refills at a constant rate"
+	passes := fmt.Sprintf("up to %d at once, after %s without calls", burst, full)
 	switch l.Algorithm {
 	case algo.Token:
-		algorithm = "token: a bucket of " + count(burst, "token") + ", and a new one each " + step
+		algorithm = "token: a bucket of " + count(burst, "token") + ", refilled by one every " + step
 	case algo.Leaky:
-		algorithm = fmt.Sprintf("leaky: a queue that lets one out each %s, with room for %d behind that one", step, burst-1)
-		passes = fmt.Sprintf("up to %d at once, into the empty queue", burst)
+		algorithm = fmt.Sprintf("leaky: a queue that releases one unit every %s, with room for %d more", step, burst-1)
+		passes = fmt.Sprintf("up to %d at once, if the queue is empty", burst)
 		if burst == 1 {
-			algorithm = "leaky: one each " + step + ", and nobody waits"
+			algorithm = "leaky: one every " + step + ", without a queue"
 			passes = "never two at once"
 		}
 	}
-	rate := fmt.Sprintf("%d per %s in the long run, which is one each %s", l.PerPeriod(), l.Period(), step)
+	rate := fmt.Sprintf("%d per %s sustained, or one every %s", l.PerPeriod(), l.Period(), step)
 	if l.Interval*l.PerPeriod() > l.PeriodLength() {
 		rate += ", rounded up to the nanosecond"
 	}
@@ -80,16 +80,16 @@ func explainBucket(l algo.Limit) []row {
 		{"passes", []string{rate, passes}},
 		{"worst case", worstLines},
 		{"denied", append([]string{
-			"retry_after is the shortest wait that suffices: at most " + step + " for one unit" + forAll(burst, full)},
+			"retry_after is the time until the call would pass: at most " + step + " for one unit" + forAll(burst, full)},
 			never(burst))},
 	}
 	if l.Algorithm == algo.Leaky && burst > 1 {
 		rows = append(rows, row{"allowed", []string{
 			"delay says how long to wait before acting: at most " + spell(l.Interval*(burst-1)),
-			fmt.Sprintf("who waits so acts one unit each %s: at most %d in any %s", step, worst-burst+1, l.Period())}})
+			fmt.Sprintf("callers that honor the delay use one unit every %s: at most %d in any %s", step, worst-burst+1, l.Period())}})
 	}
 	return append(rows,
-		row{"starts anew", []string{"bit by bit, one unit each " + step + "; a key means nothing when all is back, after at most " + full}},
+		row{"starts anew", []string{"gradually, one unit every " + step + "; the key expires when fully replenished, after at most " + full}},
 		row{"state", []string{fmt.Sprintf("%d bytes per key", l.StateSize())}})
 }
 
@@ -101,12 +101,12 @@ func explainFixed(l algo.Limit, date int64) []row {
 	} else {
 		period := l.Period()
 		rows = append(rows,
-			row{"passes", []string{fmt.Sprintf("%d in each window of %s, all at once if need be", limit, period)}},
+			row{"passes", []string{fmt.Sprintf("%d in each window of %s, possibly all at once", limit, period)}},
 			row{"worst case", []string{anyPeriod(l.WorstCase(), l) + fmt.Sprintf(": %d at the end of a window, %d at the beginning of the next", limit, limit)}},
 			row{"denied", []string{"retry_after is the time until the window ends: at most " + period, never(limit)}},
 			row{"starts anew", []string{
-				"all at once, when a window ends: each " + period + " of cluster time, counted from 1970",
-				"cluster time is no date: for windows that follow a clock, write " + fmt.Sprintf("fixed:%d/day", limit)}})
+				"all at once, when a window ends: every " + period + " of cluster time, counted from 1970",
+				"cluster time can differ from the date: for calendar windows, write " + fmt.Sprintf("fixed:%d/day", limit)}})
 	}
 	return append(rows, row{"state", []string{"16 bytes per key: the end of the window, and a counter"}})
 }
@@ -130,14 +130,14 @@ func explainSliding(l algo.Limit) []row {
 		sustained = fmt.Sprintf("%d per %s: evenly spaced calls below that rate are never denied", limit, period)
 	}
 	return []row{
-		{"algorithm", []string{"sliding: the counters of two windows, the older one weighted by what of it is less than " + period + " ago"}},
-		{"passes", []string{fmt.Sprintf("%d in the last %s, as well as two counters can tell: right if calls come evenly", limit, period)}},
+		{"algorithm", []string{"sliding: two window counters, the older one weighted by its overlap with the last " + period}},
+		{"passes", []string{fmt.Sprintf("%d in the last %s, estimated as if the older window's calls were evenly spaced", limit, period)}},
 		{"sustained", []string{sustained}},
 		{"worst case", []string{anyPeriod(l.WorstCase(), l) + worst}},
 		{"denied", []string{
-			"retry_after is the shortest wait that suffices: at most " + wait + " for one unit" + forAll(limit, waitAll),
+			"retry_after is the time until the call would pass: at most " + wait + " for one unit" + forAll(limit, waitAll),
 			never(limit)}},
-		{"starts anew", []string{"bit by bit, as the older window moves out; a key means nothing after at most " + spell(2*l.PeriodLength())}},
+		{"starts anew", []string{"gradually, as the older window slides out; the key expires after at most " + spell(2*l.PeriodLength())}},
 		{"state", []string{"24 bytes per key: the start of the window, and two counters"}},
 	}
 }
@@ -150,11 +150,11 @@ func explainLog(l algo.Limit) []row {
 	limit, period := l.Burst, l.Period()
 	return []row{
 		{"algorithm", []string{"log: the time of each admitted call of the last " + period}},
-		{"passes", []string{fmt.Sprintf("%d in the last %s, all at once if need be", limit, period)}},
-		{"worst case", []string{anyPeriod(l.WorstCase(), l) + ": never more, whatever the times"}},
+		{"passes", []string{fmt.Sprintf("%d in the last %s, possibly all at once", limit, period)}},
+		{"worst case", []string{anyPeriod(l.WorstCase(), l) + ": the limit is exact"}},
 		{"denied", []string{
-			"retry_after is the time until enough of the oldest calls are " + period + " ago: at most " + period, never(limit)}},
-		{"starts anew", []string{"call by call, each " + period + " after it was admitted"}},
+			"retry_after is the time until enough of the oldest calls are " + period + " old: at most " + period, never(limit)}},
+		{"starts anew", []string{"each call expires " + period + " after it was admitted"}},
 		{"state", []string{
 			fmt.Sprintf("%d bytes for each admitted call of the last %s: at most %d bytes per key", entry, period, l.StateSize())}},
 	}
@@ -170,7 +170,7 @@ func atOnceAndMore(burst, more int64, step string) string {
 	if more == 0 {
 		return fmt.Sprintf("%d at once, and no more", burst)
 	}
-	return fmt.Sprintf("%d at once, and %d more, one each %s", burst, more, step)
+	return fmt.Sprintf("%d at once, and %d more, one every %s", burst, more, step)
 }
 
 // forAll is the wait for as many units as can pass at once, if these are not one.
@@ -206,11 +206,11 @@ func explainCalendar(l algo.Limit, date int64) []row {
 	}
 	return []row{
 		{"passes", []string{
-			fmt.Sprintf("%d in each %s, all at once if need be", limit, unit),
+			fmt.Sprintf("%d in each %s, possibly all at once", limit, unit),
 			fmt.Sprintf("a %s begins %s, by the date in %s", unit, begins, loc)}},
 		{"worst case", []string{
 			fmt.Sprintf("%s around the beginning of a %s: %d just before, %d just after", count(l.WorstCase(), "unit"), unit, limit, limit),
-			fmt.Sprintf("that is the most in any stretch that is not longer than the shortest %s in it", unit)}},
+			fmt.Sprintf("this bounds any interval no longer than the shortest %s it overlaps", unit)}},
 		{"denied", []string{"retry_after is the time until the " + unit + " ends", never(limit)}},
 		{"starts anew", append([]string{"all at once, when a " + unit + " begins"}, lines...)},
 	}

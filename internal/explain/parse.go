@@ -15,7 +15,7 @@ import (
 func ParseDate(s string) (int64, error) {
 	t, err := time.Parse(time.RFC3339Nano, s)
 	if err != nil {
-		return 0, errors.New("not a time of RFC 3339, like 2026-03-28T12:00:00Z")
+		return 0, errors.New("expected an RFC 3339 time, like 2026-03-28T12:00:00Z")
 	}
 	// time.Parse drops what is finer than a nanosecond.
 	if i := strings.IndexAny(s, ".,"); i >= 0 && len(s[i+1:])-len(strings.TrimLeft(s[i+1:], "0123456789")) > 9 {
@@ -31,8 +31,8 @@ func ParseDate(s string) (int64, error) {
 const maxTime = math.MaxInt64 / 2
 
 var (
-	errFine  = errors.New("finer than a nanosecond: at most 9 digits behind the point")
-	errRange = errors.New("out of range: from 1970 to 2116")
+	errFine  = errors.New("finer than a nanosecond: use at most 9 decimal places")
+	errRange = errors.New("out of range: must be from 1970 to 2116")
 )
 
 // ParseLimit reads a limit; an error is shown under the character that is wrong.

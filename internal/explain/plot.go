@@ -129,5 +129,5 @@ func (p *plot) draw(w io.Writer, from string) {
 	for row := 1; row <= rows(top.denied); row++ {
 		line(number(row, rows(top.denied), top.denied), 'x', func(c cell) int64 { return c.denied }, row)
 	}
-	fmt.Fprintf(w, "%*s  units: # admitted, x denied; a column is %s, the first one from %s\n", label, "", spell(width), from)
+	fmt.Fprintf(w, "%*s  units: # admitted, x denied; each column is %s, starting at %s\n", label, "", spell(width), from)
 }

@@ -105,7 +105,7 @@ func (r *replay) call(c calltrace.Call) (algo.Verdict, error) {
 		r.unitsOut += c.Cost
 	}
 	if min(r.unitsIn, r.unitsOut, r.unitsBack) < 0 { // it has wrapped: one addition is at most 2^61
-		return v, fmt.Errorf("the costs up to here add up to more than %d", int64(math.MaxInt64))
+		return v, fmt.Errorf("the total cost exceeds %d", int64(math.MaxInt64))
 	}
 	if v.RetryAfter == algo.Never {
 		r.impossible++

@@ -30,7 +30,7 @@ func (r *replay) report(w io.Writer) {
 		line("refunds", "%s, for %s", count(r.refunds, "call"), count(r.unitsBack, "unit"))
 	}
 	if r.wait.ns > 0 {
-		line("longest wait", "%s, said at %s", spell(r.wait.ns), r.wait.call.Text)
+		line("longest wait", "%s, for the call at %s", spell(r.wait.ns), r.wait.call.Text)
 	}
 	if r.limit.Algorithm == algo.Leaky && r.limit.Burst > 1 {
 		line("longest delay", "%s%s", spell(r.delay.ns), saidAt(r.delay))
@@ -48,7 +48,7 @@ func saidAt(s said) string {
 	if s.ns == 0 {
 		return ""
 	}
-	return ", said at " + s.call.Text
+	return ", for the call at " + s.call.Text
 }
 
 // reportWindow has the most in a window, and the most that it could have been.

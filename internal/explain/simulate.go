@@ -51,7 +51,7 @@ func Simulate(w io.Writer, l algo.Limit, trace *calltrace.Reader, each bool) err
 		writeEach(w, width, c.Text, c.Cost, allowed, v.Remaining, retry, seconds(v.ResetAfter), seconds(v.Delay), key)
 	}
 	if r.calls == 0 {
-		return fmt.Errorf("%s: no calls in it", trace.Name())
+		return fmt.Errorf("%s: no calls found", trace.Name())
 	}
 	if each {
 		fmt.Fprintln(w)

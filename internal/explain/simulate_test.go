@@ -142,7 +142,7 @@ func TestCostsThatAddUpTooFarAreRefused(t *testing.T) {
 	var out bytes.Buffer
 	trace := openTrace(t, "calls.csv", strings.NewReader(strings.Repeat("0,2305843009213693952\n", 4)))
 	err := Simulate(&out, mustParseLimit(t, "1/1s"), trace, false)
-	if err == nil || !strings.Contains(err.Error(), "calls.csv:4: the costs up to here add up to more than") {
+	if err == nil || !strings.Contains(err.Error(), "calls.csv:4: the total cost exceeds") {
 		t.Errorf("got %v\n%s", err, &out)
 	}
 }

@@ -24,7 +24,7 @@ func localConfig(dir string, nodes, port int) (config.Config, error) {
 		return config.Config{}, fmt.Errorf("--nodes %d: a local cluster has 1 to 9 nodes", nodes)
 	}
 	if port < 1 || port+nodes-1+peerPortOffset > 65535 {
-		return config.Config{}, fmt.Errorf("--port %d: this port, and this port + %d for peers, must be ports for %d nodes", port, peerPortOffset, nodes)
+		return config.Config{}, fmt.Errorf("--port %d: client ports and peer ports (+%d) for %d nodes must be from 1 to 65535", port, peerPortOffset, nodes)
 	}
 	abs, err := filepath.Abs(dir)
 	if err != nil {
@@ -89,8 +89,8 @@ func keepLocalFile(file, text string) error {
 	case err != nil:
 		return err
 	case string(have) != text:
-		return fmt.Errorf("%s describes another cluster than --nodes and --port ask for, or was edited: "+
-			"give the same flags as before, another --dir, or start its nodes with `limitd serve --config %s --node ID`", file, osutil.ShellQuote(file))
+		return fmt.Errorf("%s does not match --nodes and --port, or was edited: "+
+			"use the original flags or another --dir, or start its nodes with `limitd serve --config %s --node ID`", file, osutil.ShellQuote(file))
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ func prepareLocal(cfg config.Config, dir string) (*local, error) {
 		return nil, fmt.Errorf("find this program: %w", err)
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, fmt.Errorf("create directory: %w", err)
+		return nil, fmt.Errorf("cannot create directory %s: %w", dir, osutil.Cause(err))
 	}
 	l := &local{self: self, dir: dir, file: filepath.Join(dir, "cluster.toml"), exited: make(chan *child, len(cfg.Nodes))}
 	if err := keepLocalFile(l.file, localFile(cfg)); err != nil {
@@ -112,7 +112,7 @@ func (l *local) awaitAll(ctx context.Context, signals <-chan os.Signal) error {
 	go func() {
 		for _, c := range l.children {
 			if err := c.awaitAnswer(ctx); err != nil {
-				answered <- fmt.Errorf("%s does not answer; its log is %s: %w", c.node.ID, c.log, err)
+				answered <- fmt.Errorf("%s is not responding; its log is %s: %w", c.node.ID, c.log, err)
 				return
 			}
 		}
@@ -125,7 +125,7 @@ func (l *local) awaitAll(ctx context.Context, signals <-chan os.Signal) error {
 		return fmt.Errorf("stopped while starting (%v)", sig)
 	case c := <-l.exited:
 		c.exitSeen = true
-		return fmt.Errorf("%s has died while starting: %s; its log %s ends with:\n%s", c.node.ID, c.end(), c.log, c.logEnd())
+		return fmt.Errorf("%s exited during startup: %s; its log %s ends with:\n%s", c.node.ID, c.end(), c.log, c.logEnd())
 	}
 }
 

@@ -37,16 +37,16 @@ func NodeID(dir, asked string) (string, error) {
 		id = "n-" + hex.EncodeToString(b[:])
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", fmt.Errorf("create data directory: %w", err)
+		return "", fmt.Errorf("cannot create data directory %s: %w", dir, osutil.Cause(err))
 	}
 	if err := osutil.WriteAtomic(filepath.Join(dir, nodeIDFile), id+"\n"); err != nil {
-		return "", fmt.Errorf("keep node id: %w", err)
+		return "", fmt.Errorf("cannot save the node ID in %s: %w", dir, osutil.Cause(err))
 	}
 	return id, nil
 }
 
 // errWhose is for a directory with a node whose identity cannot be read.
-var errWhose = errors.New("it is not known which node this is: say --node")
+var errWhose = errors.New("cannot determine the node ID: pass --node")
 
 // keptNodeID is the id that dir belongs to, or an fs.ErrNotExist. A directory that
 // was made with a configuration file, or restored, has only the node's identity.
@@ -67,7 +67,7 @@ func keptNodeID(dir string) (string, error) {
 		return id, err
 	}
 	if err != nil {
-		return "", fmt.Errorf("read node id: %w", err)
+		return "", fmt.Errorf("cannot read %s: %w", file, osutil.Cause(err))
 	}
 	id := strings.TrimSpace(string(kept))
 	if err := config.CheckNodeID(id); err != nil {

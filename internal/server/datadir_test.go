@@ -66,7 +66,7 @@ func TestADirectoryMadeWithAFileKeepsItsID(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "identity")); err != nil {
 		t.Fatal(err)
 	}
-	if id, err := NodeID(dir, ""); err == nil || !strings.Contains(err.Error(), "say --node") {
+	if id, err := NodeID(dir, ""); err == nil || !strings.Contains(err.Error(), "pass --node") {
 		t.Errorf("a lost identity: %q, %v", id, err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, nodeIDFile)); err == nil {

@@ -48,7 +48,7 @@ func (j *joiner) ask(ctx context.Context, raftID string, nonVoter bool) error {
 	}
 	if now := time.Now(); now.Sub(j.said) >= j.remind {
 		j.said = now
-		j.log.Info("waiting to be taken in; trying again", "through", j.member.Addr, "reason", err)
+		j.log.Info("cannot join the cluster yet; retrying", "through", j.member.Addr, "reason", err)
 	}
 	return err
 }
@@ -68,7 +68,7 @@ func judgeJoin(err error) error {
 			return err
 		}
 	case "NOAUTH", "WRONGPASS", "NOPERM":
-		reason = reply + ": give this node's file the requirepass of the cluster or a user that may use \"admin\", or set " + client.EnvUser + " and " + client.EnvPassword
+		reason = reply + ": configure the cluster's requirepass or an admin user on this node, or set " + client.EnvUser + " and " + client.EnvPassword
 	default:
 		reason = reply
 	}
@@ -78,14 +78,14 @@ func judgeJoin(err error) error {
 // Check says what is wrong with --join for this node.
 func (j Join) Check(cfg config.Config, self config.Node) error {
 	if _, err := config.CheckAddress(j.Member); err != nil {
-		return fmt.Errorf("--join: %w: give the address for clients of any member", err)
+		return fmt.Errorf("--join: %w: give the client address of any member", err)
 	}
 	if j.Member == self.RESP || j.Member == self.Peer {
-		return fmt.Errorf("--join %s: that is this node itself: give the address for clients of a member", j.Member)
+		return fmt.Errorf("--join %s: that is this node's own address: give the client address of a member", j.Member)
 	}
 	for _, n := range cfg.Nodes {
 		if j.Member == n.Peer {
-			return fmt.Errorf("--join %s: that is the peer address of %s: give its address for clients, %s", j.Member, n.ID, n.RESP)
+			return fmt.Errorf("--join %s: that is the peer address of %s: give its client address, %s", j.Member, n.ID, n.RESP)
 		}
 	}
 	return nil

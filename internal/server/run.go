@@ -41,7 +41,7 @@ func Run(ctx context.Context, o Options) error {
 	defer signal.Stop(signals)
 	defer paceCollector()()
 	if err := timeslice.Shorten(); err != nil { // a node works for some microseconds at a time; bench/NOTES.md has what it does
-		o.Log.Info("the system's scheduler keeps its time slices: beside a busy program answers may take longer", "err", err)
+		o.Log.Info("cannot shorten scheduler time slices; latency may rise on a busy machine", "err", err)
 	}
 
 	if o.Lab.Profiles != "" {
@@ -62,9 +62,9 @@ func Run(ctx context.Context, o Options) error {
 	select {
 	case <-ctx.Done():
 	case sig := <-signals:
-		o.Log.Info("stopping; a second signal stops at once", "signal", sig.String())
+		o.Log.Info("stopping; a second signal stops immediately", "signal", sig.String())
 	case gone = <-s.removed:
-		o.Log.Info("stopping: the calls under way are answered first")
+		o.Log.Info("stopping after pending calls finish")
 	case err := <-s.failed:
 		return s.abandon(err)
 	}
@@ -79,7 +79,7 @@ func Run(ctx context.Context, o Options) error {
 	case err := <-s.failed:
 		return s.abandon(err)
 	case sig := <-signals:
-		return fmt.Errorf("stopped at once by a signal (%v) while it was stopping", sig)
+		return fmt.Errorf("shutdown interrupted by a signal (%v)", sig)
 	}
 }
 
@@ -97,7 +97,7 @@ func (s *server) end(gone removal) error {
 	case gone.reason == nil:
 		s.log.Info("stopped")
 	case gone.asked:
-		s.log.Info("stopped: this node has left the cluster, as it was asked to; it comes back with an empty data directory and --join")
+		s.log.Info("stopped: this node has left the cluster as requested; to rejoin, start it with an empty data directory and --join")
 	default:
 		return &FatalError{gone.reason}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"limitd/cluster"
 	"limitd/internal/config"
+	"limitd/internal/osutil"
 	"limitd/internal/service"
 	"limitd/limiter"
 	"limitd/resp"
@@ -77,7 +78,7 @@ func openServer(o Options) (*server, error) {
 	ln, err := net.Listen("tcp", self.RESP)
 	if err != nil {
 		s.limiter.Close()
-		return nil, errors.Join(fmt.Errorf("listen for clients: %w", err), s.node.Close())
+		return nil, errors.Join(fmt.Errorf("cannot listen for clients on %s: %w", self.RESP, osutil.Cause(err)), s.node.Close())
 	}
 	patience := time.Duration(cfg.Limits.LeaderWait) + s.node.FoundingWait()
 	if err := s.bringUp(s.start, ln, patience); err != nil {
@@ -194,10 +195,10 @@ func (s *server) handOver(graceOver <-chan time.Time) {
 	select {
 	case err := <-moved:
 		if err != nil {
-			s.log.Warn("leadership was not handed over; the others will elect", "error", err)
+			s.log.Warn("leadership transfer failed; stopping anyway", "error", err)
 		}
 	case <-graceOver:
-		s.log.Warn("leadership was not handed over in time; the others will elect", "waited", grace)
+		s.log.Warn("leadership transfer timed out; stopping anyway", "waited", grace)
 		return
 	}
 	<-graceOver

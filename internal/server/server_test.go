@@ -43,7 +43,7 @@ func TestHowARemovedNodeEnds(t *testing.T) {
 	}{
 		{"stopped by a signal", removal{}, "msg=stopped", nil},
 		{"removed", removal{reason: gone}, "", gone},
-		{"asked to leave", removal{reason: gone, asked: true}, "has left the cluster, as it was asked to", nil},
+		{"asked to leave", removal{reason: gone, asked: true}, "has left the cluster as requested", nil},
 	} {
 		var log bytes.Buffer
 		s := newServer(slog.New(slog.NewTextHandler(&log, nil)))

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+var flagTypes = map[string]string{
+	"bool":     "true or false",
+	"duration": "a duration such as 30s or 5m",
+	"int":      "a whole number",
+	"int64":    "a whole number",
+	"uint64":   "a whole number, 0 or more",
+}
+
+// flagError replaces the parser's error for an invalid value with what the flag expects.
+func flagError(_ *cobra.Command, err error) error {
+	var bad *pflag.InvalidValueError
+	if !errors.As(err, &bad) {
+		return err
+	}
+	reason := "expected " + flagTypes[bad.GetFlag().Value.Type()]
+	if errors.Is(err, strconv.ErrRange) {
+		reason = "out of range"
+	}
+	return fmt.Errorf("invalid value %.64q for --%s: %s", bad.GetValue(), bad.GetFlag().Name, reason)
+}
+
+// withUsage makes a check of the argument count report the command's usage line.
+func withUsage(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if check(cmd, args) != nil {
+			return fmt.Errorf("wrong number of arguments; usage: %s", cmd.UseLine())
+		}
+		return nil
+	}
+}
