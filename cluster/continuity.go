@@ -63,13 +63,13 @@ func (n *Node) replaceSnapshot(damage error) (*snapshot.Store, error) {
 		return nil, err
 	}
 	if first != 1 {
-		return nil, fmt.Errorf("%w; the log does not reach back to the first entry, so the state cannot be rebuilt here", damage)
+		return nil, fmt.Errorf("%w; the log has been compacted, so the state cannot be rebuilt locally", damage)
 	}
 	aside, err := snapshot.SetAside(n.cfg.DataDir)
 	if err != nil {
 		return nil, errors.Join(damage, err)
 	}
-	n.log.Warn("the snapshot file is damaged; it is set aside and the state is rebuilt from the log", "reason", damage, "file", aside)
+	n.log.Warn("moved a corrupt snapshot file aside; rebuilding the state from the log", "reason", damage, "file", aside)
 	return snapshot.OpenStore(n.cfg.DataDir, n.snapshotOptions())
 }
 
@@ -170,7 +170,7 @@ func (rp *replica) findConfiguration(m snapshot.Meta) error {
 func (n *Node) installed(index, term uint64) error {
 	deleted, err := n.fitLog(index, term)
 	if err == nil && deleted > index {
-		err = fmt.Errorf("an installed snapshot (entry %d) replaced a log of another history (up to %d): start the node again", index, deleted)
+		err = fmt.Errorf("an installed snapshot (entry %d) replaced a conflicting log (up to entry %d): restart the node", index, deleted)
 	}
 	if err != nil {
 		n.fatal(err)

@@ -114,7 +114,7 @@ func TestDamagedSnapshotFile(t *testing.T) {
 			}
 			_, n = oneStopped(t, true)
 			rewrite(t, n.replica.snapshots().Path(), hurt)
-			refuses(t, n, n.replica.snapshots().Path(), "damaged", mendsAlone)
+			refuses(t, n, n.replica.snapshots().Path(), "corrupt", mendsAlone)
 		})
 	}
 }
@@ -264,7 +264,7 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 			c.heal()
 			if tc.restart {
 				eventually(t, "the node to stop", func() bool { return old.fatalReason() != nil })
-				if err := old.fatalReason().Error(); !strings.Contains(err, "start the node again") {
+				if err := old.fatalReason().Error(); !strings.Contains(err, "restart the node") {
 					t.Errorf("it stopped because of: %s", err)
 				}
 				old.Close()

@@ -102,7 +102,7 @@ func TestNodeLeavesTheFilesOfANewerLimitdAlone(t *testing.T) {
 				n.Close()
 			}
 			wantNewer(t, err, path)
-			if err != nil && (strings.Contains(err.Error(), "mv ") || strings.Contains(err.Error(), "damaged")) {
+			if err != nil && (strings.Contains(err.Error(), "mv ") || strings.Contains(err.Error(), "corrupt")) {
 				t.Errorf("it is called damaged: %v", err)
 			}
 			if now, _ := os.ReadFile(path); !bytes.Equal(now, content) {

@@ -75,7 +75,7 @@ func TestFullDiskUnderTheLogStopsTheNodeUntilThereIsRoom(t *testing.T) {
 			}
 			eventually(t, "the node to stop", func() bool { return victim.fatalReason() != nil })
 			reason := victim.fatalReason()
-			for _, words := range []string{victim.replica.logs.Path, "no space left on device", "free space there, then start this node again"} {
+			for _, words := range []string{victim.replica.logs.Path, "no space left on device", "free disk space, then restart this node"} {
 				if !strings.Contains(reason.Error(), words) {
 					t.Errorf("the reason does not say %q: %v", words, reason)
 				}

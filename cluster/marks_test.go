@@ -32,7 +32,7 @@ func TestOldCopyOfTheLogIsRefused(t *testing.T) {
 	c, n := oneStopped(t, false)
 	staleFile(t, c, n, logstore.Path("", n.cfg.LogStore))
 	for range 2 { // and the refusal leaves nothing that would let it in
-		refuses(t, n, n.replica.logs.Path, "old copy", "start 1 ", "start 2", mendsAlone)
+		refuses(t, n, n.replica.logs.Path, "old copy", "incarnation 1 ", "incarnation 2", mendsAlone)
 	}
 	if _, err := Inspect(n.cfg.DataDir); err == nil || !strings.Contains(err.Error(), "old copy") {
 		t.Errorf("a recovery would take it: %v", err)
@@ -67,7 +67,7 @@ func TestOldCopyOfTheSnapshotFile(t *testing.T) {
 		m, _ := n.replica.snapshots().Meta()
 		return b.DeleteRange(1, m.Index+2)
 	})
-	refuses(t, n, "snapshot.db", "old copy", "what is between is lost", mendsAlone)
+	refuses(t, n, "snapshot.db", "old copy", "in between is lost", mendsAlone)
 }
 
 // A log that was emptied because a snapshot replaced it says nothing of the state:
@@ -118,7 +118,7 @@ func TestOldTermOrVoteIsRefused(t *testing.T) {
 		want  string
 	}{
 		"CurrentTerm":  {binary.BigEndian.AppendUint64(nil, 1), "its term is 1"},
-		"LastVoteTerm": {binary.BigEndian.AppendUint64(nil, 1), "newest vote is of term 1"},
+		"LastVoteTerm": {binary.BigEndian.AppendUint64(nil, 1), "latest vote is from term 1"},
 		"LastVoteCand": {[]byte("somebody else"), `went to "somebody else"`},
 	} {
 		t.Run(key, func(t *testing.T) {

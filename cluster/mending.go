@@ -53,11 +53,11 @@ func (c Config) mending() string {
 	}
 	for _, m := range c.Members {
 		if m.ID != c.ID {
-			return fmt.Sprintf("To replace it: %s (or another member that is well). If too few nodes are well for that: `limitd recover` on the one of them with the highest last entry; if none is: `mv %s %s`, %s, and the others join",
+			return fmt.Sprintf("To replace this node: %s (or another healthy member). If the cluster has lost its quorum, run `limitd recover` on the healthy node with the highest last entry. If no node is healthy: `mv %s %s`, %s, then join the others",
 				replace(m.Resp), dir, away, restore)
 		}
 	}
-	return fmt.Sprintf("If this node is the only one: `mv %s %s`, and %s. If it is one of several, with the client address of another: %s", dir, away, restore, replace("ADDRESS"))
+	return fmt.Sprintf("If this node is the only one: `mv %s %s`, then %s. Otherwise, using the client address of another member: %s", dir, away, restore, replace("ADDRESS"))
 }
 
 // freeName is a name for the data directory to be moved to.

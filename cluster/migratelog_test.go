@@ -121,7 +121,7 @@ func TestStoreIsKnownWithoutItsFile(t *testing.T) {
 	for _, store := range LogStores {
 		for what, spoil := range map[string]func(path string) error{
 			"missing": os.Remove,
-			"damaged": func(path string) error { return os.WriteFile(path, []byte("limitd-log-store 1\nwol\n"), 0o600) },
+			"corrupt": func(path string) error { return os.WriteFile(path, []byte("limitd-log-store 1\nwol\n"), 0o600) },
 			"empty":   func(path string) error { return os.WriteFile(path, nil, 0o600) },
 		} {
 			t.Run(store+" "+what, func(t *testing.T) {
@@ -175,7 +175,7 @@ func TestMigrationRefusesWhatItCannotTrust(t *testing.T) {
 		if err := os.WriteFile(path, []byte(flipped), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := MigrateLog(dir, otherStore(store)); err == nil || !strings.Contains(err.Error(), "damaged") {
+		if _, err := MigrateLog(dir, otherStore(store)); err == nil || !strings.Contains(err.Error(), "corrupt") {
 			t.Errorf("a damaged %s: %v", store, err)
 		}
 		if made, named, err := logstore.KindOf(dir); made != store || !named || err != nil {

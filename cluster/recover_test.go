@@ -186,7 +186,7 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 	}{
 		{"no log", map[string]string{logstore.BoltName: ""}, []string{logstore.BoltName, "snapshot restore"}},
 		{"an empty log", map[string]string{logstore.BoltName: " "}, []string{logstore.BoltName, "snapshot restore"}},
-		{"a log that was cut off", map[string]string{logstore.BoltName: file(logstore.BoltName)[:9000]}, []string{logstore.BoltName, "cut off"}},
+		{"a log that was cut off", map[string]string{logstore.BoltName: file(logstore.BoltName)[:9000]}, []string{logstore.BoltName, "truncated"}},
 		{"a damaged entry", map[string]string{logstore.BoltName: flip(file(logstore.BoltName), logged)}, []string{logstore.BoltName, "entry", "checksum"}},
 		{"a damaged record", map[string]string{snapshot.FileName: flip(file(snapshot.FileName), inside)}, []string{snapshot.FileName, "key7", "move it away"}},
 		{"no identity", map[string]string{datadir.IdentityFile: ""}, []string{datadir.IdentityFile, "which node"}},

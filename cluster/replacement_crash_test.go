@@ -129,13 +129,13 @@ func TestACrashOfARestoreLeavesADirectoryThatDoesNotStart(t *testing.T) {
 			n := newTestCluster(t, 1).nodes[0]
 			dir := n.cfg.DataDir
 			crashAt(t, point, dir, file, n.member().Peer)
-			if raftID, err := opens(t, n); err == nil || !strings.Contains(err.Error(), "remove what is in the directory") {
+			if raftID, err := opens(t, n); err == nil || !strings.Contains(err.Error(), "empty the directory") {
 				t.Errorf("a start finds %q, %v", raftID, err)
 			}
-			if _, err := RestoreDir(file, dir, n.member(), n.cfg.LogStore); err == nil || !strings.Contains(err.Error(), "remove what is in the directory") {
+			if _, err := RestoreDir(file, dir, n.member(), n.cfg.LogStore); err == nil || !strings.Contains(err.Error(), "empty the directory") {
 				t.Errorf("a second restore: %v", err)
 			}
-			if _, err := Recover(dir, n.member()); err == nil || !strings.Contains(err.Error(), "remove what is in the directory") {
+			if _, err := Recover(dir, n.member()); err == nil || !strings.Contains(err.Error(), "empty the directory") {
 				t.Errorf("a recovery: %v", err)
 			}
 			left, err := os.ReadDir(dir)

@@ -76,7 +76,7 @@ func TestRefusalOfOneNodeSaysWhatMendsIt(t *testing.T) {
 	victim.kill()
 	c.ruin(t, victim)
 	tr.flows("without the damaged node")
-	flags := c.mend(victim, "To replace it: ", "If too few nodes are well")
+	flags := c.mend(victim, "To replace this node: ", "If the cluster has lost")
 	c.joinAs(victim, c.leader(), flags...)
 	tr.flows("with the new node")
 	c.awaitSameHash(c.nodes...)
@@ -137,11 +137,11 @@ func TestAllNodesAreDamagedAndASavedSnapshotIsThere(t *testing.T) {
 			nd.kill()
 		}
 		c.ruin(t, c.nodes...)
-		first, from := c.nodes[0], "if none is: "
+		first, from := c.nodes[0], "If no node is healthy: "
 		if n == 1 {
 			from = "If this node is the only one: "
 		}
-		to := map[int]string{1: "If it is one of several", 3: ", and the others join"}[n]
+		to := map[int]string{1: "Otherwise, using", 3: ", then join the others"}[n]
 		if flags := c.mend(first, from, to); len(flags) > 0 {
 			t.Errorf("flags %v for the first node", flags)
 		}

@@ -57,7 +57,7 @@ func TestLogWithoutRoomStopsTheNode(t *testing.T) {
 			victim := pick()
 			tr := startTraffic(t, 2, keysOf(who), c.others(victim)...)
 			inject(t, victim, victim.log(t), "pwrite64:error=ENOSPC")
-			stopsItself(t, victim, walDir, "no space left on device", "free space there")
+			stopsItself(t, victim, walDir, "no space left on device", "free disk space")
 			tr.flows("without the node whose disk is full")
 			c.start(victim)
 			c.awaitDecides(victim)
@@ -82,14 +82,14 @@ func TestLogWithoutRoomStopsTheNode(t *testing.T) {
 		}
 		eventually(t, 20*time.Second, "the majority to stop", func() bool { return len(stopped()) >= 2 }) // the last one has nothing to write
 		for _, nd := range stopped() {
-			stopsItself(t, nd, walDir, "no space left on device", "free space there")
+			stopsItself(t, nd, walDir, "no space left on device", "free disk space")
 		}
 		for _, f := range undo {
 			f()
 		}
 		for _, nd := range c.nodes { // the last one may be on its way out
 			if nd.running() && strings.Contains(nd.out.String(), "the node stops") {
-				stopsItself(t, nd, walDir, "no space left on device", "free space there")
+				stopsItself(t, nd, walDir, "no space left on device", "free disk space")
 			}
 			if nd.running() {
 				nd.kill()

@@ -27,11 +27,11 @@ func TestFullDiskOfAFollowerStopsItAlone(t *testing.T) {
 	eventually(t, 10*time.Second, full.id+" says that its disk is low", func() bool { return full.r.info()["disk_low"] == "1" })
 	tr.flows("while one follower has little disk left")
 	disks[full].fill(0)
-	stopsItself(t, full, logFile, "no space left on device", "free space there")
+	stopsItself(t, full, logFile, "no space left on device", "free disk space")
 	tr.flows("without the node whose disk is full")
 	c.start(full) // too early
 	full.wait(20 * time.Second)
-	if last := tail(full.out.String(), 1); !strings.Contains(last, "no space left on device: free space there") {
+	if last := tail(full.out.String(), 1); !strings.Contains(last, "no space left on device: free disk space") {
 		t.Errorf("started while its disk is full, its last line is %q", last)
 	}
 	disks[full].drain()
@@ -151,7 +151,7 @@ func TestDisksOfAllFillUpAtOnce(t *testing.T) {
 	eventually(t, 20*time.Second, "admissions when there is room again", func() bool {
 		for _, nd := range c.nodes {
 			if !nd.running() {
-				stopsItself(t, nd, "no space left on device", "free space there")
+				stopsItself(t, nd, "no space left on device", "free disk space")
 				c.start(nd)
 			}
 		}

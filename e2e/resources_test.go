@@ -43,7 +43,7 @@ func TestResourceLimitsAreNotCorruption(t *testing.T) {
 			nd.kill()
 		}
 		serve(9)
-		alarm := regexp.MustCompile(`damaged|forgotten|snapshot restore`)
+		alarm := regexp.MustCompile(`corrupt|lost acknowledged|snapshot restore`)
 		inLog := false
 		for files, leads := 6, false; !leads && files < 64; files++ { // fail at each open in turn
 			c.startLimited(nd, fmt.Sprint("-n ", files))

@@ -142,7 +142,7 @@ func TestFailedWriteWithBoltStopsTheNode(t *testing.T) {
 	c.startAll()
 	for fault, words := range map[string][]string{
 		"fdatasync:error=EIO:when=1": {"input/output error", "dmesg"},
-		"pwrite64:error=ENOSPC":      {"no space left on device", "free space there"},
+		"pwrite64:error=ENOSPC":      {"no space left on device", "free disk space"},
 	} {
 		for who, pick := range c.victims() {
 			t.Run(fault+" "+who, func(t *testing.T) {

@@ -35,7 +35,7 @@ func (t tally) check(path string, m *fileMeta) error {
 	if t == m.tally {
 		return nil
 	}
-	return damaged(path, "it holds %d records with checksum sum %x, its meta data says %d with %x", t.records, t.sum, m.records, m.sum)
+	return damaged(path, "found %d records with checksum sum %x, expected %d with %x", t.records, t.sum, m.records, m.sum)
 }
 
 // fileMeta is the meta data as the file has it.
@@ -83,14 +83,14 @@ func appendMeta(dst []byte, m fileMeta) []byte {
 func decodeMeta(path string, b []byte) (m fileMeta, err error) {
 	le := binary.LittleEndian
 	if len(b) == 0 {
-		return m, damaged(path, "it has no meta data")
+		return m, damaged(path, "metadata is missing")
 	}
 	body, ok := checkedBody(b)
 	if m.version = b[0]; !readable(m.version) && ok {
-		return m, unknown("meta data of "+path, m.version, Reads)
+		return m, unknown("metadata of "+path, m.version, Reads)
 	}
 	if !ok || len(body) < metaFixed || len(body) != metaFixed+int(le.Uint32(body[metaFixed-4:])) {
-		return m, damaged(path, "checksum of its meta data")
+		return m, damaged(path, "metadata checksum mismatch")
 	}
 	m.Index, m.Term, m.ConfigurationIndex = le.Uint64(body[1:]), le.Uint64(body[9:]), le.Uint64(body[17:])
 	body = body[25:]
@@ -118,9 +118,9 @@ func decodeReceipt(path string, b []byte) (r Receipt, err error) {
 	body, ok := checkedBody(b)
 	switch {
 	case ok && len(body) > 0 && body[0] != receiptVersion:
-		return r, unknown("receipt of "+path, body[0], receiptVersion)
+		return r, unknown("clock sample of "+path, body[0], receiptVersion)
 	case !ok || len(body) < 17:
-		return r, damaged(path, "checksum of its receipt")
+		return r, damaged(path, "clock sample checksum mismatch")
 	}
 	le := binary.LittleEndian
 	return Receipt{At: int64(le.Uint64(body[1:])), Boot: int64(le.Uint64(body[9:])), BootID: string(body[17:])}, nil
@@ -136,7 +136,7 @@ func appendNote(dst, note []byte) []byte {
 func decodeNote(path string, b []byte) ([]byte, error) {
 	note, ok := checkedBody(b)
 	if !ok || len(note) == 0 {
-		return nil, damaged(path, "checksum of its note")
+		return nil, damaged(path, "log watermark checksum mismatch")
 	}
 	return bytes.Clone(note), nil
 }

@@ -14,12 +14,12 @@ import (
 var (
 	ErrDamaged    = boltfile.ErrCorrupt                          // what was read is not what was written
 	ErrVersion    = boltfile.ErrVersion                          // written by another version of limitd; not damage
-	ErrLocked     = errors.New("another process holds it")       // stop that process or use another data directory
+	ErrLocked     = errors.New("locked by another process")      // stop that process or use another data directory
 	ErrSuperseded = errors.New("superseded by a newer snapshot") // Commit: the file is already past this index
-	ErrStale      = errors.New("older than what this node has")  // install: refused before the rename
+	ErrStale      = errors.New("older than this node's state")   // install: refused before the rename
 	ErrNoSnapshot = errors.New("no such snapshot")               // Open, SaveTo
 	ErrClosed     = errors.New("closed")                         // the store or reader was closed
-	ErrExpired    = errors.New("reader gave up its place")       // a reader that was idle or open for too long
+	ErrExpired    = errors.New("snapshot reader expired")        // a reader that was idle or open for too long
 )
 
 // CheckBolt verifies the page structure of the bbolt file at path, which nobody may be writing.

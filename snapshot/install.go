@@ -11,7 +11,7 @@ func (k *Sink) Write(p []byte) (int, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed || k.kind == kindLocal {
-		return 0, fmt.Errorf("snapshot %s: written to after Commit or Close", k.ID())
+		return 0, fmt.Errorf("snapshot %s: write after Commit or Close", k.ID())
 	}
 	if k.kind == kindFresh {
 		if err := k.begin(); err != nil {

@@ -25,14 +25,14 @@ func AppendName(dst []byte, ns uint8, key, ident []byte) []byte {
 // SplitName is the inverse of AppendName; key and ident alias name.
 func SplitName(name []byte) (ns uint8, key, ident []byte, err error) {
 	if len(name) > MaxName {
-		return 0, nil, nil, fmt.Errorf("record name of %d bytes, at most %d", len(name), MaxName)
+		return 0, nil, nil, fmt.Errorf("record name has %d bytes, the maximum is %d", len(name), MaxName)
 	}
 	if len(name) < 3 {
 		return 0, nil, nil, fmt.Errorf("record name %x is shorter than its prefix", name)
 	}
 	n := 3 + int(binary.BigEndian.Uint16(name[1:]))
 	if n >= len(name) || len(name)-n > MaxIdent {
-		return 0, nil, nil, fmt.Errorf("record name %.64x: a key of %d bytes leaves no identity of 1 to %d bytes", name, n-3, MaxIdent)
+		return 0, nil, nil, fmt.Errorf("record name %.64x: a key of %d bytes leaves no subkey of 1 to %d bytes", name, n-3, MaxIdent)
 	}
 	return name[0], name[3:n:n], name[n:], nil
 }

@@ -93,7 +93,7 @@ func (r *Reader) enter(use int) error {
 	r.mu.Lock()
 	if r.err == nil && r.use != unused && r.use != use {
 		r.mu.Unlock()
-		return errors.New("snapshot reader: Each and Read on one reader")
+		return errors.New("snapshot reader: cannot mix Each and Read")
 	}
 	if r.err != nil {
 		defer r.mu.Unlock()

@@ -72,7 +72,7 @@ func (d *decoder) take(at, n int) ([]byte, error) {
 		m, err := io.ReadFull(d.r, d.buf[at+got:])
 		d.bytes += int64(m)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
-			return nil, damaged("snapshot stream", "it ends after %d bytes, in the middle", d.bytes)
+			return nil, damaged("snapshot stream", "truncated: the stream ends after %d bytes", d.bytes)
 		}
 		if err != nil {
 			return nil, err
@@ -90,7 +90,7 @@ func (d *decoder) head() (h Header, err error) {
 	case err != nil:
 		return h, err
 	case string(b[:len(streamMagic)]) != streamMagic:
-		return h, damaged("snapshot stream", "it begins with %q, not with %q: this is no snapshot of limitd", b[:len(streamMagic)], streamMagic)
+		return h, damaged("snapshot stream", "not a limitd snapshot: begins with %q, expected %q", b[:len(streamMagic)], streamMagic)
 	case !readable(b[len(streamMagic)]):
 		return h, unknown("snapshot stream", b[len(streamMagic)], Reads)
 	}
@@ -112,7 +112,7 @@ func (d *decoder) next() (r Record, err error) {
 		return r, d.trailer()
 	}
 	if flags != stateFollows && flags != stateIsExpiry {
-		return r, damaged("snapshot stream", "record %d has the unknown flags %x", d.records, flags)
+		return r, damaged("snapshot stream", "record %d has unknown flags %x", d.records, flags)
 	}
 	if b, err = d.take(0, recordFixed-1); err != nil {
 		return r, err
@@ -124,7 +124,7 @@ func (d *decoder) next() (r Record, err error) {
 			return r, err
 		}
 		if n := le.Uint32(b); n > MaxState {
-			return r, damaged("snapshot stream", "record %d has a state of %d bytes, at most %d", d.records, n, MaxState)
+			return r, damaged("snapshot stream", "record %d has a state of %d bytes, the maximum is %d", d.records, n, MaxState)
 		}
 		states = int(le.Uint32(b))
 	}
@@ -141,7 +141,7 @@ func (d *decoder) next() (r Record, err error) {
 	}
 	r.Name, r.State = d.buf[:names:names], d.buf[names:names+states]
 	if flags == stateFollows && isExpiry(r.State, r.Expiry) {
-		return r, damaged("snapshot stream", "%s has its expiry as state, spelled out", describe(r.Name))
+		return r, damaged("snapshot stream", "%s is not canonical: its state repeats its expiry", describe(r.Name))
 	}
 	return r, nil
 }
@@ -153,18 +153,18 @@ func (d *decoder) trailer() error {
 		return err
 	}
 	if n := binary.LittleEndian.Uint64(b); n != d.records {
-		return damaged("snapshot stream", "it has %d records, its trailer says %d", d.records, n)
+		return damaged("snapshot stream", "found %d records, the trailer says %d", d.records, n)
 	}
 	crc := d.crc
 	if b, err = d.take(0, 4); err != nil {
 		return err
 	}
 	if binary.LittleEndian.Uint32(b) != crc {
-		return damaged("snapshot stream", "its checksum is %08x, its trailer says %08x", crc, binary.LittleEndian.Uint32(b))
+		return damaged("snapshot stream", "checksum is %08x, the trailer says %08x", crc, binary.LittleEndian.Uint32(b))
 	}
 	d.crc = crc
 	if _, err := d.r.ReadByte(); err == nil {
-		return damaged("snapshot stream", "bytes follow its trailer")
+		return damaged("snapshot stream", "unexpected data after the trailer")
 	} else if err != io.EOF {
 		return err
 	}

@@ -84,7 +84,7 @@ func checkRecord(name, state []byte) error {
 		return err
 	}
 	if len(state) > MaxState {
-		return fmt.Errorf("state of %s has %d bytes, at most %d", describe(name), len(state), MaxState)
+		return fmt.Errorf("state of %s has %d bytes, the maximum is %d", describe(name), len(state), MaxState)
 	}
 	return nil
 }
@@ -99,5 +99,5 @@ func describe(name []byte) string {
 }
 
 func damagedRecord(path string, name []byte) error {
-	return damaged(path, "checksum of %s", describe(name))
+	return damaged(path, "checksum mismatch in %s", describe(name))
 }

@@ -143,7 +143,7 @@ func (x *run) next() error {
 	name, size := int(le.Uint16(x.head[:])), int(le.Uint32(x.head[2:]))
 	n := name + size
 	if x.left -= int64(runHead + n); x.left < 0 {
-		return damaged(x.of.path, "a record ends behind its run")
+		return damaged(x.of.path, "record extends past the end of its run")
 	}
 	if n > cap(x.buf) {
 		x.buf = make([]byte, n+n/2)

@@ -46,7 +46,7 @@ func (s *Store) Create(_ raft.SnapshotVersion, index, term uint64, c raft.Config
 		return nil, err
 	}
 	if index == 0 {
-		return nil, fmt.Errorf("%s: a snapshot at index 0", s.Path())
+		return nil, fmt.Errorf("%s: cannot create a snapshot at index 0", s.Path())
 	}
 	return &Sink{s: s, meta: fileMeta{Meta: Meta{Index: index, Term: term, Configuration: c.Clone(), ConfigurationIndex: ci}}}, nil
 }
@@ -61,7 +61,7 @@ func (k *Sink) Add(records []Record) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.kind != kindFresh || k.closed {
-		return fmt.Errorf("snapshot %s: the sink is in use already", k.ID())
+		return fmt.Errorf("snapshot %s: the sink is already in use", k.ID())
 	}
 	if err := k.spill(records); err != nil {
 		return fmt.Errorf("snapshot %s: %w", k.ID(), err)
@@ -121,7 +121,7 @@ func (k *Sink) Commit(h Header, records []Record) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.kind != kindFresh || k.closed {
-		return fmt.Errorf("snapshot %s: the sink is in use already", k.ID())
+		return fmt.Errorf("snapshot %s: the sink is already in use", k.ID())
 	}
 	k.kind = kindLocal
 	k.s.turn.Lock()
@@ -221,7 +221,7 @@ func (k *Sink) Close() error {
 	k.closed = true
 	switch k.kind {
 	case kindFresh:
-		k.err = fmt.Errorf("snapshot %s: closed without anything in it", k.ID())
+		k.err = fmt.Errorf("snapshot %s: closed before any data was written", k.ID())
 	case kindInstall:
 		k.err = k.finish()
 	}

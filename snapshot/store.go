@@ -115,7 +115,7 @@ func openStore(dir string, o Options, d disk) (_ *Store, err error) {
 func (s *Store) openFile() (*bolt.DB, error) {
 	for _, left := range []string{newName, nextName, runsName} {
 		if err := os.Remove(filepath.Join(s.dir, left)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return nil, fmt.Errorf("remove what an interrupted install or snapshot left: %w", err)
+			return nil, fmt.Errorf("remove temporary snapshot file: %w", err)
 		}
 	}
 	next := filepath.Join(s.dir, newName)
@@ -157,7 +157,7 @@ func (s *Store) load() error {
 func readMeta(path string, tx *bolt.Tx) (fileMeta, error) {
 	for _, name := range [][]byte{bucketRecords, bucketMeta, bucketLocal} {
 		if tx.Bucket(name) == nil {
-			return fileMeta{}, damaged(path, "it has no bucket %q", name)
+			return fileMeta{}, damaged(path, "bucket %q is missing", name)
 		}
 	}
 	return decodeMeta(path, tx.Bucket(bucketMeta).Get(keyMeta))

@@ -245,7 +245,7 @@ func TestAHostileLengthCostsNoMemory(t *testing.T) {
 		t.Errorf("%d bytes for a stream of %d", allocated, len(short))
 	}
 	binary.LittleEndian.PutUint32(huge[11:], MaxState+1)
-	if _, err := Inspect(bytes.NewReader(append(e.head(nil, testHeader), huge...))); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "at most") {
+	if _, err := Inspect(bytes.NewReader(append(e.head(nil, testHeader), huge...))); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "the maximum") {
 		t.Error(err)
 	}
 }

@@ -11,7 +11,7 @@ func readable(version byte) bool { return version >= 1 && version <= Reads }
 
 // unknown is the error for a version that is not readable of what: a file or a part of one.
 func unknown(what string, version byte, reads int) error {
-	return fmt.Errorf("%s: %w %d, this limitd reads versions up to %d: a newer one wrote it, use that one", what, ErrVersion, version, reads)
+	return fmt.Errorf("%s: %w %d, this limitd reads versions up to %d: upgrade limitd", what, ErrVersion, version, reads)
 }
 
 // version is the version to write in.
@@ -30,7 +30,7 @@ func (r *Reader) WriteVersion(version uint8) (size int64, err error) {
 	}
 	defer r.mu.Unlock()
 	if !readable(version) || r.enc.begun {
-		return 0, fmt.Errorf("read snapshot %s: no stream of version %d can be written, or it is begun", r.meta.id(), version)
+		return 0, fmt.Errorf("read snapshot %s: stream version %d is unsupported, or reading has already started", r.meta.id(), version)
 	}
 	r.enc.version = version
 	return r.size, nil

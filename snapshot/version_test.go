@@ -28,7 +28,7 @@ func TestUnknownVersionIsToldWhateverElseIsThere(t *testing.T) {
 		name   string
 		newest byte
 		read   func([]byte) error
-	}{{"meta data", Reads, meta}, {"receipt", receiptVersion, receipt}, {"snapshot stream", Reads, streams}} {
+	}{{"metadata", Reads, meta}, {"clock sample", receiptVersion, receipt}, {"snapshot stream", Reads, streams}} {
 		for version := range 256 {
 			if version >= 1 && version <= int(format.newest) {
 				continue
@@ -48,8 +48,8 @@ func TestUnknownVersionIsToldWhateverElseIsThere(t *testing.T) {
 		}
 	}
 	for name, read := range map[string]func([]byte) error{
-		"meta data": func(b []byte) error { _, err := decodeMeta("the file", b); return err },
-		"receipt":   func(b []byte) error { _, err := decodeReceipt("the file", b); return err },
+		"metadata":     func(b []byte) error { _, err := decodeMeta("the file", b); return err },
+		"clock sample": func(b []byte) error { _, err := decodeReceipt("the file", b); return err },
 	} {
 		b := sealed(append([]byte{Reads + 1}, make([]byte, 200)...))
 		b[50] ^= 1

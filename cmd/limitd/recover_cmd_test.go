@@ -108,7 +108,7 @@ func TestRecoverAndRestoreRefuseWhatDoesNotFit(t *testing.T) {
 		{[]string{"--node", `"x 9"`}, []string{"snapshot", "restore", goldenState, "--data-dir", data + "2", "--node", "x 9"}},
 		{[]string{"--peer-listen", "peers.insecure"}, []string{"snapshot", "restore", goldenState, "--data-dir", data + "2", "--node", "x9", "--peer-listen", "10.0.0.1:7380"}},
 		{[]string{data, "not empty"}, []string{"snapshot", "restore", goldenState, "--data-dir", data, "--node", "x9"}},
-		{[]string{file, "no snapshot of limitd"}, []string{"snapshot", "restore", file, "--data-dir", data + "2", "--node", "x9"}},
+		{[]string{file, "not a limitd snapshot"}, []string{"snapshot", "restore", file, "--data-dir", data + "2", "--node", "x9"}},
 	} {
 		_, stderr, code := runVerb(t, c.args...)
 		for _, w := range c.words {

@@ -32,7 +32,7 @@ const (
 
 // The errors that [Check] wraps.
 var (
-	ErrCorrupt = errors.New("damaged")
+	ErrCorrupt = errors.New("corrupt")
 	ErrVersion = errors.New("unknown format version")
 )
 
@@ -103,7 +103,7 @@ func (c *boltCheck) metas() (root, freelist uint64, err error) {
 		if _, err := c.f.ReadAt(b[:], at); osutil.IsResourceError(err) {
 			return 0, 0, err
 		} else if err != nil {
-			return 0, 0, c.bad("it has %d bytes and no meta page %d", c.size, i)
+			return 0, 0, c.bad("file of %d bytes is too short for meta page %d", c.size, i)
 		}
 		m := b[boltPageHeader:]
 		ne := binary.NativeEndian
@@ -112,13 +112,13 @@ func (c *boltCheck) metas() (root, freelist uint64, err error) {
 		size := uint64(ne.Uint32(m[8:]))
 		switch {
 		case ne.Uint32(m) != boltMagic:
-			return 0, 0, c.bad("meta page %d is none: magic %08x", i, ne.Uint32(m))
+			return 0, 0, c.bad("meta page %d has invalid magic %08x", i, ne.Uint32(m))
 		case sum.Sum64() != ne.Uint64(m[56:]):
-			return 0, 0, c.bad("checksum of meta page %d", i)
+			return 0, 0, c.bad("checksum mismatch in meta page %d", i)
 		case ne.Uint32(m[4:]) != boltVersion:
 			return 0, 0, fmt.Errorf("%s: %w %d of the bbolt file", c.path, ErrVersion, ne.Uint32(m[4:]))
 		case size < 1024 || size&(size-1) != 0 || i == 1 && size != c.pageSize:
-			return 0, 0, c.bad("meta page %d says that pages have %d bytes", i, size)
+			return 0, 0, c.bad("meta page %d has invalid page size %d", i, size)
 		}
 		c.pageSize, c.roots[i] = size, ne.Uint64(m[16:])
 		if txid := ne.Uint64(m[48:]); i == 0 || txid > c.txid {
@@ -127,7 +127,7 @@ func (c *boltCheck) metas() (root, freelist uint64, err error) {
 		}
 	}
 	if c.high > uint64(c.size)/c.pageSize {
-		return 0, 0, c.bad("it has %d bytes, %d pages of %d bytes are in use: it was cut off", c.size, c.high, c.pageSize)
+		return 0, 0, c.bad("file is truncated: %d bytes, expected %d pages of %d bytes", c.size, c.high, c.pageSize)
 	}
 	return root, freelist, nil
 }

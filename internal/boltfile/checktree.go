@@ -10,9 +10,9 @@ import (
 func (c *boltCheck) page(id uint64, depth int) (page []byte, flags, count int, err error) {
 	switch {
 	case id < 2 || id >= c.high:
-		return nil, 0, 0, c.bad("it refers to page %d of %d", id, c.high)
+		return nil, 0, 0, c.bad("invalid reference to page %d of %d", id, c.high)
 	case depth > boltMaxDepth:
-		return nil, 0, 0, c.bad("page %d is %d pages below the root", id, depth)
+		return nil, 0, 0, c.bad("page %d is nested too deeply (%d levels)", id, depth)
 	case c.pages[depth] == nil:
 		c.pages[depth] = make([]byte, c.pageSize)
 	}
@@ -22,11 +22,11 @@ func (c *boltCheck) page(id uint64, depth int) (page []byte, flags, count int, e
 	}
 	ne := binary.NativeEndian
 	if got := ne.Uint64(page); got != id {
-		return nil, 0, 0, c.bad("page %d says that it is page %d", id, got)
+		return nil, 0, 0, c.bad("page %d has the wrong page ID %d", id, got)
 	}
 	more := uint64(ne.Uint32(page[12:]))
 	if more >= c.high-id {
-		return nil, 0, 0, c.bad("page %d goes on for %d pages, past page %d", id, more, c.high)
+		return nil, 0, 0, c.bad("page %d overflows by %d pages, past page %d", id, more, c.high)
 	}
 	for p := id; p <= id+more; p++ {
 		if c.seen[p/64]&(1<<(p%64)) != 0 {
@@ -54,9 +54,9 @@ func (c *boltCheck) tree(id uint64, low, high []byte, depth int) error {
 	case flags == boltLeaf:
 		return c.leaf(id, page, count, low, high, depth)
 	case flags != boltBranch:
-		return c.bad("page %d is of the unknown kind %x", id, flags)
+		return c.bad("page %d has unknown type %x", id, flags)
 	case count == 0:
-		return c.bad("page %d branches to nothing", id)
+		return c.bad("branch page %d is empty", id)
 	}
 	ne := binary.NativeEndian
 	key := low
@@ -69,7 +69,7 @@ func (c *boltCheck) tree(id uint64, low, high []byte, depth int) error {
 		}
 		pos, ksize := int(ne.Uint32(page[e:])), int(ne.Uint32(page[e+4:]))
 		if e+pos != at {
-			return c.bad("page %d, element %d: its key is at %d, not at %d", id, i, e+pos, at)
+			return c.bad("page %d, element %d: key is at offset %d, expected %d", id, i, e+pos, at)
 		}
 		at += ksize
 		if key, err = c.key(id, page, e, pos, ksize, i, key, high); err != nil {
@@ -101,7 +101,7 @@ func (c *boltCheck) leaf(id uint64, page []byte, count int, low, high []byte, de
 		}
 		flags, pos, ksize, vsize := ne.Uint32(page[e:]), int(ne.Uint32(page[e+4:])), int(ne.Uint32(page[e+8:])), int(ne.Uint32(page[e+12:]))
 		if e+pos != at {
-			return c.bad("page %d, element %d: its key is at %d, not at %d", id, i, e+pos, at)
+			return c.bad("page %d, element %d: key is at offset %d, expected %d", id, i, e+pos, at)
 		}
 		at += ksize + vsize
 		if key, err = c.key(id, page, e, pos, ksize, i, key, high); err != nil {
@@ -118,7 +118,7 @@ func (c *boltCheck) leaf(id uint64, page []byte, count int, low, high []byte, de
 				return err
 			}
 		default:
-			return c.bad("page %d, element %d has the unknown flags %x", id, i, flags)
+			return c.bad("page %d, element %d has unknown flags %x", id, i, flags)
 		}
 	}
 	return nil
@@ -143,7 +143,7 @@ func (c *boltCheck) bucket(id uint64, name, v []byte, depth int) error {
 // element returns where element i of the page is.
 func (c *boltCheck) element(id uint64, page []byte, i, count int) (int, error) {
 	if boltPageHeader+count*ElementSize > len(page) {
-		return 0, c.bad("page %d has %d bytes and says that it has %d elements", id, len(page), count)
+		return 0, c.bad("page %d of %d bytes cannot hold %d elements", id, len(page), count)
 	}
 	return boltPageHeader + i*ElementSize, nil
 }
@@ -153,7 +153,7 @@ func (c *boltCheck) bytes(id uint64, page []byte, e, pos, n int) ([]byte, error)
 	if from := e + pos; pos >= 0 && n >= 0 && n <= len(page) && from <= len(page)-n {
 		return page[from : from+n], nil
 	}
-	return nil, c.bad("page %d has an element outside of it", id)
+	return nil, c.bad("page %d has an out-of-bounds element", id)
 }
 
 // key returns the key of element i at e, which must be after prev (from prev on if it is the first) and before high.
@@ -164,7 +164,7 @@ func (c *boltCheck) key(id uint64, page []byte, e, pos, n, i int, prev, high []b
 	}
 	order := bytes.Compare(prev, key)
 	if n == 0 || order > 0 || order == 0 && i > 0 || high != nil && bytes.Compare(key, high) >= 0 {
-		return nil, c.bad("page %d, element %d: its key is out of order", id, i)
+		return nil, c.bad("page %d, element %d: key is out of order", id, i)
 	}
 	return key, nil
 }
@@ -176,7 +176,7 @@ func (c *boltCheck) free(id uint64) error {
 		return err
 	}
 	if flags != boltFreelist {
-		return c.bad("page %d is no list of free pages", id)
+		return c.bad("page %d is not a freelist", id)
 	}
 	ne := binary.NativeEndian
 	ids := page[boltPageHeader:]
@@ -191,7 +191,7 @@ func (c *boltCheck) free(id uint64) error {
 	for i := range n {
 		p := ne.Uint64(ids[i*8:])
 		if p < 2 || p >= c.high || c.seen[p/64]&(1<<(p%64)) != 0 {
-			return c.bad("the list of free pages has page %d, which is in use or none", p)
+			return c.bad("freelist contains page %d, which is in use or out of range", p)
 		}
 		c.seen[p/64] |= 1 << (p % 64)
 	}

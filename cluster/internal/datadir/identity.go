@@ -24,7 +24,7 @@ const (
 )
 
 // ErrIdentity is for an identity file that cannot be believed.
-var ErrIdentity = errors.New("damaged identity file")
+var ErrIdentity = errors.New("corrupt identity file")
 
 // LoadIdentity reads the raft id of node id from dataDir, which exists, or makes
 // one; fresh says that it did. What it returns is on disk.
@@ -35,7 +35,7 @@ var ErrIdentity = errors.New("damaged identity file")
 // and no log, which was lost, and with it what was acknowledged.
 func LoadIdentity(dataDir, id string) (raftID string, fresh bool, err error) {
 	if id == "" || !ValidRaftID(id+"-00000000") {
-		return "", false, fmt.Errorf("node id %.40q: it takes 1 to %d printable ASCII characters without spaces", id, MaxRaftID-raftIDSuffix)
+		return "", false, fmt.Errorf("invalid node ID %.40q: use 1 to %d printable ASCII characters without spaces", id, MaxRaftID-raftIDSuffix)
 	}
 	path := filepath.Join(dataDir, IdentityFile)
 	b, err := os.ReadFile(path)
@@ -51,10 +51,10 @@ func LoadIdentity(dataDir, id string) (raftID string, fresh bool, err error) {
 		return "", false, fmt.Errorf("%s: %w", path, err)
 	}
 	if err != nil {
-		return "", false, fmt.Errorf("%s: %w: put the right file back, if there is one", path, err)
+		return "", false, fmt.Errorf("%s: %w; restore the file if you have a copy", path, err)
 	}
 	if got := NodeID(raftID); got != id {
-		return "", false, fmt.Errorf("data directory %s belongs to node %q (raft id %s), this is node %q: correct the data directory or the node id in the configuration", dataDir, got, raftID, id)
+		return "", false, fmt.Errorf("data directory %s belongs to node %q (Raft ID %s), but this is node %q: correct the data directory or the node ID in the configuration", dataDir, got, raftID, id)
 	}
 	return raftID, false, nil
 }

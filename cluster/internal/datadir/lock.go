@@ -31,7 +31,7 @@ func Lock(dir string) (*os.File, error) {
 		if b, err := os.ReadFile(path); err == nil && len(b) > 0 {
 			who = "the process " + strings.TrimSpace(string(b))
 		}
-		return nil, fmt.Errorf("data directory %s is in use by %s: stop it, or give this node a directory of its own", dir, who)
+		return nil, fmt.Errorf("data directory %s is in use by %s: stop it or use another data directory", dir, who)
 	}
 	if err := f.Truncate(0); err == nil {
 		_, err = f.WriteAt([]byte(strconv.Itoa(os.Getpid())+"\n"), 0)

@@ -27,7 +27,7 @@ func newerText(b []byte, header string) error {
 	if n := len(rest) - 9; n >= 0 && rest[n:] == fmt.Sprintf("%08x\n", crc32.Checksum([]byte(header+"\n"+rest[:n]), castagnoli)) {
 		return nil
 	}
-	return fmt.Errorf("%w: it begins with %.40q, this limitd reads %q", ErrVersion, first, header)
+	return fmt.Errorf("%w: the header is %.40q, this limitd reads %q", ErrVersion, first, header)
 }
 
 // castagnoli is the CRC32C polynomial.

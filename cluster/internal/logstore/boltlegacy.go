@@ -93,9 +93,9 @@ func openValue(key, sealed []byte) ([]byte, error) {
 	case len(sealed) < sumLen:
 		return nil, fmt.Errorf("value of %s: no checksum", key)
 	case sealed[0] != rowVersion:
-		return nil, fmt.Errorf("value of %s: its version, %d", key, sealed[0])
+		return nil, fmt.Errorf("value of %s: invalid version %d", key, sealed[0])
 	case !valid:
-		return nil, fmt.Errorf("value of %s: the checksum does not match", key)
+		return nil, fmt.Errorf("value of %s: checksum mismatch", key)
 	}
 	return value, nil
 }

@@ -49,11 +49,11 @@ func decodeRow(index uint64, row []byte, l *raft.Log) error {
 	case newerRow(row, valid):
 		return unknownRow(fmt.Sprintf("the row of entry %d", index), row[0])
 	case len(row) < rowFixed:
-		return fmt.Errorf("entry %d: its row has %d bytes", index, len(row))
+		return fmt.Errorf("entry %d: row is too short (%d bytes)", index, len(row))
 	case row[0] != rowVersion:
-		return fmt.Errorf("entry %d: the version of the row, %d", index, row[0])
+		return fmt.Errorf("entry %d: invalid row version %d", index, row[0])
 	case !valid:
-		return fmt.Errorf("entry %d: the checksum does not match", index)
+		return fmt.Errorf("entry %d: checksum mismatch", index)
 	}
 	return nil
 }
@@ -77,5 +77,5 @@ func newerRow(row []byte, valid bool) bool {
 }
 
 func unknownRow(what string, version byte) error {
-	return fmt.Errorf("%w: %s has the format %d, this limitd reads %d", datadir.ErrVersion, what, version, rowVersion)
+	return fmt.Errorf("%w: %s has format %d, this limitd reads %d", datadir.ErrVersion, what, version, rowVersion)
 }

@@ -66,9 +66,9 @@ func (d *Disk) fail(err error) error {
 func WithRemedy(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return fmt.Errorf("%w: free space there, then start this node again", err)
+		return fmt.Errorf("%w: free disk space, then restart this node", err)
 	case errors.Is(err, unix.EIO), errors.Is(err, unix.EROFS):
-		return fmt.Errorf("%w: the disk has failed; see what the kernel says of it (dmesg), and start this node again when the disk is sound", err)
+		return fmt.Errorf("%w: the disk has failed; check the kernel log (dmesg), repair the disk and restart this node", err)
 	}
 	return err
 }

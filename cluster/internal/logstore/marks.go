@@ -106,7 +106,7 @@ func (m Watermark) AppendNote(dst []byte) []byte {
 
 // DecodeNote reads a note whose checksum was right.
 func DecodeNote(b []byte) (m Watermark, err error) {
-	short := errors.New("the note of the log ends too early")
+	short := errors.New("log watermark is truncated")
 	if len(b) == 0 {
 		return m, short
 	}
@@ -115,11 +115,11 @@ func DecodeNote(b []byte) (m Watermark, err error) {
 		b = b[1:]
 	case noteVersion:
 		if len(b) < 2 || b[1] == 0 {
-			return m, errors.New("the note of the log has no feature level")
+			return m, errors.New("log watermark has no feature level")
 		}
 		m.Level, b = b[1], b[2:]
 	default:
-		return m, fmt.Errorf("%w: the note of the log has version %d, this limitd reads %d", datadir.ErrVersion, b[0], noteVersion)
+		return m, fmt.Errorf("%w: the log watermark has version %d, this limitd reads %d", datadir.ErrVersion, b[0], noteVersion)
 	}
 	for _, n := range []*uint64{&m.incarnation, &m.index, &m.term, &m.current, &m.voteTerm} {
 		if len(b) < 8 {
@@ -135,7 +135,7 @@ func DecodeNote(b []byte) (m Watermark, err error) {
 		*s, b = string(b[2:n]), b[n:]
 	}
 	if len(b) != 0 {
-		return m, errors.New("the note of the log is too long")
+		return m, errors.New("log watermark has trailing bytes")
 	}
 	return m, nil
 }
@@ -153,18 +153,18 @@ func (m Watermark) behind(noted Watermark, termAt func(uint64) uint64) string {
 	same := m.incarnation == noted.incarnation
 	switch {
 	case m.incarnation < noted.incarnation:
-		return fmt.Sprintf("it is of start %d of this node, which was at start %d", m.incarnation, noted.incarnation)
+		return fmt.Sprintf("it is from incarnation %d but this node reached incarnation %d", m.incarnation, noted.incarnation)
 	case m.current < noted.current:
-		return fmt.Sprintf("its term is %d, and this node was in term %d", m.current, noted.current)
+		return fmt.Sprintf("its term is %d, but this node reached term %d", m.current, noted.current)
 	case m.voteTerm < noted.voteTerm:
-		return fmt.Sprintf("its newest vote is of term %d, and this node voted in term %d", m.voteTerm, noted.voteTerm)
+		return fmt.Sprintf("its latest vote is from term %d, but this node voted in term %d", m.voteTerm, noted.voteTerm)
 	case m.voteTerm == noted.voteTerm && m.votedFor != noted.votedFor:
-		return fmt.Sprintf("its vote in term %d went to %q, and this node voted for %q", m.voteTerm, m.votedFor, noted.votedFor)
+		return fmt.Sprintf("its vote in term %d went to %q, but this node voted for %q", m.voteTerm, m.votedFor, noted.votedFor)
 	case same && m.index < noted.index:
-		return fmt.Sprintf("it ends at entry %d, and this node had entry %d", m.index, noted.index)
+		return fmt.Sprintf("it ends at entry %d, but this node had entry %d", m.index, noted.index)
 	}
 	if at := termAt(noted.index); same && at != 0 && noted.term != 0 && at != noted.term {
-		return fmt.Sprintf("its entry %d is of term %d, and this node had one of term %d there", noted.index, at, noted.term)
+		return fmt.Sprintf("its entry %d has term %d, but this node stored term %d", noted.index, at, noted.term)
 	}
 	return ""
 }
@@ -197,7 +197,7 @@ func (s *Store) CheckNote(path string, note []byte) error {
 		return l.Term
 	})
 	if behind != "" {
-		return staleLog(s.Path, fmt.Sprintf("%s, as %s notes", behind, path))
+		return staleLog(s.Path, fmt.Sprintf("%s, according to %s", behind, path))
 	}
 	return failed
 }

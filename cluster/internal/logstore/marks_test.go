@@ -53,14 +53,14 @@ func TestMarkThatIsBehindItsNote(t *testing.T) {
 		{"started, and died before the snapshot file noted it", func(m *Watermark) { m.incarnation = 4 }, 5, ""},
 		{"a new term, and no vote in it", func(m *Watermark) { m.current = 7 }, 5, ""},
 
-		{"of an earlier start", func(m *Watermark) { m.incarnation = 2 }, 5, "start 2"},
-		{"of an earlier start, and it has more", func(m *Watermark) { m.incarnation, m.index, m.current = 2, 70, 9 }, 5, "start 2"},
+		{"of an earlier start", func(m *Watermark) { m.incarnation = 2 }, 5, "incarnation 2"},
+		{"of an earlier start, and it has more", func(m *Watermark) { m.incarnation, m.index, m.current = 2, 70, 9 }, 5, "incarnation 2"},
 		{"without its end", func(m *Watermark) { m.index = 49 }, 0, "ends at entry 49"},
 		{"empty", func(m *Watermark) { m.index, m.term = 0, 0 }, 0, "ends at entry 0"},
-		{"another history", func(m *Watermark) { m.index = 60 }, 4, "entry 50 is of term 4"},
+		{"another history", func(m *Watermark) { m.index = 60 }, 4, "entry 50 has term 4"},
 		{"an older term", func(m *Watermark) { m.current = 5 }, 5, "term is 5"},
 		{"an older term after a cut", func(m *Watermark) { m.incarnation, m.current = 4, 5 }, 5, "term is 5"},
-		{"an older vote", func(m *Watermark) { m.voteTerm = 5 }, 5, "of term 5"},
+		{"an older vote", func(m *Watermark) { m.voteTerm = 5 }, 5, "from term 5"},
 		{"another vote in the same term", func(m *Watermark) { m.votedFor = "c" }, 5, `voted for "b"`},
 	} {
 		m := noted

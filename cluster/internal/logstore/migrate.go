@@ -34,7 +34,7 @@ func Migrate(dataDir, to string) (Migration, error) {
 	case err != nil:
 		return Migration{}, err
 	case made == "":
-		return Migration{}, fmt.Errorf("data directory %s holds no raft log: raft.log_store of the node that starts with it decides", dataDir)
+		return Migration{}, fmt.Errorf("data directory %s has no raft log to migrate: set raft.log_store before the first start instead", dataDir)
 	}
 	m := Migration{From: made, To: to}
 	if made == to && !named {

@@ -140,7 +140,7 @@ func (s *Store) loadIdentity(o Options) (err error) {
 		return err
 	}
 	if s.marks.get().index > 0 && !hasIdentity(o.Dir) {
-		return datadir.Untrustedf("data directory %s holds a raft log and no %s file: put the file back, if there is a copy", o.Dir, datadir.IdentityFile)
+		return datadir.Untrustedf("data directory %s has a raft log but no %s file: restore the file if you have a copy", o.Dir, datadir.IdentityFile)
 	}
 	s.RaftID, _, err = datadir.LoadIdentity(o.Dir, o.NodeID)
 	return err
@@ -161,7 +161,7 @@ func (s *Store) restoreIdentity(o Options) error {
 	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, datadir.ErrIdentity) {
 		return nil
 	}
-	o.Logger.Warn("the identity file is written anew, by what the log says", "file", path, "raft_id", raftID, "reason", err)
+	o.Logger.Warn("recreating the identity file from the raft log", "file", path, "raft_id", raftID, "reason", err)
 	return datadir.WriteIdentity(path, raftID)
 }
 
@@ -176,7 +176,7 @@ func (s *Store) recordKind(o Options, named bool) error {
 		return nil
 	}
 	if path := filepath.Join(o.Dir, KindFile); datadir.Exists(path) || s.Kind == Wal {
-		o.Logger.Warn("the file that names the log store is written anew, by what is there", "file", path, "store", s.Kind)
+		o.Logger.Warn("recreating the log-store file", "file", path, "store", s.Kind)
 	}
 	return writeStore(o.Dir, s.Kind)
 }

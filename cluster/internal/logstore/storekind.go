@@ -30,7 +30,7 @@ const Default = Wal
 var Kinds = []string{Bolt, Wal}
 
 // errStore is for a file that does not name a store.
-var errStore = errors.New("damaged file of the log store")
+var errStore = errors.New("corrupt log-store file")
 
 // logNames are what the stores keep in a data directory.
 var logNames = map[string]string{Bolt: BoltName, Wal: WalName}
@@ -42,7 +42,7 @@ func formatStore(store string) []byte { return datadir.FormatText(storeHeader, s
 
 func writeStore(dir, store string) error {
 	if err := datadir.WriteFile(filepath.Join(dir, KindFile), formatStore(store)); err != nil {
-		return fmt.Errorf("write the name of the log store: %w", err)
+		return fmt.Errorf("write log-store file: %w", err)
 	}
 	return nil
 }
@@ -79,7 +79,7 @@ func KindOf(dir string) (store string, named bool, err error) {
 	bolt, wal := datadir.Exists(Path(dir, Bolt)), datadir.Exists(Path(dir, Wal))
 	switch {
 	case bolt && wal && !missing:
-		return "", false, datadir.Untrustedf("%w; %s and %s are both there, and it would say which of them is the log: put the file back, if there is a copy", err, BoltName, WalName)
+		return "", false, datadir.Untrustedf("%w; cannot tell whether %s or %s is the current log: restore the file if you have a copy", err, BoltName, WalName)
 	case bolt:
 		return Bolt, false, nil
 	case wal:
@@ -93,7 +93,7 @@ func KindOf(dir string) (store string, named bool, err error) {
 func CheckKind(dir, want string) (made string, named bool, err error) {
 	made, named, err = KindOf(dir)
 	if err == nil && made != "" && want != "" && made != want {
-		err = fmt.Errorf("data directory %[1]s was made with the log store %[2]q, and raft.log_store is %[3]q: take that line (or flag) away or set it to %[2]q, or convert the directory: `limitd migrate-log --data-dir %[1]s --to %[3]s`",
+		err = fmt.Errorf("data directory %[1]s uses log store %[2]q, but raft.log_store is %[3]q: remove the setting, set it to %[2]q, or convert the directory: `limitd migrate-log --data-dir %[1]s --to %[3]s`",
 			osutil.ShellQuote(dir), made, want)
 	}
 	return made, named, err

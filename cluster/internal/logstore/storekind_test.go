@@ -19,9 +19,9 @@ func TestStoreFileOfVersion1(t *testing.T) {
 	path := filepath.Join(dir, KindFile)
 	for text, want := range map[string]string{
 		string(golden):     "",
-		"limitd":           "damaged",
-		string(golden[1:]): "damaged",
-		strings.Replace(string(golden), "wal", "bolt", 1): "damaged",
+		"limitd":           "corrupt",
+		string(golden[1:]): "corrupt",
+		strings.Replace(string(golden), "wal", "bolt", 1): "corrupt",
 		"limitd-log-store 2\nwal\n00000000\n":             "limitd-log-store 2",
 	} {
 		write(t, path, text)

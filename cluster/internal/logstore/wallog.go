@@ -105,7 +105,7 @@ func (w *walLog) read() error {
 	if len(st.Segments) == 0 {
 		name, err := w.meta.unnamed()
 		if err == nil && name != "" {
-			err = fmt.Errorf("%s holds entries, and %s names no segment", name, walMetaName)
+			err = fmt.Errorf("%s has entries, but %s lists no segments", name, walMetaName)
 		}
 		return err
 	}
@@ -114,7 +114,7 @@ func (w *walLog) read() error {
 		case info.Codec != walCodecID:
 			return unknownRow("segment "+segment.FileName(info), byte(info.Codec))
 		case info.SealTime.IsZero() != last:
-			return fmt.Errorf("%s: segment %s is not the last, or the last one is sealed", walMetaName, segment.FileName(info))
+			return fmt.Errorf("%s: segment %s has the wrong state: all segments but the last must be sealed", walMetaName, segment.FileName(info))
 		case i > 0 && info.BaseIndex != st.Segments[i-1].MaxIndex+1:
 			return fmt.Errorf("%s: entries between %d and %d are missing", walMetaName, st.Segments[i-1].MaxIndex, info.BaseIndex)
 		}

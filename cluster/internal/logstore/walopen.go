@@ -50,7 +50,7 @@ func (w *walLog) open() (*wal.WAL, error) {
 	haveFirst, err1 := l.FirstIndex()
 	haveLast, err2 := l.LastIndex()
 	if err := errors.Join(err1, err2, w.failure()); err != nil || first != haveFirst || last != haveLast {
-		return nil, errors.Join(err, fmt.Errorf("%s was read as entries %d to %d, and raft-wal found %d to %d", w.dir, first, last, haveFirst, haveLast), l.Close())
+		return nil, errors.Join(err, fmt.Errorf("%s has entries %d to %d, but raft-wal found %d to %d", w.dir, first, last, haveFirst, haveLast), l.Close())
 	}
 	w.wal.Store(l)
 	w.closeSegments()

@@ -58,7 +58,7 @@ type Recovery struct {
 }
 
 // otherSource ends what is said of a directory that cannot be recovered.
-const otherSource = "recover another surviving node, or restore a saved state (limitd snapshot restore)"
+const otherSource = "recover another surviving node, or restore a backup (limitd snapshot restore)"
 
 // Inspect reads the data directory of a stopped node, applies its log to a state in
 // memory and says what came out. It changes nothing but the lock file.
@@ -99,7 +99,7 @@ func Recover(dataDir string, self Node) (Recovery, error) {
 	case err == nil && rep.By != byRecover:
 		err = rep.refusal(dataDir)
 	case err == nil && (rep.Recovery.ID != self.ID || rep.Peer != self.Peer):
-		err = fmt.Errorf("the recovery of %s that was interrupted was for node %s at peer address %s, this one is for %s at %s: finish that one first",
+		err = fmt.Errorf("an interrupted recovery of %s was for node %s at peer address %s, not for %s at %s: finish it first",
 			dataDir, rep.Recovery.ID, rep.Peer, self.ID, self.Peer)
 	}
 	if err != nil {
@@ -120,10 +120,10 @@ func prepareRecovery(dataDir string, self Node) (*replacement, error) {
 		return nil, err
 	}
 	if s.ID != self.ID {
-		return nil, fmt.Errorf("data directory %s belongs to node %q (raft id %s), not to node %q", dataDir, s.ID, s.RaftID, self.ID)
+		return nil, fmt.Errorf("data directory %s belongs to node %q (Raft ID %s), not to node %q", dataDir, s.ID, s.RaftID, self.ID)
 	}
 	if s.leadsAlone(self) {
-		return nil, fmt.Errorf("node %s is the only voter of its cluster already: start it", s.ID)
+		return nil, fmt.Errorf("node %s is already the only voter of its cluster: start it", s.ID)
 	}
 	backup, err := freeBackup(dataDir)
 	if err != nil {
@@ -177,7 +177,7 @@ func checkNodeDir(dataDir string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("data directory %s %w: name the directory in which %s, %s (or %s) and %s of a surviving node are", dataDir, ErrNoNode, datadir.IdentityFile, logstore.BoltName, logstore.WalName, snapshotName)
+	return fmt.Errorf("data directory %s %w: specify the directory that contains a surviving node's %s, %s (or %s) and %s", dataDir, ErrNoNode, datadir.IdentityFile, logstore.BoltName, logstore.WalName, snapshotName)
 }
 
 // Node is the only voter of a recovered or restored cluster: its node ID and peer address.

@@ -61,7 +61,7 @@ func CheckFinished(dir string) error {
 // refusal says what to do about a command that was interrupted.
 func (rep *replacement) refusal(dir string) error {
 	if rep.By == byRestore {
-		return fmt.Errorf("data directory %s: `%s` was interrupted: remove what is in the directory and run it again", dir, rep.By)
+		return fmt.Errorf("data directory %s: `%s` was interrupted: empty the directory and run it again", dir, rep.By)
 	}
 	return fmt.Errorf("data directory %s: `%s` was interrupted: run it again, with --yes, to finish it", dir, rep.By)
 }
@@ -110,7 +110,7 @@ func (rep *replacement) write(dir string) error {
 		err = datadir.WriteFile(filepath.Join(dir, replacementFile), b)
 	}
 	if err != nil {
-		return fmt.Errorf("note what is under way: %w", err)
+		return fmt.Errorf("write recovery marker: %w", err)
 	}
 	snapshot.Failpoint("replace.noted")
 	return nil
@@ -190,7 +190,7 @@ func moveOut(dir, next, backup string) error {
 // rename moves a file and never over another one.
 func rename(from, to string) error {
 	if _, err := os.Lstat(to); err == nil {
-		return fmt.Errorf("move %s: there is a file %s", from, to)
+		return fmt.Errorf("move %s: %s already exists", from, to)
 	}
 	return os.Rename(from, to)
 }

@@ -28,11 +28,11 @@ func RestoreDir(file, dataDir string, self Node, store string) (Survey, error) {
 	}
 	saved, err := os.Open(file)
 	if err != nil {
-		return Survey{}, fmt.Errorf("saved state: %w", err)
+		return Survey{}, fmt.Errorf("open backup: %w", err)
 	}
 	defer saved.Close()
 	if err := os.MkdirAll(dataDir, 0o700); err != nil {
-		return Survey{}, fmt.Errorf("make data directory: %w", err)
+		return Survey{}, fmt.Errorf("create data directory: %w", err)
 	}
 	lock, err := datadir.Lock(dataDir)
 	if err != nil {
@@ -72,7 +72,7 @@ func checkEmpty(dir string) error {
 		switch f.Name() {
 		case datadir.LockFile, "lost+found":
 		default:
-			return fmt.Errorf("data directory %s is not empty (%s): restore makes a new node, so give it a new directory", dir, f.Name())
+			return fmt.Errorf("data directory %s is not empty (%s): restore into a new or empty directory", dir, f.Name())
 		}
 	}
 	return nil

@@ -74,7 +74,7 @@ func (s *survivor) compare(next string) error {
 	defer r.Close()
 	want, records := s.state.State(), 0
 	if got := r.Meta(); got.Header != want.Header || got.Index != s.LastIndex() {
-		return fmt.Errorf("%s was written as %+v at %d and reads as %+v at %d", filepath.Join(next, snapshotName), want.Header, s.LastIndex(), got.Header, got.Index)
+		return fmt.Errorf("verify %s: wrote %+v at index %d, read %+v at index %d", filepath.Join(next, snapshotName), want.Header, s.LastIndex(), got.Header, got.Index)
 	}
 	t := s.state.Table()
 	var state []byte
@@ -88,12 +88,12 @@ func (s *survivor) compare(next string) error {
 		var ok bool
 		state, expiry, ok = t.Get(t.Hash(ns, key), ns, key, ident, state)
 		if !ok || expiry != x.Expiry || !bytes.Equal(state, x.State) {
-			return fmt.Errorf("%s: key %q reads otherwise than it was written", filepath.Join(next, snapshotName), key)
+			return fmt.Errorf("verify %s: key %q differs from what was written", filepath.Join(next, snapshotName), key)
 		}
 		return nil
 	})
 	if err == nil && records != s.Records {
-		err = fmt.Errorf("%s: %d records were written and %d are read", filepath.Join(next, snapshotName), s.Records, records)
+		err = fmt.Errorf("verify %s: wrote %d records, read %d", filepath.Join(next, snapshotName), s.Records, records)
 	}
 	return err
 }

@@ -55,7 +55,7 @@ func readSurvivor(dir string) (*survivor, error) {
 	}
 	st := s.state.State()
 	if st.ClusterID == [16]byte{} {
-		return nil, fmt.Errorf("data directory %s: node %s never learnt of a decision, so there is nothing to recover: %s", dir, s.ID, otherSource)
+		return nil, fmt.Errorf("data directory %s: node %s has no cluster state, so there is nothing to recover: %s", dir, s.ID, otherSource)
 	}
 	s.ClusterID, s.Generation = hex.EncodeToString(st.ClusterID[:]), st.Generation
 	s.Last, s.Time = st.Last, st.T
@@ -74,7 +74,7 @@ func readIdentity(dir string) (string, error) {
 		return "", err
 	}
 	if err != nil {
-		return "", fmt.Errorf("%w: it says which node this is; restore it, or %s", err, otherSource)
+		return "", fmt.Errorf("%w: cannot tell which node this is; restore the file, or %s", err, otherSource)
 	}
 	raftID, err := datadir.ParseIdentity(b)
 	if err != nil {
@@ -98,7 +98,7 @@ func (s *survivor) readSnapshot() (m snapshot.Meta, err error) {
 		return m, err
 	}
 	if errors.Is(err, snapshot.ErrDamaged) {
-		return m, fmt.Errorf("%w; if %s reaches back to the first entry, the state can do without this file: move it away and try again; else %s", err, logstore.Path(s.dir, s.store), otherSource)
+		return m, fmt.Errorf("%w; if %s starts at the first entry, the snapshot is not needed: move it away and try again; otherwise %s", err, logstore.Path(s.dir, s.store), otherSource)
 	}
 	if err != nil {
 		return m, fmt.Errorf("%w: %s", err, otherSource)

@@ -69,17 +69,17 @@ func (s *Segment) check(b []byte) error {
 	last := s.BaseIndex + uint64(len(s.offsets)) - 1
 	switch {
 	case s.End > 0 && !s.headed(b):
-		return errors.New("its header is another segment's")
+		return errors.New("segment header mismatch")
 	case sealed && (s.Index == 0 || s.Index != s.IndexStart):
-		return fmt.Errorf("what follows byte %d is damaged", s.End)
+		return fmt.Errorf("corrupt data after byte %d", s.End)
 	case sealed && s.MaxIndex > last:
-		return fmt.Errorf("it ends at entry %d instead of %d", last, s.MaxIndex)
+		return fmt.Errorf("segment ends at entry %d, expected %d", last, s.MaxIndex)
 	case sealed:
 		return nil
 	case int64(len(b)) < int64(s.SizeLimit):
-		return fmt.Errorf("it has %d bytes, and was made with %d", len(b), s.SizeLimit)
+		return fmt.Errorf("segment is truncated: %d bytes, expected at least %d", len(b), s.SizeLimit)
 	case len(s.offsets) > 0 && s.MinIndex > last:
-		return fmt.Errorf("it ends at entry %d, before its first one, %d", last, s.MinIndex)
+		return fmt.Errorf("segment ends at entry %d, before its first entry %d", last, s.MinIndex)
 	case s.Index == 0:
 		s.rest = Written(b)
 		return s.rows.interrupted(b, s.End, s.rest, last)

@@ -9,7 +9,7 @@ import (
 
 // errNotTorn is for what follows the last whole batch of a segment and is no part of
 // a batch that was being written when the machine failed.
-var errNotTorn = errors.New("it is not what an interrupted write leaves")
+var errNotTorn = errors.New("not a torn write")
 
 // Rows describes the payloads of entry frames.
 type Rows struct {
@@ -43,7 +43,7 @@ func (r Rows) interrupted(b []byte, from, to int64, last uint64) error {
 	if to <= from {
 		return nil
 	}
-	err := fmt.Errorf("what follows byte %d is damaged: %w", from, errNotTorn)
+	err := fmt.Errorf("corrupt data after byte %d: %w", from, errNotTorn)
 	left := b[:min((to+7)&^7, int64(len(b)))]
 	if wholeBatch(left, from) || r.farRow(left, from, last) {
 		return err
