@@ -67,7 +67,7 @@ func (l *Limit) applyCore(v *Verdict, e *Effect, core []byte, q *Request, buf []
 func (l *Limit) applyTracked(v *Verdict, e *Effect, state []byte, q *Request, buf []byte) (m Mark) {
 	var all ledgers
 	l.applyCore(v, e, all.split(l.Algorithm, state), q, buf)
-	if e.Op == None || q.Legacy {
+	if len(e.State) != l.Algorithm.coreSize() || q.Legacy { // no change, or a legacy state
 		return m
 	}
 	if q.Cost > 0 {
