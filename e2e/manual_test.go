@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"go/parser"
+	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -70,6 +72,35 @@ func TestManualHasEveryConfigurationKey(t *testing.T) {
 			if !strings.Contains(page, row) {
 				t.Errorf("docs/configuration.md has no row %s", row)
 			}
+		}
+	}
+}
+
+func TestManualMapMatchesTheTree(t *testing.T) {
+	rows := regexp.MustCompile("(?m)^\\| `([a-z0-9/]+?)(/\\.\\.\\.)?` \\|").FindAllStringSubmatch(readText(t, "../ARCHITECTURE.md"), -1)
+	rowOf := func(pkg string) int {
+		return slices.IndexFunc(rows, func(m []string) bool { return pkg == m[1] || m[2] != "" && strings.HasPrefix(pkg, m[1]+"/") })
+	}
+	used := map[int]bool{}
+	for _, file := range projectFiles(t, ".go") {
+		row := rowOf(strings.TrimPrefix(filepath.Dir(file), "../"))
+		if used[row] = true; row < 0 {
+			t.Errorf("ARCHITECTURE.md has no row for %s", file)
+		}
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ImportsOnly)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, spec := range parsed.Imports {
+			pkg, ours := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "limitd/")
+			if ours && rowOf(pkg) < row && !strings.HasSuffix(file, "_test.go") {
+				t.Errorf("%s imports %s, which is above it in ARCHITECTURE.md", file, pkg)
+			}
+		}
+	}
+	for i, m := range rows {
+		if !used[i] {
+			t.Errorf("ARCHITECTURE.md lists %s, which does not exist", m[1])
 		}
 	}
 }

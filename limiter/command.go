@@ -31,7 +31,7 @@ func (c *Call) command() command {
 
 func (r *round) command(c *Call) {
 	cmd := c.command()
-	if cmd.run == nil {
+	if cmd.run == nil || len(c.Body.Args) <= cmd.keys {
 		c.Status = Unsupported
 		return
 	}

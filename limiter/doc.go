@@ -13,7 +13,7 @@
 //     the leader's node.
 //  3. In a round (rounds.go). The leader takes what waits, reads the clock once,
 //     runs package algo for each call in arrival order over the applied state
-//     plus the round's own write set, and so knows every answer. The write set
+//     in one transaction (ops.go, internal/txn), and so knows every answer. That
 //     is proposed as one entry: the new state of each record that changed, once,
 //     however often it was hit. When the entry is committed and applied here,
 //     the answers go out; then the next round starts. One batch is in flight.
@@ -25,7 +25,7 @@
 // that is certainly undecided is tried again until its time is over; one that
 // was proposed is never proposed twice.
 //
-// limiter imports algo and fsm (which it only reads). What it needs of the
+// limiter imports algo, internal/txn and fsm (which it only reads). What it needs of the
 // cluster is in [Proposer] and [Router]. The frames between nodes are described
 // in FORMAT.md.
 package limiter

@@ -233,7 +233,5 @@ func calendar(c *client, args [][]byte) error {
 	if len(args) == 3 {
 		name = limiter.CommandCalendar
 	}
-	call := c.call(typed)
-	call.Op, call.Body = limiter.Command, &limiter.Body{Args: append([][]byte{[]byte(name)}, args[2:]...)}
-	return nil
+	return generic(name)(c, args)
 }

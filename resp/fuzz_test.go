@@ -91,8 +91,8 @@ func checkReplies(t failer, s func() *session, input []byte, how uint8) {
 	if most := len(r.cmds); sum(one.limiter.chunks()) > most {
 		t.Fatalf("%q: %d calls for %d commands", input, sum(one.limiter.chunks()), most)
 	}
-	if r.has("info", "list", "histogram") || ended {
-		return // tells times
+	if r.has("info", "list", "histogram") || ended || strings.Contains(out, withoutResend("")) {
+		return // tells times, or depends on where the pipeline ends
 	}
 	cut := s()
 	var got strings.Builder
@@ -286,7 +286,7 @@ func FuzzConnection(f *testing.F) {
 		if ne, ok := err.(net.Error); ok && ne.Timeout() {
 			t.Fatalf("%q (%d): it does not end", input, how)
 		}
-		if string(got) != want && !r.has("info", "list", "histogram", "kill") {
+		if string(got) != want && !r.has("info", "list", "histogram", "kill") && !strings.Contains(want, withoutResend("")) {
 			t.Fatalf("%q (%d): %q\na session: %q", input, how, got, want)
 		}
 		select {

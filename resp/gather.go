@@ -71,6 +71,20 @@ func (c *client) call(r form) *limiter.Call {
 	return call
 }
 
+// generic returns a handler that passes a command's arguments to the limiter command name.
+func generic(name string) func(*client, [][]byte) error {
+	return func(c *client, args [][]byte) error {
+		cmd := c.stats.command
+		if err := c.srv.svc.CheckKeys(cmd.keys(args)...); err != nil {
+			return err
+		}
+		args = args[1+oneIf(cmd.sub() != ""):]
+		call := c.call(typed)
+		call.Op, call.Body = limiter.Command, &limiter.Body{Args: append([][]byte{[]byte(name)}, args...)}
+		return nil
+	}
+}
+
 // begin returns where a reply is to be appended: behind the replies, or, while
 // calls before it are unanswered, beside them. The result goes to reply.
 func (c *client) begin() []byte {
