@@ -35,17 +35,18 @@ func readBucket(state []byte) (b bucketState, ok bool) {
 // units is the number of units in use after the last charge, rounded up.
 func (b bucketState) units() int64 { return ceilDiv(max(0, b.tat-b.at), b.interval) }
 
-// tatAt is the time at which the bucket would be full with another emission interval.
-func (b bucketState) tatAt(interval int64) int64 {
+// debtAt is the time from now until the bucket would be full with another emission interval.
+func (b bucketState) debtAt(now, interval int64) int64 {
 	hi, lo := bits.Mul64(uint64(b.tat-b.at), uint64(interval))
 	if hi >= uint64(b.interval) {
 		return math.MaxInt64
 	}
 	debt, rest := bits.Div64(hi, lo, uint64(b.interval))
-	if debt >= uint64(math.MaxInt64-max(0, b.at)) {
-		return math.MaxInt64
+	debt = min(debt, 3*maxSpan) + min(1, rest)
+	if now < b.at { // a follower's clock can be behind its state
+		return int64(min(min(debt, math.MaxInt64)+min(uint64(b.at-now), math.MaxInt64), math.MaxInt64))
 	}
-	return b.at + int64(debt+min(1, rest))
+	return int64(min(debt-min(debt, uint64(now-b.at)), math.MaxInt64))
 }
 
 // bucket fills in v and e, which are zero.
@@ -65,7 +66,11 @@ func (l *Limit) bucket(v *Verdict, e *Effect, state []byte, q *Request, buf []by
 		l.gcra(v, e, state[:tatSize], q.Now, q.Cost, buf)
 	default:
 		var tat [tatSize]byte
-		l.gcra(v, e, appendWord(tat[:0], b.tatAt(l.Interval)), q.Now, q.Cost, buf)
+		now, debt := q.Now, b.debtAt(q.Now, l.Interval)
+		if debt > maxSpan { // certainly denied: count from 0 so that the sum fits
+			now = 0
+		}
+		l.gcra(v, e, appendWord(tat[:0], now+min(debt, math.MaxInt64-max(0, now))), now, q.Cost, buf)
 		if left := b.tat - q.Now; e.Op == None && left > 0 {
 			v.RetryAfter, v.ResetAfter = min(v.RetryAfter, left), min(v.ResetAfter, left)
 		}

@@ -161,6 +161,11 @@ func TestUsedUnitsCarryOverToAnotherPlan(t *testing.T) {
 		u.take("huge", a+"1000000000000/1h", 1e12, "", 0)
 		u.take("huge", a+"1/1h", 1, "", denied)
 
+		u.take("long", a+"2/7000w", 2, "", 0)
+		if v := u.take("long", a+"1/7000w", 0, "", denied).Verdict; v.RetryAfter != 7000*168*int64(time.Hour) {
+			t.Errorf("a debt beyond the year 2262 answers %+v", v)
+		}
+
 		u.take("down", a+"1000/1h", 500, "", 500)
 		u.sleep(time.Duration(u.take("down", a+"10/1h", 1, "", denied).Verdict.RetryAfter - 1))
 		u.take("down", a+"10/1h", 1, "", denied)
