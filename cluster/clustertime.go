@@ -64,13 +64,13 @@ func (ct *clusterTime) batchTime(l *leadership, applied int64) int64 {
 
 // noteBounded tells that a clock was not believed.
 func (ct *clusterTime) noteBounded(applied int64) {
-	ct.log.Warn("a clock is more than 400 days ahead of cluster time; cluster time goes on from where it was",
+	ct.log.Warn("ignoring a clock that is more than 400 days ahead of cluster time",
 		"cluster_time", time.Unix(0, applied).UTC())
 	ct.boundedBases.Add(1)
 }
 
 // errNoMajority: too few voters told their clocks.
-var errNoMajority = errors.New("no majority of the voters answered for the time")
+var errNoMajority = errors.New("no quorum of voters reported their clocks")
 
 // electClock finds the base of a new leader's clock, after its barrier:
 //

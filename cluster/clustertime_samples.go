@@ -85,7 +85,7 @@ func (ct *clusterTime) keepReceipts() {
 		}
 		err := ct.keepReceipt()
 		if err != nil && !failing {
-			ct.log.Warn("cannot keep the newest receipt; trying again every second", "error", err)
+			ct.log.Warn("failed to save clock sample; retrying every second", "error", err)
 		}
 		failing = err != nil
 	}
@@ -131,7 +131,7 @@ func (t testimony) encode() []byte {
 
 func decodeTestimony(b []byte) (testimony, error) {
 	if len(b) != testimonyLen || b[0] > 1 {
-		return testimony{}, errors.New("damaged testimony of a voter")
+		return testimony{}, errors.New("malformed clock report")
 	}
 	return testimony{
 		known: b[0] == 1,

@@ -129,7 +129,7 @@ func (cp *compactor) setTrailing(r *raft.Raft) {
 	}
 	c.TrailingLogs = want
 	if err := r.ReloadConfig(c); err != nil {
-		cp.log.Warn("cannot set how much of the log stays behind a snapshot", "error", err)
+		cp.log.Warn("failed to update log retention", "error", err)
 	}
 }
 

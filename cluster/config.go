@@ -30,7 +30,7 @@ type Network = peer.Network
 type Handler func(payload []byte, timeout time.Duration, reply func([]byte))
 
 // ErrJoinRefused is for a Config.Join that it is no use to repeat.
-var ErrJoinRefused = errors.New("the cluster does not take this node in")
+var ErrJoinRefused = errors.New("the cluster refused the join request")
 
 // Config of a node. Zero values stand for the defaults that the comments name.
 type Config struct {
@@ -129,7 +129,7 @@ func (c Config) validate() error {
 		case err != nil:
 			bad("node.peer of %s: %q is not host:port", m.ID, m.Peer)
 		case !c.Insecure && !isLoopback(host):
-			bad("node.peer of %s: %s is beyond loopback and the peer port has no TLS: set peers.insecure = true only if nobody else can reach that network", m.ID, m.Peer)
+			bad("node.peer of %s: %s is not a loopback address and the peer port has no TLS: set peers.insecure = true only on a trusted network", m.ID, m.Peer)
 		}
 	}
 	if len(c.Members) > 0 && !ids[c.ID] {

@@ -76,7 +76,7 @@ func (hl *health) watchFailures(w *writesUnderWay) {
 
 // unfinishedWrite is the reason of a node whose disk hangs.
 func (hl *health) unfinishedWrite(wait time.Duration) error {
-	return fmt.Errorf("the disk of %s has not finished a write for %s (raft.disk_stall is %s): start this node again when the disk answers", hl.replica.logs.Path, wait.Round(time.Second), hl.cfg.DiskStall)
+	return fmt.Errorf("a write to %s has been stalled for %s (raft.disk_stall is %s): restart this node when the disk responds", hl.replica.logs.Path, wait.Round(time.Second), hl.cfg.DiskStall)
 }
 
 // writesUnderWay is the write and the truncation that wait for the disk.
@@ -116,7 +116,7 @@ func (hl *health) watchWrites(w *clock.Lasting[achieved]) {
 	}
 	quiet := w.Observe(achieved{l, hl.proposer.committed.Load()}, hl.awake.Ran())
 	if quiet > max(writesDead*tickEvery, hl.cfg.DiskStall) {
-		hl.life.fatal(fmt.Errorf("this node leads, and no write has succeeded for %s", quiet.Round(time.Second)))
+		hl.life.fatal(fmt.Errorf("no write has succeeded on this leader for %s", quiet.Round(time.Second)))
 	}
 }
 
@@ -175,7 +175,7 @@ func (hl *health) loopStuck(w *clock.Lasting[int64]) error {
 	if hl.disk.Stalled(hl.clock.Boot()) > hl.cfg.DiskStall/2 { // it waits for that, whoever notices first
 		return hl.unfinishedWrite(wait)
 	}
-	return fmt.Errorf("raft's main loop has not answered for %s", wait.Round(time.Second))
+	return fmt.Errorf("the Raft main loop has not responded for %s", wait.Round(time.Second))
 }
 
 // newestStep is the boot clock at the newest step of the installs that are under way;
@@ -208,13 +208,13 @@ func (hl *health) cede(ceded *int64) {
 	hl.lead.news.announce()
 	to, answer, err := hl.transfers.pass()
 	if err != nil {
-		hl.log.Warn("the disk of this leader hangs, and nobody can take over", "error", err)
+		hl.log.Warn("disk stalled; no voter can take over leadership", "error", err)
 		return
 	}
-	hl.log.Warn("the disk of this leader hangs: another node shall lead", "to", datadir.NodeID(string(to.ID)), "waiting", time.Duration(boot-begun))
+	hl.log.Warn("disk stalled; transferring leadership", "to", datadir.NodeID(string(to.ID)), "waiting", time.Duration(boot-begun))
 	hl.life.background.Go(func() {
 		if err := <-answer; err != nil {
-			hl.log.Warn("the leadership was not handed over; the others will elect", "error", err)
+			hl.log.Warn("leadership transfer failed; waiting for an election", "error", err)
 		}
 	})
 }

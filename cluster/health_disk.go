@@ -21,7 +21,7 @@ import (
 func (hl *health) checkDisk() {
 	var st unix.Statfs_t
 	if err := unix.Statfs(hl.cfg.DataDir, &st); err != nil {
-		hl.log.Warn("cannot tell the free disk", "error", fmt.Errorf("statfs %s: %w", hl.cfg.DataDir, err))
+		hl.log.Warn("failed to read free disk space", "error", fmt.Errorf("statfs %s: %w", hl.cfg.DataDir, err))
 		return
 	}
 	free := int64(st.Bavail) * int64(st.Bsize)
@@ -38,10 +38,10 @@ func (hl *health) checkDisk() {
 	hl.diskLow.Store(low)
 	switch {
 	case low && !was:
-		hl.log.Warn("the disk is nearly full: free space there; if it fills up, this node stops",
+		hl.log.Warn("disk is nearly full; free some space, or this node will stop when it fills up",
 			"directory", hl.cfg.DataDir, "free", free, "limits.min_free_disk", hl.cfg.MinFreeDisk)
 	case was && !low:
-		hl.log.Info("the disk has room again", "directory", hl.cfg.DataDir, "free", free)
+		hl.log.Info("disk space recovered", "directory", hl.cfg.DataDir, "free", free)
 	}
 }
 
@@ -70,8 +70,8 @@ func (hl *health) judgeDisks() {
 	}
 	lost := low > 0 && voters-low-gone < voters/2+1
 	if lost != hl.votersLow.Swap(lost) && hl.lead.leading() {
-		hl.log.Warn("charges are refused while so many voters have a nearly full disk that a majority could be lost",
-			"refused", lost, "voters", voters, "low", low, "not heard", gone)
+		hl.log.Warn("quorum disk space changed; charges are refused while nearly full disks put the quorum at risk",
+			"refused", lost, "voters", voters, "low", low, "unreachable", gone)
 	}
 }
 
@@ -91,10 +91,10 @@ func (hl *health) leadElsewhere() {
 			return
 		}
 		if err != nil {
-			hl.log.Warn("the disk of this leader is nearly full, and another node with room should lead", "to", datadir.NodeID(to), "error", err)
+			hl.log.Warn("disk is nearly full; leadership transfer failed", "to", datadir.NodeID(to), "error", err)
 			return
 		}
-		hl.log.Warn("the disk of this node is nearly full: another one leads", "to", datadir.NodeID(to))
+		hl.log.Warn("disk is nearly full; transferred leadership", "to", datadir.NodeID(to))
 	})
 }
 

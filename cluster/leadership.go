@@ -81,11 +81,11 @@ func (pr *proposer) takeOver(ctx context.Context) {
 		}
 		l, err := pr.prepare(ctx)
 		if err == nil && pr.lead.publish(ctx, l) {
-			pr.log.Info("leading", "term", l.term, "cluster_time", time.Unix(0, l.clock.Load().base).UTC())
+			pr.log.Info("became leader", "term", l.term, "cluster_time", time.Unix(0, l.clock.Load().base).UTC())
 			return
 		}
 		if err != nil && ctx.Err() == nil {
-			pr.log.Warn("cannot lead yet", "error", err)
+			pr.log.Warn("elected leader but not ready yet", "error", err)
 		}
 		select {
 		case <-ctx.Done():
@@ -97,7 +97,7 @@ func (pr *proposer) takeOver(ctx context.Context) {
 	}
 }
 
-var errTermChanged = errors.New("the term changed meanwhile")
+var errTermChanged = errors.New("the term changed")
 
 // prepare does what comes before the first decision.
 func (pr *proposer) prepare(ctx context.Context) (*leadership, error) {
@@ -140,7 +140,7 @@ func (pr *proposer) firstBatch(ctx context.Context, l *leadership) error {
 	}
 	entry := fsm.AppendEntry(nil, pr.turnOf(l), effects)
 	if _, o := pr.propose(l.term, entry); o != fsm.Applied {
-		return errors.New("the first batch of the leadership was not applied")
+		return errors.New("the first batch of the term was not applied")
 	}
 	return nil
 }

@@ -233,7 +233,7 @@ func TestTransfersAreSpaced(t *testing.T) {
 	}
 	l.transfers.transferred.Store(0)
 	l.lead.transferring.Store(true)
-	if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "under way") {
+	if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "in progress") {
 		t.Errorf("during a transfer: %v", err)
 	}
 	if _, ok := l.Touch(); ok || l.Leading() {

@@ -123,7 +123,7 @@ func (ms *membership) enterCluster() error {
 		ms.life.background.Go(ms.join)
 		return nil
 	case alone && ms.joining.wants() != joinsNot:
-		return fmt.Errorf("this node waits to be taken into a cluster (%s): start it with --join and the address for clients of any member, or remove the file to found a cluster of one", ms.joining.path)
+		return fmt.Errorf("this node has an unfinished join (%s): start it with --join and the client address of any member, or remove the file to bootstrap a single-node cluster", ms.joining.path)
 	case alone:
 		return ms.foundAlone()
 	}
@@ -180,7 +180,7 @@ func (ms *membership) join() {
 			return
 		case err == nil:
 			if ms.replica.raft.Load() == nil {
-				ms.log.Info("this node is a member; raft starts", "raft_id", ms.replica.raftID)
+				ms.log.Info("membership confirmed; starting Raft", "raft_id", ms.replica.raftID)
 				if err := ms.startRaft(nil); err != nil {
 					if !errors.Is(err, errStopped) {
 						ms.life.fatal(err)
@@ -241,11 +241,11 @@ func (ms *membership) foundAlone() error {
 // noSecondCluster is why a node does not found a cluster that was called by a node
 // that has one, and what to do.
 func (c Config) noSecondCluster(h peer.Hello) error {
-	why := "a cluster is there already"
+	why := "and already belongs to a cluster"
 	if h.Expect != "" {
-		why = "and looks for " + h.Expect + " here"
+		why = "and expected " + h.Expect + " here"
 	}
-	return errors.New(fmt.Sprintf("%s calls at peer address %s, %s: the data directory %s is empty, and this node founds no second cluster. ", h.RaftID, c.self().Peer, why, c.DataDir) +
-		fmt.Sprintf("If its disk was lost: `limitd cluster remove %s --addr MEMBER`, and start this node with `--join MEMBER`, where MEMBER is the address for clients of %s or of another member. ", c.ID, datadir.NodeID(h.RaftID)) +
-		"To found a cluster of its own, give it another peer address")
+	return errors.New(fmt.Sprintf("%s connected to peer address %s %s, but the data directory %s is empty: refusing to bootstrap a second cluster. ", h.RaftID, c.self().Peer, why, c.DataDir) +
+		fmt.Sprintf("If this node lost its disk, run `limitd cluster remove %s --addr MEMBER` and start it with `--join MEMBER`, where MEMBER is the client address of %s or another member. ", c.ID, datadir.NodeID(h.RaftID)) +
+		"To bootstrap a separate cluster, use another peer address")
 }

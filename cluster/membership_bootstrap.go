@@ -61,7 +61,7 @@ type bootstrap struct {
 }
 
 // errStopped is returned by bootstrap.wait when it was told to stop.
-var errStopped = errors.New("stopped before the node was in a cluster")
+var errStopped = errors.New("node stopped before joining a cluster")
 
 // wait asks and decides until raft runs (nil), this node must not come in (the
 // error says what to do), or stop is closed.
@@ -79,13 +79,13 @@ func (b *bootstrap) wait(stop <-chan struct{}) error {
 		}
 		switch d.action {
 		case bootRun:
-			b.Logger.Info("this node is a member; raft starts", "raft_id", b.RaftID)
+			b.Logger.Info("membership confirmed; starting Raft", "raft_id", b.RaftID)
 			return b.Run()
 		case bootCreate:
 			if !b.Found() {
 				continue
 			}
-			b.Logger.Info("all listed nodes are empty; this one makes the cluster", "raft_id", b.RaftID, "servers", fmt.Sprint(d.servers))
+			b.Logger.Info("all listed nodes are empty; bootstrapping cluster", "raft_id", b.RaftID, "servers", fmt.Sprint(d.servers))
 			return b.Create(raft.Configuration{Servers: d.servers})
 		case bootRefuse:
 			if refused.IsZero() {
@@ -186,7 +186,7 @@ type bootDecision struct {
 func (d bootDecision) joining(self Member) bootDecision {
 	switch d.action {
 	case bootCreate:
-		return bootDecision{reason: "this node waits to be taken into a cluster that exists: " + joinLine(self, "")}
+		return bootDecision{reason: "waiting to be added to an existing cluster: " + joinLine(self, "")}
 	case bootRefuse:
 		return bootDecision{reason: d.err.Error()}
 	}
@@ -196,7 +196,7 @@ func (d bootDecision) joining(self Member) bootDecision {
 // joinLine is what to type to have a node taken in that waits.
 func joinLine(self Member, member string) string {
 	if member == "" {
-		return fmt.Sprintf("limitd cluster join %s %s, asked of any member (--addr)", self.ID, self.Peer)
+		return fmt.Sprintf("limitd cluster join %s %s --addr MEMBER", self.ID, self.Peer)
 	}
 	return fmt.Sprintf("limitd cluster join %s %s --addr %s", self.ID, self.Peer, member)
 }
@@ -212,13 +212,13 @@ func decideBootstrap(self Member, raftID string, members []Member, answers []boo
 			case sv.RaftID == raftID && (exists.stands() || sv.Voter): // an empty voter is one of the founders
 				return bootDecision{action: bootRun, told: exists}
 			case sv.RaftID == raftID:
-				return bootDecision{reason: "this node is being taken in"}
+				return bootDecision{reason: "this node is being added"}
 			case datadir.NodeID(sv.RaftID) == self.ID:
 				err := fmt.Errorf("the cluster of %s does not know this node: %s", exists.RaftID, peer.MismatchText(raftID, sv.RaftID))
 				return bootDecision{action: bootRefuse, err: err}
 			}
 		}
-		return bootDecision{reason: fmt.Sprintf("the cluster of %s exists without this node: start it with --join %s, or type: %s", exists.RaftID, exists.Resp, joinLine(self, exists.Resp))}
+		return bootDecision{reason: fmt.Sprintf("the cluster of %s exists without this node: start it with --join %s, or run: %s", exists.RaftID, exists.Resp, joinLine(self, exists.Resp))}
 	}
 	if refused != nil {
 		return bootDecision{action: bootRefuse, err: refused}
@@ -229,7 +229,7 @@ func decideBootstrap(self Member, raftID string, members []Member, answers []boo
 	case missing != "":
 		return bootDecision{reason: missing}
 	case members[0].ID != self.ID:
-		return bootDecision{reason: fmt.Sprintf("%s, listed first, makes the cluster", members[0].ID)}
+		return bootDecision{reason: fmt.Sprintf("%s is listed first and will bootstrap the cluster", members[0].ID)}
 	}
 	return bootDecision{action: bootCreate, servers: servers}
 }
@@ -243,7 +243,7 @@ func whatExists(answers []bootAnswer) (exists *peerStatus, refused error) {
 		}
 		var ref *peer.Refusal
 		if errors.As(a.err, &ref) && ref.Code == peer.RefusedMismatch && !ref.Local {
-			refused = fmt.Errorf("%s refuses this node: %s", ref.RaftID, ref.Text)
+			refused = fmt.Errorf("%s rejected this node: %s", ref.RaftID, ref.Text)
 		}
 	}
 	return exists, refused
@@ -270,9 +270,9 @@ func bootServers(self Member, raftID string, members []Member, answers []bootAns
 			case datadir.NodeID(s.RaftID) != m.ID:
 				why = append(why, fmt.Sprintf("%s answers at the peer address of %s (%s): correct the peer addresses", s.RaftID, m.ID, m.Peer))
 			case !s.Empty || s.ClusterID != "":
-				why = append(why, m.ID+" holds data of a cluster, and does not know its members yet")
+				why = append(why, m.ID+" has cluster data but does not know the members yet")
 			case !slices.Equal(s.Listed, listed):
-				why = append(why, fmt.Sprintf("%s lists the nodes %s, this node %s: use one configuration file", m.ID, strings.Join(s.Listed, " "), strings.Join(listed, " ")))
+				why = append(why, fmt.Sprintf("%s lists the nodes %s but this node lists %s: use one configuration file", m.ID, strings.Join(s.Listed, " "), strings.Join(listed, " ")))
 			default:
 				id = s.RaftID
 			}

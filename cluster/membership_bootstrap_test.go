@@ -66,8 +66,8 @@ func TestBootstrapDecision(t *testing.T) {
 		{"one was not asked", 1, []bootAnswer{says(2, emptyNode(id2))}, bootWait, []string{"n3"}},
 		{"one answers without saying", 1, []bootAnswer{says(2, emptyNode(id2)), silent(3, nil)}, bootWait, []string{"n3"}},
 		{"all are silent", 1, []bootAnswer{silent(2, nil), silent(3, nil)}, bootWait, []string{"n2", "n3"}},
-		{"one has data and no members yet", 1, []bootAnswer{says(2, emptyNode(id2)), says(3, peerStatus{RaftID: id3, Listed: listed})}, bootWait, []string{"n3 holds data"}},
-		{"one is empty and has a cluster id", 1, []bootAnswer{says(2, emptyNode(id2)), says(3, peerStatus{RaftID: id3, Empty: true, ClusterID: "0c", Listed: listed})}, bootWait, []string{"n3 holds data"}},
+		{"one has data and no members yet", 1, []bootAnswer{says(2, emptyNode(id2)), says(3, peerStatus{RaftID: id3, Listed: listed})}, bootWait, []string{"n3 has cluster data"}},
+		{"one is empty and has a cluster id", 1, []bootAnswer{says(2, emptyNode(id2)), says(3, peerStatus{RaftID: id3, Empty: true, ClusterID: "0c", Listed: listed})}, bootWait, []string{"n3 has cluster data"}},
 		{"another node at the address", 1, []bootAnswer{says(2, emptyNode(id3)), says(3, emptyNode(id3))}, bootWait, []string{id3, "n2", "h2:1", "correct the peer addresses"}},
 		{"another list", 1, []bootAnswer{says(2, emptyNode(id2)), says(3, peerStatus{RaftID: id3, Empty: true, Listed: []string{"n1", "n3"}})}, bootWait, []string{"n1 n3", "one configuration file"}},
 		{"another order, both think they are first", 1, []bootAnswer{says(2, peerStatus{RaftID: id2, Empty: true, Listed: []string{"n2", "n1", "n3"}}), says(3, emptyNode(id3))}, bootWait, []string{"n2 n1 n3"}},
@@ -76,7 +76,7 @@ func TestBootstrapDecision(t *testing.T) {
 		{"a cluster has us, who are first", 1, []bootAnswer{says(2, memberOf(id2, 1, id1, id2, id3)), says(3, emptyNode(id3))}, bootRun, nil},
 		{"an older configuration has us not yet", 2, []bootAnswer{says(1, memberOf(id1, 9, id1, id2, id3)), says(3, memberOf(id3, 5, id1, old2, id3))}, bootRun, nil},
 
-		{"a configuration that is not committed has us, without a vote", 2, []bootAnswer{says(1, uncommitted(memberOf(id1, 9, id1, id2), false)), silent(3, nil)}, bootWait, []string{"is being taken in"}},
+		{"a configuration that is not committed has us, without a vote", 2, []bootAnswer{says(1, uncommitted(memberOf(id1, 9, id1, id2), false)), silent(3, nil)}, bootWait, []string{"is being added"}},
 		{"a configuration that is not committed has us, and needs our vote", 2, []bootAnswer{says(1, uncommitted(memberOf(id1, 9, id1, id2), true)), silent(3, nil)}, bootRun, nil},
 		{"one that is committed counts more", 2, []bootAnswer{says(1, uncommitted(memberOf(id1, 9, id1, id2), true)), says(3, memberOf(id3, 5, id1, id3))}, bootWait, []string{"without this node"}},
 
@@ -205,7 +205,7 @@ func TestThreeEmptyNodesMakeOneClusterWithTheRaftIDsTheyTold(t *testing.T) {
 	nodes := fakeNodes(t, &log, id1, id2, id3)
 	nodes[1].start()
 	nodes[2].start()
-	eventually(t, "the others wait for the first", func() bool { return strings.Count(log.String(), "listed first, makes the cluster") == 2 })
+	eventually(t, "the others wait for the first", func() bool { return strings.Count(log.String(), "listed first and will bootstrap the cluster") == 2 })
 	select {
 	case err := <-nodes[1].done:
 		t.Fatalf("n2 did not wait: %v", err)

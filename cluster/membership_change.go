@@ -53,7 +53,7 @@ const (
 // change implements [Node.Change].
 func (ms *membership) change(c Change) error {
 	if ms.replica.raft.Load() == nil {
-		return notNow("this node is in no cluster yet: %w", ErrNotNow)
+		return notNow("this node is not in a cluster yet: %w", ErrNotNow)
 	}
 	if err := ms.checkChange(&c); err != nil {
 		return err
@@ -82,7 +82,7 @@ func (ms *membership) change(c Change) error {
 			continue
 		}
 		if inDoubt && c.Op != ChangeJoin { // a join may be asked for again as it is
-			return fmt.Errorf("it is not known whether this was done (%v): see `limitd cluster nodes`", err)
+			return fmt.Errorf("the outcome of the change is unknown (%v): check `limitd cluster nodes`", err)
 		}
 		return err
 	}
@@ -95,7 +95,7 @@ func (ms *membership) checkChange(c *Change) error {
 	switch c.Op {
 	case ChangeJoin:
 		if c.ID == "" {
-			return errors.New("join: no node is named")
+			return errors.New("join: node ID is required")
 		}
 		return ms.checkPeerAddress(c.Peer)
 	case ChangeLeave:
@@ -105,10 +105,10 @@ func (ms *membership) checkChange(c *Change) error {
 		return nil
 	case ChangePromote, ChangeDemote, ChangeRemove:
 	default:
-		return fmt.Errorf("unknown change %.40q of the membership", string(c.Op))
+		return fmt.Errorf("unknown membership change %.40q", string(c.Op))
 	}
 	if c.ID == "" {
-		return fmt.Errorf("%s: no node is named", c.Op)
+		return fmt.Errorf("%s: node ID is required", c.Op)
 	}
 	if s, ok := findServer(ms.replica.configuration().Servers, c.ID); ok {
 		c.ID = string(s.ID)
@@ -146,7 +146,7 @@ func (ms *membership) order(c Change, left time.Duration) error {
 	who := datadir.NodeID(string(leader)) + ", the leader,"
 	switch {
 	case o == fsm.Refused:
-		return passing(who + " was not reached, or does not lead any more")
+		return passing(who + " is unreachable or has lost leadership")
 	case o != fsm.Applied || len(reply) == 0 || reply[0] > byte(changeInDoubt):
 		return &verdictError{changeInDoubt, errors.New(who + " did not answer")}
 	case reply[0] != byte(changeDone):

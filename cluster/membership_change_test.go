@@ -93,7 +93,7 @@ func TestLeaderIsDemotedAndPromotedAgain(t *testing.T) {
 	if old.Leading() || old.members.role() != "nonvoter" {
 		t.Errorf("it is a %s", old.members.role())
 	}
-	c.refuses(rest[0], Change{Op: ChangeTransfer, ID: old.cfg.ID}, old.cfg.ID, "no vote")
+	c.refuses(rest[0], Change{Op: ChangeTransfer, ID: old.cfg.ID}, old.cfg.ID, "not a voter")
 	c.change(old, Change{Op: ChangeDemote, ID: old.replica.raftID}) // made already
 	c.restart(old)
 	put(t, c.leader(), "with two voters")
@@ -113,18 +113,18 @@ func TestChangesThatMakeNoSenseAreRefused(t *testing.T) {
 	for _, asked := range c.nodes {
 		asked.AwaitLeader(testPatience)
 		for _, op := range []ChangeOp{ChangePromote, ChangeDemote, ChangeRemove} {
-			c.refuses(asked, Change{Op: op, ID: "n9"}, "n9 is no member")
-			c.refuses(asked, Change{Op: op, ID: "n1-ffffffff"}, "n1-ffffffff is no member", c.nodes[0].replica.raftID)
-			c.refuses(asked, Change{Op: op}, "no node is named")
+			c.refuses(asked, Change{Op: op, ID: "n9"}, "n9 is not a member")
+			c.refuses(asked, Change{Op: op, ID: "n1-ffffffff"}, "n1-ffffffff is not a member", c.nodes[0].replica.raftID)
+			c.refuses(asked, Change{Op: op}, "node ID is required")
 		}
-		c.refuses(asked, Change{Op: "grow", ID: "n1"}, "unknown change")
-		c.refuses(asked, Change{Op: ChangeTransfer, ID: "n9"}, "n9 is no member")
+		c.refuses(asked, Change{Op: "grow", ID: "n1"}, "unknown membership change")
+		c.refuses(asked, Change{Op: ChangeTransfer, ID: "n9"}, "n9 is not a member")
 		for _, peer := range []string{"", "127.0.0.1", "127.0.0.1:0", ":7380"} {
 			c.refuses(asked, Change{Op: ChangeJoin, ID: "n4", Peer: peer}, "host:port")
 		}
 		c.refuses(asked, Change{Op: ChangeJoin, ID: "n4", Peer: "192.0.2.1:7380"}, "peers.insecure")
 		c.refuses(asked, Change{Op: ChangeJoin, ID: "n4", Peer: l.cfg.self().Peer}, l.cfg.self().Peer, "limitd cluster remove "+l.cfg.ID)
-		c.refuses(asked, Change{Op: ChangeJoin, ID: "n2-ffffffff", Peer: freeAddr(t)}, "n2 is a member already", c.nodes[1].replica.raftID, "limitd cluster remove n2")
+		c.refuses(asked, Change{Op: ChangeJoin, ID: "n2-ffffffff", Peer: freeAddr(t)}, "n2 is already a member", c.nodes[1].replica.raftID, "limitd cluster remove n2")
 
 		err := asked.Change(Change{Op: ChangeJoin, ID: "n4", Peer: freeAddr(t)})
 		if !errors.Is(err, ErrNotNow) || !strings.Contains(err.Error(), "refused") {

@@ -51,7 +51,7 @@ type joining struct {
 }
 
 // errJoining is for a joining file that cannot be believed.
-var errJoining = errors.New("damaged file")
+var errJoining = errors.New("corrupt join marker")
 
 // load reads the file of dataDir, if there is one.
 func (j *joining) load(dataDir string) error {
@@ -61,7 +61,7 @@ func (j *joining) load(dataDir string) error {
 	case errors.Is(err, os.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("read intent to join: %w", err)
+		return fmt.Errorf("read join marker: %w", err)
 	}
 	intent, err := parseJoining(b)
 	if errors.Is(err, ErrVersion) {
@@ -95,7 +95,7 @@ func (j *joining) set(want joinIntent) error {
 
 func (j *joining) setLocked(want joinIntent) (err error) {
 	if j.founding && want != joinsNot {
-		return errors.New("it is founding a cluster")
+		return errors.New("node is bootstrapping a cluster")
 	}
 	if want == j.wants() {
 		return nil
@@ -111,7 +111,7 @@ func (j *joining) setLocked(want joinIntent) (err error) {
 		err = datadir.WriteFile(j.path, formatJoining(want))
 	}
 	if err != nil {
-		return fmt.Errorf("keep intent to join: %w", err)
+		return fmt.Errorf("update join marker: %w", err)
 	}
 	j.intent.Store(want)
 	return nil

@@ -35,7 +35,7 @@ type invitation struct {
 func (q *invitation) lineage() (of peer.Identity, err error) {
 	b, err := hex.DecodeString(q.ClusterID)
 	if err != nil || len(b) != 0 && len(b) != len(of.Cluster) {
-		return of, fmt.Errorf("%.40q is no cluster id", q.ClusterID)
+		return of, fmt.Errorf("invalid cluster ID %.40q", q.ClusterID)
 	}
 	of.Generation = q.Generation
 	copy(of.Cluster[:], b)
@@ -63,7 +63,7 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 	}
 	if is && member.ID == ms.replica.serverID() {
 		if own := ms.cfg.self().Peer; c.Peer != string(member.Address) && c.Peer != own { // nobody asks it, so nobody would notice
-			return fmt.Errorf("%s leads, and its peer address is %s, not %s: start it with that one first (node.peer, --peer-listen), then move it", name(member), own, c.Peer)
+			return fmt.Errorf("%s is the leader and its peer address is %s, not %s: restart it with the new address first (node.peer, --peer-listen), then move it", name(member), own, c.Peer)
 		}
 		return ms.moveTo(ctx, base, member, c.Peer)
 	}
@@ -100,7 +100,7 @@ func (ms *membership) moveTo(ctx context.Context, base indexedConfiguration, s r
 }
 
 func alreadyMember(s raft.Server) error {
-	return fmt.Errorf("%s is a member already, as %s with another data directory: put that one back, or remove it first: limitd cluster remove %s",
+	return fmt.Errorf("%s is already a member, as %s with another data directory: restore that directory, or remove it first: limitd cluster remove %s",
 		name(s), s.ID, name(s))
 }
 
@@ -122,7 +122,7 @@ func (ms *membership) invite(c Change, q invitation) (peerStatus, error) {
 		if errors.As(err, &ref) {
 			return peerStatus{}, fmt.Errorf("the node at %s cannot join: %w", c.Peer, err)
 		}
-		return peerStatus{}, notNow("no node that waits to join was reached at %s: %w", c.Peer, err)
+		return peerStatus{}, notNow("cannot reach a joining node at %s: %w", c.Peer, err)
 	}
 	if reply[0] != 0 {
 		return peerStatus{}, fmt.Errorf("the node at %s cannot join: %s", c.Peer, reply[1:])
@@ -185,10 +185,10 @@ func (ms *membership) accept(q invitation) error {
 	ms.joining.mu.Lock()
 	defer ms.joining.mu.Unlock()
 	if !ms.replica.empty() || ms.replica.raft.Load() != nil {
-		return fmt.Errorf("%s holds data of a cluster already: stop it, move its data directory away, and start it with --join", ms.replica.raftID)
+		return fmt.Errorf("%s already has cluster data: stop it, move its data directory away, and start it with --join", ms.replica.raftID)
 	}
 	if into := ms.joining.into.Load(); into != nil && *into != of {
-		return fmt.Errorf("%s was invited into cluster %x, generation %d, a moment ago, and joins no other one until it is started again", ms.replica.raftID, into.Cluster, into.Generation)
+		return fmt.Errorf("%s was invited into cluster %x, generation %d: restart it to join a different cluster", ms.replica.raftID, into.Cluster, into.Generation)
 	}
 	if err := ms.joining.setLocked(intentOf(!q.Voter)); err != nil {
 		return fmt.Errorf("%s: %w", ms.replica.raftID, err)
@@ -205,9 +205,9 @@ func (ms *membership) checkPeerAddress(addr string) error {
 	host, port, err := net.SplitHostPort(addr)
 	switch {
 	case err != nil || host == "" || port == "" || port == "0":
-		return fmt.Errorf("%q is no peer address: host:port", addr)
+		return fmt.Errorf("invalid peer address %q: expected host:port", addr)
 	case !ms.cfg.Insecure && !isLoopback(host):
-		return fmt.Errorf("peer address %s is beyond loopback and the peer port has no TLS: set peers.insecure = true only if nobody else can reach that network", addr)
+		return fmt.Errorf("peer address %s is not a loopback address and the peer port has no TLS: set peers.insecure = true only on a trusted network", addr)
 	}
 	return nil
 }

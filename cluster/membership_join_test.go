@@ -44,7 +44,7 @@ func TestNodeJoinsWhenAnOperatorAsksForIt(t *testing.T) {
 	n4 := c.waiting("n4")
 	c.start(n4)
 	eventually(t, "it to see the cluster", func() bool { return !n4.members.bootstrap().isMember() })
-	c.refuses(n4, Change{Op: ChangeLeave}, "in no cluster yet")
+	c.refuses(n4, Change{Op: ChangeLeave}, "not in a cluster yet")
 	c.refuses(l, Change{Op: ChangeJoin, ID: "n5", Peer: n4.cfg.self().Peer}, n4.replica.raftID, "not n5", "correct the peer address")
 	if n4.members.joining.wants() != joinsAsVoter {
 		t.Error("it does not know that it was invited")
@@ -148,7 +148,7 @@ func TestNodeWithAnEmptyDiskReplacesTheMemberThatItWas(t *testing.T) {
 	n.wipe()
 	c.start(n)
 	var err error
-	unreached := func() bool { return err != nil && strings.Contains(err.Error(), "was reached at") }
+	unreached := func() bool { return err != nil && strings.Contains(err.Error(), "cannot reach a joining node at") }
 	eventually(t, "the leader to reach it", func() bool { // unless it has given up before
 		err = l.Change(Change{Op: ChangeJoin, ID: id, Peer: n.cfg.self().Peer})
 		return !unreached() || n.fatalReason() != nil
@@ -187,7 +187,7 @@ func TestNodeOfAnotherClusterIsNotTakenIn(t *testing.T) {
 	other := startTestCluster(t, 1)
 	x := other.leader()
 	put(t, x, "of its own")
-	c.refuses(l, Change{Op: ChangeJoin, ID: x.replica.raftID, Peer: x.cfg.self().Peer}, "n1 is a member already")
+	c.refuses(l, Change{Op: ChangeJoin, ID: x.replica.raftID, Peer: x.cfg.self().Peer}, "n1 is already a member")
 	for _, id := range []string{"n4", "n4-00000000"} {
 		c.refuses(l, Change{Op: ChangeJoin, ID: id, Peer: x.cfg.self().Peer}, x.replica.raftID, "cluster")
 	}
@@ -203,7 +203,7 @@ func TestNodeWithDataIsNotTakenIn(t *testing.T) {
 	out.awaitListed()
 	c.change(l, Change{Op: ChangeRemove, ID: out.cfg.ID})
 	out.awaitRemoved()
-	c.refuses(l, Change{Op: ChangeJoin, ID: out.replica.raftID, Peer: out.cfg.self().Peer}, out.replica.raftID, "holds data", "move its data directory away", "--join")
+	c.refuses(l, Change{Op: ChangeJoin, ID: out.replica.raftID, Peer: out.cfg.self().Peer}, out.replica.raftID, "already has cluster data", "move its data directory away", "--join")
 }
 
 // The first node that it asks has not heard yet that the member before it was removed.
@@ -249,13 +249,13 @@ func TestMemberIsMovedToAnotherPeerAddress(t *testing.T) {
 		}
 		cfg.Logger = logTo(&log)
 	})
-	eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "another peer address") })
+	eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "different peer address") })
 	for _, w := range []string{moved, "limitd cluster join " + n.cfg.ID + " " + moved} {
 		if !strings.Contains(log.String(), w) {
 			t.Errorf("%q is not said:\n%s", w, log.String())
 		}
 	}
-	if got := strings.Count(log.String(), "another peer address"); got != 1 {
+	if got := strings.Count(log.String(), "different peer address"); got != 1 {
 		t.Errorf("it is said %d times", got)
 	}
 	c.change(l, Change{Op: ChangeJoin, ID: n.cfg.ID, Peer: moved})
@@ -298,7 +298,7 @@ func TestLeaderIsNotMovedToWhereItDoesNotListen(t *testing.T) {
 	base := l.replica.committedConfiguration()
 	for _, id := range []string{l.cfg.ID, l.replica.raftID} {
 		err := l.members.takeIn(t.Context(), base, Change{Op: ChangeJoin, ID: id, Peer: freeAddr(t)})
-		if err == nil || !strings.Contains(err.Error(), "leads, and its peer address is "+l.cfg.self().Peer) || !strings.Contains(err.Error(), "start it with that one first") {
+		if err == nil || !strings.Contains(err.Error(), "is the leader and its peer address is "+l.cfg.self().Peer) || !strings.Contains(err.Error(), "restart it with the new address first") {
 			t.Errorf("%s: %v", id, err)
 		}
 	}
@@ -333,7 +333,7 @@ func TestNodeThatTwoClustersInviteJoinsTheFirst(t *testing.T) {
 	if _, err := la.members.invite(ask, invitation{Leader: la.cfg.self().Peer}); err != nil {
 		t.Fatal(err)
 	}
-	b.refuses(lb, ask, x.replica.raftID, "was invited into cluster "+la.Status().ClusterID, "started again")
+	b.refuses(lb, ask, x.replica.raftID, "was invited into cluster "+la.Status().ClusterID, "restart it")
 	for _, to := range []struct {
 		from, to *testNode
 	}{{lb, x}, {x, lb}} {
@@ -359,7 +359,7 @@ func TestInvitationWithADamagedClusterID(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 1)
 	for _, id := range []string{"x", "00", strings.Repeat("0", 34)} {
-		if err := c.leader().members.accept(invitation{ClusterID: id}); err == nil || !strings.Contains(err.Error(), "no cluster id") {
+		if err := c.leader().members.accept(invitation{ClusterID: id}); err == nil || !strings.Contains(err.Error(), "invalid cluster ID") {
 			t.Errorf("%q: %v", id, err)
 		}
 	}

@@ -27,7 +27,7 @@ func (ms *membership) makeChange(ctx context.Context, c Change) error {
 	case ms.changing <- struct{}{}:
 		defer func() { <-ms.changing }()
 	case <-ctx.Done():
-		return passing("another change of the membership is under way")
+		return passing("another membership change is in progress")
 	case <-ms.life.stopping:
 		return passing("the node is stopping")
 	}
@@ -48,19 +48,19 @@ func (ms *membership) makeChange(ctx context.Context, c Change) error {
 	case ChangeDemote, ChangeRemove:
 		return ms.takeOut(ctx, base, s, c)
 	}
-	return fmt.Errorf("unknown change %.40q of the membership: the nodes have different versions", string(c.Op))
+	return fmt.Errorf("unknown membership change %.40q: the nodes run different versions", string(c.Op))
 }
 
 // notMember is the answer to a change of somebody who is no member. Who was one, or
 // may be one, is removed already.
 func (ms *membership) notMember(base indexedConfiguration, c Change) error {
 	if s, ok := findServer(base.servers, datadir.NodeID(c.ID)); ok {
-		return fmt.Errorf("%s is no member of the cluster; the member %s is %s", c.ID, datadir.NodeID(c.ID), s.ID)
+		return fmt.Errorf("%s is not a member of the cluster; member %s has Raft ID %s", c.ID, datadir.NodeID(c.ID), s.ID)
 	}
 	if _, listed := ms.cfg.member(c.ID); c.Op == ChangeRemove && (listed || ms.replica.configs.hasSeen(c.ID)) {
 		return nil
 	}
-	return fmt.Errorf("%s is no member of the cluster: `limitd cluster nodes` lists them", c.ID)
+	return fmt.Errorf("%s is not a member of the cluster: see `limitd cluster nodes`", c.ID)
 }
 
 // settledConfiguration waits until this node may decide as leader and its newest
@@ -68,7 +68,7 @@ func (ms *membership) notMember(base indexedConfiguration, c Change) error {
 func (ms *membership) settledConfiguration(ctx context.Context) (indexedConfiguration, error) {
 	for {
 		if leader, _ := ms.peers.leader(); leader != ms.replica.serverID() {
-			return indexedConfiguration{}, passing("the leader changed meanwhile")
+			return indexedConfiguration{}, passing("the leader changed")
 		}
 		if c, committed := ms.replica.newestConfiguration(); committed && ms.lead.leading() {
 			return c, nil
@@ -78,7 +78,7 @@ func (ms *membership) settledConfiguration(ctx context.Context) (indexedConfigur
 		case <-news:
 		case <-time.After(ms.cfg.Heartbeat / 10):
 		case <-ctx.Done():
-			return indexedConfiguration{}, passing("the leader cannot commit anything now: a majority of the voters does not answer")
+			return indexedConfiguration{}, passing("the leader cannot commit: a majority of the voters is unreachable")
 		case <-ms.life.stopping:
 			return indexedConfiguration{}, passing("the node is stopping")
 		}
@@ -95,10 +95,10 @@ func (ms *membership) promote(ctx context.Context, base indexedConfiguration, s 
 		return err
 	}
 	if c.wanted && !status.wantsVoteAt(base.index) {
-		return passing(name(s) + " does not want a vote, or does not know yet whether it has one")
+		return passing(name(s) + " has not requested promotion or has an outdated configuration")
 	}
 	if !c.Force {
-		if err := ms.checkQuorum(ctx, fmt.Sprintf("with a vote for %s there are", name(s)), append(voters(base.servers), s)); err != nil {
+		if err := ms.checkQuorum(ctx, fmt.Sprintf("after promoting %s there are", name(s)), append(voters(base.servers), s)); err != nil {
 			return err
 		}
 	}
@@ -121,7 +121,7 @@ func (ms *membership) takeOut(ctx context.Context, base indexedConfiguration, s 
 			doing = "removing"
 		}
 		if len(rest) == 0 {
-			return fmt.Errorf("%s is the only voter, and without one there is no cluster: promote another member first", name(s))
+			return fmt.Errorf("%s is the only voter: promote another member first", name(s))
 		}
 		if !c.Force {
 			if err := ms.checkQuorum(ctx, fmt.Sprintf("after %s %s there are", doing, name(s)), rest); err != nil {
@@ -131,9 +131,9 @@ func (ms *membership) takeOut(ctx context.Context, base indexedConfiguration, s 
 	}
 	if s.ID == ms.replica.serverID() {
 		if err := ms.transfers.handOver(""); err != nil {
-			return passing(fmt.Sprintf("%s leads and cannot hand over: %v", name(s), err))
+			return passing(fmt.Sprintf("%s is the leader and cannot transfer leadership: %v", name(s), err))
 		}
-		return passing(name(s) + " has handed the leadership over, and the next leader makes the change")
+		return passing(name(s) + " transferred leadership, and the new leader must make the change")
 	}
 	return ms.submit(ctx, func(r *raft.Raft) raft.Future {
 		if removes {
@@ -151,12 +151,12 @@ func (ms *membership) submit(ctx context.Context, change func(*raft.Raft) raft.F
 	case err == nil:
 		return nil
 	case outcomeOf(err) == fsm.Refused:
-		return passing("the leader changed meanwhile, or hands over")
+		return passing("the leader changed or is transferring leadership")
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown), errors.Is(err, errClosed),
 		ctx.Err() != nil, ms.disk.Failed() != nil:
 		return &verdictError{changeInDoubt, fmt.Errorf("the change was not committed in time: %w", err)}
 	}
-	return passing("raft has refused the change: " + err.Error()) // the configuration is another one by now
+	return passing("Raft rejected the change: " + err.Error()) // the configuration is another one by now
 }
 
 // name is the node id of a member.
@@ -216,7 +216,7 @@ func (ms *membership) shortOf(id raft.ServerID) string {
 		return "does not answer"
 	}
 	if lacks := ms.lacks(id); lacks > caughtUpEntries {
-		return fmt.Sprintf("lacks %d entries of the log, %d are allowed", lacks, caughtUpEntries)
+		return fmt.Sprintf("is %d log entries behind (limit %d)", lacks, caughtUpEntries)
 	}
 	return ""
 }
@@ -245,6 +245,6 @@ func quorumAfter(what string, after []raft.Server, shortOf func(raft.ServerID) s
 	if len(short) == 1 {
 		are = "is"
 	}
-	return fmt.Errorf("%s %d voters and %d must answer and be caught up; %s: wait for %s or remove %s first; FORCE goes ahead and risks that nothing is admitted until %s %s back",
+	return fmt.Errorf("%s %d voters and %d must answer and be caught up; %s: wait for %s or remove %s first; FORCE skips this check, at the risk that nothing is admitted until %s %s back",
 		what, len(after), need, strings.Join(why, " and "), who, who, who, are)
 }

@@ -38,10 +38,10 @@ func (ms *membership) promoteCaughtUp() {
 			err := ms.promoteOne(s.ID)
 			switch {
 			case err == nil:
-				ms.log.Info("a member has got its vote", "peer", s.ID)
+				ms.log.Info("promoted member to voter", "peer", s.ID)
 				delete(said, s.ID)
 			case !errors.Is(err, ErrNotNow) && said[s.ID] != err.Error():
-				ms.log.Info("a member has no vote yet", "peer", s.ID, "reason", err)
+				ms.log.Info("cannot promote member yet", "peer", s.ID, "reason", err)
 				said[s.ID] = err.Error()
 			}
 		}
@@ -76,13 +76,13 @@ func (ms *membership) caughtUp(s raft.Server) (peerStatus, error) {
 	}
 	status, err := askStatus(ms.peers.port, string(s.Address), checkEvery)
 	if err != nil {
-		return status, fmt.Errorf("%s does not tell how far it is: %w", name(s), err)
+		return status, fmt.Errorf("cannot get the status of %s: %w", name(s), err)
 	}
 	if status.Time == 0 {
 		return status, fmt.Errorf("%s is not caught up: it has not applied anything yet", name(s))
 	}
 	if behind := time.Duration(now - status.Time); behind > caughtUpTime {
-		return status, fmt.Errorf("%s is not caught up: its state is %s behind, %s is allowed", name(s), behind.Round(time.Millisecond), caughtUpTime)
+		return status, fmt.Errorf("%s is not caught up: its state is %s behind (limit %s)", name(s), behind.Round(time.Millisecond), caughtUpTime)
 	}
 	return status, nil
 }

@@ -60,7 +60,7 @@ func TestMemberThatIsBehindGetsNoVote(t *testing.T) {
 	c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "n4 does not answer")
 	tells(0)
 	l.grow(caughtUpEntries + 1)
-	c.refuses(l, Change{Op: ChangePromote, ID: "n4", Force: true}, "n4 lacks", "entries of the log, 1000 are allowed")
+	c.refuses(l, Change{Op: ChangePromote, ID: "n4", Force: true}, "n4 is ", "log entries behind (limit 1000)")
 	tells(l.replica.raft.Load().LastIndex())
 	l.clock.boot.Add(int64(3 * caughtUpTime))
 	put(t, l, "later")
@@ -77,7 +77,7 @@ func TestVoterThatIsBehindDoesNotCountForTheQuorum(t *testing.T) {
 	tells(0)
 	l.grow(caughtUpEntries + 1)
 	for _, op := range []ChangeOp{ChangeRemove, ChangeDemote} {
-		c.refuses(l, Change{Op: op, ID: other.cfg.ID}, "2 must answer and be caught up", behind.cfg.ID+" lacks", "entries of the log, 1000 are allowed: wait for "+behind.cfg.ID)
+		c.refuses(l, Change{Op: op, ID: other.cfg.ID}, "2 must answer and be caught up", behind.cfg.ID+" is ", "log entries behind (limit 1000): wait for "+behind.cfg.ID)
 	}
 	tells(l.replica.raft.Load().LastIndex() - caughtUpEntries/2) // what a busy one lacks
 	rest := slices.DeleteFunc(voters(l.replica.configuration().Servers), func(s raft.Server) bool { return s.ID == other.replica.serverID() })

@@ -72,7 +72,7 @@ func (ms *membership) judgeOwnConfiguration() {
 	}
 	if ms.replica.configs.hasVoted() && ms.joining.wants() != joinsNot {
 		if err := ms.joining.set(joinsNot); err != nil {
-			ms.log.Warn("this node has its vote, and cannot forget that it wanted one", "error", err)
+			ms.log.Warn("failed to clear join marker after promotion", "error", err)
 		}
 	}
 	newest, _ := ms.replica.newestConfiguration()
@@ -118,7 +118,7 @@ func hearOfSelf(self string, listed uint64, believed func(*peerStatus) bool, ans
 				h.unlisted = s.RaftID
 			}
 		case s.ConfigCommitted && s.ConfigIndex > listed:
-			h.removed, h.other = fmt.Sprintf("configuration %d, as %s says", s.ConfigIndex, s.RaftID), other
+			h.removed, h.other = fmt.Sprintf("configuration %d, reported by %s", s.ConfigIndex, s.RaftID), other
 		default:
 			h.known = true
 		}
@@ -157,7 +157,7 @@ func (ms *membership) judgeMembership(answers []bootAnswer) {
 	unlisted, unknown := alone && h.unlisted != "", alone && h.doubt != ""
 	if unlisted || !alone { // that nobody answers changes nothing
 		if lasts := ms.removed.unlisted.Observe(unlisted, ran); unlisted && lasts >= removedAfter {
-			ms.noteRemoved(fmt.Sprintf("%s is in touch with the leader, and has had no place for it for %s", h.unlisted, removedAfter), "")
+			ms.noteRemoved(fmt.Sprintf("%s is up to date and has not listed it for %s", h.unlisted, removedAfter), "")
 			return
 		}
 	}
@@ -167,7 +167,7 @@ func (ms *membership) judgeMembership(answers []bootAnswer) {
 		ms.removed.doubted = false
 	case lasts >= removedAfter && !ms.removed.doubted:
 		ms.removed.doubted = true
-		ms.log.Warn("this node hears of no leader, and of those that answer nobody knows it; its data may be all that is left: keep it. Start the other members, or, if this node was removed from the cluster (limitd cluster nodes, asked of a member), stop it",
+		ms.log.Warn("no leader, and no reachable peer lists this node; keep its data, which may be the only copy. Start the other members, or stop this node if `limitd cluster nodes` on a member shows that it was removed",
 			"heard", h.doubt)
 	}
 }
@@ -176,14 +176,14 @@ func (ms *membership) judgeMembership(answers []bootAnswer) {
 func (ms *membership) noteRemoved(how, other string) {
 	what := fmt.Sprintf("%s was removed from the cluster (%s)", ms.replica.raftID, how)
 	if other != "" {
-		what += fmt.Sprintf(", and %s is the member %s now", other, ms.cfg.ID)
+		what += fmt.Sprintf(", and %s replaced it as member %s", other, ms.cfg.ID)
 	}
 	ms.removed.mu.Lock()
 	if ms.removed.why != nil {
 		ms.removed.mu.Unlock()
 		return
 	}
-	err := &removedError{what + fmt.Sprintf(". To take it in again, move %s away and start it with an empty directory and --join", ms.cfg.DataDir)}
+	err := &removedError{what + fmt.Sprintf(". To rejoin, move %s away and start it with an empty directory and --join", ms.cfg.DataDir)}
 	ms.removed.why = err
 	ms.removed.mu.Unlock()
 	ms.lead.news.announce()
@@ -191,7 +191,7 @@ func (ms *membership) noteRemoved(how, other string) {
 		ms.life.fatal(err)
 		return
 	}
-	ms.log.Warn("this node is no member any more", "reason", err)
+	ms.log.Warn("node is no longer a cluster member", "reason", err)
 	ms.cfg.Removed(err)
 }
 
@@ -217,7 +217,7 @@ func (ms *membership) warnOfAddress(c indexedConfiguration) {
 			continue
 		}
 		ms.removed.warned = string(s.Address)
-		ms.log.Warn("the cluster looks for this node at another peer address than the one that it listens on: start it with that one, or move the member",
+		ms.log.Warn("the cluster has a different peer address for this node; restart it with that address, or move the member",
 			"cluster_has", s.Address, "listens_on", own, "to_move", joinLine(ms.cfg.self(), ""))
 	}
 }

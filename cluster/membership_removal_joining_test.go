@@ -58,7 +58,7 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 		}
 		n.members.judgeMembership(nil) // one that is restarted again and again does not always answer
 		hears(removedAfter / 2)
-		n.awaitRemoved(id2+" is in touch with the leader", "no place for it")
+		n.awaitRemoved(id2+" is up to date", "has not listed it")
 	})
 	t.Run("nobody had, and all that it has seen are gone", func(t *testing.T) {
 		n := arriving(t)
@@ -73,6 +73,6 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 		n.members.judgeMembership(answers)
 		n.awake.Advance(removedAfter)
 		n.members.judgeMembership(answers)
-		n.awaitRemoved(old2+" is in touch with the leader", "no place for it")
+		n.awaitRemoved(old2+" is up to date", "has not listed it")
 	})
 }

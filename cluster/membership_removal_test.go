@@ -69,7 +69,7 @@ func TestNodeThatWasReplacedUnderItsNodeIDIsTold(t *testing.T) {
 	c.start(now)
 	c.awaitVoters(c.others(old)...)
 	c.start(old)
-	old.awaitRemoved(now.replica.raftID + " is the member " + old.cfg.ID)
+	old.awaitRemoved(now.replica.raftID + " replaced it as member " + old.cfg.ID)
 	put(t, c.leader(old), "after")
 	c.awaitVoters(c.others(old)...)
 }

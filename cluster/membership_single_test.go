@@ -30,7 +30,7 @@ func TestFirstNodeOfAGrownClusterFoundsNoSecondOne(t *testing.T) {
 			n1.cfg.FoundingWait = 0 // the default
 			begun := time.Now()
 			c.start(n1)
-			n1.awaitFatal("calls at peer address", "`limitd cluster remove n1 --addr ", "--join", n1.cfg.DataDir)
+			n1.awaitFatal("connected to peer address", "`limitd cluster remove n1 --addr ", "--join", n1.cfg.DataDir)
 			if n1.replica.raft.Load() != nil || !n1.replica.empty() {
 				t.Error("it has founded a cluster")
 			}

@@ -123,7 +123,7 @@ func Open(cfg Config, h Handler) (*Node, error) {
 func (n *Node) openStores() (err error) {
 	dir := n.cfg.DataDir
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make data directory: %w", err)
+		return fmt.Errorf("create data directory: %w", err)
 	}
 	if _, _, err := logstore.CheckKind(dir, n.cfg.LogStore); err != nil {
 		return err
@@ -164,7 +164,7 @@ func (n *Node) FSM() *fsm.FSM { return n.replica.fsm }
 // cluster of one it listens for FoundingWait.
 func (n *Node) Start() error {
 	if n.started {
-		return errors.New("the node is started already")
+		return errors.New("node already started")
 	}
 	n.started = true
 	var err error
@@ -188,7 +188,7 @@ func (n *Node) Start() error {
 		err = n.members.enterCluster()
 	} else {
 		if n.cfg.Join != nil {
-			n.log.Info("this node has been a member before: it does not ask to join", "raft_id", n.replica.raftID)
+			n.log.Info("node already has cluster state; skipping join", "raft_id", n.replica.raftID)
 		}
 		err = n.startRaft(nil)
 	}
@@ -221,7 +221,7 @@ func (n *Node) fatal(err error) {
 		close(n.life.halted)
 		n.lead.revoke(func() {})
 		err = n.mend(err)
-		n.log.Error("the node stops", "error", err)
+		n.log.Error("fatal error; stopping node", "error", err)
 		n.transfers.cedeAtTheEnd()
 		if n.peers.port != nil {
 			n.peers.port.Sever() // a disk that hangs may keep the process, and others would wait for its answers
@@ -246,7 +246,7 @@ func (n *Node) Close() error {
 		case err := <-rest:
 			n.closeErr = errors.Join(n.closeErr, err)
 		case <-time.After(shutdownTime):
-			n.closeErr = errors.Join(n.closeErr, fmt.Errorf("close %s: the disk has not answered for %s; what was promised is on it", n.cfg.DataDir, shutdownTime))
+			n.closeErr = errors.Join(n.closeErr, fmt.Errorf("close %s: the disk did not respond within %s; acknowledged writes are already stored", n.cfg.DataDir, shutdownTime))
 		}
 	})
 	return n.closeErr

@@ -115,9 +115,9 @@ func (n *Node) SaveSnapshot() (string, error) {
 	}
 	if !n.awaitCurrent(saveWait * n.cfg.Heartbeat) {
 		if n.peers.leaderKnown() {
-			return "", errors.New("save snapshot: this node has not applied all that was agreed yet: ask again in a moment, or ask another node")
+			return "", errors.New("save snapshot: this node is not caught up: retry shortly, or use another node")
 		}
-		n.log.Warn("a snapshot is saved while no leader is known: it may lack what was admitted last")
+		n.log.Warn("saving a snapshot without a leader; it may lack recent writes")
 	}
 	if err := n.compactor.takeSnapshot(r); err != nil {
 		return "", fmt.Errorf("save snapshot: %w", err)

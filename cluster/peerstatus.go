@@ -126,10 +126,10 @@ func answerStatus(status func() peerStatus) peer.Handler {
 
 func parseStatus(b []byte) (s peerStatus, err error) {
 	if len(b) > maxStatus {
-		return s, fmt.Errorf("status of a peer: %d bytes, at most %d", len(b), maxStatus)
+		return s, fmt.Errorf("peer status has %d bytes, the limit is %d", len(b), maxStatus)
 	}
 	if err := json.Unmarshal(b, &s); err != nil {
-		return s, fmt.Errorf("status of a peer: %w", err)
+		return s, fmt.Errorf("parse peer status: %w", err)
 	}
 	ids := []string{s.RaftID}
 	for _, sv := range s.Servers {
@@ -137,7 +137,7 @@ func parseStatus(b []byte) (s peerStatus, err error) {
 	}
 	for _, id := range ids {
 		if datadir.NodeID(id) == "" || !datadir.ValidRaftID(id) {
-			return peerStatus{}, fmt.Errorf("status of a peer: %.40q is no raft id", id)
+			return peerStatus{}, fmt.Errorf("peer status has invalid Raft ID %.40q", id)
 		}
 	}
 	return s, nil

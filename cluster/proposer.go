@@ -33,7 +33,7 @@ type proposer struct {
 }
 
 // errNotLeading says that this node cannot decide now.
-var errNotLeading = errors.New("this node does not lead")
+var errNotLeading = errors.New("this node is not the leader")
 
 // begin implements [Node.Begin].
 func (pr *proposer) begin() (fsm.Turn, error) {
@@ -155,6 +155,6 @@ func (pr *proposer) noteRefusal(err error) {
 		return
 	}
 	if now-pr.refusedSince.Load() > 2*int64(pr.cfg.Election) {
-		pr.life.fatal(errors.New("raft refuses writes because of a leadership transfer that is long over: the process must be started again"))
+		pr.life.fatal(errors.New("writes are still rejected after a leadership transfer ended: restart this node"))
 	}
 }

@@ -151,7 +151,7 @@ func (rp *replica) known(raftID string) (ok bool, conflict string) {
 }
 
 // errNoVote answers a leader that would hand over to a node without a vote.
-var errNoVote = errors.New("this node has no vote, as far as it knows, and cannot lead")
+var errNoVote = errors.New("this node is not a voter in its latest configuration and cannot become leader")
 
 // votes says that this node has a vote by its newest configuration. Raft makes a
 // candidate of any node that is told to be one, and the voters do not ask

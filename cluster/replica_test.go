@@ -44,7 +44,7 @@ func TestNodeWithoutAVoteIsNotToldToLead(t *testing.T) {
 	term := l.replica.raft.Load().CurrentTerm()
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(l.replica.raftID), Addr: []byte(l.Node.cfg.self().Peer)}}
 	err := l.replica.trans.TimeoutNow(n4.replica.serverID(), raft.ServerAddress(n4.Node.cfg.self().Peer), req, &raft.TimeoutNowResponse{})
-	if err == nil || !strings.Contains(err.Error(), "no vote") {
+	if err == nil || !strings.Contains(err.Error(), "not a voter") {
 		t.Errorf("it takes the order: %v", err)
 	}
 	if r := n4.replica.raft.Load(); r.State() != raft.Follower {

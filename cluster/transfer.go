@@ -38,7 +38,7 @@ func (tr *transfers) transferTime() time.Duration { return 4*tr.cfg.Election + t
 // decides nor answers from its state: the other one may lead any moment.
 func (tr *transfers) handOver(id string) error {
 	if !tr.lead.transferring.CompareAndSwap(false, true) {
-		return passing("a leadership transfer is under way")
+		return passing("a leadership transfer is in progress")
 	}
 	defer tr.lead.news.announce()
 	defer tr.lead.transferring.Store(false)
@@ -58,7 +58,7 @@ func (tr *transfers) handOver(id string) error {
 	case tr.proposer.turn <- struct{}{}:
 		defer tr.proposer.endTurn()
 	case <-ctx.Done():
-		return passing("a batch in flight did not end")
+		return passing("timed out waiting for the batch in flight")
 	case <-tr.life.stopping:
 		return errClosed
 	}
@@ -69,11 +69,11 @@ func (tr *transfers) handOver(id string) error {
 	defer cancel()
 	err = tr.life.await(ends, r.LeadershipTransferToServer(to.ID, to.Address))
 	if errors.Is(err, context.Canceled) { // only by its end
-		tr.life.fatal(errors.New("a leadership transfer does not end: raft refuses writes until the process is started again"))
+		tr.life.fatal(errors.New("leadership transfer is stuck and Raft rejects writes: restart this node"))
 		return err
 	}
 	if err != nil {
-		err = passing(fmt.Sprintf("the leadership did not go to %s: %v", datadir.NodeID(string(to.ID)), err))
+		err = passing(fmt.Sprintf("leadership transfer to %s failed: %v", datadir.NodeID(string(to.ID)), err))
 	}
 	return err
 }
@@ -109,25 +109,25 @@ func (tr *transfers) successor(id string) (raft.Server, error) {
 		var err error
 		switch {
 		case s.Suffrage != raft.Voter:
-			err = fmt.Errorf("%s has no vote", name)
+			err = fmt.Errorf("%s is not a voter", name)
 		case mutant.On("transfer-without-guard"):
 			best = s
 		case !ok || boot-ack.sent > int64(tr.cfg.Heartbeat):
 			err = fmt.Errorf("%s does not answer", name)
 		case ack.match+closeEnough < last:
-			err = fmt.Errorf("%s lacks %d entries of the log", name, last-ack.match)
+			err = fmt.Errorf("%s is %d log entries behind", name, last-ack.match)
 		case best.ID == "" || ack.match > bestMatch:
 			best, bestMatch = s, ack.match
 		}
 		if id != "" && err != nil {
-			return raft.Server{}, fmt.Errorf("leadership cannot go to %w", err)
+			return raft.Server{}, fmt.Errorf("cannot transfer leadership: %w", err)
 		}
 	}
 	if best.ID == "" {
 		if id != "" {
-			return raft.Server{}, fmt.Errorf("%s is no member of the cluster", id)
+			return raft.Server{}, fmt.Errorf("%s is not a member of the cluster", id)
 		}
-		return raft.Server{}, notNow("there is no other voter that answers and is caught up")
+		return raft.Server{}, notNow("no other voter is reachable and caught up")
 	}
 	return best, nil
 }

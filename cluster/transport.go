@@ -19,7 +19,7 @@ const (
 )
 
 // errStalled is why a leader whose disk does not answer sends nothing.
-var errStalled = errors.New("the disk of this node has not finished a write for a heartbeat timeout; it stays silent so that the others elect a leader")
+var errStalled = errors.New("disk stalled for longer than raft.heartbeat; pausing replication to trigger an election")
 
 // transportLease is the read lease as the transport uses it.
 type transportLease interface {

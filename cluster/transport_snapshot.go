@@ -52,7 +52,7 @@ func (t *transport) watchInstall(rpc raft.RPC) raft.RPC {
 		}
 		t.installs.Add(-1)
 		if errors.Is(resp.Error, snapshot.ErrVersion) {
-			t.life.fatal(datadir.WrapVersion(fmt.Errorf("snapshot of the leader: %w", resp.Error)))
+			t.life.fatal(datadir.WrapVersion(fmt.Errorf("snapshot from the leader: %w", resp.Error)))
 		}
 		<-body.left // what raft has not read is no message of its own
 		outer <- resp
@@ -102,7 +102,7 @@ type readerFunc func([]byte) (int, error)
 
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
-var errSenderStalls = errors.New("the sender of the snapshot stalls, and another node asks for the vote of this one")
+var errSenderStalls = errors.New("stalled snapshot transfer aborted for an election")
 
 // freeLoop is called when a request arrives that tells of another leader, or of a
 // candidate. If the main loop waits for a snapshot of which nothing has come for a

@@ -85,7 +85,7 @@ func (fv *formatVersions) readBy(servers []raft.Server) versions {
 func (fv *formatVersions) tellVersions(told *versions) {
 	if w := fv.writes(); fv.lead.leading() && w != *told {
 		if *told != (versions{}) {
-			fv.log.Info("the members read other versions of the formats than before", "entries_written_in", w.entry, "snapshots_written_in", w.stream)
+			fv.log.Info("negotiated format versions changed", "entries_written_in", w.entry, "snapshots_written_in", w.stream)
 		}
 		*told = w
 	}
@@ -109,7 +109,7 @@ func (fv *formatVersions) unreadable(s peerStatus) error {
 	}
 	inUse = max(inUse, fv.level(), possible)
 	if reads := s.reads().entry; reads < inUse {
-		return fmt.Errorf("%s (limitd %s) reads entries up to version %d, and version %d is in use here: start it with the limitd that the members run",
+		return fmt.Errorf("%s (limitd %s) reads entries up to version %d, but version %d is in use: run the same limitd version as the members",
 			s.RaftID, s.Version, reads, inUse)
 	}
 	return nil
@@ -121,7 +121,7 @@ func (fv *formatVersions) fitStream(id raft.ServerID, req *raft.InstallSnapshotR
 	rc, _ := data.(io.ReadCloser)
 	r, ok := snapshot.FromReader(rc)
 	if !ok {
-		return fmt.Errorf("send a snapshot to %s: %T is none of the local store", id, data)
+		return fmt.Errorf("send snapshot to %s: unexpected reader type %T", id, data)
 	}
 	size, err := r.WriteVersion(fv.reads.atMost(fv.readsOf(id)).stream)
 	req.Size = size

@@ -80,7 +80,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 	joiner := c.newcomer("n9", func(cfg *Config) { cfg.NonVoter = true })
 	c.start(joiner, asOld)
 	eventually(t, "the old newcomer to be refused", func() bool { return joiner.fatalReason() != nil })
-	refusal := fmt.Sprintf("reads entries up to version %d, and version %d is in use", oldVersions.entry, fsm.ReadsEntry)
+	refusal := fmt.Sprintf("reads entries up to version %d, but version %d is in use", oldVersions.entry, fsm.ReadsEntry)
 	if err := joiner.fatalReason(); !errors.Is(err, ErrJoinRefused) || !strings.Contains(err.Error(), refusal) {
 		t.Errorf("the old newcomer: %v", err)
 	}

@@ -247,7 +247,7 @@ func TestNodeStopsAtASnapshotThatItDoesNotRead(t *testing.T) {
 	}
 	old.replica.trans.deliver(old.replica.trans.watchInstall(rpc))
 	eventually(t, "the follower to stop", func() bool { return old.fatalReason() != nil })
-	wantNewer(t, old.fatalReason(), "snapshot of the leader", fmt.Sprintf("unknown format version %d, this limitd reads versions up to %d", snapshot.Reads+1, snapshot.Reads))
+	wantNewer(t, old.fatalReason(), "snapshot from the leader", fmt.Sprintf("unknown format version %d, this limitd reads versions up to %d", snapshot.Reads+1, snapshot.Reads))
 	if after, _ := old.replica.snapshots().Meta(); after.Index != before.Index {
 		t.Errorf("the snapshot at %d was replaced by one at %d", before.Index, after.Index)
 	}
@@ -347,7 +347,7 @@ func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {
 	t.Parallel()
 	old := peerStatus{RaftID: "n9-99999999", Version: "0.0", ReadsEntry: 1}
 	n := leaderOf(versions{2, 2}, member{"n1-11111111", versions{2, 2}})
-	if err := n.formats.unreadable(old); err == nil || !strings.Contains(err.Error(), "n9-99999999 (limitd 0.0) reads entries up to version 1, and version 2 is in use") {
+	if err := n.formats.unreadable(old); err == nil || !strings.Contains(err.Error(), "n9-99999999 (limitd 0.0) reads entries up to version 1, but version 2 is in use") {
 		t.Errorf("this leader writes version 2: %v", err)
 	}
 	n = leaderOf(versions{2, 2}, member{"n1-11111111", versions{1, 1}})

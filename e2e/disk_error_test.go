@@ -88,7 +88,7 @@ func TestLogWithoutRoomStopsTheNode(t *testing.T) {
 			f()
 		}
 		for _, nd := range c.nodes { // the last one may be on its way out
-			if nd.running() && strings.Contains(nd.out.String(), "the node stops") {
+			if nd.running() && strings.Contains(nd.out.String(), "fatal error; stopping node") {
 				stopsItself(t, nd, walDir, "no space left on device", "free disk space")
 			}
 			if nd.running() {

@@ -192,7 +192,7 @@ func TestANodeThatIsNotTakenInSaysWhy(t *testing.T) {
 		}
 	}
 	c.start(x)
-	c.ends(x, 2, "the cluster does not take this node in", "limitd cluster remove "+first.id)
+	c.ends(x, 2, "the cluster refused the join request", "limitd cluster remove "+first.id)
 	c.awaitDecides(first)
 }
 

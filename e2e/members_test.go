@@ -207,11 +207,11 @@ func TestChangesThatWouldLoseTheQuorumAreRefused(t *testing.T) {
 
 	// Forced, it is begun, and nothing is agreed until the dead node is back. Then
 	// the leader goes on with it, or another one that has not heard of it takes over.
-	c.refusesChange(leader, []string{"not known whether this was done"}, "remove", follower.id, "--force")
+	c.refusesChange(leader, []string{"outcome of the change is unknown"}, "remove", follower.id, "--force")
 	c.start(dead)
 	eventually(t, 30*time.Second, follower.id+" is removed", func() bool {
 		stderr, code := c.verb(dead, "remove", follower.id)
-		return code == 0 || strings.Contains(stderr, follower.id+" is no member")
+		return code == 0 || strings.Contains(stderr, follower.id+" is not a member")
 	})
 	c.ends(follower, 3, "removed")
 	c.awaitVoters(20*time.Second, leader, dead)

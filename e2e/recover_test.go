@@ -169,7 +169,7 @@ func recoverUnderLoad(t *testing.T, role string) {
 	for _, nd := range append(lost, survivor) {
 		eventually(t, 20*time.Second, nd.id+" says what is wrong", func() bool {
 			text := nd.out.String()
-			return strings.Contains(text, "of generation 1 of the cluster") && strings.Contains(text, "of generation 2: the cluster was recovered without") && strings.Contains(text, "--join")
+			return strings.Contains(text, "has cluster generation 1") && strings.Contains(text, "has generation 2: the cluster was recovered without") && strings.Contains(text, "--join")
 		})
 	}
 	eventually(t, 20*time.Second, "answers of the survivor", func() bool { return l.answers() > 100 })
@@ -257,7 +257,7 @@ func TestASavedStateBecomesANewCluster(t *testing.T) {
 	}
 	for _, nd := range append(c.others(place), &fresh) {
 		eventually(t, 20*time.Second, nd.id+" refuses a node of another cluster", func() bool {
-			return strings.Contains(nd.out.String(), "of cluster "+restored["cluster_id"])
+			return strings.Contains(nd.out.String(), "belongs to cluster "+restored["cluster_id"])
 		})
 	}
 	before := l.answers()

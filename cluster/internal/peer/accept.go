@@ -16,7 +16,7 @@ func (p *Port) accept() {
 			if p.ctx.Err() != nil {
 				return
 			}
-			p.log.warn("accept", "accept on the peer port failed", "error", err)
+			p.log.warn("accept", "failed to accept peer connection", "error", err)
 			select {
 			case <-p.ctx.Done():
 				return
@@ -29,7 +29,7 @@ func (p *Port) accept() {
 		select {
 		case p.handshakes <- struct{}{}:
 		default:
-			p.log.warn("handshakes", "too many handshakes at once on the peer port", "limit", maxHandshakes, "remote", conn.RemoteAddr())
+			p.log.warn("handshakes", "too many concurrent peer handshakes", "limit", maxHandshakes, "remote", conn.RemoteAddr())
 			conn.Close()
 			continue
 		}

@@ -24,7 +24,7 @@ const (
 	statusLost    = 2 // a handler took it, and its answer cannot be sent
 )
 
-var errFrame = errors.New("damaged peer frame")
+var errFrame = errors.New("malformed peer frame")
 
 // rpcRequest and rpcResponse are frames. Ids are the caller's, never 0, and never used
 // twice on a connection.

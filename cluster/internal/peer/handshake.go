@@ -36,7 +36,7 @@ func (p *Port) answer(conn net.Conn) (Hello, error) {
 	if err != nil {
 		if !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
 			host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
-			p.log.warn("hello "+host, "a connection to the peer port is no peer", "remote", conn.RemoteAddr(), "error", err)
+			p.log.warn("hello "+host, "invalid handshake on the peer port", "remote", conn.RemoteAddr(), "error", err)
 		}
 		return h, err
 	}
@@ -48,7 +48,7 @@ func (p *Port) answer(conn net.Conn) (Hello, error) {
 	if ref != nil {
 		a.code, a.text = ref.Code, ref.Text[:min(len(ref.Text), maxRefusalText)]
 		if ref.Code != RefusedNotReady {
-			p.log.warn(fmt.Sprintf("in %s %d", h.RaftID, ref.Code), "refused a peer", "peer", h.RaftID, "remote", conn.RemoteAddr(), "reason", ref.Text)
+			p.log.warn(fmt.Sprintf("in %s %d", h.RaftID, ref.Code), "rejected peer connection", "peer", h.RaftID, "remote", conn.RemoteAddr(), "reason", ref.Text)
 		}
 	}
 	if _, err := conn.Write(appendAnswer(nil, a)); err != nil {
@@ -67,10 +67,10 @@ func (p *Port) check(h Hello) *Refusal {
 		return &Refusal{Code: code, Text: fmt.Sprintf(format, args...), RaftID: h.RaftID, Local: true}
 	}
 	if h.version != peerVersion {
-		return no(RefusedVersion, "peer protocol version %d meets version %d of %s: upgrade in smaller steps, one release after the other", h.version, peerVersion, self)
+		return no(RefusedVersion, "peer protocol version %d is incompatible with version %d on %s: upgrade one release at a time", h.version, peerVersion, self)
 	}
 	if h.purpose != purposeRaft && h.purpose != purposeRPC {
-		return no(RefusedPurpose, "unknown purpose %d of a peer connection", h.purpose)
+		return no(RefusedPurpose, "unknown peer connection type %d", h.purpose)
 	}
 	if h.RaftID == self {
 		return no(RefusedSelf, "both ends have raft id %s: a node's peer address is listed for another node, or its data directory was copied", self)
@@ -91,7 +91,7 @@ func (p *Port) check(h Hello) *Refusal {
 		return no(RefusedMismatch, "%s", MismatchText(h.RaftID, conflict))
 	}
 	if h.purpose == purposeRaft && !p.raft.ready() {
-		return no(RefusedNotReady, "raft does not run on %s yet", self)
+		return no(RefusedNotReady, "Raft is not running on %s yet", self)
 	}
 	return nil
 }
@@ -111,7 +111,7 @@ func (p *Port) introduce(conn net.Conn, addr, expect string, purpose uint8) erro
 		return nil
 	}
 	if ref.Code != RefusedNotReady {
-		p.log.warn(fmt.Sprintf("out %s %d", addr, ref.Code), "no connection to a peer", "address", addr, "reason", ref.Error())
+		p.log.warn(fmt.Sprintf("out %s %d", addr, ref.Code), "peer handshake failed", "address", addr, "reason", ref.Error())
 	}
 	return ref
 }
@@ -123,7 +123,7 @@ func (p *Port) checkAnswer(h Hello, a answer) *Refusal {
 	}
 	switch {
 	case a.version != peerVersion:
-		return no(RefusedVersion, fmt.Sprintf("it speaks peer protocol version %d, this node version %d: upgrade in smaller steps, one release after the other", a.version, peerVersion))
+		return no(RefusedVersion, fmt.Sprintf("the peer uses protocol version %d and this node uses version %d: upgrade one release at a time", a.version, peerVersion))
 	case a.code != handshakeOK:
 		return &Refusal{Code: a.code, Text: a.text, RaftID: a.raftID}
 	}
@@ -134,7 +134,7 @@ func (p *Port) checkAnswer(h Hello, a answer) *Refusal {
 	case h.Expect != "" && a.raftID != h.Expect:
 		return no(RefusedReceiver, wrongReceiver(h.Expect, a.raftID))
 	case a.raftID == h.RaftID:
-		return no(RefusedSelf, "it has this node's raft id "+h.RaftID)
+		return no(RefusedSelf, "the peer has this node's Raft ID "+h.RaftID)
 	}
 	if text := otherCluster(a.raftID, a.of, h.RaftID, h.Identity); text != "" {
 		return no(RefusedCluster, text)
@@ -151,7 +151,7 @@ func otherCluster(a string, of Identity, b string, bOf Identity) string {
 	if of.Cluster == bOf.Cluster || of.Cluster == [16]byte{} || bOf.Cluster == [16]byte{} {
 		return ""
 	}
-	return fmt.Sprintf("%s is of cluster %s, %s of cluster %s: correct the peer addresses; a data directory of another cluster must be removed, then the node joined",
+	return fmt.Sprintf("%s belongs to cluster %s but %s belongs to cluster %s: correct the peer addresses, or move the wrong data directory away and start that node with --join",
 		a, hex.EncodeToString(of.Cluster[:]), b, hex.EncodeToString(bOf.Cluster[:]))
 }
 
@@ -164,23 +164,23 @@ func otherGeneration(a string, of Identity, b string, bOf Identity) string {
 	if of.Generation > bOf.Generation {
 		a, of, b, bOf = b, bOf, a, of
 	}
-	return fmt.Sprintf("%s is of generation %d of the cluster, %s of generation %d: the cluster was recovered without %s (limitd recover). Stop %s, move its data directory away, and start it with --join",
+	return fmt.Sprintf("%s has cluster generation %d but %s has generation %d: the cluster was recovered without %s (limitd recover). Stop %s, move its data directory away, and start it with --join",
 		a, of.Generation, b, bOf.Generation, a, datadir.NodeID(a))
 }
 
 // wrongReceiver says what is wrong if got answers where want was expected.
 func wrongReceiver(want, got string) string {
 	if datadir.NodeID(want) == datadir.NodeID(got) {
-		return fmt.Sprintf("the member here is %s, but %s answers: its data directory is new. %s", want, got, replaceMember(want))
+		return fmt.Sprintf("expected member %s but reached %s, which has a new data directory. %s", want, got, replaceMember(want))
 	}
-	return fmt.Sprintf("the member here is %s, but %s answers: correct the peer addresses in the configuration", want, got)
+	return fmt.Sprintf("expected member %s but reached %s: correct the peer addresses in the configuration", want, got)
 }
 
 // MismatchText says what is wrong with a raft id whose node id is a member's.
 func MismatchText(raftID, member string) string {
-	return fmt.Sprintf("%s is no member, but %s is: the data directory of %s is new. %s", raftID, member, datadir.NodeID(raftID), replaceMember(member))
+	return fmt.Sprintf("Raft ID %s does not match member %s: the data directory of %s is new. %s", raftID, member, datadir.NodeID(raftID), replaceMember(member))
 }
 
 func replaceMember(old string) string {
-	return fmt.Sprintf("Put the old data directory back, or remove member %s from the cluster (limitd cluster remove %s) and start the node with --join", old, datadir.NodeID(old))
+	return fmt.Sprintf("Restore the old data directory, or remove member %s from the cluster (limitd cluster remove %s) and start the node with --join", old, datadir.NodeID(old))
 }

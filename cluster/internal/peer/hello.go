@@ -61,7 +61,7 @@ const (
 )
 
 // errHandshake is for bytes that are no handshake.
-var errHandshake = errors.New("damaged peer handshake")
+var errHandshake = errors.New("malformed peer handshake")
 
 func appendHello(dst []byte, h Hello) []byte {
 	return appendHandshake(dst, h.version, h.purpose, h.Identity, h.RaftID, h.Expect)
@@ -93,7 +93,7 @@ func readHandshake(r io.Reader) (version, second uint8, of Identity, a, b string
 		return
 	}
 	if string(head[:8]) != peerMagic {
-		err = fmt.Errorf("%w: it does not start with %q", errHandshake, peerMagic)
+		err = fmt.Errorf("%w: missing prefix %q", errHandshake, peerMagic)
 		return
 	}
 	version, second = head[8], head[9]
@@ -107,7 +107,7 @@ func readHandshake(r io.Reader) (version, second uint8, of Identity, a, b string
 		return
 	}
 	if n < lineageLength {
-		err = fmt.Errorf("%w: %d bytes are too few", errHandshake, n)
+		err = fmt.Errorf("%w: too short (%d bytes)", errHandshake, n)
 		return
 	}
 	copy(of.Cluster[:], body)
@@ -115,14 +115,14 @@ func readHandshake(r io.Reader) (version, second uint8, of Identity, a, b string
 	body = body[lineageLength:]
 	for _, s := range [...]*string{&a, &b} {
 		if len(body) < 2 || len(body)-2 < int(binary.BigEndian.Uint16(body)) {
-			err = fmt.Errorf("%w: a string ends outside of it", errHandshake)
+			err = fmt.Errorf("%w: truncated string", errHandshake)
 			return
 		}
 		l := int(binary.BigEndian.Uint16(body))
 		*s, body = string(body[2:2+l]), body[2+l:]
 	}
 	if len(body) != 0 {
-		err = fmt.Errorf("%w: %d bytes too many", errHandshake, len(body))
+		err = fmt.Errorf("%w: %d trailing bytes", errHandshake, len(body))
 	}
 	return
 }

@@ -73,11 +73,11 @@ func (m machineNetwork) guard(name string) func(network, address string, _ sysca
 		if ap, err := netip.ParseAddrPort(address); err == nil && ap.Addr().Unmap().IsLoopback() {
 			return nil
 		}
-		return fmt.Errorf("peer address %q (%s) is beyond this machine: %w", name, address, errInsecure)
+		return fmt.Errorf("peer address %q (%s) is not a loopback address: %w", name, address, errInsecure)
 	}
 }
 
-var errInsecure = errors.New("peers talk unencrypted and unauthenticated: set peers.insecure = true if the network between them is trusted, or use loopback addresses")
+var errInsecure = errors.New("peer traffic is unencrypted and unauthenticated: set peers.insecure = true if the network is trusted, or use loopback addresses")
 
 // setUserTimeout ends a connection whose peer acknowledges nothing for
 // userTimeout: keepalive is silent while data is unacknowledged.

@@ -88,7 +88,7 @@ type linkKey struct {
 }
 
 // errClosed is what calls and dials get after Close.
-var errClosed = errors.New("the peer port is closed")
+var errClosed = errors.New("peer port is closed")
 
 // Listen binds the peer address and starts to answer.
 func Listen(cfg Config) (*Port, error) {
