@@ -1,0 +1,76 @@
+package e2e
+
+import (
+	"flag"
+	"fmt"
+	"go/importer"
+	"go/token"
+	"go/types"
+	"io"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+var apiOf = flag.String("api-of", "", "rewrite testdata/api.txt from the release in this `directory`")
+
+// Every exported identifier of the release still exists with its type, and no exported
+// interface has gained a method. A type may have moved behind an alias.
+func TestReleaseExportedNamesRemain(t *testing.T) {
+	const file = "testdata/api.txt"
+	if *apiOf != "" {
+		if err := os.WriteFile(file, []byte(strings.Join(exportedAPI(t, *apiOf), "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	now := exportedAPI(t, "..")
+	for line := range strings.SplitSeq(strings.TrimSpace(readText(t, file)), "\n") {
+		if !slices.Contains(now, line) {
+			t.Errorf("removed or changed: %s", line)
+		}
+	}
+}
+
+// exportedAPI lists the exported names of the server's importable packages in dir.
+func exportedAPI(t *testing.T, dir string) (lines []string) {
+	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
+		out, err := exec.Command("go", "-C", dir, "list", "-export", "-f", "{{.Export}}", path).Output()
+		if err != nil {
+			return nil, err
+		}
+		return os.Open(strings.TrimSpace(string(out)))
+	})
+	parameterName := regexp.MustCompile(`(\(|, )\w+ `)
+	add := func(prefix string, obj types.Object, typ types.Type) {
+		if text := types.TypeString(typ, func(*types.Package) string { return "" }); obj.Exported() {
+			lines = append(lines, fmt.Sprintf("%s.%s %s", prefix, obj.Name(), parameterName.ReplaceAllString(text, "$1")))
+		}
+	}
+	for _, path := range []string{"algo", "cluster", "fsm", "limiter", "resp", "snapshot", "trace"} {
+		pkg, err := imports.Import("limitd/" + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range pkg.Scope().Names() {
+			obj := pkg.Scope().Lookup(name)
+			if _, isType := obj.(*types.TypeName); !isType || !obj.Exported() {
+				add(path, obj, obj.Type())
+				continue
+			}
+			if s, ok := obj.Type().Underlying().(*types.Struct); ok {
+				for field := range s.Fields() {
+					add(path+"."+name, field, field.Type())
+				}
+			} else {
+				add(path, obj, obj.Type().Underlying())
+			}
+			for method := range types.NewMethodSet(types.NewPointer(obj.Type())).Methods() {
+				add(path+"."+name, method.Obj(), method.Type())
+			}
+		}
+	}
+	return lines
+}
