@@ -87,7 +87,7 @@ func TestOnlyADecisionEndsJoining(t *testing.T) {
 		{"-LOADING this node is loading its state", ""},
 		{"-ERR max number of clients reached", ""},
 		{"no RESP at all", ""},
-		{"-ERR join n4: n4-aaaaaaaa is a member: remove it first: limitd cluster remove n4", "in: join n4: n4-aaaaaaaa is a member: remove it first"},
+		{"-ERR join n4: n4-aaaaaaaa is a member: remove it first: limitd cluster remove n4", "join request: join n4: n4-aaaaaaaa is a member: remove it first"},
 		{"-ERR unknown command 'RL.CLUSTER'", "unknown command"},
 		{"-NOAUTH Authentication required.", "NOAUTH Authentication required."},
 	} {
