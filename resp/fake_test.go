@@ -217,7 +217,9 @@ func (a *fakeAdmin) Change(ch Change) error {
 	return a.err
 }
 
-func (a *fakeAdmin) Hashes() []HashPoint { return []HashPoint{{256, 0xabc}, {300, 1<<63 + 1}} }
+func (a *fakeAdmin) Hashes() []HashPoint {
+	return []HashPoint{{Index: 256, Hash: 0xabc}, {Index: 300, Hash: 1<<63 + 1}}
+}
 
 func (a *fakeAdmin) SaveSnapshot() (string, error) { return "/var/lib/limitd/state.db", a.err }
 
