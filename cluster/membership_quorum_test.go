@@ -64,7 +64,7 @@ func TestMemberThatIsBehindGetsNoVote(t *testing.T) {
 	tells(l.replica.raft.Load().LastIndex())
 	l.clock.boot.Add(int64(3 * caughtUpTime))
 	put(t, l, "later")
-	c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "its state is", "behind, 1s is allowed")
+	c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "its state is", "behind (limit 1s)")
 }
 
 // A voter that answers heartbeats and gets none of the log is of no help to a majority.
