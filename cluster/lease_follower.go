@@ -68,14 +68,6 @@ func (l *arrivalLog) newest(applied func(commit uint64) bool) int64 {
 	return l.proven
 }
 
-// newest is arrivalLog.newest of the published log.
-func (a *arrivals) newest(applied func(commit uint64) bool) int64 {
-	if l := a.log.Load(); l != nil {
-		return l.newest(applied)
-	}
-	return never
-}
-
 // before is what the leader said last before word, or word if that is older than since.
 func (a *arrivals) before(word arrival, since int64) arrival {
 	if l := a.log.Load(); l != nil && l.wait[0].boot > since {

@@ -64,3 +64,11 @@ func TestArrivalsAgainstAll(t *testing.T) {
 		}
 	})
 }
+
+// newest is arrivalLog.newest of the published log.
+func (a *arrivals) newest(applied func(commit uint64) bool) int64 {
+	if l := a.log.Load(); l != nil {
+		return l.newest(applied)
+	}
+	return never
+}
