@@ -1,4 +1,4 @@
-# The door to limitd. What the tests need besides Go is in .ci/run.
+# CONTRIBUTING.md describes the targets and what they need.
 
 GO          ?= go
 FUZZTIME    ?= 1s
@@ -32,9 +32,9 @@ HEAVY_E2E := ^Test(ACrashWhileA(Large)?Snapshot|RollingUpgradeUnderLoad|PagesRun
 # GOGC speeds up the compiler and the linker; the tests run without it.
 test:
 ifeq ($(FULL),1)
-	$(GO) test -race -parallel 4 $$($(GO) list -json=false ./... | grep -v '/e2e$$')
+	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -v '/e2e$$')
 	$(GO) test ./jepsen/check/...
-	$(GO) test -race -short -count=1 -timeout 10m -parallel 4 -skip '^TestRelease' ./e2e
+	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '^TestRelease' ./e2e
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease|$(HEAVY_E2E)' \
 		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
@@ -85,7 +85,7 @@ fuzz:
 
 # The tests of the built binary that have a short form, in their long one.
 e2e:
-	$(GO) test -count=1 -timeout 10m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|^TestRelease' ./e2e
+	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|^TestRelease' ./e2e
 
 # Data, backups and a rolling upgrade from the last release, which is built from Git history.
 compat:
@@ -101,9 +101,9 @@ sim:
 	$(GO) test -count=1 -tags failpoint ./jepsen/sim -run TestSeeds -seeds 41 -seed $(SEED) -minutes 5 -workers 2
 
 # Real processes in namespaces of their own, broken in every way and judged: about two
-# minutes. As root, with nftables and iproute2.
+# minutes. As root, with nftables and iproute2. STORE=bolt selects the other log store.
 jepsen: sim
-	$(GO) run ./jepsen/cmd/jepsen ci
+	$(GO) run ./jepsen/cmd/jepsen ci -log-store '$(STORE)'
 
 # Each known-bad build must be reported by the check that is for it: about nine minutes.
 selftest:

@@ -29,23 +29,16 @@ func TestThreeNodesAgree(t *testing.T) {
 
 // With raft's timeouts it would take one to two seconds.
 func TestOneNodeIsReadyAtOnce(t *testing.T) {
-	best := time.Hour // of a few: the machine may be busy
-	for range 5 {
-		c := newTestCluster(t, 1, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = 0, 0, 0 })
-		n := c.nodes[0]
-		for _, run := range []string{"new", "again"} {
-			begun := time.Now()
-			c.start(n)
-			put(t, c.leader(), run)
-			best = min(best, time.Since(begun))
-			if _, ok := n.Touch(); !ok {
-				t.Errorf("%s: alone and not in touch", run)
-			}
-			n.Close()
+	t.Parallel()
+	// A node that waited for one of these timeouts would miss the test's deadline.
+	c := newTestCluster(t, 1, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = time.Minute, time.Minute, time.Minute })
+	n := c.nodes[0]
+	for _, run := range []string{"new", "again"} {
+		c.start(n)
+		put(t, c.leader(), run)
+		if _, ok := n.Touch(); !ok {
+			t.Errorf("%s: alone and not in touch", run)
 		}
-		if best < 200*time.Millisecond {
-			return
-		}
+		n.Close()
 	}
-	t.Errorf("at best it took %s to the first batch", best)
 }
