@@ -67,6 +67,9 @@ func (fv *formatVersions) readsOf(id raft.ServerID) versions {
 func (fv *formatVersions) writes() versions {
 	w := fv.readBy(fv.replica.configuration().Servers)
 	w.entry = max(w.entry, fv.level())
+	if fv.level() >= fsm.VersionTxn {
+		w.stream = max(w.stream, snapshot.VersionRecords)
+	}
 	return w
 }
 

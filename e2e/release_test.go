@@ -170,9 +170,13 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 		inLog(nd.r)
 
 		// The release must refuse the directory even if no new entry is left to replay.
-		nd.r.backup()
+		newBackup := nd.r.backup()
 		nd.terminate()
 		c.wantRefusedAsNewer(release, nd)
+		out, err := exec.Command(release, "snapshot", "restore", newBackup, "--data-dir", t.TempDir(), "--node", nd.id, "--config", c.file).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), "unknown format version") {
+			t.Errorf("the release must refuse a backup with newer records: %v\n%s", err, out)
+		}
 
 		// Rollback: the release restores the backup from before the upgrade.
 		c = newCluster(t, 1, settings)

@@ -151,11 +151,11 @@ func (c *cluster) checkSnapshotOfNextRelease(next string, nd *node) {
 		c.t.Errorf("the release that saved it: %v\n%s", err, out)
 	}
 	out, err := exec.Command(tools.limitd, "snapshot", "inspect", saved).CombinedOutput()
-	if err == nil || !regexp.MustCompile(`snapshot stream: unknown format version 2, this limitd reads versions up to 1`).Match(out) {
+	if err == nil || !regexp.MustCompile(`snapshot stream: unknown format version 3, this limitd reads versions up to 2`).Match(out) {
 		c.t.Errorf("the release before: %v\n%s", err, out)
 	}
 	nd.terminate()
-	c.refusesOld(nd, regexp.MustCompile(`this node has stopped itself: .*snapshot\.db: unknown format version 2, this limitd reads versions up to 1`))
+	c.refusesOld(nd, regexp.MustCompile(`this node has stopped itself: .*snapshot\.db: unknown format version 3, this limitd reads versions up to 2`))
 	c.startBuild(next, nd)
 	c.awaitDecides(nd)
 }

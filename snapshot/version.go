@@ -7,6 +7,10 @@ import "fmt"
 // one cluster.
 const Reads = newestVersion
 
+// VersionRecords has the layout of version 1, and may hold the records of entry version 3.
+// It exists so that a binary that would misread those refuses the backup.
+const VersionRecords = 2
+
 func readable(version byte) bool { return version >= 1 && version <= Reads }
 
 // unknown is the error for a version that is not readable of what: a file or a part of one.

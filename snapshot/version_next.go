@@ -3,4 +3,4 @@
 package snapshot
 
 // A version that no release has, with the content of version 1: what tests take for the release after this one.
-const newestVersion = 2
+const newestVersion = 3

@@ -2,4 +2,4 @@
 
 package snapshot
 
-const newestVersion = 1
+const newestVersion = VersionRecords
