@@ -2,6 +2,7 @@ package algo
 
 import (
 	"archive/zip"
+	"bytes"
 	_ "embed"
 	"fmt"
 	"io/fs"
@@ -57,6 +58,20 @@ func LoadZone(name string) (*time.Location, error) {
 		return nil, fmt.Errorf("unknown time zone %q, use a name like UTC or Asia/Dhaka", name)
 	}
 	return load()
+}
+
+// Respells reports whether ident is the identity of l with an irregular spelling of its
+// zone, such as Europe//Berlin. Release 0.1.0 stored zone names as they were written.
+func (l *Limit) Respells(ident []byte) bool {
+	if !l.Dated() {
+		return false
+	}
+	zone, ok := bytes.CutPrefix(ident, l.ident[:len(l.ident)-len(l.calendar.zone)])
+	if !ok || string(zone) == l.calendar.zone {
+		return false
+	}
+	loc, err := LoadZone(string(zone))
+	return err == nil && loc.String() == l.calendar.zone
 }
 
 // CalendarEnd returns the end of the calendar window that contains date (both in ns since

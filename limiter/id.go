@@ -178,7 +178,7 @@ func (r *round) refundID(c *Call) {
 			part.refunded, part.cost, part.returned = true, part.cost+q.Cost, returned
 		}
 		r.atomically(c, func() {
-			if c.Status = r.store(c.key(), c.Limit.Ident(), &e, size); c.Status == OK {
+			if c.Status = r.store(c.key(), r.identOf(c.key(), &c.Limit), &e, size); c.Status == OK {
 				c.Status = r.putCharge(c, &all[i])
 			}
 		})

@@ -54,7 +54,7 @@ loop:
 			c.hash = tab.Hash(c.NS, c.Key)
 			var v algo.Verdict
 			var e algo.Effect
-			if c.Peek || c.Limit.Algorithm == algo.Log {
+			if c.Peek || c.Limit.Algorithm == algo.Log || c.Cost == 0 {
 				v = r.peek(c.key(), &c.Limit, c.Cost)
 			} else { // the same, written out: this is what a flood of denials does
 				state, expiry, found := tab.Get(c.hash, c.NS, c.Key, c.Limit.Ident(), room[:0])

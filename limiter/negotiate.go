@@ -23,18 +23,20 @@ func (l *Limiter) frameVersion() uint8 {
 // negotiate has the leader decide the calls that all members understand, and answers the
 // others here. An older leader would refuse the whole batch for one such call.
 func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
+	deadline := l.now() + int64(l.cfg.RequestTimeout)
 	version, first := l.entryVersion(), 0
 	for version < fsm.ReadsEntry && first < len(calls) && calls[first].version() <= version {
 		first++
 	}
 	if version >= fsm.ReadsEntry || first == len(calls) {
-		l.agree(chunk, calls)
+		l.agree(chunk, calls, deadline)
 		return
 	}
 	refusal := NeedsUpgrade
-	if !l.r.Leading() && !l.r.AwaitLeader(0) {
+	if !l.r.Leading() && !l.r.AwaitLeader(l.cfg.LeaderWait) {
 		refusal = ClusterDown // this node may simply not have heard from the others yet
 	}
+	version = l.entryVersion()
 	var known []Call
 	var places []int
 	for i := range calls {
@@ -48,7 +50,7 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 		}
 	}
 	if len(known) > 0 {
-		l.agree(chunk, known)
+		l.agree(chunk, known, deadline)
 	}
 	for i, place := range places {
 		calls[place] = known[i]

@@ -152,6 +152,23 @@ func TestCalendarKeepsUsage(t *testing.T) {
 	}
 }
 
+func TestUsageUnderAnIrregularZoneNameIsKept(t *testing.T) {
+	u := newCaller(t, nil)
+	const day = "fixed:9/day,tz=Europe//Berlin"
+	limit := expr(t, day)
+	_, e := limit.Decide(nil, testStart, 0, 5, nil)
+	turn, _ := u.c.Begin()
+	ident := bytes.Replace(limit.Ident(), []byte("/"), []byte("//"), 1)
+	u.c.Commit(fsm.AppendEntry(nil, turn, []fsm.Effect{{Op: fsm.OpReplace, Key: []byte("k"), Ident: ident, State: e.State, Expiry: e.Expiry}}))
+	u.take("k", day, 0, "", 4)
+	u.take("k", "fixed:9/day,tz=Europe/Berlin", 4, "id", 0)
+	u.take("k", day, 1, "", denied)
+	u.take("k", day, -1, "id", 1)
+	u.take("k", "fixed:9/day,tz=Europe/Paris", 1, "", 8)
+	u.sleep(24 * time.Hour)
+	u.take("k", day, 1, "", 8)
+}
+
 // callsV2 use everything that only version 2 frames carry.
 func callsV2(t testing.TB) []Call {
 	refund := Call{Op: Take, Key: []byte("k"), Limit: expr(t, "1/1s"), Cost: -1, ID: []byte("id"), Owner: 5, CountRefund: true}

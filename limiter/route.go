@@ -16,8 +16,7 @@ const (
 // agree has the calls decided by the leader, wherever that is. Calls that are
 // certainly undecided are routed again until their time is over; calls that may
 // have been proposed never are.
-func (l *Limiter) agree(c *Chunk, calls []Call) {
-	deadline := l.now() + int64(l.cfg.RequestTimeout)
+func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
 	noLeader := int64(0) // since when no leader was found
 	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
 		begun := l.now()

@@ -40,12 +40,12 @@ var statusText = [statuses]string{
 	LogFull:      "ERR the log of a key has limits.max_log_entries entries; not charged. Use a larger cost for several calls at once, use sliding: instead of log:, or raise the setting",
 	IDTaken:      "ERR ID was used for another call within limits.id_ttl; not charged. Give each call its own ID, and repeat a call with the same key, limit and COST",
 	IDUnknown:    "ERR ID is not that of a charge of this key and limit within limits.id_ttl; nothing was refunded",
-	IDsFull:      "OOM limits.max_ids calls are remembered by their ID for this user; not charged, retry when the oldest expire (limits.id_ttl), or without an ID",
+	IDsFull:      "OOM limits.max_ids is reached for this user; not charged, retry when the oldest expire (limits.id_ttl), or without an ID",
 	Upgrading:    "ERR a log of more than 4096 entries can be refunded only when all members support it; nothing was refunded. Start or upgrade the other members, then retry",
-	KeyFull:      "ERR the key has limits.max_records_per_key limits, one for each algorithm and period; not charged. Use fewer periods, reset the key, or raise the setting",
+	KeyFull:      "ERR the key has reached limits.max_records_per_key (one record for each algorithm and period); not charged. Use fewer periods, reset the key, or raise the setting",
 	TooLarge:     "ERR the command or transaction reads or changes too many records at once; nothing was changed. Split it into smaller ones",
 	Unsupported:  "ERR the leader does not know this operation, limit or time zone; not charged. Run the same limitd release on all members",
-	NeedsUpgrade: "ERR this feature is not available until the upgrade of all members is complete; not charged. See limitd cluster status",
+	NeedsUpgrade: "ERR this feature is not available until the upgrade of all members is complete; not charged. See limitd cluster nodes",
 	Loading:      "LOADING this node is loading its state; not charged, retry shortly",
 }
 

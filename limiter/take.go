@@ -41,9 +41,29 @@ func (r *round) refund(c *Call) {
 	r.agreed(c)
 }
 
+// identOf returns the subkey of a limit's record. A calendar record that an older release
+// stored under an irregular zone name stays in use until its window ends.
+func (r *round) identOf(k txn.Key, l *algo.Limit) []byte {
+	if !l.Dated() {
+		return l.Ident()
+	}
+	var old []byte
+	if _, _, ok := r.tx.Get(k, l.Ident()); !ok {
+		r.tx.Range(k, func(ident []byte, _ txn.Value) {
+			if l.Respells(ident) && slices.Compare(ident, old) > 0 {
+				old = slices.Clone(ident)
+			}
+		})
+	}
+	if old == nil {
+		return l.Ident()
+	}
+	return old
+}
+
 // view calls fn with the state of a limit's record, in place.
 func (r *round) view(k txn.Key, l *algo.Limit, fn func(algo.State)) {
-	r.tx.View(k, l.Ident(), func(v txn.Value) { fn(algo.State{Head: v.Head, Tail: v.Tail}) })
+	r.tx.View(k, r.identOf(k, l), func(v txn.Value) { fn(algo.State{Head: v.Head, Tail: v.Tail}) })
 }
 
 // peek reports whether cost would be admitted, and what is left without it.
@@ -75,7 +95,7 @@ func (r *round) charge(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64
 		c.Status = r.reserve(c, k, l, &e, size == 0)
 	}
 	if e.Op != algo.None && c.Status == OK {
-		c.Status = r.store(k, l.Ident(), &e, size)
+		c.Status = r.store(k, r.identOf(k, l), &e, size)
 		c.changes = c.Status == OK
 	}
 	return algo.Receipt{Mark: mark, At: r.now, Until: e.Expiry, Interval: l.Interval}
