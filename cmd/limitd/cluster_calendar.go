@@ -136,6 +136,8 @@ func (c *remote) showCalendar(cmd *cobra.Command) error {
 	ps := []pair{{"date", time.UnixMilli(cal.date).UTC().Format(time.RFC3339)}, {"offset_ms", cal.offset}}
 	if cal.driftKnown {
 		ps = append(ps, pair{"drift_ms", cal.drift})
+	} else if !c.json {
+		ps = append(ps, pair{"drift_ms", "unknown"})
 	}
 	return c.printCalendar(cmd, ps)
 }

@@ -27,7 +27,7 @@ func (j *jsonLines) decode(row string) (v values, err error) {
 	dec := json.NewDecoder(strings.NewReader(row))
 	dec.UseNumber()
 	if err := dec.Decode(&object); err != nil {
-		return v, fmt.Errorf("expected one JSON object per line (jq -c writes that): %w", err)
+		return v, fmt.Errorf("expected one JSON object per line (jq -c writes that), got %.60q", row)
 	}
 	if !blank(row[dec.InputOffset():]) {
 		return v, errors.New("expected one JSON object per line, but more follows it")

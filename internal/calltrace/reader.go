@@ -8,9 +8,12 @@ package calltrace
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"time"
+
+	"limitd/internal/osutil"
 )
 
 // Limits on the input.
@@ -76,7 +79,7 @@ func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
 	r.times = timeParser{unit: o.Unit, order: o.DateOrder, zone: o.Zone, warn: r.warn}
 	var err error
 	if r.lines, err = newLines(in); err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+		return nil, fmt.Errorf("%s: %w", name, plain(err))
 	}
 	if err := r.detect(); err != nil {
 		return nil, r.At(r.lines.number+1, err)
@@ -91,7 +94,17 @@ func (r *Reader) Name() string { return r.name }
 func (r *Reader) Keyed() bool { return r.keyed }
 
 // At adds the trace's name and a line number to err.
-func (r *Reader) At(line int, err error) error { return fmt.Errorf("%s:%d: %w", r.name, line, err) }
+func (r *Reader) At(line int, err error) error {
+	return fmt.Errorf("%s:%d: %w", r.name, line, plain(err))
+}
+
+// plain rewords an error from reading the file.
+func plain(err error) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("the file is truncated")
+	}
+	return osutil.Cause(err)
+}
 
 // Next returns the next call by time, and io.EOF after the last. Calls at the same time
 // keep the order of the file. The calls before a bad row are returned before its error.

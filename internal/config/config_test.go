@@ -34,6 +34,10 @@ func TestWrongKeysAreNamedWithTheirLine(t *testing.T) {
 	for _, tc := range []struct{ name, doc, want string }{
 		{"unknown key", "[raft]\nhartbeat = \"1s\"", "f.toml:14: raft.hartbeat: unknown key"},
 		{"unknown table", "[raftt]\nheartbeat = \"1s\"", "f.toml:13: raftt: unknown key"},
+		{"bare word", "[peers]\ninsecure = yes", "invalid value: write a number"},
+		{"single brackets", "[node]", "double brackets"},
+		{"huge number", "[limits]\nmax_ids = 99999999999999999999", "the number is too large"},
+		{"password in a table", "requirepass = \"x\"", "move requirepass to the top"},
 		{"unknown key of a node", "[[node]]\nid = \"n4\"\naddr = \"x\"", "f.toml:15: node.addr: unknown key"},
 		{"two unknown keys", "[raft]\na = 1\nb = 2", "f.toml:15: raft.b: unknown key"},
 		{"no TOML", "raft = = 1", "f.toml:13:"},

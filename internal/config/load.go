@@ -96,6 +96,14 @@ func decodeMessage(doc []byte, bad *toml.DecodeError) string {
 			return fmt.Sprintf("unexpected character %#U; use plain spaces and straight quotes", c)
 		}
 	}
+	switch {
+	case strings.Contains(msg, "at start of value"):
+		return `invalid value: write a number, true, false, or a "quoted string"`
+	case strings.Contains(msg, "exists as an array of tables"):
+		return "this table repeats: write its name in double brackets, as in [[node]]"
+	case strings.Contains(msg, "too large to fit"):
+		return "the number is too large"
+	}
 	return msg
 }
 
@@ -104,6 +112,9 @@ func unknownKey(key string) string {
 	switch key {
 	case "node.http":
 		return "HTTP is not supported by this version yet"
+	}
+	if strings.HasSuffix(key, ".requirepass") {
+		return "unknown key: move requirepass to the top of the file, above all tables"
 	}
 	return "unknown key: see docs/configuration.md"
 }

@@ -11,6 +11,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
+	"limitd/internal/osutil"
 )
 
 // A cluster that lost its majority for good decides nothing any more. An offline
@@ -170,7 +171,7 @@ func lockStopped(dataDir string) (*os.File, error) {
 // checkNodeDir refuses a directory that is no node's.
 func checkNodeDir(dataDir string) error {
 	if _, err := os.Stat(dataDir); err != nil {
-		return fmt.Errorf("data directory: %w", err)
+		return fmt.Errorf("cannot open the data directory: %w", osutil.Cause(err))
 	}
 	for _, name := range []string{datadir.IdentityFile, logstore.BoltName, logstore.WalName, snapshotName, replacementFile} {
 		if _, err := os.Lstat(filepath.Join(dataDir, name)); err == nil {
