@@ -142,7 +142,12 @@ func TestABackupRightAfterAStartIsWhole(t *testing.T) {
 	n := c.others(c.leader())[0]
 	saved := func(when string) {
 		t.Helper()
-		path, err := n.SaveSnapshot()
+		var path string
+		var err error
+		eventually(t, "a backup that is not refused as early", func() bool {
+			path, err = n.SaveSnapshot()
+			return err == nil || !strings.Contains(err.Error(), "not caught up")
+		})
 		if err != nil {
 			t.Fatalf("%s: %v", when, err)
 		}

@@ -1,6 +1,6 @@
 //go:build ignore
 
-// Gen packs a compiled time zone directory into a zip archive. See README.md.
+// Command gen packs a compiled time zone directory into a zip archive. See README.md.
 package main
 
 import (
