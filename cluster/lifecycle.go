@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"reflect"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -38,10 +39,14 @@ func (lc *lifecycle) isHalted() bool {
 
 // await waits for a future of raft; raft does not answer all when it shuts down.
 func (lc *lifecycle) await(ctx context.Context, f raft.Future) error {
+	lc.releaseAtStop(f)
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {
 	case err := <-done:
+		if err == raft.ErrRaftShutdown && lc.isStopping() {
+			return errClosed
+		}
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -50,6 +55,17 @@ func (lc *lifecycle) await(ctx context.Context, f raft.Future) error {
 	case <-lc.halted:
 		return errClosed
 	}
+}
+
+// releaseAtStop makes f.Error return when the node stops. Raft abandons futures that are
+// still queued at shutdown, which would leak their waiters. They have an exported field for
+// this, but their types are private. It reports whether f has the field.
+func (lc *lifecycle) releaseAtStop(f raft.Future) bool {
+	field := reflect.Indirect(reflect.ValueOf(f)).FieldByName("ShutdownCh")
+	if field.CanSet() {
+		field.Set(reflect.ValueOf(lc.stopping))
+	}
+	return field.CanSet()
 }
 
 // errClosed says that the node was closed.
