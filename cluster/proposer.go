@@ -80,6 +80,7 @@ func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
 		return 0, fsm.Refused // decided under another leadership
 	}
 	f := r.Apply(entry, pr.cfg.Heartbeat)
+	pr.life.releaseAtStop(f)
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	select {
