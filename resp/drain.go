@@ -3,6 +3,8 @@ package resp
 import (
 	"syscall"
 	"time"
+
+	"limitd/internal/osutil"
 )
 
 // lastCall is for how long a connection is still read while the server drains. It is
@@ -53,7 +55,7 @@ func (c *conn) over() bool {
 func (c *conn) seal() {
 	c.last = true
 	if c.rc != nil {
-		c.rc.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_CORK, 1) })
+		c.rc.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, osutil.TCPCork, 1) })
 	}
 }
 

@@ -3,6 +3,7 @@ package resp
 import (
 	"golang.org/x/sys/unix"
 
+	"limitd/internal/osutil"
 	"limitd/limiter"
 )
 
@@ -55,6 +56,6 @@ func (c *conn) inputArrived() bool {
 		return c.batch.filled
 	}
 	n := 0
-	c.rc.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) })
+	c.rc.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), osutil.UnreadBytes) })
 	return n > 0
 }

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"limitd/internal/osutil"
 )
 
 // Writer appends rows to a file, one write each. It may be used by many goroutines.
@@ -63,7 +65,7 @@ func (w *Writer) Close() error {
 
 func boot() int64 {
 	var ts unix.Timespec
-	if unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) != nil {
+	if unix.ClockGettime(osutil.BootClock, &ts) != nil {
 		return 0
 	}
 	return ts.Nano()

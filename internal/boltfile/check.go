@@ -9,8 +9,6 @@ import (
 	"hash/fnv"
 	"os"
 
-	"golang.org/x/sys/unix"
-
 	"limitd/internal/osutil"
 )
 
@@ -58,7 +56,7 @@ func Check(path string) (Info, error) {
 		return Info{}, err
 	}
 	defer f.Close()
-	_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_WILLNEED) // all of it will be read, here and by bolt, in no order
+	osutil.Prefetch(f) // all of it will be read, here and by bolt, in no order
 	st, err := f.Stat()
 	if err != nil {
 		return Info{}, err

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"limitd/internal/osutil"
 )
 
 // Resolve turns a bound on memory into bytes.
@@ -14,11 +14,10 @@ func (m Memory) Resolve() (int64, error) {
 	if m.Percent == 0 {
 		return m.Bytes, nil
 	}
-	var info unix.Sysinfo_t
-	if err := unix.Sysinfo(&info); err != nil {
+	total, err := osutil.TotalMemory()
+	if err != nil {
 		return 0, fmt.Errorf("cannot determine total memory (write a size such as \"1GiB\" instead of a percentage): %w", err)
 	}
-	total := int64(info.Totalram) * int64(info.Unit)
 	return min(total, containerMemory("/sys/fs/cgroup", total)) / 100 * int64(m.Percent), nil
 }
 

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"limitd/internal/client"
@@ -33,16 +32,14 @@ func (c *child) start(self, file string, exited chan<- *child) error {
 	defer log.Close() // the child has its own
 	cmd := exec.Command(self, "serve", "--config", file, "--node", c.node.ID)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Setpgid:   true,            // the terminal's Ctrl-C goes to local alone, which stops its children in order
-		Pdeathsig: syscall.SIGKILL, // and no node outlives local
-	}
-	if err := cmd.Start(); err != nil {
+	release, err := startTied(cmd)
+	if err != nil {
 		return fmt.Errorf("start %s: %w", c.node.ID, err)
 	}
 	c.cmd = cmd
 	go func() {
 		cmd.Wait() // the state it leaves tells more than its error
+		release()
 		exited <- c
 	}()
 	return nil

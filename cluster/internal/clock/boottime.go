@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"limitd/internal/osutil"
 )
 
 // bootTime is CLOCK_BOOTTIME without its system call, which takes up to 0.6 µs, and of which
@@ -90,7 +92,7 @@ func readClocks() (clocks, bool) {
 
 func askBoot() int64 {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts); err != nil {
+	if err := unix.ClockGettime(osutil.BootClock, &ts); err != nil {
 		panic("CLOCK_BOOTTIME: " + err.Error()) // Linux has had it since 2.6.39
 	}
 	return ts.Nano()

@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"limitd/internal/osutil"
 )
 
 const (
@@ -87,7 +89,7 @@ func (s *walSpare) more() (err error) {
 	if s.at += int64(n); s.at == s.size {
 		return s.f.Sync()
 	}
-	err = unix.SyncFileRange(int(s.f.Fd()), s.at-int64(n), int64(n), unix.SYNC_FILE_RANGE_WRITE)
+	err = osutil.StartWriteback(s.f, s.at-int64(n), int64(n))
 	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EOPNOTSUPP) {
 		err = nil
 	}
@@ -131,9 +133,9 @@ func createSegment(path string, size int64) (*os.File, error) {
 		return nil, err
 	}
 	for err = unix.EINTR; err == unix.EINTR; {
-		err = unix.Fallocate(int(f.Fd()), 0, 0, size)
+		err = osutil.Allocate(f, size)
 	}
-	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.ENOSYS) {
+	if errors.Is(err, errors.ErrUnsupported) {
 		err = nil // the zeros will tell
 	}
 	if err != nil {

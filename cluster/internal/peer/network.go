@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"limitd/internal/osutil"
 )
 
 // Network carries the connections between nodes: the machine's, or a simulated one.
@@ -88,7 +88,7 @@ func setUserTimeout(conn net.Conn) {
 	}
 	if rc, err := tc.SyscallConn(); err == nil {
 		rc.Control(func(fd uintptr) {
-			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(userTimeout.Milliseconds()))
+			osutil.SetUserTimeout(int(fd), userTimeout)
 		})
 	}
 }
