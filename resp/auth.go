@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"errors"
 	"fmt"
 
 	"limitd/internal/auth"
@@ -35,11 +36,38 @@ func (c *client) become(u *User) {
 	}
 }
 
+var errUserRemoved = errors.New("the user was removed")
+
+// refreshUser applies a reload of the users to this session, including its queued commands.
+func (c *client) refreshUser() error {
+	u := c.srv.svc.Users.Current(c.user())
+	if u == c.user() {
+		return nil
+	}
+	if u == nil {
+		return errUserRemoved
+	}
+	c.become(u)
+	for _, q := range c.tx.queue {
+		c.tx.failed = c.tx.failed || c.forbids(q.cmd, q.args) != ""
+	}
+	return nil
+}
+
+// DisconnectRemovedUsers closes the connections of users that the service no longer has.
+func (s *Server) DisconnectRemovedUsers() {
+	for _, c := range s.snapshot() {
+		if u := c.user(); u != nil && s.svc.Users.Current(u) == nil {
+			c.nc.Close()
+		}
+	}
+}
+
 // forbids says why the client may not run the command; "" if it may.
 func (c *client) forbids(cmd *command, args [][]byte) string {
 	u := c.user()
 	err := u.Authorize(cmd.needs)
-	if err == nil && u.Keys != nil {
+	if err == nil && u.Scoped() {
 		err = u.Authorize(0, cmd.keys(args)...)
 	}
 	switch {

@@ -118,6 +118,9 @@ func (c *conn) run() (err error) {
 			return err
 		}
 		for more := true; more; {
+			if err := c.refreshUser(); err != nil {
+				return err
+			}
 			s := c.s
 			n, again, err := c.answer(s.in[s.r:s.w])
 			if err != nil {

@@ -92,9 +92,10 @@ type (
 
 // Permissions of a [User].
 const (
-	MayLimit = auth.MayLimit
-	MayRead  = auth.MayRead
-	MayAdmin = auth.MayAdmin
+	MayLimit  = auth.MayLimit
+	MayRead   = auth.MayRead
+	MayAdmin  = auth.MayAdmin
+	MayPolicy = auth.MayPolicy
 )
 
 // Operations of a [Change].

@@ -40,7 +40,7 @@ func TestErrorsAreNotRawLibraryErrors(t *testing.T) {
 		"config check .":                   "cannot read configuration .: is a directory",
 		"snapshot inspect x":               "x: no such file or directory",
 		"simulate 1/1s --trace x":          "--trace x: no such file or directory",
-		"serve --requirepass-file x":       "--requirepass-file x: no such file or directory",
+		"serve --requirepass-file x":       "--requirepass-file: x: no such file or directory",
 	} {
 		if _, got, code := runVerb(t, strings.Fields(args)...); code != exitError || got != "limitd: "+want+"\n" {
 			t.Errorf("%s: code %d, %q; want %q", args, code, got, want)

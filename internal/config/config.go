@@ -7,14 +7,21 @@ import "time"
 // that all nodes of a cluster share; every key has a default ([Default])
 // and cluster.example.toml shows them all.
 type Config struct {
-	RequirePass string  `toml:"requirepass"` // the password of the default user; empty: there is none
-	Users       []User  `toml:"user"`
-	Cluster     Cluster `toml:"cluster"`
-	Nodes       []Node  `toml:"node"`
-	Raft        Raft    `toml:"raft"`
-	Limits      Limits  `toml:"limits"`
-	RESP        RESP    `toml:"resp"`
-	Peers       Peers   `toml:"peers"`
+	RequirePass     string  `toml:"requirepass"`      // the password of the default user; empty: there is none
+	RequirePassFile string  `toml:"requirepass_file"` // its first line is such a password
+	PasswordsFile   string  `toml:"passwords_file"`   // each line is one
+	Users           []User  `toml:"user"`
+	Cluster         Cluster `toml:"cluster"`
+	Nodes           []Node  `toml:"node"`
+	Raft            Raft    `toml:"raft"`
+	Limits          Limits  `toml:"limits"`
+	RESP            RESP    `toml:"resp"`
+	Peers           Peers   `toml:"peers"`
+	TLS             TLS     `toml:"tls"`
+	Log             Log     `toml:"log"`
+	Process         Process `toml:"process"`
+
+	fetched []string // the default user's passwords from files
 }
 
 // Cluster names the cluster.
@@ -27,6 +34,7 @@ type Node struct {
 	ID   string `toml:"id"`
 	RESP string `toml:"resp"` // host:port for clients
 	Peer string `toml:"peer"` // host:port for the other nodes
+	HTTP string `toml:"http"` // host:port for HTTP; empty: off
 	Data string `toml:"data"` // directory; a relative one starts at the working directory of the process
 }
 
@@ -50,6 +58,7 @@ type Limits struct {
 	MaxKey           Size     `toml:"max_key"`
 	MaxLogEntries    int      `toml:"max_log_entries"`
 	IDTTL            Duration `toml:"id_ttl"`
+	MaxHold          Duration `toml:"max_hold"`
 	MaxIDs           int      `toml:"max_ids"`
 	MaxRecordsPerKey int      `toml:"max_records_per_key"`
 }
@@ -77,6 +86,8 @@ type Peers struct {
 func Default() Config {
 	return Config{
 		Cluster: Cluster{Name: "limitd"},
+		Log:     Log{Level: "info", Format: "text"},
+		Process: Process{ShortTimeSlices: true},
 		Raft: Raft{
 			Heartbeat: Duration(time.Second),
 			Election:  Duration(time.Second),
@@ -93,6 +104,7 @@ func Default() Config {
 			MaxKey:           1 << 10,
 			MaxLogEntries:    100_000,
 			IDTTL:            Duration(time.Minute),
+			MaxHold:          Duration(24 * time.Hour),
 			MaxIDs:           1_000_000,
 			MaxRecordsPerKey: 1024,
 		},

@@ -224,6 +224,9 @@ func TestExampleShowsEveryKey(t *testing.T) {
 	top := reflect.TypeFor[Config]()
 	for i := range top.NumField() {
 		table, name := top.Field(i).Type, top.Field(i).Tag.Get("toml")
+		if name == "" {
+			continue
+		}
 		if table.Kind() == reflect.String {
 			if lines[name] == 0 {
 				t.Errorf("cluster.example.toml lacks %s", name)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"unicode/utf8"
@@ -18,29 +17,46 @@ import (
 // Load reads and checks a configuration file. What is wrong comes back as
 // a KeyErrors that names each key with its line.
 func Load(file string) (Config, error) {
-	doc, err := os.ReadFile(file)
+	doc, err := readFile(file)
 	if err != nil {
-		return Config{}, fmt.Errorf("cannot read configuration %s: %w", file, osutil.Cause(err))
+		return Config{}, err
 	}
 	return Parse(file, doc)
 }
 
-// Parse is [Load] for a document in memory. file names it in errors.
-func Parse(file string, doc []byte) (Config, error) {
+func readFile(file string) ([]byte, error) {
+	doc, err := osutil.ReadLimited(file, 64<<20)
+	if err != nil {
+		return nil, fmt.Errorf("cannot read configuration %s: %w", file, err)
+	}
+	return doc, nil
+}
+
+// decode reads a document without validating it, and returns the line of each key.
+func decode(file string, doc []byte) (Config, map[string]int, error) {
 	doc = bytes.TrimPrefix(doc, []byte("\ufeff")) // Windows editors write a byte order mark
 	c := Default()
 	dec := toml.NewDecoder(bytes.NewReader(doc))
 	dec.DisallowUnknownFields()
 	lines := keyLines(doc)
 	if err := dec.Decode(&c); err != nil {
-		return Config{}, decodeErrors(file, doc, lines, err)
+		return Config{}, nil, decodeErrors(file, doc, lines, err)
 	}
 	for i := range c.Nodes {
 		if c.Nodes[i].Data == "" {
 			c.Nodes[i].Data = filepath.Join("limitd-data", c.Nodes[i].ID)
 		}
 	}
-	err := c.Validate()
+	return c, lines, nil
+}
+
+// Parse is [Load] for a document in memory. file names it in errors.
+func Parse(file string, doc []byte) (Config, error) {
+	c, lines, err := decode(file, doc)
+	if err != nil {
+		return Config{}, err
+	}
+	err = c.Validate()
 	var es KeyErrors
 	if errors.As(err, &es) {
 		for _, e := range es {
@@ -107,14 +123,12 @@ func decodeMessage(doc []byte, bad *toml.DecodeError) string {
 	return msg
 }
 
-// unknownKey says of keys that other versions know that it is not a spelling mistake.
+// unknownKey explains a key that is unknown or misplaced.
 func unknownKey(key string) string {
-	switch key {
-	case "node.http":
-		return "HTTP is not supported by this version yet"
-	}
-	if strings.HasSuffix(key, ".requirepass") {
-		return "unknown key: move requirepass to the top of the file, above all tables"
+	for _, top := range []string{"requirepass", "requirepass_file", "passwords_file"} {
+		if strings.HasSuffix(key, "."+top) {
+			return "unknown key: move " + top + " to the top of the file, above all tables"
+		}
 	}
 	return "unknown key: see docs/configuration.md"
 }

@@ -21,7 +21,7 @@ func typeErrors(doc []byte) (es KeyErrors) {
 func (es *KeyErrors) checkTable(prefix string, t reflect.Type, table map[string]any) {
 	for _, field := range reflect.VisibleFields(t) {
 		for key, v := range table {
-			if strings.EqualFold(key, field.Tag.Get("toml")) {
+			if field.IsExported() && strings.EqualFold(key, field.Tag.Get("toml")) {
 				es.checkType(prefix+key, field.Type, v)
 			}
 		}

@@ -29,6 +29,9 @@ func TestEveryKeyRejectsEveryWrongType(t *testing.T) {
 	var walk func(header, prefix string, table reflect.Type)
 	walk = func(header, prefix string, table reflect.Type) {
 		for _, f := range reflect.VisibleFields(table) {
+			if !f.IsExported() {
+				continue
+			}
 			key := f.Tag.Get("toml")
 			c, leaf := types[f.Type.String()]
 			if !leaf && f.Type.Kind() == reflect.Slice {

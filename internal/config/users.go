@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
 
 	"limitd/internal/auth"
@@ -15,8 +16,14 @@ type User struct {
 	Name           string   `toml:"name"`
 	Password       string   `toml:"password"`
 	PasswordSHA256 string   `toml:"password_sha256"` // in place of password: the SHA-256 of it, 64 hex digits
-	Commands       []string `toml:"commands"`        // of: limit, read, admin
-	Keys           []string `toml:"keys"`            // glob patterns; none: all keys
+	Passwords      []string `toml:"passwords"`
+	PasswordsFile  string   `toml:"passwords_file"` // one password per line
+	PasswordEnv    string   `toml:"password_env"`   // name of a variable
+	Commands       []string `toml:"commands"`       // of: limit, read, admin, policy
+	Keys           []string `toml:"keys"`           // glob patterns; none: all keys, unless Policies is set
+	Policies       []string `toml:"policies"`       // glob patterns; none: all policies, unless Keys is set
+
+	fetched []string // from PasswordsFile and PasswordEnv
 }
 
 // defaultUser is who a client is that gives a password and no name: the user of
@@ -27,10 +34,12 @@ const defaultUser = "default"
 // anybody types.
 const maxPassword = 512
 
-var permissions = map[string]auth.Permission{"limit": auth.MayLimit, "read": auth.MayRead, "admin": auth.MayAdmin}
+var permissions = map[string]auth.Permission{"limit": auth.MayLimit, "read": auth.MayRead, "admin": auth.MayAdmin, "policy": auth.MayPolicy}
 
 // guarded says that clients need a password.
-func (c *Config) guarded() bool { return c.RequirePass != "" || len(c.Users) > 0 }
+func (c *Config) guarded() bool {
+	return c.RequirePass+c.RequirePassFile+c.PasswordsFile != "" || len(c.Users) > 0
+}
 
 func (c *Config) validateUsers(es *KeyErrors) {
 	if len(c.RequirePass) > maxPassword {
@@ -41,7 +50,7 @@ func (c *Config) validateUsers(es *KeyErrors) {
 		key := func(name string) string { return fmt.Sprintf("user[%d].%s", i, name) }
 		first, twice := names[u.Name]
 		switch {
-		case u.Name == "" || len(u.Name) > 64 || strings.ContainsFunc(u.Name, func(r rune) bool { return r <= ' ' || r > '~' }):
+		case u.Name == "" || len(u.Name) > auth.MaxName || strings.ContainsFunc(u.Name, func(r rune) bool { return r <= ' ' || r > '~' }):
 			es.add(key("name"), "%q is not a valid name: use 1 to 64 printable ASCII characters without spaces", u.Name)
 		case u.Name == defaultUser:
 			es.add(key("name"), "%q is reserved for requirepass: set that, or use another name", u.Name)
@@ -50,8 +59,8 @@ func (c *Config) validateUsers(es *KeyErrors) {
 		}
 		names[u.Name] = i
 		switch _, err := hex.DecodeString(u.PasswordSHA256); {
-		case u.Password == "" && u.PasswordSHA256 == "":
-			es.add(key("password"), "is missing: give a password, or its SHA-256 as password_sha256")
+		case u.Password+u.PasswordSHA256+u.PasswordsFile+u.PasswordEnv == "" && u.Passwords == nil:
+			es.add(key("password"), "is missing: set password, passwords, passwords_file, password_env or password_sha256")
 		case u.Password != "" && u.PasswordSHA256 != "":
 			es.add(key("password_sha256"), "conflicts with password: set only one")
 		case len(u.Password) > maxPassword:
@@ -59,12 +68,18 @@ func (c *Config) validateUsers(es *KeyErrors) {
 		case u.PasswordSHA256 != "" && (err != nil || len(u.PasswordSHA256) != 2*sha256.Size):
 			es.add(key("password_sha256"), "is not a SHA-256 hash: expected 64 hex digits, as printed by `printf %%s PASSWORD | sha256sum`")
 		}
+		if err := checkPasswords(u.Passwords...); u.Passwords != nil && err != nil {
+			es.add(key("passwords"), "%v", err)
+		}
+		if u.Policies != nil && len(u.Policies) == 0 || slices.Contains(u.Policies, "") {
+			es.add(key("policies"), `the list or a pattern is empty: use ["*"] for all policies`)
+		}
 		if len(u.Commands) == 0 {
-			es.add(key("commands"), `is missing: list one or more of "limit", "read" and "admin"`)
+			es.add(key("commands"), `is missing: list one or more of "limit", "read", "admin" and "policy"`)
 		}
 		for _, name := range u.Commands {
 			if permissions[name] == 0 {
-				es.add(key("commands"), `%q is unknown: use "limit", "read" and "admin"`, name)
+				es.add(key("commands"), `%q is unknown: use "limit", "read", "admin" and "policy"`, name)
 			}
 		}
 		if u.Keys != nil && len(u.Keys) == 0 {
@@ -78,39 +93,51 @@ func (c *Config) validateUsers(es *KeyErrors) {
 	}
 }
 
-// AuthUsers are the users as the port knows them.
-func (c *Config) AuthUsers() (users []auth.User) {
-	if c.RequirePass != "" {
-		all := auth.MayLimit | auth.MayRead | auth.MayAdmin
-		users = append(users, auth.User{Name: defaultUser, Password: sha256.Sum256([]byte(c.RequirePass)), May: all})
+// allUsers returns the default user, if it has a password, and the named users.
+func (c *Config) allUsers() []User {
+	if c.RequirePass+c.RequirePassFile+c.PasswordsFile == "" {
+		return c.Users
 	}
-	for _, u := range c.Users {
-		user := auth.User{Name: u.Name, Password: sha256.Sum256([]byte(u.Password)), Keys: u.Keys}
-		if u.PasswordSHA256 != "" {
-			hex.Decode(user.Password[:], []byte(u.PasswordSHA256))
+	return append([]User{{Name: defaultUser, Password: c.RequirePass, fetched: c.fetched, Commands: []string{"limit", "read", "admin"}}}, c.Users...)
+}
+
+// clearPasswords returns the passwords that are known in clear text.
+func (u User) clearPasswords() []string {
+	return slices.DeleteFunc(slices.Concat([]string{u.Password}, u.Passwords, u.fetched), func(p string) bool { return p == "" })
+}
+
+// AuthUsers returns the users with their passwords hashed.
+func (c *Config) AuthUsers() (users []auth.User) {
+	for _, u := range c.allUsers() {
+		user := auth.User{Name: u.Name, Keys: u.Keys, Policies: u.Policies}
+		hex.Decode(user.Password[:], []byte(u.PasswordSHA256))
+		for i, p := range u.clearPasswords() {
+			if hash := sha256.Sum256([]byte(p)); i == 0 && u.PasswordSHA256 == "" {
+				user.Password = hash
+			} else {
+				user.OtherPasswords = append(user.OtherPasswords, hash)
+			}
 		}
 		for _, name := range u.Commands {
 			user.May |= permissions[name]
 		}
-		if len(u.Keys) == 1 && u.Keys[0] == "*" {
-			user.Keys = nil
+		if all := []string{"*"}; slices.Equal(u.Keys, all) && (u.Policies == nil || slices.Equal(u.Policies, all)) {
+			user.Keys, user.Policies = nil, nil
 		}
 		users = append(users, user)
 	}
 	return users
 }
 
-// AdminLogin is how a node of this configuration logs in at another: with requirepass,
-// or as the first user that may change the cluster and whose password is written here.
+// AdminLogin returns the credentials that this node uses at another: the first password of
+// the default user, or of the first admin whose password is known in clear text.
 func (c *Config) AdminLogin() (user, password string) {
-	if c.RequirePass != "" {
-		return "", c.RequirePass
-	}
-	for _, u := range c.Users {
-		for _, name := range u.Commands {
-			if name == "admin" && u.Password != "" {
-				return u.Name, u.Password
+	for _, u := range c.allUsers() {
+		if known := u.clearPasswords(); len(known) > 0 && slices.Contains(u.Commands, "admin") {
+			if u.Name != defaultUser {
+				user = u.Name
 			}
+			return user, known[0]
 		}
 	}
 	return "", ""

@@ -54,6 +54,7 @@ func (c *Config) Validate() error {
 	c.validateRaft(&es)
 	c.validateLimits(&es)
 	c.validateRESP(&es)
+	c.validateProcess(&es)
 	if len(es) == 0 {
 		return nil
 	}
@@ -126,6 +127,10 @@ func (c *Config) validateLimits(es *KeyErrors) {
 	sizeWithin(es, "limits.min_free_disk", l.MinFreeDisk, 1<<20, 1<<50)
 	sizeWithin(es, "limits.max_key", l.MaxKey, 1, fsm.MaxKey)
 	atLeast(es, "limits.id_ttl", l.IDTTL, time.Second)
+	atLeast(es, "limits.max_hold", l.MaxHold, time.Second)
+	if time.Duration(l.MaxHold) > 8760*time.Hour {
+		es.add("limits.max_hold", "%v is above 8760h", l.MaxHold)
+	}
 	within(es, "limits.max_ids", l.MaxIDs, 1, 1<<30)
 	within(es, "limits.max_records_per_key", l.MaxRecordsPerKey, 1, 1<<16)
 	within(es, "limits.max_log_entries", l.MaxLogEntries, 1, fsm.MaxState/algo.LogEntry)

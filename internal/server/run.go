@@ -22,6 +22,8 @@ type Options struct {
 	Lab     Lab
 	Version string
 	Log     *slog.Logger
+	Level   *slog.LevelVar                  // of Log
+	Reload  func() (config.Resolved, error) // reads the configuration again, on SIGHUP
 }
 
 // StopTime is the longest that an orderly stop waits for leadership and clients to move.
@@ -39,9 +41,14 @@ func Run(ctx context.Context, o Options) error {
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	defer signal.Stop(signals)
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
 	defer paceCollector()()
-	if err := timeslice.Shorten(); err != nil { // a node works for some microseconds at a time; bench/NOTES.md has what it does
-		o.Log.Info("cannot shorten scheduler time slices; latency may rise on a busy machine", "err", err)
+	if o.Config.Process.ShortTimeSlices {
+		if err := timeslice.Shorten(); err != nil { // a node works for some microseconds at a time; bench/NOTES.md has what it does
+			o.Log.Info("cannot shorten scheduler time slices; latency may rise on a busy machine", "err", err)
+		}
 	}
 
 	if o.Lab.Profiles != "" {
@@ -58,6 +65,9 @@ func Run(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
+	done := make(chan struct{})
+	defer close(done)
+	go s.reloadOn(hangups, done, o)
 	var gone removal
 	select {
 	case <-ctx.Done():

@@ -3,6 +3,7 @@
 package server
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"limitd/cluster"
+	"limitd/internal/certs"
 	"limitd/internal/config"
 	"limitd/internal/osutil"
 	"limitd/internal/service"
@@ -31,10 +33,14 @@ type server struct {
 	node    *cluster.Node
 	limiter *limiter.Limiter
 	resp    *resp.Server
-	loading atomic.Bool  // the node is still loading its state
-	leaving atomic.Int32 // how often a client asked this node to leave, and was not refused
-	removed chan removal // the node is no member any more: it is to stop in order
-	failed  chan error   // a *FatalError, or why the node cannot go on for other reasons
+	svc     *service.Service
+	tls     *certs.Server // of the listeners for clients; nil: off
+	loading atomic.Bool   // the node is still loading its state
+	leaving atomic.Int32  // how often a client asked this node to leave, and was not refused
+	removed chan removal  // the node is no member any more: it is to stop in order
+	failed  chan error    // a *FatalError, or why the node cannot go on for other reasons
+
+	reloaders []reloader
 }
 
 // removal is why a node is no member any more, and whether it was asked to leave.
@@ -55,6 +61,9 @@ func openServer(o Options) (*server, error) {
 		return nil, fmt.Errorf("limits.max_memory: %w", err)
 	}
 	s := newServer(log)
+	if err := s.openSettings(o); err != nil {
+		return nil, err
+	}
 	cc := s.clusterConfig(cfg, self, o.Join)
 	cc.MaxMemory, cc.Version = maxMemory, o.Version
 	lab.hurry(&cc)
@@ -74,11 +83,15 @@ func openServer(o Options) (*server, error) {
 	}
 	s.limiter = limiter.New(lc, s.node.FSM(), s.node, s.node)
 	s.node.SetHandler(s.limiter.Serve)
-	s.resp = resp.NewFrontEnd(rc, s.newService(cfg))
+	s.svc = s.newService(cfg)
+	s.resp = resp.NewFrontEnd(rc, s.svc)
 	ln, err := net.Listen("tcp", self.RESP)
 	if err != nil {
 		s.limiter.Close()
 		return nil, errors.Join(fmt.Errorf("cannot listen for clients on %s: %w", self.RESP, osutil.Cause(err)), s.node.Close())
+	}
+	if s.tls != nil {
+		ln = tls.NewListener(ln, s.tls.Config())
 	}
 	patience := time.Duration(cfg.Limits.LeaderWait) + s.node.FoundingWait()
 	if err := s.bringUp(s.start, ln, patience); err != nil {
@@ -92,7 +105,7 @@ func openServer(o Options) (*server, error) {
 
 // newService returns the service that all front ends of the node share.
 func (s *server) newService(cfg config.Config) *service.Service {
-	return service.New(service.Config{Users: cfg.AuthUsers(), MaxKey: int(cfg.Limits.MaxKey)}, s.limiter, s.admin())
+	return service.New(service.Config{Users: cfg.AuthUsers(), MaxKey: int(cfg.Limits.MaxKey), Log: s.log}, s.limiter, s.admin())
 }
 
 // start loads the state; the only voter of a cluster is ready then.

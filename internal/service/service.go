@@ -7,6 +7,7 @@
 package service
 
 import (
+	"log/slog"
 	"slices"
 
 	"limitd/algo"
@@ -28,8 +29,9 @@ type Limiter interface {
 
 // Config configures a service.
 type Config struct {
-	Users  []auth.User // none: no password is required
-	MaxKey int         // bytes of a key
+	Users  []auth.User  // none: no password is required
+	MaxKey int          // bytes of a key
+	Log    *slog.Logger // for the audit log; may be nil
 }
 
 // Service is shared by all front ends of a node. It is safe for concurrent use.
@@ -40,11 +42,12 @@ type Service struct {
 	limiter Limiter
 	admin   admin.Admin
 	maxKey  int
+	log     *slog.Logger
 }
 
 // New returns a service over a node's limiter and administration.
 func New(cfg Config, l Limiter, a admin.Admin) *Service {
-	return &Service{Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, maxKey: cfg.MaxKey}
+	return &Service{Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, maxKey: cfg.MaxKey, log: cfg.Log}
 }
 
 // Do answers the calls on behalf of u. If any is forbidden or invalid, it runs none and

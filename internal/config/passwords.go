@@ -1,0 +1,98 @@
+package config
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"limitd/internal/osutil"
+)
+
+const (
+	maxPasswords    = 16 // in one list or file
+	maxPasswordFile = 64 << 10
+)
+
+// ReadPasswords reads a file with one password per line. Blank lines are skipped.
+// Errors never quote the file's contents.
+func ReadPasswords(file string) ([]string, error) {
+	b, err := osutil.ReadLimited(file, maxPasswordFile)
+	if err != nil {
+		return nil, err
+	}
+	if !utf8.Valid(b) || slices.Contains(b, 0) {
+		return nil, errors.New("the file is not UTF-8 text")
+	}
+	lines := strings.FieldsFunc(strings.TrimPrefix(string(b), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' })
+	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" })
+	return lines, checkPasswords(lines...)
+}
+
+// readFirstLine reads requirepass_file, whose other lines are not passwords.
+func readFirstLine(file string) ([]string, error) {
+	b, err := osutil.ReadLimited(file, maxPasswordFile)
+	if err != nil {
+		return nil, err
+	}
+	password, _, _ := strings.Cut(string(b), "\n")
+	if password = strings.TrimSuffix(password, "\r"); password == "" {
+		return nil, errors.New("its first line is empty: write the password there")
+	}
+	return []string{password}, checkPasswords(password)
+}
+
+func checkPasswords(list ...string) error {
+	if len(list) == 0 || len(list) > maxPasswords {
+		return fmt.Errorf("expected 1 to %d passwords, found %d", maxPasswords, len(list))
+	}
+	if slices.ContainsFunc(list, func(p string) bool { return p == "" || len(p) > maxPassword }) {
+		return fmt.Errorf("a password must have 1 to %d bytes", maxPassword)
+	}
+	return nil
+}
+
+// readPasswords fetches the passwords that are kept in files and variables.
+func (c *Config) readPasswords(getenv func(string) string, es *KeyErrors) {
+	fetch := func(into *[]string, key, from string, read func(string) ([]string, error)) {
+		if from == "" {
+			return
+		}
+		list, err := read(from)
+		if err != nil {
+			es.add(key, "%s: %v", from, err)
+		}
+		*into = append(*into, list...)
+	}
+	variable := func(name string) ([]string, error) {
+		if getenv(name) == "" {
+			return nil, errors.New("the variable is not set")
+		}
+		return []string{getenv(name)}, checkPasswords(getenv(name))
+	}
+	fetch(&c.fetched, "requirepass_file", c.RequirePassFile, readFirstLine)
+	fetch(&c.fetched, "passwords_file", c.PasswordsFile, ReadPasswords)
+	for i := range c.Users {
+		u := &c.Users[i]
+		fetch(&u.fetched, fmt.Sprintf("user[%d].passwords_file", i), u.PasswordsFile, ReadPasswords)
+		fetch(&u.fetched, fmt.Sprintf("user[%d].password_env", i), u.PasswordEnv, variable)
+	}
+}
+
+var looksLikeVariable = regexp.MustCompile(`\$\{[A-Za-z_][^}]*\}|^\$[A-Z_][A-Z0-9_]*$|^\$\([A-Z_][A-Z0-9_]*\)$`)
+
+// Warnings lists valid settings that are probably mistakes. They quote no password.
+func (c *Config) Warnings() (list []string) {
+	const text = "%s looks like a variable, but variables are not expanded and the text itself is the password: use %s"
+	if looksLikeVariable.MatchString(c.RequirePass) {
+		list = append(list, fmt.Sprintf(text, "requirepass", "LIMITD_REQUIREPASS or passwords_file"))
+	}
+	for _, u := range c.Users {
+		if looksLikeVariable.MatchString(u.Password) || slices.ContainsFunc(u.Passwords, looksLikeVariable.MatchString) {
+			list = append(list, fmt.Sprintf(text, "a password of user "+u.Name, "password_env or passwords_file"))
+		}
+	}
+	return list
+}

@@ -1,0 +1,53 @@
+package config
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+)
+
+// TLS secures the listeners for clients. All values are paths of PEM files.
+type TLS struct {
+	Cert     string `toml:"cert"`
+	Key      string `toml:"key"`
+	ClientCA string `toml:"client_ca"` // if set, clients need a certificate
+	CA       string `toml:"ca"`        // verifies other members' client listeners
+}
+
+// Log configures the node's log.
+type Log struct {
+	Level  string `toml:"level"`
+	Format string `toml:"format"`
+}
+
+// Process holds what the node asks of the operating system.
+type Process struct {
+	ShortTimeSlices bool `toml:"short_time_slices"`
+}
+
+var logLevels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
+
+// SlogLevel returns the level of a validated configuration.
+func (l Log) SlogLevel() slog.Level { return logLevels[strings.ToLower(l.Level)] }
+
+func (c *Config) validateProcess(es *KeyErrors) {
+	if _, ok := logLevels[strings.ToLower(c.Log.Level)]; !ok {
+		es.add("log.level", "%.64q is unknown: use debug, info, warn or error", c.Log.Level)
+	}
+	if c.Log.Format != "text" && c.Log.Format != "json" {
+		es.add("log.format", "%.64q is unknown: use text or json", c.Log.Format)
+	}
+	switch t := c.TLS; {
+	case t.Cert != "" && t.Key == "":
+		es.add("tls.cert", "requires tls.key")
+	case t.Cert == "" && t.Key != "":
+		es.add("tls.key", "requires tls.cert")
+	case t.Cert == "" && t.ClientCA != "":
+		es.add("tls.client_ca", "requires tls.cert and tls.key")
+	}
+	for i, n := range c.Nodes {
+		if _, err := CheckAddress(n.HTTP); n.HTTP != "" && err != nil {
+			es.add(fmt.Sprintf("node[%d].http", i), "%v", err)
+		}
+	}
+}

@@ -1,0 +1,120 @@
+package server
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"limitd/internal/certs"
+	"limitd/internal/config"
+	"limitd/internal/logging"
+)
+
+// reloader applies part of the configuration to a running node.
+type reloader struct {
+	prepare func(config.Config) (commit func(), err error)
+	keys    []string
+}
+
+// onReload registers a part that SIGHUP reloads, and the keys that it covers. prepare
+// must change nothing; commit is called only if every part is valid.
+func (s *server) onReload(prepare func(config.Config) (commit func(), err error), keys ...string) {
+	s.reloaders = append(s.reloaders, reloader{prepare, keys})
+}
+
+// reloadOn reloads at each signal, until done is closed.
+func (s *server) reloadOn(signals <-chan os.Signal, done <-chan struct{}, o Options) {
+	for {
+		select {
+		case <-done:
+			return
+		case <-signals:
+		}
+		if err := s.reload(o); err != nil {
+			s.log.Error("reload failed; keeping the previous settings", "error", err)
+		} else {
+			logging.Always(s.log, "reloaded configuration")
+		}
+	}
+}
+
+func (s *server) reload(o Options) error {
+	next, err := o.Reload()
+	if err != nil {
+		return err
+	}
+	var commits []func()
+	ignored := config.Changed(o.Config, o.Node, next.Config, next.Self)
+	for _, r := range s.reloaders {
+		commit, err := r.prepare(next.Config)
+		if err != nil {
+			return err
+		}
+		commits = append(commits, commit)
+		ignored = slices.DeleteFunc(ignored, func(key string) bool { return slices.Contains(r.keys, key) })
+	}
+	for _, commit := range commits {
+		commit()
+	}
+	if len(ignored) > 0 {
+		s.log.Warn("some changed settings need a restart", "keys", ignored)
+	}
+	s.warn(next.Config)
+	return nil
+}
+
+// warn logs the settings that are probably mistakes.
+func (s *server) warn(cfg config.Config) {
+	for _, text := range cfg.Warnings() {
+		s.log.Warn(text)
+	}
+	if s.tls != nil && time.Now().After(s.tls.NotAfter()) {
+		s.log.Error("the TLS certificate has expired", "file", cfg.TLS.Cert, "expired", s.tls.NotAfter())
+	}
+}
+
+// openSettings loads the certificate for clients and registers the reloadable settings.
+func (s *server) openSettings(o Options) error {
+	if o.Config.TLS.Cert != "" {
+		s.tls = new(certs.Server)
+	}
+	commit, err := s.prepareTLS(o.Config)
+	if err != nil {
+		return err
+	}
+	commit()
+	s.warn(o.Config)
+	s.onReload(s.prepareTLS, "tls.cert", "tls.key", "tls.client_ca")
+	s.onReload(s.prepareUsers, "requirepass", "requirepass_file", "passwords_file")
+	s.onReload(func(c config.Config) (func(), error) {
+		return func() { o.Level.Set(c.Log.SlogLevel()) }, nil
+	}, "log.level")
+	return nil
+}
+
+func (s *server) prepareTLS(c config.Config) (func(), error) {
+	if (c.TLS.Cert != "") != (s.tls != nil) {
+		return nil, errors.New("turning TLS on or off needs a restart")
+	}
+	if c.TLS.CA != "" {
+		if _, err := certs.LoadPool(c.TLS.CA); err != nil {
+			return nil, err
+		}
+	}
+	if s.tls == nil {
+		return func() {}, nil
+	}
+	return s.tls.Prepare(c.TLS.Cert, c.TLS.Key, c.TLS.ClientCA)
+}
+
+func (s *server) prepareUsers(c config.Config) (func(), error) {
+	users := c.AuthUsers()
+	if len(users) == 0 && !s.svc.Users.Open() {
+		return nil, errors.New("no password is configured: turning authentication off needs a restart")
+	}
+	return func() {
+		s.svc.Users.Replace(users)
+		s.resp.DisconnectRemovedUsers()
+	}, nil
+}
