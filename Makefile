@@ -6,13 +6,17 @@ FUZZWIRE    ?= 12s
 CHURN       ?= 3m
 SOAK        ?= 2h
 SOAKDIR     ?= soak
+PREFIX      ?= /usr/local
+DIST        ?= dist
+PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
+NFPM        ?= CGO_ENABLED=0 $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist darwin deploy-test test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -20,6 +24,27 @@ run: build
 
 build:
 	$(GO) build -o bin/limitd ./cmd/limitd
+
+RELEASE_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -ldflags=-s
+# Not every shell expands the tilde in PREFIX=~/.local.
+BINDIR = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX)/bin)
+
+install:
+	$(RELEASE_BUILD) -o bin/limitd ./cmd/limitd
+	mkdir -p "$(BINDIR)"
+	install -m 0755 bin/limitd "$(BINDIR)/limitd"
+
+# Archives, Linux packages and checksums for PLATFORMS, in DIST.
+dist:
+	NFPM='$(NFPM)' RELEASE_BUILD='$(RELEASE_BUILD)' deploy/dist.sh "$(DIST)" $(PLATFORMS)
+
+# Check that the binary compiles for macOS.
+darwin:
+	GOOS=darwin GOARCH=arm64 $(RELEASE_BUILD) -o /dev/null ./cmd/limitd
+
+# The packages, the deployment guide, the Helm chart, the alerts and the dashboard. Needs root.
+deploy-test:
+	$(GO) test -count=1 -timeout 20m -parallel 4 -run '^TestDeploy' ./e2e
 
 # Left to FULL=1: the tests of the benchmark, client and Jepsen harnesses, and the tests of the
 # built binary that compile further programs or start hundreds of processes or connections.
@@ -34,9 +59,9 @@ test:
 ifeq ($(FULL),1)
 	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -v '/e2e$$')
 	$(GO) test ./jepsen/check/...
-	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '^TestRelease' ./e2e
+	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '^TestRelease|^TestDeploy' ./e2e
 else
-	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease|$(HEAVY_E2E)' \
+	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease|^TestDeploy|$(HEAVY_E2E)' \
 		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
 	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
@@ -44,8 +69,8 @@ endif
 # Everything that `make test FULL=1` does not run. bolt and churn mostly wait, so they share the
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
-	$(MAKE) -j2 -O bolt lint failpoint nextformat mutants
-	$(MAKE) -j1 fuzz jepsen e2e clients-ci
+	$(MAKE) -j2 -O bolt lint failpoint nextformat mutants darwin
+	$(MAKE) -j1 fuzz jepsen e2e deploy-test clients-ci
 	$(MAKE) -j2 -O compat churn CHURN=1m
 
 lint:
@@ -85,7 +110,7 @@ fuzz:
 
 # The tests of the built binary that have a short form, in their long one.
 e2e:
-	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|^TestRelease' ./e2e
+	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|^TestRelease|^TestDeploy' ./e2e
 
 # Data, backups and a rolling upgrade from the last release, which is built from Git history.
 compat:

@@ -1,0 +1,114 @@
+# Prometheus alert rules. Each cluster needs its own scrape job, with "limitd" in its name.
+# Runbook links are relative to the source tree, or to /usr/share/doc/limitd.
+groups:
+  - name: limitd
+    rules:
+      - alert: LimitdNodeDown
+        expr: up{job=~".*limitd.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus cannot scrape the node.
+          runbook_url: docs/troubleshooting.md#a-node-is-down
+      - alert: LimitdMemberUnreachable
+        expr: limitd_raft_unreachable_members > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The leader cannot reach every member.
+          runbook_url: docs/troubleshooting.md#a-node-is-down
+      - alert: LimitdUnavailable
+        expr: max by (namespace, job) (limitd_ready or up{job=~".*limitd.*"} * 0) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node of the cluster is ready.
+          runbook_url: docs/troubleshooting.md#clients-get-clusterdown
+      - alert: LimitdNotReady
+        expr: limitd_ready == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The node cannot get calls admitted.
+          runbook_url: docs/troubleshooting.md#a-node-is-not-ready
+      - alert: LimitdFrequentElections
+        expr: changes(limitd_raft_term[15m]) > 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The Raft term changed more than 5 times in 15 minutes.
+          runbook_url: docs/troubleshooting.md#the-leader-changes-often
+      - alert: LimitdCallsFailing
+        expr: >-
+          sum without (code) (rate(limitd_errors_total{code=~"BUSY|TRYAGAIN|INDOUBT|CLUSTERDOWN"}[2m]))
+          > 0.01 * sum without (result) (rate(limitd_decisions_total[2m]))
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: More than 1% of calls get no decision.
+          runbook_url: docs/troubleshooting.md#calls-are-slow-or-fail
+      - alert: LimitdSlowRequests
+        expr: >-
+          histogram_quantile(0.99, sum without (command)
+          (rate(limitd_request_duration_seconds_bucket{command=~"cl.throttle|rl.take|rl.takeall"}[5m]))) > 0.25
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The 99th percentile of decision latency is above 250 ms.
+          runbook_url: docs/troubleshooting.md#calls-are-slow-or-fail
+      - alert: LimitdSlowDisk
+        expr: histogram_quantile(0.99, rate(limitd_fsync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The 99th percentile of log writes is above 100 ms.
+          runbook_url: docs/troubleshooting.md#the-disk-is-slow
+      - alert: LimitdDiskLow
+        expr: limitd_disk_low == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Free disk space is below limits.min_free_disk.
+          runbook_url: docs/troubleshooting.md#clients-get-oom
+      - alert: LimitdMemoryHigh
+        expr: limitd_memory_used_bytes / (limitd_memory_limit_bytes > 0) > 0.85
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The table uses more than 85% of limits.max_memory.
+          runbook_url: docs/troubleshooting.md#clients-get-oom
+      - alert: LimitdRefusingWrites
+        expr: sum without (code) (rate(limitd_errors_total{code="OOM"}[2m])) > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: Clients get OOM errors.
+          runbook_url: docs/troubleshooting.md#clients-get-oom
+      - alert: LimitdSnapshotFailing
+        expr: limitd_snapshot_failed == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The node cannot write snapshots.
+          runbook_url: docs/troubleshooting.md#snapshots-fail
+      - alert: LimitdClockDrift
+        expr: abs(limitd_clock_drift_seconds) > 60
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The date of the cluster is more than a minute off.
+          runbook_url: docs/troubleshooting.md#daily-quotas-reset-at-the-wrong-time
+      - alert: LimitdCertificateExpiring
+        expr: limitd_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate expires within 14 days.
+          runbook_url: docs/troubleshooting.md#a-certificate-expires
+      - alert: LimitdConnectionsRejected
+        expr: rate(limitd_connections_rejected_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The node refuses client connections.
+          runbook_url: docs/troubleshooting.md#connections-are-refused

@@ -1,0 +1,137 @@
+# For `promtool test rules`. Each alert must fire for limitd-bad and not for limitd-good.
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="limitd-bad"}', values: 0+0x40}
+      - {series: 'up{job="limitd-good"}', values: 1+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdNodeDown",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_raft_unreachable_members{job="limitd-bad"}', values: 1+0x40}
+      - {series: 'limitd_raft_unreachable_members{job="limitd-good"}', values: 0+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdMemberUnreachable",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="limitd-bad"}', values: 0+0x40}
+      - {series: 'up{job="limitd-good"}', values: 1+0x40}
+      - {series: 'limitd_ready{job="limitd-bad"}', values: _x40}
+      - {series: 'limitd_ready{job="limitd-good"}', values: 1+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdUnavailable",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_ready{job="limitd-bad"}', values: 0+0x40}
+      - {series: 'limitd_ready{job="limitd-good"}', values: 1+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdNotReady",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_raft_term{job="limitd-bad"}', values: 1+1x40}
+      - {series: 'limitd_raft_term{job="limitd-good"}', values: 1+0x20 2 3 4+0x18}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdFrequentElections",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_errors_total{code="BUSY",job="limitd-bad"}', values: 0+20x40}
+      - {series: 'limitd_errors_total{code="BUSY",job="limitd-good"}', values: 0+5x40}
+      - {series: 'limitd_decisions_total{result="allowed",job="limitd-bad"}', values: 0+1000x40}
+      - {series: 'limitd_decisions_total{result="allowed",job="limitd-good"}', values: 0+1000x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdCallsFailing",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_request_duration_seconds_bucket{command="rl.take",le="0.131072",job="limitd-bad"}', values: 0+0x40}
+      - {series: 'limitd_request_duration_seconds_bucket{command="rl.take",le="0.131072",job="limitd-good"}', values: 0+60x40}
+      - {series: 'limitd_request_duration_seconds_bucket{command="rl.take",le="0.524288",job="limitd-bad"}', values: 0+60x40}
+      - {series: 'limitd_request_duration_seconds_bucket{command="rl.take",le="0.524288",job="limitd-good"}', values: 0+60x40}
+      - {series: 'limitd_request_duration_seconds_bucket{command="rl.take",le="+Inf",job="limitd-bad"}', values: 0+60x40}
+      - {series: 'limitd_request_duration_seconds_bucket{command="rl.take",le="+Inf",job="limitd-good"}', values: 0+60x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdSlowRequests",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_fsync_duration_seconds_bucket{le="0.065536",job="limitd-bad"}', values: 0+0x40}
+      - {series: 'limitd_fsync_duration_seconds_bucket{le="0.065536",job="limitd-good"}', values: 0+60x40}
+      - {series: 'limitd_fsync_duration_seconds_bucket{le="0.131072",job="limitd-bad"}', values: 0+60x40}
+      - {series: 'limitd_fsync_duration_seconds_bucket{le="0.131072",job="limitd-good"}', values: 0+60x40}
+      - {series: 'limitd_fsync_duration_seconds_bucket{le="+Inf",job="limitd-bad"}', values: 0+60x40}
+      - {series: 'limitd_fsync_duration_seconds_bucket{le="+Inf",job="limitd-good"}', values: 0+60x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdSlowDisk",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_disk_low{job="limitd-bad"}', values: 1+0x40}
+      - {series: 'limitd_disk_low{job="limitd-good"}', values: 0+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdDiskLow",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_memory_used_bytes{job="limitd-bad"}', values: 86+0x40}
+      - {series: 'limitd_memory_used_bytes{job="limitd-good"}', values: 84+0x40}
+      - {series: 'limitd_memory_limit_bytes{job="limitd-bad"}', values: 100+0x40}
+      - {series: 'limitd_memory_limit_bytes{job="limitd-good"}', values: 100+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdMemoryHigh",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_errors_total{code="OOM",job="limitd-bad"}', values: 0+1x40}
+      - {series: 'limitd_errors_total{code="OOM",job="limitd-good"}', values: 7+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdRefusingWrites",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_snapshot_failed{job="limitd-bad"}', values: 1+0x40}
+      - {series: 'limitd_snapshot_failed{job="limitd-good"}', values: 0+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdSnapshotFailing",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_clock_drift_seconds{job="limitd-bad"}', values: -61+0x40}
+      - {series: 'limitd_clock_drift_seconds{job="limitd-good"}', values: 59+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdClockDrift",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_certificate_expiry_timestamp_seconds{job="limitd-bad"}', values: 1123200+0x40}
+      - {series: 'limitd_certificate_expiry_timestamp_seconds{job="limitd-good"}', values: 1296000+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdCertificateExpiring",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_connections_rejected_total{job="limitd-bad"}', values: 0+1x40}
+      - {series: 'limitd_connections_rejected_total{job="limitd-good"}', values: 3+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdConnectionsRejected",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
