@@ -11,16 +11,18 @@ const LatencyBuckets = 28
 
 // Command counts the calls of one command.
 type Command struct {
-	Rejected atomic.Uint64 // before they were executed
-	Errors   atomic.Uint64 // replies that were errors, of the rejected ones too
-	Nanos    atomic.Uint64
-	latency  [LatencyBuckets]atomic.Uint64 // calls, those that were rejected too, by the power of two of µs that their latency is at most
+	Rejected     atomic.Uint64 // before they were executed
+	Errors       atomic.Uint64 // replies that were errors, of the rejected ones too
+	Nanos        atomic.Uint64
+	WaitedMicros atomic.Uint64                 // sum of latencies; unlike in Nanos, each call of a chunk counts its whole time
+	latency      [LatencyBuckets]atomic.Uint64 // calls, those that were rejected too, by the power of two of µs that their latency is at most
 }
 
 // Add counts n calls of a chunk of total calls that took d.
 func (t *Command) Add(n, total uint64, d time.Duration) {
 	t.Nanos.Add(uint64(d) * n / total)
 	us := (max(1, uint64(d)) + 999) / 1000
+	t.WaitedMicros.Add(us * n)
 	t.latency[min(bits.Len64(us-1), LatencyBuckets-1)].Add(n)
 }
 

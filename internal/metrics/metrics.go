@@ -37,6 +37,13 @@ func (r *Registry) Command(name string) *Command {
 	return r.commands[name]
 }
 
+// AllCommands returns the counters of every registered command.
+func (r *Registry) AllCommands() map[string]*Command {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.commands)
+}
+
 // CountError counts an error reply by its prefix.
 func (r *Registry) CountError(code []byte) {
 	r.mu.Lock()

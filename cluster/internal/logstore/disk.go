@@ -112,12 +112,14 @@ func (d *Disk) Stalled(now int64) time.Duration {
 
 // histogram counts durations in buckets of powers of two of a microsecond.
 type histogram struct {
-	n [40]atomic.Uint64
+	n   [40]atomic.Uint64
+	sum atomic.Int64 // ns
 }
 
 func (h *histogram) observe(d time.Duration) {
 	i := bits.Len64(uint64(max(d.Microseconds(), 0)))
 	h.n[min(i, len(h.n)-1)].Add(1)
+	h.sum.Add(int64(max(d, 0)))
 }
 
 // quantile is an upper bound on the q-th quantile; n is how many were counted.
@@ -140,3 +142,13 @@ type BootClock interface{ Boot() int64 }
 
 // WriteLatency returns an upper bound on the q-th quantile of write times, and the number of writes.
 func (d *Disk) WriteLatency(q float64) (time.Duration, uint64) { return d.latency.quantile(q) }
+
+// WriteTimes returns how many writes took at most 2^i µs, for each i, and their total time.
+func (d *Disk) WriteTimes() (upTo []uint64, sum time.Duration) {
+	var n uint64
+	for i := range d.latency.n {
+		n += d.latency.n[i].Load()
+		upTo = append(upTo, n)
+	}
+	return upTo, time.Duration(d.latency.sum.Load())
+}

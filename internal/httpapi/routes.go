@@ -1,0 +1,31 @@
+package httpapi
+
+import (
+	"io"
+	"net/http"
+
+	"limitd/internal/auth"
+)
+
+// routes lists every route. One that is not wrapped in require is public.
+func (s *Server) routes() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", s.healthz)
+	mux.HandleFunc("GET /readyz", s.readyz)
+	mux.Handle("GET /metrics", s.require(auth.MayRead, s.metrics))
+	return mux
+}
+
+func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") }
+
+func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
+	if err := s.cfg.Ready(); err != nil {
+		http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	io.WriteString(w, "ready\n")
+}
+
+func (s *Server) metrics(w http.ResponseWriter, r *http.Request, _ *auth.User) {
+	s.cfg.Metrics.ServeHTTP(w, r)
+}

@@ -1,0 +1,81 @@
+package prom
+
+import (
+	"maps"
+
+	"limitd/internal/auth"
+)
+
+func (c collector) requests(s scrape) {
+	m := c.Service.Metrics
+	for name, cmd := range m.AllCommands() {
+		if upTo, calls := cmd.Spread(); calls > 0 {
+			s.histogram("request_duration_seconds", "Time from reading a request to its reply.", upTo[:], float64(cmd.WaitedMicros.Load())/1e6, "command", name)
+		}
+	}
+	// These start at zero, because rate() misses the increase that creates a series.
+	codes := map[string]uint64{"BUSY": 0, "CLUSTERDOWN": 0, "ERR": 0, "INDOUBT": 0, "LOADING": 0, "OOM": 0, "TRYAGAIN": 0}
+	maps.Copy(codes, m.ErrorCodes())
+	for code, n := range codes {
+		s.counter("errors_total", "Error replies by prefix.", n, "code", code)
+	}
+	for protocol, n := range c.Connections() {
+		s.gauge("connections", "Open client connections.", float64(n), "protocol", protocol)
+	}
+	s.counter("connections_rejected_total", "Client connections that were refused.", m.Rejected.Load())
+	s.counter("auth_failures_total", "Logins with wrong credentials.", c.Service.Users.FailedLogins())
+}
+
+func (c collector) limiter(s scrape) {
+	st := c.Service.Stats()
+	for result, n := range map[string]uint64{"allowed": st.Allowed, "denied": st.Denied} {
+		s.counter("decisions_total", "Decisions returned to this node's clients.", n, "result", result)
+	}
+	s.counter("local_denials_total", "Denials answered from this node's memory.", st.DeniedLocal)
+	s.counter("rounds_total", "Rounds decided as the leader.", st.Rounds)
+	s.counter("round_calls_total", "Calls decided in rounds.", st.RoundCalls)
+	s.gauge("records", "Limit records in the table.", float64(st.Keys))
+	s.gauge("memory_used_bytes", "Table memory that counts towards limits.max_memory.", float64(c.TableUsed()))
+	s.gauge("memory_limit_bytes", "The setting limits.max_memory.", float64(c.MaxMemory))
+}
+
+func (c collector) node(s scrape) {
+	st := c.Service.Status()
+	s.gauge("build_info", "Always 1.", 1, "version", c.Version, "node_id", st.ID)
+	s.flag("ready", "1 if this node can get a call admitted.", c.Ready() == nil)
+	s.gauge("feature_level", "The entry version that all members read.", float64(st.WritesEntry))
+
+	s.flag("raft_is_leader", "1 on the leader.", st.Role == "leader")
+	s.flag("raft_has_leader", "1 if this node knows a leader.", st.LeaderID != "")
+	s.gauge("raft_term", "The current Raft term.", float64(st.Term))
+	s.gauge("raft_voters", "Voting members.", float64(st.Voters))
+	s.gauge("raft_commit_index", "The last entry known to be committed.", float64(st.Commit))
+	s.gauge("raft_applied_index", "The last entry applied on this node.", float64(st.Applied))
+	if st.Role == "leader" {
+		members, _ := c.Service.Nodes(auth.Anyone)
+		unreachable := 0.0
+		for _, m := range members {
+			if m.Role != "none" && (m.ContactMS < 0 || m.ContactMS > 5000) {
+				unreachable++
+			}
+		}
+		s.gauge("raft_unreachable_members", "Members that the leader has not heard from for 5 seconds.", unreachable)
+	}
+
+	upTo, sum := c.LogWrites()
+	s.histogram("fsync_duration_seconds", "Time to write and sync log entries, terms and votes.", upTo, sum.Seconds())
+	s.gauge("disk_free_bytes", "Free space in the data directory.", float64(st.DiskFree))
+	s.flag("disk_low", "1 if this node or too many voters are below limits.min_free_disk.", st.DiskLow)
+	s.flag("snapshot_failed", "1 if the last snapshot could not be written.", st.SaveFailed)
+	s.gauge("snapshot_duration_seconds", "Duration of the last snapshot.", st.SaveTook.Seconds())
+
+	if st.DriftKnown {
+		s.gauge("clock_drift_seconds", "The cluster's date minus the voters' median wall clock.", st.Drift.Seconds())
+	}
+	s.gauge("zone_data_mismatches", "Members with other time zone data.", float64(st.ZoneMismatches))
+	for use, expiry := range c.Certificates() {
+		if !expiry.IsZero() {
+			s.gauge("certificate_expiry_timestamp_seconds", "Unix time at which a loaded certificate expires.", float64(expiry.Unix()), "use", use)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+// Package prom exports a node's counters to Prometheus. It reads them at scrape time, so
+// the path of a request neither imports nor calls the client library.
+package prom
+
+import (
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"limitd/internal/service"
+)
+
+const maxScrapes = 8 // at once; more get 503
+
+// Node is where the metrics come from.
+type Node struct {
+	Service      *service.Service
+	Version      string
+	MaxMemory    int64
+	Ready        func() error
+	TableUsed    func() int64                              // the bytes that count towards MaxMemory
+	Connections  func() map[string]int                     // by protocol
+	Certificates func() map[string]time.Time               // expiry, by use
+	LogWrites    func() (upTo []uint64, sum time.Duration) // upTo[i] writes took at most 2^i µs
+}
+
+// Handler serves the metrics of the node, the Go runtime and the process.
+func Handler(n Node) http.Handler {
+	r := prometheus.NewRegistry()
+	r.MustRegister(collector{n}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
+}
+
+type collector struct{ Node }
+
+// Describe sends nothing, because some metrics exist only at times.
+func (collector) Describe(chan<- *prometheus.Desc) {}
+
+func (c collector) Collect(ch chan<- prometheus.Metric) {
+	c.requests(ch)
+	c.limiter(ch)
+	c.node(ch)
+}
+
+// scrape receives samples. Its methods take labels as name, value, name, value.
+type scrape chan<- prometheus.Metric
+
+func (s scrape) counter(name, help string, v uint64, labels ...string) {
+	s <- prometheus.MustNewConstMetric(describe(name, help, labels), prometheus.CounterValue, float64(v))
+}
+
+func (s scrape) gauge(name, help string, v float64, labels ...string) {
+	s <- prometheus.MustNewConstMetric(describe(name, help, labels), prometheus.GaugeValue, v)
+}
+
+func (s scrape) flag(name, help string, on bool) {
+	v := 0.0
+	if on {
+		v = 1
+	}
+	s.gauge(name, help, v)
+}
+
+// histogram exports cumulative counts by powers of two of a microsecond, from 16 µs to 8.4 s.
+func (s scrape) histogram(name, help string, upTo []uint64, seconds float64, labels ...string) {
+	buckets := map[float64]uint64{}
+	for i := 4; i <= 23; i++ {
+		buckets[math.Ldexp(1, i)/1e6] = upTo[i]
+	}
+	s <- prometheus.MustNewConstHistogram(describe(name, help, labels), upTo[len(upTo)-1], seconds, buckets)
+}
+
+func describe(name, help string, pairs []string) *prometheus.Desc {
+	labels := prometheus.Labels{}
+	for p := range slices.Chunk(pairs, 2) {
+		labels[p[0]] = strings.ToValidUTF8(p[1], "\uFFFD")
+	}
+	return prometheus.NewDesc("limitd_"+name, help, nil, labels)
+}
