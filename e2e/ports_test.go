@@ -31,7 +31,7 @@ func reserveOn(t testing.TB, on [4]byte) int {
 }
 
 // reserveLocal reserves what `limitd local` takes: n ports in a row, and each of
-// them + 1000. It returns the first.
+// them + 1000 and + 2000. It returns the first.
 func reserveLocal(t testing.TB, n int) int {
 	t.Helper()
 	for range 200 {
@@ -41,7 +41,7 @@ func reserveLocal(t testing.TB, n int) int {
 		}
 		held := []ports.Reservation{first}
 		for i := 0; i < n && err == nil; i++ {
-			for _, port := range []int{first.Port + i, first.Port + i + 1000} {
+			for _, port := range []int{first.Port + i, first.Port + i + 1000, first.Port + i + 2000} {
 				if port == first.Port {
 					continue
 				}

@@ -178,6 +178,9 @@ func (s *Server) connected() int {
 	return len(s.conns)
 }
 
+// Connections returns the number of open connections.
+func (s *Server) Connections() int { return s.connected() }
+
 // snapshot is the list of connections, oldest first.
 func (s *Server) snapshot() []*conn {
 	s.mu.Lock()

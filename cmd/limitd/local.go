@@ -7,7 +7,7 @@ import (
 )
 
 func newLocal() *cobra.Command {
-	var nodes, port int
+	var nodes, port, httpPort int
 	var dir string
 	cmd := &cobra.Command{
 		Use:   "local",
@@ -21,11 +21,12 @@ DIRECTORY/n2.log. If a node exits, the command to restart it is printed.`,
   limitd local --nodes 5 --port 9001 --dir ./five`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return local.Run(cmd.Context(), cmd.OutOrStdout(), dir, nodes, port)
+			return local.Run(cmd.Context(), cmd.OutOrStdout(), dir, nodes, port, local.HTTP{Explicit: cmd.Flags().Changed("http-port"), Port: httpPort})
 		},
 	}
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "`NUMBER` of nodes")
 	cmd.Flags().StringVar(&dir, "dir", "limitd-local", "`DIRECTORY` for data, logs and cluster.toml")
 	cmd.Flags().IntVar(&port, "port", 6381, "client `PORT` of the first node; peers use this port + 1000")
+	cmd.Flags().IntVar(&httpPort, "http-port", 0, "HTTP `PORT` of the first node, or 0 for none (default: --port + 2000, if available)")
 	return cmd
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/http"
 	"net/netip"
+	"strings"
 
 	"limitd/internal/auth"
 )
@@ -26,18 +27,21 @@ func (s *Server) require(need auth.Permission, next userHandler) http.Handler {
 	})
 }
 
-// authenticate returns the user of the request's Basic credentials, or nil. Wrong
+// authenticate returns the user of the request's Basic or Bearer credentials, or nil. Wrong
 // credentials cost the same delay as over RESP.
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *auth.User {
 	users := s.cfg.Service.Users
 	if users.Open() {
 		return auth.Anyone
 	}
-	name, password, ok := r.BasicAuth()
-	if !ok {
+	var u *auth.User
+	if name, password, ok := r.BasicAuth(); ok {
+		u = users.Authenticate([]byte(cmp.Or(name, auth.DefaultUser)), []byte(password))
+	} else if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		u = users.AuthenticateToken(token)
+	} else {
 		return nil
 	}
-	u := users.Authenticate([]byte(cmp.Or(name, auth.DefaultUser)), []byte(password))
 	if u == nil {
 		from, _ := netip.ParseAddrPort(r.RemoteAddr)
 		if !users.Failures.Wait(from.Addr().Unmap()) {

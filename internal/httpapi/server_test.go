@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -39,7 +40,7 @@ func TestRoutes(t *testing.T) {
 	}}, nil, nil)
 	var delays atomic.Int32
 	svc.Users.Failures.Pause = func(time.Duration) { delays.Add(1) }
-	_, addr := start(t, Config{Service: svc, Ready: func() error { return errors.New("no leader") }})
+	s, addr := start(t, Config{Service: svc, Ready: func() error { return errors.New("no leader") }})
 	for _, tc := range []struct {
 		method, login, path string
 		status              int
@@ -68,8 +69,15 @@ func TestRoutes(t *testing.T) {
 			t.Errorf("%s %s%.20s: %d %q", tc.method, tc.login, tc.path, res.StatusCode, body)
 		}
 	}
-	if delays.Load() != 1 {
-		t.Errorf("%d delays for one wrong password", delays.Load())
+	for header, want := range map[string]int{"Bearer monitor:pw": 200, "bearer pw": 200, "Bearer app:pw": 403, "Bearer wrong": 401, "Basic !": 401} {
+		w, req := httptest.NewRecorder(), httptest.NewRequest("GET", "/metrics", nil)
+		req.Header.Set("Authorization", header)
+		if s.routes().ServeHTTP(w, req); w.Code != want {
+			t.Errorf("%s: %d", header, w.Code)
+		}
+	}
+	if delays.Load() != 2 {
+		t.Errorf("%d delays for two wrong passwords", delays.Load())
 	}
 }
 

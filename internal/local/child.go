@@ -7,9 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"limitd/internal/admin"
 	"limitd/internal/client"
 	"limitd/internal/config"
 )
@@ -18,6 +20,7 @@ import (
 type child struct {
 	node     config.Node
 	log      string // file of its output
+	http     string // its HTTP address, if any
 	cmd      *exec.Cmd
 	exitSeen bool // its exit was taken from local.exited
 }
@@ -30,7 +33,8 @@ func (c *child) start(self, file string, exited chan<- *child) error {
 		return fmt.Errorf("open log of %s: %w", c.node.ID, err)
 	}
 	defer log.Close() // the child has its own
-	cmd := exec.Command(self, "serve", "--config", file, "--node", c.node.ID)
+	cmd := exec.Command(self, c.args(file)...)
+	cmd.Env = childEnv()
 	cmd.Stdout, cmd.Stderr = log, log
 	release, err := startTied(cmd)
 	if err != nil {
@@ -45,6 +49,29 @@ func (c *child) start(self, file string, exited chan<- *child) error {
 	return nil
 }
 
+func (c *child) args(file string) []string {
+	args := []string{"serve", "--config", file}
+	if c.http != "" {
+		args = append(args, "--http-listen", c.http)
+	}
+	return append(args, "--node", c.node.ID)
+}
+
+// childEnv is the environment without the variables that would override cluster.toml.
+// Those of the log are harmless, and are kept.
+func childEnv() []string {
+	drop := []string{config.Variable("join")}
+	for _, s := range config.Settings() {
+		if !strings.HasPrefix(s.Key, "log.") {
+			drop = append(drop, s.Variables()...)
+		}
+	}
+	return slices.DeleteFunc(os.Environ(), func(entry string) bool {
+		name, _, _ := strings.Cut(entry, "=")
+		return slices.Contains(drop, name)
+	})
+}
+
 func (c *child) pid() int { return c.cmd.Process.Pid }
 
 // state of a child whose exit was reported.
@@ -52,14 +79,14 @@ func (c *child) state() *os.ProcessState { return c.cmd.ProcessState }
 
 func (c *child) end() string { return c.state().String() }
 
-// awaitAnswer asks the node until it decides: a peek of nothing, which needs a
+// awaitAnswer asks the node until it decides: a read, which needs a
 // leader and leaves no trace.
 func (c *child) awaitAnswer(ctx context.Context) error {
 	asked := client.Client{Addr: c.node.RESP}
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		_, err := asked.Call(ctx, client.Timeout, "CL.THROTTLE", "limitd:ready", 0, 1, 1, 0)
+		_, err := asked.Call(ctx, client.Timeout, "EXISTS", admin.ProbeKey)
 		if err == nil {
 			return nil
 		}

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -28,22 +29,32 @@ type local struct {
 	self     string // this program, to start children with
 	dir      string
 	file     string // <dir>/cluster.toml
+	http     HTTP
 	children []*child
 	exited   chan *child
 }
 
 // Run starts nodes on consecutive ports, with their files in dir, and supervises them until
 // a signal arrives or ctx ends. The running program must be limitd.
-func Run(ctx context.Context, out io.Writer, dir string, nodes, port int) error {
+func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP) error {
 	cfg, err := localConfig(dir, nodes, port)
 	if err != nil {
+		return err
+	}
+	if err := http.check(nodes, port); err != nil {
 		return err
 	}
 	l, err := prepareLocal(cfg, dir)
 	if err != nil {
 		return err
 	}
-	l.out = out
+	l.out, l.http = out, http
+	for i, c := range l.children {
+		c.http = http.address(port, i)
+		if c.http == "" && !http.Explicit {
+			l.withoutHTTP(c)
+		}
+	}
 	return l.run(ctx)
 }
 
@@ -118,14 +129,19 @@ func (l *local) awaitAll(ctx context.Context, signals <-chan os.Signal) error {
 		}
 		answered <- nil
 	}()
-	select {
-	case err := <-answered:
-		return err
-	case sig := <-signals:
-		return fmt.Errorf("stopped while starting (%v)", sig)
-	case c := <-l.exited:
-		c.exitSeen = true
-		return fmt.Errorf("%s exited during startup: %s; its log %s ends with:\n%s", c.node.ID, c.end(), c.log, c.logEnd())
+	for {
+		select {
+		case err := <-answered:
+			return err
+		case sig := <-signals:
+			return fmt.Errorf("stopped while starting (%v)", sig)
+		case c := <-l.exited:
+			if l.retryWithoutHTTP(c) {
+				continue
+			}
+			c.exitSeen = true
+			return fmt.Errorf("%s exited during startup: %s; its log %s ends with:\n%s", c.node.ID, c.end(), c.log, c.logEnd())
+		}
 	}
 }
 
@@ -137,12 +153,15 @@ func (l *local) announce() {
 	port := l.children[min(1, len(l.children)-1)].node.RESP
 	port = port[strings.LastIndexByte(port, ':')+1:]
 	fmt.Fprintf(l.out, "All nodes answer. Try:\n  redis-cli -p %s CL.THROTTLE user:42 15 16 86400\n", port)
+	if i := slices.IndexFunc(l.children, func(c *child) bool { return c.http != "" }); i >= 0 {
+		fmt.Fprintf(l.out, "  curl http://%s/metrics\n", l.children[i].http)
+	}
 	fmt.Fprintln(l.out, "Ctrl-C stops them all.")
 }
 
 // startLine is what a person pastes to start a dead node again.
 func (l *local) startLine(c *child) string {
-	return strings.Join([]string{osutil.ShellQuote(shortPath(l.self)), "serve", "--config", osutil.ShellQuote(l.file), "--node", c.node.ID}, " ")
+	return osutil.ShellQuote(shortPath(l.self)) + " " + strings.Join(c.args(osutil.ShellQuote(l.file)), " ")
 }
 
 func (l *local) running() int {

@@ -57,3 +57,23 @@ func TestDataOfAnotherLayoutAreNotRun(t *testing.T) {
 		t.Errorf("the file was changed to %q, %v", text, err)
 	}
 }
+
+func TestHTTPPorts(t *testing.T) {
+	for _, tc := range []struct {
+		http  HTTP
+		port  int
+		third string
+	}{
+		{HTTP{}, 6381, "127.0.0.1:8383"}, {HTTP{}, 63533, "127.0.0.1:65535"}, {HTTP{}, 63534, ""},
+		{HTTP{true, 0}, 6381, ""}, {HTTP{true, 6384}, 6381, "127.0.0.1:6386"},
+	} {
+		if got, err := tc.http.address(tc.port, 2), tc.http.check(3, tc.port); got != tc.third || err != nil {
+			t.Errorf("%+v: %q, %v", tc, got, err)
+		}
+	}
+	for _, port := range []int{-1, 6379, 6383, 7381, 65534} {
+		if (HTTP{true, port}).check(3, 6381) == nil {
+			t.Errorf("--http-port %d is accepted", port)
+		}
+	}
+}

@@ -98,6 +98,7 @@ func Run(ctx context.Context, o Options) error {
 // is left of the process, and its open connections with it, until it answers.
 func (s *server) abandon(why error) error {
 	s.resp.Close()
+	s.http.drain(0)
 	return why
 }
 

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,7 @@ type server struct {
 	node    *cluster.Node
 	limiter *limiter.Limiter
 	resp    *resp.Server
+	http    httpFront
 	svc     *service.Service
 	tls     *certs.Server // of the listeners for clients; nil: off
 	loading atomic.Bool   // the node is still loading its state
@@ -94,7 +96,11 @@ func openServer(o Options) (*server, error) {
 		ln = tls.NewListener(ln, s.tls.Config())
 	}
 	patience := time.Duration(cfg.Limits.LeaderWait) + s.node.FoundingWait()
-	if err := s.bringUp(s.start, ln, patience); err != nil {
+	if err = s.serveHTTP(o, maxMemory); err == nil {
+		err = s.bringUp(s.start, ln, patience)
+	}
+	if err != nil {
+		s.http.drain(0)
 		s.limiter.Close()
 		ln.Close() // by resp already, if clients were accepted
 		return nil, errors.Join(err, s.resp.Close(), s.node.Close())
@@ -188,10 +194,14 @@ func (s *server) accept(ln net.Listener) {
 // stop hands over leadership, answers for the rest of the grace, drains clients,
 // and closes the rooms.
 func (s *server) stop() error {
+	s.http.stopping.Store(true)
 	if s.node.Leading() && s.node.Status().Voters > 1 {
 		s.handOver(time.After(grace))
 	}
+	var drained sync.WaitGroup
+	drained.Go(func() { s.http.drain(drainTime) })
 	s.resp.Drain(drainTime)
+	drained.Wait()
 	s.limiter.Close()
 	if err := s.node.Close(); err != nil {
 		return fmt.Errorf("close node: %w", err)

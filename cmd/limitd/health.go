@@ -1,0 +1,78 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"limitd/internal/admin"
+	"limitd/internal/client"
+)
+
+func newHealth() *cobra.Command {
+	var c remote
+	var timeout time.Duration
+	cmd := &cobra.Command{
+		Use:   "health",
+		Short: "Check whether a node can get a call admitted",
+		Long: `Check whether a node can get a call admitted. This is the check of /readyz, made
+through the client address. It charges nothing.
+
+Exit codes: 0 ready, 1 not ready, 2 the node could not be asked.`,
+		Example: "  limitd health --addr 127.0.0.1:6381",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if timeout <= 0 {
+				return fmt.Errorf("--timeout %v: must be positive", timeout)
+			}
+			reason, err := c.notReady(cmd.Context(), timeout)
+			switch out := cmd.OutOrStdout(); {
+			case err != nil:
+			case c.json:
+				err = printJSON(out, map[string]any{"ready": reason == "", "reason": reason})
+			case reason == "":
+				_, err = fmt.Fprintln(out, "ready")
+			default:
+				_, err = fmt.Fprintln(out, "not ready:", reason)
+			}
+			if err == nil && reason != "" {
+				return errDenied
+			}
+			return err
+		},
+	}
+	c.flags(cmd)
+	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "give up after `DURATION`, with exit code 2")
+	return cmd
+}
+
+// notReady returns why the node is not ready, or "" if it is.
+func (c *remote) notReady(ctx context.Context, timeout time.Duration) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	info, err := c.Call(ctx, timeout, "INFO", "persistence", "raft")
+	if err != nil {
+		return "", err
+	}
+	has := func(field string) bool { return strings.Contains(fmt.Sprint(info), "\n"+field) }
+	if !has("raft_role:") {
+		return "", errors.New("the server is not a limitd node; check --addr")
+	}
+	status := admin.Status{Loading: has("loading:1"), Ready: has("ready:1"), DiskLow: has("disk_low:1")}
+	if reason := status.NotReady(); reason != nil {
+		return reason.Error(), nil
+	}
+	_, err = c.Call(ctx, timeout, "EXISTS", admin.ProbeKey)
+	reply, replied := client.ErrorReply(err)
+	switch {
+	case strings.HasPrefix(reply, "NOPERM"):
+		return "", fmt.Errorf("%w; the check reads the key %s", err, admin.ProbeKey)
+	case replied:
+		return "the leader did not answer: " + reply, nil
+	}
+	return "", err
+}

@@ -1,0 +1,84 @@
+package e2e
+
+import (
+	"debug/elf"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+
+	"limitd/internal/testenv"
+)
+
+var makeDist = sync.OnceValues(func() ([]byte, error) {
+	return exec.Command("make", "-C", "..", "dist", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+filepath.Join(tools.dir, "dist")).CombinedOutput()
+})
+
+// distFile returns the file with a suffix that `make dist` builds for this machine.
+func distFile(t testing.TB, suffix string) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("run by make deploy-test")
+	}
+	if out, err := makeDist(); err != nil {
+		t.Fatalf("make dist: %v\n%s", err, out)
+	}
+	files, _ := filepath.Glob(filepath.Join(tools.dir, "dist", "*"+suffix))
+	if len(files) != 1 {
+		t.Fatalf("make dist wrote %q for %s", files, suffix)
+	}
+	return files[0]
+}
+
+// toolOutput runs a program that must succeed.
+func toolOutput(t testing.TB, dir, program string, args ...string) string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.Command(testenv.Program(t, program), args...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s %q: %v\n%s%s", program, args, err, out, &stderr)
+	}
+	return string(out)
+}
+
+func TestDeployPackages(t *testing.T) {
+	deb, root := distFile(t, ".deb"), t.TempDir()
+	if out := toolOutput(t, filepath.Dir(deb), "sha256sum", "-c", "SHA256SUMS"); strings.Count(out, ": OK") != 3 {
+		t.Errorf("checksums:\n%s", out)
+	}
+	toolOutput(t, root, "dpkg-deb", "-x", deb, ".")
+	toolOutput(t, root, "tar", "-xzf", distFile(t, ".tar.gz"))
+	toolOutput(t, "..", "make", "install", "PREFIX="+root+"/a prefix")
+	version := strings.TrimSpace(toolOutput(t, root, "dpkg-deb", "-f", deb, "Version"))
+	for _, bin := range []string{"/usr/bin/limitd", "/limitd", "/a prefix/bin/limitd"} {
+		f, err := elf.Open(root + bin)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if f.Section(".interp") != nil {
+			t.Errorf("%s is not static", bin)
+		}
+		f.Close()
+		if out := toolOutput(t, root, root+bin, "version"); !strings.HasPrefix(out, "limitd "+version+" ") {
+			t.Errorf("%s prints %q; the package has version %s", bin, out, version)
+		}
+	}
+	const unit, env = "/usr/lib/systemd/system/limitd.service", "/etc/limitd/limitd.env"
+	rpm := toolOutput(t, root, "rpm", "--dbpath", t.TempDir(), "-qp", "--scripts", "--qf", "[%{FILEMODES:octal} %{FILENAMES} %{FILEFLAGS:fflags}\n]", distFile(t, ".rpm"))
+	for _, want := range []string{"755 /usr/bin/limitd", "644 " + unit, "600 " + env + " cn", "useradd"} {
+		if !strings.Contains(rpm, want) {
+			t.Errorf("the .rpm lacks %q:\n%s", want, rpm)
+		}
+	}
+	// systemd-analyze wants the program to exist.
+	if err := os.WriteFile(root+unit, []byte(strings.ReplaceAll(readText(t, root+unit), "=/usr/bin/limitd", "="+root+"/usr/bin/limitd")), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	toolOutput(t, root, "systemd-analyze", "verify", "--recursive-errors=no", root+unit)
+	toolOutput(t, root, "systemd-analyze", "security", "--offline=true", "--threshold=20", root+unit)
+}

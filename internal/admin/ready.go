@@ -1,0 +1,19 @@
+package admin
+
+import "errors"
+
+// ProbeKey is the key that readiness checks read.
+const ProbeKey = "limitd:ready"
+
+// NotReady returns what in the status keeps calls from being admitted, or nil.
+func (s Status) NotReady() error {
+	switch {
+	case s.Loading:
+		return errors.New("loading its state")
+	case !s.Ready:
+		return errors.New("not in contact with a quorum")
+	case s.DiskLow:
+		return errors.New("disk space is low")
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"limitd/internal/admin"
+	"limitd/internal/httpapi"
+	"limitd/internal/osutil"
+	"limitd/internal/prom"
+	"limitd/limiter"
+)
+
+// ErrHTTPListen means that the node's HTTP address is not available.
+var ErrHTTPListen = errors.New("cannot listen for HTTP")
+
+// httpFront is the HTTP listener and the state of its readiness check.
+type httpFront struct {
+	api      *httpapi.Server // nil: off
+	stopping atomic.Bool
+	probe    singleflight.Group
+}
+
+// serveHTTP starts the listener, if the node has one. It runs before the state is loaded,
+// so that a liveness probe does not kill a node that starts slowly.
+func (s *server) serveHTTP(o Options, maxMemory int64) error {
+	if o.Node.HTTP == "" {
+		return nil
+	}
+	ln, err := net.Listen("tcp", o.Node.HTTP)
+	if err != nil {
+		return fmt.Errorf("%w on %s: %w", ErrHTTPListen, o.Node.HTTP, osutil.Cause(err))
+	}
+	metrics := prom.Handler(prom.Node{
+		Service:   s.svc,
+		Version:   o.Version,
+		MaxMemory: maxMemory,
+		Ready:     s.ready,
+		TableUsed: func() int64 { return s.node.FSM().Table().Used() },
+		LogWrites: s.node.LogWriteTimes,
+		Connections: func() map[string]int {
+			return map[string]int{"resp": s.resp.Connections(), "http": s.http.api.Connections()}
+		},
+		Certificates: func() map[string]time.Time {
+			return map[string]time.Time{"client": s.tls.NotAfter()}
+		},
+	})
+	s.http.api = httpapi.New(httpapi.Config{Service: s.svc, Ready: s.ready, Metrics: metrics, TLS: s.tls.Config("http/1.1"), Log: s.log})
+	go func() {
+		if err := s.http.api.Serve(ln); err != nil {
+			s.failed <- fmt.Errorf("accept HTTP clients on %s: %w", ln.Addr(), err)
+		}
+	}()
+	s.log.Info("listening for HTTP", "address", ln.Addr().String())
+	return nil
+}
+
+func (h *httpFront) drain(d time.Duration) {
+	if h.api != nil {
+		h.api.Drain(d)
+	}
+}
+
+// ready returns why this node cannot get a call admitted, or nil.
+func (s *server) ready() error {
+	if s.http.stopping.Load() {
+		return errors.New("stopping")
+	}
+	if err := s.svc.Status().NotReady(); err != nil {
+		return err
+	}
+	// A follower that hears the leader may still be unable to reach it, so send a read along
+	// the path of an admission. Concurrent checks share one, because they need no password.
+	_, err, _ := s.http.probe.Do("", func() (any, error) {
+		chunk := limiter.Chunk{Calls: []limiter.Call{{Op: limiter.Exists, Key: []byte(admin.ProbeKey)}}}
+		s.limiter.Do(&chunk)
+		if status := chunk.Calls[0].Status; status != limiter.OK {
+			return nil, fmt.Errorf("the leader did not answer: %w", status)
+		}
+		return nil, nil
+	})
+	return err
+}
