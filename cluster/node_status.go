@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -108,7 +110,25 @@ func (n *Node) Hashes() []fsm.HashPoint { return n.replica.fsm.Hashes() }
 // the data directory and returns the file's path. The leader's has all that was answered before
 // the call; a follower's may lack what was agreed in the last heartbeat timeout. Without a leader it
 // is what this node knows.
-func (n *Node) SaveSnapshot() (string, error) {
+func (n *Node) SaveSnapshot() (string, error) { return n.saveSnapshot("") }
+
+// downloadName guards the name that OpenBackup uses. It is fixed, so the next download
+// replaces anything that a crash left behind.
+var downloadName sync.Mutex
+
+// OpenBackup is SaveSnapshot into a file that disappears when it is closed.
+func (n *Node) OpenBackup() (*os.File, error) {
+	downloadName.Lock()
+	defer downloadName.Unlock()
+	path, err := n.saveSnapshot(".download")
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(path)
+	return os.Open(path)
+}
+
+func (n *Node) saveSnapshot(name string) (string, error) {
 	r := n.replica.raft.Load()
 	if r == nil {
 		return "", errors.New("save snapshot: this node is not in a cluster yet")
@@ -134,7 +154,7 @@ func (n *Node) SaveSnapshot() (string, error) {
 		return "", errors.New("save snapshot: this node has applied nothing yet, so there is nothing to save")
 	}
 	at := time.Unix(0, n.clock.Wall()).UTC().Format("20060102T150405Z")
-	path := filepath.Join(dir, fmt.Sprintf("limitd-%s-%d.snapshot", at, m.Index))
+	path := filepath.Join(dir, cmp.Or(name, fmt.Sprintf("limitd-%s-%d.snapshot", at, m.Index)))
 	if _, err := n.replica.snapshots().SaveTo(path); err != nil {
 		return "", err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"limitd/internal/auth"
+	"limitd/internal/service"
 	"limitd/resp/internal/wire"
 
 	"github.com/tidwall/redcon"
@@ -60,6 +61,8 @@ type client struct {
 	track tracking
 	subs  subscriptions
 
+	backup *service.Backup // of RL.SNAPSHOT OPEN
+
 	tag   uint64   // RL.TRACE: of the next call
 	last  *command // of the latest lookup
 	memo  limitMemo
@@ -87,6 +90,7 @@ func (c *client) reset() {
 	c.track.stop()
 	c.tracks.Store(false)
 	c.subs.clear()
+	c.closeBackup()
 	c.endTransaction()
 	c.setName("")
 }

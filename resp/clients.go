@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"strings"
@@ -191,6 +192,7 @@ func clientKill(c *client, dst []byte, args [][]byte) []byte {
 		}
 		killed++
 	}
+	c.srv.svc.Audit(c.user(), "client kill", nil, "filter", string(bytes.Join(args[2:], []byte(" "))), "closed", killed)
 	switch {
 	case !old:
 		return redcon.AppendInt(dst, killed)

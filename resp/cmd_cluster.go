@@ -40,6 +40,8 @@ func clusterCommands() []*command {
 			summary: "Returns [index, hash] pairs of the chain hash over applied entries; the newest applied index comes last."},
 		{name: "rl.snapshot", arity: -2, summary: "Commands about snapshots.", subs: []*command{
 			{name: "rl.snapshot|save", arity: 2, run: snapshotSave, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", summary: "Writes a snapshot on this node and returns its path."},
+			{name: "rl.snapshot|open", arity: 2, run: snapshotOpen, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", summary: "Takes a snapshot for this connection to download and returns its size."},
+			{name: "rl.snapshot|read", arity: 2, run: snapshotRead, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", summary: "Returns the next part of the open snapshot, or an empty string at its end."},
 		}},
 		{name: "cluster", arity: -2, run: noCluster, needs: auth.MayAll, flags: "admin stale", summary: "Redis Cluster is not supported: every node accepts every command."},
 		{name: "readonly", arity: 1, run: noCluster, flags: "loading stale fast", summary: "Redis Cluster is not supported."},

@@ -24,9 +24,10 @@ import (
 // plain Read.
 type conn struct {
 	client
-	nc net.Conn
-	rc syscall.RawConn // nil: not a socket
-	ob outbox
+	nc  net.Conn
+	rc  syscall.RawConn // nil: not a socket
+	ob  outbox
+	tls *tlsLayer // nil: plaintext
 
 	half  half
 	in    share     // of the budget: half, or what a command has outgrown the read size by
@@ -62,6 +63,9 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c.in.of, c.ob.held.of = &s.buffers, &s.buffers
 	c.ob.init(nc, c.rc, s.cfg.WriteTimeout, s.cfg.OutputBuffer)
 	c.try, c.batch.arrived = c.tryRead, c.inputArrived
+	if s.cfg.TLS != nil {
+		c.useTLS(s.cfg.TLS)
+	}
 	return c
 }
 
@@ -71,6 +75,7 @@ func (c *conn) serve() {
 	err := c.run()
 	c.in.hold(0)
 	c.endTransaction()
+	c.closeBackup()
 	if c.s != nil {
 		c.srv.pool.put(c.s)
 		c.s = nil
@@ -79,15 +84,15 @@ func (c *conn) serve() {
 	case err == wire.ErrHTTP:
 		c.srv.tellOfHTTP(c.addr)
 		c.nc.Close()
-	case err == errQuit, err == errDraining, err == errGuessing, errors.As(err, new(wire.ProtocolError)), errors.As(err, new(panicError)):
-		c.ob.wait()
+	case err == errQuit, err == errDraining, err == errGuessing, err == errHandshake, errors.As(err, new(wire.ProtocolError)), errors.As(err, new(panicError)):
+		c.finishOutput()
 		linger(c.nc)
 	case err == errBuffers:
 		c.srv.closedFor(c.addr, err)
-		c.ob.Write(redcon.AppendError(nil, "ERR "+err.Error()))
+		c.out.Write(redcon.AppendError(nil, "ERR "+err.Error()))
 		linger(c.nc)
 	case err == io.EOF: // perhaps it still reads: printf … | nc
-		c.ob.wait()
+		c.finishOutput()
 		c.nc.Close()
 	default:
 		c.nc.Close()
@@ -113,6 +118,11 @@ func (c *conn) run() (err error) {
 			err = panicError{v}
 		}
 	}()
+	if c.tls != nil {
+		if err := c.handshake(); err != nil {
+			return err
+		}
+	}
 	for {
 		if err := c.read(); err != nil {
 			return err
@@ -141,7 +151,9 @@ func (c *conn) read() error {
 		return errDraining
 	}
 	c.n, c.readErr = 0, nil
-	if c.rc != nil {
+	if c.tls != nil {
+		c.n, c.readErr = c.readTLS()
+	} else if c.rc != nil {
 		if err := c.rc.Read(c.try); err != nil {
 			c.readErr = err
 		}
@@ -155,7 +167,7 @@ func (c *conn) read() error {
 			c.seal()
 		}
 		c.s.w += c.n
-		c.batch.filled = c.s.w == len(c.s.in)
+		c.batch.filled = c.s.w == len(c.s.in) || c.tls != nil // TLS splits even a short pipeline into several writes
 		c.srv.svc.Metrics.BytesIn.Add(uint64(c.n))
 		return nil
 	}

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"crypto/tls"
 	"net"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,10 @@ func (s *Server) turnAway(nc net.Conn, text string) {
 	}
 	go func() {
 		nc.SetWriteDeadline(time.Now().Add(lingerTime))
+		if s.cfg.TLS != nil {
+			nc.SetDeadline(time.Now().Add(s.handshakeTimeout))
+			nc = tls.Server(nc, s.cfg.TLS)
+		}
 		nc.Write(redcon.AppendError(nil, text))
 		linger(nc)
 		s.mu.Lock()

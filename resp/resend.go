@@ -50,8 +50,11 @@ func withoutResend(text string) string {
 	return "BUSY retry this command alone, because others in its pipeline may be charged: " + text
 }
 
-// inputArrived reports whether the socket holds unread bytes.
+// inputArrived reports whether the socket or the TLS session holds unread bytes.
 func (c *conn) inputArrived() bool {
+	if c.tls != nil && (c.tls.buffered || c.rc == nil) {
+		return c.tls.buffered
+	}
 	if c.rc == nil {
 		return c.batch.filled
 	}

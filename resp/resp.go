@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"time"
 
@@ -28,6 +29,7 @@ type Config struct {
 	Users           []User        // none: nobody is asked for a password
 	Trace           bool          // the command RL.TRACE exists
 	Logger          *slog.Logger
+	TLS             *tls.Config // if set, every connection uses TLS; pass Serve a plain listener
 }
 
 // DefaultConfig is what an unconfigured server uses.

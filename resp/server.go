@@ -33,10 +33,14 @@ type Server struct {
 	started time.Time
 	runID   string
 
+	handshakeTimeout time.Duration
+
 	draining    atomic.Bool
 	lastCall    time.Duration
 	wholeWithin time.Duration
 	said        seldom
+	saidTLS     seldom
+	saidDenied  seldom
 	saidHTTP    seldom
 	wg          sync.WaitGroup // connections
 
@@ -63,17 +67,18 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 	rand.Read(id[:])
 	s := &Server{
 		cfg: cfg, svc: svc, log: cfg.Logger,
-		table:       newTable(cfg.Trace),
-		pool:        pool{bounds: wire.Bounds{Args: cfg.MaxArgs, ArgBytes: cfg.MaxArgBytes, RequestBytes: cfg.MaxRequestBytes}},
-		started:     time.Now(),
-		lastCall:    lastCall,
-		wholeWithin: wholeWithin,
-		buffers:     budget{max: cfg.MaxBuffers},
-		turns:       make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
-		runID:       hex.EncodeToString(id[:]),
-		listeners:   map[net.Listener]struct{}{},
-		conns:       map[int64]*conn{},
-		perIP:       map[netip.Addr]int{},
+		table:            newTable(cfg.Trace),
+		pool:             pool{bounds: wire.Bounds{Args: cfg.MaxArgs, ArgBytes: cfg.MaxArgBytes, RequestBytes: cfg.MaxRequestBytes}},
+		started:          time.Now(),
+		handshakeTimeout: handshakeTimeout,
+		lastCall:         lastCall,
+		wholeWithin:      wholeWithin,
+		buffers:          budget{max: cfg.MaxBuffers},
+		turns:            make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		runID:            hex.EncodeToString(id[:]),
+		listeners:        map[net.Listener]struct{}{},
+		conns:            map[int64]*conn{},
+		perIP:            map[netip.Addr]int{},
 	}
 	for _, cmd := range s.table.all {
 		cmd.cost = svc.Metrics.Command(cmd.name)

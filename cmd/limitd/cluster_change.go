@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -156,7 +157,11 @@ The change is refused for the last voter, or if it would leave no reachable quor
 		if c.Addr == "" {
 			return errors.New("--addr is missing: specify the node that should leave")
 		}
-		return c.change(cmd, "the node at "+c.Addr+" has left and is stopping", map[string]any{"left": c.Addr}, withForce(*force, "LEAVE")...)
+		hosts, err := client.Hosts(c.Addr)
+		if len(hosts) != 1 {
+			return cmp.Or(err, errors.New("--addr must name only the node that should leave"))
+		}
+		return c.change(cmd, "the node at "+hosts[0]+" has left and is stopping", map[string]any{"left": hosts[0]}, withForce(*force, "LEAVE")...)
 	}
 	return cmd
 }

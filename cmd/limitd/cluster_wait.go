@@ -48,11 +48,7 @@ rolling restart.`,
 // all asks the node at addr (empty: the one that --addr names) for a flat reply
 // of RL.CLUSTER: one row of STATUS, or the rows of NODES.
 func (c *remote) all(ctx context.Context, addr, what string) ([]object, error) {
-	at := *c
-	if addr != "" {
-		at.Addr = addr
-	}
-	reply, err := at.Call(ctx, time.Second, "RL.CLUSTER", what)
+	reply, err := c.At(addr).Call(ctx, time.Second, "RL.CLUSTER", what)
 	if err != nil {
 		return nil, err
 	}

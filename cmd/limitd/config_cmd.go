@@ -39,6 +39,9 @@ func newConfigCheck() *cobra.Command {
 		Args: withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, err := config.Load(args[0])
+			for _, text := range cfg.Warnings() {
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s: warning: %s\n", args[0], text)
+			}
 			if asJSON {
 				v := configVerdict{File: args[0], OK: err == nil, Nodes: len(cfg.Nodes), Errors: []string{}}
 				if err != nil {

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"sync"
+
+	"limitd/internal/client"
+	"limitd/internal/logging"
 )
 
 // logWriter is where a command logs until it has ended. A node that stops itself does
@@ -12,6 +16,7 @@ type logWriter struct {
 	mu   sync.Mutex
 	w    io.Writer
 	over bool
+	json bool // the last line is JSON too
 }
 
 func (l *logWriter) Write(b []byte) (int, error) {
@@ -28,4 +33,15 @@ func (l *logWriter) end() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.over = true
+}
+
+// lastLine prints why the command failed. The text may quote a misplaced argument, so
+// the credentials of URLs are hidden.
+func (l *logWriter) lastLine(text string) {
+	text = client.Redact(text)
+	if l.json {
+		logging.New(l.w, "json", nil).Error("exiting", "error", text)
+	} else {
+		fmt.Fprintln(l.w, "limitd:", text)
+	}
 }

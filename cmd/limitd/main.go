@@ -14,7 +14,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 
@@ -56,10 +55,10 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case errors.Is(err, errDenied):
 		return exitDenied
 	case errors.As(err, &fatal):
-		fmt.Fprintf(stderr, "limitd: this node has stopped itself: %v\n", fatal)
+		log.lastLine("this node has stopped itself: " + fatal.Error())
 		return exitFatal
 	default:
-		fmt.Fprintf(stderr, "limitd: %v\n", err)
+		log.lastLine(err.Error())
 		return exitError
 	}
 }
@@ -78,9 +77,11 @@ Describe a limit:                    limitd explain 100/1m
 Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 		Args:          cobra.NoArgs,
 		RunE:          showHelp,
+		Version:       version,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
+	root.SetVersionTemplate(versionLine())
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
 		newServe(),

@@ -13,8 +13,14 @@ type remote struct {
 }
 
 func (c *remote) flags(cmd *cobra.Command) {
-	cmd.PersistentFlags().StringVar(&c.Addr, "addr", "", "`HOST:PORT` of a node (default: 127.0.0.1:6380, then 127.0.0.1:6381)")
+	cmd.PersistentFlags().StringVar(&c.Addr, "addr", "", "`ADDRESSES` of nodes: HOST:PORT, redis:// or rediss://, separated by commas (default: $LIMITD_ADDR, or 127.0.0.1:6380, then 127.0.0.1:6381)")
 	cmd.PersistentFlags().BoolVar(&c.json, "json", false, "print JSON")
 	cmd.PersistentFlags().StringVar(&c.User, "user", "", "`NAME` to log in with (default: $"+client.EnvUser+")")
 	cmd.PersistentFlags().StringVar(&c.Password, "password", "", "`PASSWORD` to log in with (default: $"+client.EnvPassword+", which is not visible in the process list)")
+	cmd.PersistentFlags().StringVar(&c.PasswordFile, "password-file", "", "`FILE` whose first line is the password (default: $LIMITD_PASSWORD_FILE)")
+	cmd.PersistentFlags().BoolVar(&c.TLS, "tls", false, "connect with TLS; implied by --cacert, --cert and --sni (default: $LIMITD_TLS)")
+	cmd.PersistentFlags().StringVar(&c.CACert, "cacert", "", "CA `FILE` that verifies the node (default: $LIMITD_CACERT, or the system's CAs)")
+	cmd.PersistentFlags().StringVar(&c.Cert, "cert", "", "client certificate `FILE` (default: $LIMITD_CERT)")
+	cmd.PersistentFlags().StringVar(&c.Key, "key", "", "private key `FILE` of --cert (default: $LIMITD_KEY)")
+	cmd.PersistentFlags().StringVar(&c.SNI, "sni", "", "`NAME` to expect in the node's certificate (default: $LIMITD_SNI, or the address's host)")
 }

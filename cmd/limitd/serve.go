@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -87,6 +88,9 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	f.source.Getenv, f.source.Flags = os.Getenv, map[string]string{}
 	cmd.Flags().Visit(func(flag *pflag.Flag) { f.source.Flags[flag.Name] = flag.Value.String() })
 	r, err := f.resolve()
+	if w, ok := cmd.ErrOrStderr().(*logWriter); ok {
+		w.json = cmp.Or(r.Config.Log.Format, f.source.Flags["log-format"], os.Getenv("LIMITD_LOG_FORMAT")) == "json"
+	}
 	if err != nil {
 		return err
 	}

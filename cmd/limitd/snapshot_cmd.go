@@ -31,23 +31,36 @@ func newSnapshot() *cobra.Command {
 }
 
 func newSnapshotSave(c *remote) *cobra.Command {
-	return &cobra.Command{
-		Use:     "save",
-		Short:   "Save a snapshot on the node's disk and print its path",
-		Example: "  limitd snapshot save --addr 127.0.0.1:6381",
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			path, err := c.Call(cmd.Context(), saveTimeout, "RL.SNAPSHOT", "SAVE")
-			if err != nil {
-				return err
-			}
-			if c.json {
-				return printJSON(cmd.OutOrStdout(), map[string]any{"path": path})
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), path)
-			return nil
-		},
+	cmd := &cobra.Command{
+		Use:   "save",
+		Short: "Save a backup and print its path",
+		Long: `Save a verified backup and print its path. With --output, the backup is downloaded
+to this machine. Without it, the backup stays on the node's disk.`,
+		Example: `  limitd snapshot save --output backup.snapshot
+  limitd snapshot save --output - | gzip > backup.snapshot.gz
+  limitd snapshot save --addr 127.0.0.1:6381`,
+		Args: cobra.NoArgs,
 	}
+	output := cmd.Flags().StringP("output", "o", "", "download to `FILE`, or to standard output with -")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if cmd.Flags().Changed("output") {
+			return c.download(cmd, *output)
+		}
+		path, err := c.Call(cmd.Context(), saveTimeout, "RL.SNAPSHOT", "SAVE")
+		if err != nil {
+			return err
+		}
+		return c.printPath(cmd, path)
+	}
+	return cmd
+}
+
+func (c *remote) printPath(cmd *cobra.Command, path any) error {
+	if c.json {
+		return printJSON(cmd.OutOrStdout(), map[string]any{"path": path})
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), path)
+	return err
 }
 
 func newSnapshotInspect(c *remote) *cobra.Command {

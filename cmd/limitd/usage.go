@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"limitd/internal/client"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -19,6 +20,9 @@ var flagTypes = map[string]string{
 
 // flagError replaces the parser's error for an invalid value with what the flag expects.
 func flagError(_ *cobra.Command, err error) error {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && unknown.GetSpecifiedShortnames() != "" {
+		return fmt.Errorf("unknown shorthand flag: -%s", unknown.GetSpecifiedName()) // the rest may be a password
+	}
 	var bad *pflag.InvalidValueError
 	if !errors.As(err, &bad) {
 		return err
@@ -27,7 +31,7 @@ func flagError(_ *cobra.Command, err error) error {
 	if errors.Is(err, strconv.ErrRange) {
 		reason = "out of range"
 	}
-	return fmt.Errorf("invalid value %.64q for --%s: %s", bad.GetValue(), bad.GetFlag().Name, reason)
+	return fmt.Errorf("invalid value %.64q for --%s: %s", client.Redact(bad.GetValue()), bad.GetFlag().Name, reason)
 }
 
 // withUsage makes a check of the argument count report the command's usage line.

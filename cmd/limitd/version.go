@@ -26,12 +26,16 @@ func newVersion() *cobra.Command {
 					"version": version, "go": runtime.Version(), "platform": platform, "revision": strings.TrimSpace(revision()),
 				})
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "limitd %s %s %s%s\n", version, runtime.Version(), platform, revision())
+			_, err := fmt.Fprint(cmd.OutOrStdout(), versionLine())
 			return err
 		},
 	}
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
+}
+
+func versionLine() string {
+	return fmt.Sprintf("limitd %s %s %s/%s%s\n", version, runtime.Version(), runtime.GOOS, runtime.GOARCH, revision())
 }
 
 // revision is the commit that the binary was built from, if Go recorded it.

@@ -2,14 +2,17 @@
 package client
 
 import (
-	"cmp"
+	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"strings"
+	"syscall"
 	"time"
 
 	"limitd/internal/osutil"
@@ -20,46 +23,151 @@ import (
 // Timeout suits any command that a node answers within its request_timeout.
 const Timeout = 10 * time.Second
 
-// The environment variables that supply missing credentials.
+// The environment variables that supply missing settings.
 const (
-	EnvUser     = "LIMITD_USER"
-	EnvPassword = "LIMITD_PASSWORD"
+	EnvAddr         = "LIMITD_ADDR"
+	EnvPasswordFile = "LIMITD_PASSWORD_FILE"
+	EnvUser         = "LIMITD_USER"
+	EnvPassword     = "LIMITD_PASSWORD"
 )
 
 // ErrConnect means that no connection was made, so the command was not sent.
 var ErrConnect = errors.New("cannot connect")
 
 // defaultAddrs are where `limitd serve` and the first node of `limitd local` listen.
-var defaultAddrs = []string{"127.0.0.1:6380", "127.0.0.1:6381"}
+const defaultAddrs = "127.0.0.1:6380,127.0.0.1:6381"
 
-// Client is a node's address and the credentials for it.
+const (
+	dialTimeout  = 5 * time.Second
+	probeTimeout = 2 * time.Second // for a node to answer, if there is another to try
+)
+
+// Client holds the addresses of nodes and the credentials for them. Empty fields are taken
+// from the environment.
 type Client struct {
-	Addr           string // host:port; if empty, the first default address that accepts a connection
-	User, Password string
+	Addr                         string // host:port or URLs, separated by commas; may hold passwords, see [Hosts]
+	User, Password, PasswordFile string
+
+	TLS               bool   // implied by the fields below
+	CACert, Cert, Key string // PEM files
+	SNI               string // the name to verify, if it is not the address's
+
+	host string // see At
 }
 
-// Call sends one command and returns its reply. It never retries, because a repeated
-// call could be charged twice.
-func (c Client) Call(ctx context.Context, timeout time.Duration, args ...any) (any, error) {
-	addr, err := c.pick()
+// Call sends one command and returns its reply. It moves to the next address only if the
+// command has certainly not run, because a repeated call could be charged twice.
+func (c Client) Call(ctx context.Context, timeout time.Duration, args ...any) (reply any, err error) {
+	err = c.withSession(ctx, func(s *session) (err error) {
+		reply, err = s.call(ctx, timeout, args...)
+		return err
+	})
+	return reply, err
+}
+
+// withSession runs use on the first node that is available.
+func (c Client) withSession(ctx context.Context, use func(*session) error) error {
+	all, err := c.endpoints()
 	if err != nil {
-		return nil, err
+		return fmt.Errorf("%w: %w", ErrConnect, err)
 	}
-	r := redis.NewClient(&redis.Options{
-		Addr:            addr,
-		Username:        cmp.Or(c.User, os.Getenv(EnvUser)),
-		Password:        cmp.Or(c.Password, os.Getenv(EnvPassword)),
+	config, secure, err := c.TLSConfig()
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrConnect, err)
+	}
+	// The default addresses belong to different clusters: one that accepts is never skipped.
+	defaults := c.Addr+c.host+os.Getenv(EnvAddr) == ""
+	var errs []error
+	for i, e := range all {
+		e.tls = e.tls || secure
+		s, err := dial(ctx, e, config)
+		for try := 1; len(all) == 1 && try < 5 && errors.Is(err, syscall.ECONNREFUSED); try++ { // it may be starting
+			time.Sleep(100 * time.Millisecond)
+			s, err = dial(ctx, e, config)
+		}
+		if err == nil {
+			if !defaults && i < len(all)-1 {
+				err = s.probe(ctx)
+			}
+			if err == nil {
+				err = use(s)
+			}
+			s.close()
+		}
+		reply, _ := ErrorReply(err)
+		code, _, _ := strings.Cut(reply, " ")
+		skip := errors.Is(err, ErrConnect) || code == "CLUSTERDOWN" || code == "LOADING"
+		if !skip || defaults && !errors.Is(err, syscall.ECONNREFUSED) {
+			return err
+		}
+		errs = append(errs, err)
+	}
+	if defaults {
+		return fmt.Errorf("%w to %s: start a node with `limitd serve`, or pass --addr", ErrConnect, strings.ReplaceAll(defaultAddrs, ",", " or "))
+	}
+	return errors.Join(errs...)
+}
+
+// session is one connection. It is never reopened.
+type session struct {
+	host  string
+	conn  net.Conn
+	redis *redis.Client
+}
+
+func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error) {
+	dialer := &net.Dialer{Timeout: dialTimeout}
+	connect := dialer.DialContext
+	if e.tls {
+		connect = (&tls.Dialer{NetDialer: dialer, Config: config}).DialContext
+	}
+	conn, err := connect(ctx, "tcp", e.host)
+	switch {
+	case errors.As(err, new(tls.RecordHeaderError)):
+		err = errors.New("the port does not use TLS")
+	case errors.As(err, new(x509.UnknownAuthorityError)):
+		err = errors.New("its certificate is signed by an unknown authority: pass --cacert, or --tls-ca to serve")
+	case errors.Is(err, context.DeadlineExceeded):
+		err = errors.New("timed out")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w to %s: %w", ErrConnect, e.host, osutil.Cause(err))
+	}
+	return &session{e.host, conn, redis.NewClient(&redis.Options{
+		Addr:            e.host,
+		Dialer:          func(context.Context, string, string) (net.Conn, error) { return &firstReply{Conn: conn}, nil },
+		Username:        e.user,
+		Password:        e.password,
+		DB:              e.db,
 		Protocol:        2,
 		DisableIdentity: true,
 		MaxRetries:      -1,
-		ReadTimeout:     timeout,
-		WriteTimeout:    timeout,
-	})
-	defer r.Close()
-	defer context.AfterFunc(ctx, func() { r.Close() })() // reads ignore ctx
-	reply, err := r.Do(ctx, args...).Result()
+		ReadTimeout:     -1,
+		WriteTimeout:    -1,
+	})}, nil
+}
+
+func (s *session) close() {
+	s.redis.Close()
+	s.conn.Close()
+}
+
+// probe detects a node that accepts connections but does not answer.
+func (s *session) probe(ctx context.Context) error {
+	_, err := s.call(ctx, probeTimeout, "PING")
+	if err != nil && !errors.Is(err, ErrConnect) {
+		return fmt.Errorf("%w to %w", ErrConnect, err)
+	}
+	return err
+}
+
+func (s *session) call(ctx context.Context, timeout time.Duration, args ...any) (any, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { s.conn.Close() })() // reads ignore ctx
+	reply, err := s.redis.Do(ctx, args...).Result()
 	if err != nil {
-		return nil, describe(ctx, addr, err)
+		return nil, describe(ctx, s.host, err)
 	}
 	return reply, nil
 }
@@ -80,10 +188,12 @@ func describe(ctx context.Context, addr string, err error) error {
 	switch {
 	case strings.HasPrefix(reply, "NOAUTH"):
 		return fmt.Errorf("%s: %w Set %s (and %s for a named user), or pass --password", addr, err, EnvPassword, EnvUser)
+	case errors.Is(err, errNeedsTLS):
+		return fmt.Errorf("%w to %s: %w", ErrConnect, addr, errNeedsTLS)
 	case replied:
 		return fmt.Errorf("%s: %w", addr, err)
-	case errors.As(err, &op) && op.Op == "dial":
-		return fmt.Errorf("%w to %s: %w", ErrConnect, addr, osutil.Cause(err))
+	case errors.As(err, &op) && op.Op == "remote error": // a TLS alert
+		return fmt.Errorf("%s: %w: check the client certificate (--cert and --key)", addr, op.Err)
 	case ctx.Err() == context.Canceled:
 		return fmt.Errorf("%s: interrupted", addr)
 	case ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded):
@@ -96,15 +206,19 @@ func describe(ctx context.Context, addr string, err error) error {
 	return fmt.Errorf("%s: invalid reply; check that this is the client address of a limitd node", addr)
 }
 
-func (c Client) pick() (string, error) {
-	if c.Addr != "" {
-		return c.Addr, nil
+var errNeedsTLS = errors.New("the port requires TLS: pass --tls or --cacert, or use a rediss:// URL")
+
+// firstReply recognizes the refusal of a TLS port. The library would ignore it as a reply to HELLO.
+type firstReply struct {
+	net.Conn
+	seen bool
+}
+
+func (c *firstReply) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if !c.seen && bytes.HasPrefix(p[:n], []byte("-ERR this port requires TLS")) {
+		return 0, errNeedsTLS
 	}
-	for _, addr := range defaultAddrs {
-		if conn, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
-			conn.Close()
-			return addr, nil
-		}
-	}
-	return "", fmt.Errorf("%w to %s: start a node with `limitd serve`, or pass --addr", ErrConnect, strings.Join(defaultAddrs, " or "))
+	c.seen = true
+	return n, err
 }

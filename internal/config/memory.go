@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"limitd/internal/osutil"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 // Resolve turns a bound on memory into bytes.
@@ -17,6 +19,9 @@ func (m Memory) Resolve() (int64, error) {
 	total, err := osutil.TotalMemory()
 	if err != nil {
 		return 0, fmt.Errorf("cannot determine total memory (write a size such as \"1GiB\" instead of a percentage): %w", err)
+	}
+	if limit, err := memlimit.FromCgroup(); err == nil && limit > 0 { // the lowest limit of our cgroup and its parents
+		total = int64(min(uint64(total), limit))
 	}
 	return min(total, containerMemory("/sys/fs/cgroup", total)) / 100 * int64(m.Percent), nil
 }

@@ -6,34 +6,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
+	"limitd/internal/auth"
 	"limitd/internal/osutil"
 )
 
-const (
-	maxPasswords    = 16 // in one list or file
-	maxPasswordFile = 64 << 10
-)
-
-// ReadPasswords reads a file with one password per line. Blank lines are skipped.
-// Errors never quote the file's contents.
-func ReadPasswords(file string) ([]string, error) {
-	b, err := osutil.ReadLimited(file, maxPasswordFile)
-	if err != nil {
-		return nil, err
-	}
-	if !utf8.Valid(b) || slices.Contains(b, 0) {
-		return nil, errors.New("the file is not UTF-8 text")
-	}
-	lines := strings.FieldsFunc(strings.TrimPrefix(string(b), "\ufeff"), func(r rune) bool { return r == '\n' || r == '\r' })
-	lines = slices.DeleteFunc(lines, func(line string) bool { return strings.TrimSpace(line) == "" })
-	return lines, checkPasswords(lines...)
-}
-
 // readFirstLine reads requirepass_file, whose other lines are not passwords.
 func readFirstLine(file string) ([]string, error) {
-	b, err := osutil.ReadLimited(file, maxPasswordFile)
+	b, err := osutil.ReadLimited(file, auth.MaxPasswordFile)
 	if err != nil {
 		return nil, err
 	}
@@ -41,17 +21,7 @@ func readFirstLine(file string) ([]string, error) {
 	if password = strings.TrimSuffix(password, "\r"); password == "" {
 		return nil, errors.New("its first line is empty: write the password there")
 	}
-	return []string{password}, checkPasswords(password)
-}
-
-func checkPasswords(list ...string) error {
-	if len(list) == 0 || len(list) > maxPasswords {
-		return fmt.Errorf("expected 1 to %d passwords, found %d", maxPasswords, len(list))
-	}
-	if slices.ContainsFunc(list, func(p string) bool { return p == "" || len(p) > maxPassword }) {
-		return fmt.Errorf("a password must have 1 to %d bytes", maxPassword)
-	}
-	return nil
+	return []string{password}, auth.CheckPasswords(password)
 }
 
 // readPasswords fetches the passwords that are kept in files and variables.
@@ -70,13 +40,13 @@ func (c *Config) readPasswords(getenv func(string) string, es *KeyErrors) {
 		if getenv(name) == "" {
 			return nil, errors.New("the variable is not set")
 		}
-		return []string{getenv(name)}, checkPasswords(getenv(name))
+		return []string{getenv(name)}, auth.CheckPasswords(getenv(name))
 	}
 	fetch(&c.fetched, "requirepass_file", c.RequirePassFile, readFirstLine)
-	fetch(&c.fetched, "passwords_file", c.PasswordsFile, ReadPasswords)
+	fetch(&c.fetched, "passwords_file", c.PasswordsFile, auth.ReadPasswords)
 	for i := range c.Users {
 		u := &c.Users[i]
-		fetch(&u.fetched, fmt.Sprintf("user[%d].passwords_file", i), u.PasswordsFile, ReadPasswords)
+		fetch(&u.fetched, fmt.Sprintf("user[%d].passwords_file", i), u.PasswordsFile, auth.ReadPasswords)
 		fetch(&u.fetched, fmt.Sprintf("user[%d].password_env", i), u.PasswordEnv, variable)
 	}
 }

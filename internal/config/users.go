@@ -32,7 +32,7 @@ const defaultUser = "default"
 
 // maxPassword is what a client may send before it has said who it is, and more than
 // anybody types.
-const maxPassword = 512
+const maxPassword = auth.MaxPassword
 
 var permissions = map[string]auth.Permission{"limit": auth.MayLimit, "read": auth.MayRead, "admin": auth.MayAdmin, "policy": auth.MayPolicy}
 
@@ -68,7 +68,7 @@ func (c *Config) validateUsers(es *KeyErrors) {
 		case u.PasswordSHA256 != "" && (err != nil || len(u.PasswordSHA256) != 2*sha256.Size):
 			es.add(key("password_sha256"), "is not a SHA-256 hash: expected 64 hex digits, as printed by `printf %%s PASSWORD | sha256sum`")
 		}
-		if err := checkPasswords(u.Passwords...); u.Passwords != nil && err != nil {
+		if err := auth.CheckPasswords(u.Passwords...); u.Passwords != nil && err != nil {
 			es.add(key("passwords"), "%v", err)
 		}
 		if u.Policies != nil && len(u.Policies) == 0 || slices.Contains(u.Policies, "") {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"os"
 
 	"limitd/cluster"
 	"limitd/internal/admin"
@@ -96,3 +97,5 @@ type notNow struct{ error }
 func (notNow) Is(target error) bool { return target == admin.ErrNotNow }
 
 func (a nodeAdmin) SaveSnapshot() (string, error) { return a.node.SaveSnapshot() }
+
+func (a nodeAdmin) OpenBackup() (*os.File, error) { return a.node.OpenBackup() }

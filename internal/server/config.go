@@ -3,6 +3,7 @@ package server
 import (
 	"log/slog"
 	"os"
+	"strings"
 	"time"
 
 	"limitd/algo"
@@ -41,7 +42,10 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 	}
 	if join.Member != "" {
 		member := client.Client{Addr: join.Member}
-		if os.Getenv(client.EnvPassword) == "" {
+		if !strings.HasPrefix(join.Member, "redis://") {
+			member.CACert, member.Cert, member.Key = cfg.TLS.CA, cfg.TLS.Cert, cfg.TLS.Key
+		}
+		if os.Getenv(client.EnvPassword)+os.Getenv(client.EnvPasswordFile) == "" && !strings.Contains(join.Member, "@") {
 			member.User, member.Password = cfg.AdminLogin()
 		}
 		j := &joiner{member: member, peer: self.Peer, log: s.log, remind: joinRemind}

@@ -48,7 +48,7 @@ func (j *joiner) ask(ctx context.Context, raftID string, nonVoter bool) error {
 	}
 	if now := time.Now(); now.Sub(j.said) >= j.remind {
 		j.said = now
-		j.log.Info("cannot join the cluster yet; retrying", "through", j.member.Addr, "reason", err)
+		j.log.Info("cannot join the cluster yet; retrying", "through", client.Redact(j.member.Addr), "reason", err)
 	}
 	return err
 }
@@ -77,6 +77,19 @@ func judgeJoin(err error) error {
 
 // Check says what is wrong with --join for this node.
 func (j Join) Check(cfg config.Config, self config.Node) error {
+	hosts, err := client.Hosts(j.Member)
+	if err != nil {
+		return fmt.Errorf("--join: %w", err)
+	}
+	for _, host := range hosts {
+		if err := (Join{Member: host}).checkHost(cfg, self); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (j Join) checkHost(cfg config.Config, self config.Node) error {
 	if _, err := config.CheckAddress(j.Member); err != nil {
 		return fmt.Errorf("--join: %w: give the client address of any member", err)
 	}

@@ -12,6 +12,8 @@ import (
 	"limitd/cluster"
 	"limitd/internal/config"
 	"limitd/proc/timeslice"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 // Options configures a node.
@@ -45,6 +47,9 @@ func Run(ctx context.Context, o Options) error {
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
 	defer paceCollector()()
+	if _, err := memlimit.Set(); err != nil { // after paceCollector, which would take it for the operator's GOMEMLIMIT
+		o.Log.Debug("no cgroup memory limit was applied", "error", err)
+	}
 	if o.Config.Process.ShortTimeSlices {
 		if err := timeslice.Shorten(); err != nil { // a node works for some microseconds at a time; bench/NOTES.md has what it does
 			o.Log.Info("cannot shorten scheduler time slices; latency may rise on a busy machine", "err", err)

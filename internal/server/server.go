@@ -3,7 +3,6 @@
 package server
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -74,7 +73,7 @@ func openServer(o Options) (*server, error) {
 		return nil, err
 	}
 	lc, rc := s.limiterConfig(cfg.Limits, maxMemory), respConfig(cfg, maxMemory, log)
-	rc.Version = o.Version
+	rc.Version, rc.TLS = o.Version, s.tls.Config()
 	if lab.Trace != "" {
 		w, err := trace.Create(lab.Trace, self.ID, func(err error) { log.Error(err.Error()) })
 		if err != nil {
@@ -91,9 +90,6 @@ func openServer(o Options) (*server, error) {
 	if err != nil {
 		s.limiter.Close()
 		return nil, errors.Join(fmt.Errorf("cannot listen for clients on %s: %w", self.RESP, osutil.Cause(err)), s.node.Close())
-	}
-	if s.tls != nil {
-		ln = tls.NewListener(ln, s.tls.Config())
 	}
 	patience := time.Duration(cfg.Limits.LeaderWait) + s.node.FoundingWait()
 	if err = s.serveHTTP(o, maxMemory); err == nil {

@@ -1,9 +1,11 @@
 package service
 
 import (
+	"errors"
 	"fmt"
 	"limitd/internal/auth"
 	"limitd/internal/logging"
+	"limitd/limiter"
 )
 
 // Audit logs an administrative action with its user and outcome, at every log level.
@@ -24,4 +26,35 @@ func (s *Service) Audit(u *auth.User, action string, err error, details ...any) 
 		}
 	}
 	logging.Always(s.log, "audit", args...)
+}
+
+// auditCalls logs the flushes and calendar changes among answered calls. outer is the
+// status of their transaction.
+func (s *Service) auditCalls(u *auth.User, calls []limiter.Call, outer limiter.Status) {
+	for i := range calls {
+		switch c := &calls[i]; c.Op {
+		case limiter.Exec:
+			s.auditCalls(u, c.Body.Calls, c.Status)
+		case limiter.Flush:
+			s.Audit(u, "flushdb", callError(c, outer), "db", c.NS)
+		case limiter.FlushAll:
+			s.Audit(u, "flushall", callError(c, outer))
+		case limiter.Command:
+			if args := c.Body.Args; len(args) > 1 && string(args[0]) == limiter.CommandCalendar {
+				s.Audit(u, "cluster calendar", callError(c, outer), "offset_ms", string(args[len(args)-1]))
+			}
+		}
+	}
+}
+
+func callError(c *limiter.Call, outer limiter.Status) error {
+	switch {
+	case outer != limiter.OK:
+		return outer
+	case c.Status != limiter.OK:
+		return c.Status
+	case c.Op == limiter.Command && c.Body.Reply.Type == limiter.ReplyError:
+		return errors.New(c.Body.Reply.Text)
+	}
+	return nil
 }

@@ -9,6 +9,7 @@ package service
 import (
 	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"limitd/algo"
 	"limitd/internal/admin"
@@ -43,6 +44,8 @@ type Service struct {
 	admin   admin.Admin
 	maxKey  int
 	log     *slog.Logger
+
+	downloads atomic.Int32 // open backups
 }
 
 // New returns a service over a node's limiter and administration.
@@ -60,6 +63,7 @@ func (s *Service) Do(u *auth.User, chunk *limiter.Chunk) error {
 		return err
 	}
 	s.limiter.Do(chunk)
+	s.auditCalls(u, chunk.Calls, limiter.OK)
 	return nil
 }
 
@@ -118,7 +122,8 @@ func (s *Service) Hashes(u *auth.User) ([]admin.HashPoint, error) {
 }
 
 // Change changes the membership or the leader.
-func (s *Service) Change(u *auth.User, ch admin.Change) error {
+func (s *Service) Change(u *auth.User, ch admin.Change) (err error) {
+	defer func() { s.Audit(u, "cluster "+string(ch.Op), err, "member", ch.ID, "peer", ch.Peer, "force", ch.Force) }()
 	if err := u.Authorize(auth.MayAdmin); err != nil {
 		return err
 	}
@@ -129,7 +134,8 @@ func (s *Service) Change(u *auth.User, ch admin.Change) error {
 }
 
 // SaveSnapshot writes a backup on this node and returns its path.
-func (s *Service) SaveSnapshot(u *auth.User) (string, error) {
+func (s *Service) SaveSnapshot(u *auth.User) (path string, err error) {
+	defer func() { s.Audit(u, "snapshot save", err, "path", path) }()
 	if err := u.Authorize(auth.MayAdmin); err != nil {
 		return "", err
 	}
