@@ -12,6 +12,7 @@ import (
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peer"
+	"limitd/internal/peertls"
 )
 
 // Member is one node as the configuration lists it: its id, its RESP address
@@ -39,11 +40,18 @@ type Config struct {
 	DataDir  string
 	Insecure bool // allow peer addresses beyond loopback without TLS
 
+	PeerListen string               // address to bind; empty: this node's Peer in Members, which is the advertised one
+	TLS        *peertls.Credentials // mutual TLS between peers; nil: plaintext
+
+	// AutoJoin makes an empty node join through the peer ports of Members if they already have
+	// a cluster, replacing the member at its own address if that has the same ID.
+	AutoJoin bool
+
 	// Join asks a running cluster to take in this node, which waits under raftID. It is
 	// called while the data directory is empty, again and again until it returns nil or an
 	// error that wraps ErrJoinRefused. nil function: the node founds its cluster with Members.
 	Join     func(ctx context.Context, raftID string, nonVoter bool) error
-	NonVoter bool // with Join: stay a non-voter until promoted
+	NonVoter bool // with Join or AutoJoin: stay a non-voter until promoted
 
 	Heartbeat, Election, Lease time.Duration // 1 s each
 	DiskStall                  time.Duration // 60 s: exit when a write takes longer
@@ -128,8 +136,8 @@ func (c Config) validate() error {
 		switch host, _, err := net.SplitHostPort(m.Peer); {
 		case err != nil:
 			bad("node.peer of %s: %q is not host:port", m.ID, m.Peer)
-		case !c.Insecure && !isLoopback(host):
-			bad("node.peer of %s: %s is not a loopback address and the peer port has no TLS: set peers.insecure = true only on a trusted network", m.ID, m.Peer)
+		case !c.Insecure && c.TLS == nil && !isLoopback(host):
+			bad("node.peer of %s: %s is not a loopback address and the peer port has no TLS: pass --cluster-secret-file, or set peers.insecure = true only on a trusted network", m.ID, m.Peer)
 		}
 	}
 	if len(c.Members) > 0 && !ids[c.ID] {

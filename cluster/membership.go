@@ -146,7 +146,14 @@ func (ms *membership) bootstrap() *bootstrap {
 // awaitCluster waits until the listed nodes have a cluster with this node in it, or
 // can found one.
 func (ms *membership) awaitCluster() {
-	if err := ms.bootstrap().wait(ms.life.stopping); err != nil && !errors.Is(err, errStopped) {
+	b := ms.bootstrap()
+	if ms.cfg.AutoJoin {
+		b.Amend = ms.autoJoin
+		if ms.cfg.Members[0].ID == ms.cfg.ID && !ms.listenForMembers() {
+			return
+		}
+	}
+	if err := b.wait(ms.life.stopping); err != nil && !errors.Is(err, errStopped) {
 		ms.life.fatal(err)
 	}
 }
@@ -215,14 +222,23 @@ func (ms *membership) noteHello(h peer.Hello) {
 	}
 }
 
-// foundAlone founds a cluster of this node, unless it hears meanwhile that there is
-// one that it may have been a member of, or is invited to one.
-func (ms *membership) foundAlone() error {
+// listenForMembers gives the members of an existing cluster time to call. It returns false
+// if the node is stopping.
+func (ms *membership) listenForMembers() bool {
 	listens, cancel := ms.awake.Timeout(ms.cfg.FoundingWait) // what arrived during a pause is read first
 	defer cancel()
 	select {
 	case <-listens.Done():
+		return true
 	case <-ms.life.stopping:
+		return false
+	}
+}
+
+// foundAlone founds a cluster of this node, unless it hears meanwhile that there is
+// one that it may have been a member of, or is invited to one.
+func (ms *membership) foundAlone() error {
+	if !ms.listenForMembers() {
 		return errStopped
 	}
 	if !ms.joining.found() { // it was invited

@@ -54,6 +54,7 @@ type bootstrap struct {
 
 	Ask     func(addr string, timeout time.Duration) (peerStatus, error) // peers.askStatus
 	Joining func() (joins bool, leader string)                           // it joins; peer address of the leader that invited it, if one has
+	Amend   func(bootDecision) bootDecision                              // nil, or applied to each decision
 	Found   func() bool                                                  // the last word before Create: it does not join
 	Told    func(*peerStatus)                                            // a status lists this node, so it is a member
 	Run     func() error                                                 // start raft on the empty log
@@ -113,6 +114,9 @@ func (b *bootstrap) wait(stop <-chan struct{}) error {
 func (b *bootstrap) round() bootDecision {
 	joins, leader := b.Joining()
 	d := decideBootstrap(b.Self, b.RaftID, b.Members, b.ask(leader))
+	if b.Amend != nil {
+		d = b.Amend(d)
+	}
 	if joins {
 		d = d.joining(b.Self)
 	}
@@ -176,6 +180,7 @@ const (
 type bootDecision struct {
 	action  bootAction
 	reason  string // of waiting, for the log
+	outside bool   // of waiting: a cluster exists without this node
 	servers []raft.Server
 	told    *peerStatus // of running: the status that lists this node
 	err     error
@@ -218,7 +223,7 @@ func decideBootstrap(self Member, raftID string, members []Member, answers []boo
 				return bootDecision{action: bootRefuse, err: err}
 			}
 		}
-		return bootDecision{reason: fmt.Sprintf("the cluster of %s exists without this node: start it with --join %s, or run: %s", exists.RaftID, exists.Resp, joinLine(self, exists.Resp))}
+		return bootDecision{outside: true, reason: fmt.Sprintf("the cluster of %s exists without this node: start it with --join %s, or run: %s", exists.RaftID, exists.Resp, joinLine(self, exists.Resp))}
 	}
 	if refused != nil {
 		return bootDecision{action: bootRefuse, err: refused}

@@ -138,12 +138,17 @@ func (ms *membership) order(c Change, left time.Duration) error {
 		defer cancel()
 		return ms.makeChange(ctx, c)
 	}
+	return sendChange(ms.peers.port.Call, string(leader), addr, c, left)
+}
+
+// sendChange sends a change to the leader at addr.
+func sendChange(call func(string, uint8, []byte, time.Duration) ([]byte, fsm.Outcome), leader, addr string, c Change, left time.Duration) error {
 	b, err := json.Marshal(c)
 	if err != nil {
 		return err
 	}
-	reply, o := ms.peers.port.Call(addr, peer.KindChange, b, left)
-	who := datadir.NodeID(string(leader)) + ", the leader,"
+	reply, o := call(addr, peer.KindChange, b, left)
+	who := datadir.NodeID(leader) + ", the leader,"
 	switch {
 	case o == fsm.Refused:
 		return passing(who + " is unreachable or has lost leadership")

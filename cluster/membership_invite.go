@@ -67,10 +67,15 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 		}
 		return ms.moveTo(ctx, base, member, c.Peer)
 	}
+	if !is && ms.needsNewAddress(base) {
+		return passing("the leader is registering its new peer address")
+	}
 	status, err := ms.invite(c, invitation{RaftID: string(member.ID), Voter: !c.NonVoter, Leader: ms.cfg.self().Peer})
 	switch {
 	case err != nil && is && !byRaftID && refusedAs(err, peer.RefusedReceiver, peer.RefusedMismatch):
 		return alreadyMember(member)
+	case err != nil && localOnly(c.Peer) && !localOnly(ms.cfg.self().Peer):
+		return fmt.Errorf("other machines cannot reach a node at %s: start it with --advertise HOST (%w)", c.Peer, err)
 	case err != nil:
 		return err
 	case status.RaftID != c.ID && datadir.NodeID(status.RaftID) != c.ID:
@@ -158,6 +163,9 @@ func (ms *membership) answerInvite(payload []byte, _ time.Duration, reply func([
 		var q invitation
 		err := json.Unmarshal(payload, &q)
 		if err == nil {
+			err = ms.checkLeaderAddress(q)
+		}
+		if err == nil {
 			err = ms.accept(q)
 		}
 		var status []byte
@@ -206,8 +214,8 @@ func (ms *membership) checkPeerAddress(addr string) error {
 	switch {
 	case err != nil || host == "" || port == "" || port == "0":
 		return fmt.Errorf("invalid peer address %q: expected host:port", addr)
-	case !ms.cfg.Insecure && !isLoopback(host):
-		return fmt.Errorf("peer address %s is not a loopback address and the peer port has no TLS: set peers.insecure = true only on a trusted network", addr)
+	case !ms.cfg.Insecure && ms.peers.credentials.Load() == nil && !isLoopback(host):
+		return fmt.Errorf("peer address %s is not a loopback address and the peer port has no TLS: start the members with --cluster-secret-file, or with --peer-insecure (peers.insecure = true) only on a trusted network", addr)
 	}
 	return nil
 }

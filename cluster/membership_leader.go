@@ -35,8 +35,11 @@ func (ms *membership) makeChange(ctx context.Context, c Change) error {
 	if err != nil {
 		return err
 	}
-	if c.Op == ChangeJoin {
+	switch c.Op {
+	case ChangeJoin:
 		return ms.takeIn(ctx, base, c)
+	case changeRejoin:
+		return ms.rejoin(ctx, base, c)
 	}
 	s, ok := findServer(base.servers, c.ID)
 	if !ok {

@@ -211,6 +211,9 @@ func findOther(servers []raft.Server, raftID string) string {
 
 // warnOfAddress warns of a member that cannot be reached where the others look for it.
 func (ms *membership) warnOfAddress(c indexedConfiguration) {
+	if ms.needsNewAddress(c) {
+		return // registerAddress corrects it
+	}
 	own := ms.cfg.self().Peer
 	for _, s := range c.servers {
 		if s.ID != ms.replica.serverID() || string(s.Address) == own || ms.removed.warned == string(s.Address) {

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -62,6 +63,7 @@ func newNode(cfg Config) *Node {
 		onStatus:  func(s *peerStatus) { n.formats.learnLevel(s) },
 		isRemoved: func() bool { return n.members.removed.reason() != nil },
 	}
+	n.peers.credentials.Store(cfg.TLS)
 	n.formats = &formatVersions{
 		cfg: &n.cfg, log: n.log, replica: n.replica, peers: n.peers, lead: n.lead,
 		reads: ownVersions,
@@ -169,7 +171,8 @@ func (n *Node) Start() error {
 	n.started = true
 	var err error
 	n.peers.port, err = peer.Listen(peer.Config{
-		Listen: n.cfg.self().Peer, Advertise: n.cfg.self().Peer, RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
+		Listen: cmp.Or(n.cfg.PeerListen, n.cfg.self().Peer), Advertise: n.cfg.self().Peer, TLS: n.cfg.TLS,
+		RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
 		Identity: n.members.allegiance, Lookup: n.replica.lookup, Known: n.replica.known, Hello: n.members.noteHello, Logger: n.log,
 		Handlers: map[uint8]peer.Handler{
 			peer.KindForward: n.answerForward,
@@ -202,6 +205,7 @@ func (n *Node) Start() error {
 	n.life.background.Go(n.poll)
 	n.life.background.Go(n.members.promoteCaughtUp)
 	n.life.background.Go(n.members.followMembership)
+	n.life.background.Go(n.members.registerAddress)
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 
 	"limitd/cluster/internal/peer"
 	"limitd/fsm"
+	"limitd/internal/peertls"
 )
 
 // Touch returns a cluster time (ns) that is not ahead of the leader's, and
@@ -85,3 +86,10 @@ func (n *Node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outco
 
 // AwaitLeader waits until a leader is known, here or elsewhere.
 func (n *Node) AwaitLeader(d time.Duration) bool { return n.peers.awaitLeader(d) }
+
+// SetTLS replaces the peer credentials, after Start has returned. Peers that are no longer
+// trusted are disconnected.
+func (n *Node) SetTLS(c *peertls.Credentials) {
+	n.peers.credentials.Store(c)
+	n.peers.port.SetCredentials(c)
+}

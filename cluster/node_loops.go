@@ -106,11 +106,14 @@ func (n *Node) pollOnce() {
 		answers []bootAnswer
 	)
 	for _, m := range n.peers.roster() {
-		if m.RaftID == n.replica.raftID || m.ID == n.cfg.ID && m.RaftID == "" || m.Peer == n.cfg.self().Peer {
+		if m.RaftID == n.replica.raftID || m.ID == n.cfg.ID && m.RaftID == "" || m.Peer == n.cfg.self().Peer && m.Role != "leader" {
 			continue // itself, or who was there before: a node that joins has old members in its log
 		}
 		asked.Go(func() {
 			a := n.peers.askPeer(m)
+			if m.Role == "leader" || n.peers.unroutable.Load() == m.RaftID {
+				n.peers.noteLeaderRoute(m.RaftID, a)
+			}
 			mu.Lock()
 			answers = append(answers, a)
 			mu.Unlock()

@@ -28,7 +28,7 @@ type Status struct {
 	Voters                                         int
 	DiskFree                                       int64 // bytes
 	DiskLow                                        bool
-	Ready                                          bool // leader: may decide; follower: in touch
+	Ready                                          bool // leader: may decide; follower: in touch, and able to dial the leader
 
 	WritesEntry uint8 // newest version of the entry that all members read; a leader writes it
 
@@ -36,6 +36,8 @@ type Status struct {
 	DriftKnown     bool          // false without a leader or recent readings from a quorum
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
+
+	PeerCertExpiry time.Time // zero without a peer certificate file
 
 	LogStore     string        // that keeps the log
 	LogWrites    uint64        // since the start
@@ -57,10 +59,11 @@ func (n *Node) Status() Status {
 		Time: now, Offset: st.Offset, WallOffset: now - n.clock.Wall(),
 		Voters:   n.replica.voters(),
 		DiskFree: n.health.diskFree.Load(), DiskLow: n.DiskLow(),
-		Ready:        n.lease.inTouch(),
-		BoundedClock: n.time.boundedBases.Load(),
-		LogStore:     n.replica.logs.Kind,
-		WritesEntry:  n.EntryVersion(),
+		Ready:          n.lease.inTouch() && (id == "" || n.peers.unroutable.Load() != string(id)),
+		PeerCertExpiry: n.peers.credentials.Load().Expiry(),
+		BoundedClock:   n.time.boundedBases.Load(),
+		LogStore:       n.replica.logs.Kind,
+		WritesEntry:    n.EntryVersion(),
 	}
 	if id := st.ClusterID; id != [16]byte{} {
 		s.ClusterID = hex.EncodeToString(id[:])
@@ -201,7 +204,7 @@ func (n *Node) Nodes() []NodeInfo {
 	boot := n.clock.Boot()
 	for i := range rows {
 		r := &rows[i]
-		if r.Resp == "" && r.RaftID != "" {
+		if r.RaftID != "" {
 			r.Resp = n.peers.member(raft.ServerID(r.RaftID)).Resp
 		}
 		if r.ID == n.cfg.ID {

@@ -2,12 +2,14 @@ package cluster
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/peer"
+	"limitd/internal/peertls"
 )
 
 // peerView is what this node knows about the others: their latest statuses and who leads.
@@ -20,8 +22,10 @@ type peerView struct {
 	onStatus  func(*peerStatus) // called for each status before it is recorded
 	isRemoved func() bool
 
-	port   *peer.Port
-	polled pollCache
+	port        *peer.Port
+	polled      pollCache
+	credentials atomic.Pointer[peertls.Credentials]
+	unroutable  atomic.Value // string: the Raft ID of a leader that this node cannot dial
 }
 
 // pollCache holds what the peers said of themselves.
@@ -70,15 +74,13 @@ func (pv *peerView) leaderByHearsay() (raft.ServerID, string) {
 	return "", ""
 }
 
-// member is a member as the configuration file lists it, or as it told of itself.
+// member is a member as the configuration lists it, with the client address that it advertises.
 func (pv *peerView) member(id raft.ServerID) Member {
 	node := datadir.NodeID(string(id))
-	m, ok := pv.cfg.member(node)
-	if !ok {
-		m.ID = node
-		if p, ok := pv.polledPeer(node); ok && p.status.RaftID == string(id) {
-			m.Resp = p.status.Resp
-		}
+	m, _ := pv.cfg.member(node)
+	m.ID = node
+	if p, ok := pv.polledMember(id); ok && (m.Resp == "" || !isWildcard(p.status.Resp)) {
+		m.Resp = p.status.Resp
 	}
 	return m
 }

@@ -35,6 +35,8 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
+	PeerCertExpiry time.Time // zero without a peer certificate file
+
 	LogStore     string        // that keeps the log: bolt or wal
 	LogWrites    uint64        // synced writes of log, term and vote since the start
 	LogWriteP99  time.Duration // upper bound, of those

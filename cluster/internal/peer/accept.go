@@ -1,6 +1,8 @@
 package peer
 
 import (
+	"errors"
+	"io"
 	"net"
 	"time"
 )
@@ -43,29 +45,37 @@ func (p *Port) accept() {
 }
 
 // serve makes the handshake and hands the connection to who it is for.
-func (p *Port) serve(conn net.Conn) {
+func (p *Port) serve(raw net.Conn) {
 	defer p.wg.Done()
 	began := p.cfg.Clock.Boot()
-	conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	h, err := p.answer(conn)
+	raw.SetDeadline(time.Now().Add(handshakeTimeout))
+	var h Hello
+	conn, err := p.authenticate(raw)
+	if err == nil {
+		h, err = p.answer(conn)
+	} else if !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
+		host, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
+		p.log.warn("tls "+host, "peer authentication failed", "remote", raw.RemoteAddr(), "error", err)
+	}
 	<-p.handshakes
 	if err != nil {
-		p.untrack(conn)
+		p.untrack(raw)
 		return
 	}
 	conn.SetDeadline(time.Time{})
+	p.noteTransport(h.RaftID, conn)
 	switch h.purpose {
 	case purposeRaft:
 		var c *raftConn
 		c = newRaftConn(conn, ProgressTimeout, func() {
 			p.raft.ages.remove(&c.age)
-			p.untrack(conn)
+			p.untrack(raw)
 		})
 		p.raft.ages.add(&c.age, h.RaftID, began, p.cfg.Clock.Boot)
 		p.raft.offer(c)
 	case purposeRPC:
 		serveRPC(conn, p.cfg.Handlers)
-		p.untrack(conn)
+		p.untrack(raw)
 	}
 }
 
@@ -75,7 +85,7 @@ func (p *Port) track(conn net.Conn) bool {
 	p.mu.Lock()
 	full, closed := len(p.accepted) >= maxAccepted, p.closed
 	if !full && !closed {
-		p.accepted[conn] = struct{}{}
+		p.accepted[conn] = nil
 		p.wg.Add(1)
 	}
 	p.mu.Unlock()

@@ -29,9 +29,10 @@ const (
 // first byte may have left, and a sent call is never sent again: if the connection
 // ends, its outcome is unknown. A queued call that cannot be sent is refused.
 type link struct {
-	addr string
-	dial func(context.Context) (net.Conn, error)
-	used time.Time // last asked for; the peers', under their mutex
+	addr  string
+	dial  func(context.Context) (net.Conn, error)
+	epoch uint64    // of the port, when the link was made
+	used  time.Time // last asked for; the peers', under their mutex
 
 	mu     sync.Mutex
 	wake   sync.Cond // run waits for something to do

@@ -2,9 +2,15 @@ package peer
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
+	"io"
 	"net"
+	"syscall"
 	"time"
+
+	"limitd/internal/peertls"
 )
 
 const dialTimeout = 2 * time.Second // connect and handshake of a link
@@ -12,20 +18,49 @@ const dialTimeout = 2 * time.Second // connect and handshake of a link
 // dial connects to the member at addr and makes the handshake, all within timeout.
 // An error means that nothing but the handshake was sent.
 func (p *Port) dial(ctx context.Context, addr string, purpose uint8, timeout time.Duration) (net.Conn, error) {
-	return p.dialFor(ctx, addr, p.cfg.Lookup(addr), purpose, timeout)
+	return p.dialFor(ctx, linkKey{addr: addr}, purpose, timeout)
 }
 
-// dialFor is dial for the node with raft id expect; "": for whoever answers.
-func (p *Port) dialFor(ctx context.Context, addr, expect string, purpose uint8, timeout time.Duration) (net.Conn, error) {
-	deadline := time.Now().Add(timeout)
-	conn, err := p.cfg.Network.Dial(ctx, addr, deadline)
+// dialFor is dial with the expectations of a link.
+func (p *Port) dialFor(ctx context.Context, to linkKey, purpose uint8, timeout time.Duration) (net.Conn, error) {
+	h := Hello{version: peerVersion, purpose: purpose, Identity: p.cfg.Identity(), RaftID: p.cfg.RaftID}
+	if !to.anyone {
+		h.Expect = p.cfg.Lookup(to.addr)
+	}
+	if to.guest {
+		h.RaftID = "guest." + h.RaftID
+	}
+	deadline, creds := time.Now().Add(timeout), p.credentials.Load()
+	conn, err := p.connect(ctx, to.addr, h, creds, deadline)
+	if errors.Is(err, errNoTLS) && creds.AllowsPlaintext() {
+		return p.connect(ctx, to.addr, h, nil, deadline)
+	}
+	return conn, err
+}
+
+// connect makes one connection, in plaintext if creds is nil.
+func (p *Port) connect(ctx context.Context, addr string, h Hello, creds *peertls.Credentials, deadline time.Time) (net.Conn, error) {
+	raw, err := p.cfg.Network.Dial(ctx, addr, deadline)
 	if err != nil {
 		return nil, fmt.Errorf("dial peer %q: %w", addr, err)
 	}
 	// Close must not wait for a peer that is silent in the handshake.
-	stop := context.AfterFunc(ctx, func() { conn.Close() })
-	conn.SetDeadline(deadline)
-	err = p.introduce(conn, addr, expect, purpose)
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
+	raw.SetDeadline(deadline)
+	conn := raw
+	if creds != nil {
+		host, _, _ := net.SplitHostPort(addr)
+		tc := tls.Client(raw, creds.Config(host))
+		conn, err = tlsConn{tc}, tc.Handshake()
+	}
+	switch {
+	case err == nil:
+		err = p.introduce(conn, addr, h)
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+		err = errNoTLS
+	case errors.Is(err, peertls.ErrUntrusted):
+		p.log.warn("tls "+addr, "peer authentication failed", "address", addr, "error", err)
+	}
 	if !stop() && err == nil {
 		err = errClosed
 	}
@@ -41,6 +76,9 @@ func (p *Port) dialFor(ctx context.Context, addr, expect string, purpose uint8, 
 // is closed. Else it goes on trying, and calls whose callers have long been told that
 // nobody knows arrive when the network is whole again, many seconds later.
 func forgetAtClose(conn net.Conn) {
+	if c, ok := conn.(tlsConn); ok {
+		conn = c.NetConn()
+	}
 	if c, ok := conn.(interface{ SetLinger(sec int) error }); ok {
 		c.SetLinger(0)
 	}

@@ -97,8 +97,7 @@ func (p *Port) check(h Hello) *Refusal {
 }
 
 // introduce makes the dialer's half of the handshake.
-func (p *Port) introduce(conn net.Conn, addr, expect string, purpose uint8) error {
-	h := Hello{version: peerVersion, purpose: purpose, Identity: p.cfg.Identity(), RaftID: p.cfg.RaftID, Expect: expect}
+func (p *Port) introduce(conn net.Conn, addr string, h Hello) error {
 	if _, err := conn.Write(appendHello(nil, h)); err != nil {
 		return fmt.Errorf("handshake: %w", err)
 	}
@@ -108,6 +107,7 @@ func (p *Port) introduce(conn net.Conn, addr, expect string, purpose uint8) erro
 	}
 	ref := p.checkAnswer(h, a)
 	if ref == nil {
+		p.noteTransport(a.raftID, conn)
 		return nil
 	}
 	if ref.Code != RefusedNotReady {

@@ -58,6 +58,7 @@ const (
 	RefusedSelf       RefusalCode = 6 // both sides have the same raft id
 	RefusedNotReady   RefusalCode = 7 // raft does not run here (yet)
 	RefusedGeneration RefusalCode = 8 // the cluster was recovered without one of the two
+	RefusedPlaintext  RefusalCode = 9 // the listener requires TLS
 )
 
 // errHandshake is for bytes that are no handshake.
@@ -90,6 +91,10 @@ func appendHandshake(dst []byte, version, second uint8, of Identity, a, b string
 func readHandshake(r io.Reader) (version, second uint8, of Identity, a, b string, err error) {
 	var head [handshakeHead]byte
 	if _, err = io.ReadFull(r, head[:]); err != nil {
+		return
+	}
+	if head[0] == tlsHandshakeRecord {
+		err = fmt.Errorf("%w: the peer uses TLS, but this node has no cluster secret or peer certificate", errHandshake)
 		return
 	}
 	if string(head[:8]) != peerMagic {

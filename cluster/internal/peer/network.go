@@ -22,7 +22,7 @@ type Network interface {
 
 // machineNetwork is TCP on this machine.
 type machineNetwork struct {
-	insecure bool // peers.insecure
+	remote func() bool // addresses beyond loopback are allowed
 }
 
 // userTimeout is for how long what was sent may stay unacknowledged.
@@ -63,11 +63,11 @@ func (l machineListener) Accept() (net.Conn, error) {
 	return conn, err
 }
 
-// guard refuses addresses beyond loopback unless peers.insecure is set. It sees the
+// guard refuses addresses beyond loopback without TLS or peers.insecure. It sees the
 // address that is really used, after every name was resolved.
 func (m machineNetwork) guard(name string) func(network, address string, _ syscall.RawConn) error {
 	return func(_, address string, _ syscall.RawConn) error {
-		if m.insecure {
+		if m.remote() {
 			return nil
 		}
 		if ap, err := netip.ParseAddrPort(address); err == nil && ap.Addr().Unmap().IsLoopback() {
@@ -77,7 +77,7 @@ func (m machineNetwork) guard(name string) func(network, address string, _ sysca
 	}
 }
 
-var errInsecure = errors.New("peer traffic is unencrypted and unauthenticated: set peers.insecure = true if the network is trusted, or use loopback addresses")
+var errInsecure = errors.New("peer traffic is unencrypted and unauthenticated: pass --cluster-secret-file, set peers.insecure = true if the network is trusted, or use loopback addresses")
 
 // setUserTimeout ends a connection whose peer acknowledges nothing for
 // userTimeout: keepalive is silent while data is unacknowledged.

@@ -11,12 +11,14 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
 	"limitd/fsm"
+	"limitd/internal/peertls"
 )
 
 // What a call asks for. The numbers are on the wire (FORMAT.md).
@@ -49,7 +51,8 @@ type Config struct {
 	Listen    string // address to bind
 	Advertise string // address given to Raft; the bound address if empty or with port 0
 	RaftID    string
-	Insecure  bool // peers.insecure
+	Insecure  bool                 // peers.insecure
+	TLS       *peertls.Credentials // nil: plaintext
 	Network   Network
 	Clock     clock.Clock
 
@@ -74,10 +77,14 @@ type Port struct {
 	wg         sync.WaitGroup
 	handshakes chan struct{} // a slot for each handshake under way
 
-	mu       sync.Mutex
-	links    map[linkKey]*link
-	accepted map[net.Conn]struct{}
-	closed   bool
+	credentials atomic.Pointer[peertls.Credentials]
+	epoch       atomic.Uint64 // outgoing connections of an earlier epoch are replaced
+
+	mu        sync.Mutex
+	plaintext map[string]bool // Raft IDs last seen without TLS
+	links     map[linkKey]*link
+	accepted  map[net.Conn]*authentication // nil during the TLS handshake
+	closed    bool
 }
 
 // linkKey says where a link goes, and whether anyone may answer there: else only
@@ -85,6 +92,7 @@ type Port struct {
 type linkKey struct {
 	addr   string
 	anyone bool
+	guest  bool // dial under a name that no member has
 }
 
 // errClosed is what calls and dials get after Close.
@@ -102,23 +110,24 @@ func Listen(cfg Config) (*Port, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = clock.Machine{}
 	}
-	if cfg.Network == nil {
-		cfg.Network = machineNetwork{cfg.Insecure}
-	}
-	ln, err := cfg.Network.Listen(ctx, cfg.Listen)
-	if err != nil {
-		cancel()
-		return nil, fmt.Errorf("listen on peer address %q: %w", cfg.Listen, err)
-	}
 	p := &Port{
 		cfg:        cfg,
-		ln:         ln,
 		log:        newRefusalLog(cfg.Logger),
 		ctx:        ctx,
 		cancel:     cancel,
 		handshakes: make(chan struct{}, maxHandshakes),
 		links:      make(map[linkKey]*link),
-		accepted:   make(map[net.Conn]struct{}),
+		accepted:   make(map[net.Conn]*authentication),
+		plaintext:  make(map[string]bool),
+	}
+	p.credentials.Store(cfg.TLS)
+	if cfg.Network == nil {
+		p.cfg.Network = machineNetwork{func() bool { return cfg.Insecure || p.credentials.Load() != nil }}
+	}
+	var err error
+	if p.ln, err = p.cfg.Network.Listen(ctx, cfg.Listen); err != nil {
+		cancel()
+		return nil, fmt.Errorf("listen on peer address %q: %w", cfg.Listen, err)
 	}
 	p.raft = newStreamLayer(p)
 	p.wg.Add(1)
@@ -143,6 +152,15 @@ func (p *Port) StreamLayer() raft.StreamLayer { return p.raft }
 // It never sends twice.
 func (p *Port) Call(addr string, kind uint8, payload []byte, timeout time.Duration) (reply []byte, o fsm.Outcome) {
 	l := p.link(addr)
+	if l == nil {
+		return nil, fsm.Refused
+	}
+	return l.call(kind, payload, timeout)
+}
+
+// CallAsGuest is Call for a node that is not a member, and accepts any Raft ID at addr.
+func (p *Port) CallAsGuest(addr string, kind uint8, payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
+	l := p.linkTo(linkKey{addr: addr, anyone: true, guest: true})
 	if l == nil {
 		return nil, fsm.Refused
 	}
@@ -193,18 +211,19 @@ func (p *Port) linkTo(to linkKey) *link {
 		return nil
 	}
 	l := p.links[to]
+	if l != nil && l.epoch != p.epoch.Load() {
+		p.retire(l)
+		l = nil
+	}
 	if l == nil {
-		l = newLink(to.addr, func(ctx context.Context) (conn net.Conn, err error) {
-			if to.anyone {
-				conn, err = p.dialFor(ctx, to.addr, "", purposeRPC, dialTimeout)
-			} else {
-				conn, err = p.dial(ctx, to.addr, purposeRPC, dialTimeout)
-			}
+		l = newLink(to.addr, func(ctx context.Context) (net.Conn, error) {
+			conn, err := p.dialFor(ctx, to, purposeRPC, dialTimeout)
 			if err == nil {
 				forgetAtClose(conn)
 			}
 			return conn, err
 		})
+		l.epoch = p.epoch.Load()
 		p.dropIdle()
 		p.links[to] = l
 		p.wg.Add(1)

@@ -38,7 +38,13 @@ func newStreamLayer(p *Port) *streamLayer {
 
 // Dial connects to a member for raft.
 func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return s.p.dial(s.p.ctx, string(address), purposeRaft, timeout)
+	dial := func() (net.Conn, error) { return s.p.dial(s.p.ctx, string(address), purposeRaft, timeout) }
+	epoch := s.p.epoch.Load()
+	conn, err := dial()
+	if err != nil {
+		return nil, err
+	}
+	return &renewingConn{Conn: conn, port: s.p, dial: dial, epoch: epoch}, nil
 }
 
 // Accept waits for a connection that a member dialed for raft.
