@@ -50,6 +50,9 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 	if is && byRaftID && string(member.Address) == c.Peer {
 		return nil
 	}
+	if !is && ms.needsNewAddress(base) {
+		return passing("the leader is registering its new peer address")
+	}
 	if byRaftID && !is {
 		if s, ok := findServer(base.servers, datadir.NodeID(c.ID)); ok {
 			return alreadyMember(s)
@@ -57,7 +60,7 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 	}
 	for _, s := range base.servers {
 		if string(s.Address) == c.Peer && s.ID != member.ID {
-			return fmt.Errorf("%s is the peer address of %s: give %s another one (node.peer, --peer-listen), or remove %s first: limitd cluster remove %s",
+			return fmt.Errorf("%s is the peer address of %s: give %s another one (node.peer, --peer-listen), set --advertise on both if they are on different machines, or remove %s first: limitd cluster remove %s",
 				c.Peer, name(s), c.ID, name(s), name(s))
 		}
 	}
@@ -66,9 +69,6 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 			return fmt.Errorf("%s is the leader and its peer address is %s, not %s: restart it with the new address first (node.peer, --peer-listen), then move it", name(member), own, c.Peer)
 		}
 		return ms.moveTo(ctx, base, member, c.Peer)
-	}
-	if !is && ms.needsNewAddress(base) {
-		return passing("the leader is registering its new peer address")
 	}
 	status, err := ms.invite(c, invitation{RaftID: string(member.ID), Voter: !c.NonVoter, Leader: ms.cfg.self().Peer})
 	switch {

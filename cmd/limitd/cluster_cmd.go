@@ -55,10 +55,21 @@ func newClusterStatus(c *remote) *cobra.Command {
 	}
 }
 
+// unreachableAfterMS spans three of the status requests that nodes send each other.
+const unreachableAfterMS = 3000
+
+func reachability(node object) string {
+	if ms := node.number("contact_ms"); ms < 0 || ms > unreachableAfterMS {
+		return "unreachable"
+	}
+	return "ok"
+}
+
 func newClusterNodes(c *remote) *cobra.Command {
 	return &cobra.Command{
 		Use:   "nodes",
 		Short: "List the nodes with their roles",
+		Long:  "List the nodes with their roles. A node is unreachable if the node that is asked\nhas not heard from it for 3s.",
 		Example: `  limitd cluster nodes
   limitd cluster nodes --json | jq -r '.[] | select(.role=="leader").id'`,
 		Args: cobra.NoArgs,
@@ -77,7 +88,7 @@ func newClusterNodes(c *remote) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				rows[i] = ps
+				rows[i] = append(ps, pair{"status", reachability(ps)})
 			}
 			if c.json {
 				return printJSON(cmd.OutOrStdout(), rows)

@@ -95,6 +95,7 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 		newRecover(),
 		newMigrateLog(),
 		newConfig(),
+		newSecret(),
 		newExplain(),
 		newVersion(),
 	)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -17,8 +18,8 @@ import (
 
 // recoverFlags are the flags of `limitd recover`.
 type recoverFlags struct {
-	dataDir, peers string
-	yes, json      bool
+	dataDir, peers, advertise string
+	yes, json                 bool
 }
 
 // onlyLooked ends what `limitd recover` prints without --yes.
@@ -51,23 +52,34 @@ is interrupted, the node does not start until you run the command again.`,
 	cmd.Flags().StringVar(&f.peers, "peers", "", "configuration `FILE` (TOML) of the cluster, which supplies the survivor's peer address")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "perform the recovery")
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
-	for _, name := range []string{"data-dir", "peers"} {
-		_ = cmd.MarkFlagRequired(name)
-	}
+	cmd.Flags().StringVar(&f.advertise, "peer-advertise", "", "the survivor's peer address, `HOST:PORT`, if no file lists the nodes")
+	_ = cmd.MarkFlagRequired("data-dir")
+	cmd.MarkFlagsMutuallyExclusive("peers", "peer-advertise")
 	return cmd
 }
 
-func (f recoverFlags) run(out io.Writer) error {
-	cfg, err := config.Load(f.peers)
-	if err != nil {
-		return fmt.Errorf("--peers: %w", err)
+func (f recoverFlags) run(out io.Writer) (err error) {
+	var cfg config.Config
+	switch {
+	case f.advertise != "":
+		if _, err := config.CheckAddress(f.advertise); err != nil {
+			return fmt.Errorf("--peer-advertise: %w", err)
+		}
+	case f.peers == "":
+		return errors.New("--peers FILE or --peer-advertise HOST:PORT is required")
+	default:
+		if cfg, err = config.Load(f.peers); err != nil {
+			return fmt.Errorf("--peers: %w", err)
+		}
 	}
 	id, err := cluster.NodeOf(f.dataDir)
 	if err != nil {
 		return fmt.Errorf("--data-dir %s: %w", f.dataDir, err)
 	}
 	self, ok := cfg.Node(id)
-	if !ok {
+	if f.advertise != "" {
+		self = config.Node{ID: id, Peer: f.advertise}
+	} else if !ok {
 		return fmt.Errorf("--peers: %s does not list node %s, which owns %s: add the node with its new addresses", f.peers, id, f.dataDir)
 	}
 	if !f.yes {
@@ -77,7 +89,7 @@ func (f recoverFlags) run(out io.Writer) error {
 		}
 		return f.print(out, surveyPairs(s), surveyText(s)+onlyLooked)
 	}
-	r, err := cluster.Recover(f.dataDir, cluster.Member{ID: self.ID, Resp: self.RESP, Peer: self.Peer})
+	r, err := cluster.Recover(f.dataDir, self.Member())
 	if err != nil {
 		return err
 	}
@@ -142,6 +154,9 @@ This node cannot tell whether there are any. The units they charged can be admit
 
 // nextLines are what to type after a recovery.
 func (f recoverFlags) nextLines(cfg config.Config, self config.Node) string {
+	if f.peers == "" {
+		return fmt.Sprintf("\nStart %s as usual. Then move the other nodes' data away, and start them with --peers or --join.\n", self.ID)
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nStart %s:\n  %s\n", self.ID, serveLine(f.peers, self, f.dataDir))
 	if len(cfg.Nodes) == 1 {
@@ -150,7 +165,7 @@ func (f recoverFlags) nextLines(cfg config.Config, self config.Node) string {
 	b.WriteString("Then start the other nodes one at a time. Move their old data away first.\n")
 	for _, n := range cfg.Nodes {
 		if n.ID != self.ID {
-			fmt.Fprintf(&b, "  mv %s %s.lost\n  %s --join %s\n", osutil.ShellQuote(n.Data), osutil.ShellQuote(strings.TrimRight(n.Data, "/")), serveLine(f.peers, n, n.Data), self.RESP)
+			fmt.Fprintf(&b, "  mv %s %s.lost\n  %s --join %s\n", osutil.ShellQuote(n.Data), osutil.ShellQuote(strings.TrimRight(n.Data, "/")), serveLine(f.peers, n, n.Data), self.Member().Resp)
 		}
 	}
 	return b.String()

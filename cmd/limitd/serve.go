@@ -37,6 +37,9 @@ Flags override environment variables, which override the file. Each flag has a
 variable: --data-dir is LIMITD_DATA_DIR. SIGHUP reloads certificates, users and
 the log level.
 
+With --peers, every node can run the same command. The listed nodes bootstrap a
+cluster once all of them are up and empty; later, an empty node joins it.
+
 With --join, a node with an empty data directory joins a running cluster through
 any member, and is promoted to voter once it has caught up. A node that is
 already a member ignores --join.
@@ -48,6 +51,7 @@ On the first signal, a leader transfers leadership and keeps serving for 2s. The
 node then drains its connections and stops. A second signal stops it immediately.`,
 		Example: `  limitd serve
   limitd serve --listen 127.0.0.1:6390 --data-dir /var/lib/limitd
+  limitd serve --peers n1.example,n2.example,n3.example --cluster-secret-file secret --requirepass-file password
   limitd serve --config cluster.toml --node n1
   limitd serve --config cluster.toml --node n4 --join 127.0.0.1:6381
   limitd serve --node n2 --listen 127.0.0.1:6382 --peer-listen 127.0.0.1:7382 --data-dir n2 --join 127.0.0.1:6380`,
@@ -106,10 +110,14 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 
 // resolve loads the configuration and determines the node's ID.
 func (f *serveFlags) resolve() (config.Resolved, error) {
-	if f.join.NonVoter && !f.asks {
-		return config.Resolved{}, errors.New("--non-voter requires --join with the address of a member")
-	}
 	r, err := f.source.Load()
+	hasPeers := len(r.Config.Peers.Members) > 0
+	if err == nil && f.join.NonVoter && !f.asks && !hasPeers {
+		return config.Resolved{}, errors.New("--non-voter requires --join with the address of a member, or --peers")
+	}
+	if hasPeers {
+		f.source.Node = r.Self.ID
+	}
 	if err == nil && f.asks {
 		err = f.join.Check(r.Config, r.Self) // before anything is written
 	}

@@ -86,7 +86,7 @@ func (f restoreFlags) resolve() (self cluster.Member, store, next string, err er
 		}
 		loopback, err := config.CheckAddress(f.peerListen)
 		if err == nil && !loopback {
-			err = fmt.Errorf("%s is not a loopback address: list the node in a file with peers.insecure = true, and pass it with --config", f.peerListen)
+			err = fmt.Errorf("%s is not a loopback address: omit it; the node registers its address when it starts with a cluster secret or peers.insecure", f.peerListen)
 		}
 		if err != nil {
 			return self, "", "", fmt.Errorf("--peer-listen: %w", err)
@@ -109,8 +109,8 @@ func (f restoreFlags) resolve() (self cluster.Member, store, next string, err er
 	}
 	for _, o := range cfg.Nodes {
 		if o.ID != n.ID {
-			fmt.Fprintf(&b, "  %s --join %s\n", serveLine(f.config, o, o.Data), n.RESP)
+			fmt.Fprintf(&b, "  %s --join %s\n", serveLine(f.config, o, o.Data), n.Member().Resp)
 		}
 	}
-	return cluster.Member{ID: n.ID, Resp: n.RESP, Peer: n.Peer}, cmp.Or(f.store, cfg.Raft.LogStore), b.String(), nil
+	return n.Member(), cmp.Or(f.store, cfg.Raft.LogStore), b.String(), nil
 }

@@ -36,6 +36,9 @@ type Node struct {
 	Peer string `toml:"peer"` // host:port for the other nodes
 	HTTP string `toml:"http"` // host:port for HTTP; empty: off
 	Data string `toml:"data"` // directory; a relative one starts at the working directory of the process
+
+	Advertise     string `toml:"advertise"`      // host[:port] that clients dial; see [Node.Member]
+	PeerAdvertise string `toml:"peer_advertise"` // host[:port] that the other nodes dial
 }
 
 // Raft holds the timings of the agreement and the storage of its log.
@@ -75,11 +78,6 @@ type RESP struct {
 	WriteTimeout    Duration `toml:"write_timeout"`
 	OutputBuffer    Size     `toml:"output_buffer"`
 	MaxBuffers      Size     `toml:"max_buffers"`
-}
-
-// Peers says how nodes trust each other.
-type Peers struct {
-	Insecure bool `toml:"insecure"` // allow peer addresses beyond loopback
 }
 
 // Default returns the defaults, without any node.

@@ -51,7 +51,11 @@ func (s Source) Load() (Resolved, error) {
 	if err != nil {
 		return Resolved{}, err
 	}
+	file := c.Nodes[self]
 	origins, es := s.override(&c, &c.Nodes[self])
+	if err := s.placeNode(&c, &c.Nodes[self], file, listed, origins); err != nil {
+		es.add(cmp.Or(origins["peers.members"], "peers.members"), "%v", err)
+	}
 	if len(es) > 0 {
 		return Resolved{}, es
 	}

@@ -51,6 +51,7 @@ func (c *Config) Validate() error {
 	}
 	c.validateUsers(&es)
 	c.validateNodes(&es)
+	c.validatePeers(&es)
 	c.validateRaft(&es)
 	c.validateLimits(&es)
 	c.validateRESP(&es)
@@ -62,7 +63,7 @@ func (c *Config) Validate() error {
 }
 
 func (c *Config) validateNodes(es *KeyErrors) {
-	if len(c.Nodes) == 0 {
+	if len(c.Nodes) == 0 && len(c.Peers.Members) == 0 {
 		es.add("node", "no [[node]] is listed: each node needs id, resp and peer")
 	}
 	ids, addresses := map[string]int{}, map[string]string{}
@@ -78,20 +79,7 @@ func (c *Config) validateNodes(es *KeyErrors) {
 		if n.Data == "" {
 			es.add(key("data"), "must not be empty")
 		}
-		for _, a := range []struct{ name, address string }{{"resp", n.RESP}, {"peer", n.Peer}} {
-			loopback, err := CheckAddress(a.address)
-			switch used, twice := addresses[a.address]; {
-			case err != nil:
-				es.add(key(a.name), "%v", err)
-			case twice:
-				es.add(key(a.name), "%s is already used by %s", a.address, used)
-			case !loopback && a.name == "resp" && !c.guarded():
-				es.add(key(a.name), "%s is reachable from other machines, and clients need no password: add the line  requirepass = %q  at the top of the file, above all tables, or use a loopback address such as 127.0.0.1", a.address, newPassword())
-			case !loopback && a.name == "peer" && !c.Peers.Insecure:
-				es.add(key(a.name), "%s is reachable from other machines, and peers are not authenticated: use a loopback address, or set peers.insecure = true on a trusted network", a.address)
-			}
-			addresses[a.address] = key(a.name)
-		}
+		c.validateAddresses(es, i, addresses)
 	}
 }
 

@@ -6,17 +6,15 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"time"
 
+	"limitd/internal/certs"
 	"limitd/internal/osutil"
 )
 
-const maxFile = 1 << 20
+const maxSecretFile = 64 << 10
 
 // ErrUntrusted is wrapped by the error for a peer whose certificate is not accepted.
 var ErrUntrusted = errors.New("the certificate does not match the cluster secret or peer CA")
@@ -50,8 +48,9 @@ func Load(o Options) (*Credentials, error) {
 		}
 	}
 	if o.CA != "" {
-		if err := c.loadCA(o.CA); err != nil {
-			return nil, fmt.Errorf("peer CA %s: %w", o.CA, err)
+		var err error
+		if c.ca, err = certs.LoadPool(o.CA); err != nil {
+			return nil, fmt.Errorf("peer CA: %w", err)
 		}
 	}
 	if o.Cert != "" || o.SecretFile == "" {
@@ -62,24 +61,8 @@ func Load(o Options) (*Credentials, error) {
 	return c, nil
 }
 
-func readFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, osutil.Cause(err)
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	switch {
-	case err != nil:
-		return nil, osutil.Cause(err)
-	case len(b) > maxFile:
-		return nil, errors.New("the file is larger than 1 MiB")
-	}
-	return bytes.TrimPrefix(b, []byte("\ufeff")), nil
-}
-
 func (c *Credentials) loadSecrets(file string) error {
-	b, err := readFile(file)
+	b, err := osutil.ReadLimited(file, maxSecretFile)
 	if err != nil {
 		return err
 	}
@@ -91,42 +74,10 @@ func (c *Credentials) loadSecrets(file string) error {
 	return err
 }
 
-// loadCA refuses a bundle with a damaged certificate, which AppendCertsFromPEM would skip.
-func (c *Credentials) loadCA(file string) error {
-	b, err := readFile(file)
-	if err != nil {
-		return err
-	}
-	c.ca = x509.NewCertPool()
-	found := 0
-	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return err
-		}
-		c.ca.AddCert(cert)
-		found++
-	}
-	if found == 0 || found != bytes.Count(b, []byte("-BEGIN CERTIFICATE-")) {
-		return errors.New("expected one or more complete PEM certificates")
-	}
-	return nil
-}
-
 // loadCertificate refuses a certificate that the other nodes would refuse.
 func (c *Credentials) loadCertificate(o Options) error {
-	cert, err := readFile(o.Cert)
-	if err != nil {
-		return err
-	}
-	key, err := readFile(o.Key)
-	if err != nil {
-		return fmt.Errorf("key %s: %w", o.Key, err)
-	}
-	if c.cert, err = tls.X509KeyPair(cert, key); err != nil {
+	var err error
+	if c.cert, err = certs.LoadPair(o.Cert, o.Key); err != nil {
 		return err
 	}
 	chain, err := x509.ParseCertificates(bytes.Join(c.cert.Certificate, nil))

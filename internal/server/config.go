@@ -17,13 +17,12 @@ import (
 // What each room is told of the configuration.
 
 func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) cluster.Config {
-	members := make([]cluster.Member, len(cfg.Nodes))
-	for i, n := range cfg.Nodes {
-		members[i] = cluster.Member{ID: n.ID, Resp: n.RESP, Peer: n.Peer}
-	}
 	c := cluster.Config{
 		ID:                self.ID,
-		Members:           members,
+		Members:           cfg.Members(),
+		PeerListen:        self.Peer,
+		AutoJoin:          len(cfg.Peers.Members) > 0,
+		NonVoter:          join.NonVoter,
 		DataDir:           self.Data,
 		Insecure:          cfg.Peers.Insecure,
 		Heartbeat:         time.Duration(cfg.Raft.Heartbeat),
@@ -48,8 +47,8 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		if os.Getenv(client.EnvPassword)+os.Getenv(client.EnvPasswordFile) == "" && !strings.Contains(join.Member, "@") {
 			member.User, member.Password = cfg.AdminLogin()
 		}
-		j := &joiner{member: member, peer: self.Peer, log: s.log, remind: joinRemind}
-		c.Join, c.NonVoter = j.ask, join.NonVoter
+		j := &joiner{member: member, peer: self.Member().Peer, log: s.log, remind: joinRemind}
+		c.Join = j.ask
 	}
 	return c
 }

@@ -63,6 +63,9 @@ func Run(ctx context.Context, o Options) error {
 		}
 		defer end()
 	}
+	if !awaitOwnNames(ctx, signals, o) {
+		return nil
+	}
 	s, err := openServer(o)
 	if errors.Is(err, cluster.ErrVersion) {
 		return &FatalError{err} // as if it had met that while it ran

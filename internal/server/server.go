@@ -67,6 +67,9 @@ func openServer(o Options) (*server, error) {
 	}
 	cc := s.clusterConfig(cfg, self, o.Join)
 	cc.MaxMemory, cc.Version = maxMemory, o.Version
+	if cc.TLS, err = s.openPeerTLS(o); err != nil {
+		return nil, err
+	}
 	lab.hurry(&cc)
 	s.node, err = cluster.Open(cc, nil)
 	if err != nil {
@@ -101,7 +104,7 @@ func openServer(o Options) (*server, error) {
 		ln.Close() // by resp already, if clients were accepted
 		return nil, errors.Join(err, s.resp.Close(), s.node.Close())
 	}
-	log.Info("serving", "resp", self.RESP, "peer", self.Peer, "data", self.Data, "cluster", cfg.Cluster.Name, "role", s.node.Status().Role, "version", o.Version)
+	log.Info("serving", "resp", self.RESP, "peer", self.Peer, "data", self.Data, "cluster", cfg.Cluster.Name, "role", s.node.Status().Role, "version", o.Version, "peer_advertise", self.Member().Peer, "peer_tls", cc.TLS != nil)
 	return s, nil
 }
 

@@ -49,6 +49,7 @@ type Options struct {
 	Nodes    int               // voters at the start: n1, n2, …
 	Spare    int               // nodes that may join later: their namespaces and disks exist, they do not run
 	Settings string            // TOML put into every node's configuration, without [[node]]
+	TLS      bool              // mutual TLS between the nodes
 	Slow     bool              // delay, jitter and loss: links go through a switch in user space
 	Clocks   bool              // the binary obeys the lab about its wall clock (BuildWithClock)
 	Disks    bool              // an ext4 file system of its own per node, that can lose its power, fill up, stall

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"limitd/internal/peertls"
 	"limitd/jepsen/history"
 )
 
@@ -52,6 +53,11 @@ func Open(o Options) (Lab, error) {
 		l.nodes = append(l.nodes, n)
 		if err := n.furnish(); err != nil {
 			return nil, errors.Join(fmt.Errorf("node %s: %w", id, err), l.Close())
+		}
+	}
+	if o.TLS {
+		if err := os.WriteFile(l.secretFile(), []byte(peertls.NewSecret()), 0o600); err != nil {
+			return nil, errors.Join(err, l.Close())
 		}
 	}
 	for i, n := range l.nodes {
@@ -106,10 +112,15 @@ func (n *node) furnish() (err error) {
 	return err
 }
 
+func (l *lab) secretFile() string { return filepath.Join(l.o.Dir, "config", "cluster.secret") }
+
 // config is the configuration file of the i-th node. It lists the first voters; a
 // spare lists itself too.
 func (l *lab) config(i int) string {
 	text := l.o.Settings + "\n[peers]\ninsecure = true\n"
+	if l.o.TLS {
+		text = l.o.Settings + fmt.Sprintf("\n[peers]\nsecret_file = %q\n", l.secretFile())
+	}
 	for j, n := range l.nodes {
 		if j < l.o.Nodes || j == i {
 			resp, peer := l.net.own(n.id)

@@ -24,6 +24,7 @@ type Options struct {
 	Nodes   int               `json:"nodes"`   // voters at the start
 	Workers int               `json:"workers"`
 	Rate    float64           `json:"rate"` // operations per second
+	TLS     bool              `json:"tls,omitempty"`
 	Slow    bool              `json:"slow,omitempty"`
 	Proxy   bool              `json:"proxy,omitempty"`
 	Store   string            `json:"log_store,omitempty"` // raft.log_store of the nodes; empty: the default
@@ -62,6 +63,9 @@ func (o Options) Validate() error {
 func (o Options) replay() string {
 	line := fmt.Sprintf("go run ./jepsen/cmd/jepsen run -seed %d -profile %s -nemesis %s -time %v -nodes %d -workers %d -rate %v",
 		o.Seed, o.Profile, o.Nemeses, o.Time, o.Nodes, o.Workers, o.Rate)
+	if o.TLS {
+		line += " -tls"
+	}
 	if o.Slow {
 		line += " -slow"
 	}

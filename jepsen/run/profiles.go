@@ -18,7 +18,7 @@ var profiles = map[string]Options{
 	"slow":     {Nemeses: "all", Time: time.Minute, Nodes: 3, Workers: 12, Rate: 200, Slow: true},
 
 	// What every change goes through: each kind of fault, mixed with its kin.
-	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400,
+	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
 		Nemeses: "isolate-leader,halves,bridge,mute,peers-only,clients-only,sever,kill-leader,kill-after-ack,kill-majority,pause,stop,transfer,transfer-storm"},
 	"ci-machines": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400,
 		Nemeses: "power-one,power-all,kill-all,lag,clock-leader,clock-all,clock-strobe,remove-leader,replace,demote,remove-partitioned"},

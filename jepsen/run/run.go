@@ -74,7 +74,7 @@ func Run(o Options) (err error) {
 	r.lab, err = lab.Open(lab.Options{
 		Dir: o.Dir, Seed: o.Seed, Nodes: o.Nodes, Spare: spares(o.Nodes), Settings: o.settings(), Env: o.Env, Binary: o.Binary,
 		Older: o.Previous, NoOlder: o.NoPrevious,
-		Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy})
+		TLS: o.TLS, Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy})
 	if err != nil {
 		return err
 	}

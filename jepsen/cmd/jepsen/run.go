@@ -40,6 +40,7 @@ func runOptions(args []string) (run.Options, error) {
 	f.IntVar(&o.Nodes, "nodes", o.Nodes, "voters at the start")
 	f.IntVar(&o.Workers, "workers", o.Workers, "connections of clients")
 	f.Float64Var(&o.Rate, "rate", o.Rate, "operations per second")
+	f.BoolVar(&o.TLS, "tls", o.TLS, "mutual TLS between the nodes")
 	f.BoolVar(&o.Slow, "slow", o.Slow, "links can be slow, lossy and narrow")
 	f.BoolVar(&o.Proxy, "proxy", o.Proxy, "no namespaces and no root: TCP proxies on loopback")
 	f.StringVar(&o.Store, "log-store", o.Store, "of the nodes: bolt or wal; default: the nodes' default")
