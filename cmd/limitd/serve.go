@@ -21,6 +21,7 @@ type serveFlags struct {
 	lab    server.Lab
 	join   server.Join
 	asks   bool // --join was given
+	check  bool
 }
 
 func newServe() *cobra.Command {
@@ -62,6 +63,7 @@ node then drains its connections and stops. A second signal stops it immediately
 	c.Flags().StringVar(&f.source.Node, "node", "", "`ID` of this node (without --config: kept in the data directory)")
 	c.Flags().StringVar(&f.join.Member, "join", "", "join a cluster through a member's client `ADDRESS`, if the data directory is empty")
 	c.Flags().BoolVar(&f.join.NonVoter, "non-voter", false, "with --join, remain a non-voter until promoted")
+	c.Flags().BoolVar(&f.check, "check", false, "validate the settings, passwords and certificates, and exit")
 	for _, s := range config.Flags {
 		if s.IsBool() {
 			c.Flags().Bool(s.Flag, false, s.Usage)
@@ -85,7 +87,7 @@ func flagsFromEnv(flags *pflag.FlagSet, names ...string) error {
 }
 
 func (f *serveFlags) run(cmd *cobra.Command) error {
-	if err := flagsFromEnv(cmd.Flags(), "config", "node", "join", "non-voter"); err != nil {
+	if err := flagsFromEnv(cmd.Flags(), "config", "node", "join", "non-voter", "check"); err != nil {
 		return err
 	}
 	f.asks = cmd.Flags().Changed("join")
@@ -102,7 +104,11 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 	level := new(slog.LevelVar)
 	level.Set(r.Config.Log.SlogLevel())
 	log := logging.New(cmd.ErrOrStderr(), r.Config.Log.Format, level).With("node", r.Self.ID)
-	return server.Run(cmd.Context(), server.Options{
+	start := server.Run
+	if f.check {
+		start = server.Check
+	}
+	return start(cmd.Context(), server.Options{
 		Config: r.Config, Node: r.Self, Join: f.join, Lab: f.lab, Version: version,
 		Log: log, Level: level, Reload: f.source.Load,
 	})
@@ -121,7 +127,7 @@ func (f *serveFlags) resolve() (config.Resolved, error) {
 	if err == nil && f.asks {
 		err = f.join.Check(r.Config, r.Self) // before anything is written
 	}
-	if err == nil && !r.Listed {
+	if err == nil && !r.Listed && !f.check {
 		r.Self.ID, err = server.NodeID(r.Self.Data, f.source.Node)
 		r.Config.Nodes[0] = r.Self
 	}

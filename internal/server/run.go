@@ -122,3 +122,16 @@ func (s *server) end(gone removal) error {
 	}
 	return nil
 }
+
+// Check reads the credentials that Run would, without opening the data or any port.
+func Check(_ context.Context, o Options) error {
+	s := newServer(o.Log)
+	if err := s.openSettings(o); err != nil {
+		return err
+	}
+	if _, err := s.openPeerTLS(o); err != nil {
+		return err
+	}
+	o.Log.Info("the configuration is valid")
+	return nil
+}

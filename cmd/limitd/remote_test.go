@@ -1,0 +1,127 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/tidwall/redcon"
+)
+
+func runLine(t *testing.T, line string) (string, int) {
+	var out bytes.Buffer
+	code := run(t.Context(), strings.Fields(line), &out, &out)
+	return out.String(), code
+}
+
+// scriptedNode answers connection commands itself and passes the last argument of others to reply.
+func scriptedNode(t *testing.T, reply func(c net.Conn, last string)) string {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	go func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			for r := redcon.NewReader(c); ; {
+				cmd, err := r.ReadCommand()
+				if err != nil {
+					break
+				}
+				switch name := strings.ToUpper(string(cmd.Args[0])); name {
+				case "HELLO":
+					io.WriteString(c, "*0\r\n")
+				case "PING":
+					io.WriteString(c, "+PONG\r\n")
+				default:
+					reply(c, string(cmd.Args[len(cmd.Args)-1]))
+				}
+			}
+			c.Close()
+		}
+	}()
+	return ln.Addr().String()
+}
+
+func replying(t *testing.T, reply string) string {
+	return scriptedNode(t, func(c net.Conn, _ string) { io.WriteString(c, reply+"\r\n") })
+}
+
+func TestNextAddressIsTriedOnlyIfNothingRan(t *testing.T) {
+	good := replying(t, "*5\r\n:0\r\n:1\r\n:0\r\n:-1\r\n:1")
+	for first, want := range map[string]int{
+		freeAddress(t):                                            exitOK,
+		replying(t, "-CLUSTERDOWN no"):                            exitOK,
+		replying(t, "-INDOUBT maybe"):                             exitError,
+		scriptedNode(t, func(c net.Conn, _ string) { c.Close() }): exitError,
+	} {
+		t.Setenv("LIMITD_ADDR", first+", redis://"+good)
+		if out, code := runLine(t, "throttle k 0 1 1"); code != want {
+			t.Errorf("exit %d, want %d: %s", code, want, out)
+		}
+	}
+}
+
+func TestPasswordsAreNotPrinted(t *testing.T) {
+	t.Setenv("LIMITD_PASSWORD", "s3cret")
+	host := replying(t, "+OK")
+	for _, line := range []string{
+		"cluster leave --addr redis://u:s3cret@HOST", "cluster leave --json --addr redis://s3cret@HOST", "take --help",
+		"cluster status --addr u:s3cret@HOST", "cluster status --addr http://u:s3cret@HOST", "cluster status --addr redis://u:s3cret%@HOST",
+		"cluster status --addr redis://u:a,s3cret,b@HOST", "cluster status --addr redis://HOST?password=s3cret", "cluster status --addr HOST,password=s3cret",
+		"cluster status redis://u:s3cret@HOST", "cluster status -as3cret", "serve --listen HOST --join redis://u:s3cret@HOST",
+	} {
+		if out, _ := runLine(t, strings.ReplaceAll(line, "HOST", host)); out == "" || strings.Contains(out, "s3cret") {
+			t.Errorf("%s printed %q", line, out)
+		}
+	}
+}
+
+func TestDownloadReplacesTheFileOnlyIfVerified(t *testing.T) {
+	good, dir := readFile(t, "../../snapshot/testdata/stream-v1.bin"), t.TempDir()
+	file, damaged := filepath.Join(dir, "backup"), []byte(good)
+	damaged[len(good)/2] ^= 1
+	for i, rest := range []string{good, string(damaged), good[:len(good)-1], ""} {
+		node := scriptedNode(t, func(c net.Conn, last string) {
+			if last == "OPEN" {
+				c.Write(redcon.AppendInt(nil, int64(len(good))))
+				return
+			}
+			n := min(len(rest), len(good)/3)
+			c.Write(redcon.AppendBulkString(nil, rest[:n]))
+			rest = rest[n:]
+		})
+		out, code := runLine(t, "snapshot save --addr "+node+" --output "+file)
+		if files, _ := os.ReadDir(dir); (code == exitOK) != (i == 0) || readFile(t, file) != good || len(files) != 1 {
+			t.Errorf("case %d: exit %d, files %v: %s", i, code, files, out)
+		}
+	}
+}
+
+func TestVersionFlagAndJSONErrors(t *testing.T) {
+	if out, code := runLine(t, "--version"); code != exitOK || out != versionLine() {
+		t.Errorf("exit %d: %s", code, out)
+	}
+	if out, code := runLine(t, "serve --log-format json --log-level loud"); code != exitError || !json.Valid([]byte(out)) {
+		t.Errorf("exit %d: %s", code, out)
+	}
+}
+
+func TestServeCheckWritesNothing(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	for flags, want := range map[string]int{"": exitOK, "--cluster-secret-file missing": exitError, "--tls-cert missing --tls-key missing": exitError} {
+		out, code := runLine(t, "serve --check --data-dir "+dir+" "+flags)
+		if _, err := os.Stat(dir); code != want || err == nil {
+			t.Errorf("%q: exit %d, %v: %s", flags, code, err, out)
+		}
+	}
+}
