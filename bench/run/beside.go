@@ -28,33 +28,42 @@ func againstPrevious(r rates) func(context.Context, *env) (*result, error) {
 }
 
 // beside alternates a load between the cluster of all rows and a second one.
-func (r rates) beside(ctx context.Context, e *env, res *result, cfg nodes.Config) (_ *result, err error) {
-	if cfg.Dir, err = os.MkdirTemp(e.dir, res.other); err != nil {
-		return nil, err
+func (r rates) beside(ctx context.Context, e *env, res *result, cfg nodes.Config) (*result, error) {
+	return res, r.alternate(ctx, e, cfg, func(mine float64, runOther func() (float64, error)) error {
+		theirs, err := runOther()
+		res.add(mine, theirs)
+		return err
+	})
+}
+
+// alternate starts a second cluster. In each round it runs the load on the first, and
+// passes that rate to round, which runs the load on the second.
+func (r rates) alternate(ctx context.Context, e *env, cfg nodes.Config, round func(first float64, runOther func() (float64, error)) error) (err error) {
+	if cfg.Dir, err = os.MkdirTemp(e.dir, "beside"); err != nil {
+		return err
 	}
 	c, err := nodes.New(cfg)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, c.Stop()) }()
 	if _, err := c.Start(ctx); err != nil {
-		return nil, err
+		return err
 	}
 	other := &env{cluster: c, baseline: e.baseline, scale: e.scale}
 	if err := errors.Join(r.prepare(ctx, e), r.prepare(ctx, other)); err != nil {
-		return nil, err
+		return err
 	}
 	l := benchmark{e.scaled(r.ours), r.keys, append(words("CL.THROTTLE key:__rand_int__"), words(r.args)...)}
 	for range e.rounds {
 		mine, err := r.run(ctx, e, l)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		theirs, err := r.run(ctx, other, l)
+		err = round(mine, func() (float64, error) { return r.run(ctx, other, l) })
 		if err != nil {
-			return nil, err
+			return err
 		}
-		res.add(mine, theirs)
 	}
-	return res, nil
+	return nil
 }

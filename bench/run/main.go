@@ -44,6 +44,8 @@ var rows = []row{
 	{"denied", true, deniedAtLeader.measure},
 	{"denied-follower", true, deniedAtFollower.measure},
 	{"wal", false, walAdmitted},
+	{"peer-tls", false, secured("admitted with peer TLS and metrics", 0.9, false)},
+	{"client-tls", false, secured("admitted with peer TLS, client TLS and metrics", 0.75, true)},
 	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
 	{"previous-denied", false, againstPrevious(deniedAtLeader)},
 	{"hot-key", false, hotKey},

@@ -124,6 +124,9 @@ func (r rates) run(ctx context.Context, e *env, l benchmark) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
+	if e.cluster.TLS != nil {
+		l.args = append([]string{"--tls", "--insecure"}, l.args...) // verification affects only the handshake
+	}
 	rate, err := l.run(ctx, target.Addr)
 	if err != nil {
 		return 0, err

@@ -6,6 +6,7 @@ package nodes
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
@@ -28,6 +29,7 @@ type Config struct {
 	Password string // of the nodes' clients; empty: none
 
 	Args func(*Node) []string // more arguments of serve; nil: none
+	TLS  *tls.Config          // of the nodes' clients; nil: plaintext
 }
 
 // Cluster is three nodes: n1, n2 and n3.
@@ -67,7 +69,7 @@ func (c *Cluster) Another(id string) (*Node, error) {
 }
 
 func (c *Cluster) node(id, addr, peer string) *Node {
-	return &Node{ID: id, Addr: addr, Peer: peer, Data: filepath.Join(c.Dir, id), Client: NewClient(addr, c.Password), log: filepath.Join(c.Dir, id+".log")}
+	return &Node{ID: id, Addr: addr, Peer: peer, Data: filepath.Join(c.Dir, id), Client: newClient(addr, c.Password, c.TLS), log: filepath.Join(c.Dir, id+".log")}
 }
 
 // Start starts every node that does not run, and returns the leader when all are

@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"strings"
 	"time"
@@ -69,10 +70,13 @@ func parseInfo(text string) map[string]string {
 // NewClient never repeats a call: it could be charged twice, and who runs nodes counts
 // the calls. Nor does it repeat a dial: who waits for a node looks often enough by himself.
 // An empty password is none.
-func NewClient(addr, password string) *redis.Client {
+func NewClient(addr, password string) *redis.Client { return newClient(addr, password, nil) }
+
+func newClient(addr, password string, config *tls.Config) *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Addr:            addr,
 		Password:        password,
+		TLSConfig:       config,
 		Protocol:        2,
 		DisableIdentity: true,
 		MaxRetries:      -1,
