@@ -1,0 +1,310 @@
+//go:build linux
+
+package e2e
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/certs"
+	"limitd/internal/testenv"
+)
+
+var deployHosts = []string{"n1.limitd.test", "n2.limitd.test", "n3.limitd.test"}
+
+// TestDeployPage runs every command of docs/deploy.md, unchanged and in order.
+func TestDeployPage(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t)
+	d.section("Create the configuration")
+	d.section("Start the cluster")
+	d.shell("cp -r etc old")
+	d.password.Store(d.file("etc/passwords"))
+	load := d.startLoad("maintenance")
+
+	load.progress()
+	d.section("Rotate the cluster secret")
+	load.progress()
+	d.section("Renew the certificate")
+	load.progress()
+	d.section("Add a new password")
+	d.password.Store(d.file("new.password"))
+	d.section("Remove the old password")
+	load.progress()
+	t.Logf("rotations: %d admissions, %d retries", load.admitted.Load(), load.retries.Load())
+	d.checkCredentials()
+
+	d.shell("until limitd cluster transfer n3; do sleep 1; done; ssh root@n3.limitd.test systemctl kill -s KILL limitd")
+	d.machine(deployHosts[2])
+	d.section("Replace a machine")
+	load.progress()
+	total := load.stop()
+	d.wantUsed("maintenance", total, total)
+
+	load = d.startLoad("backup")
+	load.progress()
+	before := load.admitted.Load()
+	d.shell("until limitd cluster transfer n1; do sleep 1; done") // so n1 has all of those
+	d.section("Back up")
+	after := load.admitted.Load() + int64(len(deployHosts)) // and one call in flight for each
+	load.progress()
+	all := load.stop()
+	d.wantUsed("backup", all, all)
+	d.section("Restore")
+	d.wantUsed("maintenance", total, total)
+	d.wantUsed("backup", before, after)
+
+	d.shell(`until limitd cluster transfer n2; do sleep 1; done
+for h in n1 n3; do ssh root@$h.limitd.test 'systemctl stop limitd && rm -r /var/lib/limitd/data'; done
+for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
+	d.section("Recover from a lost quorum")
+	d.wantUsed("maintenance", total, total)
+
+	var left []int64
+	for _, r := range throttleReplies(d.bash.out.String()) {
+		left = append(left, r[2])
+	}
+	if fmt.Sprint(left) != "[15 14 13 12]" {
+		t.Errorf("redis-cli saw %v units left", left)
+	}
+	if rest := shellBlocks(d.page); len(rest) > 0 {
+		t.Errorf("these blocks were not run: %q", rest)
+	}
+	t.Logf("%d admissions before the backup, all restored", total)
+}
+
+// checkCredentials checks that every node has taken the new credentials and refuses the rest.
+func (d *deployment) checkCredentials() {
+	t, ctx := d.t, d.t.Context()
+	renewed, err := certs.LoadPair(d.hub.dir+"/etc/tls.crt", d.hub.dir+"/etc/tls.key")
+	if err != nil || d.file("etc/tls.crt") == d.file("old/tls.crt") {
+		t.Fatalf("no new certificate: %v", err)
+	}
+	for _, host := range deployHosts {
+		for _, port := range []string{":6380", ":8380"} {
+			conn, err := d.dialTLS(ctx, "tcp", host+port)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !conn.(*tls.Conn).ConnectionState().PeerCertificates[0].Equal(renewed.Leaf) {
+				t.Errorf("%s%s serves the old certificate", host, port)
+			}
+			conn.Close()
+		}
+		for _, c := range []struct{ flags, want string }{
+			{"--tls --cacert ca.crt", "NOAUTH"},
+			{"--tls --cacert ca.crt -a " + d.file("old/passwords"), "WRONGPASS"},
+			{"-a " + d.file("etc/passwords"), "ERR"},
+		} {
+			out, _ := d.hub.run(nil, strings.Fields("redis-cli -p 6380 -h "+host+" "+c.flags+" CL.THROTTLE user:42 15 16 86400")...)
+			if !strings.Contains(strings.ToUpper(out), c.want) {
+				t.Errorf("redis-cli %s printed %q, want %s", c.flags, out, c.want)
+			}
+		}
+	}
+	outsider := d.add("n4.limitd.test")
+	for flags, want := range map[string]string{
+		"--peer-insecure": "peer TLS is required",
+		"--cluster-secret-file " + d.hub.dir + "/old/cluster.secret": "does not match the cluster secret",
+	} {
+		p := outsider.serve("--advertise n4.limitd.test --peers " + strings.Join(deployHosts, ",") + " " + flags)
+		p.awaitLog(want)
+		p.kill()
+	}
+	d.shell("test $(limitd cluster nodes --json | grep -c raft_id) = 3")
+}
+
+// deployment is the operator's shell and the machines that it manages.
+type deployment struct {
+	*lan
+	page     string // what has not been run yet
+	bash     *process
+	input    io.Writer
+	steps    int
+	password atomic.Value // of the load
+}
+
+func newDeployment(t *testing.T) *deployment {
+	d := &deployment{lan: newLAN(t), page: readText(t, "../docs/deploy.md")}
+	for _, program := range []string{"bash", "dpkg", "openssl", "redis-cli", "setpriv"} {
+		testenv.Program(t, program)
+	}
+	for _, script := range []string{"ssh", "systemctl"} {
+		d.hub.write(script, readText(t, "testdata/deploy/"+script))
+	}
+	d.hub.sh(`cp "$1" limitd.deb; dpkg-deb -x limitd.deb package`, distFile(t, ".deb"))
+	for _, name := range deployHosts {
+		d.machine(name)
+	}
+	// The shell is the first process of a PID namespace, so the nodes end with it.
+	cmd := exec.Command("nsenter", d.hub.enter("unshare", "-p", "-f", "--kill-child", "bash", "-e", "-x", "-o", "pipefail")...)
+	cmd.Env = []string{"LAN=" + d.hub.dir, fmt.Sprintf("PATH=%s:%[1]s/package/usr/bin:%s", d.hub.dir, os.Getenv("PATH"))}
+	d.bash = &process{t: t, name: "the shell", cmd: cmd, out: &output{}, done: make(chan struct{})}
+	cmd.Stdout, cmd.Stderr = d.bash.out, d.bash.out
+	var err error
+	if d.input, err = cmd.StdinPipe(); err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		cmd.Wait()
+		close(d.bash.done)
+	}()
+	t.Cleanup(func() {
+		d.bash.kill()
+		if t.Failed() {
+			t.Log(tail(d.bash.out.String(), 40))
+		}
+	})
+	return d
+}
+
+// machine adds a host on which a package can be installed without changing the real system.
+func (d *deployment) machine(name string) {
+	h := d.add(name)
+	h.sh(`mkdir layers; mount -t tmpfs tmpfs layers
+for dir in etc usr var/lib var/log; do
+	mkdir -m 755 -p layers/$dir/upper layers/$dir/work
+	mount -t overlay overlay -o lowerdir=/$dir,upperdir=layers/$dir/upper,workdir=layers/$dir/work /$dir
+done
+cp --remove-destination resolv.conf /etc/resolv.conf; chmod 644 /etc/resolv.conf
+mount -t tmpfs tmpfs /run`)
+	d.hub.write(name, h.pid)
+	d.t.Cleanup(func() {
+		if d.t.Failed() {
+			log, _ := h.run(nil, "tail", "-n", "25", "/var/lib/limitd.log")
+			d.t.Logf("%s logged:\n%s", name, log)
+		}
+	})
+}
+
+func (d *deployment) shell(script string) {
+	d.t.Helper()
+	d.steps++
+	fmt.Fprintf(d.input, ". %q < /dev/null\necho step %d done\n", d.hub.write("step.sh", script), d.steps)
+	d.bash.awaitLog(fmt.Sprintf("\nstep %d done\n", d.steps))
+}
+
+// section runs the next section of the page.
+func (d *deployment) section(title string) {
+	d.t.Helper()
+	skipped, rest, _ := strings.Cut(d.page, "\n## "+title+"\n")
+	body, _, _ := strings.Cut(rest, "\n## ")
+	if len(shellBlocks(skipped)) > 0 || len(shellBlocks(body)) == 0 {
+		d.t.Fatalf("%q is not the next section with commands", title)
+	}
+	d.page = rest[len(body):]
+	for _, block := range shellBlocks(body) {
+		d.shell(block)
+	}
+}
+
+func (d *deployment) file(name string) string {
+	return strings.TrimSpace(readText(d.t, filepath.Join(d.hub.dir, name)))
+}
+
+func (d *deployment) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
+	roots, err := certs.LoadPool(d.hub.dir + "/ca.crt")
+	if err != nil {
+		return nil, err
+	}
+	raw, err := d.dial(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	host, _, _ := net.SplitHostPort(address)
+	conn := tls.Client(raw, &tls.Config{RootCAs: roots, ServerName: host})
+	if err := conn.HandshakeContext(ctx); err != nil {
+		raw.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+func (d *deployment) clients() (all []*redis.Client) {
+	for _, host := range deployHosts {
+		// Addr is a literal so that the library does not look the name up outside this network.
+		c := redis.NewClient(&redis.Options{
+			Addr: "127.0.0.1:1", Protocol: 2, MaxRetries: -1,
+			Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+				return d.dialTLS(ctx, network, host+":6380")
+			},
+			CredentialsProvider: func() (string, string) { return "", d.password.Load().(string) },
+		})
+		d.t.Cleanup(func() { c.Close() })
+		all = append(all, c)
+	}
+	return all
+}
+
+const deployLimit = "log:100000/1d" // gives nothing back during the test
+
+func (d *deployment) wantUsed(key string, least, most int64) {
+	d.t.Helper()
+	for i, c := range d.clients() {
+		eventually(d.t, time.Minute, deployHosts[i]+" to answer", func() bool {
+			r, err := c.Do(d.t.Context(), "RL.TAKE", key, deployLimit, "COST", 0).Int64Slice()
+			if err == nil && (r[1]-r[2] < least || r[1]-r[2] > most) {
+				d.t.Fatalf("%s counts %d units of %s, want %d to %d", deployHosts[i], r[1]-r[2], key, least, most)
+			}
+			return err == nil
+		})
+	}
+}
+
+// deployLoad charges one key through every node. A failed call is repeated on the next node
+// with the same ID, so the number of admissions is known exactly.
+type deployLoad struct {
+	t                 *testing.T
+	admitted, retries atomic.Int64
+	stopping          atomic.Bool
+	workers           sync.WaitGroup
+}
+
+func (d *deployment) startLoad(key string) *deployLoad {
+	l, clients := &deployLoad{t: d.t}, d.clients()
+	ctx, cancel := context.WithTimeout(d.t.Context(), 5*time.Minute)
+	d.t.Cleanup(func() { cancel(); l.stop() })
+	for w := range clients {
+		l.workers.Go(func() {
+			for n := 0; n < 30000 && !l.stopping.Load(); n++ {
+				for try := w; ctx.Err() == nil; try++ {
+					time.Sleep(2 * time.Millisecond)
+					if clients[try%len(clients)].Do(ctx, "RL.TAKE", key, deployLimit, "ID", fmt.Sprint(key, w, "-", n)).Err() == nil {
+						l.admitted.Add(1)
+						break
+					}
+					l.retries.Add(1)
+				}
+			}
+		})
+	}
+	return l
+}
+
+func (l *deployLoad) progress() {
+	l.t.Helper()
+	goal := l.admitted.Load() + 100
+	eventually(l.t, time.Minute, "100 more admissions", func() bool { return l.admitted.Load() >= goal })
+}
+
+func (l *deployLoad) stop() int64 {
+	l.stopping.Store(true)
+	l.workers.Wait()
+	return l.admitted.Load()
+}
