@@ -38,8 +38,13 @@ func (ms *membership) registerAddress() {
 			return
 		case <-t.C:
 		}
-		if newest, _ := ms.replica.newestConfiguration(); ms.replica.raft.Load() == nil || !ms.needsNewAddress(newest) {
+		newest, _ := ms.replica.newestConfiguration()
+		if ms.replica.raft.Load() == nil || !ms.needsNewAddress(newest) {
 			continue
+		}
+		if s, _ := findServer(newest.servers, ms.replica.raftID); ms.twinAt(string(s.Address)) {
+			ms.life.fatal(fmt.Errorf("%s is already running at %s, so the data directory %s is a copy: start this node with an empty one", s.ID, s.Address, ms.cfg.DataDir))
+			return
 		}
 		c := Change{Op: ChangeJoin, ID: ms.replica.raftID, Peer: ms.cfg.self().Peer}
 		var err error
@@ -52,6 +57,13 @@ func (ms *membership) registerAddress() {
 			ms.log.Info("registered new peer address", "peer", c.Peer)
 		}
 	}
+}
+
+// twinAt reports whether another process answers at addr with this node's Raft ID.
+func (ms *membership) twinAt(addr string) bool {
+	reply, _ := ms.peers.port.CallAsGuest(addr, peer.KindStatus, nil, pollTimeout)
+	s, err := parseStatus(reply)
+	return err == nil && s.RaftID == ms.replica.raftID && s.Resp != ms.cfg.self().Resp
 }
 
 // checkLeaderAddress refuses an invitation from another machine whose leader has a loopback
