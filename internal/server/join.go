@@ -97,8 +97,8 @@ func (j Join) checkHost(cfg config.Config, self config.Node) error {
 		return fmt.Errorf("--join %s: that is this node's own address: give the client address of a member", j.Member)
 	}
 	for _, n := range cfg.Nodes {
-		if j.Member == n.Peer {
-			return fmt.Errorf("--join %s: that is the peer address of %s: give its client address, %s", j.Member, n.ID, n.RESP)
+		if n := n.Member(); j.Member == n.Peer {
+			return fmt.Errorf("--join %s: that is the peer address of %s: give its client address, %s", j.Member, n.ID, n.Resp)
 		}
 	}
 	return nil
