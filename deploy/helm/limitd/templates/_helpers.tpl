@@ -1,0 +1,26 @@
+{{/* Pod names are node IDs, which have at most 32 characters. */}}
+{{- define "limitd.name" -}}
+{{- $name := ternary .Release.Name (printf "%s-limitd" .Release.Name) (contains "limitd" .Release.Name) -}}
+{{- if not (regexMatch "^[a-z][a-z0-9-]{0,29}$" $name) -}}
+{{- fail (printf "%s must start with a letter and have at most 30 letters, digits and hyphens: choose another release name" $name) -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
+{{- define "limitd.domain" -}}
+{{ include "limitd.name" . }}-peers.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end -}}
+
+{{- define "limitd.secret" -}}
+{{ .Values.existingSecret | default (include "limitd.name" .) }}
+{{- end -}}
+
+{{- define "limitd.labels" -}}
+app.kubernetes.io/name: limitd
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end -}}
+
+{{- define "limitd.metadata" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels: {{- include "limitd.labels" . | nindent 2 }}
+{{- end -}}

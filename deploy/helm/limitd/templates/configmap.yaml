@@ -1,0 +1,21 @@
+{{- $peers := list }}
+{{- range until (int .Values.replicas) }}
+{{- $peers = append $peers (printf "%s-%d.%s" (include "limitd.name" $) . (include "limitd.domain" $)) }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "limitd.name" . }}
+  {{- include "limitd.metadata" . | nindent 2 }}
+data:
+  # Kept out of the pod template, so that scaling restarts no pod.
+  peers: {{ join "," $peers | quote }}
+  limitd.toml: |
+    # Written by the Helm chart.
+    {{- .Values.config | nindent 4 }}
+
+    [[user]]
+    name = "metrics"
+    passwords_file = "/etc/limitd/secrets/metrics-password"
+    commands = ["read"]
+    keys = ["limitd:ready"]

@@ -1,0 +1,44 @@
+# Voters, from 1 to 9. Read docs/kubernetes.md before lowering it.
+replicas: 3
+
+# Build deploy/Dockerfile and push it to your registry.
+image:
+  repository: limitd
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# A Secret with the keys cluster-secret, password and metrics-password. If empty, the chart
+# generates one. Set it if you render without cluster access (helm template, Argo CD).
+existingSecret: ""
+
+# A Secret with tls.crt, tls.key and ca.crt. Turns on TLS for RESP and HTTP.
+tlsSecret: ""
+
+# More of the configuration file, in TOML, without [[node]] tables. It is stored in a
+# ConfigMap, so pass passwords through env.
+config: ""
+# More environment variables, in the form of a container's env.
+env: []
+
+storage:
+  size: 10Gi
+  className: ""
+
+# limits.max_memory defaults to a share of the memory limit. A CPU limit delays heartbeats.
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+# required: one pod per machine. preferred: for test clusters with too few machines.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+clusterDomain: cluster.local
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
