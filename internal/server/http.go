@@ -47,7 +47,7 @@ func (s *server) serveHTTP(o Options, maxMemory int64) error {
 			return map[string]int{"resp": s.resp.Connections(), "http": s.http.api.Connections()}
 		},
 		Certificates: func() map[string]time.Time {
-			return map[string]time.Time{"client": s.tls.NotAfter()}
+			return map[string]time.Time{"client": s.tls.NotAfter(), "peer": s.svc.Status().PeerCertExpiry}
 		},
 	})
 	s.http.api = httpapi.New(httpapi.Config{Service: s.svc, Ready: s.ready, Metrics: metrics, TLS: s.tls.Config("http/1.1"), Log: s.log})

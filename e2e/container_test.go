@@ -1,0 +1,126 @@
+//go:build linux
+
+package e2e
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+)
+
+// container imitates a container of the image: a host of the test network, with a root
+// directory that holds only the released binary and the given files.
+type container struct {
+	*lanHost
+	main *process
+	user string
+	env  map[string]string
+}
+
+// dockerfile returns the arguments of an instruction in the image's last stage.
+func dockerfile(t *testing.T, instruction string) []string {
+	_, stage, _ := strings.Cut(readText(t, "../deploy/Dockerfile"), "FROM scratch")
+	m := regexp.MustCompile(`(?m)^` + instruction + ` (.*)`).FindStringSubmatch(stage)
+	if m == nil {
+		t.Fatalf("the Dockerfile has no %s", instruction)
+	}
+	return strings.FieldsFunc(m[1], func(r rune) bool { return strings.ContainsRune(`[]", `, r) })
+}
+
+func newContainer(l *lan, name string) *container {
+	c := &container{lanHost: l.add(name), user: dockerfile(l.t, "USER")[0], env: map[string]string{}}
+	for _, pair := range dockerfile(l.t, "ENV") {
+		name, value, _ := strings.Cut(pair, "=")
+		c.env[name] = value
+	}
+	c.sh(`umask 022; mkdir -p root/usr/bin root/etc root/proc; tar -xzf "$1" -C root/usr/bin limitd
+		cat resolv.conf >root/etc/resolv.conf; mount -t proc -o ro proc root/proc`, distFile(l.t, ".tar.gz"))
+	return c
+}
+
+func (c *container) addFile(path, text string) {
+	c.sh(`umask 022; mkdir -p "root${1%/*}"; printf %s "$2" >"root$1"`, path, text)
+}
+
+func (c *container) addVolume(path, dir string) {
+	c.sh(`umask 022; mkdir -p "root$1" "$2"; chown $3 "$2"; mount --bind "$2" "root$1"`, path, dir, c.user)
+}
+
+func (c *container) command(argv ...string) []string {
+	line := []string{"env", "-i", "PATH=/usr/sbin:/usr/bin"}
+	for name, value := range c.env {
+		line = append(line, name+"="+value)
+	}
+	return append(append(line, "chroot", "--userspec="+c.user, "root"), argv...)
+}
+
+// await repeats a command in the container until it succeeds and its output matches.
+func (c *container) await(line, pattern string) {
+	c.t.Helper()
+	for end := time.Now().Add(2 * time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		out, err := c.run(nil, c.command(strings.Fields(line)...)...)
+		if err == nil && regexp.MustCompile(pattern).MatchString(out) {
+			return
+		}
+		if time.Now().After(end) || !c.main.running() {
+			c.t.Fatalf("in %s: %s: %v, %.1000q; want %s", c.name, line, err, out, pattern)
+		}
+	}
+}
+
+// charge makes the n-th charge of one key, and checks that all earlier ones count.
+func (c *container) charge(n int) {
+	c.t.Helper()
+	c.await(fmt.Sprintf("limitd take k 100/365d --json --id call-%d", n), fmt.Sprintf(`"remaining": %d\b`, 100-n))
+}
+
+func TestDeployImage(t *testing.T) {
+	t.Parallel()
+	c := newContainer(newLAN(t), "single")
+	c.addVolume(dockerfile(t, "VOLUME")[0], t.TempDir())
+	c.env["LIMITD_REQUIREPASS"], c.env["LIMITD_PASSWORD"] = "pw", "pw"
+	c.main = c.start(nil, c.command(append(dockerfile(t, "ENTRYPOINT"), dockerfile(t, "CMD")...)...)...)
+	c.await("limitd health --addr single:6380", "ready")
+	c.charge(1)
+}
+
+func TestDeployCompose(t *testing.T) {
+	t.Parallel()
+	l := newLAN(t)
+	var file struct {
+		Services map[string]struct {
+			Command          []string
+			Environment      map[string]string
+			Secrets, Volumes []struct{ Source, Target string }
+			Healthcheck      struct{ Test []string }
+		}
+	}
+	text := toolOutput(t, "../deploy", "docker-compose", "config", "--format", "json")
+	if err := json.Unmarshal([]byte(text), &file); err != nil || len(file.Services) != 3 {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	volumes := t.TempDir()
+	var all []*container
+	for name, s := range file.Services {
+		c := newContainer(l, name)
+		maps.Copy(c.env, s.Environment)
+		for _, secret := range s.Secrets {
+			c.addFile(secret.Target, fmt.Sprintf("%x", sha256.Sum256([]byte(secret.Source))))
+		}
+		for _, v := range s.Volumes {
+			c.addVolume(v.Target, filepath.Join(volumes, v.Source))
+		}
+		c.main = c.start(nil, c.command(append(dockerfile(t, "ENTRYPOINT"), s.Command...)...)...)
+		all = append(all, c)
+	}
+	for i, c := range all {
+		c.await(strings.Join(file.Services[c.name].Healthcheck.Test[1:], " "), "ready")
+		c.charge(i + 1)
+	}
+}

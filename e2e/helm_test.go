@@ -1,0 +1,274 @@
+//go:build linux
+
+package e2e
+
+import (
+	"cmp"
+	"crypto/tls"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const chartDir = "../deploy/helm/limitd"
+
+// manifest has the fields of Kubernetes objects that the test acts on.
+type manifest struct {
+	Kind     string
+	Metadata struct{ Name, Namespace string }
+	Data     map[string]string
+	Spec     struct {
+		ClusterIP, ServiceName, PodManagementPolicy string
+		PublishNotReadyAddresses                    bool
+		Replicas                                    int
+		VolumeClaimTemplates                        []manifest
+		Template                                    struct {
+			Metadata any
+			Spec     struct {
+				SecurityContext struct{ RunAsUser, RunAsGroup int }
+				Containers      []containerSpec
+				Volumes         []struct {
+					Name      string
+					EmptyDir  *struct{}
+					ConfigMap struct{ Name string }
+					Secret    struct{ SecretName string }
+				}
+			}
+		}
+	}
+}
+
+type containerSpec struct {
+	Image         string
+	Command, Args []string
+	Env           []struct {
+		Name, Value string
+		ValueFrom   struct {
+			FieldRef        struct{ FieldPath string }
+			ConfigMapKeyRef struct{ Name, Key string }
+		}
+	}
+	Ports []struct {
+		Name          string
+		ContainerPort int
+	}
+	VolumeMounts []struct{ Name, MountPath string }
+
+	StartupProbe, LivenessProbe, ReadinessProbe httpProbe
+}
+
+type httpProbe struct {
+	HTTPGet struct{ Path, Port, Scheme string }
+}
+
+// helmRelease plays the StatefulSet controller and the kubelet for a rendered chart.
+type helmRelease struct {
+	*lan
+	objects map[string]manifest // by kind/name; the data of Secrets is decoded
+	set     manifest
+	claims  string // directory of the persistent volumes
+	pods    map[int]*container
+	charges int
+}
+
+func newHelmRelease(t *testing.T) *helmRelease {
+	return &helmRelease{lan: newLAN(t), objects: map[string]manifest{}, claims: t.TempDir(), pods: map[int]*container{}}
+}
+
+func (r *helmRelease) render(values string) {
+	text := toolOutput(r.t, ".", "helm", "template", "limitd", chartDir, "--namespace", "prod", "--set", values)
+	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var doc any
+		if err := dec.Decode(&doc); err == io.EOF {
+			break
+		} else if err != nil {
+			r.t.Fatal(err)
+		}
+		var m manifest
+		asJSON, _ := json.Marshal(doc)
+		if err := json.Unmarshal(asJSON, &m); err != nil {
+			r.t.Fatal(err)
+		}
+		if m.Kind == "Secret" {
+			for key, value := range m.Data {
+				plain, err := base64.StdEncoding.DecodeString(value)
+				if err != nil {
+					r.t.Fatal(err)
+				}
+				m.Data[key] = string(plain)
+			}
+		}
+		r.objects[m.Kind+"/"+m.Metadata.Name] = m
+	}
+	r.set = r.objects["StatefulSet/limitd"]
+	service := r.objects["Service/"+r.set.Spec.ServiceName].Spec
+	if service.ClusterIP != "None" || !service.PublishNotReadyAddresses || r.set.Spec.PodManagementPolicy != "Parallel" {
+		r.t.Fatal("pods that are not ready must start and have DNS names")
+	}
+}
+
+// startPod creates a pod with a new IP address.
+func (r *helmRelease) startPod(i int) {
+	pod, name := r.set.Spec.Template.Spec, fmt.Sprintf("%s-%d", r.set.Metadata.Name, i)
+	spec := pod.Containers[0]
+	c := newContainer(r.lan, name+"."+r.set.Spec.ServiceName+"."+r.set.Metadata.Namespace+".svc.cluster.local")
+	c.user = fmt.Sprintf("%d:%d", pod.SecurityContext.RunAsUser, pod.SecurityContext.RunAsGroup)
+	mounts := map[string]string{}
+	for _, m := range spec.VolumeMounts {
+		mounts[m.Name] = m.MountPath
+	}
+	for _, claim := range r.set.Spec.VolumeClaimTemplates {
+		c.addVolume(mounts[claim.Metadata.Name], filepath.Join(r.claims, claim.Metadata.Name+"-"+name))
+	}
+	for _, v := range pod.Volumes {
+		if v.EmptyDir != nil {
+			c.addVolume(mounts[v.Name], r.t.TempDir())
+		}
+		for _, source := range []string{"ConfigMap/" + v.ConfigMap.Name, "Secret/" + v.Secret.SecretName} {
+			for key, text := range r.objects[source].Data {
+				c.addFile(mounts[v.Name]+"/"+key, text)
+			}
+		}
+	}
+	var references []string
+	expand := func(s string) string { return strings.NewReplacer(references...).Replace(s) }
+	for _, e := range spec.Env {
+		ref := e.ValueFrom.ConfigMapKeyRef
+		c.env[e.Name] = cmp.Or(expand(e.Value), r.objects["ConfigMap/"+ref.Name].Data[ref.Key])
+		if e.ValueFrom.FieldRef.FieldPath == "metadata.name" {
+			c.env[e.Name] = name
+		}
+		references = append(references, "$("+e.Name+")", c.env[e.Name])
+	}
+	argv := slices.Concat(spec.Command, spec.Args)
+	for i := range argv {
+		argv[i] = expand(argv[i])
+	}
+	c.main, r.pods[i] = c.start(nil, c.command(argv...)...), c
+}
+
+func (r *helmRelease) deletePod(i int, stop func(*process)) {
+	stop(r.pods[i].main)
+	r.names.Delete(r.pods[i].name)
+	r.pods[i].sh("ip link set eth0 down")
+	delete(r.pods, i)
+}
+
+// awaitProbe waits for status 200. Like the kubelet, it does not verify certificates.
+func (r *helmRelease) awaitProbe(c *container, p httpProbe, login string) {
+	r.t.Helper()
+	url := ""
+	for _, port := range r.set.Spec.Template.Spec.Containers[0].Ports {
+		if port.Name == p.HTTPGet.Port {
+			url = fmt.Sprintf("%s://%s%s:%d%s", p.HTTPGet.Scheme, login, c.name, port.ContainerPort, p.HTTPGet.Path)
+		}
+	}
+	kubelet := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
+		DialContext: r.dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
+	}}
+	eventually(r.t, 2*time.Minute, "200 from "+url, func() bool {
+		if !c.main.running() {
+			r.t.Fatalf("%s has exited", c.name)
+		}
+		res, err := kubelet.Get(url)
+		if err != nil {
+			return false
+		}
+		res.Body.Close()
+		return res.StatusCode == 200
+	})
+}
+
+// reconcile starts the missing pods, and checks that all are voters that share one count.
+func (r *helmRelease) reconcile(step string) {
+	r.t.Log(step)
+	spec := r.set.Spec.Template.Spec.Containers[0]
+	for i := range r.set.Spec.Replicas {
+		if r.pods[i] == nil {
+			r.startPod(i)
+			r.awaitProbe(r.pods[i], spec.StartupProbe, "") // these two must pass without a quorum
+			r.awaitProbe(r.pods[i], spec.LivenessProbe, "")
+		}
+	}
+	for i, c := range r.pods {
+		r.awaitProbe(c, spec.ReadinessProbe, "")
+		c.await(fmt.Sprintf("limitd cluster wait limitd-%d", i), "caught up")
+		c.await("limitd cluster status --json", fmt.Sprintf(`"voters": %d\b`, len(r.pods)))
+		r.charges++
+		c.charge(r.charges)
+	}
+}
+
+func TestDeployHelmLifecycle(t *testing.T) {
+	t.Parallel()
+	r := newHelmRelease(t)
+	cert, key := selfSigned(t, "DNS:*.limitd-peers.prod.svc.cluster.local")
+	r.objects["Secret/tls"] = manifest{Data: map[string]string{"tls.crt": readText(t, cert), "ca.crt": readText(t, cert), "tls.key": readText(t, key)}}
+	const values = "tlsSecret=tls,serviceMonitor.enabled=true,config=[log]\nformat = 'json'"
+	r.render(values)
+	r.reconcile("bootstrap")
+	r.pods[0].main.awaitLog(`"msg":"serving"`)
+	scrape := r.set.Spec.Template.Spec.Containers[0].ReadinessProbe
+	scrape.HTTPGet.Path = "/metrics"
+	r.awaitProbe(r.pods[0], scrape, "metrics:"+r.objects["Secret/limitd"].Data["metrics-password"]+"@")
+	r.pods[0].await("limitd snapshot save --output -", "call-1")
+
+	for i := 2; i >= 0; i-- {
+		r.deletePod(i, (*process).terminate)
+		r.reconcile("rolling restart")
+	}
+	for i := range 3 {
+		r.deletePod(i, (*process).kill)
+	}
+	r.reconcile("restart of all pods")
+
+	before := r.set.Spec.Template
+	r.render(values + ",existingSecret=limitd,replicas=5")
+	if !reflect.DeepEqual(before, r.set.Spec.Template) {
+		t.Error("scaling changes the pod template, which restarts every pod")
+	}
+	r.reconcile("scale up")
+	for i := 4; i >= 3; i-- {
+		r.pods[0].await(fmt.Sprintf("limitd cluster remove limitd-%d", i), "")
+		r.render(fmt.Sprintf("%s,existingSecret=limitd,replicas=%d", values, i))
+		r.deletePod(i, (*process).kill)
+		r.reconcile("scale down")
+	}
+
+	r.deletePod(0, (*process).kill)
+	if err := os.Rename(r.claims+"/data-limitd-0", r.claims+"/lost"); err != nil {
+		t.Fatal(err)
+	}
+	r.reconcile("lost volume")
+}
+
+func TestDeployHelmGrowsFromOnePod(t *testing.T) {
+	t.Parallel()
+	r := newHelmRelease(t)
+	toolOutput(t, ".", "helm", "lint", "--strict", chartDir)
+	r.render("replicas=1,antiAffinity=preferred")
+	r.reconcile("one pod")
+	_, tag, _ := strings.Cut(r.set.Spec.Template.Spec.Containers[0].Image, ":")
+	r.pods[0].await("limitd version", "^limitd "+tag+" ")
+	r.render("existingSecret=limitd")
+	r.reconcile("three pods")
+
+	for args, want := range map[string]string{"a --set replicas=0": "replicas", "a --set replicaCount=5": "replicaCount", strings.Repeat("a", 24): "release name"} {
+		out, err := exec.Command("helm", strings.Fields("template "+args+" "+chartDir)...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("helm template %s: %v\n%.300s", args, err, out)
+		}
+	}
+}
