@@ -9,7 +9,7 @@ SOAKDIR     ?= soak
 PREFIX      ?= /usr/local
 DIST        ?= dist
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
-NFPM        ?= CGO_ENABLED=0 $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
+NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 
@@ -25,7 +25,7 @@ run: build
 build:
 	$(GO) build -o bin/limitd ./cmd/limitd
 
-RELEASE_BUILD = CGO_ENABLED=0 $(GO) build -trimpath -ldflags=-s
+RELEASE_BUILD = GOGC=400 CGO_ENABLED=0 $(GO) build -trimpath -ldflags=-s
 # Not every shell expands the tilde in PREFIX=~/.local.
 BINDIR = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX)/bin)
 

@@ -47,6 +47,7 @@ func toolOutput(t testing.TB, dir, program string, args ...string) string {
 }
 
 func TestDeployPackages(t *testing.T) {
+	t.Parallel()
 	deb, root := distFile(t, ".deb"), t.TempDir()
 	if out := toolOutput(t, filepath.Dir(deb), "sha256sum", "-c", "SHA256SUMS"); strings.Count(out, ": OK") != 3 {
 		t.Errorf("checksums:\n%s", out)
