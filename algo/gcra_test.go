@@ -130,6 +130,9 @@ func FuzzDecide(f *testing.F) {
 	f.Add(tat(1.79e18+5e9), int64(1.79e18), int64(-2), int64(0), int64(1), int64(86400))
 	f.Add(tat(math.MaxInt64), int64(1<<62), int64(math.MaxInt64), int64(0), int64(1), int64(4611686018))
 	f.Add(tat(math.MinInt64), int64(math.MinInt64), int64(math.MinInt64), int64(1<<62-1), int64(1e9), int64(1))
+	for cost := int64(-1); cost <= 1; cost++ {
+		f.Add(tat(1.79e18+5e9), int64(1.79e18), cost, int64(-1), int64(1), int64(60))
+	}
 	f.Add([]byte("damaged"), int64(math.MaxInt64), int64(0), int64(4), int64(1), int64(1))
 	f.Fuzz(func(t *testing.T, state []byte, now, cost, maxBurst, count, period int64) {
 		l, err := algo.NewThrottle(maxBurst, count, period)
@@ -144,6 +147,12 @@ func FuzzDecide(f *testing.F) {
 		if v.Limit != l.Burst || v.Remaining < 0 || v.Remaining > v.Limit || v.ResetAfter < 0 ||
 			v.Allowed != (v.RetryAfter == 0) || v.RetryAfter < algo.Never {
 			t.Fatalf("impossible verdict %+v", v)
+		}
+		if maxBurst == -1 { // the zero limit ignores the record
+			if v.Allowed != (cost <= 0) || e.Op != algo.None || v.ResetAfter != 0 || v.RetryAfter > 0 {
+				t.Fatalf("zero limit, cost %d: verdict %+v with effect %+v", cost, v, e)
+			}
+			return
 		}
 		if wantEffect := v.Allowed && cost != 0; wantEffect != (e.Op == algo.Replace) {
 			t.Fatalf("verdict %+v with effect %+v", v, e)
