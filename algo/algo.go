@@ -33,6 +33,8 @@ const (
 	Fixed    Algorithm = 5 // counter per window, from the epoch or of the calendar
 	Sliding  Algorithm = 6 // sliding window counter: two windows, the older one weighted
 	Log      Algorithm = 7 // exact sliding log
+
+	Concurrent Algorithm = 8 // permits: it has only holds, and no state of its own
 )
 
 // Limit is one limit as a call brings it: checked, and in integers.
@@ -59,7 +61,8 @@ type expr struct {
 	period   int64     // ns; 0: a calendar window
 	calendar *calendar // nil: windows are counted from the epoch
 
-	roundDown bool // sliding: floor the previous window's share
+	heldIdent []byte // what HeldIdent returns
+	roundDown bool   // sliding: floor the previous window's share
 }
 
 // Verdict is the answer to one decision. Durations are in ns, exact.

@@ -32,13 +32,16 @@ type Mark struct {
 // Apply is [Limit.DecideInto] with all options. It returns the mark of a tracked charge.
 func (l *Limit) Apply(v *Verdict, e *Effect, s State, q *Request, buf []byte) Mark {
 	switch {
-	case l.Algorithm < Throttle || l.Algorithm > Log:
+	case l.Algorithm < Throttle || l.Algorithm > Concurrent:
 		panic(l.unmade())
 	case l.Burst == 0:
 		l.zero(v, q.Cost)
 		return Mark{}
 	case l.Algorithm == Throttle:
 		l.gcra(v, e, s.Head, q.Now, q.Cost, buf)
+		return Mark{}
+	case l.Algorithm == Concurrent:
+		l.permits(v, q.Cost)
 		return Mark{}
 	case l.Algorithm == Log:
 		return l.log(v, e, s, q, buf)

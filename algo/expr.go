@@ -39,7 +39,7 @@ func shown(s string) string {
 }
 
 var algorithmNames = map[string]Algorithm{
-	"gcra": GCRA, "token": Token, "leaky": Leaky, "fixed": Fixed, "sliding": Sliding, "log": Log,
+	"gcra": GCRA, "token": Token, "leaky": Leaky, "fixed": Fixed, "sliding": Sliding, "log": Log, "concurrent": Concurrent,
 }
 
 // Parse reads a limit expression
@@ -100,26 +100,29 @@ func (p *exprParser) parse() Limit {
 		name := p.until(":")
 		a, ok := algorithmNames[strings.ToLower(name)]
 		if !ok {
-			p.failAt(at, "unknown algorithm %s, use gcra, token, leaky, fixed, sliding, log", strconv.Quote(name))
+			p.failAt(at, "unknown algorithm %s, use gcra, token, leaky, fixed, sliding, log, concurrent", strconv.Quote(name))
 			return Limit{}
 		}
 		l.Algorithm = a
 		p.skip(1)
 	}
-	limitAt := p.pos()
-	l.limit = p.amount()
-	periodAt := p.pos()
-	p.period(&l)
-	o := p.options(&l)
-	if p.err != nil {
-		return Limit{}
+	var o options
+	if limitAt := p.pos(); l.Algorithm == Concurrent {
+		p.concurrent(&l)
+	} else {
+		l.limit = p.amount()
+		periodAt := p.pos()
+		p.period(&l)
+		if o = p.options(&l); p.err == nil {
+			p.measure(&l, o, limitAt, periodAt)
+		}
 	}
-	p.measure(&l, o, limitAt, periodAt)
 	if p.err != nil {
 		return Limit{}
 	}
 	l.text = l.print(o)
 	l.ident = l.identity()
+	l.heldIdent = append([]byte{HeldKind}, l.ident...)
 	return l
 }
 

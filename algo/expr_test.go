@@ -106,8 +106,8 @@ func TestParseSaysWhatIsWrongAndWhere(t *testing.T) {
 		{"1000000001/1s", `1000000001/1s: more than 10^9 per second: 1000000001 in 1000000000 ns (character 1)`},
 		{"log:1000001/1ms", `log:1000001/1ms: more than 10^9 per second: 1000001 in 1000000 ns (character 5)`},
 		{"fixed:82800000000001/day", `fixed:82800000000001/day: more than 10^9 per second: 82800000000001 in 82800000000000 ns (character 7)`},
-		{"lo:1/1m", `lo:1/1m: unknown algorithm "lo", use gcra, token, leaky, fixed, sliding, log (character 1)`},
-		{":1/1m", `:1/1m: unknown algorithm "", use gcra, token, leaky, fixed, sliding, log (character 1)`},
+		{"lo:1/1m", `lo:1/1m: unknown algorithm "lo", use gcra, token, leaky, fixed, sliding, log, concurrent (character 1)`},
+		{":1/1m", `:1/1m: unknown algorithm "", use gcra, token, leaky, fixed, sliding, log, concurrent (character 1)`},
 		{"log:log:1/1m", `log:log:1/1m: limit is not a whole number: unexpected "l" (character 5)`},
 		{"1/1m:x", `1/1m:x: unknown unit "m:x", use ms, s, m, h, d, w (character 4)`},
 		{"10/1m,", `10/1m,: an option is missing after the comma (character 7)`},
@@ -174,7 +174,7 @@ func TestParseSaysWhatIsWrongAndWhere(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	for a, want := range []string{"unknown", "throttle", "gcra", "token", "leaky", "fixed", "sliding", "log", "unknown"} {
+	for a, want := range []string{"unknown", "throttle", "gcra", "token", "leaky", "fixed", "sliding", "log", "concurrent", "unknown"} {
 		if got := algo.Algorithm(a).Name(); got != want {
 			t.Errorf("algorithm %d is %s, want %s", a, got, want)
 		}

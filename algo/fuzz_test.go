@@ -17,7 +17,7 @@ func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"100/1m", "gcra:30/1m,burst=16", "log:3/10m", "leaky:10/1s,queue=50", "fixed:1000/day,tz=Asia/Dhaka",
 		"fixed:1/week,start=sun,hour=23", "sliding:7/1w2d3h4m5s6ms", "token:1/4611686018427ms", "10/1x", "10/", "é", "",
-		"0/1h,burst=3", "sliding:2/1s,round=down", "LOG: 100 per 1.5 hours", "10r/s, burst = 2",
+		"0/1h,burst=3", "concurrent:5", "concurrent:0", "sliding:2/1s,round=down", "LOG: 100 per 1.5 hours", "10r/s, burst = 2",
 	} {
 		f.Add(text)
 	}
@@ -51,7 +51,7 @@ func FuzzParse(f *testing.F) {
 // unless its zone is not known here.
 func FuzzReadIdent(f *testing.F) {
 	f.Add([]byte{1})
-	for _, text := range []string{"100/1m", "log:3/10m", "fixed:1/day", "fixed:1/week,start=sun,hour=23,tz=Asia/Dhaka"} {
+	for _, text := range []string{"100/1m", "log:3/10m", "concurrent:1", "fixed:1/day", "fixed:1/week,start=sun,hour=23,tz=Asia/Dhaka"} {
 		f.Add(mustParse(f, text).Ident())
 	}
 	f.Fuzz(func(t *testing.T, ident []byte) {
@@ -60,7 +60,7 @@ func FuzzReadIdent(f *testing.F) {
 		if err != nil || id.Algorithm == algo.Throttle {
 			return
 		}
-		text := fmt.Sprintf("%s:1/%s", id.Algorithm.Name(), id.Period)
+		text := strings.TrimSuffix(fmt.Sprintf("%s:1/%s", id.Algorithm.Name(), id.Period), "/")
 		if id.Zone != "" {
 			text += fmt.Sprintf(",tz=%s,hour=%d", id.Zone, id.Hour)
 		}
@@ -145,7 +145,7 @@ func checkSane(t *testing.T, l algo.Limit, state []byte, now, offset, cost int64
 	if cost > l.Burst && v.RetryAfter != algo.Never {
 		t.Fatalf("%s, cost %d: it can never pass, but %+v", l, cost, v)
 	}
-	if (v.Allowed && cost != 0 && l.Burst > 0) != (e.Op != algo.None) {
+	if (v.Allowed && cost != 0 && l.Burst > 0 && l.Algorithm != algo.Concurrent) != (e.Op != algo.None) {
 		t.Fatalf("%s, cost %d: verdict %+v with effect %+v", l, cost, v, e)
 	}
 	if e.Op == algo.None || l.Interval > 0 && now < 0 { // before 1970 a debt may not fit

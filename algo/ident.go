@@ -13,12 +13,15 @@ import (
 // records of the key. Another limit, burst or queue is the same record under other
 // numbers.
 //
-//	algorithm                                        1 byte; alone: CL.THROTTLE's
+//	algorithm                                        1 byte; alone: CL.THROTTLE's or concurrent
 //	period in ns                                     uvarint; 0: a calendar window
 //	  unit, first day of a week (0 is Sunday), hour  1 byte each, of a calendar window
 //	  time zone                                      to the end
 func (l Limit) identity() []byte {
 	id := []byte{byte(l.Algorithm)}
+	if l.Algorithm == Concurrent {
+		return id
+	}
 	id = binary.AppendUvarint(id, uint64(l.expr.period))
 	if c := l.calendar; c != nil {
 		id = append(id, byte(c.unit), byte(c.start), byte(c.hour))
@@ -61,7 +64,7 @@ func ReadIdent(ident []byte) (Identity, error) {
 		return Identity{}, bad
 	}
 	id := Identity{Algorithm: Algorithm(ident[0])}
-	if id.Algorithm == Throttle && len(ident) == 1 {
+	if (id.Algorithm == Throttle || id.Algorithm == Concurrent) && len(ident) == 1 {
 		return id, nil
 	}
 	period, n := binary.Uvarint(ident[1:])

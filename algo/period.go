@@ -1,6 +1,7 @@
 package algo
 
 import (
+	"fmt"
 	"math"
 	"math/big"
 	"slices"
@@ -25,6 +26,18 @@ var durationUnits = []struct {
 }
 
 const useUnits = "use ms, s, m, h, d, w"
+
+// ParseDuration reads a duration such as 30s, 1h30m or 7d, of 1 ms to most ns.
+func ParseDuration(s string, most int64) (int64, error) {
+	d, err := time.ParseDuration(s) // faster, but it has no days
+	if err != nil && len(s) <= MaxExpr {
+		d = time.Duration(new(exprParser).duration(&Limit{expr: &expr{}}, s, 0))
+	}
+	if d < time.Millisecond || int64(d) > most {
+		return 0, fmt.Errorf("%.32q is not a duration from 1ms to %s; write a number and a unit, like 500ms, 30s or 2h", s, printDuration(most))
+	}
+	return int64(d), nil
+}
 
 // period reads a duration, or the name of a calendar window.
 func (p *exprParser) period(l *Limit) {

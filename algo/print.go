@@ -1,6 +1,8 @@
 package algo
 
 import (
+	"math"
+	"math/big"
 	"strconv"
 	"strings"
 	"time"
@@ -15,9 +17,9 @@ func (l Limit) String() string {
 	return "throttle of " + strconv.FormatInt(l.Burst, 10) + ", one per " + strconv.FormatInt(l.Interval, 10) + " ns"
 }
 
-// Extended reports whether l is a zero limit or has round=down. Nodes that predate
+// Extended reports whether l is a zero or concurrent limit or has round=down. Nodes that predate
 // these features cannot decode such a limit. They decode the canonical form of any other.
-func (l Limit) Extended() bool { return l.Burst == 0 || l.RoundsDown() }
+func (l Limit) Extended() bool { return l.Burst == 0 || l.RoundsDown() || l.Algorithm == Concurrent }
 
 // Name is the algorithm as an expression names it.
 func (a Algorithm) Name() string {
@@ -32,7 +34,31 @@ func (a Algorithm) Name() string {
 	return "unknown"
 }
 
+// Resized returns the expression of l with n units per period. A burst or queue changes
+// in proportion. The record stays the same.
+func (l Limit) Resized(n int64) string {
+	x, o := *l.expr, options{burstAt: -1}
+	scaled := func(v int64) int64 {
+		product := new(big.Int).Mul(big.NewInt(v), big.NewInt(n))
+		if !product.Quo(product, big.NewInt(max(1, l.limit))).IsInt64() {
+			return math.MaxInt64
+		}
+		return product.Int64()
+	}
+	switch l.Algorithm {
+	case GCRA, Token:
+		o = options{burst: max(min(1, n), scaled(l.Burst))}
+	case Leaky:
+		o.queue = scaled(l.Burst - 1)
+	}
+	x.limit, l.expr = n, &x
+	return l.print(o)
+}
+
 func (l Limit) print(o options) string {
+	if l.Algorithm == Concurrent {
+		return concurrentText(l.limit)
+	}
 	var b strings.Builder
 	if l.Algorithm != GCRA {
 		b.WriteString(l.Algorithm.Name() + ":")

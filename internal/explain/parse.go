@@ -38,6 +38,9 @@ var (
 // ParseLimit reads a limit; an error is shown under the character that is wrong.
 func ParseLimit(text string) (algo.Limit, error) {
 	l, err := algo.Parse(text)
+	if l.Algorithm == algo.Concurrent {
+		return algo.Limit{}, fmt.Errorf("%s allows %d holds at once and has no rate to explain or replay; use it with RL.RESERVE", l, l.Burst)
+	}
 	var bad *algo.ExprError
 	if errors.As(err, &bad) {
 		line, at := underline(bad.Expr, bad.Pos)
