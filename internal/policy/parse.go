@@ -1,0 +1,186 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/nyaruka/phonenumbers"
+)
+
+// compiler builds a document.
+type compiler struct {
+	doc       *Document
+	lists     node
+	listNames []string
+	sets      map[attribute]*set // compiled lists; the name is the list's
+	entries   int                // of those sets
+	policy    *Policy            // being compiled
+}
+
+// maxListEntries bounds the entries of all lists, counted once for each type they are used with.
+const maxListEntries = 250_000
+
+// Parse compiles a document. The error is a [Problems].
+func Parse(text []byte) (*Document, error) {
+	tree, err := decode(text)
+	if err != nil {
+		return nil, err
+	}
+	var problems Problems
+	root := node{v: tree, problems: &problems}
+	root.allow("policy", "lists")
+	c := compiler{
+		doc:   &Document{Policies: map[string]*Policy{}, Adaptive: map[string][]*Rule{}, Budgets: map[string][]*Rule{}, Signals: map[string][]string{}},
+		lists: root.get("lists"), sets: map[attribute]*set{},
+	}
+	for name, list := range c.lists.entries() {
+		c.listNames = append(c.listNames, list.checkName(name))
+	}
+	policies := root.get("policy")
+	if !policies.present() && problems == nil {
+		root.fail("the document has no policy; add [[policy.NAME.rule]], or write only [policy] to remove all policies")
+	}
+	for name, n := range policies.entries() {
+		if len(c.doc.Policies) == MaxPolicies {
+			n.fail("the document has too many policies; use at most %d", MaxPolicies)
+			break
+		}
+		c.doc.Policies[name] = c.compilePolicy(n.checkName(name), n)
+	}
+	if problems != nil {
+		return nil, problems.locate(withoutBOM(text))
+	}
+	return c.doc, nil
+}
+
+func (c *compiler) compilePolicy(name string, n node) *Policy {
+	n.allow("on_error", "headers", "attributes", "request_headers", "exempt", "rule")
+	p := &Policy{
+		Name: name, index: map[string]int{}, RequestHeaders: map[string]string{},
+		OnError: OnError(n.get("on_error").choice(onErrorNames)),
+		Headers: Headers(n.get("headers").choice(headerNames)),
+	}
+	c.policy = p
+	for name, typ := range n.get("attributes").entries() {
+		i := c.attribute(typ, name)
+		p.attrs[i].declare(typ)
+	}
+	for name, header := range n.get("request_headers").entries() {
+		c.attribute(header, name)
+		p.RequestHeaders[name] = header.name()
+		if slices.Contains([]string{"ip", "method", "host", "path"}, name) {
+			header.fail("forward-auth supplies %s itself; choose another name for this attribute", name)
+		}
+	}
+	p.exempt = c.condition(n.get("exempt"))
+	if !n.get("rule").present() {
+		n.fail("the policy has no rule; add [[%s.rule]], or write rule = [] to admit every call", n.path)
+	}
+	for _, item := range n.get("rule").items(MaxRules) {
+		r := c.compileRule(item)
+		if r.Name != "" && slices.ContainsFunc(p.Rules, func(other *Rule) bool { return other.Name == r.Name }) {
+			item.get("name").fail("the policy already has a rule %q; choose another name", r.Name)
+		}
+		if r.Budget != "" && p.OnError != FailClosed {
+			n.get("on_error").fail(`rule %s spends a budget, which must not be exceeded; use "closed"`, r.Name)
+		}
+		p.Rules = append(p.Rules, r)
+	}
+	return p
+}
+
+// attribute returns the index of an attribute, and adds it as text if it is new.
+func (c *compiler) attribute(at node, name string) int {
+	p := c.policy
+	if i, ok := p.index[name]; ok {
+		return i
+	}
+	if len(p.attrs) == MaxAttributes {
+		at.fail("the policy has too many attributes; use at most %d", MaxAttributes)
+		return 0
+	}
+	if base, ok := strings.CutSuffix(name, ".net"); ok {
+		at.fail(`.net works only in by, on an address; declare attributes = { %.64q = "ip" } and match it with a CIDR range`, base)
+	}
+	p.index[name] = len(p.attrs)
+	p.attrs = append(p.attrs, attribute{name: at.checkName(name)})
+	return len(p.attrs) - 1
+}
+
+func (a *attribute) declare(n node) {
+	if region, ok := strings.CutPrefix(n.text(), "phone:"); !ok {
+		a.kind = kind(n.choice(kindNames))
+	} else if a.kind, a.region = phoneKind, strings.ToUpper(region); !phonenumbers.GetSupportedRegions()[a.region] {
+		n.fail(`unknown region %.64q; use a two-letter ISO 3166 code, as in "phone:GB"`, region)
+	}
+}
+
+func (c *compiler) condition(n node) (cond condition) {
+	for _, table := range n.items(MaxPatterns) {
+		var all []matcher
+		for name, patterns := range table.entries() {
+			all = append(all, c.matcher(c.attribute(patterns, name), patterns))
+		}
+		if all == nil {
+			table.fail(`an empty table would match every call; name an attribute, as in { plan = "free" }`)
+		}
+		cond = append(cond, all)
+	}
+	return cond
+}
+
+func (c *compiler) matcher(attr int, n node) matcher {
+	a := &c.policy.attrs[attr]
+	var own []node
+	sets := map[*set]bool{}
+	for _, item := range n.items(maxListEntries) {
+		if s, _ := item.v.(string); strings.HasPrefix(s, "@") {
+			sets[c.list(item, a, s[1:])] = true
+		} else {
+			own = append(own, item)
+		}
+	}
+	if own != nil {
+		sets[compileSet(a, own)] = true
+	}
+	scanned := 0
+	for s := range sets {
+		scanned += max(1, len(s.globs))
+	}
+	if scanned > MaxPatterns {
+		n.fail("has %d globs and lists; use at most %d, or exact values", scanned, MaxPatterns)
+	}
+	return matcher{attr, slices.Collect(maps.Keys(sets))}
+}
+
+// list compiles a named list for the type of an attribute, once.
+func (c *compiler) list(at node, a *attribute, name string) *set {
+	key, n := attribute{name, a.kind, a.region}, c.lists.get(name)
+	if !n.present() {
+		at.unknown("list", name, c.listNames)
+	}
+	if c.sets[key] == nil {
+		items := n.items(maxListEntries - c.entries)
+		c.sets[key], c.entries = compileSet(a, items), c.entries+len(items)
+	}
+	return c.sets[key]
+}
+
+func compileSet(a *attribute, items []node) *set {
+	s := &set{exact: map[string]bool{}}
+	for _, item := range items {
+		switch item.v.(type) {
+		case int64, bool:
+			item.v = fmt.Sprint(item.v)
+		}
+		if pattern := item.text(); strings.HasPrefix(pattern, "@") {
+			item.fail(`a list cannot include another; name both in the matcher, or write \@ for a literal @`)
+		} else if err := s.add(a, pattern); err != nil {
+			item.fail("%v", err)
+		}
+	}
+	s.finish()
+	return s
+}

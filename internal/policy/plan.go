@@ -1,0 +1,234 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/dchest/siphash"
+
+	"limitd/algo"
+)
+
+// Request is the input of [Plan.Make].
+type Request struct {
+	Attrs   []Attr
+	Cost    int64
+	NoHold  bool // the call charges and has no hold, which some rules need
+	Explain bool // return a step for every rule, with the reason if it does not apply
+}
+
+// Plan lists the rules that apply to a call. It keeps its memory from one call to the next.
+type Plan struct {
+	Exempt bool
+	Steps  []Step
+
+	policy *Policy
+	values []value
+	buf    []byte
+}
+
+// Step is a rule applied to one call.
+type Step struct {
+	Rule     *Rule
+	Key      []byte
+	Limits   []algo.Limit
+	Cost     int64
+	Priority int64  // for Rule.Shed
+	Mode     Mode   // Shadow for a key outside the rollout
+	Skipped  string // with Request.Explain: why the rule does not apply
+}
+
+// CostFor is the cost of the step under one of its limits.
+func (s *Step) CostFor(l *algo.Limit) int64 {
+	if l.Algorithm == algo.Concurrent && s.Rule.Cost < 0 && s.Rule.CostAttribute == "" {
+		return 1
+	}
+	return s.Cost
+}
+
+// OverrideKey is the key under which the step's override is stored.
+func (s *Step) OverrideKey() []byte {
+	if s.Mode == Enforce || s.Rule.Budget == "" {
+		return s.Key
+	}
+	return slices.Concat(s.Rule.Scope, s.Key[len(s.Rule.OwnScope):])
+}
+
+// Make plans a call. The error names the attribute or rule that makes the call invalid.
+func (pl *Plan) Make(p *Policy, q Request) error {
+	if err := pl.normalise(p, q.Attrs); err != nil {
+		return err
+	}
+	pl.Exempt = p.exempt.holds(pl.values)
+	enforced := 0
+	for _, r := range p.Rules {
+		if pl.Exempt || r.when != nil && !r.when.holds(pl.values) || r.unless.holds(pl.values) {
+			if q.Explain {
+				pl.Steps = append(pl.Steps, Step{Rule: r, Mode: r.Mode, Skipped: pl.mismatch(r)})
+			}
+			continue
+		}
+		s := Step{Rule: r, Mode: r.Mode, Limits: r.Limits, Cost: q.Cost}
+		absent, err := pl.fill(&s, &q)
+		skip := s.Mode != Enforce || absent != nil && r.missing == missingSkip
+		if absent != nil && (q.Explain || !skip) {
+			err = pl.missingError(r, absent)
+		}
+		switch {
+		case err != nil && q.Explain:
+			s.Skipped = err.Error()
+		case err != nil && !skip:
+			return err
+		case err != nil || absent != nil:
+			continue // shadow and flag rules never fail a call
+		case s.Mode == Enforce:
+			enforced++
+		case len(pl.Steps)-enforced >= MaxMatched && !q.Explain:
+			continue
+		}
+		pl.Steps = append(pl.Steps, s)
+	}
+	if enforced > MaxMatched && !q.Explain {
+		return fmt.Errorf("%d rules of policy %s apply to the call; the limit is %d", enforced, p.Name, MaxMatched)
+	}
+	return nil
+}
+
+// normalise begins a plan with the attributes that the policy uses. Others are ignored, so
+// that removing a rule does not break its callers.
+func (pl *Plan) normalise(p *Policy, attrs []Attr) (err error) {
+	pl.policy, pl.Steps, pl.buf = p, pl.Steps[:0], pl.buf[:0]
+	pl.values = append(pl.values[:0], make([]value, len(p.attrs))...)
+	for _, a := range attrs {
+		i, used := p.index[string(a.Name)]
+		switch {
+		case !used:
+			continue
+		case pl.values[i].given:
+			return fmt.Errorf("attribute %s is given twice", a.Name)
+		case len(a.Value) > 0:
+			if pl.values[i], err = p.attrs[i].normalise(&pl.buf, a.Value); err != nil {
+				return fmt.Errorf("attribute %s: %w", a.Name, err)
+			}
+		}
+		pl.values[i].given = true
+	}
+	return nil
+}
+
+// fill completes the step of a matching rule, or returns the attributes that it lacks.
+func (pl *Plan) fill(s *Step, q *Request) (absent []field, err error) {
+	r, from := s.Rule, len(pl.buf)
+	pl.buf, absent = r.appendKey(append(pl.buf, r.Scope...), pl.values)
+	s.Key = slices.Clip(pl.buf[from:])
+	if r.rollout < million && int64(siphash.Hash(0, 0, s.Key)%million) >= r.rollout {
+		s.Mode = Shadow
+	}
+	if absent != nil && r.missing != missingShared {
+		return absent, nil
+	}
+	absent = nil
+	if s.Mode != Enforce && r.Budget != "" { // it must not spend the real budget
+		s.Key = slices.Concat(r.OwnScope, s.Key[len(r.Scope):])
+	}
+	if r.tiers != nil {
+		if limits, ok := r.tiers[string(pl.values[r.tierBy].text)]; ok {
+			s.Limits = limits
+		}
+	}
+	if r.Cost >= 0 {
+		s.Cost = r.Cost
+	} else if r.CostAttribute != "" {
+		if s.Cost, absent, err = pl.number(r.costAttr, nil); absent != nil && q.Explain {
+			s.Cost, absent = q.Cost, nil // looking up a caller's usage needs no cost
+		}
+	}
+	if q.Cost < 0 {
+		s.Cost = min(s.Cost, -s.Cost)
+	}
+	if r.Shed != nil && absent == nil && err == nil {
+		s.Priority, absent, err = pl.number(r.Shed.attr, r.Shed.priorities)
+	}
+	if q.NoHold && err == nil && (r.Charge == ChargeFailure || r.concurrent) {
+		err = fmt.Errorf("rule %s counts failures or concurrent calls, so the call needs HOLD name ttl", r.Name)
+	}
+	return absent, err
+}
+
+func isConcurrent(l algo.Limit) bool { return l.Algorithm == algo.Concurrent }
+
+// number reads an attribute that holds a whole number or one of the names.
+func (pl *Plan) number(attr int, names map[string]int64) (int64, []field, error) {
+	text := pl.values[attr].text
+	if len(text) == 0 {
+		return 0, []field{{attr: attr}}, nil
+	}
+	if n, ok := names[string(text)]; ok {
+		return n, nil, nil
+	}
+	n, err := strconv.ParseUint(string(text), 10, 63)
+	if err == nil {
+		return int64(n), nil, nil
+	}
+	want := "a whole number, 0 or more"
+	if len(names) > 0 {
+		want += ", or a name in the rule's priorities"
+	}
+	return 0, nil, fmt.Errorf("attribute %s: %.64q is not %s", pl.policy.attrs[attr].name, text, want)
+}
+
+func (pl *Plan) missingError(r *Rule, absent []field) error {
+	var names []string
+	for _, f := range absent {
+		names = append(names, pl.policy.attrs[f.attr].name)
+	}
+	return fmt.Errorf("attribute %s is missing: rule %s needs it", strings.Join(names, " or "), r.Name)
+}
+
+// mismatch says why a rule's conditions exclude the call.
+func (pl *Plan) mismatch(r *Rule) string {
+	switch {
+	case pl.Exempt:
+		return "the caller is exempt"
+	case r.unless.holds(pl.values):
+		return "unless matches"
+	}
+	return "when does not match attribute " + pl.policy.attrs[firstMismatch(r.when[0], pl.values)].name
+}
+
+// KeyOf returns the key that attributes have under a rule, whatever its conditions. It is
+// an error if the key needs an attribute that is absent.
+func (p *Policy) KeyOf(r *Rule, attrs []Attr) ([]byte, error) {
+	var pl Plan
+	if err := pl.normalise(p, attrs); err != nil {
+		return nil, err
+	}
+	key, absent := r.appendKey(slices.Clone(r.Scope), pl.values)
+	if absent != nil && (r.missing != missingShared || !pl.values[absent[0].attr].given) {
+		return nil, pl.missingError(r, absent)
+	}
+	if len(r.by) == 0 && len(attrs) > 0 {
+		return nil, fmt.Errorf("rule %s has one counter for all callers; give no attributes to select it", r.Name)
+	}
+	return key, nil
+}
+
+// CallerRules returns the rules whose keys the attributes identify. It leaves out counters
+// that the caller shares with others: global and subnet rules.
+func (p *Policy) CallerRules(attrs []Attr) (rules []*Rule, err error) {
+	if err := new(Plan).normalise(p, attrs); err != nil {
+		return nil, err
+	}
+	for _, r := range p.Rules {
+		own := slices.ContainsFunc(r.by, func(alternatives []field) bool { return !alternatives[0].net })
+		if _, err := p.KeyOf(r, attrs); own && err == nil {
+			rules = append(rules, r)
+		}
+	}
+	if rules == nil {
+		return nil, fmt.Errorf("no rule of policy %s counts one caller by these attributes; give those of a rule's by, and name the rule if it is global or counts by subnet", p.Name)
+	}
+	return rules, nil
+}
