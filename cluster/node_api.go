@@ -50,6 +50,9 @@ func (n *Node) EntryVersion() uint8 { return n.formats.entryVersion() }
 // node's, or the disks of so many voters that a majority would be lost.
 func (n *Node) DiskLow() bool { return n.health.refusesCharges() }
 
+// OwnDiskLow reports whether this node's own disk is below the floor.
+func (n *Node) OwnDiskLow() bool { return n.health.diskLow.Load() }
+
 // Change makes the change and returns when it is committed, on whatever node it is
 // asked for: the leader makes it. A change that is made already is no error. An
 // error says why nothing was changed, or that it is not known and how to see.

@@ -16,14 +16,14 @@ const (
 	CommandCalendarOffset = "calendar.get" // it replies with the offset in milliseconds
 )
 
-func (r *round) calendarOffset(uint8, [][]byte) Reply {
+func (r *round) calendarOffset(*Call, [][]byte) Reply {
 	return Reply{Type: ReplyInt, Int: r.offset / 1e6}
 }
 
 // setCalendar sets the offset between cluster time and the date. The same entry moves the
 // usage of every open calendar window into the window of the new date, so that the change
 // neither refills a quota nor extends it beyond that window.
-func (r *round) setCalendar(_ uint8, args [][]byte) Reply {
+func (r *round) setCalendar(_ *Call, args [][]byte) Reply {
 	if len(args) != 1 || r.inExec {
 		return Reply{Type: ReplyError, Text: "ERR the calendar is set with one argument, outside a transaction"}
 	}

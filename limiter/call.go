@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"slices"
+
 	"limitd/algo"
 	"limitd/internal/txn"
 )
@@ -15,11 +17,13 @@ const (
 	Type               // N = the type of Key, see TypeName; 0 if it holds no state
 	TTL                // N = ns until Key means nothing, NoKey if it holds no state
 	Flush              // remove all records of NS
-	FlushAll           // remove all records
+	FlushAll           // remove all records except policies, overrides and signals
 	TakeAll            // decide all Parts: all are charged, or none is
 	List               // Parts = the records of Key
 	Exec               // run Body.Calls in order, in one round and one entry
 	Command            // run the command in Body.Args; the answer is Body.Reply
+	Settle             // commit, cancel or renew Body.Hold; N = 1 if that was done now
+	Check              // decide Body.Check under its policy
 
 	opCount
 )
@@ -39,6 +43,7 @@ type Call struct {
 	Op          Op
 	NS          uint8
 	CountRefund bool // Take with a negative Cost: N = the units that were refunded
+	Force       bool // Take, TakeAll: record the cost even past the limit
 	Key         []byte
 	More        [][]byte // further keys of Reset and Exists
 	Limit       algo.Limit
@@ -48,10 +53,11 @@ type Call struct {
 	Traced      bool   // Take, TakeAll: Origin is asked for
 	ID          []byte // Take, TakeAll: what is charged under it is charged once, see id.go; empty: none
 	Tag         uint64 // by which traces name the call; 0: none
-	Owner       Owner  // of ID
-	Body        *Body  // of Exec and Command
+	Owner       Owner  // of ID and Body.Hold
+	Body        *Body  // of Exec, Command, Settle and Check; optional for Take and TakeAll
 
 	Status   Status       // OK, or why there is no answer
+	Detail   string       // a more specific text for Status; see ErrorText
 	Verdict  algo.Verdict // of Take; of TakeAll Allowed, and the longest RetryAfter
 	At       int64        // Take, TakeAll: cluster time of the decision, ns
 	Origin   *Origin      // if Traced
@@ -62,8 +68,9 @@ type Call struct {
 	idHash  uint64 // of ID
 	changes bool   // its answer depends on an entry of its own being committed
 
-	undecodable bool   // another node forwarded it, and this one does not understand it
-	paid        uint32 // for traces: the parts that a retry did not charge again
+	deniedLocally bool   // from this node's state; cleared when it is counted
+	undecodable   bool   // another node forwarded it, and this one does not understand it
+	paid          uint32 // for traces: the parts that a retry did not charge again
 }
 
 // Body holds the arguments and results of the operations that have no fields in [Call].
@@ -71,6 +78,30 @@ type Body struct {
 	Calls []Call   // Exec: each gets its own status and answer; none is an Exec
 	Args  [][]byte // Command: its name, then its arguments
 	Reply Reply    // Command
+
+	IDTTL int64 // ns for which ID is remembered; 0: Config.IDTTL
+	Hold  Hold  // Settle; a TakeAll or Check that names one reserves
+	Check *PolicyCheck
+}
+
+func (c *Call) body() *Body {
+	if c.Body == nil {
+		c.Body = &Body{}
+	}
+	return c.Body
+}
+
+// Decides reports whether the call is allowed or denied.
+func (c *Call) Decides() bool { return c.Op == Take || c.Op == TakeAll || c.Op == Check }
+
+func (c *Call) fail(s Status, text string) { c.Status, c.Detail = s, text }
+
+// ErrorText is the error of a failed call as it goes to the client, with its prefix.
+func (c *Call) ErrorText() string {
+	if c.Detail != "" {
+		return c.Detail
+	}
+	return c.Status.Error()
 }
 
 func (c *Call) key() txn.Key { return txn.Key{Hash: c.hash, NS: c.NS, Name: c.Key} }
@@ -85,7 +116,7 @@ func (c *Call) MayHaveChanged() bool {
 		return c.Status == InDoubt
 	case c.Op == Exec:
 		return c.anySub((*Call).MayHaveChanged)
-	case (c.Op == Take || c.Op == TakeAll) && !c.Verdict.Allowed:
+	case c.Decides() && !c.Verdict.Allowed:
 		return false
 	}
 	return !c.ReadOnly()
@@ -118,7 +149,11 @@ func (c *Call) size() int64 {
 	for i := range c.Parts {
 		n += int64(len(c.Parts[i].Key)) + 128
 	}
+	if c.Op == Check {
+		n += 512*int64(len(c.Body.Check.Items)) + c.Body.Check.size()
+	}
 	if c.Body != nil {
+		n += int64(len(c.Body.Hold.Name))
 		for i := range c.Body.Calls {
 			n += c.Body.Calls[i].size()
 		}
@@ -132,8 +167,9 @@ func (c *Call) size() int64 {
 // Chunk is what one read of a connection yields: calls that are decided in order
 // and answered in order. It belongs to one connection and is used again and again.
 type Chunk struct {
-	Calls []Call
-	parts []Part // memory of the calls' Parts
+	Calls  []Call
+	parts  []Part  // memory of the calls' Parts
+	checks []*Body // to return to the pool
 
 	task  *task  // kept from one Do to the next, for its channel
 	frame []byte // memory of the request to the leader
@@ -146,6 +182,10 @@ const partsKept = 256
 // Reset empties the chunk and keeps its memory.
 func (c *Chunk) Reset() {
 	c.Calls = c.Calls[:0]
+	for _, b := range c.checks {
+		checkBodies.Put(b)
+	}
+	c.checks = slices.Delete(c.checks, 0, len(c.checks))
 	clear(c.parts)
 	if c.parts = c.parts[:0]; cap(c.parts) > partsKept {
 		c.parts = nil

@@ -55,7 +55,7 @@ func (ch *charge) part(place uint64) *charged {
 // digestOf tells calls apart: the command, its keys, limits and costs.
 func digestOf(c *Call) (d [16]byte) {
 	b := make([]byte, 0, 256)
-	b = append(b, byte(c.Op))
+	b = append(b, byte(c.Op)|oneIf(c.Force)<<7)
 	if c.Op == Take {
 		b = appendBytes(b, c.Key)
 		b = appendString(b, c.Limit.String())

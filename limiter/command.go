@@ -11,14 +11,37 @@ import (
 type command struct {
 	since    uint8 // the entry version that all members must read
 	keys     int   // how many of the first arguments are keys
+	args     int   // how many it needs at least
 	readOnly bool
 	frees    bool // it can return capacity
-	run      func(r *round, ns uint8, args [][]byte) Reply
+	run      func(r *round, c *Call, args [][]byte) Reply
 }
+
+// Names of the [Command] operations on policies, with their arguments and replies.
+const (
+	CommandPolicySet      = "policy.set"      // text, user, expected version or "": the version
+	CommandPolicyRollback = "policy.rollback" // version, user: the new version
+	CommandPolicyGet      = "policy.get"      // version or "": the version and its text
+	CommandPolicyList     = "policy.list"     // the names, as JSON
+	CommandPolicyHistory  = "policy.history"  // []PolicyVersion, as JSON
+	CommandExplain        = "policy.explain"  // policy, cost, name=value...: []RuleState, as JSON
+	CommandOverride       = "policy.override" // policy, rule, ttl, limits joined by ";", name=value...
+	CommandPolicyReset    = "policy.reset"    // policy, rule or "", name=value...
+	CommandSignal         = "signal"          // name, name=value...
+)
 
 var commands = map[string]command{
 	CommandCalendar:       {since: fsm.VersionTxn, frees: true, run: (*round).setCalendar},
 	CommandCalendarOffset: {since: fsm.VersionTxn, readOnly: true, run: (*round).calendarOffset},
+	CommandPolicySet:      {since: fsm.VersionTxn, args: 3, frees: true, run: (*round).setPolicies},
+	CommandPolicyRollback: {since: fsm.VersionTxn, args: 2, frees: true, run: (*round).rollBack},
+	CommandPolicyGet:      {since: fsm.VersionTxn, args: 1, readOnly: true, run: (*round).getPolicies},
+	CommandPolicyList:     {since: fsm.VersionTxn, readOnly: true, run: (*round).listPolicies},
+	CommandPolicyHistory:  {since: fsm.VersionTxn, readOnly: true, run: (*round).policyHistory},
+	CommandExplain:        {since: fsm.VersionTxn, args: 2, readOnly: true, run: onPolicy(1, (*round).explain)},
+	CommandOverride:       {since: fsm.VersionTxn, args: 4, frees: true, run: onPolicy(3, (*round).setOverride)},
+	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*round).resetCaller)},
+	CommandSignal:         {since: fsm.VersionTxn, args: 1, frees: true, run: (*round).signal},
 }
 
 // command returns the row that the call names, or a zero row.
@@ -31,12 +54,13 @@ func (c *Call) command() command {
 
 func (r *round) command(c *Call) {
 	cmd := c.command()
-	if cmd.run == nil || len(c.Body.Args) <= cmd.keys {
+	if cmd.run == nil || len(c.Body.Args) <= max(cmd.keys, cmd.args) {
 		c.Status = Unsupported
 		return
 	}
 	sp := r.tx.Savepoint()
-	if c.Body.Reply = cmd.run(r, c.NS, c.Body.Args[1:]); c.Body.Reply.Type == ReplyError {
+	if c.Body.Reply = cmd.run(r, c, c.Body.Args[1:]); c.Body.Reply.Type == ReplyError || c.Status != OK {
+		c.changes = false
 		r.tx.Rollback(sp)
 		return
 	}

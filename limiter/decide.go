@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/txn"
 )
@@ -22,16 +23,44 @@ type round struct {
 	ids    map[Owner]int // idempotency keys added by this round
 	tags   uint64        // charges tracked by this round
 	seq    int           // calls decided
-	listed int           // records decoded for List
+	listed int           // records decoded for List, and similar work
+
+	holds   map[Owner]int // holds added by this round
+	metHold bool          // a decision has read live holds
+	tree    heldTree
+
+	policyState
 
 	next []byte // room for a decision's new state
 }
 
-// begin starts a round of the leader.
-func (r *round) begin(turn fsm.Turn) {
-	r.tab, r.turn, r.now, r.offset = r.l.f.Table(), turn, turn.At, r.l.f.State().Offset
+// policyState is what a round needs to decide checks.
+type policyState struct {
+	system  *txn.Txn  // reads documents, overrides and signals; the round's own, unless share is set
+	doc     *compiled // nil until it is read
+	version int64     // of doc
+	share   int64     // for on_error = "local": what limits are divided by; otherwise 0
+
+	overrides, signals int // added by this round
+	steps              []step
+	overridden         []algo.Limit // memory of the steps' overrides
+}
+
+func (p *policyState) reset(tx *txn.Txn) {
+	*p = policyState{system: tx, steps: p.steps[:0], overridden: p.overridden[:0]}
+}
+
+func (l *Limiter) newRound() *round {
+	return &round{l: l, ids: map[Owner]int{}, holds: map[Owner]int{}, next: make([]byte, 0, 512)}
+}
+
+// begin starts a round that writes.
+func (r *round) begin(f *fsm.FSM, turn fsm.Turn) {
+	r.tab, r.turn, r.now, r.offset = f.Table(), turn, turn.At, f.State().Offset
 	r.must, r.final, r.added, r.tags, r.seq, r.listed = false, nil, 0, 0, 0, 0
 	clear(r.ids)
+	clear(r.holds)
+	r.policyState.reset(&r.tx)
 	r.tx.Begin(r.tab, r.now)
 }
 
@@ -48,7 +77,7 @@ func (r *round) full() bool {
 
 // decide answers one call.
 func (r *round) decide(c *Call) {
-	c.Status, c.changes, c.Repeated, c.paid = OK, false, false, 0
+	c.Status, c.Detail, c.changes, c.Repeated, c.paid = OK, "", false, false, 0
 	r.trace(c)
 	r.seq++
 	switch {
@@ -76,7 +105,7 @@ func (r *round) atomically(c *Call, fn func()) {
 		return
 	}
 	r.tx.Rollback(sp)
-	r.added, c.changes = added, false
+	r.added, r.doc, c.changes = added, nil, false
 }
 
 // statusOf maps the result of a write.

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/policy"
 )
 
 // The first byte of a request and of a reply between nodes; see FORMAT.md.
@@ -21,8 +23,11 @@ const (
 	frameID          = 0x40 // its ID follows
 	frameTraced      = 0x20 // its origin is asked for
 	frameCountRefund = 0x01 // the refunded units are asked for
+	frameForce       = 0x02
+	frameOptions     = 0x04 // owner, IDTTL and hold follow the arguments
 
 	frameFlagsV1 = frameTagged | frameID | frameTraced
+	frameFlagsV2 = frameFlagsV1 | frameCountRefund | frameForce | frameOptions
 )
 
 // Bounds of a request that a node takes from another, whatever it says.
@@ -46,7 +51,8 @@ func appendCalls(dst []byte, version uint8, calls []Call) []byte {
 		if version == frameV1 {
 			dst = append(dst, byte(c.Op)|flags, c.NS)
 		} else {
-			dst = append(dst, 0, byte(c.Op), flags|frameCountRefund*oneIf(c.CountRefund), c.NS)
+			flags |= frameCountRefund*oneIf(c.CountRefund) | frameForce*oneIf(c.Force) | frameOptions*oneIf(c.namesHold() || c.Body != nil && c.Body.IDTTL != 0)
+			dst = append(dst, 0, byte(c.Op), flags, c.NS)
 		}
 		if c.Tag != 0 {
 			dst = binary.AppendUvarint(dst, c.Tag)
@@ -57,6 +63,9 @@ func appendCalls(dst []byte, version uint8, calls []Call) []byte {
 			}
 		}
 		dst = operations[c.Op].args.append(appendBytes(dst, c.Key), c)
+		if flags&frameOptions != 0 {
+			dst = appendBytes(appendVarints(dst, int64(c.Owner), c.Body.IDTTL, c.Body.Hold.TTL), c.Body.Hold.Name)
+		}
 		switch size := len(dst) - start - 1; {
 		case version == frameV1:
 		case size < 0x80:
@@ -112,15 +121,15 @@ func (r *frameReader) call(c *Call) bool {
 		flags = r.byte()
 	}
 	c.Op, c.NS = Op(op), r.byte()
-	if !c.Op.Known() || flags&^(frameFlagsV1|frameCountRefund) != 0 || r.version == frameV1 && operations[op].since >= fsm.VersionTxn {
+	if !c.Op.Known() || flags&^frameFlagsV2 != 0 || r.version == frameV1 && operations[op].since >= fsm.VersionTxn {
 		return false
 	}
-	c.Traced, c.CountRefund = flags&frameTraced != 0, flags&frameCountRefund != 0
+	c.Traced, c.Force, c.CountRefund = flags&frameTraced != 0, flags&frameForce != 0, flags&frameCountRefund != 0
 	if flags&frameTagged != 0 {
 		c.Tag = r.uvarint()
 	}
 	if flags&frameID != 0 {
-		if c.ID = r.bytes(MaxID); len(c.ID) == 0 || c.Op != Take && c.Op != TakeAll {
+		if c.ID = r.bytes(MaxID); len(c.ID) == 0 || !c.Decides() {
 			r.fail()
 		}
 		if r.version > frameV1 {
@@ -129,7 +138,11 @@ func (r *frameReader) call(c *Call) bool {
 	}
 	c.Key = r.key()
 	operations[op].args.read(r, c)
-	r.unknown = r.unknown || c.NS >= Namespaces
+	if flags&frameOptions != 0 {
+		b := c.body()
+		c.Owner, b.IDTTL, b.Hold.TTL, b.Hold.Name = Owner(r.varint()), r.varint(), r.varint(), r.key()
+	}
+	r.unknown = r.unknown || c.NS >= Namespaces || c.Limit.Algorithm != algo.Throttle && c.CheckOptions(policy.MaxDuration) != nil
 	return true
 }
 
@@ -147,6 +160,9 @@ func appendAnswers(dst []byte, version uint8, calls []Call) []byte {
 	for i := range calls {
 		c := &calls[i]
 		if dst = append(dst, byte(c.Status.in(version))); c.Status != OK {
+			if version > frameV1 {
+				dst = appendString(dst, c.Detail)
+			}
 			continue
 		}
 		if dst = operations[c.Op].answer.append(dst, c); c.Traced {
@@ -187,7 +203,10 @@ func (r *frameReader) answers(calls []Call) {
 		if c.Status = Status(r.byte()); c.Status >= statuses {
 			r.fail()
 		}
-		if c.Status != OK {
+		if c.Detail = ""; c.Status != OK {
+			if r.version > frameV1 {
+				c.Detail = string(r.bytes(len(r.b)))
+			}
 			continue
 		}
 		if operations[c.Op].answer.read(r, c); c.Traced {

@@ -128,11 +128,9 @@ func (r *round) remember(c *Call, ch *charge) Status {
 		return OK
 	}
 	if ch.expiry == 0 {
-		if r.tab.Count(ch.owner.ident())+r.ids[ch.owner] >= r.l.cfg.MaxIDs {
-			return IDsFull
+		if s := r.countID(c, ch.owner); s != OK {
+			return s
 		}
-		r.ids[ch.owner]++
-		r.added += int64(len(c.ID)) + 16
 	}
 	for _, old := range r.charges(c) {
 		if old.digest == ch.digest && old.owner != ch.owner {
@@ -141,8 +139,25 @@ func (r *round) remember(c *Call, ch *charge) Status {
 			}
 		}
 	}
-	ch.at, ch.expiry = r.now, r.now+int64(r.l.cfg.IDTTL)
+	ch.at, ch.expiry = r.now, r.idExpiry(c)
 	return r.putCharge(c, ch)
+}
+
+// countID counts a new ID against its owner's quota.
+func (r *round) countID(c *Call, owner Owner) Status {
+	if r.tab.Count(owner.ident())+r.ids[owner] >= r.l.cfg.MaxIDs {
+		return IDsFull
+	}
+	r.ids[owner]++
+	r.added += int64(len(c.ID)) + 16
+	return OK
+}
+
+func (r *round) idExpiry(c *Call) int64 {
+	if c.Body != nil && c.Body.IDTTL > 0 {
+		return r.now + c.Body.IDTTL
+	}
+	return r.now + int64(r.l.cfg.IDTTL)
 }
 
 func (r *round) putCharge(c *Call, ch *charge) Status {
@@ -173,6 +188,7 @@ func (r *round) refundID(c *Call) {
 		size = s.Len()
 		c.Verdict, e, returned = c.Limit.Undo(s, &q, part.receipt, r.next)
 	})
+	c.Verdict.Remaining = max(0, c.Verdict.Remaining-r.held(c.key(), c.Limit.HeldIdent()).units)
 	if q.Cost < 0 {
 		if !mutant.On("refund-id-twice") {
 			part.refunded, part.cost, part.returned = true, part.cost+q.Cost, returned

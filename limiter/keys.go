@@ -30,11 +30,14 @@ func (r *round) flush(c *Call) {
 	if c.Status = statusOf(r.tx.Clear(c.NS)); c.Status == OK {
 		c.Status = statusOf(r.tx.Clear(c.NS + idSpace))
 	}
+	if c.Status == OK && r.mayHold(c.NS) {
+		c.Status = statusOf(r.tx.Clear(c.NS + holdSpace))
+	}
 	r.agreed(c)
 }
 
 func (r *round) flushAll(c *Call) {
-	c.Status = statusOf(r.tx.ClearAll())
+	c.Status = statusOf(r.tx.ClearBelow(overrideSpace))
 	r.agreed(c)
 }
 
@@ -69,6 +72,11 @@ func (r *round) list(c *Call) {
 			Verdict: algo.Verdict{ResetAfter: v.Expiry - r.now},
 		})
 	})
+	for i := range c.Parts {
+		if p := &c.Parts[i]; p.Ident[0] == algo.HeldKind {
+			p.N = r.held(c.key(), p.Ident).units
+		}
+	}
 	r.listed += len(c.Parts)
 	slices.SortFunc(c.Parts, func(a, b Part) int { return bytes.Compare(a.Ident, b.Ident) })
 }

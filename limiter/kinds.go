@@ -22,6 +22,7 @@ var kinds = [256]*recordKind{
 	algo.Leaky:    &limitKind,
 	algo.Fixed:    &limitKind,
 	algo.Sliding:  &limitKind,
+	algo.HeldKind: &limitKind,
 	algo.Log:      &limitKind,
 }
 

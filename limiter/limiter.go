@@ -50,6 +50,8 @@ type Config struct {
 	MaxRecordsPerKey int             // limits of one key; 1024; 0: no bound
 	IDTTL            time.Duration   // for how long, in cluster time; 60 s
 	DiskLow          func() bool     // free disk is below the floor: charges are refused; may be nil
+	OwnDiskLow       func() bool     // the disk that is low is this node's; may be nil
+	Voters           func() int      // for on_error = "local"; nil: 1
 	Trace            func(trace.Row) // is told of each decision; nil: nobody is
 	Loading          func() bool     // this node is still loading its state: nothing is decided or routed; may be nil
 }
@@ -83,6 +85,11 @@ type Limiter struct {
 	round  uint64 // counts rounds; the rounds' goroutine only
 	yield  bool   // the last round was ended by its work; the same
 
+	docs     documents
+	fallback fallback
+	waiters  waiters
+	activity activity
+
 	inFlight struct { // the tasks of the round that is proposed
 		sync.Mutex
 		tasks []*task
@@ -98,6 +105,7 @@ type Limiter struct {
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l := &Limiter{cfg: cfg, f: f, p: p, r: r, start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
+	l.waiters.lines, l.activity.policies = map[string]*line{}, map[string]*PolicyStats{}
 	l.stopped.Add(2)
 	go l.runRounds()
 	go l.runDeadlines()
@@ -118,12 +126,18 @@ func (l *Limiter) now() int64 { return int64(time.Since(l.start)) }
 // Do answers all calls of the chunk, in order. It returns within the request
 // timeout (and the few milliseconds that deadlines are checked in).
 func (l *Limiter) Do(c *Chunk) {
+	began := l.now()
+	l.answer(c)
+	l.count(c.Calls, began)
+}
+
+func (l *Limiter) answer(c *Chunk) {
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		failAll(c.Calls, Loading)
 	} else if n := l.answerAlone(c); n < len(c.Calls) {
 		l.negotiate(c, c.Calls[n:])
+		l.degrade(c.Calls[n:])
 	}
-	l.stats.count(c.Calls)
 }
 
 // Parse reads a limit expression, from memory if it was read before.

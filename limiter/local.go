@@ -35,15 +35,14 @@ func (l *Limiter) answerAlone(chunk *Chunk) int {
 	if chunk.dated() {
 		offset = l.f.State().Offset
 	}
-	r := chunk.reader(tab, now, offset)
-	defer r.tx.BeginReadOnly(nil, 0) // an idle chunk must not keep a replaced table alive
+	r := chunk.reader(l, tab, now, offset)
+	defer r.beginReadOnly(nil, 0, 0) // an idle chunk must not keep a replaced table alive
 	var room [stateRoom]byte
-	local := uint64(0)
 	i := 0
 loop:
 	for ; i < len(calls); i++ {
 		c := &calls[i]
-		if len(c.ID) > 0 {
+		if len(c.ID) > 0 || c.Force || c.namesHold() {
 			break // whether it was charged before is known for certain in a round
 		}
 		switch c.Op {
@@ -54,7 +53,7 @@ loop:
 			c.hash = tab.Hash(c.NS, c.Key)
 			var v algo.Verdict
 			var e algo.Effect
-			if c.Peek || c.Limit.Algorithm == algo.Log || c.Cost == 0 {
+			if c.Peek || c.Limit.Algorithm == algo.Log || c.Cost == 0 || c.Limit.Algorithm != algo.Throttle && r.mayHold(c.NS) {
 				v = r.peek(c.key(), &c.Limit, c.Cost)
 			} else { // the same, written out: this is what a flood of denials does
 				state, expiry, found := tab.Get(c.hash, c.NS, c.Key, c.Limit.Ident(), room[:0])
@@ -75,6 +74,12 @@ loop:
 				break loop
 			}
 			c.At = now
+		case Check:
+			r.peekCheck(c)
+			if c.Status != OK || c.Verdict.Allowed && !c.Peek || !answersAlone(&c.Verdict, leading, c.Peek) {
+				c.fail(OK, "") // an error may come from an old document
+				break loop
+			}
 		case Exec, Command: // these need one consistent state, which only a round has
 			break loop
 		default:
@@ -82,18 +87,17 @@ loop:
 				break loop
 			}
 			c.place(tab)
-			operations[c.Op].exec(r, c)
-			continue
+			if operations[c.Op].exec(r, c); !r.metHold {
+				continue
+			}
+		}
+		if r.metHold {
+			break // holds end all the time and span several records, so only a round sees them whole
 		}
 		if c.Traced {
 			c.Origin = &Origin{Node: l.cfg.Node}
 		}
-		if !c.Verdict.Allowed {
-			local++
-		}
-	}
-	if local > 0 {
-		l.stats.deniedLocal.Add(local)
+		c.deniedLocally = !c.Verdict.Allowed
 	}
 	if l.cfg.Trace != nil && i > 0 {
 		l.traceLocal(calls[:i], now, index, l.f.Applied(), leading)
@@ -102,13 +106,24 @@ loop:
 }
 
 // reader returns the chunk's read-only round on the applied state.
-func (c *Chunk) reader(tab *fsm.Table, now, offset int64) *round {
+func (c *Chunk) reader(l *Limiter, tab *fsm.Table, now, offset int64) *round {
 	if c.local == nil {
 		c.local = &round{next: make([]byte, 0, stateRoom)}
 	}
-	c.local.now, c.local.offset = now, offset
-	c.local.tx.BeginReadOnly(tab, now)
+	c.local.l = l
+	c.local.beginReadOnly(tab, now, offset)
 	return c.local
+}
+
+// reader returns a new read-only round on the applied state.
+func (l *Limiter) reader() *round {
+	return new(Chunk).reader(l, l.f.Table(), l.looksAt(), l.f.State().Offset)
+}
+
+func (r *round) beginReadOnly(tab *fsm.Table, now, offset int64) {
+	r.tab, r.now, r.offset, r.metHold = tab, now, offset, false
+	r.policyState.reset(&r.tx)
+	r.tx.BeginReadOnly(tab, now)
 }
 
 // answersAlone says whether a node may give the verdict, which changes nothing, by
@@ -125,7 +140,7 @@ func answersAlone(v *algo.Verdict, leading, peeks bool) bool {
 func (c *Chunk) dated() bool {
 	for i := range c.Calls {
 		call := &c.Calls[i]
-		if call.Limit.Dated() || call.Op == List {
+		if call.Limit.Dated() || call.Op == List || call.Op == Check {
 			return true
 		}
 		for j := range call.Parts {

@@ -59,6 +59,9 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 
 // blocked reports whether the call asks a zero limit, whose answer depends on no state.
 func (c *Call) blocked() bool {
+	if c.Force || c.Body != nil {
+		return false
+	}
 	for i := 0; c.Op == TakeAll && i < len(c.Parts); i++ {
 		if c.Parts[i].Limit.Burst == 0 {
 			return true
@@ -71,7 +74,7 @@ func (c *Call) blocked() bool {
 // that fail open admit it.
 func (l *Limiter) denyBlocked(chunk *Chunk, c *Call) {
 	tab := l.f.Table()
-	r := chunk.reader(tab, l.looksAt(), l.f.State().Offset)
+	r := chunk.reader(l, tab, l.looksAt(), l.f.State().Offset)
 	c.place(tab)
 	if c.Status, c.At = OK, r.now; c.Op == Take {
 		c.Verdict = r.peek(c.key(), &c.Limit, c.Cost)

@@ -35,6 +35,11 @@ func init() {
 			func(c *Call) bool { return c.anySub((*Call).frees) }, codec{appendSubCalls, readSubCalls}, codec{appendSubAnswers, readSubAnswers}},
 		Command: {"command", fsm.VersionTxn, (*round).command, commandKeys,
 			func(c *Call) bool { return c.command().readOnly }, func(c *Call) bool { return c.command().frees }, commandArgs, commandAnswer},
+		// Calls that meet a hold go to the leader, so releasing one needs no fence.
+		Settle: {"settle", fsm.VersionTxn, (*round).settle, noKeys,
+			never, func(c *Call) bool { return c.Body.Hold.Outcome == Success }, settleArgs, settleAnswer},
+		Check: {"check", fsm.VersionTxn, (*round).check, noKeys,
+			func(c *Call) bool { return c.Peek }, func(c *Call) bool { return c.Body.Check.refunds() }, checkArgs, checkAnswer},
 	}
 }
 
@@ -90,7 +95,7 @@ func (c *Call) keys(fn func(key []byte)) {
 // version is the entry version that all members must read before the call can be used.
 func (c *Call) version() uint8 {
 	v := operations[c.Op].since
-	extended := c.Op == Take && (c.Limit.Extended() || c.CountRefund)
+	extended := c.Force || c.Body != nil || c.Op == Take && (c.Limit.Extended() || c.CountRefund)
 	switch c.Op {
 	case TakeAll:
 		for i := range c.Parts {

@@ -47,9 +47,9 @@ func (t *task) settle() {
 func (t *task) fail(s, inFlight Status) {
 	for i := t.next; i < len(t.calls); i++ {
 		if i < t.upTo && t.calls[i].changes {
-			t.calls[i].Status = inFlight
+			t.calls[i].fail(inFlight, "")
 		} else {
-			t.calls[i].Status = s
+			t.calls[i].fail(s, "")
 		}
 	}
 	t.next = len(t.calls)

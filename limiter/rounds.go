@@ -20,7 +20,7 @@ const (
 func (l *Limiter) runRounds() {
 	defer l.stopped.Done()
 	defer close(l.roundsOver)
-	rd := &round{l: l, ids: map[Owner]int{}, next: make([]byte, 0, 512)}
+	rd := l.newRound()
 	var tasks []*task
 	for {
 		select {
@@ -114,7 +114,7 @@ func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 // decideTasks decides calls in order until the round is full. It returns how
 // many calls it decided and how many tasks it began.
 func (r *round) decideTasks(turn fsm.Turn, tasks []*task) (calls, begun int) {
-	r.begin(turn)
+	r.begin(r.l.f, turn)
 	for i, t := range tasks {
 		if t.tab != r.tab {
 			r.rehash(t)

@@ -66,9 +66,9 @@ func (l *Limiter) route(c *Chunk, calls []Call, deadline int64) (n int, s Status
 	}
 	for i := range calls {
 		if calls[i].ReadOnly() {
-			calls[i].Status = TryAgain
+			calls[i].fail(TryAgain, "")
 		} else {
-			calls[i].Status = InDoubt
+			calls[i].fail(InDoubt, "")
 		}
 	}
 	return len(calls), OK, false
@@ -93,7 +93,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 	return t.next, OK
 }
 
-// prepare hashes the keys on the caller's goroutine and adds up the sizes.
+// prepare hashes the keys, plans checks and compiles documents on the caller's goroutine and adds up the sizes.
 func (l *Limiter) prepare(t *task) {
 	t.tab = l.f.Table()
 	t.bytes = 0
@@ -102,12 +102,19 @@ func (l *Limiter) prepare(t *task) {
 		c.Status, c.changes = OK, false
 		c.place(t.tab)
 		t.bytes += c.size()
+		if c.Op == Check {
+			if doc := l.docs.current.Load(); doc != nil {
+				c.plan(doc.Policies[string(c.Body.Check.Policy)]) // the round reports the error
+			}
+		} else if c.Op == Command && len(c.Body.Args) > 1 && string(c.Body.Args[0]) == CommandPolicySet {
+			l.docs.compile(c.Body.Args[1])
+		}
 	}
 }
 
 func failAll(calls []Call, s Status) {
 	for i := range calls {
-		calls[i].Status = s
+		calls[i].fail(s, "")
 	}
 }
 

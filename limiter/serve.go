@@ -15,6 +15,10 @@ type remoteTask struct {
 // does not lead, and the calls are certainly not charged. payload is the
 // limiter's until then.
 func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte)) {
+	if len(payload) > 0 && payload[0] == frameReport {
+		go l.serveReport(payload[1:], reply)
+		return
+	}
 	if !l.r.Leading() {
 		reply(nil)
 		return
@@ -45,6 +49,11 @@ func (l *Limiter) answerRemote(t *remoteTask) {
 	var frame []byte
 	if t.next > 0 {
 		frame = appendReply(nil, t.version, t.index, t.calls[:t.next])
+	}
+	for i := range t.calls {
+		if t.calls[i].Op == Check {
+			checkBodies.Put(t.calls[i].Body)
+		}
 	}
 	answer := t.answer
 	t.answer = nil

@@ -10,29 +10,37 @@ type Stats struct {
 	Keys                                      uint64 // records in the table
 	TableBytes                                int64
 	Rounds, RoundCalls                        uint64
+	Overruns, LateCommits                     uint64 // commits above the held amount, and after expiry
+	Waiters                                   int    // calls that are waiting for admission now
 }
 
 type counters struct {
 	allowed, denied, deniedLocal atomic.Uint64
 	status                       [statuses]atomic.Uint64
 	rounds, roundCalls           atomic.Uint64
+	overruns, lateCommits        atomic.Uint64
 }
 
-// count adds the answers of a chunk.
-func (s *counters) count(calls []Call) {
-	var allowed, denied uint64
+// count adds the answers of a chunk, and reports whether it has denials and checks.
+func (s *counters) count(calls []Call) (denials, checks bool) {
+	var allowed, denied, local uint64
 	for i := range calls {
 		c := &calls[i]
-		switch {
+		switch checks = checks || c.Op == Check; {
 		case c.Status != OK:
 			s.status[c.Status].Add(1)
 		case c.Op == Exec:
-			s.count(c.sub())
-		case c.Op != Take && c.Op != TakeAll:
+			d, k := s.count(c.sub())
+			denials, checks = denials || d, checks || k
+		case c.Op == Settle:
+			s.overruns.Add(uint64(oneIf(c.Body.Hold.Overrun)))
+			s.lateCommits.Add(uint64(oneIf(c.Body.Hold.Late)))
+		case !c.Decides():
 		case c.Verdict.Allowed:
 			allowed++
 		default:
 			denied++
+			local, c.deniedLocally = local+uint64(oneIf(c.deniedLocally)), false
 		}
 	}
 	if allowed > 0 {
@@ -40,7 +48,9 @@ func (s *counters) count(calls []Call) {
 	}
 	if denied > 0 {
 		s.denied.Add(denied)
+		s.deniedLocal.Add(local)
 	}
+	return denials || denied > 0, checks
 }
 
 // Stats returns the counters.
@@ -50,7 +60,10 @@ func (l *Limiter) Stats() Stats {
 	for ns := uint8(0); ns < Namespaces; ns++ {
 		keys += tab.Len(ns)
 	}
+	l.waiters.mu.Lock()
+	defer l.waiters.mu.Unlock()
 	return Stats{
+		Overruns: s.overruns.Load(), LateCommits: s.lateCommits.Load(), Waiters: l.waiters.count,
 		Allowed: s.allowed.Load(), Denied: s.denied.Load(), DeniedLocal: s.deniedLocal.Load(),
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),

@@ -26,6 +26,12 @@ const (
 	TooLarge                   // the call reads or changes too much for one round: not charged
 	Unsupported                // the leader cannot decode the call: not charged
 	NeedsUpgrade               // some member runs a release without this feature: not charged
+	Invalid                    // an argument does not fit the policy or hold, see Call.Detail: nothing was changed
+	NoPolicy                   // there is no such policy or version: not charged
+	Conflict                   // the policy document is not at the expected version: nothing was changed
+	HoldTaken                  // the hold's name is that of another or an ended hold: nothing was reserved
+	HoldUnknown                // there is no hold to commit: not charged
+	HoldsFull                  // the limit or the user has as many holds as it may: nothing was reserved
 
 	statuses // how many there are
 )
@@ -46,6 +52,12 @@ var statusText = [statuses]string{
 	TooLarge:     "ERR the command or transaction reads or changes too many records at once; nothing was changed. Split it into smaller ones",
 	Unsupported:  "ERR the leader does not know this operation, limit or time zone; not charged. Run the same limitd release on all members",
 	NeedsUpgrade: "ERR this feature is not available until the upgrade of all members is complete; not charged. See limitd cluster nodes",
+	Invalid:      "ERR invalid argument; nothing was changed",
+	NoPolicy:     "ERR unknown policy; not charged",
+	Conflict:     "ERR the policy version is not the expected one; nothing was changed",
+	HoldTaken:    "ERR hold name is in use by a different call, or by a hold that ended within limits.id_ttl; nothing was reserved. Give each attempt its own name",
+	HoldUnknown:  "ERR unknown hold: this user never reserved it, or it ended more than limits.id_ttl ago; not charged",
+	HoldsFull:    "OOM the limit already has 100000 live holds; nothing was reserved. Settle holds, or give them a shorter ttl",
 	Loading:      "LOADING this node is loading its state; not charged, retry shortly",
 }
 

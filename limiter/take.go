@@ -23,7 +23,7 @@ func (r *round) take(c *Call) {
 	case c.Cost < 0:
 		r.refund(c)
 	default:
-		r.charge(c, c.key(), &c.Limit, c.Cost, 0, &c.Verdict)
+		r.charge(c, c.key(), &c.Limit, c.Cost, 0, c.Force, &c.Verdict)
 	}
 }
 
@@ -36,7 +36,7 @@ func (r *round) refund(c *Call) {
 		return n
 	}
 	before := held()
-	r.charge(c, c.key(), &c.Limit, c.Cost, 0, &c.Verdict)
+	r.charge(c, c.key(), &c.Limit, c.Cost, 0, c.Force, &c.Verdict)
 	c.N = before - held()
 	r.agreed(c)
 }
@@ -68,6 +68,7 @@ func (r *round) view(k txn.Key, l *algo.Limit, fn func(algo.State)) {
 
 // peek reports whether cost would be admitted, and what is left without it.
 func (r *round) peek(k txn.Key, l *algo.Limit, cost int64) (v algo.Verdict) {
+	held := r.held(k, l.HeldIdent())
 	r.view(k, l, func(s algo.State) {
 		q := algo.Request{Now: r.now, Offset: r.offset, Cost: cost, Legacy: true}
 		if l.Apply(&v, &algo.Effect{}, s, &q, r.next); v.Allowed && cost > 0 {
@@ -76,23 +77,46 @@ func (r *round) peek(k txn.Key, l *algo.Limit, cost int64) (v algo.Verdict) {
 			l.Apply(&left, &algo.Effect{}, s, &q, r.next)
 			v.Remaining, v.ResetAfter = left.Remaining, left.ResetAfter
 		}
+		if held.units > 0 {
+			r.withHolds(&v, l, s, cost, held)
+		}
 	})
 	return v
 }
 
-// charge decides cost on one record, stores the result and sets v. If the result cannot
-// be stored, it fails c. A non-zero tag tracks the charge for a refund.
-func (r *round) charge(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64, v *algo.Verdict) algo.Receipt {
+// charge decides cost on one record and its holds, stores the result and sets v. If the
+// result cannot be stored, it fails c. A non-zero tag tracks the charge for a refund. left
+// is what remains when holds are not counted.
+func (r *round) charge(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64, force bool, v *algo.Verdict) (_ algo.Receipt, left int64) {
+	held := r.held(k, l.HeldIdent()).units
+	if held > 0 && cost > 0 && !force {
+		if *v = r.peek(k, l, cost); !v.Allowed {
+			return algo.Receipt{}, v.Remaining
+		}
+	}
+	receipt := r.apply(c, k, l, cost, tag, force, v)
+	left, v.Remaining = v.Remaining, max(0, v.Remaining-held)
+	return receipt, left
+}
+
+// apply is charge without regard to holds.
+func (r *round) apply(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64, force bool, v *algo.Verdict) algo.Receipt {
 	var e algo.Effect
 	var mark algo.Mark
 	size := 0
 	*v = algo.Verdict{}
 	r.view(k, l, func(s algo.State) {
 		size = s.Len()
-		mark = l.Apply(v, &e, s, &algo.Request{Now: r.now, Offset: r.offset, Cost: cost, Tag: tag, Legacy: r.legacy()}, r.next)
+		if q := (algo.Request{Now: r.now, Offset: r.offset, Cost: cost, Tag: tag, Legacy: r.legacy()}); force {
+			mark = l.Force(v, &e, s, q, r.next)
+		} else {
+			mark = l.Apply(v, &e, s, &q, r.next)
+		}
 	})
-	if e.Op != algo.None && cost > 0 {
-		c.Status = r.reserve(c, k, l, &e, size == 0)
+	if cost > 0 && e.Entries > r.l.cfg.MaxLogEntries {
+		c.Status = LogFull
+	} else if cost > 0 && e.Op != algo.None {
+		c.Status = r.room(c, k, len(l.Ident())+len(e.State), size == 0)
 	}
 	if e.Op != algo.None && c.Status == OK {
 		c.Status = r.store(k, r.identOf(k, l), &e, size)
@@ -101,22 +125,29 @@ func (r *round) charge(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64
 	return algo.Receipt{Mark: mark, At: r.now, Until: e.Expiry, Interval: l.Interval}
 }
 
-// reserve checks the effect of a charge against the configured bounds.
-func (r *round) reserve(c *Call, k txn.Key, l *algo.Limit, e *algo.Effect, isNew bool) Status {
+// room checks a write of size bytes against the configured bounds. They do not apply to
+// settling a hold, whose work is done, or to the system namespace, which has its own.
+func (r *round) room(c *Call, k txn.Key, size int, isNew bool) Status {
 	cfg := &r.l.cfg
 	switch {
-	case e.Entries > cfg.MaxLogEntries:
-		return LogFull
+	case c.Op == Settle || k.NS == systemSpace || r.share > 0:
+		return OK
 	case cfg.DiskLow != nil && cfg.DiskLow():
+		where := "the disks of too many voters"
+		if cfg.OwnDiskLow == nil || cfg.OwnDiskLow() {
+			where = "the disk of the leader " + cfg.Node
+		}
+		c.Detail = "OOM less than limits.min_free_disk is free on " + where + "; not charged, retry when there is room"
 		return OOM
 	case !isNew:
 		return OK
 	case cfg.MaxMemory > 0 && r.tab.Used()+r.added+c.size() > cfg.MaxMemory:
+		c.Detail = "OOM the leader is at limits.max_memory, so it cannot store a new record; not charged, retry when there is room"
 		return OOM
-	case cfg.MaxRecordsPerKey > 0 && r.records(k) >= cfg.MaxRecordsPerKey:
+	case cfg.MaxRecordsPerKey > 0 && k.NS < Namespaces && r.records(k) >= cfg.MaxRecordsPerKey:
 		return KeyFull
 	}
-	r.added += int64(len(k.Name) + len(l.Ident()) + len(e.State) + 8)
+	r.added += int64(len(k.Name) + size + 8)
 	return OK
 }
 

@@ -28,6 +28,8 @@ func (r *round) takeAll(c *Call) {
 	c.At = r.now
 	if c.Peek {
 		r.peekParts(c.NS, c.Parts, nil)
+	} else if c.Reserves() {
+		r.reserveParts(c)
 	} else {
 		r.takeParts(c, c.Parts)
 	}
@@ -43,9 +45,9 @@ func (r *round) takeParts(c *Call, parts []Part) {
 			return
 		}
 	}
-	if !r.peekParts(c.NS, parts, ch) {
+	if !r.peekParts(c.NS, parts, ch) && !c.Force {
 		for i := 0; mutant.On("takeall-partial") && parts[i].Verdict.Allowed; i++ {
-			r.charge(c, parts[i].key(c.NS), &parts[i].Limit, parts[i].Cost, 0, &algo.Verdict{})
+			r.charge(c, parts[i].key(c.NS), &parts[i].Limit, parts[i].Cost, 0, false, &algo.Verdict{})
 		}
 		return
 	}
@@ -53,9 +55,9 @@ func (r *round) takeParts(c *Call, parts []Part) {
 		for i := 0; i < len(parts) && c.Status == OK; i++ {
 			switch p := &parts[i]; {
 			case ch == nil:
-				r.charge(c, p.key(c.NS), &p.Limit, p.Cost, 0, &p.Verdict)
+				r.charge(c, p.key(c.NS), &p.Limit, p.Cost, 0, c.Force, &p.Verdict)
 			case !ch.paid(i):
-				receipt := r.charge(c, p.key(c.NS), &p.Limit, p.Cost, r.newTag(), &p.Verdict)
+				receipt, _ := r.charge(c, p.key(c.NS), &p.Limit, p.Cost, r.newTag(), c.Force, &p.Verdict)
 				ch.parts[i] = charged{place: ch.parts[i].place, cost: p.Cost, receipt: receipt, verdict: p.Verdict}
 			}
 		}

@@ -71,6 +71,9 @@ func appendTraced(dst []trace.Call, c *Call, version uint8) []trace.Call {
 			})
 		}
 	}
+	if c.Op == TakeAll && c.Reserves() {
+		x.Op = "reserve"
+	}
 	if len(c.ID) > 0 {
 		x.ID, x.Repeated, x.Version, x.Paid = trace.Key(c.ID), c.Repeated, version, c.paid
 	}

@@ -28,6 +28,9 @@ var Names = []string{
 	"takeall-partial",
 	"id-not-kept",
 	"refund-id-twice",
+	"hold-not-counted",
+	"hold-settled-twice",
+	"policy-versions-mixed",
 }
 
 var chosen atomic.Pointer[string]

@@ -135,6 +135,27 @@ func (t *Txn) ClearAll() error {
 	return nil
 }
 
+// ClearBelow removes all records of the namespaces below end.
+func (t *Txn) ClearBelow(end uint8) error {
+	if t.readOnly {
+		return ErrReadOnly
+	}
+	kept := slices.ContainsFunc(t.set.records, func(r record) bool { return r.ns >= end })
+	for ns := range 256 {
+		if t.tab.Len(uint8(ns)) == 0 {
+			continue
+		}
+		if kept = kept || ns >= int(end); ns < int(end) {
+			t.cleared[ns/64] |= 1 << (ns % 64)
+		}
+	}
+	if !kept { // this frees the memory at once
+		return t.ClearAll()
+	}
+	t.forget(0, end-1)
+	return nil
+}
+
 // forget drops the pending changes in a range of namespaces.
 func (t *Txn) forget(first, last uint8) {
 	t.work += len(t.set.records)

@@ -1,0 +1,163 @@
+package limiter
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+
+	"limitd/internal/policy"
+	"limitd/mutant"
+)
+
+// A check runs in two passes over the rules that match, under one version of the document.
+// The first only reads, so a denial writes nothing and any node can make it. The second
+// charges and reserves.
+
+// plan matches the items against a policy, unless that has been done. Callers plan before
+// they queue, which keeps normalisation out of the rounds unless the document has changed.
+func (c *Call) plan(p *policy.Policy) error {
+	k := c.Body.Check
+	if k.planned != p && p != nil {
+		k.planned, k.planErr = p, nil
+		for i := 0; i < len(k.Items) && k.planErr == nil; i++ {
+			it := &k.Items[i]
+			noHold := !c.Peek && !it.Peek && it.Cost >= 0 && !c.Reserves()
+			k.planErr = it.plan.Make(p, policy.Request{Attrs: it.Attrs, Cost: it.Cost, NoHold: noHold})
+		}
+	}
+	return k.planErr
+}
+
+// policy returns a policy of the current document, or fails the call.
+func (r *round) policy(c *Call, name []byte) *policy.Policy {
+	doc := r.document()
+	p := doc.Policies[string(name)]
+	switch {
+	case doc.err != nil:
+		c.fail(Unsupported, "ERR this node cannot read the stored policies; apply the document again: "+doc.err.Error())
+	case p == nil:
+		c.fail(NoPolicy, fmt.Sprintf("ERR unknown policy %.64q; not charged. RL.POLICY LIST shows the names", name))
+	}
+	return p
+}
+
+func (r *round) check(c *Call) {
+	var digest [16]byte
+	reserves := c.Reserves() && r.share == 0
+	if len(c.ID) > 0 || reserves {
+		digest = checkDigest(c)
+	}
+	if len(c.ID) > 0 && r.repeatCheck(c, digest) || reserves && r.repeatReserve(c, digest) {
+		return
+	}
+	if r.peekCheck(c); c.Status != OK || !c.Verdict.Allowed || c.Peek {
+		return
+	}
+	var h *holdRecord
+	if reserves {
+		h = &holdRecord{ns: policySpace, digest: digest, until: r.now + c.Body.Hold.TTL}
+	}
+	r.atomically(c, func() {
+		r.chargeCheck(c, h)
+		if h != nil {
+			r.createHold(c, h)
+		}
+		if len(c.ID) > 0 && c.changes && c.Status == OK {
+			r.rememberCheck(c, digest)
+		}
+	})
+	if c.Status == overdrawn {
+		c.Status = OK
+	}
+}
+
+// peekCheck is the first pass. It leaves the matching rules in r.steps.
+func (r *round) peekCheck(c *Call) {
+	k := c.Body.Check
+	p := r.policy(c, k.Policy)
+	if p == nil {
+		return
+	}
+	if err := c.plan(p); err != nil {
+		c.fail(Invalid, "ERR "+err.Error()+"; not charged")
+		return
+	}
+	c.At, k.Version, k.Headers, r.steps = r.now, r.version, p.Headers, r.steps[:0]
+	r.overridden = r.overridden[:0]
+	for i := range k.Items {
+		it := &k.Items[i]
+		for j := range it.plan.Steps {
+			r.steps = append(r.steps, step{Step: &it.plan.Steps[j], item: i, peek: c.Peek || it.Peek})
+			s := &r.steps[len(r.steps)-1]
+			if r.resolve(s); mutant.On("policy-versions-mixed") && j > 0 {
+				r.previousLimits(p, s)
+			}
+			r.peekStep(s)
+		}
+	}
+	r.listed += len(r.steps) / 4
+	r.summarise(c, func(s *step) *Result { return &s.before })
+}
+
+// overdrawn is the status, within a round, of a check that the second pass denies: several
+// of its steps share a counter, and they fit one by one but not together.
+const overdrawn = statuses
+
+// chargeCheck is the second pass. h is nil for a call without a hold.
+func (r *round) chargeCheck(c *Call, h *holdRecord) {
+	for i := 0; i < len(r.steps) && c.Status == OK; i++ {
+		s := &r.steps[i]
+		if s.after = s.before; !s.peek {
+			r.optionally(c, s.Mode != policy.Enforce, func() { r.chargeStep(c, s, h) })
+		}
+		if c.Status == overdrawn {
+			s.before = s.after
+			r.summarise(c, func(s *step) *Result { return &s.before })
+			return
+		}
+	}
+	r.summarise(c, func(s *step) *Result { return &s.after })
+}
+
+// summarise sets the answer of a check from a result of each step.
+func (r *round) summarise(c *Call, of func(*step) *Result) {
+	k := c.Body.Check
+	k.Hits = k.Hits[:0]
+	for i := range k.Items {
+		if k.Items[i].Result = unlimited; k.Items[i].plan.Exempt {
+			k.Items[i].Reason = policy.Exempt
+		}
+	}
+	for i := range r.steps {
+		if s := &r.steps[i]; s.Mode == policy.Enforce {
+			k.Items[s.item].merge(of(s))
+		} else if !of(s).Allowed && len(k.Hits) < policy.MaxMatched {
+			k.Hits = append(k.Hits, Hit{s.Rule.Name, s.Mode, s.Key})
+		}
+	}
+	if c.concludeCheck(); !k.Allowed {
+		k.Hits = k.Hits[:0]
+	}
+}
+
+// storedCheck is the first byte of a check that is stored under an ID, in place of a
+// charge's version. The digest and the answer follow.
+const storedCheck = 3
+
+// repeatCheck answers a check whose ID is in use, and reports whether it is.
+func (r *round) repeatCheck(c *Call, digest [16]byte) bool {
+	b, _, found := r.tx.Get(c.idKey(), c.Owner.ident())
+	if answer, same := bytes.CutPrefix(b, append([]byte{storedCheck}, digest[:]...)); same {
+		checkAnswer.read(&frameReader{b: slices.Clone(answer)}, c)
+		c.Repeated, c.changes = true, r.tx.Changed(c.idKey(), c.Owner.ident())
+	} else if found {
+		c.Status = IDTaken
+	}
+	return found
+}
+
+func (r *round) rememberCheck(c *Call, digest [16]byte) {
+	c.Status = r.countID(c, c.Owner)
+	r.next = checkAnswer.append(append(append(r.next[:0], storedCheck), digest[:]...), c)
+	r.put(c, c.idKey(), c.Owner.ident(), r.next, r.idExpiry(c))
+}

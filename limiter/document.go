@@ -1,0 +1,213 @@
+package limiter
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"limitd/internal/policy"
+	"limitd/internal/txn"
+)
+
+// KeptVersions is how many versions of the policy document are stored.
+const KeptVersions = 20
+
+// PolicyVersion describes a stored version of the document.
+type PolicyVersion struct {
+	Version    int64     `json:"version"`
+	Time       time.Time `json:"time"`
+	User       string    `json:"user"`
+	SHA256     string    `json:"sha256"`
+	Bytes      int       `json:"bytes"`
+	RollbackOf int64     `json:"rollback_of,omitempty"`
+}
+
+// compiled is a document, or the reason why its text does not compile.
+type compiled struct {
+	*policy.Document
+	sum [sha256.Size]byte
+	err error
+}
+
+var noDocument = &compiled{Document: &policy.Document{}}
+
+// documents caches compiled documents by their hash. A version number would not do: the
+// entry that sets it may be rejected, and the number used again.
+type documents struct {
+	current  atomic.Pointer[compiled] // the last that was read from the state
+	proposed atomic.Pointer[compiled] // the last that was compiled
+	mu       sync.Mutex               // held while compiling
+}
+
+func (d *documents) cached(sum [sha256.Size]byte) *compiled {
+	for _, doc := range []*compiled{d.current.Load(), d.proposed.Load()} {
+		if doc != nil && doc.sum == sum {
+			return doc
+		}
+	}
+	return nil
+}
+
+func (d *documents) compile(text []byte) *compiled {
+	sum := sha256.Sum256(text)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	doc := d.cached(sum)
+	if doc == nil {
+		doc = &compiled{sum: sum}
+		if doc.Document, doc.err = policy.Parse(text); doc.err != nil {
+			doc.Document = noDocument.Document
+		}
+		d.proposed.Store(doc)
+	}
+	return doc
+}
+
+// CheckDocument compiles a policy document, so that applying it need not. The error is a
+// policy.Problems.
+func (l *Limiter) CheckDocument(text []byte) error { return l.docs.compile(text).err }
+
+// All versions are records of one key, so an entry changes them under one lock. The head
+// has the plain subkey; a version's description and text have the number appended.
+var documentName = []byte("policy")
+
+func numbered(ident []byte, version int64) []byte { return appendVarints(slices.Clone(ident), version) }
+
+func (r *round) documentKey() txn.Key { return r.system.Key(systemSpace, documentName) }
+
+// document returns the current document and sets r.version. Both stay fixed for the round,
+// unless the round itself replaces them.
+func (r *round) document() *compiled {
+	if r.doc != nil {
+		return r.doc
+	}
+	head, _, ok := r.system.Get(r.documentKey(), versionIdent)
+	in := frameReader{b: head}
+	if r.doc, r.version = noDocument, in.varint(); !ok || len(in.b) != sha256.Size {
+		return r.doc
+	}
+	if r.doc = r.l.docs.cached([sha256.Size]byte(in.b)); r.doc == nil {
+		r.doc = r.l.docs.compile(r.documentText(r.version))
+	}
+	if r.l.docs.current.Load() != r.doc {
+		r.l.docs.current.Store(r.doc)
+	}
+	return r.doc
+}
+
+// documentText returns a copy of a version's text, or nil.
+func (r *round) documentText(version int64) (text []byte) {
+	r.system.View(r.documentKey(), numbered(textIdent, version), func(v txn.Value) { text = slices.Clone(v.Head) })
+	r.listed += len(text) / 256
+	return text
+}
+
+// storedText is documentText for a version that a caller names. An empty name is the current one.
+func (r *round) storedText(c *Call, name []byte) (text []byte, version int64) {
+	r.document()
+	if version, _ = strconv.ParseInt(string(name), 10, 64); len(name) == 0 {
+		return r.documentText(r.version), r.version
+	}
+	if text = r.documentText(version); text == nil {
+		c.fail(NoPolicy, fmt.Sprintf("ERR there is no policy version %.24q: the current one is %d, and the last %d are kept", name, r.version, KeptVersions))
+	}
+	return text, version
+}
+
+// setPolicies takes the text, the user, and the expected version or "".
+func (r *round) setPolicies(c *Call, args [][]byte) Reply {
+	if r.document(); len(args[2]) > 0 && string(args[2]) != strconv.FormatInt(r.version, 10) {
+		c.fail(Conflict, fmt.Sprintf("ERR the policy version is %d, not %.24s; nothing was changed", r.version, args[2]))
+		return Reply{}
+	}
+	return r.storeDocument(c, args[0], PolicyVersion{User: string(args[1])})
+}
+
+// rollBack takes the version and the user.
+func (r *round) rollBack(c *Call, args [][]byte) Reply {
+	text, version := r.storedText(c, args[0])
+	if c.Status != OK {
+		return Reply{}
+	}
+	return r.storeDocument(c, text, PolicyVersion{User: string(args[1]), RollbackOf: version})
+}
+
+// storeDocument makes text the next version, unless it is the current text. It ignores
+// limits.max_memory, because a new policy may be the remedy.
+func (r *round) storeDocument(c *Call, text []byte, v PolicyVersion) Reply {
+	doc := r.l.docs.compile(text)
+	if doc.err != nil {
+		c.fail(Invalid, "ERR "+doc.err.Error())
+		return Reply{}
+	}
+	if doc.sum == r.document().sum {
+		return Reply{Type: ReplyInt, Int: r.version}
+	}
+	v.Version, v.SHA256, v.Bytes = r.version+1, hex.EncodeToString(doc.sum[:]), len(text)
+	v.Time = time.Unix(0, r.now+r.offset).UTC().Truncate(time.Millisecond)
+	k := r.documentKey()
+	r.put(c, k, versionIdent, append(appendVarints(nil, v.Version), doc.sum[:]...), forever)
+	r.put(c, k, numbered(versionIdent, v.Version), []byte(jsonReply(v).Text), forever)
+	r.put(c, k, numbered(textIdent, v.Version), text, forever)
+	r.remove(c, k, numbered(versionIdent, v.Version-KeptVersions))
+	r.remove(c, k, numbered(textIdent, v.Version-KeptVersions))
+	r.doc = nil
+	return Reply{Type: ReplyInt, Int: v.Version}
+}
+
+// getPolicies replies with the version and its text.
+func (r *round) getPolicies(c *Call, args [][]byte) Reply {
+	text, version := r.storedText(c, args[0])
+	return Reply{Type: ReplyArray, Items: []Reply{{Type: ReplyInt, Int: version}, {Type: ReplyBulk, Text: string(text)}}}
+}
+
+func (r *round) listPolicies(*Call, [][]byte) Reply { return jsonReply(r.document().Names()) }
+
+// policyHistory replies with the stored versions, newest first.
+func (r *round) policyHistory(*Call, [][]byte) Reply {
+	r.document()
+	all := []json.RawMessage{}
+	for v := r.version; v > max(0, r.version-KeptVersions); v-- {
+		b, _, _ := r.tx.Get(r.documentKey(), numbered(versionIdent, v))
+		all = append(all, slices.Clone(b))
+	}
+	return jsonReply(all)
+}
+
+func jsonReply(v any) Reply {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return Reply{Type: ReplyError, Text: "ERR cannot encode the reply: " + err.Error()}
+	}
+	return Reply{Type: ReplyBulk, Text: string(b)}
+}
+
+// Policies returns the document that this node has applied, and its version.
+func (l *Limiter) Policies() (*policy.Document, int64) {
+	tab := l.f.Table()
+	head, _, _ := tab.Get(tab.Hash(systemSpace, documentName), systemSpace, documentName, versionIdent, make([]byte, 0, 64))
+	version, n := binary.Varint(head)
+	if doc := l.docs.current.Load(); doc != nil && n > 0 && bytes.Equal(head[n:], doc.sum[:]) {
+		return doc.Document, version
+	}
+	r := l.reader()
+	doc := r.document()
+	return doc.Document, r.version
+}
+
+// previousLimits is the defect policy-versions-mixed.
+func (r *round) previousLimits(p *policy.Policy, s *step) {
+	if old := r.l.docs.compile(r.documentText(r.version - 1)).Policies[p.Name]; old != nil {
+		if rule, err := old.Rule(s.Rule.Name); err == nil {
+			s.limits = rule.Limits
+		}
+	}
+}

@@ -1,0 +1,150 @@
+package limiter
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"maps"
+	"slices"
+	"time"
+
+	"limitd/internal/glob"
+	"limitd/internal/policy"
+)
+
+// MaxTop is the most keys that a report lists.
+const MaxTop = 500
+
+// ReportQuery selects what a report covers. Each node filters before it picks its top keys.
+type ReportQuery struct {
+	NS       uint8    // of plain keys
+	Keys     []string // globs of the plain keys to include
+	Policies []string // globs of the policies to include
+	Counters bool     // include the counters of the policies
+}
+
+// Report is the activity of the whole cluster.
+type Report struct {
+	Nodes       map[string]NodeReport // by ID; without Top
+	Unreachable []string
+	Top         []DeniedKey // most denied first
+}
+
+// NodeReport is the activity of one node. Its counters run from the node's start.
+type NodeReport struct {
+	Started  int64                  `json:"started"` // ms since 1970
+	Allowed  uint64                 `json:"allowed"`
+	Denied   uint64                 `json:"denied"`
+	Policies map[string]PolicyStats `json:"policies"`
+	Top      []DeniedKey            `json:"top,omitempty"`
+}
+
+// DeniedKey is a key and a lower bound on its recent denials.
+type DeniedKey struct {
+	Policy, Rule string // empty for a plain key
+	Mode         policy.Mode
+	Key          []byte
+	Count        int64
+}
+
+// Text is a plain key as it is, or the attributes of a policy's key.
+func (d *DeniedKey) Text() string {
+	if d.Policy == "" {
+		return string(d.Key)
+	}
+	return policy.FormatKey(d.Key)
+}
+
+// broadcaster is implemented by a [Router] that can reach all members.
+type broadcaster interface {
+	// Broadcast sends payload to the handler of each other member. It returns the replies by
+	// node ID, with nil for a member that gave none.
+	Broadcast(payload []byte, timeout time.Duration) map[string][]byte
+}
+
+// frameReport is the first byte of a request for a report. The query follows, as JSON.
+const frameReport = 0x80
+
+// Report asks every member. It needs no leader.
+func (l *Limiter) Report(q ReportQuery) Report {
+	all := Report{Nodes: map[string]NodeReport{l.cfg.Node: l.report(q)}, Unreachable: []string{}}
+	if b, ok := l.r.(broadcaster); ok {
+		for id, reply := range b.Broadcast(append([]byte{frameReport}, jsonReply(q).Text...), l.cfg.RequestTimeout) {
+			if n := (NodeReport{}); json.Unmarshal(reply, &n) == nil {
+				all.Nodes[id] = n
+			} else {
+				all.Unreachable = append(all.Unreachable, id)
+			}
+		}
+	}
+	for id, n := range all.Nodes {
+		all.Top, n.Top = append(all.Top, n.Top...), nil
+		all.Nodes[id] = n
+	}
+	slices.Sort(all.Unreachable)
+	all.Top = mostDenied(all.Top)
+	return all
+}
+
+func (l *Limiter) serveReport(query []byte, reply func([]byte)) {
+	var q ReportQuery
+	if json.Unmarshal(query, &q) != nil {
+		reply(nil)
+		return
+	}
+	reply([]byte(jsonReply(l.report(q)).Text))
+}
+
+func (l *Limiter) report(q ReportQuery) NodeReport {
+	matches := func(globs []string, s []byte) bool {
+		return slices.ContainsFunc(globs, func(g string) bool { return glob.Match([]byte(g), s) })
+	}
+	n := NodeReport{Started: l.start.UnixMilli(), Allowed: l.stats.allowed.Load(), Denied: l.stats.denied.Load()}
+	if q.Counters {
+		n.Policies = l.PolicyStats()
+		maps.DeleteFunc(n.Policies, func(name string, _ PolicyStats) bool { return !matches(q.Policies, []byte(name)) })
+	}
+	n.Top = mostDenied(slices.DeleteFunc(l.activity.deniedKeys(q.NS, l.now()), func(d DeniedKey) bool {
+		return d.Policy == "" && !matches(q.Keys, d.Key) || d.Policy != "" && !matches(q.Policies, []byte(d.Policy))
+	}))
+	return n
+}
+
+func (a *activity) deniedKeys(ns uint8, now int64) (all []DeniedKey) {
+	add := func(n ruleName, key []byte, count int64) {
+		all = append(all, DeniedKey{n.policy, n.rule, n.mode, bytes.Clone(key), count})
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.turnOver(now)
+	for _, keys := range a.denied {
+		if keys == nil {
+			continue
+		}
+		keys.enforced.Each(add)
+		keys.shadow.Each(add)
+		keys.plain.Each(func(of uint8, key []byte, count int64) {
+			if of == ns {
+				add(ruleName{}, key, count)
+			}
+		})
+	}
+	return all
+}
+
+// mostDenied adds up equal keys and returns the MaxTop with the highest counts.
+func mostDenied(all []DeniedKey) (top []DeniedKey) {
+	byName := func(a, b DeniedKey) int {
+		return cmp.Or(cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Rule, b.Rule), cmp.Compare(a.Mode, b.Mode), bytes.Compare(a.Key, b.Key))
+	}
+	slices.SortFunc(all, byName)
+	for _, d := range all {
+		if n := len(top); n > 0 && byName(top[n-1], d) == 0 {
+			top[n-1].Count += d.Count
+		} else {
+			top = append(top, d)
+		}
+	}
+	slices.SortStableFunc(top, func(a, b DeniedKey) int { return cmp.Compare(b.Count, a.Count) })
+	return top[:min(len(top), MaxTop)]
+}

@@ -1,0 +1,124 @@
+package limiter
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"limitd/algo"
+)
+
+const (
+	// MaxWait is the longest that a call may wait for admission.
+	MaxWait = 10 * time.Minute
+	// MaxWaiters is the most calls that may wait on one node.
+	MaxWaiters = 10_000
+
+	// A cancel, refund or reset can free units before the stated wait is over, so the first
+	// waiter of a line asks again at intervals that grow between these bounds.
+	minPoll = 5 * time.Millisecond
+	maxPoll = 250 * time.Millisecond
+)
+
+// waiters are the waiting calls of a node, in one line for each limit that denies them.
+// Only the first of a line asks again, so a free unit does not cause a stampede.
+type waiters struct {
+	mu    sync.Mutex
+	count int
+	lines map[string]*line
+}
+
+type line struct {
+	first   chan struct{} // full while a waiter is first; blocked senders are served in order
+	members int
+}
+
+func (w *waiters) join(name string) *line {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.count >= MaxWaiters {
+		return nil
+	}
+	if w.lines[name] == nil {
+		w.lines[name] = &line{first: make(chan struct{}, 1)}
+	}
+	w.count++
+	w.lines[name].members++
+	return w.lines[name]
+}
+
+func (w *waiters) leave(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.count--
+	if w.lines[name].members--; w.lines[name].members == 0 {
+		delete(w.lines, name)
+	}
+}
+
+// Wait is Do for a chunk of one decision, which it repeats until the call is admitted,
+// fails, can never pass, or d is over. When cancel is closed, the last denial stands.
+func (l *Limiter) Wait(chunk *Chunk, d time.Duration, cancel <-chan struct{}) {
+	c, began := &chunk.Calls[0], l.now()
+	deadline := time.NewTimer(d)
+	defer deadline.Stop()
+	l.answer(chunk)
+	took := l.now() - began
+	for again := true; again && c.obstacle() != ""; {
+		again = l.waitInLine(chunk, deadline.C, cancel)
+	}
+	l.count(chunk.Calls, l.now()-took)
+}
+
+// waitInLine reports true when the call is no longer denied by the same limit, and false
+// when the wait has ended.
+func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-chan struct{}) bool {
+	c := &chunk.Calls[0]
+	name := c.obstacle()
+	line := l.waiters.join(name)
+	if line == nil {
+		c.fail(Busy, fmt.Sprintf("BUSY %d calls are already waiting on this node; not charged, retry later", MaxWaiters))
+		return false
+	}
+	defer l.waiters.leave(name)
+	first, pause := line.first, minPoll
+	var poll <-chan time.Time
+	for {
+		over := false
+		select {
+		case first <- struct{}{}:
+			first = nil
+			defer func() { <-line.first }()
+		case <-poll:
+		case <-deadline:
+			over = true
+		case <-cancel:
+		case <-l.stop:
+			return false
+		}
+		select {
+		case <-cancel:
+			return false
+		default:
+		}
+		c.deniedLocally = false
+		if l.answer(chunk); over || c.obstacle() != name {
+			return !over
+		}
+		poll = time.After(min(pause, time.Duration(c.Verdict.RetryAfter)))
+		pause = min(pause+pause/8, maxPoll)
+	}
+}
+
+// obstacle names the limit that has denied a call, or is empty if waiting cannot help.
+func (c *Call) obstacle() string {
+	switch {
+	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never:
+		return ""
+	case c.Op == Check:
+		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", string(c.Body.Check.Key))
+	case c.Op == TakeAll:
+		return fmt.Sprint(c.NS, " ", c.Parts[c.N].Limit, " ", string(c.Parts[c.N].Key))
+	}
+	return fmt.Sprint(c.NS, " ", c.Limit, " ", string(c.Key))
+}
