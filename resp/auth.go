@@ -86,7 +86,7 @@ func refusal(err error) string {
 	switch err {
 	case auth.ErrNoAuth:
 		return errNoAuth
-	case auth.ErrCommand, auth.ErrKey:
+	case auth.ErrCommand, auth.ErrKey, auth.ErrPolicy:
 		return "NOPERM " + err.Error()
 	}
 	return "ERR " + err.Error()

@@ -56,6 +56,8 @@ type client struct {
 	turn     turn
 	quit     error
 
+	watch func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
+
 	tx    transaction
 	batch batch
 	track tracking
@@ -181,7 +183,7 @@ func (c *client) exec(args [][]byte) {
 		c.enqueue(cmd, args)
 	case cmd.ask != nil:
 		if err := cmd.ask(c, args); err != nil {
-			c.fail("ERR " + err.Error())
+			c.fail(refusal(err))
 		}
 	default:
 		// Gathered calls run as the user who sent them, so they go before a change of user.

@@ -1,13 +1,24 @@
 package resp
 
 import (
-	"errors"
 	"fmt"
+	"slices"
 
 	"limitd/algo"
 	"limitd/internal/service"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
+)
+
+var (
+	keyLimit  = []argument{{name: "key", kind: "key"}, {name: "limit", kind: "string"}}
+	limitsArg = argument{name: "limit", kind: "block", multiple: true, oneOf: keyLimit}
+	costArg   = argument{name: "units", kind: "integer", token: "COST", optional: true}
+	costsArg  = argument{name: "cost", kind: "oneof", optional: true, oneOf: []argument{{name: "units", kind: "integer", token: "COST"}, {name: "units", kind: "integer", token: "COSTS", multiple: true}}}
+	idArg     = argument{name: "token", kind: "string", token: "ID", optional: true}
+	idTTLArg  = argument{name: "duration", kind: "string", token: "IDTTL", optional: true}
+	peekArg   = argument{name: "peek", kind: "pure-token", token: "PEEK", optional: true}
+	waitArg   = argument{name: "duration", kind: "string", token: "WAIT", optional: true}
 )
 
 func limitCommands() []*command {
@@ -24,33 +35,29 @@ func limitCommands() []*command {
 		})
 	}
 	const limitSummary = "A limit is [algorithm:]limit/period[,option...], as in 100/1m or log:3/10m."
-	keyLimit := []argument{{name: "key", kind: "key"}, {name: "limit", kind: "string"}}
-	cost := argument{name: "units", kind: "integer", token: "COST", optional: true}
-	traced := argument{name: "trace", kind: "pure-token", token: "TRACE", optional: true}
-	id := argument{name: "token", kind: "string", token: "ID", optional: true}
-	peek := argument{name: "peek", kind: "pure-token", token: "PEEK", optional: true}
+	options := []argument{peekArg, idArg, {name: "trace", kind: "pure-token", token: "TRACE", optional: true},
+		{name: "force", kind: "pure-token", token: "FORCE", optional: true}, idTTLArg, waitArg}
 	return append(list,
 		&command{
 			name: "rl.take", arity: -3, ask: takes(false),
-			flags: "write denyoom fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], cost, peek, id, traced),
+			flags: "write denyoom fast", lastKey: 1, group: "limit", since: "0.1.0", args: slices.Concat(keyLimit, []argument{costArg}, options),
 			summary: "Charges COST (default 1) to a limit of a key, if it fits. " + limitSummary,
 		},
 		&command{
 			name: "rl.peek", arity: -3, ask: takes(true),
-			flags: "readonly fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], cost),
+			flags: "readonly fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], costArg),
 			summary: "Reports whether COST (default 1) would be admitted, without charging it.",
 		},
 		&command{
 			name: "rl.refund", arity: -4, ask: refund,
-			flags: "write fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], argument{name: "n", kind: "integer"}, id,
+			flags: "write fast", lastKey: 1, group: "limit", since: "0.1.0", args: append(keyLimit[:2:2], argument{name: "n", kind: "integer"}, idArg,
 				argument{name: "withcount", kind: "pure-token", token: "WITHCOUNT", optional: true}),
 			summary: "Refunds up to n used units of a limit.",
 		},
 		&command{
 			name: "rl.takeall", arity: -4, ask: takeAll, keysOf: keysOfTakeAll,
 			flags: "write denyoom movablekeys", group: "limit", since: "0.1.0",
-			args: []argument{{name: "count", kind: "integer"}, {name: "limit", kind: "block", multiple: true, oneOf: keyLimit},
-				{name: "cost", kind: "oneof", optional: true, oneOf: []argument{{name: "units", kind: "integer", token: "COST"}, {name: "units", kind: "integer", token: "COSTS", multiple: true}}}, peek, id, traced},
+			args:    append([]argument{{name: "count", kind: "integer"}, limitsArg, costsArg}, options...),
 			summary: "Charges up to 32 limits of any keys if all have room, else none, and says which one denied.",
 		},
 		&command{
@@ -73,71 +80,6 @@ func limitCommands() []*command {
 
 // The RL commands that decide under limit expressions.
 
-// takeOptions are what may stand behind the limits of RL.TAKE, RL.PEEK and RL.TAKEALL.
-type takeOptions struct {
-	peek  bool
-	cost  int64
-	trace bool
-	costs [][]byte // COSTS: one for each limit; nil: cost for all
-	id    []byte   // empty: none
-}
-
-// options reads them, each at most once and in any order; n is the number of limits, 0:
-// there is one and no COSTS.
-func (o *takeOptions) read(args [][]byte, n int) error {
-	o.cost = 1
-	var cost, peek bool
-	for len(args) > 0 {
-		name := args[0]
-		switch {
-		case wire.Is(name, "cost") && !cost:
-			if len(args) < 2 {
-				return errors.New("COST needs a value: the units to charge, 0 or more")
-			}
-			var err error
-			if o.cost, err = costOf("COST", args[1]); err != nil {
-				return err
-			}
-			cost, args = true, args[2:]
-		case wire.Is(name, "costs") && !cost && n > 0:
-			if len(args) < 1+n {
-				return fmt.Errorf("COSTS needs a value for each of the %d limits", n)
-			}
-			o.costs, cost, args = args[1:1+n], true, args[1+n:]
-		case wire.Is(name, "peek") && !peek:
-			o.peek, peek, args = true, true, args[1:]
-		case wire.Is(name, "id") && o.id == nil:
-			if len(args) < 2 {
-				return errors.New("ID needs a value: the token of the call")
-			}
-			o.id, args = args[1], args[2:]
-		case wire.Is(name, "trace") && !o.trace:
-			o.trace, args = true, args[1:]
-		case wire.Is(name, "cost"), wire.Is(name, "costs"), wire.Is(name, "peek"), wire.Is(name, "id"), wire.Is(name, "trace"):
-			return fmt.Errorf("unexpected %s: use COST or COSTS, PEEK, ID and TRACE, each at most once; COSTS only with RL.TAKEALL", quoted(name))
-		default:
-			options := "COST n, PEEK, ID token, TRACE"
-			if n > 0 {
-				options = fmt.Sprintf("COST n or COSTS n1 ... n%d, PEEK, ID token, TRACE", n)
-			}
-			return fmt.Errorf("unknown option %s, use %s", quoted(name), options)
-		}
-	}
-	if o.id != nil {
-		return service.CheckID(o.id, o.peek)
-	}
-	return nil
-}
-
-// costOf reads units to charge.
-func costOf(arg string, b []byte) (int64, error) {
-	n, ok := wire.ParseInt(b)
-	if !ok {
-		return 0, notInteger(arg, b)
-	}
-	return n, service.CheckCost(arg, n)
-}
-
 // limitOf reads a key and its limit.
 func (c *client) limitOf(key, expr []byte) (algo.Limit, error) {
 	if err := c.srv.svc.CheckKeys(key); err != nil {
@@ -150,21 +92,24 @@ func (c *client) limitOf(key, expr []byte) (algo.Limit, error) {
 	return l, nil
 }
 
-// takes makes RL.TAKE or RL.PEEK key limit [COST n] [PEEK] [ID token] [TRACE].
+// takes makes RL.TAKE or RL.PEEK key limit [COST n] [option ...].
 func takes(peek bool) func(*client, [][]byte) error {
 	return func(c *client, args [][]byte) error {
 		limit, err := c.limitOf(args[1], args[2])
 		if err != nil {
 			return err
 		}
-		o := takeOptions{peek: peek}
-		if err := o.read(args[3:], 0); err != nil {
+		var o options
+		if err := o.read(c, args[3:], takeOpts, 0); err != nil {
 			return err
 		}
+		if peek {
+			o.given |= optPeek
+		}
+		c.beforeWait(&o)
 		call := c.call(taken)
-		call.Op, call.Key, call.Limit, call.Cost, call.Peek = limiter.Take, args[1], limit, o.cost, o.peek
-		call.ID, call.Traced = o.id, o.trace
-		return nil
+		call.Op, call.Key, call.Limit, call.Cost = limiter.Take, args[1], limit, o.cost
+		return c.decide(call, &o)
 	}
 }
 
@@ -174,14 +119,14 @@ func refund(c *client, args [][]byte) error {
 	if err != nil {
 		return err
 	}
-	var o takeOptions
+	var o options
 	count := false
 	for rest := args[4:]; len(rest) > 0; {
 		switch name := rest[0]; {
 		case wire.Is(name, "withcount") && !count:
 			count, rest = true, rest[1:]
 		case wire.Is(name, "id") && o.id == nil:
-			if err := o.read(rest[:min(2, len(rest))], 0); err != nil {
+			if err := o.read(c, rest[:min(2, len(rest))], optID, 0); err != nil {
 				return err
 			}
 			rest = rest[2:]
@@ -199,11 +144,16 @@ func refund(c *client, args [][]byte) error {
 	call := c.call(taken)
 	call.Op, call.Key, call.Limit, call.Cost = limiter.Take, args[1], limit, -n
 	call.ID, call.CountRefund = o.id, count
-	return nil
+	return c.verify(call)
 }
 
-// takeAll is RL.TAKEALL count key limit [key limit ...] [COST n|COSTS n1 ...] [PEEK] [ID token] [TRACE].
+// takeAll is RL.TAKEALL count key limit [key limit ...] [COST n|COSTS n1 ...] [option ...].
 func takeAll(c *client, args [][]byte) error {
+	return c.severalLimits(args, &options{}, takeOpts|optCosts)
+}
+
+// severalLimits gathers a call whose count is args[1].
+func (c *client) severalLimits(args [][]byte, o *options, allowed option) error {
 	count, ok := wire.ParseInt(args[1])
 	if !ok {
 		return notInteger("count", args[1])
@@ -215,10 +165,10 @@ func takeAll(c *client, args [][]byte) error {
 	if len(args) < 2+2*n {
 		return fmt.Errorf("count is %d, so %d keys with a limit each are needed, and there are %d arguments after it", n, n, len(args)-2)
 	}
-	var o takeOptions
-	if err := o.read(args[2+2*n:], n); err != nil {
+	if err := o.read(c, args[2+2*n:], allowed, n); err != nil {
 		return err
 	}
+	c.beforeWait(o)
 	parts := c.s.chunk.NewParts(n)
 	for i := range parts {
 		p := &parts[i]
@@ -233,13 +183,9 @@ func takeAll(c *client, args [][]byte) error {
 			}
 		}
 	}
-	if err := limiter.CheckParts(parts); err != nil {
-		return err
-	}
 	call := c.call(takenAll)
-	call.Op, call.Key, call.Parts, call.Peek = limiter.TakeAll, args[2], parts, o.peek
-	call.ID, call.Traced = o.id, o.trace
-	return nil
+	call.Op, call.Key, call.Parts = limiter.TakeAll, args[2], parts
+	return c.decide(call, o)
 }
 
 // keysOfTakeAll is where the keys of RL.TAKEALL are; nil: they cannot be told.
@@ -275,13 +221,4 @@ func listOf(c *client, args [][]byte) error {
 	call := c.call(listed)
 	call.Op, call.Key = limiter.List, args[1]
 	return nil
-}
-
-// waitMS is a time to wait in ms, rounded up. An int64 of ns has below 2^53 of them, so
-// every client can hold it.
-func waitMS(ns int64) int64 {
-	if ns == algo.Never {
-		return -1
-	}
-	return ceilMS(ns)
 }

@@ -31,11 +31,12 @@ const (
 
 // transaction is a connection's state between MULTI and EXEC.
 type transaction struct {
-	open   bool
-	failed bool // a command could not be queued, so EXEC aborts
-	queue  []queued
-	bytes  int
-	mem    share // of resp.max_buffers
+	open    bool
+	failed  bool // a command could not be queued, so EXEC aborts
+	running bool // EXEC is gathering its commands
+	queue   []queued
+	bytes   int
+	mem     share // of resp.max_buffers
 }
 
 type queued struct {
@@ -127,7 +128,9 @@ func execQueued(c *client, _ [][]byte) error {
 		c.settle()
 		c.batch.more = false
 	}
+	c.tx.running = true
 	c.gatherQueued(tx.queue, exec)
+	c.tx.running = false
 	if waits && !c.settle() {
 		c.db.Store(db) // the client was told that nothing ran, SELECT included
 	}
@@ -151,7 +154,7 @@ func (c *client) gatherQueued(queue []queued, exec *command) {
 		switch q.db, c.tag = c.db.Load(), q.tag; {
 		case q.cmd.ask != nil:
 			if err := q.cmd.ask(c, q.args); err != nil {
-				c.fail("ERR " + err.Error())
+				c.fail(refusal(err))
 			}
 		case q.cmd.settles && len(s.chunk.Calls) > first && !c.mute && !c.skip:
 			s.pending = append(s.pending, pending{form: deferred, end: len(s.deferred)})

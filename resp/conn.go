@@ -29,6 +29,7 @@ type conn struct {
 	ob  outbox
 	tls *tlsLayer // nil: plaintext
 
+	early []byte // input that was read during a WAIT
 	half  half
 	in    share     // of the budget: half, or what a command has outgrown the read size by
 	whole time.Time // until when a large half-sent command must be whole
@@ -62,7 +63,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c.client.start()
 	c.in.of, c.ob.held.of = &s.buffers, &s.buffers
 	c.ob.init(nc, c.rc, s.cfg.WriteTimeout, s.cfg.OutputBuffer)
-	c.try, c.batch.arrived = c.tryRead, c.inputArrived
+	c.try, c.batch.arrived, c.watch = c.tryRead, c.inputArrived, c.watchClose
 	if s.cfg.TLS != nil {
 		c.useTLS(s.cfg.TLS)
 	}
@@ -151,7 +152,10 @@ func (c *conn) read() error {
 		return errDraining
 	}
 	c.n, c.readErr = 0, nil
-	if c.tls != nil {
+	early := len(c.early) > 0
+	if early {
+		c.n, c.readErr = c.readEarly()
+	} else if c.tls != nil {
 		c.n, c.readErr = c.readTLS()
 	} else if c.rc != nil {
 		if err := c.rc.Read(c.try); err != nil {
@@ -167,7 +171,7 @@ func (c *conn) read() error {
 			c.seal()
 		}
 		c.s.w += c.n
-		c.batch.filled = c.s.w == len(c.s.in) || c.tls != nil // TLS splits even a short pipeline into several writes
+		c.batch.filled = c.s.w == len(c.s.in) || early || c.tls != nil // TLS splits even a short pipeline into several writes
 		c.srv.svc.Metrics.BytesIn.Add(uint64(c.n))
 		return nil
 	}
@@ -216,7 +220,7 @@ func (c *conn) room() []byte {
 			c.s.resume(&c.half)
 		}
 	}
-	return c.s.room(max(readSize, c.srv.cfg.MaxRequestBytes), &c.in)
+	return c.s.room(max(readSize, c.s.parser.MaxRequest()), &c.in)
 }
 
 // clients is the list of sessions, oldest first.

@@ -1,6 +1,8 @@
 package resp
 
 import (
+	"time"
+
 	"github.com/tidwall/redcon"
 
 	"limitd/algo"
@@ -26,6 +28,7 @@ const (
 	taken                // as RL.TAKE
 	takenAll             // as RL.TAKEALL
 	listed               // as RL.LIST
+	checked              // as RL.CHECK
 	typed                // as the limiter.Reply says
 	executed             // as EXEC: the next end replies are those of the transaction
 	deferred             // by running the command scratch.deferred[end]
@@ -69,6 +72,23 @@ func (c *client) call(r form) *limiter.Call {
 	call.NS = uint8(c.db.Load())
 	call.Tag, c.tag = c.tag, 0
 	return call
+}
+
+// verify takes back the call that was gathered last if it is invalid or forbidden. The
+// service would refuse the whole batch for it.
+func (c *client) verify(call *limiter.Call) error {
+	err := c.srv.svc.Verify(c.user(), call)
+	if s := c.s; err != nil {
+		s.pending, s.chunk.Calls = s.pending[:len(s.pending)-1], s.chunk.Calls[:len(s.chunk.Calls)-1]
+	}
+	return err
+}
+
+// gather gathers and verifies a call that has only an operation and a body.
+func (c *client) gather(r form, from limiter.Call) error {
+	call := c.call(r)
+	call.Op, call.Body = from.Op, from.Body
+	return c.verify(call)
 }
 
 // generic returns a handler that passes a command's arguments to the limiter command name.
@@ -120,7 +140,10 @@ func (c *client) fail(text string) {
 
 // settle lets the gathered calls be answered and brings all replies into order.
 // It reports whether all calls succeeded.
-func (c *client) settle() bool {
+func (c *client) settle() bool { return c.settleWithin(0) }
+
+// settleWithin is settle. Unless wait is 0, there is one call, which may wait that long.
+func (c *client) settleWithin(wait time.Duration) bool {
 	s := c.s
 	if len(s.pending) == 0 {
 		return true
@@ -128,7 +151,12 @@ func (c *client) settle() bool {
 	r := renderer{c: c}
 	if len(s.chunk.Calls) > 0 {
 		c.turn.end()
-		if r.refused = c.srv.svc.Do(c.user(), &s.chunk); r.refused == nil {
+		if wait > 0 {
+			r.refused = c.wait(wait)
+		} else {
+			r.refused = c.srv.svc.Do(c.user(), &s.chunk)
+		}
+		if r.refused == nil {
 			c.batch.note(s.chunk.Calls)
 		}
 	}

@@ -38,13 +38,15 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 		case p.form == unheard:
 			continue
 		case call.Status != limiter.OK || r.refused != nil:
-			out = r.appendFailure(out, call.Status, inner)
+			out = r.appendFailure(out, call, inner)
 		case p.form == verdict:
 			out = appendThrottle(out, &call.Verdict)
 		case p.form == taken:
 			out = appendTaken(out, call)
 		case p.form == takenAll:
 			out = appendTakenAll(out, call)
+		case p.form == checked:
+			out = appendChecked(out, call)
 		case p.form == listed:
 			out = appendListed(out, call)
 		case p.form == typed:
@@ -64,7 +66,7 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 }
 
 // appendFailure renders the error of a call, in place of the replies in skipped.
-func (r *renderer) appendFailure(out []byte, s limiter.Status, skipped []pending) []byte {
+func (r *renderer) appendFailure(out []byte, call *limiter.Call, skipped []pending) []byte {
 	for _, p := range skipped {
 		if p.form == literal {
 			r.from = p.end
@@ -76,10 +78,10 @@ func (r *renderer) appendFailure(out []byte, s limiter.Status, skipped []pending
 	if r.refused != nil {
 		return redcon.AppendError(out, refusal(r.refused))
 	}
-	if triggersResend(s) && !r.resendable {
-		return redcon.AppendError(out, withoutResend(s.Error()))
+	if triggersResend(call.Status) && !r.resendable {
+		return redcon.AppendError(out, withoutResend(call.ErrorText()))
 	}
-	return redcon.AppendError(out, s.Error())
+	return redcon.AppendError(out, call.ErrorText())
 }
 
 // appendTyped renders the reply of a generic command.

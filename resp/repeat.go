@@ -57,7 +57,7 @@ func (c *client) remember(raw []byte, args [][]byte) {
 		return
 	}
 	call, form := &s.chunk.Calls[len(s.chunk.Calls)-1], s.pending[len(s.pending)-1].form
-	if call.Op != limiter.Take || form != verdict && form != taken || call.ID != nil || call.Traced || call.CountRefund || len(call.Key) == 0 || len(args[1]) == 0 || &call.Key[0] != &args[1][0] {
+	if call.Op != limiter.Take || form != verdict && form != taken || call.ID != nil || call.Traced || call.Force || call.CountRefund || len(call.Key) == 0 || len(args[1]) == 0 || &call.Key[0] != &args[1][0] {
 		return
 	}
 	// Lengths are written in one way only, so their own lengths tell where the key is.

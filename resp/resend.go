@@ -52,6 +52,9 @@ func withoutResend(text string) string {
 
 // inputArrived reports whether the socket or the TLS session holds unread bytes.
 func (c *conn) inputArrived() bool {
+	if len(c.early) > 0 {
+		return true
+	}
 	if c.tls != nil && (c.tls.buffered || c.rc == nil) {
 		return c.tls.buffered
 	}

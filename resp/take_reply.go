@@ -1,6 +1,8 @@
 package resp
 
 import (
+	"bytes"
+
 	"github.com/tidwall/redcon"
 
 	"limitd/algo"
@@ -35,7 +37,7 @@ func appendTakenAll(dst []byte, call *limiter.Call) []byte {
 	dst = redcon.AppendArray(dst, 4+len(call.Parts)+oneIf(call.Traced))
 	dst = wire.AppendInt(dst, int64(oneIf(call.Verdict.Allowed)))
 	dst = wire.AppendInt(dst, call.N)
-	dst = wire.AppendInt(dst, waitMS(call.Verdict.RetryAfter))
+	dst = wire.AppendInt(dst, limiter.Millis(call.Verdict.RetryAfter))
 	dst = wire.AppendInt(dst, ceilMS(call.At))
 	for i := range call.Parts {
 		dst = append(dst, "*5\r\n"...)
@@ -51,9 +53,9 @@ func appendTakenAll(dst []byte, call *limiter.Call) []byte {
 func appendLimitOf(dst []byte, v *algo.Verdict) []byte {
 	dst = wire.AppendInt(dst, v.Limit)
 	dst = wire.AppendInt(dst, v.Remaining)
-	dst = wire.AppendInt(dst, waitMS(v.RetryAfter))
-	dst = wire.AppendInt(dst, waitMS(v.ResetAfter))
-	return wire.AppendInt(dst, waitMS(v.Delay))
+	dst = wire.AppendInt(dst, limiter.Millis(v.RetryAfter))
+	dst = wire.AppendInt(dst, limiter.Millis(v.ResetAfter))
+	return wire.AppendInt(dst, limiter.Millis(v.Delay))
 }
 
 // appendListed is the reply of RL.LIST: for each record algorithm, period (of
@@ -63,14 +65,18 @@ func appendListed(dst []byte, call *limiter.Call) []byte {
 	for i := range call.Parts {
 		p := &call.Parts[i]
 		name, period := "unknown", ""
-		if id, err := algo.ReadIdent(p.Ident); err == nil {
+		ident, held := bytes.CutPrefix(p.Ident, []byte{algo.HeldKind})
+		if id, err := algo.ReadIdent(ident); err == nil {
 			name, period = id.Algorithm.Name(), id.String()
+		}
+		if held {
+			name = "held:" + name
 		}
 		dst = redcon.AppendArray(dst, 4)
 		dst = redcon.AppendBulkString(dst, name)
 		dst = redcon.AppendBulkString(dst, period)
 		dst = wire.AppendInt(dst, p.N)
-		dst = wire.AppendInt(dst, waitMS(p.Verdict.ResetAfter))
+		dst = wire.AppendInt(dst, limiter.Millis(p.Verdict.ResetAfter))
 	}
 	return dst
 }

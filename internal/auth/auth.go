@@ -49,6 +49,7 @@ var Anyone = &User{Name: DefaultUser, May: MayAll}
 var (
 	ErrNoAuth  = errors.New("authentication required")
 	ErrCommand = errors.New("this user has no permissions to run the command")
+	ErrPolicy  = errors.New("this user has no permissions to access one of the policies that the command affects")
 	ErrKey     = errors.New("this user has no permissions to access one of the keys used as arguments")
 )
 

@@ -166,7 +166,7 @@ func (s *session) call(ctx context.Context, timeout time.Duration, args ...any) 
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { s.conn.Close() })() // reads ignore ctx
 	reply, err := s.redis.Do(ctx, args...).Result()
-	if err != nil {
+	if err != nil && err != redis.Nil {
 		return nil, describe(ctx, s.host, err)
 	}
 	return reply, nil

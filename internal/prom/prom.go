@@ -45,6 +45,7 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.requests(ch)
 	c.limiter(ch)
+	c.policies(ch)
 	c.node(ch)
 }
 

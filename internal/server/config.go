@@ -66,6 +66,8 @@ func (s *server) limiterConfig(l config.Limits, maxMemory int64) limiter.Config 
 		MaxRecordsPerKey: l.MaxRecordsPerKey,
 		IDTTL:            time.Duration(l.IDTTL),
 		DiskLow:          s.node.DiskLow,
+		OwnDiskLow:       s.node.OwnDiskLow,
+		Voters:           func() int { return s.node.Status().Voters },
 		Loading:          s.loading.Load,
 	}
 }

@@ -3,6 +3,7 @@ package service
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"limitd/algo"
 	"limitd/internal/auth"
@@ -16,6 +17,9 @@ var (
 
 // MaxKey is the length of the longest key, in bytes.
 func (s *Service) MaxKey() int { return s.maxKey }
+
+// MaxHold is the longest ttl of a hold, and the longest IDTTL.
+func (s *Service) MaxHold() time.Duration { return s.maxHold }
 
 // CheckKeys refuses keys that are too long. Any bytes are a key, including none.
 func (s *Service) CheckKeys(keys ...[]byte) error {
@@ -54,7 +58,8 @@ func CheckCost(arg string, cost int64) error {
 	return nil
 }
 
-// admit validates and authorizes calls, and makes u the owner of their idempotency keys.
+// admit validates and authorizes calls, and makes u the owner of their idempotency keys
+// and holds.
 func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err error) {
 	unrestricted := u.Unrestricted()
 	for i := 0; i < len(calls) && err == nil; i++ {
@@ -62,9 +67,9 @@ func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err er
 		if c.Op == limiter.Exec && c.Body != nil && !nested {
 			err = s.admit(u, c.Body.Calls, true)
 		} else if err = s.validate(c); err == nil && !unrestricted {
-			err = authorize(u, c)
+			err = s.authorize(u, c)
 		}
-		if len(c.ID) > 0 {
+		if len(c.ID) > 0 || c.Body != nil && len(c.Body.Hold.Name) > 0 {
 			c.Owner = limiter.OwnerOf(u.Name)
 		}
 	}
@@ -77,6 +82,11 @@ func (s *Service) validate(c *limiter.Call) error {
 			return err
 		}
 	}
+	if c.Op != limiter.Take || c.Body != nil || c.Force || c.Limit.Algorithm == algo.Concurrent {
+		if err := c.CheckOptions(int64(s.maxHold)); err != nil {
+			return err
+		}
+	}
 	switch {
 	case c.NS >= limiter.Namespaces:
 		return errNamespace
@@ -86,6 +96,8 @@ func (s *Service) validate(c *limiter.Call) error {
 		return c.Limit.CheckCost(c.Cost)
 	case c.Op == limiter.TakeAll:
 		return s.validateParts(c.Parts)
+	case c.Op == limiter.Check:
+		return nil
 	case !c.Op.Known(), c.Op == limiter.Take, c.Op == limiter.Exec, len(c.ID) > 0, c.Op == limiter.Command && c.Body == nil:
 		return errMalformed
 	}
@@ -112,23 +124,13 @@ func (s *Service) validateParts(parts []limiter.Part) error {
 	return limiter.CheckParts(parts)
 }
 
-// authorize derives what a call needs from the operation table. A call that names no key
-// affects all of them, so it needs the admin permission.
-func authorize(u *auth.User, c *limiter.Call) error {
-	if _, keyed := c.KeyAt(0); !keyed {
-		return u.Authorize(auth.MayAdmin)
+// Verify returns the error for which Do would refuse a call.
+func (s *Service) Verify(u *auth.User, c *limiter.Call) error {
+	if u == nil {
+		return auth.ErrNoAuth
 	}
-	need := auth.MayLimit
-	if c.ReadOnly() {
-		need |= auth.MayRead
+	if err := s.validate(c); err != nil || u.Unrestricted() {
+		return err
 	}
-	for i := 0; ; i++ {
-		key, ok := c.KeyAt(i)
-		if !ok {
-			return nil
-		}
-		if err := u.Authorize(need, key); err != nil {
-			return err
-		}
-	}
+	return s.authorize(u, c)
 }

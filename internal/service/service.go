@@ -7,9 +7,11 @@
 package service
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"limitd/algo"
 	"limitd/internal/admin"
@@ -30,9 +32,10 @@ type Limiter interface {
 
 // Config configures a service.
 type Config struct {
-	Users  []auth.User  // none: no password is required
-	MaxKey int          // bytes of a key
-	Log    *slog.Logger // for the audit log; may be nil
+	Users   []auth.User   // none: no password is required
+	MaxKey  int           // bytes of a key
+	MaxHold time.Duration // 0: 24 hours
+	Log     *slog.Logger  // for the audit log; may be nil
 }
 
 // Service is shared by all front ends of a node. It is safe for concurrent use.
@@ -43,6 +46,8 @@ type Service struct {
 	limiter Limiter
 	admin   admin.Admin
 	maxKey  int
+	maxHold time.Duration
+	full    *limiter.Limiter // limiter, unless that is another implementation
 	log     *slog.Logger
 
 	downloads atomic.Int32 // open backups
@@ -50,7 +55,11 @@ type Service struct {
 
 // New returns a service over a node's limiter and administration.
 func New(cfg Config, l Limiter, a admin.Admin) *Service {
-	return &Service{Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, maxKey: cfg.MaxKey, log: cfg.Log}
+	full, _ := l.(*limiter.Limiter)
+	return &Service{
+		Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, full: full,
+		maxKey: cfg.MaxKey, maxHold: cmp.Or(cfg.MaxHold, 24*time.Hour), log: cfg.Log,
+	}
 }
 
 // Do answers the calls on behalf of u. If any is forbidden or invalid, it runs none and

@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+
+	"limitd/internal/policy"
 )
 
 // maxLine bounds an inline command, in bytes, as Redis does.
@@ -47,12 +49,14 @@ type Parser struct {
 	bulk  int    // length of the argument being read; -1: its length line is next
 	spans []span // arguments so far
 
+	document bool // the command has a policy document, which the configured bounds do not limit
+
 	Strict bool // the client has not said who it is: less is accepted
 }
 
 // Begin makes the parser ready for a new command.
 func (p *Parser) Begin() {
-	p.at, p.left, p.bulk = 0, 0, -1
+	p.at, p.left, p.bulk, p.document = 0, 0, -1, false
 	p.spans = p.spans[:0]
 }
 
@@ -119,9 +123,13 @@ func (p *Parser) Next(b []byte, args [][]byte) ([][]byte, int, error) {
 				return args, 0, ProtocolError("invalid bulk length")
 			case p.Strict && n > StrictArgBytes:
 				return args, 0, ProtocolError("unauthenticated bulk length")
+			case n > 1<<8 && p.atDocument(b):
+				if p.document = true; n > MaxDocument {
+					return args, 0, ProtocolError(fmt.Sprintf("invalid bulk length: a policy document has at most %d bytes", MaxDocument))
+				}
 			case n > p.ArgBytes:
 				return args, 0, ProtocolError(fmt.Sprintf("invalid bulk length: more than resp.max_arg_bytes = %d", p.ArgBytes))
-			case end+n+2 > p.RequestBytes:
+			case end+n+2 > p.MaxRequest():
 				return args, 0, p.tooLarge()
 			}
 			p.at, p.bulk = end, n
@@ -143,6 +151,22 @@ func (p *Parser) Next(b []byte, args [][]byte) ([][]byte, int, error) {
 	}
 	p.Begin()
 	return args, n, nil
+}
+
+// MaxDocument bounds the document of RL.POLICY SET.
+const MaxDocument = policy.MaxDocument
+
+func (p *Parser) atDocument(b []byte) bool {
+	is := func(i int, name string) bool { return Is(b[p.spans[i].off:][:p.spans[i].len], name) }
+	return len(p.spans) == 2 && is(0, "rl.policy") && is(1, "set")
+}
+
+// MaxRequest is the most bytes that the present command may have.
+func (p *Parser) MaxRequest() int {
+	if p.document {
+		return MaxDocument + 1<<10
+	}
+	return p.RequestBytes
 }
 
 // ShortLine is lengthLine for what nearly all lines are: one or two digits. end
@@ -223,7 +247,7 @@ func (p *Parser) inline(b []byte, args [][]byte) ([][]byte, int, error) {
 
 // more says that the command needs more bytes, or that it may not have them.
 func (p *Parser) more(b []byte) error {
-	if len(b) >= p.RequestBytes {
+	if len(b) >= p.MaxRequest() {
 		return p.tooLarge()
 	}
 	return ErrIncomplete

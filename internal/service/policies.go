@@ -1,0 +1,162 @@
+package service
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/limiter"
+)
+
+// CallError is a call that the limiter did not carry out.
+type CallError struct {
+	Status limiter.Status
+	Text   string // with its prefix, such as ERR or CLUSTERDOWN
+}
+
+func (e *CallError) Error() string { return e.Text }
+
+var errNoPolicies = errors.New("this server's limiter does not support policies or WAIT")
+
+// Wait is Do for a chunk of one decision that may wait up to d for admission. Closing cancel
+// ends the wait with a denial.
+func (s *Service) Wait(u *auth.User, chunk *limiter.Chunk, d time.Duration, cancel <-chan struct{}) error {
+	switch {
+	case d == 0:
+		return s.Do(u, chunk)
+	case u == nil:
+		return auth.ErrNoAuth
+	case s.full == nil:
+		return errNoPolicies
+	case len(chunk.Calls) != 1 || !chunk.Calls[0].Decides():
+		return errMalformed
+	case d < 0 || d > limiter.MaxWait:
+		return fmt.Errorf("WAIT must be at most %v", limiter.MaxWait)
+	case chunk.Calls[0].Peek || chunk.Calls[0].Force:
+		return errors.New("WAIT cannot be used with PEEK or FORCE")
+	}
+	if err := s.admit(u, chunk.Calls, false); err != nil {
+		return err
+	}
+	s.full.Wait(chunk, d, cancel)
+	return nil
+}
+
+func command(name string, attrs []policy.Attr, args ...string) limiter.Call {
+	body := &limiter.Body{Args: [][]byte{[]byte(name)}}
+	for _, arg := range args {
+		body.Args = append(body.Args, []byte(arg))
+	}
+	for _, a := range attrs {
+		body.Args = append(body.Args, slices.Concat(a.Name, []byte("="), a.Value))
+	}
+	return limiter.Call{Op: limiter.Command, Body: body}
+}
+
+// OverrideCall replaces a rule's limits for one caller. Without limits and ttl it deletes
+// the override.
+func OverrideCall(name, rule string, attrs []policy.Attr, limits []string, ttl string) limiter.Call {
+	return command(limiter.CommandOverride, attrs, name, rule, ttl, strings.Join(limits, ";"))
+}
+
+// ResetCall clears one caller's counters and blocks under a rule, or under all rules that
+// count that caller alone if rule is empty.
+func ResetCall(name, rule string, attrs []policy.Attr) limiter.Call {
+	return command(limiter.CommandPolicyReset, attrs, name, rule)
+}
+
+// SignalCall reports p99_ms, errors or load.
+func SignalCall(name string, values []policy.Attr) limiter.Call {
+	return command(limiter.CommandSignal, values, name)
+}
+
+// Run answers one command. If the limiter fails it, the error is a [*CallError].
+func (s *Service) Run(u *auth.User, call limiter.Call) (limiter.Reply, error) {
+	chunk := limiter.Chunk{Calls: []limiter.Call{call}}
+	if err := s.Do(u, &chunk); err != nil {
+		return limiter.Reply{}, err
+	}
+	switch c := &chunk.Calls[0]; {
+	case c.Status != limiter.OK:
+		return limiter.Reply{}, &CallError{c.Status, c.ErrorText()}
+	case c.Body.Reply.Type == limiter.ReplyError:
+		return limiter.Reply{}, &CallError{limiter.Invalid, c.Body.Reply.Text}
+	}
+	return call.Body.Reply, nil
+}
+
+func runJSON[T any](s *Service, u *auth.User, call limiter.Call) (list []T, err error) {
+	reply, err := s.Run(u, call)
+	if err == nil {
+		err = json.Unmarshal([]byte(reply.Text), &list)
+	}
+	return list, err
+}
+
+// AnyVersion stands for the current version of the policy document, whichever it is.
+const AnyVersion = -1
+
+func versionArg(version int64) string {
+	if version == AnyVersion {
+		return ""
+	}
+	return strconv.FormatInt(version, 10)
+}
+
+// SetPolicies replaces the document if it is at ifVersion, and returns the new version. The
+// error for an invalid document is a [policy.Problems].
+func (s *Service) SetPolicies(u *auth.User, text []byte, ifVersion int64) (int64, error) {
+	err := authorizeDocument(u, auth.MayPolicy)
+	if err == nil && s.full != nil {
+		err = s.full.CheckDocument(text)
+	}
+	if err != nil {
+		return 0, err
+	}
+	reply, err := s.Run(u, command(limiter.CommandPolicySet, nil, string(text), u.Name, versionArg(ifVersion)))
+	return reply.Int, err
+}
+
+// RollBack stores an earlier document as a new version and returns that.
+func (s *Service) RollBack(u *auth.User, version int64) (int64, error) {
+	if u == nil {
+		return 0, auth.ErrNoAuth
+	}
+	reply, err := s.Run(u, command(limiter.CommandPolicyRollback, nil, strconv.FormatInt(version, 10), u.Name))
+	return reply.Int, err
+}
+
+// PolicyDocument returns the text and number of a version. The number is 0 if no document
+// has been applied.
+func (s *Service) PolicyDocument(u *auth.User, version int64) (string, int64, error) {
+	reply, err := s.Run(u, command(limiter.CommandPolicyGet, nil, versionArg(version)))
+	if len(reply.Items) != 2 {
+		return "", 0, err
+	}
+	return reply.Items[1].Text, reply.Items[0].Int, nil
+}
+
+// PolicyNames lists the policies that u may use.
+func (s *Service) PolicyNames(u *auth.User) ([]string, error) {
+	names, err := runJSON[string](s, u, command(limiter.CommandPolicyList, nil))
+	return slices.DeleteFunc(names, func(name string) bool { return !u.MayUsePolicy(name) }), err
+}
+
+// PolicyHistory lists the stored versions, newest first.
+func (s *Service) PolicyHistory(u *auth.User) ([]limiter.PolicyVersion, error) {
+	return runJSON[limiter.PolicyVersion](s, u, command(limiter.CommandPolicyHistory, nil))
+}
+
+// Explain says how each rule of a policy treats a call. It charges nothing.
+func (s *Service) Explain(u *auth.User, name string, attrs []policy.Attr, cost int64) ([]limiter.RuleState, error) {
+	if err := policy.CheckAttrs(attrs); err != nil {
+		return nil, err
+	}
+	return runJSON[limiter.RuleState](s, u, command(limiter.CommandExplain, attrs, name, strconv.FormatInt(cost, 10)))
+}

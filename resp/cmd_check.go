@@ -1,0 +1,167 @@
+package resp
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/internal/service"
+	"limitd/limiter"
+	"limitd/resp/internal/wire"
+)
+
+var (
+	policyArg = argument{name: "policy", kind: "string"}
+	attrsArg  = argument{name: "name=value", kind: "string", optional: true, multiple: true}
+)
+
+const usesPolicies = MayLimit | MayRead | MayPolicy
+
+func checkCommands() []*command {
+	hold := argument{name: "hold", kind: "block", token: "HOLD", optional: true, oneOf: []argument{{name: "name", kind: "string"}, {name: "ttl", kind: "string"}}}
+	return limitGroup([]*command{
+		{
+			name: "rl.check", arity: -2, ask: check, needs: MayLimit | MayRead, flags: "write denyoom fast",
+			args:    []argument{policyArg, attrsArg, costArg, peekArg, idArg, idTTLArg, hold, waitArg},
+			summary: "Decides a call under a policy, and charges all of its matching rules or none.",
+		},
+		blocking(explain, &command{
+			name: "rl.explain", arity: -2, needs: usesPolicies, flags: "readonly", args: []argument{policyArg, attrsArg, costArg},
+			summary: "Returns how each rule of a policy treats a call, with its key and usage. Charges nothing.",
+		}),
+		{
+			name: "rl.signal", arity: -2, ask: signal, needs: MayPolicy, flags: "write", args: []argument{{name: "name", kind: "string"}, attrsArg},
+			summary: "Reports p99_ms, errors or load for adaptive and shedding rules.",
+		},
+		blocking(top, &command{
+			name: "rl.top", arity: -1, flags: "readonly",
+			args:    []argument{{name: "policy", kind: "string", optional: true}, {name: "n", kind: "integer", token: "COUNT", optional: true}},
+			summary: "Returns the keys that all nodes have denied most in the last 5 to 10 minutes.",
+		}),
+	})
+}
+
+// blocking completes a command that calls the service itself, after the calls before it.
+func blocking(run func(c *client, dst []byte, args [][]byte) ([]byte, error), cmd *command) *command {
+	cmd.settles, cmd.inMulti = true, barred
+	cmd.run = func(c *client, dst []byte, args [][]byte) []byte {
+		c.turn.end()
+		out, err := run(c, dst, args)
+		failed, ok := errors.AsType[*service.CallError](err)
+		c.batch.changed = c.batch.changed || cmd.needs == auth.MayPolicy && (err == nil || ok && failed.Status == limiter.InDoubt)
+		switch {
+		case err == nil:
+			return out
+		case !ok:
+			return redcon.AppendError(dst, refusal(err))
+		case triggersResend(failed.Status) && !c.batch.resendable():
+			return redcon.AppendError(dst, withoutResend(failed.Text))
+		}
+		return redcon.AppendError(dst, failed.Text)
+	}
+	return cmd
+}
+
+// splitAttrs separates the leading name=value arguments from the rest.
+func splitAttrs(args [][]byte) (attrs, rest [][]byte) {
+	n := 0
+	for n < len(args) && bytes.IndexByte(args[n], '=') >= 0 {
+		n++
+	}
+	return args[:n], args[n:]
+}
+
+func appendAttrs(dst []policy.Attr, args [][]byte) []policy.Attr {
+	for _, arg := range args {
+		a, _ := policy.ParseAttr(arg)
+		dst = append(dst, a)
+	}
+	return dst
+}
+
+// check is RL.CHECK policy [name=value ...] [option ...].
+func check(c *client, args [][]byte) error {
+	attrs, rest := splitAttrs(args[2:])
+	var o options
+	if err := o.read(c, rest, optCost|optPeek|optID|optIDTTL|optHold|optWait, 0); err != nil {
+		return err
+	}
+	c.beforeWait(&o)
+	call := c.call(checked)
+	call.Op, call.Body = limiter.Check, c.s.chunk.NewCheck(args[1])
+	item := call.Body.Check.AddItem(o.cost)
+	item.Attrs = appendAttrs(item.Attrs, attrs)
+	return c.decide(call, &o)
+}
+
+// appendChecked is the reply of RL.TAKE followed by rule, reason and the flags.
+func appendChecked(dst []byte, call *limiter.Call) []byte {
+	k := call.Body.Check
+	dst = wire.AppendInt(append(dst, "*10\r\n"...), int64(oneIf(k.Allowed)))
+	dst = wire.AppendInt(appendLimitOf(dst, &k.Verdict), ceilMS(call.At))
+	return appendStrings(appendPair(dst, k.Rule, k.Reason.String()), k.Flags())
+}
+
+func appendStrings(dst []byte, list []string) []byte {
+	dst = redcon.AppendArray(dst, len(list))
+	for _, s := range list {
+		dst = redcon.AppendBulkString(dst, s)
+	}
+	return dst
+}
+
+func explain(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	attrs, rest := splitAttrs(args[2:])
+	var o options
+	if err := o.read(c, rest, optCost, 0); err != nil {
+		return nil, err
+	}
+	rules, err := c.srv.svc.Explain(c.user(), string(args[1]), appendAttrs(nil, attrs), o.cost)
+	dst = redcon.AppendArray(dst, len(rules))
+	for _, r := range rules {
+		dst = appendPair(appendPair(c.p().mapOf(dst, 9), "rule", r.Rule), "mode", r.Mode)
+		dst = appendPair(appendPair(appendPair(dst, "result", r.Result), "reason", r.Reason), "key", r.Key)
+		dst = appendIntPair(appendIntPair(dst, "cost", r.Cost), "retry_after_ms", r.RetryAfterMS)
+		dst = redcon.AppendArray(redcon.AppendBulkString(dst, "limits"), len(r.Limits))
+		for _, l := range r.Limits {
+			dst = appendIntPair(appendPair(c.p().mapOf(dst, 5), "limit", l.Limit), "capacity", l.Capacity)
+			dst = appendIntPair(appendIntPair(appendIntPair(dst, "remaining", l.Remaining), "held", l.Held), "reset_after_ms", l.ResetAfterMS)
+		}
+		dst = appendStrings(redcon.AppendBulkString(dst, "notes"), r.Notes)
+	}
+	return dst, err
+}
+
+func signal(c *client, args [][]byte) error {
+	if _, err := policy.ParseSignal(args[2:]); err != nil {
+		return err
+	}
+	return c.gather(typed, service.SignalCall(string(args[1]), appendAttrs(nil, args[2:])))
+}
+
+// top is RL.TOP [policy] [COUNT n].
+func top(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	name, count, rest := "", int64(10), args[1:]
+	if len(rest)%2 == 1 {
+		name, rest = string(rest[0]), rest[1:]
+	}
+	if len(rest) == 2 && wire.Is(rest[0], "count") {
+		var ok bool
+		if count, ok = wire.ParseInt(rest[1]); !ok {
+			return nil, notInteger("COUNT", rest[1])
+		}
+	} else if len(rest) > 0 {
+		return nil, fmt.Errorf("unexpected %s: use RL.TOP [policy] [COUNT n]", quoted(rest[0]))
+	}
+	report, err := c.srv.svc.Report(c.user(), name, uint8(c.db.Load()), count, false)
+	dst = redcon.AppendArray(dst, len(report.Top))
+	for _, d := range report.Top {
+		dst = appendIntPair(appendPair(c.p().mapOf(dst, 5), "key", d.Text()), "denied", d.Count)
+		dst = appendPair(appendPair(appendPair(dst, "policy", d.Policy), "rule", d.Rule), "mode", d.Mode.String())
+	}
+	return dst, err
+}

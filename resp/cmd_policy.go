@@ -1,0 +1,153 @@
+package resp
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/service"
+	"limitd/resp/internal/wire"
+)
+
+func policyCommands() []*command {
+	const reads = MayRead | MayPolicy
+	return limitGroup([]*command{{name: "rl.policy", arity: -2, summary: "Commands about policies.", subs: []*command{
+		blocking(policySet, &command{
+			name: "rl.policy|set", arity: -3, needs: MayPolicy, flags: "write admin",
+			args:    []argument{{name: "document", kind: "string"}, {name: "version", kind: "integer", token: "IFVERSION", optional: true}},
+			summary: "Replaces the policy document and returns its version.",
+		}),
+		blocking(policyGet, &command{
+			name: "rl.policy|get", arity: -2, needs: reads, flags: "readonly", args: []argument{{name: "version", kind: "integer", optional: true}},
+			summary: "Returns the current or an earlier document.",
+		}),
+		blocking(policyList, &command{name: "rl.policy|list", arity: 2, needs: usesPolicies, flags: "readonly", summary: "Returns the names of the policies."}),
+		blocking(policyHistory, &command{name: "rl.policy|history", arity: 2, needs: reads, flags: "readonly", summary: "Returns the stored versions, newest first."}),
+		blocking(policyRollback, &command{
+			name: "rl.policy|rollback", arity: 3, needs: MayPolicy, flags: "write admin", args: []argument{{name: "version", kind: "integer"}},
+			summary: "Applies an earlier document as a new version.",
+		}),
+		{
+			name: "rl.policy|override", arity: -2, ask: policyOverride, needs: MayPolicy, flags: "write denyoom admin",
+			args: []argument{policyArg, {name: "rule", kind: "string"}, attrsArg, {name: "change", kind: "oneof", oneOf: []argument{
+				{name: "set", kind: "block", oneOf: []argument{{name: "limit", kind: "string", token: "LIMITS", multiple: true}, {name: "duration", kind: "string", token: "TTL"}}},
+				{name: "delete", kind: "pure-token", token: "DELETE"},
+			}}},
+			summary: "Replaces a rule's limits for one caller until the TTL is over.",
+		},
+		blocking(policyOverrides, &command{
+			name: "rl.policy|overrides", arity: -3, needs: reads, flags: "readonly", args: []argument{policyArg, {name: "cursor", kind: "integer", optional: true}},
+			summary: "Returns the next cursor and a page of a policy's overrides.",
+		}),
+		{
+			name: "rl.policy|reset", arity: -3, ask: policyReset, needs: MayPolicy, flags: "write admin",
+			args:    []argument{policyArg, {name: "rule", kind: "string", optional: true}, attrsArg},
+			summary: "Clears one caller's counters and blocks.",
+		},
+	}}})
+}
+
+// optionalNumber reads the last argument, which may be absent.
+func optionalNumber(name string, args [][]byte, absent int64) (int64, error) {
+	if len(args) == 0 {
+		return absent, nil
+	}
+	if n, ok := wire.ParseInt(args[0]); ok && n >= 0 && len(args) == 1 {
+		return n, nil
+	}
+	return 0, fmt.Errorf("%s must be one whole number, 0 or more", name)
+}
+
+func policySet(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	if len(args) > 3 && (len(args) != 5 || !wire.Is(args[3], "ifversion")) {
+		return nil, errors.New("use RL.POLICY SET document [IFVERSION n], with the whole document as one argument")
+	}
+	version, err := optionalNumber("IFVERSION", args[min(4, len(args)):], service.AnyVersion)
+	if err == nil {
+		version, err = c.srv.svc.SetPolicies(c.user(), args[2], version)
+	}
+	return wire.AppendInt(dst, version), err
+}
+
+func policyGet(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	version, err := optionalNumber("version", args[2:], service.AnyVersion)
+	if err != nil {
+		return nil, err
+	}
+	text, version, err := c.srv.svc.PolicyDocument(c.user(), version)
+	if version == 0 {
+		return c.p().null(dst), err
+	}
+	return redcon.AppendBulkString(dst, text), nil
+}
+
+func policyList(c *client, dst []byte, _ [][]byte) ([]byte, error) {
+	names, err := c.srv.svc.PolicyNames(c.user())
+	return appendStrings(dst, names), err
+}
+
+func policyHistory(c *client, dst []byte, _ [][]byte) ([]byte, error) {
+	versions, err := c.srv.svc.PolicyHistory(c.user())
+	dst = redcon.AppendArray(dst, len(versions))
+	for _, v := range versions {
+		dst = appendPair(appendIntPair(c.p().mapOf(dst, 6), "version", v.Version), "time", v.Time.Format(time.RFC3339))
+		dst = appendPair(appendPair(dst, "user", v.User), "sha256", v.SHA256)
+		dst = appendIntPair(appendIntPair(dst, "bytes", int64(v.Bytes)), "rollback_of", v.RollbackOf)
+	}
+	return dst, err
+}
+
+func policyRollback(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	version, err := optionalNumber("version", args[2:], 0)
+	if err == nil {
+		version, err = c.srv.svc.RollBack(c.user(), version)
+	}
+	return wire.AppendInt(dst, version), err
+}
+
+func policyOverride(c *client, args [][]byte) error {
+	attrs, rest := splitAttrs(args[min(4, len(args)):])
+	var limits []string
+	var ttl string
+	switch n := len(rest); {
+	case n == 1 && wire.Is(rest[0], "delete"):
+	case n >= 4 && wire.Is(rest[0], "limits") && wire.Is(rest[n-2], "ttl") && len(rest[n-1]) > 0:
+		for _, l := range rest[1 : n-2] {
+			limits = append(limits, string(l))
+		}
+		ttl = string(rest[n-1])
+	default:
+		return errors.New("use RL.POLICY OVERRIDE policy rule [name=value ...], then LIMITS limit [limit ...] TTL duration, or DELETE")
+	}
+	return c.gather(typed, service.OverrideCall(string(args[2]), string(args[3]), appendAttrs(nil, attrs), limits, ttl))
+}
+
+func policyOverrides(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	cursor, err := optionalNumber("cursor", args[3:], 0)
+	if err != nil {
+		return nil, err
+	}
+	list, next, err := c.srv.svc.Overrides(c.user(), string(args[2]), uint64(cursor))
+	dst = redcon.AppendArray(redcon.AppendBulkString(redcon.AppendArray(dst, 2), strconv.FormatUint(next, 10)), len(list))
+	for _, o := range list {
+		dst = appendPair(appendPair(c.p().mapOf(dst, 4), "rule", o.Rule), "key", o.Key)
+		dst = appendIntPair(appendStrings(redcon.AppendBulkString(dst, "limits"), o.Limits), "expires_in_ms", o.ExpiresInMS)
+	}
+	return dst, err
+}
+
+func policyReset(c *client, args [][]byte) error {
+	rule, rest := "", args[3:]
+	if len(rest) > 0 && bytes.IndexByte(rest[0], '=') < 0 {
+		rule, rest = string(rest[0]), rest[1:]
+	}
+	attrs, rest := splitAttrs(rest)
+	if len(rest) > 0 {
+		return errors.New("use RL.POLICY RESET policy [rule] [name=value ...]")
+	}
+	return c.gather(typed, service.ResetCall(string(args[2]), rule, appendAttrs(nil, attrs)))
+}
