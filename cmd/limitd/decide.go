@@ -17,7 +17,7 @@ type decision interface {
 // decide asks a node a command that limits and prints the reply, which parse reads. A
 // denial ends the verb with errDenied, for its exit code.
 func decide[D decision](cmd *cobra.Command, c *remote, parse func(reply any) (D, error), args ...any) error {
-	reply, err := c.Call(cmd.Context(), client.Timeout, args...)
+	reply, err := c.Call(cmd.Context(), client.Timeout+c.wait, args...)
 	if err != nil {
 		return err
 	}

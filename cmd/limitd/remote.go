@@ -1,6 +1,8 @@
 package main
 
 import (
+	"time"
+
 	"github.com/spf13/cobra"
 
 	"limitd/internal/client"
@@ -10,6 +12,7 @@ import (
 type remote struct {
 	client.Client
 	json bool
+	wait time.Duration // for which a decision may block
 }
 
 func (c *remote) flags(cmd *cobra.Command) {

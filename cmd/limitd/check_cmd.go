@@ -1,0 +1,147 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"limitd/algo"
+	"limitd/limiter"
+
+	"github.com/spf13/cobra"
+)
+
+// checkReply is the reply of RL.CHECK.
+type checkReply struct {
+	takeReply
+	Rule   string `json:"rule"`
+	Reason string `json:"reason"`
+	Flags  []any  `json:"flags"`
+}
+
+func newCheck() *cobra.Command {
+	var (
+		c                   remote
+		cost                int64
+		peek, explain       bool
+		id, hold, ttl, wait string
+	)
+	cmd := &cobra.Command{
+		Use:   "check POLICY [NAME=VALUE...]",
+		Short: "Call RL.CHECK; exit with 0 if allowed, 1 if denied",
+		Example: `  limitd check otp phone=01712345678 ip=203.0.113.7 && send-the-code
+  limitd check otp phone=01712345678 ip=203.0.113.7 --explain`,
+		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(1), attributesFrom(1))),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if explain {
+				return c.show(cmd, printExplanation, append(words(args, "RL.EXPLAIN"), "COST", cost)...)
+			}
+			call := append(words(args, "RL.CHECK"), "COST", cost)
+			if peek {
+				call = append(call, "PEEK")
+			}
+			for flag, option := range map[string][]any{"id": {"ID", id}, "hold": {"HOLD", hold, ttl}, "wait": {"WAIT", wait}} {
+				if cmd.Flags().Changed(flag) {
+					call = append(call, option...)
+				}
+			}
+			d, _ := algo.ParseDuration(wait, int64(limiter.MaxWait)) // the node reports a bad value
+			c.wait = time.Duration(d)
+			return decide(cmd, &c, parseCheck, call...)
+		},
+	}
+	c.flags(cmd)
+	cmd.Flags().Int64Var(&cost, "cost", 1, "units to charge")
+	cmd.Flags().BoolVar(&peek, "peek", false, "decide without charging")
+	cmd.Flags().BoolVar(&explain, "explain", false, "show each rule's key and usage instead, without charging")
+	cmd.Flags().StringVar(&id, "id", "", "idempotency key; a retry with the same `TOKEN` is not charged again")
+	cmd.Flags().StringVar(&hold, "hold", "", "reserve under this `NAME`, to be settled with RL.COMMIT or RL.CANCEL")
+	cmd.Flags().StringVar(&ttl, "ttl", "30s", "`DURATION` after which the hold expires")
+	cmd.Flags().StringVar(&wait, "wait", "", "wait up to this `DURATION` for admission")
+	return cmd
+}
+
+// attributesFrom requires NAME=VALUE from the given argument on.
+func attributesFrom(first int) cobra.PositionalArgs {
+	return func(_ *cobra.Command, args []string) error {
+		for i := first; i < len(args); i++ {
+			if !strings.Contains(args[i], "=") {
+				return fmt.Errorf("argument %d must be NAME=VALUE", i+1)
+			}
+		}
+		return nil
+	}
+}
+
+// words returns the command followed by args.
+func words(args []string, command ...any) []any {
+	for _, arg := range args {
+		command = append(command, arg)
+	}
+	return command
+}
+
+func parseCheck(reply any) (r checkReply, err error) {
+	list, _ := reply.([]any)
+	if r.takeReply, err = parseTake(reply); err != nil || len(list) < 10 {
+		return r, fmt.Errorf("unexpected reply %v from RL.CHECK", reply)
+	}
+	r.Rule, r.Reason = fmt.Sprint(list[7]), fmt.Sprint(list[8])
+	r.Flags, _ = list[9].([]any)
+	return r, nil
+}
+
+func (r checkReply) String() string {
+	switch {
+	case !r.Allowed && r.RetryAfterMS < 0:
+		return fmt.Sprintf("denied by rule %s (%s): this call can never pass", r.Rule, r.Reason)
+	case !r.Allowed:
+		return fmt.Sprintf("denied by rule %s (%s): retry in %s", r.Rule, r.Reason, inSeconds(r.RetryAfterMS))
+	}
+	var notes []string
+	if r.Reason != "ok" {
+		notes = append(notes, r.Reason)
+	}
+	if r.Limit >= 0 {
+		notes = append(notes, fmt.Sprintf("%d of %d left under rule %s", r.Remaining, r.Limit, r.Rule))
+	}
+	if r.DelayMS > 0 {
+		notes = append(notes, "wait "+inSeconds(r.DelayMS)+" before acting")
+	}
+	for _, flag := range r.Flags {
+		notes = append(notes, fmt.Sprint("flagged by ", flag))
+	}
+	return "allowed: " + cmp.Or(strings.Join(notes, "; "), "no limit applies")
+}
+
+func printExplanation(w io.Writer, rules []object) error {
+	var b strings.Builder
+	for _, r := range rules {
+		name := fmt.Sprint(r.get("rule"))
+		if mode := r.get("mode"); mode != "enforce" {
+			name += fmt.Sprintf(" (%v)", mode)
+		}
+		switch wait, _ := r.get("retry_after_ms").(int64); {
+		case r.get("result") == "skip":
+			fmt.Fprintf(&b, "%s: skipped: %v\n", name, r.get("reason"))
+		case wait == 0:
+			fmt.Fprintf(&b, "%s: allows %v\n", name, r.get("key"))
+		case wait < 0:
+			fmt.Fprintf(&b, "%s: always denies %v (%v)\n", name, r.get("key"), r.get("reason"))
+		default:
+			fmt.Fprintf(&b, "%s: denies %v for %s (%v)\n", name, r.get("key"), inSeconds(wait), r.get("reason"))
+		}
+		limits, _ := r.get("limits").([]object)
+		for _, l := range limits {
+			fmt.Fprintf(&b, "  %v: %v of %v left, %v held\n", l.get("limit"), l.get("remaining"), l.get("capacity"), l.get("held"))
+		}
+		notes, _ := r.get("notes").([]any)
+		for _, note := range notes {
+			fmt.Fprintf(&b, "  %v\n", note)
+		}
+	}
+	_, err := io.WriteString(w, b.String())
+	return err
+}
