@@ -25,7 +25,7 @@ func TestPagesAskACluster(t *testing.T) {
 	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)
 	}
-	for page, least := range map[string]int{"commands.md": 18, "clients.md": 2, "idempotency.md": 6, "transactions.md": 1, "migrate.md": 10} {
+	for page, least := range map[string]int{"commands.md": 18, "clients.md": 2, "idempotency.md": 6, "transactions.md": 1, "migrate.md": 10, "holds.md": 7, "policies.md": 13} {
 		t.Run(page, func(t *testing.T) {
 			c.flush(c.nodes[0])
 			if asked := c.typePage(t, page, bin); asked < least {
@@ -35,8 +35,8 @@ func TestPagesAskACluster(t *testing.T) {
 	}
 }
 
-// atMS is what a time of the cluster looks like, in ms.
-var atMS = regexp.MustCompile(`\b[0-9]{13}\b`)
+// atMS is what a time of the cluster looks like, in ms, or a wait that is running out.
+var atMS = regexp.MustCompile(`\b1[0-9]{12}\b|\b(in|for) [0-9.]+ s\b`)
 
 // typePage types the blocks of a page that ask, and counts the commands.
 func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
@@ -51,8 +51,9 @@ func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
 		}
 		for step := range strings.SplitSeq(strings.TrimPrefix(block, "$ "), "\n$ ") {
 			line, want, _ := strings.Cut(step, "\n")
-			cmd := exec.Command("sh", "-c", c.withPorts(line))
-			cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
+			cmd := exec.Command("sh", "-c", strings.ReplaceAll(c.withPorts(line), "bin/limitd", tools.limitd))
+			cmd.Dir = ".."
+			cmd.Env = append(os.Environ(), "LIMITD_ADDR="+c.nodes[0].resp, "PATH="+bin+":"+os.Getenv("PATH"))
 			out, err := cmd.CombinedOutput()
 			got := atMS.ReplaceAllString(strings.TrimSpace(string(out)), "T")
 			if want = atMS.ReplaceAllString(want, "T"); err != nil || got != want {
@@ -86,7 +87,7 @@ func TestErrorReferenceIsComplete(t *testing.T) {
 	for s := limiter.TryAgain; s.Code() != "err" || s.Error() != "ERR unknown status"; s++ {
 		words := strings.Fields(s.Error())
 		if want := words[0]; want == "ERR" {
-			want = strings.Join(words[:3], " ") // ERR and what it is about
+			want = strings.TrimSuffix(strings.Join(words[:3], " "), ";") // ERR and what it is about
 			if !strings.Contains(string(page), "`-"+want) {
 				t.Errorf("docs/errors.md has no `-%s`", want)
 			}
