@@ -42,6 +42,7 @@ type Result struct {
 	Rule          string
 	Reason        policy.Reason
 	Quota, Window int64  // the limit's units per period, and the period in ns (0: none)
+	Interval      int64  // ns in which a bucket refills one unit; 0 for other limits
 	Key           []byte // of a denial; see policy.FormatKey
 }
 
@@ -173,7 +174,7 @@ var checkAnswer = codec{
 		dst = append(appendVarints(dst, c.At, k.Version), byte(k.Headers))
 		for i := range k.Items {
 			x := &k.Items[i].Result
-			dst = appendVarints(appendVerdict(dst, &x.Verdict), x.Delay, x.Quota, x.Window)
+			dst = appendVarints(appendVerdict(dst, &x.Verdict), x.Delay, x.Quota, x.Window, x.Interval)
 			dst = appendBytes(appendString(append(dst, byte(x.Reason)), x.Rule), x.Key)
 		}
 		dst = binary.AppendUvarint(dst, uint64(len(k.Hits)))
@@ -188,7 +189,7 @@ var checkAnswer = codec{
 		for i := range k.Items {
 			x := &k.Items[i].Result
 			r.verdict(&x.Verdict)
-			x.Delay, x.Quota, x.Window = r.varint(), r.varint(), r.varint()
+			x.Delay, x.Quota, x.Window, x.Interval = r.varint(), r.varint(), r.varint(), r.varint()
 			x.Reason, x.Rule, x.Key = policy.Reason(r.byte()), string(r.key()), r.key()
 		}
 		for range r.count(len(r.b)) {

@@ -51,7 +51,7 @@ func (r *round) resized(l *algo.Limit, n int64) algo.Limit {
 
 // note merges the verdict of one limit into a result of the step.
 func (r *round) note(into *Result, s *step, l *algo.Limit, v *algo.Verdict) {
-	x := Result{Verdict: *v, Rule: s.Rule.Name, Reason: policy.OK, Quota: l.PerPeriod(), Window: l.PeriodLength()}
+	x := Result{Verdict: *v, Rule: s.Rule.Name, Reason: policy.OK, Quota: l.PerPeriod(), Window: l.PeriodLength(), Interval: l.Interval}
 	if start, end, ok := l.CalendarWindow(r.now + r.offset); ok {
 		x.Window = end - start
 	}

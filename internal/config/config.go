@@ -16,6 +16,7 @@ type Config struct {
 	Raft            Raft    `toml:"raft"`
 	Limits          Limits  `toml:"limits"`
 	RESP            RESP    `toml:"resp"`
+	HTTP            HTTP    `toml:"http"`
 	Peers           Peers   `toml:"peers"`
 	TLS             TLS     `toml:"tls"`
 	Log             Log     `toml:"log"`
@@ -86,6 +87,7 @@ func Default() Config {
 		Cluster: Cluster{Name: "limitd"},
 		Log:     Log{Level: "info", Format: "text"},
 		Process: Process{ShortTimeSlices: true},
+		HTTP:    HTTP{Headers: []string{"draft-10"}, MaxClients: 4096},
 		Raft: Raft{
 			Heartbeat: Duration(time.Second),
 			Election:  Duration(time.Second),

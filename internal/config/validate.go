@@ -55,6 +55,7 @@ func (c *Config) Validate() error {
 	c.validateRaft(&es)
 	c.validateLimits(&es)
 	c.validateRESP(&es)
+	c.validateHTTP(&es)
 	c.validateProcess(&es)
 	if len(es) == 0 {
 		return nil

@@ -1,9 +1,10 @@
 package httpapi
 
 import (
-	"cmp"
+	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"limitd/internal/auth"
@@ -12,41 +13,102 @@ import (
 // userHandler handles a request of an authenticated user.
 type userHandler func(http.ResponseWriter, *http.Request, *auth.User)
 
-// require passes on the requests of users who have one of the permissions in need.
+var (
+	errExposed   = refuse(http.StatusForbidden, "password_required", "this listener is reachable from other machines and the node has no password: set requirepass, or listen on a loopback address")
+	errHost      = refuse(http.StatusForbidden, "host_not_allowed", "without a password, the Host header must be localhost, an IP address or a name in http.allowed_hosts")
+	errCrossSite = refuse(http.StatusForbidden, "cross_site", "requests from other web sites are not allowed")
+)
+
+// require passes on the requests of users who have one of the permissions in need, or of
+// any user if that is 0.
 func (s *Server) require(need auth.Permission, next userHandler) http.Handler {
+	return s.protect(s.login(need, next))
+}
+
+// protect keeps other web sites out, and other machines too while there is no password.
+func (s *Server) protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		u := s.authenticate(w, r)
+		// Scrapers on other machines keep working without a password.
+		if err := s.checkExposure(r); err != nil && (err != errExposed || r.URL.Path != "/metrics") {
+			s.fail(w, err)
+		} else if crossSite(r) {
+			s.fail(w, errCrossSite)
+		} else {
+			next.ServeHTTP(w, r)
+		}
+	})
+}
+
+// checkExposure applies while there is no password. A page that has pointed its own name at
+// this machine (DNS rebinding) counts as the same origin, but it sends that name as Host.
+func (s *Server) checkExposure(r *http.Request) error {
+	if !s.cfg.Service.Users.Open() {
+		return nil
+	}
+	if s.cfg.Exposed {
+		return errExposed
+	}
+	host := normalHost(r.Host)
+	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" || host == "" ||
+		slices.ContainsFunc(s.cfg.AllowedHosts, func(name string) bool { return normalHost(name) == host }) {
+		return nil
+	}
+	return errHost
+}
+
+// normalHost is a host in lower case, without port, brackets or a final dot.
+func normalHost(host string) string {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	return strings.ToLower(strings.TrimRight(strings.Trim(host, "[]"), "."))
+}
+
+// crossSite reports whether a page of another origin caused the request. Such a page may
+// only link to the console.
+func crossSite(r *http.Request) bool {
+	switch r.Header.Get("Sec-Fetch-Site") {
+	case "same-origin", "none":
+		return false
+	case "":
+		origin := r.Header.Get("Origin")
+		_, host, _ := strings.Cut(origin, "://")
+		return origin != "" && !strings.EqualFold(host, r.Host)
+	}
+	return r.Method != http.MethodGet || r.URL.Path != "/" || r.Header.Get("Sec-Fetch-Dest") != "document"
+}
+
+func (s *Server) login(need auth.Permission, next userHandler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		u := s.authenticate(w, r, "Authorization")
 		if u == nil {
 			w.Header().Set("WWW-Authenticate", `Basic realm="limitd", charset="UTF-8"`)
-			http.Error(w, "a valid user name and password are required", http.StatusUnauthorized)
+			s.fail(w, refuse(http.StatusUnauthorized, "unauthorized", "a valid user name and password are required"))
 		} else if err := u.Authorize(need); err != nil {
-			http.Error(w, err.Error(), http.StatusForbidden)
+			s.fail(w, err)
 		} else {
 			next(w, r, u)
 		}
 	})
 }
 
-// authenticate returns the user of the request's Basic or Bearer credentials, or nil. Wrong
+// authenticate returns the user of a header's Basic or Bearer credentials, or nil. Wrong
 // credentials cost the same delay as over RESP.
-func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *auth.User {
+func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, header string) *auth.User {
 	users := s.cfg.Service.Users
-	if users.Open() {
-		return auth.Anyone
-	}
-	var u *auth.User
-	if name, password, ok := r.BasicAuth(); ok {
-		u = users.Authenticate([]byte(cmp.Or(name, auth.DefaultUser)), []byte(password))
-	} else if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
-		u = users.AuthenticateToken(token)
-	} else {
-		return nil
-	}
-	if u == nil {
-		from, _ := netip.ParseAddrPort(r.RemoteAddr)
-		if !users.Failures.Wait(from.Addr().Unmap()) {
-			w.Header().Set("Connection", "close")
-		}
+	u, tried := users.AuthenticateHeader(r.Header.Get(header))
+	if u == nil && tried && !users.Failures.Wait(parseAddr(r.RemoteAddr)) {
+		w.Header().Set("Connection", "close")
 	}
 	return u
+}
+
+// parseAddr reads an IP address with an optional port. The result is invalid if it is neither.
+func parseAddr(text string) netip.Addr {
+	withPort, err := netip.ParseAddrPort(text)
+	addr := withPort.Addr()
+	if err != nil {
+		addr, _ = netip.ParseAddr(strings.Trim(text, "[]"))
+	}
+	return addr.WithZone("").Unmap()
 }

@@ -11,17 +11,18 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/rateheader"
 	"limitd/internal/service"
 )
 
 const (
 	defaultMaxConns = 4096
-	maxHeaderBytes  = 64 << 10 // proxies pass on their clients' cookies
-	maxBodyBytes    = 1 << 20
+	maxHeaderBytes  = 64 << 10        // proxies pass on their clients' cookies
 	headerTimeout   = 5 * time.Second // also bounds the TLS handshake
 	readTimeout     = 15 * time.Second
 	writeTimeout    = 30 * time.Second  // a handler can extend it with http.ResponseController
@@ -36,6 +37,11 @@ type Config struct {
 	TLS      *tls.Config // nil: plaintext
 	MaxConns int64       // 0: 4096
 	Log      *slog.Logger
+
+	Exposed        bool     // the listener is not on loopback, so all but health and metrics need a password
+	AllowedHosts   []string // accepted as Host without a password, besides localhost and addresses
+	TrustedProxies []netip.Prefix
+	Dialects       rateheader.Dialects
 }
 
 // Server serves HTTP/1.1.
@@ -43,14 +49,19 @@ type Server struct {
 	cfg   Config
 	http  http.Server
 	conns atomic.Int64
+
+	waiters  atomic.Int64
+	draining context.Context
+	endWaits context.CancelFunc
 }
 
 // New returns a server that is not listening yet.
 func New(cfg Config) *Server {
 	cfg.MaxConns = cmp.Or(cfg.MaxConns, defaultMaxConns)
 	s := &Server{cfg: cfg}
+	s.draining, s.endWaits = context.WithCancel(context.Background())
 	s.http = http.Server{
-		Handler:           http.MaxBytesHandler(withHeaders(s.routes()), maxBodyBytes),
+		Handler:           withHeaders(s.routes()),
 		MaxHeaderBytes:    maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
@@ -77,6 +88,7 @@ func (s *Server) Serve(ln net.Listener) error {
 
 // Drain stops accepting, gives running requests up to d, and closes all connections.
 func (s *Server) Drain(d time.Duration) {
+	s.endWaits()
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	if s.http.Shutdown(ctx) != nil {
@@ -100,9 +112,10 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 }
 
 func withHeaders(next http.Handler) http.Handler {
+	noStore, noSniff := []string{"no-store"}, []string{"nosniff"}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Set("Cache-Control", "no-store")
-		w.Header().Set("X-Content-Type-Options", "nosniff")
+		h := w.Header()
+		h["Cache-Control"], h["X-Content-Type-Options"] = noStore, noSniff
 		next.ServeHTTP(w, r)
 	})
 }

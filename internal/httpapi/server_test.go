@@ -91,7 +91,7 @@ func TestConnectionLimit(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.SetDeadline(time.Now().Add(time.Minute))
-		io.WriteString(c, "GET /metrics HTTP/1.1\r\nHost: limitd\r\n\r\n")
+		io.WriteString(c, "GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
 		if line, err := bufio.NewReader(c).ReadString('\n'); strings.Contains(line, "200 OK") != want {
 			t.Fatalf("got %q, %v; want served=%v", line, err, want)
 		}

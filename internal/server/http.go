@@ -50,7 +50,15 @@ func (s *server) serveHTTP(o Options, maxMemory int64) error {
 			return map[string]time.Time{"client": s.tls.NotAfter(), "peer": s.svc.Status().PeerCertExpiry}
 		},
 	})
-	s.http.api = httpapi.New(httpapi.Config{Service: s.svc, Ready: s.ready, Metrics: metrics, TLS: s.tls.Config("http/1.1"), Log: s.log})
+	cfg, exposed := o.Config.HTTP, !ln.Addr().(*net.TCPAddr).IP.IsLoopback()
+	proxies, _ := cfg.Proxies() // validated with the configuration
+	s.http.api = httpapi.New(httpapi.Config{
+		Service: s.svc, Ready: s.ready, Metrics: metrics, TLS: s.tls.Config("http/1.1"), Log: s.log, MaxConns: int64(cfg.MaxClients),
+		Exposed: exposed, AllowedHosts: cfg.AllowedHosts, TrustedProxies: proxies, Dialects: cfg.Dialects(),
+	})
+	if exposed && s.svc.Users.Open() {
+		s.log.Warn("serving only health checks and metrics over HTTP: the API and the console need a password or a loopback address", "address", o.Node.HTTP)
+	}
 	go func() {
 		if err := s.http.api.Serve(ln); err != nil {
 			s.failed <- fmt.Errorf("accept HTTP clients on %s: %w", ln.Addr(), err)

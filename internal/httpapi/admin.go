@@ -1,0 +1,214 @@
+package httpapi
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/internal/service"
+	"limitd/limiter"
+)
+
+type object = map[string]any
+
+// answer writes v unless there is an error, which it returns.
+func answer(w http.ResponseWriter, v any, err error) error {
+	if err == nil {
+		writeJSON(w, v)
+	}
+	return err
+}
+
+func queryNumber(r *http.Request, name string, absent int64) (int64, error) {
+	if !r.URL.Query().Has(name) {
+		return absent, nil
+	}
+	n, err := strconv.ParseUint(r.URL.Query().Get(name), 10, 63)
+	if err != nil {
+		return 0, fmt.Errorf("%s must be a whole number, 0 or more", name)
+	}
+	return int64(n), nil
+}
+
+func (s *Server) listPolicies(w http.ResponseWriter, _ *http.Request, u *auth.User) error {
+	names, err := s.cfg.Service.PolicyNames(u)
+	return answer(w, object{"policies": names}, err)
+}
+
+func (s *Server) getDocument(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	version, err := queryNumber(r, "version", service.AnyVersion)
+	if err != nil {
+		return err
+	}
+	text, version, err := s.cfg.Service.PolicyDocument(u, version)
+	return answer(w, object{"version": version, "document": text}, err)
+}
+
+func (s *Server) putDocument(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	version, err := queryNumber(r, "if_version", service.AnyVersion)
+	if err = cmp.Or(u.Authorize(auth.MayPolicy), err); err != nil {
+		return err
+	}
+	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, policy.MaxDocument))
+	if err == nil {
+		version, err = s.cfg.Service.SetPolicies(u, text, version)
+	}
+	return answer(w, object{"version": version}, err)
+}
+
+func (s *Server) history(w http.ResponseWriter, _ *http.Request, u *auth.User) error {
+	versions, err := s.cfg.Service.PolicyHistory(u)
+	return answer(w, object{"versions": versions}, err)
+}
+
+func (s *Server) rollback(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q struct {
+		Version int64 `json:"version"`
+	}
+	if err := readJSON(w, r, &q); err != nil {
+		return err
+	}
+	if q.Version < 1 {
+		return errors.New("version must be 1 or more")
+	}
+	version, err := s.cfg.Service.RollBack(u, q.Version)
+	return answer(w, object{"version": version}, err)
+}
+
+func (s *Server) explain(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q struct {
+		Attributes attributes `json:"attributes"`
+		Cost       *int64     `json:"cost"`
+	}
+	if err := readJSON(w, r, &q); err != nil {
+		return err
+	}
+	cost, err := costOf(q.Cost)
+	if err != nil {
+		return err
+	}
+	rules, err := s.cfg.Service.Explain(u, r.PathValue("policy"), q.Attributes.appendTo(nil), cost)
+	return answer(w, object{"rules": rules}, err)
+}
+
+// caller selects one key of a policy.
+type caller struct {
+	Rule       string     `json:"rule"`
+	Attributes attributes `json:"attributes"`
+}
+
+// read decodes the body, which is c or embeds it, and returns the attributes.
+func (c *caller) read(w http.ResponseWriter, r *http.Request, body any) ([]policy.Attr, error) {
+	if err := readJSON(w, r, body); err != nil {
+		return nil, err
+	}
+	attrs := c.Attributes.appendTo(nil)
+	return attrs, policy.CheckAttrs(attrs)
+}
+
+func (s *Server) resetCaller(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q caller
+	attrs, err := q.read(w, r, &q)
+	if err != nil {
+		return err
+	}
+	reply, err := s.cfg.Service.Run(u, service.ResetCall(r.PathValue("policy"), q.Rule, attrs))
+	return answer(w, object{"reset": reply.Int}, err)
+}
+
+func (s *Server) listOverrides(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	cursor, err := queryNumber(r, "cursor", 0)
+	if err != nil {
+		return err
+	}
+	list, next, err := s.cfg.Service.Overrides(u, r.PathValue("policy"), uint64(cursor))
+	return answer(w, object{"overrides": list, "cursor": strconv.FormatUint(next, 10)}, err)
+}
+
+func (s *Server) setOverride(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q struct {
+		caller
+		Limits []string `json:"limits"`
+		TTL    string   `json:"ttl"`
+	}
+	attrs, err := q.read(w, r, &q)
+	if err != nil {
+		return err
+	}
+	if q.Rule == "" || len(q.Limits) == 0 || q.TTL == "" {
+		return errors.New("rule, limits and ttl are required")
+	}
+	_, err = s.cfg.Service.Run(u, service.OverrideCall(r.PathValue("policy"), q.Rule, attrs, q.Limits, q.TTL))
+	return answer(w, object{}, err)
+}
+
+func (s *Server) deleteOverride(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q caller
+	attrs, err := q.read(w, r, &q)
+	if err != nil {
+		return err
+	}
+	reply, err := s.cfg.Service.Run(u, service.OverrideCall(r.PathValue("policy"), q.Rule, attrs, nil, ""))
+	return answer(w, object{"deleted": reply.Int}, err)
+}
+
+func (s *Server) signal(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q struct {
+		P99    *float64 `json:"p99_ms"`
+		Errors *float64 `json:"errors"`
+		Load   *float64 `json:"load"`
+	}
+	if err := readJSON(w, r, &q); err != nil {
+		return err
+	}
+	values := attributes{}
+	for name, x := range map[string]*float64{"p99_ms": q.P99, "errors": q.Errors, "load": q.Load} {
+		if x != nil {
+			values[name] = scalar(strconv.FormatFloat(*x, 'f', 6, 64))
+		}
+	}
+	if len(values) == 0 {
+		return errors.New("one of p99_ms, errors and load is required")
+	}
+	_, err := s.cfg.Service.Run(u, service.SignalCall(r.PathValue("signal"), values.appendTo(nil)))
+	return answer(w, object{}, err)
+}
+
+func (s *Server) top(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	count, badCount := queryNumber(r, "count", 10)
+	db, badDB := queryNumber(r, "db", 0)
+	if db >= limiter.Namespaces {
+		badDB = fmt.Errorf("db must be 0 to %d", limiter.Namespaces-1)
+	}
+	if err := cmp.Or(badCount, badDB); err != nil {
+		return err
+	}
+	report, err := s.cfg.Service.Report(u, r.URL.Query().Get("policy"), uint8(db), count, false)
+	var keys []object
+	for _, d := range report.Top {
+		keys = append(keys, object{"key": d.Text(), "denied": d.Count, "policy": d.Policy, "rule": d.Rule, "mode": d.Mode.String()})
+	}
+	return answer(w, object{"keys": keys, "unreachable": report.Unreachable}, err)
+}
+
+func (s *Server) budgets(w http.ResponseWriter, _ *http.Request, u *auth.User) error {
+	return answer(w, object{"budgets": s.cfg.Service.Budgets(u)}, u.Authorize(auth.MayRead))
+}
+
+func (s *Server) cluster(w http.ResponseWriter, _ *http.Request, u *auth.User) error {
+	members, err := s.cfg.Service.Nodes(u)
+	var nodes []object
+	for _, n := range members {
+		nodes = append(nodes, object{"id": n.ID, "role": n.Role, "resp": n.Resp, "peer": n.Peer, "contact_ms": n.ContactMS, "applied": n.Applied, "version": n.Version})
+	}
+	st := s.cfg.Service.Status()
+	return answer(w, object{
+		"id": st.ID, "role": st.Role, "leader": st.LeaderID, "cluster_id": st.ClusterID, "term": st.Term,
+		"voters": st.Voters, "ready": st.NotReady() == nil, "nodes": nodes,
+	}, err)
+}

@@ -1,0 +1,90 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"limitd/internal/policy"
+)
+
+// appendForwarded appends the attributes of a proxied request. It normalises those that the
+// policy has left as text.
+func (s *Server) appendForwarded(dst []policy.Attr, h http.Header, p *policy.Policy) ([]policy.Attr, error) {
+	add := func(name, value string) {
+		if p.TypeOf(name) != "" {
+			dst = append(dst, policy.Attr{Name: []byte(name), Value: []byte(value)})
+		}
+	}
+	if len(h["X-Forwarded-Method"]) != 1 || len(h["X-Forwarded-Uri"]) != 1 || len(h["X-Forwarded-Host"]) > 1 {
+		return nil, errors.New("the proxy must send X-Forwarded-Method, X-Forwarded-Host and X-Forwarded-Uri once each")
+	}
+	add("method", strings.ToUpper(h.Get("X-Forwarded-Method")))
+	add("host", normalHost(h.Get("X-Forwarded-Host")))
+	switch addr := s.clientAddr(h); {
+	case !addr.IsValid():
+		return nil, errors.New("the proxy must send the client's IP address in X-Forwarded-For")
+	case p.TypeOf("ip") == "ip":
+		add("ip", addr.String())
+	default:
+		add("ip", string(policy.AppendAddr(nil, addr)))
+	}
+	if kind := p.TypeOf("path"); kind != "" {
+		path, err := forwardedPath(h.Get("X-Forwarded-Uri"))
+		if err == nil && kind != "path" {
+			path, err = policy.NormalPath(path)
+		}
+		if err != nil {
+			return nil, err
+		}
+		add("path", path)
+	}
+	for name, header := range p.RequestHeaders {
+		// The application might read another copy than limitd does.
+		if len(h.Values(header)) > 1 {
+			return nil, fmt.Errorf("header %s is given twice", header)
+		}
+		value := h.Get(header)
+		if words := strings.Fields(value); len(words) > 1 && strings.EqualFold(header, "Authorization") {
+			value = words[1] // the scheme has many spellings
+		}
+		add(name, value)
+	}
+	return dst, nil
+}
+
+// forwardedPath returns the path of a request target, still encoded. It refuses "..",
+// because applications disagree on whether /api/../assets is under /api or /assets.
+func forwardedPath(uri string) (string, error) {
+	path, _, _ := strings.Cut(uri, "?")
+	decoded, err := url.PathUnescape(path)
+	if err != nil || path != "" && path != "*" && path[0] != '/' {
+		return "", errors.New("the request's path is malformed")
+	}
+	for segment := range strings.FieldsFuncSeq(decoded, func(r rune) bool { return strings.ContainsRune(`/\;#`, r) }) {
+		if segment == ".." {
+			return "", errors.New("the request's path contains a .. segment")
+		}
+	}
+	return "/" + strings.TrimPrefix(path, "/"), nil
+}
+
+// clientAddr returns the last entry of X-Forwarded-For that is not a trusted proxy. The
+// entries before it are whatever the client sent.
+func (s *Server) clientAddr(h http.Header) netip.Addr {
+	for rest := strings.Join(h["X-Forwarded-For"], ","); ; {
+		i := strings.LastIndexByte(rest, ',')
+		if addr := parseAddr(strings.TrimSpace(rest[i+1:])); i < 0 || !s.trusts(addr) {
+			return addr
+		}
+		rest = rest[:i]
+	}
+}
+
+func (s *Server) trusts(addr netip.Addr) bool {
+	return slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(addr) })
+}

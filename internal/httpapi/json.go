@@ -1,0 +1,117 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"reflect"
+	"strings"
+	"sync"
+
+	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
+	"limitd/internal/policy"
+)
+
+// This is encoding/json/v2 for Go 1.26. Version 1 accepts duplicate fields, ignores their
+// case and replaces invalid UTF-8, so that different keys would share a counter.
+
+const maxJSONBytes = 256 << 10
+
+var (
+	buffers      = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+	readOptions  = json.RejectUnknownMembers(true)
+	writeOptions = json.JoinOptions(json.Deterministic(true), jsontext.AllowInvalidUTF8(true)) // keys from RESP are any bytes
+	jsonType     = []string{"application/json"}
+	problemType  = []string{"application/problem+json"}
+)
+
+func release(b *bytes.Buffer) {
+	if b.Reset(); b.Cap() <= 16<<10 {
+		buffers.Put(b)
+	}
+}
+
+// readJSON decodes the body into v. An empty body stands for {}.
+func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
+	b := buffers.Get().(*bytes.Buffer)
+	defer release(b)
+	if _, err := b.ReadFrom(http.MaxBytesReader(w, r.Body, maxJSONBytes)); err != nil || b.Len() == 0 {
+		return err
+	}
+	err := json.Unmarshal(bytes.TrimPrefix(b.Bytes(), []byte("\uFEFF")), v, readOptions)
+	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return fmt.Errorf("invalid JSON at byte %d, in %s: %w", e.ByteOffset, fieldName(e.JSONPointer), e.Err)
+	}
+	e, ok := errors.AsType[*json.SemanticError](err)
+	switch {
+	case !ok || e.GoType == nil:
+		return err
+	case e.Err == json.ErrUnknownName:
+		return fmt.Errorf("unknown %s", fieldName(e.JSONPointer))
+	case e.Err == errScalar:
+		return fmt.Errorf("%s %w", fieldName(e.JSONPointer), errScalar)
+	}
+	return fmt.Errorf("%s must be %s", fieldName(e.JSONPointer), cmp.Or(kindNames[e.GoType.Kind()], "an object"))
+}
+
+var kindNames = map[reflect.Kind]string{
+	reflect.String: "a string", reflect.Bool: "true or false", reflect.Slice: "an array",
+	reflect.Int64: "a whole number below 2^63", reflect.Uint8: "a database number", reflect.Float64: "a number",
+}
+
+func fieldName(p jsontext.Pointer) string {
+	if p == "" {
+		return "the body"
+	}
+	return fmt.Sprintf("field %.100q", strings.ReplaceAll(string(p[1:]), "/", "."))
+}
+
+// writeJSON answers with status 200.
+func writeJSON(w http.ResponseWriter, v any) { writeBody(w, http.StatusOK, v) }
+
+func writeBody(w http.ResponseWriter, status int, v any) {
+	b := buffers.Get().(*bytes.Buffer)
+	defer release(b)
+	if err := json.MarshalWrite(b, v, writeOptions); err != nil {
+		http.Error(w, err.Error(), http.StatusInternalServerError)
+		return
+	}
+	b.WriteByte('\n')
+	if status == http.StatusOK {
+		w.Header()["Content-Type"] = jsonType
+	} else {
+		w.Header()["Content-Type"] = problemType
+	}
+	w.WriteHeader(status)
+	w.Write(b.Bytes())
+}
+
+// scalar is the value of an attribute. Numbers and booleans keep their spelling, and null
+// is absent.
+type scalar string
+
+var errScalar = errors.New("must be a string, number, boolean or null")
+
+func (s *scalar) UnmarshalJSONFrom(d *jsontext.Decoder) error {
+	token, err := d.ReadToken()
+	switch kind := token.Kind(); {
+	case kind == '{' || kind == '[':
+		return errScalar
+	case err == nil && kind != 'n':
+		*s = scalar(token.String())
+	}
+	return err
+}
+
+type attributes map[string]scalar
+
+func (a attributes) appendTo(dst []policy.Attr) []policy.Attr {
+	for name, value := range a {
+		dst = append(dst, policy.Attr{Name: []byte(name), Value: []byte(value)})
+	}
+	return dst
+}

@@ -1,0 +1,50 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+	"time"
+
+	"limitd/internal/auth"
+	"limitd/limiter"
+)
+
+// waitedHeader tells a caller who asked to wait how long the call took.
+const waitedHeader = "Limitd-Waited-Ms"
+
+// await decides a call that may wait up to d for admission.
+func (s *Server) await(w http.ResponseWriter, r *http.Request, u *auth.User, chunk *limiter.Chunk, d time.Duration) error {
+	if d == 0 {
+		return s.cfg.Service.Decide(u, chunk, 0, nil)
+	}
+	ctx, done, err := s.beginWait(w, r, d)
+	if err != nil {
+		return err
+	}
+	defer done()
+	began := time.Now()
+	err = s.cfg.Service.Decide(u, chunk, d, ctx.Done())
+	w.Header().Set(waitedHeader, strconv.FormatInt(time.Since(began).Milliseconds(), 10))
+	return err
+}
+
+// beginWait lets a request take d longer. The context ends when the client leaves or the
+// server drains. Waiters get at most half of the connections, so that the commits which
+// they wait for still get through.
+func (s *Server) beginWait(w http.ResponseWriter, r *http.Request, d time.Duration) (_ context.Context, done func(), _ error) {
+	if s.waiters.Add(1) > s.cfg.MaxConns/2 {
+		s.waiters.Add(-1)
+		return nil, nil, refuse(http.StatusServiceUnavailable, "busy", "too many requests are waiting (half of http.max_clients); retry later")
+	}
+	deadline, rc := time.Now().Add(d+writeTimeout), http.NewResponseController(w)
+	rc.SetReadDeadline(deadline)
+	rc.SetWriteDeadline(deadline)
+	ctx, cancel := context.WithCancel(r.Context())
+	stop := context.AfterFunc(s.draining, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+		s.waiters.Add(-1)
+	}, nil
+}

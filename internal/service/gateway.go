@@ -1,0 +1,39 @@
+package service
+
+import (
+	"slices"
+	"time"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/limiter"
+)
+
+// GatewayPolicy returns a policy for a front end that needs it to build a call. If this
+// node has not applied it, the leader says whether it exists.
+func (s *Service) GatewayPolicy(u *auth.User, name string) (*policy.Policy, error) {
+	p, unknown := s.appliedPolicy(u, auth.MayLimit, name)
+	if _, ok := unknown.(*CallError); !ok {
+		return p, unknown
+	}
+	if names, err := s.PolicyNames(u); err != nil {
+		return nil, err
+	} else if !slices.Contains(names, name) {
+		return nil, unknown
+	}
+	for range 100 {
+		if p, _ = s.appliedPolicy(u, auth.MayLimit, name); p != nil {
+			return p, nil
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil, &CallError{limiter.TryAgain, "TRYAGAIN this node has not applied the policy yet; not charged, retry"}
+}
+
+// Decide is Wait, but it also returns the failure of the one call, as a [*CallError].
+func (s *Service) Decide(u *auth.User, chunk *limiter.Chunk, wait time.Duration, cancel <-chan struct{}) error {
+	if err := s.Wait(u, chunk, wait, cancel); err != nil {
+		return err
+	}
+	return callError(&chunk.Calls[0], limiter.OK)
+}
