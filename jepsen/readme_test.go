@@ -25,7 +25,8 @@ func TestTheReadmeHasARowForEachNemesisCheckAndMutant(t *testing.T) {
 		nemeses = append(nemeses, n.Name)
 	}
 	same(t, rows(text, "## Nemeses"), nemeses)
-	same(t, rows(text, "## Checks"), inCode(t, "check/run.go", `(?m)^\t\{"([a-z-]+)", "`))
+	const checkRow = `(?m)^\t\{"([a-z-]+)", "`
+	same(t, rows(text, "## Checks"), append(inCode(t, "check/run.go", checkRow), inCode(t, "invariant/invariant.go", checkRow)...))
 	same(t, rows(text, "## Self-test"), mutants(t))
 }
 

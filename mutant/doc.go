@@ -29,6 +29,6 @@
 //	id-not-kept                  what is charged under an ID is not remembered             P7: a repeated call is charged again
 //	refund-id-twice              what was charged under an ID may be given back again      P1
 //	hold-not-counted             one held unit of each limit is overlooked                 P1: too many permits
-//	hold-settled-twice           a settled hold can be committed again                     P7
+//	hold-settled-twice           a settled hold can be committed again                     P4
 //	policy-versions-mixed        rules after the first use the previous version's limits   P4
 package mutant

@@ -50,6 +50,8 @@ type row struct {
 	trace.Row
 	line int
 	life int // counts the processes of the node, from 1
+
+	allEffects []trace.Effect // including those of package invariant
 }
 
 func (r *row) String() string { return fmt.Sprintf("trace/%s.jsonl:%d", r.Node, r.line) }
@@ -146,7 +148,7 @@ func (e *evidence) readTrace(file string) error {
 		if r.Node != n.node {
 			return fmt.Errorf("%s, line %d: a row of node %s", file, line, r.Node)
 		}
-		n.rows = append(n.rows, row{Row: r, line: line, life: life})
+		n.rows = append(n.rows, row{Row: r, line: line, life: life}.modelled())
 		return nil
 	})
 	e.nodes = append(e.nodes, n)

@@ -75,7 +75,7 @@ func (e *evidence) checkRestored(x *row, r *result) {
 func differs(a, b *row) string {
 	for name, same := range map[string]bool{
 		"term": a.Term == b.Term, "base": a.Base == b.Base, "at": a.At == b.At, "digest": a.Digest == b.Digest, "outcome": a.Outcome == b.Outcome,
-		"last": a.Last == b.Last, "T": a.T == b.T, "chain": a.Chain == b.Chain, "effects": reflect.DeepEqual(a.Effects, b.Effects),
+		"last": a.Last == b.Last, "T": a.T == b.T, "chain": a.Chain == b.Chain, "effects": reflect.DeepEqual(a.allEffects, b.allEffects),
 	} {
 		if !same {
 			return name

@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"slices"
 
 	"limitd/jepsen/history"
 )
@@ -84,8 +85,12 @@ func Run(dir string) (Verdict, error) {
 	if err != nil {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}
+	more, err := invariantChecks(dir)
+	if err != nil {
+		return Verdict{}, fmt.Errorf("check: %w", err)
+	}
 	v := Verdict{Status: Valid, Figures: e.figures()}
-	for _, c := range checks {
+	for _, c := range slices.Concat(checks, more) {
 		r := &result{Result: Result{Name: c.name, Promise: c.promise, Says: c.says}}
 		c.run(e, r)
 		r.Status = r.status()

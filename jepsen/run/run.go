@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"limitd/jepsen/history"
+	"limitd/jepsen/invariant"
 	"limitd/jepsen/lab"
 	"limitd/jepsen/nemesis"
 	"limitd/jepsen/workload"
@@ -194,6 +195,8 @@ func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettl
 	asking, silence := context.WithCancel(context.Background())
 	var clients, watchers sync.WaitGroup
 	clients.Go(func() { w.Run(asking) })
+	invariants := &invariant.Clients{Seed: r.o.Seed, Dial: r.dialAny, Now: r.rec.Now, Pause: 200 * time.Millisecond}
+	clients.Go(func() { invariants.Run(asking) })
 	watchers.Go(func() { r.watchHealth(watching) })
 	watchers.Go(func() { w.Watch(watching) })
 
@@ -208,6 +211,11 @@ func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettl
 		says = r.env.Operate()
 	}
 	if err == nil && says == nil {
+		finishing, end := r.machine.patience(drainTime)
+		says = invariants.Finish(finishing)
+		end()
+	}
+	if err == nil && says == nil {
 		draining, end := r.machine.patience(drainTime)
 		says = w.Drain(draining)
 		end()
@@ -218,7 +226,12 @@ func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettl
 	if says != nil {
 		unsettled = append(unsettled, says.Error())
 	}
-	return unsettled, err
+	return unsettled, errors.Join(err, history.WriteJSON(r.o.Dir, invariant.File, invariants.Ops))
+}
+
+func (r *runner) dialAny(rng *rand.Rand) (net.Conn, error) {
+	members := r.env.Roster.List()
+	return r.env.Ask(members[rng.IntN(len(members))], 300*time.Millisecond)
 }
 
 // olderStill names the members that were not upgraded in the end.

@@ -36,6 +36,8 @@
 // After the heal every node must serve every key and all must come to one state. At the
 // end no goroutine may be left: synctest would say so.
 //
+// The workloads and checkers of package invariant run too, through RESP (invariants.go).
+//
 // # What it cannot show
 //
 // A pause stops the network and the disk of a node, not its timers. Files lose nothing

@@ -2,7 +2,10 @@
 
 package sim
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // TestDefectsAreFound runs seeds with each known defect that a simulation can show,
 // until one is found to be wrong.
@@ -37,6 +40,27 @@ func TestDefectsAreFound(t *testing.T) {
 				}
 			}
 			t.Errorf("not found in %d seeds", d.seeds)
+		})
+	}
+}
+
+// These defects need no fault: most turns of their workload show them.
+func TestDefectsBreakTheirInvariant(t *testing.T) {
+	for defect, checker := range map[string]string{
+		"hold-not-counted":      "permits",
+		"hold-settled-twice":    "settle-once",
+		"policy-versions-mixed": "policy-versions",
+	} {
+		t.Run(defect, func(t *testing.T) {
+			t.Setenv("LIMITD_MUTANT", defect)
+			var err error
+			for i := range uint64(20) {
+				if _, err = runChild(*first + i); err != nil && strings.Contains(err.Error(), " "+checker+": ") {
+					t.Logf("seed %d: %v", *first+i, err)
+					return
+				}
+			}
+			t.Errorf("%s does not report it: %v", checker, err)
 		})
 	}
 }

@@ -7,13 +7,16 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"limitd/cluster"
 	"limitd/fsm"
+	"limitd/jepsen/invariant"
 	"limitd/limiter"
+	"limitd/resp"
 	"limitd/trace"
 )
 
@@ -48,6 +51,9 @@ type process struct {
 	died    chan struct{}
 	buried  sync.Once
 	disk    diskState
+
+	front     *resp.Server
+	frontOnce sync.Once
 }
 
 // boot begins another life of the machine's kernel.
@@ -121,6 +127,7 @@ func (p *process) open() (err error) {
 // trace hears what the node tells, while it lives.
 func (p *process) trace(row trace.Row) {
 	if !p.dead.Load() {
+		row.Calls = slices.DeleteFunc(row.Calls, invariant.OwnsCall)
 		p.m.w.oracle.row(p, &row)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -42,6 +43,9 @@ var defects = []defect{
 	{"takeall-partial", []string{"all-or-none", "witness"}, "none", 6 * time.Second, 1},
 	{"id-not-kept", []string{"ids"}, "none", 6 * time.Second, 1},
 	{"refund-id-twice", []string{"ids"}, "none", 6 * time.Second, 2},
+	{"hold-not-counted", []string{"permits"}, "none", 6 * time.Second, 2},
+	{"hold-settled-twice", []string{"settle-once"}, "none", 6 * time.Second, 2},
+	{"policy-versions-mixed", []string{"policy-versions"}, "none", 6 * time.Second, 2},
 }
 
 // selftestVerb shows that the checkers see: each defect is reported by the checks that
@@ -115,7 +119,7 @@ func (d defect) find(dir, binary string, clean map[string]bool) (string, error) 
 		if len(missing) > 0 {
 			continue
 		}
-		says := fmt.Sprintf("%-28s seed %d: reported by %v", d.name, seed, slices.Collect(keysOf(seen)))
+		says := fmt.Sprintf("%-28s seed %d: reported by %v", d.name, seed, slices.Sorted(maps.Keys(seen)))
 		key := fmt.Sprint(d.nemesis, d.time, seed)
 		if clean[key] {
 			return says, nil
@@ -131,17 +135,7 @@ func (d defect) find(dir, binary string, clean map[string]bool) (string, error) 
 		clean[key] = true
 		return says, nil
 	}
-	return fmt.Sprintf("%-28s MISSED in %d seeds: want %v, reported by %v", d.name, d.seeds, d.checks, slices.Collect(keysOf(seen))), nil
-}
-
-func keysOf(m map[string]bool) func(func(string) bool) {
-	return func(yield func(string) bool) {
-		for _, d := range []string{"gates", "logs", "replicas", "witness", "durability", "all-or-none", "ids", "in-doubt", "monotone", "over-admission", "over-admission-wall", "local-denials", "retry-after", "porcupine", "availability"} {
-			if m[d] && !yield(d) {
-				return
-			}
-		}
-	}
+	return fmt.Sprintf("%-28s MISSED in %d seeds: want %v, reported by %v", d.name, d.seeds, d.checks, slices.Sorted(maps.Keys(seen))), nil
 }
 
 // run makes one run and returns its verdict.

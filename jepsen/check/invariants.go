@@ -1,0 +1,36 @@
+package check
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+
+	"limitd/jepsen/history"
+	"limitd/jepsen/invariant"
+)
+
+// invariantChecks returns the checks of package invariant, if the run has its workloads.
+func invariantChecks(dir string) (all []check, err error) {
+	var ops []invariant.Op
+	if err = history.ReadJSON(dir, invariant.File, &ops); errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, c := range invariant.Checkers {
+		all = append(all, check{c.Name, c.Promise, c.Says, func(_ *evidence, r *result) {
+			found := c.Check(ops)
+			r.Checked = found.Checked
+			for _, v := range found.Violations {
+				r.bad(Example{Says: v})
+			}
+		}})
+	}
+	return all, err
+}
+
+// modelled returns the row without the calls and effects that the model does not know.
+func (r row) modelled() row {
+	r.allEffects = r.Effects
+	r.Effects = slices.DeleteFunc(slices.Clone(r.Effects), invariant.OwnsEffect)
+	r.Calls = slices.DeleteFunc(r.Calls, invariant.OwnsCall)
+	return r
+}

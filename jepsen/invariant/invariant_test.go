@@ -1,0 +1,55 @@
+package invariant
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// sequential reads operations such as "commit a ok 1", one after the other.
+func sequential(text string) (ops []Op) {
+	for i, line := range strings.Split(text, ";") {
+		o, in := Op{From: int64(2 * i), To: int64(2*i + 1)}, strings.NewReader(line)
+		fmt.Fscan(in, &o.F, &o.Name, &o.Type)
+		for n := int64(0); in.Len() > 0; o.Values = append(o.Values, n) {
+			fmt.Fscan(in, &n)
+		}
+		ops = append(ops, o)
+	}
+	return ops
+}
+
+func TestCheckers(t *testing.T) {
+	const full, sets = "reserve a ok 1 -1 0 0;reserve b ok 1 -1 0 1000;", "set 7 ok 1;set 8 ok 2;"
+	for history, want := range map[string]string{
+		full + "reserve c ok 1 -1 0 1499":               "permits",
+		full + "reserve c ok 1 -1 0 1500":               "",
+		full + "renew a ok 1;reserve c ok 1 -1 0 1500":  "permits",
+		full + "cancel a info;reserve c ok 1 -1 0 1001": "",
+		full + "cancel a fail;reserve c ok 1 -1 0 1001": "permits",
+
+		full + "commit a ok 1;commit a ok 0;spent a ok 1 9 8 5": "",
+		full + "commit a ok 1;cancel a ok 1":                    "settle-once",
+		full + "commit a info;commit a ok 1;spent a ok 1 9 7 5": "settle-once",
+		full + "commit a ok 1;spent a ok 1 9 9 5":               "settle-once",
+		full + "commit a ok 1;spent a ok 1 9 9 60000":           "",
+		full + "cancel a ok 1;spent a ok 1 9 8 5":               "settle-once",
+
+		sets + "check p ok 1 8 0 0 0 0 0 8 8":            "",
+		sets + "check p ok 1 8 0 0 0 0 0 8 7":            "policy-versions",
+		sets + "check p ok 1 7 0 0 0 0 0 7 7":            "policy-versions",
+		sets + "set 9 info;check p ok 1 9 0 0 0 0 0 9 9": "",
+		sets + "set 9 fail;check p ok 1 9 0 0 0 0 0 9 9": "policy-versions",
+		sets + "set 9 ok 2":                              "policy-versions",
+	} {
+		got := ""
+		for _, c := range Checkers {
+			if len(c.Check(sequential(history)).Violations) > 0 {
+				got += c.Name
+			}
+		}
+		if got != want {
+			t.Errorf("%s: reported by %q, want %q", history, got, want)
+		}
+	}
+}

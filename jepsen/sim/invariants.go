@@ -1,0 +1,83 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"sync"
+	"time"
+
+	"limitd/jepsen/invariant"
+	"limitd/resp"
+)
+
+// startInvariants runs the workloads of package invariant. finish stops and judges them.
+func (w *world) startInvariants() (finish func()) {
+	begun := time.Now()
+	clients := &invariant.Clients{Seed: w.seed, Dial: w.dial, Pause: 8 * time.Second, Now: func() int64 { return int64(time.Since(begun)) }}
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { clients.Run(ctx) })
+	return func() {
+		stop()
+		running.Wait()
+		ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+		defer cancel()
+		if err := clients.Finish(ctx); err != nil {
+			w.fail("%v", err)
+		}
+		for _, c := range invariant.Checkers {
+			r := c.Check(clients.Ops)
+			if w.count("checked by "+c.Name, int(r.Checked)); len(r.Violations) > 0 {
+				w.fail("%s: %s", c.Name, r.Violations[0])
+			}
+		}
+	}
+}
+
+var errGone = errors.New("the process is not running")
+
+// dial connects to the RESP front end of a random machine.
+func (w *world) dial(rng *rand.Rand) (net.Conn, error) {
+	p := w.machines[rng.IntN(len(w.machines))].up()
+	if p == nil || p.frozen() {
+		return nil, errGone
+	}
+	p.frontOnce.Do(func() { p.front = resp.NewServer(resp.Config{Logger: slog.New(slog.DiscardHandler)}, p.limiter, nil) })
+	client, server := net.Pipe()
+	p.front.Serve(&singleConn{conn: server}) // returns once the connection is accepted
+	return clientConn{client, p}, nil
+}
+
+// clientConn hears nothing from a process that was killed.
+type clientConn struct {
+	net.Conn
+	p *process
+}
+
+func (c clientConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if c.p.ending.Load() {
+		return 0, errGone
+	}
+	return n, err
+}
+
+// singleConn is a listener that is closed after one connection.
+type singleConn struct {
+	conn     net.Conn
+	accepted bool
+}
+
+func (l *singleConn) Accept() (net.Conn, error) {
+	if l.accepted {
+		return nil, net.ErrClosed
+	}
+	l.accepted = true
+	return l.conn, nil
+}
+
+func (l *singleConn) Close() error   { return nil }
+func (l *singleConn) Addr() net.Addr { return l.conn.LocalAddr() }
