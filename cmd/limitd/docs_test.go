@@ -11,7 +11,7 @@ import (
 func TestLimitsDocument(t *testing.T) {
 	t.Parallel()
 	typeDocument(t, "../../docs/limits.md", 10)
-	typeDocument(t, "../../docs/simulate.md", 3)
+	typeDocument(t, "../../docs/simulate.md", 4)
 }
 
 func typeDocument(t *testing.T, page string, least int) {

@@ -4,7 +4,7 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"os"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -19,9 +19,10 @@ func newSimulate() *cobra.Command {
 	var file, zone string
 	var opts calltrace.Options
 	var each bool
+	var subject simulated
 	c := &cobra.Command{
 		Use:   "simulate LIMIT --trace FILE",
-		Short: "Replay recorded calls against a limit",
+		Short: "Replay recorded calls against a limit or a policy",
 		Long: `Replay the calls of FILE (- is standard input) against LIMIT: report how many are
 allowed, the longest wait, and the most units in any one period. No server is
 needed, and the file may have any length.
@@ -32,41 +33,49 @@ names or chosen with flags. Without a header, a line is time or time,cost.
 
 A time is a number or a date. The cost defaults to 1; 0 is a peek and a negative
 cost is a refund. Each key is limited separately. Assumptions about the file are
-printed to standard error. See docs/simulate.md.`,
+printed to standard error.
+
+With --policy instead of LIMIT, columns become attributes. The report says whom each
+rule would deny, and suggests limits. See docs/simulate.md.`,
 		Example: `  limitd simulate 100/1m --trace calls.csv
   limitd simulate 10r/s --trace access.log.gz
+  limitd simulate --policy policies.toml --name login --trace access.log
   limitd simulate 50000/day --trace usage.jsonl --key-column org --cost-column usage.tokens
   seq 0 0.1 120 | limitd simulate log:100/1m --trace -
   limitd simulate leaky:10/1s,queue=5 --trace calls.csv --each`,
-		Args: withUsage(cobra.ExactArgs(1)),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.Flags().Changed("policy") {
+				return nil // see prepare
+			}
+			return withUsage(cobra.ExactArgs(1))(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			l, err := explain.ParseLimit(args[0])
+			if file == "-" && subject.file == "-" {
+				return errors.New("--policy and --trace cannot both be standard input")
+			}
+			// Warnings wait until the end, so that they cannot split a line of --each.
+			var warnings strings.Builder
+			opts.Warn = func(s string) { warnings.WriteString("limitd: warning: " + s + "\n") }
+			replay, err := subject.prepare(cmd, args, &opts)
 			if err != nil {
 				return err
 			}
-			name, in := "standard input", cmd.InOrStdin()
-			if file != "-" {
-				f, err := os.Open(file)
-				if err != nil {
-					return fmt.Errorf("--trace %s: %w", file, osutil.Cause(err))
-				}
-				defer f.Close()
-				name, in = file, f
+			in, name, err := openInput(cmd, file)
+			if err != nil {
+				return fmt.Errorf("--trace %s: %w", file, osutil.Cause(err))
 			}
+			defer in.Close()
 			if zone != "" {
 				if opts.Zone, err = algo.LoadZone(zone); err != nil {
 					return fmt.Errorf("--time-zone: %w", err)
 				}
 			}
-			// Warnings wait until the end, so that they cannot split a line of --each.
-			var warnings strings.Builder
-			opts.Warn = func(s string) { warnings.WriteString("limitd: warning: " + s + "\n") }
 			trace, err := calltrace.NewReader(name, in, opts)
 			if err != nil {
 				return err
 			}
 			out := bufio.NewWriter(cmd.OutOrStdout())
-			err = errors.Join(explain.Simulate(out, l, trace, each), out.Flush())
+			err = errors.Join(replay(out, trace, each), out.Flush())
 			fmt.Fprint(cmd.ErrOrStderr(), warnings.String())
 			return err
 		},
@@ -80,8 +89,57 @@ printed to standard error. See docs/simulate.md.`,
 	c.Flags().StringVar(&zone, "time-zone", "", "`ZONE` of times without an offset (default UTC)")
 	c.Flags().StringVar(&opts.DateOrder, "date-order", "", "`ORDER` of dates like 03/04/2026: dmy or mdy")
 	c.Flags().IntVar(&opts.Reorder, "reorder", calltrace.DefaultReorder, "sort rows that are up to this many `ROWS` late; 0 requires a sorted file")
+	subject.flags(c)
 	if err := c.MarkFlagRequired("trace"); err != nil {
 		panic(err) // it has been added above
 	}
 	return c
+}
+
+// simulated is what a trace is replayed against: a policy, or else a limit.
+type simulated struct {
+	file string
+	explain.PolicyOptions
+}
+
+func (s *simulated) flags(c *cobra.Command) {
+	f := c.Flags()
+	f.StringVar(&s.file, "policy", "", "replay against a policy of this `FILE` instead of a limit")
+	f.StringVar(&s.Name, "name", "", "the `POLICY`, if the file has several")
+	f.StringArrayVar(&s.Columns, "attribute", nil, "`NAME=COLUMN` takes an attribute from a column of another name; may be repeated")
+	f.StringArrayVar(&s.Values, "set", nil, "`NAME=VALUE` gives every call this attribute; may be repeated")
+	f.StringVar(&s.Status, "status-column", "", "`COLUMN` with the outcome: an HTTP status, ok or fail")
+	f.StringSliceVar(&s.Failures, "failure", []string{"4xx", "5xx"}, "the HTTP `STATUSES` that are failures")
+}
+
+type replayFunc func(w io.Writer, trace *calltrace.Reader, each bool) error
+
+// prepare reads the limit or the policy, and adds the columns that it needs to opts.
+func (s *simulated) prepare(cmd *cobra.Command, args []string, opts *calltrace.Options) (_ replayFunc, err error) {
+	switch {
+	case !cmd.Flags().Changed("policy"):
+		for _, flag := range []string{"name", "attribute", "set", "status-column", "failure"} {
+			if cmd.Flags().Changed(flag) {
+				return nil, fmt.Errorf("--%s needs --policy", flag)
+			}
+		}
+		l, err := explain.ParseLimit(args[0])
+		return func(w io.Writer, trace *calltrace.Reader, each bool) error {
+			return explain.Simulate(w, l, trace, each)
+		}, err
+	case len(args) > 0:
+		return nil, errors.New("give a LIMIT or --policy, not both; --name chooses a policy")
+	case opts.Key != "":
+		return nil, errors.New("a policy makes its own keys: use --attribute NAME=COLUMN instead of --key-column")
+	}
+	if s.Text, s.Document, err = loadPolicies(cmd, s.file); err != nil {
+		return nil, err
+	}
+	s.Warn = opts.Warn
+	replay, err := explain.NewPolicyReplay(s.PolicyOptions)
+	if err != nil {
+		return nil, err
+	}
+	opts.Fields = replay.Fields()
+	return replay.Run, nil
 }

@@ -28,7 +28,16 @@ func (r *Reader) openAccessLog() error {
 		}
 		method, path, _ := strings.Cut(m[5], " ")
 		path = path[:strings.IndexAny(path+" ", " ?")]
-		v := pick(cols, append(m[1:], method, path))
+		fields := append(m[1:], method, path)
+		r.pickFields(fields)
+		for i, text := range r.fields {
+			if text == "-" && r.fieldNames[i] == "bytes" {
+				r.fields[i] = "0"
+			} else if text == "-" {
+				r.fields[i] = ""
+			}
+		}
+		v := pick(cols, fields)
 		if v[costRole] == "-" { // Apache's way to write 0 bytes
 			v[costRole] = "0"
 		}

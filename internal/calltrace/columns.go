@@ -96,6 +96,9 @@ func (r *Reader) find(ro role, names []string) int {
 	}
 	taken := []int{named(names, r.opts.Time), named(names, r.opts.Cost), named(names, r.opts.Key)}
 	best, rank := -1, len(knownNames[ro])
+	if r.opts.Fields != nil {
+		rank = [roles]int{timeRole: rank, costRole: 1}[ro]
+	}
 	for i, name := range names {
 		stem := normalise(name)
 		if ro == timeRole {
@@ -117,7 +120,10 @@ func (r *Reader) choose(names []string) (cols [roles]int, err error) {
 			return cols, fmt.Errorf("--%s-column %q is not among the columns %s", ro, want, list(names))
 		}
 	}
-	return cols, nil
+	for i := range r.opts.Fields {
+		r.fieldCols = append(r.fieldCols, r.findField(i, names))
+	}
+	return cols, r.missingField(names)
 }
 
 // use records that the named column has a role.
@@ -158,7 +164,7 @@ func (r *Reader) call(line int, v values) (c Call, err error) {
 			return c, fmt.Errorf("the %s is longer than %d bytes", ro, MaxValue)
 		}
 	}
-	c = Call{Line: line, Text: strings.Clone(strings.Join(strings.Fields(v[timeRole]), " ")), Key: strings.Clone(v[keyRole])}
+	c = Call{Line: line, Text: strings.Clone(strings.Join(strings.Fields(v[timeRole]), " ")), Key: strings.Clone(v[keyRole]), Fields: r.fields}
 	if c.At, err = r.times.parse(c.Text); err != nil {
 		return c, fmt.Errorf("time %.60q is %w", c.Text, err)
 	}

@@ -17,6 +17,7 @@ const maxPath = 256
 type jsonLines struct {
 	r     *Reader
 	names values
+	last  []string // the names in the last object
 }
 
 func (j *jsonLines) decode(row string) (v values, err error) {
@@ -46,6 +47,12 @@ func (j *jsonLines) decode(row string) (v values, err error) {
 		}
 		v[ro] = fields[j.names[ro]]
 	}
+	j.last = names
+	for i := range j.r.fields {
+		if j.r.fieldNames[i] != "" || j.r.findField(i, names) >= 0 {
+			j.r.fields[i] = fieldText(fields[j.r.fieldNames[i]])
+		}
+	}
 	if j.names[timeRole] == "" {
 		return v, fmt.Errorf("no time field among %s; choose one with --time-column", list(names))
 	}
@@ -58,6 +65,9 @@ func (j *jsonLines) finish() error {
 		if want := j.r.option(ro); want != "" && want != None && j.names[ro] == "" {
 			return fmt.Errorf("%s: --%s-column %q is in none of the objects", j.r.name, ro, want)
 		}
+	}
+	if err := j.r.missingField(j.last); err != nil {
+		return fmt.Errorf("%s: %w", j.r.name, err)
 	}
 	return nil
 }

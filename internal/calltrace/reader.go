@@ -35,6 +35,8 @@ type Call struct {
 	At   int64  // ns since 1970
 	Cost int64  // 0 is a peek, below 0 a refund
 	Key  string
+
+	Fields []string // one for each of Options.Fields
 }
 
 // Options override what the reader detects. The zero value is valid.
@@ -45,6 +47,9 @@ type Options struct {
 	Zone            *time.Location // --time-zone of times without an offset; nil: UTC
 	Reorder         int            // --reorder: how many rows late a row may be
 	Warn            func(string)   // called once per kind of assumption
+
+	// With Fields, there is no key, and only a column named cost is taken for the cost.
+	Fields []Field
 }
 
 // Reader reads one trace.
@@ -57,6 +62,10 @@ type Reader struct {
 	finish func() error                     // checks the whole trace; may be nil
 	times  timeParser
 	keyed  bool
+
+	fieldNames []string // the columns of opts.Fields
+	fieldCols  []int    // their positions, except in JSON
+	fields     []string // their values in the current row; filled by decode
 
 	pending sorter
 	last    Call  // the last call returned
@@ -75,7 +84,7 @@ func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
 	case o.Time == None:
 		return nil, fmt.Errorf("--time-column cannot be %s: every call needs a time", None)
 	}
-	r := &Reader{name: name, opts: o, warned: map[string]bool{}}
+	r := &Reader{name: name, opts: o, warned: map[string]bool{}, fieldNames: make([]string, len(o.Fields))}
 	r.times = timeParser{unit: o.Unit, order: o.DateOrder, zone: o.Zone, warn: r.warn}
 	var err error
 	if r.lines, err = newLines(in); err != nil {
@@ -136,6 +145,9 @@ func (r *Reader) read() error {
 		return r.At(line, err)
 	case blank(row):
 		return nil
+	}
+	if r.opts.Fields != nil {
+		r.fields = make([]string, len(r.opts.Fields))
 	}
 	v, err := r.decode(row)
 	if err == errSkip {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +41,7 @@ func TestTraceIsReadToTheNanosecond(t *testing.T) {
 		{3, 0, 1}, {4, 1, 0}, {5, 1e8, -7}, {6, 1e8, 1}, {7, 15e8, 1 << 61},
 		{8, 4102444800999999999, 1}, {9, 4102444801123456789, 3}, {10, 4102444802e9, 1},
 	}
-	if err != nil || warnings != "" || !slices.Equal(got, want) {
+	if err != nil || warnings != "" || !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %v, %v, %s\nwant %v", got, err, warnings, want)
 	}
 }

@@ -14,7 +14,7 @@ const delimiters = "\t;|,"
 
 // table decodes delimited text.
 type table struct {
-	lines     *lines
+	r         *Reader
 	delimiter string
 	header    []string // nil: none
 	width     int
@@ -89,7 +89,7 @@ func trimEmpty(fields []string) []string {
 func (r *Reader) openTable(row string, isHeader bool) (err error) {
 	delimiter, names := sniff(row)
 	names = trimEmpty(names)
-	t := &table{lines: r.lines, delimiter: delimiter, width: max(2, len(names)), date: -1}
+	t := &table{r: r, delimiter: delimiter, width: max(2, len(names)), date: -1}
 	r.decode, r.times.decimalComma = t.decode, delimiter == ";"
 	if isHeader {
 		t.header = names
@@ -105,7 +105,9 @@ func (r *Reader) openTable(row string, isHeader bool) (err error) {
 	if t.cols, err = r.choose(names); err != nil {
 		return err
 	}
-	used := func(i int) bool { return i == t.date || slices.Contains(t.cols[:], i) }
+	used := func(i int) bool {
+		return i == t.date || slices.Contains(t.cols[:], i) || slices.Contains(r.fieldCols, i)
+	}
 	if t.cols[timeRole] < 0 {
 		if used(0) || len(t.header) > 2 {
 			return fmt.Errorf("no time column among %s; choose one with --time-column", list(names))
@@ -116,7 +118,7 @@ func (r *Reader) openTable(row string, isHeader bool) (err error) {
 	if i := named(names, "date"); !used(i) {
 		t.date = i
 	}
-	if t.width == 2 && t.cols[costRole] < 0 && r.opts.Cost == "" && !used(1) &&
+	if t.width == 2 && t.cols[costRole] < 0 && r.opts.Cost == "" && !used(1) && (r.opts.Fields == nil || !isHeader) &&
 		!slices.Contains(knownNames[keyRole], normalise(names[1])) {
 		t.cols[costRole] = 1
 		if len(t.header) == 2 {
@@ -131,7 +133,7 @@ func (r *Reader) openTable(row string, isHeader bool) (err error) {
 			r.warn("several columns are named %.40q; using the first", name)
 		}
 	}
-	if len(ignored) > 0 && t.cols[costRole] < 0 && r.opts.Cost == "" {
+	if len(ignored) > 0 && t.cols[costRole] < 0 && r.opts.Cost == "" && r.opts.Fields == nil {
 		r.warn("each call costs 1; to charge one of %s, use --cost-column", list(ignored))
 	}
 	return nil
@@ -141,7 +143,7 @@ func (t *table) decode(row string) (values, error) {
 	if t.cols[timeRole] == 0 && comment(row) { // any other column may start with #
 		return values{}, errSkip
 	}
-	fields, err := split(row, t.delimiter, t.lines.next)
+	fields, err := split(row, t.delimiter, t.r.lines.next)
 	fields = trimEmpty(fields)
 	switch {
 	case err != nil:
@@ -151,6 +153,7 @@ func (t *table) decode(row string) (values, error) {
 	case len(fields) > t.width:
 		return values{}, fmt.Errorf("%d fields, expected at most %d; quote values that contain %q", len(fields), t.width, t.delimiter)
 	}
+	t.r.pickFields(fields)
 	v := pick(t.cols, fields)
 	if colon := strings.IndexByte(v[timeRole], ':'); t.date >= 0 && t.date < len(fields) && (colon == 1 || colon == 2) {
 		v[timeRole] = fields[t.date] + " " + v[timeRole]

@@ -89,6 +89,9 @@ func (p *Policy) TypeOf(name string) string {
 	return ""
 }
 
+// AttributeNames returns the attributes that the policy declares or uses, sorted.
+func (p *Policy) AttributeNames() []string { return slices.Sorted(maps.Keys(p.index)) }
+
 // Rule is one rule of a policy.
 type Rule struct {
 	Terms

@@ -1,0 +1,63 @@
+package calltrace
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Field asks for a further column, whose text goes into Call.Fields.
+type Field struct {
+	Name   string
+	Column string // a name or position that must exist, or None; "": found by Name, if possible
+}
+
+// fieldAliases are what common loggers call a field, normalised, best first.
+var fieldAliases = map[string][]string{
+	"ip":     strings.Fields("clientip remoteip remoteaddr ipaddress sourceip srcip requestclientip requestremoteip"),
+	"user":   strings.Fields("userid username remoteuser"),
+	"key":    strings.Fields("apikey"),
+	"method": strings.Fields("requestmethod httpmethod"),
+	"path":   strings.Fields("requestpath uri requesturi"),
+	"status": strings.Fields("outcome statuscode httpstatus responsestatus responsecode"),
+}
+
+// Column returns the column of Options.Fields[i], or "" if the rows so far had none.
+func (r *Reader) Column(i int) string { return r.fieldNames[i] }
+
+// findField returns the index of the column for Options.Fields[i], or -1.
+func (r *Reader) findField(i int, names []string) int {
+	f := r.opts.Fields[i]
+	candidates := []string{f.Column}
+	if f.Column == "" {
+		candidates = append([]string{f.Name}, fieldAliases[normalise(f.Name)]...)
+	}
+	for _, want := range candidates {
+		if col := named(names, want); col >= 0 {
+			r.fieldNames[i] = names[col]
+			return col
+		}
+	}
+	return -1
+}
+
+// missingField reports a column that an option names and the trace lacks.
+func (r *Reader) missingField(names []string) error {
+	for i, f := range r.opts.Fields {
+		if f.Column != "" && f.Column != None && r.fieldNames[i] == "" {
+			return fmt.Errorf("column %q for %s is not among %s", f.Column, f.Name, list(names))
+		}
+	}
+	return nil
+}
+
+// pickFields copies the wanted fields of a row into r.fields.
+func (r *Reader) pickFields(row []string) {
+	for i, col := range r.fieldCols {
+		if col >= 0 && col < len(row) {
+			r.fields[i] = fieldText(row[col])
+		}
+	}
+}
+
+// fieldText copies a value. Of one that is too long, it keeps enough to tell so.
+func fieldText(s string) string { return strings.Clone(s[:min(len(s), MaxValue+1)]) }
