@@ -16,7 +16,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist darwin deploy-test test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist darwin deploy-test envoy-compare test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -42,9 +42,14 @@ dist:
 darwin:
 	GOOS=darwin GOARCH=arm64 $(RELEASE_BUILD) -o /dev/null ./cmd/limitd
 
-# The packages, the deployment guide, the Helm chart, the alerts and the dashboard. Needs root.
+# The packages, the deployment guide, the gateway examples, the Helm chart, the alerts and the dashboard. Needs root.
 deploy-test:
 	$(GO) test -count=1 -timeout 20m -parallel 4 -run '^TestDeploy' ./e2e
+
+# Compare the answers of the Envoy service with those of envoyproxy/ratelimit. Needs redis-server.
+envoy-compare:
+	$(GO) -C bench/peers/ratelimit build -o $(CURDIR)/bin/ratelimit github.com/envoyproxy/ratelimit/src/service_cmd
+	$(GO) test -count=1 -v -run TestReference ./internal/envoy -reference $(CURDIR)/bin/ratelimit
 
 # Left to FULL=1: the tests of the benchmark, client and Jepsen harnesses, and the tests of the
 # built binary that compile further programs or start hundreds of processes or connections.

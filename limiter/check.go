@@ -22,7 +22,12 @@ func (c *Call) plan(p *policy.Policy) error {
 		for i := 0; i < len(k.Items) && k.planErr == nil; i++ {
 			it := &k.Items[i]
 			noHold := !c.Peek && !it.Peek && it.Cost >= 0 && !c.Reserves()
-			k.planErr = it.plan.Make(p, policy.Request{Attrs: it.Attrs, Cost: it.Cost, NoHold: noHold})
+			k.planErr = it.plan.Make(p, policy.Request{Attrs: it.Attrs, Cost: it.Cost, NoHold: noHold, OwnLimit: it.OwnLimit})
+		}
+		for i := range k.Items {
+			for j := range k.Items {
+				k.Items[i].plan.Yield(&k.Items[j].plan)
+			}
 		}
 	}
 	return k.planErr

@@ -27,9 +27,10 @@ type PolicyCheck struct {
 
 // Item is one set of attributes and its answer.
 type Item struct {
-	Attrs []policy.Attr
-	Cost  int64 // negative: a refund
-	Peek  bool  // it can deny the call, but is not charged
+	Attrs    []policy.Attr
+	Cost     int64  // negative: a refund
+	Peek     bool   // it can deny the call, but is not charged
+	OwnLimit string // an Envoy descriptor's limit, which applies instead of the rules
 	Result
 
 	plan policy.Plan
@@ -85,7 +86,7 @@ func (k *PolicyCheck) Flags() (names []string) {
 func (k *PolicyCheck) AddItem(cost int64) *Item {
 	k.Items = slices.Grow(k.Items, 1)[:len(k.Items)+1]
 	it := &k.Items[len(k.Items)-1]
-	it.Attrs, it.Cost, it.Peek = it.Attrs[:0], cost, false
+	it.Attrs, it.Cost, it.Peek, it.OwnLimit = it.Attrs[:0], cost, false, ""
 	return it
 }
 
@@ -144,7 +145,7 @@ func (it *Item) append(dst []byte) []byte {
 	for _, a := range it.Attrs {
 		dst = appendBytes(appendBytes(dst, a.Name), a.Value)
 	}
-	return dst
+	return appendString(dst, it.OwnLimit)
 }
 
 var checkArgs = codec{
@@ -164,6 +165,7 @@ var checkArgs = codec{
 			for range r.count(policy.MaxAttributes) {
 				it.Attrs = append(it.Attrs, policy.Attr{Name: r.key(), Value: r.key()})
 			}
+			it.OwnLimit = string(r.key())
 		}
 	},
 }

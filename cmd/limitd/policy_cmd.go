@@ -45,7 +45,7 @@ func newPolicy() *cobra.Command {
 	add("reset POLICY [RULE] [NAME=VALUE...]", "Clear one caller's counters and blocks", cobra.MatchAll(cobra.MinimumNArgs(2), attributesFrom(2)), func(cmd *cobra.Command, args []string) error {
 		return c.report(cmd, "rules", "rules reset: %v\n", words(args, "RL.POLICY", "RESET")...)
 	})
-	cmd.AddCommand(newPolicyApply(c), newPolicyOverride(c))
+	cmd.AddCommand(newPolicyApply(c), newPolicyOverride(c), newPolicyImport(c))
 	return cmd
 }
 

@@ -36,6 +36,7 @@ type Node struct {
 	RESP string `toml:"resp"` // host:port for clients
 	Peer string `toml:"peer"` // host:port for the other nodes
 	HTTP string `toml:"http"` // host:port for HTTP; empty: off
+	GRPC string `toml:"grpc"` // host:port for Envoy; empty: off
 	Data string `toml:"data"` // directory; a relative one starts at the working directory of the process
 
 	Advertise     string `toml:"advertise"`      // host[:port] that clients dial; see [Node.Member]

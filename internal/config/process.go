@@ -49,5 +49,12 @@ func (c *Config) validateProcess(es *KeyErrors) {
 		if _, err := CheckAddress(n.HTTP); n.HTTP != "" && err != nil {
 			es.add(fmt.Sprintf("node[%d].http", i), "%v", err)
 		}
+		switch loopback, err := CheckAddress(n.GRPC); {
+		case n.GRPC == "":
+		case err != nil:
+			es.add(fmt.Sprintf("node[%d].grpc", i), "%v", err)
+		case !loopback && !c.guarded():
+			es.add(fmt.Sprintf("node[%d].grpc", i), "%s is reachable from other machines, and clients need no password: set requirepass, or use a loopback address such as 127.0.0.1", n.GRPC)
+		}
 	}
 }

@@ -33,6 +33,7 @@ var Flags = []Setting{
 	{"peers.allow_plaintext", "peer-allow-plaintext", "also accept nodes without TLS, while a cluster moves to TLS"},
 	{"peers.insecure", "peer-insecure", "allow peer addresses beyond loopback without TLS"},
 	{"node.http", "http-listen", "`ADDRESS` for HTTP (default: off)"},
+	{"node.grpc", "grpc-listen", "`ADDRESS` for Envoy's rate limit service (default: off)"},
 	{"node.data", "data-dir", "data `DIRECTORY` (default " + defaultData + ")"},
 	{"requirepass_file", "requirepass-file", "`FILE` whose first line is the default user's password"},
 	{"passwords_file", "passwords-file", "`FILE` with the default user's passwords, one per line"},

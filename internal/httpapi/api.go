@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	_ "embed"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -10,6 +11,9 @@ import (
 
 	"limitd/internal/auth"
 )
+
+//go:embed openapi.yaml
+var openAPI []byte
 
 // endpoint is a route of the JSON API. The service checks the user's permissions.
 type endpoint struct {
@@ -63,6 +67,10 @@ func (s *Server) apiRoutes(mux *http.ServeMux) {
 	mux.Handle("/v1/auth/{policy}/once", s.forwardAuth(false, true))
 	mux.Handle("/v1/auth/{policy}/nginx", s.forwardAuth(true, false))
 	mux.Handle("/v1/auth/{policy}/nginx/once", s.forwardAuth(true, true))
+	mux.HandleFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/yaml")
+		w.Write(openAPI)
+	})
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, _ *http.Request) {
 		s.fail(w, refuse(http.StatusNotFound, "unknown_route", "there is no such route; /v1/openapi.yaml lists them"))
 	})

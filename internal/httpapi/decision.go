@@ -32,7 +32,6 @@ type decision struct {
 	Rule     string   `json:"rule,omitzero"`
 	Reason   string   `json:"reason"`
 	Flags    []string `json:"flags"`
-	Repeated bool     `json:"repeated,omitzero"`
 	DeniedBy *int64   `json:"denied_by,omitzero"`
 	Limits   []usage  `json:"limits,omitzero"`
 	*problem
@@ -40,7 +39,7 @@ type decision struct {
 
 // writeDecision answers a call that the limiter has decided.
 func (s *Server) writeDecision(w http.ResponseWriter, c *limiter.Call) {
-	d, headers := decision{AtMS: limiter.Millis(c.At), Repeated: c.Repeated}, policy.AllHeaders
+	d, headers := decision{AtMS: limiter.Millis(c.At)}, policy.AllHeaders
 	var r limiter.Result
 	switch c.Op {
 	case limiter.Check:

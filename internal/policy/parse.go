@@ -78,7 +78,8 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	if !n.get("rule").present() {
 		n.fail("the policy has no rule; add [[%s.rule]], or write rule = [] to admit every call", n.path)
 	}
-	for _, item := range n.get("rule").items(MaxRules) {
+	items := n.get("rule").items(MaxRules)
+	for _, item := range items {
 		r := c.compileRule(item)
 		if r.Name != "" && slices.ContainsFunc(p.Rules, func(other *Rule) bool { return other.Name == r.Name }) {
 			item.get("name").fail("the policy already has a rule %q; choose another name", r.Name)
@@ -87,6 +88,9 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 			n.get("on_error").fail(`rule %s spends a budget, which must not be exceeded; use "closed"`, r.Name)
 		}
 		p.Rules = append(p.Rules, r)
+	}
+	for i, r := range p.Rules {
+		p.checkReplaces(r, items[i].get("replaces"))
 	}
 	return p
 }

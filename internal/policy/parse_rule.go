@@ -24,7 +24,7 @@ const (
 func (c *compiler) compileRule(n node) *Rule {
 	before := len(*n.problems)
 	n.allow("name", "by", "when", "unless", "missing", "limits", "tier_by", "tiers", "budget", "cost", "max_cost", "charge",
-		"reset_on_success", "block", "gaps", "forget", "failure_ratio", "adaptive", "shed", "mode", "rollout", "reason")
+		"reset_on_success", "block", "gaps", "forget", "failure_ratio", "adaptive", "shed", "mode", "rollout", "reason", "replaces")
 	r := &Rule{
 		Policy:  c.policy.Name,
 		Name:    n.need("name", `"per-user"`).name(),
@@ -43,6 +43,9 @@ func (c *compiler) compileRule(n node) *Rule {
 	if r.CostAttribute != "" {
 		r.costAttr = c.attribute(n.get("cost"), r.CostAttribute)
 	}
+	for _, item := range n.get("replaces").items(MaxRules) {
+		r.replaces = append(r.replaces, item.name())
+	}
 	r.Limits = r.compileLimits(n.get("limits"))
 	c.tiers(r, n)
 	c.budget(r, n)
@@ -56,7 +59,7 @@ func (c *compiler) compileRule(n node) *Rule {
 	}
 	switch limited := r.Limits != nil || r.tiers != nil; {
 	case len(*n.problems) > before: // the following would only repeat them
-	case !limited && r.Gaps == nil && r.Ratio.Window == 0 && r.Shed == nil && r.MaxCost < 0:
+	case !limited && r.Gaps == nil && r.Ratio.Window == 0 && r.Shed == nil && r.MaxCost < 0 && r.replaces == nil:
 		n.fail(`the rule limits nothing; add limits = ["100/1m"], or tiers, gaps, max_cost, failure_ratio or shed`)
 	case !limited && r.Block != nil:
 		n.get("block").fail("a block starts when a limit is exhausted; add limits")

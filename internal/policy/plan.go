@@ -17,6 +17,8 @@ type Request struct {
 	Cost    int64
 	NoHold  bool // the call charges and has no hold, which some rules need
 	Explain bool // return a step for every rule, with the reason if it does not apply
+
+	OwnLimit string // if set, it applies instead of the rules
 }
 
 // Plan lists the rules that apply to a call. It keeps its memory from one call to the next.
@@ -24,9 +26,10 @@ type Plan struct {
 	Exempt bool
 	Steps  []Step
 
-	policy *Policy
-	values []value
-	buf    []byte
+	policy   *Policy
+	values   []value
+	buf      []byte
+	replaces []string // of the enforced steps
 }
 
 // Step is a rule applied to one call.
@@ -62,6 +65,9 @@ func (pl *Plan) Make(p *Policy, q Request) error {
 		return err
 	}
 	pl.Exempt = p.exempt.holds(pl.values)
+	if pl.replaces = pl.replaces[:0]; q.OwnLimit != "" && !pl.Exempt {
+		return pl.makeOwn(&q)
+	}
 	enforced := 0
 	for _, r := range p.Rules {
 		if pl.Exempt || r.when != nil && !r.when.holds(pl.values) || r.unless.holds(pl.values) {
@@ -85,6 +91,7 @@ func (pl *Plan) Make(p *Policy, q Request) error {
 			continue // shadow and flag rules never fail a call
 		case s.Mode == Enforce:
 			enforced++
+			pl.replaces = append(pl.replaces, r.replaces...)
 		case len(pl.Steps)-enforced >= MaxMatched && !q.Explain:
 			continue
 		}
@@ -93,6 +100,7 @@ func (pl *Plan) Make(p *Policy, q Request) error {
 	if enforced > MaxMatched && !q.Explain {
 		return fmt.Errorf("%d rules of policy %s apply to the call; the limit is %d", enforced, p.Name, MaxMatched)
 	}
+	pl.replace(q.Explain)
 	return nil
 }
 

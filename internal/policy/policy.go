@@ -112,6 +112,7 @@ type Rule struct {
 
 	by           [][]field // each with its alternatives
 	when, unless condition
+	replaces     []string
 	missing      missing
 	tierBy       int // attribute, if tiers is set
 	tiers        map[string][]algo.Limit

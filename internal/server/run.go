@@ -107,6 +107,7 @@ func Run(ctx context.Context, o Options) error {
 func (s *server) abandon(why error) error {
 	s.resp.Close()
 	s.http.drain(0)
+	s.grpc.Drain(0)
 	return why
 }
 

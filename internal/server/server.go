@@ -14,6 +14,7 @@ import (
 	"limitd/cluster"
 	"limitd/internal/certs"
 	"limitd/internal/config"
+	"limitd/internal/envoy"
 	"limitd/internal/osutil"
 	"limitd/internal/service"
 	"limitd/limiter"
@@ -34,6 +35,7 @@ type server struct {
 	limiter *limiter.Limiter
 	resp    *resp.Server
 	http    httpFront
+	grpc    *envoy.Server // nil: off
 	svc     *service.Service
 	tls     *certs.Server // of the listeners for clients; nil: off
 	loading atomic.Bool   // the node is still loading its state
@@ -96,10 +98,14 @@ func openServer(o Options) (*server, error) {
 	}
 	patience := time.Duration(cfg.Limits.LeaderWait) + s.node.FoundingWait()
 	if err = s.serveHTTP(o, maxMemory); err == nil {
+		err = s.serveGRPC(o)
+	}
+	if err == nil {
 		err = s.bringUp(s.start, ln, patience)
 	}
 	if err != nil {
 		s.http.drain(0)
+		s.grpc.Drain(0)
 		s.limiter.Close()
 		ln.Close() // by resp already, if clients were accepted
 		return nil, errors.Join(err, s.resp.Close(), s.node.Close())
@@ -199,6 +205,7 @@ func (s *server) stop() error {
 	}
 	var drained sync.WaitGroup
 	drained.Go(func() { s.http.drain(drainTime) })
+	drained.Go(func() { s.grpc.Drain(drainTime) })
 	s.resp.Drain(drainTime)
 	drained.Wait()
 	s.limiter.Close()

@@ -1,0 +1,65 @@
+# Limits an application on port 3000 with the domain of ratelimit.yaml.
+# Unlike the other examples, this one has not been run in its proxy.
+static_resources:
+  listeners:
+    - address:
+        socket_address: { address: 127.0.0.1, port_value: 8080 }
+      filter_chains:
+        - filters:
+            - name: envoy.filters.network.http_connection_manager
+              typed_config:
+                "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+                stat_prefix: edge
+                use_remote_address: true
+                normalize_path: true
+                merge_slashes: true
+                route_config:
+                  virtual_hosts:
+                    - name: app
+                      domains: ["*"]
+                      routes:
+                        - match: { prefix: / }
+                          route: { cluster: app }
+                      rate_limits:
+                        - actions:
+                            - remote_address: {}
+                        - actions:
+                            - remote_address: {}
+                            - request_headers: { header_name: ":path", descriptor_key: path }
+                http_filters:
+                  - name: envoy.filters.http.ratelimit
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
+                      domain: edge
+                      timeout: 0.25s
+                      failure_mode_deny: true
+                      status_on_error: { code: ServiceUnavailable }
+                      rate_limit_service:
+                        transport_api_version: V3
+                        grpc_service:
+                          envoy_grpc: { cluster_name: limitd }
+                          initial_metadata:
+                            - { key: authorization, value: "Bearer gateway:change-me" }
+                  - name: envoy.filters.http.router
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+    - name: app
+      load_assignment:
+        cluster_name: app
+        endpoints:
+          - lb_endpoints:
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 3000 } } }
+    - name: limitd
+      connect_timeout: 0.5s
+      typed_extension_protocol_options:
+        envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+          "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+          explicit_http_config: { http2_protocol_options: {} }
+      health_checks:
+        - { timeout: 2s, interval: 2s, unhealthy_threshold: 2, healthy_threshold: 1, grpc_health_check: {} }
+      load_assignment:
+        cluster_name: limitd
+        endpoints:
+          - lb_endpoints: # one for each node
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9380 } } }

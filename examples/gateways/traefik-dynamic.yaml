@@ -1,0 +1,50 @@
+# Limits an application on port 3000 with the policy "web". Start Traefik with:
+#   traefik --providers.file.filename=traefik-dynamic.yaml --entrypoints.web.address=127.0.0.1:8080 \
+#     --entrypoints.limitd.address=127.0.0.1:8081 --entrypoints.limitd.forwardedheaders.trustedips=127.0.0.1 \
+#     --entrypoints.limitd.forwardedheaders.notappendxforwardedfor=true
+#
+# forwardAuth takes one address, so a second entry point balances over the nodes. Keep that
+# one on loopback: it adds the gateway's credentials.
+http:
+  routers:
+    app:
+      entryPoints: [web]
+      rule: PathPrefix(`/`)
+      middlewares: [limit]
+      service: app
+    limitd:
+      entryPoints: [limitd]
+      rule: Host(`127.0.0.1`) && PathPrefix(`/v1/auth/`)
+      middlewares: [limitd-login, limitd-retry]
+      service: limitd
+
+  middlewares:
+    limit:
+      forwardAuth:
+        address: http://127.0.0.1:8081/v1/auth/web
+        trustForwardHeader: false
+    limitd-login:
+      headers:
+        customRequestHeaders:
+          Limitd-Authorization: Bearer gateway:change-me
+    limitd-retry:
+      retry:
+        attempts: 3
+
+  services:
+    app:
+      loadBalancer:
+        servers:
+          - url: http://127.0.0.1:3000
+    limitd:
+      loadBalancer:
+        serversTransport: limitd
+        healthCheck: { path: /healthz, interval: 2s, timeout: 1500ms }
+        servers:
+          - url: http://127.0.0.1:8381
+          - url: http://127.0.0.1:8382
+          - url: http://127.0.0.1:8383
+
+  serversTransports:
+    limitd:
+      forwardingTimeouts: { dialTimeout: 500ms, responseHeaderTimeout: 3s }

@@ -1,0 +1,45 @@
+package envoyconf
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// Package envoy tests how the converted rules decide.
+func TestMessages(t *testing.T) {
+	tree := func(text string) string { return "domain: d\ndescriptors: [" + text + "]\n" }
+	many := func(format string) string {
+		var b strings.Builder
+		for i := range 1000 {
+			fmt.Fprintf(&b, "{"+format+", rate_limit: {unit: day, requests_per_unit: 7}},", i)
+		}
+		return tree(b.String())
+	}
+	for _, tc := range [][2]string{
+		{"", "domain is missing"},
+		{"domain: d\n---\n", "rule = []"},
+		{"domain: d\ndescriptors: 3", "line 2: unexpected int"},
+		{tree("{key: a, ratelimit: {}}"), `line 2: unknown key "ratelimit"`},
+		{tree("{key: a, rate_limit: {unit: minutes}}"), `descriptor "a": unit "minutes"`},
+		{tree("{key: a, rate_limit: {unit: day, requests_per_unit: 1.000}}"), `line 2: "1.000"`},
+		{tree("{key: a, rate_limit: {unit: day, unlimited: true}}"), "cannot have a unit"},
+		{tree("{key: a, rate_limit: {unit: day, name: n, replaces: [{name: n}]}}"), "cannot replace itself"},
+		{tree("{key: a, quota_mode: true}"), `descriptor "a": quota_mode is dropped`},
+		{tree("{value: a}"), "key is missing"},
+		{tree("{key: a}") + "---\n" + tree("{key: a}"), "given twice"},
+		{tree(strings.Repeat("{key: a, descriptors: [", 40) + strings.Repeat("]}", 40)), "nested 32 deep"},
+		{many("key: k%d"), "more than 256 rules"},
+		{many("key: k, value: v%d"), "v999 = ['fixed:7/1d']"},
+	} {
+		var document []byte
+		var differences []string
+		domains, err := Read([]byte(tc[0]))
+		if err == nil {
+			document, differences, err = Convert(domains)
+		}
+		if got := fmt.Sprint(err, string(document), differences); !strings.Contains(got, tc[1]) {
+			t.Errorf("%.100s\ngot %.300s\nwant %s", tc[0], got, tc[1])
+		}
+	}
+}

@@ -1,0 +1,725 @@
+openapi: 3.0.3
+info:
+  title: limitd
+  version: '1'
+  description: >-
+    Any node accepts any call. Costs default to 1. A denial is 429 (rate), 402 (quota) or 503 (budget or
+    overload). See docs/http.md.
+servers:
+  - url: http://127.0.0.1:8381
+security: [{basic: []}, {bearer: []}, {}]
+
+paths:
+  /v1/take:
+    post:
+      operationId: take
+      summary: Charge or reserve one limit, or several atomically
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Take'}}}
+      responses:
+        '200': {$ref: '#/components/responses/Allowed'}
+        '402': {$ref: '#/components/responses/Denied'}
+        '429': {$ref: '#/components/responses/Denied'}
+        '503': {$ref: '#/components/responses/Denied'}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/refund:
+    post:
+      operationId: refund
+      summary: Return units to a limit
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Refund'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Refunded'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/reset:
+    post:
+      operationId: resetKey
+      summary: Remove all limits of a key
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Key'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Reset'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/check/{policy}:
+    post:
+      operationId: check
+      summary: Decide a call under a policy
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Check'}}}
+      responses:
+        '200': {$ref: '#/components/responses/Allowed'}
+        '402': {$ref: '#/components/responses/Denied'}
+        '429': {$ref: '#/components/responses/Denied'}
+        '503': {$ref: '#/components/responses/Denied'}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/holds/{hold}/commit:
+    post:
+      operationId: commit
+      summary: End a hold and charge its actual cost
+      parameters:
+        - {$ref: '#/components/parameters/hold'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Commit'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Committed'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/holds/{hold}/cancel:
+    post:
+      operationId: cancel
+      summary: End a hold without a charge
+      parameters:
+        - {$ref: '#/components/parameters/hold'}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Cancelled'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/holds/{hold}/renew:
+    post:
+      operationId: renew
+      summary: Make a hold expire ttl from now
+      parameters:
+        - {$ref: '#/components/parameters/hold'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Renew'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Renewed'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies:
+    get:
+      operationId: listPolicies
+      summary: List the policies that the user may use
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Policies'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/document:
+    get:
+      operationId: getDocument
+      summary: Read the current or an earlier document
+      parameters:
+        - {name: version, in: query, schema: {type: integer, format: int64}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Document'}}}
+        default: {$ref: '#/components/responses/Failed'}
+    put:
+      operationId: putDocument
+      summary: Replace the policy document
+      parameters:
+        - {name: if_version, in: query, schema: {type: integer, format: int64}}
+      requestBody:
+        content: {application/toml: {schema: {type: string}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Version'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/history:
+    get:
+      operationId: history
+      summary: List the stored versions, newest first
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/History'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/rollback:
+    post:
+      operationId: rollback
+      summary: Apply an earlier document as a new version
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Version'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Version'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/explain:
+    post:
+      operationId: explain
+      summary: Show how each rule treats a call
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Explain'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Explanation'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/reset:
+    post:
+      operationId: resetCaller
+      summary: Clear one caller's counters and blocks
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Caller'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Reset'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/overrides:
+    get:
+      operationId: listOverrides
+      summary: List a page of overrides
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {name: cursor, in: query, schema: {type: string}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Overrides'}}}
+        default: {$ref: '#/components/responses/Failed'}
+    post:
+      operationId: setOverride
+      summary: Replace a rule's limits for one caller
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewOverride'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Empty'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/overrides/delete:
+    post:
+      operationId: deleteOverride
+      summary: Delete an override
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Caller'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Deleted'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/signals/{signal}:
+    post:
+      operationId: signal
+      summary: Report the health of a protected service
+      parameters:
+        - {$ref: '#/components/parameters/signal'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Signal'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Empty'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/top:
+    get:
+      operationId: top
+      summary: List the most-denied keys of the cluster
+      parameters:
+        - {name: policy, in: query, schema: {type: string}}
+        - {name: count, in: query, schema: {type: integer, minimum: 1, maximum: 500, default: 10}}
+        - {name: db, in: query, schema: {$ref: '#/components/schemas/Database'}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Top'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/budgets:
+    get:
+      operationId: budgets
+      summary: List the shared budgets
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Budgets'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/cluster:
+    get:
+      operationId: cluster
+      summary: Show this node's view of the cluster
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Cluster'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/auth/{policy}:
+    get:
+      operationId: forwardAuth
+      summary: Decide a request for a proxy
+      security: [{proxy: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {$ref: '#/components/parameters/for'}
+        - {$ref: '#/components/parameters/method'}
+        - {$ref: '#/components/parameters/host'}
+        - {$ref: '#/components/parameters/uri'}
+      responses:
+        '200': {description: Admitted}
+        '402': {$ref: '#/components/responses/Denied'}
+        '429': {$ref: '#/components/responses/Denied'}
+        '503': {$ref: '#/components/responses/Denied'}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/auth/{policy}/once:
+    get:
+      operationId: forwardAuthOnce
+      summary: Decide a request for a proxy, once for each request ID
+      security: [{proxy: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {$ref: '#/components/parameters/for'}
+        - {$ref: '#/components/parameters/method'}
+        - {$ref: '#/components/parameters/host'}
+        - {$ref: '#/components/parameters/uri'}
+        - {$ref: '#/components/parameters/requestID'}
+      responses:
+        '200': {description: Admitted}
+        '402': {$ref: '#/components/responses/Denied'}
+        '429': {$ref: '#/components/responses/Denied'}
+        '503': {$ref: '#/components/responses/Denied'}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/auth/{policy}/nginx:
+    get:
+      operationId: forwardAuthNginx
+      summary: Decide a request for nginx
+      security: [{proxy: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {$ref: '#/components/parameters/for'}
+        - {$ref: '#/components/parameters/method'}
+        - {$ref: '#/components/parameters/host'}
+        - {$ref: '#/components/parameters/uri'}
+      responses:
+        '200': {description: Admitted}
+        '403': {$ref: '#/components/responses/Refused'}
+  /v1/auth/{policy}/nginx/once:
+    get:
+      operationId: forwardAuthNginxOnce
+      summary: Decide a request for nginx, once for each request ID
+      security: [{proxy: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {$ref: '#/components/parameters/for'}
+        - {$ref: '#/components/parameters/method'}
+        - {$ref: '#/components/parameters/host'}
+        - {$ref: '#/components/parameters/uri'}
+        - {$ref: '#/components/parameters/requestID'}
+      responses:
+        '200': {description: Admitted}
+        '403': {$ref: '#/components/responses/Refused'}
+
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic}
+    bearer: {type: http, scheme: bearer, description: "user:password, or the default user's password."}
+    proxy: {type: apiKey, in: header, name: Limitd-Authorization, description: Basic or Bearer credentials.}
+
+  parameters:
+    policy: {name: policy, in: path, required: true, schema: {type: string}}
+    hold: {name: hold, in: path, required: true, schema: {type: string}}
+    signal: {name: signal, in: path, required: true, schema: {type: string}}
+    for: {name: X-Forwarded-For, in: header, required: true, schema: {type: string}}
+    method: {name: X-Forwarded-Method, in: header, required: true, schema: {type: string}}
+    host: {name: X-Forwarded-Host, in: header, schema: {type: string}}
+    uri: {name: X-Forwarded-Uri, in: header, required: true, schema: {type: string}}
+    requestID: {name: Limitd-Request-Id, in: header, required: true, schema: {type: string}}
+
+  responses:
+    Allowed:
+      description: Admitted
+      headers:
+        Cache-Control: {required: true, schema: {type: string, enum: [no-store]}}
+        RateLimit: {schema: {type: string}}
+        RateLimit-Policy: {schema: {type: string}}
+      content: {application/json: {schema: {$ref: '#/components/schemas/Decision'}}}
+    Denied:
+      description: Denied or, with 503 and a code such as clusterdown, not decided
+      headers:
+        Cache-Control: {required: true, schema: {type: string, enum: [no-store]}}
+        RateLimit: {schema: {type: string}}
+        RateLimit-Policy: {schema: {type: string}}
+        Retry-After: {schema: {type: integer, minimum: 1}}
+      content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+    Failed:
+      description: An error, such as 400, 401, 403, 404, 409, 413 or 503
+      content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
+    Refused:
+      description: Any denial or error, without a body
+      headers:
+        Cache-Control: {required: true, schema: {type: string, enum: [no-store]}}
+        RateLimit: {schema: {type: string}}
+        RateLimit-Policy: {schema: {type: string}}
+        Retry-After: {schema: {type: integer, minimum: 1}}
+        Limitd-Status: {required: true, schema: {type: integer}}
+        Limitd-Error: {schema: {type: string}}
+
+  schemas:
+    Duration: {type: string, example: 30s, description: "A number and a unit: ms, s, m, h, d or w."}
+    Cost: {type: integer, format: int64, minimum: 0}
+    Token: {type: string, minLength: 1, maxLength: 128}
+    Database: {type: integer, minimum: 0, maximum: 15, default: 0}
+    Attributes:
+      type: object
+      description: Null and the empty string count as absent.
+      maxProperties: 64
+      additionalProperties:
+        nullable: true
+        oneOf: [{type: string, maxLength: 4096, nullable: true}, {type: number}, {type: boolean}]
+    KeyLimit:
+      type: object
+      additionalProperties: false
+      required: [limit]
+      properties:
+        key: {type: string}
+        limit: {type: string, example: 100/1m}
+        cost: {$ref: '#/components/schemas/Cost'}
+    Take:
+      type: object
+      additionalProperties: false
+      properties:
+        key: {type: string}
+        limit: {type: string, example: 100/1m}
+        cost: {$ref: '#/components/schemas/Cost'}
+        limits: {type: array, minItems: 1, maxItems: 32, items: {$ref: '#/components/schemas/KeyLimit'}}
+        force: {type: boolean, description: "Record the cost even past the limit."}
+        db: {$ref: '#/components/schemas/Database'}
+        peek: {type: boolean, description: "Decide without charging."}
+        id: {$ref: '#/components/schemas/Token'}
+        id_ttl: {$ref: '#/components/schemas/Duration'}
+        hold: {$ref: '#/components/schemas/Token'}
+        ttl: {$ref: '#/components/schemas/Duration'}
+        wait: {$ref: '#/components/schemas/Duration'}
+    Check:
+      type: object
+      additionalProperties: false
+      properties:
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        cost: {$ref: '#/components/schemas/Cost'}
+        peek: {type: boolean, description: "Decide without charging."}
+        id: {$ref: '#/components/schemas/Token'}
+        id_ttl: {$ref: '#/components/schemas/Duration'}
+        hold: {$ref: '#/components/schemas/Token'}
+        ttl: {$ref: '#/components/schemas/Duration'}
+        wait: {$ref: '#/components/schemas/Duration'}
+    Usage:
+      type: object
+      additionalProperties: false
+      required: [limit, remaining, retry_after_ms, reset_after_ms, delay_ms]
+      properties:
+        limit: {type: integer, format: int64, description: "-1 if no limit applies."}
+        remaining: {type: integer, format: int64}
+        retry_after_ms: {type: integer, format: int64, description: "-1 if the call can never pass."}
+        reset_after_ms: {type: integer, format: int64}
+        delay_ms: {type: integer, format: int64, description: "How long to wait before acting, under a leaky limit."}
+    Decision:
+      type: object
+      additionalProperties: false
+      required: [allowed, limit, remaining, retry_after_ms, reset_after_ms, delay_ms, at_ms, reason, flags]
+      properties:
+        allowed: {type: boolean}
+        limit: {type: integer, format: int64, description: "-1 if no limit applies."}
+        remaining: {type: integer, format: int64}
+        retry_after_ms: {type: integer, format: int64, description: "-1 if the call can never pass."}
+        reset_after_ms: {type: integer, format: int64}
+        delay_ms: {type: integer, format: int64, description: "How long to wait before acting, under a leaky limit."}
+        at_ms: {type: integer, format: int64}
+        reason: {type: string, enum: [ok, exempt, degraded, blocked, rate, quota, budget, overload]}
+        flags: {type: array, items: {type: string}}
+        policy: {type: string}
+        rule: {type: string}
+        limits: {type: array, items: {$ref: '#/components/schemas/Usage'}}
+    Error:
+      type: object
+      additionalProperties: false
+      required: [code, message]
+      properties:
+        code: {type: string}
+        message: {type: string}
+        retry_after: {type: integer, format: int64, description: "Seconds."}
+        policy: {type: string}
+        scope: {type: string, description: "The denying rule."}
+    DocumentError:
+      type: object
+      additionalProperties: false
+      required: [line, message]
+      properties:
+        line: {type: integer, format: int64}
+        key: {type: string}
+        message: {type: string}
+    Problem:
+      type: object
+      additionalProperties: false
+      required: [title, status, detail, may_have_charged, error]
+      properties:
+        title: {type: string}
+        status: {type: integer, format: int64}
+        detail: {type: string}
+        may_have_charged: {type: boolean}
+        error: {$ref: '#/components/schemas/Error'}
+        type: {type: string}
+        violated-policies: {type: array, items: {type: string}}
+        problems: {type: array, items: {$ref: '#/components/schemas/DocumentError'}}
+        allowed: {type: boolean}
+        limit: {type: integer, format: int64, description: "-1 if no limit applies."}
+        remaining: {type: integer, format: int64}
+        retry_after_ms: {type: integer, format: int64, description: "-1 if the call can never pass."}
+        reset_after_ms: {type: integer, format: int64}
+        delay_ms: {type: integer, format: int64, description: "How long to wait before acting, under a leaky limit."}
+        at_ms: {type: integer, format: int64}
+        reason: {type: string, enum: [ok, exempt, degraded, blocked, rate, quota, budget, overload]}
+        flags: {type: array, items: {type: string}}
+        policy: {type: string}
+        rule: {type: string}
+        limits: {type: array, items: {$ref: '#/components/schemas/Usage'}}
+        denied_by: {type: integer, format: int64, description: "An index into limits."}
+    LimitState:
+      type: object
+      additionalProperties: false
+      required: [limit, capacity, remaining, held, reset_after_ms]
+      properties:
+        limit: {type: string}
+        capacity: {type: integer, format: int64}
+        remaining: {type: integer, format: int64}
+        held: {type: integer, format: int64}
+        reset_after_ms: {type: integer, format: int64}
+    Budget:
+      type: object
+      additionalProperties: false
+      required: [budget, policies, limit, capacity, remaining, held, reset_after_ms]
+      properties:
+        budget: {type: string}
+        policies: {type: array, items: {type: string}}
+        limit: {type: string}
+        capacity: {type: integer, format: int64}
+        remaining: {type: integer, format: int64}
+        held: {type: integer, format: int64}
+        reset_after_ms: {type: integer, format: int64}
+    RuleState:
+      type: object
+      additionalProperties: false
+      required: [rule, mode, result, reason, key, cost, retry_after_ms, limits, notes]
+      properties:
+        rule: {type: string}
+        mode: {type: string}
+        result: {type: string, enum: [allow, deny, skip]}
+        reason: {type: string}
+        key: {type: string}
+        cost: {type: integer, format: int64}
+        retry_after_ms: {type: integer, format: int64}
+        limits: {type: array, items: {$ref: '#/components/schemas/LimitState'}}
+        notes: {type: array, items: {type: string}}
+    StoredVersion:
+      type: object
+      additionalProperties: false
+      required: [version, time, user, sha256, bytes]
+      properties:
+        version: {type: integer, format: int64}
+        time: {type: string, format: date-time}
+        user: {type: string}
+        sha256: {type: string}
+        bytes: {type: integer, format: int64}
+        rollback_of: {type: integer, format: int64}
+    Override:
+      type: object
+      additionalProperties: false
+      required: [rule, key, limits, expires_in_ms]
+      properties:
+        rule: {type: string}
+        key: {type: string}
+        limits: {type: array, items: {type: string}}
+        expires_in_ms: {type: integer, format: int64}
+    DeniedKey:
+      type: object
+      additionalProperties: false
+      required: [key, denied, policy, rule, mode]
+      properties:
+        key: {type: string}
+        denied: {type: integer, format: int64}
+        policy: {type: string}
+        rule: {type: string}
+        mode: {type: string}
+    Node:
+      type: object
+      additionalProperties: false
+      required: [id, role, resp, peer, contact_ms, applied, version]
+      properties:
+        id: {type: string}
+        role: {type: string}
+        resp: {type: string}
+        peer: {type: string}
+        contact_ms: {type: integer, format: int64}
+        applied: {type: integer, format: int64}
+        version: {type: string}
+    Version:
+      type: object
+      additionalProperties: false
+      required: [version]
+      properties:
+        version: {type: integer, format: int64}
+    Empty:
+      type: object
+      additionalProperties: false
+    Caller:
+      type: object
+      additionalProperties: false
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+    Reset:
+      type: object
+      additionalProperties: false
+      required: [reset]
+      properties:
+        reset: {type: integer, format: int64}
+    Refund:
+      type: object
+      additionalProperties: false
+      required: [key, limit]
+      properties:
+        key: {type: string}
+        limit: {type: string, example: 100/1m}
+        cost: {$ref: '#/components/schemas/Cost'}
+        id: {$ref: '#/components/schemas/Token'}
+        db: {$ref: '#/components/schemas/Database'}
+    Refunded:
+      type: object
+      additionalProperties: false
+      required: [refunded]
+      properties:
+        refunded: {type: integer, format: int64}
+    Key:
+      type: object
+      additionalProperties: false
+      required: [key]
+      properties:
+        key: {type: string}
+        db: {$ref: '#/components/schemas/Database'}
+    Commit:
+      type: object
+      additionalProperties: false
+      properties:
+        cost: {$ref: '#/components/schemas/Cost'}
+        costs: {type: array, items: {$ref: '#/components/schemas/Cost'}}
+        attributes: {type: object, additionalProperties: {$ref: '#/components/schemas/Cost'}}
+        outcome: {type: string, enum: [ok, fail]}
+    Committed:
+      type: object
+      additionalProperties: false
+      required: [committed]
+      properties:
+        committed: {type: boolean}
+    Cancelled:
+      type: object
+      additionalProperties: false
+      required: [cancelled]
+      properties:
+        cancelled: {type: boolean}
+    Renew:
+      type: object
+      additionalProperties: false
+      required: [ttl]
+      properties:
+        ttl: {$ref: '#/components/schemas/Duration'}
+    Renewed:
+      type: object
+      additionalProperties: false
+      required: [renewed]
+      properties:
+        renewed: {type: boolean}
+    Policies:
+      type: object
+      additionalProperties: false
+      required: [policies]
+      properties:
+        policies: {type: array, items: {type: string}}
+    Document:
+      type: object
+      additionalProperties: false
+      required: [version, document]
+      properties:
+        version: {type: integer, format: int64, description: "0 if there is none."}
+        document: {type: string}
+    History:
+      type: object
+      additionalProperties: false
+      required: [versions]
+      properties:
+        versions: {type: array, items: {$ref: '#/components/schemas/StoredVersion'}}
+    Explain:
+      type: object
+      additionalProperties: false
+      properties:
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        cost: {$ref: '#/components/schemas/Cost'}
+    Explanation:
+      type: object
+      additionalProperties: false
+      required: [rules]
+      properties:
+        rules: {type: array, items: {$ref: '#/components/schemas/RuleState'}}
+    Overrides:
+      type: object
+      additionalProperties: false
+      required: [overrides, cursor]
+      properties:
+        overrides: {type: array, items: {$ref: '#/components/schemas/Override'}}
+        cursor: {type: string, description: "0 after the last page."}
+    NewOverride:
+      type: object
+      additionalProperties: false
+      required: [rule, limits, ttl]
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        limits: {type: array, items: {type: string}}
+        ttl: {$ref: '#/components/schemas/Duration'}
+    Deleted:
+      type: object
+      additionalProperties: false
+      required: [deleted]
+      properties:
+        deleted: {type: integer, format: int64}
+    Signal:
+      type: object
+      additionalProperties: false
+      properties:
+        p99_ms: {type: number, minimum: 0}
+        errors: {type: number, minimum: 0}
+        load: {type: number, minimum: 0}
+    Top:
+      type: object
+      additionalProperties: false
+      required: [keys, unreachable]
+      properties:
+        keys: {type: array, items: {$ref: '#/components/schemas/DeniedKey'}}
+        unreachable: {type: array, items: {type: string}}
+    Budgets:
+      type: object
+      additionalProperties: false
+      required: [budgets]
+      properties:
+        budgets: {type: array, items: {$ref: '#/components/schemas/Budget'}}
+    Cluster:
+      type: object
+      additionalProperties: false
+      required: [id, role, leader, cluster_id, term, voters, ready, nodes]
+      properties:
+        id: {type: string}
+        role: {type: string}
+        leader: {type: string}
+        cluster_id: {type: string}
+        term: {type: integer, format: int64}
+        voters: {type: integer, format: int64}
+        ready: {type: boolean}
+        nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}

@@ -1,0 +1,34 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestReplaces(t *testing.T) {
+	const text = `policy.p.rule = [
+		{ name = "base", limits = "1/1s" },
+		{ name = "vip", when = { plan = "vip" }, limits = "9/1s", replaces = "base" },
+		{ name = "trial", when = { plan = "trial" }, limits = "9/1s", replaces = "base", mode = "shadow" }]`
+	doc, err := Parse([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pl Plan
+	for _, explain := range []bool{false, true} {
+		for plan, want := range map[string]string{"vip": "vip ", "free": "base ", "trial": "base trial "} {
+			got, err := "", pl.Make(doc.Policies["p"], Request{Attrs: []Attr{{[]byte("plan"), []byte(plan)}}, Explain: explain})
+			for _, s := range pl.Steps {
+				if s.Skipped == "" {
+					got += s.Rule.Name + " "
+				}
+			}
+			if err != nil || got != want {
+				t.Errorf("%s: rules %q, %v", plan, got, err)
+			}
+		}
+	}
+	if _, err := Parse([]byte(strings.Replace(text, "base", "other", 1))); err == nil {
+		t.Error("replaces accepts an unknown rule")
+	}
+}

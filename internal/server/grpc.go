@@ -1,0 +1,28 @@
+package server
+
+import (
+	"fmt"
+	"net"
+
+	"limitd/internal/envoy"
+	"limitd/internal/osutil"
+)
+
+// serveGRPC starts Envoy's rate limit service, if the node has an address for it.
+func (s *server) serveGRPC(o Options) error {
+	if o.Node.GRPC == "" {
+		return nil
+	}
+	ln, err := net.Listen("tcp", o.Node.GRPC)
+	if err != nil {
+		return fmt.Errorf("cannot listen for gRPC on %s: %w", o.Node.GRPC, osutil.Cause(err))
+	}
+	s.grpc = envoy.New(envoy.Config{Service: s.svc, Ready: s.ready, TLS: s.tls.Config("h2"), Dialects: o.Config.HTTP.Dialects()})
+	go func() {
+		if err := s.grpc.Serve(ln); err != nil {
+			s.failed <- fmt.Errorf("accept gRPC clients on %s: %w", ln.Addr(), err)
+		}
+	}()
+	s.log.Info("listening for gRPC", "address", ln.Addr().String())
+	return nil
+}
