@@ -114,6 +114,12 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key))
 	web := addr(reservePorts(t, 1)[0])
 	launchBinary(t, testenv.Program(t, "prometheus"), nil, c.dir, "prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=tsdb", "--web.listen-address="+web)
 	number := regexp.MustCompile(`"value":\[[\d.]+,"-?\d`) // not NaN
+	run := func(args ...string) bool {
+		_, _, code := limitd(t, append(args, "--addr", c.nodes[0].resp, "--cacert", cert, "--password", "admin")...)
+		return code == 0
+	}
+	policies := file(t, "policies.toml", clusterPolicies)
+	eventually(t, time.Minute, "the policies are applied", func() bool { return run("policy", "apply", policies) })
 	await := func(queries ...string) {
 		t.Helper()
 		for _, q := range queries {
@@ -121,7 +127,8 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key))
 				if _, body := fetch("http://" + web + "/api/v1/query?query=" + url.QueryEscape(q)); number.MatchString(body) {
 					return true
 				}
-				limitd(t, "take", "k", "1000/1s", "--addr", c.nodes[0].resp, "--cacert", cert, "--password", "admin")
+				run("take", "k", "1000/1s")
+				run("check", "sms")
 				time.Sleep(200 * time.Millisecond)
 				return false
 			})
@@ -138,8 +145,9 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key))
 	}
 
 	await(`ALERTS{alertname="LimitdCertificateExpiring"}`, `absent(ALERTS{alertname=~"Limitd(NodeDown|NotReady|Unavailable|MemberUnreachable)"})`)
+	await(`ALERTS{alertname="LimitdHighDenialShare",policy="sms"}`, `ALERTS{alertname="LimitdBudgetLow",budget="sms"}`)
 	c.nodes[2].kill()
 	await(`ALERTS{alertname="LimitdNodeDown"}`, `ALERTS{alertname="LimitdMemberUnreachable"}`)
 	c.nodes[1].kill()
-	await(`ALERTS{alertname="LimitdNotReady"}`, `ALERTS{alertname="LimitdUnavailable"}`)
+	await(`ALERTS{alertname="LimitdNotReady"}`, `ALERTS{alertname="LimitdUnavailable"}`, `ALERTS{alertname="LimitdPolicyErrors"}`)
 }

@@ -50,7 +50,7 @@ groups:
       - alert: LimitdSlowRequests
         expr: >-
           histogram_quantile(0.99, sum without (command)
-          (rate(limitd_request_duration_seconds_bucket{command=~"cl.throttle|rl.take|rl.takeall"}[5m]))) > 0.25
+          (rate(limitd_request_duration_seconds_bucket{command=~"cl.throttle|rl.take|rl.takeall|rl.check|http.take|http.check|http.auth|grpc.ratelimit"}[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -112,3 +112,28 @@ groups:
         annotations:
           summary: The node refuses client connections.
           runbook_url: docs/troubleshooting.md#connections-are-refused
+      - alert: LimitdHighDenialShare
+        expr: >-
+          sum by (namespace, job, policy) (rate(limitd_policy_checks_total{result="denied"}[5m]))
+          / sum by (namespace, job, policy) (rate(limitd_policy_checks_total{result=~"allowed|denied"}[5m])) > 0.05
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The policy denies more than 5% of the calls that it counts.
+          runbook_url: docs/troubleshooting.md#a-policy-denies-many-calls
+      - alert: LimitdBudgetLow
+        expr: min by (namespace, job, budget, limit) (limitd_budget_remaining / limitd_budget_capacity) < 0.1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Less than 10% of the budget is left.
+          runbook_url: docs/troubleshooting.md#a-budget-runs-out
+      - alert: LimitdPolicyErrors
+        expr: >-
+          sum by (namespace, job, policy)
+          (rate(limitd_policy_checks_total{result="error"}[1m]) or rate(limitd_policy_degraded_total[1m])) > 0
+        for: 30s
+        labels: {severity: warning}
+        annotations:
+          summary: Checks fail, or are decided without the cluster.
+          runbook_url: docs/troubleshooting.md#policy-checks-fail-or-are-degraded

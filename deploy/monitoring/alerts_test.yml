@@ -135,3 +135,44 @@ tests:
       - expr: count by (job) (ALERTS{alertname="LimitdConnectionsRejected",alertstate="firing"})
         eval_time: 30m
         exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_policy_checks_total{job="limitd-bad",policy="otp",result="denied"}', values: 0+6x40}
+      - {series: 'limitd_policy_checks_total{job="limitd-bad",policy="otp",result="allowed"}', values: 0+94x40}
+      - {series: 'limitd_policy_checks_total{job="limitd-bad",policy="api",result="allowed"}', values: 0+9000x40}
+      - {series: 'limitd_policy_checks_total{job="limitd-good",policy="otp",result="denied",instance="a"}', values: 0+4x40}
+      - {series: 'limitd_policy_checks_total{job="limitd-good",policy="otp",result="allowed",instance="b"}', values: 0+96x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdHighDenialShare",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdHighDenialShare",alertstate="firing"})
+        eval_time: 6m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_budget_remaining{job="limitd-bad",budget="sms"}', values: 499+0x40}
+      - {series: 'limitd_budget_capacity{job="limitd-bad",budget="sms"}', values: 5000+0x40}
+      - {series: 'limitd_budget_remaining{job="limitd-good",budget="sms"}', values: 500+0x40}
+      - {series: 'limitd_budget_capacity{job="limitd-good",budget="sms"}', values: 5000+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdBudgetLow",alertstate="firing"})
+        eval_time: 0m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdBudgetLow",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 15s
+    input_series:
+      - {series: 'limitd_policy_checks_total{job="limitd-bad",policy="otp",result="error"}', values: 0+1x40}
+      - {series: 'limitd_policy_checks_total{job="limitd-bad",policy="api",result="error"}', values: 0+0x40}
+      - {series: 'limitd_policy_degraded_total{job="limitd-bad",policy="api"}', values: 0+1x40}
+      - {series: 'limitd_policy_checks_total{job="limitd-good",policy="otp",result="error"}', values: 7+0x40}
+      - {series: 'limitd_policy_checks_total{job="limitd-good",policy="otp",result="denied"}', values: 0+9x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdPolicyErrors",alertstate="firing"})
+        eval_time: 1m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdPolicyErrors",alertstate="firing"})
+        eval_time: 2m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 2}]
