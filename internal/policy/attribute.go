@@ -13,6 +13,7 @@ import (
 	"unicode"
 
 	"github.com/nyaruka/phonenumbers"
+	"golang.org/x/text/unicode/norm"
 )
 
 // Attr is an attribute as the caller sent it. An empty value counts as absent.
@@ -107,8 +108,11 @@ func (a *attribute) normalise(buf *[]byte, raw []byte) (v value, err error) {
 	return v, nil
 }
 
-// fold lowers the case. Going through upper case also unites forms such as final sigma.
-func fold(s string) string { return strings.ToLower(strings.ToUpper(s)) }
+// fold lowers the case. Going through upper case also unites forms such as final sigma, and NFC
+// unites the ways to encode an accent.
+func fold(s string) string {
+	return norm.NFC.String(strings.ToLower(strings.ToUpper(norm.NFC.String(s))))
+}
 
 func parseAddr(s string) (netip.Addr, error) {
 	addr, err := netip.ParseAddr(s)

@@ -77,6 +77,9 @@ func decode(text []byte) (tree map[string]any, err error) {
 	p := Problem{Line: 1, Message: fmt.Sprintf(`invalid TOML (%.200s); put text in straight "quotes", close each bracket and write each key once`, cause)}
 	if at, ok := errors.AsType[*toml.DecodeError](err); ok {
 		p.Line, _ = at.Position()
+		if lines := bytes.SplitN(text, []byte("\n"), p.Line+1); p.Line <= len(lines) && bytes.ContainsRune(lines[p.Line-1], '\u00a0') {
+			p.Message += "; this line has a no-break space, which must be a plain one"
+		}
 	}
 	return nil, Problems{p}
 }

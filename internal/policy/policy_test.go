@@ -87,6 +87,7 @@ func TestEveryErrorHasItsLineAndASuggestion(t *testing.T) {
 
 func TestUnreadableDocuments(t *testing.T) {
 	for text, want := range map[string]string{
+		"[policy.a]\nx =\u00a01":             "no-break space",
 		"[policy.a]\non_error = open":        "line 2: invalid TOML",
 		"\xff\xfe[\x00":                      "save it as UTF-8",
 		"# nothing":                          "has no policy",
@@ -181,5 +182,14 @@ limits = ["3/1s"]`))
 	want := []Change{{"lists.l", `"a"`, ""}, {"lists.l", "", `"c"`}, {"policy.p.rule.x.limits", `["1/1s"]`, `["3/1s"]`}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v", got, err)
+	}
+}
+
+func TestAccentsHaveOneEncoding(t *testing.T) {
+	for _, k := range []kind{lowerKind, emailKind} {
+		v, err := (&attribute{kind: k}).normalise(new([]byte), []byte("JOSE\u0301@example.com"))
+		if string(v.text) != "jos\u00e9@example.com" {
+			t.Errorf("%s: %+q, %v", kindNames[k], v.text, err)
+		}
 	}
 }
