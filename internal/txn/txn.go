@@ -64,6 +64,7 @@ type Txn struct {
 // totals is the state, other than records, that a rollback restores.
 type totals struct {
 	size       int
+	writes     int
 	cleared    [4]uint64 // one bit per namespace
 	clearedAll bool
 }
@@ -91,6 +92,12 @@ func (t *Txn) Size() int { return t.size }
 // Work estimates the processing done so far: one for each record that was iterated over
 // and for every 256 bytes written. A rollback does not reduce it.
 func (t *Txn) Work() int { return t.work }
+
+// AddWork counts processing that was done outside the transaction.
+func (t *Txn) AddWork(n int) { t.work += n }
+
+// Writes counts the writes so far, except those that were rolled back.
+func (t *Txn) Writes() int { return t.writes }
 
 // Key hashes a key's name.
 func (t *Txn) Key(ns uint8, name []byte) Key { return Key{t.tab.Hash(ns, name), ns, name} }

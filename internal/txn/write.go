@@ -184,6 +184,7 @@ func (t *Txn) apply(r *record, c change) {
 	if t.depth > 0 {
 		t.undo = append(t.undo, undo{r.index, r.change})
 	}
+	t.writes++
 	t.size -= r.size()
 	r.change = c
 	t.size += r.size()
