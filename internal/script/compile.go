@@ -1,0 +1,81 @@
+package script
+
+import (
+	"bytes"
+	"crypto/sha1"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/parse"
+)
+
+// MaxSource is the length of the longest script, in bytes.
+const MaxSource = 64 << 10
+
+const chunkName = "user_script"
+
+// Program is a compiled script. It is immutable.
+type Program struct {
+	ReadOnly bool // it declares the flag no-writes
+
+	sha   string
+	proto *lua.FunctionProto
+}
+
+// SHA returns the name of a script: its SHA-1 in hexadecimal.
+func SHA(source []byte) string {
+	sum := sha1.Sum(source)
+	return hex.EncodeToString(sum[:])
+}
+
+// Compile compiles a script. The error is a reply, with its prefix.
+func Compile(source []byte) (p *Program, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			text := strings.Join(strings.Fields(fmt.Sprintf("%.256v", cause)), " ")
+			p, err = nil, errors.New("ERR Error compiling script (new function): "+text)
+		}
+	}()
+	if len(source) > MaxSource {
+		return nil, fmt.Errorf("ERR a script has at most %d bytes, not %d", MaxSource, len(source))
+	}
+	p = &Program{sha: SHA(source)}
+	if line, _, _ := bytes.Cut(source, []byte("\n")); bytes.HasPrefix(line, []byte("#!")) {
+		if source, err = source[len(line):], p.readShebang(strings.Fields(string(line))); err != nil {
+			return nil, err
+		}
+	}
+	chunk, err := parse.Parse(bytes.NewReader(source), chunkName)
+	if err == nil {
+		p.proto, err = lua.Compile(rewrite(chunk), chunkName)
+	}
+	if err != nil {
+		panic(err)
+	}
+	return p, nil
+}
+
+func (p *Program) readShebang(words []string) error {
+	if words[0] != "#!lua" {
+		return fmt.Errorf("ERR Unexpected engine in script shebang: %.64s", words[0])
+	}
+	for _, word := range words[1:] {
+		flags, ok := strings.CutPrefix(word, "flags=")
+		if !ok {
+			return fmt.Errorf("ERR Unknown lua shebang option: %.64s", word)
+		}
+		for flag := range strings.SplitSeq(flags, ",") {
+			switch flag {
+			case "no-writes":
+				p.ReadOnly = true
+			case "", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys":
+			default:
+				return fmt.Errorf("ERR Unexpected flag in script shebang: %.64s", flag)
+			}
+		}
+	}
+	return nil
+}
