@@ -15,7 +15,7 @@ const (
 	Reset              // remove all records of Key and More; N = keys that held state
 	Exists             // N = how many of Key and More hold state
 	Type               // N = the type of Key, see TypeName; 0 if it holds no state
-	TTL                // N = ns until Key means nothing, NoKey if it holds no state
+	TTL                // N = ns until Key means nothing, NoKey if it holds no state; for data, see TTLMillis
 	Flush              // remove all records of NS
 	FlushAll           // remove all records except policies, overrides and signals
 	TakeAll            // decide all Parts: all are charged, or none is
@@ -71,24 +71,6 @@ type Call struct {
 	deniedLocally bool   // from this node's state; cleared when it is counted
 	undecodable   bool   // another node forwarded it, and this one does not understand it
 	paid          uint32 // for traces: the parts that a retry did not charge again
-}
-
-// Body holds the arguments and results of the operations that have no fields in [Call].
-type Body struct {
-	Calls []Call   // Exec: each gets its own status and answer; none is an Exec
-	Args  [][]byte // Command: its name, then its arguments
-	Reply Reply    // Command
-
-	IDTTL int64 // ns for which ID is remembered; 0: Config.IDTTL
-	Hold  Hold  // Settle; a TakeAll or Check that names one reserves
-	Check *PolicyCheck
-}
-
-func (c *Call) body() *Body {
-	if c.Body == nil {
-		c.Body = &Body{}
-	}
-	return c.Body
 }
 
 // Decides reports whether the call is allowed or denied.
@@ -169,7 +151,7 @@ func (c *Call) size() int64 {
 type Chunk struct {
 	Calls  []Call
 	parts  []Part  // memory of the calls' Parts
-	checks []*Body // to return to the pool
+	bodies []*Body // to return to the pool
 
 	task  *task  // kept from one Do to the next, for its channel
 	frame []byte // memory of the request to the leader
@@ -182,10 +164,10 @@ const partsKept = 256
 // Reset empties the chunk and keeps its memory.
 func (c *Chunk) Reset() {
 	c.Calls = c.Calls[:0]
-	for _, b := range c.checks {
-		checkBodies.Put(b)
+	for _, b := range c.bodies {
+		b.release()
 	}
-	c.checks = slices.Delete(c.checks, 0, len(c.checks))
+	c.bodies = slices.Delete(c.bodies, 0, len(c.bodies))
 	clear(c.parts)
 	if c.parts = c.parts[:0]; cap(c.parts) > partsKept {
 		c.parts = nil

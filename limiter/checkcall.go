@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
-	"sync"
 
 	"limitd/algo"
 	"limitd/internal/policy"
@@ -111,8 +110,6 @@ func (k *PolicyCheck) size() (n int64) {
 	return n
 }
 
-var checkBodies = sync.Pool{New: func() any { return &Body{Check: &PolicyCheck{}} }}
-
 func newCheck(name []byte) *Body {
 	b := checkBodies.Get().(*Body)
 	k := b.Check
@@ -123,8 +120,8 @@ func newCheck(name []byte) *Body {
 
 // NewCheck returns the body of a Check, without items. It is valid until the chunk is reset.
 func (c *Chunk) NewCheck(policy []byte) *Body {
-	c.checks = append(c.checks, newCheck(policy))
-	return c.checks[len(c.checks)-1]
+	c.bodies = append(c.bodies, newCheck(policy))
+	return c.bodies[len(c.bodies)-1]
 }
 
 // checkDigest tells checks apart. The order of attributes does not matter.

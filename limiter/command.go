@@ -1,9 +1,11 @@
 package limiter
 
 import (
-	"encoding/binary"
+	"cmp"
 
 	"limitd/fsm"
+	"limitd/internal/auth"
+	"limitd/internal/data"
 )
 
 // command is a row of the table behind [Command], the generic operation: arguments in,
@@ -12,9 +14,14 @@ type command struct {
 	since    uint8 // the entry version that all members must read
 	keys     int   // how many of the first arguments are keys
 	args     int   // how many it needs at least
+	keyStep  int   // if not 0, every n-th argument is a key
 	readOnly bool
 	frees    bool // it can return capacity
 	run      func(r *round, c *Call, args [][]byte) Reply
+
+	needs  auth.Permission // of data commands and scripts; the service authorizes the others
+	data   *data.Command
+	script naming // it runs a script
 }
 
 // Names of the [Command] operations on policies, with their arguments and replies.
@@ -30,7 +37,7 @@ const (
 	CommandSignal         = "signal"          // name, name=value...
 )
 
-var commands = map[string]command{
+var commands = map[string]*command{
 	CommandCalendar:       {since: fsm.VersionTxn, frees: true, run: (*round).setCalendar},
 	CommandCalendarOffset: {since: fsm.VersionTxn, readOnly: true, run: (*round).calendarOffset},
 	CommandPolicySet:      {since: fsm.VersionTxn, args: 3, frees: true, run: (*round).setPolicies},
@@ -44,93 +51,54 @@ var commands = map[string]command{
 	CommandSignal:         {since: fsm.VersionTxn, args: 1, frees: true, run: (*round).signal},
 }
 
+var unknownCommand command
+
 // command returns the row that the call names, or a zero row.
-func (c *Call) command() command {
-	if len(c.Body.Args) == 0 {
-		return command{}
+func (c *Call) command() *command {
+	b := c.Body
+	if b.command == nil && len(b.Args) > 0 {
+		b.command = commands[string(b.Args[0])]
 	}
-	return commands[string(c.Body.Args[0])]
+	return cmp.Or(b.command, &unknownCommand)
 }
 
+// maxReplies bounds the replies of the data commands and scripts of one batch, which must
+// fit in a frame. A call that exceeds it fails, unless its own reply is small.
+const (
+	maxReplies = 2 << 20
+	smallReply = 128
+)
+
 func (r *round) command(c *Call) {
-	cmd := c.command()
-	if cmd.run == nil || len(c.Body.Args) <= max(cmd.keys, cmd.args) {
+	switch cmd := c.command(); {
+	case cmd.run == nil || len(c.Body.Args) <= max(cmd.keys, cmd.args):
 		c.Status = Unsupported
-		return
+	case cmd.needs == auth.MayScript && r.l.cfg.NoScripts:
+		c.fail(Invalid, scriptsOff)
+	default:
+		r.runCommand(c, cmd.needs != 0)
 	}
-	sp := r.tx.Savepoint()
-	if c.Body.Reply = cmd.run(r, c, c.Body.Args[1:]); c.Body.Reply.Type == ReplyError || c.Status != OK {
-		c.changes = false
+}
+
+// runCommand runs a command atomically. A script decides itself whether an error undoes it.
+func (r *round) runCommand(c *Call, boundReply bool) {
+	cmd, reply := c.command(), &c.Body.Reply
+	sp, added, writes := r.tx.Savepoint(), r.added, r.tx.Writes()
+	if *reply = cmd.run(r, c, c.Body.Args[1:]); boundReply {
+		size := reply.Size()
+		if r.tx.AddWork(size / 16); size > smallReply && r.replied+size > maxReplies {
+			*reply, size = Reply{}, smallReply
+			c.fail(TooLarge, "ERR the replies of this command and its pipeline exceed 2 MiB; the command changed nothing")
+		}
+		r.replied += size
+	}
+	if c.Status != OK || reply.Type == ReplyError && cmd.script == 0 {
 		r.tx.Rollback(sp)
+		r.added, c.changes = added, false
 		return
 	}
 	r.tx.Release()
-	if !cmd.readOnly {
+	if c.changes = !cmd.readOnly && r.tx.Writes() != writes; !cmd.readOnly && cmd.needs == 0 {
 		r.agreed(c)
 	}
-}
-
-// ReplyType is the type of a [Reply]. The values are sent between nodes: never renumber.
-type ReplyType uint8
-
-const (
-	ReplyNull   ReplyType = iota
-	ReplyInt              // Int
-	ReplyBulk             // Text
-	ReplyStatus           // Text, such as OK
-	ReplyError            // Text, beginning with the error prefix
-	ReplyArray            // Items
-)
-
-// Reply is the answer of a [Command], independent of the client's protocol.
-type Reply struct {
-	Type  ReplyType
-	Int   int64
-	Text  string
-	Items []Reply
-}
-
-// maxReplyDepth bounds the nesting of arrays in a forwarded reply.
-const maxReplyDepth = 16
-
-var commandArgs = codec{
-	func(dst []byte, c *Call) []byte { return appendList(dst, c.Body.Args) },
-	func(r *frameReader, c *Call) { c.Body = &Body{Args: r.list(fsm.MaxState)} },
-}
-
-var commandAnswer = codec{
-	func(dst []byte, c *Call) []byte { return c.Body.Reply.append(dst) },
-	func(r *frameReader, c *Call) { c.Body.Reply = r.reply(0) },
-}
-
-func (v *Reply) append(dst []byte) []byte {
-	dst = append(dst, byte(v.Type))
-	switch v.Type {
-	case ReplyInt:
-		dst = binary.AppendVarint(dst, v.Int)
-	case ReplyBulk, ReplyStatus, ReplyError:
-		dst = appendString(dst, v.Text)
-	case ReplyArray:
-		dst = binary.AppendUvarint(dst, uint64(len(v.Items)))
-		for i := range v.Items {
-			dst = v.Items[i].append(dst)
-		}
-	}
-	return dst
-}
-
-func (r *frameReader) reply(depth int) (v Reply) {
-	switch v.Type = ReplyType(r.byte()); {
-	case v.Type > ReplyArray || depth > maxReplyDepth:
-		r.fail()
-	case v.Type == ReplyInt:
-		v.Int = r.varint()
-	case v.Type == ReplyArray:
-		for n := r.count(len(r.b)); n > 0 && !r.bad; n-- {
-			v.Items = append(v.Items, r.reply(depth+1))
-		}
-	case v.Type != ReplyNull:
-		v.Text = string(r.bytes(fsm.MaxState))
-	}
-	return v
 }

@@ -3,6 +3,7 @@ package limiter
 import (
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/data"
 	"limitd/internal/txn"
 )
 
@@ -31,6 +32,10 @@ type round struct {
 
 	policyState
 
+	db      *data.DB
+	scripts *scripts
+	replied int // bytes of replies in the present batch
+
 	next []byte // room for a decision's new state
 }
 
@@ -51,7 +56,7 @@ func (p *policyState) reset(tx *txn.Txn) {
 }
 
 func (l *Limiter) newRound() *round {
-	return &round{l: l, ids: map[Owner]int{}, holds: map[Owner]int{}, next: make([]byte, 0, 512)}
+	return &round{l: l, db: &data.DB{}, scripts: &scripts{}, ids: map[Owner]int{}, holds: map[Owner]int{}, next: make([]byte, 0, 512)}
 }
 
 // begin starts a round that writes.

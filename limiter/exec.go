@@ -15,6 +15,10 @@ func (r *round) exec(c *Call) {
 			sub := &c.Body.Calls[i]
 			r.decide(sub)
 			c.changes = c.changes || sub.changes
+			if sub.Status == Conflict { // a watched key has changed
+				c.Status = Conflict
+				return
+			}
 			if sub.Status == TooLarge || r.work() > budget {
 				c.Status = TooLarge
 				return

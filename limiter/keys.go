@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"limitd/algo"
+	"limitd/internal/data"
 	"limitd/internal/txn"
 )
 
@@ -17,6 +18,13 @@ func (r *round) reset(c *Call) {
 		c.keys(func(key []byte) {
 			if c.Status != OK {
 				return
+			}
+			if _, _, isData := r.tx.Get(r.tx.Key(c.NS, key), []byte{data.Kind}); isData {
+				reply := r.runData(c, data.DropPages, [][]byte{key})
+				if c.N += reply.Int; reply.Type == ReplyError {
+					c.fail(TooLarge, reply.Text)
+					return
+				}
 			}
 			existed, err := r.tx.DeleteKey(r.tx.Key(c.NS, key))
 			c.N += int64(oneIf(existed))
@@ -32,6 +40,9 @@ func (r *round) flush(c *Call) {
 	}
 	if c.Status == OK && r.mayHold(c.NS) {
 		c.Status = statusOf(r.tx.Clear(c.NS + holdSpace))
+	}
+	if c.Status == OK && (r.tab.Len(c.NS+data.PageSpace) > 0 || r.tx.Writes() > 0) {
+		c.Status = statusOf(r.tx.Clear(c.NS + data.PageSpace))
 	}
 	r.agreed(c)
 }
@@ -54,21 +65,33 @@ func (r *round) records(k txn.Key) (n int) {
 
 func (r *round) typeOf(c *Call) {
 	c.N = 0
-	r.tx.Range(c.key(), func(ident []byte, _ txn.Value) { c.N = kindOf(ident).keyType })
+	r.tx.Range(c.key(), func(ident []byte, v txn.Value) { c.N = int64(typeOf(ident, v)) })
 }
 
 func (r *round) ttl(c *Call) {
 	c.N = NoKey
-	r.tx.Range(c.key(), func(_ []byte, v txn.Value) { c.N = max(c.N, v.Expiry-r.now) })
+	r.tx.Range(c.key(), func(ident []byte, v txn.Value) {
+		switch {
+		case ident[0] != data.Kind:
+			c.N = max(c.N, v.Expiry-r.now)
+		case v.Expiry == data.Forever:
+			c.N = noExpiry
+		default:
+			c.N = NoKey - (v.Expiry - r.now)
+		}
+	})
 }
 
 // list reports the records of a key in the order of their subkeys.
 func (r *round) list(c *Call) {
 	c.Parts = nil
 	r.tx.Range(c.key(), func(ident []byte, v txn.Value) {
+		if ident[0] == data.Kind {
+			c.Status = WrongType
+		}
 		c.Parts = append(c.Parts, Part{
 			Ident:   bytes.Clone(ident),
-			N:       kindOf(ident).used(ident, algo.State{Head: v.Head, Tail: v.Tail}, r.now, r.offset),
+			N:       algo.Usage(ident, algo.State{Head: v.Head, Tail: v.Tail}, r.now, r.offset),
 			Verdict: algo.Verdict{ResetAfter: v.Expiry - r.now},
 		})
 	})

@@ -7,6 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/data"
 	"limitd/trace"
 )
 
@@ -48,6 +49,8 @@ type Config struct {
 	MaxLogEntries    int             // of one sliding log; 100000
 	MaxIDs           int             // charges that are remembered by an ID, for each owner; 1000000
 	MaxRecordsPerKey int             // limits of one key; 1024; 0: no bound
+	MaxKey           int             // bytes of a key that a script uses; 0: no bound
+	NoScripts        bool            // refuse to run scripts
 	IDTTL            time.Duration   // for how long, in cluster time; 60 s
 	DiskLow          func() bool     // free disk is below the floor: charges are refused; may be nil
 	OwnDiskLow       func() bool     // the disk that is low is this node's; may be nil
@@ -150,7 +153,11 @@ func (l *Limiter) Size(ns uint8) int { return l.f.Table().Len(ns) }
 // Memory is about the bytes that a key takes in the table of this node; 0 if it holds no state.
 func (l *Limiter) Memory(ns uint8, key []byte) int64 {
 	tab := l.f.Table()
-	return tab.Memory(tab.Hash(ns, key), ns, key, l.looksAt())
+	n := tab.Memory(tab.Hash(ns, key), ns, key, l.looksAt())
+	if n > 0 {
+		tab.View(tab.Hash(ns, key), ns, key, []byte{data.Kind}, func(head []byte, _ int64) { n += data.PageBytes(head) })
+	}
+	return n
 }
 
 // Scan returns about count keys of ns that hold state on this node, from cursor

@@ -1,6 +1,9 @@
 package limiter
 
-import "limitd/fsm"
+import (
+	"limitd/fsm"
+	"limitd/internal/auth"
+)
 
 // operation is a row of the operation table: all that the limiter knows about an [Op].
 type operation struct {
@@ -63,10 +66,12 @@ func partKeys(c *Call, i int) ([]byte, bool) {
 }
 
 func commandKeys(c *Call, i int) ([]byte, bool) {
-	if i >= min(c.command().keys, len(c.Body.Args)-1) {
+	cmd := c.command()
+	at := 1 + i*max(1, cmd.keyStep)
+	if at >= len(c.Body.Args) || cmd.keyStep == 0 && i >= cmd.keys {
 		return nil, false
 	}
-	return c.Body.Args[1+i], true
+	return c.Body.Args[at], true
 }
 
 // Known reports whether the operation exists.
@@ -78,6 +83,23 @@ func (c *Call) KeyAt(i int) ([]byte, bool) { return operations[c.Op].key(c, i) }
 
 // ReadOnly reports whether the call never changes state, whatever its outcome.
 func (c *Call) ReadOnly() bool { return operations[c.Op].readOnly(c) }
+
+// Needs returns the permissions of which the caller must have one. It is 0 for the commands
+// that administer the cluster or its policies.
+func (c *Call) Needs() (need auth.Permission) {
+	switch c.Op {
+	case Command:
+		return c.command().needs
+	case Flush, FlushAll:
+		return auth.MayAdmin
+	case Reset, Exists, Type, TTL:
+		need = auth.MayData
+	}
+	if c.ReadOnly() {
+		need |= auth.MayRead
+	}
+	return need | auth.MayLimit
+}
 
 func (c *Call) frees() bool { return operations[c.Op].frees(c) }
 

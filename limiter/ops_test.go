@@ -180,7 +180,7 @@ func callsV2(t testing.TB) []Call {
 func TestFrameVersion2(t *testing.T) {
 	calls := callsV2(t)
 	const want = "0202" + "1d09000000" + "02" + "11004100" + "02696405" + "016b" + "020004312f317301" + "050400020174" +
-		"140a000000" + "02" + "0c63616c656e6461722e736574" + "0137"
+		"150a000000" + "02" + "0c63616c656e6461722e736574" + "0137" + "00"
 	if got := fmt.Sprintf("%x", appendRequest(nil, frameV2, calls)); got != want {
 		t.Errorf("version 2 changed:\n got %s\nwant %s", got, want)
 	}

@@ -21,6 +21,7 @@ type task struct {
 	calls    []Call
 	tab      *fsm.Table // whose Hash the calls carry
 	bytes    int64
+	replied  int   // see round.replied
 	deadline int64 // by Limiter.now
 	state    atomic.Uint32
 	next     int    // calls[:next] are answered; a long chunk takes several rounds

@@ -38,7 +38,11 @@ func (l *Limiter) runRounds() {
 				}
 				break
 			}
-			tasks = l.q.take(tasks[:0], roundCalls)
+			most := roundCalls
+			if l.yield { // quick calls may be anywhere in the queue
+				most = l.cfg.MaxQueue
+			}
+			tasks = l.q.take(tasks[:0], most)
 			if len(tasks) == 0 {
 				l.p.Abort()
 				break
@@ -53,6 +57,9 @@ func (l *Limiter) runRounds() {
 func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 	begun := l.now()
 	l.round++
+	if l.yield {
+		rd.quickFirst(tasks)
+	}
 	n, taken := rd.decideTasks(turn, tasks)
 	if taken < len(tasks) { // the entry is full: the rest is for the next round
 		l.q.putBack(tasks[taken:])
@@ -120,10 +127,10 @@ func (r *round) decideTasks(turn fsm.Turn, tasks []*task) (calls, begun int) {
 			r.rehash(t)
 		}
 		j := t.next
-		for ; j < len(t.calls) && !r.full(); j++ {
+		for r.replied = t.replied; j < len(t.calls) && !r.full(); j++ {
 			r.decide(&t.calls[j])
 		}
-		t.upTo = j
+		t.upTo, t.replied = j, r.replied
 		if j == t.next {
 			return r.seq, i
 		}

@@ -51,8 +51,8 @@ func (l *Limiter) answerRemote(t *remoteTask) {
 		frame = appendReply(nil, t.version, t.index, t.calls[:t.next])
 	}
 	for i := range t.calls {
-		if t.calls[i].Op == Check {
-			checkBodies.Put(t.calls[i].Body)
+		if c := &t.calls[i]; c.Op == Check || c.Op == Command {
+			c.Body.release()
 		}
 	}
 	answer := t.answer

@@ -3,6 +3,7 @@ package limiter
 import (
 	"strings"
 
+	"limitd/internal/data"
 	"limitd/mutant"
 )
 
@@ -28,10 +29,11 @@ const (
 	NeedsUpgrade               // some member runs a release without this feature: not charged
 	Invalid                    // an argument does not fit the policy or hold, see Call.Detail: nothing was changed
 	NoPolicy                   // there is no such policy or version: not charged
-	Conflict                   // the policy document is not at the expected version: nothing was changed
+	Conflict                   // the policy document or a watched key has changed: nothing was changed
 	HoldTaken                  // the hold's name is that of another or an ended hold: nothing was reserved
 	HoldUnknown                // there is no hold to commit: not charged
 	HoldsFull                  // the limit or the user has as many holds as it may: nothing was reserved
+	WrongType                  // the key holds data: not charged
 
 	statuses // how many there are
 )
@@ -58,6 +60,7 @@ var statusText = [statuses]string{
 	HoldTaken:    "ERR hold name is in use by a different call, or by a hold that ended within limits.id_ttl; nothing was reserved. Give each attempt its own name",
 	HoldUnknown:  "ERR unknown hold: this user never reserved it, or it ended more than limits.id_ttl ago; not charged",
 	HoldsFull:    "OOM the limit already has 100000 live holds; nothing was reserved. Settle holds, or give them a shorter ttl",
+	WrongType:    data.WrongType,
 	Loading:      "LOADING this node is loading its state; not charged, retry shortly",
 }
 

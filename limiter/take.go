@@ -5,6 +5,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/data"
 	"limitd/internal/txn"
 )
 
@@ -128,27 +129,47 @@ func (r *round) apply(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64,
 // room checks a write of size bytes against the configured bounds. They do not apply to
 // settling a hold, whose work is done, or to the system namespace, which has its own.
 func (r *round) room(c *Call, k txn.Key, size int, isNew bool) Status {
-	cfg := &r.l.cfg
-	switch {
-	case c.Op == Settle || k.NS == systemSpace || r.share > 0:
+	if c.Op == Settle || k.NS == systemSpace || r.share > 0 {
 		return OK
+	}
+	var bytes int64
+	if isNew {
+		bytes = c.size()
+	}
+	if text := r.exhausted(bytes); text != "" {
+		c.Detail = text
+		return OOM
+	}
+	if !isNew {
+		return OK
+	}
+	records, isData := 0, false
+	if k.NS < Namespaces {
+		r.tx.Range(k, func(ident []byte, _ txn.Value) { records, isData = records+1, isData || ident[0] == data.Kind })
+	}
+	switch most := r.l.cfg.MaxRecordsPerKey; {
+	case isData:
+		return WrongType
+	case most > 0 && records >= most:
+		return KeyFull
+	}
+	r.added += int64(len(k.Name) + size + 8)
+	return OK
+}
+
+// exhausted returns the error for a write that needs that many more bytes of memory, or "".
+func (r *round) exhausted(bytes int64) string {
+	switch cfg := &r.l.cfg; {
 	case cfg.DiskLow != nil && cfg.DiskLow():
 		where := "the disks of too many voters"
 		if cfg.OwnDiskLow == nil || cfg.OwnDiskLow() {
 			where = "the disk of the leader " + cfg.Node
 		}
-		c.Detail = "OOM less than limits.min_free_disk is free on " + where + "; not charged, retry when there is room"
-		return OOM
-	case !isNew:
-		return OK
-	case cfg.MaxMemory > 0 && r.tab.Used()+r.added+c.size() > cfg.MaxMemory:
-		c.Detail = "OOM the leader is at limits.max_memory, so it cannot store a new record; not charged, retry when there is room"
-		return OOM
-	case cfg.MaxRecordsPerKey > 0 && k.NS < Namespaces && r.records(k) >= cfg.MaxRecordsPerKey:
-		return KeyFull
+		return "OOM less than limits.min_free_disk is free on " + where + "; not charged, retry when there is room"
+	case bytes > 0 && cfg.MaxMemory > 0 && r.tab.Used()+r.added+bytes > cfg.MaxMemory:
+		return "OOM the leader is at limits.max_memory, so it cannot store a new record; not charged, retry when there is room"
 	}
-	r.added += int64(len(k.Name) + size + 8)
-	return OK
+	return ""
 }
 
 // store writes the effect of a decision on a state of size bytes.

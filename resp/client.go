@@ -58,10 +58,11 @@ type client struct {
 
 	watch func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
 
-	tx    transaction
-	batch batch
-	track tracking
-	subs  subscriptions
+	watching watching
+	tx       transaction
+	batch    batch
+	track    tracking
+	subs     subscriptions
 
 	backup *service.Backup // of RL.SNAPSHOT OPEN
 

@@ -20,13 +20,13 @@ func keyCommands() []*command {
 		{name: "async", kind: "pure-token", token: "ASYNC"}, {name: "sync", kind: "pure-token", token: "SYNC"}}}}
 	list := []*command{
 		{name: "del", arity: -2, ask: keyed(limiter.Reset, number), flags: "write", lastKey: -1, args: keyArgs,
-			summary: "Removes all limits of keys."},
+			summary: "Deletes keys."},
 		{name: "unlink", arity: -2, ask: keyed(limiter.Reset, number), flags: "write fast", lastKey: -1, args: keyArgs,
-			summary: "Removes all limits of keys."},
+			summary: "Deletes keys."},
 		{name: "exists", arity: -2, ask: keyed(limiter.Exists, number), flags: "readonly fast", lastKey: -1, args: keyArgs,
 			summary: "Returns how many of the keys hold state."},
 		{name: "type", arity: 2, ask: keyed(limiter.Type, kind), flags: "readonly fast", lastKey: 1, args: keyArg,
-			summary: "Returns limit if the key holds state, else none."},
+			summary: "Returns limit, string, hash, zset, list or none."},
 		{name: "ttl", arity: 2, ask: keyed(limiter.TTL, seconds), flags: "readonly fast", lastKey: 1, args: keyArg,
 			summary: "Returns the seconds until the key expires."},
 		{name: "pttl", arity: 2, ask: keyed(limiter.TTL, millis), flags: "readonly fast", lastKey: 1, args: keyArg,
@@ -35,8 +35,13 @@ func keyCommands() []*command {
 			args: []argument{{name: "cursor", kind: "integer"}, {name: "pattern", kind: "pattern", token: "MATCH", optional: true},
 				{name: "count", kind: "integer", token: "COUNT", optional: true}, {name: "type", kind: "string", token: "TYPE", optional: true}}},
 		{name: "dbsize", arity: 1, run: dbsize, settles: true, flags: "readonly fast", summary: "Returns the number of keys that hold state on this node."},
-		{name: "flushdb", arity: -1, ask: flush(limiter.Flush), needs: MayAdmin, flags: "write", args: flushArgs, summary: "Removes all limits of the selected namespace."},
-		{name: "flushall", arity: -1, ask: flush(limiter.FlushAll), needs: MayAdmin, flags: "write", args: flushArgs, summary: "Removes all limits of all namespaces."},
+		{name: "flushdb", arity: -1, ask: flush(limiter.Flush), needs: MayAdmin, flags: "write", args: flushArgs, summary: "Deletes all keys of the selected namespace."},
+		{name: "flushall", arity: -1, ask: flush(limiter.FlushAll), needs: MayAdmin, flags: "write", args: flushArgs, summary: "Deletes all keys of all namespaces."},
+	}
+	for _, cmd := range list {
+		if cmd.lastKey != 0 || cmd.name == "scan" {
+			cmd.needs = needsOf(cmd) | MayData
+		}
 	}
 	return grouped("generic", list)
 }
@@ -77,8 +82,8 @@ func scan(c *client, dst []byte, args [][]byte) []byte {
 	if !ok {
 		return redcon.AppendError(dst, "ERR invalid cursor")
 	}
-	var pattern []byte
-	count, wanted := int64(10), true
+	var pattern, kind []byte
+	count := int64(10)
 	for opts := args[2:]; len(opts) > 0; opts = opts[2:] {
 		if len(opts) == 1 {
 			return redcon.AppendError(dst, errSyntax)
@@ -87,7 +92,7 @@ func scan(c *client, dst []byte, args [][]byte) []byte {
 		case wire.Is(opts[0], "match"):
 			pattern = value
 		case wire.Is(opts[0], "type"):
-			wanted = wire.Is(value, "limit")
+			kind = value
 		case wire.Is(opts[0], "count"):
 			if count, ok = wire.ParseInt(value); !ok {
 				return redcon.AppendError(dst, errInteger)
@@ -105,7 +110,7 @@ func scan(c *client, dst []byte, args [][]byte) []byte {
 	}
 	n := 0
 	for _, k := range keys {
-		if wanted && (pattern == nil || glob.Match(pattern, k)) {
+		if (pattern == nil || glob.Match(pattern, k)) && (kind == nil || wire.Is(kind, c.srv.svc.TypeOf(uint8(c.db.Load()), k))) {
 			keys[n] = k
 			n++
 		}

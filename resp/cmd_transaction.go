@@ -51,6 +51,8 @@ func transactionCommands() []*command {
 	return grouped("transactions", []*command{
 		{name: "multi", arity: 1, run: multi, inMulti: immediate, flags: flags + " fast", summary: "Starts a transaction."},
 		{name: "exec", arity: 1, ask: execQueued, inMulti: immediate, flags: flags, summary: "Runs the queued commands atomically."},
+		watchCommand(),
+		{name: "unwatch", arity: 1, run: unwatch, flags: flags + " fast", summary: "Forgets the watched keys."},
 		{name: "discard", arity: 1, run: discard, inMulti: immediate, flags: flags + " fast", summary: "Discards the queued commands."},
 	})
 }
@@ -74,7 +76,7 @@ func discard(c *client, dst []byte, _ [][]byte) []byte {
 
 func (c *client) endTransaction() {
 	c.tx.mem.hold(0)
-	c.tx = transaction{}
+	c.tx, c.watching = transaction{}, watching{}
 	c.queuing.Store(0)
 }
 
@@ -109,14 +111,17 @@ func (c *client) enqueue(cmd *command, args [][]byte) {
 
 // execQueued is EXEC.
 func execQueued(c *client, _ [][]byte) error {
-	tx, exec, db := c.tx, c.stats.command, c.db.Load()
-	c.endTransaction()
-	switch {
-	case !tx.open:
+	tx, watching, exec, db := c.tx, c.watching, c.stats.command, c.db.Load()
+	if !tx.open {
 		c.fail("ERR EXEC without MULTI")
 		return nil
+	}
+	switch c.endTransaction(); {
 	case tx.failed:
 		c.fail("EXECABORT Transaction discarded because of previous errors.")
+		return nil
+	case watching.failed:
+		c.reply(c.p().nullArray(c.begin()))
 		return nil
 	}
 	// Transactions of limiter calls alone are pipelined like single calls. Any other
@@ -129,7 +134,7 @@ func execQueued(c *client, _ [][]byte) error {
 		c.batch.more = false
 	}
 	c.tx.running = true
-	c.gatherQueued(tx.queue, exec)
+	c.gatherQueued(tx.queue, watching.keys, exec)
 	c.tx.running = false
 	if waits && !c.settle() {
 		c.db.Store(db) // the client was told that nothing ran, SELECT included
@@ -143,11 +148,12 @@ func execQueued(c *client, _ [][]byte) error {
 }
 
 // gatherQueued runs the commands of a transaction and wraps their calls into one.
-func (c *client) gatherQueued(queue []queued, exec *command) {
+func (c *client) gatherQueued(queue []queued, watched []watchedKey, exec *command) {
 	s := c.s
 	head, first := len(s.pending), len(s.chunk.Calls)
 	s.pending = append(s.pending, pending{form: literal, end: len(s.literals)}) // replaced if there are calls
 	c.reply(redcon.AppendArray(c.begin(), len(queue)))
+	c.gatherWatched(watched)
 	for _, q := range queue {
 		c.stop(q.cmd)
 		c.stats.calls++

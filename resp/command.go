@@ -180,7 +180,7 @@ func (cmd *command) entry(dst []byte, p proto) []byte {
 	dst = statusSet(dst, p, cmd.flags)
 	dst = redcon.AppendInt(dst, int64(cmd.first()))
 	dst = redcon.AppendInt(dst, int64(cmd.lastKey))
-	dst = redcon.AppendInt(dst, int64(oneIf(cmd.lastKey != 0)))
+	dst = redcon.AppendInt(dst, int64(max(oneIf(cmd.lastKey != 0), cmd.keyStep)))
 	dst = statusSet(dst, p, cmd.categories())
 	dst = p.set(dst, 0)
 	dst = cmd.keySpecs(dst, p)
@@ -216,7 +216,7 @@ func (cmd *command) keySpecs(dst []byte, p proto) []byte {
 	dst = appendPair(dst, "type", "range")
 	dst = p.mapOf(redcon.AppendBulkString(dst, "spec"), 3)
 	dst = appendIntPair(dst, "lastkey", last)
-	dst = appendIntPair(dst, "keystep", 1)
+	dst = appendIntPair(dst, "keystep", int64(max(1, cmd.keyStep)))
 	return appendIntPair(dst, "limit", 0)
 }
 

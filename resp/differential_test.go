@@ -81,7 +81,11 @@ func sum(list []int) (n int) {
 // redisServer starts the reference until the test ends.
 func redisServer(t *testing.T, settings ...string) (addr string) {
 	t.Helper()
-	path := testenv.Program(t, "redis-server")
+	return startRedis(t, testenv.Program(t, "redis-server"), reference, settings...)
+}
+
+func startRedis(t *testing.T, path, reference string, settings ...string) (addr string) {
+	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

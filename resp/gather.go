@@ -5,7 +5,6 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/algo"
 	"limitd/limiter"
 )
 
@@ -43,13 +42,9 @@ func (f form) append(dst []byte, n int64) []byte {
 	case okay:
 		return redcon.AppendOK(dst)
 	case seconds:
-		if n > 0 {
-			n = algo.CeilSeconds(n)
-		}
+		n = limiter.TTLSeconds(n)
 	case millis:
-		if n > 0 {
-			n = ceilMS(n)
-		}
+		n = limiter.TTLMillis(n)
 	}
 	return redcon.AppendInt(dst, n)
 }
@@ -93,6 +88,7 @@ func (c *client) gather(r form, from limiter.Call) error {
 
 // generic returns a handler that passes a command's arguments to the limiter command name.
 func generic(name string) func(*client, [][]byte) error {
+	first := []byte(name)
 	return func(c *client, args [][]byte) error {
 		cmd := c.stats.command
 		if err := c.srv.svc.CheckKeys(cmd.keys(args)...); err != nil {
@@ -100,7 +96,7 @@ func generic(name string) func(*client, [][]byte) error {
 		}
 		args = args[1+oneIf(cmd.sub() != ""):]
 		call := c.call(typed)
-		call.Op, call.Body = limiter.Command, &limiter.Body{Args: append([][]byte{[]byte(name)}, args...)}
+		call.Op, call.Body = limiter.Command, c.s.chunk.NewCommand(first, args...)
 		return nil
 	}
 }

@@ -3,6 +3,7 @@ package resp
 import (
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/data"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -78,6 +79,9 @@ func (r *renderer) appendFailure(out []byte, call *limiter.Call, skipped []pendi
 	if r.refused != nil {
 		return redcon.AppendError(out, refusal(r.refused))
 	}
+	if call.Op == limiter.Exec && call.Status == limiter.Conflict {
+		return r.c.p().nullArray(out)
+	}
 	if triggersResend(call.Status) && !r.resendable {
 		return redcon.AppendError(out, withoutResend(call.ErrorText()))
 	}
@@ -95,9 +99,24 @@ func (p proto) appendTyped(dst []byte, v *limiter.Reply) []byte {
 		return redcon.AppendString(dst, v.Text)
 	case limiter.ReplyError:
 		return redcon.AppendError(dst, v.Text)
-	case limiter.ReplyArray:
-		dst = redcon.AppendArray(dst, len(v.Items))
+	case data.ReplyDouble:
+		if p == 3 {
+			return append(append(append(dst, ','), v.Text...), "\r\n"...)
+		}
+		return redcon.AppendBulkString(dst, v.Text)
+	case data.ReplyNullArray:
+		return p.nullArray(dst)
+	case limiter.ReplyArray, data.ReplyMap, data.ReplyPairs:
+		paired := v.Type == data.ReplyPairs && p == 3
+		if v.Type == data.ReplyMap {
+			dst = p.mapOf(dst, len(v.Items)/2)
+		} else {
+			dst = redcon.AppendArray(dst, len(v.Items)>>oneIf(paired))
+		}
 		for i := range v.Items {
+			if paired && i%2 == 0 {
+				dst = redcon.AppendArray(dst, 2)
+			}
 			dst = p.appendTyped(dst, &v.Items[i])
 		}
 		return dst

@@ -98,6 +98,8 @@ const (
 	MayRead   = auth.MayRead
 	MayAdmin  = auth.MayAdmin
 	MayPolicy = auth.MayPolicy
+	MayData   = auth.MayData
+	MayScript = auth.MayScript
 )
 
 // Operations of a [Change].

@@ -32,7 +32,7 @@ import (
 //	COMMAND -> REPLY     in the reply, * is any text; at_ms is left out
 //	25x A -> R ; B -> S  repeat, with {i} counting from 1 and {ip} in a new /24 each time
 //
-// No denial or error may write a log entry.
+// No denial or error may write a log entry, except that EVAL caches its script.
 func TestScripts(t *testing.T) {
 	files, _ := filepath.Glob("testdata/scripts/*.txt")
 	unused, _ := filepath.Glob("../examples/policies/*.toml")
@@ -71,6 +71,8 @@ var scriptUsers = map[string]*User{
 	"keys":     {Name: "keys", May: auth.MayAll, Keys: []string{"mine:*"}},
 	"operator": {Name: "operator", May: MayRead | MayAdmin},
 	"support":  {Name: "support", May: MayPolicy, Policies: []string{"a*"}},
+	"library":  {Name: "library", May: MayData | MayScript, Keys: []string{"mine:*"}},
+	"no-keys":  {Name: "no-keys", May: MayData | MayScript, Policies: []string{"*"}},
 	"deploy":   {Name: "deploy", May: MayPolicy},
 }
 
@@ -150,7 +152,7 @@ func (s *scripted) step(line string) {
 			s.t.Fatalf("%s (follower: %v)\n got %s\nwant %s", command, s.follower, got, want)
 		}
 		denied := strings.HasPrefix(verb, "RL.") && strings.HasPrefix(got, "0 ")
-		if (denied || reply.Type == redcon.Error) && s.cluster.FSM.Applied() != before {
+		if (denied || reply.Type == redcon.Error && !strings.HasPrefix(verb, "EVAL")) && s.cluster.FSM.Applied() != before {
 			s.t.Fatalf("%s wrote an entry, and replied %s", command, got)
 		}
 	}

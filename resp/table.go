@@ -29,6 +29,7 @@ type command struct {
 	flags    string                       // of COMMAND INFO, blank separated
 	lastKey  int                          // 0: no keys; else keys are arguments firstKey to lastKey, -1: to the last
 	firstKey int                          // 0: 1
+	keyStep  int                          // 0: 1
 	keysOf   func(args [][]byte) [][]byte // where they are elsewhere; nil: as lastKey says
 	group    string
 	since    string
@@ -90,7 +91,7 @@ func (t *table) find(name []byte) *command {
 // newTable makes the table; traced says that RL.TRACE is in it.
 func newTable(traced bool) *table {
 	t := &table{byName: map[string]*command{}}
-	for _, list := range [][]*command{limitCommands(), holdCommands(), checkCommands(), policyCommands(), keyCommands(), sessionCommands(), transactionCommands(), clientCommands(), pubsubCommands(), serverCommands(), watchCommands(), clusterCommands()} {
+	for _, list := range [][]*command{limitCommands(), holdCommands(), checkCommands(), policyCommands(), keyCommands(), dataCommands(), scriptCommands(), sessionCommands(), transactionCommands(), clientCommands(), pubsubCommands(), serverCommands(), watchCommands(), clusterCommands()} {
 		t.list = append(t.list, list...)
 	}
 	if traced {
@@ -127,16 +128,20 @@ func (cmd *command) has(flag string) bool {
 }
 
 // keys are the keys that the arguments name; none if the arguments are wrong.
-func (cmd *command) keys(args [][]byte) [][]byte {
+func (cmd *command) keys(args [][]byte) (keys [][]byte) {
 	switch {
 	case cmd.keysOf != nil:
 		return cmd.keysOf(args)
 	case cmd.lastKey > 0:
 		return args[cmd.first() : 1+cmd.lastKey]
+	case cmd.keyStep > 1:
+		for each := range slices.Chunk(args[cmd.first():], cmd.keyStep) {
+			keys = append(keys, each[0])
+		}
 	case cmd.lastKey < 0:
 		return args[cmd.first():]
 	}
-	return nil
+	return keys
 }
 
 // grouped sets the group, and that the command is one of Redis.

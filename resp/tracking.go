@@ -195,7 +195,7 @@ func (c *client) invalidate(cmd *command, args [][]byte) {
 		may = may && !t.caching
 	}
 	t.caching = false
-	if !may || c.p() != 3 {
+	if !may || c.p() != 3 || len(args) < max(cmd.arity, -cmd.arity) {
 		return
 	}
 	var stale [][]byte

@@ -21,7 +21,7 @@ func TestWhoMayRunWhat(t *testing.T) {
 			for _, g := range []struct {
 				name string
 				may  Permission
-			}{{"limit", MayLimit}, {"read", MayRead}, {"admin", MayAdmin}, {"policy", MayPolicy}} {
+			}{{"limit", MayLimit}, {"read", MayRead}, {"admin", MayAdmin}, {"policy", MayPolicy}, {"data", MayData}, {"script", MayScript}} {
 				if c.needs&g.may != 0 {
 					who = append(who, g.name)
 				}

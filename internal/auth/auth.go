@@ -20,8 +20,10 @@ const (
 	MayRead                          // read keys, settings, connections and cluster status
 	MayAdmin                         // change the cluster, flush, save, disconnect others
 	MayPolicy                        // change policies, overrides and signals
+	MayData                          // use strings, hashes, sorted sets and lists
+	MayScript                        // run scripts, whose commands need their own permissions
 
-	// MayAll implies MayPolicy for a user who is not restricted to some keys or policies.
+	// MayAll implies the other groups for a user who is not restricted to some keys or policies.
 	MayAll = MayLimit | MayRead | MayAdmin
 )
 

@@ -64,6 +64,7 @@ type Limits struct {
 	MaxLogEntries    int      `toml:"max_log_entries"`
 	IDTTL            Duration `toml:"id_ttl"`
 	MaxHold          Duration `toml:"max_hold"`
+	Scripting        bool     `toml:"scripting"`
 	MaxIDs           int      `toml:"max_ids"`
 	MaxRecordsPerKey int      `toml:"max_records_per_key"`
 }
@@ -106,6 +107,7 @@ func Default() Config {
 			MaxLogEntries:    100_000,
 			IDTTL:            Duration(time.Minute),
 			MaxHold:          Duration(24 * time.Hour),
+			Scripting:        true,
 			MaxIDs:           1_000_000,
 			MaxRecordsPerKey: 1024,
 		},

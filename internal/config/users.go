@@ -19,7 +19,7 @@ type User struct {
 	Passwords      []string `toml:"passwords"`
 	PasswordsFile  string   `toml:"passwords_file"` // one password per line
 	PasswordEnv    string   `toml:"password_env"`   // name of a variable
-	Commands       []string `toml:"commands"`       // of: limit, read, admin, policy
+	Commands       []string `toml:"commands"`       // of: limit, read, admin, policy, data, script
 	Keys           []string `toml:"keys"`           // glob patterns; none: all keys, unless Policies is set
 	Policies       []string `toml:"policies"`       // glob patterns; none: all policies, unless Keys is set
 
@@ -34,7 +34,7 @@ const defaultUser = "default"
 // anybody types.
 const maxPassword = auth.MaxPassword
 
-var permissions = map[string]auth.Permission{"limit": auth.MayLimit, "read": auth.MayRead, "admin": auth.MayAdmin, "policy": auth.MayPolicy}
+var permissions = map[string]auth.Permission{"limit": auth.MayLimit, "read": auth.MayRead, "admin": auth.MayAdmin, "policy": auth.MayPolicy, "data": auth.MayData, "script": auth.MayScript}
 
 // guarded says that clients need a password.
 func (c *Config) guarded() bool {
@@ -75,11 +75,11 @@ func (c *Config) validateUsers(es *KeyErrors) {
 			es.add(key("policies"), `the list or a pattern is empty: use ["*"] for all policies`)
 		}
 		if len(u.Commands) == 0 {
-			es.add(key("commands"), `is missing: list one or more of "limit", "read", "admin" and "policy"`)
+			es.add(key("commands"), `is missing: list one or more of "limit", "read", "admin", "policy", "data" and "script"`)
 		}
 		for _, name := range u.Commands {
 			if permissions[name] == 0 {
-				es.add(key("commands"), `%q is unknown: use "limit", "read", "admin" and "policy"`, name)
+				es.add(key("commands"), `%q is unknown: use "limit", "read", "admin", "policy", "data" and "script"`, name)
 			}
 		}
 		if u.Keys != nil && len(u.Keys) == 0 {

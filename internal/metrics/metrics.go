@@ -3,7 +3,10 @@
 package metrics
 
 import (
+	"bytes"
 	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -44,12 +47,23 @@ func (r *Registry) AllCommands() map[string]*Command {
 	return maps.Clone(r.commands)
 }
 
-// CountError counts an error reply by its prefix.
+// maxCodes bounds the prefixes that scripts can add.
+const maxCodes = 128
+
+var ownCodes = strings.Fields("BUSY CLUSTERDOWN INDOUBT LOADING NOAUTH NOPERM OOM TRYAGAIN WRONGPASS")
+
+// CountError counts an error reply by its prefix. A script can reply with any text, so an
+// unusual prefix counts as ERR.
 func (r *Registry) CountError(code []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.codes == nil {
 		r.codes = map[string]uint64{}
+	}
+	if r.codes[string(code)] == 0 && !slices.Contains(ownCodes, string(code)) {
+		if len(code) == 0 || len(code) > 32 || len(r.codes) >= maxCodes || bytes.ContainsFunc(code, func(c rune) bool { return c < 'A' || c > 'Z' }) {
+			code = []byte("ERR")
+		}
 	}
 	r.codes[string(code)]++
 }

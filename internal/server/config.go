@@ -62,6 +62,8 @@ func (s *server) limiterConfig(l config.Limits, maxMemory int64) limiter.Config 
 		MaxQueueBytes:    int64(l.MaxQueueBytes),
 		MaxMemory:        maxMemory,
 		MaxLogEntries:    l.MaxLogEntries,
+		MaxKey:           int(l.MaxKey),
+		NoScripts:        !l.Scripting,
 		MaxIDs:           l.MaxIDs,
 		MaxRecordsPerKey: l.MaxRecordsPerKey,
 		IDTTL:            time.Duration(l.IDTTL),

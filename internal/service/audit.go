@@ -48,6 +48,9 @@ func (s *Service) auditCalls(u *auth.User, calls []limiter.Call, outer limiter.S
 
 func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 	args := c.Body.Args
+	if len(args) > 0 && string(args[0]) == limiter.CommandScriptFlush {
+		s.Audit(u, "script flush", err)
+	}
 	if len(args) < 2 {
 		return
 	}

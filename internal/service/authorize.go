@@ -7,32 +7,25 @@ import (
 	"limitd/limiter"
 )
 
-// authorize derives what a call needs from the operation table. A call that names no key,
-// hold or policy affects all keys, so it needs the admin permission.
+// authorize checks a call's permission group and its keys or policy. The limiter finds only
+// the user's own holds, and checks the commands of a script.
 func (s *Service) authorize(u *auth.User, c *limiter.Call) error {
-	need := auth.MayLimit
-	if c.ReadOnly() {
-		need |= auth.MayRead
-	}
-	switch _, keyed := c.KeyAt(0); {
-	case c.Op == limiter.Settle: // the limiter finds only the user's own holds
-		return u.Authorize(need)
+	need := c.Needs()
+	switch {
 	case c.Op == limiter.Check:
 		return authorizePolicies(u, need, string(c.Body.Check.Policy))
-	case !keyed && c.Op == limiter.Command:
+	case need == 0:
 		return s.authorizeCommand(u, c.Body.Args)
-	case !keyed:
-		return u.Authorize(auth.MayAdmin)
 	}
-	for i := 0; ; i++ {
+	err := u.Authorize(need)
+	for i := 0; err == nil; i++ {
 		key, ok := c.KeyAt(i)
 		if !ok {
-			return nil
+			break
 		}
-		if err := u.Authorize(need, key); err != nil {
-			return err
-		}
+		err = u.Authorize(need, key)
 	}
+	return err
 }
 
 // authorizeCommand checks a command without keys. A change to a shared budget or a signal

@@ -69,7 +69,12 @@ func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err er
 		} else if err = s.validate(c); err == nil && !unrestricted {
 			err = s.authorize(u, c)
 		}
-		if len(c.ID) > 0 || c.Body != nil && len(c.Body.Hold.Name) > 0 {
+		if c.Op == limiter.Command && err == nil && (!unrestricted || u.Name != auth.DefaultUser) {
+			if _, keyed := c.KeyAt(0); !keyed { // it finds its keys on the leader
+				c.Body.User = u
+			}
+		}
+		if len(c.ID) > 0 || c.Body != nil && (len(c.Body.Hold.Name) > 0 || c.Body.User != nil) {
 			c.Owner = limiter.OwnerOf(u.Name)
 		}
 	}

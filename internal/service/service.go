@@ -95,7 +95,7 @@ const maxScan = 10000
 // Scan visits about count keys of this node from cursor on. It returns those that u may
 // use, and the next cursor.
 func (s *Service) Scan(u *auth.User, ns uint8, cursor uint64, count int64) ([][]byte, uint64, error) {
-	if err := u.Authorize(auth.MayRead); err != nil {
+	if err := u.Authorize(auth.MayRead | auth.MayData); err != nil {
 		return nil, 0, err
 	}
 	if ns >= limiter.Namespaces {
@@ -103,6 +103,14 @@ func (s *Service) Scan(u *auth.User, ns uint8, cursor uint64, count int64) ([][]
 	}
 	keys, next := s.limiter.Scan(ns, cursor, int(min(count, maxScan)))
 	return slices.DeleteFunc(keys, func(k []byte) bool { return !u.MayUse(k) }), next, nil
+}
+
+// TypeOf is the type of a key that Scan has returned.
+func (s *Service) TypeOf(ns uint8, key []byte) string {
+	if s.full == nil {
+		return "limit"
+	}
+	return s.full.TypeOf(ns, key)
 }
 
 // Memory is about the bytes that a key takes on this node. It is 0 if the key is absent or

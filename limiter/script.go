@@ -1,0 +1,168 @@
+package limiter
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"time"
+
+	"limitd/fsm"
+	"limitd/internal/auth"
+	"limitd/internal/data"
+	"limitd/internal/script"
+)
+
+// Names of the [Command] operations on scripts. Their arguments are those of Redis.
+const (
+	CommandEval         = "eval"
+	CommandEvalSHA      = "evalsha"
+	CommandEvalRO       = "eval_ro"
+	CommandEvalSHARO    = "evalsha_ro"
+	CommandScriptLoad   = "script.load"
+	CommandScriptExists = "script.exists"
+	CommandScriptFlush  = "script.flush"
+)
+
+func init() {
+	for name, cmd := range map[string]*command{
+		CommandEval:         {args: 2, script: bySource, frees: true},
+		CommandEvalSHA:      {args: 2, script: bySHA, frees: true},
+		CommandEvalRO:       {args: 2, script: bySource, readOnly: true},
+		CommandEvalSHARO:    {args: 2, script: bySHA, readOnly: true},
+		CommandScriptLoad:   {args: 1, run: (*round).loadScript},
+		CommandScriptExists: {readOnly: true, run: (*round).scriptsExist},
+		CommandScriptFlush:  {needs: auth.MayAdmin, run: (*round).flushScripts},
+	} {
+		if cmd.since, cmd.needs = fsm.VersionTxn, cmp.Or(cmd.needs, auth.MayScript); cmd.run == nil {
+			cmd.run = (*round).eval
+		}
+		commands[name] = cmd
+	}
+}
+
+// naming says how a command's first argument names the script to run.
+type naming uint8
+
+const (
+	bySource naming = iota + 1
+	bySHA
+)
+
+// scripts is what the leader keeps about scripts between rounds. None of it is replicated.
+//
+// One goroutine runs all rounds, so two rules keep slow scripts from starving other calls.
+// Runaway scripts get a tenth of the leader's time: after that, a script that is not known
+// to finish is stopped early. And after a round that was ended by its work, calls that are
+// known to be quick go first.
+type scripts struct {
+	vm       *script.VM
+	host     scriptHost
+	programs map[string]*program
+	bytes    int
+	paidUpAt int64 // cluster time by which past runaways have had their share
+}
+
+type program struct {
+	*script.Program
+	finishes, quick bool // by its last run
+}
+
+const (
+	quickSteps   = 5000
+	runawayCost  = int64(250 * time.Millisecond) // ten times what one takes
+	runawayBurst = 20
+)
+
+// scriptsOff is the error of scripting commands if limits.scripting is false.
+const scriptsOff = "ERR scripting is switched off (limits.scripting)"
+
+func (c *Call) scriptSHA() []byte {
+	name := c.Body.Args[1]
+	if c.command().script == bySource {
+		return []byte(script.SHA(name))
+	}
+	if slices.ContainsFunc(name, func(c byte) bool { return 'A' <= c && c <= 'F' }) {
+		return bytes.ToLower(name)
+	}
+	return name
+}
+
+func (r *round) eval(c *Call, args [][]byte) Reply {
+	keys, ok := data.ParseInt(args[1])
+	switch {
+	case !ok:
+		return data.Error("ERR value is not an integer or out of range")
+	case keys < 0:
+		return data.Error("ERR Number of keys can't be negative")
+	case keys > int64(len(args)-2):
+		return data.Error("ERR Number of keys can't be greater than number of args")
+	}
+	sha, source := c.scriptSHA(), args[0]
+	cached := r.hasScript(sha)
+	if named := c.command().script == bySHA; named && !cached {
+		return data.Error("NOSCRIPT No matching script. Please use EVAL.")
+	} else if named && r.scripts.programs[string(sha)] == nil {
+		source = r.scriptSource(sha)
+	}
+	p, err := r.compiled(sha, source)
+	if err != nil {
+		return data.Error(err.Error())
+	}
+	if !cached {
+		r.optionally(c, true, func() { r.cacheScript(c, evaluatedScripts, sha, source) })
+	}
+	return r.runScript(c, p, args[2:2+keys], args[2+keys:])
+}
+
+func (r *round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
+	s, steps := r.scripts, script.MaxSteps
+	if s.vm == nil {
+		s.vm = script.New()
+	}
+	if !p.finishes && s.paidUpAt-r.now >= runawayBurst*runawayCost {
+		steps = quickSteps
+	}
+	s.host.r, s.host.outer, s.host.readOnly = r, c, p.ReadOnly || c.command().readOnly
+	sp, added := r.tx.Savepoint(), r.added
+	result := s.vm.Run(p.Program, keys, args, &s.host, steps)
+	if result.Failed {
+		r.tx.Rollback(sp)
+		r.added = added
+	} else {
+		r.tx.Release()
+	}
+	p.finishes, p.quick = !result.OverBudget, !result.OverBudget && result.Steps <= quickSteps
+	r.tx.AddWork(result.Steps / 4)
+	switch {
+	case result.OverBudget && steps == quickSteps:
+		return data.Error("BUSY script stopped early because scripts keep exceeding their budget; nothing was written, retry later")
+	case result.OverBudget:
+		s.paidUpAt = max(s.paidUpAt, r.now) + runawayCost
+		r.tx.AddWork(roundWork)
+	}
+	return result.Reply
+}
+
+// mayBeSlow reports whether a call runs a script that is not known to be quick.
+func (r *round) mayBeSlow(c *Call) bool {
+	if c.Op != Command || c.command().script == 0 || len(c.Body.Args) < 2 {
+		return c.anySub(r.mayBeSlow)
+	}
+	p := r.scripts.programs[string(c.scriptSHA())]
+	return p == nil || !p.quick
+}
+
+// quickFirst moves the tasks that have a slow script ahead of them to the end.
+func (r *round) quickFirst(tasks []*task) {
+	var slow []*task
+	quick := slices.DeleteFunc(tasks, func(t *task) bool {
+		for i := t.next; i < len(t.calls); i++ {
+			if r.mayBeSlow(&t.calls[i]) {
+				slow = append(slow, t)
+				return true
+			}
+		}
+		return false
+	})
+	copy(tasks[len(quick):], slow)
+}

@@ -1,0 +1,190 @@
+package limiter
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"limitd/algo"
+	"limitd/internal/data"
+)
+
+// scriptHost runs the commands of a script as calls of the round, under its user's permissions.
+type scriptHost struct {
+	r        *round
+	outer    *Call
+	readOnly bool
+
+	// micros is the last reply of TIME. The scripts of a round share one cluster time, but
+	// sliding logs use TIME as a unique member, so each reply is later than the one before.
+	micros int64
+
+	call Call
+	body Body
+}
+
+var (
+	errScriptCommand = errors.New("Unknown Redis command called from script")               //lint:ignore ST1005 Redis's text
+	errScriptArity   = errors.New("Wrong number of args calling Redis command from script") //lint:ignore ST1005 Redis's text
+)
+
+// Call implements script.Host. It lowers the case of args[0] in place.
+func (h *scriptHost) Call(args [][]byte) (Reply, int) {
+	for i, c := range args[0] {
+		if 'A' <= c && c <= 'Z' {
+			args[0][i] += 'a' - 'A'
+		}
+	}
+	before := h.r.work()
+	return h.run(args), 8 + 2*(h.r.work()-before)
+}
+
+func (h *scriptHost) run(args [][]byte) Reply {
+	r, c := h.r, &h.call
+	switch {
+	case string(args[0]) == "time" && len(args) == 1:
+		h.micros = max(h.micros+1, r.now/1e3)
+		us := h.micros + r.offset/1e3
+		return data.Array(data.Bulk(strconv.FormatInt(us/1e6, 10)), data.Bulk(strconv.FormatInt(us%1e6, 10)))
+	case string(args[0]) == "ping" && len(args) == 1:
+		return data.Status("PONG")
+	}
+	*c = Call{NS: h.outer.NS, Owner: h.outer.Owner}
+	reply, err := h.parse(c, args)
+	if err != nil {
+		return data.Error("ERR " + err.Error())
+	}
+	if text := h.forbidden(c); text != "" {
+		return data.Error(text)
+	}
+	if c.Op == Command {
+		r.runCommand(c, false)
+	} else {
+		c.place(r.tab)
+		operations[c.Op].exec(r, c)
+	}
+	if c.Status != OK {
+		return data.Error(c.ErrorText())
+	}
+	return reply(c)
+}
+
+func (h *scriptHost) forbidden(c *Call) string {
+	if h.readOnly && !c.ReadOnly() {
+		return "ERR Write commands are not allowed from read-only scripts."
+	}
+	u, maxKey := h.outer.Body.user(), h.r.l.cfg.MaxKey
+	err := u.Authorize(c.Needs())
+	for i := 0; err == nil; i++ {
+		key, ok := c.KeyAt(i)
+		if !ok {
+			return ""
+		}
+		if err = u.Authorize(0, key); maxKey > 0 && len(key) > maxKey {
+			return fmt.Sprintf("ERR key is too long: %d bytes are more than limits.max_key = %d", len(key), maxKey)
+		}
+	}
+	return "NOPERM " + err.Error()
+}
+
+// keyOps are the commands on whole keys.
+var keyOps = map[string]struct {
+	op    Op
+	reply func(*Call) Reply
+}{
+	"del": {Reset, numberReply}, "unlink": {Reset, numberReply}, "exists": {Exists, numberReply},
+	"type": {Type, func(c *Call) Reply { return data.Status(TypeName(c.N)) }},
+	"ttl":  {TTL, func(c *Call) Reply { return data.Int(TTLSeconds(c.N)) }},
+	"pttl": {TTL, func(c *Call) Reply { return data.Int(TTLMillis(c.N)) }},
+}
+
+func numberReply(c *Call) Reply { return data.Int(c.N) }
+
+// parse fills in the call for a command, and returns what makes its reply.
+func (h *scriptHost) parse(c *Call, args [][]byte) (func(*Call) Reply, error) {
+	if cmd := commands[string(args[0])]; cmd != nil && (cmd.data != nil || string(args[0]) == CommandKeys) {
+		if cmd.data != nil && !cmd.data.Accepts(len(args)-1) || cmd.data == nil && len(args) != 2 {
+			return nil, errScriptArity
+		}
+		c.Op, c.Body, h.body = Command, &h.body, Body{Args: args, User: h.outer.Body.User, command: cmd}
+		return func(c *Call) Reply { return c.Body.Reply }, nil
+	}
+	if x, ok := keyOps[string(args[0])]; ok {
+		if len(args) < 2 || len(args) > 2 && (x.op == Type || x.op == TTL) {
+			return nil, errScriptArity
+		}
+		c.Op, c.Key, c.More = x.op, args[1], args[2:]
+		return x.reply, nil
+	}
+	switch string(args[0]) {
+	case "cl.throttle", "rl.throttle":
+		return throttleReply, parseThrottle(c, args)
+	case "rl.take", "rl.peek":
+		return takeReply, h.parseTake(c, args)
+	}
+	return nil, errScriptCommand
+}
+
+func parseThrottle(c *Call, args [][]byte) (err error) {
+	if len(args) != 5 && len(args) != 6 {
+		return errScriptArity
+	}
+	n := [4]int64{3: 1}
+	for i, arg := range args[2:] {
+		if n[i], err = strconv.ParseInt(string(arg), 10, 64); err != nil {
+			return fmt.Errorf("argument %d: Couldn't parse as integer: %.64q", i+2, arg)
+		}
+	}
+	c.Key, c.Cost = args[1], n[3]
+	if c.Limit, err = algo.NewThrottle(n[0], n[1], n[2]); err != nil {
+		return err
+	}
+	return c.Limit.CheckCost(c.Cost)
+}
+
+func throttleReply(c *Call) Reply {
+	v, retry := &c.Verdict, int64(-1)
+	if v.RetryAfter > 0 {
+		retry = algo.CeilSeconds(v.RetryAfter)
+	}
+	return data.Array(data.Bool(!v.Allowed), data.Int(v.Limit), data.Int(v.Remaining), data.Int(retry), data.Int(algo.CeilSeconds(v.ResetAfter)))
+}
+
+func (h *scriptHost) parseTake(c *Call, args [][]byte) (err error) {
+	if len(args) < 3 {
+		return errScriptArity
+	}
+	c.Key, c.Cost, c.Peek = args[1], 1, string(args[0]) == "rl.peek"
+	if c.Limit, err = h.r.l.limits.Parse(args[2]); err != nil {
+		return fmt.Errorf("limit %w", err)
+	}
+	for rest, ok := args[3:], true; len(rest) > 0; rest = rest[1:] {
+		switch {
+		case data.Is(rest[0], "peek"):
+			c.Peek = true
+		case data.Is(rest[0], "force"):
+			c.Force = true
+		case data.Is(rest[0], "cost") && len(rest) > 1:
+			rest = rest[1:]
+			c.Cost, ok = data.ParseInt(rest[0])
+		case data.Is(rest[0], "id") && len(rest) > 1:
+			rest = rest[1:]
+			c.ID, ok = rest[0], len(rest[0]) > 0 && len(rest[0]) <= MaxID
+		default:
+			ok = false
+		}
+		if !ok || c.Cost < 0 || c.Peek && c.ID != nil {
+			return fmt.Errorf("unexpected %.64q: in a script, use COST n (0 or more), FORCE, and PEEK or ID token", rest[0])
+		}
+	}
+	return c.CheckOptions(0)
+}
+
+func takeReply(c *Call) Reply {
+	v := &c.Verdict
+	reply := data.Array(data.Bool(v.Allowed), data.Int(v.Limit), data.Int(v.Remaining))
+	for _, ns := range []int64{v.RetryAfter, v.ResetAfter, v.Delay, c.At} {
+		reply.Items = append(reply.Items, data.Int(Millis(ns)))
+	}
+	return reply
+}
