@@ -15,7 +15,8 @@ import (
 )
 
 func TestEveryOperation(t *testing.T) {
-	a := newAPI(t, "")
+	a := newAPI(t, `policy.f.rule = [{ name = "a", limits = "0/1s", mode = "flag" }, { name = "b", limits = "0/1s", mode = "flag" }]`)
+	a.send("/v1/check/f", "").want(200, `"flags":["a","b"]`)
 	const k, ann = `{"key":"k","limit":"10/100s"`, `{"attributes":{"user":"ann"}`
 	a.send("/v1/take", k+`,"cost":4,"id":"a","id_ttl":"1h"}`).want(200, `"remaining":6`, `RateLimit: "default";r=6;t=10`)
 	a.send("/v1/take", k+`,"cost":7,"peek":true}`).want(429, "Retry-After: 10\r")
@@ -30,7 +31,7 @@ func TestEveryOperation(t *testing.T) {
 	a.send("/v1/take", `{"cost":2,"limits":[{"key":"j","limit":"9/1h"},{"key":"k","limit":"5/1h"}]}`).want(200, ";r=3;")
 	a.send("/v1/reset", `{"key":"k"}`).want(200, `"reset":1`)
 
-	a.send("/v1/take", k+`,"cost":8,"hold":"a/b c","ttl":"1s"}`).want(200, `"remaining":2`)
+	a.send("/v1/take", k+`,"cost":8,"hold":"a/b c","ttl":"1s"}`).want(200, `"remaining":2`, ";r=2;t=1")
 	a.send("/v1/holds/a%2Fb%20c/renew", `{"ttl":"1m"}`).want(200, `"renewed":true`)
 	a.send("/v1/holds/a%2Fb%20c/commit", `{"costs":[3]}`).want(200, `"committed":true`)
 	a.send("/v1/holds/a%2Fb%20c/cancel", "").want(200, `"cancelled":false`)

@@ -1,7 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
+	"cmp"
 	"net/http"
+	"slices"
 	"strconv"
 
 	"limitd/algo"
@@ -10,64 +13,51 @@ import (
 	"limitd/limiter"
 )
 
-// usage is the state of one limit after a call.
-type usage struct {
-	Limit        int64 `json:"limit"`
-	Remaining    int64 `json:"remaining"`
-	RetryAfterMS int64 `json:"retry_after_ms"`
-	ResetAfterMS int64 `json:"reset_after_ms"`
-	DelayMS      int64 `json:"delay_ms"`
-}
-
-func usageOf(v *algo.Verdict) usage {
-	return usage{v.Limit, v.Remaining, limiter.Millis(v.RetryAfter), limiter.Millis(v.ResetAfter), limiter.Millis(v.Delay)}
-}
-
-// decision is the body of an admission or a denial.
-type decision struct {
-	Allowed bool `json:"allowed"`
-	usage
-	AtMS     int64    `json:"at_ms"`
-	Policy   string   `json:"policy,omitzero"`
-	Rule     string   `json:"rule,omitzero"`
-	Reason   string   `json:"reason"`
-	Flags    []string `json:"flags"`
-	DeniedBy *int64   `json:"denied_by,omitzero"`
-	Limits   []usage  `json:"limits,omitzero"`
-	*problem
-}
-
-// writeDecision answers a call that the limiter has decided.
+// writeDecision answers a call that the limiter has decided. It appends the JSON itself,
+// because reflection was a quarter of the handler's time for a denial.
 func (s *Server) writeDecision(w http.ResponseWriter, c *limiter.Call) {
-	d, headers := decision{AtMS: limiter.Millis(c.At)}, policy.AllHeaders
-	var r limiter.Result
-	switch c.Op {
-	case limiter.Check:
+	buf := buffers.Get().(*bytes.Buffer)
+	defer release(buf)
+	buf.Grow(1024)
+	r, headers, name, flags := resultOf(c), policy.AllHeaders, "", []string(nil)
+	if c.Op == limiter.Check {
 		k := c.Body.Check
-		r, headers, d.Policy, d.Flags = k.Result, k.Headers, string(k.Policy), k.Flags()
-	case limiter.Take:
-		r = plainResult(&c.Limit, c.Verdict, c.At)
-	case limiter.TakeAll:
-		tightest, delay := &c.Parts[0], int64(0)
-		for i := range c.Parts {
-			p := &c.Parts[i]
-			d.Limits, delay = append(d.Limits, usageOf(&p.Verdict)), max(delay, p.Verdict.Delay)
-			if p.Verdict.Remaining < tightest.Verdict.Remaining {
-				tightest = p
-			}
-		}
-		if !c.Verdict.Allowed {
-			tightest, delay, d.DeniedBy = &c.Parts[c.N], 0, &c.N
-		}
-		r = plainResult(&tightest.Limit, tightest.Verdict, c.At)
-		r.Delay = delay
+		headers, name, flags = k.Headers, string(k.Policy), k.Flags()
 	}
-	d.Allowed, d.usage, d.Rule, d.Reason = r.Allowed, usageOf(&r.Verdict), r.Rule, r.Reason.String()
+	b := fields(strconv.AppendBool(append(buf.AvailableBuffer(), `{"allowed":`...), r.Allowed))
+	b = b.raw(",").usage(&r.Verdict).number("at_ms", limiter.Millis(c.At))
+	b = b.text("policy", name).text("rule", r.Rule).text("reason", r.Reason.String()).list("flags", flags)
+	if c.Op == limiter.TakeAll {
+		b = b.raw(`"limits":[`)
+		for i := range c.Parts {
+			b = b.raw("{").usage(&c.Parts[i].Verdict).end("},")
+		}
+		if b = b.end("],"); !r.Allowed {
+			b = b.number("denied_by", c.N)
+		}
+	}
 	if !r.Allowed {
-		d.problem = denial(&r, d.Policy, policy.AllHeaders)
+		b = b.denial(&r, name, policy.AllHeaders)
 	}
 	s.writeHeaders(w, &r, headers)
-	writeBody(w, rateheader.Status(&r), &d)
+	writeEncoded(w, rateheader.Status(&r), b.end("}\n"))
+}
+
+// resultOf describes the denying limit of a call, or else the one with the least remaining.
+func resultOf(c *limiter.Call) limiter.Result {
+	switch {
+	case c.Op == limiter.Check:
+		return c.Body.Check.Result
+	case c.Op == limiter.Take:
+		return plainResult(&c.Limit, c.Verdict, c.At)
+	case !c.Verdict.Allowed:
+		return plainResult(&c.Parts[c.N].Limit, c.Parts[c.N].Verdict, c.At)
+	}
+	p := slices.MinFunc(c.Parts, func(a, b limiter.Part) int { return cmp.Compare(a.Verdict.Remaining, b.Verdict.Remaining) })
+	for i := range c.Parts {
+		p.Verdict.Delay = max(p.Verdict.Delay, c.Parts[i].Verdict.Delay)
+	}
+	return plainResult(&p.Limit, p.Verdict, c.At)
 }
 
 func plainResult(l *algo.Limit, v algo.Verdict, at int64) limiter.Result {
@@ -91,8 +81,8 @@ func (s *Server) writeHeaders(w http.ResponseWriter, r *limiter.Result, which po
 
 const problemTypes = "https://iana.org/assignments/http-problem-types#"
 
-// denial describes a denied call, and reveals no more than the given headers would.
-func denial(r *limiter.Result, policyName string, reveal policy.Headers) *problem {
+// denial appends the RFC 9457 fields, and reveals no more than the given headers would.
+func (b fields) denial(r *limiter.Result, policyName string, reveal policy.Headers) fields {
 	kind, code, message := problemTypes+"quota-exceeded", "rate_limit_exceeded", "rate limit exceeded"
 	switch {
 	case r.Reason == policy.Quota:
@@ -104,18 +94,54 @@ func denial(r *limiter.Result, policyName string, reveal policy.Headers) *proble
 	case r.Reason == policy.Blocked && reveal == policy.AllHeaders:
 		kind = problemTypes + "abnormal-usage-detected"
 	}
-	p := refuse(rateheader.Status(r), code, message)
-	p.Type = kind
+	status, wait, detail := rateheader.Status(r), rateheader.RetryAfter(r), message
+	switch {
+	case reveal == policy.NoHeaders:
+	case r.RetryAfter == algo.Never:
+		detail += "; the cost is above the limit, so waiting will not help"
+	default:
+		detail += "; retry in " + strconv.FormatInt(wait, 10) + " s"
+	}
+	b = b.text("type", kind).text("title", http.StatusText(status)).number("status", int64(status)).text("detail", detail)
+	b = b.raw(`"may_have_charged":false,"error":{`).text("code", code).text("message", message)
 	if reveal != policy.NoHeaders {
-		p.Summary.RetryAfter = rateheader.RetryAfter(r)
-		if r.RetryAfter == algo.Never {
-			p.Detail += "; the cost is above the limit, so waiting will not help"
-		} else {
-			p.Detail += "; retry in " + strconv.FormatInt(p.Summary.RetryAfter, 10) + " s"
-		}
+		b = b.number("retry_after", wait)
 	}
-	if reveal == policy.AllHeaders && r.Rule != "" {
-		p.Summary.Policy, p.Summary.Scope, p.Violated = policyName, r.Rule, []string{r.Rule}
+	if reveal != policy.AllHeaders || r.Rule == "" {
+		return b.end("},")
 	}
-	return p
+	return b.text("policy", policyName).text("scope", r.Rule).end("},").list("violated-policies", []string{r.Rule})
+}
+
+func (b fields) usage(v *algo.Verdict) fields {
+	b = b.number("limit", v.Limit).number("remaining", v.Remaining).number("retry_after_ms", limiter.Millis(v.RetryAfter))
+	return b.number("reset_after_ms", limiter.Millis(v.ResetAfter)).number("delay_ms", limiter.Millis(v.Delay))
+}
+
+// fields builds JSON, with a comma after each value. It escapes nothing, so strings must be
+// constants or names from a valid policy document.
+type fields []byte
+
+func (b fields) raw(s string) fields    { return append(b, s...) }
+func (b fields) quoted(s string) fields { return b.raw(`"`).raw(s).raw(`"`) }
+func (b fields) end(s string) fields    { return append(bytes.TrimSuffix(b, []byte(",")), s...) }
+
+func (b fields) number(name string, n int64) fields {
+	return append(strconv.AppendInt(b.quoted(name).raw(":"), n, 10), ',')
+}
+
+// text leaves out an empty value.
+func (b fields) text(name, value string) fields {
+	if value == "" {
+		return b
+	}
+	return b.quoted(name).raw(":").quoted(value).raw(",")
+}
+
+func (b fields) list(name string, values []string) fields {
+	b = b.quoted(name).raw(":[")
+	for _, v := range values {
+		b = b.quoted(v).raw(",")
+	}
+	return b.end("],")
 }

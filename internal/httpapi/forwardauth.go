@@ -82,7 +82,7 @@ func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once boo
 	}
 	s.writeHeaders(w, &k.Result, k.Headers)
 	if !k.Allowed {
-		writeBody(w, rateheader.Status(&k.Result), denial(&k.Result, p.Name, k.Headers))
+		writeEncoded(w, rateheader.Status(&k.Result), make(fields, 0, 512).raw("{").denial(&k.Result, p.Name, k.Headers).end("}\n"))
 		return 0, nil
 	}
 	return time.Duration(k.Delay), nil

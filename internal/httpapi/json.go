@@ -80,14 +80,17 @@ func writeBody(w http.ResponseWriter, status int, v any) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	b.WriteByte('\n')
+	writeEncoded(w, status, append(b.Bytes(), '\n'))
+}
+
+func writeEncoded(w http.ResponseWriter, status int, body []byte) {
 	if status == http.StatusOK {
 		w.Header()["Content-Type"] = jsonType
 	} else {
 		w.Header()["Content-Type"] = problemType
 	}
 	w.WriteHeader(status)
-	w.Write(b.Bytes())
+	w.Write(body)
 }
 
 // scalar is the value of an attribute. Numbers and booleans keep their spelling, and null

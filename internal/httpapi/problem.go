@@ -12,13 +12,11 @@ import (
 	"limitd/limiter"
 )
 
-// problem is the RFC 9457 body of a denial or an error.
+// problem is the RFC 9457 body of an error.
 type problem struct {
-	Type           string          `json:"type,omitzero"`
 	Title          string          `json:"title"`
 	Status         int             `json:"status"`
 	Detail         string          `json:"detail"`
-	Violated       []string        `json:"violated-policies,omitzero"`
 	MayHaveCharged bool            `json:"may_have_charged"`
 	Summary        summary         `json:"error"`
 	Problems       policy.Problems `json:"problems,omitzero"`
@@ -26,11 +24,8 @@ type problem struct {
 
 // summary is the part of a problem that programs branch on.
 type summary struct {
-	Code       string `json:"code"`
-	Message    string `json:"message"`
-	RetryAfter int64  `json:"retry_after,omitzero"`
-	Policy     string `json:"policy,omitzero"`
-	Scope      string `json:"scope,omitzero"`
+	Code    string `json:"code"`
+	Message string `json:"message"`
 }
 
 func (p *problem) Error() string { return p.Detail }

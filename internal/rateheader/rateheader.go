@@ -66,6 +66,8 @@ func untilMore(r *limiter.Result) int64 {
 	switch {
 	case !r.Allowed:
 		return RetryAfter(r)
+	case r.ResetAfter == 0 && r.Remaining < r.Limit: // held units can return at any time
+		return 1
 	case r.Interval > 0 && r.ResetAfter > 0: // a bucket refills one unit at a time
 		next := (r.ResetAfter-1)%r.Interval + 1
 		return algo.CeilSeconds(max(next, r.ResetAfter-(r.Limit-1)*r.Interval))

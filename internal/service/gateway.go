@@ -1,7 +1,6 @@
 package service
 
 import (
-	"slices"
 	"time"
 
 	"limitd/internal/auth"
@@ -16,10 +15,11 @@ func (s *Service) GatewayPolicy(u *auth.User, name string) (*policy.Policy, erro
 	if _, ok := unknown.(*CallError); !ok {
 		return p, unknown
 	}
-	if names, err := s.PolicyNames(u); err != nil {
-		return nil, err
-	} else if !slices.Contains(names, name) {
+	if !policy.ValidName(name) {
 		return nil, unknown
+	}
+	if _, err := s.Explain(u, name, nil, 0); err != nil {
+		return nil, err
 	}
 	for range 100 {
 		if p, _ = s.appliedPolicy(u, auth.MayLimit, name); p != nil {
