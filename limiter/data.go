@@ -13,6 +13,7 @@ import (
 	"limitd/internal/data"
 	"limitd/internal/glob"
 	"limitd/internal/txn"
+	"limitd/mutant"
 )
 
 // Names of the [Command] operations on data, besides those of data.Commands.
@@ -74,7 +75,7 @@ func (r *round) watch(c *Call, keys [][]byte) Reply {
 }
 
 func (r *round) unchanged(c *Call, args [][]byte) Reply {
-	if r.fingerprint(c.NS, args[0]) != string(args[1]) {
+	if r.fingerprint(c.NS, args[0]) != string(args[1]) && !mutant.On("watch-ignored") {
 		c.Status = Conflict
 	}
 	return Reply{}

@@ -10,6 +10,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/data"
 	"limitd/internal/script"
+	"limitd/mutant"
 )
 
 // Names of the [Command] operations on scripts. Their arguments are those of Redis.
@@ -125,7 +126,7 @@ func (r *round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
 	s.host.r, s.host.outer, s.host.readOnly = r, c, p.ReadOnly || c.command().readOnly
 	sp, added := r.tx.Savepoint(), r.added
 	result := s.vm.Run(p.Program, keys, args, &s.host, steps)
-	if result.Failed {
+	if result.Failed && !mutant.On("script-not-rolled-back") {
 		r.tx.Rollback(sp)
 		r.added = added
 	} else {

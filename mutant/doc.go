@@ -31,4 +31,7 @@
 //	hold-not-counted             one held unit of each limit is overlooked                 P1: too many permits
 //	hold-settled-twice           a settled hold can be committed again                     P4
 //	policy-versions-mixed        rules after the first use the previous version's limits   P4
+//	incr-not-stored              INCR does not store a multiple of 4                       P2
+//	watch-ignored                EXEC runs although a watched key has changed              P4
+//	script-not-rolled-back       a script that fails keeps its writes                      P4
 package mutant

@@ -31,6 +31,9 @@ var Names = []string{
 	"hold-not-counted",
 	"hold-settled-twice",
 	"policy-versions-mixed",
+	"incr-not-stored",
+	"watch-ignored",
+	"script-not-rolled-back",
 }
 
 var chosen atomic.Pointer[string]

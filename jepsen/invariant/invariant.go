@@ -71,7 +71,10 @@ var Checkers = []Checker{
 	{"permits", "P1", "concurrent:N never has more than N live permits", checkPermits},
 	{"settle-once", "P4", "a hold is settled at most once, and charged only by a commit", checkSettleOnce},
 	{"policy-versions", "P4", "an admission uses one version of the document, and not an outdated one", checkPolicyVersions},
+	{"counters", "P2", "no increment is lost or repeated", checkCounter("counter")},
+	{"transactions", "P2, P4", "a transaction updates all of its keys or none, and WATCH prevents lost updates", checkCounter("transaction")},
+	{"scripts", "P2, P4", "a script updates all of its keys or none, loses no update, and stays loaded", checkScripts},
 }
 
 // workloads each take one turn, and report whether it ran to its end.
-var workloads = []func(*client) bool{holdsTurn, policiesTurn}
+var workloads = []func(*client) bool{holdsTurn, policiesTurn, countersTurn, transactionsTurn, scriptsTurn}

@@ -41,6 +41,13 @@ func TestCheckers(t *testing.T) {
 		sets + "set 9 info;check p ok 1 9 0 0 0 0 0 9 9": "",
 		sets + "set 9 fail;check p ok 1 9 0 0 0 0 0 9 9": "policy-versions",
 		sets + "set 9 ok 2":                              "policy-versions",
+
+		"incr counter info;incr counter ok 2;read counter ok 2": "",
+		"incr counter info;incr counter ok 1;read counter ok 2": "",
+		"incr counter fail;incr counter ok 2":                   "counters",
+		"incr counter ok 1;read counter ok 0":                   "counters",
+		"incr transaction info;incr transaction ok 2 2 1":       "transactions",
+		"incr script ok 1 1 1;incr script ok 1 1 1":             "scripts",
 	} {
 		got := ""
 		for _, c := range Checkers {

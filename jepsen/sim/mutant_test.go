@@ -47,9 +47,12 @@ func TestDefectsAreFound(t *testing.T) {
 // These defects need no fault: most turns of their workload show them.
 func TestDefectsBreakTheirInvariant(t *testing.T) {
 	for defect, checker := range map[string]string{
-		"hold-not-counted":      "permits",
-		"hold-settled-twice":    "settle-once",
-		"policy-versions-mixed": "policy-versions",
+		"hold-not-counted":       "permits",
+		"hold-settled-twice":     "settle-once",
+		"policy-versions-mixed":  "policy-versions",
+		"incr-not-stored":        "counters",
+		"watch-ignored":          "transactions",
+		"script-not-rolled-back": "scripts",
 	} {
 		t.Run(defect, func(t *testing.T) {
 			t.Setenv("LIMITD_MUTANT", defect)

@@ -46,6 +46,9 @@ var defects = []defect{
 	{"hold-not-counted", []string{"permits"}, "none", 6 * time.Second, 2},
 	{"hold-settled-twice", []string{"settle-once"}, "none", 6 * time.Second, 2},
 	{"policy-versions-mixed", []string{"policy-versions"}, "none", 6 * time.Second, 2},
+	{"incr-not-stored", []string{"counters"}, "none", 6 * time.Second, 2},
+	{"watch-ignored", []string{"transactions"}, "none", 6 * time.Second, 2},
+	{"script-not-rolled-back", []string{"scripts"}, "none", 6 * time.Second, 2},
 }
 
 // selftestVerb shows that the checkers see: each defect is reported by the checks that
