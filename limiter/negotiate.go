@@ -35,6 +35,8 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 	refusal := NeedsUpgrade
 	if !l.r.Leading() && !l.r.AwaitLeader(l.cfg.LeaderWait) {
 		refusal = ClusterDown // this node may simply not have heard from the others yet
+	} else if !l.r.Leading() && version == 1 && l.f.Applied() == 0 {
+		refusal = Loading // a joining node knows the leader before it knows the members' versions
 	}
 	version = l.entryVersion()
 	var known []Call

@@ -98,6 +98,16 @@ func TestUndecodableCallFailsAlone(t *testing.T) {
 	}
 }
 
+func TestAJoiningNodeDoesNotAskForAnUpgrade(t *testing.T) {
+	f := newFake()
+	f.leading.Store(false)
+	f.version.Store(1)
+	f.await = func(time.Duration) bool { return true }
+	if c := ask(f.limiter(t, nil), checkCall(1, "u=a")); c.Status != Loading {
+		t.Errorf("got %q, want an error that clients retry", c.ErrorText())
+	}
+}
+
 func TestMixedClusterUsesOnlyReleasedFormats(t *testing.T) {
 	leader := newCaller(t, nil)
 	leader.c.version.Store(fsm.VersionCut)
