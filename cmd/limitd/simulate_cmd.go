@@ -109,7 +109,7 @@ func (s *simulated) flags(c *cobra.Command) {
 	f.StringArrayVar(&s.Columns, "attribute", nil, "`NAME=COLUMN` takes an attribute from a column of another name; may be repeated")
 	f.StringArrayVar(&s.Values, "set", nil, "`NAME=VALUE` gives every call this attribute; may be repeated")
 	f.StringVar(&s.Status, "status-column", "", "`COLUMN` with the outcome: an HTTP status, ok or fail")
-	f.StringSliceVar(&s.Failures, "failure", []string{"4xx", "5xx"}, "the HTTP `STATUSES` that are failures")
+	f.StringArrayVar(&s.Failures, "failure", []string{"4xx", "5xx"}, "the HTTP `STATUSES` that are failures, separated by commas")
 }
 
 type replayFunc func(w io.Writer, trace *calltrace.Reader, each bool) error
@@ -135,7 +135,7 @@ func (s *simulated) prepare(cmd *cobra.Command, args []string, opts *calltrace.O
 	if s.Text, s.Document, err = loadPolicies(cmd, s.file); err != nil {
 		return nil, err
 	}
-	s.Warn = opts.Warn
+	s.Warn, s.Failures = opts.Warn, strings.Split(strings.Join(s.Failures, ","), ",")
 	replay, err := explain.NewPolicyReplay(s.PolicyOptions)
 	if err != nil {
 		return nil, err
