@@ -16,7 +16,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist darwin deploy-test envoy-compare test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist darwin deploy-test libraries envoy-compare test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -51,6 +51,16 @@ envoy-compare:
 	$(GO) -C bench/peers/ratelimit build -o $(CURDIR)/bin/ratelimit github.com/envoyproxy/ratelimit/src/service_cmd
 	$(GO) test -count=1 -v -run TestReference ./internal/envoy -reference $(CURDIR)/bin/ratelimit
 
+# Unmodified rate-limit libraries, and clients in cluster and Sentinel mode.
+libraries:
+	cd e2e/libraries/node && npx tsc
+	mypy --strict --disable-error-code=import --cache-dir=/dev/null e2e/libraries/*.py
+	cd e2e/libraries/go && $(GO) mod tidy -diff && $(GO) run $(STATICCHECK) ./...
+	$(GO) test -count=1 -timeout 20m -run '^TestLibraries' ./e2e
+
+# The tests of the built binary that other targets run.
+OWN_TARGET := ^Test(Release|Deploy|Libraries)
+
 # Left to FULL=1: the tests of the benchmark, client and Jepsen harnesses, and the tests of the
 # built binary that compile further programs or start hundreds of processes or connections.
 HARNESSES := ^limitd/(bench|e2e/clients|jepsen)
@@ -64,9 +74,9 @@ test:
 ifeq ($(FULL),1)
 	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -v '/e2e$$')
 	$(GO) test ./jepsen/check/...
-	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '^TestRelease|^TestDeploy' ./e2e
+	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '$(OWN_TARGET)' ./e2e
 else
-	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '^TestRelease|^TestDeploy|$(HEAVY_E2E)' \
+	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '$(OWN_TARGET)|$(HEAVY_E2E)' \
 		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
 	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
@@ -75,7 +85,7 @@ endif
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
 	$(MAKE) -j2 -O bolt lint failpoint nextformat mutants darwin
-	$(MAKE) -j1 fuzz jepsen e2e deploy-test clients-ci
+	$(MAKE) -j1 fuzz jepsen e2e deploy-test libraries clients-ci
 	$(MAKE) -j2 -O compat churn CHURN=1m
 
 lint:
@@ -115,7 +125,7 @@ fuzz:
 
 # The tests of the built binary that have a short form, in their long one.
 e2e:
-	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|^TestRelease|^TestDeploy' ./e2e
+	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|$(OWN_TARGET)' ./e2e
 
 # Data, backups and a rolling upgrade from the last release, which is built from Git history.
 compat:

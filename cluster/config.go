@@ -75,6 +75,8 @@ type Config struct {
 	Write    WriteHook   // nil; around each write to the log, and of a term or vote: simulates a disk
 	Removed  func(error) // called once when the node is no member any more (wraps ErrRemoved): stop it in order; nil: Fatal
 	Fatal    func(error) // called once when the node must not go on (fail-stop); cmd prints the reason and exits
+
+	Endpoints map[string]string // further addresses of this node for clients, by name
 }
 
 func (c Config) withDefaults() Config {

@@ -95,7 +95,7 @@ func (n *Node) ownStatus() peerStatus {
 		RaftID: n.replica.raftID, Empty: n.replica.empty(), Listed: nodeIDs(n.cfg.Members),
 		Resp: n.cfg.self().Resp, Applied: n.replica.fsm.Applied(), Time: n.replica.fsm.Time(), Version: n.cfg.Version,
 		ReadsEntry: n.formats.reads.entry, ReadsStream: n.formats.reads.stream, Level: n.formats.level(), ZoneData: n.cfg.ZoneData,
-		DiskFree: n.health.diskFree.Load(), DiskLow: n.health.diskLow.Load(), Wall: n.clock.Wall(),
+		DiskFree: n.health.diskFree.Load(), DiskLow: n.health.diskLow.Load(), Wall: n.clock.Wall(), Endpoints: n.cfg.Endpoints,
 	}
 	s.setLineage(n.replica.lineage())
 	s.Leads = n.Leading()
@@ -103,6 +103,15 @@ func (n *Node) ownStatus() peerStatus {
 	s.setConfiguration(n.replica.newestConfiguration())
 	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
 	return s
+}
+
+// Endpoint returns one of a member's [Config].Endpoints, or "" if it is not known.
+func (n *Node) Endpoint(id, name string) string {
+	if id == n.cfg.ID {
+		return n.cfg.Endpoints[name]
+	}
+	p, _ := n.peers.polledPeer(id)
+	return p.status.Endpoints[name]
 }
 
 // Hashes is the chain hash at the multiples of 256 that were applied last, and at

@@ -42,6 +42,8 @@ type peerStatus struct {
 	ReadsEntry  uint8 `json:"reads_entry"`  // newest version of the entry that it reads; 0: 1
 	ReadsStream uint8 `json:"reads_stream"` // of the snapshot stream
 
+	Endpoints map[string]string `json:"endpoints,omitempty"` // see Config.Endpoints
+
 	Level    uint8  `json:"level,omitempty"`     // feature level that the cluster has adopted; 0: none
 	ZoneData string `json:"zone_data,omitempty"` // version of its time zone data
 }

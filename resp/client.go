@@ -29,6 +29,7 @@ type client struct {
 	out io.Writer // takes the replies of a chunk, in one write mostly
 	s   *scratch  // present while a chunk is worked on
 
+	mode        Mode
 	id          int64
 	addr, laddr string
 	ip          netip.Addr // of the client; not valid: not an address
@@ -209,7 +210,7 @@ func (c *client) stop(cmd *command) {
 func (c *client) lookup(args [][]byte) *command {
 	cmd := c.last
 	if name := args[0]; cmd == nil || string(name) != cmd.upper && !wire.Is(name, cmd.name) {
-		if cmd = c.srv.table.find(name); cmd == nil {
+		if cmd = c.srv.table.findIn(c.mode, name); cmd == nil {
 			c.stop(nil)
 			if wire.Is(name, "post") || wire.Is(name, "host:") {
 				c.quit = wire.ErrHTTP

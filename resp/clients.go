@@ -19,8 +19,8 @@ func whoAmI(c *client, dst []byte, _ [][]byte) []byte {
 
 // kind is what CLIENT LIST TYPE and CLIENT KILL TYPE tell clients apart by.
 func (c *client) kind() string {
-	for i := range c.subs.n {
-		if c.subs.n[i].Load() > 0 {
+	for i := range c.subs.copies {
+		if len(c.subs.shared(i)) > 0 {
 			return "pubsub"
 		}
 	}
@@ -98,12 +98,12 @@ func (c *client) line(now time.Time) string {
 		flags = "N"
 	}
 	age, idle := now.Sub(c.since), now.Sub(c.srv.started.Add(time.Duration(c.used.Load())))
-	n := &c.subs.n
+	n := func(kind int) int { return len(c.subs.shared(kind)) }
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d cmd=%s user=%s redir=%d lib-name=%s lib-ver=%s resp=%d\n",
 		c.id, c.addr, c.laddr, c.name, int(age.Seconds()), int(max(0, idle).Seconds()), flags, c.db.Load(),
-		n[toChannel].Load(), n[toPattern].Load(), n[toShard].Load(), queued, cmd, c.userName(), redirect, c.libName, c.libVer, c.proto.Load())
+		n(toChannel), n(toPattern), n(toShard), queued, cmd, c.userName(), redirect, c.libName, c.libVer, c.proto.Load())
 }
 
 // killing is which clients CLIENT KILL is to end: those for which all is true.

@@ -43,10 +43,10 @@ func clusterCommands() []*command {
 			{name: "rl.snapshot|open", arity: 2, run: snapshotOpen, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", summary: "Takes a snapshot for this connection to download and returns its size."},
 			{name: "rl.snapshot|read", arity: 2, run: snapshotRead, needs: MayAdmin, inMulti: barred, settles: true, flags: "admin", summary: "Returns the next part of the open snapshot, or an empty string at its end."},
 		}},
-		{name: "cluster", arity: -2, run: noCluster, needs: auth.MayAll, flags: "admin stale", summary: "Redis Cluster is not supported: every node accepts every command."},
-		{name: "readonly", arity: 1, run: noCluster, flags: "loading stale fast", summary: "Redis Cluster is not supported."},
-		{name: "readwrite", arity: 1, run: noCluster, flags: "loading stale fast", summary: "Redis Cluster is not supported."},
-		{name: "asking", arity: 1, run: noCluster, flags: "fast", summary: "Redis Cluster is not supported."},
+		{name: "cluster", arity: -2, run: inCluster(redisCluster), needs: auth.MayAll | MayPolicy | MayData | MayScript, flags: "admin stale", summary: "Describes the nodes as one shard, on the listener for Redis Cluster clients."},
+		{name: "readonly", arity: 1, run: inCluster(acknowledge), flags: "loading stale fast", summary: "Has no effect, because every node accepts every command."},
+		{name: "readwrite", arity: 1, run: inCluster(acknowledge), flags: "loading stale fast", summary: "Has no effect, because every node accepts every command."},
+		{name: "asking", arity: 1, run: inCluster(acknowledge), flags: "fast", summary: "Has no effect, because every node accepts every command."},
 	}
 	return grouped("cluster", list)
 }
@@ -54,6 +54,9 @@ func clusterCommands() []*command {
 // role says master on every node, because every node takes every command and
 // some clients refuse nodes that say otherwise. INFO's Raft section has the truth.
 func role(c *client, dst []byte, _ [][]byte) []byte {
+	if c.mode == Sentinel {
+		return appendStrings(redcon.AppendBulkString(redcon.AppendArray(dst, 2), "sentinel"), []string{c.srv.cfg.SentinelMaster})
+	}
 	dst = redcon.AppendArray(dst, 3)
 	dst = redcon.AppendBulkString(dst, "master")
 	dst = redcon.AppendInt(dst, int64(c.srv.svc.Status().Applied))

@@ -43,7 +43,7 @@ func pubsubCommands() []*command {
 	return grouped("pubsub", list)
 }
 
-// Nothing is ever published on this port. Clients that subscribe to be told of changes
+// Only a Sentinel listener publishes. Clients that subscribe to be told of changes
 // of a deployment (there are none here that they would have to know of) find all that
 // they need to be content: confirmations, the states that follow, and silence.
 
@@ -55,10 +55,15 @@ const (
 
 // subscriptions of a connection: to channels, patterns and shard channels.
 type subscriptions struct {
-	names [3][]string
-	bytes int
-	only  bool            // there are any: in RESP2 little else is allowed
-	n     [3]atomic.Int32 // how many, for CLIENT LIST of others
+	names  [3][]string
+	bytes  int
+	only   bool            // there are any: in RESP2 little else is allowed
+	copies [3]atomic.Value // of names, for other goroutines
+}
+
+func (s *subscriptions) shared(kind int) []string {
+	names, _ := s.copies[kind].Load().([]string)
+	return names
 }
 
 // The kinds of subscriptions.
@@ -73,7 +78,7 @@ var kindPrefix = [...]string{"", "p", "s"}
 func (s *subscriptions) clear() {
 	for kind := range s.names {
 		s.names[kind] = nil
-		s.n[kind].Store(0)
+		s.changed(kind)
 	}
 	s.bytes, s.only = 0, false
 }
@@ -163,7 +168,7 @@ func unsubscribe(kind int) func(*client, []byte, [][]byte) []byte {
 // changed follows a change of the names of a kind.
 func (s *subscriptions) changed(kind int) {
 	s.only = s.all() > 0
-	s.n[kind].Store(int32(len(s.names[kind])))
+	s.copies[kind].Store(slices.Clone(s.names[kind]))
 }
 
 func containsBytes(list [][]byte, b []byte) bool {

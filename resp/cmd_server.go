@@ -48,7 +48,7 @@ func (s *Server) settings() [][2]string {
 		{"maxclients", strconv.Itoa(s.cfg.MaxClients)},
 		{"maxmemory", strconv.FormatInt(s.cfg.MaxMemory, 10)},
 		{"maxmemory-policy", "noeviction"},
-		{"port", strconv.Itoa(s.port())},
+		{"port", strconv.Itoa(s.port(Standalone))},
 		{"proto-max-bulk-len", strconv.Itoa(s.cfg.MaxArgBytes)},
 		{"replica-read-only", "no"},
 		{"save", ""},

@@ -89,13 +89,15 @@ func hello(c *client, dst []byte, args [][]byte) []byte {
 	if named {
 		c.setName(name)
 	}
-	dst = version.mapOf(dst, 7)
+	dst = version.mapOf(dst, 7-oneIf(c.mode == Sentinel))
 	dst = appendPair(dst, "server", "redis")
 	dst = appendPair(dst, "version", redisVersion)
 	dst = redcon.AppendInt(redcon.AppendBulkString(dst, "proto"), int64(version))
 	dst = redcon.AppendInt(redcon.AppendBulkString(dst, "id"), c.id)
-	dst = appendPair(dst, "mode", "standalone")
-	dst = appendPair(dst, "role", "master")
+	dst = appendPair(dst, "mode", c.mode.String())
+	if c.mode != Sentinel {
+		dst = appendPair(dst, "role", "master")
+	}
 	return redcon.AppendArray(redcon.AppendBulkString(dst, "modules"), 0)
 }
 

@@ -236,7 +236,7 @@ func pair(t testing.TB, s *Server) (client net.Conn, over chan struct{}) {
 			t.Fatal(err)
 		}
 	}
-	s.admit(ends[0])
+	s.admit(ends[0], Standalone)
 	over = make(chan struct{})
 	go func() {
 		s.wg.Wait()

@@ -42,7 +42,10 @@ var sections = []section{
 }
 
 // infoWriter collects the lines of INFO.
-type infoWriter struct{ strings.Builder }
+type infoWriter struct {
+	strings.Builder
+	client *client
+}
 
 func (w *infoWriter) field(name string, value any) { fmt.Fprintf(w, "%s:%v\r\n", name, value) }
 
@@ -59,8 +62,11 @@ func info(c *client, dst []byte, args [][]byte) []byte {
 			return false
 		}
 	}
-	var w infoWriter
-	for _, sec := range sections {
+	w, all := infoWriter{client: c}, sections
+	if c.mode == Sentinel {
+		all = append(all[:2:2], sentinelSection)
+	}
+	for _, sec := range all {
 		if wanted(sec) {
 			if w.Len() > 0 {
 				w.WriteString("\r\n")
@@ -76,13 +82,13 @@ func infoServer(s *Server, w *infoWriter) {
 	up := time.Since(s.started)
 	w.field("redis_version", redisVersion)
 	w.field("limitd_version", s.cfg.Version)
-	w.field("redis_mode", "standalone")
+	w.field("redis_mode", w.client.mode)
 	w.field("os", runtime.GOOS+" "+runtime.GOARCH)
 	w.field("arch_bits", 32<<(^uint(0)>>63))
 	w.field("go_version", runtime.Version())
 	w.field("process_id", os.Getpid())
 	w.field("run_id", s.runID)
-	w.field("tcp_port", s.port())
+	w.field("tcp_port", s.port(w.client.mode))
 	w.field("server_time_usec", time.Now().UnixMicro())
 	w.field("uptime_in_seconds", int64(up.Seconds()))
 	w.field("uptime_in_days", int64(up.Hours()/24))
@@ -91,7 +97,7 @@ func infoServer(s *Server, w *infoWriter) {
 func infoClients(s *Server, w *infoWriter) {
 	w.field("connected_clients", s.connected())
 	w.field("maxclients", s.cfg.MaxClients)
-	w.field("blocked_clients", 0)
+	w.field("blocked_clients", s.svc.Stats().Waiters)
 }
 
 func infoMemory(s *Server, w *infoWriter) {
@@ -211,7 +217,9 @@ func infoLimiter(s *Server, w *infoWriter) {
 	w.field("batch_avg", fmt.Sprintf("%.2f", float64(st.RoundCalls)/float64(max(st.Rounds, 1))))
 }
 
-func infoCluster(_ *Server, w *infoWriter) { w.field("cluster_enabled", 0) }
+func infoCluster(_ *Server, w *infoWriter) {
+	w.field("cluster_enabled", oneIf(w.client.mode == Cluster))
+}
 
 // infoKeyspace has a line for each namespace that is not empty. Every record expires.
 func infoKeyspace(s *Server, w *infoWriter) {

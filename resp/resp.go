@@ -30,6 +30,9 @@ type Config struct {
 	Trace           bool          // the command RL.TRACE exists
 	Logger          *slog.Logger
 	TLS             *tls.Config // if set, every connection uses TLS; pass Serve a plain listener
+
+	SentinelMaster string                       // the name that Sentinel clients ask for; mymaster
+	Endpoint       func(id, mode string) string // a node's address for the clients of a [Mode], or ""
 }
 
 // DefaultConfig is what an unconfigured server uses.

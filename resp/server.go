@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -33,6 +34,7 @@ type Server struct {
 	started time.Time
 	runID   string
 
+	announcer        announcer
 	handshakeTimeout time.Duration
 
 	draining    atomic.Bool
@@ -46,7 +48,7 @@ type Server struct {
 
 	mu        sync.Mutex
 	closed    bool
-	listeners map[net.Listener]struct{}
+	listeners map[net.Listener]Mode
 	conns     map[int64]*conn
 	perIP     map[netip.Addr]int
 	lastID    int64
@@ -63,6 +65,7 @@ func NewServer(cfg Config, l Limiter, a Admin) *Server {
 func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 	cfg = cfg.withDefaults()
 	cfg.MaxRequestBytes = min(cfg.MaxRequestBytes, 1<<30) // a place in a request is an int32
+	cfg.SentinelMaster = cmp.Or(cfg.SentinelMaster, "mymaster")
 	var id [20]byte
 	rand.Read(id[:])
 	s := &Server{
@@ -76,7 +79,7 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 		buffers:          budget{max: cfg.MaxBuffers},
 		turns:            make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		runID:            hex.EncodeToString(id[:]),
-		listeners:        map[net.Listener]struct{}{},
+		listeners:        map[net.Listener]Mode{},
 		conns:            map[int64]*conn{},
 		perIP:            map[netip.Addr]int{},
 	}
@@ -89,20 +92,28 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 // Serve accepts connections until Close or Drain; it returns nil after those,
 // and the listener's error if the listener was closed by someone else. It closes
 // the listener.
-func (s *Server) Serve(ln net.Listener) error {
+func (s *Server) Serve(ln net.Listener) error { return s.ServeMode(ln, Standalone) }
+
+// ServeMode is Serve for the clients of any mode.
+func (s *Server) ServeMode(ln net.Listener, mode Mode) error {
 	defer ln.Close()
 	s.mu.Lock()
 	if s.closed {
 		s.mu.Unlock()
 		return nil
 	}
-	s.listeners[ln] = struct{}{}
+	s.listeners[ln] = mode
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
 		delete(s.listeners, ln)
 		s.mu.Unlock()
 	}()
+	if mode == Sentinel {
+		done := make(chan struct{})
+		defer close(done)
+		go s.announceMasters(done)
+	}
 
 	var wait backoff
 	for {
@@ -110,7 +121,7 @@ func (s *Server) Serve(ln net.Listener) error {
 		switch {
 		case err == nil:
 			wait.reset()
-			s.admit(nc)
+			s.admit(nc, mode)
 		case s.stopped():
 			return nil
 		case errors.Is(err, net.ErrClosed):
@@ -126,9 +137,10 @@ func (s *Server) Serve(ln net.Listener) error {
 }
 
 // admit starts serving a connection, or refuses it.
-func (s *Server) admit(nc net.Conn) {
+func (s *Server) admit(nc net.Conn, mode Mode) {
 	s.svc.Metrics.Accepted.Add(1)
 	c := newConn(s, nc)
+	c.mode = mode
 	s.mu.Lock()
 	full, closed := s.full(c.ip), s.closed
 	if full == "" && !closed {
@@ -199,11 +211,11 @@ func (s *Server) snapshot() []*conn {
 }
 
 // port is that of a listener; 0 if there is none.
-func (s *Server) port() int {
+func (s *Server) port(mode Mode) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ln := range s.listeners {
-		if a, ok := ln.Addr().(*net.TCPAddr); ok {
+		if a, ok := ln.Addr().(*net.TCPAddr); ok && s.listeners[ln] == mode {
 			return a.Port
 		}
 	}

@@ -67,10 +67,11 @@ func (cmd *command) usageError() string {
 
 // table is the command table of a server.
 type table struct {
-	list   []*command
-	all    []*command // with the subcommands
-	byName map[string]*command
-	told   [2]rendered // in RESP2 and RESP3
+	list     []*command
+	all      []*command // with the subcommands
+	byName   map[string]*command
+	sentinel *command    // not in list, because only one mode has it
+	told     [2]rendered // in RESP2 and RESP3
 }
 
 // maxCommand is above the length of any command's name.
@@ -86,6 +87,17 @@ func (t *table) find(name []byte) *command {
 		buf[i] = wire.Lower(c)
 	}
 	return t.byName[string(buf[:len(name)])]
+}
+
+// findIn is find for the clients of a mode.
+func (t *table) findIn(mode Mode, name []byte) *command {
+	switch cmd := t.find(name); {
+	case mode != Sentinel, cmd != nil && slices.Contains(sentinelShares, cmd.name):
+		return cmd
+	case wire.Is(name, "sentinel"):
+		return t.sentinel
+	}
+	return nil
 }
 
 // newTable makes the table; traced says that RL.TRACE is in it.
@@ -113,6 +125,8 @@ func newTable(traced bool) *table {
 			t.all = append(t.all, each)
 		}
 	}
+	t.sentinel = sentinelCommand()
+	t.sentinel.index, t.all = len(t.all), append(t.all, t.sentinel)
 	return t
 }
 

@@ -122,6 +122,6 @@ func TestTLSHandshakeTimesOut(t *testing.T) {
 	s.handshakeTimeout = time.Millisecond
 	silent, accepted := net.Pipe()
 	defer silent.Close()
-	s.admit(accepted)
+	s.admit(accepted, Standalone)
 	eventually(t, "the connection is closed", func() bool { return s.connected() == 0 })
 }

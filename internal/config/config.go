@@ -41,6 +41,11 @@ type Node struct {
 
 	Advertise     string `toml:"advertise"`      // host[:port] that clients dial; see [Node.Member]
 	PeerAdvertise string `toml:"peer_advertise"` // host[:port] that the other nodes dial
+
+	RedisCluster          string `toml:"redis_cluster"` // host:port; empty: off. See [Node.ModeListeners]
+	RedisClusterAdvertise string `toml:"redis_cluster_advertise"`
+	Sentinel              string `toml:"sentinel"`
+	SentinelAdvertise     string `toml:"sentinel_advertise"`
 }
 
 // Raft holds the timings of the agreement and the storage of its log.
@@ -81,6 +86,7 @@ type RESP struct {
 	WriteTimeout    Duration `toml:"write_timeout"`
 	OutputBuffer    Size     `toml:"output_buffer"`
 	MaxBuffers      Size     `toml:"max_buffers"`
+	SentinelMaster  string   `toml:"sentinel_master"`
 }
 
 // Default returns the defaults, without any node.
@@ -121,6 +127,7 @@ func Default() Config {
 			IdleTimeout:     0,
 			WriteTimeout:    Duration(5 * time.Second),
 			OutputBuffer:    8 << 20,
+			SentinelMaster:  "mymaster",
 			MaxBuffers:      256 << 20,
 		},
 	}

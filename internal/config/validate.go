@@ -56,6 +56,7 @@ func (c *Config) Validate() error {
 	c.validateLimits(&es)
 	c.validateRESP(&es)
 	c.validateHTTP(&es)
+	c.validateModes(&es)
 	c.validateProcess(&es)
 	if len(es) == 0 {
 		return nil

@@ -68,7 +68,7 @@ func openServer(o Options) (*server, error) {
 		return nil, err
 	}
 	cc := s.clusterConfig(cfg, self, o.Join)
-	cc.MaxMemory, cc.Version = maxMemory, o.Version
+	cc.MaxMemory, cc.Version, cc.Endpoints = maxMemory, o.Version, endpoints(self)
 	if cc.TLS, err = s.openPeerTLS(o); err != nil {
 		return nil, err
 	}
@@ -79,6 +79,7 @@ func openServer(o Options) (*server, error) {
 	}
 	lc, rc := s.limiterConfig(cfg.Limits, maxMemory), respConfig(cfg, maxMemory, log)
 	rc.Version, rc.TLS = o.Version, s.tls.Config()
+	rc.SentinelMaster, rc.Endpoint = cfg.RESP.SentinelMaster, s.node.Endpoint
 	if lab.Trace != "" {
 		w, err := trace.Create(lab.Trace, self.ID, func(err error) { log.Error(err.Error()) })
 		if err != nil {
@@ -102,6 +103,9 @@ func openServer(o Options) (*server, error) {
 	}
 	if err == nil {
 		err = s.bringUp(s.start, ln, patience)
+	}
+	if err == nil {
+		err = s.serveModes(self)
 	}
 	if err != nil {
 		s.http.drain(0)
@@ -179,18 +183,18 @@ func (s *server) bringUp(start func() error, ln net.Listener, patience time.Dura
 	select {
 	case err := <-started:
 		if err == nil {
-			s.accept(ln)
+			s.accept(ln, resp.Standalone)
 		}
 		return err
 	case <-time.After(patience):
-		s.accept(ln)
+		s.accept(ln, resp.Standalone)
 		return <-started
 	}
 }
 
-func (s *server) accept(ln net.Listener) {
+func (s *server) accept(ln net.Listener, mode resp.Mode) {
 	go func() {
-		if err := s.resp.Serve(ln); err != nil {
+		if err := s.resp.ServeMode(ln, mode); err != nil {
 			s.failed <- fmt.Errorf("accept clients on %s: %w", ln.Addr(), err)
 		}
 	}()

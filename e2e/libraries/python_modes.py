@@ -1,0 +1,20 @@
+"""Counts through redis-py's cluster and Sentinel clients. README.md has the protocol."""
+import sys
+from typing import Any
+
+import redis
+
+ca, password, cluster_port, sentinel_port = sys.argv[1:]
+login: dict[str, Any] = {"ssl": True, "ssl_ca_certs": ca, "password": password, "socket_timeout": 5}
+clients = {
+    "redis-py/cluster": redis.RedisCluster("127.0.0.1", int(cluster_port), **login),
+    "redis-py/sentinel": redis.Sentinel([("127.0.0.1", int(sentinel_port))], sentinel_kwargs=login, **login).master_for("mymaster"),
+}
+
+print(*clients, flush=True)
+for line in sys.stdin:
+    name, _, key = line.split()
+    try:
+        print(clients[name].eval("return redis.call('incr', KEYS[1])", 1, key), flush=True)
+    except redis.RedisError as err:
+        print("error", repr(err), flush=True)

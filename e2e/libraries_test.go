@@ -1,0 +1,113 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/internal/testenv"
+)
+
+// lineDriver is a program in libraries/, whose README has the protocol.
+type lineDriver struct {
+	t     *testing.T
+	names []string
+	in    io.Writer
+	out   *bufio.Scanner
+	log   output
+}
+
+func startLineDriver(t *testing.T, argv ...string) *lineDriver {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	d, cmd := &lineDriver{t: t}, exec.CommandContext(ctx, argv[0], argv[1:]...)
+	d.in, _ = cmd.StdinPipe()
+	out, _ := cmd.StdoutPipe()
+	d.out, cmd.Stderr = bufio.NewScanner(out), &d.log
+	t.Cleanup(func() { cancel(); cmd.Wait() })
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	d.names = strings.Fields(d.line())
+	return d
+}
+
+func (d *lineDriver) line() string {
+	if !d.out.Scan() {
+		d.t.Fatalf("the driver of %q ended:\n%s", d.names, d.log.String())
+	}
+	return d.out.Text()
+}
+
+func (d *lineDriver) ask(name, operation, key string) string {
+	fmt.Fprintln(d.in, name, operation, key)
+	return d.line()
+}
+
+func nodeWithLibraries(t *testing.T) string {
+	if _, err := os.Stat("libraries/node/node_modules"); err != nil {
+		testenv.Missing(t, "needs npm ci --prefix e2e/libraries/node")
+	}
+	return testenv.Program(t, "node")
+}
+
+// Unmodified libraries answer on a follower as on Redis, and keep their counts and loaded
+// scripts when the leader is killed.
+func TestLibrariesAnswerAsOnRedis(t *testing.T) {
+	goDriver := filepath.Join(t.TempDir(), "driver")
+	programs := [][]string{
+		{nodeWithLibraries(t), "libraries/node/libraries.mjs"}, {needPython(t), "libraries/python_limits.py"},
+		{testenv.Program(t, "ruby"), "libraries/rack_attack.rb"}, {goDriver},
+	}
+	if out, err := exec.Command("go", "-C", "libraries/go", "build", "-o", goDriver).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	reference := addr(reservePorts(t, 1)[0])
+	launchBinary(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", portOf(reference), "--save", "")
+	eventually(t, time.Minute, "redis-server", func() bool { return dial(t, reference).Ping(t.Context()).Err() == nil })
+	c := newCluster(t, 3, patientLimits)
+	c.startAll()
+	follower := c.others(c.leader())[0]
+	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.Incr(t.Context(), "ready").Err() == nil })
+	var pairs [][2]*lineDriver
+	for _, argv := range programs {
+		pairs = append(pairs, [2]*lineDriver{startLineDriver(t, append(argv, portOf(reference))...), startLineDriver(t, append(argv, portOf(follower.resp))...)})
+	}
+	// A step is an operation, or a hit that must have the given result.
+	run := func(key, steps string) {
+		for _, pair := range pairs {
+			for _, name := range pair[0].names {
+				for i, step := range strings.Fields(steps) {
+					operation, result, _ := strings.Cut(step, "=")
+					want, got := pair[0].ask(name, operation, key+name), pair[1].ask(name, operation, key+name)
+					if got != want || !strings.HasPrefix(got, result) || strings.HasPrefix(got, "error") {
+						t.Errorf("%s, %s step %d, %s: %q on Redis, %q on limitd", name, key, i, step, want, got)
+					}
+				}
+			}
+		}
+	}
+	run("first:", "hit=allow peek hit=allow hit=allow hit=deny hit=deny peek refund peek hit reset hit peek")
+	run("failover:", "hit=allow hit=allow")
+	c.leader().kill()
+	c.awaitDecides(follower)
+	run("failover:", "peek hit=allow hit=deny")
+
+	page, _ := os.ReadFile("../docs/migrate.md")
+	for _, pair := range pairs {
+		for _, name := range pair[0].names {
+			if name, _, _ = strings.Cut(name, ","); !strings.Contains(string(page), "| "+name+" |") {
+				t.Errorf("docs/migrate.md does not list %s", name)
+			}
+		}
+	}
+}
+
+// patientLimits keeps a slow disk from failing calls that are not retried.
+const patientLimits = "[limits]\nrequest_timeout = '4s'\nleader_wait = '3s'\n"

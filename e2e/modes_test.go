@@ -1,0 +1,125 @@
+package e2e
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/testcert"
+	"limitd/internal/testenv"
+)
+
+// Cluster and Sentinel clients, each given one follower's address, count exactly over TLS
+// through a kill of the leader and a transfer of leadership.
+func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
+	const password = "modes"
+	ctx, ca := t.Context(), testcert.NewCA(t.TempDir(), "ca")
+	cert := ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
+	c := newCluster(t, 3, fmt.Sprintf("requirepass=%q\n[tls]\ncert=%q\nkey=%q\n%s", password, cert.CertFile, cert.KeyFile, patientLimits))
+	connect := func(address, password string) *redis.Client {
+		r := redis.NewClient(&redis.Options{Addr: address, Password: password, TLSConfig: ca.Trust(), Protocol: 2, MaxRetries: -1, ReadTimeout: 20 * time.Second})
+		t.Cleanup(func() { r.Close() })
+		return r
+	}
+	shard, sentinel := map[*node]string{}, map[*node]string{}
+	for _, nd := range c.nodes {
+		ports := reservePorts(t, 2)
+		shard[nd], sentinel[nd], nd.r = addr(ports[0]), addr(ports[1]), client{t, connect(nd.resp, password)}
+		nd.args = append(nd.args, "--redis-cluster-listen", shard[nd], "--sentinel-listen", sentinel[nd])
+	}
+	c.startAll()
+	first := c.leader()
+	seed := c.others(first)[0]
+	topology, watcher := connect(shard[seed], password), connect(sentinel[seed], password)
+	eventually(t, time.Minute, "the slots are the leader's", func() bool {
+		slots := topology.ClusterSlots(ctx).Val()
+		return len(slots) == 1 && len(slots[0].Nodes) == 3 && slots[0].Nodes[0].Addr == shard[first] && topology.Incr(ctx, "ready").Err() == nil
+	})
+	for _, check := range []struct {
+		r             *redis.Client
+		command, want string
+	}{
+		{topology, "CLUSTER KEYSLOT x{123456789}", "12739"}, {topology, "CLUSTER NODES", shard[seed] + "@" + portOf(shard[seed]) + " myself,slave"},
+		{topology, "CLUSTER SHARDS", "tls-port " + portOf(shard[first])}, {topology, "SENTINEL MASTERS", "unknown command"},
+		{watcher, "SENTINEL MASTER other", "No such master"}, {watcher, "GET k", "unknown command"}, {watcher, "INFO", "address=" + first.resp + ",slaves=2,sentinels=3"},
+		{connect(shard[seed], ""), "CLUSTER SLOTS", "NOAUTH"}, {connect(sentinel[seed], ""), "SENTINEL MASTERS", "NOAUTH"},
+		{seed.r.Client, "CLUSTER SLOTS", "cluster support disabled"},
+	} {
+		var args []any
+		for word := range strings.FieldsSeq(check.command) {
+			args = append(args, word)
+		}
+		if got := fmt.Sprint(check.r.Do(ctx, args...).Result()); !strings.Contains(got, check.want) {
+			t.Errorf("%s: %s; want %q", check.command, got, check.want)
+		}
+	}
+
+	hit := map[string]func() string{}
+	for name, r := range map[string]redis.UniversalClient{
+		"go-redis/cluster": redis.NewClusterClient(&redis.ClusterOptions{
+			Addrs: []string{shard[seed]}, Password: password, TLSConfig: ca.Trust(), ClusterStateReloadInterval: time.Second}),
+		"go-redis/sentinel": redis.NewFailoverClient(&redis.FailoverOptions{
+			MasterName: "mymaster", SentinelAddrs: []string{sentinel[seed]}, Password: password, SentinelPassword: password, TLSConfig: ca.Trust()}),
+	} {
+		defer r.Close()
+		hit[name] = func() string {
+			n, err := redis.NewScript("return redis.call('incr', KEYS[1])").Run(ctx, r, []string{name}).Int()
+			if err != nil {
+				return "error " + err.Error()
+			}
+			return strconv.Itoa(n)
+		}
+	}
+	for _, argv := range [][]string{{nodeWithLibraries(t), "libraries/node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "libraries/python_modes.py"}} {
+		d := startLineDriver(t, append(argv, ca.CertFile, password, portOf(shard[seed]), portOf(sentinel[seed]))...)
+		for _, name := range d.names {
+			hit[name] = func() string { return d.ask(name, "hit", name) }
+		}
+	}
+	count := func(want string, patience time.Duration) {
+		t.Helper()
+		for name, next := range hit {
+			got := next()
+			for end := time.Now().Add(patience); strings.HasPrefix(got, "error") && time.Now().Before(end); got = next() {
+				time.Sleep(100 * time.Millisecond)
+			}
+			if got != want {
+				t.Fatalf("%s: %s, want %s", name, got, want)
+			}
+		}
+	}
+	news := watcher.Subscribe(ctx, "+switch-master")
+	defer news.Close()
+	if _, err := news.Receive(ctx); err != nil {
+		t.Fatal(err)
+	}
+	survivors := c.others(first)
+	switched := func(from *node) *node {
+		t.Helper()
+		message, err := news.ReceiveTimeout(ctx, time.Minute)
+		i := slices.IndexFunc(survivors, func(to *node) bool {
+			return strings.Contains(fmt.Sprint(message), strings.ReplaceAll("mymaster "+from.resp+" "+to.resp, ":", " "))
+		})
+		if i < 0 {
+			t.Fatalf("published %v, %v", message, err)
+		}
+		for _, nd := range survivors {
+			c.awaitDecides(nd)
+		}
+		return survivors[i]
+	}
+	count("1", 0)
+	first.kill()
+	second := switched(first)
+	count("2", 30*time.Second)
+	if err := seed.r.Do(ctx, "RL.CLUSTER", "TRANSFER").Err(); err != nil {
+		t.Fatal(err)
+	}
+	switched(second)
+	count("3", 0)
+}
