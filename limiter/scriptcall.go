@@ -36,7 +36,8 @@ func (h *scriptHost) Call(args [][]byte) (Reply, int) {
 		}
 	}
 	before := h.r.work()
-	return h.run(args), 8 + 2*(h.r.work()-before)
+	reply := h.run(args)
+	return reply, 8 + 2*(h.r.work()-before)
 }
 
 func (h *scriptHost) run(args [][]byte) Reply {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -21,8 +22,9 @@ const chunkName = "user_script"
 type Program struct {
 	ReadOnly bool // it declares the flag no-writes
 
-	sha   string
-	proto *lua.FunctionProto
+	sha           string
+	proto         *lua.FunctionProto
+	assignsGlobal bool
 }
 
 // SHA returns the name of a script: its SHA-1 in hexadecimal.
@@ -55,7 +57,14 @@ func Compile(source []byte) (p *Program, err error) {
 	if err != nil {
 		panic(err)
 	}
+	p.assignsGlobal = assignsGlobal(p.proto)
 	return p, nil
+}
+
+func assignsGlobal(f *lua.FunctionProto) bool {
+	const opcodeShift = 26
+	return slices.ContainsFunc(f.Code, func(instruction uint32) bool { return int(instruction>>opcodeShift) == lua.OP_SETGLOBAL }) ||
+		slices.ContainsFunc(f.FunctionPrototypes, assignsGlobal)
 }
 
 func (p *Program) readShebang(words []string) error {

@@ -10,10 +10,7 @@ import (
 
 var redisLibrary = library{
 	"call": func(vm *VM, L *lua.LState) int {
-		reply := vm.command(L)
-		if reply.Type == data.ReplyError {
-			vm.throw(L, vm.fromReply(L, &reply))
-		}
+		reply := vm.mustCommand(L)
 		return results(L, vm.fromReply(L, &reply))
 	},
 	"pcall": func(vm *VM, L *lua.LState) int {
@@ -47,6 +44,14 @@ func only(value float64, problem string) func(*VM, *lua.LState) int {
 		}
 		return 0
 	}
+}
+
+func (vm *VM) mustCommand(L *lua.LState) data.Reply {
+	reply := vm.command(L)
+	if reply.Type == data.ReplyError {
+		vm.throw(L, vm.wrap(L, "err", reply.Text))
+	}
+	return reply
 }
 
 func (vm *VM) command(L *lua.LState) data.Reply {

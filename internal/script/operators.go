@@ -17,6 +17,10 @@ const errReadOnly = "Attempt to modify a readonly table"
 
 // operators are the functions that rewrite.go calls. A script cannot shadow their names.
 var operators = library{
+	"(call)": func(vm *VM, L *lua.LState) int {
+		vm.mustCommand(L)
+		return 0
+	},
 	"(set)": func(vm *VM, L *lua.LState) int {
 		vm.assign(L, L.Get(1), L.Get(2), L.Get(3))
 		return 0

@@ -3,6 +3,7 @@ package script
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 
 	"github.com/yuin/gopher-lua/ast"
@@ -18,6 +19,7 @@ import (
 //	a % b              (mod): a - floor(a/b)*b, which rounds differently from fmod
 //	for i = a, b       (for): accepts numeric strings
 //	010                decimal, not octal
+//	redis.call(...)    (call), as a statement: does not convert the reply
 
 // Bounds that keep compilation, which is quadratic in both, within milliseconds.
 const (
@@ -28,10 +30,32 @@ const (
 type rewriter struct {
 	depth int
 	names map[string]bool
+
+	ignoredCalls []*ast.FuncCallExpr // redis.call as a statement
+	shadowsRedis bool
+}
+
+func (w *rewriter) declare(names ...string) {
+	w.shadowsRedis = w.shadowsRedis || slices.Contains(names, "redis")
+}
+
+func isRedisCall(fn ast.Expr) bool {
+	field, ok := fn.(*ast.AttrGetExpr)
+	if !ok {
+		return false
+	}
+	lib, _ := field.Object.(*ast.IdentExpr)
+	name, _ := field.Key.(*ast.StringExpr)
+	return lib != nil && name != nil && lib.Value == "redis" && name.Value == "call"
 }
 
 func rewrite(chunk []ast.Stmt) []ast.Stmt {
-	(&rewriter{names: map[string]bool{}}).block(chunk)
+	w := rewriter{names: map[string]bool{}}
+	if w.block(chunk); !w.shadowsRedis {
+		for _, call := range w.ignoredCalls {
+			call.Func = at(call.Func, &ast.IdentExpr{Value: "(call)"})
+		}
+	}
 	return chunk
 }
 
@@ -100,6 +124,7 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 		}
 		return w.stmt(at(s, &ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{s.Func}}))
 	case *ast.LocalAssignStmt:
+		w.declare(s.Names...)
 		// gopher-lua takes "local f = function" for "local function f", which alone has a last line.
 		if w.exprs(s.Exprs); len(s.Exprs) == 1 && s.LastLine() == 0 {
 			if _, ok := s.Exprs[0].(*ast.FunctionExpr); ok {
@@ -107,6 +132,9 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 			}
 		}
 	case *ast.FuncCallStmt:
+		if call, ok := s.Expr.(*ast.FuncCallExpr); ok && isRedisCall(call.Func) {
+			w.ignoredCalls = append(w.ignoredCalls, call)
+		}
 		w.each(&s.Expr)
 	case *ast.ReturnStmt:
 		w.exprs(s.Exprs)
@@ -123,6 +151,7 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 		w.block(s.Then)
 		w.block(s.Else)
 	case *ast.NumberForStmt:
+		w.declare(s.Name)
 		for _, bound := range []*ast.Expr{&s.Init, &s.Limit, &s.Step} {
 			if w.each(bound); *bound != nil {
 				*bound = operator(s, "(for)", *bound)
@@ -130,6 +159,7 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 		}
 		w.block(s.Stmts)
 	case *ast.GenericForStmt:
+		w.declare(s.Names...)
 		w.exprs(s.Exprs)
 		w.block(s.Stmts)
 		// Through three temporaries, because gopher-lua does not clear those that are not given.
@@ -212,6 +242,7 @@ func (w *rewriter) expr(e ast.Expr) ast.Expr {
 		w.each(&e.Func, &e.Receiver)
 		w.exprs(e.Args)
 	case *ast.FunctionExpr:
+		w.declare(e.ParList.Names...)
 		w.block(e.Stmts)
 	case *ast.StringConcatOpExpr:
 		w.each(&e.Lhs, &e.Rhs)

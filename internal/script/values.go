@@ -14,6 +14,13 @@ import (
 // Conversions and argument checks, as in Lua 5.1 on x86-64.
 
 func parseNumber(s string) (float64, bool) {
+	whole, i := int64(0), 0
+	for ; i < min(len(s), 18) && s[i]-'0' <= 9; i++ {
+		whole = 10*whole + int64(s[i]-'0')
+	}
+	if i == len(s) { // most arguments are whole numbers
+		return float64(whole), i > 0
+	}
 	x, err := data.ParseFloat(strings.Trim(s, " \t\n\v\f\r"))
 	return x, err == nil || errors.Is(err, strconv.ErrRange)
 }

@@ -118,7 +118,11 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	vm.globals.RawSetString("ARGV", stringList(L, args))
 	vm.begin(steps)
 	L.Push(L.NewFunction(func(L *lua.LState) int {
-		L.Push(&lua.LFunction{Env: vm.env, Proto: p.proto})
+		main := &lua.LFunction{Env: vm.globals, Proto: p.proto}
+		if p.assignsGlobal { // the view costs two more lookups for each global
+			main.Env = vm.env
+		}
+		L.Push(main)
 		L.Call(0, 1)
 		vm.spend(0)
 		r.Reply = vm.toReply(L, L.Get(-1), 0)

@@ -54,3 +54,5 @@ setmetatable({}, {__newindex=math}).pi=3
 return (
 #!lua flags=no-writes¶return redis.call('incr','k')
 #!lua flags=what¶return 1
+local n=0 local redis={call=function(x) n=x end} redis.call(7) return n
+local function f() tonumber=nil end f()
