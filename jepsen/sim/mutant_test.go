@@ -10,6 +10,7 @@ import (
 // TestDefectsAreFound runs seeds with each known defect that a simulation can show,
 // until one is found to be wrong.
 func TestDefectsAreFound(t *testing.T) {
+	t.Setenv(oracleOnly, "1")
 	for _, d := range []struct {
 		name  string
 		seeds int // within so many

@@ -34,6 +34,9 @@ var (
 // held while virtual time should go by, ends one seed and not all.
 const inChild = "LIMITD_SIM_SEED"
 
+// oracleOnly sets Config.OracleOnly in such a process.
+const oracleOnly = "LIMITD_SIM_ORACLE_ONLY"
+
 // resultLine begins the line with which such a process tells its result.
 const resultLine = "sim result: "
 
@@ -103,7 +106,7 @@ func TestSeeds(t *testing.T) {
 // ends, since that panics if goroutines are left.
 func runHere(t *testing.T, seed uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR")})
+		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR"), OracleOnly: os.Getenv(oracleOnly) != ""})
 		if *diaries != "" && len(r.Violations) > 0 {
 			if err := os.WriteFile(*diaries, []byte(r.Diary), 0o600); err != nil {
 				t.Error(err)

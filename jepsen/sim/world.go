@@ -17,6 +17,8 @@ type Config struct {
 	Seed   uint64
 	Length time.Duration // virtual time of faults
 	Dir    string        // for the nodes' files; emptied afterwards
+
+	OracleOnly bool // leave out the workloads of package invariant
 }
 
 // Result of a run.
@@ -127,7 +129,10 @@ func Run(cfg Config) Result {
 	}
 	w.awaitService("at the start")
 	w.clients.start(w)
-	finishInvariants := w.startInvariants()
+	finishInvariants := func() {}
+	if !cfg.OracleOnly {
+		finishInvariants = w.startInvariants()
+	}
 	w.torment(cfg.Length)
 	healed := time.Now()
 	w.heal()
