@@ -1,0 +1,200 @@
+// Package client is the Go client of limitd.
+//
+// A [Request] names a key and its limit, several of them, or a policy. [Client.Take] decides it,
+// [Client.Wait] blocks until it may proceed, [Client.Reserve] holds its cost until the outcome is
+// known, and [Client.Acquire] returns a permit that renews itself. [Client.Middleware] limits
+// incoming HTTP requests and [Transport] paces outgoing ones.
+//
+// The client stays with one node and moves to the next when that fails. Each charge carries an
+// idempotency key, so a call that is repeated across a failover is charged once.
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+)
+
+var (
+	// ErrUnavailable means that no node decided the call in time.
+	ErrUnavailable = errors.New("limitd: no answer from the cluster")
+	// ErrInDoubt accompanies another error if the call may nevertheless have taken effect, once.
+	ErrInDoubt = errors.New("the call may have taken effect")
+	// ErrClosed is returned after [Client.Close].
+	ErrClosed = errors.New("limitd: the client is closed")
+)
+
+// Error is an error reply of a node.
+type Error struct {
+	Code    string // such as ERR, NOPERM or OOM
+	Message string
+}
+
+func (e *Error) Error() string { return "limitd: " + e.Code + " " + e.Message }
+
+// Options configure a [Client]. Only Addrs is required.
+type Options struct {
+	Addrs              []string // host:port of the nodes, in the order in which they are tried
+	Username, Password string
+	TLS                *tls.Config // nil: plaintext
+	DB                 int         // of plain keys
+	PoolSize           int         // connections to each node; default 100
+
+	// Timeout bounds a command with its retries. Keep it below the cluster's limits.id_ttl.
+	// The default of 5 s outlasts an election.
+	Timeout time.Duration
+	// AttemptTimeout bounds one try on one node, and so the time until a cancelled context is
+	// noticed. The default is 2 s, or half of Timeout if that is less.
+	AttemptTimeout time.Duration
+
+	// DisableAutoID turns automatic idempotency keys off. Followers can then deny without asking
+	// the leader, and admissions do not count towards limits.max_ids. In return, a charge whose
+	// answer is lost ends with ErrInDoubt instead of being retried.
+	DisableAutoID bool
+}
+
+// Client calls a cluster. It is safe for concurrent use.
+type Client struct {
+	opts    Options
+	nodes   []*redis.Client
+	current atomic.Uint32 // index into nodes
+
+	open  context.Context // ends with Close
+	close context.CancelFunc
+
+	down, probing atomic.Bool // see watch
+
+	// Tests replace these.
+	now   func() time.Time
+	sleep func(context.Context, time.Duration) error
+}
+
+// New returns a client. It connects on first use.
+func New(o Options) (*Client, error) {
+	if len(o.Addrs) == 0 {
+		return nil, errors.New("limitd: Options.Addrs is empty")
+	}
+	if o.Timeout < 0 || o.AttemptTimeout < 0 || o.DB < 0 || o.PoolSize < 0 || o.PoolSize > 65535 {
+		return nil, errors.New("limitd: options must not be negative, and PoolSize is at most 65535")
+	}
+	for i, addr := range o.Addrs {
+		if _, port, _ := net.SplitHostPort(addr); port == "" || strings.ContainsAny(addr, "/@") {
+			return nil, fmt.Errorf("limitd: Options.Addrs[%d] is not host:port", i) // a URL may hold a password
+		}
+	}
+	o.Timeout = cmp.Or(o.Timeout, 5*time.Second)
+	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, min(2*time.Second, o.Timeout/2))
+	c := &Client{opts: o, now: time.Now}
+	c.open, c.close = context.WithCancel(context.Background())
+	c.sleep = c.pause
+	for _, addr := range o.Addrs {
+		c.nodes = append(c.nodes, redis.NewClient(&redis.Options{
+			Addr: addr, Username: o.Username, Password: o.Password, TLSConfig: o.TLS, DB: o.DB, PoolSize: cmp.Or(o.PoolSize, 100),
+			DialTimeout: o.AttemptTimeout, ReadTimeout: o.AttemptTimeout, ContextTimeoutEnabled: true,
+			MaxRetries: -1, DialerRetries: 1, // only do knows what is safe to repeat
+			Protocol: 2, DisableIdentity: true,
+			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+		}))
+	}
+	return c, nil
+}
+
+// Close ends all calls and permits, and closes the connections. Unsettled holds expire.
+func (c *Client) Close() (err error) {
+	c.close()
+	for _, node := range c.nodes {
+		err = errors.Join(err, node.Close())
+	}
+	return err
+}
+
+// do sends a command until a node answers it. Unless the command is idempotent, it is sent
+// again only if it certainly did not run.
+func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply any, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.opts.Timeout)
+	defer cancel()
+	inDoubt := false
+	defer func() {
+		if err != nil && inDoubt {
+			err = fmt.Errorf("%w (%w)", err, ErrInDoubt)
+		}
+	}()
+	for try := 0; ; try++ {
+		node := c.current.Load()
+		if reply, err = c.attempt(ctx, c.nodes[node], args); err == nil {
+			return reply, nil
+		}
+		temporary, mayHaveRun := classify(err)
+		if inDoubt = inDoubt || mayHaveRun; !temporary {
+			return nil, err
+		}
+		c.current.CompareAndSwap(node, (node+1)%uint32(len(c.nodes)))
+		var wait time.Duration
+		if (try+1)%len(c.nodes) == 0 && (idempotent || !inDoubt) {
+			wait = rand.N(25 * time.Millisecond << min(try/len(c.nodes), 4))
+		}
+		switch stop := c.pause(ctx, wait); {
+		case stop == context.DeadlineExceeded:
+			return nil, fmt.Errorf("%w: %w; last error: %w", ErrUnavailable, stop, err)
+		case stop != nil:
+			return nil, stop
+		case inDoubt && !idempotent:
+			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
+		}
+	}
+}
+
+func (c *Client) attempt(ctx context.Context, node *redis.Client, args []any) (any, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout)
+	defer cancel()
+	reply, err := node.Do(ctx, args...).Result()
+	if e, ok := errors.AsType[redis.Error](err); ok {
+		code, message, _ := strings.Cut(e.Error(), " ")
+		return nil, &Error{code, message}
+	}
+	return reply, err
+}
+
+// classify follows docs/errors.md.
+func classify(err error) (temporary, mayHaveRun bool) {
+	if e, ok := errors.AsType[*Error](err); ok {
+		switch e.Code {
+		case "INDOUBT":
+			return true, true
+		case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY":
+			return true, false
+		}
+		return strings.HasPrefix(e.Message, "max number of clients"), false
+	}
+	op, _ := errors.AsType[*net.OpError](err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	unsent := untrusted || op != nil && op.Op == "dial" || errors.Is(err, redis.ErrClosed)
+	return true, !unsent
+}
+
+func (c *Client) pause(ctx context.Context, d time.Duration) error {
+	if d > 0 {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		case <-c.open.Done():
+		}
+	}
+	if c.open.Err() != nil {
+		return ErrClosed
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,88 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"time"
+
+	"limitd/client"
+)
+
+func Example() {
+	limits, err := client.New(client.Options{Addrs: addrs})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer limits.Close()
+
+	d, err := limits.Take(context.Background(), client.Request{Key: "user:42", Limit: "100/1m"})
+	fmt.Println(d.Allowed, d.Remaining, err)
+	// Output: true 99 <nil>
+}
+
+func ExampleClient_Reserve() {
+	tokens := client.Request{Key: "tokens:acme", Limit: "log:200000/1h", Cost: 5000}
+	hold, err := limits.Reserve(ctx, tokens, 5*time.Minute)
+	if err != nil {
+		log.Fatal(err) // a *client.DeniedError if there is no room
+	}
+	defer hold.Cancel(ctx)
+
+	// Call the model, then charge what it used.
+	err = hold.Commit(ctx, client.Cost(1800))
+
+	d, _ := limits.Peek(ctx, tokens)
+	fmt.Println(d.Remaining, err)
+	// Output: 198200 <nil>
+}
+
+func ExampleClient_Acquire() {
+	reports := client.Request{Key: "reports", Limit: "concurrent:2", MaxWait: 50 * time.Millisecond}
+	permit, err := limits.Acquire(ctx, reports, 30*time.Second)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer permit.Cancel(ctx)
+
+	// Work under permit.Context(), which ends if the permit is lost.
+	fmt.Println(permit.Remaining, permit.Context().Err())
+	// Output: 1 <nil>
+}
+
+func ExampleClient_Middleware() {
+	local := client.NewLocalLimit(20, time.Minute)
+	limited := limits.Middleware(func(r *http.Request) client.Request {
+		return client.Request{Key: "ip:" + client.IPKey(r, 0), Limit: "60/1m", Fallback: local}
+	}, client.MiddlewareOptions{})
+	handler := limited(mux)
+
+	var w *httptest.ResponseRecorder
+	for range 61 {
+		w = httptest.NewRecorder()
+		handler.ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	}
+	fmt.Println(w.Code, w.Header().Get("Retry-After"))
+	// Output: 429 1
+}
+
+func ExampleTransport() {
+	provider := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer provider.Close()
+
+	paced := &http.Client{Transport: &client.Transport{
+		Client: limits,
+		Describe: func(r *http.Request) client.Request {
+			return client.Request{Key: "out:" + r.URL.Host, Limit: "leaky:40/1s,queue=200"}
+		},
+	}}
+	res, err := paced.Get(provider.URL)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer res.Body.Close()
+	fmt.Println(res.Status)
+	// Output: 200 OK
+}

@@ -1,0 +1,109 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"math"
+	"sync"
+	"time"
+)
+
+const maxLocalKeys = 100_000
+
+// LocalLimit is a token bucket for each key in this process's memory, for Request.Fallback.
+// Create it once and share it between requests. It tracks 100,000 keys; more share one bucket.
+type LocalLimit struct {
+	count, period float64
+	seed          maphash.Seed
+
+	mu      sync.Mutex
+	buckets map[uint64]bucket
+	swept   time.Time
+}
+
+type bucket struct {
+	used float64
+	at   time.Time
+}
+
+// NewLocalLimit allows each key count units at once, and count per period on average. Each process
+// counts alone, so pass its share of the real limit. It panics unless both arguments are positive.
+func NewLocalLimit(count int64, period time.Duration) *LocalLimit {
+	if count <= 0 || period <= 0 {
+		panic("limitd: NewLocalLimit needs a positive count and period")
+	}
+	return &LocalLimit{count: float64(min(count, 1<<53)), period: float64(period), seed: maphash.MakeSeed(), buckets: map[uint64]bucket{}}
+}
+
+func (l *LocalLimit) used(b bucket, now time.Time) float64 {
+	return max(0, b.used-float64(now.Sub(b.at))*l.count/l.period)
+}
+
+func (l *LocalLimit) refill(units float64) time.Duration {
+	return time.Duration(min(math.Ceil(units*l.period/l.count), float64(forever)))
+}
+
+// slot returns the bucket of a request. Live buckets are never evicted, which would reset them.
+func (l *LocalLimit) slot(r *Request, now time.Time) uint64 {
+	name := r.FallbackKey
+	if name == "" {
+		parts := r.Attrs.appendTo(r.Policy)
+		for _, limit := range r.limits() {
+			parts = append(parts, limit.Key)
+		}
+		name = fmt.Sprintf("%q", parts)
+	}
+	if len(l.buckets) >= maxLocalKeys && now.Sub(l.swept) >= time.Second {
+		maps.DeleteFunc(l.buckets, func(_ uint64, b bucket) bool { return l.used(b, now) == 0 })
+		l.swept = now
+	}
+	key := maphash.String(l.seed, name)
+	if _, known := l.buckets[key]; !known && len(l.buckets) >= maxLocalKeys {
+		return 0
+	}
+	return key
+}
+
+func (l *LocalLimit) decide(r *Request, now time.Time, peek bool) Decision {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	key := l.slot(r, now)
+	b := l.buckets[key]
+	if now.Before(b.at) { // a later call got the lock first
+		now = b.at
+	}
+	used, cost := l.used(b, now), float64(r.cost())
+	d := Decision{Allowed: used+cost <= l.count || r.Force && !peek, Limit: int64(l.count), Reason: ReasonFallback}
+	switch {
+	case d.Allowed && !peek:
+		used += cost
+		l.buckets[key] = bucket{used, now}
+	case cost > l.count:
+		d.RetryAfter = Never
+	case !d.Allowed:
+		d.RetryAfter = l.refill(used + cost - l.count)
+	}
+	d.Remaining, d.ResetAfter = int64(max(0, l.count-used)), l.refill(used)
+	return d
+}
+
+// watch repeats a peek in the background until the cluster answers. Once that has failed too,
+// requests with a fallback skip the cluster, so that they do not each wait for the timeout.
+func (c *Client) watch(peek []any) {
+	if c.probing.Swap(true) {
+		return
+	}
+	go func() {
+		defer c.probing.Store(false)
+		defer c.down.Store(false)
+		for {
+			if _, err := c.do(c.open, true, peek...); !errors.Is(err, ErrUnavailable) {
+				return
+			}
+			c.down.Store(true)
+			c.pause(c.open, 100*time.Millisecond) // do notices Close
+		}
+	}()
+}

@@ -1,0 +1,122 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"limitd/examples/policies"
+	"limitd/internal/admin"
+	"limitd/internal/testnode"
+	"limitd/resp"
+)
+
+// rig is a client of the real limiter. Sleeping moves the clock of both.
+type rig struct {
+	*Client
+	net.Listener
+	t       *testing.T
+	cluster *testnode.Cluster
+	lose    atomic.Bool // break the connection instead of sending the next decision
+}
+
+type readyNode struct{ admin.Admin }
+
+func (readyNode) Status() admin.Status { return admin.Status{Ready: true} }
+
+type lossyConn struct {
+	net.Conn
+	lose *atomic.Bool
+}
+
+func (r *rig) Accept() (net.Conn, error) {
+	conn, err := r.Listener.Accept()
+	return lossyConn{conn, &r.lose}, err
+}
+
+func (r *rig) Close() error { return r.Listener.Close() }
+
+func (c lossyConn) Write(p []byte) (int, error) {
+	if _, first, _ := bytes.Cut(p, []byte("\n")); bytes.HasPrefix(first, []byte(":")) && c.lose.Swap(false) {
+		c.Close()
+	}
+	return c.Conn.Write(p)
+}
+
+func newRig(t *testing.T, o Options) *rig {
+	t.Parallel()
+	r := &rig{t: t, cluster: testnode.New(t, nil), Listener: must(net.Listen("tcp", "127.0.0.1:0"))}
+	server := resp.NewServer(resp.Config{Logger: slog.New(slog.DiscardHandler)}, r.cluster.Leader, readyNode{})
+	go server.Serve(r)
+	o.Addrs, o.Timeout, o.AttemptTimeout = append(o.Addrs, r.Addr().String()), time.Minute, time.Minute
+	r.Client = must(New(o))
+	r.now = func() time.Time { return time.Unix(0, r.cluster.Now()) }
+	r.sleep = func(ctx context.Context, d time.Duration) error {
+		r.cluster.Advance(d)
+		return ctx.Err()
+	}
+	t.Cleanup(func() { r.Client.Close(); server.Close() })
+	must(r.do(t.Context(), false, "RL.POLICY", "SET", policies.Document()))
+	return r
+}
+
+// impatient returns a second client, which gives up soon.
+func (r *rig) impatient() *Client {
+	c := must(New(Options{Addrs: r.opts.Addrs, Timeout: 100 * time.Millisecond}))
+	c.now = r.now
+	r.t.Cleanup(func() { c.Close() })
+	return c
+}
+
+func (r *rig) elapsed() time.Duration { return r.now().Sub(testnode.Start) }
+
+func (r *rig) expectLeft(q Request, want int64) {
+	r.t.Helper()
+	equal(r.t, must(r.Peek(r.t.Context(), q)).Remaining, want)
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func equal[T comparable](t *testing.T, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func is(t *testing.T, err, want error) {
+	t.Helper()
+	if !errors.Is(err, want) {
+		t.Errorf("got the error %v, want %v", err, want)
+	}
+}
+
+func denial(t *testing.T, err error) Decision {
+	t.Helper()
+	denied, ok := errors.AsType[*DeniedError](err)
+	if !ok {
+		t.Fatalf("got %v, want a denial", err)
+	}
+	return denied.Decision
+}
+
+func eventually(t *testing.T, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatal("the condition never held")
+		}
+	}
+}

@@ -1,0 +1,205 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// MiddlewareOptions configure [Client.Middleware].
+type MiddlewareOptions struct {
+	// Skip exempts requests, such as health checks.
+	Skip func(*http.Request) bool
+	// PermitTTL, if set, holds a permit while the handler runs, as concurrency limits require.
+	// It is committed afterwards, unless the handler has settled it through [PermitFrom].
+	PermitTTL time.Duration
+	// FailOpen admits requests on ErrUnavailable instead of answering 503. Other errors never admit.
+	FailOpen bool
+	// RetryAfterOnly hides limits and rule names, for routes such as a login.
+	RetryAfterOnly bool
+	// OnError receives errors. The default logs them with slog.
+	OnError func(*http.Request, error)
+}
+
+type (
+	decisionKey struct{}
+	permitKey   struct{}
+)
+
+// DecisionFrom returns the decision with which the middleware admitted a request.
+func DecisionFrom(ctx context.Context) (Decision, bool) {
+	d, ok := ctx.Value(decisionKey{}).(Decision)
+	return d, ok
+}
+
+// PermitFrom returns the permit that the middleware holds for a request.
+func PermitFrom(ctx context.Context) (*Permit, bool) {
+	p, ok := ctx.Value(permitKey{}).(*Permit)
+	return p, ok
+}
+
+// Middleware limits a handler. describe says what each HTTP request is charged to. A denial is
+// answered with 429, 402 (quota) or 503 (budget, overload), and an invalid key or attribute with 400.
+func (c *Client) Middleware(describe func(*http.Request) Request, o MiddlewareOptions) func(http.Handler) http.Handler {
+	if o.OnError == nil {
+		o.OnError = func(r *http.Request, err error) {
+			slog.WarnContext(r.Context(), "rate limit call failed", "error", err)
+		}
+	}
+	return func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if o.Skip != nil && o.Skip(r) {
+				next.ServeHTTP(w, r)
+			} else {
+				o.serve(c, describe(r), next, w, r)
+			}
+		})
+	}
+}
+
+func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler, w http.ResponseWriter, r *http.Request) {
+	ctx := r.Context()
+	d, permit, err := o.enter(ctx, c, request)
+	if permit != nil {
+		// The handler stops if the permit is lost, but may go on after it has settled it.
+		var stop context.CancelCauseFunc
+		ctx, stop = context.WithCancelCause(context.WithValue(ctx, permitKey{}, permit))
+		defer stop(nil)
+		context.AfterFunc(permit.ctx, func() {
+			if cause := context.Cause(permit.ctx); cause != context.Canceled {
+				stop(cause)
+			}
+		})
+		defer func() {
+			if err := permit.Commit(ctx); err != nil {
+				o.OnError(r, err)
+			}
+		}()
+	}
+	if d.Allowed {
+		err = c.sleep(ctx, d.Delay)
+	}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		o.OnError(r, err)
+	}
+	switch {
+	case o.FailOpen && errors.Is(err, ErrUnavailable):
+		next.ServeHTTP(w, r)
+	case badInput(err):
+		problem{Code: "invalid_request", Message: "the request lacks a valid value for its rate limit"}.write(w, http.StatusBadRequest)
+	case err != nil:
+		problem{Code: "unavailable", Message: "the rate limit could not be checked", RetryAfter: 1}.write(w, http.StatusServiceUnavailable)
+	case d.Allowed:
+		o.setHeaders(w.Header(), d, seconds(d.ResetAfter))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, decisionKey{}, d)))
+	default:
+		o.deny(w, request.Policy, d)
+	}
+}
+
+func (o *MiddlewareOptions) enter(ctx context.Context, c *Client, r Request) (Decision, *Permit, error) {
+	if o.PermitTTL == 0 {
+		d, err := c.Take(ctx, r)
+		return d, nil, err
+	}
+	permit, err := c.Acquire(ctx, r, o.PermitTTL)
+	if denied, ok := errors.AsType[*DeniedError](err); ok {
+		return denied.Decision, nil, nil
+	} else if err != nil {
+		return Decision{}, nil, err
+	}
+	return permit.Decision, permit, nil
+}
+
+func badInput(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return err == errTooLarge || ok && (strings.HasPrefix(e.Message, "attribute ") || strings.HasPrefix(e.Message, "key is too long"))
+}
+
+func (o *MiddlewareOptions) deny(w http.ResponseWriter, policy string, d Decision) {
+	status, p := http.StatusTooManyRequests, problem{Code: "rate_limit_exceeded", RetryAfter: max(1, seconds(d.RetryAfter))}
+	switch d.Reason {
+	case ReasonQuota:
+		status, p.Code = http.StatusPaymentRequired, "quota_exceeded"
+	case ReasonBudget:
+		status, p.Code = http.StatusServiceUnavailable, "budget_exhausted"
+	case ReasonOverload:
+		status, p.Code = http.StatusServiceUnavailable, "overloaded"
+	}
+	if p.Message = fmt.Sprintf("limit exceeded; retry in %d s", p.RetryAfter); d.RetryAfter == Never {
+		p.Message, p.RetryAfter = "the request is larger than the limit", 60 // clients should still back off
+	}
+	if !o.RetryAfterOnly {
+		p.Policy, p.Scope = policy, d.Rule
+	}
+	o.setHeaders(w.Header(), d, p.RetryAfter)
+	p.write(w, status)
+}
+
+func (o *MiddlewareOptions) setHeaders(h http.Header, d Decision, reset int64) {
+	if o.RetryAfterOnly || d.Limit < 0 {
+		return
+	}
+	name := cmp.Or(d.Rule, "default")
+	h.Set("RateLimit", fmt.Sprintf("%q;r=%d;t=%d", name, d.Remaining, reset))
+	h.Set("RateLimit-Policy", fmt.Sprintf("%q;q=%d", name, d.Limit))
+	for _, prefix := range []string{"RateLimit-", "X-RateLimit-"} {
+		h.Set(prefix+"Limit", strconv.FormatInt(d.Limit, 10))
+		h.Set(prefix+"Remaining", strconv.FormatInt(d.Remaining, 10))
+		h.Set(prefix+"Reset", strconv.FormatInt(reset, 10))
+	}
+}
+
+func seconds(d time.Duration) int64 { return int64((d + time.Second - 1) / time.Second) }
+
+type problem struct {
+	Code       string `json:"code"`
+	Message    string `json:"message"`
+	RetryAfter int64  `json:"retry_after,omitzero"`
+	Policy     string `json:"policy,omitzero"`
+	Scope      string `json:"scope,omitzero"`
+}
+
+func (p problem) write(w http.ResponseWriter, status int) {
+	w.Header().Set("Content-Type", "application/problem+json")
+	w.Header().Set("Cache-Control", "no-store")
+	if p.RetryAfter > 0 {
+		w.Header().Set("Retry-After", strconv.FormatInt(p.RetryAfter, 10))
+	}
+	w.WriteHeader(status)
+	json.NewEncoder(w).Encode(map[string]any{"title": http.StatusText(status), "status": status, "detail": p.Message, "error": p})
+}
+
+// RemoteIP returns the caller's address, for an attribute of type ip. Behind n proxies that append
+// to X-Forwarded-For it is the n-th entry from the right, which the caller cannot forge. Without
+// such an entry it is the peer's address. For a plain key, use [IPKey].
+func RemoteIP(r *http.Request, proxies int) netip.Addr {
+	hops := strings.Split(strings.Join(r.Header.Values("X-Forwarded-For"), ","), ",")
+	if proxies > 0 && proxies <= len(hops) {
+		return cmp.Or(parseIP(strings.TrimSpace(hops[len(hops)-proxies])), parseIP(r.RemoteAddr))
+	}
+	return parseIP(r.RemoteAddr)
+}
+
+// IPKey is [RemoteIP] as a key. It counts IPv6 by /64, because one caller controls all of that.
+func IPKey(r *http.Request, proxies int) string {
+	addr := RemoteIP(r, proxies)
+	if addr.Is6() {
+		return netip.PrefixFrom(addr, 64).Masked().String()
+	}
+	return addr.String()
+}
+
+func parseIP(text string) netip.Addr {
+	withPort, _ := netip.ParseAddrPort(text)
+	bare, _ := netip.ParseAddr(text)
+	return cmp.Or(bare, withPort.Addr()).WithZone("").Unmap()
+}

@@ -1,0 +1,184 @@
+package client
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Request is a call to decide. Set either Key and Limit, or Limits, or Policy and Attrs.
+type Request struct {
+	Key, Limit string  // such as "user:42" and "100/1m"
+	Limits     []Limit // all are charged, or none
+	Policy     string
+	Attrs      Attrs
+
+	Cost  int64 // 0 means 1
+	Force bool  // record a cost that was already spent, past the limit if need be; not for policies or holds
+
+	// ID is the idempotency key, or the name of a hold. The default is random. Never let an end
+	// user choose it: a call that repeats an ID is free.
+	ID    string
+	IDTTL time.Duration // how long the idempotency key is remembered; 0: limits.id_ttl
+
+	// MaxWait is how long to keep asking after a denial.
+	MaxWait time.Duration
+
+	// Fallback decides when the cluster cannot. If it is nil, such calls return ErrUnavailable.
+	Fallback *LocalLimit
+	// FallbackKey is what Fallback counts by. The default is all keys and attributes together.
+	FallbackKey string
+}
+
+// Attrs are the attributes of a call under a policy.
+type Attrs map[string]string
+
+// Limit is one of several limits of a [Request].
+type Limit struct {
+	Key, Limit string
+	Cost       int64 // 0: that of the request
+}
+
+// Never is the RetryAfter of a call that no wait will admit.
+const Never time.Duration = -1
+
+// Decision is the answer to a [Request]. Of several limits, it describes the denying one with the
+// longest wait, or else the one with the least remaining.
+type Decision struct {
+	Allowed          bool
+	Limit, Remaining int64         // -1 if no limit applies
+	RetryAfter       time.Duration // of a denial; may be Never
+	ResetAfter       time.Duration // until the whole limit is available
+	Delay            time.Duration // under a leaky limit: how long to wait before acting
+	Reason           Reason
+	Rule             string   // of the policy
+	Flags            []string // the flag rules that would have denied
+	Index            int      // into Request.Limits
+	ID               string   // the idempotency key or hold name that was sent
+}
+
+// Reason says why a call was allowed or denied.
+type Reason string
+
+// The reasons of a [Decision].
+const (
+	ReasonOK       Reason = "ok"
+	ReasonExempt   Reason = "exempt"
+	ReasonDegraded Reason = "degraded" // decided by one node, under the policy's on_error
+	ReasonFallback Reason = "fallback" // decided in this process, by Request.Fallback
+	ReasonRate     Reason = "rate"
+	ReasonBlocked  Reason = "blocked"
+	ReasonQuota    Reason = "quota"
+	ReasonBudget   Reason = "budget"
+	ReasonOverload Reason = "overload"
+)
+
+// DeniedError is how Wait, Reserve, Acquire and Transport report a denial.
+type DeniedError struct{ Decision }
+
+func (e *DeniedError) Error() string {
+	if e.RetryAfter == Never {
+		return fmt.Sprintf("limitd: denied (%s): the call can never pass", e.Reason)
+	}
+	return fmt.Sprintf("limitd: denied (%s): retry in %v", e.Reason, e.RetryAfter)
+}
+
+// mode is what to do with a request. The zero value charges it.
+type mode struct {
+	peek bool
+	hold time.Duration
+}
+
+func (r *Request) cost() int64 { return cmp.Or(r.Cost, 1) }
+
+func (r *Request) limits() []Limit {
+	if r.Limit != "" {
+		return []Limit{{Key: r.Key, Limit: r.Limit}}
+	}
+	return r.Limits
+}
+
+// These are far above a node's defaults for one key or attribute, but within its bounds for a
+// request. Beyond those it closes the connection, which would look like an outage.
+const (
+	maxRequestBytes = 60 << 10
+	maxRequestParts = 64
+)
+
+var errTooLarge = errors.New("limitd: a request has at most 64 attributes or limits, and 60 KiB")
+
+func (r *Request) validate() error {
+	single, several, policy := r.Key != "" || r.Limit != "", len(r.Limits) > 0, r.Policy != "" || len(r.Attrs) > 0
+	if single && several || policy == (single || several) || single && r.Limit == "" || policy && r.Policy == "" {
+		return errors.New("limitd: a request needs either Key and Limit, or Limits, or Policy")
+	}
+	if r.Cost < 0 {
+		return fmt.Errorf("limitd: the cost %d is negative", r.Cost)
+	}
+	size := len(r.Policy) + len(r.ID)
+	for name, value := range r.Attrs {
+		if size += len(name) + len(value); strings.Contains(name, "=") {
+			return fmt.Errorf("limitd: the attribute name %.64q contains =", name)
+		}
+	}
+	for _, l := range r.limits() {
+		size += len(l.Key) + len(l.Limit)
+	}
+	if size > maxRequestBytes || len(r.Attrs)+len(r.Limits) > maxRequestParts {
+		return errTooLarge
+	}
+	return nil
+}
+
+func (r *Request) command(m mode) (args []any) {
+	switch {
+	case r.Policy != "":
+		args = append(r.Attrs.appendTo("RL.CHECK", r.Policy), "COST", r.cost())
+		if m.hold > 0 {
+			args = append(args, "HOLD", r.ID, millis(m.hold))
+		}
+	case m.hold > 0:
+		args = r.appendLimits("RL.RESERVE", r.ID, millis(m.hold))
+	case r.Limit != "":
+		args = []any{"RL.TAKE", r.Key, r.Limit, "COST", r.cost()}
+	default:
+		args = r.appendLimits("RL.TAKEALL")
+	}
+	if m.peek {
+		return append(args, "PEEK")
+	}
+	if r.ID != "" && m.hold == 0 {
+		args = append(args, "ID", r.ID)
+	}
+	if r.IDTTL != 0 {
+		args = append(args, "IDTTL", millis(r.IDTTL))
+	}
+	if r.Force {
+		args = append(args, "FORCE")
+	}
+	return args
+}
+
+func (r *Request) appendLimits(args ...any) []any {
+	args, costs := append(args, len(r.limits())), []any{"COSTS"}
+	for _, l := range r.limits() {
+		args, costs = append(args, l.Key, l.Limit), append(costs, cmp.Or(l.Cost, r.cost()))
+	}
+	return append(args, costs...)
+}
+
+func (a Attrs) appendTo(args ...any) []any {
+	for _, name := range slices.Sorted(maps.Keys(a)) {
+		args = append(args, name+"="+a[name])
+	}
+	return args
+}
+
+func millis(d time.Duration) string {
+	return strconv.FormatInt((d+time.Millisecond-1).Milliseconds(), 10) + "ms"
+}

@@ -1,0 +1,117 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	goclient "limitd/client"
+	"limitd/internal/testenv"
+)
+
+func TestGoClientCountsExactlyThroughALeaderKill(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	leader, ctx := c.leader(), t.Context()
+	addrs := []string{leader.resp, c.others(leader)[0].resp, c.others(leader)[1].resp}
+	var allowed atomic.Int64
+	var callers sync.WaitGroup
+	var permits []*goclient.Permit
+	for _, addrs := range [][]string{addrs, addrs[1:]} { // through the leader, and through a follower
+		limits, err := goclient.New(goclient.Options{Addrs: addrs, Timeout: 50 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer limits.Close()
+		permit, err := limits.Acquire(ctx, goclient.Request{Key: "job", Limit: "concurrent:2"}, 5*time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		permits = append(permits, permit)
+		for range 16 {
+			callers.Go(func() {
+				for range 40 {
+					if d, err := limits.Take(ctx, goclient.Request{Key: "k", Limit: "log:1000/1d"}); err != nil {
+						t.Error(err)
+						return
+					} else if d.Allowed && allowed.Add(1) == 300 {
+						leader.kill()
+					}
+				}
+			})
+		}
+	}
+	if callers.Wait(); allowed.Load() != 1000 {
+		t.Errorf("%d of 1280 calls were allowed under a limit of 1000", allowed.Load())
+	}
+	for _, p := range permits {
+		if err := p.Renew(ctx, time.Minute); err != nil || p.Context().Err() != nil {
+			t.Errorf("a permit did not survive: %v, %v", err, context.Cause(p.Context()))
+		}
+	}
+}
+
+// needNode returns Node.js, if the packages of a directory are installed.
+func needNode(t *testing.T, dir string) string {
+	if _, err := os.Stat("../" + dir + "/node_modules"); err != nil {
+		testenv.Missing(t, "needs npm ci --prefix %s", dir)
+	}
+	return testenv.Program(t, "node")
+}
+
+func TestWebExamplesShareOneLimit(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs in make e2e")
+	}
+	nodeJS, python := needNode(t, "examples/node"), needPython(t)
+	if exec.Command(python, "-c", "import fastapi, uvicorn").Run() != nil {
+		testenv.Missing(t, "needs fastapi and uvicorn for %s", python)
+	}
+	c := newCluster(t, 3, "")
+	urlOf := c.withHTTP()
+	c.startAll()
+	leader := c.leader()
+	var addrs, urls, apps []string
+	for _, nd := range append([]*node{leader}, c.others(leader)...) {
+		addrs, urls = append(addrs, nd.resp), append(urls, urlOf[nd])
+	}
+	for _, command := range [][]string{{python, "-B", "-m", "uvicorn", "--app-dir", "python", "app:app"}, {nodeJS, "node/express.js"}, {nodeJS, "node/edge-server.js"}} {
+		address := addr(reservePorts(t, 1)[0])
+		env := []string{"LIMITD_ADDR=" + strings.Join(addrs, ","), "LIMITD_URLS=" + strings.Join(urls, ","), "PORT=" + portOf(address), "UVICORN_PORT=" + portOf(address)}
+		launchBinary(t, command[0], env, "../examples", fmt.Sprint(command), command[1:]...)
+		awaitHTTP(t, "http://"+address, 404, "")
+		apps = append(apps, "http://"+address+"/hello")
+	}
+	expect := func(status int, apps []string) {
+		var calls sync.WaitGroup
+		for _, url := range apps {
+			calls.Go(func() {
+				res, err := (&http.Client{Timeout: time.Minute}).Get(url)
+				if err != nil {
+					t.Error(err)
+				} else if res.Body.Close(); res.StatusCode != status || (status == 200) != (res.Header.Get("Retry-After") == "") {
+					t.Errorf("%s: %s %v, want %d", url, res.Status, res.Header, status)
+				}
+			})
+		}
+		calls.Wait()
+	}
+	expect(200, apps[:2])
+	leader.kill()
+	for _, nd := range c.others(leader) {
+		c.awaitDecides(nd)
+	}
+	expect(200, apps)
+	expect(429, apps)
+	for _, nd := range c.others(leader) {
+		nd.kill()
+	}
+	expect(503, apps)
+}
