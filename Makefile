@@ -16,7 +16,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist darwin deploy-test libraries envoy-compare test ci lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist darwin deploy-test libraries envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -84,7 +84,7 @@ endif
 # Everything that `make test FULL=1` does not run. bolt and churn mostly wait, so they share the
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
-	$(MAKE) -j2 -O bolt lint failpoint nextformat mutants darwin
+	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin
 	$(MAKE) -j1 fuzz jepsen e2e deploy-test libraries clients-ci
 	$(MAKE) -j2 -O compat churn CHURN=1m
 
@@ -101,6 +101,11 @@ lint:
 	$(GO) run $(STATICCHECK) -tags failpoint $(FAILPOINTS)
 	cd e2e/clients/go && $(GO) run $(STATICCHECK) ./...
 	GO=$(GO) .ci/vulncheck $(GOVULNCHECK)
+
+# Types and lint of the console's scripts, after `npm ci --prefix internal/console`.
+console-lint:
+	npm run --silent --prefix internal/console check
+	cd internal/console && for f in uPlot.iife.min.js uPlot.min.css; do cmp web/uplot/$$f node_modules/uplot/dist/$$f || exit; done
 
 # A crash at each step that writes, in the packages that have such steps.
 failpoint:

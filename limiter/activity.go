@@ -52,6 +52,9 @@ type activity struct {
 	doc      *policy.Document // what policies was last pruned for
 	window   int64
 	denied   [2]*deniedKeys // of this window and the previous one; may be nil
+
+	baseline [2]map[string]*PolicyStats // policies at the start of those windows
+	timeline timeline
 }
 
 type deniedKeys struct {
@@ -69,6 +72,7 @@ var topSeed = maphash.MakeSeed()
 
 // count records the answers of a chunk that arrived at began.
 func (l *Limiter) count(calls []Call, began int64) {
+	l.activity.timeline.mark(l.second(began), &l.stats)
 	denials, checks := l.stats.count(calls)
 	if !denials && !checks {
 		return
@@ -91,8 +95,11 @@ func (a *activity) turnOver(now int64) {
 	switch window := now / int64(TopWindow); {
 	case window == a.window+1:
 		a.window, a.denied = window, [2]*deniedKeys{nil, a.denied[0]}
+		a.baseline[0], a.baseline[1] = a.copyPolicies(), a.baseline[0]
 	case window > a.window:
 		a.window, a.denied = window, [2]*deniedKeys{}
+		a.baseline[0] = a.copyPolicies()
+		a.baseline[1] = a.baseline[0]
 	}
 }
 
@@ -109,9 +116,15 @@ func (a *activity) prune(doc *policy.Document) {
 		return
 	}
 	a.doc = doc
-	for name, s := range a.policies {
+	for _, policies := range append(a.baseline[:], a.policies) {
+		pruneStats(policies, doc)
+	}
+}
+
+func pruneStats(policies map[string]*PolicyStats, doc *policy.Document) {
+	for name, s := range policies {
 		if p := doc.Policies[name]; p == nil {
-			delete(a.policies, name)
+			delete(policies, name)
 		} else {
 			maps.DeleteFunc(s.Rules, func(rule string, _ RuleStats) bool {
 				return !slices.ContainsFunc(p.Rules, func(r *policy.Rule) bool { return r.Name == rule })
@@ -189,10 +202,8 @@ func (l *Limiter) PolicyStats() map[string]PolicyStats {
 	l.activity.mu.Lock()
 	defer l.activity.mu.Unlock()
 	all := map[string]PolicyStats{}
-	for name, s := range l.activity.policies {
-		x := *s
-		x.Rules = maps.Clone(s.Rules)
-		all[name] = x
+	for name, s := range l.activity.copyPolicies() {
+		all[name] = *s
 	}
 	return all
 }

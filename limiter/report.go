@@ -20,22 +20,25 @@ type ReportQuery struct {
 	NS       uint8    // of plain keys
 	Keys     []string // globs of the plain keys to include
 	Policies []string // globs of the policies to include
-	Counters bool     // include the counters of the policies
+	Counters bool     // include the history and the counters of the policies
+	Until    int64    // set by Report
 }
 
 // Report is the activity of the whole cluster.
 type Report struct {
 	Nodes       map[string]NodeReport // by ID; without Top
 	Unreachable []string
+	Until       int64       // the Unix second at which each History ends
 	Top         []DeniedKey // most denied first
 }
 
-// NodeReport is the activity of one node. Its counters run from the node's start.
+// NodeReport is the activity of one node. Allowed and Denied run from the node's start.
 type NodeReport struct {
 	Started  int64                  `json:"started"` // ms since 1970
 	Allowed  uint64                 `json:"allowed"`
 	Denied   uint64                 `json:"denied"`
-	Policies map[string]PolicyStats `json:"policies"`
+	Policies map[string]PolicyStats `json:"policies"` // over the same time as Top
+	History  History                `json:"history"`
 	Top      []DeniedKey            `json:"top,omitempty"`
 }
 
@@ -67,7 +70,8 @@ const frameReport = 0x80
 
 // Report asks every member. It needs no leader.
 func (l *Limiter) Report(q ReportQuery) Report {
-	all := Report{Nodes: map[string]NodeReport{l.cfg.Node: l.report(q)}, Unreachable: []string{}}
+	q.Until = l.second(l.now())
+	all := Report{Until: q.Until, Nodes: map[string]NodeReport{l.cfg.Node: l.report(q)}, Unreachable: []string{}}
 	if b, ok := l.r.(broadcaster); ok {
 		for id, reply := range b.Broadcast(append([]byte{frameReport}, jsonReply(q).Text...), l.cfg.RequestTimeout) {
 			if n := (NodeReport{}); json.Unmarshal(reply, &n) == nil {
@@ -101,7 +105,8 @@ func (l *Limiter) report(q ReportQuery) NodeReport {
 	}
 	n := NodeReport{Started: l.start.UnixMilli(), Allowed: l.stats.allowed.Load(), Denied: l.stats.denied.Load()}
 	if q.Counters {
-		n.Policies = l.PolicyStats()
+		l.activity.timeline.mark(l.second(l.now()), &l.stats)
+		n.History, n.Policies = l.activity.timeline.history(l.second(0), q.Until), l.activity.recent(l.now())
 		maps.DeleteFunc(n.Policies, func(name string, _ PolicyStats) bool { return !matches(q.Policies, []byte(name)) })
 	}
 	n.Top = mostDenied(slices.DeleteFunc(l.activity.deniedKeys(q.NS, l.now()), func(d DeniedKey) bool {

@@ -37,6 +37,10 @@ func checkCommands() []*command {
 			name: "rl.signal", arity: -2, ask: signal, needs: MayPolicy, flags: "write", args: []argument{{name: "name", kind: "string"}, attrsArg},
 			summary: "Reports p99_ms, errors or load for adaptive and shedding rules.",
 		},
+		blocking(overview, &command{
+			name: "rl.overview", arity: -1, flags: "readonly", args: []argument{{name: "policy", kind: "string", optional: true}},
+			summary: "Returns the cluster's rates, nodes, policy counts, most-denied keys and budgets as JSON.",
+		}),
 		blocking(top, &command{
 			name: "rl.top", arity: -1, flags: "readonly",
 			args:    []argument{{name: "policy", kind: "string", optional: true}, {name: "n", kind: "integer", token: "COUNT", optional: true}},

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"path/filepath"
+
 	"github.com/spf13/cobra"
 
 	"limitd/internal/local"
@@ -9,6 +11,7 @@ import (
 func newLocal() *cobra.Command {
 	var nodes, port, httpPort int
 	var dir string
+	var demo bool
 	cmd := &cobra.Command{
 		Use:   "local",
 		Short: "Run a cluster of several nodes on this machine",
@@ -18,15 +21,20 @@ directory per node. The data is kept for the next run.
 The configuration is in DIRECTORY/cluster.toml and the log of node n2 is in
 DIRECTORY/n2.log. If a node exits, the command to restart it is printed.`,
 		Example: `  limitd local
+  limitd local --demo
   limitd local --nodes 5 --port 9001 --dir ./five`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return local.Run(cmd.Context(), cmd.OutOrStdout(), dir, nodes, port, local.HTTP{Explicit: cmd.Flags().Changed("http-port"), Port: httpPort})
+			if demo && !cmd.Flags().Changed("dir") {
+				dir = filepath.Join(dir, "demo")
+			}
+			return local.Run(cmd.Context(), cmd.OutOrStdout(), dir, nodes, port, local.HTTP{Explicit: cmd.Flags().Changed("http-port"), Port: httpPort}, demo)
 		},
 	}
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "`NUMBER` of nodes")
 	cmd.Flags().StringVar(&dir, "dir", "limitd-local", "`DIRECTORY` for data, logs and cluster.toml")
 	cmd.Flags().IntVar(&port, "port", 6381, "client `PORT` of the first node; peers use this port + 1000")
 	cmd.Flags().IntVar(&httpPort, "http-port", 0, "HTTP `PORT` of the first node, or 0 for none (default: --port + 2000, if available)")
+	cmd.Flags().BoolVar(&demo, "demo", false, "load the example policies if there are none, and send 10 minutes of traffic; --dir defaults to limitd-local/demo")
 	return cmd
 }

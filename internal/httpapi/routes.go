@@ -14,6 +14,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("GET /readyz", s.readyz)
 	mux.Handle("GET /metrics", s.require(auth.MayRead, s.metrics))
 	s.apiRoutes(mux)
+	s.consoleRoutes(mux)
 	return mux
 }
 

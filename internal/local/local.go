@@ -30,13 +30,14 @@ type local struct {
 	dir      string
 	file     string // <dir>/cluster.toml
 	http     HTTP
+	demo     bool
 	children []*child
 	exited   chan *child
 }
 
 // Run starts nodes on consecutive ports, with their files in dir, and supervises them until
 // a signal arrives or ctx ends. The running program must be limitd.
-func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP) error {
+func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP, demo bool) error {
 	cfg, err := localConfig(dir, nodes, port)
 	if err != nil {
 		return err
@@ -48,7 +49,7 @@ func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http H
 	if err != nil {
 		return err
 	}
-	l.out, l.http = out, http
+	l.out, l.http, l.demo = out, http, demo
 	for i, c := range l.children {
 		c.http = http.address(port, i)
 		if c.http == "" && !http.Explicit {
@@ -99,11 +100,20 @@ func (l *local) run(ctx context.Context) error {
 	if l.running() == len(l.children) {
 		l.announce()
 	}
+	ctx, endDemo := context.WithCancel(ctx)
+	defer endDemo()
+	var messages <-chan string
+	if l.demo {
+		messages = l.startDemo(ctx)
+	}
 	for l.running() > 0 {
 		select {
+		case text := <-messages:
+			fmt.Fprintln(l.out, "Demo:", text)
 		case <-ctx.Done():
 			return l.stop(signals)
 		case <-signals:
+			endDemo()
 			fmt.Fprintln(l.out, "Stopping all nodes")
 			return l.stop(signals)
 		case c := <-l.exited:
@@ -154,7 +164,7 @@ func (l *local) announce() {
 	port = port[strings.LastIndexByte(port, ':')+1:]
 	fmt.Fprintf(l.out, "All nodes answer. Try:\n  redis-cli -p %s CL.THROTTLE user:42 15 16 86400\n", port)
 	if i := slices.IndexFunc(l.children, func(c *child) bool { return c.http != "" }); i >= 0 {
-		fmt.Fprintf(l.out, "  curl http://%s/metrics\n", l.children[i].http)
+		fmt.Fprintf(l.out, "  curl http://%s/metrics\nConsole: http://%[1]s/\n", l.children[i].http)
 	}
 	fmt.Fprintln(l.out, "Ctrl-C stops them all.")
 }

@@ -60,11 +60,8 @@ next:
 // FormatKey returns a key's attributes as "name=value name=value". A value that is not
 // plain printable text is quoted. The key of a rule without by is "*".
 func FormatKey(key []byte) string {
-	var fields, pairs []string
-	for len(key) > 0 && int(key[0]) < len(key) {
-		end := 1 + int(key[0])
-		fields, key = append(fields, string(key[1:end])), key[end:]
-	}
+	var pairs []string
+	fields := keyFields(key)
 	for i := 2; i+1 < len(fields); i += 2 {
 		v := fields[i+1]
 		if quoted := strconv.Quote(v); len(quoted) != len(v)+2 || strings.Contains(v, " ") {

@@ -1,0 +1,103 @@
+package e2e
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/internal/testenv"
+)
+
+// The steps are in internal/console/test/browser.js, which asks for nodes to be killed and started.
+func TestConsoleInChromium(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs in make e2e")
+	}
+	nodeJS, chromium := needNode(t, "internal/console"), testenv.Program(t, "chromium")
+	locked := newCluster(t, 1, `requirepass = "pässword"
+[[user]]
+name = "viewer"
+password = "pässword"
+commands = ["read"]
+policies = ["shop"]
+[[user]]
+name = "app"
+password = "pässword"
+commands = ["limit"]`)
+	lockedURL := locked.withHTTP()[locked.nodes[0]]
+	locked.start(locked.nodes[0])
+	c := newCluster(t, 3, "[limits]\nrequest_timeout = \"5s\"")
+	urls := c.withHTTP()
+	for _, nd := range c.nodes { // the probes of startAll would count as calls
+		c.start(nd)
+	}
+	for _, url := range urls {
+		awaitHTTP(t, url+"/readyz", 200, "ready")
+	}
+	awaitHTTP(t, lockedURL+"/readyz", 200, "ready")
+
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	leader := c.leader()
+	nodes := append([]*node{leader}, c.others(leader)...)
+	cmd := exec.CommandContext(ctx, nodeJS, "../internal/console/test/browser.js", chromium, lockedURL, urls[nodes[0]], urls[nodes[1]], urls[nodes[2]])
+	cmd.Stderr = t.Output()
+	requests, _ := cmd.StdoutPipe()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for lines := bufio.NewScanner(requests); lines.Scan(); {
+		verb, number, _ := strings.Cut(lines.Text(), " ")
+		switch i, _ := strconv.Atoi(number); verb {
+		case "kill":
+			nodes[i].kill()
+		case "start":
+			c.start(nodes[i])
+		}
+	}
+	if err := cmd.Wait(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestDemoAndTop(t *testing.T) {
+	t.Parallel()
+	dir, port, web := t.TempDir(), reserveLocal(t, 1), reservePorts(t, 1)[0]
+	start := func(says string) *process {
+		p := launch(t, dir, "demo", "local", "--demo", "--nodes", "1", "--port", fmt.Sprint(port), "--http-port", fmt.Sprint(web))
+		eventually(t, time.Minute, says, func() bool { return strings.Contains(p.out.String(), says) })
+		return p
+	}
+	top := func(pattern string, args ...string) {
+		t.Helper()
+		eventually(t, time.Minute, "limitd top shows "+pattern, func() bool {
+			out, _, _ := limitd(t, append(args, "--addr", addr(port))...)
+			return regexp.MustCompile(pattern).MatchString(out)
+		})
+	}
+	p := start("Console: http://" + addr(web) + "/\n")
+	awaitHTTP(t, "http://"+addr(web), 200, "<title>limitd console")
+	top(`(?s)n1 +leader +[1-9].*\nsearch +[1-9].*\ngeocoding `, "top", "--rows", "20")
+	top(`"policies": ?\[\s*\{\s*"name": ?"login"`, "top", "login", "--json")
+	r := dial(t, addr(port))
+	r.Do(t.Context(), "RL.TAKE", "\x1b[2J\n\xff", "1/1m", "COST", 2)
+	top(regexp.QuoteMeta(`"\x1b[2J\n\xff"`), "top", "--rows", "100")
+
+	const own = "[[policy.search.rule]]\nname = 'mine'\nlimits = '5/1d'\n"
+	eventually(t, time.Minute, "the user's policy applies", func() bool { return r.Do(t.Context(), "RL.POLICY", "SET", own).Err() == nil })
+	live := openTerminal(t, tools.limitd, "top", "--interval", "1s", "--addr", addr(port))
+	live.await("allowed/s")
+	p.terminate()
+	live.await("No answer; retrying")
+	defer start("leaving them alone").terminate()
+	top(`n1 +leader +[1-9][^P]*$`, "top") // traffic, but no POLICY table
+	if got, err := dial(t, addr(port)).Do(t.Context(), "RL.POLICY", "GET").Text(); got != own {
+		t.Errorf("the demo changed the user's policies to %.80q (%v)", got, err)
+	}
+}

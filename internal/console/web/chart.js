@@ -1,0 +1,55 @@
+import { byId, compact, count, show } from "./ui.js";
+
+const box = byId("chart");
+const size = () => ({ width: box.clientWidth, height: box.clientHeight });
+
+/** @type {import("uplot") | undefined} */
+let plot;
+
+/** A canvas cannot read CSS variables, so resolve one at each redraw. @param {string} name */
+const color = (name, percent = 100) => () => {
+  box.style.color = `color-mix(in srgb, var(--${name}) ${percent}%, transparent)`;
+  return getComputedStyle(box).color;
+};
+
+/** @param {number} second */
+const clock = (second) => new Date(second * 1000).toLocaleTimeString("en-GB");
+
+/** @param {string} name */
+const line = (name) => ({ stroke: color(name), fill: color(name, 10), width: 1.75, points: { show: false } });
+
+/** Describes the second under the pointer, or else the whole chart. @param {import("uplot")} u */
+function caption({ data, cursor: { idx } }) {
+  const [time, allowed, denied] = data.map((values) => values[idx ?? -1]);
+  const [, allAllowed = 0, allDenied = 0] = data.map((values) => Array.from(values, Number).reduce((a, b) => a + b, 0));
+  if (time != null && allowed != null && denied != null) {
+    show("reading", `${count(allowed)} allowed and ${count(denied)} denied at ${clock(time)}`);
+  } else if (allAllowed + allDenied > 0) {
+    show("reading", `${count(allAllowed)} allowed and ${count(allDenied)} denied in this period, across the cluster`);
+  } else {
+    show("reading", "No calls in this period. Send one with: limitd take user:42 5/1m");
+  }
+}
+
+/** @param {import("uplot").AlignedData} data */
+export function draw(data) {
+  const axis = { stroke: color("muted"), font: "11px Inter, system-ui, sans-serif", ticks: { show: false } };
+  plot ??= new uPlot({
+    ...size(),
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false } },
+    scales: { y: { range: (_u, _min, max) => [0, Math.max(5, max * 1.1)] } },
+    series: [{}, line("accent"), line("bad")],
+    axes: [
+      { ...axis, size: 28, space: 90, grid: { show: false }, values: (_u, ticks) => ticks.map(clock) },
+      { ...axis, size: 40, grid: { stroke: color("line"), width: 1 }, values: (_u, ticks) => ticks.map(compact) },
+    ],
+    hooks: { setCursor: [caption], draw: [caption] },
+  }, data, box);
+  plot.setData(data);
+}
+
+export const repaint = () => plot?.setSize(size());
+
+new ResizeObserver(repaint).observe(box);
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", repaint);

@@ -1,0 +1,135 @@
+package service
+
+import (
+	"cmp"
+	"slices"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/limiter"
+)
+
+const (
+	overviewKeys     = 100
+	overviewPolicies = 200
+	rateSeconds      = 5
+)
+
+// Overview is what the console and `limitd top` show.
+type Overview struct {
+	Rates
+	Time          int64                 `json:"time"` // the Unix second at which each history ends
+	Node          string                `json:"node"`
+	Problem       string                `json:"problem"` // why this node cannot admit calls
+	PolicyVersion int64                 `json:"policy_version"`
+	Nodes         []NodeOverview        `json:"nodes"`
+	Policies      []PolicyOverview      `json:"policies"` // most denials first
+	Keys          []KeyOverview         `json:"keys"`
+	Budgets       []limiter.BudgetState `json:"budgets"`
+}
+
+// Rates are decisions per second over the last rateSeconds.
+type Rates struct {
+	Allowed float64 `json:"allowed_per_second"`
+	Denied  float64 `json:"denied_per_second"`
+}
+
+// NodeOverview is one member.
+type NodeOverview struct {
+	Rates
+	ID        string          `json:"id"`
+	Role      string          `json:"role"`
+	Address   string          `json:"address"`
+	Version   string          `json:"version"`
+	Applied   uint64          `json:"applied"`
+	Reachable bool            `json:"reachable"`
+	Started   int64           `json:"started_ms"`
+	History   limiter.History `json:"history,omitzero"`
+}
+
+// PolicyOverview counts a policy's recent checks on all nodes.
+type PolicyOverview struct {
+	Name string `json:"name"`
+	limiter.PolicyStats
+}
+
+// KeyOverview is a most-denied key. Its text has passed through policy.Quote.
+type KeyOverview struct {
+	Key        string            `json:"key"`
+	Policy     string            `json:"policy"`
+	Rule       string            `json:"rule"`
+	Mode       string            `json:"mode"`
+	Denied     int64             `json:"denied"`
+	Attributes map[string]string `json:"attributes,omitzero"` // that lead to a policy's key, if they can be recovered
+}
+
+// Overview summarises the Report of one policy or all. It needs no leader.
+func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error) {
+	report, err := s.Report(u, name, ns, overviewKeys, true)
+	if err != nil {
+		return Overview{}, err
+	}
+	members, err := s.Nodes(u)
+	doc, version := s.Policies()
+	status := s.Status()
+	o := Overview{
+		Time: report.Until, Node: status.ID, PolicyVersion: version, Nodes: []NodeOverview{},
+		Policies: sumPolicies(report), Keys: describeKeys(doc, report.Top), Budgets: s.Budgets(u),
+	}
+	if problem := status.NotReady(); problem != nil {
+		o.Problem = problem.Error()
+	}
+	for _, m := range members {
+		n, reachable := report.Nodes[m.ID]
+		delete(report.Nodes, m.ID) // a node that is being replaced is listed twice
+		rates := Rates{rate(n.History.Allowed), rate(n.History.Denied)}
+		o.Allowed, o.Denied = o.Allowed+rates.Allowed, o.Denied+rates.Denied
+		if reachable || m.Role != "none" {
+			o.Nodes = append(o.Nodes, NodeOverview{rates, m.ID, m.Role, m.Resp, m.Version, m.Applied, reachable, n.Started, n.History})
+		}
+	}
+	return o, err
+}
+
+func rate(perSecond []uint64) (sum float64) {
+	for _, n := range perSecond[max(0, len(perSecond)-rateSeconds):] {
+		sum += float64(n)
+	}
+	return sum / rateSeconds
+}
+
+func sumPolicies(report limiter.Report) []PolicyOverview {
+	all, index := []PolicyOverview{}, map[string]int{}
+	for _, n := range report.Nodes {
+		for name, stats := range n.Policies {
+			if _, seen := index[name]; !seen {
+				index[name] = len(all)
+				all = append(all, PolicyOverview{Name: name})
+			}
+			all[index[name]].Add(stats)
+		}
+	}
+	slices.SortFunc(all, func(a, b PolicyOverview) int {
+		return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(a.Name, b.Name))
+	})
+	return all[:min(len(all), overviewPolicies)]
+}
+
+func describeKeys(doc *policy.Document, top []limiter.DeniedKey) []KeyOverview {
+	keys := []KeyOverview{}
+	for _, d := range top {
+		k := KeyOverview{Key: d.Text(), Policy: d.Policy, Rule: d.Rule, Mode: d.Mode.String(), Denied: d.Count}
+		if d.Policy == "" {
+			k.Key = policy.Quote(d.Key)
+		} else if p := doc.Policies[d.Policy]; p != nil {
+			if attrs, ok := p.AttrsOf(d.Rule, d.Key); ok {
+				k.Attributes = map[string]string{}
+				for _, a := range attrs {
+					k.Attributes[string(a.Name)] = policy.Quote(a.Value)
+				}
+			}
+		}
+		keys = append(keys, k)
+	}
+	return keys
+}
