@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"limitd/algo"
+	"limitd/internal/auth"
 )
 
 func frameCalls(t testing.TB) []Call {
@@ -125,14 +126,19 @@ func TestAHostileRequestIsRefused(t *testing.T) {
 func FuzzReadRequest(f *testing.F) {
 	f.Add(appendRequest(nil, frameV1, frameCalls(f)))
 	f.Add(appendRequest(nil, frameV2, append(frameCalls(f), callsV2(f)...)))
+	script := commandCall("eval", "return 1", 0)
+	script.Body.User = &auth.User{May: auth.MayScript, Keys: []string{"a*"}}
+	f.Add(appendRequest(nil, frameV2, []Call{script, checkCall(1, "u=a", "u=b"), reserveCall("h", parsed(f, "concurrent:1"), 1, 1e9), settleCall("h", Renew, 1e9)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		calls, err := readRequest(nil, b, &Limits{})
 		if err != nil {
 			return
 		}
 		calls = append([]Call(nil), slices.DeleteFunc(calls, func(c Call) bool { return c.undecodable })...)
-		again, err := readRequest(nil, appendRequest([]byte{}, b[0], calls), &Limits{})
-		if err != nil || !reflect.DeepEqual(again, calls) {
+		// Bodies come from a pool and keep their buffers, so compare what they encode to.
+		frame := appendRequest(nil, b[0], calls)
+		again, err := readRequest(nil, frame, &Limits{})
+		if err != nil || !bytes.Equal(appendRequest(nil, b[0], again), frame) {
 			t.Fatalf("%v: %+v became %+v", err, calls, again)
 		}
 	})

@@ -39,7 +39,7 @@ var (
 func ParseLimit(text string) (algo.Limit, error) {
 	l, err := algo.Parse(text)
 	if l.Algorithm == algo.Concurrent {
-		return algo.Limit{}, fmt.Errorf("%s allows %d holds at once and has no rate to explain or replay; use it with RL.RESERVE", l, l.Burst)
+		err = &algo.ExprError{Expr: text, Msg: "a concurrency limit has no rate to explain or replay; use it with RL.RESERVE"}
 	}
 	var bad *algo.ExprError
 	if errors.As(err, &bad) {
