@@ -3,9 +3,11 @@ package script
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"time"
 
 	lua "github.com/yuin/gopher-lua"
+	"golang.org/x/sys/unix"
 )
 
 // Budgets of one run.
@@ -19,26 +21,41 @@ const (
 )
 
 // The clock catches what steps undercount, such as comparing long strings. It is read every
-// clockSteps, or more often after slow steps. One reading counts for at most maxReading, so
-// that a pause of the process does not fail a script.
+// clockSteps. After its first clockTick, a script is charged its thread's processor time, so
+// that a busy machine does not fail it.
 const (
 	clockSteps = 32
-	maxReading = 5 * time.Millisecond
+	clockTick  = time.Millisecond
 )
 
 // budget is the context of the Lua states, which ask it before every instruction.
 type budget struct {
 	context.Context
-	limit, steps, nextCheck, every int
-	memory, commands               int
-	spent, read                    time.Duration
-	exceeded                       string // which budget
+	limit, steps, nextCheck  int
+	memory, commands         int
+	spent, read, threadStart time.Duration
+	exceeded                 string // which budget
 }
 
 var epoch = time.Now()
 
 func (b *budget) begin(steps int) {
-	*b = budget{Context: context.Background(), limit: steps, nextCheck: clockSteps, every: clockSteps, read: time.Since(epoch)}
+	*b = budget{Context: context.Background(), limit: steps, nextCheck: clockSteps, read: time.Since(epoch)}
+}
+
+func (b *budget) end() {
+	if b.threadStart != 0 {
+		runtime.UnlockOSThread()
+	}
+}
+
+// threadTime is above 0. Where the system lacks that clock, it is the elapsed time.
+func threadTime() time.Duration {
+	var ts unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &ts) != nil {
+		return time.Since(epoch)
+	}
+	return time.Duration(1 + ts.Nano())
 }
 
 func (b *budget) Done() <-chan struct{} {
@@ -53,11 +70,14 @@ func (b *budget) spend(steps int) {
 }
 
 func (b *budget) check() {
-	now := time.Since(epoch)
-	if b.every = min(b.every+1, clockSteps); now-b.read > time.Millisecond/2 {
-		b.every = 1
+	b.nextCheck = b.steps + clockSteps
+	if now := time.Since(epoch); now-b.read > clockTick {
+		if b.threadStart == 0 {
+			runtime.LockOSThread()
+			b.threadStart = threadTime()
+		}
+		b.spent, b.read = threadTime()-b.threadStart, now
 	}
-	b.spent, b.read, b.nextCheck = b.spent+min(now-b.read, maxReading), now, b.steps+b.every
 	switch {
 	case b.exceeded != "":
 		b.stop("%s", b.exceeded)

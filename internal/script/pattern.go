@@ -1,6 +1,7 @@
 package script
 
 import (
+	"slices"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
@@ -76,7 +77,24 @@ type matcher struct {
 
 // newMatcher takes the subject and the pattern from the first two arguments.
 func newMatcher(vm *VM, L *lua.LState, mayAnchor bool) *matcher {
-	m, p := &matcher{vm: vm, subject: stringArg(L, 1)}, stringArg(L, 2)
+	key := patternKey{stringArg(L, 2), mayAnchor}
+	m, ok := vm.patterns[key]
+	if !ok {
+		if m = compilePattern(vm, L, key.text, mayAnchor); len(vm.patterns) < 8 {
+			vm.patterns[key] = m
+		}
+	}
+	m.subject, m.captures = stringArg(L, 1), slices.Clone(m.captures)
+	return &m
+}
+
+type patternKey struct {
+	text      string
+	mayAnchor bool
+}
+
+func compilePattern(vm *VM, L *lua.LState, p string, mayAnchor bool) matcher {
+	m := matcher{vm: vm}
 	require := func(ok bool, problem string) {
 		if !ok {
 			raise(L, "malformed pattern (%s)", problem)
@@ -160,6 +178,13 @@ func (s *byteSet) read(p string) int {
 // search finds the first match from an offset on.
 func (m *matcher) search(from int) bool {
 	for m.from = from; m.from <= len(m.subject) && (m.from == from || !m.anchored); m.from++ {
+		if len(m.items) > 0 && m.items[0].op == 0 && !m.anchored { // skip to a possible first byte
+			skipped := m.from
+			for m.from < len(m.subject) && !m.items[0].set.has(m.subject[m.from]) {
+				m.from++
+			}
+			m.vm.spend((m.from - skipped) / 8)
+		}
 		if m.matches(m.items, m.from) {
 			return true
 		}

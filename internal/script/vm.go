@@ -50,6 +50,8 @@ type VM struct {
 	random       rand.PCG
 	raised       string // where an error value without a position was last raised
 
+	patterns map[patternKey]matcher // compiled during this run
+
 	args [][]byte // of a command
 	text []byte
 }
@@ -60,7 +62,7 @@ type library map[string]func(vm *VM, L *lua.LState) int
 // New returns a VM.
 func New() *VM {
 	L := lua.NewState(lua.Options{SkipOpenLibs: true, CallStackSize: 200, RegistrySize: 1024, RegistryMaxSize: 32 << 10, RegistryGrowStep: 4096})
-	vm := &VM{threads: []*lua.LState{L}, frozen: map[*lua.LTable]bool{}, null: L.NewUserData()}
+	vm := &VM{threads: []*lua.LState{L}, patterns: map[patternKey]matcher{}, frozen: map[*lua.LTable]bool{}, null: L.NewUserData()}
 	L.SetContext(&vm.budget)
 	vm.globals, vm.env = vm.load(baseLibrary(), operators), vm.load()
 	vm.globals.Metatable = vm.load(library{"__index": func(_ *VM, L *lua.LState) int {
@@ -117,6 +119,8 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	vm.globals.RawSetString("KEYS", stringList(L, keys))
 	vm.globals.RawSetString("ARGV", stringList(L, args))
 	vm.begin(steps)
+	defer vm.end()
+	clear(vm.patterns)
 	L.Push(L.NewFunction(func(L *lua.LState) int {
 		main := &lua.LFunction{Env: vm.globals, Proto: p.proto}
 		if p.assignsGlobal { // the view costs two more lookups for each global
