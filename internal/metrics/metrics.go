@@ -15,6 +15,8 @@ import (
 // Registry holds the counters since the start of a node. The zero value is ready, and it
 // is safe for concurrent use.
 type Registry struct {
+	ReloadFailed atomic.Bool // the last SIGHUP was refused
+
 	Accepted, Rejected atomic.Uint64 // connections
 	Commands, Errors   atomic.Uint64 // executed, and replies that were errors
 	BytesIn, BytesOut  atomic.Uint64

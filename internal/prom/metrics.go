@@ -43,6 +43,7 @@ func (c collector) node(s scrape) {
 	st := c.Service.Status()
 	s.gauge("build_info", "Always 1.", 1, "version", c.Version, "node_id", st.ID)
 	s.flag("ready", "1 if this node can get a call admitted.", c.Ready() == nil)
+	s.flag("reload_failed", "1 if the last reload of the settings was refused.", c.Service.Metrics.ReloadFailed.Load())
 	s.gauge("feature_level", "The entry version that all members read.", float64(st.WritesEntry))
 
 	s.flag("raft_is_leader", "1 on the leader.", st.Role == "leader")

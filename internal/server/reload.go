@@ -31,7 +31,8 @@ func (s *server) reloadOn(signals <-chan os.Signal, done <-chan struct{}, o Opti
 			return
 		case <-signals:
 		}
-		if err := s.reload(o); err != nil {
+		err := s.reload(o)
+		if s.svc.Metrics.ReloadFailed.Store(err != nil); err != nil {
 			s.log.Error("reload failed; keeping the previous settings", "error", err)
 		} else {
 			logging.Always(s.log, "reloaded configuration")
