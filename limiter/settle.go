@@ -140,11 +140,29 @@ func (h *holdRecord) setCosts(costs []ActualCost) error {
 			}
 			h.setCost(source, actual.Units)
 			h.setCost(sole, actual.Units)
-		default:
+		case slices.ContainsFunc(h.claims, func(cl claim) bool { return cl.source() == source }):
 			h.setCost(source, actual.Units)
+		default: // its rule may not have matched, but if another cost is missing it is a slip
+			if missing := unreported(enforced, costs); missing != "" {
+				return fmt.Errorf("no rule of this hold has the cost %s, and %s is not given", source, missing)
+			}
 		}
 	}
 	return nil
+}
+
+// unreported returns how to write a variable cost that a commit leaves out, or "".
+func unreported(claims []*claim, costs []ActualCost) string {
+	for _, cl := range claims {
+		switch source := cl.source(); {
+		case source == fixedCost, slices.ContainsFunc(costs, func(c ActualCost) bool { return c.For == source }):
+		case source == CostOfCall:
+			return "COST n"
+		default:
+			return source + "=n"
+		}
+	}
+	return ""
 }
 
 // fixedCost is the source of a cost that the rule states as a number.

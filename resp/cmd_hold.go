@@ -60,7 +60,7 @@ func commit(c *client, args [][]byte) (err error) {
 	}
 	for rest := args[2:]; len(rest) > 0 && err == nil; rest = rest[1:] {
 		switch a, named := policy.ParseAttr(rest[0]); {
-		case named && policy.ValidName(string(a.Name)):
+		case named && !wire.Is(a.Name, "outcome") && policy.ValidName(string(a.Name)):
 			add(string(a.Name), string(a.Name), a.Value)
 		case len(rest) > 1 && wire.Is(rest[0], "cost"):
 			rest = rest[1:]

@@ -96,7 +96,7 @@ func parseCheck(reply any) (r checkReply, err error) {
 func (r checkReply) String() string {
 	switch {
 	case !r.Allowed && r.RetryAfterMS < 0:
-		return fmt.Sprintf("denied by rule %s (%s): this call can never pass", r.Rule, r.Reason)
+		return fmt.Sprintf("denied by rule %s (%s): this call cannot pass under the present limits", r.Rule, r.Reason)
 	case !r.Allowed:
 		return fmt.Sprintf("denied by rule %s (%s): retry in %s", r.Rule, r.Reason, inSeconds(r.RetryAfterMS))
 	}

@@ -157,7 +157,7 @@ func newPolicyApply(c *remote) *cobra.Command {
 			}
 			names, _ := before.([]any)
 			if removed := slices.DeleteFunc(names, func(name any) bool { return doc.Policies[fmt.Sprint(name)] != nil }); len(removed) > 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "limitd: warning: this removed the policies %v; \"limitd policy rollback\" restores them\n", removed)
+				fmt.Fprintf(cmd.ErrOrStderr(), "limitd: warning: this removed the policies %v; \"limitd policy rollback VERSION\" with the previous version restores them\n", removed)
 			}
 			return nil
 		},

@@ -40,15 +40,20 @@ func (ps Problems) Error() string {
 	return "invalid policy document: " + strings.Join(lines, " | ")
 }
 
-// suggest proposes the closest of the names, or lists some of them.
-func suggest(wrong string, names []string) string {
-	best, least := "", 2+len(wrong)/5
+// closest returns the name that wrong could be a misspelling of, or "".
+func closest(wrong string, names []string) string {
+	best, least := "", 1+len(wrong)/4
 	for i := 0; i < len(names) && len(wrong) <= MaxName; i++ {
 		if d := levenshtein.ComputeDistance(strings.ToLower(wrong), names[i]); d <= least && d < len(wrong) {
 			best, least = names[i], d-1
 		}
 	}
-	switch {
+	return best
+}
+
+// suggest proposes the closest of the names, or lists some of them.
+func suggest(wrong string, names []string) string {
+	switch best := closest(wrong, names); {
 	case best != "":
 		return fmt.Sprintf("did you mean %q?", best)
 	case len(names) == 0:

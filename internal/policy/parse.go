@@ -16,6 +16,7 @@ type compiler struct {
 	listNames []string
 	sets      map[attribute]*set // compiled lists; the name is the list's
 	entries   int                // of those sets
+	used      map[string]bool    // attributes that its conditions and rules name
 	policy    *Policy            // being compiled
 }
 
@@ -62,7 +63,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 		OnError: OnError(n.get("on_error").choice(onErrorNames)),
 		Headers: Headers(n.get("headers").choice(headerNames)),
 	}
-	c.policy = p
+	c.policy, c.used = p, map[string]bool{}
 	for name, typ := range n.get("attributes").entries() {
 		i := c.attribute(typ, name)
 		p.attrs[i].declare(typ)
@@ -74,6 +75,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 			header.fail("forward-auth supplies %s itself; choose another name for this attribute", name)
 		}
 	}
+	clear(c.used)
 	p.exempt = c.condition(n.get("exempt"))
 	if !n.get("rule").present() {
 		n.fail("the policy has no rule; add [[%s.rule]], or write rule = [] to admit every call", n.path)
@@ -92,12 +94,27 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	for i, r := range p.Rules {
 		p.checkReplaces(r, items[i].get("replaces"))
 	}
+	c.checkDeclarations(n.get("attributes"))
 	return p
+}
+
+// checkDeclarations finds a misspelt declaration, which would silently leave the intended
+// attribute without normalisation. Other unused declarations are harmless.
+func (c *compiler) checkDeclarations(declared node) {
+	plain := slices.DeleteFunc(slices.Sorted(maps.Keys(c.used)), func(name string) bool { return declared.get(name).present() })
+	for _, a := range c.policy.attrs {
+		if n := declared.get(a.name); n.present() && !c.used[a.name] {
+			if meant := closest(a.name, plain); meant != "" {
+				n.fail("is not used, and %[1]s is not declared; did you mean %[1]q? If not, remove this declaration", meant)
+			}
+		}
+	}
 }
 
 // attribute returns the index of an attribute, and adds it as text if it is new.
 func (c *compiler) attribute(at node, name string) int {
 	p := c.policy
+	c.used[name] = true
 	if i, ok := p.index[name]; ok {
 		return i
 	}

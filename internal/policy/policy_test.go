@@ -22,6 +22,7 @@ office = [
 on_error = "open" # use "closed"
 header = "all" # did you mean "headers"?
 attributes.ip = "ip"
+attributes.usr = "lower" # did you mean "user"?
 attributes.token = "secret"
 attributes.to = "mail" # did you mean "email"?
 attributes.phone = "phone:UK" # two-letter ISO 3166 code
