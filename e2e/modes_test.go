@@ -37,6 +37,7 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	seed := c.others(first)[0]
 	topology, watcher := connect(shard[seed], password), connect(sentinel[seed], password)
 	eventually(t, time.Minute, "the slots are the leader's", func() bool {
+		//lint:ignore SA1019 cluster clients still send this command
 		slots := topology.ClusterSlots(ctx).Val()
 		return len(slots) == 1 && len(slots[0].Nodes) == 3 && slots[0].Nodes[0].Addr == shard[first] && topology.Incr(ctx, "ready").Err() == nil
 	})
