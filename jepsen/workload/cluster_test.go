@@ -150,7 +150,7 @@ func TestRealNodes(t *testing.T) {
 			count[fmt.Sprintf("limited %v", e.Reply.([]any)[0])]++
 		case e.Type == history.Fail && strings.HasPrefix(e.Error, "ERR ID ") && slices.Contains([]string{"again", "repeat", "other-call", "refund-id"}, e.F):
 			count["refused for the ID"]++ // it is misused, or forgotten by now
-		case e.Type == history.Fail && !strings.HasPrefix(e.Error, "CLUSTERDOWN ") && !strings.HasPrefix(e.Error, "TRYAGAIN ") && !strings.HasPrefix(e.Error, "not connected: "):
+		case e.Type == history.Fail && !leaderless(e.Error) && !strings.HasPrefix(e.Error, "not connected: "):
 			t.Errorf("event %d, %s %s: %s", e.Index, e.F, e.Key, e.Error)
 		}
 	}

@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"limitd/jepsen/history"
@@ -44,9 +45,15 @@ func open(o outcome) bool {
 	}
 	var said replyError
 	if errors.As(o.err, &said) {
-		return said.code() == "TRYAGAIN" || said.code() == "CLUSTERDOWN"
+		return leaderless(string(said))
 	}
 	return true
+}
+
+// leaderless reports whether an error reply is a refusal for lack of a leader. In a pipeline
+// that may have charged, the reply has the prefix BUSY.
+func leaderless(reply string) bool {
+	return strings.HasPrefix(reply, "TRYAGAIN ") || strings.HasPrefix(reply, "CLUSTERDOWN ") || strings.HasPrefix(reply, "BUSY retry this command alone")
 }
 
 // another is a node that is not that one, if there is another; "" if there is none.

@@ -14,6 +14,7 @@ import (
 func TestWhatHasAnIDAndNoAnswerIsRepeatedElsewhere(t *testing.T) {
 	for reply, want := range map[string]bool{
 		"-INDOUBT perhaps\r\n": true, "-TRYAGAIN later\r\n": true, "-CLUSTERDOWN no leader\r\n": true, "": true, "-ERR ID was used\r\n": false, "-BUSY full\r\n": false,
+		"-BUSY retry this command alone, because others in its pipeline may be charged: TRYAGAIN later\r\n": true,
 	} {
 		var n atomic.Int64
 		f := &fake{answer: func(node string, cmd []string) string {
