@@ -44,7 +44,7 @@ func (e *Error) Error() string { return "limitd: " + e.Code + " " + e.Message }
 
 // Options configure a [Client]. Only Addrs is required.
 type Options struct {
-	Addrs              []string // host:port of the nodes, in the order in which they are tried
+	Addrs              []string // host:port of the nodes' RESP listeners, in the order in which they are tried
 	Username, Password string
 	TLS                *tls.Config // nil: plaintext
 	DB                 int         // of plain keys
@@ -164,6 +164,9 @@ func (c *Client) attempt(ctx context.Context, node *redis.Client, args []any) (a
 	if e, ok := errors.AsType[redis.Error](err); ok {
 		code, message, _ := strings.Cut(e.Error(), " ")
 		return nil, &Error{code, message}
+	}
+	if err != nil && strings.Contains(err.Error(), `"HTTP/1.`) {
+		return nil, &Error{"ERR", node.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
 	}
 	return reply, err
 }

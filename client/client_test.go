@@ -76,6 +76,24 @@ func TestBadInputIsNotAnOutage(t *testing.T) {
 	}
 }
 
+func TestCommonMistakesAreNamed(t *testing.T) {
+	web := httptest.NewServer(nil)
+	defer web.Close()
+	c, err := New(Options{Addrs: []string{web.Listener.Addr().String()}, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for want, r := range map[string]Request{
+		"speaks HTTP":  {Key: "k", Limit: "1/1s"},
+		"key is empty": {Limit: "1/1s"},
+	} {
+		if _, err := c.Take(t.Context(), r); err == nil || !strings.Contains(err.Error(), want) || errors.Is(err, ErrUnavailable) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestLoginOverTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil) // for its certificate
 	defer web.Close()

@@ -121,7 +121,7 @@ func (o *MiddlewareOptions) enter(ctx context.Context, c *Client, r Request) (De
 
 func badInput(err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	return err == errTooLarge || ok && (strings.HasPrefix(e.Message, "attribute ") || strings.HasPrefix(e.Message, "key is too long"))
+	return err == errTooLarge || err == errEmptyKey || ok && (strings.HasPrefix(e.Message, "attribute ") || strings.HasPrefix(e.Message, "key is too long"))
 }
 
 func (o *MiddlewareOptions) deny(w http.ResponseWriter, policy string, d Decision) {

@@ -112,6 +112,9 @@ const (
 
 var errTooLarge = errors.New("limitd: a request has at most 64 attributes or limits, and 60 KiB")
 
+// An empty key is usually a missing header, and would put all such callers on one counter.
+var errEmptyKey = errors.New("limitd: the key is empty")
+
 func (r *Request) validate() error {
 	single, several, policy := r.Key != "" || r.Limit != "", len(r.Limits) > 0, r.Policy != "" || len(r.Attrs) > 0
 	if single && several || policy == (single || several) || single && r.Limit == "" || policy && r.Policy == "" {
@@ -127,7 +130,9 @@ func (r *Request) validate() error {
 		}
 	}
 	for _, l := range r.limits() {
-		size += len(l.Key) + len(l.Limit)
+		if size += len(l.Key) + len(l.Limit); l.Key == "" {
+			return errEmptyKey
+		}
 	}
 	if size > maxRequestBytes || len(r.Attrs)+len(r.Limits) > maxRequestParts {
 		return errTooLarge

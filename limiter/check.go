@@ -41,7 +41,7 @@ func (r *round) policy(c *Call, name []byte) *policy.Policy {
 	case doc.err != nil:
 		c.fail(Unsupported, "ERR this node cannot read the stored policies; apply the document again: "+doc.err.Error())
 	case p == nil:
-		c.fail(NoPolicy, fmt.Sprintf("ERR unknown policy %.64q; not charged. RL.POLICY LIST shows the names", name))
+		c.fail(NoPolicy, fmt.Sprintf("ERR unknown policy %.64q; not charged. `limitd policy get` shows the policies", name))
 	}
 	return p
 }

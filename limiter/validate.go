@@ -45,7 +45,7 @@ func (c *Call) CheckOptions(maxHold int64) error {
 func (c *Call) checkAlgorithm(a algo.Algorithm, cost int64) error {
 	switch {
 	case a == algo.Concurrent && !c.Peek && cost != 0 && !c.Reserves():
-		return errors.New("a concurrent limit has only holds: take a permit with RL.RESERVE and return it with RL.CANCEL")
+		return errors.New("a concurrent limit has only holds: take a permit with RL.RESERVE (HTTP: hold and ttl; Go: Acquire) and cancel it when done")
 	case a == algo.Leaky && c.Reserves():
 		return errors.New("a leaky limit takes no holds: use another algorithm")
 	}

@@ -50,7 +50,7 @@ In a terminal it refreshes until Ctrl-C. Otherwise it prints once.`,
 			}
 			terminal, _ := cmd.OutOrStdout().(*os.File)
 			if once || c.json || terminal == nil || !isatty.IsTerminal(terminal.Fd()) {
-				return c.print(cmd, o, formatTop(o, rows))
+				return c.print(cmd, o, formatTop(o, rows)+"\n")
 			}
 			for ; ; o, err = read() {
 				text := formatTop(o, rows)

@@ -206,6 +206,7 @@ func (c *converter) compare(r *rule, d *descriptor) {
 		}
 	}
 	l := cmp.Or(d.RateLimit, &rateLimit{})
+	note(d.RateLimit != nil && !l.Unlimited && l.RequestsPerUnit == 0, "requests_per_unit is 0 or missing, so every request is denied, as in envoyproxy/ratelimit")
 	note(d.QuotaMode, "quota_mode is dropped, so this limit denies even if other descriptors have room")
 	note(d.ShadowMode, "in shadow mode, the status has no limit or remaining count")
 	note(d.ShadowMode && l.Replaces != nil, "replaces has no effect until the rule is enforced")

@@ -26,6 +26,7 @@ func TestMessages(t *testing.T) {
 		{tree("{key: a, rate_limit: {unit: day, unlimited: true}}"), "cannot have a unit"},
 		{tree("{key: a, rate_limit: {unit: day, name: n, replaces: [{name: n}]}}"), "cannot replace itself"},
 		{tree("{key: a, quota_mode: true}"), `descriptor "a": quota_mode is dropped`},
+		{tree("{key: a, rate_limit: {unit: day}}"), "every request is denied"},
 		{tree("{value: a}"), "key is missing"},
 		{tree("{key: a}") + "---\n" + tree("{key: a}"), "given twice"},
 		{tree(strings.Repeat("{key: a, descriptors: [", 40) + strings.Repeat("]}", 40)), "nested 32 deep"},

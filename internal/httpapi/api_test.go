@@ -87,6 +87,7 @@ func TestBadRequestsChargeNothing(t *testing.T) {
 	const k = `{"key":"k","limit":"1/1h"`
 	for body, text := range map[string]string{
 		``:                             "key and limit are required",
+		`{"key":"","limit":"1/1h"}`:    "key and limit are required",
 		`[]`:                           "the body must be an object",
 		`{"key":"` + "\xff" + `"}`:     "UTF-8",
 		`{"key":"k","limit":"1/1x"}`:   "limit ",
@@ -115,6 +116,21 @@ func TestBadRequestsChargeNothing(t *testing.T) {
 	a.send("/v1/check/chat", `{"attributes":{"ip":"nowhere"}}`).want(400, "attribute ip")
 	a.send("/v1/holds/h/commit", `{"costs":[null]}`).want(400, "costs.0")
 	a.send("/v1/take", "\uFEFF"+k+"}").want(200)
+}
+
+func TestIdempotencyKeyHeader(t *testing.T) {
+	a := newAPI(t, "")
+	const k, header = `{"key":"k","limit":"9/1h"`, "Idempotency-Key: a"
+	a.send("/v1/take", k+"}", header).want(200, ";r=8;")
+	a.send("/v1/take", k+"}", `Idempotency-Key: "a"`).want(200, ";r=8;")
+	a.send("/v1/take", k+`,"id":"a"}`).want(200, ";r=8;")
+	a.send("/v1/take", k+`,"id":"b"}`, header).want(400, "two different")
+	a.send("/v1/refund", k+"}", header).want(400, "id of the charge")
+	a.send("/v1/refund", k+`,"id":"a"}`, "Idempotency-Key: b").want(200, `"refunded":1`)
+	for range 2 {
+		a.send("/v1/take", k+`,"hold":"h","ttl":"1m"}`, header).want(200, ";r=8;")
+		a.send("/v1/check/chat", `{"attributes":{"user":"ann"}}`, "Idempotency-Key: c").want(200, ";r=4;")
+	}
 }
 
 func TestStatusesOfTheExamplePolicies(t *testing.T) {
@@ -167,7 +183,7 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 	each(403, "cross_site", "Sec-Fetch-Site: same-site")
 	each(403, "host_not_allowed", "Host: localhost.other.example", "Origin: http://localhost.other.example")
 	a.send("GET /metrics", "", "Host: other.example").want(403)
-	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/", "Host: other.example")...).want(403, "host_not_allowed")
+	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/", "Host: other.example")...).want(500, "host_not_allowed")
 	a.send("GET /v1/auth/chat", "", "Sec-Fetch-Site: cross-site").want(400)
 	a.send("OPTIONS /v1/auth/chat", "", "Origin: https://other.example").want(400, "!Access-Control")
 	a.cfg.AllowedHosts = []string{"Mine.example"}
@@ -177,7 +193,7 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 
 	a.cfg.Exposed = true
 	each(403, "password_required")
-	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/")...).want(403, "password_required")
+	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/")...).want(500, "password_required")
 	a.send("GET /metrics", "", "Host: n1.example").want(200)
 	a.send("GET /healthz", "", "Host: n1.example").want(200)
 

@@ -19,6 +19,8 @@ const (
 	proxyLogin   = "Limitd-Authorization"
 	requestID    = "Limitd-Request-Id"
 	requestIDTTL = 15 * time.Second // longer than a proxy retries
+
+	refusalLogInterval = 10 * time.Second
 )
 
 // forwardAuth decides a request that a proxy describes. With once, the proxy names each
@@ -39,9 +41,27 @@ func (s *Server) forwardAuth(nginx, once bool) http.Handler {
 			if nginx { // for its access log, as it discards the body
 				w.Header().Set("Limitd-Error", strconv.QuoteToASCII(fmt.Sprintf("%.200s", err)))
 			}
-			s.fail(w, err)
+			s.fail(w, s.forEndUser(r, problemOf(err)))
 		}
 	})
+}
+
+// forEndUser removes what only the operator should read from an error, and logs it instead.
+// A fault in the proxy's setup becomes a 500, so that it does not look like the site's own 403 or 404.
+func (s *Server) forEndUser(r *http.Request, p *problem) *problem {
+	if p.Status == http.StatusServiceUnavailable {
+		public := refuse(p.Status, p.Summary.Code, "the request could not be checked; try again")
+		public.MayHaveCharged = p.MayHaveCharged
+		return public
+	}
+	public, sample := p, &s.badRequestLog
+	if p.Status != http.StatusBadRequest {
+		public, sample = refuse(http.StatusInternalServerError, p.Summary.Code, "the request could not be checked"), &s.badSetupLog
+	}
+	sample.Do(func() {
+		s.cfg.Log.Warn("forward-auth request refused", "proxy", r.RemoteAddr, "code", p.Summary.Code, "error", fmt.Sprintf("%.200s", p.Detail))
+	})
+	return public
 }
 
 // checkForwarded writes a denial, or only the headers of an admission.

@@ -2,9 +2,11 @@ package httpapi
 
 import (
 	"fmt"
+	"log/slog"
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"limitd/internal/auth"
 )
@@ -13,7 +15,7 @@ func TestForgedForwardedFor(t *testing.T) {
 	a := newAPI(t, "")
 	const chat = "GET /v1/auth/chat"
 	a.peer = "10.0.0.1:1"
-	a.send(chat, "", proxied("192.0.2.1", "/")...).want(403, "untrusted_proxy")
+	a.send(chat, "", proxied("192.0.2.1", "/")...).want(500, "untrusted_proxy")
 	a.cfg.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}
 	for i, chain := range []string{"192.0.2.1", "198.51.100.1, 192.0.2.1", "junk,10.0.0.9,192.0.2.1:443, 10.0.0.2", "::ffff:192.0.2.1", ",,192.0.2.1"} {
 		a.send(chat, "", proxied(chain, "/")...).want(200, fmt.Sprintf(";r=%d;", 4-i))
@@ -48,10 +50,25 @@ func TestForwardedSpellingsShareAKey(t *testing.T) {
 	a.send(route, "", proxied("2001:db8::1", "/login", "X-Forwarded-Uri: /other")...).want(400)
 }
 
+func TestSetupErrorsGoToTheLog(t *testing.T) {
+	a := newAPI(t, "")
+	var log strings.Builder
+	a.cfg.Log, a.badSetupLog.Interval = slog.New(slog.NewTextHandler(&log, nil)), time.Hour
+	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/%zz")...).want(400)
+	for range 3 {
+		a.send("GET /v1/auth/misspelt", "", proxied("192.0.2.1", "/")...).want(500, "unknown_policy", "!misspelt")
+	}
+	if strings.Count(log.String(), "misspelt") != 1 || !strings.Contains(log.String(), "invalid_request") {
+		t.Errorf("want each kind of error logged once, got:\n%s", &log)
+	}
+	a.Down.Store(true)
+	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/")...).want(503, "clusterdown", "could not be checked", "Retry-After")
+}
+
 func TestForwardAuthAnswers(t *testing.T) {
 	a := newAPI(t, gatewayPolicies)
 	a.addUsers(auth.User{Name: "proxy", May: auth.MayLimit})
-	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/", "Authorization: Bearer proxy:pw")...).want(403, "unauthorized_proxy", "!Www-Authenticate")
+	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/", "Authorization: Bearer proxy:pw")...).want(500, "unauthorized_proxy", "!Www-Authenticate")
 	ask := func(route string, headers ...string) exchange {
 		t.Helper()
 		headers = append(headers, "Limitd-Authorization: Bearer proxy:pw", "Authorization: Bearer user", "Origin: https://app.example")
@@ -71,7 +88,7 @@ func TestForwardAuthAnswers(t *testing.T) {
 	ask("silent").want(402, "!etry")
 	ask("silent/nginx").want(403, "Limitd-Status: 402")
 	ask("otp/nginx").want(403, "Limitd-Status: 400", "phone is missing")
-	ask("none/nginx").want(403, "Limitd-Status: 404")
+	ask("none/nginx").want(403, "Limitd-Status: 500", "unknown policy")
 	a.endWaits()
 	ask("paced").want(200)
 	ask("paced").want(503, `"may_have_charged":true`)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -46,7 +47,7 @@ type keyLimit struct {
 }
 
 func (s *Server) part(k keyLimit) (p limiter.Part, err error) {
-	if k.Key == nil || k.Limit == "" {
+	if k.Key == nil || *k.Key == "" || k.Limit == "" {
 		return p, errors.New(`key and limit are required, as in {"key": "user:42", "limit": "100/1m"}`)
 	}
 	if p.Limit, err = s.cfg.Service.Parse([]byte(k.Limit)); err != nil {
@@ -67,7 +68,17 @@ func costOf(cost *int64) (int64, error) {
 	return *cost, nil
 }
 
-func idOf(id *string) ([]byte, error) {
+// idOf returns the idempotency key from the body's id or the Idempotency-Key header.
+func idOf(r *http.Request, id *string) ([]byte, error) {
+	for _, value := range r.Header["Idempotency-Key"] {
+		if text, err := strconv.Unquote(value); err == nil && value[0] == '"' {
+			value = text
+		}
+		if id != nil && *id != value {
+			return nil, errors.New("the request has two different values in id or Idempotency-Key")
+		}
+		id = &value
+	}
 	if id == nil {
 		return nil, nil
 	}
@@ -149,7 +160,10 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, u *auth.User) err
 // decide completes a call with its options and answers it.
 func (s *Server) decide(w http.ResponseWriter, r *http.Request, u *auth.User, chunk *limiter.Chunk, o *options) error {
 	svc, call := s.cfg.Service, &chunk.Calls[0]
-	id, badID := idOf(o.ID)
+	if o.Peek || o.Hold != nil { // already safe to repeat, and some clients send the header with every POST
+		r.Header.Del("Idempotency-Key")
+	}
+	id, badID := idOf(r, o.ID)
 	idTTL, badIDTTL := duration("id_ttl", o.IDTTL, svc.MaxHold())
 	ttl, badTTL := duration("ttl", o.TTL, svc.MaxHold())
 	wait, badWait := duration("wait", o.Wait, limiter.MaxWait)
@@ -196,7 +210,11 @@ func (s *Server) refund(w http.ResponseWriter, r *http.Request, u *auth.User) er
 		return err
 	}
 	p, badPart := s.part(q.keyLimit)
-	id, badID := idOf(q.ID)
+	if q.ID == nil && r.Header["Idempotency-Key"] != nil {
+		return errors.New("a refund is safe to repeat only with the id of the charge in its body; Idempotency-Key is not enough")
+	}
+	r.Header.Del("Idempotency-Key")
+	id, badID := idOf(r, q.ID)
 	if err := cmp.Or(badPart, badID); err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ paths:
     post:
       operationId: take
       summary: Charge or reserve one limit, or several atomically
+      parameters:
+        - {$ref: '#/components/parameters/idempotencyKey'}
       requestBody:
         content: {application/json: {schema: {$ref: '#/components/schemas/Take'}}}
       responses:
@@ -49,6 +51,7 @@ paths:
       operationId: check
       summary: Decide a call under a policy
       parameters:
+        - {$ref: '#/components/parameters/idempotencyKey'}
         - {$ref: '#/components/parameters/policy'}
       requestBody:
         content: {application/json: {schema: {$ref: '#/components/schemas/Check'}}}
@@ -329,6 +332,7 @@ components:
     policy: {name: policy, in: path, required: true, schema: {type: string}}
     hold: {name: hold, in: path, required: true, schema: {type: string}}
     signal: {name: signal, in: path, required: true, schema: {type: string}}
+    idempotencyKey: {name: Idempotency-Key, in: header, description: The same as id., schema: {type: string}}
     for: {name: X-Forwarded-For, in: header, required: true, schema: {type: string}}
     method: {name: X-Forwarded-Method, in: header, required: true, schema: {type: string}}
     host: {name: X-Forwarded-Host, in: header, schema: {type: string}}

@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"limitd/internal/rateheader"
 	"limitd/internal/service"
 )
@@ -53,12 +55,15 @@ type Server struct {
 	waiters  atomic.Int64
 	draining context.Context
 	endWaits context.CancelFunc
+
+	badRequestLog, badSetupLog rate.Sometimes
 }
 
 // New returns a server that is not listening yet.
 func New(cfg Config) *Server {
 	cfg.MaxConns = cmp.Or(cfg.MaxConns, defaultMaxConns)
 	s := &Server{cfg: cfg}
+	s.badRequestLog.Interval, s.badSetupLog.Interval = refusalLogInterval, refusalLogInterval
 	s.draining, s.endWaits = context.WithCancel(context.Background())
 	s.http = http.Server{
 		Handler:           withHeaders(s.routes()),

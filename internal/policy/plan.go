@@ -160,7 +160,7 @@ func (pl *Plan) fill(s *Step, q *Request) (absent []field, err error) {
 		s.Priority, absent, err = pl.number(r.Shed.attr, r.Shed.priorities)
 	}
 	if q.NoHold && err == nil && (r.Charge == ChargeFailure || r.concurrent) {
-		err = fmt.Errorf("rule %s counts failures or concurrent calls, so the call needs HOLD name ttl", r.Name)
+		err = fmt.Errorf("rule %s counts failures or concurrent calls, so the call needs HOLD name ttl (HTTP: hold and ttl; Go: Reserve)", r.Name)
 	}
 	return absent, err
 }

@@ -48,7 +48,7 @@ func (s *Service) appliedPolicy(u *auth.User, need auth.Permission, name string)
 	if doc, _ := s.Policies(); doc.Policies[name] != nil {
 		return doc.Policies[name], nil
 	}
-	return nil, &CallError{limiter.NoPolicy, fmt.Sprintf("ERR unknown policy %.64q. RL.POLICY LIST shows the names", name)}
+	return nil, &CallError{limiter.NoPolicy, fmt.Sprintf("ERR unknown policy %.64q. `limitd policy get` shows the policies", name)}
 }
 
 // Overrides returns a page of a policy's overrides and the next cursor, as Scan does.

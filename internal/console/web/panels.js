@@ -11,7 +11,7 @@ export function showHealth(label, tone, detail = "") {
 /** @param {Overview} o */
 export function render(o) {
   const missing = o.nodes.filter((n) => !n.reachable).map((n) => n.id).join(", ");
-  const partial = missing && `No report from ${missing}. Current figures cover only the other nodes.`;
+  const partial = missing && `No report from ${missing}. The figures cover only the reachable nodes.`;
   if (o.problem) {
     showHealth(o.problem.includes("quorum") ? "No quorum" : "Not ready", "bad", `${o.node} cannot charge calls: ${o.problem}. ${partial}`);
   } else {
@@ -46,7 +46,7 @@ function nodeRow(n, now) {
     ...name,
     badge(n.role, n.role === "leader" ? "accent" : ""),
     el("small", "", `${n.address} · ${n.version}`),
-    el("small", "", `Up ${duration(now * 1000 - n.started_ms)} · log index ${n.applied}`),
+    el("small", "", `Up ${duration(now * 1000 - n.started_ms)}`),
   ], count(n.allowed_per_second + n.denied_per_second));
 }
 
