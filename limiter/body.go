@@ -18,6 +18,7 @@ type Body struct {
 	IDTTL int64 // ns for which ID is remembered; 0: Config.IDTTL
 	Hold  Hold  // Settle; a TakeAll or Check that names one reserves
 	Check *PolicyCheck
+	Lease LeaseTerms
 
 	command *command // what Args names, once it has been looked up
 }

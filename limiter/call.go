@@ -24,6 +24,7 @@ const (
 	Command            // run the command in Body.Args; the answer is Body.Reply
 	Settle             // commit, cancel or renew Body.Hold; N = 1 if that was done now
 	Check              // decide Body.Check under its policy
+	Lease              // charge from Cost to Body.Lease.Max units of Limit on Key; N = units granted
 
 	opCount
 )
@@ -54,7 +55,7 @@ type Call struct {
 	ID          []byte // Take, TakeAll: what is charged under it is charged once, see id.go; empty: none
 	Tag         uint64 // by which traces name the call; 0: none
 	Owner       Owner  // of ID and Body.Hold
-	Body        *Body  // of Exec, Command, Settle and Check; optional for Take and TakeAll
+	Body        *Body  // of Exec, Command, Settle, Check and Lease; optional for Take and TakeAll
 
 	Status   Status       // OK, or why there is no answer
 	Detail   string       // a more specific text for Status; see ErrorText
@@ -74,7 +75,9 @@ type Call struct {
 }
 
 // Decides reports whether the call is allowed or denied.
-func (c *Call) Decides() bool { return c.Op == Take || c.Op == TakeAll || c.Op == Check }
+func (c *Call) Decides() bool {
+	return c.Op == Take || c.Op == TakeAll || c.Op == Check || c.Op == Lease
+}
 
 func (c *Call) fail(s Status, text string) { c.Status, c.Detail = s, text }
 

@@ -15,6 +15,9 @@ type charge struct {
 	at     int64    // cluster time of the decision
 	parts  []charged
 
+	leased int64 // units granted, if the call is a lease
+	valid  int64 // ns from at for which they may be spent
+
 	owner  Owner
 	expiry int64 // 0: the record is not stored yet
 }
@@ -32,14 +35,15 @@ type charged struct {
 // paid reports whether part i was charged and has not been fully refunded.
 func (ch *charge) paid(i int) bool { return ch.parts[i].cost > 0 }
 
-// cancelled reports whether no part is paid any more.
+// cancelled reports whether no part is paid any more. A lease is never cancelled, so
+// that a late repeat cannot charge it again.
 func (ch *charge) cancelled() bool {
-	return !slices.ContainsFunc(ch.parts, func(p charged) bool { return p.cost > 0 })
+	return ch.leased == 0 && !slices.ContainsFunc(ch.parts, func(p charged) bool { return p.cost > 0 })
 }
 
-// intact reports whether no part has been fully refunded.
+// intact reports whether the call is a lease, or no part has been fully refunded.
 func (ch *charge) intact() bool {
-	return !slices.ContainsFunc(ch.parts, func(p charged) bool { return p.refunded && p.cost == 0 })
+	return ch.leased != 0 || !slices.ContainsFunc(ch.parts, func(p charged) bool { return p.refunded && p.cost == 0 })
 }
 
 // part returns the part that was charged to a record, or nil.
@@ -56,6 +60,9 @@ func (ch *charge) part(place uint64) *charged {
 func digestOf(c *Call) (d [16]byte) {
 	b := make([]byte, 0, 256)
 	b = append(b, byte(c.Op)|oneIf(c.Force)<<7)
+	if c.Op == Lease {
+		b = leaseArgs.append(appendBytes(b, c.Key), c)
+	}
 	if c.Op == Take {
 		b = appendBytes(b, c.Key)
 		b = appendString(b, c.Limit.String())
@@ -78,8 +85,14 @@ func placeOf(key, ident []byte) uint64 {
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
+// storedLease begins the terms of a lease, which precede its charge.
+const storedLease = 4
+
 // appendCharge encodes a charge in version 2, or in version 1 if legacy is set.
 func appendCharge(dst []byte, ch *charge, legacy bool) []byte {
+	if ch.leased != 0 {
+		dst = appendVarints(append(dst, storedLease), ch.leased, ch.valid)
+	}
 	dst = append(dst, 2-oneIf(legacy))
 	dst = append(dst, ch.digest[:]...)
 	dst = binary.AppendVarint(dst, ch.at)
@@ -102,6 +115,11 @@ func appendCharge(dst []byte, ch *charge, legacy bool) []byte {
 func readCharge(b []byte) (ch charge, ok bool) {
 	r := frameReader{b: b}
 	version := r.byte()
+	if version == storedLease {
+		if ch.leased, ch.valid, version = r.varint(), r.varint(), r.byte(); ch.leased < 1 {
+			return ch, false
+		}
+	}
 	if version < 1 || version > 2 || len(r.b) < len(ch.digest) {
 		return ch, false
 	}

@@ -128,7 +128,7 @@ func FuzzReadRequest(f *testing.F) {
 	f.Add(appendRequest(nil, frameV2, append(frameCalls(f), callsV2(f)...)))
 	script := commandCall("eval", "return 1", 0)
 	script.Body.User = &auth.User{May: auth.MayScript, Keys: []string{"a*"}}
-	f.Add(appendRequest(nil, frameV2, []Call{script, checkCall(1, "u=a", "u=b"), reserveCall("h", parsed(f, "concurrent:1"), 1, 1e9), settleCall("h", Renew, 1e9)}))
+	f.Add(appendRequest(nil, frameV2, []Call{script, checkCall(1, "u=a", "u=b"), reserveCall("h", parsed(f, "concurrent:1"), 1, 1e9), settleCall("h", Renew, 1e9), leaseCall(f, 7, "a")}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		calls, err := readRequest(nil, b, &Limits{})
 		if err != nil {

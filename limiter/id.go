@@ -139,7 +139,7 @@ func (r *round) remember(c *Call, ch *charge) Status {
 			}
 		}
 	}
-	ch.at, ch.expiry = r.now, r.idExpiry(c)
+	ch.at, ch.expiry = r.now, r.idExpiry(c)+ch.valid
 	return r.putCharge(c, ch)
 }
 

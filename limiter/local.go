@@ -74,6 +74,10 @@ loop:
 				break loop
 			}
 			c.At = now
+		case Lease:
+			if c.place(tab); r.peekLease(c) || !answersAlone(&c.Verdict, leading, false) {
+				break loop
+			}
 		case Check:
 			r.peekCheck(c)
 			if c.Status != OK || c.Verdict.Allowed && !c.Peek || !answersAlone(&c.Verdict, leading, c.Peek) {

@@ -43,6 +43,7 @@ func init() {
 			never, func(c *Call) bool { return c.Body.Hold.Outcome == Success }, settleArgs, settleAnswer},
 		Check: {"check", fsm.VersionTxn, (*round).check, noKeys,
 			func(c *Call) bool { return c.Peek }, func(c *Call) bool { return c.Body.Check.refunds() }, checkArgs, checkAnswer},
+		Lease: {"lease", fsm.VersionTxn, (*round).lease, ownKeys, never, never, leaseArgs, leaseAnswer},
 	}
 }
 

@@ -11,6 +11,7 @@ type Stats struct {
 	TableBytes                                int64
 	Rounds, RoundCalls                        uint64
 	Overruns, LateCommits                     uint64 // commits above the held amount, and after expiry
+	Leases, LeasedUnits                       uint64 // grants, without repeats
 	Waiters                                   int    // calls that are waiting for admission now
 }
 
@@ -19,6 +20,7 @@ type counters struct {
 	status                       [statuses]atomic.Uint64
 	rounds, roundCalls           atomic.Uint64
 	overruns, lateCommits        atomic.Uint64
+	leases, leasedUnits          atomic.Uint64
 }
 
 // count adds the answers of a chunk, and reports whether it has denials and checks.
@@ -38,6 +40,10 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 		case !c.Decides():
 		case c.Verdict.Allowed:
 			allowed++
+			if c.Op == Lease && !c.Repeated {
+				s.leases.Add(1)
+				s.leasedUnits.Add(uint64(c.N))
+			}
 		default:
 			denied++
 			local, c.deniedLocally = local+uint64(oneIf(c.deniedLocally)), false
@@ -64,6 +70,7 @@ func (l *Limiter) Stats() Stats {
 	defer l.waiters.mu.Unlock()
 	return Stats{
 		Overruns: s.overruns.Load(), LateCommits: s.lateCommits.Load(), Waiters: l.waiters.count,
+		Leases: s.leases.Load(), LeasedUnits: s.leasedUnits.Load(),
 		Allowed: s.allowed.Load(), Denied: s.denied.Load(), DeniedLocal: s.deniedLocal.Load(),
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),

@@ -13,6 +13,8 @@ import (
 // the ttl of a hold and IDTTL, in ns.
 func (c *Call) CheckOptions(maxHold int64) error {
 	switch b := c.Body; {
+	case c.Op == Lease:
+		return c.checkLease(maxHold)
 	case c.Force && (c.Peek || c.Cost < 0 || c.namesHold() || c.Op != Take && c.Op != TakeAll):
 		return errors.New("FORCE cannot be used with PEEK, a refund, a hold or a policy")
 	case c.Op == Settle && !c.namesHold(), b != nil && (len(b.Hold.Name) > MaxID || b.Hold.TTL != 0 && !c.namesHold()):

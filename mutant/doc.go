@@ -34,4 +34,6 @@
 //	incr-not-stored              INCR does not store a multiple of 4                       P2
 //	watch-ignored                EXEC runs although a watched key has changed              P4
 //	script-not-rolled-back       a script that fails keeps its writes                      P4
+//	lease-not-paid               a lease grants its maximum, whatever was charged          P1
+//	lease-extended               a repeated lease is valid for its whole ttl again         P1
 package mutant

@@ -34,6 +34,8 @@ var Names = []string{
 	"incr-not-stored",
 	"watch-ignored",
 	"script-not-rolled-back",
+	"lease-not-paid",
+	"lease-extended",
 }
 
 var chosen atomic.Pointer[string]

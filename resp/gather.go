@@ -28,6 +28,7 @@ const (
 	takenAll             // as RL.TAKEALL
 	listed               // as RL.LIST
 	checked              // as RL.CHECK
+	leased               // as RL.LEASE
 	typed                // as the limiter.Reply says
 	executed             // as EXEC: the next end replies are those of the transaction
 	deferred             // by running the command scratch.deferred[end]

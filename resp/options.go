@@ -26,6 +26,8 @@ const (
 	optIDTTL
 	optWait
 	optHold
+	optMin
+	optTTL
 
 	takeOpts = optCost | optPeek | optID | optTrace | optForce | optIDTTL | optWait
 )
@@ -47,6 +49,8 @@ var optionTable = []optionSyntax{
 	{optIDTTL, "idttl", "IDTTL duration", 1, "a duration, such as 1h"},
 	{optWait, "wait", "WAIT duration", 1, "a duration, such as 500ms"},
 	{optHold, "hold", "HOLD name ttl", 2, "a name and a ttl, as in HOLD job-17 30s"},
+	{optMin, "min", "MIN n", 1, "a value: the fewest units to accept"},
+	{optTTL, "ttl", "TTL duration", 1, "a duration, such as 1s"},
 }
 
 // options are the options of one command.
@@ -55,7 +59,7 @@ type options struct {
 	cost        int64
 	costs       [][]byte // one for each limit; nil: cost for all
 	id, hold    []byte
-	ttl         int64 // of the hold
+	ttl         int64 // of the hold or lease
 	idTTL, wait int64
 }
 
@@ -102,6 +106,13 @@ func (o *options) set(c *client, x option, values [][]byte) (err error) {
 		if s := string(values[0]); s != "0" && s != "0s" && s != "0ms" {
 			o.wait, err = durationOf("WAIT", values[0], limiter.MaxWait)
 		}
+	case optMin:
+		var ok bool
+		if o.cost, ok = wire.ParseInt(values[0]); !ok {
+			err = notInteger("MIN", values[0])
+		}
+	case optTTL:
+		o.ttl, err = durationOf("TTL", values[0], c.srv.svc.MaxHold())
 	case optHold:
 		o.hold = values[0]
 		o.ttl, err = durationOf("ttl", values[1], c.srv.svc.MaxHold())

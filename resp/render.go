@@ -48,6 +48,8 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 			out = appendTakenAll(out, call)
 		case p.form == checked:
 			out = appendChecked(out, call)
+		case p.form == leased:
+			out = appendLeased(out, call)
 		case p.form == listed:
 			out = appendListed(out, call)
 		case p.form == typed:

@@ -22,6 +22,7 @@ func TestEveryOperation(t *testing.T) {
 	a.send("/v1/take", k+`,"cost":7,"peek":true}`).want(429, "Retry-After: 10\r")
 	a.send("/v1/take", k+`,"cost":11}`).want(429, "Retry-After: 100\r", `"retry_after_ms":-1`)
 	a.send("/v1/take", k+`,"db":1}`).want(200, `"remaining":9`)
+	a.send("/v1/lease", k+`,"db":1,"max":20}`).want(200, `"granted":9`)
 	a.send("/v1/refund", k+`,"cost":9}`).want(200, `"refunded":4`)
 	a.Advance(30 * time.Minute)
 	a.send("/v1/take", k+`,"cost":4,"id":"a"}`).want(200, `"at_ms":1803902400000`)

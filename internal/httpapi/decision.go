@@ -27,6 +27,9 @@ func (s *Server) writeDecision(w http.ResponseWriter, c *limiter.Call) {
 	b := fields(strconv.AppendBool(append(buf.AvailableBuffer(), `{"allowed":`...), r.Allowed))
 	b = b.raw(",").usage(&r.Verdict).number("at_ms", limiter.Millis(c.At))
 	b = b.text("policy", name).text("rule", r.Rule).text("reason", r.Reason.String()).list("flags", flags)
+	if c.Op == limiter.Lease && r.Allowed {
+		b = b.number("granted", c.N).number("valid_ms", c.Body.Lease.ValidMillis())
+	}
 	if c.Op == limiter.TakeAll {
 		b = b.raw(`"limits":[`)
 		for i := range c.Parts {
@@ -48,7 +51,7 @@ func resultOf(c *limiter.Call) limiter.Result {
 	switch {
 	case c.Op == limiter.Check:
 		return c.Body.Check.Result
-	case c.Op == limiter.Take:
+	case c.Op == limiter.Take, c.Op == limiter.Lease:
 		return plainResult(&c.Limit, c.Verdict, c.At)
 	case !c.Verdict.Allowed:
 		return plainResult(&c.Parts[c.N].Limit, c.Parts[c.N].Verdict, c.At)

@@ -24,6 +24,16 @@ paths:
         '429': {$ref: '#/components/responses/Denied'}
         '503': {$ref: '#/components/responses/Denied'}
         default: {$ref: '#/components/responses/Failed'}
+  /v1/lease:
+    post:
+      operationId: lease
+      summary: Charge a batch of units to spend from memory
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Lease'}}}
+      responses:
+        '200': {$ref: '#/components/responses/Allowed'}
+        '429': {$ref: '#/components/responses/Denied'}
+        default: {$ref: '#/components/responses/Failed'}
   /v1/refund:
     post:
       operationId: refund
@@ -443,6 +453,8 @@ components:
         policy: {type: string}
         rule: {type: string}
         limits: {type: array, items: {$ref: '#/components/schemas/Usage'}}
+        granted: {type: integer, format: int64, description: "Of a lease: the units that were charged."}
+        valid_ms: {type: integer, format: int64, description: "Of a lease: how long they may be spent, from when the request was sent."}
     Error:
       type: object
       additionalProperties: false
@@ -586,6 +598,18 @@ components:
       required: [reset]
       properties:
         reset: {type: integer, format: int64}
+    Lease:
+      type: object
+      additionalProperties: false
+      required: [key, limit, max]
+      properties:
+        key: {type: string, minLength: 1}
+        limit: {type: string, example: 10000/1s}
+        max: {type: integer, format: int64, minimum: 1}
+        min: {type: integer, format: int64, minimum: 1, default: 1}
+        id: {$ref: '#/components/schemas/Token'}
+        ttl: {$ref: '#/components/schemas/Duration'}
+        db: {$ref: '#/components/schemas/Database'}
     Refund:
       type: object
       additionalProperties: false

@@ -101,7 +101,7 @@ func (s *Service) validate(c *limiter.Call) error {
 		return c.Limit.CheckCost(c.Cost)
 	case c.Op == limiter.TakeAll:
 		return s.validateParts(c.Parts)
-	case c.Op == limiter.Check:
+	case c.Op == limiter.Check, c.Op == limiter.Lease:
 		return nil
 	case !c.Op.Known(), c.Op == limiter.Take, c.Op == limiter.Exec, len(c.ID) > 0, c.Op == limiter.Command && c.Body == nil:
 		return errMalformed

@@ -74,7 +74,8 @@ var Checkers = []Checker{
 	{"counters", "P2", "no increment is lost or repeated", checkCounter("counter")},
 	{"transactions", "P2, P4", "a transaction updates all of its keys or none, and WATCH prevents lost updates", checkCounter("transaction")},
 	{"scripts", "P2, P4", "a script updates all of its keys or none, loses no update, and stays loaded", checkScripts},
+	{"leases", "P1, P2", "leased units are charged once and returned once, and a repeat does not extend them", checkLeases},
 }
 
 // workloads each take one turn, and report whether it ran to its end.
-var workloads = []func(*client) bool{holdsTurn, policiesTurn, countersTurn, transactionsTurn, scriptsTurn}
+var workloads = []func(*client) bool{holdsTurn, policiesTurn, countersTurn, transactionsTurn, scriptsTurn, leasesTurn}

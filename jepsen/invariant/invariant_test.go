@@ -21,6 +21,7 @@ func sequential(text string) (ops []Op) {
 
 func TestCheckers(t *testing.T) {
 	const full, sets = "reserve a ok 1 -1 0 0;reserve b ok 1 -1 0 1000;", "set 7 ok 1;set 8 ok 2;"
+	const leased, left = "lease-peek k ok 1 10 10 0;lease ka ok 7 20000 5;", "lease-peek k ok 1 10 "
 	for history, want := range map[string]string{
 		full + "reserve c ok 1 -1 0 1499":               "permits",
 		full + "reserve c ok 1 -1 0 1500":               "",
@@ -48,6 +49,19 @@ func TestCheckers(t *testing.T) {
 		"incr counter ok 1;read counter ok 0":                   "counters",
 		"incr transaction info;incr transaction ok 2 2 1":       "transactions",
 		"incr script ok 1 1 1;incr script ok 1 1 1":             "scripts",
+
+		leased + "lease kb ok 3 20000 5;" + left + "0 9":                       "",
+		leased + "lease kb ok 4 20000 5;" + left + "0 9":                       "leases",
+		leased + "lease kb info;" + left + "0 9":                               "",
+		leased + "lease ka info;" + left + "0 9":                               "leases",
+		leased + left + "10 9":                                                 "leases",
+		leased + left + "10 60005":                                             "",
+		leased + "lease ka ok 7 20000 6;" + left + "3 9":                       "leases",
+		leased + "lease-clock ka ok 1 8;lease ka ok 7 19997 5;" + left + "3 9": "",
+		leased + "lease-clock ka ok 1 8;lease ka ok 7 19998 5;" + left + "3 9": "leases",
+		leased + "lease-return ka info;lease-return ka ok 1;" + left + "5 9":   "",
+		leased + "lease-return ka info;lease-return ka ok 1;" + left + "7 9":   "leases",
+		leased + "lease-return ka ok 1;lease ka ok 7 1 5;" + left + "5 9":      "leases",
 	} {
 		got := ""
 		for _, c := range Checkers {

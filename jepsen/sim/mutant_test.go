@@ -54,6 +54,8 @@ func TestDefectsBreakTheirInvariant(t *testing.T) {
 		"incr-not-stored":        "counters",
 		"watch-ignored":          "transactions",
 		"script-not-rolled-back": "scripts",
+		"lease-not-paid":         "leases",
+		"lease-extended":         "leases",
 	} {
 		t.Run(defect, func(t *testing.T) {
 			t.Setenv("LIMITD_MUTANT", defect)

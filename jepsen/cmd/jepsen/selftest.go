@@ -49,6 +49,8 @@ var defects = []defect{
 	{"incr-not-stored", []string{"counters"}, "none", 6 * time.Second, 2},
 	{"watch-ignored", []string{"transactions"}, "none", 6 * time.Second, 2},
 	{"script-not-rolled-back", []string{"scripts"}, "none", 6 * time.Second, 2},
+	{"lease-not-paid", []string{"leases"}, "none", 6 * time.Second, 2},
+	{"lease-extended", []string{"leases"}, "none", 6 * time.Second, 2},
 }
 
 // selftestVerb shows that the checkers see: each defect is reported by the checks that

@@ -1,0 +1,49 @@
+package limiter
+
+import (
+	"bytes"
+	"reflect"
+	"testing"
+
+	"limitd/fsm"
+)
+
+func leaseCall(t testing.TB, most int64, id string) Call {
+	return Call{Op: Lease, Key: []byte("k"), Limit: expr(t, "log:10/1h"), Cost: 1, ID: []byte(id), Body: &Body{Lease: LeaseTerms{Max: most}}}
+}
+
+func TestLeaseDenialsAndCounters(t *testing.T) {
+	l := newFake().limiter(t, func(c *Config) { c.MaxIDs = 1 })
+	ask(l, leaseCall(t, 7, "a"))
+	ask(l, leaseCall(t, 7, "a"))
+	if c := ask(l, leaseCall(t, 7, "b")); c.Status != IDsFull {
+		t.Errorf("a second ID: %v", c.Status)
+	}
+	ask(l, leaseCall(t, 7, ""))
+	ask(l, leaseCall(t, 7, ""))
+	if s := l.Stats(); s.Leases != 2 || s.LeasedUnits != 10 || s.DeniedLocal != 1 {
+		t.Errorf("want 2 leases of 10 units in all and a local denial: %+v", s)
+	}
+}
+
+func TestLeaseNeedsTheFeatureLevel(t *testing.T) {
+	leader := newCaller(t, nil)
+	leader.c.version.Store(fsm.VersionCut)
+	for _, u := range []caller{leader, leader.throughFollower()} {
+		if c := u.pipeline(leaseCall(t, 7, ""))[0]; c.Status != NeedsUpgrade {
+			t.Errorf("got %v", c.Status)
+		}
+	}
+}
+
+func TestLeaseBytes(t *testing.T) {
+	const frame = "\x02\x01\x15\x0d\x40\x00\x01a\x00\x01k\x09log:10/1h\x02\x0e\x00"
+	if got := appendRequest(nil, frameV2, []Call{leaseCall(t, 7, "a")}); string(got) != frame {
+		t.Errorf("the request changed: %q", got)
+	}
+	ch := charge{leased: 7, valid: 9, parts: []charged{}}
+	stored := appendCharge(nil, &ch, false)
+	if back, ok := readCharge(stored); !ok || !reflect.DeepEqual(back, ch) || !bytes.HasPrefix(stored, []byte{4, 14, 18, 2}) {
+		t.Errorf("%x reads as %+v", stored, back)
+	}
+}
