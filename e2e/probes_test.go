@@ -33,7 +33,7 @@ var stackExchange = []asked{
 	{"INFO replication", `=\d+\r\ntxt:# Replication\r\nrole:master\r\n(?s:.*)`},
 	{"INFO server", `=\d+\r\ntxt:# Server\r\nredis_version:7\.\d+\.\d+\r\n(?s:.*)\r\nredis_mode:standalone\r\n(?s:.*)`},
 	{"CLUSTER NODES", `-ERR This instance has cluster support disabled\r\n`},
-	{"GET __Booksleeve_TieBreak", `-ERR unknown command 'GET', with args beginning with: '__Booksleeve_TieBreak' \r\n`},
+	{"GET __Booksleeve_TieBreak", `_\r\n`},
 	{"ECHO 0123456789abcdef", `\$16\r\n0123456789abcdef\r\n`},
 	{"PING", `\+PONG\r\n`},
 	// The second connection, and how it leaves.

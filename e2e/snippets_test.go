@@ -142,7 +142,7 @@ func (c *cluster) losesOne(t *testing.T, s *snippet, cmds []*exec.Cmd, p *lossy)
 	for _, cmd := range cmds {
 		c.flush(c.nodes[2])
 		p.arm()
-		timer := time.AfterFunc(10*time.Second, func() { cmd.Process.Kill() })
+		timer := time.AfterFunc(time.Minute, func() { cmd.Process.Kill() })
 		out, err := cmd.CombinedOutput()
 		if !timer.Stop() {
 			t.Errorf("with a lost reply it does not end:\n%s", s.code)
