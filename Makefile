@@ -95,6 +95,7 @@ lint:
 	$(GO) vet -tags failpoint $(FAILPOINTS)
 	$(GO) vet -tags nextformat ./...
 	$(GO) vet -tags mutant ./...
+	$(GO) vet -tags simdisk ./cluster/internal/logstore
 	$(GO) -C e2e/clients/go mod tidy -diff
 	$(GO) -C e2e/clients/go vet ./...
 	$(GO) run $(STATICCHECK) ./...
@@ -179,7 +180,7 @@ bench-peers:
 BENCHSCALE ?= 0.25
 BENCHFLAGS ?=
 bench: bench-peers
-	$(GO) run ./bench/run -rows all -scale $(BENCHSCALE) -kills 5 -results bench/RESULTS.md $(BENCHFLAGS)
+	$(GO) run ./bench/run -rows all -scale $(BENCHSCALE) -brief -results bench/RESULTS.md $(BENCHFLAGS)
 
 # Profiles of the nodes under each workload, into PROFILES, and the top of each.
 PROFILES ?= profiles

@@ -77,6 +77,8 @@ type Config struct {
 	Fatal    func(error) // called once when the node must not go on (fail-stop); cmd prints the reason and exits
 
 	Endpoints map[string]string // further addresses of this node for clients, by name
+
+	SerialSync bool // as leader, sync an entry before sending it instead of meanwhile
 }
 
 func (c Config) withDefaults() Config {

@@ -39,6 +39,8 @@
 //     the heartbeat timeout must exceed the slowest healthy write (transport.go).
 //   - Pipelined replication can hang permanently after a failed append. We send one
 //     request per follower at a time (transport.go).
+//   - The leader syncs an entry before it replicates it. We send the request ahead and
+//     give Raft the reply when it asks (transport_early.go).
 //   - Replication backs off for up to 10 s, even after the follower is back. We report
 //     a failure only once the follower answers heartbeats again (transport.go).
 //   - Raft keeps and replicates a log that conflicts with the snapshot. We delete such

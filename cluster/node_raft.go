@@ -52,6 +52,9 @@ func (n *Node) startRaft(first *raft.Configuration) error {
 		clock: n.clock, heartbeat: n.cfg.Heartbeat, life: n.life,
 		lease: n.lease, replica: n.replica, formats: n.formats, holdLog: n.compactor.holdLog,
 	}, n.peers.port.StreamLayer(), cfg.Logger)
+	if !n.cfg.SerialSync {
+		n.replica.logs.BeforeAppend = n.replica.sendEarly
+	}
 	var r *raft.Raft
 	err := n.guarded(func() (err error) {
 		if first != nil {

@@ -81,20 +81,28 @@ func TestOthersElectWhenTheLeadersDiskHangs(t *testing.T) {
 
 func TestDiskThatComesBackInTimeDoesNoHarm(t *testing.T) {
 	t.Parallel()
-	c, disks := startBreakableCluster(t)
+	t.Run("serial", func(t *testing.T) { diskComesBack(t, true) })
+	t.Run("overlapped", func(t *testing.T) { diskComesBack(t, false) })
+}
+
+func diskComesBack(t *testing.T, serial bool) {
+	t.Parallel()
+	c, disks := startBreakableCluster(t, func(cfg *Config) { cfg.SerialSync = serial })
 	l := c.leader()
 	release := disks[l].holdWrites()
 	go tryPut(l, "stuck")
 	next := c.leader(l)
 	put(t, next, "after")
+	eventually(t, "the entry to be applied", func() bool { return has(next, "after") })
+	want := !serial && has(next, "stuck")
 	release()
 	c.converge()
 	if err := l.fatalReason(); err != nil {
 		t.Error(err)
 	}
 	for _, n := range c.nodes {
-		if has(n, "stuck") {
-			t.Errorf("%s holds the entry that only the old leader had", n.cfg.ID)
+		if has(n, "stuck") != want {
+			t.Errorf("%s has the entry of the stalled write: %v, want %v", n.cfg.ID, !want, want)
 		}
 	}
 }

@@ -142,6 +142,7 @@ func (tr *transfers) cedeAtTheEnd() {
 	if !tr.replica.leads() {
 		return
 	}
+	tr.replica.trans.early.await(passTime) // only a voter with the newest entry can win
 	if _, answer, err := tr.pass(); err == nil {
 		select {
 		case <-answer:

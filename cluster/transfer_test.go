@@ -64,10 +64,11 @@ func TestLeaderWhoseDiskHangsHandsOver(t *testing.T) {
 	if _, ok := l.Touch(); ok {
 		t.Error("the node with the stuck disk still answers from its state")
 	}
+	committed := has(next, "stuck") // if it was sent before the write
 	release()
 	c.converge()
-	if has(l, "stuck") {
-		t.Error("the entry that was stuck took effect though another node has led since")
+	if has(l, "stuck") != committed {
+		t.Error("the outcome of the stalled entry changed after a later one was committed")
 	}
 }
 

@@ -64,6 +64,8 @@ type transport struct {
 	*raft.NetworkTransport // concrete, so that its optional methods stay visible
 	transportConfig
 
+	early earlyAppends
+
 	in   chan raft.RPC
 	done chan struct{}
 	cut  atomic.Pointer[func(raft.ServerID) error] // tests cut the network here
@@ -95,6 +97,7 @@ func newTransport(cfg transportConfig, stream raft.StreamLayer, logger hclog.Log
 		in:              make(chan raft.RPC, waitingRPCs),
 		done:            make(chan struct{}),
 	}
+	t.early = earlyAppends{clock: cfg.clock, maxAge: cfg.heartbeat / 10, send: t.appendEntries}
 	go t.receive()
 	return t
 }
@@ -171,7 +174,7 @@ func (t *transport) deliver(rpc raft.RPC) bool {
 // as long. So raft is told of the failure when there is contact again, or when the
 // member has another address, which raft has only for its next request.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	err := t.appendEntries(id, target, req, resp)
+	err := t.early.request(id, target, req, resp)
 	if err != nil && replicates(req) {
 		t.lease.failed(id, req.Term)
 		t.awaitContact(id, target, req.Term)

@@ -55,6 +55,8 @@ type Raft struct {
 	Lease     Duration `toml:"lease"`
 	LogStore  string   `toml:"log_store"` // bolt or wal; empty: what the data directory was made with, see cluster.NewStore
 	DiskStall Duration `toml:"disk_stall"`
+	// SerialSync makes a leader sync an entry before it sends it.
+	SerialSync bool `toml:"serial_sync"`
 }
 
 // Limits bounds what one node takes on.

@@ -29,6 +29,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		Election:          time.Duration(cfg.Raft.Election),
 		Lease:             time.Duration(cfg.Raft.Lease),
 		DiskStall:         time.Duration(cfg.Raft.DiskStall),
+		SerialSync:        cfg.Raft.SerialSync,
 		LogStore:          cfg.Raft.LogStore,
 		SnapshotInterval:  30 * time.Second,
 		SnapshotThreshold: 4096,

@@ -19,7 +19,8 @@
 // that moment, and the next process starts on the copy. The old one runs on for a
 // while, as goroutines cannot be killed, on files and a network that nobody else sees.
 // It happens anywhere, before or after a write of the log too, and with the tag
-// `failpoint` at each of the crash points of the snapshot file.
+// `failpoint` at each of the crash points of the snapshot file. One fault kills a leader
+// that has sent an entry and not yet written it.
 //
 // # What is judged
 //

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -79,6 +80,7 @@ var faults = []fault{
 		}
 		return nil
 	}},
+	{"die before the sync", 4, dieBeforeSync},
 	{"stop", 3, func(w *world, rng *rand.Rand) func() {
 		m := w.victim(rng)
 		if p := m.up(); p != nil {
@@ -101,6 +103,33 @@ var faults = []fault{
 		m.wrong.Store(int64(between(rng, -far, far)))
 		return nil
 	}},
+}
+
+// dieBeforeSync kills the leader when a follower has stored an entry that it has not.
+func dieBeforeSync(w *world, rng *rand.Rand) func() {
+	power := rng.IntN(2) == 0
+	m := w.leader()
+	if m == nil {
+		return nil
+	}
+	m.stallDisk()
+	for range 100 {
+		time.Sleep(5 * time.Millisecond)
+		own := m.lastIndex()
+		if own > 0 && w.leader() == m && slices.ContainsFunc(w.machines, func(o *machine) bool { return o.lastIndex() > own }) {
+			w.count("leaders killed between send and sync", 1)
+			break
+		}
+	}
+	return w.kill(power, m)
+}
+
+// lastIndex is the end of the machine's log, or 0 if its node is not running.
+func (m *machine) lastIndex() uint64 {
+	if p := m.up(); p != nil && !p.loading.Load() {
+		return p.node.Status().LogLast
+	}
+	return 0
 }
 
 // sides draws a side for each machine.

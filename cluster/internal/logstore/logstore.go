@@ -31,6 +31,9 @@ type Store struct {
 	Term        newestTerm
 	Level       featureLevel
 
+	// BeforeAppend, if set before Raft starts, sees valid entries just before they are written.
+	BeforeAppend func([]*raft.Log)
+
 	// Tests replace these before the store is used.
 	Backend  Backend
 	Readable func(data []byte) error // rejects entries of unknown versions; may be nil
@@ -80,6 +83,9 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	if err := s.checkVersions(logs); err != nil {
 		return s.disk.fail(err)
+	}
+	if s.BeforeAppend != nil && s.disk.Failed() == nil {
+		s.BeforeAppend(logs)
 	}
 	if err := s.disk.Write(func() error { return s.Backend.StoreLogs(logs) }); err != nil {
 		return s.disk.fail(fmt.Errorf("write log %s: %w", s.Path, err))

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/osutil"
 	"limitd/mutant"
 )
 
@@ -114,7 +113,7 @@ func (f walFile) Sync() error {
 		return nil
 	}
 	for {
-		err := osutil.SyncData(f.File)
+		err := syncSegment(f.File)
 		if err != unix.EINTR {
 			return wrapSync(f.Name(), err)
 		}
