@@ -58,7 +58,7 @@ func allocationsOf(name string, bound float64, r rates) func(context.Context, *e
 				all.add(a)
 			}
 			res.add((float64(quiet.objects) - own*quiet.took.Seconds()) / float64(quiet.calls))
-			res.note("of %d calls; %.4f with all, of %d calls; the idle leader allocates %.0f a second",
+			res.note("%d steady-state calls; %.4f over all %d calls; an idle leader allocates %.0f objects/s",
 				quiet.calls, float64(all.objects)/float64(all.calls), all.calls, own)
 		}
 		return res, nil

@@ -63,7 +63,7 @@ func badDay(name string, begin beginning) func(context.Context, *env) (*result, 
 }
 
 func badResult(name string) *result {
-	return &result{name: "bad day: " + name + "; p99 of admissions beside / without", unit: "ms", ratio: true, free: true, other: "without,"}
+	return &result{name: name + ": admission p99 / normal", unit: "ms", ratio: true, free: true, other: "normal"}
 }
 
 // besides adds to a result what the work measures before begin and before its end.
@@ -216,8 +216,9 @@ func overload(ctx context.Context, e *env) (*result, error) {
 		if err != nil {
 			return nil, err
 		}
-		res.note("overloaded: %.0f admitted a second, p99 %v; of %d calls refused %v; RssAnon of the leader %d MB",
+		res.note("overloaded: %.0f admitted a second, p99 %v; %d calls, errors by prefix %v; RssAnon of the leader %d MB",
 			r.Rate(), r.Quantile(0.99), r.Errors+r.Allowed, r.Codes, rss/1e6)
-		return func() error { return nil }, nil // it is over; of the work that follows the first second is not measured
+		// With the warm-up of the work that follows, one second is not measured.
+		return func() error { return nil }, pause(ctx, time.Second-e.plan(load.Plan{}).Warmup)
 	})
 }

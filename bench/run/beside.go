@@ -39,10 +39,7 @@ func (r rates) beside(ctx context.Context, e *env, res *result, cfg nodes.Config
 // alternate starts a second cluster. In each round it runs the load on the first, and
 // passes that rate to round, which runs the load on the second.
 func (r rates) alternate(ctx context.Context, e *env, cfg nodes.Config, round func(first float64, runOther func() (float64, error)) error) (err error) {
-	if cfg.Dir, err = os.MkdirTemp(e.dir, "beside"); err != nil {
-		return err
-	}
-	c, err := nodes.New(cfg)
+	c, err := e.newCluster(cfg)
 	if err != nil {
 		return err
 	}
@@ -66,4 +63,33 @@ func (r rates) alternate(ctx context.Context, e *env, cfg nodes.Config, round fu
 		}
 	}
 	return nil
+}
+
+// withClusters runs measure on new clusters, one for each configuration.
+func (e *env) withClusters(ctx context.Context, configs []nodes.Config, measure func([]*nodes.Cluster) error) (err error) {
+	var clusters []*nodes.Cluster
+	defer func() {
+		for _, c := range clusters {
+			err = errors.Join(err, c.Stop())
+		}
+	}()
+	for _, cfg := range configs {
+		c, err := e.newCluster(cfg)
+		if err != nil {
+			return err
+		}
+		clusters = append(clusters, c)
+		if _, err := c.Start(ctx); err != nil {
+			return err
+		}
+	}
+	return measure(clusters)
+}
+
+// newCluster configures a cluster in a directory of its own.
+func (e *env) newCluster(cfg nodes.Config) (_ *nodes.Cluster, err error) {
+	if cfg.Dir, err = os.MkdirTemp(e.dir, "cluster"); err != nil {
+		return nil, err
+	}
+	return nodes.New(cfg)
 }

@@ -47,7 +47,7 @@ func (c comparison) measure(ctx context.Context, e *env) (res *result, err error
 	if err != nil {
 		return nil, err
 	}
-	res.note("%s; asked by %d clients on %d connections, the best of %d ways", p.about, theirs.clients, theirs.conns, len(p.clients))
+	res.note("%s; %d callers on %d connections, the best of %d combinations", p.about, theirs.clients, theirs.conns, len(p.clients))
 	next := command{before: []string{"CL.THROTTLE"}, after: words(ours.args), keys: ours.keys}.next()
 	for range e.rounds {
 		var mine *load.Result
@@ -70,7 +70,7 @@ func (c comparison) measure(ctx context.Context, e *env) (res *result, err error
 			return nil, err
 		}
 		res.add(mine.Rate(), base.Rate)
-		res.note("p50 and p99: limitd %v and %v, %s %v and %v; processor time of a call, all servers together: about %.0f and %.0f µs",
+		res.note("p50 and p99: limitd %v and %v, %s %v and %v; server CPU time per call: about %.0f and %.0f µs",
 			mine.Quantile(0.5), mine.Quantile(0.99), p.kind, base.P50, base.P99, e.perCall(ourCPU, mine.Rate()), e.perCall(theirCPU, base.Rate))
 	}
 	return res, nil

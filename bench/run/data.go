@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"sync/atomic"
 
@@ -17,11 +16,7 @@ import (
 // againstDurableRedis sends one load to limitd and to a trio, which does not wait for its replicas.
 func againstDurableRedis(name string, bound float64, ours side) func(context.Context, *env) (*result, error) {
 	return func(ctx context.Context, e *env) (_ *result, err error) {
-		dir, err := os.MkdirTemp(e.dir, "trio")
-		if err != nil {
-			return nil, err
-		}
-		t, err := startTrio(ctx, dir)
+		t, err := startTrio(ctx, e.dir)
 		if err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ var etcdPuts = comparison{
 
 func etcdInstalled() error { return installed("etcd", "apt-get install etcd-server") }
 
-func startEtcd(ctx context.Context, e *env) (p *peer, err error) {
+func startEtcd(ctx context.Context, e *env) (_ *peer, err error) {
 	if err := etcdInstalled(); err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func startEtcd(ctx context.Context, e *env) (p *peer, err error) {
 	if err != nil {
 		return nil, err
 	}
-	p = &peer{kind: "etcd", about: "etcd " + version + ", three nodes, default configuration; asked at the leader", addrs: addrs[:3],
+	p := &peer{kind: "etcd", about: "etcd " + version + ", three nodes, default configuration; calls go to the leader", addrs: addrs[:3],
 		clients: []asking{{peerClients, 1}, {peerClients, 10}, {peerClients, 50}, {peerClients, peerClients}}}
 	defer func() {
 		if err != nil {

@@ -1,49 +1,197 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
+	"slices"
+	"sync"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
-	"limitd/proc"
+	"limitd/proc/nodes"
 )
 
 const (
 	failoverMost     = 4.0 // s, median
 	failoverPatience = 30 * time.Second
+	probeEvery       = 10 * time.Millisecond
+	probeTimeout     = 2 * time.Second
+	idCallers        = 4 // on each surviving node
+
+	// failoverSettle outlasts the heartbeat timeout for which a restarted node does not vote.
+	failoverSettle = 1200 * time.Millisecond
 )
 
-// failover kills the leader with SIGKILL and takes the time until another node
-// admits a call: one client of that node, which calls again as soon as it was
-// answered. The killed node is started again, and level, before the next kill.
-func failover(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: "leader killed (kill -9): next success through another node", unit: "s", bound: failoverMost}
-	for i := range e.kills {
-		leader, err := e.cluster.AwaitReady(ctx)
-		if err != nil {
-			return nil, err
-		}
-		other := e.cluster.Other(leader)
-		if err := admit(ctx, other.Client, i); err != nil {
-			return nil, fmt.Errorf("before the kill: %w", err)
-		}
-		began := time.Now()
-		if err := leader.Kill(); err != nil {
-			return nil, err
-		}
-		err = proc.Await(ctx, fmt.Sprintf("no success through %s after %s was killed", other.ID, leader.ID), failoverPatience,
-			func(ctx context.Context) error { return admit(ctx, other.Client, i) }, other.Proc)
-		if err != nil {
-			return nil, err
-		}
-		res.add(time.Since(began).Seconds())
-		if _, err := e.cluster.Start(ctx); err != nil {
-			return nil, err
+// outage is the time from a fault to the first successful call that began after it. Calls
+// overlap, so that one that waits for the failed server does not delay the next.
+func outage(ctx context.Context, fault func() error, call func(context.Context) error) (time.Duration, error) {
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(ctx, failoverPatience)
+	defer cancel()
+	began := time.Now()
+	if err := fault(); err != nil {
+		return 0, err
+	}
+	results := make(chan error)
+	var last error
+	for tick := time.Tick(probeEvery); ; {
+		select {
+		case <-tick:
+			calls.Go(func() {
+				attempt, cancel := context.WithTimeout(ctx, probeTimeout)
+				defer cancel()
+				select {
+				case results <- call(attempt):
+				case <-ctx.Done():
+				}
+			})
+		case last = <-results:
+			if last == nil {
+				return time.Since(began), nil
+			}
+		case <-ctx.Done():
+			return 0, fmt.Errorf("no call succeeded after the fault: %w", errors.Join(ctx.Err(), last))
 		}
 	}
-	return res, nil
+}
+
+// failovers accumulates the leader failures of one cluster.
+type failovers struct {
+	seconds []float64
+
+	mu            sync.Mutex
+	calls, failed int // with an ID
+	firstError    error
+}
+
+// failLeader sends a signal to the leader, measures the outage, and restores the cluster.
+func (f *failovers) failLeader(ctx context.Context, c *nodes.Cluster, signal syscall.Signal) error {
+	leader, err := c.AwaitReady(ctx)
+	if err != nil {
+		return err
+	}
+	probe := redis.NewClient(&redis.Options{
+		Addr: c.Other(leader).Addr, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: int(probeTimeout / probeEvery),
+	})
+	defer probe.Close()
+	calling, stop := context.WithCancel(ctx)
+	var callers sync.WaitGroup
+	for _, n := range c.Nodes {
+		for i := 0; i < idCallers && n != leader; i++ {
+			callers.Go(func() { every(calling, time.Millisecond, func() { f.callWithID(ctx, n.Client) }) })
+		}
+	}
+	var took time.Duration
+	if err = pause(ctx, failoverSettle); err == nil {
+		took, err = outage(ctx, func() error { return leader.Proc.Signal(signal) }, func(ctx context.Context) error { return admit(ctx, probe, 0) })
+	}
+	stop()
+	callers.Wait()
+	if err := errors.Join(err, leader.Kill()); err != nil {
+		return err
+	}
+	f.seconds = append(f.seconds, took.Seconds())
+	_, err = c.Start(ctx)
+	return err
+}
+
+func (f *failovers) callWithID(ctx context.Context, client *redis.Client) {
+	err := client.Do(ctx, "RL.TAKE", "failover:id", "1000000/1s", "ID", rand.Text()).Err()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.calls++; err != nil {
+		f.failed++
+		f.firstError = cmp.Or(f.firstError, err)
+	}
+}
+
+func (f *failovers) String() string {
+	s := fmt.Sprintf("%d failovers of %.3f to %.3f s; %d of %d calls with an ID failed", len(f.seconds), slices.Min(f.seconds), slices.Max(f.seconds), f.failed, f.calls)
+	if f.firstError != nil {
+		s += fmt.Sprintf(", the first with `%v`", f.firstError)
+	}
+	return s
+}
+
+func (f *failovers) report(res *result) *result {
+	res.unit, res.digits = "s", 3
+	for _, s := range f.seconds {
+		res.add(s)
+	}
+	res.note("%s", f)
+	return res
+}
+
+// failLeaders fails the leaders of new clusters, one for each program, in turn.
+func (e *env) failLeaders(ctx context.Context, times int, signal syscall.Signal, programs ...string) (all []*failovers, err error) {
+	var configs []nodes.Config
+	for _, program := range programs {
+		configs, all = append(configs, nodes.Config{Program: program}), append(all, &failovers{})
+	}
+	return all, e.withClusters(ctx, configs, func(clusters []*nodes.Cluster) error {
+		for range times {
+			for i, c := range clusters {
+				if err := all[i].failLeader(ctx, c, signal); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// afterKills makes a row from the kills of this binary and then of -previous. The rows
+// share one measurement.
+func afterKills(report func([]*failovers) *result) func(context.Context, *env) (*result, error) {
+	return func(ctx context.Context, e *env) (*result, error) {
+		if e.killed == nil {
+			programs := []string{e.cluster.Program}
+			if e.previous != "" {
+				programs = append(programs, e.previous)
+			}
+			e.killed, e.killErr = e.failLeaders(ctx, e.kills, syscall.SIGKILL, programs...)
+		}
+		if e.killErr != nil {
+			return nil, e.killErr
+		}
+		return report(e.killed), nil
+	}
+}
+
+func failover(killed []*failovers) *result {
+	return killed[0].report(&result{name: "failover after kill -9 of the leader", bound: failoverMost})
+}
+
+func failoverErrors(killed []*failovers) *result {
+	res := &result{name: "errors for calls with an ID at surviving nodes, over all leader kills", unit: "errors", digits: -1}
+	res.add(float64(killed[0].failed))
+	return res
+}
+
+func failoverAgainstPrevious(killed []*failovers) *result {
+	res := &result{name: "median failover after kill -9 / the previous limitd", unit: "ms", ratio: true, less: true, bound: 0.2, other: "previous"}
+	if len(killed) < 2 {
+		res.missing = "name another limitd binary with -previous"
+		return res
+	}
+	res.add(1000*median(killed[0].seconds), 1000*median(killed[1].seconds))
+	res.note("previous: %s", killed[1])
+	return res
+}
+
+// silentFailover stops the leader without closing its connections, like a failed machine.
+func silentFailover(ctx context.Context, e *env) (*result, error) {
+	stopped, err := e.failLeaders(ctx, e.rounds, syscall.SIGSTOP, e.cluster.Program)
+	if err != nil {
+		return nil, err
+	}
+	return stopped[0].report(&result{name: "failover after a silent failure (SIGSTOP) of the leader", free: true}), nil
 }
 
 // admit is one call that is admitted if anything is.

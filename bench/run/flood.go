@@ -19,7 +19,7 @@ func floodAllPorts(ctx context.Context, e *env) (*result, error) {
 	if err := flood.prepare(ctx, e); err != nil {
 		return nil, err
 	}
-	res := &result{name: "the flood over all three nodes' ports / over one", unit: "calls/s", bound: 0.6, ratio: true, other: "one port"}
+	res := &result{name: "denials on all three nodes at once / on one", unit: "calls/s", bound: 0.6, ratio: true, other: "one port"}
 	for range e.rounds {
 		if _, err := e.cluster.AwaitReady(ctx); err != nil {
 			return nil, err
@@ -68,7 +68,7 @@ func floodCPU(ctx context.Context, e *env) (*result, error) {
 	if err := flood.prepare(ctx, e); err != nil {
 		return nil, err
 	}
-	res := &result{name: "processor time of a denial, pipelined, on the node that is asked (the worst node)", unit: "µs", bound: 0.6}
+	res := &result{name: "CPU time per pipelined denial (worst node)", unit: "µs", free: true}
 	l := benchmark{e.scaled(flood.ours), flood.keys, append(words("CL.THROTTLE key:__rand_int__"), words(flood.args)...)}
 	each := make([][]float64, len(e.cluster.Nodes))
 	for range e.rounds {
@@ -98,7 +98,7 @@ func admissionCPU(ctx context.Context, e *env) (*result, error) {
 	if err := all.prepare(ctx, e); err != nil {
 		return nil, err
 	}
-	res := &result{name: "processor time of an admission, pipelined, all nodes together", unit: "µs", free: true}
+	res := &result{name: "CPU time per pipelined admission, all nodes together", unit: "µs", free: true}
 	l := benchmark{e.scaled(all.ours), all.keys, append(words("CL.THROTTLE key:__rand_int__"), words(all.args)...)}
 	var atLeader []float64
 	for range e.rounds {

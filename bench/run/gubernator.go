@@ -15,7 +15,7 @@ import (
 // which its default of 50,000 would not, and its nodes wait for each other longer than the
 // default 500 ms: with three of them on few processors some calls would fail.
 func startGubernator(nodes int) starter {
-	return func(ctx context.Context, e *env) (p *peer, err error) {
+	return func(ctx context.Context, e *env) (_ *peer, err error) {
 		if nodes > 1 {
 			if err := etcdInstalled(); err != nil {
 				return nil, err
@@ -34,7 +34,7 @@ func startGubernator(nodes int) starter {
 			return nil, err
 		}
 		grpc, http, other := addrs[:nodes], addrs[nodes:2*nodes], addrs[2*nodes:]
-		p = &peer{kind: "gubernator", about: fmt.Sprintf("gubernator %s, nodes: %d, which keep all in memory; token bucket", versionOf(program), nodes), addrs: grpc, clients: grpcClients}
+		p := &peer{kind: "gubernator", about: fmt.Sprintf("gubernator %s, nodes: %d, in memory only; token bucket", versionOf(program), nodes), addrs: grpc, clients: grpcClients}
 		defer func() {
 			if err != nil {
 				err = errors.Join(err, p.stop())

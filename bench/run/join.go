@@ -14,7 +14,7 @@ const (
 	joinMost        = 15.0 // s, median
 	joinDenialsMost = 2.0  // p99 during a join over p99 before, median
 	joinPatience    = 2 * time.Minute
-	joinBefore      = 10 * time.Second // of load, before each join
+	joinBefore      = 5 * time.Second // of load, before each join
 
 	// tooOld is how many entries a follower may lack and still be given the log: a
 	// node that joins after more of them needs the snapshot.
@@ -29,7 +29,7 @@ type joined struct {
 
 // join is the time in which a new node gets its vote.
 func join(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: fmt.Sprintf("a node joins %d live keys under load: from its start to its vote", e.keys), unit: "s", bound: joinMost}
+	res := &result{name: fmt.Sprintf("time for a new node to become a voter, with %d live keys and load", e.keys), unit: "s", bound: joinMost}
 	return res, e.eachJoin(ctx, func(j joined) { res.add(j.took.Seconds()) })
 }
 

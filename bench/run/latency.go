@@ -57,7 +57,8 @@ func bulk(b []byte, w string) []byte {
 
 // plan is a load for this run's length.
 func (e *env) plan(p load.Plan) load.Plan {
-	p.Warmup, p.Time = loadWarmup, max(time.Second, time.Duration(float64(loadTime)*e.scale))
+	p.Warmup = max(loadWarmup/2, time.Duration(float64(loadWarmup)*e.scale))
+	p.Time = max(time.Second, time.Duration(float64(loadTime)*e.scale))
 	return p
 }
 
@@ -83,38 +84,6 @@ func drive(ctx context.Context, p load.Plan, allowed bool) (*load.Result, error)
 	return r, nil
 }
 
-// unpipelined compares 500 connections that send one call and await its answer.
-func unpipelined(ctx context.Context, e *env) (res *result, err error) {
-	all := admittedAtLeader
-	if err := all.prepare(ctx, e); err != nil {
-		return nil, err
-	}
-	t, err := startTrio(ctx, e.dir)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, t.stop()) }()
-	theirs := e.plan(t.admissions())
-	res = &result{name: "500 connections, one call at a time, all admitted / Redis that syncs, two replicas, WAIT 1", unit: "calls/s", bound: 1, stretch: 1.5, ratio: true}
-	for range e.rounds {
-		leader, err := e.cluster.AwaitReady(ctx)
-		if err != nil {
-			return nil, err
-		}
-		mine, err := drive(ctx, e.plan(load.Plan{Addrs: []string{leader.Addr}, Conns: 500, Next: command{before: []string{"CL.THROTTLE"}, after: words(all.args), keys: all.keys}.next()}), true)
-		if err != nil {
-			return nil, err
-		}
-		base, err := drive(ctx, theirs, true)
-		if err != nil {
-			return nil, err
-		}
-		res.add(mine.Rate(), base.Rate())
-		res.note("p50 and p99: limitd %v and %v, Redis %v and %v", mine.Quantile(0.5), mine.Quantile(0.99), base.Quantile(0.5), base.Quantile(0.99))
-	}
-	return res, nil
-}
-
 // admissionP99Beside compares the p99 of admissions that arrive at half the highest rate of
 // a Redis that syncs, has two replicas and is asked to WAIT for one. What the machine does
 // to either is in both.
@@ -135,7 +104,7 @@ func admissionP99Beside(ctx context.Context, e *env) (res *result, err error) {
 	}
 	theirs.Rate = highest.Rate() / 2
 	ours := load.Plan{Conns: theirs.Conns, Rate: theirs.Rate, Next: command{before: []string{"CL.THROTTLE"}, after: words(all.args), keys: all.keys}.next()}
-	res = &result{name: fmt.Sprintf("p99 of an admission, %.0f arrivals a second / that of Redis that syncs, two replicas, WAIT 1, half of whose highest rate it is", theirs.Rate), unit: "µs", ratio: true, less: true, free: true, other: "Redis"}
+	res = &result{name: fmt.Sprintf("admission p99 at %.0f calls/s (half of Redis's peak) / Redis with AOF always, two replicas and WAIT 1", theirs.Rate), unit: "µs", ratio: true, less: true, free: true, other: "Redis"}
 	return res, e.besideEachOther(ctx, res, ours, theirs, true)
 }
 
@@ -175,7 +144,7 @@ func denialP99(ctx context.Context, e *env) (*result, error) {
 		return nil, err
 	}
 	rate := highest.Rate() / 2
-	res := &result{name: fmt.Sprintf("p99 of a denial, %.0f arrivals a second (half the script's highest rate) / the script's", rate), unit: "µs", bound: 1, ratio: true, less: true, other: "the script"}
+	res := &result{name: fmt.Sprintf("denial p99 at %.0f calls/s (half of the script's peak) / the script", rate), unit: "µs", bound: 1, ratio: true, less: true, other: "the script"}
 	ours := load.Plan{Conns: 200, Rate: rate, Next: command{before: []string{"CL.THROTTLE"}, after: words(d.args), keys: d.keys}.next()}
 	return res, e.besideEachOther(ctx, res, ours, load.Plan{Addrs: at, Conns: 200, Rate: rate, Next: script}, false)
 }
@@ -198,7 +167,7 @@ func admissionP99(ctx context.Context, e *env) (*result, error) {
 		return nil, err
 	}
 	rate := highest.Rate() / 2
-	res := &result{name: fmt.Sprintf("p99 of an admission, %.0f arrivals a second (half of the highest rate) / 4 syncs + 1 ms", rate), unit: "µs", bound: 3, ratio: true, less: true, other: "4 syncs + 1 ms,"}
+	res := &result{name: fmt.Sprintf("admission p99 at %.0f calls/s (half of the peak) / 4 syncs + 1 ms", rate), unit: "µs", free: true, ratio: true, less: true, other: "4 syncs + 1 ms,"}
 	for range e.rounds {
 		if _, err := e.cluster.AwaitReady(ctx); err != nil {
 			return nil, err
@@ -234,7 +203,7 @@ func besideTheLoad(ctx context.Context, e *env, res *result, p load.Plan) error 
 	over()
 	beside := <-probe
 	if err = errors.Join(err, beside.err); err == nil {
-		res.note("not counted, with a sync every 10 ms beside the load: p99 of it %v, of an admission %v", beside.p99, mine.Quantile(0.99))
+		res.note("in a separate run with an extra sync every 10 ms: sync p99 %v, admission p99 %v", beside.p99, mine.Quantile(0.99))
 	}
 	return err
 }

@@ -17,7 +17,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"runtime"
@@ -44,6 +43,7 @@ var rows = []row{
 	{"denied", true, deniedAtLeader.measure},
 	{"denied-follower", true, deniedAtFollower.measure},
 	{"wal", false, walAdmitted},
+	{"overlap-pipelined", false, overlapPipelined},
 	{"peer-tls", false, secured("admitted with peer TLS and metrics", 0.9, false)},
 	{"client-tls", false, secured("admitted with peer TLS, client TLS and metrics", 0.75, true)},
 	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
@@ -59,15 +59,23 @@ var rows = []row{
 	{"flood-all-ports", false, floodAllPorts},
 	{"flood-cpu", false, floodCPU},
 	{"admission-cpu", false, admissionCPU},
-	{"unpipelined", false, unpipelined},
+	{"overlap-simulated", false, overlapSimulated},
+	{"overlap-shared", false, overlapShared},
+	{"connections-1", false, connections(1, false, 0, 0)},
+	{"connections-10", false, connections(10, false, 0, 0)},
+	{"connections-50", false, connections(50, false, 0, 0)},
+	{"connections-1-durable", false, connections(1, true, 0, 0)},
+	{"connections-10-durable", false, connections(10, true, 0, 0)},
+	{"connections-50-durable", false, connections(50, true, 0, 0)},
+	{"unpipelined", false, connections(500, true, 1, 1.5)},
 	{"etcd", false, etcdPuts.measure},
-	{"gubernator-admitted", false, comparison{name: "500 connections, one call at a time, all admitted / gubernator, one node", start: startGubernator(1)}.measure},
-	{"gubernator-denied", false, comparison{name: "500 connections, one call at a time, all denied / gubernator, one node", denied: true, start: startGubernator(1)}.measure},
-	{"gubernator-3-admitted", false, comparison{name: "500 connections, one call at a time, all admitted / gubernator, three nodes", start: startGubernator(3)}.measure},
-	{"gubernator-3-denied", false, comparison{name: "500 connections, one call at a time, all denied / gubernator, three nodes", denied: true, start: startGubernator(3)}.measure},
+	{"gubernator-admitted", false, comparison{name: "500 connections, unpipelined, all admitted / gubernator, one node", start: startGubernator(1)}.measure},
+	{"gubernator-denied", false, comparison{name: "500 connections, unpipelined, all denied / gubernator, one node", denied: true, start: startGubernator(1)}.measure},
+	{"gubernator-3-admitted", false, comparison{name: "500 connections, unpipelined, all admitted / gubernator, three nodes", start: startGubernator(3)}.measure},
+	{"gubernator-3-denied", false, comparison{name: "500 connections, unpipelined, all denied / gubernator, three nodes", denied: true, start: startGubernator(3)}.measure},
 	{"gubernator-accuracy", false, accuracyOfPeer("gubernator, one node", startGubernator(1))},
-	{"ratelimit-admitted", false, comparison{name: "500 connections, one call at a time, all admitted / envoyproxy/ratelimit", start: startRatelimit(false)}.measure},
-	{"ratelimit-denied", false, comparison{name: "500 connections, one call at a time, all denied / envoyproxy/ratelimit", denied: true, start: startRatelimit(true)}.measure},
+	{"ratelimit-admitted", false, comparison{name: "500 connections, unpipelined, all admitted / envoyproxy/ratelimit", start: startRatelimit(false)}.measure},
+	{"ratelimit-denied", false, comparison{name: "500 connections, unpipelined, all denied / envoyproxy/ratelimit", denied: true, start: startRatelimit(true)}.measure},
 	{"ratelimit-accuracy", false, accuracyOfPeer("envoyproxy/ratelimit", startRatelimit(false))},
 	{"envoy", false, envoyAPI("at the leader", 1)},
 	{"envoy-all-nodes", false, envoyAPI("on all nodes", 3)},
@@ -81,14 +89,19 @@ var rows = []row{
 	{"denial-p99", false, denialP99},
 	{"admission-p99", false, admissionP99},
 	{"admission-p99-redis", false, admissionP99Beside},
-	{"failover", true, failover},
+	{"failover", true, afterKills(failover)},
+	{"failover-errors", false, afterKills(failoverErrors)},
+	{"previous-failover", false, afterKills(failoverAgainstPrevious)},
+	{"failover-silent", false, silentFailover},
+	{"failover-sentinel", false, sentinelFailover},
+	{"failover-etcd", false, etcdFailover},
 	{"restart", true, restart},
 	{"join", true, join},
 	{"join-denials", true, joinDenials},
 	{"accuracy", false, accuracy(false)},
 	{"accuracy-killed", false, accuracy(true)},
-	{"accuracy-redis-restarts", false, accuracyOfRedis("its Redis without persistence killed (kill -9) half-way and started again", false)},
-	{"accuracy-redis-replica", false, accuracyOfRedis("its Redis killed (kill -9) half-way and a replica promoted that has noticed", true)},
+	{"accuracy-redis-restarts", false, accuracyOfRedis("Redis without persistence killed halfway and restarted", false)},
+	{"accuracy-redis-replica", false, accuracyOfRedis("Redis killed halfway and a caught-up replica promoted", true)},
 	{"sweep-denied", false, sweep(deniedAtLeader)},
 	{"sweep-admitted", false, sweep(admittedAtLeader)},
 	{"bad-paused-follower", false, badDay("a follower is paused (SIGSTOP)", pausedFollower)},
@@ -96,8 +109,12 @@ var rows = []row{
 	{"bad-connections", false, badDay("10,000 idle connections", manyConnections)},
 	{"bad-memory", false, fullMemory},
 	{"overload", false, overload},
-	{"allocations-denied", false, allocationsOf("objects that the leader allocates for a denial", 0.001, deniedAtLeader)},
-	{"allocations-admitted", false, allocationsOf("objects that the leader allocates for an admission", 0.1, admittedAtLeader)},
+	{"allocations-denied", false, allocationsOf("leader allocations per denial", 0.001, deniedAtLeader)},
+	{"allocations-admitted", false, allocationsOf("leader allocations per admission", 0.1, admittedAtLeader)},
+}
+
+// bigRows come last, because their keys would slow the other rows.
+var bigRows = []row{
 	{"memory-table", false, memoryTable},
 	{"memory-process", false, memoryProcess},
 	{"pauses-denied", false, pausesOfDenials},
@@ -109,6 +126,7 @@ func init() {
 	for _, w := range workloads {
 		rows = append(rows, row{"workload:" + strings.ReplaceAll(strings.ReplaceAll(w.name, ",", ""), " ", "-"), false, w.measure})
 	}
+	rows = append(rows, bigRows...)
 }
 
 // env is what the rows run on.
@@ -117,7 +135,10 @@ type env struct {
 	baseline            *baseline
 	rounds, kills, keys int
 	scale               float64
-	joins               []joined // once they were measured
+	joins               []joined     // once they were measured
+	killed              []*failovers // likewise
+	killErr             error
+	brief               bool
 	dir                 string
 	loadBefore          string
 	bigKeys             int             // live keys of the rows about many keys
@@ -135,7 +156,7 @@ func (e *env) scaled(requests int) int { return max(50_000, int(float64(requests
 const runPatience = 90 * time.Minute
 
 var (
-	errMissed     = errors.New("a figure was missed")
+	errMissed     = errors.New("target missed")
 	errUnmeasured = errors.New("not measured")
 )
 
@@ -144,7 +165,7 @@ func main() {
 	runtime.LockOSThread()
 	// How late the load is itself is in its figures. The children, started from this thread, keep what the system gives them.
 	if err := timeslice.ShortenOthers(); err != nil {
-		fmt.Fprintln(os.Stderr, "bench-smoke: the system's scheduler keeps its time slices, so commands may leave late:", err)
+		fmt.Fprintln(os.Stderr, "bench: cannot shorten time slices, so calls may be sent late:", err)
 	}
 	logging.Disable() // go-redis reports each dial to a node that is down, and here nodes are killed
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -153,7 +174,7 @@ func main() {
 	cancel()
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "bench-smoke:", err)
+		fmt.Fprintln(os.Stderr, "bench:", err)
 		if errors.Is(err, errMissed) {
 			os.Exit(1)
 		}
@@ -175,7 +196,8 @@ func run(ctx context.Context) (err error) {
 		return err
 	})
 	flag.IntVar(&e.rounds, "rounds", 5, "rounds of each load")
-	flag.IntVar(&e.kills, "kills", 10, "kills of the leader")
+	flag.IntVar(&e.kills, "kills", 15, "kills of the leader")
+	flag.BoolVar(&e.brief, "brief", false, "run fewer rounds of the slow rows, and give up on a row after 5 minutes")
 	flag.IntVar(&e.keys, "keys", 1_000_000, "live keys of the restart and of the joins")
 	flag.IntVar(&e.bigKeys, "big", 10_000_000, "live keys of the rows memory, pauses and restart-big")
 	flag.Float64Var(&e.scale, "scale", 1, "length of the loads: 0.1 is a tenth of the requests")
@@ -208,10 +230,8 @@ func run(ctx context.Context) (err error) {
 	e.dir = dir
 	if *program == "" {
 		*program = filepath.Join(dir, "limitd")
-		build := exec.CommandContext(ctx, "go", "build", "-o", *program, "./cmd/limitd")
-		build.Stderr = os.Stderr
-		if err := build.Run(); err != nil {
-			return fmt.Errorf("build ./cmd/limitd (run this in the root of the module): %w", err)
+		if err := buildLimitd(ctx, *program, ""); err != nil {
+			return err
 		}
 	}
 	defer func() { err = errors.Join(err, e.stop()) }()
@@ -242,20 +262,21 @@ func (e *env) measure(ctx context.Context, chosen []row, file string) error {
 	var missed, unmeasured []string
 	var results []*result
 	for _, r := range chosen {
-		before := readProcessors()
-		res, err := r.measure(ctx, e)
+		before, began := readProcessors(), time.Now()
+		res, err := e.measureRow(ctx, r)
 		if err != nil && ctx.Err() == nil {
 			// One row that cannot be measured keeps no other one from it.
 			res = &result{name: r.name, missing: err.Error()}
-			_, err = e.cluster.Start(ctx)
+			err = e.replaceCluster(ctx)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", r.name, err)
 		}
 		if part := readProcessors().stolen(before); part >= stolenMuch {
-			res.note("the host of this machine kept its processors from it for %.1f %% of the time (steal)", 100*part)
+			res.note("CPU steal time: %.1f%%", 100*part)
 		}
 		res.print(os.Stdout)
+		fmt.Printf("  row %s took %.0f s\n", r.name, time.Since(began).Seconds())
 		results = append(results, res)
 		if file != "" { // after each row: a run that fails later has not been for nothing
 			if err := e.writeResults(file, results); err != nil {

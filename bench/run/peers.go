@@ -23,7 +23,7 @@ import (
 // connections. Those are asked by gRPC with the program bench/peers/load.
 const (
 	peerClients = 500
-	tuneTime    = 1500 * time.Millisecond
+	tuneTime    = time.Second
 	toolTime    = 20 * time.Minute // to build one, modules fetched and compiled for the first time
 )
 
@@ -174,7 +174,11 @@ func versionOf(program string) string {
 
 // httpGet is the body of an answer with status 200.
 func httpGet(ctx context.Context, url string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	return httpDo(ctx, http.MethodGet, url, "")
+}
+
+func httpDo(ctx context.Context, method, url, body string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}

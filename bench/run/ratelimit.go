@@ -26,7 +26,7 @@ descriptors:
 // startRatelimit starts envoyproxy/ratelimit and the Redis that it counts in, which keeps
 // nothing on disk. With a local cache it answers for keys that are used up by itself.
 func startRatelimit(localCache bool) starter {
-	return func(ctx context.Context, e *env) (p *peer, err error) {
+	return func(ctx context.Context, e *env) (_ *peer, err error) {
 		if err := installed("redis-server", "apt-get install redis-server"); err != nil {
 			return nil, err
 		}
@@ -45,8 +45,8 @@ func startRatelimit(localCache bool) starter {
 		if err := writeLimits(dir); err != nil {
 			return nil, err
 		}
-		p = &peer{kind: "ratelimit", addrs: addrs[:1], clients: grpcClients,
-			about: fmt.Sprintf("envoyproxy/ratelimit %s, one process, on a redis-server that keeps nothing on disk", versionOf(program))}
+		p := &peer{kind: "ratelimit", addrs: addrs[:1], clients: grpcClients,
+			about: fmt.Sprintf("envoyproxy/ratelimit %s, one process, on a redis-server without persistence", versionOf(program))}
 		defer func() {
 			if err != nil {
 				err = errors.Join(err, p.stop())

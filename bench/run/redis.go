@@ -28,12 +28,15 @@ type trio struct {
 	procs     []*proc.Process
 }
 
-func startTrio(ctx context.Context, dir string) (t *trio, err error) {
+func startTrio(ctx context.Context, dir string) (_ *trio, err error) {
+	if dir, err = os.MkdirTemp(dir, "trio"); err != nil {
+		return nil, err
+	}
 	addrs, err := proc.FreeAddrs(3)
 	if err != nil {
 		return nil, err
 	}
-	t = &trio{addr: addrs[0]}
+	t := &trio{addr: addrs[0]}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, t.stop())

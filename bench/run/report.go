@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"text/tabwriter"
+	"time"
 )
 
 // result is one row of the report: samples, and the bound that they must keep.
@@ -30,6 +31,11 @@ type result struct {
 func (r *result) add(values ...float64) { r.samples = append(r.samples, values) }
 
 func (r *result) note(format string, args ...any) {
+	for i, arg := range args {
+		if d, ok := arg.(time.Duration); ok {
+			args[i] = d.Round(time.Microsecond)
+		}
+	}
 	r.notes = append(r.notes, fmt.Sprintf(format, args...))
 }
 
@@ -127,7 +133,7 @@ func (r *result) print(w io.Writer) {
 			relation = "at least"
 		}
 	} else if r.worst {
-		which = "slowest"
+		which = "worst"
 	}
 	if !r.ok() {
 		verdict = "MISSED"

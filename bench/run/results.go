@@ -14,14 +14,14 @@ import (
 // writeResults writes what was measured as a page, and its plots beside it.
 func (e *env) writeResults(file string, results []*result) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; bench/README.md says what the rows are.\n\n%s\n", invocation(), e.where())
+	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\n\n%s\n", invocation(), e.where())
 	fmt.Fprintf(&b, "\n| row | limitd | against | figure (spread) | required | |\n|---|---|---|---|---|---|\n")
 	for _, r := range results {
 		if !r.free {
 			fmt.Fprintln(&b, r.markdown())
 		}
 	}
-	fmt.Fprintf(&b, "\n## What else was measured\n\n| row | limitd | against | figure (spread) |\n|---|---|---|---|\n")
+	fmt.Fprintf(&b, "\n## Rows without a target\n\n| row | limitd | against | figure (spread) |\n|---|---|---|---|\n")
 	for _, r := range results {
 		if r.free && r.plot == "" {
 			fmt.Fprintln(&b, r.markdown())
@@ -38,7 +38,7 @@ func (e *env) writeResults(file string, results []*result) error {
 			fmt.Fprintf(&b, "    %s\n", n)
 		}
 	}
-	fmt.Fprintf(&b, "\n## Notes of the rows\n")
+	fmt.Fprintf(&b, "\n## Details\n")
 	for _, r := range results {
 		if len(r.notes) > 0 && r.plot == "" {
 			fmt.Fprintf(&b, "\n%s:\n\n", r.name)
@@ -81,14 +81,14 @@ func (e *env) where() string {
 	if words := strings.Fields(string(version)); len(words) >= 3 {
 		redis = strings.Join(words[:3], " ")
 	}
-	return fmt.Sprintf("Commit %s, %d × %s, %s of memory, %s, %s. Load of the machine before the start: %s.",
+	return fmt.Sprintf("Commit %s, %d × %s, %s of memory, %s, %s. Load average at the start: %s.",
 		strings.TrimSpace(string(commit)), runtime.NumCPU(), model, memory, runtime.Version(), redis, e.loadBefore)
 }
 
 // markdown is the result as a line of the table.
 func (r *result) markdown() string {
 	if r.missing != "" {
-		line := fmt.Sprintf("| %s | | | NOT MEASURED: %s |", r.name, strings.ReplaceAll(r.missing, "|", "\\|"))
+		line := fmt.Sprintf("| %s | | | NOT MEASURED: %s |", r.name, strings.NewReplacer("|", "\\|", "\n", " ").Replace(r.missing))
 		if !r.free {
 			line += fmt.Sprintf(" %s | **not measured** |", r.required())
 		}

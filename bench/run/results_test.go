@@ -61,7 +61,7 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 		t.Errorf("%d rows of %d, %v", len(all), len(rows), err)
 	}
 	some, err := choose("all", (&env{}).lacking()...)
-	if err != nil || len(some) != len(rows)-7 || slices.ContainsFunc(some, func(r row) bool { return strings.Contains(r.name, "cell") || strings.Contains(r.name, "increx") }) {
+	if err != nil || len(some) != len(rows)-8 || slices.ContainsFunc(some, func(r row) bool { return strings.Contains(r.name, "cell") || strings.Contains(r.name, "increx") }) {
 		t.Errorf("with what every machine has: %d rows of %d, %v", len(some), len(rows), err)
 	}
 	if none := (&env{cellModule: "m", increxRedis: "r", previous: "p"}).lacking(); none != nil {

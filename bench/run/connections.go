@@ -1,0 +1,96 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"limitd/bench/load"
+	"limitd/proc/nodes"
+)
+
+// admissions runs unpipelined admissions at the leader of c.
+func (e *env) admissions(ctx context.Context, c *nodes.Cluster, conns int) (*load.Result, error) {
+	leader, err := c.AwaitReady(ctx)
+	if err != nil {
+		return nil, err
+	}
+	next := command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: workloadKeys}.next()
+	return drive(ctx, e.plan(load.Plan{Addrs: []string{leader.Addr}, Conns: conns, Next: next}), true)
+}
+
+// connections compares unpipelined admissions with the script on the baseline or, if
+// durable, on a trio. A bound of 0 is none.
+func connections(conns int, durable bool, bound, stretch float64) func(context.Context, *env) (*result, error) {
+	return func(ctx context.Context, e *env) (res *result, err error) {
+		if err := admittedAtLeader.prepare(ctx, e); err != nil {
+			return nil, err
+		}
+		name, other := fmt.Sprint(conns, " connections"), "Redis without persistence"
+		if conns == 1 {
+			name = "1 connection"
+		}
+		theirs := load.Plan{Addrs: []string{e.baseline.addr}, Next: command{before: e.baseline.call(), after: words(withRoom), keys: workloadKeys}.next()}
+		if durable {
+			var t *trio
+			if t, err = startTrio(ctx, e.dir); err != nil {
+				return nil, err
+			}
+			defer func() { err = errors.Join(err, t.stop()) }()
+			theirs, other = t.admissions(), "Redis with AOF always, two replicas and WAIT 1"
+		}
+		theirs.Conns = conns
+		res = &result{name: name + ", unpipelined, all admitted / " + other, unit: "calls/s", ratio: true, bound: bound, stretch: stretch, free: bound == 0, other: "Redis"}
+		for range e.rounds {
+			mine, err := e.admissions(ctx, e.cluster, conns)
+			if err != nil {
+				return nil, err
+			}
+			base, err := drive(ctx, e.plan(theirs), true)
+			if err != nil {
+				return nil, err
+			}
+			res.add(mine.Rate(), base.Rate())
+			res.note("p50 and p99: limitd %v and %v, Redis %v and %v", mine.Quantile(0.5), mine.Quantile(0.99), base.Quantile(0.5), base.Quantile(0.99))
+		}
+		return res, nil
+	}
+}
+
+const serialSync = "[raft]\nserial_sync = true\n\n"
+
+func overlapSimulated(ctx context.Context, e *env) (*result, error) {
+	program := filepath.Join(e.dir, "limitd-simdisk")
+	if err := buildLimitd(ctx, program, "simdisk"); err != nil {
+		return nil, err
+	}
+	return e.overlap(ctx, program, "simulated independent 2 ms disks", 0.65)
+}
+
+func overlapShared(ctx context.Context, e *env) (*result, error) {
+	return e.overlap(ctx, e.cluster.Program, "one shared disk", 1)
+}
+
+func (e *env) overlap(ctx context.Context, program, disks string, bound float64) (*result, error) {
+	res := &result{name: "median latency of 1 connection on " + disks + ": overlapped / serial syncs", unit: "µs", ratio: true, less: true, bound: bound, other: "serial"}
+	return res, e.withClusters(ctx, []nodes.Config{{Program: program}, {Program: program, Settings: serialSync}}, func(clusters []*nodes.Cluster) error {
+		for range e.rounds {
+			var medians []float64
+			for _, c := range clusters {
+				r, err := e.admissions(ctx, c, 1)
+				if err != nil {
+					return err
+				}
+				medians = append(medians, micro(r.Quantile(0.5)))
+			}
+			res.add(medians...)
+		}
+		return nil
+	})
+}
+
+func overlapPipelined(ctx context.Context, e *env) (*result, error) {
+	res := &result{name: "pipelined admissions on one shared disk: overlapped / serial syncs", unit: "calls/s", ratio: true, free: true, other: "serial"}
+	return admittedAtLeader.beside(ctx, e, res, nodes.Config{Program: e.cluster.Program, Settings: serialSync})
+}
