@@ -61,6 +61,8 @@ type Options struct {
 	// the leader, and admissions do not count towards limits.max_ids. In return, a charge whose
 	// answer is lost ends with ErrInDoubt instead of being retried.
 	DisableAutoID bool
+
+	Lease LeaseOptions
 }
 
 // Client calls a cluster. It is safe for concurrent use.
@@ -73,6 +75,7 @@ type Client struct {
 	close context.CancelFunc
 
 	down, probing atomic.Bool // see watch
+	leases        *leaser
 
 	// Tests replace these.
 	now   func() time.Time
@@ -95,6 +98,10 @@ func New(o Options) (*Client, error) {
 	o.Timeout = cmp.Or(o.Timeout, 5*time.Second)
 	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, min(2*time.Second, o.Timeout/2))
 	c := &Client{opts: o, now: time.Now}
+	var err error
+	if c.leases, err = newLeaser(c, o.Lease); err != nil {
+		return nil, err
+	}
 	c.open, c.close = context.WithCancel(context.Background())
 	c.sleep = c.pause
 	for _, addr := range o.Addrs {
@@ -110,7 +117,9 @@ func New(o Options) (*Client, error) {
 }
 
 // Close ends all calls and permits, and closes the connections. Unsettled holds expire.
+// It first returns unused leased units, which takes at most AttemptTimeout.
 func (c *Client) Close() (err error) {
+	c.leases.close()
 	c.close()
 	for _, node := range c.nodes {
 		err = errors.Join(err, node.Close())

@@ -86,3 +86,10 @@ func ExampleTransport() {
 	fmt.Println(res.Status)
 	// Output: 200 OK
 }
+
+func Example_lease() {
+	search := client.Request{Key: "search", Limit: "50000/1s", Lease: true}
+	d, err := limits.Take(ctx, search)
+	fmt.Println(d.Allowed, err)
+	// Output: true <nil>
+}

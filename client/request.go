@@ -26,6 +26,11 @@ type Request struct {
 	ID    string
 	IDTTL time.Duration // how long the idempotency key is remembered; 0: limits.id_ttl
 
+	// Lease lets the client pay for a hot key in batches and decide from memory; see docs/leases.md.
+	// Such a decision has no ID, and its numbers are estimates. Lease has no effect with Limits,
+	// Policy, ID, IDTTL or Force, or on peeks and holds.
+	Lease bool
+
 	// MaxWait is how long to keep asking after a denial.
 	MaxWait time.Duration
 

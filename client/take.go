@@ -42,21 +42,28 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 	if err := r.validate(); err != nil {
 		return d, sent, err
 	}
-	if r.ID == "" && !m.peek && (m.hold > 0 || !c.opts.DisableAutoID) {
+	lease := r.leasable(m)
+	if r.ID == "" && !lease && !m.peek && (m.hold > 0 || !c.opts.DisableAutoID) {
 		r.ID = crand.Text()
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		r.MaxWait = min(r.MaxWait, time.Until(deadline))
 	}
 	for try, began := 0, c.now(); ; try++ {
-		sent = c.now()
-		d, err = c.decide(ctx, &r, m)
-		d.ID = r.ID
+		if lease {
+			d, err = c.leases.decide(ctx, &r)
+		} else {
+			sent = c.now()
+			d, err = c.decide(ctx, &r, m)
+		}
+		if d.ID = r.ID; err != nil || d.Allowed {
+			return d, sent, err
+		}
 		left, wait := r.MaxWait-c.now().Sub(began), d.RetryAfter
 		if m.hold > 0 { // RetryAfter is only a hint: a holder may finish at any time
 			wait = min(wait, left, 5*time.Millisecond<<min(try, 5))
 		}
-		if err != nil || d.Allowed || d.RetryAfter == Never || left <= 0 || wait > left {
+		if d.RetryAfter == Never || left <= 0 || wait > left {
 			return d, sent, err
 		}
 		// Waiters that keep colliding spread out further.

@@ -22,6 +22,10 @@ var tools struct {
 
 func TestMain(m *testing.M) {
 	logging.Disable()
+	if addrs := os.Getenv(leaseHolderEnv); addrs != "" {
+		holdLeases(addrs)
+		return
+	}
 	os.Exit(func() int {
 		dir, err := os.MkdirTemp("", "limitd-e2e-")
 		stop := make(chan struct{})

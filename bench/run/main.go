@@ -52,6 +52,10 @@ var rows = []row{
 	{"policy-scale", false, policyScale},
 	{"policy-flood", false, policyFlood},
 	{"hold-scale", false, holdScale},
+	{"lease-rate", false, leaseRate},
+	{"lease-calls", false, leaseCalls},
+	{"lease-use", false, leaseUse},
+	{"lease-share", false, leaseShare},
 	{"script", false, againstDurableRedis("the GCRA script", 0.7, gcraScript)},
 	{"incr", false, againstDurableRedis("INCR with PEXPIRE", 1, incrWithExpiry)},
 	{"zset-scale", false, sortedSetScale},
@@ -136,6 +140,7 @@ type env struct {
 	rounds, kills, keys int
 	scale               float64
 	joins               []joined     // once they were measured
+	sharedKey           *sharedKey   // likewise
 	killed              []*failovers // likewise
 	killErr             error
 	brief               bool
