@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"limitd/jepsen/lab"
@@ -35,6 +36,15 @@ var kills = []Nemesis{
 var powerCuts = []Nemesis{
 	{"power-one", "a node that has forgotten what it acknowledged, and votes", Nodes, []lab.Ability{lab.PowerCut}, func(ctx context.Context, e *Env) error {
 		return e.kill(ctx, []string{e.victim()}, "power cut", lab.Node.PowerCut)
+	}},
+	{"power-before-sync", "an entry that followers have and its leader lost", Nodes, []lab.Ability{lab.PowerCut, lab.SlowDisk}, func(ctx context.Context, e *Env) error {
+		return e.kill(ctx, []string{e.leader()}, "power cut before a sync", func(n lab.Node) error {
+			if err := n.Inject("fdatasync:delay_enter=800000"); err != nil && n.Running() {
+				return err
+			}
+			e.wait(ctx, 100*time.Millisecond, 300*time.Millisecond)
+			return errors.Join(n.PowerCut(), n.Inject(""))
+		})
 	}},
 	{"power-majority", "an acknowledgement before the disk had it", Nodes, []lab.Ability{lab.PowerCut}, func(ctx context.Context, e *Env) error {
 		return e.kill(ctx, e.some(e.majority()), "power cut", lab.Node.PowerCut)
