@@ -53,6 +53,8 @@ type Config struct {
 	Join     func(ctx context.Context, raftID string, nonVoter bool) error
 	NonVoter bool // with Join or AutoJoin: stay a non-voter until promoted
 
+	NoFastFailover bool // wait for the heartbeat timeout even if the leader refuses connections
+
 	Heartbeat, Election, Lease time.Duration // 1 s each
 	DiskStall                  time.Duration // 60 s: exit when a write takes longer
 	FoundingWait               time.Duration // 1.5 s: with one member, listen for members of a cluster before founding one

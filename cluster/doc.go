@@ -20,6 +20,7 @@
 //   - readLease: whether the local state is recent enough to answer a denial.
 //   - proposer: the proposal lock and the start of a leadership.
 //   - transfers: leadership transfers.
+//   - failover: early elections when the leader's process dies.
 //   - health: watchdogs, free disk space and calendar drift.
 //   - compactor: snapshot scheduling and log retention.
 //   - membership: bootstrap, join, promotion and removal.
@@ -56,6 +57,8 @@
 //   - A vote is stored in two calls. We write both at once (internal/logstore).
 //   - A restarted node forgets the leader whose read lease depends on it. It withholds
 //     its vote for one heartbeat timeout (lease.go).
+//   - Only a leadership transfer starts an election before the heartbeat timeout. We
+//     imitate one, so voters do not protect the old leader's lease (lease_exclusive.go).
 //   - A new leader may not have applied earlier entries. It decides only after a
 //     barrier and a first batch in the same term (leadership.go).
 //   - An interrupted leadership transfer can make Raft reject writes until a restart.

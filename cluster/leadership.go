@@ -103,6 +103,10 @@ var errTermChanged = errors.New("the term changed")
 func (pr *proposer) prepare(ctx context.Context) (*leadership, error) {
 	r := pr.replica.raft.Load()
 	term := r.CurrentTerm()
+	if r.State() != raft.Leader {
+		return nil, errTermChanged
+	}
+	won := pr.clock.Boot()
 	pr.lease.acks.begin(term, pr.replica.configuration())
 	err := pr.life.await(ctx, r.Barrier(pr.cfg.Heartbeat))
 	pr.noteRefusal(err)
@@ -112,6 +116,10 @@ func (pr *proposer) prepare(ctx context.Context) (*leadership, error) {
 	if r.CurrentTerm() != term || r.State() != raft.Leader {
 		return nil, errTermChanged
 	}
+	if !pr.lease.outwait(term, won) {
+		return nil, errClosed
+	}
+	pr.lease.soleTerm.Store(term)
 	clock, err := pr.time.electClock(ctx)
 	if err != nil {
 		return nil, err

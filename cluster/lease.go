@@ -18,12 +18,15 @@ type readLease struct {
 	replica *replica
 	peers   *peerView
 	lead    *leaderState
+	formats *formatVersions
 	time    *clusterTime
 
 	acks      acks
 	arrivals  arrivals
-	votesFrom int64        // boot clock; no vote is granted earlier
-	returned  atomic.Int64 // boot clock when a follower that was out of reach had last caught up
+	votesFrom int64         // boot clock; no vote is granted earlier
+	returned  atomic.Int64  // boot clock when a follower that was out of reach had last caught up
+	soleTerm  atomic.Uint64 // a term in which no earlier leader has the exclusive lease
+	ceded     atomic.Pointer[cession]
 }
 
 // touch implements [Node.Touch].
@@ -87,10 +90,11 @@ func (rl *readLease) heard(req *raft.AppendEntriesRequest) {
 	boot := rl.clock.Boot()
 	rl.arrivals.heard.Store(boot)
 	word := arrival{rl.peers.port.SentAfter(string(req.RPCHeader.ID), boot), req.LeaderCommitIndex}
-	if len(req.Entries) > 0 {
+	if len(req.Entries) > 0 && req.LeaderCommitIndex > 0 {
 		rl.time.hearTime(req, rl.arrivals.before(word, boot-int64(rl.cfg.Heartbeat)), boot)
 	}
-	if !rl.awake.Paused(boot, int64(rl.cfg.Heartbeat)) && rl.replica.logs.Term.Covers(req.Term, req.LeaderCommitIndex) {
+	if !rl.awake.Paused(boot, int64(rl.cfg.Heartbeat)) && rl.replica.logs.Term.Covers(req.Term, req.LeaderCommitIndex) &&
+		!rl.peers.port.FirstRequest(string(req.RPCHeader.ID)) {
 		rl.arrivals.push(word, rl.replica.hasApplied)
 	}
 }
@@ -127,7 +131,8 @@ func (rl *readLease) holdVotes() {
 }
 
 // heldVote returns the refusal for a vote request that arrives too soon after a
-// restart, or nil. A leader that transfers leadership has given up its lease.
+// restart, or nil. A leader that transfers leadership has given up its lease, and the
+// winner of an early election waits for the exclusive lease to end.
 func (rl *readLease) heldVote(request any) any {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 	switch req := request.(type) {

@@ -13,7 +13,8 @@ import (
 // AppendEntries: when the answered request was *sent*, and how much of the log
 // the follower has. A follower that took a request of this term votes for nobody
 // else until a heartbeat timeout after the request arrived, so the send times of a
-// quorum bound the time in which there is no other leader.
+// quorum bound the time in which there is no other leader. Early elections are the
+// exception: see lease_exclusive.go.
 type acks struct {
 	self raft.ServerID
 	mark atomic.Pointer[quorumMark]

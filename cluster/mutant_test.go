@@ -90,3 +90,14 @@ func TestDefectOfTheBarrierShows(t *testing.T) {
 		t.Errorf("a batch decided on an old state is %s", o)
 	}
 }
+
+func TestDefectsOfTheExclusiveLeaseShow(t *testing.T) {
+	for defect, outwait := range map[string]bool{"peek-on-read-lease": true, "lease-not-outwaited": false} {
+		t.Run(defect, func(t *testing.T) {
+			choose(t, defect)
+			if !falseAlarm(t, outwait) {
+				t.Error("the deposed leader answers no stale peek")
+			}
+		})
+	}
+}

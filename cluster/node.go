@@ -40,6 +40,7 @@ type Node struct {
 	lease     *readLease
 	proposer  *proposer
 	transfers *transfers
+	failover  *failover
 	health    *health
 	compactor *compactor
 	members   *membership
@@ -74,7 +75,11 @@ func newNode(cfg Config) *Node {
 	}
 	n.lease = &readLease{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, replica: n.replica, peers: n.peers,
-		lead: n.lead, time: n.time,
+		lead: n.lead, formats: n.formats, time: n.time,
+	}
+	n.failover = &failover{
+		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
+		formats: n.formats, hangups: make(chan struct{}, 1),
 	}
 	n.proposer = &proposer{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, life: n.life, replica: n.replica,
@@ -174,6 +179,7 @@ func (n *Node) Start() error {
 		Listen: cmp.Or(n.cfg.PeerListen, n.cfg.self().Peer), Advertise: n.cfg.self().Peer, TLS: n.cfg.TLS,
 		RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
 		Identity: n.members.allegiance, Lookup: n.replica.lookup, Known: n.replica.known, Hello: n.members.noteHello, Logger: n.log,
+		HungUp: n.failover.hungUp,
 		Handlers: map[uint8]peer.Handler{
 			peer.KindForward: n.answerForward,
 			peer.KindStatus:  answerStatus(n.ownStatus),
@@ -203,6 +209,7 @@ func (n *Node) Start() error {
 	n.life.background.Go(n.proposeTicks)
 	n.life.background.Go(n.time.keepReceipts)
 	n.life.background.Go(n.poll)
+	n.life.background.Go(n.failover.watch)
 	n.life.background.Go(n.members.promoteCaughtUp)
 	n.life.background.Go(n.members.followMembership)
 	n.life.background.Go(n.members.registerAddress)

@@ -11,8 +11,8 @@ import (
 // Touch returns a cluster time (ns) that is not ahead of the leader's, and
 // whether a denial may be answered now from the state applied here. Denials stay
 // true while nothing gives capacity back, so what matters is that a reset made
-// elsewhere is not missed for long: in touch, it is missed for less than a
-// heartbeat timeout.
+// elsewhere is not missed for long: in touch, it is missed for less than two
+// heartbeat timeouts. Reads also need [Node.ConfirmLeader].
 //
 // A leader is in touch while a quorum has acknowledged requests that it sent less
 // than a heartbeat timeout ago. A follower is in touch while the newest commit
@@ -80,12 +80,32 @@ func (n *Node) FoundingWait() time.Duration {
 //	Refused: certainly no leader took it
 //	Unknown: neither is known
 func (n *Node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
-	id, addr := n.peers.leader()
-	if id == "" || id == n.replica.serverID() {
-		return nil, fsm.Refused
-	}
-	return n.peers.port.Call(addr, peer.KindForward, payload, timeout)
+	reply, _, o := n.ForwardExcept("", payload, timeout)
+	return reply, o
 }
+
+// ForwardExcept is Forward that also returns the leader's Raft ID. To resend a payload,
+// pass that ID as except: the payload is refused until another node leads.
+func (n *Node) ForwardExcept(except string, payload []byte, timeout time.Duration) (reply []byte, leader string, o fsm.Outcome) {
+	id, addr := n.peers.remoteLeader()
+	switch {
+	case id == "" || string(id) == except:
+		o = fsm.Refused
+	case except == "":
+		reply, o = n.peers.port.Call(addr, peer.KindForward, payload, timeout)
+	default:
+		reply, o = n.peers.port.CallPromptly(addr, peer.KindForward, payload, timeout)
+	}
+	return reply, string(id), o
+}
+
+// ConfirmLeader reports whether this node leads and no later leader had decided anything
+// when it was called, so that the applied state reflects every answered call. It waits at
+// most d for the followers' acknowledgements, and writes nothing.
+func (n *Node) ConfirmLeader(d time.Duration) bool { return n.lease.confirm(d) }
+
+// FailingOver reports whether an early election began within the last heartbeat timeout.
+func (n *Node) FailingOver() bool { return n.clock.Boot() < n.failover.dueUntil.Load() }
 
 // AwaitLeader waits until a leader is known, here or elsewhere.
 func (n *Node) AwaitLeader(d time.Duration) bool { return n.peers.awaitLeader(d) }

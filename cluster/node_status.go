@@ -43,6 +43,8 @@ type Status struct {
 	LogWrites    uint64        // since the start
 	LogWriteP99  time.Duration // upper bound, of those
 	BoundedClock uint64        // how often a clock by which this node leads, or was to lead, was more than 400 days ahead
+
+	FastElections uint64 // elections that this node started because the leader refused connections
 }
 
 // Status says how the node stands.
@@ -62,6 +64,7 @@ func (n *Node) Status() Status {
 		Ready:          n.lease.inTouch() && (id == "" || n.peers.unroutable.Load() != string(id)),
 		PeerCertExpiry: n.peers.credentials.Load().Expiry(),
 		BoundedClock:   n.time.boundedBases.Load(),
+		FastElections:  n.failover.campaigns.Load(),
 		LogStore:       n.replica.logs.Kind,
 		WritesEntry:    n.EntryVersion(),
 	}
@@ -99,6 +102,7 @@ func (n *Node) ownStatus() peerStatus {
 	}
 	s.setLineage(n.replica.lineage())
 	s.Leads = n.Leading()
+	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
 	s.Current = s.Leads || n.lease.inTouch()
 	s.setConfiguration(n.replica.newestConfiguration())
 	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
@@ -184,7 +188,7 @@ func (n *Node) awaitCurrent(d time.Duration) bool {
 	t := time.NewTicker(n.awake.Every)
 	defer t.Stop()
 	for {
-		if n.lease.inTouch() {
+		if n.lease.inTouch() && (!n.Leading() || n.ConfirmLeader(n.cfg.Heartbeat)) {
 			return true
 		}
 		select {

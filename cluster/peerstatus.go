@@ -46,6 +46,9 @@ type peerStatus struct {
 
 	Level    uint8  `json:"level,omitempty"`     // feature level that the cluster has adopted; 0: none
 	ZoneData string `json:"zone_data,omitempty"` // version of its time zone data
+
+	FastFailover bool        `json:"fast_failover,omitempty"` // it allows early elections
+	Lost         *leaderLoss `json:"lost,omitempty"`
 }
 
 // peerServer is a member in raft's configuration.

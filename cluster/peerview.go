@@ -25,7 +25,8 @@ type peerView struct {
 	port        *peer.Port
 	polled      pollCache
 	credentials atomic.Pointer[peertls.Credentials]
-	unroutable  atomic.Value // string: the Raft ID of a leader that this node cannot dial
+	unroutable  atomic.Value  // string: the Raft ID of a leader that this node cannot dial
+	lostTerm    atomic.Uint64 // the term of a leader that seems to be dead; 0: none
 }
 
 // pollCache holds what the peers said of themselves.
@@ -192,6 +193,22 @@ func (pv *peerView) leaderKnown() bool {
 	if pv.lead.leading() {
 		return true
 	}
-	id, _ := pv.leader()
-	return id != "" && id != pv.replica.serverID()
+	id, _ := pv.remoteLeader()
+	return id != ""
+}
+
+// remoteLeader is the leader to forward to, if there is one.
+func (pv *peerView) remoteLeader() (raft.ServerID, string) {
+	if term := pv.lostTerm.Load(); term != 0 && term == pv.replica.raft.Load().CurrentTerm() {
+		return "", ""
+	}
+	if id, addr := pv.leader(); id != pv.replica.serverID() {
+		return id, addr
+	}
+	return "", ""
+}
+
+func (pv *peerView) setLost(term uint64) {
+	pv.lostTerm.Store(term)
+	pv.lead.news.announce()
 }

@@ -65,6 +65,7 @@ func (tr *transfers) handOver(id string) error {
 	defer func() { tr.transferred.Store(tr.clock.Boot()) }()
 
 	r := tr.replica.raft.Load()
+	tr.lease.cede()
 	ends, cancel := tr.awake.Timeout(tr.transferTime()) // whatever the turn took
 	defer cancel()
 	err = tr.life.await(ends, r.LeadershipTransferToServer(to.ID, to.Address))
@@ -167,6 +168,9 @@ func (tr *transfers) pass() (to raft.Server, answer <-chan error, err error) {
 		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(tr.replica.serverID()), Addr: []byte(tr.cfg.self().Peer),
 	}}
 	done := make(chan error, 1)
-	go func() { done <- tr.replica.trans.TimeoutNow(to.ID, to.Address, req, &raft.TimeoutNowResponse{}) }()
+	go func() {
+		tr.lease.cede()
+		done <- tr.replica.trans.TimeoutNow(to.ID, to.Address, req, &raft.TimeoutNowResponse{})
+	}()
 	return to, done, nil
 }

@@ -25,6 +25,8 @@ var errStalled = errors.New("disk stalled for longer than raft.heartbeat; pausin
 type transportLease interface {
 	heard(*raft.AppendEntriesRequest)
 	heldVote(request any) (refusal any)
+	handedOver(from raft.ServerID)
+	outgoing(*raft.AppendEntriesRequest) *raft.AppendEntriesRequest
 	sending(term uint64)
 	acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest, sent int64)
 	failed(id raft.ServerID, term uint64)
@@ -151,6 +153,7 @@ func (t *transport) receive() {
 				rpc.Respond(&raft.TimeoutNowResponse{}, errNoVote)
 				continue
 			}
+			t.lease.handedOver(raft.ServerID(req.ID))
 		}
 		if !t.deliver(rpc) {
 			return
@@ -190,6 +193,8 @@ func (t *transport) awaitContact(id raft.ServerID, target raft.ServerAddress, te
 	for t.replica.replicatesTo(id, target, term) && !t.lease.inContact(id, term) {
 		select {
 		case <-look.C:
+		case <-t.life.stopping:
+			return
 		case <-t.done:
 			return
 		}
@@ -211,7 +216,7 @@ func (t *transport) appendEntries(id raft.ServerID, target raft.ServerAddress, r
 		return errStalled
 	}
 	t.lease.sending(req.Term)
-	if err := t.NetworkTransport.AppendEntries(id, target, req, resp); err != nil {
+	if err := t.NetworkTransport.AppendEntries(id, target, t.lease.outgoing(req), resp); err != nil {
 		return err
 	}
 	if err := t.severed(id); err != nil {

@@ -99,13 +99,16 @@ func (c *cluster) awaitDecides(nd *node) {
 	})
 }
 
-// leader waits until a running node says that it leads, and returns it.
+// leader waits until a running node says that it leads and is ready, and returns it.
 func (c *cluster) leader() *node {
 	c.t.Helper()
 	var found *node
 	eventually(c.t, 20*time.Second, "a leader", func() bool {
 		for _, nd := range c.nodes {
-			if nd.running() && nd.r.info()["raft_role"] == "leader" {
+			if !nd.running() {
+				continue
+			}
+			if info := nd.r.info(); info["raft_role"] == "leader" && info["ready"] == "1" {
 				found = nd
 				return true
 			}

@@ -64,6 +64,7 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 func (c *cluster) elections(nd *node) (n int64) {
 	for _, o := range c.others(nd) {
 		n += int64(strings.Count(o.out.String(), "heartbeat timeout reached, starting election"))
+		n += int64(strings.Count(o.out.String(), "leader refuses connections"))
 	}
 	return n
 }
@@ -94,6 +95,11 @@ func TestLeaderThatStopsHandsOver(t *testing.T) {
 	}
 	if code := leader.exitCode(); code != 0 {
 		t.Errorf("the leader ended with code %d", code)
+	}
+	for _, o := range c.others(leader) {
+		if n := o.r.info()["fast_elections"]; n != "0" && machine.calm(stopped) {
+			t.Errorf("%s held %s elections because the leader was gone", o.id, n)
+		}
 	}
 	within(t, "the slowest call while the leader stopped", 900*time.Millisecond, slowest, stopped) // an election takes 1 s at least
 }

@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -120,4 +122,45 @@ func TestCountSurvivesKillOfAllNodes(t *testing.T) {
 		}
 	}
 	c.awaitSameHash(c.nodes...)
+}
+
+// Calls with an ID are answered, and charged once, while the leader is killed.
+func TestCallsWithAnIDDoNotNoticeAKilledLeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs in make e2e")
+	}
+	t.Parallel()
+	c := newCluster(t, 3, "[limits]\nrequest_timeout = '8s'\nleader_wait = '8s'")
+	c.startAll()
+	leader := c.leader()
+	others := c.others(leader)
+	const limit, callers, each = "log:1000/1d", 8, 40
+	var made atomic.Int64
+	var done sync.WaitGroup
+	began := time.Now()
+	for i := range callers {
+		conn := dial(t, others[i%2].resp)
+		done.Go(func() {
+			for j := range each {
+				for try := 0; try < 10; try++ {
+					err := conn.Do(t.Context(), "RL.TAKE", "k", limit, "ID", fmt.Sprint(i, "-", j)).Err()
+					if err == nil {
+						break
+					} else if machine.calm(began) {
+						t.Error(err)
+					}
+				}
+				if made.Add(1) == callers*each/2 {
+					leader.kill()
+				}
+			}
+		})
+	}
+	done.Wait()
+	if used := 1000 - remaining(others[0].r, "k", limit); used != callers*each {
+		t.Errorf("%d calls used %d units", callers*each, used)
+	}
+	if others[0].r.info()["fast_elections"]+others[1].r.info()["fast_elections"] == "00" && machine.calm(began) {
+		t.Error("the survivors waited for the heartbeat timeout")
+	}
 }

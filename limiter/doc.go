@@ -23,7 +23,8 @@
 //
 // Every answer says whether the call may have been charged ([Status]). A call
 // that is certainly undecided is tried again until its time is over; one that
-// was proposed is never proposed twice.
+// was proposed is sent again only if it has an ID, and only to the next leader
+// (failover.go).
 //
 // limiter imports algo, internal/txn and fsm (which it only reads). What it needs of the
 // cluster is in [Proposer] and [Router]. The frames between nodes are described

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
+	"time"
 
 	"limitd/algo"
 	"limitd/fsm"
@@ -153,11 +154,13 @@ func (r *round) countID(c *Call, owner Owner) Status {
 	return OK
 }
 
-func (r *round) idExpiry(c *Call) int64 {
+func (r *round) idExpiry(c *Call) int64 { return r.now + int64(r.l.idTTL(c)) }
+
+func (l *Limiter) idTTL(c *Call) time.Duration {
 	if c.Body != nil && c.Body.IDTTL > 0 {
-		return r.now + c.Body.IDTTL
+		return time.Duration(c.Body.IDTTL)
 	}
-	return r.now + int64(r.l.cfg.IDTTL)
+	return l.cfg.IDTTL
 }
 
 func (r *round) putCharge(c *Call, ch *charge) Status {

@@ -80,6 +80,8 @@ type Limiter struct {
 	p   Proposer
 	r   Router
 
+	failover failoverRouter
+
 	start  time.Time
 	q      queue
 	fence  atomic.Uint64 // local denials wait until this index is applied here
@@ -106,7 +108,7 @@ type Limiter struct {
 
 // New makes a limiter over the applied state of f and starts its rounds.
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
-	l := &Limiter{cfg: cfg, f: f, p: p, r: r, start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
+	l := &Limiter{cfg: cfg, f: f, p: p, r: r, failover: failoverOf(r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[string]*line{}, map[string]*PolicyStats{}
 	l.stopped.Add(2)

@@ -26,8 +26,9 @@ func (l *Limiter) answerAlone(chunk *Chunk) int {
 		return 0
 	}
 	leading := l.r.Leading()
+	current := leading && l.failover.ConfirmLeader(0)
 	index := l.f.Applied()
-	if !leading && l.fence.Load() > index {
+	if !current && l.fence.Load() > index {
 		return 0 // this node freed capacity and has not applied that yet
 	}
 	tab := l.f.Table()
@@ -44,6 +45,9 @@ loop:
 		c := &calls[i]
 		if len(c.ID) > 0 || c.Force || c.namesHold() {
 			break // whether it was charged before is known for certain in a round
+		}
+		if leading && !current && c.ReadOnly() {
+			break // a successor may have answered calls already
 		}
 		switch c.Op {
 		case Take:

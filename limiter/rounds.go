@@ -72,7 +72,7 @@ func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 
 	effects := append(rd.tx.Effects(), rd.final...)
 	if len(effects) == 0 && !rd.must {
-		if _, ok := l.r.Touch(); ok && l.r.Leading() {
+		if _, ok := l.r.Touch(); ok && l.r.Leading() && l.confirmLeader(tasks) {
 			l.p.Abort()
 			if l.cfg.Trace != nil {
 				l.traceRound(turn, tasks, nil)

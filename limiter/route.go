@@ -15,8 +15,13 @@ const (
 
 // agree has the calls decided by the leader, wherever that is. Calls that are
 // certainly undecided are routed again until their time is over; calls that may
-// have been proposed never are.
+// have been proposed are left to resend.
 func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
+	l.agreeExcept("", c, calls, deadline)
+}
+
+// agreeExcept is agree with any leader but except.
+func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline int64) {
 	noLeader := int64(0) // since when no leader was found
 	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
 		begun := l.now()
@@ -24,7 +29,7 @@ func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
 			failAll(calls, TryAgain)
 			return
 		}
-		n, s, refused := l.route(c, calls, deadline)
+		n, s, refused := l.route(except, c, calls, deadline)
 		if calls = calls[n:]; s != OK {
 			failAll(calls, s)
 		}
@@ -37,9 +42,7 @@ func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
 			if noLeader == 0 {
 				noLeader = begun
 			}
-			now := l.now()
-			wait := min(l.cfg.LeaderWait-time.Duration(now-noLeader), time.Duration(deadline-now))
-			if wait <= 0 || !l.r.AwaitLeader(wait) {
+			if !l.awaitLeader(calls, noLeader, deadline) {
 				failAll(calls, ClusterDown)
 				return
 			}
@@ -51,13 +54,14 @@ func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
 // route sends the calls to where the leader is, once. It returns how many were
 // answered, those at the front; the others are certainly not charged. A status
 // other than OK is the answer for those. refused says that no leader took them.
-func (l *Limiter) route(c *Chunk, calls []Call, deadline int64) (n int, s Status, refused bool) {
+func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (n int, s Status, refused bool) {
 	if l.r.Leading() {
 		n, s = l.decideHere(c, calls, deadline)
 		return n, s, false
 	}
 	c.frame = appendRequest(c.frame[:0], l.frameVersion(), calls)
-	switch reply, o := l.r.Forward(c.frame, time.Duration(deadline-l.now())); o {
+	reply, leader, o := l.failover.ForwardExcept(except, c.frame, time.Duration(deadline-l.now()))
+	switch o {
 	case fsm.Applied:
 		n, s = l.takeReply(calls, reply)
 		return n, s, false
@@ -70,6 +74,9 @@ func (l *Limiter) route(c *Chunk, calls []Call, deadline int64) (n int, s Status
 		} else {
 			calls[i].fail(InDoubt, "")
 		}
+	}
+	if except == "" && leader != "" {
+		l.resend(c, calls, leader, deadline)
 	}
 	return len(calls), OK, false
 }

@@ -22,6 +22,8 @@
 //	                             there are such, a leader does not wait for its barrier
 //	indoubt-as-refused           who may have been charged is told that he was not         P7
 //	denial-out-of-touch          a follower cut off goes on to deny from what it knew      P3
+//	peek-on-read-lease           a leader answers peeks without the exclusive lease        P3
+//	lease-not-outwaited          a new leader decides during the old one's exclusive lease P3
 //	transfer-without-guard       leadership is handed to anyone, at any time, and nobody   P7
 //	                             looks whether raft goes on afterwards
 //	takeall-partial              a denied call of several limits keeps the charges of the  P4

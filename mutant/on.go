@@ -24,6 +24,8 @@ var Names = []string{
 	"void-batch-applied",
 	"indoubt-as-refused",
 	"denial-out-of-touch",
+	"peek-on-read-lease",
+	"lease-not-outwaited",
 	"transfer-without-guard",
 	"takeall-partial",
 	"id-not-kept",

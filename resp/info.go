@@ -192,6 +192,7 @@ func infoRaft(s *Server, w *infoWriter) {
 	w.field("raft_log_writes", st.LogWrites)
 	w.field("raft_log_write_p99_usec", st.LogWriteP99.Microseconds())
 	w.field("clock_bounded", st.BoundedClock)
+	w.field("fast_elections", st.FastElections)
 	w.field("feature_level", st.WritesEntry)
 	w.field("calendar_date_ms", time.Duration(st.Time+st.Offset).Milliseconds())
 	w.field("calendar_offset_ms", time.Duration(st.Offset).Milliseconds())

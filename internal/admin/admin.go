@@ -41,6 +41,8 @@ type Status struct {
 	LogWrites    uint64        // synced writes of log, term and vote since the start
 	LogWriteP99  time.Duration // upper bound, of those
 	BoundedClock uint64        // leaderships here whose clock was too far ahead to be believed
+
+	FastElections uint64 // elections that this node started because the leader refused connections
 }
 
 // NodeInfo is one row of RL.CLUSTER NODES.

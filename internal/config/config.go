@@ -57,6 +57,8 @@ type Raft struct {
 	DiskStall Duration `toml:"disk_stall"`
 	// SerialSync makes a leader sync an entry before it sends it.
 	SerialSync bool `toml:"serial_sync"`
+
+	FastFailover bool `toml:"fast_failover"`
 }
 
 // Limits bounds what one node takes on.
@@ -103,6 +105,8 @@ func Default() Config {
 			Election:  Duration(time.Second),
 			Lease:     Duration(time.Second),
 			DiskStall: Duration(60 * time.Second),
+
+			FastFailover: true,
 		},
 		Limits: Limits{
 			RequestTimeout:   Duration(time.Second),

@@ -49,6 +49,7 @@ func (c collector) node(s scrape) {
 	s.flag("raft_is_leader", "1 on the leader.", st.Role == "leader")
 	s.flag("raft_has_leader", "1 if this node knows a leader.", st.LeaderID != "")
 	s.gauge("raft_term", "The current Raft term.", float64(st.Term))
+	s.counter("fast_elections_total", "Elections that this node started because the leader refused connections.", st.FastElections)
 	s.gauge("raft_voters", "Voting members.", float64(st.Voters))
 	s.gauge("raft_commit_index", "The last entry known to be committed.", float64(st.Commit))
 	s.gauge("raft_applied_index", "The last entry applied on this node.", float64(st.Applied))

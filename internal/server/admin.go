@@ -52,6 +52,8 @@ func (a nodeAdmin) Status() admin.Status {
 		LogWriteP99:  s.LogWriteP99,
 		BoundedClock: s.BoundedClock,
 
+		FastElections: s.FastElections,
+
 		PeerCertExpiry: s.PeerCertExpiry,
 
 		Drift:          s.Drift,

@@ -30,6 +30,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		Lease:             time.Duration(cfg.Raft.Lease),
 		DiskStall:         time.Duration(cfg.Raft.DiskStall),
 		SerialSync:        cfg.Raft.SerialSync,
+		NoFastFailover:    !cfg.Raft.FastFailover,
 		LogStore:          cfg.Raft.LogStore,
 		SnapshotInterval:  30 * time.Second,
 		SnapshotThreshold: 4096,

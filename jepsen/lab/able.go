@@ -19,6 +19,7 @@ func (l *lab) abilities() map[Ability]error {
 	switch {
 	case l.o.Proxy:
 		exclude("proxies lose and delay nothing", Delay)
+		exclude("proxies have no firewall", Reject)
 	case !l.o.Slow:
 		exclude("a bridge has no delays, a lab with Slow has", Delay)
 	}

@@ -32,6 +32,7 @@ type Ability string
 const (
 	Netns    Ability = "netns"    // cuts per direction and port
 	Delay    Ability = "delay"    // delay, jitter and loss per link
+	Reject   Ability = "reject"   // see Firewall
 	PowerCut Ability = "powercut" // lose what was not synced
 	DiskFull Ability = "diskfull"
 	SlowDisk Ability = "slowdisk" // slow, stalled and failing writes

@@ -33,9 +33,10 @@ func (p Port) number() int {
 type links struct {
 	ends []string // Client and the nodes
 
-	mu     sync.Mutex
-	cuts   []Cut
-	shapes map[Cut]Quality
+	mu      sync.Mutex
+	cuts    []Cut
+	rejects []Cut
+	shapes  map[Cut]Quality
 }
 
 // check says what is wrong with cuts, or with the links of qualities.
@@ -70,6 +71,9 @@ func (l *links) reaches(from, to string, port Port) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if slices.ContainsFunc(l.rejects, func(c Cut) bool { return c.From == from && c.To == to }) {
+		return false
+	}
 	for link, q := range l.shapes {
 		if pair := link.From == from && link.To == to || link.From == to && link.To == from; pair && q != (Quality{}) {
 			return false

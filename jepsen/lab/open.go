@@ -165,6 +165,9 @@ func (l *lab) Health() map[string]history.NodeHealth {
 
 func (l *lab) Heal() error {
 	err := errors.Join(l.net.Cut(nil), l.net.Shape(nil))
+	if f, ok := l.net.(Firewall); ok {
+		err = errors.Join(err, f.Reject(nil))
+	}
 	for _, n := range l.nodes {
 		err = errors.Join(err, n.heal())
 	}

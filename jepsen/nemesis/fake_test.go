@@ -310,3 +310,5 @@ func inBubble(t *testing.T, name string, test func(*testing.T, context.Context))
 		})
 	})
 }
+
+func (l *fakeLab) Reject(rules []lab.Cut) error { return l.Cut(rules) }

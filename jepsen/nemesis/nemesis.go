@@ -29,11 +29,12 @@ import (
 type Part uint8
 
 const (
-	Links   Part = 1 << iota // cuts and qualities
-	Nodes                    // processes, disks and files
-	Clocks                   // wall clocks
-	Members                  // the membership, and who leads
-	Ports                    // connections of strangers
+	Links    Part = 1 << iota // cuts and qualities
+	Nodes                     // processes, disks and files
+	Clocks                    // wall clocks
+	Members                   // the membership, and who leads
+	Ports                     // connections of strangers
+	Firewall                  // rules that reject connections
 )
 
 // Nemesis is one kind of fault.
@@ -46,7 +47,7 @@ type Nemesis struct {
 }
 
 // All are the nemeses.
-var All = slices.Concat(cuts, links, kills, powerCuts, pauses, stops, upgrades, transfers, lags, memberships, clocks, disks, damages, hostile)
+var All = slices.Concat(cuts, rejects, links, kills, powerCuts, pauses, stops, upgrades, transfers, lags, memberships, clocks, disks, damages, hostile)
 
 // Find returns the nemeses with these names, separated by commas; "all" are all, and
 // "none" is none.

@@ -17,6 +17,10 @@ var profiles = map[string]Options{
 	"selftest": {Nemeses: "none", Time: 6 * time.Second, Nodes: 3, Workers: 12, Rate: 400},
 	"slow":     {Nemeses: "all", Time: time.Minute, Nodes: 3, Workers: 12, Rate: 200, Slow: true},
 
+	// Real and false deaths of the leader, also on slow links.
+	"failover": {Time: time.Minute, Nodes: 3, Workers: 12, Rate: 200, Slow: true,
+		Nemeses: "reject-leader,reject-some,reject-one-way,slow-links,slow-node,kill-leader,kill-after-ack,power-one"},
+
 	// What every change goes through: each kind of fault, mixed with its kin.
 	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
 		Nemeses: "isolate-leader,halves,bridge,mute,peers-only,clients-only,sever,kill-leader,kill-after-ack,kill-majority,pause,stop,transfer,transfer-storm"},

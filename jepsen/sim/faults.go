@@ -30,6 +30,7 @@ var faults = []fault{
 		return w.cut(func(from, to *machine) bool { return from == a && to == b || !oneWay && from == b && to == a })
 	}},
 	{"flapping", 3, flapping},
+	{"reject", 6, reject},
 	{"slow links", 5, func(w *world, rng *rand.Rand) func() {
 		m := w.victim(rng)
 		delay, jitter := between(rng, time.Millisecond, 400*time.Millisecond), between(rng, 0, 400*time.Millisecond)

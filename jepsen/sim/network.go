@@ -49,6 +49,7 @@ type path struct{ from, to string }
 type link struct {
 	from, to      *host
 	cut           bool
+	rejects       bool      // dials are refused
 	since         time.Time // of the cut
 	delay, jitter time.Duration
 }
@@ -260,7 +261,7 @@ func (c *nic) connect(addr string) (*conn, error) {
 		return nil, errHostDead
 	case !there.open() || !back.open():
 		return nil, nil
-	case l == nil || len(l.waiting) == cap(l.waiting):
+	case there.rejects || l == nil || len(l.waiting) == cap(l.waiting):
 		return nil, syscall.ECONNREFUSED
 	}
 	near, far := newConn(c, there), newConn(l.nic, back)

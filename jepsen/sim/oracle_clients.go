@@ -33,6 +33,7 @@ func (o *oracle) alone(p *process, r *trace.Row) {
 		if !found {
 			o.fail("%s answers alone at %d on entries %d to %d what none of them says:\n\t%+v", p.name, r.At, r.Index, r.Upto+1, *c)
 		}
+		o.staleRead(p, r, c)
 		if r.Upto+1 < oldest {
 			o.staleDenial(p, r, c, oldest)
 		}

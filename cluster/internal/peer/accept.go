@@ -70,6 +70,9 @@ func (p *Port) serve(raw net.Conn) {
 		c = newRaftConn(conn, ProgressTimeout, func() {
 			p.raft.ages.remove(&c.age)
 			p.untrack(raw)
+			if p.cfg.HungUp != nil {
+				p.cfg.HungUp(h.RaftID)
+			}
 		})
 		p.raft.ages.add(&c.age, h.RaftID, began, p.cfg.Clock.Boot)
 		p.raft.offer(c)

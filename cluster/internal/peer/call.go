@@ -29,10 +29,11 @@ const (
 // first byte may have left, and a sent call is never sent again: if the connection
 // ends, its outcome is unknown. A queued call that cannot be sent is refused.
 type link struct {
-	addr  string
-	dial  func(context.Context) (net.Conn, error)
-	epoch uint64    // of the port, when the link was made
-	used  time.Time // last asked for; the peers', under their mutex
+	addr   string
+	dial   func(context.Context) (net.Conn, error)
+	epoch  uint64    // of the port, when the link was made
+	used   time.Time // last asked for; the peers', under their mutex
+	prompt bool      // see linkKey
 
 	mu     sync.Mutex
 	wake   sync.Cond // run waits for something to do
@@ -134,7 +135,7 @@ func (l *link) abandon(c *call) (o fsm.Outcome, gone bool) {
 		return fsm.Refused, true
 	case callSent:
 		delete(l.sent, c.id)
-		if l.asked && l.conn != nil && time.Since(l.quiet) >= quietLimit {
+		if l.conn != nil && (l.prompt || l.asked && time.Since(l.quiet) >= quietLimit) {
 			l.conn.Close()
 		}
 		c.stage = callEnded

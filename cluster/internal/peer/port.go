@@ -60,6 +60,7 @@ type Config struct {
 	Lookup   func(addr string) (raftID string)              // by raft's configuration; "" if unknown
 	Known    func(raftID string) (ok bool, conflict string) // a member? else the member with the same node id under another raft id
 	Hello    func(Hello)                                    // nil, or called with each hello, before it is judged
+	HungUp   func(raftID string)                            // nil, or called when a Raft connection from a peer has closed
 	Logger   *slog.Logger
 	Handlers map[uint8]Handler
 }
@@ -93,6 +94,7 @@ type linkKey struct {
 	addr   string
 	anyone bool
 	guest  bool // dial under a name that no member has
+	prompt bool // reset the connection when a call times out
 }
 
 // errClosed is what calls and dials get after Close.
@@ -152,6 +154,16 @@ func (p *Port) StreamLayer() raft.StreamLayer { return p.raft }
 // It never sends twice.
 func (p *Port) Call(addr string, kind uint8, payload []byte, timeout time.Duration) (reply []byte, o fsm.Outcome) {
 	l := p.link(addr)
+	if l == nil {
+		return nil, fsm.Refused
+	}
+	return l.call(kind, payload, timeout)
+}
+
+// CallPromptly is Call for a payload that must not arrive long after its timeout. It uses
+// a separate connection, which a timeout resets so that TCP stops retransmitting.
+func (p *Port) CallPromptly(addr string, kind uint8, payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
+	l := p.linkTo(linkKey{addr: addr, prompt: true})
 	if l == nil {
 		return nil, fsm.Refused
 	}
@@ -223,7 +235,7 @@ func (p *Port) linkTo(to linkKey) *link {
 			}
 			return conn, err
 		})
-		l.epoch = p.epoch.Load()
+		l.epoch, l.prompt = p.epoch.Load(), to.prompt
 		p.dropIdle()
 		p.links[to] = l
 		p.wg.Add(1)

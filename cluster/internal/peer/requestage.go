@@ -15,6 +15,7 @@ import (
 type requestAge struct {
 	boot     func() int64 // nil: nobody asks
 	open     atomic.Bool  // a request has begun to arrive and is not answered
+	used     atomic.Bool  // a request has been answered
 	answered atomic.Int64 // boot clock of the answer before it, or of the beginning
 }
 
@@ -24,6 +25,7 @@ func (a *requestAge) answer() {
 		a.answered.Store(a.boot())
 	}
 	a.open.Store(false)
+	a.used.Store(true)
 }
 
 // requestAges are those of all connections, by who asks there.
@@ -62,4 +64,16 @@ func (s *requestAges) sentAfter(from string, now int64) int64 {
 		}
 	}
 	return now
+}
+
+// any reports whether a connection of from matches.
+func (s *requestAges) any(from string, match func(*requestAge) bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for a, of := range s.all {
+		if of == from && match(a) {
+			return true
+		}
+	}
+	return false
 }

@@ -63,12 +63,9 @@ func soakVerb(args []string) (int, error) {
 	}
 	worst := valid
 	for end := time.Now().Add(*total); time.Now().Before(end); seed++ {
-		nodes := 3
-		if seed%3 == 0 {
-			nodes = 5
-		}
+		o := soakOptions(seed)
 		at := filepath.Join(*dir, fmt.Sprintf("run-%d", seed))
-		code, e, err := soakOne(at, *binary, older, seed, nodes, *each)
+		code, e, err := soakOne(at, *binary, older, o, *each)
 		if err != nil {
 			return unknown, err
 		}
@@ -82,9 +79,19 @@ func soakVerb(args []string) (int, error) {
 		if err := errors.Join(run.Append(*dir, e), report.WriteIndex(*dir)); err != nil {
 			return unknown, err
 		}
-		fmt.Printf("seed %d, %d nodes: %s %v, %d operations, %d leader changes\n", seed, nodes, e.Verdict, e.Failed, e.Operations, e.LeaderChanges)
+		fmt.Printf("seed %d, profile %s, %d nodes, TLS %v: %s %v, %d operations, %d leader changes\n", seed, o.Profile, o.Nodes, o.TLS, e.Verdict, e.Failed, e.Operations, e.LeaderChanges)
 	}
 	return worst, nil
+}
+
+// soakOptions varies the runs with cycles of 5, 3 and 2 seeds, so that all combinations occur.
+func soakOptions(seed uint64) run.Options {
+	return run.Options{
+		Seed:    seed,
+		Profile: []string{"soak", "failover", "soak", "failover", "slow"}[seed%5],
+		Nodes:   []int{5, 3, 3}[seed%3],
+		TLS:     seed%2 == 1,
+	}
 }
 
 // modeOf says how runs are made on a machine that has all for namespaces, or lacks something.
@@ -96,15 +103,15 @@ func modeOf(lacks error) string {
 }
 
 // soakOne makes one run, as a process of its own, and reads what came of it.
-func soakOne(dir, binary string, older run.Options, seed uint64, nodes int, each time.Duration) (int, history.SoakRun, error) {
-	code, err := child(dir, "run", "-dir", dir, "-binary", binary, "-previous", older.Previous, "-from", older.From, "-profile", "soak",
-		"-seed", fmt.Sprint(seed), "-nodes", fmt.Sprint(nodes), "-time", each.String())
+func soakOne(dir, binary string, older, o run.Options, each time.Duration) (int, history.SoakRun, error) {
+	code, err := child(dir, "run", "-dir", dir, "-binary", binary, "-previous", older.Previous, "-from", older.From, "-profile", o.Profile,
+		"-seed", fmt.Sprint(o.Seed), "-nodes", fmt.Sprint(o.Nodes), fmt.Sprint("-tls=", o.TLS), "-time", each.String())
 	if err != nil {
 		return unknown, history.SoakRun{}, err
 	}
 	e, err := run.Entry(dir)
 	if err != nil { // the run did not come to an end: that is a failure, and is kept
-		return unknown, history.SoakRun{Seed: seed, Nodes: nodes, Profile: "soak", Verdict: "unknown", Failed: []string{err.Error()}}, nil
+		return unknown, history.SoakRun{Seed: o.Seed, Nodes: o.Nodes, Profile: o.Profile, Verdict: "unknown", Failed: []string{err.Error()}}, nil
 	}
 	return code, e, nil
 }

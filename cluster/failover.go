@@ -1,0 +1,216 @@
+package cluster
+
+import (
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/fsm"
+)
+
+const (
+	// A dying process may close its listener after its connections, so the redial is
+	// repeated, with pauses that double from probePause.
+	probes     = 6
+	probePause = 2 * time.Millisecond
+
+	canvassEvery  = 5 * time.Millisecond  // pause between status requests to one voter
+	stragglerWait = 25 * time.Millisecond // for voters beyond the quorum, who may be better candidates
+	campaignRest  = 10                    // heartbeat timeouts between two early elections of one node
+)
+
+// failover starts an election early when the leader's process seems to have died: it has
+// closed its connections and refuses new ones, and a quorum of voters sees the same.
+//
+// A firewall can cause all of that while the leader runs. Safety therefore depends on
+// nothing in this file, but on the rules in lease_exclusive.go.
+type failover struct {
+	cfg     *Config
+	clock   Clock
+	log     *slog.Logger
+	life    *lifecycle
+	replica *replica
+	peers   *peerView
+	formats *formatVersions
+
+	hangups   chan struct{} // a Raft connection from the leader has closed
+	campaigns atomic.Uint64 // early elections that this node has started
+	stoodIn   atomic.Uint64 // the term that the latest of them ended
+	restUntil atomic.Int64  // boot clock; no early election is started before
+	dueUntil  atomic.Int64  // boot clock; a new leader is expected until then
+}
+
+// leaderLoss is the part of a node's status that reports a dead leader.
+type leaderLoss struct {
+	Term      uint64 `json:"term"`
+	LastIndex uint64 `json:"last_index"`
+	Resting   bool   `json:"resting,omitempty"`  // the rate limit keeps it from standing
+	Standing  bool   `json:"standing,omitempty"` // it has started the election
+}
+
+// hungUp is called when a Raft connection from a peer has closed.
+func (fo *failover) hungUp(raftID string) {
+	if id, _ := fo.peers.leader(); string(id) == raftID {
+		select {
+		case fo.hangups <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (fo *failover) watch() {
+	for {
+		select {
+		case <-fo.hangups:
+			if fo.enabled() {
+				fo.investigate()
+			}
+		case <-fo.life.stopping:
+			return
+		}
+	}
+}
+
+// electsEarly reports whether early elections are safe. Below feature level 3, the old or
+// the next leader may run a release that does not know the exclusive lease.
+func (fv *formatVersions) electsEarly() bool { return fv.level() >= fsm.VersionTxn }
+
+// enabled reports whether early elections are possible and no voter has turned them off.
+func (fo *failover) enabled() bool {
+	if fo.cfg.NoFastFailover || !fo.formats.electsEarly() || fo.replica.voters() < 3 {
+		return false
+	}
+	for _, s := range fo.replica.configuration().Servers {
+		if p, ok := fo.peers.polledMember(s.ID); ok && s.Suffrage == raft.Voter && !p.status.FastFailover {
+			return false
+		}
+	}
+	return true
+}
+
+// investigate redials the leader, and calls for an election if that is refused.
+func (fo *failover) investigate() {
+	r := fo.replica.raft.Load()
+	term := r.CurrentTerm()
+	addr, leader := r.LeaderWithID()
+	gone := func() bool {
+		return leader != "" && r.CurrentTerm() == term && r.State() == raft.Follower && !fo.peers.port.Connected(string(leader))
+	}
+	for i := 0; i < probes && gone(); i++ {
+		if fo.peers.port.Refuses(string(addr), fo.cfg.Heartbeat/2) {
+			fo.peers.setLost(term)
+			fo.canvass(leader, term, gone)
+			fo.peers.setLost(0)
+			break
+		}
+		if !sleep(probePause<<i, fo.life.stopping) {
+			return
+		}
+	}
+	if r.CurrentTerm() > term {
+		fo.expectLeader()
+	}
+}
+
+// canvass collects the voters' reports and stands for election when it is this node's turn.
+// It ends with the term, when the leader is back, or when Raft's own timeout takes over.
+func (fo *failover) canvass(leader raft.ServerID, term uint64, gone func() bool) {
+	done := make(chan struct{})
+	defer close(done)
+	reports := map[string]*atomic.Pointer[leaderLoss]{}
+	for _, m := range fo.peers.roster() {
+		if m.Role != "voter" || m.RaftID == fo.replica.raftID {
+			continue
+		}
+		report := new(atomic.Pointer[leaderLoss])
+		reports[m.RaftID] = report
+		fo.life.background.Go(func() {
+			for again := true; again; again = sleep(canvassEvery, done) {
+				if s := fo.peers.askPeer(m).status; s != nil && s.RaftID == m.RaftID {
+					report.Store(s.Lost)
+				}
+			}
+		})
+	}
+	began := time.Now()
+	var confirmedAfter time.Duration
+	for sleep(time.Millisecond, fo.life.stopping) && gone() && time.Since(began) < fo.cfg.Heartbeat {
+		b := ballot{voters: fo.replica.voters(), losses: map[string]leaderLoss{}}
+		for id, report := range reports {
+			if l := report.Load(); l != nil && l.Term == term {
+				b.losses[id] = *l
+			}
+		}
+		if fo.replica.votes() {
+			b.losses[fo.replica.raftID] = *fo.report()
+		}
+		if len(b.losses) <= b.voters/2 {
+			continue
+		}
+		if confirmedAfter == 0 {
+			confirmedAfter = time.Since(began)
+			fo.expectLeader()
+		}
+		if wait, ok := b.turn(fo.replica.raftID, fo.cfg.Heartbeat/4); ok && time.Since(began) >= confirmedAfter+wait {
+			fo.stoodIn.Store(term)
+			fo.restUntil.Store(fo.clock.Boot() + campaignRest*int64(fo.cfg.Heartbeat))
+			fo.campaigns.Add(1)
+			fo.replica.trans.campaign()
+			fo.log.Warn("leader refuses connections; starting an election", "leader", leader, "term", term)
+		}
+	}
+}
+
+// report returns nil unless this node takes its leader for dead.
+func (fo *failover) report() *leaderLoss {
+	term := fo.peers.lostTerm.Load()
+	if term == 0 {
+		return nil
+	}
+	return &leaderLoss{
+		Term: term, LastIndex: fo.replica.raft.Load().LastIndex(),
+		Resting: fo.clock.Boot() < fo.restUntil.Load(), Standing: fo.stoodIn.Load() == term,
+	}
+}
+
+func (fo *failover) expectLeader() { fo.dueUntil.Store(fo.clock.Boot() + int64(fo.cfg.Heartbeat)) }
+
+// ballot holds the reports of the voters that have lost the leader of one term.
+type ballot struct {
+	voters int // including that leader
+	losses map[string]leaderLoss
+}
+
+// turn returns how long id waits before it stands, or false if it must not. Candidates are
+// a step apart, longest log first, so that they do not split the vote.
+func (b ballot) turn(id string, step time.Duration) (wait time.Duration, ok bool) {
+	own, votes := b.losses[id]
+	support := 0
+	for other, l := range b.losses {
+		if l.Standing {
+			return 0, false
+		}
+		if l.LastIndex <= own.LastIndex {
+			support++
+		}
+		if !l.Resting && (l.LastIndex > own.LastIndex || l.LastIndex == own.LastIndex && other < id) {
+			wait += step
+		}
+	}
+	if len(b.losses) < b.voters-1 {
+		wait += stragglerWait
+	}
+	return wait, votes && !own.Resting && support > b.voters/2
+}
+
+// sleep reports whether d passed before stop was closed.
+func sleep(d time.Duration, stop <-chan struct{}) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-stop:
+		return false
+	}
+}

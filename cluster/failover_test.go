@@ -1,0 +1,262 @@
+package cluster
+
+import (
+	"context"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/fsm"
+)
+
+// firewall is loopback TCP that can reject pairs of addresses.
+type firewall struct {
+	mu       sync.Mutex
+	conns    map[[2]string][]net.Conn
+	rejected map[[2]string]bool
+}
+
+// reject closes the connections between a node and others, and refuses new ones.
+func (f *firewall) reject(tn *testNode, others ...*testNode) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, o := range others {
+		a, b := tn.cfg.self().Peer, o.cfg.self().Peer
+		for _, pair := range [][2]string{{a, b}, {b, a}} {
+			f.rejected[pair] = true
+			for _, c := range f.conns[pair] {
+				c.Close()
+			}
+		}
+	}
+}
+
+// firewalled is the Network of one node.
+type firewalled struct {
+	*firewall
+	from string
+}
+
+func (firewalled) Listen(_ context.Context, addr string) (net.Listener, error) {
+	return net.Listen("tcp", addr)
+}
+
+func (f firewalled) Dial(_ context.Context, addr string, _ time.Time) (net.Conn, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	pair := [2]string{f.from, addr}
+	if f.rejected[pair] {
+		return nil, syscall.ECONNREFUSED
+	}
+	c, err := net.Dial("tcp", addr)
+	if err == nil {
+		f.conns[pair] = append(f.conns[pair], c)
+	}
+	return c, err
+}
+
+// stoppableClock is the machine's clock until it is stopped; then the test moves it.
+type stoppableClock struct {
+	movedClock
+	mu      sync.Mutex // no reading is later than the stop
+	stopped atomic.Int64
+}
+
+func (c *stoppableClock) stop() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped.Store(c.movedClock.Boot())
+}
+
+func (c *stoppableClock) Boot() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if at := c.stopped.Load(); at != 0 {
+		return at
+	}
+	return c.movedClock.Boot()
+}
+
+// patientCluster has timeouts that never expire in a test, so every election is an early one.
+type patientCluster struct {
+	*testCluster
+	firewall
+	clock stoppableClock
+}
+
+func startPatientCluster(t *testing.T, n int, change ...func(*Config)) (*patientCluster, *testNode) {
+	c := &patientCluster{testCluster: newTestCluster(t, n, change...)}
+	c.conns, c.rejected = map[[2]string][]net.Conn{}, map[[2]string]bool{}
+	for _, tn := range slices.Backward(c.nodes) {
+		cfg := &tn.cfg
+		cfg.Heartbeat, cfg.Election, cfg.Lease = time.Minute, time.Minute, time.Minute
+		cfg.Clock, cfg.Network = &c.clock, firewalled{&c.firewall, cfg.self().Peer}
+		c.start(tn)
+	}
+	for _, tn := range c.nodes {
+		eventually(t, "raft to accept connections", func() bool {
+			conn, err := c.others(tn)[0].peers.port.StreamLayer().Dial(raft.ServerAddress(tn.cfg.self().Peer), time.Second)
+			return err == nil && conn.Close() == nil && tn.replica.raft.Load() != nil
+		})
+	}
+	c.nodes[0].replica.trans.campaign()
+	l := c.leader()
+	for _, tn := range c.nodes {
+		tn.pollOnce()
+	}
+	put(t, l, "before")
+	for _, tn := range c.nodes {
+		eventually(t, "replication", func() bool { return has(tn, "before") && tn.formats.electsEarly() })
+	}
+	return c, l
+}
+
+// falseAlarm deposes a running leader behind a firewall. It reports whether that leader
+// would still answer a peek after its successor has committed a write. The clock advances
+// by the exclusive lease if outwait is set, and otherwise not at all.
+func falseAlarm(t *testing.T, outwait bool) (stale bool) {
+	c, old := startPatientCluster(t, 3)
+	c.clock.stop()
+	eventually(t, "the exclusive lease", func() bool { return old.ConfirmLeader(0) })
+	c.reject(old, c.others(old)...)
+	var next *testNode
+	eventually(t, "an early election", func() bool {
+		for _, next = range c.others(old) {
+			if r := next.replica.raft.Load(); r.State() == raft.Leader && next.replica.logs.Term.Covers(r.CurrentTerm(), r.CommitIndex()) {
+				return true
+			}
+		}
+		return false
+	})
+	if outwait {
+		time.Sleep(2 * exclusiveWait) // gives a defect time to show
+		if next.Leading() || !old.ConfirmLeader(0) {
+			t.Fatal("the lease changed hands while the clock stood still")
+		}
+	}
+	eventually(t, "the successor to decide", func() bool {
+		if outwait {
+			c.clock.stopped.Add(int64(time.Millisecond))
+		}
+		return next.Leading()
+	})
+	stale = old.ConfirmLeader(0)
+	put(t, next, "after")
+	if _, ok := old.Touch(); !ok || !old.Leading() || has(old, "after") {
+		t.Fatal("the old leader has noticed the election")
+	}
+	if n := next.Status().FastElections; n != 1 || !next.FailingOver() || next.failover.restUntil.Load() <= c.clock.Boot() {
+		t.Errorf("after %d early elections: failing over %v, rests until %d", n, next.FailingOver(), next.failover.restUntil.Load())
+	}
+	return stale
+}
+
+func TestFalseAlarmAllowsNoStalePeek(t *testing.T) {
+	t.Parallel()
+	if falseAlarm(t, true) {
+		t.Error("the deposed leader still answers peeks")
+	}
+}
+
+func TestEarlyElectionNeedsAQuorum(t *testing.T) {
+	t.Parallel()
+	c, l := startPatientCluster(t, 5)
+	term, rest := l.Status().Term, c.others(l)
+	c.reject(l, rest[:2]...)
+	for _, tn := range rest[:2] {
+		eventually(t, "a suspicion", func() bool { return tn.failover.report() != nil })
+		if _, o := tn.Forward(nil, time.Second); o != fsm.Refused || tn.AwaitLeader(2*stragglerWait) {
+			t.Errorf("%s does not hold calls back: %s", tn.cfg.ID, o)
+		}
+	}
+	put(t, l, "meanwhile")
+	for _, tn := range rest {
+		if tn.Status().Term != term || tn.FailingOver() {
+			t.Fatalf("%s acts on the word of a minority", tn.cfg.ID)
+		}
+	}
+	c.reject(l, rest[2])
+	if next := c.leader(l); next != rest[2] {
+		t.Errorf("%s won without the longest log", next.cfg.ID)
+	}
+}
+
+func TestOneVoterTurnsEarlyElectionsOff(t *testing.T) {
+	t.Parallel()
+	c, _ := startPatientCluster(t, 3, func(c *Config) { c.NoFastFailover = c.ID == "n1" })
+	for _, tn := range c.nodes {
+		if tn.failover.enabled() {
+			t.Errorf("%s would hold an early election", tn.cfg.ID)
+		}
+	}
+}
+
+func TestLeaderWithoutALeaseRenewsNoFollowersLease(t *testing.T) {
+	t.Parallel()
+	c, l := startPatientCluster(t, 5)
+	loyal := c.others(l)[0]
+	quorumless := func(id raft.ServerID) error {
+		if id == loyal.replica.serverID() {
+			return nil
+		}
+		return errCut
+	}
+	l.replica.trans.cut.Store(&quorumless)
+	l.lease.acks.discount(always, l.replica.configuration())
+	roundTrips := func() { // more than can be in flight
+		for range 4 {
+			heard := loyal.lease.arrivals.heard.Load()
+			eventually(t, "a request", func() bool { return loyal.lease.arrivals.heard.Load() != heard })
+		}
+	}
+	roundTrips()
+	before := loyal.lease.arrivals.log.Load()
+	if roundTrips(); loyal.lease.arrivals.log.Load() != before {
+		t.Error("the follower's lease was renewed")
+	}
+}
+
+func TestLeaderThatOfferedATransferConfirmsEachRead(t *testing.T) {
+	t.Parallel()
+	c, l := startPatientCluster(t, 3)
+	l.lease.cede()
+	if !l.ConfirmLeader(testPatience) {
+		t.Error("the followers do not confirm the leader")
+	}
+	c.clock.stop()
+	if l.ConfirmLeader(0) {
+		t.Error("it relies on earlier acknowledgements")
+	}
+}
+
+func TestCandidatesTakeTurns(t *testing.T) {
+	const step, no = time.Second, -1
+	for name, tc := range map[string]struct {
+		voters int
+		losses map[string]leaderLoss
+		want   [3]time.Duration // of a, b and c
+	}{
+		"equal logs":   {3, map[string]leaderLoss{"a": {}, "b": {}}, [3]time.Duration{0, step, no}},
+		"longer log":   {3, map[string]leaderLoss{"a": {}, "b": {LastIndex: 1}}, [3]time.Duration{no, 0, no}},
+		"rate limit":   {3, map[string]leaderLoss{"a": {Resting: true}, "b": {}}, [3]time.Duration{no, 0, no}},
+		"one stands":   {3, map[string]leaderLoss{"a": {}, "b": {Standing: true}}, [3]time.Duration{no, no, no}},
+		"half":         {4, map[string]leaderLoss{"a": {}, "b": {}}, [3]time.Duration{no, no, no}},
+		"silent voter": {5, map[string]leaderLoss{"a": {}, "b": {}, "d": {}}, [3]time.Duration{stragglerWait, step + stragglerWait, no}},
+	} {
+		for i, id := range []string{"a", "b", "c"} {
+			wait, ok := ballot{tc.voters, tc.losses}.turn(id, step)
+			if !ok {
+				wait = no
+			}
+			if wait != tc.want[i] {
+				t.Errorf("%s: %s waits %v, want %v", name, id, wait, tc.want[i])
+			}
+		}
+	}
+}

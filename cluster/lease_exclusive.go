@@ -1,0 +1,104 @@
+package cluster
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"limitd/mutant"
+)
+
+// An early election (failover.go) can replace a leader whose read lease is still valid.
+// That is acceptable for denials, which may be stale, but not for reads, which must reflect
+// every answered call. Reads need the much shorter exclusive lease:
+//
+//   - A leader has it while a quorum has acknowledged requests that it sent less than
+//     exclusiveLease ago.
+//   - A new leader decides nothing until exclusiveLease after its election.
+//
+// One of that quorum voted in the election, and it acknowledged before it voted. So the
+// lease ends before the successor decides, whatever caused the election and whoever has
+// restarted. The duration is part of the peer protocol, and no setting changes these rules.
+const (
+	exclusiveLease = 75 * time.Millisecond // an idle leader sends every 1 to 2 commitTimeout
+	exclusiveWait  = exclusiveLease + exclusiveLease/100
+
+	// cedeFor is longer than a request can be in transit.
+	cedeFor = time.Minute
+)
+
+// confirm implements [Node.ConfirmLeader].
+func (rl *readLease) confirm(wait time.Duration) bool {
+	l, asked := rl.lead.current.Load(), rl.clock.Boot()
+	if l == nil {
+		return false
+	}
+	lease := exclusiveLease
+	if c := rl.ceded.Load(); c != nil && c.term == l.term && asked < c.until {
+		lease = 0
+	}
+	for boot := asked; rl.lead.current.Load() == l && rl.leaderInTouch(l, boot); boot = rl.clock.Boot() {
+		if rl.acks.fresh(l.term, asked, int64(lease)) || mutant.On("peek-on-read-lease") {
+			return true
+		}
+		if boot-asked >= int64(wait) {
+			break
+		}
+		time.Sleep(time.Millisecond)
+	}
+	return false
+}
+
+// cession is a time in which the leader of a term does without the exclusive lease.
+type cession struct {
+	term  uint64
+	until int64 // boot clock
+}
+
+// cede precedes a leadership transfer. The successor will not wait for any lease, and it may
+// be elected even after the transfer seems to have failed.
+func (rl *readLease) cede() {
+	term, boot := rl.replica.raft.Load().CurrentTerm(), rl.clock.Boot()
+	rl.ceded.Store(&cession{term, boot + int64(cedeFor)})
+	rl.outwait(term, boot)
+}
+
+// handedOver notes that the leader has asked this node to succeed it, and so has given up
+// its lease.
+func (rl *readLease) handedOver(from raft.ServerID) {
+	if r := rl.replica.raft.Load(); r != nil {
+		term := r.CurrentTerm()
+		if _, leader := r.LeaderWithID(); leader == from {
+			rl.soleTerm.Store(term + 1)
+		}
+	}
+}
+
+// outwait returns when no earlier leader can have the exclusive lease. This node had won
+// term by boot time won. It returns false if the node stops first.
+func (rl *readLease) outwait(term uint64, won int64) bool {
+	if rl.soleTerm.Load() == term || rl.replica.voters() == 1 || mutant.On("lease-not-outwaited") {
+		return true
+	}
+	for {
+		left := exclusiveWait - time.Duration(rl.clock.Boot()-won)
+		if left <= 0 {
+			return true
+		}
+		if !sleep(min(left, exclusiveWait), rl.lead.life.stopping) {
+			return false
+		}
+	}
+}
+
+// outgoing returns req as it is to be sent. The commit index renews a follower's read lease,
+// so a leader without a lease of its own withholds it. A follower of a deposed leader is
+// thus never more than two heartbeat timeouts behind.
+func (rl *readLease) outgoing(req *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	if req.LeaderCommitIndex == 0 || rl.acks.fresh(req.Term, rl.clock.Boot(), int64(rl.cfg.Heartbeat)) || !rl.formats.electsEarly() {
+		return req
+	}
+	bare := *req
+	bare.LeaderCommitIndex = 0
+	return &bare
+}

@@ -1,0 +1,92 @@
+package limiter
+
+import (
+	"slices"
+	"time"
+
+	"limitd/fsm"
+)
+
+// failoverRouter is implemented by a [Router] whose leader can be replaced while Touch
+// still succeeds.
+type failoverRouter interface {
+	// ConfirmLeader reports whether no other leader had decided anything when it was
+	// called. It waits at most d to find out.
+	ConfirmLeader(d time.Duration) bool
+	// ForwardExcept is Forward that names the leader, and refuses if that is except.
+	ForwardExcept(except string, payload []byte, timeout time.Duration) (reply []byte, leader string, o fsm.Outcome)
+	// FailingOver reports whether a new leader is expected at any moment.
+	FailingOver() bool
+}
+
+// plainRouter adapts a Router that has none of these methods.
+type plainRouter struct{ Router }
+
+func (plainRouter) ConfirmLeader(time.Duration) bool { return true }
+func (plainRouter) FailingOver() bool                { return false }
+
+func (r plainRouter) ForwardExcept(_ string, payload []byte, timeout time.Duration) ([]byte, string, fsm.Outcome) {
+	reply, o := r.Forward(payload, timeout)
+	return reply, "", o
+}
+
+func failoverOf(r Router) failoverRouter {
+	if f, ok := r.(failoverRouter); ok {
+		return f
+	}
+	return plainRouter{r}
+}
+
+// confirmLeader waits for the router's confirmation until the first task is due.
+func (l *Limiter) confirmLeader(tasks []*task) bool {
+	now, wait := l.now(), l.cfg.RequestTimeout
+	for _, t := range tasks {
+		wait = min(wait, time.Duration(t.deadline-now))
+	}
+	return l.failover.ConfirmLeader(wait)
+}
+
+// awaitLeader waits for a leader on behalf of calls that have had none since the given time.
+// During a fast failover, calls with an ID wait beyond LeaderWait: a client that times out
+// meanwhile can safely send them again.
+func (l *Limiter) awaitLeader(calls []Call, since, deadline int64) bool {
+	wait := time.Duration(min(since+int64(l.cfg.LeaderWait), deadline) - l.now())
+	if wait > 0 && l.r.AwaitLeader(wait) {
+		return true
+	}
+	if !l.failover.FailingOver() || slices.ContainsFunc(calls, func(c Call) bool { return len(c.ID) == 0 }) {
+		return false
+	}
+	wait = time.Duration(deadline - l.now())
+	return wait > 0 && l.r.AwaitLeader(wait)
+}
+
+// resend sends calls that are in doubt at the leader lost to its successor, in order and
+// once, if their ID makes that safe.
+//
+// The same leader is never asked again, because the first copy could still be decided after
+// the second was answered. Once a successor decides, the first copy has taken effect or
+// never will.
+func (l *Limiter) resend(chunk *Chunk, calls []Call, lost string, deadline int64) {
+	// A later write other than a charge may have undone a call or removed its ID.
+	first := len(calls)
+	for first > 0 && (calls[first-1].ReadOnly() || calls[first-1].Decides() && !calls[first-1].frees()) {
+		first--
+	}
+	var again []Call
+	var places []int
+	for i := first; i < len(calls); i++ {
+		if c := &calls[i]; c.Status == InDoubt && len(c.ID) > 0 && l.idTTL(c) >= 2*l.cfg.RequestTimeout {
+			again, places = append(again, *c), append(places, i)
+		}
+	}
+	if len(again) == 0 {
+		return
+	}
+	l.agreeExcept(lost, chunk, again, deadline)
+	for i, place := range places {
+		if again[i].Status == OK { // an error says nothing about the first copy
+			calls[place] = again[i]
+		}
+	}
+}
