@@ -192,7 +192,7 @@ func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 	begun := time.Now()
 	until(t, "calls are refused", func() bool {
 		_, o := p.Call(addr, KindForward, nil, 100*time.Millisecond)
-		return o == fsm.Refused
+		return o == fsm.Refused && len(ended) > 0 // a call that times out in the queue is refused too
 	})
 	if d := time.Since(begun); d < quietLimit {
 		t.Errorf("cut off after %s, before %s of silence", d, quietLimit)
