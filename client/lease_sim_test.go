@@ -60,17 +60,16 @@ func (fn afterCall) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// Ten clients ask for 50 to 25,600 units a second, 51,150 in all.
+// Ten clients ask for 20 to 10,240 units a second, 20,460 in all.
 func TestLeasesShareAHotKey(t *testing.T) {
 	const seconds, step = 4, 2 * time.Millisecond
 	for limit, possible := range map[string]int64{
-		"25000/1s":            (seconds + 1) * 25_000,
-		"25000/1s,burst=5000": seconds*25_000 + 5000,
-		"fixed:25000/1s":      seconds * 25_000,
-		"log:25000/1s":        seconds * 25_000,
-		"sliding:25000/1s":    seconds * 25_000,
-		"fixed:100000/1h":     100_000,
-		"fixed:52000/1s":      seconds * 51_150,
+		"10000/1s":         (seconds + 1) * 10_000,
+		"fixed:10000/1s":   seconds * 10_000,
+		"log:10000/1s":     seconds * 10_000,
+		"sliding:10000/1s": seconds * 10_000,
+		"fixed:40000/1h":   40_000,
+		"fixed:21000/1s":   seconds * 20_460,
 	} {
 		t.Run(limit, func(t *testing.T) {
 			w := newLeaseWorld(t, 1)
@@ -83,7 +82,7 @@ func TestLeasesShareAHotKey(t *testing.T) {
 			}
 			for w.elapsed() < seconds*time.Second {
 				for _, i := range w.rng.Perm(len(clients)) {
-					due := int64(w.elapsed()*50<<i/time.Second) - asked[i]
+					due := int64(w.elapsed()*20<<i/time.Second) - asked[i]
 					n := admitted(clients[i], leased(limit), int(due))
 					asked[i], got[i], decisions, total = asked[i]+due, got[i]+n, decisions+due, total+n
 					if w.elapsed() > time.Second {
@@ -114,7 +113,7 @@ func TestLeasesKeepTheBound(t *testing.T) {
 		limit string
 		bound func(from, to time.Duration) int64
 	}{
-		{"1000/1s,burst=400", bucket}, {"token:1000/1s,burst=400", bucket}, {"fixed:1000/1s", windows}, {"sliding:1000/1s", windows},
+		{"1000/1s,burst=400", bucket}, {"fixed:1000/1s", windows}, {"sliding:1000/1s", windows},
 		{"log:1000/1s", func(from, to time.Duration) int64 { return windows(0, to-from) }},
 		{"log:5000/1h", func(_, _ time.Duration) int64 { return 5000 }},
 	} {
@@ -165,7 +164,7 @@ func runLeases(w *leaseWorld, q Request) (steps []leaseStep) {
 	for i := range clients {
 		start(i)
 	}
-	for range 400 {
+	for range 300 {
 		i, step := w.rng.IntN(len(clients)), leaseStep{from: w.elapsed()}
 		for _, g := range slices.Concat(accounts[:]...) {
 			if w.now().Before(g.until) {

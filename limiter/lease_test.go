@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"reflect"
 	"testing"
+	"time"
 
 	"limitd/fsm"
 )
@@ -45,5 +46,20 @@ func TestLeaseBytes(t *testing.T) {
 	stored := appendCharge(nil, &ch, false)
 	if back, ok := readCharge(stored); !ok || !reflect.DeepEqual(back, ch) || !bytes.HasPrefix(stored, []byte{4, 14, 18, 2}) {
 		t.Errorf("%x reads as %+v", stored, back)
+	}
+}
+
+func TestLeaseIsResentToTheNextLeader(t *testing.T) {
+	for _, committed := range []bool{false, true} {
+		d := &dyingLeader{fakeCluster: newFake(), leaders: newFake().limiter(t, nil), committed: committed, successor: fsm.Applied}
+		d.leading.Store(false)
+		cfg := patientConfig()
+		cfg.IDTTL = time.Hour
+		l := New(cfg, d.f, d, d)
+		defer l.Close()
+		c := ask(l, leaseCall(t, 7, "a"))
+		if rest := ask(d.leaders, leaseCall(t, 7, "")); c.Status != OK || c.N != 7 || c.Repeated != committed || c.Body.Lease.Valid <= 0 || rest.N != 3 {
+			t.Errorf("committed %v: %v, %d units for %d ns, %d left", committed, c.Status, c.N, c.Body.Lease.Valid, rest.N)
+		}
 	}
 }
