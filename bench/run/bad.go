@@ -149,7 +149,7 @@ func fullMemory(ctx context.Context, e *env) (res *result, err error) {
 	}
 	newKeys := func(prefix string, p load.Plan) load.Plan {
 		p.Addrs = []string{leader.Addr}
-		p.Next = command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: 1 << 40, name: func(n int) string { return fmt.Sprint(prefix, n) }}.next()
+		p.Next = command{before: []string{"CL.THROTTLE"}, after: words("1000 1 86400 1"), keys: 1 << 40, name: func(n int) string { return fmt.Sprint(prefix, n) }}.next()
 		return p
 	}
 	// The keys of the work are there before the memory is full, and for long.
@@ -160,7 +160,8 @@ func fullMemory(ctx context.Context, e *env) (res *result, err error) {
 		return nil, err
 	}
 	for began := time.Now(); ; {
-		r, err := load.Run(ctx, newKeys("fill:", load.Plan{Conns: 50, Pipeline: 64, Time: time.Second}))
+		// Every load draws the same numbers, so each needs its own prefix.
+		r, err := load.Run(ctx, newKeys(fmt.Sprintf("fill:%d:", time.Since(began)/time.Second), load.Plan{Conns: 50, Pipeline: 64, Time: time.Second}))
 		if err != nil {
 			return nil, err
 		}
@@ -217,7 +218,7 @@ func overload(ctx context.Context, e *env) (*result, error) {
 			return nil, err
 		}
 		res.note("overloaded: %.0f admitted a second, p99 %v; %d calls, errors by prefix %v; RssAnon of the leader %d MB",
-			r.Rate(), r.Quantile(0.99), r.Errors+r.Allowed, r.Codes, rss/1e6)
+			r.Rate(), r.Quantile(0.99), r.Errors+r.Allowed, strings.TrimPrefix(fmt.Sprint(r.Codes), "map"), rss/1e6)
 		// With the warm-up of the work that follows, one second is not measured.
 		return func() error { return nil }, pause(ctx, time.Second-e.plan(load.Plan{}).Warmup)
 	})

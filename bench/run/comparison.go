@@ -47,7 +47,7 @@ func (c comparison) measure(ctx context.Context, e *env) (res *result, err error
 	if err != nil {
 		return nil, err
 	}
-	res.note("%s; %d callers on %d connections, the best of %d combinations", p.about, theirs.clients, theirs.conns, len(p.clients))
+	res.note("%s; callers: %d, connections: %d (the best of %d combinations)", p.about, theirs.clients, theirs.conns, len(p.clients))
 	next := command{before: []string{"CL.THROTTLE"}, after: words(ours.args), keys: ours.keys}.next()
 	for range e.rounds {
 		var mine *load.Result

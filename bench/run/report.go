@@ -123,7 +123,7 @@ func (r *result) print(w io.Writer) {
 		fmt.Fprintf(w, "  %s\n", n)
 	}
 	if r.free {
-		fmt.Fprintf(w, "  median %.*f\n", r.places(), r.value())
+		fmt.Fprintf(w, "  result: %.*f\n", r.places(), r.value())
 		return
 	}
 	which, relation, verdict := "median", "at most", "ok"
