@@ -82,6 +82,9 @@ func TestLevelWaitsForTheLastMemberAndArrivesWithASnapshot(t *testing.T) {
 		if got, turn := tn.EntryVersion(), turnVersion(c); max(got, turn) >= fsm.VersionTxn {
 			t.Fatalf("%s is at level %d and a turn at %d while a member is old", tn.cfg.ID, got, turn)
 		}
+		if tn.failover.enabled() {
+			t.Errorf("%s allows early elections while a member is old", tn.cfg.ID)
+		}
 	}
 	last.Close()
 	for _, tn := range c.nodes[:2] { // it was seen upgraded and went down again
