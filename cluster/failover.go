@@ -16,7 +16,7 @@ const (
 	probes     = 6
 	probePause = 2 * time.Millisecond
 
-	canvassEvery  = 5 * time.Millisecond  // pause between status requests to one voter
+	canvassEvery  = 5 * time.Millisecond  // first pause between status requests to one voter
 	stragglerWait = 25 * time.Millisecond // for voters beyond the quorum, who may be better candidates
 	campaignRest  = 10                    // heartbeat timeouts between two early elections of one node
 )
@@ -119,6 +119,8 @@ func (fo *failover) investigate() {
 func (fo *failover) canvass(leader raft.ServerID, term uint64, gone func() bool) {
 	done := make(chan struct{})
 	defer close(done)
+	began := time.Now()
+	backoff := func(least time.Duration) time.Duration { return least + time.Since(began)/16 }
 	reports := map[string]*atomic.Pointer[leaderLoss]{}
 	for _, m := range fo.peers.roster() {
 		if m.Role != "voter" || m.RaftID == fo.replica.raftID {
@@ -127,16 +129,15 @@ func (fo *failover) canvass(leader raft.ServerID, term uint64, gone func() bool)
 		report := new(atomic.Pointer[leaderLoss])
 		reports[m.RaftID] = report
 		fo.life.background.Go(func() {
-			for again := true; again; again = sleep(canvassEvery, done) {
+			for again := true; again; again = sleep(backoff(canvassEvery), done) {
 				if s := fo.peers.askPeer(m).status; s != nil && s.RaftID == m.RaftID {
 					report.Store(s.Lost)
 				}
 			}
 		})
 	}
-	began := time.Now()
 	var confirmedAfter time.Duration
-	for sleep(time.Millisecond, fo.life.stopping) && gone() && time.Since(began) < fo.cfg.Heartbeat {
+	for sleep(backoff(time.Millisecond), fo.life.stopping) && gone() && time.Since(began) < fo.cfg.Heartbeat {
 		b := ballot{voters: fo.replica.voters(), losses: map[string]leaderLoss{}}
 		for id, report := range reports {
 			if l := report.Load(); l != nil && l.Term == term {

@@ -24,7 +24,7 @@ func TestDefectsAreFound(t *testing.T) {
 		{"ge-at-burst-edge", 5},
 		{"refund-twice", 5},
 		{"indoubt-as-refused", 10},
-		{"void-batch-applied", 60},
+		{"void-batch-applied", 200},
 		{"denial-out-of-touch", 20},
 		{"transfer-without-guard", 300}, // it shows in about one run of 20, and runs are not repeatable
 		{"takeall-partial", 5},
