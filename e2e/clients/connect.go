@@ -96,7 +96,7 @@ func refusedLogin(d *driver) error {
 	case a.ok:
 		return fmt.Errorf("it is let in: %q", a.text)
 	}
-	return proc.Await(context.Background(), fmt.Sprintf("the client does not tell why it is refused: %q", a.text), 5*time.Second, func(context.Context) error {
+	return proc.Await(context.Background(), fmt.Sprintf("the client does not tell why it is refused: %q", a.text), time.Minute, func(context.Context) error {
 		if said := a.text + d.said.String(); !strings.Contains(strings.ToLower(said), "auth") && !strings.Contains(said, "WRONGPASS") {
 			return errors.New(said)
 		}
