@@ -5,19 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"time"
 
 	"limitd/bench/load"
 	"limitd/proc/nodes"
 )
 
 // admissions runs unpipelined admissions at the leader of c.
-func (e *env) admissions(ctx context.Context, c *nodes.Cluster, conns int) (*load.Result, error) {
+func admissions(ctx context.Context, c *nodes.Cluster, p load.Plan) (*load.Result, error) {
 	leader, err := c.AwaitReady(ctx)
 	if err != nil {
 		return nil, err
 	}
-	next := command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: workloadKeys}.next()
-	return drive(ctx, e.plan(load.Plan{Addrs: []string{leader.Addr}, Conns: conns, Next: next}), true)
+	p.Addrs = []string{leader.Addr}
+	p.Next = command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: workloadKeys}.next()
+	return drive(ctx, p, true)
 }
 
 // connections compares unpipelined admissions with the script on the baseline or, if
@@ -43,7 +45,7 @@ func connections(conns int, durable bool, bound, stretch float64) func(context.C
 		theirs.Conns = conns
 		res = &result{name: name + ", unpipelined, all admitted / " + other, unit: "calls/s", ratio: true, bound: bound, stretch: stretch, free: bound == 0, other: "Redis"}
 		for range e.rounds {
-			mine, err := e.admissions(ctx, e.cluster, conns)
+			mine, err := admissions(ctx, e.cluster, e.plan(load.Plan{Conns: conns}))
 			if err != nil {
 				return nil, err
 			}
@@ -76,15 +78,20 @@ func (e *env) overlap(ctx context.Context, program, disks string, bound float64)
 	res := &result{name: "median latency of 1 connection on " + disks + ": overlapped / serial syncs", unit: "µs", ratio: true, less: true, bound: bound, other: "serial"}
 	return res, e.withClusters(ctx, []nodes.Config{{Program: program}, {Program: program, Settings: serialSync}}, func(clusters []*nodes.Cluster) error {
 		for range e.rounds {
-			var medians []float64
-			for _, c := range clusters {
-				r, err := e.admissions(ctx, c, 1)
+			// Short turns expose both sides to the same changes in the disk's speed.
+			const turn = 100 * time.Millisecond
+			var sum [2]*load.Result
+			for i := range 2 * int(e.plan(load.Plan{}).Time/turn) {
+				r, err := admissions(ctx, clusters[i%2], load.Plan{Conns: 1, Warmup: turn / 10, Time: turn})
 				if err != nil {
 					return err
 				}
-				medians = append(medians, micro(r.Quantile(0.5)))
+				if sum[i%2] != nil {
+					r.Latency.Merge(sum[i%2].Latency)
+				}
+				sum[i%2] = r
 			}
-			res.add(medians...)
+			res.add(micro(sum[0].Quantile(0.5)), micro(sum[1].Quantile(0.5)))
 		}
 		return nil
 	})

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime/debug"
+	"strings"
 	"time"
 )
 
@@ -19,6 +20,11 @@ func briefRounds(name string) int {
 		return 5 // short and noisy
 	case "pauses-denied", "pauses-admitted", "accuracy", "gubernator-accuracy", "ratelimit-accuracy":
 		return 1
+	}
+	for _, prefix := range []string{"gubernator-", "ratelimit-", "admission-p99", "accuracy-", "bad-", "workload:"} {
+		if strings.HasPrefix(name, prefix) {
+			return 2
+		}
 	}
 	return 3
 }
