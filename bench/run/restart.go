@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"limitd/proc"
 	"limitd/proc/nodes"
 )
@@ -99,12 +101,12 @@ func sameState(ctx context.Context, program string, a, b *nodes.Node) (string, e
 		if err != nil {
 			return err
 		}
-		sa, err := save(ctx, program, a)
-		if err != nil {
-			return err
-		}
-		sb, err := save(ctx, program, b)
-		if err != nil {
+		// At the same time, because an idle leader appends an entry every few seconds.
+		var sa, sb saved
+		var both errgroup.Group
+		both.Go(func() (err error) { sa, err = save(ctx, program, a); return err })
+		both.Go(func() (err error) { sb, err = save(ctx, program, b); return err })
+		if err := both.Wait(); err != nil {
 			return err
 		}
 		if sa.Last != sb.Last {
