@@ -43,7 +43,7 @@
 //   - The leader syncs an entry before it replicates it. We send the request ahead and
 //     give Raft the reply when it asks (transport_early.go).
 //   - Replication backs off for up to 10 s, even after the follower is back. We report
-//     a failure only once the follower answers heartbeats again (transport.go).
+//     a failure only once the follower answers heartbeats again (transport_retry.go).
 //   - Raft keeps and replicates a log that conflicts with the snapshot. We delete such
 //     a log at startup and after an install (continuity.go).
 //   - The main loop blocks while it receives a snapshot. We abort a stalled transfer

@@ -66,7 +66,8 @@ type transport struct {
 	*raft.NetworkTransport // concrete, so that its optional methods stay visible
 	transportConfig
 
-	early earlyAppends
+	early   earlyAppends
+	retries sync.Map // raft.ServerID to *retryState
 
 	in   chan raft.RPC
 	done chan struct{}
@@ -171,34 +172,13 @@ func (t *transport) deliver(rpc raft.RPC) bool {
 	}
 }
 
-// AppendEntries implements raft.Transport. After each request that fails raft waits
-// longer before it replicates to that follower again, up to 10 s, though its heartbeats
-// are answered long since: a node that comes back would be no help to the majority for
-// as long. So raft is told of the failure when there is contact again, or when the
-// member has another address, which raft has only for its next request.
+// AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	err := t.early.request(id, target, req, resp)
-	if err != nil && replicates(req) {
-		t.lease.failed(id, req.Term)
-		t.awaitContact(id, target, req.Term)
+	if replicates(req) {
+		t.paceRetry(id, target, req.Term, err)
 	}
 	return err
-}
-
-// awaitContact waits until a follower answers heartbeats, or this node does not
-// replicate to it any more.
-func (t *transport) awaitContact(id raft.ServerID, target raft.ServerAddress, term uint64) {
-	look := time.NewTicker(t.heartbeat / 10)
-	defer look.Stop()
-	for t.replica.replicatesTo(id, target, term) && !t.lease.inContact(id, term) {
-		select {
-		case <-look.C:
-		case <-t.life.stopping:
-			return
-		case <-t.done:
-			return
-		}
-	}
 }
 
 // replicates tells a request that replicates from a heartbeat, which has nothing in it.
@@ -225,6 +205,7 @@ func (t *transport) appendEntries(id raft.ServerID, target raft.ServerAddress, r
 	if resp.Success && resp.Term == req.Term {
 		t.lease.acknowledged(id, req, sent)
 	}
+	t.noteReply(id)
 	return nil
 }
 

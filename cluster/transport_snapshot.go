@@ -15,6 +15,15 @@ import (
 
 // InstallSnapshot implements raft.Transport: it sends a snapshot to a follower.
 func (t *transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	err := t.sendSnapshot(id, target, req, resp, data)
+	if c, ok := data.(io.Closer); ok && err != nil {
+		c.Close() // the wait may be long, and an open reader pins the snapshot file
+	}
+	t.paceRetry(id, target, req.Term, err)
+	return err
+}
+
+func (t *transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if err := t.severed(id); err != nil {
 		return err
 	}

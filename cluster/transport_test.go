@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -63,4 +64,22 @@ func TestReplicationThatIsOfNoUseAnyMoreEnds(t *testing.T) {
 	}
 	c.heal()
 	c.converge()
+}
+
+// A follower in a later term rejects heartbeats. Raft steps down only for a rejected append.
+func TestFollowerThatComesBackInALaterTermCatchesUp(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 3)
+	l := c.leader()
+	back := c.others(l)[0]
+	put(t, l, "before")
+	c.converge()
+	term := l.replica.raft.Load().CurrentTerm()
+	c.sever(back)
+	back.replica.trans.campaign()
+	eventually(t, "a later term", func() bool { return back.replica.raft.Load().CurrentTerm() > term })
+	put(t, c.leader(back), "meanwhile")
+	time.Sleep(4 * testHeartbeat) // lets the election and Raft's retries end
+	c.heal()
+	eventually(t, "it to catch up", func() bool { return has(back, "meanwhile") })
 }

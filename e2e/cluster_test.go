@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -96,6 +97,17 @@ func (c *cluster) awaitDecides(nd *node) {
 		}
 		_, err = nd.r.throttle("limitd:ready", 0, 1, 1, 0)
 		return err == nil
+	})
+}
+
+// awaitCaughtUp waits until the node has applied what is committed now. A node that answers
+// calls may have applied nothing, since it can forward them.
+func (c *cluster) awaitCaughtUp(nd *node) {
+	c.t.Helper()
+	committed := number(c.t, c.leader().r.info(), "raft_commit_index")
+	eventually(c.t, 20*time.Second, nd.id+" catches up", func() bool {
+		applied, err := strconv.ParseInt(nd.r.info()["raft_applied_index"], 10, 64)
+		return err == nil && applied >= committed
 	})
 }
 

@@ -37,6 +37,7 @@ func damageAllNodes(t *testing.T, store logStore, stop func(*process)) {
 		return "wide", 1_000_000
 	}, c.nodes...)
 	for _, nd := range c.nodes { // so that there is a snapshot file to damage
+		c.awaitCaughtUp(nd)
 		if _, stderr, code := limitd(t, "snapshot", "save", "--addr", nd.resp); code != 0 {
 			t.Fatalf("snapshot save: %s", stderr)
 		}
@@ -48,6 +49,7 @@ func damageAllNodes(t *testing.T, store logStore, stop func(*process)) {
 		c.start(nd)
 		c.awaitDecides(nd)
 		tr.flows("with " + nd.id + " back")
+		c.awaitCaughtUp(nd) // so that the copy is outdated
 	}
 	eventually(t, 20*time.Second, "the narrow limit to be reached", func() bool {
 		var one tally

@@ -42,6 +42,7 @@ func damageUnderLoad(t *testing.T, store logStore) {
 	c.startAll()
 	tr := startTraffic(t, 1, twoKeys, c.nodes...)
 	victim := c.others(c.leader())[1]
+	c.awaitCaughtUp(victim)
 	if _, stderr, code := limitd(t, "snapshot", "save", "--addr", victim.resp); code != 0 {
 		t.Fatalf("snapshot save: %s", stderr)
 	}
@@ -51,6 +52,7 @@ func damageUnderLoad(t *testing.T, store logStore) {
 	c.start(victim)
 	c.awaitDecides(victim)
 	tr.flows("after the copy")
+	c.awaitCaughtUp(victim) // so that the copy is outdated
 	victim.terminate()
 	damages := store.damages(t, readFiles(t, victim.data), old)
 	c.start(victim)

@@ -94,7 +94,7 @@ func measure(t *testing.T, c *cluster, leader, follower *node) measured {
 	return m
 }
 
-func number(t *testing.T, info map[string]string, name string) int64 {
+func number(t testing.TB, info map[string]string, name string) int64 {
 	t.Helper()
 	v, err := strconv.ParseInt(info[name], 10, 64)
 	if err != nil {
