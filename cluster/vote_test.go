@@ -27,6 +27,10 @@ func restartedVoters(t *testing.T, store string, prepare func(voter *Node, candi
 		tn.cfg.Heartbeat, tn.cfg.Election, tn.cfg.DiskStall = time.Minute, time.Minute, time.Hour
 		c.start(tn)
 	}
+	eventually(t, "the voter to accept Raft connections", func() bool {
+		conn, err := candidate.peers.port.StreamLayer().Dial(raft.ServerAddress(voter.cfg.self().Peer), testPatience)
+		return err == nil && conn.Close() == nil
+	})
 	return voter, candidate
 }
 
