@@ -57,7 +57,7 @@ func allocationsOf(name string, bound float64, r rates) func(context.Context, *e
 				quiet.add(q)
 				all.add(a)
 			}
-			res.add((float64(quiet.objects) - own*quiet.took.Seconds()) / float64(quiet.calls))
+			res.add(max(0, float64(quiet.objects)-own*quiet.took.Seconds()) / float64(quiet.calls))
 			res.note("%d steady-state calls; %.4f over all %d calls; an idle leader allocates %.0f objects/s",
 				quiet.calls, float64(all.objects)/float64(all.calls), all.calls, own)
 		}

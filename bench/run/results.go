@@ -14,7 +14,7 @@ import (
 // writeResults writes what was measured as a page, and its plots beside it.
 func (e *env) writeResults(file string, results []*result) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\n\n%s\n", invocation(), e.where())
+	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\nAn unnamed baseline is the GCRA script on Redis without persistence.\n\n%s\n", invocation(), e.where())
 	fmt.Fprintf(&b, "\n| row | limitd | against | figure (spread) | required | |\n|---|---|---|---|---|---|\n")
 	for _, r := range results {
 		if !r.free {

@@ -38,6 +38,7 @@ func secured(name string, bound float64, clientTLS bool) func(context.Context, *
 		defer client.CloseIdleConnections()
 
 		r, res := admittedAtLeader, &result{name: name + " / plaintext", unit: "calls/s", ratio: true, bound: bound, other: "plaintext"}
+		r.ours = int(float64(r.ours) / min(e.scale, 1)) // a shortened load would mostly measure the 200 handshakes
 		return res, r.alternate(ctx, e, cfg, func(plain float64, runOther func() (float64, error)) error {
 			done, scraped := make(chan struct{}), make(chan error)
 			go func() { scraped <- scrape(client, scheme, ports, done) }()
