@@ -64,6 +64,14 @@ func startCluster(t testing.TB, n int) *cluster {
 	return c
 }
 
+// startPatientCluster is startCluster with patientLimits.
+func startPatientCluster(t testing.TB, n int) *cluster {
+	t.Helper()
+	c := newCluster(t, n, patientLimits)
+	c.startAll()
+	return c
+}
+
 func (c *cluster) start(nd *node) {
 	c.t.Helper()
 	nd.process = launch(c.t, c.dir, nd.id, nd.args...)

@@ -126,7 +126,7 @@ func TestSecondSignalStopsAtOnce(t *testing.T) {
 // answered meanwhile, and the count goes on.
 func TestLeaderThatStopsKeepsAnswering(t *testing.T) {
 	const limit = 1_000_000
-	c := startCluster(t, 3)
+	c := startPatientCluster(t, 3)
 	leader := c.leader()
 	open := leader.r
 	var all tally

@@ -102,8 +102,11 @@ func TestLowDisksRefuseChargesUntilThereIsRoom(t *testing.T) {
 					return code(err) == "OOM"
 				})
 			}
-			before := tr.sum()
-			eventually(t, 20*time.Second, "refusals", func() bool { return tr.sum().sure["OOM"] > before.sure["OOM"]+50 })
+			var before tally
+			for range 2 { // the first lets clients report calls that were admitted earlier
+				before = tr.sum()
+				eventually(t, 20*time.Second, "refusals", func() bool { return tr.sum().sure["OOM"] > before.sure["OOM"]+50 })
+			}
 			if after := tr.sum(); after.allowed > before.allowed {
 				t.Errorf("%d calls were charged meanwhile", after.allowed-before.allowed)
 			}

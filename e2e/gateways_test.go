@@ -178,7 +178,7 @@ func TestDeployGateways(t *testing.T) {
 }
 
 func TestDeployHTTPPage(t *testing.T) {
-	c, bin := newCluster(t, 3, ""), t.TempDir()
+	c, bin := newCluster(t, 3, patientLimits), t.TempDir()
 	// curl reads the nodes' ports from its configuration file.
 	urls, curlrc := c.withHTTP(), "noproxy = *\n"
 	for i, nd := range c.nodes {

@@ -217,7 +217,7 @@ func TestALeaderThatLeavesAnswersFirst(t *testing.T) {
 // nobody, when it starts and when it stops.
 func TestTheLastOfThreeIsANodeOfItsOwn(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startPatientCluster(t, 3)
 	last := c.leader()
 	tr := startTraffic(t, 2, twoKeys, c.nodes...)
 	for _, goes := range c.others(last) {

@@ -267,7 +267,9 @@ func TestANonVoterStaysOneUntilItIsPromoted(t *testing.T) {
 	c.change(n4, "promote", "n4")
 	c.awaitVoters(10*time.Second, c.nodes...)
 	c.change(n4, "demote", "n4")
-	c.awaitVotersOf(10*time.Second, n4, voters...)
+	for _, nd := range c.nodes {
+		c.awaitVotersOf(10*time.Second, nd, voters...)
+	}
 	stays("after it was demoted")
 	tr.check(n4)
 	c.awaitSameHash(c.nodes...)

@@ -20,7 +20,7 @@ import (
 // for times that have passed meanwhile.
 func TestPagesAskACluster(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startPatientCluster(t, 3)
 	bin := t.TempDir()
 	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)

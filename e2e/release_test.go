@@ -46,7 +46,7 @@ func startRelease(t *testing.T, nodes int, settings string) (*cluster, string) {
 	if err != nil {
 		t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
 	}
-	c := newCluster(t, nodes, settings+"\n[limits]\nid_ttl = \"30m\"")
+	c := newCluster(t, nodes, settings+"\n[limits]\nid_ttl = '30m'\nrequest_timeout = '4s'")
 	for _, nd := range c.nodes {
 		c.startBuild(bin, nd)
 	}
@@ -55,7 +55,7 @@ func startRelease(t *testing.T, nodes int, settings string) (*cluster, string) {
 }
 
 // slowLimits returns a limit of each algorithm that regains nothing during a test.
-func slowLimits() []string {
+var slowLimits = sync.OnceValue(func() []string {
 	now, hours := time.Now().Unix()/3600, int64(1000)
 	for now/hours != (now+1)/hours {
 		hours++
@@ -68,7 +68,7 @@ func slowLimits() []string {
 		"gcra:1/1h,burst=50000", "token:1/1h,burst=50000", "leaky:1/1h,queue=50000", "log:50000/1d",
 		fmt.Sprintf("fixed:50000/%dh", hours), fmt.Sprintf("sliding:50000/%dh", hours), "fixed:50000/day,tz=" + zone,
 	}
-}
+})
 
 // ints sends a command until it is decided and returns its reply.
 func (c client) ints(args ...any) (reply []int64) {
@@ -179,7 +179,7 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 		}
 
 		// Rollback: the release restores the backup from before the upgrade.
-		c = newCluster(t, 1, settings)
+		c = newCluster(t, 1, settings+"\n"+patientLimits)
 		nd = c.nodes[0]
 		if out, err := exec.Command(release, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file).CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
@@ -190,7 +190,7 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 			nd.r.wantUsed("snapshot:"+limit, limit, 12)
 		}
 
-		c = newCluster(t, 1, settings)
+		c = newCluster(t, 1, settings+"\n"+patientLimits)
 		nd = c.nodes[0]
 		if _, stderr, code := limitd(t, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file); code != 0 {
 			t.Fatal(stderr)

@@ -28,7 +28,8 @@ func TestServeWithoutConfigIsReadyAtOnceAndDurable(t *testing.T) {
 			}
 			var err error
 			got, err = r.throttle("user:42", 15, 16, 86400, 1)
-			if code(err) != "" && machine.calm(began) { // it waits for itself for some seconds
+			slowStart := code(err) == "LOADING" && time.Since(began) >= 200*time.Millisecond // limits.leader_wait
+			if code(err) != "" && !slowStart && machine.calm(began) {
 				t.Fatalf("it accepted a connection before it could decide: %v", err)
 			}
 			return err == nil

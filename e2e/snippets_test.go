@@ -72,7 +72,7 @@ func (s *snippet) prints() (lines []string) {
 // libraries that this machine has, and looks that it prints what the page says.
 func TestPagesRun(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startPatientCluster(t, 3)
 	ports := reservePorts(t, 2)
 	startSingle(t, t.TempDir(), ports) // where the pages have a Redis with redis-cell
 	awaitAnswer(t, addr(ports[0]))

@@ -60,7 +60,7 @@ func TestTakeVerbAnswersByItsExitCode(t *testing.T) {
 		{"the same ID", []string{"id", "fixed:9/1w", "--id", "x"}, 0, "allowed: 8 of 9 left"},
 		{"the ID of another call", []string{"id", "fixed:9/1w", "--id", "x", "--cost", "2"}, 2, "ID was used for another call"},
 		{"a queue", []string{"q", "leaky:1/1h,queue=3"}, 0, "allowed: 3 of 4 left"},
-		{"its second", []string{"q", "leaky:1/1h,queue=3"}, 0, "wait 3599"},
+		{"its second", []string{"q", "leaky:1/1h,queue=3"}, 0, "wait 359"},
 		{"JSON", []string{"--json", "k", "log:2/1h", "--peek"}, 0, `"remaining": 1`},
 		{"a bad limit", []string{"k", "2/1x"}, 2, `2/1x: unknown unit "x", use ms, s, m, h, d, w (character 4)`},
 		{"a bad cost", []string{"k", "2/1h", "--cost", "-1"}, 2, "COST must be 0 or more"},

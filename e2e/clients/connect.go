@@ -89,6 +89,13 @@ func (m *matrix) authenticate(ctx context.Context, r *row, at *nodes.Node) error
 func refusedLogin(d *driver) error {
 	d.patience = 3 * time.Second
 	a, err := d.ask("call", "CL.THROTTLE", "connect:refused", 0, 1, 86400)
+	explained := func() bool {
+		said := a.text + d.said.String()
+		return strings.Contains(strings.ToLower(said), "auth") || strings.Contains(said, "WRONGPASS")
+	}
+	for end := time.Now().Add(time.Minute); errors.Is(err, errNoAnswer) && !explained() && time.Now().Before(end); {
+		a, err = d.receive("the call") // it may be slow to start
+	}
 	switch {
 	case errors.Is(err, errNoAnswer):
 	case err != nil:
@@ -97,8 +104,8 @@ func refusedLogin(d *driver) error {
 		return fmt.Errorf("it is let in: %q", a.text)
 	}
 	return proc.Await(context.Background(), fmt.Sprintf("the client does not tell why it is refused: %q", a.text), time.Minute, func(context.Context) error {
-		if said := a.text + d.said.String(); !strings.Contains(strings.ToLower(said), "auth") && !strings.Contains(said, "WRONGPASS") {
-			return errors.New(said)
+		if !explained() {
+			return errors.New(a.text + d.said.String())
 		}
 		return nil
 	})

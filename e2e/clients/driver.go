@@ -91,6 +91,11 @@ func startDriver(c *client, dir, addr string, as login) (*driver, error) {
 func (d *driver) ask(words ...any) (answer, error) {
 	line := strings.TrimSuffix(fmt.Sprintln(words...), "\n")
 	fmt.Fprintln(d.stdin, line) // fails only if the driver has ended, which shows below
+	return d.receive(line)
+}
+
+// receive waits for the answer to line.
+func (d *driver) receive(line string) (answer, error) {
 	timeout := time.NewTimer(d.patience)
 	defer timeout.Stop()
 	select {

@@ -46,6 +46,9 @@ func TestADriverThatEndsOrHangsIsReportedWithItsStderr(t *testing.T) {
 		t.Errorf("its end is reported as %v", err)
 	}
 	d = shell(t, `echo "still connecting" >&2; while read -r line; do :; done`)
+	for end := time.Now().Add(time.Minute); !strings.Contains(d.said.String(), "still connecting") && time.Now().Before(end); {
+		time.Sleep(time.Millisecond)
+	}
 	d.patience = 300 * time.Millisecond
 	if _, err = d.ask("version"); !errors.Is(err, errNoAnswer) || !strings.Contains(err.Error(), "still connecting") {
 		t.Errorf("its silence is reported as %v", err)
