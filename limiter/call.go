@@ -86,6 +86,9 @@ func (c *Call) ErrorText() string {
 	if c.Detail != "" {
 		return c.Detail
 	}
+	if c.Op == Lease && c.Status == IDTaken {
+		return idTakenText + "key, limit, max, MIN and TTL"
+	}
 	return c.Status.Error()
 }
 

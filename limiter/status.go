@@ -38,6 +38,8 @@ const (
 	statuses // how many there are
 )
 
+const idTakenText = "ERR ID was used for another call within limits.id_ttl; not charged. Give each call its own ID, and repeat a call with the same "
+
 var statusText = [statuses]string{
 	OK:           "OK",
 	TryAgain:     "TRYAGAIN not decided in time or leadership changed; certainly not charged, retry",
@@ -46,7 +48,7 @@ var statusText = [statuses]string{
 	Busy:         "BUSY the leader's queue is full (limits.max_queue_requests, limits.max_queue_bytes); not charged, retry later",
 	OOM:          "OOM the leader is at limits.max_memory, or less than limits.min_free_disk is free on its disk or on the disks of too many voters; not charged, retry when there is room",
 	LogFull:      "ERR the log of a key has limits.max_log_entries entries; not charged. Use a larger cost for several calls at once, use sliding: instead of log:, or raise the setting",
-	IDTaken:      "ERR ID was used for another call within limits.id_ttl; not charged. Give each call its own ID, and repeat a call with the same key, limit and COST",
+	IDTaken:      idTakenText + "key, limit and COST",
 	IDUnknown:    "ERR ID is not that of a charge of this key and limit within limits.id_ttl; nothing was refunded",
 	IDsFull:      "OOM limits.max_ids is reached for this user; not charged, retry when the oldest expire (limits.id_ttl), or without an ID",
 	Upgrading:    "ERR a log of more than 4096 entries can be refunded only when all members support it; nothing was refunded. Start or upgrade the other members, then retry",

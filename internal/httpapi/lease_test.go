@@ -12,7 +12,7 @@ func TestLease(t *testing.T) {
 	a.send("/v1/lease", first).want(200, `"granted":70,"valid_ms":5000`, ";r=30;")
 	a.Advance(2 * time.Second)
 	a.send("/v1/lease", first).want(200, `"granted":70,"valid_ms":3000`)
-	a.send("/v1/lease", k+`,"max":1,"id":"a"}`).want(409, "id_conflict")
+	a.send("/v1/lease", k+`,"max":1,"id":"a"}`).want(409, "id_conflict", "max, MIN and TTL")
 	a.send("/v1/lease", k+`,"max":70,"min":31}`).want(429, "Retry-After: 58\r", `"remaining":30`)
 	a.send("/v1/refund", k+`,"cost":10,"id":"a"}`).want(200, `"refunded":10`)
 	a.send("/v1/lease", k+`,"max":70,"min":31}`).want(200, `"granted":40,"valid_ms":1000`)
