@@ -98,7 +98,7 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 	case err != nil:
 		problem{Code: "unavailable", Message: "the rate limit could not be checked", RetryAfter: 1}.write(w, http.StatusServiceUnavailable)
 	case d.Allowed:
-		o.setHeaders(w.Header(), d, seconds(d.ResetAfter))
+		o.setHeaders(w.Header(), d, seconds(request.untilMore(d)))
 		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, decisionKey{}, d)))
 	default:
 		o.deny(w, request.Policy, d)
