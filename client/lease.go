@@ -42,6 +42,9 @@ const (
 	maxFetchWaits    = 3    // batches that others may use up before a caller asks for itself
 	maxReturners     = 16   // concurrent returns
 	maxQueuedReturns = 65536
+
+	// A lapsed lease can be returned only within limits.id_ttl, which may be as short as 1 s.
+	maxSweepInterval = 250 * time.Millisecond
 )
 
 // leaser decides requests from leased units, and makes the calls that its stocks need.
@@ -166,7 +169,7 @@ func (l *leaser) stockOf(r *Request) *stock {
 	s = &stock{leaseKey: leaseKey{strings.Clone(r.Key), strings.Clone(r.Limit)}, horizon: l.TTL / 4}
 	if l.stocks[s.leaseKey] = s; !l.sweeping {
 		l.sweeping = true
-		l.after(l.TTL/4, l.sweep)
+		l.after(min(l.TTL/4, maxSweepInterval), l.sweep)
 	}
 	return s
 }
@@ -206,7 +209,10 @@ func (l *leaser) fetch(s *stock, f *fetch) {
 		// A single call either works, as for a leaky limit or an older cluster, or shows the error.
 		if s.singleUntil = now.Add(l.TTL); errors.Is(err, ErrInDoubt) {
 			g.units = f.most // the cluster returns no more than it granted
-			l.retire(g)
+			if l.retire(g); errors.Is(err, ErrUnavailable) {
+				// The waiting requests are not in doubt: they have nothing to repeat or refund.
+				f.err = fmt.Errorf("%w: a lease was not confirmed: %w", ErrUnavailable, context.DeadlineExceeded)
+			}
 		}
 		return
 	}
@@ -239,7 +245,7 @@ func (l *leaser) sweep() {
 		}
 	}
 	if l.sweeping = len(l.stocks) > 0; l.sweeping {
-		l.after(l.TTL/4, l.sweep)
+		l.after(min(l.TTL/4, maxSweepInterval), l.sweep)
 	}
 }
 
@@ -252,8 +258,10 @@ func (l *leaser) retire(grants ...grant) {
 func (l *leaser) startReturns() {
 	l.mu.Lock()
 	n := min(len(l.unused), maxReturners-l.returners)
-	l.returners += n
-	l.running.Add(n)
+	if n > 0 { // a timer may get here during close, and even Add(0) must not race with the last Done
+		l.returners += n
+		l.running.Add(n)
+	}
 	l.mu.Unlock()
 	for range n {
 		l.spawn(l.returnUnused)

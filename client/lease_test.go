@@ -2,10 +2,14 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 func leased(limit string) Request { return Request{Key: "k", Limit: limit, Lease: true} }
@@ -146,5 +150,53 @@ func TestWaitWithLeases(t *testing.T) {
 	}
 	if took := w.elapsed(); took < 2*time.Second || took > 2100*time.Millisecond {
 		t.Errorf("30,000 calls took %v", took)
+	}
+}
+
+// The cluster forgets a lease limits.id_ttl after it lapses, however long its TTL was.
+func TestLongLeasesAreReturnedInTime(t *testing.T) {
+	w, q := newLeaseWorld(t, 1), leased("log:100000/1d")
+	c := w.client()
+	c.leases.TTL = time.Hour
+	calls := admitted(c, q, 1)
+	w.advance(time.Minute)
+	calls += admitted(c, q, 1000)
+	for range 8 { // too few calls to use the lease up, too many for an idle key
+		for range 600 {
+			w.advance(time.Second)
+		}
+		calls += admitted(c, q, 1)
+	}
+	c.Close()
+	w.expectLeft(q, 100_000-calls)
+}
+
+// A caller would refund or repeat an in-doubt call by its ID, and one that waits for a lease has none.
+func TestLeaseInDoubtIsNotTheCallers(t *testing.T) {
+	w, q := newLeaseWorld(t, 1), leased("log:100000/1h")
+	c := w.client()
+	calls := admitted(c, q, minBatchCalls)
+	c.nodes[0].AddHook(lostLeases{})
+	c.opts.Timeout = time.Nanosecond
+	c.leases.spawn = func(fetch func()) {
+		c.leases.spawn = func(refund func()) { c.opts.Timeout = time.Minute; refund() }
+		fetch()
+	}
+	_, err := c.Take(t.Context(), q)
+	is(t, err, ErrUnavailable)
+	equal(t, errors.Is(err, ErrInDoubt), false)
+	equal(t, c.LeaseStats().Returns, 1)
+	w.expectLeft(q, 100_000-calls)
+}
+
+// lostLeases runs each RL.LEASE to its end, and loses the answer.
+type lostLeases struct{ afterCall }
+
+func (lostLeases) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if cmd.Name() != "rl.lease" {
+			return next(ctx, cmd)
+		}
+		return errors.Join(next(context.WithoutCancel(ctx), cmd), io.EOF)
 	}
 }
