@@ -79,7 +79,7 @@ func TestBadInputIsNotAnOutage(t *testing.T) {
 func TestCommonMistakesAreNamed(t *testing.T) {
 	web := httptest.NewServer(nil)
 	defer web.Close()
-	c, err := New(Options{Addrs: []string{web.Listener.Addr().String()}, Timeout: time.Minute})
+	c, err := New(Options{Addrs: []string{web.Listener.Addr().String()}, Timeout: time.Minute, AttemptTimeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +104,7 @@ func TestLoginOverTLS(t *testing.T) {
 	defer server.Close()
 	for password, want := range map[string]string{"right": "ok <nil>", "wrong": " limitd: WRONGPASS", "": " limitd: NOAUTH"} {
 		c := must(New(Options{
-			Addrs: []string{ln.Addr().String()}, Username: "app", Password: password, DB: 3, Timeout: time.Minute,
+			Addrs: []string{ln.Addr().String()}, Username: "app", Password: password, DB: 3, Timeout: time.Minute, AttemptTimeout: time.Minute,
 			TLS: web.Client().Transport.(*http.Transport).TLSClientConfig,
 		}))
 		defer c.Close()

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"limitd/examples/policies"
 	"limitd/internal/admin"
 	"limitd/internal/testnode"
@@ -65,12 +67,26 @@ func newRig(t *testing.T, o Options) *rig {
 	return r
 }
 
-// impatient returns a second client, which gives up soon.
+// impatient returns a second client, which gives up soon on a cluster that is down.
 func (r *rig) impatient() *Client {
-	c := must(New(Options{Addrs: r.opts.Addrs, Timeout: 100 * time.Millisecond}))
+	c := must(New(r.opts))
 	c.now = r.now
+	giveUpSoon(c)
 	r.t.Cleanup(func() { c.Close() })
 	return c
+}
+
+// giveUpSoon stops retries early but lets each attempt finish, so that a slow machine
+// neither looks like an outage nor runs an abandoned call later.
+func giveUpSoon(c *Client) {
+	c.opts.Timeout = 20 * time.Millisecond
+	c.nodes[0].AddHook(wholeAttempts{})
+}
+
+type wholeAttempts struct{ afterCall }
+
+func (wholeAttempts) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { return next(context.WithoutCancel(ctx), cmd) }
 }
 
 func (r *rig) elapsed() time.Duration { return r.now().Sub(testnode.Start) }

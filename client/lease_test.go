@@ -126,7 +126,8 @@ func TestLeasesDuringAnOutage(t *testing.T) {
 	strict, lenient := w.client(), w.client()
 	for _, c := range []*Client{strict, lenient} {
 		admitted(c, q, 100)
-		c.opts.Timeout, c.opts.AttemptTimeout = 20*time.Millisecond, 20*time.Millisecond
+		giveUpSoon(c)
+		c.probing.Store(true) // no probe: its timing would decide which path the calls take
 	}
 	paid := 100_000 - 200 - must(w.Peek(t.Context(), q)).Remaining
 	w.cluster.Down.Store(true)

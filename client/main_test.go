@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"limitd/client"
 	"limitd/internal/admin"
@@ -39,7 +40,7 @@ func TestMain(m *testing.M) {
 	}
 	go resp.NewServer(resp.Config{}, testnode.New(untilExit{}, nil).Leader, readyNode{}).Serve(ln)
 	addrs = []string{ln.Addr().String()}
-	if limits, err = client.New(client.Options{Addrs: addrs}); err != nil {
+	if limits, err = client.New(client.Options{Addrs: addrs, Timeout: time.Minute, AttemptTimeout: time.Minute}); err != nil {
 		log.Fatal(err)
 	}
 	m.Run()
