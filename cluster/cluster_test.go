@@ -141,6 +141,12 @@ func startTestCluster(t testing.TB, n int, change ...func(*Config)) *testCluster
 	for _, tn := range c.nodes {
 		c.start(tn)
 	}
+	for _, tn := range c.nodes { // a leader needs only a quorum of them
+		eventually(t, tn.cfg.ID+" to receive the log", func() bool {
+			r := tn.replica.raft.Load()
+			return r != nil && r.LastIndex() > 0
+		})
+	}
 	return c
 }
 
@@ -194,6 +200,11 @@ func (c *testCluster) running(but *testNode) []*Node {
 }
 
 func (c *testCluster) stop() {
+	for _, tn := range c.nodes { // followers first, or they would elect a leader and append entries
+		if tn.Node != nil && !tn.Leading() {
+			tn.Close()
+		}
+	}
 	for _, tn := range c.nodes {
 		if tn.Node != nil {
 			tn.Close()

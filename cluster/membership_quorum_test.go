@@ -109,7 +109,7 @@ func (c *testCluster) loseTouch(l, f *testNode) (tells func(match uint64)) {
 	return func(match uint64) {
 		forget()
 		boot := l.clock.Boot()
-		l.lease.acks.note(id, l.replica.raft.Load().CurrentTerm(), peerAck{sent: boot, heard: boot + 1e10, match: match}, l.replica.configuration())
+		l.lease.acks.note(id, l.replica.raft.Load().CurrentTerm(), peerAck{sent: boot, heard: boot + int64(time.Hour), match: match}, l.replica.configuration())
 	}
 }
 

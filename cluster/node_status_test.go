@@ -178,13 +178,10 @@ func TestDisksBelowTheirFloor(t *testing.T) {
 				}
 			})
 			last := c.nodes[2]
-			if l := c.leader(); l != last { // n3's own disk is the last to be low
-				eventually(t, "n3 to be caught up", func() bool { _, err := l.transfers.successor("n3"); return err == nil })
-				if err := l.Transfer("n3"); err != nil {
-					t.Fatal(err)
-				}
-				eventually(t, "n3 to lead", last.Leading)
-			}
+			eventually(t, "n3 to lead", func() bool { // n3's own disk is the last to be low
+				l := c.leader()
+				return l == last || l.Transfer("n3") == nil && last.Leading()
+			})
 			for _, n := range c.nodes[:2] {
 				eventually(t, "the leader to hear from "+n.cfg.ID, func() bool { _, ok := last.peers.polledPeer(n.cfg.ID); return ok })
 			}

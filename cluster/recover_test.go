@@ -175,8 +175,8 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 		return string(b)
 	}
 	inside := strings.Index(file(snapshot.FileName), "state of key7")
-	logged := strings.LastIndex(file(logstore.BoltName), "state of later")
-	if inside < 0 || logged < 0 {
+	logged := strings.Contains(file(logstore.BoltName), "state of later") // freed pages may hold copies
+	if inside < 0 || !logged {
 		t.Fatal("the files do not hold what they should")
 	}
 	for _, tc := range []struct {
@@ -187,7 +187,7 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 		{"no log", map[string]string{logstore.BoltName: ""}, []string{logstore.BoltName, "snapshot restore"}},
 		{"an empty log", map[string]string{logstore.BoltName: " "}, []string{logstore.BoltName, "snapshot restore"}},
 		{"a log that was cut off", map[string]string{logstore.BoltName: file(logstore.BoltName)[:9000]}, []string{logstore.BoltName, "truncated"}},
-		{"a damaged entry", map[string]string{logstore.BoltName: flip(file(logstore.BoltName), logged)}, []string{logstore.BoltName, "entry", "checksum"}},
+		{"a damaged entry", map[string]string{logstore.BoltName: strings.ReplaceAll(file(logstore.BoltName), "state of later", "rtate of later")}, []string{logstore.BoltName, "entry", "checksum"}},
 		{"a damaged record", map[string]string{snapshot.FileName: flip(file(snapshot.FileName), inside)}, []string{snapshot.FileName, "key7", "move it away"}},
 		{"no identity", map[string]string{datadir.IdentityFile: ""}, []string{datadir.IdentityFile, "which node"}},
 		{"a damaged identity", map[string]string{datadir.IdentityFile: flip(file(datadir.IdentityFile), 20)}, []string{datadir.IdentityFile}},

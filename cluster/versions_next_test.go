@@ -75,7 +75,7 @@ func TestUpgradeNodeByNode(t *testing.T) {
 		put(t, c.leader(), "after")
 		return newestVersionOf(t, c.leader()) == fsm.ReadsEntry
 	})
-	eventually(t, "the new format on the upgraded node", func() bool { return newestVersionOf(t, old) == fsm.ReadsEntry && has(old, "after") })
+	eventually(t, "the new format on the upgraded node", func() bool { return has(old, "after") && newestVersionOf(t, old) == fsm.ReadsEntry })
 
 	joiner := c.newcomer("n9", func(cfg *Config) { cfg.NonVoter = true })
 	c.start(joiner, asOld)

@@ -168,7 +168,7 @@ func TestAFollowerCutOffForAnHourDeniesNothingFromOldState(t *testing.T) {
 	shortly(t, "a leader", func() bool {
 		for i, n := range nodes {
 			if n.Leading() {
-				leader, follower = i, (i+1)%3
+				leader, follower = i, 1+i%2 // never n1, which bootstraps with its ungated address
 			}
 		}
 		return leader >= 0
@@ -191,7 +191,19 @@ func TestAFollowerCutOffForAnHourDeniesNothingFromOldState(t *testing.T) {
 		})
 		return c
 	}
-	shortly(t, "one admission", func() bool { return f.take("k", limit).Verdict.Allowed })
+	admit := func(what string) {
+		t.Helper()
+		doubt := false // an earlier call may have taken the unit
+		shortly(t, what, func() bool {
+			c := f.take("k", limit)
+			if c.Status == limiter.OK && !c.Verdict.Allowed && !doubt {
+				t.Fatalf("%s: denied: %+v", what, c.Verdict)
+			}
+			doubt = doubt || c.Status == limiter.InDoubt
+			return c.Status == limiter.OK
+		})
+	}
+	admit("one admission")
 	deniesAlone()
 
 	gates[follower].set(true)
@@ -227,13 +239,7 @@ func TestAFollowerCutOffForAnHourDeniesNothingFromOldState(t *testing.T) {
 	}
 
 	gates[follower].set(false)
-	shortly(t, "one admission after the reset", func() bool {
-		c := f.take("k", limit)
-		if c.Status == limiter.OK && !c.Verdict.Allowed {
-			t.Fatalf("denied after the reset: %+v", c.Verdict)
-		}
-		return c.Status == limiter.OK || c.Status == limiter.InDoubt
-	})
+	admit("one admission after the reset")
 	if wait := time.Duration(deniesAlone().Verdict.RetryAfter); wait < 119*time.Minute || wait > 2*time.Hour {
 		t.Fatalf("the wait is %v, want about two hours", wait)
 	}

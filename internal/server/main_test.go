@@ -1,0 +1,13 @@
+package server
+
+import (
+	"os"
+	"testing"
+
+	"limitd/internal/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.TempInMemory()
+	os.Exit(m.Run())
+}
