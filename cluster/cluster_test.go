@@ -332,7 +332,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 func startPeers(t testing.TB, raftID string, change ...func(*peer.Config)) *peer.Port {
 	t.Helper()
 	cfg := peer.Config{
-		Listen:   "127.0.0.1:0",
+		Listen:   freeAddr(t), // stays reserved after Close
 		RaftID:   raftID,
 		Identity: func() peer.Identity { return peer.Identity{} },
 		Lookup:   func(string) string { return "" },
