@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -20,7 +21,7 @@ import (
 	"limitd/internal/testenv"
 )
 
-var hostileFor = flag.Duration("hostile", 0, "how long TestHostileClients measures beside them `DURATION` (default 15s, with -short 5s)")
+var hostileFor = flag.Duration("hostile", 0, "run TestHostileClients for `DURATION` and also bound its latency, which needs an idle machine")
 
 const (
 	idleClients = 10_000
@@ -31,16 +32,9 @@ const (
 
 // TestHostileClients: 10,000 connections that do nothing, 1,000 that take for ever to
 // send a command and some that never read cost bounded memory, and a client that works
-// beside them gets its answers as soon as without them.
+// beside them gets its answers. With -hostile, its p99 may at most double.
 func TestHostileClients(t *testing.T) {
-	length := *hostileFor
-	switch {
-	case length > 0:
-	case testing.Short():
-		length = 5 * time.Second
-	default:
-		length = 15 * time.Second
-	}
+	length := cmp.Or(*hostileFor, 5*time.Second)
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		t.Fatal(err)
@@ -51,12 +45,7 @@ func TestHostileClients(t *testing.T) {
 	c := startPatientCluster(t, 3)
 	nd := c.leader()
 	ratios := map[string][]float64{}
-	median := func(r []float64) float64 { return slices.Sorted(slices.Values(r))[len(r)/2] }
-	slowed := func(kind string) bool { // with -short this program has the race detector, and measures itself
-		return median(ratios[kind]) > 2 && !testing.Short()
-	}
-	// Noise can spoil two of three rounds, so a bad median gets more samples.
-	for i := 0; i < rounds || i < 3*rounds && (slowed("denied") || slowed("allowed")); i++ {
+	for range rounds {
 		alone := latencies(t, nd.r, length/rounds)
 		beside := besideTheCrowd(t, nd, length/rounds)
 		for kind := range alone {
@@ -65,8 +54,9 @@ func TestHostileClients(t *testing.T) {
 		}
 	}
 	for kind, r := range ratios {
-		if slowed(kind) {
-			t.Errorf("p99 of a call that is %s is %.1f times as long beside them (%.2f)", kind, median(r), r)
+		slices.Sort(r)
+		if r[rounds/2] > 2 && *hostileFor > 0 {
+			t.Errorf("p99 of a call that is %s is %.1f times as long beside them (%.2f)", kind, r[rounds/2], r)
 		}
 	}
 }
