@@ -4,8 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
+
+	"limitd/proc/ports"
 )
 
 // awaitEvery is the time between two looks.
@@ -45,17 +46,16 @@ func Await(ctx context.Context, what string, limit time.Duration, try func(conte
 	}
 }
 
-// FreeAddrs returns n addresses of loopback, host:port, that nobody listens on. All are
-// held while they are picked, so that they differ.
+// FreeAddrs returns n addresses of loopback, host:port, that nobody listens on. They stay
+// reserved until this process ends.
 func FreeAddrs(n int) ([]string, error) {
 	addrs := make([]string, n)
 	for i := range addrs {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		r, err := ports.Reserve(ports.Loopback, 0)
 		if err != nil {
 			return nil, fmt.Errorf("find a free port: %w", err)
 		}
-		defer ln.Close()
-		addrs[i] = ln.Addr().String()
+		addrs[i] = fmt.Sprint("127.0.0.1:", r.Port)
 	}
 	return addrs, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/testenv"
+	"limitd/proc"
 )
 
 // Handshakes, errors, and everything else that does not depend on what limitd is for
@@ -86,12 +87,11 @@ func redisServer(t *testing.T, settings ...string) (addr string) {
 
 func startRedis(t *testing.T, path, reference string, settings ...string) (addr string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	addrs, err := proc.FreeAddrs(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr = ln.Addr().String()
-	ln.Close()
+	addr = addrs[0]
 	_, port, _ := strings.Cut(addr, ":")
 	var log bytes.Buffer
 	settings = append([]string{"--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", t.TempDir(), "--slowlog-log-slower-than", "-1"}, settings...)

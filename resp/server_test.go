@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/proc"
 	"limitd/resp/internal/wire"
 )
 
@@ -295,7 +296,11 @@ func TestServeSaysWhenTheListenerIsGone(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	s.Close()
-	ln, _ = net.Listen("tcp", "127.0.0.1:0")
+	addrs, err := proc.FreeAddrs(1) // nobody else may listen there afterwards
+	if err != nil {
+		t.Fatal(err)
+	}
+	ln, _ = net.Listen("tcp", addrs[0])
 	if err := s.Serve(ln); err != nil {
 		t.Errorf("after Close: %v", err)
 	}

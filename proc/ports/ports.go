@@ -5,7 +5,8 @@ import "syscall"
 
 // Reservation holds a port until Close: a socket that is bound and does not listen. A node
 // can bind the port again and again (both sides set SO_REUSEADDR, and only one listens), but
-// the kernel gives it to nobody else, neither to a ":0" listener nor to an outgoing connection.
+// the kernel gives it to nobody else: not to another reservation, in any process, nor to a
+// ":0" listener or an outgoing connection.
 type Reservation struct {
 	fd   int
 	Port int
@@ -23,9 +24,11 @@ func Reserve(on [4]byte, port int) (Reservation, error) {
 	if err != nil {
 		return Reservation{}, err
 	}
-	err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
+	// Without SO_REUSEADDR the bind fails if any other socket has the port. Set afterwards,
+	// the option admits the node's listener.
+	err = syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: on})
 	if err == nil {
-		err = syscall.Bind(fd, &syscall.SockaddrInet4{Port: port, Addr: on})
+		err = syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1)
 	}
 	var name syscall.Sockaddr
 	if err == nil {
