@@ -72,6 +72,9 @@ func (c *client) forbids(cmd *command, args [][]byte) string {
 	if err == nil && u.Scoped() {
 		err = u.Authorize(0, cmd.keys(args)...)
 	}
+	if err == nil && cmd.affectsAllKeys(args) {
+		err = u.AuthorizeAll(cmd.needs)
+	}
 	switch {
 	case cmd.noAuth || err == nil:
 		return ""
@@ -81,12 +84,28 @@ func (c *client) forbids(cmd *command, args [][]byte) string {
 	return refusal(err)
 }
 
+// affectsAllKeys reports whether an administrative command reads or changes every user's state.
+func (cmd *command) affectsAllKeys(args [][]byte) bool {
+	switch {
+	case cmd.needs != MayAdmin, cmd.name == "client|kill":
+		return false
+	case cmd.name == "rl.cluster|calendar":
+		return len(args) > 2
+	}
+	return !strings.HasPrefix(cmd.name, "rl.cluster|")
+}
+
+// sees reports whether the client may list or close another connection.
+func (c *client) sees(other *client) bool {
+	return !c.user().Scoped() || other.userName() == c.userName()
+}
+
 // refusal is the reply to a request that the service has refused.
 func refusal(err error) string {
 	switch err {
 	case auth.ErrNoAuth:
 		return errNoAuth
-	case auth.ErrCommand, auth.ErrKey, auth.ErrPolicy:
+	case auth.ErrCommand, auth.ErrKey, auth.ErrPolicy, auth.ErrRestricted:
 		return "NOPERM " + err.Error()
 	}
 	return "ERR " + err.Error()

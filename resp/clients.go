@@ -69,7 +69,7 @@ func clientList(c *client, dst []byte, args [][]byte) []byte {
 	var b strings.Builder
 	now := time.Now()
 	for _, o := range c.srv.clients() {
-		if wanted(o) {
+		if wanted(o) && c.sees(o) {
 			b.WriteString(o.line(now))
 		}
 	}
@@ -180,7 +180,7 @@ func clientKill(c *client, dst []byte, args [][]byte) []byte {
 	}
 	killed, now := int64(0), time.Now()
 	for _, o := range c.srv.snapshot() {
-		if !k.meets(&o.client, now) {
+		if !k.meets(&o.client, now) || !c.sees(&o.client) {
 			continue
 		}
 		if &o.client != c {

@@ -70,9 +70,13 @@ func flush(op limiter.Op) func(*client, [][]byte) error {
 	}
 }
 
-// dbsize is DBSIZE: keys of the namespace that hold state on this node.
+// dbsize is DBSIZE: the user's keys of the namespace that hold state on this node.
 func dbsize(c *client, dst []byte, _ [][]byte) []byte {
-	return redcon.AppendInt(dst, int64(c.srv.svc.Size(uint8(c.db.Load()))))
+	n, err := c.srv.svc.Count(c.user(), uint8(c.db.Load()))
+	if err != nil {
+		return redcon.AppendError(dst, refusal(err))
+	}
+	return redcon.AppendInt(dst, int64(n))
 }
 
 // scan is SCAN cursor [MATCH pattern] [COUNT n] [TYPE type]: keys of the

@@ -225,7 +225,7 @@ func infoCluster(_ *Server, w *infoWriter) {
 // infoKeyspace has a line for each namespace that is not empty. Every record expires.
 func infoKeyspace(s *Server, w *infoWriter) {
 	for ns := range uint8(limiter.Namespaces) {
-		if n := s.svc.Size(ns); n > 0 {
+		if n := s.svc.Size(ns); n > 0 && !w.client.user().Scoped() {
 			w.field(fmt.Sprintf("db%d", ns), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", n, n))
 		}
 	}

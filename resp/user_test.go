@@ -36,6 +36,9 @@ func TestWhoMayRunWhat(t *testing.T) {
 			if c.lastKey != 0 || c.keysOf != nil {
 				keys = ", on their keys"
 			}
+			if c.affectsAllKeys(make([][]byte, 3)) {
+				keys = ", if not restricted to keys or policies"
+			}
 			lines = append(lines, fmt.Sprintf("%s: %s%s", c.name, strings.Join(who, " or "), keys))
 		}
 	}

@@ -47,12 +47,14 @@ type User struct {
 // Anyone is the user of every client when no users are configured.
 var Anyone = &User{Name: DefaultUser, May: MayAll}
 
-// Errors of [User.Authorize].
+// Errors of [User.Authorize] and [User.AuthorizeAll].
 var (
 	ErrNoAuth  = errors.New("authentication required")
 	ErrCommand = errors.New("this user has no permissions to run the command")
 	ErrPolicy  = errors.New("this user has no permissions to access one of the policies that the command affects")
 	ErrKey     = errors.New("this user has no permissions to access one of the keys used as arguments")
+
+	ErrRestricted = errors.New("this user is restricted to some keys or policies, and the command affects all of them")
 )
 
 // Unrestricted reports whether the user may do everything.
@@ -76,6 +78,15 @@ func (u *User) Authorize(need Permission, keys ...[]byte) error {
 		}
 	}
 	return nil
+}
+
+// AuthorizeAll is Authorize for a command that reads or changes every key.
+func (u *User) AuthorizeAll(need Permission) error {
+	err := u.Authorize(need)
+	if err == nil && u.Scoped() {
+		return ErrRestricted
+	}
+	return err
 }
 
 // MayUse reports whether a key matches the user's patterns.

@@ -50,7 +50,7 @@ func newAPI(t *testing.T, morePolicies string) *apiFixture {
 	svc.Users.Failures.Pause = func(time.Duration) {}
 	s := New(Config{
 		Service: svc, Dialects: rateheader.Draft10, Log: slog.New(slog.DiscardHandler),
-		Metrics: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}),
+		Metrics: func(http.ResponseWriter, *http.Request, *auth.User) {},
 	})
 	a := &apiFixture{c, s, t, spec, "127.0.0.1:1", map[string]bool{}}
 	files, _ := filepath.Glob("../../examples/policies/*.toml")

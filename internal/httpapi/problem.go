@@ -58,7 +58,7 @@ func problemOf(err error) *problem {
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		return refuse(http.StatusRequestEntityTooLarge, "too_large", fmt.Sprintf("the body is larger than %d bytes", large.Limit))
 	}
-	if err == auth.ErrCommand || err == auth.ErrKey || err == auth.ErrPolicy {
+	if err == auth.ErrCommand || err == auth.ErrKey || err == auth.ErrPolicy || err == auth.ErrRestricted {
 		return refuse(http.StatusForbidden, "forbidden", err.Error())
 	}
 	status, code, message := http.StatusBadRequest, "invalid_request", err.Error()

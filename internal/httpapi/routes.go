@@ -28,6 +28,6 @@ func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
 	io.WriteString(w, "ready\n")
 }
 
-func (s *Server) metrics(w http.ResponseWriter, r *http.Request, _ *auth.User) {
-	s.cfg.Metrics.ServeHTTP(w, r)
+func (s *Server) metrics(w http.ResponseWriter, r *http.Request, u *auth.User) {
+	s.cfg.Metrics(w, r, u)
 }

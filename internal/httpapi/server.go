@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"limitd/internal/auth"
 	"limitd/internal/rateheader"
 	"limitd/internal/service"
 )
@@ -35,7 +36,7 @@ const (
 type Config struct {
 	Service  *service.Service
 	Ready    func() error // why the node cannot get a call admitted, or nil
-	Metrics  http.Handler
+	Metrics  func(http.ResponseWriter, *http.Request, *auth.User)
 	TLS      *tls.Config // nil: plaintext
 	MaxConns int64       // 0: 4096
 	Log      *slog.Logger

@@ -24,7 +24,7 @@ func start(t *testing.T, cfg Config) (s *Server, addr string) {
 		t.Fatal(err)
 	}
 	cfg.Log = slog.New(slog.DiscardHandler)
-	cfg.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "samples") })
+	cfg.Metrics = func(w http.ResponseWriter, _ *http.Request, _ *auth.User) { io.WriteString(w, "samples") }
 	s = New(cfg)
 	go s.Serve(ln)
 	t.Cleanup(func() { s.Drain(0) })

@@ -3,7 +3,6 @@ package prom
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"limitd/internal/auth"
 	"limitd/internal/policy"
 	"limitd/limiter"
 )
@@ -20,18 +19,23 @@ func (c collector) policies(s scrape) {
 	s.counter("quota_leases_total", "Quota leases granted, without repeats.", st.Leases)
 	s.counter("quota_leased_units_total", "Units in those leases, including any that were returned later.", st.LeasedUnits)
 	for name, p := range doc.Policies {
-		if x, used := stats[name]; used {
+		if x, used := stats[name]; used && c.user.MayUsePolicy(name) {
 			s.policy(p, &x)
 		}
 	}
 	for name, rules := range doc.Budgets {
-		var denied uint64
+		denied, visible := uint64(0), false
 		for _, r := range rules {
-			denied += stats[r.Policy].Rules[r.Name].Denied
+			if c.user.MayUsePolicy(r.Policy) {
+				denied += stats[r.Policy].Rules[r.Name].Denied
+				visible = true
+			}
 		}
-		s.counter("budget_exhausted_total", "Checks that a budget denied.", denied, "budget", name)
+		if visible {
+			s.counter("budget_exhausted_total", "Checks that a budget denied.", denied, "budget", name)
+		}
 	}
-	for _, b := range c.Service.Budgets(auth.Anyone) {
+	for _, b := range c.Service.Budgets(c.user) {
 		s.gauge("budget_remaining", "Units left of a shared budget, less holds.", float64(b.Remaining), "budget", b.Budget, "limit", b.Limit)
 		s.gauge("budget_capacity", "Units of a shared budget when it is unused.", float64(b.Capacity), "budget", b.Budget, "limit", b.Limit)
 	}

@@ -3,16 +3,19 @@
 package prom
 
 import (
+	"fmt"
 	"math"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"limitd/internal/auth"
 	"limitd/internal/service"
 )
 
@@ -30,14 +33,29 @@ type Node struct {
 	LogWrites    func() (upTo []uint64, sum time.Duration) // upTo[i] writes took at most 2^i µs
 }
 
-// Handler serves the metrics of the node, the Go runtime and the process.
-func Handler(n Node) http.Handler {
-	r := prometheus.NewRegistry()
-	r.MustRegister(collector{n}, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return promhttp.HandlerFor(r, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
+// Handler serves the metrics of the node, the Go runtime and the process. It leaves out the
+// policies that the user may not use, and their budgets.
+func Handler(n Node) func(http.ResponseWriter, *http.Request, *auth.User) {
+	process := prometheus.NewRegistry()
+	process.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	var scrapes atomic.Int32
+	return func(w http.ResponseWriter, r *http.Request, u *auth.User) {
+		running := scrapes.Add(1)
+		defer scrapes.Add(-1)
+		if running > maxScrapes {
+			http.Error(w, fmt.Sprintf("Limit of concurrent requests reached (%d), try again later.", maxScrapes), http.StatusServiceUnavailable)
+			return
+		}
+		node := prometheus.NewRegistry()
+		node.MustRegister(collector{n, u})
+		promhttp.HandlerFor(prometheus.Gatherers{node, process}, promhttp.HandlerOpts{}).ServeHTTP(w, r)
+	}
 }
 
-type collector struct{ Node }
+type collector struct {
+	Node
+	user *auth.User
+}
 
 // Describe sends nothing, because some metrics exist only at times.
 func (collector) Describe(chan<- *prometheus.Desc) {}

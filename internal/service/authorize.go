@@ -16,6 +16,8 @@ func (s *Service) authorize(u *auth.User, c *limiter.Call) error {
 		return authorizePolicies(u, need, string(c.Body.Check.Policy))
 	case need == 0:
 		return s.authorizeCommand(u, c.Body.Args)
+	case need == auth.MayAdmin:
+		return u.AuthorizeAll(need)
 	}
 	err := u.Authorize(need)
 	for i := 0; err == nil; i++ {
@@ -50,8 +52,10 @@ func (s *Service) authorizeCommand(u *auth.User, args [][]byte) error {
 			return authorizePolicies(u, auth.MayPolicy, users...)
 		}
 		return authorizeDocument(u, auth.MayPolicy)
+	case limiter.CommandCalendarOffset:
+		return u.Authorize(auth.MayAdmin)
 	}
-	return u.Authorize(auth.MayAdmin)
+	return u.AuthorizeAll(auth.MayAdmin)
 }
 
 func authorizePolicies(u *auth.User, need auth.Permission, names ...string) error {

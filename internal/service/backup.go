@@ -28,7 +28,7 @@ type Backup struct {
 // OpenBackup takes a snapshot for download. The caller must close it.
 func (s *Service) OpenBackup(u *auth.User) (_ *Backup, err error) {
 	defer func() { s.Audit(u, "snapshot download", err) }()
-	if err := u.Authorize(auth.MayAdmin); err != nil {
+	if err := u.AuthorizeAll(auth.MayAdmin); err != nil {
 		return nil, err
 	}
 	node, ok := s.admin.(interface{ OpenBackup() (*os.File, error) })

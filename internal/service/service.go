@@ -105,6 +105,21 @@ func (s *Service) Scan(u *auth.User, ns uint8, cursor uint64, count int64) ([][]
 	return slices.DeleteFunc(keys, func(k []byte) bool { return !u.MayUse(k) }), next, nil
 }
 
+// Count is the number of keys in a namespace on this node that u may use. For a restricted
+// user, it scans the namespace.
+func (s *Service) Count(u *auth.User, ns uint8) (n int, err error) {
+	if !u.Scoped() {
+		return s.Size(ns), nil
+	}
+	for cursor := uint64(0); ; {
+		keys, next, err := s.Scan(u, ns, cursor, maxScan)
+		n, cursor = n+len(keys), next
+		if cursor == 0 {
+			return n, err
+		}
+	}
+}
+
 // TypeOf is the type of a key that Scan has returned.
 func (s *Service) TypeOf(ns uint8, key []byte) string {
 	if s.full == nil {
@@ -153,7 +168,7 @@ func (s *Service) Change(u *auth.User, ch admin.Change) (err error) {
 // SaveSnapshot writes a backup on this node and returns its path.
 func (s *Service) SaveSnapshot(u *auth.User) (path string, err error) {
 	defer func() { s.Audit(u, "snapshot save", err, "path", path) }()
-	if err := u.Authorize(auth.MayAdmin); err != nil {
+	if err := u.AuthorizeAll(auth.MayAdmin); err != nil {
 		return "", err
 	}
 	return s.admin.SaveSnapshot()

@@ -89,3 +89,20 @@ func TestAdministrationNeedsPermission(t *testing.T) {
 		t.Error("a hidden key or an invalid change got through")
 	}
 }
+
+func TestARestrictedAdminCannotActOnEverything(t *testing.T) {
+	s, u := New(Config{}, nil, nil), &auth.User{Name: "tenant", May: auth.MayAll, Keys: []string{"a*"}}
+	_, save := s.SaveSnapshot(u)
+	_, open := s.OpenBackup(u)
+	errs := []error{save, open}
+	for _, c := range []limiter.Call{
+		{Op: limiter.Flush}, {Op: limiter.FlushAll}, command(limiter.CommandScriptFlush, nil), command(limiter.CommandCalendar, nil, "1"),
+	} {
+		errs = append(errs, s.Do(u, &limiter.Chunk{Calls: []limiter.Call{c}}))
+	}
+	for i, err := range errs {
+		if err != auth.ErrRestricted {
+			t.Errorf("request %d: %v", i, err)
+		}
+	}
+}

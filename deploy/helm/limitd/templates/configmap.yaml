@@ -19,3 +19,4 @@ data:
     passwords_file = "/etc/limitd/secrets/metrics-password"
     commands = ["read"]
     keys = ["limitd:ready"]
+    policies = ["*"]
