@@ -138,7 +138,7 @@ func (r *round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
 	case result.OverBudget && steps == quickSteps:
 		return data.Error("BUSY script stopped early because scripts keep exceeding their budget; nothing was written, retry later")
 	case result.OverBudget:
-		s.paidUpAt = max(s.paidUpAt, r.now) + runawayCost
+		s.paidUpAt = max(s.paidUpAt, r.now) + runawayCost*int64(max(1, result.Steps/script.MaxSteps))
 		r.tx.AddWork(roundWork)
 	}
 	return result.Reply

@@ -222,7 +222,48 @@ func (t *tree) cut(from, to int) {
 		return
 	}
 	t.cutIn(&t.root, t.height, from, to)
-	if t.changed, t.count = true, t.count-int64(to-from); t.count == 0 {
+	t.shrink(to - from)
+}
+
+// removeAll deletes keys that are all there. It sorts them, to visit each page once.
+func (t *tree) removeAll(keys [][]byte) {
+	if len(keys) == 0 {
+		return
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	t.removeIn(&t.root, t.height, keys)
+	t.shrink(len(keys))
+}
+
+func (t *tree) removeIn(p *page, height int64, keys [][]byte) {
+	p.dirty = true
+	if height == 0 {
+		for _, key := range keys {
+			e, _ := p.search(key)
+			t.bytes -= int64(e.end - e.start)
+			p.node = slices.Delete(p.node, e.start, e.end)
+		}
+		return
+	}
+	for len(keys) > 0 {
+		e, _ := p.branch(keys[0])
+		child, n := t.page(e.child()), len(keys)
+		if e.end < len(p.node) {
+			n, _ = slices.BinarySearchFunc(keys, p.at(e.end).key, bytes.Compare)
+		}
+		t.removeIn(child, height-1, keys[:n])
+		e.setCount(e.count() - n)
+		if e.count() == 0 {
+			t.free(child)
+			p.node = slices.Delete(p.node, e.start, e.end)
+		}
+		keys = keys[n:]
+	}
+}
+
+// shrink accounts for removed entries, and drops roots that have one child.
+func (t *tree) shrink(removed int) {
+	if t.changed, t.count = true, t.count-int64(removed); t.count == 0 {
 		t.height = 0
 	}
 	for ; t.height > 0 && t.root.at(0).end == len(t.root.node); t.height-- {

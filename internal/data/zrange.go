@@ -46,10 +46,8 @@ func (v *value) removeRanks(from, to int) Reply {
 		var members [][]byte
 		v.each(n+from, n+to, func(key, _ []byte) { members = append(members, memberKey(key[9:])) })
 		v.cut(n+from, n+to)
-		for _, key := range members {
-			v.remove(key)
-		}
-		v.db.Tx.AddWork(8 * len(members))
+		v.removeAll(members)
+		v.db.Tx.AddWork(4 * len(members))
 	}
 	v.save()
 	return Int(to - from)

@@ -46,8 +46,14 @@ func (vm *VM) contents(L *lua.LState) *lua.LTable {
 	return vm.globals
 }
 
+// next reads the clock each time, because the table skips any number of deleted keys.
+func (vm *VM) next(t *lua.LTable, after lua.LValue) (key, value lua.LValue) {
+	vm.check()
+	return t.Next(after)
+}
+
 func next(vm *VM, L *lua.LState) int {
-	if key, value := vm.contents(L).Next(L.Get(2)); key != lua.LNil {
+	if key, value := vm.next(vm.contents(L), L.Get(2)); key != lua.LNil {
 		return results(L, key, value)
 	}
 	return results(L, lua.LNil)
@@ -123,7 +129,8 @@ func unpack(vm *VM, L *lua.LState) int {
 }
 
 func tonumber(_ *VM, L *lua.LState) int {
-	x, ok := toNumber(L.CheckAny(1))
+	L.CheckAny(1)
+	x, ok := toNumber(L, 1)
 	if base := optionalInt(L, 2, 10); base < 2 || base > 36 {
 		L.ArgError(2, "base out of range")
 	} else if base != 10 {

@@ -63,7 +63,7 @@ func (vm *VM) encode(L *lua.LState, out *builder, v lua.LValue, depth int) {
 func (vm *VM) encodeTable(L *lua.LState, out *builder, t *lua.LTable, depth int) {
 	var keys []lua.LValue
 	isArray, last := true, 0.0
-	for key, _ := t.Next(lua.LNil); key != lua.LNil; key, _ = t.Next(key) {
+	for key, _ := vm.next(t, lua.LNil); key != lua.LNil; key, _ = vm.next(t, key) {
 		vm.spend(4)
 		n, _ := key.(lua.LNumber)
 		keys, last = append(keys, key), max(last, float64(n))

@@ -9,14 +9,8 @@ import (
 )
 
 var redisLibrary = library{
-	"call": func(vm *VM, L *lua.LState) int {
-		reply := vm.mustCommand(L)
-		return results(L, vm.fromReply(L, &reply))
-	},
-	"pcall": func(vm *VM, L *lua.LState) int {
-		reply := vm.command(L)
-		return results(L, vm.fromReply(L, &reply))
-	},
+	"call":         func(vm *VM, L *lua.LState) int { return results(L, vm.command(L, raisesError)) },
+	"pcall":        func(vm *VM, L *lua.LState) int { return results(L, vm.command(L, returnsError)) },
 	"status_reply": func(vm *VM, L *lua.LState) int { return results(L, vm.wrap(L, "ok", stringArg(L, 1))) },
 	"error_reply": func(vm *VM, L *lua.LState) int {
 		text := strings.TrimPrefix(stringArg(L, 1), "-")
@@ -39,27 +33,42 @@ var redisLibrary = library{
 // only makes a setter that accepts nothing but the default.
 func only(value float64, problem string) func(*VM, *lua.LState) int {
 	return func(_ *VM, L *lua.LState) int {
-		if x, _ := toNumber(L.Get(1)); x != value {
+		if x, _ := toNumber(L, 1); x != value {
 			raise(L, "%s", problem)
 		}
 		return 0
 	}
 }
 
-func (vm *VM) mustCommand(L *lua.LState) data.Reply {
-	reply := vm.command(L)
-	if reply.Type == data.ReplyError {
-		vm.throw(L, vm.wrap(L, "err", reply.Text))
+// replyUse is what a script does with the reply of a command.
+type replyUse uint8
+
+const (
+	returnsError replyUse = iota // redis.pcall
+	raisesError                  // redis.call
+	onlyRaises                   // redis.call as a statement
+)
+
+// command runs the command that is on the stack, and charges it together with its reply.
+func (vm *VM) command(L *lua.LState, use replyUse) (value lua.LValue) {
+	reply, steps := vm.callHost(L)
+	failed, c := reply.Type == data.ReplyError, cost{steps: steps}
+	if failed || use != onlyRaises {
+		value = vm.fromReply(L, &reply, &c)
 	}
-	return reply
+	vm.spendCommand(c)
+	if failed && use != returnsError {
+		vm.throw(L, value)
+	}
+	return value
 }
 
-func (vm *VM) command(L *lua.LState) data.Reply {
+func (vm *VM) callHost(L *lua.LState) (reply data.Reply, steps int) {
 	if vm.commands++; vm.commands > MaxCommands {
 		vm.stop("%d commands", MaxCommands)
 	}
 	if L.GetTop() == 0 {
-		return data.Error("ERR Please specify at least one argument for this redis lib call")
+		return data.Error("ERR Please specify at least one argument for this redis lib call"), 0
 	}
 	if vm.args, vm.text = vm.args[:0], vm.text[:0]; cap(vm.text) > MaxString {
 		vm.args, vm.text = nil, nil
@@ -73,13 +82,12 @@ func (vm *VM) command(L *lua.LState) data.Reply {
 		case lua.LNumber:
 			vm.text = append(vm.text, data.FormatFloat(float64(v), 17)...)
 		default:
-			return data.Error("ERR Lua redis lib command arguments must be strings or integers")
+			return data.Error("ERR Lua redis lib command arguments must be strings or integers"), 0
 		}
 		vm.args = append(vm.args, vm.text[from:len(vm.text):len(vm.text)])
 	}
-	reply, steps := vm.host.Call(vm.args)
-	vm.spend(steps + 4*len(vm.args))
-	return reply
+	reply, steps = vm.host.Call(vm.args)
+	return reply, steps + 4*len(vm.args)
 }
 
 func (vm *VM) wrap(L *lua.LState, name, text string) *lua.LTable {
@@ -89,8 +97,10 @@ func (vm *VM) wrap(L *lua.LState, name, text string) *lua.LTable {
 	return t
 }
 
-func (vm *VM) fromReply(L *lua.LState, r *data.Reply) lua.LValue {
-	vm.alloc(elementBytes + len(r.Text))
+// fromReply converts a reply, and adds the cost of that to c.
+func (vm *VM) fromReply(L *lua.LState, r *data.Reply, c *cost) lua.LValue {
+	c.memory += elementBytes + len(r.Text)
+	vm.noteScan(len(r.Text))
 	switch r.Type {
 	case data.ReplyNull, data.ReplyNullArray:
 		return lua.LFalse
@@ -103,12 +113,13 @@ func (vm *VM) fromReply(L *lua.LState, r *data.Reply) lua.LValue {
 	case data.ReplyError:
 		return vm.wrap(L, "err", r.Text)
 	}
-	if vm.spend(4 * len(r.Items)); len(r.Items) > MaxArray {
+	if len(r.Items) > MaxArray {
 		vm.stop("%d elements in a table", MaxArray)
 	}
+	c.steps += 4 * len(r.Items)
 	t := L.CreateTable(len(r.Items), 0)
 	for i := range r.Items {
-		t.Append(vm.fromReply(L, &r.Items[i]))
+		t.Append(vm.fromReply(L, &r.Items[i], c))
 	}
 	return t
 }
@@ -145,7 +156,7 @@ func (vm *VM) tableReply(L *lua.LState, t *lua.LTable, depth int) data.Reply {
 	}
 	items := make([]data.Reply, 0, min(8, t.Len()))
 	if m, ok := t.RawGetString("map").(*lua.LTable); ok {
-		for key, v := m.Next(lua.LNil); key != lua.LNil; key, v = m.Next(key) {
+		for key, v := vm.next(m, lua.LNil); key != lua.LNil; key, v = vm.next(m, key) {
 			items = append(items, vm.toReply(L, key, depth), vm.toReply(L, v, depth))
 		}
 		return data.Reply{Type: data.ReplyMap, Items: items}

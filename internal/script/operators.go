@@ -10,6 +10,7 @@ import (
 const (
 	tableBytes   = 512
 	elementBytes = 80 // with the copies that growing makes
+	gapBytes     = 24 // an unset element below a set one
 	fieldBytes   = 128
 )
 
@@ -18,7 +19,7 @@ const errReadOnly = "Attempt to modify a readonly table"
 // operators are the functions that rewrite.go calls. A script cannot shadow their names.
 var operators = library{
 	"(call)": func(vm *VM, L *lua.LState) int {
-		vm.mustCommand(L)
+		vm.command(L, onlyRaises)
 		return 0
 	},
 	"(set)": func(vm *VM, L *lua.LState) int {
@@ -31,7 +32,8 @@ var operators = library{
 	},
 	"(key)": func(vm *VM, L *lua.LState) int {
 		if n, _ := L.CheckAny(1).(lua.LNumber); n > 0 && n <= MaxArray {
-			vm.alloc(elementBytes * int(n))
+			vm.noteScan(gapBytes * int(n))
+			vm.alloc(elementBytes + gapBytes*int(n))
 		}
 		return 1
 	},
@@ -46,7 +48,7 @@ var operators = library{
 	},
 	"(mod)": arithmetic("__mod", func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }),
 	"(for)": func(_ *VM, L *lua.LState) int {
-		x, ok := toNumber(L.Get(1))
+		x, ok := toNumber(L, 1)
 		if !ok {
 			raise(L, "'for' initial value, limit and step must be numbers")
 		}
@@ -72,8 +74,8 @@ func stringArithmetic() library {
 
 func arithmetic(event string, fn func(a, b float64) float64) func(*VM, *lua.LState) int {
 	return func(_ *VM, L *lua.LState) int {
-		a, okA := toNumber(L.Get(1))
-		b, okB := toNumber(L.Get(2))
+		a, okA := toNumber(L, 1)
+		b, okB := toNumber(L, 2)
 		if !okA || !okB {
 			return metamethod(L, event, "perform arithmetic on", okA)
 		}
@@ -120,12 +122,15 @@ func (vm *VM) rawSet(L *lua.LState, t *lua.LTable, key, value lua.LValue) {
 	case vm.frozen[t]:
 		raise(L, errReadOnly)
 	case t.RawGet(key) != lua.LNil:
+		if value == lua.LNil && n >= 1 && n <= MaxArray {
+			vm.noteScan(gapBytes * int(n))
+		}
 	case value == lua.LNil && key != lua.LNil:
 		return
 	case n == MaxArray+1 && t.RawGetInt(MaxArray) != lua.LNil:
 		vm.stop("%d elements in a table", MaxArray)
 	case n >= 1 && n <= MaxArray: // the array is filled up to the index
-		vm.alloc(elementBytes * max(1, int(n)-t.Len()))
+		vm.alloc(elementBytes + gapBytes*max(0, int(n)-t.Len()-1))
 	default:
 		vm.alloc(fieldBytes)
 	}

@@ -3,6 +3,7 @@ package script
 import (
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -45,6 +46,10 @@ var runaways = []string{
 	"local t={} for i=1,15 do t={t,t,t,t} end return cjson.encode(t)",
 	"local function f(...) while true do math.max(...) end end f(('x'):rep(7000):byte(1,-1))",
 	"while true do redis.call('ping') end",
+	"local s,t=('x'):rep(1e6),{} for i=1,90 do t=setmetatable({},{__index=t}) for j=1,9 do t['k'..j]=1 end end while not t[s] do end",
+	"local s,t=(' '):rep(1e6)..1,{} for i=1,7000 do t[i]=s end return math.max(unpack(t))",
+	"local s,t=('x'):rep(6e4),{} for i=1,3000 do local k=s:sub(i) t[k]=1 t[k]=nil end while not next(t) do end",
+	"local t={} t[199999]=1 t[199999]=nil while #t==0 do end",
 }
 
 const probe = "local n=0 local function f() n=n+1 end pcall(f) f() return table.concat({n,('x'):upper(),#KEYS,math.floor(math.pi)})"
@@ -57,6 +62,48 @@ func TestRunawaysStop(t *testing.T) {
 		}
 		if r := run(t, vm, probe); r.Text != "2X03" {
 			t.Fatalf("after %s: %+v", source, r)
+		}
+	}
+}
+
+// hostOfCosts answers a command that is a number at that cost in steps.
+type hostOfCosts struct{ calls int }
+
+func (h *hostOfCosts) Call(args [][]byte) (data.Reply, int) {
+	h.calls++
+	steps, _ := strconv.Atoi(string(args[0]))
+	return data.OK, steps
+}
+
+func TestOnlyTheTwoHeaviestCommandsAreExempt(t *testing.T) {
+	for _, tc := range []struct {
+		costs        string
+		limit, calls int
+		over         bool
+	}{
+		{"5e6,1,5e6,1", MaxSteps, 4, false},
+		{"4e5,4e5,5e6,5e6,1", MaxSteps, 5, false},
+		{"5e6,5e6,5e6,1", MaxSteps, 3, true},
+		{"6e5,6e5,6e5,6e5,1", MaxSteps, 4, true},
+		{"5e6,1", 5000, 1, true},
+	} {
+		p, err := Compile([]byte("for _, n in ipairs{" + tc.costs + "} do redis.call(n) end"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var host hostOfCosts
+		if r := New().Run(p, nil, nil, &host, tc.limit); r.OverBudget != tc.over || host.calls != tc.calls || r.Steps < 2*MaxSteps {
+			t.Errorf("%+v: %d calls, %+v", tc, host.calls, r)
+		}
+	}
+}
+
+// These would take under 90,000 steps if a string counted like a number, but go through 10 GB.
+func TestWorkOnLongStringsIsCounted(t *testing.T) {
+	for _, operation := range []string{"a<b", "a==b", "t[a]", "tonumber(a)", "a..''"} {
+		source := "local a,b,t=('0'):rep(1e6),('0'):rep(1e6),{} for i=1,20 do t['k'..i]=1 end for i=1,10000 do local _=" + operation + " end"
+		if r := run(t, New(), source); r.Steps < 100_000 && !r.OverBudget {
+			t.Errorf("%s: counted %d steps", operation, r.Steps)
 		}
 	}
 }

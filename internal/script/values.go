@@ -25,8 +25,11 @@ func parseNumber(s string) (float64, bool) {
 	return x, err == nil || errors.Is(err, strconv.ErrRange)
 }
 
-func toNumber(v lua.LValue) (float64, bool) {
+// toNumber converts an argument. It charges for parsing, because one call can have thousands.
+func toNumber(L *lua.LState, i int) (float64, bool) {
+	v := L.Get(i)
 	if s, ok := v.(lua.LString); ok {
+		L.Context().(*budget).spend(len(s) / 16)
 		return parseNumber(string(s))
 	}
 	n, ok := v.(lua.LNumber)
@@ -66,7 +69,7 @@ func field(v lua.LValue, name string) (string, bool) {
 }
 
 func numberArg(L *lua.LState, i int) float64 {
-	x, ok := toNumber(L.Get(i))
+	x, ok := toNumber(L, i)
 	if !ok {
 		L.TypeError(i, lua.LTNumber)
 	}

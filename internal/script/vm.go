@@ -34,7 +34,7 @@ type Result struct {
 	data.Reply
 	Failed     bool // it raised an error, as opposed to returning one
 	OverBudget bool
-	Steps      int
+	Steps      int // all its work; can exceed the budget
 }
 
 // VM runs one script at a time.
@@ -116,10 +116,10 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	L := vm.threads[0]
 	vm.host, vm.depth, vm.raised = host, 0, ""
 	vm.random.Seed(rand.Uint64(), 0)
-	vm.globals.RawSetString("KEYS", stringList(L, keys))
-	vm.globals.RawSetString("ARGV", stringList(L, args))
 	vm.begin(steps)
 	defer vm.end()
+	vm.globals.RawSetString("KEYS", vm.stringList(L, keys))
+	vm.globals.RawSetString("ARGV", vm.stringList(L, args))
 	clear(vm.patterns)
 	L.Push(L.NewFunction(func(L *lua.LState) int {
 		main := &lua.LFunction{Env: vm.globals, Proto: p.proto}
@@ -133,7 +133,7 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 		return 0
 	}))
 	err := L.PCall(0, 0, nil)
-	switch r.Failed, r.OverBudget, r.Steps = err != nil, vm.exceeded != "", vm.steps; {
+	switch r.Failed, r.OverBudget, r.Steps = err != nil, vm.exceeded != "", vm.total(); {
 	case r.OverBudget:
 		r.Reply = data.Error("ERR script exceeded its budget of " + vm.exceeded + "; nothing was written. script: " + p.sha)
 	case r.Failed:
@@ -142,9 +142,10 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	return r
 }
 
-func stringList(L *lua.LState, items [][]byte) *lua.LTable {
+func (vm *VM) stringList(L *lua.LState, items [][]byte) *lua.LTable {
 	t := L.CreateTable(len(items), 0)
 	for _, item := range items {
+		vm.noteScan(len(item))
 		t.Append(lua.LString(item))
 	}
 	return t
