@@ -20,12 +20,13 @@ func (c *Call) plan(p *policy.Policy) error {
 		for i := 0; i < len(k.Items) && k.planErr == nil; i++ {
 			it := &k.Items[i]
 			noHold := !c.Peek && !it.Peek && it.Cost >= 0 && !c.Reserves()
-			k.planErr = it.plan.Make(p, policy.Request{Attrs: it.Attrs, Cost: it.Cost, NoHold: noHold, OwnLimit: it.OwnLimit})
+			k.planErr = it.plan.Match(p, policy.Request{Attrs: it.Attrs, Cost: it.Cost, NoHold: noHold, OwnLimit: it.OwnLimit})
 		}
-		for i := range k.Items {
+		for i := 0; i < len(k.Items) && k.planErr == nil; i++ {
 			for j := range k.Items {
 				k.Items[i].plan.Yield(&k.Items[j].plan)
 			}
+			k.planErr = k.Items[i].plan.Finish()
 		}
 	}
 	return k.planErr
@@ -38,6 +39,8 @@ func (r *round) policy(c *Call, name []byte) *policy.Policy {
 	switch {
 	case doc.err != nil:
 		c.fail(Unsupported, "ERR this node cannot read the stored policies; apply the document again: "+doc.err.Error())
+	case p == nil && c.Op == Command: // the name may be a misplaced secret
+		c.fail(NoPolicy, "ERR unknown policy. `limitd policy get` shows the policies")
 	case p == nil:
 		c.fail(NoPolicy, fmt.Sprintf("ERR unknown policy %.64q; not charged. `limitd policy get` shows the policies", name))
 	}
@@ -61,11 +64,11 @@ func (r *round) check(c *Call) {
 		h = &holdRecord{ns: policySpace, digest: digest, until: r.now + c.Body.Hold.TTL}
 	}
 	r.atomically(c, func() {
-		r.chargeCheck(c, h)
+		charged := r.chargeCheck(c, h)
 		if h != nil {
 			r.createHold(c, h)
 		}
-		if len(c.ID) > 0 && c.changes && c.Status == OK {
+		if len(c.ID) > 0 && (charged || h != nil) && c.Status == OK {
 			r.rememberCheck(c, digest)
 		}
 	})
@@ -97,6 +100,11 @@ func (r *round) peekCheck(c *Call) {
 			}
 			r.peekStep(s)
 		}
+		for j := range it.plan.Waived {
+			if s := (step{Step: &it.plan.Waived[j], item: i}); r.peekWaived(&s) {
+				r.steps = append(r.steps, s)
+			}
+		}
 	}
 	r.listed += len(r.steps) / 4
 	r.summarise(c, func(s *step) *Result { return &s.before })
@@ -106,20 +114,24 @@ func (r *round) peekCheck(c *Call) {
 // of its steps share a counter, and they fit one by one but not together.
 const overdrawn = statuses
 
-// chargeCheck is the second pass. h is nil for a call without a hold.
-func (r *round) chargeCheck(c *Call, h *holdRecord) {
+// chargeCheck is the second pass. h is nil for a call without a hold. It reports whether an
+// enforced rule was charged: the others must not use up the call's ID.
+func (r *round) chargeCheck(c *Call, h *holdRecord) (charged bool) {
 	for i := 0; i < len(r.steps) && c.Status == OK; i++ {
 		s := &r.steps[i]
+		writes := r.tx.Writes()
 		if s.after = s.before; !s.peek {
 			r.optionally(c, s.Mode != policy.Enforce, func() { r.chargeStep(c, s, h) })
 		}
+		charged = charged || s.Mode == policy.Enforce && r.tx.Writes() != writes
 		if c.Status == overdrawn {
 			s.before = s.after
 			r.summarise(c, func(s *step) *Result { return &s.before })
-			return
+			return false
 		}
 	}
 	r.summarise(c, func(s *step) *Result { return &s.after })
+	return charged
 }
 
 // summarise sets the answer of a check from a result of each step.

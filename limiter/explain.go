@@ -55,6 +55,11 @@ func (r *round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 	rules := []RuleState{}
 	for i := range plan.Steps {
 		s := &step{Step: &plan.Steps[i], peek: true}
+		for j := range plan.Waived {
+			if waived := (&step{Step: &plan.Waived[j]}); waived.Rule == s.Rule && r.peekWaived(waived) {
+				s = waived
+			}
+		}
 		x := RuleState{Rule: s.Rule.Name, Mode: s.Mode.String(), Result: "skip", Reason: s.Skipped, Limits: []LimitState{}, Notes: []string{}}
 		if s.Skipped == "" {
 			r.resolve(s)

@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ const MaxOverrides = 1_000_000
 var overrideSeparator = []byte(";")
 
 // override sets the step's limits from its key's override, and reports whether it has one.
-// An override that a later version of the rule cannot use is ignored.
+// An override that a later version of the rule cannot use is ignored, unless it is a ban.
 func (r *round) override(s *step) bool {
 	tab, ident := r.l.f.Table(), overrideIdent(s.Rule.ScopeHash)
 	if r.overrides == 0 && (tab.Len(overrideSpace) == 0 || tab.Count(ident) == 0) {
@@ -29,17 +30,24 @@ func (r *round) override(s *step) bool {
 	if !ok {
 		return false
 	}
-	from := len(r.overridden)
+	from, usable := len(r.overridden), true
 	for text := range bytes.SplitSeq(b, overrideSeparator) {
 		l, err := r.l.limits.Parse(text)
-		if err != nil || !s.Rule.Accepts(&l) {
-			return false
-		}
 		r.overridden = append(r.overridden, l)
+		if err == nil && l.Burst == 0 {
+			s.limits, s.overrideUntil, s.banned = r.overridden[len(r.overridden)-1:], expiry, true
+			return true
+		}
+		usable = usable && err == nil && s.Rule.Accepts(&l)
 	}
-	s.limits, s.overrideUntil = r.overridden[from:], expiry
-	return true
+	if usable {
+		s.limits, s.overrideUntil = r.overridden[from:], expiry
+	}
+	return usable
 }
+
+// NoEffect separates the OK of an override that limits no call from the reason.
+const NoEffect = ", but it has no effect while "
 
 // attrsOf reads name=value arguments.
 func attrsOf(args [][]byte) ([]policy.Attr, error) {
@@ -90,7 +98,7 @@ func (r *round) setOverride(c *Call, p *policy.Policy, args [][]byte, attrs []po
 	}
 	ttl, err := algo.ParseDuration(string(args[1]), policy.MaxDuration)
 	if err != nil {
-		return Reply{}, fmt.Errorf("TTL: %w", err)
+		return Reply{}, errors.New("TTL must be a number and a unit, such as 30d, up to 520 weeks")
 	}
 	if err := rule.CheckOverride(bytes.Split(args[2], overrideSeparator)); err != nil {
 		return Reply{}, err
@@ -100,6 +108,11 @@ func (r *round) setOverride(c *Call, p *policy.Policy, args [][]byte, attrs []po
 	}
 	r.overrides++
 	r.put(c, k, ident, args[2], r.now+ttl)
+	s := step{Step: &policy.Step{Rule: rule, Key: name}}
+	r.override(&s)
+	if why := r.document().Ineffective(rule, name, s.banned); why != "" {
+		return Reply{Type: ReplyStatus, Text: "OK" + NoEffect + why}, nil
+	}
 	return Reply{Type: ReplyStatus, Text: "OK"}, nil
 }
 
@@ -157,7 +170,7 @@ func (l *Limiter) Overrides(p *policy.Policy, cursor uint64) ([]Override, uint64
 	tab, now, list := l.f.Table(), l.looksAt(), []Override{}
 	names, next := tab.Scan(overrideSpace, cursor, 1000, now)
 	for _, name := range names {
-		i := slices.IndexFunc(p.Rules, func(r *policy.Rule) bool { return bytes.HasPrefix(name, r.Scope) })
+		i := slices.IndexFunc(p.Rules, func(r *policy.Rule) bool { return r.Counts(name) })
 		if i < 0 {
 			continue
 		}

@@ -16,6 +16,7 @@ type step struct {
 	key           txn.Key
 	limits        []algo.Limit // in force for this key
 	overrideUntil int64        // 0: no override
+	banned        bool         // the override has a zero limit
 	before, after Result       // of the two passes
 }
 
@@ -29,7 +30,7 @@ func (r *round) resolve(s *step) {
 	if !r.override(s) && s.Rule.Adaptive != nil {
 		s.limits = []algo.Limit{r.resized(&s.Limits[0], r.level(s.Rule).Limit)}
 	}
-	if r.share > 0 {
+	if r.share > 0 && !s.banned {
 		var shares []algo.Limit
 		for _, l := range s.limits {
 			if n := l.PerPeriod(); l.Algorithm != algo.Concurrent {
@@ -74,6 +75,10 @@ func (s *step) refuse(wait int64, reason policy.Reason) {
 func (r *round) peekStep(s *step) {
 	rule := s.Rule
 	s.before = unlimited
+	if s.banned {
+		r.note(&s.before, s, &s.limits[0], &algo.Verdict{RetryAfter: algo.Never})
+		return
+	}
 	if s.Cost < 0 || rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.peek {
 		return // refunds and costs that were already spent are always recorded
 	}
@@ -106,6 +111,16 @@ func (r *round) peekStep(s *step) {
 	if rule.Block != nil {
 		s.refuse(max(0, r.penalty(s.key, blockIdent).Until-r.now), policy.Blocked)
 	}
+}
+
+// peekWaived decides a rule that does not limit the call, and reports whether its key is banned.
+func (r *round) peekWaived(s *step) bool {
+	if !r.override(s) || !s.banned {
+		return false
+	}
+	r.resolve(s)
+	r.peekStep(s)
+	return true
 }
 
 // chargeStep charges or reserves for a rule of an admitted call. A shadow or flag rule that

@@ -119,10 +119,10 @@ func appendStrings(dst []byte, list []string) []byte {
 }
 
 func explain(c *client, dst []byte, args [][]byte) ([]byte, error) {
-	attrs, rest := splitAttrs(args[2:])
+	attrs, rest := splitKey(args[2:])
 	var o options
-	if err := o.read(c, rest, optCost, 0); err != nil {
-		return nil, err
+	if o.read(c, rest, optCost, 0) != nil { // its error may repeat a secret
+		return nil, errors.New("use RL.EXPLAIN policy [name=value ...] [COST n], with a cost of 0 or more")
 	}
 	rules, err := c.srv.svc.Explain(c.user(), string(args[1]), appendAttrs(nil, attrs), o.cost)
 	dst = redcon.AppendArray(dst, len(rules))

@@ -109,8 +109,16 @@ func policyRollback(c *client, dst []byte, args [][]byte) ([]byte, error) {
 	return wire.AppendInt(dst, version), err
 }
 
+// splitKey is splitAttrs for a key, which is printed as * if it has no attributes.
+func splitKey(args [][]byte) (attrs, rest [][]byte) {
+	if len(args) > 0 && string(args[0]) == "*" {
+		return nil, args[1:]
+	}
+	return splitAttrs(args)
+}
+
 func policyOverride(c *client, args [][]byte) error {
-	attrs, rest := splitAttrs(args[min(4, len(args)):])
+	attrs, rest := splitKey(args[min(4, len(args)):])
 	var limits []string
 	var ttl string
 	switch n := len(rest); {
@@ -145,7 +153,7 @@ func policyReset(c *client, args [][]byte) error {
 	if len(rest) > 0 && bytes.IndexByte(rest[0], '=') < 0 {
 		rule, rest = string(rest[0]), rest[1:]
 	}
-	attrs, rest := splitAttrs(rest)
+	attrs, rest := splitKey(rest)
 	if len(rest) > 0 {
 		return errors.New("use RL.POLICY RESET policy [rule] [name=value ...]")
 	}

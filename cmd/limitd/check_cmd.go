@@ -67,7 +67,7 @@ func newCheck() *cobra.Command {
 func attributesFrom(first int) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		for i := first; i < len(args); i++ {
-			if !strings.Contains(args[i], "=") {
+			if !strings.Contains(args[i], "=") && args[i] != "*" {
 				return fmt.Errorf("argument %d must be NAME=VALUE", i+1)
 			}
 		}

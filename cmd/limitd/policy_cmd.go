@@ -14,6 +14,7 @@ import (
 	"limitd/internal/client"
 	"limitd/internal/osutil"
 	"limitd/internal/policy"
+	"limitd/limiter"
 )
 
 func newPolicy() *cobra.Command {
@@ -180,7 +181,7 @@ func newPolicyOverride(c *remote) *cobra.Command {
 			case remove && limits == nil && ttl == "":
 				return c.report(cmd, "deleted", "overrides deleted: %v\n", append(call, "DELETE")...)
 			case !remove && limits != nil && ttl != "":
-				return c.report(cmd, "result", "%v\n", append(words(limits, append(call, "LIMITS")...), "TTL", ttl)...)
+				return c.setOverride(cmd, append(words(limits, append(call, "LIMITS")...), "TTL", ttl))
 			}
 			return errors.New("give --limit and --ttl, or --delete")
 		},
@@ -190,6 +191,20 @@ func newPolicyOverride(c *remote) *cobra.Command {
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete the override")
 	return cmd
 }
+
+func (c *remote) setOverride(cmd *cobra.Command, call []any) error {
+	reply, err := c.Call(cmd.Context(), client.Timeout, call...)
+	if err != nil {
+		return err
+	}
+	result, why, found := strings.Cut(fmt.Sprint(reply), limiter.NoEffect)
+	if found {
+		warn(cmd, "the override has no effect while "+why)
+	}
+	return c.print(cmd, object{{"result", result}}, result+"\n")
+}
+
+func warn(cmd *cobra.Command, text string) { fmt.Fprintln(cmd.ErrOrStderr(), "limitd: warning:", text) }
 
 func (c *remote) listOverrides(cmd *cobra.Command, args []string) error {
 	all := []object{}

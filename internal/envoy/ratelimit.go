@@ -111,14 +111,23 @@ func describe(it *limiter.Item, d *common.RateLimitDescriptor, p *policy.Policy)
 // admit by default. Long text keeps its ends, for patterns, around a hash.
 func shorten(value, kind string) []byte {
 	const kept = 512
-	switch {
-	case kind == "path":
+	if kind == "path" {
 		value, _, _ = strings.Cut(value, "?")
-	case len(value) > policy.MaxValue && (kind == "" || kind == "text" || kind == "secret"):
-		return fmt.Appendf(nil, "%s%x%s", value[:kept], sha256.Sum256([]byte(value)), value[len(value)-kept:])
 	}
-	return []byte(value)
+	switch {
+	case len(value) <= policy.MaxValue:
+		return []byte(value)
+	case kind == "lower" || kind == "email": // other spellings must get the same hash
+		return shorten(strings.ToLower(strings.TrimSpace(value)), "text")
+	case kind == "path":
+		if normal, err := policy.NormalPath(value); err == nil {
+			return shorten(pathEscaper.Replace(string(shorten(normal, "text"))), "text")
+		}
+	}
+	return fmt.Appendf(nil, "%s%x%s", value[:kept], sha256.Sum256([]byte(value)), value[len(value)-kept:])
 }
+
+var pathEscaper = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
 
 func codeOf(r *limiter.Result) rls.RateLimitResponse_Code {
 	if r.Allowed {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
@@ -82,32 +83,44 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, u *auth.User) 
 
 func (s *Server) explain(w http.ResponseWriter, r *http.Request, u *auth.User) error {
 	var q struct {
-		Attributes attributes `json:"attributes"`
-		Cost       *int64     `json:"cost"`
+		key
+		Cost *int64 `json:"cost"`
 	}
-	if err := readJSON(w, r, &q); err != nil {
+	attrs, err := q.read(w, r, &q)
+	if err != nil {
 		return err
 	}
 	cost, err := costOf(q.Cost)
 	if err != nil {
 		return err
 	}
-	rules, err := s.cfg.Service.Explain(u, r.PathValue("policy"), q.Attributes.appendTo(nil), cost)
+	rules, err := s.cfg.Service.Explain(u, r.PathValue("policy"), attrs, cost)
 	return answer(w, object{"rules": rules}, err)
 }
 
 // caller selects one key of a policy.
 type caller struct {
-	Rule       string     `json:"rule"`
-	Attributes attributes `json:"attributes"`
+	key
+	Rule string `json:"rule"`
 }
 
-// read decodes the body, which is c or embeds it, and returns the attributes.
-func (c *caller) read(w http.ResponseWriter, r *http.Request, body any) ([]policy.Attr, error) {
+// key is given by its attributes, or as limitd prints it.
+type key struct {
+	Attributes attributes `json:"attributes"`
+	Printed    string     `json:"key"`
+}
+
+// read decodes the body, which embeds k, and returns the attributes.
+func (k *key) read(w http.ResponseWriter, r *http.Request, body any) ([]policy.Attr, error) {
 	if err := readJSON(w, r, body); err != nil {
 		return nil, err
 	}
-	attrs := c.Attributes.appendTo(nil)
+	attrs := k.Attributes.appendTo(nil)
+	if a, ok := policy.ParseAttr([]byte(k.Printed)); ok {
+		attrs = append(attrs, a)
+	} else if k.Printed != "" && k.Printed != "*" {
+		return nil, errors.New("key must be written name=value, as in the list of most-denied keys")
+	}
 	return attrs, policy.CheckAttrs(attrs)
 }
 
@@ -143,7 +156,10 @@ func (s *Server) setOverride(w http.ResponseWriter, r *http.Request, u *auth.Use
 	if q.Rule == "" || len(q.Limits) == 0 || q.TTL == "" {
 		return errors.New("rule, limits and ttl are required")
 	}
-	_, err = s.cfg.Service.Run(u, service.OverrideCall(r.PathValue("policy"), q.Rule, attrs, q.Limits, q.TTL))
+	reply, err := s.cfg.Service.Run(u, service.OverrideCall(r.PathValue("policy"), q.Rule, attrs, q.Limits, q.TTL))
+	if _, why, found := strings.Cut(reply.Text, limiter.NoEffect); found {
+		return answer(w, object{"warning": "the override has no effect while " + why}, err)
+	}
 	return answer(w, object{}, err)
 }
 

@@ -76,9 +76,6 @@ func readSubject(w http.ResponseWriter, r *http.Request) (q subject, attrs []pol
 	if attrs, err = q.read(w, r, &q); err == nil && (q.Policy == "") == (q.Key == "") {
 		err = errors.New("either a policy or a key is required")
 	}
-	for i, a := range attrs {
-		attrs[i].Value = policy.Unquote(string(a.Value))
-	}
 	return q, attrs, err
 }
 

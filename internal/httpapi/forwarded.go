@@ -16,7 +16,7 @@ import (
 // policy has left as text.
 func (s *Server) appendForwarded(dst []policy.Attr, h http.Header, p *policy.Policy) ([]policy.Attr, error) {
 	add := func(name, value string) {
-		if p.TypeOf(name) != "" {
+		if p.Enforces(name) || p.TypeOf(name) != "" && len(value) <= policy.MaxValue {
 			dst = append(dst, policy.Attr{Name: []byte(name), Value: []byte(value)})
 		}
 	}
@@ -38,14 +38,14 @@ func (s *Server) appendForwarded(dst []policy.Attr, h http.Header, p *policy.Pol
 		if err == nil && kind != "path" {
 			path, err = policy.NormalPath(path)
 		}
-		if err != nil {
+		if err != nil && p.Enforces("path") {
 			return nil, err
 		}
 		add("path", path)
 	}
 	for name, header := range p.RequestHeaders {
 		// The application might read another copy than limitd does.
-		if len(h.Values(header)) > 1 {
+		if len(h.Values(header)) > 1 && p.Enforces(name) {
 			return nil, fmt.Errorf("header %s is given twice", header)
 		}
 		value := h.Get(header)

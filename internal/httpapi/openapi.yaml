@@ -208,7 +208,7 @@ paths:
       responses:
         '200':
           description: OK
-          content: {application/json: {schema: {$ref: '#/components/schemas/Empty'}}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/OverrideSet'}}}
         default: {$ref: '#/components/responses/Failed'}
   /v1/policies/{policy}/overrides/delete:
     post:
@@ -592,6 +592,7 @@ components:
       properties:
         rule: {type: string}
         attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
     Reset:
       type: object
       additionalProperties: false
@@ -689,6 +690,7 @@ components:
       additionalProperties: false
       properties:
         attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
         cost: {$ref: '#/components/schemas/Cost'}
     Explanation:
       type: object
@@ -710,8 +712,18 @@ components:
       properties:
         rule: {type: string}
         attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
         limits: {type: array, items: {type: string}}
         ttl: {$ref: '#/components/schemas/Duration'}
+    PrintedKey:
+      type: string
+      description: Instead of attributes, a key as limitd prints it.
+      example: ip.net=192.0.2.0/24
+    OverrideSet:
+      type: object
+      additionalProperties: false
+      properties:
+        warning: {type: string, description: "Why the override has no effect at present."}
     Deleted:
       type: object
       additionalProperties: false

@@ -73,12 +73,27 @@ type value struct {
 	text  []byte     // empty: absent
 	addr  netip.Addr // of an ip: the whole address, which matchers use
 	given bool
+	err   error // why the value that was given is treated as absent
+
+	// Of a value from a printed key:
+	short  bool // text is the shortened form that a key holds
+	subnet bool // only the subnet of addr is known
+	rough  bool // conditions cannot be decided on it
 }
 
 const secretPrefix = "sha256:"
 
 // normalise returns the canonical form of a non-empty value. It may append to buf.
-func (a *attribute) normalise(buf *[]byte, raw []byte) (v value, err error) {
+func (a *attribute) normalise(buf *[]byte, raw []byte) (value, error) {
+	v, err := a.canonical(buf, raw)
+	if err != nil {
+		return v, fmt.Errorf("%.64q is not %w", raw, err)
+	}
+	return v, nil
+}
+
+// canonical is normalise with an error that only says what the value should be.
+func (a *attribute) canonical(buf *[]byte, raw []byte) (v value, err error) {
 	var text string
 	from := len(*buf)
 	switch a.kind {
@@ -101,7 +116,7 @@ func (a *attribute) normalise(buf *[]byte, raw []byte) (v value, err error) {
 		*buf = hex.AppendEncode(append(*buf, secretPrefix...), sum[:])
 	}
 	if err != nil {
-		return v, fmt.Errorf("%.64q is not %w", raw, err)
+		return v, err
 	}
 	*buf = append(*buf, text...)
 	v.text = (*buf)[from:]

@@ -3,7 +3,6 @@ package policy
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"strconv"
 	"strings"
 )
 
@@ -30,6 +29,13 @@ func appendField(dst, b []byte) []byte {
 	return hex.AppendEncode(append(dst, '#'), sum[:16])
 }
 
+func (v *value) appendField(dst []byte) []byte {
+	if v.short {
+		return append(append(dst, maxField+1), v.text...)
+	}
+	return appendField(dst, v.text)
+}
+
 func scope(first, second string) []byte {
 	return appendField(appendField(nil, []byte(first)), []byte(second))
 }
@@ -41,14 +47,14 @@ next:
 	for _, alternatives := range r.by {
 		for _, f := range alternatives {
 			v := &values[f.attr]
-			if len(v.text) == 0 {
+			if len(v.text) == 0 || v.subnet && !f.net {
 				continue
 			}
 			dst = appendField(dst, []byte(f.name))
 			if f.net {
 				dst = appendField(dst, appendNet(make([]byte, 0, 48), v.addr))
 			} else {
-				dst = appendField(dst, v.text)
+				dst = v.appendField(dst)
 			}
 			continue next
 		}
@@ -64,8 +70,8 @@ func FormatKey(key []byte) string {
 	fields := keyFields(key)
 	for i := 2; i+1 < len(fields); i += 2 {
 		v := fields[i+1]
-		if quoted := strconv.Quote(v); len(quoted) != len(v)+2 || strings.Contains(v, " ") {
-			v = quoted
+		if v != "" {
+			v = Quote([]byte(v))
 		}
 		pairs = append(pairs, fields[i]+"="+v)
 	}
@@ -78,12 +84,15 @@ func FormatKey(key []byte) string {
 // Describe formats name=value arguments like a key. It leaves out those that the policy
 // does not use or cannot normalise.
 func (p *Policy) Describe(args [][]byte) string {
+	attrs := make([]Attr, len(args))
+	for i, arg := range args {
+		attrs[i], _ = ParseAttr(arg)
+	}
 	key := scope("", "")
-	for _, arg := range args {
-		a, _ := ParseAttr(arg)
+	for _, a := range p.expand(attrs) {
 		if i, used := p.index[string(a.Name)]; used {
-			if v, err := p.attrs[i].normalise(new([]byte), a.Value); err == nil {
-				key = appendField(appendField(key, a.Name), v.text)
+			if v, err := p.attrs[i].readPrinted(new([]byte), a.Value); err == nil {
+				key = v.appendField(appendField(key, a.Name))
 			}
 		}
 	}

@@ -3,7 +3,6 @@ package policy
 import (
 	"bytes"
 	"strconv"
-	"strings"
 )
 
 // Attributes returns the names of the attributes that the policy uses.
@@ -14,7 +13,7 @@ func (p *Policy) Attributes() (names []string) {
 	return names
 }
 
-// AttrsOf is the inverse of KeyOf. It fails for a key that holds a hash or a subnet.
+// AttrsOf returns the attributes of a key. KeyOf accepts them once they have passed through Quote.
 func (p *Policy) AttrsOf(rule string, key []byte) (attrs []Attr, ok bool) {
 	r, err := p.Rule(rule)
 	if err != nil {
@@ -22,14 +21,15 @@ func (p *Policy) AttrsOf(rule string, key []byte) (attrs []Attr, ok bool) {
 	}
 	fields := keyFields(key)
 	for i := 2; i+1 < len(fields); i += 2 {
-		name, value := fields[i], fields[i+1]
-		if p.TypeOf(name) == "ip" {
-			value = strings.TrimSuffix(value, "/64")
-		}
-		attrs = append(attrs, Attr{Name: []byte(name), Value: []byte(value)})
+		attrs = append(attrs, Attr{Name: []byte(fields[i]), Value: []byte(fields[i+1])})
 	}
-	again, err := p.KeyOf(r, attrs)
-	return attrs, err == nil && FormatKey(again) == FormatKey(key)
+	return p.subnetsAsAddresses(attrs), r.keyedBy(attrs)
+}
+
+// Counts reports whether the rule can have a key. One from an earlier version of the rule may
+// have other attributes.
+func (r *Rule) Counts(key []byte) bool {
+	return bytes.HasPrefix(key, r.Scope) && r.keyedBy(splitKey(FormatKey(key)))
 }
 
 func keyFields(key []byte) (fields []string) {
@@ -41,8 +41,10 @@ func keyFields(key []byte) (fields []string) {
 }
 
 // Quote returns plain printable text unchanged, and anything else as a Go string literal.
+// That includes a path which would change if it were normalised again.
 func Quote(b []byte) string {
-	if quoted := strconv.Quote(string(b)); len(b) == 0 || len(quoted) != len(b)+2 || bytes.ContainsRune(b, ' ') {
+	decoded := bytes.HasPrefix(b, []byte("/")) && bytes.ContainsAny(b, "%?#")
+	if quoted := strconv.Quote(string(b)); len(b) == 0 || len(quoted) != len(b)+2 || bytes.ContainsRune(b, ' ') || decoded {
 		return quoted
 	}
 	return string(b)

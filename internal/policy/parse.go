@@ -17,6 +17,7 @@ type compiler struct {
 	sets      map[attribute]*set // compiled lists; the name is the list's
 	entries   int                // of those sets
 	used      map[string]bool    // attributes that its conditions and rules name
+	uses      attrSet            // those of the rule or exemption being compiled
 	policy    *Policy            // being compiled
 }
 
@@ -76,13 +77,20 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 		}
 	}
 	clear(c.used)
+	c.uses = 0
 	p.exempt = c.condition(n.get("exempt"))
+	p.exemptUses, p.enforcedUses = c.uses, c.uses
 	if !n.get("rule").present() {
 		n.fail("the policy has no rule; add [[%s.rule]], or write rule = [] to admit every call", n.path)
 	}
 	items := n.get("rule").items(MaxRules)
 	for _, item := range items {
+		c.uses = 0
 		r := c.compileRule(item)
+		r.uses = c.uses
+		if r.Mode == Enforce && r.rollout > 0 {
+			p.enforcedUses |= r.uses
+		}
 		if r.Name != "" && slices.ContainsFunc(p.Rules, func(other *Rule) bool { return other.Name == r.Name }) {
 			item.get("name").fail("the policy already has a rule %q; choose another name", r.Name)
 		}
@@ -116,6 +124,7 @@ func (c *compiler) attribute(at node, name string) int {
 	p := c.policy
 	c.used[name] = true
 	if i, ok := p.index[name]; ok {
+		c.uses |= 1 << i
 		return i
 	}
 	if len(p.attrs) == MaxAttributes {
@@ -125,6 +134,7 @@ func (c *compiler) attribute(at node, name string) int {
 	if base, ok := strings.CutSuffix(name, ".net"); ok {
 		at.fail(`.net works only in by, on an address; declare attributes = { %.64q = "ip" } and match it with a CIDR range`, base)
 	}
+	c.uses |= 1 << len(p.attrs)
 	p.index[name] = len(p.attrs)
 	p.attrs = append(p.attrs, attribute{name: at.checkName(name)})
 	return len(p.attrs) - 1

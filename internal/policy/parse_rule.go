@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -146,14 +147,20 @@ func (r *Rule) parseLimit(text string, others []algo.Limit) (algo.Limit, error) 
 	return l, err
 }
 
+// likeLimit matches a mistyped limit. An error repeats nothing else, which may be a misplaced secret.
+var likeLimit = regexp.MustCompile(`^([a-z]+:)?[0-9]{1,19}/[0-9a-z.]{0,10}$|^concurrent:[0-9]+$|[ ,](burst|queue|tz|round)=`)
+
 // CheckOverride validates the limits that replace the rule's own for one key.
 func (r *Rule) CheckOverride(texts [][]byte) error {
 	if len(texts) > MaxLimits {
 		return fmt.Errorf("an override has at most %d limits, not %d", MaxLimits, len(texts))
 	}
 	var limits []algo.Limit
-	for _, text := range texts {
+	for i, text := range texts {
 		l, err := r.parseLimit(string(text), limits)
+		if err != nil && !likeLimit.Match(text) {
+			return fmt.Errorf("limit %d is not written like 100/1m or fixed:1000/day", i+1)
+		}
 		if err != nil {
 			return fmt.Errorf("limit %w", err)
 		}

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,7 @@ type Request struct {
 	Attrs   []Attr
 	Cost    int64
 	NoHold  bool // the call charges and has no hold, which some rules need
-	Explain bool // return a step for every rule, with the reason if it does not apply
+	Explain bool // return a step for every rule, with the reason if it does not apply; Attrs may be a printed key
 
 	OwnLimit string // if set, it applies instead of the rules
 }
@@ -25,12 +26,20 @@ type Request struct {
 type Plan struct {
 	Exempt bool
 	Steps  []Step
+	// Waived are the enforced rules that have a key for the call but do not limit it: they are
+	// replaced, outside their rollout or without their cost. A ban on that key still denies.
+	Waived []Step
 
 	policy   *Policy
 	values   []value
+	invalid  attrSet // the values that have an error
+	explain  bool
 	buf      []byte
 	replaces []string // of the enforced steps
 }
+
+// attrSet has a bit for each attribute of a policy.
+type attrSet uint64
 
 // Step is a rule applied to one call.
 type Step struct {
@@ -41,6 +50,8 @@ type Step struct {
 	Priority int64  // for Rule.Shed
 	Mode     Mode   // Shadow for a key outside the rollout
 	Skipped  string // with Request.Explain: why the rule does not apply
+
+	err error // fails the call, unless the rule is replaced
 }
 
 // CostFor is the cost of the step under one of its limits.
@@ -61,83 +72,160 @@ func (s *Step) OverrideKey() []byte {
 
 // Make plans a call. The error names the attribute or rule that makes the call invalid.
 func (pl *Plan) Make(p *Policy, q Request) error {
-	if err := pl.normalise(p, q.Attrs); err != nil {
+	if err := pl.Match(p, q); err != nil {
 		return err
 	}
-	pl.Exempt = p.exempt.holds(pl.values)
-	if pl.replaces = pl.replaces[:0]; q.OwnLimit != "" && !pl.Exempt {
+	pl.Yield(pl)
+	return pl.Finish()
+}
+
+// Match is the first part of Make. The plans of one call then yield to each other, and finish.
+func (pl *Plan) Match(p *Policy, q Request) error {
+	pl.normalise(p, q.Attrs, q.Explain)
+	if err := pl.invalidAmong(p.exemptUses); err != nil {
+		return err
+	}
+	pl.Exempt, pl.explain = p.exempt.holds(pl.values), q.Explain
+	pl.Steps, pl.Waived, pl.replaces = pl.Steps[:0], pl.Waived[:0], pl.replaces[:0]
+	for _, r := range p.Rules {
+		pl.match(r, &q)
+	}
+	if q.OwnLimit != "" && !pl.Exempt {
 		return pl.makeOwn(&q)
 	}
-	enforced := 0
-	for _, r := range p.Rules {
-		if pl.Exempt || r.when != nil && !r.when.holds(pl.values) || r.unless.holds(pl.values) {
-			if q.Explain {
-				pl.Steps = append(pl.Steps, Step{Rule: r, Mode: r.Mode, Skipped: pl.mismatch(r)})
-			}
-			continue
+	return nil
+}
+
+// match adds the step of one rule.
+func (pl *Plan) match(r *Rule, q *Request) {
+	invalid := pl.invalidAmong(r.uses)
+	applies := !pl.Exempt && (r.when == nil || r.when.holds(pl.values)) && !r.unless.holds(pl.values)
+	if !applies && invalid == nil {
+		if q.Explain {
+			pl.Steps = append(pl.Steps, Step{Rule: r, Mode: r.Mode, Skipped: pl.mismatch(r)})
 		}
-		s := Step{Rule: r, Mode: r.Mode, Limits: r.Limits, Cost: q.Cost}
-		absent, err := pl.fill(&s, &q)
-		skip := s.Mode != Enforce || absent != nil && r.missing == missingSkip
-		if absent != nil && (q.Explain || !skip) {
-			err = pl.missingError(r, absent)
-		}
-		switch {
-		case err != nil && q.Explain:
-			s.Skipped = err.Error()
-		case err != nil && !skip:
-			return err
-		case err != nil || absent != nil:
-			continue // shadow and flag rules never fail a call
-		case s.Mode == Enforce:
-			enforced++
-			pl.replaces = append(pl.replaces, r.replaces...)
-		case len(pl.Steps)-enforced >= MaxMatched && !q.Explain:
-			continue
-		}
-		pl.Steps = append(pl.Steps, s)
+		return
 	}
-	if enforced > MaxMatched && !q.Explain {
-		return fmt.Errorf("%d rules of policy %s apply to the call; the limit is %d", enforced, p.Name, MaxMatched)
+	s := Step{Rule: r, Mode: r.Mode, Limits: r.Limits, Cost: q.Cost}
+	absent := pl.identify(&s)
+	bannable := applies && absent == nil && r.Mode == Enforce
+	waived := Step{Rule: r, Key: s.Key}
+	err := invalid
+	if absent == nil && err == nil {
+		absent, err = pl.fill(&s, q)
 	}
-	pl.replace(q.Explain)
+	optional := s.Mode != Enforce || invalid == nil && absent != nil && r.missing == missingSkip
+	if invalid == nil && absent != nil && (q.Explain || !optional) {
+		err = pl.missingError(r, absent)
+	}
+	complete := err == nil && absent == nil
+	if bannable && (s.Mode != Enforce || !complete) {
+		pl.Waived = append(pl.Waived, waived)
+	}
+	switch {
+	case complete && s.Mode == Enforce:
+		pl.replaces = append(pl.replaces, r.replaces...)
+	case complete:
+	case q.Explain && (optional || invalid == nil):
+		s.Skipped = err.Error()
+	case optional:
+		return // shadow and flag rules never fail a call
+	default:
+		s.err = err
+	}
+	pl.Steps = append(pl.Steps, s)
+}
+
+// Finish returns the error of the first enforced rule that is left, and drops the flag and
+// shadow rules beyond MaxMatched. Flag rules go first, because the reply names them.
+func (pl *Plan) Finish() error {
+	var count [Flag + 1]int
+	for i := range pl.Steps {
+		s := &pl.Steps[i]
+		if s.err != nil {
+			return s.err
+		}
+		count[s.Mode]++
+	}
+	switch {
+	case pl.explain:
+	case count[Enforce] > MaxMatched:
+		return fmt.Errorf("%d rules of policy %s apply to the call; the limit is %d", count[Enforce], pl.policy.Name, MaxMatched)
+	case count[Shadow]+count[Flag] > MaxMatched:
+		room := [...]int{Enforce: MaxMatched, Flag: MaxMatched, Shadow: MaxMatched - count[Flag]}
+		pl.Steps = slices.DeleteFunc(pl.Steps, func(s Step) bool {
+			room[s.Mode]--
+			return room[s.Mode] < 0
+		})
+	}
 	return nil
 }
 
 // normalise begins a plan with the attributes that the policy uses. Others are ignored, so
-// that removing a rule does not break its callers.
-func (pl *Plan) normalise(p *Policy, attrs []Attr) (err error) {
-	pl.policy, pl.Steps, pl.buf = p, pl.Steps[:0], pl.buf[:0]
+// that removing a rule does not break its callers. An invalid value is an error only for the
+// rules that use it. printed also accepts the forms that FormatKey writes.
+func (pl *Plan) normalise(p *Policy, attrs []Attr, printed bool) {
+	pl.policy, pl.buf, pl.invalid = p, pl.buf[:0], 0
 	pl.values = append(pl.values[:0], make([]value, len(p.attrs))...)
+	if printed {
+		attrs = p.expand(attrs)
+	}
 	for _, a := range attrs {
 		i, used := p.index[string(a.Name)]
-		switch {
-		case !used:
+		if !used {
 			continue
-		case pl.values[i].given:
-			return fmt.Errorf("attribute %s is given twice", a.Name)
-		case len(a.Value) > 0:
-			if pl.values[i], err = p.attrs[i].normalise(&pl.buf, a.Value); err != nil {
-				return fmt.Errorf("attribute %s: %w", a.Name, err)
-			}
 		}
-		pl.values[i].given = true
+		var v value
+		var err error
+		switch {
+		case pl.values[i].given:
+			v.err = fmt.Errorf("attribute %s is given twice", a.Name)
+		case len(a.Value) == 0:
+		case printed:
+			v, err = p.attrs[i].readPrinted(&pl.buf, a.Value)
+		default:
+			v, err = p.attrs[i].normalise(&pl.buf, a.Value)
+		}
+		if err != nil {
+			v = value{err: fmt.Errorf("attribute %s: %w", a.Name, err)}
+		}
+		if v.err != nil {
+			pl.invalid |= 1 << i
+		}
+		v.given = true
+		pl.values[i] = v
 	}
-	return nil
+}
+
+// invalidAmong returns the error of the first invalid attribute in a set, or nil.
+func (pl *Plan) invalidAmong(uses attrSet) error {
+	if uses&pl.invalid == 0 {
+		return nil
+	}
+	return pl.values[bits.TrailingZeros64(uint64(uses&pl.invalid))].err
+}
+
+// identify sets the step's key and mode, and returns the attributes that the key lacks.
+func (pl *Plan) identify(s *Step) (absent []field) {
+	r, from := s.Rule, len(pl.buf)
+	pl.buf, absent = r.appendKey(append(pl.buf, r.Scope...), pl.values)
+	s.Key = slices.Clip(pl.buf[from:])
+	if !r.rolledOut(s.Key) {
+		s.Mode = Shadow
+	}
+	if r.missing == missingShared {
+		return nil
+	}
+	return absent
+}
+
+func (r *Rule) rolledOut(key []byte) bool {
+	return r.rollout >= million || int64(siphash.Hash(0, 0, key)%million) < r.rollout
 }
 
 // fill completes the step of a matching rule, or returns the attributes that it lacks.
 func (pl *Plan) fill(s *Step, q *Request) (absent []field, err error) {
-	r, from := s.Rule, len(pl.buf)
-	pl.buf, absent = r.appendKey(append(pl.buf, r.Scope...), pl.values)
-	s.Key = slices.Clip(pl.buf[from:])
-	if r.rollout < million && int64(siphash.Hash(0, 0, s.Key)%million) >= r.rollout {
-		s.Mode = Shadow
-	}
-	if absent != nil && r.missing != missingShared {
-		return absent, nil
-	}
-	absent = nil
+	r := s.Rule
 	if s.Mode != Enforce && r.Budget != "" { // it must not spend the real budget
 		s.Key = slices.Concat(r.OwnScope, s.Key[len(r.Scope):])
 	}
@@ -149,7 +237,7 @@ func (pl *Plan) fill(s *Step, q *Request) (absent []field, err error) {
 	if r.Cost >= 0 {
 		s.Cost = r.Cost
 	} else if r.CostAttribute != "" {
-		if s.Cost, absent, err = pl.number(r.costAttr, nil); absent != nil && q.Explain {
+		if s.Cost, absent, err = pl.number(r.costAttr, nil); absent != nil && q.Explain && r.missing != missingSkip {
 			s.Cost, absent = q.Cost, nil // looking up a caller's usage needs no cost
 		}
 	}
@@ -184,6 +272,9 @@ func (pl *Plan) number(attr int, names map[string]int64) (int64, []field, error)
 	if len(names) > 0 {
 		want += ", or a name in the rule's priorities"
 	}
+	if pl.explain { // see readPrinted
+		return 0, nil, fmt.Errorf("attribute %s: the value is not %s", pl.policy.attrs[attr].name, want)
+	}
 	return 0, nil, fmt.Errorf("attribute %s: %.64q is not %s", pl.policy.attrs[attr].name, text, want)
 }
 
@@ -206,11 +297,12 @@ func (pl *Plan) mismatch(r *Rule) string {
 	return "when does not match attribute " + pl.policy.attrs[firstMismatch(r.when[0], pl.values)].name
 }
 
-// KeyOf returns the key that attributes have under a rule, whatever its conditions. It is
-// an error if the key needs an attribute that is absent.
+// KeyOf returns the key that attributes have under a rule, whatever its conditions. They
+// may be a printed key. It is an error if the key needs an attribute that is absent.
 func (p *Policy) KeyOf(r *Rule, attrs []Attr) ([]byte, error) {
 	var pl Plan
-	if err := pl.normalise(p, attrs); err != nil {
+	pl.normalise(p, attrs, true)
+	if err := pl.invalidAmong(r.uses); err != nil {
 		return nil, err
 	}
 	key, absent := r.appendKey(slices.Clone(r.Scope), pl.values)
@@ -226,7 +318,9 @@ func (p *Policy) KeyOf(r *Rule, attrs []Attr) ([]byte, error) {
 // CallerRules returns the rules whose keys the attributes identify. It leaves out counters
 // that the caller shares with others: global and subnet rules.
 func (p *Policy) CallerRules(attrs []Attr) (rules []*Rule, err error) {
-	if err := new(Plan).normalise(p, attrs); err != nil {
+	var pl Plan
+	pl.normalise(p, attrs, true)
+	if err := pl.invalidAmong(pl.invalid); err != nil {
 		return nil, err
 	}
 	for _, r := range p.Rules {

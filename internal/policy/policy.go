@@ -67,9 +67,11 @@ type Policy struct {
 	attrs  []attribute // declared or used
 	index  map[string]int
 	exempt condition
+
+	exemptUses, enforcedUses attrSet
 }
 
-// Rule returns a rule by name.
+// Rule returns a rule by name. The error does not repeat the name, which may be a misplaced secret.
 func (p *Policy) Rule(name string) (*Rule, error) {
 	var names []string
 	for _, r := range p.Rules {
@@ -78,7 +80,7 @@ func (p *Policy) Rule(name string) (*Rule, error) {
 		}
 		names = append(names, r.Name)
 	}
-	return nil, fmt.Errorf("policy %s has no rule %.64q; %s", p.Name, name, suggest(name, names))
+	return nil, fmt.Errorf("policy %s has no such rule; %s", p.Name, suggest(name, names))
 }
 
 // TypeOf returns an attribute's type, such as "ip", or "" if the policy does not use it.
@@ -87,6 +89,13 @@ func (p *Policy) TypeOf(name string) string {
 		return kindNames[p.attrs[i].kind]
 	}
 	return ""
+}
+
+// Enforces reports whether an attribute can decide a call. A bad value of another one, which
+// only shadow and flag rules use, must not fail it.
+func (p *Policy) Enforces(name string) bool {
+	i, used := p.index[name]
+	return used && p.enforcedUses&(1<<i) != 0
 }
 
 // AttributeNames returns the attributes that the policy declares or uses, sorted.
@@ -112,6 +121,7 @@ type Rule struct {
 
 	by           [][]field // each with its alternatives
 	when, unless condition
+	uses         attrSet
 	replaces     []string
 	missing      missing
 	tierBy       int // attribute, if tiers is set

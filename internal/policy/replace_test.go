@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -30,5 +31,17 @@ func TestReplaces(t *testing.T) {
 	}
 	if _, err := Parse([]byte(strings.Replace(text, "base", "other", 1))); err == nil {
 		t.Error("replaces accepts an unknown rule")
+	}
+}
+
+func TestOnlyRulesThatLimitCountTowardsTheBound(t *testing.T) {
+	var rules strings.Builder
+	for i := range MaxMatched {
+		fmt.Fprintf(&rules, `{name = "e%d", limits = "1/1s"}, {name = "s%[1]d", limits = "1/1s", mode = "shadow"},`, i)
+	}
+	doc := compile(t, `policy.p.rule = [%s {name = "vip", replaces = "e0"}, {name = "warn", limits = "1/1s", mode = "flag"}]`, &rules)
+	steps := plan(t, doc, "u", "x").Steps
+	if last := steps[len(steps)-1].Rule.Name; len(steps) != 2*MaxMatched || last != "warn" {
+		t.Errorf("%d steps, of which the last is %s", len(steps), last)
 	}
 }

@@ -3,9 +3,12 @@ package service
 import (
 	"errors"
 	"fmt"
+	"strings"
 
+	"limitd/algo"
 	"limitd/internal/auth"
 	"limitd/internal/logging"
+	"limitd/internal/policy"
 	"limitd/limiter"
 )
 
@@ -62,19 +65,48 @@ func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 	case name == limiter.CommandPolicyRollback:
 		s.Audit(u, "policy rollback", err, "to", string(args[1]), "version", c.Body.Reply.Int)
 	case name == limiter.CommandOverride && len(args) >= 5:
-		s.Audit(u, "policy override", err, append(s.auditedCaller(args[1], args[2], args[5:]), "limits", string(args[4]), "ttl", string(args[3]))...)
+		s.Audit(u, "policy override", withoutArguments(c, err), append(s.auditedCaller(args[1], args[2], args[5:]), auditedLimits(args[4], args[3])...)...)
 	case name == limiter.CommandPolicyReset && len(args) >= 3:
-		s.Audit(u, "policy reset", err, s.auditedCaller(args[1], args[2], args[3:])...)
+		s.Audit(u, "policy reset", withoutArguments(c, err), s.auditedCaller(args[1], args[2], args[3:])...)
 	}
 }
 
+// Any argument of a malformed command may be a secret in the wrong place, so the log holds
+// only the arguments that are understood, and this in place of the others.
+const notUnderstood = "?"
+
 // auditedCaller names a caller by normalised attributes, so that secrets appear as hashes.
 func (s *Service) auditedCaller(name, rule []byte, attrs [][]byte) []any {
-	details := []any{"policy", string(name), "rule", string(rule)}
-	if doc, _ := s.Policies(); doc.Policies[string(name)] != nil {
-		details = append(details, "caller", doc.Policies[string(name)].Describe(attrs))
+	doc, _ := s.Policies()
+	p := doc.Policies[string(name)]
+	if p == nil {
+		return []any{"policy", notUnderstood, "rule", notUnderstood}
 	}
-	return details
+	if _, err := p.Rule(string(rule)); err != nil && len(rule) > 0 {
+		rule = []byte(notUnderstood)
+	}
+	return []any{"policy", p.Name, "rule", string(rule), "caller", p.Describe(attrs)}
+}
+
+func auditedLimits(limits, ttl []byte) []any {
+	all := strings.Split(string(limits), ";")
+	for i, text := range all {
+		if _, err := algo.Parse(text); err != nil && text != "" {
+			all[i] = notUnderstood
+		}
+	}
+	if _, err := algo.ParseDuration(string(ttl), policy.MaxDuration); err != nil && len(ttl) > 0 {
+		ttl = []byte(notUnderstood)
+	}
+	return []any{"limits", strings.Join(all, ";"), "ttl", string(ttl)}
+}
+
+// withoutArguments replaces an error that may repeat arguments, as those of an older leader do.
+func withoutArguments(c *limiter.Call, err error) error {
+	if c.Status == limiter.Invalid || c.Status == limiter.NoPolicy {
+		return errors.New("ERR invalid arguments")
+	}
+	return err
 }
 
 func callError(c *limiter.Call, outer limiter.Status) error {

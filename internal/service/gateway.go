@@ -18,7 +18,11 @@ func (s *Service) GatewayPolicy(u *auth.User, name string) (*policy.Policy, erro
 	if !policy.ValidName(name) {
 		return nil, unknown
 	}
-	if _, err := s.Explain(u, name, nil, 0); err != nil {
+	_, err := s.Explain(u, name, nil, 0)
+	if failed, ok := err.(*CallError); ok && failed.Status == limiter.NoPolicy {
+		return nil, unknown // which names the policy
+	}
+	if err != nil {
 		return nil, err
 	}
 	for range 100 {

@@ -1,0 +1,107 @@
+package policy
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Administrative commands accept a key as FormatKey prints it. Checks must not: a caller could
+// then pass for another by sending the hash of their secret.
+
+var (
+	printedPair   = regexp.MustCompile(`^([^= ]+)=("(?:[^"\\]|\\.)*"|[^ ]*)(?: |$)`)
+	printedSecret = regexp.MustCompile(`^` + secretPrefix + `[0-9a-fA-F]{64}$`)
+	shortenedEnd  = regexp.MustCompile(`#[0-9a-f]{32}$`)
+)
+
+// splitKey returns the attributes of a printed key, with their values still quoted, or nil.
+func splitKey(text string) (attrs []Attr) {
+	for text != "" {
+		pair := printedPair.FindStringSubmatch(text)
+		if pair == nil {
+			return nil
+		}
+		attrs = append(attrs, Attr{[]byte(pair[1]), []byte(pair[2])})
+		text = text[len(pair[0]):]
+	}
+	return attrs
+}
+
+// keyedBy reports whether the attributes have the names of one of the rule's keys, in order.
+func (r *Rule) keyedBy(attrs []Attr) bool {
+	return slices.EqualFunc(r.by, attrs, func(alternatives []field, a Attr) bool {
+		return slices.ContainsFunc(alternatives, func(f field) bool { return f.name == string(a.Name) })
+	})
+}
+
+// expand splits an argument that holds a whole key, and names subnets after their address.
+func (p *Policy) expand(args []Attr) (attrs []Attr) {
+	for _, a := range args {
+		parts := splitKey(string(a.Name) + "=" + string(a.Value))
+		if len(parts) < 2 || !slices.ContainsFunc(p.Rules, func(r *Rule) bool { return r.keyedBy(parts) }) {
+			parts = []Attr{a}
+		}
+		attrs = append(attrs, parts...)
+	}
+	return p.subnetsAsAddresses(attrs)
+}
+
+// subnetsAsAddresses renames ip.net to ip, or drops it if ip is given too.
+func (p *Policy) subnetsAsAddresses(given []Attr) (attrs []Attr) {
+	for _, a := range given {
+		if base, net := bytes.CutSuffix(a.Name, []byte(".net")); net && p.TypeOf(string(base)) == "ip" {
+			if slices.ContainsFunc(given, func(other Attr) bool { return bytes.Equal(other.Name, base) }) {
+				continue
+			}
+			a.Name = base
+		}
+		attrs = append(attrs, a)
+	}
+	return attrs
+}
+
+// readPrinted is normalise for a value that may come from a printed key. The error does not
+// repeat the value, which may be a misplaced secret.
+func (a *attribute) readPrinted(buf *[]byte, raw []byte) (v value, err error) {
+	text := Unquote(string(raw))
+	quoted := len(text) != len(raw) && Quote(text) == string(raw)
+	if !quoted {
+		text = raw
+	}
+	switch {
+	case len(text) == 0:
+	case a.kind == secretKind && printedSecret.Match(text):
+		v.text = bytes.ToLower(text)
+	case a.kind == secretKind && bytes.HasPrefix(text, []byte(secretPrefix)):
+		err = errors.New("a whole hash: " + secretPrefix + " must be followed by 64 hexadecimal digits")
+	case a.kind == ipKind && bytes.ContainsRune(text, '/'):
+		v, err = readPrefix(string(text))
+	case a.kind != secretKind && a.kind != ipKind && len(text) == maxField+1 && shortenedEnd.Match(text):
+		v = value{text: text, short: true, rough: true}
+	case a.kind == pathKind && quoted && strings.HasPrefix(string(text), "/"):
+		v.text = text // it has been decoded
+	default:
+		v, err = a.canonical(buf, text)
+	}
+	if err != nil {
+		return v, fmt.Errorf("the value is not %w", err)
+	}
+	return v, nil
+}
+
+// readPrefix reads a range by which addresses are counted.
+func readPrefix(text string) (value, error) {
+	if prefix, err := netip.ParsePrefix(text); err == nil {
+		v := value{text: prefix.Masked().AppendTo(nil), addr: prefix.Masked().Addr(), rough: true}
+		v.subnet = bytes.Equal(v.text, appendNet(nil, v.addr))
+		if v.subnet || bytes.Equal(v.text, AppendAddr(nil, v.addr)) {
+			return v, nil
+		}
+	}
+	return value{}, errors.New("an IP address, the /64 of an IPv6 address, or the /24 or /48 of a rule that counts by subnet")
+}

@@ -1,0 +1,41 @@
+package policy
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+func TestPrintedKeysReadBack(t *testing.T) {
+	pieces := rapid.SampledFrom([]string{"a", "B", "É", " ", `"`, `\`, "%25", "%3F", "/", ".", "+", "=", " v=", "\xff", "\n", secretPrefix, strings.Repeat("x", 64)})
+	text := rapid.Map(rapid.SliceOfN(pieces, 0, 6), func(all []string) string { return strings.Join(all, "") })
+	values := map[string]*rapid.Generator[string]{
+		"text": text, "lower": text, "path": text, "secret": text,
+		"email":    rapid.StringMatching(`[a-zA-Z]{1,3}(x{130})?[.+]?[a-z]@(gmail\.com|B\.example)`),
+		"ip":       rapid.SampledFrom([]string{"192.0.2.7", "2001:db8:1:2::3", "::ffff:192.0.2.7"}),
+		"phone:BD": rapid.SampledFrom([]string{"01712345678", "+442079460958"}),
+	}
+	for kind, value := range values {
+		p := compile(t, `policy.p = {attributes = {u = %q, ip = "ip"}, rule = [{name = "r", by = ["ip.net", "u", "v"], missing = "shared", limits = "1/1s"}]}`, kind).Policies["p"]
+		rapid.Check(t, func(t *rapid.T) {
+			var pl Plan
+			attrs := []Attr{{[]byte("u"), []byte(value.Draw(t, kind))}, {[]byte("v"), []byte(text.Draw(t, "v"))}, {[]byte("ip"), []byte(values["ip"].Draw(t, "ip"))}}
+			if err := pl.Make(p, Request{Attrs: attrs}); err != nil {
+				t.Fatal(err)
+			}
+			key := pl.Steps[0].Key
+			whole, _ := ParseAttr([]byte(FormatKey(key)))
+			fields, ok := p.AttrsOf("r", key)
+			for i := range fields {
+				fields[i].Value = []byte(Quote(fields[i].Value))
+			}
+			for _, printed := range [][]Attr{{whole}, splitKey(FormatKey(key)), fields} {
+				if again, err := p.KeyOf(p.Rules[0], printed); !ok || err != nil || !bytes.Equal(again, key) {
+					t.Fatalf("%s reads back as %s, %v", FormatKey(key), FormatKey(again), err)
+				}
+			}
+		})
+	}
+}
