@@ -12,7 +12,7 @@ type Body struct {
 	Calls []Call // Exec: each gets its own status and answer; none is an Exec
 
 	Args  [][]byte   // Command: its name, then its arguments
-	User  *auth.User // Command: whose permissions apply to the keys that it finds; nil: all
+	User  *auth.User // Command, Settle: whose permissions apply to the keys that it finds; nil: all
 	Reply Reply      // Command
 
 	IDTTL int64 // ns for which ID is remembered; 0: Config.IDTTL

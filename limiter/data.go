@@ -41,14 +41,7 @@ type dataHost round
 
 func (h *dataHost) Stamp() uint64 { return (*round)(h).newTag() }
 
-func (h *dataHost) Room(bytes int) string {
-	r := (*round)(h)
-	text := r.exhausted(int64(bytes))
-	if text == "" {
-		r.added += int64(bytes)
-	}
-	return text
-}
+func (h *dataHost) Room(bytes int) string { return (*round)(h).allocate(int64(bytes), checkReserve) }
 
 func (r *round) runData(c *Call, cmd *data.Command, args [][]byte) Reply {
 	r.db.Host, r.db.Tx, r.db.NS, r.db.Offset = (*dataHost)(r), &r.tx, c.NS, r.offset
@@ -85,6 +78,10 @@ func (r *round) unchanged(c *Call, args [][]byte) Reply {
 // whole table while other calls wait.
 const MaxKeysRecords = 100_000
 
+// maxSortedKeys is the longest reply of KEYS that is sorted for its reader. Redis promises no
+// order, and sorting takes longer than the scan.
+const maxSortedKeys = 1000
+
 func (r *round) matchingKeys(c *Call, args [][]byte) Reply {
 	records, pattern := 0, args[0]
 	for ns := range 256 {
@@ -94,7 +91,8 @@ func (r *round) matchingKeys(c *Call, args [][]byte) Reply {
 		return data.Error(fmt.Sprintf("ERR KEYS is refused above %d stored records, and there are %d; use SCAN", MaxKeysRecords, records))
 	}
 	keys, _ := r.tab.Scan(c.NS, 0, 1<<30, r.now)
-	for _, e := range r.tx.Effects() {
+	pending := r.tx.Effects()
+	for _, e := range pending {
 		if e.NS == c.NS {
 			keys = append(keys, e.Key)
 		}
@@ -107,10 +105,13 @@ func (r *round) matchingKeys(c *Call, args [][]byte) Reply {
 		return data.Error("ERR the pattern is too long for this many keys; use SCAN")
 	}
 	keys = slices.DeleteFunc(keys, func(key []byte) bool {
-		return !glob.Match(pattern, key) || !c.Body.user().MayUse(key) || r.records(r.tx.Key(c.NS, key)) == 0
+		return !glob.Match(pattern, key) || !c.Body.user().MayUse(key) || len(pending) > 0 && r.records(r.tx.Key(c.NS, key)) == 0
 	})
-	slices.SortFunc(keys, bytes.Compare)
+	if len(pending) > 0 || len(keys) <= maxSortedKeys {
+		slices.SortFunc(keys, bytes.Compare)
+	}
 	reply := data.Array()
+	reply.Items = make([]Reply, 0, len(keys))
 	for _, key := range slices.CompactFunc(keys, bytes.Equal) {
 		reply.Items = append(reply.Items, data.Bulk(key))
 	}

@@ -98,26 +98,3 @@ func TestStoredDataLayout(t *testing.T) {
 		}
 	}
 }
-
-func TestQuickCallsOvertakeRunawayScripts(t *testing.T) {
-	f := newFake()
-	l := f.limiter(t, nil)
-	f.turn.Lock()
-	rounds := make(chan uint64, 6)
-	for i := range 6 {
-		c := commandCall("eval", "return ('x'):rep(1e9)", 0)
-		if i == 5 {
-			c = Call{Key: []byte("k"), Limit: parsed(t, "1/1s"), Cost: 1, Traced: true}
-		}
-		go func() {
-			if c = ask(l, c); c.Traced {
-				rounds <- c.Origin.Round
-			}
-		}()
-		eventually(t, "the call is queued", func() bool { return l.q.len() == i+1 })
-	}
-	f.turn.Unlock()
-	if round := <-rounds; round != 2 {
-		t.Errorf("the call behind five runaways was decided in round %d", round)
-	}
-}

@@ -26,6 +26,8 @@ type round struct {
 	seq    int           // calls decided
 	listed int           // records decoded for List, and similar work
 
+	optional bool // the present writes are those of a shadow or flag rule
+
 	holds   map[Owner]int // holds added by this round
 	metHold bool          // a decision has read live holds
 	tree    heldTree

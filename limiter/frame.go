@@ -15,6 +15,7 @@ import (
 const (
 	frameV1 = 1
 	frameV2 = 2 // calls have a length, so that an unknown one can be skipped
+	frameV3 = 3 // a request names its sender
 )
 
 // Flags of a call. In version 1 the first three share a byte with the op.
@@ -40,7 +41,11 @@ var errFrame = errors.New("damaged frame")
 
 // appendRequest appends the calls as a request.
 func appendRequest(dst []byte, version uint8, calls []Call) []byte {
-	return appendCalls(append(dst, version), version, calls)
+	dst = append(dst, version)
+	if version >= frameV3 {
+		dst = senderOf(calls).append(dst)
+	}
+	return appendCalls(dst, version, calls)
 }
 
 func appendCalls(dst []byte, version uint8, calls []Call) []byte {
@@ -81,8 +86,11 @@ func appendCalls(dst []byte, version uint8, calls []Call) []byte {
 // node does not understand is marked undecodable and does not affect the others.
 func readRequest(dst []Call, b []byte, limits *Limits) ([]Call, error) {
 	r := frameReader{b: b, limits: limits}
-	if r.version = r.byte(); r.version != frameV1 && r.version != frameV2 {
-		return nil, fmt.Errorf("request of version %d, this node reads up to %d", r.version, frameV2)
+	if r.version = r.byte(); r.version < frameV1 || r.version > frameV3 {
+		return nil, fmt.Errorf("request of version %d, this node reads up to %d", r.version, frameV3)
+	}
+	if r.version >= frameV3 {
+		r.readSender()
 	}
 	if dst = r.calls(dst); r.bad || len(r.b) > 0 {
 		return nil, errFrame
@@ -92,7 +100,7 @@ func readRequest(dst []Call, b []byte, limits *Limits) ([]Call, error) {
 
 func (r *frameReader) calls(dst []Call) []Call {
 	for n := r.count(maxFrameCalls); n > 0 && !r.bad; n-- {
-		dst = append(dst, Call{})
+		dst = append(dst, Call{Owner: r.owner})
 		c := &dst[len(dst)-1]
 		if r.unknown = false; r.version == frameV1 {
 			if !r.call(c) {
@@ -187,8 +195,8 @@ func (s Status) in(version uint8) Status {
 // answered, and the index.
 func readReply(calls []Call, b []byte) (n int, index uint64, err error) {
 	r := frameReader{b: b}
-	if r.version = r.byte(); r.version != frameV1 && r.version != frameV2 {
-		return 0, 0, fmt.Errorf("reply of version %d, this node reads up to %d", r.version, frameV2)
+	if r.version = r.byte(); r.version < frameV1 || r.version > frameV3 {
+		return 0, 0, fmt.Errorf("reply of version %d, this node reads up to %d", r.version, frameV3)
 	}
 	index, n = r.uvarint(), r.count(len(calls))
 	if r.answers(calls[:n]); r.bad || len(r.b) > 0 {

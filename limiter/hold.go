@@ -6,6 +6,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/auth"
 	"limitd/internal/policy"
 	"limitd/internal/txn"
 )
@@ -64,6 +65,19 @@ type holdRecord struct {
 	until   int64
 	answer  []byte // to that call
 	claims  []claim
+
+	// These describe the check that reserved. Older releases did not store them.
+	policy []byte
+	id     []byte
+	idNS   uint8
+}
+
+// permits reports whether a user may still use the policy or the keys of the hold.
+func (h *holdRecord) permits(u *auth.User) bool {
+	if h.ns == policySpace {
+		return len(h.policy) == 0 || u.MayUsePolicy(string(h.policy))
+	}
+	return !slices.ContainsFunc(h.claims, func(cl claim) bool { return !u.MayUse(cl.key) })
 }
 
 // claim is what a hold has to settle for one rule, or for one limit of a plain reserve.
@@ -147,6 +161,9 @@ func (r *round) createHold(c *Call, h *holdRecord) {
 		c.fail(HoldsFull, "OOM this user has limits.max_ids holds, counting those that ended within limits.id_ttl; nothing was reserved")
 	}
 	h.answer = operations[c.Op].answer.append(nil, c)
+	if c.Op == Check {
+		h.policy, h.id, h.idNS = c.Body.Check.Policy, c.ID, c.NS
+	}
 	if r.putHold(c, h); c.Status == OK {
 		r.holds[c.Owner]++
 	}
@@ -179,6 +196,9 @@ func (h *holdRecord) append(dst []byte) []byte {
 			dst = binary.LittleEndian.AppendUint64(binary.AppendVarint(appendString(dst, l.String()), l.units), l.epoch)
 		}
 	}
+	if len(h.policy) > 0 {
+		dst = append(appendBytes(appendBytes(dst, h.policy), h.id), h.idNS)
+	}
 	return dst
 }
 
@@ -205,6 +225,9 @@ func readHold(b []byte, limits *Limits) *holdRecord {
 		for range r.count(policy.MaxLimits) {
 			cl.limits = append(cl.limits, heldLimit{r.limit(), r.varint(), r.uint64()})
 		}
+	}
+	if len(r.b) > 0 {
+		h.policy, h.id, h.idNS = r.key(), r.key(), r.byte()
 	}
 	h.settled = r.bad || r.unknown
 	return h

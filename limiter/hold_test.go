@@ -150,7 +150,9 @@ func TestWaitersGetPermitsOneByOne(t *testing.T) {
 	if s := l.Stats(); s.Allowed != 4 || s.Denied != 1 || len(l.waiters.lines) != 0 {
 		t.Errorf("%+v with %d lines", s, len(l.waiters.lines))
 	}
-	l.waiters.count = MaxWaiters
+	for range MaxWaiters {
+		l.waiters.slots.Acquire(0, MaxWaiters)
+	}
 	chunk := Chunk{Calls: []Call{reserveCall("more", limit, 1, time.Hour)}}
 	if l.Wait(&chunk, time.Minute, nil); chunk.Calls[0].Status != Busy {
 		t.Errorf("a waiter over the limit got %v", chunk.Calls[0].Status)
@@ -170,6 +172,11 @@ func TestStoredHoldLayout(t *testing.T) {
 		if !readHold([]byte(stored[:n]), &Limits{}).settled {
 			t.Errorf("%d bytes read as a live hold", n)
 		}
+	}
+	const ofCheck = stored + "\x01p\x02id\x03"
+	want.policy, want.id, want.idNS = []byte("p"), []byte("id"), 3
+	if got := readHold([]byte(ofCheck), &Limits{}); !reflect.DeepEqual(got, want) || string(want.append(nil)) != ofCheck {
+		t.Errorf("read %+v, wrote %q", got, want.append(nil))
 	}
 }
 

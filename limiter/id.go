@@ -141,16 +141,19 @@ func (r *round) remember(c *Call, ch *charge) Status {
 		}
 	}
 	ch.at, ch.expiry = r.now, r.idExpiry(c)+ch.valid
+	size := len(appendCharge(r.next[:0], ch, r.legacy()))
+	if s := r.room(c, c.idKey(), size, true); s != OK {
+		return s
+	}
 	return r.putCharge(c, ch)
 }
 
 // countID counts a new ID against its owner's quota.
 func (r *round) countID(c *Call, owner Owner) Status {
-	if r.tab.Count(owner.ident())+r.ids[owner] >= r.l.cfg.MaxIDs {
+	if r.share == 0 && r.tab.Count(owner.ident())+r.ids[owner] >= r.l.cfg.MaxIDs {
 		return IDsFull
 	}
 	r.ids[owner]++
-	r.added += int64(len(c.ID)) + 16
 	return OK
 }
 

@@ -43,9 +43,10 @@ type Config struct {
 	Node             string          // this node's id, which answers with TRACE name
 	RequestTimeout   time.Duration   // bound on the time of one Do; 1 s
 	LeaderWait       time.Duration   // how long a call waits for a leader; 200 ms
+	RoundTime        time.Duration   // a round begins no call after this long; 0: no bound, and calls are taken in order of arrival
 	MaxQueue         int             // requests that may wait for a round; 65536
 	MaxQueueBytes    int64           // and their bytes; 64 MiB
-	MaxMemory        int64           // bytes of table in use above which new records are refused; 0: no bound
+	MaxMemory        int64           // bytes of table in use above which it may not grow, see MemoryReserve; 0: no bound
 	MaxLogEntries    int             // of one sliding log; 100000
 	MaxIDs           int             // charges that are remembered by an ID, for each owner; 1000000
 	MaxRecordsPerKey int             // limits of one key; 1024; 0: no bound
@@ -58,6 +59,9 @@ type Config struct {
 	Trace            func(trace.Row) // is told of each decision; nil: nobody is
 	Loading          func() bool     // this node is still loading its state: nothing is decided or routed; may be nil
 }
+
+// ServerRoundTime is the Config.RoundTime of a limitd node.
+const ServerRoundTime = 5 * time.Millisecond
 
 // DefaultConfig returns the values to start from.
 func DefaultConfig() Config {
@@ -87,11 +91,12 @@ type Limiter struct {
 	fence  atomic.Uint64 // local denials wait until this index is applied here
 	stats  counters
 	limits Limits
-	round  uint64 // counts rounds; the rounds' goroutine only
-	yield  bool   // the last round was ended by its work; the same
+	round  uint64    // counts rounds; the rounds' goroutine only
+	sched  scheduler // the same
 
 	docs     documents
 	fallback fallback
+	orphans  chan *Call // cancellations of holds that nobody else will settle
 	waiters  waiters
 	activity activity
 
@@ -111,7 +116,9 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l := &Limiter{cfg: cfg, f: f, p: p, r: r, failover: failoverOf(r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[string]*line{}, map[string]*PolicyStats{}
-	l.stopped.Add(2)
+	l.orphans = make(chan *Call, maxOrphans)
+	l.stopped.Add(3)
+	go l.runAbandons()
 	go l.runRounds()
 	go l.runDeadlines()
 	return l
@@ -141,8 +148,8 @@ func (l *Limiter) answer(c *Chunk) {
 		failAll(c.Calls, Loading)
 	} else if n := l.answerAlone(c); n < len(c.Calls) {
 		l.negotiate(c, c.Calls[n:])
-		l.degrade(c.Calls[n:])
 	}
+	l.degrade(c.Calls)
 }
 
 // Parse reads a limit expression, from memory if it was read before.

@@ -14,7 +14,10 @@ func (l *Limiter) entryVersion() uint8 {
 }
 
 func (l *Limiter) frameVersion() uint8 {
-	if l.entryVersion() >= fsm.VersionTxn {
+	switch v := l.entryVersion(); {
+	case v > fsm.VersionTxn:
+		return frameV3
+	case v == fsm.VersionTxn:
 		return frameV2
 	}
 	return frameV1

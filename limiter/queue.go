@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -27,8 +29,10 @@ type task struct {
 	next     int    // calls[:next] are answered; a long chunk takes several rounds
 	upTo     int    // calls[next:upTo] are in the round that decides or is proposed
 	index    uint64 // of the newest entry that holds effects of these calls
-	undone   bool   // settled without an answer for calls[next:]: certainly not charged, may be routed again
 	round    uint64 // the last round it was part of, for pacing
+	queued   int64  // when it began to wait for its next round, by Limiter.now
+	slow     bool   // calls[next] is predicted to be slow
+	rank     int64  // see scheduler.rank
 
 	done  chan struct{} // local: signalled when settled
 	reply func(*task)   // from another node: called when settled
@@ -58,13 +62,11 @@ func (t *task) fail(s, inFlight Status) {
 }
 
 // giveBack settles a task whose remaining calls certainly have no effect.
-func (t *task) giveBack() {
-	t.undone = true
-	t.settle()
-}
+func (t *task) giveBack() { t.settle() }
 
-// queue is what waits for a round, in order of arrival, bounded by requests and
-// bytes.
+func (t *task) owner() Owner { return t.calls[0].Owner }
+
+// queue is what waits for a round, bounded by requests and bytes.
 type queue struct {
 	mu       sync.Mutex
 	tasks    []*task
@@ -83,27 +85,69 @@ func (q *queue) init(maxCalls int, maxBytes int64) {
 	q.want = 1
 }
 
-// push adds a task; Busy if it is over the bounds, TryAgain after close.
+// push adds a task; Busy if there is no room for it, TryAgain after close. To make room, it
+// may refuse tasks that are already waiting.
 func (q *queue) push(t *task) Status {
+	evicted, s := q.add(t)
+	for _, other := range evicted {
+		other.fail(Busy, Busy)
+	}
+	return s
+}
+
+func (q *queue) add(t *task) (evicted []*task, _ Status) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	n := len(t.calls) - t.next
-	switch {
-	case q.closed:
-		return TryAgain
-	case q.calls+n > q.maxCalls || q.bytes+t.bytes > q.maxBytes:
-		return Busy
+	if q.closed {
+		return nil, TryAgain
 	}
 	t.upTo = t.next
-	t.undone = false
 	t.state.Store(waiting)
 	q.tasks = append(q.tasks, t)
-	q.calls += n
-	q.bytes += t.bytes
+	q.count(t, 1)
+	for q.calls > q.maxCalls || q.bytes > q.maxBytes {
+		i := q.greediest()
+		victim := q.tasks[i]
+		q.tasks = slices.Delete(q.tasks, i, i+1)
+		q.count(victim, -1)
+		victim.state.Store(settled)
+		if victim == t {
+			return evicted, Busy
+		}
+		evicted = append(evicted, victim)
+	}
 	if len(q.tasks) >= q.want {
 		q.signal()
 	}
-	return OK
+	return evicted, OK
+}
+
+// count adds a task to the totals, or with sign -1 subtracts it.
+func (q *queue) count(t *task, sign int) {
+	q.calls += sign * (len(t.calls) - t.next)
+	q.bytes += int64(sign) * t.bytes
+}
+
+// greediest returns the index of the largest and newest task of the user who has queued most.
+func (q *queue) greediest() int {
+	size := func(t *task) int64 {
+		if q.calls > q.maxCalls {
+			return int64(len(t.calls) - t.next)
+		}
+		return t.bytes
+	}
+	total := map[Owner]int64{}
+	for _, t := range q.tasks {
+		total[t.owner()] += size(t)
+	}
+	worst := 0
+	for i, t := range q.tasks {
+		other := q.tasks[worst]
+		if cmp.Or(cmp.Compare(total[t.owner()], total[other.owner()]), cmp.Compare(size(t), size(other))) >= 0 {
+			worst = i
+		}
+	}
+	return worst
 }
 
 func (q *queue) signal() {
@@ -130,13 +174,8 @@ func (q *queue) take(dst []*task, max int) []*task {
 	return dst
 }
 
-// putBack returns tasks that their round did not finish to the front, in order.
-func (q *queue) putBack(ts []*task) { q.requeue(ts, false) }
-
-// putLast returns them to the end, so that others go first.
-func (q *queue) putLast(ts []*task) { q.requeue(ts, true) }
-
-func (q *queue) requeue(ts []*task, last bool) {
+// putBack returns tasks that a round did not finish to the front, in order.
+func (q *queue) putBack(ts []*task) {
 	if len(ts) == 0 {
 		return
 	}
@@ -145,15 +184,9 @@ func (q *queue) requeue(ts []*task, last bool) {
 	for _, t := range ts {
 		t.upTo = t.next
 		t.state.Store(waiting)
-		q.calls += len(t.calls) - t.next
-		q.bytes += t.bytes
+		q.count(t, 1)
 	}
-	if last {
-		q.tasks = append(q.tasks, ts...)
-	} else {
-		q.tasks = append(append(make([]*task, 0, len(ts)+len(q.tasks)), ts...), q.tasks...)
-	}
-	q.signal()
+	q.tasks = slices.Insert(q.tasks, 0, ts...)
 }
 
 // expired takes out the tasks that are over their deadline.
@@ -166,8 +199,7 @@ func (q *queue) expired(now int64, dst []*task) []*task {
 			kept = append(kept, t)
 			continue
 		}
-		q.calls -= len(t.calls) - t.next
-		q.bytes -= t.bytes
+		q.count(t, -1)
 		t.state.Store(settled)
 		dst = append(dst, t)
 	}

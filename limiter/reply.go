@@ -29,11 +29,7 @@ var commandArgs = codec{
 			return dst
 		}
 		dst = append(binary.AppendUvarint(dst, uint64(c.Owner)), byte(u.May), oneIf(u.Scoped()))
-		dst = binary.AppendUvarint(dst, uint64(len(u.Keys)))
-		for _, pattern := range u.Keys {
-			dst = appendString(dst, pattern)
-		}
-		return dst
+		return appendPatterns(dst, u.Keys)
 	},
 	func(r *frameReader, c *Call) {
 		c.Body = newCommand()
@@ -44,11 +40,10 @@ var commandArgs = codec{
 			return
 		}
 		u := &auth.User{}
-		if c.Body.User, c.Owner, u.May = u, Owner(r.uvarint()), auth.Permission(r.byte()); r.byte() == 1 {
-			u.Keys = []string{}
-		}
-		for _, pattern := range r.list(fsm.MaxState) {
-			u.Keys = append(u.Keys, string(pattern))
+		c.Body.User, c.Owner, u.May = u, Owner(r.uvarint()), auth.Permission(r.byte())
+		scoped, keys := r.byte() == 1, r.patterns()
+		if scoped || len(keys) > 0 {
+			u.Keys = keys
 		}
 	},
 }

@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"limitd/fsm"
@@ -38,17 +40,53 @@ func (l *Limiter) runRounds() {
 				}
 				break
 			}
-			most := roundCalls
-			if l.yield { // quick calls may be anywhere in the queue
-				most = l.cfg.MaxQueue
-			}
-			tasks = l.q.take(tasks[:0], most)
+			var resume int64
+			tasks, resume = l.nextTasks(tasks[:0])
 			if len(tasks) == 0 {
 				l.p.Abort()
-				break
+				l.awaitTasks(resume)
+				continue
 			}
 			l.runRound(rd, turn, tasks)
 			clear(tasks)
+		}
+	}
+}
+
+// nextTasks takes the tasks of the next round from the queue. If there are none, it returns
+// the time until which those that wait are paused.
+func (l *Limiter) nextTasks(dst []*task) (_ []*task, resume int64) {
+	most, now := roundCalls, l.now()
+	if l.sched.crowded { // quick calls may be anywhere in the queue
+		most = math.MaxInt
+	}
+	tasks := slices.DeleteFunc(l.q.take(dst, most), func(t *task) bool {
+		late := t.deadline <= now // runDeadlines does not see a task that goes from round to round
+		if late {
+			t.state.Store(settled)
+			t.fail(TryAgain, TryAgain)
+		}
+		return late
+	})
+	n := len(tasks)
+	if l.cfg.RoundTime > 0 {
+		n, resume = l.sched.pick(tasks, now)
+	}
+	if n == 0 && !l.sched.crowded {
+		resume = now // look at the whole queue first
+	}
+	l.sched.crowded = n < len(tasks)
+	l.q.putBack(tasks[n:])
+	clear(tasks[n:])
+	return tasks[:n], resume
+}
+
+// awaitTasks returns at resume, or when a task arrives.
+func (l *Limiter) awaitTasks(resume int64) {
+	if wait := time.Duration(resume - l.now()); wait > 0 && l.q.len() > 0 {
+		select {
+		case <-l.q.wake:
+		case <-time.After(wait):
 		}
 	}
 }
@@ -57,15 +95,10 @@ func (l *Limiter) runRounds() {
 func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 	begun := l.now()
 	l.round++
-	if l.yield {
-		rd.quickFirst(tasks)
-	}
-	n, taken := rd.decideTasks(turn, tasks)
-	if taken < len(tasks) { // the entry is full: the rest is for the next round
-		l.q.putBack(tasks[taken:])
-		tasks = tasks[:taken]
-	}
-	l.yield = rd.work() >= roundWork
+	rd.begin(l.f, turn)
+	taken := l.decideTasks(rd, tasks, begun)
+	l.q.putBack(tasks[taken:])
+	tasks, n := tasks[:taken], rd.seq
 	l.pace.round(tasks)
 	l.stats.rounds.Add(1)
 	l.stats.roundCalls.Add(uint64(n))
@@ -118,27 +151,40 @@ func (l *Limiter) runRound(rd *round, turn fsm.Turn, tasks []*task) {
 	}
 }
 
-// decideTasks decides calls in order until the round is full. It returns how
-// many calls it decided and how many tasks it began.
-func (r *round) decideTasks(turn fsm.Turn, tasks []*task) (calls, begun int) {
-	r.begin(r.l.f, turn)
+// decideTasks decides calls until the round is full or its time is over. It moves the tasks
+// that it has begun to the front, and returns their number.
+func (l *Limiter) decideTasks(r *round, tasks []*task, now int64) (begun int) {
+	timed, end := l.cfg.RoundTime > 0, now+int64(l.cfg.RoundTime)
 	for i, t := range tasks {
 		if t.tab != r.tab {
 			r.rehash(t)
 		}
-		j := t.next
-		for r.replied = t.replied; j < len(t.calls) && !r.full(); j++ {
-			r.decide(&t.calls[j])
+		r.replied = t.replied
+		for ; t.upTo < len(t.calls) && !r.full(); t.upTo++ {
+			c := &t.calls[t.upTo]
+			if !timed {
+				r.decide(c)
+				continue
+			}
+			k, began := kindOf(c), now
+			if now >= end || !l.sched.admits(k, now) {
+				break
+			}
+			r.decide(c)
+			now = l.now()
+			l.sched.ran(k, began, now)
 		}
-		t.upTo, t.replied = j, r.replied
-		if j == t.next {
-			return r.seq, i
+		t.replied = r.replied
+		if t.upTo < len(t.calls) {
+			l.sched.crowded = true
 		}
-		if j < len(t.calls) {
-			return r.seq, i + 1
+		if t.upTo > t.next {
+			t.queued = now
+			tasks[begun], tasks[i] = t, tasks[begun]
+			begun++
 		}
 	}
-	return r.seq, len(tasks)
+	return begun
 }
 
 // rehash is for tasks that were hashed by a table that has been replaced.
@@ -160,8 +206,7 @@ func (l *Limiter) propose(tasks []*task) {
 	l.inFlight.Unlock()
 }
 
-// finish answers what the round decided. Tasks with calls left go back to the
-// queue's front, or to its end if their work filled the round.
+// finish answers what the round decided. Tasks with calls left go back to the queue.
 func (l *Limiter) finish(tasks []*task, index uint64) {
 	var more []*task
 	for _, t := range tasks {
@@ -178,14 +223,9 @@ func (l *Limiter) finish(tasks []*task, index uint64) {
 			continue
 		}
 		t.state.Store(settled)
-		t.undone = false
 		t.settle()
 	}
-	if l.yield {
-		l.q.putLast(more)
-	} else {
-		l.q.putBack(more)
-	}
+	l.q.putBack(more)
 }
 
 // runDeadlines answers tasks that are over their deadline: those that wait are

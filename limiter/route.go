@@ -103,7 +103,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 // prepare hashes the keys, plans checks and compiles documents on the caller's goroutine and adds up the sizes.
 func (l *Limiter) prepare(t *task) {
 	t.tab = l.f.Table()
-	t.bytes, t.replied = 0, 0
+	t.bytes, t.replied, t.queued = 0, 0, l.now()
 	for i := range t.calls {
 		c := &t.calls[i]
 		c.Status, c.changes = OK, false

@@ -51,10 +51,8 @@ const (
 
 // scripts is what the leader keeps about scripts between rounds. None of it is replicated.
 //
-// One goroutine runs all rounds, so two rules keep slow scripts from starving other calls.
 // Runaway scripts get a tenth of the leader's time: after that, a script that is not known
-// to finish is stopped early. And after a round that was ended by its work, calls that are
-// known to be quick go first.
+// to finish is stopped early.
 type scripts struct {
 	vm       *script.VM
 	host     scriptHost
@@ -65,7 +63,7 @@ type scripts struct {
 
 type program struct {
 	*script.Program
-	finishes, quick bool // by its last run
+	finishes bool // by its last run
 }
 
 const (
@@ -132,7 +130,7 @@ func (r *round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
 	} else {
 		r.tx.Release()
 	}
-	p.finishes, p.quick = !result.OverBudget, !result.OverBudget && result.Steps <= quickSteps
+	p.finishes = !result.OverBudget
 	r.tx.AddWork(result.Steps / 4)
 	switch {
 	case result.OverBudget && steps == quickSteps:
@@ -142,28 +140,4 @@ func (r *round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
 		r.tx.AddWork(roundWork)
 	}
 	return result.Reply
-}
-
-// mayBeSlow reports whether a call runs a script that is not known to be quick.
-func (r *round) mayBeSlow(c *Call) bool {
-	if c.Op != Command || c.command().script == 0 || len(c.Body.Args) < 2 {
-		return c.anySub(r.mayBeSlow)
-	}
-	p := r.scripts.programs[string(c.scriptSHA())]
-	return p == nil || !p.quick
-}
-
-// quickFirst moves the tasks that have a slow script ahead of them to the end.
-func (r *round) quickFirst(tasks []*task) {
-	var slow []*task
-	quick := slices.DeleteFunc(tasks, func(t *task) bool {
-		for i := t.next; i < len(t.calls); i++ {
-			if r.mayBeSlow(&t.calls[i]) {
-				slow = append(slow, t)
-				return true
-			}
-		}
-		return false
-	})
-	copy(tasks[len(quick):], slow)
 }

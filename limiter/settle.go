@@ -21,6 +21,10 @@ func (r *round) settle(c *Call) {
 	if h == nil || h.settled {
 		return
 	}
+	if q.Action != Cancel && !h.permits(c.Body.user()) {
+		c.Status = Forbidden
+		return
+	}
 	r.atomically(c, func() {
 		if q.Action == Renew {
 			r.renew(c, h)
@@ -31,6 +35,7 @@ func (r *round) settle(c *Call) {
 		if q.Action == Commit {
 			q.Late = !live
 			r.commit(c, h)
+			r.commitID(c, h)
 		}
 		h.settled, h.until = !mutant.On("hold-settled-twice"), r.now
 		r.putHold(c, h)
@@ -89,7 +94,9 @@ func (r *round) optionally(c *Call, optional bool, fn func()) {
 		return
 	}
 	changes := c.changes
+	r.optional = true
 	r.atomically(c, fn)
+	r.optional = false
 	c.Status, c.Detail, c.changes = OK, "", c.changes || changes
 }
 
@@ -211,6 +218,7 @@ var settleArgs = codec{
 	},
 	func(r *frameReader, c *Call) {
 		q := &c.body().Hold
+		c.Body.User = r.user
 		q.Action, q.Outcome = Action(r.byte()), Outcome(r.byte())
 		for range r.count(MaxParts) {
 			q.Costs = append(q.Costs, ActualCost{string(r.key()), r.varint()})

@@ -56,9 +56,13 @@ func (r *round) put(c *Call, k txn.Key, ident, value []byte, expiry int64) {
 	if c.Status != OK {
 		return
 	}
-	isNew := false
-	r.tx.View(k, ident, func(v txn.Value) { isNew = v.Len() == 0 && expiry > r.now })
-	if c.Status = r.room(c, k, len(ident)+len(value), isNew); c.Status == OK {
+	size := 0
+	r.tx.View(k, ident, func(v txn.Value) { size = v.Len() })
+	grown, isNew := len(value)-size, size == 0 && expiry > r.now
+	if isNew {
+		grown += len(ident)
+	}
+	if c.Status = r.room(c, k, grown, isNew); c.Status == OK {
 		c.Status, c.changes = statusOf(r.tx.Put(k, ident, value, expiry)), true
 	}
 }

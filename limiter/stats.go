@@ -66,10 +66,8 @@ func (l *Limiter) Stats() Stats {
 	for ns := uint8(0); ns < Namespaces; ns++ {
 		keys += tab.Len(ns)
 	}
-	l.waiters.mu.Lock()
-	defer l.waiters.mu.Unlock()
 	return Stats{
-		Overruns: s.overruns.Load(), LateCommits: s.lateCommits.Load(), Waiters: l.waiters.count,
+		Overruns: s.overruns.Load(), LateCommits: s.lateCommits.Load(), Waiters: l.waiters.slots.Len(),
 		Leases: s.leases.Load(), LeasedUnits: s.leasedUnits.Load(),
 		Allowed: s.allowed.Load(), Denied: s.denied.Load(), DeniedLocal: s.deniedLocal.Load(),
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),

@@ -34,6 +34,7 @@ const (
 	HoldUnknown                // there is no hold to commit: not charged
 	HoldsFull                  // the limit or the user has as many holds as it may: nothing was reserved
 	WrongType                  // the key holds data: not charged
+	Forbidden                  // the user may no longer use the keys or the policy of the hold: it is unchanged
 
 	statuses // how many there are
 )
@@ -63,6 +64,7 @@ var statusText = [statuses]string{
 	HoldUnknown:  "ERR unknown hold: this user never reserved it, or it ended more than limits.id_ttl ago; not charged",
 	HoldsFull:    "OOM the limit already has 100000 live holds; nothing was reserved. Settle holds, or give them a shorter ttl",
 	WrongType:    data.WrongType,
+	Forbidden:    "NOPERM this user has no permissions to access the keys or the policy of the hold; it can only be cancelled",
 	Loading:      "LOADING this node is loading its state; not charged, retry shortly",
 }
 

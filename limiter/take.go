@@ -5,7 +5,6 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
-	"limitd/internal/data"
 	"limitd/internal/txn"
 )
 
@@ -117,7 +116,7 @@ func (r *round) apply(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64,
 	if cost > 0 && e.Entries > r.l.cfg.MaxLogEntries {
 		c.Status = LogFull
 	} else if cost > 0 && e.Op != algo.None {
-		c.Status = r.room(c, k, len(l.Ident())+len(e.State), size == 0)
+		c.Status = r.room(c, k, growth(l, &e, size), size == 0)
 	}
 	if e.Op != algo.None && c.Status == OK {
 		c.Status = r.store(k, r.identOf(k, l), &e, size)
@@ -126,50 +125,18 @@ func (r *round) apply(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64,
 	return algo.Receipt{Mark: mark, At: r.now, Until: e.Expiry, Interval: l.Interval}
 }
 
-// room checks a write of size bytes against the configured bounds. They do not apply to
-// settling a hold, whose work is done, or to the system namespace, which has its own.
-func (r *round) room(c *Call, k txn.Key, size int, isNew bool) Status {
-	if c.Op == Settle || k.NS == systemSpace || r.share > 0 {
-		return OK
+// growth is the bytes that an effect adds to a state of size bytes. Only logs grow without
+// bound, so an existing counter of another algorithm counts on when memory is full.
+func growth(l *algo.Limit, e *algo.Effect, size int) int {
+	switch {
+	case size == 0:
+		return len(l.Ident()) + len(e.State)
+	case l.Algorithm != algo.Log:
+		return 0
+	case e.Op == algo.Replace:
+		return len(e.State) - size
 	}
-	var bytes int64
-	if isNew {
-		bytes = c.size()
-	}
-	if text := r.exhausted(bytes); text != "" {
-		c.Detail = text
-		return OOM
-	}
-	if !isNew {
-		return OK
-	}
-	records, isData := 0, false
-	if k.NS < Namespaces {
-		r.tx.Range(k, func(ident []byte, _ txn.Value) { records, isData = records+1, isData || ident[0] == data.Kind })
-	}
-	switch most := r.l.cfg.MaxRecordsPerKey; {
-	case isData:
-		return WrongType
-	case most > 0 && records >= most:
-		return KeyFull
-	}
-	r.added += int64(len(k.Name) + size + 8)
-	return OK
-}
-
-// exhausted returns the error for a write that needs that many more bytes of memory, or "".
-func (r *round) exhausted(bytes int64) string {
-	switch cfg := &r.l.cfg; {
-	case cfg.DiskLow != nil && cfg.DiskLow():
-		where := "the disks of too many voters"
-		if cfg.OwnDiskLow == nil || cfg.OwnDiskLow() {
-			where = "the disk of the leader " + cfg.Node
-		}
-		return "OOM less than limits.min_free_disk is free on " + where + "; not charged, retry when there is room"
-	case bytes > 0 && cfg.MaxMemory > 0 && r.tab.Used()+r.added+bytes > cfg.MaxMemory:
-		return "OOM the leader is at limits.max_memory, so it cannot store a new record; not charged, retry when there is room"
-	}
-	return ""
+	return len(e.State) - e.Drop - e.Cut
 }
 
 // store writes the effect of a decision on a state of size bytes.

@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/internal/slots"
 )
 
 const (
 	// MaxWait is the longest that a call may wait for admission.
 	MaxWait = 10 * time.Minute
-	// MaxWaiters is the most calls that may wait on one node.
+	// MaxWaiters is the most calls that may wait on one node. Users share these slots.
 	MaxWaiters = 10_000
 
 	// A cancel, refund or reset can free units before the stated wait is over, so the first
@@ -23,8 +24,8 @@ const (
 // waiters are the waiting calls of a node, in one line for each limit that denies them.
 // Only the first of a line asks again, so a free unit does not cause a stampede.
 type waiters struct {
+	slots slots.Pool
 	mu    sync.Mutex
-	count int
 	lines map[string]*line
 }
 
@@ -36,13 +37,9 @@ type line struct {
 func (w *waiters) join(name string) *line {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.count >= MaxWaiters {
-		return nil
-	}
 	if w.lines[name] == nil {
 		w.lines[name] = &line{first: make(chan struct{}, 1)}
 	}
-	w.count++
 	w.lines[name].members++
 	return w.lines[name]
 }
@@ -50,11 +47,12 @@ func (w *waiters) join(name string) *line {
 func (w *waiters) leave(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.count--
 	if w.lines[name].members--; w.lines[name].members == 0 {
 		delete(w.lines, name)
 	}
 }
+
+var tooManyWaiters = fmt.Sprintf("BUSY %d calls are already waiting on this node, and this user has their share; not charged, retry later", MaxWaiters)
 
 // Wait is Do for a chunk of one decision, which it repeats until the call is admitted,
 // fails, can never pass, or d is over. When cancel is closed, the last denial stands.
@@ -64,7 +62,7 @@ func (l *Limiter) Wait(chunk *Chunk, d time.Duration, cancel <-chan struct{}) {
 	defer deadline.Stop()
 	l.answer(chunk)
 	took := l.now() - began
-	for again := true; again && c.obstacle() != ""; {
+	for again := true; again && l.obstacle(c) != ""; {
 		again = l.waitInLine(chunk, deadline.C, cancel)
 	}
 	l.count(chunk.Calls, l.now()-took)
@@ -74,12 +72,14 @@ func (l *Limiter) Wait(chunk *Chunk, d time.Duration, cancel <-chan struct{}) {
 // when the wait has ended.
 func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-chan struct{}) bool {
 	c := &chunk.Calls[0]
-	name := c.obstacle()
-	line := l.waiters.join(name)
-	if line == nil {
-		c.fail(Busy, fmt.Sprintf("BUSY %d calls are already waiting on this node; not charged, retry later", MaxWaiters))
+	slot := l.waiters.slots.Acquire(uint64(c.Owner), MaxWaiters)
+	if slot == nil {
+		c.fail(Busy, tooManyWaiters)
 		return false
 	}
+	defer slot.Release()
+	name := l.obstacle(c)
+	line := l.waiters.join(name)
 	defer l.waiters.leave(name)
 	first, pause := line.first, minPoll
 	var poll <-chan time.Time
@@ -93,6 +93,9 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 		case <-deadline:
 			over = true
 		case <-cancel:
+		case <-slot.Context().Done():
+			c.fail(Busy, tooManyWaiters)
+			return false
 		case <-l.stop:
 			return false
 		}
@@ -102,7 +105,7 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 		default:
 		}
 		c.deniedLocally = false
-		if l.answer(chunk); over || c.obstacle() != name {
+		if l.answer(chunk); over || l.obstacle(c) != name {
 			return !over
 		}
 		poll = time.After(min(pause, time.Duration(c.Verdict.RetryAfter)))
@@ -111,14 +114,35 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 }
 
 // obstacle names the limit that has denied a call, or is empty if waiting cannot help.
-func (c *Call) obstacle() string {
+func (l *Limiter) obstacle(c *Call) string {
 	switch {
 	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never:
 		return ""
 	case c.Op == Check:
-		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", string(c.Body.Check.Key))
+		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", l.standing(c), " ", string(c.Body.Check.Key))
 	case c.Op == TakeAll:
 		return fmt.Sprint(c.NS, " ", c.Parts[c.N].Limit, " ", string(c.Parts[c.N].Key))
 	}
 	return fmt.Sprint(c.NS, " ", c.Limit, " ", string(c.Key))
+}
+
+// standing tells apart the waiters for one key that do not pass in order. A load can shed
+// one priority and not another, and an adapted limit can be below one cost and not another.
+func (l *Limiter) standing(c *Call) (all []int64) {
+	k := c.Body.Check
+	doc, _ := l.Policies()
+	if c.plan(doc.Policies[string(k.Policy)]) != nil || k.planned == nil {
+		return nil
+	}
+	for i := range k.Items {
+		for _, s := range k.Items[i].plan.Steps {
+			if s.Rule.Shed != nil {
+				all = append(all, s.Priority)
+			}
+			if s.Rule.Adaptive != nil && s.Cost > k.Limit {
+				all = append(all, s.Cost)
+			}
+		}
+	}
+	return all
 }

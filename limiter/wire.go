@@ -47,6 +47,7 @@ type frameReader struct {
 	unknown bool    // the present call is well-formed, but this node does not understand it
 	nested  bool    // the present call is inside an Exec
 	limits  *Limits // of a request
+	sender
 }
 
 // limit reads an expression, which is checked as if a client had sent it.

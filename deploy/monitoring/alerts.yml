@@ -77,6 +77,13 @@ groups:
         annotations:
           summary: The table uses more than 85% of limits.max_memory.
           runbook_url: docs/troubleshooting.md#clients-get-oom
+      - alert: LimitdMemoryReserveInUse
+        expr: limitd_memory_used_bytes > (limitd_memory_limit_bytes > 0) - limitd_memory_reserve_bytes * 1.01
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Only policy checks and administration can still store new records.
+          runbook_url: docs/troubleshooting.md#clients-get-oom
       - alert: LimitdRefusingWrites
         expr: sum without (code) (rate(limitd_errors_total{code="OOM"}[2m])) > 0
         for: 3m

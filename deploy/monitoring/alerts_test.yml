@@ -97,6 +97,18 @@ tests:
         exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'limitd_memory_used_bytes{job="limitd-bad"}', values: 8999+0x40}
+      - {series: 'limitd_memory_used_bytes{job="limitd-good"}', values: 8900+0x40}
+      - {series: 'limitd_memory_limit_bytes{job="limitd-bad"}', values: 10000+0x40}
+      - {series: 'limitd_memory_limit_bytes{job="limitd-good"}', values: 10000+0x40}
+      - {series: 'limitd_memory_reserve_bytes{job="limitd-bad"}', values: 1000+0x40}
+      - {series: 'limitd_memory_reserve_bytes{job="limitd-good"}', values: 1000+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdMemoryReserveInUse",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'limitd_errors_total{code="OOM",job="limitd-bad"}', values: 0+1x40}
       - {series: 'limitd_errors_total{code="OOM",job="limitd-good"}', values: 7+0x40}
     promql_expr_test:

@@ -220,7 +220,7 @@ func TestWait(t *testing.T) {
 	const take = `{"key":"k","limit":"1/1h","wait":"5m"}`
 	awaitWaiters := func(n int) {
 		t.Helper()
-		for end := time.Now().Add(time.Minute); a.Follower.Stats().Waiters != n || a.waiters.Load() != int64(n); time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(time.Minute); a.Follower.Stats().Waiters != n || a.waiters.Len() != n; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("there are not %d waiters", n)
 			}

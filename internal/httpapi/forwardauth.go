@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"limitd/internal/auth"
 	"limitd/internal/rateheader"
 	"limitd/limiter"
 )
@@ -32,10 +33,10 @@ func (s *Server) forwardAuth(nginx, once bool) http.Handler {
 		if nginx {
 			w = nginxWriter{w}
 		}
-		delay, err := s.checkForwarded(w, r, once)
+		u, delay, err := s.checkForwarded(w, r, once)
 		stats.Add(1, 1, time.Since(began))
 		if delay > 0 {
-			err = s.pace(w, r, delay)
+			err = s.pace(w, r, u, delay)
 		}
 		if err != nil {
 			if nginx { // for its access log, as it discards the body
@@ -65,21 +66,21 @@ func (s *Server) forEndUser(r *http.Request, p *problem) *problem {
 }
 
 // checkForwarded writes a denial, or only the headers of an admission.
-func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once bool) (delay time.Duration, err error) {
+func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once bool) (u *auth.User, delay time.Duration, err error) {
 	if err := s.checkExposure(r); err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	if peer := parseAddr(r.RemoteAddr); !peer.IsLoopback() && !s.trusts(peer) {
-		return 0, refuse(http.StatusForbidden, "untrusted_proxy", "the proxy's address is not in http.trusted_proxies")
+		return nil, 0, refuse(http.StatusForbidden, "untrusted_proxy", "the proxy's address is not in http.trusted_proxies")
 	}
-	u := s.authenticate(w, r, proxyLogin)
+	u = s.authenticate(w, r, proxyLogin)
 	if u == nil { // 401 would ask the end user for a password
-		return 0, refuse(http.StatusForbidden, "unauthorized_proxy", "the proxy must send valid credentials in "+proxyLogin)
+		return nil, 0, refuse(http.StatusForbidden, "unauthorized_proxy", "the proxy must send valid credentials in "+proxyLogin)
 	}
 	r.Header.Del(proxyLogin) // no policy may turn it into a key
 	p, err := s.cfg.Service.GatewayPolicy(u, r.PathValue("policy"))
 	if err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	chunk, call := newCall(limiter.Check)
 	defer recycle(chunk)
@@ -87,30 +88,30 @@ func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once boo
 	k := call.Body.Check
 	item := k.AddItem(1)
 	if item.Attrs, err = s.appendForwarded(item.Attrs, r.Header, p); err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	if once {
 		if call.ID = []byte(r.Header.Get(requestID)); len(call.ID) == 0 || len(r.Header[requestID]) > 1 {
-			return 0, errors.New("the proxy must send one " + requestID)
+			return nil, 0, errors.New("the proxy must send one " + requestID)
 		}
 		// A proxy may check one request against several policies.
 		call.ID = append(append(call.ID, ' '), p.Name...)
 		call.Body.IDTTL = int64(min(requestIDTTL, s.cfg.Service.MaxHold()))
 	}
 	if err := s.cfg.Service.Decide(u, chunk, 0, nil); err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	s.writeHeaders(w, &k.Result, k.Headers)
 	if !k.Allowed {
 		writeEncoded(w, rateheader.Status(&k.Result), make(fields, 0, 512).raw("{").denial(&k.Result, p.Name, k.Headers).end("}\n"))
-		return 0, nil
+		return nil, 0, nil
 	}
-	return time.Duration(k.Delay), nil
+	return u, time.Duration(k.Delay), nil
 }
 
 // pace waits out the delay of a leaky limit, which a proxy cannot do.
-func (s *Server) pace(w http.ResponseWriter, r *http.Request, delay time.Duration) error {
-	if ctx, done, err := s.beginWait(w, r, delay); err == nil {
+func (s *Server) pace(w http.ResponseWriter, r *http.Request, u *auth.User, delay time.Duration) error {
+	if ctx, done, err := s.beginWait(w, r, u, delay); err == nil {
 		defer done()
 		if delay <= limiter.MaxWait {
 			select {

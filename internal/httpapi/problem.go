@@ -45,6 +45,7 @@ var callErrors = map[limiter.Status]struct {
 	limiter.Conflict:     {http.StatusConflict, "version_conflict"},
 	limiter.IDTaken:      {http.StatusConflict, "id_conflict"},
 	limiter.HoldTaken:    {http.StatusConflict, "hold_conflict"},
+	limiter.Forbidden:    {http.StatusForbidden, "forbidden"},
 	limiter.Upgrading:    {http.StatusServiceUnavailable, "upgrading"},
 	limiter.NeedsUpgrade: {http.StatusServiceUnavailable, "upgrading"},
 	limiter.Unsupported:  {http.StatusServiceUnavailable, "upgrading"},

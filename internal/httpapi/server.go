@@ -21,6 +21,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/rateheader"
 	"limitd/internal/service"
+	"limitd/internal/slots"
 )
 
 const (
@@ -53,7 +54,7 @@ type Server struct {
 	http  http.Server
 	conns atomic.Int64
 
-	waiters  atomic.Int64
+	waiters  slots.Pool
 	draining context.Context
 	endWaits context.CancelFunc
 

@@ -18,7 +18,7 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, u *auth.User, chu
 	if d == 0 {
 		return s.cfg.Service.Decide(u, chunk, 0, nil)
 	}
-	ctx, done, err := s.beginWait(w, r, d)
+	ctx, done, err := s.beginWait(w, r, u, d)
 	if err != nil {
 		return err
 	}
@@ -29,12 +29,12 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, u *auth.User, chu
 	return err
 }
 
-// beginWait lets a request take d longer. The context ends when the client leaves or the
-// server drains. Waiters get at most half of the connections, so that the commits which
+// beginWait lets a request take d longer. The context ends when the client leaves, the
+// server drains, or another user gets the slot. Waiters get at most half of the connections, so that the commits which
 // they wait for still get through.
-func (s *Server) beginWait(w http.ResponseWriter, r *http.Request, d time.Duration) (_ context.Context, done func(), _ error) {
-	if s.waiters.Add(1) > s.cfg.MaxConns/2 {
-		s.waiters.Add(-1)
+func (s *Server) beginWait(w http.ResponseWriter, r *http.Request, u *auth.User, d time.Duration) (_ context.Context, done func(), _ error) {
+	slot := s.waiters.Acquire(uint64(limiter.OwnerOf(u.Name)), int(s.cfg.MaxConns/2))
+	if slot == nil {
 		return nil, nil, refuse(http.StatusServiceUnavailable, "busy", "too many requests are waiting (half of http.max_clients); retry later")
 	}
 	deadline, rc := time.Now().Add(d+writeTimeout), http.NewResponseController(w)
@@ -42,9 +42,11 @@ func (s *Server) beginWait(w http.ResponseWriter, r *http.Request, d time.Durati
 	rc.SetWriteDeadline(deadline)
 	ctx, cancel := context.WithCancel(r.Context())
 	stop := context.AfterFunc(s.draining, cancel)
+	revoked := context.AfterFunc(slot.Context(), cancel)
 	return ctx, func() {
 		stop()
+		revoked()
 		cancel()
-		s.waiters.Add(-1)
+		slot.Release()
 	}, nil
 }

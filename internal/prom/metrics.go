@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"limitd/internal/auth"
+	"limitd/limiter"
 )
 
 func (c collector) requests(s scrape) {
@@ -37,6 +38,7 @@ func (c collector) limiter(s scrape) {
 	s.gauge("records", "Limit records in the table.", float64(st.Keys))
 	s.gauge("memory_used_bytes", "Table memory that counts towards limits.max_memory.", float64(c.TableUsed()))
 	s.gauge("memory_limit_bytes", "The setting limits.max_memory.", float64(c.MaxMemory))
+	s.gauge("memory_reserve_bytes", "The part of limits.max_memory that only policy checks and administration can use.", float64(limiter.MemoryReserve(c.MaxMemory)))
 }
 
 func (c collector) node(s scrape) {

@@ -60,6 +60,7 @@ func (s *server) limiterConfig(l config.Limits, maxMemory int64) limiter.Config 
 		Node:             s.node.Status().ID,
 		RequestTimeout:   time.Duration(l.RequestTimeout),
 		LeaderWait:       time.Duration(l.LeaderWait),
+		RoundTime:        limiter.ServerRoundTime,
 		MaxQueue:         l.MaxQueueRequests,
 		MaxQueueBytes:    int64(l.MaxQueueBytes),
 		MaxMemory:        maxMemory,

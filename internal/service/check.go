@@ -58,10 +58,9 @@ func CheckCost(arg string, cost int64) error {
 	return nil
 }
 
-// admit validates and authorizes calls, and makes u the owner of their idempotency keys
-// and holds.
+// admit validates and authorizes calls, and makes u their owner.
 func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err error) {
-	unrestricted := u.Unrestricted()
+	unrestricted, owner := u.Unrestricted(), limiter.OwnerOf(u.Name)
 	for i := 0; i < len(calls) && err == nil; i++ {
 		c := &calls[i]
 		if c.Op == limiter.Exec && c.Body != nil && !nested {
@@ -74,9 +73,10 @@ func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err er
 				c.Body.User = u
 			}
 		}
-		if len(c.ID) > 0 || c.Body != nil && (len(c.Body.Hold.Name) > 0 || c.Body.User != nil) {
-			c.Owner = limiter.OwnerOf(u.Name)
+		if c.Op == limiter.Settle && err == nil && u.Scoped() { // only the leader knows what is held
+			c.Body.User = u
 		}
+		c.Owner = owner
 	}
 	return err
 }

@@ -23,6 +23,7 @@ type Cluster struct {
 	Leader, Follower *limiter.Limiter
 	FSM              *fsm.FSM
 	Down             atomic.Bool // there is no quorum
+	InDoubt          atomic.Bool // the next entry takes effect, but the leader does not learn that
 
 	elapsed atomic.Int64
 }
@@ -70,7 +71,11 @@ func (n node) Begin() (fsm.Turn, error) {
 
 func (n node) Commit(entry []byte) (uint64, fsm.Outcome) {
 	index := n.FSM.Applied() + 1
-	return index, n.FSM.Apply(&raft.Log{Index: index, Data: entry}).(fsm.Result).Outcome
+	outcome := n.FSM.Apply(&raft.Log{Index: index, Data: entry}).(fsm.Result).Outcome
+	if n.InDoubt.Swap(false) {
+		return 0, fsm.Unknown
+	}
+	return index, outcome
 }
 
 func (n node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {

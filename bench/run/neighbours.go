@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+
+	"limitd/bench/load"
+	"limitd/proc/nodes"
+)
+
+// neighbour is a flood of expensive calls. Each connection repeats one pipeline.
+type neighbour struct {
+	name            string
+	conns, pipeline int
+	command         []any
+	keys            int // stored beforehand
+}
+
+var (
+	scriptFlood = neighbour{name: "one connection pipelines 150 scripts that compare long strings", conns: 1, pipeline: 150,
+		command: []any{"EVAL", "local a=string.rep('x',100000) local n=0 for i=1,150 do if a<a then n=n+1 end end return n", 0}}
+	loopFlood = neighbour{name: "60 connections run a script of 900,000 instructions", conns: 60, pipeline: 1,
+		command: []any{"EVAL", "local n=0 for i=1,450000 do n=n+1 end return n", 0}}
+	keysFlood = neighbour{name: "60 connections run KEYS over 90,000 keys", conns: 60, pipeline: 1, command: []any{"KEYS", "*"}, keys: 90_000}
+)
+
+// measure compares the p99 of a light caller beside the flood with its normal one. Any error
+// of the light caller fails the row.
+func (n neighbour) measure(ctx context.Context, e *env) (*result, error) {
+	e.filled = false
+	leader, err := e.cluster.AwaitReady(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := leader.Client.FlushAll(ctx).Err(); err != nil {
+		return nil, err
+	}
+	if err := repeat(ctx, leader.Client, n.keys, func(i int) string { return fmt.Sprintf("SET key:%d 1", i) }); err != nil {
+		return nil, err
+	}
+	res := &result{name: n.name + ": a light caller's p99 / normal", unit: "µs", ratio: true, less: true, bound: 10, other: "normal"}
+	for range e.rounds {
+		normal, err := e.lightCaller(ctx, leader)
+		if err != nil {
+			return nil, err
+		}
+		stop := n.start(ctx, leader)
+		beside, err := e.lightCaller(ctx, leader)
+		answered := stop()
+		if err != nil {
+			return nil, err
+		}
+		if answered == 0 {
+			return nil, errors.New("no call of the flood succeeded")
+		}
+		res.add(micro(beside.Quantile(0.99)), micro(normal.Quantile(0.99)))
+		res.note("median %v (normal %v); longest %v; %d calls of the flood succeeded", beside.Quantile(0.5), normal.Quantile(0.5), beside.Quantile(1), answered)
+	}
+	return res, nil
+}
+
+// lightCaller makes 200 admissions a second. Latency counts from when each was due.
+func (e *env) lightCaller(ctx context.Context, at *nodes.Node) (*load.Result, error) {
+	next := command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: 100, name: roomyKey}.next()
+	return drive(ctx, e.plan(load.Plan{Addrs: []string{at.Addr}, Conns: 10, Rate: 200, Next: next}), true)
+}
+
+// start begins the flood. stop ends it, and returns how many of its calls succeeded.
+func (n neighbour) start(ctx context.Context, at *nodes.Node) (stop func() int64) {
+	ctx, cancel := context.WithCancel(ctx)
+	client := redis.NewClient(&redis.Options{Addr: at.Addr, PoolSize: n.conns, MaxRetries: -1, ReadTimeout: readyPatience})
+	var answered atomic.Int64
+	var wg sync.WaitGroup
+	for range n.conns {
+		wg.Go(func() {
+			for ctx.Err() == nil {
+				pipe := client.Pipeline()
+				for range n.pipeline {
+					pipe.Do(ctx, n.command...)
+				}
+				replies, _ := pipe.Exec(ctx) // most calls time out
+				for _, reply := range replies {
+					if reply.Err() == nil {
+						answered.Add(1)
+					}
+				}
+			}
+		})
+	}
+	return func() int64 {
+		cancel()
+		wg.Wait()
+		client.Close()
+		return answered.Load()
+	}
+}

@@ -1,0 +1,118 @@
+package limiter
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"limitd/fsm"
+	"limitd/internal/policy"
+)
+
+func degradable(onError string) Call {
+	return setCall(fmt.Sprintf(`policy.p = {on_error=%q, rule=[{name="r", by="u", limits="log:3/1h", block="1m", max_cost=2}]}`, onError))
+}
+
+func TestDegradedChecksHonourWhatTheNodeKnows(t *testing.T) {
+	for _, onError := range []string{"open", "local"} {
+		for _, fault := range []string{"no quorum", "low disk", "full memory", "too many IDs", "loading", "full queue"} {
+			t.Run(onError+"/"+fault, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := newFake()
+					healthy := f.limiter(t, nil)
+					ask(healthy, degradable(onError))
+					ask(healthy, commandCall(CommandOverride, "p", "r", "1h", "0/1d", "u=banned"))
+					for range 3 {
+						ask(healthy, checkCall(1, "u=blocked"))
+					}
+					l := f.limiter(t, func(c *Config) {
+						switch fault {
+						case "no quorum":
+							f.leading.Store(false)
+							f.touch.Store(false)
+						case "low disk":
+							c.DiskLow = func() bool { return true }
+						case "full memory":
+							c.MaxMemory = 1
+						case "too many IDs":
+							c.MaxIDs = 0
+						case "loading":
+							c.Loading = func() bool { return true }
+						case "full queue":
+							c.MaxQueue = 0
+						}
+					})
+					id := 0
+					expect := func(cost int64, attrs string, allowed bool, reason policy.Reason) {
+						t.Helper()
+						c := checkCall(cost, attrs)
+						id++
+						c.ID = fmt.Append(nil, id)
+						c = ask(l, c)
+						if k := c.Body.Check; c.Status != OK || c.Verdict.Allowed != allowed || k.Reason != reason {
+							t.Errorf("%s at cost %d: %v, %+v", attrs, cost, c.Status, k.Result)
+						}
+					}
+					expect(1, "u=new", true, policy.Degraded)
+					expect(3, "u=costly", false, policy.Rate)
+					expect(1, "u=banned", false, policy.Rate)
+					expect(1, "u=blocked", false, policy.Blocked)
+					if fault == "no quorum" {
+						time.Sleep(time.Minute)
+						expect(1, "u=blocked", true, policy.Degraded)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestADegradedAdmissionLeavesNoHold(t *testing.T) {
+	reserve := func(name string) Call {
+		c := checkCall(1, "u=a")
+		c.Body.Hold, c.Owner = Hold{Name: []byte(name), TTL: int64(time.Hour)}, 5
+		return c
+	}
+	for _, fate := range []string{"committed", "still in transit", "refused for another call's name"} {
+		t.Run(fate, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, g := newFake(), newFake()
+				leader := f.limiter(t, nil)
+				ask(leader, setCall(`policy.p = {on_error="open", rule=[{name="r", by="u", limits="concurrent:1"}]}`))
+				if fate == "refused for another call's name" {
+					other := reserve("h")
+					other.Body.Check.Items[0].Cost = 2
+					ask(leader, other)
+				}
+				var down atomic.Bool
+				g.f, g.forward = f.f, func(payload []byte, d time.Duration) ([]byte, fsm.Outcome) {
+					if down.Load() {
+						return nil, fsm.Unknown
+					}
+					replies := make(chan []byte, 1)
+					leader.Serve(payload, d, func(b []byte) { replies <- b })
+					return <-replies, fsm.Applied
+				}
+				g.leading.Store(false)
+				down.Store(true)
+				if c := ask(g.limiter(t, nil), reserve("h")); !c.Verdict.Allowed || c.Body.Check.Reason != policy.Degraded {
+					t.Fatalf("%v, %+v", c.Status, c.Body.Check.Result)
+				}
+				if fate == "committed" {
+					ask(leader, reserve("h"))
+				}
+				time.Sleep(10 * time.Second)
+				down.Store(false)
+				time.Sleep(time.Second)
+				if fate == "still in transit" {
+					ask(leader, reserve("h"))
+				}
+				if c, want := ask(leader, reserve("next")), fate != "refused for another call's name"; c.Status != OK || c.Verdict.Allowed != want {
+					t.Errorf("the next caller: %v, allowed %v", c.Status, c.Verdict.Allowed)
+				}
+			})
+		})
+	}
+}

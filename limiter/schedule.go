@@ -1,0 +1,107 @@
+package limiter
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// One goroutine decides all calls and cannot interrupt one, and replies leave only when
+// their round has ended. The scheduler keeps expensive calls from delaying the others:
+//
+//   - A round ends after Config.RoundTime.
+//   - When tasks are left over, the next round takes them in the order in which they would
+//     finish if the time were shared equally between users, and then between their connections.
+//   - Calls that are predicted to be slow get rounds of their own, which alternate with the others.
+//   - After a slow call has made quick ones wait, its user's slow calls pause. The pause grows
+//     with the square of the call's duration, as does the total delay that the call causes.
+const (
+	slowCall    = 2 * time.Millisecond
+	pauseScale  = 4 * time.Millisecond // a call of this length is followed by an equal pause
+	maxPause    = 500 * time.Millisecond
+	contendedBy = time.Second // how long after such a wait the pauses stay in force
+)
+
+// scheduler belongs to the goroutine of the rounds. Its times are those of Limiter.now.
+type scheduler struct {
+	costs
+	crowded bool // the last round left tasks waiting
+
+	slowRound      bool            // the present round is one for slow calls
+	slowEnded      int64           // when the last slow call ended
+	contendedUntil int64           // until then, pauses apply
+	pausedUntil    map[Owner]int64 // of the users who have made slow calls
+}
+
+// pick reorders tasks so that those for the next round come first, and returns their number.
+// If that is 0, all are paused, and the first pause ends at resume.
+func (s *scheduler) pick(tasks []*task, now int64) (n int, resume int64) {
+	quick, slow := 0, 0
+	for _, t := range tasks {
+		t.slow = s.predict(kindOf(&t.calls[t.next])) >= slowCall
+		if !t.slow && t.queued < s.slowEnded && t.next == 0 {
+			s.contendedUntil = now + int64(contendedBy)
+		}
+	}
+	resume = s.contendedUntil
+	for _, t := range tasks {
+		switch until := s.pauseOf(t.owner()); {
+		case !t.slow:
+			quick++
+		case until <= now:
+			slow++
+		default:
+			resume = min(resume, until)
+		}
+	}
+	s.slowRound = slow > 0 && (quick == 0 || !s.slowRound)
+	if quick == len(tasks) && !s.crowded {
+		return quick, 0
+	}
+	s.rank(tasks)
+	for i, t := range tasks {
+		if t.slow == s.slowRound && (!t.slow || s.pauseOf(t.owner()) <= now) {
+			tasks[n], tasks[i] = t, tasks[n]
+			n++
+		}
+	}
+	return n, resume
+}
+
+func (s *scheduler) pauseOf(o Owner) int64 { return min(s.pausedUntil[o], s.contendedUntil) }
+
+// rank sorts tasks by when they would finish under fair sharing. That counts from when they
+// were queued, so none waits for ever.
+func (s *scheduler) rank(tasks []*task) {
+	perOwner := map[Owner]int64{}
+	for _, t := range tasks {
+		perOwner[t.owner()]++
+	}
+	for _, t := range tasks {
+		cost := int64(s.predict(kindOf(&t.calls[t.next]))) * int64(len(t.calls)-t.next)
+		t.rank = t.queued + cost*perOwner[t.owner()]*int64(len(perOwner))
+	}
+	slices.SortStableFunc(tasks, func(a, b *task) int { return cmp.Compare(a.rank, b.rank) })
+}
+
+// admits reports whether a call that begins at now belongs in the present round.
+func (s *scheduler) admits(k kind, now int64) bool {
+	return s.predict(k) < slowCall || s.slowRound && s.pauseOf(k.owner) <= now
+}
+
+// ran records a call.
+func (s *scheduler) ran(k kind, began, ended int64) {
+	took := time.Duration(ended - began)
+	s.record(k, took)
+	if took < slowCall {
+		return
+	}
+	took = min(took, s.predict(k), maxPause)
+	if took < slowCall {
+		return
+	}
+	if s.pausedUntil == nil {
+		s.pausedUntil = map[Owner]int64{}
+	}
+	s.slowEnded, s.pausedUntil[k.owner] = ended, ended+int64(min(took*took/pauseScale, maxPause))
+}

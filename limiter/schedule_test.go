@@ -1,0 +1,172 @@
+package limiter
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"limitd/fsm"
+)
+
+// The command "spin" takes as long as its second argument says. It is scheduled like a script
+// whose text is the first.
+func init() {
+	commands["spin"] = &command{since: fsm.VersionTxn, readOnly: true, script: bySource, run: func(_ *round, _ *Call, args [][]byte) Reply {
+		d, _ := time.ParseDuration(string(args[1]))
+		time.Sleep(d)
+		return Reply{}
+	}}
+}
+
+func spin(owner Owner, text string, d time.Duration) Call {
+	c := commandCall("spin", text, d.String())
+	c.Owner = owner
+	return c
+}
+
+// timedLimiter is for virtual time, in which an entry takes a millisecond to commit.
+func timedLimiter(t *testing.T, maxQueue int) *Limiter {
+	f := newFake()
+	f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
+		time.Sleep(time.Millisecond)
+		return apply(), fsm.Applied
+	}
+	return f.limiter(t, func(c *Config) { c.RoundTime, c.RequestTimeout, c.MaxQueue = ServerRoundTime, time.Second, maxQueue })
+}
+
+func TestALightCallerBesideAFlood(t *testing.T) {
+	for name, flood := range map[string]struct {
+		connections, pipeline int
+		each                  time.Duration
+		owner                 Owner
+		distinct              bool
+		p99                   time.Duration
+	}{
+		"a pipeline of slow calls":     {1, 150, 25 * time.Millisecond, 0, false, 2 * time.Millisecond},
+		"many connections":             {60, 1, 60 * time.Millisecond, 0, false, 2 * time.Millisecond},
+		"ever different scripts":       {60, 1, 40 * time.Millisecond, 0, true, 2 * time.Millisecond},
+		"many moderate calls":          {200, 20, 500 * time.Microsecond, 0, false, 3 * ServerRoundTime},
+		"another user's cheap calls":   {500, 1, 100 * time.Microsecond, 7, false, 3 * ServerRoundTime},
+		"more than the queue can hold": {60, 150, 25 * time.Millisecond, 7, false, 2 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, end := timedLimiter(t, 4500), time.Now().Add(3*time.Second)
+				var wg sync.WaitGroup
+				done := make([]int, flood.connections)
+				for i := range flood.connections {
+					wg.Go(func() {
+						for n := 0; time.Now().Before(end); n++ {
+							text := "heavy"
+							if flood.distinct {
+								text = fmt.Sprint(i, " ", n)
+							}
+							chunk, began := Chunk{}, time.Now()
+							for range flood.pipeline {
+								*chunk.Add() = spin(flood.owner, text, flood.each)
+							}
+							l.Do(&chunk)
+							if took := time.Since(began); took > time.Second+flood.each+2*deadlineStep {
+								t.Errorf("a batch of the flood was answered after %v", took)
+							}
+							if chunk.Calls[0].Status == OK {
+								done[i]++
+							}
+							time.Sleep(time.Duration(flood.pipeline) * time.Millisecond)
+						}
+					})
+				}
+				var waits []time.Duration
+				for limit := parsed(t, "fixed:1000000/1h"); time.Now().Before(end); {
+					began := time.Now()
+					if c := ask(l, Call{Key: []byte("k"), Limit: limit, Cost: 1}); c.Status != OK {
+						t.Errorf("the light caller got %v", c.Status)
+						break
+					}
+					waits = append(waits, time.Since(began))
+				}
+				wg.Wait()
+				slices.Sort(waits)
+				if len(waits) == 0 || waits[len(waits)*99/100] > flood.p99 {
+					t.Errorf("%d light calls, of which the slowest 2%% took %v", len(waits), waits[len(waits)*98/100:])
+				}
+				if slices.Max(done) == 0 {
+					t.Error("no call of the flood was decided")
+				}
+			})
+		})
+	}
+}
+
+func TestSlowCallsDoNotPauseOnAnIdleLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, began := timedLimiter(t, 100), time.Now()
+		for range 20 {
+			l.Do(&Chunk{Calls: []Call{spin(0, "slow", 40*time.Millisecond), spin(0, "quick", 0)}})
+			ask(l, spin(0, "quick", 0))
+		}
+		if took := time.Since(began); took != 20*40*time.Millisecond {
+			t.Errorf("20 calls of 40 ms took %v", took)
+		}
+	})
+}
+
+func TestAPauseOfTheProcessDoesNotMakeACallSlow(t *testing.T) {
+	var s scheduler
+	k := kindOf(&Call{Op: Take})
+	for range 2 {
+		s.ran(k, 0, int64(time.Minute))
+	}
+	if !s.admits(k, 0) || len(s.pausedUntil) > 0 {
+		t.Errorf("the prediction is %v, with pauses %v", s.predict(k), s.pausedUntil)
+	}
+}
+
+func TestWaitersShareTheSlots(t *testing.T) {
+	l, limit := newFake().limiter(t, nil), parsed(t, "1/1h")
+	ask(l, Call{Key: []byte("k"), Limit: limit, Cost: 1})
+	for range MaxWaiters - 1 {
+		l.waiters.slots.Acquire(1, MaxWaiters)
+	}
+	answers, cancel := make(chan Call), make(chan struct{})
+	wait := func(owner Owner) {
+		chunk := Chunk{Calls: []Call{{Key: []byte("k"), Limit: limit, Cost: 1, Owner: owner}}}
+		l.Wait(&chunk, time.Minute, cancel)
+		answers <- chunk.Calls[0]
+	}
+	go wait(1)
+	eventually(t, "all slots are taken", func() bool { return l.Stats().Waiters == MaxWaiters })
+	go wait(2)
+	if c := <-answers; c.Owner != 1 || c.Status != Busy {
+		t.Errorf("first answered: user %d, with %v", c.Owner, c.Status)
+	}
+	close(cancel)
+	if c := <-answers; c.Status != OK {
+		t.Errorf("the other user got %v", c.Status)
+	}
+}
+
+func TestAWaiterPassesOneThatIsShed(t *testing.T) {
+	l := newFake().limiter(t, nil)
+	ask(l, setCall(`policy.p.rule = [{name="r", shed={signal="s", from=0.5, step=0.2}}]`))
+	ask(l, commandCall(CommandSignal, "s", "load=2"))
+	admitted, cancel := make(chan string, 2), make(chan struct{})
+	defer close(cancel)
+	for i, attrs := range []string{"priority=3", "priority=2"} {
+		go func() {
+			chunk := Chunk{Calls: []Call{checkCall(1, attrs)}}
+			if l.Wait(&chunk, time.Hour, cancel); chunk.Calls[0].Verdict.Allowed {
+				admitted <- attrs
+			}
+		}()
+		eventually(t, "it waits", func() bool { return l.Stats().Waiters == i+1 })
+	}
+	ask(l, commandCall(CommandSignal, "s", "load=1"))
+	eventually(t, "one is admitted", func() bool { return len(admitted) > 0 })
+	if got := <-admitted; got != "priority=2" {
+		t.Errorf("admitted %s", got)
+	}
+}
