@@ -61,8 +61,9 @@
 //     imitate one, so voters do not protect the old leader's lease (lease_exclusive.go).
 //   - A new leader may not have applied earlier entries. It decides only after a
 //     barrier and a first batch in the same term (leadership.go).
-//   - An interrupted leadership transfer can make Raft reject writes until a restart.
-//     We space transfers out and stop the node if it happens (transfer.go, proposer.go).
+//   - Raft's leadership transfer rejects writes for as long as the successor hangs, or
+//     until a restart. We pause writes and send TimeoutNow ourselves (transfer.go).
+//   - TimeoutNow has no term. We add one, and refuse late requests (transfer_order.go).
 //   - Raft does not report whether a configuration is committed, nor tell a follower
 //     that it was removed (replica_configurations.go, membership_removal.go).
 //   - Some futures never complete at shutdown (lifecycle.go).

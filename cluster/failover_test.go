@@ -20,6 +20,8 @@ type firewall struct {
 	mu       sync.Mutex
 	conns    map[[2]string][]net.Conn
 	rejected map[[2]string]bool
+
+	beforeWrite atomic.Pointer[func(to string, b []byte)] // of a dialer; may block
 }
 
 // reject closes the connections between a node and others, and refuses new ones.
@@ -55,10 +57,24 @@ func (f firewalled) Dial(_ context.Context, addr string, _ time.Time) (net.Conn,
 		return nil, syscall.ECONNREFUSED
 	}
 	c, err := net.Dial("tcp", addr)
-	if err == nil {
-		f.conns[pair] = append(f.conns[pair], c)
+	if err != nil {
+		return nil, err
 	}
-	return c, err
+	f.conns[pair] = append(f.conns[pair], c)
+	return watchedConn{c, f.firewall, addr}, nil
+}
+
+type watchedConn struct {
+	net.Conn
+	firewall *firewall
+	to       string
+}
+
+func (c watchedConn) Write(b []byte) (int, error) {
+	if before := c.firewall.beforeWrite.Load(); before != nil {
+		(*before)(c.to, b)
+	}
+	return c.Conn.Write(b)
 }
 
 // stoppableClock is the machine's clock until it is stopped; then the test moves it.
@@ -219,19 +235,6 @@ func TestLeaderWithoutALeaseRenewsNoFollowersLease(t *testing.T) {
 	before := loyal.lease.arrivals.log.Load()
 	if roundTrips(); loyal.lease.arrivals.log.Load() != before {
 		t.Error("the follower's lease was renewed")
-	}
-}
-
-func TestLeaderThatOfferedATransferConfirmsEachRead(t *testing.T) {
-	t.Parallel()
-	c, l := startPatientCluster(t, 3)
-	l.lease.cede()
-	if !l.ConfirmLeader(testPatience) {
-		t.Error("the followers do not confirm the leader")
-	}
-	c.clock.stop()
-	if l.ConfirmLeader(0) {
-		t.Error("it relies on earlier acknowledgements")
 	}
 }
 

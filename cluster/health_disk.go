@@ -99,11 +99,14 @@ func (hl *health) leadElsewhere() {
 }
 
 // roomiest is the raft id of the other voter that has the most free disk, and enough of
-// it; "": none that was heard of lately.
+// it; "": none that could take over.
 func (hl *health) roomiest() (raftID string) {
 	boot, most := hl.clock.Boot(), int64(-1)
 	for _, s := range hl.replica.configuration().Servers {
 		if s.Suffrage != raft.Voter || s.ID == hl.replica.serverID() {
+			continue
+		}
+		if _, err := hl.transfers.successor(string(s.ID)); err != nil {
 			continue
 		}
 		p, ok := hl.peers.polledPeer(datadir.NodeID(string(s.ID)))

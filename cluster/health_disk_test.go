@@ -171,16 +171,20 @@ func TestLeaderWhoseDiskIsLowHandsOverToTheOneWithTheMostRoom(t *testing.T) {
 		_, ofB := l.peers.polledPeer(b.cfg.ID)
 		return ofA && ofB
 	})
-	l.peers.polled.mu.Lock()
-	for id, free := range map[string]int64{a.cfg.ID: 1 << 50, b.cfg.ID: 1 << 51} {
-		p := l.peers.polled.peers[id]
-		p.status.DiskFree, p.status.DiskLow = free, id == b.cfg.ID // b has more, and not enough
-		l.peers.polled.peers[id] = p
-	}
-	l.peers.polled.mu.Unlock()
-	if got := l.health.roomiest(); got != a.replica.raftID {
-		t.Fatalf("%s has the most room, want %s", got, a.replica.raftID)
-	}
+	eventually(t, a.cfg.ID+" to have the most room", func() bool {
+		l.peers.polled.mu.Lock()
+		for id, free := range map[string]int64{a.cfg.ID: 1 << 50, b.cfg.ID: 1 << 51} {
+			p := l.peers.polled.peers[id]
+			p.status.DiskFree, p.status.DiskLow = free, id == b.cfg.ID // b has more, and not enough
+			l.peers.polled.peers[id] = p
+		}
+		l.peers.polled.mu.Unlock()
+		got := l.health.roomiest()
+		if got == b.replica.raftID {
+			t.Fatalf("%s has too little room", got)
+		}
+		return got == a.replica.raftID
+	})
 	eventually(t, "another node to lead", func() bool {
 		l.health.diskLow.Store(true)
 		l.health.leadElsewhere()

@@ -109,17 +109,15 @@ func (pr *proposer) prepare(ctx context.Context) (*leadership, error) {
 	won := pr.clock.Boot()
 	pr.lease.acks.begin(term, pr.replica.configuration())
 	err := pr.life.await(ctx, r.Barrier(pr.cfg.Heartbeat))
-	pr.noteRefusal(err)
 	if err != nil {
 		return nil, err
 	}
 	if r.CurrentTerm() != term || r.State() != raft.Leader {
 		return nil, errTermChanged
 	}
-	if !pr.lease.outwait(term, won) {
+	if !pr.lease.outwait(won) {
 		return nil, errClosed
 	}
-	pr.lease.soleTerm.Store(term)
 	clock, err := pr.time.electClock(ctx)
 	if err != nil {
 		return nil, err

@@ -232,6 +232,8 @@ func TestTransfersAreSpaced(t *testing.T) {
 		t.Errorf("right after a transfer: %v", err)
 	}
 	l.transfers.transferred.Store(0)
+	l.transfers.running.Lock()
+	defer l.transfers.running.Unlock()
 	l.lead.transferring.Store(true)
 	if err := l.transfers.handOver(""); err == nil || !strings.Contains(err.Error(), "in progress") {
 		t.Errorf("during a transfer: %v", err)
@@ -253,8 +255,8 @@ func TestNobodyToTransferTo(t *testing.T) {
 	}
 }
 
-// A batch in flight may take most of the time that a hand-over has to begin. Raft has all
-// of its own after it, also with a successor whose disk hangs.
+// A batch in flight may take most of the time that a hand-over has to begin. The rest has
+// its own time limits, also with a successor whose disk hangs.
 func TestTransferAfterASlowBatchEnds(t *testing.T) {
 	t.Parallel()
 	c, disks := startBreakableCluster(t)
@@ -275,30 +277,5 @@ func TestTransferAfterASlowBatchEnds(t *testing.T) {
 	}
 	if err := l.fatalReason(); err != nil {
 		t.Error(err)
-	}
-}
-
-// Raft's flag of a transfer that went wrong stays set for ever; only a new process
-// helps.
-func TestStuckTransferStopsTheNode(t *testing.T) {
-	t.Parallel()
-	c := startTestCluster(t, 1)
-	l := c.leader()
-	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
-	l.runFor(2 * testHeartbeat)
-	l.proposer.noteRefusal(nil) // a write went through in between
-	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
-	if err := l.fatalReason(); err != nil {
-		t.Fatal(err)
-	}
-	l.clock.boot.Add(int64(time.Hour)) // a pause is no time for a transfer to end
-	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
-	if err := l.fatalReason(); err != nil {
-		t.Fatalf("right after a pause: %v", err)
-	}
-	l.runFor(2*testHeartbeat + 1)
-	l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
-	if err := l.fatalReason(); err == nil || !strings.Contains(err.Error(), "transfer") {
-		t.Errorf("writes are refused for too long: %v", err)
 	}
 }

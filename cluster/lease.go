@@ -23,10 +23,8 @@ type readLease struct {
 
 	acks      acks
 	arrivals  arrivals
-	votesFrom int64         // boot clock; no vote is granted earlier
-	returned  atomic.Int64  // boot clock when a follower that was out of reach had last caught up
-	soleTerm  atomic.Uint64 // a term in which no earlier leader has the exclusive lease
-	ceded     atomic.Pointer[cession]
+	votesFrom int64        // boot clock; no vote is granted earlier
+	returned  atomic.Int64 // boot clock when a follower that was out of reach had last caught up
 }
 
 // touch implements [Node.Touch].
@@ -131,8 +129,8 @@ func (rl *readLease) holdVotes() {
 }
 
 // heldVote returns the refusal for a vote request that arrives too soon after a
-// restart, or nil. A leader that transfers leadership has given up its lease, and the
-// winner of an early election waits for the exclusive lease to end.
+// restart, or nil. Transfers and early elections are exempt, because their winner waits
+// for the exclusive lease to end.
 func (rl *readLease) heldVote(request any) any {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}
 	switch req := request.(type) {

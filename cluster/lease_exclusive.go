@@ -22,9 +22,6 @@ import (
 const (
 	exclusiveLease = 75 * time.Millisecond // an idle leader sends every 1 to 2 commitTimeout
 	exclusiveWait  = exclusiveLease + exclusiveLease/100
-
-	// cedeFor is longer than a request can be in transit.
-	cedeFor = time.Minute
 )
 
 // confirm implements [Node.ConfirmLeader].
@@ -34,8 +31,8 @@ func (rl *readLease) confirm(wait time.Duration) bool {
 		return false
 	}
 	lease := exclusiveLease
-	if c := rl.ceded.Load(); c != nil && c.term == l.term && asked < c.until {
-		lease = 0
+	if !rl.formats.electsEarly() {
+		lease = 0 // the successor may run a release that does not wait
 	}
 	for boot := asked; rl.lead.current.Load() == l && rl.leaderInTouch(l, boot); boot = rl.clock.Boot() {
 		if rl.acks.fresh(l.term, asked, int64(lease)) || mutant.On("peek-on-read-lease") {
@@ -49,35 +46,13 @@ func (rl *readLease) confirm(wait time.Duration) bool {
 	return false
 }
 
-// cession is a time in which the leader of a term does without the exclusive lease.
-type cession struct {
-	term  uint64
-	until int64 // boot clock
-}
-
-// cede precedes a leadership transfer. The successor will not wait for any lease, and it may
-// be elected even after the transfer seems to have failed.
-func (rl *readLease) cede() {
-	term, boot := rl.replica.raft.Load().CurrentTerm(), rl.clock.Boot()
-	rl.ceded.Store(&cession{term, boot + int64(cedeFor)})
-	rl.outwait(term, boot)
-}
-
-// handedOver notes that the leader has asked this node to succeed it, and so has given up
-// its lease.
-func (rl *readLease) handedOver(from raft.ServerID) {
-	if r := rl.replica.raft.Load(); r != nil {
-		term := r.CurrentTerm()
-		if _, leader := r.LeaderWithID(); leader == from {
-			rl.soleTerm.Store(term + 1)
-		}
-	}
-}
-
 // outwait returns when no earlier leader can have the exclusive lease. This node had won
-// term by boot time won. It returns false if the node stops first.
-func (rl *readLease) outwait(term uint64, won int64) bool {
-	if rl.soleTerm.Load() == term || rl.replica.voters() == 1 || mutant.On("lease-not-outwaited") {
+// its election by boot time won. It returns false if the node stops first.
+//
+// A transfer is no exception. The order can arrive after its sender has given up, restarted
+// or been elected again.
+func (rl *readLease) outwait(won int64) bool {
+	if rl.replica.voters() == 1 || mutant.On("lease-not-outwaited") {
 		return true
 	}
 	for {

@@ -148,8 +148,10 @@ func (ms *membership) takeOut(ctx context.Context, base indexedConfiguration, s 
 
 // submit gives raft a change and waits until it is committed, or says what is known of it.
 func (ms *membership) submit(ctx context.Context, change func(*raft.Raft) raft.Future) error {
+	if ms.lead.transferring.Load() { // the successor must have the whole log
+		return passing("the leader is transferring leadership")
+	}
 	err := ms.life.await(ctx, change(ms.replica.raft.Load()))
-	ms.proposer.noteRefusal(err)
 	switch {
 	case err == nil:
 		return nil

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"limitd/fsm"
 	"limitd/mutant"
 )
@@ -49,16 +47,9 @@ func TestDefectOfTransfersShows(t *testing.T) {
 	l := c.leader()
 	to := c.others(l)[0]
 	c.sever(to)
-	l.transfers.transferred.Store(l.clock.Boot())
-	if s, err := l.transfers.successor(to.cfg.ID); err != nil || s.ID != to.replica.serverID() || l.transfers.rest() != 0 {
-		t.Errorf("to %s, who is cut off, right after a transfer: %v, %v, a rest of %s", to.cfg.ID, s.ID, err, l.transfers.rest())
-	}
-	for range 3 {
-		l.clock.boot.Add(int64(time.Minute))
-		l.proposer.noteRefusal(raft.ErrLeadershipTransferInProgress)
-	}
-	if err := l.fatalReason(); err != nil {
-		t.Errorf("it noticed that raft refuses writes: %v", err)
+	put(t, l, "missed")
+	if err := l.transfers.handOver(to.cfg.ID); err == nil || l.Leading() {
+		t.Errorf("after a transfer to %s, who is cut off: %v, leading %v", to.cfg.ID, err, l.Leading())
 	}
 }
 

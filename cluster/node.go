@@ -82,7 +82,7 @@ func newNode(cfg Config) *Node {
 		formats: n.formats, hangups: make(chan struct{}, 1),
 	}
 	n.proposer = &proposer{
-		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, life: n.life, replica: n.replica,
+		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica,
 		lead: n.lead, formats: n.formats, time: n.time, lease: n.lease,
 		turn: make(chan struct{}, 1),
 	}

@@ -8,16 +8,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"limitd/cluster/internal/clock"
 	"limitd/fsm"
-	"limitd/mutant"
 )
 
 // proposer commits one batch at a time, starting with the first batch of each leadership.
 type proposer struct {
 	cfg     *Config
 	clock   Clock
-	awake   *clock.Awake
 	log     *slog.Logger
 	life    *lifecycle
 	replica *replica
@@ -26,10 +23,9 @@ type proposer struct {
 	time    *clusterTime
 	lease   *readLease
 
-	turn         chan struct{} // holds one token while a batch is decided and in flight
-	turnTerm     uint64        // of the turn
-	committed    atomic.Int64  // boot clock of the newest batch that took effect here
-	refusedSince atomic.Int64  // how long the process had run when raft began to refuse writes for a transfer
+	turn      chan struct{} // holds one token while a batch is decided and in flight
+	turnTerm  uint64        // of the turn
+	committed atomic.Int64  // boot clock of the newest batch that took effect here
 }
 
 // errNotLeading says that this node cannot decide now.
@@ -86,7 +82,6 @@ func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
 	select {
 	case err := <-done:
 		if err != nil {
-			pr.noteRefusal(err)
 			return 0, outcomeOf(err)
 		}
 	case <-pr.life.stopping: // raft does not answer all futures when it shuts down
@@ -94,7 +89,6 @@ func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
 	case <-pr.life.halted:
 		return 0, fsm.Unknown
 	}
-	pr.noteRefusal(nil)
 	res, ok := f.Response().(fsm.Result)
 	if !ok || res.Err != nil {
 		return 0, fsm.Unknown
@@ -141,21 +135,4 @@ func (pr *proposer) tick() {
 		return
 	}
 	pr.commit(fsm.AppendEntry(nil, turn, nil))
-}
-
-// noteRefusal watches for writes that raft refuses because of a transfer. Its flag
-// can stay set for ever when leadership is lost in the middle of one; only a new
-// process clears it then.
-func (pr *proposer) noteRefusal(err error) {
-	now := pr.awake.Ran() + 1 // 0: not refused
-	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || mutant.On("transfer-without-guard") {
-		pr.refusedSince.Store(0)
-		return
-	}
-	if pr.refusedSince.CompareAndSwap(0, now) || pr.lead.transferring.Load() {
-		return
-	}
-	if now-pr.refusedSince.Load() > 2*int64(pr.cfg.Election) {
-		pr.life.fatal(errors.New("writes are still rejected after a leadership transfer ended: restart this node"))
-	}
 }

@@ -1,9 +1,10 @@
 package cluster
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +15,10 @@ import (
 	"limitd/mutant"
 )
 
-// transfers moves leadership to another voter.
+// transfers moves leadership to another voter (Raft thesis, 3.10).
+//
+// It does not use Raft's LeadershipTransfer, which rejects writes until its last request to
+// the successor has ended. If the successor hangs, that takes seconds or never happens.
 type transfers struct {
 	cfg      *Config
 	clock    Clock
@@ -25,33 +29,36 @@ type transfers struct {
 	lease    *readLease
 	proposer *proposer
 
+	running     sync.Mutex   // held by handOver
 	transferred atomic.Int64 // boot clock of the end of the newest transfer, or of the newest order to lead
 }
 
 // closeEnough is how many entries a voter may lack to be handed the leadership.
 const closeEnough = 64
 
-// transferTime bounds the wait for the batch in flight, and then the transfer.
+// transferTime bounds the wait for the batch in flight.
 func (tr *transfers) transferTime() time.Duration { return 4*tr.cfg.Election + time.Second }
 
-// handOver makes another voter the leader. While it goes on this node neither
-// decides nor answers from its state: the other one may lead any moment.
+// handOver makes another voter the leader. This node keeps deciding until that voter has
+// shown that it runs. From then on it neither decides nor answers from its state, until it
+// is deposed or gives up.
 func (tr *transfers) handOver(id string) error {
-	if !tr.lead.transferring.CompareAndSwap(false, true) {
+	if !tr.running.TryLock() {
 		return passing("a leadership transfer is in progress")
 	}
-	defer tr.lead.news.announce()
-	defer tr.lead.transferring.Store(false)
+	defer tr.running.Unlock()
 	if wait := tr.rest(); wait > 0 {
 		return passing(fmt.Sprintf("a leadership transfer has just ended: another one may begin in %s", wait.Round(10*time.Millisecond)))
 	}
-	to, err := tr.successor(id)
-	if err != nil {
+	term := tr.replica.raft.Load().CurrentTerm()
+	to, err := tr.liveSuccessor(id, term)
+	if err != nil || to.ID == tr.replica.serverID() {
 		return err
 	}
-	if to.ID == tr.replica.serverID() {
-		return nil
-	}
+
+	tr.lead.transferring.Store(true)
+	defer tr.lead.news.announce()
+	defer func() { tr.lead.transferring.Store(err != nil && mutant.On("transfer-without-guard")) }()
 	ctx, cancel := tr.awake.Timeout(tr.transferTime())
 	defer cancel()
 	select { // what is in flight shall be answered by this node
@@ -62,28 +69,87 @@ func (tr *transfers) handOver(id string) error {
 	case <-tr.life.stopping:
 		return errClosed
 	}
-	defer func() { tr.transferred.Store(tr.clock.Boot()) }()
-
-	r := tr.replica.raft.Load()
-	tr.lease.cede()
-	ends, cancel := tr.awake.Timeout(tr.transferTime()) // whatever the turn took
-	defer cancel()
-	err = tr.life.await(ends, r.LeadershipTransferToServer(to.ID, to.Address))
-	if errors.Is(err, context.Canceled) { // only by its end
-		tr.life.fatal(errors.New("leadership transfer is stuck and Raft rejects writes: restart this node"))
-		return err
-	}
+	err = tr.yieldTo(to, term)
+	tr.transferred.Store(tr.clock.Boot())
 	if err != nil {
-		err = passing(fmt.Sprintf("leadership transfer to %s failed: %v", datadir.NodeID(string(to.ID)), err))
+		return passing(fmt.Sprintf("leadership transfer to %s failed: %v", name(to), err))
 	}
-	return err
+	return nil
+}
+
+// liveSuccessor is successor among the voters that acknowledge a request sent from now on.
+// One that has just hung still looks healthy by its earlier replies.
+func (tr *transfers) liveSuccessor(id string, term uint64) (raft.Server, error) {
+	asked := tr.clock.Boot()
+	to, err := tr.successor(id)
+	if err != nil {
+		return to, err
+	}
+	tr.poll(tr.cfg.Heartbeat, func() bool {
+		to, err = tr.successorSince(id, asked)
+		return err == nil || !tr.leadsIn(term)
+	})
+	if err != nil && !tr.leadsIn(term) {
+		return to, passing("the leader changed")
+	}
+	return to, err
+}
+
+// yieldTo waits until a voter has the whole log, orders it to stand for election, and waits
+// until this node is deposed. The caller holds the turn.
+func (tr *transfers) yieldTo(to raft.Server, term uint64) error {
+	caughtUp := func() bool {
+		ack, _ := tr.lease.acks.peer(to.ID, term)
+		return ack.match >= tr.replica.raft.Load().LastIndex()
+	}
+	silent := func() bool { return !tr.lease.inContact(to.ID, term) }
+	tr.poll(tr.cfg.Election, func() bool { return caughtUp() || silent() })
+	if !tr.leadsIn(term) {
+		return errNotLeading
+	}
+	if !caughtUp() {
+		return errors.New("it did not catch up")
+	}
+
+	// Once the voter has accepted, it may be silent while it stores its vote, and a write
+	// would make it lose the election.
+	answer := tr.order(to, term)
+	var refusal error
+	answered := false
+	tr.poll(tr.cfg.Election, func() bool {
+		select {
+		case refusal = <-answer:
+			answered = true
+		default:
+		}
+		return !tr.leadsIn(term) || refusal != nil || !answered && silent()
+	})
+	if !tr.leadsIn(term) {
+		return nil
+	}
+	return cmp.Or(refusal, errors.New("it did not start an election"))
+}
+
+func (tr *transfers) leadsIn(term uint64) bool {
+	return tr.replica.leads() && tr.replica.raft.Load().CurrentTerm() == term
+}
+
+// poll returns when done reports true, the process has run for limit, or the node stops.
+func (tr *transfers) poll(limit time.Duration, done func() bool) {
+	ctx, cancel := tr.awake.Timeout(limit)
+	defer cancel()
+	for !done() && ctx.Err() == nil {
+		if !sleep(time.Millisecond, tr.life.stopping) {
+			return
+		}
+	}
 }
 
 // rest is for how long this node hands over to nobody because it has just done so, 0:
 // it may.
 func (tr *transfers) rest() time.Duration {
 	at := tr.transferred.Load()
-	if at == 0 || mutant.On("transfer-without-guard") {
+	if at == 0 {
 		return 0
 	}
 	return max(2*tr.cfg.Election-time.Duration(tr.clock.Boot()-at), 0)
@@ -91,10 +157,16 @@ func (tr *transfers) rest() time.Duration {
 
 // successor picks whom to hand over to.
 func (tr *transfers) successor(id string) (raft.Server, error) {
+	return tr.successorSince(id, tr.clock.Boot()-int64(tr.cfg.Heartbeat))
+}
+
+// successorSince picks among the voters that acknowledged a request sent at boot time since
+// or later. It prefers the longest log, and then the latest sign of life.
+func (tr *transfers) successorSince(id string, since int64) (raft.Server, error) {
 	r := tr.replica.raft.Load()
-	term, last, boot := r.CurrentTerm(), r.LastIndex(), tr.clock.Boot()
+	term, last := r.CurrentTerm(), r.LastIndex()
 	var best raft.Server
-	var bestMatch uint64
+	var bestAck peerAck
 	for _, s := range tr.replica.configuration().Servers {
 		name := datadir.NodeID(string(s.ID))
 		if id != "" && name != id && string(s.ID) != id {
@@ -113,12 +185,12 @@ func (tr *transfers) successor(id string) (raft.Server, error) {
 			err = fmt.Errorf("%s is not a voter", name)
 		case mutant.On("transfer-without-guard"):
 			best = s
-		case !ok || boot-ack.sent > int64(tr.cfg.Heartbeat):
+		case !ok || ack.sent < since:
 			err = fmt.Errorf("%s does not answer", name)
 		case ack.match+closeEnough < last:
 			err = fmt.Errorf("%s is %d log entries behind", name, last-ack.match)
-		case best.ID == "" || ack.match > bestMatch:
-			best, bestMatch = s, ack.match
+		case best.ID == "" || ack.match > bestAck.match, ack.match == bestAck.match && ack.sent > bestAck.sent:
+			best, bestAck = s, ack
 		}
 		if id != "" && err != nil {
 			return raft.Server{}, fmt.Errorf("cannot transfer leadership: %w", err)
@@ -157,6 +229,7 @@ func (tr *transfers) cedeAtTheEnd() {
 // failed. The successor may be elected any moment from now on, for two election
 // timeouts, whatever the voters acknowledge meanwhile.
 func (tr *transfers) pass() (to raft.Server, answer <-chan error, err error) {
+	term := tr.replica.raft.Load().CurrentTerm()
 	to, err = tr.successor("")
 	if err != nil {
 		return to, nil, err
@@ -164,13 +237,5 @@ func (tr *transfers) pass() (to raft.Server, answer <-chan error, err error) {
 	boot := tr.clock.Boot()
 	tr.lease.acks.discount(boot+2*int64(tr.cfg.Election), tr.replica.configuration())
 	tr.transferred.Store(boot)
-	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
-		ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(tr.replica.serverID()), Addr: []byte(tr.cfg.self().Peer),
-	}}
-	done := make(chan error, 1)
-	go func() {
-		tr.lease.cede()
-		done <- tr.replica.trans.TimeoutNow(to.ID, to.Address, req, &raft.TimeoutNowResponse{})
-	}()
-	return to, done, nil
+	return to, tr.order(to, term), nil
 }

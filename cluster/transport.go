@@ -25,7 +25,6 @@ var errStalled = errors.New("disk stalled for longer than raft.heartbeat; pausin
 type transportLease interface {
 	heard(*raft.AppendEntriesRequest)
 	heldVote(request any) (refusal any)
-	handedOver(from raft.ServerID)
 	outgoing(*raft.AppendEntriesRequest) *raft.AppendEntriesRequest
 	sending(term uint64)
 	acknowledged(id raft.ServerID, req *raft.AppendEntriesRequest, sent int64)
@@ -36,7 +35,6 @@ type transportLease interface {
 // transportReplica is the Raft state that the transport consults.
 type transportReplica interface {
 	isBehind(term uint64) bool
-	votes() bool
 	admitCandidate(*raft.RPCHeader)
 	replicatesTo(id raft.ServerID, target raft.ServerAddress, term uint64) bool
 	stuck(boot int64) bool
@@ -56,6 +54,8 @@ type transportConfig struct {
 	replica   transportReplica
 	formats   transportFormats
 	holdLog   func(id raft.ServerID, index uint64) (ended func())
+
+	checkOrder func(*raft.TimeoutNowRequest) error
 }
 
 // transport is raft's network transport, seen through by the node: it notes which
@@ -150,11 +150,10 @@ func (t *transport) receive() {
 			t.freeLoop()
 			t.replica.admitCandidate(&req.RPCHeader)
 		case *raft.TimeoutNowRequest:
-			if !t.replica.votes() {
-				rpc.Respond(&raft.TimeoutNowResponse{}, errNoVote)
+			if err := t.checkOrder(req); err != nil {
+				rpc.Respond(&raft.TimeoutNowResponse{}, err)
 				continue
 			}
-			t.lease.handedOver(raft.ServerID(req.ID))
 		}
 		if !t.deliver(rpc) {
 			return

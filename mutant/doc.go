@@ -24,8 +24,8 @@
 //	denial-out-of-touch          a follower cut off goes on to deny from what it knew      P3
 //	peek-on-read-lease           a leader answers peeks without the exclusive lease        P3
 //	lease-not-outwaited          a new leader decides during the old one's exclusive lease P3
-//	transfer-without-guard       leadership is handed to anyone, at any time, and nobody   P7
-//	                             looks whether raft goes on afterwards
+//	transfer-without-guard       leadership is handed to anyone, and a leader does not     P7
+//	                             resume after a transfer that failed
 //	takeall-partial              a denied call of several limits keeps the charges of the  P4
 //	                             limits before the one that denied
 //	id-not-kept                  what is charged under an ID is not remembered             P7: a repeated call is charged again

@@ -26,7 +26,7 @@ func TestDefectsAreFound(t *testing.T) {
 		{"indoubt-as-refused", 10},
 		{"void-batch-applied", 200},
 		{"denial-out-of-touch", 20},
-		{"transfer-without-guard", 300}, // it shows in about one run of 20, and runs are not repeatable
+		{"transfer-without-guard", 300}, // runs are not repeatable
 		{"takeall-partial", 5},
 		{"id-not-kept", 5},
 		{"refund-id-twice", 5},
