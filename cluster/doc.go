@@ -21,6 +21,7 @@
 //   - proposer: the proposal lock and the start of a leadership.
 //   - transfers: leadership transfers.
 //   - failover: early elections when the leader's process dies.
+//   - reachability: a transfer when the followers cannot dial the leader.
 //   - health: watchdogs, free disk space and calendar drift.
 //   - compactor: snapshot scheduling and log retention.
 //   - membership: bootstrap, join, promotion and removal.

@@ -41,6 +41,7 @@ type Node struct {
 	proposer  *proposer
 	transfers *transfers
 	failover  *failover
+	reach     *reachability
 	health    *health
 	compactor *compactor
 	members   *membership
@@ -89,6 +90,10 @@ func newNode(cfg Config) *Node {
 	n.transfers = &transfers{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, life: n.life, replica: n.replica,
 		lead: n.lead, lease: n.lease, proposer: n.proposer,
+	}
+	n.reach = &reachability{
+		clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
+		lead: n.lead, transfers: n.transfers,
 	}
 	n.health = &health{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,

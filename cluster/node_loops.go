@@ -104,6 +104,7 @@ func (n *Node) pollOnce() {
 		mu      sync.Mutex
 		asked   sync.WaitGroup
 		answers []bootAnswer
+		failed  []string
 	)
 	for _, m := range n.peers.roster() {
 		if m.RaftID == n.replica.raftID || m.ID == n.cfg.ID && m.RaftID == "" || m.Peer == n.cfg.self().Peer && m.Role != "leader" {
@@ -116,11 +117,15 @@ func (n *Node) pollOnce() {
 			}
 			mu.Lock()
 			answers = append(answers, a)
+			if m.RaftID != "" && missed(m.RaftID, a) {
+				failed = append(failed, m.RaftID)
+			}
 			mu.Unlock()
 		})
 	}
 	asked.Wait()
 	n.health.judgeDisks()
+	n.reach.notePoll(failed)
 	n.members.judgeMembership(answers)
 }
 

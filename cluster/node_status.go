@@ -103,6 +103,7 @@ func (n *Node) ownStatus() peerStatus {
 	s.setLineage(n.replica.lineage())
 	s.Leads = n.Leading()
 	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
+	s.Undialable = n.reach.undialable()
 	s.Current = s.Leads || n.lease.inTouch()
 	s.setConfiguration(n.replica.newestConfiguration())
 	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()

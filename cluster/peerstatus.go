@@ -49,6 +49,8 @@ type peerStatus struct {
 
 	FastFailover bool        `json:"fast_failover,omitempty"` // it allows early elections
 	Lost         *leaderLoss `json:"lost,omitempty"`
+
+	Undialable []string `json:"undialable,omitempty"` // Raft IDs of the members that it cannot connect to
 }
 
 // peerServer is a member in raft's configuration.
