@@ -51,6 +51,7 @@ func (ms *membership) askToJoin() error {
 		if err != nil {
 			continue
 		}
+		ms.peers.notePolled(s) // so that this node can name the members to an operator
 		if s.Leads {
 			c := Change{Op: changeRejoin, ID: ms.replica.raftID, Peer: self.Peer, NonVoter: ms.cfg.NonVoter}
 			return sendChange(port.CallAsGuest, s.RaftID, addrs[i], c, attemptTime)

@@ -209,6 +209,8 @@ type NodeInfo struct {
 	ContactMS              int64  // since this node last heard from it; 0 for itself, -1 unknown
 	Applied                uint64
 	Version                string
+	DiskLow                bool // its own disk
+	DataLost               bool // a node with its name and another data directory answers at its peer address
 }
 
 // Nodes lists the nodes of the cluster as this one sees them.
@@ -223,12 +225,15 @@ func (n *Node) Nodes() []NodeInfo {
 		}
 		if r.ID == n.cfg.ID {
 			r.ContactMS, r.Applied, r.Version = 0, n.replica.fsm.Applied(), n.cfg.Version
+			r.DiskLow = n.OwnDiskLow()
 			continue
 		}
 		heard := int64(0)
 		if p, ok := n.peers.polledPeer(r.ID); ok && (r.RaftID == "" || r.RaftID == p.status.RaftID) {
 			heard, r.Applied, r.Version = p.heard, p.status.Applied, p.status.Version
+			r.Resp, r.DiskLow = cmp.Or(r.Resp, p.status.Resp), p.status.DiskLow
 		}
+		_, r.DataLost = n.peers.wiped.Load(r.RaftID)
 		if l := n.replica.raft.Load(); l != nil {
 			if ack, ok := n.lease.acks.peer(raft.ServerID(r.RaftID), l.CurrentTerm()); ok {
 				heard = max(heard, ack.heard)

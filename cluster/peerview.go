@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -27,6 +28,7 @@ type peerView struct {
 	credentials atomic.Pointer[peertls.Credentials]
 	unroutable  atomic.Value  // string: the Raft ID of a leader that this node cannot dial
 	lostTerm    atomic.Uint64 // the term of a leader that seems to be dead; 0: none
+	wiped       sync.Map      // Raft IDs of members at whose address a namesake answered the latest poll
 }
 
 // pollCache holds what the peers said of themselves.
@@ -122,6 +124,11 @@ func (pv *peerView) askPeer(m NodeInfo) bootAnswer {
 		return a
 	}
 	s, err := askAnyone(pv.port, m.Peer, checkEvery)
+	if ref, ok := errors.AsType[*peer.Refusal](err); ok && ref.RaftID != m.RaftID && datadir.NodeID(ref.RaftID) == m.ID && m.RaftID != "" {
+		pv.wiped.Store(m.RaftID, true)
+	} else {
+		pv.wiped.Delete(m.RaftID)
+	}
 	if a.err = err; err != nil {
 		return a
 	}

@@ -106,7 +106,7 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 	}
 	dst = redcon.AppendArray(dst, len(nodes))
 	for _, n := range nodes {
-		dst = redcon.AppendArray(dst, 16)
+		dst = redcon.AppendArray(dst, 2*10)
 		dst = appendPair(dst, "id", n.ID)
 		dst = appendPair(dst, "raft_id", n.RaftID)
 		dst = appendPair(dst, "resp", n.Resp)
@@ -115,6 +115,8 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 		dst = appendIntPair(dst, "contact_ms", n.ContactMS)
 		dst = appendIntPair(dst, "applied", int64(n.Applied))
 		dst = appendPair(dst, "version", n.Version)
+		dst = appendIntPair(dst, "disk_low", int64(oneIf(n.DiskLow)))
+		dst = appendIntPair(dst, "data_lost", int64(oneIf(n.DataLost)))
 	}
 	return dst
 }

@@ -48,11 +48,19 @@ rolling restart.`,
 // all asks the node at addr (empty: the one that --addr names) for a flat reply
 // of RL.CLUSTER: one row of STATUS, or the rows of NODES.
 func (c *remote) all(ctx context.Context, addr, what string) ([]object, error) {
-	reply, err := c.At(addr).Call(ctx, time.Second, "RL.CLUSTER", what)
+	return c.rows(ctx, time.Second, addr, what)
+}
+
+// rows is all with a timeout.
+func (c *remote) rows(ctx context.Context, timeout time.Duration, addr, what string) ([]object, error) {
+	reply, err := c.At(addr).Call(ctx, timeout, "RL.CLUSTER", what)
 	if err != nil {
 		return nil, err
 	}
-	list, _ := reply.([]any)
+	list, ok := reply.([]any)
+	if !ok {
+		return nil, fmt.Errorf("unexpected reply %v: is this a limitd node of this version?", reply)
+	}
 	if what == "STATUS" {
 		list = []any{reply}
 	}

@@ -52,6 +52,8 @@ type NodeInfo struct {
 	ContactMS              int64
 	Applied                uint64
 	Version                string
+	DiskLow                bool // its own disk
+	DataLost               bool // a node with its name and another data directory answers at its peer address
 }
 
 // HashPoint is one pair of RL.HASH: the chain hash over the entries up to Index.

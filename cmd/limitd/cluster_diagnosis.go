@@ -1,0 +1,90 @@
+package main
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// diagnosis says whether a cluster has a quorum, and what its operator should do.
+type diagnosis struct {
+	quorum bool
+	reason string
+	steps  []string
+}
+
+func (d diagnosis) nextStep() string { return strings.Join(d.steps, " ") }
+
+func (d diagnosis) String() string {
+	text := "\nQuorum: no. " + d.reason + "\n"
+	if d.quorum {
+		text = "\nQuorum: yes. " + d.reason + "\n"
+	}
+	for _, step := range d.steps {
+		text += "Next: " + step + "\n"
+	}
+	return text
+}
+
+// advise adds a step about some nodes, if there are any.
+func (d *diagnosis) advise(ids []string, format string) {
+	if len(ids) > 0 {
+		d.steps = append(d.steps, fmt.Sprintf(format, strings.Join(ids, ", ")))
+	}
+}
+
+func diagnose(nodes []surveyed) diagnosis {
+	d := diagnosis{quorum: slices.ContainsFunc(nodes, surveyed.ready)} // only a leader with a quorum makes a node ready
+	var running, down, lost, foreign, behind, low []string
+	var voters, runningVoters, downVoters int
+	for _, n := range nodes {
+		id, role, status := n.listed.text("id"), n.listed.text("role"), n.status(d.quorum)
+		if role == "none" {
+			continue
+		}
+		vote := 1
+		if role == "nonvoter" {
+			vote = 0
+		}
+		voters += vote
+		switch status {
+		case nodeUnreachable:
+			down = append(down, id)
+			downVoters += vote
+		case nodeEmpty:
+			lost = append(lost, id)
+		case nodeForeign:
+			foreign = append(foreign, id)
+		default:
+			running = append(running, id)
+			runningVoters += vote
+		}
+		if status == nodeNotReady {
+			behind = append(behind, id)
+		}
+		if n.diskLow() {
+			low = append(low, id)
+		}
+	}
+	needed := voters/2 + 1
+	d.reason = fmt.Sprintf("Voters running with their data: %d of %d; needed: %d.", runningVoters, voters, needed)
+	switch {
+	case voters == 0:
+		d.reason = "No node that answered is a member of a cluster."
+		d.steps = []string{"For a new cluster, start every listed node. Otherwise pass the client address of a node that has data with --addr."}
+	case d.quorum:
+		d.advise(down, "Start %s, or check the network. Replace a node that is gone for good.")
+		d.advise(slices.Concat(lost, foreign), "Replace %s: run `limitd cluster remove ID`, then start the node empty, with --join. With --peers, this is automatic.")
+		d.advise(behind, "Run `limitd cluster wait`. If that times out, check the log and the peer port of %s.")
+	case len(foreign) > 0: // a second recovery would split the cluster
+		d.advise(foreign, "The cluster may have been recovered or replaced. Ask %s with --addr before you change anything.")
+	case runningVoters >= needed:
+		d.advise(running, "An election takes a few seconds. If this lasts, check the peer ports and credentials of %s.")
+	case runningVoters+downVoters >= needed:
+		d.advise(down, "Start %s, or check the network. If their data is gone for good, see `limitd recover --help`.")
+	default:
+		d.advise(slices.Concat(running, down), "Too many voters have lost their data. Keep the data of %s: stop the node and run `limitd recover` on its data directory. Recover only one node.")
+	}
+	d.advise(low, "Free disk space on %s.")
+	return d
+}

@@ -1,0 +1,206 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"limitd/internal/client"
+
+	"github.com/spf13/cobra"
+)
+
+const (
+	// unreachableAfterMS spans three of the status requests that nodes send each other.
+	unreachableAfterMS = 3000
+	memberTimeout      = 2 * time.Second
+)
+
+func newClusterNodes(c *remote) *cobra.Command {
+	return &cobra.Command{
+		Use:   "nodes",
+		Short: "List the nodes, and say whether there is a quorum",
+		Long: `List the nodes with their roles, and ask each of them for its status:
+
+  ok           it serves clients
+  low-disk     it is below limits.min_free_disk
+  not-ready    it runs, but is loading, catching up or has no leader
+  empty        it runs without data
+  foreign      its data is not that of this member
+  unreachable  it does not answer, and its peers have not heard from it for 3s
+
+Whether there is a quorum, and what to do next, is printed to standard error.
+With --json, every row has both. The exit code is 0 even without a quorum.`,
+		Example: `  limitd cluster nodes
+  limitd cluster nodes --json | jq -r '.[] | select(.role=="leader").id'`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			members, err := survey(cmd.Context(), func(ctx context.Context, addr, what string) ([]object, error) {
+				return c.rows(ctx, client.Timeout, addr, what)
+			})
+			if err != nil {
+				return err
+			}
+			d := diagnose(members)
+			rows := make([]object, len(members))
+			for i, m := range members {
+				rows[i] = m.columns(d.quorum)
+				if c.json {
+					rows[i] = append(rows[i], pair{"answered", m.own != nil}, pair{"disk_low", m.diskLow()},
+						pair{"quorum", d.quorum}, pair{"next_step", d.nextStep()})
+				}
+			}
+			if c.json {
+				return printJSON(cmd.OutOrStdout(), rows)
+			}
+			if err := printTable(cmd.OutOrStdout(), rows); err != nil {
+				return err
+			}
+			fmt.Fprint(cmd.ErrOrStderr(), d)
+			return nil
+		},
+	}
+}
+
+// askFunc is remote.all.
+type askFunc func(ctx context.Context, addr, what string) ([]object, error)
+
+// selfReport is what a node answers to RL.CLUSTER STATUS and RL.CLUSTER NODES.
+type selfReport struct {
+	status object
+	nodes  []object
+}
+
+func askSelf(ctx context.Context, ask askFunc, addr string) (*selfReport, error) {
+	nodes, err := ask(ctx, addr, "NODES")
+	if err != nil {
+		return nil, err
+	}
+	status, err := ask(ctx, addr, "STATUS")
+	if err != nil {
+		return nil, err
+	}
+	return &selfReport{status[0], nodes}, nil
+}
+
+// row returns the node's own row, or nil if it is not in the membership that it knows.
+func (r *selfReport) row() object {
+	for _, n := range r.nodes {
+		if n.text("raft_id") == r.status.text("raft_id") {
+			return n
+		}
+	}
+	return nil
+}
+
+// survey lists the nodes and asks each of them. A node without data knows no members, so
+// the list then comes from the member with the highest term.
+func survey(ctx context.Context, ask askFunc) ([]surveyed, error) {
+	first, err := askSelf(ctx, ask, "")
+	if err != nil {
+		return nil, err
+	}
+	members := askEach(ctx, ask, first, first)
+	if first.row() != nil {
+		return members, nil
+	}
+	var best *selfReport
+	for _, m := range members {
+		if m.own != nil && m.own.row() != nil && (best == nil || m.own.status.number("term") > best.status.number("term")) {
+			best = m.own
+		}
+	}
+	if best == nil {
+		return members, nil
+	}
+	return askEach(ctx, ask, best, first), nil
+}
+
+// askEach asks the nodes that lister knows, except for lister and first, which have answered.
+func askEach(ctx context.Context, ask askFunc, lister, first *selfReport) []surveyed {
+	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
+	defer cancel()
+	members := make([]surveyed, len(lister.nodes))
+	var asking sync.WaitGroup
+	for i, row := range lister.nodes {
+		m := &members[i]
+		m.listed = row
+		switch id := row.text("id"); {
+		case id == lister.status.text("id"):
+			m.own = lister
+		case id == first.status.text("id"):
+			m.own = first
+		case row.text("resp") != "":
+			asking.Go(func() {
+				// From here, a loopback address may lead to another node.
+				if own, err := askSelf(ctx, ask, row.text("resp")); err == nil && own.status.text("id") == id {
+					m.own = own
+				}
+			})
+		}
+	}
+	asking.Wait()
+	return members
+}
+
+// surveyed is one node as a member lists it, and as it describes itself.
+type surveyed struct {
+	listed object
+	own    *selfReport // nil: no answer at its client address
+}
+
+// The values of the status column.
+const (
+	nodeOK          = "ok"
+	nodeLowDisk     = "low-disk"
+	nodeNotReady    = "not-ready"
+	nodeEmpty       = "empty"
+	nodeForeign     = "foreign"
+	nodeUnreachable = "unreachable"
+)
+
+// isItself reports whether the node answered with the Raft ID that it is listed under.
+func (m surveyed) isItself() bool {
+	return m.own != nil && m.own.status.text("raft_id") == m.listed.text("raft_id")
+}
+
+func (m surveyed) ready() bool { return m.isItself() && m.own.status.number("ready") == 1 }
+
+func (m surveyed) diskLow() bool {
+	return m.listed.number("disk_low") == 1 || m.own != nil && m.own.row().number("disk_low") == 1
+}
+
+// status relies on the lister where the node's client address is out of reach from here.
+func (m surveyed) status(quorum bool) string {
+	contact := m.listed.number("contact_ms")
+	switch {
+	case m.own != nil && !m.isItself() && m.own.row() == nil && m.own.status.text("cluster_id") == "":
+		return nodeEmpty
+	case m.own != nil && !m.isItself():
+		return nodeForeign
+	case m.own == nil && m.listed.number("data_lost") == 1:
+		return nodeEmpty
+	case m.own == nil && (contact < 0 || contact > unreachableAfterMS):
+		return nodeUnreachable
+	case !quorum || m.own != nil && !m.ready():
+		return nodeNotReady
+	case m.diskLow():
+		return nodeLowDisk
+	}
+	return nodeOK
+}
+
+// columns returns the node's row of the table.
+func (m surveyed) columns(quorum bool) (row object) {
+	for _, p := range m.listed {
+		switch {
+		case p.name == "disk_low", p.name == "data_lost": // part of the status
+			continue
+		case p.name == "applied" && m.own != nil:
+			p.value = m.own.status.number("applied_index")
+		}
+		row = append(row, p)
+	}
+	return append(row, pair{"status", m.status(quorum)})
+}
