@@ -24,6 +24,21 @@ var rejects = []Nemesis{
 		}
 		return e.reject(ctx, "dials to "+id, oneWay(e.others(id), []string{id}))
 	}},
+	// Other faults would leave the followers no healthy majority, and so nothing to check.
+	{"undialable-leader", "a leader that dials out, cannot be dialled and keeps leading", Firewall | Links | Nodes | Members, []lab.Ability{lab.Reject}, func(ctx context.Context, e *Env) error {
+		firewall, ok := e.Lab.Network().(lab.Firewall)
+		if !ok {
+			return lab.ErrUnable
+		}
+		id := e.leader()
+		return e.during([]string{id}, "dials to it are rejected", func() error {
+			if err := firewall.Reject(oneWay(e.others(id), []string{id})); err != nil {
+				return err
+			}
+			e.wait(ctx, 5500*time.Millisecond, 6*time.Second) // long enough for service to be due
+			return firewall.Reject(nil)
+		})
+	}},
 }
 
 // reject applies firewall rules for 0.2 to 2.5 s. It also resets the idle connections between

@@ -22,6 +22,28 @@ var transfers = []Nemesis{
 		}
 		return nil
 	}},
+	{"transfer-hung", "a leader that stops writing, or exits, because its successor hangs", Nodes | Members, nil, func(ctx context.Context, e *Env) error {
+		leader := e.leader()
+		others := e.others(leader)
+		hung := others[e.Rand.IntN(len(others))]
+		n := e.Lab.Node(hung)
+		return e.during([]string{hung}, "SIGSTOP, and leadership is handed to it", func() error {
+			var asking sync.WaitGroup
+			defer asking.Wait()
+			transfer := func(to ...string) { // a refusal is an answer
+				e.Ask.AskFor(changeTime, leader, append([]string{"RL.CLUSTER", "TRANSFER"}, to...)...)
+			}
+			asking.Go(func() { transfer(hung) })
+			e.wait(ctx, 0, 2*time.Millisecond) // it hangs before the transfer, or during it
+			if err := n.Pause(); err != nil {
+				return err
+			}
+			e.wait(ctx, 2*time.Second, 3*time.Second)
+			asking.Go(func() { transfer() })
+			e.wait(ctx, 500*time.Millisecond, time.Second)
+			return n.Resume()
+		})
+	}},
 	{"transfer-storm", "a leader that hands over to a node that lags, is cut off meanwhile, and refuses for ever", Links | Members, []lab.Ability{lab.Netns}, func(ctx context.Context, e *Env) error {
 		leader := e.leader()
 		lagging := e.others(leader)[0]

@@ -25,6 +25,7 @@ type Options struct {
 	Workers int               `json:"workers"`
 	Rate    float64           `json:"rate"` // operations per second
 	TLS     bool              `json:"tls,omitempty"`
+	InOrder bool              `json:"in_order,omitempty"` // the first periods have one nemesis each, as listed
 	Slow    bool              `json:"slow,omitempty"`
 	Proxy   bool              `json:"proxy,omitempty"`
 	Store   string            `json:"log_store,omitempty"` // raft.log_store of the nodes; empty: the default

@@ -28,10 +28,12 @@ var profiles = map[string]Options{
 		Nemeses: "power-one,power-all,kill-all,lag,clock-leader,clock-all,clock-strobe,remove-leader,replace,demote,remove-partitioned"},
 	"ci-disks": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400,
 		Nemeses: "disk-full-leader,disk-stall-leader,disk-stall-follower,disk-slow-leader,disk-error-follower,damage-flip,damage-old,hostile-bytes,slow-cpu,power-majority"},
+	"ci-transfers": {Time: 13 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
+		Nemeses: "transfer-hung,undialable-leader,mute,deaf"},
 }
 
 // CI are the profiles of every change.
-var CI = []string{"ci-network", "ci-machines", "ci-disks"}
+var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers"}
 
 // Profile returns the options with this name.
 func Profile(name string) (Options, error) {

@@ -66,6 +66,11 @@ func draw(r *rand.Rand, all []nemesis.Nemesis) (p plan) {
 	return p
 }
 
+// alone is a period with one fault, which the next period follows at once.
+func alone(n nemesis.Nemesis) plan {
+	return plan{faults: []nemesis.Nemesis{n}, after: []time.Duration{0}}
+}
+
 // begin has a fault begin the plan. Of the others, those stay that can be at work with it.
 func (p *plan) begin(first nemesis.Nemesis) {
 	faults, after := []nemesis.Nemesis{first}, []time.Duration{0}
@@ -96,6 +101,9 @@ func (r *runner) harass(ctx context.Context, first *nemesis.Nemesis, all []nemes
 		plan := draw(random, all)
 		if stream == faultStreams && first != nil {
 			plan.begin(*first)
+		}
+		if period := int((stream - faultStreams) / faultsMost); r.o.InOrder && period < len(all) {
+			plan = alone(all[period])
 		}
 		p := Period{At: r.rec.Now()}
 		for i, n := range plan.faults {
