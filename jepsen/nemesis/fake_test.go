@@ -24,6 +24,9 @@ import (
 // fakeLab is a cluster that behaves: who runs answers, the first member that runs leads,
 // changes are made at once. It notes what was done.
 type fakeLab struct {
+	undialable string // the target of the firewall rules
+	clings     bool   // it leads nevertheless
+
 	lab.Lab
 	dir     string // of the history
 	mu      sync.Mutex
@@ -275,7 +278,7 @@ func (l *fakeLab) answer(id string, args []string) string {
 
 func (l *fakeLab) leading() string {
 	for _, n := range l.nodes {
-		if n.running && l.members[n.id] == "voter" {
+		if n.running && l.members[n.id] == "voter" && (n.id != l.undialable || l.clings) {
 			return n.id
 		}
 	}
@@ -311,4 +314,12 @@ func inBubble(t *testing.T, name string, test func(*testing.T, context.Context))
 	})
 }
 
-func (l *fakeLab) Reject(rules []lab.Cut) error { return l.Cut(rules) }
+func (l *fakeLab) Reject(rules []lab.Cut) error {
+	l.mu.Lock()
+	l.undialable = ""
+	if len(rules) > 0 {
+		l.undialable = rules[0].To
+	}
+	l.mu.Unlock()
+	return l.Cut(rules)
+}

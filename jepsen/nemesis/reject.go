@@ -31,11 +31,16 @@ var rejects = []Nemesis{
 			return lab.ErrUnable
 		}
 		id := e.leader()
+		before, _ := e.Ask.Info(id)
 		return e.during([]string{id}, "dials to it are rejected", func() error {
 			if err := firewall.Reject(oneWay(e.others(id), []string{id})); err != nil {
 				return err
 			}
-			e.wait(ctx, 5500*time.Millisecond, 6*time.Second) // long enough for service to be due
+			lasted := e.wait(ctx, 5500*time.Millisecond, 6*time.Second) // long enough for service to be due
+			after, _ := e.Ask.Info(id)
+			if lasted && after["raft_role"] == "leader" && after["raft_term"] == before["raft_term"] {
+				e.complain("%s kept leading though nobody could dial it", id)
+			}
 			return firewall.Reject(nil)
 		})
 	}},

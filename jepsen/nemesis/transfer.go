@@ -24,6 +24,7 @@ var transfers = []Nemesis{
 	}},
 	{"transfer-hung", "a leader that stops writing, or exits, because its successor hangs", Nodes | Members, nil, func(ctx context.Context, e *Env) error {
 		leader := e.leader()
+		ran := e.Lab.Node(leader).Running()
 		others := e.others(leader)
 		hung := others[e.Rand.IntN(len(others))]
 		n := e.Lab.Node(hung)
@@ -41,6 +42,9 @@ var transfers = []Nemesis{
 			e.wait(ctx, 2*time.Second, 3*time.Second)
 			asking.Go(func() { transfer() })
 			e.wait(ctx, 500*time.Millisecond, time.Second)
+			if ran && !e.Lab.Node(leader).Running() {
+				e.complain("%s ended during a transfer to %s: %s", leader, hung, lastLine(e.Lab.Node(leader)))
+			}
 			return n.Resume()
 		})
 	}},
