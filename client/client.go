@@ -143,10 +143,11 @@ func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply an
 	}()
 	for try := 0; ; try++ {
 		node := c.current.Load()
-		if reply, err = c.attempt(ctx, c.nodes[node], args); err == nil {
+		var sent bool
+		if reply, sent, err = c.attempt(ctx, c.nodes[node], args); err == nil {
 			return reply, nil
 		}
-		temporary, mayHaveRun := classify(err)
+		temporary, mayHaveRun := classify(err, sent)
 		if inDoubt = inDoubt || mayHaveRun; !temporary {
 			return nil, err
 		}
@@ -166,22 +167,42 @@ func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply an
 	}
 }
 
-func (c *Client) attempt(ctx context.Context, node *redis.Client, args []any) (any, error) {
+// commandName notes when go-redis writes it to a connection. go-redis's errors do not tell
+// a timeout while connecting or logging in from one after the command has left.
+type commandName struct {
+	name    string
+	written bool
+}
+
+func (n *commandName) String() string { return n.name }
+
+func (n *commandName) MarshalBinary() ([]byte, error) {
+	n.written = true
+	return []byte(n.name), nil
+}
+
+func (c *Client) attempt(ctx context.Context, node *redis.Client, args []any) (reply any, sent bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout)
 	defer cancel()
-	reply, err := node.Do(ctx, args...).Result()
+	name := &commandName{name: args[0].(string)}
+	reply, err = node.Do(ctx, append([]any{name}, args[1:]...)...).Result()
 	if e, ok := errors.AsType[redis.Error](err); ok {
 		code, message, _ := strings.Cut(e.Error(), " ")
-		return nil, &Error{code, message}
+		err = &Error{code, message}
+	} else if err != nil && strings.Contains(err.Error(), `"HTTP/1.`) {
+		err = &Error{"ERR", node.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
 	}
-	if err != nil && strings.Contains(err.Error(), `"HTTP/1.`) {
-		return nil, &Error{"ERR", node.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
-	}
-	return reply, err
+	return reply, name.written, err
+}
+
+// undecided reports whether a valid call got no decision: no node answered, or there was no room.
+func undecided(err error) bool {
+	e, replied := errors.AsType[*Error](err)
+	return errors.Is(err, ErrUnavailable) || replied && e.Code == "OOM"
 }
 
 // classify follows docs/errors.md.
-func classify(err error) (temporary, mayHaveRun bool) {
+func classify(err error, sent bool) (temporary, mayHaveRun bool) {
 	if e, ok := errors.AsType[*Error](err); ok {
 		switch e.Code {
 		case "INDOUBT":
@@ -191,10 +212,7 @@ func classify(err error) (temporary, mayHaveRun bool) {
 		}
 		return strings.HasPrefix(e.Message, "max number of clients"), false
 	}
-	op, _ := errors.AsType[*net.OpError](err)
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	unsent := untrusted || op != nil && op.Op == "dial" || errors.Is(err, redis.ErrClosed)
-	return true, !unsent
+	return true, sent
 }
 
 func (c *Client) pause(ctx context.Context, d time.Duration) error {

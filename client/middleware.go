@@ -21,7 +21,8 @@ type MiddlewareOptions struct {
 	// PermitTTL, if set, holds a permit while the handler runs, as concurrency limits require.
 	// It is committed afterwards, unless the handler has settled it through [PermitFrom].
 	PermitTTL time.Duration
-	// FailOpen admits requests on ErrUnavailable instead of answering 503. Other errors never admit.
+	// FailOpen admits requests on ErrUnavailable and OOM instead of answering 503. Other
+	// errors never admit.
 	FailOpen bool
 	// RetryAfterOnly hides limits and rule names, for routes such as a login.
 	RetryAfterOnly bool
@@ -91,7 +92,7 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 		o.OnError(r, err)
 	}
 	switch {
-	case o.FailOpen && errors.Is(err, ErrUnavailable):
+	case o.FailOpen && undecided(err):
 		next.ServeHTTP(w, r)
 	case badInput(err):
 		problem{Code: "invalid_request", Message: "the request lacks a valid value for its rate limit"}.write(w, http.StatusBadRequest)

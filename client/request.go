@@ -34,7 +34,8 @@ type Request struct {
 	// MaxWait is how long to keep asking after a denial.
 	MaxWait time.Duration
 
-	// Fallback decides when the cluster cannot. If it is nil, such calls return ErrUnavailable.
+	// Fallback decides when the cluster cannot. If it is nil, such calls return ErrUnavailable,
+	// or an *Error with the code OOM.
 	Fallback *LocalLimit
 	// FallbackKey is what Fallback counts by. The default is all keys and attributes together.
 	FallbackKey string

@@ -81,10 +81,12 @@ func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, erro
 		if err == nil {
 			return parseDecision(args[0], reply)
 		}
-		if r.Fallback == nil || !errors.Is(err, ErrUnavailable) {
+		if r.Fallback == nil || !undecided(err) {
 			return Decision{}, err
 		}
-		c.watch(r.command(mode{peek: true}))
+		if errors.Is(err, ErrUnavailable) { // a full cluster still decides other calls
+			c.watch(r.command(mode{peek: true}))
+		}
 	}
 	return r.Fallback.decide(r, c.now(), m.peek), nil
 }

@@ -1,0 +1,93 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/tidwall/redcon"
+)
+
+// failingNode answers every command of limitd with an error. With reply "", it answers
+// nothing at all, like a process that is stopped.
+func failingNode(t *testing.T, reply string) string {
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	t.Cleanup(func() { ln.Close() })
+	if reply == "" {
+		return ln.Addr().String()
+	}
+	go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
+		if strings.HasPrefix(string(cmd.Args[0]), "RL.") {
+			c.WriteError(reply)
+		} else {
+			c.WriteError("ERR unknown command")
+		}
+	}, nil, nil)
+	return ln.Addr().String()
+}
+
+func TestFailOpenCoversEveryUndecidedCall(t *testing.T) {
+	for reply, undecided := range map[string]bool{
+		"OOM the leader is at limits.max_memory": true, "BUSY queue": true, "LOADING state": true, "TRYAGAIN now": true,
+		"CLUSTERDOWN no leader": true, "INDOUBT perhaps": true, "ERR max number of clients reached": true,
+		"ERR unknown policy": false, "NOPERM no": false, "NOAUTH no": false, "WRONGTYPE no": false,
+	} {
+		t.Run(reply, func(t *testing.T) {
+			t.Parallel()
+			c := must(New(Options{Addrs: []string{failingNode(t, reply)}, AttemptTimeout: time.Minute}))
+			defer c.Close()
+			giveUpSoon(c)
+			status := map[bool]string{true: "204", false: "503"}[undecided]
+			for _, q := range []Request{{Key: "k", Limit: "5/1m"}, {Policy: "p"}, {Key: "k", Limit: "5/1m", Lease: true}} {
+				equal(t, visit(c, q, MiddlewareOptions{FailOpen: true}, served)[:3], status)
+				equal(t, visit(c, q, MiddlewareOptions{FailOpen: true, PermitTTL: time.Hour}, served)[:3], status)
+				equal(t, visit(c, q, MiddlewareOptions{}, served)[:3], "503")
+				q.Fallback = NewLocalLimit(1, time.Hour)
+				d, err := c.Take(t.Context(), q)
+				equal(t, err == nil && d.Allowed && d.Reason == ReasonFallback, undecided)
+			}
+		})
+	}
+}
+
+func TestACallThatWasNotSentIsNotInDoubt(t *testing.T) {
+	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "5/1h"}
+	dials := map[string]func(context.Context) (net.Conn, error){
+		"dial timeout": func(ctx context.Context) (net.Conn, error) { return nil, context.DeadlineExceeded },
+		"closed in the handshake": func(context.Context) (net.Conn, error) {
+			ours, theirs := net.Pipe()
+			return ours, theirs.Close()
+		},
+		"TLS handshake": func(context.Context) (net.Conn, error) { return nil, io.EOF },
+	}
+	for name, dial := range dials {
+		c := must(New(Options{Addrs: []string{"127.0.0.1:0", r.Addr().String()}, DisableAutoID: true, Timeout: time.Minute, AttemptTimeout: time.Minute}))
+		defer c.Close()
+		c.nodes[0].AddHook(dialing{dial: dial})
+		if d, err := c.Take(t.Context(), q); !d.Allowed {
+			t.Errorf("%s: the next node was not asked: %v", name, err)
+		}
+	}
+	r.expectLeft(q, 2)
+
+	c := must(New(Options{Addrs: []string{failingNode(t, "")}, DisableAutoID: true, Timeout: 50 * time.Millisecond}))
+	defer c.Close()
+	if _, err := c.Take(t.Context(), q); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrInDoubt) {
+		t.Errorf("a node that never answered the handshake: %v", err)
+	}
+}
+
+// dialing replaces a node's dialer.
+type dialing struct {
+	wholeAttempts
+	dial func(context.Context) (net.Conn, error)
+}
+
+func (d dialing) DialHook(redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, _, _ string) (net.Conn, error) { return d.dial(ctx) }
+}
