@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -166,8 +167,13 @@ func (r *helmRelease) deletePod(i int, stop func(*process)) {
 	delete(r.pods, i)
 }
 
-// awaitProbe waits for status 200. Like the kubelet, it does not verify certificates.
 func (r *helmRelease) awaitProbe(c *container, p httpProbe, login string) {
+	r.t.Helper()
+	r.awaitStatus(c, p, login, 200)
+}
+
+// awaitStatus waits for an HTTP status. Like the kubelet, it does not verify certificates.
+func (r *helmRelease) awaitStatus(c *container, p httpProbe, login string, status int) {
 	r.t.Helper()
 	url := ""
 	for _, port := range r.set.Spec.Template.Spec.Containers[0].Ports {
@@ -178,7 +184,7 @@ func (r *helmRelease) awaitProbe(c *container, p httpProbe, login string) {
 	kubelet := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{
 		DialContext: r.dial, DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true},
 	}}
-	eventually(r.t, 2*time.Minute, "200 from "+url, func() bool {
+	eventually(r.t, 2*time.Minute, fmt.Sprint(status, " from ", url), func() bool {
 		if !c.main.running() {
 			r.t.Fatalf("%s has exited", c.name)
 		}
@@ -187,7 +193,7 @@ func (r *helmRelease) awaitProbe(c *container, p httpProbe, login string) {
 			return false
 		}
 		res.Body.Close()
-		return res.StatusCode == 200
+		return res.StatusCode == status
 	})
 }
 
@@ -229,9 +235,15 @@ func TestDeployHelmLifecycle(t *testing.T) {
 		r.deletePod(i, (*process).terminate)
 		r.reconcile("rolling restart")
 	}
-	for i := range 3 {
-		r.deletePod(i, (*process).kill)
-	}
+	readiness, strict := r.set.Spec.Template.Spec.Containers[0].ReadinessProbe, scrape
+	strict.HTTPGet.Path = "/readyz"
+	r.deletePod(1, (*process).kill)
+	r.deletePod(2, (*process).kill)
+	r.awaitStatus(r.pods[0], strict, "", 503)
+	r.awaitProbe(r.pods[0], readiness, "") // the survivor stays in the Service
+	r.deletePod(0, (*process).kill)
+	r.startPod(0)
+	r.awaitStatus(r.pods[0], readiness, "", 503) // a rolling update would wait
 	r.reconcile("restart of all pods")
 
 	before := r.set.Spec.Template
@@ -269,6 +281,21 @@ func TestDeployHelmGrowsFromOnePod(t *testing.T) {
 		out, err := exec.Command("helm", strings.Fields("template "+args+" "+chartDir)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("helm template %s: %v\n%.300s", args, err, out)
+		}
+	}
+}
+
+func TestDeployHelmDrainDelay(t *testing.T) {
+	t.Parallel()
+	for args, want := range map[string]string{
+		"1.30.0":                             `(?s)GracePeriodSeconds: 35\n.*sleep: \{seconds: 5\}`,
+		"1.33.1-gke.1 --set drainSeconds=40": `(?s)GracePeriodSeconds: 70\n.*sleep: \{seconds: 40\}`,
+		"1.30.0 --set drainSeconds=0":        "",
+		"1.29.0":                             "",
+	} {
+		text := toolOutput(t, ".", "helm", strings.Fields("template limitd "+chartDir+" --kube-version "+args)...)
+		if !regexp.MustCompile(want).MatchString(text) || strings.Contains(text, "preStop") != (want != "") {
+			t.Errorf("--kube-version %s: want %q in:\n%s", args, want, text)
 		}
 	}
 }

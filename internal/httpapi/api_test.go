@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -250,4 +251,17 @@ func TestWait(t *testing.T) {
 	ctx, disconnect := context.WithCancel(t.Context())
 	waitUntil(ctx, disconnect, 0)
 	waitUntil(t.Context(), func() { a.Drain(time.Minute) }, 429)
+}
+
+func TestStickyReadiness(t *testing.T) {
+	a, problem := newAPI(t, ""), error(nil)
+	a.cfg.Ready = func() error { return problem }
+	for _, step := range []struct {
+		problem       error
+		sticky, plain int
+	}{{io.EOF, 503, 503}, {nil, 200, 200}, {io.EOF, 200, 503}} {
+		problem = step.problem
+		a.send("GET /readyz?sticky", "").want(step.sticky)
+		a.send("GET /readyz", "").want(step.plain)
+	}
 }

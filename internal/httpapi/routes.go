@@ -20,10 +20,15 @@ func (s *Server) routes() http.Handler {
 
 func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") }
 
-func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
-	if err := s.cfg.Ready(); err != nil {
-		http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
-		return
+// readyz with ?sticky stays 200 after it first was, so that a load balancer keeps sending
+// calls for on_error to answer.
+func (s *Server) readyz(w http.ResponseWriter, r *http.Request) {
+	if !s.wasReady.Load() || !r.URL.Query().Has("sticky") {
+		if err := s.cfg.Ready(); err != nil {
+			http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		s.wasReady.Store(true)
 	}
 	io.WriteString(w, "ready\n")
 }

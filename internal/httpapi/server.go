@@ -55,6 +55,7 @@ type Server struct {
 	conns atomic.Int64
 
 	waiters  slots.Pool
+	wasReady atomic.Bool
 	draining context.Context
 	endWaits context.CancelFunc
 

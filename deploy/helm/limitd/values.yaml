@@ -30,6 +30,9 @@ resources:
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 1Gi}
 
+# How long a pod keeps serving after it leaves the Service. Needs Kubernetes 1.30; 0 turns it off.
+drainSeconds: 5
+
 # required: one pod per machine. preferred: for test clusters with too few machines.
 antiAffinity: required
 nodeSelector: {}

@@ -1,5 +1,7 @@
 {{- $name := include "limitd.name" . }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
+{{- /* helm upgrade --reuse-values does not add new defaults. */}}
+{{- $drain := ternary .Values.drainSeconds 5 (hasKey .Values "drainSeconds") | int }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -8,7 +10,7 @@ metadata:
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
-  podManagementPolicy: Parallel # no pod is ready without a quorum
+  podManagementPolicy: Parallel # no pod becomes ready without a quorum
   minReadySeconds: 5
   selector:
     matchLabels: {{- include "limitd.labels" . | nindent 6 }}
@@ -21,6 +23,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
+      terminationGracePeriodSeconds: {{ add 30 $drain }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
@@ -94,11 +97,16 @@ spec:
             httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
             timeoutSeconds: 5
             failureThreshold: 6
-          readinessProbe: # outlasts an election
-            httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+          readinessProbe: # a new pod waits for a quorum, and then stays in the Service without one
+            httpGet: {path: "/readyz?sticky", port: http, scheme: {{ $scheme }}}
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 3
+          {{- if and $drain (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+          lifecycle:
+            preStop: # serve until every proxy has dropped this pod
+              sleep: {seconds: {{ $drain }}}
+          {{- end }}
           resources: {{ toJson .Values.resources }}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
