@@ -63,7 +63,7 @@ func TestCtrlCInATerminalReachesTheNodesInOrder(t *testing.T) {
 
 func TestLocalGoesOnWithItsData(t *testing.T) {
 	t.Parallel()
-	dir, port := t.TempDir(), reserveLocal(t, 1)
+	dir, port := t.TempDir(), reserveLocal(t, 3)
 	for round := range int64(2) {
 		p := startLocal(t, dir, port, 1)
 		if r := dial(t, addr(port)).mustThrottle("kept", 9, 1, 3600, 1); r[2] != 9-round {
@@ -89,10 +89,38 @@ func TestLocalSaysWhichNodeCannotStart(t *testing.T) {
 	if code := p.wait(30 * time.Second); code != 2 {
 		t.Errorf("code %d", code)
 	}
-	for _, want := range []string{"n2 exited during startup", "address already in use", filepath.Join("limitd-local", "n2.log")} {
+	for _, want := range []string{"n2 cannot listen on " + addr(port+1001), "address already in use", "--port"} {
 		if !strings.Contains(p.out.String(), want) {
 			t.Errorf("%q is missing in:\n%s", want, p.out)
 		}
+	}
+}
+
+func TestLocalSaysWhichNodeExitsDuringStartup(t *testing.T) {
+	t.Parallel()
+	dir, port := t.TempDir(), reserveLocal(t, 2)
+	if err := os.WriteFile(filepath.Join(dir, "n2"), nil, 0o600); err != nil { // in place of its data directory
+		t.Fatal(err)
+	}
+	p := launch(t, dir, "local", "local", "--dir", ".", "--nodes", "2", "--port", strconv.Itoa(port))
+	if code := p.wait(30 * time.Second); code != 2 || !strings.Contains(p.out.String(), "n2 exited during startup") || !strings.Contains(p.out.String(), "n2.log") {
+		t.Errorf("code %d:\n%s", code, p.out)
+	}
+}
+
+func TestDemoBesideAnotherClusterTouchesNothing(t *testing.T) {
+	t.Parallel()
+	dir, port := t.TempDir(), reserveLocal(t, 1)
+	startLocal(t, dir, port, 1)
+	p := launch(t, dir, "demo", "local", "--demo", "--nodes", "1", "--port", strconv.Itoa(port))
+	if code := p.wait(30 * time.Second); code != 2 || !strings.Contains(p.out.String(), "n1 cannot listen on "+addr(port)) {
+		t.Errorf("code %d:\n%s", code, p.out)
+	}
+	if document := dial(t, addr(port)).Do(t.Context(), "RL.POLICY", "GET").Val(); document != nil {
+		t.Errorf("the other cluster has policies: %.80q", document)
+	}
+	if _, err := os.Stat(filepath.Join(dir, "limitd-local")); err == nil {
+		t.Error("the demo made its directory")
 	}
 }
 

@@ -16,7 +16,7 @@ type remote struct {
 }
 
 func (c *remote) flags(cmd *cobra.Command) {
-	cmd.PersistentFlags().StringVar(&c.Addr, "addr", "", "`ADDRESSES` of nodes: HOST:PORT, redis:// or rediss://, separated by commas (default: $LIMITD_ADDR, or 127.0.0.1:6380, then 127.0.0.1:6381)")
+	cmd.PersistentFlags().StringVar(&c.Addr, "addr", "", "`ADDRESSES` of nodes: HOST[:PORT], redis:// or rediss://, separated by commas (default: $LIMITD_ADDR, or ports 6380 to 6383 of 127.0.0.1)")
 	cmd.PersistentFlags().BoolVar(&c.json, "json", false, "print JSON")
 	cmd.PersistentFlags().StringVar(&c.User, "user", "", "`NAME` to log in with (default: $"+client.EnvUser+")")
 	cmd.PersistentFlags().StringVar(&c.Password, "password", "", "`PASSWORD` to log in with (default: $"+client.EnvPassword+", which is not visible in the process list)")

@@ -36,7 +36,7 @@ func TestErrorsAreNotRawLibraryErrors(t *testing.T) {
 		"explain":                          "wrong number of arguments; usage: limitd explain LIMIT [LIMIT ...] [flags]",
 		"take --cost 99999999999999999999": `invalid value "99999999999999999999" for --cost: out of range`,
 		"cluster status --addr " + closed:  "cannot connect to " + closed + ": connection refused",
-		"cluster status --addr 127.0.0.1":  "cannot connect to 127.0.0.1: missing port in address",
+		"cluster status --addr 25381":      "cannot connect to 25381: missing port in address",
 		"config check .":                   "cannot read configuration .: is a directory",
 		"snapshot inspect x":               "x: no such file or directory",
 		"simulate 1/1s --trace x":          "--trace x: no such file or directory",

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"net/url"
 	"os"
 	"regexp"
@@ -16,7 +17,10 @@ import (
 	"limitd/internal/certs"
 )
 
-const maxAddresses = 64
+const (
+	maxAddresses = 64
+	defaultPort  = "6380"
+)
 
 // endpoint is one parsed address.
 type endpoint struct {
@@ -35,7 +39,7 @@ func parseAddresses(list string) ([]endpoint, error) {
 	all := make([]endpoint, len(items))
 	for i, item := range items {
 		if !all[i].parse(strings.TrimSpace(item)) {
-			return nil, errors.New("invalid address: expected HOST:PORT or a redis:// or rediss:// URL without a query; percent-encode special characters in a password")
+			return nil, errors.New("invalid address: expected HOST, HOST:PORT or a redis:// or rediss:// URL without a query; percent-encode special characters in a password")
 		}
 	}
 	return all, nil
@@ -43,14 +47,14 @@ func parseAddresses(list string) ([]endpoint, error) {
 
 func (e *endpoint) parse(text string) bool {
 	if !strings.ContainsAny(text, "/@=") {
-		e.host = text // dialing reports what is wrong with it
+		e.host = withPort(text) // dialing reports what is wrong with it
 		return text != ""
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Hostname() == "" || strings.ContainsAny(text, "?#") {
 		return false
 	}
-	e.host, e.tls = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6380")), u.Scheme == "rediss"
+	e.host, e.tls = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), defaultPort)), u.Scheme == "rediss"
 	if password, ok := u.User.Password(); ok {
 		e.user, e.password = u.User.Username(), password
 	} else {
@@ -58,6 +62,17 @@ func (e *endpoint) parse(text string) bool {
 	}
 	e.db, err = strconv.Atoi(cmp.Or(strings.TrimPrefix(u.Path, "/"), "0"))
 	return err == nil && e.db >= 0
+}
+
+// withPort adds the default port to a bare name or IP address. A number is a port without a host.
+func withPort(text string) string {
+	host := strings.TrimSuffix(strings.TrimPrefix(text, "["), "]")
+	_, notIP := netip.ParseAddr(host)
+	isName := !strings.Contains(host, ":") && strings.Trim(host, "0123456789") != ""
+	if notIP == nil || isName {
+		return net.JoinHostPort(host, defaultPort)
+	}
+	return text
 }
 
 // Hosts returns the host:port of each address in a list, without credentials.

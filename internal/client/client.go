@@ -34,8 +34,8 @@ const (
 // ErrConnect means that no connection was made, so the command was not sent.
 var ErrConnect = errors.New("cannot connect")
 
-// defaultAddrs are where `limitd serve` and the first node of `limitd local` listen.
-const defaultAddrs = "127.0.0.1:6380,127.0.0.1:6381"
+// defaultAddrs are where `limitd serve` and the nodes of `limitd local` listen. Tests replace it.
+var defaultAddrs = "127.0.0.1:6380,127.0.0.1:6381,127.0.0.1:6382,127.0.0.1:6383"
 
 const (
 	dialTimeout  = 5 * time.Second

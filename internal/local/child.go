@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"limitd/internal/admin"
@@ -22,7 +23,9 @@ type child struct {
 	log      string // file of its output
 	http     string // its HTTP address, if any
 	cmd      *exec.Cmd
-	exitSeen bool // its exit was taken from local.exited
+	alive    context.Context // ends when cmd exits
+	lastPID  atomic.Int64    // awaitAnswer reads it while the node may be started again
+	exitSeen bool            // its exit was taken from local.exited
 }
 
 // start runs the node. The calling goroutine must keep its thread for as long
@@ -40,9 +43,12 @@ func (c *child) start(self, file string, exited chan<- *child) error {
 	if err != nil {
 		return fmt.Errorf("start %s: %w", c.node.ID, err)
 	}
-	c.cmd = cmd
+	alive, died := context.WithCancel(context.Background())
+	c.cmd, c.alive = cmd, alive
+	c.lastPID.Store(int64(cmd.Process.Pid))
 	go func() {
 		cmd.Wait() // the state it leaves tells more than its error
+		died()
 		release()
 		exited <- c
 	}()
@@ -72,21 +78,34 @@ func childEnv() []string {
 	})
 }
 
-func (c *child) pid() int { return c.cmd.Process.Pid }
+func (c *child) pid() int { return int(c.lastPID.Load()) }
 
 // state of a child whose exit was reported.
 func (c *child) state() *os.ProcessState { return c.cmd.ProcessState }
 
 func (c *child) end() string { return c.state().String() }
 
-// awaitAnswer asks the node until it decides: a read, which needs a
-// leader and leaves no trace.
-func (c *child) awaitAnswer(ctx context.Context) error {
+// decides sends a read, which needs a leader and leaves no trace. It first checks that the
+// server is this process's child, because another cluster may have won the race for the port.
+func (c *child) decides(ctx context.Context) error {
 	asked := client.Client{Addr: c.node.RESP}
+	info, err := asked.Call(ctx, client.Timeout, "INFO", "server")
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(fmt.Sprint(info), fmt.Sprintf("\nprocess_id:%d\r", c.pid())) {
+		return fmt.Errorf("another server is listening on %s", c.node.RESP)
+	}
+	_, err = asked.Call(ctx, client.Timeout, "EXISTS", admin.ProbeKey)
+	return err
+}
+
+// awaitAnswer asks the node until it decides.
+func (c *child) awaitAnswer(ctx context.Context) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		_, err := asked.Call(ctx, client.Timeout, "EXISTS", admin.ProbeKey)
+		err := c.decides(ctx)
 		if err == nil {
 			return nil
 		}

@@ -45,6 +45,21 @@ func localConfig(dir string, nodes, port int) (config.Config, error) {
 	return c, c.Validate()
 }
 
+// checkPorts fails if another program has a client or peer port of the nodes.
+func checkPorts(c config.Config) error {
+	for _, n := range c.Nodes {
+		for _, addr := range []string{n.RESP, n.Peer} {
+			ln, err := net.Listen("tcp", addr)
+			if err != nil {
+				return fmt.Errorf("%s cannot listen on %s: %w; stop the program that uses it, such as another `limitd local`, or choose other ports with --port",
+					n.ID, addr, osutil.Cause(err))
+			}
+			ln.Close()
+		}
+	}
+	return nil
+}
+
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // localFile is the configuration file of a local cluster.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"time"
 
@@ -24,26 +23,28 @@ const (
 )
 
 // demo loads the example policies and sends traffic, until ctx ends or for demoLength.
-func demo(ctx context.Context, addrs []string, say func(string)) error {
+// It stops calling a node that has exited, because another cluster may take its port.
+func demo(ctx context.Context, nodes []*child, say func(string)) error {
 	ctx, cancel := context.WithTimeout(ctx, demoLength)
 	defer cancel()
 	// The comment tells the demo's document from a user's copy of the examples.
-	cluster, document := single.Client{Addr: strings.Join(addrs, ",")}, "# Loaded by limitd local --demo.\n\n"+policies.Document()
-	stored, err := cluster.Call(ctx, single.Timeout, "RL.POLICY", "GET")
+	document := "# Loaded by limitd local --demo.\n\n" + policies.Document()
+	stored, err := callAlive(ctx, nodes, single.Timeout, "RL.POLICY", "GET")
 	if stored == nil && (err == nil || errors.Is(err, redis.Nil)) {
 		stored = document
-		_, err = cluster.Call(ctx, single.Timeout, "RL.POLICY", "SET", document, "IFVERSION", 0)
+		_, err = callAlive(ctx, nodes, single.Timeout, "RL.POLICY", "SET", document, "IFVERSION", 0)
 	}
 	if err != nil {
 		return fmt.Errorf("load the example policies: %w", err)
 	}
 	var clients []*client.Client
-	for i := range addrs {
-		c, err := client.New(client.Options{Addrs: append(addrs[i:len(addrs):len(addrs)], addrs[:i]...)})
+	for _, n := range nodes {
+		c, err := client.New(client.Options{Addrs: []string{n.node.RESP}})
 		if err != nil {
 			return err
 		}
 		defer c.Close()
+		context.AfterFunc(n.alive, func() { c.Close() })
 		clients = append(clients, c)
 	}
 	say(fmt.Sprintf("sending up to %d calls a second for %.0f minutes", demoMaxRate, demoLength.Minutes()))
@@ -53,12 +54,33 @@ func demo(ctx context.Context, addrs []string, say func(string)) error {
 			usePolicies = false
 			say("this cluster has other policies; leaving them alone and using only keys that start with demo:")
 		}
-		demoSecond(ctx, clients, second, usePolicies)
+		var open []*client.Client
+		for i, n := range nodes {
+			if n.alive.Err() == nil {
+				open = append(open, clients[i])
+			}
+		}
+		if open == nil {
+			return errNoNodes
+		}
+		demoSecond(ctx, open, second, usePolicies)
 		if usePolicies {
-			stored, err = cluster.Call(ctx, time.Second, "RL.POLICY", "GET")
+			stored, err = callAlive(ctx, nodes, time.Second, "RL.POLICY", "GET")
 		}
 	}
 	return nil
+}
+
+var errNoNodes = errors.New("all nodes have died")
+
+// callAlive sends a command to the first node that has not exited.
+func callAlive(ctx context.Context, nodes []*child, timeout time.Duration, args ...any) (any, error) {
+	for _, n := range nodes {
+		if n.alive.Err() == nil {
+			return single.Client{Addr: n.node.RESP}.Call(ctx, timeout, args...)
+		}
+	}
+	return nil, errNoNodes
 }
 
 // demoSecond sends one second of ordinary users, with a wave of abuse every 40 seconds.
@@ -139,10 +161,6 @@ func abusiveCall() client.Request {
 
 // startDemo runs the demo in the background and returns its messages.
 func (l *local) startDemo(ctx context.Context) <-chan string {
-	var addrs []string
-	for _, c := range l.children {
-		addrs = append(addrs, c.node.RESP)
-	}
 	messages := make(chan string)
 	say := func(text string) {
 		select {
@@ -151,7 +169,7 @@ func (l *local) startDemo(ctx context.Context) <-chan string {
 		}
 	}
 	go func() {
-		if err := demo(ctx, addrs, say); err != nil {
+		if err := demo(ctx, l.children, say); err != nil {
 			say("stopped: " + err.Error())
 		} else {
 			say("the traffic has ended; the nodes keep running")

@@ -45,6 +45,9 @@ func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http H
 	if err := http.check(nodes, port); err != nil {
 		return err
 	}
+	if err := checkPorts(cfg); err != nil {
+		return err
+	}
 	l, err := prepareLocal(cfg, dir)
 	if err != nil {
 		return err
@@ -122,7 +125,7 @@ func (l *local) run(ctx context.Context) error {
 				c.node.ID, c.pid(), c.end(), c.log, l.startLine(c))
 		}
 	}
-	return errors.New("all nodes have died")
+	return errNoNodes
 }
 
 // awaitAll returns when every node answers; a signal or a node that dies ends the wait with an error.

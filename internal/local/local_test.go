@@ -1,11 +1,17 @@
 package local
 
 import (
+	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
 
 	"limitd/internal/config"
 )
@@ -75,5 +81,56 @@ func TestHTTPPorts(t *testing.T) {
 		if (HTTP{true, port}).check(3, 6381) == nil {
 			t.Errorf("--http-port %d is accepted", port)
 		}
+	}
+}
+
+// otherServer answers like a ready node of another cluster, and counts the other commands.
+func otherServer(t *testing.T) (node *child, commands *atomic.Int64) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	commands = new(atomic.Int64)
+	go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
+		switch string(cmd.Args[0]) {
+		case "hello":
+			c.WriteError("ERR unknown command")
+		case "INFO":
+			c.WriteBulkString("# Server\r\nprocess_id:42\r\n")
+		default:
+			commands.Add(1)
+			c.WriteBulkString("")
+		}
+	}, nil, nil)
+	return &child{node: config.Node{RESP: ln.Addr().String()}, alive: t.Context()}, commands
+}
+
+func TestAnotherServerIsNotTakenForAChild(t *testing.T) {
+	node, _ := otherServer(t)
+	for pid, ours := range map[int64]bool{42: true, 4: false} {
+		node.lastPID.Store(pid)
+		if err := node.decides(t.Context()); (err == nil) != ours {
+			t.Errorf("child %d: %v", pid, err)
+		}
+	}
+}
+
+func TestTheDemoLeavesThePortOfADeadNodeAlone(t *testing.T) {
+	dead, toDead := otherServer(t)
+	live, toLive := otherServer(t)
+	var died context.CancelFunc
+	dead.alive, died = context.WithCancel(t.Context())
+	died()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error)
+	go func() { ended <- demo(ctx, []*child{dead, live}, func(string) {}) }()
+	for deadline := time.Now().Add(time.Minute); toLive.Load() < 20 && time.Now().Before(deadline); {
+		time.Sleep(5 * time.Millisecond)
+	}
+	stop()
+	if err := <-ended; err != nil || toDead.Load() != 0 || toLive.Load() < 20 {
+		t.Errorf("%d commands went to the dead node's port and %d to the live node: %v", toDead.Load(), toLive.Load(), err)
 	}
 }
