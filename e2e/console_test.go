@@ -96,7 +96,7 @@ func TestDemoAndTop(t *testing.T) {
 	p.terminate()
 	live.await("No answer; retrying")
 	defer start("leaving them alone").terminate()
-	top(`n1 +leader +[1-9][^P]*$`, "top") // traffic, but no POLICY table
+	top(`n1 +leader +[1-9][^P]*($|POLICY +RULE)`, "top") // traffic and perhaps denied keys, but no table of policies
 	if got, err := dial(t, addr(port)).Do(t.Context(), "RL.POLICY", "GET").Text(); got != own {
 		t.Errorf("the demo changed the user's policies to %.80q (%v)", got, err)
 	}
