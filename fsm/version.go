@@ -19,6 +19,10 @@ const VersionCut = 2
 // formats and forwarded operations that were introduced with it.
 const VersionTxn = 3
 
+// VersionAlways has the layout of [VersionTxn]. At this feature level every member reads
+// policies with charge = "always", and knows that a denial may have recorded a cost.
+const VersionAlways = 4
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

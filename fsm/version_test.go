@@ -101,7 +101,7 @@ func TestEveryVersionReadsTheGoldenEntries(t *testing.T) {
 // file says nothing about it.
 func TestGoldenEntriesHaveEveryOpAndFlag(t *testing.T) {
 	for version := byte(1); version <= ReadsEntry; version++ {
-		g := goldens[min(int(version), len(goldens))-1] // the next version of the tests has none of its own
+		g := goldens[min(int(version), len(goldens))-1] // later versions have the layout of the last
 		seen := map[byte]bool{}
 		e, err := parseEntry(goldenHex(t, g.path))
 		if err != nil {

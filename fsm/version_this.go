@@ -2,4 +2,4 @@
 
 package fsm
 
-const newestEntry = 3
+const newestEntry = VersionAlways

@@ -105,7 +105,7 @@ func (c *Call) MayHaveChanged() bool {
 	case c.Op == Exec:
 		return c.anySub((*Call).MayHaveChanged)
 	case c.Decides() && !c.Verdict.Allowed:
-		return false
+		return c.Op == Check && c.Body.Check.Recorded
 	}
 	return !c.ReadOnly()
 }

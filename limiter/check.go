@@ -9,7 +9,7 @@ import (
 
 // A check runs in two passes over the rules that match, under one version of the document.
 // The first only reads, so a denial writes nothing and any node can make it. The second
-// charges and reserves.
+// charges and reserves. spent.go has the exception: costs that a denial records.
 
 // plan matches the items against a policy, unless that has been done. Callers plan before
 // they queue, which keeps normalisation out of the rounds unless the document has changed.
@@ -56,9 +56,17 @@ func (r *round) check(c *Call) {
 	if len(c.ID) > 0 && r.repeatCheck(c, digest) || reserves && r.repeatReserve(c, digest) {
 		return
 	}
-	if r.peekCheck(c); c.Status != OK || !c.Verdict.Allowed || c.Peek {
-		return
+	r.peekCheck(c)
+	if c.Status == OK && c.Verdict.Allowed && !c.Peek {
+		r.admit(c, reserves, digest)
 	}
+	if c.Status == OK && !c.Verdict.Allowed {
+		r.recordDenied(c, digest)
+	}
+}
+
+// admit charges a check that has passed the first pass. It may still deny it; see overdrawn.
+func (r *round) admit(c *Call, reserves bool, digest [16]byte) {
 	var h *holdRecord
 	if reserves {
 		h = &holdRecord{ns: policySpace, digest: digest, until: r.now + c.Body.Hold.TTL}
@@ -89,7 +97,7 @@ func (r *round) peekCheck(c *Call) {
 		return
 	}
 	c.At, k.Version, k.Headers, r.steps = r.now, r.version, p.Headers, r.steps[:0]
-	r.overridden = r.overridden[:0]
+	r.overridden, k.Recorded = r.overridden[:0], false
 	for i := range k.Items {
 		it := &k.Items[i]
 		for j := range it.plan.Steps {

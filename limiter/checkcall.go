@@ -20,6 +20,8 @@ type PolicyCheck struct {
 	Headers policy.Headers
 	Hits    []Hit // the shadow and flag rules that would have denied an admitted call
 
+	Recorded bool // the call is denied, but has recorded a spent cost or a refund
+
 	planned *policy.Policy // what the items' plans were made for
 	planErr error
 }
@@ -167,10 +169,13 @@ var checkArgs = codec{
 	},
 }
 
+// recordedFlag shares a byte with Headers. It is set only from fsm.VersionAlways on.
+const recordedFlag = 0x80
+
 var checkAnswer = codec{
 	func(dst []byte, c *Call) []byte {
 		k := c.Body.Check
-		dst = append(appendVarints(dst, c.At, k.Version), byte(k.Headers))
+		dst = append(appendVarints(dst, c.At, k.Version), byte(k.Headers)|oneIf(k.Recorded)*recordedFlag)
 		for i := range k.Items {
 			x := &k.Items[i].Result
 			dst = appendVarints(appendVerdict(dst, &x.Verdict), x.Delay, x.Quota, x.Window, x.Interval)
@@ -184,7 +189,9 @@ var checkAnswer = codec{
 	},
 	func(r *frameReader, c *Call) {
 		k := c.Body.Check
-		c.At, k.Version, k.Headers, k.Hits = r.varint(), r.varint(), policy.Headers(r.byte()), k.Hits[:0]
+		c.At, k.Version, k.Hits = r.varint(), r.varint(), k.Hits[:0]
+		headers := r.byte()
+		k.Headers, k.Recorded = policy.Headers(headers&^recordedFlag), headers&recordedFlag != 0
 		for i := range k.Items {
 			x := &k.Items[i].Result
 			r.verdict(&x.Verdict)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"time"
@@ -42,6 +43,9 @@ func Millis(ns int64) int64 {
 	return ns/1e6 + min(1, ns%1e6)
 }
 
+// maxAhead keeps the sum of the costs of all rules from overflowing.
+const maxAhead = math.MaxInt64 / (2 * policy.MaxRules)
+
 // explain takes the cost, and replies with a RuleState for each rule.
 func (r *round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy.Attr) (Reply, error) {
 	cost, err := strconv.ParseUint(string(args[0]), 10, 63)
@@ -53,8 +57,9 @@ func (r *round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 		return Reply{}, err
 	}
 	rules := []RuleState{}
+	charged := map[string]int64{} // rules of one budget must fit together
 	for i := range plan.Steps {
-		s := &step{Step: &plan.Steps[i], peek: true}
+		s := &step{Step: &plan.Steps[i]}
 		for j := range plan.Waived {
 			if waived := (&step{Step: &plan.Waived[j]}); waived.Rule == s.Rule && r.peekWaived(waived) {
 				s = waived
@@ -63,7 +68,9 @@ func (r *round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 		x := RuleState{Rule: s.Rule.Name, Mode: s.Mode.String(), Result: "skip", Reason: s.Skipped, Limits: []LimitState{}, Notes: []string{}}
 		if s.Skipped == "" {
 			r.resolve(s)
+			s.ahead = charged[string(s.Key)]
 			r.peekStep(s)
+			charged[string(s.Key)] += min(s.Cost, maxAhead)
 			if x.Result = "deny"; s.before.Allowed {
 				x.Result = "allow"
 			}
@@ -95,6 +102,8 @@ func (r *round) notes(s *step) []string {
 	seconds := func(ns int64) time.Duration { return time.Duration(algo.CeilSeconds(max(0, ns))) * time.Second }
 	add(s.overrideUntil > 0, "override expires in %v", seconds(s.overrideUntil-r.now))
 	add(rule.MaxCost >= 0 && s.Cost > rule.MaxCost, "cost is above max_cost = %d", rule.MaxCost)
+	add(rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.banned, `charge = "force" admits any cost above 0`)
+	add(rule.Gaps != nil && rule.Charge == policy.ChargeFailure && r.attemptWait(s) > 0, "an attempt is still open")
 	block, gap := r.penalty(s.key, blockIdent), r.penalty(s.key, gapIdent)
 	add(rule.Block != nil && block.Count > 0, "block %d has %v left", block.Count, seconds(block.Until-r.now))
 	add(rule.Gaps != nil && gap.Count > 0, "gap %d has %v left", gap.Count, seconds(gap.Until-r.now))

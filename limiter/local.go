@@ -84,7 +84,7 @@ loop:
 			}
 		case Check:
 			r.peekCheck(c)
-			if c.Status != OK || c.Verdict.Allowed && !c.Peek || !answersAlone(&c.Verdict, leading, c.Peek) {
+			if c.Status != OK || c.Verdict.Allowed && !c.Peek || r.anySpent() || !answersAlone(&c.Verdict, leading, c.Peek) {
 				c.fail(OK, "") // an error may come from an old document
 				break loop
 			}

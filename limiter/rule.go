@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"math"
+	"slices"
 	"time"
 
 	"limitd/algo"
@@ -17,6 +19,7 @@ type step struct {
 	limits        []algo.Limit // in force for this key
 	overrideUntil int64        // 0: no override
 	banned        bool         // the override has a zero limit
+	ahead         int64        // for explain: what earlier steps of the call charge to the same counters
 	before, after Result       // of the two passes
 }
 
@@ -84,8 +87,8 @@ func (r *round) peekStep(s *step) {
 	}
 	for i := range s.limits {
 		l := &s.limits[i]
-		cost := s.CostFor(l)
-		if rule.Charge == policy.ChargeForce {
+		cost := min(s.CostFor(l), math.MaxInt64-s.ahead) + s.ahead
+		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
 			cost = 1 // asks whether anything is left
 		}
 		v := r.peek(s.key, l, cost)
@@ -107,6 +110,9 @@ func (r *round) peekStep(s *step) {
 	}
 	if rule.Gaps != nil {
 		s.refuse(max(0, r.penalty(s.key, gapIdent).Until-r.now), rule.Reason)
+	}
+	if rule.Gaps != nil && rule.Charge == policy.ChargeFailure {
+		s.refuse(r.attemptWait(s), rule.Reason)
 	}
 	if rule.Block != nil {
 		s.refuse(max(0, r.penalty(s.key, blockIdent).Until-r.now), policy.Blocked)
@@ -131,6 +137,8 @@ func (r *round) chargeStep(c *Call, s *step, h *holdRecord) {
 	var limits []heldLimit
 	if passed {
 		s.after = unlimited
+	} else if s.spent() {
+		r.recordStep(c, s)
 	}
 	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
 		l, v := &s.limits[i], algo.Verdict{}
@@ -157,6 +165,9 @@ func (r *round) chargeStep(c *Call, s *step, h *holdRecord) {
 	if passed && s.Cost > 0 && !(later && t.Charge == policy.ChargeFailure) {
 		r.startGap(c, s.key, t)
 	}
+	if later && t.Charge == policy.ChargeFailure && t.Gaps != nil && c.Status == OK {
+		limits = r.holdAttempt(c, s, limits, h.until)
+	}
 	if h != nil && c.Status == OK && (later || limits != nil || t.ResetOnSuccess || t.Ratio.Window > 0) {
 		cl := claim{Terms: *t, key: s.Key, cost: s.Cost, optional: s.Mode != policy.Enforce, limits: limits}
 		if !later {
@@ -164,6 +175,26 @@ func (r *round) chargeStep(c *Call, s *step, h *holdRecord) {
 		}
 		h.claims = append(h.claims, cl)
 	}
+}
+
+// Gaps after failures allow one open attempt at a time, because it may fail. An attempt
+// that holds nothing on the rule's limits holds a permit of this one.
+var oneAttempt, _ = algo.Parse("concurrent:1")
+
+func (r *round) holdAttempt(c *Call, s *step, held []heldLimit, until int64) []heldLimit {
+	if slices.ContainsFunc(held, func(l heldLimit) bool { return l.units > 0 }) {
+		return held
+	}
+	return append(held[:min(len(held), policy.MaxLimits-1)], r.hold(c, s.key, &oneAttempt, 1, until))
+}
+
+// attemptWait returns the time until the key's open attempt expires, or 0 if it has none.
+func (r *round) attemptWait(s *step) int64 {
+	until := r.held(s.key, oneAttempt.HeldIdent()).until
+	for i := range s.limits {
+		until = max(until, r.held(s.key, s.limits[i].HeldIdent()).until)
+	}
+	return max(0, until-r.now)
 }
 
 func (r *round) penalty(k txn.Key, ident []byte) (p policy.Penalty) {

@@ -116,7 +116,7 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 // obstacle names the limit that has denied a call, or is empty if waiting cannot help.
 func (l *Limiter) obstacle(c *Call) string {
 	switch {
-	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never:
+	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never || c.MayHaveChanged():
 		return ""
 	case c.Op == Check:
 		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", l.standing(c), " ", string(c.Body.Check.Key))

@@ -30,9 +30,10 @@ import (
 //	@ 90s                move the clock
 //	as NAME; down; up    change the user; lose and regain the quorum
 //	COMMAND -> REPLY     in the reply, * is any text; at_ms is left out
+//	COMMAND => REPLY     the same for a denial that must record a cost
 //	25x A -> R ; B -> S  repeat, with {i} counting from 1 and {ip} in a new /24 each time
 //
-// No denial or error may write a log entry, except that EVAL caches its script.
+// No other denial or error may write a log entry, except that EVAL caches its script.
 func TestScripts(t *testing.T) {
 	files, _ := filepath.Glob("testdata/scripts/*.txt")
 	unused, _ := filepath.Glob("../examples/policies/*.toml")
@@ -135,7 +136,8 @@ func (s *scripted) step(line string) {
 		}
 		s.cluster.Advance(d)
 	default:
-		command, want, _ := strings.Cut(line, " -> ")
+		records := strings.Contains(line, " => ")
+		command, want, _ := strings.Cut(strings.Replace(line, " => ", " -> ", 1), " -> ")
 		parser := wire.Parser{Bounds: s.srv.pool.bounds}
 		args, _, err := parser.Next([]byte(command+"\n"), nil)
 		if err != nil {
@@ -152,8 +154,9 @@ func (s *scripted) step(line string) {
 			s.t.Fatalf("%s (follower: %v)\n got %s\nwant %s", command, s.follower, got, want)
 		}
 		denied := strings.HasPrefix(verb, "RL.") && strings.HasPrefix(got, "0 ")
-		if (denied || reply.Type == redcon.Error && !strings.HasPrefix(verb, "EVAL")) && s.cluster.FSM.Applied() != before {
-			s.t.Fatalf("%s wrote an entry, and replied %s", command, got)
+		wrote := s.cluster.FSM.Applied() != before
+		if (denied || reply.Type == redcon.Error && !strings.HasPrefix(verb, "EVAL")) && wrote != records {
+			s.t.Fatalf("%s replied %s; wrote an entry: %v", command, got, wrote)
 		}
 	}
 }

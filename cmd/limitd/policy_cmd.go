@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -40,7 +39,11 @@ func newPolicy() *cobra.Command {
 		return c.show(cmd, printTable, "RL.POLICY", "HISTORY")
 	})
 	add("rollback VERSION", "Apply an earlier document as a new version", cobra.ExactArgs(1), func(cmd *cobra.Command, args []string) error {
-		return c.report(cmd, "version", versionInForce, "RL.POLICY", "ROLLBACK", args[0])
+		text, err := c.policyText(cmd, args[0])
+		if err != nil {
+			return err
+		}
+		return c.replacePolicies(cmd, storedDocument(text), "RL.POLICY", "ROLLBACK", args[0])
 	})
 	add("overrides POLICY", "List a policy's overrides", cobra.ExactArgs(1), c.listOverrides)
 	add("reset POLICY [RULE] [NAME=VALUE...]", "Clear one caller's counters and blocks", cobra.MatchAll(cobra.MinimumNArgs(2), attributesFrom(2)), func(cmd *cobra.Command, args []string) error {
@@ -78,6 +81,11 @@ func loadPolicies(cmd *cobra.Command, file string) (text []byte, doc *policy.Doc
 		}
 		err = invalidDocument{name, problems}
 	}
+	if err == nil {
+		for _, p := range doc.Warnings {
+			fmt.Fprintf(cmd.ErrOrStderr(), "%s:%d: warning: %s\n", name, p.Line, p.Text())
+		}
+	}
 	return text, doc, err
 }
 
@@ -112,7 +120,7 @@ func (c *remote) policyText(cmd *cobra.Command, version ...string) (string, erro
 }
 
 func (c *remote) diffPolicies(cmd *cobra.Command, args []string) error {
-	text, _, err := loadPolicies(cmd, args[0])
+	text, doc, err := loadPolicies(cmd, args[0])
 	if err != nil {
 		return err
 	}
@@ -124,6 +132,11 @@ func (c *remote) diffPolicies(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	lifted, err := c.liftedOverrides(cmd, current, doc)
+	if err != nil {
+		return err
+	}
+	defer warnLifted(cmd, "would lift", lifted)
 	var out strings.Builder
 	for _, ch := range changes {
 		if ch.Old != "" {
@@ -145,22 +158,11 @@ func newPolicyApply(c *remote) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			before, err := c.Call(cmd.Context(), client.Timeout, "RL.POLICY", "LIST")
-			if err != nil {
-				return err
-			}
 			call := []any{"RL.POLICY", "SET", text}
 			if cmd.Flags().Changed("if-version") {
 				call = append(call, "IFVERSION", ifVersion)
 			}
-			if err := c.report(cmd, "version", versionInForce, call...); err != nil {
-				return err
-			}
-			names, _ := before.([]any)
-			if removed := slices.DeleteFunc(names, func(name any) bool { return doc.Policies[fmt.Sprint(name)] != nil }); len(removed) > 0 {
-				fmt.Fprintf(cmd.ErrOrStderr(), "limitd: warning: this removed the policies %v; \"limitd policy rollback VERSION\" with the previous version restores them\n", removed)
-			}
-			return nil
+			return c.replacePolicies(cmd, doc, call...)
 		},
 	}
 	cmd.Flags().Int64Var(&ifVersion, "if-version", 0, "apply only if the current version is `N` (0: there is none)")
@@ -207,21 +209,29 @@ func (c *remote) setOverride(cmd *cobra.Command, call []any) error {
 func warn(cmd *cobra.Command, text string) { fmt.Fprintln(cmd.ErrOrStderr(), "limitd: warning:", text) }
 
 func (c *remote) listOverrides(cmd *cobra.Command, args []string) error {
-	all := []object{}
-	for cursor := any(0); cursor != "0"; {
-		reply, err := c.Call(cmd.Context(), client.Timeout, "RL.POLICY", "OVERRIDES", args[0], cursor)
-		page, _ := reply.([]any)
-		if len(page) != 2 {
-			return cmp.Or(err, fmt.Errorf("unexpected reply %v", reply))
-		}
-		rows, err := objects(page[1])
-		if err != nil {
-			return err
-		}
-		all, cursor = append(all, rows...), page[0]
-	}
-	if c.json {
+	all, err := c.overrides(cmd, args[0])
+	switch {
+	case err != nil:
+		return err
+	case c.json:
 		return printJSON(cmd.OutOrStdout(), all)
 	}
 	return printTable(cmd.OutOrStdout(), all)
+}
+
+func (c *remote) overrides(cmd *cobra.Command, name string) ([]object, error) {
+	all := []object{}
+	for cursor := any(0); cursor != "0"; {
+		reply, err := c.Call(cmd.Context(), client.Timeout, "RL.POLICY", "OVERRIDES", name, cursor)
+		page, _ := reply.([]any)
+		if len(page) != 2 {
+			return nil, cmp.Or(err, fmt.Errorf("unexpected reply %v", reply))
+		}
+		rows, err := objects(page[1])
+		if err != nil {
+			return nil, err
+		}
+		all, cursor = append(all, rows...), page[0]
+	}
+	return all, nil
 }

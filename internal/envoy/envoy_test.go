@@ -36,7 +36,14 @@ const imported = "my/domain"
 const native = `
 [policy.llm]
 attributes = { ip = "ip" }
-rule = [{ name = "tokens", by = "ip", limits = "fixed:100/10m", charge = "force" }]`
+rule = [{ name = "tokens", by = "ip", limits = "fixed:100/10m", charge = "force" }]
+[policy.spent]
+attributes = { path = "path", name = "lower" }
+rule = [
+  { name = "tokens", by = "user", missing = "skip", limits = "fixed:1000/1d", charge = "always" },
+  { name = "forced", by = "team", missing = "skip", limits = "fixed:1000/1d", charge = "force" },
+  { name = "once", by = "ip|path|name", missing = "skip", limits = "fixed:1/1d" },
+]`
 
 func must(t *testing.T, err error) {
 	t.Helper()

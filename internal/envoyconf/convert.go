@@ -54,7 +54,7 @@ func Convert(domains []Domain) (document []byte, differences []string, err error
 	c := converter{differences: []string{
 		"a denied request charges none of its descriptors; envoyproxy/ratelimit charges all of them",
 		"a descriptor with hits_addend 0 is denied when nothing is left; envoyproxy/ratelimit denies it only above the limit",
-		`a cost that does not fit is not recorded; add charge = "force" to rules that apply_on_stream_done reports to`,
+		`a cost that does not fit is not recorded; add charge = "always" to count it as envoyproxy/ratelimit does, above all in rules that apply_on_stream_done reports to`,
 		`denials add Retry-After; change headers to "none" or "all" for fewer or more headers`,
 		"counters start at zero, and windows follow cluster time",
 	}}

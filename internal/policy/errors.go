@@ -3,7 +3,6 @@ package policy
 import (
 	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"sort"
@@ -12,7 +11,6 @@ import (
 	"unicode"
 
 	"github.com/agnivade/levenshtein"
-	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
 )
 
@@ -70,7 +68,9 @@ func decode(text []byte) (tree map[string]any, err error) {
 	case bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")):
 		return nil, Problems{{Line: 1, Message: "the document is UTF-16; save it as UTF-8"}}
 	}
-	if err = toml.Unmarshal(withoutBOM(text), &tree); err == nil {
+	text = withoutBOM(text)
+	tree, offset, err := readTOML(text)
+	if err == nil {
 		return tree, nil
 	}
 	cause := strings.Map(func(r rune) rune {
@@ -80,11 +80,9 @@ func decode(text []byte) (tree map[string]any, err error) {
 		return '?'
 	}, strings.TrimPrefix(err.Error(), "toml: "))
 	p := Problem{Line: 1, Message: fmt.Sprintf(`invalid TOML (%.200s); put text in straight "quotes", close each bracket and write each key once`, cause)}
-	if at, ok := errors.AsType[*toml.DecodeError](err); ok {
-		p.Line, _ = at.Position()
-		if lines := bytes.SplitN(text, []byte("\n"), p.Line+1); p.Line <= len(lines) && bytes.ContainsRune(lines[p.Line-1], '\u00a0') {
-			p.Message += "; this line has a no-break space, which must be a plain one"
-		}
+	p.Line += bytes.Count(text[:offset], []byte("\n"))
+	if lines := bytes.SplitN(text, []byte("\n"), p.Line+1); bytes.ContainsRune(lines[p.Line-1], '\u00a0') {
+		p.Message += "; this line has a no-break space, which must be a plain one"
 	}
 	return nil, Problems{p}
 }
@@ -103,6 +101,9 @@ func itemPath(path string, i int) string { return path + "[" + strconv.Itoa(i) +
 
 // locate sets the line of each problem: that of its key, or of the closest enclosing one.
 func (ps Problems) locate(text []byte) Problems {
+	if ps == nil {
+		return nil
+	}
 	l := locator{offsets: map[string]int{}, tables: map[string]int{}}
 	var parser unstable.Parser
 	parser.Reset(text)

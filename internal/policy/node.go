@@ -27,6 +27,9 @@ func (n node) fail(format string, args ...any) {
 	}
 }
 
+// into returns the node with another list for its problems.
+func (n node) into(problems *Problems) node { return node{n.v, n.path, problems} }
+
 // unknown reports a name that is not among the known ones.
 func (n node) unknown(what, name string, known []string) {
 	if len(*n.problems) <= maxProblems {

@@ -1,6 +1,9 @@
 package policy
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Ineffective says why an override of a rule would limit no call with that key, or returns "".
 // ban says that it has a zero limit.
@@ -37,4 +40,37 @@ func (p *Policy) ineffective(r *Rule, key []byte, ban bool) string {
 		return "this key is outside the rollout of rule " + r.Name
 	}
 	return ""
+}
+
+// Rekeyed reports whether the next version of the policy, which may be nil, can lift an override.
+func (p *Policy) Rekeyed(next *Policy) bool {
+	return slices.ContainsFunc(p.Rules, func(r *Rule) bool {
+		return !slices.ContainsFunc(next.heirs(r), func(heir *Rule) bool { return heir.keyShape == r.keyShape })
+	})
+}
+
+// Lifts reports whether the next version of the policy ignores an override that is listed
+// with that rule and key.
+func (p *Policy) Lifts(next *Policy, rule, key string) bool {
+	r, err := p.Rule(rule)
+	if err != nil {
+		return false
+	}
+	attrs := splitKey(key)
+	for _, a := range p.subnetsAsAddresses(attrs) {
+		if next == nil || next.TypeOf(string(a.Name)) != p.TypeOf(string(a.Name)) {
+			return true
+		}
+	}
+	return !slices.ContainsFunc(next.heirs(r), func(heir *Rule) bool { return heir.keyedBy(attrs) })
+}
+
+// heirs returns the rules that have the scope of an earlier rule, and are enforced if it was.
+func (p *Policy) heirs(old *Rule) (rules []*Rule) {
+	for _, r := range cmp.Or(p, &Policy{}).Rules {
+		if r.ScopeHash == old.ScopeHash && (r.Mode == Enforce || old.Mode != Enforce) {
+			rules = append(rules, r)
+		}
+	}
+	return rules
 }

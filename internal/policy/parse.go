@@ -19,13 +19,25 @@ type compiler struct {
 	used      map[string]bool    // attributes that its conditions and rules name
 	uses      attrSet            // those of the rule or exemption being compiled
 	policy    *Policy            // being compiled
+
+	firstEnforced map[string]*Rule // of each budget
+	resets        []reset
 }
 
 // maxListEntries bounds the entries of all lists, counted once for each type they are used with.
 const maxListEntries = 250_000
 
-// Parse compiles a document. The error is a [Problems].
+// Parse compiles a new document. The error is a [Problems].
 func Parse(text []byte) (*Document, error) {
+	doc, err := Load(text)
+	if err == nil && doc.Unsafe != nil {
+		return nil, doc.Unsafe
+	}
+	return doc, err
+}
+
+// Load is Parse for a document that an earlier release may have stored; see Document.Unsafe.
+func Load(text []byte) (*Document, error) {
 	tree, err := decode(text)
 	if err != nil {
 		return nil, err
@@ -35,7 +47,7 @@ func Parse(text []byte) (*Document, error) {
 	root.allow("policy", "lists")
 	c := compiler{
 		doc:   &Document{Policies: map[string]*Policy{}, Adaptive: map[string][]*Rule{}, Budgets: map[string][]*Rule{}, Signals: map[string][]string{}},
-		lists: root.get("lists"), sets: map[attribute]*set{},
+		lists: root.get("lists"), sets: map[attribute]*set{}, firstEnforced: map[string]*Rule{},
 	}
 	for name, list := range c.lists.entries() {
 		c.listNames = append(c.listNames, list.checkName(name))
@@ -51,9 +63,11 @@ func Parse(text []byte) (*Document, error) {
 		}
 		c.doc.Policies[name] = c.compilePolicy(n.checkName(name), n)
 	}
+	c.checkResets()
 	if problems != nil {
-		return nil, problems.locate(withoutBOM(text))
+		return nil, append(problems, c.doc.Unsafe...).locate(withoutBOM(text))
 	}
+	c.doc.Unsafe, c.doc.Warnings = c.doc.Unsafe.locate(withoutBOM(text)), c.doc.Warnings.locate(withoutBOM(text))
 	return c.doc, nil
 }
 
@@ -97,11 +111,10 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 		if r.Budget != "" && p.OnError != FailClosed {
 			n.get("on_error").fail(`rule %s spends a budget, which must not be exceeded; use "closed"`, r.Name)
 		}
+		c.review(r, item)
 		p.Rules = append(p.Rules, r)
 	}
-	for i, r := range p.Rules {
-		p.checkReplaces(r, items[i].get("replaces"))
-	}
+	c.checkReplaces(items)
 	c.checkDeclarations(n.get("attributes"))
 	return p
 }

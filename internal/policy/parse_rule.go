@@ -48,6 +48,7 @@ func (c *compiler) compileRule(n node) *Rule {
 		r.replaces = append(r.replaces, item.name())
 	}
 	r.Limits = r.compileLimits(n.get("limits"))
+	c.doc.UsesAlways = c.doc.UsesAlways || r.Charge == ChargeAlways
 	c.tiers(r, n)
 	c.budget(r, n)
 	c.adaptive(r, n.get("adaptive"))
@@ -139,8 +140,8 @@ func (r *Rule) parseLimit(text string, others []algo.Limit) (algo.Limit, error) 
 	case err != nil:
 	case l.Algorithm == algo.Leaky && !r.Accepts(&l):
 		err = errors.New(`leaky takes no holds; use another algorithm, or charge = "now"`)
-	case isConcurrent(l) && r.Charge == ChargeForce:
-		err = errors.New("a concurrent limit cannot be forced; move it to a rule of its own")
+	case isConcurrent(l) && r.Charge.Spent():
+		err = errors.New("a concurrent limit cannot be forced or always charged; move it to a rule of its own")
 	case slices.ContainsFunc(others, func(o algo.Limit) bool { return bytes.Equal(o.Ident(), l.Ident()) }):
 		err = fmt.Errorf("%s has the algorithm and period of an earlier limit, so they would share a counter; keep one", l)
 	}
@@ -215,20 +216,21 @@ func (c *compiler) tiers(r *Rule, n node) {
 // budget sets the rule's scope.
 func (c *compiler) budget(r *Rule, n node) {
 	r.OwnScope = scope(c.policy.Name, r.Name)
+	for _, alternatives := range r.by {
+		for _, f := range alternatives {
+			r.keyShape += f.name + ":" + kindNames[c.policy.attrs[f.attr].kind] + "|"
+		}
+		r.keyShape += ","
+	}
 	if r.Scope = r.OwnScope; r.Budget != "" {
 		r.Scope = scope("", r.Budget)
-		for _, alternatives := range r.by {
-			for _, f := range alternatives {
-				r.keyShape += f.name + ":" + kindNames[c.policy.attrs[f.attr].kind] + "|"
-			}
-			r.keyShape += ","
-		}
 		others := c.doc.Budgets[r.Budget]
 		if others != nil && others[0].keyShape != r.keyShape {
 			n.get("budget").fail("rule %s counts this budget by other attributes; give both the same by and attribute types", others[0].Name)
 		}
-		if i := slices.IndexFunc(others, func(o *Rule) bool { return o.Mode == Enforce }); i >= 0 && r.Mode == Enforce {
-			checkBudgetLimits(others[i], r, n.get("limits"))
+		if r.Mode == Enforce {
+			c.firstEnforced[r.Budget] = cmp.Or(c.firstEnforced[r.Budget], r)
+			checkBudgetLimits(c.firstEnforced[r.Budget], r, n.get("limits"))
 		}
 		c.doc.Budgets[r.Budget] = append(others, r)
 	}

@@ -315,6 +315,11 @@ func (p *Policy) KeyOf(r *Rule, attrs []Attr) ([]byte, error) {
 	return key, nil
 }
 
+// perCaller reports whether the rule counts by more than a subnet.
+func (r *Rule) perCaller() bool {
+	return slices.ContainsFunc(r.by, func(alternatives []field) bool { return !alternatives[0].net })
+}
+
 // CallerRules returns the rules whose keys the attributes identify. It leaves out counters
 // that the caller shares with others: global and subnet rules.
 func (p *Policy) CallerRules(attrs []Attr) (rules []*Rule, err error) {
@@ -324,8 +329,7 @@ func (p *Policy) CallerRules(attrs []Attr) (rules []*Rule, err error) {
 		return nil, err
 	}
 	for _, r := range p.Rules {
-		own := slices.ContainsFunc(r.by, func(alternatives []field) bool { return !alternatives[0].net })
-		if _, err := p.KeyOf(r, attrs); own && err == nil {
+		if _, err := p.KeyOf(r, attrs); r.perCaller() && err == nil {
 			rules = append(rules, r)
 		}
 	}

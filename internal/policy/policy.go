@@ -37,6 +37,10 @@ type Document struct {
 	Adaptive map[string][]*Rule  // by signal
 	Budgets  map[string][]*Rule  // by budget
 	Signals  map[string][]string // the policies that use each
+
+	UsesAlways bool     // a rule has charge = "always", which older releases cannot read
+	Unsafe     Problems // settings that [Load] has dropped, because they would switch limits off
+	Warnings   Problems // valid settings that limit less than they seem to
 }
 
 // Names returns the names of the policies, sorted.
@@ -128,7 +132,7 @@ type Rule struct {
 	tiers        map[string][]algo.Limit
 	costAttr     int    // if CostAttribute is set
 	rollout      int64  // share of the keys, in millionths
-	keyShape     string // of a budget: by, with the attribute types
+	keyShape     string // by, with the attribute types
 	concurrent   bool   // some tier has a concurrent limit
 }
 
@@ -180,6 +184,7 @@ const (
 	ChargeCommit
 	ChargeFailure
 	ChargeForce
+	ChargeAlways
 )
 
 const (
@@ -208,11 +213,14 @@ const (
 var (
 	onErrorNames = []string{"closed", "open", "local"}
 	headerNames  = []string{"all", "retry-after", "none"}
-	chargeNames  = []string{"now", "commit", "failure", "force"}
+	chargeNames  = []string{"now", "commit", "failure", "force", "always"}
 	modeNames    = []string{"enforce", "shadow", "flag"}
 	reasonNames  = []string{"rate", "quota", "budget", "overload", "blocked", "ok", "exempt", "degraded"}
 	missingNames = []string{"error", "skip", "shared"}
 )
+
+// Spent reports whether a cost is recorded even if it does not fit or the call is denied.
+func (c Charge) Spent() bool { return c == ChargeForce || c == ChargeAlways }
 
 func (m Mode) String() string   { return nameOf(modeNames, m) }
 func (r Reason) String() string { return nameOf(reasonNames, r) }

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"math/big"
 	"slices"
 
 	"limitd/algo"
@@ -10,14 +11,40 @@ import (
 // Two things take the place of matching rules: another rule's replaces, and a limit that
 // an Envoy descriptor brings.
 
-// checkReplaces verifies that a rule's replaces names other rules of its policy.
-func (p *Policy) checkReplaces(r *Rule, n node) {
-	for _, name := range r.replaces {
-		if other, err := p.Rule(name); err != nil {
-			n.fail("%q: %v", name, err)
-		} else if other == r || slices.Contains(other.replaces, r.Name) {
-			n.fail("a rule cannot replace itself or a rule that replaces it; remove %q", name)
+// checkReplaces verifies that replaces names other rules of the policy. It drops the names
+// that close a cycle, in which matching rules would remove each other.
+func (c *compiler) checkReplaces(items []node) {
+	rules, index := c.policy.Rules, map[string]int{}
+	var names []string
+	for i, r := range rules {
+		index[r.Name], names = i, append(names, r.Name)
+	}
+	reach := make([]big.Int, len(rules)) // bit j of i: rule i leads to rule j
+	for i, r := range rules {
+		for _, name := range r.replaces {
+			if j, known := index[name]; known {
+				reach[i].SetBit(&reach[i], j, 1)
+			} else {
+				items[i].get("replaces").unknown("rule", name, names)
+			}
 		}
+	}
+	for via := range rules {
+		for i := 0; i < len(rules) && reach[via].Sign() != 0; i++ {
+			if reach[i].Bit(via) == 1 {
+				reach[i].Or(&reach[i], &reach[via])
+			}
+		}
+	}
+	for i, r := range rules {
+		r.replaces = slices.DeleteFunc(r.replaces, func(name string) bool {
+			j, known := index[name]
+			cycle := known && reach[j].Bit(i) == 1
+			if cycle {
+				items[i].get("replaces").into(&c.doc.Unsafe).fail("%q is part of a cycle of rules that would remove each other; remove one name from the cycle", name)
+			}
+			return cycle
+		})
 	}
 }
 
@@ -62,7 +89,11 @@ func (pl *Plan) makeOwn(q *Request) error {
 	p := pl.policy
 	r := &Rule{Terms: Terms{Cost: -1}, Policy: p.Name, Name: ownLimitRule, MaxCost: -1, Scope: scope(p.Name, ownLimitRule)}
 	for i := range pl.Steps {
-		pl.waive(&pl.Steps[i])
+		s := &pl.Steps[i]
+		if s.limits() && s.Rule.Charge.Spent() {
+			r.Charge = ChargeAlways // under force, the limit would not deny
+		}
+		pl.waive(s)
 	}
 	key := slices.Clone(r.Scope)
 	for _, a := range q.Attrs {

@@ -1,0 +1,48 @@
+package policy
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWarnings(t *testing.T) {
+	for rule, want := range map[string]string{
+		`limits = "1/1s", cost = 0`:                          "cost: a cost of 0",
+		`limits = "0/1s", cost = 0`:                          "",
+		`tier_by = "t", tiers = {a = [], default = "a"}`:     "tiers: no tier",
+		`tier_by = "t", tiers = {a = "1/1s", default = []}`:  "",
+		`limits = "1/1s", rollout = 0.01`:                    "rollout: the rule has one key",
+		`limits = "1/1s", rollout = 0.01, by = "u"`:          "",
+		`limits = "1/1s", when = {u = []}`:                   "when: no value of u",
+		`limits = "1/1s", when = {path = "api/*"}`:           "when: no value of path",
+		`limits = "1/1s", when = {path = ["api/*", "*.js"]}`: "",
+	} {
+		warnings := compile(t, "policy.p.attributes.path = 'path'\npolicy.p.rule = [{name = 'r', %s}]", rule).Warnings
+		if len(warnings) != min(1, len(want)) || want != "" && (warnings[0].Line != 2 || !strings.Contains(warnings[0].Text(), want)) {
+			t.Errorf("%s: %v", rule, warnings)
+		}
+	}
+}
+
+func TestWhichChangesLiftAnOverride(t *testing.T) {
+	const format = `policy.p.rule = [{limits = "1/1s", %s}]` + "\n%s"
+	old := compile(t, format, `name = "r", by = "u|v"`, "").Policies["p"]
+	for change, want := range map[[2]string]bool{
+		{`name = "r", by = "u|v", max_cost = 1`}:                       false,
+		{`name = "r", by = "u"`}:                                       false,
+		{`name = "r", by = "v"`}:                                       true,
+		{`name = "r", by = ["u", "v"]`}:                                true,
+		{`name = "s", by = "u|v"`}:                                     true,
+		{`name = "r", by = "u|v", budget = "b"`}:                       true,
+		{`name = "r", by = "u|v", mode = "shadow"`}:                    true,
+		{`name = "r", by = "u|v"`, `policy.p.attributes.u = "secret"`}: true,
+	} {
+		next := compile(t, format, change[0], change[1]).Policies["p"]
+		if got := old.Rekeyed(next) && old.Lifts(next, "r", `u="a b"`); got != want {
+			t.Errorf("%s: lifted is %v", change, got)
+		}
+	}
+	if !old.Rekeyed(nil) || !old.Lifts(nil, "r", "u=a") {
+		t.Error("removing the policy lifts nothing")
+	}
+}
