@@ -12,8 +12,8 @@ import (
 
 // The newest versions of the entry that this build and the next one read.
 const (
-	thisEntry = 3
-	nextEntry = 4
+	thisEntry = 4
+	nextEntry = 5
 )
 
 // startBuild starts a node with another build of limitd.

@@ -79,7 +79,7 @@ func (l *Limiter) count(calls []Call, began int64) {
 	}
 	var doc *policy.Document
 	if checks {
-		doc, _ = l.Policies()
+		doc = l.RecentPolicies()
 	}
 	a := &l.activity
 	a.mu.Lock()

@@ -20,7 +20,8 @@ type Body struct {
 	Check *PolicyCheck
 	Lease LeaseTerms
 
-	command *command // what Args names, once it has been looked up
+	command  *command  // what Args names, once it has been looked up
+	document *compiled // what a command puts in force, once it has been compiled
 }
 
 func (c *Call) body() *Body {

@@ -34,11 +34,10 @@ func (c *Call) plan(p *policy.Policy) error {
 
 // policy returns a policy of the current document, or fails the call.
 func (r *round) policy(c *Call, name []byte) *policy.Policy {
-	doc := r.document()
+	doc := r.usableDocument(c)
 	p := doc.Policies[string(name)]
 	switch {
 	case doc.err != nil:
-		c.fail(Unsupported, "ERR this node cannot read the stored policies; apply the document again: "+doc.err.Error())
 	case p == nil && c.Op == Command: // the name may be a misplaced secret
 		c.fail(NoPolicy, "ERR unknown policy. `limitd policy get` shows the policies")
 	case p == nil:

@@ -85,7 +85,7 @@ func TestFollowersDenyChecksLocally(t *testing.T) {
 }
 
 // FuzzPolicy runs calls under any document that compiles. None may panic, and no denial or
-// error may write.
+// error may write without saying so.
 func FuzzPolicy(f *testing.F) {
 	files, _ := filepath.Glob("../examples/policies/*.toml")
 	for _, file := range files {
@@ -95,14 +95,14 @@ func FuzzPolicy(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text, attrs string, cost int64) {
 		o, set := NewOffline(DefaultConfig()), setCall(text)
 		o.Do(testStart, &set)
-		for name := range o.r.l.docs.proposed.Load().Policies {
+		for name := range o.r.l.RecentPolicies().Policies {
 			for i := range 6 {
 				c, commit := checkCall(cost, attrs), settleCall(fmt.Sprint(name, i), Commit, 0)
 				if c.Body.Check.Policy = []byte(name); i%3 > 0 {
 					c.Body.Hold = Hold{Name: commit.Body.Hold.Name, TTL: 1e9}
 				}
 				if before := o.entry.Index; c.CheckOptions(1e9) == nil {
-					if o.Do(testStart, &c); (c.Status != OK || !c.Verdict.Allowed) && o.entry.Index != before {
+					if o.Do(testStart, &c); (c.Status != OK || !c.MayHaveChanged()) && o.entry.Index != before {
 						t.Fatalf("%s: %v, %+v wrote an entry", name, c.Status, c.Verdict)
 					}
 				}

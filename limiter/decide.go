@@ -1,6 +1,8 @@
 package limiter
 
 import (
+	"time"
+
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/data"
@@ -47,6 +49,8 @@ type policyState struct {
 	doc     *compiled // nil until it is read
 	version int64     // of doc
 	share   int64     // for on_error = "local": what limits are divided by; otherwise 0
+
+	patience time.Duration // for a document that is being compiled; see compiled.await
 
 	overrides, signals int // added by this round
 	steps              []step

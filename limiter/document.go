@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
@@ -9,8 +10,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"limitd/internal/policy"
@@ -29,51 +28,6 @@ type PolicyVersion struct {
 	Bytes      int       `json:"bytes"`
 	RollbackOf int64     `json:"rollback_of,omitempty"`
 }
-
-// compiled is a document, or the reason why its text does not compile.
-type compiled struct {
-	*policy.Document
-	sum [sha256.Size]byte
-	err error
-}
-
-var noDocument = &compiled{Document: &policy.Document{}}
-
-// documents caches compiled documents by their hash. A version number would not do: the
-// entry that sets it may be rejected, and the number used again.
-type documents struct {
-	current  atomic.Pointer[compiled] // the last that was read from the state
-	proposed atomic.Pointer[compiled] // the last that was compiled
-	mu       sync.Mutex               // held while compiling
-}
-
-func (d *documents) cached(sum [sha256.Size]byte) *compiled {
-	for _, doc := range []*compiled{d.current.Load(), d.proposed.Load()} {
-		if doc != nil && doc.sum == sum {
-			return doc
-		}
-	}
-	return nil
-}
-
-func (d *documents) compile(text []byte) *compiled {
-	sum := sha256.Sum256(text)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	doc := d.cached(sum)
-	if doc == nil {
-		doc = &compiled{sum: sum}
-		if doc.Document, doc.err = policy.Parse(text); doc.err != nil {
-			doc.Document = noDocument.Document
-		}
-		d.proposed.Store(doc)
-	}
-	return doc
-}
-
-// CheckDocument compiles a policy document, so that applying it need not. The error is a
-// policy.Problems.
-func (l *Limiter) CheckDocument(text []byte) error { return l.docs.compile(text).err }
 
 // All versions are records of one key, so an entry changes them under one lock. The head
 // has the plain subkey; a version's description and text have the number appended.
@@ -94,13 +48,32 @@ func (r *round) document() *compiled {
 	if r.doc, r.version = noDocument, in.varint(); !ok || len(in.b) != sha256.Size {
 		return r.doc
 	}
-	if r.doc = r.l.docs.cached([sha256.Size]byte(in.b)); r.doc == nil {
-		r.doc = r.l.docs.compile(r.documentText(r.version))
+	sum := [sha256.Size]byte(in.b)
+	if r.doc = r.l.docs.current.Load(); r.doc != nil && r.doc.sum == sum {
+		return r.doc
 	}
-	if r.l.docs.current.Load() != r.doc {
-		r.l.docs.current.Store(r.doc)
+	job := r.l.docs.find(sum)
+	if job == nil {
+		job = r.l.docs.start(r.documentText(r.version))
 	}
+	if job.sum != sum || !job.await(r.patience) {
+		r.doc = &compiled{Document: noDocument.Document, sum: sum, err: errCompiling}
+		return r.doc
+	}
+	r.doc = job
+	r.l.docs.use(job)
 	return r.doc
+}
+
+// usableDocument is document, but fails the call if this node cannot decide under it.
+func (r *round) usableDocument(c *Call) *compiled {
+	doc := r.document()
+	if doc.err == errCompiling {
+		c.fail(TryAgain, errCompiling.Error())
+	} else if doc.err != nil {
+		c.fail(Unsupported, "ERR this node cannot read the stored policies; apply the document again: "+doc.err.Error())
+	}
+	return doc
 }
 
 // documentText returns a copy of a version's text, or nil.
@@ -143,9 +116,16 @@ func (r *round) rollBack(c *Call, args [][]byte) Reply {
 // storeDocument makes text the next version, unless it is the current text. It ignores
 // limits.max_memory, because a new policy may be the remedy.
 func (r *round) storeDocument(c *Call, text []byte, v PolicyVersion) Reply {
-	doc := r.l.docs.compile(text)
-	if doc.err != nil {
-		c.fail(Invalid, "ERR "+doc.err.Error())
+	doc := c.Body.document
+	if doc == nil && r.patience == untilCompiled { // offline, where calls are not prepared
+		doc = r.l.docs.compile(text)
+	}
+	if doc == nil || doc.sum != sha256.Sum256(text) {
+		c.fail(TryAgain, errCompiling.Error())
+		return Reply{}
+	}
+	if err := doc.refusal(v.RollbackOf == 0); err != nil {
+		c.fail(Invalid, "ERR "+err.Error())
 		return Reply{}
 	}
 	if doc.sum == r.document().sum {
@@ -160,6 +140,7 @@ func (r *round) storeDocument(c *Call, text []byte, v PolicyVersion) Reply {
 	r.remove(c, k, numbered(versionIdent, v.Version-KeptVersions))
 	r.remove(c, k, numbered(textIdent, v.Version-KeptVersions))
 	r.doc = nil
+	r.l.docs.use(doc)
 	return Reply{Type: ReplyInt, Int: v.Version}
 }
 
@@ -169,7 +150,13 @@ func (r *round) getPolicies(c *Call, args [][]byte) Reply {
 	return Reply{Type: ReplyArray, Items: []Reply{{Type: ReplyInt, Int: version}, {Type: ReplyBulk, Text: string(text)}}}
 }
 
-func (r *round) listPolicies(*Call, [][]byte) Reply { return jsonReply(r.document().Names()) }
+// listPolicies lists none for a document that does not compile, so that tools can replace it.
+func (r *round) listPolicies(c *Call, _ [][]byte) Reply {
+	if r.document().err == errCompiling {
+		c.fail(TryAgain, errCompiling.Error())
+	}
+	return jsonReply(r.document().Names())
+}
 
 // policyHistory replies with the stored versions, newest first.
 func (r *round) policyHistory(*Call, [][]byte) Reply {
@@ -190,17 +177,37 @@ func jsonReply(v any) Reply {
 	return Reply{Type: ReplyBulk, Text: string(b)}
 }
 
-// Policies returns the document that this node has applied, and its version.
+// Policies returns the document that this node has applied, and its version. It waits if
+// that is being compiled.
 func (l *Limiter) Policies() (*policy.Document, int64) {
+	doc, version := l.applied(untilCompiled)
+	return doc.Document, version
+}
+
+// RecentPolicies is Policies for the path of a check. While a large document is being
+// compiled, it returns the one before.
+func (l *Limiter) RecentPolicies() *policy.Document {
+	doc, _ := l.applied(briefly)
+	if doc.err == errCompiling {
+		doc = cmp.Or(l.docs.current.Load(), doc)
+	}
+	return doc.Document
+}
+
+func (l *Limiter) applied(patience time.Duration) (*compiled, int64) {
 	tab := l.f.Table()
-	head, _, _ := tab.Get(tab.Hash(systemSpace, documentName), systemSpace, documentName, versionIdent, make([]byte, 0, 64))
+	head, _, found := tab.Get(tab.Hash(systemSpace, documentName), systemSpace, documentName, versionIdent, make([]byte, 0, 64))
+	if !found {
+		return noDocument, 0
+	}
 	version, n := binary.Varint(head)
 	if doc := l.docs.current.Load(); doc != nil && n > 0 && bytes.Equal(head[n:], doc.sum[:]) {
-		return doc.Document, version
+		return doc, version
 	}
 	r := l.reader()
+	r.patience = patience
 	doc := r.document()
-	return doc.Document, r.version
+	return doc, r.version
 }
 
 // previousLimits is the defect policy-versions-mixed.

@@ -25,7 +25,7 @@ func (r *round) repeatCheck(c *Call, digest [16]byte) bool {
 	}
 	in := frameReader{b: slices.Clone(answer)}
 	checkAnswer.read(&in, c)
-	if c.Reserves() && r.share == 0 && in.byte() != holdCommitted {
+	if c.Reserves() && c.Verdict.Allowed && r.share == 0 && in.byte() != holdCommitted {
 		return false
 	}
 	c.Repeated, c.changes = true, r.tx.Changed(c.idKey(), c.Owner.ident())

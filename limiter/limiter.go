@@ -117,7 +117,8 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[string]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
-	l.stopped.Add(3)
+	l.stopped.Add(4)
+	go l.watchDocument()
 	go l.runAbandons()
 	go l.runRounds()
 	go l.runDeadlines()

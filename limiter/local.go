@@ -37,6 +37,7 @@ func (l *Limiter) answerAlone(chunk *Chunk) int {
 		offset = l.f.State().Offset
 	}
 	r := chunk.reader(l, tab, now, offset)
+	r.patience = briefly             // then the leader decides
 	defer r.beginReadOnly(nil, 0, 0) // an idle chunk must not keep a replaced table alive
 	var room [stateRoom]byte
 	i := 0
@@ -84,7 +85,7 @@ loop:
 			}
 		case Check:
 			r.peekCheck(c)
-			if c.Status != OK || c.Verdict.Allowed && !c.Peek || r.anySpent() || !answersAlone(&c.Verdict, leading, c.Peek) {
+			if c.Status != OK || c.Verdict.Allowed && !c.Peek || r.anySpent(c) || !answersAlone(&c.Verdict, leading, c.Peek) {
 				c.fail(OK, "") // an error may come from an old document
 				break loop
 			}
@@ -120,6 +121,7 @@ func (c *Chunk) reader(l *Limiter, tab *fsm.Table, now, offset int64) *round {
 	}
 	c.local.l = l
 	c.local.beginReadOnly(tab, now, offset)
+	c.local.patience = untilCompiled
 	return c.local
 }
 

@@ -34,6 +34,7 @@ func (o *Offline) begin(now int64) {
 		o.apply(o.turn(t+year), nil)
 	}
 	o.r.begin(o.f, o.turn(max(now, o.r.now)))
+	o.r.patience = untilCompiled
 }
 
 func (o *Offline) turn(at int64) fsm.Turn {

@@ -126,6 +126,9 @@ func (c *Call) version() uint8 {
 		}
 	case Command:
 		v = max(v, c.command().since)
+		if doc := c.Body.document; doc != nil && doc.UsesAlways {
+			v = max(v, fsm.VersionAlways)
+		}
 	case Exec:
 		for i := range c.Body.Calls {
 			v = max(v, c.Body.Calls[i].version())

@@ -91,6 +91,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 		c.task = t
 	}
 	t.calls, t.next, t.deadline, t.index = calls, 0, deadline, 0
+	l.compileFor(calls)
 	l.prepare(t)
 	if s := l.q.push(t); s != OK {
 		return 0, s
@@ -100,7 +101,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 	return t.next, OK
 }
 
-// prepare hashes the keys, plans checks and compiles documents on the caller's goroutine and adds up the sizes.
+// prepare hashes the keys and plans checks on the caller's goroutine and adds up the sizes.
 func (l *Limiter) prepare(t *task) {
 	t.tab = l.f.Table()
 	t.bytes, t.replied, t.queued = 0, 0, l.now()
@@ -113,8 +114,6 @@ func (l *Limiter) prepare(t *task) {
 			if doc := l.docs.current.Load(); doc != nil {
 				c.plan(doc.Policies[string(c.Body.Check.Policy)]) // the round reports the error
 			}
-		} else if c.Op == Command && len(c.Body.Args) > 1 && string(c.Body.Args[0]) == CommandPolicySet {
-			l.docs.compile(c.Body.Args[1])
 		}
 	}
 }

@@ -137,7 +137,7 @@ func (r *round) chargeStep(c *Call, s *step, h *holdRecord) {
 	var limits []heldLimit
 	if passed {
 		s.after = unlimited
-	} else if s.spent() {
+	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 {
 		r.recordStep(c, s)
 	}
 	for i := 0; i < len(s.limits) && c.Status == OK; i++ {

@@ -36,10 +36,21 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 	t.calls, t.next, t.index, t.answer = calls, 0, 0, reply
 	t.version = payload[0]
 	t.deadline = l.now() + int64(timeout)
+	if !l.mayCompile(calls) {
+		l.queueRemote(t)
+		return
+	}
+	go func() { // the peer's other requests must not wait for this
+		l.compileFor(t.calls)
+		l.queueRemote(t)
+	}()
+}
+
+func (l *Limiter) queueRemote(t *remoteTask) {
 	l.prepare(&t.task)
 	if s := l.q.push(&t.task); s != OK {
 		failAll(t.calls, s)
-		reply(appendReply(nil, t.version, 0, t.calls))
+		t.answer(appendReply(nil, t.version, 0, t.calls))
 		l.remote.Put(t)
 	}
 }

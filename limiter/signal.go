@@ -24,11 +24,12 @@ func (r *round) signal(c *Call, args [][]byte) Reply {
 		c.fail(Invalid, "ERR "+err.Error())
 		return Reply{}
 	}
+	adaptive := r.usableDocument(c).Adaptive[string(args[0])]
 	expiry := r.now + policy.SignalTTL
 	if s.Load >= 0 {
 		r.put(c, r.tx.Key(systemSpace, args[0]), signalIdent, appendVarints(nil, s.Load, r.now), expiry)
 	}
-	for _, rule := range r.document().Adaptive[string(args[0])] {
+	for _, rule := range adaptive {
 		l := rule.Adaptive.Adjust(r.level(rule), s, r.now)
 		r.put(c, r.tx.Key(systemSpace, rule.OwnScope), levelIdent, appendVarints(nil, rule.Limits[0].PerPeriod(), l.Limit, l.Due), expiry)
 	}

@@ -6,18 +6,22 @@ import (
 	"limitd/internal/policy"
 )
 
-// A refund, and a cost under charge = "force" or "always", report what has happened already.
-// They are recorded even if the call is denied, so such a denial needs a round.
+// A refund and a cost under charge = "always" are recorded even if the call is denied, so such
+// a denial needs a round. So is a forced cost if the call has several items, because the
+// others must not undo a report.
 
-// spent reports whether the step has a cost that is recorded whatever the answer.
-func (s *step) spent() bool {
-	return !s.peek && !s.banned && len(s.limits) > 0 && (s.Cost < 0 || s.Cost > 0 && s.Rule.Charge.Spent())
+// spent reports whether an enforced step of the check has a cost that is recorded whatever the answer.
+func (s *step) spent(k *PolicyCheck) bool {
+	if s.Mode != policy.Enforce || s.peek || s.banned || s.Cost == 0 || len(s.limits) == 0 {
+		return false
+	}
+	return s.Cost < 0 || s.Rule.Charge == policy.ChargeAlways || s.Rule.Charge == policy.ChargeForce && len(k.Items) > 1
 }
 
 // anySpent reports whether the check in r.steps would write even if it is denied.
-func (r *round) anySpent() bool {
+func (r *round) anySpent(c *Call) bool {
 	for i := range r.steps {
-		if s := &r.steps[i]; s.Mode == policy.Enforce && s.spent() {
+		if r.steps[i].spent(c.Body.Check) {
 			return true
 		}
 	}
@@ -27,13 +31,16 @@ func (r *round) anySpent() bool {
 // recordDenied records the spent costs of a denied check, and the denial under its ID. A cost
 // that cannot be stored is dropped, because a gateway would admit an error.
 func (r *round) recordDenied(c *Call, digest [16]byte) {
-	if r.turn.Version < fsm.VersionAlways || !r.anySpent() {
+	if r.turn.Version < fsm.VersionAlways || !r.anySpent(c) {
 		return
 	}
 	r.atomically(c, func() {
 		for i := range r.steps {
-			if s := &r.steps[i]; s.Mode == policy.Enforce && s.spent() {
-				r.optionally(c, true, func() { r.recordStep(c, s) })
+			if s := &r.steps[i]; s.spent(c.Body.Check) {
+				changes := c.changes
+				r.atomically(c, func() { r.recordStep(c, s) })
+				c.fail(OK, "")
+				c.changes = c.changes || changes
 			}
 		}
 		c.Body.Check.Recorded = c.changes

@@ -219,7 +219,7 @@ var (
 	missingNames = []string{"error", "skip", "shared"}
 )
 
-// Spent reports whether a cost is recorded even if it does not fit or the call is denied.
+// Spent reports whether a cost is recorded even if it does not fit.
 func (c Charge) Spent() bool { return c == ChargeForce || c == ChargeAlways }
 
 func (m Mode) String() string   { return nameOf(modeNames, m) }

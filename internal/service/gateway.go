@@ -11,6 +11,11 @@ import (
 // GatewayPolicy returns a policy for a front end that needs it to build a call. If this
 // node has not applied it, the leader says whether it exists.
 func (s *Service) GatewayPolicy(u *auth.User, name string) (*policy.Policy, error) {
+	if s.full != nil && authorizePolicies(u, auth.MayLimit, name) == nil {
+		if p := s.full.RecentPolicies().Policies[name]; p != nil {
+			return p, nil
+		}
+	}
 	p, unknown := s.appliedPolicy(u, auth.MayLimit, name)
 	if _, ok := unknown.(*CallError); !ok {
 		return p, unknown

@@ -112,14 +112,16 @@ func versionArg(version int64) string {
 // SetPolicies replaces the document if it is at ifVersion, and returns the new version. The
 // error for an invalid document is a [policy.Problems].
 func (s *Service) SetPolicies(u *auth.User, text []byte, ifVersion int64) (int64, error) {
-	err := authorizeDocument(u, auth.MayPolicy)
-	if err == nil && s.full != nil {
-		err = s.full.CheckDocument(text)
-	}
-	if err != nil {
+	if err := authorizeDocument(u, auth.MayPolicy); err != nil {
 		return 0, err
 	}
-	reply, err := s.Run(u, command(limiter.CommandPolicySet, nil, string(text), u.Name, versionArg(ifVersion)))
+	call := command(limiter.CommandPolicySet, nil, string(text), u.Name, versionArg(ifVersion))
+	if s.full != nil {
+		if err := s.full.CheckProposal(&call); err != nil {
+			return 0, err
+		}
+	}
+	reply, err := s.Run(u, call)
 	return reply.Int, err
 }
 
