@@ -64,6 +64,9 @@ func Convert(domains []Domain) (document []byte, differences []string, err error
 	}
 	for _, domain := range slices.Sorted(maps.Keys(trees)) {
 		c.domain, c.rules, c.named = domain, []*rule{}, map[string][]string{}
+		if why := policy.Lookalike(domain); why != "" {
+			c.differences = append(c.differences, "domain "+why)
+		}
 		if err := c.walk(&rule{When: map[string]string{}}, trees[domain]); err != nil {
 			return nil, nil, err
 		}
@@ -207,6 +210,10 @@ func (c *converter) compare(r *rule, d *descriptor) {
 	}
 	l := cmp.Or(d.RateLimit, &rateLimit{})
 	note(d.RateLimit != nil && !l.Unlimited && l.RequestsPerUnit == 0, "requests_per_unit is 0 or missing, so every request is denied, as in envoyproxy/ratelimit")
+	for _, text := range []string{d.Key, d.Value} {
+		why := policy.Lookalike(text)
+		note(why != "", why)
+	}
 	note(d.QuotaMode, "quota_mode is dropped, so this limit denies even if other descriptors have room")
 	note(d.ShadowMode, "in shadow mode, the status has no limit or remaining count")
 	note(d.ShadowMode && l.Replaces != nil, "replaces has no effect until the rule is enforced")

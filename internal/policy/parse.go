@@ -187,7 +187,7 @@ func (c *compiler) matcher(attr int, n node) matcher {
 		}
 	}
 	if own != nil {
-		sets[compileSet(a, own)] = true
+		sets[c.compileSet(a, own)] = true
 	}
 	scanned := 0
 	for s := range sets {
@@ -207,12 +207,12 @@ func (c *compiler) list(at node, a *attribute, name string) *set {
 	}
 	if c.sets[key] == nil {
 		items := n.items(maxListEntries - c.entries)
-		c.sets[key], c.entries = compileSet(a, items), c.entries+len(items)
+		c.sets[key], c.entries = c.compileSet(a, items), c.entries+len(items)
 	}
 	return c.sets[key]
 }
 
-func compileSet(a *attribute, items []node) *set {
+func (c *compiler) compileSet(a *attribute, items []node) *set {
 	s := &set{exact: map[string]bool{}}
 	for _, item := range items {
 		switch item.v.(type) {
@@ -223,6 +223,8 @@ func compileSet(a *attribute, items []node) *set {
 			item.fail(`a list cannot include another; name both in the matcher, or write \@ for a literal @`)
 		} else if err := s.add(a, pattern); err != nil {
 			item.fail("%v", err)
+		} else if a.kind == textKind || a.kind == pathKind {
+			c.warnOfLookalike(item, pattern)
 		}
 	}
 	s.finish()

@@ -198,6 +198,7 @@ func (c *compiler) tiers(r *Rule, n node) {
 		if a.kind == lowerKind && name != fold(name) {
 			tier.fail("%s is compared in lower case; write %.64q", a.name, fold(name))
 		}
+		c.warnOfLookalike(tier, name)
 		if name != "default" {
 			r.tiers[name] = r.compileLimits(tier)
 		}

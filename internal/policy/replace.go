@@ -41,7 +41,7 @@ func (c *compiler) checkReplaces(items []node) {
 			j, known := index[name]
 			cycle := known && reach[j].Bit(i) == 1
 			if cycle {
-				items[i].get("replaces").into(&c.doc.Unsafe).fail("%q is part of a cycle of rules that would remove each other; remove one name from the cycle", name)
+				items[i].get("replaces").into(&c.doc.Unsafe).fail("a rule cannot replace itself, directly or through a cycle of others; remove %q or another name of the cycle", name)
 			}
 			return cycle
 		})

@@ -1,9 +1,13 @@
 package policy
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"unicode"
+
+	"golang.org/x/text/width"
 
 	"limitd/algo"
 )
@@ -69,3 +73,20 @@ func (c *compiler) checkResets() {
 
 // sharedKey reports whether unrelated callers can have one key.
 func (r *Rule) sharedKey() bool { return !r.perCaller() || r.missing == missingShared }
+
+// Lookalike says why text would not match the plain text that it looks like, or returns "".
+func Lookalike(text string) string {
+	odd := strings.ContainsFunc(text, func(r rune) bool {
+		return !unicode.IsPrint(r) || width.LookupRune(r).Kind() == width.EastAsianFullwidth
+	})
+	if odd || text != strings.TrimSpace(text) {
+		return fmt.Sprintf("%+.64q has a space at one end, or an invisible or full-width character, so it matches only values that have it too", text)
+	}
+	return ""
+}
+
+func (c *compiler) warnOfLookalike(at node, text string) {
+	if why := Lookalike(text); why != "" {
+		at.into(&c.doc.Warnings).fail("%s", why)
+	}
+}

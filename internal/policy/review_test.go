@@ -7,15 +7,19 @@ import (
 
 func TestWarnings(t *testing.T) {
 	for rule, want := range map[string]string{
-		`limits = "1/1s", cost = 0`:                          "cost: a cost of 0",
-		`limits = "0/1s", cost = 0`:                          "",
-		`tier_by = "t", tiers = {a = [], default = "a"}`:     "tiers: no tier",
-		`tier_by = "t", tiers = {a = "1/1s", default = []}`:  "",
-		`limits = "1/1s", rollout = 0.01`:                    "rollout: the rule has one key",
-		`limits = "1/1s", rollout = 0.01, by = "u"`:          "",
-		`limits = "1/1s", when = {u = []}`:                   "when: no value of u",
-		`limits = "1/1s", when = {path = "api/*"}`:           "when: no value of path",
-		`limits = "1/1s", when = {path = ["api/*", "*.js"]}`: "",
+		`limits = "1/1s", cost = 0`:                                 "cost: a cost of 0",
+		`limits = "1/1s", when = {u = "free "}`:                     "a space at one end",
+		`limits = "1/1s", when = {u = "ｆree"}`:                      `"\uff46ree" has`,
+		`limits = "1/1s", when = {u = "Ann Lée"}`:                   "",
+		`tier_by = "t", tiers = {"a\u200b" = "1/1s", default = []}`: "invisible",
+		`limits = "0/1s", cost = 0`:                                 "",
+		`tier_by = "t", tiers = {a = [], default = "a"}`:            "tiers: no tier",
+		`tier_by = "t", tiers = {a = "1/1s", default = []}`:         "",
+		`limits = "1/1s", rollout = 0.01`:                           "rollout: the rule has one key",
+		`limits = "1/1s", rollout = 0.01, by = "u"`:                 "",
+		`limits = "1/1s", when = {u = []}`:                          "when: no value of u",
+		`limits = "1/1s", when = {path = "api/*"}`:                  "when: no value of path",
+		`limits = "1/1s", when = {path = ["api/*", "*.js"]}`:        "",
 	} {
 		warnings := compile(t, "policy.p.attributes.path = 'path'\npolicy.p.rule = [{name = 'r', %s}]", rule).Warnings
 		if len(warnings) != min(1, len(want)) || want != "" && (warnings[0].Line != 2 || !strings.Contains(warnings[0].Text(), want)) {
