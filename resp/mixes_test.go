@@ -1,0 +1,400 @@
+package resp
+
+import (
+	"crypto/sha256"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/testnode"
+	"limitd/limiter"
+)
+
+var mixSeeds = flag.Int("mix-seeds", 24, "seeds of TestMixesOfFeatures")
+
+// TestMixesOfFeatures plays an application and its operator at random, and checks what they
+// rely on:
+//
+//   - admitted work is charged or held, and stays within the limit;
+//   - a banned key is never admitted;
+//   - shadow rules change no answer: a twin cluster that has some gets the same commands.
+//
+// A new feature adds a step to mixSteps, and a situation to the list below.
+func TestMixesOfFeatures(t *testing.T) {
+	seen := map[string]int{}
+	for seed := range *mixSeeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				time.Sleep(time.Until(testnode.Start))
+				m := newMix(t, uint64(seed), seen)
+				for range 300 {
+					mixSteps[m.rnd.IntN(len(mixSteps))](m)
+					m.checkBooks()
+				}
+			})
+		})
+	}
+	for _, situation := range []string{
+		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
+		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window",
+	} {
+		if seen[situation] == 0 {
+			t.Errorf("no seed met the situation %q", situation)
+		}
+	}
+}
+
+var mixSteps = slices.Concat(
+	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
+	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked},
+)
+
+const mixWindow = time.Minute
+
+var (
+	mixApp     = &User{Name: "app", May: MayLimit, Policies: []string{"api"}}
+	mixRevoked = &User{Name: "app", May: MayLimit, Policies: []string{"other"}}
+)
+
+// work is one request of the application, and what it has been told.
+type work struct {
+	command    []string
+	user, key  string
+	hold       string
+	cost       int
+	ttl, idTTL time.Duration
+
+	atCommit           bool // it is charged when committed
+	admitted, settled  bool
+	paid               bool
+	since, until, idOK time.Duration // of its admission; the end of its hold and of its ID
+}
+
+// mix holds the twin clusters and the application's own books. Times count from the start.
+type mix struct {
+	t    *testing.T
+	rnd  *rand.Rand
+	seen map[string]int
+	log  []string
+
+	clusters [2]*testnode.Cluster
+	nodes    [2][2]*session // of each cluster: leader and follower
+	lowDisk  atomic.Bool
+	down     bool
+	full     bool
+	now      time.Duration
+
+	limit     int
+	atCommit  bool
+	overrides map[string]mixOverride
+	bans      map[string]time.Duration
+	works     []*work
+	named     int            // counts requests, for their IDs and holds
+	charged   map[string]int // by user, in the present window
+	doubtful  map[string]int // units that degraded calls may have been charged
+}
+
+type mixOverride struct {
+	limit int
+	until time.Duration
+}
+
+func newMix(t *testing.T, seed uint64, seen map[string]int) *mix {
+	m := &mix{t: t, rnd: rand.New(rand.NewPCG(seed, 27)), seen: seen,
+		overrides: map[string]mixOverride{}, bans: map[string]time.Duration{}, charged: map[string]int{}, doubtful: map[string]int{}}
+	for i := range m.clusters {
+		c := testnode.New(t, func(cfg *limiter.Config) { cfg.MaxMemory, cfg.DiskLow = 16<<20, m.lowDisk.Load })
+		for j, l := range []*limiter.Limiter{c.Leader, c.Follower} {
+			m.nodes[i][j] = &session{}
+			m.nodes[i][j].use(NewServer(Config{Logger: quiet()}, l, newFakeAdmin()))
+		}
+		m.clusters[i] = c
+	}
+	m.edit()
+	if m.full = seed%4 == 3; m.full {
+		for _, twin := range m.nodes {
+			n := 0
+			for size := 60_000; size > 0; size /= 10 {
+				for twin[0].do("SET", strconv.Itoa(n), strings.Repeat("x", size))[0] == '+' {
+					n++
+				}
+			}
+		}
+	}
+	return m
+}
+
+func (m *mix) failf(format string, args ...any) {
+	m.t.Helper()
+	m.t.Fatalf("%s\n%s", strings.Join(m.log[max(0, len(m.log)-60):], "\n"), fmt.Sprintf(format, args...))
+}
+
+func oneOf[T any](m *mix, all ...T) T { return all[m.rnd.IntN(len(all))] }
+
+// send sends a command to a node of one cluster, and returns the words of the reply.
+func (m *mix) send(cluster, node int, u *User, command ...string) string {
+	s := m.nodes[cluster][node]
+	s.become(u)
+	_, reply := redcon.ReadNextRESP([]byte(s.do(command...)))
+	return flatten(reply, true)
+}
+
+// do sends a command to both clusters, which must give the same reply.
+func (m *mix) do(u *User, command ...string) []string {
+	m.t.Helper()
+	node := m.rnd.IntN(2)
+	plain, shadowed := m.send(0, node, u, command...), m.send(1, node, u, command...)
+	m.log = append(m.log, fmt.Sprintf("%v, node %d: %s -> %s", m.now, node, strings.Join(command, " "), plain))
+	if plain != shadowed {
+		m.failf("with shadow rules the reply is %s", shadowed)
+	}
+	return strings.Fields(plain)
+}
+
+// edit applies a new document. The twin's has shadow rules besides.
+func (m *mix) edit() {
+	if m.down {
+		return
+	}
+	m.limit, m.atCommit = 3+m.rnd.IntN(6), m.rnd.IntN(3) > 0
+	head := fmt.Sprintf("[policy.api]\non_error = %q\nattributes = {key = \"secret\", email = \"email\"}\n", oneOf(m, "closed", "open", "local"))
+	rule := func(name, by, rest string) string {
+		return fmt.Sprintf("[[policy.api.rule]]\nname = %q\nby = %q\n%s\n", name, by, strings.ReplaceAll(rest, "; ", "\n"))
+	}
+	plain := head + rule("quota", "user", fmt.Sprintf(`limits = "fixed:%d/1m"; %s`, m.limit, map[bool]string{true: `charge = "commit"`}[m.atCommit])) +
+		rule("keys", "key", `limits = "fixed:100000/1d"; `+oneOf(m, "", `charge = "force"`, "rollout = 1", `charge = "always"`))
+	shadowed := plain
+	for i := range 1 + m.rnd.IntN(3) {
+		shadowed += rule(fmt.Sprint("trial", i), oneOf(m, "email", "user", "absent"), `mode = "shadow"; `+oneOf(m,
+			`limits = "log:1/1h"; block = "1h"`, `limits = "concurrent:1"`, `limits = "0/1d"`,
+			`limits = "fixed:2/1m"; charge = "commit"; cost = "tokens"`, `limits = "log:2/1h"; charge = "failure"`))
+	}
+	for i, text := range []string{plain, shadowed} {
+		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text)); err != nil {
+			m.failf("%s\n%v", text, err)
+		}
+	}
+	m.log = append(m.log, shadowed)
+}
+
+// override sets one user's limit. Its ttl ends between two steps of the clock.
+func (m *mix) override() {
+	user, limit, ttl := oneOf(m, "ann", "bob"), 1+m.rnd.IntN(12), 40500*time.Millisecond
+	if m.do(scriptUsers["support"], "RL.POLICY", "OVERRIDE", "api", "quota", "user="+user, "LIMITS", fmt.Sprintf("fixed:%d/1m", limit), "TTL", "40500ms")[0] == "OK" {
+		m.overrides[user] = mixOverride{limit, m.now + ttl}
+	}
+}
+
+// ban names the key by its value, or as limitd prints it.
+func (m *mix) ban() {
+	key := fmt.Sprint("k", m.rnd.IntN(6))
+	name := oneOf(m, key, fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(key))))
+	if m.do(scriptUsers["support"], "RL.POLICY", "OVERRIDE", "api", "keys", "key="+name, "LIMITS", "0/1d", "TTL", "30500ms")[0] == "OK" {
+		m.bans[key] = m.now + 30500*time.Millisecond
+	}
+}
+
+func (m *mix) fault() {
+	state := oneOf(m, "no quorum", "low disk", "healthy", "healthy", "healthy", "healthy")
+	m.log, m.down = append(m.log, state), state == "no quorum"
+	m.lowDisk.Store(state == "low disk")
+	for _, c := range m.clusters {
+		c.Down.Store(m.down)
+	}
+}
+
+func (m *mix) pass() {
+	d := oneOf[time.Duration](m, 1, 2, 5, 10, 35) * time.Second
+	if (m.now+d)/mixWindow != m.now/mixWindow {
+		clear(m.charged)
+		clear(m.doubtful)
+	}
+	m.now += d
+	for _, c := range m.clusters {
+		c.Advance(d)
+	}
+	time.Sleep(d)
+}
+
+func (m *mix) newWork() *work {
+	m.named++
+	n := m.named
+	w := &work{user: oneOf(m, "ann", "bob"), key: fmt.Sprint("k", m.rnd.IntN(6)), cost: 1 + m.rnd.IntN(2)}
+	w.command = []string{"RL.CHECK", "api", "user=" + w.user, "key=" + w.key, "email=" + oneOf(m, "a@example.com", "not-an-email"),
+		"tokens=" + oneOf(m, "1", "many"), "COST", strconv.Itoa(w.cost)}
+	if w.idTTL = oneOf[time.Duration](m, 0, 20, 300) * time.Second; w.idTTL > 0 {
+		w.command = append(w.command, "ID", fmt.Sprint("id", n), "IDTTL", fmt.Sprint(w.idTTL.Milliseconds(), "ms"))
+	}
+	if m.atCommit || m.rnd.IntN(2) == 0 {
+		w.hold, w.ttl = fmt.Sprint("hold", n), oneOf[time.Duration](m, 3, 30)*time.Second
+		w.command = append(w.command, "HOLD", w.hold, fmt.Sprint(w.ttl.Milliseconds(), "ms"))
+	}
+	m.works = append(m.works, w)
+	return w
+}
+
+func (m *mix) recentWork() *work {
+	if len(m.works) == 0 {
+		return m.newWork()
+	}
+	return m.works[len(m.works)-1-m.rnd.IntN(min(len(m.works), oneOf(m, 3, 3, 30)))]
+}
+
+func (m *mix) request() { m.check(m.newWork()) }
+func (m *mix) retry()   { m.check(m.recentWork()) }
+
+func (m *mix) live(w *work) bool { return w.admitted && w.hold != "" && !w.settled && m.now < w.until }
+
+// check sends a request and enters the answer in the books. It returns the reason or error code.
+func (m *mix) check(w *work) string {
+	reply := m.do(mixApp, w.command...)
+	if reply[0] != "0" && reply[0] != "1" {
+		if reply[0] == "OOM" && !m.lowDisk.Load() {
+			m.failf("data keys have used up the memory of policy checks")
+		}
+		m.seen[map[string]string{"OOM": "low disk"}[reply[0]]]++
+		return reply[0]
+	}
+	allowed, reason, banned := reply[0] == "1", reply[7], m.now < m.bans[w.key]
+	switch {
+	case !allowed && banned:
+		m.seen[map[bool]string{false: "banned", true: "banned without a quorum"}[m.down]]++
+	case !allowed:
+		m.seen["denied"]++
+	case reason != "degraded" && (m.live(w) || w.paid && m.now < w.idOK):
+		m.seen["replayed"]++
+	case banned:
+		m.failf("a banned key was admitted")
+	case reason == "degraded":
+		m.seen["degraded"]++
+	default:
+		m.admit(w)
+	}
+	return reason
+}
+
+// admit enters new work in the books.
+func (m *mix) admit(w *work) {
+	if w.admitted && w.hold != "" && !w.paid {
+		m.seen["retried after its hold ended"]++
+	}
+	w.admitted, w.settled, w.paid, w.atCommit = true, false, w.hold == "", m.atCommit && w.hold != ""
+	w.since, w.until, w.idOK = m.now, m.now+w.ttl, m.now+w.idTTL
+	if !w.atCommit {
+		m.charged[w.user] += w.cost
+	}
+	if used := m.used(w.user); used > m.limitOf(w.user) {
+		m.failf("%s has been admitted %d units of %d", w.user, used, m.limitOf(w.user))
+	}
+	m.seen[map[bool]string{false: "admitted", true: "admitted at full memory"}[m.full]]++
+}
+
+// requestInDoubt loses the outcome of an entry. The application retries at once if it may.
+func (m *mix) requestInDoubt() {
+	w := m.newWork()
+	for _, c := range m.clusters {
+		c.InDoubt.Store(true)
+	}
+	outcome := m.check(w)
+	lost := !m.clusters[0].InDoubt.Swap(false)
+	m.clusters[1].InDoubt.Store(false)
+	synctest.Wait()
+	switch {
+	case !lost:
+		return
+	case outcome == "INDOUBT" && (w.hold != "" || w.idTTL > 0):
+		m.check(w)
+	default:
+		m.works = m.works[:len(m.works)-1]
+		if !m.atCommit || w.hold == "" {
+			m.doubtful[w.user] += w.cost
+		}
+	}
+	m.seen["in doubt"]++
+}
+
+func (m *mix) settle() {
+	w := m.recentWork()
+	if w.hold == "" {
+		return
+	}
+	live := m.live(w)
+	switch action := oneOf(m, "RL.COMMIT", "RL.COMMIT", "RL.CANCEL", "RL.RENEW"); action {
+	case "RL.RENEW":
+		if m.do(mixApp, action, w.hold, "20s")[0] == "1" {
+			w.until = m.now + 20*time.Second
+		}
+	case "RL.CANCEL":
+		w.settled = m.do(mixApp, action, w.hold)[0] == "1" || w.settled
+	default:
+		cost := 1 + m.rnd.IntN(3)
+		if m.do(mixApp, action, w.hold, "COST", strconv.Itoa(cost), "OUTCOME", oneOf(m, "ok", "fail"))[0] != "1" {
+			return
+		}
+		if w.settled || !w.admitted {
+			m.failf("a hold was committed that was settled or never granted")
+		}
+		w.settled, w.paid = true, true
+		if w.atCommit {
+			m.charged[w.user] += cost
+		}
+		if !live {
+			m.seen["late commit"]++
+		}
+	}
+}
+
+func (m *mix) settleRevoked() {
+	if w := m.recentWork(); m.live(w) && !m.down {
+		if m.do(mixRevoked, oneOf(m, []string{"RL.COMMIT", w.hold}, []string{"RL.RENEW", w.hold, "1h"})...)[0] != "NOPERM" {
+			m.failf("a user settled a hold of a policy that they may no longer use")
+		}
+		m.seen["revoked"]++
+	}
+}
+
+func (m *mix) limitOf(user string) int {
+	if o := m.overrides[user]; m.now < o.until {
+		return o.limit
+	}
+	return m.limit
+}
+
+// used is the work that the application has been charged for in this window, or has under way.
+func (m *mix) used(user string) int {
+	used := m.charged[user]
+	for _, w := range m.works {
+		if w.user == user && w.atCommit && m.live(w) {
+			used += w.cost
+			m.seen["held across a window"] += int(m.now/mixWindow - w.since/mixWindow)
+		}
+	}
+	return used
+}
+
+// checkBooks compares the application's books with what limitd says is left.
+func (m *mix) checkBooks() {
+	if m.down {
+		return
+	}
+	for _, user := range []string{"ann", "bob"} {
+		reply := m.send(0, 0, mixApp, "RL.CHECK", "api", "user="+user, "key=auditor", "PEEK")
+		var allowed, limit, left int
+		if _, err := fmt.Sscan(reply, &allowed, &limit, &left); err != nil {
+			m.failf("a peek got %s", reply)
+		}
+		want := m.limitOf(user) - m.used(user)
+		if left > max(0, want) || left < want-m.doubtful[user] {
+			m.failf("%s has %d units left, but has used %d of %d, and %d are in doubt", user, left, m.used(user), m.limitOf(user), m.doubtful[user])
+		}
+	}
+}
