@@ -30,7 +30,6 @@ type membership struct {
 	lead      *leaderState
 	formats   *formatVersions
 	lease     *readLease
-	proposer  *proposer
 	transfers *transfers
 	startRaft func(first *raft.Configuration) error
 	ownStatus func() peerStatus

@@ -107,7 +107,7 @@ func newNode(cfg Config) *Node {
 	n.members = &membership{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, log: n.log, disk: n.disk, life: n.life,
 		replica: n.replica, peers: n.peers, lead: n.lead, formats: n.formats, lease: n.lease,
-		proposer: n.proposer, transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus,
+		transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus,
 		changing: make(chan struct{}, 1),
 	}
 	return n
