@@ -133,9 +133,9 @@ fuzz:
 e2e:
 	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|$(OWN_TARGET)' ./e2e
 
-# Data, backups and a rolling upgrade from the last release, which is built from Git history.
+# Programs, exported Go names, data, backups and a rolling upgrade from each release, built from Git history.
 compat:
-	$(GO) test -count=1 -run '^TestRelease' ./e2e
+	$(GO) test -count=1 -parallel 6 -run '^TestRelease' ./e2e
 
 # All membership operations in random order, with nodes killed meanwhile, for CHURN. It prints the seed that does it again.
 churn:

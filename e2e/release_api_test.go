@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"go/importer"
 	"go/token"
@@ -15,27 +14,25 @@ import (
 	"testing"
 )
 
-var apiOf = flag.String("api-of", "", "rewrite testdata/api.txt from the release in this `directory`")
-
 // Every exported identifier of the release still exists with its type, and no exported
 // interface has gained a method. A type may have moved behind an alias.
 func TestReleaseExportedNamesRemain(t *testing.T) {
-	const file = "testdata/api.txt"
-	if *apiOf != "" {
-		if err := os.WriteFile(file, []byte(strings.Join(exportedAPI(t, *apiOf), "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
+	forEachRelease(t, func(t *testing.T, rel release) {
+		packages := []string{"algo", "cluster", "fsm", "limiter", "resp", "snapshot", "trace"}
+		if rel.hasFeatures() {
+			packages = append(packages, "client", "examples/policies")
 		}
-	}
-	now := exportedAPI(t, "..")
-	for line := range strings.SplitSeq(strings.TrimSpace(readText(t, file)), "\n") {
-		if !slices.Contains(now, line) {
-			t.Errorf("removed or changed: %s", line)
+		now := exportedAPI(t, "..", packages)
+		for _, line := range exportedAPI(t, rel.src, packages) {
+			if !slices.Contains(now, line) {
+				t.Errorf("removed or changed: %s", line)
+			}
 		}
-	}
+	})
 }
 
-// exportedAPI lists the exported names of the server's importable packages in dir.
-func exportedAPI(t *testing.T, dir string) (lines []string) {
+// exportedAPI lists the exported names of packages in dir.
+func exportedAPI(t *testing.T, dir string, packages []string) (lines []string) {
 	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
 		out, err := exec.Command("go", "-C", dir, "list", "-export", "-f", "{{.Export}}", path).Output()
 		if err != nil {
@@ -49,7 +46,7 @@ func exportedAPI(t *testing.T, dir string) (lines []string) {
 			lines = append(lines, fmt.Sprintf("%s.%s %s", prefix, obj.Name(), parameterName.ReplaceAllString(text, "$1")))
 		}
 	}
-	for _, path := range []string{"algo", "cluster", "fsm", "limiter", "resp", "snapshot", "trace"} {
+	for _, path := range packages {
 		pkg, err := imports.Import("limitd/" + path)
 		if err != nil {
 			t.Fatal(err)

@@ -15,43 +15,82 @@ import (
 	"time"
 )
 
-// releaseCommit is the release whose data and nodes this build must work with.
-const releaseCommit = "f8d3a70"
+// release is a released commit, whose programs, data and nodes this build must work with.
+type release struct {
+	commit   string
+	entry    int64  // the newest entry version that it reads
+	src, bin string // set by forEachRelease
+}
 
-var buildRelease = sync.OnceValues(func() (string, error) {
-	src := filepath.Join(tools.dir, "release")
-	if err := os.Mkdir(src, 0o700); err != nil {
-		return "", err
+var releases = []release{{commit: "f8d3a70", entry: 2}, {commit: "ff920a1", entry: 3}}
+
+// hasFeatures reports whether the release has policies, holds, data commands and HTTP.
+func (r release) hasFeatures() bool { return r.entry >= 3 }
+
+func (r release) build() error {
+	if err := os.Mkdir(r.src, 0o700); err != nil {
+		return err
 	}
-	archive, bin := src+".tar", filepath.Join(tools.dir, "limitd-"+releaseCommit)
 	for _, args := range [][]string{
-		{"git", "-C", "..", "archive", "-o", archive, releaseCommit},
-		{"tar", "-xf", archive, "-C", src},
-		{"go", "build", "-C", src, "-buildvcs=false", "-o", bin, "./cmd/limitd"},
+		{"git", "-C", "..", "archive", "-o", r.src + ".tar", r.commit},
+		{"tar", "-xf", r.src + ".tar", "-C", r.src},
+		{"go", "build", "-C", r.src, "-buildvcs=false", "-o", r.bin, "./cmd/limitd"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("%v: %w\n%s", args, err, out)
+			return fmt.Errorf("%v: %w\n%s", args, err, out)
 		}
 	}
-	return bin, nil
-})
+	return nil
+}
 
-// startRelease starts a cluster of the released binary and returns the binary too.
-func startRelease(t *testing.T, nodes int, settings string) (*cluster, string) {
-	t.Helper()
+var releaseBuilds sync.Map // by commit: a function that builds it once
+
+// forEachRelease runs a test for all releases, in parallel.
+func forEachRelease(t *testing.T, test func(*testing.T, release)) {
 	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: builds " + releaseCommit + " from git history; run make compat")
+		t.Skip("NOT TESTED in the short form: builds the releases from git history; run make compat")
 	}
-	bin, err := buildRelease()
-	if err != nil {
-		t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
+	t.Parallel()
+	for _, rel := range releases {
+		t.Run(rel.commit, func(t *testing.T) {
+			t.Parallel()
+			rel.src, rel.bin = filepath.Join(tools.dir, rel.commit), filepath.Join(tools.dir, "limitd-"+rel.commit)
+			build, _ := releaseBuilds.LoadOrStore(rel.commit, sync.OnceValue(rel.build))
+			if err := build.(func() error)(); err != nil {
+				t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
+			}
+			test(t, rel)
+		})
 	}
+}
+
+func forEachReleaseAndStore(t *testing.T, test func(t *testing.T, rel release, settings string)) {
+	forEachRelease(t, func(t *testing.T, rel release) {
+		forEachStore(t, func(t *testing.T, settings string) { test(t, rel, settings) })
+	})
+}
+
+// start starts a cluster of the release.
+func (r release) start(t *testing.T, nodes int, settings string) *cluster {
+	t.Helper()
 	c := newCluster(t, nodes, settings+"\n[limits]\nid_ttl = '30m'\nrequest_timeout = '4s'")
 	for _, nd := range c.nodes {
-		c.startBuild(bin, nd)
+		c.startBuild(r.bin, nd)
 	}
 	c.awaitAllDecide()
-	return c, bin
+	return c
+}
+
+// write stores every kind of record that the release has, and returns the check for them.
+func (r release) write(old client, prefix string) (check func(client)) {
+	if !r.hasFeatures() {
+		return writeSample(old, prefix, 1100) // it has no limits.max_records_per_key
+	}
+	limits, features := writeSample(old, prefix, 100), writeFeatures(old, prefix)
+	return func(c client) {
+		limits(c)
+		features(c)
+	}
 }
 
 // slowLimits returns a limit of each algorithm that regains nothing during a test.
@@ -93,8 +132,8 @@ func (c client) wantUsed(key, limit string, want int64) {
 
 // writeSample charges keys under a prefix. The function it returns checks that a
 // node has their counts and IDs, and can go on changing them.
-func writeSample(old client, prefix string) (check func(client)) {
-	const logLimit, logEntries, records = "log:5000/1d", 2500, 1100
+func writeSample(old client, prefix string, records int) (check func(client)) {
+	const logLimit, logEntries = "log:5000/1d", 2500
 	wide := func(i int) string { return fmt.Sprintf("10/%dh", 24+i) }
 	limits, replies := slowLimits(), map[string][]int64{}
 	take := func(r client, limit string) []int64 {
@@ -156,12 +195,12 @@ func (c *cluster) wantLevel(nd *node, want int64) {
 }
 
 func TestReleaseDataAndBackupOpen(t *testing.T) {
-	forEachStore(t, func(t *testing.T, settings string) {
-		c, release := startRelease(t, 1, settings)
+	forEachReleaseAndStore(t, func(t *testing.T, rel release, settings string) {
+		c := rel.start(t, 1, settings)
 		nd := c.nodes[0]
-		inSnapshot := writeSample(nd.r, "snapshot:")
+		inSnapshot := rel.write(nd.r, "snapshot:")
 		backup := nd.r.backup()
-		inLog := writeSample(nd.r, "log:")
+		inLog := rel.write(nd.r, "log:")
 		nd.kill()
 
 		c.startAll()
@@ -169,22 +208,17 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 		inSnapshot(nd.r)
 		inLog(nd.r)
 
-		// The release must refuse the directory even if no new entry is left to replay.
-		newBackup := nd.r.backup()
-		nd.terminate()
-		c.wantRefusedAsNewer(release, nd)
-		out, err := exec.Command(release, "snapshot", "restore", newBackup, "--data-dir", t.TempDir(), "--node", nd.id, "--config", c.file).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), "unknown format version") {
-			t.Errorf("the release must refuse a backup with newer records: %v\n%s", err, out)
+		if !rel.hasFeatures() { // later releases have this build's file formats
+			c.wantNewFilesRefused(rel, nd)
 		}
 
 		// Rollback: the release restores the backup from before the upgrade.
 		c = newCluster(t, 1, settings+"\n"+patientLimits)
 		nd = c.nodes[0]
-		if out, err := exec.Command(release, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file).CombinedOutput(); err != nil {
+		if out, err := exec.Command(rel.bin, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file).CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
-		c.startBuild(release, nd)
+		c.startBuild(rel.bin, nd)
 		c.awaitDecides(nd)
 		for _, limit := range slowLimits() {
 			nd.r.wantUsed("snapshot:"+limit, limit, 12)
@@ -201,12 +235,24 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 	})
 }
 
+// wantNewFilesRefused stops an upgraded node. The release must refuse its backup, and its
+// directory even if no new entry is left to replay.
+func (c *cluster) wantNewFilesRefused(rel release, nd *node) {
+	newBackup := nd.r.backup()
+	nd.terminate()
+	c.wantRefusedAsNewer(rel, nd)
+	out, err := exec.Command(rel.bin, "snapshot", "restore", newBackup, "--data-dir", c.t.TempDir(), "--node", nd.id, "--config", c.file).CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "unknown format version") {
+		c.t.Errorf("the release must refuse a backup with newer records: %v\n%s", err, out)
+	}
+}
+
 // wantRefusedAsNewer checks that the release refuses a stopped node's upgraded log,
 // does not call it corrupt, and changes nothing.
-func (c *cluster) wantRefusedAsNewer(release string, nd *node) {
+func (c *cluster) wantRefusedAsNewer(rel release, nd *node) {
 	c.t.Helper()
 	before := readFiles(c.t, nd.data)
-	c.startBuild(release, nd)
+	c.startBuild(rel.bin, nd)
 	nd.wantRefusal(`raft log \S+: a newer limitd is needed`)
 	if out := nd.out.String(); strings.Contains(out, "damaged") {
 		c.t.Errorf("the release reports corruption:\n%s", out)

@@ -84,11 +84,16 @@ func (c *cluster) makeLeader(nd *node) {
 	c.awaitAllDecide()
 }
 
-func TestReleaseRollingUpgrade(t *testing.T) { forEachStore(t, upgradeFromRelease) }
+func TestReleaseRollingUpgrade(t *testing.T) { forEachReleaseAndStore(t, upgradeFromRelease) }
 
-func upgradeFromRelease(t *testing.T, settings string) {
-	c, release := startRelease(t, 3, settings)
+func upgradeFromRelease(t *testing.T, rel release, settings string) {
+	c := rel.start(t, 3, settings)
 	first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
+	checkFeatures := func(client) {}
+	if rel.hasFeatures() {
+		eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == rel.entry })
+		checkFeatures = writeFeatures(first.r, "before:")
+	}
 	const cellLimit = 1_000_000
 	cell := startLoad(t, "cell", cellLimit, 1, first.resp, second.resp, last.resp)
 	stopCell := sync.OnceValue(cell.end)
@@ -117,23 +122,28 @@ func upgradeFromRelease(t *testing.T, settings string) {
 		for _, leader := range []*node{nd, last} {
 			c.makeLeader(leader)
 			progress()
-			c.wantLevel(nd, 2)
-			if info := nd.r.info(); info["zone_data"] == "" || info["zone_data_mismatches"] == "0" {
-				t.Errorf("%s does not report that the release uses other zone data: %v", nd.id, info)
+			c.wantLevel(nd, rel.entry)
+			if info := nd.r.info(); info["zone_data"] == "" || (info["zone_data_mismatches"] == "0") != rel.hasFeatures() {
+				t.Errorf("%s must report other zone data exactly if the release embeds none: %v", nd.id, info)
 			}
-			first.r.checkNewFeatures(nd.id+" upgraded, "+leader.id+" leads", false)
+			first.r.checkNewFeatures(nd.id+" upgraded, "+leader.id+" leads", rel.hasFeatures())
+			if rel.hasFeatures() { // written through one build and read through the other
+				writeFeatures(nd.r, nd.id+leader.id+":")(last.r)
+			}
 		}
 	}
 
 	// Roll one node back: remove it, and rejoin it empty through an upgraded leader.
 	c.makeLeader(first)
 	second.terminate()
-	c.wantRefusedAsNewer(release, second)
+	if !rel.hasFeatures() { // later releases have this log format
+		c.wantRefusedAsNewer(rel, second)
+	}
 	c.change(first, "remove", second.id)
 	if err := os.RemoveAll(second.data); err != nil {
 		t.Fatal(err)
 	}
-	second.process = launchBinary(t, release, nil, c.dir, second.id, append(second.args, "--join", first.resp)...)
+	second.process = launchBinary(t, rel.bin, nil, c.dir, second.id, append(second.args, "--join", first.resp)...)
 	c.awaitVoters(30*time.Second, c.nodes...)
 	c.makeLeader(second)
 	progress()
@@ -146,8 +156,8 @@ func upgradeFromRelease(t *testing.T, settings string) {
 	}
 	progress()
 	ports := reservePorts(t, 2)
-	launchBinary(t, release, nil, c.dir, "n4", "serve", "--node", "n4", "--data-dir", t.TempDir(),
-		"--listen", addr(ports[0]), "--peer-listen", addr(ports[1]), "--join", first.resp).wantRefusal("reads entries up to version 2")
+	launchBinary(t, rel.bin, nil, c.dir, "n4", "serve", "--node", "n4", "--data-dir", t.TempDir(),
+		"--listen", addr(ports[0]), "--peer-listen", addr(ports[1]), "--join", first.resp).wantRefusal(fmt.Sprint("reads entries up to version ", rel.entry))
 
 	for _, nd := range c.nodes {
 		nd.kill()
@@ -164,6 +174,7 @@ func upgradeFromRelease(t *testing.T, settings string) {
 	stopCell()
 
 	c.startAll()
+	checkFeatures(last.r)
 	c.awaitSameHash(c.nodes...)
 	for _, l := range ledgers {
 		t.Logf("%s: %d rounds", l.limit, l.rounds.Load())
@@ -177,7 +188,7 @@ func upgradeFromRelease(t *testing.T, settings string) {
 	checkCount(t, last.r, "cell", cellLimit, all)
 }
 
-// checkNewFeatures sends the features that the release lacks in one pipeline with
+// checkNewFeatures sends the features of entry version 3 in one pipeline with
 // ordinary calls. They must work, or else fail alone and charge nothing.
 func (c client) checkNewFeatures(key string, available bool) {
 	c.t.Helper()
