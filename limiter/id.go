@@ -9,6 +9,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/syntax"
 	"limitd/internal/txn"
 	"limitd/mutant"
 )
@@ -24,7 +25,7 @@ import (
 // front end has checked that they may use that key.
 
 // MaxID is the longest token, in bytes.
-const MaxID = 128
+const MaxID = syntax.MaxID
 
 // idSpace is added to a call's namespace for what is remembered of it.
 const idSpace = Namespaces

@@ -7,6 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/data"
+	"limitd/internal/syntax"
 )
 
 // scriptHost runs the commands of a script as calls of the round, under its user's permissions.
@@ -130,17 +131,9 @@ func parseThrottle(c *Call, args [][]byte) (err error) {
 	if len(args) != 5 && len(args) != 6 {
 		return errScriptArity
 	}
-	n := [4]int64{3: 1}
-	for i, arg := range args[2:] {
-		if n[i], err = strconv.ParseInt(string(arg), 10, 64); err != nil {
-			return fmt.Errorf("argument %d: Couldn't parse as integer: %.64q", i+2, arg)
-		}
-	}
-	c.Key, c.Cost = args[1], n[3]
-	if c.Limit, err = algo.NewThrottle(n[0], n[1], n[2]); err != nil {
-		return err
-	}
-	return c.Limit.CheckCost(c.Cost)
+	c.Key = args[1]
+	c.Limit, c.Cost, err = syntax.Throttle(args[2:])
+	return err
 }
 
 func throttleReply(c *Call) Reply {
@@ -155,28 +148,17 @@ func (h *scriptHost) parseTake(c *Call, args [][]byte) (err error) {
 	if len(args) < 3 {
 		return errScriptArity
 	}
-	c.Key, c.Cost, c.Peek = args[1], 1, string(args[0]) == "rl.peek"
 	if c.Limit, err = h.r.l.limits.Parse(args[2]); err != nil {
 		return fmt.Errorf("limit %w", err)
 	}
-	for rest, ok := args[3:], true; len(rest) > 0; rest = rest[1:] {
-		switch {
-		case data.Is(rest[0], "peek"):
-			c.Peek = true
-		case data.Is(rest[0], "force"):
-			c.Force = true
-		case data.Is(rest[0], "cost") && len(rest) > 1:
-			rest = rest[1:]
-			c.Cost, ok = data.ParseInt(rest[0])
-		case data.Is(rest[0], "id") && len(rest) > 1:
-			rest = rest[1:]
-			c.ID, ok = rest[0], len(rest[0]) > 0 && len(rest[0]) <= MaxID
-		default:
-			ok = false
-		}
-		if !ok || c.Cost < 0 || c.Peek && c.ID != nil {
-			return fmt.Errorf("unexpected %.64q: in a script, use COST n (0 or more), FORCE, and PEEK or ID token", rest[0])
-		}
+	var o syntax.Options
+	if err := o.Read(args[3:], syntax.Cost|syntax.Peek|syntax.ID|syntax.Force, 0); err != nil {
+		return err
+	}
+	c.Key, c.Cost, c.ID, c.Force = args[1], o.Cost, o.ID, o.Has(syntax.Force)
+	c.Peek = o.Has(syntax.Peek) || string(args[0]) == "rl.peek"
+	if c.Peek && c.ID != nil {
+		return syntax.CheckID(c.ID, true)
 	}
 	return c.CheckOptions(0)
 }

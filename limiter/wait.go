@@ -7,11 +7,12 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/slots"
+	"limitd/internal/syntax"
 )
 
 const (
 	// MaxWait is the longest that a call may wait for admission.
-	MaxWait = 10 * time.Minute
+	MaxWait = syntax.MaxWait
 	// MaxWaiters is the most calls that may wait on one node. Users share these slots.
 	MaxWaiters = 10_000
 

@@ -11,6 +11,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/service"
+	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 
 	"github.com/tidwall/redcon"
@@ -69,7 +70,6 @@ type client struct {
 
 	tag   uint64   // RL.TRACE: of the next call
 	last  *command // of the latest lookup
-	memo  limitMemo
 	stats tally
 }
 
@@ -232,7 +232,7 @@ func (c *client) lookup(args [][]byte) *command {
 	c.stop(nil)
 	for _, l := range cmd.later {
 		if wire.Is(args[1], l) {
-			c.fail(fmt.Sprintf("ERR %s %s is not supported by this version of limitd", cmd.upper, quoted(args[1])))
+			c.fail(fmt.Sprintf("ERR %s %s is not supported by this version of limitd", cmd.upper, syntax.Quoted(args[1])))
 			return nil
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 
 	"github.com/tidwall/redcon"
@@ -35,7 +36,7 @@ func kindOf(b []byte) (kind, text string) {
 			return k, ""
 		}
 	}
-	return "", fmt.Sprintf("ERR Unknown client type '%s'", quoted(b))
+	return "", fmt.Sprintf("ERR Unknown client type '%s'", syntax.Quoted(b))
 }
 
 func clientInfo(c *client, dst []byte, _ [][]byte) []byte {
@@ -136,7 +137,7 @@ func (k *killing) read(s *Server, opts [][]byte) (text string) {
 			k.laddr = string(value)
 		case wire.Is(name, "user"):
 			if !s.svc.Users.Has(value) {
-				return fmt.Sprintf("ERR No such user '%s'", quoted(value))
+				return fmt.Sprintf("ERR No such user '%s'", syntax.Quoted(value))
 			}
 			k.user = string(value)
 		case wire.Is(name, "maxage"):

@@ -10,6 +10,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/policy"
 	"limitd/internal/service"
+	"limitd/internal/syntax"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -90,17 +91,19 @@ func appendAttrs(dst []policy.Attr, args [][]byte) []policy.Attr {
 // check is RL.CHECK policy [name=value ...] [option ...].
 func check(c *client, args [][]byte) error {
 	attrs, rest := splitAttrs(args[2:])
-	var o options
-	if err := o.read(c, rest, optCost|optPeek|optID|optIDTTL|optHold|optWait, 0); err != nil {
+	o := c.options()
+	if err := o.Read(rest, syntax.Cost|syntax.Peek|syntax.ID|syntax.IDTTL|syntax.Hold|syntax.Wait, 0); err != nil {
 		return err
 	}
 	c.beforeWait(&o)
 	call := c.call(checked)
 	call.Op, call.Body = limiter.Check, c.s.chunk.NewCheck(args[1])
-	item := call.Body.Check.AddItem(o.cost)
+	item := call.Body.Check.AddItem(o.Cost)
 	item.Attrs = appendAttrs(item.Attrs, attrs)
 	return c.decide(call, &o)
 }
+
+var checked = &form{appendChecked}
 
 // appendChecked is the reply of RL.TAKE followed by rule, reason and the flags.
 func appendChecked(dst []byte, call *limiter.Call) []byte {
@@ -120,11 +123,11 @@ func appendStrings(dst []byte, list []string) []byte {
 
 func explain(c *client, dst []byte, args [][]byte) ([]byte, error) {
 	attrs, rest := splitKey(args[2:])
-	var o options
-	if o.read(c, rest, optCost, 0) != nil { // its error may repeat a secret
+	o := c.options()
+	if o.Read(rest, syntax.Cost, 0) != nil { // its error may repeat a secret
 		return nil, errors.New("use RL.EXPLAIN policy [name=value ...] [COST n], with a cost of 0 or more")
 	}
-	rules, err := c.srv.svc.Explain(c.user(), string(args[1]), appendAttrs(nil, attrs), o.cost)
+	rules, err := c.srv.svc.Explain(c.user(), string(args[1]), appendAttrs(nil, attrs), o.Cost)
 	dst = redcon.AppendArray(dst, len(rules))
 	for _, r := range rules {
 		dst = appendPair(appendPair(c.p().mapOf(dst, 9), "rule", r.Rule), "mode", r.Mode)
@@ -154,12 +157,12 @@ func top(c *client, dst []byte, args [][]byte) ([]byte, error) {
 		name, rest = string(rest[0]), rest[1:]
 	}
 	if len(rest) == 2 && wire.Is(rest[0], "count") {
-		var ok bool
-		if count, ok = wire.ParseInt(rest[1]); !ok {
-			return nil, notInteger("COUNT", rest[1])
+		var err error
+		if count, err = syntax.Integer("COUNT", rest[1]); err != nil {
+			return nil, err
 		}
 	} else if len(rest) > 0 {
-		return nil, fmt.Errorf("unexpected %s: use RL.TOP [policy] [COUNT n]", quoted(rest[0]))
+		return nil, fmt.Errorf("unexpected %s: use RL.TOP [policy] [COUNT n]", syntax.Quoted(rest[0]))
 	}
 	report, err := c.srv.svc.Report(c.user(), name, uint8(c.db.Load()), count, false)
 	dst = redcon.AppendArray(dst, len(report.Top))

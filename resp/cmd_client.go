@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 )
 
@@ -103,7 +104,7 @@ func clientSetInfo(c *client, dst []byte, args [][]byte) []byte {
 	case wire.Is(args[2], "lib-ver"):
 		at = &c.libVer
 	default:
-		return redcon.AppendError(dst, fmt.Sprintf("ERR Unrecognized option '%s'", quoted(args[2])))
+		return redcon.AppendError(dst, fmt.Sprintf("ERR Unrecognized option '%s'", syntax.Quoted(args[2])))
 	}
 	if badName(args[3]) != "" {
 		return redcon.AppendError(dst, fmt.Sprintf(

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"limitd/internal/policy"
+	"limitd/internal/syntax"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -43,11 +44,11 @@ func limitGroup(list []*command) []*command {
 
 // reserve is RL.RESERVE hold ttl count key limit [key limit ...] [COST n|COSTS n ...] [WAIT duration].
 func reserve(c *client, args [][]byte) error {
-	var o options
-	if err := o.set(c, optHold, args[1:3]); err != nil {
+	o := c.options()
+	if err := o.Set(syntax.Hold, args[1:3]); err != nil {
 		return err
 	}
-	return c.severalLimits(args[2:], &o, optCost|optCosts|optWait)
+	return c.severalLimits(args[2:], &o, syntax.Cost|syntax.Costs|syntax.Wait)
 }
 
 // commit is RL.COMMIT hold [COST n|COSTS n ...] [name=n ...] [OUTCOME ok|fail].
@@ -55,7 +56,7 @@ func commit(c *client, args [][]byte) (err error) {
 	h := limiter.Hold{Name: args[1]}
 	add := func(arg, source string, value []byte) {
 		var n int64
-		n, err = costOf(arg, value)
+		n, err = syntax.Units(arg, value)
 		h.Costs = append(h.Costs, limiter.ActualCost{For: source, Units: n})
 	}
 	for rest := args[2:]; len(rest) > 0 && err == nil; rest = rest[1:] {
@@ -73,10 +74,10 @@ func commit(c *client, args [][]byte) (err error) {
 			if rest, h.Outcome = rest[1:], limiter.Success; wire.Is(rest[0], "fail") {
 				h.Outcome = limiter.Failure
 			} else if !wire.Is(rest[0], "ok") {
-				err = errors.New("OUTCOME must be ok or fail, not " + quoted(rest[0]))
+				err = errors.New("OUTCOME must be ok or fail, not " + syntax.Quoted(rest[0]))
 			}
 		default:
-			err = fmt.Errorf("unexpected %s: use COST n or COSTS n1 n2 ..., name=n, OUTCOME ok|fail", quoted(rest[0]))
+			err = fmt.Errorf("unexpected %s: use COST n or COSTS n1 n2 ..., name=n, OUTCOME ok|fail", syntax.Quoted(rest[0]))
 		}
 	}
 	if err != nil {
@@ -90,7 +91,7 @@ func cancel(c *client, args [][]byte) error {
 }
 
 func renew(c *client, args [][]byte) error {
-	ttl, err := durationOf("ttl", args[2], c.srv.svc.MaxHold())
+	ttl, err := syntax.Duration("ttl", args[2], c.srv.svc.MaxHold())
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func keyCommands() []*command {
 }
 
 // keyed makes a command whose arguments are all keys of one call.
-func keyed(op limiter.Op, f form) func(*client, [][]byte) error {
+func keyed(op limiter.Op, f *form) func(*client, [][]byte) error {
 	return func(c *client, args [][]byte) error {
 		keys := args[1:]
 		if err := c.srv.svc.CheckKeys(keys...); err != nil {

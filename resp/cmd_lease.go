@@ -3,6 +3,7 @@ package resp
 import (
 	"slices"
 
+	"limitd/internal/syntax"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -24,19 +25,21 @@ func lease(c *client, args [][]byte) error {
 	if err != nil {
 		return err
 	}
-	most, ok := wire.ParseInt(args[3])
-	if !ok {
-		return notInteger("max", args[3])
+	most, err := syntax.Integer("max", args[3])
+	if err != nil {
+		return err
 	}
-	var o options
-	if err := o.read(c, args[4:], optMin|optID|optTTL, 0); err != nil {
+	o := c.options()
+	if err := o.Read(args[4:], syntax.Min|syntax.ID|syntax.TTL, 0); err != nil {
 		return err
 	}
 	call := c.call(leased)
-	call.Op, call.Key, call.Limit, call.Cost = limiter.Lease, args[1], limit, o.cost
-	call.Body = &limiter.Body{Lease: limiter.LeaseTerms{Max: most, TTL: o.ttl}}
+	call.Op, call.Key, call.Limit, call.Cost = limiter.Lease, args[1], limit, o.Cost
+	call.Body = &limiter.Body{Lease: limiter.LeaseTerms{Max: most, TTL: o.TTL}}
 	return c.decide(call, &o)
 }
+
+var leased = &form{appendLeased}
 
 // appendLeased is the reply of RL.LEASE: granted, valid_ms, retry_after_ms, limit, remaining,
 // reset_after_ms, at_ms.

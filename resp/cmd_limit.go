@@ -3,9 +3,11 @@ package resp
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"limitd/algo"
 	"limitd/internal/service"
+	"limitd/internal/syntax"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -78,7 +80,10 @@ func limitCommands() []*command {
 	)
 }
 
-// The RL commands that decide under limit expressions.
+// takeOpts are the options of RL.TAKE.
+const takeOpts = syntax.Cost | syntax.Peek | syntax.ID | syntax.Trace | syntax.Force | syntax.IDTTL | syntax.Wait
+
+func (c *client) options() syntax.Options { return syntax.Options{MaxHold: c.srv.svc.MaxHold()} }
 
 // limitOf reads a key and its limit.
 func (c *client) limitOf(key, expr []byte) (algo.Limit, error) {
@@ -99,16 +104,16 @@ func takes(peek bool) func(*client, [][]byte) error {
 		if err != nil {
 			return err
 		}
-		var o options
-		if err := o.read(c, args[3:], takeOpts, 0); err != nil {
+		o := c.options()
+		if err := o.Read(args[3:], takeOpts, 0); err != nil {
 			return err
 		}
 		if peek {
-			o.given |= optPeek
+			o.Given |= syntax.Peek
 		}
 		c.beforeWait(&o)
 		call := c.call(taken)
-		call.Op, call.Key, call.Limit, call.Cost = limiter.Take, args[1], limit, o.cost
+		call.Op, call.Key, call.Limit, call.Cost = limiter.Take, args[1], limit, o.Cost
 		return c.decide(call, &o)
 	}
 }
@@ -119,44 +124,45 @@ func refund(c *client, args [][]byte) error {
 	if err != nil {
 		return err
 	}
-	var o options
+	o := c.options()
 	count := false
 	for rest := args[4:]; len(rest) > 0; {
 		switch name := rest[0]; {
 		case wire.Is(name, "withcount") && !count:
 			count, rest = true, rest[1:]
-		case wire.Is(name, "id") && o.id == nil:
-			if err := o.read(c, rest[:min(2, len(rest))], optID, 0); err != nil {
+		case wire.Is(name, "id") && o.ID == nil:
+			if err := o.Read(rest[:min(2, len(rest))], syntax.ID, 0); err != nil {
 				return err
 			}
 			rest = rest[2:]
 		default:
-			return fmt.Errorf("unknown option %s, use ID token and WITHCOUNT, each at most once", quoted(name))
+			return fmt.Errorf("unknown option %s, use ID token and WITHCOUNT, each at most once", syntax.Quoted(name))
 		}
 	}
-	n, ok := wire.ParseInt(args[3])
+	n, err := syntax.Integer("n", args[3])
 	switch {
-	case !ok:
-		return notInteger("n", args[3])
+	case err != nil:
+		return err
 	case n < 1:
 		return fmt.Errorf("n must be 1 or more, not %d: it is the number of units to refund", n)
 	}
 	call := c.call(taken)
 	call.Op, call.Key, call.Limit, call.Cost = limiter.Take, args[1], limit, -n
-	call.ID, call.CountRefund = o.id, count
+	call.ID, call.CountRefund = o.ID, count
 	return c.verify(call)
 }
 
 // takeAll is RL.TAKEALL count key limit [key limit ...] [COST n|COSTS n1 ...] [option ...].
 func takeAll(c *client, args [][]byte) error {
-	return c.severalLimits(args, &options{}, takeOpts|optCosts)
+	o := c.options()
+	return c.severalLimits(args, &o, takeOpts|syntax.Costs)
 }
 
 // severalLimits gathers a call whose count is args[1].
-func (c *client) severalLimits(args [][]byte, o *options, allowed option) error {
-	count, ok := wire.ParseInt(args[1])
-	if !ok {
-		return notInteger("count", args[1])
+func (c *client) severalLimits(args [][]byte, o *syntax.Options, allowed syntax.Option) error {
+	count, err := syntax.Integer("count", args[1])
+	if err != nil {
+		return err
 	}
 	if err := service.CheckCount(count); err != nil {
 		return err
@@ -165,7 +171,7 @@ func (c *client) severalLimits(args [][]byte, o *options, allowed option) error 
 	if len(args) < 2+2*n {
 		return fmt.Errorf("count is %d, so %d keys with a limit each are needed, and there are %d arguments after it", n, n, len(args)-2)
 	}
-	if err := o.read(c, args[2+2*n:], allowed, n); err != nil {
+	if err := o.Read(args[2+2*n:], allowed, n); err != nil {
 		return err
 	}
 	c.beforeWait(o)
@@ -173,12 +179,11 @@ func (c *client) severalLimits(args [][]byte, o *options, allowed option) error 
 	for i := range parts {
 		p := &parts[i]
 		p.Key = args[2+2*i]
-		var err error
 		if p.Limit, err = c.limitOf(p.Key, args[3+2*i]); err != nil {
 			return fmt.Errorf("%w, the %s", err, ordinal(i+1))
 		}
-		if p.Cost = o.cost; o.costs != nil {
-			if p.Cost, err = costOf("COSTS", o.costs[i]); err != nil {
+		if p.Cost = o.Cost; o.Costs != nil {
+			if p.Cost, err = syntax.Units("COSTS", o.Costs[i]); err != nil {
 				return err
 			}
 		}
@@ -221,4 +226,20 @@ func listOf(c *client, args [][]byte) error {
 	call := c.call(listed)
 	call.Op, call.Key = limiter.List, args[1]
 	return nil
+}
+
+// decide completes the call that was gathered last with its options.
+func (c *client) decide(call *limiter.Call, o *syntax.Options) error {
+	call.Peek, call.Traced, call.Force, call.ID = o.Has(syntax.Peek), o.Has(syntax.Trace), o.Has(syntax.Force), o.ID
+	if o.Has(syntax.IDTTL | syntax.Hold) {
+		if call.Body == nil {
+			call.Body = &limiter.Body{}
+		}
+		call.Body.IDTTL, call.Body.Hold = o.IDTTL, limiter.Hold{Name: o.Hold, TTL: o.TTL}
+	}
+	err := c.verify(call)
+	if err == nil && o.Wait > 0 {
+		c.settleWithin(time.Duration(o.Wait))
+	}
+	return err
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/syntax"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -77,7 +78,7 @@ func hello(c *client, dst []byte, args [][]byte) []byte {
 				name, named = string(opts[1]), true
 				opts = opts[2:]
 			default:
-				return redcon.AppendError(dst, fmt.Sprintf("ERR Syntax error in HELLO option '%s'", quoted(opts[0])))
+				return redcon.AppendError(dst, fmt.Sprintf("ERR Syntax error in HELLO option '%s'", syntax.Quoted(opts[0])))
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 )
 
@@ -135,7 +136,7 @@ func latencyDoctor(c *client, dst []byte, _ [][]byte) []byte {
 }
 
 func latencyGraph(_ *client, dst []byte, args [][]byte) []byte {
-	return redcon.AppendError(dst, fmt.Sprintf("ERR No samples available for event '%s'", quoted(args[2])))
+	return redcon.AppendError(dst, fmt.Sprintf("ERR No samples available for event '%s'", syntax.Quoted(args[2])))
 }
 
 // lolwut is LOLWUT [VERSION n …].

@@ -12,54 +12,39 @@ import (
 // is rendered behind the others. From the first gathered call on, the replies to
 // come are a list: calls, which are rendered once answered, and literals.
 
-// form is how a reply is to be rendered.
-type form uint8
+// form is how a reply is rendered. A command with a reply of its own declares one.
+type form struct {
+	render func(dst []byte, call *limiter.Call) []byte // the same in RESP2 and RESP3
+}
 
-const (
-	literal  form = iota // rendered already
-	unheard              // not at all
-	verdict              // as CL.THROTTLE
-	number               // as an integer
-	kind                 // as TYPE
-	seconds              // ns as seconds
-	millis               // ns as milliseconds
-	okay                 // OK
-	taken                // as RL.TAKE
-	takenAll             // as RL.TAKEALL
-	listed               // as RL.LIST
-	checked              // as RL.CHECK
-	leased               // as RL.LEASE
-	typed                // as the limiter.Reply says
-	executed             // as EXEC: the next end replies are those of the transaction
-	deferred             // by running the command scratch.deferred[end]
+// The forms that the renderer handles itself.
+var (
+	literal  = &form{} // rendered already
+	unheard  = &form{} // not at all
+	typed    = &form{} // as the limiter.Reply says
+	executed = &form{} // as EXEC: the next end replies are those of the transaction
+	deferred = &form{} // by running the command scratch.deferred[end]
 )
 
-// append renders the number of a call that is not a decision. The forms are the
-// same in RESP2 and RESP3.
-func (f form) append(dst []byte, n int64) []byte {
-	switch f {
-	case kind:
-		return redcon.AppendString(dst, limiter.TypeName(n))
-	case okay:
-		return redcon.AppendOK(dst)
-	case seconds:
-		n = limiter.TTLSeconds(n)
-	case millis:
-		n = limiter.TTLMillis(n)
-	}
-	return redcon.AppendInt(dst, n)
-}
+// The forms of calls that are answered with a number.
+var (
+	number  = &form{func(dst []byte, c *limiter.Call) []byte { return redcon.AppendInt(dst, c.N) }}
+	kind    = &form{func(dst []byte, c *limiter.Call) []byte { return redcon.AppendString(dst, limiter.TypeName(c.N)) }}
+	seconds = &form{func(dst []byte, c *limiter.Call) []byte { return redcon.AppendInt(dst, limiter.TTLSeconds(c.N)) }}
+	millis  = &form{func(dst []byte, c *limiter.Call) []byte { return redcon.AppendInt(dst, limiter.TTLMillis(c.N)) }}
+	okay    = &form{func(dst []byte, _ *limiter.Call) []byte { return redcon.AppendOK(dst) }}
+)
 
 // pending is a reply that is to come, in the order of the commands.
 type pending struct {
-	form form
+	form *form
 	cmd  uint16 // of a call: the index of its command
 	end  int    // of a literal: where it ends in literals; it begins where the one before ends
 }
 
 // call gathers a call of the limiter in the present namespace, to be answered in
 // the form r.
-func (c *client) call(r form) *limiter.Call {
+func (c *client) call(r *form) *limiter.Call {
 	if c.mute || c.skip {
 		r = unheard
 	}
@@ -81,7 +66,7 @@ func (c *client) verify(call *limiter.Call) error {
 }
 
 // gather gathers and verifies a call that has only an operation and a body.
-func (c *client) gather(r form, from limiter.Call) error {
+func (c *client) gather(r *form, from limiter.Call) error {
 	call := c.call(r)
 	call.Op, call.Body = from.Op, from.Body
 	return c.verify(call)

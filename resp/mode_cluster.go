@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 )
 
@@ -54,7 +55,7 @@ func redisCluster(c *client, dst []byte, args [][]byte) []byte {
 			"cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:%d\r\ncluster_size:1\r\n"+
 			"cluster_current_epoch:%d\r\ncluster_my_epoch:%[4]d\r\n", []string{"ok", "fail"}[oneIf(status.LeaderID == "")], slots, len(all), status.Term))
 	}
-	return redcon.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+quoted(args[1])+
+	return redcon.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+syntax.Quoted(args[1])+
 		"'. limitd has CLUSTER INFO, KEYSLOT, MYID, MYSHARDID, NODES, REPLICAS, SHARDS and SLOTS")
 }
 

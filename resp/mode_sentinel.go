@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/glob"
+	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 )
 
@@ -135,7 +136,7 @@ func sentinel(c *client, dst []byte, args [][]byte) []byte {
 	case name == "ckquorum":
 		return redcon.AppendError(dst, "NOQUORUM no leader is known")
 	}
-	return redcon.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+quoted(args[1])+
+	return redcon.AppendError(dst, "ERR unknown subcommand or wrong number of arguments for '"+syntax.Quoted(args[1])+
 		"'. limitd has SENTINEL CKQUORUM, GET-MASTER-ADDR-BY-NAME, MASTER, MASTERS, MYID, REPLICAS and SENTINELS")
 }
 

@@ -40,18 +40,6 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 			continue
 		case call.Status != limiter.OK || r.refused != nil:
 			out = r.appendFailure(out, call, inner)
-		case p.form == verdict:
-			out = appendThrottle(out, &call.Verdict)
-		case p.form == taken:
-			out = appendTaken(out, call)
-		case p.form == takenAll:
-			out = appendTakenAll(out, call)
-		case p.form == checked:
-			out = appendChecked(out, call)
-		case p.form == leased:
-			out = appendLeased(out, call)
-		case p.form == listed:
-			out = appendListed(out, call)
 		case p.form == typed:
 			out = c.p().appendTyped(out, &call.Body.Reply)
 		case p.form == executed:
@@ -59,7 +47,7 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 			out = r.append(out, inner, call.Body.Calls)
 			r.failed = failed
 		default:
-			out = p.form.append(out, call.N)
+			out = p.form.render(out, call)
 		}
 		if out[start] == '-' {
 			c.erred(c.srv.table.all[p.cmd], out[start:])

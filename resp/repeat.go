@@ -13,7 +13,7 @@ import (
 // same, so nothing but the key is read. Any other command is parsed.
 type repeat struct {
 	cmd   *command // nil: there is none
-	form  form
+	form  *form
 	limit algo.Limit
 	cost  int64
 	peek  bool

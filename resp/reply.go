@@ -1,15 +1,13 @@
 package resp
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"strings"
 
-	"github.com/tidwall/redcon"
+	"limitd/internal/syntax"
 
-	"limitd/algo"
-	"limitd/resp/internal/wire"
+	"github.com/tidwall/redcon"
 )
 
 // proto is the protocol version of a connection: 2 or 3. The types that differ
@@ -67,39 +65,6 @@ func appendIntPair(dst []byte, name string, value int64) []byte {
 	return redcon.AppendInt(redcon.AppendBulkString(dst, name), value)
 }
 
-// quoteMax bounds what an error repeats of an argument, in bytes.
-const quoteMax = 128
-
-// quoted is an argument as an error may repeat it: bounded, control characters as blanks.
-func quoted(b []byte) string {
-	q := bytes.Clone(b[:min(len(b), quoteMax)])
-	for i, c := range q {
-		if c < ' ' || c == 0x7f {
-			q[i] = ' '
-		}
-	}
-	return string(q)
-}
-
-// appendThrottle renders the reply of CL.THROTTLE: limited, limit, remaining,
-// retry_after and reset_after in seconds, rounded up; retry_after is -1 when the
-// call was allowed and when it can never pass.
-func appendThrottle(dst []byte, v *algo.Verdict) []byte {
-	retry := int64(-1)
-	if v.Allowed {
-		dst = append(dst, "*5\r\n:0\r\n"...)
-	} else {
-		dst = append(dst, "*5\r\n:1\r\n"...)
-		if v.RetryAfter != algo.Never {
-			retry = algo.CeilSeconds(v.RetryAfter)
-		}
-	}
-	dst = wire.AppendInt(dst, v.Limit)
-	dst = wire.AppendInt(dst, v.Remaining)
-	dst = wire.AppendInt(dst, retry)
-	return wire.AppendInt(dst, algo.CeilSeconds(v.ResetAfter))
-}
-
 // ceilMS turns ns into ms, rounded up.
 func ceilMS(ns int64) int64 {
 	ms := ns / 1e6
@@ -116,7 +81,7 @@ func errArity(name string) string {
 }
 
 func errSubcommand(name string, sub []byte) string {
-	return fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", quoted(sub), strings.ToUpper(name))
+	return fmt.Sprintf("ERR unknown subcommand '%s'. Try %s HELP.", syntax.Quoted(sub), strings.ToUpper(name))
 }
 
 // errUnknown repeats the name and the first arguments, as Redis does, the blank
@@ -124,13 +89,13 @@ func errSubcommand(name string, sub []byte) string {
 func errUnknown(args [][]byte) string {
 	var b strings.Builder
 	for _, a := range args[1:] {
-		if b.Len() >= quoteMax {
+		if b.Len() >= syntax.MaxQuoted {
 			break
 		}
-		a = a[:min(len(a), quoteMax-b.Len())]
-		fmt.Fprintf(&b, "'%s' ", quoted(a))
+		a = a[:min(len(a), syntax.MaxQuoted-b.Len())]
+		fmt.Fprintf(&b, "'%s' ", syntax.Quoted(a))
 	}
-	return fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", quoted(args[0]), b.String())
+	return fmt.Sprintf("ERR unknown command '%s', with args beginning with: %s", syntax.Quoted(args[0]), b.String())
 }
 
 const (

@@ -10,6 +10,8 @@ import (
 	"limitd/resp/internal/wire"
 )
 
+var taken = &form{appendTaken}
+
 // appendTaken is the reply of RL.TAKE: allowed, limit, remaining, retry_after_ms,
 // reset_after_ms, delay_ms, at_ms, with TRACE the origin, with WITHCOUNT the units refunded.
 // The same in RESP2 and RESP3.
@@ -30,6 +32,8 @@ func appendTaken(dst []byte, call *limiter.Call) []byte {
 	}
 	return dst
 }
+
+var takenAll = &form{appendTakenAll}
 
 // appendTakenAll is the reply of RL.TAKEALL: allowed, denied_by, retry_after_ms, at_ms,
 // and for each limit limit, remaining, retry_after_ms, reset_after_ms, delay_ms; with TRACE the origin.
@@ -57,6 +61,8 @@ func appendLimitOf(dst []byte, v *algo.Verdict) []byte {
 	dst = wire.AppendInt(dst, limiter.Millis(v.ResetAfter))
 	return wire.AppendInt(dst, limiter.Millis(v.Delay))
 }
+
+var listed = &form{appendListed}
 
 // appendListed is the reply of RL.LIST: for each record algorithm, period (of
 // calendar windows with their options), used, expires_in_ms.

@@ -2,33 +2,15 @@ package resp
 
 import (
 	"errors"
-	"fmt"
 
 	"limitd/algo"
+	"limitd/internal/syntax"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
 
 // throttleUsage is redis-cell's usage line.
 const throttleUsage = "ERR Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]"
-
-// limitMemo remembers the limit of the latest CL.THROTTLE: most connections ask
-// for the same one again.
-type limitMemo struct {
-	maxBurst, count, period int64
-	limit                   algo.Limit // zero: none
-}
-
-func (m *limitMemo) get(maxBurst, count, period int64) (algo.Limit, error) {
-	if m.maxBurst == maxBurst && m.count == count && m.period == period && m.limit.Burst > 0 {
-		return m.limit, nil
-	}
-	l, err := algo.NewThrottle(maxBurst, count, period)
-	if err == nil {
-		*m = limitMemo{maxBurst, count, period, l}
-	}
-	return l, err
-}
 
 // throttle is CL.THROTTLE key max_burst count period [quantity]. The checks come
 // in redis-cell's order: how many arguments, each as an integer from left to
@@ -40,29 +22,8 @@ func throttle(c *client, args [][]byte) error {
 	if err := c.srv.svc.CheckKeys(args[1]); err != nil {
 		return err
 	}
-	maxBurst, ok := wire.ParseInt(args[2])
-	if !ok {
-		return notInteger("max_burst", args[2])
-	}
-	count, ok := wire.ParseInt(args[3])
-	if !ok {
-		return notInteger("count", args[3])
-	}
-	period, ok := wire.ParseInt(args[4])
-	if !ok {
-		return notInteger("period", args[4])
-	}
-	cost := int64(1)
-	if len(args) == 6 {
-		if cost, ok = wire.ParseInt(args[5]); !ok {
-			return notInteger("quantity", args[5])
-		}
-	}
-	limit, err := c.memo.get(maxBurst, count, period)
+	limit, cost, err := syntax.Throttle(args[2:])
 	if err != nil {
-		return err
-	}
-	if err := limit.CheckCost(cost); err != nil {
 		return err
 	}
 	call := c.call(verdict)
@@ -70,6 +31,23 @@ func throttle(c *client, args [][]byte) error {
 	return nil
 }
 
-func notInteger(arg string, b []byte) error {
-	return fmt.Errorf("%s: Couldn't parse as integer: %s", arg, quoted(b))
+var verdict = &form{func(dst []byte, c *limiter.Call) []byte { return appendThrottle(dst, &c.Verdict) }}
+
+// appendThrottle renders the reply of CL.THROTTLE: limited, limit, remaining,
+// retry_after and reset_after in seconds, rounded up; retry_after is -1 when the
+// call was allowed and when it can never pass.
+func appendThrottle(dst []byte, v *algo.Verdict) []byte {
+	retry := int64(-1)
+	if v.Allowed {
+		dst = append(dst, "*5\r\n:0\r\n"...)
+	} else {
+		dst = append(dst, "*5\r\n:1\r\n"...)
+		if v.RetryAfter != algo.Never {
+			retry = algo.CeilSeconds(v.RetryAfter)
+		}
+	}
+	dst = wire.AppendInt(dst, v.Limit)
+	dst = wire.AppendInt(dst, v.Remaining)
+	dst = wire.AppendInt(dst, retry)
+	return wire.AppendInt(dst, algo.CeilSeconds(v.ResetAfter))
 }

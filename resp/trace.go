@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 
+	"limitd/internal/syntax"
+
 	"github.com/tidwall/redcon"
 )
 
@@ -21,7 +23,7 @@ func traceCommand() *command {
 func tagNext(c *client, dst []byte, args [][]byte) []byte {
 	tag, err := strconv.ParseUint(string(args[1]), 10, 64)
 	if err != nil || tag == 0 {
-		return redcon.AppendError(dst, fmt.Sprintf("ERR tag: want a number from 1 to 18446744073709551615, not %s", quoted(args[1])))
+		return redcon.AppendError(dst, fmt.Sprintf("ERR tag: want a number from 1 to 18446744073709551615, not %s", syntax.Quoted(args[1])))
 	}
 	c.tag = tag
 	return redcon.AppendOK(dst)

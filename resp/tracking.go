@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 
+	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 
 	"github.com/tidwall/redcon"
@@ -114,12 +115,12 @@ func (t *tracking) collision(prefixes [][]byte) string {
 	for i, p := range prefixes {
 		for _, old := range t.prefixes {
 			if overlap(p, old) {
-				return fmt.Sprintf("ERR Prefix '%s' overlaps with an existing prefix '%s'. Prefixes for a single client must not overlap.", quoted(p), quoted(old))
+				return fmt.Sprintf("ERR Prefix '%s' overlaps with an existing prefix '%s'. Prefixes for a single client must not overlap.", syntax.Quoted(p), syntax.Quoted(old))
 			}
 		}
 		for _, other := range prefixes[i+1:] {
 			if overlap(p, other) {
-				return fmt.Sprintf("ERR Prefix '%s' overlaps with another provided prefix '%s'. Prefixes for a single client must not overlap.", quoted(p), quoted(other))
+				return fmt.Sprintf("ERR Prefix '%s' overlaps with another provided prefix '%s'. Prefixes for a single client must not overlap.", syntax.Quoted(p), syntax.Quoted(other))
 			}
 		}
 	}

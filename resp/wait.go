@@ -4,17 +4,19 @@ import (
 	"io"
 	"slices"
 	"time"
+
+	"limitd/internal/syntax"
 )
 
 // A command with WAIT blocks its connection, as BLPOP does in Redis. Earlier commands are
 // answered first, and inside a transaction it does not wait.
 
 // beforeWait is called before a call with these options is gathered.
-func (c *client) beforeWait(o *options) {
+func (c *client) beforeWait(o *syntax.Options) {
 	if c.tx.running {
-		o.wait = 0
+		o.Wait = 0
 	}
-	if o.wait > 0 {
+	if o.Wait > 0 {
 		c.batch.more = true
 		c.settle()
 		c.batch.more = false

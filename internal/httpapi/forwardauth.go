@@ -9,6 +9,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/rateheader"
+	"limitd/internal/service"
 	"limitd/limiter"
 )
 
@@ -82,8 +83,8 @@ func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once boo
 	if err != nil {
 		return nil, 0, err
 	}
-	chunk, call := newCall(limiter.Check)
-	defer recycle(chunk)
+	chunk, call := service.NewCall(limiter.Check)
+	defer service.Recycle(chunk)
 	call.Body = chunk.NewCheck([]byte(p.Name))
 	k := call.Body.Check
 	item := k.AddItem(1)

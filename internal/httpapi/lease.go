@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"limitd/internal/auth"
+	"limitd/internal/service"
 	"limitd/limiter"
 )
 
@@ -26,8 +27,8 @@ func (s *Server) lease(w http.ResponseWriter, r *http.Request, u *auth.User) err
 	if err := cmp.Or(badPart, badTTL); err != nil {
 		return err
 	}
-	chunk, call := newCall(limiter.Lease)
-	defer recycle(chunk)
+	chunk, call := service.NewCall(limiter.Lease)
+	defer service.Recycle(chunk)
 	call.NS, call.Key, call.Limit, call.Cost = q.DB, p.Key, p.Limit, 1
 	if q.Min != nil {
 		call.Cost = *q.Min

@@ -6,29 +6,14 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
 	"limitd/algo"
 	"limitd/internal/auth"
 	"limitd/internal/service"
+	"limitd/internal/syntax"
 	"limitd/limiter"
 )
-
-var chunks = sync.Pool{New: func() any { return new(limiter.Chunk) }}
-
-// newCall returns a chunk of one call. Pass the chunk to recycle when it has been answered.
-func newCall(op limiter.Op) (*limiter.Chunk, *limiter.Call) {
-	chunk := chunks.Get().(*limiter.Chunk)
-	call := chunk.Add()
-	call.Op = op
-	return chunk, call
-}
-
-func recycle(chunk *limiter.Chunk) {
-	chunk.Reset()
-	chunks.Put(chunk)
-}
 
 // options are the fields that take and check share.
 type options struct {
@@ -82,7 +67,7 @@ func idOf(r *http.Request, id *string) ([]byte, error) {
 	if id == nil {
 		return nil, nil
 	}
-	return []byte(*id), service.CheckID([]byte(*id), false)
+	return []byte(*id), syntax.CheckID([]byte(*id), false)
 }
 
 // duration reads an optional duration, in ns.
@@ -108,8 +93,8 @@ func (s *Server) take(w http.ResponseWriter, r *http.Request, u *auth.User) (err
 	if err := readJSON(w, r, &q); err != nil {
 		return err
 	}
-	chunk, call := newCall(limiter.Take)
-	defer recycle(chunk)
+	chunk, call := service.NewCall(limiter.Take)
+	defer service.Recycle(chunk)
 	call.NS, call.Force = q.DB, q.Force
 	switch {
 	case q.Limits == nil:
@@ -149,8 +134,8 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, u *auth.User) err
 	if err != nil {
 		return err
 	}
-	chunk, call := newCall(limiter.Check)
-	defer recycle(chunk)
+	chunk, call := service.NewCall(limiter.Check)
+	defer service.Recycle(chunk)
 	call.Body = chunk.NewCheck([]byte(r.PathValue("policy")))
 	item := call.Body.Check.AddItem(cost)
 	item.Attrs = q.Attributes.appendTo(item.Attrs)

@@ -7,6 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/auth"
+	"limitd/internal/syntax"
 	"limitd/limiter"
 )
 
@@ -31,29 +32,10 @@ func (s *Service) CheckKeys(keys ...[]byte) error {
 	return nil
 }
 
-// CheckID validates the idempotency key of a call.
-func CheckID(id []byte, peek bool) error {
-	switch {
-	case len(id) == 0 || len(id) > limiter.MaxID:
-		return fmt.Errorf("ID must have 1 to %d bytes, not %d", limiter.MaxID, len(id))
-	case peek:
-		return errors.New("ID cannot be used with PEEK, which charges nothing")
-	}
-	return nil
-}
-
 // CheckCount validates the number of limits in one call.
 func CheckCount(count int64) error {
 	if count < 1 || count > limiter.MaxParts {
 		return fmt.Errorf("count must be 1 to %d, not %d: it is the number of limits", limiter.MaxParts, count)
-	}
-	return nil
-}
-
-// CheckCost validates the units to charge. arg is the argument's name.
-func CheckCost(arg string, cost int64) error {
-	if cost < 0 {
-		return fmt.Errorf("%s must be 0 or more, not %d: use RL.REFUND to return units", arg, cost)
 	}
 	return nil
 }
@@ -83,7 +65,7 @@ func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err er
 
 func (s *Service) validate(c *limiter.Call) error {
 	if len(c.ID) > 0 {
-		if err := CheckID(c.ID, c.Peek); err != nil {
+		if err := syntax.CheckID(c.ID, c.Peek); err != nil {
 			return err
 		}
 	}
@@ -122,7 +104,7 @@ func (s *Service) validateParts(parts []limiter.Part) error {
 		if p.Limit.Algorithm <= algo.Throttle {
 			return errMalformed
 		}
-		if err := errors.Join(s.CheckKeys(p.Key), CheckCost("cost", p.Cost)); err != nil {
+		if err := errors.Join(s.CheckKeys(p.Key), syntax.CheckCost("cost", p.Cost)); err != nil {
 			return err
 		}
 	}
