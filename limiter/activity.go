@@ -141,11 +141,8 @@ func (a *activity) count(calls []Call, took time.Duration) {
 		case c.Status != OK:
 		case c.Op == Exec:
 			a.count(c.sub(), took)
-		case c.Verdict.Allowed || c.Peek:
-		case c.Op == Take && c.Cost > 0, c.Op == Lease:
-			a.keys().plain.Add(maphash.Bytes(topSeed, c.Key)+uint64(c.NS), c.NS, c.Key)
-		case c.Op == TakeAll:
-			key := c.Parts[c.N].Key
+		case c.Decides() && !c.Verdict.Allowed && !c.ReadOnly() && c.Cost >= 0:
+			key, _ := c.denier()
 			a.keys().plain.Add(maphash.Bytes(topSeed, key)+uint64(c.NS), c.NS, key)
 		}
 	}

@@ -7,28 +7,6 @@ import (
 	"limitd/internal/txn"
 )
 
-// Op is what a call asks.
-type Op uint8
-
-const (
-	Take     Op = iota // decide Limit with Cost on Key (0: a peek; negative: a refund)
-	Reset              // remove all records of Key and More; N = keys that held state
-	Exists             // N = how many of Key and More hold state
-	Type               // N = the type of Key, see TypeName; 0 if it holds no state
-	TTL                // N = ns until Key means nothing, NoKey if it holds no state; for data, see TTLMillis
-	Flush              // remove all records of NS
-	FlushAll           // remove all records except policies, overrides and signals
-	TakeAll            // decide all Parts: all are charged, or none is
-	List               // Parts = the records of Key
-	Exec               // run Body.Calls in order, in one round and one entry
-	Command            // run the command in Body.Args; the answer is Body.Reply
-	Settle             // commit, cancel or renew Body.Hold; N = 1 if that was done now
-	Check              // decide Body.Check under its policy
-	Lease              // charge from Cost to Body.Lease.Max units of Limit on Key; N = units granted
-
-	opCount
-)
-
 // MaxParts is the most limits of one TakeAll.
 const MaxParts = 32
 
@@ -74,20 +52,12 @@ type Call struct {
 	paid          uint32 // for traces: the parts that a retry did not charge again
 }
 
-// Decides reports whether the call is allowed or denied.
-func (c *Call) Decides() bool {
-	return c.Op == Take || c.Op == TakeAll || c.Op == Check || c.Op == Lease
-}
-
 func (c *Call) fail(s Status, text string) { c.Status, c.Detail = s, text }
 
 // ErrorText is the error of a failed call as it goes to the client, with its prefix.
 func (c *Call) ErrorText() string {
 	if c.Detail != "" {
 		return c.Detail
-	}
-	if c.Op == Lease && c.Status == IDTaken {
-		return idTakenText + "key, limit, max, MIN and TTL"
 	}
 	return c.Status.Error()
 }
@@ -137,7 +107,7 @@ func (c *Call) size() int64 {
 	for i := range c.Parts {
 		n += int64(len(c.Parts[i].Key)) + 128
 	}
-	if c.Op == Check {
+	if c.Body != nil && c.Body.Check != nil {
 		n += 512*int64(len(c.Body.Check.Items)) + c.Body.Check.size()
 	}
 	if c.Body != nil {

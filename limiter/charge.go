@@ -58,25 +58,15 @@ func (ch *charge) part(place uint64) *charged {
 
 // digestOf tells calls apart: the command, its keys, limits and costs.
 func digestOf(c *Call) (d [16]byte) {
-	b := make([]byte, 0, 256)
-	b = append(b, byte(c.Op)|oneIf(c.Force)<<7)
-	if c.Op == Lease {
-		b = leaseArgs.append(appendBytes(b, c.Key), c)
-	}
-	if c.Op == Take {
-		b = appendBytes(b, c.Key)
-		b = appendString(b, c.Limit.String())
-		b = binary.AppendVarint(b, c.Cost)
-	}
-	for i := range c.Parts {
-		p := &c.Parts[i]
-		b = appendBytes(b, p.Key)
-		b = appendString(b, p.Limit.String())
-		b = binary.AppendVarint(b, p.Cost)
-	}
+	b := append(make([]byte, 0, 256), byte(c.Op)|oneIf(c.Force)<<7)
+	b = operations[c.Op].digest(b, c)
 	sum := sha256.Sum256(b)
 	copy(d[:], sum[:])
 	return d
+}
+
+func appendLimited(dst, key []byte, l *algo.Limit, cost int64) []byte {
+	return binary.AppendVarint(appendString(appendBytes(dst, key), l.String()), cost)
 }
 
 // placeOf names a record in 64 bits.

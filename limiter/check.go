@@ -64,6 +64,15 @@ func (r *round) check(c *Call) {
 	}
 }
 
+func (r *round) checkLocally(c *Call) bool {
+	r.peekCheck(c)
+	if c.Status != OK {
+		c.fail(OK, "") // an error may come from an old document
+		return false
+	}
+	return !r.anySpent(c) && r.stands(&c.Verdict, c.Peek)
+}
+
 // admit charges a check that has passed the first pass. It may still deny it; see overdrawn.
 func (r *round) admit(c *Call, reserves bool, digest [16]byte) {
 	var h *holdRecord

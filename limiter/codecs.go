@@ -43,12 +43,7 @@ var takeArgs = codec{
 
 var partArgs = codec{
 	func(dst []byte, c *Call) []byte {
-		dst = append(dst, oneIf(c.Peek), byte(len(c.Parts)))
-		for i := range c.Parts {
-			p := &c.Parts[i]
-			dst = binary.AppendVarint(appendString(appendBytes(dst, p.Key), p.Limit.String()), p.Cost)
-		}
-		return dst
+		return appendParts(append(dst, oneIf(c.Peek), byte(len(c.Parts))), c)
 	},
 	func(r *frameReader, c *Call) {
 		c.Peek = r.byte() == 1
@@ -57,9 +52,7 @@ var partArgs = codec{
 		}
 		for i := range c.Parts {
 			c.Parts[i] = Part{Key: r.key(), Limit: r.limit(), Cost: r.varint()}
-			r.unknown = r.unknown || c.Parts[i].Cost < 0
 		}
-		r.unknown = r.unknown || r.bad || CheckParts(c.Parts) != nil
 	},
 }
 

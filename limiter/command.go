@@ -2,6 +2,7 @@ package limiter
 
 import (
 	"cmp"
+	"hash/maphash"
 
 	"limitd/fsm"
 	"limitd/internal/auth"
@@ -101,4 +102,39 @@ func (r *round) runCommand(c *Call, boundReply bool) {
 	if c.changes = !cmd.readOnly && r.tx.Writes() != writes; !cmd.readOnly && cmd.needs == 0 {
 		r.agreed(c)
 	}
+}
+
+func commandKeys(c *Call, i int) ([]byte, bool) {
+	cmd := c.command()
+	at := 1 + i*max(1, cmd.keyStep)
+	if at >= len(c.Body.Args) || cmd.keyStep == 0 && i >= cmd.keys {
+		return nil, false
+	}
+	return c.Body.Args[at], true
+}
+
+func validateCommand(c *Call, maxHold int64) error {
+	if c.Body == nil {
+		return errMalformed
+	}
+	return validateOptions(c, maxHold)
+}
+
+func commandLevel(c *Call) uint8 {
+	if doc := c.Body.document; doc != nil && doc.UsesAlways {
+		return fsm.VersionAlways
+	}
+	return c.command().since
+}
+
+// commandVariant tells commands apart by their name, and scripts by their text or hash.
+func commandVariant(c *Call) uint64 {
+	args := c.Body.Args
+	switch {
+	case len(args) > 1 && c.command().script != 0:
+		return maphash.Bytes(variantSeed, args[1])
+	case len(args) > 0:
+		return maphash.Bytes(variantSeed, args[0])
+	}
+	return 0
 }

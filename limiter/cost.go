@@ -1,7 +1,6 @@
 package limiter
 
 import (
-	"hash/maphash"
 	"time"
 )
 
@@ -15,30 +14,7 @@ type kind struct {
 	which uint64 // the algorithm, policy, command or script; 0 stands for those not seen yet
 }
 
-var kindSeed = maphash.MakeSeed()
-
-func kindOf(c *Call) kind {
-	k := kind{owner: c.Owner, op: c.Op}
-	switch c.Op {
-	case Take:
-		k.which = uint64(c.Limit.Algorithm)<<2 | uint64(oneIf(c.Cost < 0))<<1
-	case Check:
-		k.which = maphash.Bytes(kindSeed, c.Body.Check.Policy)
-	case Command:
-		if args := c.Body.Args; len(args) > 1 && c.command().script != 0 {
-			k.which = maphash.Bytes(kindSeed, args[1])
-		} else if len(args) > 0 {
-			k.which = maphash.Bytes(kindSeed, args[0])
-		}
-	case Exec:
-		for i := range c.Body.Calls {
-			sub := kindOf(&c.Body.Calls[i])
-			k.which = k.which*31 + sub.which + uint64(sub.op)
-		}
-	}
-	k.which |= 1
-	return k
-}
+func kindOf(c *Call) kind { return kind{c.Owner, c.Op, c.variant()<<1 | 1} }
 
 // costs predicts how long a call takes, from a moving average for each kind.
 type costs struct {

@@ -28,6 +28,7 @@ type round struct {
 	seq    int           // calls decided
 	listed int           // records decoded for List, and similar work
 
+	leading  bool // of a read-only round: this node leads
 	optional bool // the present writes are those of a shadow or flag rule
 
 	holds   map[Owner]int // holds added by this round

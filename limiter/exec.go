@@ -68,3 +68,18 @@ func readSubAnswers(r *frameReader, c *Call) {
 	}
 	r.answers(c.Body.Calls)
 }
+
+func execLevel(c *Call) (v uint8) {
+	for i := range c.Body.Calls {
+		v = max(v, c.Body.Calls[i].version())
+	}
+	return v
+}
+
+func execVariant(c *Call) (v uint64) {
+	for i := range c.Body.Calls {
+		sub := &c.Body.Calls[i]
+		v = v*31 + sub.variant() + uint64(sub.Op)
+	}
+	return v
+}

@@ -28,7 +28,7 @@ type LeaseTerms struct {
 // ValidMillis rounds down, so that a holder never spends too late.
 func (t *LeaseTerms) ValidMillis() int64 { return t.Valid / 1e6 }
 
-func (c *Call) checkLease(maxTTL int64) error {
+func validateLease(c *Call, maxTTL int64) error {
 	switch b, a := c.Body, c.Limit.Algorithm; {
 	case b == nil || a <= algo.Throttle || c.Peek || c.Force || b.IDTTL != 0 || c.namesHold():
 		return errors.New("a lease needs a limit, and takes only MIN, ID and TTL")
@@ -53,6 +53,19 @@ func (r *round) peekLease(c *Call) bool {
 	return c.Verdict.Allowed
 }
 
+func (r *round) leaseLocally(c *Call) bool {
+	c.place(r.tab)
+	r.peekLease(c)
+	return r.stands(&c.Verdict, false)
+}
+
+func countLease(c *Call, s *opCounters) {
+	if c.Verdict.Allowed && !c.Repeated {
+		s.Leases.Add(1)
+		s.LeasedUnits.Add(uint64(c.N))
+	}
+}
+
 // lease charges as many units as are available, up to the call's maximum.
 func (r *round) lease(c *Call) {
 	var ch *charge
@@ -60,6 +73,9 @@ func (r *round) lease(c *Call) {
 	if len(c.ID) > 0 {
 		if ch = r.chargeFor(c, []Part{{Key: c.Key, Limit: c.Limit}}); c.Repeated {
 			r.repeatLease(c)
+		}
+		if c.Status == IDTaken {
+			c.Detail = idTakenText + "key, limit, max, MIN and TTL"
 		}
 		if ch == nil {
 			return

@@ -39,9 +39,8 @@ func (l *Limiter) answerAlone(chunk *Chunk) int {
 	r := chunk.reader(l, tab, now, offset)
 	r.patience = briefly             // then the leader decides
 	defer r.beginReadOnly(nil, 0, 0) // an idle chunk must not keep a replaced table alive
-	var room [stateRoom]byte
+	r.leading = leading
 	i := 0
-loop:
 	for ; i < len(calls); i++ {
 		c := &calls[i]
 		if len(c.ID) > 0 || c.Force || c.namesHold() {
@@ -50,55 +49,9 @@ loop:
 		if leading && !current && c.ReadOnly() {
 			break // a successor may have answered calls already
 		}
-		switch c.Op {
-		case Take:
-			if c.Cost < 0 || (c.Cost == 0 || c.Peek) && !leading {
-				break loop
-			}
-			c.hash = tab.Hash(c.NS, c.Key)
-			var v algo.Verdict
-			var e algo.Effect
-			if c.Peek || c.Limit.Algorithm == algo.Log || c.Cost == 0 || c.Limit.Algorithm != algo.Throttle && r.mayHold(c.NS) {
-				v = r.peek(c.key(), &c.Limit, c.Cost)
-			} else { // the same, written out: this is what a flood of denials does
-				state, expiry, found := tab.Get(c.hash, c.NS, c.Key, c.Limit.Ident(), room[:0])
-				if !found || expiry <= now {
-					state = nil
-				}
-				c.Limit.DecideInto(&v, &e, state, now, offset, c.Cost, r.next)
-			}
-			if !c.Peek && (v.Allowed && c.Cost > 0 || !answersAlone(&v, leading, false)) {
-				break loop
-			}
-			c.Verdict = v
-			c.At = now
-		case TakeAll: // one limit that denies is enough
-			c.place(tab)
-			r.peekParts(c.NS, c.Parts, nil)
-			if c.conclude(); c.Verdict.Allowed && !c.Peek || !answersAlone(&c.Verdict, leading, c.Peek) {
-				break loop
-			}
-			c.At = now
-		case Lease:
-			if c.place(tab); r.peekLease(c) || !answersAlone(&c.Verdict, leading, false) {
-				break loop
-			}
-		case Check:
-			r.peekCheck(c)
-			if c.Status != OK || c.Verdict.Allowed && !c.Peek || r.anySpent(c) || !answersAlone(&c.Verdict, leading, c.Peek) {
-				c.fail(OK, "") // an error may come from an old document
-				break loop
-			}
-		case Exec, Command: // these need one consistent state, which only a round has
-			break loop
-		default:
-			if !leading || !c.ReadOnly() {
-				break loop
-			}
-			c.place(tab)
-			if operations[c.Op].exec(r, c); !r.metHold {
-				continue
-			}
+		local := operations[c.Op].local
+		if local == nil || !local(r, c) {
+			break
 		}
 		if r.metHold {
 			break // holds end all the time and span several records, so only a round sees them whole
@@ -136,21 +89,30 @@ func (r *round) beginReadOnly(tab *fsm.Table, now, offset int64) {
 	r.tx.BeginReadOnly(tab, now)
 }
 
-// answersAlone says whether a node may give the verdict, which changes nothing, by
-// its own. A follower's time is a lower bound: it leaves peeks to the leader, and
-// denials that are over in a moment.
-func answersAlone(v *algo.Verdict, leading, peeks bool) bool {
-	if leading {
-		return true
+// stands reports whether a verdict that was reached without writing is the answer. A
+// follower's time is a lower bound, so it leaves peeks to the leader, and denials that are
+// over in a moment.
+func (r *round) stands(v *algo.Verdict, peek bool) bool {
+	if r.leading {
+		return peek || !v.Allowed
 	}
-	return !peeks && !v.Allowed && (v.RetryAfter == algo.Never || v.RetryAfter >= followerMargin)
+	return !peek && !v.Allowed && (v.RetryAfter == algo.Never || v.RetryAfter >= followerMargin)
+}
+
+// readLocally is the local column of the operations that only read.
+func (r *round) readLocally(c *Call) bool {
+	if r.leading {
+		c.place(r.tab)
+		operations[c.Op].exec(r, c)
+	}
+	return r.leading
 }
 
 // dated says that a call of the chunk asks for a calendar window.
 func (c *Chunk) dated() bool {
 	for i := range c.Calls {
 		call := &c.Calls[i]
-		if call.Limit.Dated() || call.Op == List || call.Op == Check {
+		if call.Limit.Dated() || operations[call.Op].dated {
 			return true
 		}
 		for j := range call.Parts {

@@ -80,11 +80,6 @@ func (c *Call) blocked() bool {
 func (l *Limiter) denyBlocked(chunk *Chunk, c *Call) {
 	tab := l.f.Table()
 	r := chunk.reader(l, tab, l.looksAt(), l.f.State().Offset)
-	c.place(tab)
-	if c.Status, c.At = OK, r.now; c.Op == Take {
-		c.Verdict = r.peek(c.key(), &c.Limit, c.Cost)
-	} else {
-		r.peekParts(c.NS, c.Parts, nil)
-		c.conclude()
-	}
+	c.Status, r.leading = OK, true // any node knows the answer
+	operations[c.Op].local(r, c)
 }

@@ -133,9 +133,7 @@ func (c *Call) place(t *fsm.Table) {
 	for i := range c.sub() {
 		c.Body.Calls[i].place(t)
 	}
-	if c.Op == TakeAll {
-		for i := range c.Parts {
-			c.Parts[i].hash = t.Hash(c.NS, c.Parts[i].Key)
-		}
+	for i := range c.Parts {
+		c.Parts[i].hash = t.Hash(c.NS, c.Parts[i].Key)
 	}
 }

@@ -157,9 +157,6 @@ func (h *scriptHost) parseTake(c *Call, args [][]byte) (err error) {
 	}
 	c.Key, c.Cost, c.ID, c.Force = args[1], o.Cost, o.ID, o.Has(syntax.Force)
 	c.Peek = o.Has(syntax.Peek) || string(args[0]) == "rl.peek"
-	if c.Peek && c.ID != nil {
-		return syntax.CheckID(c.ID, true)
-	}
 	return c.CheckOptions(0)
 }
 

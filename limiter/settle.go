@@ -43,6 +43,11 @@ func (r *round) settle(c *Call) {
 	})
 }
 
+func countSettle(c *Call, s *opCounters) {
+	s.Overruns.Add(uint64(oneIf(c.Body.Hold.Overrun)))
+	s.LateCommits.Add(uint64(oneIf(c.Body.Hold.Late)))
+}
+
 // eachHeld calls fn, with the tree loaded, for each limit that still counts the hold. It
 // reports whether all do: a hold loses its units when it expires or its key is reset.
 func (r *round) eachHeld(h *holdRecord, fn func(*heldLimit)) (intact bool) {

@@ -19,8 +19,7 @@ type counters struct {
 	allowed, denied, deniedLocal atomic.Uint64
 	status                       [statuses]atomic.Uint64
 	rounds, roundCalls           atomic.Uint64
-	overruns, lateCommits        atomic.Uint64
-	leases, leasedUnits          atomic.Uint64
+	ops                          opCounters
 }
 
 // count adds the answers of a chunk, and reports whether it has denials and checks.
@@ -34,16 +33,11 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 		case c.Op == Exec:
 			d, k := s.count(c.sub())
 			denials, checks = denials || d, checks || k
-		case c.Op == Settle:
-			s.overruns.Add(uint64(oneIf(c.Body.Hold.Overrun)))
-			s.lateCommits.Add(uint64(oneIf(c.Body.Hold.Late)))
 		case !c.Decides():
+			s.ops.count(c)
 		case c.Verdict.Allowed:
 			allowed++
-			if c.Op == Lease && !c.Repeated {
-				s.leases.Add(1)
-				s.leasedUnits.Add(uint64(c.N))
-			}
+			s.ops.count(c)
 		default:
 			denied++
 			local, c.deniedLocally = local+uint64(oneIf(c.deniedLocally)), false
@@ -67,8 +61,8 @@ func (l *Limiter) Stats() Stats {
 		keys += tab.Len(ns)
 	}
 	return Stats{
-		Overruns: s.overruns.Load(), LateCommits: s.lateCommits.Load(), Waiters: l.waiters.slots.Len(),
-		Leases: s.leases.Load(), LeasedUnits: s.leasedUnits.Load(),
+		Overruns: s.ops.Overruns.Load(), LateCommits: s.ops.LateCommits.Load(), Waiters: l.waiters.slots.Len(),
+		Leases: s.ops.Leases.Load(), LeasedUnits: s.ops.LeasedUnits.Load(),
 		Allowed: s.allowed.Load(), Denied: s.denied.Load(), DeniedLocal: s.deniedLocal.Load(),
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),

@@ -27,6 +27,31 @@ func (r *round) take(c *Call) {
 	}
 }
 
+func (r *round) takeLocally(c *Call) bool {
+	peek := c.Cost == 0 || c.Peek
+	if c.Cost < 0 || peek && !r.leading {
+		return false
+	}
+	c.hash = r.tab.Hash(c.NS, c.Key)
+	var v algo.Verdict
+	if peek || c.Limit.Algorithm == algo.Log || c.Limit.Algorithm != algo.Throttle && r.mayHold(c.NS) {
+		v = r.peek(c.key(), &c.Limit, c.Cost)
+	} else { // the same, written out: this is what a flood of denials does
+		var room [stateRoom]byte
+		var e algo.Effect
+		state, expiry, found := r.tab.Get(c.hash, c.NS, c.Key, c.Limit.Ident(), room[:0])
+		if !found || expiry <= r.now {
+			state = nil
+		}
+		c.Limit.DecideInto(&v, &e, state, r.now, r.offset, c.Cost, r.next)
+	}
+	if !r.stands(&v, peek) {
+		return false
+	}
+	c.Verdict, c.At = v, r.now
+	return true
+}
+
 // refund returns units without naming a charge.
 func (r *round) refund(c *Call) {
 	held := func() (n int64) {

@@ -1,26 +1,10 @@
 package limiter
 
 import (
-	"bytes"
-	"fmt"
-
 	"limitd/algo"
+	"limitd/fsm"
 	"limitd/mutant"
 )
-
-// CheckParts says whether the parts are of different records, as a TakeAll needs them.
-// The error names the two that are not.
-func CheckParts(parts []Part) error {
-	for i := range parts {
-		for j := range i {
-			a, b := &parts[j], &parts[i]
-			if bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Limit.Ident(), b.Limit.Ident()) {
-				return fmt.Errorf("limits %d (%s) and %d (%s) are the same limit of the same key: those of one algorithm and period share their state", j+1, a.Limit, i+1, b.Limit)
-			}
-		}
-	}
-	return nil
-}
 
 // takeAll decides all parts on the same state and time. Only if all pass, and all
 // effects can be kept, it changes anything.
@@ -99,4 +83,33 @@ func (c *Call) conclude() {
 		}
 		c.Verdict.Allowed = false
 	}
+}
+
+func partKeys(c *Call, i int) ([]byte, bool) {
+	if i >= len(c.Parts) {
+		return nil, false
+	}
+	return c.Parts[i].Key, true
+}
+
+func (r *round) takeAllLocally(c *Call) bool {
+	c.place(r.tab)
+	r.peekParts(c.NS, c.Parts, nil)
+	c.conclude()
+	c.At = r.now
+	return r.stands(&c.Verdict, c.Peek)
+}
+
+func partsLevel(c *Call) (v uint8) {
+	for i := range c.Parts {
+		v = max(v, fsm.VersionTxn*oneIf(c.Parts[i].Limit.Extended()))
+	}
+	return v
+}
+
+func appendParts(dst []byte, c *Call) []byte {
+	for i := range c.Parts {
+		dst = appendLimited(dst, c.Parts[i].Key, &c.Parts[i].Limit, c.Parts[i].Cost)
+	}
+	return dst
 }

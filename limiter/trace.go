@@ -52,27 +52,8 @@ func appendTraced(dst []trace.Call, c *Call, version uint8) []trace.Call {
 		return dst
 	}
 	x := trace.Call{Tag: c.Tag, Op: operations[c.Op].name, NS: c.NS, Key: trace.Key(c.Key), N: c.N, Status: c.Status.Code()}
-	if c.Op == Take {
-		v := &c.Verdict
-		x.Algorithm, x.Interval, x.Burst, x.Cost = uint8(c.Limit.Algorithm), c.Limit.Interval, c.Limit.Burst, c.Cost
-		x.Allowed, x.Remaining, x.Retry, x.Reset, x.Delay, x.Peek = v.Allowed, v.Remaining, v.RetryAfter, v.ResetAfter, v.Delay, c.Peek
-		if c.Limit.Algorithm != algo.Throttle {
-			x.Limit = c.Limit.String()
-		}
-	}
-	if c.Op == TakeAll {
-		x.Allowed, x.Retry, x.N, x.Peek = c.Verdict.Allowed, c.Verdict.RetryAfter, c.N, c.Peek
-		for i := range c.Parts {
-			p := &c.Parts[i]
-			v := &p.Verdict
-			x.Parts = append(x.Parts, trace.Part{
-				Key: trace.Key(p.Key), Limit: p.Limit.String(), Cost: p.Cost,
-				Allowed: v.Allowed, Remaining: v.Remaining, Retry: v.RetryAfter, Reset: v.ResetAfter, Delay: v.Delay,
-			})
-		}
-	}
-	if c.Op == TakeAll && c.Reserves() {
-		x.Op = "reserve"
+	if add := operations[c.Op].trace; add != nil {
+		add(&x, c)
 	}
 	if len(c.ID) > 0 {
 		x.ID, x.Repeated, x.Version, x.Paid = trace.Key(c.ID), c.Repeated, version, c.paid
@@ -81,4 +62,28 @@ func appendTraced(dst []trace.Call, c *Call, version uint8) []trace.Call {
 		x.More = append(x.More, trace.Key(k))
 	}
 	return append(dst, x)
+}
+
+func traceTake(x *trace.Call, c *Call) {
+	v := &c.Verdict
+	x.Algorithm, x.Interval, x.Burst, x.Cost = uint8(c.Limit.Algorithm), c.Limit.Interval, c.Limit.Burst, c.Cost
+	x.Allowed, x.Remaining, x.Retry, x.Reset, x.Delay, x.Peek = v.Allowed, v.Remaining, v.RetryAfter, v.ResetAfter, v.Delay, c.Peek
+	if c.Limit.Algorithm != algo.Throttle {
+		x.Limit = c.Limit.String()
+	}
+}
+
+func traceParts(x *trace.Call, c *Call) {
+	x.Allowed, x.Retry, x.Peek = c.Verdict.Allowed, c.Verdict.RetryAfter, c.Peek
+	for i := range c.Parts {
+		p := &c.Parts[i]
+		v := &p.Verdict
+		x.Parts = append(x.Parts, trace.Part{
+			Key: trace.Key(p.Key), Limit: p.Limit.String(), Cost: p.Cost,
+			Allowed: v.Allowed, Remaining: v.Remaining, Retry: v.RetryAfter, Reset: v.ResetAfter, Delay: v.Delay,
+		})
+	}
+	if c.Reserves() {
+		x.Op = "reserve"
+	}
 }

@@ -1,27 +1,41 @@
 package limiter
 
 import (
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/internal/syntax"
 )
 
-// CheckOptions validates how a call uses holds, policies, FORCE and IDTTL. maxHold bounds
-// the ttl of a hold and IDTTL, in ns.
+var errMalformed = errors.New("malformed call")
+
+// CheckOptions validates a call's arguments, except its namespace and the length of its keys.
+// maxHold bounds the ttl of a hold and IDTTL, in ns.
 func (c *Call) CheckOptions(maxHold int64) error {
+	if !c.Op.Known() || len(c.ID) > 0 && !c.Decides() {
+		return errMalformed
+	}
+	if len(c.ID) > 0 {
+		if err := syntax.CheckID(c.ID, c.Peek); err != nil {
+			return err
+		}
+	}
+	return operations[c.Op].validate(c, maxHold)
+}
+
+// validateOptions checks how a call uses holds, FORCE and IDTTL.
+func validateOptions(c *Call, maxHold int64) error {
 	switch b := c.Body; {
-	case c.Op == Lease:
-		return c.checkLease(maxHold)
 	case c.Force && (c.Peek || c.Cost < 0 || c.namesHold() || c.Op != Take && c.Op != TakeAll):
 		return errors.New("FORCE cannot be used with PEEK, a refund, a hold or a policy")
-	case c.Op == Settle && !c.namesHold(), b != nil && (len(b.Hold.Name) > MaxID || b.Hold.TTL != 0 && !c.namesHold()):
-		return fmt.Errorf("the name of a hold must have 1 to %d bytes", MaxID)
-	case c.Op == Check && (b == nil || b.Check == nil):
-		return errors.New("a check needs a policy")
 	case b == nil:
+	case len(b.Hold.Name) > MaxID || b.Hold.TTL != 0 && !c.namesHold():
+		return errHoldName
 	case b.IDTTL != 0 && len(c.ID) == 0:
 		return errors.New("IDTTL needs ID")
 	case b.IDTTL < 0 || b.IDTTL > maxHold:
@@ -32,16 +46,36 @@ func (c *Call) CheckOptions(maxHold int64) error {
 		return errors.New("a hold cannot be used with PEEK, which reserves nothing")
 	case c.Reserves() && c.Op != Check && (c.Op != TakeAll || len(c.ID) > 0):
 		return errors.New("a reserve takes no ID: the name of the hold makes it safe to repeat")
-	case c.Op == Settle:
-		return b.Hold.check()
-	case c.Op == Check:
-		return b.Check.check(c.Reserves())
 	}
-	err := c.checkAlgorithm(c.Limit.Algorithm, c.Cost)
-	for i := 0; i < len(c.Parts) && err == nil; i++ {
-		err = c.checkAlgorithm(c.Parts[i].Limit.Algorithm, c.Parts[i].Cost)
+	return nil
+}
+
+var errHoldName = fmt.Errorf("the name of a hold must have 1 to %d bytes", MaxID)
+
+func validateTake(c *Call, maxHold int64) error {
+	if c.Limit.Algorithm == 0 {
+		return errMalformed
 	}
-	return err
+	if c.Body != nil || c.Force || c.Limit.Algorithm == algo.Concurrent {
+		if err := cmp.Or(validateOptions(c, maxHold), c.checkAlgorithm(c.Limit.Algorithm, c.Cost)); err != nil {
+			return err
+		}
+	}
+	return c.Limit.CheckCost(c.Cost)
+}
+
+func validateSettle(c *Call, maxHold int64) error {
+	if !c.namesHold() {
+		return errHoldName
+	}
+	return cmp.Or(validateOptions(c, maxHold), c.Body.Hold.check())
+}
+
+func validateCheck(c *Call, maxHold int64) error {
+	if c.Body == nil || c.Body.Check == nil {
+		return errors.New("a check needs a policy")
+	}
+	return cmp.Or(validateOptions(c, maxHold), c.Body.Check.check(c.Reserves()))
 }
 
 func (c *Call) checkAlgorithm(a algo.Algorithm, cost int64) error {
@@ -88,6 +122,39 @@ func (k *PolicyCheck) check(reserves bool) error {
 	for i := range k.Items {
 		if err := policy.CheckAttrs(k.Items[i].Attrs); err != nil {
 			return err
+		}
+	}
+	return nil
+}
+
+func validateParts(c *Call, maxHold int64) error {
+	if err := validateOptions(c, maxHold); err != nil {
+		return err
+	}
+	if n := len(c.Parts); n < 1 || n > MaxParts {
+		return fmt.Errorf("count must be 1 to %d, not %d: it is the number of limits", MaxParts, n)
+	}
+	for i := range c.Parts {
+		p := &c.Parts[i]
+		if p.Limit.Algorithm <= algo.Throttle {
+			return errMalformed
+		}
+		if err := cmp.Or(c.checkAlgorithm(p.Limit.Algorithm, p.Cost), syntax.CheckCost("cost", p.Cost)); err != nil {
+			return err
+		}
+	}
+	return CheckParts(c.Parts)
+}
+
+// CheckParts says whether the parts are of different records, as a TakeAll needs them.
+// The error names the two that are not.
+func CheckParts(parts []Part) error {
+	for i := range parts {
+		for j := range i {
+			a, b := &parts[j], &parts[i]
+			if bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Limit.Ident(), b.Limit.Ident()) {
+				return fmt.Errorf("limits %d (%s) and %d (%s) are the same limit of the same key: those of one algorithm and period share their state", j+1, a.Limit, i+1, b.Limit)
+			}
 		}
 	}
 	return nil

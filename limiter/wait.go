@@ -121,10 +121,9 @@ func (l *Limiter) obstacle(c *Call) string {
 		return ""
 	case c.Op == Check:
 		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", l.standing(c), " ", string(c.Body.Check.Key))
-	case c.Op == TakeAll:
-		return fmt.Sprint(c.NS, " ", c.Parts[c.N].Limit, " ", string(c.Parts[c.N].Key))
 	}
-	return fmt.Sprint(c.NS, " ", c.Limit, " ", string(c.Key))
+	key, limit := c.denier()
+	return fmt.Sprint(c.NS, " ", *limit, " ", string(key))
 }
 
 // standing tells apart the waiters for one key that do not pass in order. A load can shed

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math"
 	"strings"
-	"sync"
 	"time"
 
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
@@ -26,8 +25,6 @@ import (
 	"limitd/internal/service"
 	"limitd/limiter"
 )
-
-var chunks = sync.Pool{New: func() any { return new(limiter.Chunk) }}
 
 // ShouldRateLimit checks the descriptors under the policy that the domain names.
 func (s *Server) ShouldRateLimit(ctx context.Context, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
@@ -59,11 +56,9 @@ func (s *Server) decide(u *auth.User, q *rls.RateLimitRequest) (*rls.RateLimitRe
 	if err != nil {
 		return nil, err
 	}
-	chunk := chunks.Get().(*limiter.Chunk)
-	defer chunks.Put(chunk)
-	defer chunk.Reset()
-	call := chunk.Add()
-	call.Op, call.Body = limiter.Check, chunk.NewCheck([]byte(p.Name))
+	chunk, call := service.NewCall(limiter.Check)
+	defer service.Recycle(chunk)
+	call.Body = chunk.NewCheck([]byte(p.Name))
 	k := call.Body.Check
 	for i, d := range q.Descriptors {
 		if err := describe(k.AddItem(int64(max(1, q.HitsAddend))), d, p); err != nil {

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"limitd/algo"
 	"limitd/internal/auth"
-	"limitd/internal/syntax"
 	"limitd/limiter"
 )
 
@@ -64,51 +62,25 @@ func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err er
 }
 
 func (s *Service) validate(c *limiter.Call) error {
-	if len(c.ID) > 0 {
-		if err := syntax.CheckID(c.ID, c.Peek); err != nil {
-			return err
-		}
+	if c.Op == limiter.Exec {
+		return errMalformed
 	}
-	if c.Op != limiter.Take || c.Body != nil || c.Force || c.Limit.Algorithm == algo.Concurrent {
-		if err := c.CheckOptions(int64(s.maxHold)); err != nil {
-			return err
-		}
+	if err := c.CheckOptions(int64(s.maxHold)); err != nil {
+		return err
 	}
 	switch {
 	case c.NS >= limiter.Namespaces:
 		return errNamespace
 	case len(c.Key) > s.maxKey:
 		return s.CheckKeys(c.Key)
-	case c.Op == limiter.Take && c.Limit.Algorithm != 0:
-		return c.Limit.CheckCost(c.Cost)
-	case c.Op == limiter.TakeAll:
-		return s.validateParts(c.Parts)
-	case c.Op == limiter.Check, c.Op == limiter.Lease:
+	case c.Op == limiter.Take: // it has no other key, and most calls end here
 		return nil
-	case !c.Op.Known(), c.Op == limiter.Take, c.Op == limiter.Exec, len(c.ID) > 0, c.Op == limiter.Command && c.Body == nil:
-		return errMalformed
 	}
 	for i := 0; ; i++ {
 		if key, ok := c.KeyAt(i); !ok || len(key) > s.maxKey {
 			return s.CheckKeys(key)
 		}
 	}
-}
-
-func (s *Service) validateParts(parts []limiter.Part) error {
-	if err := CheckCount(int64(len(parts))); err != nil {
-		return err
-	}
-	for i := range parts {
-		p := &parts[i]
-		if p.Limit.Algorithm <= algo.Throttle {
-			return errMalformed
-		}
-		if err := errors.Join(s.CheckKeys(p.Key), syntax.CheckCost("cost", p.Cost)); err != nil {
-			return err
-		}
-	}
-	return limiter.CheckParts(parts)
 }
 
 // Verify returns the error for which Do would refuse a call.
