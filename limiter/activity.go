@@ -10,6 +10,7 @@ import (
 
 	"limitd/internal/policy"
 	"limitd/internal/topk"
+	"limitd/limiter/internal/engine"
 )
 
 // PolicyStats counts the checks of one policy that clients sent to a node. Peeks count only
@@ -140,9 +141,9 @@ func (a *activity) count(calls []Call, took time.Duration) {
 			a.countCheck(c, took)
 		case c.Status != OK:
 		case c.Op == Exec:
-			a.count(c.sub(), took)
+			a.count(engine.SubCalls(c), took)
 		case c.Decides() && !c.Verdict.Allowed && !c.ReadOnly() && c.Cost >= 0:
-			key, _ := c.denier()
+			key, _ := engine.Denier(c)
 			a.keys().plain.Add(maphash.Bytes(topSeed, key)+uint64(c.NS), c.NS, key)
 		}
 	}
@@ -176,10 +177,10 @@ func (a *activity) countCheck(c *Call, took time.Duration) {
 		s.addRule(k.Rule, RuleStats{Denied: 1})
 		ruleName{s.name, k.Rule, policy.Enforce}.count(&a.keys().enforced, k.Key)
 	}
-	s.Exempt += uint64(oneIf(k.Reason == policy.Exempt))
-	s.Degraded += uint64(oneIf(k.Reason == policy.Degraded))
+	s.Exempt += oneIf(k.Reason == policy.Exempt)
+	s.Degraded += oneIf(k.Reason == policy.Degraded)
 	for _, h := range k.Hits {
-		s.addRule(h.Rule, RuleStats{Shadow: uint64(oneIf(h.Mode == policy.Shadow)), Flagged: uint64(oneIf(h.Mode == policy.Flag))})
+		s.addRule(h.Rule, RuleStats{Shadow: oneIf(h.Mode == policy.Shadow), Flagged: oneIf(h.Mode == policy.Flag)})
 		ruleName{s.name, h.Rule, h.Mode}.count(&a.keys().shadow, h.Key)
 	}
 }

@@ -2,13 +2,12 @@ package limiter
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"limitd/fsm"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/engine"
 )
 
 func setCall(text string) Call {
@@ -17,7 +16,7 @@ func setCall(text string) Call {
 
 // checkCall checks policy p, with one item for each list of attributes.
 func checkCall(cost int64, items ...string) Call {
-	c := Call{Op: Check, Body: newCheck([]byte("p"))}
+	c := Call{Op: Check, Body: engine.NewCheck([]byte("p"))}
 	for _, item := range items {
 		it := c.Body.Check.AddItem(cost)
 		for arg := range strings.FieldsSeq(item) {
@@ -82,33 +81,4 @@ func TestFollowersDenyChecksLocally(t *testing.T) {
 			t.Errorf("after %d windows: %v", windows, keys)
 		}
 	}
-}
-
-// FuzzPolicy runs calls under any document that compiles. None may panic, and no denial or
-// error may write without saying so.
-func FuzzPolicy(f *testing.F) {
-	files, _ := filepath.Glob("../examples/policies/*.toml")
-	for _, file := range files {
-		text, _ := os.ReadFile(file)
-		f.Add(string(text), "user=u ip=::1 key=k tenant=t tokens=5 cents=1 bytes=9 phone=01712345678 to=a@b kind=3", int64(2))
-	}
-	f.Fuzz(func(t *testing.T, text, attrs string, cost int64) {
-		o, set := NewOffline(DefaultConfig()), setCall(text)
-		o.Do(testStart, &set)
-		for name := range o.r.l.RecentPolicies().Policies {
-			for i := range 6 {
-				c, commit := checkCall(cost, attrs), settleCall(fmt.Sprint(name, i), Commit, 0)
-				if c.Body.Check.Policy = []byte(name); i%3 > 0 {
-					c.Body.Hold = Hold{Name: commit.Body.Hold.Name, TTL: 1e9}
-				}
-				if before := o.entry.Index; c.CheckOptions(1e9) == nil {
-					if o.Do(testStart, &c); (c.Status != OK || !c.MayHaveChanged()) && o.entry.Index != before {
-						t.Fatalf("%s: %v, %+v wrote an entry", name, c.Status, c.Verdict)
-					}
-				}
-				commit.Body.Hold.Outcome = Outcome(i % 3)
-				o.Do(testStart, &commit)
-			}
-		}
-	})
 }

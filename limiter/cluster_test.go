@@ -3,6 +3,7 @@ package limiter
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -126,3 +127,20 @@ func eventually(t testing.TB, what string, ok func() bool) {
 }
 
 func tatBytes(tat int64) []byte { return binary.LittleEndian.AppendUint64(nil, uint64(tat)) }
+
+func commandCall(args ...any) Call {
+	c := Call{Op: Command, Body: &Body{}}
+	for _, arg := range args {
+		c.Body.Args = append(c.Body.Args, fmt.Append(nil, arg))
+	}
+	return c
+}
+
+func expr(t testing.TB, text string) algo.Limit {
+	t.Helper()
+	l, err := algo.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return l
+}

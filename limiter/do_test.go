@@ -114,7 +114,7 @@ func (s *sequential) do(c Call) Call {
 		slices.SortFunc(c.Parts, func(a, b Part) int { return bytes.Compare(a.Ident, b.Ident) })
 	case Reset, Exists, Type, TTL:
 		longest := int64(0)
-		c.keys(func(k []byte) {
+		for _, k := range append([][]byte{c.Key}, c.More...) {
 			if n, left := s.of(c.NS, k); n > 0 {
 				c.N++
 				longest = max(longest, left)
@@ -122,7 +122,7 @@ func (s *sequential) do(c Call) Call {
 			if c.Op == Reset {
 				maps.DeleteFunc(s.records, func(n recordName, _ recordState) bool { return n.ns == c.NS && n.key == string(k) })
 			}
-		})
+		}
 		if c.Op == TTL {
 			c.N = cmp.Or(longest, NoKey)
 		}

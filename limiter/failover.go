@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/limiter/internal/engine"
 )
 
 // failoverRouter is implemented by a [Router] whose leader can be replaced while Touch
@@ -70,13 +71,13 @@ func (l *Limiter) awaitLeader(calls []Call, since, deadline int64) bool {
 func (l *Limiter) resend(chunk *Chunk, calls []Call, lost string, deadline int64) {
 	// A later write other than a charge may have undone a call or removed its ID.
 	first := len(calls)
-	for first > 0 && (calls[first-1].ReadOnly() || calls[first-1].Decides() && !calls[first-1].frees()) {
+	for first > 0 && (calls[first-1].ReadOnly() || calls[first-1].Decides() && !engine.Frees(&calls[first-1])) {
 		first--
 	}
 	var again []Call
 	var places []int
 	for i := first; i < len(calls); i++ {
-		if c := &calls[i]; c.Status == InDoubt && len(c.ID) > 0 && l.idTTL(c) >= 2*l.cfg.RequestTimeout {
+		if c := &calls[i]; c.Status == InDoubt && len(c.ID) > 0 && l.engine.IDTTL(c) >= 2*l.cfg.RequestTimeout {
 			again, places = append(again, *c), append(places, i)
 		}
 	}

@@ -1,12 +1,9 @@
 package limiter
 
 import (
-	"bytes"
-	"reflect"
 	"testing"
 	"time"
 
-	"limitd/algo"
 	"limitd/fsm"
 )
 
@@ -247,32 +244,5 @@ func TestARefundNeedsAnIDThatIsKnown(t *testing.T) {
 	f.clock.Add(int64(time.Minute))
 	if c := ask(l, withID(one(t, "a", "9/1h", -1), "x")); c.Status != IDUnknown {
 		t.Errorf("after limits.id_ttl: %v", c.Status)
-	}
-}
-
-func FuzzReadCharge(f *testing.F) {
-	f.Add(appendCharge(nil, &charge{at: 7, parts: []charged{{place: 1, cost: 2, receipt: algo.Receipt{Until: 3}, verdict: algo.Verdict{Allowed: true, Limit: 4}}, {refunded: true, verdict: algo.Verdict{Allowed: true}}}}, false))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		ch, ok := readCharge(b)
-		if !ok {
-			return
-		}
-		again, ok := readCharge(appendCharge(nil, &ch, b[0] == 1))
-		if !ok || !reflect.DeepEqual(again, ch) {
-			t.Fatalf("%+v became %+v", ch, again)
-		}
-	})
-}
-
-func TestChargeBytes(t *testing.T) {
-	ch := charge{digest: [16]byte{1, 15: 2}, at: 64, parts: []charged{{place: 0x0102030405060708, cost: 1, returned: 1, receipt: algo.Receipt{Mark: algo.Mark{Tag: 9, End: 4}, At: 61, Until: 100, Interval: 36}, refunded: true, verdict: algo.Verdict{Allowed: true, Limit: 10, Remaining: 9, ResetAfter: 36}}}}
-	want := append([]byte{1, 1, 15: 0, 16: 2}, 0x80, 1, 1, 8, 7, 6, 5, 4, 3, 2, 1, 2, 0xc8, 1, 1, 20, 18, 72, 0)
-	if got := appendCharge(nil, &ch, true); !bytes.Equal(got, want) {
-		t.Errorf("version 1 changed:\n got %x\nwant %x", got, want)
-	}
-	want = append(want, 9, 0, 0, 0, 0, 0, 0, 0, 8, 72, 6, 2)
-	want[0] = 2
-	if got := appendCharge(nil, &ch, false); !bytes.Equal(got, want) {
-		t.Errorf("version 2 changed:\n got %x\nwant %x", got, want)
 	}
 }

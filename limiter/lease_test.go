@@ -1,8 +1,6 @@
 package limiter
 
 import (
-	"bytes"
-	"reflect"
 	"testing"
 	"time"
 
@@ -34,18 +32,6 @@ func TestLeaseNeedsTheFeatureLevel(t *testing.T) {
 		if c := u.pipeline(leaseCall(t, 7, ""))[0]; c.Status != NeedsUpgrade {
 			t.Errorf("got %v", c.Status)
 		}
-	}
-}
-
-func TestLeaseBytes(t *testing.T) {
-	const frame = "\x02\x01\x15\x0d\x40\x00\x01a\x00\x01k\x09log:10/1h\x02\x0e\x00"
-	if got := appendRequest(nil, frameV2, []Call{leaseCall(t, 7, "a")}); string(got) != frame {
-		t.Errorf("the request changed: %q", got)
-	}
-	ch := charge{leased: 7, valid: 9, parts: []charged{}}
-	stored := appendCharge(nil, &ch, false)
-	if back, ok := readCharge(stored); !ok || !reflect.DeepEqual(back, ch) || !bytes.HasPrefix(stored, []byte{4, 14, 18, 2}) {
-		t.Errorf("%x reads as %+v", stored, back)
 	}
 }
 

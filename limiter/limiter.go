@@ -5,9 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"limitd/algo"
 	"limitd/fsm"
-	"limitd/internal/data"
+	"limitd/limiter/internal/engine"
 	"limitd/trace"
 )
 
@@ -77,25 +76,32 @@ func DefaultConfig() Config {
 	}
 }
 
+func (c *Config) bounds() engine.Config {
+	return engine.Config{
+		Node: c.Node, MaxMemory: c.MaxMemory, MaxLogEntries: c.MaxLogEntries, MaxIDs: c.MaxIDs, MaxRecordsPerKey: c.MaxRecordsPerKey,
+		MaxKey: c.MaxKey, NoScripts: c.NoScripts, IDTTL: c.IDTTL, DiskLow: c.DiskLow, OwnDiskLow: c.OwnDiskLow,
+	}
+}
+
 // Limiter decides calls. Its methods may be used by many goroutines at once.
 type Limiter struct {
-	cfg Config
-	f   *fsm.FSM
-	p   Proposer
-	r   Router
+	cfg    Config
+	f      *fsm.FSM
+	engine *engine.Engine
+	p      Proposer
+	r      Router
 
 	failover failoverRouter
 
-	start  time.Time
-	q      queue
-	fence  atomic.Uint64 // local denials wait until this index is applied here
-	stats  counters
-	limits Limits
-	round  uint64    // counts rounds; the rounds' goroutine only
-	sched  scheduler // the same
+	start time.Time
+	q     queue
+	fence atomic.Uint64 // local denials wait until this index is applied here
+	stats counters
+	round uint64    // counts rounds; the rounds' goroutine only
+	sched scheduler // the same
 
 	docs     documents
-	fallback fallback
+	lastSeen lastSeen
 	orphans  chan *Call // cancellations of holds that nobody else will settle
 	waiters  waiters
 	activity activity
@@ -114,6 +120,7 @@ type Limiter struct {
 // New makes a limiter over the applied state of f and starts its rounds.
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l := &Limiter{cfg: cfg, f: f, p: p, r: r, failover: failoverOf(r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
+	l.engine = engine.New(cfg.bounds(), f, &l.docs)
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[string]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
@@ -147,39 +154,28 @@ func (l *Limiter) Do(c *Chunk) {
 func (l *Limiter) answer(c *Chunk) {
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		failAll(c.Calls, Loading)
-	} else if n := l.answerAlone(c); n < len(c.Calls) {
+	} else if n := l.answerLocally(c); n < len(c.Calls) {
 		l.negotiate(c, c.Calls[n:])
 	}
 	l.degrade(c.Calls)
 }
 
-// Parse reads a limit expression, from memory if it was read before.
-func (l *Limiter) Parse(expr []byte) (algo.Limit, error) { return l.limits.Parse(expr) }
-
-// Size is the number of records of a namespace on this node, expired ones
-// that are not yet dropped included.
-func (l *Limiter) Size(ns uint8) int { return l.f.Table().Len(ns) }
-
-// Memory is about the bytes that a key takes in the table of this node; 0 if it holds no state.
-func (l *Limiter) Memory(ns uint8, key []byte) int64 {
-	tab := l.f.Table()
-	n := tab.Memory(tab.Hash(ns, key), ns, key, l.looksAt())
-	if n > 0 {
-		tab.View(tab.Hash(ns, key), ns, key, []byte{data.Kind}, func(head []byte, _ int64) { n += data.PageBytes(head) })
+// answerLocally answers the calls at the front that need no round, if this node has a read
+// lease, and returns their number.
+func (l *Limiter) answerLocally(c *Chunk) int {
+	now, leased := l.r.Touch()
+	if !leased {
+		return 0
+	}
+	view := engine.View{Now: now, Leading: l.r.Leading()}
+	view.Current = view.Leading && l.failover.ConfirmLeader(0)
+	index := l.f.Applied()
+	if !view.Current && l.fence.Load() > index {
+		return 0 // this node freed capacity and has not applied that yet
+	}
+	n := l.engine.AnswerLocally(&c.local, c.Calls, view)
+	if l.cfg.Trace != nil && n > 0 {
+		l.traceLocal(c.Calls[:n], now, index, l.f.Applied(), view.Leading)
 	}
 	return n
-}
-
-// Scan returns about count keys of ns that hold state on this node, from cursor
-// on, and the next cursor; 0 ends the iteration.
-func (l *Limiter) Scan(ns uint8, cursor uint64, count int) ([][]byte, uint64) {
-	return l.f.Table().Scan(ns, cursor, count, l.looksAt())
-}
-
-// looksAt is the cluster time by which this node tells what it holds.
-func (l *Limiter) looksAt() int64 {
-	if now, ok := l.r.Touch(); ok {
-		return now
-	}
-	return l.f.Time()
 }

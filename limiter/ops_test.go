@@ -3,7 +3,6 @@ package limiter
 import (
 	"bytes"
 	"fmt"
-	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -32,7 +31,7 @@ func statusesOf(calls []Call) (all []Status) {
 func TestExecIsOneEntry(t *testing.T) {
 	u := newCaller(t, nil).throughFollower()
 	calls := []Call{u.call("a", "1/1h", 1, ""), u.call("a", "1/1h", 1, ""), u.call("a", "1/1h", -1, "unknown")}
-	for i := range 2 * roundBytes / 500 {
+	for i := range 1100 { // twice what ends a round
 		calls = append(calls, u.call(fmt.Sprintf("%500d", i), "1/1h", 1, ""))
 	}
 	u.fails(execOf(calls...), OK)
@@ -71,7 +70,7 @@ func TestRecordsPerKeyAreCapped(t *testing.T) {
 func TestHeavyExecIsUndone(t *testing.T) {
 	u := newCaller(t, nil)
 	u.fill("wide", 1000)
-	heavy := slices.Repeat([]Call{{Op: TTL, Key: []byte("wide")}}, execWork/1000+1)
+	heavy := slices.Repeat([]Call{{Op: TTL, Key: []byte("wide")}}, 1100) // more than 2^20 records
 	u.fails(execOf(append([]Call{u.call("k", "5/1h", 1, "")}, heavy...)...), TooLarge)
 	u.take("k", "5/1h", 0, "", 5)
 }
@@ -126,7 +125,7 @@ func TestMixedClusterUsesOnlyReleasedFormats(t *testing.T) {
 		u := leader.as("shop")
 		c := u.take(limit, limit, 2, limit, 7)
 		state, _, _ := tab.Get(tab.Hash(0, c.Key), 0, c.Key, c.Limit.Ident(), nil)
-		stored, _, _ := tab.Get(tab.Hash(idSpace, c.ID), idSpace, c.ID, []byte{255}, nil)
+		stored, _, _ := tab.Get(tab.Hash(Namespaces, c.ID), Namespaces, c.ID, []byte{255}, nil)
 		if len(state) != size || len(stored) == 0 || stored[0] != 1 {
 			t.Errorf("%s: state %x, charge %x", limit, state, stored)
 		}
@@ -177,34 +176,6 @@ func TestUsageUnderAnIrregularZoneNameIsKept(t *testing.T) {
 	u.take("k", "fixed:9/day,tz=Europe/Paris", 1, "", 8)
 	u.sleep(24 * time.Hour)
 	u.take("k", day, 1, "", 8)
-}
-
-// callsV2 use everything that only version 2 frames carry.
-func callsV2(t testing.TB) []Call {
-	refund := Call{Op: Take, Key: []byte("k"), Limit: expr(t, "1/1s"), Cost: -1, ID: []byte("id"), Owner: 5, CountRefund: true}
-	calls := []Call{execOf(refund, Call{Op: TTL, NS: 2, Key: []byte("t")}), calendarCall(7)}
-	calls[0].Key, calls[1].Key = []byte{}, []byte{}
-	return calls
-}
-
-func TestFrameVersion2(t *testing.T) {
-	calls := callsV2(t)
-	const want = "0202" + "1d09000000" + "02" + "11004100" + "02696405" + "016b" + "020004312f317301" + "050400020174" +
-		"150a000000" + "02" + "0c63616c656e6461722e736574" + "0137" + "00"
-	if got := fmt.Sprintf("%x", appendRequest(nil, frameV2, calls)); got != want {
-		t.Errorf("version 2 changed:\n got %s\nwant %s", got, want)
-	}
-	calls = append(calls, frameCalls(t)...)
-	calls[1].Body.Args[1] = make([]byte, 100_000)
-	back, err := readRequest(nil, appendRequest(nil, frameV2, calls), &Limits{})
-	if err != nil || !reflect.DeepEqual(back, calls) {
-		t.Fatalf("the request changed on its way: %v", err)
-	}
-	calls[0].Body.Calls[0].N, calls[0].Body.Calls[1].Status = 1, KeyFull
-	calls[1].Body.Reply = Reply{Type: ReplyArray, Items: []Reply{{}, {Type: ReplyInt, Int: -3}, {Type: ReplyBulk, Text: "x"}}}
-	if _, _, err := readReply(back, appendReply(nil, frameV2, 1, calls[:2])); err != nil || !reflect.DeepEqual(back, calls) {
-		t.Fatalf("the reply changed on its way: %v", err)
-	}
 }
 
 // BenchmarkLog decides on a full log, from Do to the applied entry, without Raft.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/limiter/internal/engine"
 )
 
 func short(c *Config) { c.RequestTimeout, c.LeaderWait = 100*time.Millisecond, 30*time.Millisecond }
@@ -108,7 +109,7 @@ func TestWhatWaitsBehindAStuckBatchGoesToTheNextLeader(t *testing.T) {
 	waits, refused := make(chan Call, 1), make(chan []byte, 1)
 	go func() { waits <- ask(l, Call{Op: Take, Key: []byte("waits"), Limit: limit, Cost: 1}) }()
 	eventually(t, "a call waits", func() bool { return l.q.len() == 1 })
-	l.Serve(appendRequest(nil, frameV1, []Call{{Op: Take, Key: []byte("remote"), Limit: limit, Cost: 1}}), time.Minute, func(reply []byte) { refused <- reply })
+	l.Serve(engine.AppendRequest(nil, 1, []Call{{Op: Take, Key: []byte("remote"), Limit: limit, Cost: 1}}), time.Minute, func(reply []byte) { refused <- reply })
 	eventually(t, "another node's call waits", func() bool { return l.q.len() == 2 })
 	f.leading.Store(false)
 	select {

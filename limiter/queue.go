@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"limitd/fsm"
+	"limitd/limiter/internal/engine"
 )
 
 // A task's state says who may write its answers. Whoever moves it to settled
@@ -21,9 +21,8 @@ const (
 // task is a chunk's calls on their way through the leader.
 type task struct {
 	calls    []Call
-	tab      *fsm.Table // whose Hash the calls carry
+	batch    engine.Batch
 	bytes    int64
-	replied  int   // see round.replied
 	deadline int64 // by Limiter.now
 	state    atomic.Uint32
 	next     int    // calls[:next] are answered; a long chunk takes several rounds
@@ -51,10 +50,10 @@ func (t *task) settle() {
 // range that depend on its entry get inFlight instead.
 func (t *task) fail(s, inFlight Status) {
 	for i := t.next; i < len(t.calls); i++ {
-		if i < t.upTo && t.calls[i].changes {
-			t.calls[i].fail(inFlight, "")
+		if i < t.upTo && engine.Changes(&t.calls[i]) {
+			fail(&t.calls[i], inFlight)
 		} else {
-			t.calls[i].fail(s, "")
+			fail(&t.calls[i], s)
 		}
 	}
 	t.next = len(t.calls)

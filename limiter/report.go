@@ -73,7 +73,7 @@ func (l *Limiter) Report(q ReportQuery) Report {
 	q.Until = l.second(l.now())
 	all := Report{Until: q.Until, Nodes: map[string]NodeReport{l.cfg.Node: l.report(q)}, Unreachable: []string{}}
 	if b, ok := l.r.(broadcaster); ok {
-		for id, reply := range b.Broadcast(append([]byte{frameReport}, jsonReply(q).Text...), l.cfg.RequestTimeout) {
+		for id, reply := range b.Broadcast(append([]byte{frameReport}, encode(q)...), l.cfg.RequestTimeout) {
 			if n := (NodeReport{}); json.Unmarshal(reply, &n) == nil {
 				all.Nodes[id] = n
 			} else {
@@ -90,13 +90,19 @@ func (l *Limiter) Report(q ReportQuery) Report {
 	return all
 }
 
+// encode is for queries and reports, which hold nothing that JSON cannot express.
+func encode(v any) []byte {
+	b, _ := json.Marshal(v)
+	return b
+}
+
 func (l *Limiter) serveReport(query []byte, reply func([]byte)) {
 	var q ReportQuery
 	if json.Unmarshal(query, &q) != nil {
 		reply(nil)
 		return
 	}
-	reply([]byte(jsonReply(l.report(q)).Text))
+	reply(encode(l.report(q)))
 }
 
 func (l *Limiter) report(q ReportQuery) NodeReport {

@@ -11,30 +11,18 @@ import (
 	"limitd/fsm"
 )
 
-// The command "spin" takes as long as its second argument says. It is scheduled like a script
-// whose text is the first.
-func init() {
-	commands["spin"] = &command{since: fsm.VersionTxn, readOnly: true, script: bySource, run: func(_ *round, _ *Call, args [][]byte) Reply {
-		d, _ := time.ParseDuration(string(args[1]))
-		time.Sleep(d)
-		return Reply{}
-	}}
-}
-
-func spin(owner Owner, text string, d time.Duration) Call {
-	c := commandCall("spin", text, d.String())
-	c.Owner = owner
-	return c
-}
-
-// timedLimiter is for virtual time, in which an entry takes a millisecond to commit.
-func timedLimiter(t *testing.T, maxQueue int) *Limiter {
+// timedLimiter is for virtual time. An entry takes a millisecond to commit, and a call that
+// needs room takes as long as each, because it asks whether the disk is low.
+func timedLimiter(t *testing.T, maxQueue int, each time.Duration) *Limiter {
 	f := newFake()
 	f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
 		time.Sleep(time.Millisecond)
 		return apply(), fsm.Applied
 	}
-	return f.limiter(t, func(c *Config) { c.RoundTime, c.RequestTimeout, c.MaxQueue = ServerRoundTime, time.Second, maxQueue })
+	return f.limiter(t, func(c *Config) {
+		c.RoundTime, c.RequestTimeout, c.MaxQueue = ServerRoundTime, time.Second, maxQueue
+		c.DiskLow = func() bool { time.Sleep(each); return false }
+	})
 }
 
 func TestALightCallerBesideAFlood(t *testing.T) {
@@ -54,19 +42,19 @@ func TestALightCallerBesideAFlood(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l, end := timedLimiter(t, 4500), time.Now().Add(3*time.Second)
+				l, end := timedLimiter(t, 4500, flood.each), time.Now().Add(3*time.Second)
 				var wg sync.WaitGroup
 				done := make([]int, flood.connections)
 				for i := range flood.connections {
 					wg.Go(func() {
 						for n := 0; time.Now().Before(end); n++ {
-							text := "heavy"
-							if flood.distinct {
-								text = fmt.Sprint(i, " ", n)
+							heavy := commandCall("incr", "n")
+							if flood.distinct { // caching a script needs room
+								heavy = commandCall("eval", fmt.Sprint("return ", i, "+", n), 0)
 							}
 							chunk, began := Chunk{}, time.Now()
 							for range flood.pipeline {
-								*chunk.Add() = spin(flood.owner, text, flood.each)
+								*chunk.Add() = Call{Op: Command, Owner: flood.owner, Body: &Body{Args: heavy.Body.Args}}
 							}
 							l.Do(&chunk)
 							if took := time.Since(began); took > time.Second+flood.each+2*deadlineStep {
@@ -82,7 +70,7 @@ func TestALightCallerBesideAFlood(t *testing.T) {
 				var waits []time.Duration
 				for limit := parsed(t, "fixed:1000000/1h"); time.Now().Before(end); {
 					began := time.Now()
-					if c := ask(l, Call{Key: []byte("k"), Limit: limit, Cost: 1}); c.Status != OK {
+					if c := ask(l, Call{Key: []byte("k"), Limit: limit, Cost: -1}); c.Status != OK { // a refund needs no room
 						t.Errorf("the light caller got %v", c.Status)
 						break
 					}
@@ -103,12 +91,12 @@ func TestALightCallerBesideAFlood(t *testing.T) {
 
 func TestSlowCallsDoNotPauseOnAnIdleLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, began := timedLimiter(t, 100), time.Now()
+		l, began := timedLimiter(t, 100, 40*time.Millisecond), time.Now()
 		for range 20 {
-			l.Do(&Chunk{Calls: []Call{spin(0, "slow", 40*time.Millisecond), spin(0, "quick", 0)}})
-			ask(l, spin(0, "quick", 0))
+			l.Do(&Chunk{Calls: []Call{commandCall("incr", "n"), commandCall("get", "n")}})
+			ask(l, commandCall("get", "n"))
 		}
-		if took := time.Since(began); took != 20*40*time.Millisecond {
+		if took := time.Since(began); took != 20*41*time.Millisecond {
 			t.Errorf("20 calls of 40 ms took %v", took)
 		}
 	})

@@ -1,6 +1,12 @@
 package limiter
 
-import "sync/atomic"
+import (
+	"maps"
+	"sync"
+	"sync/atomic"
+
+	"limitd/limiter/internal/engine"
+)
 
 // Stats are counters since the start of this node. Calls are counted on the node
 // that a client asked; rounds on the leader.
@@ -17,9 +23,9 @@ type Stats struct {
 
 type counters struct {
 	allowed, denied, deniedLocal atomic.Uint64
-	status                       [statuses]atomic.Uint64
+	status                       [engine.Statuses]atomic.Uint64
 	rounds, roundCalls           atomic.Uint64
-	ops                          opCounters
+	ops                          engine.Counters
 }
 
 // count adds the answers of a chunk, and reports whether it has denials and checks.
@@ -31,16 +37,16 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 		case c.Status != OK:
 			s.status[c.Status].Add(1)
 		case c.Op == Exec:
-			d, k := s.count(c.sub())
+			d, k := s.count(engine.SubCalls(c))
 			denials, checks = denials || d, checks || k
 		case !c.Decides():
-			s.ops.count(c)
+			s.ops.Count(c)
 		case c.Verdict.Allowed:
 			allowed++
-			s.ops.count(c)
+			s.ops.Count(c)
 		default:
 			denied++
-			local, c.deniedLocally = local+uint64(oneIf(c.deniedLocally)), false
+			local += oneIf(engine.TakeLocalDenial(c))
 		}
 	}
 	if allowed > 0 {
@@ -68,5 +74,103 @@ func (l *Limiter) Stats() Stats {
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),
 		Keys: uint64(keys), TableBytes: tab.Bytes(),
 		Rounds: s.rounds.Load(), RoundCalls: s.roundCalls.Load(),
+	}
+}
+
+func oneIf(b bool) uint64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// HistorySeconds is how long a node remembers its decisions per second.
+const HistorySeconds = 900
+
+// History is a node's decisions in each second, oldest first. It does not reach back before
+// the node's start.
+type History struct {
+	Allowed []uint64 `json:"allowed"`
+	Denied  []uint64 `json:"denied"`
+}
+
+// timeline notes the node's counters at the first call of each second, so it needs no timer.
+type timeline struct {
+	second atomic.Int64 // of the last mark
+	mu     sync.Mutex
+	marks  [HistorySeconds + 4]struct{ allowed, denied uint64 }
+}
+
+// second converts a value of l.now to Unix time, unaffected by later steps of the wall clock.
+func (l *Limiter) second(now int64) int64 { return (l.start.UnixNano() + now) / 1e9 }
+
+func (t *timeline) mark(second int64, c *counters) {
+	if second <= t.second.Load() {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	size, allowed, denied := int64(len(t.marks)), c.allowed.Load(), c.denied.Load()
+	for s := max(t.second.Load(), second-size) + 1; s <= second; s++ {
+		t.marks[s%size].allowed, t.marks[s%size].denied = allowed, denied
+		t.second.Store(s)
+	}
+}
+
+// history returns the seconds from started up to until, which is the asking node's time. If
+// the clocks disagree it ends at this node's present instead, so that the series still line up.
+func (t *timeline) history(started, until int64) (h History) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if now := t.second.Load(); until > now || until < now-3 {
+		until = now
+	}
+	size := int64(len(t.marks))
+	for s := max(started, until-HistorySeconds); s < until; s++ {
+		from, to := t.marks[s%size], t.marks[(s+1)%size]
+		h.Allowed, h.Denied = append(h.Allowed, to.allowed-from.allowed), append(h.Denied, to.denied-from.denied)
+	}
+	return h
+}
+
+func (a *activity) copyPolicies() map[string]*PolicyStats {
+	all := make(map[string]*PolicyStats, len(a.policies))
+	for name, s := range a.policies {
+		x := *s
+		x.Rules = maps.Clone(s.Rules)
+		all[name] = &x
+	}
+	return all
+}
+
+// recent returns the counts of the policies that were used in this TopWindow or the last.
+func (a *activity) recent(now int64) map[string]PolicyStats {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.turnOver(now)
+	all := map[string]PolicyStats{}
+	for name, s := range a.copyPolicies() {
+		if before := a.baseline[1][name]; before != nil {
+			s.combine(before, func(x, y uint64) uint64 { return x - y })
+		}
+		if s.Allowed+s.Denied+s.Invalid+s.Errors > 0 {
+			all[name] = *s
+		}
+	}
+	return all
+}
+
+// Add adds the counts of o, without its latencies.
+func (s *PolicyStats) Add(o PolicyStats) { s.combine(&o, func(x, y uint64) uint64 { return x + y }) }
+
+func (s *PolicyStats) combine(o *PolicyStats, op func(x, y uint64) uint64) {
+	s.Allowed, s.Denied, s.Exempt = op(s.Allowed, o.Allowed), op(s.Denied, o.Denied), op(s.Exempt, o.Exempt)
+	s.Degraded, s.Invalid, s.Errors = op(s.Degraded, o.Degraded), op(s.Invalid, o.Invalid), op(s.Errors, o.Errors)
+	if s.Rules == nil {
+		s.Rules = map[string]RuleStats{}
+	}
+	for name, y := range o.Rules {
+		x := s.Rules[name]
+		s.Rules[name] = RuleStats{op(x.Allowed, y.Allowed), op(x.Denied, y.Denied), op(x.Shadow, y.Shadow), op(x.Flagged, y.Flagged)}
 	}
 }

@@ -103,7 +103,7 @@ func TestALargeLogGivesNothingBackWhileANodeCouldNotReadIt(t *testing.T) {
 	f.version.Store(fsm.VersionCut - 1)
 	const limit = "log:90000/1h"
 	var c Chunk
-	for range wholeState/algo.LogEntry - 1 {
+	for range 4096 - 1 {
 		*c.Add() = one(t, "k", limit, 2)
 	}
 	l.Do(&c)
@@ -112,7 +112,7 @@ func TestALargeLogGivesNothingBackWhileANodeCouldNotReadIt(t *testing.T) {
 	*c.Add() = one(t, "k", limit, -1)
 	*c.Add() = one(t, "k", limit, -4)
 	l.Do(&c)
-	left := int64(90000 - 2*(wholeState/algo.LogEntry-1))
+	left := int64(90000 - 2*(4096-1))
 	for i, want := range []int64{left - 3, left - 2, left + 2} {
 		if got := c.Calls[i]; got.Status != OK || got.Verdict.Remaining != want {
 			t.Errorf("call %d: %v, %d are left, want %d", i, got.Status, got.Verdict.Remaining, want)
@@ -122,7 +122,7 @@ func TestALargeLogGivesNothingBackWhileANodeCouldNotReadIt(t *testing.T) {
 		ask(l, one(t, "k", limit, 1))
 	}
 	if got := ask(l, one(t, "k", limit, -1)); got.Status != Upgrading {
-		t.Errorf("a log above %d bytes: %v %+v", wholeState, got.Status, got.Verdict)
+		t.Errorf("a log above %d bytes: %v %+v", 4096*algo.LogEntry, got.Status, got.Verdict)
 	}
 	if got := ask(l, one(t, "k", limit, 1)); got.Status != OK || got.Verdict.Remaining != left-4 {
 		t.Errorf("a charge of it: %v %+v", got.Status, got.Verdict)
@@ -175,30 +175,5 @@ func TestLocalDenialsOfEveryAlgorithmDoNotAllocate(t *testing.T) {
 		if v := c.Calls[63].Verdict; v.Allowed || v.RetryAfter <= 0 {
 			t.Errorf("%s: %+v", text, v)
 		}
-	}
-}
-
-func TestExpressionsInUseAreReadOnce(t *testing.T) {
-	var l Limits
-	first, err := l.Parse([]byte("log:3/10m"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 10 * limitsKept {
-		if _, err := l.Parse(fmt.Appendf(nil, "%d/1h", i+1)); err != nil {
-			t.Fatal(err)
-		}
-		if again, _ := l.Parse([]byte("log:3/10m")); again != first {
-			t.Fatalf("after %d others it was read again", i)
-		}
-	}
-	if n := len(l.young) + len(l.old); n > 2*limitsKept {
-		t.Errorf("%d are kept", n)
-	}
-	if n := testing.AllocsPerRun(100, func() { l.Parse([]byte("log:3/10m")) }); n != 0 {
-		t.Errorf("%v allocations", n)
-	}
-	if _, err := l.Parse(make([]byte, 1<<20)); err == nil || len(err.Error()) > 1000 {
-		t.Errorf("a megabyte of zeros: %.100v", err)
 	}
 }

@@ -94,15 +94,3 @@ func TestAVoidEntryIsTracedAsVoid(t *testing.T) {
 		t.Errorf("%+v", rows)
 	}
 }
-
-// A tag goes with its call to the leader; without one the frame is what it ever was.
-func TestATagGoesWithItsCall(t *testing.T) {
-	calls := frameCalls(t)
-	for i := range calls {
-		calls[i].Tag = 1<<64 - 1 - uint64(i%2)
-	}
-	back, err := readRequest(nil, appendRequest(nil, frameV1, calls), &Limits{})
-	if err != nil || !reflect.DeepEqual(back, calls) {
-		t.Fatalf("%v\n got %+v\nwant %+v", err, back, calls)
-	}
-}

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"limitd/algo"
 	"limitd/internal/slots"
 	"limitd/internal/syntax"
+	"limitd/limiter/internal/engine"
 )
 
 const (
@@ -63,7 +63,7 @@ func (l *Limiter) Wait(chunk *Chunk, d time.Duration, cancel <-chan struct{}) {
 	defer deadline.Stop()
 	l.answer(chunk)
 	took := l.now() - began
-	for again := true; again && l.obstacle(c) != ""; {
+	for again := true; again && l.engine.Obstacle(c) != ""; {
 		again = l.waitInLine(chunk, deadline.C, cancel)
 	}
 	l.count(chunk.Calls, l.now()-took)
@@ -75,11 +75,11 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 	c := &chunk.Calls[0]
 	slot := l.waiters.slots.Acquire(uint64(c.Owner), MaxWaiters)
 	if slot == nil {
-		c.fail(Busy, tooManyWaiters)
+		c.Status, c.Detail = Busy, tooManyWaiters
 		return false
 	}
 	defer slot.Release()
-	name := l.obstacle(c)
+	name := l.engine.Obstacle(c)
 	line := l.waiters.join(name)
 	defer l.waiters.leave(name)
 	first, pause := line.first, minPoll
@@ -95,7 +95,7 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 			over = true
 		case <-cancel:
 		case <-slot.Context().Done():
-			c.fail(Busy, tooManyWaiters)
+			c.Status, c.Detail = Busy, tooManyWaiters
 			return false
 		case <-l.stop:
 			return false
@@ -105,44 +105,11 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 			return false
 		default:
 		}
-		c.deniedLocally = false
-		if l.answer(chunk); over || l.obstacle(c) != name {
+		engine.TakeLocalDenial(c)
+		if l.answer(chunk); over || l.engine.Obstacle(c) != name {
 			return !over
 		}
 		poll = time.After(min(pause, time.Duration(c.Verdict.RetryAfter)))
 		pause = min(pause+pause/8, maxPoll)
 	}
-}
-
-// obstacle names the limit that has denied a call, or is empty if waiting cannot help.
-func (l *Limiter) obstacle(c *Call) string {
-	switch {
-	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never || c.MayHaveChanged():
-		return ""
-	case c.Op == Check:
-		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", l.standing(c), " ", string(c.Body.Check.Key))
-	}
-	key, limit := c.denier()
-	return fmt.Sprint(c.NS, " ", *limit, " ", string(key))
-}
-
-// standing tells apart the waiters for one key that do not pass in order. A load can shed
-// one priority and not another, and an adapted limit can be below one cost and not another.
-func (l *Limiter) standing(c *Call) (all []int64) {
-	k := c.Body.Check
-	doc, _ := l.Policies()
-	if c.plan(doc.Policies[string(k.Policy)]) != nil || k.planned == nil {
-		return nil
-	}
-	for i := range k.Items {
-		for _, s := range k.Items[i].plan.Steps {
-			if s.Rule.Shed != nil {
-				all = append(all, s.Priority)
-			}
-			if s.Rule.Adaptive != nil && s.Cost > k.Limit {
-				all = append(all, s.Cost)
-			}
-		}
-	}
-	return all
 }

@@ -1,0 +1,69 @@
+package limiter
+
+import (
+	"slices"
+
+	"limitd/limiter/internal/engine"
+)
+
+// Chunk is what one read of a connection yields: calls that are decided in order
+// and answered in order. It belongs to one connection and is used again and again.
+type Chunk struct {
+	Calls  []Call
+	parts  []Part  // memory of the calls' Parts
+	bodies []*Body // to return to the pool
+
+	task  *task  // kept from one Do to the next, for its channel
+	frame []byte // memory of the request to the leader
+	local engine.Reader
+}
+
+// partsKept is how many parts' memory a chunk keeps.
+const partsKept = 256
+
+// Reset empties the chunk and keeps its memory.
+func (c *Chunk) Reset() {
+	c.Calls = c.Calls[:0]
+	for _, b := range c.bodies {
+		engine.Release(b)
+	}
+	c.bodies = slices.Delete(c.bodies, 0, len(c.bodies))
+	clear(c.parts)
+	if c.parts = c.parts[:0]; cap(c.parts) > partsKept {
+		c.parts = nil
+	}
+}
+
+// NewParts returns n zeroed parts for a call, in the chunk's memory.
+func (c *Chunk) NewParts(n int) []Part {
+	from := len(c.parts)
+	for range n {
+		c.parts = append(c.parts, Part{})
+	}
+	return c.parts[from:len(c.parts):len(c.parts)]
+}
+
+// Add appends a zeroed call. The pointer is valid until the next Add.
+func (c *Chunk) Add() *Call {
+	n := len(c.Calls)
+	if n < cap(c.Calls) {
+		c.Calls = c.Calls[:n+1]
+		c.Calls[n] = Call{}
+	} else {
+		c.Calls = append(c.Calls, Call{})
+	}
+	return &c.Calls[n]
+}
+
+// NewCommand returns the body of a Command. It is valid until the chunk is reset.
+func (c *Chunk) NewCommand(name []byte, args ...[]byte) *Body {
+	b := engine.NewCommand()
+	b.Args, c.bodies = append(append(b.Args, name), args...), append(c.bodies, b)
+	return b
+}
+
+// NewCheck returns the body of a Check, without items. It is valid until the chunk is reset.
+func (c *Chunk) NewCheck(policy []byte) *Body {
+	c.bodies = append(c.bodies, engine.NewCheck(policy))
+	return c.bodies[len(c.bodies)-1]
+}

@@ -1,0 +1,260 @@
+package limiter
+
+import (
+	"time"
+
+	"limitd/fsm"
+	"limitd/limiter/internal/engine"
+)
+
+// versioned is implemented by a [Router] that knows the newest entry version that all
+// members read. Without it, a node forwards only what every release understands.
+type versioned interface{ EntryVersion() uint8 }
+
+func (l *Limiter) entryVersion() uint8 {
+	if v, ok := l.r.(versioned); ok {
+		return max(1, v.EntryVersion())
+	}
+	return 1
+}
+
+// negotiate has the leader decide the calls that all members understand, and answers the
+// others here. An older leader would refuse the whole batch for one such call.
+func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
+	deadline := l.now() + int64(l.cfg.RequestTimeout)
+	version, first := l.entryVersion(), 0
+	for version < fsm.ReadsEntry && first < len(calls) && engine.Level(&calls[first]) <= version {
+		first++
+	}
+	if version >= fsm.ReadsEntry || first == len(calls) {
+		l.agree(chunk, calls, deadline)
+		return
+	}
+	refusal := NeedsUpgrade
+	if !l.r.Leading() && !l.r.AwaitLeader(l.cfg.LeaderWait) {
+		refusal = ClusterDown // this node may simply not have heard from the others yet
+	} else if !l.r.Leading() && version == 1 && l.f.Applied() == 0 {
+		refusal = Loading // a joining node knows the leader before it knows the members' versions
+	}
+	version = l.entryVersion()
+	var known []Call
+	var places []int
+	for i := range calls {
+		switch c := &calls[i]; {
+		case engine.Level(c) <= version:
+			known, places = append(known, *c), append(places, i)
+		case l.engine.DenyZeroLimit(c, l.looksAt()): // an error would make callers that fail open admit it
+		default:
+			c.Status = refusal
+		}
+	}
+	if len(known) > 0 {
+		l.agree(chunk, known, deadline)
+	}
+	for i, place := range places {
+		calls[place] = known[i]
+	}
+}
+
+// Calls that found the leader gone or not yet ready wait a moment before they
+// are routed again; longer each time, since there may be many of them.
+const (
+	retryPause    = 5 * time.Millisecond
+	retryPauseMax = 40 * time.Millisecond
+)
+
+// agree has the calls decided by the leader, wherever that is. Calls that are
+// certainly undecided are routed again until their time is over; calls that may
+// have been proposed are left to resend.
+func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
+	l.agreeExcept("", c, calls, deadline)
+}
+
+// agreeExcept is agree with any leader but except.
+func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline int64) {
+	noLeader := int64(0) // since when no leader was found
+	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
+		begun := l.now()
+		if begun >= deadline {
+			failAll(calls, TryAgain)
+			return
+		}
+		n, s, refused := l.route(except, c, calls, deadline)
+		if calls = calls[n:]; s != OK {
+			failAll(calls, s)
+		}
+		if s != OK || len(calls) == 0 {
+			return
+		}
+		if !refused {
+			noLeader = 0
+		} else {
+			if noLeader == 0 {
+				noLeader = begun
+			}
+			if !l.awaitLeader(calls, noLeader, deadline) {
+				failAll(calls, ClusterDown)
+				return
+			}
+		}
+		time.Sleep(pause)
+	}
+}
+
+// route sends the calls to where the leader is, once. It returns how many were
+// answered, those at the front; the others are certainly not charged. A status
+// other than OK is the answer for those. refused says that no leader took them.
+func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (n int, s Status, refused bool) {
+	if l.r.Leading() {
+		n, s = l.decideHere(c, calls, deadline)
+		return n, s, false
+	}
+	c.frame = engine.AppendRequest(c.frame[:0], engine.FrameVersion(l.entryVersion()), calls)
+	reply, leader, o := l.failover.ForwardExcept(except, c.frame, time.Duration(deadline-l.now()))
+	switch o {
+	case fsm.Applied:
+		n, s = l.takeReply(calls, reply)
+		return n, s, false
+	case fsm.Refused:
+		return 0, OK, true
+	}
+	for i := range calls {
+		if calls[i].ReadOnly() {
+			fail(&calls[i], TryAgain)
+		} else {
+			fail(&calls[i], InDoubt)
+		}
+	}
+	if except == "" && leader != "" {
+		l.resend(c, calls, leader, deadline)
+	}
+	return len(calls), OK, false
+}
+
+// decideHere queues the calls for a round of this node and waits. It returns how
+// many were answered; the others are certainly not charged. A status other than
+// OK is the answer for those; OK says: route them again.
+func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Status) {
+	t := c.task
+	if t == nil {
+		t = &task{done: make(chan struct{}, 1)}
+		c.task = t
+	}
+	t.calls, t.next, t.deadline, t.index = calls, 0, deadline, 0
+	l.engine.CompileFor(calls)
+	l.prepare(t)
+	if s := l.q.push(t); s != OK {
+		return 0, s
+	}
+	<-t.done
+	t.calls = nil
+	return t.next, OK
+}
+
+// prepare readies a task for the queue, on the caller's goroutine.
+func (l *Limiter) prepare(t *task) {
+	t.batch, t.bytes = l.engine.Prepare(t.calls)
+	t.queued = l.now()
+}
+
+func fail(c *Call, s Status) { c.Status, c.Detail = s, "" }
+
+func failAll(calls []Call, s Status) {
+	for i := range calls {
+		fail(&calls[i], s)
+	}
+}
+
+// remoteTask is a task that came from another node, with the memory of its calls.
+type remoteTask struct {
+	task
+	answer  func([]byte)
+	version uint8 // of the request, and so of the reply
+}
+
+// Serve is the handler for payloads that Forward sent on another node. It calls
+// reply once, perhaps on another goroutine: with the answers of the calls that
+// were decided (those at the front, if not all), or nil if none was: this node
+// does not lead, and the calls are certainly not charged. payload is the
+// limiter's until then.
+func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte)) {
+	if len(payload) > 0 && payload[0] == frameReport {
+		go l.serveReport(payload[1:], reply)
+		return
+	}
+	if !l.r.Leading() {
+		reply(nil)
+		return
+	}
+	t, _ := l.remote.Get().(*remoteTask)
+	if t == nil {
+		t = &remoteTask{}
+		t.reply = func(*task) { l.answerRemote(t) }
+	}
+	calls, err := l.engine.ReadRequest(t.calls[:0], payload)
+	if err != nil || len(calls) == 0 {
+		reply(nil)
+		return
+	}
+	t.calls, t.next, t.index, t.answer = calls, 0, 0, reply
+	t.version = payload[0]
+	t.deadline = l.now() + int64(timeout)
+	if !l.engine.MayCompile(calls) {
+		l.queueRemote(t)
+		return
+	}
+	go func() { // the peer's other requests must not wait for this
+		l.engine.CompileFor(t.calls)
+		l.queueRemote(t)
+	}()
+}
+
+func (l *Limiter) queueRemote(t *remoteTask) {
+	l.prepare(&t.task)
+	if s := l.q.push(&t.task); s != OK {
+		failAll(t.calls, s)
+		t.answer(engine.AppendReply(nil, t.version, 0, t.calls))
+		l.remote.Put(t)
+	}
+}
+
+// answerRemote sends what was decided.
+func (l *Limiter) answerRemote(t *remoteTask) {
+	var frame []byte
+	if t.next > 0 {
+		frame = engine.AppendReply(nil, t.version, t.index, t.calls[:t.next])
+	}
+	for i := range t.calls {
+		engine.Release(t.calls[i].Body)
+	}
+	answer := t.answer
+	t.answer = nil
+	l.remote.Put(t)
+	answer(frame)
+}
+
+// takeReply reads the leader's answers into calls and returns how many were
+// answered. A status other than OK is the answer for the others.
+func (l *Limiter) takeReply(calls []Call, reply []byte) (int, Status) {
+	n, index, err := engine.ReadReply(calls, reply)
+	if err != nil {
+		return 0, InDoubt
+	}
+	for i := range calls[:n] {
+		if c := &calls[i]; c.Status == OK && engine.Frees(c) {
+			l.raiseFence(index)
+			break
+		}
+	}
+	return n, OK
+}
+
+// raiseFence holds local denials back until index is applied here.
+func (l *Limiter) raiseFence(index uint64) {
+	for {
+		old := l.fence.Load()
+		if old >= index || l.fence.CompareAndSwap(old, index) {
+			return
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package engine
+
+import (
+	"cmp"
+	"hash/maphash"
+
+	"limitd/fsm"
+	"limitd/internal/auth"
+	"limitd/internal/data"
+)
+
+// command is a row of the table behind [Command], the generic operation: arguments in,
+// a typed reply out. It runs on the leader, and an error reply discards its writes.
+type command struct {
+	since    uint8 // the entry version that all members must read
+	keys     int   // how many of the first arguments are keys
+	args     int   // how many it needs at least
+	keyStep  int   // if not 0, every n-th argument is a key
+	readOnly bool
+	frees    bool // it can return capacity
+	run      func(r *Round, c *Call, args [][]byte) Reply
+
+	needs  auth.Permission // of data commands and scripts; the service authorizes the others
+	data   *data.Command
+	script naming // it runs a script
+}
+
+// Names of the [Command] operations on policies, with their arguments and replies.
+const (
+	CommandPolicySet      = "policy.set"      // text, user, expected version or "": the version
+	CommandPolicyRollback = "policy.rollback" // version, user: the new version
+	CommandPolicyGet      = "policy.get"      // version or "": the version and its text
+	CommandPolicyList     = "policy.list"     // the names, as JSON
+	CommandPolicyHistory  = "policy.history"  // []PolicyVersion, as JSON
+	CommandExplain        = "policy.explain"  // policy, cost, name=value...: []RuleState, as JSON
+	CommandOverride       = "policy.override" // policy, rule, ttl, limits joined by ";", name=value...
+	CommandPolicyReset    = "policy.reset"    // policy, rule or "", name=value...
+	CommandSignal         = "signal"          // name, name=value...
+)
+
+var commands = map[string]*command{
+	CommandCalendar:       {since: fsm.VersionTxn, frees: true, run: (*Round).setCalendar},
+	CommandCalendarOffset: {since: fsm.VersionTxn, readOnly: true, run: (*Round).calendarOffset},
+	CommandPolicySet:      {since: fsm.VersionTxn, args: 3, frees: true, run: (*Round).setPolicies},
+	CommandPolicyRollback: {since: fsm.VersionTxn, args: 2, frees: true, run: (*Round).rollBack},
+	CommandPolicyGet:      {since: fsm.VersionTxn, args: 1, readOnly: true, run: (*Round).getPolicies},
+	CommandPolicyList:     {since: fsm.VersionTxn, readOnly: true, run: (*Round).listPolicies},
+	CommandPolicyHistory:  {since: fsm.VersionTxn, readOnly: true, run: (*Round).policyHistory},
+	CommandExplain:        {since: fsm.VersionTxn, args: 2, readOnly: true, run: onPolicy(1, (*Round).explain)},
+	CommandOverride:       {since: fsm.VersionTxn, args: 4, frees: true, run: onPolicy(3, (*Round).setOverride)},
+	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*Round).resetCaller)},
+	commandAbandon:        {since: fsm.VersionTxn, args: 2, run: (*Round).abandonHold},
+	CommandSignal:         {since: fsm.VersionTxn, args: 1, frees: true, run: (*Round).signal},
+}
+
+var unknownCommand command
+
+// command returns the row that the call names, or a zero row.
+func (c *Call) command() *command {
+	b := c.Body
+	if b.command == nil && len(b.Args) > 0 {
+		b.command = commands[string(b.Args[0])]
+	}
+	return cmp.Or(b.command, &unknownCommand)
+}
+
+// maxReplies bounds the replies of the data commands and scripts of one batch, which must
+// fit in a frame. A call that exceeds it fails, unless its own reply is small.
+const (
+	maxReplies = 2 << 20
+	smallReply = 128
+)
+
+func (r *Round) command(c *Call) {
+	switch cmd := c.command(); {
+	case cmd.run == nil || len(c.Body.Args) <= max(cmd.keys, cmd.args):
+		c.Status = Unsupported
+	case cmd.needs == auth.MayScript && r.e.cfg.NoScripts:
+		c.fail(Invalid, scriptsOff)
+	default:
+		r.runCommand(c, cmd.needs != 0)
+	}
+}
+
+// runCommand runs a command atomically. A script decides itself whether an error undoes it.
+func (r *Round) runCommand(c *Call, boundReply bool) {
+	cmd, reply := c.command(), &c.Body.Reply
+	sp, added, writes := r.tx.Savepoint(), r.added, r.tx.Writes()
+	if *reply = cmd.run(r, c, c.Body.Args[1:]); boundReply {
+		size := reply.Size()
+		if r.tx.AddWork(size / 16); size > smallReply && r.replied+size > maxReplies {
+			*reply, size = Reply{}, smallReply
+			c.fail(TooLarge, "ERR the replies of this command and its pipeline exceed 2 MiB; the command changed nothing")
+		}
+		r.replied += size
+	}
+	if c.Status != OK || reply.Type == ReplyError && cmd.script == 0 {
+		r.tx.Rollback(sp)
+		r.added, c.changes = added, false
+		return
+	}
+	r.tx.Release()
+	if c.changes = !cmd.readOnly && r.tx.Writes() != writes; !cmd.readOnly && cmd.needs == 0 {
+		r.agreed(c)
+	}
+}
+
+func commandKeys(c *Call, i int) ([]byte, bool) {
+	cmd := c.command()
+	at := 1 + i*max(1, cmd.keyStep)
+	if at >= len(c.Body.Args) || cmd.keyStep == 0 && i >= cmd.keys {
+		return nil, false
+	}
+	return c.Body.Args[at], true
+}
+
+func validateCommand(c *Call, maxHold int64) error {
+	if c.Body == nil {
+		return errMalformed
+	}
+	return validateOptions(c, maxHold)
+}
+
+func commandLevel(c *Call) uint8 {
+	if doc := c.Body.document; doc != nil && doc.UsesAlways {
+		return fsm.VersionAlways
+	}
+	return c.command().since
+}
+
+// commandVariant tells commands apart by their name, and scripts by their text or hash.
+func commandVariant(c *Call) uint64 {
+	args := c.Body.Args
+	switch {
+	case len(args) > 1 && c.command().script != 0:
+		return maphash.Bytes(variantSeed, args[1])
+	case len(args) > 0:
+		return maphash.Bytes(variantSeed, args[0])
+	}
+	return 0
+}

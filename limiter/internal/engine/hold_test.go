@@ -1,0 +1,101 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"limitd/internal/policy"
+)
+
+// The tree must equal a plain list of holds while its pages split, merge and expire.
+func TestHeldUnitsMatchAListOfHolds(t *testing.T) {
+	type hold struct{ name, units, until int64 }
+	const capacity = 2500
+	limit, o, rnd := parsed(t, "concurrent:2500"), offline(0), rand.New(rand.NewPCG(1, 2))
+	var live []hold
+	now, mostPages, denials := testStart, 0, 0
+	for i := range int64(20_000) {
+		now += rnd.Int64N(3) * 1e6
+		live = slices.DeleteFunc(live, func(h hold) bool { return h.until <= now })
+		held := int64(0)
+		for _, h := range live {
+			held += h.units
+		}
+		ttl := time.Duration(1+rnd.IntN(6000)) * time.Millisecond
+		if growing := i/2500%2 == 0; len(live) == 0 || (rnd.IntN(8) > 0) == growing {
+			h := hold{i, 1 + rnd.Int64N(4), now + int64(ttl)}
+			c := reserveCall(fmt.Sprint(i), limit, h.units, ttl)
+			fits := held+h.units <= capacity
+			if o.Do(now, &c); fits {
+				live, held = append(live, h), held+h.units
+			} else {
+				denials++
+			}
+			if c.Status != OK || c.Verdict.Allowed != fits || c.Parts[0].Verdict.Remaining != capacity-held {
+				t.Fatalf("step %d: %v %+v with %d held", i, c.Status, c.Parts[0].Verdict, held)
+			}
+		} else {
+			h, action := &live[rnd.IntN(len(live))], Action(rnd.IntN(3))
+			c := settleCall(fmt.Sprint(h.name), action, ttl)
+			if o.Do(now, &c); c.Status != OK || c.N != 1 {
+				t.Fatalf("step %d: action %d: %v, %d", i, action, c.Status, c.N)
+			}
+			h.until = now + int64(ttl)*int64(oneIf(action == Renew))
+		}
+		mostPages = max(mostPages, o.r.tree.pages.len())
+		if size := len(o.entry.Data); size > 4*pageSpans*spanSize { // a renewal writes two pages and the root
+			t.Fatalf("step %d wrote %d bytes for %d holds", i, size, len(live))
+		}
+	}
+	if mostPages < 8 || denials == 0 {
+		t.Errorf("the run reached %d pages and %d denials", mostPages, denials)
+	}
+}
+
+func TestStoredHoldLayout(t *testing.T) {
+	const stored = "\x01\x10" + "0123456789abcdef" + "\x0e\x01a\x01" + "\x01k\x02\x01\x01\x01n\x04\x01\x06\x08" + "\x01\x0a\x01\x0c" + "\x01\x041/1s\x04\x09\x00\x00\x00\x00\x00\x00\x00"
+	want := &holdRecord{digest: [16]byte([]byte("0123456789abcdef")), until: 7, answer: []byte("a"), claims: []claim{{
+		key: []byte("k"), cost: 2, optional: true, limits: []heldLimit{{parsed(t, "1/1s"), 2, 9}},
+		Terms: policy.Terms{Charge: policy.ChargeFailure, Cost: -1, CostAttribute: "n", ResetOnSuccess: true, Block: []int64{5}, Gaps: []int64{6}, Forget: 3, Ratio: policy.Ratio{Window: 4}},
+	}}}
+	if got := readHold([]byte(stored), &Limits{}); !reflect.DeepEqual(got, want) || string(want.append(nil)) != stored {
+		t.Errorf("read %+v, wrote %q", got, want.append(nil))
+	}
+	for n := range len(stored) {
+		if !readHold([]byte(stored[:n]), &Limits{}).settled {
+			t.Errorf("%d bytes read as a live hold", n)
+		}
+	}
+	const ofCheck = stored + "\x01p\x02id\x03"
+	want.policy, want.id, want.idNS = []byte("p"), []byte("id"), 3
+	if got := readHold([]byte(ofCheck), &Limits{}); !reflect.DeepEqual(got, want) || string(want.append(nil)) != ofCheck {
+		t.Errorf("read %+v, wrote %q", got, want.append(nil))
+	}
+}
+
+// BenchmarkReserve decides and applies one reserve per entry while as many holds expire.
+func BenchmarkReserve(b *testing.B) {
+	for _, live := range []int{100, 10_000} {
+		b.Run(strconv.Itoa(live), func(b *testing.B) {
+			limit, o, n := parsed(b, "concurrent:1000000"), offline(0), int64(0)
+			reserve := func() {
+				n++
+				c := reserveCall(strconv.FormatInt(n, 10), limit, 1, time.Duration(live)*time.Millisecond)
+				if o.Do(testStart+n*1e6, &c); !c.Verdict.Allowed || c.Status != OK {
+					b.Fatal(c.Status)
+				}
+			}
+			for range live {
+				reserve()
+			}
+			for b.Loop() {
+				reserve()
+			}
+		})
+	}
+}

@@ -1,0 +1,157 @@
+package engine
+
+import (
+	"fmt"
+	"time"
+
+	"limitd/algo"
+	"limitd/fsm"
+)
+
+// followerMargin: a follower's time is a lower bound, so a wait shorter than
+// this is left to the leader, who knows it exactly.
+const followerMargin = int64(20 * time.Millisecond)
+
+// stateRoom is the room for a state, and for a decision's new state, that needs
+// no allocation.
+const stateRoom = 64
+
+// View is what a node knows about its own state.
+type View struct {
+	Now     int64 // a cluster time that is not ahead
+	Leading bool
+	Current bool // it leads, and no successor can have answered a call
+}
+
+// Reader is the memory for local answers. The zero value is ready for one goroutine at a time.
+type Reader struct{ r *Round }
+
+// AnswerLocally answers the calls at the front that need no round, and returns their number.
+// A denial stays true whatever is in flight, since that can only consume. The leader answers
+// reads too.
+func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
+	if in.r == nil {
+		in.r = &Round{next: make([]byte, 0, stateRoom)}
+	}
+	r, offset := in.r, int64(0)
+	if dated(calls) {
+		offset = e.f.State().Offset
+	}
+	r.e, r.leading = e, v.Leading
+	r.beginReadOnly(e.f.Table(), v.Now, offset)
+	defer r.beginReadOnly(nil, 0, 0) // an idle reader must not keep a replaced table alive
+	i := 0
+	for ; i < len(calls); i++ {
+		c := &calls[i]
+		if len(c.ID) > 0 || c.Force || c.namesHold() {
+			break // whether it was charged before is known for certain in a round
+		}
+		if v.Leading && !v.Current && c.ReadOnly() {
+			break // a successor may have answered calls already
+		}
+		local := operations[c.Op].local
+		if local == nil || !local(r, c) {
+			break
+		}
+		if r.metHold {
+			break // holds end all the time and span several records, so only a round sees them whole
+		}
+		if c.Traced {
+			c.Origin = &Origin{Node: e.cfg.Node}
+		}
+		c.deniedLocally = !c.Verdict.Allowed
+	}
+	return i
+}
+
+// DenyZeroLimit answers a call on a zero limit, which depends on no state, and reports
+// whether it is one.
+func (e *Engine) DenyZeroLimit(c *Call, now int64) bool {
+	if !c.blocked() {
+		return false
+	}
+	r := e.reader(now)
+	c.Status, r.leading = OK, true
+	return operations[c.Op].local(r, c)
+}
+
+// reader returns a new read-only round on the applied state.
+func (e *Engine) reader(now int64) *Round {
+	r := &Round{e: e}
+	r.beginReadOnly(e.f.Table(), now, e.f.State().Offset)
+	return r
+}
+
+func (r *Round) beginReadOnly(tab *fsm.Table, now, offset int64) {
+	r.tab, r.now, r.offset, r.metHold = tab, now, offset, false
+	r.policyState.reset(&r.tx)
+	r.tx.BeginReadOnly(tab, now)
+}
+
+// stands reports whether a verdict that was reached without writing is the answer. A
+// follower's time is a lower bound, so it leaves peeks to the leader, and denials that are
+// over in a moment.
+func (r *Round) stands(v *algo.Verdict, peek bool) bool {
+	if r.leading {
+		return peek || !v.Allowed
+	}
+	return !peek && !v.Allowed && (v.RetryAfter == algo.Never || v.RetryAfter >= followerMargin)
+}
+
+// readLocally is the local column of the operations that only read.
+func (r *Round) readLocally(c *Call) bool {
+	if r.leading {
+		c.place(r.tab)
+		operations[c.Op].exec(r, c)
+	}
+	return r.leading
+}
+
+// dated says that a call asks for a calendar window.
+func dated(calls []Call) bool {
+	for i := range calls {
+		call := &calls[i]
+		if call.Limit.Dated() || operations[call.Op].dated {
+			return true
+		}
+		for j := range call.Parts {
+			if call.Parts[j].Limit.Dated() {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Obstacle names the limit that has denied a call, or is empty if waiting cannot help.
+func (e *Engine) Obstacle(c *Call) string {
+	switch {
+	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never || c.MayHaveChanged():
+		return ""
+	case c.Op == Check:
+		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", e.standing(c), " ", string(c.Body.Check.Key))
+	}
+	key, limit := Denier(c)
+	return fmt.Sprint(c.NS, " ", *limit, " ", string(key))
+}
+
+// standing tells apart the waiters for one key that do not pass in order. A load can shed
+// one priority and not another, and an adapted limit can be below one cost and not another.
+func (e *Engine) standing(c *Call) (all []int64) {
+	k := c.Body.Check
+	doc := e.RecentPolicies()
+	if c.plan(doc.Policies[string(k.Policy)]) != nil || k.planned == nil {
+		return nil
+	}
+	for i := range k.Items {
+		for _, s := range k.Items[i].plan.Steps {
+			if s.Rule.Shed != nil {
+				all = append(all, s.Priority)
+			}
+			if s.Rule.Adaptive != nil && s.Cost > k.Limit {
+				all = append(all, s.Cost)
+			}
+		}
+	}
+	return all
+}

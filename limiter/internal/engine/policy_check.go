@@ -1,0 +1,243 @@
+package engine
+
+import (
+	"fmt"
+
+	"limitd/algo"
+	"limitd/fsm"
+	"limitd/internal/policy"
+	"limitd/mutant"
+)
+
+// A check runs in two passes over the rules that match, under one version of the document.
+// The first only reads, so a denial writes nothing and any node can make it. The second
+// charges and reserves. The exception is a cost that is recorded even by a denial.
+
+// plan matches the items against a policy, unless that has been done. Callers plan before
+// they queue, which keeps normalisation out of the rounds unless the document has changed.
+func (c *Call) plan(p *policy.Policy) error {
+	k := c.Body.Check
+	if k.planned != p && p != nil {
+		k.planned, k.planErr = p, nil
+		for i := 0; i < len(k.Items) && k.planErr == nil; i++ {
+			it := &k.Items[i]
+			noHold := !c.Peek && !it.Peek && it.Cost >= 0 && !c.Reserves()
+			k.planErr = it.plan.Match(p, policy.Request{Attrs: it.Attrs, Cost: it.Cost, NoHold: noHold, OwnLimit: it.OwnLimit})
+		}
+		for i := 0; i < len(k.Items) && k.planErr == nil; i++ {
+			for j := range k.Items {
+				k.Items[i].plan.Yield(&k.Items[j].plan)
+			}
+			k.planErr = k.Items[i].plan.Finish()
+		}
+	}
+	return k.planErr
+}
+
+// policy returns a policy of the current document, or fails the call.
+func (r *Round) policy(c *Call, name []byte) *policy.Policy {
+	doc := r.usableDocument(c)
+	p := doc.Policies[string(name)]
+	switch {
+	case doc.Err != nil:
+	case p == nil && c.Op == Command: // the name may be a misplaced secret
+		c.fail(NoPolicy, "ERR unknown policy. `limitd policy get` shows the policies")
+	case p == nil:
+		c.fail(NoPolicy, fmt.Sprintf("ERR unknown policy %.64q; not charged. `limitd policy get` shows the policies", name))
+	}
+	return p
+}
+
+func (r *Round) check(c *Call) {
+	var digest [16]byte
+	reserves := c.Reserves() && r.share == 0
+	if len(c.ID) > 0 || reserves {
+		digest = checkDigest(c)
+	}
+	if len(c.ID) > 0 && r.repeatCheck(c, digest) || reserves && r.repeatReserve(c, digest) {
+		return
+	}
+	r.peekCheck(c)
+	if c.Status == OK && c.Verdict.Allowed && !c.Peek {
+		r.admit(c, reserves, digest)
+	}
+	if c.Status == OK && !c.Verdict.Allowed {
+		r.recordDenied(c, digest)
+	}
+}
+
+func (r *Round) checkLocally(c *Call) bool {
+	r.peekCheck(c)
+	if c.Status != OK {
+		c.fail(OK, "") // an error may come from an old document
+		return false
+	}
+	return !r.anySpent(c) && r.stands(&c.Verdict, c.Peek)
+}
+
+// admit charges a check that has passed the first pass. It may still deny it; see overdrawn.
+func (r *Round) admit(c *Call, reserves bool, digest [16]byte) {
+	var h *holdRecord
+	if reserves {
+		h = &holdRecord{ns: policySpace, digest: digest, until: r.now + c.Body.Hold.TTL}
+	}
+	r.atomically(c, func() {
+		charged := r.chargeCheck(c, h)
+		if h != nil {
+			r.createHold(c, h)
+		}
+		if len(c.ID) > 0 && (charged || h != nil) && c.Status == OK {
+			r.rememberCheck(c, digest)
+		}
+	})
+	if c.Status == overdrawn {
+		c.Status = OK
+	}
+}
+
+// peekCheck is the first pass. It leaves the matching rules in r.steps.
+func (r *Round) peekCheck(c *Call) {
+	k := c.Body.Check
+	p := r.policy(c, k.Policy)
+	if p == nil {
+		return
+	}
+	if err := c.plan(p); err != nil {
+		c.fail(Invalid, "ERR "+err.Error()+"; not charged")
+		return
+	}
+	c.At, k.Version, k.Headers, r.steps = r.now, r.version, p.Headers, r.steps[:0]
+	r.overridden, k.Recorded = r.overridden[:0], false
+	for i := range k.Items {
+		it := &k.Items[i]
+		for j := range it.plan.Steps {
+			r.steps = append(r.steps, step{Step: &it.plan.Steps[j], item: i, peek: c.Peek || it.Peek})
+			s := &r.steps[len(r.steps)-1]
+			if r.resolve(s); mutant.On("policy-versions-mixed") && j > 0 {
+				r.previousLimits(p, s)
+			}
+			r.peekStep(s)
+		}
+		for j := range it.plan.Waived {
+			if s := (step{Step: &it.plan.Waived[j], item: i}); r.peekWaived(&s) {
+				r.steps = append(r.steps, s)
+			}
+		}
+	}
+	r.listed += len(r.steps) / 4
+	r.summarise(c, func(s *step) *Result { return &s.before })
+}
+
+// overdrawn is the status, within a round, of a check that the second pass denies: several
+// of its steps share a counter, and they fit one by one but not together.
+const overdrawn = Statuses
+
+// chargeCheck is the second pass. h is nil for a call without a hold. It reports whether an
+// enforced rule was charged: the others must not use up the call's ID.
+func (r *Round) chargeCheck(c *Call, h *holdRecord) (charged bool) {
+	for i := 0; i < len(r.steps) && c.Status == OK; i++ {
+		s := &r.steps[i]
+		writes := r.tx.Writes()
+		if s.after = s.before; !s.peek {
+			r.optionally(c, s.Mode != policy.Enforce, func() { r.chargeStep(c, s, h) })
+		}
+		charged = charged || s.Mode == policy.Enforce && r.tx.Writes() != writes
+		if c.Status == overdrawn {
+			s.before = s.after
+			r.summarise(c, func(s *step) *Result { return &s.before })
+			return false
+		}
+	}
+	r.summarise(c, func(s *step) *Result { return &s.after })
+	return charged
+}
+
+// summarise sets the answer of a check from a result of each step.
+func (r *Round) summarise(c *Call, of func(*step) *Result) {
+	k := c.Body.Check
+	k.Hits = k.Hits[:0]
+	for i := range k.Items {
+		if k.Items[i].Result = unlimited; k.Items[i].plan.Exempt {
+			k.Items[i].Reason = policy.Exempt
+		}
+	}
+	for i := range r.steps {
+		if s := &r.steps[i]; s.Mode == policy.Enforce {
+			k.Items[s.item].merge(of(s))
+		} else if !of(s).Allowed && len(k.Hits) < policy.MaxMatched {
+			k.Hits = append(k.Hits, Hit{s.Rule.Name, s.Mode, s.Key})
+		}
+	}
+	if c.concludeCheck(); !k.Allowed {
+		k.Hits = k.Hits[:0]
+	}
+}
+
+// A refund and a cost under charge = "always" are recorded even if the call is denied, so such
+// a denial needs a round. So is a forced cost if the call has several items, because the
+// others must not undo a report.
+
+// spent reports whether an enforced step of the check has a cost that is recorded whatever the answer.
+func (s *step) spent(k *PolicyCheck) bool {
+	if s.Mode != policy.Enforce || s.peek || s.banned || s.Cost == 0 || len(s.limits) == 0 {
+		return false
+	}
+	return s.Cost < 0 || s.Rule.Charge == policy.ChargeAlways || s.Rule.Charge == policy.ChargeForce && len(k.Items) > 1
+}
+
+// anySpent reports whether the check in r.steps would write even if it is denied.
+func (r *Round) anySpent(c *Call) bool {
+	for i := range r.steps {
+		if r.steps[i].spent(c.Body.Check) {
+			return true
+		}
+	}
+	return false
+}
+
+// recordDenied records the spent costs of a denied check, and the denial under its ID. A cost
+// that cannot be stored is dropped, because a gateway would admit an error.
+func (r *Round) recordDenied(c *Call, digest [16]byte) {
+	if r.turn.Version < fsm.VersionAlways || !r.anySpent(c) {
+		return
+	}
+	r.atomically(c, func() {
+		for i := range r.steps {
+			if s := &r.steps[i]; s.spent(c.Body.Check) {
+				changes := c.changes
+				r.atomically(c, func() { r.recordStep(c, s) })
+				c.fail(OK, "")
+				c.changes = c.changes || changes
+			}
+		}
+		c.Body.Check.Recorded = c.changes
+		r.summarise(c, func(s *step) *Result { return &s.before })
+		if len(c.ID) > 0 && c.changes {
+			r.rememberCheck(c, digest)
+		}
+	})
+}
+
+// recordStep records a step's cost past its limits, and updates s.before for the new usage.
+func (r *Round) recordStep(c *Call, s *step) {
+	after := unlimited
+	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
+		l, v := &s.limits[i], algo.Verdict{}
+		_, left := r.charge(c, s.key, l, s.Cost, 0, s.Cost > 0, &v)
+		if s.Cost > 0 {
+			r.blockIfExhausted(c, s.key, &s.Rule.Terms, left)
+		}
+		r.note(&after, s, l, &v)
+	}
+	denial := s.before
+	switch {
+	case c.Status != OK:
+	case denial.Allowed:
+		s.before = after
+	default:
+		r.peekStep(s)         // the wait has grown
+		if s.before.Allowed { // after a refund of the same call
+			s.before = denial
+		}
+	}
+}

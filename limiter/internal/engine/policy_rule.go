@@ -1,0 +1,238 @@
+package engine
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"limitd/algo"
+	"limitd/internal/policy"
+	"limitd/internal/txn"
+)
+
+// step is a matching rule during a check.
+type step struct {
+	*policy.Step
+	item          int
+	peek          bool
+	key           txn.Key
+	limits        []algo.Limit // in force for this key
+	overrideUntil int64        // 0: no override
+	banned        bool         // the override has a zero limit
+	ahead         int64        // for explain: what earlier steps of the call charge to the same counters
+	before, after Result       // of the two passes
+}
+
+// signalRetry is the wait of a call that only a new signal can admit.
+const signalRetry = int64(time.Second)
+
+// resolve finds the step's key and the limits in force: an override, an adapted limit, or
+// those of the document.
+func (r *Round) resolve(s *step) {
+	s.key, s.limits = r.tx.Key(policySpace, s.Key), s.Limits
+	if !r.override(s) && s.Rule.Adaptive != nil {
+		s.limits = []algo.Limit{r.resized(&s.Limits[0], r.level(s.Rule).Limit)}
+	}
+	if r.share > 0 && !s.banned {
+		var shares []algo.Limit
+		for _, l := range s.limits {
+			if n := l.PerPeriod(); l.Algorithm != algo.Concurrent {
+				shares = append(shares, r.resized(&l, max(min(1, n), n/r.share)))
+			}
+		}
+		s.limits = shares
+	}
+}
+
+func (r *Round) resized(l *algo.Limit, n int64) algo.Limit {
+	if n != l.PerPeriod() {
+		if other, err := r.e.limits.Parse([]byte(l.Resized(n))); err == nil {
+			return other
+		}
+	}
+	return *l
+}
+
+// note merges the verdict of one limit into a result of the step.
+func (r *Round) note(into *Result, s *step, l *algo.Limit, v *algo.Verdict) {
+	x := Result{Verdict: *v, Rule: s.Rule.Name, Reason: policy.OK, Quota: l.PerPeriod(), Window: l.PeriodLength(), Interval: l.Interval}
+	if start, end, ok := l.CalendarWindow(r.now + r.offset); ok {
+		x.Window = end - start
+	}
+	if !v.Allowed {
+		x.Reason, x.Key = s.Rule.Reason, s.Key
+	}
+	into.merge(&x)
+}
+
+// refuse denies the step for a cause other than a limit, unless wait is 0.
+func (s *step) refuse(wait int64, reason policy.Reason) {
+	if x := &s.before; wait != 0 {
+		wait = int64(max(uint64(wait), uint64(x.RetryAfter)))
+		x.Verdict = algo.Verdict{Limit: max(0, x.Limit), RetryAfter: wait, ResetAfter: max(x.ResetAfter, wait)}
+		x.Rule, x.Reason, x.Key = s.Rule.Name, reason, s.Key
+	}
+}
+
+// peekStep decides a rule without charging it.
+func (r *Round) peekStep(s *step) {
+	rule := s.Rule
+	s.before = unlimited
+	if s.banned {
+		r.note(&s.before, s, &s.limits[0], &algo.Verdict{RetryAfter: algo.Never})
+		return
+	}
+	if s.Cost < 0 || rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.peek {
+		return // refunds and costs that were already spent are always recorded
+	}
+	for i := range s.limits {
+		l := &s.limits[i]
+		cost := min(s.CostFor(l), math.MaxInt64-s.ahead) + s.ahead
+		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
+			cost = 1 // asks whether anything is left
+		}
+		v := r.peek(s.key, l, cost)
+		if v.RetryAfter == algo.Never && rule.Adaptive != nil && s.overrideUntil == 0 && cost <= rule.Adaptive.Max {
+			v.RetryAfter = signalRetry // the limit may rise again
+		}
+		r.note(&s.before, s, l, &v)
+	}
+	if rule.MaxCost >= 0 && s.Cost > rule.MaxCost {
+		s.refuse(algo.Never, rule.Reason)
+	}
+	if rule.Shed != nil {
+		if load, at := r.load(rule.Shed.Signal); rule.Shed.Denies(s.Priority, load, r.now-at) {
+			s.refuse(signalRetry, rule.Reason)
+		}
+	}
+	if rule.Ratio.Window > 0 {
+		s.refuse(rule.Ratio.Wait(r.outcomes(s.key), r.now), rule.Reason)
+	}
+	if rule.Gaps != nil {
+		s.refuse(max(0, r.penalty(s.key, gapIdent).Until-r.now), rule.Reason)
+	}
+	if rule.Gaps != nil && rule.Charge == policy.ChargeFailure {
+		s.refuse(r.attemptWait(s), rule.Reason)
+	}
+	if rule.Block != nil {
+		s.refuse(max(0, r.penalty(s.key, blockIdent).Until-r.now), policy.Blocked)
+	}
+}
+
+// peekWaived decides a rule that does not limit the call, and reports whether its key is banned.
+func (r *Round) peekWaived(s *step) bool {
+	if !r.override(s) || !s.banned {
+		return false
+	}
+	r.resolve(s)
+	r.peekStep(s)
+	return true
+}
+
+// chargeStep charges or reserves for a rule of an admitted call. A shadow or flag rule that
+// would have denied is not charged, but still learns the outcome.
+func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
+	t, passed := &s.Rule.Terms, s.before.Allowed
+	later := h != nil && passed && (t.Charge == policy.ChargeCommit || t.Charge == policy.ChargeFailure)
+	var limits []heldLimit
+	if passed {
+		s.after = unlimited
+	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 {
+		r.recordStep(c, s)
+	}
+	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
+		l, v := &s.limits[i], algo.Verdict{}
+		cost := s.CostFor(l)
+		if later || h != nil && passed && l.Algorithm == algo.Concurrent {
+			if v = r.peek(s.key, l, cost); v.Allowed {
+				limits, v.Remaining = append(limits, r.hold(c, s.key, l, cost, h.until)), v.Remaining-cost
+			}
+		} else {
+			if h != nil && t.ResetOnSuccess {
+				limits = append(limits, heldLimit{Limit: *l})
+			}
+			if !passed {
+				continue
+			}
+			if _, left := r.charge(c, s.key, l, cost, 0, t.Charge == policy.ChargeForce && cost > 0, &v); cost > 0 {
+				r.blockIfExhausted(c, s.key, t, left)
+			}
+		}
+		if r.note(&s.after, s, l, &v); !v.Allowed && c.Status == OK {
+			c.Status = overdrawn
+		}
+	}
+	if passed && s.Cost > 0 && !(later && t.Charge == policy.ChargeFailure) {
+		r.startGap(c, s.key, t)
+	}
+	if later && t.Charge == policy.ChargeFailure && t.Gaps != nil && c.Status == OK {
+		limits = r.holdAttempt(c, s, limits, h.until)
+	}
+	if h != nil && c.Status == OK && (later || limits != nil || t.ResetOnSuccess || t.Ratio.Window > 0) {
+		cl := claim{Terms: *t, key: s.Key, cost: s.Cost, optional: s.Mode != policy.Enforce, limits: limits}
+		if !later {
+			cl.Charge = policy.ChargeNow
+		}
+		h.claims = append(h.claims, cl)
+	}
+}
+
+// Gaps after failures allow one open attempt at a time, because it may fail. An attempt
+// that holds nothing on the rule's limits holds a permit of this one.
+var oneAttempt, _ = algo.Parse("concurrent:1")
+
+func (r *Round) holdAttempt(c *Call, s *step, held []heldLimit, until int64) []heldLimit {
+	if slices.ContainsFunc(held, func(l heldLimit) bool { return l.units > 0 }) {
+		return held
+	}
+	return append(held[:min(len(held), policy.MaxLimits-1)], r.hold(c, s.key, &oneAttempt, 1, until))
+}
+
+// attemptWait returns the time until the key's open attempt expires, or 0 if it has none.
+func (r *Round) attemptWait(s *step) int64 {
+	until := r.held(s.key, oneAttempt.HeldIdent()).until
+	for i := range s.limits {
+		until = max(until, r.held(s.key, s.limits[i].HeldIdent()).until)
+	}
+	return max(0, until-r.now)
+}
+
+func (r *Round) penalty(k txn.Key, ident []byte) (p policy.Penalty) {
+	getNumbers(&r.tx, k, ident, &p.Count, &p.Until)
+	return p
+}
+
+// blockIfExhausted blocks a key whose limit has too little left for another call. A charge
+// that arrives during a block does not extend it.
+func (r *Round) blockIfExhausted(c *Call, k txn.Key, t *policy.Terms, left int64) {
+	if t.Block == nil || left >= max(1, t.Cost) {
+		return
+	}
+	if p := r.penalty(k, blockIdent); p.Until <= r.now {
+		p = p.Next(t.Block, r.now)
+		r.put(c, k, blockIdent, appendVarints(r.next[:0], p.Count, p.Until), p.Until+t.Forget)
+	}
+}
+
+func (r *Round) startGap(c *Call, k txn.Key, t *policy.Terms) {
+	if t.Gaps != nil {
+		p := r.penalty(k, gapIdent).Next(t.Gaps, r.now)
+		r.put(c, k, gapIdent, appendVarints(r.next[:0], p.Count, p.Until), max(p.Until, r.now+t.Forget))
+	}
+}
+
+func (r *Round) outcomes(k txn.Key) (history []policy.Outcomes) {
+	b, _, _ := r.tx.Get(k, ratioIdent)
+	for in := (frameReader{b: b}); len(in.b) > 0; {
+		history = append(history, policy.Outcomes{Expiry: in.varint(), Total: in.varint(), Failed: in.varint()})
+	}
+	return history
+}
+
+func (r *Round) recordOutcome(c *Call, k txn.Key, ratio policy.Ratio, failed bool) {
+	b, expiry := r.next[:0], int64(0)
+	for _, o := range ratio.Record(r.outcomes(k), failed, r.now) {
+		b, expiry = appendVarints(b, o.Expiry, o.Total, o.Failed), o.Expiry
+	}
+	r.put(c, k, ratioIdent, b, expiry)
+}

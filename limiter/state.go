@@ -1,0 +1,57 @@
+package limiter
+
+import (
+	"limitd/algo"
+	"limitd/internal/policy"
+)
+
+// Size is the number of records of a namespace on this node, expired ones
+// that are not yet dropped included.
+func (l *Limiter) Size(ns uint8) int { return l.f.Table().Len(ns) }
+
+// Scan returns about count keys of ns that hold state on this node, from cursor
+// on, and the next cursor; 0 ends the iteration.
+func (l *Limiter) Scan(ns uint8, cursor uint64, count int) ([][]byte, uint64) {
+	return l.f.Table().Scan(ns, cursor, count, l.looksAt())
+}
+
+// looksAt is the cluster time by which this node tells what it holds.
+func (l *Limiter) looksAt() int64 {
+	if now, ok := l.r.Touch(); ok {
+		return now
+	}
+	return l.f.Time()
+}
+
+// Memory is about the bytes that a key takes in the table of this node; 0 if it holds no state.
+func (l *Limiter) Memory(ns uint8, key []byte) int64 { return l.engine.Memory(ns, key, l.looksAt()) }
+
+// TypeOf is the reply of TYPE from this node's state.
+func (l *Limiter) TypeOf(ns uint8, key []byte) string { return l.engine.TypeOf(ns, key, l.looksAt()) }
+
+// Budgets returns, from this node's state, the budgets that all callers share.
+func (l *Limiter) Budgets() []BudgetState { return l.engine.Budgets(l.looksAt()) }
+
+// Overrides returns up to about 1,000 overrides of a policy from this node's state, and the
+// next cursor, as Scan does.
+func (l *Limiter) Overrides(p *policy.Policy, cursor uint64) ([]Override, uint64) {
+	return l.engine.Overrides(p, cursor, l.looksAt())
+}
+
+// Policies returns the document that this node has applied, and its version. It waits if
+// that is being compiled.
+func (l *Limiter) Policies() (*policy.Document, int64) { return l.engine.Policies() }
+
+// RecentPolicies is Policies for the path of a check. While a large document is being
+// compiled, it returns the one before.
+func (l *Limiter) RecentPolicies() *policy.Document { return l.engine.RecentPolicies() }
+
+// CheckDocument compiles a policy document, so that applying it need not. The error is a
+// policy.Problems.
+func (l *Limiter) CheckDocument(text []byte) error { return l.engine.CheckDocument(text) }
+
+// CheckProposal is CheckDocument for a CommandPolicySet.
+func (l *Limiter) CheckProposal(c *Call) error { return l.engine.CheckProposal(c) }
+
+// Parse reads a limit expression, from memory if it was read before.
+func (l *Limiter) Parse(expr []byte) (algo.Limit, error) { return l.engine.Parse(expr) }
