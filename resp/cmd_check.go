@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -171,4 +172,23 @@ func top(c *client, dst []byte, args [][]byte) ([]byte, error) {
 		dst = appendPair(appendPair(appendPair(dst, "policy", d.Policy), "rule", d.Rule), "mode", d.Mode.String())
 	}
 	return dst, err
+}
+
+// overview is RL.OVERVIEW [policy].
+func overview(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	name := ""
+	if len(args) > 2 {
+		return nil, errors.New("too many arguments: use RL.OVERVIEW [policy]")
+	} else if len(args) == 2 {
+		name = string(args[1])
+	}
+	o, err := c.srv.svc.Overview(c.user(), name, uint8(c.db.Load()))
+	if err != nil {
+		return nil, err
+	}
+	for i := range o.Nodes {
+		o.Nodes[i].History = limiter.History{}
+	}
+	text, err := json.Marshal(o)
+	return redcon.AppendBulk(dst, text), err
 }

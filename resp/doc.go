@@ -1,44 +1,38 @@
-// Package resp is the wire: it speaks RESP2 and RESP3 with the clients.
+// Package resp is the Redis front end. It speaks RESP2 and RESP3, and only translates: users,
+// validation, metrics, the limiter and the cluster are behind internal/service, which checks
+// every request again.
 //
-// One goroutine serves one connection. What one read yields is a chunk: its
-// commands are framed in place, the calls that need a decision are gathered in a
-// [limiter.Chunk] and answered by one Do, and all replies leave in one write, in
-// the order of the commands. A pipeline of any depth is thus a few chunks, and a
-// chunk costs one read, one agreement and one write, whatever its length.
+// One goroutine serves one connection. The commands of one read are parsed in place, their calls
+// form one batch (a [limiter.Chunk]), and all replies leave in one write, in order:
 //
 //	read ─▶ parser ─▶ client.exec ─▶ gathered calls ─▶ Limiter.Do ─▶ replies ─▶ write
-//	          │            └────────▶ in place (PING, HELLO, COMMAND, …) ──┘
-//	          └ arguments alias the read buffer; a command that is not whole yet
-//	            is continued at the next read, never parsed again from its start
+//	                       └────────▶ in place (PING, HELLO, COMMAND, …) ──┘
 //
-// Three kinds of commands stand in the table (cmd_*.go). Those that ask the
-// limiter are gathered. Those that concern the connection alone are rendered in
-// place and do not split the chunk. Those that read state or the cluster (INFO,
-// DBSIZE, SCAN, RL.CLUSTER, …) first let the gathered calls be answered, so that
-// a client sees its own writes.
+// The files follow that path:
 //
-// The port is open to whoever can reach it, so everything is bounded ([Config]):
-// arguments, bytes of an argument and of a request, commands of a chunk, output
-// that waits to be read, connections, time to write. The parser reads lengths
-// itself, refuses what is out of bounds before it allocates for it, does not
-// recurse, and its work is linear in the input however the input is cut. A panic
-// in a handler closes its connection and nothing else. A connection that waits
-// for its client holds no buffers but what was half sent (half.go); that, and the
-// replies that are not read, is bounded for all connections together (budget.go), and
-// who asks for very much works on it in turns (turn.go).
+//	server*.go    listening, admitting and draining connections
+//	conn*.go      one socket: input, output, TLS and blocking
+//	session*.go   a client's state, login and permissions
+//	pipeline*.go  gathering calls into a batch, and rendering its replies in order
+//	table.go      the command table, whose rows are in cmd_*.go
+//	mode*.go      the listeners for Redis Cluster and Sentinel clients
 //
-// Where users are configured, a connection is nobody until it has said who it is
-// (auth.go): less is read of it, and only AUTH, HELLO, RESET and QUIT are executed. Who
-// may run what follows from a command's flags (needsOf), and is listed in
-// testdata/permissions.golden.
+// A command either asks the limiter and is gathered, or concerns only the connection and is
+// answered in place, or reads the node's state (INFO, SCAN, RL.CLUSTER) after the gathered calls
+// are answered, so that a client sees its own writes.
 //
-// Texts and shapes of replies are those of Redis 7 where the command is one of
-// its own, because clients compare them; differences_test.go lists where they are
-// not, and why. What clients insist on though it means nothing here is answered
-// too: CLIENT TRACKING (tracking.go) and SUBSCRIBE (cmd_pubsub.go). Errors of CL.THROTTLE keep the phrases
-// of redis-cell behind "ERR ". A reply is an error exactly if its first byte is
-// '-'.
+// The port is open to whoever can reach it, so [Config] bounds every size and count. The parser
+// refuses what is out of bounds before it allocates, does not recurse, and takes linear time
+// however the input is cut. A panic closes only its connection. An idle connection holds no
+// buffers except a partial command. Those and unread replies share one budget, and clients with
+// very many replies share half of the processors.
 //
-// resp only translates. Users, validation, metrics, the limiter and the cluster are behind
-// internal/service, which checks every request again.
+// Where users are configured, a connection may send only AUTH, HELLO, RESET and QUIT, with smaller
+// bounds, until it has logged in. Who may run a command follows from its flags (needsOf), and is
+// listed in testdata/permissions.golden.
+//
+// Replies to Redis's own commands are those of Redis 7, because clients compare them;
+// differences_test.go lists the exceptions. CLIENT TRACKING and SUBSCRIBE are answered because
+// clients insist on them. Errors of CL.THROTTLE keep redis-cell's phrases after "ERR ". A reply is
+// an error exactly if its first byte is '-'.
 package resp

@@ -3,8 +3,9 @@ package resp
 import (
 	"crypto/sha256"
 	"io"
-	"limitd/internal/auth"
 	"testing"
+
+	"limitd/internal/auth"
 )
 
 func TestReplacedUsersAffectOpenConnections(t *testing.T) {

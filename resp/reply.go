@@ -105,3 +105,23 @@ const (
 
 // errSyntaxOf is errSyntax for commands that return an error.
 var errSyntaxOf = errors.New(errSyntax[len("ERR "):])
+
+func oneIf(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+func noElements(_ *client, dst []byte, _ [][]byte) []byte { return redcon.AppendArray(dst, 0) }
+
+func zero(_ *client, dst []byte, _ [][]byte) []byte { return redcon.AppendInt(dst, 0) }
+
+func done(_ *client, dst []byte, _ [][]byte) []byte { return redcon.AppendOK(dst) }
+
+func (p proto) nullArray(dst []byte) []byte {
+	if p == 3 {
+		return p.null(dst)
+	}
+	return append(dst, "*-1\r\n"...)
+}

@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"limitd/internal/metrics"
-	"limitd/resp/internal/wire"
-
 	"limitd/limiter"
+	"limitd/resp/internal/wire"
 )
 
 // section is a part of INFO.

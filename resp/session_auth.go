@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"limitd/internal/auth"
-
 	"github.com/tidwall/redcon"
+
+	"limitd/internal/auth"
 )
 
 const (

@@ -3,6 +3,7 @@ package resp
 import (
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/tidwall/redcon"
 
@@ -170,17 +171,6 @@ func noCluster(_ *client, dst []byte, _ [][]byte) []byte {
 	return redcon.AppendError(dst, "ERR This instance has cluster support disabled")
 }
 
-func noElements(_ *client, dst []byte, _ [][]byte) []byte { return redcon.AppendArray(dst, 0) }
-func zero(_ *client, dst []byte, _ [][]byte) []byte       { return redcon.AppendInt(dst, 0) }
-func done(_ *client, dst []byte, _ [][]byte) []byte       { return redcon.AppendOK(dst) }
-
-func oneIf(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
-}
-
 // changeCommand makes the handler of a change.
 func changeCommand(op ChangeOp) func(*client, []byte, [][]byte) []byte {
 	return func(c *client, dst []byte, args [][]byte) []byte {
@@ -241,4 +231,39 @@ func calendar(c *client, args [][]byte) error {
 		name = limiter.CommandCalendar
 	}
 	return generic(name)(c, args)
+}
+
+// snapshotOpen is RL.SNAPSHOT OPEN. The backup belongs to the connection.
+func snapshotOpen(c *client, dst []byte, _ [][]byte) []byte {
+	c.closeBackup()
+	c.turn.end() // other pipelines must not wait for the disk
+	b, err := c.srv.svc.OpenBackup(c.user())
+	if err != nil {
+		return redcon.AppendError(dst, refusal(err))
+	}
+	c.backup = b
+	return redcon.AppendInt(dst, b.Size)
+}
+
+// snapshotRead is RL.SNAPSHOT READ.
+func snapshotRead(c *client, dst []byte, _ [][]byte) []byte {
+	if c.backup == nil {
+		return redcon.AppendError(dst, "ERR no backup is open on this connection: send RL.SNAPSHOT OPEN first")
+	}
+	part := make([]byte, min(1<<20, c.srv.cfg.OutputBuffer/2))
+	n, err := c.backup.Read(part)
+	if err != nil {
+		c.closeBackup()
+		if err != io.EOF {
+			return redcon.AppendError(dst, refusal(err))
+		}
+	}
+	return redcon.AppendBulk(dst, part[:n])
+}
+
+func (c *client) closeBackup() {
+	if c.backup != nil {
+		c.backup.Close()
+		c.backup = nil
+	}
 }

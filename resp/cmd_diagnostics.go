@@ -9,8 +9,8 @@ import (
 	"limitd/resp/internal/wire"
 )
 
-// watchCommands are those that people and tools look at a server with.
-func watchCommands() []*command {
+// diagnosticCommands are those that people and tools look at a server with.
+func diagnosticCommands() []*command {
 	const open = "loading stale"
 	event := argument{name: "event", kind: "string"}
 	ofKey := func(name string, run func(*client, []byte, [][]byte) []byte, summary string) *command {

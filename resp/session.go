@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidwall/redcon"
+
 	"limitd/internal/auth"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
-
-	"github.com/tidwall/redcon"
 )
 
 var (

@@ -6,12 +6,13 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
-	"limitd/internal/testcert"
-	"limitd/limiter"
 	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testcert"
+	"limitd/limiter"
 )
 
 // heldConn collects writes while hold is set, so a test decides how records arrive.

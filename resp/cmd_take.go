@@ -1,9 +1,13 @@
 package resp
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
+
+	"github.com/tidwall/redcon"
 
 	"limitd/algo"
 	"limitd/internal/service"
@@ -242,4 +246,123 @@ func (c *client) decide(call *limiter.Call, o *syntax.Options) error {
 		c.settleWithin(time.Duration(o.Wait))
 	}
 	return err
+}
+
+var taken = &form{appendTaken}
+
+// appendTaken is the reply of RL.TAKE: allowed, limit, remaining, retry_after_ms,
+// reset_after_ms, delay_ms, at_ms, with TRACE the origin, with WITHCOUNT the units refunded.
+// The same in RESP2 and RESP3.
+func appendTaken(dst []byte, call *limiter.Call) []byte {
+	v := &call.Verdict
+	if call.Traced || call.CountRefund {
+		dst = append(dst, "*8\r\n"...)
+	} else {
+		dst = append(dst, "*7\r\n"...)
+	}
+	dst = wire.AppendInt(dst, int64(oneIf(v.Allowed)))
+	dst = appendLimitOf(dst, v)
+	dst = wire.AppendInt(dst, ceilMS(call.At))
+	if call.CountRefund {
+		dst = wire.AppendInt(dst, call.N)
+	} else if call.Traced {
+		dst = appendOrigin(dst, call)
+	}
+	return dst
+}
+
+var takenAll = &form{appendTakenAll}
+
+// appendTakenAll is the reply of RL.TAKEALL: allowed, denied_by, retry_after_ms, at_ms,
+// and for each limit limit, remaining, retry_after_ms, reset_after_ms, delay_ms; with TRACE the origin.
+func appendTakenAll(dst []byte, call *limiter.Call) []byte {
+	dst = redcon.AppendArray(dst, 4+len(call.Parts)+oneIf(call.Traced))
+	dst = wire.AppendInt(dst, int64(oneIf(call.Verdict.Allowed)))
+	dst = wire.AppendInt(dst, call.N)
+	dst = wire.AppendInt(dst, limiter.Millis(call.Verdict.RetryAfter))
+	dst = wire.AppendInt(dst, ceilMS(call.At))
+	for i := range call.Parts {
+		dst = append(dst, "*5\r\n"...)
+		dst = appendLimitOf(dst, &call.Parts[i].Verdict)
+	}
+	if call.Traced {
+		dst = appendOrigin(dst, call)
+	}
+	return dst
+}
+
+// appendLimitOf is limit, remaining, retry_after_ms, reset_after_ms, delay_ms.
+func appendLimitOf(dst []byte, v *algo.Verdict) []byte {
+	dst = wire.AppendInt(dst, v.Limit)
+	dst = wire.AppendInt(dst, v.Remaining)
+	dst = wire.AppendInt(dst, limiter.Millis(v.RetryAfter))
+	dst = wire.AppendInt(dst, limiter.Millis(v.ResetAfter))
+	return wire.AppendInt(dst, limiter.Millis(v.Delay))
+}
+
+var listed = &form{appendListed}
+
+// appendListed is the reply of RL.LIST: for each record algorithm, period (of
+// calendar windows with their options), used, expires_in_ms.
+func appendListed(dst []byte, call *limiter.Call) []byte {
+	dst = redcon.AppendArray(dst, len(call.Parts))
+	for i := range call.Parts {
+		p := &call.Parts[i]
+		name, period := "unknown", ""
+		ident, held := bytes.CutPrefix(p.Ident, []byte{algo.HeldKind})
+		if id, err := algo.ReadIdent(ident); err == nil {
+			name, period = id.Algorithm.Name(), id.String()
+		}
+		if held {
+			name = "held:" + name
+		}
+		dst = redcon.AppendArray(dst, 4)
+		dst = redcon.AppendBulkString(dst, name)
+		dst = redcon.AppendBulkString(dst, period)
+		dst = wire.AppendInt(dst, p.N)
+		dst = wire.AppendInt(dst, limiter.Millis(p.Verdict.ResetAfter))
+	}
+	return dst
+}
+
+// appendOrigin is the last element of a reply with TRACE: names and values in turn, as
+// strings.
+func appendOrigin(dst []byte, call *limiter.Call) []byte {
+	o := call.Origin
+	if o == nil {
+		o = &limiter.Origin{}
+	}
+	v := &call.Verdict
+	number := func(n int64) string { return strconv.FormatInt(n, 10) }
+	index := func(n uint64) string { return strconv.FormatUint(n, 10) }
+	pairs := [...]string{
+		"index", index(o.Index), "base", index(o.Base), "term", index(o.Term), "round", index(o.Round), "seq", index(o.Seq), "node", o.Node,
+		"at_ns", number(call.At), "retry_ns", number(v.RetryAfter), "reset_ns", number(v.ResetAfter), "delay_ns", number(v.Delay),
+		"repeated", strconv.Itoa(oneIf(call.Repeated)),
+	}
+	dst = redcon.AppendArray(dst, len(pairs))
+	for _, s := range pairs {
+		dst = redcon.AppendBulkString(dst, s)
+	}
+	return dst
+}
+
+// traceCommand is RL.TRACE, which only nodes that write a trace know.
+func traceCommand() *command {
+	return &command{
+		name: "rl.trace", arity: 2, run: tagNext, inMulti: immediate,
+		flags: "fast", group: "limit", since: "0.1.0",
+		args:    []argument{{name: "tag", kind: "integer"}},
+		summary: "Names the next call of this connection in the node's trace.",
+	}
+}
+
+// tagNext is RL.TRACE tag.
+func tagNext(c *client, dst []byte, args [][]byte) []byte {
+	tag, err := strconv.ParseUint(string(args[1]), 10, 64)
+	if err != nil || tag == 0 {
+		return redcon.AppendError(dst, fmt.Sprintf("ERR tag: want a number from 1 to 18446744073709551615, not %s", syntax.Quoted(args[1])))
+	}
+	c.tag = tag
+	return redcon.AppendOK(dst)
 }

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"fmt"
 
+	"github.com/tidwall/redcon"
+
 	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
-
-	"github.com/tidwall/redcon"
 )
 
 // What a key holds changes with the clock, so nothing that is read here can be cached

@@ -12,7 +12,7 @@ import (
 
 // TLS sits between a session and its socket, instead of wrapping the listener. The socket
 // stays visible, so idle connections return their buffers, replies leave through the outbox,
-// closing never blocks, and resend.go can see input that has not been decrypted yet.
+// closing never blocks, and pipeline_retry.go can see input that has not been decrypted yet.
 
 const handshakeTimeout = 10 * time.Second
 
