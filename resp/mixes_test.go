@@ -337,6 +337,9 @@ func (m *mix) settle() {
 		w.settled = m.do(mixApp, action, w.hold)[0] == "1" || w.settled
 	default:
 		cost := 1 + m.rnd.IntN(3)
+		if live && w.atCommit && m.do(mixApp, action, w.hold, "tokens=1")[0] == "1" {
+			m.failf("a commit was accepted that reports only a cost which no enforced rule has")
+		}
 		if m.do(mixApp, action, w.hold, "COST", strconv.Itoa(cost), "OUTCOME", oneOf(m, "ok", "fail"))[0] != "1" {
 			return
 		}

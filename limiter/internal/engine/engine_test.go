@@ -2,6 +2,11 @@ package engine
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -27,5 +32,20 @@ func TestExpressionsInUseAreReadOnce(t *testing.T) {
 	}
 	if _, err := l.Parse(make([]byte, 1<<20)); err == nil || len(err.Error()) > 1000 {
 		t.Errorf("a megabyte of zeros: %.100v", err)
+	}
+}
+
+func TestTheEngineStartsNoGoroutineAndReadsNoClock(t *testing.T) {
+	files, _ := filepath.Glob("*.go")
+	files = slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
+	if len(files) == 0 {
+		t.Fatal("no source files")
+	}
+	forbidden := regexp.MustCompile(`(?m)^\s*go \w|\.Go\(|\btime\.(Now|Since|Until|Sleep|After\w*|New\w+|Tick)\(`)
+	for _, name := range files {
+		text, err := os.ReadFile(name)
+		if found := forbidden.Find(text); err != nil || found != nil {
+			t.Errorf("%s has %q (%v)", name, found, err)
+		}
 	}
 }

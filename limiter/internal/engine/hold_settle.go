@@ -152,12 +152,13 @@ func (h *holdRecord) setCosts(costs []ActualCost) error {
 			}
 			h.setCost(source, actual.Units)
 			h.setCost(sole, actual.Units)
-		case slices.ContainsFunc(h.claims, func(cl claim) bool { return cl.source() == source }):
+		case slices.ContainsFunc(h.claims, func(cl claim) bool { return !cl.optional && cl.source() == source }):
 			h.setCost(source, actual.Units)
 		default: // its rule may not have matched, but if another cost is missing it is a slip
 			if missing := unreported(enforced, costs); missing != "" {
 				return fmt.Errorf("no rule of this hold has the cost %s, and %s is not given", source, missing)
 			}
+			h.setCost(source, actual.Units) // of shadow and flag rules
 		}
 	}
 	return nil
