@@ -49,7 +49,7 @@ deploy-test:
 # Compare the answers of the Envoy service with those of envoyproxy/ratelimit. Needs redis-server.
 envoy-compare:
 	$(GO) -C bench/peers/ratelimit build -o $(CURDIR)/bin/ratelimit github.com/envoyproxy/ratelimit/src/service_cmd
-	$(GO) test -count=1 -v -run TestReference ./internal/envoy -reference $(CURDIR)/bin/ratelimit
+	$(GO) test -count=1 -v -run TestReference ./internal/api/envoy -reference $(CURDIR)/bin/ratelimit
 
 # Unmodified rate-limit libraries, and clients in cluster and Sentinel mode.
 libraries:
@@ -103,10 +103,10 @@ lint:
 	cd e2e/clients/go && $(GO) run $(STATICCHECK) ./...
 	GO=$(GO) .ci/vulncheck $(GOVULNCHECK)
 
-# Types and lint of the console's scripts, after `npm ci --prefix internal/console`.
+# Types and lint of the console's scripts, after `npm ci --prefix internal/api/console`.
 console-lint:
-	npm run --silent --prefix internal/console check
-	cd internal/console && for f in uPlot.iife.min.js uPlot.min.css; do cmp web/uplot/$$f node_modules/uplot/dist/$$f || exit; done
+	npm run --silent --prefix internal/api/console check
+	cd internal/api/console && for f in uPlot.iife.min.js uPlot.min.css; do cmp web/uplot/$$f node_modules/uplot/dist/$$f || exit; done
 
 # A crash at each step that writes, in the packages that have such steps.
 failpoint:

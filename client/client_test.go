@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testnode"
+	"limitd/internal/testutil/testnode"
 	"limitd/resp"
 )
 

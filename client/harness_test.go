@@ -13,8 +13,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/examples/policies"
-	"limitd/internal/admin"
-	"limitd/internal/testnode"
+	"limitd/internal/service/admin"
+	"limitd/internal/testutil/testnode"
 	"limitd/resp"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"limitd/client"
-	"limitd/internal/admin"
-	"limitd/internal/testnode"
+	"limitd/internal/service/admin"
+	"limitd/internal/testutil/testnode"
 	"limitd/resp"
 )
 

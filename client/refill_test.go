@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/internal/api/rateheader"
 	"limitd/internal/policy"
-	"limitd/internal/rateheader"
 	"limitd/limiter"
 )
 

@@ -12,7 +12,7 @@ import (
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/peer"
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 // Member is one node as the configuration lists it: its id, its RESP address

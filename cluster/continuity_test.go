@@ -16,7 +16,7 @@ import (
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/snapshot"
 )
 

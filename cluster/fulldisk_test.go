@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/fsm"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // replaceFile puts another file under the descriptor by which this process holds

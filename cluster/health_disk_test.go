@@ -15,7 +15,7 @@ import (
 
 	"limitd/cluster/internal/logstore"
 	"limitd/fsm"
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // One that is away and one that fills up are a majority of three.

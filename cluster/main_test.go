@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // Disk faults are injected here; logstore, snapshot and e2e use the real disk.

@@ -9,7 +9,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/fsm"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/snapshot"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"limitd/cluster/internal/peer"
 	"limitd/fsm"
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 // Touch returns a cluster time (ns) that is not ahead of the leader's, and

@@ -10,7 +10,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/peer"
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 // peerView is what this node knows about the others: their latest statuses and who leads.

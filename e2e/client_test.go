@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // reply is the reply of CL.THROTTLE: limited, limit, remaining, retry_after, reset_after.

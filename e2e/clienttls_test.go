@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"limitd/internal/testcert"
+	"limitd/internal/testutil/testcert"
 )
 
 // A node with TLS, client certificates and JSON logs is used, reloaded, backed up and joined.

@@ -11,15 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
-// The steps are in internal/console/test/browser.js, which asks for nodes to be killed and started.
+// The steps are in internal/api/console/test/browser.js, which asks for nodes to be killed and started.
 func TestConsoleInChromium(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs in make e2e")
 	}
-	nodeJS, chromium := needNode(t, "internal/console"), testenv.Program(t, "chromium")
+	nodeJS, chromium := needNode(t, "internal/api/console"), testenv.Program(t, "chromium")
 	locked := newCluster(t, 1, `requirepass = "pässword"
 [[user]]
 name = "viewer"
@@ -46,7 +46,7 @@ commands = ["limit"]`)
 	defer cancel()
 	leader := c.leader()
 	nodes := append([]*node{leader}, c.others(leader)...)
-	cmd := exec.CommandContext(ctx, nodeJS, "../internal/console/test/browser.js", chromium, lockedURL, urls[nodes[0]], urls[nodes[1]], urls[nodes[2]])
+	cmd := exec.CommandContext(ctx, nodeJS, "../internal/api/console/test/browser.js", chromium, lockedURL, urls[nodes[0]], urls[nodes[1]], urls[nodes[2]])
 	cmd.Stderr = t.Output()
 	requests, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {

@@ -14,7 +14,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // The files of a node. The log and the stable store (terms, votes) lie in raft.wal, meta.db

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // TestCountGoesOnWhereItWasAfterKillOfTheLeader is what limitd is for, as a

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 var lanPassword = []string{"LIMITD_REQUIREPASS=pw", "LIMITD_PASSWORD=pw"}

@@ -19,8 +19,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"limitd/internal/certs"
-	"limitd/internal/testenv"
+	"limitd/internal/base/certs"
+	"limitd/internal/testutil/testenv"
 )
 
 var deployHosts = []string{"n1.limitd.test", "n2.limitd.test", "n3.limitd.test"}

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/peertls"
-	"limitd/internal/testcert"
+	"limitd/internal/base/peertls"
+	"limitd/internal/testutil/testcert"
 )
 
 // TestDeployPeerCredentials makes each change in the table of docs/peers.md under load, by SIGHUP.

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // disk is an ext4 file system of its own, in a file: it can lose its power, stall

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // inject makes a system call on one file of a running node fail, until undo or

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 const gatewaySettings = `requirepass = "admin"

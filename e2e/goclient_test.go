@@ -13,7 +13,7 @@ import (
 	"time"
 
 	goclient "limitd/client"
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 func TestGoClientCountsExactlyThroughALeaderKill(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 var hostileFor = flag.Duration("hostile", 0, "run TestHostileClients for `DURATION` and also bound its latency, which needs an idle machine")

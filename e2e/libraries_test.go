@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // lineDriver is a program in libraries/, whose README has the protocol.

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // Periods are long: nothing comes back, and no window ends, while a test runs.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"limitd/internal/testcert"
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testcert"
+	"limitd/internal/testutil/testenv"
 )
 
 // Cluster and Sentinel clients, each given one follower's address, count exactly over TLS

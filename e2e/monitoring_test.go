@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 const monitoringDir = "../deploy/monitoring/"

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // lan is a private network of hosts with a DNS server. It has no route to anywhere else.

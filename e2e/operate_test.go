@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // TestOperateDocument pastes the operator's pages into a shell, block by block, with

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 var makeDist = sync.OnceValues(func() ([]byte, error) {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 	"limitd/limiter"
 )
 

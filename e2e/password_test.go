@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 	"limitd/proc/ports"
 )
 

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"limitd/internal/testcert"
+	"limitd/internal/testutil/testcert"
 )
 
 // Each protocol calls another node, over TLS, under an imported policy.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // startLimited starts a node under a resource limit, given as arguments of ulimit.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // goModule is where Go snippets of some headings are built: all in one program, which

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // snippet is a block of a page in a programming language. What it prints stands in

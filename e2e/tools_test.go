@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // TestTools: what people look at a Redis with looks at a node.

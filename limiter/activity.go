@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"limitd/internal/base/topk"
 	"limitd/internal/policy"
-	"limitd/internal/topk"
 	"limitd/limiter/internal/engine"
 )
 

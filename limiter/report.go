@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"limitd/internal/glob"
+	"limitd/internal/base/glob"
 	"limitd/internal/policy"
 )
 

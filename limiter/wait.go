@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"limitd/internal/slots"
+	"limitd/internal/base/slots"
 	"limitd/internal/syntax"
 	"limitd/limiter/internal/engine"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/internal/glob"
+	"limitd/internal/base/glob"
 	"limitd/resp/internal/wire"
 )
 

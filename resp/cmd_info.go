@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"limitd/internal/metrics"
+	"limitd/internal/service/metrics"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/internal/glob"
+	"limitd/internal/base/glob"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )

@@ -3,7 +3,7 @@ package resp
 import (
 	"strconv"
 
-	"limitd/internal/glob"
+	"limitd/internal/base/glob"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )

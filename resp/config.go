@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
-	"limitd/internal/admin"
 	"limitd/internal/auth"
 	"limitd/internal/service"
+	"limitd/internal/service/admin"
 )
 
 // Config holds the bounds of a server. A field that is zero gets the value of

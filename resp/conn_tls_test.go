@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testcert"
+	"limitd/internal/testutil/testcert"
 	"limitd/limiter"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"limitd/internal/policy"
-	"limitd/internal/testnode"
+	"limitd/internal/testutil/testnode"
 )
 
 func TestWaitBlocksOnlyWhatFollowsIt(t *testing.T) {

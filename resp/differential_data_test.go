@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/data"
-	"limitd/internal/testenv"
-	"limitd/internal/testnode"
+	"limitd/internal/store/data"
+	"limitd/internal/testutil/testenv"
+	"limitd/internal/testutil/testnode"
 )
 
 var dataSeeds = flag.Uint64("seeds", 4, "random sequences of each kind to compare with redis-server")

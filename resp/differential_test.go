@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"limitd/internal/auth"
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 	"limitd/proc"
 )
 

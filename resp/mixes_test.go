@@ -15,7 +15,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/internal/testnode"
+	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/internal/glob"
+	"limitd/internal/base/glob"
 	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 )

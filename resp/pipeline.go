@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/internal/data"
+	"limitd/internal/store/data"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )

@@ -3,7 +3,7 @@ package resp
 import (
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/limiter"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/auth"
-	"limitd/internal/glob"
-	"limitd/internal/testnode"
+	"limitd/internal/base/glob"
+	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // lastCall is for how long a connection is still read while the server drains. It is

@@ -10,7 +10,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/internal/metrics"
+	"limitd/internal/service/metrics"
 )
 
 // tally counts until the end of a chunk, so that the shared counters are touched

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"limitd/internal/metrics"
+	"limitd/internal/service/metrics"
 	"limitd/resp/internal/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"limitd/internal/boltfile"
+	"limitd/internal/base/boltfile"
 
 	bolt "go.etcd.io/bbolt"
 )

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"runtime/debug"
 
-	"limitd/internal/boltfile"
+	"limitd/internal/base/boltfile"
 )
 
 // What callers branch on. Every error that leaves the package names the file it is about.

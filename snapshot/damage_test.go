@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/boltfile"
+	"limitd/internal/base/boltfile"
 
 	bolt "go.etcd.io/bbolt"
 )

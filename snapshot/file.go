@@ -11,7 +11,7 @@ import (
 	berrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"os"
 
-	"limitd/internal/boltfile"
+	"limitd/internal/base/boltfile"
 
 	bolt "go.etcd.io/bbolt"
 )

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // Writer appends rows to a file, one write each. It may be used by many goroutines.

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"limitd/bench/load"
-	"limitd/internal/envoyconf"
+	"limitd/internal/api/envoyconf"
 	"limitd/proc"
 	"limitd/proc/nodes"
 )

@@ -12,7 +12,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"limitd/internal/testcert"
+	"limitd/internal/testutil/testcert"
 	"limitd/proc"
 	"limitd/proc/nodes"
 )

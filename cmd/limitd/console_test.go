@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 var update = flag.Bool("update", false, "write what the commands print now into the files that show it")

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/algo"
-	"limitd/internal/explain"
+	"limitd/internal/cli/explain"
 )
 
 func newExplain() *cobra.Command {

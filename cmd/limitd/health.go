@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"limitd/internal/admin"
 	"limitd/internal/client"
+	"limitd/internal/service/admin"
 )
 
 func newHealth() *cobra.Command {

@@ -5,8 +5,8 @@ import (
 	"io"
 	"sync"
 
+	"limitd/internal/base/logging"
 	"limitd/internal/client"
-	"limitd/internal/logging"
 )
 
 // logWriter is where a command logs until it has ended. A node that stops itself does

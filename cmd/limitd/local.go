@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"limitd/internal/local"
+	"limitd/internal/cli/local"
 )
 
 func newLocal() *cobra.Command {

@@ -5,7 +5,7 @@
 // they speak RESP to a running node, as any Redis client could.
 //
 // This package holds only flags, subcommands and their output. The work is done in
-// internal/config, internal/server, internal/local, internal/client and internal/explain.
+// internal/config, internal/server, internal/cli/local, internal/client and internal/cli/explain.
 //
 // Exit codes, the same for every verb: 0 allowed or done, 1 denied, 2 an error,
 // 3 the node stopped itself because going on would not have been safe.

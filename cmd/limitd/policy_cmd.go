@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/client"
-	"limitd/internal/osutil"
 	"limitd/internal/policy"
 	"limitd/limiter"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"limitd/internal/envoyconf"
-	"limitd/internal/osutil"
+	"limitd/internal/api/envoyconf"
+	"limitd/internal/base/osutil"
 )
 
 func newPolicyImport(c *remote) *cobra.Command {

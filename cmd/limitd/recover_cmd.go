@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
+	"limitd/internal/base/osutil"
 	"limitd/internal/config"
-	"limitd/internal/osutil"
 )
 
 // recoverFlags are the flags of `limitd recover`.

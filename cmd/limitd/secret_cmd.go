@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 func newSecret() *cobra.Command {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"limitd/internal/base/logging"
 	"limitd/internal/config"
-	"limitd/internal/logging"
 	"limitd/internal/server"
 )
 

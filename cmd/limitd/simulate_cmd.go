@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/algo"
-	"limitd/internal/calltrace"
-	"limitd/internal/explain"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
+	"limitd/internal/cli/calltrace"
+	"limitd/internal/cli/explain"
 )
 
 func newSimulate() *cobra.Command {

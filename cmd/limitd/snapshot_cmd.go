@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/snapshot"
 )
 

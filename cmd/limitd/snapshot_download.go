@@ -13,7 +13,7 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 func isTerminal(w io.Writer) bool {

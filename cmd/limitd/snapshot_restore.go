@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/cluster"
+	"limitd/internal/base/osutil"
 	"limitd/internal/config"
-	"limitd/internal/osutil"
 )
 
 // restoreFlags are the flags of `limitd snapshot restore`.

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"limitd/internal/glob"
+	"limitd/internal/base/glob"
 )
 
 // Permission is a set of command groups.

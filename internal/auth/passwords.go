@@ -3,10 +3,11 @@ package auth
 import (
 	"errors"
 	"fmt"
-	"limitd/internal/osutil"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"limitd/internal/base/osutil"
 )
 
 // Limits on passwords.

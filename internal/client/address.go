@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"limitd/internal/auth"
-	"limitd/internal/certs"
+	"limitd/internal/base/certs"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 
 	"github.com/redis/go-redis/v9"
 )

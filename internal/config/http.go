@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"limitd/internal/rateheader"
+	"limitd/internal/api/rateheader"
 )
 
 // HTTP configures the HTTP API and forward-auth.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )

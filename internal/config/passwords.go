@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"limitd/internal/auth"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // readFirstLine reads requirepass_file, whose other lines are not passwords.

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"limitd/cluster"
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 const maxListedPeers = 64

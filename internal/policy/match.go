@@ -9,7 +9,7 @@ import (
 	"sort"
 	"strings"
 
-	"limitd/internal/glob"
+	"limitd/internal/base/glob"
 )
 
 // condition holds if all matchers of any one of its tables match.

@@ -5,7 +5,7 @@ import (
 	"os"
 
 	"limitd/cluster"
-	"limitd/internal/admin"
+	"limitd/internal/service/admin"
 )
 
 var _ admin.Admin = nodeAdmin{}

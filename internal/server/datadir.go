@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"limitd/cluster"
+	"limitd/internal/base/osutil"
 	"limitd/internal/config"
-	"limitd/internal/osutil"
 )
 
 // nodeIDFile keeps the id of a node that runs without a configuration file.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net"
 
-	"limitd/internal/envoy"
-	"limitd/internal/osutil"
+	"limitd/internal/api/envoy"
+	"limitd/internal/base/osutil"
 )
 
 // serveGRPC starts Envoy's rate limit service, if the node has an address for it.

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"limitd/internal/admin"
-	"limitd/internal/httpapi"
-	"limitd/internal/osutil"
-	"limitd/internal/prom"
+	"limitd/internal/api/httpapi"
+	"limitd/internal/api/prom"
+	"limitd/internal/base/osutil"
+	"limitd/internal/service/admin"
 	"limitd/limiter"
 )
 

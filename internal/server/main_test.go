@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) {

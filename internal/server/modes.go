@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/config"
-	"limitd/internal/osutil"
 	"limitd/resp"
 )
 

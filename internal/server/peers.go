@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"limitd/internal/base/peertls"
 	"limitd/internal/config"
-	"limitd/internal/peertls"
 )
 
 // openPeerTLS loads the peer credentials and has SIGHUP reload them.

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"limitd/internal/certs"
+	"limitd/internal/base/certs"
+	"limitd/internal/base/logging"
 	"limitd/internal/config"
-	"limitd/internal/logging"
 )
 
 // reloader applies part of the configuration to a running node.

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"limitd/cluster"
-	"limitd/internal/certs"
+	"limitd/internal/api/envoy"
+	"limitd/internal/base/certs"
+	"limitd/internal/base/osutil"
 	"limitd/internal/config"
-	"limitd/internal/envoy"
-	"limitd/internal/osutil"
 	"limitd/internal/service"
 	"limitd/limiter"
 	"limitd/resp"

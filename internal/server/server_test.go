@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"limitd/cluster"
-	"limitd/internal/admin"
 	"limitd/internal/config"
+	"limitd/internal/service/admin"
 )
 
 // TestWhoElectsItself: what the configuration lists does not tell how many vote.

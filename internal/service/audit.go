@@ -7,7 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/auth"
-	"limitd/internal/logging"
+	"limitd/internal/base/logging"
 	"limitd/internal/policy"
 	"limitd/limiter"
 )

@@ -7,7 +7,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
-	"limitd/internal/testnode"
+	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
 

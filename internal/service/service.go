@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"limitd/algo"
-	"limitd/internal/admin"
 	"limitd/internal/auth"
-	"limitd/internal/metrics"
+	"limitd/internal/service/admin"
+	"limitd/internal/service/metrics"
 	"limitd/limiter"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"limitd/algo"
-	"limitd/internal/admin"
 	"limitd/internal/auth"
+	"limitd/internal/service/admin"
 	"limitd/limiter"
 )
 

@@ -9,7 +9,7 @@ import (
 	"sort"
 	"strings"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/jepsen/check/model"
 	"limitd/jepsen/history"
 	"limitd/trace"

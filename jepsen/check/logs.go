@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // alarms are what no node may print, whatever is done to it.

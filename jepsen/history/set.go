@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/trace"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 func exists(n Node, file string) bool {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // doomedEnv names the directory of a harness that will be killed.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // CPU bounds the processor time of the node's processes, also of later ones.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // TestMain runs the tests in namespaces of their own. Where that cannot be, it says

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 	"limitd/jepsen/history"
 )
 

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/jepsen/lab"
 )
 

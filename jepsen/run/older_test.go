@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 // repository is one with these commits, oldest first: each is what files hold from then

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // ednLine is an operation of a projection.

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // bootTime is CLOCK_BOOTTIME without its system call, which takes up to 0.6 µs, and of which

@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/internal/boltfile"
+	"limitd/internal/base/boltfile"
 	"limitd/snapshot"
 )
 

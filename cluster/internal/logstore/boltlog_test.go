@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/internal/boltfile"
+	"limitd/internal/base/boltfile"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"

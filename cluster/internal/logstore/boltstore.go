@@ -16,8 +16,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"limitd/internal/boltfile"
-	"limitd/internal/osutil"
+	"limitd/internal/base/boltfile"
+	"limitd/internal/base/osutil"
 	"limitd/mutant"
 	"limitd/snapshot"
 )

@@ -7,7 +7,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/snapshot"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/testenv"
+	"limitd/internal/testutil/testenv"
 )
 
 type stoppedClock struct{}

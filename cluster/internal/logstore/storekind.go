@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // The log and the stable store are kept by one of two stores, and a data directory

@@ -16,7 +16,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/walfile"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 const sector = 512

@@ -14,7 +14,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/walfile"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 	"limitd/snapshot"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 const (

@@ -5,7 +5,7 @@ package logstore
 import (
 	"os"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 func syncSegment(f *os.File) error { return osutil.SyncData(f) }

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 const dialTimeout = 2 * time.Second // connect and handshake of a link

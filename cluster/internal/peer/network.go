@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // Network carries the connections between nodes: the machine's, or a simulated one.

@@ -18,7 +18,7 @@ import (
 
 	"limitd/cluster/internal/clock"
 	"limitd/fsm"
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 // What a call asks for. The numbers are on the wire (FORMAT.md).

@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"limitd/internal/peertls"
+	"limitd/internal/base/peertls"
 )
 
 const (

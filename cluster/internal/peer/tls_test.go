@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/fsm"
-	"limitd/internal/peertls"
-	"limitd/internal/testcert"
+	"limitd/internal/base/peertls"
+	"limitd/internal/testutil/testcert"
 )
 
 func credentials(t *testing.T, o peertls.Options, secrets ...string) *peertls.Credentials {

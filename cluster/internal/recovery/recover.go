@@ -11,7 +11,7 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
-	"limitd/internal/osutil"
+	"limitd/internal/base/osutil"
 )
 
 // A cluster that lost its majority for good decides nothing any more. An offline

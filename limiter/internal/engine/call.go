@@ -7,7 +7,7 @@ import (
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/auth"
-	"limitd/internal/txn"
+	"limitd/internal/store/txn"
 )
 
 // MaxParts is the most limits of one TakeAll.

@@ -6,7 +6,7 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/auth"
-	"limitd/internal/data"
+	"limitd/internal/store/data"
 )
 
 // command is a row of the table behind [Command], the generic operation: arguments in,

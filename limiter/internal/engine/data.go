@@ -9,9 +9,9 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/auth"
-	"limitd/internal/data"
-	"limitd/internal/glob"
-	"limitd/internal/txn"
+	"limitd/internal/base/glob"
+	"limitd/internal/store/data"
+	"limitd/internal/store/txn"
 	"limitd/mutant"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/data"
+	"limitd/internal/store/data"
 )
 
 func TestASlidingLogReplicatesOnlyItsChange(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/auth"
-	"limitd/internal/data"
+	"limitd/internal/store/data"
 )
 
 // codec writes and reads the arguments or the answer of one operation. FORMAT.md has the

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"limitd/algo"
-	"limitd/internal/data"
 	"limitd/internal/policy"
+	"limitd/internal/store/data"
 )
 
 // inline is a Compiler that works on its caller's goroutine.

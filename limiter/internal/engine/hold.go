@@ -8,7 +8,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/auth"
 	"limitd/internal/policy"
-	"limitd/internal/txn"
+	"limitd/internal/store/txn"
 )
 
 // Hold names a hold. With TakeAll or Check it asks to reserve; with Settle it says how.

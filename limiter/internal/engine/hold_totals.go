@@ -6,7 +6,7 @@ import (
 	"sort"
 
 	"limitd/algo"
-	"limitd/internal/txn"
+	"limitd/internal/store/txn"
 	"limitd/mutant"
 )
 

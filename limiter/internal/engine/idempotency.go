@@ -10,8 +10,8 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/store/txn"
 	"limitd/internal/syntax"
-	"limitd/internal/txn"
 	"limitd/mutant"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"limitd/algo"
-	"limitd/internal/data"
-	"limitd/internal/txn"
+	"limitd/internal/store/data"
+	"limitd/internal/store/txn"
 )
 
 // Operations on whole keys and namespaces.

@@ -1,8 +1,8 @@
 package engine
 
 import (
-	"limitd/internal/data"
-	"limitd/internal/txn"
+	"limitd/internal/store/data"
+	"limitd/internal/store/txn"
 )
 
 // The last part of Config.MaxMemory is reserved, so that one tenant's keys cannot stop policy

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"limitd/internal/policy"
-	"limitd/internal/txn"
+	"limitd/internal/store/txn"
 )
 
 // KeptVersions is how many versions of the policy document are stored.

@@ -10,7 +10,7 @@ import (
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/policy"
-	"limitd/internal/txn"
+	"limitd/internal/store/txn"
 )
 
 // MaxOverrides bounds the overrides of all policies.

@@ -7,7 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/policy"
-	"limitd/internal/txn"
+	"limitd/internal/store/txn"
 )
 
 // step is a matching rule during a check.

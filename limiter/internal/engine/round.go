@@ -7,8 +7,8 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
-	"limitd/internal/data"
-	"limitd/internal/txn"
+	"limitd/internal/store/data"
+	"limitd/internal/store/txn"
 )
 
 const (

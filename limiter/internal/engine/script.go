@@ -8,9 +8,9 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/auth"
-	"limitd/internal/data"
-	"limitd/internal/script"
-	"limitd/internal/txn"
+	"limitd/internal/store/data"
+	"limitd/internal/store/script"
+	"limitd/internal/store/txn"
 	"limitd/mutant"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"limitd/algo"
-	"limitd/internal/data"
+	"limitd/internal/store/data"
 	"limitd/internal/syntax"
 )
 

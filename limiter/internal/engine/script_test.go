@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"limitd/internal/data"
+	"limitd/internal/store/data"
 )
 
 // fill makes the key k a collection of n entries. entry returns the arguments that add one.

@@ -3,7 +3,7 @@ package engine
 import (
 	"strings"
 
-	"limitd/internal/data"
+	"limitd/internal/store/data"
 	"limitd/mutant"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
-	"limitd/internal/txn"
+	"limitd/internal/store/txn"
 	"limitd/mutant"
 )
 

@@ -1,0 +1,185 @@
+package envoy
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
+	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"limitd/algo"
+	"limitd/internal/api/envoyconf"
+	"limitd/internal/api/rateheader"
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/internal/service"
+	"limitd/limiter"
+)
+
+// ShouldRateLimit checks the descriptors under the policy that the domain names.
+func (s *Server) ShouldRateLimit(ctx context.Context, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
+	u, err := s.authenticate(ctx)
+	if err != nil {
+		return nil, s.statusOf(err)
+	}
+	began := time.Now()
+	reply, err := s.decide(u, q)
+	s.stats.Add(1, 1, time.Since(began))
+	if failed, ok := errors.AsType[*service.CallError](err); ok && failed.Status == limiter.NoPolicy {
+		// Like envoyproxy/ratelimit, so that a gateway can be set up before its limits.
+		s.cfg.Service.Metrics.CountError([]byte("NODOMAIN"))
+		reply = &rls.RateLimitResponse{OverallCode: rls.RateLimitResponse_OK}
+		for range q.Descriptors {
+			reply.Statuses = append(reply.Statuses, &rls.RateLimitResponse_DescriptorStatus{Code: rls.RateLimitResponse_OK})
+		}
+	} else if err != nil {
+		return nil, s.statusOf(err)
+	}
+	return reply, nil
+}
+
+func (s *Server) decide(u *auth.User, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
+	if q.Domain == "" || len(q.Descriptors) == 0 || len(q.Descriptors) > limiter.MaxParts {
+		return nil, fmt.Errorf("a request needs a domain and 1 to %d descriptors", limiter.MaxParts)
+	}
+	p, err := s.cfg.Service.GatewayPolicy(u, envoyconf.Name(q.Domain))
+	if err != nil {
+		return nil, err
+	}
+	chunk, call := service.NewCall(limiter.Check)
+	defer service.Recycle(chunk)
+	call.Body = chunk.NewCheck([]byte(p.Name))
+	k := call.Body.Check
+	for i, d := range q.Descriptors {
+		if err := describe(k.AddItem(int64(max(1, q.HitsAddend))), d, p); err != nil {
+			return nil, fmt.Errorf("descriptor %d: %w", i, err)
+		}
+	}
+	if err := s.cfg.Service.Decide(u, chunk, 0, nil); err != nil {
+		return nil, err
+	}
+	reply := &rls.RateLimitResponse{OverallCode: codeOf(&k.Result)}
+	for i := range k.Items {
+		reply.Statuses = append(reply.Statuses, descriptorStatus(&k.Items[i].Result))
+	}
+	s.cfg.Dialects.Write(&k.Result, k.Headers, func(name, value string) {
+		reply.ResponseHeadersToAdd = append(reply.ResponseHeadersToAdd, &core.HeaderValue{Key: name, Value: value})
+	})
+	return reply, nil
+}
+
+// describe fills an item from a descriptor.
+func describe(it *limiter.Item, d *common.RateLimitDescriptor, p *policy.Policy) (err error) {
+	if len(d.Entries) >= policy.MaxAttributes {
+		return fmt.Errorf("it has more than %d entries", policy.MaxAttributes-1)
+	}
+	if d.HitsAddend != nil { // 0 asks whether anything is left
+		it.Cost, it.Peek = int64(min(max(1, d.HitsAddend.Value), math.MaxInt64)), d.HitsAddend.Value == 0
+	}
+	if d.IsNegativeHits && !it.Peek {
+		it.Cost = -it.Cost
+	}
+	names := make([]string, 0, 8)
+	for _, e := range d.Entries {
+		name := envoyconf.Attribute(e.Key, names)
+		names = append(names, name)
+		it.Attrs = append(it.Attrs, policy.Attr{Name: []byte(name), Value: shorten(e.Value, p.TypeOf(name))})
+	}
+	it.Attrs = append(it.Attrs, policy.Attr{Name: []byte(envoyconf.Shape), Value: []byte(strings.Join(names, ","))})
+	if l := d.Limit; l != nil {
+		it.OwnLimit, err = envoyconf.Limit(l.RequestsPerUnit, l.Unit.String(), l.UnitMultiplier.GetValue())
+	}
+	return err
+}
+
+// shorten keeps an end user's long header or URL from failing the call, which Envoy would
+// admit by default. Long text keeps its ends, for patterns, around a hash.
+func shorten(value, kind string) []byte {
+	const kept = 512
+	if kind == "path" {
+		value, _, _ = strings.Cut(value, "?")
+	}
+	switch {
+	case len(value) <= policy.MaxValue:
+		return []byte(value)
+	case kind == "lower" || kind == "email": // other spellings must get the same hash
+		return shorten(strings.ToLower(strings.TrimSpace(value)), "text")
+	case kind == "path":
+		if normal, err := policy.NormalPath(value); err == nil {
+			return shorten(pathEscaper.Replace(string(shorten(normal, "text"))), "text")
+		}
+	}
+	return fmt.Appendf(nil, "%s%x%s", value[:kept], sha256.Sum256([]byte(value)), value[len(value)-kept:])
+}
+
+var pathEscaper = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
+
+func codeOf(r *limiter.Result) rls.RateLimitResponse_Code {
+	if r.Allowed {
+		return rls.RateLimitResponse_OK
+	}
+	return rls.RateLimitResponse_OVER_LIMIT
+}
+
+func descriptorStatus(r *limiter.Result) *rls.RateLimitResponse_DescriptorStatus {
+	st := &rls.RateLimitResponse_DescriptorStatus{Code: codeOf(r)}
+	if r.Limit == limiter.Unlimited {
+		return st
+	}
+	st.LimitRemaining, st.CurrentLimit = clamp(r.Remaining), currentLimit(r)
+	st.DurationUntilReset = &durationpb.Duration{Seconds: algo.CeilSeconds(r.ResetAfter)}
+	if !r.Allowed {
+		st.DurationUntilReset.Seconds = rateheader.RetryAfter(r)
+	}
+	return st
+}
+
+var longestFirst = []string{"YEAR", "MONTH", "WEEK", "DAY", "HOUR", "MINUTE", "SECOND"}
+
+// currentLimit states a period in the longest unit that divides it. The unit stays unknown
+// for a fraction of a second.
+func currentLimit(r *limiter.Result) *rls.RateLimitResponse_RateLimit {
+	l := &rls.RateLimitResponse_RateLimit{Name: r.Rule, RequestsPerUnit: clamp(r.Quota)}
+	for _, unit := range longestFirst {
+		if length := envoyconf.UnitSeconds[unit] * 1e9; r.Window > 0 && r.Window%length == 0 {
+			l.Unit = rls.RateLimitResponse_RateLimit_Unit(rls.RateLimitResponse_RateLimit_Unit_value[unit])
+			if r.Window > length {
+				l.UnitMultiplier = wrapperspb.UInt32(clamp(r.Window / length))
+			}
+			break
+		}
+	}
+	return l
+}
+
+func clamp(n int64) uint32 { return uint32(min(n, math.MaxUint32)) }
+
+// statusOf counts an error and gives it a gRPC code. Unavailable is safe to retry.
+func (s *Server) statusOf(err error) error {
+	code, prefix := codes.InvalidArgument, "ERR"
+	switch failed, ok := errors.AsType[*service.CallError](err); {
+	case err == auth.ErrNoAuth:
+		code, prefix = codes.Unauthenticated, "NOAUTH"
+	case err == auth.ErrCommand || err == auth.ErrPolicy:
+		code, prefix = codes.PermissionDenied, "NOPERM"
+	case !ok || failed.Status == limiter.Invalid:
+	case failed.Status == limiter.InDoubt:
+		code, prefix = codes.DeadlineExceeded, "INDOUBT"
+	case failed.Status.Code() == "err":
+		code = codes.FailedPrecondition
+	default:
+		code, prefix = codes.Unavailable, strings.ToUpper(failed.Status.Code())
+	}
+	s.cfg.Service.Metrics.CountError([]byte(prefix))
+	return status.Error(code, err.Error())
+}

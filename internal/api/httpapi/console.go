@@ -1,0 +1,135 @@
+package httpapi
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"limitd/algo"
+	"limitd/internal/api/console"
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/internal/service"
+	"limitd/limiter"
+)
+
+// consoleRoutes registers the console's files, which need no login, and its private API.
+func (s *Server) consoleRoutes(mux *http.ServeMux) {
+	mux.Handle("GET /{$}", s.protect(http.HandlerFunc(console.Serve)))
+	mux.Handle("GET /console/{file...}", s.protect(http.HandlerFunc(console.Serve)))
+	mux.Handle("GET /console/api/overview", s.consoleAPI(s.consoleOverview))
+	mux.Handle("GET /console/api/session", s.consoleAPI(s.consoleSession))
+	mux.Handle("POST /console/api/lookup", s.consoleAPI(s.consoleLookup))
+	mux.Handle("POST /console/api/reset", s.consoleAPI(s.consoleReset))
+}
+
+// consoleAPI is like require, but its challenge does not open the browser's password dialog.
+func (s *Server) consoleAPI(serve func(http.ResponseWriter, *http.Request, *auth.User) error) http.Handler {
+	return s.protect(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if u := s.authenticate(w, r, "Authorization"); u == nil {
+			w.Header().Set("WWW-Authenticate", `Bearer realm="limitd"`)
+			s.fail(w, refuse(http.StatusUnauthorized, "unauthorized", "Wrong user name or password."))
+		} else if u.Authorize(auth.MayRead) != nil {
+			s.fail(w, refuse(http.StatusForbidden, "read_required", `The console needs a user with the command group "read".`))
+		} else if err := serve(w, r, u); err != nil {
+			s.fail(w, err)
+		}
+	}))
+}
+
+func (s *Server) consoleOverview(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	db, err := queryNumber(r, "db", 0)
+	if err != nil || db >= limiter.Namespaces {
+		return fmt.Errorf("db must be 0 to %d", limiter.Namespaces-1)
+	}
+	o, err := s.cfg.Service.Overview(u, r.URL.Query().Get("policy"), uint8(db))
+	return answer(w, o, err)
+}
+
+func (s *Server) consoleSession(w http.ResponseWriter, _ *http.Request, u *auth.User) error {
+	doc, version := s.cfg.Service.Policies()
+	var policies []object
+	for _, name := range slices.Sorted(maps.Keys(doc.Policies)) {
+		if p := doc.Policies[name]; u.MayUsePolicy(name) {
+			var attrs []object
+			for _, a := range p.Attributes() {
+				attrs = append(attrs, object{"name": a, "type": p.TypeOf(a)})
+			}
+			policies = append(policies, object{"name": name, "attributes": attrs})
+		}
+	}
+	return answer(w, object{"user": u.Name, "policy_version": version, "policies": policies}, nil)
+}
+
+// subject is a policy's caller or a plain key. Values may be quoted, so that a form can name any bytes.
+type subject struct {
+	caller
+	Policy string `json:"policy"`
+	Key    string `json:"key"`
+	DB     uint8  `json:"db"`
+}
+
+func readSubject(w http.ResponseWriter, r *http.Request) (q subject, attrs []policy.Attr, err error) {
+	if attrs, err = q.read(w, r, &q); err == nil && (q.Policy == "") == (q.Key == "") {
+		err = errors.New("either a policy or a key is required")
+	}
+	return q, attrs, err
+}
+
+func (q *subject) call(op limiter.Op) limiter.Call {
+	return limiter.Call{Op: op, NS: q.DB, Key: policy.Unquote(q.Key)}
+}
+
+func (q *subject) reset(attrs []policy.Attr) limiter.Call {
+	if q.Policy == "" {
+		return q.call(limiter.Reset)
+	}
+	return service.ResetCall(q.Policy, q.Rule, attrs)
+}
+
+func (s *Server) consoleLookup(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	q, attrs, err := readSubject(w, r)
+	if err != nil {
+		return err
+	}
+	var rules []limiter.RuleState
+	var records []object
+	if q.Policy != "" {
+		rules, err = s.cfg.Service.Explain(u, q.Policy, attrs, 1)
+	} else {
+		records, err = s.keyRecords(u, q.call(limiter.List))
+	}
+	return answer(w, object{"rules": rules, "records": records, "may_reset": s.cfg.Service.Verify(u, new(q.reset(attrs))) == nil}, err)
+}
+
+func (s *Server) keyRecords(u *auth.User, list limiter.Call) (records []object, err error) {
+	chunk := limiter.Chunk{Calls: []limiter.Call{list}}
+	if err := s.cfg.Service.Decide(u, &chunk, 0, nil); err != nil {
+		return nil, err
+	}
+	for _, p := range chunk.Calls[0].Parts {
+		ident, held := bytes.CutPrefix(p.Ident, []byte{algo.HeldKind})
+		if id, err := algo.ReadIdent(ident); err == nil {
+			records = append(records, object{
+				"algorithm": id.Algorithm.Name(), "period": id.String(), "held": held,
+				"usage": p.N, "expires_ms": limiter.Millis(p.Verdict.ResetAfter),
+			})
+		}
+	}
+	return records, nil
+}
+
+func (s *Server) consoleReset(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	q, attrs, err := readSubject(w, r)
+	if err != nil {
+		return err
+	}
+	if q.Policy == "" {
+		return s.count(w, u, "reset", q.reset(nil))
+	}
+	reply, err := s.cfg.Service.Run(u, q.reset(attrs))
+	return answer(w, object{"reset": reply.Int}, err)
+}

@@ -1,0 +1,142 @@
+package httpapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"limitd/internal/api/rateheader"
+	"limitd/internal/auth"
+	"limitd/internal/service"
+	"limitd/limiter"
+)
+
+// A forward-auth request carries the end user's headers, and its answer may be relayed to
+// them. So the proxy has its own headers, and Origin says nothing about who is calling.
+// Other web sites are kept out because they cannot add the required X-Forwarded headers
+// without a CORS preflight, which fails.
+const (
+	proxyLogin   = "Limitd-Authorization"
+	requestID    = "Limitd-Request-Id"
+	requestIDTTL = 15 * time.Second // longer than a proxy retries
+
+	refusalLogInterval = 10 * time.Second
+)
+
+// forwardAuth decides a request that a proxy describes. With once, the proxy names each
+// request, so that repeating the check does not charge it again.
+func (s *Server) forwardAuth(nginx, once bool) http.Handler {
+	stats := s.cfg.Service.Metrics.Command("http.auth")
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		began := time.Now()
+		if nginx {
+			w = nginxWriter{w}
+		}
+		u, delay, err := s.checkForwarded(w, r, once)
+		stats.Add(1, 1, time.Since(began))
+		if delay > 0 {
+			err = s.pace(w, r, u, delay)
+		}
+		if err != nil {
+			if nginx { // for its access log, as it discards the body
+				w.Header().Set("Limitd-Error", strconv.QuoteToASCII(fmt.Sprintf("%.200s", err)))
+			}
+			s.fail(w, s.forEndUser(r, problemOf(err)))
+		}
+	})
+}
+
+// forEndUser removes what only the operator should read from an error, and logs it instead.
+// A fault in the proxy's setup becomes a 500, so that it does not look like the site's own 403 or 404.
+func (s *Server) forEndUser(r *http.Request, p *problem) *problem {
+	if p.Status == http.StatusServiceUnavailable {
+		public := refuse(p.Status, p.Summary.Code, "the request could not be checked; try again")
+		public.MayHaveCharged = p.MayHaveCharged
+		return public
+	}
+	public, sample := p, &s.badRequestLog
+	if p.Status != http.StatusBadRequest {
+		public, sample = refuse(http.StatusInternalServerError, p.Summary.Code, "the request could not be checked"), &s.badSetupLog
+	}
+	sample.Do(func() {
+		s.cfg.Log.Warn("forward-auth request refused", "proxy", r.RemoteAddr, "code", p.Summary.Code, "error", fmt.Sprintf("%.200s", p.Detail))
+	})
+	return public
+}
+
+// checkForwarded writes a denial, or only the headers of an admission.
+func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once bool) (u *auth.User, delay time.Duration, err error) {
+	if err := s.checkExposure(r); err != nil {
+		return nil, 0, err
+	}
+	if peer := parseAddr(r.RemoteAddr); !peer.IsLoopback() && !s.trusts(peer) {
+		return nil, 0, refuse(http.StatusForbidden, "untrusted_proxy", "the proxy's address is not in http.trusted_proxies")
+	}
+	u = s.authenticate(w, r, proxyLogin)
+	if u == nil { // 401 would ask the end user for a password
+		return nil, 0, refuse(http.StatusForbidden, "unauthorized_proxy", "the proxy must send valid credentials in "+proxyLogin)
+	}
+	r.Header.Del(proxyLogin) // no policy may turn it into a key
+	p, err := s.cfg.Service.GatewayPolicy(u, r.PathValue("policy"))
+	if err != nil {
+		return nil, 0, err
+	}
+	chunk, call := service.NewCall(limiter.Check)
+	defer service.Recycle(chunk)
+	call.Body = chunk.NewCheck([]byte(p.Name))
+	k := call.Body.Check
+	item := k.AddItem(1)
+	if item.Attrs, err = s.appendForwarded(item.Attrs, r.Header, p); err != nil {
+		return nil, 0, err
+	}
+	if once {
+		if call.ID = []byte(r.Header.Get(requestID)); len(call.ID) == 0 || len(r.Header[requestID]) > 1 {
+			return nil, 0, errors.New("the proxy must send one " + requestID)
+		}
+		// A proxy may check one request against several policies.
+		call.ID = append(append(call.ID, ' '), p.Name...)
+		call.Body.IDTTL = int64(min(requestIDTTL, s.cfg.Service.MaxHold()))
+	}
+	if err := s.cfg.Service.Decide(u, chunk, 0, nil); err != nil {
+		return nil, 0, err
+	}
+	s.writeHeaders(w, &k.Result, k.Headers)
+	if !k.Allowed {
+		writeEncoded(w, rateheader.Status(&k.Result), make(fields, 0, 512).raw("{").denial(&k.Result, p.Name, k.Headers).end("}\n"))
+		return nil, 0, nil
+	}
+	return u, time.Duration(k.Delay), nil
+}
+
+// pace waits out the delay of a leaky limit, which a proxy cannot do.
+func (s *Server) pace(w http.ResponseWriter, r *http.Request, u *auth.User, delay time.Duration) error {
+	if ctx, done, err := s.beginWait(w, r, u, delay); err == nil {
+		defer done()
+		if delay <= limiter.MaxWait {
+			select {
+			case <-time.After(delay):
+				return nil
+			case <-ctx.Done():
+			}
+		}
+	}
+	p := refuse(http.StatusServiceUnavailable, "busy", "the request could not wait for its turn")
+	p.MayHaveCharged = true
+	return p
+}
+
+// nginxWriter turns every refusal into a 403 with the real status in a header, because
+// auth_request passes on no other. It drops the body, at which nginx would disconnect.
+type nginxWriter struct{ http.ResponseWriter }
+
+func (w nginxWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w nginxWriter) Write(p []byte) (int, error) { return len(p), nil }
+
+func (w nginxWriter) WriteHeader(status int) {
+	w.Header().Del("Content-Type")
+	w.Header().Set("Content-Length", "0")
+	w.Header().Set("Limitd-Status", strconv.Itoa(status))
+	w.ResponseWriter.WriteHeader(http.StatusForbidden)
+}

@@ -1,0 +1,175 @@
+// Package calltrace reads recorded calls for simulation: delimited text, JSON lines and
+// nginx or Apache access logs. It detects the format, picks the time, cost and key
+// columns, and returns the calls in time order using bounded memory.
+//
+// What the reader has to assume is reported through Options.Warn. What it cannot read is
+// an error that names the line. Messages refer to the flags that Options mirrors.
+package calltrace
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"limitd/internal/base/osutil"
+)
+
+// Limits on the input.
+const (
+	MaxRow         = 1 << 20 // bytes in a row
+	MaxValue       = 4096    // bytes in a time, cost or key
+	MaxCost        = 1 << 61 // in either direction
+	DefaultReorder = 100_000
+	MaxReorder     = 10_000_000
+)
+
+// None, as Options.Cost or Options.Key, says that the trace has no such column.
+const None = "none"
+
+// Call is one row of a trace.
+type Call struct {
+	Line int
+	Text string // the time as written
+	At   int64  // ns since 1970
+	Cost int64  // 0 is a peek, below 0 a refund
+	Key  string
+
+	Fields []string // one for each of Options.Fields
+}
+
+// Options override what the reader detects. The zero value is valid.
+type Options struct {
+	Time, Cost, Key string         // --time-column and so on: a name, or a position from 1
+	Unit            string         // --time-unit of numeric times: s, ms, us or ns
+	DateOrder       string         // --date-order of dates like 03/04/2026: dmy or mdy
+	Zone            *time.Location // --time-zone of times without an offset; nil: UTC
+	Reorder         int            // --reorder: how many rows late a row may be
+	Warn            func(string)   // called once per kind of assumption
+
+	// With Fields, there is no key, and only a column named cost is taken for the cost.
+	Fields []Field
+}
+
+// Reader reads one trace.
+type Reader struct {
+	name   string
+	opts   Options
+	warned map[string]bool
+	lines  *lines
+	decode func(row string) (values, error) // set by detect
+	finish func() error                     // checks the whole trace; may be nil
+	times  timeParser
+	keyed  bool
+
+	fieldNames []string // the columns of opts.Fields
+	fieldCols  []int    // their positions, except in JSON
+	fields     []string // their values in the current row; filled by decode
+
+	pending sorter
+	last    Call  // the last call returned
+	err     error // returned once pending is empty
+}
+
+// NewReader checks the options and detects the format. name is used in messages.
+func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
+	switch {
+	case o.Unit != "" && unitDigits[o.Unit] == 0:
+		return nil, fmt.Errorf("--time-unit must be s, ms, us or ns, not %q", o.Unit)
+	case o.DateOrder != "" && o.DateOrder != "dmy" && o.DateOrder != "mdy":
+		return nil, fmt.Errorf("--date-order must be dmy or mdy, not %q", o.DateOrder)
+	case o.Reorder < 0 || o.Reorder > MaxReorder:
+		return nil, fmt.Errorf("--reorder must be 0 to %d, not %d", MaxReorder, o.Reorder)
+	case o.Time == None:
+		return nil, fmt.Errorf("--time-column cannot be %s: every call needs a time", None)
+	}
+	r := &Reader{name: name, opts: o, warned: map[string]bool{}, fieldNames: make([]string, len(o.Fields))}
+	r.times = timeParser{unit: o.Unit, order: o.DateOrder, zone: o.Zone, warn: r.warn}
+	var err error
+	if r.lines, err = newLines(in); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, plain(err))
+	}
+	if err := r.detect(); err != nil {
+		return nil, r.At(r.lines.number+1, err)
+	}
+	return r, nil
+}
+
+// Name returns the name given to NewReader.
+func (r *Reader) Name() string { return r.name }
+
+// Keyed reports whether the rows read so far have a key column.
+func (r *Reader) Keyed() bool { return r.keyed }
+
+// At adds the trace's name and a line number to err.
+func (r *Reader) At(line int, err error) error {
+	return fmt.Errorf("%s:%d: %w", r.name, line, plain(err))
+}
+
+// plain rewords an error from reading the file.
+func plain(err error) error {
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		return errors.New("the file is truncated")
+	}
+	return osutil.Cause(err)
+}
+
+// Next returns the next call by time, and io.EOF after the last. Calls at the same time
+// keep the order of the file. The calls before a bad row are returned before its error.
+func (r *Reader) Next() (Call, error) {
+	for r.err == nil && r.pending.len() <= r.opts.Reorder {
+		r.err = r.read()
+	}
+	if r.pending.len() > 0 {
+		r.last = r.pending.pop()
+		return r.last, nil
+	}
+	if r.err == io.EOF && r.pending.moved > 0 {
+		r.warn("sorted the calls by time; rows out of order: %d", r.pending.moved)
+	}
+	r.pending = sorter{}
+	return Call{}, r.err
+}
+
+// read adds the next row's call, if it has one, to pending.
+func (r *Reader) read() error {
+	row, err := r.lines.next()
+	line := r.lines.number
+	switch {
+	case err == io.EOF && r.finish != nil:
+		return cmp.Or(r.finish(), err)
+	case err == io.EOF:
+		return err
+	case err != nil:
+		return r.At(line, err)
+	case blank(row):
+		return nil
+	}
+	if r.opts.Fields != nil {
+		r.fields = make([]string, len(r.opts.Fields))
+	}
+	v, err := r.decode(row)
+	if err == errSkip {
+		return nil
+	} else if err != nil {
+		return r.At(line, err)
+	}
+	c, err := r.call(line, v)
+	if err != nil {
+		return r.At(line, err)
+	}
+	if c.At < r.last.At {
+		return r.At(line, fmt.Errorf("time %s is before the one of line %d, %s, and more than %d rows late; sort the file or raise --reorder",
+			c.Text, r.last.Line, r.last.Text, r.opts.Reorder))
+	}
+	r.pending.push(c)
+	return nil
+}
+
+func (r *Reader) warn(format string, args ...any) {
+	if r.opts.Warn != nil && !r.warned[format] {
+		r.warned[format] = true
+		r.opts.Warn(r.name + ": " + fmt.Sprintf(format, args...))
+	}
+}
