@@ -17,7 +17,7 @@ func degradable(onError string) Call {
 
 func TestDegradedChecksHonourWhatTheNodeKnows(t *testing.T) {
 	for _, onError := range []string{"open", "local"} {
-		for _, fault := range []string{"no quorum", "low disk", "full memory", "too many IDs", "loading", "full queue"} {
+		for _, fault := range []string{"no quorum", "low disk", "full memory", "loading", "full queue"} {
 			t.Run(onError+"/"+fault, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					f := newFake()
@@ -36,8 +36,6 @@ func TestDegradedChecksHonourWhatTheNodeKnows(t *testing.T) {
 							c.DiskLow = func() bool { return true }
 						case "full memory":
 							c.MaxMemory = 1
-						case "too many IDs":
-							c.MaxIDs = 0
 						case "loading":
 							c.Loading = func() bool { return true }
 						case "full queue":
@@ -114,5 +112,24 @@ func TestADegradedAdmissionLeavesNoHold(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestNoRoomForAnIDDoesNotSwitchTheLimitOff(t *testing.T) {
+	for name, full := range map[string]func(*Config){"memory": func(c *Config) { c.MaxMemory = 1 }, "IDs": func(c *Config) { c.MaxIDs = 0 }} {
+		for _, charge := range []string{"now", "always"} {
+			f := newFake()
+			f.version.Store(fsm.VersionAlways)
+			healthy := f.limiter(t, nil)
+			ask(healthy, setCall(fmt.Sprintf(`policy.p = {on_error="open", rule=[{name="r", by="u", limits="fixed:3/1d", charge=%q}]}`, charge)))
+			ask(healthy, checkCall(1, "u=a"))
+			l := f.limiter(t, full)
+			for i := range 5 {
+				c := ask(l, withID(checkCall(1, "u=a"), fmt.Sprint(i)))
+				if c.Status != OK || c.Verdict.Allowed != (i < 2) {
+					t.Errorf("no %s, charge %s, call %d: %v, %+v", name, charge, i, c.Status, c.Body.Check.Result)
+				}
+			}
+		}
 	}
 }

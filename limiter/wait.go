@@ -58,20 +58,25 @@ var tooManyWaiters = fmt.Sprintf("BUSY %d calls are already waiting on this node
 // Wait is Do for a chunk of one decision, which it repeats until the call is admitted,
 // fails, can never pass, or d is over. When cancel is closed, the last denial stands.
 func (l *Limiter) Wait(chunk *Chunk, d time.Duration, cancel <-chan struct{}) {
+	l.WaitWhile(chunk, d, cancel, func() bool { return true })
+}
+
+// WaitWhile is Wait, but it also ends if permitted returns false, which it asks before each repeat.
+func (l *Limiter) WaitWhile(chunk *Chunk, d time.Duration, cancel <-chan struct{}, permitted func() bool) {
 	c, began := &chunk.Calls[0], l.now()
 	deadline := time.NewTimer(d)
 	defer deadline.Stop()
 	l.answer(chunk)
 	took := l.now() - began
 	for again := true; again && l.engine.Obstacle(c) != ""; {
-		again = l.waitInLine(chunk, deadline.C, cancel)
+		again = l.waitInLine(chunk, deadline.C, cancel, permitted)
 	}
 	l.count(chunk.Calls, l.now()-took)
 }
 
 // waitInLine reports true when the call is no longer denied by the same limit, and false
 // when the wait has ended.
-func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-chan struct{}) bool {
+func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-chan struct{}, permitted func() bool) bool {
 	c := &chunk.Calls[0]
 	slot := l.waiters.slots.Acquire(uint64(c.Owner), MaxWaiters)
 	if slot == nil {
@@ -104,6 +109,9 @@ func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-c
 		case <-cancel:
 			return false
 		default:
+		}
+		if !permitted() {
+			return false
 		}
 		engine.TakeLocalDenial(c)
 		if l.answer(chunk); over || l.engine.Obstacle(c) != name {

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"crypto/sha256"
 	"io"
 	"strings"
 	"testing"
@@ -36,6 +37,21 @@ func TestWaitBlocksOnlyWhatFollowsIt(t *testing.T) {
 	waiters(1)
 	go srv.Drain(time.Minute)
 	expectClosed(t, c, "*7\r\n:0\r\n"+state+":1000\r\n:1000\r\n:0\r\n:1803902401000\r\n")
+}
+
+func TestAWaiterLosesItsTurnWithItsPermission(t *testing.T) {
+	cluster := testnode.New(t, nil)
+	srv, addr := listen(t, Config{}, cluster.Follower)
+	allow := func(keys ...string) {
+		srv.svc.Users.Replace([]User{{Name: "app", Password: sha256.Sum256([]byte("pw")), May: MayLimit, Keys: keys}})
+	}
+	allow("k")
+	c := dial(t, addr)
+	io.WriteString(c, "AUTH app pw\r\nRL.TAKE k 1/1s\r\nRL.TAKE k 1/1s WAIT 10m\r\n")
+	expect(t, c, "+OK\r\n*7\r\n:1\r\n:1\r\n:0\r\n:0\r\n:1000\r\n:0\r\n:1803902400000\r\n")
+	eventually(t, "it waits", func() bool { return cluster.Follower.Stats().Waiters == 1 })
+	allow("other")
+	expect(t, c, "-NOPERM")
 }
 
 func TestOnlyDocumentsMayExceedTheRequestBounds(t *testing.T) {

@@ -18,6 +18,9 @@ func (c *compiler) review(r *Rule, n node) {
 		c.resets = append(c.resets, reset{r, n.get("reset_on_success")})
 	}
 	n = n.into(&c.doc.Warnings)
+	if r.ResetOnSuccess && r.Budget == "" && r.sharedKey() { // right for a circuit breaker, wrong for logins
+		n.get("reset_on_success").fail("callers share this rule's key, so a success of any clears it for all; add by if that is not intended")
+	}
 	if r.Cost == 0 && r.Budget == "" && slices.ContainsFunc(r.Limits, func(l algo.Limit) bool { return l.Burst > 0 }) {
 		n.get("cost").fail("a cost of 0 never uses up a limit; remove it")
 	}

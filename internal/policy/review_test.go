@@ -12,6 +12,8 @@ func TestWarnings(t *testing.T) {
 		`limits = "1/1s", when = {u = "ｆree"}`:                      `"\uff46ree" has`,
 		`limits = "1/1s", when = {u = "Ann Lée"}`:                   "",
 		`tier_by = "t", tiers = {"a\u200b" = "1/1s", default = []}`: "invisible",
+		`limits = "1/1s", reset_on_success = true`:                  "callers share",
+		`limits = "1/1s", reset_on_success = true, by = "u"`:        "",
 		`limits = "0/1s", cost = 0`:                                 "",
 		`tier_by = "t", tiers = {a = [], default = "a"}`:            "tiers: no tier",
 		`tier_by = "t", tiers = {a = "1/1s", default = []}`:         "",

@@ -44,8 +44,15 @@ func (s *Service) Wait(u *auth.User, chunk *limiter.Chunk, d time.Duration, canc
 	if err := s.admit(u, chunk.Calls, false); err != nil {
 		return err
 	}
-	s.full.Wait(chunk, d, cancel)
-	return nil
+	var revoked error
+	loaded := s.Users.Current(u)
+	s.full.WaitWhile(chunk, d, cancel, func() bool {
+		if now := s.Users.Current(u); now != loaded { // the users were reloaded
+			loaded, revoked = now, s.Verify(now, &chunk.Calls[0])
+		}
+		return revoked == nil
+	})
+	return revoked
 }
 
 func command(name string, attrs []policy.Attr, args ...string) limiter.Call {

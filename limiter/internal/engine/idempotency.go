@@ -241,10 +241,15 @@ func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
 	return true
 }
 
-func (r *Round) rememberCheck(c *Call, digest [16]byte) {
+// rememberCheck stores the answer under the ID. If there is no room and the ID is expendable,
+// the answer stands without it, and a retry is charged again.
+func (r *Round) rememberCheck(c *Call, digest [16]byte, expendable bool) {
 	c.Status = r.countID(c, c.Owner)
 	r.next = checkAnswer.append(append(append(r.next[:0], storedCheck), digest[:]...), c)
 	r.put(c, c.idKey(), c.Owner.ident(), r.next, r.idExpiry(c))
+	if expendable && (c.Status == OOM || c.Status == IDsFull) {
+		c.fail(OK, "")
+	}
 }
 
 // commitID lets retries of the check that made a hold get its answer for as long as its ID

@@ -2,7 +2,7 @@ package engine
 
 import "encoding/binary"
 
-// execWork bounds the work of one Exec, which no other call can interrupt. See Round.work.
+// execWork bounds the work of one Exec besides its heaviest call, because nothing can interrupt it. See Round.work.
 const execWork = 4 * roundWork
 
 // exec decides the calls of a transaction. As in Redis, a call that is denied or fails
@@ -10,16 +10,18 @@ const execWork = 4 * roundWork
 func (r *Round) exec(c *Call) {
 	r.inExec = true
 	r.atomically(c, func() {
-		budget := r.work() + execWork
+		budget, heaviest := r.work()+execWork, 0
 		for i := range c.Body.Calls {
 			sub := &c.Body.Calls[i]
+			before := r.work()
 			r.decide(sub)
+			heaviest = max(heaviest, r.work()-before) // any single command must work, or it would jam its key
 			c.changes = c.changes || sub.changes
 			if sub.Status == Conflict { // a watched key has changed
 				c.Status = Conflict
 				return
 			}
-			if sub.Status == TooLarge || r.work() > budget {
+			if sub.Status == TooLarge || r.work()-heaviest > budget {
 				c.Status = TooLarge
 				return
 			}

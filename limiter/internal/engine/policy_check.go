@@ -87,7 +87,9 @@ func (r *Round) admit(c *Call, reserves bool, digest [16]byte) {
 			r.createHold(c, h)
 		}
 		if len(c.ID) > 0 && (charged || h != nil) && c.Status == OK {
-			r.rememberCheck(c, digest)
+			// An error would be answered by on_error, which would neither charge nor limit.
+			degrades := c.Body.Check.planned.OnError != policy.FailClosed
+			r.rememberCheck(c, digest, degrades)
 		}
 	})
 	if c.Status == overdrawn {
@@ -213,17 +215,20 @@ func (r *Round) recordDenied(c *Call, digest [16]byte) {
 		c.Body.Check.Recorded = c.changes
 		r.summarise(c, func(s *step) *Result { return &s.before })
 		if len(c.ID) > 0 && c.changes {
-			r.rememberCheck(c, digest)
+			r.rememberCheck(c, digest, true)
 		}
 	})
 }
 
 // recordStep records a step's cost past its limits, and updates s.before for the new usage.
 func (r *Round) recordStep(c *Call, s *step) {
-	after := unlimited
+	after, cost := unlimited, s.Cost
+	if s.Rule.MaxCost >= 0 { // one absurd report must not lock the key for years
+		cost = min(cost, s.Rule.MaxCost)
+	}
 	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
 		l, v := &s.limits[i], algo.Verdict{}
-		_, left := r.charge(c, s.key, l, s.Cost, 0, s.Cost > 0, &v)
+		_, left := r.charge(c, s.key, l, cost, 0, cost > 0, &v)
 		if s.Cost > 0 {
 			r.blockIfExhausted(c, s.key, &s.Rule.Terms, left)
 		}

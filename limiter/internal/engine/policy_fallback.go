@@ -53,12 +53,15 @@ func (e *Engine) Degrade(c *Call, o Outage) (cancel *Call) {
 		return nil
 	}
 	applied.summarise(c, (*step).firmDenial)
-	if !k.Allowed {
-		return nil
-	}
+	denied := !k.Allowed
 	c.At = o.Date
-	if p.OnError == policy.FailLocal {
+	if p.OnError == policy.FailLocal && (!denied || applied.anySpent(c)) {
 		e.decideLocally(c, applied, o.Voters)
+	}
+	if denied {
+		c.fail(OK, "")
+		applied.summarise(c, (*step).firmDenial)
+		return nil
 	}
 	for j := range k.Items {
 		k.Items[j].Reason = policy.Degraded
@@ -75,9 +78,9 @@ func (e *Engine) Degrade(c *Call, o Outage) (cancel *Call) {
 }
 
 // firmDenial returns the step's denial if it holds whatever has been charged meanwhile: a
-// ban, a block, or a cost that can never pass.
+// ban, a block, a gap, or a cost that can never pass.
 func (s *step) firmDenial() *Result {
-	if x := &s.before; !x.Allowed && (x.RetryAfter == algo.Never || x.Reason == policy.Blocked) {
+	if x := &s.before; !x.Allowed && (x.RetryAfter == algo.Never || x.Reason == policy.Blocked || s.inGap) {
 		return x
 	}
 	return &unlimited

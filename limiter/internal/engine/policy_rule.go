@@ -18,6 +18,7 @@ type step struct {
 	key           txn.Key
 	limits        []algo.Limit // in force for this key
 	overrideUntil int64        // 0: no override
+	inGap         bool         // the key has to wait out a gap
 	banned        bool         // the override has a zero limit
 	ahead         int64        // for explain: what earlier steps of the call charge to the same counters
 	before, after Result       // of the two passes
@@ -109,7 +110,9 @@ func (r *Round) peekStep(s *step) {
 		s.refuse(rule.Ratio.Wait(r.outcomes(s.key), r.now), rule.Reason)
 	}
 	if rule.Gaps != nil {
-		s.refuse(max(0, r.penalty(s.key, gapIdent).Until-r.now), rule.Reason)
+		wait := max(0, r.penalty(s.key, gapIdent).Until-r.now)
+		s.refuse(wait, rule.Reason)
+		s.inGap = wait > 0
 	}
 	if rule.Gaps != nil && rule.Charge == policy.ChargeFailure {
 		s.refuse(r.attemptWait(s), rule.Reason)

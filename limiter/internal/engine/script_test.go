@@ -74,3 +74,13 @@ func TestAScriptCanUseTheLargestCollection(t *testing.T) {
 	wantResult(t, o, "ltrim k 0 0", "OK")
 	wantResult(t, o, "del k", 1)
 }
+
+func TestATransactionCanTrimTheLongestSortedSet(t *testing.T) {
+	o := fill(t, "zadd", data.MaxLength, func(i int) []any { return []any{i, scattered(i) + strings.Repeat("x", 40)} })
+	calls := []Call{commandCall("zremrangebyscore", "k", 0, data.MaxLength-11), commandCall("zcard", "k")}
+	c := Call{Op: Exec, Body: &Body{Calls: calls}}
+	if o.Do(testStart, &c); c.Status != OK || calls[1].Body.Reply.Int != 10 {
+		t.Errorf("%s, and %d members are left", c.ErrorText(), calls[1].Body.Reply.Int)
+	}
+	t.Log(o.r.work())
+}
