@@ -76,11 +76,13 @@ func TestAScriptCanUseTheLargestCollection(t *testing.T) {
 }
 
 func TestATransactionCanTrimTheLongestSortedSet(t *testing.T) {
-	o := fill(t, "zadd", data.MaxLength, func(i int) []any { return []any{i, scattered(i) + strings.Repeat("x", 40)} })
+	o := fill(t, "zadd", data.MaxLength, func(i int) []any { return []any{i, scattered(i) + strings.Repeat("x", 60)} })
 	calls := []Call{commandCall("zremrangebyscore", "k", 0, data.MaxLength-11), commandCall("zcard", "k")}
 	c := Call{Op: Exec, Body: &Body{Calls: calls}}
 	if o.Do(testStart, &c); c.Status != OK || calls[1].Body.Reply.Int != 10 {
 		t.Errorf("%s, and %d members are left", c.ErrorText(), calls[1].Body.Reply.Int)
 	}
-	t.Log(o.r.work())
+	if o.r.work() <= execWork {
+		t.Errorf("the trim did only %d of work, which any transaction may", o.r.work())
+	}
 }
