@@ -5,8 +5,8 @@
 // known, and [Client.Acquire] returns a permit that renews itself. [Client.Middleware] limits
 // incoming HTTP requests and [Transport] paces outgoing ones.
 //
-// The client stays with one node and moves to the next when that fails. Each charge carries an
-// idempotency key, so a call that is repeated across a failover is charged once.
+// The client talks to the leader, and moves to the next node when that fails. Each charge carries
+// an idempotency key, so a call that is repeated across a failover is charged once.
 package client
 
 import (
@@ -44,7 +44,7 @@ func (e *Error) Error() string { return "limitd: " + e.Code + " " + e.Message }
 
 // Options configure a [Client]. Only Addrs is required.
 type Options struct {
-	Addrs              []string // host:port of the nodes' RESP listeners, in the order in which they are tried
+	Addrs              []string // host:port of the nodes' RESP listeners, in the order in which they are first tried
 	Username, Password string
 	TLS                *tls.Config // nil: plaintext
 	DB                 int         // of plain keys
@@ -62,6 +62,10 @@ type Options struct {
 	// answer is lost ends with ErrInDoubt instead of being retried.
 	DisableAutoID bool
 
+	// DisableFollowLeader makes the client stay with a node until that fails. Together with
+	// DisableAutoID, it lets clients spread their denials over the nodes, or use the nearest.
+	DisableFollowLeader bool
+
 	Lease LeaseOptions
 }
 
@@ -75,6 +79,7 @@ type Client struct {
 	close context.CancelFunc
 
 	down, probing atomic.Bool // see watch
+	following     atomic.Bool // see followLeader
 	leases        *leaser
 
 	// Tests replace these.
@@ -145,6 +150,7 @@ func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply an
 		node := c.current.Load()
 		var sent bool
 		if reply, sent, err = c.attempt(ctx, c.nodes[node], args); err == nil {
+			c.followLeader(node)
 			return reply, nil
 		}
 		temporary, mayHaveRun := classify(err, sent)

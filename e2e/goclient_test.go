@@ -58,6 +58,32 @@ func TestGoClientCountsExactlyThroughALeaderKill(t *testing.T) {
 	}
 }
 
+func TestGoClientFollowsTheLeader(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	first := c.leader()
+	followers := c.others(first)
+	limits, err := goclient.New(goclient.Options{Addrs: []string{followers[0].resp, followers[1].resp, first.resp}, Timeout: 50 * time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer limits.Close()
+	// A node counts the calls that clients send to it, not those that it is forwarded.
+	reaches := func(n *node) {
+		t.Helper()
+		before := number(t, n.r.info(), "allowed")
+		eventually(t, 30*time.Second, "the client calls "+n.id, func() bool {
+			if _, err := limits.Take(t.Context(), goclient.Request{Key: "k", Limit: "1000000/1s"}); err != nil {
+				t.Fatal(err)
+			}
+			return number(t, n.r.info(), "allowed") > before
+		})
+	}
+	reaches(first)
+	c.change(first, "transfer", followers[1].id)
+	reaches(followers[1])
+}
+
 // needNode returns Node.js, if the packages of a directory are installed.
 func needNode(t *testing.T, dir string) string {
 	if _, err := os.Stat("../" + dir + "/node_modules"); err != nil {
