@@ -21,7 +21,6 @@ type runs struct {
 	path    string // that it had
 	f       *os.File
 	ends    []int64 // where each run ends, in the file
-	records uint64
 }
 
 const (
@@ -82,7 +81,6 @@ func (r *runs) add(records []Record, moved func()) error {
 		return r.failed("write", err)
 	}
 	r.ends = append(r.ends, r.end()+size)
-	r.records += uint64(len(records))
 	return nil
 }
 

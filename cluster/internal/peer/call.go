@@ -29,7 +29,6 @@ const (
 // first byte may have left, and a sent call is never sent again: if the connection
 // ends, its outcome is unknown. A queued call that cannot be sent is refused.
 type link struct {
-	addr   string
 	dial   func(context.Context) (net.Conn, error)
 	epoch  uint64    // of the port, when the link was made
 	used   time.Time // last asked for; the peers', under their mutex
@@ -78,8 +77,8 @@ var calls = sync.Pool{New: func() any {
 	return &call{done: make(chan struct{}, 1), timer: t}
 }}
 
-func newLink(addr string, dial func(context.Context) (net.Conn, error)) *link {
-	l := &link{addr: addr, dial: dial, sent: make(map[uint64]*call)}
+func newLink(dial func(context.Context) (net.Conn, error)) *link {
+	l := &link{dial: dial, sent: make(map[uint64]*call)}
 	l.wake.L = &l.mu
 	return l
 }

@@ -288,7 +288,7 @@ func TestRequestsOfOneConnectionReachTheHandlerInOrder(t *testing.T) {
 		mu.Unlock()
 		go reply(p) // answers may pass each other
 	}))
-	l := newLink("", nil)
+	l := newLink(nil)
 	for i := range uint32(n) {
 		l.queue = append(l.queue, &call{kind: KindForward, deadline: time.Now().Add(time.Minute), payload: binary.BigEndian.AppendUint32(nil, i), done: make(chan struct{}, 1)})
 	}

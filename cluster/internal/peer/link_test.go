@@ -100,7 +100,7 @@ func TestOutcomesAreTrueWhenConnectionsBreakAnywhere(t *testing.T) {
 }
 
 func TestFramesThatNeverLeftABrokenConnectionAreRefused(t *testing.T) {
-	l := newLink("", nil)
+	l := newLink(nil)
 	var cs []*call
 	for range 3 {
 		c := &call{deadline: time.Now().Add(time.Minute), payload: make([]byte, 100), done: make(chan struct{}, 1)}
@@ -276,7 +276,7 @@ func BenchmarkCall(b *testing.B) {
 }
 
 func TestCallWhoseTimeRanOutInTheQueueIsNotSent(t *testing.T) {
-	l := newLink("", nil)
+	l := newLink(nil)
 	c := &call{deadline: time.Now().Add(-time.Millisecond), payload: make([]byte, 10), done: make(chan struct{}, 1)}
 	l.queue, l.bytes = append(l.queue, c), 10
 	buf, _ := l.gather(nil, nil)

@@ -228,7 +228,7 @@ func (p *Port) linkTo(to linkKey) *link {
 		l = nil
 	}
 	if l == nil {
-		l = newLink(to.addr, func(ctx context.Context) (net.Conn, error) {
+		l = newLink(func(ctx context.Context) (net.Conn, error) {
 			conn, err := p.dialFor(ctx, to, purposeRPC, dialTimeout)
 			if err == nil {
 				forgetAtClose(conn)
