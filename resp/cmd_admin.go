@@ -52,42 +52,6 @@ func clusterCommands() []*command {
 	return grouped("cluster", list)
 }
 
-// role says master on every node, because every node takes every command and
-// some clients refuse nodes that say otherwise. INFO's Raft section has the truth.
-func role(c *client, dst []byte, _ [][]byte) []byte {
-	if c.mode == Sentinel {
-		return appendStrings(redcon.AppendBulkString(redcon.AppendArray(dst, 2), "sentinel"), []string{c.srv.cfg.SentinelMaster})
-	}
-	dst = redcon.AppendArray(dst, 3)
-	dst = redcon.AppendBulkString(dst, "master")
-	dst = redcon.AppendInt(dst, int64(c.srv.svc.Status().Applied))
-	return redcon.AppendArray(dst, 0)
-}
-
-// clock is TIME: the date by cluster time and calendar offset, as two strings.
-func clock(c *client, dst []byte, _ [][]byte) []byte {
-	st := c.srv.svc.Status()
-	us := (st.Time + st.Offset) / 1000
-	dst = redcon.AppendArray(dst, 2)
-	dst = redcon.AppendBulkInt(dst, us/1e6)
-	return redcon.AppendBulkInt(dst, us%1e6)
-}
-
-// wait is WAIT numreplicas timeout. What was answered is on disk at a majority,
-// so the answer is known without waiting: the other nodes of the smallest one.
-func wait(c *client, dst []byte, args [][]byte) []byte {
-	if _, ok := wire.ParseInt(args[1]); !ok {
-		return redcon.AppendError(dst, errInteger)
-	}
-	switch timeout, ok := wire.ParseInt(args[2]); {
-	case !ok:
-		return redcon.AppendError(dst, "ERR timeout is not an integer or out of range")
-	case timeout < 0:
-		return redcon.AppendError(dst, "ERR timeout is negative")
-	}
-	return redcon.AppendInt(dst, int64(c.srv.svc.Status().Voters/2))
-}
-
 // rlTime is RL.TIME: cluster time, calendar offset and cluster time minus the
 // wall clock in ms, term, leader id.
 func rlTime(c *client, dst []byte, _ [][]byte) []byte {

@@ -35,13 +35,6 @@ func holdCommands() []*command {
 	})
 }
 
-func limitGroup(list []*command) []*command {
-	for _, cmd := range list {
-		cmd.group, cmd.since = "limit", "0.2.0"
-	}
-	return list
-}
-
 // reserve is RL.RESERVE hold ttl count key limit [key limit ...] [COST n|COSTS n ...] [WAIT duration].
 func reserve(c *client, args [][]byte) error {
 	o := c.options()

@@ -13,6 +13,11 @@ import (
 	"limitd/internal/service/metrics"
 )
 
+// What commands cost is measured once per chunk, not once per command: a chunk's time,
+// from when its commands were taken to when its replies are written, with the wait for
+// the agreement. Each of its commands has an equal share of it as usec, and all of it
+// as latency, because no reply leaves before.
+
 // tally counts until the end of a chunk, so that the shared counters are touched
 // once for many commands.
 type tally struct {
@@ -79,11 +84,6 @@ func (s *calls) count(d time.Duration) {
 	}
 	s.which, s.all = s.which[:0], 0
 }
-
-// What commands cost is measured once per chunk, not once per command: a chunk's time,
-// from when its commands were taken to when its replies are written, with the wait for
-// the agreement. Each of its commands has an equal share of it as usec, and all of it
-// as latency, because no reply leaves before.
 
 // erred counts an error reply of cmd; nil: of no command.
 func (c *client) erred(cmd *command, reply []byte) {

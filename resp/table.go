@@ -165,3 +165,10 @@ func grouped(group string, list []*command) []*command {
 	}
 	return list
 }
+
+func limitGroup(list []*command) []*command {
+	for _, cmd := range list {
+		cmd.group, cmd.since = "limit", "0.2.0"
+	}
+	return list
+}

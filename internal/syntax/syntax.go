@@ -1,5 +1,5 @@
 // Package syntax reads the arguments of the deciding commands. Connections and scripts share
-// it, so a command means the same in both.
+// it, so an argument means the same in both. Scripts accept fewer options.
 package syntax
 
 import (

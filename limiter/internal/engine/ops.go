@@ -48,7 +48,7 @@ type operation struct {
 	readOnly func(*Call) bool                    // the call never changes state
 	frees    func(*Call) bool                    // the call can return capacity, so earlier denials may no longer hold
 	level    func(*Call) uint8                   // a later entry version that its arguments need, or 0
-	digest   func([]byte, *Call) []byte          // appends what a retry under its ID must repeat
+	digest   func([]byte, *Call) []byte          // appends what a retry under its ID must repeat; default: key and args
 	denier   func(*Call) ([]byte, *algo.Limit)   // the key and limit that have denied it; default: its own
 	variant  func(*Call) uint64                  // equal for calls that take about the same time
 	count    func(*Call, *Counters)              // adds an answer to the operation's own counters
@@ -116,7 +116,6 @@ func init() {
 		Lease: {
 			name: "lease", since: fsm.VersionTxn, decides: true, exec: (*Round).lease, local: (*Round).leaseLocally,
 			validate: validateLease, key: ownKeys, count: countLease, args: leaseArgs, answer: leaseAnswer,
-			digest: func(b []byte, c *Call) []byte { return leaseArgs.append(appendBytes(b, c.Key), c) },
 		},
 	}
 	for i := range operations {
@@ -131,6 +130,9 @@ func (op *operation) setDefaults() {
 	}
 	if op.args.read == nil {
 		op.args = noArgs
+	}
+	if op.digest == nil {
+		op.digest = func(b []byte, c *Call) []byte { return op.args.append(appendBytes(b, c.Key), c) }
 	}
 	if op.answer.read == nil {
 		op.answer = numberAnswer
