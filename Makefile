@@ -68,12 +68,13 @@ HEAVY_E2E := ^Test(ACrashWhileA(Large)?Snapshot|RollingUpgradeUnderLoad|PagesRun
 
 # The short form of the tests, which needs only Go. With FULL=1, the full form under the race
 # detector, which needs gcc. The packages that mostly wait start first; `make lint` runs vet.
+# The engine's own tests have one goroutine, so the race detector would only slow them down.
 # -count=1: the test cache does not know the sources of the binaries that tests build.
 # GOGC speeds up the compiler and the linker; the tests run without it.
 test:
 ifeq ($(FULL),1)
-	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -v '/e2e$$')
-	$(GO) test ./jepsen/check/...
+	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -Ev '/(e2e|engine)$$')
+	$(GO) test ./jepsen/check/... ./limiter/internal/engine
 	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '$(OWN_TARGET)' ./e2e
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '$(OWN_TARGET)|$(HEAVY_E2E)' \

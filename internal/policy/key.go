@@ -90,7 +90,7 @@ func (p *Policy) Describe(args [][]byte) string {
 	}
 	key := scope("", "")
 	for _, a := range p.expand(attrs) {
-		if i, used := p.index[string(a.Name)]; used {
+		if i, used := p.index[string(a.Name)]; used && len(a.Value) > 0 {
 			if v, err := p.attrs[i].readPrinted(new([]byte), a.Value); err == nil {
 				key = v.appendField(appendField(key, a.Name))
 			}

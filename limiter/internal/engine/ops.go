@@ -178,7 +178,7 @@ func (c *Call) ReadOnly() bool {
 
 // Needs returns the permissions of which the caller must have one. It is 0 for the commands
 // that administer the cluster or its policies.
-func (c *Call) Needs() auth.Permission {
+func (c *Call) Needs() (need auth.Permission) {
 	switch op := &operations[c.Op]; {
 	case c.Op == Command:
 		return c.command().needs

@@ -106,8 +106,10 @@ const steps = {
     assert.deepEqual((await page.locator("#policies td").allTextContents()).slice(0, 8), ["shop", "9", "6", "66.7%", "address", "", "2", "22.2%"]);
     await see("#budgets", "97 of 100 left");
     await see("#shadow", "shop / subnet");
-    await see("span.key", "token=sha256:");
-    await see("span.key", "ip.net=2001:db8::/48");
+    await page.getByRole("button", { name: "token=sha256:" }).click();
+    await see("#result", "Limited by rule token");
+    await click("Close");
+    await see("button.key", "ip.net=2001:db8::/48");
     assert.equal(await page.locator("main img").count(), 0);
     await page.selectOption("#filter", "private");
     await see("#keys", "Nobody was denied");
@@ -166,7 +168,8 @@ const steps = {
     await press("/");
     await page.getByLabel("ip", { exact: true }).fill(markup);
     await press("Enter");
-    await see("#result .bad", markup);
+    await see("#result .bad", "is not an IP address"); // without the value, which may be a misplaced secret
+    assert.doesNotMatch(await page.locator("#result .bad").innerText(), /onerror/);
     await press("Escape");
 
     await page.getByRole("button", { name: String.raw`"\"line\nbreak\u202ew` }).click();

@@ -78,7 +78,7 @@ function keyRow(k, most) {
   const open = () => openLookup(k).then(() => refocus(byId("keys"), id));
   const key = linked ? button(text, "key", open) : el("span", "key", text);
   key.dataset.id = id;
-  key.title = linked ? text : `${text}\nTo look up a hash or subnet, enter the caller's original value.`;
+  key.title = linked ? text : `${text}\nNo present rule has this key.`;
   const enforced = k.mode === "enforce";
   const source = el("small", "", k.policy ? `${k.policy} / ${k.rule}` : "plain key", enforced ? "" : ` · ${k.mode}, not enforced`);
   return row("", [key, source], [count(k.denied), bar(k.denied / most, enforced ? "bad" : "warn")]);
