@@ -18,9 +18,9 @@ import (
 // A record is length of the name(2) length of the value(4) name value. The value is as in the snapshot file; that of a deletion is the
 // CRC32C of the name alone.
 type runs struct {
-	path    string // that it had
-	f       *os.File
-	ends    []int64 // where each run ends, in the file
+	path string // that it had
+	f    *os.File
+	ends []int64 // where each run ends, in the file
 }
 
 const (
