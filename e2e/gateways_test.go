@@ -166,6 +166,14 @@ func TestDeployGateways(t *testing.T) {
 	awaitHTTP(t, urls[rest[1]]+"/readyz", 503, "")
 	for _, g := range gateways {
 		g.client[3]++
+		// Until its next health check, a proxy may know only the dead node, and answer 502.
+		eventually(t, time.Minute, g.name+" notices the dead node", func() bool {
+			res, _ := g.send("GET /")
+			if res.StatusCode < 500 {
+				t.Fatalf("%s without a quorum: %s", g.name, res.Status)
+			}
+			return res.StatusCode != http.StatusBadGateway
+		})
 		g.wantDenied(503, "GET /")
 	}
 
