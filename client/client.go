@@ -79,7 +79,8 @@ type Client struct {
 	close context.CancelFunc
 
 	down, probing atomic.Bool // see watch
-	following     atomic.Bool // see followLeader
+	refreshing    atomic.Bool // see refresh
+	short         atomic.Pointer[shortLife]
 	leases        *leaser
 
 	// Tests replace these.
@@ -135,6 +136,11 @@ func (c *Client) Close() (err error) {
 // do sends a command until a node answers it. Unless the command is idempotent, it is sent
 // again only if it certainly did not run.
 func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply any, err error) {
+	return c.send(ctx, idempotent, args, args)
+}
+
+// send is do, but sends repeat in place of args once the command may have run.
+func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any) (reply any, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -150,12 +156,15 @@ func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply an
 		node := c.current.Load()
 		var sent bool
 		if reply, sent, err = c.attempt(ctx, c.nodes[node], args); err == nil {
-			c.followLeader(node)
+			c.refresh(node)
 			return reply, nil
 		}
 		temporary, mayHaveRun := classify(err, sent)
 		if inDoubt = inDoubt || mayHaveRun; !temporary {
 			return nil, err
+		}
+		if inDoubt {
+			args = repeat
 		}
 		c.current.CompareAndSwap(node, (node+1)%uint32(len(c.nodes)))
 		var wait time.Duration

@@ -13,8 +13,10 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"limitd/examples/policies"
+	"limitd/fsm"
 	"limitd/internal/service/admin"
 	"limitd/internal/testutil/testnode"
+	"limitd/limiter"
 	"limitd/resp"
 )
 
@@ -29,7 +31,7 @@ type rig struct {
 
 type readyNode struct{ admin.Admin }
 
-func (readyNode) Status() admin.Status { return admin.Status{Ready: true} }
+func (readyNode) Status() admin.Status { return admin.Status{Ready: true, WritesEntry: fsm.ReadsEntry} }
 
 type lossyConn struct {
 	net.Conn
@@ -50,9 +52,11 @@ func (c lossyConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func newRig(t *testing.T, o Options) *rig {
+func newRig(t *testing.T, o Options) *rig { return newRigWith(t, o, nil) }
+
+func newRigWith(t *testing.T, o Options, configure func(*limiter.Config)) *rig {
 	t.Parallel()
-	r := &rig{t: t, cluster: testnode.New(t, nil), Listener: must(net.Listen("tcp", "127.0.0.1:0"))}
+	r := &rig{t: t, cluster: testnode.New(t, configure), Listener: must(net.Listen("tcp", "127.0.0.1:0"))}
 	server := resp.NewServer(resp.Config{Logger: slog.New(slog.DiscardHandler)}, r.cluster.Leader, readyNode{})
 	go server.Serve(r)
 	o.Addrs, o.Timeout, o.AttemptTimeout = append(o.Addrs, r.Addr().String()), time.Minute, time.Minute

@@ -64,6 +64,9 @@ func parseDecision(command, reply any) (d Decision, err error) {
 	}
 	if command == "RL.CHECK" {
 		d.Rule, d.Reason = field[string](p, list, 7), Reason(field[string](p, list, 8))
+		if !d.Allowed && d.Reason != ReasonDegraded { // without a quorum, time may stand still
+			d.at = field[int64](p, list, 6)
+		}
 		flags := field[[]any](p, list, 9)
 		for i := range flags {
 			d.Flags = append(d.Flags, field[string](p, flags, i))

@@ -23,8 +23,10 @@ type Request struct {
 
 	// ID is the idempotency key, or the name of a hold. The default is random. Never let an end
 	// user choose it: a call that repeats an ID is free.
-	ID    string
-	IDTTL time.Duration // how long the idempotency key is remembered; 0: limits.id_ttl
+	ID string
+	// IDTTL is how long the idempotency key is remembered. The default is limits.id_ttl. While the
+	// user has half of limits.max_ids, a random ID lasts only for the client's retries: 7 s by default.
+	IDTTL time.Duration
 
 	// Lease lets the client pay for a hot key in batches and decide from memory; see docs/leases.md.
 	// Such a decision has no ID, and its numbers are estimates. Lease has no effect with Limits,
@@ -66,6 +68,8 @@ type Decision struct {
 	Flags            []string // the flag rules that would have denied
 	Index            int      // into Request.Limits
 	ID               string   // the idempotency key or hold name that was sent
+
+	at int64 // cluster time of a policy's denial, in ms
 }
 
 // Reason says why a call was allowed or denied.
@@ -96,11 +100,15 @@ func (e *DeniedError) Error() string {
 
 // mode is what to do with a request. The zero value charges it.
 type mode struct {
-	peek bool
-	hold time.Duration
+	peek   bool
+	hold   time.Duration
+	autoID bool // the client chose the request's ID, and sends it as the idempotency key
 }
 
 func (r *Request) cost() int64 { return cmp.Or(r.Cost, 1) }
+
+// sendsID reports whether ID is sent as an idempotency key, and not only as the name of a hold.
+func (r *Request) sendsID(m mode) bool { return r.ID != "" && !m.peek && (m.hold == 0 || m.autoID) }
 
 func (r *Request) limits() []Limit {
 	if r.Limit != "" {
@@ -163,7 +171,7 @@ func (r *Request) command(m mode) (args []any) {
 	if m.peek {
 		return append(args, "PEEK")
 	}
-	if r.ID != "" && m.hold == 0 {
+	if r.sendsID(m) {
 		args = append(args, "ID", r.ID)
 	}
 	if r.IDTTL != 0 {

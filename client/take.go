@@ -25,6 +25,7 @@ func (c *Client) Peek(ctx context.Context, r Request) (Decision, error) {
 
 // Wait blocks until the request is admitted and its Delay has passed. It returns a *DeniedError as
 // soon as admission would come after the context's deadline, or after MaxWait if that is set.
+// It also returns a denial whose cost a policy has recorded, because a new try would record it again.
 func (c *Client) Wait(ctx context.Context, r Request) error {
 	r.MaxWait = cmp.Or(r.MaxWait, forever)
 	d, err := c.Take(ctx, r)
@@ -45,11 +46,14 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 	lease := r.leasable(m)
 	if r.ID == "" && !lease && !m.peek && (m.hold > 0 || !c.opts.DisableAutoID) {
 		r.ID = crand.Text()
+		// A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
+		m.autoID = m.hold == 0 || r.Policy != "" && r.MaxWait > 0 && !c.opts.DisableAutoID
 	}
 	if deadline, ok := ctx.Deadline(); ok {
 		r.MaxWait = min(r.MaxWait, time.Until(deadline))
 	}
 	for try, began := 0, c.now(); ; try++ {
+		deniedAt := d.at
 		if lease {
 			d, err = c.leases.decide(ctx, &r)
 		} else {
@@ -59,12 +63,20 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 		if d.ID = r.ID; err != nil || d.Allowed {
 			return d, sent, err
 		}
+		// A rule with charge = "always" stores its denial under the ID. A repeat then has the same time.
+		mayBeStored := d.at != 0 && r.sendsID(m)
+		if mayBeStored && d.at == deniedAt {
+			return d, sent, err
+		}
 		left, wait := r.MaxWait-c.now().Sub(began), d.RetryAfter
 		if m.hold > 0 { // RetryAfter is only a hint: a holder may finish at any time
 			wait = min(wait, left, 5*time.Millisecond<<min(try, 5))
 		}
 		if d.RetryAfter == Never || left <= 0 || wait > left {
 			return d, sent, err
+		}
+		if mayBeStored && try == 0 { // find out before the long wait
+			wait = min(wait, 5*time.Millisecond)
 		}
 		// Waiters that keep colliding spread out further.
 		jitter := rand.N(min(5*time.Millisecond<<min(try, 8), (left-wait)/2) + 1)
@@ -77,7 +89,12 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, error) {
 	if r.Fallback == nil || !c.down.Load() || c.pause(ctx, 0) != nil {
 		args := r.command(m)
-		reply, err := c.do(ctx, m.peek || r.ID != "", args...)
+		// A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
+		first := args
+		if ttl := c.autoIDTTL(); ttl > 0 && m.autoID && r.IDTTL == 0 {
+			first = append(args, "IDTTL", millis(ttl))
+		}
+		reply, err := c.send(ctx, m.peek || r.ID != "", first, args)
 		if err == nil {
 			return parseDecision(args[0], reply)
 		}
@@ -92,7 +109,8 @@ func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, erro
 }
 
 // Refund returns Cost units of a request with Key and Limit. With the ID of the [Decision] it
-// returns only what that call was charged, and is retried safely.
+// returns only what that call was charged, and is retried safely. The ID must not have expired;
+// see Request.IDTTL.
 func (c *Client) Refund(ctx context.Context, r Request) error {
 	if r.Limit == "" {
 		return errors.New("limitd: a refund needs Key and Limit")

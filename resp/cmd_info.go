@@ -33,6 +33,7 @@ var sections = []section{
 	{name: "cpu", title: "CPU", write: infoCPU},
 	{name: "raft", title: "Raft", write: infoRaft},
 	{name: "limiter", title: "Limiter", write: infoLimiter},
+	{name: "ids", title: "IDs", write: infoIDs, extra: true},
 	{name: "commandstats", title: "Commandstats", write: infoCommandstats, extra: true},
 	{name: "errorstats", title: "Errorstats", write: infoErrorstats},
 	{name: "latencystats", title: "Latencystats", write: infoLatencystats, extra: true},
@@ -215,6 +216,16 @@ func infoLimiter(s *Server, w *infoWriter) {
 	w.field("table_bytes", st.TableBytes)
 	w.field("rounds", st.Rounds)
 	w.field("batch_avg", fmt.Sprintf("%.2f", float64(st.RoundCalls)/float64(max(st.Rounds, 1))))
+}
+
+// infoIDs lets a client choose an IDTTL that keeps its user within limits.max_ids.
+func infoIDs(s *Server, w *infoWriter) {
+	ids, maxTTL := s.svc.IDUsage(w.client.user())
+	w.field("user_ids", ids.Count)
+	w.field("max_ids", ids.Max)
+	w.field("id_ttl_ms", ids.TTL.Milliseconds())
+	w.field("max_hold_ms", maxTTL.Milliseconds())
+	w.field("request_timeout_ms", (ids.RequestTimeout + time.Millisecond - 1).Milliseconds())
 }
 
 func infoCluster(_ *Server, w *infoWriter) {

@@ -86,6 +86,14 @@ func (s *Service) Size(ns uint8) int { return s.limiter.Size(ns) }
 // Stats returns the limiter's counters.
 func (s *Service) Stats() limiter.Stats { return s.limiter.Stats() }
 
+// IDUsage describes the idempotency keys of u. maxTTL is the longest IDTTL that a call may have.
+func (s *Service) IDUsage(u *auth.User) (usage limiter.IDUsage, maxTTL time.Duration) {
+	if s.full != nil {
+		usage = s.full.IDUsage(limiter.OwnerOf(u.Name))
+	}
+	return usage, s.maxHold
+}
+
 // Status returns this node's view of the cluster.
 func (s *Service) Status() admin.Status { return s.admin.Status() }
 

@@ -159,6 +159,9 @@ func (r *Round) countID(c *Call, owner Owner) Status {
 	return OK
 }
 
+// IDs is the number of an owner's IDs in the applied state.
+func (e *Engine) IDs(o Owner) int { return e.f.Table().Count(o.ident()) }
+
 func (r *Round) idExpiry(c *Call) int64 { return r.now + int64(r.e.IDTTL(c)) }
 
 // IDTTL is how long the ID of a call is remembered.
