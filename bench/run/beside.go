@@ -18,13 +18,20 @@ func walAdmitted(ctx context.Context, e *env) (*result, error) {
 // againstPrevious compares a load with the same load on the binary that -previous names.
 func againstPrevious(r rates) func(context.Context, *env) (*result, error) {
 	return func(ctx context.Context, e *env) (*result, error) {
-		res := &result{name: r.name + " / the previous limitd", unit: "calls/s", ratio: true, bound: 0.9, other: "previous"}
-		if e.previous == "" {
-			res.missing = "name another limitd binary with -previous"
+		res := e.previousResult(r.name)
+		if res.missing != "" {
 			return res, nil
 		}
 		return r.beside(ctx, e, res, nodes.Config{Program: e.previous})
 	}
+}
+
+func (e *env) previousResult(name string) *result {
+	res := &result{name: name + " / the previous limitd", unit: "calls/s", ratio: true, bound: 0.9, stretch: 1.1, other: "previous"}
+	if e.previous == "" {
+		res.missing = "name another limitd binary with -previous"
+	}
+	return res
 }
 
 // beside alternates a load between the cluster of all rows and a second one.

@@ -29,10 +29,7 @@ func connections(conns int, durable bool, bound, stretch float64) func(context.C
 		if err := admittedAtLeader.prepare(ctx, e); err != nil {
 			return nil, err
 		}
-		name, other := fmt.Sprint(conns, " connections"), "Redis without persistence"
-		if conns == 1 {
-			name = "1 connection"
-		}
+		name, other := connectionCount(conns), "Redis without persistence"
 		theirs := load.Plan{Addrs: []string{e.baseline.addr}, Next: command{before: e.baseline.call(), after: words(withRoom), keys: workloadKeys}.next()}
 		if durable {
 			var t *trio
@@ -60,6 +57,13 @@ func connections(conns int, durable bool, bound, stretch float64) func(context.C
 	}
 }
 
+func connectionCount(n int) string {
+	if n == 1 {
+		return "1 connection"
+	}
+	return fmt.Sprint(n, " connections")
+}
+
 const serialSync = "[raft]\nserial_sync = true\n\n"
 
 func overlapSimulated(ctx context.Context, e *env) (*result, error) {
@@ -78,23 +82,38 @@ func (e *env) overlap(ctx context.Context, program, disks string, bound float64)
 	res := &result{name: "median latency of 1 connection on " + disks + ": overlapped / serial syncs", unit: "µs", ratio: true, less: true, bound: bound, other: "serial"}
 	return res, e.withClusters(ctx, []nodes.Config{{Program: program}, {Program: program, Settings: serialSync}}, func(clusters []*nodes.Cluster) error {
 		for range e.rounds {
-			// Short turns expose both sides to the same changes in the disk's speed.
-			const turn = 100 * time.Millisecond
-			var sum [2]*load.Result
-			for i := range 2 * int(e.plan(load.Plan{}).Time/turn) {
-				r, err := admissions(ctx, clusters[i%2], load.Plan{Conns: 1, Warmup: turn / 10, Time: turn})
-				if err != nil {
-					return err
-				}
-				if sum[i%2] != nil {
-					r.Latency.Merge(sum[i%2].Latency)
-				}
-				sum[i%2] = r
+			sum, err := e.inTurns(ctx, clusters, 1)
+			if err != nil {
+				return err
 			}
 			res.add(micro(sum[0].Quantile(0.5)), micro(sum[1].Quantile(0.5)))
 		}
 		return nil
 	})
+}
+
+// turns is the latencies of all turns of one side, and their mean rate.
+type turns struct {
+	*load.Result
+	rate float64
+}
+
+// inTurns runs admissions on two clusters. Short turns expose both to the same changes in the disk's speed.
+func (e *env) inTurns(ctx context.Context, clusters []*nodes.Cluster, conns int) (sum [2]turns, err error) {
+	const turn = 100 * time.Millisecond
+	each := int(e.plan(load.Plan{}).Time / turn)
+	for i := range 2 * each {
+		r, err := admissions(ctx, clusters[i%2], load.Plan{Conns: conns, Warmup: turn / 10, Time: turn})
+		if err != nil {
+			return sum, err
+		}
+		side := &sum[i%2]
+		if side.Result != nil {
+			r.Latency.Merge(side.Latency)
+		}
+		side.Result, side.rate = r, side.rate+r.Rate()/float64(each)
+	}
+	return sum, nil
 }
 
 func overlapPipelined(ctx context.Context, e *env) (*result, error) {

@@ -22,8 +22,8 @@ import (
 )
 
 // withListener runs measure on three more nodes that have the limits of ratelimitConfig and
-// the listener of a flag. The leader's address comes first.
-func (e *env) withListener(ctx context.Context, flag string, measure func(addrs []string, procs []*proc.Process) error) (err error) {
+// the listener of a flag, and more flags. The leader's address comes first.
+func (e *env) withListener(ctx context.Context, flag string, more []string, measure func(addrs []string, procs []*proc.Process, leader *nodes.Node) error) (err error) {
 	addrs, noPorts := proc.FreeAddrs(3)
 	dir, noDir := os.MkdirTemp(e.dir, "gateway")
 	domains, unread := envoyconf.Read(fmt.Appendf(nil, ratelimitConfig, accuracyLimit))
@@ -32,7 +32,7 @@ func (e *env) withListener(ctx context.Context, flag string, measure func(addrs 
 		return err
 	}
 	index := map[string]int{"n1": 0, "n2": 1, "n3": 2}
-	c, err := nodes.New(nodes.Config{Dir: dir, Program: e.cluster.Program, Args: func(n *nodes.Node) []string { return []string{flag, addrs[index[n.ID]]} }})
+	c, err := nodes.New(nodes.Config{Dir: dir, Program: e.cluster.Program, Args: func(n *nodes.Node) []string { return append([]string{flag, addrs[index[n.ID]]}, more...) }})
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (e *env) withListener(ctx context.Context, flag string, measure func(addrs 
 		return err
 	}
 	addrs[0], addrs[index[leader.ID]] = addrs[index[leader.ID]], addrs[0]
-	return measure(addrs, c.Procs())
+	return measure(addrs, c.Procs(), leader)
 }
 
 // pairs measures both sides in turn, with the CPU time of their servers.
@@ -80,7 +80,7 @@ func envoyAPI(where string, n int) func(context.Context, *env) (*result, error) 
 			return res.lacks(err)
 		}
 		defer func() { err = errors.Join(err, theirs.stop()) }()
-		return res, e.withListener(ctx, "--grpc-listen", func(addrs []string, procs []*proc.Process) error {
+		return res, e.withListener(ctx, "--grpc-listen", nil, func(addrs []string, procs []*proc.Process, _ *nodes.Node) error {
 			c, sides := comparison{name: res.name}, [2]*peer{{kind: "ratelimit", addrs: addrs[:n]}, theirs}
 			theirs.clients = []asking{{peerClients, peerClients}, {peerClients, 48}, {peerClients, 6}}
 			l, err := c.prepare(ctx, e, theirs)
@@ -114,7 +114,7 @@ func httpDenied(path, body string) func(context.Context, *env) (*result, error) 
 			return nil, err
 		}
 		defer empty.Kill()
-		return res, e.withListener(ctx, "--http-listen", func(addrs []string, procs []*proc.Process) error {
+		return res, e.withListener(ctx, "--http-listen", nil, func(addrs []string, procs []*proc.Process, _ *nodes.Node) error {
 			return e.pairs(res, [2][]*proc.Process{procs, {empty}}, func(side int) (float64, error) {
 				return e.driveHTTP([]string{addrs[0], listen[0]}[side], path, body, []string{"429", "200"}[side])
 			})

@@ -68,6 +68,14 @@ var rows = []row{
 	{"connections-1", false, connections(1, false, 0, 0)},
 	{"connections-10", false, connections(10, false, 0, 0)},
 	{"connections-50", false, connections(50, false, 0, 0)},
+	{"async-1", false, asyncCallers{conns: 1, bound: 1, stretch: 1.2}.measure},
+	{"async-10", false, asyncCallers{conns: 10, bound: 0.8, stretch: 1}.measure},
+	{"async-50", false, asyncCallers{conns: 50, bound: 0.8, stretch: 1}.measure},
+	{"async-follower", false, asyncCallers{conns: 50, follower: true, bound: 0.4, stretch: 0.6}.measure},
+	{"async-script", false, asyncCallers{conns: 50, script: true, bound: 0.55, stretch: 0.8}.measure},
+	{"previous-connections-1", false, connectionsAgainstPrevious(1)},
+	{"previous-connections-10", false, connectionsAgainstPrevious(10)},
+	{"previous-connections-50", false, connectionsAgainstPrevious(50)},
 	{"connections-1-durable", false, connections(1, true, 0, 0)},
 	{"connections-10-durable", false, connections(10, true, 0, 0)},
 	{"connections-50-durable", false, connections(50, true, 0, 0)},
@@ -83,6 +91,8 @@ var rows = []row{
 	{"ratelimit-accuracy", false, accuracyOfPeer("envoyproxy/ratelimit", startRatelimit(false))},
 	{"envoy", false, envoyAPI("at the leader", 1)},
 	{"envoy-all-nodes", false, envoyAPI("on all nodes", 3)},
+	{"envoy-sync", false, envoyMode(false)},
+	{"envoy-async", false, envoyMode(true)},
 	{"http-denied", false, httpDenied("/v1/take", `{"key":"key:%d","limit":"1/1d"}`)},
 	{"http-check-denied", false, httpDenied("/v1/check/bench", `{"attributes":{"descriptor":"denied","denied":"key:%d"}}`)},
 	{"redis-cell-admitted", false, againstCell(admittedAtLeader)},
@@ -192,7 +202,7 @@ func main() {
 
 func run(ctx context.Context) (err error) {
 	var e env
-	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke or all: "+rowNames())
+	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, ordinary or all: "+rowNames())
 	program := flag.String("limitd", "", "measure this `PROGRAM` instead of building ./cmd/limitd")
 	profiles := flag.String("profiles", "", "measure nothing, and write profiles of the nodes under each workload into this `DIRECTORY`")
 	file := flag.String("results", "", "write the figures to this `FILE`, and plots beside it")
@@ -362,7 +372,7 @@ func choose(names string, lacking ...string) ([]row, error) {
 		return slices.ContainsFunc(lacking, func(prefix string) bool { return strings.HasPrefix(r.name, prefix) })
 	}
 	var chosen []row
-	for name := range strings.SplitSeq(names, ",") {
+	for name := range strings.SplitSeq(strings.Replace(names, "ordinary", ordinaryRows, 1), ",") {
 		if name == "smoke" || name == "all" {
 			for _, r := range rows {
 				if r.smoke || name == "all" && !lacks(r) {

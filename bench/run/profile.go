@@ -35,6 +35,7 @@ var profiled = []struct {
 	{name: "denied", conns: 200, pipeline: 64, keys: 1000, after: usedUp},
 	{name: "denied-follower", conns: 200, pipeline: 64, keys: 1000, after: usedUp, follower: true},
 	{name: "single", conns: 500, pipeline: 1, keys: 100_000, after: withRoom},
+	{name: "single-follower", conns: 50, pipeline: 1, keys: 100_000, after: withRoom, follower: true},
 }
 
 // profile writes a profile of each kind for each workload and node, and prints the top of each.

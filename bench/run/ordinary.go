@@ -1,0 +1,195 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"limitd/bench"
+	"limitd/bench/load"
+	"limitd/proc"
+	"limitd/proc/nodes"
+)
+
+// ordinaryRows is what -rows ordinary stands for: callers that send one call and wait, in both
+// durability modes, and the comparisons with the previous release.
+const ordinaryRows = "async-1,async-10,async-50,async-follower,async-script,connections-1,connections-10,connections-50," +
+	"envoy-sync,envoy-async,previous-connections-1,previous-connections-10,previous-connections-50,previous-admitted,previous-denied"
+
+var asyncFlags = []string{"--durability", "async"}
+
+// answeredEarly runs a load, and fails unless the leader answered calls before their commit meanwhile.
+func answeredEarly(ctx context.Context, leader *nodes.Node, run func() error) (calls int64, err error) {
+	count := func() (int64, error) {
+		fields, err := leader.Info(ctx)
+		if err != nil {
+			return 0, err
+		}
+		n, err := strconv.ParseInt(fields["async_calls"], 10, 64)
+		if err != nil {
+			return 0, fmt.Errorf("%s: INFO says async_calls:%q", leader.ID, fields["async_calls"])
+		}
+		return n, nil
+	}
+	before, err := count()
+	if err != nil {
+		return 0, err
+	}
+	if err := run(); err != nil {
+		return 0, err
+	}
+	after, err := count()
+	if err == nil && after <= before {
+		err = fmt.Errorf("%s answered no call before its commit: async_calls stayed at %d", leader.ID, after)
+	}
+	return after - before, err
+}
+
+// asyncCallers compares unpipelined admissions on asynchronous nodes with the baseline.
+type asyncCallers struct {
+	conns          int
+	follower       bool // ask a follower, not the leader
+	script         bool // limitd runs the baseline's script, not CL.THROTTLE
+	bound, stretch float64
+}
+
+func (a asyncCallers) name() string {
+	what := "at the leader"
+	if a.follower {
+		what = "through a follower"
+	} else if a.script {
+		what = "the GCRA script"
+	}
+	return fmt.Sprintf("asynchronous, %s, %s, unpipelined, all admitted / Redis without persistence", what, connectionCount(a.conns))
+}
+
+func (a asyncCallers) measure(ctx context.Context, e *env) (*result, error) {
+	res := &result{name: a.name(), unit: "calls/s", ratio: true, bound: a.bound, stretch: a.stretch, other: "Redis"}
+	if err := e.baseline.client.FlushAll(ctx).Err(); err != nil {
+		return nil, err
+	}
+	cfg := nodes.Config{Program: e.cluster.Program, Args: func(*nodes.Node) []string { return asyncFlags }}
+	return res, e.withClusters(ctx, []nodes.Config{cfg}, func(clusters []*nodes.Cluster) error {
+		for range e.rounds {
+			if err := a.round(ctx, e, clusters[0], res); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (a asyncCallers) round(ctx context.Context, e *env, c *nodes.Cluster, res *result) error {
+	leader, err := c.AwaitReady(ctx)
+	if err != nil {
+		return err
+	}
+	script := command{before: e.baseline.call(), after: words(withRoom), keys: workloadKeys}
+	asked, call := leader, script
+	if a.follower {
+		asked = c.Other(leader)
+	}
+	if !a.script {
+		call.before = []string{"CL.THROTTLE"}
+	} else if err := leader.Client.ScriptLoad(ctx, bench.GCRA).Err(); err != nil {
+		return err
+	}
+	run := func(addr string, call command, procs ...*proc.Process) (r *load.Result, cost float64, err error) {
+		cpu, err := cpuOf(procs, func() (err error) {
+			r, err = drive(ctx, e.plan(load.Plan{Addrs: []string{addr}, Conns: a.conns, Next: call.next()}), true)
+			return err
+		})
+		if err != nil {
+			return nil, 0, err
+		}
+		return r, e.perCall(cpu, r.Rate()), nil
+	}
+	var mine *load.Result
+	var myCost float64
+	early, err := answeredEarly(ctx, leader, func() (err error) {
+		mine, myCost, err = run(asked.Addr, call, c.Procs()...)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if now, err := c.Leader(ctx); err != nil || now != leader {
+		return errors.Join(fmt.Errorf("%s led when the load began, but not when it ended", leader.ID), err)
+	}
+	base, baseCost, err := run(e.baseline.addr, script, e.baseline.proc)
+	if err != nil {
+		return err
+	}
+	res.add(mine.Rate(), base.Rate())
+	res.note("p50 and p99: limitd %v and %v, Redis %v and %v; server CPU time per call: about %.0f and %.0f µs; %d calls answered early",
+		mine.Quantile(0.5), mine.Quantile(0.99), base.Quantile(0.5), base.Quantile(0.99), myCost, baseCost, early)
+	return nil
+}
+
+// connectionsAgainstPrevious compares synchronous, unpipelined admissions with those of the
+// binary that -previous names. Both clusters are new, so that they hold the same keys.
+func connectionsAgainstPrevious(conns int) func(context.Context, *env) (*result, error) {
+	return func(ctx context.Context, e *env) (*result, error) {
+		res := e.previousResult(connectionCount(conns) + ", unpipelined, all admitted")
+		if res.missing != "" {
+			return res, nil
+		}
+		return res, e.withClusters(ctx, []nodes.Config{{Program: e.cluster.Program}, {Program: e.previous}}, func(clusters []*nodes.Cluster) error {
+			for range e.rounds {
+				sum, err := e.inTurns(ctx, clusters, conns)
+				if err != nil {
+					return err
+				}
+				res.add(sum[0].rate, sum[1].rate)
+			}
+			return nil
+		})
+	}
+}
+
+// envoyCallers is the load of a few gateways, at which the p99 is not mostly queueing.
+var envoyCallers = asking{clients: 50, conns: 5}
+
+// envoyMode compares gRPC admissions at the leader, in one durability mode, with envoyproxy/ratelimit.
+func envoyMode(async bool) func(context.Context, *env) (*result, error) {
+	return func(ctx context.Context, e *env) (res *result, err error) {
+		mode, flags := "synchronous", []string(nil)
+		if async {
+			mode, flags = "asynchronous", asyncFlags
+		}
+		res = &result{name: "Envoy's API, " + mode + ", 50 callers, all admitted / envoyproxy/ratelimit", unit: "calls/s", ratio: true, free: true, other: "ratelimit"}
+		theirs, err := e.startPeer(ctx, startRatelimit(false))
+		if err != nil {
+			return res.lacks(err)
+		}
+		defer func() { err = errors.Join(err, theirs.stop()) }()
+		return res, e.withListener(ctx, "--grpc-listen", flags, func(addrs []string, procs []*proc.Process, leader *nodes.Node) error {
+			c, sides := comparison{name: res.name}, [2]*peer{{kind: "ratelimit", addrs: addrs[:1]}, theirs}
+			l := c.load()
+			l.asking = envoyCallers
+			var p99 [2][]float64
+			err := e.pairs(res, [2][]*proc.Process{procs, theirs.procs}, func(side int) (_ float64, err error) {
+				var counts *counted
+				run := func() (err error) {
+					counts, err = e.drivePeer(ctx, sides[side], l)
+					return err
+				}
+				if async && side == 0 {
+					_, err = answeredEarly(ctx, leader, run)
+				} else {
+					err = run()
+				}
+				if err != nil {
+					return 0, err
+				}
+				p99[side] = append(p99[side], micro(counts.P99)/1000)
+				return counts.Rate, c.check(counts)
+			})
+			if err == nil {
+				res.note("p99 in ms, where Envoy's default timeout is 20: limitd %.1f (rounds: %.1f), ratelimit %.1f", median(p99[0]), p99[0], median(p99[1]))
+			}
+			return err
+		})
+	}
+}
