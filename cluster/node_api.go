@@ -37,6 +37,13 @@ func (n *Node) Begin() (fsm.Turn, error) { return n.proposer.begin() }
 // if it was applied.
 func (n *Node) Commit(entry []byte) (uint64, fsm.Outcome) { return n.proposer.commit(entry) }
 
+// CommitAndContinue is Commit, except that the caller keeps the turn, whatever the outcome.
+// next is what the following batch is decided on. It is zero if the entry was not applied or
+// the leadership has ended. A leadership transfer waits until the turn is given up.
+func (n *Node) CommitAndContinue(entry []byte) (index uint64, o fsm.Outcome, next fsm.Turn) {
+	return n.proposer.commitAndContinue(entry)
+}
+
 // Abort ends the turn; nothing is proposed.
 func (n *Node) Abort() { n.proposer.endTurn() }
 

@@ -65,6 +65,15 @@ func (pr *proposer) commit(entry []byte) (uint64, fsm.Outcome) {
 	return pr.propose(pr.turnTerm, entry)
 }
 
+// commitAndContinue implements [Node.CommitAndContinue].
+func (pr *proposer) commitAndContinue(entry []byte) (index uint64, o fsm.Outcome, next fsm.Turn) {
+	index, o = pr.propose(pr.turnTerm, entry)
+	if l := pr.lead.current.Load(); o == fsm.Applied && l != nil && l.term == pr.turnTerm {
+		next = pr.turnOf(l)
+	}
+	return index, o, next
+}
+
 func (pr *proposer) endTurn() { <-pr.turn }
 
 // propose puts the entry into the log and waits. The caller holds the turn, and

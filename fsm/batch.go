@@ -174,6 +174,7 @@ func (b *batch) apply(t *Table, e *entry, now int64) {
 		}
 		s, bulks := &t.shard[i], b.bulks
 		s.mu.Lock()
+		s.decidedOn = e.Base + 1
 		s.warm(group)
 		for j := range group {
 			for ; len(bulks) > 0 && bulks[0].pos < group[j].pos; bulks = bulks[1:] {

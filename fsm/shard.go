@@ -18,6 +18,8 @@ type shard struct {
 	pending int  // blocks that bear the other mark
 	aside   copies
 
+	decidedOn uint64 // 1 + the base index of the last entry that changed it
+
 	touched      uint32 // by warm, which would be optimized away without
 	reported     int64  // bytes that table.bytes knows of
 	reportedIdle int64  // and table.idle

@@ -102,6 +102,10 @@ func (t *Table) Records(h uint64, ns uint8, key []byte, fn func(r Record)) {
 	}
 }
 
+// Includes reports whether a key's records already show the entry that was decided on base, if
+// that changes them. It may only be called by the function given to View or Records for h.
+func (t *Table) Includes(h, base uint64) bool { return t.of(h).decidedOn > base }
+
 // Memory is about the bytes that a key's records take which mean something at now: their
 // blocks and their slots. 0: it has none.
 func (t *Table) Memory(h uint64, ns uint8, key []byte, now int64) (n int64) {

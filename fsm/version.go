@@ -23,6 +23,9 @@ const VersionTxn = 3
 // policies with charge = "always", and knows that a denial may have recorded a cost.
 const VersionAlways = 4
 
+// VersionAsync is the feature level from which calls may be answered before their entry commits.
+const VersionAsync = VersionAlways
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

@@ -9,7 +9,9 @@ import (
 // Chunk is what one read of a connection yields: calls that are decided in order
 // and answered in order. It belongs to one connection and is used again and again.
 type Chunk struct {
-	Calls  []Call
+	Calls    []Call
+	Receipts *Receipts // collects those of early answers, if it is set; Reset clears the field
+
 	parts  []Part  // memory of the calls' Parts
 	bodies []*Body // to return to the pool
 
@@ -23,7 +25,7 @@ const partsKept = 256
 
 // Reset empties the chunk and keeps its memory.
 func (c *Chunk) Reset() {
-	c.Calls = c.Calls[:0]
+	c.Calls, c.Receipts = c.Calls[:0], nil
 	for _, b := range c.bodies {
 		engine.Release(b)
 	}

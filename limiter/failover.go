@@ -38,13 +38,9 @@ func failoverOf(r Router) failoverRouter {
 	return plainRouter{r}
 }
 
-// confirmLeader waits for the router's confirmation until the first task is due.
-func (l *Limiter) confirmLeader(tasks []*task) bool {
-	now, wait := l.now(), l.cfg.RequestTimeout
-	for _, t := range tasks {
-		wait = min(wait, time.Duration(t.deadline-now))
-	}
-	return l.failover.ConfirmLeader(wait)
+// confirmLeader waits for the router's confirmation until the deadline.
+func (l *Limiter) confirmLeader(deadline int64) bool {
+	return l.failover.ConfirmLeader(min(l.cfg.RequestTimeout, time.Duration(deadline-l.now())))
 }
 
 // awaitLeader waits for a leader on behalf of calls that have had none since the given time.

@@ -113,7 +113,7 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 	reply, leader, o := l.failover.ForwardExcept(except, c.frame, time.Duration(deadline-l.now()))
 	switch o {
 	case fsm.Applied:
-		n, s = l.takeReply(calls, reply)
+		n, s = l.takeReply(c, calls, reply)
 		return n, s, false
 	case fsm.Refused:
 		return 0, OK, true
@@ -140,21 +140,26 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 		t = &task{done: make(chan struct{}, 1)}
 		c.task = t
 	}
-	t.calls, t.next, t.deadline, t.index = calls, 0, deadline, 0
+	t.calls, t.next, t.deadline, t.at = calls, 0, deadline, engine.Position{}
 	l.engine.CompileFor(calls)
-	l.prepare(t)
-	if s := l.q.push(t); s != OK {
+	if s := l.submit(t); s != OK {
 		return 0, s
 	}
 	<-t.done
 	t.calls = nil
+	c.Receipts.add(t.at.Receipt)
 	return t.next, OK
 }
 
-// prepare readies a task for the queue, on the caller's goroutine.
-func (l *Limiter) prepare(t *task) {
+// submit has a task decided: on this goroutine if it is asynchronous and a round is open, and
+// otherwise from the queue. Unless it returns OK, the task will not be settled.
+func (l *Limiter) submit(t *task) Status {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
 	t.queued = l.now()
+	if l.decideAtOnce(t) {
+		return OK
+	}
+	return l.q.push(t)
 }
 
 func fail(c *Call, s Status) { c.Status, c.Detail = s, "" }
@@ -196,7 +201,7 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 		reply(nil)
 		return
 	}
-	t.calls, t.next, t.index, t.answer = calls, 0, 0, reply
+	t.calls, t.next, t.at, t.answer = calls, 0, engine.Position{}, reply
 	t.version = payload[0]
 	t.deadline = l.now() + int64(timeout)
 	if !l.engine.MayCompile(calls) {
@@ -210,10 +215,9 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 }
 
 func (l *Limiter) queueRemote(t *remoteTask) {
-	l.prepare(&t.task)
-	if s := l.q.push(&t.task); s != OK {
+	if s := l.submit(&t.task); s != OK {
 		failAll(t.calls, s)
-		t.answer(engine.AppendReply(nil, t.version, 0, t.calls))
+		t.answer(engine.AppendReply(nil, t.version, t.at, t.calls))
 		l.remote.Put(t)
 	}
 }
@@ -222,7 +226,7 @@ func (l *Limiter) queueRemote(t *remoteTask) {
 func (l *Limiter) answerRemote(t *remoteTask) {
 	var frame []byte
 	if t.next > 0 {
-		frame = engine.AppendReply(nil, t.version, t.index, t.calls[:t.next])
+		frame = engine.AppendReply(nil, t.version, t.at, t.calls[:t.next])
 	}
 	for i := range t.calls {
 		engine.Release(t.calls[i].Body)
@@ -235,14 +239,15 @@ func (l *Limiter) answerRemote(t *remoteTask) {
 
 // takeReply reads the leader's answers into calls and returns how many were
 // answered. A status other than OK is the answer for the others.
-func (l *Limiter) takeReply(calls []Call, reply []byte) (int, Status) {
-	n, index, err := engine.ReadReply(calls, reply)
+func (l *Limiter) takeReply(chunk *Chunk, calls []Call, reply []byte) (int, Status) {
+	n, at, err := engine.ReadReply(calls, reply)
 	if err != nil {
 		return 0, InDoubt
 	}
+	chunk.Receipts.add(at.Receipt)
 	for i := range calls[:n] {
 		if c := &calls[i]; c.Status == OK && engine.Frees(c) {
-			l.raiseFence(index)
+			l.raiseFence(at.Index)
 			break
 		}
 	}

@@ -17,12 +17,24 @@ const (
 	deadlineStep = 10 * time.Millisecond
 )
 
+// round is an engine round on its way to the log. The goroutine of the rounds opens it and
+// proposes it. In between, whoever holds Limiter.deciding may decide calls into it.
+type round struct {
+	*engine.Round
+	number  uint64
+	due     int64 // by Limiter.now: when it is to be proposed at the latest
+	waiting int   // tasks that wait for its entry
+	traced  []trace.Call
+
+	firstWrite int64 // cluster time; 0: it has none
+	early      earlyWrites
+}
+
 // runRounds decides what waits, one round after the other, until Close.
 func (l *Limiter) runRounds() {
 	defer l.stopped.Done()
 	defer close(l.roundsOver)
-	rd := l.engine.NewRound()
-	var tasks []*task
+	rounds := [2]*round{{Round: l.engine.NewRound()}, {Round: l.engine.NewRound()}}
 	for {
 		select {
 		case <-l.stop:
@@ -39,17 +51,98 @@ func (l *Limiter) runRounds() {
 				}
 				break
 			}
-			var resume int64
-			tasks, resume = l.nextTasks(tasks[:0])
-			if len(tasks) == 0 {
-				l.p.Abort()
-				l.awaitTasks(resume)
-				continue
-			}
-			l.runRound(rd, turn, tasks)
-			clear(tasks)
+			l.runTurn(turn, rounds[0], rounds[1])
 		}
 	}
+}
+
+// runTurn proposes one round, and further ones for as long as asynchronous calls arrive while
+// an entry is in flight. It keeps the turn meanwhile, so no other entry can come between them
+// and a leadership transfer waits for the last.
+func (l *Limiter) runTurn(turn fsm.Turn, rd, spare *round) {
+	l.deciding.Lock()
+	l.openRound(rd)
+	rd.Begin(turn, rd.number)
+	resume := l.decideQueued(rd)
+	if rd.Calls() == 0 {
+		l.open.Store(nil)
+		l.deciding.Unlock()
+		l.p.Abort()
+		l.awaitTasks(resume)
+		return
+	}
+	for {
+		l.keepOpen(rd, resume)
+		if !l.closeRound(rd, spare) {
+			return
+		}
+		rd, spare = spare, rd
+		if l.q.len() > 0 {
+			l.pace.wait(&l.q)
+		}
+		l.deciding.Lock()
+		resume = l.resume(rd)
+	}
+}
+
+// openRound makes rd the round that calls are decided into. The caller begins it.
+func (l *Limiter) openRound(rd *round) {
+	l.round++
+	*rd = round{Round: rd.Round, number: l.round, due: l.now() + int64(l.cfg.AsyncFlush)}
+	l.open.Store(rd)
+}
+
+// keepOpen returns when the round has to be proposed. It is called, and returns, with l.deciding held.
+func (l *Limiter) keepOpen(rd *round, resume int64) {
+	for rd.waiting == 0 && !rd.HalfFull() && l.now() < rd.due && l.mayContinue() {
+		until := rd.due
+		if l.q.len() > 0 {
+			until = min(until, resume)
+		}
+		l.deciding.Unlock()
+		l.sleepUntil(until)
+		l.deciding.Lock()
+		resume = l.resume(rd)
+	}
+}
+
+// resume decides queued calls into a round that has been open for a while.
+func (l *Limiter) resume(rd *round) (resume int64) {
+	now, _ := l.r.Touch()
+	if rd.Advance(now); !l.mayContinue() {
+		return 0
+	}
+	return l.decideQueued(rd)
+}
+
+// mayContinue reports whether this node still leads and is not about to stop or hand over.
+func (l *Limiter) mayContinue() bool {
+	select {
+	case <-l.stop:
+		return false
+	default:
+		return l.r.Leading()
+	}
+}
+
+// decideQueued decides tasks from the queue. It returns when to look at those that are left.
+func (l *Limiter) decideQueued(rd *round) (resume int64) {
+	tasks, resume := l.nextTasks(l.taken[:0])
+	if len(tasks) == 0 {
+		return resume
+	}
+	l.began = l.now()
+	n := l.decideTasks(rd.Round, tasks, l.began)
+	l.q.putBack(tasks[n:])
+	l.pace.round(tasks[:n])
+	for _, t := range tasks[:n] {
+		if l.dispatch(rd, t) {
+			t.settle()
+		}
+	}
+	clear(tasks)
+	l.taken = tasks
+	return 0
 }
 
 // nextTasks takes the tasks of the next round from the queue. If there are none, it returns
@@ -62,7 +155,6 @@ func (l *Limiter) nextTasks(dst []*task) (_ []*task, resume int64) {
 	tasks := slices.DeleteFunc(l.q.take(dst, most), func(t *task) bool {
 		late := t.deadline <= now // runDeadlines does not see a task that goes from round to round
 		if late {
-			t.state.Store(settled)
 			t.fail(TryAgain, TryAgain)
 		}
 		return late
@@ -82,71 +174,91 @@ func (l *Limiter) nextTasks(dst []*task) (_ []*task, resume int64) {
 
 // awaitTasks returns at resume, or when a task arrives.
 func (l *Limiter) awaitTasks(resume int64) {
-	if wait := time.Duration(resume - l.now()); wait > 0 && l.q.len() > 0 {
+	if l.q.len() > 0 {
+		l.sleepUntil(resume)
+	}
+}
+
+// sleepUntil returns at that time, or when the rounds are woken.
+func (l *Limiter) sleepUntil(until int64) {
+	if wait := time.Duration(until - l.now()); wait > 0 {
 		select {
 		case <-l.q.wake:
+		case <-l.stop:
 		case <-time.After(wait):
 		}
 	}
 }
 
-// runRound decides the tasks at turn, proposes what they change, and answers.
-func (l *Limiter) runRound(rd *engine.Round, turn fsm.Turn, tasks []*task) {
-	begun := l.now()
-	l.round++
-	rd.Begin(turn, l.round)
-	taken := l.decideTasks(rd, tasks, begun)
-	l.q.putBack(tasks[taken:])
-	tasks, n := tasks[:taken], rd.Calls()
-	l.pace.round(tasks)
+// closeRound releases l.deciding, proposes what rd has changed and answers its tasks. It reports
+// whether it has kept the turn, for calls that were decided into next meanwhile.
+func (l *Limiter) closeRound(rd, next *round) (continued bool) {
+	l.open.Store(nil)
 	l.stats.rounds.Add(1)
-	l.stats.roundCalls.Add(uint64(n))
-
+	l.stats.roundCalls.Add(uint64(rd.Calls()))
 	if !rd.NeedsEntry() {
-		if _, ok := l.r.Touch(); ok && l.r.Leading() && l.confirmLeader(tasks) {
-			l.p.Abort()
-			if l.cfg.Trace != nil {
-				l.traceRound(turn, tasks, nil)
-				l.traceOutcome(turn, 0, "none")
-			}
-			l.pace.idle++
-			l.finish(tasks, 0)
-			return
+		l.deciding.Unlock()
+		if l.endWithoutEntry(rd) {
+			return false
 		}
-		// Out of touch: only a committed entry shows that the state was current.
+		l.deciding.Lock() // out of touch: only a committed entry shows that the state was current
 	}
 	entry := rd.Entry()
-	if l.cfg.Trace != nil {
-		l.traceRound(turn, tasks, entry)
+	l.traceRound(rd, entry)
+	continuer, stacked := l.p.(continuer)
+	if stacked = stacked && l.async.seen && rd.Stackable() && l.mayContinue(); stacked {
+		l.openRound(next)
+		next.BeginAbove(rd.Round, next.number)
 	}
-	l.propose(tasks)
+	l.async.below = rd
+	l.deciding.Unlock()
+
 	if mutant.On("ack-before-commit") {
-		l.finish(tasks, l.f.Applied()+1)
+		l.finish(rd, l.f.Applied()+1)
 	}
-	index, outcome := l.p.Commit(entry)
-	if l.cfg.Trace != nil {
-		l.traceOutcome(turn, index, outcome.String())
+	var index uint64
+	var outcome fsm.Outcome
+	var turn fsm.Turn
+	if stacked {
+		index, outcome, turn = continuer.CommitAndContinue(entry)
+	} else {
+		index, outcome = l.p.Commit(entry)
+		next = nil
 	}
-	l.pace.took(l.now() - begun)
-	l.inFlight.Lock()
-	l.inFlight.tasks = l.inFlight.tasks[:0]
-	l.inFlight.Unlock()
+	l.traceOutcome(rd, index, outcome.String())
+	if rd.waiting > 0 {
+		l.pace.took(l.now() - l.began)
+	}
+	if continued = l.landed(rd, next, outcome, turn); stacked && !continued {
+		l.p.Abort()
+	}
 	switch outcome {
 	case fsm.Applied:
-		l.finish(tasks, index)
+		l.finish(rd, index)
 	case fsm.Void, fsm.Refused:
-		for _, t := range tasks {
-			if t.state.CompareAndSwap(proposed, settled) {
-				t.giveBack()
-			}
-		}
+		l.giveBack(rd)
 	default:
-		for _, t := range tasks {
-			if t.state.CompareAndSwap(proposed, settled) {
-				t.fail(TryAgain, InDoubt)
-			}
+		for _, t := range l.pending.take(rd.number) {
+			t.fail(TryAgain, InDoubt)
 		}
 	}
+	return continued
+}
+
+// endWithoutEntry answers the tasks of a round that has written nothing, unless another leader
+// may have.
+func (l *Limiter) endWithoutEntry(rd *round) bool {
+	if rd.waiting > 0 {
+		if _, ok := l.r.Touch(); !ok || !l.r.Leading() || !l.confirmLeader(l.pending.firstDeadline()) {
+			return false
+		}
+	}
+	l.p.Abort()
+	l.traceRound(rd, nil)
+	l.traceOutcome(rd, 0, "none")
+	l.pace.idle++
+	l.finish(rd, 0)
+	return true
 }
 
 // decideTasks decides calls until the round is full or its time is over. It moves the tasks
@@ -180,26 +292,12 @@ func (l *Limiter) decideTasks(r *engine.Round, tasks []*task, now int64) (begun 
 	return begun
 }
 
-// propose publishes the tasks, so that their owners can be told at their
-// deadline, whatever the entry does.
-func (l *Limiter) propose(tasks []*task) {
-	l.inFlight.Lock()
-	l.inFlight.tasks = append(l.inFlight.tasks[:0], tasks...)
-	for _, t := range tasks {
-		t.state.Store(proposed)
-	}
-	l.inFlight.Unlock()
-}
-
 // finish answers what the round decided. Tasks with calls left go back to the queue.
-func (l *Limiter) finish(tasks []*task, index uint64) {
+func (l *Limiter) finish(rd *round, index uint64) {
 	var more []*task
-	for _, t := range tasks {
-		if index > 0 && !t.state.CompareAndSwap(proposed, deciding) {
-			continue // its owner was told at its deadline
-		}
+	for _, t := range l.pending.take(rd.number) {
 		if index > 0 {
-			t.index = index
+			t.at.Index = index
 			engine.TraceEntry(t.calls[t.next:t.upTo], index)
 		}
 		t.next = t.upTo
@@ -207,10 +305,16 @@ func (l *Limiter) finish(tasks []*task, index uint64) {
 			more = append(more, t)
 			continue
 		}
-		t.state.Store(settled)
 		t.settle()
 	}
 	l.q.putBack(more)
+}
+
+// giveBack returns the tasks of a round that certainly has no effect.
+func (l *Limiter) giveBack(rd *round) {
+	for _, t := range l.pending.take(rd.number) {
+		t.giveBack()
+	}
 }
 
 // runDeadlines answers tasks that are over their deadline: those that wait are
@@ -239,13 +343,9 @@ func (l *Limiter) runDeadlines() {
 				t.giveBack()
 			}
 		}
-		l.inFlight.Lock()
-		for _, t := range l.inFlight.tasks {
-			if t.state.Load() == proposed && t.deadline <= now && t.state.CompareAndSwap(proposed, settled) {
-				t.fail(TryAgain, InDoubt)
-			}
+		for _, t := range l.pending.expired(now) {
+			t.fail(TryAgain, InDoubt)
 		}
-		l.inFlight.Unlock()
 	}
 }
 
@@ -253,112 +353,5 @@ func (l *Limiter) runDeadlines() {
 func (l *Limiter) abandonAll() {
 	for _, t := range l.q.takeAll() {
 		t.fail(TryAgain, TryAgain)
-	}
-}
-
-// pacer holds a round back for a moment while the connections that were active
-// lately have not queued again: with many connections that send one call at a
-// time, fuller rounds raise the throughput more than the wait costs. It waits at
-// most as long as the last round took that wrote something, never more than paceMax, and
-// not at all when the last few rounds had nothing to write; chunks that are pipelined
-// fill a round by themselves.
-type pacer struct {
-	n      uint64 // rounds so far
-	active int    // tasks in the last two rounds, each counted once
-	prev   int    // tasks in the last round
-	calls  int    // calls of the last round
-	last   int64  // ns the last proposed round took
-	idle   int    // rounds since that had nothing to write
-	timer  *time.Timer
-}
-
-const (
-	paceMax   = 4 * time.Millisecond
-	paceLeast = 4 // below this many active connections there is nothing to gather
-	paceIdle  = 4 // after this many rounds without a write in a row, the next is likely to be one, too
-)
-
-// wait returns when enough tasks wait, or it has been long enough.
-func (p *pacer) wait(q *queue) {
-	want := p.active * 9 / 10
-	if p.active < paceLeast || p.calls >= roundCalls/2 || p.idle >= paceIdle {
-		return
-	}
-	q.mu.Lock()
-	if len(q.tasks) >= want {
-		q.mu.Unlock()
-		return
-	}
-	q.want = want
-	select {
-	case <-q.wake: // from before
-	default:
-	}
-	q.mu.Unlock()
-	d := min(time.Duration(p.last), paceMax)
-	if p.timer == nil {
-		p.timer = time.NewTimer(d)
-	} else {
-		p.timer.Reset(d)
-	}
-	select {
-	case <-q.wake:
-		p.timer.Stop()
-	case <-p.timer.C:
-	}
-	q.mu.Lock()
-	q.want = 1
-	q.mu.Unlock()
-}
-
-// round notes which tasks a round took.
-func (p *pacer) round(tasks []*task) {
-	p.n++
-	again, calls := 0, 0
-	for _, t := range tasks {
-		if p.n > 1 && t.round == p.n-1 {
-			again++
-		}
-		t.round = p.n
-		calls += t.upTo - t.next
-	}
-	p.active = len(tasks) + p.prev - again
-	p.prev, p.calls = len(tasks), calls
-}
-
-// took notes how long a round took that was proposed.
-func (p *pacer) took(ns int64) { p.last, p.idle = ns, 0 }
-
-// traceRound notes what a round has decided, before its entry is proposed. No entry:
-// there is nothing to propose.
-func (l *Limiter) traceRound(turn fsm.Turn, tasks []*task, entry []byte) {
-	row := trace.Row{Kind: trace.Round, Term: turn.Term, Round: l.round, Base: turn.Base, At: turn.At}
-	if entry != nil {
-		row.Digest = trace.Digest(entry)
-	}
-	for _, t := range tasks {
-		for i := t.next; i < t.upTo; i++ {
-			row.Calls = engine.AppendTraced(row.Calls, &t.calls[i], max(1, turn.Version))
-		}
-	}
-	l.cfg.Trace(row)
-}
-
-// traceOutcome notes what became of the round.
-func (l *Limiter) traceOutcome(turn fsm.Turn, index uint64, outcome string) {
-	l.cfg.Trace(trace.Row{Kind: trace.Outcome, Term: turn.Term, Round: l.round, Index: index, Outcome: outcome})
-}
-
-// traceLocal notes the calls with a tag that were answered here alone at now, while
-// the applied index went from index to upto.
-func (l *Limiter) traceLocal(calls []Call, now int64, index, upto uint64, leading bool) {
-	row := trace.Row{Kind: trace.Local, At: now, Index: index, Upto: upto, Leading: leading}
-	for i := range calls {
-		if calls[i].Tag != 0 {
-			row.Calls = engine.AppendTraced(row.Calls, &calls[i], 0)
-		}
-	}
-	if len(row.Calls) > 0 {
-		l.cfg.Trace(row)
 	}
 }

@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,8 @@ type Config struct {
 	RequestTimeout   time.Duration   // bound on the time of one Do; 1 s
 	LeaderWait       time.Duration   // how long a call waits for a leader; 200 ms
 	RoundTime        time.Duration   // a round begins no call after this long; 0: no bound, and calls are taken in order of arrival
+	MaxAsyncLag      time.Duration   // no call is answered early while a write has been uncommitted for this long; 100 ms
+	AsyncFlush       time.Duration   // how long a round with only early answers stays open; 10 ms
 	MaxQueue         int             // requests that may wait for a round; 65536
 	MaxQueueBytes    int64           // and their bytes; 64 MiB
 	MaxMemory        int64           // bytes of table in use above which it may not grow, see MemoryReserve; 0: no bound
@@ -56,6 +59,7 @@ type Config struct {
 	OwnDiskLow       func() bool     // the disk that is low is this node's; may be nil
 	Voters           func() int      // for on_error = "local"; nil: 1
 	Trace            func(trace.Row) // is told of each decision; nil: nobody is
+	Log              *slog.Logger    // is told when early answers may have been lost; may be nil
 	Loading          func() bool     // this node is still loading its state: nothing is decided or routed; may be nil
 }
 
@@ -67,6 +71,8 @@ func DefaultConfig() Config {
 	return Config{
 		RequestTimeout:   time.Second,
 		LeaderWait:       200 * time.Millisecond,
+		MaxAsyncLag:      100 * time.Millisecond,
+		AsyncFlush:       10 * time.Millisecond,
 		MaxQueue:         65536,
 		MaxQueueBytes:    64 << 20,
 		MaxLogEntries:    100_000,
@@ -97,8 +103,13 @@ type Limiter struct {
 	q     queue
 	fence atomic.Uint64 // local denials wait until this index is applied here
 	stats counters
-	round uint64    // counts rounds; the rounds' goroutine only
-	sched scheduler // the same
+
+	deciding sync.Mutex // guards the open round and the following three
+	round    uint64     // counts rounds
+	sched    scheduler
+	async    asyncState
+	open     atomic.Pointer[round] // changes only under deciding; nil: calls must queue
+	pending  pendingTasks
 
 	docs     documents
 	lastSeen lastSeen
@@ -106,11 +117,9 @@ type Limiter struct {
 	waiters  waiters
 	activity activity
 
-	inFlight struct { // the tasks of the round that is proposed
-		sync.Mutex
-		tasks []*task
-	}
-	pace       pacer
+	pace       pacer   // this and the next two belong to the goroutine of the rounds
+	taken      []*task // memory of the tasks that it decides
+	began      int64   // when it last did
 	stop       chan struct{}
 	roundsOver chan struct{}
 	stopped    sync.WaitGroup
@@ -133,7 +142,7 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 }
 
 // Close answers what waits with TryAgain and stops the rounds. It waits for the
-// round in flight.
+// round in flight, and commits the calls that were answered early.
 func (l *Limiter) Close() {
 	l.q.close()
 	close(l.stop)
@@ -163,12 +172,16 @@ func (l *Limiter) answer(c *Chunk) {
 // answerLocally answers the calls at the front that need no round, if this node has a read
 // lease, and returns their number.
 func (l *Limiter) answerLocally(c *Chunk) int {
+	ahead := l.async.since.Load() != 0 // of the applied state, by calls that were answered early
+	if ahead && l.engine.Asynchronous(c.Calls) {
+		return 0
+	}
 	now, leased := l.r.Touch()
 	if !leased {
 		return 0
 	}
 	view := engine.View{Now: now, Leading: l.r.Leading()}
-	view.Current = view.Leading && l.failover.ConfirmLeader(0)
+	view.Current = view.Leading && !ahead && l.failover.ConfirmLeader(0)
 	index := l.f.Applied()
 	if !view.Current && l.fence.Load() > index {
 		return 0 // this node freed capacity and has not applied that yet

@@ -2,42 +2,34 @@ package limiter
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"limitd/limiter/internal/engine"
 )
 
-// A task's state says who may write its answers. Whoever moves it to settled
-// does, and tells the owner.
-const (
-	waiting  uint32 = iota // in the queue
-	deciding               // a round is deciding its calls: nobody else touches them
-	proposed               // the entry with its effects is on its way
-	settled                // answered, or given back undecided
-)
-
-// task is a chunk's calls on their way through the leader.
+// task is a chunk's calls on their way through the leader. Only whoever has taken it from the
+// queue, or from the pending tasks, may write its answers.
 type task struct {
 	calls    []Call
 	batch    engine.Batch
 	bytes    int64
-	deadline int64 // by Limiter.now
-	state    atomic.Uint32
-	next     int    // calls[:next] are answered; a long chunk takes several rounds
-	upTo     int    // calls[next:upTo] are in the round that decides or is proposed
-	index    uint64 // of the newest entry that holds effects of these calls
-	round    uint64 // the last round it was part of, for pacing
-	queued   int64  // when it began to wait for its next round, by Limiter.now
-	slow     bool   // calls[next] is predicted to be slow
-	rank     int64  // see scheduler.rank
+	deadline int64           // by Limiter.now
+	next     int             // calls[:next] are answered; a long chunk takes several rounds
+	upTo     int             // calls[next:upTo] are in the round that decides or is proposed
+	at       engine.Position // of the effects of these calls
+	awaits   uint64          // the number of the round whose entry it waits for
+	round    uint64          // the last round it was part of, for pacing
+	queued   int64           // when it began to wait for its next round, by Limiter.now
+	slow     bool            // calls[next] is predicted to be slow
+	rank     int64           // see scheduler.rank
 
 	done  chan struct{} // local: signalled when settled
 	reply func(*task)   // from another node: called when settled
 }
 
-// settle answers the owner. The caller has moved state to settled.
+// settle answers the owner.
 func (t *task) settle() {
 	if t.reply != nil {
 		t.reply(t)
@@ -101,7 +93,6 @@ func (q *queue) add(t *task) (evicted []*task, _ Status) {
 		return nil, TryAgain
 	}
 	t.upTo = t.next
-	t.state.Store(waiting)
 	q.tasks = append(q.tasks, t)
 	q.count(t, 1)
 	for q.calls > q.maxCalls || q.bytes > q.maxBytes {
@@ -109,7 +100,6 @@ func (q *queue) add(t *task) (evicted []*task, _ Status) {
 		victim := q.tasks[i]
 		q.tasks = slices.Delete(q.tasks, i, i+1)
 		q.count(victim, -1)
-		victim.state.Store(settled)
 		if victim == t {
 			return evicted, Busy
 		}
@@ -165,7 +155,6 @@ func (q *queue) take(dst []*task, max int) []*task {
 		t := q.tasks[i]
 		n += len(t.calls) - t.next
 		q.bytes -= t.bytes
-		t.state.Store(deciding)
 		dst = append(dst, t)
 	}
 	q.calls -= n
@@ -182,7 +171,6 @@ func (q *queue) putBack(ts []*task) {
 	defer q.mu.Unlock()
 	for _, t := range ts {
 		t.upTo = t.next
-		t.state.Store(waiting)
 		q.count(t, 1)
 	}
 	q.tasks = slices.Insert(q.tasks, 0, ts...)
@@ -199,7 +187,6 @@ func (q *queue) expired(now int64, dst []*task) []*task {
 			continue
 		}
 		q.count(t, -1)
-		t.state.Store(settled)
 		dst = append(dst, t)
 	}
 	clear(q.tasks[len(kept):])
@@ -212,9 +199,6 @@ func (q *queue) takeAll() []*task {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	ts := q.tasks
-	for _, t := range ts {
-		t.state.Store(settled)
-	}
 	q.tasks, q.calls, q.bytes = nil, 0, 0
 	return ts
 }
@@ -236,4 +220,54 @@ func (q *queue) drop(n int) {
 	m := copy(q.tasks, q.tasks[n:])
 	clear(q.tasks[m:])
 	q.tasks = q.tasks[:m]
+}
+
+// pendingTasks are decided and wait for the entry of their round. They are kept here so that
+// their owners can be told at their deadline, whatever the entry does.
+type pendingTasks struct {
+	mu    sync.Mutex
+	tasks []*task
+	taken []*task // memory of take's result
+}
+
+func (p *pendingTasks) add(t *task, round uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t.awaits, p.tasks = round, append(p.tasks, t)
+}
+
+// take removes the tasks of a round. It is for the goroutine of the rounds, and its result is
+// valid until the next call.
+func (p *pendingTasks) take(round uint64) []*task {
+	clear(p.taken)
+	p.taken = p.remove(p.taken[:0], func(t *task) bool { return t.awaits == round })
+	return p.taken
+}
+
+// expired removes the tasks that are over their deadline.
+func (p *pendingTasks) expired(now int64) []*task {
+	return p.remove(nil, func(t *task) bool { return t.deadline <= now })
+}
+
+func (p *pendingTasks) remove(dst []*task, matches func(*task) bool) []*task {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.tasks = slices.DeleteFunc(p.tasks, func(t *task) bool {
+		match := matches(t)
+		if match {
+			dst = append(dst, t)
+		}
+		return match
+	})
+	return dst
+}
+
+func (p *pendingTasks) firstDeadline() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	first := int64(math.MaxInt64)
+	for _, t := range p.tasks {
+		first = min(first, t.deadline)
+	}
+	return first
 }

@@ -8,7 +8,7 @@ import (
 	"limitd/limiter/internal/engine"
 )
 
-// One goroutine decides all calls and cannot interrupt one, and replies leave only when
+// The leader decides one call at a time and cannot interrupt it, and replies leave only when
 // their round has ended. The scheduler keeps expensive calls from delaying the others:
 //
 //   - A round ends after Config.RoundTime.
@@ -19,12 +19,13 @@ import (
 //     with the square of the call's duration, as does the total delay that the call causes.
 const (
 	slowCall    = 2 * time.Millisecond
+	cheapTask   = 50 * time.Microsecond
 	pauseScale  = 4 * time.Millisecond // a call of this length is followed by an equal pause
 	maxPause    = 500 * time.Millisecond
 	contendedBy = time.Second // how long after such a wait the pauses stay in force
 )
 
-// scheduler belongs to the goroutine of the rounds. Its times are those of Limiter.now.
+// scheduler is guarded by Limiter.deciding. Its times are those of Limiter.now.
 type scheduler struct {
 	costs
 	crowded bool // the last round left tasks waiting
@@ -41,9 +42,7 @@ func (s *scheduler) pick(tasks []*task, now int64) (n int, resume int64) {
 	quick, slow := 0, 0
 	for _, t := range tasks {
 		t.slow = s.predict(kindOf(&t.calls[t.next])) >= slowCall
-		if !t.slow && t.queued < s.slowEnded && t.next == 0 {
-			s.contendedUntil = now + int64(contendedBy)
-		}
+		s.noteWait(t, now)
 	}
 	resume = s.contendedUntil
 	for _, t := range tasks {
@@ -68,6 +67,22 @@ func (s *scheduler) pick(tasks []*task, now int64) (n int, resume int64) {
 		}
 	}
 	return n, resume
+}
+
+// noteWait starts the pauses if a slow call has made a quick task wait.
+func (s *scheduler) noteWait(t *task, now int64) {
+	if !t.slow && t.queued < s.slowEnded && t.next == 0 {
+		s.contendedUntil = now + int64(contendedBy)
+	}
+}
+
+// admitsAtOnce reports whether a task may be decided without queueing. Callers get the lock in
+// order of arrival, so once that takes longer than a round, all but the cheapest must queue.
+func (s *scheduler) admitsAtOnce(t *task, now int64, roundTime time.Duration) bool {
+	each := s.predict(kindOf(&t.calls[0]))
+	t.slow = each >= slowCall
+	s.noteWait(t, now)
+	return !t.slow && (now-t.queued < int64(roundTime) || each*time.Duration(len(t.calls)) < cheapTask)
 }
 
 func (s *scheduler) pauseOf(o Owner) int64 { return min(s.pausedUntil[o], s.contendedUntil) }

@@ -19,6 +19,7 @@ type Stats struct {
 	Overruns, LateCommits                     uint64 // commits above the held amount, and after expiry
 	Leases, LeasedUnits                       uint64 // grants, without repeats
 	Waiters                                   int    // calls that are waiting for admission now
+	Async                                     AsyncStats
 }
 
 type counters struct {
@@ -73,7 +74,7 @@ func (l *Limiter) Stats() Stats {
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),
 		Keys: uint64(keys), TableBytes: tab.Bytes(),
-		Rounds: s.rounds.Load(), RoundCalls: s.roundCalls.Load(),
+		Rounds: s.rounds.Load(), RoundCalls: s.roundCalls.Load(), Async: l.asyncStats(),
 	}
 }
 

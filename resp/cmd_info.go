@@ -216,6 +216,10 @@ func infoLimiter(s *Server, w *infoWriter) {
 	w.field("table_bytes", st.TableBytes)
 	w.field("rounds", st.Rounds)
 	w.field("batch_avg", fmt.Sprintf("%.2f", float64(st.RoundCalls)/float64(max(st.Rounds, 1))))
+	w.field("async_calls", st.Async.Calls)
+	w.field("async_waited_calls", st.Async.Waited())
+	w.field("async_lost_calls", st.Async.Lost)
+	w.field("async_lag_ms", st.Async.Lag.Milliseconds())
 }
 
 // infoIDs lets a client choose an IDTTL that keeps its user within limits.max_ids.

@@ -18,9 +18,6 @@ func serverCommands() []*command {
 			args: []argument{{name: "section", kind: "string", optional: true, multiple: true}}},
 		{name: "role", arity: 1, run: role, settles: true, flags: open + " fast", summary: "Returns master: every node accepts every command."},
 		{name: "time", arity: 1, run: clock, settles: true, flags: open + " fast", summary: "Returns the date by cluster time: seconds and microseconds."},
-		{name: "wait", arity: 3, run: wait, settles: true, flags: "blocking",
-			summary: "Returns how many other nodes are certain to hold what was answered on this connection.",
-			args:    []argument{{name: "numreplicas", kind: "integer"}, {name: "timeout", kind: "integer"}}},
 		{name: "command", arity: -1, run: commandAll, flags: open, summary: "Describes all commands.", subs: []*command{
 			{name: "command|count", arity: 2, run: commandCount, flags: open, summary: "Returns the number of commands."},
 			{name: "command|info", arity: -2, run: commandInfo, flags: open, summary: "Describes commands.", args: names},
@@ -35,15 +32,19 @@ func serverCommands() []*command {
 				args: []argument{{name: "parameter", kind: "string", multiple: true}}},
 		}},
 	}
-	return grouped("server", list)
+	return grouped("server", append(list, durabilityCommands()...))
 }
 
 // settings are what CONFIG GET tells: settings of Redis that clients and tools
 // ask for, as they are here. Durability is that of an append-only file that is
-// synced before each answer.
-func (s *Server) settings() [][2]string {
+// synced before each answer, or for an asynchronous user soon after it.
+func (s *Server) settings(async bool) [][2]string {
+	fsync := "always"
+	if async {
+		fsync = "everysec"
+	}
 	return [][2]string{
-		{"appendfsync", "always"},
+		{"appendfsync", fsync},
 		{"appendonly", "yes"},
 		{"cluster-enabled", "no"},
 		{"databases", strconv.Itoa(limiter.Namespaces)},
@@ -65,7 +66,7 @@ func (s *Server) settings() [][2]string {
 // A setting that is named in full is answered under the name as it was written.
 func configGet(c *client, dst []byte, args [][]byte) []byte {
 	var found [][2]string
-	for _, set := range c.srv.settings() {
+	for _, set := range c.srv.settings(c.srv.svc.Async(c.user())) {
 		for _, pattern := range args[2:] {
 			if wire.Is(pattern, set[0]) {
 				set[0] = string(pattern)
@@ -102,19 +103,4 @@ func clock(c *client, dst []byte, _ [][]byte) []byte {
 	dst = redcon.AppendArray(dst, 2)
 	dst = redcon.AppendBulkInt(dst, us/1e6)
 	return redcon.AppendBulkInt(dst, us%1e6)
-}
-
-// wait is WAIT numreplicas timeout. What was answered is on disk at a majority,
-// so the answer is known without waiting: the other nodes of the smallest one.
-func wait(c *client, dst []byte, args [][]byte) []byte {
-	if _, ok := wire.ParseInt(args[1]); !ok {
-		return redcon.AppendError(dst, errInteger)
-	}
-	switch timeout, ok := wire.ParseInt(args[2]); {
-	case !ok:
-		return redcon.AppendError(dst, "ERR timeout is not an integer or out of range")
-	case timeout < 0:
-		return redcon.AppendError(dst, "ERR timeout is negative")
-	}
-	return redcon.AppendInt(dst, int64(c.srv.svc.Status().Voters/2))
 }

@@ -135,6 +135,7 @@ func (c *client) settleWithin(wait time.Duration) bool {
 	r := renderer{c: c}
 	if len(s.chunk.Calls) > 0 {
 		c.turn.end()
+		s.chunk.Receipts = &c.receipts
 		if wait > 0 {
 			r.refused = c.wait(wait)
 		} else {

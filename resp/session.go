@@ -14,6 +14,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
+	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
 
@@ -60,6 +61,7 @@ type client struct {
 
 	watch func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
 
+	receipts limiter.Receipts // for WAIT
 	watching watching
 	tx       transaction
 	batch    batch

@@ -16,6 +16,7 @@ type Kind string
 const (
 	Start    Kind = "start"    // a process begins
 	Round    Kind = "round"    // a leader has decided a round; written before its entry is proposed
+	Early    Kind = "early"    // calls of an open round that are answered before its entry; written before their replies
 	Outcome  Kind = "outcome"  // what became of the round
 	Local    Kind = "local"    // calls that this node answered alone
 	Applied  Kind = "applied"  // an entry was applied (or was void)
@@ -29,13 +30,13 @@ type Row struct {
 	Boot int64  `json:"boot"`          // CLOCK_BOOTTIME of the machine when the row was written, ns
 	PID  int    `json:"pid,omitempty"` // Start
 
-	Term   uint64 `json:"term,omitempty"`   // Round, Outcome; Applied: of the log entry
-	Round  uint64 `json:"round,omitempty"`  // Round, Outcome: counts in one process, from 1
+	Term   uint64 `json:"term,omitempty"`   // Round, Early, Outcome; Applied: of the log entry
+	Round  uint64 `json:"round,omitempty"`  // Round, Early, Outcome: counts in one process, from 1
 	Base   uint64 `json:"base,omitempty"`   // Round, Applied: the batch that it was decided on
-	At     int64  `json:"at,omitempty"`     // Round, Applied: the time it was decided at; Local: the lower bound used. Cluster time, ns
+	At     int64  `json:"at,omitempty"`     // Round, Early, Applied: the time it was decided at; Local: the lower bound used. Cluster time, ns
 	Digest string `json:"digest,omitempty"` // Round, Applied: of the entry's bytes, 16 hex digits; Round: empty if nothing was proposed
 
-	Outcome string `json:"outcome,omitempty"` // Outcome: applied, void, refused, unknown, none (nothing was proposed); Applied: applied or void
+	Outcome string `json:"outcome,omitempty"` // Outcome: applied, void, refused, unknown, none (nothing was proposed), discarded (the round below it failed); Applied: applied or void
 
 	Index     uint64   `json:"index,omitempty"`   // Outcome: the entry's, if applied; Applied: the entry's; Restored: of the snapshot; Local: applied when the first of the calls was looked at
 	Upto      uint64   `json:"upto,omitempty"`    // Local: applied after the last of them. Each was answered from the state after an entry of Index to Upto + 1, the one that was being applied
@@ -70,6 +71,9 @@ type Call struct {
 	Limit string `json:"limit,omitempty"` // take: as an expression; of CL.THROTTLE none
 	Peek  bool   `json:"peek,omitempty"`  // take, takeall: nothing was to be charged
 	Parts []Part `json:"parts,omitempty"` // takeall
+
+	At    int64 `json:"at,omitempty"`    // in a Round: when it was decided, if that is not the row's At
+	Early bool  `json:"early,omitempty"` // it was answered before its entry was committed
 
 	Status    string `json:"status"` // ok, or the reason of a refusal
 	Allowed   bool   `json:"allowed,omitempty"`

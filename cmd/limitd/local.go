@@ -10,7 +10,7 @@ import (
 
 func newLocal() *cobra.Command {
 	var nodes, port, httpPort int
-	var dir string
+	var dir, durability string
 	var demo bool
 	cmd := &cobra.Command{
 		Use:   "local",
@@ -28,13 +28,14 @@ DIRECTORY/n2.log. If a node exits, the command to restart it is printed.`,
 			if demo && !cmd.Flags().Changed("dir") {
 				dir = filepath.Join(dir, "demo")
 			}
-			return local.Run(cmd.Context(), cmd.OutOrStdout(), dir, nodes, port, local.HTTP{Explicit: cmd.Flags().Changed("http-port"), Port: httpPort}, demo)
+			return local.Run(cmd.Context(), cmd.OutOrStdout(), dir, nodes, port, local.HTTP{Explicit: cmd.Flags().Changed("http-port"), Port: httpPort}, demo, durability)
 		},
 	}
 	cmd.Flags().IntVar(&nodes, "nodes", 3, "`NUMBER` of nodes")
 	cmd.Flags().StringVar(&dir, "dir", "limitd-local", "`DIRECTORY` for data, logs and cluster.toml")
 	cmd.Flags().IntVar(&port, "port", 6381, "client `PORT` of the first node; peers use this port + 1000")
 	cmd.Flags().IntVar(&httpPort, "http-port", 0, "HTTP `PORT` of the first node, or 0 for none (default: --port + 2000, if available)")
+	cmd.Flags().StringVar(&durability, "durability", "sync", "`MODE` for policies that set none: sync, or async to answer before the commit")
 	cmd.Flags().BoolVar(&demo, "demo", false, "load the example policies if there are none, and send 10 minutes of traffic; --dir defaults to limitd-local/demo")
 	return cmd
 }

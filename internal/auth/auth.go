@@ -42,6 +42,7 @@ type User struct {
 	Policies []string // likewise for policy names; nil: all, unless Keys is set
 
 	OtherPasswords [][sha256.Size]byte // also accepted, for rotation
+	Durability     string              // "sync", "async", or empty for the node's setting
 }
 
 // Anyone is the user of every client when no users are configured.

@@ -65,6 +65,8 @@ type Raft struct {
 type Limits struct {
 	RequestTimeout   Duration `toml:"request_timeout"`
 	LeaderWait       Duration `toml:"leader_wait"`
+	Durability       string   `toml:"durability"` // sync or async
+	MaxAsyncLag      Duration `toml:"max_async_lag"`
 	MaxQueueRequests int      `toml:"max_queue_requests"`
 	MaxQueueBytes    Size     `toml:"max_queue_bytes"`
 	MaxMemory        Memory   `toml:"max_memory"`
@@ -111,6 +113,8 @@ func Default() Config {
 		Limits: Limits{
 			RequestTimeout:   Duration(time.Second),
 			LeaderWait:       Duration(200 * time.Millisecond),
+			Durability:       "sync",
+			MaxAsyncLag:      Duration(100 * time.Millisecond),
 			MaxQueueRequests: 65536,
 			MaxQueueBytes:    64 << 20,
 			MaxMemory:        Memory{Percent: 50},

@@ -45,6 +45,7 @@ var Flags = []Setting{
 	{"tls.key", "tls-key", "private key `FILE` (PEM) of --tls-cert"},
 	{"tls.client_ca", "tls-client-ca", "require client certificates signed by a CA in `FILE`"},
 	{"tls.ca", "tls-ca", "CA `FILE` that verifies the member at --join (default: the system's CAs)"},
+	{"limits.durability", "durability", "`MODE` for users and policies that set none: sync, or async to answer before the commit (default sync)"},
 	{"raft.log_store", "log-store", "log `STORE`, bolt or wal (default: the data directory's store, or " + cluster.NewStore + " in a new one)"},
 	{"log.level", "log-level", "`LEVEL`: debug, info, warn or error (default info)"},
 	{"log.format", "log-format", "`FORMAT`: text or json (default text)"},

@@ -22,6 +22,7 @@ type User struct {
 	Commands       []string `toml:"commands"`       // of: limit, read, admin, policy, data, script
 	Keys           []string `toml:"keys"`           // glob patterns; none: all keys, unless Policies is set
 	Policies       []string `toml:"policies"`       // glob patterns; none: all policies, unless Keys is set
+	Durability     string   `toml:"durability"`     // empty: limits.durability
 
 	fetched []string // from PasswordsFile and PasswordEnv
 }
@@ -74,6 +75,9 @@ func (c *Config) validateUsers(es *KeyErrors) {
 		if u.Policies != nil && len(u.Policies) == 0 || slices.Contains(u.Policies, "") {
 			es.add(key("policies"), `the list or a pattern is empty: use ["*"] for all policies`)
 		}
+		if u.Durability != "" {
+			checkDurability(es, key("durability"), u.Durability)
+		}
 		if len(u.Commands) == 0 {
 			es.add(key("commands"), `is missing: list one or more of "limit", "read", "admin", "policy", "data" and "script"`)
 		}
@@ -109,7 +113,7 @@ func (u User) clearPasswords() []string {
 // AuthUsers returns the users with their passwords hashed.
 func (c *Config) AuthUsers() (users []auth.User) {
 	for _, u := range c.allUsers() {
-		user := auth.User{Name: u.Name, Keys: u.Keys, Policies: u.Policies}
+		user := auth.User{Name: u.Name, Keys: u.Keys, Policies: u.Policies, Durability: u.Durability}
 		hex.Decode(user.Password[:], []byte(u.PasswordSHA256))
 		for i, p := range u.clearPasswords() {
 			if hash := sha256.Sum256([]byte(p)); i == 0 && u.PasswordSHA256 == "" {

@@ -109,6 +109,11 @@ func (c *Config) validateLimits(es *KeyErrors) {
 	if l.LeaderWait > l.RequestTimeout {
 		es.add("limits.leader_wait", "%v is above limits.request_timeout (%v)", l.LeaderWait, l.RequestTimeout)
 	}
+	checkDurability(es, "limits.durability", l.Durability)
+	atLeast(es, "limits.max_async_lag", l.MaxAsyncLag, 10*time.Millisecond)
+	if time.Duration(l.MaxAsyncLag) > 10*time.Second {
+		es.add("limits.max_async_lag", "%v is above 10s", l.MaxAsyncLag)
+	}
 	within(es, "limits.max_queue_requests", l.MaxQueueRequests, 1, 1<<24)
 	sizeWithin(es, "limits.max_queue_bytes", l.MaxQueueBytes, 1<<20, 64<<30)
 	if l.MaxMemory.Percent == 0 {
@@ -124,6 +129,12 @@ func (c *Config) validateLimits(es *KeyErrors) {
 	within(es, "limits.max_ids", l.MaxIDs, 1, 1<<30)
 	within(es, "limits.max_records_per_key", l.MaxRecordsPerKey, 1, 1<<16)
 	within(es, "limits.max_log_entries", l.MaxLogEntries, 1, fsm.MaxState/algo.LogEntry)
+}
+
+func checkDurability(es *KeyErrors, key, value string) {
+	if value != "sync" && value != "async" {
+		es.add(key, `%q is unknown: use "sync" or "async"`, value)
+	}
 }
 
 func (c *Config) validateRESP(es *KeyErrors) {

@@ -72,11 +72,14 @@ func Load(text []byte) (*Document, error) {
 }
 
 func (c *compiler) compilePolicy(name string, n node) *Policy {
-	n.allow("on_error", "headers", "attributes", "request_headers", "exempt", "rule")
+	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "exempt", "rule")
 	p := &Policy{
 		Name: name, index: map[string]int{}, RequestHeaders: map[string]string{},
 		OnError: OnError(n.get("on_error").choice(onErrorNames)),
 		Headers: Headers(n.get("headers").choice(headerNames)),
+	}
+	if d := n.get("durability"); d.present() {
+		p.Durability, c.doc.UsesDurability = Sync+Durability(d.choice([]string{"sync", "async"})), true
 	}
 	c.policy, c.used = p, map[string]bool{}
 	for name, typ := range n.get("attributes").entries() {

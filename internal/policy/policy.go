@@ -38,9 +38,10 @@ type Document struct {
 	Budgets  map[string][]*Rule  // by budget
 	Signals  map[string][]string // the policies that use each
 
-	UsesAlways bool     // a rule has charge = "always", which older releases cannot read
-	Unsafe     Problems // settings that [Load] has dropped, because they would switch limits off
-	Warnings   Problems // valid settings that limit less than they seem to
+	UsesAlways     bool     // a rule has charge = "always", which older releases cannot read
+	UsesDurability bool     // a policy sets durability; likewise
+	Unsafe         Problems // settings that [Load] has dropped, because they would switch limits off
+	Warnings       Problems // valid settings that limit less than they seem to
 }
 
 // Names returns the names of the policies, sorted.
@@ -64,6 +65,7 @@ func (d *Document) Sharing(policy, rule string) []string {
 type Policy struct {
 	Name           string
 	OnError        OnError
+	Durability     Durability
 	Headers        Headers
 	RequestHeaders map[string]string // forward-auth: attribute to HTTP header
 	Rules          []*Rule
@@ -165,6 +167,15 @@ type (
 	Reason uint8
 
 	missing uint8
+)
+
+// Durability says whether the checks of a policy wait for their commit.
+type Durability uint8
+
+const (
+	Inherit Durability = iota // as the user's other calls do
+	Sync
+	Async
 )
 
 const (

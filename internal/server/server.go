@@ -120,7 +120,10 @@ func openServer(o Options) (*server, error) {
 
 // newService returns the service that all front ends of the node share.
 func (s *server) newService(cfg config.Config) *service.Service {
-	return service.New(service.Config{Users: cfg.AuthUsers(), MaxKey: int(cfg.Limits.MaxKey), MaxHold: time.Duration(cfg.Limits.MaxHold), Log: s.log}, s.limiter, s.admin())
+	return service.New(service.Config{
+		Users: cfg.AuthUsers(), MaxKey: int(cfg.Limits.MaxKey), MaxHold: time.Duration(cfg.Limits.MaxHold),
+		Async: cfg.Limits.Durability == "async", Log: s.log,
+	}, s.limiter, s.admin())
 }
 
 // start loads the state; the only voter of a cluster is ready then.

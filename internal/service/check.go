@@ -40,7 +40,7 @@ func CheckCount(count int64) error {
 
 // admit validates and authorizes calls, and makes u their owner.
 func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err error) {
-	unrestricted, owner := u.Unrestricted(), limiter.OwnerOf(u.Name)
+	unrestricted, owner, async := u.Unrestricted(), limiter.OwnerOf(u.Name), s.Async(u)
 	for i := 0; i < len(calls) && err == nil; i++ {
 		c := &calls[i]
 		if c.Op == limiter.Exec && c.Body != nil && !nested {
@@ -56,7 +56,7 @@ func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err er
 		if c.Op == limiter.Settle && err == nil && u.Scoped() { // only the leader knows what is held
 			c.Body.User = u
 		}
-		c.Owner = owner
+		c.Owner, c.Async = owner, async
 	}
 	return err
 }

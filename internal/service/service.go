@@ -35,6 +35,7 @@ type Config struct {
 	Users   []auth.User   // none: no password is required
 	MaxKey  int           // bytes of a key
 	MaxHold time.Duration // 0: 24 hours
+	Async   bool          // the durability of users who set none
 	Log     *slog.Logger  // for the audit log; may be nil
 }
 
@@ -47,6 +48,7 @@ type Service struct {
 	admin   admin.Admin
 	maxKey  int
 	maxHold time.Duration
+	async   bool
 	full    *limiter.Limiter // limiter, unless that is another implementation
 	log     *slog.Logger
 
@@ -58,7 +60,7 @@ func New(cfg Config, l Limiter, a admin.Admin) *Service {
 	full, _ := l.(*limiter.Limiter)
 	return &Service{
 		Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, full: full,
-		maxKey: cfg.MaxKey, maxHold: cmp.Or(cfg.MaxHold, 24*time.Hour), log: cfg.Log,
+		maxKey: cfg.MaxKey, maxHold: cmp.Or(cfg.MaxHold, 24*time.Hour), async: cfg.Async, log: cfg.Log,
 	}
 }
 
@@ -74,6 +76,20 @@ func (s *Service) Do(u *auth.User, chunk *limiter.Chunk) error {
 	s.limiter.Do(chunk)
 	s.auditCalls(u, chunk.Calls, limiter.OK)
 	return nil
+}
+
+// Async reports whether the calls of u are asynchronous, unless their policy says otherwise.
+func (s *Service) Async(u *auth.User) bool {
+	if u == nil || u.Durability == "" {
+		return s.async
+	}
+	return u.Durability == "async"
+}
+
+// Confirm waits at most d for the commit of writes that were answered early. It reports false
+// if any may be lost.
+func (s *Service) Confirm(r *limiter.Receipts, d time.Duration) bool {
+	return s.full == nil || s.full.Confirm(r, d)
 }
 
 // Parse reads a limit expression.

@@ -35,6 +35,12 @@ func (c collector) limiter(s scrape) {
 	s.counter("local_denials_total", "Denials answered from this node's memory.", st.DeniedLocal)
 	s.counter("rounds_total", "Rounds decided as the leader.", st.Rounds)
 	s.counter("round_calls_total", "Calls decided in rounds.", st.RoundCalls)
+	s.counter("async_calls_total", "Calls that the leader answered before their commit.", st.Async.Calls)
+	for cause, n := range map[string]uint64{"amount": st.Async.WaitedForAmount, "lag": st.Async.WaitedForLag, "lease": st.Async.WaitedForLease, "batch": st.Async.WaitedForBatch} {
+		s.counter("async_waited_calls_total", "Asynchronous calls that had to wait for their commit.", n, "cause", cause)
+	}
+	s.counter("async_lost_calls_total", "Writes that were answered before their commit and may have been lost.", st.Async.Lost)
+	s.gauge("async_lag_seconds", "The age of the oldest answered write that is not committed.", st.Async.Lag.Seconds())
 	s.gauge("records", "Limit records in the table.", float64(st.Keys))
 	s.gauge("memory_used_bytes", "Table memory that counts towards limits.max_memory.", float64(c.TableUsed()))
 	s.gauge("memory_limit_bytes", "The setting limits.max_memory.", float64(c.MaxMemory))

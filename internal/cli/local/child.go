@@ -22,6 +22,7 @@ type child struct {
 	node     config.Node
 	log      string // file of its output
 	http     string // its HTTP address, if any
+	async    bool
 	cmd      *exec.Cmd
 	alive    context.Context // ends when cmd exits
 	lastPID  atomic.Int64    // awaitAnswer reads it while the node may be started again
@@ -59,6 +60,9 @@ func (c *child) args(file string) []string {
 	args := []string{"serve", "--config", file}
 	if c.http != "" {
 		args = append(args, "--http-listen", c.http)
+	}
+	if c.async {
+		args = append(args, "--durability", "async")
 	}
 	return append(args, "--node", c.node.ID)
 }

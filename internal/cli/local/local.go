@@ -37,7 +37,10 @@ type local struct {
 
 // Run starts nodes on consecutive ports, with their files in dir, and supervises them until
 // a signal arrives or ctx ends. The running program must be limitd.
-func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP, demo bool) error {
+func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP, demo bool, durability string) error {
+	if durability != "sync" && durability != "async" {
+		return fmt.Errorf("--durability %q is unknown: use sync or async", durability)
+	}
 	cfg, err := localConfig(dir, nodes, port)
 	if err != nil {
 		return err
@@ -54,7 +57,7 @@ func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http H
 	}
 	l.out, l.http, l.demo = out, http, demo
 	for i, c := range l.children {
-		c.http = http.address(port, i)
+		c.http, c.async = http.address(port, i), durability == "async"
 		if c.http == "" && !http.Explicit {
 			l.withoutHTTP(c)
 		}

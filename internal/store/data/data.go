@@ -61,6 +61,8 @@ type DB struct {
 	NS     uint8
 	Offset int64 // the date is Tx.Now() + Offset
 
+	ResetLimit bool // set by a command that overwrites the counters of a limit
+
 	cmd *Command
 	v   value // the open key
 }

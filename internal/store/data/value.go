@@ -105,6 +105,7 @@ func (v *value) setString(text []byte, expiry int64) {
 
 // delete removes a key of any type.
 func (v *value) delete() {
+	v.db.ResetLimit = v.db.ResetLimit || v.stored == Limit
 	v.cut(0, int(v.count))
 	_, err := v.db.Tx.DeleteKey(v.key)
 	must(err)

@@ -5,6 +5,9 @@
 // net change, one effect per record, for the leader to propose as one entry. The table
 // itself is never modified.
 //
+// A transaction can stay open while time advances, and can begin before the previous one has
+// been applied; see stack.go.
+//
 // Writes copy their arguments and check every size that the entry format bounds, so the
 // effects can always be encoded. A write that fails changes nothing. A Txn is reused from
 // round to round and is not safe for concurrent use.
@@ -51,6 +54,7 @@ type Txn struct {
 	now      int64
 	readOnly bool
 	work     int
+	stack
 
 	set writeSet
 	totals
@@ -72,6 +76,7 @@ type totals struct {
 // Begin starts a transaction on tab at cluster time now and discards the previous one.
 func (t *Txn) Begin(tab *fsm.Table, now int64) {
 	t.tab, t.now, t.readOnly, t.work = tab, now, false, 0
+	t.stack = stack{began: now, joined: t.joined}
 	t.set.reset()
 	t.totals, t.undo, t.depth = totals{}, t.undo[:0], 0
 }
@@ -107,49 +112,52 @@ func (t *Txn) isCleared(ns uint8) bool { return t.cleared[ns/64]&(1<<(ns%64)) !=
 // Get returns a record. The value is valid until the next call of a method.
 func (t *Txn) Get(k Key, ident []byte) (value []byte, expiry int64, ok bool) {
 	r := t.set.changed(k, ident)
-	switch {
-	case r == nil && t.isCleared(k.NS), r != nil && r.op == fsm.OpDelete:
-		return nil, 0, false
-	case r != nil && r.op == fsm.OpReplace:
+	if r != nil && r.op == fsm.OpReplace && r.expiry > t.now {
 		return r.value, r.expiry, true
 	}
-	value, expiry, ok = t.tab.Get(k.Hash, k.NS, k.Name, ident, t.scratch)
-	if !ok || expiry <= t.now {
-		return nil, 0, false
-	}
-	t.scratch = value
-	if r != nil {
-		v := r.over(value)
-		return append(v.Head, v.Tail...), v.Expiry, true
-	}
-	return value, expiry, true
+	t.view(k, ident, r, func(v Value) {
+		if expiry, ok = v.Expiry, v.Expiry != 0; ok {
+			t.scratch = append(append(t.scratch[:0], v.Head...), v.Tail...)
+			value = t.scratch
+		}
+	})
+	return value, expiry, ok
 }
 
 // View calls fn once with a record, without copying it. fn runs under a lock of the table:
 // it must not use the transaction, or keep or modify the value.
 func (t *Txn) View(k Key, ident []byte, fn func(Value)) {
-	r := t.set.changed(k, ident)
-	switch {
-	case r != nil && r.op != fsm.OpSplice:
-		fn(Value{Head: r.value, Expiry: r.expiry})
+	t.view(k, ident, t.set.changed(k, ident), fn)
+}
+
+// view is View for a record whose pending change is r, which may be nil.
+func (t *Txn) view(k Key, ident []byte, r *record, fn func(Value)) {
+	if r != nil && r.op != fsm.OpSplice || t.isCleared(k.NS) {
+		fn(t.visible(r, Value{}))
 		return
-	case t.isCleared(k.NS):
-		fn(Value{})
+	}
+	below := t.changedBelow(k, ident)
+	if below != nil && below.op != fsm.OpSplice {
+		fn(t.visible(r, below.over(Value{}, nil)))
 		return
 	}
 	found := t.tab.View(k.Hash, k.NS, k.Name, ident, func(state []byte, expiry int64) {
-		switch {
-		case r != nil:
-			fn(r.over(state))
-		case expiry > t.now:
-			fn(Value{Head: state, Expiry: expiry})
-		default:
-			fn(Value{})
-		}
+		fn(t.visible(r, t.stored(k, below, Value{Head: state, Expiry: expiry})))
 	})
 	if !found {
 		fn(Value{})
 	}
+}
+
+// visible applies the pending change r, which may be nil, to v. It hides an expired result.
+func (t *Txn) visible(r *record, v Value) Value {
+	if r != nil {
+		v = r.over(v, &t.joined)
+	}
+	if v.Expiry <= t.now {
+		return Value{}
+	}
+	return v
 }
 
 // Range calls fn for each record of a key, in no particular order. The restrictions of
@@ -157,30 +165,26 @@ func (t *Txn) View(k Key, ident []byte, fn func(Value)) {
 func (t *Txn) Range(k Key, fn func(ident []byte, v Value)) {
 	first := t.set.first(k)
 	if !t.isCleared(k.NS) {
-		t.tab.Records(k.Hash, k.NS, k.Name, func(x fsm.Record) {
+		t.rangeBelow(k, func(ident []byte, v Value) {
 			t.work++
-			var r *record
-			if first >= 0 {
-				r = t.set.changed(k, x.Ident)
-			}
-			switch {
-			case r == nil && x.Expiry > t.now:
-				fn(x.Ident, Value{Head: x.State, Expiry: x.Expiry})
-			case r != nil && r.op == fsm.OpSplice:
-				fn(x.Ident, r.over(x.State))
+			r := t.set.changedIn(first, ident)
+			if v = t.visible(r, v); v.Expiry != 0 && (r == nil || r.op == fsm.OpSplice) {
+				fn(ident, v)
 			}
 		})
 	}
 	for i := first; i >= 0; i = t.set.records[i].next {
 		t.work++
-		if r := &t.set.records[i]; r.op == fsm.OpReplace {
+		if r := &t.set.records[i]; r.op == fsm.OpReplace && r.expiry > t.now {
 			fn(r.ident, Value{Head: r.value, Expiry: r.expiry})
 		}
 	}
 }
 
-// Changed reports whether the transaction has written the record.
-func (t *Txn) Changed(k Key, ident []byte) bool { return t.set.changed(k, ident) != nil }
+// Changed reports whether the record has a change that is not committed.
+func (t *Txn) Changed(k Key, ident []byte) bool {
+	return t.set.changed(k, ident) != nil || t.changedBelow(k, ident) != nil
+}
 
 // Effects returns the net change, cleared namespaces first. The result is valid until the
 // next write, Begin or Effects.

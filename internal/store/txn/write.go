@@ -18,12 +18,21 @@ type change struct {
 	expiry    int64
 }
 
-// over returns the stored value with a pending splice applied.
-func (c *change) over(stored []byte) Value {
-	if c.drop+c.cut > len(stored) {
+// over returns v with the change applied. If v and the change both have a tail, it joins them in room.
+func (c *change) over(v Value, room *[]byte) Value {
+	if c.op != fsm.OpSplice {
+		return Value{Head: c.value, Expiry: c.expiry}
+	}
+	from, to, split := c.drop, v.Len()-c.cut, len(v.Head)
+	if from > to {
 		return Value{} // a new leader has changed the table, so this entry will be rejected
 	}
-	return Value{stored[c.drop : len(stored)-c.cut], c.value, c.expiry}
+	tail := c.value
+	if to > max(from, split) {
+		*room = append(append((*room)[:0], v.Tail[max(from, split)-split:to-split]...), c.value...)
+		tail = *room
+	}
+	return Value{v.Head[min(from, split):min(to, split)], tail, c.expiry}
 }
 
 // Put sets a record. An expiry that is not after Now deletes it.
@@ -65,6 +74,7 @@ func (t *Txn) Splice(k Key, ident []byte, drop, cut int, tail []byte, expiry int
 	c := r.change
 	if c.op == 0 {
 		c.op = fsm.OpSplice
+		t.spliced += size
 	}
 	storedDrop, ownCut := min(drop, size-len(c.value)), min(cut, len(c.value))
 	c.drop, c.cut = c.drop+storedDrop, c.cut+cut-ownCut
@@ -85,7 +95,7 @@ func (t *Txn) Delete(k Key, ident []byte) error {
 		return err
 	}
 	var c change
-	if !t.isCleared(k.NS) && t.tab.View(k.Hash, k.NS, k.Name, ident, func([]byte, int64) {}) {
+	if !t.isCleared(k.NS) && (t.changedBelow(k, ident) != nil || t.tab.View(k.Hash, k.NS, k.Name, ident, func([]byte, int64) {})) {
 		c.op = fsm.OpDelete
 	}
 	t.apply(r, c)

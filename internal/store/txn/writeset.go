@@ -31,6 +31,7 @@ type record struct {
 	first      int32  // the first record of its key
 	next       int32  // the next record of its key, or -1
 	ns         uint8
+	tally      int64 // see Txn.Tally
 }
 
 const (
@@ -95,8 +96,11 @@ func (w *writeSet) find(first int32, ident []byte) *record {
 }
 
 // changed returns a record if it has a pending change, or nil.
-func (w *writeSet) changed(k Key, ident []byte) *record {
-	if r := w.find(w.first(k), ident); r != nil && r.op != 0 {
+func (w *writeSet) changed(k Key, ident []byte) *record { return w.changedIn(w.first(k), ident) }
+
+// changedIn is changed for the key whose first record is given.
+func (w *writeSet) changedIn(first int32, ident []byte) *record {
+	if r := w.find(first, ident); r != nil && r.op != 0 {
 		return r
 	}
 	return nil

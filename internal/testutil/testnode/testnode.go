@@ -78,6 +78,14 @@ func (n node) Commit(entry []byte) (uint64, fsm.Outcome) {
 	return index, outcome
 }
 
+func (n node) CommitAndContinue(entry []byte) (uint64, fsm.Outcome, fsm.Turn) {
+	index, outcome := n.Commit(entry)
+	if outcome != fsm.Applied {
+		return index, outcome, fsm.Turn{}
+	}
+	return index, outcome, fsm.Turn{Base: index, At: n.Now(), Version: fsm.ReadsEntry}
+}
+
 func (n node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
 	if reply := n.call(n.Leader, payload, timeout); reply != nil {
 		return reply, fsm.Applied

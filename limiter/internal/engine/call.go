@@ -26,6 +26,7 @@ type Call struct {
 	NS          uint8
 	CountRefund bool // Take with a negative Cost: N = the units that were refunded
 	Force       bool // Take, TakeAll: record the cost even past the limit
+	Async       bool // it may be answered before its entry commits, unless its policy says otherwise
 	Key         []byte
 	More        [][]byte // further keys of Reset and Exists
 	Limit       algo.Limit
@@ -49,6 +50,7 @@ type Call struct {
 	hash    uint64 // of Key, by the table of its Batch
 	idHash  uint64 // of ID
 	changes bool   // its answer depends on an entry of its own being committed
+	timing  Timing
 
 	deniedLocally bool   // from this node's state; cleared when it is counted
 	undecodable   bool   // another node forwarded it, and this one does not understand it

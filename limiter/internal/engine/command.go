@@ -49,6 +49,7 @@ var commands = map[string]*command{
 	CommandExplain:        {since: fsm.VersionTxn, args: 2, readOnly: true, run: onPolicy(1, (*Round).explain)},
 	CommandOverride:       {since: fsm.VersionTxn, args: 4, frees: true, run: onPolicy(3, (*Round).setOverride)},
 	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*Round).resetCaller)},
+	CommandCommitted:      {since: fsm.VersionAsync, args: 2, readOnly: true, run: (*Round).committed},
 	commandAbandon:        {since: fsm.VersionTxn, args: 2, run: (*Round).abandonHold},
 	CommandSignal:         {since: fsm.VersionTxn, args: 1, frees: true, run: (*Round).signal},
 }
@@ -102,7 +103,15 @@ func (r *Round) runCommand(c *Call, boundReply bool) {
 	r.tx.Release()
 	if c.changes = !cmd.readOnly && r.tx.Writes() != writes; !cmd.readOnly && cmd.needs == 0 {
 		r.agreed(c)
+		r.barrier = r.barrier || cmd != commands[commandAbandon]
 	}
+}
+
+// commandEarly reports whether a command is on data or runs a script. Loading a script is
+// synchronous, so that a client can rely on its hash.
+func commandEarly(c *Call) bool {
+	cmd := c.command()
+	return cmd.needs&auth.MayData != 0 || cmd.script != 0
 }
 
 func commandKeys(c *Call, i int) ([]byte, bool) {
@@ -122,7 +131,7 @@ func validateCommand(c *Call, maxHold int64) error {
 }
 
 func commandLevel(c *Call) uint8 {
-	if doc := c.Body.document; doc != nil && doc.UsesAlways {
+	if doc := c.Body.document; doc != nil && (doc.UsesAlways || doc.UsesDurability) {
 		return fsm.VersionAlways
 	}
 	return c.command().since

@@ -44,7 +44,12 @@ func (h *dataHost) Room(bytes int) string { return (*Round)(h).allocate(int64(by
 
 func (r *Round) runData(c *Call, cmd *data.Command, args [][]byte) Reply {
 	r.db.Host, r.db.Tx, r.db.NS, r.db.Offset = (*dataHost)(r), &r.tx, c.NS, r.offset
-	return r.db.Run(cmd, args)
+	r.db.ResetLimit = false
+	reply := r.db.Run(cmd, args)
+	if r.db.ResetLimit {
+		r.synchronously()
+	}
+	return reply
 }
 
 // fingerprint changes with every write to a key that exists, and with its expiry.
@@ -90,12 +95,9 @@ func (r *Round) matchingKeys(c *Call, args [][]byte) Reply {
 		return data.Error(fmt.Sprintf("ERR KEYS is refused above %d stored records, and there are %d; use SCAN", MaxKeysRecords, records))
 	}
 	keys, _ := r.tab.Scan(c.NS, 0, 1<<30, r.now)
-	pending := r.tx.Effects()
-	for _, e := range pending {
-		if e.NS == c.NS {
-			keys = append(keys, e.Key)
-		}
-	}
+	written := r.tx.Written(c.NS)
+	keys = append(keys, written...)
+	pending := len(written) > 0 || r.barrier // a flush may have removed any
 	work := 256 + records
 	for _, key := range keys {
 		work += 1 + len(key)*len(pattern)/256
@@ -104,9 +106,9 @@ func (r *Round) matchingKeys(c *Call, args [][]byte) Reply {
 		return data.Error("ERR the pattern is too long for this many keys; use SCAN")
 	}
 	keys = slices.DeleteFunc(keys, func(key []byte) bool {
-		return !glob.Match(pattern, key) || !c.Body.user().MayUse(key) || len(pending) > 0 && r.records(r.tx.Key(c.NS, key)) == 0
+		return !glob.Match(pattern, key) || !c.Body.user().MayUse(key) || pending && r.records(r.tx.Key(c.NS, key)) == 0
 	})
-	if len(pending) > 0 || len(keys) <= maxSortedKeys {
+	if pending || len(keys) <= maxSortedKeys {
 		slices.SortFunc(keys, bytes.Compare)
 	}
 	reply := data.Array()

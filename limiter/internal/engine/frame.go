@@ -16,7 +16,7 @@ import (
 const (
 	frameV1 = 1
 	frameV2 = 2 // calls have a length, so that an unknown one can be skipped
-	frameV3 = 3 // a request names its sender
+	frameV3 = 3 // a request names its sender, and a reply has a receipt
 )
 
 // Flags of a call. In version 1 the first three share a byte with the op.
@@ -27,9 +27,10 @@ const (
 	frameCountRefund = 0x01 // the refunded units are asked for
 	frameForce       = 0x02
 	frameOptions     = 0x04 // owner, IDTTL and hold follow the arguments
+	frameAsync       = 0x08 // from version 3
 
 	frameFlagsV1 = frameTagged | frameID | frameTraced
-	frameFlagsV2 = frameFlagsV1 | frameCountRefund | frameForce | frameOptions
+	frameFlagsV2 = frameFlagsV1 | frameCountRefund | frameForce | frameOptions | frameAsync
 )
 
 // Bounds of a request that a node takes from another, whatever it says.
@@ -69,6 +70,7 @@ func appendCalls(dst []byte, version uint8, calls []Call) []byte {
 			dst = append(dst, byte(c.Op)|flags, c.NS)
 		} else {
 			flags |= frameCountRefund*oneIf(c.CountRefund) | frameForce*oneIf(c.Force) | frameOptions*oneIf(c.namesHold() || c.Body != nil && c.Body.IDTTL != 0)
+			flags |= frameAsync * oneIf(c.Async && version >= frameV3)
 			dst = append(dst, 0, byte(c.Op), flags, c.NS)
 		}
 		if c.Tag != 0 {
@@ -145,6 +147,7 @@ func (r *frameReader) call(c *Call) bool {
 		return false
 	}
 	c.Traced, c.Force, c.CountRefund = flags&frameTraced != 0, flags&frameForce != 0, flags&frameCountRefund != 0
+	c.Async = flags&frameAsync != 0
 	if flags&frameTagged != 0 {
 		c.Tag = r.uvarint()
 	}
@@ -166,13 +169,21 @@ func (r *frameReader) call(c *Call) bool {
 	return true
 }
 
-// AppendReply appends the answers of calls, and the index of the newest entry
-// that holds effects of theirs.
-func AppendReply(dst []byte, version uint8, index uint64, calls []Call) []byte {
+// Position says where the effects of answered calls are.
+type Position struct {
+	Index   uint64  // of the newest committed entry that holds some
+	Receipt Receipt // for those that are not committed yet
+}
+
+// AppendReply appends the answers of calls, and where their effects are.
+func AppendReply(dst []byte, version uint8, at Position, calls []Call) []byte {
 	if dst == nil {
-		dst = make([]byte, 0, 16+12*len(calls))
+		dst = make([]byte, 0, 32+12*len(calls))
 	}
-	dst = binary.AppendUvarint(append(dst, version), index)
+	dst = binary.AppendUvarint(append(dst, version), at.Index)
+	if version >= frameV3 {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, at.Receipt.Run), at.Receipt.Round)
+	}
 	return appendAnswers(binary.AppendUvarint(dst, uint64(len(calls))), version, calls)
 }
 
@@ -204,17 +215,20 @@ func (s Status) in(version uint8) Status {
 }
 
 // ReadReply reads the answers into the first calls and returns how many were
-// answered, and the index.
-func ReadReply(calls []Call, b []byte) (n int, index uint64, err error) {
+// answered, and where their effects are.
+func ReadReply(calls []Call, b []byte) (n int, at Position, err error) {
 	r := frameReader{b: b}
 	if r.version = r.byte(); r.version < frameV1 || r.version > frameV3 {
-		return 0, 0, fmt.Errorf("reply of version %d, this node reads up to %d", r.version, frameV3)
+		return 0, at, fmt.Errorf("reply of version %d, this node reads up to %d", r.version, frameV3)
 	}
-	index, n = r.uvarint(), r.count(len(calls))
+	if at.Index = r.uvarint(); r.version >= frameV3 {
+		at.Receipt = Receipt{r.uvarint(), r.uvarint()}
+	}
+	n = r.count(len(calls))
 	if r.answers(calls[:n]); r.bad || len(r.b) > 0 {
-		return 0, 0, errFrame
+		return 0, Position{}, errFrame
 	}
-	return n, index, nil
+	return n, at, nil
 }
 
 func (r *frameReader) answers(calls []Call) {

@@ -70,10 +70,10 @@ func TestReplyRoundTrip(t *testing.T) {
 	calls[11].Origin = &Origin{Index: 1, Base: 2, Term: 3, Round: 4, Seq: 5, Node: "n1"}
 	calls[2].N, calls[3].Status, calls[5].N = 2, InDoubt, NoKey
 	for n := range len(calls) + 1 {
-		b := AppendReply(nil, frameV1, 77, calls[:n])
+		b := AppendReply(nil, frameV1, Position{Index: 77}, calls[:n])
 		got := frameCalls(t)
 		answered, index, err := ReadReply(got, b)
-		if err != nil || answered != n || index != 77 || !reflect.DeepEqual(got[:n], calls[:n]) {
+		if err != nil || answered != n || index.Index != 77 || !reflect.DeepEqual(got[:n], calls[:n]) {
 			t.Fatalf("%d answers: %d, %d, %v\n got %+v", n, answered, index, err, got)
 		}
 		if n > 0 {
@@ -138,8 +138,8 @@ func FuzzReadRequest(f *testing.F) {
 }
 
 func FuzzReadReply(f *testing.F) {
-	f.Add(AppendReply(nil, frameV1, 1, frameCalls(f)))
-	f.Add(AppendReply(nil, frameV2, 1, append(frameCalls(f), callsV2(f)...)))
+	f.Add(AppendReply(nil, frameV1, Position{Index: 1}, frameCalls(f)))
+	f.Add(AppendReply(nil, frameV2, Position{Index: 1}, append(frameCalls(f), callsV2(f)...)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		calls := append(frameCalls(t), callsV2(t)...)
 		n, index, err := ReadReply(calls, b)
@@ -147,7 +147,7 @@ func FuzzReadReply(f *testing.F) {
 			return
 		}
 		got := append(frameCalls(t), callsV2(t)...)
-		if m, i, err := ReadReply(got, AppendReply([]byte{}, frameV2, index, calls[:n])); err != nil || m != n || i != index || !reflect.DeepEqual(got[:n], calls[:n]) {
+		if m, i, err := ReadReply(got, AppendReply([]byte{}, frameV3, index, calls[:n])); err != nil || m != n || i != index || !reflect.DeepEqual(got[:n], calls[:n]) {
 			t.Fatalf("%v", err)
 		}
 	})
@@ -177,7 +177,7 @@ func TestFrameVersion2(t *testing.T) {
 	}
 	calls[0].Body.Calls[0].N, calls[0].Body.Calls[1].Status = 1, KeyFull
 	calls[1].Body.Reply = Reply{Type: ReplyArray, Items: []Reply{{}, {Type: ReplyInt, Int: -3}, {Type: ReplyBulk, Text: "x"}}}
-	if _, _, err := ReadReply(back, AppendReply(nil, frameV2, 1, calls[:2])); err != nil || !reflect.DeepEqual(back, calls) {
+	if _, _, err := ReadReply(back, AppendReply(nil, frameV2, Position{Index: 1}, calls[:2])); err != nil || !reflect.DeepEqual(back, calls) {
 		t.Fatalf("the reply changed on its way: %v", err)
 	}
 }

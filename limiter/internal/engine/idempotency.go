@@ -97,7 +97,7 @@ func (r *Round) chargeFor(c *Call, parts []Part) *charge {
 			}
 		case same && ch.intact():
 			c.At, c.Repeated = ch.at, true
-			c.changes = r.tx.Changed(c.idKey(), ch.owner.ident()) // then the round may yet fail
+			c.changes = r.uncommitted(c.idKey(), ch.owner.ident()) // then the round may yet fail
 			for i := range parts {
 				parts[i].Verdict = ch.parts[i].verdict
 			}
@@ -240,7 +240,7 @@ func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
 	if c.Reserves() && c.Verdict.Allowed && r.share == 0 && in.byte() != holdCommitted {
 		return false
 	}
-	c.Repeated, c.changes = true, r.tx.Changed(c.idKey(), c.Owner.ident())
+	c.Repeated, c.changes = true, r.uncommitted(c.idKey(), c.Owner.ident())
 	return true
 }
 

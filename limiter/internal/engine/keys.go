@@ -14,12 +14,14 @@ import (
 // reset removes all records of the keys, or none if that is too much for one entry.
 func (r *Round) reset(c *Call) {
 	c.N = 0
+	writes := r.tx.Writes()
 	r.atomically(c, func() {
 		c.keys(func(key []byte) {
 			if c.Status != OK {
 				return
 			}
-			if _, _, isData := r.tx.Get(r.tx.Key(c.NS, key), []byte{data.Kind}); isData {
+			_, _, isData := r.tx.Get(r.tx.Key(c.NS, key), []byte{data.Kind})
+			if isData {
 				reply := r.runData(c, data.DropPages, [][]byte{key})
 				if c.N += reply.Int; reply.Type == ReplyError {
 					c.fail(TooLarge, reply.Text)
@@ -28,13 +30,18 @@ func (r *Round) reset(c *Call) {
 			}
 			existed, err := r.tx.DeleteKey(r.tx.Key(c.NS, key))
 			c.N += int64(oneIf(existed))
-			c.Status = statusOf(err)
+			if c.Status = statusOf(err); existed && !isData {
+				r.synchronously() // it resets limits
+			}
 		})
 	})
-	r.agreed(c)
+	if c.changes = r.tx.Writes() != writes; r.timing == AfterCommit {
+		r.agreed(c)
+	}
 }
 
 func (r *Round) flush(c *Call) {
+	r.barrier = true
 	if c.Status = statusOf(r.tx.Clear(c.NS)); c.Status == OK {
 		c.Status = statusOf(r.tx.Clear(c.NS + idSpace))
 	}
@@ -48,6 +55,7 @@ func (r *Round) flush(c *Call) {
 }
 
 func (r *Round) flushAll(c *Call) {
+	r.barrier = true
 	c.Status = statusOf(r.tx.ClearBelow(overrideSpace))
 	r.agreed(c)
 }

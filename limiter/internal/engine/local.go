@@ -20,7 +20,7 @@ const stateRoom = 64
 type View struct {
 	Now     int64 // a cluster time that is not ahead
 	Leading bool
-	Current bool // it leads, and no successor can have answered a call
+	Current bool // it leads, and its applied state reflects every answered call
 }
 
 // Reader is the memory for local answers. The zero value is ready for one goroutine at a time.

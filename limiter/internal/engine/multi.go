@@ -47,6 +47,7 @@ func (c *Call) anySub(is func(*Call) bool) bool {
 	return false
 }
 
+// appendSubCalls does not mark the calls as asynchronous: they follow their Exec.
 func appendSubCalls(dst []byte, c *Call) []byte { return appendCalls(dst, frameV2, c.Body.Calls) }
 
 func readSubCalls(r *frameReader, c *Call) {

@@ -47,6 +47,7 @@ type operation struct {
 	key      func(c *Call, i int) ([]byte, bool) // see KeyAt
 	readOnly func(*Call) bool                    // the call never changes state
 	frees    func(*Call) bool                    // the call can return capacity, so earlier denials may no longer hold
+	early    func(*Call) bool                    // the call may be asynchronous
 	level    func(*Call) uint8                   // a later entry version that its arguments need, or 0
 	digest   func([]byte, *Call) []byte          // appends what a retry under its ID must repeat; default: key and args
 	denier   func(*Call) ([]byte, *algo.Limit)   // the key and limit that have denied it; default: its own
@@ -64,13 +65,14 @@ var operations [opCount]operation
 
 func init() {
 	onKeys := func(name string, exec func(*Round, *Call), args codec) operation {
-		return operation{name: name, needs: auth.MayData, exec: exec, local: (*Round).readLocally, key: ownKeys, readOnly: always, args: args}
+		return operation{name: name, needs: auth.MayData, exec: exec, local: (*Round).readLocally, key: ownKeys, readOnly: always, early: always, args: args}
 	}
 	operations = [opCount]operation{
 		Take: {
 			name: "take", decides: true, exec: (*Round).take, local: (*Round).takeLocally, validate: validateTake, key: ownKeys,
 			readOnly: func(c *Call) bool { return c.Cost == 0 || c.Peek },
 			frees:    func(c *Call) bool { return c.Cost < 0 },
+			early:    func(c *Call) bool { return c.Cost >= 0 },
 			level:    func(c *Call) uint8 { return fsm.VersionTxn * oneIf(c.Limit.Extended() || c.CountRefund) },
 			variant:  func(c *Call) uint64 { return uint64(c.Limit.Algorithm)<<1 | uint64(oneIf(c.Cost < 0)) },
 			digest:   func(b []byte, c *Call) []byte { return appendLimited(b, c.Key, &c.Limit, c.Cost) },
@@ -78,14 +80,14 @@ func init() {
 		},
 		TakeAll: {
 			name: "takeall", decides: true, exec: (*Round).takeAll, local: (*Round).takeAllLocally, validate: validateParts, key: partKeys,
-			readOnly: peeks, level: partsLevel, digest: appendParts, trace: traceParts, args: partArgs, answer: partAnswer,
+			readOnly: peeks, early: always, level: partsLevel, digest: appendParts, trace: traceParts, args: partArgs, answer: partAnswer,
 			denier: func(c *Call) ([]byte, *algo.Limit) { return c.Parts[c.N].Key, &c.Parts[c.N].Limit },
 		},
-		Reset:    {name: "reset", needs: auth.MayData, exec: (*Round).reset, key: ownKeys, frees: always, args: keyArgs},
+		Reset:    {name: "reset", needs: auth.MayData, exec: (*Round).reset, key: ownKeys, frees: always, early: always, args: keyArgs},
 		Exists:   onKeys("exists", (*Round).exists, keyArgs),
 		Type:     onKeys("type", (*Round).typeOf, noArgs),
 		TTL:      onKeys("ttl", (*Round).ttl, noArgs),
-		List:     {name: "list", dated: true, exec: (*Round).list, local: (*Round).readLocally, key: ownKeys, readOnly: always, answer: listAnswer},
+		List:     {name: "list", dated: true, exec: (*Round).list, local: (*Round).readLocally, key: ownKeys, readOnly: always, early: always, answer: listAnswer},
 		Flush:    {name: "flush", admin: true, exec: (*Round).flush, frees: always},
 		FlushAll: {name: "flushall", admin: true, exec: (*Round).flushAll, frees: always},
 		// Transactions and commands need one consistent state, which only a round has.
@@ -99,7 +101,7 @@ func init() {
 			name: "command", since: fsm.VersionTxn, exec: (*Round).command, validate: validateCommand, key: commandKeys,
 			readOnly: func(c *Call) bool { return c.command().readOnly },
 			frees:    func(c *Call) bool { return c.command().frees },
-			level:    commandLevel, variant: commandVariant, args: commandArgs, answer: commandAnswer,
+			early:    commandEarly, level: commandLevel, variant: commandVariant, args: commandArgs, answer: commandAnswer,
 		},
 		Settle: {
 			name: "settle", since: fsm.VersionTxn, exec: (*Round).settle, validate: validateSettle, count: countSettle,
@@ -111,6 +113,7 @@ func init() {
 			name: "check", since: fsm.VersionTxn, decides: true, dated: true, exec: (*Round).check, local: (*Round).checkLocally,
 			validate: validateCheck, readOnly: peeks, args: checkArgs, answer: checkAnswer,
 			frees:   func(c *Call) bool { return c.Body.Check.refunds() },
+			early:   func(c *Call) bool { return !c.Body.Check.refunds() },
 			variant: func(c *Call) uint64 { return maphash.Bytes(variantSeed, c.Body.Check.Policy) },
 		},
 		Lease: {

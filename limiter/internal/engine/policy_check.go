@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"slices"
 
 	"limitd/algo"
 	"limitd/fsm"
@@ -127,6 +128,9 @@ func (r *Round) peekCheck(c *Call) {
 		}
 	}
 	r.listed += len(r.steps) / 4
+	if r.timing != AfterCommit && slices.ContainsFunc(r.steps, func(s step) bool { return s.Rule.Budget != "" }) {
+		r.synchronously()
+	}
 	r.summarise(c, func(s *step) *Result { return &s.before })
 }
 

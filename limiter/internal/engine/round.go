@@ -30,6 +30,9 @@ type Round struct {
 	inExec bool  // the calls of an Exec are being decided
 	must   bool  // propose even without effects
 
+	timing  Timing // of the present call
+	barrier bool   // a call has administered or flushed: no later one is answered early
+
 	final  []fsm.Effect  // table-wide effects that follow those of tx and end the round
 	added  int64         // bytes of records that the table does not hold yet
 	ids    map[Owner]int // idempotency keys added by this round
@@ -114,18 +117,20 @@ func (r *Round) Decide(b *Batch, c *Call) {
 		c.place(r.tab)
 	}
 	r.replied = b.replied
+	r.chooseTiming(c)
 	r.decide(c)
-	b.replied = r.replied
+	b.replied, c.timing = r.replied, r.timing
 }
 
 // Calls is the number of calls that the round has decided.
 func (r *Round) Calls() int { return r.seq }
 
 // NeedsEntry reports whether any answer depends on an entry being committed.
-func (r *Round) NeedsEntry() bool { return r.must || r.final != nil || len(r.tx.Effects()) > 0 }
+func (r *Round) NeedsEntry() bool { return r.must || r.final != nil || r.tx.Size() > 0 }
 
-// Entry returns the round's effects as a log entry, in new memory.
+// Entry returns the round's effects as a log entry, in new memory. No entry may be in flight.
 func (r *Round) Entry() []byte {
+	r.tx.Seal()
 	return fsm.AppendEntry(make([]byte, 0, r.tx.Size()+64), r.turn, append(r.tx.Effects(), r.final...))
 }
 
@@ -133,6 +138,7 @@ func (r *Round) Entry() []byte {
 func (r *Round) begin(f *fsm.FSM, turn fsm.Turn) {
 	r.tab, r.turn, r.now, r.offset = f.Table(), turn, turn.At, f.State().Offset
 	r.must, r.final, r.added, r.tags, r.seq, r.listed = false, nil, 0, 0, 0, 0
+	r.timing, r.barrier = AfterCommit, false
 	clear(r.ids)
 	clear(r.holds)
 	r.policyState.reset(&r.tx)
@@ -146,8 +152,11 @@ func (r *Round) legacy() bool { return r.turn.Version < fsm.VersionTxn }
 func (r *Round) work() int { return r.tx.Work() + 16*r.listed }
 
 // Full reports whether further calls should wait for the next round.
-func (r *Round) Full() bool {
-	return r.tx.Size() >= roundBytes || r.work() >= roundWork || r.seq >= roundMost || r.final != nil
+func (r *Round) Full() bool { return r.filled(1) }
+
+// filled reports whether the round has used the n-th part of one of its bounds.
+func (r *Round) filled(n int) bool {
+	return n*r.tx.Size() >= roundBytes || n*r.work() >= roundWork || n*r.seq >= roundMost || n*r.tx.Exposed() >= txn.MaxSize/2 || r.final != nil
 }
 
 // decide answers one call, which may be part of a transaction.
@@ -169,6 +178,7 @@ func (r *Round) decide(c *Call) {
 func (r *Round) agreed(c *Call) {
 	if c.Status == OK {
 		r.must, c.changes = true, true
+		r.synchronously()
 	}
 }
 
@@ -211,6 +221,7 @@ var (
 	versionIdent = []byte{244}
 	textIdent    = []byte{245}
 	levelIdent   = []byte{246}
+	receiptIdent = []byte{249}
 	signalIdent  = []byte{fsm.CountedIdent, 3}
 )
 

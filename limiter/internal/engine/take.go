@@ -145,8 +145,11 @@ func (r *Round) apply(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64,
 		c.Status = r.room(c, k, growth(l, &e, size), size == 0)
 	}
 	if e.Op != algo.None && c.Status == OK {
-		c.Status = r.store(k, r.identOf(k, l), &e, size)
-		c.changes = c.Status == OK
+		ident := r.identOf(k, l)
+		c.Status = r.store(k, ident, &e, size)
+		if c.changes = c.Status == OK; c.changes {
+			r.tally(k, ident, cost, v)
+		}
 	}
 	return algo.Receipt{Mark: mark, At: r.now, Until: e.Expiry, Interval: l.Interval}
 }

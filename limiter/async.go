@@ -1,0 +1,219 @@
+package limiter
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"limitd/fsm"
+	"limitd/limiter/internal/engine"
+)
+
+// An asynchronous call is decided into the open round on its caller's goroutine, and answered
+// before that round is committed. The engine says which calls qualify and bounds their amount.
+// This file adds the bounds in time, and keeps account of what is not committed yet.
+
+// continuer is a [Proposer] that lets a round stay open while an entry is in flight.
+type continuer interface {
+	// CommitAndContinue is Commit that keeps the turn. next is zero unless the entry was applied
+	// and the leadership goes on.
+	CommitAndContinue(entry []byte) (index uint64, o fsm.Outcome, next fsm.Turn)
+}
+
+// AsyncStats describe the asynchronous calls that this node has decided as the leader.
+type AsyncStats struct {
+	Calls uint64        // answered before their commit
+	Lost  uint64        // of those, writes whose entry failed or was never proposed
+	Lag   time.Duration // the age of the oldest such write that is not committed yet
+
+	// Calls that waited for their commit instead, by the cause.
+	WaitedForAmount uint64 // too much of a limit was uncommitted
+	WaitedForLag    uint64 // a write had been uncommitted for Config.MaxAsyncLag
+	WaitedForLease  uint64 // the leader did not have the exclusive lease
+	WaitedForBatch  uint64 // their pipeline had a synchronous call, or did not fit in the round
+}
+
+// Waited is the number of asynchronous calls that had to wait for their commit.
+func (s AsyncStats) Waited() uint64 {
+	return s.WaitedForAmount + s.WaitedForLag + s.WaitedForLease + s.WaitedForBatch
+}
+
+type asyncState struct {
+	seen  bool   // an asynchronous call has been decided here
+	below *round // the round in flight
+	run   uint64 // see engine.Receipt; 0: the next receipt starts one
+	term  uint64 // of run
+
+	// These may be read without the lock.
+	since                     atomic.Int64 // cluster time of the oldest early write that is uncommitted; 0: none
+	calls, lost               atomic.Uint64
+	amount, lag, lease, batch atomic.Uint64
+}
+
+// earlyWrites are the calls of a round that have changed state and were answered early.
+type earlyWrites struct {
+	calls       uint64
+	first, last int64 // cluster time
+}
+
+func (l *Limiter) asyncStats() AsyncStats {
+	a := &l.async
+	s := AsyncStats{
+		Calls: a.calls.Load(), Lost: a.lost.Load(),
+		WaitedForAmount: a.amount.Load(), WaitedForLag: a.lag.Load(), WaitedForLease: a.lease.Load(), WaitedForBatch: a.batch.Load(),
+	}
+	if since := a.since.Load(); since != 0 {
+		now, _ := l.r.Touch()
+		s.Lag = time.Duration(max(0, now-since))
+	}
+	return s
+}
+
+// decideAtOnce decides an asynchronous task into the open round, and reports whether it has.
+func (l *Limiter) decideAtOnce(t *task) bool {
+	if l.open.Load() == nil || !l.engine.Asynchronous(t.calls) {
+		return false
+	}
+	l.deciding.Lock()
+	rd, now := l.open.Load(), l.now()
+	if rd == nil || rd.HalfFull() || now >= t.deadline || !l.sched.admitsAtOnce(t, now, cmp.Or(l.cfg.RoundTime, l.cfg.RequestTimeout)) {
+		l.deciding.Unlock()
+		return false
+	}
+	at, _ := l.r.Touch()
+	rd.Advance(at)
+	t.upTo = t.next
+	decided := l.decideTasks(rd.Round, []*task{t}, now) > 0
+	early := decided && l.dispatch(rd, t)
+	due := !early || rd.HalfFull()
+	l.deciding.Unlock()
+	if early {
+		t.settle()
+	}
+	if due {
+		l.q.signal()
+	}
+	return decided
+}
+
+// dispatch takes a task whose calls the round has just decided. It reports true if they are
+// answered early, and the caller settles it. Otherwise the task waits for the round's entry.
+func (l *Limiter) dispatch(rd *round, t *task) (early bool) {
+	if rd.firstWrite == 0 && rd.NeedsEntry() {
+		rd.firstWrite = rd.Turn().At
+	}
+	early = l.answerEarly(rd, t)
+	l.traceTask(rd, t, early)
+	if early {
+		t.next = t.upTo
+		return true
+	}
+	rd.waiting++
+	l.pending.add(t, rd.number)
+	return false
+}
+
+// answerEarly checks all the conditions for an early answer, and accounts for the result.
+func (l *Limiter) answerEarly(rd *round, t *task) bool {
+	var calls, writes uint64
+	overAmount := false
+	for i := t.next; i < t.upTo; i++ {
+		timing := engine.TimingOf(&t.calls[i])
+		calls += oneIf(timing != engine.AfterCommit)
+		writes += oneIf(engine.Changes(&t.calls[i]))
+		overAmount = overAmount || timing == engine.OverAmount
+	}
+	if calls == 0 {
+		return false
+	}
+	a := &l.async
+	a.seen = true
+	switch {
+	case overAmount:
+		a.amount.Add(calls)
+	case calls < uint64(len(t.calls)-t.next):
+		a.batch.Add(calls)
+	case l.lagging(rd):
+		a.lag.Add(calls)
+	case !l.failover.ConfirmLeader(0):
+		a.lease.Add(calls)
+	case writes > 0 && !l.issueReceipt(rd, t, writes):
+		a.batch.Add(calls)
+	default:
+		a.calls.Add(calls)
+		return true
+	}
+	return false
+}
+
+// lagging reports whether a write has been uncommitted for too long.
+func (l *Limiter) lagging(rd *round) bool {
+	oldest := rd.firstWrite
+	if below := l.async.below; below != nil {
+		oldest = cmp.Or(below.firstWrite, oldest)
+	}
+	now, _ := l.r.Touch()
+	return oldest != 0 && now-oldest >= int64(l.cfg.MaxAsyncLag)
+}
+
+// issueReceipt records that writes of the task are answered early. It fails if the round is full.
+func (l *Limiter) issueReceipt(rd *round, t *task, writes uint64) bool {
+	a, turn := &l.async, rd.Turn()
+	if a.run == 0 || a.term != turn.Term {
+		a.run, a.term = (rand.Uint64()|1)<<8|turn.Term&0xff, turn.Term
+	}
+	receipt := engine.Receipt{Run: a.run, Round: rd.number}
+	if rd.early.calls == 0 {
+		if !rd.Sign(receipt) {
+			return false
+		}
+		rd.early.first, rd.firstWrite = turn.At, cmp.Or(rd.firstWrite, turn.At)
+		a.since.CompareAndSwap(0, turn.At)
+	}
+	rd.early.calls, rd.early.last, t.at.Receipt = rd.early.calls+writes, turn.At, receipt
+	return true
+}
+
+// landed is called with the outcome of rd's entry. above, the round that was open meanwhile, may
+// be nil. landed reports whether that goes on, at the next turn. It is discarded unless the entry
+// was applied and the leadership continues, and closed if it is unused.
+func (l *Limiter) landed(rd, above *round, outcome fsm.Outcome, next fsm.Turn) (continued bool) {
+	var lost earlyWrites
+	if outcome != fsm.Applied {
+		lost = rd.early
+	}
+	used := false
+	l.deciding.Lock()
+	a := &l.async
+	a.below = nil
+	if above != nil {
+		used = above.Calls() > 0
+		continued = used && next != fsm.Turn{}
+	}
+	if continued {
+		above.Rebase(rd.Round, next)
+		a.since.Store(above.early.first)
+	} else {
+		l.open.Store(nil)
+		a.since.Store(0)
+	}
+	discarded := used && !continued
+	if discarded {
+		lost = earlyWrites{lost.calls + above.early.calls, cmp.Or(lost.first, above.early.first), max(lost.last, above.early.last)}
+	}
+	if lost.calls > 0 {
+		a.run = 0
+	}
+	l.deciding.Unlock()
+
+	if discarded {
+		l.traceOutcome(above, 0, "discarded")
+		l.giveBack(above)
+	}
+	if a.lost.Add(lost.calls); lost.calls > 0 && l.cfg.Log != nil {
+		l.cfg.Log.Warn("asynchronous calls may have been lost", "calls", lost.calls, "term", rd.Turn().Term,
+			"from", time.Unix(0, lost.first).UTC(), "span", time.Duration(lost.last-lost.first))
+	}
+	return continued
+}

@@ -1,0 +1,62 @@
+package limiter
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"limitd/limiter/internal/engine"
+)
+
+// maxReceipts bounds the leaderships that a connection's unconfirmed writes can span.
+const maxReceipts = 64
+
+// Receipts stand for the writes of one connection that were answered early and have not been
+// confirmed. The zero value has none.
+type Receipts struct {
+	latest  []engine.Receipt // of each run
+	dropped bool             // there were too many, so some can no longer be confirmed
+}
+
+func (r *Receipts) add(x engine.Receipt) {
+	if r == nil || x == (engine.Receipt{}) {
+		return
+	}
+	switch i := slices.IndexFunc(r.latest, func(y engine.Receipt) bool { return y.Run == x.Run }); {
+	case i >= 0:
+		r.latest[i].Round = max(r.latest[i].Round, x.Round)
+	case len(r.latest) < maxReceipts:
+		r.latest = append(r.latest, x)
+	default:
+		r.dropped = true
+	}
+}
+
+// Confirm waits at most d until the writes are committed, and reports whether all are known to
+// be. It forgets them once the leader has answered, so a loss is reported once.
+func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
+	if len(r.latest) == 0 {
+		return true
+	}
+	var chunk Chunk
+	defer chunk.Reset()
+	c := chunk.Add()
+	c.Op, c.Body = Command, chunk.NewCommand([]byte(engine.CommandCommitted))
+	for _, x := range r.latest {
+		c.Body.Args = append(c.Body.Args, strconv.AppendUint(nil, x.Run, 10), strconv.AppendUint(nil, x.Round, 10))
+	}
+	for end := l.now() + int64(d); l.now() < end; {
+		l.agree(&chunk, chunk.Calls, min(end, l.now()+int64(l.cfg.RequestTimeout)))
+		if c.Status == OK {
+			committed := c.Body.Reply.Int == 1 && !r.dropped
+			*r = Receipts{}
+			return committed
+		}
+		select {
+		case <-l.stop:
+			return false
+		case <-time.After(retryPause):
+		}
+	}
+	return false
+}
