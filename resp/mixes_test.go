@@ -26,7 +26,8 @@ var mixSeeds = flag.Int("mix-seeds", 24, "seeds of TestMixesOfFeatures")
 //
 //   - admitted work is charged or held, and stays within the limit;
 //   - a banned key is never admitted;
-//   - shadow rules change no answer: a twin cluster that has some gets the same commands.
+//   - shadow rules and asynchronous durability change no answer: a twin cluster that has them
+//     gets the same commands.
 //
 // A new feature adds a step to mixSteps, and a situation to the list below.
 func TestMixesOfFeatures(t *testing.T) {
@@ -40,12 +41,13 @@ func TestMixesOfFeatures(t *testing.T) {
 					mixSteps[m.rnd.IntN(len(mixSteps))](m)
 					m.checkBooks()
 				}
+				seen["answered early"] += int(m.clusters[1].Leader.Stats().Async.Calls)
 			})
 		})
 	}
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
-		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window",
+		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -95,6 +97,7 @@ type mix struct {
 
 	limit     int
 	atCommit  bool
+	async     bool // the twin's policy
 	overrides map[string]mixOverride
 	bans      map[string]time.Duration
 	works     []*work
@@ -152,12 +155,24 @@ func (m *mix) send(cluster, node int, u *User, command ...string) string {
 func (m *mix) do(u *User, command ...string) []string {
 	m.t.Helper()
 	node := m.rnd.IntN(2)
+	if node == 1 {
+		m.confirm() // a follower denies from committed state
+	}
 	plain, shadowed := m.send(0, node, u, command...), m.send(1, node, u, command...)
 	m.log = append(m.log, fmt.Sprintf("%v, node %d: %s -> %s", m.now, node, strings.Join(command, " "), plain))
 	if plain != shadowed {
-		m.failf("with shadow rules the reply is %s", shadowed)
+		m.failf("in the twin the reply is %s", shadowed)
 	}
 	return strings.Fields(plain)
+}
+
+// confirm waits for the twin's early answers to be committed.
+func (m *mix) confirm() {
+	for node := range 2 {
+		if reply := m.send(1, node, mixApp, "WAITAOF", "1", "1", "0"); !strings.HasPrefix(reply, "1 ") {
+			m.failf("WAITAOF replied %s", reply)
+		}
+	}
 }
 
 // edit applies a new document. The twin's has shadow rules besides.
@@ -173,6 +188,9 @@ func (m *mix) edit() {
 	plain := head + rule("quota", "user", fmt.Sprintf(`limits = "fixed:%d/1m"; %s`, m.limit, map[bool]string{true: `charge = "commit"`}[m.atCommit])) +
 		rule("keys", "key", `limits = "fixed:100000/1d"; `+oneOf(m, "", `charge = "force"`, "rollout = 1", `charge = "always"`))
 	shadowed := plain
+	if m.async = m.rnd.IntN(2) == 0; m.async {
+		shadowed = strings.Replace(plain, "\n", "\ndurability = \"async\"\n", 1)
+	}
 	for i := range 1 + m.rnd.IntN(3) {
 		shadowed += rule(fmt.Sprint("trial", i), oneOf(m, "email", "user", "absent"), `mode = "shadow"; `+oneOf(m,
 			`limits = "log:1/1h"; block = "1h"`, `limits = "concurrent:1"`, `limits = "0/1d"`,
@@ -205,6 +223,7 @@ func (m *mix) ban() {
 
 func (m *mix) fault() {
 	state := oneOf(m, "no quorum", "low disk", "healthy", "healthy", "healthy", "healthy")
+	m.confirm()
 	m.log, m.down = append(m.log, state), state == "no quorum"
 	m.lowDisk.Store(state == "low disk")
 	for _, c := range m.clusters {
@@ -300,6 +319,9 @@ func (m *mix) admit(w *work) {
 
 // requestInDoubt loses the outcome of an entry. The application retries at once if it may.
 func (m *mix) requestInDoubt() {
+	if m.async { // the twin would answer before it lost the outcome
+		return
+	}
 	w := m.newWork()
 	for _, c := range m.clusters {
 		c.InDoubt.Store(true)

@@ -16,13 +16,14 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/base/glob"
+	"limitd/internal/service"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
 
 // A script in testdata/scripts runs against the real limiter, once through the leader and
-// once through a follower. The expected replies are written by hand.
+// once through a follower, in both durability modes. The expected replies are written by hand.
 //
 //	== name              a new case, with empty state
 //	use 02-otp           apply a file of examples/policies
@@ -48,8 +49,10 @@ func TestScripts(t *testing.T) {
 		for _, script := range strings.Split("\n"+text, "\n== ")[1:] {
 			name, lines, _ := strings.Cut(script, "\n")
 			t.Run(name, func(t *testing.T) {
-				newScripted(t, false).run(lines)
-				newScripted(t, true).run(lines)
+				for _, async := range []bool{false, true} {
+					newScripted(t, false).durable(async).run(lines)
+					newScripted(t, true).durable(async).run(lines)
+				}
 			})
 		}
 	}
@@ -82,12 +85,20 @@ type scripted struct {
 	t        *testing.T
 	cluster  *testnode.Cluster
 	follower bool
+	async    bool
 }
 
 func newScripted(t *testing.T, follower bool) *scripted {
-	s := &scripted{&session{}, t, testnode.New(t, nil), follower}
-	l := map[bool]*limiter.Limiter{false: s.cluster.Leader, true: s.cluster.Follower}[follower]
-	s.use(NewServer(Config{Logger: quiet()}, l, newFakeAdmin()))
+	s := &scripted{&session{}, t, testnode.New(t, nil), follower, false}
+	return s.durable(false)
+}
+
+// durable connects to a node whose limits.durability is async or sync.
+func (s *scripted) durable(async bool) *scripted {
+	l := map[bool]*limiter.Limiter{false: s.cluster.Leader, true: s.cluster.Follower}[s.follower]
+	cfg := Config{Logger: quiet()}
+	s.async = async
+	s.use(NewFrontEnd(cfg, service.New(service.Config{MaxKey: cfg.withDefaults().MaxKey, Async: async}, l, newFakeAdmin())))
 	return s
 }
 
@@ -128,6 +139,7 @@ func (s *scripted) step(line string) {
 	case "as":
 		s.become(scriptUsers[rest])
 	case "down", "up":
+		s.commit()
 		s.cluster.Down.Store(verb == "down")
 	case "@":
 		d, err := time.ParseDuration(rest)
@@ -147,17 +159,27 @@ func (s *scripted) step(line string) {
 		for _, arg := range args {
 			words = append(words, string(arg))
 		}
+		if s.follower || verb == "SCAN" || verb == "DBSIZE" || verb == "MEMORY" { // these answer from committed state
+			s.commit()
+		}
 		before := s.cluster.FSM.Applied()
 		_, reply := redcon.ReadNextRESP([]byte(s.do(words...)))
 		got := flatten(reply, true)
 		if !matchesReply(want, got) {
-			s.t.Fatalf("%s (follower: %v)\n got %s\nwant %s", command, s.follower, got, want)
+			s.t.Fatalf("%s (follower: %v, async: %v)\n got %s\nwant %s", command, s.follower, s.async, got, want)
 		}
 		denied := strings.HasPrefix(verb, "RL.") && strings.HasPrefix(got, "0 ")
 		wrote := s.cluster.FSM.Applied() != before
-		if (denied || reply.Type == redcon.Error && !strings.HasPrefix(verb, "EVAL")) && wrote != records {
+		if (denied || reply.Type == redcon.Error && !strings.HasPrefix(verb, "EVAL")) && wrote != records && !s.async {
 			s.t.Fatalf("%s replied %s; wrote an entry: %v", command, got, wrote)
 		}
+	}
+}
+
+// commit waits for the calls that were answered early.
+func (s *scripted) commit() {
+	if !s.srv.svc.Confirm(&s.receipts, time.Minute) {
+		s.t.Fatal("writes were lost")
 	}
 }
 
