@@ -55,6 +55,8 @@ type Config struct {
 
 	NoFastFailover bool // wait for the heartbeat timeout even if the leader refuses connections
 
+	SilenceTimeout time.Duration // suspect a leader that gives no sign of life for this long; 0: never
+
 	Heartbeat, Election, Lease time.Duration // 1 s each
 	DiskStall                  time.Duration // 60 s: exit when a write takes longer
 	FoundingWait               time.Duration // 1.5 s: with one member, listen for members of a cluster before founding one
@@ -165,6 +167,9 @@ func (c Config) validate() error {
 	}
 	if c.LogStore != "" && !slices.Contains(LogStores, c.LogStore) {
 		bad("raft.log_store: %q is unknown: use %q or %q", c.LogStore, StoreBolt, StoreWal)
+	}
+	if c.SilenceTimeout != 0 && c.SilenceTimeout < 20*time.Millisecond {
+		bad("raft.silence_timeout: %s is shorter than 20ms", c.SilenceTimeout)
 	}
 	if c.DiskStall < c.Heartbeat {
 		bad("raft.disk_stall: %s is shorter than raft.heartbeat, %s", c.DiskStall, c.Heartbeat)

@@ -20,7 +20,8 @@
 //   - readLease: whether the local state is recent enough to answer a denial.
 //   - proposer: the proposal lock and the start of a leadership.
 //   - transfers: leadership transfers.
-//   - failover: early elections when the leader's process dies.
+//   - failover: early elections when a quorum takes the leader for dead.
+//   - detector: notices a leader that has fallen silent.
 //   - reachability: a transfer when the followers cannot dial the leader.
 //   - health: watchdogs, free disk space and calendar drift.
 //   - compactor: snapshot scheduling and log retention.

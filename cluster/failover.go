@@ -21,8 +21,8 @@ const (
 	campaignRest  = 10                    // heartbeat timeouts between two early elections of one node
 )
 
-// failover starts an election early when the leader's process seems to have died: it has
-// closed its connections and refuses new ones, and a quorum of voters sees the same.
+// failover starts an election early when a quorum of voters takes the leader for dead: it has
+// closed its connections and refuses new ones, or it is silent (silence.go).
 //
 // A firewall can cause all of that while the leader runs. Safety therefore depends on
 // nothing in this file, but on the rules in lease_exclusive.go.
@@ -35,11 +35,14 @@ type failover struct {
 	peers   *peerView
 	formats *formatVersions
 
-	hangups   chan struct{} // a Raft connection from the leader has closed
-	campaigns atomic.Uint64 // early elections that this node has started
-	stoodIn   atomic.Uint64 // the term that the latest of them ended
-	restUntil atomic.Int64  // boot clock; no early election is started before
-	dueUntil  atomic.Int64  // boot clock; a new leader is expected until then
+	hangups          chan struct{} // a Raft connection from the leader has closed
+	silences         chan struct{} // silentTerm is set
+	silentTerm       atomic.Uint64 // the term of a leader that is silent now; 0: none
+	campaigns        atomic.Uint64 // elections that this node has started because the leader refused connections
+	silenceCampaigns atomic.Uint64 // and because it was silent
+	stoodIn          atomic.Uint64 // the term that the latest early election ended
+	restUntil        atomic.Int64  // boot clock; no early election is started before
+	dueUntil         atomic.Int64  // boot clock; a new leader is expected until then
 }
 
 // leaderLoss is the part of a node's status that reports a dead leader.
@@ -60,6 +63,15 @@ func (fo *failover) hungUp(raftID string) {
 	}
 }
 
+// suspect is called repeatedly while the leader of term is silent.
+func (fo *failover) suspect(term uint64) {
+	fo.silentTerm.Store(term)
+	select {
+	case fo.silences <- struct{}{}:
+	default:
+	}
+}
+
 func (fo *failover) watch() {
 	for {
 		select {
@@ -67,6 +79,8 @@ func (fo *failover) watch() {
 			if fo.enabled() {
 				fo.investigate()
 			}
+		case <-fo.silences:
+			fo.confirmSilence()
 		case <-fo.life.stopping:
 			return
 		}
@@ -82,12 +96,7 @@ func (fo *failover) enabled() bool {
 	if fo.cfg.NoFastFailover || !fo.formats.electsEarly() || fo.replica.voters() < 3 {
 		return false
 	}
-	for _, s := range fo.replica.configuration().Servers {
-		if p, ok := fo.peers.polledMember(s.ID); ok && s.Suffrage == raft.Voter && !p.status.FastFailover {
-			return false
-		}
-	}
-	return true
+	return fo.peers.votersAgree(func(s *peerStatus) bool { return s.FastFailover })
 }
 
 // investigate redials the leader, and calls for an election if that is refused.
@@ -98,11 +107,16 @@ func (fo *failover) investigate() {
 	gone := func() bool {
 		return leader != "" && r.CurrentTerm() == term && r.State() == raft.Follower && !fo.peers.port.Connected(string(leader))
 	}
-	for i := 0; i < probes && gone(); i++ {
-		if fo.peers.port.Refuses(string(addr), fo.cfg.Heartbeat/2) {
-			fo.peers.setLost(term)
-			fo.canvass(leader, term, gone)
-			fo.peers.setLost(0)
+	patience := fo.cfg.Heartbeat / 2
+	if fo.cfg.SilenceTimeout > 0 {
+		patience = min(patience, fo.cfg.SilenceTimeout/2) // a dial that hangs must not delay confirmSilence
+	}
+	for i := 0; i < probes && gone() && fo.silentTerm.Load() != term; i++ {
+		if fo.peers.port.Refuses(string(addr), patience) {
+			fo.canvass(term, gone, func() {
+				fo.campaigns.Add(1)
+				fo.log.Warn("leader refuses connections; starting an election", "leader", leader, "term", term)
+			})
 			break
 		}
 		if !sleep(probePause<<i, fo.life.stopping) {
@@ -114,9 +128,32 @@ func (fo *failover) investigate() {
 	}
 }
 
+// confirmSilence calls for an election while the leader stays silent.
+func (fo *failover) confirmSilence() {
+	r := fo.replica.raft.Load()
+	term := r.CurrentTerm()
+	_, leader := r.LeaderWithID()
+	gone := func() bool {
+		return fo.silentTerm.Load() == term && r.CurrentTerm() == term && r.State() == raft.Follower
+	}
+	if !gone() {
+		return
+	}
+	fo.canvass(term, gone, func() {
+		fo.silenceCampaigns.Add(1)
+		fo.log.Warn("a quorum finds the leader silent; starting an election", "leader", leader, "term", term)
+	})
+	if r.CurrentTerm() > term {
+		fo.expectLeader()
+	}
+}
+
 // canvass collects the voters' reports and stands for election when it is this node's turn.
 // It ends with the term, when the leader is back, or when Raft's own timeout takes over.
-func (fo *failover) canvass(leader raft.ServerID, term uint64, gone func() bool) {
+// Calls are held back meanwhile.
+func (fo *failover) canvass(term uint64, gone func() bool, stood func()) {
+	fo.peers.setLost(term)
+	defer fo.peers.setLost(0)
 	done := make(chan struct{})
 	defer close(done)
 	began := time.Now()
@@ -157,9 +194,8 @@ func (fo *failover) canvass(leader raft.ServerID, term uint64, gone func() bool)
 		if wait, ok := b.turn(fo.replica.raftID, fo.cfg.Heartbeat/4); ok && time.Since(began) >= confirmedAfter+wait {
 			fo.stoodIn.Store(term)
 			fo.restUntil.Store(fo.clock.Boot() + campaignRest*int64(fo.cfg.Heartbeat))
-			fo.campaigns.Add(1)
 			fo.replica.trans.campaign()
-			fo.log.Warn("leader refuses connections; starting an election", "leader", leader, "term", term)
+			stood()
 		}
 	}
 }

@@ -41,11 +41,13 @@ type Node struct {
 	proposer  *proposer
 	transfers *transfers
 	failover  *failover
+	detector  *detector
 	reach     *reachability
 	health    *health
 	compactor *compactor
 	members   *membership
 
+	startedAt int64 // wall clock
 	started   bool
 	closeOnce sync.Once
 	closeErr  error
@@ -54,7 +56,7 @@ type Node struct {
 // newNode connects the parts of a node. Each part holds only parts created before it;
 // calls in the other direction go through function fields.
 func newNode(cfg Config) *Node {
-	n := &Node{cfg: cfg, clock: cfg.Clock, log: cfg.Logger}
+	n := &Node{cfg: cfg, clock: cfg.Clock, log: cfg.Logger, startedAt: cfg.Clock.Wall()}
 	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
 	n.disk = logstore.NewDisk(n.clock, n.fatal)
 	n.life = &lifecycle{fatal: n.fatal, stopping: make(chan struct{}), halted: make(chan struct{})}
@@ -80,7 +82,11 @@ func newNode(cfg Config) *Node {
 	}
 	n.failover = &failover{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		formats: n.formats, hangups: make(chan struct{}, 1),
+		formats: n.formats, hangups: make(chan struct{}, 1), silences: make(chan struct{}, 1),
+	}
+	n.detector = &detector{
+		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
+		lease: n.lease, failover: n.failover, backoff: silenceBackoff{base: cfg.SilenceTimeout},
 	}
 	n.proposer = &proposer{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica,
@@ -191,6 +197,7 @@ func (n *Node) Start() error {
 			peer.KindReceipt: n.time.answerReceipt,
 			peer.KindChange:  n.members.answerChange,
 			peer.KindInvite:  n.members.answerInvite,
+			peer.KindPing:    peer.AnswerPing,
 		},
 	})
 	if err != nil {
@@ -215,6 +222,9 @@ func (n *Node) Start() error {
 	n.life.background.Go(n.time.keepReceipts)
 	n.life.background.Go(n.poll)
 	n.life.background.Go(n.failover.watch)
+	if n.cfg.SilenceTimeout > 0 {
+		n.life.background.Go(n.detector.run)
+	}
 	n.life.background.Go(n.members.promoteCaughtUp)
 	n.life.background.Go(n.members.followMembership)
 	n.life.background.Go(n.members.registerAddress)

@@ -45,6 +45,10 @@ type Status struct {
 	BoundedClock uint64        // how often a clock by which this node leads, or was to lead, was more than 400 days ahead
 
 	FastElections uint64 // elections that this node started because the leader refused connections
+
+	SilenceElections uint64        // elections that this node started because the leader was silent
+	SilenceTimeout   time.Duration // including the backoff; 0: turned off
+	LongestSilence   time.Duration // of a leader that was then heard again
 }
 
 // Status says how the node stands.
@@ -77,6 +81,8 @@ func (n *Node) Status() Status {
 			s.Ready = n.Leading()
 		}
 	}
+	s.SilenceElections, s.SilenceTimeout = n.failover.silenceCampaigns.Load(), n.detector.backoff.timeout()
+	s.LongestSilence = time.Duration(n.detector.longest.Load())
 	s.Drift, s.DriftKnown = n.health.drift(st.Offset)
 	s.ZoneData, s.ZoneMismatches = n.cfg.ZoneData, len(n.health.otherZoneData())
 	s.Saves = n.replica.fsm.Saves()
@@ -103,6 +109,7 @@ func (n *Node) ownStatus() peerStatus {
 	s.setLineage(n.replica.lineage())
 	s.Leads = n.Leading()
 	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
+	s.DetectsSilence, s.Started = n.cfg.SilenceTimeout > 0, n.startedAt
 	s.Undialable = n.reach.undialable()
 	s.Current = s.Leads || n.lease.inTouch()
 	s.setConfiguration(n.replica.newestConfiguration())

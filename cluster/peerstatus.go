@@ -50,6 +50,9 @@ type peerStatus struct {
 	FastFailover bool        `json:"fast_failover,omitempty"` // it allows early elections
 	Lost         *leaderLoss `json:"lost,omitempty"`
 
+	DetectsSilence bool  `json:"detects_silence,omitempty"` // it answers pings, and watches its leader for silence
+	Started        int64 `json:"started,omitempty"`         // wall clock at the start of its process, unix ns
+
 	Undialable []string `json:"undialable,omitempty"` // Raft IDs of the members that it cannot connect to
 }
 

@@ -177,6 +177,16 @@ func (pv *peerView) polledMember(id raft.ServerID) (polledPeer, bool) {
 	return p, ok && p.status.RaftID == string(id)
 }
 
+// votersAgree reports whether ok holds for the latest status of each voter that has sent one.
+func (pv *peerView) votersAgree(ok func(*peerStatus) bool) bool {
+	for _, s := range pv.replica.configuration().Servers {
+		if p, polled := pv.polledMember(s.ID); polled && s.Suffrage == raft.Voter && !ok(&p.status) {
+			return false
+		}
+	}
+	return true
+}
+
 // awaitLeader waits until a leader is known, here or elsewhere.
 func (pv *peerView) awaitLeader(d time.Duration) bool {
 	timer := time.NewTimer(d)

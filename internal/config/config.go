@@ -59,6 +59,8 @@ type Raft struct {
 	SerialSync bool `toml:"serial_sync"`
 
 	FastFailover bool `toml:"fast_failover"`
+	// SilenceTimeout is how long a leader may give no sign of life. 0 turns the detector off.
+	SilenceTimeout Duration `toml:"silence_timeout"`
 }
 
 // Limits bounds what one node takes on.
@@ -108,7 +110,8 @@ func Default() Config {
 			Lease:     Duration(time.Second),
 			DiskStall: Duration(60 * time.Second),
 
-			FastFailover: true,
+			FastFailover:   true,
+			SilenceTimeout: Duration(300 * time.Millisecond),
 		},
 		Limits: Limits{
 			RequestTimeout:   Duration(time.Second),

@@ -48,6 +48,8 @@ func TestWrongKeysAreNamedWithTheirLine(t *testing.T) {
 		{"election below heartbeat", "[raft]\nheartbeat = \"3s\"\nelection = \"2s\"", "f.toml:15: raft.election: 2s is below raft.heartbeat (3s)"},
 		{"unwritten key blamed", "[raft]\nheartbeat = \"3s\"", "f.toml:13: raft.election: 1s is below raft.heartbeat (3s)"},
 		{"log store", "[raft]\nlog_store = \"rocks\"", "f.toml:14: raft.log_store: \"rocks\" is unknown: use \"bolt\" or \"wal\""},
+		{"short silence", "[raft]\nsilence_timeout = \"99ms\"", "f.toml:14: raft.silence_timeout: 99ms is outside the range 100ms to 1m"},
+		{"long silence", "[raft]\nsilence_timeout = \"61s\"", "f.toml:14: raft.silence_timeout: 1m1s is outside the range 100ms to 1m"},
 		{"disk stall", "[raft]\ndisk_stall = \"off\"", "f.toml:14: raft.disk_stall: 0s is below 1s"},
 		{"wrong type", "[limits]\nmax_queue_requests = \"many\"", "f.toml:14: limits.max_queue_requests:"},
 		{"negative", "[limits]\nmax_queue_requests = -1", "f.toml:14: limits.max_queue_requests: -1 is outside the range"},

@@ -47,6 +47,7 @@ var Flags = []Setting{
 	{"tls.ca", "tls-ca", "CA `FILE` that verifies the member at --join (default: the system's CAs)"},
 	{"limits.durability", "durability", "`MODE` for users and policies that set none: sync, or async to answer before the commit (default sync)"},
 	{"raft.log_store", "log-store", "log `STORE`, bolt or wal (default: the data directory's store, or " + cluster.NewStore + " in a new one)"},
+	{"raft.silence_timeout", "silence-timeout", "replace a leader that is silent for this `DURATION`, 100ms to 1m; 0 turns it off (default 300ms)"},
 	{"log.level", "log-level", "`LEVEL`: debug, info, warn or error (default info)"},
 	{"log.format", "log-format", "`FORMAT`: text or json (default text)"},
 }

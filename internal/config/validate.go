@@ -100,6 +100,9 @@ func (c *Config) validateRaft(es *KeyErrors) {
 		es.add("raft.log_store", `%q is unknown: use "bolt" or "wal"`, r.LogStore)
 	}
 	atLeast(es, "raft.disk_stall", r.DiskStall, time.Second)
+	if d := time.Duration(r.SilenceTimeout); d != 0 && (d < 100*time.Millisecond || d > time.Minute) {
+		es.add("raft.silence_timeout", `%v is outside the range 100ms to 1m; "off" or 0 turns it off`, d)
+	}
 }
 
 func (c *Config) validateLimits(es *KeyErrors) {

@@ -54,6 +54,8 @@ func (a nodeAdmin) Status() admin.Status {
 
 		FastElections: s.FastElections,
 
+		SilenceElections: s.SilenceElections, SilenceTimeout: s.SilenceTimeout, LongestSilence: s.LongestSilence,
+
 		PeerCertExpiry: s.PeerCertExpiry,
 
 		Drift:          s.Drift,

@@ -31,6 +31,7 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 		DiskStall:         time.Duration(cfg.Raft.DiskStall),
 		SerialSync:        cfg.Raft.SerialSync,
 		NoFastFailover:    !cfg.Raft.FastFailover,
+		SilenceTimeout:    time.Duration(cfg.Raft.SilenceTimeout),
 		LogStore:          cfg.Raft.LogStore,
 		SnapshotInterval:  30 * time.Second,
 		SnapshotThreshold: 4096,

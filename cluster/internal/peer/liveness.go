@@ -26,3 +26,27 @@ func (p *Port) Refuses(addr string, timeout time.Duration) bool {
 	}
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
+
+// Ping reports whether the member at addr answers within timeout.
+func (p *Port) Ping(addr string, timeout time.Duration) bool {
+	_, err := ask(p.linkTo(linkKey{addr: addr, prompt: true, ping: true}), KindPing, timeout)
+	return err == nil
+}
+
+// AnswerPing is the handler of KindPing.
+func AnswerPing(_ []byte, _ time.Duration, reply func([]byte)) { reply([]byte{}) }
+
+// Abandon ends all calls to addr at once. Those that were sent are Unknown, and those that
+// wait for a dial are Refused. Later calls connect again.
+func (p *Port) Abandon(addr string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for to, l := range p.links {
+		if to.addr == addr {
+			l.mu.Lock()
+			l.disconnect()
+			l.refuseQueued()
+			l.mu.Unlock()
+		}
+	}
+}

@@ -28,6 +28,7 @@ const (
 	KindReceipt uint8 = 3 // the newest receipt
 	KindChange  uint8 = 4 // a change of membership or leadership, for the leader
 	KindInvite  uint8 = 5 // the leader asks a node that waits whether it would join
+	KindPing    uint8 = 6 // a sign of life
 )
 
 const (
@@ -95,6 +96,7 @@ type linkKey struct {
 	anyone bool
 	guest  bool // dial under a name that no member has
 	prompt bool // reset the connection when a call times out
+	ping   bool // for pings only, which must not wait behind other calls
 }
 
 // errClosed is what calls and dials get after Close.

@@ -43,6 +43,10 @@ type Status struct {
 	BoundedClock uint64        // leaderships here whose clock was too far ahead to be believed
 
 	FastElections uint64 // elections that this node started because the leader refused connections
+
+	SilenceElections uint64        // elections that this node started because the leader was silent
+	SilenceTimeout   time.Duration // including the backoff; 0: turned off
+	LongestSilence   time.Duration // of a leader that was then heard again
 }
 
 // NodeInfo is one row of RL.CLUSTER NODES.
