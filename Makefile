@@ -16,7 +16,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist darwin deploy-test libraries envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist darwin deploy-test libraries envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -164,6 +164,11 @@ soak:
 # The rows of bench/README.md, against redis-server on this machine.
 bench-smoke:
 	$(GO) run ./bench/run
+
+# Saturating load with snapshots for DURATION; fails on any election. NODEFLAGS are further flags of limitd serve.
+DURATION ?= 10m
+stability:
+	$(GO) run ./bench/run -rows stability -duration $(DURATION) -node-flags '$(NODEFLAGS)'
 
 # The modules of the servers that limitd is compared with: minutes, the first time, and so
 # not a part of make lint.

@@ -64,6 +64,7 @@ func outage(ctx context.Context, fault func() error, call func(context.Context) 
 // failovers accumulates the leader failures of one cluster.
 type failovers struct {
 	seconds []float64
+	gaps    []float64 // s: for each failure, the longest that a caller with an ID went without an admission
 
 	mu            sync.Mutex
 	calls, failed int // with an ID
@@ -76,32 +77,53 @@ func (f *failovers) failLeader(ctx context.Context, c *nodes.Cluster, signal sys
 	if err != nil {
 		return err
 	}
-	probe := redis.NewClient(&redis.Options{
-		Addr: c.Other(leader).Addr, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: int(probeTimeout / probeEvery),
-	})
-	defer probe.Close()
-	calling, stop := context.WithCancel(ctx)
-	var callers sync.WaitGroup
+	var survivors []*redis.Client
 	for _, n := range c.Nodes {
-		for i := 0; i < idCallers && n != leader; i++ {
-			callers.Go(func() { every(calling, time.Millisecond, func() { f.callWithID(ctx, n.Client) }) })
+		if n != leader {
+			survivors = append(survivors, n.Client)
 		}
 	}
-	var took time.Duration
-	if err = pause(ctx, failoverSettle); err == nil {
-		took, err = outage(ctx, func() error { return leader.Proc.Signal(signal) }, func(ctx context.Context) error { return admit(ctx, probe, 0) })
-	}
-	stop()
-	callers.Wait()
+	err = f.measure(ctx, survivors, func() error { return leader.Proc.Signal(signal) })
 	if err := errors.Join(err, leader.Kill()); err != nil {
 		return err
 	}
-	f.seconds = append(f.seconds, took.Seconds())
 	_, err = c.Start(ctx)
 	return err
 }
 
-func (f *failovers) callWithID(ctx context.Context, client *redis.Client) {
+// measure records the outage that fault causes for the clients of the surviving nodes.
+func (f *failovers) measure(ctx context.Context, survivors []*redis.Client, fault func() error) error {
+	probe := redis.NewClient(&redis.Options{
+		Addr: survivors[0].Options().Addr, Protocol: 2, DisableIdentity: true, MaxRetries: -1, PoolSize: int(probeTimeout / probeEvery),
+	})
+	defer probe.Close()
+	calling, stop := context.WithCancel(ctx)
+	var callers sync.WaitGroup
+	gaps := make([]time.Duration, idCallers*len(survivors))
+	for i := range gaps {
+		callers.Go(func() {
+			admitted := time.Now()
+			every(calling, time.Millisecond, func() {
+				err := f.callWithID(ctx, survivors[i%len(survivors)])
+				gaps[i] = max(gaps[i], time.Since(admitted))
+				if err == nil {
+					admitted = time.Now()
+				}
+			})
+		})
+	}
+	var took time.Duration
+	err := pause(ctx, failoverSettle)
+	if err == nil {
+		took, err = outage(ctx, fault, func(ctx context.Context) error { return admit(ctx, probe, 0) })
+	}
+	stop()
+	callers.Wait()
+	f.seconds, f.gaps = append(f.seconds, took.Seconds()), append(f.gaps, slices.Max(gaps).Seconds())
+	return err
+}
+
+func (f *failovers) callWithID(ctx context.Context, client *redis.Client) error {
 	err := client.Do(ctx, "RL.TAKE", "failover:id", "1000000/1s", "ID", rand.Text()).Err()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -109,6 +131,7 @@ func (f *failovers) callWithID(ctx context.Context, client *redis.Client) {
 		f.failed++
 		f.firstError = cmp.Or(f.firstError, err)
 	}
+	return err
 }
 
 func (f *failovers) String() string {
@@ -116,7 +139,7 @@ func (f *failovers) String() string {
 	if f.firstError != nil {
 		s += fmt.Sprintf(", the first with `%v`", f.firstError)
 	}
-	return s
+	return s + fmt.Sprintf("; their slowest caller paused for a median of %.3f s", median(f.gaps))
 }
 
 func (f *failovers) report(res *result) *result {

@@ -107,6 +107,9 @@ var rows = []row{
 	{"failover-errors", false, afterKills(failoverErrors)},
 	{"previous-failover", false, afterKills(failoverAgainstPrevious)},
 	{"failover-silent", false, silentFailover},
+	{"previous-failover-stopped", false, silentAgainstPrevious("SIGSTOP", stopLeaders)},
+	{"previous-failover-dropped", false, silentAgainstPrevious("dropped packets", isolateLeaders)},
+	{"stability", false, stability},
 	{"failover-sentinel", false, sentinelFailover},
 	{"failover-etcd", false, etcdFailover},
 	{"restart", true, restart},
@@ -201,6 +204,9 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
+	if os.Getenv(isolateProgram) != "" {
+		return isolateLeader(ctx)
+	}
 	var e env
 	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, ordinary or all: "+rowNames())
 	program := flag.String("limitd", "", "measure this `PROGRAM` instead of building ./cmd/limitd")
