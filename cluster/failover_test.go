@@ -20,6 +20,7 @@ type firewall struct {
 	mu       sync.Mutex
 	conns    map[[2]string][]net.Conn
 	rejected map[[2]string]bool
+	dropped  map[[2]string]chan struct{} // closed when packets pass again
 
 	beforeWrite atomic.Pointer[func(to string, b []byte)] // of a dialer; may block
 }
@@ -37,6 +38,32 @@ func (f *firewall) reject(tn *testNode, others ...*testNode) {
 			}
 		}
 	}
+}
+
+// drop holds up all that is sent between a node and others, until deliver.
+func (f *firewall) drop(tn *testNode, others ...*testNode) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.dropped = map[[2]string]chan struct{}{}
+	for _, o := range others {
+		a, b := tn.cfg.self().Peer, o.cfg.self().Peer
+		f.dropped[[2]string{a, b}], f.dropped[[2]string{b, a}] = make(chan struct{}), make(chan struct{})
+	}
+}
+
+func (f *firewall) deliver() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, passes := range f.dropped {
+		close(passes)
+	}
+	f.dropped = nil
+}
+
+func (f *firewall) dropping(from, to string) <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.dropped[[2]string{from, to}]
 }
 
 // firewalled is the Network of one node.
@@ -61,18 +88,21 @@ func (f firewalled) Dial(_ context.Context, addr string, _ time.Time) (net.Conn,
 		return nil, err
 	}
 	f.conns[pair] = append(f.conns[pair], c)
-	return watchedConn{c, f.firewall, addr}, nil
+	return watchedConn{c, f.firewall, f.from, addr}, nil
 }
 
 type watchedConn struct {
 	net.Conn
 	firewall *firewall
-	to       string
+	from, to string
 }
 
 func (c watchedConn) Write(b []byte) (int, error) {
 	if before := c.firewall.beforeWrite.Load(); before != nil {
 		(*before)(c.to, b)
+	}
+	if passes := c.firewall.dropping(c.from, c.to); passes != nil {
+		<-passes
 	}
 	return c.Conn.Write(b)
 }

@@ -94,6 +94,7 @@ func newWorld(cfg Config) *world {
 		TrailingBytes: 1 + int64(shape.IntN(3000)), TrailingFloor: uint64(1 + shape.IntN(20)), MinFreeDisk: 1, Version: "sim",
 	}
 	w.settings.SnapshotPortion = []int{0, 1, 5}[shape.IntN(3)]
+	w.settings.SilenceTimeout = timeout * 3 / 10 * time.Duration(min(cfg.Seed%4, 1)) // off for a quarter of the seeds
 	w.settings.SerialSync = cfg.Seed%8 == 0
 	var addrs []string
 	for i := range size {
