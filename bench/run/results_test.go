@@ -60,8 +60,11 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 	if err != nil || len(all) != len(rows) {
 		t.Errorf("%d rows of %d, %v", len(all), len(rows), err)
 	}
+	optional := func(r row) bool {
+		return strings.Contains(r.name, "cell") || strings.Contains(r.name, "increx") || strings.HasPrefix(r.name, "previous-")
+	}
 	some, err := choose("all", (&env{}).lacking()...)
-	if err != nil || len(some) != len(rows)-8 || slices.ContainsFunc(some, func(r row) bool { return strings.Contains(r.name, "cell") || strings.Contains(r.name, "increx") }) {
+	if err != nil || len(some) != len(slices.DeleteFunc(slices.Clone(rows), optional)) || slices.ContainsFunc(some, optional) {
 		t.Errorf("with what every machine has: %d rows of %d, %v", len(some), len(rows), err)
 	}
 	if none := (&env{cellModule: "m", increxRedis: "r", previous: "p"}).lacking(); none != nil {
