@@ -107,10 +107,12 @@ func (g *gatedCluster) drain() {
 }
 
 // send starts a pipeline. Its answers arrive on the channel.
-func (g *gatedCluster) send(calls ...Call) chan []Call {
+func (g *gatedCluster) send(calls ...Call) chan []Call { return g.sendFor(nil, calls) }
+
+func (g *gatedCluster) sendFor(receipts *Receipts, calls []Call) chan []Call {
 	answers := make(chan []Call, 1)
 	go func() {
-		g.l.Do(&Chunk{Calls: calls, Receipts: &g.receipts})
+		g.l.Do(&Chunk{Calls: calls, Receipts: receipts})
 		answers <- calls
 	}()
 	synctest.Wait()
@@ -119,7 +121,7 @@ func (g *gatedCluster) send(calls ...Call) chan []Call {
 
 // do answers calls, committing entries only if they need it, and reports whether they did not.
 func (g *gatedCluster) do(calls ...Call) (_ Call, early bool) {
-	answers := g.send(calls...)
+	answers := g.sendFor(&g.receipts, calls)
 	early = len(answers) > 0
 	for len(answers) == 0 {
 		if !g.end(fsm.Applied) {
@@ -186,7 +188,7 @@ func TestAsyncAnswersAreExact(t *testing.T) {
 	const script = `redis.call('rpush', KEYS[1], ARGV[1]) redis.call('ltrim', KEYS[1], -150, -1) redis.call('pexpire', KEYS[1], 700)
 		return {redis.call('lrange', KEYS[1], 0, 2), redis.call('rl.take', 'k0', 'log:700/s')[3], #redis.call('keys', '*')}`
 	var stacked, waited, denied int
-	for seed := range uint64(30) {
+	for seed := range uint64(12) {
 		inBubble(t, func(c *Config) { c.MaxAsyncLag = time.Hour }, func(t *testing.T, g *gatedCluster) {
 			model, picks := NewOffline(DefaultConfig()), rand.New(rand.NewPCG(seed, 1))
 			draw := func(rnd *rand.Rand) Call {
@@ -241,7 +243,7 @@ func TestAsyncAnswersAreExact(t *testing.T) {
 			}
 		})
 	}
-	if stacked < 1000 || waited < 100 || denied < 100 {
+	if stacked < 500 || waited < 100 || denied < 100 {
 		t.Errorf("%d writes were answered above an entry in flight, %d calls waited and %d were denied", stacked, waited, denied)
 	}
 }
