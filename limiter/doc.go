@@ -10,6 +10,7 @@
 //     leader's node (forward.go).
 //  3. The leader decides the waiting calls in a round and proposes their effects as one entry
 //     (leader.go, schedule.go). The answers leave when it is applied. One entry is in flight.
+//     Asynchronous calls are decided into an open round at once, and answered early (async.go).
 //
 // Every answer says whether the call may have been charged ([Status]). A call that is certainly
 // undecided is tried again until its time is over. One that was proposed is sent again only if

@@ -144,3 +144,12 @@ groups:
         annotations:
           summary: Checks fail, or are decided without the cluster.
           runbook_url: docs/troubleshooting.md#policy-checks-fail-or-are-degraded
+      - alert: LimitdAsyncCallsWait
+        expr: >-
+          sum by (namespace, job) (rate(limitd_async_waited_calls_total{cause=~"lag|lease"}[5m]))
+          > 0.01 * sum by (namespace, job) (rate(limitd_async_calls_total[5m]))
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Slow commits make more than 1% of the asynchronous calls wait.
+          runbook_url: docs/troubleshooting.md#asynchronous-calls-wait

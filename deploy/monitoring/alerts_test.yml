@@ -188,3 +188,17 @@ tests:
       - expr: count by (job) (ALERTS{alertname="LimitdPolicyErrors",alertstate="firing"})
         eval_time: 2m
         exp_samples: [{labels: '{job="limitd-bad"}', value: 2}]
+  - interval: 15s
+    input_series:
+      - {series: 'limitd_async_calls_total{job="limitd-bad"}', values: 0+1000x40}
+      - {series: 'limitd_async_waited_calls_total{job="limitd-bad",cause="lag"}', values: 0+20x40}
+      - {series: 'limitd_async_calls_total{job="limitd-good"}', values: 0+1000x40}
+      - {series: 'limitd_async_waited_calls_total{job="limitd-good",cause="lag"}', values: 0+1x40}
+      - {series: 'limitd_async_waited_calls_total{job="limitd-good",cause="amount"}', values: 0+500x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdAsyncCallsWait",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdAsyncCallsWait",alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
