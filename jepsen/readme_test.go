@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,7 +27,8 @@ func TestTheReadmeHasARowForEachNemesisCheckAndMutant(t *testing.T) {
 	}
 	same(t, rows(text, "## Nemeses"), nemeses)
 	const checkRow = `(?m)^\t\{"([a-z-]+)", "`
-	same(t, rows(text, "## Checks"), append(inCode(t, "check/run.go", checkRow), inCode(t, "invariant/invariant.go", checkRow)...))
+	same(t, rows(text, "## Checks"), slices.Concat(
+		inCode(t, "check/run.go", checkRow), inCode(t, "check/async.go", checkRow), inCode(t, "invariant/invariant.go", checkRow)))
 	same(t, rows(text, "## Self-test"), mutants(t))
 }
 

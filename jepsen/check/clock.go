@@ -2,8 +2,10 @@ package check
 
 import (
 	"math"
+	"slices"
 
 	"limitd/jepsen/history"
+	"limitd/trace"
 )
 
 // span is a number that is known to lie between two others.
@@ -28,11 +30,14 @@ type clock struct {
 
 // newClock: a row about an operation that was answered was written between its
 // invocation and its completion. A round read the time of its leader after the
-// round before it had ended, and before its own row was written.
+// round before it had ended, and before its own row was written. An early call read it
+// between its invocation and its row.
 func newClock(e *evidence) clock {
 	c := clock{map[string]span{}, map[uint64]span{}, map[uint64]string{}, map[uint64]int64{}}
-	for _, d := range e.decisions {
-		if d.op == nil || d.op.typ != history.OK {
+	for _, d := range slices.Concat(e.decisions, e.early) {
+		// The round's row can follow an early reply, and an early row can follow another leader's.
+		late := d.call.Early && d.row.Kind == trace.Round || d.row.Kind == trace.Early && !d.only
+		if d.op == nil || d.op.typ != history.OK || late {
 			continue
 		}
 		s, ok := c.boot[d.row.Node]
@@ -53,6 +58,15 @@ func newClock(e *evidence) clock {
 			s.narrow(anywhere.lo, r.row.At-r.before.Boot)
 		}
 		c.cluster[r.row.Term] = s
+	}
+	for _, d := range e.early {
+		if s, ok := c.cluster[d.row.Term]; ok && d.op != nil {
+			s.narrow(d.row.At-d.row.Boot, anywhere.hi)
+			if boot, ok := c.boot[d.row.Node]; ok {
+				s.narrow(anywhere.lo, d.row.At-d.op.from()-boot.lo)
+			}
+			c.cluster[d.row.Term] = s
+		}
 	}
 	return c
 }

@@ -7,7 +7,8 @@ import (
 	"limitd/jepsen/history"
 )
 
-// checkDurability: for every acknowledged operation o that changed state,
+// checkDurability: for every acknowledged operation o that changed state, unless it is
+// an asynchronous one that was lost (see [checkAsyncLoss]),
 //
 //	o is in an entry that took effect, and that entry is in the history of the last state of every node
 //
@@ -44,7 +45,7 @@ func checkDurability(e *evidence, r *result) {
 		r.bad(Example{Says: says, Key: o.keyName(), Node: node, Events: o.events(), Rows: e.rowsOf(o)})
 	}
 	for _, o := range e.ops {
-		if o.typ != history.OK || !o.changed() || o.invoke.Tag == 0 {
+		if o.typ != history.OK || o.lost || !o.changed() || o.invoke.Tag == 0 {
 			continue
 		}
 		r.Checked++

@@ -35,6 +35,9 @@ type evidence struct {
 	byID      map[model.ID][]*decision // of rounds, in order
 	refused   []*decision              // calls with an ID that a round refused, in order
 
+	early  []*decision // all that were answered before their commit, by the rows of kind early
+	faults []*history.Event
+
 	clock clock
 	past  *versions // nil: not made yet
 }
@@ -56,16 +59,29 @@ type row struct {
 
 func (r *row) String() string { return fmt.Sprintf("trace/%s.jsonl:%d", r.Node, r.line) }
 
+// at returns the row with the time of one of its calls.
+func (r *row) at(c *trace.Call) *row {
+	if c.At == 0 {
+		return r
+	}
+	own := *r
+	own.At = c.At
+	return &own
+}
+
 // round is a round of a leader.
 type round struct {
-	row     *row
+	row     *row // if the round was never closed, the first of early
+	early   []*row
+	below   *round // the process's previous round; nil: none
+	ended   int64  // the leader's boot clock when it knew the round's fate; 0: it never did
 	outcome *row   // nil: the process ended before it was known
 	before  *row   // outcome of the round before, of the same process; nil: none
 	entry   *entry // that it made, if that took effect
 }
 
 // none says that the round proposed nothing.
-func (r *round) none() bool { return r.row.Digest == "" }
+func (r *round) none() bool { return r.row.Kind == trace.Round && r.row.Digest == "" }
 
 // entry is an entry of the log that took effect, as the first node to apply it has it.
 type entry struct {
@@ -95,6 +111,7 @@ type decision struct {
 	made  int64  // cluster time of the decision that the answer is of
 
 	listed []model.Listed // of a list in a round: what the model says
+	lost   bool           // answered early, and not among the agreed decisions
 	only   bool           // nothing else was decided about the operation
 }
 
@@ -163,6 +180,7 @@ func (e *evidence) join() {
 	slices.SortStableFunc(e.rounds, func(a, b *round) int { return compare(a.row, b.row) })
 	e.joinEntries()
 	e.joinDecisions()
+	e.joinEarly()
 	e.clock = newClock(e)
 }
 
@@ -178,22 +196,35 @@ func compare(a, b *row) int {
 }
 
 func (e *evidence) joinRounds(n *nodeTrace) {
-	var open *round
+	rounds := map[uint64]*round{} // of the process, by number
 	var outcome *row
 	for i := range n.rows {
 		r := &n.rows[i]
 		switch r.Kind {
 		case trace.Start:
-			open, outcome = nil, nil
-		case trace.Round:
-			open = &round{row: r, before: outcome}
-			e.rounds = append(e.rounds, open)
+			rounds, outcome = map[uint64]*round{}, nil
+		case trace.Round, trace.Early:
+			x := rounds[r.Round]
+			if x == nil {
+				x = &round{row: r, below: rounds[r.Round-1]}
+				rounds[r.Round] = x
+				e.rounds = append(e.rounds, x)
+			}
+			if r.Kind == trace.Early {
+				x.early = append(x.early, r)
+				break
+			}
+			x.row, x.before = r, outcome
 			if r.Digest != "" {
-				e.byDigest[r.Digest] = open
+				e.byDigest[r.Digest] = x
+			}
+		case trace.Applied:
+			if x := e.byDigest[r.Digest]; x != nil && rounds[x.row.Round] == x {
+				x.ended = cmp.Or(x.ended, r.Boot)
 			}
 		case trace.Outcome:
-			if open != nil && open.row.Round == r.Round {
-				open.outcome, outcome = r, r
+			if x := rounds[r.Round]; x != nil {
+				x.outcome, x.ended, outcome = r, cmp.Or(x.ended, r.Boot), r
 			}
 		case trace.Local:
 			e.locals = append(e.locals, &local{row: r, node: n, pos: i})
@@ -235,7 +266,8 @@ func (e *evidence) joinDecisions() {
 func (e *evidence) decide(r *row, of *round, alone *local) {
 	for i := range r.Calls {
 		c := &r.Calls[i]
-		d := &decision{call: c, row: r, round: of, local: alone, seq: i, order: len(e.decisions), op: e.byTag[c.Tag], made: r.At}
+		at := r.at(c)
+		d := &decision{call: c, row: at, round: of, local: alone, seq: i, order: len(e.decisions), op: e.byTag[c.Tag], made: at.At}
 		d.readParts()
 		switch {
 		case c.Status == "ok":

@@ -52,6 +52,7 @@ func (e *evidence) figures() map[string]int64 {
 			f["resets"]++
 		}
 	}
+	f["early"], f["lost"] = int64(len(e.early)), int64(len(e.lostWrites()))
 	f["keys"] = int64(len(keys))
 	if n := f["admitted"] + f["denied"]; n > 0 {
 		f["allowed_percent"], f["denied_percent"] = 100*f["admitted"]/n, 100*f["denied"]/n

@@ -64,7 +64,7 @@ func checkIDs(e *evidence, r *result) {
 		}
 	}
 	for _, o := range e.ops {
-		if o.id == "" || !o.admitted() || o.invoke.Tag == 0 {
+		if o.id == "" || o.lost || !o.admitted() || o.invoke.Tag == 0 {
 			continue
 		}
 		r.Checked++

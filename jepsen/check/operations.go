@@ -25,6 +25,7 @@ type op struct {
 	reply        []int64        // integers of an OK reply, those inside arrays too; a TYPE of limit is 1
 	listed       []model.Listed // what an OK reply of a list says, times in ms
 	odd          string         // what is wrong with the reply
+	lost         bool           // it is asynchronous, and its reply is of a decision that was lost
 }
 
 // verb is what an operation asks.
@@ -105,6 +106,7 @@ func (e *evidence) readOps(events []history.Event) error {
 	for i := range events {
 		x := &events[i]
 		if x.Process == history.Nemesis {
+			e.faults = append(e.faults, x)
 			continue
 		}
 		if x.Type == history.Invoke {

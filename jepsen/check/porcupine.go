@@ -41,7 +41,7 @@ const (
 func checkPorcupine(e *evidence, r *result) {
 	byKey := map[key][]*op{}
 	for _, o := range e.ops {
-		if o.typ != history.Fail && o.verb != other && len(o.keys) == 1 && o.odd == "" {
+		if o.typ != history.Fail && !o.lost && o.verb != other && len(o.keys) == 1 && o.odd == "" {
 			byKey[o.keys[0]] = append(byKey[o.keys[0]], o)
 		}
 	}

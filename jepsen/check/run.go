@@ -90,7 +90,7 @@ func Run(dir string) (Verdict, error) {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}
 	v := Verdict{Status: Valid, Figures: e.figures()}
-	for _, c := range slices.Concat(checks, more) {
+	for _, c := range slices.Concat(checks, e.asyncChecks(), more) {
 		r := &result{Result: Result{Name: c.name, Promise: c.promise, Says: c.says}}
 		c.run(e, r)
 		r.Status = r.status()

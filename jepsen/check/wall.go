@@ -29,7 +29,8 @@ const driftPerMille = 1
 // towards silence. Under an ID that was named in several calls one is charged, which may
 // be any of them up to the first that was answered so.
 //
-// It trusts clients alone, and their clock. a need only be an invocation and b a
+// Asynchronous calls that were lost do not count; async-amount and async-loss bound them.
+// Otherwise it trusts clients alone, and their clock. a need only be an invocation and b a
 // return: a goes down over a tree that keeps for each b the sum less the bound, so
 // it costs n log n.
 func checkOverAdmissionWall(e *evidence, r *result) {
@@ -51,7 +52,7 @@ func checkOverAdmissionWall(e *evidence, r *result) {
 			} else {
 				asked[id] = first
 			}
-			if o.admitted() {
+			if o.admitted() && !o.lost {
 				again := fmt.Sprint(id, o.reply) // the time of the decision is part of the answer
 				if told[again] {
 					continue
@@ -60,7 +61,7 @@ func checkOverAdmissionWall(e *evidence, r *result) {
 			}
 		}
 		switch {
-		case o.typ == history.Fail:
+		case o.typ == history.Fail, o.lost:
 		case o.admitted():
 			for i, p := range o.parts {
 				if o.id != "" && o.verb == takeAll && len(o.reply) == 4+5*len(o.parts) {

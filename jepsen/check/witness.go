@@ -178,7 +178,7 @@ func (w *witness) decide(d *decision, touched map[model.Record]bool) {
 // replies: what clients were told.
 func (w *witness) replies() {
 	for _, o := range w.e.ops {
-		if o.typ != history.OK || o.verb == other || o.invoke.Tag == 0 {
+		if o.typ != history.OK || o.lost || o.verb == other || o.invoke.Tag == 0 {
 			continue
 		}
 		w.r.Checked++

@@ -120,6 +120,9 @@ func asked(events []Event) (all []Event) {
 		} else {
 			i := invoked[e.Tag]
 			e.Cmd, e.NS, e.Key = i.Cmd, i.NS, i.Key
+			if i.Async && e.Type == OK && !denied(e) { // it may have been lost
+				e.Type, e.Reply = Info, nil
+			}
 		}
 		all = append(all, e)
 	}

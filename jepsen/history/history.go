@@ -39,9 +39,13 @@ type Event struct {
 	Reply   any      `json:"reply,omitempty"` // ok: integers, strings, arrays of them (numbers are JSON integers)
 	Error   string   `json:"error,omitempty"` // fail, info: what was answered or what broke
 
+	Async bool     `json:"async,omitempty"` // invoke: the connection's user has asynchronous durability
+	After []uint64 `json:"after,omitempty"` // invoke of a WAIT: the tags of the calls that it covers
+
 	Phase   string   `json:"phase,omitempty"`   // nemesis: start or stop
 	Targets []string `json:"targets,omitempty"` // nemesis: nodes
 	Detail  string   `json:"detail,omitempty"`  // nemesis: for people
+	Orderly bool     `json:"orderly,omitempty"` // nemesis: a transfer or a restart by SIGTERM, which is no failure
 }
 
 // Health says from Time on (until the next line) what works: the truth that the

@@ -18,6 +18,7 @@ import (
 type Clients struct {
 	Seed  uint64
 	Dial  func(*rand.Rand) (net.Conn, error) // connects to any node
+	Async func(*rand.Rand) (net.Conn, error) // the same, with asynchronous durability
 	Now   func() int64                       // ns since the run began
 	Pause time.Duration                      // the longest between two turns of a client
 
@@ -69,6 +70,7 @@ type client struct {
 	rng     *rand.Rand
 	conn    net.Conn // nil: the next command connects
 	session workload.Session
+	async   bool // an operation is ok only once WAIT has confirmed it
 }
 
 func (all *Clients) client(ctx context.Context, i int) *client {
@@ -84,6 +86,20 @@ func (c *client) beside(fn func(*client)) (wait func()) {
 		other.move()
 	})
 	return running.Wait
+}
+
+// writeBeside is beside for writes. Half of them are asynchronous.
+func (c *client) writeBeside(fn func(*client)) (wait func()) {
+	return c.beside(func(other *client) {
+		other.async = other.rng.IntN(2) == 0
+		fn(other)
+	})
+}
+
+// committed reports whether WAIT confirms the connection's writes.
+func (c *client) committed() bool {
+	reply, _, err := c.send(command("WAIT 1 1500"))
+	return err == nil && reply != int64(0)
 }
 
 func (c *client) pause(most time.Duration) {
@@ -110,7 +126,11 @@ func (c *client) send(cmds ...[]string) (reply any, t history.Type, err error) {
 		return nil, history.Fail, err
 	}
 	if c.conn == nil {
-		conn, err := c.all.Dial(c.rng)
+		dial := c.all.Dial
+		if c.async {
+			dial = c.all.Async
+		}
+		conn, err := dial(c.rng)
 		if err != nil {
 			return nil, history.Fail, err
 		}
@@ -139,6 +159,8 @@ func (c *client) do(f, name string, least int, cmds ...[]string) Op {
 		o.Type = history.Fail
 	case len(o.Values) < least: // errors within a transaction
 		o.Type, o.Error = history.Info, fmt.Sprint(reply)
+	case c.async && !c.committed():
+		o.Type, o.Error = history.Info, "not confirmed by WAIT"
 	}
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()

@@ -12,7 +12,7 @@ import (
 
 func countersTurn(c *client) bool {
 	incr := func(c *client) { c.do("incr", "counter", 1, command("INCR counter")) }
-	wait := c.beside(incr)
+	wait := c.writeBeside(incr)
 	incr(c)
 	wait()
 	c.move()
@@ -35,7 +35,7 @@ func transactionsTurn(c *client) bool {
 		return false
 	}
 	read := append(numbers(reply), 0)[0]
-	wait := c.beside(func(other *client) { other.transact("incr", "INCR t:string", hash, list) })
+	wait := c.writeBeside(func(other *client) { other.transact("incr", "INCR t:string", hash, list) })
 	if c.rng.IntN(2) == 0 {
 		wait()
 	}
@@ -60,7 +60,7 @@ func scriptsTurn(c *client) bool {
 	if run(c, "abort").noScript() {
 		c.do("load", "source", 0, []string{"SCRIPT", "LOAD", script})
 	}
-	defer c.beside(func(other *client) { run(other, "incr") })()
+	defer c.writeBeside(func(other *client) { run(other, "incr") })()
 	return run(c, "incr").ok()
 }
 

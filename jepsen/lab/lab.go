@@ -50,6 +50,7 @@ type Options struct {
 	Nodes    int               // voters at the start: n1, n2, …
 	Spare    int               // nodes that may join later: their namespaces and disks exist, they do not run
 	Settings string            // TOML put into every node's configuration, without [[node]]
+	Newer    string            // TOML that follows Settings, except for the older binary
 	TLS      bool              // mutual TLS between the nodes
 	Slow     bool              // delay, jitter and loss: links go through a switch in user space
 	Clocks   bool              // the binary obeys the lab about its wall clock (BuildWithClock)

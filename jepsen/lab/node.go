@@ -80,7 +80,7 @@ func (n *node) start(binary string, older bool, args []string) error {
 		env = append(env, wallEnv+"="+n.clock.file)
 	}
 	words := slices.Concat(prefix, []string{binary,
-		"serve", "--config", filepath.Join(n.l.o.Dir, "config", n.id+".toml"), "--node", n.id,
+		"serve", "--config", n.configFile(older), "--node", n.id,
 		"--trace", filepath.Join(n.l.o.Dir, "trace", n.id+".jsonl")}, args)
 	p, err := proc.Start(n.id, n.log, env, words[0], words[1:]...)
 	if err != nil {

@@ -61,7 +61,9 @@ func Open(o Options) (Lab, error) {
 		}
 	}
 	for i, n := range l.nodes {
-		if err := os.WriteFile(filepath.Join(o.Dir, "config", n.id+".toml"), []byte(l.config(i)), 0o600); err != nil {
+		newer := os.WriteFile(n.configFile(false), []byte(l.config(i, o.Settings+o.Newer)), 0o600)
+		older := os.WriteFile(n.configFile(true), []byte(l.config(i, o.Settings)), 0o600)
+		if err := errors.Join(newer, older); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
 	}
@@ -114,12 +116,20 @@ func (n *node) furnish() (err error) {
 
 func (l *lab) secretFile() string { return filepath.Join(l.o.Dir, "config", "cluster.secret") }
 
+func (n *node) configFile(older bool) string {
+	name := n.id + ".toml"
+	if older {
+		name = n.id + "-older.toml"
+	}
+	return filepath.Join(n.l.o.Dir, "config", name)
+}
+
 // config is the configuration file of the i-th node. It lists the first voters; a
 // spare lists itself too.
-func (l *lab) config(i int) string {
-	text := l.o.Settings + "\n[peers]\ninsecure = true\n"
+func (l *lab) config(i int, settings string) string {
+	text := settings + "\n[peers]\ninsecure = true\n"
 	if l.o.TLS {
-		text = l.o.Settings + fmt.Sprintf("\n[peers]\nsecret_file = %q\n", l.secretFile())
+		text = settings + fmt.Sprintf("\n[peers]\nsecret_file = %q\n", l.secretFile())
 	}
 	for j, n := range l.nodes {
 		if j < l.o.Nodes || j == i {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"math/rand/v2"
+	"net"
 	"strings"
 	"sync"
 	"time"
@@ -94,7 +95,11 @@ func draw(r *rand.Rand, corpus []string) []byte {
 
 // send writes bytes to a port and leaves after a moment, answered or not.
 func (e *Env) send(id string, port lab.Port, b []byte) {
-	c, err := e.Lab.Network().Dial(id, port, 200*time.Millisecond)
+	dial := e.Ask // it logs in, so that commands get past the limits for strangers
+	if port != lab.RESPPort {
+		dial = func(id string, d time.Duration) (net.Conn, error) { return e.Lab.Network().Dial(id, port, d) }
+	}
+	c, err := dial(id, 200*time.Millisecond)
 	if err != nil {
 		return
 	}

@@ -149,9 +149,18 @@ func (e *Env) Complaints() []string {
 
 // during notes a fault in the history for as long as act takes.
 func (e *Env) during(targets []string, detail string, act func() error) error {
+	return e.record(targets, detail, false, act)
+}
+
+// orderly is during for a transfer or a restart by SIGTERM.
+func (e *Env) orderly(targets []string, detail string, act func() error) error {
+	return e.record(targets, detail, true, act)
+}
+
+func (e *Env) record(targets []string, detail string, orderly bool, act func() error) error {
 	targets = slices.Clone(targets)
 	note := func(phase string) {
-		e.Recorder.Event(history.Event{Type: history.Info, Process: history.Nemesis, F: e.name, Phase: phase, Targets: targets, Detail: detail})
+		e.Recorder.Event(history.Event{Type: history.Info, Process: history.Nemesis, F: e.name, Phase: phase, Targets: targets, Detail: detail, Orderly: orderly})
 	}
 	note("start")
 	defer note("stop")

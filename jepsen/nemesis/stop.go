@@ -11,7 +11,7 @@ const stopTime = 30 * time.Second
 var stops = []Nemesis{
 	{"stop", "an orderly end in the middle of everything", Nodes, nil, func(ctx context.Context, e *Env) error {
 		id := e.victim()
-		return e.during([]string{id}, "SIGTERM", func() error {
+		return e.orderly([]string{id}, "SIGTERM", func() error {
 			if err := e.stop(id); err != nil {
 				return err
 			}
@@ -21,7 +21,7 @@ var stops = []Nemesis{
 	}},
 	{"rolling-restart", "a restart of all nodes in turn that is felt", Nodes, nil, func(ctx context.Context, e *Env) error {
 		for _, id := range e.Roster.List() {
-			err := e.during([]string{id}, "SIGTERM", func() error {
+			err := e.orderly([]string{id}, "SIGTERM", func() error {
 				if err := e.stop(id); err != nil {
 					return err
 				}

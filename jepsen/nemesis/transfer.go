@@ -12,7 +12,7 @@ var transfers = []Nemesis{
 	{"transfer", "two leaders, of which one handed over", Members, nil, func(ctx context.Context, e *Env) error {
 		for range 1 + e.Rand.IntN(4) {
 			to := e.some(2)
-			e.during(to[:1], "leadership is handed over", func() error {
+			e.orderly(to[:1], "leadership is handed over", func() error {
 				e.Ask.AskFor(changeTime, to[1], "RL.CLUSTER", "TRANSFER", to[0]) // a refusal is an answer
 				return nil
 			})

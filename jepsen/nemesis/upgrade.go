@@ -126,7 +126,7 @@ func (e *Env) restartAs(id string, older, kill, newer bool) error {
 	if older {
 		to = "back to the older binary"
 	}
-	return e.during([]string{id}, how+", "+to, func() error {
+	return e.record([]string{id}, how+", "+to, !kill, func() error {
 		if !n.Running() {
 			e.judgeEnd(id, newer)
 		} else if err := e.end(id, kill); err != nil {

@@ -49,7 +49,7 @@ func (r *run) readTraces() {
 			for _, c := range row.Calls {
 				if o := tags[c.Tag]; c.Tag != 0 && o != nil {
 					high = min(high, row.Boot-o.begin.Time)
-					if o.end.Type == history.OK {
+					if o.end.Type == history.OK && !c.Early {
 						low = max(low, row.Boot-o.end.Time)
 					}
 				}

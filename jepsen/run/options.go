@@ -91,9 +91,9 @@ func (o Options) replay() string {
 // settings are the nodes' configuration.
 func (o Options) settings() string {
 	if o.Store == "" {
-		return settings
+		return fmt.Sprintf(settings, "")
 	}
-	return fmt.Sprintf("[raft]\nlog_store = %q\n%s", o.Store, strings.TrimPrefix(settings, "[raft]\n"))
+	return fmt.Sprintf(settings, fmt.Sprintf("log_store = %q\n", o.Store))
 }
 
 // previous says of which commit the older binary is, if the run has one.

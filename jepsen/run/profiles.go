@@ -21,6 +21,9 @@ var profiles = map[string]Options{
 	"failover": {Time: time.Minute, Nodes: 3, Workers: 12, Rate: 200, Slow: true,
 		Nemeses: "reject-leader,reject-some,reject-one-way,slow-links,slow-node,kill-leader,kill-after-ack,power-one"},
 
+	// No failures, so no asynchronous call may be lost.
+	"orderly": {Time: time.Minute, Nodes: 3, Workers: 24, Rate: 500, Nemeses: "transfer,stop,rolling-restart,upgrade"},
+
 	// What every change goes through: each kind of fault, mixed with its kin.
 	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
 		Nemeses: "isolate-leader,halves,bridge,mute,peers-only,clients-only,sever,kill-leader,kill-after-ack,kill-majority,pause,stop,transfer,transfer-storm"},
@@ -30,10 +33,12 @@ var profiles = map[string]Options{
 		Nemeses: "disk-full-leader,disk-stall-leader,disk-stall-follower,disk-slow-leader,disk-error-follower,damage-flip,damage-old,hostile-bytes,slow-cpu,power-majority"},
 	"ci-transfers": {Time: 13 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
 		Nemeses: "transfer-hung,undialable-leader,mute,deaf"},
+	"ci-orderly": {Time: 10 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
+		Nemeses: "transfer,rolling-restart"},
 }
 
 // CI are the profiles of every change.
-var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers"}
+var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly"}
 
 // Profile returns the options with this name.
 func Profile(name string) (Options, error) {

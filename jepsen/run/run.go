@@ -32,13 +32,24 @@ import (
 // share two processors.
 const heartbeat = 300 * time.Millisecond
 
-const settings = `[raft]
-heartbeat = "300ms"
+// settings has a place for the log store.
+const settings = `requirepass = "` + workload.Password + `"
+[raft]
+%sheartbeat = "300ms"
 election = "300ms"
 lease = "300ms"
 [limits]
 min_free_disk = "1MiB"
 id_ttl = "8s"
+[[user]]
+name = "` + workload.AsyncUser + `"
+password = "` + workload.Password + `"
+commands = ["limit", "read", "admin"]
+`
+
+// newerSettings continue the last table of settings. An older binary may not know them, so
+// its clients stay synchronous.
+const newerSettings = `durability = "async"
 `
 
 // idTTL is limits.id_ttl: so short that IDs are forgotten within a run, and longer than
@@ -73,7 +84,7 @@ func Run(o Options) (err error) {
 	}
 	r := &runner{o: o}
 	r.lab, err = lab.Open(lab.Options{
-		Dir: o.Dir, Seed: o.Seed, Nodes: o.Nodes, Spare: spares(o.Nodes), Settings: o.settings(), Env: o.Env, Binary: o.Binary,
+		Dir: o.Dir, Seed: o.Seed, Nodes: o.Nodes, Spare: spares(o.Nodes), Settings: o.settings(), Newer: newerSettings, Env: o.Env, Binary: o.Binary,
 		Older: o.Previous, NoOlder: o.NoPrevious,
 		TLS: o.TLS, Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy})
 	if err != nil {
@@ -82,7 +93,7 @@ func Run(o Options) (err error) {
 	defer func() { err = errors.Join(err, r.lab.Close()) }()
 	meta := history.Run{
 		Seed: o.Seed, Profile: o.Profile, Commit: commit(), Mode: "netns", HeartbeatNS: int64(heartbeat), IDTTLNS: int64(idTTL),
-		Started: time.Now().UTC().Format(time.RFC3339), Settings: o.settings(), Replay: o.replay(), Gates: o.gates(),
+		Started: time.Now().UTC().Format(time.RFC3339), Settings: o.settings() + newerSettings, Replay: o.replay(), Gates: o.gates(),
 		Previous: o.previous(),
 	}
 	if o.Proxy {
@@ -127,6 +138,8 @@ func Run(o Options) (err error) {
 	var first *nemesis.Nemesis
 	if older {
 		first = &upgrade
+	} else {
+		meta.Gates["early"] = 1 // an upgrade can last until the clients stop
 	}
 	meta.Unsettled, err = r.act(first, can)
 	meta.Members, meta.Duration = r.env.Roster.List(), r.rec.Now()
@@ -165,13 +178,16 @@ func spares(nodes int) int {
 	return 1
 }
 
+func (r *runner) dialer(user string) workload.Dialer {
+	return workload.Dialer(func(node string, d time.Duration) (net.Conn, error) {
+		return r.lab.Network().Dial(node, lab.RESPPort, d)
+	}).As(user)
+}
+
 // found starts the first members, and waits until they serve. older: with that binary.
 func (r *runner) found(ids []string, older bool) error {
-	dial := func(node string, d time.Duration) (net.Conn, error) {
-		return r.lab.Network().Dial(node, lab.RESPPort, d)
-	}
 	r.env = &nemesis.Env{
-		Lab: r.lab, Ask: dial, Roster: nemesis.NewRoster(ids...), Recorder: r.rec, Serve: snapshots, Wanted: len(ids),
+		Lab: r.lab, Ask: r.dialer("default"), Roster: nemesis.NewRoster(ids...), Recorder: r.rec, Serve: snapshots, Wanted: len(ids),
 		Rand: rand.New(rand.NewPCG(r.o.Seed, operatorStream)), Late: r.machine.behind}
 	if err := r.env.Found(older); err != nil {
 		return err
@@ -186,7 +202,8 @@ func (r *runner) found(ids []string, older bool) error {
 // not do, is in unsettled. first, if there is one, is of the first period.
 func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettled []string, err error) {
 	c := workload.Config{
-		Seed: r.o.Seed, Nodes: r.env.Roster.List, Dial: r.env.Ask, Recorder: r.rec, Workers: r.o.Workers, Rate: r.o.Rate}
+		Seed: r.o.Seed, Nodes: r.env.Roster.List, Dial: r.env.Ask, Async: r.dialer(workload.AsyncUser),
+		Recorder: r.rec, Workers: r.o.Workers, Rate: r.o.Rate}
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
@@ -195,7 +212,7 @@ func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettl
 	asking, silence := context.WithCancel(context.Background())
 	var clients, watchers sync.WaitGroup
 	clients.Go(func() { w.Run(asking) })
-	invariants := &invariant.Clients{Seed: r.o.Seed, Dial: r.dialAny, Now: r.rec.Now, Pause: 200 * time.Millisecond}
+	invariants := &invariant.Clients{Seed: r.o.Seed, Dial: r.anyMember(c.Dial), Async: r.anyMember(c.Async), Now: r.rec.Now, Pause: 200 * time.Millisecond}
 	clients.Go(func() { invariants.Run(asking) })
 	watchers.Go(func() { r.watchHealth(watching) })
 	watchers.Go(func() { w.Watch(watching) })
@@ -229,9 +246,11 @@ func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettl
 	return unsettled, errors.Join(err, history.WriteJSON(r.o.Dir, invariant.File, invariants.Ops))
 }
 
-func (r *runner) dialAny(rng *rand.Rand) (net.Conn, error) {
-	members := r.env.Roster.List()
-	return r.env.Ask(members[rng.IntN(len(members))], 300*time.Millisecond)
+func (r *runner) anyMember(dial workload.Dialer) func(*rand.Rand) (net.Conn, error) {
+	return func(rng *rand.Rand) (net.Conn, error) {
+		members := r.env.Roster.List()
+		return dial(members[rng.IntN(len(members))], 300*time.Millisecond)
+	}
 }
 
 // olderStill names the members that were not upgraded in the end.

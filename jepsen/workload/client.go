@@ -15,6 +15,9 @@ type client struct {
 	conn    *conn // nil: none
 	node    string
 	asked   string // the node that was asked last
+
+	async    bool     // it logs in as AsyncUser
+	answered []uint64 // if async: the tags of the calls answered on conn since the last WAIT
 }
 
 // ask sends calls to a node in one write, and records them and what becomes of them.
@@ -26,7 +29,7 @@ func (c *client) ask(node string, calls []call) []outcome {
 	}
 	for i := range calls {
 		e := event(i, history.Invoke)
-		e.Cmd = calls[i].cmd
+		e.Cmd, e.Async, e.After = calls[i].cmd, c.async, calls[i].after
 		c.w.c.Recorder.Event(e)
 	}
 	tell := func(i int, o outcome) {
@@ -37,6 +40,9 @@ func (c *client) ask(node string, calls []call) []outcome {
 			e.Error = o.err.Error()
 		}
 		c.w.c.Recorder.Event(e)
+		if o.Type == history.OK && c.async {
+			c.answered = append(c.answered, calls[i].tag)
+		}
 		if o.Type == history.Info {
 			c.process[i] += c.w.processes
 		}
@@ -59,7 +65,11 @@ func (c *client) connect(node string) error {
 		return nil
 	}
 	c.drop()
-	nc, err := c.w.c.Dial(node, impatient)
+	dial := c.w.c.Dial
+	if c.async {
+		dial = c.w.c.Async
+	}
+	nc, err := dial(node, impatient)
 	if err != nil {
 		return err
 	}
@@ -77,6 +87,6 @@ func (c *client) connect(node string) error {
 func (c *client) drop() {
 	if c.conn != nil {
 		c.conn.Close()
-		c.conn = nil
+		c.conn, c.answered = nil, nil
 	}
 }

@@ -11,6 +11,9 @@
 // several at a time. A call that has an ID and no answer is repeated under it at another
 // node.
 //
+// With [Config.Async], some workers make asynchronous calls, on keys that they share with
+// synchronous ones, and sometimes WAIT for their writes.
+//
 // A worker has one connection, to a node of its own, to any, or to the leader, and
 // does not wait for others: it asks when its time has come, and what it could not
 // send in time it does not make up for. In a pipeline it has several operations

@@ -16,6 +16,8 @@ type call struct {
 	cmd []string
 	tag uint64
 	id  string // empty: none
+
+	after []uint64 // of a WAIT: the calls that it covers
 }
 
 // outcome is what became of a call.

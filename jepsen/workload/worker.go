@@ -21,8 +21,10 @@ var habits = [crowd]struct {
 	habit   habit
 	patient bool // does as a denial says
 	ns      int
+	async   bool // in a crowd that mixes the modes
 }{
-	{habit: roams}, {habit: stays, patient: true}, {habit: follows}, {habit: roams}, {habit: roams, patient: true}, {habit: stays}, {habit: roams, ns: 3}, {habit: follows},
+	{habit: roams, async: true}, {habit: stays, patient: true, async: true}, {habit: follows, async: true}, {habit: roams},
+	{habit: roams, patient: true}, {habit: stays, async: true}, {habit: roams, ns: 3}, {habit: follows},
 }
 
 // worker is a client with a mind of its own.
@@ -31,6 +33,7 @@ type worker struct {
 	index   int
 	habit   habit
 	patient bool
+	mixed   bool       // its crowd has asynchronous workers, as every second one does
 	r       *rand.Rand // what it asks
 	way     *rand.Rand // whom it asks: what it asks does not depend on who there is
 	keys    keys
@@ -49,6 +52,8 @@ func newWorker(w *Workload, index int) *worker {
 		keys: keys{worker: index, ns: h.ns},
 	}
 	k.ns = h.ns
+	k.mixed = w.c.Async != nil && index/crowd%2 == 0
+	k.async = k.mixed && h.async
 	k.pace.gap = w.c.gap(h.patient)
 	k.pace.due = time.Now().Add(time.Duration(k.way.Int64N(int64(k.pace.gap) + 1)))
 	return k
@@ -77,12 +82,18 @@ func (c Config) gap(patient bool) time.Duration {
 func (k *worker) run(ctx context.Context) {
 	defer k.drop()
 	for ; sleep(ctx, k.pace.due); k.turn++ {
-		if k.patient {
+		switch {
+		case k.patient:
 			k.wait(ctx)
-			continue
+		case k.mixed && k.r.IntN(10) == 0:
+			k.burst(ctx)
+		default:
+			calls := k.draw()
+			k.repeat(ctx, calls, k.send(calls))
 		}
-		calls := k.draw()
-		k.repeat(ctx, calls, k.send(calls))
+		if k.async {
+			k.confirm()
+		}
 	}
 }
 

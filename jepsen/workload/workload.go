@@ -16,6 +16,7 @@ type Config struct {
 	Seed     uint64
 	Nodes    func() []string // that clients may ask, now
 	Dial     Dialer
+	Async    Dialer // for the workers whose calls are asynchronous; nil: there are none
 	Recorder *history.Recorder
 	Workers  int           // connections
 	Rate     float64       // operations per second of all workers together, at most

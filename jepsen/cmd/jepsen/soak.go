@@ -85,13 +85,18 @@ func soakVerb(args []string) (int, error) {
 }
 
 // soakOptions varies the runs with cycles of 5, 3 and 2 seeds, so that all combinations occur.
+// Two in seven runs of the profile "soak" are "orderly" instead.
 func soakOptions(seed uint64) run.Options {
-	return run.Options{
+	o := run.Options{
 		Seed:    seed,
 		Profile: []string{"soak", "failover", "soak", "failover", "slow"}[seed%5],
 		Nodes:   []int{5, 3, 3}[seed%3],
 		TLS:     seed%2 == 1,
 	}
+	if o.Profile == "soak" && seed%7 < 2 {
+		o.Profile = "orderly"
+	}
+	return o
 }
 
 // modeOf says how runs are made on a machine that has all for namespaces, or lacks something.
