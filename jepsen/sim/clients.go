@@ -35,8 +35,9 @@ type clients struct {
 }
 
 const (
-	clientCount = 5
-	think       = 800 * time.Millisecond // on average, between two chunks of a client
+	clientCount  = 5
+	asyncClients = 2                      // of those
+	think        = 800 * time.Millisecond // on average, between two chunks of a client
 )
 
 // known are the keys that everybody asks about.
@@ -60,7 +61,7 @@ func (c *clients) start(w *world) {
 	c.w, c.done, c.served = w, make(chan struct{}), time.Now()
 	for i := range clientCount {
 		rng := rand.New(rand.NewPCG(w.seed, streamClients+uint64(i)))
-		c.running.Go(func() { c.run(rng) })
+		c.running.Go(func() { c.run(rng, i < asyncClients) })
 	}
 }
 
@@ -69,7 +70,7 @@ func (c *clients) stop() {
 	c.running.Wait()
 }
 
-func (c *clients) run(rng *rand.Rand) {
+func (c *clients) run(rng *rand.Rand, async bool) {
 	var chunk limiter.Chunk
 	var ids named
 	for {
@@ -93,6 +94,9 @@ func (c *clients) run(rng *rand.Rand) {
 			} else {
 				c.draw(rng, chunk.Add())
 			}
+		}
+		for i := range chunk.Calls {
+			chunk.Calls[i].Async = async
 		}
 		c.ask(p, &chunk)
 		c.again(p, &chunk)
@@ -126,7 +130,7 @@ func (c *clients) draw(rng *rand.Rand, call *limiter.Call) {
 
 // transact sends calls as one transaction, as MULTI and EXEC do.
 func (c *clients) transact(p *process, calls []limiter.Call) {
-	exec := []limiter.Call{{Op: limiter.Exec, Body: &limiter.Body{Calls: calls}}}
+	exec := []limiter.Call{{Op: limiter.Exec, Async: calls[0].Async, Body: &limiter.Body{Calls: calls}}}
 	p.limiter.Do(&limiter.Chunk{Calls: exec})
 	c.w.count("transactions", 1)
 	for i := 0; i < len(calls) && exec[0].Status != limiter.OK; i++ {
@@ -169,7 +173,7 @@ func (c *clients) ask(p *process, chunk *limiter.Chunk) {
 }
 
 func toldOf(call *limiter.Call) ask {
-	a := ask{tag: call.Tag, status: call.Status.Code(), text: call.Status.Error(), answer: trace.Call{N: call.N}}
+	a := ask{tag: call.Tag, async: call.Async, status: call.Status.Code(), text: call.Status.Error(), answer: trace.Call{N: call.N}}
 	if call.Op == limiter.Take {
 		v := &call.Verdict
 		a.answer.Allowed, a.answer.Remaining, a.answer.Retry, a.answer.Reset, a.answer.Delay = v.Allowed, v.Remaining, v.RetryAfter, v.ResetAfter, v.Delay

@@ -37,6 +37,9 @@
 // After the heal every node must serve every key and all must come to one state. At the
 // end no goroutine may be left: synctest would say so.
 //
+// Some clients make asynchronous calls. An early answer need not be in effect; the bounds on
+// what may be lost are judged in real runs.
+//
 // The workloads and checkers of package invariant run too, through RESP (invariants.go).
 //
 // # What it cannot show

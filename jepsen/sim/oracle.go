@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -54,7 +55,7 @@ type round struct {
 // decision is what a node has found for a call: in a round, or alone.
 type decision struct {
 	call  trace.Call
-	round *round // nil: alone
+	round *round // nil: alone, or early
 	i     int
 	list  func([]model.Listed) bool // says whether a list can be told; nil: it is no list
 }
@@ -90,6 +91,8 @@ func (o *oracle) row(p *process, r *trace.Row) {
 	switch r.Kind {
 	case trace.Round:
 		o.decided(p, r)
+	case trace.Early:
+		o.answeredEarly(r)
 	case trace.Outcome:
 		o.cameOut(p, r)
 	case trace.Local:
@@ -119,7 +122,7 @@ func (o *oracle) decided(p *process, r *trace.Row) {
 	v := view{o, r.Base, x}
 	for i := range r.Calls {
 		c := &r.Calls[i]
-		want, err := model.Decide(c, r.At, int64(idTTL), v)
+		want, err := model.Decide(c, cmp.Or(c.At, r.At), int64(idTTL), v)
 		if why := want.Differs(c); err != nil || why != "" && (c.Status == "ok" || c.Status == "err" && !model.MayBeRefused(c)) {
 			o.fail("%s answers in a round at %d on entry %d: %s, %v\n\tis   %+v\n\twant %+v", p.name, r.At, r.Base, why, err, *c, want.Call)
 		}
@@ -145,6 +148,15 @@ func (o *oracle) decided(p *process, r *trace.Row) {
 		return
 	}
 	o.rounds[r.Digest] = x
+}
+
+// answeredEarly notes answers that precede their round. They are replayed with it, unless it is lost.
+func (o *oracle) answeredEarly(r *trace.Row) {
+	for _, c := range r.Calls {
+		c.Early = true
+		o.tags[c.Tag] = append(o.tags[c.Tag], decision{call: c})
+		o.w.count("answered early", 1)
+	}
 }
 
 // cameOut notes what the leader believes became of its round.
@@ -209,7 +221,8 @@ func (o *oracle) takeEffect(p *process, r *trace.Row, x *round) {
 	x.effect = true
 	o.compareTime(p, x)
 	for i := range x.Calls {
-		o.inTrueTime(&x.Calls[i], x.given[i], x.decided.UnixNano(), r.Index)
+		before := x.At - cmp.Or(x.Calls[i].At, x.At)
+		o.inTrueTime(&x.Calls[i], x.given[i], x.decided.UnixNano()-before, r.Index)
 		if tag := x.Calls[i].Tag; x.changes[i] && o.refused[tag] != "" {
 			o.fail("call %d took effect with entry %d; its client was told: %s", tag, r.Index, o.refused[tag])
 		}

@@ -69,6 +69,7 @@ func (o *oracle) staleDenial(p *process, r *trace.Row, c *trace.Call, oldest uin
 // ask is a call of a client, and its answer.
 type ask struct {
 	tag    uint64
+	async  bool
 	status string // ok, or the first word of the error, or "info": nobody knows
 	text   string
 	answer trace.Call
@@ -100,6 +101,9 @@ func (o *oracle) toldOK(a *ask) {
 	o.w.count("answered", 1)
 	for _, d := range o.tags[a.tag] {
 		if d.call.Status != "ok" || !sameAnswer(&d.call, &a.answer) || d.list != nil && !d.list(a.list) {
+			continue
+		}
+		if d.call.Early && !a.async {
 			continue
 		}
 		if d.round == nil || d.round.effect {
