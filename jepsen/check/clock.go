@@ -30,8 +30,7 @@ type clock struct {
 
 // newClock: a row about an operation that was answered was written between its
 // invocation and its completion. A round read the time of its leader after the
-// round before it had ended, and before its own row was written. An early call read it
-// between its invocation and its row.
+// round before it had ended, and before its own row was written.
 func newClock(e *evidence) clock {
 	c := clock{map[string]span{}, map[uint64]span{}, map[uint64]string{}, map[uint64]int64{}}
 	for _, d := range slices.Concat(e.decisions, e.early) {
@@ -60,11 +59,8 @@ func newClock(e *evidence) clock {
 		c.cluster[r.row.Term] = s
 	}
 	for _, d := range e.early {
-		if s, ok := c.cluster[d.row.Term]; ok && d.op != nil {
+		if s, ok := c.cluster[d.row.Term]; ok {
 			s.narrow(d.row.At-d.row.Boot, anywhere.hi)
-			if boot, ok := c.boot[d.row.Node]; ok {
-				s.narrow(anywhere.lo, d.row.At-d.op.from()-boot.lo)
-			}
 			c.cluster[d.row.Term] = s
 		}
 	}

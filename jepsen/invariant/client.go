@@ -70,7 +70,7 @@ type client struct {
 	rng     *rand.Rand
 	conn    net.Conn // nil: the next command connects
 	session workload.Session
-	async   bool // an operation is ok only once WAIT has confirmed it
+	async   bool // an operation is ok only once WAITAOF has confirmed it
 }
 
 func (all *Clients) client(ctx context.Context, i int) *client {
@@ -96,10 +96,10 @@ func (c *client) writeBeside(fn func(*client)) (wait func()) {
 	})
 }
 
-// committed reports whether WAIT confirms the connection's writes.
+// committed reports whether WAITAOF confirms the connection's writes.
 func (c *client) committed() bool {
-	reply, _, err := c.send(command("WAIT 1 1500"))
-	return err == nil && reply != int64(0)
+	reply, _, err := c.send(command("WAITAOF 1 0 1500"))
+	return err == nil && numbers(reply)[0] == 1
 }
 
 func (c *client) pause(most time.Duration) {
@@ -160,7 +160,7 @@ func (c *client) do(f, name string, least int, cmds ...[]string) Op {
 	case len(o.Values) < least: // errors within a transaction
 		o.Type, o.Error = history.Info, fmt.Sprint(reply)
 	case c.async && !c.committed():
-		o.Type, o.Error = history.Info, "not confirmed by WAIT"
+		o.Type, o.Error = history.Info, "not confirmed by WAITAOF"
 	}
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"limitd/internal/service"
+	"limitd/internal/service/admin"
 	"limitd/jepsen/invariant"
 	"limitd/resp"
 )
@@ -16,7 +18,9 @@ import (
 // startInvariants runs the workloads of package invariant. finish stops and judges them.
 func (w *world) startInvariants() (finish func()) {
 	begun := time.Now()
-	clients := &invariant.Clients{Seed: w.seed, Dial: w.dial, Pause: 8 * time.Second, Now: func() int64 { return int64(time.Since(begun)) }}
+	clients := &invariant.Clients{Seed: w.seed, Pause: 8 * time.Second, Now: func() int64 { return int64(time.Since(begun)) }}
+	clients.Dial = func(rng *rand.Rand) (net.Conn, error) { return w.dial(rng, false) }
+	clients.Async = func(rng *rand.Rand) (net.Conn, error) { return w.dial(rng, true) }
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { clients.Run(ctx) })
@@ -40,16 +44,30 @@ func (w *world) startInvariants() (finish func()) {
 var errGone = errors.New("the process is not running")
 
 // dial connects to the RESP front end of a random machine.
-func (w *world) dial(rng *rand.Rand) (net.Conn, error) {
+func (w *world) dial(rng *rand.Rand, async bool) (net.Conn, error) {
 	p := w.machines[rng.IntN(len(w.machines))].up()
 	if p == nil || p.frozen() {
 		return nil, errGone
 	}
-	p.frontOnce.Do(func() { p.front = resp.NewServer(resp.Config{Logger: slog.New(slog.DiscardHandler)}, p.limiter, nil) })
+	p.frontOnce.Do(func() { p.front, p.asyncFront = p.newFront(false), p.newFront(true) })
+	front := p.front
+	if async {
+		front = p.asyncFront
+	}
 	client, server := net.Pipe()
-	p.front.Serve(&singleConn{conn: server}) // returns once the connection is accepted
+	front.Serve(&singleConn{conn: server}) // returns once the connection is accepted
 	return clientConn{client, p}, nil
 }
+
+func (p *process) newFront(async bool) *resp.Server {
+	svc := service.New(service.Config{MaxKey: 1 << 10, Async: async}, p.limiter, noAdmin{})
+	return resp.NewFrontEnd(resp.Config{Logger: slog.New(slog.DiscardHandler)}, svc)
+}
+
+// noAdmin has only the status that WAITAOF reads for its count of replicas, which no client uses.
+type noAdmin struct{ admin.Admin }
+
+func (noAdmin) Status() admin.Status { return admin.Status{} }
 
 // clientConn hears nothing from a process that was killed.
 type clientConn struct {

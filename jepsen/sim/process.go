@@ -52,8 +52,8 @@ type process struct {
 	buried  sync.Once
 	disk    diskState
 
-	front     *resp.Server
-	frontOnce sync.Once
+	front, asyncFront *resp.Server
+	frontOnce         sync.Once
 }
 
 // boot begins another life of the machine's kernel.

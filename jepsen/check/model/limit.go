@@ -44,6 +44,9 @@ func ReadIdentity(text string) (id Identity, err error) {
 		return id, fmt.Errorf("%q is no identity", text)
 	}
 	id.Algorithm = b[0]
+	if id == IDs && len(b) == 9 { // with its owner; the users of a run do not share IDs
+		return id, nil
+	}
 	if id == ofThrottle || id == IDs {
 		if len(b) > 1 {
 			return id, fmt.Errorf("identity %q has more than one byte", text)
