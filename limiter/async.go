@@ -8,6 +8,7 @@ import (
 
 	"limitd/fsm"
 	"limitd/limiter/internal/engine"
+	"limitd/mutant"
 )
 
 // An asynchronous call is decided into the open round on its caller's goroutine, and answered
@@ -109,6 +110,10 @@ func (l *Limiter) dispatch(rd *round, t *task) (early bool) {
 		t.next = t.upTo
 		return true
 	}
+	if mutant.On("async-fails-at-bound") && engine.TimingOf(&t.calls[t.next]) == engine.OverAmount {
+		t.fail(TryAgain, InDoubt)
+		return false
+	}
 	rd.waiting++
 	l.pending.add(t, rd.number)
 	return false
@@ -120,7 +125,7 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 	overAmount := false
 	for i := t.next; i < t.upTo; i++ {
 		timing := engine.TimingOf(&t.calls[i])
-		calls += oneIf(timing != engine.AfterCommit)
+		calls += oneIf(timing != engine.AfterCommit || mutant.On("sync-denial-early") && !engine.Changes(&t.calls[i]))
 		writes += oneIf(engine.Changes(&t.calls[i]))
 		overAmount = overAmount || timing == engine.OverAmount
 	}
@@ -130,13 +135,13 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 	a := &l.async
 	a.seen = true
 	switch {
-	case overAmount:
+	case overAmount && !mutant.On("async-amount-unbounded"):
 		a.amount.Add(calls)
 	case calls < uint64(len(t.calls)-t.next):
 		a.batch.Add(calls)
-	case l.lagging(rd):
+	case l.lagging(rd) && !mutant.On("async-lag-unbounded"):
 		a.lag.Add(calls)
-	case !l.failover.ConfirmLeader(0):
+	case !l.failover.ConfirmLeader(0) && !mutant.On("async-without-lease"):
 		a.lease.Add(calls)
 	case writes > 0 && !l.issueReceipt(rd, t, writes):
 		a.batch.Add(calls)

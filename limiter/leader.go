@@ -204,6 +204,9 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 		l.deciding.Lock() // out of touch: only a committed entry shows that the state was current
 	}
 	entry := rd.Entry()
+	if mutant.On("transfer-drops-round") && !l.mayContinue() || mutant.On("async-round-kept") && rd.number%16 == 0 {
+		entry = fsm.AppendEntry(nil, fsm.Turn{Term: rd.Turn().Term, At: rd.Turn().At}, nil) // void
+	}
 	l.traceRound(rd, entry)
 	continuer, stacked := l.p.(continuer)
 	if stacked = stacked && l.async.seen && rd.Stackable() && l.mayContinue(); stacked {

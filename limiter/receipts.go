@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"limitd/limiter/internal/engine"
+	"limitd/mutant"
 )
 
 // maxReceipts bounds the leaderships that a connection's unconfirmed writes can span.
@@ -35,7 +36,7 @@ func (r *Receipts) add(x engine.Receipt) {
 // Confirm waits at most d until the writes are committed, and reports whether all are known to
 // be. It forgets them once the leader has answered, so a loss is reported once.
 func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
-	if len(r.latest) == 0 {
+	if len(r.latest) == 0 || mutant.On("wait-does-not-wait") {
 		return true
 	}
 	var chunk Chunk
@@ -48,7 +49,7 @@ func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 	for end := l.now() + int64(d); l.now() < end; {
 		l.agree(&chunk, chunk.Calls, min(end, l.now()+int64(l.cfg.RequestTimeout)))
 		if c.Status == OK {
-			committed := c.Body.Reply.Int == 1 && !r.dropped
+			committed := (c.Body.Reply.Int == 1 || mutant.On("wait-hides-loss")) && !r.dropped
 			*r = Receipts{}
 			return committed
 		}

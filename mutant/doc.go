@@ -38,4 +38,14 @@
 //	script-not-rolled-back       a script that fails keeps its writes                      P4
 //	lease-not-paid               a lease grants its maximum, whatever was charged          P1
 //	lease-extended               a repeated lease is valid for its whole ttl again         P1
+//	sync-denial-early            synchronous denials and reads are answered early          uncommitted state is shown
+//	transfer-drops-round         a transfer drops the open round                           loss without a failure
+//	async-round-kept             every 16th entry is void, and the round above it is kept  the loss is no suffix
+//	async-id-dropped             an early charge is committed without its ID               P7
+//	async-without-lease          a leader answers early without the exclusive lease        the time bound
+//	async-lag-unbounded          a leader answers early however old its uncommitted writes the time bound
+//	async-amount-unbounded       any part of a limit may be uncommitted                    the amount bound
+//	async-fails-at-bound         a call over the amount bound is answered -INDOUBT         a bound only delays
+//	wait-does-not-wait           WAIT succeeds at once                                     WAIT
+//	wait-hides-loss              WAIT succeeds although writes were lost                   WAIT
 package mutant

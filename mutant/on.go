@@ -38,6 +38,16 @@ var Names = []string{
 	"script-not-rolled-back",
 	"lease-not-paid",
 	"lease-extended",
+	"sync-denial-early",
+	"transfer-drops-round",
+	"async-round-kept",
+	"async-id-dropped",
+	"async-without-lease",
+	"async-lag-unbounded",
+	"async-amount-unbounded",
+	"async-fails-at-bound",
+	"wait-does-not-wait",
+	"wait-hides-loss",
 }
 
 var chosen atomic.Pointer[string]

@@ -127,7 +127,7 @@ func (r *Round) newTag() uint64 {
 
 // remember stores a call's charge under its ID, in place of any cancelled run of the call.
 func (r *Round) remember(c *Call, ch *charge) Status {
-	if mutant.On("id-not-kept") {
+	if mutant.On("id-not-kept") || mutant.On("async-id-dropped") && r.timing == Early {
 		return OK
 	}
 	if ch.expiry == 0 {
