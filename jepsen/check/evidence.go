@@ -205,7 +205,7 @@ func (e *evidence) joinRounds(n *nodeTrace) {
 			rounds, outcome = map[uint64]*round{}, nil
 		case trace.Round, trace.Early:
 			x := rounds[r.Round]
-			if x == nil {
+			if x == nil || x.row.Kind == trace.Round {
 				x = &round{row: r, below: rounds[r.Round-1]}
 				rounds[r.Round] = x
 				e.rounds = append(e.rounds, x)

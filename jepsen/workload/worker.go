@@ -94,6 +94,9 @@ func (k *worker) run(ctx context.Context) {
 		if k.async {
 			k.confirm()
 		}
+		if k.async && !k.patient {
+			k.stream(ctx)
+		}
 	}
 }
 

@@ -19,7 +19,7 @@ type Config struct {
 	Async    Dialer // for the workers whose calls are asynchronous; nil: there are none
 	Recorder *history.Recorder
 	Workers  int           // connections
-	Rate     float64       // operations per second of all workers together, at most
+	Rate     float64       // operations per second of all workers together, at most, besides streams and WAIT
 	Patience time.Duration // of a client, for the replies to one write; 0: 3 s
 }
 
