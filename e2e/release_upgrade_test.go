@@ -129,6 +129,7 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 			first.r.checkNewFeatures(nd.id+" upgraded, "+leader.id+" leads", rel.hasFeatures())
 			if rel.hasFeatures() { // written through one build and read through the other
 				writeFeatures(nd.r, nd.id+leader.id+":")(last.r)
+				nd.r.replies("ERR this feature is not available", "RL.POLICY SET [policy] MESSAGE dropped")
 			}
 		}
 	}
@@ -175,6 +176,8 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 
 	c.startAll()
 	checkFeatures(last.r)
+	last.r.replies("", "RL.POLICY SET [policy] MESSAGE kept")
+	first.r.replies("[* message*kept", "RL.POLICY HISTORY")
 	c.awaitSameHash(c.nodes...)
 	for _, l := range ledgers {
 		t.Logf("%s: %d rounds", l.limit, l.rounds.Load())

@@ -22,7 +22,8 @@ func TestThrottleVerbAnswersByItsExitCode(t *testing.T) {
 	}{
 		{"allowed", []string{"k", "1", "1", "3600"}, 0, "allowed: 1 of 2 left"},
 		{"two at once", []string{"k2", "1", "1", "3600", "2"}, 0, "allowed: 0 of 2 left"},
-		{"denied", []string{"k2", "1", "1", "3600"}, 1, "denied: 0 of 2 left, retry in 3"},
+		{"denied", []string{"k2", "1", "1", "3600"}, 1, "denied: 0 of 2 left, retry in "},
+		{"a long wait", []string{"k3", "0", "1", "172800"}, 0, "full again in 2 d"},
 		{"never", []string{"k2", "1", "1", "3600", "3"}, 1, "can never pass"},
 		{"peek", []string{"k2", "1", "1", "3600", "0"}, 0, "0 of 2 left"},
 		{"refund", []string{"--", "k2", "1", "1", "3600", "-1"}, 0, "1 of 2 left"},
@@ -53,14 +54,14 @@ func TestTakeVerbAnswersByItsExitCode(t *testing.T) {
 		out  string // in what is printed, on either stream
 	}{
 		{"allowed", []string{"k", "log:2/1h"}, 0, "allowed: 1 of 2 left"},
-		{"peek", []string{"k", "log:2/1h", "--peek", "--cost", "2"}, 1, "denied: 1 of 2 left, retry in 3"},
+		{"peek", []string{"k", "log:2/1h", "--peek", "--cost", "2"}, 1, "denied: 1 of 2 left, retry in "},
 		{"denied", []string{"k", "log:2/1h", "--cost", "2"}, 1, "denied: 1 of 2 left"},
 		{"never", []string{"k", "log:2/1h", "--cost", "3"}, 1, "can never pass"},
 		{"an ID", []string{"id", "fixed:9/1w", "--id", "x"}, 0, "allowed: 8 of 9 left"},
 		{"the same ID", []string{"id", "fixed:9/1w", "--id", "x"}, 0, "allowed: 8 of 9 left"},
 		{"the ID of another call", []string{"id", "fixed:9/1w", "--id", "x", "--cost", "2"}, 2, "ID was used for another call"},
-		{"a queue", []string{"q", "leaky:1/1h,queue=3"}, 0, "allowed: 3 of 4 left"},
-		{"its second", []string{"q", "leaky:1/1h,queue=3"}, 0, "wait 359"},
+		{"a queue", []string{"q", "leaky:1/2d,queue=3"}, 0, "allowed: 3 of 4 left"},
+		{"its second", []string{"q", "leaky:1/2d,queue=3"}, 0, "wait 2 d before"},
 		{"JSON", []string{"--json", "k", "log:2/1h", "--peek"}, 0, `"remaining": 1`},
 		{"a bad limit", []string{"k", "2/1x"}, 2, `2/1x: unknown unit "x", use ms, s, m, h, d, w (character 4)`},
 		{"a bad cost", []string{"k", "2/1h", "--cost", "-1"}, 2, "COST must be 0 or more"},

@@ -18,7 +18,10 @@ func policyCommands() []*command {
 	return limitGroup([]*command{{name: "rl.policy", arity: -2, summary: "Commands about policies.", subs: []*command{
 		blocking(policySet, &command{
 			name: "rl.policy|set", arity: -3, needs: MayPolicy, flags: "write admin",
-			args:    []argument{{name: "document", kind: "string"}, {name: "version", kind: "integer", token: "IFVERSION", optional: true}},
+			args: []argument{
+				{name: "document", kind: "string"}, {name: "version", kind: "integer", token: "IFVERSION", optional: true},
+				{name: "text", kind: "string", token: "MESSAGE", optional: true},
+			},
 			summary: "Replaces the policy document and returns its version.",
 		}),
 		blocking(policyGet, &command{
@@ -63,12 +66,21 @@ func optionalNumber(name string, args [][]byte, absent int64) (int64, error) {
 }
 
 func policySet(c *client, dst []byte, args [][]byte) ([]byte, error) {
-	if len(args) > 3 && (len(args) != 5 || !wire.Is(args[3], "ifversion")) {
-		return nil, errors.New("use RL.POLICY SET document [IFVERSION n], with the whole document as one argument")
+	var ifVersion [][]byte
+	var message []byte
+	for rest := args[3:]; len(rest) > 0; rest = rest[2:] {
+		switch {
+		case len(rest) > 1 && wire.Is(rest[0], "ifversion") && ifVersion == nil:
+			ifVersion = rest[1:2]
+		case len(rest) > 1 && wire.Is(rest[0], "message") && message == nil:
+			message = rest[1]
+		default:
+			return nil, errors.New("use RL.POLICY SET document [IFVERSION n] [MESSAGE text], with the whole document as one argument")
+		}
 	}
-	version, err := optionalNumber("IFVERSION", args[min(4, len(args)):], service.AnyVersion)
+	version, err := optionalNumber("IFVERSION", ifVersion, service.AnyVersion)
 	if err == nil {
-		version, err = c.srv.svc.SetPolicies(c.user(), args[2], version)
+		version, err = c.srv.svc.SetPolicies(c.user(), args[2], version, string(message))
 	}
 	return wire.AppendInt(dst, version), err
 }
@@ -94,9 +106,12 @@ func policyHistory(c *client, dst []byte, _ [][]byte) ([]byte, error) {
 	versions, err := c.srv.svc.PolicyHistory(c.user())
 	dst = redcon.AppendArray(dst, len(versions))
 	for _, v := range versions {
-		dst = appendPair(appendIntPair(c.p().mapOf(dst, 6), "version", v.Version), "time", v.Time.Format(time.RFC3339))
+		dst = appendPair(appendIntPair(c.p().mapOf(dst, 6+oneIf(v.Message != "")), "version", v.Version), "time", v.Time.Format(time.RFC3339))
 		dst = appendPair(appendPair(dst, "user", v.User), "sha256", v.SHA256)
 		dst = appendIntPair(appendIntPair(dst, "bytes", int64(v.Bytes)), "rollback_of", v.RollbackOf)
+		if v.Message != "" {
+			dst = appendPair(dst, "message", v.Message)
+		}
 	}
 	return dst, err
 }

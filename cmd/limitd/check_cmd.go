@@ -98,7 +98,7 @@ func (r checkReply) String() string {
 	case !r.Allowed && r.RetryAfterMS < 0:
 		return fmt.Sprintf("denied by rule %s (%s): this call cannot pass under the present limits", r.Rule, r.Reason)
 	case !r.Allowed:
-		return fmt.Sprintf("denied by rule %s (%s): retry in %s", r.Rule, r.Reason, inSeconds(r.RetryAfterMS))
+		return fmt.Sprintf("denied by rule %s (%s): retry in %s", r.Rule, r.Reason, readable(r.RetryAfterMS))
 	}
 	var notes []string
 	if r.Reason != "ok" {
@@ -108,7 +108,7 @@ func (r checkReply) String() string {
 		notes = append(notes, fmt.Sprintf("%d of %d left under rule %s", r.Remaining, r.Limit, r.Rule))
 	}
 	if r.DelayMS > 0 {
-		notes = append(notes, "wait "+inSeconds(r.DelayMS)+" before acting")
+		notes = append(notes, "wait "+readable(r.DelayMS)+" before acting")
 	}
 	for _, flag := range r.Flags {
 		notes = append(notes, fmt.Sprint("flagged by ", flag))
@@ -131,7 +131,7 @@ func printExplanation(w io.Writer, rules []object) error {
 		case wait < 0:
 			fmt.Fprintf(&b, "%s: always denies %v (%v)\n", name, r.get("key"), r.get("reason"))
 		default:
-			fmt.Fprintf(&b, "%s: denies %v for %s (%v)\n", name, r.get("key"), inSeconds(wait), r.get("reason"))
+			fmt.Fprintf(&b, "%s: denies %v for %s (%v)\n", name, r.get("key"), readable(wait), r.get("reason"))
 		}
 		limits, _ := r.get("limits").([]object)
 		for _, l := range limits {
@@ -139,7 +139,7 @@ func printExplanation(w io.Writer, rules []object) error {
 		}
 		notes, _ := r.get("notes").([]any)
 		for _, note := range notes {
-			fmt.Fprintf(&b, "  %v\n", note)
+			fmt.Fprintf(&b, "  %s\n", readableNote(fmt.Sprint(note)))
 		}
 	}
 	_, err := io.WriteString(w, b.String())

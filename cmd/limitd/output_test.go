@@ -42,7 +42,7 @@ func TestThrottleReplyIsCheckedBeforeItIsBelieved(t *testing.T) {
 	if err != nil || !r.Limited || r.RetryAfter != 5400 {
 		t.Errorf("got %+v, %v", r, err)
 	}
-	if !strings.Contains(r.String(), "denied") || !strings.Contains(r.String(), "5400 s") {
+	if !strings.Contains(r.String(), "denied") || !strings.Contains(r.String(), "1 h 30 min") {
 		t.Errorf("prints as %q", r)
 	}
 	for _, bad := range []any{nil, "OK", []any{int64(0)}, []any{int64(0), int64(1), "x", int64(1), int64(1)}} {

@@ -20,17 +20,20 @@ func storedDocument(text string) *policy.Document {
 	return doc
 }
 
-// replacePolicies sends a command that puts next in force, and warns about what that has removed.
-func (c *remote) replacePolicies(cmd *cobra.Command, next *policy.Document, call ...any) error {
-	current, err := c.policyText(cmd)
-	if err != nil {
-		return err
+// replacePolicies sends a command that puts next in place of current, and warns about what that
+// has removed. With ask, removing a policy needs the user's consent.
+func (c *remote) replacePolicies(cmd *cobra.Command, current string, next *policy.Document, ask bool, call ...any) error {
+	removed := slices.DeleteFunc(storedDocument(current).Names(), func(name string) bool { return next.Policies[name] != nil })
+	if ask && len(removed) > 0 {
+		if err := confirmRemoval(cmd, removed); err != nil {
+			return err
+		}
 	}
 	lifted, uncounted := c.liftedOverrides(cmd, current, next)
 	if err := c.report(cmd, "version", versionInForce, call...); err != nil {
 		return err
 	}
-	if removed := slices.DeleteFunc(storedDocument(current).Names(), func(name string) bool { return next.Policies[name] != nil }); len(removed) > 0 {
+	if len(removed) > 0 {
 		warn(cmd, fmt.Sprintf(`this removed the policies %v; "limitd policy rollback VERSION" with the previous version restores them`, removed))
 	}
 	if uncounted != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -70,17 +69,12 @@ func (r takeReply) denied() bool { return !r.Allowed }
 func (r takeReply) String() string {
 	switch {
 	case r.Allowed && r.DelayMS > 0:
-		return fmt.Sprintf("allowed: wait %s before acting; %d of %d left, empty in %s", inSeconds(r.DelayMS), r.Remaining, r.Limit, inSeconds(r.ResetAfterMS))
+		return fmt.Sprintf("allowed: wait %s before acting; %d of %d left, empty in %s", readable(r.DelayMS), r.Remaining, r.Limit, readable(r.ResetAfterMS))
 	case r.Allowed:
-		return fmt.Sprintf("allowed: %d of %d left, unused again in %s", r.Remaining, r.Limit, inSeconds(r.ResetAfterMS))
+		return fmt.Sprintf("allowed: %d of %d left, unused again in %s", r.Remaining, r.Limit, readable(r.ResetAfterMS))
 	case r.RetryAfterMS < 0:
 		return fmt.Sprintf("denied: more than the limit of %d can never pass", r.Limit)
 	default:
-		return fmt.Sprintf("denied: %d of %d left, retry in %s", r.Remaining, r.Limit, inSeconds(r.RetryAfterMS))
+		return fmt.Sprintf("denied: %d of %d left, retry in %s", r.Remaining, r.Limit, readable(r.RetryAfterMS))
 	}
-}
-
-// inSeconds writes ms as seconds.
-func inSeconds(ms int64) string {
-	return strconv.FormatFloat(float64(ms)/1000, 'f', -1, 64) + " s"
 }

@@ -81,10 +81,10 @@ func (r throttleReply) denied() bool { return r.Limited }
 func (r throttleReply) String() string {
 	switch {
 	case !r.Limited:
-		return fmt.Sprintf("allowed: %d of %d left, full again in %d s", r.Remaining, r.Limit, r.ResetAfter)
+		return fmt.Sprintf("allowed: %d of %d left, full again in %s", r.Remaining, r.Limit, readable(1000*r.ResetAfter))
 	case r.RetryAfter < 0:
 		return fmt.Sprintf("denied: more than the limit of %d can never pass", r.Limit)
 	default:
-		return fmt.Sprintf("denied: %d of %d left, retry in %d s", r.Remaining, r.Limit, r.RetryAfter)
+		return fmt.Sprintf("denied: %d of %d left, retry in %s", r.Remaining, r.Limit, readable(1000*r.RetryAfter))
 	}
 }

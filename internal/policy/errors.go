@@ -16,6 +16,7 @@ import (
 
 // Problem is one error in a document.
 type Problem struct {
+	File    string `json:"file,omitempty"` // set by Join
 	Line    int    `json:"line"`
 	Key     string `json:"key,omitempty"` // such as policy.otp.rule[0].limits
 	Message string `json:"message"`       // what is wrong and how to correct it

@@ -15,7 +15,7 @@ func TestAuditHoldsNoMisplacedSecret(t *testing.T) {
 	var log strings.Builder
 	s := New(Config{Log: slog.New(slog.NewTextHandler(&log, nil))}, testnode.New(t, nil).Follower, nil)
 	const document = `policy.api = {attributes = {key = "secret", ip = "ip"}, rule = [{name = "r", by = ["key", "ip"], limits = "1/1s"}]}`
-	if _, err := s.SetPolicies(auth.Anyone, []byte(document), AnyVersion); err != nil {
+	if _, err := s.SetPolicies(auth.Anyone, []byte(document), AnyVersion, ""); err != nil {
 		t.Fatal(err)
 	}
 	const secret = "hunter2"

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
@@ -116,13 +119,26 @@ func versionArg(version int64) string {
 	return strconv.FormatInt(version, 10)
 }
 
+// maxMessage bounds the message of a version, in bytes.
+const maxMessage = 500
+
+// CheckMessage validates the message of a version. It is printed on terminals, so it has no
+// control characters.
+func CheckMessage(message string) error {
+	unprintable := func(r rune) bool { return unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp, unicode.Bidi_Control) }
+	if len(message) > maxMessage || !utf8.ValidString(message) || strings.ContainsFunc(message, unprintable) {
+		return fmt.Errorf("the message must be one line of UTF-8 text with at most %d bytes and no control characters", maxMessage)
+	}
+	return nil
+}
+
 // SetPolicies replaces the document if it is at ifVersion, and returns the new version. The
 // error for an invalid document is a [policy.Problems].
-func (s *Service) SetPolicies(u *auth.User, text []byte, ifVersion int64) (int64, error) {
-	if err := authorizeDocument(u, auth.MayPolicy); err != nil {
+func (s *Service) SetPolicies(u *auth.User, text []byte, ifVersion int64, message string) (int64, error) {
+	if err := cmp.Or(authorizeDocument(u, auth.MayPolicy), CheckMessage(message)); err != nil {
 		return 0, err
 	}
-	call := command(limiter.CommandPolicySet, nil, string(text), u.Name, versionArg(ifVersion))
+	call := command(limiter.CommandPolicySet, nil, string(text), u.Name, versionArg(ifVersion), message)
 	if s.full != nil {
 		if err := s.full.CheckProposal(&call); err != nil {
 			return 0, err

@@ -57,7 +57,7 @@ func (s *Server) putDocument(w http.ResponseWriter, r *http.Request, u *auth.Use
 	}
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, policy.MaxDocument))
 	if err == nil {
-		version, err = s.cfg.Service.SetPolicies(u, text, version)
+		version, err = s.cfg.Service.SetPolicies(u, text, version, r.URL.Query().Get("message"))
 	}
 	return answer(w, object{"version": version}, err)
 }

@@ -55,11 +55,11 @@ func TestEveryOperation(t *testing.T) {
 
 	a.send("PUT /v1/policies/document", "[policy]\nx = 1").want(400, `"line":2`)
 	a.send("PUT /v1/policies/document?if_version=7", "[policy]").want(409, "version_conflict")
-	a.send("PUT /v1/policies/document?if_version=1", "[policy]").want(200, `"version":2`)
+	a.send("PUT /v1/policies/document?if_version=1&message=Start+over", "[policy]").want(200, `"version":2`)
 	a.send("GET /v1/policies", "").want(200, `"policies":[]`)
 	a.send("/v1/check/chat", ann+`}`).want(404, "unknown_policy")
 	a.send("/v1/policies/rollback", `{"version":1}`).want(200, `"version":3`)
-	a.send("GET /v1/policies/history", "").want(200, `"rollback_of":1`)
+	a.send("GET /v1/policies/history", "").want(200, `"rollback_of":1`, `"message":"Start over"`)
 	a.send("GET /v1/policies/document?version=2", "").want(200, `"document":"[policy]"`)
 	for _, suffix := range []string{"", "/once", "/nginx", "/nginx/once"} {
 		a.send("GET /v1/auth/chat"+suffix, "", proxied("192.0.2.1", "/", "Limitd-Request-Id: 1")...).want(200)

@@ -133,6 +133,7 @@ paths:
       summary: Replace the policy document
       parameters:
         - {name: if_version, in: query, schema: {type: integer, format: int64}}
+        - {name: message, in: query, schema: {type: string, maxLength: 500}}
       requestBody:
         content: {application/toml: {schema: {type: string}}}
       responses:
@@ -546,6 +547,7 @@ components:
         sha256: {type: string}
         bytes: {type: integer, format: int64}
         rollback_of: {type: integer, format: int64}
+        message: {type: string}
     Override:
       type: object
       additionalProperties: false

@@ -27,7 +27,7 @@ type command struct {
 
 // Names of the [Command] operations on policies, with their arguments and replies.
 const (
-	CommandPolicySet      = "policy.set"      // text, user, expected version or "": the version
+	CommandPolicySet      = "policy.set"      // text, user, expected version or "", optional message: the version
 	CommandPolicyRollback = "policy.rollback" // version, user: the new version
 	CommandPolicyGet      = "policy.get"      // version or "": the version and its text
 	CommandPolicyList     = "policy.list"     // the names, as JSON
@@ -131,7 +131,7 @@ func validateCommand(c *Call, maxHold int64) error {
 }
 
 func commandLevel(c *Call) uint8 {
-	if doc := c.Body.document; doc != nil && (doc.UsesAlways || doc.UsesDurability) {
+	if doc := c.Body.document; doc != nil && (doc.UsesAlways || doc.UsesDurability) || len(c.message()) > 0 {
 		return fsm.VersionAlways
 	}
 	return c.command().since

@@ -27,6 +27,7 @@ type PolicyVersion struct {
 	SHA256     string    `json:"sha256"`
 	Bytes      int       `json:"bytes"`
 	RollbackOf int64     `json:"rollback_of,omitempty"`
+	Message    string    `json:"message,omitempty"`
 }
 
 // All versions are records of one key, so an entry changes them under one lock. The head
@@ -92,13 +93,21 @@ func (r *Round) storedText(c *Call, name []byte) (text []byte, version int64) {
 	return text, version
 }
 
-// setPolicies takes the text, the user, and the expected version or "".
+// setPolicies takes the text, the user, the expected version or "", and optionally a message.
 func (r *Round) setPolicies(c *Call, args [][]byte) Reply {
 	if r.document(); len(args[2]) > 0 && string(args[2]) != strconv.FormatInt(r.version, 10) {
 		c.fail(Conflict, fmt.Sprintf("ERR the policy version is %d, not %.24s; nothing was changed", r.version, args[2]))
 		return Reply{}
 	}
-	return r.storeDocument(c, args[0], PolicyVersion{User: string(args[1])})
+	return r.storeDocument(c, args[0], PolicyVersion{User: string(args[1]), Message: string(c.message())})
+}
+
+// message returns the message of a CommandPolicySet. Releases below level 4 would drop it.
+func (c *Call) message() []byte {
+	if args := c.Body.Args; len(args) > 4 && string(args[0]) == CommandPolicySet {
+		return args[4]
+	}
+	return nil
 }
 
 // rollBack takes the version and the user.
