@@ -10,11 +10,8 @@ import (
 	"limitd/jepsen/history"
 )
 
-// The nodes' limits.max_async_lag and limits.request_timeout, ns.
-const (
-	maxAsyncLag    = 100e6
-	requestTimeout = 1e9
-)
+// requestTimeout is the nodes' limits.request_timeout, ns.
+const requestTimeout = 1e9
 
 // asyncChecks has a check for each guarantee of asynchronous durability.
 var asyncChecks = []check{
@@ -142,7 +139,7 @@ func checkAsyncLag(e *evidence, r *result) {
 		}
 		lag := d.row.At - pending[0].row.At
 		longest = max(longest, lag)
-		if lag >= maxAsyncLag {
+		if lag >= e.run.MaxAsyncLagNS {
 			r.bad(d.against(pending[0], fmt.Sprintf("%v; it was answered early, although a charge had been uncommitted for %d ns", d.op, lag)))
 		}
 	})

@@ -94,4 +94,6 @@ type Run struct {
 	Unsettled   []string          `json:"unsettled,omitempty"` // what did not come back after a fault was healed
 	Gates       map[string]int64  `json:"gates"`               // least counts that make the run worth a verdict: see package check
 	Tools       map[string]string `json:"tools,omitempty"`
+
+	MaxAsyncLagNS int64 `json:"max_async_lag_ns,omitempty"` // of the nodes
 }

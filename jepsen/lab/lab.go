@@ -46,21 +46,21 @@ var ErrUnable = errors.New("this machine cannot do it")
 
 // Options of a lab.
 type Options struct {
-	Dir      string            // run directory; data lies beside it
-	Nodes    int               // voters at the start: n1, n2, …
-	Spare    int               // nodes that may join later: their namespaces and disks exist, they do not run
-	Settings string            // TOML put into every node's configuration, without [[node]]
-	Newer    string            // TOML that follows Settings, except for the older binary
-	TLS      bool              // mutual TLS between the nodes
-	Slow     bool              // delay, jitter and loss: links go through a switch in user space
-	Clocks   bool              // the binary obeys the lab about its wall clock (BuildWithClock)
-	Disks    bool              // an ext4 file system of its own per node, that can lose its power, fill up, stall
-	Proxy    bool              // no namespaces: TCP proxies on loopback, even if namespaces would work
-	Env      map[string]string // for the nodes' processes
-	Binary   string            // limitd to run
-	Older    string            // limitd of an older commit; empty: there is none
-	NoOlder  string            // and why
-	Seed     uint64            // of what slow links draw
+	Dir           string            // run directory; data lies beside it
+	Nodes         int               // voters at the start: n1, n2, …
+	Spare         int               // nodes that may join later: their namespaces and disks exist, they do not run
+	Settings      string            // TOML put into every node's configuration, without [[node]]
+	OlderSettings string            // the same for the older binary
+	TLS           bool              // mutual TLS between the nodes
+	Slow          bool              // delay, jitter and loss: links go through a switch in user space
+	Clocks        bool              // the binary obeys the lab about its wall clock (BuildWithClock)
+	Disks         bool              // an ext4 file system of its own per node, that can lose its power, fill up, stall
+	Proxy         bool              // no namespaces: TCP proxies on loopback, even if namespaces would work
+	Env           map[string]string // for the nodes' processes
+	Binary        string            // limitd to run
+	Older         string            // limitd of an older commit; empty: there is none
+	NoOlder       string            // and why
+	Seed          uint64            // of what slow links draw
 }
 
 // Endpoint "client" stands for all clients, in cuts and delays.

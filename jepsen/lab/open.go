@@ -61,8 +61,8 @@ func Open(o Options) (Lab, error) {
 		}
 	}
 	for i, n := range l.nodes {
-		newer := os.WriteFile(n.configFile(false), []byte(l.config(i, o.Settings+o.Newer)), 0o600)
-		older := os.WriteFile(n.configFile(true), []byte(l.config(i, o.Settings)), 0o600)
+		newer := os.WriteFile(n.configFile(false), []byte(l.config(i, o.Settings)), 0o600)
+		older := os.WriteFile(n.configFile(true), []byte(l.config(i, o.OlderSettings)), 0o600)
 		if err := errors.Join(newer, older); err != nil {
 			return nil, errors.Join(err, l.Close())
 		}

@@ -88,12 +88,25 @@ func (o Options) replay() string {
 	return line
 }
 
-// settings are the nodes' configuration.
-func (o Options) settings() string {
-	if o.Store == "" {
-		return fmt.Sprintf(settings, "")
+// settings are the nodes' configuration. The older binary's has only synchronous users.
+func (o Options) settings(older bool) string {
+	var store, lag, durability string
+	if o.Store != "" {
+		store = fmt.Sprintf("log_store = %q\n", o.Store)
 	}
-	return fmt.Sprintf(settings, fmt.Sprintf("log_store = %q\n", o.Store))
+	if !older {
+		lag, durability = fmt.Sprintf("max_async_lag = %q\n", o.maxAsyncLag()), "durability = \"async\"\n"
+	}
+	return fmt.Sprintf(settings, store, lag, durability)
+}
+
+// maxAsyncLag is the default in half of the runs. In the others it outlasts an election, so that
+// only the exclusive lease keeps a deposed leader from answering early.
+func (o Options) maxAsyncLag() time.Duration {
+	if o.Seed%4 < 2 {
+		return 100 * time.Millisecond
+	}
+	return 500 * time.Millisecond
 }
 
 // previous says of which commit the older binary is, if the run has one.

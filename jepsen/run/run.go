@@ -32,7 +32,7 @@ import (
 // share two processors.
 const heartbeat = 300 * time.Millisecond
 
-// settings has a place for the log store.
+// settings has places for the log store and for what an older binary may not know.
 const settings = `requirepass = "` + workload.Password + `"
 [raft]
 %sheartbeat = "300ms"
@@ -41,16 +41,11 @@ lease = "300ms"
 [limits]
 min_free_disk = "1MiB"
 id_ttl = "8s"
-[[user]]
+%s[[user]]
 name = "` + workload.AsyncUser + `"
 password = "` + workload.Password + `"
 commands = ["limit", "read", "admin"]
-`
-
-// newerSettings continue the last table of settings. An older binary may not know them, so
-// its clients stay synchronous.
-const newerSettings = `durability = "async"
-`
+%s`
 
 // idTTL is limits.id_ttl: so short that IDs are forgotten within a run, and longer than
 // clients repeat.
@@ -84,8 +79,8 @@ func Run(o Options) (err error) {
 	}
 	r := &runner{o: o}
 	r.lab, err = lab.Open(lab.Options{
-		Dir: o.Dir, Seed: o.Seed, Nodes: o.Nodes, Spare: spares(o.Nodes), Settings: o.settings(), Newer: newerSettings, Env: o.Env, Binary: o.Binary,
-		Older: o.Previous, NoOlder: o.NoPrevious,
+		Dir: o.Dir, Seed: o.Seed, Nodes: o.Nodes, Spare: spares(o.Nodes), Settings: o.settings(false), Env: o.Env, Binary: o.Binary,
+		Older: o.Previous, OlderSettings: o.settings(true), NoOlder: o.NoPrevious,
 		TLS: o.TLS, Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy})
 	if err != nil {
 		return err
@@ -93,8 +88,8 @@ func Run(o Options) (err error) {
 	defer func() { err = errors.Join(err, r.lab.Close()) }()
 	meta := history.Run{
 		Seed: o.Seed, Profile: o.Profile, Commit: commit(), Mode: "netns", HeartbeatNS: int64(heartbeat), IDTTLNS: int64(idTTL),
-		Started: time.Now().UTC().Format(time.RFC3339), Settings: o.settings() + newerSettings, Replay: o.replay(), Gates: o.gates(),
-		Previous: o.previous(),
+		Started: time.Now().UTC().Format(time.RFC3339), Settings: o.settings(false), Replay: o.replay(), Gates: o.gates(),
+		Previous: o.previous(), MaxAsyncLagNS: int64(o.maxAsyncLag()),
 	}
 	if o.Proxy {
 		meta.Mode = "proxy"

@@ -53,14 +53,14 @@ var defects = []defect{
 	{"lease-extended", []string{"leases"}, "none", 6 * time.Second, 2},
 	{"sync-denial-early", []string{"sync-replies"}, "none", 6 * time.Second, 1},
 	{"transfer-drops-round", []string{"async-loss"}, "transfer", 15 * time.Second, 3},
-	{"async-round-kept", []string{"async-order"}, "none", 10 * time.Second, 3},
+	{"async-round-kept", []string{"async-order"}, "none", 6 * time.Second, 3},
 	{"async-id-dropped", []string{"witness"}, "none", 6 * time.Second, 1},
-	{"async-without-lease", []string{"async-lease"}, "pause,reject-leader", 20 * time.Second, 4},
-	{"async-lag-unbounded", []string{"async-lag"}, "disk-slow-leader,disk-stall-leader", 15 * time.Second, 3},
+	{"async-without-lease", []string{"async-lease"}, "reject-leader", 10 * time.Second, 3},
+	{"async-lag-unbounded", []string{"async-lag"}, "disk-slow-leader,disk-stall-leader", 15 * time.Second, 5},
 	{"async-amount-unbounded", []string{"async-amount"}, "none", 6 * time.Second, 1},
 	{"async-fails-at-bound", []string{"async-bound"}, "none", 6 * time.Second, 1},
 	{"wait-does-not-wait", []string{"async-wait"}, "none", 6 * time.Second, 1},
-	{"wait-hides-loss", []string{"async-wait"}, "kill-leader,isolate-leader", 20 * time.Second, 4},
+	{"wait-hides-loss", []string{"async-wait"}, "reject-leader,kill-leader", 15 * time.Second, 3},
 }
 
 // selftestVerb shows that the checkers see: each defect is reported by the checks that
