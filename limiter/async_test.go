@@ -352,6 +352,7 @@ func TestWhatStaysSynchronous(t *testing.T) {
 			{"a lease", false, []Call{lease}},
 			{"a refund", false, []Call{g.take("k", "9000/h", -1)}},
 			{"a reset", false, []Call{reset}},
+			{"a reset that finds nothing", false, []Call{{Op: Reset, Key: []byte("absent"), Async: true}}},
 			{"SET over a limit", false, []Call{asyncCommand("set", "k", 1)}},
 			{"deleting data", true, []Call{reset}},
 			{"a reset in a script", false, []Call{asyncCommand(CommandEval, "return redis.call('del', 'k')", 0)}},

@@ -30,8 +30,9 @@ func (r *Round) reset(c *Call) {
 			}
 			existed, err := r.tx.DeleteKey(r.tx.Key(c.NS, key))
 			c.N += int64(oneIf(existed))
-			if c.Status = statusOf(err); existed && !isData {
-				r.synchronously() // it resets limits
+			if c.Status = statusOf(err); !isData {
+				// It resets limits. Even if none are left here, the caller's node may still deny from them.
+				r.synchronously()
 			}
 		})
 	})
