@@ -221,7 +221,7 @@ func checkAsyncWait(e *evidence, r *result) {
 		}
 		for _, tag := range w.invoke.After {
 			o := e.byTag[tag]
-			if !o.changed() || o.verb == reset && o.foundNothing() {
+			if !o.changed() {
 				continue
 			}
 			confirmed++

@@ -61,10 +61,7 @@ func (d *decision) told(o *op) bool {
 }
 
 // writes reports whether a decision was carried out and changed state.
-func (d *decision) writes() bool {
-	foundNothing := d.call.Op == "reset" && d.call.N == 0
-	return d.call.Status == "ok" && d.changes() && !foundNothing
-}
+func (d *decision) writes() bool { return d.call.Status == "ok" && d.changes() }
 
 // lostWrites are the early answers that changed state and were lost.
 func (e *evidence) lostWrites() (all []*decision) {
