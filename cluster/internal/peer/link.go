@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"sync"
 	"time"
 
@@ -25,6 +26,13 @@ func (l *link) run(ctx context.Context) {
 		l.mu.Lock()
 		for len(l.queue) == 0 && !l.broken && !l.closed {
 			l.wake.Wait()
+		}
+		if len(l.sent) > 0 || len(batch) > 1 {
+			// The caller that woke this goroutine lets it run next. With several callers about, let
+			// those that are ready add their calls first, because a write costs more than a call.
+			l.mu.Unlock()
+			runtime.Gosched()
+			l.mu.Lock()
 		}
 		if l.broken || l.closed {
 			l.disconnect()
