@@ -162,7 +162,8 @@ func (e *evidence) judgeService(r *result) {
 // of a command that not all nodes know yet.
 func (o *op) served() bool {
 	ofLimits := o.verb == take || o.verb == takeAll
-	return o.typ == history.OK || o.typ == history.Fail && ofLimits && strings.HasPrefix(o.done.Error, "ERR ")
+	mayRefuse := ofLimits || o.typ == history.Fail && strings.HasPrefix(o.done.Error, "ERR unknown command 'WAITAOF'")
+	return o.typ == history.OK || o.typ == history.Fail && mayRefuse && strings.HasPrefix(o.done.Error, "ERR ")
 }
 
 // reached says that the node ran and clients reached it, all the time from one moment

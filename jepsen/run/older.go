@@ -120,7 +120,7 @@ func olderCommit(dir, asked string, sources []string) (string, error) {
 			why = cmp.Or(why, fmt.Errorf("git knows none before %.10s", commit))
 			break
 		}
-		if err := fit(dir, parent); err != nil {
+		if err := cmp.Or(fit(dir, parent), sameFrames(dir, parent)); err != nil {
 			why = cmp.Or(why, err)
 			continue
 		}
@@ -155,6 +155,21 @@ func fit(dir, commit string) error {
 		return fmt.Errorf("the traces of %.10s are of %q, those of today of %q", commit, formats[0], formats[1])
 	}
 	return nil
+}
+
+// sameFrames rejects a commit of HEAD's feature level whose forwarded frames may differ. They can
+// change until that level is released, and such builds cannot be in one cluster.
+func sameFrames(dir, commit string) error {
+	level, err := git(dir, "diff", "--name-only", "-GnewestEntry *= ", commit, "HEAD", "--", ":(top)fsm/")
+	if err != nil || level != "" {
+		return err
+	}
+	changed, err := git(dir, "diff", "--name-only", commit, "HEAD", "--",
+		":(top,glob)limiter/internal/engine/frame*.go", ":(top,exclude,glob)**/*_test.go")
+	if changed != "" {
+		return fmt.Errorf("limitd of %.10s has today's feature level, but may forward calls differently", commit)
+	}
+	return err
 }
 
 // buildOlder builds limitd of a commit, from a copy of its files, which it takes away
