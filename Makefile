@@ -152,7 +152,7 @@ sim:
 jepsen: sim
 	$(GO) run ./jepsen/cmd/jepsen ci -log-store '$(STORE)'
 
-# Each known-bad build must be reported by the check that is for it: about nine minutes.
+# Each known-bad build must be reported by the check that is for it.
 selftest:
 	$(GO) run ./jepsen/cmd/jepsen selftest
 
