@@ -35,6 +35,10 @@ type calendar struct {
 	start time.Weekday // of weeks
 	hour  int
 
+	// A billing cycle starts its months on day, or its years on that day of month. day is 0 otherwise.
+	day   int
+	month time.Month
+
 	// Most calls are in the window of the call before. A new window allocates, once.
 	last atomic.Pointer[window]
 }
@@ -76,11 +80,18 @@ func (c *calendar) begin(near time.Time, k int) int64 {
 	case unitWeek:
 		d += 7*k - int(near.Weekday()-c.start+7)%7
 	case unitMonth:
-		m, d = m+time.Month(k), 1
+		m += time.Month(k)
+		d = c.firstDay(y, m)
 	default:
-		y, m, d = y+k, time.January, 1
+		y, m = y+k, max(time.January, c.month)
+		d = c.firstDay(y, m)
 	}
 	return c.reached(time.Date(y, m, d, c.hour, 0, 0, 0, time.UTC).Unix())
+}
+
+// firstDay is the day on which a window starts in a month, which may be too short for c.day.
+func (c *calendar) firstDay(y int, m time.Month) int {
+	return min(max(1, c.day), time.Date(y, m+1, 0, 0, 0, 0, 0, time.UTC).Day())
 }
 
 // reached is the first moment at which the clocks of the zone show local (seconds,

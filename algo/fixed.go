@@ -33,7 +33,7 @@ func (l Limit) fixed(v *Verdict, e *Effect, state []byte, now, offset, cost int6
 		return
 	}
 	if len(state) == 0 || date >= end {
-		end, used = l.windowEnd(date), 0
+		end, used = l.nextEnd(date, end), 0
 	}
 	switch {
 	case cost < 0:
@@ -50,6 +50,9 @@ func (l Limit) fixed(v *Verdict, e *Effect, state []byte, now, offset, cost int6
 		v.Allowed = true
 		used += cost
 		e.replaceFixed(end, used, offset, now, buf)
+	}
+	if e.Op != None && (used > 0 || len(state) > 0) {
+		l.linger(e, end, offset)
 	}
 	v.Remaining = max(0, l.Burst-used)
 	if used > 0 {
@@ -83,7 +86,8 @@ func ValidOffset(now, offset int64) bool { return decidable(now, offset) }
 
 // Redate returns the new first bytes and expiry of the live records of an identity when the
 // calendar offset changes at now. They move the usage into the window of the new date.
-// It reports false for records that do not depend on the date.
+// It reports false for records that do not depend on the date, and for billing cycles, which
+// keep the date of their end.
 func Redate(ident []byte, now, offset int64) (prefix []byte, expiry int64, ok bool) {
 	end, ok := CalendarEnd(ident, now+offset)
 	return appendWord(nil, end), end - offset, ok

@@ -15,7 +15,7 @@ import (
 //
 //	algorithm                                        1 byte; alone: CL.THROTTLE's or concurrent
 //	period in ns                                     uvarint; 0: a calendar window
-//	  unit, first day of a week (0 is Sunday), hour  1 byte each, of a calendar window
+//	  unit, first day of a week (0 is Sunday), hour  1 byte each, of a calendar window; see cycleFlag
 //	  time zone                                      to the end
 func (l Limit) identity() []byte {
 	id := []byte{byte(l.Algorithm)}
@@ -24,7 +24,7 @@ func (l Limit) identity() []byte {
 	}
 	id = binary.AppendUvarint(id, uint64(l.expr.period))
 	if c := l.calendar; c != nil {
-		id = append(id, byte(c.unit), byte(c.start), byte(c.hour))
+		id = append(id, byte(c.unit)+cycleFlag*byte(min(1, c.day)), byte(c.start), byte(c.hour))
 		id = append(id, c.zone...)
 	}
 	return id
@@ -37,6 +37,7 @@ type Identity struct {
 	Zone      string // of a calendar window, else ""
 	Start     string // of calendar weeks that do not start on Monday, else ""
 	Hour      int    // of a calendar window
+	Cycle     bool   // it is a billing cycle, from any day
 
 	period int64
 }
@@ -53,6 +54,9 @@ func (id Identity) String() string {
 	}
 	if id.Hour > 0 {
 		s += ",hour=" + strconv.Itoa(id.Hour)
+	}
+	if id.Cycle {
+		s += ",day=*"
 	}
 	return s
 }
@@ -80,7 +84,7 @@ func ReadIdent(ident []byte) (Identity, error) {
 		if made.calendar = readCalendar(rest); made.calendar == nil || id.Algorithm != Fixed {
 			return Identity{}, bad
 		}
-		id.Zone, id.Hour = made.calendar.zone, made.calendar.hour
+		id.Zone, id.Hour, id.Cycle = made.calendar.zone, made.calendar.hour, made.Cyclic()
 		if made.calendar.start != time.Monday {
 			id.Start = weekdays[made.calendar.start]
 		}
@@ -99,6 +103,9 @@ func readCalendar(b []byte) *calendar {
 		return nil
 	}
 	c := &calendar{unit: calendarUnit(b[0]), start: time.Weekday(b[1]), hour: int(b[2]), zone: string(b[3:])}
+	if unit := c.unit - cycleFlag; unit == unitMonth || unit == unitYear {
+		c.unit, c.day = unit, 1 // the identity does not hold the day
+	}
 	strange := func(r rune) bool { return r <= ' ' || r > '~' || r == ',' } // in no zone's name
 	if strings.ContainsFunc(c.zone, strange) {
 		return nil

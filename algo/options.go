@@ -58,8 +58,11 @@ func (p *exprParser) options(l *Limit) options {
 			p.weekday(l, at)
 		case "tz":
 			p.zone(l, at)
+		case "day", "month":
+			p.cycleOption(l.calendar, name, at)
 		}
 	}
+	l.calendar.completeCycle()
 	return o
 }
 
@@ -76,6 +79,10 @@ func (l *Limit) has(name string) bool {
 		return l.calendar != nil
 	case "start":
 		return l.calendar != nil && l.calendar.unit == unitWeek
+	case "day":
+		return l.Monthly() || l.Yearly()
+	case "month":
+		return l.Yearly()
 	}
 	return false
 }
@@ -92,11 +99,15 @@ func (l *Limit) optionError(name string) string {
 		return name + " is an option of fixed with day, week, month or year"
 	case "start":
 		return "start is an option of fixed with week"
+	case "day":
+		return "day is an option of fixed with month or year"
+	case "month":
+		return "month is an option of fixed with year"
 	case "":
 		return "an option is missing after the comma"
 	}
 	var use []string
-	for _, n := range []string{"burst", "queue", "round", "tz", "start", "hour"} {
+	for _, n := range []string{"burst", "queue", "round", "tz", "start", "hour", "month", "day"} {
 		if l.has(n) {
 			use = append(use, n)
 		}

@@ -84,6 +84,12 @@ func (l Limit) print(o options) string {
 		if c.hour > 0 {
 			number("hour", int64(c.hour))
 		}
+		if c.month > 0 {
+			number("month", int64(c.month))
+		}
+		if c.day > 0 {
+			number("day", int64(c.day))
+		}
 	}
 	return b.String()
 }
@@ -98,6 +104,9 @@ func (l Limit) Period() string {
 	}
 	return printDuration(l.expr.period)
 }
+
+// FormatDuration writes a duration of 1 ms or more as [ParseDuration] reads it, such as 1d12h.
+func FormatDuration(ns int64) string { return printDuration(ns) }
 
 func printDuration(ns int64) string {
 	var b strings.Builder

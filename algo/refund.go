@@ -137,6 +137,7 @@ func (l *Limit) undoCounter(e *Effect, core []byte, g *ledger, q *Request, r Rec
 		if end, used, ok := l.readFixed(core); ok && q.Now+offset < end {
 			refund(&used)
 			e.replaceFixed(end, used, offset, q.Now, buf)
+			l.linger(e, end, offset)
 		}
 	} else if s, ok := readSliding(core, q.Now, l.period); ok {
 		switch r.At - mod(r.At, l.period) {

@@ -76,13 +76,13 @@ func (l *Limit) Respells(ident []byte) bool {
 
 // CalendarEnd returns the end of the calendar window that contains date (both in ns since
 // 1970) for a stored record identity. It returns false if ident is not that of a calendar
-// record, or names a zone that [LoadZone] refuses; no call can reach such a record.
+// record, is that of a billing cycle, or names a zone that [LoadZone] refuses; no call can reach such a record.
 func CalendarEnd(ident []byte, date int64) (end int64, ok bool) {
 	if len(ident) < 2 || Algorithm(ident[0]) != Fixed || ident[1] != 0 {
 		return 0, false
 	}
 	c := readCalendar(ident[2:])
-	if c == nil {
+	if c == nil || c.day > 0 {
 		return 0, false
 	}
 	var err error

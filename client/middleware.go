@@ -128,6 +128,9 @@ func badInput(err error) bool {
 func (o *MiddlewareOptions) deny(w http.ResponseWriter, policy string, d Decision) {
 	status, p := http.StatusTooManyRequests, problem{Code: "rate_limit_exceeded", RetryAfter: max(1, seconds(d.RetryAfter))}
 	switch d.Reason {
+	case ReasonBanned:
+		(&problem{Code: "banned", Message: "banned"}).write(w, http.StatusForbidden)
+		return
 	case ReasonQuota:
 		status, p.Code = http.StatusPaymentRequired, "quota_exceeded"
 	case ReasonBudget:

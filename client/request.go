@@ -83,6 +83,7 @@ const (
 	ReasonFallback Reason = "fallback" // decided in this process, by Request.Fallback
 	ReasonRate     Reason = "rate"
 	ReasonBlocked  Reason = "blocked"
+	ReasonBanned   Reason = "banned"
 	ReasonQuota    Reason = "quota"
 	ReasonBudget   Reason = "budget"
 	ReasonOverload Reason = "overload"

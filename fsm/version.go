@@ -26,6 +26,9 @@ const VersionAlways = 4
 // VersionAsync is the feature level from which calls may be answered before their entry commits.
 const VersionAsync = VersionAlways
 
+// VersionOperations is the feature level of bans, billing cycles, credits, usage records and events.
+const VersionOperations = VersionAlways
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

@@ -32,6 +32,14 @@ type (
 	LimitState    = engine.LimitState
 	BudgetState   = engine.BudgetState
 	Override      = engine.Override
+	Ban           = engine.Ban
+	Credit        = engine.Credit
+	Grant         = engine.Grant
+	Usage         = engine.Usage
+	UsageQuery    = engine.UsageQuery
+	LiveHold      = engine.LiveHold
+	Event         = engine.Event
+	EventPage     = engine.EventPage
 )
 
 // Limits is a cache of limit expressions.
@@ -96,6 +104,16 @@ const (
 	CommandExplain        = engine.CommandExplain
 	CommandOverride       = engine.CommandOverride
 	CommandPolicyReset    = engine.CommandPolicyReset
+	CommandNotedOverride  = engine.CommandNotedOverride
+	CommandNotedReset     = engine.CommandNotedReset
+	CommandBan            = engine.CommandBan
+	CommandUnban          = engine.CommandUnban
+	CommandCreditAdd      = engine.CommandCreditAdd
+	CommandCreditRevoke   = engine.CommandCreditRevoke
+	CommandCreditList     = engine.CommandCreditList
+	CommandCancelOfRule   = engine.CommandCancelOfRule
+	CommandCancelOfKey    = engine.CommandCancelOfKey
+	CommandEvents         = engine.CommandEvents
 	CommandSignal         = engine.CommandSignal
 	CommandCalendar       = engine.CommandCalendar
 	CommandCalendarOffset = engine.CommandCalendarOffset
@@ -109,6 +127,15 @@ const (
 	CommandScriptLoad     = engine.CommandScriptLoad
 	CommandScriptExists   = engine.CommandScriptExists
 	CommandScriptFlush    = engine.CommandScriptFlush
+)
+
+// Bounds and markers of the operations on callers.
+const (
+	MaxEventPage = engine.MaxEventPage
+	MaxUsagePage = engine.MaxUsagePage
+	MaxNote      = engine.MaxNote
+	Drops        = engine.Drops
+	EventPolicy  = engine.EventPolicy
 )
 
 // Types of a [Reply].

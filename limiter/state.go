@@ -3,6 +3,7 @@ package limiter
 import (
 	"limitd/algo"
 	"limitd/internal/policy"
+	"time"
 )
 
 // Size is the number of records of a namespace on this node, expired ones
@@ -33,9 +34,53 @@ func (l *Limiter) TypeOf(ns uint8, key []byte) string { return l.engine.TypeOf(n
 func (l *Limiter) Budgets() []BudgetState { return l.engine.Budgets(l.looksAt()) }
 
 // Overrides returns up to about 1,000 overrides of a policy from this node's state, and the
-// next cursor, as Scan does.
+// next cursor, as Scan does. If p is nil, it lists those of all policies.
 func (l *Limiter) Overrides(p *policy.Policy, cursor uint64) ([]Override, uint64) {
-	return l.engine.Overrides(p, cursor, l.looksAt())
+	return l.engine.Overrides(p, cursor, l.listsAt())
+}
+
+// listsAt is looksAt for a listing. It first waits a moment until this node has applied the
+// administration that it has answered.
+func (l *Limiter) listsAt() int64 {
+	for end := l.now() + int64(l.cfg.LeaderWait); l.fence.Load() > l.f.Applied() && l.now() < end; {
+		time.Sleep(time.Millisecond)
+	}
+	return l.looksAt()
+}
+
+// OverridesOn returns one caller's overrides under a policy.
+func (l *Limiter) OverridesOn(p *policy.Policy, attrs []policy.Attr) []Override {
+	return l.engine.OverridesOn(p, attrs, l.listsAt())
+}
+
+// Bans returns a page of the bans of all policies, and the next cursor, as Scan does.
+func (l *Limiter) Bans(cursor uint64) ([]Ban, uint64) { return l.engine.Bans(cursor, l.listsAt()) }
+
+// BansOn returns the bans of all policies that match one of the attributes.
+func (l *Limiter) BansOn(attrs []policy.Attr) []Ban { return l.engine.BansOn(attrs, l.listsAt()) }
+
+// Usage returns a page of a policy's usage, and the next cursor, as Scan does.
+func (l *Limiter) Usage(p *policy.Policy, q UsageQuery) ([]Usage, uint64, error) {
+	return l.engine.Usage(p, q, l.listsAt())
+}
+
+// Holds returns a page of the live holds on a key of ns, and the next cursor, as Scan does.
+func (l *Limiter) Holds(ns uint8, key []byte, cursor uint64) ([]LiveHold, uint64) {
+	return l.engine.Holds(ns, key, cursor, l.listsAt())
+}
+
+// HoldsOfRule is Holds for a key from [policy.Policy.KeyOf].
+func (l *Limiter) HoldsOfRule(key []byte, cursor uint64) ([]LiveHold, uint64) {
+	return l.engine.HoldsOfRule(key, cursor, l.listsAt())
+}
+
+// LastEvent is the ID of the newest event that this node has applied.
+func (l *Limiter) LastEvent() int64 { return l.engine.LastEvent() }
+
+// Current reports whether this node has a read lease, so that its listings are recent.
+func (l *Limiter) Current() bool {
+	_, ok := l.r.Touch()
+	return ok
 }
 
 // Policies returns the document that this node has applied, and its version. It waits if

@@ -56,7 +56,7 @@ func blocking(run func(c *client, dst []byte, args [][]byte) ([]byte, error), cm
 		c.turn.end()
 		out, err := run(c, dst, args)
 		failed, ok := errors.AsType[*service.CallError](err)
-		c.batch.changed = c.batch.changed || cmd.needs == auth.MayPolicy && (err == nil || ok && failed.Status == limiter.InDoubt)
+		c.batch.changed = c.batch.changed || (cmd.needs == auth.MayPolicy || cmd.has("write")) && (err == nil || ok && failed.Status == limiter.InDoubt)
 		switch {
 		case err == nil:
 			return out

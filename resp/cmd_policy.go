@@ -4,14 +4,18 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"reflect"
 	"strconv"
 	"time"
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/auth"
 	"limitd/internal/service"
 	"limitd/resp/internal/wire"
 )
+
+var noteArg = argument{name: "text", kind: "string", token: "NOTE", optional: true}
 
 func policyCommands() []*command {
 	const reads = MayRead | MayPolicy
@@ -35,20 +39,20 @@ func policyCommands() []*command {
 			summary: "Applies an earlier document as a new version.",
 		}),
 		{
-			name: "rl.policy|override", arity: -2, ask: policyOverride, needs: MayPolicy, flags: "write denyoom admin",
+			name: "rl.policy|override", arity: -2, ask: policyOverride, needs: auth.MayAct, flags: "write denyoom admin",
 			args: []argument{policyArg, {name: "rule", kind: "string"}, attrsArg, {name: "change", kind: "oneof", oneOf: []argument{
 				{name: "set", kind: "block", oneOf: []argument{{name: "limit", kind: "string", token: "LIMITS", multiple: true}, {name: "duration", kind: "string", token: "TTL"}}},
 				{name: "delete", kind: "pure-token", token: "DELETE"},
-			}}},
-			summary: "Replaces a rule's limits for one caller until the TTL is over.",
+			}}, noteArg},
+			summary: "Replaces a rule's limits for one caller, until the TTL is over.",
 		},
 		blocking(policyOverrides, &command{
 			name: "rl.policy|overrides", arity: -3, needs: reads, flags: "readonly", args: []argument{policyArg, {name: "cursor", kind: "integer", optional: true}},
 			summary: "Returns the next cursor and a page of a policy's overrides.",
 		}),
 		{
-			name: "rl.policy|reset", arity: -3, ask: policyReset, needs: MayPolicy, flags: "write admin",
-			args:    []argument{policyArg, {name: "rule", kind: "string", optional: true}, attrsArg},
+			name: "rl.policy|reset", arity: -3, ask: policyReset, needs: auth.MayAct, flags: "write admin",
+			args:    []argument{policyArg, {name: "rule", kind: "string", optional: true}, attrsArg, noteArg},
 			summary: "Clears one caller's counters and blocks.",
 		},
 	}}})
@@ -132,8 +136,22 @@ func splitKey(args [][]byte) (attrs, rest [][]byte) {
 	return splitAttrs(args)
 }
 
+// cutNote removes a trailing NOTE text.
+func cutNote(args [][]byte) (rest [][]byte, note string, found bool) {
+	if n := len(args); n >= 2 && wire.Is(args[n-2], "note") {
+		return args[:n-2], string(args[n-1]), true
+	}
+	return args, "", false
+}
+
+// noExpiry is the TTL of an override that stays until it is deleted.
+const noExpiry = "forever"
+
+// policyOverride keeps the plain OK of a form that older releases have. With NOTE, which may be
+// empty, or one of the newer values, the reply says what the override drops.
 func policyOverride(c *client, args [][]byte) error {
 	attrs, rest := splitKey(args[min(4, len(args)):])
+	rest, note, noted := cutNote(rest)
 	var limits []string
 	var ttl string
 	switch n := len(rest); {
@@ -142,11 +160,20 @@ func policyOverride(c *client, args [][]byte) error {
 		for _, l := range rest[1 : n-2] {
 			limits = append(limits, string(l))
 		}
-		ttl = string(rest[n-1])
+		if wire.Is(rest[1], service.Unlimited) {
+			limits[0], noted = service.Unlimited, true
+		}
+		if ttl = string(rest[n-1]); wire.Is(rest[n-1], noExpiry) && limits[0] != "" {
+			ttl, noted = "", true
+		}
 	default:
-		return errors.New("use RL.POLICY OVERRIDE policy rule [name=value ...], then LIMITS limit [limit ...] TTL duration, or DELETE")
+		return errors.New("use RL.POLICY OVERRIDE policy rule [name=value ...], then LIMITS limit [limit ...] TTL duration, or DELETE, and then [NOTE text]")
 	}
-	return c.gather(typed, service.OverrideCall(string(args[2]), string(args[3]), appendAttrs(nil, attrs), limits, ttl))
+	who := service.Caller{Policy: string(args[2]), Rule: string(args[3]), Attrs: appendAttrs(nil, attrs)}
+	if noted {
+		return c.gather(typed, service.NotedOverrideCall(who, limits, ttl, note))
+	}
+	return c.gather(typed, service.OverrideCall(who.Policy, who.Rule, who.Attrs, limits, ttl))
 }
 
 func policyOverrides(c *client, dst []byte, args [][]byte) ([]byte, error) {
@@ -155,22 +182,21 @@ func policyOverrides(c *client, dst []byte, args [][]byte) ([]byte, error) {
 		return nil, err
 	}
 	list, next, err := c.srv.svc.Overrides(c.user(), string(args[2]), uint64(cursor))
-	dst = redcon.AppendArray(redcon.AppendBulkString(redcon.AppendArray(dst, 2), strconv.FormatUint(next, 10)), len(list))
-	for _, o := range list {
-		dst = appendPair(appendPair(c.p().mapOf(dst, 4), "rule", o.Rule), "key", o.Key)
-		dst = appendIntPair(appendStrings(redcon.AppendBulkString(dst, "limits"), o.Limits), "expires_in_ms", o.ExpiresInMS)
-	}
-	return dst, err
+	return c.p().appendValue(redcon.AppendBulkString(redcon.AppendArray(dst, 2), strconv.FormatUint(next, 10)), reflect.ValueOf(list)), err
 }
 
 func policyReset(c *client, args [][]byte) error {
-	rule, rest := "", args[3:]
+	rule := ""
+	rest, note, _ := cutNote(args[3:])
+	if len(rest) == 0 { // a rule named note
+		rest, note = args[3:], ""
+	}
 	if len(rest) > 0 && bytes.IndexByte(rest[0], '=') < 0 {
 		rule, rest = string(rest[0]), rest[1:]
 	}
 	attrs, rest := splitKey(rest)
 	if len(rest) > 0 {
-		return errors.New("use RL.POLICY RESET policy [rule] [name=value ...]")
+		return errors.New("use RL.POLICY RESET policy [rule] [name=value ...] [NOTE text]")
 	}
-	return c.gather(typed, service.ResetCall(string(args[2]), rule, appendAttrs(nil, attrs)))
+	return c.gather(typed, service.NotedResetCall(service.Caller{Policy: string(args[2]), Rule: rule, Attrs: appendAttrs(nil, attrs)}, note))
 }

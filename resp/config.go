@@ -97,12 +97,13 @@ type (
 
 // Permissions of a [User].
 const (
-	MayLimit  = auth.MayLimit
-	MayRead   = auth.MayRead
-	MayAdmin  = auth.MayAdmin
-	MayPolicy = auth.MayPolicy
-	MayData   = auth.MayData
-	MayScript = auth.MayScript
+	MayLimit   = auth.MayLimit
+	MayRead    = auth.MayRead
+	MayAdmin   = auth.MayAdmin
+	MayPolicy  = auth.MayPolicy
+	MayData    = auth.MayData
+	MayScript  = auth.MayScript
+	MaySupport = auth.MaySupport
 )
 
 // Operations of a [Change].

@@ -77,6 +77,7 @@ var scriptUsers = map[string]*User{
 	"support":  {Name: "support", May: MayPolicy, Policies: []string{"a*"}},
 	"library":  {Name: "library", May: MayData | MayScript, Keys: []string{"mine:*"}},
 	"no-keys":  {Name: "no-keys", May: MayData | MayScript, Policies: []string{"*"}},
+	"helpdesk": {Name: "helpdesk", May: MaySupport | MayRead, Policies: []string{"a*"}},
 	"deploy":   {Name: "deploy", May: MayPolicy},
 }
 
@@ -159,7 +160,7 @@ func (s *scripted) step(line string) {
 		for _, arg := range args {
 			words = append(words, string(arg))
 		}
-		if s.follower || verb == "SCAN" || verb == "DBSIZE" || verb == "MEMORY" { // these answer from committed state
+		if s.follower || verb == "SCAN" || verb == "DBSIZE" || verb == "MEMORY" || verb == "RL.USAGE" { // these answer from committed state
 			s.commit()
 		}
 		before := s.cluster.FSM.Applied()

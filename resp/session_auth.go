@@ -116,7 +116,7 @@ func (c *client) refused(cmd *command, args [][]byte) bool {
 	text := c.forbids(cmd, args)
 	if text != "" {
 		c.reject(cmd, text)
-		if (cmd.needs == MayAdmin || cmd.needs == MayPolicy) && c.user() != nil && c.srv.saidDenied.now(time.Now()) {
+		if (cmd.needs == MayAdmin || cmd.needs == MayPolicy || cmd.needs == auth.MayAct) && c.user() != nil && c.srv.saidDenied.now(time.Now()) {
 			c.srv.svc.Audit(c.user(), strings.ReplaceAll(strings.TrimPrefix(cmd.name, "rl."), "|", " "), auth.ErrCommand, "client", c.addr)
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"errors"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -16,12 +18,16 @@ import (
 type Permission uint8
 
 const (
-	MayLimit  Permission = 1 << iota // charge, refund, reset and read keys
-	MayRead                          // read keys, settings, connections and cluster status
-	MayAdmin                         // change the cluster, flush, save, disconnect others
-	MayPolicy                        // change policies, overrides and signals
-	MayData                          // use strings, hashes, sorted sets and lists
-	MayScript                        // run scripts, whose commands need their own permissions
+	MayLimit   Permission = 1 << iota // charge, refund, reset and read keys
+	MayRead                           // read keys, settings, connections and cluster status
+	MayAdmin                          // change the cluster, flush, save, disconnect others
+	MayPolicy                         // change policies, overrides and signals
+	MayData                           // use strings, hashes, sorted sets and lists
+	MayScript                         // run scripts, whose commands need their own permissions
+	MaySupport                        // ban, override, credit and reset callers, but not change the policy document
+
+	// MayAct is what it takes to act on one caller.
+	MayAct = MayPolicy | MaySupport
 
 	// MayAll implies the other groups for a user who is not restricted to some keys or policies.
 	MayAll = MayLimit | MayRead | MayAdmin
@@ -149,6 +155,9 @@ func (s *Store) Current(u *User) *User {
 
 // Open reports whether no users are configured, so that every client is [Anyone].
 func (s *Store) Open() bool { return len(*s.users.Load()) == 0 }
+
+// Names returns the names of the users.
+func (s *Store) Names() []string { return slices.Collect(maps.Keys(*s.users.Load())) }
 
 // Has reports whether a user exists.
 func (s *Store) Has(name []byte) bool {

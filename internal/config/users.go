@@ -19,7 +19,7 @@ type User struct {
 	Passwords      []string `toml:"passwords"`
 	PasswordsFile  string   `toml:"passwords_file"` // one password per line
 	PasswordEnv    string   `toml:"password_env"`   // name of a variable
-	Commands       []string `toml:"commands"`       // of: limit, read, admin, policy, data, script
+	Commands       []string `toml:"commands"`       // of: limit, read, admin, policy, support, data, script
 	Keys           []string `toml:"keys"`           // glob patterns; none: all keys, unless Policies is set
 	Policies       []string `toml:"policies"`       // glob patterns; none: all policies, unless Keys is set
 	Durability     string   `toml:"durability"`     // empty: limits.durability
@@ -35,7 +35,7 @@ const defaultUser = "default"
 // anybody types.
 const maxPassword = auth.MaxPassword
 
-var permissions = map[string]auth.Permission{"limit": auth.MayLimit, "read": auth.MayRead, "admin": auth.MayAdmin, "policy": auth.MayPolicy, "data": auth.MayData, "script": auth.MayScript}
+var permissions = map[string]auth.Permission{"limit": auth.MayLimit, "read": auth.MayRead, "admin": auth.MayAdmin, "policy": auth.MayPolicy, "data": auth.MayData, "script": auth.MayScript, "support": auth.MaySupport | auth.MayRead}
 
 // guarded says that clients need a password.
 func (c *Config) guarded() bool {
@@ -79,11 +79,11 @@ func (c *Config) validateUsers(es *KeyErrors) {
 			checkDurability(es, key("durability"), u.Durability)
 		}
 		if len(u.Commands) == 0 {
-			es.add(key("commands"), `is missing: list one or more of "limit", "read", "admin", "policy", "data" and "script"`)
+			es.add(key("commands"), `is missing: list one or more of "limit", "read", "admin", "policy", "support", "data" and "script"`)
 		}
 		for _, name := range u.Commands {
 			if permissions[name] == 0 {
-				es.add(key("commands"), `%q is unknown: use "limit", "read", "admin", "policy", "data" and "script"`, name)
+				es.add(key("commands"), `%q is unknown: use "limit", "read", "admin", "policy", "support", "data" and "script"`, name)
 			}
 		}
 		if u.Keys != nil && len(u.Keys) == 0 {

@@ -46,7 +46,7 @@ func Load(text []byte) (*Document, error) {
 	root := node{v: tree, problems: &problems}
 	root.allow("policy", "lists")
 	c := compiler{
-		doc:   &Document{Policies: map[string]*Policy{}, Adaptive: map[string][]*Rule{}, Budgets: map[string][]*Rule{}, Signals: map[string][]string{}},
+		doc:   &Document{Policies: map[string]*Policy{}, Adaptive: map[string][]*Rule{}, Budgets: map[string][]*Rule{}, Signals: map[string][]string{}, byScope: map[string]*Rule{}},
 		lists: root.get("lists"), sets: map[attribute]*set{}, firstEnforced: map[string]*Rule{},
 	}
 	for name, list := range c.lists.entries() {
@@ -79,7 +79,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 		Headers: Headers(n.get("headers").choice(headerNames)),
 	}
 	if d := n.get("durability"); d.present() {
-		p.Durability, c.doc.UsesDurability = Sync+Durability(d.choice([]string{"sync", "async"})), true
+		p.Durability, c.doc.NeedsLevel4 = Sync+Durability(d.choice([]string{"sync", "async"})), true
 	}
 	c.policy, c.used = p, map[string]bool{}
 	for name, typ := range n.get("attributes").entries() {

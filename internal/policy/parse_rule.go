@@ -25,7 +25,8 @@ const (
 func (c *compiler) compileRule(n node) *Rule {
 	before := len(*n.problems)
 	n.allow("name", "by", "when", "unless", "missing", "limits", "tier_by", "tiers", "budget", "cost", "max_cost", "charge",
-		"reset_on_success", "block", "gaps", "forget", "failure_ratio", "adaptive", "shed", "mode", "rollout", "reason", "replaces")
+		"reset_on_success", "block", "gaps", "forget", "failure_ratio", "adaptive", "shed", "mode", "rollout", "reason", "replaces",
+		"anchor", "keep", "notify")
 	r := &Rule{
 		Policy:  c.policy.Name,
 		Name:    n.need("name", `"per-user"`).name(),
@@ -50,6 +51,7 @@ func (c *compiler) compileRule(n node) *Rule {
 	r.Limits = r.compileLimits(n.get("limits"))
 	c.doc.UsesAlways = c.doc.UsesAlways || r.Charge == ChargeAlways
 	c.tiers(r, n)
+	c.billing(r, n)
 	c.budget(r, n)
 	c.adaptive(r, n.get("adaptive"))
 	switch {
@@ -149,7 +151,7 @@ func (r *Rule) parseLimit(text string, others []algo.Limit) (algo.Limit, error) 
 }
 
 // likeLimit matches a mistyped limit. An error repeats nothing else, which may be a misplaced secret.
-var likeLimit = regexp.MustCompile(`^([a-z]+:)?[0-9]{1,19}/[0-9a-z.]{0,10}$|^concurrent:[0-9]+$|[ ,](burst|queue|tz|round)=`)
+var likeLimit = regexp.MustCompile(`^([a-z]+:)?[0-9]{1,19}/[0-9a-z.]{0,10}$|^concurrent:[0-9]+$|[ ,](burst|queue|tz|round|day|month)=`)
 
 // CheckOverride validates the limits that replace the rule's own for one key.
 func (r *Rule) CheckOverride(texts [][]byte) error {
@@ -232,10 +234,16 @@ func (c *compiler) budget(r *Rule, n node) {
 		if r.Mode == Enforce {
 			c.firstEnforced[r.Budget] = cmp.Or(c.firstEnforced[r.Budget], r)
 			checkBudgetLimits(c.firstEnforced[r.Budget], r, n.get("limits"))
+			if first := c.firstEnforced[r.Budget]; !first.sameBilling(&r.Billing) {
+				n.get("budget").fail("rule %s counts this budget with another anchor, keep or notify; give both the same", first.Name)
+			}
 		}
 		c.doc.Budgets[r.Budget] = append(others, r)
 	}
 	r.ScopeHash = siphash.Hash(0, 0, r.Scope)
+	if c.doc.byScope[string(r.OwnScope)] = r; r.Budget != "" && r.Mode == Enforce {
+		c.doc.byScope[string(r.Scope)] = c.firstEnforced[r.Budget]
+	}
 }
 
 // checkBudgetLimits refuses rules of one budget that would charge different counters.

@@ -47,9 +47,10 @@ type Step struct {
 	Key      []byte
 	Limits   []algo.Limit
 	Cost     int64
-	Priority int64  // for Rule.Shed
-	Mode     Mode   // Shadow for a key outside the rollout
-	Skipped  string // with Request.Explain: why the rule does not apply
+	Priority int64 // for Rule.Shed
+	Profile
+	Mode    Mode   // Shadow for a key outside the rollout
+	Skipped string // with Request.Explain: why the rule does not apply
 
 	err error // fails the call, unless the rule is replaced
 }
@@ -231,7 +232,12 @@ func (pl *Plan) fill(s *Step, q *Request) (absent []field, err error) {
 	}
 	if r.tiers != nil {
 		if limits, ok := r.tiers[string(pl.values[r.tierBy].text)]; ok {
-			s.Limits = limits
+			s.Limits, s.Tier = limits, pl.values[r.tierBy].text
+		}
+	}
+	if r.Anchor != "" {
+		if absent, err = pl.anchor(s, q); absent != nil || err != nil {
+			return absent, err
 		}
 	}
 	if r.Cost >= 0 {

@@ -38,10 +38,12 @@ type Document struct {
 	Budgets  map[string][]*Rule  // by budget
 	Signals  map[string][]string // the policies that use each
 
-	UsesAlways     bool     // a rule has charge = "always", which older releases cannot read
-	UsesDurability bool     // a policy sets durability; likewise
-	Unsafe         Problems // settings that [Load] has dropped, because they would switch limits off
-	Warnings       Problems // valid settings that limit less than they seem to
+	byScope map[string]*Rule // see RuleOf
+
+	UsesAlways  bool     // a rule has charge = "always", which older releases cannot read
+	NeedsLevel4 bool     // it has another key or limit that they cannot read
+	Unsafe      Problems // settings that [Load] has dropped, because they would switch limits off
+	Warnings    Problems // valid settings that limit less than they seem to
 }
 
 // Names returns the names of the policies, sorted.
@@ -119,6 +121,7 @@ type Rule struct {
 	MaxCost  int64        // -1: none
 	Adaptive *Adaptive
 	Shed     *Shed
+	Billing
 
 	// Scope is the prefix of the rule's keys, and the whole key of a rule without by.
 	// OwnScope differs from it only for a budget, whose Scope other rules share.
@@ -213,6 +216,7 @@ const (
 	OK
 	Exempt
 	Degraded
+	Banned
 )
 
 const (
@@ -226,7 +230,7 @@ var (
 	headerNames  = []string{"all", "retry-after", "none"}
 	chargeNames  = []string{"now", "commit", "failure", "force", "always"}
 	modeNames    = []string{"enforce", "shadow", "flag"}
-	reasonNames  = []string{"rate", "quota", "budget", "overload", "blocked", "ok", "exempt", "degraded"}
+	reasonNames  = []string{"rate", "quota", "budget", "overload", "blocked", "ok", "exempt", "degraded", "banned"}
 	missingNames = []string{"error", "skip", "shared"}
 )
 

@@ -66,6 +66,10 @@ func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 		s.Audit(u, "policy rollback", err, "to", string(args[1]), "version", c.Body.Reply.Int)
 	case name == limiter.CommandOverride && len(args) >= 5:
 		s.Audit(u, "policy override", withoutArguments(c, err), append(s.auditedCaller(args[1], args[2], args[5:]), auditedLimits(args[4], args[3])...)...)
+	case name == limiter.CommandNotedOverride && len(args) >= 6:
+		s.Audit(u, "policy override", withoutArguments(c, err), append(s.auditedCaller(args[1], args[2], args[6:]), auditedLimits(args[4], args[3])...)...)
+	case name == limiter.CommandNotedReset && len(args) >= 4:
+		s.Audit(u, "policy reset", withoutArguments(c, err), s.auditedCaller(args[1], args[2], args[4:])...)
 	case name == limiter.CommandPolicyReset && len(args) >= 3:
 		s.Audit(u, "policy reset", withoutArguments(c, err), s.auditedCaller(args[1], args[2], args[3:])...)
 	}
@@ -91,7 +95,7 @@ func (s *Service) auditedCaller(name, rule []byte, attrs [][]byte) []any {
 func auditedLimits(limits, ttl []byte) []any {
 	all := strings.Split(string(limits), ";")
 	for i, text := range all {
-		if _, err := algo.Parse(text); err != nil && text != "" {
+		if _, err := algo.Parse(text); err != nil && text != "" && text != Unlimited {
 			all[i] = notUnderstood
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"limitd/internal/auth"
+	"limitd/internal/policy"
 	"limitd/limiter"
 )
 
@@ -45,8 +46,20 @@ func (s *Service) authorizeCommand(u *auth.User, args [][]byte) error {
 		return u.Authorize(anyUse)
 	case limiter.CommandExplain:
 		return authorizePolicies(u, anyUse, string(args[1]))
-	case limiter.CommandOverride, limiter.CommandPolicyReset:
-		return authorizePolicies(u, auth.MayPolicy, doc.Sharing(string(args[1]), string(args[2]))...)
+	case limiter.CommandOverride, limiter.CommandNotedOverride, limiter.CommandPolicyReset, limiter.CommandNotedReset,
+		limiter.CommandCreditAdd, limiter.CommandCreditRevoke, limiter.CommandCancelOfRule:
+		return authorizePolicies(u, auth.MayAct, doc.Sharing(string(args[1]), string(args[2]))...)
+	case limiter.CommandBan, limiter.CommandUnban:
+		if string(args[1]) == policy.AllPolicies {
+			return authorizeDocument(u, auth.MayAct)
+		}
+		return authorizePolicies(u, auth.MayAct, string(args[1]))
+	case limiter.CommandCancelOfKey:
+		return u.Authorize(auth.MayLimit|auth.MaySupport, args[1])
+	case limiter.CommandCreditList:
+		return authorizePolicies(u, mayList, string(args[1]))
+	case limiter.CommandEvents: // Events drops what u may not see
+		return u.Authorize(mayList)
 	case limiter.CommandSignal:
 		if users := doc.Signals[string(args[1])]; users != nil {
 			return authorizePolicies(u, auth.MayPolicy, users...)

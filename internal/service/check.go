@@ -53,6 +53,9 @@ func (s *Service) admit(u *auth.User, calls []limiter.Call, nested bool) (err er
 				c.Body.User = u
 			}
 		}
+		if c.Op == limiter.Command && err == nil && c.Needs() == 0 && !c.ReadOnly() {
+			c.Body.Actor = u.Name
+		}
 		if c.Op == limiter.Settle && err == nil && u.Scoped() { // only the leader knows what is held
 			c.Body.User = u
 		}

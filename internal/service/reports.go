@@ -51,8 +51,16 @@ func (s *Service) appliedPolicy(u *auth.User, need auth.Permission, name string)
 	return nil, &CallError{limiter.NoPolicy, fmt.Sprintf("ERR unknown policy %.64q. `limitd policy get` shows the policies", name)}
 }
 
-// Overrides returns a page of a policy's overrides and the next cursor, as Scan does.
+// Overrides returns a page of a policy's overrides and the next cursor, as Scan does. With
+// [policy.AllPolicies] it lists those of all policies that u may use.
 func (s *Service) Overrides(u *auth.User, name string, cursor uint64) ([]limiter.Override, uint64, error) {
+	if name == policy.AllPolicies {
+		if err := s.mayListNow(u); err != nil {
+			return nil, 0, err
+		}
+		list, next := s.full.Overrides(nil, cursor)
+		return slices.DeleteFunc(list, func(o limiter.Override) bool { return !u.MayUsePolicy(o.Policy) }), next, nil
+	}
 	p, err := s.appliedPolicy(u, auth.MayRead|auth.MayPolicy, name)
 	if err != nil {
 		return nil, 0, err

@@ -88,6 +88,8 @@ const problemTypes = "https://iana.org/assignments/http-problem-types#"
 func (b fields) denial(r *limiter.Result, policyName string, reveal policy.Headers) fields {
 	kind, code, message := problemTypes+"quota-exceeded", "rate_limit_exceeded", "rate limit exceeded"
 	switch {
+	case r.Reason == policy.Banned:
+		kind, code, message = problemTypes+"abnormal-usage-detected", "banned", "banned"
 	case r.Reason == policy.Quota:
 		code, message = "quota_exceeded", "quota exceeded"
 	case r.Reason == policy.Budget:
@@ -99,7 +101,7 @@ func (b fields) denial(r *limiter.Result, policyName string, reveal policy.Heade
 	}
 	status, wait, detail := rateheader.Status(r), rateheader.RetryAfter(r), message
 	switch {
-	case reveal == policy.NoHeaders:
+	case reveal == policy.NoHeaders, r.Reason == policy.Banned && r.RetryAfter == algo.Never:
 	case r.RetryAfter == algo.Never:
 		detail += "; the cost is above the limit, so waiting will not help"
 	default:

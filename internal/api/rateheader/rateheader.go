@@ -43,6 +43,8 @@ func Status(r *limiter.Result) int {
 	switch {
 	case r.Allowed:
 		return http.StatusOK
+	case r.Reason == policy.Banned:
+		return http.StatusForbidden
 	case r.Reason == policy.Quota:
 		return http.StatusPaymentRequired
 	case r.Reason == policy.Budget, r.Reason == policy.Overload:
@@ -77,10 +79,10 @@ func untilMore(r *limiter.Result) int64 {
 
 // Write calls set for each header of a decision.
 func (d Dialects) Write(r *limiter.Result, which policy.Headers, set func(name, value string)) {
-	if !r.Allowed && which != policy.NoHeaders {
+	if forGood := r.Reason == policy.Banned && r.RetryAfter == algo.Never; !r.Allowed && !forGood && which != policy.NoHeaders {
 		set("Retry-After", number(RetryAfter(r)))
 	}
-	if which != policy.AllHeaders || r.Limit == limiter.Unlimited {
+	if which != policy.AllHeaders || r.Limit == limiter.Unlimited || r.Reason == policy.Banned {
 		return
 	}
 	quota, remaining, more, window := number(r.Quota), number(r.Remaining), number(untilMore(r)), ""

@@ -162,6 +162,7 @@ type Body struct {
 	Args  [][]byte   // Command: its name, then its arguments
 	User  *auth.User // Command, Settle: whose permissions apply to the keys that it finds; nil: all
 	Reply Reply      // Command
+	Actor string     // Command: the user whom its event names
 
 	IDTTL int64 // ns for which ID is remembered; 0: Config.IDTTL
 	Hold  Hold  // Settle; a TakeAll or Check that names one reserves

@@ -27,15 +27,17 @@ type command struct {
 
 // Names of the [Command] operations on policies, with their arguments and replies.
 const (
-	CommandPolicySet      = "policy.set"      // text, user, expected version or "", optional message: the version
-	CommandPolicyRollback = "policy.rollback" // version, user: the new version
-	CommandPolicyGet      = "policy.get"      // version or "": the version and its text
-	CommandPolicyList     = "policy.list"     // the names, as JSON
-	CommandPolicyHistory  = "policy.history"  // []PolicyVersion, as JSON
-	CommandExplain        = "policy.explain"  // policy, cost, name=value...: []RuleState, as JSON
-	CommandOverride       = "policy.override" // policy, rule, ttl, limits joined by ";", name=value...
-	CommandPolicyReset    = "policy.reset"    // policy, rule or "", name=value...
-	CommandSignal         = "signal"          // name, name=value...
+	CommandPolicySet      = "policy.set"            // text, user, expected version or "", optional message: the version
+	CommandPolicyRollback = "policy.rollback"       // version, user: the new version
+	CommandPolicyGet      = "policy.get"            // version or "": the version and its text
+	CommandPolicyList     = "policy.list"           // the names, as JSON
+	CommandPolicyHistory  = "policy.history"        // []PolicyVersion, as JSON
+	CommandExplain        = "policy.explain"        // policy, cost, name=value...: []RuleState, as JSON
+	CommandOverride       = "policy.override"       // policy, rule, ttl, limits joined by ";", name=value...
+	CommandPolicyReset    = "policy.reset"          // policy, rule or "", name=value...
+	CommandNotedOverride  = "policy.override.noted" // policy, rule, ttl or "", limits or "unlimited", note, name=value...; it says what it drops
+	CommandNotedReset     = "policy.reset.noted"    // policy, rule or "", note, name=value...
+	CommandSignal         = "signal"                // name, name=value...
 )
 
 var commands = map[string]*command{
@@ -47,11 +49,32 @@ var commands = map[string]*command{
 	CommandPolicyList:     {since: fsm.VersionTxn, readOnly: true, run: (*Round).listPolicies},
 	CommandPolicyHistory:  {since: fsm.VersionTxn, readOnly: true, run: (*Round).policyHistory},
 	CommandExplain:        {since: fsm.VersionTxn, args: 2, readOnly: true, run: onPolicy(1, (*Round).explain)},
-	CommandOverride:       {since: fsm.VersionTxn, args: 4, frees: true, run: onPolicy(3, (*Round).setOverride)},
+	CommandOverride:       {since: fsm.VersionTxn, args: 4, frees: true, run: onKey(2, (*Round).setOverride)},
+	CommandNotedOverride:  {since: fsm.VersionOperations, args: 5, frees: true, run: onKey(3, (*Round).setOverride)},
+	CommandNotedReset:     {since: fsm.VersionOperations, args: 3, frees: true, run: onPolicy(2, (*Round).resetCaller)},
+	CommandBan:            {since: fsm.VersionOperations, args: 3, frees: true, run: fallible((*Round).addBan)},
+	CommandUnban:          {since: fsm.VersionOperations, args: 2, frees: true, run: fallible((*Round).removeBan)},
+	CommandCreditAdd:      {since: fsm.VersionOperations, args: 6, frees: true, run: onKey(4, (*Round).addCredit)},
+	CommandCreditRevoke:   {since: fsm.VersionOperations, args: 4, frees: true, run: onKey(2, (*Round).revokeCredit)},
+	CommandCreditList:     {since: fsm.VersionOperations, args: 2, readOnly: true, run: onKey(0, (*Round).listCredits)},
+	CommandCancelOfRule:   {since: fsm.VersionOperations, args: 4, frees: true, run: onKey(2, (*Round).cancelOfRule)},
+	CommandCancelOfKey:    {since: fsm.VersionOperations, args: 3, frees: true, run: fallible((*Round).cancelOfKey)},
+	CommandEvents:         {since: fsm.VersionOperations, args: 4, readOnly: true, run: fallible((*Round).events)},
 	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*Round).resetCaller)},
 	CommandCommitted:      {since: fsm.VersionAsync, args: 2, readOnly: true, run: (*Round).committed},
 	commandAbandon:        {since: fsm.VersionTxn, args: 2, run: (*Round).abandonHold},
 	CommandSignal:         {since: fsm.VersionTxn, args: 1, frees: true, run: (*Round).signal},
+}
+
+// fallible makes a command whose error is one in its arguments.
+func fallible(run func(*Round, *Call, [][]byte) (Reply, error)) func(*Round, *Call, [][]byte) Reply {
+	return func(r *Round, c *Call, args [][]byte) Reply {
+		reply, err := run(r, c, args)
+		if err != nil {
+			c.fail(Invalid, "ERR "+err.Error())
+		}
+		return reply
+	}
 }
 
 var unknownCommand command
@@ -131,7 +154,7 @@ func validateCommand(c *Call, maxHold int64) error {
 }
 
 func commandLevel(c *Call) uint8 {
-	if doc := c.Body.document; doc != nil && (doc.UsesAlways || doc.UsesDurability) || len(c.message()) > 0 {
+	if doc := c.Body.document; doc != nil && (doc.UsesAlways || doc.NeedsLevel4) || len(c.message()) > 0 {
 		return fsm.VersionAlways
 	}
 	return c.command().since

@@ -13,6 +13,7 @@
 package engine
 
 import (
+	"sync/atomic"
 	"time"
 
 	"limitd/algo"
@@ -40,6 +41,7 @@ type Engine struct {
 	docs     Compiler
 	limits   Limits
 	fallback fallback
+	shapes   atomic.Pointer[shapeCache]
 }
 
 // New returns an engine over the applied state of f.

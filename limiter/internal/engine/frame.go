@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -56,7 +57,9 @@ var errFrame = errors.New("damaged frame")
 func AppendRequest(dst []byte, version uint8, calls []Call) []byte {
 	dst = append(dst, version)
 	if version >= frameV3 {
-		dst = senderOf(calls).append(dst)
+		var who sender
+		who.find(calls)
+		dst = who.append(dst)
 	}
 	return appendCalls(dst, version, calls)
 }
@@ -376,23 +379,25 @@ func (r *frameReader) key() []byte { return r.bytes(fsm.MaxKey) }
 type sender struct {
 	owner Owner
 	user  *auth.User // set if the user is restricted and settles a hold
+	actor string     // the user's name, if a call administers
 }
 
-func senderOf(calls []Call) (who sender) {
-	for i := 0; i < len(calls) && who.user == nil; i++ {
+func (who *sender) find(calls []Call) {
+	for i := range calls {
 		switch c := &calls[i]; c.Op {
 		case Exec:
-			who = senderOf(c.sub())
+			who.find(c.sub())
 		case Settle:
-			who.user = c.Body.User
+			who.user = cmp.Or(who.user, c.Body.User)
+		case Command:
+			who.actor = cmp.Or(who.actor, c.Body.Actor)
 		}
 		who.owner = calls[0].Owner
 	}
-	return who
 }
 
 func (who sender) append(dst []byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(who.owner))
+	dst = appendString(binary.AppendUvarint(dst, uint64(who.owner)), who.actor)
 	if who.user == nil || !who.user.Scoped() {
 		return append(dst, 0)
 	}
@@ -400,7 +405,7 @@ func (who sender) append(dst []byte) []byte {
 }
 
 func (r *frameReader) readSender() {
-	r.owner = Owner(r.uvarint())
+	r.owner, r.actor = Owner(r.uvarint()), string(r.bytes(auth.MaxName))
 	if r.byte() == 1 {
 		r.user = &auth.User{Keys: r.patterns(), Policies: r.patterns()}
 	}

@@ -163,6 +163,7 @@ var commandArgs = codec{
 	},
 	func(r *frameReader, c *Call) {
 		c.Body = NewCommand()
+		c.Body.Actor = r.actor
 		for n := r.count(maxFrameKeys); n > 0 && !r.bad; n-- {
 			c.Body.Args = append(c.Body.Args, r.bytes(fsm.MaxState))
 		}

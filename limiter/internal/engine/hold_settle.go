@@ -25,6 +25,10 @@ func (r *Round) settle(c *Call) {
 		c.Status = Forbidden
 		return
 	}
+	if q.Action == Commit && h.ns == policySpace && r.document().Err == errCompiling {
+		c.fail(TryAgain, errCompiling.Error()) // its rules say what is recorded
+		return
+	}
 	r.atomically(c, func() {
 		if q.Action == Renew {
 			r.renew(c, h)
@@ -108,15 +112,20 @@ func (r *Round) optionally(c *Call, optional bool, fn func()) {
 func (r *Round) commitClaim(c *Call, ns uint8, cl *claim) {
 	q, k := &c.Body.Hold, r.tx.Key(ns, cl.key)
 	failed := cl.Charge == policy.ChargeFailure && q.Outcome == Failure
+	a, limits := account{key: k}, make([]algo.Limit, len(cl.limits))
+	for i := range limits {
+		limits[i] = cl.limits[i].Limit
+	}
+	if ns == policySpace {
+		r.openAccount(&a, r.document().RuleOf(cl.key), limits, !cl.optional)
+	}
 	for i := 0; i < len(cl.limits) && c.Status == OK; i++ {
 		switch l := &cl.limits[i]; {
 		case l.Algorithm == algo.Concurrent:
 		case cl.ResetOnSuccess && q.Outcome == Success:
 			r.remove(c, k, l.Ident())
 		case cl.cost > 0 && (failed || cl.Charge == policy.ChargeCommit):
-			var v algo.Verdict
-			r.apply(c, k, &l.Limit, cl.cost, 0, true, &v)
-			r.blockIfExhausted(c, k, &cl.Terms, v.Remaining)
+			r.blockIfExhausted(c, k, &cl.Terms, r.chargeLimit(c, &a, &limits[i], cl.cost, true, &algo.Verdict{}))
 			q.Overrun = q.Overrun || cl.cost > l.units && !cl.optional
 		}
 	}

@@ -57,7 +57,7 @@ func (r *Round) flush(c *Call) {
 
 func (r *Round) flushAll(c *Call) {
 	r.barrier = true
-	c.Status = statusOf(r.tx.ClearBelow(overrideSpace))
+	c.Status = statusOf(r.tx.ClearBelow(eventSpace))
 	r.agreed(c)
 }
 

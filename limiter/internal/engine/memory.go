@@ -23,7 +23,7 @@ const recordOverhead = 40
 // rules get no reserve, so they cannot use up that of the enforced ones.
 func (r *Round) reserveFor(c *Call, k txn.Key) int64 {
 	switch {
-	case k.NS == overrideSpace:
+	case k.NS >= creditSpace:
 		return 0
 	case c.Op == Check && !r.optional:
 		return adminReserve
@@ -33,13 +33,13 @@ func (r *Round) reserveFor(c *Call, k txn.Key) int64 {
 
 // room checks a write that makes a record grow by that many bytes against the configured
 // bounds, and counts it. The bounds do not apply to settling a hold, whose work is done, or
-// to the system namespace, which has its own.
+// to the system and event namespaces, which have their own.
 func (r *Round) room(c *Call, k txn.Key, grown int, isNew bool) Status {
 	bytes := int64(max(0, grown))
 	if isNew {
 		bytes += int64(len(k.Name)) + recordOverhead
 	}
-	if c.Op == Settle || k.NS == systemSpace || r.share > 0 {
+	if c.Op == Settle || k.NS == systemSpace || k.NS == eventSpace || r.share > 0 {
 		r.added += bytes
 		return OK
 	}

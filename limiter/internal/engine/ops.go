@@ -20,7 +20,7 @@ const (
 	Type               // N = the type of Key, see TypeName; 0 if it holds no state
 	TTL                // N = ns until Key means nothing, NoKey if it holds no state; for data, see TTLMillis
 	Flush              // remove all records of NS
-	FlushAll           // remove all records except policies, overrides and signals
+	FlushAll           // remove all records except policies and what was set or recorded under them
 	TakeAll            // decide all Parts: all are charged, or none is
 	List               // Parts = the records of Key
 	Exec               // run Body.Calls in order, in one round and one entry
@@ -73,7 +73,7 @@ func init() {
 			readOnly: func(c *Call) bool { return c.Cost == 0 || c.Peek },
 			frees:    func(c *Call) bool { return c.Cost < 0 },
 			early:    func(c *Call) bool { return c.Cost >= 0 },
-			level:    func(c *Call) uint8 { return fsm.VersionTxn * oneIf(c.Limit.Extended() || c.CountRefund) },
+			level:    func(c *Call) uint8 { return max(limitLevel(&c.Limit), fsm.VersionTxn*oneIf(c.CountRefund)) },
 			variant:  func(c *Call) uint64 { return uint64(c.Limit.Algorithm)<<1 | uint64(oneIf(c.Cost < 0)) },
 			digest:   func(b []byte, c *Call) []byte { return appendLimited(b, c.Key, &c.Limit, c.Cost) },
 			trace:    traceTake, args: takeArgs, answer: takeAnswer,
@@ -118,6 +118,7 @@ func init() {
 		},
 		Lease: {
 			name: "lease", since: fsm.VersionTxn, decides: true, exec: (*Round).lease, local: (*Round).leaseLocally,
+			level:    func(c *Call) uint8 { return limitLevel(&c.Limit) },
 			validate: validateLease, key: ownKeys, count: countLease, args: leaseArgs, answer: leaseAnswer,
 		},
 	}
@@ -244,6 +245,11 @@ func Level(c *Call) uint8 {
 		v = max(v, op.level(c))
 	}
 	return v
+}
+
+// limitLevel is the entry version that all members must read to decode a limit, or 0.
+func limitLevel(l *algo.Limit) uint8 {
+	return max(fsm.VersionTxn*oneIf(l.Extended()), fsm.VersionOperations*oneIf(l.Cyclic()))
 }
 
 // blocked reports whether the call asks a zero limit, whose answer depends on no state.

@@ -35,6 +35,7 @@ type Item struct {
 	Result
 
 	plan policy.Plan
+	ban  Result // of the ban that denies it, if its Reason is policy.Banned
 }
 
 // Result is the verdict of one limit of one rule. Limit and Remaining are [Unlimited] if no
@@ -53,8 +54,14 @@ const Unlimited = -1
 
 var unlimited = Result{Verdict: algo.Verdict{Allowed: true, Limit: Unlimited, Remaining: Unlimited}, Reason: policy.OK}
 
-// merge keeps the denial with the longest wait, or else the least remaining and the longest delay.
+// merge keeps a ban, the denial with the longest wait, or else the least remaining and the longest delay.
 func (r *Result) merge(x *Result) {
+	if banned := x.Reason == policy.Banned; banned != (r.Reason == policy.Banned) {
+		if banned {
+			*r = *x
+		}
+		return
+	}
 	delay := max(r.Delay, x.Delay)
 	// As unsigned numbers, Never and Unlimited are the largest.
 	if !x.Allowed && (r.Allowed || uint64(x.RetryAfter) > uint64(r.RetryAfter)) ||

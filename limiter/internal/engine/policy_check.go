@@ -105,13 +105,15 @@ func (r *Round) peekCheck(c *Call) {
 	if p == nil {
 		return
 	}
-	if err := c.plan(p); err != nil {
-		c.fail(Invalid, "ERR "+err.Error()+"; not charged")
+	banned := r.findBans(p, k.Items)
+	invalid := c.plan(p)
+	if invalid != nil && !banned { // some gateways admit a call that fails
+		c.fail(Invalid, "ERR "+invalid.Error()+"; not charged")
 		return
 	}
 	c.At, k.Version, k.Headers, r.steps = r.now, r.version, p.Headers, r.steps[:0]
 	r.overridden, k.Recorded = r.overridden[:0], false
-	for i := range k.Items {
+	for i := 0; i < len(k.Items) && invalid == nil; i++ {
 		it := &k.Items[i]
 		for j := range it.plan.Steps {
 			r.steps = append(r.steps, step{Step: &it.plan.Steps[j], item: i, peek: c.Peek || it.Peek})
@@ -165,6 +167,9 @@ func (r *Round) summarise(c *Call, of func(*step) *Result) {
 	for i := range k.Items {
 		if k.Items[i].Result = unlimited; k.Items[i].plan.Exempt {
 			k.Items[i].Reason = policy.Exempt
+		}
+		if k.Items[i].ban.Reason == policy.Banned {
+			k.Items[i].Result = k.Items[i].ban
 		}
 	}
 	for i := range r.steps {
@@ -232,12 +237,13 @@ func (r *Round) recordStep(c *Call, s *step) {
 	}
 	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
 		l, v := &s.limits[i], algo.Verdict{}
-		_, left := r.charge(c, s.key, l, cost, 0, cost > 0, &v)
+		left := r.chargeLimit(c, &s.account, l, cost, cost > 0, &v)
 		if s.Cost > 0 {
 			r.blockIfExhausted(c, s.key, &s.Rule.Terms, left)
 		}
 		r.note(&after, s, l, &v)
 	}
+	r.noteProfile(c, s)
 	denial := s.before
 	switch {
 	case c.Status != OK:

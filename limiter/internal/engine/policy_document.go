@@ -145,6 +145,11 @@ func (r *Round) storeDocument(c *Call, text []byte, v PolicyVersion) Reply {
 	r.put(c, k, numbered(textIdent, v.Version), text, forever)
 	r.remove(c, k, numbered(versionIdent, v.Version-KeptVersions))
 	r.remove(c, k, numbered(textIdent, v.Version-KeptVersions))
+	e := Event{Type: EventPolicy, Value: v.Version, User: v.User, Note: v.Message, Detail: fmt.Sprint("version ", v.Version)}
+	if v.RollbackOf > 0 {
+		e.Detail += fmt.Sprint(", a rollback to ", v.RollbackOf)
+	}
+	r.emit(c, e)
 	r.doc = nil
 	r.e.docs.Use(doc)
 	return Reply{Type: ReplyInt, Int: v.Version}

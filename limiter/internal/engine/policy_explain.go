@@ -57,6 +57,13 @@ func (r *Round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 		return Reply{}, err
 	}
 	rules := []RuleState{}
+	if caller := []Item{{Attrs: attrs}}; r.findBans(p, caller) {
+		ban := &caller[0].ban
+		rules = append(rules, RuleState{
+			Mode: policy.Enforce.String(), Result: "deny", Reason: ban.Reason.String(), Key: policy.FormatKey(ban.Key),
+			RetryAfterMS: Millis(ban.RetryAfter), Limits: []LimitState{}, Notes: []string{"a ban denies the call, whatever the rules say"},
+		})
+	}
 	charged := map[string]int64{} // rules of one budget must fit together
 	for i := range plan.Steps {
 		s := &step{Step: &plan.Steps[i]}
@@ -85,8 +92,9 @@ func (r *Round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 
 func (r *Round) usage(s *step) []LimitState {
 	all := []LimitState{}
-	for _, l := range s.limits {
-		v := r.peek(s.key, &l, 0)
+	for i := 0; i < len(s.limits) && !s.unlimited; i++ {
+		l := &s.limits[i]
+		v := r.peekLimit(&s.account, l, 0)
 		all = append(all, LimitState{l.String(), v.Limit, v.Remaining, r.held(s.key, l.HeldIdent()).units, Millis(v.ResetAfter)})
 	}
 	return all
@@ -100,7 +108,13 @@ func (r *Round) notes(s *step) []string {
 		}
 	}
 	seconds := func(ns int64) time.Duration { return time.Duration(algo.CeilSeconds(max(0, ns))) * time.Second }
-	add(s.overrideUntil > 0, "override expires in %v", seconds(s.overrideUntil-r.now))
+	add(s.unlimited, "an override lifts the limits")
+	add(s.overrideUntil == forever, "override has no expiry")
+	if s.credited != nil {
+		credits := r.balance(&s.account, s.credited).credits(r.now)
+		add(credits > 0, "%d credits are left", credits)
+	}
+	add(s.overrideUntil > 0 && s.overrideUntil < forever, "override expires in %v", seconds(min(s.overrideUntil-r.now, policy.MaxDuration)))
 	add(rule.MaxCost >= 0 && s.Cost > rule.MaxCost, "cost is above max_cost = %d", rule.MaxCost)
 	add(rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.banned, `charge = "force" admits any cost above 0`)
 	add(rule.Gaps != nil && rule.Charge == policy.ChargeFailure && r.attemptWait(s) > 0, "an attempt is still open")

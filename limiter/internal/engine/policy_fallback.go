@@ -36,14 +36,14 @@ type Outage struct {
 	Voters func() int // may be nil
 }
 
-// Degrade answers an undecided Check if its policy allows that. It uses the document,
+// Degrade answers an undecided Check if its policy allows that, or if it is banned. It uses the document, bans,
 // overrides, blocks and signals that this node has applied. If the cluster may yet create a hold
 // for the check, it returns the call that cancels it.
 func (e *Engine) Degrade(c *Call, o Outage) (cancel *Call) {
 	applied, k := e.reader(o.Now), c.Body.Check
 	applied.patience = UntilCompiled
 	p := applied.document().Policies[string(k.Policy)]
-	if p == nil || p.OnError == policy.FailClosed {
+	if p == nil || p.OnError == policy.FailClosed && (c.Status == InDoubt || !applied.findBans(p, k.Items)) {
 		return nil
 	}
 	mayHold := c.Status == InDoubt && c.Reserves()

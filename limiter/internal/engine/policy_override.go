@@ -19,6 +19,16 @@ const MaxOverrides = 1_000_000
 // overrideSeparator separates the limits of an override. No limit contains it.
 var overrideSeparator = []byte(";")
 
+// noteSeparator precedes the user and the note of an override, from fsm.VersionOperations on.
+var noteSeparator = []byte{0}
+
+// An override with unlimitedText in place of its limits lifts them. Calendar limits stay, with a
+// size of countOnly, so that usage is still counted.
+const (
+	unlimitedText = "unlimited"
+	countOnly     = 10_000_000_000_000
+)
+
 // override sets the step's limits from its key's override, and reports whether it has one.
 // An override that a later version of the rule cannot use is ignored, unless it is a ban.
 func (r *Round) override(s *step) bool {
@@ -30,7 +40,17 @@ func (r *Round) override(s *step) bool {
 	if !ok {
 		return false
 	}
+	b, _, _ = bytes.Cut(b, noteSeparator)
 	from, usable := len(r.overridden), true
+	if s.unlimited = string(b) == unlimitedText; s.unlimited {
+		for i := range s.Limits {
+			if s.Limits[i].Dated() {
+				r.overridden = append(r.overridden, r.resized(&s.Limits[i], countOnly))
+			}
+		}
+		s.limits, s.overrideUntil = r.overridden[from:], expiry
+		return true
+	}
 	for text := range bytes.SplitSeq(b, overrideSeparator) {
 		l, err := r.e.limits.Parse(text)
 		r.overridden = append(r.overridden, l)
@@ -48,6 +68,9 @@ func (r *Round) override(s *step) bool {
 
 // NoEffect separates the OK of an override that limits no call from the reason.
 const NoEffect = ", but it has no effect while "
+
+// Drops separates the OK of a [CommandNotedOverride] from the limits that no longer apply.
+const Drops = ", and it drops "
 
 // attrsOf reads name=value arguments.
 func attrsOf(args [][]byte) ([]policy.Attr, error) {
@@ -79,44 +102,81 @@ func onPolicy(n int, run func(*Round, *Call, *policy.Policy, [][]byte, []policy.
 	}
 }
 
-// setOverride takes the rule, the ttl, and the limits joined by semicolons. Without a ttl it
-// deletes, and replies with the number deleted.
-func (r *Round) setOverride(c *Call, p *policy.Policy, args [][]byte, attrs []policy.Attr) (Reply, error) {
-	rule, err := p.Rule(string(args[0]))
-	if err != nil {
-		return Reply{}, err
+// setOverride takes the ttl, the limits joined by semicolons, and in its newer form a note. Without
+// both of the first it deletes, and replies with the number deleted.
+func (r *Round) setOverride(c *Call, rule *policy.Rule, name []byte, args [][]byte) (Reply, error) {
+	ttl, limits, noted := args[0], args[1], len(args) > 2
+	e := Event{Type: EventOverrideDelete, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(name)}
+	if noted {
+		e.Note = string(args[2])
 	}
-	name, err := p.KeyOf(rule, attrs)
-	if err != nil {
+	if err := CheckNote(e.Note); err != nil {
 		return Reply{}, err
 	}
 	k, ident := r.tx.Key(overrideSpace, name), overrideIdent(rule.ScopeHash)
 	_, _, exists := r.tx.Get(k, ident)
-	if len(args[1]) == 0 && len(args[2]) == 0 {
-		r.remove(c, k, ident)
+	if len(ttl) == 0 && len(limits) == 0 {
+		if r.remove(c, k, ident); exists {
+			r.emit(c, e)
+		}
 		return Reply{Type: ReplyInt, Int: int64(oneIf(exists))}, nil
 	}
-	ttl, err := algo.ParseDuration(string(args[1]), policy.MaxDuration)
-	if err != nil {
-		return Reply{}, errors.New("TTL must be a number and a unit, such as 30d, up to 520 weeks")
+	expiry, err := r.expiryOf(ttl)
+	if !noted && len(ttl) == 0 {
+		err = errors.New("TTL must be a number and a unit, such as 30d, up to 520 weeks")
 	}
-	if err := rule.CheckOverride(bytes.Split(args[2], overrideSeparator)); err != nil {
+	if err == nil && (!noted || string(limits) != unlimitedText) {
+		err = rule.CheckOverride(bytes.Split(limits, overrideSeparator))
+	}
+	if err != nil {
 		return Reply{}, err
 	}
 	if !exists && r.tab.Len(overrideSpace)+r.overrides >= MaxOverrides {
 		return Reply{}, fmt.Errorf("there are already %d overrides; delete some, or use tiers", MaxOverrides)
 	}
 	r.overrides++
-	r.put(c, k, ident, args[2], r.now+ttl)
-	s := step{Step: &policy.Step{Rule: rule, Key: name}}
-	r.override(&s)
-	if why := r.document().Ineffective(rule, name, s.banned); why != "" {
-		return Reply{Type: ReplyStatus, Text: "OK" + NoEffect + why}, nil
+	value := limits
+	if r.turn.Version >= fsm.VersionOperations {
+		value = slices.Concat(limits, noteSeparator, []byte(c.Body.Actor), noteSeparator, []byte(e.Note))
 	}
-	return Reply{Type: ReplyStatus, Text: "OK"}, nil
+	r.put(c, k, ident, value, expiry)
+	s := step{Step: &policy.Step{Rule: rule, Key: name, Limits: rule.Limits}}
+	r.override(&s)
+	if slices.ContainsFunc(s.limits, algo.Limit.Cyclic) && r.turn.Version < fsm.VersionOperations {
+		c.Status = NeedsUpgrade
+	}
+	e.Type, e.Detail = EventOverride, strings.ReplaceAll(string(limits), ";", " and ")+r.lasting(expiry)
+	r.emit(c, e)
+	text := "OK"
+	if why := r.document().Ineffective(rule, name, s.banned); why != "" {
+		text += NoEffect + why
+	} else if dropped := r.dropped(&s); noted && dropped != "" {
+		text += Drops + dropped
+	}
+	return Reply{Type: ReplyStatus, Text: text}, nil
 }
 
-// resetCaller takes a rule, or "" for all that count the caller alone. It replies with the
+// dropped names the limits that cease to apply to the key of an overridden step. The caller's tier
+// is known only if they have been charged lately, so otherwise it looks at all tiers.
+func (r *Round) dropped(s *step) string {
+	sets := s.Rule.LimitSets()
+	if tier := r.profile(r.tx.Key(policySpace, s.Key)).Tier; len(tier) > 0 {
+		sets = [][]algo.Limit{s.Rule.LimitsOf(tier)}
+	}
+	var names []string
+	for _, l := range slices.Concat(sets...) {
+		replaced := slices.ContainsFunc(s.limits, func(other algo.Limit) bool { return bytes.Equal(other.Ident(), l.Ident()) })
+		if !s.banned && (s.unlimited || !replaced) && !slices.Contains(names, l.String()) {
+			names = append(names, l.String())
+		}
+	}
+	if len(names) > 2*policy.MaxLimits {
+		names = append(names[:2*policy.MaxLimits], "others")
+	}
+	return strings.Join(names, " and ")
+}
+
+// resetCaller takes a rule, or "" for all that count the caller alone, and perhaps a note. It replies with the
 // number of rules that had state. Live holds stay, because their work is still running.
 func (r *Round) resetCaller(c *Call, p *policy.Policy, args [][]byte, attrs []policy.Attr) (Reply, error) {
 	rules, err := p.CallerRules(attrs)
@@ -127,7 +187,10 @@ func (r *Round) resetCaller(c *Call, p *policy.Policy, args [][]byte, attrs []po
 	if err != nil {
 		return Reply{}, err
 	}
-	reply := Reply{Type: ReplyInt}
+	reply, note := Reply{Type: ReplyInt}, string(bytes.Join(args[1:], nil))
+	if err := CheckNote(note); err != nil {
+		return Reply{}, err
+	}
 	for _, rule := range rules {
 		name, err := p.KeyOf(rule, attrs)
 		if err != nil {
@@ -137,7 +200,9 @@ func (r *Round) resetCaller(c *Call, p *policy.Policy, args [][]byte, attrs []po
 		if rule.Mode == policy.Enforce {
 			cleared += r.clearCounters(c, name)
 		}
-		reply.Int += int64(min(1, cleared))
+		if reply.Int += int64(min(1, cleared)); cleared > 0 {
+			r.emit(c, Event{Type: EventReset, Policy: p.Name, Rule: rule.Name, Key: policy.FormatKey(name), Note: note})
+		}
 	}
 	return reply, nil
 }
@@ -146,7 +211,7 @@ func (r *Round) clearCounters(c *Call, name []byte) int {
 	k := r.tx.Key(policySpace, name)
 	var idents [][]byte
 	r.tx.Range(k, func(ident []byte, _ txn.Value) {
-		if ident[0] != algo.HeldKind {
+		if ident[0] != algo.HeldKind && ident[0] != profileIdent[0] {
 			idents = append(idents, bytes.Clone(ident))
 		}
 	})
@@ -161,22 +226,46 @@ type Override struct {
 	Rule        string   `json:"rule"`
 	Key         string   `json:"key"`
 	Limits      []string `json:"limits"`
-	ExpiresInMS int64    `json:"expires_in_ms"`
+	ExpiresInMS int64    `json:"expires_in_ms"` // -1: never
+	Policy      string   `json:"policy"`
+	User        string   `json:"user"`
+	Note        string   `json:"note"`
 }
 
 // Overrides returns up to about 1,000 overrides of a policy from this node's state, and the
-// next cursor, as Scan does.
+// next cursor, as Scan does. If p is nil, it lists those of all policies, and a budget's only once.
 func (e *Engine) Overrides(p *policy.Policy, cursor uint64, now int64) ([]Override, uint64) {
-	tab, list := e.f.Table(), []Override{}
-	names, next := tab.Scan(overrideSpace, cursor, 1000, now)
-	for _, name := range names {
-		i := slices.IndexFunc(p.Rules, func(r *policy.Rule) bool { return r.Counts(name) })
-		if i < 0 {
-			continue
+	r, list := e.reader(now), []Override{}
+	r.patience = UntilCompiled
+	next := r.scan(overrideSpace, cursor, pageKeys, func(name []byte) {
+		rule := r.document().RuleOf(name)
+		if p != nil {
+			rule = p.RuleOf(name)
 		}
-		tab.Records(tab.Hash(overrideSpace, name), overrideSpace, name, func(x fsm.Record) {
-			list = append(list, Override{p.Rules[i].Name, policy.FormatKey(name), strings.Split(string(x.State), string(overrideSeparator)), Millis(x.Expiry - now)})
-		})
-	}
+		if rule != nil && rule.Fits(name) {
+			list = r.appendOverride(list, rule, name)
+		}
+	})
 	return list, next
+}
+
+// OverridesOn returns a caller's overrides under a policy, from this node's state.
+func (e *Engine) OverridesOn(p *policy.Policy, attrs []policy.Attr, now int64) (list []Override) {
+	r := e.reader(now)
+	for _, rule := range p.Rules {
+		if name, err := p.KeyOf(rule, attrs); err == nil {
+			list = r.appendOverride(list, rule, name)
+		}
+	}
+	return list
+}
+
+func (r *Round) appendOverride(list []Override, rule *policy.Rule, name []byte) []Override {
+	b, expiry, ok := r.tx.Get(r.tx.Key(overrideSpace, name), overrideIdent(rule.ScopeHash))
+	if !ok {
+		return list
+	}
+	fields := append(strings.SplitN(string(b), string(noteSeparator), 3), "", "")
+	limits := strings.Split(fields[0], string(overrideSeparator))
+	return append(list, Override{rule.Name, policy.FormatKey(name), limits, r.millisUntil(expiry), rule.Policy, fields[1], fields[2]})
 }

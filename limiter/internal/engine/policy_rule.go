@@ -13,13 +13,14 @@ import (
 // step is a matching rule during a check.
 type step struct {
 	*policy.Step
-	item          int
-	peek          bool
-	key           txn.Key
+	item int
+	peek bool
+	account
 	limits        []algo.Limit // in force for this key
 	overrideUntil int64        // 0: no override
 	inGap         bool         // the key has to wait out a gap
 	banned        bool         // the override has a zero limit
+	unlimited     bool         // the override lifts the limits; those that are left only count
 	ahead         int64        // for explain: what earlier steps of the call charge to the same counters
 	before, after Result       // of the two passes
 }
@@ -43,6 +44,10 @@ func (r *Round) resolve(s *step) {
 		}
 		s.limits = shares
 	}
+	if s.Rule.Anchor != "" {
+		r.anchor(s)
+	}
+	r.openAccount(&s.account, s.Rule, s.limits, s.Mode == policy.Enforce && !s.unlimited)
 }
 
 func (r *Round) resized(l *algo.Limit, n int64) algo.Limit {
@@ -56,6 +61,9 @@ func (r *Round) resized(l *algo.Limit, n int64) algo.Limit {
 
 // note merges the verdict of one limit into a result of the step.
 func (r *Round) note(into *Result, s *step, l *algo.Limit, v *algo.Verdict) {
+	if s.unlimited && v.Allowed {
+		return
+	}
 	x := Result{Verdict: *v, Rule: s.Rule.Name, Reason: policy.OK, Quota: l.PerPeriod(), Window: l.PeriodLength(), Interval: l.Interval}
 	if start, end, ok := l.CalendarWindow(r.now + r.offset); ok {
 		x.Window = end - start
@@ -92,7 +100,7 @@ func (r *Round) peekStep(s *step) {
 		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
 			cost = 1 // asks whether anything is left
 		}
-		v := r.peek(s.key, l, cost)
+		v := r.peekLimit(&s.account, l, cost)
 		if v.RetryAfter == algo.Never && rule.Adaptive != nil && s.overrideUntil == 0 && cost <= rule.Adaptive.Max {
 			v.RetryAfter = signalRetry // the limit may rise again
 		}
@@ -147,7 +155,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		l, v := &s.limits[i], algo.Verdict{}
 		cost := s.CostFor(l)
 		if later || h != nil && passed && l.Algorithm == algo.Concurrent {
-			if v = r.peek(s.key, l, cost); v.Allowed {
+			if v = r.peekLimit(&s.account, l, cost); v.Allowed {
 				limits, v.Remaining = append(limits, r.hold(c, s.key, l, cost, h.until)), v.Remaining-cost
 			}
 		} else {
@@ -157,13 +165,16 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 			if !passed {
 				continue
 			}
-			if _, left := r.charge(c, s.key, l, cost, 0, t.Charge == policy.ChargeForce && cost > 0, &v); cost > 0 {
+			if left := r.chargeLimit(c, &s.account, l, cost, t.Charge == policy.ChargeForce && cost > 0, &v); cost > 0 {
 				r.blockIfExhausted(c, s.key, t, left)
 			}
 		}
 		if r.note(&s.after, s, l, &v); !v.Allowed && c.Status == OK {
 			c.Status = overdrawn
 		}
+	}
+	if passed {
+		r.noteProfile(c, s)
 	}
 	if passed && s.Cost > 0 && !(later && t.Charge == policy.ChargeFailure) {
 		r.startGap(c, s.key, t)
@@ -214,6 +225,7 @@ func (r *Round) blockIfExhausted(c *Call, k txn.Key, t *policy.Terms, left int64
 	if p := r.penalty(k, blockIdent); p.Until <= r.now {
 		p = p.Next(t.Block, r.now)
 		r.put(c, k, blockIdent, appendVarints(r.next[:0], p.Count, p.Until), p.Until+t.Forget)
+		r.emitAbout(c, k.Name, Event{Type: EventBlock, Value: p.Count, Detail: "for " + algo.FormatDuration(p.Until-r.now)})
 	}
 }
 

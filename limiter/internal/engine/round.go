@@ -65,13 +65,15 @@ type policyState struct {
 
 	patience time.Duration // for a document that is being compiled; see Compiler
 
-	overrides, signals int // added by this round
+	overrides, signals int    // added by this round
+	bans, grants       int    // likewise
+	banKey             []byte // memory for looking up bans
 	steps              []step
-	overridden         []algo.Limit // memory of the steps' overrides
+	overridden         []algo.Limit // memory of the steps' overridden and anchored limits
 }
 
 func (p *policyState) reset(tx *txn.Txn) {
-	*p = policyState{system: tx, steps: p.steps[:0], overridden: p.overridden[:0]}
+	*p = policyState{system: tx, steps: p.steps[:0], overridden: p.overridden[:0], banKey: p.banKey}
 }
 
 // NewRound returns a round, which can be begun any number of times.
@@ -208,7 +210,11 @@ func statusOf(err error) Status {
 const (
 	holdSpace     = 32  // added to a namespace for the holds on its limits
 	policySpace   = 48  // counters of policy rules
-	overrideSpace = 254 // FLUSHALL keeps this one and the next
+	eventSpace    = 250 // FLUSHALL keeps this one and the following
+	meterSpace    = 251 // totals of calendar periods
+	creditSpace   = 252
+	banSpace      = 253
+	overrideSpace = 254
 	systemSpace   = 255 // policy documents, signals and adapted limits
 )
 
@@ -221,6 +227,7 @@ var (
 	versionIdent = []byte{244}
 	textIdent    = []byte{245}
 	levelIdent   = []byte{246}
+	profileIdent = []byte{250}
 	receiptIdent = []byte{249}
 	signalIdent  = []byte{fsm.CountedIdent, 3}
 )

@@ -59,6 +59,9 @@ func (h *scriptHost) run(args [][]byte) Reply {
 	if text := h.forbidden(c); text != "" {
 		return data.Error(text)
 	}
+	if c.Op == Take && limitLevel(&c.Limit) > r.turn.Version {
+		return data.Error(NeedsUpgrade.Error())
+	}
 	if c.Op == Command {
 		r.runCommand(c, false)
 	} else {

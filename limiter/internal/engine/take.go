@@ -290,7 +290,7 @@ func (r *Round) takeAllLocally(c *Call) bool {
 
 func partsLevel(c *Call) (v uint8) {
 	for i := range c.Parts {
-		v = max(v, fsm.VersionTxn*oneIf(c.Parts[i].Limit.Extended()))
+		v = max(v, limitLevel(&c.Parts[i].Limit))
 	}
 	return v
 }

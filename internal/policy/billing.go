@@ -1,0 +1,193 @@
+package policy
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"limitd/algo"
+)
+
+// Limits of the billing keys of a rule.
+const (
+	MaxNotify      = 8    // shares
+	MaxKeptPeriods = 1000 // closed periods of one limit
+	maxShare       = 1000 // percent; a forced charge can exceed a limit
+)
+
+// Billing holds the keys of a rule that concern its calendar periods.
+type Billing struct {
+	Anchor string  // the attribute that gives each caller's billing day, or ""
+	Keep   int64   // ns for which the total of a closed period is retained
+	Notify []int64 // shares of a limit in percent, ascending
+
+	anchorAttr int
+	yearly     bool // the anchor needs a month too
+}
+
+// Metered reports whether the totals of the rule's calendar periods are recorded.
+func (b *Billing) Metered() bool { return b.Keep > 0 || b.Notify != nil }
+
+func (b *Billing) sameBilling(other *Billing) bool {
+	return (b.Anchor == "") == (other.Anchor == "") && b.Keep == other.Keep && slices.Equal(b.Notify, other.Notify)
+}
+
+// Profile is what a call says about its limits, besides its key.
+type Profile struct {
+	Tier  []byte // empty: the default
+	Month time.Month
+	Day   int // of the anchor; 0: none
+}
+
+// LimitsOf returns the limits of a tier. An unknown one has the default's.
+func (r *Rule) LimitsOf(tier []byte) []algo.Limit {
+	if limits, ok := r.tiers[string(tier)]; ok {
+		return limits
+	}
+	return r.Limits
+}
+
+// Profiled reports whether the limits of a key depend on attributes that are not part of it.
+func (r *Rule) Profiled() bool { return r.tiers != nil || r.Anchor != "" }
+
+// LimitSets returns the limits of each tier.
+func (r *Rule) LimitSets() [][]algo.Limit {
+	sets := [][]algo.Limit{r.Limits}
+	for _, name := range slices.Sorted(maps.Keys(r.tiers)) {
+		sets = append(sets, r.tiers[name])
+	}
+	return sets
+}
+
+// SoleFixed returns the fixed limit to which credits apply, or nil unless there is exactly one.
+func SoleFixed(limits []algo.Limit) (sole *algo.Limit) {
+	for i := range limits {
+		if limits[i].Algorithm == algo.Fixed {
+			if sole != nil {
+				return nil
+			}
+			sole = &limits[i]
+		}
+	}
+	return sole
+}
+
+// TakesCredits reports whether credits can apply to a caller of some tier.
+func (r *Rule) TakesCredits() bool {
+	return slices.ContainsFunc(r.LimitSets(), func(limits []algo.Limit) bool { return SoleFixed(limits) != nil })
+}
+
+// RuleOf returns the rule that counts a key, or nil. For a budget it is the first enforced one.
+func (d *Document) RuleOf(key []byte) *Rule { return d.byScope[string(ScopeOf(key))] }
+
+// ScopeOf returns the part of a key that names its rule or budget.
+func ScopeOf(key []byte) []byte {
+	end := 0
+	for range 2 {
+		if end < len(key) {
+			end += 1 + int(key[end])
+		}
+	}
+	return key[:min(end, len(key))]
+}
+
+// RuleOf returns the rule of the policy that counts a key now, or nil.
+func (p *Policy) RuleOf(key []byte) *Rule {
+	scope := ScopeOf(key)
+	for _, r := range p.Rules {
+		if bytes.Equal(scope, r.Scope) || bytes.Equal(scope, r.OwnScope) {
+			return r
+		}
+	}
+	return nil
+}
+
+// Fits reports whether a key in the rule's scope has the attributes of its by. One from an
+// earlier version of the rule may not.
+func (r *Rule) Fits(key []byte) bool {
+	fields := keyFields(key)
+	for i, alternatives := range r.by {
+		if 2+2*i >= len(fields) || !slices.ContainsFunc(alternatives, func(f field) bool { return f.name == fields[2+2*i] }) {
+			return false
+		}
+	}
+	return len(fields) == 2+2*len(r.by)
+}
+
+// NamesOf returns the policy and the rule that a key was made for. A budget has no policy.
+func NamesOf(key []byte) (policy, rule string) {
+	fields := append(keyFields(ScopeOf(key)), "", "")
+	return fields[0], fields[1]
+}
+
+func (c *compiler) billing(r *Rule, n node) {
+	before := len(*n.problems)
+	anchor, keep, notify := n.get("anchor"), n.get("keep"), n.get("notify")
+	if r.Keep = keep.duration(0, MaxDuration); anchor.present() {
+		r.Anchor, r.anchorAttr = anchor.text(), c.attribute(anchor, anchor.text())
+		if a := c.policy.attrs[r.anchorAttr]; a.kind > lowerKind {
+			anchor.fail("%s has type %s; an anchor is a day or a date, so leave it text", a.name, kindNames[a.kind])
+		}
+	}
+	for _, item := range notify.items(MaxNotify) {
+		if share := item.integer(1, 1); share > maxShare {
+			item.fail("must be a percentage from 1 to %d", maxShare)
+		} else {
+			r.Notify = append(r.Notify, share)
+		}
+	}
+	r.Notify = slices.Compact(slices.Sorted(slices.Values(r.Notify)))
+
+	limits := slices.Concat(r.LimitSets()...)
+	has := func(is func(algo.Limit) bool) bool { return slices.ContainsFunc(limits, is) }
+	dated := has(func(l algo.Limit) bool { return l.Dated() })
+	r.yearly = has(algo.Limit.Yearly)
+	c.doc.NeedsLevel4 = c.doc.NeedsLevel4 || anchor.present() || keep.present() || notify.present() || has(algo.Limit.Cyclic)
+	switch {
+	case len(*n.problems) > before:
+	case anchor.present() && has(algo.Limit.Cyclic):
+		anchor.fail("the anchor gives the day; remove day= and month= from the limits")
+	case anchor.present() && !r.yearly && !has(algo.Limit.Monthly):
+		anchor.fail(`has no effect without a limit like "fixed:1000/month" or "fixed:1000/year"`)
+	case anchor.present() && len(r.by) == 0:
+		anchor.fail("all callers share this rule's counter; add by, or write day= in the limit")
+	case keep.present() && !dated:
+		keep.fail(`has no effect without a calendar limit, like "fixed:1000/month"`)
+	case notify.present() && !has(func(l algo.Limit) bool { return l.Dated() && l.Burst > 0 }):
+		notify.fail(`has no effect without a calendar limit above 0, like "fixed:1000/month"`)
+	case r.Keep > MaxKeptPeriods*day && has(func(l algo.Limit) bool { return l.Period() == "day" }):
+		keep.fail("would retain more than %d daily periods; use at most %[1]dd", MaxKeptPeriods)
+	}
+}
+
+// anchor reads a day of the month, or a date that may be followed by a time.
+func (pl *Plan) anchor(s *Step, q *Request) (absent []field, err error) {
+	r := s.Rule
+	text := string(pl.values[r.anchorAttr].text)
+	if text == "" && q.Explain {
+		return nil, nil // looking up a caller's usage needs no anchor
+	}
+	if text == "" {
+		return []field{{attr: r.anchorAttr}}, nil
+	}
+	if n, err := strconv.ParseUint(text, 10, 8); err == nil && n >= 1 && n <= 31 && !r.yearly {
+		s.Month, s.Day = time.January, int(n)
+		return nil, nil
+	}
+	const n = len(time.DateOnly)
+	if len(text) > n && (text[n] == 'T' || text[n] == ' ') {
+		text = text[:n]
+	}
+	if date, err := time.Parse(time.DateOnly, text); err == nil {
+		_, s.Month, s.Day = date.Date()
+		return nil, nil
+	}
+	want := "a day from 1 to 31, or a date like 2027-01-31"
+	if r.yearly {
+		want = "a date like 2027-01-31, which a yearly limit needs"
+	}
+	return nil, fmt.Errorf("attribute %s: the value is not %s", r.Anchor, want)
+}

@@ -1,0 +1,189 @@
+package service
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/limiter"
+)
+
+// What on-call and support staff do to one caller. Each action has a note, which may be empty,
+// and writes an event and a line in the audit log. A ttl is a duration such as 30d, or empty for none.
+
+// Caller names one key of a rule.
+type Caller struct {
+	Policy, Rule string
+	Attrs        []policy.Attr // those of the rule's by; they may be a printed key
+}
+
+func (who Caller) call(name string, args ...string) limiter.Call {
+	return command(name, who.Attrs, append([]string{who.Policy, who.Rule}, args...)...)
+}
+
+// act runs a command on a caller, and logs it.
+func (s *Service) act(u *auth.User, action string, who Caller, call limiter.Call, details ...any) (limiter.Reply, error) {
+	reply, err := s.Run(u, call)
+	attrs := call.Body.Args[len(call.Body.Args)-len(who.Attrs):]
+	if err != nil {
+		details = nil // see notUnderstood
+	}
+	s.Audit(u, action, safeError(err), append(s.auditedCaller([]byte(who.Policy), []byte(who.Rule), attrs), details...)...)
+	return reply, err
+}
+
+// safeError replaces an error that may repeat arguments.
+func safeError(err error) error {
+	if failed, ok := errors.AsType[*CallError](err); ok {
+		return withoutArguments(&limiter.Call{Status: failed.Status}, err)
+	}
+	return err
+}
+
+// Ban denies every check of a policy, or of [policy.AllPolicies], that carries a value. It returns
+// what it has stored: one ban for each type that the policies give the attribute.
+func (s *Service) Ban(u *auth.User, name string, value policy.Attr, ttl, note string) ([]limiter.Ban, error) {
+	bans, err := runJSON[limiter.Ban](s, u, command(limiter.CommandBan, []policy.Attr{value}, name, ttl, note))
+	if err != nil {
+		s.Audit(u, "ban add", safeError(err))
+	}
+	for _, b := range bans {
+		s.Audit(u, "ban add", nil, "policy", b.Policy, "caller", b.Key, "ttl", ttl)
+	}
+	return bans, err
+}
+
+// Unban removes the bans of a value, and returns their number.
+func (s *Service) Unban(u *auth.User, name string, value policy.Attr, note string) (int64, error) {
+	reply, err := s.Run(u, command(limiter.CommandUnban, []policy.Attr{value}, name, note))
+	details := []any{"removed", reply.Int}
+	if doc, _ := s.Policies(); reply.Int > 0 {
+		details = append(details, "policy", name)
+		if name == policy.AllPolicies || doc.Policies[name] != nil {
+			if targets, _ := doc.Targets(name, value); len(targets) > 0 {
+				details = append(details, "caller", targets[0].Text)
+			}
+		}
+	}
+	s.Audit(u, "ban remove", safeError(err), details...)
+	return reply.Int, err
+}
+
+// Unlimited in place of an override's limits lifts the rule's limits.
+const Unlimited = "unlimited"
+
+// NotedOverrideCall is OverrideCall with a note. It also accepts [Unlimited] and limits without a
+// ttl, and its reply says which limits it drops. It needs feature level 4.
+func NotedOverrideCall(who Caller, limits []string, ttl, note string) limiter.Call {
+	return who.call(limiter.CommandNotedOverride, ttl, strings.Join(limits, ";"), note)
+}
+
+// NotedResetCall is ResetCall with a note. With one, it needs feature level 4.
+func NotedResetCall(who Caller, note string) limiter.Call {
+	if note == "" {
+		return ResetCall(who.Policy, who.Rule, who.Attrs)
+	}
+	return who.call(limiter.CommandNotedReset, note)
+}
+
+// Override sets a caller's limits, or without limits and ttl deletes the override. Below feature
+// level 4 it does what OverrideCall can.
+func (s *Service) Override(u *auth.User, who Caller, limits []string, ttl, note string) (limiter.Reply, error) {
+	reply, err := s.Run(u, NotedOverrideCall(who, limits, ttl, note))
+	plain := note == "" && (ttl == "") == (len(limits) == 0) && !slices.Contains(limits, Unlimited)
+	if failed, ok := errors.AsType[*CallError](err); ok && failed.Status == limiter.NeedsUpgrade && plain {
+		return s.Run(u, OverrideCall(who.Policy, who.Rule, who.Attrs, limits, ttl))
+	}
+	return reply, err
+}
+
+// OverrideWarning turns the reply of an override into a sentence on what it fails to do or drops, or "".
+func OverrideWarning(reply string) string {
+	if _, why, found := strings.Cut(reply, limiter.NoEffect); found {
+		return "the override has no effect while " + why
+	}
+	if _, limits, found := strings.Cut(reply, limiter.Drops); found {
+		return "the override drops " + limits
+	}
+	return ""
+}
+
+// AddCredit grants units. The same id never grants twice; if it is empty, one is made up.
+func (s *Service) AddCredit(u *auth.User, who Caller, units int64, ttl, id, note string) (g limiter.Grant, err error) {
+	reply, err := s.act(u, "credit add", who, who.call(limiter.CommandCreditAdd, strconv.FormatInt(units, 10), ttl, id, note), "units", units, "ttl", ttl)
+	if err == nil {
+		err = json.Unmarshal([]byte(reply.Text), &g)
+	}
+	return g, err
+}
+
+// RevokeCredit takes back what is left of a grant, and returns those units.
+func (s *Service) RevokeCredit(u *auth.User, who Caller, id, note string) (int64, error) {
+	reply, err := s.act(u, "credit revoke", who, who.call(limiter.CommandCreditRevoke, id, note))
+	return reply.Int, err
+}
+
+// Credits lists a caller's grants in the order in which they are spent.
+func (s *Service) Credits(u *auth.User, who Caller) ([]limiter.Credit, error) {
+	return runJSON[limiter.Credit](s, u, who.call(limiter.CommandCreditList))
+}
+
+// CancelHold cancels a hold that Holds has listed, whichever user made it, and reports whether it was live.
+func (s *Service) CancelHold(u *auth.User, who Caller, id, note string) (bool, error) {
+	reply, err := s.act(u, "hold cancel", who, who.call(limiter.CommandCancelOfRule, id, note))
+	return reply.Int == 1, err
+}
+
+// CancelHoldOfKey is CancelHold for a hold that HoldsOfKey has listed.
+func (s *Service) CancelHoldOfKey(u *auth.User, ns uint8, key []byte, id, note string) (bool, error) {
+	call := command(limiter.CommandCancelOfKey, nil, string(key), id, note)
+	call.NS = ns
+	reply, err := s.Run(u, call)
+	s.Audit(u, "hold cancel", safeError(err), "db", ns, "key", policy.Quote(key))
+	return reply.Int == 1, err
+}
+
+// Holds returns a page of the live holds on a caller's key, and the next cursor, as Scan does.
+func (s *Service) Holds(u *auth.User, who Caller, cursor uint64) ([]limiter.LiveHold, uint64, error) {
+	p, err := s.listedPolicy(u, who.Policy)
+	if err = cmp.Or(err, policy.CheckAttrs(who.Attrs)); err != nil {
+		return nil, 0, err
+	}
+	rule, err := p.Rule(who.Rule)
+	if err != nil {
+		return nil, 0, err
+	}
+	key, err := p.KeyOf(rule, who.Attrs)
+	if err != nil {
+		return nil, 0, err
+	}
+	return s.withUsers(s.full.HoldsOfRule(key, cursor))
+}
+
+// HoldsOfKey is Holds for a key that RL.RESERVE uses.
+func (s *Service) HoldsOfKey(u *auth.User, ns uint8, key []byte, cursor uint64) ([]limiter.LiveHold, uint64, error) {
+	if ns >= limiter.Namespaces {
+		return nil, 0, errNamespace
+	}
+	if err := cmp.Or(u.Authorize(auth.MayLimit|auth.MayRead, key), s.CheckKeys(key), s.current()); err != nil {
+		return nil, 0, err
+	}
+	return s.withUsers(s.full.Holds(ns, key, cursor))
+}
+
+func (s *Service) withUsers(holds []limiter.LiveHold, next uint64) ([]limiter.LiveHold, uint64, error) {
+	names := map[limiter.Owner]string{limiter.OwnerOf(auth.DefaultUser): auth.DefaultUser}
+	for _, name := range s.Users.Names() {
+		names[limiter.OwnerOf(name)] = name
+	}
+	for i := range holds {
+		holds[i].User = cmp.Or(names[holds[i].Owner], fmt.Sprintf("#%x", uint64(holds[i].Owner)))
+	}
+	return append([]limiter.LiveHold{}, holds...), next, nil
+}

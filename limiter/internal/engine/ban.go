@@ -1,0 +1,261 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"time"
+
+	"limitd/algo"
+	"limitd/fsm"
+	"limitd/internal/policy"
+	"limitd/internal/store/txn"
+)
+
+// A ban is a record under its value, whose subkey names the policy. One more record lists the
+// shapes that bans have, so that a check looks only where one can be.
+
+// Limits of bans.
+const (
+	MaxBans      = 1_000_000
+	maxBanShapes = 256
+)
+
+// Names of the [Command] operations on bans.
+const (
+	CommandBan   = "ban.add" // policy or *, ttl or "", note, name=value: []Ban, as JSON
+	CommandUnban = "ban.del" // policy or *, note, name=value: the number removed
+)
+
+// Ban is a ban as it is listed.
+type Ban struct {
+	Policy      string    `json:"policy"`
+	Key         string    `json:"key"`
+	ExpiresInMS int64     `json:"expires_in_ms"` // -1: never
+	Time        time.Time `json:"time"`
+	User        string    `json:"user"`
+	Note        string    `json:"note"`
+}
+
+// banShape is a shape, and how long some ban has it.
+type banShape struct {
+	policy.Shape
+	permanent int64 // bans without an expiry
+	until     int64 // of the others
+}
+
+var shapesIdent = []byte{2}
+
+func (r *Round) shapesKey() txn.Key { return r.system.Key(banSpace, nil) }
+
+// banShapes returns the shapes that are in use. The result is shared.
+func (r *Round) banShapes() []banShape {
+	b, _, _ := r.system.Get(r.shapesKey(), shapesIdent)
+	if last := r.e.shapes.Load(); last != nil && bytes.Equal(last.record, b) {
+		return last.shapes
+	}
+	read := &shapeCache{record: bytes.Clone(b)}
+	for in := (frameReader{b: b}); len(in.b) > 0; {
+		read.shapes = append(read.shapes, banShape{policy.Shape{Name: string(in.key()), Kind: in.byte(), Region: string(in.key()), Bits: in.byte()}, in.varint(), in.varint()})
+	}
+	r.e.shapes.Store(read)
+	return read.shapes
+}
+
+// shapeCache is the last record of shapes that was decoded.
+type shapeCache struct {
+	record []byte
+	shapes []banShape
+}
+
+// countShape accounts for a ban whose expiry changes. 0 stands for no ban.
+func (r *Round) countShape(c *Call, shape policy.Shape, before, after int64) error {
+	shapes := slices.Clone(r.banShapes())
+	// A phone number may be banned in one region's form and lifted in another's.
+	i := slices.IndexFunc(shapes, func(s banShape) bool { return s.Name == shape.Name && s.Kind == shape.Kind && s.Bits == shape.Bits })
+	if i < 0 {
+		i, shapes = len(shapes), append(shapes, banShape{Shape: shape})
+	}
+	if shapes[i].permanent += int64(oneIf(after == forever)) - int64(oneIf(before == forever)); after != forever {
+		shapes[i].until = max(shapes[i].until, after)
+	}
+	shapes = slices.DeleteFunc(shapes, func(s banShape) bool { return s.permanent <= 0 && s.until <= r.now })
+	if len(shapes) > maxBanShapes {
+		return fmt.Errorf("bans already use %d different attributes, types and lengths of ranges; remove some", maxBanShapes)
+	}
+	b, expiry := r.next[:0], r.now
+	for _, s := range shapes {
+		b = appendVarints(append(appendString(append(appendString(b, s.Name), s.Kind), s.Region), s.Bits), s.permanent, s.until)
+		expiry = max(expiry, s.until, forever*min(1, s.permanent))
+	}
+	r.put(c, r.shapesKey(), shapesIdent, b, expiry)
+	return nil
+}
+
+// banIdent is the subkey of a ban: the policy, and then the range of an address.
+func banIdent(scope []byte, t *policy.Target) []byte {
+	ident := appendBytes([]byte{1}, scope)
+	if t.Range.IsValid() {
+		ident, _ = t.Range.AppendBinary(ident)
+	}
+	return ident
+}
+
+// findBans sets the ban of each item, and reports whether any has one.
+func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
+	var shapes []banShape
+	if r.share == 0 && r.mayHave(banSpace) {
+		shapes = r.banShapes()
+	}
+	for i := range items {
+		it := &items[i]
+		it.ban.Reason = policy.OK
+		for j := range shapes {
+			for _, a := range it.Attrs {
+				if string(a.Name) == shapes[j].Name && len(a.Value) > 0 {
+					r.findBan(&it.ban, p, &shapes[j].Shape, a.Value)
+				}
+			}
+		}
+		banned = banned || it.ban.Reason == policy.Banned
+	}
+	return banned
+}
+
+// findBan merges the bans of one shape that match a value into a result.
+func (r *Round) findBan(into *Result, p *policy.Policy, shape *policy.Shape, value []byte) {
+	key, addr, ok := shape.AppendKey(r.banKey[:0], p, value)
+	if r.banKey = key; !ok {
+		return
+	}
+	r.system.Range(r.system.Key(banSpace, key), func(ident []byte, v txn.Value) {
+		in := frameReader{b: ident[1:]}
+		if scope := in.key(); string(scope) != p.Name && string(scope) != policy.AllPolicies {
+			return
+		}
+		var within netip.Prefix
+		if addr.IsValid() && (within.UnmarshalBinary(in.b) != nil || !within.Contains(addr)) {
+			return
+		}
+		x := Result{Reason: policy.Banned, Key: policy.BanKey(string((&frameReader{b: v.Head}).key()))}
+		if x.RetryAfter, x.ResetAfter = v.Expiry-r.now, v.Expiry-r.now; v.Expiry == forever {
+			x.RetryAfter, x.ResetAfter = algo.Never, 0
+		}
+		into.merge(&x)
+	})
+}
+
+// banArgument reads the one attribute of a ban.
+func banArgument(args [][]byte) (policy.Attr, error) {
+	attrs, err := attrsOf(args)
+	if err != nil || len(attrs) != 1 {
+		return policy.Attr{}, cmp.Or(err, errors.New("a ban names exactly one attribute, as name=value"))
+	}
+	return attrs[0], nil
+}
+
+func (r *Round) addBan(c *Call, args [][]byte) (Reply, error) {
+	scope, note := args[0], string(args[2])
+	doc := r.usableDocument(c)
+	if string(scope) != policy.AllPolicies && r.policy(c, scope) == nil || c.Status != OK {
+		return Reply{}, nil
+	}
+	until, badTTL := r.expiryOf(args[1])
+	attr, err := banArgument(args[3:])
+	if err = cmp.Or(err, badTTL, CheckNote(note)); err != nil {
+		return Reply{}, err
+	}
+	targets, err := doc.Targets(string(scope), attr)
+	r.listed += len(doc.Policies) / 16
+	var list []Ban
+	for i := 0; i < len(targets) && err == nil; i++ {
+		t := &targets[i]
+		k, ident := r.tx.Key(banSpace, t.Key), banIdent(scope, t)
+		_, before, exists := r.tx.Get(k, ident)
+		if r.bans += int(oneIf(!exists)); !exists && r.tab.Len(banSpace)+r.bans > MaxBans {
+			return Reply{}, fmt.Errorf("there are already %d bans; remove some, or ban ranges", MaxBans)
+		}
+		value := appendString(appendString(appendVarints(appendString(nil, t.Text), r.now), c.Body.Actor), note)
+		r.put(c, k, ident, value, until)
+		err = r.countShape(c, t.Shape, before, until)
+		r.emit(c, Event{Type: EventBan, Policy: string(scope), Key: t.Text, Note: note, Detail: "banned" + r.lasting(until)})
+		list = append(list, r.describeBan(ident, value, until))
+	}
+	return jsonReply(list), err
+}
+
+// removeBan needs no policy, because a ban outlives its policy and the type of its attribute.
+func (r *Round) removeBan(c *Call, args [][]byte) (Reply, error) {
+	scope, note := args[0], string(args[1])
+	attr, err := banArgument(args[2:])
+	if err = cmp.Or(err, CheckNote(note)); err != nil || len(scope) > policy.MaxName {
+		return Reply{Type: ReplyInt}, err
+	}
+	var regions []string
+	for _, s := range r.banShapes() {
+		regions = append(regions, s.Region)
+	}
+	reply, doc := Reply{Type: ReplyInt}, r.document()
+	r.listed += len(doc.Policies) / 16
+	for _, t := range doc.Readings(attr, regions...) {
+		k, ident := r.tx.Key(banSpace, t.Key), banIdent(scope, &t)
+		if _, before, exists := r.tx.Get(k, ident); exists && err == nil {
+			r.remove(c, k, ident)
+			err = r.countShape(c, t.Shape, before, 0)
+			r.emit(c, Event{Type: EventUnban, Policy: string(scope), Key: t.Text, Note: note})
+			reply.Int++
+		}
+	}
+	return reply, err
+}
+
+func (r *Round) describeBan(ident, value []byte, expiry int64) Ban {
+	in := frameReader{b: value}
+	return Ban{
+		Policy: string((&frameReader{b: ident[1:]}).key()), Key: string(in.key()), ExpiresInMS: r.millisUntil(expiry),
+		Time: r.date(in.varint()), User: string(in.key()), Note: string(in.key()),
+	}
+}
+
+// Bans returns a page of all bans from this node's state, and the next cursor, as Scan does.
+func (e *Engine) Bans(cursor uint64, now int64) (list []Ban, next uint64) {
+	r := e.reader(now)
+	next = r.scan(banSpace, cursor, pageKeys, func(key []byte) {
+		r.tab.Records(r.tab.Hash(banSpace, key), banSpace, key, func(x fsm.Record) {
+			if len(key) > 0 && x.Expiry > now {
+				list = append(list, r.describeBan(x.Ident, x.State, x.Expiry))
+			}
+		})
+	})
+	return list, next
+}
+
+// BansOn returns the bans of all policies that match one of the attributes, from this node's state.
+func (e *Engine) BansOn(attrs []policy.Attr, now int64) (list []Ban) {
+	r := e.reader(now)
+	r.patience = UntilCompiled
+	doc := r.document()
+	for _, a := range attrs {
+		for _, t := range doc.Readings(a) {
+			keys := [][]byte{t.Key}
+			for _, s := range r.banShapes() {
+				if t.Range.IsValid() && s.Name == t.Name && s.Kind == t.Kind && s.Bits != t.Bits {
+					if key, _, ok := s.AppendKey(nil, nil, t.Range.Addr().AppendTo(nil)); ok {
+						keys = append(keys, key)
+					}
+				}
+			}
+			for _, key := range keys {
+				r.tx.Range(r.tx.Key(banSpace, key), func(ident []byte, v txn.Value) {
+					if b := r.describeBan(ident, v.Head, v.Expiry); t.NamedBy(b.Key) && !slices.Contains(list, b) {
+						list = append(list, b)
+					}
+				})
+			}
+		}
+	}
+	return list
+}
