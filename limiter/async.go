@@ -48,6 +48,7 @@ type asyncState struct {
 
 	// These may be read without the lock.
 	since                     atomic.Int64 // cluster time of the oldest early write that is uncommitted; 0: none
+	ahead                     atomic.Bool  // an early answer has seen or made an uncommitted write
 	calls, lost               atomic.Uint64
 	amount, lag, lease, batch atomic.Uint64
 }
@@ -147,17 +148,26 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 		a.batch.Add(calls)
 	default:
 		a.calls.Add(calls)
+		rd.shown = rd.firstWrite != 0
+		if !a.ahead.Load() && l.oldestWrite(rd) != 0 {
+			a.ahead.Store(true)
+		}
 		return true
 	}
 	return false
 }
 
+// oldestWrite is the cluster time of the first write that is not committed, or 0.
+func (l *Limiter) oldestWrite(rd *round) int64 {
+	if below := l.async.below; below != nil {
+		return cmp.Or(below.firstWrite, rd.firstWrite)
+	}
+	return rd.firstWrite
+}
+
 // lagging reports whether a write has been uncommitted for too long.
 func (l *Limiter) lagging(rd *round) bool {
-	oldest := rd.firstWrite
-	if below := l.async.below; below != nil {
-		oldest = cmp.Or(below.firstWrite, oldest)
-	}
+	oldest := l.oldestWrite(rd)
 	now, _ := l.r.Touch()
 	return oldest != 0 && now-oldest >= int64(l.cfg.MaxAsyncLag)
 }
@@ -203,6 +213,7 @@ func (l *Limiter) landed(rd, above *round, outcome fsm.Outcome, next fsm.Turn) (
 		l.open.Store(nil)
 		a.since.Store(0)
 	}
+	a.ahead.Store(continued && above.shown)
 	discarded := used && !continued
 	if discarded {
 		lost = earlyWrites{lost.calls + above.early.calls, cmp.Or(lost.first, above.early.first), max(lost.last, above.early.last)}

@@ -398,6 +398,21 @@ func TestSynchronousRepliesRevealNothingUncommitted(t *testing.T) {
 	}
 }
 
+// An early read can see a charge that waits for its commit. A later read must not miss it.
+func TestReadsDoNotGoBackAfterAnEarlyRead(t *testing.T) {
+	inBubble(t, nil, func(t *testing.T, g *gatedCluster) {
+		charge, peek := g.take("k", "10/h", 1), g.take("k", "10/h", 0)
+		g.expect("the first charge", true, charge)
+		g.flush()
+		g.send(charge) // over the amount, in the round above
+		first := g.expect("a read", true, peek)
+		g.end(fsm.Applied)
+		if second, _ := g.do(synchronous(peek)); first.Verdict.Remaining != 8 || second.Verdict.Remaining != 8 {
+			t.Errorf("%d units remain, and then %d; want 8", first.Verdict.Remaining, second.Verdict.Remaining)
+		}
+	})
+}
+
 func TestFailedEntryLosesASuffix(t *testing.T) {
 	for _, outcome := range []fsm.Outcome{fsm.Void, fsm.Refused, fsm.Unknown} {
 		inBubble(t, nil, func(t *testing.T, g *gatedCluster) {

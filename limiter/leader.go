@@ -27,6 +27,7 @@ type round struct {
 	traced  []trace.Call
 
 	firstWrite int64 // cluster time; 0: it has none
+	shown      bool  // an early answer has seen or made one of its writes
 	early      earlyWrites
 }
 
@@ -256,6 +257,7 @@ func (l *Limiter) endWithoutEntry(rd *round) bool {
 			return false
 		}
 	}
+	l.async.ahead.Store(false)
 	l.p.Abort()
 	l.traceRound(rd, nil)
 	l.traceOutcome(rd, 0, "none")

@@ -172,7 +172,7 @@ func (l *Limiter) answer(c *Chunk) {
 // answerLocally answers the calls at the front that need no round, if this node has a read
 // lease, and returns their number.
 func (l *Limiter) answerLocally(c *Chunk) int {
-	ahead := l.async.since.Load() != 0 // of the applied state, by calls that were answered early
+	ahead := l.async.ahead.Load() // of the applied state, by calls that were answered early
 	if ahead && l.engine.Asynchronous(c.Calls) {
 		return 0
 	}
