@@ -201,8 +201,9 @@ func checkAsyncBound(e *evidence, r *result) {
 }
 
 // checkAsyncWait: if WAIT or WAITAOF reports a replica, each write that it covers is in an entry
-// that a node had applied before the reply. If it reports none before its timeout, a leader may
-// have failed since the first of those writes. It trusts the same as checkAsyncLoss for that.
+// that a node had applied before the reply. If WAITAOF reports a loss before its timeout, a leader
+// may have failed since the previous one; it trusts the same as checkAsyncLoss for that. (WAIT's 0
+// can also mean that there are no other voters.)
 func checkAsyncWait(e *evidence, r *result) {
 	committed := e.committedBy()
 	confirmed, reported := int64(0), int64(0)
@@ -214,7 +215,7 @@ func checkAsyncWait(e *evidence, r *result) {
 			reported++
 			timeout, _ := strconv.ParseInt(w.invoke.Cmd[len(w.invoke.Cmd)-1], 10, 64)
 			inTime := w.to()-w.from() < timeout*1e6
-			if inTime && len(e.run.Members) > 1 && !e.failureNear(e.byTag[w.invoke.After[0]].from(), w.to()) {
+			if inTime && len(w.reply) == 2 && !e.failureNear(e.byTag[w.invoke.After[0]].from(), w.to()) {
 				r.bad(Example{Says: fmt.Sprintf("%s, although nothing failed", w), Node: w.invoke.Node, Events: w.events()})
 			}
 			continue

@@ -52,6 +52,7 @@ func (k *worker) confirm() {
 	if k.r.IntN(4) > 0 || k.conn == nil {
 		return
 	}
-	k.ask(k.node, []call{{op: &waitOperation, cmd: cmd, tag: k.w.tag.Add(1), after: k.answered}})
+	covered := k.answered
 	k.answered = nil
+	k.ask(k.node, []call{{op: &waitOperation, cmd: cmd, tag: k.w.tag.Add(1), after: covered}})
 }

@@ -17,7 +17,7 @@ type client struct {
 	asked   string // the node that was asked last
 
 	async    bool     // it logs in as AsyncUser
-	answered []uint64 // if async: the tags of the calls answered on conn since the last WAIT
+	answered []uint64 // if async: the tags of the calls answered on conn from the last WAIT on
 }
 
 // ask sends calls to a node in one write, and records them and what becomes of them.
