@@ -175,11 +175,11 @@ func (t *Target) NamedBy(key string) bool {
 		return false
 	}
 	if !t.Range.IsValid() {
-		return strings.Contains(" "+key+" ", " "+t.Text+" ") && slices.ContainsFunc(splitKey(key), func(a Attr) bool {
+		return strings.Contains(" "+key+" ", " "+t.Text+" ") && slices.ContainsFunc(SplitKey(key), func(a Attr) bool {
 			return string(a.Name)+"="+string(a.Value) == t.Text
 		})
 	}
-	return slices.ContainsFunc(splitKey(key), func(a Attr) bool {
+	return slices.ContainsFunc(SplitKey(key), func(a Attr) bool {
 		other, err := (&attribute{kind: ipKind}).target(a.Value)
 		return strings.TrimSuffix(string(a.Name), ".net") == t.Name && err == nil && other.Range.Overlaps(t.Range)
 	})

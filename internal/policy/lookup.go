@@ -29,7 +29,7 @@ func (p *Policy) AttrsOf(rule string, key []byte) (attrs []Attr, ok bool) {
 // Counts reports whether the rule can have a key. One from an earlier version of the rule may
 // have other attributes.
 func (r *Rule) Counts(key []byte) bool {
-	return bytes.HasPrefix(key, r.Scope) && r.keyedBy(splitKey(FormatKey(key)))
+	return bytes.HasPrefix(key, r.Scope) && r.keyedBy(SplitKey(FormatKey(key)))
 }
 
 func keyFields(key []byte) (fields []string) {

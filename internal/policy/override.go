@@ -18,7 +18,7 @@ func (d *Document) Ineffective(r *Rule, key []byte, ban bool) string {
 
 func (p *Policy) ineffective(r *Rule, key []byte, ban bool) string {
 	var pl Plan
-	pl.normalise(p, splitKey(FormatKey(key)), true)
+	pl.normalise(p, SplitKey(FormatKey(key)), true)
 	for i, v := range pl.values {
 		if v.rough {
 			pl.values[i] = value{}
@@ -56,7 +56,7 @@ func (p *Policy) Lifts(next *Policy, rule, key string) bool {
 	if err != nil {
 		return false
 	}
-	attrs := splitKey(key)
+	attrs := SplitKey(key)
 	for _, a := range p.subnetsAsAddresses(attrs) {
 		if next == nil || next.TypeOf(string(a.Name)) != p.TypeOf(string(a.Name)) {
 			return true

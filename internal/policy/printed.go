@@ -19,8 +19,8 @@ var (
 	shortenedEnd  = regexp.MustCompile(`#[0-9a-f]{32}$`)
 )
 
-// splitKey returns the attributes of a printed key, with their values still quoted, or nil.
-func splitKey(text string) (attrs []Attr) {
+// SplitKey returns the attributes of a printed key, with their values still quoted, or nil.
+func SplitKey(text string) (attrs []Attr) {
 	for text != "" {
 		pair := printedPair.FindStringSubmatch(text)
 		if pair == nil {
@@ -42,7 +42,7 @@ func (r *Rule) keyedBy(attrs []Attr) bool {
 // expand splits an argument that holds a whole key, and names subnets after their address.
 func (p *Policy) expand(args []Attr) (attrs []Attr) {
 	for _, a := range args {
-		parts := splitKey(string(a.Name) + "=" + string(a.Value))
+		parts := SplitKey(string(a.Name) + "=" + string(a.Value))
 		if len(parts) < 2 || !slices.ContainsFunc(p.Rules, func(r *Rule) bool { return r.keyedBy(parts) }) {
 			parts = []Attr{a}
 		}

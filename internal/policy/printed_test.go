@@ -31,7 +31,7 @@ func TestPrintedKeysReadBack(t *testing.T) {
 			for i := range fields {
 				fields[i].Value = []byte(Quote(fields[i].Value))
 			}
-			for _, printed := range [][]Attr{{whole}, splitKey(FormatKey(key)), fields} {
+			for _, printed := range [][]Attr{{whole}, SplitKey(FormatKey(key)), fields} {
 				if again, err := p.KeyOf(p.Rules[0], printed); !ok || err != nil || !bytes.Equal(again, key) {
 					t.Fatalf("%s reads back as %s, %v", FormatKey(key), FormatKey(again), err)
 				}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net/http"
 	"strconv"
-	"strings"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
@@ -124,53 +123,14 @@ func (k *key) read(w http.ResponseWriter, r *http.Request, body any) ([]policy.A
 	return attrs, policy.CheckAttrs(attrs)
 }
 
-func (s *Server) resetCaller(w http.ResponseWriter, r *http.Request, u *auth.User) error {
-	var q caller
-	attrs, err := q.read(w, r, &q)
-	if err != nil {
-		return err
+// readEach is read for a route without a policy, whose rules would otherwise split a printed key.
+func (k *key) readEach(w http.ResponseWriter, r *http.Request, body any) ([]policy.Attr, error) {
+	attrs, err := k.read(w, r, body)
+	if parts := policy.SplitKey(k.Printed); err == nil && len(parts) > 1 {
+		attrs = append(attrs[:len(attrs)-1], parts...)
+		err = policy.CheckAttrs(attrs)
 	}
-	reply, err := s.cfg.Service.Run(u, service.ResetCall(r.PathValue("policy"), q.Rule, attrs))
-	return answer(w, object{"reset": reply.Int}, err)
-}
-
-func (s *Server) listOverrides(w http.ResponseWriter, r *http.Request, u *auth.User) error {
-	cursor, err := queryNumber(r, "cursor", 0)
-	if err != nil {
-		return err
-	}
-	list, next, err := s.cfg.Service.Overrides(u, r.PathValue("policy"), uint64(cursor))
-	return answer(w, object{"overrides": list, "cursor": strconv.FormatUint(next, 10)}, err)
-}
-
-func (s *Server) setOverride(w http.ResponseWriter, r *http.Request, u *auth.User) error {
-	var q struct {
-		caller
-		Limits []string `json:"limits"`
-		TTL    string   `json:"ttl"`
-	}
-	attrs, err := q.read(w, r, &q)
-	if err != nil {
-		return err
-	}
-	if q.Rule == "" || len(q.Limits) == 0 || q.TTL == "" {
-		return errors.New("rule, limits and ttl are required")
-	}
-	reply, err := s.cfg.Service.Run(u, service.OverrideCall(r.PathValue("policy"), q.Rule, attrs, q.Limits, q.TTL))
-	if _, why, found := strings.Cut(reply.Text, limiter.NoEffect); found {
-		return answer(w, object{"warning": "the override has no effect while " + why}, err)
-	}
-	return answer(w, object{}, err)
-}
-
-func (s *Server) deleteOverride(w http.ResponseWriter, r *http.Request, u *auth.User) error {
-	var q caller
-	attrs, err := q.read(w, r, &q)
-	if err != nil {
-		return err
-	}
-	reply, err := s.cfg.Service.Run(u, service.OverrideCall(r.PathValue("policy"), q.Rule, attrs, nil, ""))
-	return answer(w, object{"deleted": reply.Int}, err)
+	return attrs, err
 }
 
 func (s *Server) signal(w http.ResponseWriter, r *http.Request, u *auth.User) error {

@@ -16,7 +16,7 @@ import (
 )
 
 func TestEveryOperation(t *testing.T) {
-	a := newAPI(t, `policy.f.rule = [{ name = "a", limits = "0/1s", mode = "flag" }, { name = "b", limits = "0/1s", mode = "flag" }]`)
+	a := newAPI(t, `policy.f.rule = [{ name = "a", limits = "0/1s", mode = "flag" }, { name = "b", limits = "0/1s", mode = "flag" }]`+paidPolicy)
 	a.send("/v1/check/f", "").want(200, `"flags":["a","b"]`)
 	const k, ann = `{"key":"k","limit":"10/100s"`, `{"attributes":{"user":"ann"}`
 	a.send("/v1/take", k+`,"cost":4,"id":"a","id_ttl":"1h"}`).want(200, `"remaining":6`, `RateLimit: "default";r=6;t=10`)
@@ -52,6 +52,8 @@ func TestEveryOperation(t *testing.T) {
 	a.send("/v1/check/database", `{"attributes":{"tenant":7,"kind":"search"},"peek":true}`).want(503, "overloaded")
 	a.send("GET /v1/budgets", "").want(200, `"budget":"sms"`)
 	a.send("GET /v1/cluster", "").want(200, `"leader":"n1"`)
+
+	supportOperations(a)
 
 	a.send("PUT /v1/policies/document", "[policy]\nx = 1").want(400, `"line":2`)
 	a.send("PUT /v1/policies/document?if_version=7", "[policy]").want(409, "version_conflict")

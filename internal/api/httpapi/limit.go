@@ -168,7 +168,8 @@ func (s *Server) decide(w http.ResponseWriter, r *http.Request, u *auth.User, ch
 	default:
 		call.Body.Hold = limiter.Hold{Name: []byte(*o.Hold), TTL: ttl}
 	}
-	if err := s.await(w, r, u, chunk, time.Duration(wait)); err != nil {
+	decide := func(cancel <-chan struct{}) error { return svc.Decide(u, chunk, time.Duration(wait), cancel) }
+	if err := s.await(w, r, u, time.Duration(wait), decide); err != nil {
 		return err
 	}
 	s.writeDecision(w, call)

@@ -3,8 +3,8 @@ info:
   title: limitd
   version: '1'
   description: >-
-    Any node accepts any call. Costs default to 1. A denial is 429 (rate), 402 (quota) or 503 (budget or
-    overload). See docs/http.md.
+    Any node accepts any call. Costs default to 1. A denial is 429 (rate), 402 (quota), 403 (ban) or 503
+    (budget or overload). See docs/http.md.
 servers:
   - url: http://127.0.0.1:8381
 security: [{basic: []}, {bearer: []}, {}]
@@ -68,6 +68,7 @@ paths:
       responses:
         '200': {$ref: '#/components/responses/Allowed'}
         '402': {$ref: '#/components/responses/Denied'}
+        '403': {$ref: '#/components/responses/Denied'}
         '429': {$ref: '#/components/responses/Denied'}
         '503': {$ref: '#/components/responses/Denied'}
         default: {$ref: '#/components/responses/Failed'}
@@ -224,6 +225,173 @@ paths:
           description: OK
           content: {application/json: {schema: {$ref: '#/components/schemas/Deleted'}}}
         default: {$ref: '#/components/responses/Failed'}
+  /v1/overrides:
+    get:
+      operationId: listAllOverrides
+      summary: List a page of the overrides of all policies
+      parameters:
+        - {name: cursor, in: query, schema: {type: string}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Overrides'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/bans:
+    get:
+      operationId: listBans
+      summary: List a page of bans
+      parameters:
+        - {name: policy, in: query, schema: {type: string}}
+        - {name: cursor, in: query, schema: {type: string}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Bans'}}}
+        default: {$ref: '#/components/responses/Failed'}
+    post:
+      operationId: ban
+      summary: Deny every check that carries a value
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewBan'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Banned'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/bans/delete:
+    post:
+      operationId: unban
+      summary: Remove a ban
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Unban'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Deleted'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/credits:
+    post:
+      operationId: addCredit
+      summary: Grant credits, once for each ID
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {$ref: '#/components/parameters/idempotencyKey'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/NewCredit'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Grant'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/credits/list:
+    post:
+      operationId: listCredits
+      summary: List a caller's grants in the order in which they are spent
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/CreditQuery'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Credits'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/credits/revoke:
+    post:
+      operationId: revokeCredit
+      summary: Take back what is left of a grant
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/ByID'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Revoked'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/usage:
+    post:
+      operationId: usage
+      summary: List a page of usage
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/UsageQuery'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/UsagePage'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/holds/list:
+    post:
+      operationId: holdsOfRule
+      summary: List a page of a caller's live holds
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/RuleHoldQuery'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Holds'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/holds/cancel:
+    post:
+      operationId: cancelHoldOfRule
+      summary: Cancel a listed hold of any user
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/ByID'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Cancelled'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/holds/list:
+    post:
+      operationId: holdsOfKey
+      summary: List a page of a plain key's live holds
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/KeyHoldQuery'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Holds'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/holds/cancel:
+    post:
+      operationId: cancelHoldOfKey
+      summary: Cancel a listed hold of any user on a plain key
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/KeyHold'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Cancelled'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/lookup:
+    post:
+      operationId: lookUp
+      summary: Find a caller in all policies
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Who'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Lookup'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/events:
+    post:
+      operationId: events
+      summary: Read the event feed, or wait for an event
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/EventQuery'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Events'}}}
+        default: {$ref: '#/components/responses/Failed'}
   /v1/signals/{signal}:
     post:
       operationId: signal
@@ -282,6 +450,7 @@ paths:
       responses:
         '200': {description: Admitted}
         '402': {$ref: '#/components/responses/Denied'}
+        '403': {$ref: '#/components/responses/Denied'}
         '429': {$ref: '#/components/responses/Denied'}
         '503': {$ref: '#/components/responses/Denied'}
         default: {$ref: '#/components/responses/Failed'}
@@ -300,6 +469,7 @@ paths:
       responses:
         '200': {description: Admitted}
         '402': {$ref: '#/components/responses/Denied'}
+        '403': {$ref: '#/components/responses/Denied'}
         '429': {$ref: '#/components/responses/Denied'}
         '503': {$ref: '#/components/responses/Denied'}
         default: {$ref: '#/components/responses/Failed'}
@@ -359,7 +529,7 @@ components:
         RateLimit-Policy: {schema: {type: string}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Decision'}}}
     Denied:
-      description: Denied or, with 503 and a code such as clusterdown, not decided
+      description: Denied or, with a code such as clusterdown or forbidden, not decided
       headers:
         Cache-Control: {required: true, schema: {type: string, enum: [no-store]}}
         RateLimit: {schema: {type: string}}
@@ -449,7 +619,7 @@ components:
         reset_after_ms: {type: integer, format: int64}
         delay_ms: {type: integer, format: int64, description: "How long to wait before acting, under a leaky limit."}
         at_ms: {type: integer, format: int64}
-        reason: {type: string, enum: [ok, exempt, degraded, blocked, rate, quota, budget, overload]}
+        reason: {type: string, enum: [ok, exempt, degraded, blocked, rate, quota, budget, overload, banned]}
         flags: {type: array, items: {type: string}}
         policy: {type: string}
         rule: {type: string}
@@ -494,7 +664,7 @@ components:
         reset_after_ms: {type: integer, format: int64}
         delay_ms: {type: integer, format: int64, description: "How long to wait before acting, under a leaky limit."}
         at_ms: {type: integer, format: int64}
-        reason: {type: string, enum: [ok, exempt, degraded, blocked, rate, quota, budget, overload]}
+        reason: {type: string, enum: [ok, exempt, degraded, blocked, rate, quota, budget, overload, banned]}
         flags: {type: array, items: {type: string}}
         policy: {type: string}
         rule: {type: string}
@@ -551,12 +721,15 @@ components:
     Override:
       type: object
       additionalProperties: false
-      required: [rule, key, limits, expires_in_ms]
+      required: [policy, rule, key, limits, expires_in_ms, user, note]
       properties:
+        policy: {type: string}
+        user: {type: string}
+        note: {type: string}
         rule: {type: string}
         key: {type: string}
         limits: {type: array, items: {type: string}}
-        expires_in_ms: {type: integer, format: int64}
+        expires_in_ms: {type: integer, format: int64, description: "-1 if it never expires."}
     DeniedKey:
       type: object
       additionalProperties: false
@@ -595,6 +768,7 @@ components:
         rule: {type: string}
         attributes: {$ref: '#/components/schemas/Attributes'}
         key: {$ref: '#/components/schemas/PrintedKey'}
+        note: {$ref: '#/components/schemas/Note'}
     Reset:
       type: object
       additionalProperties: false
@@ -715,8 +889,9 @@ components:
         rule: {type: string}
         attributes: {$ref: '#/components/schemas/Attributes'}
         key: {$ref: '#/components/schemas/PrintedKey'}
-        limits: {type: array, items: {type: string}}
-        ttl: {$ref: '#/components/schemas/Duration'}
+        limits: {type: array, items: {type: string}, description: "Limits, or only unlimited."}
+        ttl: {$ref: '#/components/schemas/Lifetime'}
+        note: {$ref: '#/components/schemas/Note'}
     PrintedKey:
       type: string
       description: Instead of attributes, a key as limitd prints it.
@@ -725,7 +900,7 @@ components:
       type: object
       additionalProperties: false
       properties:
-        warning: {type: string, description: "Why the override has no effect at present."}
+        warning: {type: string, description: "Why the override has no effect at present, or which limits it drops."}
     Deleted:
       type: object
       additionalProperties: false
@@ -765,3 +940,260 @@ components:
         voters: {type: integer, format: int64}
         ready: {type: boolean}
         nodes: {type: array, items: {$ref: '#/components/schemas/Node'}}
+    Note: {type: string, maxLength: 256, description: "Recorded in the event. At most 256 bytes."}
+    Lifetime: {type: string, example: 30d, description: "A duration, or forever."}
+    Cursor: {type: string, description: "0 before the first page and after the last."}
+    Who:
+      type: object
+      additionalProperties: false
+      properties:
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+    NewBan:
+      type: object
+      additionalProperties: false
+      required: [policy]
+      properties:
+        policy: {type: string, description: "A name, or * for all policies."}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        ttl: {$ref: '#/components/schemas/Lifetime'}
+        note: {$ref: '#/components/schemas/Note'}
+    Unban:
+      type: object
+      additionalProperties: false
+      required: [policy]
+      properties:
+        policy: {type: string, description: "A name, or * for all policies."}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        note: {$ref: '#/components/schemas/Note'}
+    Ban:
+      type: object
+      additionalProperties: false
+      required: [policy, key, expires_in_ms, time, user, note]
+      properties:
+        policy: {type: string, description: "A name, or * for all policies."}
+        key: {type: string}
+        expires_in_ms: {type: integer, format: int64, description: "-1 if it never expires."}
+        time: {type: string, format: date-time}
+        user: {type: string}
+        note: {type: string}
+    Banned:
+      type: object
+      additionalProperties: false
+      required: [bans]
+      properties:
+        bans: {type: array, items: {$ref: '#/components/schemas/Ban'}}
+    Bans:
+      type: object
+      additionalProperties: false
+      required: [bans, cursor]
+      properties:
+        bans: {type: array, items: {$ref: '#/components/schemas/Ban'}}
+        cursor: {$ref: '#/components/schemas/Cursor'}
+    NewCredit:
+      type: object
+      additionalProperties: false
+      required: [rule, units]
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        units: {type: integer, format: int64, minimum: 1}
+        ttl: {$ref: '#/components/schemas/Lifetime'}
+        id: {$ref: '#/components/schemas/Token'}
+        note: {$ref: '#/components/schemas/Note'}
+    Credit:
+      type: object
+      additionalProperties: false
+      required: [id, key, units, remaining, expires_in_ms, time, user, note]
+      properties:
+        id: {type: string}
+        key: {type: string}
+        units: {type: integer, format: int64}
+        remaining: {type: integer, format: int64}
+        expires_in_ms: {type: integer, format: int64, description: "-1 if it never expires."}
+        time: {type: string, format: date-time}
+        user: {type: string}
+        note: {type: string}
+    Grant:
+      type: object
+      additionalProperties: false
+      required: [id, key, units, remaining, expires_in_ms, time, user, note, granted, warning]
+      properties:
+        id: {type: string}
+        key: {type: string}
+        units: {type: integer, format: int64}
+        remaining: {type: integer, format: int64}
+        expires_in_ms: {type: integer, format: int64, description: "-1 if it never expires."}
+        time: {type: string, format: date-time}
+        user: {type: string}
+        note: {type: string}
+        granted: {type: boolean, description: "False if the ID has granted them before."}
+        warning: {type: string, description: "Why they have no effect at present."}
+    CreditQuery:
+      type: object
+      additionalProperties: false
+      required: [rule]
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+    Credits:
+      type: object
+      additionalProperties: false
+      required: [credits]
+      properties:
+        credits: {type: array, items: {$ref: '#/components/schemas/Credit'}}
+    ByID:
+      type: object
+      additionalProperties: false
+      required: [rule, id]
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        id: {type: string}
+        note: {$ref: '#/components/schemas/Note'}
+    Revoked:
+      type: object
+      additionalProperties: false
+      required: [revoked]
+      properties:
+        revoked: {type: integer, format: int64, description: "Units."}
+    UsageQuery:
+      type: object
+      additionalProperties: false
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        state: {type: string, enum: [all, blocked, exhausted]}
+        over: {type: integer, minimum: 0, maximum: 1000, description: "The least share of the limit, in percent."}
+        period: {type: string, description: "current, previous, or a date like 2027-01-31."}
+        cursor: {$ref: '#/components/schemas/Cursor'}
+        count: {type: integer, minimum: 1, maximum: 10000, default: 1000, description: "About how many keys to look at."}
+    UsageRow:
+      type: object
+      additionalProperties: false
+      required: [policy, rule, key, limit, capacity, used, held, credits, credits_used, period_start, period_end, blocked_until, state]
+      properties:
+        policy: {type: string}
+        rule: {type: string}
+        key: {type: string}
+        limit: {type: string}
+        capacity: {type: integer, format: int64, description: "Without credits; -1 if unlimited."}
+        used: {type: integer, format: int64, description: "Including what credits paid for."}
+        held: {type: integer, format: int64}
+        credits: {type: integer, format: int64, description: "Left."}
+        credits_used: {type: integer, format: int64}
+        period_start: {type: string, format: date-time, nullable: true}
+        period_end: {type: string, format: date-time, nullable: true}
+        blocked_until: {type: string, format: date-time, nullable: true}
+        state: {type: string, enum: [ok, exhausted, blocked]}
+    UsagePage:
+      type: object
+      additionalProperties: false
+      required: [usage, cursor]
+      properties:
+        usage: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}
+        cursor: {$ref: '#/components/schemas/Cursor'}
+    RuleHoldQuery:
+      type: object
+      additionalProperties: false
+      required: [rule]
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        cursor: {$ref: '#/components/schemas/Cursor'}
+    KeyHoldQuery:
+      type: object
+      additionalProperties: false
+      required: [key]
+      properties:
+        key: {type: string}
+        db: {$ref: '#/components/schemas/Database'}
+        cursor: {$ref: '#/components/schemas/Cursor'}
+    KeyHold:
+      type: object
+      additionalProperties: false
+      required: [key, id]
+      properties:
+        key: {type: string}
+        db: {$ref: '#/components/schemas/Database'}
+        id: {type: string}
+        note: {$ref: '#/components/schemas/Note'}
+    LiveHold:
+      type: object
+      additionalProperties: false
+      required: [id, name, user, units, expires_in_ms]
+      properties:
+        id: {type: string}
+        name: {type: string}
+        user: {type: string}
+        units: {type: integer, format: int64}
+        expires_in_ms: {type: integer, format: int64}
+    Holds:
+      type: object
+      additionalProperties: false
+      required: [holds, cursor]
+      properties:
+        holds: {type: array, items: {$ref: '#/components/schemas/LiveHold'}}
+        cursor: {$ref: '#/components/schemas/Cursor'}
+    CallerRule:
+      type: object
+      additionalProperties: false
+      required: [policy, rule, key, limits, takes_credits]
+      properties:
+        policy: {type: string}
+        rule: {type: string}
+        key: {type: string}
+        limits: {type: array, items: {type: string}}
+        takes_credits: {type: boolean}
+    Lookup:
+      type: object
+      additionalProperties: false
+      required: [bans, overrides, usage, rules]
+      properties:
+        bans: {type: array, items: {$ref: '#/components/schemas/Ban'}}
+        overrides: {type: array, items: {$ref: '#/components/schemas/Override'}}
+        usage: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}
+        rules: {type: array, items: {$ref: '#/components/schemas/CallerRule'}}
+    EventQuery:
+      type: object
+      additionalProperties: false
+      properties:
+        policy: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        after: {type: integer, format: int64, description: "The last ID that the reader has."}
+        since: {$ref: '#/components/schemas/Duration'}
+        count: {type: integer, minimum: 1, maximum: 1000, default: 100}
+        last: {type: boolean, description: "Return the newest events, not the oldest."}
+        wait: {$ref: '#/components/schemas/Duration'}
+    Event:
+      type: object
+      additionalProperties: false
+      required: [id, time, type, policy, rule, key, value, detail, user, note]
+      properties:
+        id: {type: integer, format: int64}
+        time: {type: string, format: date-time}
+        type: {type: string}
+        policy: {type: string}
+        rule: {type: string}
+        key: {type: string}
+        value: {type: integer, format: int64}
+        detail: {type: string}
+        user: {type: string}
+        note: {type: string}
+    Events:
+      type: object
+      additionalProperties: false
+      required: [events, next, more, missed]
+      properties:
+        events: {type: array, items: {$ref: '#/components/schemas/Event'}}
+        next: {type: integer, format: int64, description: "The ID to continue after."}
+        more: {type: boolean}
+        missed: {type: array, items: {type: string}, description: "The classes that have dropped events since the reader's ID."}

@@ -13,10 +13,10 @@ import (
 // waitedHeader tells a caller who asked to wait how long the call took.
 const waitedHeader = "Limitd-Waited-Ms"
 
-// await decides a call that may wait up to d for admission.
-func (s *Server) await(w http.ResponseWriter, r *http.Request, u *auth.User, chunk *limiter.Chunk, d time.Duration) error {
+// await runs a call that may wait up to d, and closes cancel when it must stop waiting.
+func (s *Server) await(w http.ResponseWriter, r *http.Request, u *auth.User, d time.Duration, call func(cancel <-chan struct{}) error) error {
 	if d == 0 {
-		return s.cfg.Service.Decide(u, chunk, 0, nil)
+		return call(nil)
 	}
 	ctx, done, err := s.beginWait(w, r, u, d)
 	if err != nil {
@@ -24,7 +24,7 @@ func (s *Server) await(w http.ResponseWriter, r *http.Request, u *auth.User, chu
 	}
 	defer done()
 	began := time.Now()
-	err = s.cfg.Service.Decide(u, chunk, d, ctx.Done())
+	err = call(ctx.Done())
 	w.Header().Set(waitedHeader, strconv.FormatInt(time.Since(began).Milliseconds(), 10))
 	return err
 }
