@@ -5,6 +5,7 @@ import (
 	"io"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -16,6 +17,8 @@ const (
 	// waitingRPCs is how many requests may wait for raft's main loop and still be
 	// noted when they arrive. Each connection has one at most.
 	waitingRPCs = 64
+	// pooledConns is how many idle connections are kept to each peer.
+	pooledConns = 3
 )
 
 // errStalled is why a leader whose disk does not answer sends nothing.
@@ -89,7 +92,7 @@ func newTransport(cfg transportConfig, stream raft.StreamLayer, logger hclog.Log
 	t := &transport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  stream,
-			MaxPool: 3,
+			MaxPool: pooledConns,
 			Timeout: transportTimeout,
 			// More in flight can wedge the replication to a follower for good after
 			// one failed append, with heartbeats going on.
@@ -218,7 +221,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 	if err := t.severed(id); err != nil {
 		return err
 	}
-	return t.NetworkTransport.RequestVote(id, target, req, resp)
+	return skipClosedConns(func() error { return t.NetworkTransport.RequestVote(id, target, req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -226,7 +229,21 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	if err := t.severed(id); err != nil {
 		return err
 	}
-	return t.NetworkTransport.RequestPreVote(id, target, req, resp)
+	return skipClosedConns(func() error { return t.NetworkTransport.RequestPreVote(id, target, req, resp) })
+}
+
+// skipClosedConns repeats a request that met a closed connection. Followers exchange no Raft
+// requests, so the pooled connections to one that has restarted stay until an election uses them.
+// Raft asks each voter once, and would wait for the election timeout. A voter gives a repeated
+// request the same vote.
+func skipClosedConns(request func() error) error {
+	for stale := 0; ; stale++ {
+		err := request()
+		closed := errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+		if !closed || stale == pooledConns {
+			return err
+		}
+	}
 }
 
 // severed is the error of a link that a test has cut.
