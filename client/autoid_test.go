@@ -75,7 +75,7 @@ func TestARetryWithAShortIDIsChargedOnce(t *testing.T) {
 		return r.autoIDTTL() == 3*time.Minute
 	})
 	var short []bool
-	r.nodes[0].AddHook(recording{short: &short})
+	r.nodes[0].pool.Load().AddHook(recording{short: &short})
 	for _, q := range []Request{{Key: "k", Limit: "20/1h", Cost: 5}, {Policy: "search", Attrs: Attrs{"user": "ann"}}} {
 		r.lose.Store(true)
 		must(r.Take(t.Context(), q))

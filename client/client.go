@@ -22,7 +22,6 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
 var (
@@ -54,7 +53,8 @@ type Options struct {
 	// The default of 5 s outlasts an election.
 	Timeout time.Duration
 	// AttemptTimeout bounds one try on one node, and so the time until a cancelled context is
-	// noticed. The default is 2 s, or half of Timeout if that is less.
+	// noticed. The default is 2 s, or half of Timeout if that is less. A try on a silent
+	// leader ends sooner, when another node reports its successor.
 	AttemptTimeout time.Duration
 
 	// DisableAutoID turns automatic idempotency keys off. Followers can then deny without asking
@@ -72,7 +72,7 @@ type Options struct {
 // Client calls a cluster. It is safe for concurrent use.
 type Client struct {
 	opts    Options
-	nodes   []*redis.Client
+	nodes   []*endpoint
 	current atomic.Uint32 // index into nodes
 
 	open  context.Context // ends with Close
@@ -111,13 +111,7 @@ func New(o Options) (*Client, error) {
 	c.open, c.close = context.WithCancel(context.Background())
 	c.sleep = c.pause
 	for _, addr := range o.Addrs {
-		c.nodes = append(c.nodes, redis.NewClient(&redis.Options{
-			Addr: addr, Username: o.Username, Password: o.Password, TLSConfig: o.TLS, DB: o.DB, PoolSize: cmp.Or(o.PoolSize, 100),
-			DialTimeout: o.AttemptTimeout, ReadTimeout: o.AttemptTimeout, ContextTimeoutEnabled: true,
-			MaxRetries: -1, DialerRetries: 1, // only do knows what is safe to repeat
-			Protocol: 2, DisableIdentity: true,
-			MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
-		}))
+		c.nodes = append(c.nodes, newEndpoint(&o, addr))
 	}
 	return c, nil
 }
@@ -128,7 +122,7 @@ func (c *Client) Close() (err error) {
 	c.leases.close()
 	c.close()
 	for _, node := range c.nodes {
-		err = errors.Join(err, node.Close())
+		err = errors.Join(err, node.close())
 	}
 	return err
 }
@@ -155,7 +149,7 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any) 
 	for try := 0; ; try++ {
 		node := c.current.Load()
 		var sent bool
-		if reply, sent, err = c.attempt(ctx, c.nodes[node], args); err == nil {
+		if reply, sent, err = c.attempt(ctx, node, args); err == nil {
 			c.refresh(node)
 			return reply, nil
 		}
@@ -196,16 +190,23 @@ func (n *commandName) MarshalBinary() ([]byte, error) {
 	return []byte(n.name), nil
 }
 
-func (c *Client) attempt(ctx context.Context, node *redis.Client, args []any) (reply any, sent bool, err error) {
+func (c *Client) attempt(ctx context.Context, node uint32, args []any) (reply any, sent bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout)
 	defer cancel()
+	p := c.nodes[node].pool.Load()
+	if l := c.nodes[node].leads.Load(); l != nil {
+		late := time.AfterFunc(l.patience, func() { c.watchCall(ctx, cancel, node, p, l) })
+		defer late.Stop()
+	}
 	name := &commandName{name: args[0].(string)}
-	reply, err = node.Do(ctx, append([]any{name}, args[1:]...)...).Result()
+	reply, err = p.Do(ctx, append([]any{name}, args[1:]...)...).Result()
 	if e, ok := errors.AsType[redis.Error](err); ok {
 		code, message, _ := strings.Cut(e.Error(), " ")
 		err = &Error{code, message}
 	} else if err != nil && strings.Contains(err.Error(), `"HTTP/1.`) {
-		err = &Error{"ERR", node.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
+		err = &Error{"ERR", p.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
+	} else if err != nil && p != c.nodes[node].pool.Load() {
+		err = errReplaced
 	}
 	return reply, name.written, err
 }

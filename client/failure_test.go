@@ -68,7 +68,7 @@ func TestACallThatWasNotSentIsNotInDoubt(t *testing.T) {
 	for name, dial := range dials {
 		c := must(New(Options{Addrs: []string{"127.0.0.1:0", r.Addr().String()}, DisableAutoID: true, Timeout: time.Minute, AttemptTimeout: time.Minute}))
 		defer c.Close()
-		c.nodes[0].AddHook(dialing{dial: dial})
+		c.nodes[0].pool.Load().AddHook(dialing{dial: dial})
 		if d, err := c.Take(t.Context(), q); !d.Allowed {
 			t.Errorf("%s: the next node was not asked: %v", name, err)
 		}

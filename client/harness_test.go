@@ -84,7 +84,7 @@ func (r *rig) impatient() *Client {
 // neither looks like an outage nor runs an abandoned call later.
 func giveUpSoon(c *Client) {
 	c.opts.Timeout = 20 * time.Millisecond
-	c.nodes[0].AddHook(wholeAttempts{})
+	c.nodes[0].pool.Load().AddHook(wholeAttempts{})
 }
 
 type wholeAttempts struct{ afterCall }

@@ -10,11 +10,13 @@ import (
 // refreshInterval is how often a client that is in use asks a node about the cluster.
 const refreshInterval = time.Second
 
+func (c *Client) followsLeader() bool { return len(c.nodes) > 1 && !c.opts.DisableFollowLeader }
+
 // refresh is called when a node has answered. At most once in refreshInterval, it reads the
 // user's number of IDs and looks for the leader, so that later calls spare the hop from a follower.
 // Any node answers correctly, so no call waits for this or fails because of it.
 func (c *Client) refresh(node uint32) {
-	follow := len(c.nodes) > 1 && !c.opts.DisableFollowLeader
+	follow := c.followsLeader()
 	if !follow && c.opts.DisableAutoID || c.refreshing.Load() || c.refreshing.Swap(true) {
 		return
 	}
@@ -59,11 +61,17 @@ func (c *Client) findLeader(ctx context.Context, view map[string]string) (leader
 }
 
 // info returns the fields of a node's INFO raft and INFO ids, or none if it does not answer.
+// It also notes whether the node leads.
 func (c *Client) info(ctx context.Context, node uint32) map[string]string {
+	e, began := c.nodes[node], time.Now()
+	text, err := e.pool.Load().Info(ctx, "raft", "ids").Result()
 	fields := map[string]string{}
-	for line := range strings.Lines(c.nodes[node].Info(ctx, "raft", "ids").Val()) {
+	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		fields[name] = value
+	}
+	if err == nil && c.followsLeader() {
+		e.noteRole(fields, time.Since(began))
 	}
 	return fields
 }

@@ -78,7 +78,7 @@ func TestLeasesShareAHotKey(t *testing.T) {
 			var calls, decisions, total int64
 			for i := range clients {
 				clients[i] = w.client()
-				clients[i].nodes[0].AddHook(afterCall(func(*redis.Cmd) { calls++ }))
+				clients[i].nodes[0].pool.Load().AddHook(afterCall(func(*redis.Cmd) { calls++ }))
 			}
 			for w.elapsed() < seconds*time.Second {
 				for _, i := range w.rng.Perm(len(clients)) {
@@ -149,7 +149,7 @@ func runLeases(w *leaseWorld, q Request) (steps []leaseStep) {
 	var accounts [3][]grant
 	start := func(i int) {
 		clients[i], accounts[i] = w.client(), nil
-		clients[i].nodes[0].AddHook(afterCall(func(cmd *redis.Cmd) {
+		clients[i].nodes[0].pool.Load().AddHook(afterCall(func(cmd *redis.Cmd) {
 			switch args, reply := cmd.Args(), must(cmd.Int64Slice()); cmd.Name() {
 			case "rl.lease":
 				accounts[i] = append(accounts[i], grant{id: args[7].(string), units: reply[0], until: w.now().Add(time.Duration(reply[1]) * time.Millisecond)})
@@ -215,7 +215,7 @@ func (w *leaseWorld) debit(account []grant, cost int64) {
 func TestLeaseValidityCountsFromTheRequest(t *testing.T) {
 	w := newLeaseWorld(t, 1)
 	c := w.client()
-	c.nodes[0].AddHook(afterCall(func(cmd *redis.Cmd) {
+	c.nodes[0].pool.Load().AddHook(afterCall(func(cmd *redis.Cmd) {
 		if cmd.Name() == "rl.lease" {
 			w.cluster.Advance(time.Second)
 		}

@@ -177,7 +177,7 @@ func TestLeaseInDoubtIsNotTheCallers(t *testing.T) {
 	w, q := newLeaseWorld(t, 1), leased("log:100000/1h")
 	c := w.client()
 	calls := admitted(c, q, minBatchCalls)
-	c.nodes[0].AddHook(lostLeases{})
+	c.nodes[0].pool.Load().AddHook(lostLeases{})
 	c.opts.Timeout = time.Nanosecond
 	c.leases.spawn = func(fetch func()) {
 		c.leases.spawn = func(refund func()) { c.opts.Timeout = time.Minute; refund() }

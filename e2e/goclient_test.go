@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -82,6 +83,43 @@ func TestGoClientFollowsTheLeader(t *testing.T) {
 	reaches(first)
 	c.change(first, "transfer", followers[1].id)
 	reaches(followers[1])
+}
+
+func TestGoClientLeavesASilentLeader(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	leader := c.leader()
+	followers := c.others(leader)
+	c.awaitDecides(followers[0])
+	// A call that waited for AttemptTimeout would have no time left for another node.
+	limits, err := goclient.New(goclient.Options{
+		Addrs:   []string{followers[0].resp, followers[1].resp, leader.resp},
+		Timeout: 50 * time.Second, AttemptTimeout: 50 * time.Second,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer limits.Close()
+	var calls int64
+	take := func() {
+		t.Helper()
+		calls++
+		d, err := limits.Take(t.Context(), goclient.Request{Key: "k", Limit: "log:10000/1d"})
+		if err != nil || d.Remaining != 10000-calls {
+			t.Fatalf("call %d left %d units: %v", calls, d.Remaining, err)
+		}
+	}
+	before := number(t, leader.r.info(), "allowed")
+	eventually(t, 30*time.Second, "the client calls the leader", func() bool {
+		take()
+		return number(t, leader.r.info(), "allowed") > before
+	})
+	if err := leader.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	defer leader.cmd.Process.Signal(syscall.SIGCONT)
+	take()
+	take()
 }
 
 // needNode returns Node.js, if the packages of a directory are installed.

@@ -1,0 +1,70 @@
+package client
+
+import (
+	"cmp"
+	"errors"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+)
+
+// endpoint is the client's side of one node.
+type endpoint struct {
+	pool atomic.Pointer[pool]
+	ping *redis.Client // has its own connection, because waiting calls can fill the pool
+
+	leads    atomic.Pointer[leadership] // nil unless the node's last report said that it leads
+	checking atomic.Bool                // see watchCall
+
+	mu     sync.Mutex // orders abandon and close
+	closed bool
+}
+
+// pool holds the connections that carry calls to a node.
+type pool struct {
+	*redis.Client
+	abandoned chan struct{}
+}
+
+func newEndpoint(o *Options, addr string) *endpoint {
+	e := &endpoint{ping: connect(o, addr, 1)}
+	e.pool.Store(newPool(o, addr))
+	return e
+}
+
+func newPool(o *Options, addr string) *pool {
+	return &pool{connect(o, addr, cmp.Or(o.PoolSize, 100)), make(chan struct{})}
+}
+
+func connect(o *Options, addr string, poolSize int) *redis.Client {
+	return redis.NewClient(&redis.Options{
+		Addr: addr, Username: o.Username, Password: o.Password, TLSConfig: o.TLS, DB: o.DB, PoolSize: poolSize,
+		DialTimeout: o.AttemptTimeout, ReadTimeout: o.AttemptTimeout, ContextTimeoutEnabled: true,
+		MaxRetries: -1, DialerRetries: 1, // only do knows what is safe to repeat
+		Protocol: 2, DisableIdentity: true,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	})
+}
+
+// abandon fails the calls that wait for the node. It replaces the pool, because go-redis
+// interrupts a read only when its connection is closed.
+func (e *endpoint) abandon(o *Options) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.closed {
+		return
+	}
+	old := e.pool.Load()
+	e.pool.Store(newPool(o, old.Options().Addr))
+	close(old.abandoned)
+	old.Close()
+}
+
+func (e *endpoint) close() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.closed = true
+	return errors.Join(e.pool.Load().Close(), e.ping.Close())
+}
