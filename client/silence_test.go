@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/tidwall/redcon"
 )
 
@@ -150,4 +152,30 @@ func TestACallStaysWithAFormerLeaderThatAnswers(t *testing.T) {
 	equal(t, errors.Join(wait()...), nil)
 	equal(t, a.pings.Load(), 1)
 	equal(t, b.infos.Load()+b.takes.Load(), 0)
+}
+
+func TestACallThatIsConnectingLeavesASilentLeader(t *testing.T) {
+	c, a, b := ledBy(t, Options{DisableAutoID: true})
+	a.every.Lock()
+	defer a.every.Unlock()
+	c.nodes[0].abandon(&c.opts) // no connection is left
+	c.nodes[0].pool.Load().AddHook(droppedDials{until: t.Context()})
+	b.sees("ours", "b", 6)
+	equal(t, startTakes(t, c, 1)()[0], nil)
+	equal(t, b.takes.Load(), 1)
+}
+
+// droppedDials makes dials hang, like those to a lost machine.
+type droppedDials struct {
+	afterCall
+	until context.Context
+}
+
+func (droppedDials) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
+
+func (d droppedDials) DialHook(redis.DialHook) redis.DialHook {
+	return func(context.Context, string, string) (net.Conn, error) {
+		<-d.until.Done()
+		return nil, d.until.Err()
+	}
 }
