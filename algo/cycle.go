@@ -25,6 +25,9 @@ func (l Limit) Monthly() bool { return l.Dated() && l.calendar.unit == unitMonth
 // Yearly reports whether l counts calendar years.
 func (l Limit) Yearly() bool { return l.Dated() && l.calendar.unit == unitYear }
 
+// CycleStart returns the day on which a billing cycle starts, and the month for a yearly one.
+func (l Limit) CycleStart() (month time.Month, day int) { return l.calendar.month, l.calendar.day }
+
 // AppendCycle appends the expression of a monthly or yearly limit, which is not cyclic yet, as
 // a cycle from a day. Only a yearly one uses month.
 func (l Limit) AppendCycle(dst []byte, month time.Month, day int) []byte {

@@ -35,6 +35,16 @@ func TestPagesAskACluster(t *testing.T) {
 	}
 }
 
+// Each of these pages starts with an empty cluster, because a flush keeps what they create.
+func TestPagesOnCallersAskANode(t *testing.T) {
+	t.Parallel()
+	for _, page := range []string{"bans.md", "billing.md"} {
+		if asked := startPatientCluster(t, 1).typePage(t, page, ""); asked < 5 {
+			t.Errorf("docs/%s asks a cluster only %d times", page, asked)
+		}
+	}
+}
+
 // atMS is what a time of the cluster looks like, in ms, or a wait that is running out.
 var atMS = regexp.MustCompile(`\b1[0-9]{12}\b|\b(in|for) [0-9.]+ s\b`)
 
@@ -67,7 +77,7 @@ func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
 
 // withPorts puts the cluster's ports in the place of those that the pages name.
 func (c *cluster) withPorts(text string) string {
-	return strings.NewReplacer("6381", portOf(c.nodes[0].resp), "6382", portOf(c.nodes[1].resp), "6383", portOf(c.nodes[2].resp)).Replace(text)
+	return strings.NewReplacer("6381", portOf(c.nodes[0].resp), "6382", portOf(c.nodes[1%len(c.nodes)].resp), "6383", portOf(c.nodes[2%len(c.nodes)].resp)).Replace(text)
 }
 
 // flush has the cluster forget everything.

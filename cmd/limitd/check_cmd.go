@@ -95,6 +95,10 @@ func parseCheck(reply any) (r checkReply, err error) {
 
 func (r checkReply) String() string {
 	switch {
+	case r.Reason == "banned" && r.RetryAfterMS < 0:
+		return "denied: banned"
+	case r.Reason == "banned":
+		return "denied: banned for another " + readable(r.RetryAfterMS)
 	case !r.Allowed && r.RetryAfterMS < 0:
 		return fmt.Sprintf("denied by rule %s (%s): this call cannot pass under the present limits", r.Rule, r.Reason)
 	case !r.Allowed:
@@ -119,7 +123,7 @@ func (r checkReply) String() string {
 func printExplanation(w io.Writer, rules []object) error {
 	var b strings.Builder
 	for _, r := range rules {
-		name := fmt.Sprint(r.get("rule"))
+		name := cmp.Or(fmt.Sprint(r.get("rule")), "ban")
 		if mode := r.get("mode"); mode != "enforce" {
 			name += fmt.Sprintf(" (%v)", mode)
 		}

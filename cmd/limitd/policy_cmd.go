@@ -4,11 +4,14 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"limitd/internal/client"
+	"limitd/internal/policy"
+	"limitd/internal/service"
 	"limitd/limiter"
 )
 
@@ -32,10 +35,11 @@ func newPolicy() *cobra.Command {
 		return c.print(cmd, object{{"document", text}}, text)
 	})
 	add("history", "List the stored versions", cobra.NoArgs, c.showHistory)
-	add("overrides POLICY", "List a policy's overrides", cobra.ExactArgs(1), c.listOverrides)
-	add("reset POLICY [RULE] [NAME=VALUE...]", "Clear one caller's counters and blocks", cobra.MatchAll(cobra.MinimumNArgs(2), attributesFrom(2)), func(cmd *cobra.Command, args []string) error {
-		return c.report(cmd, "rules", "rules reset: %v\n", words(args, "RL.POLICY", "RESET")...)
+	add("overrides [POLICY]", "List the overrides of one policy, or of all", cobra.MaximumNArgs(1), c.listOverrides)
+	reset := verb(cmd, "reset POLICY [RULE] [NAME=VALUE...]", "Clear one caller's counters and blocks", 2, func(cmd *cobra.Command, args []string) error {
+		return c.report(cmd, "rules", "rules reset: %v\n", withFlags(cmd, words(args, "RL.POLICY", "RESET"), "note", "NOTE")...)
 	})
+	noteFlag(reset)
 	cmd.AddCommand(newPolicyApply(c), newPolicyDiff(c), newPolicyRollback(c), newPolicyOverride(c), newPolicyImport(c))
 	return cmd
 }
@@ -70,71 +74,58 @@ func newPolicyOverride(c *remote) *cobra.Command {
 	var ttl string
 	var remove bool
 	cmd := &cobra.Command{
-		Use: "override POLICY RULE [NAME=VALUE...]", Short: "Replace a rule's limits for one caller, for a time",
+		Use: "override POLICY RULE [NAME=VALUE...]", Short: "Replace a rule's limits for one caller",
 		Example: `  limitd policy override api quota key=k9 --limit fixed:20000000/month --ttl 365d
+  limitd policy override api quota key=k9 --limit unlimited --ttl forever --note "our own monitor"
   limitd policy override api quota key=k9 --delete`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(2), attributesFrom(2))),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch call := words(args, "RL.POLICY", "OVERRIDE"); {
 			case remove && limits == nil && ttl == "":
-				return c.report(cmd, "deleted", "overrides deleted: %v\n", append(call, "DELETE")...)
+				return c.report(cmd, "deleted", "overrides deleted: %v\n", withFlags(cmd, append(call, "DELETE"), "note", "NOTE")...)
 			case !remove && limits != nil && ttl != "":
 				return c.setOverride(cmd, append(words(limits, append(call, "LIMITS")...), "TTL", ttl))
 			}
 			return errors.New("give --limit and --ttl, or --delete")
 		},
 	}
-	cmd.Flags().StringArrayVar(&limits, "limit", nil, "`LIMIT` that applies instead; may be repeated")
-	cmd.Flags().StringVar(&ttl, "ttl", "", "`DURATION` after which the override expires, such as 30d")
+	cmd.Flags().StringArrayVar(&limits, "limit", nil, "`LIMIT` that applies instead, or unlimited; may be repeated")
+	cmd.Flags().StringVar(&ttl, "ttl", "", "`DURATION` after which the override expires, such as 30d, or forever")
 	cmd.Flags().BoolVar(&remove, "delete", false, "delete the override")
+	noteFlag(cmd)
 	return cmd
 }
 
+// setOverride sends NOTE even without one, for the reply to say what the override drops. A cluster
+// that cannot take it has refused the command, which is then sent as it was.
 func (c *remote) setOverride(cmd *cobra.Command, call []any) error {
-	reply, err := c.Call(cmd.Context(), client.Timeout, call...)
+	note := cmd.Flags().Lookup("note").Value.String()
+	reply, err := c.Call(cmd.Context(), client.Timeout, append(slices.Clip(call), "NOTE", note)...)
+	if text, _ := client.ErrorReply(err); note == "" && (strings.HasPrefix(text, "ERR use RL.POLICY") || text == limiter.NeedsUpgrade.Error()) {
+		reply, err = c.Call(cmd.Context(), client.Timeout, call...)
+	}
 	if err != nil {
 		return err
 	}
-	result, why, found := strings.Cut(fmt.Sprint(reply), limiter.NoEffect)
-	if found {
-		warn(cmd, "the override has no effect while "+why)
+	if warning := service.OverrideWarning(fmt.Sprint(reply)); warning != "" {
+		warn(cmd, warning)
 	}
-	return c.print(cmd, object{{"result", result}}, result+"\n")
+	return c.print(cmd, object{{"result", "OK"}}, "OK\n")
 }
 
 func warn(cmd *cobra.Command, text string) { fmt.Fprintln(cmd.ErrOrStderr(), "limitd: warning:", text) }
 
 func (c *remote) listOverrides(cmd *cobra.Command, args []string) error {
-	all, err := c.overrides(cmd, args[0])
+	all, err := c.overrides(cmd, append(args, policy.AllPolicies)[0])
 	switch {
 	case err != nil:
 		return err
 	case c.json:
 		return printJSON(cmd.OutOrStdout(), all)
 	}
-	for _, o := range all {
-		for i, p := range o {
-			if p.name == "expires_in_ms" {
-				o[i] = pair{"expires_in", readable(o.number(p.name))}
-			}
-		}
-	}
-	return printTable(cmd.OutOrStdout(), all)
+	return printListing(cmd.OutOrStdout(), all)
 }
 
 func (c *remote) overrides(cmd *cobra.Command, name string) ([]object, error) {
-	all := []object{}
-	for cursor := any(0); cursor != "0"; {
-		reply, err := c.Call(cmd.Context(), client.Timeout, "RL.POLICY", "OVERRIDES", name, cursor)
-		page, _ := reply.([]any)
-		if len(page) != 2 {
-			return nil, cmp.Or(err, fmt.Errorf("unexpected reply %v", reply))
-		}
-		rows, err := objects(page[1])
-		if err != nil {
-			return nil, err
-		}
-		all, cursor = append(all, rows...), page[0]
-	}
-	return all, nil
+	return c.collect(cmd, "RL.POLICY", "OVERRIDES", name)
 }

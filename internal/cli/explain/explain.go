@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/limiter"
 )
 
 // row is a fact about a limit: its name, and one line or several.
@@ -31,6 +32,13 @@ func Describe(b *strings.Builder, l algo.Limit, date int64) {
 
 func explain(l algo.Limit, date int64) []row {
 	switch {
+	case l.Burst == 0 && l.Algorithm == algo.Fixed:
+		return []row{
+			{"algorithm", []string{"fixed with a limit of 0: a prepaid balance"}},
+			{"passes", []string{"nothing, except what the caller's credits cover under a policy rule"}},
+			{"denied", []string{"every other call: retry_after is -1"}},
+			{"state", []string{"none; usage recorded under a higher limit is left as it is"}},
+		}
 	case l.Burst == 0:
 		return []row{
 			{"algorithm", []string{l.Algorithm.Name() + " with a limit of 0"}},
@@ -108,6 +116,12 @@ func explainFixed(l algo.Limit, date int64) []row {
 				"all at once, when a window ends: every " + period + " of cluster time, counted from 1970",
 				"cluster time can differ from the date: for calendar windows, write " + fmt.Sprintf("fixed:%d/day", limit)}})
 	}
+	if l.Cyclic() {
+		rows = append(rows, row{"new day", []string{"changing the day refills nothing: the open " + l.Period() + " keeps its end, and the next is not shorter than a whole one"}})
+	}
+	if l.Monthly() || l.Yearly() {
+		rows = append(rows, row{"credits", []string{"under a policy rule, a caller's credits are spent once these " + count(limit, "unit") + " are used"}})
+	}
 	return append(rows, row{"state", []string{"16 bytes per key: the end of the window, and a counter"}})
 }
 
@@ -148,7 +162,7 @@ func explainLog(l algo.Limit) []row {
 		entry = algo.IndexedLogEntry
 	}
 	limit, period := l.Burst, l.Period()
-	return []row{
+	rows := []row{
 		{"algorithm", []string{"log: the time of each admitted call of the last " + period}},
 		{"passes", []string{fmt.Sprintf("%d in the last %s, possibly all at once", limit, period)}},
 		{"worst case", []string{anyPeriod(l.WorstCase(), l) + ": the limit is exact"}},
@@ -158,6 +172,12 @@ func explainLog(l algo.Limit) []row {
 		{"state", []string{
 			fmt.Sprintf("%d bytes for each admitted call of the last %s: at most %d bytes per key", entry, period, l.StateSize())}},
 	}
+	if most := limiter.DefaultConfig().MaxLogEntries; limit > int64(most) {
+		rows = append(rows, row{"warning", []string{
+			fmt.Sprintf("the limit exceeds limits.max_log_entries, %d by default: further calls in a period fail instead of being admitted", most),
+			"raise that setting, or use sliding"}})
+	}
+	return rows
 }
 
 // anyPeriod says how much in any window of the period. A window has one of its two
@@ -234,6 +254,14 @@ func calendarOf(l algo.Limit) (*time.Location, string) {
 		day = "on its first day "
 	case "year":
 		day = "on January 1 "
+	}
+	if month, n := l.CycleStart(); l.Cyclic() {
+		if day = fmt.Sprintf("on day %d ", n); l.Yearly() {
+			day = fmt.Sprintf("on %s %d ", month, n)
+		}
+		if n > 28 && (l.Monthly() || n > time.Date(2001, month+1, 0, 0, 0, 0, 0, time.UTC).Day()) {
+			day += "(or the last day of a shorter month) "
+		}
 	}
 	return loc, fmt.Sprintf("%sat %02d:00", day, id.Hour)
 }

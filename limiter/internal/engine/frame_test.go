@@ -202,7 +202,7 @@ func callsV3() []Call {
 }
 
 func TestFrameVersion3(t *testing.T) {
-	const want = "03" + "05" + "01" + "00" + "0102612a" + "02" + "050400000174" + "1209000000" + "01" + "0c0b040000" + "010000" + "0a00000168"
+	const want = "03" + "05" + "00" + "01" + "00" + "0102612a" + "02" + "050400000174" + "1209000000" + "01" + "0c0b040000" + "010000" + "0a00000168"
 	frame := AppendRequest(nil, frameV3, callsV3())
 	if got := fmt.Sprintf("%x", frame); got != want {
 		t.Errorf("version 3 changed:\n got %s\nwant %s", got, want)

@@ -1,0 +1,110 @@
+package main
+
+import (
+	"bufio"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"limitd/limiter"
+)
+
+var usageColumns = []string{
+	"policy", "rule", "key", "limit", "capacity", "used", "held", "credits", "credits_used", "period_start", "period_end", "blocked_until", "state",
+}
+
+// maxTableRows bounds the output that has to be held in memory.
+const maxTableRows = 100_000
+
+func newUsage() *cobra.Command {
+	c := &remote{}
+	var format string
+	cmd := &cobra.Command{
+		Use: "usage POLICY [RULE] [NAME=VALUE...]", Short: "List what callers have used",
+		Example: `  limitd usage api --over 80
+  limitd usage login --state blocked
+  limitd usage api quota --period previous --format csv > invoice.csv`,
+		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(1), attributesFrom(2))),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			call := []any{"RL.USAGE", args[0]}
+			if len(args) > 1 && attributesFrom(1)(cmd, args) != nil {
+				call = append(call, "RULE")
+			}
+			call = withFlags(cmd, words(args[1:], call...), "state", "STATE", "over", "OVER", "period", "PERIOD")
+			return c.printUsage(cmd, append(call, "COUNT", limiter.MaxUsagePage, "CURSOR"), format)
+		},
+	}
+	c.flags(cmd)
+	cmd.Flags().String("state", "all", "`STATE` of the rows: blocked, exhausted or all")
+	cmd.Flags().Int("over", 0, "list only keys that have used at least this `PERCENT` of a limit")
+	cmd.Flags().String("period", "current", "`PERIOD`: current, previous, or the one that a date such as 2027-01-31 lies in")
+	cmd.Flags().StringVar(&format, "format", "table", "`FORMAT`: table, csv or jsonl")
+	return cmd
+}
+
+func (c *remote) printUsage(cmd *cobra.Command, call []any, format string) error {
+	out := bufio.NewWriter(cmd.OutOrStdout())
+	defer out.Flush()
+	var all []object
+	var each func(object) error
+	table, lines := csv.NewWriter(out), json.NewEncoder(out)
+	switch {
+	case c.json && format != "table":
+		return errors.New("give --json or --format, not both")
+	case format == "csv":
+		table.Write(usageColumns)
+		each = func(row object) error { return table.Write(csvCells(row)) }
+	case format == "jsonl":
+		each = func(row object) error { return lines.Encode(row) }
+	case format == "table":
+		each = func(row object) error {
+			if all = append(all, row); len(all) > maxTableRows {
+				return fmt.Errorf("there are more than %d rows; select fewer, or use --format csv or jsonl", maxTableRows)
+			}
+			return nil
+		}
+	default:
+		return fmt.Errorf("--format %.20q is unknown: use table, csv or jsonl", format)
+	}
+	err := c.pages(cmd, call, func(rows []object) (err error) {
+		for i := 0; i < len(rows) && err == nil; i++ {
+			err = each(rows[i])
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		out.Reset(cmd.OutOrStdout()) // a listing that fails at once prints no header
+		return err
+	case format != "table":
+		table.Flush()
+		return errors.Join(table.Error(), out.Flush())
+	case c.json:
+		return printJSON(out, append([]object{}, all...))
+	}
+	slices.SortStableFunc(all, func(a, b object) int { return int(min(1, max(-1, b.number("used")-a.number("used")))) })
+	return printListing(out, all)
+}
+
+// formula finds text that a spreadsheet would evaluate: at the start of a cell, or after a
+// semicolon, which separates the cells in some locales.
+var formula = regexp.MustCompile(`(^|;)([\s"]*[-=+@＝＋－＠])`)
+
+func csvCells(row object) (cells []string) {
+	for _, name := range usageColumns {
+		switch value := row.get(name).(type) {
+		case string:
+			cells = append(cells, formula.ReplaceAllString(value, "$1'$2"))
+		case nil:
+			cells = append(cells, "")
+		default:
+			cells = append(cells, fmt.Sprint(value))
+		}
+	}
+	return cells
+}
