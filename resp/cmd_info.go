@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"limitd/fsm"
 	"limitd/internal/service/metrics"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
@@ -219,6 +220,11 @@ func infoLimiter(s *Server, w *infoWriter) {
 	w.field("table_bytes", st.TableBytes)
 	w.field("rounds", st.Rounds)
 	w.field("batch_avg", fmt.Sprintf("%.2f", float64(st.RoundCalls)/float64(max(st.Rounds, 1))))
+	durability := "sync" // of this user's calls, unless their policy sets one
+	if s.svc.Async(w.client.user()) && s.svc.Status().WritesEntry >= fsm.VersionAsync {
+		durability = "async"
+	}
+	w.field("durability", durability)
 	w.field("async_calls", st.Async.Calls)
 	w.field("async_waited_calls", st.Async.Waited())
 	w.field("async_lost_calls", st.Async.Lost)

@@ -47,7 +47,7 @@ func TestMixesOfFeatures(t *testing.T) {
 	}
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
-		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early",
+		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -57,7 +57,7 @@ func TestMixesOfFeatures(t *testing.T) {
 
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
-	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked},
+	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked},
 )
 
 const mixWindow = time.Minute
@@ -75,6 +75,7 @@ type work struct {
 	cost       int
 	ttl, idTTL time.Duration
 
+	limit              int  // that admitted it, and under which it is committed
 	atCommit           bool // it is charged when committed
 	admitted, settled  bool
 	paid               bool
@@ -101,9 +102,11 @@ type mix struct {
 	overrides map[string]mixOverride
 	bans      map[string]time.Duration
 	works     []*work
-	named     int            // counts requests, for their IDs and holds
-	charged   map[string]int // by user, in the present window
-	doubtful  map[string]int // units that degraded calls may have been charged
+	named     int             // counts requests, for their IDs and holds
+	charged   map[string]int  // by user, in the present window
+	credits   map[string]int  // by user, left
+	granted   map[string]bool // by ID
+	doubtful  map[string]int  // units that degraded calls may have been charged
 }
 
 type mixOverride struct {
@@ -113,7 +116,8 @@ type mixOverride struct {
 
 func newMix(t *testing.T, seed uint64, seen map[string]int) *mix {
 	m := &mix{t: t, rnd: rand.New(rand.NewPCG(seed, 27)), seen: seen,
-		overrides: map[string]mixOverride{}, bans: map[string]time.Duration{}, charged: map[string]int{}, doubtful: map[string]int{}}
+		overrides: map[string]mixOverride{}, bans: map[string]time.Duration{}, charged: map[string]int{}, doubtful: map[string]int{},
+		credits: map[string]int{}, granted: map[string]bool{}}
 	for i := range m.clusters {
 		c := testnode.New(t, func(cfg *limiter.Config) { cfg.MaxMemory, cfg.DiskLow = 16<<20, m.lowDisk.Load })
 		for j, l := range []*limiter.Limiter{c.Leader, c.Follower} {
@@ -187,6 +191,9 @@ func (m *mix) edit() {
 	}
 	plain := head + rule("quota", "user", fmt.Sprintf(`limits = "fixed:%d/1m"; %s`, m.limit, map[bool]string{true: `charge = "commit"`}[m.atCommit])) +
 		rule("keys", "key", `limits = "fixed:100000/1d"; `+oneOf(m, "", `charge = "force"`, "rollout = 1", `charge = "always"`))
+	if m.rnd.IntN(2) == 0 { // totals and events must change no answer either
+		plain = strings.Replace(plain, "fixed:100000/1d\"", "fixed:100000/day\"\nkeep = \"2d\"\nnotify = [1]", 1)
+	}
 	shadowed := plain
 	if m.async = m.rnd.IntN(2) == 0; m.async {
 		shadowed = strings.Replace(plain, "\n", "\ndurability = \"async\"\n", 1)
@@ -212,13 +219,36 @@ func (m *mix) override() {
 	}
 }
 
-// ban names the key by its value, or as limitd prints it.
+// ban sets a ban or a zero override. It names the key by its value, or as limitd prints it.
 func (m *mix) ban() {
 	key := fmt.Sprint("k", m.rnd.IntN(6))
 	name := oneOf(m, key, fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(key))))
-	if m.do(scriptUsers["support"], "RL.POLICY", "OVERRIDE", "api", "keys", "key="+name, "LIMITS", "0/1d", "TTL", "30500ms")[0] == "OK" {
+	command := oneOf(m, []string{"RL.POLICY", "OVERRIDE", "api", "keys", "key=" + name, "LIMITS", "0/1d"}, []string{"RL.BAN", "ADD", "api", "key=" + name})
+	if m.do(scriptUsers["helpdesk"], append(command, "TTL", "30500ms")...)[0] == "OK" {
 		m.bans[key] = m.now + 30500*time.Millisecond
 	}
+}
+
+// credit grants units under one of a few IDs, so that most grants are repeats.
+func (m *mix) credit() {
+	user, n := oneOf(m, "ann", "bob"), m.rnd.IntN(4)
+	id := fmt.Sprint(user, n)
+	reply := m.do(scriptUsers["helpdesk"], "RL.CREDIT", "ADD", "api", "quota", "user="+user, "UNITS", strconv.Itoa(1+n), "ID", id)
+	if i := slices.Index(reply, "granted"); i >= 0 && (reply[i+1] == "1") == m.granted[id] {
+		m.failf("the ID has granted before: %v", m.granted[id])
+	} else if reply[0] == "id" && !m.granted[id] {
+		m.granted[id] = true
+		m.credits[user] += 1 + n
+	}
+}
+
+// charge enters units in the books: first of the allowance, then of credits, then past both.
+func (m *mix) charge(w *work, units int) {
+	user := w.user
+	credits := min(m.credits[user], max(0, units-max(0, w.limit-m.charged[user])))
+	m.credits[user] -= credits
+	m.charged[user] += units - credits
+	m.seen["paid with credits"] += credits
 }
 
 func (m *mix) fault() {
@@ -235,7 +265,9 @@ func (m *mix) pass() {
 	d := oneOf[time.Duration](m, 1, 2, 5, 10, 35) * time.Second
 	if (m.now+d)/mixWindow != m.now/mixWindow {
 		clear(m.charged)
-		clear(m.doubtful)
+		for user := range m.doubtful { // those may have been paid with credits, which stay spent
+			m.doubtful[user] = min(m.doubtful[user], m.credits[user])
+		}
 	}
 	m.now += d
 	for _, c := range m.clusters {
@@ -308,12 +340,15 @@ func (m *mix) admit(w *work) {
 	}
 	w.admitted, w.settled, w.paid, w.atCommit = true, false, w.hold == "", m.atCommit && w.hold != ""
 	w.since, w.until, w.idOK = m.now, m.now+w.ttl, m.now+w.idTTL
-	if !w.atCommit {
-		m.charged[w.user] += w.cost
+	charged := w.cost
+	w.limit = m.limitOf(w.user)
+	if w.atCommit {
+		charged = 0
 	}
-	if used := m.used(w.user); used > m.limitOf(w.user) {
-		m.failf("%s has been admitted %d units of %d", w.user, used, m.limitOf(w.user))
+	if left := m.left(w.user); left < charged {
+		m.failf("%s has been admitted %d units more than were left", w.user, charged-left)
 	}
+	m.charge(w, charged)
 	m.seen[map[bool]string{false: "admitted", true: "admitted at full memory"}[m.full]]++
 }
 
@@ -370,7 +405,7 @@ func (m *mix) settle() {
 		}
 		w.settled, w.paid = true, true
 		if w.atCommit {
-			m.charged[w.user] += cost
+			m.charge(w, cost)
 		}
 		if !live {
 			m.seen["late commit"]++
@@ -394,16 +429,16 @@ func (m *mix) limitOf(user string) int {
 	return m.limit
 }
 
-// used is the work that the application has been charged for in this window, or has under way.
-func (m *mix) used(user string) int {
-	used := m.charged[user]
+// left is the allowance of this window and the credits, less the work that is under way.
+func (m *mix) left(user string) int {
+	left := max(0, m.limitOf(user)-m.charged[user]) + m.credits[user]
 	for _, w := range m.works {
 		if w.user == user && w.atCommit && m.live(w) {
-			used += w.cost
+			left -= w.cost
 			m.seen["held across a window"] += int(m.now/mixWindow - w.since/mixWindow)
 		}
 	}
-	return used
+	return left
 }
 
 // checkBooks compares the application's books with what limitd says is left.
@@ -417,9 +452,9 @@ func (m *mix) checkBooks() {
 		if _, err := fmt.Sscan(reply, &allowed, &limit, &left); err != nil {
 			m.failf("a peek got %s", reply)
 		}
-		want := m.limitOf(user) - m.used(user)
+		want := m.left(user)
 		if left > max(0, want) || left < want-m.doubtful[user] {
-			m.failf("%s has %d units left, but has used %d of %d, and %d are in doubt", user, left, m.used(user), m.limitOf(user), m.doubtful[user])
+			m.failf("%s has %d units left, but should have %d, and %d are in doubt", user, left, want, m.doubtful[user])
 		}
 	}
 }

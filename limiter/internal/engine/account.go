@@ -35,7 +35,7 @@ func (r *Round) openAccount(a *account, rule *policy.Rule, limits []algo.Limit, 
 }
 
 // mayHave reports whether a namespace that only administration adds to may have records.
-func (r *Round) mayHave(ns uint8) bool { return r.barrier || r.tab.Len(ns) > 0 }
+func (r *Round) mayHave(ns uint8) bool { return r.barrier || r.e.f.Table().Len(ns) > 0 }
 
 // anchor makes the step's months and years start on the caller's day.
 func (r *Round) anchor(s *step) {

@@ -107,7 +107,7 @@ func banIdent(scope []byte, t *policy.Target) []byte {
 // findBans sets the ban of each item, and reports whether any has one.
 func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 	var shapes []banShape
-	if r.share == 0 && r.mayHave(banSpace) {
+	if r.mayHave(banSpace) {
 		shapes = r.banShapes()
 	}
 	for i := range items {
