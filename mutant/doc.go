@@ -38,6 +38,9 @@
 //	script-not-rolled-back       a script that fails keeps its writes                      P4
 //	lease-not-paid               a lease grants its maximum, whatever was charged          P1
 //	lease-extended               a repeated lease is valid for its whole ttl again         P1
+//	credit-id-not-kept           the ID of a grant is not stored                           P1: a repeat grants again
+//	credit-not-spent             a charge leaves its credits unspent                       P1
+//	event-not-stored             every fifth event is not stored                           P2
 //	sync-denial-early            synchronous denials and reads are answered early          uncommitted state is shown
 //	transfer-drops-round         a transfer drops the open round                           loss without a failure
 //	async-round-kept             every 16th entry is void, and the round above it is kept  the loss is no suffix

@@ -70,6 +70,7 @@ type client struct {
 	rng     *rand.Rand
 	conn    net.Conn // nil: the next command connects
 	session workload.Session
+	reader  reader
 	async   bool // an operation is ok only once WAITAOF has confirmed it
 }
 
@@ -150,9 +151,14 @@ func (c *client) send(cmds ...[]string) (reply any, t history.Type, err error) {
 
 // do sends and records an operation whose reply has at least so many numbers.
 func (c *client) do(f, name string, least int, cmds ...[]string) Op {
+	return c.record(f, name, least, numbers, cmds...)
+}
+
+// record is do with another way to find the numbers in a reply.
+func (c *client) record(f, name string, least int, values func(any) []int64, cmds ...[]string) Op {
 	o := Op{F: f, Name: name, From: c.all.sequence.Add(1)}
 	reply, t, err := c.send(cmds...)
-	switch o.Type, o.Values = t, numbers(reply); {
+	switch o.Type, o.Values = t, values(reply); {
 	case err != nil:
 		o.Error = err.Error()
 	case reply == nil: // an aborted transaction

@@ -75,7 +75,9 @@ var Checkers = []Checker{
 	{"transactions", "P2, P4", "a transaction updates all of its keys or none, and WATCH prevents lost updates", checkCounter("transaction")},
 	{"scripts", "P2, P4", "a script updates all of its keys or none, loses no update, and stays loaded", checkScripts},
 	{"leases", "P1, P2", "leased units are charged once and returned once, and a repeat does not extend them", checkLeases},
+	{"credits", "P1, P2", "an ID grants credits once, and they are neither overspent nor lost", checkCredits},
+	{"events", "P2", "a reader that resumes from an ID sees each event once", checkEvents},
 }
 
 // workloads each take one turn, and report whether it ran to its end.
-var workloads = []func(*client) bool{holdsTurn, policiesTurn, countersTurn, transactionsTurn, scriptsTurn, leasesTurn}
+var workloads = []func(*client) bool{holdsTurn, policiesTurn, countersTurn, transactionsTurn, scriptsTurn, leasesTurn, creditsTurn, eventsTurn}

@@ -22,6 +22,7 @@ func sequential(text string) (ops []Op) {
 func TestCheckers(t *testing.T) {
 	const full, sets = "reserve a ok 1 -1 0 0;reserve b ok 1 -1 0 1000;", "set 7 ok 1;set 8 ok 2;"
 	const leased, left = "lease-peek k ok 1 10 10 0;lease ka ok 7 20000 5;", "lease-peek k ok 1 10 "
+	const bought, rest = "balance 7 ok 0 0 0 0;grant 7/a ok 5 5 -1 1;", "balance 7 ok 1 5 "
 	for history, want := range map[string]string{
 		full + "reserve c ok 1 -1 0 1499":               "permits",
 		full + "reserve c ok 1 -1 0 1500":               "",
@@ -62,6 +63,24 @@ func TestCheckers(t *testing.T) {
 		leased + "lease-return ka info;lease-return ka ok 1;" + left + "5 9":   "",
 		leased + "lease-return ka info;lease-return ka ok 1;" + left + "7 9":   "leases",
 		leased + "lease-return ka ok 1;lease ka ok 7 1 5;" + left + "5 9":      "leases",
+
+		bought + "grant 7/a ok 5 5 -1 0;spend 7 ok 1;" + rest + "2 9": "",
+		bought + "grant 7/a ok 5 5 -1 1;" + rest + "5 9":              "credits",
+		bought + "grant 7/a ok 5 5 -1 1;" + rest + "5 2592000000":     "",
+		bought + "grant 7/a info;" + rest + "10 9":                    "credits",
+		bought + "spend 7 ok 1;spend 7 ok 1;" + rest + "0 9":          "credits",
+		bought + "spend 7 info;" + rest + "2 9":                       "",
+		bought + "spend 7 fail;" + rest + "2 9":                       "credits",
+
+		"ban 7 ok;ban 8 info;events r ok 1 0 0 1 7;events r ok 2 0 0 2 8": "",
+		"ban 7 ok;events r ok 1 1 0 1 0;events r ok 2 0 0 2 7":            "",
+		"ban 7 ok;events r ok 1 0 0":                                      "events",
+		"ban 7 fail;events r ok 1 0 0 1 7":                                "events",
+		"exhaust 7 ok 1;exhaust 7 ok 0;events r ok 2 0 0 1 7 2 7":         "events",
+		"grant 7/a info;grant 7/a ok 5 5 -1 0;events r ok 0 0 0":          "events",
+		"events r ok 1 0 0 1 0;events r ok 1 0 0 1 0":                     "events",
+		"events r ok 1 0 0 1 0;events r ok 0 0 3":                         "events",
+		"ban 7 info;events r ok 1 0 0 1 7;events s ok 1 0 0 1 0":          "events",
 	} {
 		got := ""
 		for _, c := range Checkers {

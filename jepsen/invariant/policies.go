@@ -7,12 +7,13 @@ import (
 )
 
 // document has a unique number in each of its rules, and an admission's reply shows all
-// three: as the limit and as two flags.
+// three: as the limit and as two flags. Every version also has the policies of other workloads.
 const document = `policy.p.rule = [
 	{name = "%[1]s", limits = "fixed:0/1h", mode = "flag"},
 	{name = "limit", limits = "fixed:%[1]s/1h"},
 	{name = "0%[1]s", limits = "fixed:0/1h", mode = "flag"},
-]`
+]
+` + prepaid + "\n" + notifying
 
 // policiesTurn replaces the document while it checks a call, and then checks at another node.
 func policiesTurn(c *client) bool {

@@ -56,6 +56,9 @@ func TestDefectsBreakTheirInvariant(t *testing.T) {
 		"script-not-rolled-back": "scripts",
 		"lease-not-paid":         "leases",
 		"lease-extended":         "leases",
+		"credit-id-not-kept":     "credits",
+		"credit-not-spent":       "credits",
+		"event-not-stored":       "events",
 	} {
 		t.Run(defect, func(t *testing.T) {
 			t.Setenv("LIMITD_MUTANT", defect)
