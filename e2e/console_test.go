@@ -29,7 +29,11 @@ policies = ["shop"]
 [[user]]
 name = "app"
 password = "pässword"
-commands = ["limit"]`)
+commands = ["limit"]
+[[user]]
+name = "sam"
+password = "pässword"
+commands = ["support"]`)
 	lockedURL := locked.withHTTP()[locked.nodes[0]]
 	locked.start(locked.nodes[0])
 	c := newCluster(t, 3, "[limits]\nrequest_timeout = \"5s\"")

@@ -117,6 +117,8 @@ type Limiter struct {
 	waiters  waiters
 	activity activity
 
+	readVitals atomic.Pointer[func() Vitals]
+
 	pace       pacer   // this and the next two belong to the goroutine of the rounds
 	taken      []*task // memory of the tasks that it decides
 	began      int64   // when it last did

@@ -40,6 +40,7 @@ type NodeReport struct {
 	Policies map[string]PolicyStats `json:"policies"` // over the same time as Top
 	History  History                `json:"history"`
 	Top      []DeniedKey            `json:"top,omitempty"`
+	Vitals   *Vitals                `json:"vitals,omitempty"` // nil from an older release
 }
 
 // DeniedKey is a key and a lower bound on its recent denials.
@@ -111,6 +112,7 @@ func (l *Limiter) report(q ReportQuery) NodeReport {
 	}
 	n := NodeReport{Started: l.start.UnixMilli(), Allowed: l.stats.allowed.Load(), Denied: l.stats.denied.Load()}
 	if q.Counters {
+		n.Vitals = l.vitals()
 		l.activity.timeline.mark(l.second(l.now()), &l.stats)
 		n.History, n.Policies = l.activity.timeline.history(l.second(0), q.Until), l.activity.recent(l.now())
 		maps.DeleteFunc(n.Policies, func(name string, _ PolicyStats) bool { return !matches(q.Policies, []byte(name)) })

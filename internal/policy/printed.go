@@ -32,6 +32,17 @@ func SplitKey(text string) (attrs []Attr) {
 	return attrs
 }
 
+// KeyAttributes returns the names by which the policy's rules count, as a printed key has them.
+func (p *Policy) KeyAttributes() (names []string) {
+	for _, r := range p.Rules {
+		for _, f := range slices.Concat(r.by...) {
+			names = append(names, f.name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
 // keyedBy reports whether the attributes have the names of one of the rule's keys, in order.
 func (r *Rule) keyedBy(attrs []Attr) bool {
 	return slices.EqualFunc(r.by, attrs, func(alternatives []field, a Attr) bool {

@@ -2,10 +2,12 @@ package service
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/internal/service/metrics"
 	"limitd/limiter"
 )
 
@@ -45,6 +47,8 @@ type NodeOverview struct {
 	Reachable bool            `json:"reachable"`
 	Started   int64           `json:"started_ms"`
 	History   limiter.History `json:"history,omitzero"`
+	Vitals    *limiter.Vitals `json:"vitals,omitzero"`
+	DiskLow   bool            `json:"disk_low"`
 }
 
 // PolicyOverview counts a policy's recent checks on all nodes.
@@ -85,10 +89,52 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 		rates := Rates{rate(n.History.Allowed), rate(n.History.Denied)}
 		o.Allowed, o.Denied = o.Allowed+rates.Allowed, o.Denied+rates.Denied
 		if reachable || m.Role != "none" {
-			o.Nodes = append(o.Nodes, NodeOverview{rates, m.ID, m.Role, m.Resp, m.Version, m.Applied, reachable, n.Started, n.History})
+			o.Nodes = append(o.Nodes, NodeOverview{rates, m.ID, m.Role, m.Resp, m.Version, m.Applied, reachable, n.Started, n.History, n.Vitals, m.DiskLow})
 		}
 	}
 	return o, err
+}
+
+// deciding lists the commands whose latency the overview shows, by their names in the metrics.
+var deciding = []string{
+	"rl.take", "rl.takeall", "rl.check", "rl.reserve", "rl.lease", "cl.throttle",
+	"http.take", "http.check", "http.lease", "http.auth", "grpc.ratelimit",
+}
+
+// vitals is this node's part of an overview.
+func (s *Service) vitals() limiter.Vitals {
+	v := limiter.Vitals{
+		Errors: map[string]uint64{}, Latency: make([]uint64, metrics.LatencyBuckets),
+		RSS: metrics.ReadMemory().RSS, DiskFree: s.Status().DiskFree,
+	}
+	maps.Copy(v.Errors, s.Metrics.ErrorCodes())
+	for name, c := range s.Metrics.AllCommands() {
+		if slices.Contains(deciding, name) {
+			upTo, _ := c.Spread()
+			for i, n := range upTo {
+				v.Latency[i] += n
+			}
+		}
+	}
+	return v
+}
+
+// Abilities tell the console which controls to offer. Each call is still authorized.
+type Abilities struct {
+	Act          bool `json:"act"`        // on the callers of the user's policies
+	ActOnAll     bool `json:"act_on_all"` // ban under all policies
+	ReadDocument bool `json:"read_document"`
+	EditDocument bool `json:"edit_document"`
+}
+
+// AbilitiesOf returns what u may do.
+func AbilitiesOf(u *auth.User) Abilities {
+	return Abilities{
+		Act:          u.Authorize(auth.MayAct) == nil,
+		ActOnAll:     authorizeDocument(u, auth.MayAct) == nil,
+		ReadDocument: authorizeDocument(u, auth.MayRead|auth.MayPolicy) == nil,
+		EditDocument: authorizeDocument(u, auth.MayPolicy) == nil,
+	}
 }
 
 func rate(perSecond []uint64) (sum float64) {

@@ -58,10 +58,14 @@ type Service struct {
 // New returns a service over a node's limiter and administration.
 func New(cfg Config, l Limiter, a admin.Admin) *Service {
 	full, _ := l.(*limiter.Limiter)
-	return &Service{
+	s := &Service{
 		Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, full: full,
 		maxKey: cfg.MaxKey, maxHold: cmp.Or(cfg.MaxHold, 24*time.Hour), async: cfg.Async, log: cfg.Log,
 	}
+	if full != nil {
+		full.ReportVitals(s.vitals)
+	}
+	return s
 }
 
 // Do answers the calls on behalf of u. If any is forbidden or invalid, it runs none and

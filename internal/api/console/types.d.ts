@@ -1,4 +1,4 @@
-// The replies of internal/api/httpapi/console.go.
+// The replies of internal/api/httpapi/console*.go and of the routes under /v1.
 
 interface Rates { allowed_per_second: number; denied_per_second: number }
 interface Counts { allowed: number; denied: number }
@@ -24,6 +24,17 @@ interface Member extends Rates {
   reachable: boolean;
   started_ms: number;
   history?: { allowed: number[]; denied: number[] };
+  vitals?: Vitals;
+  disk_low: boolean;
+}
+
+interface Vitals {
+  errors: Record<string, number>;
+  latency: number[];
+  rss_bytes: number;
+  table_bytes: number;
+  max_table_bytes: number;
+  disk_free_bytes: number;
 }
 
 interface PolicyCounts extends Counts {
@@ -39,7 +50,8 @@ interface DeniedKey { key: string; policy: string; rule: string; mode: string; d
 interface Session {
   user: string;
   policy_version: number;
-  policies: { name: string; attributes: { name: string; type: string }[] }[];
+  policies: { name: string; attributes: { name: string; type: string }[]; keyed_by: string[] }[];
+  may: { act: boolean; act_on_all: boolean; read_document: boolean; edit_document: boolean };
 }
 
 interface Subject { policy?: string; rule?: string; attributes?: Record<string, string>; key?: string; db?: number }
@@ -56,9 +68,67 @@ interface RuleState {
   notes: string[];
 }
 
+interface RuleKey { policy: string; rule: string; key: string }
+interface Noted { user: string; note: string; expires_in_ms: number }
+interface Ban extends Noted { policy: string; key: string }
+interface Override extends RuleKey, Noted { limits: string[] }
+interface Credit extends Noted { id: string; units: number; remaining: number }
+interface Hold { id: string; name: string; user: string; units: number; expires_in_ms: number }
+interface FeedEvent extends RuleKey { time: string; type: string; detail: string; user: string; note: string }
+interface CallerRule extends RuleKey { limits: string[]; takes_credits: boolean; may_act: boolean }
+interface CallerAttribute { name: string; key: string; ban_under: string[] }
+interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[] }
+interface Version { version: number; time: string; user: string; rollback_of?: number; message?: string }
+interface Problem { line: number; key?: string; message: string }
+
+interface UsageRow extends RuleKey {
+  limit: string;
+  capacity: number;
+  used: number;
+  held: number;
+  credits: number;
+  credits_used: number;
+  period_end: string | null;
+  blocked_until: string | null;
+  state: "ok" | "exhausted" | "blocked";
+}
+
+type Content = Node | string;
+
+/** A change that the user has to confirm. run reads the fields by name. */
+interface Action {
+  title: string;
+  verb: string;
+  effect: Content[];
+  fields: Node[];
+  danger?: boolean;
+  roomy?: boolean;
+  run(value: (name: string) => string): Promise<{ done: string; warning?: string }>;
+}
+
+/** Makes the button for an action, or nothing if the user may not take it. */
+type Offer = (text: string, subject: string, action: () => Action) => Content;
+
 interface Routes {
   overview: Overview;
   session: Session;
   lookup: { rules: RuleState[]; records: KeyRecord[]; may_reset: boolean };
   reset: { reset: number };
+  caller: Caller;
+  validate: { problems: Problem[]; removes: string[] };
+  "v1/bans": { bans: Ban[]; cursor: string };
+  "v1/bans/delete": { deleted: number };
+  "v1/events": { events: FeedEvent[] };
+  "v1/policies/document": { version: number; document: string };
+  "v1/policies/history": { versions: Version[] };
+  "v1/policies/rollback": { version: number };
+  "v1/policies/{policy}/credits": Credit & { granted: boolean; warning: string };
+  "v1/policies/{policy}/credits/list": { credits: Credit[] };
+  "v1/policies/{policy}/credits/revoke": { revoked: number };
+  "v1/policies/{policy}/holds/cancel": { cancelled: boolean };
+  "v1/policies/{policy}/holds/list": { holds: Hold[]; cursor: string };
+  "v1/policies/{policy}/overrides": { overrides: Override[]; cursor: string; warning?: string };
+  "v1/policies/{policy}/overrides/delete": { deleted: number };
+  "v1/policies/{policy}/reset": { reset: number };
+  "v1/policies/{policy}/usage": { usage: UsageRow[]; cursor: string };
 }

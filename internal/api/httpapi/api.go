@@ -95,17 +95,21 @@ func (s *Server) handler(e endpoint) userHandler {
 	stats := s.cfg.Service.Metrics.Command("http." + e.name)
 	return func(w http.ResponseWriter, r *http.Request, u *auth.User) {
 		began := time.Now()
-		err := e.checkQuery(r.URL.RawQuery)
-		if err == nil {
-			err = e.serve(w, r, u)
-		}
-		if err != nil {
+		if err := e.checked(w, r, u); err != nil {
 			s.fail(w, err)
 		}
 		if w.Header()[waitedHeader] == nil { // waiting is not latency
 			stats.Add(1, 1, time.Since(began))
 		}
 	}
+}
+
+// checked serves a request whose query is valid.
+func (e *endpoint) checked(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	if err := e.checkQuery(r.URL.RawQuery); err != nil {
+		return err
+	}
+	return e.serve(w, r, u)
 }
 
 // checkQuery refuses unknown parameters, so that ?peek=true does not charge.

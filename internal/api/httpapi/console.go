@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"limitd/algo"
 	"limitd/internal/api/console"
@@ -24,6 +25,13 @@ func (s *Server) consoleRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /console/api/session", s.consoleAPI(s.consoleSession))
 	mux.Handle("POST /console/api/lookup", s.consoleAPI(s.consoleLookup))
 	mux.Handle("POST /console/api/reset", s.consoleAPI(s.consoleReset))
+	mux.Handle("POST /console/api/caller", s.consoleAPI(s.consoleCaller))
+	mux.Handle("POST /console/api/validate", s.consoleAPI(s.consoleValidate))
+	for _, e := range s.endpoints() {
+		if slices.Contains([]string{"policy", "ban", "credit", "usage", "holds", "events"}, e.name) {
+			mux.Handle(strings.Replace(e.pattern, " /", " /console/api/", 1), s.consoleAPI(e.checked))
+		}
+	}
 }
 
 // consoleAPI is like require, but its challenge does not open the browser's password dialog.
@@ -58,10 +66,10 @@ func (s *Server) consoleSession(w http.ResponseWriter, _ *http.Request, u *auth.
 			for _, a := range p.Attributes() {
 				attrs = append(attrs, object{"name": a, "type": p.TypeOf(a)})
 			}
-			policies = append(policies, object{"name": name, "attributes": attrs})
+			policies = append(policies, object{"name": name, "attributes": attrs, "keyed_by": p.KeyAttributes()})
 		}
 	}
-	return answer(w, object{"user": u.Name, "policy_version": version, "policies": policies}, nil)
+	return answer(w, object{"user": u.Name, "policy_version": version, "policies": policies, "may": service.AbilitiesOf(u)}, nil)
 }
 
 // subject is a policy's caller or a plain key. Values may be quoted, so that a form can name any bytes.

@@ -31,13 +31,23 @@ rule = [
 [[policy.private.rule]]
 name = "all"
 limits = "0/1h"`;
+const billing = `${policies}
+[policy.api]
+attributes = { token = "secret" }
+rule = [
+  { name = "quota", by = "token", limits = "fixed:100/year", reason = "quota", notify = [80] },
+  { name = "jobs", by = "token", limits = ["1000/1h", "concurrent:1"] },
+]
+[policy.login]
+rule = [{ name = "attempts", by = "user", limits = "log:1/1h", block = "1h" }]
+`;
 const markup = "<img/src=x/onerror=alert(1)>";
 const awkward = `"line\nbreak\u202e${"w".repeat(300)}`;
 
 async function api(node, path, body, method = "POST") {
   const headers = { authorization: `Basic ${Buffer.from(":pässword").toString("base64")}` };
   const response = await fetch(`${node}/v1/${path}`, { method, headers, body: method === "PUT" ? body : JSON.stringify(body) });
-  assert.ok(response.ok || response.status === 429, await response.text());
+  assert.ok(response.ok || [402, 429].includes(response.status) || path.startsWith("check/") && response.status === 403, await response.text());
   return response.ok;
 }
 const take = (node, key) => api(node, "take", { key, limit: "log:1/1h" });
@@ -50,19 +60,56 @@ async function press(...keys) {
   for (const key of keys) await page.keyboard.press(key);
 }
 
+async function checkOverflow(name) {
+  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, fullPage: true, caret: "initial" });
+  assert.ok(await page.evaluate(() => [...document.querySelectorAll("html, dialog, .scroll")].every((e) => e.scrollWidth <= e.clientWidth)), `${name} overflows`);
+}
+
 /** Checks accessibility, contrast and overflow. */
 async function inspect(name) {
-  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, caret: "initial" });
+  await checkOverflow(name);
   await page.evaluate(`if (!window.axe) { ${axe.source} }`);
   const { violations } = await page.evaluate(() => window.axe.run({ preload: false, runOnly: ["wcag2a", "wcag2aa"] }));
   assert.deepEqual(violations.map((v) => `${name}: ${v.id}: ${v.nodes[0].html}`), []);
-  assert.ok(await page.evaluate(() => [...document.querySelectorAll("html, dialog, .scroll")].every((e) => e.scrollWidth <= e.clientWidth)), `${name} overflows`);
 }
 
 async function signIn(user, password) {
   await page.getByLabel("User", { exact: true }).fill(user);
   await page.getByLabel("Password").fill(password);
   await press("Enter");
+}
+
+/** Checks a state at desktop and phone width. */
+async function inspectBoth(name) {
+  await inspect(name);
+  await page.setViewportSize({ width: 360, height: 740 });
+  await checkOverflow(`${name}-phone`);
+  await page.setViewportSize({ width: 1280, height: 800 });
+}
+
+const dialog = page.locator("#action");
+
+async function open(button, fields = {}) {
+  await page.getByRole("button", { name: button }).click();
+  for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label, { exact: true }).fill(value);
+}
+
+async function confirm(outcome) {
+  await page.click("#action-submit");
+  await see("#outcome", outcome);
+}
+
+async function act(button, fields, outcome) {
+  await open(button, fields);
+  await confirm(outcome);
+}
+
+const reserve = (hold, cost) => api(locked, "check/api", { attributes: { token: "hunter2" }, hold, ttl: "1h", cost });
+let calls = 0;
+
+async function paid(cost = 1) {
+  const hold = `call-${calls++}`;
+  return (await reserve(hold, cost)) && api(locked, `holds/${hold}/commit`, {});
 }
 
 const steps = {
@@ -88,6 +135,113 @@ const steps = {
     await see("#keys", "private-key");
   },
 
+  async document() {
+    await page.getByRole("link", { name: "Policies" }).click();
+    await see("#document-version", "Version 1");
+    await page.fill("#editor", billing.replace("fixed:100/year", "fixed:100/moon"));
+    await click("Review changes");
+    const line = String(billing.split("\n").findIndex((text) => text.includes("100/year")) + 1);
+    await see("#problems", `Line ${line}`);
+    assert.equal(await page.innerText("#gutter mark"), line);
+    await inspectBoth("editor");
+
+    await page.fill("#editor", billing);
+    await open("Review changes", { Message: markup });
+    await see(".diff ins", "[policy.api]");
+    assert.equal(await page.locator(".diff del").count(), 0);
+    await api(locked, "policies/document", `${policies}\n[[policy.late.rule]]\nname = "r"\nlimits = "1/1s"`, "PUT");
+    await page.click("#action-submit");
+    await see("#action-error", "version"); // somebody else came first
+    await click("Cancel");
+    await open("Review changes", { Message: markup });
+    await see("#action .warn", "undoes the changes");
+    await see("#action .warn", "This removes late");
+    await inspectBoth("diff");
+    await confirm("Applied as version 3");
+    await see("#versions q", markup);
+
+    await act("Roll back to version 1", {}, "Rolled back as version 4");
+    await see("#document-version", "Version 4");
+    assert.equal(await page.inputValue("#editor"), policies);
+    await act("Roll back to version 3", {}, "Rolled back as version 5");
+  },
+
+  async support() {
+    await paid(84);
+    await reserve("leaked", 1);
+    for (let i = 0; i < 2; i++) await api(locked, "check/login", { attributes: { user: markup } });
+    await click("Sign out");
+    await signIn("sam", "pässword");
+    await see("#document-access", 'needs the group "policy"');
+    await click("Compare to version 1");
+    await see("#comparison del", "[policy.api]");
+    assert.equal(await page.getByRole("button", { name: /Review|Roll back/ }).count(), 0);
+    assert.equal(await page.isEditable("#editor"), false);
+
+    await press("/");
+    await see("#nearly", "85 of 100 used");
+    await see("#events", "threshold");
+    await inspectBoth("lists");
+    await page.locator("#blocked a", { hasText: markup }).click();
+    await see("#caller h2", "blocked");
+    await act("Reset login / attempts", {}, "was reset");
+    assert.equal(await api(locked, "check/login", { attributes: { user: markup } }), true);
+
+    await page.fill("#search", "token=hunter2");
+    await press("Enter");
+    await see("#caller", "shop / token");
+    const link = await page.getByLabel("Link for a ticket").inputValue();
+    assert.equal(link, page.url());
+    assert.doesNotMatch(link + await page.content() + await page.inputValue("#search"), /hunter2/);
+    await page.goto("about:blank");
+    await page.goto(link);
+    assert.equal(await paid(), false);
+    await act("Cancel hold leaked", {}, "hold was cancelled");
+    assert.equal(await paid(15), true);
+    assert.equal(await paid(), false);
+
+    await open("Credit api / quota", { Units: "50", Note: markup });
+    await inspectBoth("credit");
+    await page.route(/\/credits\?/, (route) => route.fetch().then(() => route.abort()), { times: 1 }); // the reply is lost
+    await page.click("#action-submit");
+    await see("#action-error", "not confirmed");
+    await confirm("already granted 50");
+    await see("#caller", "100 of 150 used");
+    assert.equal(await paid(), true);
+
+    await open("Override api / jobs", { Limits: "fast" });
+    await page.click("#action-submit");
+    await see("#action-error", "is not written like");
+    await dialog.getByLabel("Limits").fill("5000/1h");
+    await confirm("drops concurrent:1");
+
+    await open(/^Ban token=/, { Note: "Ticket 4711" });
+    await click("Cancel");
+    assert.equal(await paid(), true);
+    await open(/^Ban token=/, { Note: "Ticket 4711" });
+    await dialog.getByLabel("Under").selectOption("*");
+    await confirm("is banned");
+    assert.deepEqual([await paid(), await check(locked, { token: "hunter2" })], [false, false]);
+    await see("#caller h2", "banned");
+    await see("#caller q", markup);
+    assert.equal(await page.locator("main img").count(), 0);
+    await inspectBoth("caller");
+
+    await act("Unban", {}, "ban was removed");
+    assert.equal(await paid(), true);
+    await act("Delete override of api / jobs", {}, "override was deleted");
+    await act("Revoke", {}, "Revoked 47 credits");
+    assert.equal(await paid(), false);
+    await see("#caller .entry", /credit-revoke.*by sam/);
+
+    await click("Sign out");
+    await signIn("viewer", "pässword");
+    await see("#caller", "may only look");
+    assert.deepEqual(await page.locator("#caller h3, #caller button").allTextContents(), ["Copy", "shop / token"]);
+    await page.getByRole("link", { name: "Overview" }).click();
+    assert.equal(await page.locator("#keys tr", { hasText: "shop · banned" }).locator("a").evaluate((a) => a.href), link);
+  },
+
   async empty() {
     await page.goto(nodes[0]);
     await see("#health", "Healthy");
@@ -104,6 +258,8 @@ const steps = {
     }
     await see("#reading", /^4 allowed and 8 denied/);
     assert.deepEqual((await page.locator("#policies td").allTextContents()).slice(0, 8), ["shop", "9", "6", "66.7%", "address", "", "2", "22.2%"]);
+    await see("#latency", /≤[\d.,]+ ms/);
+    assert.equal(await page.locator("#nodes tr", { hasText: /Memory [1-9].*Disk [1-9].*iB free/ }).count(), 3);
     await see("#budgets", "97 of 100 left");
     await see("#shadow", "shop / subnet");
     await page.getByRole("button", { name: "token=sha256:" }).click();
@@ -166,11 +322,13 @@ const steps = {
     await see("button:focus", markup);
 
     await press("/");
+    await page.click("#open-lookup");
     await page.getByLabel("ip", { exact: true }).fill(markup);
     await press("Enter");
     await see("#result .bad", "is not an IP address"); // without the value, which may be a misplaced secret
     assert.doesNotMatch(await page.locator("#result .bad").innerText(), /onerror/);
     await press("Escape");
+    await page.getByRole("link", { name: "Overview" }).click();
 
     await page.getByRole("button", { name: String.raw`"\"line\nbreak\u202ew` }).click();
     await see("#result", "1 used");
@@ -195,6 +353,9 @@ const steps = {
     await see("#reading", /^7 allowed and 11 denied/);
     console.log("kill 1\nkill 2");
     await see("#health", "No quorum");
+    await see("#share", "Not deciding");
+    await assert.rejects(take(nodes[0], "without a quorum"));
+    await see("#errors.alarm", /[1-9]/);
     await inspect("no-quorum");
     console.log("kill 0");
     await see("#health", "Disconnected");
@@ -206,8 +367,9 @@ const steps = {
 
 try {
   for (const [name, step] of Object.entries(steps)) {
-    console.error(name);
+    const began = Date.now();
     await step();
+    console.error(name, `${Date.now() - began} ms`);
     assert.deepEqual(faults, []);
   }
 } catch (error) {

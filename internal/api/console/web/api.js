@@ -22,13 +22,14 @@ export function signIn(user, password) {
 
 /**
  * @template {keyof Routes} R
- * @param {R} route @param {{query?: Record<string, string>, body?: Subject}} request
+ * @param {R} route @param {{policy?: string, query?: Record<string, string>, body?: object, text?: string, method?: string}} request
  * @returns {Promise<Routes[R]>}
  */
-export async function call(route, { query, body } = {}) {
+export async function call(route, { policy = "", query, body, text = JSON.stringify(body), method = body ? "POST" : "GET" } = {}) {
   const authorization = login();
-  const response = await fetch(`console/api/${route}?${new URLSearchParams(query)}`, {
-    ...(body && { method: "POST", body: JSON.stringify(body) }),
+  const response = await fetch(`console/api/${route.replace("{policy}", encodeURIComponent(policy))}?${new URLSearchParams(query)}`, {
+    method,
+    body: text,
     headers: { "Content-Type": "application/json", ...(authorization && { authorization }) },
     signal: AbortSignal.timeout(15000),
   });

@@ -1,5 +1,6 @@
 import { call, describe } from "./api.js";
-import { badge, button, byId, control, count, duration, el, offer, row, show, table, usage } from "./ui.js";
+import { callerHash } from "./entries.js";
+import { badge, button, byId, control, count, duration, el, notice, offer, row, show, table, usage } from "./ui.js";
 
 const dialog = control("lookup", HTMLDialogElement);
 const select = control("policy", HTMLSelectElement);
@@ -40,9 +41,6 @@ const entered = () => Object.fromEntries([...dialog.querySelectorAll("input")].m
 
 /** @returns {Subject} */
 const subject = () => (select.value ? { policy: select.value, attributes: entered() } : { key: entered().key, db: Number(db.value) });
-
-/** @param {string} tone @param {string} text */
-const notice = (tone, text) => el("p", `notice ${tone}`, text);
 
 function clear() {
   latest++;
@@ -117,8 +115,9 @@ function ruleCard(r, who, mayReset) {
   const whose = r.key === "*" ? "all callers" : r.key;
   const action = button("Reset", "", () => reset({ ...who, rule: r.rule }, `This clears the counters and blocks of ${who.policy} / ${r.rule} for ${whose}.`));
   action.ariaLabel = `Reset ${r.rule}`;
+  const page = r.key === "*" ? "" : Object.assign(el("a", "", "Open this caller's page"), { href: callerHash(r.key) });
   return el("div", "card stack", el("div", "spread", title, mayReset ? action : ""), el("code", "", whose),
-    ...r.limits.map((l) => usage(l)), ...r.notes.map((note) => el("small", "", note)));
+    ...r.limits.map((l) => usage(l)), ...r.notes.map((note) => el("small", "", note)), page);
 }
 
 /** @param {Subject} body @param {string} effect */

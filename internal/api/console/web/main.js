@@ -2,6 +2,7 @@ import { call, describe, login, Refusal, signIn, signOut } from "./api.js";
 import { draw, repaint } from "./chart.js";
 import { Timeline } from "./history.js";
 import { openLookup, setPolicies } from "./lookup.js";
+import { focusSearch, setSession } from "./pages.js";
 import { render, showHealth } from "./panels.js";
 import { byId, control, offer, show } from "./ui.js";
 
@@ -28,6 +29,7 @@ async function refresh() {
       session = await call("session");
       offer(filter, "All", session.policies);
       setPolicies(session.policies);
+      setSession(session);
       byId("sign-out").title = `Signed in as ${session.user}`;
     }
     if (turn !== latest) return;
@@ -64,7 +66,7 @@ function setPaused(on) {
 
 /** @param {boolean} on */
 function setSignedIn(on) {
-  dashboard.hidden = byId("pause").hidden = byId("open-lookup").hidden = !on;
+  byId("pause").hidden = byId("open-search").hidden = !on;
   byId("login").hidden = on;
   byId("sign-out").hidden = !login();
 }
@@ -74,7 +76,7 @@ function askForLogin(reason) {
   signOut();
   session = undefined;
   filter.value = "";
-  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
+  setSession(undefined);
   setSignedIn(false);
   showHealth("Signed out", "");
   show("login-error", reason);
@@ -98,6 +100,7 @@ byId("sign-out").addEventListener("click", () => {
   location.reload();
 });
 byId("pause").addEventListener("click", () => (paused ? refresh() : setPaused(true)));
+byId("open-search").addEventListener("click", focusSearch);
 byId("open-lookup").addEventListener("click", () => openLookup());
 filter.addEventListener("change", refresh);
 db.addEventListener("change", refresh);
@@ -105,9 +108,10 @@ range.addEventListener("change", () => draw(timeline.series(Number(range.value))
 theme.addEventListener("change", applyTheme);
 document.addEventListener("visibilitychange", () => !document.hidden && !paused && byId("login").hidden && refresh());
 document.addEventListener("keydown", (event) => {
-  if (event.key !== "/" || event.ctrlKey || event.metaKey || dashboard.hidden || document.querySelector("dialog[open]")) return;
+  const typing = event.target instanceof Element && event.target.matches("input, textarea");
+  if (event.key !== "/" || event.ctrlKey || event.metaKey || !session || typing || document.querySelector("dialog[open]")) return;
   event.preventDefault();
-  void openLookup();
+  focusSearch();
 });
 
 db.append(...Array.from({ length: 16 }, (_, n) => new Option(`DB ${n}`, String(n))));

@@ -1,5 +1,9 @@
-import { badge, bar, button, byId, count, duration, el, percent, refocus, row, show, table, usage } from "./ui.js";
+import { badge, bar, button, byId, bytes, count, duration, el, percent, refocus, row, show, table, usage } from "./ui.js";
+import { callerLink } from "./entries.js";
 import { openLookup } from "./lookup.js";
+import { Gauges } from "./vitals.js";
+
+const gauges = new Gauges();
 
 /** @param {string} label @param {string} tone */
 export function showHealth(label, tone, detail = "") {
@@ -19,7 +23,14 @@ export function render(o) {
   }
   show("allowed", count(o.allowed_per_second));
   show("denied", count(o.denied_per_second));
-  show("share", percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second));
+  // Calls that fail are neither allowed nor denied, so a share would look healthy.
+  show("share", o.problem ? badge("Not deciding", "bad") : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second));
+  gauges.add(o);
+  const { errors, p99 } = gauges.read(o.nodes);
+  show("errors", errors ? errorRate(errors) : "–");
+  byId("errors").classList.toggle("alarm", failing(errors));
+  show("latency", latency(p99));
+  show("error-codes", errors?.size ? `Errors in the last minute: ${[...errors.keys()].toSorted().join(", ")}` : "");
   show("via", `Seen from ${o.node}`);
 
   const noChecks = o.policy_version ? "No policy was checked recently." : "No policies yet. Add some with: limitd policy apply FILE";
@@ -29,6 +40,26 @@ export function render(o) {
   panel("keys", table(["Key", "Denials"], o.keys.map((k) => keyRow(k, most)), "Nobody was denied recently."));
   panel("shadow", table(["Rule", "Would deny", "Share"], o.policies.flatMap(shadowRows), "No such rule would have denied a call."));
   panel("budgets", ...(o.budgets.length ? o.budgets.map((b) => usage(b, b.budget)) : [el("p", "empty", "No policy has a shared budget.")]));
+}
+
+/** Reports whether calls went undecided. Other errors are the clients' own. @param {Map<string, number> | undefined} errors */
+const failing = (errors) => ["CLUSTERDOWN", "TRYAGAIN", "INDOUBT", "BUSY", "LOADING", "OOM"].some((code) => errors?.has(code));
+
+/** @param {Map<string, number>} errors */
+function errorRate(errors) {
+  const sum = [...errors.values()].reduce((a, b) => a + b, 0);
+  return sum > 0 && sum < 0.1 ? "<0.1" : count(sum);
+}
+
+/** @param {number | undefined} ms */
+const latency = (ms) => (ms === undefined ? "–" : `≤${count(Math.max(0.1, ms))} ms`);
+
+/** @param {Member} n */
+function vitalLines(n) {
+  if (!n.vitals) return [];
+  const { rss_bytes, table_bytes, max_table_bytes, disk_free_bytes } = n.vitals;
+  const share = max_table_bytes ? ` · data ${percent(table_bytes, max_table_bytes)} of limit` : "";
+  return [el("small", "", `Memory ${bytes(rss_bytes)}${share}`), el("small", "", `Disk ${bytes(disk_free_bytes)} free`)];
 }
 
 /** Updates a panel, unless the user is clicking in it or has selected its text. @param {string} id @param {Node[]} content */
@@ -42,12 +73,14 @@ function panel(id, ...content) {
 function nodeRow(n, now) {
   const name = [el("b", "", n.id), " "];
   if (!n.reachable) return row("", [...name, badge("unreachable", "bad"), el("small", "", n.address)], "–");
+  const { errors, p99 } = gauges.read([n]);
   return row("", [
     ...name,
     badge(n.role, n.role === "leader" ? "accent" : ""),
-    el("small", "", `${n.address} · ${n.version}`),
-    el("small", "", `Up ${duration(now * 1000 - n.started_ms)}`),
-  ], count(n.allowed_per_second + n.denied_per_second));
+    n.disk_low ? badge("disk low", "bad") : "",
+    el("small", "", `${n.address} · ${n.version} · up ${duration(now * 1000 - n.started_ms)}`),
+    ...vitalLines(n),
+  ], [count(n.allowed_per_second + n.denied_per_second), el("small", "", latency(p99)), errors?.size ? el("small", failing(errors) ? "alarm" : "", `${errorRate(errors)} errors/s`) : ""]);
 }
 
 /** @param {PolicyCounts} p */
@@ -72,6 +105,8 @@ function shadowRows(p) {
 
 /** @param {DeniedKey} k @param {number} most */
 function keyRow(k, most) {
+  const denials = [count(k.denied), bar(k.denied / most, k.mode === "enforce" ? "bad" : "warn")];
+  if (k.policy && !k.rule) return row("", [callerLink(k.key), el("small", "", `${k.policy} · banned`)], denials);
   const id = JSON.stringify([k.policy, k.rule, k.mode, k.key]);
   const text = k.policy && k.key === "*" ? "all callers" : k.key;
   const linked = !k.policy || k.attributes;
@@ -81,5 +116,5 @@ function keyRow(k, most) {
   key.title = linked ? text : `${text}\nNo present rule has this key.`;
   const enforced = k.mode === "enforce";
   const source = el("small", "", k.policy ? `${k.policy} / ${k.rule}` : "plain key", enforced ? "" : ` · ${k.mode}, not enforced`);
-  return row("", [key, source], [count(k.denied), bar(k.denied / most, enforced ? "bad" : "warn")]);
+  return row("", [key, source], denials);
 }

@@ -46,6 +46,15 @@ export function button(text, className, action) {
 /** @param {string} text */
 export const badge = (text, tone = "") => el("span", `badge ${tone}`, text);
 
+/** @param {string} text */
+export const code = (text) => el("code", "", text);
+
+/** @param {string} tone @param {string} text */
+export const notice = (tone, text) => el("p", `notice ${tone}`, text);
+
+/** @param {string} title @param {string} remark @param {Node[]} content */
+export const card = (title, remark, ...content) => el("section", "card", el("header", "", el("h2", "", title), el("small", "", remark)), ...content);
+
 /** @param {number} fraction @param {string} tone */
 export function bar(fraction, tone) {
   const fill = el("div", "");
@@ -81,6 +90,15 @@ export const compact = new Intl.NumberFormat("en", { notation: "compact", maximu
 
 /** @param {number} n */
 export const count = (n) => (n >= 1e6 ? compact(n) : n.toLocaleString("en", { maximumFractionDigits: n < 10 ? 1 : 0 }));
+
+/** @param {number} n */
+export const exact = (n) => n.toLocaleString("en");
+
+/** @param {number} n */
+export const bytes = (n) => (n >= 2 ** 30 ? `${count(n / 2 ** 30)} GiB` : `${count(n / 2 ** 20)} MiB`);
+
+/** @param {string} time */
+export const date = (time) => new Date(time).toLocaleString("en-GB", { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });
 
 /** @param {number} part @param {number} whole */
 export function percent(part, whole) {

@@ -1,0 +1,134 @@
+// The policy document: its editor and its history. A draft lasts until it is applied or discarded.
+import { confirmAction, field } from "./action.js";
+import { call, describe } from "./api.js";
+import { diff } from "./diff.js";
+import { author, details, entry, noteOf } from "./entries.js";
+import { badge, button, byId, control, date, el, notice, show } from "./ui.js";
+
+const editor = control("editor", HTMLTextAreaElement);
+const gutter = byId("gutter");
+
+let base = { version: 0, document: "" }; // what the draft began as
+/** @type {Session | undefined} */
+let session;
+let numbered = 0; // lines in the gutter
+
+const lineCount = () => editor.value.split("\n").length;
+const edited = () => editor.value !== base.document;
+
+/** @param {unknown} error */
+const fail = (error) => show("outcome", notice("bad", describe(error)));
+
+/** @param {Session} current */
+export async function showDocument(current) {
+  session = current;
+  byId("document").hidden = !session.may.read_document;
+  byId("edit-controls").hidden = editor.readOnly = !session.may.edit_document;
+  show("document-access", !session.may.read_document ? "Your user is restricted to some policies, and the document holds all of them."
+    : editor.readOnly ? 'Your user may read the document. Changing it needs the group "policy".' : "");
+  if (session.may.read_document) await load();
+}
+
+async function load() {
+  try {
+    const [stored, { versions }] = await Promise.all([call("v1/policies/document"), call("v1/policies/history")]);
+    if (!edited()) {
+      editor.value = stored.document;
+      base = { version: stored.version, document: editor.value }; // a text area normalises line ends
+      mark([]);
+    }
+    show("document-version", base.version ? `Version ${base.version}` : "None yet");
+    byId("versions").replaceChildren(...(versions.length ? versions.map((v) => versionEntry(v, stored.version)) : [el("p", "empty", "No versions yet.")]));
+  } catch (error) {
+    fail(error);
+  }
+}
+
+/** Numbers the lines, and points out those with a problem. @param {Problem[]} problems */
+function mark(problems) {
+  numbered = lineCount();
+  const numbers = Array.from({ length: numbered }, (_, i) => i + 1);
+  let from = 0;
+  const parts = [...new Set(problems.map((p) => p.line))].filter((n) => n > 0).toSorted((a, b) => a - b).flatMap((line) => {
+    const before = numbers.slice(from, line - 1).map((n) => `${n}\n`).join("");
+    from = line;
+    return [before, el("mark", "", String(line)), "\n"];
+  });
+  gutter.replaceChildren(...parts, `${numbers.slice(from).join("\n")}\n\n\n`);
+  gutter.scrollTop = editor.scrollTop;
+  byId("problems").replaceChildren(...problems.map((p) =>
+    el("p", "notice bad", p.line ? button(`Line ${p.line}`, "key", () => goTo(p.line)) : "", p.key ? `${p.key}: ` : "", p.message)));
+  if (problems[0]?.line) goTo(problems[0].line);
+}
+
+/** @param {number} line */
+function goTo(line) {
+  const lines = editor.value.split("\n");
+  const start = lines.slice(0, line - 1).reduce((n, text) => n + text.length + 1, 0);
+  editor.focus();
+  editor.setSelectionRange(start, start);
+  editor.scrollTop = (line - 4) * parseFloat(getComputedStyle(editor).lineHeight);
+}
+
+/** @param {string[]} names */
+const removal = (names) => (names.length ? [notice("warn", `This removes ${names.join(", ")}. Checks of a removed policy fail.`)] : []);
+
+async function review() {
+  const text = editor.value;
+  const [{ problems, removes }, stored] = await Promise.all([call("validate", { text, method: "POST" }), call("v1/policies/document")]);
+  if (editor.value !== text) return;
+  mark(problems);
+  if (problems.length) return;
+  const overtaken = stored.version === base.version ? []
+    : [notice("warn", `Your draft began as version ${base.version}, so it undoes the changes made since then.`)];
+  confirmAction({
+    title: "Apply these changes?", verb: "Apply", roomy: true,
+    effect: [stored.version ? `Compared with version ${stored.version}.` : "This is the first version."],
+    fields: [...overtaken, ...removal(removes), diff(stored.document, text), field("Message", "message", { maxLength: 500 })],
+    async run(value) {
+      const query = { if_version: String(stored.version), message: value("message") };
+      const { version } = await call("v1/policies/document", { query, text, method: "PUT" });
+      base = { version, document: text };
+      return { done: `Applied as version ${version}.` };
+    },
+  }, load);
+}
+
+/** @param {Version} v @param {number} current */
+function versionEntry(v, current) {
+  const open = button(session?.may.edit_document ? "Roll back" : "Compare", "", () => compareWith(v.version).catch(fail));
+  open.ariaLabel = `${open.textContent} to version ${v.version}`;
+  const origin = v.rollback_of ? `rollback to ${v.rollback_of}` : "";
+  return entry([el("b", "", `Version ${v.version}`), details(date(v.time), author(v), origin), noteOf({ note: v.message ?? "" })],
+    v.version === current ? badge("current", "accent") : open);
+}
+
+/** @param {number} version */
+async function compareWith(version) {
+  const [stored, earlier] = await Promise.all([call("v1/policies/document"), call("v1/policies/document", { query: { version: String(version) } })]);
+  const changes = diff(stored.document, earlier.document);
+  if (!session?.may.edit_document) {
+    byId("comparison").replaceChildren(el("h3", "", `From version ${stored.version} back to ${version}`), changes);
+    changes.scrollIntoView({ block: "nearest" });
+    return;
+  }
+  const { removes } = await call("validate", { text: earlier.document, method: "POST" });
+  confirmAction({
+    title: `Roll back to version ${version}?`, verb: "Roll back", danger: true, roomy: true,
+    effect: [`Compared with version ${stored.version}. The earlier text becomes a new version.`],
+    fields: [...removal(removes), changes],
+    run: async () => ({ done: `Rolled back as version ${(await call("v1/policies/rollback", { body: { version } })).version}.` }),
+  }, load);
+}
+
+editor.addEventListener("input", () => lineCount() !== numbered && mark([])); // problems stay until their lines move
+editor.addEventListener("scroll", () => (gutter.scrollTop = editor.scrollTop));
+byId("review").addEventListener("click", () => review().catch(fail));
+byId("discard").addEventListener("click", () => confirmAction({
+  title: "Discard your draft?", verb: "Discard", danger: true, effect: ["The editor returns to the stored document."], fields: [],
+  async run() {
+    editor.value = base.document;
+    return { done: "The draft was discarded." };
+  },
+}, load));
+addEventListener("beforeunload", (event) => edited() && event.preventDefault());

@@ -1,0 +1,24 @@
+package limiter
+
+// Vitals are a node's resources, and its front ends' counters since it started.
+type Vitals struct {
+	Errors   map[string]uint64 `json:"errors"`  // error replies, by prefix
+	Latency  []uint64          `json:"latency"` // element i counts the decisions that took at most 2^i µs
+	RSS      int64             `json:"rss_bytes"`
+	Table    int64             `json:"table_bytes"`
+	MaxTable int64             `json:"max_table_bytes"` // 0: no bound
+	DiskFree int64             `json:"disk_free_bytes"`
+}
+
+// ReportVitals makes reports with counters include what read returns. The limiter adds the table's size.
+func (l *Limiter) ReportVitals(read func() Vitals) { l.readVitals.Store(&read) }
+
+func (l *Limiter) vitals() *Vitals {
+	read := l.readVitals.Load()
+	if read == nil {
+		return nil
+	}
+	v := (*read)()
+	v.Table, v.MaxTable = l.f.Table().Used(), l.cfg.MaxMemory
+	return &v
+}
