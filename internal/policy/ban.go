@@ -34,11 +34,14 @@ type Target struct {
 
 // AppendKey appends the key of the bans of this shape that can match a value in a check under p.
 // It returns the address, if the value is one, and false if no such ban can match.
-func (s *Shape) AppendKey(dst []byte, p *Policy, raw []byte) (key []byte, addr netip.Addr, ok bool) {
+// parsed saves parsing the same value for each shape; it starts as the zero address.
+func (s *Shape) AppendKey(dst []byte, p *Policy, raw []byte, parsed *netip.Addr) (key []byte, addr netip.Addr, ok bool) {
 	a := attribute{kind: kind(s.Kind), region: s.Region}
 	if a.kind == ipKind {
-		addr, err := parseAddr(string(raw))
-		if err != nil || addr.Is6() != (s.Bits >= v6Bits) {
+		if !parsed.IsValid() {
+			*parsed, _ = parseAddr(string(raw))
+		}
+		if addr = *parsed; !addr.IsValid() || addr.Is6() != (s.Bits >= v6Bits) {
 			return dst, addr, false
 		}
 		return s.appendRangeKey(dst, addr), addr, true

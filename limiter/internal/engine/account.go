@@ -64,22 +64,45 @@ func (r *Round) period(k txn.Key, l *algo.Limit) (p algo.Period) {
 
 // peekLimit is peek for a limit of an account.
 func (r *Round) peekLimit(a *account, l *algo.Limit, cost int64) algo.Verdict {
-	if b := r.balance(a, l); b != nil {
-		return r.peekBalance(b, cost)
+	if l != a.credited {
+		return r.peek(a.key, l, cost)
 	}
-	return r.peek(a.key, l, cost)
+	if unspent, ok := r.untouchedCredits(a); ok {
+		v := r.peek(a.key, l, cost)
+		if allowanceCovers := v.Allowed && cost > 0; allowanceCovers || unspent == 0 {
+			v.Limit, v.Remaining = v.Limit+unspent, v.Remaining+unspent
+			return v
+		}
+	}
+	return r.peekBalance(r.balance(a, l), cost)
+}
+
+// chargeCredited charges the limit that credits add to. It returns the balance, or nil if the
+// credits played no part, the units that they paid for, and what is left when holds are not counted.
+func (r *Round) chargeCredited(c *Call, a *account, cost int64, force bool, v *algo.Verdict) (b *balance, paid, left int64) {
+	if unspent, ok := r.untouchedCredits(a); ok && (unspent == 0 || cost > 0 && !force) {
+		_, left = r.charge(c, a.key, a.credited, cost, 0, force, v)
+		if v.Allowed || unspent == 0 {
+			v.Limit, v.Remaining = v.Limit+unspent, v.Remaining+unspent
+			return nil, 0, left + unspent
+		}
+	}
+	b = r.balance(a, a.credited)
+	paid, left = r.chargeBalance(c, b, cost, force, v)
+	return b, paid, left
 }
 
 // chargeLimit is charge for a limit of an account. It returns what is left when holds are not counted.
 func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, force bool, v *algo.Verdict) (left int64) {
-	b, metered := r.balance(a, l), a.metered != nil && l.Dated() && cost != 0
+	metered := a.metered != nil && l.Dated() && cost != 0
 	var before algo.Period
 	if metered {
 		before = r.period(a.key, l)
 	}
+	var b *balance
 	credits := int64(0)
-	if b != nil {
-		credits, left = r.chargeBalance(c, b, cost, force, v)
+	if l == a.credited {
+		b, credits, left = r.chargeCredited(c, a, cost, force, v)
 	} else {
 		_, left = r.charge(c, a.key, l, cost, 0, force, v)
 	}

@@ -113,10 +113,11 @@ func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 	for i := range items {
 		it := &items[i]
 		it.ban.Reason = policy.OK
-		for j := range shapes {
-			for _, a := range it.Attrs {
+		for k := 0; k < len(it.Attrs) && shapes != nil; k++ {
+			a, parsed := &it.Attrs[k], netip.Addr{}
+			for j := range shapes {
 				if string(a.Name) == shapes[j].Name && len(a.Value) > 0 {
-					r.findBan(&it.ban, p, &shapes[j].Shape, a.Value)
+					r.findBan(&it.ban, p, &shapes[j].Shape, a.Value, &parsed)
 				}
 			}
 		}
@@ -126,8 +127,8 @@ func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 }
 
 // findBan merges the bans of one shape that match a value into a result.
-func (r *Round) findBan(into *Result, p *policy.Policy, shape *policy.Shape, value []byte) {
-	key, addr, ok := shape.AppendKey(r.banKey[:0], p, value)
+func (r *Round) findBan(into *Result, p *policy.Policy, shape *policy.Shape, value []byte, parsed *netip.Addr) {
+	key, addr, ok := shape.AppendKey(r.banKey[:0], p, value, parsed)
 	if r.banKey = key; !ok {
 		return
 	}
@@ -243,7 +244,7 @@ func (e *Engine) BansOn(attrs []policy.Attr, now int64) (list []Ban) {
 			keys := [][]byte{t.Key}
 			for _, s := range r.banShapes() {
 				if t.Range.IsValid() && s.Name == t.Name && s.Kind == t.Kind && s.Bits != t.Bits {
-					if key, _, ok := s.AppendKey(nil, nil, t.Range.Addr().AppendTo(nil)); ok {
+					if key, _, ok := s.AppendKey(nil, nil, nil, new(t.Range.Addr())); ok {
 						keys = append(keys, key)
 					}
 				}

@@ -74,13 +74,17 @@ func (r *Round) creditIDKey(key []byte, id string) txn.Key {
 	return r.tx.Key(creditSpace, slices.Concat([]byte{0xff}, policy.ScopeOf(key), []byte(id)))
 }
 
+func readGrantNumbers(in *frameReader) grant {
+	return grant{units: in.varint(), left: in.varint(), at: in.varint(), until: in.varint(), period: in.varint(), spent: in.varint()}
+}
+
 // grantsOf returns the grants of a key in the order in which they are spent.
 func (r *Round) grantsOf(key []byte) (all []grant) {
 	r.tx.Range(r.tx.Key(creditSpace, key), func(ident []byte, v txn.Value) {
 		in := frameReader{b: v.Head}
-		all = append(all, grant{
-			string(ident[1:]), in.varint(), in.varint(), in.varint(), in.varint(), in.varint(), in.varint(), string(in.key()), string(in.key()),
-		})
+		g := readGrantNumbers(&in)
+		g.id, g.user, g.note = string(ident[1:]), string(in.key()), string(in.key())
+		all = append(all, g)
 	})
 	slices.SortFunc(all, func(a, b grant) int {
 		return cmp.Or(cmp.Compare(a.until, b.until), cmp.Compare(a.at, b.at), cmp.Compare(a.id, b.id))
@@ -114,6 +118,18 @@ func grantDigest(key []byte, units int64) []byte {
 
 // usable is what is left of a grant at a time.
 func (g *grant) usable(at int64) int64 { return g.left * int64(oneIf(g.until > at)) }
+
+// untouchedCredits returns the credits of an account without allocating, which is enough for a
+// charge within the allowance. It reports false if some were spent in the present period.
+func (r *Round) untouchedCredits(a *account) (credits int64, ok bool) {
+	n, ok := 0, true
+	r.tx.Range(r.tx.Key(creditSpace, a.key.Name), func(_ []byte, v txn.Value) {
+		g := readGrantNumbers(&frameReader{b: v.Head})
+		n, credits, ok = n+1, credits+g.usable(r.now), ok && (g.spent == 0 || g.period <= r.now+r.offset)
+	})
+	r.listed += n / 4
+	return credits, ok
+}
 
 // balance is a fixed limit together with the grants of its key.
 type balance struct {
