@@ -51,6 +51,9 @@ var rows = []row{
 	{"policy-check", false, policyCheck},
 	{"policy-scale", false, policyScale},
 	{"policy-flood", false, policyFlood},
+	{"bans-credits", false, bansAndCredits},
+	{"usage-scale", false, usageScale},
+	{"usage-neighbour", false, usageNeighbour},
 	{"hold-scale", false, holdScale},
 	{"lease-rate", false, leaseRate},
 	{"lease-calls", false, leaseCalls},
@@ -222,7 +225,7 @@ func run(ctx context.Context) (err error) {
 	flag.IntVar(&e.rounds, "rounds", 5, "rounds of each load")
 	flag.IntVar(&e.kills, "kills", 15, "kills of the leader")
 	flag.BoolVar(&e.brief, "brief", false, "run fewer rounds of the slow rows, and give up on a row after 5 minutes")
-	flag.IntVar(&e.keys, "keys", 1_000_000, "live keys of the restart and of the joins")
+	flag.IntVar(&e.keys, "keys", 1_000_000, "live keys of the restart, the joins and the rows usage-*; below the default, it also shrinks bans-credits")
 	flag.IntVar(&e.bigKeys, "big", 10_000_000, "live keys of the rows memory, pauses and restart-big")
 	flag.Float64Var(&e.scale, "scale", 1, "length of the loads: 0.1 is a tenth of the requests")
 	flag.Parse()
