@@ -52,7 +52,7 @@ func TestPoliciesInSeveralFiles(t *testing.T) {
 	expect(0, " 0 First; für alle", "history")
 	expect(0, `"rollback_of": 0 }, {`, "history", "--json")
 	expect(0, "OK", "override", "a", "r", "user=ann", "--limit", "9/1h", "--ttl", "7d")
-	expect(0, "expires_in r user=ann [9/1h] 7 d", "overrides", "a")
+	expect(0, "expires_in policy user note r user=ann [9/1h] 7 d a default -", "overrides", "a")
 	expect(0, `"expires_in_ms": 604`, "overrides", "a", "--json")
 
 	bad, large := write("bad.toml", "\n"+policy("c", "often")), write("large.toml", strings.Repeat("#\n", 1<<20))
