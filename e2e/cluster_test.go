@@ -1,9 +1,12 @@
 package e2e
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -149,16 +152,16 @@ func (c *cluster) others(nd *node) []*node {
 	return out
 }
 
-// awaitSameHash waits until the nodes agree on the chain hash at the newest
-// index that the first of them has applied, and fails if they ever differ at an
+// awaitSameHash waits until the nodes agree on the chain hash at the newest index that the
+// first of them has applied by now, or under traffic at a later one. It fails if they ever differ at an
 // index that they share.
 func (c *cluster) awaitSameHash(nodes ...*node) {
 	c.t.Helper()
+	var since int64
 	eventually(c.t, 20*time.Second, "the same RL.HASH on all nodes at a common newest index", func() bool {
 		first, newest := nodes[0].r.hashes()
-		if newest == 0 {
-			return false
-		}
+		since = cmp.Or(since, newest)
+		common := slices.DeleteFunc(slices.Collect(maps.Keys(first)), func(index int64) bool { return index < since })
 		for _, nd := range nodes[1:] {
 			got, _ := nd.r.hashes()
 			for index, hash := range first {
@@ -166,10 +169,8 @@ func (c *cluster) awaitSameHash(nodes ...*node) {
 					c.t.Fatalf("%s and %s differ at index %d: %s, %s", nodes[0].id, nd.id, index, hash, other)
 				}
 			}
-			if _, ok := got[newest]; !ok {
-				return false
-			}
+			common = slices.DeleteFunc(common, func(index int64) bool { return got[index] == "" })
 		}
-		return true
+		return newest > 0 && len(common) > 0
 	})
 }
