@@ -17,6 +17,9 @@ import (
 
 // node implements Node with a real process.
 type node struct {
+	// Under mu. A restart can fall between two looks at the health, so the next one reports it.
+	started, restarted bool
+
 	id    string
 	l     *lab
 	disk  *disk      // nil: the data lies in a plain directory
@@ -67,6 +70,7 @@ func (n *node) start(binary string, older bool, args []string) error {
 	n.let() // what Inject began was for the process before
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.restarted, n.started = n.started, true
 	if n.disk != nil {
 		if err := n.disk.back(); err != nil {
 			return err
@@ -173,7 +177,9 @@ func (n *node) up() (process, disk bool) {
 	p := n.process()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return p != nil && !n.paused && !n.tight, n.tracer == nil && (n.disk == nil || n.disk.well())
+	restarted := n.restarted
+	n.restarted = false
+	return p != nil && !restarted && !n.paused && !n.tight, n.tracer == nil && (n.disk == nil || n.disk.well())
 }
 
 // close ends the node and gives back what it had.
