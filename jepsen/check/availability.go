@@ -78,16 +78,17 @@ func (e *evidence) lastTime() int64 {
 	return last
 }
 
-// majority is the healthy majority, sorted; nil: there is none.
+// majority is the healthy majority, sorted; nil: there is none. A member whose vote is
+// in doubt enlarges the quorum and does not help to form it.
 func majority(h history.Health) []string {
 	voters := 0
 	var fit []string
 	for id, n := range h.Nodes {
-		if n.Voter {
+		if n.Voter || n.Doubt {
 			voters++
-			if n.Up && n.Disk {
-				fit = append(fit, id)
-			}
+		}
+		if n.Voter && n.Up && n.Disk {
+			fit = append(fit, id)
 		}
 	}
 	slices.Sort(fit)

@@ -39,7 +39,7 @@ func TestGoldenRun(t *testing.T) {
 		}
 	}
 	health, err := ReadHealth(dir)
-	if want := []Health{{900, map[string]NodeHealth{"n1": {true, true, true, true, []string{"n2"}}, "n2": {Voter: true}}}}; err != nil || !reflect.DeepEqual(health, want) {
+	if want := []Health{{900, map[string]NodeHealth{"n1": {true, false, true, true, true, []string{"n2"}}, "n2": {Voter: true}}}}; err != nil || !reflect.DeepEqual(health, want) {
 		t.Errorf("%+v, %v, want %+v", health, err, want)
 	}
 	samples, err := ReadSamples(dir)

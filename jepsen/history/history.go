@@ -59,9 +59,10 @@ type Health struct {
 // delay or loss that a test of availability must allow for.
 type NodeHealth struct {
 	Voter  bool     `json:"voter"`
-	Up     bool     `json:"up"`     // runs, is not paused, has its share of the processor
-	Disk   bool     `json:"disk"`   // whole, not full, not slow
-	Client bool     `json:"client"` // clients reach it
+	Doubt  bool     `json:"doubt,omitempty"` // a member that may or may not have a vote
+	Up     bool     `json:"up"`              // runs, is not paused, has its share of the processor
+	Disk   bool     `json:"disk"`            // whole, not full, not slow
+	Client bool     `json:"client"`          // clients reach it
 	Peers  []string `json:"peers"`
 }
 

@@ -39,6 +39,15 @@ func (r *Roster) Votes(id string) bool {
 	return r.members[id]
 }
 
+// InDoubt says that a node is a member whose vote is changing, so that it may count
+// towards the size of a quorum.
+func (r *Roster) InDoubt(id string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	votes, member := r.members[id]
+	return member && !votes
+}
+
 func (r *Roster) voters() (n int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -18,7 +18,7 @@ func (r *runner) watchHealth(ctx context.Context) {
 	for tick := time.NewTicker(looking); ; {
 		now := r.lab.Health()
 		for id, h := range now {
-			h.Voter = r.env.Roster.Votes(id)
+			h.Voter, h.Doubt = r.env.Roster.Votes(id), r.env.Roster.InDoubt(id)
 			h.Up = h.Up && r.machine.keepsUp()
 			now[id] = h
 		}
