@@ -109,7 +109,7 @@ func TestErrorReferenceIsComplete(t *testing.T) {
 	dir, ports := t.TempDir(), reservePorts(t, 2)
 	startSingle(t, dir, ports)
 	awaitAnswer(t, addr(ports[0]))
-	key := strings.Repeat("k", 1100)
+	key := strings.Repeat("k", 9000)
 	for _, sent := range []string{
 		"*1025\r\n",
 		"*1\r\n$65537\r\n",

@@ -29,6 +29,9 @@ const VersionAsync = VersionAlways
 // VersionOperations is the feature level of bans, billing cycles, credits, usage records and events.
 const VersionOperations = VersionAlways
 
+// VersionSets is the feature level of sets, RENAME and COPY.
+const VersionSets = VersionAlways
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

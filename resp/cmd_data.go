@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/fsm"
 	"limitd/internal/store/data"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
@@ -19,9 +20,12 @@ func dataCommands() []*command {
 	}}
 	for _, d := range data.Commands {
 		cmd := &command{
-			name: d.Name, arity: d.Arity, ask: generic(d.Name), needs: MayData, lastKey: 1, args: keyArg,
+			name: d.Name, arity: d.Arity, ask: generic(d.Name), needs: MayData, lastKey: d.Keys, args: keyArg,
 			flags: [...]string{data.Reads: "readonly", data.Shrinks: "write", data.Grows: "write denyoom"}[d.Access],
 			group: d.Group, since: "0.2.0", summary: d.Summary,
+		}
+		if d.Since >= fsm.VersionSets {
+			cmd.since = "0.3.0"
 		}
 		if d.KeyStep > 0 {
 			cmd.lastKey, cmd.keyStep = -1, d.KeyStep

@@ -5,7 +5,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/internal/base/glob"
+	"limitd/internal/store/data"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -26,7 +26,7 @@ func keyCommands() []*command {
 		{name: "exists", arity: -2, ask: keyed(limiter.Exists, number), flags: "readonly fast", lastKey: -1, args: keyArgs,
 			summary: "Returns how many of the keys hold state."},
 		{name: "type", arity: 2, ask: keyed(limiter.Type, kind), flags: "readonly fast", lastKey: 1, args: keyArg,
-			summary: "Returns limit, string, hash, zset, list or none."},
+			summary: "Returns limit, string, hash, set, zset, list or none."},
 		{name: "ttl", arity: 2, ask: keyed(limiter.TTL, seconds), flags: "readonly fast", lastKey: 1, args: keyArg,
 			summary: "Returns the seconds until the key expires."},
 		{name: "pttl", arity: 2, ask: keyed(limiter.TTL, millis), flags: "readonly fast", lastKey: 1, args: keyArg,
@@ -86,35 +86,17 @@ func scan(c *client, dst []byte, args [][]byte) []byte {
 	if !ok {
 		return redcon.AppendError(dst, "ERR invalid cursor")
 	}
-	var pattern, kind []byte
-	count := int64(10)
-	for opts := args[2:]; len(opts) > 0; opts = opts[2:] {
-		if len(opts) == 1 {
-			return redcon.AppendError(dst, errSyntax)
-		}
-		switch value := opts[1]; {
-		case wire.Is(opts[0], "match"):
-			pattern = value
-		case wire.Is(opts[0], "type"):
-			kind = value
-		case wire.Is(opts[0], "count"):
-			if count, ok = wire.ParseInt(value); !ok {
-				return redcon.AppendError(dst, errInteger)
-			}
-			if count < 1 {
-				return redcon.AppendError(dst, errSyntax)
-			}
-		default:
-			return redcon.AppendError(dst, errSyntax)
-		}
+	options, problem := data.ParseScan(args[2:])
+	if problem != "" {
+		return redcon.AppendError(dst, problem)
 	}
-	keys, next, err := c.srv.svc.Scan(c.user(), uint8(c.db.Load()), cursor, count)
+	keys, next, err := c.srv.svc.Scan(c.user(), uint8(c.db.Load()), cursor, options.Count)
 	if err != nil {
 		return redcon.AppendError(dst, refusal(err))
 	}
 	n := 0
 	for _, k := range keys {
-		if (pattern == nil || glob.Match(pattern, k)) && (kind == nil || wire.Is(kind, c.srv.svc.TypeOf(uint8(c.db.Load()), k))) {
+		if options.Matches(k) && (options.Type == nil || wire.Is(options.Type, c.srv.svc.TypeOf(uint8(c.db.Load()), k))) {
 			keys[n] = k
 			n++
 		}

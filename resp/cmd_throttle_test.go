@@ -51,7 +51,7 @@ func TestThrottleMemo(t *testing.T) {
 
 func TestThrottleRefusesMalformedArguments(t *testing.T) {
 	const usage = "-ERR Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]\r\n"
-	long := strings.Repeat("k", 1025)
+	long := strings.Repeat("k", 8193)
 	for _, c := range []struct {
 		args string // blank separated, ~ for an empty one
 		want string // contained in the error
@@ -90,7 +90,7 @@ func TestThrottleRefusesMalformedArguments(t *testing.T) {
 		{"k 1 1 9223372036854775807", "period"},
 		{"k 1 1 1 9223372036854775807", "quantity"},
 		{"k 1 1 1 -9223372036854775808", "quantity"},
-		{long + " 1 1 1", "-ERR key is too long: 1025 bytes are more than limits.max_key = 1024\r\n"},
+		{long + " 1 1 1", "-ERR key is too long: 8193 bytes are more than limits.max_key = 8192\r\n"},
 	} {
 		s := newSession(t, Config{})
 		args := []string{"CL.THROTTLE"}

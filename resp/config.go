@@ -46,7 +46,7 @@ func DefaultConfig() Config {
 		WriteTimeout:    5 * time.Second,
 		OutputBuffer:    8 << 20,
 		MaxBuffers:      256 << 20,
-		MaxKey:          1 << 10,
+		MaxKey:          8 << 10,
 		Version:         "dev",
 		Logger:          slog.Default(),
 	}

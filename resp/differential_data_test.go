@@ -35,6 +35,13 @@ func newTwins(t *testing.T, redis string) *twins {
 // luaError matches the errors that Lua itself raises, whose wording is the interpreter's.
 var luaError = regexp.MustCompile(`(?s)^-ERR (Error compiling script|(user_script:\d+: )?(attempt|bad argument|cannot|invalid|malformed|unfinished|unbalanced|missing|Expected|Attempt|'for')).*`)
 
+// unordered matches the commands whose replies have no defined order.
+var unordered = regexp.MustCompile(`^(SMEMBERS|SPOP|SRANDMEMBER|SSCAN|SINTER|SUNION|SDIFF|KEYS)$`)
+
+func sortMembers(reply string) string {
+	return strings.Join(slices.Sorted(strings.SplitSeq(reply, "\r\n")), "\r\n")
+}
+
 // compare sends the commands on one connection, and reports the first few that differ.
 func (w *twins) compare(commands [][]string) {
 	w.t.Helper()
@@ -56,6 +63,9 @@ func (w *twins) compare(commands [][]string) {
 	}
 	failures := 0
 	for i, c := range commands {
+		if slices.ContainsFunc(c, unordered.MatchString) {
+			want[i], got[i] = sortMembers(want[i]), sortMembers(got[i])
+		}
 		if c[0] == "HELLO" || want[i] == got[i] || luaError.MatchString(want[i]) && luaError.MatchString(got[i]) {
 			continue
 		}
@@ -82,10 +92,15 @@ ZRANGE {z} {int} {int} [REV] [WITHSCORES]; ZRANGE {z} {bound} {bound} [BYSCORE] 
 ZRANGEBYSCORE {z} {bound} {bound} [WITHSCORES] [{limit}]; ZREVRANGEBYSCORE {z} {bound} {bound} [{limit}]; ZREM {z} {member} [{member}]
 ZREMRANGEBYSCORE {z} {bound} {bound}; ZREMRANGEBYRANK {z} {int} {int}; ZPOPMIN {z} [{int}]; ZPOPMAX {z} [{int}]
 LPUSH {l} {value} {value} [{value}]; RPUSH {l} {value} {value}; LPUSHX {l} {value}; RPUSHX {l} {value}; LPOP {l} [{int}]; RPOP {l} [{int}]
-LLEN {l}; LINDEX {l} {int}; LRANGE {l} {int} {int}; LSET {l} {int} {value}; LTRIM {l} {int} {int}; LREM {l} {int} {value}`, "\n")
+LLEN {l}; LINDEX {l} {int}; LRANGE {l} {int} {int}; LSET {l} {int} {value}; LTRIM {l} {int} {int}; LREM {l} {int} {value}
+RENAME {any} {any}; RENAMENX {any} {any}; COPY {any} {any} [REPLACE] [{db}]
+SADD {e} {item} [{item}] [{item}]; SREM {e} {item} [{item}]; SCARD {e}; SISMEMBER {e} {item}; SMISMEMBER {e} {item} {item}; SMEMBERS {e}
+SMOVE {e} {e} {item}; SPOP {e} {all}; SRANDMEMBER {e} {all}; SSCAN {e} {cursor} [{match}] COUNT 100000
+SINTER {e} [{e}] [{e}]; SUNION {e} [{e}]; SDIFF {e} [{e}] [{e}]; SINTERSTORE {e} {e} [{e}]; SUNIONSTORE {e} {e} [{e}]; SDIFFSTORE {e} {e} [{e}]`, "\n")
 
 var argumentKinds = map[string]string{
-	"s": "s|s|s|t|{any}", "h": "h|h|h|h|{any}", "z": "z|z|z|z|{any}", "l": "l|l|l|l|{any}", "any": "s|t|h|z|l",
+	"s": "s|s|s|t|{any}", "h": "h|h|h|h|{any}", "z": "z|z|z|z|{any}", "l": "l|l|l|l|{any}", "any": "s|t|h|z|l|e",
+	"e": "e|e|f|f|{any}", "item": "{n}|{n}|{member}", "all": "0|100000|x|1 2", "cursor": "0|0|0|x", "match": "MATCH 1*|match m?|TYPE set", "db": "DB 0|DB 1|db 16|DB x|DB",
 	"int":   "0|1|2|3|-1|-2|{n}|-{n}|{n}|-1|{odd}",
 	"odd":   "9223372036854775807|-9223372036854775807|9223372036854775808|01|+1|x|1.5|",
 	"float": "{n}|{n}|-{n}|{n}.1|0.2|1798151050.123456|1798151050123|{oddfloat}", "oddfloat": "1e3|.5|1e-7|3e20|inf|-inf|nan|0x10|1_0|x|",
@@ -130,8 +145,8 @@ func TestDataAnswersAsRedisDoes(t *testing.T) {
 	for seed := range *dataSeeds {
 		g, size := &grammar{rand.New(rand.NewPCG(seed, 3))}, []int{6, 6, 900, 900}[seed%4]
 		for range 12 {
-			commands := [][]string{{"HELLO", fmt.Sprint(2 + seed%2)}, {"DEL", "h", "z", "l"}}
-			for _, fill := range [][2]string{{"HSET h", " m{n} {n}"}, {"ZADD z", " {n} m{n}"}, {"RPUSH l", " {n} {n}"}} {
+			commands := [][]string{{"HELLO", fmt.Sprint(2 + seed%2)}, {"DEL", "h", "z", "l", "e"}}
+			for _, fill := range [][2]string{{"HSET h", " m{n} {n}"}, {"ZADD z", " {n} m{n}"}, {"RPUSH l", " {n} {n}"}, {"SADD e", " {n} {item}"}} {
 				commands = append(commands, g.dataCommand(fill[0]+strings.Repeat(fill[1], size/2), size))
 			}
 			for range 200 {
@@ -144,8 +159,10 @@ func TestDataAnswersAsRedisDoes(t *testing.T) {
 			w.compare(commands)
 		}
 	}
-	w.compare([][]string{{"DEL", "s", "t", "h", "z", "l"}})
-	if pages := w.cluster.FSM.Table().Len(data.PageSpace); pages != 0 {
+	w.compare([][]string{{"SADD", "numbers", "10", "-3", "9"}, {"EVAL", "return redis.call('smembers', 'numbers')[2]", "0"}})
+	drop := strings.Fields("DEL s t h z l e f")
+	w.compare([][]string{drop, {"SELECT", "1"}, {"GET", "s"}, {"HGETALL", "h"}, {"LRANGE", "l", "0", "-1"}, {"ZRANGE", "z", "0", "-1"}, {"SMEMBERS", "e"}, drop})
+	if pages := w.cluster.FSM.Table().Len(data.PageSpace) + w.cluster.FSM.Table().Len(data.PageSpace+1); pages != 0 {
 		t.Errorf("%d pages outlive their keys", pages)
 	}
 }

@@ -254,10 +254,12 @@ func (p proto) appendTyped(dst []byte, v *limiter.Reply) []byte {
 		return redcon.AppendBulkString(dst, v.Text)
 	case data.ReplyNullArray:
 		return p.nullArray(dst)
-	case limiter.ReplyArray, data.ReplyMap, data.ReplyPairs:
+	case limiter.ReplyArray, data.ReplyMap, data.ReplyPairs, data.ReplySet:
 		paired := v.Type == data.ReplyPairs && p == 3
 		if v.Type == data.ReplyMap {
 			dst = p.mapOf(dst, len(v.Items)/2)
+		} else if v.Type == data.ReplySet {
+			dst = p.set(dst, len(v.Items))
 		} else {
 			dst = redcon.AppendArray(dst, len(v.Items)>>oneIf(paired))
 		}

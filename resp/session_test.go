@@ -168,7 +168,7 @@ func TestManyKeysInOneCall(t *testing.T) {
 	if want := ":2\r\n:3\r\n:2\r\n:0\r\n"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
-	if got := s.do("DEL", "a", strings.Repeat("k", 1025)); !strings.Contains(got, "limits.max_key = 1024") {
+	if got := s.do("DEL", "a", strings.Repeat("k", 8193)); !strings.Contains(got, "limits.max_key = 8192") {
 		t.Errorf("a key too long: %q", got)
 	}
 	s.limiter.status["a"] = limiter.InDoubt

@@ -122,7 +122,7 @@ func Default() Config {
 			MaxQueueBytes:    64 << 20,
 			MaxMemory:        Memory{Percent: 50},
 			MinFreeDisk:      256 << 20,
-			MaxKey:           1 << 10,
+			MaxKey:           defaultMaxKey,
 			MaxLogEntries:    100_000,
 			IDTTL:            Duration(time.Minute),
 			MaxHold:          Duration(24 * time.Hour),
@@ -155,3 +155,5 @@ func (c *Config) Node(id string) (Node, bool) {
 	}
 	return Node{}, false
 }
+
+const defaultMaxKey = 8 << 10

@@ -158,7 +158,7 @@ func (c *Config) validateRESP(es *KeyErrors) {
 	if r.MaxBuffers < 2*r.MaxRequestBytes || r.MaxBuffers < 2*r.OutputBuffer {
 		es.add("resp.max_buffers", "%v is below twice resp.max_request_bytes (%v) or twice resp.output_buffer (%v): one client could take it all", r.MaxBuffers, r.MaxRequestBytes, r.OutputBuffer)
 	}
-	if c.Limits.MaxKey > r.MaxArgBytes {
+	if c.Limits.MaxKey > r.MaxArgBytes && c.Limits.MaxKey != defaultMaxKey { // the default yields to a small max_arg_bytes
 		es.add("limits.max_key", "%v is above resp.max_arg_bytes (%v): such a key could never arrive", c.Limits.MaxKey, r.MaxArgBytes)
 	}
 	if r.MaxArgBytes > r.MaxRequestBytes {

@@ -1,6 +1,10 @@
 package data
 
-import "slices"
+import (
+	"slices"
+
+	"limitd/fsm"
+)
 
 // Commands is the command table. Each command's first argument is a key; Syntax has the rest.
 var Commands = slices.Concat(
@@ -43,7 +47,7 @@ var Commands = slices.Concat(
 		{"hgetall", 2, Reads, hgetall(ReplyMap, 0, 1), "", "Returns all fields and values."},
 		{"hkeys", 2, Reads, hgetall(ReplyArray, 0), "", "Returns all fields."},
 		{"hvals", 2, Reads, hgetall(ReplyArray, 1), "", "Returns all values."},
-		{"hdel", -3, Shrinks, hdel, "field [field ...]", "Deletes fields."},
+		{"hdel", -3, Shrinks, removeEntries(Hash), "field [field ...]", "Deletes fields."},
 		{"hincrby", 4, Grows, hincrby, "field increment", "Adds to a field."},
 		{"hincrbyfloat", 4, Grows, hincrbyfloat, "field increment", "Adds a fraction to a field."},
 	}),
@@ -80,6 +84,29 @@ var Commands = slices.Concat(
 		{"ltrim", 4, Shrinks, ltrim, "start stop", "Keeps only a range of elements."},
 		{"lrem", 4, Shrinks, lrem, "count element", "Removes equal elements."},
 	}),
+	since(fsm.VersionSets, group("generic", []row{
+		{"rename", 3, Grows, rename(true), "newkey", "Renames a key, replacing the destination."},
+		{"renamenx", 3, Grows, rename(false), "newkey", "Renames a key if the destination is absent."},
+		{"copy", -3, Grows, copyKey, "destination [DB db] [REPLACE]", "Copies a value and its TTL."},
+	})),
+	since(fsm.VersionSets, group("set", []row{
+		{"sadd", -3, Grows, sadd, "member [member ...]", "Adds members."},
+		{"srem", -3, Shrinks, removeEntries(Set), "member [member ...]", "Removes members."},
+		{"scard", 2, Reads, length(Set), "", "Counts the members."},
+		{"sismember", 3, Reads, sismember, "member", "Reports whether a member exists."},
+		{"smismember", -3, Reads, smismember, "member [member ...]", "Reports which members exist."},
+		{"smembers", 2, Reads, smembers, "", "Returns all members."},
+		{"sscan", -3, Reads, sscan, "cursor [MATCH pattern] [COUNT count]", "Returns all matching members in one step."},
+		{"srandmember", -2, Reads, srandmember, "[count]", "Returns random members."},
+		{"spop", -2, Shrinks, spop, "[count]", "Removes and returns random members."},
+		{"smove", 4, Grows, smove, "destination member", "Moves a member to another set."},
+		{"sinter", -2, Reads, combine(intersection), "[key ...]", "Returns the members that all sets have."},
+		{"sunion", -2, Reads, combine(union), "[key ...]", "Returns the members that any set has."},
+		{"sdiff", -2, Reads, combine(difference), "[key ...]", "Returns the members that only the first set has."},
+		{"sinterstore", -3, Grows, combineAndStore(intersection), "key [key ...]", "Stores the result of SINTER."},
+		{"sunionstore", -3, Grows, combineAndStore(union), "key [key ...]", "Stores the result of SUNION."},
+		{"sdiffstore", -3, Grows, combineAndStore(difference), "key [key ...]", "Stores the result of SDIFF."},
+	})),
 )
 
 // DropPages deletes a key if it is a collection with pages, which deleting its records would
@@ -102,9 +129,17 @@ type row struct {
 }
 
 func group(name string, rows []row) (all []*Command) {
-	steps := map[string]int{"mget": 1, "mset": 2}
+	steps := map[string]int{"mget": 1, "mset": 2, "sinter": 1, "sunion": 1, "sdiff": 1, "sinterstore": 1, "sunionstore": 1, "sdiffstore": 1}
+	keys := map[string]int{"rename": 2, "renamenx": 2, "copy": 2, "smove": 2}
 	for _, r := range rows {
-		all = append(all, &Command{r.name, r.syntax, r.summary, name, r.arity, r.access, steps[r.name], r.run})
+		all = append(all, &Command{r.name, r.syntax, r.summary, name, r.arity, r.access, max(1, keys[r.name]), steps[r.name], fsm.VersionTxn, r.run})
+	}
+	return all
+}
+
+func since(level uint8, all []*Command) []*Command {
+	for _, cmd := range all {
+		cmd.Since = level
 	}
 	return all
 }

@@ -1,4 +1,4 @@
-// Package data implements the Redis strings, hashes, sorted sets and lists that rate
+// Package data implements the Redis strings, hashes, sets, sorted sets and lists that rate
 // limiting libraries use, on a transaction. Replies and errors are those of Redis 7.0.
 //
 // A value is one head record under its key. A collection is a B+tree whose root is in the
@@ -17,7 +17,7 @@ import (
 const (
 	MaxString  = 1 << 20  // bytes of a string
 	MaxElement = 64 << 10 // bytes of a list element or a hash value
-	MaxMember  = 1 << 10  // bytes of a sorted-set member or a hash field
+	MaxMember  = 1 << 10  // bytes of a member or a hash field
 	MaxLength  = 100_000  // entries of a collection
 	MaxBytes   = 16 << 20 // of a collection; a sorted-set member counts twice
 )
@@ -43,6 +43,7 @@ const (
 	Hash
 	ZSet
 	List
+	Set
 )
 
 // Host is what commands need from the round that runs them.
@@ -73,7 +74,9 @@ type Command struct {
 	Group                 string // as in COMMAND DOCS
 	Arity                 int    // with the name: exactly n, or at least -n
 	Access                Access
-	KeyStep               int // 0: only the first argument is a key; otherwise every n-th
+	Keys                  int   // how many of the first arguments are keys
+	KeyStep               int   // if not 0, every n-th argument is a key
+	Since                 uint8 // the feature level that it needs
 
 	run func(db *DB, args [][]byte) Reply
 }

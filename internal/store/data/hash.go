@@ -60,14 +60,17 @@ func hmget(db *DB, args [][]byte) Reply {
 	return each(args[1:], func(name []byte) Reply { return bulkIf(v.field(name)) })
 }
 
-func hdel(db *DB, args [][]byte) Reply {
-	v := db.open(args[0], Hash)
-	before := v.len()
-	for _, name := range args[1:] {
-		v.remove(name)
+// removeEntries makes HDEL and SREM.
+func removeEntries(t Type) func(*DB, [][]byte) Reply {
+	return func(db *DB, args [][]byte) Reply {
+		v := db.open(args[0], t)
+		before := v.len()
+		for _, name := range args[1:] {
+			v.remove(name)
+		}
+		v.save()
+		return Int(before - v.len())
 	}
-	v.save()
-	return Int(before - v.len())
 }
 
 func length(t Type) func(*DB, [][]byte) Reply {

@@ -14,6 +14,7 @@ const (
 	ReplyPairs               // Items, which RESP3 groups in twos
 	ReplyDouble              // Text
 	ReplyNullArray           // differs from ReplyNull only in RESP2
+	ReplySet                 // Items; needs feature level 4
 )
 
 // MaxDepth bounds the nesting of a reply.
@@ -28,7 +29,9 @@ type Reply struct {
 }
 
 // HasItems reports whether the reply is some form of array.
-func (r *Reply) HasItems() bool { return r.Type >= ReplyArray && r.Type <= ReplyPairs }
+func (r *Reply) HasItems() bool {
+	return r.Type >= ReplyArray && r.Type <= ReplyPairs || r.Type == ReplySet
+}
 
 // Size is an upper bound on the bytes that the reply takes between nodes.
 func (r *Reply) Size() int {

@@ -31,8 +31,9 @@ type value struct {
 const headPrefix = 9
 
 // lookup opens a key of any type. The result is valid until the next call.
-func (db *DB) lookup(name []byte) *value {
-	v := &db.v
+func (db *DB) lookup(name []byte) *value { return db.read(&db.v, name) }
+
+func (db *DB) read(v *value, name []byte) *value {
 	v.db, v.key, v.stored, v.expiry, v.text = db, db.Tx.Key(db.NS, name), None, Forever, nil
 	v.id, v.pagesExpiry, v.sequence = 0, 0, 0
 	v.tree.reset(v)
@@ -143,7 +144,11 @@ func (v *value) save() {
 		v.delete()
 		return
 	case v.len() > MaxLength || v.bytes > MaxBytes:
-		fail(fmt.Sprintf("ERR a hash, list or sorted set has at most %d entries and %d bytes", MaxLength, MaxBytes))
+		what := "a hash, list or sorted set"
+		if v.typ == Set {
+			what = "a set"
+		}
+		fail(fmt.Sprintf("ERR %s has at most %d entries and %d bytes", what, MaxLength, MaxBytes))
 	}
 	v.grow(int(v.bytes - v.bytesBefore))
 	retime := v.height > 0 && !v.pagesExpireInTime()
@@ -160,6 +165,10 @@ func (v *value) save() {
 			must(v.db.Tx.Splice(v.pageKey(number), ident, 0, 0, nil, v.pagesExpiry))
 		})
 	}
+	v.writeHead()
+}
+
+func (v *value) writeHead() {
 	v.encoded = v.beginHead()
 	for _, field := range v.fields() {
 		v.encoded = binary.AppendVarint(v.encoded, *field)

@@ -25,7 +25,7 @@ const (
 func init() {
 	for _, cmd := range data.Commands {
 		commands[cmd.Name] = &command{
-			since: fsm.VersionTxn, needs: auth.MayData, keys: 1, keyStep: cmd.KeyStep, readOnly: cmd.Access == data.Reads, data: cmd,
+			since: cmd.Since, needs: auth.MayData, keys: cmd.Keys, keyStep: cmd.KeyStep, readOnly: cmd.Access == data.Reads, data: cmd,
 			run: func(r *Round, c *Call, args [][]byte) Reply { return r.runData(c, cmd, args) },
 		}
 	}

@@ -201,7 +201,7 @@ func appendTyped(dst []byte, v *Reply) []byte {
 
 func (r *frameReader) reply(depth int) (v Reply) {
 	switch v.Type = data.ReplyType(r.byte()); {
-	case v.Type > data.ReplyNullArray || depth > data.MaxDepth:
+	case v.Type > data.ReplySet || depth > data.MaxDepth:
 		r.fail()
 	case v.Type == ReplyInt:
 		v.Int = r.varint()

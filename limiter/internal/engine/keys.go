@@ -124,7 +124,7 @@ func (e *Engine) Memory(ns uint8, key []byte, now int64) int64 {
 }
 
 // typeNames are the replies of TYPE.
-var typeNames = [...]string{data.None: "none", data.Limit: "limit", data.String: "string", data.Hash: "hash", data.ZSet: "zset", data.List: "list"}
+var typeNames = [...]string{data.None: "none", data.Limit: "limit", data.String: "string", data.Hash: "hash", data.ZSet: "zset", data.List: "list", data.Set: "set"}
 
 // typeOf returns the type of the key that has a record. All but data belong to limits.
 func typeOf(ident []byte, v txn.Value) data.Type {

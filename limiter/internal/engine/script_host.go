@@ -59,7 +59,7 @@ func (h *scriptHost) run(args [][]byte) Reply {
 	if text := h.forbidden(c); text != "" {
 		return data.Error(text)
 	}
-	if c.Op == Take && limitLevel(&c.Limit) > r.turn.Version {
+	if c.Op == Take && limitLevel(&c.Limit) > r.turn.Version || c.Op == Command && c.command().since > r.turn.Version {
 		return data.Error(NeedsUpgrade.Error())
 	}
 	if c.Op == Command {
