@@ -19,6 +19,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"limitd/internal/api/rateheader"
+	"limitd/internal/api/upstash"
 	"limitd/internal/auth"
 	"limitd/internal/base/slots"
 	"limitd/internal/service"
@@ -46,6 +47,7 @@ type Config struct {
 	AllowedHosts   []string // accepted as Host without a password, besides localhost and addresses
 	TrustedProxies []netip.Prefix
 	Dialects       rateheader.Dialects
+	Upstash        *upstash.Handler // nil: off
 }
 
 // Server serves HTTP/1.1.
@@ -69,7 +71,7 @@ func New(cfg Config) *Server {
 	s.badRequestLog.Interval, s.badSetupLog.Interval = refusalLogInterval, refusalLogInterval
 	s.draining, s.endWaits = context.WithCancel(context.Background())
 	s.http = http.Server{
-		Handler:           withHeaders(s.routes()),
+		Handler:           withHeaders(s.withUpstash(s.routes())),
 		MaxHeaderBytes:    maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,

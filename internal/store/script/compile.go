@@ -80,7 +80,8 @@ func (p *Program) readShebang(words []string) error {
 			switch flag {
 			case "no-writes":
 				p.ReadOnly = true
-			case "", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys":
+			case "", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys",
+				"allow-key-locking": // Upstash's; scripts never overlap here
 			default:
 				return fmt.Errorf("ERR Unexpected flag in script shebang: %.64s", flag)
 			}
