@@ -44,3 +44,14 @@ func (l Limit) StateSize() int64 {
 	}
 	return 8 + min(l.Burst, maxSpan/IndexedLogEntry)*IndexedLogEntry
 }
+
+// Staged reports whether l is a leaky limit with a burst, which releases before 0.3.0 cannot read.
+func (l Limit) Staged() bool { return l.expr != nil && l.undelayed > 0 }
+
+// Undelayed is how many units of a leaky limit may act at once. The rest of Burst is its queue.
+func (l Limit) Undelayed() int64 {
+	if l.Staged() {
+		return l.undelayed
+	}
+	return 1
+}

@@ -47,7 +47,7 @@ const (
 type Limit struct {
 	Algorithm Algorithm
 	Interval  int64 // emission interval T, ns for one unit; 0 for counters
-	Burst     int64 // capacity in units: burst, queue + 1, or the limit of a window
+	Burst     int64 // capacity in units: burst, queue + burst (default 1), or the limit of a window
 
 	*expr // what the expression says besides; nil for Throttle
 }
@@ -63,6 +63,7 @@ type expr struct {
 
 	heldIdent []byte // what HeldIdent returns
 	roundDown bool   // sliding: floor the previous window's share
+	undelayed int64  // leaky: its burst; 0 if none is written
 }
 
 // Verdict is the answer to one decision. Durations are in ns, exact.

@@ -87,11 +87,11 @@ func (l Limit) gcra(v *Verdict, e *Effect, state []byte, now, cost int64, buf []
 }
 
 // leaky is gcra, and says how long to wait before acting: what was ahead in the
-// queue. A call of several units waits for its first.
+// queue, less what the burst lets pass. A call of several units waits for its first.
 func (l Limit) leaky(v *Verdict, e *Effect, state []byte, now, cost int64, buf []byte) {
 	l.gcra(v, e, state, now, cost, buf)
 	if v.Allowed && cost >= 0 {
-		v.Delay = v.ResetAfter - l.Interval*cost
+		v.Delay = max(0, v.ResetAfter-l.Interval*cost-l.Interval*(l.Undelayed()-1))
 	}
 }
 

@@ -41,6 +41,9 @@ func (p *exprParser) options(l *Limit) options {
 		switch name {
 		case "burst":
 			o.burst, o.burstAt = p.number(name, "", min(1, l.limit)), at
+			if l.Algorithm == Leaky {
+				l.undelayed = max(1, o.burst)
+			}
 		case "queue":
 			o.queue, o.queueAt = p.number(name, "", 0), at
 		case "hour":
@@ -70,7 +73,7 @@ func (p *exprParser) options(l *Limit) options {
 func (l *Limit) has(name string) bool {
 	switch name {
 	case "burst":
-		return l.Algorithm == GCRA || l.Algorithm == Token
+		return l.Algorithm == GCRA || l.Algorithm == Token || l.Algorithm == Leaky
 	case "queue":
 		return l.Algorithm == Leaky
 	case "round":
@@ -90,7 +93,7 @@ func (l *Limit) has(name string) bool {
 func (l *Limit) optionError(name string) string {
 	switch name {
 	case "burst":
-		return "burst is an option of gcra and token"
+		return "burst is an option of gcra, token and leaky"
 	case "queue":
 		return "queue is an option of leaky"
 	case "round":
@@ -163,8 +166,11 @@ func (p *exprParser) measure(l *Limit, o options, limitAt, periodAt int) {
 	at, name := limitAt, "limit"
 	switch {
 	case l.Algorithm == Leaky:
-		l.Burst = o.queue + 1
+		l.Burst = o.queue + l.Undelayed() // a sum that wraps is refused below
 		at, name = o.queueAt, "queue"
+		if o.burst > o.queue {
+			at, name = o.burstAt, "burst"
+		}
 	case o.burstAt >= 0:
 		l.Burst = o.burst
 		at, name = o.burstAt, "burst"

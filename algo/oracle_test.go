@@ -25,6 +25,7 @@ type shape struct {
 type numbers struct {
 	limit int64
 	extra int64 // burst, queue; -1: not given
+	burst int64 // of leaky: how much of extra + 1 is not delayed; 0: not given
 }
 
 var algorithms = []string{"gcra", "token", "leaky", "fixed", "sliding", "log", "calendar"}
@@ -80,6 +81,7 @@ func (s shape) drawNumbers(t *rapid.T) numbers {
 	if rapid.Bool().Draw(t, "with burst or queue") || n.limit > room {
 		n.extra = rapid.OneOf(rapid.Int64Range(1, min(20, room)), rapid.Int64Range(1, room)).Draw(t, "extra")
 		if s.algorithm == "leaky" {
+			n.burst = rapid.OneOf(rapid.Just(int64(0)), rapid.Int64Range(1, n.extra)).Draw(t, "burst of leaky")
 			n.extra--
 		}
 	}
@@ -106,6 +108,8 @@ func (s shape) expr(n numbers) string {
 		if s.unit == "week" {
 			e += ",start=" + []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}[s.start]
 		}
+	case n.burst > 0:
+		e += fmt.Sprintf(",burst=%d,queue=%d", n.burst, n.extra+1-n.burst)
 	case n.extra >= 0 && s.algorithm == "leaky":
 		e += fmt.Sprintf(",queue=%d", n.extra)
 	case n.extra >= 0:
@@ -139,6 +143,9 @@ func (s shape) oracle() oracle {
 	case "leaky":
 		var m model.Queue
 		return func(n numbers, now, _, cost int64) model.Answer {
+			if n.burst > 0 {
+				return m.TakeStaged(big(now), big(s.interval(n)), big(n.burst), big(s.capacity(n)), big(cost))
+			}
 			return m.Take(big(now), big(s.interval(n)), big(s.capacity(n)), big(cost))
 		}
 	case "sliding":

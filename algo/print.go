@@ -49,7 +49,10 @@ func (l Limit) Resized(n int64) string {
 	case GCRA, Token:
 		o = options{burst: max(min(1, n), scaled(l.Burst))}
 	case Leaky:
-		o.queue = scaled(l.Burst - 1)
+		o.queue = scaled(l.Burst - l.Undelayed())
+		if l.Staged() {
+			x.undelayed = max(1, scaled(l.undelayed))
+		}
 	}
 	x.limit, l.expr = n, &x
 	return l.print(o)
@@ -65,7 +68,9 @@ func (l Limit) print(o options) string {
 	}
 	b.WriteString(strconv.FormatInt(l.limit, 10) + "/" + l.Period())
 	number := func(name string, n int64) { b.WriteString("," + name + "=" + strconv.FormatInt(n, 10)) }
-	if o.burstAt >= 0 && o.burst != l.limit {
+	if l.Staged() {
+		number("burst", l.undelayed)
+	} else if o.burstAt >= 0 && o.burst != l.limit {
 		number("burst", o.burst)
 	}
 	if o.queue > 0 {

@@ -58,12 +58,24 @@ func (q *Queue) Take(now, interval, places, cost *big.Int) Answer {
 	return a
 }
 
+// TakeStaged is Take for a queue whose callers may act before their turn: as soon as
+// no more than burst-1 units are ahead of them.
+func (q *Queue) TakeStaged(now, interval, burst, places, cost *big.Int) Answer {
+	ahead := q.waiting(now, interval)
+	a := q.Take(now, interval, places, cost)
+	if a.Allowed && cost.Sign() >= 0 {
+		tooMany := ahead.Sub(ahead, new(big.Rat).SetInt(new(big.Int).Sub(burst, big.NewInt(1))))
+		a.Delay = maxInt(new(big.Int), ceil(tooMany.Mul(tooMany, new(big.Rat).SetInt(interval))))
+	}
+	return a
+}
+
 // waiting is how many units of interval ns are in the line; one that is served counts
 // for what is left of it.
 func (q *Queue) waiting(now, interval *big.Int) *big.Rat {
 	sum := new(big.Rat)
 	for _, j := range q.line {
-		left := new(big.Int).Sub(j.end, maxInt(j.start, now))
+		left := new(big.Int).Sub(maxInt(j.end, now), maxInt(j.start, now))
 		sum.Add(sum, new(big.Rat).SetFrac(left, interval))
 	}
 	return sum

@@ -145,7 +145,7 @@ func (c *compiler) billing(r *Rule, n node) {
 	has := func(is func(algo.Limit) bool) bool { return slices.ContainsFunc(limits, is) }
 	dated := has(func(l algo.Limit) bool { return l.Dated() })
 	r.yearly = has(algo.Limit.Yearly)
-	c.doc.NeedsLevel4 = c.doc.NeedsLevel4 || anchor.present() || keep.present() || notify.present() || has(algo.Limit.Cyclic)
+	c.doc.NeedsLevel4 = c.doc.NeedsLevel4 || anchor.present() || keep.present() || notify.present() || has(algo.Limit.Cyclic) || has(algo.Limit.Staged)
 	switch {
 	case len(*n.problems) > before:
 	case anchor.present() && has(algo.Limit.Cyclic):

@@ -68,6 +68,10 @@ func explainBucket(l algo.Limit) []row {
 	case algo.Leaky:
 		algorithm = fmt.Sprintf("leaky: a queue that releases one unit every %s, with room for %d more", step, burst-1)
 		passes = fmt.Sprintf("up to %d at once, if the queue is empty", burst)
+		if l.Undelayed() > 1 {
+			algorithm = fmt.Sprintf("leaky: %d units without delay, then a queue of %d that releases one every %s", l.Undelayed(), burst-l.Undelayed(), step)
+			passes = fmt.Sprintf("up to %d at once, after %s without calls", burst, full)
+		}
 		if burst == 1 {
 			algorithm = "leaky: one every " + step + ", without a queue"
 			passes = "never two at once"
@@ -91,10 +95,14 @@ func explainBucket(l algo.Limit) []row {
 			"retry_after is the time until the call would pass: at most " + step + " for one unit" + forAll(burst, full)},
 			never(burst))},
 	}
-	if l.Algorithm == algo.Leaky && burst > 1 {
+	if queue := burst - l.Undelayed(); l.Algorithm == algo.Leaky && queue > 0 {
+		pace := "one unit every " + step
+		if l.Undelayed() > 1 {
+			pace = fmt.Sprintf("%d units at once, then one every %s", l.Undelayed(), step)
+		}
 		rows = append(rows, row{"allowed", []string{
-			"delay says how long to wait before acting: at most " + spell(l.Interval*(burst-1)),
-			fmt.Sprintf("callers that honor the delay use one unit every %s: at most %d in any %s", step, worst-burst+1, l.Period())}})
+			"delay says how long to wait before acting: at most " + spell(l.Interval*queue),
+			fmt.Sprintf("callers that honor the delay use %s: at most %d in any %s", pace, worst-queue, l.Period())}})
 	}
 	return append(rows,
 		row{"starts anew", []string{"gradually, one unit every " + step + "; the key expires when fully replenished, after at most " + full}},

@@ -32,7 +32,7 @@ func (r *replay) report(w io.Writer) {
 	if r.wait.ns > 0 {
 		line("longest wait", "%s, for the call at %s", spell(r.wait.ns), r.wait.call.Text)
 	}
-	if r.limit.Algorithm == algo.Leaky && r.limit.Burst > 1 {
+	if r.limit.Algorithm == algo.Leaky && r.limit.Burst > r.limit.Undelayed() {
 		line("longest delay", "%s%s", spell(r.delay.ns), saidAt(r.delay))
 	}
 	if r.admitted > 0 {

@@ -249,7 +249,7 @@ func Level(c *Call) uint8 {
 
 // limitLevel is the entry version that all members must read to decode a limit, or 0.
 func limitLevel(l *algo.Limit) uint8 {
-	return max(fsm.VersionTxn*oneIf(l.Extended()), fsm.VersionOperations*oneIf(l.Cyclic()))
+	return max(fsm.VersionTxn*oneIf(l.Extended()), fsm.VersionOperations*oneIf(l.Cyclic() || l.Staged()))
 }
 
 // blocked reports whether the call asks a zero limit, whose answer depends on no state.

@@ -142,7 +142,7 @@ func (r *Round) setOverride(c *Call, rule *policy.Rule, name []byte, args [][]by
 	r.put(c, k, ident, value, expiry)
 	s := step{Step: &policy.Step{Rule: rule, Key: name, Limits: rule.Limits}}
 	r.override(&s)
-	if slices.ContainsFunc(s.limits, algo.Limit.Cyclic) && r.turn.Version < fsm.VersionOperations {
+	if (slices.ContainsFunc(s.limits, algo.Limit.Cyclic) || slices.ContainsFunc(s.limits, algo.Limit.Staged)) && r.turn.Version < fsm.VersionOperations {
 		c.Status = NeedsUpgrade
 	}
 	e.Type, e.Detail = EventOverride, strings.ReplaceAll(string(limits), ";", " and ")+r.lasting(expiry)
