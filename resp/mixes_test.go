@@ -47,7 +47,7 @@ func TestMixesOfFeatures(t *testing.T) {
 	}
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
-		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits",
+		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -57,7 +57,7 @@ func TestMixesOfFeatures(t *testing.T) {
 
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
-	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked},
+	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced},
 )
 
 const mixWindow = time.Minute
@@ -204,7 +204,7 @@ func (m *mix) edit() {
 			`limits = "fixed:2/1m"; charge = "commit"; cost = "tokens"`, `limits = "log:2/1h"; charge = "failure"`))
 	}
 	for i, text := range []string{plain, shadowed} {
-		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text)); err != nil {
+		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text+pacedPolicy)); err != nil {
 			m.failf("%s\n%v", text, err)
 		}
 	}

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -66,7 +67,14 @@ type attribute struct {
 	name   string
 	kind   kind
 	region string // of a phone number without a country code
+	bits   int    // by which an IPv6 address is counted, if not defaultBits
 }
+
+// Prefix lengths of IPv6.
+const (
+	defaultBits = 64
+	netBits     = 48
+)
 
 // value is a normalised attribute.
 type value struct {
@@ -103,7 +111,7 @@ func (a *attribute) canonical(buf *[]byte, raw []byte) (v value, err error) {
 		text = fold(strings.TrimSpace(string(raw)))
 	case ipKind:
 		if v.addr, err = parseAddr(string(raw)); err == nil {
-			*buf = AppendAddr(*buf, v.addr)
+			*buf = a.appendAddr(*buf, v.addr)
 		}
 	case phoneKind:
 		text, err = normalPhone(string(raw), a.region)
@@ -129,8 +137,17 @@ func fold(s string) string {
 	return norm.NFC.String(strings.ToLower(strings.ToUpper(norm.NFC.String(s))))
 }
 
+// parseAddr reads an address, and drops the port that it may have.
 func parseAddr(s string) (netip.Addr, error) {
 	addr, err := netip.ParseAddr(s)
+	if err != nil {
+		if strings.HasSuffix(s, "]") {
+			s += ":0"
+		}
+		var withPort netip.AddrPort
+		withPort, err = netip.ParseAddrPort(s)
+		addr = withPort.Addr()
+	}
 	if err != nil {
 		return addr, errors.New("an IP address, such as 192.0.2.1 or 2001:db8::1")
 	}
@@ -138,16 +155,20 @@ func parseAddr(s string) (netip.Addr, error) {
 }
 
 // AppendAddr appends what an address is counted by: itself, or its /64 for IPv6.
-func AppendAddr(dst []byte, addr netip.Addr) []byte {
+func AppendAddr(dst []byte, addr netip.Addr) []byte { return new(attribute).appendAddr(dst, addr) }
+
+func (a *attribute) prefixBits() int { return cmp.Or(a.bits, defaultBits) }
+
+func (a *attribute) appendAddr(dst []byte, addr netip.Addr) []byte {
 	if addr.Is4() {
 		return addr.AppendTo(dst)
 	}
-	return netip.PrefixFrom(addr, 64).Masked().AppendTo(dst)
+	return netip.PrefixFrom(addr, a.prefixBits()).Masked().AppendTo(dst)
 }
 
 // appendNet appends the /24 or /48 of an address.
 func appendNet(dst []byte, addr netip.Addr) []byte {
-	bits := 48
+	bits := netBits
 	if addr.Is4() {
 		bits = 24
 	}

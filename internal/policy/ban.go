@@ -88,7 +88,7 @@ func (a *attribute) target(raw []byte) (t Target, err error) {
 		if err != nil {
 			return t, errors.New("the value is not an IP address or a range, such as 192.0.2.1 or 2001:db8::/32")
 		}
-		prefix = netip.PrefixFrom(addr, min(64, addr.BitLen()))
+		prefix = netip.PrefixFrom(addr, min(a.prefixBits(), addr.BitLen()))
 	case prefix.Addr().Is4In6() && prefix.Bits() >= 96:
 		prefix = netip.PrefixFrom(prefix.Addr().Unmap(), prefix.Bits()-96)
 	}

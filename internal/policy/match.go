@@ -64,7 +64,8 @@ func (s *set) add(a *attribute, pattern string) error {
 		}
 		s.exact[strings.ToLower(pattern)] = true
 	case a.kind == ipKind:
-		if addr, err := parseAddr(pattern); err == nil {
+		if addr, err := netip.ParseAddr(pattern); err == nil { // a port in a pattern would be ignored
+			addr = addr.WithZone("").Unmap()
 			prefix = netip.PrefixFrom(addr, addr.BitLen())
 		} else if notCIDR != nil {
 			return fmt.Errorf("%.64q is not an IP address or CIDR range; write it like 192.0.2.0/24", pattern)

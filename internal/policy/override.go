@@ -62,6 +62,12 @@ func (p *Policy) Lifts(next *Policy, rule, key string) bool {
 			return true
 		}
 	}
+	for _, a := range attrs {
+		i, plain := p.index[string(a.Name)]
+		if plain && slices.Contains(a.Value, ':') && p.attrs[i].bits != next.attrs[next.index[string(a.Name)]].bits {
+			return true // IPv6 is counted by another prefix
+		}
+	}
 	return !slices.ContainsFunc(next.heirs(r), func(heir *Rule) bool { return heir.keyedBy(attrs) })
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nyaruka/phonenumbers"
@@ -72,9 +73,9 @@ func Load(text []byte) (*Document, error) {
 }
 
 func (c *compiler) compilePolicy(name string, n node) *Policy {
-	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "exempt", "rule")
+	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "request_query", "exempt", "rule")
 	p := &Policy{
-		Name: name, index: map[string]int{}, RequestHeaders: map[string]string{},
+		Name: name, index: map[string]int{},
 		OnError: OnError(n.get("on_error").choice(onErrorNames)),
 		Headers: Headers(n.get("headers").choice(headerNames)),
 	}
@@ -84,15 +85,11 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	c.policy, c.used = p, map[string]bool{}
 	for name, typ := range n.get("attributes").entries() {
 		i := c.attribute(typ, name)
-		p.attrs[i].declare(typ)
+		c.declare(&p.attrs[i], typ)
 	}
-	for name, header := range n.get("request_headers").entries() {
-		c.attribute(header, name)
-		p.RequestHeaders[name] = header.name()
-		if slices.Contains([]string{"ip", "method", "host", "path"}, name) {
-			header.fail("forward-auth supplies %s itself; choose another name for this attribute", name)
-		}
-	}
+	p.RequestHeaders = c.requestSources(n.get("request_headers"))
+	p.RequestQuery = c.requestSources(n.get("request_query"))
+	c.doc.NeedsLevel4 = c.doc.NeedsLevel4 || n.get("request_query").present()
 	clear(c.used)
 	c.uses = 0
 	p.exempt = c.condition(n.get("exempt"))
@@ -120,6 +117,22 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	c.checkReplaces(items)
 	c.checkDeclarations(n.get("attributes"))
 	return p
+}
+
+// requestSources reads a table that says which part of a request supplies each attribute.
+func (c *compiler) requestSources(n node) map[string]string {
+	sources := map[string]string{}
+	for name, source := range n.entries() {
+		c.attribute(source, name)
+		sources[name] = source.name()
+		if slices.Contains([]string{"ip", "method", "host", "path"}, name) {
+			source.fail("forward-auth supplies %s itself; choose another name for this attribute", name)
+		}
+		if _, taken := c.policy.RequestHeaders[name]; taken {
+			source.fail(`request_headers supplies %[1]s already; choose another name, and count by "%[1]s|NAME"`, name)
+		}
+	}
+	return sources
 }
 
 // checkDeclarations finds a misspelt declaration, which would silently leave the intended
@@ -156,8 +169,15 @@ func (c *compiler) attribute(at node, name string) int {
 	return len(p.attrs) - 1
 }
 
-func (a *attribute) declare(n node) {
-	if region, ok := strings.CutPrefix(n.text(), "phone:"); !ok {
+func (c *compiler) declare(a *attribute, n node) {
+	if length, ok := strings.CutPrefix(n.text(), "ip/"); ok {
+		a.kind, c.doc.NeedsLevel4 = ipKind, true
+		if bits, err := strconv.Atoi(length); err != nil || bits < netBits || bits > 128 {
+			n.fail(`the length of an IPv6 prefix must be %d to 128, as in "ip/56"`, netBits)
+		} else if bits != defaultBits {
+			a.bits = bits
+		}
+	} else if region, ok := strings.CutPrefix(n.text(), "phone:"); !ok {
 		a.kind = kind(n.choice(kindNames))
 	} else if a.kind, a.region = phoneKind, strings.ToUpper(region); !phonenumbers.GetSupportedRegions()[a.region] {
 		n.fail(`unknown region %.64q; use a two-letter ISO 3166 code, as in "phone:GB"`, region)
@@ -204,7 +224,7 @@ func (c *compiler) matcher(attr int, n node) matcher {
 
 // list compiles a named list for the type of an attribute, once.
 func (c *compiler) list(at node, a *attribute, name string) *set {
-	key, n := attribute{name, a.kind, a.region}, c.lists.get(name)
+	key, n := attribute{name: name, kind: a.kind, region: a.region}, c.lists.get(name)
 	if !n.present() {
 		at.unknown("list", name, c.listNames)
 	}

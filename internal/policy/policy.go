@@ -70,6 +70,7 @@ type Policy struct {
 	Durability     Durability
 	Headers        Headers
 	RequestHeaders map[string]string // forward-auth: attribute to HTTP header
+	RequestQuery   map[string]string // forward-auth: attribute to query parameter
 	Rules          []*Rule
 
 	attrs  []attribute // declared or used

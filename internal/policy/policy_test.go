@@ -26,9 +26,14 @@ attributes.usr = "lower" # did you mean "user"?
 attributes.token = "secret"
 attributes.to = "mail" # did you mean "email"?
 attributes.phone = "phone:UK" # two-letter ISO 3166 code
+attributes.wide = "ip/32" # must be 48 to 128
+request_headers.api = "X-Api-Key"
+request_query.api = "key" # request_headers supplies api already
+request_query.path = "p" # forward-auth supplies path itself
 exempt = [
   { ip = "@office" },
   { ip = "@ofice" }, # did you mean "office"?
+  { ip = "192.0.2.1:80" }, # not an IP address or CIDR range
   { token = "hunter2" }, # sha256sum
   { peer = "10.0.0.0/8" }, # declare attributes = { peer = "ip" }
   {}, # would match every call

@@ -91,7 +91,7 @@ func (a *attribute) readPrinted(buf *[]byte, raw []byte) (v value, err error) {
 	case a.kind == secretKind && bytes.HasPrefix(text, []byte(secretPrefix)):
 		err = errors.New("a whole hash: " + secretPrefix + " must be followed by 64 hexadecimal digits")
 	case a.kind == ipKind && bytes.ContainsRune(text, '/'):
-		v, err = readPrefix(string(text))
+		v, err = a.readPrefix(string(text))
 	case a.kind != secretKind && a.kind != ipKind && len(text) == maxField+1 && shortenedEnd.Match(text):
 		v = value{text: text, short: true, rough: true}
 	case a.kind == pathKind && quoted && strings.HasPrefix(string(text), "/"):
@@ -106,13 +106,13 @@ func (a *attribute) readPrinted(buf *[]byte, raw []byte) (v value, err error) {
 }
 
 // readPrefix reads a range by which addresses are counted.
-func readPrefix(text string) (value, error) {
+func (a *attribute) readPrefix(text string) (value, error) {
 	if prefix, err := netip.ParsePrefix(text); err == nil {
 		v := value{text: prefix.Masked().AppendTo(nil), addr: prefix.Masked().Addr(), rough: true}
-		v.subnet = bytes.Equal(v.text, appendNet(nil, v.addr))
-		if v.subnet || bytes.Equal(v.text, AppendAddr(nil, v.addr)) {
+		v.subnet = !bytes.Equal(v.text, a.appendAddr(nil, v.addr))
+		if !v.subnet || bytes.Equal(v.text, appendNet(nil, v.addr)) {
 			return v, nil
 		}
 	}
-	return value{}, errors.New("an IP address, the /64 of an IPv6 address, or the /24 or /48 of a rule that counts by subnet")
+	return value{}, fmt.Errorf("an IP address, the /%d of an IPv6 address, or the /24 or /48 of a rule that counts by subnet", a.prefixBits())
 }

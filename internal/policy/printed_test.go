@@ -15,6 +15,9 @@ func TestPrintedKeysReadBack(t *testing.T) {
 		"text": text, "lower": text, "path": text, "secret": text,
 		"email":    rapid.StringMatching(`[a-zA-Z]{1,3}(x{130})?[.+]?[a-z]@(gmail\.com|B\.example)`),
 		"ip":       rapid.SampledFrom([]string{"192.0.2.7", "2001:db8:1:2::3", "::ffff:192.0.2.7"}),
+		"ip/48":    rapid.SampledFrom([]string{"192.0.2.7:80", "2001:db8:1:2::3"}),
+		"ip/56":    rapid.SampledFrom([]string{"192.0.2.7:80", "[2001:db8:1:2ff::3]:80"}),
+		"ip/128":   rapid.SampledFrom([]string{"192.0.2.7", "[2001:db8:1:2::3]"}),
 		"phone:BD": rapid.SampledFrom([]string{"01712345678", "+442079460958"}),
 	}
 	for kind, value := range values {
