@@ -4,11 +4,14 @@ package e2e
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -20,7 +23,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"go.yaml.in/yaml/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 )
 
 const chartDir = "../deploy/helm/limitd"
@@ -33,9 +40,13 @@ type manifest struct {
 	Spec     struct {
 		ClusterIP, ServiceName, PodManagementPolicy string
 		PublishNotReadyAddresses                    bool
-		Replicas                                    int
-		VolumeClaimTemplates                        []manifest
-		Template                                    struct {
+		Ports                                       []struct {
+			Name, TargetPort string
+			Port             int
+		}
+		Replicas             int
+		VolumeClaimTemplates []manifest
+		Template             struct {
 			Metadata any
 			Spec     struct {
 				SecurityContext struct{ RunAsUser, RunAsGroup int }
@@ -217,12 +228,56 @@ func (r *helmRelease) reconcile(step string) {
 	}
 }
 
+// checkListeners calls a pod at each optional port of both Services.
+func (r *helmRelease) checkListeners(caFile string) {
+	t, pod, password := r.t, r.pods[0], r.objects["Secret/limitd"].Data["password"]
+	trust := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: pod.name}
+	trust.RootCAs.AppendCertsFromPEM([]byte(readText(t, caFile)))
+	for _, service := range []string{"Service/limitd", "Service/limitd-peers"} {
+		targets := map[string]string{}
+		for _, port := range r.objects[service].Spec.Ports {
+			for _, target := range r.set.Spec.Template.Spec.Containers[0].Ports {
+				if target.Name == port.TargetPort && target.ContainerPort == port.Port {
+					targets[port.Name] = fmt.Sprint(pod.name, ":", port.Port)
+				}
+			}
+		}
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := r.dial(ctx, network, address)
+			return tls.Client(conn, trust), err
+		}
+		for name, ask := range map[string]struct {
+			command []any
+			want    string
+		}{
+			"redis-cluster": {[]any{"CLUSTER", "SLOTS"}, `limitd-\d\.limitd-peers\.prod\.svc\.cluster\.local 6390`},
+			"sentinel":      {[]any{"SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"}, `limitd-\d\.limitd-peers\.prod\.svc\.cluster\.local 6380`},
+		} {
+			client := redis.NewClient(&redis.Options{Addr: targets[name], Password: password, Dialer: dial})
+			eventually(t, time.Minute, service+" names a pod on "+name, func() bool {
+				return regexp.MustCompile(ask.want).MatchString(fmt.Sprint(client.Do(t.Context(), ask.command...).Val()))
+			})
+			client.Close()
+		}
+		conn, err := grpc.NewClient("passthrough:"+targets["grpc"], grpc.WithTransportCredentials(credentials.NewTLS(trust)),
+			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return r.dial(ctx, "tcp", address) }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, time.Minute, service+" serves gRPC", func() bool {
+			health, _ := healthpb.NewHealthClient(conn).Check(t.Context(), &healthpb.HealthCheckRequest{})
+			return health.GetStatus() == healthpb.HealthCheckResponse_SERVING
+		})
+		conn.Close()
+	}
+}
+
 func TestDeployHelmLifecycle(t *testing.T) {
 	t.Parallel()
 	r := newHelmRelease(t)
 	cert, key := selfSigned(t, "DNS:*.limitd-peers.prod.svc.cluster.local")
 	r.objects["Secret/tls"] = manifest{Data: map[string]string{"tls.crt": readText(t, cert), "ca.crt": readText(t, cert), "tls.key": readText(t, key)}}
-	const values = "tlsSecret=tls,serviceMonitor.enabled=true,config=[log]\nformat = 'json'"
+	const values = "tlsSecret=tls,serviceMonitor.enabled=true,listeners.grpc=true,listeners.redisCluster=true,listeners.sentinel=true,config=[log]\nformat = 'json'"
 	r.render(values)
 	r.reconcile("bootstrap")
 	r.pods[0].main.awaitLog(`"msg":"serving"`)
@@ -230,6 +285,7 @@ func TestDeployHelmLifecycle(t *testing.T) {
 	scrape.HTTPGet.Path = "/metrics"
 	r.awaitProbe(r.pods[0], scrape, "metrics:"+r.objects["Secret/limitd"].Data["metrics-password"]+"@")
 	r.pods[0].await("limitd snapshot save --output -", "call-1")
+	r.checkListeners(cert)
 
 	for i := 2; i >= 0; i-- {
 		r.deletePod(i, (*process).terminate)

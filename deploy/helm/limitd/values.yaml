@@ -12,8 +12,14 @@ imagePullSecrets: []
 # generates one. Set it if you render without cluster access (helm template, Argo CD).
 existingSecret: ""
 
-# A Secret with tls.crt, tls.key and ca.crt. Turns on TLS for RESP and HTTP.
+# A Secret with tls.crt, tls.key and ca.crt. Turns on TLS for all client ports.
 tlsSecret: ""
+
+# Further ports, on the pods and both Services.
+listeners:
+  grpc: false # 9380: Envoy's rate limit service
+  redisCluster: false # 6390: Redis clients in cluster mode
+  sentinel: false # 26380: Sentinel clients
 
 # More of the configuration file, in TOML, without [[node]] tables. It is stored in a
 # ConfigMap, so pass passwords through env.

@@ -24,3 +24,13 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 namespace: {{ .Release.Namespace | quote }}
 labels: {{- include "limitd.labels" . | nindent 2 }}
 {{- end -}}
+
+{{/* The optional listeners that are on, as a JSON object of ports. NAME has the flag --NAME-listen. */}}
+{{- define "limitd.listeners" -}}
+{{- $on := .Values.listeners | default dict -}}
+{{- $ports := dict -}}
+{{- if $on.grpc }}{{ $_ := set $ports "grpc" 9380 }}{{ end -}}
+{{- if $on.redisCluster }}{{ $_ := set $ports "redis-cluster" 6390 }}{{ end -}}
+{{- if $on.sentinel }}{{ $_ := set $ports "sentinel" 26380 }}{{ end -}}
+{{- toJson $ports -}}
+{{- end -}}

@@ -9,6 +9,9 @@ spec:
   ports:
     - {name: resp, port: 6380, targetPort: resp}
     - {name: http, port: 8380, targetPort: http}
+    {{- range $listener, $port := include "limitd.listeners" . | fromJson }}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service
@@ -22,3 +25,6 @@ spec:
   ports:
     - {name: resp, port: 6380, targetPort: resp}
     - {name: peer, port: 7380, targetPort: peer}
+    {{- range $listener, $port := include "limitd.listeners" . | fromJson }}
+    - {name: {{ $listener }}, port: {{ $port }}, targetPort: {{ $listener }}}
+    {{- end }}

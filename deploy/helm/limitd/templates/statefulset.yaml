@@ -64,6 +64,9 @@ spec:
             - --listen=0.0.0.0:6380
             - --peer-listen=0.0.0.0:7380
             - --http-listen=0.0.0.0:8380
+            {{- range $listener, $port := include "limitd.listeners" . | fromJson }}
+            - --{{ $listener }}-listen=0.0.0.0:{{ $port }}
+            {{- end }}
             - --data-dir=/data/limitd
             - --cluster-secret-file=/etc/limitd/secrets/cluster-secret
             - --passwords-file=/etc/limitd/secrets/password
@@ -89,6 +92,9 @@ spec:
             - {name: resp, containerPort: 6380}
             - {name: peer, containerPort: 7380}
             - {name: http, containerPort: 8380}
+            {{- range $listener, $port := include "limitd.listeners" . | fromJson }}
+            - {name: {{ $listener }}, containerPort: {{ $port }}}
+            {{- end }}
           startupProbe: # files are verified before the listener opens
             httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
             periodSeconds: 2
