@@ -48,8 +48,15 @@ func startGateway(t *testing.T, name string, client net.IP, addresses ...string)
 	dir, ports := t.TempDir(), reservePorts(t, 2)
 	edit := strings.NewReplacer(append(addresses, ":8080", fmt.Sprint(":", ports[0]), ":8081", fmt.Sprint(":", ports[1]))...)
 	program, open := strings.CutSuffix(name, "-open")
+	if name == "ingress" {
+		program = "nginx"
+	}
 	file := map[string]string{"nginx": "nginx.conf", "caddy": "Caddyfile", "traefik": "traefik-dynamic.yaml"}[program]
-	text := edit.Replace(readText(t, "../examples/gateways/"+file))
+	text := readText(t, "../examples/gateways/"+file)
+	if name == "ingress" {
+		text = ingressConfig(t)
+	}
+	text = edit.Replace(text)
 	var args []string
 	switch program {
 	case "nginx":

@@ -1,5 +1,5 @@
 # Limits an application on port 3000 with the domain of ratelimit.yaml.
-# Unlike the other examples, this one has not been run in its proxy.
+# This has not been run in Envoy: see docs/envoy.md.
 static_resources:
   listeners:
     - address:
@@ -11,6 +11,7 @@ static_resources:
                 "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
                 stat_prefix: edge
                 use_remote_address: true
+                xff_num_trusted_hops: 0 # the number of HTTP load balancers in front
                 normalize_path: true
                 merge_slashes: true
                 route_config:
@@ -27,6 +28,12 @@ static_resources:
                             - remote_address: {}
                             - request_headers: { header_name: ":path", descriptor_key: path }
                 http_filters:
+                  # The rate limit filter appends limitd's header to one that the client has sent.
+                  - name: envoy.filters.http.header_mutation
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+                      mutations:
+                        request_mutations: [{ remove: limitd-flags }, { remove: limitd_flags }]
                   - name: envoy.filters.http.ratelimit
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit

@@ -1,7 +1,11 @@
 # Limits an application on port 3000 with the policy "web". Start Traefik with:
 #   traefik --providers.file.filename=traefik-dynamic.yaml --entrypoints.web.address=127.0.0.1:8080 \
+#     --entrypoints.web.forwardedheaders.trustedips=10.0.1.0/24 \
 #     --entrypoints.limitd.address=127.0.0.1:8081 --entrypoints.limitd.forwardedheaders.trustedips=127.0.0.1 \
 #     --entrypoints.limitd.forwardedheaders.notappendxforwardedfor=true
+#
+# 10.0.1.0/24 stands for the load balancers in front. For nodes with TLS, uncomment the lines
+# marked "tls" and use https in the nodes' URLs.
 #
 # forwardAuth takes one address, so a second entry point balances over the nodes. Keep that
 # one on loopback: it adds the gateway's credentials.
@@ -10,7 +14,7 @@ http:
     app:
       entryPoints: [web]
       rule: PathPrefix(`/`)
-      middlewares: [limit]
+      middlewares: [drop-forged, limit]
       service: app
     limitd:
       entryPoints: [limitd]
@@ -19,10 +23,19 @@ http:
       service: limitd
 
   middlewares:
+    # A load balancer passes these on from the client, and trustForwardHeader would believe them.
+    drop-forged:
+      headers:
+        customRequestHeaders:
+          X-Forwarded-Host: ""
+          X-Forwarded-Method: ""
+          X-Forwarded-Uri: ""
+          Limitd_Flags: ""
     limit:
       forwardAuth:
         address: http://127.0.0.1:8081/v1/auth/web
-        trustForwardHeader: false
+        trustForwardHeader: true # or all clients of a load balancer share its address
+        authResponseHeaders: [Limitd-Flags]
     limitd-login:
       headers:
         customRequestHeaders:
@@ -48,3 +61,5 @@ http:
   serversTransports:
     limitd:
       forwardingTimeouts: { dialTimeout: 500ms, responseHeaderTimeout: 3s }
+      #tls rootCAs: [/etc/limitd/ca.crt]
+      #tls serverName: n1.limitd.test # a name in the certificate of every node

@@ -37,6 +37,8 @@ const native = `
 [policy.llm]
 attributes = { ip = "ip" }
 rule = [{ name = "tokens", by = "ip", limits = "fixed:100/10m", charge = "force" }]
+[policy.watched]
+rule = [{ name = "fast", mode = "flag", limits = "1/1h" }, { name = "all", limits = "2/1h" }]
 [policy.spent]
 attributes = { path = "path", name = "lower" }
 rule = [

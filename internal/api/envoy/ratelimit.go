@@ -75,6 +75,9 @@ func (s *Server) decide(u *auth.User, q *rls.RateLimitRequest) (*rls.RateLimitRe
 	s.cfg.Dialects.Write(&k.Result, k.Headers, func(name, value string) {
 		reply.ResponseHeadersToAdd = append(reply.ResponseHeadersToAdd, &core.HeaderValue{Key: name, Value: value})
 	})
+	if flags := k.Flags(); k.Allowed && flags != nil {
+		reply.RequestHeadersToAdd = []*core.HeaderValue{{Key: rateheader.Flags, Value: strings.Join(flags, ",")}}
+	}
 	return reply, nil
 }
 

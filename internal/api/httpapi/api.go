@@ -78,10 +78,7 @@ func (s *Server) apiRoutes(mux *http.ServeMux) {
 			s.fail(w, refuse(http.StatusMethodNotAllowed, "method_not_allowed", "use "+strings.Join(list, " or ")))
 		})
 	}
-	mux.Handle("/v1/auth/{policy}", s.forwardAuth(false, false))
-	mux.Handle("/v1/auth/{policy}/once", s.forwardAuth(false, true))
-	mux.Handle("/v1/auth/{policy}/nginx", s.forwardAuth(true, false))
-	mux.Handle("/v1/auth/{policy}/nginx/once", s.forwardAuth(true, true))
+	s.forwardAuthRoutes(mux)
 	mux.HandleFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/yaml")
 		w.Write(openAPI)

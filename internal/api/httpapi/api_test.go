@@ -63,8 +63,8 @@ func TestEveryOperation(t *testing.T) {
 	a.send("/v1/policies/rollback", `{"version":1}`).want(200, `"version":3`)
 	a.send("GET /v1/policies/history", "").want(200, `"rollback_of":1`, `"message":"Start over"`)
 	a.send("GET /v1/policies/document?version=2", "").want(200, `"document":"[policy]"`)
-	for _, suffix := range []string{"", "/once", "/nginx", "/nginx/once"} {
-		a.send("GET /v1/auth/chat"+suffix, "", proxied("192.0.2.1", "/", "Limitd-Request-Id: 1")...).want(200)
+	for _, suffix := range []string{"", "/once", "/nginx", "/nginx/once", "/ingress-nginx", "/envoy/"} {
+		a.send("GET /v1/auth/chat"+suffix, "", proxied("192.0.2.1", "/", "Limitd-Request-Id: 1", "X-Original-Method: GET", "X-Original-URL: http://a/")...).want(200)
 	}
 	a.send("GET /v1/openapi.yaml", "").want(200, "openapi: 3")
 

@@ -40,7 +40,7 @@ func (s *Server) writeDecision(w http.ResponseWriter, c *limiter.Call) {
 		}
 	}
 	if !r.Allowed {
-		b = b.denial(&r, name, policy.AllHeaders)
+		b = b.denial(&r, rateheader.Status(&r), name, policy.AllHeaders)
 	}
 	s.writeHeaders(w, &r, headers)
 	writeEncoded(w, rateheader.Status(&r), b.end("}\n"))
@@ -85,7 +85,7 @@ func (s *Server) writeHeaders(w http.ResponseWriter, r *limiter.Result, which po
 const problemTypes = "https://iana.org/assignments/http-problem-types#"
 
 // denial appends the RFC 9457 fields, and reveals no more than the given headers would.
-func (b fields) denial(r *limiter.Result, policyName string, reveal policy.Headers) fields {
+func (b fields) denial(r *limiter.Result, status int, policyName string, reveal policy.Headers) fields {
 	kind, code, message := problemTypes+"quota-exceeded", "rate_limit_exceeded", "rate limit exceeded"
 	switch {
 	case r.Reason == policy.Banned:
@@ -99,7 +99,7 @@ func (b fields) denial(r *limiter.Result, policyName string, reveal policy.Heade
 	case r.Reason == policy.Blocked && reveal == policy.AllHeaders:
 		kind = problemTypes + "abnormal-usage-detected"
 	}
-	status, wait, detail := rateheader.Status(r), rateheader.RetryAfter(r), message
+	wait, detail := rateheader.RetryAfter(r), message
 	switch {
 	case reveal == policy.NoHeaders, r.Reason == policy.Banned && r.RetryAfter == algo.Never:
 	case r.RetryAfter == algo.Never:

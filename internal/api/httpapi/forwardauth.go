@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"limitd/internal/api/rateheader"
@@ -15,7 +16,7 @@ import (
 
 // A forward-auth request carries the end user's headers, and its answer may be relayed to
 // them. So the proxy has its own headers, and Origin says nothing about who is calling.
-// Other web sites are kept out because they cannot add the required X-Forwarded headers
+// Other web sites are kept out because they cannot add the required X-Forwarded-For header
 // without a CORS preflight, which fails.
 const (
 	proxyLogin   = "Limitd-Authorization"
@@ -25,22 +26,23 @@ const (
 	refusalLogInterval = 10 * time.Second
 )
 
-// forwardAuth decides a request that a proxy describes. With once, the proxy names each
-// request, so that repeating the check does not charge it again.
-func (s *Server) forwardAuth(nginx, once bool) http.Handler {
+// forwardAuth decides a request that a proxy describes.
+func (s *Server) forwardAuth(kind proxyKind) http.Handler {
 	stats := s.cfg.Service.Metrics.Command("http.auth")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		began := time.Now()
-		if nginx {
+		if kind.nginx {
 			w = nginxWriter{w}
 		}
-		u, delay, err := s.checkForwarded(w, r, once)
+		u, delay, err := s.checkForwarded(w, r, kind)
 		stats.Add(1, 1, time.Since(began))
 		if delay > 0 {
 			err = s.pace(w, r, u, delay)
 		}
 		if err != nil {
-			if nginx { // for its access log, as it discards the body
+			// The end user may see this answer.
+			w.Header().Del(rateheader.Flags)
+			if kind.nginx { // for its access log, as it discards the body
 				w.Header().Set("Limitd-Error", strconv.QuoteToASCII(fmt.Sprintf("%.200s", err)))
 			}
 			s.fail(w, s.forEndUser(r, problemOf(err)))
@@ -67,7 +69,7 @@ func (s *Server) forEndUser(r *http.Request, p *problem) *problem {
 }
 
 // checkForwarded writes a denial, or only the headers of an admission.
-func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once bool) (u *auth.User, delay time.Duration, err error) {
+func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, kind proxyKind) (u *auth.User, delay time.Duration, err error) {
 	if err := s.checkExposure(r); err != nil {
 		return nil, 0, err
 	}
@@ -83,15 +85,19 @@ func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once boo
 	if err != nil {
 		return nil, 0, err
 	}
+	asked, err := kind.read(r)
+	if err != nil {
+		return nil, 0, err
+	}
 	chunk, call := service.NewCall(limiter.Check)
 	defer service.Recycle(chunk)
 	call.Body = chunk.NewCheck([]byte(p.Name))
 	k := call.Body.Check
 	item := k.AddItem(1)
-	if item.Attrs, err = s.appendForwarded(item.Attrs, r.Header, p); err != nil {
+	if item.Attrs, err = s.appendForwarded(item.Attrs, asked, r.Header, p); err != nil {
 		return nil, 0, err
 	}
-	if once {
+	if kind.once {
 		if call.ID = []byte(r.Header.Get(requestID)); len(call.ID) == 0 || len(r.Header[requestID]) > 1 {
 			return nil, 0, errors.New("the proxy must send one " + requestID)
 		}
@@ -104,9 +110,15 @@ func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, once boo
 	}
 	s.writeHeaders(w, &k.Result, k.Headers)
 	if !k.Allowed {
-		writeEncoded(w, rateheader.Status(&k.Result), make(fields, 0, 512).raw("{").denial(&k.Result, p.Name, k.Headers).end("}\n"))
+		status := rateheader.Status(&k.Result)
+		if kind.envoy && status == http.StatusServiceUnavailable {
+			status = http.StatusTooManyRequests
+		}
+		writeEncoded(w, status, make(fields, 0, 512).raw("{").denial(&k.Result, status, p.Name, k.Headers).end("}\n"))
 		return nil, 0, nil
 	}
+	// Even if it is empty, so that the proxy overwrites a header that the client has sent.
+	w.Header().Set(rateheader.Flags, strings.Join(k.Flags(), ","))
 	return u, time.Duration(k.Delay), nil
 }
 

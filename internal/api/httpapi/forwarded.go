@@ -14,17 +14,14 @@ import (
 
 // appendForwarded appends the attributes of a proxied request. It normalises those that the
 // policy has left as text.
-func (s *Server) appendForwarded(dst []policy.Attr, h http.Header, p *policy.Policy) ([]policy.Attr, error) {
+func (s *Server) appendForwarded(dst []policy.Attr, asked original, h http.Header, p *policy.Policy) ([]policy.Attr, error) {
 	add := func(name, value string) {
 		if p.Enforces(name) || p.TypeOf(name) != "" && len(value) <= policy.MaxValue {
 			dst = append(dst, policy.Attr{Name: []byte(name), Value: []byte(value)})
 		}
 	}
-	if len(h["X-Forwarded-Method"]) != 1 || len(h["X-Forwarded-Uri"]) != 1 || len(h["X-Forwarded-Host"]) > 1 {
-		return nil, errors.New("the proxy must send X-Forwarded-Method, X-Forwarded-Host and X-Forwarded-Uri once each")
-	}
-	add("method", strings.ToUpper(h.Get("X-Forwarded-Method")))
-	add("host", normalHost(h.Get("X-Forwarded-Host")))
+	add("method", strings.ToUpper(asked.method))
+	add("host", normalHost(asked.host))
 	switch addr := s.clientAddr(h); {
 	case !addr.IsValid():
 		return nil, errors.New("the proxy must send the client's IP address in X-Forwarded-For")
@@ -34,7 +31,7 @@ func (s *Server) appendForwarded(dst []policy.Attr, h http.Header, p *policy.Pol
 		add("ip", string(policy.AppendAddr(nil, addr)))
 	}
 	if kind := p.TypeOf("path"); kind != "" {
-		path, err := forwardedPath(h.Get("X-Forwarded-Uri"))
+		path, err := forwardedPath(asked.uri)
 		if err == nil && kind != "path" {
 			path, err = policy.NormalPath(path)
 		}
@@ -51,6 +48,13 @@ func (s *Server) appendForwarded(dst []policy.Attr, h http.Header, p *policy.Pol
 		value := h.Get(header)
 		if words := strings.Fields(value); len(words) > 1 && strings.EqualFold(header, "Authorization") {
 			value = words[1] // the scheme has many spellings
+		}
+		add(name, value)
+	}
+	for name, parameter := range p.RequestQuery {
+		value, err := queryValue(asked.uri, parameter)
+		if err != nil && p.Enforces(name) {
+			return nil, err
 		}
 		add(name, value)
 	}
@@ -76,7 +80,7 @@ func forwardedPath(uri string) (string, error) {
 // clientAddr returns the last entry of X-Forwarded-For that is not a trusted proxy. The
 // entries before it are whatever the client sent.
 func (s *Server) clientAddr(h http.Header) netip.Addr {
-	for rest := strings.Join(h["X-Forwarded-For"], ","); ; {
+	for rest := strings.TrimLeft(strings.Join(h["X-Forwarded-For"], ","), ", "); ; {
 		i := strings.LastIndexByte(rest, ',')
 		if addr := parseAddr(strings.TrimSpace(rest[i+1:])); i < 0 || !s.trusts(addr) {
 			return addr

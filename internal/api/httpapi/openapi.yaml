@@ -448,7 +448,7 @@ paths:
         - {$ref: '#/components/parameters/host'}
         - {$ref: '#/components/parameters/uri'}
       responses:
-        '200': {description: Admitted}
+        '200': {$ref: '#/components/responses/Passed'}
         '402': {$ref: '#/components/responses/Denied'}
         '403': {$ref: '#/components/responses/Denied'}
         '429': {$ref: '#/components/responses/Denied'}
@@ -467,7 +467,7 @@ paths:
         - {$ref: '#/components/parameters/uri'}
         - {$ref: '#/components/parameters/requestID'}
       responses:
-        '200': {description: Admitted}
+        '200': {$ref: '#/components/responses/Passed'}
         '402': {$ref: '#/components/responses/Denied'}
         '403': {$ref: '#/components/responses/Denied'}
         '429': {$ref: '#/components/responses/Denied'}
@@ -485,7 +485,7 @@ paths:
         - {$ref: '#/components/parameters/host'}
         - {$ref: '#/components/parameters/uri'}
       responses:
-        '200': {description: Admitted}
+        '200': {$ref: '#/components/responses/Passed'}
         '403': {$ref: '#/components/responses/Refused'}
   /v1/auth/{policy}/nginx/once:
     get:
@@ -500,8 +500,36 @@ paths:
         - {$ref: '#/components/parameters/uri'}
         - {$ref: '#/components/parameters/requestID'}
       responses:
-        '200': {description: Admitted}
+        '200': {$ref: '#/components/responses/Passed'}
         '403': {$ref: '#/components/responses/Refused'}
+  /v1/auth/{policy}/ingress-nginx:
+    get:
+      operationId: forwardAuthIngress
+      summary: Decide a request for ingress-nginx
+      security: [{proxy: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {$ref: '#/components/parameters/for'}
+        - {name: X-Original-Method, in: header, required: true, schema: {type: string}}
+        - {name: X-Original-URL, in: header, required: true, schema: {type: string}}
+      responses:
+        '200': {$ref: '#/components/responses/Passed'}
+        '403': {$ref: '#/components/responses/Refused'}
+  /v1/auth/{policy}/envoy/{path}:
+    get:
+      operationId: forwardAuthEnvoy
+      summary: Decide a request for Envoy's ext_authz, which keeps its method, host, path and query
+      security: [{proxy: []}, {}]
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {name: path, in: path, required: true, description: May be empty or contain slashes., schema: {type: string}}
+        - {$ref: '#/components/parameters/for'}
+      responses:
+        '200': {$ref: '#/components/responses/Passed'}
+        '402': {$ref: '#/components/responses/Denied'}
+        '403': {$ref: '#/components/responses/Denied'}
+        '429': {$ref: '#/components/responses/Denied'}
+        default: {$ref: '#/components/responses/Failed'}
 
 components:
   securitySchemes:
@@ -521,6 +549,10 @@ components:
     requestID: {name: Limitd-Request-Id, in: header, required: true, schema: {type: string}}
 
   responses:
+    Passed:
+      description: Admitted
+      headers:
+        Limitd-Flags: {description: "The flag rules that would have denied the request, separated by commas.", schema: {type: string}}
     Allowed:
       description: Admitted
       headers:

@@ -71,7 +71,7 @@ func New(cfg Config) *Server {
 	s.badRequestLog.Interval, s.badSetupLog.Interval = refusalLogInterval, refusalLogInterval
 	s.draining, s.endWaits = context.WithCancel(context.Background())
 	s.http = http.Server{
-		Handler:           withHeaders(s.withUpstash(s.routes())),
+		Handler:           withHeaders(s.withExtAuthz(s.withUpstash(s.routes()))),
 		MaxHeaderBytes:    maxHeaderBytes,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,

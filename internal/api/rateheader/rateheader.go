@@ -14,6 +14,9 @@ import (
 	"limitd/limiter"
 )
 
+// Flags is the header that tells the application which flag rules would have denied a request.
+const Flags = "Limitd-Flags"
+
 // Dialects is a set of header formats.
 type Dialects uint8
 

@@ -1,0 +1,144 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"limitd/internal/testutil/testcert"
+	"limitd/internal/testutil/testenv"
+)
+
+const productionRules = `
+[[policy.web.rule]]
+name = "busy"
+by = "ip"
+limits = "2/1h"
+mode = "flag"`
+
+const balancerConfig = `defaults
+  mode http
+  timeout connect 10s
+  timeout client 1m
+  timeout server 1m
+listen edge
+  bind %s
+  option forwardfor
+  server proxy %s source 127.0.9.1
+`
+
+// ingressConfig puts the example's annotations into an imitation of the controller's template.
+func ingressConfig(t *testing.T) string {
+	text, objects := readText(t, "testdata/gateways/ingress.conf"), yaml.NewDecoder(strings.NewReader(readText(t, "../examples/gateways/ingress-nginx.yaml")))
+	var headers struct{ Data map[string]string }
+	var ingress struct {
+		Metadata struct{ Annotations map[string]string }
+	}
+	for _, object := range []any{&headers, &ingress} {
+		if err := objects.Decode(object); err != nil {
+			t.Fatal(err)
+		}
+	}
+	lines := ""
+	for name, value := range headers.Data {
+		lines += fmt.Sprintf("proxy_set_header %s %q;\n", name, value)
+	}
+	text = strings.Replace(text, "{auth-proxy-set-headers}", lines, 1)
+	for name, value := range ingress.Metadata.Annotations {
+		text = strings.Replace(text, "{"+filepath.Base(name)+"}", value, 1)
+	}
+	return text
+}
+
+// behindBalancer puts HAProxy in front of the gateway.
+func (g *gateway) behindBalancer() {
+	dir, front := g.t.TempDir(), addr(reservePorts(g.t, 1)[0])
+	if err := os.WriteFile(filepath.Join(dir, "haproxy.cfg"), fmt.Appendf(nil, balancerConfig, front, g.addr), 0o600); err != nil {
+		g.t.Fatal(err)
+	}
+	launchBinary(g.t, testenv.Program(g.t, "haproxy"), nil, dir, "haproxy", "-db", "-f", "haproxy.cfg")
+	awaitHTTP(g.t, "http://"+front+"/assets/a", 200, "app")
+	g.addr = front
+}
+
+// Each proxy runs between a load balancer and a node with TLS and passwords, configured as
+// docs/gateways.md says.
+func TestDeployGatewaysInProduction(t *testing.T) {
+	t.Parallel()
+	dir, ports := t.TempDir(), reservePorts(t, 3)
+	ca := testcert.NewCA(dir, "ca")
+	ca.Issue("node", time.Now().Add(time.Hour), "n1.limitd.test", "127.0.0.1")
+	snippet := regexp.MustCompile(`(?s)\x60toml\n(.*?)\x60`).FindStringSubmatch(readText(t, "../docs/gateways.md"))[1]
+	for name, text := range map[string]string{
+		"limitd.toml": strings.Replace(snippet, "10.0.1.0/24", "127.0.9.0/24", 1),
+		"passwords":   "admin\n",
+		"policy.toml": strings.Replace(readText(t, "../examples/gateways/policy.toml"), "5/1m", "5/1h", 1) + gatewayRules + productionRules,
+	} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, stderr, code := limitd(t, "config", "check", dir+"/limitd.toml"); code != 0 {
+		t.Fatalf("the configuration in docs/gateways.md is refused: %s", stderr)
+	}
+	launchBinary(t, tools.limitd, []string{"GATEWAY_PASSWORD=change-me"}, dir, "n1", "serve", "--config", "limitd.toml", "--node", "n1", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]),
+		"--http-listen", addr(ports[2]), "--passwords-file", "passwords", "--tls-cert", "node.crt", "--tls-key", "node.key")
+	eventually(t, time.Minute, "the policy is applied", func() bool {
+		_, _, code := limitd(t, "policy", "apply", dir+"/policy.toml", "--addr", "rediss://:admin@"+addr(ports[0]), "--cacert", ca.CertFile)
+		return code == 0
+	})
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		fmt.Fprintf(w, "app flags=%s%s", strings.Join(r.Header["Limitd-Flags"], "+"), r.Header.Get("Limitd_Flags"))
+	}))
+	t.Cleanup(app.Close)
+	node := addr(ports[2])
+	edits := []string{
+		":3000", ":" + portOf(app.URL), "10.0.1.0/24", "127.0.9.0/24", "#tls ", "", "/etc/limitd/ca.crt", ca.CertFile,
+		"http://limitd.default.svc.cluster.local:8380", "https://" + node, "http://limitd/", "https://limitd/",
+	}
+	for _, example := range []string{"127.0.0.1:8381", "127.0.0.1:8382", "127.0.0.1:8383"} {
+		edits = append(edits, "http://"+example, "https://"+node, example, node)
+	}
+	for i, name := range []string{"nginx", "ingress", "caddy", "traefik"} {
+		t.Run(name, func(t *testing.T) {
+			g := startGateway(t, name, net.IP{127, 0, byte(i), 2}, edits...)
+			g.resistsForgery()
+			g.behindBalancer()
+			for range 2 { // each client has its own count
+				g.client[3]++
+				g.resistsForgery()
+			}
+		})
+	}
+}
+
+// resistsForgery uses up a client's five requests, while it claims to be exempt or someone else.
+func (g *gateway) resistsForgery() {
+	g.t.Helper()
+	forged := []string{
+		"X-Forwarded-For: 192.0.2.1", "X-Real-Ip: 192.0.2.1", "Forwarded: for=192.0.2.1", "Limitd-Flags: forged", "Limitd_Flags: forged",
+		"X-Forwarded-Uri: /assets/a", "X-Forwarded-Method: GET", "X-Forwarded-Host: other.example", "X-Forwarded-Prefix: /assets",
+		"X-Original-URL: http://other.example/assets/a", "X-Original-Method: GET", "X-Original-URI: /assets/a",
+	}
+	hiding := append([]string{"Connection: Limitd-Flags, X-Forwarded-For, X-Forwarded-Uri, X-Original-URL"}, forged...)
+	g.wantDenied(402, "POST /quota", forged...)
+	for i, want := range []string{"", "", "busy", "busy", "busy"} {
+		if res, body := g.send("GET /", [][]string{forged, hiding}[i%2]...); body != "app flags="+want || res.Header["Limitd-Flags"] != nil {
+			g.t.Errorf("request %d of %s: got %s %v %q, want the flags %q", i+1, g.client, res.Status, res.Header, body, want)
+		}
+	}
+	g.wantDenied(429, "GET /", forged...)
+	g.wantDenied(429, "GET /", hiding...)
+	if res, _ := g.send("GET http://app.example?a=/assets/a"); res.StatusCode < 400 {
+		g.t.Errorf("a query without a path: got %s", res.Status)
+	}
+}

@@ -1,0 +1,45 @@
+# Limits the Service "app" with the policy "web", on limitd's Helm chart in the namespace "default".
+# This has not been run in ingress-nginx: see docs/gateways.md.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: limitd-headers
+data:
+  Limitd-Authorization: Bearer gateway:change-me
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  name: app
+  annotations:
+    nginx.ingress.kubernetes.io/auth-url: http://limitd.default.svc.cluster.local:8380/v1/auth/web/ingress-nginx
+    nginx.ingress.kubernetes.io/auth-proxy-set-headers: default/limitd-headers
+    nginx.ingress.kubernetes.io/auth-response-headers: Limitd-Flags
+    # The snippets give a refusal its real status. If the controller does not allow snippets,
+    # remove both, and every refusal is a 403.
+    nginx.ingress.kubernetes.io/configuration-snippet: |
+      auth_request_set $limitd_status $upstream_http_limitd_status;
+      auth_request_set $limitd_wait $upstream_http_retry_after;
+      error_page 403 = @limitd_denied;
+    nginx.ingress.kubernetes.io/server-snippet: |
+      location @limitd_denied {
+        add_header Cache-Control no-store always;
+        add_header Retry-After $limitd_wait always;
+        if ($limitd_status = 429) { return 429; }
+        if ($limitd_status = 403) { return 403; }
+        if ($limitd_status = 402) { return 402; }
+        if ($limitd_status = 503) { return 503; }
+        if ($limitd_status = 400) { return 400; }
+        if ($limitd_status) { return 500; }
+        return 403;
+      }
+spec:
+  ingressClassName: nginx
+  rules:
+    - host: app.example
+      http:
+        paths:
+          - path: /
+            pathType: Prefix
+            backend:
+              service: { name: app, port: { number: 3000 } }
