@@ -20,7 +20,7 @@ func FuzzExplain(f *testing.F) {
 		"100/1m", "token:7/1s,burst=3", "leaky:10/1s,queue=50", "fixed:1000/1h", "sliding:1/1ms", "log:3/10m", "fixed:3/year,tz=Asia/Dhaka,hour=23",
 		"fixed:1/week,start=sat,tz=America/New_York", "1000000000/1s", "1/7625w", "4611686018427000000/7625w", "1/1ms,burst=4611686018427",
 		"log:2305843009213693952/3812w", "sliding:2305843009213000000/3812w", "fixed:2305843009213000000/3812w", "leaky:1/1ms,queue=4611686018426",
-		"0/1h,burst=3", "concurrent:5", "sliding:0/1s", "sliding:1/1ms,round=down", "fixed:9000000000000000/year", "\x80/1m", "a:1/1m", "1/1m,\u0301",
+		"leaky:5/1s,burst=3,queue=2", "leaky:1/1ms,burst=4611686018427", "leaky:0/1s,burst=0", "0/1h,burst=3", "concurrent:5", "sliding:0/1s", "sliding:1/1ms,round=down", "fixed:9000000000000000/year", "\x80/1m", "a:1/1m", "1/1m,\u0301",
 	} {
 		f.Add(seed, int64(1774699200e9))
 		f.Add(seed, int64(0))
