@@ -1,0 +1,121 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/time/rate"
+
+	"limitd/internal/cli/redisimport"
+)
+
+func newImport() *cobra.Command {
+	cmd := &cobra.Command{Use: "import", Short: "Copy keys from another server", Args: cobra.NoArgs, RunE: showHelp}
+	cmd.AddCommand(newImportRedis())
+	return cmd
+}
+
+func newImportRedis() *cobra.Command {
+	var c remote
+	var o redisimport.Options
+	var files redisimport.TLSFiles
+	cmd := &cobra.Command{
+		Use: "redis URL --match PATTERN", Short: "Copy live keys and their TTLs from a Redis server or cluster",
+		Long: `Copy live keys and their TTLs from a Redis server or cluster, which is only read.
+
+URL is the Redis to read, and --addr is the limitd to write to. The user and password of
+Redis come from the URL, or from $` + redisimport.EnvUser + ` and $` + redisimport.EnvPassword + `.
+A key that exists in limitd is kept, unless you pass --replace. The exit code is 2 if a key
+was skipped or none matched. See docs/import.md.`,
+		Example: "  limitd import redis redis://10.0.0.5:6379 --match 'LIMITER*' --dry-run",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if o.Match == "" {
+				return errors.New("say which keys to copy: --match 'PREFIX*', or --match '*' for all")
+			}
+			if o.Source, err = redisimport.ParseSource(args[0], files); err != nil {
+				return err
+			}
+			inAddr, err := c.Database()
+			if err != nil {
+				return err
+			}
+			if !cmd.Flags().Changed("db") {
+				o.DB = cmp.Or(inAddr, o.Source.DB)
+			}
+			if o.DB < 0 || o.DB > 15 {
+				return fmt.Errorf("limitd has the databases 0 to 15, not %d; choose one with --db", o.DB)
+			}
+			return c.importRedis(cmd, o)
+		},
+	}
+	c.flags(cmd)
+	f := cmd.Flags()
+	f.StringVar(&o.Match, "match", "", "glob `PATTERN` of the keys, as in SCAN")
+	f.BoolVar(&o.DryRun, "dry-run", false, "report what would happen, and write nothing")
+	f.BoolVar(&o.Replace, "replace", false, "overwrite keys that differ in limitd, and lose what limitd has counted on them")
+	f.BoolVar(&o.Cell, "redis-cell", false, "convert the keys of redis-cell for CL.THROTTLE")
+	f.IntVar(&o.DB, "db", 0, "`NUMBER` of the database in limitd (default: the one in --addr, or else the source's)")
+	f.StringVar(&files.CA, "source-cacert", "", "CA `FILE` that verifies Redis (default: the system's CAs)")
+	f.StringVar(&files.Cert, "source-cert", "", "client certificate `FILE` for Redis")
+	f.StringVar(&files.Key, "source-key", "", "private key `FILE` of --source-cert")
+	return cmd
+}
+
+func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
+	progress := rate.Sometimes{Interval: time.Second}
+	o.Target, o.Progress = c.Client, func(r *redisimport.Report) {
+		progress.Do(func() { fmt.Fprintf(cmd.ErrOrStderr(), "%d keys so far, %d skipped\n", r.Matched, r.Skipped) })
+	}
+	report, failed := redisimport.Run(cmd.Context(), o)
+	if failed != nil && report.Matched == 0 {
+		return failed
+	}
+	result := struct {
+		DryRun bool `json:"dry_run"`
+		DB     int  `json:"db"`
+		*redisimport.Report
+	}{o.DryRun, o.DB, report}
+	if err := c.print(cmd, result, importSummary(report, o)); err != nil {
+		return err
+	}
+	if report.LikeCell > 0 {
+		warn(cmd, fmt.Sprintf("%d strings look like keys of redis-cell; CL.THROTTLE can use them only after an import with --redis-cell --replace", report.LikeCell))
+	}
+	switch {
+	case failed != nil:
+		return fmt.Errorf("the import is incomplete, and can be repeated: %w", failed)
+	case report.Matched == 0:
+		return fmt.Errorf("no key in database %d of the source matches %q", o.Source.DB, o.Match)
+	case report.Skipped > 0:
+		return fmt.Errorf("skipped %d of %d keys", report.Skipped, report.Matched)
+	}
+	return nil
+}
+
+func importSummary(r *redisimport.Report, o redisimport.Options) string {
+	const shown = 10
+	var out strings.Builder
+	if o.DryRun {
+		out.WriteString("dry run: nothing was written\n")
+	}
+	counts := []pair{{"db", o.DB}, {"matched", r.Matched}, {"copied", r.Copied}, {"replaced", r.Replaced}, {"unchanged", r.Unchanged}, {"expired", r.Expired}, {"skipped", r.Skipped}}
+	if o.Cell {
+		counts = append(counts, pair{"converted", r.Converted})
+	}
+	printPairs(&out, counts)
+	for _, s := range r.Reasons {
+		fmt.Fprintf(&out, "\nskipped %d: %s\n", s.Count, s.Reason)
+		for _, key := range s.Keys[:min(shown, len(s.Keys))] {
+			fmt.Fprintf(&out, "  %.200q\n", key)
+		}
+		if s.Count > shown {
+			fmt.Fprintf(&out, "  and %d more; --json lists up to %d\n", s.Count-shown, redisimport.MaxListed)
+		}
+	}
+	return out.String()
+}

@@ -1,0 +1,135 @@
+package redisimport
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"limitd/internal/base/certs"
+)
+
+// The environment variables that supply what the URL lacks.
+const (
+	EnvUser     = "LIMITD_SOURCE_USER"
+	EnvPassword = "LIMITD_SOURCE_PASSWORD"
+)
+
+// Source is a Redis server, or any node of a Redis Cluster.
+type Source struct {
+	DB int
+
+	addr, user, password string
+	tls                  *tls.Config
+}
+
+// TLSFiles are PEM files for a rediss:// URL.
+type TLSFiles struct{ CA, Cert, Key string }
+
+// errURL quotes nothing, because any part of a malformed URL may be a password.
+var errURL = errors.New("invalid source: expected a redis:// or rediss:// URL with a host, an optional port and database number, and no query; percent-encode special characters in a password")
+
+// ParseSource reads a URL.
+func ParseSource(text string, files TLSFiles) (s Source, err error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "redis" && u.Scheme != "rediss" || u.Hostname() == "" || strings.ContainsAny(text, "?#") {
+		return s, errURL
+	}
+	if s.DB, err = strconv.Atoi(cmp.Or(strings.Trim(u.Path, "/"), "0")); err != nil || s.DB < 0 {
+		return s, errURL
+	}
+	s.addr = net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "6379"))
+	user := u.User.Username()
+	password, given := u.User.Password()
+	if !given && os.Getenv(EnvPassword) == "" {
+		user, password = "", user // as in redis-cli
+	}
+	s.user, s.password = cmp.Or(user, os.Getenv(EnvUser)), cmp.Or(password, os.Getenv(EnvPassword))
+	if u.Scheme == "rediss" {
+		s.tls, err = files.config(u.Hostname())
+	} else if files != (TLSFiles{}) {
+		err = errors.New("--source-cacert, --source-cert and --source-key need a rediss:// URL")
+	}
+	return s, err
+}
+
+// config expects the URL's host in the certificate of every node, because a cluster may
+// announce bare addresses.
+func (f TLSFiles) config(host string) (config *tls.Config, err error) {
+	config = &tls.Config{ServerName: host}
+	if (f.Cert == "") != (f.Key == "") {
+		return nil, errors.New("--source-cert and --source-key must be given together")
+	}
+	if f.CA != "" {
+		if config.RootCAs, err = certs.LoadPool(f.CA); err != nil {
+			return nil, err
+		}
+	}
+	if f.Cert != "" {
+		config.Certificates = make([]tls.Certificate, 1)
+		config.Certificates[0], err = certs.LoadPair(f.Cert, f.Key)
+	}
+	return config, err
+}
+
+func (s Source) connect(addr string) *redis.Client {
+	return redis.NewClient(&redis.Options{
+		Addr: addr, Username: s.user, Password: s.password, DB: s.DB, TLSConfig: s.tls,
+		Protocol: 2, DisableIdentity: true, DialerRetries: 1, MaxRetries: 1, ReadTimeout: 30 * time.Second,
+	})
+}
+
+// master is a node that holds keys.
+type master struct{ addr, slots string }
+
+// masters returns the source itself, or the masters of its cluster.
+func (s Source) masters(ctx context.Context) ([]master, error) {
+	r := s.connect(s.addr)
+	defer r.Close()
+	if err := r.Ping(ctx).Err(); err != nil {
+		if s.password != "" && redis.HasErrorPrefix(err, "unknown command") { // the reply quotes the arguments
+			err = errors.New("the server has no AUTH command")
+		}
+		return nil, sourceError(s.addr, err)
+	}
+	// Every user may send HELLO, but servers before Redis 6 do not know it.
+	hello, _ := r.Do(ctx, "HELLO", 2).Slice()
+	if slices.Contains(itemsOf(hello), "standalone") {
+		return []master{{addr: s.addr}}, nil
+	}
+	if slices.Contains(itemsOf(hello), "sentinel") {
+		return nil, fmt.Errorf("source %s is a Sentinel; give the address of its master", s.addr)
+	}
+	ranges, err := r.ClusterSlots(ctx).Result()
+	if hello == nil && err != nil && strings.HasPrefix(err.Error(), "ERR") {
+		return []master{{addr: s.addr}}, nil
+	}
+	if err != nil {
+		return nil, sourceError(s.addr, err)
+	}
+	slices.SortFunc(ranges, func(a, b redis.ClusterSlot) int { return a.Start - b.Start })
+	slots := map[string]string{}
+	for _, each := range ranges {
+		host, port, _ := net.SplitHostPort(each.Nodes[0].Addr)
+		if host == "" { // the node does not know its own address
+			host, _, _ = net.SplitHostPort(s.addr)
+		}
+		slots[net.JoinHostPort(host, port)] += fmt.Sprintf("%d-%d ", each.Start, each.End)
+	}
+	var masters []master
+	for _, addr := range slices.Sorted(maps.Keys(slots)) {
+		masters = append(masters, master{addr, slots[addr]})
+	}
+	return masters, nil
+}
