@@ -54,6 +54,7 @@ envoy-compare:
 # Unmodified rate-limit libraries, and clients in cluster and Sentinel mode.
 libraries:
 	cd e2e/libraries/node && npx tsc
+	cd e2e/libraries/upstash && npx tsc
 	mypy --strict --disable-error-code=import --cache-dir=/dev/null e2e/libraries/*.py
 	cd e2e/libraries/go && $(GO) mod tidy -diff && $(GO) run $(STATICCHECK) ./...
 	$(GO) test -count=1 -timeout 20m -run '^TestLibraries' ./e2e
