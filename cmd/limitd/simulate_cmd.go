@@ -27,8 +27,9 @@ func newSimulate() *cobra.Command {
 allowed, the longest wait, and the most units in any one period. No server is
 needed, and the file may have any length.
 
-FILE is CSV (with commas, tabs, semicolons or |), JSON lines, or an nginx or Apache
-access log, and may be gzipped. The time, cost and key columns are found by their
+FILE is CSV (with commas, tabs, semicolons or |), JSON lines, or an access log of nginx,
+Apache, HAProxy, Envoy, Istio, Traefik, Caddy, AWS load balancers, CloudFront or
+Cloudflare. It may be gzipped. The time, cost and key columns are found by their
 names or chosen with flags. Without a header, a line is time or time,cost.
 
 A time is a number or a date. The cost defaults to 1; 0 is a peek and a negative
@@ -89,6 +90,7 @@ rule would deny, and suggests limits. See docs/simulate.md.`,
 	c.Flags().StringVar(&zone, "time-zone", "", "`ZONE` of times without an offset (default UTC)")
 	c.Flags().StringVar(&opts.DateOrder, "date-order", "", "`ORDER` of dates like 03/04/2026: dmy or mdy")
 	c.Flags().IntVar(&opts.Reorder, "reorder", calltrace.DefaultReorder, "sort rows that are up to this many `ROWS` late; 0 requires a sorted file")
+	c.Flags().IntVar(&opts.Hops, "proxy-hops", 0, "the client is the `N`th address from the end of a forwarded-for list (default 1)")
 	subject.flags(c)
 	if err := c.MarkFlagRequired("trace"); err != nil {
 		panic(err) // it has been added above

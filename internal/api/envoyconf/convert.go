@@ -214,6 +214,8 @@ func (c *converter) compare(r *rule, d *descriptor) {
 		why := policy.Lookalike(text)
 		note(why != "", why)
 	}
+	note(UnitSeconds[strings.ToUpper(l.Unit)] == 1 && int64(l.RequestsPerUnit) > maxRate*int64(max(1, l.UnitMultiplier)),
+		"the rate is lowered to 1000000000 a second, the highest that a limit can have")
 	note(d.QuotaMode, "quota_mode is dropped, so this limit denies even if other descriptors have room")
 	note(d.ShadowMode, "in shadow mode, the status has no limit or remaining count")
 	note(d.ShadowMode && l.Replaces != nil, "replaces has no effect until the rule is enforced")

@@ -9,6 +9,10 @@ import (
 // Package envoy tests how the converted rules decide.
 func TestMessages(t *testing.T) {
 	tree := func(text string) string { return "domain: d\ndescriptors: [" + text + "]\n" }
+	configMap := func(data string) string {
+		return "{apiVersion: v1, kind: ConfigMap, metadata: {name: m}, data: {" + data + "}}\n"
+	}
+	const entry = `a.yaml: "{domain: d, descriptors: [{key: a, rate_limit: {unit: day, requests_per_unit: 7}}]}"`
 	many := func(format string) string {
 		var b strings.Builder
 		for i := range 1000 {
@@ -33,6 +37,16 @@ func TestMessages(t *testing.T) {
 		{tree("{value: a}"), "key is missing"},
 		{tree("{key: a}") + "---\n" + tree("{key: a}"), "given twice"},
 		{tree(strings.Repeat("{key: a, descriptors: [", 40) + strings.Repeat("]}", 40)), "nested 32 deep"},
+		{"name: n\n" + tree(`{key: a, value: "", rate_limit: null, descriptors: [{key: b, rate_limit: {unit: DAY, requests_per_unit: 7}}]}`), "fixed:7/1d"},
+		{tree("{key: a, rate_limit: {unit: second, requests_per_unit: 4294967295}}"), "fixed:1000000000/1s"},
+		{tree("{key: a, rate_limit: {unit: second, requests_per_unit: 4294967295}}"), "the rate is lowered"},
+		{tree("{key: a, rate_limit: {unit: minute, requests_per_unit: 4294967295}}"), "fixed:4294967295/1m"},
+		{"---\n---\n{kind: Service, spec: {}}\n---\n" + configMap(entry+", statsd.yaml: 'mappings: []'"), "fixed:7/1d"},
+		{"{kind: List, items: [" + configMap(entry) + "]}", "fixed:7/1d"},
+		{configMap(entry + `, b: "{domian: d, descriptors: []}"`), `ConfigMap "m": entry "b": line 1: unknown key "domian"`},
+		{configMap(entry) + "---\n" + tree(""), "has no kind"},
+		{configMap("statsd.yaml: 'mappings: []'"), "no ConfigMap with a domain"},
+		{"{kind: ConfigMap, binaryData: {a: YQ==}}", "binaryData is not read"},
 		{many("key: k%d"), "more than 256 rules"},
 		{many("key: k, value: v%d"), "v999 = ['fixed:7/1d']"},
 	} {

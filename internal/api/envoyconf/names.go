@@ -52,11 +52,15 @@ var UnitSeconds = map[string]int64{
 	"SECOND": 1, "MINUTE": 60, "HOUR": 3600, "DAY": 86400, "WEEK": 7 * 86400, "MONTH": 30 * 86400, "YEAR": 365 * 86400,
 }
 
-// Limit returns the limit expression for requests in multiplier units.
+// maxRate is the most requests a second that a limit may have.
+const maxRate = 1_000_000_000
+
+// Limit returns the limit expression for requests in multiplier units. Envoy Gateway writes
+// 4294967295 a second for "no limit", so higher rates than maxRate are lowered to it.
 func Limit(requests uint32, unit string, multiplier uint32) (string, error) {
 	seconds := UnitSeconds[strings.ToUpper(unit)] * int64(max(1, multiplier))
 	if seconds == 0 {
 		return "", fmt.Errorf("unit %.32q is not second, minute, hour, day, week, month or year", unit)
 	}
-	return fmt.Sprintf("fixed:%d/%ds", requests, seconds), nil
+	return fmt.Sprintf("fixed:%d/%ds", min(int64(requests), min(seconds, 5)*maxRate), seconds), nil
 }

@@ -21,6 +21,7 @@ const (
 
 // Domain is one YAML document of envoyproxy/ratelimit.
 type Domain struct {
+	Name        string // Envoy Gateway writes one; it has no effect
 	Domain      string
 	Descriptors []descriptor
 }
@@ -60,25 +61,37 @@ var (
 	wrongType    = regexp.MustCompile(`cannot unmarshal !!(.*) into .*`)
 )
 
-// Read decodes the documents of a file.
-func Read(text []byte) (domains []Domain, err error) {
+// reword puts the YAML library's errors in terms of the file.
+func reword(err error) error {
+	if e, ok := errors.AsType[*yaml.TypeError](err); ok {
+		message := unknownField.ReplaceAllString(e.Errors[0], `unknown key "$1"`)
+		return fmt.Errorf("%.200s", wrongType.ReplaceAllString(message, "unexpected $1"))
+	}
+	return err
+}
+
+// Read decodes the documents of a file, which may be a Kubernetes manifest.
+func Read(text []byte) ([]Domain, error) {
 	if len(text) > MaxFile {
 		return nil, fmt.Errorf("the file is larger than %d bytes", MaxFile)
 	}
+	if isManifest(text) {
+		return readManifest(text)
+	}
+	return readDomains(text)
+}
+
+func readDomains(text []byte) (domains []Domain, err error) {
 	in := yaml.NewDecoder(bytes.NewReader(text))
 	in.KnownFields(true)
 	for {
 		var d *Domain
 		err := in.Decode(&d)
-		if e, ok := errors.AsType[*yaml.TypeError](err); ok {
-			message := unknownField.ReplaceAllString(e.Errors[0], `unknown key "$1"`)
-			return nil, fmt.Errorf("%.200s", wrongType.ReplaceAllString(message, "unexpected $1"))
-		}
 		switch {
 		case err == io.EOF && domains != nil:
 			return domains, nil
 		case err != nil && err != io.EOF:
-			return nil, err
+			return nil, reword(err)
 		case err == io.EOF || d != nil && d.Domain == "":
 			return nil, errors.New("the key domain is missing")
 		case d != nil:

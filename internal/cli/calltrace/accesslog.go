@@ -2,46 +2,179 @@ package calltrace
 
 import (
 	"errors"
+	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
-const logString = `"((?:[^"\\]|\\.)*)"`
+// logFormat is a proxy's text log. The groups of its line are named after accessColumns,
+// except for rest, which is searched for a forwarded-for list.
+type logFormat struct {
+	line     *regexp.Regexp
+	expected string // describes a line; "": the proxy writes other messages to the same file
+}
 
-// accessLine matches the common and combined log formats, optionally after a virtual
-// host. Any further fields are ignored.
-var accessLine = regexp.MustCompile(`^(?:([^\s,]+)\s+)??([^\s,]+)(?:, ?[^\s,]+)*\s+-\s+(\S.*?)\s+\[([^\]]+)\]\s+` + logString +
-	`(?:\s+(\S+)\s+(\S+)(?:\s+` + logString + `\s+` + logString + `)?)?`)
+// accessColumns are the columns of all logFormats, in the order of their positions.
+var accessColumns = strings.Fields("host ip remote_user time request status bytes referer user_agent method path forwarded_for")
 
-// accessColumns are the groups of accessLine, then the parts of the request.
-var accessColumns = []string{"host", "ip", "remote_user", "time", "request", "status", "bytes", "referer", "user_agent", "method", "path"}
+// newLogFormat expands "<name>" to a quoted string, and ADDRESS to the client's address and port.
+func newLogFormat(pattern, expected string) logFormat {
+	pattern = regexp.MustCompile(`"<(\w+)>"`).ReplaceAllString(pattern, `"(?P<$1>(?:[^"\\]|\\.)*)"`)
+	pattern = strings.ReplaceAll(pattern, "ADDRESS", `\[?(?P<ip>[0-9A-Fa-f.:]+)\]?:\d+`)
+	return logFormat{regexp.MustCompile(pattern), expected}
+}
 
-func (r *Reader) openAccessLog() error {
-	cols, err := r.choose(accessColumns)
+var logFormats = []logFormat{
+	// The common and combined formats, optionally after a virtual host.
+	newLogFormat(`^(?:(?P<host>[^\s,]+)\s+)??(?P<ip>[^\s,]+)(?:, ?[^\s,]+)*\s+-\s+(?P<remote_user>\S.*?)\s+\[(?P<time>[^\]]+)\]\s+"<request>"`+
+		`(?:\s+(?P<status>\S+)\s+(?P<bytes>\S+)(?:\s+"<referer>"\s+"<user_agent>"(?P<rest>.*))?)?`, `address - user [time] "request"`),
+	// AWS Application and Classic Load Balancers.
+	newLogFormat(`^(?:\w+ )?(?P<time>\d{4}-\S+Z) \S+ ADDRESS \S+(?: [-\d.]+){3} (?P<status>\S+) \S+ \S+ (?P<bytes>\S+) "<request>"(?: "<user_agent>")?`,
+		`type time balancer client:port ... "request"`),
+	// HAProxy's httplog and tcplog, after any syslog prefix.
+	newLogFormat(`(?:^|\s)ADDRESS \[(?P<time>[^\]]+)\] \S+ \S+/\S+ [-+\d/]+ (?:(?P<status>-?\d+) )?\+?(?P<bytes>\d+) (?P<rest>[^"]*)(?:"<request>")?`, ""),
+	// Envoy's default format, and Istio's, which has more fields.
+	newLogFormat(`^\[(?P<time>\d{4}-[^\]]+)\] "<request>" (?P<status>\d+) .*?\d+ (?P<bytes>\d+) \d+ \S+ "<forwarded_for>" "<user_agent>" "[^"]*" "<host>" "[^"]*"`+
+		`(?: \S+ \S+ \S+ ADDRESS)?`, ""),
+}
+
+// findLogFormat returns the format of the first line, or of a later one if other messages
+// may precede it, and the fields of that line.
+func (r *Reader) findLogFormat() (*logFormat, []string) {
+	for i := range maxPreamble {
+		row, _ := r.lines.peek(i)
+		for n := range logFormats {
+			if f := &logFormats[n]; i == 0 || f.expected == "" {
+				if fields := f.split(row); fields != nil {
+					return f, fields
+				}
+			}
+		}
+	}
+	return nil, nil
+}
+
+// addressList matches a field in quotes, or one of HAProxy's captured headers.
+var addressList = regexp.MustCompile(`["{|]((?:[^"{}|]*, ?)?(?:\d+(?:\.\d+){3}(?::\d+)?|\[?[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:.\]]+))["}|]`)
+
+// split returns the accessColumns of a row, or nil if it has another format.
+func (f *logFormat) split(row string) []string {
+	m := f.line.FindStringSubmatch(strings.TrimSpace(row))
+	if m == nil {
+		return nil
+	}
+	v := map[string]string{}
+	for i, name := range f.line.SubexpNames() {
+		v[name] = m[i]
+	}
+	if list := addressList.FindStringSubmatch(v["rest"]); list != nil {
+		v["forwarded_for"] = list[1]
+	}
+	method, target, _ := strings.Cut(v["request"], " ")
+	target = target[:strings.IndexAny(target+" ", " ?")]
+	if scheme, rest, ok := strings.Cut(target, "://"); ok && !strings.Contains(scheme, "/") {
+		host, path, _ := strings.Cut(rest, "/")
+		v["host"], target = host, "/"+path
+	}
+	v["method"], v["path"] = method, target
+	if v["bytes"] == "-" { // Apache's way to write 0
+		v["bytes"] = "0"
+	}
+	fields := make([]string, len(accessColumns))
+	for i, name := range accessColumns {
+		fields[i] = v[name]
+	}
+	return fields
+}
+
+var (
+	ipColumn        = slices.Index(accessColumns, "ip")
+	forwardedColumn = slices.Index(accessColumns, "forwarded_for")
+)
+
+func (r *Reader) openAccessLog(f *logFormat, first []string) error {
+	names := slices.Clone(accessColumns)
+	if first[ipColumn] == "" { // Envoy's default format has only the forwarded-for list
+		names[ipColumn] = "-"
+	}
+	cols, err := r.choose(names)
+	skipped := 0
 	r.decode = func(row string) (values, error) {
 		if comment(row) {
 			return values{}, errSkip
 		}
-		m := accessLine.FindStringSubmatch(strings.TrimSpace(row))
-		if m == nil {
-			return values{}, errors.New(`not an access log line: expected address - user [time] "request"`)
+		fields := f.split(row)
+		switch {
+		case fields == nil && f.expected != "":
+			return values{}, errors.New("not an access log line: expected " + f.expected)
+		case fields == nil:
+			skipped++
+			return values{}, errSkip
+		case absent(fields[forwardedColumn]):
+			fields[forwardedColumn] = fields[ipColumn]
+		case first[ipColumn] != "" && (cols[keyRole] == ipColumn && r.opts.Key == "" || slices.Contains(r.fieldCols, ipColumn)):
+			r.warn(`requests were forwarded, so "ip" may be a proxy's address; the client's is in the column "forwarded_for"`)
 		}
-		method, path, _ := strings.Cut(m[5], " ")
-		path = path[:strings.IndexAny(path+" ", " ?")]
-		fields := append(m[1:], method, path)
 		r.pickFields(fields)
-		for i, text := range r.fields {
-			if text == "-" && r.fieldNames[i] == "bytes" {
-				r.fields[i] = "0"
-			} else if text == "-" {
-				r.fields[i] = ""
-			}
+		r.dropDashes()
+		return pick(cols, fields), nil
+	}
+	r.finish = func() error {
+		r.warnSkipped(skipped)
+		return nil
+	}
+	return err
+}
+
+func (r *Reader) warnSkipped(lines int) {
+	if lines > 0 {
+		r.warn("lines skipped because they are not requests: %d", lines)
+	}
+}
+
+// absent reports whether text is a log's way to write that there is no value.
+func absent(text string) bool { return text == "" || text == "-" }
+
+// dropDashes empties the fields of the current row that the log has no value for.
+func (r *Reader) dropDashes() {
+	for i, text := range r.fields {
+		if absent(text) {
+			r.fields[i] = ""
 		}
+	}
+}
+
+// openW3C reads the extended log format of CloudFront and IIS, whose times are UTC.
+func (r *Reader) openW3C(directive string) error {
+	names := strings.Fields(directive)[1:]
+	cols, err := r.choose(names)
+	if err == nil && cols[timeRole] < 0 {
+		err = fmt.Errorf("no time column among %s; choose one with --time-column", list(names))
+	}
+	date := slices.Index(names, "date")
+	r.decode = func(row string) (values, error) {
+		fields := strings.Fields(row)
+		switch {
+		case fields[0] == w3cFields && !slices.Equal(fields[1:], names):
+			return values{}, errors.New("the fields change here; split the file")
+		case comment(row):
+			return values{}, errSkip
+		case strings.Contains(row, "\t"):
+			fields = strings.Split(strings.TrimSpace(row), "\t")
+		}
+		if len(fields) != len(names) {
+			return values{}, fmt.Errorf("%d fields, but %s names %d", len(fields), w3cFields, len(names))
+		}
+		r.pickFields(fields)
+		r.dropDashes()
 		v := pick(cols, fields)
-		if v[costRole] == "-" { // Apache's way to write 0 bytes
-			v[costRole] = "0"
+		if date >= 0 && timeOfDay(v[timeRole]) {
+			v[timeRole] = fields[date] + "T" + v[timeRole] + "Z"
 		}
 		return v, nil
 	}
 	return err
 }
+
+const w3cFields = "#Fields:"

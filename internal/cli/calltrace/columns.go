@@ -31,11 +31,11 @@ var errSkip = errors.New("not a call")
 
 // knownNames are the column names recognised for each role, normalised, best first.
 var knownNames = [roles][]string{
-	strings.Fields(`timestamp time ts datetime timeiso8601 timelocal timeutc timestamputc eventtime starttime startutc
+	strings.Fields(`timestamp startutc time ts datetime timeiso8601 timelocal timeutc timestamputc eventtime starttime edgestarttimestamp
 		createdat requestedat epoch unix unixtime unixtimestamp timeunix msec date at t`),
 	strings.Fields(`cost weight units tokens quantity qty count hits amount`),
-	strings.Fields(`key apikey userid user username uid clientid client customerid customer tenantid tenant accountid account
-		ip clientip remoteip remoteaddr ipaddress sourceip srcip requestclientip requestremoteip`),
+	append(strings.Fields(`key apikey userid user username uid clientid client customerid customer tenantid tenant accountid account`),
+		addressNames...),
 }
 
 // normalise drops case and punctuation: "User ID", user_id and userId are one name.
@@ -129,7 +129,9 @@ func (r *Reader) choose(names []string) (cols [roles]int, err error) {
 // use records that the named column has a role.
 func (r *Reader) use(ro role, name string) {
 	guessed := r.option(ro) == "" && normalise(name) != ro.String()
-	r.keyed = r.keyed || ro == keyRole
+	if ro == keyRole {
+		r.keyName, r.keyIsAddress = name, isAddress(name)
+	}
 	switch {
 	case ro == timeRole && r.opts.Unit == "":
 		_, r.times.unit = cutUnit(name)
@@ -164,11 +166,19 @@ func (r *Reader) call(line int, v values) (c Call, err error) {
 			return c, fmt.Errorf("the %s is longer than %d bytes", ro, MaxValue)
 		}
 	}
+	if r.keyIsAddress {
+		v[keyRole] = r.address(v[keyRole])
+	}
+	for i, text := range r.fields {
+		if r.fieldIsAddress[i] && len(text) <= MaxValue {
+			r.fields[i] = r.address(text)
+		}
+	}
 	c = Call{Line: line, Text: strings.Clone(strings.Join(strings.Fields(v[timeRole]), " ")), Key: strings.Clone(v[keyRole]), Fields: r.fields}
 	if c.At, err = r.times.parse(c.Text); err != nil {
 		return c, fmt.Errorf("time %.60q is %w", c.Text, err)
 	}
-	if r.keyed && c.Key == "" {
+	if r.Keyed() && absent(c.Key) {
 		r.warn("line %d has no key; all such calls share one limit", line)
 	}
 	c.Cost, err = parseCost(v[costRole])

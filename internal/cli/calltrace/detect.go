@@ -17,6 +17,9 @@ func (r *Reader) detect() error {
 		if !ok {
 			return nil // Next reports the end or the error
 		}
+		if strings.HasPrefix(row, w3cFields+" ") {
+			return r.openW3C(row)
+		}
 		if !blank(row) && !strings.HasPrefix(row, "sep=") && (!comment(row) || r.knownHeader(row)) {
 			break
 		}
@@ -25,13 +28,14 @@ func (r *Reader) detect() error {
 	first, _ := r.lines.peek(0)
 	switch s := strings.TrimSpace(first); {
 	case s[0] == '{':
-		j := &jsonLines{r: r}
+		j := newJSONLines(r)
 		r.decode, r.finish = j.decode, j.finish
 		return nil
 	case s[0] == '[' && (len(s) == 1 || strings.TrimSpace(s[1:])[0] == '{'):
 		return errors.New("this is a JSON array; write one object per line, for example with jq -c '.[]'")
-	case accessLine.MatchString(s):
-		return r.openAccessLog()
+	}
+	if format, fields := r.findLogFormat(); format != nil {
+		return r.openAccessLog(format, fields)
 	}
 	for i := range maxPreamble {
 		row, ok := r.lines.peek(i)

@@ -13,12 +13,13 @@ type Field struct {
 
 // fieldAliases are what common loggers call a field, normalised, best first.
 var fieldAliases = map[string][]string{
-	"ip":     strings.Fields("clientip remoteip remoteaddr ipaddress sourceip srcip requestclientip requestremoteip"),
-	"user":   strings.Fields("userid username remoteuser"),
+	"ip":     addressNames,
+	"user":   strings.Fields("userid username remoteuser clientusername csusername"),
 	"key":    strings.Fields("apikey"),
-	"method": strings.Fields("requestmethod httpmethod"),
-	"path":   strings.Fields("requestpath uri requesturi"),
-	"status": strings.Fields("outcome statuscode httpstatus responsestatus responsecode"),
+	"method": strings.Fields("requestmethod httpmethod clientrequestmethod csmethod"),
+	"path":   strings.Fields("requestpath uri requesturi xenvoyoriginpath clientrequestpath clientrequesturi csuristem"),
+	"host":   strings.Fields("requesthost authority clientrequesthost xhostheader cshost"),
+	"status": strings.Fields("outcome statuscode httpstatus responsestatus responsecode downstreamstatus edgeresponsestatus scstatus"),
 }
 
 // Column returns the column of Options.Fields[i], or "" if the rows so far had none.
@@ -33,7 +34,7 @@ func (r *Reader) findField(i int, names []string) int {
 	}
 	for _, want := range candidates {
 		if col := named(names, want); col >= 0 {
-			r.fieldNames[i] = names[col]
+			r.fieldNames[i], r.fieldIsAddress[i] = names[col], isAddress(names[col])
 			return col
 		}
 	}

@@ -15,43 +15,94 @@ const maxPath = 256
 // jsonLines decodes one JSON object per line. Loggers omit empty fields, so a role gets
 // its field from the first object that has one.
 type jsonLines struct {
-	r     *Reader
-	names values
-	last  []string // the names in the last object
+	r       *Reader
+	names   values
+	last    []string        // the names in the last object
+	gaps    map[string]bool // fields that are empty in one of the first objects
+	proxy   bool            // the first objects include requests with an address
+	skipped int
+}
+
+// newJSONLines looks at the first objects, because the first alone may not be typical.
+func newJSONLines(r *Reader) *jsonLines {
+	j := &jsonLines{r: r, gaps: map[string]bool{}}
+	for i := range maxPreamble {
+		row, _ := r.lines.peek(i)
+		fields, _ := parseObject(row) // decode reports errors
+		for name, text := range fields {
+			j.gaps[name] = j.gaps[name] || absent(text)
+			j.proxy = j.proxy || isAddress(name)
+		}
+	}
+	return j
+}
+
+func parseObject(row string) (map[string]string, error) {
+	var object map[string]any
+	dec := json.NewDecoder(strings.NewReader(row))
+	dec.UseNumber()
+	if err := dec.Decode(&object); err != nil {
+		return nil, fmt.Errorf("expected one JSON object per line (jq -c writes that), got %.60q", row)
+	}
+	if !blank(row[dec.InputOffset():]) {
+		return nil, errors.New("expected one JSON object per line, but more follows it")
+	}
+	fields := map[string]string{}
+	flatten(fields, "", object)
+	return fields, nil
+}
+
+// find returns the field for a role, or "". Unless the user has named it, a key that some
+// objects leave empty, such as Caddy's user_id, gives way to one that they all have.
+func (j *jsonLines) find(ro role, names []string) string {
+	if ro == keyRole && j.r.opts.Key == "" {
+		full := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return j.gaps[name] })
+		if i := j.r.find(ro, full); i >= 0 {
+			return full[i]
+		}
+	}
+	if i := j.r.find(ro, names); i >= 0 {
+		return names[i]
+	}
+	return ""
 }
 
 func (j *jsonLines) decode(row string) (v values, err error) {
 	if comment(row) {
 		return v, errSkip
 	}
-	var object map[string]any
-	dec := json.NewDecoder(strings.NewReader(row))
-	dec.UseNumber()
-	if err := dec.Decode(&object); err != nil {
-		return v, fmt.Errorf("expected one JSON object per line (jq -c writes that), got %.60q", row)
+	fields, err := parseObject(row)
+	if err != nil {
+		return v, err
 	}
-	if !blank(row[dec.InputOffset():]) {
-		return v, errors.New("expected one JSON object per line, but more follows it")
-	}
-	fields := map[string]string{}
-	flatten(fields, "", object)
 	names := slices.Sorted(maps.Keys(fields))
+	if j.proxy && fields["level"] != "" && fields["msg"]+fields["message"] != "" && !slices.ContainsFunc(names, isAddress) {
+		j.skipped++ // one of the proxy's own messages
+		return v, errSkip
+	}
 	for ro := range roles {
 		if j.names[ro] == "" {
-			i := j.r.find(ro, names)
-			if i < 0 {
+			if j.names[ro] = j.find(ro, names); j.names[ro] == "" {
 				continue
 			}
-			j.names[ro] = names[i]
-			j.r.use(ro, names[i])
+			j.r.use(ro, j.names[ro])
 		}
 		v[ro] = fields[j.names[ro]]
+	}
+	if timeOfDay(v[timeRole]) && fields["date"] != "" {
+		v[timeRole] = fields["date"] + " " + v[timeRole]
 	}
 	j.last = names
 	for i := range j.r.fields {
 		if j.r.fieldNames[i] != "" || j.r.findField(i, names) >= 0 {
 			j.r.fields[i] = fieldText(fields[j.r.fieldNames[i]])
 		}
+		if j.proxy && j.r.opts.Fields[i].Name == "path" {
+			j.r.fields[i], _, _ = strings.Cut(j.r.fields[i], "?")
+		}
+	}
+	if j.proxy {
+		j.r.dropDashes()
 	}
 	if j.names[timeRole] == "" {
 		return v, fmt.Errorf("no time field among %s; choose one with --time-column", list(names))
@@ -61,6 +112,7 @@ func (j *jsonLines) decode(row string) (v values, err error) {
 
 // finish reports a field that an option names but no object had.
 func (j *jsonLines) finish() error {
+	j.r.warnSkipped(j.skipped)
 	for ro := range roles {
 		if want := j.r.option(ro); want != "" && want != None && j.names[ro] == "" {
 			return fmt.Errorf("%s: --%s-column %q is in none of the objects", j.r.name, ro, want)

@@ -1,5 +1,5 @@
 // Package calltrace reads recorded calls for simulation: delimited text, JSON lines and
-// nginx or Apache access logs. It detects the format, picks the time, cost and key
+// the access logs of proxies. It detects the format, picks the time, cost and key
 // columns, and returns the calls in time order using bounded memory.
 //
 // What the reader has to assume is reported through Options.Warn. What it cannot read is
@@ -46,6 +46,7 @@ type Options struct {
 	DateOrder       string         // --date-order of dates like 03/04/2026: dmy or mdy
 	Zone            *time.Location // --time-zone of times without an offset; nil: UTC
 	Reorder         int            // --reorder: how many rows late a row may be
+	Hops            int            // --proxy-hops: the client's place in a forwarded-for list, from its end; 0: the last
 	Warn            func(string)   // called once per kind of assumption
 
 	// With Fields, there is no key, and only a column named cost is taken for the cost.
@@ -61,11 +62,14 @@ type Reader struct {
 	decode func(row string) (values, error) // set by detect
 	finish func() error                     // checks the whole trace; may be nil
 	times  timeParser
-	keyed  bool
 
-	fieldNames []string // the columns of opts.Fields
-	fieldCols  []int    // their positions, except in JSON
-	fields     []string // their values in the current row; filled by decode
+	keyName      string // "": no key so far
+	keyIsAddress bool
+
+	fieldNames     []string // the columns of opts.Fields
+	fieldIsAddress []bool
+	fieldCols      []int    // their positions, except in JSON
+	fields         []string // their values in the current row; filled by decode
 
 	pending sorter
 	last    Call  // the last call returned
@@ -81,10 +85,12 @@ func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
 		return nil, fmt.Errorf("--date-order must be dmy or mdy, not %q", o.DateOrder)
 	case o.Reorder < 0 || o.Reorder > MaxReorder:
 		return nil, fmt.Errorf("--reorder must be 0 to %d, not %d", MaxReorder, o.Reorder)
+	case o.Hops < 0 || o.Hops > MaxHops:
+		return nil, fmt.Errorf("--proxy-hops must be 1 to %d, not %d", MaxHops, o.Hops)
 	case o.Time == None:
 		return nil, fmt.Errorf("--time-column cannot be %s: every call needs a time", None)
 	}
-	r := &Reader{name: name, opts: o, warned: map[string]bool{}, fieldNames: make([]string, len(o.Fields))}
+	r := &Reader{name: name, opts: o, warned: map[string]bool{}, fieldNames: make([]string, len(o.Fields)), fieldIsAddress: make([]bool, len(o.Fields))}
 	r.times = timeParser{unit: o.Unit, order: o.DateOrder, zone: o.Zone, warn: r.warn}
 	var err error
 	if r.lines, err = newLines(in); err != nil {
@@ -100,7 +106,10 @@ func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
 func (r *Reader) Name() string { return r.name }
 
 // Keyed reports whether the rows read so far have a key column.
-func (r *Reader) Keyed() bool { return r.keyed }
+func (r *Reader) Keyed() bool { return r.keyName != "" }
+
+// KeyColumn returns the name of the key column, or "" if the rows so far had none.
+func (r *Reader) KeyColumn() string { return r.keyName }
 
 // At adds the trace's name and a line number to err.
 func (r *Reader) At(line int, err error) error {

@@ -163,7 +163,7 @@ func TestBadTracesAreRefusedWithTheirLine(t *testing.T) {
 	for _, text := range []string{"1", "time,user\n1,a", `{"ts":1}`, logLine} {
 		checkRefused(t, text, Options{Key: "usr"}, `--key-column "usr"`)
 	}
-	for _, o := range []Options{{Unit: "h"}, {DateOrder: "x"}, {Reorder: -1}, {Reorder: MaxReorder + 1}} {
+	for _, o := range []Options{{Unit: "h"}, {DateOrder: "x"}, {Reorder: -1}, {Hops: -1}, {Hops: MaxHops + 1}, {Reorder: MaxReorder + 1}} {
 		checkRefused(t, "1", o, "must be")
 	}
 }
@@ -195,6 +195,9 @@ func FuzzTrace(f *testing.F) {
 		"4611686017.9999999999,2305843009213693952", logLine, `{"ts":1,"a":{"key":2}}`, "x\ndate;time;key\n1.2.2026;1:00 PM;\"a\nb\"",
 	} {
 		f.Add(seed)
+	}
+	for _, log := range proxyLogs {
+		f.Add(log.text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		calls, _, err := readAll(strings.NewReader(text), Options{Reorder: 2})

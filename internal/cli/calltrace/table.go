@@ -155,7 +155,7 @@ func (t *table) decode(row string) (values, error) {
 	}
 	t.r.pickFields(fields)
 	v := pick(t.cols, fields)
-	if colon := strings.IndexByte(v[timeRole], ':'); t.date >= 0 && t.date < len(fields) && (colon == 1 || colon == 2) {
+	if t.date >= 0 && t.date < len(fields) && timeOfDay(v[timeRole]) {
 		v[timeRole] = fields[t.date] + " " + v[timeRole]
 	}
 	return v, nil

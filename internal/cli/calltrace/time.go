@@ -76,6 +76,12 @@ func (p *timeParser) number(whole, fraction string) (int64, error) {
 	return ns, nil
 }
 
+// timeOfDay reports whether s starts with hours and a colon, and so needs a date.
+func timeOfDay(s string) bool {
+	colon := strings.IndexByte(s, ':')
+	return colon == 1 || colon == 2
+}
+
 func isDigits(s string) bool { return s != "" && strings.Trim(s, "0123456789") == "" }
 
 var (

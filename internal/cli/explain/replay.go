@@ -48,7 +48,7 @@ func (s *said) hear(ns int64, c calltrace.Call) {
 type replay struct {
 	limit       algo.Limit
 	keys        map[string]*replayKey
-	keyed       bool // the trace has a key column
+	keyColumn   string // "": none
 	buf         [64]byte
 	first, last calltrace.Call
 

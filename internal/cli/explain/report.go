@@ -14,13 +14,18 @@ func (r *replay) report(w io.Writer) {
 	}
 	span := r.last.At - r.first.At
 	line("limit", "%s", r.limit)
+	if r.keyColumn == "" {
+		line("key column", "none, so all calls share one limit")
+	} else {
+		line("key column", "%.40q", r.keyColumn)
+	}
 	line("calls", "%d in %s, from %s to %s", r.calls, spell(span), r.first.Text, r.last.Text)
 	line("admitted", "%s, %s", count(r.admitted, "call"), count(r.unitsIn, "unit"))
 	line("denied", "%s, %s", count(r.denied, "call"), count(r.unitsOut, "unit"))
 	if r.impossible > 0 {
 		line("", "%s of more than %s, which can never pass", count(r.impossible, "call"), count(r.limit.Burst, "unit"))
 	}
-	if r.keyed {
+	if r.keyColumn != "" {
 		r.reportKeys(line)
 	}
 	if r.peeks > 0 {
@@ -64,7 +69,7 @@ func (r *replay) reportWindow(line func(name, format string, args ...any)) {
 	case r.limit.PeriodLength() == 0: // calendar windows are not all as long as this
 		worst = ""
 	}
-	if r.keyed {
+	if r.keyColumn != "" {
 		worst = fmt.Sprintf(", for %q%s", r.window.until.Key, worst)
 	}
 	line("most in a "+spellPeriod(r.window.length), "%s%s, up to %s%s",

@@ -21,7 +21,7 @@ func Simulate(w io.Writer, l algo.Limit, trace *calltrace.Reader, each bool) err
 		if err != nil {
 			return err
 		}
-		r.keyed = trace.Keyed()
+		r.keyColumn = trace.KeyColumn()
 		v, err := r.call(c)
 		if err != nil {
 			return trace.At(c.Line, err)
@@ -30,7 +30,7 @@ func Simulate(w io.Writer, l algo.Limit, trace *calltrace.Reader, each bool) err
 			continue
 		}
 		keyTitle, key := "", ""
-		if r.keyed {
+		if trace.Keyed() {
 			keyTitle, key = "  key", "  "+strconv.Quote(c.Key)
 		}
 		if width == 0 {

@@ -1,0 +1,31 @@
+package calltrace
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// MaxHops bounds Options.Hops.
+const MaxHops = 16
+
+// addressNames are what common loggers call the client's address, normalised, best first.
+var addressNames = strings.Fields(`ip clientip remoteip remoteaddr ipaddress sourceip srcip requestclientip requestremoteip
+	clienthost clientaddr downstreamremoteaddress cip requestremoteaddr httprequestremoteip forwardedfor xforwardedfor httpxforwardedfor`)
+
+func isAddress(column string) bool { return slices.Contains(addressNames, normalise(column)) }
+
+// address returns the client's address in the text of an address column: without its port,
+// which differs for each connection, and of a forwarded-for list only one entry.
+func (r *Reader) address(text string) string {
+	if list := strings.Split(text, ","); len(list) > 1 {
+		if r.opts.Hops == 0 {
+			r.warn("using the last address of a forwarded-for list; behind several proxies, set --proxy-hops")
+		}
+		text = strings.TrimSpace(list[max(0, len(list)-max(1, r.opts.Hops))])
+	}
+	if a, err := netip.ParseAddrPort(text); err == nil {
+		return a.Addr().String()
+	}
+	return text
+}
