@@ -225,6 +225,14 @@ func importReadsACluster(t *testing.T, im importRun) {
 	for i := range 60 {
 		wantReply(t, im.to.r, fmt.Sprint(i), "HGET", fmt.Sprint("k:", i), "n")
 	}
+
+	// The key is in slot 3443, and has arrived at a node that does not serve that slot yet.
+	const key = "{user1000}.moving"
+	first, second := dial(t, addrs[0]), dial(t, addrs[1])
+	wantReply(t, first, "OK", "SET", key, 1)
+	wantReply(t, second, "OK", "CLUSTER", "SETSLOT", 3443, "IMPORTING", first.ClusterMyID(t.Context()).Val())
+	wantReply(t, first, "OK", "MIGRATE", "127.0.0.1", portOf(addrs[1]), key, 0, 5000)
+	im.want(2, "skipped=1", "redis://"+addrs[0], "--match", "*moving")
 }
 
 // The user has the permissions that docs/import.md lists, so a write to the source would fail.

@@ -111,6 +111,7 @@ func (s Source) masters(ctx context.Context) ([]master, error) {
 	if slices.Contains(itemsOf(hello), "sentinel") {
 		return nil, fmt.Errorf("source %s is a Sentinel; give the address of its master", s.addr)
 	}
+	//lint:ignore SA1019 servers before Redis 7 have no CLUSTER SHARDS
 	ranges, err := r.ClusterSlots(ctx).Result()
 	if hello == nil && err != nil && strings.HasPrefix(err.Error(), "ERR") {
 		return []master{{addr: s.addr}}, nil
