@@ -60,7 +60,7 @@ var addressList = regexp.MustCompile(`["{|]((?:[^"{}|]*, ?)?(?:\d+(?:\.\d+){3}(?
 
 // split returns the accessColumns of a row, or nil if it has another format.
 func (f *logFormat) split(row string) []string {
-	m := f.line.FindStringSubmatch(strings.TrimSpace(row))
+	m := f.line.FindStringSubmatch(strings.TrimSpace(strings.ReplaceAll(row, "\u00a0", " ")))
 	if m == nil {
 		return nil
 	}

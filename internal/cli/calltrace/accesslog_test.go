@@ -30,6 +30,7 @@ var proxyLogs = []struct{ name, text, column, warning string }{
 		"2026-03-04\t10:00:00\tFRA6\t192.0.2.1\tPUT\t/a\t404\ta b\t0.1", "c-ip", ""},
 	{"HAProxy", "Mar  4 09:59:59 lb haproxy[7]: Proxy web started.\nMar  4 10:00:00 lb haproxy[7]: " + haproxyLine + `"PUT /a?q=1 HTTP/1.1"`, "ip", "not requests: 1"},
 	{"HAProxy with HTTP/2", haproxyLine + `{example.com} "PUT https://example.com/a?q=1 HTTP/2.0"`, "ip", "as UTC"},
+	{"pasted from a web page", strings.ReplaceAll(haproxyLine, " ", "\u00a0") + `"PUT /a HTTP/1.1"`, "ip", ""},
 	{"Envoy", envoyStart + `0 5 3 2 "192.0.2.1" "curl" "id" "example.com" "10.0.0.2:80"`, "forwarded_for", ""},
 	{"Istio", "2026-03-04T09:59:59.000Z\tinfo\tready\n" + envoyStart + `via_upstream - "-" 0 5 3 2 "-" "curl" "id" "example.com" "10.0.0.2:80" ` +
 		`inbound|80|| 127.0.0.6:4 10.0.0.2:80 192.0.2.1:50001 - default`, "ip", "not requests: 1"},
