@@ -16,7 +16,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist darwin deploy-test libraries envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist darwin deploy-test libraries sdk envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -59,8 +59,12 @@ libraries:
 	cd e2e/libraries/go && $(GO) mod tidy -diff && $(GO) run $(STATICCHECK) ./...
 	$(GO) test -count=1 -timeout 20m -run '^TestLibraries' ./e2e
 
+# The scenarios of sdk/README.md on each client, installed outside the checkout.
+sdk:
+	$(GO) test -count=1 -timeout 20m -run '^TestSDK' ./e2e
+
 # The tests of the built binary that other targets run.
-OWN_TARGET := ^Test(Release|Deploy|Libraries)
+OWN_TARGET := ^Test(Release|Deploy|Libraries|SDK)
 
 # Left to FULL=1: the tests of the benchmark, client and Jepsen harnesses, and the tests of the
 # built binary that compile further programs or start hundreds of processes or connections.
@@ -87,7 +91,7 @@ endif
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
 	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin
-	$(MAKE) -j1 fuzz jepsen e2e deploy-test libraries clients-ci
+	$(MAKE) -j1 fuzz jepsen e2e deploy-test libraries sdk clients-ci
 	$(MAKE) -j2 -O compat churn CHURN=1m
 
 lint:

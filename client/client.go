@@ -56,6 +56,9 @@ type Options struct {
 	// noticed. The default is 2 s, or half of Timeout if that is less. A try on a silent
 	// leader ends sooner, when another node reports its successor.
 	AttemptTimeout time.Duration
+	// FallbackTimeout is how long a request with a Fallback waits for the cluster. The default
+	// is 200 ms, so that an outage does not stall a request handler.
+	FallbackTimeout time.Duration
 
 	// DisableAutoID turns automatic idempotency keys off. Followers can then deny without asking
 	// the leader, and admissions do not count towards limits.max_ids. In return, a charge whose
@@ -81,6 +84,7 @@ type Client struct {
 	down, probing atomic.Bool // see watch
 	refreshing    atomic.Bool // see refresh
 	short         atomic.Pointer[shortLife]
+	logged        atomic.Pointer[time.Time] // see logError
 	leases        *leaser
 
 	// Tests replace these.
@@ -93,7 +97,7 @@ func New(o Options) (*Client, error) {
 	if len(o.Addrs) == 0 {
 		return nil, errors.New("limitd: Options.Addrs is empty")
 	}
-	if o.Timeout < 0 || o.AttemptTimeout < 0 || o.DB < 0 || o.PoolSize < 0 || o.PoolSize > 65535 {
+	if o.Timeout < 0 || o.AttemptTimeout < 0 || o.FallbackTimeout < 0 || o.DB < 0 || o.PoolSize < 0 || o.PoolSize > 65535 {
 		return nil, errors.New("limitd: options must not be negative, and PoolSize is at most 65535")
 	}
 	for i, addr := range o.Addrs {
@@ -103,6 +107,7 @@ func New(o Options) (*Client, error) {
 	}
 	o.Timeout = cmp.Or(o.Timeout, 5*time.Second)
 	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, min(2*time.Second, o.Timeout/2))
+	o.FallbackTimeout = cmp.Or(o.FallbackTimeout, 200*time.Millisecond)
 	c := &Client{opts: o, now: time.Now}
 	var err error
 	if c.leases, err = newLeaser(c, o.Lease); err != nil {

@@ -2,7 +2,9 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"net"
 	"sync"
 	"sync/atomic"
 
@@ -39,7 +41,16 @@ func newPool(o *Options, addr string) *pool {
 }
 
 func connect(o *Options, addr string, poolSize int) *redis.Client {
+	dial := redis.NewDialer(&redis.Options{DialTimeout: o.AttemptTimeout, TLSConfig: o.TLS})
 	return redis.NewClient(&redis.Options{
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := dial(ctx, network, addr)
+			if err != nil {
+				conn, _ = net.Pipe()
+				conn = undialed{conn, err}
+			}
+			return conn, nil
+		},
 		Addr: addr, Username: o.Username, Password: o.Password, TLSConfig: o.TLS, DB: o.DB, PoolSize: poolSize,
 		DialTimeout: o.AttemptTimeout, ReadTimeout: o.AttemptTimeout, ContextTimeoutEnabled: true,
 		MaxRetries: -1, DialerRetries: 1, // only do knows what is safe to repeat
@@ -47,6 +58,16 @@ func connect(o *Options, addr string, poolSize int) *redis.Client {
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 }
+
+// undialed defers the error of a dial to the handshake, because go-redis logs every failed
+// dial, and only through a logger that the whole process shares.
+type undialed struct {
+	net.Conn
+	err error
+}
+
+func (u undialed) Read([]byte) (int, error)  { return 0, u.err }
+func (u undialed) Write([]byte) (int, error) { return 0, u.err }
 
 // abandon fails the calls that wait for the node. It replaces the pool, because go-redis
 // interrupts a read only when its connection is closed.

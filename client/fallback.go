@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -22,6 +23,9 @@ type LocalLimit struct {
 	buckets map[uint64]bucket
 	swept   time.Time
 }
+
+// AdmitAll is the Request.Fallback that fails open: it admits every call and counts nothing.
+var AdmitAll = &LocalLimit{}
 
 type bucket struct {
 	used float64
@@ -67,6 +71,9 @@ func (l *LocalLimit) slot(r *Request, now time.Time) uint64 {
 }
 
 func (l *LocalLimit) decide(r *Request, now time.Time, peek bool) Decision {
+	if l == AdmitAll {
+		return Decision{Allowed: true, Limit: -1, Remaining: -1, Reason: ReasonFallback}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	key := l.slot(r, now)
@@ -86,6 +93,24 @@ func (l *LocalLimit) decide(r *Request, now time.Time, peek bool) Decision {
 		d.RetryAfter = l.refill(used + cost - l.count)
 	}
 	d.Remaining, d.ResetAfter = int64(max(0, l.count-used)), l.refill(used)
+	return d
+}
+
+// patience bounds the time that a request with a fallback waits for the cluster.
+func (c *Client) patience(ctx context.Context, r *Request) (context.Context, context.CancelFunc) {
+	if r.Fallback == nil {
+		return ctx, func() {}
+	}
+	return context.WithTimeout(ctx, c.opts.FallbackTimeout)
+}
+
+// fallBack decides a request that the cluster has not decided because of cause.
+func (c *Client) fallBack(r *Request, peek bool, cause error) Decision {
+	if errors.Is(cause, ErrUnavailable) && !c.down.Load() { // a full cluster still decides other calls
+		c.watch(r.command(mode{peek: true}))
+	}
+	d := r.Fallback.decide(r, c.now(), peek)
+	d.cause = cause
 	return d
 }
 

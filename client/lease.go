@@ -103,6 +103,11 @@ func (l *leaser) decide(ctx context.Context, r *Request) (Decision, error) {
 		if f == nil || waits == maxFetchWaits || r.Fallback != nil && l.c.down.Load() {
 			return l.single(ctx, r)
 		}
+		if waits == 0 { // not before: a decision from memory must not pay for a timer
+			var cancel context.CancelFunc
+			ctx, cancel = l.c.patience(ctx, r)
+			defer cancel()
+		}
 		var err error
 		select {
 		case <-f.done:
@@ -119,8 +124,7 @@ func (l *leaser) decide(ctx context.Context, r *Request) (Decision, error) {
 		if r.Fallback == nil {
 			return Decision{}, err
 		}
-		l.c.watch(r.command(mode{peek: true}))
-		return r.Fallback.decide(r, l.c.now(), false), nil
+		return l.c.fallBack(r, false, err), nil
 	}
 }
 

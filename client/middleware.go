@@ -21,12 +21,12 @@ type MiddlewareOptions struct {
 	// PermitTTL, if set, holds a permit while the handler runs, as concurrency limits require.
 	// It is committed afterwards, unless the handler has settled it through [PermitFrom].
 	PermitTTL time.Duration
-	// FailOpen admits requests on ErrUnavailable and OOM instead of answering 503. Other
-	// errors never admit.
+	// FailOpen admits requests on ErrUnavailable and OOM instead of answering 503, after
+	// Options.FallbackTimeout at most. Other errors never admit.
 	FailOpen bool
 	// RetryAfterOnly hides limits and rule names, for routes such as a login.
 	RetryAfterOnly bool
-	// OnError receives errors. The default logs them with slog.
+	// OnError receives errors. The default logs one in 10 s with slog.
 	OnError func(*http.Request, error)
 }
 
@@ -51,9 +51,7 @@ func PermitFrom(ctx context.Context) (*Permit, bool) {
 // answered with 429, 402 (quota) or 503 (budget, overload), and an invalid key or attribute with 400.
 func (c *Client) Middleware(describe func(*http.Request) Request, o MiddlewareOptions) func(http.Handler) http.Handler {
 	if o.OnError == nil {
-		o.OnError = func(r *http.Request, err error) {
-			slog.WarnContext(r.Context(), "rate limit call failed", "error", err)
-		}
+		o.OnError = c.logError
 	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -66,9 +64,29 @@ func (c *Client) Middleware(describe func(*http.Request) Request, o MiddlewareOp
 	}
 }
 
+// logError logs few errors, because in an outage every request has one.
+func (c *Client) logError(r *http.Request, err error) {
+	now, last := c.now(), c.logged.Load()
+	if (last == nil || now.Sub(*last) >= 10*time.Second) && c.logged.CompareAndSwap(last, &now) {
+		slog.WarnContext(r.Context(), "rate limit call failed", "error", err)
+	}
+}
+
 func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler, w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
+	failsOpen := o.FailOpen && request.Fallback == nil
+	if failsOpen {
+		request.Fallback = AdmitAll
+	}
 	d, permit, err := o.enter(ctx, c, request)
+	if failsOpen && d.cause != nil {
+		if permit != nil {
+			permit.end()
+		}
+		o.OnError(r, d.cause)
+		next.ServeHTTP(w, r)
+		return
+	}
 	if permit != nil {
 		// The handler stops if the permit is lost, but may go on after it has settled it.
 		var stop context.CancelCauseFunc
@@ -88,8 +106,8 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 	if d.Allowed {
 		err = c.sleep(ctx, d.Delay)
 	}
-	if err != nil && !errors.Is(err, context.Canceled) {
-		o.OnError(r, err)
+	if failure := cmp.Or(err, d.cause); failure != nil && !errors.Is(failure, context.Canceled) {
+		o.OnError(r, failure)
 	}
 	switch {
 	case o.FailOpen && undecided(err):

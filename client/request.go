@@ -36,8 +36,8 @@ type Request struct {
 	// MaxWait is how long to keep asking after a denial.
 	MaxWait time.Duration
 
-	// Fallback decides when the cluster cannot. If it is nil, such calls return ErrUnavailable,
-	// or an *Error with the code OOM.
+	// Fallback decides when the cluster cannot, or not within Options.FallbackTimeout. If it is nil,
+	// such calls return ErrUnavailable, or an *Error with the code OOM.
 	Fallback *LocalLimit
 	// FallbackKey is what Fallback counts by. The default is all keys and attributes together.
 	FallbackKey string
@@ -69,7 +69,8 @@ type Decision struct {
 	Index            int      // into Request.Limits
 	ID               string   // the idempotency key or hold name that was sent
 
-	at int64 // cluster time of a policy's denial, in ms
+	at    int64 // cluster time of a policy's denial, in ms
+	cause error // of a fallback
 }
 
 // Reason says why a call was allowed or denied.

@@ -87,25 +87,25 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 }
 
 func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, error) {
-	if r.Fallback == nil || !c.down.Load() || c.pause(ctx, 0) != nil {
-		args := r.command(m)
-		// A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
-		first := args
-		if ttl := c.autoIDTTL(); ttl > 0 && m.autoID && r.IDTTL == 0 {
-			first = append(args, "IDTTL", millis(ttl))
-		}
-		reply, err := c.send(ctx, m.peek || r.ID != "", first, args)
-		if err == nil {
-			return parseDecision(args[0], reply)
-		}
-		if r.Fallback == nil || !undecided(err) {
-			return Decision{}, err
-		}
-		if errors.Is(err, ErrUnavailable) { // a full cluster still decides other calls
-			c.watch(r.command(mode{peek: true}))
-		}
+	if r.Fallback != nil && c.down.Load() && c.pause(ctx, 0) == nil {
+		return c.fallBack(r, m.peek, ErrUnavailable), nil
 	}
-	return r.Fallback.decide(r, c.now(), m.peek), nil
+	ctx, cancel := c.patience(ctx, r)
+	defer cancel()
+	args := r.command(m)
+	// A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
+	first := args
+	if ttl := c.autoIDTTL(); ttl > 0 && m.autoID && r.IDTTL == 0 {
+		first = append(args, "IDTTL", millis(ttl))
+	}
+	reply, err := c.send(ctx, m.peek || r.ID != "", first, args)
+	switch {
+	case err == nil:
+		return parseDecision(args[0], reply)
+	case r.Fallback == nil || !undecided(err):
+		return Decision{}, err
+	}
+	return c.fallBack(r, m.peek, err), nil
 }
 
 // Refund returns Cost units of a request with Key and Limit. With the ID of the [Decision] it

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"go/build"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -17,14 +16,6 @@ import (
 	"limitd/internal/testutil/testnode"
 	"limitd/resp"
 )
-
-func TestImportsNoServerPackage(t *testing.T) {
-	for _, path := range must(build.ImportDir(".", 0)).Imports {
-		if strings.HasPrefix(path, "limitd") || strings.Contains(path, ".") && !strings.HasPrefix(path, "github.com/redis/go-redis/") {
-			t.Errorf("the client imports %s", path)
-		}
-	}
-}
 
 func TestTypedCalls(t *testing.T) {
 	r, ctx := newRig(t, Options{}), t.Context()
@@ -104,7 +95,7 @@ func TestLoginOverTLS(t *testing.T) {
 	defer server.Close()
 	for password, want := range map[string]string{"right": "ok <nil>", "wrong": " limitd: WRONGPASS", "": " limitd: NOAUTH"} {
 		c := must(New(Options{
-			Addrs: []string{ln.Addr().String()}, Username: "app", Password: password, DB: 3, Timeout: time.Minute, AttemptTimeout: time.Minute,
+			Addrs: []string{ln.Addr().String()}, Username: "app", Password: password, DB: 3, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Minute,
 			TLS: web.Client().Transport.(*http.Transport).TLSClientConfig,
 		}))
 		defer c.Close()

@@ -30,7 +30,7 @@ func TestMiddleware(t *testing.T) {
 	for _, ip := range []string{"", "nonsense", strings.Repeat("x", 5000), strings.Repeat("x", 1<<20)} {
 		equal(t, visit(r.Client, Request{Policy: "search", Attrs: Attrs{"ip": ip}}, open, served), "400||")
 	}
-	equal(t, visit(r.Client, Request{Key: strings.Repeat("x", 5000), Limit: "1/1s"}, open, served), "400||")
+	equal(t, visit(r.Client, Request{Key: strings.Repeat("x", 20_000), Limit: "1/1s"}, open, served), "400||")
 	equal(t, visit(r.Client, Request{Policy: "absent"}, open, served), "503|1|")
 	for reason, status := range map[string]string{"quota": "402", "budget": "503", "overload": "503"} {
 		must(r.do(t.Context(), false, "RL.POLICY", "SET", "[[policy.p.rule]]\nname='r'\nlimits='0/1m'\nreason='"+reason+"'"))

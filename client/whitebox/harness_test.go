@@ -60,6 +60,7 @@ func newRigWith(t *testing.T, o Options, configure func(*limiter.Config)) *rig {
 	server := resp.NewServer(resp.Config{Logger: slog.New(slog.DiscardHandler)}, r.cluster.Leader, readyNode{})
 	go server.Serve(r)
 	o.Addrs, o.Timeout, o.AttemptTimeout = append(o.Addrs, r.Addr().String()), time.Minute, time.Minute
+	o.FallbackTimeout = time.Minute
 	r.Client = must(New(o))
 	r.now = func() time.Time { return time.Unix(0, r.cluster.Now()) }
 	r.sleep = func(ctx context.Context, d time.Duration) error {

@@ -40,14 +40,14 @@ func TestMain(m *testing.M) {
 	}
 	go resp.NewServer(resp.Config{}, testnode.New(untilExit{}, nil).Leader, readyNode{}).Serve(ln)
 	addrs = []string{ln.Addr().String()}
-	if limits, err = client.New(client.Options{Addrs: addrs, Timeout: time.Minute, AttemptTimeout: time.Minute}); err != nil {
+	if limits, err = client.New(client.Options{Addrs: addrs, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Minute}); err != nil {
 		log.Fatal(err)
 	}
 	m.Run()
 }
 
 func TestManualQuotesTheExamples(t *testing.T) {
-	page, _ := os.ReadFile("../docs/go-client.md")
+	page, _ := os.ReadFile("../../docs/go-client.md")
 	examples, _ := os.ReadFile("example_test.go")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	if len(blocks) == 0 {

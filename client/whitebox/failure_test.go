@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,7 +43,7 @@ func TestFailOpenCoversEveryUndecidedCall(t *testing.T) {
 	} {
 		t.Run(reply, func(t *testing.T) {
 			t.Parallel()
-			c := must(New(Options{Addrs: []string{failingNode(t, reply)}, AttemptTimeout: time.Minute}))
+			c := must(New(Options{Addrs: []string{failingNode(t, reply)}, AttemptTimeout: time.Minute, FallbackTimeout: time.Minute}))
 			defer c.Close()
 			giveUpSoon(c)
 			status := map[bool]string{true: "204", false: "503"}[undecided]
@@ -80,6 +84,42 @@ func TestACallThatWasNotSentIsNotInDoubt(t *testing.T) {
 	if _, err := c.Take(t.Context(), q); !errors.Is(err, ErrUnavailable) || errors.Is(err, ErrInDoubt) {
 		t.Errorf("a node that never answered the handshake: %v", err)
 	}
+}
+
+// The test would time out if any of these waited for Timeout.
+func TestFallbacksDoNotWaitForASilentCluster(t *testing.T) {
+	t.Parallel()
+	c := must(New(Options{Addrs: []string{failingNode(t, "")}, Timeout: time.Hour, AttemptTimeout: time.Hour}))
+	defer c.Close()
+	equal(t, c.opts.FallbackTimeout, 200*time.Millisecond)
+	q := Request{Key: "k", Limit: "5/1m"}
+	equal(t, visit(c, q, MiddlewareOptions{FailOpen: true, PermitTTL: time.Hour}, served), "204||")
+	q.Fallback = AdmitAll
+	equal(t, must(c.Take(t.Context(), q)).Reason, ReasonFallback)
+}
+
+type countingLogger struct{ lines atomic.Int64 }
+
+func (l *countingLogger) Printf(context.Context, string, ...any) { l.lines.Add(1) }
+func (l *countingLogger) Write(p []byte) (int, error)            { l.lines.Add(1); return len(p), nil }
+
+// go-redis has one logger, which must be set before any goroutine uses it.
+var logged = &countingLogger{}
+
+func init() { redis.SetLogger(logged) }
+
+func TestAnOutageIsLoggedOnce(t *testing.T) {
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(logged)
+	before := logged.lines.Load()
+	c := must(New(Options{Addrs: []string{"127.0.0.1:0"}, FallbackTimeout: 10 * time.Millisecond}))
+	defer c.Close()
+	c.now = func() time.Time { return time.Time{} }
+	handler := c.Middleware(func(*http.Request) Request { return Request{Key: "k", Limit: "5/1m"} }, MiddlewareOptions{FailOpen: true})(http.HandlerFunc(served))
+	for range 20 {
+		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+	}
+	equal(t, logged.lines.Load()-before, 1)
 }
 
 // dialing replaces a node's dialer.

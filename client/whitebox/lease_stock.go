@@ -1,0 +1,1 @@
+../lease_stock.go

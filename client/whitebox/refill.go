@@ -1,0 +1,1 @@
+../refill.go
