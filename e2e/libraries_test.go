@@ -15,6 +15,12 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
+// libraryDriver runs the operations of libraries/README.md.
+type libraryDriver interface {
+	libraries() []string
+	ask(name, operation, key string) string
+}
+
 // lineDriver is a program in libraries/, whose README has the protocol.
 type lineDriver struct {
 	t     *testing.T
@@ -37,6 +43,8 @@ func startLineDriver(t *testing.T, argv ...string) *lineDriver {
 	d.names = strings.Fields(d.line())
 	return d
 }
+
+func (d *lineDriver) libraries() []string { return d.names }
 
 func (d *lineDriver) line() string {
 	if !d.out.Scan() {
@@ -64,6 +72,7 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 	programs := [][]string{
 		{nodeWithLibraries(t), "libraries/node/libraries.mjs"}, {needPython(t), "libraries/python_limits.py"},
 		{testenv.Program(t, "ruby"), "libraries/rack_attack.rb"}, {goDriver},
+		{testenv.Program(t, "python3-limits"), "libraries/python_limits.py"}, {testenv.Program(t, "python3-limits"), "libraries/python_flask.py"},
 	}
 	if out, err := exec.Command("go", "-C", "libraries/go", "build", "-o", goDriver).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -73,16 +82,20 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 	eventually(t, time.Minute, "redis-server", func() bool { return dial(t, reference).Ping(t.Context()).Err() == nil })
 	c := newCluster(t, 3, patientLimits)
 	c.startAll()
-	follower := c.others(c.leader())[0]
-	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.Incr(t.Context(), "ready").Err() == nil })
-	var pairs [][2]*lineDriver
+	follower, second := c.others(c.leader())[0], c.others(c.leader())[1]
+	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.SAdd(t.Context(), "ready", 1).Err() == nil })
+	var pairs [][2]libraryDriver
 	for _, argv := range programs {
-		pairs = append(pairs, [2]*lineDriver{startLineDriver(t, append(argv, portOf(reference))...), startLineDriver(t, append(argv, portOf(follower.resp))...)})
+		pairs = append(pairs, [2]libraryDriver{startLineDriver(t, append(argv, portOf(reference))...), startLineDriver(t, append(argv, portOf(follower.resp))...)})
 	}
+	pairs = append(pairs, [2]libraryDriver{startTraefikDriver(t, reference), startTraefikDriver(t, follower.resp)})
 	// A step is an operation, or a hit that must have the given result.
-	run := func(key, steps string) {
+	run := func(only, key, steps string) {
 		for _, pair := range pairs {
-			for _, name := range pair[0].names {
+			for _, name := range pair[0].libraries() {
+				if !strings.Contains(name, only) {
+					continue
+				}
 				for i, step := range strings.Fields(steps) {
 					operation, result, _ := strings.Cut(step, "=")
 					want, got := pair[0].ask(name, operation, key+name), pair[1].ask(name, operation, key+name)
@@ -93,15 +106,43 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 			}
 		}
 	}
-	run("first:", "hit=allow peek hit=allow hit=allow hit=deny hit=deny peek refund peek hit reset hit peek")
-	run("failover:", "hit=allow hit=allow")
+	run("", "first:", "hit=allow peek hit=allow hit=allow hit=deny hit=deny peek refund peek hit reset hit peek")
+	handoff := func() {
+		for i, port := range []string{portOf(reference), portOf(second.resp)} {
+			if got := pairs[0][i].ask("bottleneck", "handoff", port); got != "first,second" {
+				t.Errorf("bottleneck's jobs on port %s: %s", port, got)
+			}
+		}
+	}
+	handoff()
+
+	// A sliding window counter tells the time by its TTL, which starts at two days. With half a
+	// day left, the window is the previous one and its three hits count as one.
+	const sliding = "sliding-window-counter"
+	run(sliding, "boundary:", "hit=allow hit=allow hit=allow hit=deny")
+	for _, store := range []string{reference, follower.resp} {
+		r := dial(t, store)
+		keys := r.Keys(t.Context(), "*boundary:*").Val()
+		for _, key := range keys {
+			r.Expire(t.Context(), key, 12*time.Hour)
+		}
+		if len(keys) != 2 {
+			t.Fatalf("the windows of limits and Flask-Limiter are %q", keys)
+		}
+	}
+	run(sliding, "boundary:", "hit=allow")
+
+	run("", "failover:", "hit=allow hit=allow")
 	c.leader().kill()
 	c.awaitDecides(follower)
-	run("failover:", "peek hit=allow hit=deny")
+	c.awaitDecides(second)
+	run("", "failover:", "peek hit=allow hit=deny")
+	run(sliding, "boundary:", "hit=allow hit=deny")
+	handoff()
 
 	page, _ := os.ReadFile("../docs/migrate.md")
 	for _, pair := range pairs {
-		for _, name := range pair[0].names {
+		for _, name := range pair[0].libraries() {
 			if name, _, _ = strings.Cut(name, ","); !strings.Contains(string(page), "| "+name+" |") {
 				t.Errorf("docs/migrate.md does not list %s", name)
 			}

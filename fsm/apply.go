@@ -75,6 +75,9 @@ func (f *FSM) applyEntry(l *raft.Log) Result {
 	f.table.Store(t)
 	f.batch.apply(t, &e, next.T)
 	f.advance(l.Index, next)
+	if e.messages {
+		f.announce(&e)
+	}
 	return Result{Outcome: Applied}
 }
 

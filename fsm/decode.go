@@ -40,6 +40,10 @@ func (d *decoder) next() error {
 		if d.version >= VersionTxn {
 			return d.record(e, false)
 		}
+	case OpMessage:
+		if d.version >= VersionMessages {
+			return d.message(e)
+		}
 	case OpClear:
 		ns, err := d.bytes(1)
 		if err != nil {
@@ -111,6 +115,21 @@ func (d *decoder) record(e *Effect, cuts bool) error {
 	}
 	if e.State, err = d.sized(MaxState); err != nil {
 		return fmt.Errorf("state: %w", err)
+	}
+	return nil
+}
+
+func (d *decoder) message(e *Effect) error {
+	kind, err := d.bytes(1)
+	if err != nil {
+		return err
+	}
+	e.NS = kind[0]
+	if e.Key, err = d.sized(MaxKey); err != nil {
+		return fmt.Errorf("channel: %w", err)
+	}
+	if e.State, err = d.sized(MaxState); err != nil {
+		return fmt.Errorf("message: %w", err)
 	}
 	return nil
 }

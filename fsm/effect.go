@@ -18,6 +18,10 @@ const (
 	// live record of any namespace that has this Ident and at least len(State) bytes of
 	// state. It needs [VersionTxn]. It scans the table; consecutive ones share a scan.
 	OpRetime Op = 8
+
+	// OpMessage changes nothing. It carries State to the subscribers of the channel Key, whose
+	// kind is NS; see [FSM.OnMessage]. It needs [VersionMessages].
+	OpMessage Op = 9
 )
 
 // Bounds of a record, in bytes. What exceeds them could not be kept in the snapshot file.

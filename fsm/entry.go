@@ -94,6 +94,13 @@ func appendEffect(dst []byte, version byte, at int64, e *Effect) []byte {
 		dst = binary.AppendVarint(dst, int64(uint64(e.Expiry)-uint64(at)))
 		dst = binary.AppendUvarint(dst, uint64(len(e.State)))
 		return append(dst, e.State...)
+	case OpMessage:
+		if version < VersionMessages || len(e.Key) > MaxKey || len(e.State) > MaxState {
+			panic(fmt.Sprintf("fsm: message in an entry of version %d, with a channel of %d bytes and a text of %d", version, len(e.Key), len(e.State)))
+		}
+		dst = binary.AppendUvarint(append(dst, byte(e.Op), e.NS), uint64(len(e.Key)))
+		dst = binary.AppendUvarint(append(dst, e.Key...), uint64(len(e.State)))
+		return append(dst, e.State...)
 	case OpClear:
 		return append(dst, byte(e.Op), e.NS)
 	case OpClearAll:
@@ -133,6 +140,7 @@ type entry struct {
 	count    uint64
 	body     []byte
 	settings bool // it sets the cluster id or the offset
+	messages bool // it has an OpMessage
 }
 
 // parseEntry checks all of an entry and allocates nothing unless it fails. What
@@ -163,6 +171,7 @@ func parseEntry(data []byte) (entry, error) {
 			return entry{}, fmt.Errorf("%w: effect %d of %d: %w", errDamaged, i+1, e.count, err)
 		}
 		e.settings = e.settings || d.effect.Op == OpSetCluster || d.effect.Op == OpSetOffset
+		e.messages = e.messages || d.effect.Op == OpMessage
 	}
 	if len(d.rest) > 0 {
 		return entry{}, fmt.Errorf("%w: %d bytes after the last effect", errDamaged, len(d.rest))

@@ -35,6 +35,8 @@ type FSM struct {
 	running *stateSnapshot // between Snapshot and Release
 	saves   Saves
 
+	onMessage []MessageFunc // under mu
+
 	batch     batch // raft's goroutine only
 	portion   int   // records of a snapshot that go to its sink at once
 	onApplied func(index uint64)

@@ -33,6 +33,12 @@ func (t *Table) Scan(ns uint8, cursor uint64, count int, now int64) (keys [][]by
 	return keys, cursor
 }
 
+// Cursor is the place of a key in the order of [Table.Scan].
+func (t *Table) Cursor(ns uint8, key []byte) uint64 {
+	h := t.Hash(ns, key)
+	return h>>56<<32 | uint64(tagOf(h))
+}
+
 // scan appends the keys from tag on, and returns the tag where the next call
 // goes on; 0 at the end of the shard.
 func (s *shard) scan(ns uint8, tag uint32, count, look int, now int64, keys [][]byte) (_ [][]byte, left int, next uint64) {

@@ -19,7 +19,7 @@ const VersionCut = 2
 // formats and forwarded operations that were introduced with it.
 const VersionTxn = 3
 
-// VersionAlways has the layout of [VersionTxn]. At this feature level every member reads
+// VersionAlways adds [OpMessage] to the layout of [VersionTxn]. At this feature level every member reads
 // policies with charge = "always", and knows that a denial may have recorded a cost.
 const VersionAlways = 4
 
@@ -29,8 +29,11 @@ const VersionAsync = VersionAlways
 // VersionOperations is the feature level of bans, billing cycles, credits, usage records and events.
 const VersionOperations = VersionAlways
 
-// VersionSets is the feature level of sets, RENAME and COPY.
+// VersionSets is the feature level of sets, RENAME, COPY and HSTRLEN.
 const VersionSets = VersionAlways
+
+// VersionMessages is the first version of the entry that has [OpMessage].
+const VersionMessages = VersionAlways
 
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")

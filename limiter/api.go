@@ -162,18 +162,20 @@ const (
 
 // Limits and special values.
 const (
-	MaxParts        = engine.MaxParts
-	MaxID           = engine.MaxID
-	MaxHolds        = engine.MaxHolds
-	MaxOverrides    = engine.MaxOverrides
-	MaxSignals      = engine.MaxSignals
-	MaxKeysRecords  = engine.MaxKeysRecords
-	KeptVersions    = engine.KeptVersions
-	Namespaces      = engine.Namespaces
-	DefaultLeaseTTL = engine.DefaultLeaseTTL
-	NoKey           = engine.NoKey
-	Unlimited       = engine.Unlimited
-	NoEffect        = engine.NoEffect
+	MaxParts            = engine.MaxParts
+	MaxID               = engine.MaxID
+	MaxHolds            = engine.MaxHolds
+	MaxOverrides        = engine.MaxOverrides
+	MaxSignals          = engine.MaxSignals
+	CommandPublish      = engine.CommandPublish
+	CommandShardPublish = engine.CommandShardPublish
+	MaxKeysRecords      = engine.MaxKeysRecords
+	KeptVersions        = engine.KeptVersions
+	Namespaces          = engine.Namespaces
+	DefaultLeaseTTL     = engine.DefaultLeaseTTL
+	NoKey               = engine.NoKey
+	Unlimited           = engine.Unlimited
+	NoEffect            = engine.NoEffect
 )
 
 // NewOffline returns an empty limiter without a cluster.

@@ -201,6 +201,11 @@ func TestOperationsNeedAllMembersUpgraded(t *testing.T) {
 			t.Errorf("call %d: %s", i, c.ErrorText())
 		}
 	}
+	for _, command := range []string{"'sadd', 's', 1", "'rename', 'a', 'b'", "'publish', 'c', 'm'"} {
+		if reply := b.run(CommandEval, "return redis.pcall("+command+")", 0); reply.Text != NeedsUpgrade.Error() {
+			t.Errorf("%s in a script: %v", command, reply)
+		}
+	}
 	if reply := b.run(CommandEval, "return redis.pcall('rl.take', 'k', ARGV[1])", 0, cycle); reply.Text != NeedsUpgrade.Error() {
 		t.Errorf("a script got %+v", reply)
 	}

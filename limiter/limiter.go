@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/internal/base/pubsub"
 	"limitd/limiter/internal/engine"
 	"limitd/trace"
 )
@@ -59,7 +60,7 @@ type Config struct {
 	OwnDiskLow       func() bool     // the disk that is low is this node's; may be nil
 	Voters           func() int      // for on_error = "local"; nil: 1
 	Trace            func(trace.Row) // is told of each decision; nil: nobody is
-	Log              *slog.Logger    // is told when early answers may have been lost; may be nil
+	Log              *slog.Logger    // is told when early answers may have been lost, and of unsupported commands; may be nil
 	Loading          func() bool     // this node is still loading its state: nothing is decided or routed; may be nil
 }
 
@@ -117,6 +118,9 @@ type Limiter struct {
 	waiters  waiters
 	activity activity
 
+	broker      *pubsub.Broker
+	unsupported unsupportedCommands
+
 	readVitals atomic.Pointer[func() Vitals]
 
 	pace       pacer   // this and the next two belong to the goroutine of the rounds
@@ -131,7 +135,15 @@ type Limiter struct {
 // New makes a limiter over the applied state of f and starts its rounds.
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l := &Limiter{cfg: cfg, f: f, p: p, r: r, failover: failoverOf(r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
-	l.engine = engine.New(cfg.bounds(), f, &l.docs)
+	l.broker, l.unsupported.counts = pubsub.New(func() (int64, bool) { return r.Touch() }), map[string]uint64{"other": 0}
+	f.OnMessage(func(m *fsm.Effect, at int64) {
+		if kind := pubsub.Kind(m.NS); kind == pubsub.Channel || kind == pubsub.Shard {
+			l.broker.Publish(kind, m.Key, m.State, at)
+		}
+	})
+	bounds := cfg.bounds()
+	bounds.Subscribers, bounds.Unsupported = l.broker.Subscribers, l.noteUnsupported
+	l.engine = engine.New(bounds, f, &l.docs)
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[string]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
@@ -150,6 +162,9 @@ func (l *Limiter) Close() {
 	close(l.stop)
 	l.stopped.Wait()
 }
+
+// Broker delivers the messages of committed entries to the subscribers of this node.
+func (l *Limiter) Broker() *pubsub.Broker { return l.broker }
 
 // now is the limiter's own clock for deadlines, ns since New.
 func (l *Limiter) now() int64 { return int64(time.Since(l.start)) }

@@ -6,9 +6,12 @@ import (
 	"sync/atomic"
 
 	"github.com/tidwall/redcon"
+
+	"limitd/internal/base/glob"
+	"limitd/internal/base/pubsub"
+	"limitd/limiter"
 )
 
-// pubsubCommands are accepted in full, though no message ever comes.
 func pubsubCommands() []*command {
 	const flags = "pubsub noscript loading stale"
 	names := func(name string, optional bool) []argument {
@@ -17,9 +20,9 @@ func pubsubCommands() []*command {
 	message := []argument{{name: "channel", kind: "string"}, {name: "message", kind: "string"}}
 	channels := names("channel", true)
 	list := []*command{
-		{name: "subscribe", arity: -2, run: subscribe(toChannel), summary: "Subscribes to channels. No message is ever published here.", args: names("channel", false)},
-		{name: "psubscribe", arity: -2, run: subscribe(toPattern), summary: "Subscribes to patterns. No message is ever published here.", args: names("pattern", false)},
-		{name: "ssubscribe", arity: -2, run: subscribe(toShard), summary: "Subscribes to shard channels. No message is ever published here.", args: names("shardchannel", false)},
+		{name: "subscribe", arity: -2, run: subscribe(toChannel), summary: "Subscribes to channels.", args: names("channel", false)},
+		{name: "psubscribe", arity: -2, run: subscribe(toPattern), summary: "Subscribes to patterns.", args: names("pattern", false)},
+		{name: "ssubscribe", arity: -2, run: subscribe(toShard), summary: "Subscribes to shard channels.", args: names("shardchannel", false)},
 		{name: "unsubscribe", arity: -1, run: unsubscribe(toChannel), summary: "Unsubscribes from channels, or from all.", args: channels},
 		{name: "punsubscribe", arity: -1, run: unsubscribe(toPattern), summary: "Unsubscribes from patterns, or from all.", args: names("pattern", true)},
 		{name: "sunsubscribe", arity: -1, run: unsubscribe(toShard), summary: "Unsubscribes from shard channels, or from all.", args: names("shardchannel", true)},
@@ -28,24 +31,23 @@ func pubsubCommands() []*command {
 		cmd.flags, cmd.pubsub, cmd.inMulti = flags, true, barred
 	}
 	list = append(list,
-		&command{name: "publish", arity: 3, run: publish, flags: "pubsub loading stale fast", summary: "Returns 0: nobody gets the message, as limitd delivers none.", args: message},
-		&command{name: "spublish", arity: 3, run: publish, flags: "pubsub loading stale fast", summary: "Returns 0: nobody gets the message, as limitd delivers none.", args: message},
-		&command{name: "pubsub", arity: -2, summary: "Reports no subscribers, because limitd delivers no messages.", subs: []*command{
-			{name: "pubsub|channels", arity: -2, run: noElements, flags: "pubsub loading stale", summary: "Returns an empty list.",
+		&command{name: "publish", arity: 3, ask: publish(limiter.CommandPublish), needs: MayData, flags: "pubsub fast", summary: "Sends a message to the subscribers on all nodes.", args: message},
+		&command{name: "spublish", arity: 3, ask: publish(limiter.CommandShardPublish), needs: MayData, flags: "pubsub fast", summary: "Sends a message to the subscribers of a shard channel.", args: message},
+		&command{name: "pubsub", arity: -2, summary: "Commands about the subscriptions on this node.", subs: []*command{
+			{name: "pubsub|channels", arity: -2, run: activeChannels(toChannel), flags: "pubsub loading stale", summary: "Returns the channels that have subscribers.",
 				args: []argument{{name: "pattern", kind: "pattern", optional: true}}},
-			{name: "pubsub|numsub", arity: -2, run: numSub, flags: "pubsub loading stale", summary: "Returns 0 for each channel.", args: channels},
-			{name: "pubsub|numpat", arity: 2, run: zero, flags: "pubsub loading stale", summary: "Returns 0."},
-			{name: "pubsub|shardchannels", arity: -2, run: noElements, flags: "pubsub loading stale", summary: "Returns an empty list.",
+			{name: "pubsub|numsub", arity: -2, run: numSub(toChannel), flags: "pubsub loading stale", summary: "Counts the subscribers of channels.", args: channels},
+			{name: "pubsub|numpat", arity: 2, run: numPat, flags: "pubsub loading stale", summary: "Counts the patterns that have subscribers."},
+			{name: "pubsub|shardchannels", arity: -2, run: activeChannels(toShard), flags: "pubsub loading stale", summary: "Returns the shard channels that have subscribers.",
 				args: []argument{{name: "pattern", kind: "pattern", optional: true}}},
-			{name: "pubsub|shardnumsub", arity: -2, run: numSub, flags: "pubsub loading stale", summary: "Returns 0 for each channel.", args: channels},
+			{name: "pubsub|shardnumsub", arity: -2, run: numSub(toShard), flags: "pubsub loading stale", summary: "Counts the subscribers of shard channels.", args: channels},
 		}},
 	)
 	return grouped("pubsub", list)
 }
 
-// Only a Sentinel listener publishes. Clients that subscribe to be told of changes
-// of a deployment (there are none here that they would have to know of) find all that
-// they need to be content: confirmations, the states that follow, and silence.
+// Any user may subscribe, because some clients do so when they connect. Permissions are checked
+// for each message.
 
 // The bounds of what one connection may subscribe to, because names are kept as long as it.
 const (
@@ -68,9 +70,9 @@ func (s *subscriptions) shared(kind int) []string {
 
 // The kinds of subscriptions.
 const (
-	toChannel = iota
-	toPattern
-	toShard
+	toChannel = pubsub.Channel
+	toPattern = pubsub.Pattern
+	toShard   = pubsub.Shard
 )
 
 var kindPrefix = [...]string{"", "p", "s"}
@@ -131,6 +133,7 @@ func subscribe(kind int) func(*client, []byte, [][]byte) []byte {
 			if !slices.Contains(s.names[kind], string(name)) {
 				s.names[kind] = append(s.names[kind], string(name))
 				s.bytes += len(name)
+				c.register(kind, string(name))
 			}
 			s.changed(kind)
 			dst = c.confirmation(dst, "subscribe", kind, name)
@@ -153,6 +156,8 @@ func unsubscribe(kind int) func(*client, []byte, [][]byte) []byte {
 			if i := slices.Index(s.names[kind], string(name)); i >= 0 {
 				s.names[kind] = slices.Delete(s.names[kind], i, i+1)
 				s.bytes -= len(name)
+				c.inbox.pause()
+				c.unregister(kind, string(name))
 				s.changed(kind)
 			}
 			dst = c.confirmation(dst, "unsubscribe", kind, name)
@@ -175,16 +180,54 @@ func containsBytes(list [][]byte, b []byte) bool {
 	return slices.ContainsFunc(list, func(x []byte) bool { return string(x) == string(b) })
 }
 
-// publish is PUBLISH or SPUBLISH channel message. Nobody gets the message, and the
-// reply says so: 0 is the number of receivers.
-func publish(_ *client, dst []byte, _ [][]byte) []byte { return redcon.AppendInt(dst, 0) }
-
-// numSub is PUBSUB NUMSUB or SHARDNUMSUB [channel …]: the channel and the number of
-// its subscribers that would get a message, 0, in turn.
-func numSub(_ *client, dst []byte, args [][]byte) []byte {
-	dst = redcon.AppendArray(dst, 2*(len(args)-2))
-	for _, channel := range args[2:] {
-		dst = redcon.AppendInt(redcon.AppendBulk(dst, channel), 0)
+// publish makes PUBLISH or SPUBLISH. The message travels in a log entry.
+func publish(name string) func(*client, [][]byte) error {
+	return func(c *client, args [][]byte) error {
+		return c.gather(published, limiter.Call{Op: limiter.Command, Body: c.s.chunk.NewCommand([]byte(name), args[1:]...)})
 	}
-	return dst
+}
+
+// appendReceivers renders the reply of PUBLISH. As in Redis Cluster, it counts only this node's subscribers.
+func (c *client) appendReceivers(dst []byte, b *limiter.Body) []byte {
+	if b.Reply.Type == limiter.ReplyError {
+		return redcon.AppendError(dst, b.Reply.Text)
+	}
+	kind := toChannel
+	if string(b.Args[0]) == limiter.CommandShardPublish {
+		kind = toShard
+	}
+	return redcon.AppendInt(dst, int64(c.srv.svc.Broker().Receivers(kind, string(b.Args[1]))))
+}
+
+// activeChannels makes PUBSUB CHANNELS or SHARDCHANNELS [pattern].
+func activeChannels(kind int) func(*client, []byte, [][]byte) []byte {
+	return func(c *client, dst []byte, args [][]byte) []byte {
+		if len(args) > 3 {
+			return redcon.AppendError(dst, fmt.Sprintf("ERR unknown subcommand or wrong number of arguments for '%s'. Try PUBSUB HELP.", args[1]))
+		}
+		names := slices.DeleteFunc(c.srv.svc.Broker().Names(kind), func(name string) bool {
+			return !c.MayRead(name) || len(args) == 3 && !glob.Match(args[2], []byte(name))
+		})
+		slices.Sort(names)
+		return appendStrings(dst, names)
+	}
+}
+
+// numSub makes PUBSUB NUMSUB or SHARDNUMSUB [channel …]. A channel that the user may not read has 0.
+func numSub(kind int) func(*client, []byte, [][]byte) []byte {
+	return func(c *client, dst []byte, args [][]byte) []byte {
+		dst = redcon.AppendArray(dst, 2*(len(args)-2))
+		for _, channel := range args[2:] {
+			n := 0
+			if c.MayRead(string(channel)) {
+				n = c.srv.svc.Broker().Subscribers(kind, string(channel))
+			}
+			dst = redcon.AppendInt(redcon.AppendBulk(dst, channel), int64(n))
+		}
+		return dst
+	}
+}
+
+func numPat(c *client, dst []byte, _ [][]byte) []byte {
+	return redcon.AppendInt(dst, int64(len(c.srv.svc.Broker().Names(toPattern))))
 }

@@ -46,7 +46,7 @@ type conn struct {
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{nc: nc}
 	c.client.srv = s
-	c.client.out = &c.ob
+	c.client.out, c.hangUp = &c.ob, nc.Close
 	c.since = time.Now()
 	c.used.Store(int64(time.Since(s.started)))
 	c.proto.Store(2)
@@ -75,6 +75,8 @@ func (c *conn) serve() {
 	defer c.srv.remove(c)
 	err := c.run()
 	c.in.hold(0)
+	c.endSubscriptions()
+	c.inbox.resume()
 	c.endTransaction()
 	c.closeBackup()
 	if c.s != nil {

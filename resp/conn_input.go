@@ -208,6 +208,9 @@ func (c *conn) park() bool {
 // setDeadline sets until when the next bytes must come.
 func (c *conn) setDeadline() {
 	idle, large := c.srv.cfg.IdleTimeout, c.s != nil && c.s.w-c.s.r > largeHalf
+	if c.subs.only { // as in Redis, a subscriber may stay silent
+		idle = 0
+	}
 	if !large {
 		c.whole = time.Time{}
 	}

@@ -35,6 +35,9 @@ func newTwins(t *testing.T, redis string) *twins {
 // luaError matches the errors that Lua itself raises, whose wording is the interpreter's.
 var luaError = regexp.MustCompile(`(?s)^-ERR (Error compiling script|(user_script:\d+: )?(attempt|bad argument|cannot|invalid|malformed|unfinished|unbalanced|missing|Expected|Attempt|'for')).*`)
 
+// namedCommand matches what limitd adds to Redis's error for an unknown command.
+var namedCommand = regexp.MustCompile(`: limitd does not support '\w+' in scripts`)
+
 // unordered matches the commands whose replies have no defined order.
 var unordered = regexp.MustCompile(`^(SMEMBERS|SPOP|SRANDMEMBER|SSCAN|SINTER|SUNION|SDIFF|KEYS)$`)
 
@@ -63,6 +66,7 @@ func (w *twins) compare(commands [][]string) {
 	}
 	failures := 0
 	for i, c := range commands {
+		got[i] = namedCommand.ReplaceAllString(got[i], "")
 		if slices.ContainsFunc(c, unordered.MatchString) {
 			want[i], got[i] = sortMembers(want[i]), sortMembers(got[i])
 		}
@@ -84,7 +88,7 @@ INCR {s}; DECR {s}; INCRBY {s} {int}; DECRBY {s} {int}; INCRBYFLOAT {s} {float}
 EXPIREAT {any} {second} [{if}] [{if}]; PEXPIREAT {any} {second}499 [{if}]; EXPIRE {any} {past} [{if}]; PEXPIRE {any} {past} NX
 EXPIRETIME {any}; PEXPIRETIME {any}; PERSIST {any}; DEL {any}; EXISTS {any} {any}; TYPE {any}; KEYS {any}*
 HSET {h} {member} {value} [{member}] [{value}]; HMSET {h} {member} {value}; HSETNX {h} {member} {value}; HGET {h} {member}
-HMGET {h} {member} {member}; HEXISTS {h} {member}; HLEN {h}; HGETALL {h}; HKEYS {h}; HVALS {h}; HDEL {h} {member} [{member}]
+HMGET {h} {member} {member}; HEXISTS {h} {member}; HSTRLEN {h} {member}; HLEN {h}; HGETALL {h}; HKEYS {h}; HVALS {h}; HDEL {h} {member} [{member}]
 HINCRBY {h} {member} {int}; HINCRBYFLOAT {h} {member} {float}
 ZADD {z} [{add}] [{add}] {float} {member}; ZADD {z} [{add}] {float} {member} {float} {member} {float} {member}; ZINCRBY {z} {float} {member}
 ZCARD {z}; ZCOUNT {z} {bound} {bound}; ZSCORE {z} {member}; ZMSCORE {z} {member} {member}; ZRANK {z} {member}; ZREVRANK {z} {member}

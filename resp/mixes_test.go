@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/auth"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
 )
@@ -57,7 +58,7 @@ func TestMixesOfFeatures(t *testing.T) {
 
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
-	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced},
+	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate},
 )
 
 const mixWindow = time.Minute
@@ -258,6 +259,20 @@ func (m *mix) fault() {
 	m.lowDisk.Store(state == "low disk")
 	for _, c := range m.clusters {
 		c.Down.Store(m.down)
+	}
+}
+
+// rotate shifts a set to its previous window and announces that, as a library's script does. It
+// must happen entirely or not at all, and change no answer to a check.
+func (m *mix) rotate() {
+	const script = `redis.call('sadd', 'this', ARGV[1]) redis.call('rename', 'this', 'last') redis.call('publish', 'c', 'm') return 'done'`
+	member := fmt.Sprint("m", len(m.log))
+	done := m.do(auth.Anyone, "EVAL", script, "0", member)[0] == "done"
+	if m.confirm(); m.down {
+		return
+	}
+	if m.do(auth.Anyone, "EXISTS", "this")[0] != "0" || (m.do(auth.Anyone, "SISMEMBER", "last", member)[0] == "1") != done {
+		m.failf("the script ran in part")
 	}
 }
 

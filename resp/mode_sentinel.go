@@ -10,6 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/base/glob"
+	"limitd/internal/base/pubsub"
 	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 )
@@ -64,19 +65,15 @@ func (s *Server) master() member {
 
 // deliver sends a message to a subscriber, from any goroutine.
 func (c *client) deliver(channel, message string) {
-	send := func(words ...string) {
-		out := appendStrings(nil, append(words, channel, message))
-		if c.p() == 3 {
-			out[0] = '>'
-		}
-		c.out.Write(out) // the connection's own goroutine notices an error
+	send := func(kind int, name string) {
+		c.out.Write(c.appendMessage(nil, pubsub.Subscription{Kind: kind, Name: name}, channel, message)) // the connection's own goroutine notices an error
 	}
 	if slices.Contains(c.subs.shared(toChannel), channel) {
-		send("message")
+		send(toChannel, channel)
 	}
 	for _, pattern := range c.subs.shared(toPattern) {
 		if glob.Match([]byte(pattern), []byte(channel)) {
-			send("pmessage", pattern)
+			send(toPattern, pattern)
 		}
 	}
 }

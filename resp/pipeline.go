@@ -21,11 +21,12 @@ type form struct {
 
 // The forms that the renderer handles itself.
 var (
-	literal  = &form{} // rendered already
-	unheard  = &form{} // not at all
-	typed    = &form{} // as the limiter.Reply says
-	executed = &form{} // as EXEC: the next end replies are those of the transaction
-	deferred = &form{} // by running the command scratch.deferred[end]
+	literal   = &form{} // rendered already
+	unheard   = &form{} // not at all
+	typed     = &form{} // as the limiter.Reply says
+	published = &form{} // as typed, but a number is that of the receivers on this node
+	executed  = &form{} // as EXEC: the next end replies are those of the transaction
+	deferred  = &form{} // by running the command scratch.deferred[end]
 )
 
 // The forms of calls that are answered with a number.
@@ -155,6 +156,7 @@ func (c *client) settleWithin(wait time.Duration) bool {
 func (c *client) flush() error {
 	c.stats.bytesOut = uint64(len(c.s.out))
 	c.count()
+	defer c.inbox.resume()
 	if len(c.s.out) == 0 {
 		return nil
 	}
@@ -200,6 +202,8 @@ func (r *renderer) append(out []byte, list []pending, calls []limiter.Call) []by
 			out = r.appendFailure(out, call, inner)
 		case p.form == typed:
 			out = c.p().appendTyped(out, &call.Body.Reply)
+		case p.form == published:
+			out = c.appendReceivers(out, call.Body)
 		case p.form == executed:
 			failed := r.failed
 			out = r.append(out, inner, call.Body.Calls)

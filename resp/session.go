@@ -59,7 +59,8 @@ type client struct {
 	turn     turn
 	quit     error
 
-	watch func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
+	watch  func(gone chan<- struct{}) (stop func()) // see watchClose; may be nil
+	hangUp func() error                             // closes the connection, from any goroutine; may be nil
 
 	receipts limiter.Receipts // for WAIT
 	watching watching
@@ -67,6 +68,7 @@ type client struct {
 	batch    batch
 	track    tracking
 	subs     subscriptions
+	inbox    inbox
 
 	backup *service.Backup // of RL.SNAPSHOT OPEN
 
@@ -95,7 +97,8 @@ func (c *client) reset() {
 	c.mute, c.skipNext = false, false
 	c.track.stop()
 	c.tracks.Store(false)
-	c.subs.clear()
+	c.inbox.pause()
+	c.endSubscriptions()
 	c.closeBackup()
 	c.endTransaction()
 	c.setName("")

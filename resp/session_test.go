@@ -209,7 +209,7 @@ func TestTableIsComplete(t *testing.T) {
 			t.Errorf("%s is said to be unsupported", cmd.name)
 		case cmd.ask != nil && cmd.run != nil, cmd.ask == nil && cmd.run == nil && cmd.subs == nil:
 			t.Errorf("%s cannot be executed in one way", cmd.name)
-		case cmd.ask != nil && cmd.name != "exec" && !strings.Contains(cmd.flags, "write") && !strings.Contains(cmd.flags, "readonly"):
+		case cmd.ask != nil && cmd.name != "exec" && !cmd.has("pubsub") && !strings.Contains(cmd.flags, "write") && !strings.Contains(cmd.flags, "readonly"):
 			t.Errorf("%s neither reads nor writes", cmd.name)
 		}
 		seen[cmd.name] = true

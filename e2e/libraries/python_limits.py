@@ -1,11 +1,11 @@
 """Drives the package limits. README.md has the protocol."""
 import sys
 
-from limits import parse, storage, strategies
+from limits import __version__, parse, storage, strategies
 
 LIMIT = parse("3/day")
 store = storage.RedisStorage(f"redis://127.0.0.1:{sys.argv[1]}")
-limiters = {f"limits,{name}": strategy(store) for name, strategy in strategies.STRATEGIES.items()}
+limiters = {f"limits,{__version__},{name}": strategy(store) for name, strategy in strategies.STRATEGIES.items()}
 
 
 def run(name: str, operation: str, key: str) -> object:

@@ -15,6 +15,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/auth"
+	"limitd/internal/base/pubsub"
 	"limitd/internal/service/admin"
 	"limitd/internal/service/metrics"
 	"limitd/limiter"
@@ -50,6 +51,7 @@ type Service struct {
 	maxHold time.Duration
 	async   bool
 	full    *limiter.Limiter // limiter, unless that is another implementation
+	silent  *pubsub.Broker   // stands in for that of full
 	log     *slog.Logger
 
 	downloads atomic.Int32 // open backups
@@ -64,6 +66,8 @@ func New(cfg Config, l Limiter, a admin.Admin) *Service {
 	}
 	if full != nil {
 		full.ReportVitals(s.vitals)
+	} else {
+		s.silent = pubsub.New(func() (int64, bool) { return 0, true })
 	}
 	return s
 }

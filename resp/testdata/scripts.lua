@@ -56,3 +56,23 @@ return (
 #!lua flags=what¶return 1
 local n=0 local redis={call=function(x) n=x end} redis.call(7) return n
 local function f() tonumber=nil end f()
+return {struct.pack('Bc0I', 3, 'abc', 7), struct.unpack('Bc0I', struct.pack('Bc0I', 3, 'abc', 7))}
+return {struct.pack('>!4bi3hd s c2x<f', -1, -2, 513, 0.1, 'text', 'abc', 1.5), struct.size('!bdh'), struct.size('>!2bi8xc5')}
+return {struct.unpack('>i2sc0', '\255\254' .. '2\0abc')}
+return {struct.unpack('<i16>I3', struct.pack('<i16>I3', -5, 2^24 + 9)), struct.pack('>i12L', -2, 2^63 + 2^20)}
+return {struct.unpack('B', 'abc', 3)}
+return {struct.unpack('', 'abc', 4)}
+return struct.unpack('B', 'abc', 4)
+return struct.unpack('B', 'abc', 0)
+return struct.unpack('s', 'abc')
+return struct.unpack('bc0', '\255abc')
+return {(pcall(struct.unpack, 'c0', 'abc')), (pcall(struct.pack, '!3b', 1)), (pcall(struct.pack, 'i33', 1)), (pcall(struct.size, 'c99999999999'))}
+return struct.pack('c4', 'abc')
+return struct.pack('q', 1)
+return struct.pack('i')
+return struct.size('s')
+redis.call('mset', 'a1', 1, 'a2', 2, 'b', 3) redis.call('sadd', 'a3', 1) redis.call('del', 'a2') local r = redis.call('scan', 0, 'match', 'a*', 'count', 1000) table.sort(r[2]) return r
+redis.call('set', 'a', 1) redis.call('sadd', 'b', 1) return redis.call('SCAN', '0', 'TYPE', 'SET', 'COUNT', 1000)
+return {redis.pcall('scan', 'x'), redis.pcall('scan', 0, 'count', 0), redis.pcall('scan', 0, 'match'), redis.pcall('scan')}
+return {redis.call('publish', 'c', 'm'), redis.pcall('publish', 'c')}
+#!lua flags=no-writes¶return redis.pcall('publish', 'c', 'm')

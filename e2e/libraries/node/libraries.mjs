@@ -10,6 +10,7 @@ import { Redis } from 'ioredis';
 import { RedisStore } from 'rate-limit-redis';
 import flexible from 'rate-limiter-flexible';
 import { RedisRateLimiter } from 'rolling-rate-limiter';
+import { onBottleneck } from './bottleneck.mjs';
 import { serve } from './driver.mjs';
 
 /** @typedef {import('./driver.mjs').Operations} Operations */
@@ -77,6 +78,7 @@ await serve({
     peek: (key) => rolling.wouldLimit(key),
     reset: (key) => rolling.clear(key),
   },
+  'bottleneck': onBottleneck(Number(process.argv[2])),
   'redis-gcra': {
     hit: (key) => gcra.limit({ key }).then(byRemaining),
     peek: (key) => gcra.peek({ key }).then(byRemaining),

@@ -41,6 +41,10 @@ func (c collector) limiter(s scrape) {
 	}
 	s.counter("async_lost_calls_total", "Writes that were answered before their commit and may have been lost.", st.Async.Lost)
 	s.gauge("async_lag_seconds", "The age of the oldest answered write that is not committed.", st.Async.Lag.Seconds())
+	for command, n := range c.Service.UnsupportedCommands() {
+		s.counter("script_unsupported_commands_total", "Calls from scripts of commands that scripts cannot use.", n, "command", command)
+	}
+	s.counter("messages_dropped_total", "Published messages that this node had no room to queue.", c.Service.Broker().Dropped())
 	s.gauge("records", "Limit records in the table.", float64(st.Keys))
 	s.gauge("memory_used_bytes", "Table memory that counts towards limits.max_memory.", float64(c.TableUsed()))
 	s.gauge("memory_limit_bytes", "The setting limits.max_memory.", float64(c.MaxMemory))

@@ -89,6 +89,7 @@ var Commands = slices.Concat(
 		{"renamenx", 3, Grows, rename(false), "newkey", "Renames a key if the destination is absent."},
 		{"copy", -3, Grows, copyKey, "destination [DB db] [REPLACE]", "Copies a value and its TTL."},
 	})),
+	since(fsm.VersionSets, group("hash", []row{{"hstrlen", 3, Reads, hstrlen, "field", "Returns the length of a field."}})),
 	since(fsm.VersionSets, group("set", []row{
 		{"sadd", -3, Grows, sadd, "member [member ...]", "Adds members."},
 		{"srem", -3, Shrinks, removeEntries(Set), "member [member ...]", "Removes members."},

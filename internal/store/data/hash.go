@@ -55,6 +55,8 @@ func hget(db *DB, args [][]byte) Reply { return bulkIf(db.open(args[0], Hash).fi
 
 func hexists(db *DB, args [][]byte) Reply { return Bool(hget(db, args).Type != ReplyNull) }
 
+func hstrlen(db *DB, args [][]byte) Reply { return Int(len(hget(db, args).Text)) }
+
 func hmget(db *DB, args [][]byte) Reply {
 	v := db.open(args[0], Hash)
 	return each(args[1:], func(name []byte) Reply { return bulkIf(v.field(name)) })

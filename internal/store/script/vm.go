@@ -73,6 +73,7 @@ func New() *VM {
 	vm.env.Metatable = view
 	for name, lib := range map[string]library{
 		"redis": redisLibrary, "string": stringLibrary, "table": tableLibrary, "math": mathLibrary(), "bit": bitLibrary, "cjson": jsonLibrary,
+		"struct": structLibrary,
 	} {
 		vm.globals.RawSetString(name, vm.load(lib))
 	}

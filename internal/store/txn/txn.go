@@ -58,8 +58,9 @@ type Txn struct {
 
 	set writeSet
 	totals
-	undo  []undo
-	depth int // open savepoints
+	messages []fsm.Effect // the first totals.published count
+	undo     []undo
+	depth    int // open savepoints
 
 	scratch []byte // backs the result of Get
 	effects []fsm.Effect
@@ -69,6 +70,7 @@ type Txn struct {
 type totals struct {
 	size       int
 	writes     int
+	published  int
 	cleared    [4]uint64 // one bit per namespace
 	clearedAll bool
 }
@@ -78,6 +80,7 @@ func (t *Txn) Begin(tab *fsm.Table, now int64) {
 	t.tab, t.now, t.readOnly, t.work = tab, now, false, 0
 	t.stack = stack{began: now, joined: t.joined}
 	t.set.reset()
+	t.messages = nil
 	t.totals, t.undo, t.depth = totals{}, t.undo[:0], 0
 }
 
@@ -186,7 +189,7 @@ func (t *Txn) Changed(k Key, ident []byte) bool {
 	return t.set.changed(k, ident) != nil || t.changedBelow(k, ident) != nil
 }
 
-// Effects returns the net change, cleared namespaces first. The result is valid until the
+// Effects returns the net change, cleared namespaces first and messages last. The result is valid until the
 // next write, Begin or Effects.
 func (t *Txn) Effects() []fsm.Effect {
 	clear(t.effects)
@@ -205,6 +208,7 @@ func (t *Txn) Effects() []fsm.Effect {
 			e = append(e, fsm.Effect{Op: r.op, NS: r.ns, Key: r.key, Ident: r.ident, Drop: r.drop, Cut: r.cut, State: r.value, Expiry: r.expiry})
 		}
 	}
+	e = append(e, t.messages[:t.published]...)
 	t.effects = e
 	return e
 }

@@ -124,6 +124,23 @@ func (t *Txn) DeleteKey(k Key) (existed bool, err error) {
 	return existed, nil
 }
 
+// Publish adds a message to the effects. It counts as a write, so a rollback drops it.
+func (t *Txn) Publish(kind uint8, channel, text []byte) error {
+	size := len(channel) + len(text) + effectOverhead
+	switch {
+	case t.readOnly:
+		return ErrReadOnly
+	case len(channel) > fsm.MaxKey, len(text) > fsm.MaxState, t.size+size > MaxSize:
+		return ErrTooLarge
+	}
+	t.messages = append(t.messages[:t.published], fsm.Effect{Op: fsm.OpMessage, NS: kind, Key: t.set.copy(channel), State: t.set.copy(text)})
+	t.published++
+	t.writes++
+	t.size += size
+	t.work += 1 + size/256
+	return nil
+}
+
 // Clear removes all records of a namespace.
 func (t *Txn) Clear(ns uint8) error {
 	if t.readOnly {

@@ -6,7 +6,6 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/auth"
-	"limitd/internal/store/data"
 )
 
 // command is a row of the table behind [Command], the generic operation: arguments in,
@@ -21,9 +20,12 @@ type command struct {
 	run      func(r *Round, c *Call, args [][]byte) Reply
 
 	needs  auth.Permission // of data commands and scripts; the service authorizes the others
-	data   *data.Command
-	script naming // it runs a script
+	script naming          // it runs a script
+
+	inScripts func(args int) bool // whether a script may pass that many arguments; nil: scripts cannot call it
 }
+
+func exactly(n int) func(int) bool { return func(args int) bool { return args == n } }
 
 // Names of the [Command] operations on policies, with their arguments and replies.
 const (

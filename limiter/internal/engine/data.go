@@ -25,12 +25,12 @@ const (
 func init() {
 	for _, cmd := range data.Commands {
 		commands[cmd.Name] = &command{
-			since: cmd.Since, needs: auth.MayData, keys: cmd.Keys, keyStep: cmd.KeyStep, readOnly: cmd.Access == data.Reads, data: cmd,
+			since: cmd.Since, needs: auth.MayData, keys: cmd.Keys, keyStep: cmd.KeyStep, readOnly: cmd.Access == data.Reads, inScripts: cmd.Accepts,
 			run: func(r *Round, c *Call, args [][]byte) Reply { return r.runData(c, cmd, args) },
 		}
 	}
 	const watches = auth.MayData | auth.MayLimit
-	commands[CommandKeys] = &command{since: fsm.VersionTxn, needs: auth.MayData, args: 1, readOnly: true, run: (*Round).matchingKeys}
+	commands[CommandKeys] = &command{since: fsm.VersionTxn, needs: auth.MayData, args: 1, readOnly: true, run: (*Round).matchingKeys, inScripts: exactly(1)}
 	commands[CommandWatch] = &command{since: fsm.VersionTxn, needs: watches, keys: 1, keyStep: 1, readOnly: true, run: (*Round).watch}
 	commands[CommandUnchanged] = &command{since: fsm.VersionTxn, needs: watches, keys: 1, args: 2, readOnly: true, run: (*Round).unchanged}
 }

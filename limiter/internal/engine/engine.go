@@ -18,6 +18,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/internal/base/pubsub"
 )
 
 // Config holds the bounds of an engine. The fields are those of limiter.Config.
@@ -32,6 +33,9 @@ type Config struct {
 	IDTTL            time.Duration
 	DiskLow          func() bool
 	OwnDiskLow       func() bool
+
+	Subscribers func(kind pubsub.Kind, channel string) int // on this node; may be nil
+	Unsupported func(command []byte)                       // is told when a script calls one; may be nil
 }
 
 // Engine is safe for concurrent use.

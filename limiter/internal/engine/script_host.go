@@ -107,8 +107,8 @@ func numberReply(c *Call) Reply { return data.Int(c.N) }
 
 // parse fills in the call for a command, and returns what makes its reply.
 func (h *scriptHost) parse(c *Call, args [][]byte) (func(*Call) Reply, error) {
-	if cmd := commands[string(args[0])]; cmd != nil && (cmd.data != nil || string(args[0]) == CommandKeys) {
-		if cmd.data != nil && !cmd.data.Accepts(len(args)-1) || cmd.data == nil && len(args) != 2 {
+	if cmd := commands[string(args[0])]; cmd != nil && cmd.inScripts != nil {
+		if !cmd.inScripts(len(args) - 1) {
 			return nil, errScriptArity
 		}
 		c.Op, c.Body, h.body = Command, &h.body, Body{Args: args, User: h.outer.Body.User, command: cmd}
@@ -127,7 +127,10 @@ func (h *scriptHost) parse(c *Call, args [][]byte) (func(*Call) Reply, error) {
 	case "rl.take", "rl.peek":
 		return takeReply, h.parseTake(c, args)
 	}
-	return nil, errScriptCommand
+	if note := h.r.e.cfg.Unsupported; note != nil {
+		note(args[0])
+	}
+	return nil, fmt.Errorf("%w: limitd does not support '%s' in scripts", errScriptCommand, syntax.Quoted(args[0]))
 }
 
 func parseThrottle(c *Call, args [][]byte) (err error) {

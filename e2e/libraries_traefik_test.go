@@ -1,0 +1,64 @@
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/internal/testutil/testenv"
+)
+
+const traefikRedisLimit = `
+[http.routers.all]
+rule = "PathPrefix('/')"
+service = "ping@internal"
+middlewares = ["limit"]
+[http.middlewares.limit.rateLimit]
+average = 3
+burst = 3
+period = "24h"
+sourceCriterion.requestHeaderName = "Authorization"
+redis.endpoints = [%q]
+`
+
+// traefikDriver runs Traefik's rate limit middleware, keyed on a bearer token of 1,200 bytes.
+type traefikDriver struct{ url string }
+
+func startTraefikDriver(t *testing.T, store string) traefikDriver {
+	dir, listen := t.TempDir(), addr(reservePorts(t, 1)[0])
+	file := filepath.Join(dir, "dynamic.toml")
+	if err := os.WriteFile(file, []byte(strings.ReplaceAll(fmt.Sprintf(traefikRedisLimit, store), "'", "`")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	launchBinary(t, testenv.Program(t, "traefik"), []string{"HOME=" + dir}, dir, "traefik", "--entrypoints.web.address="+listen,
+		"--providers.file.filename="+file, "--ping.manualrouting", "--ping.entrypoint=web", "--global.checknewversion=false", "--global.sendanonymoususage=false")
+	d := traefikDriver{"http://" + listen}
+	eventually(t, time.Minute, "Traefik", func() bool { return d.ask("", "hit", "ready") == "allow" })
+	return d
+}
+
+func (traefikDriver) libraries() []string { return []string{"Traefik"} }
+
+func (d traefikDriver) ask(_, operation, key string) string {
+	if operation != "hit" {
+		return "-"
+	}
+	request, _ := http.NewRequest("GET", d.url, nil)
+	request.Header.Set("Authorization", "Bearer "+strings.Repeat("t", 1200-len(key))+key)
+	response, err := (&http.Client{Timeout: time.Minute}).Do(request)
+	if err != nil {
+		return "error " + err.Error()
+	}
+	response.Body.Close()
+	switch response.StatusCode {
+	case http.StatusOK:
+		return "allow"
+	case http.StatusTooManyRequests:
+		return "deny"
+	}
+	return "error " + response.Status
+}

@@ -1,0 +1,64 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+	"strconv"
+
+	"limitd/fsm"
+	"limitd/internal/auth"
+	"limitd/internal/store/data"
+)
+
+// commandScan is SCAN for scripts. A connection's SCAN reads its own node's table instead.
+const commandScan = "scan"
+
+// maxScanCount bounds the keys that one step visits.
+const maxScanCount = 10_000
+
+func init() {
+	commands[commandScan] = &command{
+		since: fsm.VersionTxn, needs: auth.MayData, args: 1, readOnly: true, run: (*Round).scanKeys,
+		inScripts: func(args int) bool { return args >= 1 },
+	}
+}
+
+func (r *Round) scanKeys(c *Call, args [][]byte) Reply {
+	cursor, problem := data.ParseCursor(args[0])
+	if problem != "" {
+		return data.Error(problem)
+	}
+	options, problem := data.ParseScan(args[1:])
+	if problem != "" {
+		return data.Error(problem)
+	}
+	count := int(min(options.Count, maxScanCount))
+	keys, next := r.tab.Scan(c.NS, cursor, count, r.now)
+	written := r.tx.Written(c.NS)
+	for _, key := range written {
+		if place := r.tab.Cursor(c.NS, key); place >= cursor && (next == 0 || place < next) {
+			keys = append(keys, key)
+		}
+	}
+	work := 64 + count + len(written)
+	for _, key := range keys {
+		work += len(key) * (1 + len(options.Pattern)) / 256
+	}
+	if r.tx.AddWork(min(work, roundWork)); work > data.MaxMatchWork {
+		return data.Error("ERR the pattern is too long for this many keys; use a smaller COUNT")
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	found := data.Array()
+	for _, key := range slices.CompactFunc(keys, bytes.Equal) {
+		if !options.Matches(key) || !c.Body.user().MayUse(key) {
+			continue
+		}
+		probe := Call{NS: c.NS, Key: key}
+		probe.place(r.tab)
+		r.typeOf(&probe)
+		if probe.N != int64(data.None) && (options.Type == nil || data.Is(options.Type, TypeName(probe.N))) {
+			found.Items = append(found.Items, data.Bulk(key))
+		}
+	}
+	return data.Array(data.Bulk(strconv.FormatUint(next, 10)), found)
+}
