@@ -63,11 +63,14 @@ var goldens = []struct {
 	{"testdata/entry-v2.hex", append(slices.Clone(goldenEffects),
 		Effect{Op: OpSplice, NS: 1, Key: []byte("log"), Ident: []byte{7, 0}, Drop: 32, Cut: 300, State: []byte("abc"), Expiry: 1_700_000_000_000_000_001},
 		Effect{Op: OpSplice, Key: []byte("log"), Ident: []byte{1}, Cut: 16, Expiry: 1_700_000_001_000_000_000})},
-	{"testdata/entry-v3.hex", append(slices.Clone(goldenEffects),
-		cut("log", 0, 16, "", 1_700_000_001_000_000_000),
-		retime("\x02day", "abc", 1_700_000_001_000_000_000),
-		retime("\x01", "", 1_699_999_999_999_999_999))},
+	{"testdata/entry-v3.hex", goldenEffectsV3},
+	{"testdata/entry-v4.hex", append(slices.Clone(goldenEffectsV3), Effect{Op: OpMessage, NS: 2, Key: []byte("c"), State: []byte("hi")})},
 }
+
+var goldenEffectsV3 = append(slices.Clone(goldenEffects),
+	cut("log", 0, 16, "", 1_700_000_001_000_000_000),
+	retime("\x02day", "abc", 1_700_000_001_000_000_000),
+	retime("\x01", "", 1_699_999_999_999_999_999))
 
 // The files are what each version wrote: this limitd writes the same, and every later one must read it.
 func TestGoldenEntries(t *testing.T) {
