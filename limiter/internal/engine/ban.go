@@ -52,23 +52,27 @@ var shapesIdent = []byte{2}
 func (r *Round) shapesKey() txn.Key { return r.system.Key(banSpace, nil) }
 
 // banShapes returns the shapes that are in use. The result is shared.
-func (r *Round) banShapes() []banShape {
+func (r *Round) banShapes() []banShape { return r.shapeRecord().shapes }
+
+func (r *Round) shapeRecord() *shapeCache {
 	b, _, _ := r.system.Get(r.shapesKey(), shapesIdent)
 	if last := r.e.shapes.Load(); last != nil && bytes.Equal(last.record, b) {
-		return last.shapes
+		return last
 	}
 	read := &shapeCache{record: bytes.Clone(b)}
-	for in := (frameReader{b: b}); len(in.b) > 0; {
+	in := frameReader{b: b}
+	for read.changed = in.varint(); len(in.b) > 0; {
 		read.shapes = append(read.shapes, banShape{policy.Shape{Name: string(in.key()), Kind: in.byte(), Region: string(in.key()), Bits: in.byte()}, in.varint(), in.varint()})
 	}
 	r.e.shapes.Store(read)
-	return read.shapes
+	return read
 }
 
 // shapeCache is the last record of shapes that was decoded.
 type shapeCache struct {
-	record []byte
-	shapes []banShape
+	record  []byte
+	changed int64 // when a ban was last added or removed
+	shapes  []banShape
 }
 
 // countShape accounts for a ban whose expiry changes. 0 stands for no ban.
@@ -86,7 +90,7 @@ func (r *Round) countShape(c *Call, shape policy.Shape, before, after int64) err
 	if len(shapes) > maxBanShapes {
 		return fmt.Errorf("bans already use %d different attributes, types and lengths of ranges; remove some", maxBanShapes)
 	}
-	b, expiry := r.next[:0], r.now
+	b, expiry := appendVarints(r.next[:0], r.now), r.now
 	for _, s := range shapes {
 		b = appendVarints(append(appendString(append(appendString(b, s.Name), s.Kind), s.Region), s.Bits), s.permanent, s.until)
 		expiry = max(expiry, s.until, forever*min(1, s.permanent))
@@ -102,6 +106,11 @@ func banIdent(scope []byte, t *policy.Target) []byte {
 		ident, _ = t.Range.AppendBinary(ident)
 	}
 	return ident
+}
+
+// knownUnbanned reports whether the check's local pass found no ban, and none has been added since.
+func (r *Round) knownUnbanned(k *PolicyCheck, p *policy.Policy) bool {
+	return k.unbannedAt != 0 && k.planned == p && r.mayHave(banSpace) && r.shapeRecord().changed < k.unbannedAt
 }
 
 // findBans sets the ban of each item, and reports whether any has one.

@@ -38,7 +38,9 @@ func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
 		offset = e.f.State().Offset
 	}
 	r.e, r.leading = e, v.Leading
+	appliedAt := e.f.Time() // before the table, which may be replaced
 	r.beginReadOnly(e.f.Table(), v.Now, offset)
+	r.appliedAt = appliedAt
 	defer r.beginReadOnly(nil, 0, 0) // an idle reader must not keep a replaced table alive
 	i := 0
 	for ; i < len(calls); i++ {

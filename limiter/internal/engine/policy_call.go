@@ -22,8 +22,9 @@ type PolicyCheck struct {
 
 	Recorded bool // the call is denied, but has recorded a spent cost or a refund
 
-	planned *policy.Policy // what the items' plans were made for
-	planErr error
+	planned    *policy.Policy // what the items' plans were made for
+	unbannedAt int64          // under planned, no ban from before this time matches; 0: unknown
+	planErr    error
 }
 
 // Item is one set of attributes and its answer.

@@ -19,7 +19,7 @@ import (
 func (c *Call) plan(p *policy.Policy) error {
 	k := c.Body.Check
 	if k.planned != p && p != nil {
-		k.planned, k.planErr = p, nil
+		k.planned, k.planErr, k.unbannedAt = p, nil, 0
 		for i := 0; i < len(k.Items) && k.planErr == nil; i++ {
 			it := &k.Items[i]
 			noHold := !c.Peek && !it.Peek && it.Cost >= 0 && !c.Reserves()
@@ -105,8 +105,11 @@ func (r *Round) peekCheck(c *Call) {
 	if p == nil {
 		return
 	}
-	banned := r.findBans(p, k.Items)
+	banned := !r.knownUnbanned(k, p) && r.findBans(p, k.Items)
 	invalid := c.plan(p)
+	if k.unbannedAt = 0; !banned {
+		k.unbannedAt = r.appliedAt
+	}
 	if invalid != nil && !banned { // some gateways admit a call that fails
 		c.fail(Invalid, "ERR "+invalid.Error()+"; not charged")
 		return

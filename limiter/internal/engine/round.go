@@ -65,6 +65,9 @@ type policyState struct {
 
 	patience time.Duration // for a document that is being compiled; see Compiler
 
+	// In a local pass, the state is committed and has all decisions from before this time. Otherwise 0.
+	appliedAt int64
+
 	overrides, signals int    // added by this round
 	bans, grants       int    // likewise
 	banKey             []byte // memory for looking up bans
