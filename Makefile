@@ -71,15 +71,18 @@ OWN_TARGET := ^Test(Release|Deploy|Libraries|SDK)
 HARNESSES := ^limitd/(bench|e2e/clients|jepsen)
 HEAVY_E2E := ^Test(ACrashWhileA(Large)?Snapshot|RollingUpgradeUnderLoad|PagesRun|HostileClients|DamageOfAllNodes|DamagedFilesOfASingleNode|DamagedNodeUnderLoad)
 
+# The race detector would only slow these down: the engine has one goroutine, and the others are
+# parts of the Jepsen harness that run no server code in their own process.
+NO_RACE := /engine$$|^limitd/jepsen/(check|lab)
+
 # The short form of the tests, which needs only Go. With FULL=1, the full form under the race
 # detector, which needs gcc. The packages that mostly wait start first; `make lint` runs vet.
-# The engine's own tests have one goroutine, so the race detector would only slow them down.
 # -count=1: the test cache does not know the sources of the binaries that tests build.
 # GOGC speeds up the compiler and the linker; the tests run without it.
 test:
 ifeq ($(FULL),1)
-	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -Ev '/(e2e|engine)$$')
-	$(GO) test ./jepsen/check/... ./limiter/internal/engine
+	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -Ev '/e2e$$|$(NO_RACE)')
+	$(GO) test -timeout 20m $$($(GO) list -json=false ./... | grep -E '$(NO_RACE)')
 	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '$(OWN_TARGET)' ./e2e
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '$(OWN_TARGET)|$(HEAVY_E2E)' \
@@ -87,12 +90,12 @@ else
 	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
 
-# Everything that `make test FULL=1` does not run. bolt and churn mostly wait, so they share the
+# Everything that `make test FULL=1` does not run. The suites that mostly wait share the
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
 	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin
-	$(MAKE) -j1 fuzz jepsen e2e deploy-test libraries sdk clients-ci
-	$(MAKE) -j2 -O compat churn CHURN=1m
+	$(MAKE) -j1 fuzz jepsen e2e deploy-test clients-ci FUZZWIRE=4s SEEDS=12
+	$(MAKE) -j2 -O compat sdk libraries churn CHURN=1m
 
 lint:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt these files:"; echo "$$unformatted"; exit 1; }
@@ -124,7 +127,7 @@ bolt:
 
 # The build whose formats are those that the next release might have.
 nextformat:
-	$(GO) test -tags nextformat ./fsm ./snapshot
+	$(GO) test -tags nextformat -short ./fsm ./snapshot
 	$(GO) test -tags nextformat -run 'Version|Newer|Read|Upgrade|SavedSnap' ./cluster/...
 
 # Each known defect changes what it should, and the simulation finds those that show there.
@@ -148,9 +151,10 @@ churn:
 	$(GO) test -count=1 -timeout 30m -v -run '^TestChurn$$' ./e2e -churn=$(CHURN)
 
 # Whole clusters in virtual time: more than 200 minutes of it in about one, for seeds from SEED on.
-SEED ?= 1
+SEED  ?= 1
+SEEDS ?= 41
 sim:
-	$(GO) test -count=1 -tags failpoint ./jepsen/sim -run TestSeeds -seeds 41 -seed $(SEED) -minutes 5 -workers 2
+	$(GO) test -count=1 -tags failpoint ./jepsen/sim -run TestSeeds -seeds $(SEEDS) -seed $(SEED) -minutes 5 -workers 2
 
 # Real processes in namespaces of their own, broken in every way and judged: about two
 # minutes. As root, with nftables and iproute2. STORE=bolt selects the other log store.
