@@ -30,7 +30,7 @@ func TestOldEntriesAreNotDelivered(t *testing.T) {
 		publish := func(text string, at int64) { b.Publish(Channel, []byte("c"), []byte(text), at) }
 		b.Subscribe(early, Subscription{Channel, "c"})
 		publish("replayed", 10)
-		time.Sleep(30)
+		time.Sleep(30 * time.Nanosecond)
 		now.Store(130) // so it subscribed at 100
 		publish("replayed late", 99)
 		now.Store(200)
