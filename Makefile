@@ -127,7 +127,7 @@ bolt:
 
 # The build whose formats are those that the next release might have.
 nextformat:
-	$(GO) test -tags nextformat -short ./fsm ./snapshot
+	$(GO) test -tags nextformat ./fsm ./snapshot
 	$(GO) test -tags nextformat -run 'Version|Newer|Read|Upgrade|SavedSnap' ./cluster/...
 
 # Each known defect changes what it should, and the simulation finds those that show there.
