@@ -52,6 +52,8 @@ type VM struct {
 
 	patterns map[patternKey]matcher // compiled during this run
 
+	recent [16]lua.LValue // short ARGV of the last runs, which mostly repeat
+
 	args [][]byte // of a command
 	text []byte
 }
@@ -119,8 +121,8 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	vm.random.Seed(rand.Uint64(), 0)
 	vm.begin(steps)
 	defer vm.end()
-	vm.globals.RawSetString("KEYS", vm.stringList(L, keys))
-	vm.globals.RawSetString("ARGV", vm.stringList(L, args))
+	vm.globals.RawSetString("KEYS", vm.stringList(L, keys, nil))
+	vm.globals.RawSetString("ARGV", vm.stringList(L, args, vm.recent[:]))
 	clear(vm.patterns)
 	L.Push(L.NewFunction(func(L *lua.LState) int {
 		main := &lua.LFunction{Env: vm.globals, Proto: p.proto}
@@ -143,11 +145,19 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	return r
 }
 
-func (vm *VM) stringList(L *lua.LState, items [][]byte) *lua.LTable {
+// stringList makes a table of strings. It reuses those in recent, which saves two allocations each.
+func (vm *VM) stringList(L *lua.LState, items [][]byte, recent []lua.LValue) *lua.LTable {
 	t := L.CreateTable(len(items), 0)
-	for _, item := range items {
+	for i, item := range items {
 		vm.noteScan(len(item))
-		t.Append(lua.LString(item))
+		if i >= len(recent) || len(item) > 32 {
+			t.Append(lua.LString(item))
+			continue
+		}
+		if last, ok := recent[i].(lua.LString); !ok || string(last) != string(item) {
+			recent[i] = lua.LString(item)
+		}
+		t.Append(recent[i])
 	}
 	return t
 }
