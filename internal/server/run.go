@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 
 	"limitd/cluster"
@@ -76,28 +77,37 @@ func Run(ctx context.Context, o Options) error {
 	done := make(chan struct{})
 	defer close(done)
 	go s.reloadOn(hangups, done, o)
-	var gone removal
-	select {
-	case <-ctx.Done():
-	case sig := <-signals:
-		o.Log.Info("stopping; a second signal stops immediately", "signal", sig.String())
-	case gone = <-s.removed:
-		o.Log.Info("stopping after pending calls finish")
-	case err := <-s.failed:
-		return s.abandon(err)
-	}
+	return s.await(ctx, signals, s.stop)
+}
+
+// await calls stop when it is time, and waits for it. Only a second signal interrupts that, even
+// if the node was already stopping when the first came.
+func (s *server) await(ctx context.Context, signals <-chan os.Signal, stop func() error) error {
 	stopped := make(chan error, 1)
-	go func() { stopped <- s.stop() }()
-	select {
-	case err := <-stopped:
-		if err == nil {
-			err = s.end(gone)
+	begin := sync.OnceFunc(func() { go func() { stopped <- stop() }() })
+	var gone removal
+	signalled, cancelled, removed := false, ctx.Done(), s.removed
+	for {
+		select {
+		case <-cancelled:
+		case sig := <-signals:
+			if signalled {
+				return fmt.Errorf("shutdown interrupted by a signal (%v)", sig)
+			}
+			signalled = true
+			s.log.Info("stopping; a second signal stops immediately", "signal", sig.String())
+		case gone = <-removed:
+			s.log.Info("stopping after pending calls finish")
+		case err := <-s.failed:
+			return s.abandon(err)
+		case err := <-stopped:
+			if err == nil {
+				err = s.end(gone)
+			}
+			return err
 		}
-		return err
-	case err := <-s.failed:
-		return s.abandon(err)
-	case sig := <-signals:
-		return fmt.Errorf("shutdown interrupted by a signal (%v)", sig)
+		cancelled, removed = nil, nil
+		begin()
 	}
 }
 

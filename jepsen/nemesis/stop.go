@@ -35,14 +35,14 @@ var stops = []Nemesis{
 	}},
 }
 
-// stop ends a node in order. That it ends with code 0 is for the node to do.
+// stop ends a node in order. It must end with code 0, or with 3 if it may have been removed.
 func (e *Env) stop(id string) error {
 	n := e.Lab.Node(id)
 	if !n.Running() {
 		return nil
 	}
 	code, err := n.Stop(stopTime)
-	if err == nil && code != 0 {
+	if removed := code == 3 && !e.Roster.Votes(id); err == nil && code != 0 && !removed {
 		e.complain("%s ended with code %d after SIGTERM", id, code)
 	}
 	return err
