@@ -8,6 +8,7 @@ SOAK        ?= 2h
 SOAKDIR     ?= soak
 PREFIX      ?= /usr/local
 DIST        ?= dist
+PYTHON      ?= $(shell command -v python3-sdk || echo python3)
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -16,7 +17,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist darwin deploy-test libraries sdk envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist dist-python darwin deploy-test libraries sdk sdk-python-lint envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -35,8 +36,13 @@ install:
 	install -m 0755 bin/limitd "$(BINDIR)/limitd"
 
 # Archives, Linux packages and checksums for PLATFORMS, in DIST.
-dist:
+dist: dist-python
 	NFPM='$(NFPM)' RELEASE_BUILD='$(RELEASE_BUILD)' deploy/dist.sh "$(DIST)" $(PLATFORMS)
+
+# The wheel of sdk/python, in DIST.
+dist-python:
+	@if $(PYTHON) -c 'import hatchling, build.env' 2>/dev/null; then $(PYTHON) -m build --wheel --no-isolation --outdir "$(DIST)" sdk/python; \
+	else echo "skipped the Python wheel: $(PYTHON) needs the packages build and hatchling"; fi
 
 # Check that the binary compiles for macOS.
 darwin:
@@ -60,8 +66,13 @@ libraries:
 	$(GO) test -count=1 -timeout 20m -run '^TestLibraries' ./e2e
 
 # The scenarios of sdk/README.md on each client, installed outside the checkout.
-sdk:
+sdk: sdk-python-lint
 	$(GO) test -count=1 -timeout 20m -run '^TestSDK' ./e2e
+
+sdk-python-lint:
+	$(PYTHON) -m ruff check --no-cache --config sdk/python/pyproject.toml sdk/python e2e/sdk/python
+	$(PYTHON) -m ruff format --no-cache --config sdk/python/pyproject.toml --diff sdk/python/src e2e/sdk/python
+	$(PYTHON) -m mypy --cache-dir=/dev/null --config-file sdk/python/pyproject.toml --strict sdk/python/src
 
 # The tests of the built binary that other targets run.
 OWN_TARGET := ^Test(Release|Deploy|Libraries|SDK)

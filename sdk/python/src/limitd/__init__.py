@@ -1,0 +1,36 @@
+"""The Python client of limitd.
+
+    limits = limitd.Client("127.0.0.1:6381,127.0.0.1:6382,127.0.0.1:6383")
+    if limits.take("user:42", "100/min").allowed: ...
+
+The web adapters are in limitd.flask, limitd.django, limitd.fastapi and limitd.asgi.
+"""
+
+from ._async import AsyncClient, AsyncHold, AsyncPermit
+from ._call import Call, Decision
+from ._errors import Closed, Denied, Error, HoldLost, InvalidCall, ReplyError, Unavailable
+from ._fallback import ADMIT_ALL, LocalLimit
+from ._http import Refusal, refusal
+from ._sync import Client, Hold, Permit
+
+__all__ = [
+    "ADMIT_ALL",
+    "AsyncClient",
+    "AsyncHold",
+    "AsyncPermit",
+    "Call",
+    "Client",
+    "Closed",
+    "Decision",
+    "Denied",
+    "Error",
+    "Hold",
+    "HoldLost",
+    "InvalidCall",
+    "LocalLimit",
+    "Permit",
+    "Refusal",
+    "ReplyError",
+    "Unavailable",
+    "refusal",
+]

@@ -1,0 +1,147 @@
+"""Calls, their commands and their replies."""
+
+import math
+from collections.abc import Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Any, TypedDict
+
+from ._errors import Error, InvalidCall, InvalidKey
+
+# Beyond its own bounds for a request, a node closes the connection, which would look like an outage.
+MAX_BYTES = 60 << 10
+MAX_ATTRIBUTES = 64
+
+Attributes = Mapping[str, str | int]
+Command = list[str | int]
+
+
+class CallOptions(TypedDict, total=False):
+    """The optional fields of a Call."""
+
+    cost: int
+    max_wait: float
+    id: str
+    fallback_key: str
+
+
+@dataclass(frozen=True)
+class Call:
+    """What to charge: either a key and its limit, or a policy and its attributes."""
+
+    key: str = ""
+    limit: str = ""
+    _: KW_ONLY
+    policy: str = ""
+    attributes: Attributes | None = None
+    cost: int = 1
+    max_wait: float = 0
+    """Seconds to keep asking after a denial."""
+    id: str = ""
+    """The idempotency key, or the name of a hold; random by default. A call that repeats an ID is free."""
+    fallback_key: str = ""
+    """What a LocalLimit counts by. The default is the key, or the policy with all attributes."""
+
+
+@dataclass(frozen=True)
+class Decision:
+    """The answer to a call. It is true if the call is allowed. Times are in seconds."""
+
+    allowed: bool
+    limit: int
+    """-1 if no limit applies."""
+    remaining: int
+    retry_after: float = 0
+    """math.inf if no wait will admit the call."""
+    reset_after: float = 0
+    """The time until the whole limit is available."""
+    delay: float = 0
+    """Under a leaky limit, how long to wait before acting."""
+    reason: str = "ok"
+    """ok, exempt, degraded, fallback, rate, blocked, banned, quota, budget or overload."""
+    policy: str = ""
+    rule: str = ""
+    flags: tuple[str, ...] = ()
+    id: str = ""
+    _denied_at: int = field(default=0, repr=False, compare=False)  # cluster time of a policy's denial
+
+    def __bool__(self) -> bool:
+        return self.allowed
+
+
+def encode(value: str | int) -> bytes:
+    """JSON from an end user can hold lone surrogates, which strict UTF-8 refuses."""
+    return str(value).encode(errors="surrogatepass")
+
+
+def millis(seconds: float) -> str:
+    return f"{math.ceil(round(seconds * 1000, 3))}ms"
+
+
+def validate_cost(cost: int) -> None:
+    if isinstance(cost, bool) or not isinstance(cost, int) or not 0 <= cost < 1 << 63:
+        raise InvalidCall(f"the cost {cost!r} is not an integer from 0 to 2**63 - 1")
+
+
+def validate_attributes(attributes: Attributes) -> None:
+    for name, value in attributes.items():
+        if not isinstance(name, str) or "=" in name:
+            raise InvalidCall(f"the attribute name {name!r:.64} is not a string without =")
+        if not isinstance(value, str | int):
+            raise InvalidKey(f"the attribute {name!r:.64} is a {type(value).__name__}; pass a string or an integer")
+    if len(attributes) > MAX_ATTRIBUTES:
+        raise InvalidKey(f"a call has at most {MAX_ATTRIBUTES} attributes")
+
+
+def validate(call: Call) -> None:
+    if bool(call.limit) == bool(call.policy) or (call.key if call.policy else call.attributes):
+        raise InvalidCall("a call needs either a key and a limit, or a policy and its attributes")
+    # An empty key is usually a missing header, and would put all such callers on one counter.
+    if call.limit and not (call.key and isinstance(call.key, str)):
+        raise InvalidKey(f"the key {call.key!r:.64} is empty or not a string")
+    if not call.max_wait >= 0:
+        raise InvalidCall(f"max_wait is {call.max_wait}; pass 0 or more seconds")
+    validate_cost(call.cost)
+    validate_attributes(call.attributes or {})
+    if sum(len(encode(part)) for part in [*command(call), call.id]) > MAX_BYTES:
+        raise InvalidKey(f"a call has at most {MAX_BYTES} bytes")
+
+
+def pairs(attributes: Attributes | None) -> list[str]:
+    return [f"{name}={str(v).lower() if isinstance(v, bool) else v}" for name, v in sorted((attributes or {}).items())]
+
+
+def command(call: Call, ttl: float = 0) -> Command:
+    """The command without an idempotency key. With a ttl, it reserves a hold named call.id."""
+    if call.policy:
+        hold = ["HOLD", call.id, millis(ttl)] if ttl else []
+        return ["RL.CHECK", call.policy, *pairs(call.attributes), "COST", call.cost, *hold]
+    if ttl:
+        return ["RL.RESERVE", call.id, millis(ttl), 1, call.key, call.limit, "COST", call.cost]
+    return ["RL.TAKE", call.key, call.limit, "COST", call.cost]
+
+
+def parse_decision(call: Call, held: bool, reply: Any) -> Decision:
+    try:
+        if held and not call.policy:
+            admitted, _, retry, _, (limit, remaining, _, reset, delay, *_) = reply
+        else:
+            admitted, limit, remaining, retry, reset, delay = reply[:6]
+        allowed = admitted == 1
+        at, rule, reason, flags = reply[6:10] if call.policy else (0, b"", b"ok" if allowed else b"rate", [])
+        retry, reset, delay = (math.inf if ms < 0 else ms / 1000 for ms in (retry, reset, delay))
+        return Decision(
+            allowed=allowed,
+            limit=int(limit),
+            remaining=int(remaining),
+            retry_after=retry,
+            reset_after=reset,
+            delay=delay,
+            reason=reason.decode(),
+            policy=call.policy,
+            rule=rule.decode(),
+            flags=tuple(flag.decode() for flag in flags),
+            id=call.id,
+            _denied_at=0 if allowed or reason == b"degraded" else at,  # without a quorum, time may stand still
+        )
+    except (AttributeError, TypeError, ValueError):
+        raise Error(f"unexpected reply: {reply!r:.200}") from None

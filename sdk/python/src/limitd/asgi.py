@@ -1,0 +1,64 @@
+"""Rate limits for any ASGI application."""
+
+from collections.abc import Awaitable, Callable, MutableMapping
+from typing import Any, Unpack
+
+from . import _http
+from ._async import AsyncClient
+from ._guard import Guard, GuardOptions, Headers, Limit
+from ._sync import Client
+
+__all__ = ["RateLimitMiddleware", "ip_key", "remote_ip"]
+
+Scope = MutableMapping[str, Any]
+Message = MutableMapping[str, Any]
+Receive = Callable[[], Awaitable[Message]]
+Send = Callable[[Message], Awaitable[None]]
+App = Callable[[Scope, Receive, Send], Awaitable[None]]
+
+
+def remote_ip(scope: Scope, proxies: int = 0) -> str:
+    """The caller's address, behind that many trusted proxies. For a policy's attribute of type ip."""
+    forwarded = b",".join(value for name, value in scope["headers"] if name.lower() == b"x-forwarded-for")
+    peer, *_ = scope.get("client") or [None]
+    return _http.remote_ip(peer, forwarded.decode("latin-1"), proxies)
+
+
+def ip_key(scope: Scope, proxies: int = 0) -> str:
+    """remote_ip for use in a key: an IPv6 address becomes its /64."""
+    return _http.ip_key(remote_ip(scope, proxies))
+
+
+def _encode(headers: Headers) -> list[tuple[bytes, bytes]]:
+    return [(name.lower().encode(), value.encode()) for name, value in headers.items()]
+
+
+class RateLimitMiddleware:
+    """Limits HTTP requests and WebSocket handshakes.
+
+    limit applies to each address, or is a function from the scope to a Call, or to None for no limit.
+    """
+
+    def __init__(
+        self, app: App, client: Client | AsyncClient, limit: Limit[Scope], **options: Unpack[GuardOptions]
+    ) -> None:
+        self._app, self._guard = app, Guard(client, limit, ip_key, lambda _: "http", **options)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        result = await self._guard.enter_async(scope) if scope["type"] in ("http", "websocket") else {}
+        if not isinstance(result, _http.Refusal):
+
+            async def send_with_headers(message: Message) -> None:
+                if message["type"] == "http.response.start":
+                    own = list(message.get("headers", []))
+                    names = {name.lower() for name, _ in own}  # a route's own limit says more
+                    message = {**message, "headers": own + [h for h in _encode(result) if h[0] not in names]}
+                await send(message)
+
+            await self._app(scope, receive, send_with_headers)
+        elif scope["type"] == "websocket":
+            await send({"type": "websocket.close"})
+        else:
+            headers = _encode(result.headers | {"Content-Length": str(len(result.body))})
+            await send({"type": "http.response.start", "status": result.status, "headers": headers})
+            await send({"type": "http.response.body", "body": result.body})
