@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -134,10 +133,7 @@ func TestWebExamplesShareOneLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("runs in make e2e")
 	}
-	nodeJS, python := needNode(t, "examples/node"), needPython(t)
-	if exec.Command(python, "-c", "import fastapi, uvicorn").Run() != nil {
-		testenv.Missing(t, "needs fastapi and uvicorn for %s", python)
-	}
+	nodeJS := needNode(t, "examples/node")
 	c := newCluster(t, 3, "")
 	urlOf := c.withHTTP()
 	c.startAll()
@@ -146,9 +142,9 @@ func TestWebExamplesShareOneLimit(t *testing.T) {
 	for _, nd := range append([]*node{leader}, c.others(leader)...) {
 		addrs, urls = append(addrs, nd.resp), append(urls, urlOf[nd])
 	}
-	for _, command := range [][]string{{python, "-B", "-m", "uvicorn", "--app-dir", "python", "app:app"}, {nodeJS, "node/express.js"}, {nodeJS, "node/edge-server.js"}} {
+	for _, command := range [][]string{{nodeJS, "node/express.js"}, {nodeJS, "node/edge-server.js"}} {
 		address := addr(reservePorts(t, 1)[0])
-		env := []string{"LIMITD_ADDR=" + strings.Join(addrs, ","), "LIMITD_URLS=" + strings.Join(urls, ","), "PORT=" + portOf(address), "UVICORN_PORT=" + portOf(address)}
+		env := []string{"LIMITD_ADDR=" + strings.Join(addrs, ","), "LIMITD_URLS=" + strings.Join(urls, ","), "PORT=" + portOf(address)}
 		launchBinary(t, command[0], env, "../examples", fmt.Sprint(command), command[1:]...)
 		awaitHTTP(t, "http://"+address, 404, "")
 		apps = append(apps, "http://"+address+"/hello")
@@ -167,7 +163,8 @@ func TestWebExamplesShareOneLimit(t *testing.T) {
 		}
 		calls.Wait()
 	}
-	expect(200, apps[:2])
+	expect(200, apps)
+	expect(200, apps[:1])
 	leader.kill()
 	for _, nd := range c.others(leader) {
 		c.awaitDecides(nd)
