@@ -253,6 +253,9 @@ func (r *Round) lasting(expiry int64) string {
 	if expiry == forever {
 		return ", no expiry"
 	}
+	if day := int64(24 * time.Hour); (expiry-r.now)%day == 0 {
+		return fmt.Sprintf(", for %dd", (expiry-r.now)/day)
+	}
 	return ", for " + algo.FormatDuration(expiry-r.now)
 }
 
