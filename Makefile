@@ -70,8 +70,8 @@ sdk: sdk-python-lint
 	$(GO) test -count=1 -timeout 20m -run '^TestSDK' ./e2e
 
 sdk-python-lint:
-	$(PYTHON) -m ruff check --no-cache --config sdk/python/pyproject.toml sdk/python e2e/sdk/python
-	$(PYTHON) -m ruff format --no-cache --config sdk/python/pyproject.toml --diff sdk/python/src e2e/sdk/python
+	$(PYTHON) -m ruff check --no-cache --config sdk/python/pyproject.toml sdk/python e2e/sdk/python examples/python
+	$(PYTHON) -m ruff format --no-cache --config sdk/python/pyproject.toml --diff sdk/python/src e2e/sdk/python examples/python
 	$(PYTHON) -m mypy --cache-dir=/dev/null --config-file sdk/python/pyproject.toml --strict sdk/python/src
 
 # The tests of the built binary that other targets run.

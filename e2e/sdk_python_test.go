@@ -2,9 +2,15 @@ package e2e
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
+	"limitd/internal/testutil/testcert"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -23,14 +29,65 @@ func installWheel(t *testing.T, python string) string {
 	return dir
 }
 
+// runPython runs Python in dir, with further variables.
+func runPython(t *testing.T, python, dir string, env []string, args ...string) {
+	cmd := exec.CommandContext(t.Context(), python, args...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%s %q: %v\n%s", python, args, err, out)
+	}
+}
+
+// startTLSNode returns the variables for test_client.py.
+func startTLSNode(t *testing.T) []string {
+	dir, ports := t.TempDir(), reservePorts(t, 2)
+	ca := testcert.NewCA(dir, "ca")
+	ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
+	config := file(t, "c.toml", "requirepass='s3cret2'\n[[user]]\nname='app'\npassword='s3cret1'\ncommands=['limit']\nkeys=['app:*']\npolicies=['*']\n")
+	policy := file(t, "p.toml", `policy.login.rule = [{ name = "guesses", by = "user", limits = "log:2/1h", charge = "failure" }]`)
+	env := []string{"LIMITD_CONFIG=" + config, "LIMITD_TLS_CERT=node.crt", "LIMITD_TLS_KEY=node.key"}
+	launchBinary(t, tools.limitd, env, dir, "n1", "serve", "--node", "n1", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]))
+	eventually(t, time.Minute, "the policy is applied", func() bool {
+		_, _, code := limitd(t, "policy", "apply", policy, "--addr", "rediss://default:s3cret2@"+addr(ports[0]), "--cacert", ca.CertFile)
+		return code == 0
+	})
+	return []string{"NODE_DIR=" + dir, "NODE_ADDR=" + addr(ports[0])}
+}
+
+// The wheel runs on a current redis-py, and on Debian's, which is the oldest that it supports.
 func TestSDKPython(t *testing.T) {
 	t.Parallel()
-	python := testenv.Program(t, "python3-sdk")
-	dir := installWheel(t, python)
-	for _, mode := range []string{"sync", "asyncio"} {
-		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			runScenarios(t, dir, python, "driver.py", mode)
+	current, debian := testenv.Program(t, "python3-sdk"), needPython(t)
+	if exec.Command(debian, "-c", "import flask, starlette, uvicorn").Run() != nil {
+		testenv.Missing(t, "needs flask, starlette and uvicorn for %s", debian)
+	}
+	dir := installWheel(t, current)
+	var running sync.WaitGroup // they mostly wait, so -parallel need not limit them
+	defer running.Wait()
+	start := func(name string, test func(*testing.T)) { running.Go(func() { t.Run(name, test) }) }
+
+	for name, python := range map[string]string{"current": current, "debian": debian} {
+		for _, mode := range []string{"sync", "asyncio"} {
+			start(name+"-"+mode, func(t *testing.T) { runScenarios(t, dir, python, "driver.py", mode) })
+		}
+		start(name+"-client", func(t *testing.T) {
+			runPython(t, python, dir, startTLSNode(t), "-m", "unittest", "test_client")
 		})
 	}
+	start("core", func(t *testing.T) { runPython(t, current, dir, nil, "-m", "unittest", "test_core") })
+	start("web", func(t *testing.T) {
+		nd := startPatientCluster(t, 1).leader()
+		policy := `policy.api.rule = [{ name = "minute", by = "user", limits = "100/min" }]`
+		if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
+			t.Fatal(err)
+		}
+		checkout, _ := filepath.Abs("..")
+		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp, "CHECKOUT=" + checkout}, "-m", "unittest", "test_web")
+	})
+	start("silent-leader", func(t *testing.T) {
+		c := startCluster(t, 3)
+		leader := c.leader()
+		addrs := []string{c.others(leader)[0].resp, c.others(leader)[1].resp, leader.resp}
+		runPython(t, current, dir, nil, "silent_leader.py", strings.Join(addrs, ","), strconv.Itoa(leader.pid()))
+	})
 }

@@ -177,8 +177,9 @@ class AsyncClient:
         if view := self._views.get((os.getpid(), asyncio.get_running_loop())):
             cluster, io = view
             cluster.close()
-            if io.tasks:  # a permit's task may sleep for longer, and ends when it wakes
-                await asyncio.wait(io.tasks, timeout=self._settings.attempt_timeout)
+            deadline = io.now() + self._settings.attempt_timeout  # a permit's task may sleep for longer
+            while io.tasks and io.now() < deadline:
+                await asyncio.wait(io.tasks, timeout=deadline - io.now())
 
     async def __aenter__(self) -> Self:
         return self

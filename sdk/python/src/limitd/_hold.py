@@ -85,15 +85,19 @@ class HoldState:
             await done.wait(0 if lost else cluster.settings.fallback_timeout if fallback else math.inf)
         finally:
             waiting = False
-        if failures and not ((fallback or lost) and isinstance(failures[0], Unavailable)):
+        if failures and not isinstance(failures[0], Unavailable):
+            self._settlement = None  # it was refused, so the caller may correct it
             raise failures[0]
+        if failures and not (fallback or lost):
+            raise failures[0]
+        if failures:
+            cluster.log(failures[0])
         self._settled = not failures
 
     async def exit(self, failed: bool) -> None:
         """End a with block. What was reported has been spent, even if the block then raises."""
         try:
-            if not self._settlement:
-                await self.settle(commit=not failed or bool(self.reported))
+            await self.settle(commit=not failed or bool(self.reported))
         except Error as error:
             if not failed:
                 raise

@@ -1,0 +1,137 @@
+"""Tests of both clients on a node with TLS and a user. The Go test starts it, in $NODE_DIR at $NODE_ADDR."""
+
+import asyncio
+import os
+import secrets
+import ssl
+import unittest
+import warnings
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import limitd
+
+ADDR = os.environ["NODE_ADDR"]
+LIMIT = "log:100/1h"
+TLS = ssl.create_default_context(cafile=os.environ["NODE_DIR"] + "/ca.crt")
+LOGIN: dict[str, Any] = {"username": "app", "password": "s3cret1", "tls": TLS, "timeout": 50}
+
+
+class Clients(unittest.TestCase):
+    def setUp(self) -> None:
+        self.key = "app:" + secrets.token_hex(8)
+        self.limits = self.enterContext(limitd.Client(ADDR, pool_size=4, **LOGIN))
+
+    def left(self) -> int:
+        return self.limits.take(self.key, LIMIT, cost=101).remaining
+
+    def test_refusals_are_errors_with_codes(self) -> None:
+        def take(addr: str, key: str, options: dict[str, Any]) -> None:
+            with limitd.Client(addr, **options) as limits:
+                limits.take(key, LIMIT)
+
+        def take_async(addr: str, key: str, options: dict[str, Any]) -> None:
+            async def call() -> None:
+                async with limitd.AsyncClient(addr, **options) as limits:
+                    await limits.take(key, LIMIT)
+
+            asyncio.run(call())
+
+        fails_open = LOGIN | {"fallback": limitd.ADMIT_ALL, "fallback_timeout": 50}
+        for call in take, take_async:
+            with self.assertRaisesRegex(limitd.ReplyError, "^(WRONGPASS|NOAUTH) "):
+                call(ADDR, self.key, fails_open | {"password": "wrong"})
+            with self.assertRaisesRegex(limitd.ReplyError, "^NOAUTH "):
+                call(ADDR, self.key, fails_open | {"username": None, "password": None})
+            with self.assertRaisesRegex(limitd.ReplyError, "^NOPERM "):
+                call(ADDR, "other", fails_open)
+            for addr, tls in (
+                (ADDR, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)),
+                (ADDR.replace("127.0.0.1", "localhost"), TLS),
+            ):
+                with self.assertRaises(limitd.Unavailable) as caught:
+                    call(addr, self.key, LOGIN | {"tls": tls, "timeout": 0.3})
+                self.assertFalse(caught.exception.in_doubt)
+        self.assertEqual(self.left(), 100)
+
+    def test_threads_count_exactly(self) -> None:
+        with ThreadPoolExecutor(16) as threads:
+            decisions = list(threads.map(lambda _: self.limits.take(self.key, LIMIT), range(150)))
+        self.assertEqual(sorted(d.remaining for d in decisions if d), list(range(100)))
+
+    def test_tasks_count_exactly_in_each_loop(self) -> None:
+        limits = limitd.AsyncClient(ADDR, pool_size=4, **LOGIN)
+
+        async def burst() -> list[limitd.Decision]:
+            return await asyncio.gather(*(limits.take(self.key, LIMIT) for _ in range(75)))
+
+        with warnings.catch_warnings(action="ignore", category=ResourceWarning):
+            decisions = asyncio.run(burst()) + asyncio.run(burst())
+        self.assertEqual(sorted(d.remaining for d in decisions if d), list(range(100)))
+
+    def test_forked_children_get_their_own_replies(self) -> None:
+        tasks = limitd.AsyncClient(ADDR, **LOGIN)
+        self.enterContext(warnings.catch_warnings(action="ignore", category=ResourceWarning))  # of ended loops
+
+        async def count_down(limit: int) -> bool:
+            call, left = (f"{self.key}:{limit}", f"log:{limit}/1h"), []
+            for _ in range(15):
+                left += [self.limits.take(*call).remaining, (await tasks.take(*call)).remaining]
+            return left == list(range(limit - 1, limit - 31, -1))
+
+        def own_replies(limit: int) -> bool:
+            return asyncio.run(count_down(limit))
+
+        self.assertTrue(own_replies(100))
+        children = []
+        for limit in 200, 300:
+            with warnings.catch_warnings(action="ignore", category=DeprecationWarning):  # of a fork with threads
+                children.append(os.fork())
+            if children[-1] == 0:
+                ok = False
+                try:
+                    ok = own_replies(limit)
+                    self.limits.close()
+                finally:
+                    os._exit(0 if ok else 1)
+        self.assertTrue(own_replies(400))
+        self.assertEqual([os.waitpid(child, 0)[1] for child in children], [0, 0])
+        self.assertTrue(own_replies(500))
+
+    def test_a_report_outlasts_an_exception(self) -> None:
+        with self.assertRaises(KeyError), self.limits.reserve(self.key, LIMIT, cost=60) as hold:
+            hold.report(25)
+            raise KeyError
+        self.assertEqual(self.left(), 75)
+        self.assertRaises(limitd.InvalidCall, hold.report, 1)
+
+    def test_only_failures_count_under_a_login_policy(self) -> None:
+        for ok in True, True, True, False, False:
+            with self.limits.reserve(policy="login", attributes={"user": self.key}) as hold:
+                hold.report(ok=ok)
+        self.assertRaises(limitd.Denied, self.limits.reserve, policy="login", attributes={"user": self.key})
+
+    def test_a_cancelled_task_releases_its_hold(self) -> None:
+        async def scenario() -> None:
+            held = asyncio.Event()
+
+            async def work() -> None:
+                async with limits.acquire(self.key, LIMIT, cost=60, ttl=600):
+                    held.set()
+                    await asyncio.Future()
+
+            async with limitd.AsyncClient(ADDR, **LOGIN) as limits:
+                task = asyncio.create_task(work())
+                await held.wait()
+                self.assertEqual(self.left(), 40)
+                task.cancel()
+                await asyncio.wait([task])
+                self.assertTrue(task.cancelled())
+
+        asyncio.run(scenario())
+        self.assertEqual(self.left(), 100)
+
+    def test_a_closed_client_does_not_fall_back(self) -> None:
+        limits = limitd.Client(ADDR, fallback=limitd.ADMIT_ALL, **LOGIN)
+        limits.close()
+        self.assertRaises(limitd.Closed, limits.take, self.key, LIMIT)

@@ -1,0 +1,209 @@
+"""Tests of the core, on a scripted cluster and a clock that only waiting moves."""
+
+import math
+import unittest
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+import limitd
+from limitd import Call, _admit, _cluster, _fallback, _hold, _http
+from limitd._errors import NetworkError
+from limitd._io import PENDING
+from limitd._settings import Settings
+from limitd._sync import run
+
+CALL = Call("k", "10/s")
+ALLOWED = [1, 10, 9, 0, 100, 0]
+
+
+class Event:
+    def __init__(self, io: "ScriptedIO") -> None:
+        self.io, self.flag = io, False
+
+    def set(self) -> None:
+        self.flag = True
+
+    def is_set(self) -> bool:
+        return self.flag
+
+    async def wait(self, timeout: float) -> bool:
+        while self.io.jobs:
+            run(self.io.jobs.pop())
+        if not self.flag:
+            self.io.time += timeout
+        return self.flag
+
+
+class ScriptedIO:
+    """Also serves as every connection. It runs the jobs that a call waits for, and drops the others."""
+
+    def __init__(self, reply: Callable[[list[Any]], Any], **options: Any) -> None:
+        self.time, self.reply, self.sent, self.jobs = 0.0, reply, [], []
+        self.cluster = _cluster.Cluster(Settings([("a", 1), ("b", 1)], **options), self)
+
+    def take(self, call: Call = CALL) -> limitd.Decision:
+        return run(_admit.admit(self.cluster, call))[0]
+
+    def now(self) -> float:
+        return self.time
+
+    def event(self) -> Event:
+        return Event(self)
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        if work.__name__ in ("_connect", "send"):
+            self.jobs.append(work)
+        else:
+            work.close()
+
+    async def connect(self, host: str, port: int) -> "ScriptedIO":
+        return self
+
+    async def send(self, command: list[Any]) -> None:
+        self.sent.append(command)
+
+    async def receive(self, timeout: float) -> Any:
+        reply = self.reply(self.sent[-1])
+        if isinstance(reply, Exception):
+            raise reply
+        if reply is PENDING:
+            self.time += timeout
+        return reply
+
+    def close(self) -> None:
+        pass
+
+
+class Waiting(unittest.TestCase):
+    def test_jitter_and_backoff_fill_their_bounds(self) -> None:
+        for draw, bound in [
+            (lambda: _admit.jitter(0, 60), 0.005),
+            (lambda: _admit.jitter(3, 60), 0.04),
+            (lambda: _admit.jitter(10_000, math.inf), 1.28),
+            (lambda: _admit.jitter(8, 0.1), 0.05),
+            (lambda: _cluster.backoff(0), 0.025),
+            (lambda: _cluster.backoff(10_000), 0.4),
+        ]:
+            draws = [draw() for _ in range(1000)]
+            self.assertTrue(0 <= min(draws) < bound * 0.1 and bound * 0.9 < max(draws) <= bound, bound)
+
+    def test_waiters_spread_out_and_keep_max_wait(self) -> None:
+        ends = set()
+        for _ in range(20):
+            io = ScriptedIO(lambda _: [0, 10, 0, 1000, 1000, 0])
+            self.assertFalse(io.take(Call("k", "1/s", max_wait=3.5)))
+            self.assertEqual(len(io.sent), 4)
+            self.assertTrue(3 < io.time <= 3.035, io.time)
+            ends.add(io.time)
+        self.assertEqual(len(ends), 20)
+
+    def test_a_recorded_denial_ends_the_wait(self) -> None:
+        io = ScriptedIO(lambda _: [0, 10, 0, 9000, 9000, 0, 1234, b"r", b"rate", []])
+        self.assertFalse(io.take(Call(policy="p", max_wait=60)))
+        self.assertEqual(len(io.sent), 2)
+        self.assertLessEqual(io.time, 0.01)
+
+
+class Failures(unittest.TestCase):
+    def test_retries_keep_the_id_and_the_timeout(self) -> None:
+        for reply, in_doubt in [
+            (PENDING, True),
+            (NetworkError("reset"), True),
+            (limitd.ReplyError("INDOUBT", ""), True),
+            (limitd.ReplyError("CLUSTERDOWN", ""), False),
+        ]:
+            io = ScriptedIO(lambda _, reply=reply: reply)
+            with self.assertRaises(limitd.Unavailable) as caught:
+                io.take()
+            self.assertEqual(caught.exception.in_doubt, in_doubt)
+            self.assertAlmostEqual(io.time, 5)
+            self.assertTrue(3 <= len(io.sent) < 200)
+            self.assertEqual(io.sent, io.sent[:1] * len(io.sent))
+            self.assertIn("ID", io.sent[0])
+
+    def test_a_fallback_waits_200_ms_and_logs_once_in_10_s(self) -> None:
+        io = ScriptedIO(lambda _: PENDING, fallback=limitd.ADMIT_ALL)
+        with self.assertLogs("limitd") as logs:
+            for calls in range(1, 76):
+                self.assertEqual(io.take().reason, "fallback")
+                self.assertAlmostEqual(io.time, calls * 0.2)
+        self.assertEqual(len(logs.output), 2)
+
+    def test_a_fallback_covers_oom_but_no_refusal(self) -> None:
+        with self.assertLogs("limitd"):
+            self.assertTrue(ScriptedIO(lambda _: limitd.ReplyError("OOM", ""), fallback=limitd.ADMIT_ALL).take())
+        for reply in limitd.ReplyError("NOPERM", ""), b"OK", [1], None:
+            with self.assertRaises(limitd.Error):
+                ScriptedIO(lambda _, reply=reply: reply, fallback=limitd.ADMIT_ALL).take()
+
+    def test_only_the_first_try_shortens_a_crowded_id(self) -> None:
+        replies = iter([NetworkError("reset"), ALLOWED, ALLOWED])
+        io = ScriptedIO(lambda _: next(replies))
+        info = dict(user_ids=5, max_ids=10, feature_level=3, request_timeout_ms=1000, id_ttl_ms=60000, max_hold_ms=9000)
+        io.cluster._note_ids({name: str(n) for name, n in info.items()})
+        io.take()
+        io.take(Call("k", "10/s", id="mine"))
+        self.assertEqual(io.sent[0], [*io.sent[1], "IDTTL", "7000ms"])
+        self.assertEqual(io.sent[2][-2:], ["ID", "mine"])
+
+    def test_an_unanswered_commit_is_not_replaced_by_a_cancel(self) -> None:
+        io = ScriptedIO(lambda _: PENDING)
+        hold = limitd.Hold(_hold.HoldState(lambda: io.cluster, limitd.Decision(True, 1, 0, id="h"), 60))
+        hold.report(7)
+        self.assertRaises(limitd.Unavailable, hold.commit)
+        io.reply = lambda _: 1
+        hold.cancel()
+        self.assertEqual(io.sent[-1], ["RL.COMMIT", "h", "COST", "7"])
+
+    def test_a_refused_commit_can_be_corrected(self) -> None:
+        io = ScriptedIO(lambda command: limitd.ReplyError("ERR", "") if "typo=7" in command else 1)
+        decision = limitd.Decision(True, 1, 0, policy="p", id="h")
+        with limitd.Hold(_hold.HoldState(lambda: io.cluster, decision, 60)) as hold:
+            hold.report(costs={"typo": 7})
+            self.assertRaises(limitd.ReplyError, hold.commit)
+            hold.report(costs={"tokens": 7})
+        self.assertEqual(io.sent[1:], [["RL.COMMIT", "h", "tokens=7"]])
+
+    def test_bad_input_is_not_sent(self) -> None:
+        io = ScriptedIO(lambda _: ALLOWED, fallback=limitd.ADMIT_ALL)
+        for call in [
+            Call("k"),
+            Call("k", "1/s", policy="p"),
+            Call("k", "1/s", attributes={"a": "b"}),
+            Call(None, "1/s"),
+            Call("é" * 31_000, "1/s"),
+            Call("k", "1/s", cost=1.5),
+            Call("k", "1/s", max_wait=math.nan),
+            Call(policy="p", attributes={"user": None}),
+            Call(policy="p", attributes={"a=b": "c"}),
+            Call(policy="p", attributes={f"a{i}": i for i in range(65)}),
+        ]:
+            self.assertRaises(limitd.InvalidCall, io.take, call)
+        self.assertEqual(io.sent, [])
+        for addrs in "", [], "host", "redis://u:secret@host:1", "host:0", "host:65536", "::1:6381":
+            self.assertRaises(ValueError, limitd.Client, addrs)
+        for options in {"timeout": 0}, {"timeout": math.nan}, {"pool_size": 0}, {"tls": True}, {"fallback": "open"}:
+            self.assertRaises((ValueError, TypeError), limitd.Client, "[::1]:6381", **options)
+
+
+class LocalLimit(unittest.TestCase):
+    def test_refills(self) -> None:
+        local = limitd.LocalLimit(2, 60)
+        self.assertEqual([local.decide(CALL, 0).retry_after for _ in range(3)], [0, 0, 30])
+        self.assertEqual([local.decide(CALL, now).allowed for now in (29, 30, 30)], [False, True, False])
+        self.assertEqual(local.decide(Call("k", "1/s", cost=3), 1000).retry_after, math.inf)
+
+    def test_further_keys_share_a_bucket_and_evict_no_live_one(self) -> None:
+        local, most = limitd.LocalLimit(1, 60), _fallback.MAX_KEYS
+        allowed = sum(local.decide(Call(str(i), "1/s"), 0).allowed for i in range(most + 100))
+        self.assertEqual((allowed, len(local._buckets)), (most + 1, most + 1))
+        self.assertFalse(local.decide(Call("0", "1/s"), 1))
+        self.assertTrue(all(local.decide(Call(f"new{i}", "1/s"), 60) for i in range(100)))
+        self.assertLessEqual(len(local._buckets), most + 1)
+
+
+class Headers(unittest.TestCase):
+    def test_reset_is_the_time_until_the_next_unit(self) -> None:
+        decision = limitd.Decision(True, 5, 2, reset_after=36)
+        for limit, want in ("5/min", 12), ("token: 5 per 1m, burst=5", 12), ("10/1m60s", 12), ("log:5/min", 36):
+            self.assertEqual(_http.until_more(decision, _http.refill_interval(limit)), want, limit)
