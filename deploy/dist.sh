@@ -43,4 +43,4 @@ done
 sha256=sha256sum
 command -v $sha256 >/dev/null || sha256='shasum -a 256'
 cd "$dist"
-$sha256 "limitd_${version}"_* >SHA256SUMS
+$sha256 limitd[_-]"$version"[_.-]* >SHA256SUMS # with the SDKs, if they were built

@@ -22,7 +22,15 @@ func installWheel(t *testing.T, python string) string {
 	if len(wheels) != 1 {
 		t.Fatalf("make dist-python wrote %q", wheels)
 	}
+	_, version, _ := strings.Cut(filepath.Base(wheels[0]), "-")
+	if version, _, _ = strings.Cut(version, "-"); !strings.Contains(readText(t, "../cmd/limitd/version.go"), strconv.Quote(version)) {
+		t.Errorf("the wheel has the version %s, and the server another", version)
+	}
+	if out := toolOutput(t, "..", "make", "dist-python", "DIST="+dist, "PYTHON=false"); !strings.Contains(out, "skipped the Python wheel") {
+		t.Errorf("without Python, make dist-python printed %q", out)
+	}
 	toolOutput(t, dir, python, "-m", "pip", "install", "--no-index", "--no-deps", "--target", dir, wheels[0])
+	readText(t, filepath.Join(dir, "limitd", "py.typed"))
 	if err := os.CopyFS(dir, os.DirFS("sdk/python")); err != nil {
 		t.Fatal(err)
 	}
@@ -66,10 +74,8 @@ func TestSDKPython(t *testing.T) {
 	defer running.Wait()
 	start := func(name string, test func(*testing.T)) { running.Go(func() { t.Run(name, test) }) }
 
-	for name, python := range map[string]string{"current": current, "debian": debian} {
-		for _, mode := range []string{"sync", "asyncio"} {
-			start(name+"-"+mode, func(t *testing.T) { runScenarios(t, dir, python, "driver.py", mode) })
-		}
+	pythons := map[string]string{"current": current, "debian": debian}
+	for name, python := range pythons {
 		start(name+"-client", func(t *testing.T) {
 			runPython(t, python, dir, startTLSNode(t), "-m", "unittest", "test_client")
 		})
@@ -90,4 +96,11 @@ func TestSDKPython(t *testing.T) {
 		addrs := []string{c.others(leader)[0].resp, c.others(leader)[1].resp, leader.resp}
 		runPython(t, current, dir, nil, "silent_leader.py", strings.Join(addrs, ","), strconv.Itoa(leader.pid()))
 	})
+
+	running.Wait() // the scenarios' permits expire if the processors are too busy
+	for name, python := range pythons {
+		for _, mode := range []string{"sync", "asyncio"} {
+			start(name+"-"+mode, func(t *testing.T) { runScenarios(t, dir, python, "driver.py", mode) })
+		}
+	}
 }
