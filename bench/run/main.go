@@ -302,6 +302,7 @@ func (e *env) measure(ctx context.Context, chosen []row, file string) error {
 		if part := readProcessors().stolen(before); part >= stolenMuch {
 			res.note("CPU steal time: %.1f%%", 100*part)
 		}
+		res.row = r.name
 		res.print(os.Stdout)
 		fmt.Printf("  row %s took %.0f s\n", r.name, time.Since(began).Seconds())
 		results = append(results, res)

@@ -11,6 +11,7 @@ import (
 
 // result is one row of the report: samples, and the bound that they must keep.
 type result struct {
+	row     string // the name in -rows
 	name    string
 	unit    string
 	bound   float64

@@ -11,19 +11,31 @@ import (
 	"strings"
 )
 
+// mainRows open the page: they are what a user asks first.
+var mainRows = strings.Fields(`connections-1 connections-10 connections-50 async-1 async-10 async-50 async-follower async-script
+	admitted denied failover failover-silent`)
+
+const targetColumns = "| row | limitd | against | figure (spread) | required | |\n|---|---|---|---|---|---|\n"
+
 // writeResults writes what was measured as a page, and its plots beside it.
 func (e *env) writeResults(file string, results []*result) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\nAn unnamed baseline is the GCRA script on Redis without persistence.\n\n%s\n", invocation(), e.where())
-	fmt.Fprintf(&b, "\n| row | limitd | against | figure (spread) | required | |\n|---|---|---|---|---|---|\n")
+	fmt.Fprint(&b, "\n## Main rows\n\n", targetColumns)
+	for _, row := range mainRows {
+		if i := slices.IndexFunc(results, func(r *result) bool { return r.row == row }); i >= 0 {
+			fmt.Fprintln(&b, results[i].markdown())
+		}
+	}
+	fmt.Fprint(&b, "\n## Further rows with a target\n\n", targetColumns)
 	for _, r := range results {
-		if !r.free {
+		if !r.free && !slices.Contains(mainRows, r.row) {
 			fmt.Fprintln(&b, r.markdown())
 		}
 	}
 	fmt.Fprintf(&b, "\n## Rows without a target\n\n| row | limitd | against | figure (spread) |\n|---|---|---|---|\n")
 	for _, r := range results {
-		if r.free && r.plot == "" {
+		if r.free && r.plot == "" && !slices.Contains(mainRows, r.row) {
 			fmt.Fprintln(&b, r.markdown())
 		}
 	}

@@ -14,7 +14,7 @@ func TestResultsPage(t *testing.T) {
 	kept := &result{name: "kept", unit: "calls/s", ratio: true, bound: 2, stretch: 2.5}
 	kept.add(285102, 100000)
 	kept.add(250000, 100000)
-	missed := &result{name: "missed", unit: "ms", bound: 5}
+	missed := &result{row: "failover", name: "missed", unit: "ms", bound: 5}
 	missed.add(7)
 	missed.note("why")
 	free := &result{name: "free", unit: "calls/s", free: true, digits: -1}
@@ -31,7 +31,7 @@ func TestResultsPage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"| kept | 267,551 calls/s | 100,000 calls/s | **2.68 ×** (2.50 to 2.85) | at least 2 (stretch 2.5) | pass, stretch too |",
-		"| missed |  |  | **7.00 ms** (one run) | at most 5 | **missed** |",
+		"| missed |  |  | **7.00 ms** (one run) | at most 5 | **missed** |\n\n## Further rows",
 		"| free |  |  | **1234 calls/s** (one run) |",
 		"![a plot](p.svg)", "missed:\n\n- why",
 	} {
@@ -76,6 +76,9 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 	}
 	if _, err := choose("smok"); err == nil {
 		t.Error("a row that does not exist is chosen")
+	}
+	if _, err := choose(strings.Join(mainRows, ",")); err != nil {
+		t.Error(err)
 	}
 	seen := map[string]bool{}
 	for _, r := range rows {
