@@ -72,6 +72,12 @@ func (c *Client) logError(r *http.Request, err error) {
 	}
 }
 
+// ByIP describes requests for [Client.Middleware] so that each address has a limit of its own. The
+// key is name, a colon and the [IPKey] behind that many proxies.
+func ByIP(name, limit string, proxies int) func(*http.Request) Request {
+	return func(r *http.Request) Request { return Request{Key: name + ":" + IPKey(r, proxies), Limit: limit} }
+}
+
 func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler, w http.ResponseWriter, r *http.Request) {
 	ctx := r.Context()
 	failsOpen := o.FailOpen && request.Fallback == nil

@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -25,16 +26,26 @@ import (
 
 var deployHosts = []string{"n1.limitd.test", "n2.limitd.test", "n3.limitd.test"}
 
-// TestDeployPage runs every command of docs/deploy.md, unchanged and in order.
+// TestDeployPage runs every command of the production pages, unchanged and in order.
 func TestDeployPage(t *testing.T) {
 	t.Parallel()
 	d := newDeployment(t)
 	d.section("Create the configuration")
 	d.section("Start the cluster")
+	d.section("Connect an application")
+	d.machine("gw.limitd.test")
+	d.section("Put a gateway in front")
+	for _, want := range []string{`--user app RL.TAKE .*\n1\n100\n99\n`, `(HTTP/1.1 502 .*\n){5}HTTP/1.1 429 `} {
+		if !regexp.MustCompile(want).MatchString(d.bash.out.String()) {
+			t.Errorf("the output lacks %s", want)
+		}
+	}
 	d.shell("cp -r etc old")
 	d.password.Store(d.file("etc/passwords"))
 	load := d.startLoad("maintenance")
 
+	load.progress()
+	d.section("Restart and stop")
 	load.progress()
 	d.section("Rotate the cluster secret")
 	load.progress()
@@ -49,7 +60,15 @@ func TestDeployPage(t *testing.T) {
 
 	d.shell("until limitd cluster transfer n3; do sleep 1; done; ssh root@n3.limitd.test systemctl kill -s KILL limitd")
 	d.machine(deployHosts[2])
-	d.section("Replace a machine")
+	d.section("Replace a node")
+	load.progress()
+	d.machine("n4.limitd.test")
+	d.section("Add a node")
+	load.progress()
+	d.section("Remove a node")
+	d.shell("test $(limitd cluster nodes --json | grep -c raft_id) = 3")
+	d.section("Correct the date")
+	d.section("Log stores")
 	load.progress()
 	total := load.stop()
 	d.wantUsed("maintenance", total, total)
@@ -115,12 +134,12 @@ func (d *deployment) checkCredentials() {
 			}
 		}
 	}
-	outsider := d.add("n4.limitd.test")
+	outsider := d.add("n5.limitd.test")
 	for flags, want := range map[string]string{
 		"--peer-insecure": "peer TLS is required",
 		"--cluster-secret-file " + d.hub.dir + "/old/cluster.secret": "does not match the cluster secret",
 	} {
-		p := outsider.serve("--advertise n4.limitd.test --peers " + strings.Join(deployHosts, ",") + " " + flags)
+		p := outsider.serve("--advertise n5.limitd.test --peers " + strings.Join(deployHosts, ",") + " " + flags)
 		p.awaitLog(want)
 		p.kill()
 	}
@@ -138,14 +157,20 @@ type deployment struct {
 }
 
 func newDeployment(t *testing.T) *deployment {
-	d := &deployment{lan: newLAN(t), page: readText(t, "../docs/deploy.md")}
-	for _, program := range []string{"bash", "dpkg", "openssl", "redis-cli", "setpriv"} {
+	d := &deployment{lan: newLAN(t)}
+	for _, page := range []string{"deploy", "operate", "time", "storage", "backup"} {
+		d.page += readText(t, "../docs/"+page+".md")
+	}
+	for _, program := range []string{"bash", "curl", "nginx", "dpkg", "openssl", "redis-cli", "setpriv"} {
 		testenv.Program(t, program)
 	}
 	for _, script := range []string{"ssh", "systemctl"} {
 		d.hub.write(script, readText(t, "testdata/deploy/"+script))
 	}
 	d.hub.sh(`cp "$1" limitd.deb; dpkg-deb -x limitd.deb package`, distFile(t, ".deb"))
+	if err := os.CopyFS(d.hub.dir+"/gateways", os.DirFS("../examples/gateways")); err != nil {
+		t.Fatal(err)
+	}
 	for _, name := range deployHosts {
 		d.machine(name)
 	}

@@ -15,27 +15,15 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// TestOperateDocument pastes the operator's pages into a shell, block by block, with
-// other ports, and watches the count of the one key that the page charges: each
-// step must find exactly what the steps before have left. The last one finds what
-// the backup held.
-func TestOperateDocument(t *testing.T) {
+// TestOperateFromAFile runs the operator's procedures on nodes that a file lists, where
+// TestDeployPage uses --peers. Each step must find exactly the count that the steps before
+// have left. The last one finds what the backup held.
+func TestOperateFromAFile(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
 		t.Skip("NOT TESTED in the short form: it starts 14 nodes, one after the other")
 	}
-	var blocks []string
-	for _, page := range []string{"operate.md", "time.md", "storage.md", "backup.md"} {
-		text, err := os.ReadFile("../docs/" + page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		blocks = append(blocks, shellBlocks(string(text))...)
-	}
-	if len(blocks) < 9 {
-		t.Fatalf("the pages have %d blocks", len(blocks))
-	}
-	out := paste(t, otherPorts(t, strings.Join(blocks, "\n")))
+	out := paste(t, otherPorts(t, readText(t, "testdata/operate.sh")))
 
 	var left []int64
 	for _, r := range throttleReplies(out) {

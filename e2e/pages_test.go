@@ -38,8 +38,9 @@ func TestPagesAskACluster(t *testing.T) {
 // Each of these pages starts with an empty cluster, because a flush keeps what they create.
 func TestPagesOnCallersAskANode(t *testing.T) {
 	t.Parallel()
-	for _, page := range []string{"bans.md", "billing.md"} {
-		if asked := startPatientCluster(t, 1).typePage(t, page, ""); asked < 5 {
+	bin := filepath.Dir(testenv.Program(t, "redis-cli"))
+	for _, page := range []string{"bans.md", "billing.md", "logins.md", "llm.md"} {
+		if asked := startPatientCluster(t, 1).typePage(t, page, bin); asked < 5 {
 			t.Errorf("docs/%s asks a cluster only %d times", page, asked)
 		}
 	}
@@ -48,8 +49,10 @@ func TestPagesOnCallersAskANode(t *testing.T) {
 // atMS is what a time of the cluster looks like, in ms, or a wait that is running out.
 var atMS = regexp.MustCompile(`\b1[0-9]{12}\b|\b(in|for) [0-9.]+ s\b`)
 
-// typePage types the blocks of a page that ask, and counts the commands.
+// typePage types the blocks of a page that ask, and counts the commands. In their output,
+// an ellipsis stands for any text.
 func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
+	eventually(t, 2*time.Minute, "no day ends during the page", func() bool { return time.Now().Unix()%86400 < 86400-60 })
 	text, err := os.ReadFile("../docs/" + page)
 	if err != nil {
 		t.Fatal(err)
@@ -61,12 +64,17 @@ func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
 		}
 		for step := range strings.SplitSeq(strings.TrimPrefix(block, "$ "), "\n$ ") {
 			line, want, _ := strings.Cut(step, "\n")
+			if input, rest, ok := strings.Cut(step, "\nEND\n"); ok {
+				line, want = input+"\nEND", rest
+			}
 			cmd := exec.Command("sh", "-c", strings.ReplaceAll(c.withPorts(line), "bin/limitd", tools.limitd))
 			cmd.Dir = ".."
 			cmd.Env = append(os.Environ(), "LIMITD_ADDR="+c.nodes[0].resp, "PATH="+bin+":"+os.Getenv("PATH"))
 			out, err := cmd.CombinedOutput()
-			got := atMS.ReplaceAllString(strings.TrimSpace(string(out)), "T")
-			if want = atMS.ReplaceAllString(want, "T"); err != nil || got != want {
+			got := atMS.ReplaceAllString(strings.TrimSpace(strings.ReplaceAll(string(out), "\r", "")), "T")
+			pattern := strings.ReplaceAll(regexp.QuoteMeta(atMS.ReplaceAllString(want, "T")), "…", ".*")
+			refused := strings.HasPrefix(want, "denied") || strings.HasPrefix(want, "standard input:")
+			if (err != nil) != refused || !regexp.MustCompile("(?s)^"+pattern+"$").MatchString(got) {
 				t.Errorf("$ %s\n%s\nwant\n%s\n%v", line, got, want, err)
 			}
 			asked++

@@ -73,9 +73,6 @@ func (s *snippet) prints() (lines []string) {
 func TestPagesRun(t *testing.T) {
 	t.Parallel()
 	c := startPatientCluster(t, 3)
-	ports := reservePorts(t, 2)
-	startSingle(t, t.TempDir(), ports) // where the pages have a Redis with redis-cell
-	awaitAnswer(t, addr(ports[0]))
 
 	var all []snippet
 	for _, page := range []string{"clients.md", "errors.md", "failover.md", "authentication.md", "migrate.md"} {
@@ -87,7 +84,7 @@ func TestPagesRun(t *testing.T) {
 		if !all[i].firstIsDown {
 			all[i].code = strings.ReplaceAll(all[i].code, "6381", portOf(proxy.address))
 		}
-		all[i].code = strings.ReplaceAll(c.withPorts(all[i].code), "6379", fmt.Sprint(ports[0]))
+		all[i].code = c.withPorts(all[i].code)
 	}
 	buildGo(t, all)
 	ran := map[string]int{}
@@ -192,7 +189,7 @@ var languages = map[string]func(*testing.T, *snippet) []*exec.Cmd{
 	"erlang": erlangProgram,
 	"c":      cProgram,
 	"toml": func(t *testing.T, s *snippet) []*exec.Cmd {
-		return []*exec.Cmd{exec.Command(tools.limitd, "config", "check", file(t, "cluster.toml", s.code))}
+		return []*exec.Cmd{exec.Command(tools.limitd, "serve", "--check", "--config", file(t, "limitd.toml", s.code))}
 	},
 	"haproxy": func(t *testing.T, s *snippet) []*exec.Cmd {
 		return []*exec.Cmd{exec.Command(testenv.Program(t, "haproxy"), "-c", "-f", file(t, "haproxy.cfg", s.code))}

@@ -70,6 +70,7 @@ func TestIPKey(t *testing.T) {
 	r := &http.Request{RemoteAddr: "[::ffff:192.0.2.1]:80", Header: http.Header{"X-Forwarded-For": {"forged, 2001:db8::7", "203.0.113.9:443"}}}
 	for proxies, want := range []string{"192.0.2.1", "203.0.113.9", "2001:db8::/64", "192.0.2.1", "192.0.2.1"} {
 		equal(t, IPKey(r, proxies), want)
+		equal(t, ByIP("api", "5/min", proxies)(r).Key, "api:"+want)
 	}
 }
 

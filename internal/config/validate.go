@@ -66,7 +66,7 @@ func (c *Config) Validate() error {
 
 func (c *Config) validateNodes(es *KeyErrors) {
 	if len(c.Nodes) == 0 && len(c.Peers.Members) == 0 {
-		es.add("node", "no [[node]] is listed: each node needs id, resp and peer")
+		es.add("node", "no [[node]] is listed: each node needs id, resp and peer. If flags or variables define the node, use `limitd serve --check`")
 	}
 	ids, addresses := map[string]int{}, map[string]string{}
 	for i, n := range c.Nodes {
