@@ -114,7 +114,7 @@ func (r *Reader) openAccessLog(f *logFormat, first []string) error {
 		case absent(fields[forwardedColumn]):
 			fields[forwardedColumn] = fields[ipColumn]
 		case first[ipColumn] != "" && (cols[keyRole] == ipColumn && r.opts.Key == "" || slices.Contains(r.fieldCols, ipColumn)):
-			r.warn(`requests were forwarded, so "ip" may be a proxy's address; the client's is in the column "forwarded_for"`)
+			r.warnForwarded("ip")
 		}
 		r.pickFields(fields)
 		r.dropDashes()

@@ -9,6 +9,7 @@ import (
 const (
 	haproxyLine = `192.0.2.1:50001 [04/Mar/2026:10:00:00.000] web~ app/s1 0/0/1/2/+3 404 +120 - - ---- 1/1/0/0/0 0/0 `
 	envoyStart  = `[2026-03-04T10:00:00.000Z] "PUT /a?q=1 HTTP/1.1" 404 - `
+	caddyBehind = `{"ts":1,"request":{"remote_ip":"10.0.0.9","headers":{"X-Forwarded-For":["forged","192.0.2.1"]}}}`
 	combined    = `10.0.0.9 - - [04/Mar/2026:10:00:00 +0000] "PUT /a?q=1 HTTP/1.1" 404 5 "-" "agent 198.51.100.1"`
 )
 
@@ -65,6 +66,8 @@ func TestTheClientsAddress(t *testing.T) {
 		{combined + ` 0.003 "TLSv1.3" "forged, 2001:db8::1"`, forwarded, "2001:db8::1", "--proxy-hops"},
 		{combined + ` "forged, 192.0.2.1, 192.0.2.2"`, Options{Key: "forwarded_for", Hops: 2}, "192.0.2.1", ""},
 		{combined + ` "192.0.2.1, 192.0.2.2"`, Options{Key: "forwarded_for", Hops: 3}, "192.0.2.1", ""},
+		{caddyBehind, Options{}, "10.0.0.9", `column "forwarded_for"`},
+		{caddyBehind, forwarded, "192.0.2.1", "--proxy-hops"},
 		{haproxyLine + `{example.com|192.0.2.7} "GET / HTTP/1.1"`, forwarded, "192.0.2.7", ""},
 		{`2001:db8::1:50001 [04/Mar/2026:10:00:00.000] tcp app/s1 0/0/5007 212 -- 0/0/0/0/3 0/0`, Options{}, "2001:db8::1", ""},
 		{"time,remote_addr\n1,[2001:db8::1]:443\n2,2001:db8::1:443", Options{}, "2001:db8::1 2001:db8::1:443", ""},

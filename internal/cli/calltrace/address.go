@@ -11,7 +11,19 @@ const MaxHops = 16
 
 // addressNames are what common loggers call the client's address, normalised, best first.
 var addressNames = strings.Fields(`ip clientip remoteip remoteaddr ipaddress sourceip srcip requestclientip requestremoteip
-	clienthost clientaddr downstreamremoteaddress cip requestremoteaddr httprequestremoteip forwardedfor xforwardedfor httpxforwardedfor`)
+	clienthost clientaddr downstreamremoteaddress cip requestremoteaddr httprequestremoteip ` + forwardedNames)
+
+const forwardedNames = "forwardedfor xforwardedfor httpxforwardedfor requestheadersxforwardedfor requestxforwardedfor"
+
+// forwardedAlias returns the column that the name forwarded_for stands for in any log, or -1.
+func forwardedAlias(names []string) int {
+	aliases := strings.Fields(forwardedNames)
+	return slices.IndexFunc(names, func(name string) bool { return slices.Contains(aliases, normalise(name)) })
+}
+
+func (r *Reader) warnForwarded(used string) {
+	r.warn(`requests were forwarded, so %.40q may be a proxy's address; the client's is in the column "forwarded_for"`, used)
+}
 
 func isAddress(column string) bool { return slices.Contains(addressNames, normalise(column)) }
 

@@ -85,7 +85,9 @@ func named(names []string, want string) int {
 	if n, err := strconv.Atoi(want); err == nil && n >= 1 && n <= len(names) {
 		return n - 1
 	}
-	want = normalise(want)
+	if want = normalise(want); want == "forwardedfor" {
+		return forwardedAlias(names)
+	}
 	return slices.IndexFunc(names, func(name string) bool { return want != "" && normalise(name) == want })
 }
 

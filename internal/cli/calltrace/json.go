@@ -103,11 +103,29 @@ func (j *jsonLines) decode(row string) (v values, err error) {
 	}
 	if j.proxy {
 		j.r.dropDashes()
+		j.checkForwarded(names, fields)
 	}
 	if j.names[timeRole] == "" {
 		return v, fmt.Errorf("no time field among %s; choose one with --time-column", list(names))
 	}
 	return v, nil
+}
+
+// checkForwarded warns if an address that the user has not chosen differs from the forwarded one.
+func (j *jsonLines) checkForwarded(names []string, fields map[string]string) {
+	i := forwardedAlias(names)
+	if i < 0 || absent(fields[names[i]]) {
+		return
+	}
+	guessed := map[string]bool{j.names[keyRole]: j.r.opts.Key == ""}
+	for n, f := range j.r.opts.Fields {
+		guessed[j.r.fieldNames[n]] = f.Column == ""
+	}
+	for _, name := range names {
+		if guessed[name] && isAddress(name) && !strings.Contains(fields[names[i]], j.r.address(fields[name])) {
+			j.r.warnForwarded(name)
+		}
+	}
 }
 
 // finish reports a field that an option names but no object had.
@@ -134,6 +152,12 @@ func flatten(fields map[string]string, prefix string, object map[string]any) {
 			if len(name) <= maxPath {
 				flatten(fields, name+".", value)
 			}
+		case []any: // Caddy logs each header as an array
+			items := make([]string, len(value))
+			for i, item := range value {
+				items[i] = fmt.Sprint(item)
+			}
+			fields[name] = strings.Join(items, ", ")
 		default:
 			fields[name] = fmt.Sprint(value)
 		}
