@@ -221,6 +221,11 @@ func normalEmail(s string) (string, error) {
 	return local + "@" + domain, nil
 }
 
+// EscapePath returns a path that NormalPath turns into a given normal one.
+func EscapePath(normal string) string { return pathEscaper.Replace(normal) }
+
+var pathEscaper = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
+
 // NormalPath drops the query, decodes escapes once, resolves dot segments and removes
 // repeated and trailing slashes.
 func NormalPath(s string) (string, error) {

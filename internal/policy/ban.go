@@ -13,6 +13,24 @@ import (
 // AllPolicies stands for every policy, present and future, in a ban.
 const AllPolicies = "*"
 
+// banOnly precedes the name of an attribute that a gateway adds for bans alone. No policy can use such a name.
+const banOnly = "?"
+
+// AppendForBans appends an attribute that only bans see: it cannot fail a call, and a retry
+// under the call's ID may have another value. It leaves out one that does not fit.
+func AppendForBans(attrs []Attr, name, value string) []Attr {
+	if value == "" || len(value) > MaxValue || len(attrs) >= MaxAttributes {
+		return attrs
+	}
+	return append(attrs, Attr{[]byte(banOnly + name), []byte(value)})
+}
+
+// ForBans reports whether the attribute is from AppendForBans.
+func (a Attr) ForBans() bool { return bytes.HasPrefix(a.Name, []byte(banOnly)) }
+
+// BanName is the name under which the attribute can be banned.
+func (a Attr) BanName() []byte { return bytes.TrimPrefix(a.Name, []byte(banOnly)) }
+
 // Shape says how to find the bans that a value of an attribute may have. A ban keeps the type that
 // it was made with, so it matches the same values whatever later documents say about the attribute.
 type Shape struct {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -99,6 +101,11 @@ func describe(it *limiter.Item, d *common.RateLimitDescriptor, p *policy.Policy)
 		it.Attrs = append(it.Attrs, policy.Attr{Name: []byte(name), Value: shorten(e.Value, p.TypeOf(name))})
 	}
 	it.Attrs = append(it.Attrs, policy.Attr{Name: []byte(envoyconf.Shape), Value: []byte(strings.Join(names, ","))})
+	if i := slices.Index(names, "remote_address"); i >= 0 { // Envoy's name for the client's ip
+		if addr, err := netip.ParseAddr(d.Entries[i].Value); err == nil {
+			it.Attrs = policy.AppendForBans(it.Attrs, "ip", addr.WithZone("").String())
+		}
+	}
 	if l := d.Limit; l != nil {
 		it.OwnLimit, err = envoyconf.Limit(l.RequestsPerUnit, l.Unit.String(), l.UnitMultiplier.GetValue())
 	}
@@ -119,13 +126,11 @@ func shorten(value, kind string) []byte {
 		return shorten(strings.ToLower(strings.TrimSpace(value)), "text")
 	case kind == "path":
 		if normal, err := policy.NormalPath(value); err == nil {
-			return shorten(pathEscaper.Replace(string(shorten(normal, "text"))), "text")
+			return shorten(policy.EscapePath(string(shorten(normal, "text"))), "text")
 		}
 	}
 	return fmt.Appendf(nil, "%s%x%s", value[:kept], sha256.Sum256([]byte(value)), value[len(value)-kept:])
 }
-
-var pathEscaper = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
 
 func codeOf(r *limiter.Result) rls.RateLimitResponse_Code {
 	if r.Allowed {

@@ -85,3 +85,14 @@ func TestValuesThatAreNotUTF8AreLimited(t *testing.T) {
 		}
 	}
 }
+
+func TestBansHoldForIgnoredEntries(t *testing.T) {
+	_, svc, conn := start(t)
+	_, err := svc.Ban(auth.Anyone, policy.AllPolicies, policy.Attr{Name: []byte("ip"), Value: []byte("203.0.113.0/24")}, "", "")
+	must(t, err)
+	for entries, want := range map[string]string{"ip=203.0.113.4": "OVER_LIMIT", "remote_address=203.0.113.4": "OVER_LIMIT", "remote_address=192.0.2.1": "OK", "remote_address=x": "OK"} {
+		if got := ask(t, conn, imported, entries); got != want {
+			t.Errorf("%s: got %s, want %s", entries, got, want)
+		}
+	}
+}

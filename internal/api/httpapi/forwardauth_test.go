@@ -96,3 +96,36 @@ func TestForwardAuthAnswers(t *testing.T) {
 	ask("chat/nginx").want(403, "Limitd-Status: 503", "Retry-After")
 	ask("public/nginx").want(200)
 }
+
+func TestForwardAuthHonoursBansOnIgnoredAttributes(t *testing.T) {
+	a := newAPI(t, gatewayPolicies+`
+[policy.keyed]
+request_headers = { k = "K" }
+rule = [{ name = "r", by = "k", limits = "100/1h" }]
+[policy.typed]
+attributes = { ip = "ip", path = "path" }
+rule = []`)
+	for _, key := range []string{"ip=203.0.113.0/24", "ip=2001:db8::/32", "host=bad.example", "method=TRACE", "path=/admin"} {
+		a.send("/v1/bans", `{"policy":"*","key":"`+key+`"}`).want(200)
+	}
+	ask := func(route, ip, method, host, uri, id string) exchange {
+		t.Helper()
+		return a.send("GET /v1/auth/"+route, "", "K: k", "Limitd-Request-Id: "+id, "X-Forwarded-For: "+ip, "X-Forwarded-Method: "+method,
+			"X-Forwarded-Host: "+host, "X-Forwarded-Uri: "+uri, "X-Original-Method: "+method, "X-Original-Url: http://"+host+uri)
+	}
+	for _, route := range []string{"keyed", "keyed/once", "keyed/nginx", "keyed/nginx/once", "keyed/ingress-nginx", "typed", "untyped"} {
+		ask(route, "203.0.113.4", "GET", "app", "/", "1").want(403)
+		ask(route, "2001:db8::1", "GET", "app", "/", "1").want(403)
+		ask(route, "192.0.2.1", "trace", "app", "/", "1").want(403)
+		ask(route, "192.0.2.1", "GET", "BAD.example:443", "/", "1").want(403)
+		ask(route, "192.0.2.1", "GET", "app", "//%61dmin/?a", "1").want(403)
+	}
+	a.send("GET /v1/auth/keyed/envoy/", "", "K: k", "X-Forwarded-For: 203.0.113.4").want(403, "banned")
+	ask("keyed", "192.0.2.1", "GET", "app", "/a/../admin", "1").want(403, "banned")
+	// What the policy ignores neither fails a request nor tells it from its retry.
+	long := strings.Repeat("x", 5000)
+	for _, uri := range []string{"/", "/%zz", "/a/../b", "/admin%3F", "/" + long} {
+		ask("keyed/once", "192.0.2.1", "GET", long, uri, "2").want(200, ";r=99;")
+	}
+	ask("keyed/nginx/once", "192.0.2.1", "POST", "app", "/", "2").want(200, ";r=99;")
+}

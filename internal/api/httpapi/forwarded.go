@@ -22,7 +22,8 @@ func (s *Server) appendForwarded(dst []policy.Attr, asked original, h http.Heade
 	}
 	add("method", strings.ToUpper(asked.method))
 	add("host", normalHost(asked.host))
-	switch addr := s.clientAddr(h); {
+	addr := s.clientAddr(h)
+	switch {
 	case !addr.IsValid():
 		return nil, errors.New("the proxy must send the client's IP address in X-Forwarded-For")
 	case p.TypeOf("ip") == "ip":
@@ -58,7 +59,27 @@ func (s *Server) appendForwarded(dst []policy.Attr, asked original, h http.Heade
 		}
 		add(name, value)
 	}
-	return dst, nil
+	return appendBannable(dst, asked, addr, p), nil
+}
+
+// appendBannable appends what a ban under all policies can match although this policy ignores it,
+// or reads it in another way.
+func appendBannable(dst []policy.Attr, asked original, addr netip.Addr, p *policy.Policy) []policy.Attr {
+	if p.TypeOf("ip") != "ip" {
+		dst = policy.AppendForBans(dst, "ip", addr.String())
+	}
+	if p.TypeOf("host") == "" {
+		dst = policy.AppendForBans(dst, "host", normalHost(asked.host))
+	}
+	if p.TypeOf("method") == "" {
+		dst = policy.AppendForBans(dst, "method", strings.ToUpper(asked.method))
+	}
+	if p.TypeOf("path") != "path" || !p.Enforces("path") {
+		if path, err := policy.NormalPath(asked.uri); err == nil {
+			dst = policy.AppendForBans(dst, "path", policy.EscapePath(path))
+		}
+	}
+	return dst
 }
 
 // forwardedPath returns the path of a request target, still encoded. It refuses "..",

@@ -125,7 +125,7 @@ func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 		for k := 0; k < len(it.Attrs) && shapes != nil; k++ {
 			a, parsed := &it.Attrs[k], netip.Addr{}
 			for j := range shapes {
-				if string(a.Name) == shapes[j].Name && len(a.Value) > 0 {
+				if string(a.BanName()) == shapes[j].Name && len(a.Value) > 0 {
 					r.findBan(&it.ban, p, &shapes[j].Shape, a.Value, &parsed)
 				}
 			}

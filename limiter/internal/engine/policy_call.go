@@ -136,6 +136,7 @@ func checkDigest(c *Call) [16]byte {
 	for i := range k.Items {
 		it := k.Items[i]
 		it.Attrs = slices.SortedFunc(slices.Values(it.Attrs), func(a, b policy.Attr) int { return bytes.Compare(a.Name, b.Name) })
+		it.Attrs = slices.DeleteFunc(it.Attrs, policy.Attr.ForBans)
 		b = it.append(b)
 	}
 	sum := sha256.Sum256(b)
