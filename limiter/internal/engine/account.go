@@ -30,6 +30,9 @@ func (r *Round) openAccount(a *account, rule *policy.Rule, limits []algo.Limit, 
 		a.metered = rule
 	}
 	if spends && r.mayHave(creditSpace) {
+		for len(limits) > 0 && onlyCounts(&limits[len(limits)-1]) {
+			limits = limits[:len(limits)-1]
+		}
 		a.credited = policy.SoleFixed(limits)
 	}
 }

@@ -222,7 +222,7 @@ func readHold(b []byte, limits *Limits) *holdRecord {
 		cl.key, cl.Charge, cl.optional, cl.ResetOnSuccess = r.key(), policy.Charge(r.byte()), r.byte() == 1, r.byte() == 1
 		cl.CostAttribute, cl.cost, cl.Cost, cl.Forget, cl.Ratio.Window = string(r.key()), r.varint(), r.varint(), r.varint(), r.varint()
 		cl.Block, cl.Gaps = durations(), durations()
-		for range r.count(policy.MaxLimits) {
+		for range r.count(2 * policy.MaxLimits) { // see keepCounting
 			cl.limits = append(cl.limits, heldLimit{r.limit(), r.varint(), r.uint64()})
 		}
 	}

@@ -238,7 +238,7 @@ func (r *Round) recordStep(c *Call, s *step) {
 	if s.Rule.MaxCost >= 0 { // one absurd report must not lock the key for years
 		cost = min(cost, s.Rule.MaxCost)
 	}
-	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
+	for i := 0; i < s.limiting() && c.Status == OK; i++ {
 		l, v := &s.limits[i], algo.Verdict{}
 		left := r.chargeLimit(c, &s.account, l, cost, cost > 0, &v)
 		if s.Cost > 0 {
@@ -246,6 +246,7 @@ func (r *Round) recordStep(c *Call, s *step) {
 		}
 		r.note(&after, s, l, &v)
 	}
+	r.countStep(c, s, cost)
 	r.noteProfile(c, s)
 	denial := s.before
 	switch {

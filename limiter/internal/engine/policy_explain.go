@@ -92,7 +92,7 @@ func (r *Round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 
 func (r *Round) usage(s *step) []LimitState {
 	all := []LimitState{}
-	for i := 0; i < len(s.limits) && !s.unlimited; i++ {
+	for i := range s.limiting() {
 		l := &s.limits[i]
 		v := r.peekLimit(&s.account, l, 0)
 		all = append(all, LimitState{l.String(), v.Limit, v.Remaining, r.held(s.key, l.HeldIdent()).units, Millis(v.ResetAfter)})

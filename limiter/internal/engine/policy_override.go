@@ -23,7 +23,8 @@ var overrideSeparator = []byte(";")
 var noteSeparator = []byte{0}
 
 // An override with unlimitedText in place of its limits lifts them. Calendar limits stay, with a
-// size of countOnly, so that usage is still counted.
+// size of countOnly, so that usage is still counted. So do those that another override leaves out,
+// if the rule records totals.
 const (
 	unlimitedText = "unlimited"
 	countOnly     = 10_000_000_000_000
@@ -43,12 +44,7 @@ func (r *Round) override(s *step) bool {
 	b, _, _ = bytes.Cut(b, noteSeparator)
 	from, usable := len(r.overridden), true
 	if s.unlimited = string(b) == unlimitedText; s.unlimited {
-		for i := range s.Limits {
-			if s.Limits[i].Dated() {
-				r.overridden = append(r.overridden, r.resized(&s.Limits[i], countOnly))
-			}
-		}
-		s.limits, s.overrideUntil = r.overridden[from:], expiry
+		s.limits, s.overrideUntil = nil, expiry
 		return true
 	}
 	for text := range bytes.SplitSeq(b, overrideSeparator) {
@@ -65,6 +61,35 @@ func (r *Round) override(s *step) bool {
 	}
 	return usable
 }
+
+// keepCounting appends the calendar limits that the step's override has removed, as counters that deny nothing.
+func (r *Round) keepCounting(s *step) {
+	own, from := s.limits, len(r.overridden)
+	for i := range s.Limits {
+		if s.Limits[i].Dated() {
+			r.overridden = append(r.overridden, r.resized(&s.Limits[i], countOnly))
+		}
+	}
+	if s.limits = r.overridden[from:]; s.Rule.Anchor != "" {
+		r.anchor(s)
+	}
+	counters, from := s.limits, len(r.overridden)
+	r.overridden = append(r.overridden, own...)
+	for _, l := range counters {
+		if !sharesCounter(own, l) {
+			r.overridden = append(r.overridden, l)
+		}
+	}
+	s.limits = r.overridden[from:]
+	s.counting = len(s.limits) - len(own)
+}
+
+func sharesCounter(limits []algo.Limit, l algo.Limit) bool {
+	return slices.ContainsFunc(limits, func(other algo.Limit) bool { return bytes.Equal(other.Ident(), l.Ident()) })
+}
+
+// onlyCounts reports whether a limit, such as one of a stored hold, is from keepCounting.
+func onlyCounts(l *algo.Limit) bool { return l.Dated() && l.Burst == countOnly }
 
 // NoEffect separates the OK of an override that limits no call from the reason.
 const NoEffect = ", but it has no effect while "
@@ -165,8 +190,7 @@ func (r *Round) dropped(s *step) string {
 	}
 	var names []string
 	for _, l := range slices.Concat(sets...) {
-		replaced := slices.ContainsFunc(s.limits, func(other algo.Limit) bool { return bytes.Equal(other.Ident(), l.Ident()) })
-		if !s.banned && (s.unlimited || !replaced) && !slices.Contains(names, l.String()) {
+		if !s.banned && !sharesCounter(s.limits, l) && !slices.Contains(names, l.String()) {
 			names = append(names, l.String())
 		}
 	}

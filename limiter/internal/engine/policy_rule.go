@@ -17,6 +17,7 @@ type step struct {
 	peek bool
 	account
 	limits        []algo.Limit // in force for this key
+	counting      int          // how many of the last limits only count; see keepCounting
 	overrideUntil int64        // 0: no override
 	inGap         bool         // the key has to wait out a gap
 	banned        bool         // the override has a zero limit
@@ -25,13 +26,16 @@ type step struct {
 	before, after Result       // of the two passes
 }
 
+// limiting is the number of the step's first limits, which can deny.
+func (s *step) limiting() int { return len(s.limits) - s.counting }
+
 // signalRetry is the wait of a call that only a new signal can admit.
 const signalRetry = int64(time.Second)
 
 // resolve finds the step's key and the limits in force: an override, an adapted limit, or
 // those of the document.
 func (r *Round) resolve(s *step) {
-	s.key, s.limits = r.tx.Key(policySpace, s.Key), s.Limits
+	s.key, s.limits, s.counting = r.tx.Key(policySpace, s.Key), s.Limits, 0
 	if !r.override(s) && s.Rule.Adaptive != nil {
 		s.limits = []algo.Limit{r.resized(&s.Limits[0], r.level(s.Rule).Limit)}
 	}
@@ -47,6 +51,9 @@ func (r *Round) resolve(s *step) {
 	if s.Rule.Anchor != "" {
 		r.anchor(s)
 	}
+	if r.share == 0 && (s.unlimited || s.overrideUntil != 0 && !s.banned && s.Rule.Metered()) {
+		r.keepCounting(s)
+	}
 	r.openAccount(&s.account, s.Rule, s.limits, s.Mode == policy.Enforce && !s.unlimited)
 }
 
@@ -61,9 +68,6 @@ func (r *Round) resized(l *algo.Limit, n int64) algo.Limit {
 
 // note merges the verdict of one limit into a result of the step.
 func (r *Round) note(into *Result, s *step, l *algo.Limit, v *algo.Verdict) {
-	if s.unlimited && v.Allowed {
-		return
-	}
 	x := Result{Verdict: *v, Rule: s.Rule.Name, Reason: policy.OK, Quota: l.PerPeriod(), Window: l.PeriodLength(), Interval: l.Interval}
 	if start, end, ok := l.CalendarWindow(r.now + r.offset); ok {
 		x.Window = end - start
@@ -94,7 +98,7 @@ func (r *Round) peekStep(s *step) {
 	if s.Cost < 0 || rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.peek {
 		return // refunds and costs that were already spent are always recorded
 	}
-	for i := range s.limits {
+	for i := range s.limiting() {
 		l := &s.limits[i]
 		cost := min(s.CostFor(l), math.MaxInt64-s.ahead) + s.ahead
 		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
@@ -151,7 +155,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 {
 		r.recordStep(c, s)
 	}
-	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
+	for i := 0; i < s.limiting() && c.Status == OK; i++ {
 		l, v := &s.limits[i], algo.Verdict{}
 		cost := s.CostFor(l)
 		if later || h != nil && passed && l.Algorithm == algo.Concurrent {
@@ -173,6 +177,12 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 			c.Status = overdrawn
 		}
 	}
+	for i := s.limiting(); i < len(s.limits) && later && c.Status == OK; i++ {
+		limits = append(limits, r.hold(c, s.key, &s.limits[i], s.Cost, h.until))
+	}
+	if passed && !later {
+		r.countStep(c, s, s.Cost)
+	}
 	if passed {
 		r.noteProfile(c, s)
 	}
@@ -188,6 +198,13 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 			cl.Charge = policy.ChargeNow
 		}
 		h.claims = append(h.claims, cl)
+	}
+}
+
+// countStep records a cost on the limits that only count.
+func (r *Round) countStep(c *Call, s *step, cost int64) {
+	for i := s.limiting(); i < len(s.limits) && c.Status == OK; i++ {
+		r.chargeLimit(c, &s.account, &s.limits[i], cost, cost > 0, &algo.Verdict{})
 	}
 }
 

@@ -234,7 +234,7 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 }
 
 func (u *Usage) unlimitedIf(l *algo.Limit) {
-	if l.Dated() && l.Burst == countOnly {
+	if onlyCounts(l) {
 		u.Limit, u.Capacity = unlimitedText+"/"+l.Period(), Unlimited
 	}
 }
