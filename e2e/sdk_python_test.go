@@ -97,8 +97,8 @@ func TestSDKPython(t *testing.T) {
 		runPython(t, current, dir, nil, "silent_leader.py", strings.Join(addrs, ","), strconv.Itoa(leader.pid()))
 	})
 
-	running.Wait() // the scenarios' permits expire if the processors are too busy
 	for name, python := range pythons {
+		running.Wait() // the scenarios' permits expire if the processors are too busy
 		for _, mode := range []string{"sync", "asyncio"} {
 			start(name+"-"+mode, func(t *testing.T) { runScenarios(t, dir, python, "driver.py", mode) })
 		}
