@@ -35,8 +35,8 @@ func administer(ctx context.Context, at *nodes.Node, n int, command func(i int) 
 
 // onNewCluster runs fn on a second cluster, because FLUSHALL removes neither bans nor credits,
 // and a listing also pays for the size of the table.
-func (e *env) onNewCluster(ctx context.Context, fn func(other *env, leader *nodes.Node) error) (err error) {
-	c, err := e.newCluster(e.cluster.Config)
+func (e *env) onNewCluster(ctx context.Context, cfg nodes.Config, fn func(other *env, leader *nodes.Node) error) (err error) {
+	c, err := e.newCluster(cfg)
 	if err != nil {
 		return err
 	}
@@ -67,30 +67,35 @@ func bansAndCredits(ctx context.Context, e *env) (*result, error) {
 	s := checks()
 	s.prepare = setPolicies(strings.Replace(fourRules("api"), roomyLimit, "fixed:1000000/month", 1)) // of the user
 	e.filled = false
-	return res, e.onNewCluster(ctx, func(other *env, leader *nodes.Node) error {
+	return res, e.onNewCluster(ctx, e.cluster.Config, func(other *env, leader *nodes.Node) error {
 		credit := func(i int) string { return fmt.Sprintf("RL.CREDIT ADD api user user=%d UNITS 1000", i) }
 		err := errors.Join(s.prepare(ctx, leader.Client), administer(ctx, leader, n, banCommand), administer(ctx, leader, n, credit))
 		if err != nil {
 			return err
 		}
-		for range e.rounds {
-			with, err := s.rate(ctx, other)
-			if err != nil {
-				return err
-			}
-			without, err := s.rate(ctx, e)
-			if err != nil {
-				return err
-			}
-			res.add(with, without)
-		}
-		return nil
+		return e.alternateClusters(ctx, res, s, other, e)
 	})
+}
+
+// alternateClusters adds to res the rates of one load on two clusters.
+func (e *env) alternateClusters(ctx context.Context, res *result, s side, ours, theirs *env) error {
+	for range e.rounds {
+		a, err := s.rate(ctx, ours)
+		if err != nil {
+			return err
+		}
+		b, err := s.rate(ctx, theirs)
+		if err != nil {
+			return err
+		}
+		res.add(a, b)
+	}
+	return nil
 }
 
 // withCustomers runs fn on a new cluster in which n customers have used their quota once.
 func (e *env) withCustomers(ctx context.Context, n int, fn func(leader *nodes.Node) error) error {
-	return e.onNewCluster(ctx, func(_ *env, leader *nodes.Node) error {
+	return e.onNewCluster(ctx, e.cluster.Config, func(_ *env, leader *nodes.Node) error {
 		if err := setPolicies(`policy.api.rule = [{name = "quota", by = "customer", limits = "fixed:1000/month"}]`)(ctx, leader.Client); err != nil {
 			return err
 		}

@@ -48,6 +48,7 @@ var rows = []row{
 	{"client-tls", false, secured("admitted with peer TLS, client TLS and metrics", 0.75, true)},
 	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
 	{"previous-denied", false, againstPrevious(deniedAtLeader)},
+	{"previous-check", false, checkAgainstPrevious},
 	{"policy-check", false, policyCheck},
 	{"policy-scale", false, policyScale},
 	{"policy-flood", false, policyFlood},

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"limitd/proc/nodes"
+
 	"github.com/redis/go-redis/v9"
 )
 
@@ -53,6 +55,17 @@ func policyCheck(ctx context.Context, e *env) (*result, error) {
 		return []string{"RL.TAKEALL", "4", user, roomyLimit, org, roomyLimit, ip, roomyLimit, net, roomyLimit}
 	})}
 	return e.pair(ctx, &result{name: "RL.CHECK of four limits / RL.TAKEALL", bound: 0.7, other: "RL.TAKEALL"}, checks(), plain)
+}
+
+func checkAgainstPrevious(ctx context.Context, e *env) (*result, error) {
+	res := e.previousResult("RL.CHECK of four limits")
+	if res.missing != "" {
+		return res, nil
+	}
+	e.filled = false
+	return res, e.onNewCluster(ctx, nodes.Config{Program: e.previous}, func(other *env, _ *nodes.Node) error {
+		return e.alternateClusters(ctx, res, checks(), e, other)
+	})
 }
 
 // policyScale gives every caller an override, and looks every address up in the list.
