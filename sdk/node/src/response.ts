@@ -1,0 +1,81 @@
+import { type Decision, details } from "./call.js";
+import { DeniedError, InputError, LimitdError } from "./errors.js";
+
+export interface ResponseOptions {
+  /** Hide limits and rule names, for routes such as a login. */
+  retryAfterOnly?: boolean;
+}
+
+export type HeaderValues = Record<string, string>;
+
+/** A response that refuses a request. */
+export interface Refusal {
+  status: number;
+  headers: HeaderValues;
+  body: string;
+}
+
+const TITLES = { 400: "Bad Request", 402: "Payment Required", 403: "Forbidden", 429: "Too Many Requests", 503: "Service Unavailable" };
+type Status = keyof typeof TITLES;
+
+const DENIALS: Record<string, [Status, string]> = {
+  quota: [402, "quota_exceeded"],
+  budget: [503, "budget_exhausted"],
+  overload: [503, "overloaded"],
+};
+
+const seconds = (ms: number) => Math.ceil(ms / 1000);
+const hides = (decision: Decision, options: ResponseOptions) => options.retryAfterOnly || details.get(decision)?.hidden;
+
+export function limitHeaders(decision: Decision, options: ResponseOptions, retryAfter?: number): HeaderValues {
+  if (hides(decision, options) || decision.limit < 0) return {};
+  const { limit, remaining } = decision;
+  const reset = retryAfter ?? details.get(decision)?.moreIn ?? seconds(decision.resetAfterMs);
+  const name = JSON.stringify(decision.rule ?? "default");
+  const headers: HeaderValues = { RateLimit: `${name};r=${remaining};t=${reset}`, "RateLimit-Policy": `${name};q=${limit}` };
+  for (const prefix of ["RateLimit", "X-RateLimit"]) {
+    headers[`${prefix}-Limit`] = String(limit);
+    headers[`${prefix}-Remaining`] = String(remaining);
+    headers[`${prefix}-Reset`] = String(reset);
+  }
+  return headers;
+}
+
+interface Problem {
+  code: string;
+  message: string;
+  retry_after?: number;
+  policy?: string;
+  scope?: string;
+}
+
+function refuse(status: Status, error: Problem, limits: HeaderValues = {}): Refusal {
+  const headers: HeaderValues = { ...limits, "Content-Type": "application/problem+json", "Cache-Control": "no-store" };
+  if (error.retry_after) headers["Retry-After"] = String(error.retry_after);
+  return { status, headers, body: JSON.stringify({ title: TITLES[status], status, detail: error.message, error }) };
+}
+
+export function denial(decision: Decision, options: ResponseOptions): Refusal {
+  if (decision.reason === "banned") return refuse(403, { code: "banned", message: "banned" });
+  const [status, code] = DENIALS[decision.reason] ?? [429, "rate_limit_exceeded"];
+  const never = decision.retryAfterMs < 0;
+  const wait = never ? 60 : Math.max(1, seconds(decision.retryAfterMs)); // clients should always back off
+  const message = never ? "the request is larger than the limit" : `limit exceeded; retry in ${wait} s`;
+  const names = hides(decision, options) ? {} : { policy: decision.policy, scope: decision.rule };
+  return refuse(status, { code, message, retry_after: wait, ...names }, limitHeaders(decision, options, wait));
+}
+
+export function failure(error: LimitdError): Refusal {
+  if (error instanceof InputError || /^(attribute |key is too long)/.test(error.detail)) {
+    return refuse(400, { code: "invalid_request", message: "the request lacks a valid value for its rate limit" });
+  }
+  return refuse(503, { code: "unavailable", message: "the rate limit could not be checked", retry_after: 1 });
+}
+
+export const responseOf = ({ body, status, headers }: Refusal): Response => new Response(body, { status, headers });
+
+/** The response that the middleware would send for an error of this package. Any other error is thrown again. */
+export function errorResponse(error: unknown, options: ResponseOptions = {}): Response {
+  if (!(error instanceof LimitdError)) throw error;
+  return responseOf(error instanceof DeniedError ? denial(error.decision, options) : failure(error));
+}

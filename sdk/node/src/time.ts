@@ -1,0 +1,27 @@
+/** The longest delay of a timer, about 24 days. */
+export const MAX_MS = 2 ** 31 - 1;
+
+export const now = (): number => performance.now();
+
+export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const abort = () => {
+      clearTimeout(timer);
+      reject(signal?.reason);
+    };
+    const timer = setTimeout(() => {
+      signal?.removeEventListener("abort", abort);
+      resolve();
+    }, Math.min(MAX_MS, Math.max(0, Math.ceil(ms))));
+    signal?.addEventListener("abort", abort, { once: true });
+  });
+}
+
+/** The pause after all nodes have failed for the given time, counted from 0. */
+export const retryPause = (round: number): number => Math.random() * 25 * 2 ** Math.min(round, 4);
+
+/** The pause before a denied call asks again. Waiters that keep colliding spread out further. */
+export function waitPause(tries: number, waitMs: number, leftMs: number): number {
+  return waitMs + Math.random() * Math.min(5 * 2 ** Math.min(tries, 8), (leftMs - waitMs) / 2);
+}
