@@ -1,0 +1,175 @@
+// What the shared scenarios cannot show: answers that are not limitd's, jitter and bounds.
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
+import type { AddressInfo } from "node:net";
+import { json } from "node:stream/consumers";
+import { test, type TestContext } from "node:test";
+import { clientIp, type Decision, ipKey, Limitd, LocalLimit, type Options } from "limitd";
+
+const admission = { allowed: true, limit: 5, remaining: 4, retry_after_ms: 0, reset_after_ms: 1, delay_ms: 0, at_ms: 1, reason: "ok" };
+const anything = { ...admission, committed: true, cancelled: true, renewed: true };
+const patient = { timeoutMs: 60_000, attemptTimeoutMs: 60_000 };
+
+/** A mock node, which records the paths and bodies of its POST requests. */
+async function mock(t: TestContext, answer: (res: ServerResponse, req: IncomingMessage) => unknown) {
+  const posts: [string, Record<string, unknown>][] = [];
+  const server = createServer(async (req, res) => {
+    if (req.method === "POST") posts.push([req.url ?? "", Object(await json(req).catch(() => ({})))]);
+    answer(res, req);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  return { url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, posts };
+}
+
+const says = (status: number, body: object | string, headers = {}) => (res: ServerResponse) =>
+  res.writeHead(status, headers).end(typeof body === "string" ? body : JSON.stringify(body));
+const problem = (status: number, code: string) => says(status, { status, may_have_charged: false, error: { code, message: code } });
+
+test("an answer that is not limitd's never admits", async (t) => {
+  const good = await mock(t, says(200, admission));
+  for (const answer of [
+    says(200, "<html>ok</html>"), says(200, "null"), says(200, { allowed: true }), says(204, ""), says(404, "no route"),
+    says(200, { ...admission, allowed: "true" }), says(429, admission), says(307, "", { Location: `${good.url}/v1/take` }),
+    says(200, { ...admission, padding: "x".repeat(1 << 20) }),
+  ]) {
+    const { url } = await mock(t, answer);
+    const open = new Limitd({ urls: [url], ...patient, fallback: "open", fallbackTimeoutMs: 60_000 });
+    await assert.rejects(open.take("k", "5/min"), { code: "unexpected_response" });
+    assert.equal((await new Limitd({ urls: [url, good.url], ...patient }).take("k", "5/min")).remaining, 4);
+  }
+  const proxy = await mock(t, says(502, admission));
+  await assert.rejects(new Limitd({ urls: [proxy.url], timeoutMs: 100 }).take("k", "5/min"), { name: "UnavailableError" });
+});
+
+test("temporary errors move on under one ID, and an older node keeps its calls", async (t) => {
+  const [doubtful, old] = [await mock(t, problem(503, "indoubt")), await mock(t, says(200, admission))];
+  const limitd = new Limitd({ urls: [doubtful.url, old.url], ...patient });
+  await limitd.take("k", "5/min");
+  await limitd.take("k", "5/min");
+  assert.deepEqual(doubtful.posts, old.posts.slice(0, 1));
+  assert.notEqual(old.posts[0]?.[1].id, old.posts[1]?.[1].id);
+});
+
+test("a call leaves a silent node when another leads", { timeout: 50_000 }, async (t) => {
+  const [silent, leader] = [await mock(t, () => {}), await mock(t, says(200, admission, { "Limitd-Leader": "true" }))];
+  assert.ok((await new Limitd({ urls: [silent.url, leader.url], ...patient }).take("k", "5/min")).allowed);
+});
+
+test("a fallback covers a full cluster, but not a refused login", async (t) => {
+  const take = async (answer: (res: ServerResponse) => unknown) => {
+    const urls = [(await mock(t, answer)).url];
+    return new Limitd({ urls, ...patient, fallback: "open", fallbackTimeoutMs: 60_000, onError() {} }).take("k", "5/min");
+  };
+  assert.equal((await take(problem(503, "oom"))).reason, "fallback");
+  await assert.rejects(take(problem(401, "unauthorized")), { code: "unauthorized" });
+});
+
+test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long outage", async (t) => {
+  let [clock, asked] = [0, 0];
+  t.mock.method(performance, "now", () => clock);
+  t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] });
+  t.mock.method(globalThis, "fetch", async (_url: string, { signal }: { signal: AbortSignal }) => {
+    asked++;
+    await once(signal, "abort");
+    throw signal.reason;
+  });
+  const warn = t.mock.method(console, "warn", () => {});
+  const limitd = new Limitd({ urls: ["http://127.0.0.1:1"], fallback: "open" });
+  const tick = async () => {
+    clock++;
+    t.mock.timers.tick(1);
+    await new Promise(setImmediate);
+  };
+  async function duration(): Promise<number> {
+    const [began, decided] = [clock, [] as Decision[]];
+    void limitd.take("k", "5/min").then((decision) => decided.push(decision));
+    do await tick(); while (decided.length === 0);
+    assert.equal(decided[0]?.reason, "fallback");
+    return clock - began;
+  }
+  for (let i = 0; i < 26; i++) assert.ok([200, 201].includes(await duration()));
+  assert.equal(await duration(), 1);
+  assert.deepEqual([asked, warn.mock.callCount()], [26, 1]);
+  clock += 10_000;
+  assert.ok((await duration()) >= 200);
+  assert.deepEqual([asked, warn.mock.callCount()], [27, 2]);
+});
+
+test("pauses have jitter within their bounds", async (t) => {
+  const { retryPause, waitPause } = await import(new URL("time.js", import.meta.resolve("limitd")).href);
+  const pauses = () => [retryPause(0), retryPause(99), waitPause(0, 100, 9000), waitPause(99, 100, 9000), waitPause(99, 100, 120)];
+  const random = t.mock.method(Math, "random", () => 0);
+  assert.deepEqual(pauses(), [0, 0, 100, 100, 100]);
+  random.mock.mockImplementation(() => 1);
+  assert.deepEqual(pauses(), [25, 400, 105, 1380, 110]);
+});
+
+test("a local limit refills, and keys beyond 100,000 share a bucket", () => {
+  const local = new LocalLimit(1, 10_000) as unknown as { decide(key: string, cost: number, now: number): Decision };
+  for (let i = 0; i < 100_001; i++) assert.ok(local.decide(`key${i}`, 1, 0).allowed);
+  assert.equal(local.decide("another", 1, 0).allowed, false);
+  assert.equal(local.decide("key0", 1, 4000).retryAfterMs, 6000);
+  assert.equal(local.decide("key0", 2, 4000).retryAfterMs, -1);
+  assert.deepEqual(["a", "b", "key0", "a"].map((key) => local.decide(key, 1, 10_000).allowed), [true, true, true, false]);
+});
+
+test("bad input is refused before it is sent", async (t) => {
+  const { url, posts } = await mock(t, says(200, admission));
+  for (const bad of [{ urls: [] }, { urls: url }, { urls: ["127.0.0.1:6381"] }, { urls: ["http://a:secret@127.0.0.1"] },
+    { timeoutMs: 0 }, { timeoutMs: 2 ** 31 }, { fallback: "Open" }, { timeout: 1 }, { user: "app" }]) {
+    assert.throws(() => new Limitd({ urls: [url], ...bad } as Options), { code: "invalid_request", message: /^(?!.*secret)/ });
+  }
+  const limitd = new Limitd({ urls: [url], fallback: "open" });
+  await Promise.all([
+    limitd.take(undefined as never, "5/min"), limitd.take("\ud800", "5/min"), limitd.take("é".repeat(31 << 10), "5/min"),
+    limitd.take("k", "5/min", { cost: NaN }), limitd.take("k", "5/min", 5 as never), limitd.take("k", "5/min", { maxWaitMs: -1 }),
+    limitd.check("..", {}), limitd.check("p", { user: {} as never }), limitd.reserve({ key: "k", limit: "5/min", ttlMs: 0 }, () => {}),
+    limitd.check("p", Object.fromEntries(Array.from({ length: 65 }, (_, i) => [`a${i}`, i]))),
+  ].map((call) => assert.rejects(call, { code: "invalid_request" })));
+  assert.deepEqual(posts, []);
+});
+
+test("work that was done is charged", async (t) => {
+  const { url, posts } = await mock(t, says(200, anything));
+  const [limitd, call] = [new Limitd({ urls: [url], ...patient }), { key: "k", limit: "5/min", id: "a/b" }];
+  await assert.rejects(limitd.reserve(call, (hold) => hold.report({ cost: NaN })), { code: "invalid_request" });
+  assert.deepEqual(posts.at(-1), ["/v1/holds/a%2Fb/commit", {}]);
+  await assert.rejects(limitd.reserve(call, (hold) => {
+    hold.report({ outcome: "fail" });
+    throw new Error("wrong password");
+  }), /wrong password/);
+  assert.deepEqual(posts.at(-1), ["/v1/holds/a%2Fb/commit", { outcome: "fail" }]);
+});
+
+test("a permit that the cluster has dropped aborts its work", async (t) => {
+  const { url } = await mock(t, says(200, { ...anything, renewed: false }));
+  const permit = new Limitd({ urls: [url], ...patient }).acquire({ key: "k", limit: "concurrent:1", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
+  await assert.rejects(permit, { name: "HoldLostError" });
+});
+
+test("a signal ends a wait, and a stored denial is not waited for", async (t) => {
+  const denied = { ...admission, allowed: false, retry_after_ms: 600_000, reason: "rate" };
+  const limitd = new Limitd({ urls: [(await mock(t, says(429, denied))).url], ...patient });
+  await assert.rejects(limitd.take("k", "5/min", { maxWaitMs: 700_000, signal: AbortSignal.timeout(50) }), { name: "TimeoutError" });
+  const { url, posts } = await mock(t, says(429, { ...denied, policy: "p" }));
+  assert.equal((await new Limitd({ urls: [url], ...patient }).check("p", {}, { maxWaitMs: 700_000 })).allowed, false);
+  assert.equal(posts.length, 2);
+});
+
+test("the middleware hides limits, skips, and adds headers to a redirect", async (t) => {
+  const limitd = new Limitd({ urls: [(await mock(t, says(200, { ...admission, policy: "p" }, { RateLimit: '"r";r=4;t=7' }))).url], ...patient });
+  const header = async (options: object) => {
+    const handler = limitd.protect(() => ({ policy: "p", attributes: {} }), () => Response.redirect("http://127.0.0.1/"), options);
+    return (await handler(new Request("http://127.0.0.1/"))).headers.get("RateLimit-Reset");
+  };
+  assert.deepEqual(await Promise.all([{}, { retryAfterOnly: true }, { skip: () => true }, { skip: async () => false }].map(header)), ["7", null, null, "7"]);
+});
+
+test("addresses", () => {
+  const request = new Request("http://127.0.0.1/", { headers: { "X-Forwarded-For": "1.2.3.256, 1:2:3:4:5:6:7:8, fe80::1%eth0" } });
+  assert.deepEqual([1, 2, 3].map((n) => ipKey(request, n)), ["fe80::/64", "1:2:3:4::/64", "unknown"]);
+  assert.equal(clientIp(request, 0, "::ffff:127.0.0.1"), "127.0.0.1");
+  assert.throws(() => clientIp(request), TypeError);
+});

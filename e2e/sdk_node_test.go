@@ -1,0 +1,171 @@
+package e2e
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// installTarball packs the package, installs it in a new directory, and compiles the tests and examples against it.
+func installTarball(t *testing.T) string {
+	root := t.TempDir()
+	dir := filepath.Join(root, "app")
+	toolOutput(t, "..", "make", "dist-node", "DIST="+root)
+	tarballs, _ := filepath.Glob(filepath.Join(root, "*.tgz"))
+	if len(tarballs) != 1 {
+		t.Fatalf("make dist-node wrote %q", tarballs)
+	}
+	// Express, Hono and the compiler are found in the parent directory.
+	modules, _ := filepath.Abs("../sdk/node/node_modules")
+	if err := os.Symlink(modules, filepath.Join(root, "node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.CopyFS(dir, os.DirFS("sdk/node")); err != nil {
+		t.Fatal(err)
+	}
+	examples, _ := filepath.Glob("../examples/node/*.ts")
+	toolOutput(t, ".", "cp", append(examples, "../examples/node/tsconfig.json", dir)...)
+	writeNodeFile(t, dir, "package.json", `{"type": "module"}`)
+	toolOutput(t, dir, "npm", "install", "--offline", "--no-audit", tarballs[0])
+	toolOutput(t, dir, "node", filepath.Join(modules, "typescript/bin/tsc"))
+	return dir
+}
+
+func writeNodeFile(t *testing.T, dir, name, text string) {
+	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestSDKNode(t *testing.T) {
+	t.Parallel()
+	nodeJS := needNode(t, "sdk/node")
+	dir := installTarball(t)
+	for _, middleware := range []string{"express", "hono", "fetch"} {
+		t.Run(middleware, func(t *testing.T) {
+			t.Parallel()
+			runScenarios(t, dir, nodeJS, "dist/driver.js", middleware)
+		})
+	}
+	t.Run("unit", func(t *testing.T) {
+		t.Parallel()
+		toolOutput(t, dir, "node", "--no-warnings", "dist/client.test.js")
+	})
+	t.Run("examples", func(t *testing.T) {
+		t.Parallel()
+		testNodeExamples(t, nodeJS, dir)
+	})
+}
+
+// nodeApps runs programs that were written for `limitd local` against a test cluster.
+type nodeApps struct {
+	t           *testing.T
+	nodeJS, dir string
+	urls        []string
+}
+
+func (a *nodeApps) read(path string) string {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return string(text)
+}
+
+func (a *nodeApps) write(name, code, port string) {
+	// A rate by the hour does not refill while the test runs.
+	pairs := []string{"3000", port, `"5/min"`, `"5/h"`, "{ urls:", "{ timeoutMs: 50000, urls:"}
+	for i, u := range a.urls {
+		pairs = append(pairs, fmt.Sprint("http://127.0.0.1:", 8381+i), u)
+	}
+	writeNodeFile(a.t, a.dir, name, strings.NewReplacer(pairs...).Replace(code))
+}
+
+func (a *nodeApps) serve(name, code string) string {
+	address := addr(reservePorts(a.t, 1)[0])
+	a.write(name, code, portOf(address))
+	launchBinary(a.t, a.nodeJS, nil, a.dir, name, name)
+	eventually(a.t, time.Minute, name+" listens", func() bool {
+		conn, err := net.Dial("tcp", address)
+		return err == nil && conn.Close() == nil
+	})
+	return "http://" + address
+}
+
+// want sends a form, or else a GET, for each status.
+func (a *nodeApps) want(target string, form url.Values, statuses ...int) {
+	a.t.Helper()
+	for i, status := range statuses {
+		send := func() (*http.Response, error) { return http.PostForm(target, form) }
+		if form == nil {
+			send = func() (*http.Response, error) { return http.Get(target) }
+		}
+		res, err := send()
+		if err != nil {
+			a.t.Fatal(err)
+		}
+		body, _ := io.ReadAll(res.Body)
+		res.Body.Close()
+		reveals := res.Header.Get("RateLimit") != "" || strings.ContainsAny(string(body), "0123456789")
+		if res.StatusCode != status || reveals != (form == nil) {
+			a.t.Fatalf("%s %v, request %d: %s %v %s, want %d", target, form, i+1, res.Status, res.Header, body, status)
+		}
+	}
+}
+
+func testNodeExamples(t *testing.T, nodeJS, dir string) {
+	c := newCluster(t, 3, patientLimits+fmt.Sprintf(nodeUsers, sha256.Sum256([]byte("pä:ss"))))
+	urlOf := c.withHTTP()
+	c.startAll()
+	leader := c.leader()
+	a := &nodeApps{t: t, nodeJS: nodeJS, dir: dir, urls: []string{urlOf[leader]}}
+	for _, nd := range c.others(leader) {
+		a.urls = append(a.urls, urlOf[nd])
+	}
+	policies := a.read("../examples/policies/01-login.toml") + a.read("../examples/policies/18-edge-chat.toml")
+	if err := leader.r.Do(t.Context(), "RL.POLICY", "SET", policies).Err(); err != nil {
+		t.Fatal(err)
+	}
+
+	// The first block of the page is a server. The others run as a user who may only limit.
+	blocks := snippets(t, "node.md")
+	if !strings.Contains(a.read("../sdk/node/README.md"), blocks[0].code) {
+		t.Error("sdk/node/README.md does not have the first example of docs/node.md")
+	}
+	script := snippet{code: fmt.Sprintf("import { Limitd } from 'limitd';\nconst limitd = new Limitd({ urls: [%q], user: 'app', password: 'pä:ss' });\n", a.urls[1])}
+	for _, block := range blocks[1:] {
+		script.code += block.code
+	}
+	script.code += "console.log(await new Limitd({ urls: ['http://127.0.0.1:8381'], user: 'app', password: 'wrong' }).take('k', '1/s').catch((e) => e.code)); // unauthorized\n"
+	a.write("page.js", script.code, "")
+	if got := strings.Split(strings.TrimSpace(toolOutput(t, dir, "node", "page.js")), "\n"); !slices.Equal(got, script.prints()) {
+		t.Errorf("docs/node.md prints %q, want %q", got, script.prints())
+	}
+
+	page := a.serve("page-server.js", blocks[0].code) + "/hello"
+	express := a.serve("express.js", a.read(dir+"/dist/express.js")) + "/hello"
+	edge := a.serve("edge.js", a.read(dir+"/dist/edge.js")+`(await import("@hono/node-server")).serve({ fetch: GET, port: 3000, hostname: "127.0.0.1" });`)
+	login := a.serve("login.js", a.read(dir+"/dist/login.js")) + "/login"
+	right, wrong := url.Values{"user": {"ann"}, "password": {"correct horse"}}, url.Values{"user": {"Ann"}, "password": {"guess"}}
+	a.want(page, nil, 200)
+	a.want(express, nil, 200, 200)
+	a.want(edge, nil, 200, 200)
+	a.want(login, url.Values{"user": {"ann", "bob"}, "password": {"guess"}}, 400)
+	a.want(login, right, 200, 200, 200, 200, 200, 200)
+	a.want(login, wrong, 401, 401, 401)
+	leader.kill()
+	a.want(express, nil, 200, 200, 429)
+	a.want(page, nil, 429)
+	a.want(edge, nil, 200, 200, 200, 429)
+	a.want(login, wrong, 401, 401, 429)
+	a.want(login, right, 429)
+}

@@ -1,0 +1,12 @@
+// An Express endpoint that allows each address 5 requests a minute. With `make run` going:
+//   npm install && npm run build && node dist/express.js
+//   curl -i 127.0.0.1:3000/hello
+import express from "express";
+import { ipKey, Limitd } from "limitd";
+
+const limitd = new Limitd({ urls: ["http://127.0.0.1:8381", "http://127.0.0.1:8382", "http://127.0.0.1:8383"] });
+
+const app = express();
+app.use(limitd.express((req) => ({ key: `ip:${ipKey(req)}`, limit: "5/min" })));
+app.get("/hello", (_req, res) => res.send("Hello\n"));
+app.listen(3000, "127.0.0.1");
