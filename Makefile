@@ -9,6 +9,7 @@ SOAKDIR     ?= soak
 PREFIX      ?= /usr/local
 DIST        ?= dist
 PYTHON      ?= $(shell command -v python3-sdk || echo python3)
+NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
@@ -17,7 +18,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist dist-python darwin deploy-test libraries sdk sdk-python-lint envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk sdk-node-lint sdk-python-lint envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -36,8 +37,14 @@ install:
 	install -m 0755 bin/limitd "$(BINDIR)/limitd"
 
 # Archives, Linux packages and checksums for PLATFORMS, in DIST.
-dist: dist-python
+dist: dist-node dist-python
 	NFPM='$(NFPM)' RELEASE_BUILD='$(RELEASE_BUILD)' deploy/dist.sh "$(DIST)" $(PLATFORMS)
+
+# The npm tarball of sdk/node, in DIST. npm fetches the TypeScript compiler if it is not installed.
+dist-node:
+	@if $(NPM) --version >/dev/null 2>&1; then mkdir -p "$(DIST)" && out=$$(cd "$(DIST)" && pwd) && cd sdk/node && rm -rf dist && \
+	$(NPM) run --silent prepare && $(NPM) pack --ignore-scripts --loglevel=warn --pack-destination "$$out"; \
+	else echo "skipped the npm tarball: it needs Node.js and npm"; fi
 
 # The wheel of sdk/python, in DIST.
 dist-python:
@@ -66,8 +73,13 @@ libraries:
 	$(GO) test -count=1 -timeout 20m -run '^TestLibraries' ./e2e
 
 # The scenarios of sdk/README.md on each client, installed outside the checkout.
-sdk: sdk-python-lint
+sdk: sdk-node-lint sdk-python-lint
 	$(GO) test -count=1 -timeout 20m -run '^TestSDK' ./e2e
+
+# After `npm ci --prefix sdk/node`. TestSDKNode type-checks the tests and examples against the installed package.
+sdk-node-lint:
+	sdk/node/node_modules/.bin/tsc -p sdk/node --noEmit
+	sdk/node/node_modules/.bin/oxlint --deny-warnings -D suspicious sdk/node/src e2e/sdk/node examples/node
 
 sdk-python-lint:
 	$(PYTHON) -m ruff check --no-cache --config sdk/python/pyproject.toml sdk/python e2e/sdk/python examples/python

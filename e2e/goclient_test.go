@@ -2,10 +2,7 @@ package e2e
 
 import (
 	"context"
-	"fmt"
-	"net/http"
 	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -127,52 +124,4 @@ func needNode(t *testing.T, dir string) string {
 		testenv.Missing(t, "needs npm ci --prefix %s", dir)
 	}
 	return testenv.Program(t, "node")
-}
-
-func TestWebExamplesShareOneLimit(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs in make e2e")
-	}
-	nodeJS := needNode(t, "examples/node")
-	c := newCluster(t, 3, "")
-	urlOf := c.withHTTP()
-	c.startAll()
-	leader := c.leader()
-	var addrs, urls, apps []string
-	for _, nd := range append([]*node{leader}, c.others(leader)...) {
-		addrs, urls = append(addrs, nd.resp), append(urls, urlOf[nd])
-	}
-	for _, command := range [][]string{{nodeJS, "node/express.js"}, {nodeJS, "node/edge-server.js"}} {
-		address := addr(reservePorts(t, 1)[0])
-		env := []string{"LIMITD_ADDR=" + strings.Join(addrs, ","), "LIMITD_URLS=" + strings.Join(urls, ","), "PORT=" + portOf(address)}
-		launchBinary(t, command[0], env, "../examples", fmt.Sprint(command), command[1:]...)
-		awaitHTTP(t, "http://"+address, 404, "")
-		apps = append(apps, "http://"+address+"/hello")
-	}
-	expect := func(status int, apps []string) {
-		var calls sync.WaitGroup
-		for _, url := range apps {
-			calls.Go(func() {
-				res, err := (&http.Client{Timeout: time.Minute}).Get(url)
-				if err != nil {
-					t.Error(err)
-				} else if res.Body.Close(); res.StatusCode != status || (status == 200) != (res.Header.Get("Retry-After") == "") {
-					t.Errorf("%s: %s %v, want %d", url, res.Status, res.Header, status)
-				}
-			})
-		}
-		calls.Wait()
-	}
-	expect(200, apps)
-	expect(200, apps[:1])
-	leader.kill()
-	for _, nd := range c.others(leader) {
-		c.awaitDecides(nd)
-	}
-	expect(200, apps)
-	expect(429, apps)
-	for _, nd := range c.others(leader) {
-		nd.kill()
-	}
-	expect(503, apps)
 }

@@ -13,8 +13,9 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
+// TestSDKNode builds the npm tarball, so this run is that of a machine without npm.
 var makeDist = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("make", "-C", "..", "dist", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+filepath.Join(tools.dir, "dist")).CombinedOutput()
+	return exec.Command("make", "-C", "..", "dist", "NPM=false", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+filepath.Join(tools.dir, "dist")).CombinedOutput()
 })
 
 // distFile returns the file with a suffix that `make dist` builds for this machine.

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"crypto/sha256"
 	"fmt"
 	"io"
 	"net"
@@ -123,7 +122,7 @@ func (a *nodeApps) want(target string, form url.Values, statuses ...int) {
 }
 
 func testNodeExamples(t *testing.T, nodeJS, dir string) {
-	c := newCluster(t, 3, patientLimits+fmt.Sprintf(nodeUsers, sha256.Sum256([]byte("pä:ss"))))
+	c := newCluster(t, 3, patientLimits+"[[user]]\nname = 'app'\npassword = 'pä:ss'\ncommands = ['limit']\n")
 	urlOf := c.withHTTP()
 	c.startAll()
 	leader := c.leader()

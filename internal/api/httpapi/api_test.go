@@ -267,3 +267,14 @@ func TestStickyReadiness(t *testing.T) {
 		a.send("GET /readyz", "").want(step.plain)
 	}
 }
+
+func TestDecisionsSayWhetherTheNodeLeads(t *testing.T) {
+	a, leads := newAPI(t, ""), false
+	a.cfg.Leading = func() bool { return leads }
+	a.send("/v1/take", `{"key":"k","limit":"1/1h"}`).want(200, "Limitd-Leader: false")
+	a.send("GET /healthz", "").want(200, "Limitd-Leader: false")
+	leads = true
+	a.send("/v1/take", `{"key":"k","limit":"1/1h"}`).want(429, "Limitd-Leader: true")
+	a.send("/v1/check/chat", `{"attributes":{"user":"ann"}}`).want(200, "Limitd-Leader: true")
+	a.send("GET /healthz", "").want(200, "Limitd-Leader: true")
+}

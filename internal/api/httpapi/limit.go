@@ -172,6 +172,7 @@ func (s *Server) decide(w http.ResponseWriter, r *http.Request, u *auth.User, ch
 	if err := s.await(w, r, u, time.Duration(wait), decide); err != nil {
 		return err
 	}
+	s.tellRole(w)
 	s.writeDecision(w, call)
 	return nil
 }

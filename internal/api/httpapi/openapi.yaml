@@ -559,6 +559,7 @@ components:
         Cache-Control: {required: true, schema: {type: string, enum: [no-store]}}
         RateLimit: {schema: {type: string}}
         RateLimit-Policy: {schema: {type: string}}
+        Limitd-Leader: {description: Whether this node leads., schema: {type: boolean}}
       content: {application/json: {schema: {$ref: '#/components/schemas/Decision'}}}
     Denied:
       description: Denied or, with a code such as clusterdown or forbidden, not decided
@@ -567,6 +568,7 @@ components:
         RateLimit: {schema: {type: string}}
         RateLimit-Policy: {schema: {type: string}}
         Retry-After: {schema: {type: integer, minimum: 1}}
+        Limitd-Leader: {description: Whether this node leads., schema: {type: boolean}}
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
     Failed:
       description: An error, such as 400, 401, 403, 404, 409, 413 or 503

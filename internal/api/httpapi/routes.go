@@ -18,7 +18,19 @@ func (s *Server) routes() http.Handler {
 	return mux
 }
 
-func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") }
+func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
+	s.tellRole(w)
+	io.WriteString(w, "ok\n")
+}
+
+var roleValues = map[bool][]string{true: {"true"}, false: {"false"}}
+
+// tellRole lets a client find the leader without the permission to read the cluster's state.
+func (s *Server) tellRole(w http.ResponseWriter) {
+	if s.cfg.Leading != nil {
+		w.Header()["Limitd-Leader"] = roleValues[s.cfg.Leading()]
+	}
+}
 
 // readyz with ?sticky stays 200 after it first was, so that a load balancer keeps sending
 // calls for on_error to answer.

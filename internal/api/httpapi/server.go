@@ -38,6 +38,7 @@ const (
 type Config struct {
 	Service  *service.Service
 	Ready    func() error // why the node cannot get a call admitted, or nil
+	Leading  func() bool  // nil: responses have no Limitd-Leader
 	Metrics  func(http.ResponseWriter, *http.Request, *auth.User)
 	TLS      *tls.Config // nil: plaintext
 	MaxConns int64       // 0: 4096
