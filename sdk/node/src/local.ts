@@ -34,7 +34,7 @@ export class LocalLimit {
       used += cost;
       this.#buckets.set(slot, { used, at: now });
     } else {
-      retryAfterMs = cost > this.#count ? -1 : this.#refill(used + cost - this.#count);
+      retryAfterMs = cost > this.#count ? -1 : this.#refill(used - (this.#count - cost));
     }
     const remaining = Math.floor(this.#count - used);
     const decision: Decision = {
