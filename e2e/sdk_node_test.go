@@ -55,8 +55,7 @@ func TestSDKNode(t *testing.T) {
 			runScenarios(t, dir, nodeJS, "dist/driver.js", middleware)
 		})
 	}
-	t.Run("unit", func(t *testing.T) {
-		t.Parallel()
+	t.Run("unit", func(t *testing.T) { // before the others, because it keeps a processor busy
 		toolOutput(t, dir, "node", "--no-warnings", "dist/client.test.js")
 	})
 	t.Run("examples", func(t *testing.T) {
@@ -65,7 +64,7 @@ func TestSDKNode(t *testing.T) {
 	})
 }
 
-// nodeApps runs programs that were written for `limitd local` against a test cluster.
+// nodeApps runs programs that were written for `limitd local` against a test cluster, as a user who may only limit.
 type nodeApps struct {
 	t           *testing.T
 	nodeJS, dir string
@@ -82,7 +81,7 @@ func (a *nodeApps) read(path string) string {
 
 func (a *nodeApps) write(name, code, port string) {
 	// A rate by the hour does not refill while the test runs.
-	pairs := []string{"3000", port, `"5/min"`, `"5/h"`, "{ urls:", "{ timeoutMs: 50000, urls:"}
+	pairs := []string{"3000", port, `"5/min"`, `"5/h"`, "{ urls:", "{ timeoutMs: 50000, user: 'app', password: 'pä:ss', urls:"}
 	for i, u := range a.urls {
 		pairs = append(pairs, fmt.Sprint("http://127.0.0.1:", 8381+i), u)
 	}
@@ -122,7 +121,10 @@ func (a *nodeApps) want(target string, form url.Values, statuses ...int) {
 }
 
 func testNodeExamples(t *testing.T, nodeJS, dir string) {
-	c := newCluster(t, 3, patientLimits+"[[user]]\nname = 'app'\npassword = 'pä:ss'\ncommands = ['limit']\n")
+	c := newCluster(t, 3, "requirepass = 'admin'\n"+patientLimits+"[[user]]\nname = 'app'\npassword = 'pä:ss'\ncommands = ['limit']\n")
+	for _, nd := range c.nodes {
+		nd.r.Options().Password = "admin"
+	}
 	urlOf := c.withHTTP()
 	c.startAll()
 	leader := c.leader()
@@ -135,16 +137,16 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 		t.Fatal(err)
 	}
 
-	// The first block of the page is a server. The others run as a user who may only limit.
+	// The first block of the page is a server. The others run as one script.
 	blocks := snippets(t, "node.md")
 	if !strings.Contains(a.read("../sdk/node/README.md"), blocks[0].code) {
 		t.Error("sdk/node/README.md does not have the first example of docs/node.md")
 	}
-	script := snippet{code: fmt.Sprintf("import { Limitd } from 'limitd';\nconst limitd = new Limitd({ urls: [%q], user: 'app', password: 'pä:ss' });\n", a.urls[1])}
+	script := snippet{code: fmt.Sprintf("import { Limitd } from 'limitd';\nconst limitd = new Limitd({ urls: [%q] });\n", a.urls[1])}
 	for _, block := range blocks[1:] {
 		script.code += block.code
 	}
-	script.code += "console.log(await new Limitd({ urls: ['http://127.0.0.1:8381'], user: 'app', password: 'wrong' }).take('k', '1/s').catch((e) => e.code)); // unauthorized\n"
+	script.code += "console.log(await new Limitd({ urls: ['http://127.0.0.1:8381'], password: 'wrong' }).take('k', '1/s').catch((e) => e.code)); // unauthorized\n"
 	a.write("page.js", script.code, "")
 	if got := strings.Split(strings.TrimSpace(toolOutput(t, dir, "node", "page.js")), "\n"); !slices.Equal(got, script.prints()) {
 		t.Errorf("docs/node.md prints %q, want %q", got, script.prints())

@@ -1,6 +1,7 @@
 // Plays the calls of sdk/scenarios.json on the Node SDK. See sdk/README.md.
 // The argument names the middleware behind /app: express, hono or fetch.
 import { once } from "node:events";
+import type { AddressInfo } from "node:net";
 import { getRequestListener, type HttpBindings } from "@hono/node-server";
 import express from "express";
 import { type Context, Hono } from "hono";
@@ -98,4 +99,9 @@ if (process.argv[2] === "express") {
   const listener = process.argv[2] === "hono" ? getRequestListener(hono.fetch) : plain;
   app.get("/app", (req, res) => listener(req, res));
 }
+// The first fetch compiles its HTTP parser. On a busy machine, that could outlast the short ttl of a permit.
+const warm = app.listen(0, "127.0.0.1");
+await once(warm, "listening");
+await (await fetch(`http://127.0.0.1:${(warm.address() as AddressInfo).port}/`)).text();
+warm.close();
 app.listen(Number(process.env.PORT), "127.0.0.1");
