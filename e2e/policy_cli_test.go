@@ -35,3 +35,42 @@ func TestPolicyCommandsSayWhatHasNoEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsWarnOfBansAndCredits(t *testing.T) {
+	t.Parallel()
+	nd := startCluster(t, 1).nodes[0]
+	document := func(by, limit string) string {
+		file := filepath.Join(t.TempDir(), "policies.toml")
+		text := `policy.api = {attributes = {ip = "ip"}, rule = [{name = "q", by = "` + by + `", limits = "` + limit + `"}]}`
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return file
+	}
+	renamed := document("cust", "fixed:9/month")
+	for _, step := range [][]string{
+		{"policy apply " + document("customer", "fixed:9/month")},
+		{"ban add api customer=mal"},
+		{"ban add * customer=bob*", "the value of customer is literal"},
+		{"ban add * ip=203.0.113.0/24"},
+		{"ban remove * ip=203.0.113.4", "no such ban", "the ban on ip=203.0.113.0/24 under '*' still applies"},
+		{"credit add api q customer=a --units 5"},
+		{"credit add api q customer=b --units 7"},
+		{"policy diff " + document("customer", "fixed:20/month")},
+		{"policy diff " + document("customer", "9/1h"), "would strand 12 credits of 2 callers under rule q of policy api"},
+		{"policy diff " + renamed, "would strand 2 bans on customer under policy api", "would strand 12 credits"},
+		{"policy apply --merge " + renamed, "stranded 2 bans on customer", "stranded 12 credits"},
+		{"ban add api cust=mal"},
+		{"policy override api q cust=6.6.6.0/24 --limit 0/1d --ttl 1d", `cust is not declared as "ip"`},
+		{"policy rollback 1", "lifted 1 override", "stranded 1 ban on cust under"},
+	} {
+		_, stderr, code := limitd(t, strings.Fields(step[0]+" --addr "+nd.resp)...)
+		ok := code == 0 && strings.Count(stderr, "\n") == len(step)-1
+		for _, warning := range step[1:] {
+			ok = ok && strings.Contains(stderr, warning)
+		}
+		if !ok {
+			t.Errorf("%s: exit code %d\n%swant the warnings %q", step[0], code, stderr, step[1:])
+		}
+	}
+}

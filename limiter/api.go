@@ -33,6 +33,7 @@ type (
 	BudgetState   = engine.BudgetState
 	Override      = engine.Override
 	Ban           = engine.Ban
+	Banned        = engine.Banned
 	Credit        = engine.Credit
 	Grant         = engine.Grant
 	Usage         = engine.Usage
@@ -135,6 +136,7 @@ const (
 	MaxUsagePage = engine.MaxUsagePage
 	MaxNote      = engine.MaxNote
 	Drops        = engine.Drops
+	Caution      = engine.Caution
 	EventPolicy  = engine.EventPolicy
 )
 

@@ -162,7 +162,10 @@ func banAdd(c *client, dst []byte, q *operands) ([]byte, error) {
 	if len(q.attrs) != 1 {
 		return nil, errOneValue
 	}
-	_, err := c.srv.svc.Ban(c.user(), q.words[0], q.attrs[0], q.options["TTL"], q.options["NOTE"])
+	added, err := c.srv.svc.Ban(c.user(), q.words[0], q.attrs[0], q.options["TTL"], q.options["NOTE"])
+	if added.Warning != "" {
+		return redcon.AppendString(dst, "OK"+limiter.Caution+added.Warning), err
+	}
 	return redcon.AppendOK(dst), err
 }
 

@@ -41,25 +41,6 @@ func noteFlag(cmd *cobra.Command) {
 	cmd.Flags().String("note", "", "`TEXT` for the event: why, or a ticket")
 }
 
-func newBan() *cobra.Command {
-	cmd, c := group("ban", "Deny every check that carries a value", `  limitd ban add api user=mallory --for 1h --note "ticket 4711"
-  limitd ban add '*' ip=203.0.113.0/24
-  limitd ban remove api user=mallory
-  limitd ban list`)
-	add := verb(cmd, "add POLICY|'*' NAME=VALUE", "Ban a value, a hash or a range of addresses", 1, func(cmd *cobra.Command, args []string) error {
-		return c.report(cmd, "result", "%v\n", withFlags(cmd, words(args, "RL.BAN", "ADD"), "for", "TTL", "note", "NOTE")...)
-	})
-	add.Flags().String("for", "", "`DURATION` after which the ban ends, such as 1h (default: until it is removed)")
-	noteFlag(add)
-	noteFlag(verb(cmd, "remove POLICY|'*' NAME=VALUE", "Remove a ban", 1, func(cmd *cobra.Command, args []string) error {
-		return c.reportChange(cmd, "removed", "bans removed: %v\n", "there is no such ban; `limitd ban list` shows each with its policy",
-			withFlags(cmd, words(args, "RL.BAN", "DEL"), "note", "NOTE"))
-	}))
-	cmd.AddCommand(&cobra.Command{Use: "list [POLICY]", Short: "List bans", Args: withUsage(cobra.MaximumNArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error { return c.list(cmd, words(args, "RL.BAN", "LIST")) }})
-	return cmd
-}
-
 func newCredit() *cobra.Command {
 	cmd, c := group("credit", "Give a caller units beyond their allowance", `  limitd credit add api quota customer=acme --units 50000 --expires 90d --id invoice-1042
   limitd credit list api quota customer=acme
@@ -94,7 +75,7 @@ func (c *remote) addCredit(cmd *cobra.Command, args []string) error {
 	}
 	g := object(fields)
 	if why := g.get("warning"); why != "" {
-		warn(cmd, fmt.Sprint("the credits have no effect while ", why))
+		warn(cmd, fmt.Sprint(why))
 	}
 	granted, text := g.number("granted") == 1, "granted %v units to %v under ID %v\n"
 	if !granted {

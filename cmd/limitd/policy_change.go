@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -29,7 +28,7 @@ func (c *remote) replacePolicies(cmd *cobra.Command, current string, next *polic
 			return err
 		}
 	}
-	lifted, uncounted := c.liftedOverrides(cmd, current, next)
+	lost, uncounted := c.countLosses(cmd, current, next)
 	if err := c.report(cmd, "version", versionInForce, call...); err != nil {
 		return err
 	}
@@ -37,38 +36,8 @@ func (c *remote) replacePolicies(cmd *cobra.Command, current string, next *polic
 		warn(cmd, fmt.Sprintf(`this removed the policies %v; "limitd policy rollback VERSION" with the previous version restores them`, removed))
 	}
 	if uncounted != nil {
-		warn(cmd, "this may have lifted overrides, which could not be listed: "+uncounted.Error())
+		warn(cmd, "this may have affected overrides, bans or credits, which could not be listed: "+uncounted.Error())
 	}
-	warnLifted(cmd, "lifted", lifted)
+	lost.warn(cmd, true)
 	return nil
-}
-
-// liftedOverrides counts, by rule, the overrides of the current document that next ignores.
-func (c *remote) liftedOverrides(cmd *cobra.Command, current string, next *policy.Document) (map[string]int, error) {
-	lifted := map[string]int{}
-	for name, p := range storedDocument(current).Policies {
-		if !p.Rekeyed(next.Policies[name]) {
-			continue
-		}
-		overrides, err := c.overrides(cmd, name)
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range overrides {
-			if rule := fmt.Sprint(o.get("rule")); p.Lifts(next.Policies[name], rule, fmt.Sprint(o.get("key"))) {
-				lifted["rule "+rule+" of policy "+name]++
-			}
-		}
-	}
-	return lifted, nil
-}
-
-func warnLifted(cmd *cobra.Command, verb string, lifted map[string]int) {
-	for _, rule := range slices.Sorted(maps.Keys(lifted)) {
-		noun := "overrides"
-		if lifted[rule] == 1 {
-			noun = "override"
-		}
-		warn(cmd, fmt.Sprintf("this %s %d %s of %s, because it removes the rule or changes its name, key, budget or mode", verb, lifted[rule], noun, rule))
-	}
 }

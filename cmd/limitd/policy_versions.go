@@ -113,11 +113,11 @@ func (c *remote) diffFiles(cmd *cobra.Command, args []string, merge bool) error 
 	if err != nil {
 		return err
 	}
-	lifted, err := c.liftedOverrides(cmd, current.text, doc)
+	lost, err := c.countLosses(cmd, current.text, doc)
 	if err != nil {
 		return err
 	}
-	defer warnLifted(cmd, "would lift", lifted)
+	defer lost.warn(cmd, false)
 	return c.printDiff(cmd, current.text, string(text))
 }
 

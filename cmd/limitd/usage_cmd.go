@@ -40,7 +40,7 @@ func newUsage() *cobra.Command {
 		},
 	}
 	c.flags(cmd)
-	cmd.Flags().String("state", "all", "`STATE` of the rows: blocked, exhausted or all")
+	cmd.Flags().String("state", "all", "`STATE` of the rows: blocked, exhausted, credited or all")
 	cmd.Flags().Int("over", 0, "list only keys that have used at least this `PERCENT` of a limit")
 	cmd.Flags().String("period", "current", "`PERIOD`: current, previous, or the one that a date such as 2027-01-31 lies in")
 	cmd.Flags().StringVar(&format, "format", "table", "`FORMAT`: table, csv or jsonl")

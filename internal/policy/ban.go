@@ -92,7 +92,7 @@ func (a *attribute) target(raw []byte) (t Target, err error) {
 	case a.kind != secretKind && printedSecret.Match(raw):
 		return t, fmt.Errorf("%s is not declared as a secret, so no check carries its hash; ban the value itself", a.name)
 	case a.kind != ipKind && a.kind != secretKind && notPrefix == nil:
-		return t, fmt.Errorf(`a range matches only addresses; declare attributes = { %s = "ip" }`, a.name)
+		return t, fmt.Errorf(`a range matches only addresses; add attributes = { %s = "ip" } to the policy`, a.name)
 	case a.kind != ipKind:
 		v, err := a.readPrinted(new([]byte), raw)
 		if err == nil && len(v.text) == 0 {

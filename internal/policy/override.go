@@ -71,6 +71,24 @@ func (p *Policy) Lifts(next *Policy, rule, key string) bool {
 	return !slices.ContainsFunc(next.heirs(r), func(heir *Rule) bool { return heir.keyedBy(attrs) })
 }
 
+// MayStrand reports whether the next version of the policy, which may be nil, can strand credits.
+func (p *Policy) MayStrand(next *Policy) bool {
+	return slices.ContainsFunc(p.Rules, func(r *Rule) bool {
+		return r.TakesCredits() && !slices.ContainsFunc(next.heirs(r), func(heir *Rule) bool { return heir.keyShape == r.keyShape && heir.TakesCredits() })
+	})
+}
+
+// Strands is Lifts for credits, which also need a fixed limit.
+func (p *Policy) Strands(next *Policy, rule, key string) bool {
+	r, err := p.Rule(rule)
+	return err == nil && (p.Lifts(next, rule, key) || !slices.ContainsFunc(next.heirs(r), (*Rule).TakesCredits))
+}
+
+// Forgotten returns the attributes of the policy that its next version, which may be nil, does not use.
+func (p *Policy) Forgotten(next *Policy) []string {
+	return slices.DeleteFunc(p.AttributeNames(), func(name string) bool { return next != nil && next.TypeOf(name) != "" })
+}
+
 // heirs returns the rules that have the scope of an earlier rule, and are enforced if it was.
 func (p *Policy) heirs(old *Rule) (rules []*Rule) {
 	for _, r := range cmp.Or(p, &Policy{}).Rules {

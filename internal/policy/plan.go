@@ -312,6 +312,11 @@ func (p *Policy) KeyOf(r *Rule, attrs []Attr) ([]byte, error) {
 		return nil, err
 	}
 	key, absent := r.appendKey(slices.Clone(r.Scope), pl.values)
+	for _, f := range absent {
+		if pl.values[f.attr].subnet {
+			return nil, fmt.Errorf("attribute %s is a range, but rule %s counts each address; %s", f.name, r.Name, rangesNeedBans)
+		}
+	}
 	if absent != nil && (r.missing != missingShared || !pl.values[absent[0].attr].given) {
 		return nil, pl.missingError(r, absent)
 	}

@@ -15,7 +15,7 @@ import (
 
 var (
 	printedPair   = regexp.MustCompile(`^([^= ]+)=("(?:[^"\\]|\\.)*"|[^ ]*)(?: |$)`)
-	printedSecret = regexp.MustCompile(`^` + secretPrefix + `[0-9a-fA-F]{64}$`)
+	printedSecret = regexp.MustCompile(`^[sS][hH][aA]256:[0-9a-fA-F]{64}$`)
 	shortenedEnd  = regexp.MustCompile(`#[0-9a-f]{32}$`)
 )
 
@@ -105,6 +105,8 @@ func (a *attribute) readPrinted(buf *[]byte, raw []byte) (v value, err error) {
 	return v, nil
 }
 
+const rangesNeedBans = "to stop a range, use `limitd ban add` or RL.BAN ADD"
+
 // readPrefix reads a range by which addresses are counted.
 func (a *attribute) readPrefix(text string) (value, error) {
 	if prefix, err := netip.ParsePrefix(text); err == nil {
@@ -114,5 +116,5 @@ func (a *attribute) readPrefix(text string) (value, error) {
 			return v, nil
 		}
 	}
-	return value{}, fmt.Errorf("an IP address, the /%d of an IPv6 address, or the /24 or /48 of a rule that counts by subnet", a.prefixBits())
+	return value{}, fmt.Errorf("an IP address, the /%d of an IPv6 address, or the /24 or /48 of a rule that counts by subnet; "+rangesNeedBans, a.prefixBits())
 }

@@ -48,15 +48,18 @@ func safeError(err error) error {
 
 // Ban denies every check of a policy, or of [policy.AllPolicies], that carries a value. It returns
 // what it has stored: one ban for each type that the policies give the attribute.
-func (s *Service) Ban(u *auth.User, name string, value policy.Attr, ttl, note string) ([]limiter.Ban, error) {
-	bans, err := runJSON[limiter.Ban](s, u, command(limiter.CommandBan, []policy.Attr{value}, name, ttl, note))
+func (s *Service) Ban(u *auth.User, name string, value policy.Attr, ttl, note string) (added limiter.Banned, err error) {
+	reply, err := s.Run(u, command(limiter.CommandBan, []policy.Attr{value}, name, ttl, note))
+	if err == nil {
+		err = json.Unmarshal([]byte(reply.Text), &added)
+	}
 	if err != nil {
 		s.Audit(u, "ban add", safeError(err))
 	}
-	for _, b := range bans {
+	for _, b := range added.Bans {
 		s.Audit(u, "ban add", nil, "policy", b.Policy, "caller", b.Key, "ttl", ttl)
 	}
-	return bans, err
+	return added, err
 }
 
 // Unban removes the bans of a value, and returns their number.
@@ -105,13 +108,17 @@ func (s *Service) Override(u *auth.User, who Caller, limits []string, ttl, note 
 
 // OverrideWarning turns the reply of an override into a sentence on what it fails to do or drops, or "".
 func OverrideWarning(reply string) string {
+	var all []string
+	reply, caution, cautioned := strings.Cut(reply, limiter.Caution)
+	if cautioned {
+		all = append(all, caution)
+	}
 	if _, why, found := strings.Cut(reply, limiter.NoEffect); found {
-		return "the override has no effect while " + why
+		all = append(all, "the override has no effect while "+why)
+	} else if _, limits, found := strings.Cut(reply, limiter.Drops); found {
+		all = append(all, "the override drops "+limits)
 	}
-	if _, limits, found := strings.Cut(reply, limiter.Drops); found {
-		return "the override drops " + limits
-	}
-	return ""
+	return strings.Join(all, "; ")
 }
 
 // AddCredit grants units. The same id never grants twice; if it is empty, one is made up.

@@ -116,7 +116,7 @@ interface Routes {
   reset: { reset: number };
   caller: Caller;
   validate: { problems: Problem[]; removes: string[] };
-  "v1/bans": { bans: Ban[]; cursor: string };
+  "v1/bans": { bans: Ban[]; cursor: string; warning?: string };
   "v1/bans/delete": { deleted: number };
   "v1/events": { events: FeedEvent[] };
   "v1/policies/document": { version: number; document: string };

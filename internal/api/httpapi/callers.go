@@ -106,8 +106,8 @@ func (s *Server) ban(w http.ResponseWriter, r *http.Request, u *auth.User) error
 	if err != nil {
 		return err
 	}
-	bans, err := s.cfg.Service.Ban(u, q.Policy, value, lifetime(q.TTL), q.Note)
-	return answer(w, object{"bans": bans}, err)
+	added, err := s.cfg.Service.Ban(u, q.Policy, value, lifetime(q.TTL), q.Note)
+	return answer(w, added, err)
 }
 
 func (s *Server) unban(w http.ResponseWriter, r *http.Request, u *auth.User) error {

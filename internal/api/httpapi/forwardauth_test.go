@@ -108,6 +108,7 @@ rule = []`)
 	for _, key := range []string{"ip=203.0.113.0/24", "ip=2001:db8::/32", "host=bad.example", "method=TRACE", "path=/admin"} {
 		a.send("/v1/bans", `{"policy":"*","key":"`+key+`"}`).want(200)
 	}
+	a.send("/v1/bans", `{"policy":"*","key":"path=/a/*"}`).want(200, `"warning":"the value of path is literal`)
 	ask := func(route, ip, method, host, uri, id string) exchange {
 		t.Helper()
 		return a.send("GET /v1/auth/"+route, "", "K: k", "Limitd-Request-Id: "+id, "X-Forwarded-For: "+ip, "X-Forwarded-Method: "+method,

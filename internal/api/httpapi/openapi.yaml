@@ -1018,6 +1018,7 @@ components:
       additionalProperties: false
       required: [bans]
       properties:
+        warning: {type: string, description: "How the value was read, if it looks like a pattern or a hash."}
         bans: {type: array, items: {$ref: '#/components/schemas/Ban'}}
     Bans:
       type: object
@@ -1065,7 +1066,7 @@ components:
         user: {type: string}
         note: {type: string}
         granted: {type: boolean, description: "False if the ID has granted them before."}
-        warning: {type: string, description: "Why they have no effect at present."}
+        warning: {type: string, description: "Why they may have no effect, or that the grant was revoked."}
     CreditQuery:
       type: object
       additionalProperties: false
@@ -1103,7 +1104,7 @@ components:
         rule: {type: string}
         attributes: {$ref: '#/components/schemas/Attributes'}
         key: {$ref: '#/components/schemas/PrintedKey'}
-        state: {type: string, enum: [all, blocked, exhausted]}
+        state: {type: string, enum: [all, blocked, exhausted, credited]}
         over: {type: integer, minimum: 0, maximum: 1000, description: "The least share of the limit, in percent."}
         period: {type: string, description: "current, previous, or a date like 2027-01-31."}
         cursor: {$ref: '#/components/schemas/Cursor'}

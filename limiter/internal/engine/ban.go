@@ -26,7 +26,7 @@ const (
 
 // Names of the [Command] operations on bans.
 const (
-	CommandBan   = "ban.add" // policy or *, ttl or "", note, name=value: []Ban, as JSON
+	CommandBan   = "ban.add" // policy or *, ttl or "", note, name=value: Banned, as JSON
 	CommandUnban = "ban.del" // policy or *, note, name=value: the number removed
 )
 
@@ -38,6 +38,12 @@ type Ban struct {
 	Time        time.Time `json:"time"`
 	User        string    `json:"user"`
 	Note        string    `json:"note"`
+}
+
+// Banned is the answer to adding a ban: one for each type that the policies give the attribute.
+type Banned struct {
+	Bans    []Ban  `json:"bans"`
+	Warning string `json:"warning,omitempty"` // how the value was read, if it seems to mean something else
 }
 
 // banShape is a shape, and how long some ban has it.
@@ -180,7 +186,7 @@ func (r *Round) addBan(c *Call, args [][]byte) (Reply, error) {
 	}
 	targets, err := doc.Targets(string(scope), attr)
 	r.listed += len(doc.Policies) / 16
-	var list []Ban
+	var added Banned
 	for i := 0; i < len(targets) && err == nil; i++ {
 		t := &targets[i]
 		k, ident := r.tx.Key(banSpace, t.Key), banIdent(scope, t)
@@ -192,9 +198,10 @@ func (r *Round) addBan(c *Call, args [][]byte) (Reply, error) {
 		r.put(c, k, ident, value, until)
 		err = r.countShape(c, t.Shape, before, until)
 		r.emit(c, Event{Type: EventBan, Policy: string(scope), Key: t.Text, Note: note, Detail: "banned" + r.lasting(until)})
-		list = append(list, r.describeBan(ident, value, until))
+		added.Bans = append(added.Bans, r.describeBan(ident, value, until))
+		added.Warning = cmp.Or(added.Warning, t.Caution(attr.Value))
 	}
-	return jsonReply(list), err
+	return jsonReply(added), err
 }
 
 // removeBan needs no policy, because a ban outlives its policy and the type of its attribute.

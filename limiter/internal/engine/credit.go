@@ -53,7 +53,7 @@ type Credit struct {
 type Grant struct {
 	Credit
 	Granted bool   `json:"granted"` // false: the ID has granted them before
-	Warning string `json:"warning"` // why they have no effect at present
+	Warning string `json:"warning"` // a sentence on why they may have no effect
 }
 
 type grant struct {
@@ -63,11 +63,15 @@ type grant struct {
 	period      int64 // the end of the last period that has spent some, by the date
 	spent       int64 // in that period
 	user, note  string
+	revoked     bool // by this call; it is stored with the ID
 }
 
 const grantKind = 1 // the first byte of a grant's subkey, which its ID follows
 
 var creditIDIdent = []byte{2}
+
+// revokedMark follows the digest in the record of an ID whose grant was revoked.
+const revokedMark = 1
 
 // creditIDKey names the record that remembers an ID. The keys of one rule share their IDs.
 func (r *Round) creditIDKey(key []byte, id string) txn.Key {
@@ -106,8 +110,13 @@ func (r *Round) putGrant(c *Call, key []byte, g *grant) {
 	r.next = appendString(appendString(appendVarints(r.next[:0], g.units, g.left, g.at, g.until, g.period, g.spent), g.user), g.note)
 	r.put(c, r.tx.Key(creditSpace, key), append([]byte{grantKind}, g.id...), r.next, expiry)
 	k, want := r.creditIDKey(key, g.id), max(expiry, g.at+creditIDTTL)
-	if _, until, _ := r.tx.Get(k, creditIDIdent); until != want && !mutant.On("credit-id-not-kept") {
-		r.put(c, k, creditIDIdent, grantDigest(key, g.units), want)
+	stored, until, _ := r.tx.Get(k, creditIDIdent)
+	value := grantDigest(key, g.units)
+	if g.revoked || len(stored) > len(value) {
+		value = append(value, revokedMark)
+	}
+	if (until != want || g.revoked) && !mutant.On("credit-id-not-kept") {
+		r.put(c, k, creditIDIdent, value, want)
 	}
 }
 
@@ -235,6 +244,12 @@ func onKey(n int, run func(r *Round, c *Call, rule *policy.Rule, key []byte, arg
 	})
 }
 
+// caution is [policy.Document.Caution] for a command from onKey, whose attributes follow args.
+func (r *Round) caution(c *Call, rule *policy.Rule, args [][]byte) string {
+	attrs, _ := attrsOf(c.Body.Args[3+len(args):])
+	return r.document().Caution(rule, attrs)
+}
+
 func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte) (Reply, error) {
 	g, err := r.readGrant(c, args)
 	if err != nil {
@@ -242,13 +257,18 @@ func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte)
 	}
 	grants := r.grantsOf(key)
 	if digest, _, used := r.tx.Get(r.creditIDKey(key, g.id), creditIDIdent); used {
-		if !bytes.Equal(digest, grantDigest(key, g.units)) {
+		mark, same := bytes.CutPrefix(digest, grantDigest(key, g.units))
+		if !same {
 			c.fail(IDTaken, "ERR this ID has granted other units, or to another key; nothing was granted")
 		}
 		if g.left, g.until = 0, r.now; slices.ContainsFunc(grants, g.sameID) {
 			g = grants[slices.IndexFunc(grants, g.sameID)]
 		}
-		return jsonReply(Grant{Credit: r.describeGrant(key, &g)}), nil
+		repeat := Grant{Credit: r.describeGrant(key, &g)}
+		if len(mark) > 0 {
+			repeat.Warning = "the grant with this ID was revoked; to grant again, use a new ID"
+		}
+		return jsonReply(repeat), nil
 	}
 	switch {
 	case !rule.TakesCredits():
@@ -262,7 +282,11 @@ func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte)
 	r.putGrant(c, key, &g)
 	r.emit(c, Event{Type: EventCredit, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: g.note, Value: g.units,
 		Detail: fmt.Sprintf("%d units, ID %s%s", g.units, policy.Quote([]byte(g.id)), r.lasting(g.until))})
-	return jsonReply(Grant{r.describeGrant(key, &g), true, r.document().Ineffective(rule, key, false)}), nil
+	warning := r.caution(c, rule, args)
+	if why := r.document().Ineffective(rule, key, false); why != "" {
+		warning = "the credits have no effect while " + why
+	}
+	return jsonReply(Grant{r.describeGrant(key, &g), true, warning}), nil
 }
 
 func (g grant) sameID(other grant) bool { return g.id == other.id }
@@ -289,7 +313,7 @@ func (r *Round) revokeCredit(c *Call, rule *policy.Rule, key []byte, args [][]by
 	reply := Reply{Type: ReplyInt}
 	for _, g := range r.grantsOf(key) {
 		if g.id == string(args[0]) && g.until > r.now {
-			reply.Int, g.left, g.until = g.left, 0, r.now
+			reply.Int, g.left, g.until, g.revoked = g.left, 0, r.now, true
 			r.putGrant(c, key, &g)
 			r.emit(c, Event{Type: EventCreditRevoke, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: string(args[1]),
 				Value: reply.Int, Detail: fmt.Sprintf("%d units, ID %s", reply.Int, g.id)})

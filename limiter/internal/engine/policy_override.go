@@ -97,6 +97,10 @@ const NoEffect = ", but it has no effect while "
 // Drops separates the OK of a [CommandNotedOverride] from the limits that no longer apply.
 const Drops = ", and it drops "
 
+// Caution precedes the last part of the reply to a [CommandNotedOverride] or a ban, which says how
+// a value was read if it seems to mean something else.
+const Caution = "; note that "
+
 // attrsOf reads name=value arguments.
 func attrsOf(args [][]byte) ([]policy.Attr, error) {
 	attrs := make([]policy.Attr, len(args))
@@ -177,6 +181,9 @@ func (r *Round) setOverride(c *Call, rule *policy.Rule, name []byte, args [][]by
 		text += NoEffect + why
 	} else if dropped := r.dropped(&s); noted && dropped != "" {
 		text += Drops + dropped
+	}
+	if caution := r.caution(c, rule, args); noted && caution != "" {
+		text += Caution + caution
 	}
 	return Reply{Type: ReplyStatus, Text: text}, nil
 }

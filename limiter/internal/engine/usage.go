@@ -44,7 +44,7 @@ func (r *Round) scan(ns uint8, cursor uint64, count int, fn func(key []byte)) ui
 type UsageQuery struct {
 	Rule   string
 	Attrs  []policy.Attr // of one caller; then the listing has one page
-	State  string        // all, blocked or exhausted
+	State  string        // all, blocked, exhausted or credited
 	Over   int64         // the least share of the limit that is used or held, in percent
 	Period string        // current, previous, or a date like 2027-01-31
 	Cursor uint64
@@ -73,6 +73,7 @@ const (
 	stateOK        = "ok"
 	stateExhausted = "exhausted"
 	stateBlocked   = "blocked"
+	stateCredited  = "credited" // only in a query: the rows with credits left
 )
 
 // creditPhase marks the cursors of the second part of a listing: the keys that have only credits.
@@ -89,8 +90,8 @@ func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 	}
 	_, notDate := time.Parse(time.DateOnly, q.Period)
 	switch {
-	case !slices.Contains([]string{"", "all", stateBlocked, stateExhausted}, q.State):
-		return nil, errors.New("the state must be blocked, exhausted or all")
+	case !slices.Contains([]string{"", "all", stateBlocked, stateExhausted, stateCredited}, q.State):
+		return nil, errors.New("the state must be blocked, exhausted, credited or all")
 	case q.Over < 0 || q.Over > 1000:
 		return nil, errors.New("the share must be a percentage from 0 to 1000")
 	case q.Count < 0 || q.Count > MaxUsagePage:
@@ -100,8 +101,8 @@ func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 	case q.current():
 	case q.Period != "previous" && notDate != nil:
 		return nil, errors.New("the period must be current, previous, or a date like 2027-01-31")
-	case q.State == stateBlocked:
-		return nil, errors.New("blocks are listed only for the current period")
+	case q.State == stateBlocked || q.State == stateCredited:
+		return nil, errors.New("blocks and credits are listed only for the current period")
 	case !slices.ContainsFunc(rules, func(r *policy.Rule) bool { return r.Keep > 0 }):
 		return nil, errors.New(`closed periods are retained only for a rule with keep, such as keep = "400d"`)
 	}
@@ -110,7 +111,7 @@ func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 
 func (q *UsageQuery) selects(u *Usage) bool {
 	switch {
-	case q.State == stateBlocked && u.State != stateBlocked, q.State == stateExhausted && !u.exhausted():
+	case q.State == stateBlocked && u.State != stateBlocked, q.State == stateExhausted && !u.exhausted(), q.State == stateCredited && u.Credits == 0:
 		return false
 	case q.Over == 0 || u.exhausted() && q.Over <= 100:
 		return true
@@ -135,6 +136,10 @@ func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage,
 			all = r.currentUsage(rule, key)
 		} else {
 			all = r.closedUsage(key, q.Period)
+		}
+		if q.State == stateCredited && !slices.ContainsFunc(all, func(u Usage) bool { return u.Credits > 0 }) {
+			idle := balance{grants: r.grantsOf(key)} // no limit in force takes them
+			all = []Usage{{Credits: idle.credits(r.now), State: stateOK}}
 		}
 		for _, u := range all {
 			if u.exhausted() && u.State == stateOK {
@@ -170,7 +175,7 @@ func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage,
 	switch {
 	case !q.current():
 		next = r.scan(meterSpace, q.Cursor, count, visit)
-	case q.Cursor < creditPhase:
+	case q.Cursor < creditPhase && q.State != stateCredited:
 		next = r.scan(policySpace, q.Cursor, count, func(key []byte) {
 			if r.records(r.tx.Key(creditSpace, key)) == 0 {
 				visit(key)

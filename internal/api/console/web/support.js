@@ -23,8 +23,8 @@ export const ban = (attribute, entered) => ({
   effect: ["Every check that carries ", code(attribute.key), " will be denied."],
   fields: [choice("Under", "policy", attribute.ban_under.map((p) => [scope(p), p])), expiry("1d"), note()],
   async run(value) {
-    await call("v1/bans", { body: { policy: value("policy"), key: entered, ttl: value("ttl"), note: value("note") } });
-    return { done: "The caller is banned." };
+    const { warning } = await call("v1/bans", { body: { policy: value("policy"), key: entered, ttl: value("ttl"), note: value("note") } });
+    return { done: "The caller is banned.", warning };
   },
 });
 
