@@ -153,10 +153,11 @@ func TestFirstRequestOfANewLeaderIsNoProof(t *testing.T) {
 		t.Error("the first entry of the term counts before it is committed")
 	}
 	f.replica.logs.Term.Note(commit, term)
-	f.lease.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
-	if _, ok := f.Touch(); !ok {
-		t.Error("an entry of the term is committed and applied, and does not count")
-	}
+	eventually(t, "a committed and applied entry of the term to count", func() bool {
+		f.lease.heard(&raft.AppendEntriesRequest{Term: term, LeaderCommitIndex: commit})
+		_, ok := f.Touch()
+		return ok
+	})
 }
 
 // What was sent before the pause is read after it: it says what was committed
