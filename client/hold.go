@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 )
@@ -23,6 +24,7 @@ type Hold struct {
 	mu         sync.Mutex
 	settled    bool
 	unanswered []any // the first settlement, which later ones repeat
+	refused    []any // after a commit with invalid options: the commit of the estimate, which replaces Cancel
 }
 
 // Reserve holds the request's cost for ttl. A denial is a *DeniedError.
@@ -72,7 +74,8 @@ func Outcome(ok bool) CommitOption {
 }
 
 // Commit ends the hold and charges its cost. After ErrUnavailable, any further Commit or Cancel
-// sends the same commit again.
+// sends the same commit again. If the cluster refuses the options, the work was still done, so a
+// later Cancel commits the estimate.
 func (h *Hold) Commit(ctx context.Context, options ...CommitOption) error {
 	args := []any{"RL.COMMIT", h.ID}
 	for _, o := range options {
@@ -94,7 +97,15 @@ func (h *Hold) settle(ctx context.Context, args ...any) error {
 	if h.unanswered != nil {
 		args, h.unanswered = h.unanswered, nil
 	}
+	if args[0] == "RL.CANCEL" && h.refused != nil {
+		args = h.refused
+	}
 	_, err := h.c.do(context.WithoutCancel(ctx), true, args...)
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == "ERR" && args[0] == "RL.COMMIT" && h.refused == nil {
+		if h.refused = []any{"RL.COMMIT", h.ID}; h.Rule != "" && slices.Contains(args, "fail") {
+			h.refused = append(h.refused, "OUTCOME", "fail")
+		}
+	}
 	if h.settled = err == nil; errors.Is(err, ErrUnavailable) {
 		h.unanswered = args
 	}

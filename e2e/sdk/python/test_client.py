@@ -111,6 +111,18 @@ class Clients(unittest.TestCase):
                 hold.report(ok=ok)
         self.assertRaises(limitd.Denied, self.limits.reserve, policy="login", attributes={"user": self.key})
 
+    def test_an_invalid_report_commits_the_estimate(self) -> None:
+        with self.assertRaises(limitd.InvalidCall), self.limits.reserve(self.key, LIMIT, cost=60) as hold:
+            hold.report(12.5)  # type: ignore[arg-type]
+        self.assertEqual(self.left(), 40)
+
+    def test_an_invalid_outcome_counts_as_a_failure(self) -> None:
+        login = {"user": self.key}
+        for ok in "fail", 1:
+            with self.assertRaises(limitd.InvalidCall), self.limits.reserve(policy="login", attributes=login) as hold:
+                hold.report(ok=ok)  # type: ignore[arg-type]
+        self.assertRaises(limitd.Denied, self.limits.reserve, policy="login", attributes=login)
+
     def test_a_cancelled_task_releases_its_hold(self) -> None:
         async def scenario() -> None:
             held = asyncio.Event()

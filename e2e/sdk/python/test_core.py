@@ -155,14 +155,13 @@ class Failures(unittest.TestCase):
         hold.cancel()
         self.assertEqual(io.sent[-1], ["RL.COMMIT", "h", "COST", "7"])
 
-    def test_a_refused_commit_can_be_corrected(self) -> None:
+    def test_a_refused_commit_charges_the_estimate(self) -> None:
         io = ScriptedIO(lambda command: limitd.ReplyError("ERR", "") if "typo=7" in command else 1)
         decision = limitd.Decision(True, 1, 0, policy="p", id="h")
         with limitd.Hold(_hold.HoldState(lambda: io.cluster, decision, 60)) as hold:
-            hold.report(costs={"typo": 7})
+            hold.report(costs={"typo": 7}, ok=False)
             self.assertRaises(limitd.ReplyError, hold.commit)
-            hold.report(costs={"tokens": 7})
-        self.assertEqual(io.sent[1:], [["RL.COMMIT", "h", "tokens=7"]])
+        self.assertEqual(io.sent[1:], [["RL.COMMIT", "h", "OUTCOME", "fail"]])
 
     def test_bad_input_is_not_sent(self) -> None:
         io = ScriptedIO(lambda _: ALLOWED, fallback=limitd.ADMIT_ALL)

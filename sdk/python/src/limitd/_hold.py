@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from ._admit import admit
 from ._call import Call, Command, Decision, millis, pairs, validate_attributes, validate_cost
 from ._cluster import POLL, Cluster
-from ._errors import Denied, Error, HoldLost, InvalidCall, Unavailable
+from ._errors import Denied, Error, HoldLost, InvalidCall, ReplyError, Unavailable
 
 
 class HoldState:
@@ -21,17 +21,22 @@ class HoldState:
         self._loss: Error | None = None
         self._settlement: Command | None = None  # the first one counts, and later ones repeat it
         self._settled = False
+        self._estimate: Command | None = None  # set by any report: what to commit if that report is invalid
 
     def report(self, cost: int | None, costs: Mapping[str, int] | None, ok: bool | None) -> None:
         if self._settlement:
             raise InvalidCall("the hold has ended, so a report would have no effect")
+        succeeded = ok is None or ok is True
+        self.reported = self._estimate = [] if succeeded or not self.decision.policy else ["OUTCOME", "fail"]
+        if ok is not None and not isinstance(ok, bool):
+            raise InvalidCall(f"ok is {ok!r:.64}; pass True or False")
         if cost is None and not costs and ok is None:
             raise InvalidCall("a report needs cost, costs or ok")
         if not self.decision.policy and (costs or ok is not None):
             raise InvalidCall("costs and ok need the hold of a policy")
-        validate_attributes(costs or {})
         for n in [*(costs or {}).values(), *([] if cost is None else [cost])]:
             validate_cost(n)
+        validate_attributes(costs or {})
         self.reported = [
             *([] if cost is None else ["COST", str(cost)]),
             *pairs(costs),
@@ -71,7 +76,7 @@ class HoldState:
 
         async def send() -> None:
             try:
-                await cluster.send(settlement)
+                await self._send_settlement(settlement)
             except Error as error:
                 failures.append(error)
                 if not waiting:
@@ -86,7 +91,8 @@ class HoldState:
         finally:
             waiting = False
         if failures and not isinstance(failures[0], Unavailable):
-            self._settlement = None  # it was refused, so the caller may correct it
+            if not self._settled:
+                self._settlement = None  # it was refused, so the caller may correct it
             raise failures[0]
         if failures and not (fallback or lost):
             raise failures[0]
@@ -94,10 +100,21 @@ class HoldState:
             cluster.log(failures[0])
         self._settled = not failures
 
+    async def _send_settlement(self, settlement: Command) -> None:
+        """A report that the cluster refuses commits the estimate, because the work was done."""
+        try:
+            await self._cluster().send(settlement)
+        except ReplyError as error:
+            estimate = [*settlement[:2], *(self._estimate or [])]
+            if error.code == "ERR" and settlement[0] == "RL.COMMIT" and settlement != estimate:
+                await self._cluster().send(estimate)
+                self._settled = True
+            raise
+
     async def exit(self, failed: bool) -> None:
         """End a with block. What was reported has been spent, even if the block then raises."""
         try:
-            await self.settle(commit=not failed or bool(self.reported))
+            await self.settle(commit=not failed or self._estimate is not None)
         except Error as error:
             if not failed:
                 raise
