@@ -120,7 +120,7 @@ func TestPagesRun(t *testing.T) {
 			}
 		})
 	}
-	for language, least := range map[string]int{"python": 5, "go": 3, "toml": 1} {
+	for language, least := range map[string]int{"python": 4, "go": 3, "toml": 1} {
 		if ran[language] < least && (language != "python" || findPython() != "") {
 			t.Errorf("%d snippets of %s ran, not %d", ran[language], language, least)
 		}

@@ -17,9 +17,9 @@ import (
 type settings struct {
 	Name, Fallback    string
 	Addrs             []string
-	TimeoutMS         time.Duration `json:"timeout_ms"`
-	FallbackTimeoutMS time.Duration `json:"fallback_timeout_ms"`
-	LocalCount        int64         `json:"local_count"`
+	TimeoutMS         int64 `json:"timeout_ms"`
+	FallbackTimeoutMS int64 `json:"fallback_timeout_ms"`
+	LocalCount        int64 `json:"local_count"`
 }
 
 type call struct {
@@ -29,8 +29,8 @@ type call struct {
 	Attributes                   client.Attrs
 	Cost, Actual                 int64
 	Actuals                      map[string]int64
-	MaxWaitMS                    time.Duration `json:"max_wait_ms"`
-	TTLMS                        time.Duration `json:"ttl_ms"`
+	MaxWaitMS                    int64 `json:"max_wait_ms"`
+	TTLMS                        int64 `json:"ttl_ms"`
 	Proxies                      *int
 }
 
@@ -45,11 +45,13 @@ var (
 	errRaised = errors.New("raised")
 )
 
+func millis(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
 func (s settings) open() session {
 	mu.Lock()
 	defer mu.Unlock()
 	if _, ok := sessions[s.Name]; !ok {
-		c, err := client.New(client.Options{Addrs: s.Addrs, Timeout: s.TimeoutMS * time.Millisecond, FallbackTimeout: s.FallbackTimeoutMS * time.Millisecond})
+		c, err := client.New(client.Options{Addrs: s.Addrs, Timeout: millis(s.TimeoutMS), FallbackTimeout: millis(s.FallbackTimeoutMS)})
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -62,12 +64,12 @@ func (s settings) open() session {
 func (c *call) request() client.Request {
 	return client.Request{
 		Key: c.Key, Limit: c.Limit, Policy: c.Policy, Attrs: c.Attributes, Cost: c.Cost,
-		MaxWait: c.MaxWaitMS * time.Millisecond, Fallback: c.Client.open().fallback,
+		MaxWait: millis(c.MaxWaitMS), Fallback: c.Client.open().fallback,
 	}
 }
 
 func (c *call) run(ctx context.Context) (client.Decision, error) {
-	limits, ttl := c.Client.open(), c.TTLMS*time.Millisecond
+	limits, ttl := c.Client.open(), millis(c.TTLMS)
 	switch c.Op {
 	case "take":
 		return limits.Take(ctx, c.request())
