@@ -18,7 +18,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk sdk-node-lint sdk-python-lint envoy-compare test ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk sdk-node-lint sdk-python-lint envoy-compare test no-race e2e-short ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -105,19 +105,25 @@ NO_RACE := /engine$$|^limitd/jepsen/(check|lab)
 test:
 ifeq ($(FULL),1)
 	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -Ev '/e2e$$|$(NO_RACE)')
-	$(GO) test -timeout 20m $$($(GO) list -json=false ./... | grep -E '$(NO_RACE)')
-	$(GO) test -race -short -count=1 -timeout 20m -parallel 4 -skip '$(OWN_TARGET)' ./e2e
+	$(MAKE) -j2 -O no-race e2e-short
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '$(OWN_TARGET)|$(HEAVY_E2E)' \
 		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
 	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
 
+no-race:
+	$(GO) test -timeout 20m $$($(GO) list -json=false ./... | grep -E '$(NO_RACE)')
+
+# The short form of all tests of the built binary. The race detector would see only the tests.
+e2e-short:
+	$(GO) test -short -count=1 -timeout 20m -parallel 4 -skip '$(OWN_TARGET)' ./e2e
+
 # Everything that `make test FULL=1` does not run. The suites that mostly wait share the
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
-	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin
-	$(MAKE) -j1 fuzz jepsen e2e deploy-test clients-ci FUZZWIRE=4s SEEDS=12
+	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin fuzz FUZZWIRE=4s
+	$(MAKE) -j1 jepsen e2e deploy-test clients-ci SEEDS=12
 	$(MAKE) -j2 -O compat sdk libraries churn CHURN=1m
 
 lint:
