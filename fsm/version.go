@@ -35,6 +35,10 @@ const VersionSets = VersionAlways
 // VersionMessages is the first version of the entry that has [OpMessage].
 const VersionMessages = VersionAlways
 
+// VersionLedger adds [OpExtend]. It is the feature level of refunds of checks, adjustments, purges,
+// notify_left and webhooks.
+const VersionLedger = 5
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

@@ -2,4 +2,4 @@
 
 package fsm
 
-const newestEntry = VersionAlways
+const newestEntry = VersionLedger
