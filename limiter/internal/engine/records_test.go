@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"bytes"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/fsm"
+)
+
+var update = flag.Bool("update", false, "write the golden records of the newest feature level")
+
+// goldenRun makes calls at one feature level, a second apart.
+type goldenRun struct {
+	*Offline
+	t     *testing.T
+	level uint8
+	now   int64
+}
+
+func (g *goldenRun) do(c Call) {
+	g.t.Helper()
+	g.now += int64(time.Second)
+	if c.Owner = OwnerOf("app"); c.Op == Command {
+		c.Body.Actor = "ops"
+	}
+	g.begin(g.now)
+	g.r.turn.Version = g.level
+	g.decide(&c)
+	if c.Status != OK || c.Op == Command && c.Body.Reply.Type == ReplyError {
+		g.t.Fatalf("call %d: %s %+v", g.entry.Index, c.ErrorText(), c.Body)
+	}
+}
+
+func (g *goldenRun) check(cost int64, attrs, id, hold string) {
+	g.t.Helper()
+	c := checkCall(cost, attrs)
+	if c.ID = []byte(id); hold != "" {
+		c.Body.Hold = Hold{Name: []byte(hold), TTL: int64(time.Hour)}
+	}
+	g.do(c)
+}
+
+// dump returns a line for each record: namespace, key, subkey and state.
+func (g *goldenRun) dump() string {
+	var lines []string
+	r := g.r.e.reader(g.now)
+	for ns := range 256 {
+		for cursor := uint64(0); ; {
+			cursor = r.scan(uint8(ns), cursor, 1000, func(key []byte) {
+				r.tab.Records(r.tab.Hash(uint8(ns), key), uint8(ns), key, func(x fsm.Record) {
+					lines = append(lines, fmt.Sprintf("%03d %+q %x %x\n", ns, key, x.Ident, x.State))
+				})
+			})
+			if cursor == 0 {
+				break
+			}
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "")
+}
+
+const goldenDocument = `[policy.p]
+attributes = { ip = "ip", phone = "phone:BD" }
+rule = [
+{ name = "quota", by = "user", missing = "skip", tier_by = "plan", tiers = { pro = ["fixed:100/year"], default = ["fixed:10/year"] }, anchor = "since", keep = "400d", notify = [80] },
+{ name = "login", by = "ip", missing = "skip", limits = "log:1/1h", charge = "failure", cost = 1, block = ["1m", "5m"], gaps = ["2s"], forget = "3h", reset_on_success = true, failure_ratio = { over = 0.5, window = "5m" } },
+{ name = "llm", by = "team", missing = "skip", limits = "fixed:900/day", charge = "commit", cost = "tokens", mode = "flag" },
+{ name = "sms", by = "phone", missing = "skip", limits = "50/1h", adaptive = { signal = "backend", max = 90 } },
+]`
+
+// storeEveryRecord stores each kind of record that 0.3.0 has.
+func (g *goldenRun) storeEveryRecord() {
+	g.do(commandCall(CommandPolicySet, goldenDocument, "ops", "", "first"))
+	g.do(commandCall(CommandCreditAdd, "p", "quota", 50, "90d", "inv-1", "bought", "user=ann"))
+	g.do(commandCall(CommandCreditAdd, "p", "quota", 7, "", "inv-2", "", "user=ann"))
+	g.do(commandCall(CommandCreditRevoke, "p", "quota", "inv-2", "mistake", "user=ann"))
+	g.check(120, "user=ann plan=pro since=2023-04-06", "check-1", "")
+	g.do(commandCall(CommandNotedOverride, "p", "llm", "1d", "fixed:70/day;9/1s", "trial", "team=blue"))
+	g.check(1, "ip=192.0.2.1", "check-2", "failed")
+	commit := settleCall("failed", Commit, 0)
+	commit.Body.Hold.Outcome = Failure
+	g.do(commit)
+	g.check(1, "ip=192.0.2.2 team=red tokens=33", "check-3", "open")
+	g.do(commandCall(CommandBan, "p", "1h", "abuse", "ip=198.51.100.0/24"))
+	g.do(commandCall(CommandBan, "*", "", "", "phone=01712345678"))
+	g.do(commandCall(CommandSignal, "backend", "load=0.25", "p99_ms=10"))
+	g.do(commandCall(CommandScriptLoad, "return 1"))
+	g.do(commandCall(CommandEval, "return 2", 0))
+	g.do(Call{Op: Take, Key: []byte("t"), Limit: parsed(g.t, "10/1h"), Cost: 5, ID: []byte("take-1")})
+	g.do(Call{Op: Take, Key: []byte("t"), Limit: parsed(g.t, "10/1h"), Cost: -2, ID: []byte("take-1")})
+	g.do(leaseCall(g.t))
+	g.do(reserveCall("plain", parsed(g.t, "concurrent:3"), 2, time.Hour))
+
+	g.begin(g.now)
+	g.r.Sign(Receipt{Run: 0x0102030405060708, Round: 300})
+	g.apply(g.r.turn, g.r.tx.Effects())
+}
+
+// The file of level 4 was written by 0.3.0. During a rolling upgrade, that release reads what this
+// one stores. Package record tests the meaning of each field in these files.
+func TestStoredRecordsAreTheGoldenOnes(t *testing.T) {
+	for _, level := range []uint8{4} {
+		g := &goldenRun{offline(0), t, level, testStart}
+		g.storeEveryRecord()
+		got, file := g.dump(), fmt.Sprintf("../record/testdata/level%d.txt", level)
+		if *update {
+			if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+		want, err := os.ReadFile(file)
+		if err != nil || !bytes.Equal(want, []byte(got)) {
+			t.Errorf("the records at level %d differ from %s (%v):\n%s", level, file, err, got)
+		}
+	}
+}
