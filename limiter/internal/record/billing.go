@@ -1,0 +1,143 @@
+package record
+
+import (
+	"time"
+
+	"limitd/algo"
+)
+
+// Total is what a key was charged in one period of one calendar limit.
+type Total struct {
+	Start, End int64 // dates
+	Units      int64
+	Credits    int64  // the part of Units that credits paid for
+	Notified   int64  // the highest share, in percent, that has had its event
+	Limit      string // of the last charge
+
+	// Before feature level 5, a total has no room for the following flags.
+	Legacy    bool
+	Unlimited bool // Limit gave the period, but did not apply
+	MarksOnly bool // it counts no units, and is stored for Notified
+}
+
+// LegacyUnlimited is the size that stands for [Total.Unlimited] and [HeldLimit.Counting] before
+// feature level 5.
+const LegacyUnlimited = 10_000_000_000_000
+
+// Append encodes the record.
+func (t *Total) Append(dst []byte) []byte {
+	dst = appendBytes(appendVarints(dst, t.Start, t.End, t.Units, t.Credits, t.Notified), t.Limit)
+	if t.Legacy {
+		return dst
+	}
+	return appendBools(dst, t.Unlimited, t.MarksOnly)
+}
+
+// DecodeTotal reads what Append wrote.
+func DecodeTotal(b []byte) (Total, error) {
+	in := reader{b: b}
+	t := Total{Start: in.varint(), End: in.varint(), Units: in.varint(), Credits: in.varint(), Notified: in.varint(), Limit: in.string()}
+	t.Legacy = !in.more()
+	if !t.Legacy {
+		t.Unlimited, t.MarksOnly = in.bool(), in.bool()
+	}
+	return t, in.done("total")
+}
+
+// Grant is a number of credits for one key.
+type Grant struct {
+	Units, Left int64
+	At, Until   int64
+	Period      int64 // the date on which the last period that spent some ends
+	Spent       int64 // in that period
+	User, Note  []byte
+}
+
+// Append encodes the record.
+func (g *Grant) Append(dst []byte) []byte {
+	return appendBytes(appendBytes(appendVarints(dst, g.Units, g.Left, g.At, g.Until, g.Period, g.Spent), g.User), g.Note)
+}
+
+// DecodeGrant reads what Append wrote. It does not allocate.
+func DecodeGrant(b []byte) (Grant, error) {
+	in := reader{b: b}
+	g := Grant{
+		Units: in.varint(), Left: in.varint(), At: in.varint(), Until: in.varint(), Period: in.varint(), Spent: in.varint(),
+		User: in.bytes(), Note: in.bytes(),
+	}
+	return g, in.done("grant")
+}
+
+// UsedID remembers the ID of a grant or an adjustment.
+type UsedID struct {
+	Digest  [16]byte // of what was done under it
+	Revoked bool
+}
+
+// Append encodes the record.
+func (u UsedID) Append(dst []byte) []byte {
+	dst = append(dst, u.Digest[:]...)
+	if u.Revoked {
+		dst = append(dst, 1)
+	}
+	return dst
+}
+
+// DecodeUsedID reads what Append wrote.
+func DecodeUsedID(b []byte) (UsedID, error) {
+	in := reader{b: b}
+	u := UsedID{Digest: in.digest(), Revoked: in.more() && in.bool()}
+	return u, in.done("ID of a grant or an adjustment")
+}
+
+// Profile is the tier and the anchor of a key's last call. It converts to and from a policy.Profile.
+type Profile struct {
+	Tier  []byte
+	Month time.Month
+	Day   int
+}
+
+// Append encodes the record.
+func (p Profile) Append(dst []byte) []byte {
+	return append(append(dst, byte(p.Month), byte(p.Day)), p.Tier...)
+}
+
+// DecodeProfile reads what Append wrote.
+func DecodeProfile(b []byte) (Profile, error) {
+	in := reader{b: b}
+	p := Profile{Month: time.Month(in.byte()), Day: int(in.byte()), Tier: in.rest()}
+	return p, in.done("tier and anchor")
+}
+
+// Excess lists the calls of one period that were forced past both the allowance and the credits.
+// When an earlier call is refunded, its credits pay for them first.
+type Excess struct {
+	Epoch uint64 // tells this list from one that was reset
+	Calls []Overrun
+}
+
+// Overrun is one call of an [Excess].
+type Overrun struct {
+	Units   int64     // that the counter still holds
+	Covered int64     // that refunded credits have paid for since
+	Mark    algo.Mark // of Units in the counter
+}
+
+// Append encodes the record.
+func (x *Excess) Append(dst []byte) []byte {
+	dst = appendUint64(dst, x.Epoch)
+	for _, o := range x.Calls {
+		dst = appendUint64(appendVarints(dst, o.Units, o.Covered, o.Mark.End), o.Mark.Tag)
+	}
+	return dst
+}
+
+// DecodeExcess reads what Append wrote.
+func DecodeExcess(b []byte) (Excess, error) {
+	in := reader{b: b}
+	x := Excess{Epoch: in.uint64()}
+	for in.more() {
+		x.Calls = append(x.Calls, Overrun{Units: in.varint(), Covered: in.varint(), Mark: algo.Mark{End: in.varint(), Tag: in.uint64()}})
+	}
+	return x, in.done("excess")
+}

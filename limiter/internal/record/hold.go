@@ -1,0 +1,151 @@
+package record
+
+import (
+	"limitd/algo"
+	"limitd/internal/policy"
+)
+
+// Hold is a reservation. Once it is settled, nothing else of it is stored.
+type Hold struct {
+	Settled bool
+	Legacy  bool     // it has the layout from before feature level 5, without Bill and Counting
+	Digest  [16]byte // of the call that reserved
+	Until   int64
+	Answer  []byte // to that call, as in a forwarded reply
+	Claims  []Claim
+
+	// These describe the check that reserved. 0.2.0 did not store them.
+	Policy []byte
+	ID     []byte
+	IDNS   uint8
+}
+
+// Claim is what a hold has to settle for one rule, or for one limit of a plain reserve.
+type Claim struct {
+	policy.Terms
+	Key      []byte
+	Units    int64 // the cost
+	Optional bool  // of a rule that is not enforced: it cannot fail the call
+	Limits   []HeldLimit
+	Bill     Bill
+}
+
+// HeldLimit is a limit of a claim.
+type HeldLimit struct {
+	algo.Limit
+	Units    int64
+	Epoch    uint64 // of the [Held] that counts them
+	Counting bool   // an override has replaced it, so it denies nothing
+}
+
+// Bill says which totals a charge adds to. Its Key is empty for a rule without keep.
+type Bill struct {
+	Key     []byte
+	Keep    int64
+	Periods []BilledLimit
+}
+
+// BilledLimit is a calendar limit whose total a charge adds to.
+type BilledLimit struct {
+	algo.Limit
+	Unlimited bool // it gives the period, but does not apply
+}
+
+// The first byte of a hold.
+const (
+	holdSettled = 0
+	holdV1      = 1
+	holdV2      = 2
+)
+
+// Append encodes the record.
+func (h *Hold) Append(dst []byte) []byte {
+	switch {
+	case h.Settled:
+		return append(dst, holdSettled)
+	case h.Legacy:
+		dst = append(dst, holdV1)
+	default:
+		dst = append(dst, holdV2)
+	}
+	dst = appendBytes(appendVarints(appendBytes(dst, h.Digest[:]), h.Until), h.Answer)
+	dst = appendCount(dst, len(h.Claims))
+	for i := range h.Claims {
+		dst = h.Claims[i].append(dst, h.Legacy)
+	}
+	if len(h.Policy) > 0 {
+		dst = append(appendBytes(appendBytes(dst, h.Policy), h.ID), h.IDNS)
+	}
+	return dst
+}
+
+func (cl *Claim) append(dst []byte, legacy bool) []byte {
+	dst = appendBools(append(appendBytes(dst, cl.Key), byte(cl.Charge)), cl.Optional, cl.ResetOnSuccess)
+	dst = appendVarints(appendBytes(dst, cl.CostAttribute), cl.Units, cl.Cost, cl.Forget, cl.Ratio.Window)
+	dst = appendVarints(appendCount(dst, len(cl.Block)), cl.Block...)
+	dst = appendVarints(appendCount(dst, len(cl.Gaps)), cl.Gaps...)
+	dst = appendCount(dst, len(cl.Limits))
+	for _, l := range cl.Limits {
+		text := l.String()
+		if legacy && l.Counting {
+			text = l.Resized(LegacyUnlimited)
+		}
+		dst = appendUint64(appendVarints(appendBytes(dst, text), l.Units), l.Epoch)
+		if !legacy {
+			dst = appendBools(dst, l.Counting)
+		}
+	}
+	if legacy {
+		return dst
+	}
+	dst = appendCount(appendVarints(appendBytes(dst, cl.Bill.Key), cl.Bill.Keep), len(cl.Bill.Periods))
+	for _, l := range cl.Bill.Periods {
+		dst = appendBools(appendBytes(dst, l.String()), l.Unlimited)
+	}
+	return dst
+}
+
+// DecodeHold reads what Append wrote.
+func DecodeHold(b []byte, parse ParseLimit) (h Hold, err error) {
+	in := reader{b: b}
+	version := in.byte()
+	if version > holdV2 {
+		in.fail()
+	}
+	if version == holdSettled {
+		return Hold{Settled: true}, in.done("hold")
+	}
+	h.Legacy = version == holdV1
+	copy(h.Digest[:], in.bytes())
+	h.Until, h.Answer = in.varint(), in.bytes()
+	h.Claims = make([]Claim, in.count())
+	for i := range h.Claims {
+		h.Claims[i].read(&in, parse, h.Legacy)
+	}
+	if in.more() {
+		h.Policy, h.ID, h.IDNS = in.bytes(), in.bytes(), in.byte()
+	}
+	return h, in.done("hold")
+}
+
+func (cl *Claim) read(in *reader, parse ParseLimit, legacy bool) {
+	cl.Key, cl.Charge, cl.Optional, cl.ResetOnSuccess = in.bytes(), policy.Charge(in.byte()), in.bool(), in.bool()
+	cl.CostAttribute, cl.Units, cl.Cost, cl.Forget, cl.Ratio.Window = in.string(), in.varint(), in.varint(), in.varint(), in.varint()
+	cl.Block, cl.Gaps = in.varints(), in.varints()
+	for range in.count() {
+		l := HeldLimit{Limit: in.limit(parse), Units: in.varint(), Epoch: in.uint64()}
+		if legacy {
+			l.Counting = l.Dated() && l.Burst == LegacyUnlimited
+		} else {
+			l.Counting = in.bool()
+		}
+		cl.Limits = append(cl.Limits, l)
+	}
+	if legacy {
+		return
+	}
+	cl.Bill = Bill{Key: in.bytes(), Keep: in.varint()}
+	for range in.count() {
+		cl.Bill.Periods = append(cl.Bill.Periods, BilledLimit{Limit: in.limit(parse), Unlimited: in.bool()})
+	}
+}

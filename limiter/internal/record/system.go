@@ -1,0 +1,40 @@
+package record
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+)
+
+// DocumentHead names the current version of the policy document.
+type DocumentHead struct {
+	Version int64
+	Sum     [sha256.Size]byte // of its text
+}
+
+// Append encodes the record.
+func (h DocumentHead) Append(dst []byte) []byte {
+	return append(appendVarints(dst, h.Version), h.Sum[:]...)
+}
+
+// DecodeDocumentHead reads what Append wrote.
+func DecodeDocumentHead(b []byte) (DocumentHead, error) {
+	in := reader{b: b}
+	h := DocumentHead{Version: in.varint()}
+	copy(h.Sum[:], in.take(len(h.Sum)))
+	return h, in.done("current policy version")
+}
+
+// Receipt names the last round with early answers that a run has committed.
+type Receipt struct{ Run, Round uint64 }
+
+// Append encodes the record.
+func (x Receipt) Append(dst []byte) []byte {
+	return binary.AppendUvarint(appendUint64(dst, x.Run), x.Round)
+}
+
+// DecodeReceipt reads what Append wrote.
+func DecodeReceipt(b []byte) (Receipt, error) {
+	in := reader{b: b}
+	x := Receipt{Run: in.uint64(), Round: in.uvarint()}
+	return x, in.done("receipt")
+}
