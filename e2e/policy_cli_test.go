@@ -50,11 +50,11 @@ func TestCommandsWarnOfBansAndCredits(t *testing.T) {
 	renamed := document("cust", "fixed:9/month")
 	for _, step := range [][]string{
 		{"policy apply " + document("customer", "fixed:9/month")},
-		{"ban add api customer=mal"},
+		{"ban add api customer=mal --for forever"},
 		{"ban add * customer=bob*", "the value of customer is literal"},
 		{"ban add * ip=203.0.113.0/24"},
 		{"ban remove * ip=203.0.113.4", "no such ban", "the ban on ip=203.0.113.0/24 under '*' still applies"},
-		{"credit add api q customer=a --units 5"},
+		{"credit add api q customer=a --units 5 --expires forever"},
 		{"credit add api q customer=b --units 7"},
 		{"policy diff " + document("customer", "fixed:20/month")},
 		{"policy diff " + document("customer", "9/1h"), "would strand 12 credits of 2 callers under rule q of policy api"},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/service"
 	"limitd/internal/syntax"
 	"limitd/resp/internal/wire"
 )
@@ -326,7 +327,7 @@ func clientKill(c *client, dst []byte, args [][]byte) []byte {
 		}
 		killed++
 	}
-	c.srv.svc.Audit(c.user(), "client kill", nil, "filter", string(bytes.Join(args[2:], []byte(" "))), "closed", killed)
+	c.srv.svc.Audit(c.user(), "client kill", service.UnchangedIf(killed == 0, nil), "filter", string(bytes.Join(args[2:], []byte(" "))), "closed", killed)
 	switch {
 	case !old:
 		return redcon.AppendInt(dst, killed)

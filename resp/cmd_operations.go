@@ -54,12 +54,12 @@ func operationCommands() []*command {
 	}
 	return limitGroup([]*command{
 		group("rl.ban", "Commands about bans.",
-			operation{"rl.ban|add", []string{"policy"}, true, []string{"TTL duration", note}, auth.MayAct, "Denies every check that carries a value.", banAdd},
+			operation{"rl.ban|add", []string{"policy"}, true, []string{"TTL duration|forever", note}, auth.MayAct, "Denies every check that carries a value.", banAdd},
 			operation{"rl.ban|del", []string{"policy"}, true, []string{note}, auth.MayAct, "Removes a ban.", banDel},
 			operation{"rl.ban|list", []string{"?policy"}, false, []string{cursor}, lists, "Returns the next cursor and a page of bans.", banList},
 		),
 		group("rl.credit", "Commands about credits.",
-			operation{"rl.credit|add", ofRule, true, []string{"!UNITS units", "TTL duration", "ID token", note}, auth.MayAct, "Grants a caller units beyond their allowance.", creditAdd},
+			operation{"rl.credit|add", ofRule, true, []string{"!UNITS units", "TTL duration|forever", "ID token", note}, auth.MayAct, "Grants a caller units beyond their allowance.", creditAdd},
 			operation{"rl.credit|revoke", ofRule, true, []string{"!ID token", note}, auth.MayAct, "Takes back what is left of a grant.", creditRevoke},
 			operation{"rl.credit|list", ofRule, true, nil, lists, "Returns a caller's grants.", creditList},
 		),

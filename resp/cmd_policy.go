@@ -15,7 +15,10 @@ import (
 	"limitd/resp/internal/wire"
 )
 
-var noteArg = argument{name: "text", kind: "string", token: "NOTE", optional: true}
+var (
+	noteArg         = argument{name: "text", kind: "string", token: "NOTE", optional: true}
+	withWarningsArg = argument{name: "withwarnings", kind: "pure-token", token: "WITHWARNINGS", optional: true}
+)
 
 func policyCommands() []*command {
 	const reads = MayRead | MayPolicy
@@ -24,9 +27,16 @@ func policyCommands() []*command {
 			name: "rl.policy|set", arity: -3, needs: MayPolicy, flags: "write admin",
 			args: []argument{
 				{name: "document", kind: "string"}, {name: "version", kind: "integer", token: "IFVERSION", optional: true},
-				{name: "text", kind: "string", token: "MESSAGE", optional: true},
+				{name: "text", kind: "string", token: "MESSAGE", optional: true}, withWarningsArg,
 			},
 			summary: "Replaces the policy document and returns its version.",
+		}),
+		blocking(policyReview, &command{
+			name: "rl.policy|review", arity: -3, needs: reads, flags: "readonly",
+			args: []argument{{name: "change", kind: "oneof", oneOf: []argument{
+				{name: "document", kind: "string"}, {name: "version", kind: "integer", token: "VERSION"},
+			}}},
+			summary: "Returns the warnings that a document or a rollback would cause. Changes nothing.",
 		}),
 		blocking(policyGet, &command{
 			name: "rl.policy|get", arity: -2, needs: reads, flags: "readonly", args: []argument{{name: "version", kind: "integer", optional: true}},
@@ -35,7 +45,7 @@ func policyCommands() []*command {
 		blocking(policyList, &command{name: "rl.policy|list", arity: 2, needs: usesPolicies, flags: "readonly", summary: "Returns the names of the policies."}),
 		blocking(policyHistory, &command{name: "rl.policy|history", arity: 2, needs: reads, flags: "readonly", summary: "Returns the stored versions, newest first."}),
 		blocking(policyRollback, &command{
-			name: "rl.policy|rollback", arity: 3, needs: MayPolicy, flags: "write admin", args: []argument{{name: "version", kind: "integer"}},
+			name: "rl.policy|rollback", arity: -3, needs: MayPolicy, flags: "write admin", args: []argument{{name: "version", kind: "integer"}, withWarningsArg},
 			summary: "Applies an earlier document as a new version.",
 		}),
 		{
@@ -72,21 +82,45 @@ func optionalNumber(name string, args [][]byte, absent int64) (int64, error) {
 func policySet(c *client, dst []byte, args [][]byte) ([]byte, error) {
 	var ifVersion [][]byte
 	var message []byte
-	for rest := args[3:]; len(rest) > 0; rest = rest[2:] {
+	var withWarnings bool
+	for rest := args[3:]; len(rest) > 0; {
 		switch {
 		case len(rest) > 1 && wire.Is(rest[0], "ifversion") && ifVersion == nil:
-			ifVersion = rest[1:2]
+			ifVersion, rest = rest[1:2], rest[2:]
 		case len(rest) > 1 && wire.Is(rest[0], "message") && message == nil:
-			message = rest[1]
+			message, rest = rest[1], rest[2:]
+		case wire.Is(rest[0], "withwarnings") && !withWarnings:
+			withWarnings, rest = true, rest[1:]
 		default:
-			return nil, errors.New("use RL.POLICY SET document [IFVERSION n] [MESSAGE text], with the whole document as one argument")
+			return nil, errors.New("use RL.POLICY SET document [IFVERSION n] [MESSAGE text] [WITHWARNINGS], with the whole document as one argument")
 		}
 	}
 	version, err := optionalNumber("IFVERSION", ifVersion, service.AnyVersion)
-	if err == nil {
-		version, err = c.srv.svc.SetPolicies(c.user(), args[2], version, string(message))
+	if err != nil {
+		return nil, err
 	}
+	if withWarnings {
+		review, err := c.srv.svc.SetPoliciesWithWarnings(c.user(), args[2], version, string(message))
+		return c.p().appendValue(dst, reflect.ValueOf(review)), err
+	}
+	version, err = c.srv.svc.SetPolicies(c.user(), args[2], version, string(message))
 	return wire.AppendInt(dst, version), err
+}
+
+func policyReview(c *client, dst []byte, args [][]byte) ([]byte, error) {
+	if len(args) == 3 {
+		review, err := c.srv.svc.ReviewPolicies(c.user(), args[2])
+		return c.p().appendValue(dst, reflect.ValueOf(review)), err
+	}
+	if !wire.Is(args[2], "version") {
+		return nil, errors.New("use RL.POLICY REVIEW document, with the whole document as one argument, or RL.POLICY REVIEW VERSION n")
+	}
+	version, err := optionalNumber("version", args[3:], 0)
+	if err != nil {
+		return nil, err
+	}
+	review, err := c.srv.svc.ReviewRollBack(c.user(), version)
+	return c.p().appendValue(dst, reflect.ValueOf(review)), err
 }
 
 func policyGet(c *client, dst []byte, args [][]byte) ([]byte, error) {
@@ -121,10 +155,19 @@ func policyHistory(c *client, dst []byte, _ [][]byte) ([]byte, error) {
 }
 
 func policyRollback(c *client, dst []byte, args [][]byte) ([]byte, error) {
-	version, err := optionalNumber("version", args[2:], 0)
-	if err == nil {
-		version, err = c.srv.svc.RollBack(c.user(), version)
+	withWarnings := len(args) == 4 && wire.Is(args[3], "withwarnings")
+	if len(args) > 3 && !withWarnings {
+		return nil, errors.New("use RL.POLICY ROLLBACK version [WITHWARNINGS]")
 	}
+	version, err := optionalNumber("version", args[2:3], 0)
+	if err != nil {
+		return nil, err
+	}
+	if withWarnings {
+		review, err := c.srv.svc.RollBackWithWarnings(c.user(), version)
+		return c.p().appendValue(dst, reflect.ValueOf(review)), err
+	}
+	version, err = c.srv.svc.RollBack(c.user(), version)
 	return wire.AppendInt(dst, version), err
 }
 
@@ -144,9 +187,6 @@ func cutNote(args [][]byte) (rest [][]byte, note string, found bool) {
 	return args, "", false
 }
 
-// noExpiry is the TTL of an override that stays until it is deleted.
-const noExpiry = "forever"
-
 // policyOverride keeps the plain OK of a form that older releases have. With NOTE, which may be
 // empty, or one of the newer values, the reply says what the override drops.
 func policyOverride(c *client, args [][]byte) error {
@@ -163,9 +203,8 @@ func policyOverride(c *client, args [][]byte) error {
 		if wire.Is(rest[1], service.Unlimited) {
 			limits[0], noted = service.Unlimited, true
 		}
-		if ttl = string(rest[n-1]); wire.Is(rest[n-1], noExpiry) && limits[0] != "" {
-			ttl, noted = "", true
-		}
+		ttl = string(rest[n-1])
+		noted = noted || service.IsForever(ttl)
 	default:
 		return errors.New("use RL.POLICY OVERRIDE policy rule [name=value ...], then LIMITS limit [limit ...] TTL duration, or DELETE, and then [NOTE text]")
 	}

@@ -18,7 +18,7 @@ func newBan() *cobra.Command {
   limitd ban remove api user=mallory
   limitd ban list`)
 	add := verb(cmd, "add POLICY|'*' NAME=VALUE", "Ban a value, a hash or a range of addresses", 1, c.addBan)
-	add.Flags().String("for", "", "`DURATION` after which the ban ends, such as 1h (default: until it is removed)")
+	add.Flags().String("for", "", "`DURATION` after which the ban ends, such as 1h, or forever (the default)")
 	noteFlag(add)
 	noteFlag(verb(cmd, "remove POLICY|'*' NAME=VALUE", "Remove a ban", 1, c.removeBan))
 	cmd.AddCommand(&cobra.Command{Use: "list [POLICY]", Short: "List bans", Args: withUsage(cobra.MaximumNArgs(1)),

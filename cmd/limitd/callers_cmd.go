@@ -47,7 +47,7 @@ func newCredit() *cobra.Command {
   limitd credit revoke api quota customer=acme --id invoice-1042`)
 	add := verb(cmd, "add POLICY RULE [NAME=VALUE...]", "Grant credits", 2, c.addCredit)
 	add.Flags().Int64("units", 0, "`NUMBER` of units")
-	add.Flags().String("expires", "", "`DURATION` after which what is left expires, such as 90d (default: never)")
+	add.Flags().String("expires", "", "`DURATION` after which what is left expires, such as 90d, or forever (the default)")
 	add.Flags().String("id", "", "`TOKEN`, such as a payment's ID, that makes the command safe to repeat")
 	revoke := verb(cmd, "revoke POLICY RULE [NAME=VALUE...]", "Take back what is left of a grant", 2, func(cmd *cobra.Command, args []string) error {
 		return c.reportChange(cmd, "revoked", "units revoked: %v\n", "no grant with this ID has units left",

@@ -83,7 +83,7 @@ func (a *applying) apply(cmd *cobra.Command, files []policy.File) error {
 	if a.message != "" {
 		call = append(call, "MESSAGE", a.message)
 	}
-	return a.replacePolicies(cmd, current.text, doc, ask, call...)
+	return a.replacePolicies(cmd, current.text, change{doc: doc, review: []any{text}, local: true}, ask, call...)
 }
 
 // propose returns the document that the files make, and the one that it would replace.

@@ -3,10 +3,13 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"limitd/internal/client"
 	"limitd/internal/policy"
+	"limitd/internal/service"
 )
 
 // storedDocument compiles a document of the cluster. One that this binary cannot read counts
@@ -19,25 +22,83 @@ func storedDocument(text string) *policy.Document {
 	return doc
 }
 
-// replacePolicies sends a command that puts next in place of current, and warns about what that
-// has removed. With ask, removing a policy needs the user's consent.
-func (c *remote) replacePolicies(cmd *cobra.Command, current string, next *policy.Document, ask bool, call ...any) error {
-	removed := slices.DeleteFunc(storedDocument(current).Names(), func(name string) bool { return next.Policies[name] != nil })
+// replacePolicies sends a command that puts next in place of current, and prints the node's
+// warnings. With ask, removing a policy needs the user's consent.
+func (c *remote) replacePolicies(cmd *cobra.Command, current string, next change, ask bool, call ...any) error {
+	removed := slices.DeleteFunc(storedDocument(current).Names(), func(name string) bool { return next.doc.Policies[name] != nil })
 	if ask && len(removed) > 0 {
+		if err := c.review(cmd, next); err != nil {
+			return err
+		}
 		if err := confirmRemoval(cmd, removed); err != nil {
 			return err
 		}
 	}
-	lost, uncounted := c.countLosses(cmd, current, next)
-	if err := c.report(cmd, "version", versionInForce, call...); err != nil {
+	reply, err := c.Call(cmd.Context(), client.Timeout, append(slices.Clip(call), "WITHWARNINGS")...)
+	older := givesNoWarnings(err)
+	if older {
+		reply, err = c.Call(cmd.Context(), client.Timeout, call...)
+		reply = []any{"version", reply}
+	}
+	if err != nil {
+		return err
+	}
+	review, err := pairs(reply)
+	if err != nil {
+		return err
+	}
+	version := object(review).get("version")
+	if err := c.print(cmd, object{{"version", version}}, fmt.Sprintf("version %v is in force\n", version)); err != nil {
 		return err
 	}
 	if len(removed) > 0 {
 		warn(cmd, fmt.Sprintf(`this removed the policies %v; "limitd policy rollback VERSION" with the previous version restores them`, removed))
 	}
-	if uncounted != nil {
-		warn(cmd, "this may have affected overrides, bans or credits, which could not be listed: "+uncounted.Error())
+	if older && current != "" {
+		warn(cmd, notCounted)
 	}
-	lost.warn(cmd, true)
+	next.warn(cmd, review)
 	return nil
+}
+
+// change is a document that is to replace the cluster's.
+type change struct {
+	doc    *policy.Document
+	review []any // the arguments of RL.POLICY REVIEW
+	local  bool  // it is from files, whose own warnings have been printed with their names
+}
+
+// warn prints the warnings of a reply, except those that the command line gives itself.
+func (ch change) warn(cmd *cobra.Command, review object) {
+	warnings, _ := objects(review.get("warnings"))
+	for _, w := range warnings {
+		if kind := w.get("type"); kind != service.WarnPolicies && (kind != service.WarnDocument || !ch.local) {
+			warn(cmd, fmt.Sprint(w.get("message")))
+		}
+	}
+}
+
+// review prints the warnings that a change would cause.
+func (c *remote) review(cmd *cobra.Command, next change) error {
+	reply, err := c.Call(cmd.Context(), client.Timeout, append([]any{"RL.POLICY", "REVIEW"}, next.review...)...)
+	if givesNoWarnings(err) {
+		warn(cmd, notCounted)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	review, err := pairs(reply)
+	next.warn(cmd, review)
+	return err
+}
+
+const notCounted = "this node's release cannot count the overrides, bans, credits and totals that a change affects"
+
+// givesNoWarnings reports whether a node before 0.4.0 has refused REVIEW or WITHWARNINGS, without running the command.
+func givesNoWarnings(err error) bool {
+	reply, _ := client.ErrorReply(err)
+	return slices.ContainsFunc([]string{"ERR unknown subcommand", "ERR use RL.POLICY SET", "ERR wrong number of arguments"}, func(prefix string) bool {
+		return strings.HasPrefix(reply, prefix)
+	})
 }

@@ -44,8 +44,6 @@ func newPolicy() *cobra.Command {
 	return cmd
 }
 
-const versionInForce = "version %v is in force\n"
-
 func (c *remote) checkPolicies(cmd *cobra.Command, args []string) error {
 	_, doc, err := loadPolicies(cmd, args...)
 	if invalid, ok := errors.AsType[invalidDocument](err); ok {
@@ -116,7 +114,7 @@ func (c *remote) setOverride(cmd *cobra.Command, call []any) error {
 func warn(cmd *cobra.Command, text string) { fmt.Fprintln(cmd.ErrOrStderr(), "limitd: warning:", text) }
 
 func (c *remote) listOverrides(cmd *cobra.Command, args []string) error {
-	all, err := c.overrides(cmd, append(args, policy.AllPolicies)[0])
+	all, err := c.collect(cmd, "RL.POLICY", "OVERRIDES", append(args, policy.AllPolicies)[0])
 	switch {
 	case err != nil:
 		return err
@@ -124,8 +122,4 @@ func (c *remote) listOverrides(cmd *cobra.Command, args []string) error {
 		return printJSON(cmd.OutOrStdout(), all)
 	}
 	return printListing(cmd.OutOrStdout(), all)
-}
-
-func (c *remote) overrides(cmd *cobra.Command, name string) ([]object, error) {
-	return c.collect(cmd, "RL.POLICY", "OVERRIDES", name)
 }

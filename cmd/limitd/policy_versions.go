@@ -113,12 +113,10 @@ func (c *remote) diffFiles(cmd *cobra.Command, args []string, merge bool) error 
 	if err != nil {
 		return err
 	}
-	lost, err := c.countLosses(cmd, current.text, doc)
-	if err != nil {
+	if err := c.printDiff(cmd, current.text, string(text)); err != nil || current.version == 0 {
 		return err
 	}
-	defer lost.warn(cmd, false)
-	return c.printDiff(cmd, current.text, string(text))
+	return c.review(cmd, change{doc: doc, review: []any{text}, local: true})
 }
 
 func (c *remote) diffVersions(cmd *cobra.Command, from string, to ...string) error {
@@ -163,7 +161,8 @@ func newPolicyRollback(c *remote) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.replacePolicies(cmd, current, storedDocument(text), !yes && onTerminal(cmd), "RL.POLICY", "ROLLBACK", args[0])
+			next := change{doc: storedDocument(text), review: []any{"VERSION", args[0]}}
+			return c.replacePolicies(cmd, current, next, !yes && onTerminal(cmd), "RL.POLICY", "ROLLBACK", args[0])
 		},
 	}
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, yesUsage)

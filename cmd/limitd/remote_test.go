@@ -125,3 +125,26 @@ func TestServeCheckWritesNothing(t *testing.T) {
 		}
 	}
 }
+
+// The node answers as 0.3.0 does.
+func TestOlderNodeTakesADocumentWithoutWarnings(t *testing.T) {
+	const stored, next = `policy.a.rule = [{name = "r", limits = "1/1s"}]`, `policy.a.rule = [{name = "s", limits = "1/1s"}]`
+	file := filepath.Join(t.TempDir(), "next.toml")
+	if err := os.WriteFile(file, []byte(next), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for verb, c := range map[string]struct{ reply, want string }{
+		"apply": {":2", "version 2 is in force"},
+		"diff":  {"-ERR unknown subcommand 'REVIEW'. Try RL.POLICY HELP.", "+ policy.a.rule.s"},
+	} {
+		node := scriptedNode(t, func(conn net.Conn, last string) {
+			io.WriteString(conn, map[string]string{
+				"HISTORY": "*1\r\n*2\r\n+version\r\n:1", "1": "+" + stored, next: c.reply,
+				"WITHWARNINGS": "-ERR use RL.POLICY SET document [IFVERSION n] [MESSAGE text], with the whole document as one argument",
+			}[last]+"\r\n")
+		})
+		if out, code := runLine(t, "policy "+verb+" "+file+" --addr "+node); code != exitOK || !strings.Contains(out, c.want) || !strings.Contains(out, notCounted) {
+			t.Errorf("%s: exit %d: %s", verb, code, out)
+		}
+	}
+}

@@ -13,7 +13,7 @@ var likeHash = regexp.MustCompile(`^(?i:` + secretPrefix + `.*|[0-9a-f]{64})$`)
 // caution says how a value that names a caller is read, if it seems to mean something else, or
 // returns "". It does not repeat the value, which may be a secret.
 func (a *attribute) caution(raw []byte) string {
-	text := Unquote(string(raw))
+	text, _, _ := readText(raw)
 	v, err := a.readPrinted(new([]byte), raw)
 	_, notRange := netip.ParsePrefix(string(text))
 	switch {

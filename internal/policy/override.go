@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 )
 
@@ -82,6 +83,43 @@ func (p *Policy) MayStrand(next *Policy) bool {
 func (p *Policy) Strands(next *Policy, rule, key string) bool {
 	r, err := p.Rule(rule)
 	return err == nil && (p.Lifts(next, rule, key) || !slices.ContainsFunc(next.heirs(r), (*Rule).TakesCredits))
+}
+
+// TiersLosingCredits returns the tiers of a rule that take credits, but have several fixed limits
+// or none in the next version of the policy. "" is the default tier.
+func (r *Rule) TiersLosingCredits(next *Policy) []string {
+	heirs := next.heirs(r)
+	tiers := slices.AppendSeq([]string{""}, maps.Keys(r.tiers))
+	for _, heir := range heirs {
+		tiers = slices.AppendSeq(tiers, maps.Keys(heir.tiers))
+	}
+	slices.Sort(tiers)
+	return slices.DeleteFunc(slices.Compact(tiers), func(tier string) bool {
+		takes := func(rule *Rule) bool { return SoleFixed(rule.LimitsOf([]byte(tier))) != nil }
+		return !takes(r) || slices.ContainsFunc(heirs, takes)
+	})
+}
+
+// Hides returns the scopes under which the document lists totals and the next one does not, each
+// with a rule that has it.
+func (d *Document) Hides(next *Document) map[string]*Rule {
+	hidden := map[string]*Rule{}
+	for _, name := range d.Names() {
+		for _, r := range d.Policies[name].Rules {
+			if r.Keep > 0 {
+				hidden[string(r.Scope)], hidden[string(r.OwnScope)] = r, r
+			}
+		}
+	}
+	for _, p := range next.Policies {
+		for _, r := range p.Rules {
+			if r.Keep > 0 {
+				delete(hidden, string(r.Scope))
+				delete(hidden, string(r.OwnScope))
+			}
+		}
+	}
+	return hidden
 }
 
 // Forgotten returns the attributes of the policy that its next version, which may be nil, does not use.

@@ -19,6 +19,45 @@ var (
 	shortenedEnd  = regexp.MustCompile(`#[0-9a-f]{32}$`)
 )
 
+// literalMark precedes a value that is not from a printed key, although it looks so. No printed
+// key has it, because Quote escapes it.
+var literalMark = []byte{0}
+
+// Literal returns the attribute by which an administrative command names the caller whose check
+// sent a. The hash of a secret and a range of addresses keep their meaning.
+func Literal(a Attr) Attr {
+	text, _, _ := readText(a.Value)
+	if len(text) != len(a.Value) || isShortened(text) || len(SplitKey(string(a.Name)+"="+string(text))) > 1 {
+		a.Value = slices.Concat(literalMark, a.Value)
+	}
+	return a
+}
+
+// readText removes the quotes of a printed value, or the mark of a literal one.
+func readText(raw []byte) (text []byte, quoted, literal bool) {
+	if text, literal = bytes.CutPrefix(raw, literalMark); literal {
+		return text, false, true
+	}
+	text = Unquote(string(raw))
+	if len(text) != len(raw) && Quote(text) == string(raw) {
+		return text, true, false
+	}
+	return raw, false, false
+}
+
+func isShortened(text []byte) bool { return len(text) == maxField+1 && shortenedEnd.Match(text) }
+
+// WithBanValues adds each quoted or literal value as a check would send it, for bans to match.
+func WithBanValues(attrs []Attr) []Attr {
+	all := slices.Clip(attrs)
+	for _, a := range attrs {
+		if text, _, _ := readText(a.Value); len(text) != len(a.Value) && len(banOnly)+len(a.Name) <= MaxName {
+			all = AppendForBans(all, string(a.Name), string(text))
+		}
+	}
+	return all
+}
+
 // SplitKey returns the attributes of a printed key, with their values still quoted, or nil.
 func SplitKey(text string) (attrs []Attr) {
 	for text != "" {
@@ -54,7 +93,7 @@ func (r *Rule) keyedBy(attrs []Attr) bool {
 func (p *Policy) expand(args []Attr) (attrs []Attr) {
 	for _, a := range args {
 		parts := SplitKey(string(a.Name) + "=" + string(a.Value))
-		if len(parts) < 2 || !slices.ContainsFunc(p.Rules, func(r *Rule) bool { return r.keyedBy(parts) }) {
+		if len(parts) < 2 || bytes.HasPrefix(a.Value, literalMark) || !slices.ContainsFunc(p.Rules, func(r *Rule) bool { return r.keyedBy(parts) }) {
 			parts = []Attr{a}
 		}
 		attrs = append(attrs, parts...)
@@ -79,11 +118,7 @@ func (p *Policy) subnetsAsAddresses(given []Attr) (attrs []Attr) {
 // readPrinted is normalise for a value that may come from a printed key. The error does not
 // repeat the value, which may be a misplaced secret.
 func (a *attribute) readPrinted(buf *[]byte, raw []byte) (v value, err error) {
-	text := Unquote(string(raw))
-	quoted := len(text) != len(raw) && Quote(text) == string(raw)
-	if !quoted {
-		text = raw
-	}
+	text, quoted, literal := readText(raw)
 	switch {
 	case len(text) == 0:
 	case a.kind == secretKind && printedSecret.Match(text):
@@ -92,7 +127,7 @@ func (a *attribute) readPrinted(buf *[]byte, raw []byte) (v value, err error) {
 		err = errors.New("a whole hash: " + secretPrefix + " must be followed by 64 hexadecimal digits")
 	case a.kind == ipKind && bytes.ContainsRune(text, '/'):
 		v, err = a.readPrefix(string(text))
-	case a.kind != secretKind && a.kind != ipKind && len(text) == maxField+1 && shortenedEnd.Match(text):
+	case a.kind != secretKind && a.kind != ipKind && !literal && isShortened(text):
 		v = value{text: text, short: true, rough: true}
 	case a.kind == pathKind && quoted && strings.HasPrefix(string(text), "/"):
 		v.text = text // it has been decoded

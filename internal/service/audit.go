@@ -12,6 +12,20 @@ import (
 	"limitd/limiter"
 )
 
+// errUnchanged is the outcome of an action that was valid, but found nothing to do.
+var errUnchanged = errors.New("nothing was changed")
+
+// UnchangedIf returns the outcome of an action for Audit: err, or else whether it did nothing.
+func UnchangedIf(nothing bool, err error) error {
+	if nothing && err == nil {
+		return errUnchanged
+	}
+	return err
+}
+
+// countsNothing reports whether a command has replied that it changed 0 things.
+func countsNothing(reply limiter.Reply) bool { return reply.Type == limiter.ReplyInt && reply.Int == 0 }
+
 // Audit logs an administrative action with its user and outcome, at every log level.
 // details are slog key-value pairs; strings are cut to 256 characters.
 func (s *Service) Audit(u *auth.User, action string, err error, details ...any) {
@@ -19,10 +33,13 @@ func (s *Service) Audit(u *auth.User, action string, err error, details ...any) 
 		return
 	}
 	args := append([]any{"user", u.Name, "action", action}, details...)
-	if err != nil {
-		args = append(args, "result", "error", "error", err.Error())
-	} else {
+	switch err {
+	case nil:
 		args = append(args, "result", "ok")
+	case errUnchanged:
+		args = append(args, "result", "unchanged")
+	default:
+		args = append(args, "result", "error", "error", err.Error())
 	}
 	for i, arg := range args {
 		if text, ok := arg.(string); ok {
@@ -57,21 +74,18 @@ func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 	if len(args) < 2 {
 		return
 	}
+	onCaller := UnchangedIf(countsNothing(c.Body.Reply), withoutArguments(c, err))
 	switch name := string(args[0]); {
 	case name == limiter.CommandCalendar:
 		s.Audit(u, "cluster calendar", err, "offset_ms", string(args[len(args)-1]))
-	case name == limiter.CommandPolicySet:
-		s.Audit(u, "policy set", err, "version", c.Body.Reply.Int)
-	case name == limiter.CommandPolicyRollback:
-		s.Audit(u, "policy rollback", err, "to", string(args[1]), "version", c.Body.Reply.Int)
 	case name == limiter.CommandOverride && len(args) >= 5:
-		s.Audit(u, "policy override", withoutArguments(c, err), append(s.auditedCaller(args[1], args[2], args[5:]), auditedLimits(args[4], args[3])...)...)
+		s.Audit(u, "policy override", onCaller, append(s.auditedCaller(args[1], args[2], args[5:]), auditedLimits(args[4], args[3])...)...)
 	case name == limiter.CommandNotedOverride && len(args) >= 6:
-		s.Audit(u, "policy override", withoutArguments(c, err), append(s.auditedCaller(args[1], args[2], args[6:]), auditedLimits(args[4], args[3])...)...)
+		s.Audit(u, "policy override", onCaller, append(s.auditedCaller(args[1], args[2], args[6:]), auditedLimits(args[4], args[3])...)...)
 	case name == limiter.CommandNotedReset && len(args) >= 4:
-		s.Audit(u, "policy reset", withoutArguments(c, err), s.auditedCaller(args[1], args[2], args[4:])...)
+		s.Audit(u, "policy reset", onCaller, s.auditedCaller(args[1], args[2], args[4:])...)
 	case name == limiter.CommandPolicyReset && len(args) >= 3:
-		s.Audit(u, "policy reset", withoutArguments(c, err), s.auditedCaller(args[1], args[2], args[3:])...)
+		s.Audit(u, "policy reset", onCaller, s.auditedCaller(args[1], args[2], args[3:])...)
 	}
 }
 

@@ -15,7 +15,8 @@ import (
 )
 
 // What on-call and support staff do to one caller. Each action has a note, which may be empty,
-// and writes an event and a line in the audit log. A ttl is a duration such as 30d, or empty for none.
+// and writes an event and a line in the audit log. A ttl is a duration such as 30d. Without one,
+// or with "forever", there is no expiry.
 
 // Caller names one key of a rule.
 type Caller struct {
@@ -27,15 +28,32 @@ func (who Caller) call(name string, args ...string) limiter.Call {
 	return command(name, who.Attrs, append([]string{who.Policy, who.Rule}, args...)...)
 }
 
+// IsForever reports whether a ttl is the word for no expiry.
+func IsForever(ttl string) bool { return strings.EqualFold(ttl, "forever") }
+
+// lifetime converts a ttl for the limiter, to which an empty one means no expiry.
+func lifetime(ttl string) string {
+	if IsForever(ttl) {
+		return ""
+	}
+	return ttl
+}
+
 // act runs a command on a caller, and logs it.
 func (s *Service) act(u *auth.User, action string, who Caller, call limiter.Call, details ...any) (limiter.Reply, error) {
 	reply, err := s.Run(u, call)
-	attrs := call.Body.Args[len(call.Body.Args)-len(who.Attrs):]
-	if err != nil {
+	s.auditAction(u, action, who, UnchangedIf(countsNothing(reply), err), details...)
+	return reply, err
+}
+
+// auditAction logs the outcome of a command on a caller.
+func (s *Service) auditAction(u *auth.User, action string, who Caller, outcome error, details ...any) {
+	failed, _ := errors.AsType[*CallError](outcome)
+	if understood := outcome == nil || outcome == errUnchanged || failed != nil && failed.Status == limiter.IDTaken; !understood {
 		details = nil // see notUnderstood
 	}
-	s.Audit(u, action, safeError(err), append(s.auditedCaller([]byte(who.Policy), []byte(who.Rule), attrs), details...)...)
-	return reply, err
+	attrs := command("", who.Attrs).Body.Args[1:]
+	s.Audit(u, action, safeError(outcome), append(s.auditedCaller([]byte(who.Policy), []byte(who.Rule), attrs), details...)...)
 }
 
 // safeError replaces an error that may repeat arguments.
@@ -49,6 +67,7 @@ func safeError(err error) error {
 // Ban denies every check of a policy, or of [policy.AllPolicies], that carries a value. It returns
 // what it has stored: one ban for each type that the policies give the attribute.
 func (s *Service) Ban(u *auth.User, name string, value policy.Attr, ttl, note string) (added limiter.Banned, err error) {
+	ttl = lifetime(ttl)
 	reply, err := s.Run(u, command(limiter.CommandBan, []policy.Attr{value}, name, ttl, note))
 	if err == nil {
 		err = json.Unmarshal([]byte(reply.Text), &added)
@@ -66,15 +85,16 @@ func (s *Service) Ban(u *auth.User, name string, value policy.Attr, ttl, note st
 func (s *Service) Unban(u *auth.User, name string, value policy.Attr, note string) (int64, error) {
 	reply, err := s.Run(u, command(limiter.CommandUnban, []policy.Attr{value}, name, note))
 	details := []any{"removed", reply.Int}
-	if doc, _ := s.Policies(); reply.Int > 0 {
+	doc, _ := s.Policies()
+	if err == nil && (name == policy.AllPolicies || doc.Policies[name] != nil) {
 		details = append(details, "policy", name)
-		if name == policy.AllPolicies || doc.Policies[name] != nil {
-			if targets, _ := doc.Targets(name, value); len(targets) > 0 {
-				details = append(details, "caller", targets[0].Text)
-			}
+		if targets, _ := doc.Targets(name, value); len(targets) > 0 {
+			details = append(details, "caller", targets[0].Text)
 		}
+	} else if reply.Int > 0 { // a ban outlives its policy
+		details = append(details, "policy", name)
 	}
-	s.Audit(u, "ban remove", safeError(err), details...)
+	s.Audit(u, "ban remove", UnchangedIf(reply.Int == 0, safeError(err)), details...)
 	return reply.Int, err
 }
 
@@ -84,7 +104,11 @@ const Unlimited = "unlimited"
 // NotedOverrideCall is OverrideCall with a note. It also accepts [Unlimited] and limits without a
 // ttl, and its reply says which limits it drops. It needs feature level 4.
 func NotedOverrideCall(who Caller, limits []string, ttl, note string) limiter.Call {
-	return who.call(limiter.CommandNotedOverride, ttl, strings.Join(limits, ";"), note)
+	joined := strings.Join(limits, ";")
+	if joined != "" { // the lack of both would delete the override
+		ttl = lifetime(ttl)
+	}
+	return who.call(limiter.CommandNotedOverride, ttl, joined, note)
 }
 
 // NotedResetCall is ResetCall with a note. With one, it needs feature level 4.
@@ -99,7 +123,7 @@ func NotedResetCall(who Caller, note string) limiter.Call {
 // level 4 it does what OverrideCall can.
 func (s *Service) Override(u *auth.User, who Caller, limits []string, ttl, note string) (limiter.Reply, error) {
 	reply, err := s.Run(u, NotedOverrideCall(who, limits, ttl, note))
-	plain := note == "" && (ttl == "") == (len(limits) == 0) && !slices.Contains(limits, Unlimited)
+	plain := note == "" && (ttl == "") == (len(limits) == 0) && !IsForever(ttl) && !slices.Contains(limits, Unlimited)
 	if failed, ok := errors.AsType[*CallError](err); ok && failed.Status == limiter.NeedsUpgrade && plain {
 		return s.Run(u, OverrideCall(who.Policy, who.Rule, who.Attrs, limits, ttl))
 	}
@@ -123,16 +147,19 @@ func OverrideWarning(reply string) string {
 
 // AddCredit grants units. The same id never grants twice; if it is empty, one is made up.
 func (s *Service) AddCredit(u *auth.User, who Caller, units int64, ttl, id, note string) (g limiter.Grant, err error) {
-	reply, err := s.act(u, "credit add", who, who.call(limiter.CommandCreditAdd, strconv.FormatInt(units, 10), ttl, id, note), "units", units, "ttl", ttl)
+	ttl = lifetime(ttl)
+	reply, err := s.Run(u, who.call(limiter.CommandCreditAdd, strconv.FormatInt(units, 10), ttl, id, note))
 	if err == nil {
 		err = json.Unmarshal([]byte(reply.Text), &g)
 	}
+	s.auditAction(u, "credit add", who, UnchangedIf(!g.Granted, err), "id", cmp.Or(g.ID, id), "units", units, "ttl", ttl)
 	return g, err
 }
 
 // RevokeCredit takes back what is left of a grant, and returns those units.
 func (s *Service) RevokeCredit(u *auth.User, who Caller, id, note string) (int64, error) {
-	reply, err := s.act(u, "credit revoke", who, who.call(limiter.CommandCreditRevoke, id, note))
+	reply, err := s.Run(u, who.call(limiter.CommandCreditRevoke, id, note))
+	s.auditAction(u, "credit revoke", who, UnchangedIf(reply.Int == 0, err), "id", id, "units", reply.Int)
 	return reply.Int, err
 }
 
@@ -143,7 +170,7 @@ func (s *Service) Credits(u *auth.User, who Caller) ([]limiter.Credit, error) {
 
 // CancelHold cancels a hold that Holds has listed, whichever user made it, and reports whether it was live.
 func (s *Service) CancelHold(u *auth.User, who Caller, id, note string) (bool, error) {
-	reply, err := s.act(u, "hold cancel", who, who.call(limiter.CommandCancelOfRule, id, note))
+	reply, err := s.act(u, "hold cancel", who, who.call(limiter.CommandCancelOfRule, id, note), "id", id)
 	return reply.Int == 1, err
 }
 
@@ -152,7 +179,11 @@ func (s *Service) CancelHoldOfKey(u *auth.User, ns uint8, key []byte, id, note s
 	call := command(limiter.CommandCancelOfKey, nil, string(key), id, note)
 	call.NS = ns
 	reply, err := s.Run(u, call)
-	s.Audit(u, "hold cancel", safeError(err), "db", ns, "key", policy.Quote(key))
+	details := []any{"db", ns, "key", policy.Quote(key)}
+	if err == nil {
+		details = append(details, "id", id)
+	}
+	s.Audit(u, "hold cancel", UnchangedIf(reply.Int == 0, safeError(err)), details...)
 	return reply.Int == 1, err
 }
 

@@ -144,17 +144,27 @@ func (s *Service) SetPolicies(u *auth.User, text []byte, ifVersion int64, messag
 			return 0, err
 		}
 	}
+	return s.replaceDocument(u, "policy set", call)
+}
+
+// replaceDocument runs and logs a command that replies with the version in force.
+func (s *Service) replaceDocument(u *auth.User, action string, call limiter.Call, details ...any) (int64, error) {
+	var before int64
+	if s.full != nil {
+		before = s.full.ListedVersion()
+	}
 	reply, err := s.Run(u, call)
+	s.Audit(u, action, UnchangedIf(reply.Int <= before, err), append(details, "version", reply.Int)...)
 	return reply.Int, err
 }
 
 // RollBack stores an earlier document as a new version and returns that.
 func (s *Service) RollBack(u *auth.User, version int64) (int64, error) {
-	if u == nil {
-		return 0, auth.ErrNoAuth
+	if err := authorizeDocument(u, auth.MayPolicy); err != nil {
+		return 0, err
 	}
-	reply, err := s.Run(u, command(limiter.CommandPolicyRollback, nil, strconv.FormatInt(version, 10), u.Name))
-	return reply.Int, err
+	call := command(limiter.CommandPolicyRollback, nil, strconv.FormatInt(version, 10), u.Name)
+	return s.replaceDocument(u, "policy rollback", call, "to", version)
 }
 
 // PolicyDocument returns the text and number of a version. The number is 0 if no document
@@ -183,5 +193,5 @@ func (s *Service) Explain(u *auth.User, name string, attrs []policy.Attr, cost i
 	if err := policy.CheckAttrs(attrs); err != nil {
 		return nil, err
 	}
-	return runJSON[limiter.RuleState](s, u, command(limiter.CommandExplain, attrs, name, strconv.FormatInt(cost, 10)))
+	return runJSON[limiter.RuleState](s, u, command(limiter.CommandExplain, policy.WithBanValues(attrs), name, strconv.FormatInt(cost, 10)))
 }

@@ -55,6 +55,9 @@ type Service struct {
 	log     *slog.Logger
 
 	downloads atomic.Int32 // open backups
+
+	reviews    chan struct{} // a semaphore
+	reviewTime time.Duration
 }
 
 // New returns a service over a node's limiter and administration.
@@ -63,6 +66,7 @@ func New(cfg Config, l Limiter, a admin.Admin) *Service {
 	s := &Service{
 		Users: auth.NewStore(cfg.Users), Metrics: &metrics.Registry{}, limiter: l, admin: a, full: full,
 		maxKey: cfg.MaxKey, maxHold: cmp.Or(cfg.MaxHold, 24*time.Hour), async: cfg.Async, log: cfg.Log,
+		reviews: make(chan struct{}, maxReviews), reviewTime: maxReviewTime,
 	}
 	if full != nil {
 		full.ReportVitals(s.vitals)

@@ -80,6 +80,7 @@ interface CallerAttribute { name: string; key: string; ban_under: string[] }
 interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[] }
 interface Version { version: number; time: string; user: string; rollback_of?: number; message?: string }
 interface Problem { line: number; key?: string; message: string }
+interface Warning { type: string; message: string }
 
 interface UsageRow extends RuleKey {
   limit: string;
@@ -103,7 +104,7 @@ interface Action {
   fields: Node[];
   danger?: boolean;
   roomy?: boolean;
-  run(value: (name: string) => string): Promise<{ done: string; warning?: string }>;
+  run(value: (name: string) => string): Promise<{ done: string; warning?: string; more?: Node[] }>;
 }
 
 /** Makes the button for an action, or nothing if the user may not take it. */
@@ -115,13 +116,14 @@ interface Routes {
   lookup: { rules: RuleState[]; records: KeyRecord[]; may_reset: boolean };
   reset: { reset: number };
   caller: Caller;
-  validate: { problems: Problem[]; removes: string[] };
+  validate: { problems: Problem[]; warnings: Warning[] };
   "v1/bans": { bans: Ban[]; cursor: string; warning?: string };
   "v1/bans/delete": { deleted: number };
   "v1/events": { events: FeedEvent[] };
-  "v1/policies/document": { version: number; document: string };
+  "v1/policies/document": { version: number; document: string; warnings?: Warning[] };
   "v1/policies/history": { versions: Version[] };
-  "v1/policies/rollback": { version: number };
+  "v1/policies/review": { warnings: Warning[] };
+  "v1/policies/rollback": { version: number; warnings?: Warning[] };
   "v1/policies/{policy}/credits": Credit & { granted: boolean; warning: string };
   "v1/policies/{policy}/credits/list": { credits: Credit[] };
   "v1/policies/{policy}/credits/revoke": { revoked: number };

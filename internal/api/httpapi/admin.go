@@ -55,10 +55,39 @@ func (s *Server) putDocument(w http.ResponseWriter, r *http.Request, u *auth.Use
 		return err
 	}
 	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, policy.MaxDocument))
-	if err == nil {
-		version, err = s.cfg.Service.SetPolicies(u, text, version, r.URL.Query().Get("message"))
+	if err != nil {
+		return err
 	}
-	return answer(w, object{"version": version}, err)
+	review, err := s.cfg.Service.SetPoliciesWithWarnings(u, text, version, r.URL.Query().Get("message"))
+	return answer(w, applied(review), err)
+}
+
+// applied is the reply to a change of the document.
+func applied(review service.Review) any {
+	if len(review.Warnings) == 0 {
+		return object{"version": review.Version}
+	}
+	return review
+}
+
+// review takes a document, or the version of a rollback.
+func (s *Server) review(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	version, err := queryNumber(r, "version", service.AnyVersion)
+	if err = cmp.Or(u.Authorize(auth.MayRead|auth.MayPolicy), err); err != nil {
+		return err
+	}
+	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, policy.MaxDocument))
+	var review service.Review
+	switch {
+	case err != nil:
+	case version == service.AnyVersion:
+		review, err = s.cfg.Service.ReviewPolicies(u, text)
+	case len(text) > 0:
+		err = errors.New("give a document or a version, not both")
+	default:
+		review, err = s.cfg.Service.ReviewRollBack(u, version)
+	}
+	return answer(w, review, err)
 }
 
 func (s *Server) history(w http.ResponseWriter, _ *http.Request, u *auth.User) error {
@@ -76,8 +105,8 @@ func (s *Server) rollback(w http.ResponseWriter, r *http.Request, u *auth.User) 
 	if q.Version < 1 {
 		return errors.New("version must be 1 or more")
 	}
-	version, err := s.cfg.Service.RollBack(u, q.Version)
-	return answer(w, object{"version": version}, err)
+	review, err := s.cfg.Service.RollBackWithWarnings(u, q.Version)
+	return answer(w, applied(review), err)
 }
 
 func (s *Server) explain(w http.ResponseWriter, r *http.Request, u *auth.User) error {
@@ -103,7 +132,7 @@ type caller struct {
 	Rule string `json:"rule"`
 }
 
-// key is given by its attributes, or as limitd prints it.
+// key is given by its attributes as a check sends them, or as limitd prints it.
 type key struct {
 	Attributes attributes `json:"attributes"`
 	Printed    string     `json:"key"`
@@ -115,6 +144,9 @@ func (k *key) read(w http.ResponseWriter, r *http.Request, body any) ([]policy.A
 		return nil, err
 	}
 	attrs := k.Attributes.appendTo(nil)
+	for i, a := range attrs {
+		attrs[i] = policy.Literal(a)
+	}
 	if a, ok := policy.ParseAttr([]byte(k.Printed)); ok {
 		attrs = append(attrs, a)
 	} else if k.Printed != "" && k.Printed != "*" {

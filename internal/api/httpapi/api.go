@@ -36,6 +36,7 @@ func (s *Server) endpoints() []endpoint {
 		{"GET /v1/policies", "policy", s.listPolicies, nil},
 		{"GET /v1/policies/document", "policy", s.getDocument, []string{"version"}},
 		{"PUT /v1/policies/document", "policy", s.putDocument, []string{"if_version", "message"}},
+		{"POST /v1/policies/review", "policy", s.review, []string{"version"}},
 		{"GET /v1/policies/history", "policy", s.history, nil},
 		{"POST /v1/policies/rollback", "policy", s.rollback, nil},
 		{"POST /v1/policies/{policy}/explain", "explain", s.explain, nil},

@@ -56,6 +56,7 @@ func TestEveryOperation(t *testing.T) {
 	supportOperations(a)
 
 	a.send("PUT /v1/policies/document", "[policy]\nx = 1").want(400, `"line":2`)
+	a.send("/v1/policies/review", "[policy]").want(200, "would remove the policies")
 	a.send("PUT /v1/policies/document?if_version=7", "[policy]").want(409, "version_conflict")
 	a.send("PUT /v1/policies/document?if_version=1&message=Start+over", "[policy]").want(200, `"version":2`)
 	a.send("GET /v1/policies", "").want(200, `"policies":[]`)

@@ -25,14 +25,6 @@ func (c *caller) who(w http.ResponseWriter, r *http.Request, body any) (service.
 	return service.Caller{Policy: r.PathValue("policy"), Rule: c.Rule, Attrs: attrs}, err
 }
 
-// lifetime converts a ttl for the service, to which an empty one means no expiry.
-func lifetime(ttl string) string {
-	if ttl == "forever" {
-		return ""
-	}
-	return ttl
-}
-
 func (s *Server) resetCaller(w http.ResponseWriter, r *http.Request, u *auth.User) error {
 	var q action
 	who, err := q.who(w, r, &q)
@@ -56,10 +48,10 @@ func (s *Server) setOverride(w http.ResponseWriter, r *http.Request, u *auth.Use
 	if q.Rule == "" || len(q.Limits) == 0 || q.TTL == "" {
 		return errors.New("rule, limits and ttl are required")
 	}
-	if slices.Contains(q.Limits, "") { // without a ttl, that would delete the override
+	if slices.Contains(q.Limits, "") {
 		return errors.New("a limit must not be empty")
 	}
-	reply, err := s.cfg.Service.Override(u, who, q.Limits, lifetime(q.TTL), q.Note)
+	reply, err := s.cfg.Service.Override(u, who, q.Limits, q.TTL, q.Note)
 	if warning := service.OverrideWarning(reply.Text); warning != "" {
 		return answer(w, object{"warning": warning}, err)
 	}
@@ -106,7 +98,7 @@ func (s *Server) ban(w http.ResponseWriter, r *http.Request, u *auth.User) error
 	if err != nil {
 		return err
 	}
-	added, err := s.cfg.Service.Ban(u, q.Policy, value, lifetime(q.TTL), q.Note)
+	added, err := s.cfg.Service.Ban(u, q.Policy, value, q.TTL, q.Note)
 	return answer(w, added, err)
 }
 
@@ -135,7 +127,7 @@ func (s *Server) addCredit(w http.ResponseWriter, r *http.Request, u *auth.User)
 	if err != nil {
 		return err
 	}
-	grant, err := s.cfg.Service.AddCredit(u, who, q.Units, lifetime(q.TTL), string(id), q.Note)
+	grant, err := s.cfg.Service.AddCredit(u, who, q.Units, q.TTL, string(id), q.Note)
 	return answer(w, grant, err)
 }
 

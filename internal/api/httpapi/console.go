@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -74,17 +75,19 @@ func (s *Server) consoleSession(w http.ResponseWriter, _ *http.Request, u *auth.
 
 // subject is a policy's caller or a plain key. Values may be quoted, so that a form can name any bytes.
 type subject struct {
-	caller
-	Policy string `json:"policy"`
-	Key    string `json:"key"`
-	DB     uint8  `json:"db"`
+	Policy     string     `json:"policy"`
+	Rule       string     `json:"rule"`
+	Attributes attributes `json:"attributes"`
+	Key        string     `json:"key"`
+	DB         uint8      `json:"db"`
 }
 
 func readSubject(w http.ResponseWriter, r *http.Request) (q subject, attrs []policy.Attr, err error) {
-	if attrs, err = q.read(w, r, &q); err == nil && (q.Policy == "") == (q.Key == "") {
+	if err = readJSON(w, r, &q); err == nil && (q.Policy == "") == (q.Key == "") {
 		err = errors.New("either a policy or a key is required")
 	}
-	return q, attrs, err
+	attrs = q.Attributes.appendTo(nil)
+	return q, attrs, cmp.Or(err, policy.CheckAttrs(attrs))
 }
 
 func (q *subject) call(op limiter.Op) limiter.Call {

@@ -94,7 +94,7 @@ func describeAttribute(doc *policy.Document, u *auth.User, a policy.Attr) (calle
 	return d, nil
 }
 
-// consoleValidate reports a draft's problems, or else the policies that it would remove.
+// consoleValidate reports a draft's problems, or else its warnings.
 func (s *Server) consoleValidate(w http.ResponseWriter, r *http.Request, u *auth.User) error {
 	if !service.AbilitiesOf(u).EditDocument {
 		return auth.ErrCommand
@@ -103,17 +103,10 @@ func (s *Server) consoleValidate(w http.ResponseWriter, r *http.Request, u *auth
 	if err != nil {
 		return err
 	}
-	draft, err := policy.Parse(text)
+	review, err := s.cfg.Service.ReviewPolicies(u, text)
 	problems, invalid := errors.AsType[policy.Problems](err)
-	if err != nil && !invalid {
-		return err
+	if invalid {
+		err = nil
 	}
-	var removes []string
-	current, _ := s.cfg.Service.Policies()
-	for _, name := range current.Names() {
-		if !invalid && draft.Policies[name] == nil {
-			removes = append(removes, name)
-		}
-	}
-	return answer(w, object{"problems": problems, "removes": removes}, nil)
+	return answer(w, object{"problems": problems, "warnings": review.Warnings}, err)
 }

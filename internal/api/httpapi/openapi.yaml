@@ -140,7 +140,20 @@ paths:
       responses:
         '200':
           description: OK
-          content: {application/json: {schema: {$ref: '#/components/schemas/Version'}}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/Review'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/review:
+    post:
+      operationId: review
+      summary: Show the warnings that a document or a rollback would cause
+      parameters:
+        - {name: version, in: query, description: "Instead of a body, the version to roll back to.", schema: {type: integer, format: int64}}
+      requestBody:
+        content: {application/toml: {schema: {type: string}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Review'}}}
         default: {$ref: '#/components/responses/Failed'}
   /v1/policies/history:
     get:
@@ -160,7 +173,7 @@ paths:
       responses:
         '200':
           description: OK
-          content: {application/json: {schema: {$ref: '#/components/schemas/Version'}}}
+          content: {application/json: {schema: {$ref: '#/components/schemas/Review'}}}
         default: {$ref: '#/components/responses/Failed'}
   /v1/policies/{policy}/explain:
     post:
@@ -590,7 +603,7 @@ components:
     Database: {type: integer, minimum: 0, maximum: 15, default: 0}
     Attributes:
       type: object
-      description: Null and the empty string count as absent.
+      description: Values are literal. Null and the empty string count as absent.
       maxProperties: 64
       additionalProperties:
         nullable: true
@@ -792,6 +805,20 @@ components:
       required: [version]
       properties:
         version: {type: integer, format: int64}
+    Review:
+      type: object
+      additionalProperties: false
+      required: [version]
+      properties:
+        version: {type: integer, format: int64, description: "The version that is in force."}
+        warnings: {type: array, items: {$ref: '#/components/schemas/Warning'}}
+    Warning:
+      type: object
+      additionalProperties: false
+      required: [type, message]
+      properties:
+        type: {type: string, enum: [document, policies, overrides, bans, credits, totals, incomplete]}
+        message: {type: string}
     Empty:
       type: object
       additionalProperties: false

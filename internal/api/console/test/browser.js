@@ -155,12 +155,17 @@ const steps = {
     await click("Cancel");
     await open("Review changes", { Message: markup });
     await see("#action .warn", "undoes the changes");
-    await see("#action .warn", "This removes late");
+    await see("#action .warn", "This would remove the policy late");
     await inspectBoth("diff");
     await confirm("Applied as version 3");
+    await see("#outcome .warn", "This removed the policy late");
     await see("#versions q", markup);
 
-    await act("Roll back to version 1", {}, "Rolled back as version 4");
+    await api(locked, "policies/api/credits", { rule: "quota", attributes: { token: "other" }, units: 7, ttl: "forever" });
+    await open("Roll back to version 1");
+    await see("#action .warn", "This would strand 7 credits of 1 caller");
+    await confirm("Rolled back as version 4");
+    await see("#outcome .warn", "This stranded 7 credits of 1 caller");
     await see("#document-version", "Version 4");
     assert.equal(await page.inputValue("#editor"), policies);
     await act("Roll back to version 3", {}, "Rolled back as version 5");

@@ -43,11 +43,11 @@ form.addEventListener("submit", async (event) => {
   submit.disabled = cancel.disabled = true;
   show("action-error");
   try {
-    const { done, warning } = await current.action.run((name) => {
+    const { done, warning, more = [] } = await current.action.run((name) => {
       const value = values.get(name);
       return typeof value === "string" ? value.trim() : "";
     });
-    show("outcome", warning ? notice("warn", `${done} Note that ${warning}.`) : notice("good", done));
+    show("outcome", warning ? notice("warn", `${done} Note that ${warning}.`) : notice("good", done), ...more);
     dialog.close();
   } catch (error) {
     show("action-error", `The change was not confirmed: ${describe(error)}`);

@@ -70,12 +70,12 @@ function goTo(line) {
   editor.scrollTop = (line - 4) * parseFloat(getComputedStyle(editor).lineHeight);
 }
 
-/** @param {string[]} names */
-const removal = (names) => (names.length ? [notice("warn", `This removes ${names.join(", ")}. Checks of a removed policy fail.`)] : []);
+/** @param {Warning[]} warnings */
+const notices = (warnings) => warnings.map((w) => notice("warn", `${w.message.charAt(0).toUpperCase()}${w.message.slice(1)}.`));
 
 async function review() {
   const text = editor.value;
-  const [{ problems, removes }, stored] = await Promise.all([call("validate", { text, method: "POST" }), call("v1/policies/document")]);
+  const [{ problems, warnings }, stored] = await Promise.all([call("validate", { text, method: "POST" }), call("v1/policies/document")]);
   if (editor.value !== text) return;
   mark(problems);
   if (problems.length) return;
@@ -84,12 +84,12 @@ async function review() {
   confirmAction({
     title: "Apply these changes?", verb: "Apply", roomy: true,
     effect: [stored.version ? `Compared with version ${stored.version}.` : "This is the first version."],
-    fields: [...overtaken, ...removal(removes), diff(stored.document, text), field("Message", "message", { maxLength: 500 })],
+    fields: [...overtaken, ...notices(warnings), diff(stored.document, text), field("Message", "message", { maxLength: 500 })],
     async run(value) {
       const query = { if_version: String(stored.version), message: value("message") };
-      const { version } = await call("v1/policies/document", { query, text, method: "PUT" });
-      base = { version, document: text };
-      return { done: `Applied as version ${version}.` };
+      const applied = await call("v1/policies/document", { query, text, method: "PUT" });
+      base = { version: applied.version, document: text };
+      return { done: `Applied as version ${applied.version}.`, more: notices(applied.warnings ?? []) };
     },
   }, load);
 }
@@ -112,12 +112,15 @@ async function compareWith(version) {
     changes.scrollIntoView({ block: "nearest" });
     return;
   }
-  const { removes } = await call("validate", { text: earlier.document, method: "POST" });
+  const { warnings } = await call("v1/policies/review", { query: { version: String(version) }, method: "POST" });
   confirmAction({
     title: `Roll back to version ${version}?`, verb: "Roll back", danger: true, roomy: true,
     effect: [`Compared with version ${stored.version}. The earlier text becomes a new version.`],
-    fields: [...removal(removes), changes],
-    run: async () => ({ done: `Rolled back as version ${(await call("v1/policies/rollback", { body: { version } })).version}.` }),
+    fields: [...notices(warnings), changes],
+    async run() {
+      const applied = await call("v1/policies/rollback", { body: { version } });
+      return { done: `Rolled back as version ${applied.version}.`, more: notices(applied.warnings ?? []) };
+    },
   }, load);
 }
 

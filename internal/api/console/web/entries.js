@@ -45,7 +45,7 @@ export function usageMeter(u) {
 
 /** @param {FeedEvent} e @param {string} pageKey */
 function eventEntry(e, pageKey) {
-  const tone = { ban: "bad", block: "bad", threshold: "warn" }[e.type] ?? "";
+  const tone = { ban: "bad", block: "bad", purge: "bad", threshold: "warn", low: "warn", adjust: "accent" }[e.type] ?? "";
   const where = [e.policy && scope(e.policy), e.rule].filter(Boolean).join(" / ");
   const key = e.key === pageKey || !e.key ? "" : (e.policy ? callerLink(e.key) : el("span", "key", e.key));
   return entry([el("div", "", badge(e.type, tone), " ", el("bdi", "", e.detail)), key, details(date(e.time), where, author(e)), noteOf(e)]);

@@ -1,0 +1,135 @@
+package service
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/internal/testutil/testnode"
+	"limitd/limiter"
+)
+
+func callerOf(name, rule, key string) Caller {
+	return Caller{Policy: name, Rule: rule, Attrs: policy.SplitKey(key)}
+}
+
+const reviewed = `
+[policy.api]
+rule = [
+  {name = "q", by = "c", tier_by = "plan", tiers = {pro = ["fixed:99/month"], default = ["fixed:9/month"]}, keep = "400d"},
+  {name = "shared", by = "c", budget = "pool", limits = "fixed:500/month", keep = "400d"},
+]
+[policy.web]
+rule = [{name = "shared", by = "c", budget = "pool", limits = "fixed:500/month", keep = "400d"}]`
+
+// withCallers returns a service in which two callers have totals and credits, one an override, and a third a ban.
+func withCallers(t *testing.T) *Service {
+	s, u := New(Config{MaxKey: 100}, testnode.New(t, nil).Follower, nil), auth.Anyone
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(s.SetPolicies(u, []byte(reviewed), AnyVersion, ""))
+	for _, key := range []string{"c=a", "c=b"} {
+		chunk, call := NewCall(limiter.Check)
+		call.Body = chunk.NewCheck([]byte("api"))
+		call.Body.Check.AddItem(1).Attrs = policy.SplitKey(key + " plan=pro")
+		must(nil, s.Decide(u, chunk, 0, nil))
+		must(s.AddCredit(u, callerOf("api", "q", key), 6, "", "", ""))
+	}
+	must(s.Override(u, callerOf("api", "q", "c=a"), []string{"fixed:50/month"}, "1d", ""))
+	must(s.Ban(u, "api", policy.SplitKey("c=eve")[0], "", ""))
+	return s
+}
+
+func wantWarnings(t *testing.T, r Review, err error, want ...string) {
+	t.Helper()
+	ok := err == nil && len(r.Warnings) == len(want)
+	for i := 0; ok && i < len(want); i++ {
+		ok = strings.HasPrefix(r.Warnings[i].Type+": "+r.Warnings[i].Message, want[i])
+	}
+	if !ok {
+		t.Errorf("got %q, %v\nwant %q", r.Warnings, err, want)
+	}
+}
+
+func TestReview(t *testing.T) {
+	s := withCallers(t)
+	const (
+		lifted   = "overrides: this would lift 1 override of rule q of policy api"
+		stranded = "credits: this would strand 12 credits of 2 callers under rule q of policy api"
+		hidden   = "totals: this would hide the totals of 2 callers under rule q of policy api"
+	)
+	for _, c := range [][]string{
+		{"fixed:99/", "fixed:200/"},
+		{`"fixed:99/month"`, `"fixed:99/month", "10/1s"`},
+		{`"fixed:99/month"`, `"fixed:99/month", "fixed:5/day"`,
+			"credits: this would disable credits for tier pro of rule q of policy api, because they need exactly one fixed limit; the rule has 12 credits of 2 callers"},
+		{`["fixed:9/month"]`, `[], gold = ["fixed:1/day"], trial = ["1/1s"]`, "credits: this would disable credits for tiers default, trial of rule q"},
+		{`/month"]`, `/month", "fixed:5/day"]`, stranded},
+		{`name = "q"`, `name = "quota"`, lifted, stranded, hidden},
+		{`by = "c"`, `by = "d"`, lifted, "bans: this would strand 1 ban on c under policy api", stranded},
+		{`name = "shared"`, `name = "common"`},
+		{`"pool"`, `"lake"`, "totals: this would hide the totals of 2 callers under rule shared"},
+		{"policy.web", "policy.www", "policies: this would remove the policy web"},
+		{"policy.api", "policy.v2", "policies: this would remove the policy api", lifted, "bans:", stranded, hidden},
+		{`name = "q"`, `name = "q", cost = 0`, "document: line 4: policy.api.rule[0].cost"},
+	} {
+		t.Run(c[1], func(t *testing.T) {
+			r, err := s.ReviewPolicies(viewer, []byte(strings.ReplaceAll(reviewed, c[0], c[1])))
+			wantWarnings(t, r, err, c[2:]...)
+			if r.Version != 1 {
+				t.Errorf("version %d is in force", r.Version)
+			}
+		})
+	}
+}
+
+func TestReviewNeedsAccessToAllPolicies(t *testing.T) {
+	s := withCallers(t)
+	tenant := &auth.User{Name: "tenant", May: auth.MayAll, Policies: []string{"api"}}
+	for _, u := range []*auth.User{nil, app, tenant} {
+		_, ofText := s.ReviewPolicies(u, nil)
+		_, ofVersion := s.ReviewRollBack(u, 1)
+		if ofText == nil || ofVersion == nil {
+			t.Errorf("%v may review: %v, %v", u, ofText, ofVersion)
+		}
+	}
+	_, set := s.SetPoliciesWithWarnings(viewer, nil, AnyVersion, "")
+	_, rollBack := s.RollBackWithWarnings(viewer, 1)
+	if set != auth.ErrCommand || rollBack != auth.ErrCommand {
+		t.Errorf("a viewer may change the document: %v, %v", set, rollBack)
+	}
+}
+
+func TestReviewIsBounded(t *testing.T) {
+	s := withCallers(t)
+	document := reviewed
+	for i := range maxWarnings + 50 {
+		name := fmt.Sprint("p", i)
+		document += "\n[policy." + name + "]\nrule = [{name = 'r', by = 'c', limits = '1/1s'}]"
+	}
+	if _, err := s.SetPolicies(auth.Anyone, []byte(document), AnyVersion, ""); err != nil {
+		t.Fatal(err)
+	}
+	for i := range maxWarnings + 50 {
+		s.Override(auth.Anyone, callerOf(fmt.Sprint("p", i), "r", "c=a"), []string{"2/1s"}, "1d", "")
+	}
+	s.reviewTime = time.Hour
+	r, err := s.ReviewPolicies(viewer, []byte(reviewed))
+	want := slices.Concat([]string{"policies:"}, slices.Repeat([]string{"overrides: this would lift"}, maxWarnings), []string{"overrides: and 50 more"})
+	wantWarnings(t, r, err, want...)
+
+	s.reviewTime = 0
+	r, err = s.SetPoliciesWithWarnings(auth.Anyone, []byte(reviewed), AnyVersion, "")
+	wantWarnings(t, r, err, "policies: this removed the policies p0, p1, p10,", "incomplete:")
+	if r.Version != 3 {
+		t.Errorf("version %d is in force", r.Version)
+	}
+}
