@@ -93,7 +93,7 @@ func TestDeployMonitoring(t *testing.T) {
 	c := newCluster(t, 3, fmt.Sprintf(`requirepass = "admin"
 tls = {cert = %[1]q, key = %[2]q}
 peers = {ca = %[1]q, cert = %[1]q, key = %[2]q}
-user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key))
+user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key)+newReceiver(t, nil).table("billing"))
 	rules, _ := filepath.Abs(monitoringDir)
 	local := []string{"/usr/share/limitd", rules, "/etc/prometheus/limitd-ca.pem", cert, "/etc/prometheus", c.dir, "15s", "1s"}
 	for nd, url := range c.withHTTP() {

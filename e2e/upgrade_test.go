@@ -12,8 +12,8 @@ import (
 
 // The newest versions of the entry that this build and the next one read.
 const (
-	thisEntry = 4
-	nextEntry = 5
+	thisEntry = 5
+	nextEntry = 6
 )
 
 // startBuild starts a node with another build of limitd.

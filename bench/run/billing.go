@@ -77,6 +77,25 @@ func bansAndCredits(ctx context.Context, e *env) (*result, error) {
 	})
 }
 
+// quotaAgainstPrevious compares checks of a monthly quota on two new clusters, of this binary
+// and of the one that -previous names. keys are added to the rule.
+func quotaAgainstPrevious(name, keys string, bound float64) func(context.Context, *env) (*result, error) {
+	return func(ctx context.Context, e *env) (*result, error) {
+		res := e.previousResult("RL.CHECK of a monthly limit " + name)
+		res.bound, res.stretch = bound, 0
+		if res.missing != "" {
+			return res, nil
+		}
+		s := side{
+			prepare: setPolicies(`policy.api.rule = [{name = "quota", by = "user", limits = "fixed:1000000/month"` + keys + `}]`),
+			next:    callers(func(user, _, _, _ string) []string { return []string{"RL.CHECK", "api", user} }),
+		}
+		return res, e.withClusters(ctx, []nodes.Config{{Program: e.cluster.Program}, {Program: e.previous}}, func(clusters []*nodes.Cluster) error {
+			return e.alternateClusters(ctx, res, s, &env{cluster: clusters[0], scale: e.scale}, &env{cluster: clusters[1], scale: e.scale})
+		})
+	}
+}
+
 // alternateClusters adds to res the rates of one load on two clusters.
 func (e *env) alternateClusters(ctx context.Context, res *result, s side, ours, theirs *env) error {
 	for range e.rounds {

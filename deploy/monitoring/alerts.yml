@@ -153,3 +153,23 @@ groups:
         annotations:
           summary: Slow commits make more than 1% of the asynchronous calls wait.
           runbook_url: docs/troubleshooting.md#asynchronous-calls-wait
+      - alert: LimitdWebhookBehind
+        expr: max by (namespace, job, webhook) (limitd_webhook_lag_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: An event has waited for more than 5 minutes to be delivered.
+          runbook_url: docs/troubleshooting.md#a-webhook-is-behind
+      - alert: LimitdWebhookMissedEvents
+        expr: sum by (namespace, job, webhook) (increase(limitd_webhook_missed_events_total[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The feed dropped events before they were delivered.
+          runbook_url: docs/troubleshooting.md#a-webhook-missed-events
+      - alert: LimitdWebhooksDiffer
+        expr: min by (namespace, job) (limitd_webhook_config_hash) != max by (namespace, job) (limitd_webhook_config_hash)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The nodes have different webhooks, so a failover would change what is delivered.
+          runbook_url: docs/troubleshooting.md#nodes-have-different-webhooks

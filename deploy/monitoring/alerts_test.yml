@@ -202,3 +202,42 @@ tests:
       - expr: count by (job) (ALERTS{alertname="LimitdAsyncCallsWait",alertstate="firing"})
         eval_time: 7m
         exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_webhook_lag_seconds{job="limitd-bad",webhook="billing",instance="a"}', values: 0+60x6 0+0x10}
+      - {series: 'limitd_webhook_lag_seconds{job="limitd-bad",webhook="billing",instance="b"}', values: 0+0x6 420+60x10}
+      - {series: 'limitd_webhook_lag_seconds{job="limitd-good",webhook="billing",instance="a"}', values: 300+0x20}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdWebhookBehind",alertstate="firing"})
+        eval_time: 6m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdWebhookBehind",alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_webhook_missed_events_total{job="limitd-bad",webhook="billing"}', values: 0+0x4 1+0x40}
+      - {series: 'limitd_webhook_missed_events_total{job="limitd-good",webhook="billing"}', values: 7+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdWebhookMissedEvents",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdWebhookMissedEvents",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+      - expr: count by (job) (ALERTS{alertname="LimitdWebhookMissedEvents",alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_webhook_config_hash{job="limitd-bad",instance="a"}', values: 281474976710655+0x40}
+      - {series: 'limitd_webhook_config_hash{job="limitd-bad",instance="b"}', values: 0+0x40}
+      - {series: 'limitd_webhook_config_hash{job="limitd-good",instance="a"}', values: 9+0x40}
+      - {series: 'limitd_webhook_config_hash{job="limitd-good",instance="b"}', values: 5+0x10 9+0x30}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdWebhooksDiffer",alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdWebhooksDiffer",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]

@@ -7,20 +7,21 @@ import "time"
 // that all nodes of a cluster share; every key has a default ([Default])
 // and cluster.example.toml shows them all.
 type Config struct {
-	RequirePass     string  `toml:"requirepass"`      // the password of the default user; empty: there is none
-	RequirePassFile string  `toml:"requirepass_file"` // its first line is such a password
-	PasswordsFile   string  `toml:"passwords_file"`   // each line is one
-	Users           []User  `toml:"user"`
-	Cluster         Cluster `toml:"cluster"`
-	Nodes           []Node  `toml:"node"`
-	Raft            Raft    `toml:"raft"`
-	Limits          Limits  `toml:"limits"`
-	RESP            RESP    `toml:"resp"`
-	HTTP            HTTP    `toml:"http"`
-	Peers           Peers   `toml:"peers"`
-	TLS             TLS     `toml:"tls"`
-	Log             Log     `toml:"log"`
-	Process         Process `toml:"process"`
+	RequirePass     string    `toml:"requirepass"`      // the password of the default user; empty: there is none
+	RequirePassFile string    `toml:"requirepass_file"` // its first line is such a password
+	PasswordsFile   string    `toml:"passwords_file"`   // each line is one
+	Users           []User    `toml:"user"`
+	Webhooks        []Webhook `toml:"webhook"`
+	Cluster         Cluster   `toml:"cluster"`
+	Nodes           []Node    `toml:"node"`
+	Raft            Raft      `toml:"raft"`
+	Limits          Limits    `toml:"limits"`
+	RESP            RESP      `toml:"resp"`
+	HTTP            HTTP      `toml:"http"`
+	Peers           Peers     `toml:"peers"`
+	TLS             TLS       `toml:"tls"`
+	Log             Log       `toml:"log"`
+	Process         Process   `toml:"process"`
 
 	fetched []string // the default user's passwords from files
 }

@@ -218,7 +218,7 @@ func TestExampleShowsEveryKey(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc = regexp.MustCompile(`(?m)^#   (requirepass|\[\[user|name|password|commands|keys)`).ReplaceAll(doc, []byte("$1"))
+	doc = regexp.MustCompile(`(?m)^#   (requirepass|\[\[user|name|password|commands|keys|\[\[webhook|url|secret_env|events)`).ReplaceAll(doc, []byte("$1"))
 	if _, err := Parse(exampleFile, doc); err != nil {
 		t.Errorf("with its passwords: %v", err)
 	}

@@ -18,8 +18,8 @@ type Setting struct {
 	Usage string
 }
 
-// Flags lists the keys that have a flag. Every other key outside [[user]] and [[node]]
-// has only a variable, and needs no row. Lists are separated by commas.
+// Flags lists the keys that have a flag. Every other key outside [[user]], [[node]] and
+// [[webhook]] has only a variable, and needs no row. Lists are separated by commas.
 var Flags = []Setting{
 	{"node.resp", "listen", "`ADDRESS` for clients (default " + defaultRESP + ")"},
 	{"node.peer", "peer-listen", "`ADDRESS` for other nodes (default " + defaultPeer + ")"},
@@ -83,7 +83,7 @@ func Settings() []Setting {
 	return all
 }
 
-// Changed returns the keys, other than those of users, whose values differ for a node.
+// Changed returns the keys, other than those of users and webhooks, whose values differ for a node.
 func Changed(old Config, oldSelf Node, next Config, nextSelf Node) (keys []string) {
 	was := fields(&old, &oldSelf)
 	for key, v := range fields(&next, &nextSelf) {

@@ -61,6 +61,7 @@ func (s Source) Load() (Resolved, error) {
 	}
 	if !errors.As(c.Validate(), &es) {
 		c.readPasswords(s.Getenv, &es)
+		c.readWebhookSecrets(s.Getenv, &es)
 	}
 	if len(es) > 0 {
 		s.locate(es, lines, origins, self, listed)

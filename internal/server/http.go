@@ -44,6 +44,7 @@ func (s *server) serveHTTP(o Options, maxMemory int64) error {
 		Ready:     s.ready,
 		TableUsed: func() int64 { return s.node.FSM().Table().Used() },
 		LogWrites: s.node.LogWriteTimes,
+		Webhooks:  s.hooks.Stats,
 		Connections: func() map[string]int {
 			return map[string]int{"resp": s.resp.Connections(), "http": s.http.api.Connections()}
 		},

@@ -9,6 +9,7 @@ import (
 	"limitd/internal/base/certs"
 	"limitd/internal/base/logging"
 	"limitd/internal/config"
+	"limitd/internal/webhook"
 )
 
 // reloader applies part of the configuration to a running node.
@@ -92,6 +93,15 @@ func (s *server) openSettings(o Options) error {
 		return func() { o.Level.Set(c.Log.SlogLevel()) }, nil
 	}, "log.level")
 	return nil
+}
+
+// openWebhooks runs before the node can decide a call, so that a new webhook misses no event.
+func (s *server) openWebhooks(cfg config.Config) {
+	s.hooks = webhook.New(s.limiter, func() bool { return !s.loading.Load() && s.node.Leading() }, s.log)
+	s.hooks.Configure(cfg.Hooks())
+	s.onReload(func(c config.Config) (func(), error) {
+		return func() { s.hooks.Configure(c.Hooks()) }, nil
+	})
 }
 
 func (s *server) prepareTLS(c config.Config) (func(), error) {

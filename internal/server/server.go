@@ -17,6 +17,7 @@ import (
 	"limitd/internal/base/osutil"
 	"limitd/internal/config"
 	"limitd/internal/service"
+	"limitd/internal/webhook"
 	"limitd/limiter"
 	"limitd/resp"
 	"limitd/trace"
@@ -37,6 +38,7 @@ type server struct {
 	http    httpFront
 	grpc    *envoy.Server // nil: off
 	svc     *service.Service
+	hooks   *webhook.Sender
 	tls     *certs.Server // of the listeners for clients; nil: off
 	loading atomic.Bool   // the node is still loading its state
 	leaving atomic.Int32  // how often a client asked this node to leave, and was not refused
@@ -97,6 +99,7 @@ func openServer(o Options) (*server, error) {
 		s.limiter.Close()
 		return nil, errors.Join(fmt.Errorf("cannot listen for clients on %s: %w", self.RESP, osutil.Cause(err)), s.node.Close())
 	}
+	s.openWebhooks(cfg)
 	patience := time.Duration(cfg.Limits.LeaderWait) + s.node.FoundingWait()
 	if err = s.serveHTTP(o, maxMemory); err == nil {
 		err = s.serveGRPC(o)
@@ -110,6 +113,7 @@ func openServer(o Options) (*server, error) {
 	if err != nil {
 		s.http.drain(0)
 		s.grpc.Drain(0)
+		s.hooks.Close()
 		s.limiter.Close()
 		ln.Close() // by resp already, if clients were accepted
 		return nil, errors.Join(err, s.resp.Close(), s.node.Close())
@@ -207,6 +211,7 @@ func (s *server) accept(ln net.Listener, mode resp.Mode) {
 // and closes the rooms.
 func (s *server) stop() error {
 	s.http.stopping.Store(true)
+	s.hooks.Close()
 	if s.node.Leading() && s.node.Status().Voters > 1 {
 		s.handOver(time.After(grace))
 	}

@@ -22,7 +22,7 @@ listeners:
   sentinel: false # 26380: Sentinel clients
 
 # More of the configuration file, in TOML, without [[node]] tables. It is stored in a
-# ConfigMap, so pass passwords through env.
+# ConfigMap, so pass passwords and the secrets of webhooks through env.
 config: ""
 # More environment variables, in the form of a container's env.
 env: []

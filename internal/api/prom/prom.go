@@ -17,6 +17,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/service"
+	"limitd/internal/webhook"
 )
 
 const maxScrapes = 8 // at once; more get 503
@@ -31,6 +32,7 @@ type Node struct {
 	Connections  func() map[string]int                     // by protocol
 	Certificates func() map[string]time.Time               // expiry, by use
 	LogWrites    func() (upTo []uint64, sum time.Duration) // upTo[i] writes took at most 2^i µs
+	Webhooks     func() (all []webhook.Stats, digest uint64)
 }
 
 // Handler serves the metrics of the node, the Go runtime and the process. It leaves out the
@@ -65,6 +67,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.limiter(ch)
 	c.policies(ch)
 	c.node(ch)
+	c.webhooks(ch)
 }
 
 // scrape receives samples. Its methods take labels as name, value, name, value.

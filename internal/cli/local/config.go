@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strconv"
 	"strings"
 
@@ -93,9 +94,9 @@ func tomlString(s string) string {
 	return b.String()
 }
 
-// keepLocalFile writes the file, or finds it as it would be written. Data of
-// another layout are not run under this one: the addresses are part of the
-// cluster's replicated configuration.
+// keepLocalFile writes the file, or finds it as it would be written, apart from added
+// webhooks. Data of another layout are not run under this one: the addresses are part of
+// the cluster's replicated configuration.
 func keepLocalFile(file, text string) error {
 	have, err := os.ReadFile(file)
 	switch {
@@ -103,7 +104,16 @@ func keepLocalFile(file, text string) error {
 		return osutil.WriteAtomic(file, text)
 	case err != nil:
 		return err
-	case string(have) != text:
+	case string(have) == text:
+		return nil
+	}
+	edited, err := config.Parse(file, have)
+	if err != nil && strings.HasPrefix(string(have), text) {
+		return err
+	}
+	want, _ := config.Parse(file, []byte(text))
+	want.Webhooks = edited.Webhooks
+	if len(edited.Webhooks) == 0 || !reflect.DeepEqual(edited, want) {
 		return fmt.Errorf("%s does not match --nodes and --port, or was edited: "+
 			"use the original flags or another --dir, or start its nodes with `limitd serve --config %s --node ID`", file, osutil.ShellQuote(file))
 	}

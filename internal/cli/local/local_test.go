@@ -2,6 +2,7 @@ package local
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -132,5 +133,27 @@ func TestTheDemoLeavesThePortOfADeadNodeAlone(t *testing.T) {
 	stop()
 	if err := <-ended; err != nil || toDead.Load() != 0 || toLive.Load() < 20 {
 		t.Errorf("%d commands went to the dead node's port and %d to the live node: %v", toDead.Load(), toLive.Load(), err)
+	}
+}
+
+func TestOnlyWebhooksMayBeAddedToTheFile(t *testing.T) {
+	cfg, err := localConfig(t.TempDir(), 3, 6381)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const hook = "[[webhook]]\nname = 'a'\nurl = 'http://127.0.0.1:8090/'\nsecret_env = 'HOOK'\n"
+	text, file := localFile(cfg), filepath.Join(t.TempDir(), "cluster.toml")
+	for edited, want := range map[string]string{
+		text + hook:                                     "<nil>",
+		text + hook + "events = ['nope']":               `webhook[0].events: "nope" is not a type`,
+		text + hook + "[log]\nlevel = 'warn'":           "was edited",
+		strings.Replace(text, "6382", "6399", 1) + hook: "was edited",
+	} {
+		if err := os.WriteFile(file, []byte(edited), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(keepLocalFile(file, text)); !strings.Contains(got, want) {
+			t.Errorf("%s\ngot %s, want %s", edited, got, want)
+		}
 	}
 }
