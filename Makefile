@@ -171,7 +171,7 @@ fuzz:
 e2e:
 	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|$(OWN_TARGET)' ./e2e
 
-# Programs, exported Go names, data, backups and a rolling upgrade from each release, built from Git history.
+# Programs, exported Go names, data, backups, SDKs and a rolling upgrade from each release, built from Git history.
 compat:
 	$(GO) test -count=1 -parallel 6 -run '^TestRelease' ./e2e
 

@@ -10,15 +10,21 @@ policy.api.rule = [{name = "r", by = "user", limits = "log:10/1d"}]
 policy.sms.rule = [{name = "r", by = "user", limits = "log:10/1d", charge = "commit"}]
 `
 
+// script runs lines of the form "command -> start of its reply".
+func (c client) script(lines string) {
+	c.t.Helper()
+	for line := range strings.Lines(strings.TrimSpace(lines)) {
+		command, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
+		c.replies(want, command)
+	}
+}
+
 // writeFeatures is writeSample for the records that came with entry version 3. In its
 // commands, @ stands for the prefix.
 func writeFeatures(old client, prefix string) (check func(client)) {
 	run := func(r client, script string) {
 		r.t.Helper()
-		for line := range strings.Lines(strings.TrimSpace(strings.ReplaceAll(script, "@", prefix))) {
-			command, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
-			r.replies(want, command)
-		}
+		r.script(strings.ReplaceAll(script, "@", prefix))
 	}
 	old.replies("", "RL.POLICY SET", samplePolicies)
 	members := make([]any, 0, 1000)

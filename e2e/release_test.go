@@ -22,7 +22,7 @@ type release struct {
 	src, bin string // set by forEachRelease
 }
 
-var releases = []release{{commit: "f8d3a70", entry: 2}, {commit: "ff920a1", entry: 3}}
+var releases = []release{{commit: "f8d3a70", entry: 2}, {commit: "ff920a1", entry: 3}, {commit: "597e73e", entry: 4}}
 
 // hasFeatures reports whether the release has policies, holds, data commands and HTTP.
 func (r release) hasFeatures() bool { return r.entry >= 3 }
@@ -46,12 +46,18 @@ func (r release) build() error {
 var releaseBuilds sync.Map // by commit: a function that builds it once
 
 // forEachRelease runs a test for all releases, in parallel.
-func forEachRelease(t *testing.T, test func(*testing.T, release)) {
+func forEachRelease(t *testing.T, test func(*testing.T, release)) { forEachReleaseSince(t, 0, test) }
+
+// forEachReleaseSince leaves out the releases that do not read an entry version.
+func forEachReleaseSince(t *testing.T, entry int64, test func(*testing.T, release)) {
 	if testing.Short() {
 		t.Skip("NOT TESTED in the short form: builds the releases from git history; run make compat")
 	}
 	t.Parallel()
 	for _, rel := range releases {
+		if rel.entry < entry {
+			continue
+		}
 		t.Run(rel.commit, func(t *testing.T) {
 			t.Parallel()
 			rel.src, rel.bin = filepath.Join(tools.dir, rel.commit), filepath.Join(tools.dir, "limitd-"+rel.commit)

@@ -84,7 +84,15 @@ func (c *cluster) makeLeader(nd *node) {
 	c.awaitAllDecide()
 }
 
-func TestReleaseRollingUpgrade(t *testing.T) { forEachReleaseAndStore(t, upgradeFromRelease) }
+func TestReleaseRollingUpgrade(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, rel release) {
+		if rel.entry >= billingEntry { // it has this build's log stores, which TestReleaseDataAndBackupOpen covers
+			upgradeFromRelease(t, rel, "")
+			return
+		}
+		forEachStore(t, func(t *testing.T, settings string) { upgradeFromRelease(t, rel, settings) })
+	})
+}
 
 func upgradeFromRelease(t *testing.T, rel release, settings string) {
 	c := rel.start(t, 3, settings)
@@ -129,6 +137,8 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 			first.r.checkNewFeatures(nd.id+" upgraded, "+leader.id+" leads", rel.hasFeatures())
 			if rel.hasFeatures() { // written through one build and read through the other
 				writeFeatures(nd.r, nd.id+leader.id+":")(last.r)
+			}
+			if rel.hasFeatures() && rel.entry < billingEntry {
 				nd.r.replies("ERR this feature is not available", "RL.POLICY SET [policy] MESSAGE dropped")
 			}
 		}

@@ -42,13 +42,20 @@ type sdkStep struct {
 	}
 }
 
-// runScenarios starts a cluster and a driver in dir, and plays all scenarios.
-func runScenarios(t *testing.T, dir string, command ...string) {
-	text, err := os.ReadFile("../sdk/scenarios.json")
-	var scenarios []json.RawMessage
+func readScenarios(t *testing.T, checkout string) (scenarios []json.RawMessage) {
+	text, err := os.ReadFile(checkout + "/sdk/scenarios.json")
 	if err != nil || json.Unmarshal(text, &scenarios) != nil || len(scenarios) == 0 {
 		t.Fatalf("sdk/scenarios.json is no list of scenarios: %v", err)
 	}
+	return scenarios
+}
+
+// runScenarios starts a cluster and a driver in dir, and plays all scenarios.
+func runScenarios(t *testing.T, dir string, command ...string) {
+	playScenarios(t, readScenarios(t, ".."), dir, command...)
+}
+
+func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, command ...string) {
 	c := newCluster(t, 3, patientLimits)
 	urls := c.withHTTP()
 	c.startAll()

@@ -116,9 +116,12 @@ func TestLeaderWhosePacketsAreDroppedIsReplacedEarly(t *testing.T) {
 	checkSilentFailover(t, survivors, func() { l.hub.sh("ip link set v$1 nomaster", hosts[leader].pid) })
 }
 
-// A release answers no ping. Its followers must not take that for silence.
+// A release before 0.3.0 answers no ping. Its followers must not take that for silence.
 func TestReleaseLeaderIsNotSuspected(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, rel release) {
+		if rel.entry >= billingEntry {
+			t.Skip("it answers pings")
+		}
 		c := rel.start(t, 3, "")
 		old, upgraded := c.nodes[0], c.nodes[1:]
 		for _, nd := range upgraded {

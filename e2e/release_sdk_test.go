@@ -1,0 +1,69 @@
+package e2e
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"limitd/internal/testutil/testenv"
+)
+
+// The release's own drivers and packages play its scenarios against this build, and today's
+// packages still have its public API.
+
+func TestReleasePythonSDK(t *testing.T) {
+	forEachReleaseSince(t, billingEntry, func(t *testing.T, rel release) {
+		python := testenv.Program(t, "python3-sdk")
+		api := func(checkout string) string {
+			return toolOutput(t, ".", "env", "PYTHONPATH="+checkout+"/sdk/python/src", python, "-B", "sdk/python/api.py")
+		}
+		wantLinesKept(t, "limitd.Client.take takes key at 1", api(rel.src), api(".."))
+		playScenarios(t, rel.scenarios(t), rel.src, "env", "PYTHONPATH=sdk/python/src", python, "e2e/sdk/python/driver.py", "sync")
+	})
+}
+
+func TestReleaseNodeSDK(t *testing.T) {
+	forEachReleaseSince(t, billingEntry, func(t *testing.T, rel release) {
+		nodeJS, released := needNode(t, "sdk/node"), filepath.Join(rel.src, "sdk/node")
+		modules, _ := filepath.Abs("../sdk/node/node_modules")
+		if err := os.Symlink(modules, filepath.Join(released, "node_modules")); err != nil && !os.IsExist(err) {
+			t.Fatal(err)
+		}
+		api := func(dir string) string { return toolOutput(t, ".", "node", "sdk/node/api.mjs", dir) }
+		wantLinesKept(t, "Limitd.take takes 2", api(released), api("../sdk/node"))
+
+		// Inside the package, the driver's import of "limitd" is the package itself.
+		writeNodeFile(t, released, "src/driver.ts", readText(t, filepath.Join(rel.src, "e2e/sdk/node/driver.ts")))
+		toolOutput(t, released, "node", filepath.Join(modules, "typescript/bin/tsc"), "--noCheck", "--declaration", "false")
+		playScenarios(t, rel.scenarios(t), released, nodeJS, "dist/driver.js", "express")
+	})
+}
+
+// wantLinesKept checks that now has every released line. known is one that must be among them.
+func wantLinesKept(t *testing.T, known, released, now string) {
+	t.Helper()
+	before, after := strings.Split(released, "\n"), strings.Split(now, "\n")
+	if !slices.Contains(before, known) {
+		t.Errorf("the release's API lacks %q:\n%s", known, released)
+	}
+	for _, line := range before {
+		if !slices.Contains(after, line) {
+			t.Errorf("removed or changed: %s", line)
+		}
+	}
+}
+
+// scenarios returns those of the release, except the ones that wait for an election or a renewal,
+// which test the client more than the server.
+func (r release) scenarios(t *testing.T) []json.RawMessage {
+	slow := regexp.MustCompile(`"fault": "kill"|"ttl_ms": \d{1,4}\b`)
+	all := slices.DeleteFunc(readScenarios(t, r.src), func(s json.RawMessage) bool { return slow.Match(s) })
+	if len(all) < 10 {
+		t.Fatalf("only %d scenarios are left", len(all))
+	}
+	return all
+}
