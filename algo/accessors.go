@@ -27,7 +27,7 @@ func (l Limit) CalendarWindow(date int64) (start, end int64, ok bool) {
 	if l.expr == nil || l.calendar == nil {
 		return 0, 0, false
 	}
-	w := l.calendar.window(date)
+	w := l.calendar.present(date)
 	return w.start, w.end, true
 }
 

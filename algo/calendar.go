@@ -47,13 +47,16 @@ type calendar struct {
 type window struct{ start, end int64 }
 
 // end is the end of the window that date lies in.
-func (c *calendar) end(date int64) int64 {
+func (c *calendar) end(date int64) int64 { return c.present(date).end }
+
+// present is window for a date that later calls are likely to be near.
+func (c *calendar) present(date int64) window {
 	if w := c.last.Load(); w != nil && w.start <= date && date < w.end {
-		return w.end
+		return *w
 	}
 	w := c.window(date)
 	c.last.Store(&w)
-	return w.end
+	return w
 }
 
 // window is the one that date lies in; of a date before 1933 or after 2116, the first

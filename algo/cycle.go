@@ -68,15 +68,42 @@ func (c *calendar) completeCycle() {
 func (l Limit) nextEnd(date, previous int64) int64 {
 	end := l.windowEnd(date)
 	if c := l.calendar; l.Cyclic() && previous != 0 && c.window(date).start < previous {
-		return max(end, c.window(previous+c.unit.shortest()-1).end)
+		return max(end, l.EndAfter(previous))
 	}
 	return end
+}
+
+// EndAfter is the end of the calendar window that follows one that ended on a date.
+func (l Limit) EndAfter(previous int64) int64 {
+	if l.Cyclic() {
+		previous += l.calendar.unit.shortest() - 1
+	}
+	return l.calendar.window(previous).end
+}
+
+// Longer reports whether the calendar windows of l have a longer unit than those of other.
+func (l Limit) Longer(other Limit) bool { return l.calendar.unit > other.calendar.unit }
+
+// Lingers is for how long after a cycle's end the next one depends on it.
+func (l Limit) Lingers() int64 { return l.calendar.unit.shortest() + 4*dayLength }
+
+// WindowEnd returns the date on which the window of a fixed limit's state ends, or 0 without a state.
+func (s State) WindowEnd() int64 {
+	if len(s.Head) < fixedSize {
+		return 0
+	}
+	return word(s.Head, 0)
+}
+
+// UnusedUntil returns the state of a fixed limit with nothing used in a window that ends on a date.
+func UnusedUntil(end int64) State {
+	return State{Head: appendWord(appendWord(make([]byte, 0, fixedSize), end), 0)}
 }
 
 // linger keeps the record of a cycle until the window after its own is over.
 func (l Limit) linger(e *Effect, end, offset int64) {
 	if l.Cyclic() {
-		e.Expiry = end - offset + l.calendar.unit.shortest() + 4*dayLength
+		e.Expiry = end - offset + l.Lingers()
 	}
 }
 
@@ -102,7 +129,10 @@ func (l *Limit) PeriodAt(s State, now, offset int64) Period {
 	}
 	start := end - l.period
 	if c := l.calendar; c != nil {
-		w := c.window(end - 1)
+		w := c.present(date)
+		if w.end != end {
+			w = c.window(end - 1)
+		}
 		switch start = w.start; {
 		case w.end != end: // the day has changed since it began
 			start = end - (w.end - w.start)

@@ -23,17 +23,20 @@ type op struct {
 // its chain. Both are positions in the shard's group plus 1; 0 ends a chain.
 type chain struct{ head, next int32 }
 
-// bulk is a change to all shards: an OpClear, an OpClearAll or a run of OpRetime.
+// bulk is a change to all shards: an OpClear, an OpClearAll or a run of OpRetime or OpExtend.
 type bulk struct {
-	pos     uint32
-	ns      uint8
-	all     bool
-	retimes retimes // nil for a clear
+	pos        uint32
+	ns         uint8
+	all        bool
+	retimes    retimes
+	extensions *extensions
 }
+
+func (c *bulk) clears() bool { return c.retimes == nil && c.extensions == nil }
 
 // load sorts the effects of the entry by shard, in the entry's order within a shard.
 func (b *batch) load(t *Table, e *entry) {
-	clear(b.bulks) // retimes alias the previous entry
+	clear(b.bulks) // runs alias the previous entry
 	b.ops, b.bulks, b.splices = b.ops[:0], b.bulks[:0], false
 	b.start = [shards + 1]int32{}
 	for d := e.effects(0); len(d.rest) > 0; {
@@ -54,6 +57,11 @@ func (b *batch) load(t *Table, e *entry) {
 			}
 			run := b.bulks[len(b.bulks)-1].retimes
 			run[string(x.Ident)] = append(run[string(x.Ident)], *x)
+		case OpExtend:
+			if previous != OpExtend {
+				b.bulks = append(b.bulks, bulk{pos: pos, extensions: &extensions{byKey: map[string][]Effect{}}})
+			}
+			b.bulks[len(b.bulks)-1].extensions.add(x)
 		}
 	}
 	for i := range shards {
@@ -137,7 +145,7 @@ func (b *batch) before(t *Table, e *entry, group []op, j int, x *Effect, now int
 		if c.pos < since || c.pos > o.pos {
 			continue
 		}
-		if c.retimes == nil && (c.all || c.ns == x.NS) || c.retimes.expire(x.Ident, length, now) {
+		if c.clears() && (c.all || c.ns == x.NS) || c.retimes.expire(x.Ident, length, now) {
 			return 0
 		}
 	}
@@ -163,7 +171,7 @@ func (b *batch) previous(e *entry, group []op, j int, x *Effect) *op {
 // apply makes the changes, with one lock per shard.
 func (b *batch) apply(t *Table, e *entry, now int64) {
 	for _, c := range b.bulks {
-		if c.retimes == nil {
+		if c.clears() {
 			t.wiped.add(c.ns, c.all)
 		}
 	}
@@ -222,9 +230,12 @@ func (s *shard) change(o *op, e *entry, now int64) {
 }
 
 func (s *shard) changeAll(c bulk, now int64) {
-	if c.retimes != nil {
+	switch {
+	case c.retimes != nil:
 		s.retime(c.retimes, now)
-	} else {
+	case c.extensions != nil:
+		s.extend(c.extensions, now)
+	default:
 		s.wipe(c.ns, c.all)
 	}
 }

@@ -40,6 +40,10 @@ func (d *decoder) next() error {
 		if d.version >= VersionTxn {
 			return d.record(e, false)
 		}
+	case OpExtend:
+		if d.version >= VersionLedger {
+			return d.record(e, false)
+		}
 	case OpMessage:
 		if d.version >= VersionMessages {
 			return d.message(e)
@@ -110,7 +114,7 @@ func (d *decoder) record(e *Effect, cuts bool) error {
 	}
 	d.rest = d.rest[w:]
 	e.Expiry = int64(uint64(d.at) + uint64(delta))
-	if d.same {
+	if d.same || e.Op == OpExtend {
 		return nil
 	}
 	if e.State, err = d.sized(MaxState); err != nil {

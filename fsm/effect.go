@@ -22,6 +22,11 @@ const (
 	// OpMessage changes nothing. It carries State to the subscribers of the channel Key, whose
 	// kind is NS; see [FSM.OnMessage]. It needs [VersionMessages].
 	OpMessage Op = 9
+
+	// OpExtend postpones the expiry of every live record of NS whose key begins with Key, and whose
+	// subkey is Ident followed by a varint t and perhaps more, to at least t + Expiry. It needs
+	// [VersionLedger]. It scans the table; consecutive ones share a scan.
+	OpExtend Op = 10
 )
 
 // Bounds of a record, in bytes. What exceeds them could not be kept in the snapshot file.

@@ -29,8 +29,8 @@ var errDamaged = errors.New("corrupt entry")
 // allocates only what dst lacks.
 //
 // It panics on a version above [ReadsEntry], on an effect that no record can have
-// (see [MaxKey]), on one whose state is not what its op says, and on a cut or a
-// retime that the version lacks: once committed, such an entry would halt nodes.
+// (see [MaxKey]), on one whose state is not what its op says, and on a cut or an
+// op that the version lacks: once committed, such an entry would halt nodes.
 func AppendEntry(dst []byte, t Turn, effects []Effect) []byte {
 	start := len(dst)
 	version := max(t.Version, 1)
@@ -50,13 +50,16 @@ func AppendEntry(dst []byte, t Turn, effects []Effect) []byte {
 
 func appendEffect(dst []byte, version byte, at int64, e *Effect) []byte {
 	switch e.Op {
-	case OpReplace, OpSplice, OpDelete:
+	case OpReplace, OpSplice, OpDelete, OpExtend:
 		if len(e.Key) > MaxKey || len(e.Ident) == 0 || len(e.Ident) > MaxIdent || len(e.State) > MaxState || e.Drop < 0 || e.Cut < 0 || e.Drop > MaxState-e.Cut {
 			panic(fmt.Sprintf("fsm: effect with a key of %d bytes, an identity of %d, a state of %d, a drop of %d, a cut of %d", len(e.Key), len(e.Ident), len(e.State), e.Drop, e.Cut))
 		}
 		cuts := e.Op == OpSplice && e.Cut > 0
 		if cuts && version < VersionCut {
 			panic(fmt.Sprintf("fsm: a cut in an entry of version %d", version))
+		}
+		if e.Op == OpExtend && version < VersionLedger {
+			panic(fmt.Sprintf("fsm: an extension in an entry of version %d", version))
 		}
 		same := e.Op == OpReplace && stateIsExpiry(e.State, e.Expiry)
 		tag := byte(e.Op)
@@ -81,7 +84,7 @@ func appendEffect(dst []byte, version byte, at int64, e *Effect) []byte {
 			dst = binary.AppendUvarint(dst, uint64(e.Cut))
 		}
 		dst = binary.AppendVarint(dst, int64(uint64(e.Expiry)-uint64(at))) // wraps, and back
-		if same {
+		if same || e.Op == OpExtend {
 			return dst
 		}
 		dst = binary.AppendUvarint(dst, uint64(len(e.State)))

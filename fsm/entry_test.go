@@ -65,6 +65,8 @@ var goldens = []struct {
 		Effect{Op: OpSplice, Key: []byte("log"), Ident: []byte{1}, Cut: 16, Expiry: 1_700_000_001_000_000_000})},
 	{"testdata/entry-v3.hex", goldenEffectsV3},
 	{"testdata/entry-v4.hex", append(slices.Clone(goldenEffectsV3), Effect{Op: OpMessage, NS: 2, Key: []byte("c"), State: []byte("hi")})},
+	{"testdata/entry-v5.hex", append(slices.Clone(goldenEffectsV3), Effect{Op: OpMessage, NS: 2, Key: []byte("c"), State: []byte("hi")},
+		Effect{Op: OpExtend, NS: 251, Key: []byte("p"), Ident: []byte{1}, Expiry: 1_700_000_000_000_000_002})},
 }
 
 var goldenEffectsV3 = append(slices.Clone(goldenEffects),

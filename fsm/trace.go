@@ -12,7 +12,7 @@ import (
 
 var opNames = map[Op]string{
 	OpReplace: "replace", OpSplice: "splice", OpDelete: "delete", OpClear: "clear", OpClearAll: "clearall",
-	OpSetCluster: "setcluster", OpSetOffset: "setoffset", OpRetime: "retime", OpMessage: "message",
+	OpSetCluster: "setcluster", OpSetOffset: "setoffset", OpRetime: "retime", OpMessage: "message", OpExtend: "extend",
 }
 
 // traceApplied notes an entry that was applied, or was void. The state is the one

@@ -13,26 +13,33 @@ import (
 
 // Limits of the billing keys of a rule.
 const (
-	MaxNotify      = 8    // shares
+	MaxNotify      = 8 // shares, or marks
+	maxMark        = 1 << 50
 	MaxKeptPeriods = 1000 // closed periods of one limit
 	maxShare       = 1000 // percent; a forced charge can exceed a limit
 )
 
 // Billing holds the keys of a rule that concern its calendar periods.
 type Billing struct {
-	Anchor string  // the attribute that gives each caller's billing day, or ""
-	Keep   int64   // ns for which the total of a closed period is retained
-	Notify []int64 // shares of a limit in percent, ascending
+	Anchor     string  // the attribute that gives each caller's billing day, or ""
+	Keep       int64   // ns for which the total of a closed period is retained
+	Notify     []int64 // shares of a limit in percent, ascending
+	NotifyLeft []int64 // units of the allowance plus credits, descending
+
+	// Longest is the calendar limit with the longest period, if the rule has one. It gives the
+	// period of a tier without any.
+	Longest []algo.Limit
 
 	anchorAttr int
 	yearly     bool // the anchor needs a month too
 }
 
-// Metered reports whether the totals of the rule's calendar periods are recorded.
+// Metered reports whether the rule's calendar limits count on under any override.
 func (b *Billing) Metered() bool { return b.Keep > 0 || b.Notify != nil }
 
 func (b *Billing) sameBilling(other *Billing) bool {
-	return (b.Anchor == "") == (other.Anchor == "") && b.Keep == other.Keep && slices.Equal(b.Notify, other.Notify)
+	return (b.Anchor == "") == (other.Anchor == "") && b.Keep == other.Keep && slices.Equal(b.Notify, other.Notify) &&
+		slices.Equal(b.NotifyLeft, other.NotifyLeft)
 }
 
 // Profile is what a call says about its limits, besides its key.
@@ -142,8 +149,13 @@ func (c *compiler) billing(r *Rule, n node) {
 	r.Notify = slices.Compact(slices.Sorted(slices.Values(r.Notify)))
 
 	limits := slices.Concat(r.LimitSets()...)
+	for i := range limits {
+		if limits[i].Dated() && (r.Longest == nil || limits[i].Longer(r.Longest[0])) {
+			r.Longest = limits[i : i+1 : i+1]
+		}
+	}
 	has := func(is func(algo.Limit) bool) bool { return slices.ContainsFunc(limits, is) }
-	dated := has(func(l algo.Limit) bool { return l.Dated() })
+	dated, low := r.Longest != nil, c.notifyLeft(r, n.get("notify_left"))
 	r.yearly = has(algo.Limit.Yearly)
 	c.doc.NeedsLevel4 = c.doc.NeedsLevel4 || anchor.present() || keep.present() || notify.present() || has(algo.Limit.Cyclic) || has(algo.Limit.Staged)
 	switch {
@@ -158,9 +170,68 @@ func (c *compiler) billing(r *Rule, n node) {
 		keep.fail(`has no effect without a calendar limit, like "fixed:1000/month"`)
 	case notify.present() && !has(func(l algo.Limit) bool { return l.Dated() && l.Burst > 0 }):
 		notify.fail(`has no effect without a calendar limit above 0, like "fixed:1000/month"`)
+	case low.present() && !dated && !r.TakesCredits():
+		low.fail(`has no effect without a fixed limit, like "fixed:1000/month"`)
 	case r.Keep > MaxKeptPeriods*day && has(func(l algo.Limit) bool { return l.Period() == "day" }):
 		keep.fail("would retain more than %d daily periods; use at most %[1]dd", MaxKeptPeriods)
 	}
+}
+
+func (c *compiler) notifyLeft(r *Rule, n node) node {
+	for _, item := range n.items(MaxNotify) {
+		if mark := item.integer(0, 0); mark > maxMark {
+			item.fail("must be a number of units from 0 to 2^50")
+		} else {
+			r.NotifyLeft = append(r.NotifyLeft, mark)
+		}
+	}
+	r.NotifyLeft = slices.Compact(slices.Sorted(slices.Values(r.NotifyLeft)))
+	slices.Reverse(r.NotifyLeft)
+	c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || n.present()
+	return n
+}
+
+// warnOfUnbilled finds the rules that take calls away from a rule with keep, and record no totals.
+func (c *compiler) warnOfUnbilled(items []node) {
+	for i, r := range c.policy.Rules {
+		for _, other := range c.policy.Rules {
+			if r.Keep == 0 && other.Keep > 0 && slices.Contains(r.replaces, other.Name) {
+				items[i].get("replaces").into(&c.doc.Warnings).fail("the calls of this rule are left out of the totals of rule %s; to bill them, use a tier, or give this rule keep", other.Name)
+			}
+		}
+	}
+}
+
+// Retention returns for how long the totals of each scope are kept.
+func (d *Document) Retention() map[string]int64 {
+	keep := map[string]int64{}
+	for _, p := range d.Policies {
+		for _, r := range p.Rules {
+			if r.Keep > 0 {
+				keep[string(r.Scope)] = max(keep[string(r.Scope)], r.Keep)
+				keep[string(r.OwnScope)] = r.Keep
+			}
+		}
+	}
+	return keep
+}
+
+// Enforces reports whether the rule limits the caller with a key of its Scope.
+func (r *Rule) Enforces(key []byte) bool { return r.Mode == Enforce && r.rolledOut(key) }
+
+// ProfileOf replaces the parts of a profile for which the attributes have a value. They may be a printed key.
+func (p *Policy) ProfileOf(r *Rule, attrs []Attr, known Profile) (Profile, error) {
+	var pl Plan
+	pl.normalise(p, attrs, true)
+	s := Step{Rule: r, Profile: known}
+	if r.tiers != nil && pl.values[r.tierBy].given {
+		s.Tier = pl.values[r.tierBy].text
+	}
+	if r.Anchor == "" {
+		return s.Profile, nil
+	}
+	_, err := pl.anchor(&s, &Request{Explain: true})
+	return s.Profile, err
 }
 
 // anchor reads a day of the month, or a date that may be followed by a time.

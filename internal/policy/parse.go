@@ -73,12 +73,15 @@ func Load(text []byte) (*Document, error) {
 }
 
 func (c *compiler) compilePolicy(name string, n node) *Policy {
-	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "request_query", "exempt", "rule")
+	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "request_query", "exempt", "refunds", "rule")
 	p := &Policy{
 		Name: name, index: map[string]int{},
 		OnError: OnError(n.get("on_error").choice(onErrorNames)),
 		Headers: Headers(n.get("headers").choice(headerNames)),
+		Refunds: n.get("refunds").boolean(),
 	}
+	c.doc.Refunds = c.doc.Refunds || p.Refunds
+	c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || n.get("refunds").present()
 	if d := n.get("durability"); d.present() {
 		p.Durability, c.doc.NeedsLevel4 = Sync+Durability(d.choice([]string{"sync", "async"})), true
 	}
@@ -115,6 +118,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 		p.Rules = append(p.Rules, r)
 	}
 	c.checkReplaces(items)
+	c.warnOfUnbilled(items)
 	c.checkDeclarations(n.get("attributes"))
 	return p
 }

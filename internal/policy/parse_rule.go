@@ -26,7 +26,7 @@ func (c *compiler) compileRule(n node) *Rule {
 	before := len(*n.problems)
 	n.allow("name", "by", "when", "unless", "missing", "limits", "tier_by", "tiers", "budget", "cost", "max_cost", "charge",
 		"reset_on_success", "block", "gaps", "forget", "failure_ratio", "adaptive", "shed", "mode", "rollout", "reason", "replaces",
-		"anchor", "keep", "notify")
+		"anchor", "keep", "notify", "notify_left")
 	r := &Rule{
 		Policy:  c.policy.Name,
 		Name:    n.need("name", `"per-user"`).name(),
@@ -238,7 +238,7 @@ func (c *compiler) budget(r *Rule, n node) {
 			c.firstEnforced[r.Budget] = cmp.Or(c.firstEnforced[r.Budget], r)
 			checkBudgetLimits(c.firstEnforced[r.Budget], r, n.get("limits"))
 			if first := c.firstEnforced[r.Budget]; !first.sameBilling(&r.Billing) {
-				n.get("budget").fail("rule %s counts this budget with another anchor, keep or notify; give both the same", first.Name)
+				n.get("budget").fail("rule %s counts this budget with another anchor, keep, notify or notify_left; give both the same", first.Name)
 			}
 		}
 		c.doc.Budgets[r.Budget] = append(others, r)

@@ -138,7 +138,7 @@ func (pl *Plan) match(r *Rule, q *Request) {
 }
 
 // Finish returns the error of the first enforced rule that is left, and drops the flag and
-// shadow rules beyond MaxMatched. Flag rules go first, because the reply names them.
+// shadow rules beyond MaxMatched that have no totals. Flag rules go first, because the reply names them.
 func (pl *Plan) Finish() error {
 	var count [Flag + 1]int
 	for i := range pl.Steps {
@@ -156,7 +156,7 @@ func (pl *Plan) Finish() error {
 		room := [...]int{Enforce: MaxMatched, Flag: MaxMatched, Shadow: MaxMatched - count[Flag]}
 		pl.Steps = slices.DeleteFunc(pl.Steps, func(s Step) bool {
 			room[s.Mode]--
-			return room[s.Mode] < 0
+			return room[s.Mode] < 0 && s.Rule.Keep == 0
 		})
 	}
 	return nil
@@ -236,7 +236,12 @@ func (pl *Plan) fill(s *Step, q *Request) (absent []field, err error) {
 		}
 	}
 	if r.Anchor != "" {
-		if absent, err = pl.anchor(s, q); absent != nil || err != nil {
+		absent, err = pl.anchor(s, q)
+		// A rule that cannot fail the call still bills it, in the period of the caller's last anchor.
+		if s.Mode != Enforce && r.Keep > 0 && (err != nil || r.missing != missingSkip) {
+			absent, err = nil, nil
+		}
+		if absent != nil || err != nil {
 			return absent, err
 		}
 	}

@@ -42,6 +42,8 @@ type Document struct {
 
 	UsesAlways  bool     // a rule has charge = "always", which older releases cannot read
 	NeedsLevel4 bool     // it has another key or limit that they cannot read
+	NeedsLevel5 bool     // it has refunds or notify_left
+	Refunds     bool     // some policy has refunds = true
 	Unsafe      Problems // settings that [Load] has dropped, because they would switch limits off
 	Warnings    Problems // valid settings that limit less than they seem to
 }
@@ -69,6 +71,7 @@ type Policy struct {
 	OnError        OnError
 	Durability     Durability
 	Headers        Headers
+	Refunds        bool              // a check with an ID stores what a refund needs
 	RequestHeaders map[string]string // forward-auth: attribute to HTTP header
 	RequestQuery   map[string]string // forward-auth: attribute to query parameter
 	Rules          []*Rule
