@@ -41,6 +41,9 @@ type (
 	LiveHold      = engine.LiveHold
 	Event         = engine.Event
 	EventPage     = engine.EventPage
+	Refund        = engine.Refund
+	Adjustment    = engine.Adjustment
+	Purged        = engine.Purged
 )
 
 // Limits is a cache of limit expressions.
@@ -114,6 +117,9 @@ const (
 	CommandCreditList     = engine.CommandCreditList
 	CommandCancelOfRule   = engine.CommandCancelOfRule
 	CommandCancelOfKey    = engine.CommandCancelOfKey
+	CommandRefund         = engine.CommandRefund
+	CommandAdjust         = engine.CommandAdjust
+	CommandPurge          = engine.CommandPurge
 	CommandEvents         = engine.CommandEvents
 	CommandSignal         = engine.CommandSignal
 	CommandCalendar       = engine.CommandCalendar
@@ -185,6 +191,12 @@ func NewOffline(cfg Config) *Offline { return engine.NewOffline(cfg.bounds(), &d
 
 // OwnerOf returns the owner for a user's name.
 func OwnerOf(user string) Owner { return engine.OwnerOf(user) }
+
+// RefundCall returns the call that refunds a valid check, which has its ID.
+func RefundCall(check *Call) (Call, error) { return engine.RefundCall(check) }
+
+// RefundOf reads the reply of that call.
+func RefundOf(reply Reply) Refund { return engine.RefundOf(reply) }
 
 // CheckParts returns an error if two parts of a TakeAll share a record.
 func CheckParts(parts []Part) error { return engine.CheckParts(parts) }

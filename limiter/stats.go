@@ -18,6 +18,7 @@ type Stats struct {
 	Rounds, RoundCalls                        uint64
 	Overruns, LateCommits                     uint64 // commits above the held amount, and after expiry
 	Leases, LeasedUnits                       uint64 // grants, without repeats
+	Unrecorded                                uint64 // units that this node, as the leader, had no room to add to a total
 	Waiters                                   int    // calls that are waiting for admission now
 	Async                                     AsyncStats
 }
@@ -69,7 +70,7 @@ func (l *Limiter) Stats() Stats {
 	}
 	return Stats{
 		Overruns: s.ops.Overruns.Load(), LateCommits: s.ops.LateCommits.Load(), Waiters: l.waiters.slots.Len(),
-		Leases: s.ops.Leases.Load(), LeasedUnits: s.ops.LeasedUnits.Load(),
+		Leases: s.ops.Leases.Load(), LeasedUnits: s.ops.LeasedUnits.Load(), Unrecorded: l.engine.Unrecorded(),
 		Allowed: s.allowed.Load(), Denied: s.denied.Load(), DeniedLocal: s.deniedLocal.Load(),
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),

@@ -40,6 +40,13 @@
 //	lease-extended               a repeated lease is valid for its whole ttl again         P1
 //	credit-id-not-kept           the ID of a grant is not stored                           P1: a repeat grants again
 //	credit-not-spent             a charge leaves its credits unspent                       P1
+//	total-skips-flag             a flag rule adds nothing to its totals                    billing: Conservation
+//	total-under-override         an override's own period gets a total too                 billing: One row
+//	period-forgotten             a new billing period ignores the last total's             billing: Periods
+//	paid-twice                   what credits paid under an override uses up the allowance billing: who paid
+//	total-stops-when-full        a stored total cannot grow when memory is full            billing: Full memory
+//	keep-not-extended            raising keep leaves the stored totals as they are         billing: Retention
+//	check-refunded-twice         a check can be refunded again                             billing: refunds
 //	event-not-stored             every fifth event is not stored                           P2
 //	sync-denial-early            synchronous denials and reads are answered early          uncommitted state is shown
 //	transfer-drops-round         a transfer drops the open round                           loss without a failure

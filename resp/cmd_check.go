@@ -26,7 +26,7 @@ func checkCommands() []*command {
 	return limitGroup([]*command{
 		{
 			name: "rl.check", arity: -2, ask: check, needs: MayLimit | MayRead, flags: "write denyoom fast",
-			args:    []argument{policyArg, attrsArg, costArg, peekArg, idArg, idTTLArg, hold, waitArg},
+			args:    []argument{policyArg, attrsArg, costArg, peekArg, idArg, idTTLArg, hold, waitArg, {name: "refund", kind: "pure-token", token: "REFUND", optional: true}},
 			summary: "Decides a call under a policy, and charges all of its matching rules or none.",
 		},
 		blocking(explain, &command{
@@ -91,14 +91,20 @@ func appendAttrs(dst []policy.Attr, args [][]byte) []policy.Attr {
 func check(c *client, args [][]byte) error {
 	attrs, rest := splitAttrs(args[2:])
 	o := c.options()
-	if err := o.Read(rest, syntax.Cost|syntax.Peek|syntax.ID|syntax.IDTTL|syntax.Hold|syntax.Wait, 0); err != nil {
+	if err := o.Read(rest, syntax.Cost|syntax.Peek|syntax.ID|syntax.IDTTL|syntax.Hold|syntax.Wait|syntax.Refund, 0); err != nil {
 		return err
 	}
-	c.beforeWait(&o)
-	call := c.call(checked)
-	call.Op, call.Body = limiter.Check, c.s.chunk.NewCheck(args[1])
-	item := call.Body.Check.AddItem(o.Cost)
+	if !o.Has(syntax.Refund) {
+		c.beforeWait(&o)
+	}
+	body := c.s.chunk.NewCheck(args[1])
+	item := body.Check.AddItem(o.Cost)
 	item.Attrs = appendAttrs(item.Attrs, attrs)
+	if o.Has(syntax.Refund) {
+		return c.refund(body, &o)
+	}
+	call := c.call(checked)
+	call.Op, call.Body = limiter.Check, body
 	return c.decide(call, &o)
 }
 

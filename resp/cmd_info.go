@@ -229,6 +229,7 @@ func infoLimiter(s *Server, w *infoWriter) {
 	w.field("async_waited_calls", st.Async.Waited())
 	w.field("async_lost_calls", st.Async.Lost)
 	w.field("async_lag_ms", st.Async.Lag.Milliseconds())
+	w.field("unrecorded_units", st.Unrecorded)
 }
 
 // infoIDs lets a client choose an IDTTL that keeps its user within limits.max_ids.

@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
@@ -52,7 +53,7 @@ func operationCommands() []*command {
 		}
 		return cmd
 	}
-	return limitGroup([]*command{
+	return limitGroup(append([]*command{
 		group("rl.ban", "Commands about bans.",
 			operation{"rl.ban|add", []string{"policy"}, true, []string{"TTL duration|forever", note}, auth.MayAct, "Denies every check that carries a value.", banAdd},
 			operation{"rl.ban|del", []string{"policy"}, true, []string{note}, auth.MayAct, "Removes a ban.", banDel},
@@ -73,7 +74,7 @@ func operationCommands() []*command {
 			"Returns the next cursor and a page of what callers have used.", usage}.command(),
 		operation{"rl.events", nil, true, []string{"POLICY policy", "AFTER id", "SINCE duration", "COUNT count", "LAST count", "WAIT duration"}, lists,
 			"Returns the next events.", events}.command(),
-	})
+	}, correctionCommands()...))
 }
 
 func (op operation) command() *command {
@@ -116,9 +117,9 @@ func (op *operation) read(args [][]byte) (q *operands, ok bool) {
 	q = &operands{options: map[string]string{}}
 	for _, word := range op.words {
 		switch optional := word[0] == '?'; {
-		case optional && len(args)%2 == 0:
+		case optional && op.omits(args):
 			q.words = append(q.words, "")
-		case len(args) == 0:
+		case len(args) == 0 || optional && op.attrs && len(args[0]) == 0: // an unset variable must not widen a purge
 			return nil, false
 		default:
 			q.words, args = append(q.words, string(args[0])), args[1:]
@@ -130,8 +131,7 @@ func (op *operation) read(args [][]byte) (q *operands, ok bool) {
 			continue
 		}
 		token := strings.ToUpper(string(args[0]))
-		known := slices.ContainsFunc(op.options, func(o string) bool { return strings.HasPrefix(strings.TrimPrefix(o, "!"), token+" ") })
-		if _, twice := q.options[token]; !known || twice || len(args) < 2 || len(args[1]) == 0 && token != "NOTE" {
+		if _, twice := q.options[token]; !op.hasOption(token) || twice || len(args) < 2 || len(args[1]) == 0 && token != "NOTE" {
 			return nil, false
 		}
 		q.options[token], args = string(args[1]), args[2:]
@@ -140,6 +140,20 @@ func (op *operation) read(args [][]byte) (q *operands, ok bool) {
 		token, _, _ := strings.Cut(o, " ")
 		return token[0] == '!' && q.options[token[1:]] == ""
 	})
+}
+
+func (op *operation) hasOption(token string) bool {
+	return slices.ContainsFunc(op.options, func(o string) bool { return strings.HasPrefix(strings.TrimPrefix(o, "!"), token+" ") })
+}
+
+// omits reports whether the arguments lack an optional word. One that is named like an option is the
+// word if an attribute follows it.
+func (op *operation) omits(args [][]byte) bool {
+	if !op.attrs || len(args) == 0 {
+		return len(args)%2 == 0
+	}
+	isAttr := func(arg []byte) bool { return bytes.IndexByte(arg, '=') >= 0 }
+	return isAttr(args[0]) || len(args) > 1 && op.hasOption(strings.ToUpper(string(args[0]))) && !isAttr(args[1])
 }
 
 // number returns the value of an option, or 0 without it.

@@ -18,6 +18,8 @@ func (p proto) appendValue(dst []byte, v reflect.Value) []byte {
 		return redcon.AppendBulkString(dst, v.String())
 	case reflect.Bool:
 		return wire.AppendInt(dst, int64(oneIf(v.Bool())))
+	case reflect.Uint64: // a cursor
+		return wire.AppendInt(dst, int64(v.Uint()))
 	case reflect.Pointer:
 		if v.IsNil() {
 			return p.null(dst)

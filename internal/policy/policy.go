@@ -241,6 +241,9 @@ var (
 // Spent reports whether a cost is recorded even if it does not fit.
 func (c Charge) Spent() bool { return c == ChargeForce || c == ChargeAlways }
 
+// Deferred reports whether a call with a hold is charged when that is settled.
+func (c Charge) Deferred() bool { return c == ChargeCommit || c == ChargeFailure }
+
 func (m Mode) String() string   { return nameOf(modeNames, m) }
 func (r Reason) String() string { return nameOf(reasonNames, r) }
 

@@ -47,8 +47,12 @@ func (s *Service) authorizeCommand(u *auth.User, args [][]byte) error {
 	case limiter.CommandExplain:
 		return authorizePolicies(u, anyUse, string(args[1]))
 	case limiter.CommandOverride, limiter.CommandNotedOverride, limiter.CommandPolicyReset, limiter.CommandNotedReset,
-		limiter.CommandCreditAdd, limiter.CommandCreditRevoke, limiter.CommandCancelOfRule:
+		limiter.CommandCreditAdd, limiter.CommandCreditRevoke, limiter.CommandCancelOfRule, limiter.CommandAdjust:
 		return authorizePolicies(u, auth.MayAct, doc.Sharing(string(args[1]), string(args[2]))...)
+	case limiter.CommandRefund:
+		return authorizePolicies(u, auth.MayLimit, string(args[1]))
+	case limiter.CommandPurge:
+		return authorizePurge(u, doc, string(args[1]), string(args[2]))
 	case limiter.CommandBan, limiter.CommandUnban:
 		if string(args[1]) == policy.AllPolicies {
 			return authorizeDocument(u, auth.MayAct)

@@ -23,6 +23,7 @@ const (
 	Hold
 	Min
 	TTL
+	Refund
 )
 
 type optionSyntax struct {
@@ -44,6 +45,7 @@ var optionTable = []optionSyntax{
 	{Hold, "hold", "HOLD name ttl", 2, "a name and a ttl, as in HOLD job-17 30s"},
 	{Min, "min", "MIN n", 1, "a value: the fewest units to accept"},
 	{TTL, "ttl", "TTL duration", 1, "a duration, such as 1s"},
+	{Refund, "refund", "REFUND", 0, ""},
 }
 
 // Options are the options of one command.

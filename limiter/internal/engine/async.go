@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"encoding/binary"
 	"maps"
 	"strconv"
 
@@ -10,6 +9,7 @@ import (
 	"limitd/internal/policy"
 	"limitd/internal/store/data"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // Asynchronous calls are answered before their entry commits. This file decides which calls
@@ -131,7 +131,7 @@ func subtract(from, counts map[Owner]int) {
 
 // Advance moves the time of the round's further calls, and of its entry, forward.
 func (r *Round) Advance(now int64) {
-	if now > r.now && r.final == nil {
+	if now > r.now && len(r.final) == 0 {
 		r.now, r.turn.At = now, now
 		r.tx.Advance(now)
 	}
@@ -150,11 +150,13 @@ type Receipt struct{ Run, Round uint64 }
 // Sign stores the receipt in the round's entry, where [CommandCommitted] finds it, and reports
 // whether that worked. The low byte of Run selects the record, so a later run can replace it.
 func (r *Round) Sign(x Receipt) bool {
-	value := binary.AppendUvarint(binary.LittleEndian.AppendUint64(r.next[:0], x.Run), x.Round)
-	return r.tx.Put(r.receiptKey(x.Run), receiptIdent, value, forever) == nil
+	value := record.Receipt(x).Append(r.next[:0])
+	return r.tx.Put(r.receiptKey(x.Run), record.ReceiptSubkey, value, forever) == nil
 }
 
-func (r *Round) receiptKey(run uint64) txn.Key { return r.tx.Key(systemSpace, []byte{byte(run)}) }
+func (r *Round) receiptKey(run uint64) txn.Key {
+	return r.tx.Key(record.SystemSpace, []byte{byte(run)})
+}
 
 // CommandCommitted takes the run and the round of receipts, in decimal. It replies 1 if all are
 // known to be committed, and otherwise 0.
@@ -164,8 +166,8 @@ func (r *Round) committed(_ *Call, args [][]byte) Reply {
 	for ; len(args) >= 2; args = args[2:] {
 		run, _ := strconv.ParseUint(string(args[0]), 10, 64)
 		round, err := strconv.ParseUint(string(args[1]), 10, 64)
-		b, _, _ := r.tx.Get(r.receiptKey(run), receiptIdent)
-		if in := (frameReader{b: b}); err != nil || in.uint64() != run || in.uvarint() < round {
+		last, _ := load(r, &r.tx, r.receiptKey(run), record.ReceiptSubkey, record.DecodeReceipt)
+		if err != nil || last.Run != run || last.Round < round {
 			return data.Bool(false)
 		}
 	}

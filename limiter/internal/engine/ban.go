@@ -13,6 +13,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // A ban is a record under its value, whose subkey names the policy. One more record lists the
@@ -46,29 +47,23 @@ type Banned struct {
 	Warning string `json:"warning,omitempty"` // how the value was read, if it seems to mean something else
 }
 
-// banShape is a shape, and how long some ban has it.
-type banShape struct {
-	policy.Shape
-	permanent int64 // bans without an expiry
-	until     int64 // of the others
-}
-
-var shapesIdent = []byte{2}
-
-func (r *Round) shapesKey() txn.Key { return r.system.Key(banSpace, nil) }
+func (r *Round) shapesKey() txn.Key { return r.system.Key(record.BanSpace, nil) }
 
 // banShapes returns the shapes that are in use. The result is shared.
-func (r *Round) banShapes() []banShape { return r.shapeRecord().shapes }
+func (r *Round) banShapes() []record.BanShape { return r.shapeRecord().Shapes }
 
 func (r *Round) shapeRecord() *shapeCache {
-	b, _, _ := r.system.Get(r.shapesKey(), shapesIdent)
-	if last := r.e.shapes.Load(); last != nil && bytes.Equal(last.record, b) {
+	b, _, found := r.system.Get(r.shapesKey(), record.ShapesSubkey)
+	if last := r.e.shapes.Load(); last != nil && bytes.Equal(last.stored, b) {
 		return last
 	}
-	read := &shapeCache{record: bytes.Clone(b)}
-	in := frameReader{b: b}
-	for read.changed = in.varint(); len(in.b) > 0; {
-		read.shapes = append(read.shapes, banShape{policy.Shape{Name: string(in.key()), Kind: in.byte(), Region: string(in.key()), Bits: in.byte()}, in.varint(), in.varint()})
+	read := &shapeCache{stored: bytes.Clone(b)}
+	if found {
+		var err error
+		read.BanShapes, err = record.DecodeBanShapes(b)
+		if r.decoded(err); err != nil {
+			return &shapeCache{}
+		}
 	}
 	r.e.shapes.Store(read)
 	return read
@@ -76,53 +71,48 @@ func (r *Round) shapeRecord() *shapeCache {
 
 // shapeCache is the last record of shapes that was decoded.
 type shapeCache struct {
-	record  []byte
-	changed int64 // when a ban was last added or removed
-	shapes  []banShape
+	record.BanShapes
+	stored []byte
 }
 
 // countShape accounts for a ban whose expiry changes. 0 stands for no ban.
 func (r *Round) countShape(c *Call, shape policy.Shape, before, after int64) error {
 	shapes := slices.Clone(r.banShapes())
 	// A phone number may be banned in one region's form and lifted in another's.
-	i := slices.IndexFunc(shapes, func(s banShape) bool { return s.Name == shape.Name && s.Kind == shape.Kind && s.Bits == shape.Bits })
+	i := slices.IndexFunc(shapes, func(s record.BanShape) bool {
+		return s.Name == shape.Name && s.Kind == shape.Kind && s.Bits == shape.Bits
+	})
 	if i < 0 {
-		i, shapes = len(shapes), append(shapes, banShape{Shape: shape})
+		i, shapes = len(shapes), append(shapes, record.BanShape{Shape: shape})
 	}
-	if shapes[i].permanent += int64(oneIf(after == forever)) - int64(oneIf(before == forever)); after != forever {
-		shapes[i].until = max(shapes[i].until, after)
+	if shapes[i].Permanent += int64(oneIf(after == forever)) - int64(oneIf(before == forever)); after != forever {
+		shapes[i].Until = max(shapes[i].Until, after)
 	}
-	shapes = slices.DeleteFunc(shapes, func(s banShape) bool { return s.permanent <= 0 && s.until <= r.now })
+	shapes = slices.DeleteFunc(shapes, func(s record.BanShape) bool { return s.Permanent <= 0 && s.Until <= r.now })
 	if len(shapes) > maxBanShapes {
 		return fmt.Errorf("bans already use %d different attributes, types and lengths of ranges; remove some", maxBanShapes)
 	}
-	b, expiry := appendVarints(r.next[:0], r.now), r.now
+	expiry := r.now
 	for _, s := range shapes {
-		b = appendVarints(append(appendString(append(appendString(b, s.Name), s.Kind), s.Region), s.Bits), s.permanent, s.until)
-		expiry = max(expiry, s.until, forever*min(1, s.permanent))
+		expiry = max(expiry, s.Until, forever*min(1, s.Permanent))
 	}
-	r.put(c, r.shapesKey(), shapesIdent, b, expiry)
+	r.put(c, r.shapesKey(), record.ShapesSubkey, (&record.BanShapes{Changed: r.now, Shapes: shapes}).Append(r.next[:0]), expiry)
 	return nil
 }
 
-// banIdent is the subkey of a ban: the policy, and then the range of an address.
 func banIdent(scope []byte, t *policy.Target) []byte {
-	ident := appendBytes([]byte{1}, scope)
-	if t.Range.IsValid() {
-		ident, _ = t.Range.AppendBinary(ident)
-	}
-	return ident
+	return record.BanScope{Policy: scope, Range: t.Range}.Append(nil)
 }
 
 // knownUnbanned reports whether the check's local pass found no ban, and none has been added since.
 func (r *Round) knownUnbanned(k *PolicyCheck, p *policy.Policy) bool {
-	return k.unbannedAt != 0 && k.planned == p && r.mayHave(banSpace) && r.shapeRecord().changed < k.unbannedAt
+	return k.unbannedAt != 0 && k.planned == p && r.mayHave(record.BanSpace) && r.shapeRecord().Changed < k.unbannedAt
 }
 
 // findBans sets the ban of each item, and reports whether any has one.
 func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
-	var shapes []banShape
-	if r.mayHave(banSpace) {
+	var shapes []record.BanShape
+	if r.mayHave(record.BanSpace) {
 		shapes = r.banShapes()
 	}
 	for i := range items {
@@ -147,16 +137,15 @@ func (r *Round) findBan(into *Result, p *policy.Policy, shape *policy.Shape, val
 	if r.banKey = key; !ok {
 		return
 	}
-	r.system.Range(r.system.Key(banSpace, key), func(ident []byte, v txn.Value) {
-		in := frameReader{b: ident[1:]}
-		if scope := in.key(); string(scope) != p.Name && string(scope) != policy.AllPolicies {
+	r.system.Range(r.system.Key(record.BanSpace, key), func(ident []byte, v txn.Value) {
+		scope, err := record.DecodeBanScope(ident)
+		r.decoded(err)
+		if string(scope.Policy) != p.Name && string(scope.Policy) != policy.AllPolicies || addr.IsValid() && !scope.Range.Contains(addr) {
 			return
 		}
-		var within netip.Prefix
-		if addr.IsValid() && (within.UnmarshalBinary(in.b) != nil || !within.Contains(addr)) {
-			return
-		}
-		x := Result{Reason: policy.Banned, Key: policy.BanKey(string((&frameReader{b: v.Head}).key()))}
+		ban, err := record.DecodeBan(v.Head)
+		r.decoded(err)
+		x := Result{Reason: policy.Banned, Key: policy.BanKey(string(ban.Text))}
 		if x.RetryAfter, x.ResetAfter = v.Expiry-r.now, v.Expiry-r.now; v.Expiry == forever {
 			x.RetryAfter, x.ResetAfter = algo.Never, 0
 		}
@@ -189,12 +178,12 @@ func (r *Round) addBan(c *Call, args [][]byte) (Reply, error) {
 	var added Banned
 	for i := 0; i < len(targets) && err == nil; i++ {
 		t := &targets[i]
-		k, ident := r.tx.Key(banSpace, t.Key), banIdent(scope, t)
+		k, ident := r.tx.Key(record.BanSpace, t.Key), banIdent(scope, t)
 		_, before, exists := r.tx.Get(k, ident)
-		if r.bans += int(oneIf(!exists)); !exists && r.tab.Len(banSpace)+r.bans > MaxBans {
+		if r.bans += int(oneIf(!exists)); !exists && r.tab.Len(record.BanSpace)+r.bans > MaxBans {
 			return Reply{}, fmt.Errorf("there are already %d bans; remove some, or ban ranges", MaxBans)
 		}
-		value := appendString(appendString(appendVarints(appendString(nil, t.Text), r.now), c.Body.Actor), note)
+		value := (&record.Ban{Text: []byte(t.Text), At: r.now, User: []byte(c.Body.Actor), Note: []byte(note)}).Append(nil)
 		r.put(c, k, ident, value, until)
 		err = r.countShape(c, t.Shape, before, until)
 		r.emit(c, Event{Type: EventBan, Policy: string(scope), Key: t.Text, Note: note, Detail: "banned" + r.lasting(until)})
@@ -218,7 +207,7 @@ func (r *Round) removeBan(c *Call, args [][]byte) (Reply, error) {
 	reply, doc := Reply{Type: ReplyInt}, r.document()
 	r.listed += len(doc.Policies) / 16
 	for _, t := range doc.Readings(attr, regions...) {
-		k, ident := r.tx.Key(banSpace, t.Key), banIdent(scope, &t)
+		k, ident := r.tx.Key(record.BanSpace, t.Key), banIdent(scope, &t)
 		if _, before, exists := r.tx.Get(k, ident); exists && err == nil {
 			r.remove(c, k, ident)
 			err = r.countShape(c, t.Shape, before, 0)
@@ -230,18 +219,20 @@ func (r *Round) removeBan(c *Call, args [][]byte) (Reply, error) {
 }
 
 func (r *Round) describeBan(ident, value []byte, expiry int64) Ban {
-	in := frameReader{b: value}
+	scope, badScope := record.DecodeBanScope(ident)
+	ban, err := record.DecodeBan(value)
+	r.decoded(cmp.Or(badScope, err))
 	return Ban{
-		Policy: string((&frameReader{b: ident[1:]}).key()), Key: string(in.key()), ExpiresInMS: r.millisUntil(expiry),
-		Time: r.date(in.varint()), User: string(in.key()), Note: string(in.key()),
+		Policy: string(scope.Policy), Key: string(ban.Text), ExpiresInMS: r.millisUntil(expiry),
+		Time: r.date(ban.At), User: string(ban.User), Note: string(ban.Note),
 	}
 }
 
 // Bans returns a page of all bans from this node's state, and the next cursor, as Scan does.
 func (e *Engine) Bans(cursor uint64, now int64) (list []Ban, next uint64) {
 	r := e.reader(now)
-	next = r.scan(banSpace, cursor, pageKeys, func(key []byte) {
-		r.tab.Records(r.tab.Hash(banSpace, key), banSpace, key, func(x fsm.Record) {
+	next = r.scan(record.BanSpace, cursor, pageKeys, func(key []byte) {
+		r.tab.Records(r.tab.Hash(record.BanSpace, key), record.BanSpace, key, func(x fsm.Record) {
 			if len(key) > 0 && x.Expiry > now {
 				list = append(list, r.describeBan(x.Ident, x.State, x.Expiry))
 			}
@@ -266,7 +257,7 @@ func (e *Engine) BansOn(attrs []policy.Attr, now int64) (list []Ban) {
 				}
 			}
 			for _, key := range keys {
-				r.tx.Range(r.tx.Key(banSpace, key), func(ident []byte, v txn.Value) {
+				r.tx.Range(r.tx.Key(record.BanSpace, key), func(ident []byte, v txn.Value) {
 					if b := r.describeBan(ident, v.Head, v.Expiry); t.NamedBy(b.Key) && !slices.Contains(list, b) {
 						list = append(list, b)
 					}

@@ -8,6 +8,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/auth"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // MaxParts is the most limits of one TakeAll.
@@ -69,7 +70,7 @@ func (c *Call) ErrorText() string {
 
 func (c *Call) key() txn.Key { return txn.Key{Hash: c.hash, NS: c.NS, Name: c.Key} }
 
-func (c *Call) idKey() txn.Key { return txn.Key{Hash: c.idHash, NS: c.NS + idSpace, Name: c.ID} }
+func (c *Call) idKey() txn.Key { return txn.Key{Hash: c.idHash, NS: c.NS + record.IDSpace, Name: c.ID} }
 
 // MayHaveChanged reports whether an answered call changed state or is in doubt, so that
 // sending it again could apply it twice.
@@ -145,7 +146,7 @@ func (c *Call) size() int64 {
 func (c *Call) place(t *fsm.Table) {
 	c.hash = t.Hash(c.NS, c.Key)
 	if len(c.ID) > 0 {
-		c.idHash = t.Hash(c.NS+idSpace, c.ID)
+		c.idHash = t.Hash(c.NS+record.IDSpace, c.ID)
 	}
 	for i := range c.sub() {
 		c.Body.Calls[i].place(t)

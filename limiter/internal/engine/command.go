@@ -17,6 +17,7 @@ type command struct {
 	keyStep  int   // if not 0, every n-th argument is a key
 	readOnly bool
 	frees    bool // it can return capacity
+	routine  bool // it changes only records, like a charge, so a round may open above it
 	run      func(r *Round, c *Call, args [][]byte) Reply
 
 	needs  auth.Permission // of data commands and scripts; the service authorizes the others
@@ -64,7 +65,10 @@ var commands = map[string]*command{
 	CommandEvents:         {since: fsm.VersionOperations, args: 4, readOnly: true, run: fallible((*Round).events)},
 	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*Round).resetCaller)},
 	CommandCommitted:      {since: fsm.VersionAsync, args: 2, readOnly: true, run: (*Round).committed},
-	commandAbandon:        {since: fsm.VersionTxn, args: 2, run: (*Round).abandonHold},
+	commandAbandon:        {since: fsm.VersionTxn, args: 2, routine: true, run: (*Round).abandonHold},
+	CommandRefund:         {since: fsm.VersionLedger, args: 4, frees: true, routine: true, run: fallible((*Round).refundCheck)},
+	CommandAdjust:         {since: fsm.VersionLedger, args: 6, run: onKey(4, (*Round).adjust)},
+	CommandPurge:          {since: fsm.VersionLedger, args: 6, frees: true, run: fallible((*Round).purge)},
 	CommandSignal:         {since: fsm.VersionTxn, args: 1, frees: true, run: (*Round).signal},
 }
 
@@ -111,7 +115,7 @@ func (r *Round) command(c *Call) {
 // runCommand runs a command atomically. A script decides itself whether an error undoes it.
 func (r *Round) runCommand(c *Call, boundReply bool) {
 	cmd, reply := c.command(), &c.Body.Reply
-	sp, added, writes := r.tx.Savepoint(), r.added, r.tx.Writes()
+	sp, writes := r.savepoint(), r.tx.Writes()
 	if *reply = cmd.run(r, c, c.Body.Args[1:]); boundReply {
 		size := reply.Size()
 		if r.tx.AddWork(size / 16); size > smallReply && r.replied+size > maxReplies {
@@ -120,15 +124,15 @@ func (r *Round) runCommand(c *Call, boundReply bool) {
 		}
 		r.replied += size
 	}
-	if c.Status != OK || reply.Type == ReplyError && cmd.script == 0 {
-		r.tx.Rollback(sp)
-		r.added, c.changes = added, false
+	if r.failed(c) || reply.Type == ReplyError && cmd.script == 0 {
+		r.rollback(sp)
+		c.changes = false
 		return
 	}
 	r.tx.Release()
 	if c.changes = !cmd.readOnly && r.tx.Writes() != writes; !cmd.readOnly && cmd.needs == 0 {
 		r.agreed(c)
-		r.barrier = r.barrier || cmd != commands[commandAbandon]
+		r.barrier = r.barrier || !cmd.routine
 	}
 }
 
@@ -156,6 +160,9 @@ func validateCommand(c *Call, maxHold int64) error {
 }
 
 func commandLevel(c *Call) uint8 {
+	if doc := c.Body.document; doc != nil && doc.NeedsLevel5 {
+		return fsm.VersionLedger
+	}
 	if doc := c.Body.document; doc != nil && (doc.UsesAlways || doc.NeedsLevel4) || len(c.message()) > 0 {
 		return fsm.VersionAlways
 	}

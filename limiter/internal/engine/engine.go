@@ -46,7 +46,12 @@ type Engine struct {
 	limits   Limits
 	fallback fallback
 	shapes   atomic.Pointer[shapeCache]
+
+	unrecorded atomic.Uint64
 }
+
+// Unrecorded is how many units this node, as the leader, could not add to a total for lack of room.
+func (e *Engine) Unrecorded() uint64 { return e.unrecorded.Load() }
 
 // New returns an engine over the applied state of f.
 func New(cfg Config, f *fsm.FSM, docs Compiler) *Engine { return &Engine{cfg: cfg, f: f, docs: docs} }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
 
@@ -35,10 +35,12 @@ const (
 // and attributes. It replies with an EventPage, as JSON.
 const CommandEvents = "events"
 
-// The types of events. The first two have their own classes, and the others are administration.
+// The types of events. A block has its own class, the next two share one, and the others are
+// administration.
 const (
 	EventBlock          = "block"     // Value: how many blocks the key has had in a row
 	EventThreshold      = "threshold" // Value: the share, in percent
+	EventLow            = "low"       // Value: the mark, in units
 	EventPolicy         = "policy"    // Value: the version
 	EventOverride       = "override"
 	EventOverrideDelete = "override-delete"
@@ -48,9 +50,18 @@ const (
 	EventCreditRevoke   = "credit-revoke" // Value: the units taken back
 	EventReset          = "reset"
 	EventHoldCancel     = "hold-cancel"
+	EventAdjust         = "adjust" // Value: the units
+	EventPurge          = "purge"
 )
 
-var eventClasses = [...]string{"admin", EventBlock, EventThreshold}
+var eventClasses = [record.Classes]string{"admin", EventBlock, EventThreshold}
+
+func classOf(eventType string) int {
+	if eventType == EventLow {
+		eventType = EventThreshold
+	}
+	return max(0, slices.Index(eventClasses[:], eventType))
+}
 
 // Event is an entry of the feed.
 type Event struct {
@@ -74,32 +85,19 @@ type EventPage struct {
 	Missed []string `json:"missed"` // the classes that have dropped events since the reader's ID
 }
 
-// feed is the head of the rings.
-type feed struct {
-	last  int64
-	rings [len(eventClasses)]struct{ written, dropped int64 } // the second is the newest ID that was overwritten
-}
-
-var eventIdent = []byte{1}
-
-func (r *Round) feed() (f feed) {
-	numbers := []*int64{&f.last}
-	for i := range f.rings {
-		numbers = append(numbers, &f.rings[i].written, &f.rings[i].dropped)
-	}
-	getNumbers(&r.tx, r.tx.Key(eventSpace, nil), eventIdent, numbers...)
+func (r *Round) feed() record.Feed {
+	f, _ := load(r, &r.tx, r.tx.Key(record.EventSpace, nil), record.EventSubkey, record.DecodeFeed)
 	return f
 }
 
 func (r *Round) eventKey(class int, n int64) txn.Key {
-	return r.tx.Key(eventSpace, binary.BigEndian.AppendUint16([]byte{byte(class)}, uint16(n%KeptEvents)))
+	return r.tx.Key(record.EventSpace, record.EventKey(class, uint16(n%KeptEvents)))
 }
 
-// eventAt returns the ID and the cluster time of the n-th event of a class, and a reader for the rest.
-func (r *Round) eventAt(class int, n int64) (id, at int64, in frameReader) {
-	in.b, _, _ = r.tx.Get(r.eventKey(class, n), eventIdent)
-	id, at = in.varint(), in.varint()
-	return id, at, in
+// eventAt returns the n-th event of a class. It is valid until the transaction is used again.
+func (r *Round) eventAt(class int, n int64) record.Event {
+	e, _ := load(r, &r.tx, r.eventKey(class, n), record.EventSubkey, record.DecodeEvent)
+	return e
 }
 
 // emit appends an event, unless the call has failed. It fills in the ID, the time and the user.
@@ -107,37 +105,32 @@ func (r *Round) emit(c *Call, e Event) {
 	if c.Status != OK || r.optional || r.share > 0 || r.turn.Version < fsm.VersionOperations {
 		return
 	}
-	f, class := r.feed(), max(0, slices.Index(eventClasses[:], e.Type))
-	ring := &f.rings[class]
-	if ring.written >= KeptEvents {
-		ring.dropped, _, _ = r.eventAt(class, ring.written)
+	f, class := r.feed(), classOf(e.Type)
+	ring := &f.Rings[class]
+	if ring.Written >= KeptEvents {
+		ring.Dropped = r.eventAt(class, ring.Written).ID
 	}
 	if class == 0 && e.User == "" {
 		e.User = c.Body.Actor
 	}
-	f.last++
-	b := appendVarints(nil, f.last, r.now, r.offset, e.Value)
-	for _, text := range []string{e.Type, e.Policy, e.Rule, e.Key, e.Detail, e.User, e.Note} {
-		b = appendString(b, text)
+	f.Last++
+	stored := record.Event{
+		ID: f.Last, At: r.now, Offset: r.offset, Value: e.Value, Type: []byte(e.Type), Policy: []byte(e.Policy), Rule: []byte(e.Rule),
+		Key: []byte(e.Key), Detail: []byte(e.Detail), User: []byte(e.User), Note: []byte(e.Note),
 	}
-	if !mutant.On("event-not-stored") || f.last%5 != 0 {
-		r.put(c, r.eventKey(class, ring.written), eventIdent, b, forever)
-		ring.written++
+	if !mutant.On("event-not-stored") || f.Last%5 != 0 {
+		r.put(c, r.eventKey(class, ring.Written), record.EventSubkey, stored.Append(nil), forever)
+		ring.Written++
 	}
-	b = appendVarints(b[:0], f.last)
-	for _, ring := range f.rings {
-		b = appendVarints(b, ring.written, ring.dropped)
-	}
-	r.put(c, r.tx.Key(eventSpace, nil), eventIdent, b, forever)
+	r.put(c, r.tx.Key(record.EventSpace, nil), record.EventSubkey, f.Append(nil), forever)
 }
 
-// emitAbout is emit for an event on the key of a counter.
-func (r *Round) emitAbout(c *Call, key []byte, e Event) {
-	e.Key = policy.FormatKey(key)
-	if e.Policy, e.Rule = policy.NamesOf(key); e.Policy == "" { // a budget
-		if rule := r.document().RuleOf(key); rule != nil {
-			e.Policy, e.Rule = rule.Policy, rule.Name
-		}
+// emitAbout is emit for an event on an account. That of a budget goes to the policy that has charged it.
+func (r *Round) emitAbout(c *Call, a *account, e Event) {
+	e.Key = policy.FormatKey(a.key.Name)
+	e.Policy, e.Rule = policy.NamesOf(a.key.Name)
+	if a.rule != nil {
+		e.Policy, e.Rule = a.rule.Policy, a.rule.Name
 	}
 	r.emit(c, e)
 }
@@ -160,22 +153,22 @@ func (r *Round) events(_ *Call, args [][]byte) (Reply, error) {
 
 	f, page := r.feed(), EventPage{Events: []Event{}, Missed: []string{}}
 	var next [len(eventClasses)]int64 // the first event of each ring that is still to be looked at
-	for class, ring := range f.rings {
-		if after > f.last || after > 0 && ring.dropped > after { // the first, after a restore
+	for class, ring := range f.Rings {
+		if after > f.Last || after > 0 && ring.Dropped > after { // the first, after a restore
 			page.Missed = append(page.Missed, eventClasses[class])
 		}
-		first := max(0, ring.written-KeptEvents)
-		next[class] = first + int64(sort.Search(int(ring.written-first), func(i int) bool {
-			id, at, _ := r.eventAt(class, first+int64(i))
-			return (id > after || after > f.last) && (len(args[1]) == 0 || at >= since)
+		first := max(0, ring.Written-KeptEvents)
+		next[class] = first + int64(sort.Search(int(ring.Written-first), func(i int) bool {
+			e := r.eventAt(class, first+int64(i))
+			return (e.ID > after || after > f.Last) && (len(args[1]) == 0 || e.At >= since)
 		}))
 	}
-	page.Next = f.last
+	page.Next = f.Last
 	for scanned, bytes := 0, 0; ; scanned++ {
 		class, id := -1, int64(forever)
-		for i, ring := range f.rings {
-			if next[i] < ring.written {
-				if other, _, _ := r.eventAt(i, next[i]); other < id {
+		for i, ring := range f.Rings {
+			if next[i] < ring.Written {
+				if other := r.eventAt(i, next[i]).ID; other < id {
 					class, id = i, other
 				}
 			}
@@ -187,11 +180,14 @@ func (r *Round) events(_ *Call, args [][]byte) (Reply, error) {
 			page.Next = id - 1
 			break
 		}
-		_, at, in := r.eventAt(class, next[class])
+		x := r.eventAt(class, next[class])
 		next[class]++
 		r.listed++
-		text, size := func() string { return string(in.key()) }, len(in.b)
-		e := Event{ID: id, Time: dateOf(at + in.varint()), Value: in.varint(), Type: text(), Policy: text(), Rule: text(), Key: text(), Detail: text(), User: text(), Note: text()}
+		size := len(x.Type) + len(x.Policy) + len(x.Rule) + len(x.Key) + len(x.Detail) + len(x.User) + len(x.Note)
+		e := Event{
+			ID: id, Time: dateOf(x.At + x.Offset), Value: x.Value, Type: string(x.Type), Policy: string(x.Policy), Rule: string(x.Rule),
+			Key: string(x.Key), Detail: string(x.Detail), User: string(x.User), Note: string(x.Note),
+		}
 		if matches(&e) {
 			page.Events, bytes = append(page.Events, e), bytes+size
 		}
@@ -218,7 +214,7 @@ func (r *Round) eventFilter(name string, args [][]byte) (func(*Event) bool, erro
 }
 
 // LastEvent is the ID of the newest event that this node has applied.
-func (e *Engine) LastEvent() int64 { return e.reader(0).feed().last }
+func (e *Engine) LastEvent() int64 { return e.reader(0).feed().Last }
 
 // CheckNote validates the note of an administrative command.
 func CheckNote(note string) error {

@@ -5,10 +5,10 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"errors"
-	"slices"
 
 	"limitd/fsm"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
 )
 
 // Names of the [Command] operations that cancel the hold of any user. They reply with 1 if it was live.
@@ -29,21 +29,22 @@ type LiveHold struct {
 
 // HoldsOfRule is Holds for the key of a rule.
 func (e *Engine) HoldsOfRule(key []byte, cursor uint64, now int64) ([]LiveHold, uint64) {
-	return e.Holds(policySpace, key, cursor, now)
+	return e.Holds(record.PolicySpace, key, cursor, now)
 }
 
 // Holds returns a page of the live holds on a key from this node's state, and the next cursor, as Scan does.
 func (e *Engine) Holds(ns uint8, key []byte, cursor uint64, now int64) (list []LiveHold, next uint64) {
 	r := e.reader(now)
-	next = r.scan(ns+holdSpace, cursor, MaxUsagePage, func(name []byte) {
-		r.tab.Records(r.tab.Hash(ns+holdSpace, name), ns+holdSpace, name, func(x fsm.Record) {
-			if len(x.Ident) != len(holdIdent(0)) || !bytes.HasPrefix(x.Ident, holdIdent(0)[:2]) || !bytes.Contains(x.State, key) {
+	next = r.scan(ns+record.HoldSpace, cursor, MaxUsagePage, func(name []byte) {
+		r.tab.Records(r.tab.Hash(ns+record.HoldSpace, name), ns+record.HoldSpace, name, func(x fsm.Record) {
+			owner, isHold := record.OwnerOfHold(x.Ident)
+			if !isHold || !bytes.Contains(x.State, key) {
 				return
 			}
-			h := readHold(x.State, &e.limits)
-			if units, ok := h.unitsOn(key); ok && !h.settled && h.until > now {
-				id := base64.RawURLEncoding.EncodeToString(slices.Concat(x.Ident[2:], name))
-				list = append(list, LiveHold{id, policy.Quote(name), "", units, Millis(h.until - now), Owner(binary.LittleEndian.Uint64(x.Ident[2:]))})
+			h := e.readHold(x.State, ns)
+			if units, ok := h.unitsOn(key); ok && !h.Settled && h.Until > now {
+				id := base64.RawURLEncoding.EncodeToString(append(binary.LittleEndian.AppendUint64(nil, owner), name...))
+				list = append(list, LiveHold{id, policy.Quote(name), "", units, Millis(h.Until - now), Owner(owner)})
 			}
 		})
 	})
@@ -52,16 +53,16 @@ func (e *Engine) Holds(ns uint8, key []byte, cursor uint64, now int64) (list []L
 
 // unitsOn returns the most that the hold has reserved of one limit of a key, and whether it names the key.
 func (h *holdRecord) unitsOn(key []byte) (units int64, found bool) {
-	for _, cl := range h.claims {
-		for i := 0; i < len(cl.limits) && bytes.Equal(cl.key, key); i++ {
-			units, found = max(units, cl.limits[i].units), true
+	for _, cl := range h.Claims {
+		for i := 0; i < len(cl.Limits) && bytes.Equal(cl.Key, key); i++ {
+			units, found = max(units, cl.Limits[i].Units), true
 		}
 	}
 	return units, found
 }
 
 func (r *Round) cancelOfRule(c *Call, rule *policy.Rule, key []byte, args [][]byte) (Reply, error) {
-	return r.cancelHold(c, policySpace, key, args, Event{Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key)})
+	return r.cancelHold(c, record.PolicySpace, key, args, Event{Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key)})
 }
 
 func (r *Round) cancelOfKey(c *Call, args [][]byte) (Reply, error) {
@@ -78,7 +79,7 @@ func (r *Round) cancelHold(c *Call, ns uint8, key []byte, args [][]byte, e Event
 		return Reply{}, err
 	}
 	cancel := &Call{Op: Settle, NS: c.NS, Owner: Owner(binary.LittleEndian.Uint64(id)), Body: &Body{Hold: Hold{Name: id[8:], Action: Cancel}}}
-	if h := r.findHold(cancel); h != nil && h.ns == ns && h.until > r.now {
+	if h := r.findHold(cancel); h != nil && h.ns == ns && h.Until > r.now {
 		if _, ok := h.unitsOn(key); ok {
 			r.settle(cancel)
 		}

@@ -3,13 +3,10 @@ package engine
 import (
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
-
-	"limitd/internal/policy"
 )
 
 // The tree must equal a plain list of holds while its pages split, merge and expire.
@@ -47,34 +44,13 @@ func TestHeldUnitsMatchAListOfHolds(t *testing.T) {
 			}
 			h.until = now + int64(ttl)*int64(oneIf(action == Renew))
 		}
-		mostPages = max(mostPages, o.r.tree.pages.len())
-		if size := len(o.entry.Data); size > 4*pageSpans*spanSize { // a renewal writes two pages and the root
+		mostPages = max(mostPages, o.r.tree.pages.Len())
+		if size := len(o.entry.Data); size > 4*pageSpans*24 { // a renewal writes two pages and the root
 			t.Fatalf("step %d wrote %d bytes for %d holds", i, size, len(live))
 		}
 	}
 	if mostPages < 8 || denials == 0 {
 		t.Errorf("the run reached %d pages and %d denials", mostPages, denials)
-	}
-}
-
-func TestStoredHoldLayout(t *testing.T) {
-	const stored = "\x01\x10" + "0123456789abcdef" + "\x0e\x01a\x01" + "\x01k\x02\x01\x01\x01n\x04\x01\x06\x08" + "\x01\x0a\x01\x0c" + "\x01\x041/1s\x04\x09\x00\x00\x00\x00\x00\x00\x00"
-	want := &holdRecord{digest: [16]byte([]byte("0123456789abcdef")), until: 7, answer: []byte("a"), claims: []claim{{
-		key: []byte("k"), cost: 2, optional: true, limits: []heldLimit{{parsed(t, "1/1s"), 2, 9}},
-		Terms: policy.Terms{Charge: policy.ChargeFailure, Cost: -1, CostAttribute: "n", ResetOnSuccess: true, Block: []int64{5}, Gaps: []int64{6}, Forget: 3, Ratio: policy.Ratio{Window: 4}},
-	}}}
-	if got := readHold([]byte(stored), &Limits{}); !reflect.DeepEqual(got, want) || string(want.append(nil)) != stored {
-		t.Errorf("read %+v, wrote %q", got, want.append(nil))
-	}
-	for n := range len(stored) {
-		if !readHold([]byte(stored[:n]), &Limits{}).settled {
-			t.Errorf("%d bytes read as a live hold", n)
-		}
-	}
-	const ofCheck = stored + "\x01p\x02id\x03"
-	want.policy, want.id, want.idNS = []byte("p"), []byte("id"), 3
-	if got := readHold([]byte(ofCheck), &Limits{}); !reflect.DeepEqual(got, want) || string(want.append(nil)) != ofCheck {
-		t.Errorf("read %+v, wrote %q", got, want.append(nil))
 	}
 }
 

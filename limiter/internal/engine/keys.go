@@ -7,6 +7,7 @@ import (
 	"limitd/algo"
 	"limitd/internal/store/data"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // Operations on whole keys and namespaces.
@@ -44,10 +45,10 @@ func (r *Round) reset(c *Call) {
 func (r *Round) flush(c *Call) {
 	r.barrier = true
 	if c.Status = statusOf(r.tx.Clear(c.NS)); c.Status == OK {
-		c.Status = statusOf(r.tx.Clear(c.NS + idSpace))
+		c.Status = statusOf(r.tx.Clear(c.NS + record.IDSpace))
 	}
 	if c.Status == OK && r.mayHold(c.NS) {
-		c.Status = statusOf(r.tx.Clear(c.NS + holdSpace))
+		c.Status = statusOf(r.tx.Clear(c.NS + record.HoldSpace))
 	}
 	if c.Status == OK && (r.tab.Len(c.NS+data.PageSpace) > 0 || r.tx.Writes() > 0) {
 		c.Status = statusOf(r.tx.Clear(c.NS + data.PageSpace))
@@ -57,7 +58,7 @@ func (r *Round) flush(c *Call) {
 
 func (r *Round) flushAll(c *Call) {
 	r.barrier = true
-	c.Status = statusOf(r.tx.ClearBelow(eventSpace))
+	c.Status = statusOf(r.tx.ClearBelow(record.EventSpace))
 	r.agreed(c)
 }
 
@@ -106,7 +107,7 @@ func (r *Round) list(c *Call) {
 	})
 	for i := range c.Parts {
 		if p := &c.Parts[i]; p.Ident[0] == algo.HeldKind {
-			p.N = r.held(c.key(), p.Ident).units
+			p.N = r.held(c.key(), p.Ident).Units
 		}
 	}
 	r.listed += len(c.Parts)

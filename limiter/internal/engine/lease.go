@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"limitd/algo"
+	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
 
@@ -101,8 +102,8 @@ func (r *Round) lease(c *Call) {
 			c.N = terms.Max
 		}
 		if ch != nil {
-			ch.parts[0] = charged{place: ch.parts[0].place, cost: units, receipt: receipt, verdict: c.Verdict}
-			ch.leased, ch.valid = c.N, terms.Valid
+			ch.Parts[0] = record.Charged{Place: ch.Parts[0].Place, Cost: units, Receipt: receipt, Verdict: c.Verdict}
+			ch.Leased, ch.Valid = c.N, terms.Valid
 			c.Status = r.remember(c, ch)
 		}
 	})
@@ -113,14 +114,14 @@ func (r *Round) lease(c *Call) {
 func (r *Round) repeatLease(c *Call) {
 	digest := digestOf(c)
 	for _, ch := range r.charges(c) {
-		if ch.digest != digest {
+		if ch.Digest != digest {
 			continue
 		}
-		c.N, c.Verdict, c.Body.Lease.Valid = ch.leased, ch.parts[0].verdict, max(0, ch.at+ch.valid-r.now)
+		c.N, c.Verdict, c.Body.Lease.Valid = ch.Leased, ch.Parts[0].Verdict, max(0, ch.At+ch.Valid-r.now)
 		if mutant.On("lease-extended") {
-			c.Body.Lease.Valid = ch.valid
+			c.Body.Lease.Valid = ch.Valid
 		}
-		if ch.parts[0].refunded {
+		if ch.Parts[0].Refunded {
 			c.Body.Lease.Valid = 0
 		}
 		return

@@ -6,6 +6,7 @@ import (
 
 	"limitd/algo"
 	"limitd/fsm"
+	"limitd/limiter/internal/record"
 )
 
 // followerMargin: a follower's time is a lower bound, so a wait shorter than
@@ -55,6 +56,9 @@ func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
 		if local == nil || !local(r, c) {
 			break
 		}
+		if r.unreadable != nil {
+			break // a round reports it
+		}
 		if r.metHold {
 			break // holds end all the time and span several records, so only a round sees them whole
 		}
@@ -86,6 +90,7 @@ func (e *Engine) reader(now int64) *Round {
 
 func (r *Round) beginReadOnly(tab *fsm.Table, now, offset int64) {
 	r.tab, r.now, r.offset, r.metHold = tab, now, offset, false
+	r.unreadable = nil
 	r.policyState.reset(&r.tx)
 	r.tx.BeginReadOnly(tab, now)
 }
@@ -131,7 +136,7 @@ func (e *Engine) Obstacle(c *Call) string {
 	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never || c.MayHaveChanged():
 		return ""
 	case c.Op == Check:
-		return fmt.Sprint(policySpace, " ", c.Verdict.Limit, " ", e.standing(c), " ", string(c.Body.Check.Key))
+		return fmt.Sprint(record.PolicySpace, " ", c.Verdict.Limit, " ", e.standing(c), " ", string(c.Body.Check.Key))
 	}
 	key, limit := Denier(c)
 	return fmt.Sprint(c.NS, " ", *limit, " ", string(key))

@@ -3,6 +3,7 @@ package engine
 import (
 	"limitd/internal/store/data"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // The last part of Config.MaxMemory is reserved, so that one tenant's keys cannot stop policy
@@ -23,7 +24,7 @@ const recordOverhead = 40
 // rules get no reserve, so they cannot use up that of the enforced ones.
 func (r *Round) reserveFor(c *Call, k txn.Key) int64 {
 	switch {
-	case k.NS >= creditSpace:
+	case k.NS >= record.CreditSpace:
 		return 0
 	case c.Op == Check && !r.optional:
 		return adminReserve
@@ -39,7 +40,7 @@ func (r *Round) room(c *Call, k txn.Key, grown int, isNew bool) Status {
 	if isNew {
 		bytes += int64(len(k.Name)) + recordOverhead
 	}
-	if c.Op == Settle || k.NS == systemSpace || k.NS == eventSpace || r.share > 0 {
+	if c.Op == Settle || k.NS == record.SystemSpace || k.NS == record.EventSpace || r.share > 0 {
 		r.added += bytes
 		return OK
 	}

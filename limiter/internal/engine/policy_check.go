@@ -7,6 +7,7 @@ import (
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
 
@@ -59,6 +60,7 @@ func (r *Round) check(c *Call) {
 		return
 	}
 	r.peekCheck(c)
+	r.noteSpending(c.Status == OK && len(c.ID) > 0 && c.Body.Check.planned.Refunds)
 	if c.Status == OK && c.Verdict.Allowed && !c.Peek {
 		r.admit(c, reserves, digest)
 	}
@@ -80,18 +82,22 @@ func (r *Round) checkLocally(c *Call) bool {
 func (r *Round) admit(c *Call, reserves bool, digest [16]byte) {
 	var h *holdRecord
 	if reserves {
-		h = &holdRecord{ns: policySpace, digest: digest, until: r.now + c.Body.Hold.TTL}
+		h = r.newHold(c, record.PolicySpace, digest)
 	}
 	r.atomically(c, func() {
 		charged := r.chargeCheck(c, h)
 		if h != nil {
 			r.createHold(c, h)
 		}
-		if len(c.ID) > 0 && (charged || h != nil) && c.Status == OK {
-			// An error would be answered by on_error, which would neither charge nor limit.
-			degrades := c.Body.Check.planned.OnError != policy.FailClosed
-			r.rememberCheck(c, digest, degrades)
+		need := idUnused
+		switch {
+		case !charged && h == nil:
+		case c.Body.Check.planned.OnError == policy.FailClosed:
+			need = idRequired
+		default: // an error would be answered by on_error, which would neither charge nor limit
+			need = idWanted
 		}
+		r.book(c, digest, need)
 	})
 	if c.Status == overdrawn {
 		c.Status = OK
@@ -148,10 +154,15 @@ const overdrawn = Statuses
 func (r *Round) chargeCheck(c *Call, h *holdRecord) (charged bool) {
 	for i := 0; i < len(r.steps) && c.Status == OK; i++ {
 		s := &r.steps[i]
-		writes := r.tx.Writes()
-		if s.after = s.before; !s.peek {
-			r.optionally(c, s.Mode != policy.Enforce, func() { r.chargeStep(c, s, h) })
+		s.after = s.before
+		if s.peek {
+			continue
 		}
+		writes := r.tx.Writes()
+		if !r.optionally(c, s.Mode != policy.Enforce, func() { r.chargeStep(c, s, h) }) {
+			s.discard()
+		}
+		r.chargeLedger(s, h)
 		charged = charged || s.Mode == policy.Enforce && r.tx.Writes() != writes
 		if c.Status == overdrawn {
 			s.before = s.after
@@ -191,18 +202,23 @@ func (r *Round) summarise(c *Call, of func(*step) *Result) {
 // a denial needs a round. So is a forced cost if the call has several items, because the
 // others must not undo a report.
 
-// spent reports whether an enforced step of the check has a cost that is recorded whatever the answer.
-func (s *step) spent(k *PolicyCheck) bool {
-	if s.Mode != policy.Enforce || s.peek || s.banned || s.Cost == 0 || len(s.limits) == 0 {
+// recordedAnyway reports whether the step has a cost that is recorded whatever the answer.
+func (s *step) recordedAnyway(k *PolicyCheck) bool {
+	if s.peek || s.Cost == 0 || !s.limiting() && s.Rule.Keep == 0 {
 		return false
 	}
 	return s.Cost < 0 || s.Rule.Charge == policy.ChargeAlways || s.Rule.Charge == policy.ChargeForce && len(k.Items) > 1
 }
 
+// limiting reports whether a denied call can change the step's counters.
+func (s *step) limiting() bool {
+	return s.Mode == policy.Enforce && !s.banned && len(s.limits)+len(s.counting) > 0
+}
+
 // anySpent reports whether the check in r.steps would write even if it is denied.
 func (r *Round) anySpent(c *Call) bool {
 	for i := range r.steps {
-		if r.steps[i].spent(c.Body.Check) {
+		if r.steps[i].recordedAnyway(c.Body.Check) {
 			return true
 		}
 	}
@@ -217,37 +233,47 @@ func (r *Round) recordDenied(c *Call, digest [16]byte) {
 	}
 	r.atomically(c, func() {
 		for i := range r.steps {
-			if s := &r.steps[i]; s.spent(c.Body.Check) {
-				changes := c.changes
-				r.atomically(c, func() { r.recordStep(c, s) })
-				c.fail(OK, "")
-				c.changes = c.changes || changes
+			s := &r.steps[i]
+			s.due, s.heldUntil, s.outcome = 0, 0, outcome{} // after an overdrawn second pass
+			if !s.recordedAnyway(c.Body.Check) {
+				continue
 			}
+			if s.limiting() && !r.attempt(c, func() { r.recordStep(c, s) }) {
+				s.discard()
+			}
+			s.due = s.deniedCost()
 		}
-		c.Body.Check.Recorded = c.changes
+		c.Body.Check.Recorded = true // for the stored answer, which exists only if it is
 		r.summarise(c, func(s *step) *Result { return &s.before })
-		if len(c.ID) > 0 && c.changes {
-			r.rememberCheck(c, digest, true)
+		need := idUnused
+		if c.changes {
+			need = idWanted
 		}
+		r.book(c, digest, need)
 	})
+	c.Body.Check.Recorded = c.changes
+}
+
+// deniedCost is what the step records of a cost that does not fit.
+func (s *step) deniedCost() int64 {
+	if s.Rule.MaxCost >= 0 { // one absurd report must not lock the key for years
+		return min(s.Cost, s.Rule.MaxCost)
+	}
+	return s.Cost
 }
 
 // recordStep records a step's cost past its limits, and updates s.before for the new usage.
 func (r *Round) recordStep(c *Call, s *step) {
-	after, cost := unlimited, s.Cost
-	if s.Rule.MaxCost >= 0 { // one absurd report must not lock the key for years
-		cost = min(cost, s.Rule.MaxCost)
-	}
-	for i := 0; i < s.limiting() && c.Status == OK; i++ {
+	after, cost := unlimited, s.deniedCost()
+	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
 		l, v := &s.limits[i], algo.Verdict{}
 		left := r.chargeLimit(c, &s.account, l, cost, cost > 0, &v)
 		if s.Cost > 0 {
-			r.blockIfExhausted(c, s.key, &s.Rule.Terms, left)
+			r.blockIfExhausted(c, &s.account, &s.Rule.Terms, left)
 		}
 		r.note(&after, s, l, &v)
 	}
 	r.countStep(c, s, cost)
-	r.noteProfile(c, s)
 	denial := s.before
 	switch {
 	case c.Status != OK:

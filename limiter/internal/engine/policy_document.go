@@ -1,10 +1,8 @@
 package engine
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -14,6 +12,7 @@ import (
 
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // KeptVersions is how many versions of the policy document are stored.
@@ -30,13 +29,8 @@ type PolicyVersion struct {
 	Message    string    `json:"message,omitempty"`
 }
 
-// All versions are records of one key, so an entry changes them under one lock. The head
-// has the plain subkey; a version's description and text have the number appended.
-var documentName = []byte("policy")
-
-func numbered(ident []byte, version int64) []byte { return appendVarints(slices.Clone(ident), version) }
-
-func (r *Round) documentKey() txn.Key { return r.system.Key(systemSpace, documentName) }
+// documentKey has all versions as its records, so an entry changes them under one lock.
+func (r *Round) documentKey() txn.Key { return r.system.Key(record.SystemSpace, record.DocumentKey) }
 
 // document returns the current document and sets r.version. Both stay fixed for the round,
 // unless the round itself replaces them.
@@ -44,12 +38,13 @@ func (r *Round) document() *Document {
 	if r.doc != nil {
 		return r.doc
 	}
-	head, _, ok := r.system.Get(r.documentKey(), versionIdent)
-	in := frameReader{b: head}
-	if r.doc, r.version = noDocument, in.varint(); !ok || len(in.b) != sha256.Size {
+	b, _, _ := r.system.Get(r.documentKey(), record.HeadSubkey)
+	head, err := record.DecodeDocumentHead(b)
+	r.doc, r.version = noDocument, head.Version
+	if err != nil { // there is none, and applying one replaces the head
 		return r.doc
 	}
-	sum := [sha256.Size]byte(in.b)
+	sum := head.Sum
 	if r.doc = r.e.docs.Current(); r.doc != nil && r.doc.Sum == sum {
 		return r.doc
 	}
@@ -76,7 +71,7 @@ func (r *Round) usableDocument(c *Call) *Document {
 
 // documentText returns a copy of a version's text, or nil.
 func (r *Round) documentText(version int64) (text []byte) {
-	r.system.View(r.documentKey(), numbered(textIdent, version), func(v txn.Value) { text = slices.Clone(v.Head) })
+	r.system.View(r.documentKey(), record.TextSubkey(version), func(v txn.Value) { text = slices.Clone(v.Head) })
 	r.listed += len(text) / 256
 	return text
 }
@@ -140,16 +135,17 @@ func (r *Round) storeDocument(c *Call, text []byte, v PolicyVersion) Reply {
 	v.Version, v.SHA256, v.Bytes = r.version+1, hex.EncodeToString(doc.Sum[:]), len(text)
 	v.Time = time.Unix(0, r.now+r.offset).UTC().Truncate(time.Millisecond)
 	k := r.documentKey()
-	r.put(c, k, versionIdent, append(appendVarints(nil, v.Version), doc.Sum[:]...), forever)
-	r.put(c, k, numbered(versionIdent, v.Version), []byte(jsonReply(v).Text), forever)
-	r.put(c, k, numbered(textIdent, v.Version), text, forever)
-	r.remove(c, k, numbered(versionIdent, v.Version-KeptVersions))
-	r.remove(c, k, numbered(textIdent, v.Version-KeptVersions))
+	r.put(c, k, record.HeadSubkey, record.DocumentHead{Version: v.Version, Sum: doc.Sum}.Append(nil), forever)
+	r.put(c, k, record.VersionSubkey(v.Version), []byte(jsonReply(v).Text), forever)
+	r.put(c, k, record.TextSubkey(v.Version), text, forever)
+	r.remove(c, k, record.VersionSubkey(v.Version-KeptVersions))
+	r.remove(c, k, record.TextSubkey(v.Version-KeptVersions))
 	e := Event{Type: EventPolicy, Value: v.Version, User: v.User, Note: v.Message, Detail: fmt.Sprint("version ", v.Version)}
 	if v.RollbackOf > 0 {
 		e.Detail += fmt.Sprint(", a rollback to ", v.RollbackOf)
 	}
 	r.emit(c, e)
+	r.extendTotals(r.document().Document, doc.Document)
 	r.doc = nil
 	r.e.docs.Use(doc)
 	return Reply{Type: ReplyInt, Int: v.Version}
@@ -174,7 +170,7 @@ func (r *Round) policyHistory(*Call, [][]byte) Reply {
 	r.document()
 	all := []json.RawMessage{}
 	for v := r.version; v > max(0, r.version-KeptVersions); v-- {
-		b, _, _ := r.tx.Get(r.documentKey(), numbered(versionIdent, v))
+		b, _, _ := r.tx.Get(r.documentKey(), record.VersionSubkey(v))
 		all = append(all, slices.Clone(b))
 	}
 	return jsonReply(all)
@@ -207,13 +203,13 @@ func (e *Engine) RecentPolicies() *policy.Document {
 
 func (e *Engine) applied(patience time.Duration) (*Document, int64) {
 	tab := e.f.Table()
-	head, _, found := tab.Get(tab.Hash(systemSpace, documentName), systemSpace, documentName, versionIdent, make([]byte, 0, 64))
+	b, _, found := tab.Get(tab.Hash(record.SystemSpace, record.DocumentKey), record.SystemSpace, record.DocumentKey, record.HeadSubkey, make([]byte, 0, 64))
 	if !found {
 		return noDocument, 0
 	}
-	version, n := binary.Varint(head)
-	if doc := e.docs.Current(); doc != nil && n > 0 && bytes.Equal(head[n:], doc.Sum[:]) {
-		return doc, version
+	head, err := record.DecodeDocumentHead(b)
+	if doc := e.docs.Current(); doc != nil && err == nil && head.Sum == doc.Sum {
+		return doc, head.Version
 	}
 	r := e.reader(0)
 	r.patience = patience

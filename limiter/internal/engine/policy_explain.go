@@ -11,6 +11,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
 )
 
 // RuleState says how one rule treats a call.
@@ -92,10 +93,10 @@ func (r *Round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 
 func (r *Round) usage(s *step) []LimitState {
 	all := []LimitState{}
-	for i := range s.limiting() {
+	for i := range s.limits {
 		l := &s.limits[i]
 		v := r.peekLimit(&s.account, l, 0)
-		all = append(all, LimitState{l.String(), v.Limit, v.Remaining, r.held(s.key, l.HeldIdent()).units, Millis(v.ResetAfter)})
+		all = append(all, LimitState{l.String(), v.Limit, v.Remaining, r.held(s.key, l.HeldIdent()).Units, Millis(v.ResetAfter)})
 	}
 	return all
 }
@@ -110,15 +111,15 @@ func (r *Round) notes(s *step) []string {
 	seconds := func(ns int64) time.Duration { return time.Duration(algo.CeilSeconds(max(0, ns))) * time.Second }
 	add(s.unlimited, "an override lifts the limits")
 	add(s.overrideUntil == forever, "override has no expiry")
-	if s.credited != nil {
-		credits := r.balance(&s.account, s.credited).credits(r.now)
+	for i := range s.limits {
+		credits := r.balance(&s.account, &s.limits[i]).credits(r.now)
 		add(credits > 0, "%d credits are left", credits)
 	}
 	add(s.overrideUntil > 0 && s.overrideUntil < forever, "override expires in %v", seconds(min(s.overrideUntil-r.now, policy.MaxDuration)))
 	add(rule.MaxCost >= 0 && s.Cost > rule.MaxCost, "cost is above max_cost = %d", rule.MaxCost)
 	add(rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.banned, `charge = "force" admits any cost above 0`)
 	add(rule.Gaps != nil && rule.Charge == policy.ChargeFailure && r.attemptWait(s) > 0, "an attempt is still open")
-	block, gap := r.penalty(s.key, blockIdent), r.penalty(s.key, gapIdent)
+	block, gap := r.penalty(s.key, record.BlockSubkey), r.penalty(s.key, record.GapSubkey)
 	add(rule.Block != nil && block.Count > 0, "block %d has %v left", block.Count, seconds(block.Until-r.now))
 	add(rule.Gaps != nil && gap.Count > 0, "gap %d has %v left", gap.Count, seconds(gap.Until-r.now))
 	var total, failed int64
@@ -129,9 +130,9 @@ func (r *Round) notes(s *step) []string {
 	}
 	add(rule.Ratio.Window > 0, "%d of %d outcomes failed", failed, total)
 	if rule.Shed != nil {
-		load, at := r.load(rule.Shed.Signal)
+		level, at := r.load(rule.Shed.Signal)
 		add(at == 0, "signal %s has reported no load", rule.Shed.Signal)
-		add(at != 0, "priority %d; signal %s reported load %g, %v ago", s.Priority, rule.Shed.Signal, float64(load)/1e6, seconds(r.now-at))
+		add(at != 0, "priority %d; signal %s reported load %g, %v ago", s.Priority, rule.Shed.Signal, float64(level)/1e6, seconds(r.now-at))
 	}
 	return notes
 }

@@ -8,6 +8,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
 )
 
 // maxFallback bounds the memory of the counters for on_error = "local". They start afresh
@@ -118,8 +119,8 @@ func (r *Round) abandonHold(c *Call, args [][]byte) Reply {
 	cancel := &Call{Op: Settle, Owner: c.Owner, Body: &Body{Hold: Hold{Name: args[0], Action: Cancel}}}
 	switch h := r.findHold(cancel); {
 	case h == nil:
-		r.putHold(cancel, &holdRecord{ns: policySpace, settled: true, until: r.now})
-	case bytes.Equal(h.digest[:], args[1]):
+		r.putHold(cancel, &holdRecord{Hold: record.Hold{Settled: true, Until: r.now}, ns: record.PolicySpace})
+	case bytes.Equal(h.Digest[:], args[1]):
 		r.settle(cancel)
 	}
 	c.Status = cancel.Status

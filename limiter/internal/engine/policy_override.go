@@ -11,6 +11,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // MaxOverrides bounds the overrides of all policies.
@@ -19,29 +20,21 @@ const MaxOverrides = 1_000_000
 // overrideSeparator separates the limits of an override. No limit contains it.
 var overrideSeparator = []byte(";")
 
-// noteSeparator precedes the user and the note of an override, from fsm.VersionOperations on.
-var noteSeparator = []byte{0}
-
-// An override with unlimitedText in place of its limits lifts them. Calendar limits stay, with a
-// size of countOnly, so that usage is still counted. So do those that another override leaves out,
-// if the rule records totals.
-const (
-	unlimitedText = "unlimited"
-	countOnly     = 10_000_000_000_000
-)
+// unlimitedText in place of an override's limits lifts the rule's limits.
+const unlimitedText = "unlimited"
 
 // override sets the step's limits from its key's override, and reports whether it has one.
 // An override that a later version of the rule cannot use is ignored, unless it is a ban.
 func (r *Round) override(s *step) bool {
-	tab, ident := r.e.f.Table(), overrideIdent(s.Rule.ScopeHash)
-	if r.overrides == 0 && (tab.Len(overrideSpace) == 0 || tab.Count(ident) == 0) {
+	tab, ident := r.e.f.Table(), record.OverrideSubkey(s.Rule.ScopeHash)
+	if r.overrides == 0 && (tab.Len(record.OverrideSpace) == 0 || tab.Count(ident) == 0) {
 		return false
 	}
-	b, expiry, ok := r.system.Get(r.system.Key(overrideSpace, s.OverrideKey()), ident)
-	if !ok {
+	o, expiry := load(r, r.system, r.system.Key(record.OverrideSpace, s.OverrideKey()), ident, record.DecodeOverride)
+	if expiry == 0 {
 		return false
 	}
-	b, _, _ = bytes.Cut(b, noteSeparator)
+	b := o.Limits
 	from, usable := len(r.overridden), true
 	if s.unlimited = string(b) == unlimitedText; s.unlimited {
 		s.limits, s.overrideUntil = nil, expiry
@@ -62,34 +55,55 @@ func (r *Round) override(s *step) bool {
 	return usable
 }
 
-// keepCounting appends the calendar limits that the step's override has removed, as counters that deny nothing.
-func (r *Round) keepCounting(s *step) {
-	own, from := s.limits, len(r.overridden)
-	for i := range s.Limits {
-		if s.Limits[i].Dated() {
-			r.overridden = append(r.overridden, r.resized(&s.Limits[i], countOnly))
+// adoptPeriods gives each calendar limit of an override the period of the caller's own limit with
+// that unit, so that the two share a counter and a total. It modifies limits.
+func (r *Round) adoptPeriods(limits, own []algo.Limit) []algo.Limit {
+	for i := range own {
+		if !own[i].Dated() {
+			continue
+		}
+		at := slices.IndexFunc(limits, func(l algo.Limit) bool { return sameCounter(l, own[i]) })
+		if at < 0 {
+			at = slices.IndexFunc(limits, func(l algo.Limit) bool { return sameUnit(l, own[i]) && !sharesCounter(own, l) })
+		}
+		if at >= 0 && !samePeriods(limits[at], own[i]) {
+			limits[at] = r.resized(&own[i], limits[at].Burst)
 		}
 	}
-	if s.limits = r.overridden[from:]; s.Rule.Anchor != "" {
-		r.anchor(s)
+	distinct := limits[:0]
+	for _, l := range limits { // an anchor can give two of them one counter
+		if !sharesCounter(distinct, l) {
+			distinct = append(distinct, l)
+		}
 	}
-	counters, from := s.limits, len(r.overridden)
-	r.overridden = append(r.overridden, own...)
-	for _, l := range counters {
-		if !sharesCounter(own, l) {
+	return distinct
+}
+
+func sameCounter(a, b algo.Limit) bool { return bytes.Equal(a.Ident(), b.Ident()) }
+
+func sameUnit(a, b algo.Limit) bool { return a.Dated() && b.Dated() && a.Period() == b.Period() }
+
+// samePeriods compares two calendar limits without their sizes.
+func samePeriods(a, b algo.Limit) bool {
+	month, day := a.CycleStart()
+	otherMonth, otherDay := b.CycleStart()
+	return sameCounter(a, b) && month == otherMonth && day == otherDay
+}
+
+// keepCounting returns the caller's calendar limits that the step's override has removed.
+func (r *Round) keepCounting(s *step) []algo.Limit {
+	from := len(r.overridden)
+	for _, l := range s.own {
+		if l.Dated() && !sharesCounter(s.limits, l) {
 			r.overridden = append(r.overridden, l)
 		}
 	}
-	s.limits = r.overridden[from:]
-	s.counting = len(s.limits) - len(own)
+	return r.overridden[from:]
 }
 
 func sharesCounter(limits []algo.Limit, l algo.Limit) bool {
-	return slices.ContainsFunc(limits, func(other algo.Limit) bool { return bytes.Equal(other.Ident(), l.Ident()) })
+	return slices.ContainsFunc(limits, func(other algo.Limit) bool { return sameCounter(other, l) })
 }
-
-// onlyCounts reports whether a limit, such as one of a stored hold, is from keepCounting.
-func onlyCounts(l *algo.Limit) bool { return l.Dated() && l.Burst == countOnly }
 
 // NoEffect separates the OK of an override that limits no call from the reason.
 const NoEffect = ", but it has no effect while "
@@ -142,7 +156,7 @@ func (r *Round) setOverride(c *Call, rule *policy.Rule, name []byte, args [][]by
 	if err := CheckNote(e.Note); err != nil {
 		return Reply{}, err
 	}
-	k, ident := r.tx.Key(overrideSpace, name), overrideIdent(rule.ScopeHash)
+	k, ident := r.tx.Key(record.OverrideSpace, name), record.OverrideSubkey(rule.ScopeHash)
 	_, _, exists := r.tx.Get(k, ident)
 	if len(ttl) == 0 && len(limits) == 0 {
 		if r.remove(c, k, ident); exists {
@@ -160,15 +174,12 @@ func (r *Round) setOverride(c *Call, rule *policy.Rule, name []byte, args [][]by
 	if err != nil {
 		return Reply{}, err
 	}
-	if !exists && r.tab.Len(overrideSpace)+r.overrides >= MaxOverrides {
+	if !exists && r.tab.Len(record.OverrideSpace)+r.overrides >= MaxOverrides {
 		return Reply{}, fmt.Errorf("there are already %d overrides; delete some, or use tiers", MaxOverrides)
 	}
 	r.overrides++
-	value := limits
-	if r.turn.Version >= fsm.VersionOperations {
-		value = slices.Concat(limits, noteSeparator, []byte(c.Body.Actor), noteSeparator, []byte(e.Note))
-	}
-	r.put(c, k, ident, value, expiry)
+	value := record.Override{Limits: limits, Noted: r.turn.Version >= fsm.VersionOperations, User: []byte(c.Body.Actor), Note: []byte(e.Note)}
+	r.put(c, k, ident, value.Append(nil), expiry)
 	s := step{Step: &policy.Step{Rule: rule, Key: name, Limits: rule.Limits}}
 	r.override(&s)
 	if (slices.ContainsFunc(s.limits, algo.Limit.Cyclic) || slices.ContainsFunc(s.limits, algo.Limit.Staged)) && r.turn.Version < fsm.VersionOperations {
@@ -182,22 +193,37 @@ func (r *Round) setOverride(c *Call, rule *policy.Rule, name []byte, args [][]by
 	} else if dropped := r.dropped(&s); noted && dropped != "" {
 		text += Drops + dropped
 	}
-	if caution := r.caution(c, rule, args); noted && caution != "" {
-		text += Caution + caution
+	cautions := slices.DeleteFunc([]string{r.caution(c, rule, args), ignoredPeriod(&s)}, func(text string) bool { return text == "" })
+	if noted && len(cautions) > 0 {
+		text += Caution + strings.Join(cautions, "; ")
 	}
 	return Reply{Type: ReplyStatus, Text: text}, nil
+}
+
+// ignoredPeriod says that the step's override names a day, an hour or a zone that the rule overrules, or returns "".
+func ignoredPeriod(s *step) string {
+	own := slices.Concat(s.Rule.LimitSets()...)
+	for _, l := range s.limits {
+		sameUnit := func(other algo.Limit) bool { return sameUnit(l, other) }
+		agrees := func(other algo.Limit) bool { return sameUnit(other) && samePeriods(l, other) }
+		if !s.banned && strings.Contains(l.String(), ",") && slices.ContainsFunc(own, sameUnit) && !slices.ContainsFunc(own, agrees) {
+			return "an override changes the capacity, not the period, so " + l.String() + " renews when the rule's own limit does"
+		}
+	}
+	return ""
 }
 
 // dropped names the limits that cease to apply to the key of an overridden step. The caller's tier
 // is known only if they have been charged lately, so otherwise it looks at all tiers.
 func (r *Round) dropped(s *step) string {
 	sets := s.Rule.LimitSets()
-	if tier := r.profile(r.tx.Key(policySpace, s.Key)).Tier; len(tier) > 0 {
+	if tier := r.profile(s.Rule, s.Key).Tier; len(tier) > 0 {
 		sets = [][]algo.Limit{s.Rule.LimitsOf(tier)}
 	}
 	var names []string
 	for _, l := range slices.Concat(sets...) {
-		if !s.banned && !sharesCounter(s.limits, l) && !slices.Contains(names, l.String()) {
+		stays := slices.ContainsFunc(s.limits, func(other algo.Limit) bool { return sameCounter(l, other) || sameUnit(l, other) })
+		if !s.banned && !stays && !slices.Contains(names, l.String()) {
 			names = append(names, l.String())
 		}
 	}
@@ -239,10 +265,10 @@ func (r *Round) resetCaller(c *Call, p *policy.Policy, args [][]byte, attrs []po
 }
 
 func (r *Round) clearCounters(c *Call, name []byte) int {
-	k := r.tx.Key(policySpace, name)
+	k := r.tx.Key(record.PolicySpace, name)
 	var idents [][]byte
 	r.tx.Range(k, func(ident []byte, _ txn.Value) {
-		if ident[0] != algo.HeldKind && ident[0] != profileIdent[0] {
+		if ident[0] != algo.HeldKind && ident[0] != record.ProfileSubkey[0] {
 			idents = append(idents, bytes.Clone(ident))
 		}
 	})
@@ -268,7 +294,7 @@ type Override struct {
 func (e *Engine) Overrides(p *policy.Policy, cursor uint64, now int64) ([]Override, uint64) {
 	r, list := e.reader(now), []Override{}
 	r.patience = UntilCompiled
-	next := r.scan(overrideSpace, cursor, pageKeys, func(name []byte) {
+	next := r.scan(record.OverrideSpace, cursor, pageKeys, func(name []byte) {
 		rule := r.document().RuleOf(name)
 		if p != nil {
 			rule = p.RuleOf(name)
@@ -292,11 +318,12 @@ func (e *Engine) OverridesOn(p *policy.Policy, attrs []policy.Attr, now int64) (
 }
 
 func (r *Round) appendOverride(list []Override, rule *policy.Rule, name []byte) []Override {
-	b, expiry, ok := r.tx.Get(r.tx.Key(overrideSpace, name), overrideIdent(rule.ScopeHash))
-	if !ok {
+	o, expiry := load(r, &r.tx, r.tx.Key(record.OverrideSpace, name), record.OverrideSubkey(rule.ScopeHash), record.DecodeOverride)
+	if expiry == 0 {
 		return list
 	}
-	fields := append(strings.SplitN(string(b), string(noteSeparator), 3), "", "")
-	limits := strings.Split(fields[0], string(overrideSeparator))
-	return append(list, Override{rule.Name, policy.FormatKey(name), limits, r.millisUntil(expiry), rule.Policy, fields[1], fields[2]})
+	return append(list, Override{
+		Rule: rule.Name, Key: policy.FormatKey(name), Limits: strings.Split(string(o.Limits), string(overrideSeparator)),
+		ExpiresInMS: r.millisUntil(expiry), Policy: rule.Policy, User: string(o.User), Note: string(o.Note),
+	})
 }

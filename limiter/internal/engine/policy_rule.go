@@ -8,6 +8,7 @@ import (
 	"limitd/algo"
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // step is a matching rule during a check.
@@ -17,17 +18,18 @@ type step struct {
 	peek bool
 	account
 	limits        []algo.Limit // in force for this key
-	counting      int          // how many of the last limits only count; see keepCounting
+	own           []algo.Limit // of the caller's tier, on their billing day
+	counting      []algo.Limit // those of own that an override has removed, and that count on
+	due           int64        // the units that the call has charged now
+	heldUntil     int64        // if they are charged at a commit, the expiry of the hold
+	claimed       bool         // the hold's last claim is for them
 	overrideUntil int64        // 0: no override
 	inGap         bool         // the key has to wait out a gap
 	banned        bool         // the override has a zero limit
-	unlimited     bool         // the override lifts the limits; those that are left only count
+	unlimited     bool         // the override lifts the limits
 	ahead         int64        // for explain: what earlier steps of the call charge to the same counters
 	before, after Result       // of the two passes
 }
-
-// limiting is the number of the step's first limits, which can deny.
-func (s *step) limiting() int { return len(s.limits) - s.counting }
 
 // signalRetry is the wait of a call that only a new signal can admit.
 const signalRetry = int64(time.Second)
@@ -35,9 +37,16 @@ const signalRetry = int64(time.Second)
 // resolve finds the step's key and the limits in force: an override, an adapted limit, or
 // those of the document.
 func (r *Round) resolve(s *step) {
-	s.key, s.limits, s.counting = r.tx.Key(policySpace, s.Key), s.Limits, 0
-	if !r.override(s) && s.Rule.Adaptive != nil {
-		s.limits = []algo.Limit{r.resized(&s.Limits[0], r.level(s.Rule).Limit)}
+	s.key, s.own, s.counting = r.tx.Key(record.PolicySpace, s.Key), r.anchored(s, s.Limits), nil
+	s.limits = s.own
+	switch overridden := r.override(s); {
+	case overridden && !s.banned:
+		s.limits = r.adoptPeriods(r.anchored(s, s.limits), r.periodsOf(s))
+		if r.share == 0 && (s.unlimited || s.Rule.Metered()) {
+			s.counting = r.keepCounting(s)
+		}
+	case !overridden && s.Rule.Adaptive != nil:
+		s.limits = []algo.Limit{r.resized(&s.own[0], r.level(s.Rule).Limit)}
 	}
 	if r.share > 0 && !s.banned {
 		var shares []algo.Limit
@@ -48,13 +57,7 @@ func (r *Round) resolve(s *step) {
 		}
 		s.limits = shares
 	}
-	if s.Rule.Anchor != "" {
-		r.anchor(s)
-	}
-	if r.share == 0 && (s.unlimited || s.overrideUntil != 0 && !s.banned && s.Rule.Metered()) {
-		r.keepCounting(s)
-	}
-	r.openAccount(&s.account, s.Rule, s.limits, s.Mode == policy.Enforce && !s.unlimited)
+	r.openAccount(&s.account, s.Rule, s.limits, s.Mode == policy.Enforce)
 }
 
 func (r *Round) resized(l *algo.Limit, n int64) algo.Limit {
@@ -98,7 +101,7 @@ func (r *Round) peekStep(s *step) {
 	if s.Cost < 0 || rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.peek {
 		return // refunds and costs that were already spent are always recorded
 	}
-	for i := range s.limiting() {
+	for i := range s.limits {
 		l := &s.limits[i]
 		cost := min(s.CostFor(l), math.MaxInt64-s.ahead) + s.ahead
 		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
@@ -114,7 +117,7 @@ func (r *Round) peekStep(s *step) {
 		s.refuse(algo.Never, rule.Reason)
 	}
 	if rule.Shed != nil {
-		if load, at := r.load(rule.Shed.Signal); rule.Shed.Denies(s.Priority, load, r.now-at) {
+		if level, at := r.load(rule.Shed.Signal); rule.Shed.Denies(s.Priority, level, r.now-at) {
 			s.refuse(signalRetry, rule.Reason)
 		}
 	}
@@ -122,7 +125,7 @@ func (r *Round) peekStep(s *step) {
 		s.refuse(rule.Ratio.Wait(r.outcomes(s.key), r.now), rule.Reason)
 	}
 	if rule.Gaps != nil {
-		wait := max(0, r.penalty(s.key, gapIdent).Until-r.now)
+		wait := max(0, r.penalty(s.key, record.GapSubkey).Until-r.now)
 		s.refuse(wait, rule.Reason)
 		s.inGap = wait > 0
 	}
@@ -130,7 +133,7 @@ func (r *Round) peekStep(s *step) {
 		s.refuse(r.attemptWait(s), rule.Reason)
 	}
 	if rule.Block != nil {
-		s.refuse(max(0, r.penalty(s.key, blockIdent).Until-r.now), policy.Blocked)
+		s.refuse(max(0, r.penalty(s.key, record.BlockSubkey).Until-r.now), policy.Blocked)
 	}
 }
 
@@ -148,63 +151,62 @@ func (r *Round) peekWaived(s *step) bool {
 // would have denied is not charged, but still learns the outcome.
 func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 	t, passed := &s.Rule.Terms, s.before.Allowed
-	later := h != nil && passed && (t.Charge == policy.ChargeCommit || t.Charge == policy.ChargeFailure)
-	var limits []heldLimit
+	later := h != nil && passed && t.Charge.Deferred()
+	var limits []record.HeldLimit
 	if passed {
 		s.after = unlimited
 	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 {
 		r.recordStep(c, s)
 	}
-	for i := 0; i < s.limiting() && c.Status == OK; i++ {
+	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
 		l, v := &s.limits[i], algo.Verdict{}
 		cost := s.CostFor(l)
 		if later || h != nil && passed && l.Algorithm == algo.Concurrent {
 			if v = r.peekLimit(&s.account, l, cost); v.Allowed {
-				limits, v.Remaining = append(limits, r.hold(c, s.key, l, cost, h.until)), v.Remaining-cost
+				limits, v.Remaining = append(limits, r.hold(c, s.key, l, cost, h.Until)), v.Remaining-cost
 			}
 		} else {
 			if h != nil && t.ResetOnSuccess {
-				limits = append(limits, heldLimit{Limit: *l})
+				limits = append(limits, record.HeldLimit{Limit: *l})
 			}
 			if !passed {
 				continue
 			}
 			if left := r.chargeLimit(c, &s.account, l, cost, t.Charge == policy.ChargeForce && cost > 0, &v); cost > 0 {
-				r.blockIfExhausted(c, s.key, t, left)
+				r.blockIfExhausted(c, &s.account, t, left)
 			}
 		}
 		if r.note(&s.after, s, l, &v); !v.Allowed && c.Status == OK {
 			c.Status = overdrawn
 		}
 	}
-	for i := s.limiting(); i < len(s.limits) && later && c.Status == OK; i++ {
-		limits = append(limits, r.hold(c, s.key, &s.limits[i], s.Cost, h.until))
+	for i := 0; i < len(s.counting) && later && c.Status == OK; i++ {
+		held := r.hold(c, s.key, &s.counting[i], s.Cost, h.Until)
+		held.Counting = true
+		limits = append(limits, held)
 	}
 	if passed && !later {
 		r.countStep(c, s, s.Cost)
-	}
-	if passed {
-		r.noteProfile(c, s)
 	}
 	if passed && s.Cost > 0 && !(later && t.Charge == policy.ChargeFailure) {
 		r.startGap(c, s.key, t)
 	}
 	if later && t.Charge == policy.ChargeFailure && t.Gaps != nil && c.Status == OK {
-		limits = r.holdAttempt(c, s, limits, h.until)
+		limits = r.holdAttempt(c, s, limits, h.Until)
 	}
 	if h != nil && c.Status == OK && (later || limits != nil || t.ResetOnSuccess || t.Ratio.Window > 0) {
-		cl := claim{Terms: *t, key: s.Key, cost: s.Cost, optional: s.Mode != policy.Enforce, limits: limits}
+		cl := record.Claim{Terms: *t, Key: s.Key, Units: s.Cost, Optional: s.Mode != policy.Enforce, Limits: limits}
 		if !later {
 			cl.Charge = policy.ChargeNow
 		}
-		h.claims = append(h.claims, cl)
+		h.Claims, s.claimed = append(h.Claims, cl), later
 	}
 }
 
 // countStep records a cost on the limits that only count.
 func (r *Round) countStep(c *Call, s *step, cost int64) {
-	for i := s.limiting(); i < len(s.limits) && c.Status == OK; i++ {
-		r.chargeLimit(c, &s.account, &s.limits[i], cost, cost > 0, &algo.Verdict{})
+	for i := 0; i < len(s.counting) && c.Status == OK; i++ {
+		r.count(c, &s.account, &s.counting[i], cost)
 	}
 }
 
@@ -212,8 +214,8 @@ func (r *Round) countStep(c *Call, s *step, cost int64) {
 // that holds nothing on the rule's limits holds a permit of this one.
 var oneAttempt, _ = algo.Parse("concurrent:1")
 
-func (r *Round) holdAttempt(c *Call, s *step, held []heldLimit, until int64) []heldLimit {
-	if slices.ContainsFunc(held, func(l heldLimit) bool { return l.units > 0 }) {
+func (r *Round) holdAttempt(c *Call, s *step, held []record.HeldLimit, until int64) []record.HeldLimit {
+	if slices.ContainsFunc(held, func(l record.HeldLimit) bool { return l.Units > 0 }) {
 		return held
 	}
 	return append(held[:min(len(held), policy.MaxLimits-1)], r.hold(c, s.key, &oneAttempt, 1, until))
@@ -221,50 +223,44 @@ func (r *Round) holdAttempt(c *Call, s *step, held []heldLimit, until int64) []h
 
 // attemptWait returns the time until the key's open attempt expires, or 0 if it has none.
 func (r *Round) attemptWait(s *step) int64 {
-	until := r.held(s.key, oneAttempt.HeldIdent()).until
+	until := r.held(s.key, oneAttempt.HeldIdent()).Until
 	for i := range s.limits {
-		until = max(until, r.held(s.key, s.limits[i].HeldIdent()).until)
+		until = max(until, r.held(s.key, s.limits[i].HeldIdent()).Until)
 	}
 	return max(0, until-r.now)
 }
 
-func (r *Round) penalty(k txn.Key, ident []byte) (p policy.Penalty) {
-	getNumbers(&r.tx, k, ident, &p.Count, &p.Until)
-	return p
+func (r *Round) penalty(k txn.Key, ident []byte) policy.Penalty {
+	p, _ := load(r, &r.tx, k, ident, record.DecodePenalty)
+	return policy.Penalty(p)
 }
 
 // blockIfExhausted blocks a key whose limit has too little left for another call. A charge
 // that arrives during a block does not extend it.
-func (r *Round) blockIfExhausted(c *Call, k txn.Key, t *policy.Terms, left int64) {
+func (r *Round) blockIfExhausted(c *Call, a *account, t *policy.Terms, left int64) {
 	if t.Block == nil || left >= max(1, t.Cost) {
 		return
 	}
-	if p := r.penalty(k, blockIdent); p.Until <= r.now {
+	if p := r.penalty(a.key, record.BlockSubkey); p.Until <= r.now {
 		p = p.Next(t.Block, r.now)
-		r.put(c, k, blockIdent, appendVarints(r.next[:0], p.Count, p.Until), p.Until+t.Forget)
-		r.emitAbout(c, k.Name, Event{Type: EventBlock, Value: p.Count, Detail: "for " + algo.FormatDuration(p.Until-r.now)})
+		r.putBeside(c, a.key, record.BlockSubkey, record.Penalty(p).Append(r.next[:0]), p.Until+t.Forget)
+		r.emitAbout(c, a, Event{Type: EventBlock, Value: p.Count, Detail: "for " + algo.FormatDuration(p.Until-r.now)})
 	}
 }
 
 func (r *Round) startGap(c *Call, k txn.Key, t *policy.Terms) {
 	if t.Gaps != nil {
-		p := r.penalty(k, gapIdent).Next(t.Gaps, r.now)
-		r.put(c, k, gapIdent, appendVarints(r.next[:0], p.Count, p.Until), max(p.Until, r.now+t.Forget))
+		p := r.penalty(k, record.GapSubkey).Next(t.Gaps, r.now)
+		r.putBeside(c, k, record.GapSubkey, record.Penalty(p).Append(r.next[:0]), max(p.Until, r.now+t.Forget))
 	}
 }
 
-func (r *Round) outcomes(k txn.Key) (history []policy.Outcomes) {
-	b, _, _ := r.tx.Get(k, ratioIdent)
-	for in := (frameReader{b: b}); len(in.b) > 0; {
-		history = append(history, policy.Outcomes{Expiry: in.varint(), Total: in.varint(), Failed: in.varint()})
-	}
+func (r *Round) outcomes(k txn.Key) []policy.Outcomes {
+	history, _ := load(r, &r.tx, k, record.RatioSubkey, record.DecodeOutcomes)
 	return history
 }
 
 func (r *Round) recordOutcome(c *Call, k txn.Key, ratio policy.Ratio, failed bool) {
-	b, expiry := r.next[:0], int64(0)
-	for _, o := range ratio.Record(r.outcomes(k), failed, r.now) {
-		b, expiry = appendVarints(b, o.Expiry, o.Total, o.Failed), o.Expiry
-	}
-	r.put(c, k, ratioIdent, b, expiry)
+	history := ratio.Record(r.outcomes(k), failed, r.now)
+	r.put(c, k, record.RatioSubkey, record.Outcomes(history).Append(r.next[:0]), history[len(history)-1].Expiry)
 }

@@ -103,14 +103,35 @@ func (g *goldenRun) storeEveryRecord() {
 	g.apply(g.r.turn, g.r.tx.Effects())
 }
 
+// storeLedgerRecords stores each record that level 5 has added or changed.
+func (g *goldenRun) storeLedgerRecords() {
+	g.do(commandCall(CommandPolicySet, `[policy.p]
+refunds = true
+rule = [{ name = "q", by = "user", limits = "fixed:10/month", anchor = "since", keep = "9d", charge = "commit" }]`, "ops", ""))
+	g.do(commandCall(CommandCreditAdd, "p", "q", 5, "", "inv-1", "", "user=ann"))
+	g.check(12, "user=ann since=6", "check-1", "")
+	g.check(1, "user=ann since=6", "check-2", "over")
+	commit := settleCall("over", Commit, 0)
+	commit.Body.Hold.Costs = []ActualCost{{For: CostOfCall, Units: 7}}
+	g.do(commit)
+	g.do(commandCall(CommandAdjust, "p", "q", -1, "ticket-1", "", "", "user=ann"))
+	g.do(commandCall(CommandNotedOverride, "p", "q", "", "unlimited", "", "user=bob"))
+	g.check(3, "user=bob since=6", "", "")
+	g.check(4, "user=bob since=6", "", "open")
+}
+
 // The file of level 4 was written by 0.3.0. During a rolling upgrade, that release reads what this
 // one stores. Package record tests the meaning of each field in these files.
 func TestStoredRecordsAreTheGoldenOnes(t *testing.T) {
-	for _, level := range []uint8{4} {
+	for _, level := range []uint8{4, 5} {
 		g := &goldenRun{offline(0), t, level, testStart}
-		g.storeEveryRecord()
+		if level == 4 {
+			g.storeEveryRecord()
+		} else {
+			g.storeLedgerRecords()
+		}
 		got, file := g.dump(), fmt.Sprintf("../record/testdata/level%d.txt", level)
-		if *update {
+		if *update && level == fsm.ReadsEntry {
 			if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
 				t.Fatal(err)
 			}

@@ -1,14 +1,13 @@
 package engine
 
 import (
-	"encoding/binary"
-	"math"
 	"time"
 
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/store/data"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 const (
@@ -34,11 +33,13 @@ type Round struct {
 	barrier bool   // a call has administered or flushed: no later one is answered early
 
 	final  []fsm.Effect  // table-wide effects that follow those of tx and end the round
-	added  int64         // bytes of records that the table does not hold yet
 	ids    map[Owner]int // idempotency keys added by this round
 	tags   uint64        // charges tracked by this round
 	seq    int           // calls decided
 	listed int           // records decoded for List, and similar work
+
+	tallies
+	unreadable error // of a record that the present call has read
 
 	leading  bool // of a read-only round: this node leads
 	optional bool // the present writes are those of a shadow or flag rule
@@ -56,6 +57,13 @@ type Round struct {
 	next []byte // room for a decision's new state
 }
 
+// tallies counts what a round has written, where the table cannot say so yet.
+type tallies struct {
+	added                                         int64 // bytes of records
+	overrides, signals, bans, grants, adjustments int
+	unrecorded                                    int64 // units of the present call that no total could take
+}
+
 // policyState is what a round needs to decide checks.
 type policyState struct {
 	system  *txn.Txn  // reads documents, overrides and signals; the round's own, unless share is set
@@ -68,15 +76,18 @@ type policyState struct {
 	// In a local pass, the state is committed and has all decisions from before this time. Otherwise 0.
 	appliedAt int64
 
-	overrides, signals int    // added by this round
-	bans, grants       int    // likewise
-	banKey             []byte // memory for looking up bans
-	steps              []step
-	overridden         []algo.Limit // memory of the steps' overridden and anchored limits
+	banKey     []byte // memory for looking up bans
+	steps      []step
+	overridden []algo.Limit // memory of the steps' overridden and anchored limits
+
+	subkey     []byte               // memory for that of a total
+	billed     []record.BilledLimit // memory for the periods of a bill
+	refundable bool                 // the present call notes in spent what a refund needs
+	spent      []record.Spent
 }
 
 func (p *policyState) reset(tx *txn.Txn) {
-	*p = policyState{system: tx, steps: p.steps[:0], overridden: p.overridden[:0], banKey: p.banKey}
+	*p = policyState{system: tx, steps: p.steps[:0], overridden: p.overridden[:0], banKey: p.banKey, subkey: p.subkey, billed: p.billed}
 }
 
 // NewRound returns a round, which can be begun any number of times.
@@ -125,13 +136,17 @@ func (r *Round) Decide(b *Batch, c *Call) {
 	r.chooseTiming(c)
 	r.decide(c)
 	b.replied, c.timing = r.replied, r.timing
+	if r.unrecorded > 0 {
+		r.e.unrecorded.Add(uint64(r.unrecorded))
+		r.unrecorded = 0
+	}
 }
 
 // Calls is the number of calls that the round has decided.
 func (r *Round) Calls() int { return r.seq }
 
 // NeedsEntry reports whether any answer depends on an entry being committed.
-func (r *Round) NeedsEntry() bool { return r.must || r.final != nil || r.tx.Size() > 0 }
+func (r *Round) NeedsEntry() bool { return r.must || len(r.final) > 0 || r.tx.Size() > 0 }
 
 // Entry returns the round's effects as a log entry, in new memory. No entry may be in flight.
 func (r *Round) Entry() []byte {
@@ -142,7 +157,7 @@ func (r *Round) Entry() []byte {
 // begin starts a round that writes.
 func (r *Round) begin(f *fsm.FSM, turn fsm.Turn) {
 	r.tab, r.turn, r.now, r.offset = f.Table(), turn, turn.At, f.State().Offset
-	r.must, r.final, r.added, r.tags, r.seq, r.listed = false, nil, 0, 0, 0, 0
+	r.must, r.final, r.tallies, r.tags, r.seq, r.listed = false, nil, tallies{}, 0, 0, 0
 	r.timing, r.barrier = AfterCommit, false
 	clear(r.ids)
 	clear(r.holds)
@@ -153,6 +168,9 @@ func (r *Round) begin(f *fsm.FSM, turn fsm.Turn) {
 // legacy reports whether some member may not read the record formats of entry version 3.
 func (r *Round) legacy() bool { return r.turn.Version < fsm.VersionTxn }
 
+// hasLedger reports whether all members read the record formats of entry version 5.
+func (r *Round) hasLedger() bool { return r.turn.Version >= fsm.VersionLedger }
+
 // work estimates the processing that the round has done, in the units of [txn.Txn.Work].
 func (r *Round) work() int { return r.tx.Work() + 16*r.listed }
 
@@ -161,7 +179,7 @@ func (r *Round) Full() bool { return r.filled(1) }
 
 // filled reports whether the round has used the n-th part of one of its bounds.
 func (r *Round) filled(n int) bool {
-	return n*r.tx.Size() >= roundBytes || n*r.work() >= roundWork || n*r.seq >= roundMost || n*r.tx.Exposed() >= txn.MaxSize/2 || r.final != nil
+	return n*r.tx.Size() >= roundBytes || n*r.work() >= roundWork || n*r.seq >= roundMost || n*r.tx.Exposed() >= txn.MaxSize/2 || len(r.final) > 0
 }
 
 // decide answers one call, which may be part of a transaction.
@@ -176,6 +194,8 @@ func (r *Round) decide(c *Call) {
 		c.Status = NeedsUpgrade
 	default:
 		operations[c.Op].exec(r, c)
+		r.failed(c)
+		r.unreadable = nil
 	}
 }
 
@@ -187,15 +207,34 @@ func (r *Round) agreed(c *Call) {
 	}
 }
 
+// savepoint is all that a round has to restore when it discards writes.
+type savepoint struct {
+	tx    txn.Savepoint
+	final int
+	tallies
+}
+
+// savepoint opens one. End it with r.tx.Release or rollback, innermost first.
+func (r *Round) savepoint() savepoint {
+	return savepoint{tx: r.tx.Savepoint(), final: len(r.final), tallies: r.tallies}
+}
+
+func (r *Round) rollback(sp savepoint) {
+	r.tx.Rollback(sp.tx)
+	r.tallies, r.final = sp.tallies, r.final[:sp.final]
+	r.doc = nil // it may have been replaced
+}
+
 // atomically runs fn and discards its writes if it fails the call.
 func (r *Round) atomically(c *Call, fn func()) {
-	sp, added := r.tx.Savepoint(), r.added
-	if fn(); c.Status == OK {
-		r.tx.Release()
+	sp := r.savepoint()
+	fn()
+	if r.failed(c) {
+		r.rollback(sp)
+		c.changes = false
 		return
 	}
-	r.tx.Rollback(sp)
-	r.added, r.doc, c.changes = added, nil, false
+	r.tx.Release()
 }
 
 // statusOf maps the result of a write.
@@ -209,58 +248,40 @@ func statusOf(err error) Status {
 	return TryAgain // the table changed under the round: this node no longer leads
 }
 
-// Namespaces that clients cannot select. FORMAT.md describes their records.
-const (
-	holdSpace     = 32  // added to a namespace for the holds on its limits
-	policySpace   = 48  // counters of policy rules
-	eventSpace    = 250 // FLUSHALL keeps this one and the following
-	meterSpace    = 251 // totals of calendar periods
-	creditSpace   = 252
-	banSpace      = 253
-	overrideSpace = 254
-	systemSpace   = 255 // policy documents, signals and adapted limits
-)
-
-// Subkeys of the records that belong to no limit.
-var (
-	pageIdent    = []byte{240}
-	blockIdent   = []byte{241}
-	gapIdent     = []byte{242}
-	ratioIdent   = []byte{243}
-	versionIdent = []byte{244}
-	textIdent    = []byte{245}
-	levelIdent   = []byte{246}
-	profileIdent = []byte{250}
-	receiptIdent = []byte{249}
-	signalIdent  = []byte{fsm.CountedIdent, 3}
-)
-
-// holdIdent and overrideIdent are counted by the table, for each owner and each rule.
-func holdIdent(o Owner) []byte {
-	return binary.LittleEndian.AppendUint64(append(make([]byte, 0, 10), fsm.CountedIdent, 1), uint64(o))
-}
-
-func overrideIdent(scopeHash uint64) []byte {
-	return binary.LittleEndian.AppendUint64(append(make([]byte, 0, 10), fsm.CountedIdent, 2), scopeHash)
-}
-
 // forever is the expiry of a record that does not expire.
-const forever = math.MaxInt64
+const forever = record.Forever
 
-// getNumbers reads a record of varints. The numbers are 0 if it is absent.
-func getNumbers(tx *txn.Txn, k txn.Key, ident []byte, into ...*int64) bool {
-	b, _, ok := tx.Get(k, ident)
-	r := frameReader{b: b}
-	for _, n := range into {
-		*n = r.varint()
+// load reads a record. Its value is zero if it is absent, and then the expiry is 0. Slices in the
+// value are valid until the transaction is used again.
+func load[T any](r *Round, tx *txn.Txn, k txn.Key, subkey []byte, decode func([]byte) (T, error)) (v T, expiry int64) {
+	b, expiry, found := tx.Get(k, subkey)
+	if !found {
+		return v, 0
 	}
-	return ok
+	v, err := decode(b)
+	r.decoded(err)
+	return v, expiry
+}
+
+// decoded takes the error of a decoder. It fails the present call before that can write again.
+func (r *Round) decoded(err error) {
+	if err != nil {
+		r.unreadable = err
+	}
+}
+
+// failed reports whether the call has failed, or has met a record that cannot be decoded.
+func (r *Round) failed(c *Call) bool {
+	if r.unreadable != nil && c.Status == OK {
+		c.fail(Unsupported, "ERR "+r.unreadable.Error()+"; nothing was changed. Run the same limitd release on all members")
+	}
+	return c.Status != OK
 }
 
 // put writes a record within the bounds on memory and disk. It does nothing if c has
 // failed, and fails c if it cannot write.
 func (r *Round) put(c *Call, k txn.Key, ident, value []byte, expiry int64) {
-	if c.Status != OK {
+	if r.failed(c) {
 		return
 	}
 	size := 0
@@ -271,6 +292,26 @@ func (r *Round) put(c *Call, k txn.Key, ident, value []byte, expiry int64) {
 	}
 	if c.Status = r.room(c, k, grown, isNew); c.Status == OK {
 		c.Status, c.changes = statusOf(r.tx.Put(k, ident, value, expiry)), true
+	}
+}
+
+// putUnbounded is put without the bounds. It is for a small record that exists, or that belongs to
+// one that does: refusing it would stop counting for a caller who is already known.
+func (r *Round) putUnbounded(c *Call, k txn.Key, ident, value []byte, expiry int64) {
+	if !r.failed(c) {
+		c.Status, c.changes = statusOf(r.tx.Put(k, ident, value, expiry)), true
+	}
+}
+
+// putBeside is put, without the bounds if the key already has a record.
+func (r *Round) putBeside(c *Call, k txn.Key, ident, value []byte, expiry int64) {
+	if r.failed(c) {
+		return
+	}
+	r.put(c, k, ident, value, expiry)
+	if c.Status == OOM && r.records(k) > 0 {
+		c.fail(OK, "")
+		r.putUnbounded(c, k, ident, value, expiry)
 	}
 }
 

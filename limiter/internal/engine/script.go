@@ -11,6 +11,7 @@ import (
 	"limitd/internal/store/data"
 	"limitd/internal/store/script"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
 
@@ -123,11 +124,10 @@ func (r *Round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
 		steps = quickSteps
 	}
 	s.host.r, s.host.outer, s.host.readOnly = r, c, p.ReadOnly || c.command().readOnly
-	sp, added := r.tx.Savepoint(), r.added
+	sp := r.savepoint()
 	result := s.vm.Run(p.Program, keys, args, &s.host, steps)
 	if result.Failed && !mutant.On("script-not-rolled-back") {
-		r.tx.Rollback(sp)
-		r.added = added
+		r.rollback(sp)
 	} else {
 		r.tx.Release()
 	}
@@ -152,30 +152,30 @@ type scriptCache struct {
 }
 
 var (
-	loadedScripts    = scriptCache{[]byte{247}, 1000}
-	evaluatedScripts = scriptCache{[]byte{248}, 500}
+	loadedScripts    = scriptCache{record.LoadedScriptSubkey, 1000}
+	evaluatedScripts = scriptCache{record.EvaluatedScriptSubkey, 500}
 )
 
 const shaLength = 40
 
 // hasScript reports whether either cache has a script.
 func (r *Round) hasScript(sha []byte) (found bool) {
-	r.tx.Range(r.tx.Key(systemSpace, sha), func(ident []byte, _ txn.Value) {
+	r.tx.Range(r.tx.Key(record.SystemSpace, sha), func(ident []byte, _ txn.Value) {
 		found = found || ident[0] == loadedScripts.ident[0] || ident[0] == evaluatedScripts.ident[0]
 	})
 	return found && len(sha) == shaLength
 }
 
 func (r *Round) scriptSource(sha []byte) []byte {
-	source, _, ok := r.tx.Get(r.tx.Key(systemSpace, sha), loadedScripts.ident)
+	source, _, ok := r.tx.Get(r.tx.Key(record.SystemSpace, sha), loadedScripts.ident)
 	if !ok {
-		source, _, _ = r.tx.Get(r.tx.Key(systemSpace, sha), evaluatedScripts.ident)
+		source, _, _ = r.tx.Get(r.tx.Key(record.SystemSpace, sha), evaluatedScripts.ident)
 	}
 	return source
 }
 
 func (r *Round) cacheScript(c *Call, cache scriptCache, sha, source []byte) {
-	k, list := r.tx.Key(systemSpace, sha), r.tx.Key(systemSpace, nil)
+	k, list := r.tx.Key(record.SystemSpace, sha), r.tx.Key(record.SystemSpace, nil)
 	if _, _, ok := r.tx.Get(k, cache.ident); ok {
 		return
 	}
@@ -185,7 +185,7 @@ func (r *Round) cacheScript(c *Call, cache scriptCache, sha, source []byte) {
 	evicted := 0
 	if all, _, _ := r.tx.Get(list, cache.ident); len(all) >= cache.most*shaLength {
 		evicted = shaLength
-		r.remove(c, r.tx.Key(systemSpace, all[:shaLength]), cache.ident)
+		r.remove(c, r.tx.Key(record.SystemSpace, all[:shaLength]), cache.ident)
 	}
 	if r.put(c, k, cache.ident, source, forever); c.Status == OK {
 		c.Status = statusOf(r.tx.Splice(list, cache.ident, evicted, 0, sha, forever))
@@ -210,11 +210,11 @@ func (r *Round) scriptsExist(_ *Call, args [][]byte) Reply {
 }
 
 func (r *Round) flushScripts(c *Call, _ [][]byte) Reply {
-	list := r.tx.Key(systemSpace, nil)
+	list := r.tx.Key(record.SystemSpace, nil)
 	for _, cache := range []scriptCache{loadedScripts, evaluatedScripts} {
 		all, _, _ := r.tx.Get(list, cache.ident)
 		for sha := range slices.Chunk(slices.Clone(all), shaLength) {
-			r.remove(c, r.tx.Key(systemSpace, sha), cache.ident)
+			r.remove(c, r.tx.Key(record.SystemSpace, sha), cache.ident)
 		}
 		r.remove(c, list, cache.ident)
 	}

@@ -6,6 +6,7 @@ import (
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
 
@@ -89,6 +90,10 @@ func (r *Round) identOf(k txn.Key, l *algo.Limit) []byte {
 
 // view calls fn with the state of a limit's record, in place.
 func (r *Round) view(k txn.Key, l *algo.Limit, fn func(algo.State)) {
+	if k.NS == record.PolicySpace && l.Cyclic() {
+		r.viewCycle(k, l, fn)
+		return
+	}
 	r.tx.View(k, r.identOf(k, l), func(v txn.Value) { fn(algo.State{Head: v.Head, Tail: v.Tail}) })
 }
 
@@ -103,7 +108,7 @@ func (r *Round) peek(k txn.Key, l *algo.Limit, cost int64) (v algo.Verdict) {
 			l.Apply(&left, &algo.Effect{}, s, &q, r.next)
 			v.Remaining, v.ResetAfter = left.Remaining, left.ResetAfter
 		}
-		if held.units > 0 {
+		if held.Units > 0 {
 			r.withHolds(&v, l, s, cost, held)
 		}
 	})
@@ -114,7 +119,7 @@ func (r *Round) peek(k txn.Key, l *algo.Limit, cost int64) (v algo.Verdict) {
 // result cannot be stored, it fails c. A non-zero tag tracks the charge for a refund. left
 // is what remains when holds are not counted.
 func (r *Round) charge(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64, force bool, v *algo.Verdict) (_ algo.Receipt, left int64) {
-	held := r.held(k, l.HeldIdent()).units
+	held := r.held(k, l.HeldIdent()).Units
 	if held > 0 && cost > 0 && !force {
 		if *v = r.peek(k, l, cost); !v.Allowed {
 			return algo.Receipt{}, v.Remaining
@@ -144,7 +149,7 @@ func (r *Round) apply(c *Call, k txn.Key, l *algo.Limit, cost int64, tag uint64,
 	} else if cost > 0 && e.Op != algo.None {
 		c.Status = r.room(c, k, growth(l, &e, size), size == 0)
 	}
-	if e.Op != algo.None && c.Status == OK {
+	if e.Op != algo.None && !r.failed(c) {
 		ident := r.identOf(k, l)
 		c.Status = r.store(k, ident, &e, size)
 		if c.changes = c.Status == OK; c.changes {
@@ -230,7 +235,7 @@ func (r *Round) takeParts(c *Call, parts []Part) {
 				r.charge(c, p.key(c.NS), &p.Limit, p.Cost, 0, c.Force, &p.Verdict)
 			case !ch.paid(i):
 				receipt, _ := r.charge(c, p.key(c.NS), &p.Limit, p.Cost, r.newTag(), c.Force, &p.Verdict)
-				ch.parts[i] = charged{place: ch.parts[i].place, cost: p.Cost, receipt: receipt, verdict: p.Verdict}
+				ch.Parts[i] = record.Charged{Place: ch.Parts[i].Place, Cost: p.Cost, Receipt: receipt, Verdict: p.Verdict}
 			}
 		}
 		if ch != nil && c.changes && c.Status == OK {
@@ -245,7 +250,7 @@ func (r *Round) peekParts(ns uint8, parts []Part, ch *charge) bool {
 	allowed := true
 	for i := range parts {
 		if p := &parts[i]; ch != nil && ch.paid(i) {
-			p.Verdict = ch.parts[i].verdict
+			p.Verdict = ch.Parts[i].Verdict
 		} else {
 			p.Verdict = r.peek(p.key(ns), &p.Limit, p.Cost)
 			allowed = allowed && p.Verdict.Allowed

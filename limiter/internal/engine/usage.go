@@ -2,14 +2,14 @@ package engine
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"limitd/algo"
 	"limitd/internal/policy"
-	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // Listings read this node's applied state in pages, outside rounds.
@@ -76,8 +76,14 @@ const (
 	stateCredited  = "credited" // only in a query: the rows with credits left
 )
 
-// creditPhase marks the cursors of the second part of a listing: the keys that have only credits.
-const creditPhase = 1 << 40
+// phase is added to a cursor for each namespace that a listing has finished. In a listing of totals,
+// which has one namespace, it says that an earlier page has found some.
+const phase = 1 << 40
+
+// currentSpaces are the namespaces in which a key of the present period can have records.
+var currentSpaces = [...]uint8{record.PolicySpace, record.CreditSpace, record.TotalSpace}
+
+var errNoKeep = errors.New(`closed periods are retained only for a rule with keep, such as keep = "400d"`)
 
 func (q *UsageQuery) current() bool { return q.Period == "" || q.Period == "current" }
 
@@ -96,15 +102,13 @@ func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 		return nil, errors.New("the share must be a percentage from 0 to 1000")
 	case q.Count < 0 || q.Count > MaxUsagePage:
 		return nil, fmt.Errorf("the count must be 1 to %d", MaxUsagePage)
-	case q.Cursor >= 2*creditPhase:
+	case q.Cursor >= uint64(len(currentSpaces))*phase:
 		return nil, errors.New("the cursor is not from this listing")
 	case q.current():
 	case q.Period != "previous" && notDate != nil:
 		return nil, errors.New("the period must be current, previous, or a date like 2027-01-31")
 	case q.State == stateBlocked || q.State == stateCredited:
 		return nil, errors.New("blocks and credits are listed only for the current period")
-	case !slices.ContainsFunc(rules, func(r *policy.Rule) bool { return r.Keep > 0 }):
-		return nil, errors.New(`closed periods are retained only for a rule with keep, such as keep = "400d"`)
 	}
 	return rules, policy.CheckAttrs(q.Attrs)
 }
@@ -123,163 +127,120 @@ func (u *Usage) exhausted() bool {
 	return u.Capacity >= 0 && u.Limit != "" && max(0, u.Capacity-(u.Used-u.CreditsUsed))+u.Credits <= u.Held
 }
 
+// listing collects a page of usage.
+type listing struct {
+	*Round
+	q      *UsageQuery
+	policy *policy.Policy
+	rules  []*policy.Rule
+	keeps  bool // one of the rules has keep
+	found  bool // one of them has a total
+	rows   []Usage
+}
+
 // Usage returns a page of a policy's usage, and the next cursor, as Scan does.
 func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage, next uint64, err error) {
 	rules, err := q.check(p)
 	if err != nil {
 		return nil, 0, err
 	}
-	r := e.reader(now)
-	add := func(rule *policy.Rule, key []byte) {
-		var all []Usage
-		if q.current() {
-			all = r.currentUsage(rule, key)
-		} else {
-			all = r.closedUsage(key, q.Period)
-		}
-		if q.State == stateCredited && !slices.ContainsFunc(all, func(u Usage) bool { return u.Credits > 0 }) {
-			idle := balance{grants: r.grantsOf(key)} // no limit in force takes them
-			all = []Usage{{Credits: idle.credits(r.now), State: stateOK}}
-		}
-		for _, u := range all {
-			if u.exhausted() && u.State == stateOK {
-				u.State = stateExhausted
-			}
-			if q.selects(&u) {
-				u.Policy, u.Rule, u.Key = p.Name, rule.Name, policy.FormatKey(key)
-				rows = append(rows, u)
-			}
+	l := listing{Round: e.reader(now), q: &q, policy: p, rules: rules, found: q.Cursor >= phase}
+	l.keeps = slices.ContainsFunc(rules, func(r *policy.Rule) bool { return r.Keep > 0 })
+	switch count := cmp.Or(q.Count, pageKeys); {
+	case q.Attrs != nil:
+		err = l.ofCaller()
+	case q.current():
+		next = l.ofPresent(count)
+	default:
+		next = l.scan(record.TotalSpace, q.Cursor%phase, count, l.visit)
+		if next != 0 && l.found && !l.keeps {
+			next += phase
 		}
 	}
-	if q.Attrs != nil {
-		for _, rule := range rules {
-			if key, keyErr := p.KeyOf(rule, q.Attrs); keyErr == nil {
-				add(rule, key)
-			} else if q.Rule != "" {
+	if !q.current() && next == 0 && !l.keeps && !l.found { // totals outlast the removal of keep
+		err = cmp.Or(err, errNoKeep)
+	}
+	return l.rows, next, cmp.Or(err, l.unreadable)
+}
+
+func (l *listing) ofCaller() (err error) {
+	for _, rule := range l.rules {
+		key, keyErr := l.policy.KeyOf(rule, l.q.Attrs)
+		if keyErr != nil {
+			if l.q.Rule != "" {
 				err = keyErr
 			}
+			continue
 		}
-		return rows, 0, err
-	}
-	visit := func(key []byte) {
-		scope := policy.ScopeOf(key)
-		i := slices.IndexFunc(rules, func(r *policy.Rule) bool { return bytes.Equal(scope, r.Scope) || bytes.Equal(scope, r.OwnScope) })
-		if i >= 0 && (!q.current() || rules[i].Fits(key)) {
-			add(rules[i], key)
+		l.add(rule, key)
+		if own := ownKey(rule, key); !l.q.current() && rule.Budget != "" { // 0.3.0 kept the totals of a trial apart
+			l.add(rule, own)
 		}
 	}
-	count := q.Count
-	if count == 0 {
-		count = pageKeys
+	return err
+}
+
+// ofPresent lists each key from the last of currentSpaces that it is certain to be found in: its
+// credits, else its counters, else its totals.
+func (l *listing) ofPresent(count int) (next uint64) {
+	first, last := l.q.Cursor/phase, uint64(1+oneIf(l.keeps))
+	if l.q.State == stateCredited {
+		first, last = 1, 1
 	}
-	switch {
-	case !q.current():
-		next = r.scan(meterSpace, q.Cursor, count, visit)
-	case q.Cursor < creditPhase && q.State != stateCredited:
-		next = r.scan(policySpace, q.Cursor, count, func(key []byte) {
-			if r.records(r.tx.Key(creditSpace, key)) == 0 {
-				visit(key)
+	for i := first; i <= last; i++ {
+		ns, cursor := currentSpaces[i], max(l.q.Cursor, i*phase)-i*phase
+		next = l.scan(ns, cursor, count, func(key []byte) {
+			has := func(ns uint8) bool { return l.records(l.tx.Key(ns, key)) > 0 }
+			if ns == record.CreditSpace || !has(record.CreditSpace) && (ns == record.PolicySpace || !has(record.PolicySpace)) {
+				l.visit(key)
 			}
 		})
 		if next != 0 {
-			break
-		}
-		fallthrough
-	default:
-		if next = r.scan(creditSpace, max(q.Cursor, creditPhase)-creditPhase, count, visit); next != 0 {
-			next += creditPhase
+			return next + i*phase
 		}
 	}
-	return rows, next, nil
+	return 0
 }
 
-func optionalDate(ns int64) *time.Time { return new(dateOf(ns)) }
-
-// currentUsage returns the rows of a key that say something.
-func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
-	s := &step{Step: &policy.Step{Rule: rule, Key: key, Mode: rule.Mode}}
-	if rule.Profiled() {
-		s.Profile = r.profile(r.tx.Key(policySpace, key))
+func (l *listing) visit(key []byte) {
+	scope := policy.ScopeOf(key)
+	i := slices.IndexFunc(l.rules, func(r *policy.Rule) bool { return bytes.Equal(scope, r.Scope) || bytes.Equal(scope, r.OwnScope) })
+	if i < 0 {
+		return
 	}
-	if !bytes.HasPrefix(key, rule.Scope) { // outside the rollout of a budget
-		s.Mode = policy.Shadow
-	}
-	s.Limits, r.overridden = rule.LimitsOf(s.Tier), r.overridden[:0]
-	if r.resolve(s); s.banned { // what it has used is under the limits that the override hides
-		s.limits = s.Limits
-		if rule.Anchor != "" {
-			r.anchor(s)
-		}
-		r.openAccount(&s.account, rule, s.limits, true)
-	}
-	base := Usage{State: stateOK}
-	if until := r.penalty(s.key, blockIdent).Until; s.banned && s.overrideUntil == forever {
-		base.State = stateBlocked
-	} else if until = max(until*int64(oneIf(rule.Block != nil)), s.overrideUntil*int64(oneIf(s.banned))); until > r.now {
-		base.State, base.BlockedUntil = stateBlocked, optionalDate(until+r.offset)
-	}
-	for i := range s.limits {
-		l, u := &s.limits[i], base
-		u.Limit, u.Capacity, u.Held = l.String(), l.Burst, r.held(s.key, l.HeldIdent()).units
-		if l.Algorithm == algo.Fixed {
-			p, b := r.period(s.key, l), r.balance(&s.account, l)
-			u.Used, u.Credits, u.CreditsUsed = p.Used+b.spent(), b.credits(r.now), b.spent()
-			u.PeriodStart, u.PeriodEnd = optionalDate(p.Start), optionalDate(p.End)
-		} else {
-			r.view(s.key, l, func(state algo.State) { u.Used = l.Refundable(state, r.now, r.offset) })
-		}
-		if u.unlimitedIf(l); u.Used+u.Held+u.Credits > 0 || u.State == stateBlocked {
-			rows = append(rows, u)
+	rule := l.rules[i]
+	if l.q.current() {
+		shared := budgetKey(rule, key)
+		listedWithTotals := rule.Keep > 0 && !bytes.Equal(shared, key) && l.records(l.tx.Key(record.TotalSpace, shared)) > 0
+		if listedWithTotals || !rule.Fits(key) {
+			return
 		}
 	}
-	if rows == nil && base.State == stateBlocked {
-		return []Usage{base}
-	}
-	return rows
+	l.add(rule, key)
 }
 
-func (u *Usage) unlimitedIf(l *algo.Limit) {
-	if onlyCounts(l) {
-		u.Limit, u.Capacity = unlimitedText+"/"+l.Period(), Unlimited
+func (l *listing) add(rule *policy.Rule, key []byte) {
+	var all []Usage
+	if l.q.current() {
+		all = l.currentUsage(rule, key)
+	} else {
+		all = l.closedUsage(rule, key)
+	}
+	if l.q.State == stateCredited && !slices.ContainsFunc(all, func(u Usage) bool { return u.Credits > 0 }) {
+		idle := balance{grants: l.grantsOf(key)} // no limit in force takes them
+		all = []Usage{{Credits: idle.credits(l.now), State: stateOK}}
+	}
+	for _, u := range all {
+		u.complete(rule, key)
+		if l.q.selects(&u) {
+			l.rows = append(l.rows, u)
+		}
 	}
 }
 
-// closedUsage returns the recorded totals of a key for the previous period, or that of a date.
-func (r *Round) closedUsage(key []byte, period string) (rows []Usage) {
-	var totals []total
-	r.tx.Range(r.tx.Key(meterSpace, key), func(_ []byte, v txn.Value) { totals = append(totals, readTotal(v.Head)) })
-	slices.SortFunc(totals, func(a, b total) int { return int(min(1, max(-1, a.start-b.start))) })
-	for _, t := range totals {
-		l, err := r.e.limits.Parse([]byte(t.limit))
-		if err != nil || !r.isPeriod(&l, t, totals, period) {
-			continue
-		}
-		u := Usage{
-			Limit: t.limit, Capacity: l.Burst, Used: t.units, CreditsUsed: t.credits,
-			PeriodStart: optionalDate(t.start), PeriodEnd: optionalDate(t.end), State: stateOK,
-		}
-		u.unlimitedIf(&l)
-		rows = append(rows, u)
+func (u *Usage) complete(rule *policy.Rule, key []byte) {
+	u.Policy, u.Rule, u.Key = rule.Policy, rule.Name, policy.FormatKey(key)
+	if u.exhausted() && u.State == stateOK {
+		u.State = stateExhausted
 	}
-	return rows
-}
-
-// isPeriod reports whether t is the total of the previous period, or of the one in which a day ends.
-func (r *Round) isPeriod(l *algo.Limit, t total, all []total, period string) bool {
-	date := r.now + r.offset
-	if period != "previous" {
-		id, _ := algo.ReadIdent(l.Ident())
-		zone, err := algo.LoadZone(id.Zone)
-		if err != nil {
-			return false
-		}
-		day, _ := time.ParseInLocation(time.DateOnly, period, zone)
-		last := day.AddDate(0, 0, 1).Add(-time.Nanosecond)
-		return !last.Before(time.Unix(0, t.start)) && last.Before(time.Unix(0, t.end))
-	}
-	start, _, _ := l.CalendarWindow(date)
-	if i := slices.IndexFunc(all, func(next total) bool { return next.start == t.end && l.Cyclic() }); i >= 0 {
-		return t.end <= date && date < all[i].end // the billing day may have changed
-	}
-	return t.end <= date && start <= t.end
 }

@@ -106,10 +106,11 @@ type Spent struct {
 	Counters []Counted
 
 	Grants       []Paid
-	CreditPeriod int64  // the date on which the period of the limit that credits add to ends
-	ExcessEpoch  uint64 // of the key's [Excess] at the time
-	ExcessIndex  int64  // how many calls that listed before this one
-	Overran      bool   // this one is the next
+	CreditPeriod int64      // the date on which the period of Credited ends; 0: the key had no credits
+	Credited     algo.Limit // the limit that they add to
+	ExcessEpoch  uint64     // of the key's [Excess] at the time
+	ExcessIndex  int64      // how many calls that listed before this one
+	Overran      bool       // this one is the next
 
 	TotalKey []byte
 	Totals   []Period
@@ -152,7 +153,10 @@ func (s *Spent) append(dst []byte) []byte {
 	for _, g := range s.Grants {
 		dst = appendVarints(appendBytes(dst, g.ID), g.Units)
 	}
-	dst = appendBools(appendVarints(dst, s.CreditPeriod, int64(s.ExcessEpoch), s.ExcessIndex), s.Overran)
+	dst = appendVarints(dst, s.CreditPeriod)
+	if s.CreditPeriod != 0 {
+		dst = appendBools(appendVarints(appendUint64(appendBytes(dst, s.Credited.String()), s.ExcessEpoch), s.ExcessIndex), s.Overran)
+	}
 	dst = appendCount(appendBytes(dst, s.TotalKey), len(s.Totals))
 	for _, p := range s.Totals {
 		dst = appendBytes(appendVarints(dst, p.End), p.Limit)
@@ -191,7 +195,10 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 	for range in.count() {
 		s.Grants = append(s.Grants, Paid{ID: in.string(), Units: in.varint()})
 	}
-	s.CreditPeriod, s.ExcessEpoch, s.ExcessIndex, s.Overran = in.varint(), uint64(in.varint()), in.varint(), in.bool()
+	s.CreditPeriod = in.varint()
+	if s.CreditPeriod != 0 {
+		s.Credited, s.ExcessEpoch, s.ExcessIndex, s.Overran = in.limit(parse), in.uint64(), in.varint(), in.bool()
+	}
 	s.TotalKey = in.bytes()
 	for range in.count() {
 		s.Totals = append(s.Totals, Period{Kind: OfTotal, End: in.varint(), Limit: in.bytes()})

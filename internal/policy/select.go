@@ -1,0 +1,125 @@
+package policy
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// BudgetPrefix, followed by the name of a budget, stands in for a policy in a [Selection].
+const BudgetPrefix = "@"
+
+// Selection is a set of keys: those of a policy or a rule, which need not exist any more, or the part
+// of them that has some values.
+type Selection struct {
+	Budgets []string // whose keys it includes
+	Caller  string   // the values as a printed key, or ""
+
+	prefixes [][]byte
+	values   []wanted
+}
+
+// wanted is an attribute of a selected key. It has the value as the policy reads it now, or as it was printed.
+type wanted struct {
+	name               string
+	canonical, printed string
+}
+
+// Select returns the keys of a policy, or of one of its rules, that have all the attributes. They may
+// be a printed key. The errors repeat no argument, which may be a misplaced secret.
+func (d *Document) Select(name, rule string, attrs []Attr) (*Selection, error) {
+	budget, isBudget := strings.CutPrefix(name, BudgetPrefix)
+	s, p := &Selection{Budgets: []string{}}, d.Policies[name]
+	switch {
+	case !ValidName(budget) || rule != "" && !ValidName(rule):
+		return nil, errors.New("that is not the name of a policy, a rule or a budget; " + NameRule)
+	case isBudget && rule != "":
+		return nil, errors.New("a budget has no rules; give only its name and attributes")
+	case isBudget:
+		s.Budgets = append(s.Budgets, budget)
+		if rules := d.Budgets[budget]; rules != nil {
+			p = d.Policies[rules[0].Policy]
+		}
+	case rule == "":
+		s.prefixes = append(s.prefixes, appendField(nil, []byte(name)))
+	default:
+		s.prefixes = append(s.prefixes, scope(name, rule))
+	}
+	for i := 0; p != nil && !isBudget && i < len(p.Rules); i++ {
+		if r := p.Rules[i]; r.Budget != "" && (rule == "" || r.Name == rule) && !slices.Contains(s.Budgets, r.Budget) {
+			s.Budgets = append(s.Budgets, r.Budget)
+		}
+	}
+	for _, budget := range s.Budgets {
+		s.prefixes = append(s.prefixes, scope("", budget))
+	}
+	if err := s.read(p, attrs); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// read adds the values that keys must have. p may be nil.
+func (s *Selection) read(p *Policy, args []Attr) error {
+	var attrs []Attr
+	for _, a := range args {
+		if parts := SplitKey(string(a.Name) + "=" + string(a.Value)); len(parts) > 1 {
+			attrs = append(attrs, parts...)
+		} else {
+			attrs = append(attrs, a)
+		}
+	}
+	printed := scope("", "")
+	for _, a := range attrs {
+		literal := value{text: Unquote(string(a.Value))}
+		literal.short = len(literal.text) == maxField+1 && shortenedEnd.Match(literal.text)
+		v := literal
+		if p != nil && p.TypeOf(string(a.Name)) != "" {
+			var err error
+			if v, err = p.attrs[p.index[string(a.Name)]].readPrinted(new([]byte), a.Value); err != nil {
+				return fmt.Errorf("attribute %s: %w", a.Name, err)
+			}
+		}
+		s.values = append(s.values, wanted{name: string(a.Name), canonical: string(v.appendField(nil)[1:]), printed: string(literal.appendField(nil)[1:])})
+		printed = v.appendField(appendField(printed, a.Name))
+	}
+	if attrs != nil {
+		s.Caller = FormatKey(printed)
+	}
+	return nil
+}
+
+// Selects reports whether a key is in the set.
+func (s *Selection) Selects(key []byte) bool {
+	if !slices.ContainsFunc(s.prefixes, func(prefix []byte) bool { return bytes.HasPrefix(key, prefix) }) {
+		return false
+	}
+	if s.values == nil {
+		return true
+	}
+	fields := keyFields(key)
+	return !slices.ContainsFunc(s.values, func(w wanted) bool {
+		for i := 2; i+1 < len(fields); i += 2 {
+			if fields[i] == w.name && (fields[i+1] == w.canonical || fields[i+1] == w.printed) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+// SharingAny returns a policy's name, and those of all policies that share a budget with its rule,
+// or with any of its rules if rule is empty.
+func (d *Document) SharingAny(policy, rule string) []string {
+	names := []string{policy}
+	if s, err := d.Select(policy, rule, nil); err == nil {
+		for _, budget := range s.Budgets {
+			for _, other := range d.Budgets[budget] {
+				names = append(names, other.Policy)
+			}
+		}
+	}
+	return names
+}

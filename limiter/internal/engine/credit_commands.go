@@ -1,0 +1,156 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"limitd/internal/policy"
+	"limitd/internal/syntax"
+	"limitd/limiter/internal/record"
+)
+
+// Names of the [Command] operations on credits. Their first arguments are a policy and a rule, and
+// their last are attributes.
+const (
+	CommandCreditAdd    = "credit.add"    // units, ttl or "", ID or "", note: a Grant, as JSON
+	CommandCreditRevoke = "credit.revoke" // ID, note: the units taken back
+	CommandCreditList   = "credit.list"   // []Credit, as JSON
+)
+
+// Credit is a grant as it is listed.
+type Credit struct {
+	ID          string    `json:"id"`
+	Key         string    `json:"key"`
+	Units       int64     `json:"units"`
+	Remaining   int64     `json:"remaining"`
+	ExpiresInMS int64     `json:"expires_in_ms"` // -1: never
+	Time        time.Time `json:"time"`
+	User        string    `json:"user"`
+	Note        string    `json:"note"`
+}
+
+// Grant is the answer to adding credits.
+type Grant struct {
+	Credit
+	Granted bool   `json:"granted"` // false: the ID has granted them before
+	Warning string `json:"warning"` // a sentence on why they may have no effect
+}
+
+// onKey makes a command whose arguments are a policy, a rule, n further ones, and the attributes of a key.
+func onKey(n int, run func(r *Round, c *Call, rule *policy.Rule, key []byte, args [][]byte) (Reply, error)) func(*Round, *Call, [][]byte) Reply {
+	return onPolicy(1+n, func(r *Round, c *Call, p *policy.Policy, args [][]byte, attrs []policy.Attr) (Reply, error) {
+		rule, err := p.Rule(string(args[0]))
+		if err != nil {
+			return Reply{}, err
+		}
+		key, err := p.KeyOf(rule, attrs)
+		if err != nil {
+			return Reply{}, err
+		}
+		return run(r, c, rule, key, args[1:])
+	})
+}
+
+// caution is [policy.Document.Caution] for a command from onKey, whose attributes follow args.
+func (r *Round) caution(c *Call, rule *policy.Rule, args [][]byte) string {
+	attrs, _ := attrsOf(c.Body.Args[3+len(args):])
+	return r.document().Caution(rule, attrs)
+}
+
+func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte) (Reply, error) {
+	g, err := r.readGrant(c, args)
+	if err != nil {
+		return Reply{}, err
+	}
+	grants := r.grantsOf(key)
+	if used, expiry := load(r, &r.tx, r.creditIDKey(key, g.id), record.GrantIDSubkey, record.DecodeUsedID); expiry != 0 {
+		if used.Digest != digestOfUse(key, g.Units) {
+			c.fail(IDTaken, "ERR this ID has granted other units, or to another key; nothing was granted")
+		}
+		g.Left, g.Until = 0, r.now
+		if i := slices.IndexFunc(grants, g.sameID); i >= 0 {
+			g = grants[i]
+		}
+		repeat := Grant{Credit: r.describeGrant(key, &g)}
+		if used.Revoked {
+			repeat.Warning = "the grant with this ID was revoked; to grant again, use a new ID"
+		}
+		return jsonReply(repeat), nil
+	}
+	switch {
+	case !rule.TakesCredits():
+		return Reply{}, fmt.Errorf("credits add to one fixed limit, and rule %s has none or several", rule.Name)
+	case len(grants) >= MaxGrantsOfKey:
+		return Reply{}, fmt.Errorf("this key already has %d grants; revoke some, or grant more units at a time", MaxGrantsOfKey)
+	case (r.tab.Len(record.CreditSpace)+1)/2+r.grants >= MaxGrants:
+		return Reply{}, fmt.Errorf("there are already %d grants; revoke some, or let them expire", MaxGrants)
+	}
+	r.grants++
+	r.putGrant(c, key, &g, 0)
+	r.extendProfile(c, rule, key, 0)
+	r.emit(c, Event{Type: EventCredit, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: string(g.Note), Value: g.Units,
+		Detail: fmt.Sprintf("%d units, ID %s%s", g.Units, policy.Quote([]byte(g.id)), r.lasting(g.Until))})
+	warning := r.caution(c, rule, args)
+	if why := r.document().Ineffective(rule, key, false); why != "" {
+		warning = "the credits have no effect while " + why
+	}
+	return jsonReply(Grant{r.describeGrant(key, &g), true, warning}), nil
+}
+
+func (g grant) sameID(other grant) bool { return g.id == other.id }
+
+func (r *Round) readGrant(c *Call, args [][]byte) (g grant, err error) {
+	g = grant{id: string(args[2]), Grant: record.Grant{At: r.now, User: []byte(c.Body.Actor), Note: args[3]}}
+	if g.Units, _ = strconv.ParseInt(string(args[0]), 10, 64); g.Units < 1 || g.Units > MaxCreditUnits {
+		return g, errors.New("the units must be a whole number from 1 to 2^50")
+	}
+	if g.Left = g.Units; g.id == "" {
+		g.id = fmt.Sprintf("%016x", r.newTag())
+	}
+	g.Until, err = r.expiryOf(args[1])
+	return g, cmp.Or(checkUsedID(g.id), err, CheckNote(string(g.Note)))
+}
+
+// checkUsedID validates the ID of a grant or an adjustment.
+func checkUsedID(id string) error {
+	if len(id) > syntax.MaxID || policy.Quote([]byte(id)) != id {
+		return fmt.Errorf("an ID has at most %d bytes of printable text, without spaces or quotes", syntax.MaxID)
+	}
+	return nil
+}
+
+func (r *Round) revokeCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte) (Reply, error) {
+	if err := CheckNote(string(args[1])); err != nil {
+		return Reply{}, err
+	}
+	reply := Reply{Type: ReplyInt}
+	for _, g := range r.grantsOf(key) {
+		if g.id == string(args[0]) && g.Until > r.now {
+			reply.Int, g.Left, g.Until, g.revoked = g.Left, 0, r.now, true
+			r.putGrant(c, key, &g, 0)
+			r.extendProfile(c, rule, key, 0)
+			r.emit(c, Event{Type: EventCreditRevoke, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: string(args[1]),
+				Value: reply.Int, Detail: fmt.Sprintf("%d units, ID %s", reply.Int, g.id)})
+		}
+	}
+	return reply, nil
+}
+
+func (r *Round) listCredits(_ *Call, _ *policy.Rule, key []byte, _ [][]byte) (Reply, error) {
+	list := []Credit{}
+	for _, g := range r.grantsOf(key) {
+		list = append(list, r.describeGrant(key, &g))
+	}
+	return jsonReply(list), nil
+}
+
+func (r *Round) describeGrant(key []byte, g *grant) Credit {
+	return Credit{
+		ID: g.id, Key: policy.FormatKey(key), Units: g.Units, Remaining: usable(&g.Grant, r.now),
+		ExpiresInMS: r.millisUntil(g.Until), Time: r.date(g.At), User: string(g.User), Note: string(g.Note),
+	}
+}

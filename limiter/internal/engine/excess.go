@@ -1,0 +1,115 @@
+package engine
+
+import (
+	"slices"
+
+	"limitd/algo"
+	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
+)
+
+// A forced cost or a commit can go past both the allowance and the credits. Had an earlier call not
+// been made, its credits would have paid for that excess. So a refund hands them on to the later
+// calls, which get them back when they are refunded in turn.
+
+// maxOverruns bounds a [record.Excess]. Further calls share one more entry.
+const maxOverruns = 64
+
+// noteExcess records where a charge of the limit that credits add to stands among the key's overruns,
+// and adds it to them if some of its units are over.
+func (r *Round) noteExcess(c *Call, a *account, b *balance, over int64, mark algo.Mark) {
+	if !r.document().Refunds || !r.hasLedger() {
+		return
+	}
+	x, _ := load(r, &r.tx, a.key, record.ExcessSubkey, record.DecodeExcess)
+	index := min(len(x.Calls), maxOverruns)
+	if over > 0 && b.spent() > 0 {
+		if x.Epoch == 0 {
+			x.Epoch = r.newTag()
+		}
+		if index == len(x.Calls) {
+			x.Calls = append(x.Calls, record.Overrun{})
+		}
+		x.Calls[index].Units += min(over, maxTotal-x.Calls[index].Units)
+		if index < maxOverruns {
+			x.Calls[index].Mark = mark
+		}
+		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), b.period.End-r.offset)
+	}
+	if r.refundable {
+		spent := r.spending(a)
+		spent.Credited, spent.CreditPeriod = *b.limit, b.period.End
+		spent.ExcessEpoch, spent.ExcessIndex, spent.Overran = x.Epoch, int64(index), over > 0 && b.spent() > 0 && index < maxOverruns
+	}
+}
+
+// laterExcess is a key's overruns as the refund of one call sees them.
+type laterExcess struct {
+	record.Excess
+	expiry  int64
+	later   []record.Overrun // a part of Calls
+	covered int64            // what the credits of earlier refunds have paid of the call's own excess
+}
+
+// excessSince takes a call that is being refunded out of its key's overruns.
+func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
+	if x.CreditPeriod <= r.now+r.offset {
+		return e
+	}
+	e.Excess, e.expiry = load(r, &r.tx, k, record.ExcessSubkey, record.DecodeExcess)
+	e.later = e.Calls
+	if e.Epoch == x.ExcessEpoch { // otherwise the list began after the call
+		e.later = e.Calls[min(x.ExcessIndex, int64(len(e.Calls))):]
+		if x.Overran && len(e.later) > 0 {
+			e.covered, e.later[0] = e.later[0].Covered, record.Overrun{}
+		}
+	}
+	return e
+}
+
+// returnCredits gives the credits of a refunded call back to their grants, except those that pay for
+// later excess. Call it after the counters were refunded. It returns how many are no longer spent.
+func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess) (returned int64) {
+	credits := e.covered
+	for _, p := range x.Grants {
+		credits += p.Units
+	}
+	if e.expiry != 0 {
+		over := max(0, r.period(k, &x.Credited).Used-x.Credited.Burst)
+		for i := range e.later {
+			o := &e.later[i]
+			n := r.undoCounter(c, k, &x.Credited, min(credits, over, o.Units), algo.Receipt{Mark: o.Mark, At: r.now, Until: forever})
+			o.Units, o.Covered, o.Mark.End = o.Units-n, o.Covered+n, o.Mark.End-n
+			credits, over = credits-n, over-n
+		}
+		r.putUnbounded(c, k, record.ExcessSubkey, e.Append(nil), e.expiry)
+	}
+	if credits == 0 {
+		return 0
+	}
+	grants, left := r.grantsOf(x.Key), credits
+	give := func(g *grant, n int64) {
+		if n <= 0 {
+			return
+		}
+		g.Left, left = g.Left+n, left-n
+		if g.Period == x.CreditPeriod {
+			g.Spent = max(0, g.Spent-n)
+		}
+		r.putGrant(c, x.Key, g, 0)
+	}
+	for _, p := range slices.Backward(x.Grants) {
+		n := min(p.Units, left)
+		if i := slices.IndexFunc(grants, func(g grant) bool { return g.id == p.ID }); i >= 0 {
+			give(&grants[i], min(n, grants[i].Units-grants[i].Left))
+		} else {
+			left -= n // the grant is gone
+		}
+	}
+	for i := range slices.Backward(grants) { // what had covered the call's excess
+		if g := &grants[i]; g.Period == x.CreditPeriod {
+			give(g, min(left, g.Spent))
+		}
+	}
+	return credits
+}

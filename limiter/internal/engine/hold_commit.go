@@ -1,0 +1,241 @@
+package engine
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+
+	"limitd/algo"
+	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
+)
+
+// commit charges the claims of a hold.
+func (r *Round) commit(c *Call, h *holdRecord) {
+	if err := h.setCosts(c.Body.Hold.Costs); err != nil {
+		c.fail(Invalid, "ERR "+err.Error()+"; the hold is unchanged")
+	}
+	stored := r.checkOf(c, h)
+	r.noteSpending(stored != nil && stored.Refundable)
+	for i := 0; i < len(h.Claims) && c.Status == OK; i++ {
+		r.commitClaim(c, h, &h.Claims[i])
+	}
+	if stored != nil {
+		r.markCommitted(c, stored)
+	}
+}
+
+// attempt runs fn. If that fails, it discards its writes, spares the call and reports false.
+func (r *Round) attempt(c *Call, fn func()) bool {
+	changes := c.changes
+	r.atomically(c, fn)
+	ok := c.Status == OK
+	c.Status, c.Detail, c.changes = OK, "", c.changes || changes
+	return ok
+}
+
+// optionally runs fn, as an attempt if it is for a rule that is not enforced.
+func (r *Round) optionally(c *Call, optional bool, fn func()) bool {
+	if !optional {
+		fn()
+		return true
+	}
+	r.optional = true
+	ok := r.attempt(c, fn)
+	r.optional = false
+	return ok
+}
+
+// ruleOf returns the present version of a claim's rule, or nil.
+func (r *Round) ruleOf(h *holdRecord, cl *record.Claim) *policy.Rule {
+	if h.ns != record.PolicySpace {
+		return nil
+	}
+	if p := r.document().Policies[string(h.Policy)]; p != nil {
+		if rule := p.RuleOf(cl.Key); rule != nil {
+			return rule
+		}
+	}
+	return r.document().RuleOf(cl.Key)
+}
+
+func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
+	a, units := account{key: r.tx.Key(h.ns, cl.Key)}, int64(0)
+	if cl.Charge == policy.ChargeCommit || cl.Charge == policy.ChargeFailure && c.Body.Hold.Outcome == Failure {
+		units = cl.Units
+	}
+	if h.ns == record.PolicySpace {
+		var limits []algo.Limit
+		for _, l := range cl.Limits {
+			if !l.Counting {
+				limits = append(limits, l.Limit)
+			}
+		}
+		r.openAccount(&a, r.ruleOf(h, cl), limits, !cl.Optional)
+	}
+	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units) }) {
+		a.discard()
+	}
+	if units == 0 || h.ns != record.PolicySpace {
+		return
+	}
+	bill := r.billOfClaim(h, cl, a.rule)
+	r.post(c, &a, &bill, units)
+	r.keepSpent(c, &a, units)
+	if a.rule != nil {
+		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
+	}
+}
+
+// billOfClaim returns the totals that a commit adds to. They are those that admitted the hold. If
+// its rule has got keep since, or the hold is from before feature level 5, they are the present ones.
+func (r *Round) billOfClaim(h *holdRecord, cl *record.Claim, rule *policy.Rule) record.Bill {
+	bill := cl.Bill
+	switch {
+	case rule == nil || rule.Keep == 0:
+	case bill.Keep > 0:
+		bill.Keep = max(bill.Keep, rule.Keep)
+	case rule.Mode == policy.Enforce || !slices.ContainsFunc(h.Claims, func(other record.Claim) bool {
+		return !other.Optional && bytes.Equal(other.Key, budgetKey(rule, cl.Key))
+	}):
+		bill = r.billOf(r.lookUp(rule, cl.Key))
+	}
+	return bill
+}
+
+func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int64) {
+	q := &c.Body.Hold
+	resets := cl.ResetOnSuccess && q.Outcome == Success
+	for i := 0; i < len(cl.Limits) && c.Status == OK; i++ {
+		switch l := &cl.Limits[i]; {
+		case l.Algorithm == algo.Concurrent:
+			continue
+		case resets:
+			r.remove(c, a.key, l.Ident())
+			continue
+		case units == 0:
+			continue
+		case l.Counting: // these come last
+			r.count(c, a, &l.Limit, units)
+		default:
+			r.blockIfExhausted(c, a, &cl.Terms, r.chargeLimit(c, a, &l.Limit, units, true, &algo.Verdict{}))
+		}
+		q.Overrun = q.Overrun || units > cl.Limits[i].Units && !cl.Optional
+	}
+	if cl.Charge == policy.ChargeFailure && q.Outcome == Failure {
+		r.startGap(c, a.key, &cl.Terms)
+	} else if resets {
+		r.remove(c, a.key, record.GapSubkey)
+	}
+	if cl.Ratio.Window > 0 && q.Outcome != NoOutcome {
+		r.recordOutcome(c, a.key, cl.Ratio, q.Outcome == Failure)
+	}
+	if cl.Charge == policy.ChargeFailure {
+		a.unrefundable = true
+	}
+}
+
+// setCosts replaces the costs of the claims that are charged at commit. Rules that are not enforced
+// have no influence on which enforced rule gets a cost, but get what they would if they were enforced.
+func (h *holdRecord) setCosts(costs []ActualCost) error {
+	var all, enforced []*record.Claim
+	for i := range h.Claims {
+		if cl := &h.Claims[i]; cl.Charge == policy.ChargeCommit {
+			all = append(all, cl)
+			if !cl.Optional {
+				enforced = append(enforced, cl)
+			}
+		}
+	}
+	for i, actual := range costs {
+		switch source := actual.For; {
+		case source == CostOfNext && enforced == nil && len(costs) == len(all):
+			all[i].Units = actual.Units
+		case source == CostOfNext && len(costs) == len(enforced):
+			enforced[i].Units = actual.Units
+			if sourceOf(enforced[i]) != fixedCost {
+				setOptionalCost(all, sourceOf(enforced[i]), actual.Units)
+			}
+		case source == CostOfNext && enforced != nil:
+			return fmt.Errorf("COSTS needs %d numbers for this hold, not %d", len(enforced), len(costs))
+		case source == CostOfCall:
+			sole, err := soleSource(enforced)
+			if err != nil {
+				return err
+			}
+			h.setCost(source, actual.Units)
+			if enforced != nil {
+				h.setCost(sole, actual.Units)
+			}
+			if ofAll, err := soleSource(all); err == nil {
+				setOptionalCost(all, ofAll, actual.Units)
+			}
+		case slices.ContainsFunc(h.Claims, func(cl record.Claim) bool { return !cl.Optional && sourceOf(&cl) == source }):
+			h.setCost(source, actual.Units)
+		default: // its rule may not have matched, but if another cost is missing it is a slip
+			if missing := unreported(enforced, costs); missing != "" {
+				return fmt.Errorf("no rule of this hold has the cost %s, and %s is not given", source, missing)
+			}
+			h.setCost(source, actual.Units) // of shadow and flag rules
+		}
+	}
+	return nil
+}
+
+func setOptionalCost(claims []*record.Claim, source string, units int64) {
+	for _, cl := range claims {
+		if cl.Optional && sourceOf(cl) == source {
+			cl.Units = units
+		}
+	}
+}
+
+// unreported returns how to write a variable cost that a commit leaves out, or "".
+func unreported(claims []*record.Claim, costs []ActualCost) string {
+	for _, cl := range claims {
+		switch source := sourceOf(cl); {
+		case source == fixedCost, slices.ContainsFunc(costs, func(c ActualCost) bool { return c.For == source }):
+		case source == CostOfCall:
+			return "COST n"
+		default:
+			return source + "=n"
+		}
+	}
+	return ""
+}
+
+// fixedCost is the source of a cost that the rule states as a number.
+const fixedCost = "="
+
+func sourceOf(cl *record.Claim) string {
+	if cl.Cost >= 0 {
+		return fixedCost
+	}
+	return cl.CostAttribute
+}
+
+// soleSource says what COST replaces: the call's COST if a claim uses it, otherwise the
+// only cost attribute, otherwise the fixed costs.
+func soleSource(claims []*record.Claim) (string, error) {
+	if slices.ContainsFunc(claims, func(cl *record.Claim) bool { return sourceOf(cl) == CostOfCall }) {
+		return CostOfCall, nil
+	}
+	sole := fixedCost
+	for _, cl := range claims {
+		if source := sourceOf(cl); sole == fixedCost {
+			sole = source
+		} else if source != fixedCost && source != sole {
+			return "", errors.New("COST is ambiguous for this hold: write " + sole + "=n " + source + "=n")
+		}
+	}
+	return sole, nil
+}
+
+func (h *holdRecord) setCost(source string, units int64) {
+	for i := range h.Claims {
+		if cl := &h.Claims[i]; cl.Charge == policy.ChargeCommit && sourceOf(cl) == source {
+			cl.Units = units
+		}
+	}
+}

@@ -1,0 +1,185 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+
+	"limitd/algo"
+	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
+	"limitd/mutant"
+)
+
+// The ledger is the totals of the rules with keep. A call adds to it where it is admitted, committed,
+// refunded or adjusted, whatever limits it has met: a rule's mode, the caller's tier and an override
+// decide only which periods it has. docs/billing.md states the invariants.
+
+// periodsOf returns the limits whose calendar periods a step's totals have. Others may be among them.
+func (r *Round) periodsOf(s *step) []algo.Limit {
+	if slices.ContainsFunc(s.own, func(l algo.Limit) bool { return l.Dated() }) {
+		return s.own
+	}
+	return r.anchored(s, s.Rule.Longest)
+}
+
+// billOf returns the totals that a step adds to. They are valid until the next call.
+func (r *Round) billOf(s *step) record.Bill {
+	r.billed = r.billed[:0]
+	periods := r.periodsOf(s)
+	if mutant.On("total-under-override") {
+		periods = slices.Concat(periods, slices.DeleteFunc(slices.Clone(s.limits), func(l algo.Limit) bool { return sharesCounter(periods, l) }))
+	}
+	inForce := s.limits
+	if s.banned {
+		inForce = s.own
+	}
+	for _, l := range periods {
+		if !l.Dated() {
+			continue
+		}
+		billed := record.BilledLimit{Limit: l, Unlimited: true}
+		if i := slices.IndexFunc(inForce, func(other algo.Limit) bool { return sameCounter(l, other) }); i >= 0 {
+			billed = record.BilledLimit{Limit: inForce[i]}
+		}
+		r.billed = append(r.billed, billed)
+	}
+	return record.Bill{Key: budgetKey(s.Rule, s.Key), Keep: s.Rule.Keep, Periods: r.billed}
+}
+
+// bills reports whether a step adds to totals. A shadow or flag rule is often a trial of another rule
+// of its budget, and then leaves the call to that one.
+func (r *Round) bills(s *step) bool {
+	if s.Rule.Keep == 0 || s.peek || r.share > 0 {
+		return false
+	}
+	if s.Rule.Mode == policy.Enforce || s.Rule.Budget == "" {
+		return s.Mode != policy.Flag || !mutant.On("total-skips-flag")
+	}
+	earlier := true
+	for i := range r.steps {
+		other := &r.steps[i]
+		earlier = earlier && other != s
+		if other.item == s.item && other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0 && (earlier || other.Rule.Mode == policy.Enforce) {
+			return false
+		}
+	}
+	return true
+}
+
+// chargeLedger notes what an admitted step adds to the totals: now, or when its hold is committed.
+func (r *Round) chargeLedger(s *step, h *holdRecord) {
+	if h == nil || !s.Rule.Charge.Deferred() {
+		s.due = s.Cost
+		return
+	}
+	s.heldUntil = h.Until
+	if s.Rule.Keep == 0 {
+		return
+	}
+	last := len(h.Claims) - 1
+	if !s.claimed { // it has not passed, so it holds nothing
+		terms := policy.Terms{Charge: s.Rule.Charge, Cost: s.Rule.Cost, CostAttribute: s.Rule.CostAttribute}
+		h.Claims, last = append(h.Claims, record.Claim{Terms: terms, Key: s.Key, Units: s.Cost, Optional: true}), last+1
+	}
+	bill := record.Bill{Keep: s.Rule.Keep}
+	if r.bills(s) {
+		bill = r.billOf(s)
+		bill.Periods = slices.Clone(bill.Periods)
+	}
+	h.Claims[last].Bill = bill
+}
+
+// idNeed says how much a check depends on its ID being stored.
+type idNeed uint8
+
+const (
+	idUnused   idNeed = iota // no enforced rule was charged, and the others must not use up the ID
+	idWanted                 // if there is no room, the answer stands, and a retry is charged again
+	idRequired               // if there is no room, the call fails
+)
+
+// book adds the units that are due to the totals, and stores the call's ID with them: without it, a
+// retry would be billed again. Only an admission under an enforced rule can fail for lack of room.
+func (r *Round) book(c *Call, digest [16]byte, need idNeed) {
+	if c.Status != OK {
+		return
+	}
+	var due int64
+	for i := range r.steps {
+		s := &r.steps[i]
+		if (s.due == 0 && s.heldUntil == 0) || !r.bills(s) {
+			continue
+		}
+		due, need = due+min(max(0, s.due), maxTotal-due), max(need, idWanted)
+		if s.Mode == policy.Enforce && c.Verdict.Allowed {
+			need = idRequired
+		}
+	}
+	if r.refundable && (c.Verdict.Allowed || need > idUnused) {
+		need = max(need, idWanted)
+	}
+	if need == idRequired {
+		r.postAll(c, digest)
+	} else if need == idWanted && !r.attempt(c, func() { r.postAll(c, digest) }) {
+		r.unrecorded += due
+	}
+	for i := range r.steps {
+		if s := &r.steps[i]; s.heldUntil != 0 {
+			r.noteProfile(c, s, s.heldUntil+int64(r.e.cfg.IDTTL))
+		} else if s.due > 0 && (s.keptUntil != 0 || s.before.Allowed || s.Rule.Charge.Spent()) {
+			r.noteProfile(c, s, s.keptUntil)
+		}
+	}
+}
+
+func (r *Round) postAll(c *Call, digest [16]byte) {
+	for i := 0; i < len(r.steps) && c.Status == OK; i++ {
+		s := &r.steps[i]
+		if s.due != 0 && r.bills(s) {
+			r.postStep(c, s)
+		}
+		r.keepSpent(c, &s.account, s.due)
+	}
+	if len(c.ID) > 0 && c.Status == OK {
+		r.rememberCheck(c, digest)
+	}
+}
+
+func (r *Round) postStep(c *Call, s *step) {
+	bill := r.billOf(s)
+	if s.Mode == policy.Enforce && c.Verdict.Allowed {
+		r.post(c, &s.account, &bill, s.due)
+	} else if !r.attempt(c, func() { r.post(c, &s.account, &bill, s.due) }) {
+		r.unrecorded += min(max(0, s.due), maxTotal-r.unrecorded)
+		s.keptUntil = 0
+	}
+}
+
+// post adds units to each total of a bill, or takes them off the totals that exist.
+func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
+	if len(bill.Periods) == 0 {
+		return
+	}
+	k := r.tx.Key(record.TotalSpace, bill.Key)
+	var posted []record.Period
+	for i := range bill.Periods {
+		l := &bill.Periods[i]
+		t := r.openTotal(k, &l.Limit)
+		if units < 0 && (!t.stored() || t.MarksOnly) {
+			continue
+		}
+		t.add(units, a.paid)
+		if units > 0 {
+			t.setLimit(l)
+		}
+		r.putTotal(c, k, &l.Limit, &t, bill.Keep)
+		a.keptUntil = max(a.keptUntil, t.expiry)
+		if r.refundable {
+			posted = append(posted, record.Period{Kind: record.OfTotal, End: t.End, Limit: l.Ident()})
+		}
+	}
+	if posted != nil && units > 0 && c.Status == OK {
+		spent := r.spending(a)
+		spent.TotalKey, spent.Totals = bytes.Clone(bill.Key), posted
+	}
+}

@@ -1,0 +1,76 @@
+package engine
+
+import (
+	"slices"
+
+	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
+)
+
+// storedCheck is a [record.Check] with its place in the table.
+type storedCheck struct {
+	record.Check
+	key    txn.Key
+	expiry int64
+}
+
+// findCheck returns the check that the caller has stored under an ID, or nil. taken says that
+// something is stored, which may be another kind of call.
+func (r *Round) findCheck(c *Call, k txn.Key) (stored *storedCheck, taken bool) {
+	b, expiry, taken := r.tx.Get(k, c.Owner.ident())
+	if !taken {
+		return nil, false
+	}
+	check, err := record.DecodeCheck(slices.Clone(b), r.e.limits.Parse)
+	if err != nil {
+		return nil, true
+	}
+	return &storedCheck{Check: check, key: k, expiry: expiry}, true
+}
+
+// repeatCheck answers a check whose ID is in use, and reports whether it has. Until its hold
+// is committed, a check has paid for nothing, so the hold decides what a retry gets.
+func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
+	stored, taken := r.findCheck(c, c.idKey())
+	switch {
+	case !taken || stored != nil && stored.Refunded:
+		return false
+	case stored == nil || stored.Digest != digest:
+		c.Status = IDTaken
+		return true
+	}
+	in := frameReader{b: stored.Answer}
+	checkAnswer.read(&in, c)
+	if c.Reserves() && c.Verdict.Allowed && r.share == 0 && in.byte() != record.HoldCommitted {
+		return false
+	}
+	c.Repeated, c.changes = true, r.uncommitted(c.idKey(), c.Owner.ident())
+	return true
+}
+
+// rememberCheck stores the answer under the ID.
+func (r *Round) rememberCheck(c *Call, digest [16]byte) {
+	c.Status = r.countID(c, c.Owner)
+	stored := record.Check{Digest: digest, Refundable: r.refundable, Spent: r.spent}
+	r.next = checkAnswer.append(stored.Append(r.next[:0]), c) // the answer ends the record
+	r.put(c, c.idKey(), c.Owner.ident(), r.next, r.idExpiry(c))
+}
+
+// checkOf returns the stored check that made a hold, or nil.
+func (r *Round) checkOf(c *Call, h *holdRecord) *storedCheck {
+	if len(h.ID) == 0 {
+		return nil
+	}
+	stored, _ := r.findCheck(c, r.tx.Key(h.IDNS+record.IDSpace, h.ID))
+	if stored == nil || stored.Digest != h.Digest || stored.Refunded {
+		return nil
+	}
+	return stored
+}
+
+// markCommitted lets retries of the check that made a hold get its answer for as long as its ID
+// lasts, which can be much longer than the hold is remembered. A refund then includes the commit.
+func (r *Round) markCommitted(c *Call, stored *storedCheck) {
+	stored.Answer, stored.Spent = append(stored.Answer, record.HoldCommitted), append(stored.Spent, r.spent...)
+	r.put(c, stored.key, c.Owner.ident(), stored.Append(nil), stored.expiry)
+}

@@ -1,0 +1,154 @@
+package engine
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"limitd/algo"
+	"limitd/fsm"
+	"limitd/internal/policy"
+	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
+)
+
+// A key's profile is the tier and the anchor of its last call. Listings and administration have no
+// call to take them from, so the profile lasts as long as the key's counters, holds, totals and
+// grants. For a key with totals or grants it is stored with the totals, which FLUSHALL keeps.
+
+// budgetKey returns the key that a rule enforces. A rule with a budget counts under another key
+// while it is not enforced.
+func budgetKey(rule *policy.Rule, key []byte) []byte {
+	if rule.Budget == "" || !bytes.HasPrefix(key, rule.OwnScope) {
+		return key
+	}
+	return slices.Concat(rule.Scope, key[len(rule.OwnScope):])
+}
+
+// ownKey is the inverse of budgetKey.
+func ownKey(rule *policy.Rule, key []byte) []byte {
+	return slices.Concat(rule.OwnScope, key[len(rule.Scope):])
+}
+
+// lookUp returns the step that a call would have with a key and its profile.
+func (r *Round) lookUp(rule *policy.Rule, key []byte) *step {
+	return r.lookUpAs(rule, key, r.profile(rule, key))
+}
+
+func (r *Round) lookUpAs(rule *policy.Rule, key []byte, p policy.Profile) *step {
+	s := &step{Step: &policy.Step{Rule: rule, Key: key, Mode: rule.Mode, Profile: p, Limits: rule.LimitsOf(p.Tier)}}
+	if !bytes.HasPrefix(key, rule.Scope) { // outside the rollout of a budget
+		s.Mode = policy.Shadow
+	} else if rule.Budget != "" {
+		s.Mode = policy.Enforce // only enforced calls have this key
+	}
+	r.resolve(s)
+	return s
+}
+
+// anchored returns limits whose months and years start on the day of the step's caller.
+func (r *Round) anchored(s *step, limits []algo.Limit) []algo.Limit {
+	if s.Rule.Anchor == "" {
+		return limits
+	}
+	month, day := s.Month, s.Day
+	if day == 0 { // a lookup, or a call that lacks its anchor under a rule that is not enforced
+		stored := r.profile(s.Rule, s.Key)
+		month, day = max(time.January, stored.Month), max(1, stored.Day)
+	}
+	from := len(r.overridden)
+	for _, l := range limits {
+		if (l.Monthly() || l.Yearly()) && !l.Cyclic() {
+			r.next = l.AppendCycle(r.next[:0], month, day)
+			if cycle, err := r.e.limits.Parse(r.next); err == nil {
+				l = cycle
+			}
+		}
+		r.overridden = append(r.overridden, l)
+	}
+	return r.overridden[from:]
+}
+
+func (r *Round) profile(rule *policy.Rule, key []byte) policy.Profile {
+	if !rule.Profiled() {
+		return policy.Profile{}
+	}
+	p, expiry := load(r, &r.tx, r.tx.Key(record.TotalSpace, budgetKey(rule, key)), record.ProfileSubkey, record.DecodeProfile)
+	if expiry == 0 {
+		p, _ = load(r, &r.tx, r.tx.Key(record.PolicySpace, key), record.ProfileSubkey, record.DecodeProfile)
+	}
+	p.Tier = slices.Clone(p.Tier)
+	return policy.Profile(p)
+}
+
+// noteProfile stores the profile of a step that was charged, at least until a time.
+func (r *Round) noteProfile(c *Call, s *step, until int64) {
+	if !s.Rule.Profiled() {
+		return
+	}
+	p := s.Profile
+	if s.Rule.Anchor != "" && p.Day == 0 {
+		stored := r.profile(s.Rule, s.Key)
+		p.Month, p.Day = stored.Month, stored.Day
+	}
+	r.optional = s.Mode != policy.Enforce && s.Rule.Keep == 0
+	r.putProfile(c, s.Rule, s.key, p, until)
+	r.optional = false
+}
+
+// extendProfile keeps a key's profile, if it has one, after its other records have changed.
+func (r *Round) extendProfile(c *Call, rule *policy.Rule, key []byte, until int64) {
+	if rule.Profiled() {
+		r.putProfile(c, rule, r.tx.Key(record.PolicySpace, key), r.profile(rule, key), until)
+	}
+}
+
+// putProfile does not fail the call.
+func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profile, until int64) {
+	if c.Status != OK || r.share > 0 || r.turn.Version < fsm.VersionOperations {
+		return
+	}
+	granted := r.grantsLast(k.Name)
+	here, elsewhere := k, r.tx.Key(record.TotalSpace, budgetKey(rule, k.Name))
+	lasting := r.hasLedger() && (rule.Keep > 0 || granted > 0)
+	if lasting {
+		here, elsewhere = elsewhere, here
+	}
+	if len(p.Tier) == 0 && p.Day == 0 {
+		r.removeProfile(c, here)
+		r.removeProfile(c, elsewhere)
+		return
+	}
+	until = max(until, granted, r.now+int64(time.Minute))
+	r.tx.Range(k, func(subkey []byte, v txn.Value) {
+		if subkey[0] != record.ProfileSubkey[0] {
+			until = max(until, v.Expiry)
+		}
+	})
+	r.next = record.Profile(p).Append(r.next[:0])
+	stored, expiry, _ := r.tx.Get(here, record.ProfileSubkey)
+	if bytes.Equal(stored, r.next) && expiry >= until && (expiry != forever || until == forever) {
+		return
+	}
+	if until != forever { // longer than is needed, so that few charges have to extend it
+		until += min(until-r.now, int64(24*time.Hour))
+	}
+	if lasting && expiry != forever { // earlier totals may be kept for longer
+		until = max(until, expiry)
+	}
+	if granted > 0 {
+		r.putUnbounded(c, here, record.ProfileSubkey, r.next, until)
+	} else {
+		r.putBeside(c, here, record.ProfileSubkey, r.next, until)
+	}
+	if lasting || bytes.Equal(here.Name, elsewhere.Name) { // a trial of a budget leaves the budget's alone
+		r.removeProfile(c, elsewhere)
+	}
+	c.fail(OK, "")
+}
+
+func (r *Round) removeProfile(c *Call, k txn.Key) {
+	if _, _, found := r.tx.Get(k, record.ProfileSubkey); found {
+		r.remove(c, k, record.ProfileSubkey)
+	}
+}

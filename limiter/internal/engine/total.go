@@ -1,0 +1,230 @@
+package engine
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"limitd/algo"
+	"limitd/fsm"
+	"limitd/internal/policy"
+	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
+	"limitd/mutant"
+)
+
+// A total is stored under its period's end and its limit's subkey. The periods of a billing cycle
+// depend on the one before, so for them the totals are the authority: they outlast the counter.
+
+// maxTotal is where a total saturates.
+const maxTotal = 1 << 62
+
+// total is a [record.Total] with its expiry, which is 0 until it is stored.
+type total struct {
+	record.Total
+	expiry int64
+}
+
+func (t *total) stored() bool { return t.expiry != 0 }
+
+// add adds units, of which credits have paid for some. Either may be negative.
+func (t *total) add(units, credits int64) {
+	t.Units, t.Credits = max(0, t.Units+min(units, maxTotal-t.Units)), max(0, t.Credits+credits)
+}
+
+func (t *total) setLimit(l *record.BilledLimit) {
+	t.Limit, t.Legacy, t.Unlimited, t.MarksOnly = l.String(), false, l.Unlimited, false
+}
+
+// totalSubkey is valid until the next call.
+func (r *Round) totalSubkey(kind record.PeriodKind, end int64, l *algo.Limit) []byte {
+	r.subkey = record.Period{Kind: kind, End: end, Limit: l.Ident()}.Append(r.subkey[:0])
+	return r.subkey
+}
+
+func (r *Round) totalAt(k txn.Key, subkey []byte) (t total) {
+	t.Total, t.expiry = load(r, &r.tx, k, subkey, record.DecodeTotal)
+	return t
+}
+
+// lastPeriod returns the subkey of a key's latest period under a limit. Its End is 0 if there is none.
+func (r *Round) lastPeriod(k txn.Key, l *algo.Limit) (last record.Period) {
+	if mutant.On("period-forgotten") {
+		return last
+	}
+	r.tx.Range(k, func(subkey []byte, _ txn.Value) {
+		p, ok := record.DecodePeriod(subkey)
+		if ok && bytes.Equal(p.Limit, l.Ident()) && (p.End > last.End || p.End == last.End && p.Kind == record.OfTotal) {
+			last.Kind, last.End = p.Kind, p.End
+		}
+	})
+	return last
+}
+
+// viewCycle is view for a billing cycle of a rule. A counter that was reset or never charged continues
+// from the key's last total, so that a new billing day cannot end that period early.
+func (r *Round) viewCycle(k txn.Key, l *algo.Limit, fn func(algo.State)) {
+	var end int64
+	subkey := r.identOf(k, l)
+	r.tx.View(k, subkey, func(v txn.Value) {
+		s := algo.State{Head: v.Head}
+		end = s.WindowEnd()
+		if end > r.now+r.offset {
+			fn(s)
+		}
+	})
+	if end > r.now+r.offset {
+		return
+	}
+	if last := r.lastPeriod(r.tx.Key(record.TotalSpace, k.Name), l); last.End > end {
+		fn(algo.UnusedUntil(last.End))
+		return
+	}
+	r.tx.View(k, subkey, func(v txn.Value) { fn(algo.State{Head: v.Head}) })
+}
+
+// openTotal returns a key's total of the present period under a calendar limit, or a new one.
+func (r *Round) openTotal(k txn.Key, l *algo.Limit) total {
+	date := r.now + r.offset
+	start, end, _ := l.CalendarWindow(date)
+	if t := r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)); t.stored() {
+		return t
+	}
+	if !l.Cyclic() {
+		return total{Total: record.Total{Start: start, End: end}}
+	}
+	var last total
+	if p := r.lastPeriod(k, l); p.End != 0 {
+		last = r.totalAt(k, r.totalSubkey(p.Kind, p.End, l))
+		if last.End > date && p.Kind == record.OfTotal {
+			return last
+		}
+	}
+	p := r.period(r.tx.Key(record.PolicySpace, k.Name), l)
+	p.Start = max(p.Start, min(last.End, date))
+	if last.stored() && last.End <= date && date < r.endAfter(&last) {
+		p.Start = last.End
+	}
+	return total{Total: record.Total{Start: p.Start, End: p.End}}
+}
+
+// endAfter is the end of the period after that of a total, if the billing day stays the same.
+func (r *Round) endAfter(t *total) int64 {
+	l, err := r.e.limits.Parse([]byte(t.Limit))
+	if err != nil || !l.Dated() {
+		return t.End
+	}
+	return l.EndAfter(t.End)
+}
+
+// encodeTotal returns a total in the layout of the feature level. It is valid until r.next is used again.
+func (r *Round) encodeTotal(t *total, l *algo.Limit) []byte {
+	stored := t.Total
+	if !r.hasLedger() {
+		stored.Legacy = true
+		if stored.Unlimited {
+			stored.Limit = l.Resized(record.LegacyUnlimited)
+		}
+	}
+	r.next = stored.Append(r.next[:0])
+	return r.next
+}
+
+// putTotal stores a total for at least keep after its period. Only a new one can lack room.
+func (r *Round) putTotal(c *Call, k txn.Key, l *algo.Limit, t *total, keep int64) {
+	isNew := !t.stored()
+	t.expiry = max(t.expiry, t.End-r.offset+keep)
+	if !isNew && !mutant.On("total-stops-when-full") {
+		r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(t, l), t.expiry)
+	} else {
+		r.put(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(t, l), t.expiry)
+	}
+	if l.Cyclic() && keep < l.Lingers() && r.hasLedger() {
+		last := total{Total: record.Total{Start: t.Start, End: t.End, Limit: t.Limit}}
+		value, subkey := r.encodeTotal(&last, l), r.totalSubkey(record.OfLastPeriod, t.End, l)
+		if stored, _, _ := r.tx.Get(k, subkey); !bytes.Equal(stored, value) {
+			r.putUnbounded(c, k, subkey, value, t.End-r.offset+l.Lingers())
+		}
+	}
+}
+
+// extendTotals makes the entry that replaces the document extend the stored totals of each rule whose keep rises.
+func (r *Round) extendTotals(before, after *policy.Document) {
+	if !r.hasLedger() || mutant.On("keep-not-extended") {
+		return
+	}
+	had, has := before.Retention(), after.Retention()
+	for _, scope := range slices.Sorted(maps.Keys(has)) {
+		if has[scope] > had[scope] {
+			r.final = append(r.final, fsm.Effect{
+				Op: fsm.OpExtend, NS: record.TotalSpace, Key: []byte(scope), Ident: []byte{byte(record.OfTotal)}, Expiry: has[scope] - r.offset,
+			})
+		}
+	}
+}
+
+// series is the totals of a key under one limit, in the order of their periods.
+type series struct {
+	limit  []byte // its subkey
+	totals []total
+}
+
+// totalsOf returns all totals of a key.
+func (r *Round) totalsOf(key []byte) (all []series) {
+	r.tx.Range(r.tx.Key(record.TotalSpace, key), func(subkey []byte, v txn.Value) {
+		p, ok := record.DecodePeriod(subkey)
+		if !ok || p.Kind != record.OfTotal {
+			return
+		}
+		t, err := record.DecodeTotal(v.Head)
+		r.decoded(err)
+		i, known := slices.BinarySearchFunc(all, p.Limit, func(s series, limit []byte) int { return bytes.Compare(s.limit, limit) })
+		if !known {
+			all = slices.Insert(all, i, series{limit: bytes.Clone(p.Limit)})
+		}
+		all[i].totals = append(all[i].totals, total{Total: t, expiry: v.Expiry})
+	})
+	for _, s := range all {
+		slices.SortFunc(s.totals, func(a, b total) int { return cmp.Compare(a.End, b.End) })
+		r.listed += len(s.totals) / 4
+	}
+	return all
+}
+
+// previous returns the total of the period just before the present one, or nil.
+func (r *Round) previous(s *series) *total {
+	date := r.now + r.offset
+	open := slices.IndexFunc(s.totals, func(t total) bool { return t.End > date })
+	if open < 0 {
+		open = len(s.totals)
+	}
+	if open == 0 {
+		return nil
+	}
+	t := &s.totals[open-1]
+	if open < len(s.totals) && s.totals[open].Start == t.End || date < r.endAfter(t) {
+		return t
+	}
+	return nil
+}
+
+// dayEnd returns the last moment of a day like 2027-01-31, in the zone of the limit with a subkey.
+func dayEnd(day string, limit []byte) (int64, error) {
+	id, err := algo.ReadIdent(limit)
+	if err != nil {
+		return 0, err
+	}
+	zone, err := algo.LoadZone(id.Zone)
+	if err != nil {
+		return 0, err
+	}
+	start, err := time.ParseInLocation(time.DateOnly, day, zone)
+	return nanoseconds(start.AddDate(0, 0, 1)) - 1, err
+}
+
+// nanoseconds is UnixNano for any date. It saturates.
+func nanoseconds(t time.Time) int64 { return max(-forever, int64(t.Sub(time.Unix(0, 0)))) }
+
+func (t *total) contains(date int64) bool { return t.Start <= date && date < t.End }
