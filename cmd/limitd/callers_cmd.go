@@ -65,23 +65,17 @@ func newCredit() *cobra.Command {
 }
 
 func (c *remote) addCredit(cmd *cobra.Command, args []string) error {
-	reply, err := c.Call(cmd.Context(), client.Timeout, withFlags(cmd, words(args, "RL.CREDIT", "ADD"), "units", "UNITS", "expires", "TTL", "id", "ID", "note", "NOTE")...)
+	g, granted, err := c.callForMap(cmd, "granted", withFlags(cmd, words(args, "RL.CREDIT", "ADD"), "units", "UNITS", "expires", "TTL", "id", "ID", "note", "NOTE"))
 	if err != nil {
 		return err
 	}
-	fields, err := pairs(reply)
-	if err != nil {
-		return err
-	}
-	g := object(fields)
 	if why := g.get("warning"); why != "" {
 		warn(cmd, fmt.Sprint(why))
 	}
-	granted, text := g.number("granted") == 1, "granted %v units to %v under ID %v\n"
+	text := "granted %v units to %v under ID %v\n"
 	if !granted {
 		text = "nothing granted: %v units were already granted to %v under ID %v\n"
 	}
-	g[slices.IndexFunc(g, func(p pair) bool { return p.name == "granted" })].value = granted
 	return c.print(cmd, g, fmt.Sprintf(text, g.get("units"), g.get("key"), g.get("id")))
 }
 

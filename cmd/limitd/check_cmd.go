@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -23,19 +24,25 @@ type checkReply struct {
 
 func newCheck() *cobra.Command {
 	var (
-		c                   remote
-		cost                int64
-		peek, explain       bool
-		id, hold, ttl, wait string
+		c                     remote
+		cost                  int64
+		peek, explain, refund bool
+		id, hold, ttl, wait   string
 	)
 	cmd := &cobra.Command{
 		Use:   "check POLICY [NAME=VALUE...]",
 		Short: "Call RL.CHECK; exit with 0 if allowed, 1 if denied",
 		Example: `  limitd check otp phone=01712345678 ip=203.0.113.7 && send-the-code
-  limitd check otp phone=01712345678 ip=203.0.113.7 --explain`,
+  limitd check otp phone=01712345678 ip=203.0.113.7 --explain
+  limitd check api customer=acme --cost 200 --id job-7 --refund`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(1), attributesFrom(1))),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if explain {
+			switch {
+			case cost < 0:
+				return fmt.Errorf("--cost must be 0 or more, not %d: to undo a check, repeat it with its --id and --refund", cost)
+			case refund && (id == "" || peek || explain):
+				return errors.New("--refund needs the --id of the check, and cannot be used with --peek or --explain")
+			case explain:
 				return c.show(cmd, printExplanation, append(words(args, "RL.EXPLAIN"), "COST", cost)...)
 			}
 			call := append(words(args, "RL.CHECK"), "COST", cost)
@@ -43,9 +50,12 @@ func newCheck() *cobra.Command {
 				call = append(call, "PEEK")
 			}
 			for flag, option := range map[string][]any{"id": {"ID", id}, "hold": {"HOLD", hold, ttl}, "wait": {"WAIT", wait}} {
-				if cmd.Flags().Changed(flag) {
+				if cmd.Flags().Changed(flag) && (flag != "wait" || !refund) {
 					call = append(call, option...)
 				}
+			}
+			if refund {
+				return c.refund(cmd, call, id)
 			}
 			d, _ := algo.ParseDuration(wait, int64(limiter.MaxWait)) // the node reports a bad value
 			c.wait = time.Duration(d)
@@ -57,6 +67,7 @@ func newCheck() *cobra.Command {
 	cmd.Flags().BoolVar(&peek, "peek", false, "decide without charging")
 	cmd.Flags().BoolVar(&explain, "explain", false, "show each rule's key and usage instead, without charging")
 	cmd.Flags().StringVar(&id, "id", "", "idempotency key; a retry with the same `TOKEN` is not charged again")
+	cmd.Flags().BoolVar(&refund, "refund", false, "undo the same check that was made with this --id")
 	cmd.Flags().StringVar(&hold, "hold", "", "reserve under this `NAME`, to be settled with RL.COMMIT or RL.CANCEL")
 	cmd.Flags().StringVar(&ttl, "ttl", "30s", "`DURATION` after which the hold expires")
 	cmd.Flags().StringVar(&wait, "wait", "", "wait up to this `DURATION` for admission")

@@ -106,10 +106,16 @@ func onTerminal(cmd *cobra.Command) bool {
 	return in != nil && isTerminal(in) && isTerminal(cmd.OutOrStdout()) && isTerminal(cmd.ErrOrStderr())
 }
 
-func confirmRemoval(cmd *cobra.Command, names []string) error {
-	fmt.Fprintf(cmd.ErrOrStderr(), "This removes the policies %v, and calls to them will fail. Continue? [y/N] ", names)
+// confirm says what is about to happen, and reports whether the user agrees.
+func confirm(cmd *cobra.Command, effect string) bool {
+	fmt.Fprint(cmd.ErrOrStderr(), effect, " Continue? [y/N] ")
 	answer, _ := bufio.NewReader(cmd.InOrStdin()).ReadString('\n')
-	if answer = strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes"
+}
+
+func confirmRemoval(cmd *cobra.Command, names []string) error {
+	if confirm(cmd, fmt.Sprintf("This removes the policies %v, and calls to them will fail.", names)) {
 		return nil
 	}
 	return errors.New(`nothing was changed; "limitd policy apply --merge" keeps other policies`)

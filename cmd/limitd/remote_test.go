@@ -148,3 +148,20 @@ func TestOlderNodeTakesADocumentWithoutWarnings(t *testing.T) {
 		}
 	}
 }
+
+func TestPurgeAddsUpItsSteps(t *testing.T) {
+	step := func(cursor string) string {
+		return "*8\r\n+cursor\r\n+" + cursor + "\r\n+removed\r\n:1\r\n+totals\r\n:3\r\n+budgets\r\n*1\r\n+sms"
+	}
+	for last, want := range map[string]string{
+		step("0"):       "removed the counters of 0 keys, 9 totals, 0 grants with 0 unspent credits, and 0 overrides; this includes what any policy has used of these budgets: sms\n",
+		"-INDOUBT lost": "is safe to repeat; it has removed at least the counters of 0 keys, 6 totals",
+	} {
+		node := scriptedNode(t, func(c net.Conn, cursor string) {
+			io.WriteString(c, map[string]string{"0": step("5"), "5": step("9"), "9": last}[cursor]+"\r\n")
+		})
+		if out, code := runLine(t, "purge api --yes --addr "+node); (code == exitOK) != (last[0] == '*') || !strings.Contains(out, want) {
+			t.Errorf("exit %d: %s", code, out)
+		}
+	}
+}

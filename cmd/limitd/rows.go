@@ -40,6 +40,15 @@ func (o object) get(name string) any {
 	return nil
 }
 
+// set replaces the value of a field.
+func (o object) set(name string, value any) {
+	for i := range o {
+		if o[i].name == name {
+			o[i].value = value
+		}
+	}
+}
+
 // show calls a command that replies with rows, and prints them with print or as JSON.
 func (c *remote) show(cmd *cobra.Command, print func(io.Writer, []object) error, args ...any) error {
 	reply, err := c.Call(cmd.Context(), client.Timeout, args...)

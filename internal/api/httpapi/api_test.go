@@ -16,7 +16,7 @@ import (
 )
 
 func TestEveryOperation(t *testing.T) {
-	a := newAPI(t, `policy.f.rule = [{ name = "a", limits = "0/1s", mode = "flag" }, { name = "b", limits = "0/1s", mode = "flag" }]`+paidPolicy)
+	a := newAPI(t, `policy.f.rule = [{ name = "a", limits = "0/1s", mode = "flag" }, { name = "b", limits = "0/1s", mode = "flag" }]`+paidPolicy+billedPolicy)
 	a.send("/v1/check/f", "").want(200, `"flags":["a","b"]`)
 	const k, ann = `{"key":"k","limit":"10/100s"`, `{"attributes":{"user":"ann"}`
 	a.send("/v1/take", k+`,"cost":4,"id":"a","id_ttl":"1h"}`).want(200, `"remaining":6`, `RateLimit: "default";r=6;t=10`)
@@ -54,6 +54,7 @@ func TestEveryOperation(t *testing.T) {
 	a.send("GET /v1/cluster", "").want(200, `"leader":"n1"`)
 
 	supportOperations(a)
+	corrections(a)
 
 	a.send("PUT /v1/policies/document", "[policy]\nx = 1").want(400, `"line":2`)
 	a.send("/v1/policies/review", "[policy]").want(200, "would remove the policies")

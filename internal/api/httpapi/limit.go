@@ -122,29 +122,55 @@ func (s *Server) take(w http.ResponseWriter, r *http.Request, u *auth.User) (err
 }
 
 func (s *Server) check(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	chunk, _ := service.NewCall(limiter.Check)
+	defer service.Recycle(chunk)
+	o, err := readCheck(w, r, chunk)
+	if err != nil {
+		return err
+	}
+	return s.decide(w, r, u, chunk, &o)
+}
+
+// readCheck decodes the body into the call of a chunk, and returns the options.
+func readCheck(w http.ResponseWriter, r *http.Request, chunk *limiter.Chunk) (options, error) {
 	var q struct {
 		options
 		Attributes attributes `json:"attributes"`
 		Cost       *int64     `json:"cost"`
 	}
 	if err := readJSON(w, r, &q); err != nil {
-		return err
+		return options{}, err
 	}
 	cost, err := costOf(q.Cost)
 	if err != nil {
-		return err
+		return options{}, fmt.Errorf("%w: to undo a check, send it again with its id to /v1/check/{policy}/refund", err)
 	}
-	chunk, call := service.NewCall(limiter.Check)
-	defer service.Recycle(chunk)
+	call := &chunk.Calls[0]
 	call.Body = chunk.NewCheck([]byte(r.PathValue("policy")))
 	item := call.Body.Check.AddItem(cost)
 	item.Attrs = q.Attributes.appendTo(item.Attrs)
-	return s.decide(w, r, u, chunk, &q.options)
+	return q.options, nil
 }
 
 // decide completes a call with its options and answers it.
 func (s *Server) decide(w http.ResponseWriter, r *http.Request, u *auth.User, chunk *limiter.Chunk, o *options) error {
-	svc, call := s.cfg.Service, &chunk.Calls[0]
+	call := &chunk.Calls[0]
+	wait, err := s.applyOptions(r, call, o)
+	if err != nil {
+		return err
+	}
+	decide := func(cancel <-chan struct{}) error { return s.cfg.Service.Decide(u, chunk, wait, cancel) }
+	if err := s.await(w, r, u, wait, decide); err != nil {
+		return err
+	}
+	s.tellRole(w)
+	s.writeDecision(w, call)
+	return nil
+}
+
+// applyOptions completes a call, and returns how long it may wait.
+func (s *Server) applyOptions(r *http.Request, call *limiter.Call, o *options) (time.Duration, error) {
+	svc := s.cfg.Service
 	if o.Peek || o.Hold != nil { // already safe to repeat, and some clients send the header with every POST
 		r.Header.Del("Idempotency-Key")
 	}
@@ -153,7 +179,7 @@ func (s *Server) decide(w http.ResponseWriter, r *http.Request, u *auth.User, ch
 	ttl, badTTL := duration("ttl", o.TTL, svc.MaxHold())
 	wait, badWait := duration("wait", o.Wait, limiter.MaxWait)
 	if err := cmp.Or(badID, badIDTTL, badTTL, badWait); err != nil {
-		return err
+		return 0, err
 	}
 	if call.Peek, call.ID = o.Peek, id; idTTL != 0 || ttl != 0 {
 		call.Body = cmp.Or(call.Body, &limiter.Body{})
@@ -161,20 +187,14 @@ func (s *Server) decide(w http.ResponseWriter, r *http.Request, u *auth.User, ch
 	}
 	switch {
 	case (o.Hold != nil) != (ttl != 0):
-		return errors.New(`hold and ttl go together, as in {"hold": "job-17", "ttl": "30s"}`)
+		return 0, errors.New(`hold and ttl go together, as in {"hold": "job-17", "ttl": "30s"}`)
 	case o.Hold == nil:
 	case *o.Hold == "." || *o.Hold == ".." || *o.Hold == "/":
-		return fmt.Errorf("hold %q could not be settled, because it cannot be a segment of a URL", *o.Hold)
+		return 0, fmt.Errorf("hold %q could not be settled, because it cannot be a segment of a URL", *o.Hold)
 	default:
 		call.Body.Hold = limiter.Hold{Name: []byte(*o.Hold), TTL: ttl}
 	}
-	decide := func(cancel <-chan struct{}) error { return svc.Decide(u, chunk, time.Duration(wait), cancel) }
-	if err := s.await(w, r, u, time.Duration(wait), decide); err != nil {
-		return err
-	}
-	s.tellRole(w)
-	s.writeDecision(w, call)
-	return nil
+	return time.Duration(wait), nil
 }
 
 // count runs a call and answers with its number under a name.

@@ -72,6 +72,19 @@ paths:
         '429': {$ref: '#/components/responses/Denied'}
         '503': {$ref: '#/components/responses/Denied'}
         default: {$ref: '#/components/responses/Failed'}
+  /v1/check/{policy}/refund:
+    post:
+      operationId: refundCheck
+      summary: Undo a check, given its body with its id
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Check'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/CheckRefunded'}}}
+        default: {$ref: '#/components/responses/Failed'}
   /v1/holds/{hold}/commit:
     post:
       operationId: commit
@@ -334,6 +347,33 @@ paths:
         '200':
           description: OK
           content: {application/json: {schema: {$ref: '#/components/schemas/UsagePage'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/adjust:
+    post:
+      operationId: adjust
+      summary: Add units to a caller's total or take them off, once for each ID
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+        - {$ref: '#/components/parameters/idempotencyKey'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Adjust'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Adjusted'}}}
+        default: {$ref: '#/components/responses/Failed'}
+  /v1/policies/{policy}/purge:
+    post:
+      operationId: purge
+      summary: Count or delete what is stored about a caller, a rule or a policy
+      parameters:
+        - {$ref: '#/components/parameters/policy'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Purge'}}}
+      responses:
+        '200':
+          description: OK
+          content: {application/json: {schema: {$ref: '#/components/schemas/Purged'}}}
         default: {$ref: '#/components/responses/Failed'}
   /v1/policies/{policy}/holds/list:
     post:
@@ -1161,6 +1201,61 @@ components:
       properties:
         usage: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}
         cursor: {$ref: '#/components/schemas/Cursor'}
+    CheckRefunded:
+      type: object
+      additionalProperties: false
+      required: [refunded, units, warning]
+      properties:
+        refunded: {type: boolean, description: "False if the check was refunded before."}
+        units: {type: integer, format: int64, description: "The most that one rule got back."}
+        warning: {type: string, description: "Why nothing came back."}
+    Adjust:
+      type: object
+      additionalProperties: false
+      required: [rule, units]
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        units: {type: integer, format: int64, description: "Negative to take units off."}
+        id: {$ref: '#/components/schemas/Token'}
+        period: {type: string, format: date, description: "The day of the wrong charge. The default is now."}
+        note: {$ref: '#/components/schemas/Note'}
+    Adjusted:
+      type: object
+      additionalProperties: false
+      required: [adjusted, id, key, units, totals]
+      properties:
+        adjusted: {type: boolean, description: "False if the ID has adjusted before."}
+        id: {type: string}
+        key: {type: string}
+        units: {type: integer, format: int64}
+        totals: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}
+    Purge:
+      type: object
+      additionalProperties: false
+      properties:
+        rule: {type: string}
+        attributes: {$ref: '#/components/schemas/Attributes'}
+        key: {$ref: '#/components/schemas/PrintedKey'}
+        before: {type: string, format: date, description: "Only the totals of periods that had ended when this day began, in UTC."}
+        confirm: {type: boolean, description: "Without it, nothing is removed."}
+        cursor: {$ref: '#/components/schemas/Cursor'}
+        note: {$ref: '#/components/schemas/Note'}
+    Purged:
+      type: object
+      description: One step. Repeat the request with its cursor until that is 0, and add up the counts.
+      additionalProperties: false
+      required: [cursor, removed, counters, totals, grants, credits, overrides, budgets]
+      properties:
+        cursor: {$ref: '#/components/schemas/Cursor'}
+        removed: {type: boolean, description: "False if the request was not confirmed."}
+        counters: {type: integer, format: int64, description: "Keys with counters."}
+        totals: {type: integer, format: int64}
+        grants: {type: integer, format: int64}
+        credits: {type: integer, format: int64, description: "The unspent units of those grants."}
+        overrides: {type: integer, format: int64}
+        budgets: {type: array, items: {type: string}}
     RuleHoldQuery:
       type: object
       additionalProperties: false

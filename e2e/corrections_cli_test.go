@@ -1,0 +1,55 @@
+package e2e
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func TestCorrectionsOnTheCommandLine(t *testing.T) {
+	t.Parallel()
+	nd := startCluster(t, 1).nodes[0]
+	const document = `policy.api = {refunds = true, rule = [{name = "q", by = "c", limits = "fixed:100/year", keep = "400d"}]}`
+	if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", document).Err(); err != nil {
+		t.Fatal(err)
+	}
+	command := func(line string) []string { return strings.Split(line+" --addr "+nd.resp, " ") }
+	expect := func(code int, line, pattern string) {
+		t.Helper()
+		stdout, stderr, got := limitd(t, command(line)...)
+		if got != code || !regexp.MustCompile("(?s)"+pattern).MatchString(stdout+stderr) {
+			t.Errorf("%s: exit code %d\n%s%swant %d and %s", line, got, stdout, stderr, code, pattern)
+		}
+	}
+	expect(0, "check api c=a --cost 30", "70 of 100")
+	expect(0, "check api c=b --cost 20 --id job --wait 1s", "80 of 100")
+	expect(2, "check api c=b --cost -20", "--refund")
+	expect(2, "check api c=b --cost 20 --refund", "needs the --id")
+	expect(2, "check api c=b --cost 20 --id job --refund --explain", "cannot be used with")
+	expect(0, "check api c=b --cost 20 --id job --wait 1s --refund", "^refunded 20 units\n$")
+	expect(0, "check api c=b --cost 20 --id job --refund", "^nothing refunded")
+	expect(0, "check api c=b --cost 20 --id job --refund --json", `"refunded": false`)
+	expect(0, "check api c=b", "99 of 100")
+
+	expect(0, "adjust api q c=a --units -5 --id t1", "^adjusted c=a by -5 units under ID t1\n  fixed:100/year: 25 used from .*Z\n$")
+	expect(0, "adjust api q c=a --units -5 --id t1", "^nothing adjusted")
+	expect(0, "adjust api q c=a --units 1 --id t2 --json", `"adjusted": true.*"totals": \[\s+\{.*"used": 26`)
+	expect(2, "adjust api q c=a --units -27 --id t3", "below 0")
+
+	expect(0, "credit add api q c=a --units 8", "granted")
+	const ofA = "the counters of 1 key, 1 total, 1 grant with 8 unspent credits, and 0 overrides"
+	expect(2, "purge api c=a", "^would remove "+ofA+"\n.*nothing was removed; add --yes")
+	expect(2, "purge api q --json", `"removed": false.*"totals": 2`)
+	expect(2, "purge api  --yes", "is empty")
+	expect(2, "purge api c= --yes", "")
+	expect(0, "purge api --before 2020-01-01 --yes", "^nothing to remove")
+	for _, step := range [][2]string{{"\n", "nothing was removed"}, {"y\n", "removed " + ofA}} {
+		term := openTerminal(t, tools.limitd, command("purge api c=a")...)
+		term.await("This removes " + ofA)
+		term.typeIn(step[0])
+		term.await(step[1])
+	}
+	expect(0, "purge api c=a", "^nothing to remove")
+	expect(0, "purge api --yes --json", `"removed": true.*"counters": 1.*"totals": 1`)
+	expect(0, "check api c=b", "99 of 100")
+}
