@@ -34,14 +34,14 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 	expect(0, "adjust api q c=a --units -5 --id t1", "^adjusted c=a by -5 units under ID t1\n  fixed:100/year: 25 used from .*Z\n$")
 	expect(0, "adjust api q c=a --units -5 --id t1", "^nothing adjusted")
 	expect(0, "adjust api q c=a --units 1 --id t2 --json", `"adjusted": true.*"totals": \[\s+\{.*"used": 26`)
-	expect(2, "adjust api q c=a --units -27 --id t3", "below 0")
+	expect(2, "adjust api q c=a --units -27 --id t3", "cannot be lowered")
 
 	expect(0, "credit add api q c=a --units 8", "granted")
 	const ofA = "the counters of 1 key, 1 total, 1 grant with 8 unspent credits, and 0 overrides"
 	expect(2, "purge api c=a", "^would remove "+ofA+"\n.*nothing was removed; add --yes")
 	expect(2, "purge api q --json", `"removed": false.*"totals": 2`)
 	expect(2, "purge api  --yes", "is empty")
-	expect(2, "purge api c= --yes", "")
+	expect(0, "purge api c= --yes", "^nothing to remove")
 	expect(0, "purge api --before 2020-01-01 --yes", "^nothing to remove")
 	for _, step := range [][2]string{{"\n", "nothing was removed"}, {"y\n", "removed " + ofA}} {
 		term := openTerminal(t, tools.limitd, command("purge api c=a")...)

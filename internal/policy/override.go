@@ -106,17 +106,13 @@ func (d *Document) Hides(next *Document) map[string]*Rule {
 	hidden := map[string]*Rule{}
 	for _, name := range d.Names() {
 		for _, r := range d.Policies[name].Rules {
-			if r.Keep > 0 {
-				hidden[string(r.Scope)], hidden[string(r.OwnScope)] = r, r
-			}
+			hidden[string(r.Scope)], hidden[string(r.OwnScope)] = r, r
 		}
 	}
 	for _, p := range next.Policies {
 		for _, r := range p.Rules {
-			if r.Keep > 0 {
-				delete(hidden, string(r.Scope))
-				delete(hidden, string(r.OwnScope))
-			}
+			delete(hidden, string(r.Scope))
+			delete(hidden, string(r.OwnScope))
 		}
 	}
 	return hidden

@@ -65,7 +65,7 @@ func (d *Document) Select(name, rule string, attrs []Attr) (*Selection, error) {
 func (s *Selection) read(p *Policy, args []Attr) error {
 	var attrs []Attr
 	for _, a := range args {
-		if parts := SplitKey(string(a.Name) + "=" + string(a.Value)); len(parts) > 1 {
+		if parts := SplitKey(string(a.Name) + "=" + string(a.Value)); len(parts) > 1 && !bytes.HasPrefix(a.Value, literalMark) {
 			attrs = append(attrs, parts...)
 		} else {
 			attrs = append(attrs, a)
@@ -73,8 +73,8 @@ func (s *Selection) read(p *Policy, args []Attr) error {
 	}
 	printed := scope("", "")
 	for _, a := range attrs {
-		literal := value{text: Unquote(string(a.Value))}
-		literal.short = len(literal.text) == maxField+1 && shortenedEnd.Match(literal.text)
+		text, _, marked := readText(a.Value)
+		literal := value{text: text, short: !marked && isShortened(text)}
 		v := literal
 		if p != nil && p.TypeOf(string(a.Name)) != "" {
 			var err error

@@ -190,7 +190,7 @@ func (l *losses) report(r *Review, done bool) {
 	})
 	r.add(WarnCredits, append(stranded, disabled...))
 	r.add(WarnTotals, describe(l.totals, func(place string, n int64) string {
-		return fmt.Sprintf("%s the totals of %s under %s, because it removes the rule or its keep, or changes its name or budget; they are listed again if that is undone",
+		return fmt.Sprintf("%s the totals of %s under %s, because it removes the rule or changes its name or budget; they are listed again if that is undone",
 			this("hide", "hid"), numberOf(n, "caller"), place)
 	}))
 	if l.incomplete != nil {

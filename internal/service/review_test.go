@@ -22,6 +22,7 @@ const reviewed = `
 rule = [
   {name = "q", by = "c", tier_by = "plan", tiers = {pro = ["fixed:99/month"], default = ["fixed:9/month"]}, keep = "400d"},
   {name = "shared", by = "c", budget = "pool", limits = "fixed:500/month", keep = "400d"},
+  {name = "marks", by = "c", limits = "fixed:500/month", notify = [80]},
 ]
 [policy.web]
 rule = [{name = "shared", by = "c", budget = "pool", limits = "fixed:500/month", keep = "400d"}]`
@@ -76,6 +77,8 @@ func TestReview(t *testing.T) {
 		{`name = "q"`, `name = "quota"`, lifted, stranded, hidden},
 		{`by = "c"`, `by = "d"`, lifted, "bans: this would strand 1 ban on c under policy api", stranded},
 		{`name = "shared"`, `name = "common"`},
+		{`, keep = "400d"`, ""},
+		{`name = "marks"`, `name = "alerts"`},
 		{`"pool"`, `"lake"`, "totals: this would hide the totals of 2 callers under rule shared"},
 		{"policy.web", "policy.www", "policies: this would remove the policy web"},
 		{"policy.api", "policy.v2", "policies: this would remove the policy api", lifted, "bans:", stranded, hidden},

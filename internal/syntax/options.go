@@ -89,6 +89,9 @@ func (o *Options) Read(args [][]byte, allowed Option, limits int) (err error) {
 		}
 		err, args = o.Set(x.Option, args[1:1+x.values]), args[1+x.values:]
 	}
+	if o.Cost < 0 && allowed&Refund != 0 {
+		return fmt.Errorf("COST must be 0 or more, not %d: to undo a check, send it again with its ID and REFUND", o.Cost)
+	}
 	return err
 }
 

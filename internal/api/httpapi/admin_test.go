@@ -102,6 +102,10 @@ func TestAttributesAreLiteral(t *testing.T) {
 			a.send("/v1/events", other+`}`).want(200, `"events":[]`)
 			a.send("/v1/bans/delete", other+`,"policy":"lit"}`).want(200, `"deleted":0`)
 			a.send("/v1/bans/delete", who+`,"policy":"lit"}`).want(200, `"deleted":1`)
+
+			a.send("/v1/check/lit", who+hold+`"h3"}`).want(200)
+			a.send(routes+"purge", who+`,"confirm":true}`).want(200, `"counters":1`)
+			a.send(routes+"usage", other+`}`).want(200, `"used":7`)
 		})
 	}
 }
