@@ -6,6 +6,7 @@ import (
 
 	"limitd/internal/api/prom"
 	"limitd/internal/auth"
+	"limitd/internal/webhook"
 )
 
 func TestListingsShowARestrictedUserOnlyItsOwn(t *testing.T) {
@@ -17,6 +18,7 @@ func TestListingsShowARestrictedUserOnlyItsOwn(t *testing.T) {
 		Connections:  func() map[string]int { return nil },
 		Certificates: func() map[string]time.Time { return nil },
 		LogWrites:    func() ([]uint64, time.Duration) { return make([]uint64, 32), 0 },
+		Webhooks:     func() ([]webhook.Stats, uint64) { return nil, 0 },
 	})
 	for _, tenant := range []string{"acme", "zenith"} {
 		take := `{"key":"` + tenant + `:key","limit":"1/1h"}`
