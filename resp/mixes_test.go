@@ -49,6 +49,7 @@ func TestMixesOfFeatures(t *testing.T) {
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst",
+		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -59,6 +60,7 @@ func TestMixesOfFeatures(t *testing.T) {
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
 	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate},
+	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct},
 )
 
 const mixWindow = time.Minute
@@ -108,6 +110,7 @@ type mix struct {
 	credits   map[string]int  // by user, left
 	granted   map[string]bool // by ID
 	doubtful  map[string]int  // units that degraded calls may have been charged
+	ledger    mixLedger
 }
 
 type mixOverride struct {
@@ -118,7 +121,7 @@ type mixOverride struct {
 func newMix(t *testing.T, seed uint64, seen map[string]int) *mix {
 	m := &mix{t: t, rnd: rand.New(rand.NewPCG(seed, 27)), seen: seen,
 		overrides: map[string]mixOverride{}, bans: map[string]time.Duration{}, charged: map[string]int{}, doubtful: map[string]int{},
-		credits: map[string]int{}, granted: map[string]bool{}}
+		credits: map[string]int{}, granted: map[string]bool{}, ledger: mixLedger{tickets: map[string]bool{}}}
 	for i := range m.clusters {
 		c := testnode.New(t, func(cfg *limiter.Config) { cfg.MaxMemory, cfg.DiskLow = 16<<20, m.lowDisk.Load })
 		for j, l := range []*limiter.Limiter{c.Leader, c.Follower} {
@@ -205,7 +208,7 @@ func (m *mix) edit() {
 			`limits = "fixed:2/1m"; charge = "commit"; cost = "tokens"`, `limits = "log:2/1h"; charge = "failure"`))
 	}
 	for i, text := range []string{plain, shadowed} {
-		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text+pacedPolicy)); err != nil {
+		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text+pacedPolicy+m.billedPolicy(i == 1 && m.async))); err != nil {
 			m.failf("%s\n%v", text, err)
 		}
 	}

@@ -24,10 +24,9 @@ type account struct {
 
 // outcome is what a charge has done to an account.
 type outcome struct {
-	paid         int64         // by credits; negative if they got units back
-	keptUntil    int64         // the latest expiry of the totals that it added to
-	spent        *record.Spent // nil unless the call can be refunded
-	unrefundable bool
+	paid      int64         // by credits; negative if they got units back
+	keptUntil int64         // the latest expiry of the totals that it added to
+	spent     *record.Spent // nil unless the call can be refunded
 }
 
 // discard forgets a charge whose writes were rolled back.

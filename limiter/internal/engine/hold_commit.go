@@ -82,7 +82,9 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	}
 	bill := r.billOfClaim(h, cl, a.rule)
 	r.post(c, &a, &bill, units)
-	r.keepSpent(c, &a, units)
+	if cl.Charge != policy.ChargeFailure { // a refund undoes no failure
+		r.keepSpent(c, &a, units)
+	}
 	if a.rule != nil {
 		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
 	}
@@ -130,9 +132,6 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 	}
 	if cl.Ratio.Window > 0 && q.Outcome != NoOutcome {
 		r.recordOutcome(c, a.key, cl.Ratio, q.Outcome == Failure)
-	}
-	if cl.Charge == policy.ChargeFailure {
-		a.unrefundable = true
 	}
 }
 

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"slices"
 
 	"limitd/algo"
@@ -145,13 +144,20 @@ func (r *Round) postAll(c *Call, digest [16]byte) {
 	}
 }
 
+// postStep adds a step's units to its totals. If the call cannot fail, each total is on its own.
 func (r *Round) postStep(c *Call, s *step) {
 	bill := r.billOf(s)
 	if s.Mode == policy.Enforce && c.Verdict.Allowed {
 		r.post(c, &s.account, &bill, s.due)
-	} else if !r.attempt(c, func() { r.post(c, &s.account, &bill, s.due) }) {
+		return
+	}
+	lost := false
+	for i := range bill.Periods {
+		one := record.Bill{Key: bill.Key, Keep: bill.Keep, Periods: bill.Periods[i : i+1]}
+		lost = !r.attempt(c, func() { r.post(c, &s.account, &one, s.due) }) || lost
+	}
+	if lost {
 		r.unrecorded += min(max(0, s.due), maxTotal-r.unrecorded)
-		s.keptUntil = 0
 	}
 }
 
@@ -161,7 +167,6 @@ func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
 		return
 	}
 	k := r.tx.Key(record.TotalSpace, bill.Key)
-	var posted []record.Period
 	for i := range bill.Periods {
 		l := &bill.Periods[i]
 		t := r.openTotal(k, &l.Limit)
@@ -172,14 +177,18 @@ func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
 		if units > 0 {
 			t.setLimit(l)
 		}
-		r.putTotal(c, k, &l.Limit, &t, bill.Keep)
-		a.keptUntil = max(a.keptUntil, t.expiry)
-		if r.refundable {
-			posted = append(posted, record.Period{Kind: record.OfTotal, End: t.End, Limit: l.Ident()})
+		if r.refundable && units > 0 && t.Epoch == 0 {
+			t.Epoch = r.newTag()
 		}
-	}
-	if posted != nil && units > 0 && c.Status == OK {
-		spent := r.spending(a)
-		spent.TotalKey, spent.Totals = bytes.Clone(bill.Key), posted
+		r.putTotal(c, k, &l.Limit, &t, bill.Keep)
+		if c.Status != OK {
+			return
+		}
+		a.keptUntil = max(a.keptUntil, t.expiry)
+		if r.refundable && units > 0 {
+			spent := r.spending(a)
+			period := record.Period{Kind: record.OfTotal, End: t.End, Limit: l.Ident()}
+			spent.TotalKey, spent.Totals = bill.Key, append(spent.Totals, record.Posted{Period: period, Epoch: t.Epoch})
+		}
 	}
 }

@@ -204,7 +204,7 @@ func (r *Round) summarise(c *Call, of func(*step) *Result) {
 
 // recordedAnyway reports whether the step has a cost that is recorded whatever the answer.
 func (s *step) recordedAnyway(k *PolicyCheck) bool {
-	if s.peek || s.Cost == 0 || !s.limiting() && s.Rule.Keep == 0 {
+	if s.peek || s.banned || s.Cost == 0 || !s.limiting() && s.Rule.Keep == 0 {
 		return false
 	}
 	return s.Cost < 0 || s.Rule.Charge == policy.ChargeAlways || s.Rule.Charge == policy.ChargeForce && len(k.Items) > 1
@@ -212,7 +212,7 @@ func (s *step) recordedAnyway(k *PolicyCheck) bool {
 
 // limiting reports whether a denied call can change the step's counters.
 func (s *step) limiting() bool {
-	return s.Mode == policy.Enforce && !s.banned && len(s.limits)+len(s.counting) > 0
+	return s.Mode == policy.Enforce && len(s.limits)+len(s.counting) > 0
 }
 
 // anySpent reports whether the check in r.steps would write even if it is denied.

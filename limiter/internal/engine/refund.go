@@ -84,7 +84,7 @@ func (r *Round) noteCounted(a *account, l *algo.Limit, units int64, receipt algo
 
 // keepSpent adds the charge of an account to what the call stores for a refund.
 func (r *Round) keepSpent(c *Call, a *account, units int64) {
-	if a.spent == nil || a.unrefundable {
+	if a.spent == nil {
 		return
 	}
 	a.spent.Units = units
@@ -187,7 +187,7 @@ func (r *Round) undo(c *Call, x *record.Spent) (units int64) {
 	totals := r.tx.Key(record.TotalSpace, x.TotalKey)
 	for _, p := range x.Totals {
 		subkey := p.Append(nil)
-		if t := r.totalAt(totals, subkey); t.stored() && date < t.End {
+		if t := r.totalAt(totals, subkey); t.Epoch == p.Epoch && date < t.End {
 			units = max(units, min(t.Units, x.Units))
 			t.add(-x.Units, -credits)
 			r.putUnbounded(c, totals, subkey, t.Append(nil), t.expiry)

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"encoding/binary"
 	"time"
 
 	"limitd/algo"
@@ -14,10 +15,11 @@ type Total struct {
 	Notified   int64  // the highest share, in percent, that has had its event
 	Limit      string // of the last charge
 
-	// Before feature level 5, a total has no room for the following flags.
+	// Before feature level 5, a total has no room for the following fields.
 	Legacy    bool
-	Unlimited bool // Limit gave the period, but did not apply
-	MarksOnly bool // it counts no units, and is stored for Notified
+	Unlimited bool   // Limit gave the period, but did not apply
+	MarksOnly bool   // it counts no units, and is stored for Notified
+	Epoch     uint64 // tells it from a purged one; 0 until a charge can be refunded
 }
 
 // LegacyUnlimited is the size that stands for [Total.Unlimited] and [HeldLimit.Counting] before
@@ -30,7 +32,7 @@ func (t *Total) Append(dst []byte) []byte {
 	if t.Legacy {
 		return dst
 	}
-	return appendBools(dst, t.Unlimited, t.MarksOnly)
+	return binary.AppendUvarint(appendBools(dst, t.Unlimited, t.MarksOnly), t.Epoch)
 }
 
 // DecodeTotal reads what Append wrote.
@@ -39,7 +41,7 @@ func DecodeTotal(b []byte) (Total, error) {
 	t := Total{Start: in.varint(), End: in.varint(), Units: in.varint(), Credits: in.varint(), Notified: in.varint(), Limit: in.string()}
 	t.Legacy = !in.more()
 	if !t.Legacy {
-		t.Unlimited, t.MarksOnly = in.bool(), in.bool()
+		t.Unlimited, t.MarksOnly, t.Epoch = in.bool(), in.bool(), in.uvarint()
 	}
 	return t, in.done("total")
 }

@@ -113,7 +113,13 @@ type Spent struct {
 	Overran      bool       // this one is the next
 
 	TotalKey []byte
-	Totals   []Period
+	Totals   []Posted
+}
+
+// Posted is a [Total] that a charge has added to.
+type Posted struct {
+	Period
+	Epoch uint64
 }
 
 // Counted is what one limit was charged.
@@ -159,7 +165,7 @@ func (s *Spent) append(dst []byte) []byte {
 	}
 	dst = appendCount(appendBytes(dst, s.TotalKey), len(s.Totals))
 	for _, p := range s.Totals {
-		dst = appendBytes(appendVarints(dst, p.End), p.Limit)
+		dst = appendUint64(appendBytes(appendVarints(dst, p.End), p.Limit), p.Epoch)
 	}
 	return dst
 }
@@ -201,6 +207,6 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 	}
 	s.TotalKey = in.bytes()
 	for range in.count() {
-		s.Totals = append(s.Totals, Period{Kind: OfTotal, End: in.varint(), Limit: in.bytes()})
+		s.Totals = append(s.Totals, Posted{Period: Period{Kind: OfTotal, End: in.varint(), Limit: in.bytes()}, Epoch: in.uint64()})
 	}
 }

@@ -1,0 +1,153 @@
+package resp
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The steps of TestMixesOfFeatures for totals and their corrections. They use a policy of their own.
+
+var mixBiller = &User{Name: "biller", May: MayLimit, Policies: []string{"abilled"}}
+
+// mixLedger is what the application expects of policy abilled.
+type mixLedger struct {
+	limit   int
+	calls   []*billedCall
+	total   int
+	used    int // in window
+	window  time.Duration
+	purges  int
+	tickets map[string]bool
+}
+
+type billedCall struct {
+	command  []string
+	cost     int // what it has been charged; 0 before its commit and after its refund
+	admitted bool
+	refunded bool
+	hold     string
+	at       time.Duration
+	purges   int
+}
+
+// billedPolicy has the limit of the present document, for an edit to change it.
+func (m *mix) billedPolicy(async bool) string {
+	m.ledger.limit = m.limit
+	return fmt.Sprintf(`
+[policy.abilled]
+refunds = true
+durability = %q
+rule = [
+  { name = "rate", by = "user", limits = "fixed:%d/1m", charge = "commit" },
+  { name = "bill", by = "user", limits = "fixed:1/year", charge = "commit", mode = "flag", keep = "9d" },
+]
+`, map[bool]string{false: "sync", true: "async"}[async], m.limit)
+}
+
+func field(reply []string, name string) int {
+	n := -1
+	if i := slices.Index(reply, name); i >= 0 && i+1 < len(reply) {
+		n, _ = strconv.Atoi(reply[i+1])
+	}
+	return n
+}
+
+// bill makes, repeats or refunds a call, and commits it at once if it has a hold.
+func (m *mix) bill() {
+	l := &m.ledger
+	if l.window != m.now/mixWindow {
+		l.window, l.used = m.now/mixWindow, 0
+	}
+	if len(l.calls) == 0 || m.rnd.IntN(3) == 0 {
+		id := fmt.Sprint("bill", len(l.calls))
+		call := &billedCall{command: []string{"RL.CHECK", "abilled", "user=ann", "COST", "2", "ID", id, "IDTTL", "20h"}}
+		if m.rnd.IntN(2) == 0 {
+			call.hold, call.command = id, append(call.command, "HOLD", id, "1s")
+		}
+		l.calls = append(l.calls, call)
+	}
+	call := l.calls[len(l.calls)-1-m.rnd.IntN(min(3, len(l.calls)))]
+	if m.rnd.IntN(3) == 0 {
+		m.refund(call)
+	} else if m.do(mixBiller, call.command...)[0] == "1" && !call.admitted {
+		m.seen["retried after a refund"] += oneIf(call.refunded)
+		if l.used+2 > l.limit {
+			m.failf("2 units were admitted after %d of %d", l.used, l.limit)
+		}
+		*call = billedCall{command: call.command, hold: call.hold, cost: 2, admitted: true, at: m.now, purges: l.purges}
+		if call.hold != "" {
+			call.cost = 1 + m.rnd.IntN(3)
+			if m.do(mixBiller, "RL.COMMIT", call.hold, "COST", strconv.Itoa(call.cost))[0] != "1" {
+				m.failf("the commit failed")
+			}
+		}
+		l.used, l.total = l.used+call.cost, l.total+call.cost
+	}
+	m.checkLedger()
+}
+
+func (m *mix) refund(call *billedCall) {
+	l, command := &m.ledger, append(slices.Clone(call.command), "REFUND")
+	if m.do(mixRevoked, command...)[0] != "NOPERM" {
+		m.failf("a user refunded under a policy that they may not use")
+	}
+	if refunded := field(m.do(mixBiller, command...), "refunded") == 1; refunded != (call.admitted && !m.down) {
+		m.failf("refunded: %v, but admitted: %v", refunded, call.admitted)
+	} else if !refunded {
+		return
+	}
+	call.admitted, call.refunded = false, true
+	m.seen[map[bool]string{false: "refunded", true: "refunded at full memory"}[m.full]]++
+	switch {
+	case call.purges != l.purges:
+	case call.at/mixWindow == l.window:
+		l.used, l.total = l.used-call.cost, max(0, l.total-call.cost)
+	default:
+		l.total = max(0, l.total-call.cost)
+		m.seen["refunded after its window"]++
+	}
+}
+
+// correct adjusts the total under one of a few IDs, or purges the caller.
+func (m *mix) correct() {
+	l := &m.ledger
+	if m.rnd.IntN(4) == 0 {
+		if m.do(scriptUsers["helpdesk"], "RL.PURGE", "abilled", "CONFIRM", "yes")[0] != "NOPERM" {
+			m.failf("a user of the group support has purged")
+		}
+		m.confirm()
+		if field(m.do(scriptUsers["support"], "RL.PURGE", "abilled", "user=ann", "CONFIRM", "yes"), "removed") == 1 {
+			l.total, l.used, l.purges = 0, 0, l.purges+1
+			m.seen["purged"]++
+		}
+	} else {
+		units := oneOf(m, -3, -1, 2, 5)
+		id := fmt.Sprint("ticket", units, "-", m.rnd.IntN(3))
+		adjusted := field(m.do(scriptUsers["helpdesk"], "RL.ADJUST", "abilled", "bill", "user=ann", "UNITS", strconv.Itoa(units), "ID", id), "adjusted") == 1
+		if want := !l.tickets[id] && l.total+units >= 0 && !m.down && !m.lowDisk.Load(); adjusted != want {
+			m.failf("adjusted: %v, want %v", adjusted, want)
+		}
+		if adjusted {
+			l.total, l.tickets[id] = l.total+units, true
+			m.seen["adjusted"]++
+		}
+	}
+	m.checkLedger()
+}
+
+func (m *mix) checkLedger() {
+	if m.confirm(); m.down {
+		return
+	}
+	l := &m.ledger
+	if got := max(0, field(m.do(scriptUsers["helpdesk"], "RL.USAGE", "abilled", "user=ann", "RULE", "bill", "PERIOD", "2027-03-01"), "used")); got != l.total {
+		m.failf("the total is %d, but should be %d", got, l.total)
+	}
+	peek := strings.Fields(m.send(0, 0, mixBiller, "RL.CHECK", "abilled", "user=ann", "PEEK"))
+	if want := strconv.Itoa(max(0, l.limit-l.used)); l.window == m.now/mixWindow && peek[2] != want {
+		m.failf("%s units are left, but should be %s", peek[2], want)
+	}
+}
