@@ -45,6 +45,7 @@ func (o *Offline) decide(c *Call) {
 	c.place(o.r.tab)
 	o.r.replied = 0
 	o.r.decide(c)
+	o.r.countUnrecorded()
 	if effects := append(o.r.tx.Effects(), o.r.final...); len(effects) > 0 {
 		o.apply(o.r.turn, effects)
 	}

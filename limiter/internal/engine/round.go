@@ -136,6 +136,11 @@ func (r *Round) Decide(b *Batch, c *Call) {
 	r.chooseTiming(c)
 	r.decide(c)
 	b.replied, c.timing = r.replied, r.timing
+	r.countUnrecorded()
+}
+
+// countUnrecorded ends a call, whose writes can no longer be rolled back.
+func (r *Round) countUnrecorded() {
 	if r.unrecorded > 0 {
 		r.e.unrecorded.Add(uint64(r.unrecorded))
 		r.unrecorded = 0
