@@ -24,7 +24,7 @@ const recordOverhead = 40
 // rules get no reserve, so they cannot use up that of the enforced ones.
 func (r *Round) reserveFor(c *Call, k txn.Key) int64 {
 	switch {
-	case k.NS >= record.CreditSpace:
+	case k.NS >= record.CreditSpace, k.NS == record.TotalSpace && c.Op == Command:
 		return 0
 	case c.Op == Check && !r.optional:
 		return adminReserve
