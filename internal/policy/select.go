@@ -34,7 +34,7 @@ func (d *Document) Select(name, rule string, attrs []Attr) (*Selection, error) {
 	s, p := &Selection{Budgets: []string{}}, d.Policies[name]
 	switch {
 	case !ValidName(budget) || rule != "" && !ValidName(rule):
-		return nil, errors.New("that is not the name of a policy, a rule or a budget; " + NameRule)
+		return nil, fmt.Errorf("that is not the name of a policy, a rule or a budget; %s", NameRule)
 	case isBudget && rule != "":
 		return nil, errors.New("a budget has no rules; give only its name and attributes")
 	case isBudget:
