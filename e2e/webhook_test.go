@@ -159,8 +159,8 @@ func TestWebhookIsReloadedAndRestored(t *testing.T) {
 	t.Parallel()
 	rec, c := newReceiver(t, nil), startPatientCluster(t, 1)
 	nd := c.nodes[0]
-	nd.r.replies("1", "RL.POLICY SET", webhookPolicies)
-	if err := os.WriteFile(c.file, []byte(readText(t, c.file)+rec.table("late")+"events = ['threshold']"), 0o600); err != nil {
+	nd.r.replies("1", "RL.POLICY SET", strings.Replace(webhookPolicies, "notify =", "notify_left = [0], notify =", 1))
+	if err := os.WriteFile(c.file, []byte(readText(t, c.file)+rec.table("late")+"events = ['low']"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	nd.cmd.Process.Signal(syscall.SIGHUP)

@@ -159,7 +159,7 @@ func TestARemovedWebhookResumesUntilItsCursorIsDropped(t *testing.T) {
 func TestDroppedEventsAreCounted(t *testing.T) {
 	c, rec := newCluster(t, nil), newReceiver(t, nil)
 	hooks := []Hook{rec.hook("admin"), rec.hook("thresholds")}
-	hooks[0].Events, hooks[1].Events = []string{"unban"}, []string{"threshold"}
+	hooks[0].Events, hooks[1].Events = []string{"unban"}, []string{"threshold", "low"}
 	old := c.lead(hooks...)
 	c.awaitStored("admin")
 	old.Close()

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -38,9 +37,7 @@ func init() {
 }
 
 // EventClass returns the class in which events of a type are retained.
-func EventClass(eventType string) string {
-	return eventClasses[max(0, slices.Index(eventClasses[:], eventType))]
-}
+func EventClass(eventType string) string { return eventClasses[classOf(eventType)] }
 
 // cursorArgs splits the pairs of a command.
 func cursorArgs(args [][]byte) (names []string, numbers []int64, err error) {
@@ -70,10 +67,7 @@ func (r *Round) openCursors(c *Call, args [][]byte) (Reply, error) {
 			return Reply{}, err
 		}
 		if !found {
-			cursor.After, err = r.lastEventBefore(since[i])
-			if err != nil {
-				return Reply{}, err
-			}
+			cursor.After = r.lastEventBefore(since[i])
 			r.putCursor(c, name, cursor)
 		}
 		reply.Items = append(reply.Items, Reply{Type: ReplyInt, Int: cursor.After})
@@ -134,25 +128,17 @@ func (r *Round) putCursor(c *Call, name string, cursor record.Cursor) {
 }
 
 // lastEventBefore returns the ID that precedes all retained events from a cluster time on.
-func (r *Round) lastEventBefore(since int64) (int64, error) {
-	b, _, found := r.tx.Get(r.tx.Key(record.EventSpace, nil), record.EventSubkey)
-	if !found {
-		return 0, nil
-	}
-	head, err := record.DecodeFeed(b)
-	before := head.Last
-	for class, ring := range head.Rings {
+func (r *Round) lastEventBefore(since int64) int64 {
+	f := r.feed()
+	before := f.Last
+	for class, ring := range f.Rings {
 		first := max(0, ring.Written-KeptEvents)
-		sort.Search(int(ring.Written-first), func(i int) bool {
-			slot := uint16((first + int64(i)) % KeptEvents)
-			b, _, _ := r.tx.Get(r.tx.Key(record.EventSpace, record.EventKey(class, slot)), record.EventSubkey)
-			e, unreadable := record.DecodeEvent(b)
-			err = cmp.Or(err, unreadable)
-			if e.At >= since { // the search visits the first such event
-				before = min(before, e.ID-1)
-			}
-			return e.At >= since
-		})
+		n := first + int64(sort.Search(int(ring.Written-first), func(i int) bool {
+			return r.eventAt(class, first+int64(i)).At >= since
+		}))
+		if n < ring.Written {
+			before = min(before, r.eventAt(class, n).ID-1)
+		}
 	}
-	return before, err
+	return before
 }
