@@ -173,3 +173,9 @@ groups:
         annotations:
           summary: The nodes have different webhooks, so a failover would change what is delivered.
           runbook_url: docs/troubleshooting.md#nodes-have-different-webhooks
+      - alert: LimitdUnitsUnrecorded
+        expr: sum by (namespace, job) (increase(limitd_unrecorded_units_total[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Admitted units are missing from the totals, because the leader had no room for them.
+          runbook_url: docs/troubleshooting.md#units-are-missing-from-totals

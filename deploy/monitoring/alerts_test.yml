@@ -241,3 +241,17 @@ tests:
       - expr: count by (job) (ALERTS{alertname="LimitdWebhooksDiffer",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_unrecorded_units_total{job="limitd-bad"}', values: 0+0x4 400+0x40}
+      - {series: 'limitd_unrecorded_units_total{job="limitd-good"}', values: 7+0x40}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdUnitsUnrecorded",alertstate="firing"})
+        eval_time: 4m
+        exp_samples: []
+      - expr: count by (job) (ALERTS{alertname="LimitdUnitsUnrecorded",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+      - expr: count by (job) (ALERTS{alertname="LimitdUnitsUnrecorded",alertstate="firing"})
+        eval_time: 25m
+        exp_samples: []
