@@ -33,9 +33,17 @@ func Literal(a Attr) Attr {
 	return a
 }
 
+// MarkedLiteral reports whether a name=value argument was changed by Literal. Releases before 0.4.0
+// would take it for another caller.
+func MarkedLiteral(arg []byte) bool {
+	a, ok := ParseAttr(arg)
+	return ok && bytes.HasPrefix(a.Value, literalMark)
+}
+
 // readText removes the quotes of a printed value, or the mark of a literal one.
 func readText(raw []byte) (text []byte, quoted, literal bool) {
-	if text, literal = bytes.CutPrefix(raw, literalMark); literal {
+	text, literal = bytes.CutPrefix(raw, literalMark)
+	if literal {
 		return text, false, true
 	}
 	text = Unquote(string(raw))

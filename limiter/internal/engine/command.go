@@ -3,9 +3,11 @@ package engine
 import (
 	"cmp"
 	"hash/maphash"
+	"slices"
 
 	"limitd/fsm"
 	"limitd/internal/auth"
+	"limitd/internal/policy"
 )
 
 // command is a row of the table behind [Command], the generic operation: arguments in,
@@ -160,13 +162,19 @@ func validateCommand(c *Call, maxHold int64) error {
 }
 
 func commandLevel(c *Call) uint8 {
-	if doc := c.Body.document; doc != nil && doc.NeedsLevel5 {
+	if doc := c.Body.document; doc != nil && doc.NeedsLevel5 || c.namesLiteral() {
 		return fsm.VersionLedger
 	}
 	if doc := c.Body.document; doc != nil && (doc.UsesAlways || doc.NeedsLevel4) || len(c.message()) > 0 {
 		return fsm.VersionAlways
 	}
 	return c.command().since
+}
+
+// namesLiteral reports whether an administrative command has an attribute from [policy.Literal].
+func (c *Call) namesLiteral() bool {
+	cmd := c.command()
+	return cmd.needs == 0 && !cmd.routine && slices.ContainsFunc(c.Body.Args, policy.MarkedLiteral)
 }
 
 // commandVariant tells commands apart by their name, and scripts by their text or hash.

@@ -105,10 +105,12 @@ func (g grant) sameID(other grant) bool { return g.id == other.id }
 
 func (r *Round) readGrant(c *Call, args [][]byte) (g grant, err error) {
 	g = grant{id: string(args[2]), Grant: record.Grant{At: r.now, User: []byte(c.Body.Actor), Note: args[3]}}
-	if g.Units, _ = strconv.ParseInt(string(args[0]), 10, 64); g.Units < 1 || g.Units > MaxCreditUnits {
+	g.Units, _ = strconv.ParseInt(string(args[0]), 10, 64)
+	if g.Units < 1 || g.Units > MaxCreditUnits {
 		return g, errors.New("the units must be a whole number from 1 to 2^50")
 	}
-	if g.Left = g.Units; g.id == "" {
+	g.Left = g.Units
+	if g.id == "" {
 		g.id = fmt.Sprintf("%016x", r.newTag())
 	}
 	g.Until, err = r.expiryOf(args[1])

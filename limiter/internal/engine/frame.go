@@ -252,7 +252,7 @@ func (r *frameReader) answers(calls []Call) {
 	}
 }
 
-// The primitives that frames and stored charges are made of.
+// The primitives that frames are made of.
 
 func appendVerdict(dst []byte, v *algo.Verdict) []byte {
 	dst = append(dst, oneIf(v.Allowed))
@@ -339,16 +339,6 @@ func (r *frameReader) varint() int64 {
 		return 0
 	}
 	r.b = r.b[n:]
-	return v
-}
-
-func (r *frameReader) uint64() uint64 {
-	if len(r.b) < 8 {
-		r.fail()
-		return 0
-	}
-	v := binary.LittleEndian.Uint64(r.b)
-	r.b = r.b[8:]
 	return v
 }
 

@@ -177,7 +177,8 @@ func (r *Round) refundID(c *Call) {
 	}
 	part := all[i].part(place)
 	q := algo.Request{Now: r.now, Offset: r.offset, Cost: max(c.Cost, -part.Cost)}
-	if c.Repeated = part.Refunded; c.Repeated {
+	c.Repeated = part.Refunded
+	if c.Repeated {
 		q.Cost = 0
 	}
 	if q.Cost < 0 && part.Receipt.Interval == 0 {

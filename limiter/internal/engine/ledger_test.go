@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/internal/policy"
 	"limitd/limiter/internal/record"
 )
 
@@ -139,6 +140,7 @@ rule = [{ name = "q", by = "user", tier_by = "plan", tiers = { all = [], default
 	for _, c := range []Call{
 		commandCall(CommandAdjust, "p", "q", 1, "id", "", "", "user=a"), commandCall(CommandPurge, "p", "", "", 0, 1, ""),
 		commandCall(CommandRefund, "p", "", "id", ""), setCall("[policy.p]\nrefunds = true\nrule = []"),
+		commandCall(CommandBan, "p", "", "", "user="+string(policy.Literal(policy.Attr{Value: []byte(`"Ann Lee"`)}).Value)),
 	} {
 		g.r.e.CompileFor([]Call{c})
 		if Level(&c) != fsm.VersionLedger {
