@@ -42,6 +42,9 @@
 //
 // The workloads and checkers of package invariant run too, through RESP (invariants.go).
 //
+// A [Cluster] is the same nodes without the nemesis and the oracle, for a test that sends its own
+// commands and moves the clocks by months.
+//
 // # What it cannot show
 //
 // A pause stops the network and the disk of a node, not its timers. Files lose nothing

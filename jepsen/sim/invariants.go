@@ -49,6 +49,11 @@ func (w *world) dial(rng *rand.Rand, async bool) (net.Conn, error) {
 	if p == nil || p.frozen() {
 		return nil, errGone
 	}
+	return p.dial(async), nil
+}
+
+// dial connects to the RESP front end of the process.
+func (p *process) dial(async bool) net.Conn {
 	p.frontOnce.Do(func() { p.front, p.asyncFront = p.newFront(false), p.newFront(true) })
 	front := p.front
 	if async {
@@ -56,11 +61,11 @@ func (w *world) dial(rng *rand.Rand, async bool) (net.Conn, error) {
 	}
 	client, server := net.Pipe()
 	front.Serve(&singleConn{conn: server}) // returns once the connection is accepted
-	return clientConn{client, p}, nil
+	return clientConn{client, p}
 }
 
 func (p *process) newFront(async bool) *resp.Server {
-	svc := service.New(service.Config{MaxKey: 1 << 10, Async: async}, p.limiter, noAdmin{})
+	svc := service.New(service.Config{MaxKey: 1 << 10, MaxHold: p.m.w.maxHold, Async: async}, p.limiter, noAdmin{})
 	return resp.NewFrontEnd(resp.Config{Logger: slog.New(slog.DiscardHandler)}, svc)
 }
 

@@ -60,7 +60,7 @@ type process struct {
 func (m *machine) boot() {
 	m.clock = &clock{
 		booted: time.Now(), before: time.Duration(1 + m.rng.Int64N(int64(time.Hour))),
-		id: fmt.Sprintf("%s-boot-%d", m.member.ID, m.rng.Uint32()), wrong: &m.wrong,
+		id: fmt.Sprintf("%s-boot-%d", m.member.ID, m.rng.Uint32()), wrong: &m.wrong, leapt: &m.w.leapt,
 	}
 }
 
@@ -109,8 +109,7 @@ func (p *process) open() (err error) {
 		return err
 	}
 	node.FSM().Trace(p.trace)
-	lc := limiter.DefaultConfig()
-	lc.IDTTL = idTTL
+	lc := w.limits
 	lc.Trace, lc.Loading = p.trace, p.loading.Load
 	lim := limiter.New(lc, node.FSM(), node, node)
 	node.SetHandler(lim.Serve)
@@ -126,7 +125,7 @@ func (p *process) open() (err error) {
 
 // trace hears what the node tells, while it lives.
 func (p *process) trace(row trace.Row) {
-	if !p.dead.Load() {
+	if !p.dead.Load() && p.m.w.oracle != nil {
 		row.Calls = slices.DeleteFunc(row.Calls, invariant.OwnsCall)
 		p.m.w.oracle.row(p, &row)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"limitd/cluster"
+	"limitd/limiter"
 )
 
 // Config of one run.
@@ -48,15 +49,18 @@ func (w *world) begin() {
 type world struct {
 	seed     uint64
 	settings cluster.Config // of every node
+	limits   limiter.Config // likewise
+	maxHold  time.Duration  // 0: the default
 	dir      string
 	net      *network
 	machines []*machine
-	oracle   *oracle
+	oracle   *oracle // nil in a Cluster
 	clients  clients
 	diary    diary
 
 	images  atomic.Int64
-	over    atomic.Bool // nothing is started any more
+	leapt   atomic.Int64 // ns that the machines' clocks have skipped
+	over    atomic.Bool  // nothing is started any more
 	running sync.WaitGroup
 
 	mu         sync.Mutex
@@ -78,10 +82,7 @@ const (
 )
 
 func newWorld(cfg Config) *world {
-	w := &world{
-		seed: cfg.Seed, dir: filepath.Join(cfg.Dir, fmt.Sprintf("seed-%d", cfg.Seed)),
-		rng: rand.New(rand.NewPCG(cfg.Seed, streamWorld)), counts: map[string]int{}, ends: map[string]int{},
-	}
+	w := emptyWorld(cfg.Seed, cfg.Dir)
 	shape := rand.New(rand.NewPCG(cfg.Seed, streamShape))
 	size := 3
 	if shape.IntN(6) == 0 {
@@ -96,6 +97,21 @@ func newWorld(cfg Config) *world {
 	w.settings.SnapshotPortion = []int{0, 1, 5}[shape.IntN(3)]
 	w.settings.SilenceTimeout = timeout * 3 / 10 * time.Duration(min(cfg.Seed%4, 1)) // off for a quarter of the seeds
 	w.settings.SerialSync = cfg.Seed%8 == 0
+	w.limits.IDTTL = idTTL
+	w.build(size)
+	w.oracle = newOracle(w)
+	return w
+}
+
+func emptyWorld(seed uint64, dir string) *world {
+	return &world{
+		seed: seed, dir: filepath.Join(dir, fmt.Sprintf("seed-%d", seed)), limits: limiter.DefaultConfig(),
+		rng: rand.New(rand.NewPCG(seed, streamWorld)), counts: map[string]int{}, ends: map[string]int{},
+	}
+}
+
+// build makes the network and the machines.
+func (w *world) build(size int) {
 	var addrs []string
 	for i := range size {
 		id := fmt.Sprintf("n%d", i+1)
@@ -103,16 +119,14 @@ func newWorld(cfg Config) *world {
 		w.settings.Members = append(w.settings.Members, m)
 		addrs = append(addrs, m.Peer)
 	}
-	w.net = newNetwork(rand.New(rand.NewPCG(cfg.Seed, streamNetwork)), addrs)
+	w.net = newNetwork(rand.New(rand.NewPCG(w.seed, streamNetwork)), addrs)
 	for i, member := range w.settings.Members {
-		m := &machine{w: w, member: member, index: i, rng: rand.New(rand.NewPCG(cfg.Seed, streamMachines+uint64(i)))}
+		m := &machine{w: w, member: member, index: i, rng: rand.New(rand.NewPCG(w.seed, streamMachines+uint64(i)))}
 		m.dir = filepath.Join(w.dir, member.ID)
 		m.wrong.Store(m.rng.Int64N(int64(2*time.Hour)) - int64(time.Hour))
 		m.boot()
 		w.machines = append(w.machines, m)
 	}
-	w.oracle = newOracle(w)
-	return w
 }
 
 // Run simulates a cluster. It must be called in a bubble of testing/synctest.

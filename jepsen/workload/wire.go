@@ -34,7 +34,7 @@ const (
 	maxLine  = 16 << 10
 	maxBulk  = 1 << 20
 	maxArray = 1 << 12
-	maxDepth = 3
+	maxDepth = 4
 )
 
 func newConn(c net.Conn) *conn { return &conn{c, bufio.NewReaderSize(c, maxLine)} }
