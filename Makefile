@@ -18,7 +18,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk sdk-node-lint sdk-python-lint envoy-compare test no-race e2e-short ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk sdk-node-lint sdk-python-lint envoy-compare test no-race e2e-short ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim ledger jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -95,8 +95,8 @@ HARNESSES := ^limitd/(bench|e2e/clients|jepsen)
 HEAVY_E2E := ^Test(ACrashWhileA(Large)?Snapshot|RollingUpgradeUnderLoad|PagesRun|HostileClients|DamageOfAllNodes|DamagedFilesOfASingleNode|DamagedNodeUnderLoad)
 
 # The race detector would only slow these down: the engine has one goroutine, and the others are
-# parts of the Jepsen harness that run no server code in their own process.
-NO_RACE := /engine$$|^limitd/jepsen/(check|lab)
+# parts of the Jepsen harness that run no server code in their own process, or one call at a time.
+NO_RACE := /engine$$|^limitd/jepsen/(check|lab|ledger)
 
 # The short form of the tests, which needs only Go. With FULL=1, the full form under the race
 # detector, which needs gcc. The packages that mostly wait start first; `make lint` runs vet.
@@ -108,7 +108,7 @@ ifeq ($(FULL),1)
 	$(MAKE) -j2 -O no-race e2e-short
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '$(OWN_TARGET)|$(HEAVY_E2E)' \
-		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim
+		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim ./jepsen/ledger
 	@echo 'Passed. CONTRIBUTING.md says which tests this short form skips and how to run them.'
 endif
 
@@ -184,6 +184,12 @@ SEED  ?= 1
 SEEDS ?= 41
 sim:
 	$(GO) test -count=1 -tags failpoint ./jepsen/sim -run TestSeeds -seeds $(SEEDS) -seed $(SEED) -minutes 5 -workers 2
+
+# The invariants of docs/billing.md over months of cluster time, for seeds from SEED on.
+STEPS ?= 300
+ledger: SEEDS = 300
+ledger:
+	$(GO) test -count=1 -timeout 0 -v ./jepsen/ledger -seeds $(SEEDS) -seed $(SEED) -steps $(STEPS)
 
 # Real processes in namespaces of their own, broken in every way and judged: about two
 # minutes. As root, with nftables and iproute2. STORE=bolt selects the other log store.

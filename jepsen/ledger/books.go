@@ -1,0 +1,387 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// account is what the cluster should know of one key under a rule or a budget.
+type account struct {
+	counters map[period]*counter
+	totals   []*total
+	grants   []*grant // oldest first
+	override *override
+	held     []*hold
+
+	past   []*total          // no longer kept
+	chosen map[period]window // by the cluster, where the manual allows two
+
+	asked   caller // of the last admission, unless a later call had others
+	last    caller // of the last charge
+	certain bool   // no call has had other attributes since that was admitted
+}
+
+// counter is the use of a fixed limit in one period.
+type counter struct {
+	window
+	used    int64 // paid by the allowance, or beyond it
+	credits int64 // paid by grants
+	entries []*entry
+}
+
+// total is a row of the invoice.
+type total struct {
+	window
+	period        period
+	first, cycle  cycle // of the first and the last charge
+	used, credits int64
+	capacity      int64 // of the last charge
+	charges       int   // 0 if only adjustments made it
+	until         time.Time
+	purged        bool
+	raised        []int64 // shares of notify
+}
+
+type grant struct {
+	id                             string
+	units, spent, expired, revoked int64
+	expires, ended                 time.Time
+	over                           bool // expired or revoked
+}
+
+func (g *grant) left() int64 { return g.units - g.spent - g.expired - g.revoked }
+
+type override struct {
+	limits  []limit // none: unlimited
+	expires time.Time
+}
+
+func (o *override) zero() bool { return o != nil && len(o.limits) > 0 && o.limits[0].units == 0 }
+
+// never is the expiry of what lasts forever.
+var never = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
+
+// expire drops what has ended by now, and returns the totals among it.
+func (a *account) expire(now time.Time) (dropped []*total) {
+	for p, c := range a.counters {
+		if !c.has(now) {
+			delete(a.counters, p)
+		}
+	}
+	for _, g := range a.grants {
+		if !g.over && now.After(g.expires) {
+			g.expired = g.end(g.expires)
+		}
+	}
+	if a.override != nil && now.After(a.override.expires) {
+		a.override = nil
+	}
+	a.held = slices.DeleteFunc(a.held, func(h *hold) bool { return now.After(h.expires) })
+	return a.dropTotals(func(t *total) bool { return now.After(t.until) })
+}
+
+func (a *account) dropTotals(drop func(*total) bool) (dropped []*total) {
+	a.totals = slices.DeleteFunc(a.totals, func(t *total) bool {
+		if !drop(t) {
+			return false
+		}
+		dropped = append(dropped, t)
+		return true
+	})
+	a.past = append(a.past, dropped...)
+	return dropped
+}
+
+// end closes a grant and returns what was left of it.
+func (g *grant) end(at time.Time) int64 {
+	left := g.left()
+	if left > 0 {
+		g.ended = at
+	}
+	g.over = true
+	return left
+}
+
+func (a *account) credits() (left int64) {
+	for _, g := range a.grants {
+		left += g.left()
+	}
+	return left
+}
+
+func (a *account) totalAt(p period, at time.Time) *total {
+	for _, t := range a.totals {
+		if t.period == p && t.has(at) {
+			return t
+		}
+	}
+	return nil
+}
+
+// window returns the period that has a moment.
+func (a *account) window(p period, c cycle, at time.Time) window {
+	if a.totalAt(p, at) == nil && a.chosen[p].has(at) {
+		return a.chosen[p]
+	}
+	return a.windows(p, c, at, false)[0]
+}
+
+// windows returns the periods that the manual allows for a charge or an adjustment. None overlaps
+// an earlier total.
+func (a *account) windows(p period, c cycle, at time.Time, adjusted bool) []window {
+	stored := a.totalAt(p, at)
+	if stored != nil {
+		return []window{stored.window}
+	}
+	var before *total
+	after := never
+	for _, t := range slices.Concat(a.past, a.totals) {
+		if t.period == p && !t.purged && t.start.After(at) && t.start.Before(after) {
+			after = t.start
+		}
+		if t.period == p && !t.end.After(at) && (before == nil || !t.end.Before(before.end)) {
+			before = t
+		}
+	}
+	regular := c.around(p, at)
+	all := []window{regular}
+	if before != nil && c.after(p, before.end).has(at) {
+		next, idle := c.after(p, before.end), !before.cycle.after(p, before.end).has(at)
+		switch free := !regular.overlaps(before.window); {
+		// The manual does not say whether a purged or only adjusted period counts, nor by which of two
+		// billing days a caller has been idle for a whole period.
+		case before.purged || free && (adjusted || before.charges == 0 || idle == before.first.after(p, before.end).has(at)):
+			all = append(all, next)
+		case !idle || !free:
+			all = []window{next}
+		}
+	} else if before != nil && (before.cycle.after(p, before.end).has(at) || before.first.after(p, before.end).has(at)) {
+		all = append(all, window{before.end, regular.end}) // the new day has passed once, but not the old one
+	}
+	for i := range all {
+		if all[i].end.After(after) {
+			all[i].end = after
+		}
+	}
+	return all
+}
+
+// openTotal returns the total that has a moment, and creates it if need be.
+func (a *account) openTotal(p period, c cycle, at time.Time, keep time.Duration) *total {
+	t := a.totalAt(p, at)
+	if t == nil {
+		w := a.window(p, c, at)
+		t = &total{window: w, period: p, first: c, cycle: c, until: w.end.Add(keep)}
+		a.totals = append(a.totals, t)
+		delete(a.chosen, p)
+	}
+	return t
+}
+
+func (a *account) used(p period) int64 {
+	c := a.counters[p]
+	if c == nil {
+		return 0
+	}
+	return c.used
+}
+
+// match is a rule as it applies to one call. A hold keeps it until the commit.
+type match struct {
+	rule
+	caller   caller
+	account  *account
+	enforced bool
+	limits   []limit // of the tier or the override
+	replaced bool    // by an override
+	stopped  bool    // by a zero override
+	credited bool    // credits add to its one fixed limit
+	counted  bool    // its charges go to the account's counters
+	totalled bool    // and to its totals
+}
+
+func newMatch(r rule, c caller, a *account, enforced bool) match {
+	m := match{rule: r, caller: c, account: a, enforced: enforced, limits: r.terms.tier(c), totalled: true}
+	m.counted = enforced || !r.terms.budget
+	if a.override != nil {
+		m.limits, m.replaced, m.stopped = a.override.limits, true, a.override.zero()
+	}
+	m.credited = enforced && !m.stopped && len(m.fixed()) == 1
+	return m
+}
+
+func (m match) fixed() []limit {
+	return slices.DeleteFunc(slices.Clone(m.limits), func(l limit) bool { return l.period == bucket })
+}
+
+// capacity returns the units of the limit with a period, or -1. A zero override is a block, not a capacity.
+func (m match) capacity(p period) int64 {
+	limits := m.limits
+	if m.stopped {
+		limits = m.terms.tier(m.caller)
+	}
+	for _, l := range limits {
+		if l.period == p {
+			return l.units
+		}
+	}
+	return -1
+}
+
+// counters returns the periods whose counters a charge uses. The tier's stay in use under an override.
+func (m match) counters() (periods []period) {
+	for _, l := range slices.Concat(m.limits, m.terms.tier(m.caller)) {
+		if l.period != bucket && !slices.Contains(periods, l.period) {
+			periods = append(periods, l.period)
+		}
+	}
+	return periods
+}
+
+// balance is the allowance plus credits.
+func (m match) balance(l limit) int64 {
+	left := max(0, l.units-m.account.used(l.period))
+	if m.credited && l.period != bucket {
+		left += m.account.credits()
+	}
+	return left
+}
+
+// room is the balance less live holds.
+func (m match) room(l limit) int64 {
+	room := m.balance(l)
+	for _, h := range m.account.held {
+		for _, other := range h.matches {
+			if other.account == m.account && other.counted && (other.capacity(l.period) >= 0 || slices.Contains(other.counters(), l.period)) {
+				room -= h.cost
+			}
+		}
+	}
+	return max(0, room)
+}
+
+func (m match) allows(cost int64) bool {
+	if m.stopped || m.terms.maxCost > 0 && cost > m.terms.maxCost {
+		return false
+	}
+	return m.terms.charge == "force" || !slices.ContainsFunc(m.limits, func(l limit) bool { return cost > m.room(l) })
+}
+
+// entry is a charge, with what a refund needs.
+type entry struct {
+	match
+	units     int64
+	allowance int64 // not paid by grants
+	excess    int64 // the part of that beyond the limit
+	paid      []payment
+	counters  map[period]*counter
+	totals    []*total
+}
+
+type payment struct {
+	grant *grant
+	units int64
+}
+
+// charge enters units in the totals of rows, and counted units in the counters.
+func (m match) charge(now time.Time, units, counted int64, rows []period) *entry {
+	a, cycle := m.account, m.terms.cycleOf(m.caller)
+	e := &entry{match: m, units: units, allowance: counted, counters: map[period]*counter{}}
+	if m.credited {
+		l := m.fixed()[0]
+		owed := counted - min(counted, max(0, l.units-a.used(l.period)))
+		for _, g := range slices.SortedStableFunc(slices.Values(a.grants), func(g, h *grant) int { return g.expires.Compare(h.expires) }) {
+			n := min(owed, g.left())
+			if n > 0 {
+				owed, e.allowance, g.spent, g.ended = owed-n, e.allowance-n, g.spent+n, now
+				e.paid = append(e.paid, payment{g, n})
+			}
+		}
+		e.excess = owed
+	}
+	credits := counted - e.allowance
+	for _, p := range m.counters() {
+		if !m.counted || counted == 0 {
+			break
+		}
+		if a.counters[p] == nil {
+			a.counters[p] = &counter{window: a.window(p, cycle, now)}
+		}
+		e.counters[p] = a.counters[p]
+		a.counters[p].entries = append(a.counters[p].entries, e)
+		a.counters[p].used += e.allowance
+		a.counters[p].credits += credits
+	}
+	for _, p := range rows {
+		t := a.openTotal(p, cycle, now, m.terms.keep)
+		t.used, t.credits = t.used+units, t.credits+credits
+		t.cycle, t.capacity, t.charges = cycle, m.capacity(p), t.charges+1
+		e.totals = append(e.totals, t)
+	}
+	return e
+}
+
+// shift changes the open counters and totals of a charge, and reports whether it has any.
+func (e *entry) shift(now time.Time, units, allowance, credits int64) (open bool) {
+	for p, c := range e.counters {
+		if e.account.counters[p] == c {
+			c.used, c.credits, open = c.used+allowance, c.credits+credits, true
+		}
+	}
+	for _, t := range e.totals {
+		if t.has(now) && slices.Contains(e.account.totals, t) {
+			t.used, t.credits, open = max(0, t.used+units), t.credits+credits, true
+		}
+	}
+	return open
+}
+
+// refund takes a charge back from the periods that are still open, and reports whether there was one.
+func (e *entry) refund(now time.Time) (open bool) {
+	var credits int64
+	for _, p := range e.paid {
+		credits += p.units
+	}
+	if !e.shift(now, -e.units, -e.allowance, -credits) {
+		return false
+	}
+	e.excess = 0
+	// The grants that a charge would spend first pay for the excess.
+	slices.SortFunc(e.paid, func(p, q payment) int {
+		return cmp.Or(p.grant.expires.Compare(q.grant.expires), slices.Index(e.account.grants, p.grant)-slices.Index(e.account.grants, q.grant))
+	})
+	for _, p := range e.paid {
+		back := p.units - e.payExcess(now, p)
+		p.grant.spent -= back
+		if p.grant.over {
+			p.grant.expired += back
+		}
+	}
+	return true
+}
+
+// payExcess lets refunded credits pay for what later calls were forced past the limit, and returns how many did.
+func (e *entry) payExcess(now time.Time, p payment) (paid int64) {
+	l := e.fixed()[0]
+	c := e.counters[l.period]
+	if c != e.account.counters[l.period] {
+		return 0
+	}
+	for _, other := range c.entries[slices.Index(c.entries, e)+1:] {
+		n := min(p.units-paid, other.excess, c.used-l.units)
+		if n > 0 {
+			other.excess, other.allowance, paid = other.excess-n, other.allowance-n, paid+n
+			other.paid = append(other.paid, payment{p.grant, n})
+			other.shift(now, 0, -n, n)
+		}
+	}
+	return paid
+}
+
+// extend retains the total for at least keep after its end.
+func (t *total) extend(keep time.Duration) {
+	if t.end.Add(keep).After(t.until) {
+		t.until = t.end.Add(keep)
+	}
+}

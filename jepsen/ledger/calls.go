@@ -1,0 +1,402 @@
+package ledger
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// idTTL is the default of limits.id_ttl.
+const idTTL = time.Minute
+
+// call is an RL.CHECK, and what the cluster should remember under its ID.
+type call struct {
+	policy       string
+	caller       caller
+	cost         int64
+	id, holdName string
+	ttl, holdTTL time.Duration
+	expires      time.Time // of the ID
+	first        reply
+	hold         *hold
+	entries      []*entry
+	refunded     bool
+}
+
+func (c *call) String() string {
+	s := fmt.Sprintf("RL.CHECK %s %s COST %d", c.policy, c.caller, c.cost)
+	if c.holdName != "" {
+		s += fmt.Sprintf(" HOLD %s %s", c.holdName, c.holdTTL)
+	}
+	if c.id != "" {
+		s += " ID " + c.id
+	}
+	return s
+}
+
+type hold struct {
+	call      *call
+	cost      int64
+	matches   []match // the rules that charge at the commit
+	made      time.Time
+	expires   time.Time
+	version   int
+	settled   bool
+	committed bool
+}
+
+func (h *hold) release() {
+	h.settled = true
+	for _, m := range h.matches {
+		m.account.held = slices.DeleteFunc(m.account.held, func(other *hold) bool { return other == h })
+	}
+}
+
+// matches returns the rules of a policy as they apply to a caller now.
+func (r *run) matches(policy string, c caller) (all []match) {
+	for _, rule := range r.doc.rulesOf(policy) {
+		a := r.account(rule.terms, c)
+		m := newMatch(rule, c, a, r.enforces(rule, c))
+		// A budget counts a call once. Its enforced rule is the first.
+		m.totalled = !slices.ContainsFunc(all, func(other match) bool { return other.account == a })
+		all = append(all, m)
+	}
+	return all
+}
+
+func (r *run) enforces(rule rule, c caller) bool {
+	return rule.mode == "enforce" || rule.mode == "rollout" && (r.account(rule.terms, c).override.zero() || r.inRollout(rule, c))
+}
+
+// inRollout asks the cluster once, because the manual only says that the hash is stable.
+func (r *run) inRollout(rule rule, c caller) bool {
+	key := fmt.Sprint(rule.policy, " ", rule.name, " ", c.name)
+	_, known := r.rolledOut[key]
+	if !known {
+		r.rolledOut[key] = r.explain(rule, c).field("mode").String() == "enforce"
+	}
+	return r.rolledOut[key]
+}
+
+func (r *run) explain(rule rule, c caller) reply {
+	for _, p := range r.read("RL.EXPLAIN %s %s", rule.policy, c).list() {
+		if p.field("rule").String() == rule.name {
+			return p
+		}
+	}
+	return reply{}
+}
+
+func (r *run) pickCost() int64 {
+	if r.doc.huge && r.chance(10) {
+		return terabytes - pick[int64](r.rng, 0, 500)
+	}
+	return 1 + r.rng.Int64N(pick[int64](r.rng, 20, 200, 400, 400, 900))
+}
+
+func (r *run) check() {
+	c := &call{policy: pick(r.rng, r.doc.policies()...), caller: pick(r.rng, r.callers...), cost: r.pickCost()}
+	withHold := r.needsHold(c.policy) || r.chance(8)
+	for _, m := range r.matches(c.policy, c.caller) {
+		withHold = withHold || m.terms.charge == "commit" && !r.chance(4)
+		if len(m.limits) > 0 && r.chance(8) { // at the edge
+			c.cost = max(1, m.room(m.limits[0])+r.rng.Int64N(2))
+		}
+	}
+	if withHold {
+		c.holdName, c.holdTTL = r.newName("h"), pick(r.rng, 30*time.Second, 2*time.Hour, 40*oneDay, 40*oneDay)
+	}
+	if r.chance(2) && !(r.full && r.chance(2)) {
+		c.id, c.ttl = r.newName("id"), pick(r.rng, idTTL, 3*oneDay, 90*oneDay, 90*oneDay)
+	}
+	r.decide(c)
+}
+
+// plainCheck returns a step that checks without an ID, and without a hold unless a rule needs one.
+func plainCheck(policy string, who caller, cost int64) func(*run) {
+	return func(r *run) {
+		c := &call{policy: policy, caller: who, cost: cost}
+		if r.needsHold(policy) {
+			c.holdName, c.holdTTL = r.newName("h"), time.Hour
+		}
+		r.decide(c)
+	}
+}
+
+func (r *run) needsHold(policy string) bool {
+	return slices.ContainsFunc(r.doc.rulesOf(policy), func(rule rule) bool { return rule.terms.charge == "failure" })
+}
+
+func (r *run) sendCheck(c *call) reply {
+	if c.id == "" || c.ttl == idTTL {
+		return r.do("%s", c)
+	}
+	return r.do("%s IDTTL %s", c, c.ttl)
+}
+
+// decide sends a check that the cluster does not remember, and enters it in the books.
+func (r *run) decide(c *call) {
+	matches := r.matches(c.policy, c.caller)
+	admit := !slices.ContainsFunc(matches, func(m match) bool { return m.enforced && !m.allows(c.cost) })
+	for _, m := range matches {
+		if m.account.asked != c.caller {
+			m.account.asked, m.account.certain = caller{}, false
+		}
+	}
+	lost := r.watchMemory()
+	p := r.sendCheck(c)
+	if p.failed("OOM") || p.at(8).String() == "degraded" {
+		r.refused(c, matches, admit, p)
+		return
+	}
+	if p.err != nil || (p.at(0).int() == 1) != admit {
+		r.fail(WhoPaid, "the reply is %s, want admitted = %t", p, admit)
+		return
+	}
+	r.coverIf(!admit, "denied")
+	c.first = p
+	if admit && c.holdName != "" {
+		c.hold = &hold{call: c, cost: c.cost, made: r.now, expires: r.now.Add(c.holdTTL), version: len(r.versions)}
+		r.holds = append(r.holds, c.hold)
+	}
+	remaining := int64(-1)
+	for _, m := range matches {
+		if m.enforced && admit {
+			remaining = leastRoom(m, c.cost, remaining)
+		}
+		if admit {
+			m.account.asked = c.caller
+		}
+		r.enter(c, m, admit, lost)
+	}
+	if admit && p.at(2).int() != remaining {
+		r.fail(WhoPaid, "the reply is %s, want %d remaining", p, remaining)
+	}
+	if c.id != "" && (admit || len(c.entries) > 0) {
+		c.expires = r.now.Add(c.ttl)
+		r.calls = append(r.calls, c)
+	}
+	lost.finish(c)
+}
+
+// leastRoom lowers least, which is -1 before the first limit, to what a rule has left after a charge.
+func leastRoom(m match, cost, least int64) int64 {
+	for _, l := range m.limits {
+		left := max(0, m.room(l)-cost)
+		if least < 0 || left < least {
+			least = left
+		}
+	}
+	return least
+}
+
+// enter charges or holds the cost of a check under one rule.
+func (r *run) enter(c *call, m match, admitted bool, lost *losses) {
+	charge, counted := m.terms.charge, c.cost
+	if m.terms.maxCost > 0 {
+		counted = min(counted, m.terms.maxCost)
+	}
+	// A rule that is not enforced keeps its counters as if it were.
+	m.counted = m.counted && (m.allows(c.cost) || charge == "always" && !m.stopped)
+	switch {
+	case admitted && c.hold != nil && (charge == "commit" || charge == "failure"):
+		c.hold.matches = append(c.hold.matches, m)
+		if !slices.Contains(m.account.held, c.hold) {
+			m.account.held = append(m.account.held, c.hold)
+		}
+	case admitted:
+		r.charge(c, m, c.cost, counted, lost.rows(c, m, c.cost, !m.enforced))
+	case charge == "always" && !m.stopped:
+		r.cover("denied and charged")
+		rows := lost.rows(c, m, counted, true)
+		m.counted, m.credited = m.enforced, lost.spends(m)
+		r.charge(c, m, counted, counted, rows)
+	}
+}
+
+// charge enters a charge in the books, with the events that it should raise.
+func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
+	a := m.account
+	var balances, used []int64
+	for _, l := range m.fixed() {
+		balances, used = append(balances, m.balance(l)), append(used, a.used(l.period))
+	}
+	r.learnPeriods(m.rule, m.caller, rows, r.now, false)
+	e := m.charge(r.now, units, counted, rows)
+	c.entries = append(c.entries, e)
+	a.last, a.certain = m.caller, a.asked == m.caller && (m.counted && m.totalled || a.certain)
+	present := r.termsNamed(m.terms.name) // a hold may be older
+	for _, t := range e.totals {
+		t.extend(max(present.keep, m.terms.keep))
+		r.coverIf(!t.equal(t.cycle.around(t.period, r.now)), "period of a changed billing day")
+	}
+	for i, l := range m.fixed() {
+		if m.enforced && present.notify {
+			r.expectEvents(m, l, balances[i], used[i])
+		}
+		r.coverIf(m.enforced && l.units == terabytes, "limit of 10^13")
+		r.coverIf(m.enforced && l.units == terabytes && len(e.paid) > 0, "credits beyond a limit of 10^13")
+		r.coverIf(m.enforced && l.units == 0 && e.allowance > 0, "zero limit exceeded")
+	}
+	r.cover("charge " + m.terms.charge)
+	r.cover(fmt.Sprintf("mode %s, enforced %t", m.mode, m.enforced))
+	r.cover(fmt.Sprint("rows ", rows))
+	r.coverIf(!m.enforced && !m.counted && !m.terms.budget, "counted beyond an unenforced limit")
+	r.coverIf(len(m.terms.tier(m.caller)) == 0, "tier without limits")
+	r.coverIf(m.terms.budget && m.policy == "web", "shared budget")
+	r.coverIf(m.capacity(bucket) > 0, "beside a bucket")
+	r.coverIf(m.replaced && len(m.limits) == 0, "unlimited override")
+	r.coverIf(m.replaced && m.terms.dated && m.capacity(monthly) > 0, "override of a month with day=")
+	r.coverIf(len(e.paid) > 0, "paid by credits")
+	r.coverIf(len(e.paid) > 0 && m.replaced && m.capacity(m.terms.longest()) < 0, "paid by credits under a daily override")
+}
+
+// pickCall returns a remembered call, more often a recent one.
+func (r *run) pickCall() *call {
+	if len(r.calls) == 0 {
+		return nil
+	}
+	return r.calls[len(r.calls)-1-r.rng.IntN(min(len(r.calls), pick(r.rng, 2, 6, 30)))]
+}
+
+// repeat sends a check again under its ID.
+func (r *run) repeat() {
+	c := r.pickCall()
+	if c == nil {
+		return
+	}
+	switch h, expired := c.hold, r.now.After(c.expires); {
+	case r.needsHold(c.policy) && c.holdName == "": // an error under the present rules
+	case c.refunded && !expired || expired && c.holdName == "":
+		r.coverIf(!expired, "repeat after a refund")
+		r.coverIf(expired, "repeat after the ID has expired")
+		r.calls = slices.DeleteFunc(r.calls, func(other *call) bool { return other == c })
+		r.holds = slices.DeleteFunc(r.holds, func(other *hold) bool { return other == h })
+		r.decide(&call{policy: c.policy, caller: c.caller, cost: c.cost, id: c.id, ttl: c.ttl, holdName: c.holdName, holdTTL: c.holdTTL})
+	case !expired && (h == nil || h.committed || !h.settled && r.now.Before(h.expires)):
+		r.cover("repeat")
+		r.coverIf(slices.ContainsFunc(c.entries, func(e *entry) bool { return !e.enforced }), "repeat under an unenforced rule")
+		p := r.sendCheck(c)
+		if p.at(0) != c.first.at(0) || p.at(2) != c.first.at(2) {
+			r.fail(Conservation, "the reply is %s, want the first one, %s", p, c.first)
+		}
+	}
+}
+
+// settle commits or cancels a hold.
+func (r *run) settle() {
+	if len(r.holds) == 0 {
+		return
+	}
+	i := r.rng.IntN(len(r.holds))
+	h := r.holds[i]
+	wait := h.expires.Add(20 * time.Second).Sub(r.now)
+	if wait > 10*time.Second && wait < oneDay && r.chance(5) {
+		r.leap(wait)
+	}
+	r.holds = slices.Delete(r.holds, i, i+1)
+	name, live := h.call.holdName, r.now.Before(h.expires)
+	switch {
+	case h.settled: // by a refund
+		if r.do("RL.COMMIT %s", name).int() != 0 {
+			r.fail(Refund, "the hold of a refunded check was committed")
+		}
+	case r.now.After(h.expires.Add(idTTL)):
+		r.cover("commit too late")
+		r.expectError(Conservation, r.do("RL.COMMIT %s", name), "the hold has expired")
+	case live && r.chance(6):
+		r.cover("cancel")
+		r.expectInt(Replies, r.do("RL.CANCEL %s", name), 1)
+		h.release()
+	default:
+		r.coverIf(!live, "commit after the expiry")
+		r.commit(h)
+	}
+}
+
+func (r *run) commit(h *hold) {
+	cost, outcome := h.cost, pick(r.rng, "ok", "fail", "fail")
+	command := "RL.COMMIT " + h.call.holdName
+	if len(h.matches) > 0 && !slices.ContainsFunc(h.matches, func(m match) bool { return m.terms.charge != "commit" }) && !r.chance(3) {
+		cost = pick(r.rng, 1+cost/3, cost+r.rng.Int64N(300), cost+3000)
+		command += fmt.Sprint(" COST ", cost)
+	}
+	command += " OUTCOME " + outcome
+	lost := r.watchMemory()
+	r.expectInt(Replies, r.do("%s", command), 1)
+	h.release()
+	h.committed = true
+	for _, m := range h.matches {
+		if m.terms.charge == "failure" && outcome == "ok" {
+			continue
+		}
+		r.charge(h.call, m, cost, cost, lost.rows(nil, m, cost, !m.enforced))
+		r.coverIf(cost > h.cost, "commit above the hold")
+		r.coverIf(cost < h.cost, "commit below the hold")
+		r.coverIf(h.version != len(r.versions), "commit after a policy edit")
+		r.coverIf(!m.account.window(monthly, m.terms.cycleOf(m.caller), r.now).has(h.made), "commit in a later period")
+	}
+	if r.chance(6) {
+		r.expectInt(Conservation, r.do("%s", command), 0)
+	}
+	lost.finish(nil)
+}
+
+func (r *run) refund() {
+	c := r.pickCall()
+	if c == nil {
+		return
+	}
+	r.refunding = true
+	p := r.do("%s REFUND", c)
+	if r.now.After(c.expires) {
+		r.cover("refund of an unknown ID")
+		r.expectError(Refund, p, "the ID has expired")
+		return
+	}
+	if c.refunded {
+		r.cover("second refund")
+		r.expectInt(Refund, p.field("refunded"), 0)
+		return
+	}
+	r.expectInt(Refund, p.field("refunded"), 1)
+	c.refunded = true
+	if c.hold != nil {
+		r.coverIf(c.hold.committed, "refund of a commit")
+		r.coverIf(!c.hold.settled, "refund of a hold")
+		c.hold.release()
+	}
+	for _, e := range c.entries {
+		if e.terms.charge == "failure" { // a refund undoes no failure
+			continue
+		}
+		open := e.refund(r.now)
+		r.coverIf(!open, "refund after the period's end")
+		r.coverIf(open && len(e.paid) > 0, "refund of credits")
+		r.coverIf(open && slices.ContainsFunc(e.totals, func(t *total) bool { return !t.has(r.now) }), "refund to one period of two")
+		r.coverIf(open && len(e.counters) > 0 && e.account.counters[monthly] != e.counters[monthly], "refund after a reset")
+	}
+}
+
+func (r *run) pickPlan() string {
+	return pick(r.rng, "default", "default", "pro", "pro", "prepaid", "free", "trial")
+}
+
+// changeCaller gives a caller another plan or billing day, at times together with a reset or a flush.
+func (r *run) changeCaller() {
+	c := &r.callers[r.rng.IntN(len(r.callers))]
+	if r.chance(2) {
+		c.plan = r.pickPlan()
+		return
+	}
+	c.since = pickDate(r.rng)
+	switch r.rng.IntN(8) {
+	case 0:
+		r.flush()
+	case 1, 2:
+		r.resetKey(pick(r.rng, r.doc.rules...), *c)
+	default:
+		return
+	}
+	r.coverIf(r.doc.rules[0].terms.anchored, "new anchor with a reset")
+}

@@ -1,0 +1,19 @@
+// Package ledger checks the invariants of docs/billing.md on three nodes, over months of cluster time.
+//
+// A seed chooses the policies and a sequence of steps: checks, holds, refunds, credits, overrides,
+// adjustments, purges, policy edits, idle time, leader changes and full memory. Each step is sent
+// over RESP to a random node and entered in a model. After each step the audit compares the
+// cluster's totals, credits, remaining units and events with the model.
+//
+// The model is written from the manual. It must not import the engine, its records or package algo,
+// because it would then share their mistakes.
+//
+//	calendar.go  billing periods
+//	policy.go    policy documents
+//	books.go     the model of one key: counters, totals and grants
+//	calls.go     the steps of an application
+//	admin.go     the steps of an operator
+//	memory.go    full memory
+//	audit.go     the comparison
+//	run.go       the loop, the clock and the connections
+package ledger
