@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,6 +17,7 @@ const BudgetPrefix = "@"
 type Selection struct {
 	Budgets []string // whose keys it includes
 	Caller  string   // the values as a printed key, or ""
+	Unknown string   // a sentence on a name that the document lacks, or ""
 
 	prefixes [][]byte
 	values   []wanted
@@ -55,6 +57,11 @@ func (d *Document) Select(name, rule string, attrs []Attr) (*Selection, error) {
 	for _, budget := range s.Budgets {
 		s.prefixes = append(s.prefixes, scope("", budget))
 	}
+	if p == nil {
+		s.Unknown = "the document has no policy or budget of that name, so only what an earlier version stored can match"
+	} else if _, err := p.Rule(rule); rule != "" && err != nil {
+		s.Unknown = "the policy has no rule of that name, so only what an earlier version stored can match"
+	}
 	if err := s.read(p, attrs); err != nil {
 		return nil, err
 	}
@@ -65,7 +72,7 @@ func (d *Document) Select(name, rule string, attrs []Attr) (*Selection, error) {
 func (s *Selection) read(p *Policy, args []Attr) error {
 	var attrs []Attr
 	for _, a := range args {
-		if parts := SplitKey(string(a.Name) + "=" + string(a.Value)); len(parts) > 1 && !bytes.HasPrefix(a.Value, literalMark) {
+		if parts := SplitKey(string(a.Name) + "=" + string(a.Value)); len(parts) > 1 && !bytes.HasPrefix(a.Value, literalMark) && p.mayBeKey(parts) {
 			attrs = append(attrs, parts...)
 		} else {
 			attrs = append(attrs, a)
@@ -82,6 +89,9 @@ func (s *Selection) read(p *Policy, args []Attr) error {
 				return fmt.Errorf("attribute %s: %w", a.Name, err)
 			}
 		}
+		if p != nil && !slices.Contains(p.KeyAttributes(), string(a.Name)) {
+			s.Unknown = cmp.Or(s.Unknown, "no rule of the policy counts by one of these attributes, so only keys of an earlier version can match")
+		}
 		s.values = append(s.values, wanted{name: string(a.Name), canonical: string(v.appendField(nil)[1:]), printed: string(literal.appendField(nil)[1:])})
 		printed = v.appendField(appendField(printed, a.Name))
 	}
@@ -89,6 +99,11 @@ func (s *Selection) read(p *Policy, args []Attr) error {
 		s.Caller = FormatKey(printed)
 	}
 	return nil
+}
+
+// mayBeKey tells a whole key in one argument from a value with a space. p may be nil.
+func (p *Policy) mayBeKey(parts []Attr) bool {
+	return p == nil || p.TypeOf(string(parts[0].Name)) == "" || slices.ContainsFunc(p.Rules, func(r *Rule) bool { return r.keyedBy(parts) })
 }
 
 // Selects reports whether a key is in the set.

@@ -15,9 +15,6 @@ import (
 	"limitd/limiter/internal/record"
 )
 
-// MaxAdjustments bounds the remembered IDs of adjustments.
-const MaxAdjustments = 1_000_000
-
 // CommandAdjust takes a policy, a rule, units, an ID, a day or "", a note and attributes. It replies
 // with an [Adjustment], as JSON.
 const CommandAdjust = "policy.adjust"
@@ -51,36 +48,46 @@ func (r *Round) adjust(c *Call, rule *policy.Rule, key []byte, args [][]byte) (R
 	}
 	answer := Adjustment{ID: id, Key: policy.FormatKey(key), Units: units, Totals: []Usage{}}
 	idKey, digest := r.tx.Key(record.TotalSpace, record.UsedIDKey(key, id)), digestOfUse(append(slices.Clone(key), day...), units)
-	if used, expiry := load(r, &r.tx, idKey, record.AdjustmentIDSubkey, record.DecodeUsedID); expiry != 0 {
+	var used *record.UsedID
+	r.tx.Range(idKey, func(_ []byte, v txn.Value) {
+		stored, err := record.DecodeUsedID(v.Head)
+		r.decoded(err)
+		used = &stored
+	})
+	if used != nil {
 		if used.Digest != digest {
 			c.fail(IDTaken, "ERR this ID has adjusted other units, another key or another period; nothing was changed")
 		}
 		return jsonReply(answer), nil
 	}
-	if r.tab.Count(record.AdjustmentIDSubkey)+r.adjustments >= MaxAdjustments {
-		return Reply{}, fmt.Errorf("the IDs of %d adjustments are already remembered; each expires 30 days after its totals", MaxAdjustments)
-	}
 	attrs, _ := attrsOf(c.Body.Args[3+len(args):])
 	k := r.tx.Key(record.TotalSpace, key)
-	totals, err := r.totalsToAdjust(rule, k, attrs, day)
+	known := r.profile(rule, key)
+	profile, err := r.document().Policies[rule.Policy].ProfileOf(rule, attrs, known)
 	if err != nil {
 		return Reply{}, err
 	}
-	until := r.now + rule.Keep
+	totals, err := r.totalsToAdjust(rule, k, profile, day)
+	if err != nil {
+		return Reply{}, err
+	}
+	end, until := r.now+r.offset, r.now+rule.Keep
 	for i := range totals {
 		t := &totals[i]
 		if t.Units+units < 0 {
-			return Reply{}, fmt.Errorf("the total of the %s from %s is %d, so it cannot be lowered by %d; nothing was changed. Give the day of the charge as the period",
+			return Reply{}, fmt.Errorf("the total of the %s from %s is %d, so it cannot be lowered by %d; nothing was changed. Give the day of the charge as the period, and the caller's tier if it has changed",
 				t.limit.Period(), dateOf(t.Start).Format(time.DateOnly), t.Units, -units)
 		}
 		t.add(units, 0)
 		r.putTotal(c, k, &t.limit, &t.total, rule.Keep)
 		row := r.totalUsage(rule, &t.total)
 		row.complete(rule, key)
-		answer.Totals, until = append(answer.Totals, row), max(until, t.expiry)
+		answer.Totals, end, until = append(answer.Totals, row), max(end, t.End), max(until, t.expiry)
 	}
-	r.adjustments++
-	r.put(c, idKey, record.AdjustmentIDSubkey, record.UsedID{Digest: digest}.Append(nil), until+usedIDTTL)
+	r.put(c, idKey, record.Period{Kind: record.OfAdjustment, End: end}.Append(nil), record.UsedID{Digest: digest}.Append(nil), until+usedIDTTL)
+	if rule.Profiled() && len(known.Tier) == 0 && known.Day == 0 && profile.Day != 0 { // the listing needs the day of a new total
+		r.putProfile(c, rule, r.tx.Key(record.PolicySpace, key), policy.Profile{Month: profile.Month, Day: profile.Day}, until)
+	}
 	r.emit(c, Event{
 		Type: EventAdjust, Policy: rule.Policy, Rule: rule.Name, Key: answer.Key, Value: units, Note: note,
 		Detail: fmt.Sprintf("%+d units on %s, ID %s", units, cmp.Or(day, r.date(r.now).Format(time.DateOnly)), id),
@@ -98,11 +105,7 @@ func checkDay(name, day string) error {
 }
 
 // totalsToAdjust returns the totals that a charge on a day, or now, would have added to.
-func (r *Round) totalsToAdjust(rule *policy.Rule, k txn.Key, attrs []policy.Attr, day string) ([]adjusted, error) {
-	profile, err := r.document().Policies[rule.Policy].ProfileOf(rule, attrs, r.profile(rule, k.Name))
-	if err != nil {
-		return nil, err
-	}
+func (r *Round) totalsToAdjust(rule *policy.Rule, k txn.Key, profile policy.Profile, day string) ([]adjusted, error) {
 	periods := r.billOf(r.lookUpAs(rule, k.Name, profile)).Periods
 	stored := r.totalsOf(k.Name)
 	var own, others []adjusted
@@ -163,14 +166,11 @@ func (r *Round) momentOf(day string, limit []byte) (int64, error) {
 	if day == "" {
 		return now, nil
 	}
-	end, err := dayEnd(day, limit)
-	if start, _ := time.Parse(time.DateOnly, day); err == nil && end > now {
-		dayBefore, _ := dayEnd(start.AddDate(0, 0, -1).Format(time.DateOnly), limit)
-		if dayBefore >= now {
-			err = errors.New("that day has not begun; an adjustment changes an open or a closed period")
-		}
+	first, last, err := r.dayOf(day, limit)
+	if err == nil && first > now {
+		err = errors.New("that day has not begun; an adjustment changes an open or a closed period")
 	}
-	return min(end, now), err
+	return min(last, now), err
 }
 
 // newTotal returns an empty total for a day on which a key has none. It overlaps no other period.

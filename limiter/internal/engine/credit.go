@@ -60,14 +60,10 @@ func (r *Round) grantsLast(key []byte) (expiry int64) {
 	return expiry
 }
 
-// putGrant stores a grant for as long as it can be spent or refunded to, and at least until a date,
-// which may be 0. Only a new one can lack room.
-func (r *Round) putGrant(c *Call, key []byte, g *grant, until int64) {
+// putGrant stores a grant for as long as it can be spent or counts in a period. Only a new one can lack room.
+func (r *Round) putGrant(c *Call, key []byte, g *grant) {
 	r.synchronously()
 	expiry := r.now
-	if until != 0 {
-		expiry = max(expiry, until-r.offset)
-	}
 	if g.Left > 0 {
 		expiry = max(expiry, g.Until)
 	}
@@ -181,9 +177,9 @@ func (r *Round) chargeBalance(c *Call, a *account, b *balance, cost int64, force
 			return
 		}
 		g.Left, g.Spent, a.paid = g.Left-n*int64(oneIf(!mutant.On("credit-not-spent"))), g.Spent+n, a.paid+n
-		r.putGrant(c, b.key.Name, g, 0)
+		r.putGrant(c, b.key.Name, g)
 		if r.refundable && n > 0 {
-			r.spending(a).Grants = append(r.spending(a).Grants, record.Paid{ID: g.id, Units: n})
+			r.spending(a).Grants = append(r.spending(a).Grants, record.Paid{ID: g.id, Units: n, Granted: g.Units, At: g.At, Until: g.Until})
 		}
 	}
 	room := b.limit.Burst - b.period.Used

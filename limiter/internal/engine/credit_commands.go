@@ -77,7 +77,7 @@ func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte)
 		}
 		repeat := Grant{Credit: r.describeGrant(key, &g)}
 		if used.Revoked {
-			repeat.Warning = "the grant with this ID was revoked; to grant again, use a new ID"
+			repeat.Warning = "the grant with this ID was revoked or purged; to grant again, use a new ID"
 		}
 		return jsonReply(repeat), nil
 	}
@@ -90,7 +90,7 @@ func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte)
 		return Reply{}, fmt.Errorf("there are already %d grants; revoke some, or let them expire", MaxGrants)
 	}
 	r.grants++
-	r.putGrant(c, key, &g, 0)
+	r.putGrant(c, key, &g)
 	r.extendProfile(c, rule, key, 0)
 	r.emit(c, Event{Type: EventCredit, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: string(g.Note), Value: g.Units,
 		Detail: fmt.Sprintf("%d units, ID %s%s", g.Units, policy.Quote([]byte(g.id)), r.lasting(g.Until))})
@@ -133,7 +133,7 @@ func (r *Round) revokeCredit(c *Call, rule *policy.Rule, key []byte, args [][]by
 	for _, g := range r.grantsOf(key) {
 		if g.id == string(args[0]) && g.Until > r.now {
 			reply.Int, g.Left, g.Until, g.revoked = g.Left, 0, r.now, true
-			r.putGrant(c, key, &g, 0)
+			r.putGrant(c, key, &g)
 			r.extendProfile(c, rule, key, 0)
 			r.emit(c, Event{Type: EventCreditRevoke, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: string(args[1]),
 				Value: reply.Int, Detail: fmt.Sprintf("%d units, ID %s", reply.Int, g.id)})

@@ -67,11 +67,30 @@ func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
 	return e
 }
 
-// returnCredits gives the credits of a refunded call back to their grants, except those that pay for
-// later excess. Call it after the counters were refunded. It returns how many are no longer spent.
-func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess) (returned int64) {
-	credits := e.covered
+// grantsToRefund returns a key's grants, with those that have paid for a charge and were dropped
+// since because they were used up. payers are the charge's grants, without revoked or purged ones that are gone.
+func (r *Round) grantsToRefund(x *record.Spent) (grants []grant, payers []record.Paid) {
+	grants = r.grantsOf(x.Key)
 	for _, p := range x.Grants {
+		if !slices.ContainsFunc(grants, func(g grant) bool { return g.id == p.ID }) {
+			used, expiry := load(r, &r.tx, r.creditIDKey(x.Key, p.ID), record.GrantIDSubkey, record.DecodeUsedID)
+			if used.Revoked || expiry == 0 {
+				continue
+			}
+			grants = append(grants, grant{Grant: record.Grant{Units: p.Granted, At: p.At, Until: p.Until}, id: p.ID, expiry: expiry})
+		}
+		payers = append(payers, p)
+	}
+	return grants, payers
+}
+
+// returnCredits gives the credits of a refunded call back to their grants, except those that pay for
+// later excess. Call it after the counters were refunded. It returns how many have come back, and how
+// many have gone to that excess.
+func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess) (returned, passedOn int64) {
+	grants, payers := r.grantsToRefund(x)
+	credits := e.covered
+	for _, p := range payers {
 		credits += p.Units
 	}
 	if e.expiry != 0 {
@@ -80,14 +99,11 @@ func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess
 			o := &e.later[i]
 			n := r.undoCounter(c, k, &x.Credited, min(credits, over, o.Units), algo.Receipt{Mark: o.Mark, At: r.now, Until: forever})
 			o.Units, o.Covered, o.Mark.End = o.Units-n, o.Covered+n, o.Mark.End-n
-			credits, over = credits-n, over-n
+			credits, over, passedOn = credits-n, over-n, passedOn+n
 		}
 		r.putUnbounded(c, k, record.ExcessSubkey, e.Append(nil), e.expiry)
 	}
-	if credits == 0 {
-		return 0
-	}
-	grants, left := r.grantsOf(x.Key), credits
+	left := credits
 	give := func(g *grant, n int64) {
 		if n <= 0 {
 			return
@@ -96,20 +112,16 @@ func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess
 		if g.Period == x.CreditPeriod {
 			g.Spent = max(0, g.Spent-n)
 		}
-		r.putGrant(c, x.Key, g, 0)
+		r.putGrant(c, x.Key, g)
 	}
-	for _, p := range slices.Backward(x.Grants) {
-		n := min(p.Units, left)
-		if i := slices.IndexFunc(grants, func(g grant) bool { return g.id == p.ID }); i >= 0 {
-			give(&grants[i], min(n, grants[i].Units-grants[i].Left))
-		} else {
-			left -= n // the grant is gone
-		}
+	for _, p := range slices.Backward(payers) {
+		g := &grants[slices.IndexFunc(grants, func(g grant) bool { return g.id == p.ID })]
+		give(g, min(p.Units, left, g.Units-g.Left))
 	}
 	for i := range slices.Backward(grants) { // what had covered the call's excess
 		if g := &grants[i]; g.Period == x.CreditPeriod {
 			give(g, min(left, g.Spent))
 		}
 	}
-	return credits
+	return credits, passedOn
 }

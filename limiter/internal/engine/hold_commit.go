@@ -83,7 +83,7 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	bill := r.billOfClaim(h, cl, a.rule)
 	r.post(c, &a, &bill, units)
 	if cl.Charge != policy.ChargeFailure { // a refund undoes no failure
-		r.keepSpent(c, &a, units)
+		r.keepSpent(&a, units)
 	}
 	if a.rule != nil {
 		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
@@ -98,8 +98,8 @@ func (r *Round) billOfClaim(h *holdRecord, cl *record.Claim, rule *policy.Rule) 
 	case rule == nil || rule.Keep == 0:
 	case bill.Keep > 0:
 		bill.Keep = max(bill.Keep, rule.Keep)
-	case rule.Mode == policy.Enforce || !slices.ContainsFunc(h.Claims, func(other record.Claim) bool {
-		return !other.Optional && bytes.Equal(other.Key, budgetKey(rule, cl.Key))
+	case !cl.Optional || !slices.ContainsFunc(h.Claims, func(other record.Claim) bool {
+		return !other.Optional && rule.Budget != "" && bytes.Equal(other.Key, budgetKey(rule, cl.Key))
 	}):
 		bill = r.billOf(r.lookUp(rule, cl.Key))
 	}

@@ -45,30 +45,38 @@ func (r *Round) billOf(s *step) record.Bill {
 	return record.Bill{Key: budgetKey(s.Rule, s.Key), Keep: s.Rule.Keep, Periods: r.billed}
 }
 
-// bills reports whether a step adds to totals. A shadow or flag rule is often a trial of another rule
-// of its budget, and then leaves the call to that one.
+// bills reports whether a step adds to totals. A rule with a budget that is not enforced is often a
+// trial of another rule of that budget, and then leaves the call to that one.
 func (r *Round) bills(s *step) bool {
-	if s.Rule.Keep == 0 || s.peek || r.share > 0 {
+	if s.Rule.Keep == 0 || s.peek || r.share > 0 || s.Mode == policy.Flag && mutant.On("total-skips-flag") {
 		return false
 	}
-	if s.Rule.Mode == policy.Enforce || s.Rule.Budget == "" {
-		return s.Mode != policy.Flag || !mutant.On("total-skips-flag")
-	}
 	earlier := true
-	for i := range r.steps {
+	for i := 0; i < len(r.steps) && s.Mode != policy.Enforce && s.Rule.Budget != ""; i++ {
 		other := &r.steps[i]
 		earlier = earlier && other != s
-		if other.item == s.item && other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0 && (earlier || other.Rule.Mode == policy.Enforce) {
+		if other.item == s.item && other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0 && s.yieldsTo(other, earlier) {
 			return false
 		}
 	}
 	return true
 }
 
+// yieldsTo reports whether a step that is not enforced leaves a call to another of its budget. Rules
+// that are alike but for their cost, such as those for input and output tokens, both count.
+func (s *step) yieldsTo(other *step, earlier bool) bool {
+	meant, otherMeant := s.Rule.Mode == policy.Enforce, other.Rule.Mode == policy.Enforce
+	if meant != otherMeant {
+		return otherMeant
+	}
+	sameCost := s.Rule.Cost == other.Rule.Cost && s.Rule.CostAttribute == other.Rule.CostAttribute
+	return sameCost && (earlier || other.Mode == policy.Enforce)
+}
+
 // chargeLedger notes what an admitted step adds to the totals: now, or when its hold is committed.
 func (r *Round) chargeLedger(s *step, h *holdRecord) {
 	if h == nil || !s.Rule.Charge.Deferred() {
-		s.due = s.Cost
+		s.due = s.Cost * int64(oneIf(!s.prepaid))
 		return
 	}
 	s.heldUntil = h.Until
@@ -137,9 +145,9 @@ func (r *Round) postAll(c *Call, digest [16]byte) {
 		if s.due != 0 && r.bills(s) {
 			r.postStep(c, s)
 		}
-		r.keepSpent(c, &s.account, s.due)
+		r.keepSpent(&s.account, s.due)
 	}
-	if len(c.ID) > 0 && c.Status == OK {
+	if (len(c.ID) > 0 || r.refundable) && c.Status == OK {
 		r.rememberCheck(c, digest)
 	}
 }
@@ -173,6 +181,7 @@ func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
 		if units < 0 && (!t.stored() || t.MarksOnly) {
 			continue
 		}
+		before := t.Units
 		t.add(units, a.paid)
 		if units > 0 {
 			t.setLimit(l)
@@ -188,7 +197,7 @@ func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
 		if r.refundable && units > 0 {
 			spent := r.spending(a)
 			period := record.Period{Kind: record.OfTotal, End: t.End, Limit: l.Ident()}
-			spent.TotalKey, spent.Totals = bill.Key, append(spent.Totals, record.Posted{Period: period, Epoch: t.Epoch})
+			spent.TotalKey, spent.Totals = bill.Key, append(spent.Totals, record.Posted{Period: period, Epoch: t.Epoch, Units: t.Units - before})
 		}
 	}
 }

@@ -124,6 +124,28 @@ func TestAPurgeFreesFullMemoryInBoundedSteps(t *testing.T) {
 	}
 }
 
+func TestAPurgeOfOldTotalsLeavesNothingOfAOneOffCaller(t *testing.T) {
+	l := newLedgerRun(t, 0, `rule = [{ name = "q", by = "user", limits = "fixed:100/month", anchor = "since", keep = "400d" }]`)
+	l.check(1, "user=a since=3", "")
+	l.command(testStart+int64(99*24*time.Hour), CommandPurge, "p", "", "2024-01-01", 0, 1, "")
+	if left := l.f.Table().Len(record.TotalSpace); left != 0 {
+		t.Errorf("%d records are left", left)
+	}
+}
+
+func TestANegativeCostReturnsCreditsUnderAnUnlimitedOverride(t *testing.T) {
+	l := newLedgerRun(t, 0, `rule = [{ name = "q", by = "user", limits = "fixed:100/month", keep = "9d" }]`)
+	l.command(testStart, CommandCreditAdd, "p", "q", 50, "", "g", "", "user=a")
+	l.check(130, "user=a", "")
+	l.command(testStart, CommandNotedOverride, "p", "q", "", "unlimited", "", "user=a")
+	l.check(-40, "user=a", "")
+	l.command(testStart, CommandNotedOverride, "p", "q", "", "", "", "user=a")
+	grants := l.command(testStart, CommandCreditList, "p", "q", "user=a").Text
+	if c := l.check(0, "user=a", ""); c.Verdict.Remaining != 60 || !strings.Contains(grants, `"remaining":50`) || fmt.Sprint(l.totals(testDay)) != "[90]" {
+		t.Errorf("%d units are left, the totals are %v and the grants %s", c.Verdict.Remaining, l.totals(testDay), grants)
+	}
+}
+
 // During an upgrade, the new rules apply with the old layouts.
 func TestHoldsAreBilledBelowLevel5(t *testing.T) {
 	g := &goldenRun{offline(0), t, fsm.VersionOperations, testStart}

@@ -56,11 +56,15 @@ func (r *Round) check(c *Call) {
 	if len(c.ID) > 0 || reserves {
 		digest = checkDigest(c)
 	}
+	r.lapsed = nil
 	if len(c.ID) > 0 && r.repeatCheck(c, digest) || reserves && r.repeatReserve(c, digest) {
 		return
 	}
 	r.peekCheck(c)
-	r.noteSpending(c.Status == OK && len(c.ID) > 0 && c.Body.Check.planned.Refunds)
+	r.noteSpending(c.Status == OK && (len(c.ID) > 0 || reserves) && c.Body.Check.planned.Refunds)
+	if r.lapsed != nil {
+		r.spent = append(r.spent, r.lapsed.Spent...)
+	}
 	if c.Status == OK && c.Verdict.Allowed && !c.Peek {
 		r.admit(c, reserves, digest)
 	}
@@ -127,6 +131,7 @@ func (r *Round) peekCheck(c *Call) {
 		for j := range it.plan.Steps {
 			r.steps = append(r.steps, step{Step: &it.plan.Steps[j], item: i, peek: c.Peek || it.Peek})
 			s := &r.steps[len(r.steps)-1]
+			s.prepaid = r.lapsed != nil && s.Rule.Keep > 0 && !s.Rule.Charge.Deferred()
 			if r.resolve(s); mutant.On("policy-versions-mixed") && j > 0 {
 				r.previousLimits(p, s)
 			}
@@ -204,7 +209,7 @@ func (r *Round) summarise(c *Call, of func(*step) *Result) {
 
 // recordedAnyway reports whether the step has a cost that is recorded whatever the answer.
 func (s *step) recordedAnyway(k *PolicyCheck) bool {
-	if s.peek || s.banned || s.Cost == 0 || !s.limiting() && s.Rule.Keep == 0 {
+	if s.peek || s.banned || s.prepaid || s.Cost == 0 || !s.limiting() && s.Rule.Keep == 0 {
 		return false
 	}
 	return s.Cost < 0 || s.Rule.Charge == policy.ChargeAlways || s.Rule.Charge == policy.ChargeForce && len(k.Items) > 1
@@ -231,6 +236,7 @@ func (r *Round) recordDenied(c *Call, digest [16]byte) {
 	if r.turn.Version < fsm.VersionAlways || !r.anySpent(c) {
 		return
 	}
+	r.refundable = r.refundable && len(c.ID) > 0 // a denial has no hold to stand in for one
 	r.atomically(c, func() {
 		for i := range r.steps {
 			s := &r.steps[i]

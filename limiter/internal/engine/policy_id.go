@@ -29,7 +29,7 @@ func (r *Round) findCheck(c *Call, k txn.Key) (stored *storedCheck, taken bool) 
 }
 
 // repeatCheck answers a check whose ID is in use, and reports whether it has. Until its hold
-// is committed, a check has paid for nothing, so the hold decides what a retry gets.
+// is committed, a check has not paid in full, so the hold decides what a retry gets.
 func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
 	stored, taken := r.findCheck(c, c.idKey())
 	switch {
@@ -42,26 +42,44 @@ func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
 	in := frameReader{b: stored.Answer}
 	checkAnswer.read(&in, c)
 	if c.Reserves() && c.Verdict.Allowed && r.share == 0 && in.byte() != record.HoldCommitted {
+		r.lapsed = stored
 		return false
 	}
 	c.Repeated, c.changes = true, r.uncommitted(c.idKey(), c.Owner.ident())
 	return true
 }
 
-// rememberCheck stores the answer under the ID.
+// rememberCheck stores the answer under the ID. A refundable check without one is stored beside its
+// hold, for as long as that is.
 func (r *Round) rememberCheck(c *Call, digest [16]byte) {
+	k, expiry := c.idKey(), r.idExpiry(c)
+	if len(c.ID) == 0 {
+		k, expiry = r.holdKey(c, record.PolicySpace), r.now+c.Body.Hold.TTL+int64(r.e.cfg.IDTTL)
+	}
 	c.Status = r.countID(c, c.Owner)
 	stored := record.Check{Digest: digest, Refundable: r.refundable, Spent: r.spent}
 	r.next = checkAnswer.append(stored.Append(r.next[:0]), c) // the answer ends the record
-	r.put(c, c.idKey(), c.Owner.ident(), r.next, r.idExpiry(c))
+	r.put(c, k, c.Owner.ident(), r.next, expiry)
+}
+
+// keepCheckOfHold gives a check that is stored beside its hold the hold's new expiry.
+func (r *Round) keepCheckOfHold(c *Call, h *holdRecord, expiry int64) {
+	if h.Legacy || len(h.ID) > 0 {
+		return
+	}
+	k := r.holdKey(c, h.ns)
+	if b, _, found := r.tx.Get(k, c.Owner.ident()); found {
+		r.putUnbounded(c, k, c.Owner.ident(), slices.Clone(b), expiry)
+	}
 }
 
 // checkOf returns the stored check that made a hold, or nil.
 func (r *Round) checkOf(c *Call, h *holdRecord) *storedCheck {
-	if len(h.ID) == 0 {
-		return nil
+	k := r.holdKey(c, h.ns)
+	if len(h.ID) > 0 {
+		k = r.tx.Key(h.IDNS+record.IDSpace, h.ID)
 	}
-	stored, _ := r.findCheck(c, r.tx.Key(h.IDNS+record.IDSpace, h.ID))
+	stored, _ := r.findCheck(c, k)
 	if stored == nil || stored.Digest != h.Digest || stored.Refunded {
 		return nil
 	}

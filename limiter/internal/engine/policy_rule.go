@@ -24,6 +24,7 @@ type step struct {
 	heldUntil     int64        // if they are charged at a commit, the expiry of the hold
 	claimed       bool         // the hold's last claim is for them
 	overrideUntil int64        // 0: no override
+	prepaid       bool         // an earlier call under this ID has paid, and its hold has lapsed
 	inGap         bool         // the key has to wait out a gap
 	banned        bool         // the override has a zero limit
 	unlimited     bool         // the override lifts the limits
@@ -103,6 +104,9 @@ func (r *Round) peekStep(s *step) {
 	}
 	for i := range s.limits {
 		l := &s.limits[i]
+		if s.prepaid && l.Algorithm != algo.Concurrent {
+			continue
+		}
 		cost := min(s.CostFor(l), math.MaxInt64-s.ahead) + s.ahead
 		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
 			cost = 1 // asks whether anything is left
@@ -155,7 +159,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 	var limits []record.HeldLimit
 	if passed {
 		s.after = unlimited
-	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 {
+	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 && !s.prepaid {
 		r.recordStep(c, s)
 	}
 	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
@@ -169,7 +173,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 			if h != nil && t.ResetOnSuccess {
 				limits = append(limits, record.HeldLimit{Limit: *l})
 			}
-			if !passed {
+			if !passed || s.prepaid {
 				continue
 			}
 			if left := r.chargeLimit(c, &s.account, l, cost, t.Charge == policy.ChargeForce && cost > 0, &v); cost > 0 {
@@ -185,7 +189,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		held.Counting = true
 		limits = append(limits, held)
 	}
-	if passed && !later {
+	if passed && !later && !s.prepaid {
 		r.countStep(c, s, s.Cost)
 	}
 	if passed && s.Cost > 0 && !(later && t.Charge == policy.ChargeFailure) {
@@ -205,6 +209,12 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 
 // countStep records a cost on the limits that only count.
 func (r *Round) countStep(c *Call, s *step, cost int64) {
+	if sole := policy.SoleFixed(s.counting); cost < 0 && sole != nil && s.credited == nil && s.Mode == policy.Enforce {
+		s.credited = sole.Ident() // the credits that it has spent come back, although none can be spent now
+		r.chargeLimit(c, &s.account, sole, cost, false, &algo.Verdict{})
+		s.credited = nil
+		return
+	}
 	for i := 0; i < len(s.counting) && c.Status == OK; i++ {
 		r.count(c, &s.account, &s.counting[i], cost)
 	}

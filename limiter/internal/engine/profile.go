@@ -69,11 +69,20 @@ func (r *Round) anchored(s *step, limits []algo.Limit) []algo.Limit {
 	return r.overridden[from:]
 }
 
+// lastingProfileKey keeps a trial of a budget, which may have other tiers, from replacing the budget's profile.
+func (r *Round) lastingProfileKey(rule *policy.Rule, key []byte) txn.Key {
+	key = budgetKey(rule, key)
+	if rule.Budget != "" && rule.Mode != policy.Enforce {
+		key = ownKey(rule, key)
+	}
+	return r.tx.Key(record.TotalSpace, key)
+}
+
 func (r *Round) profile(rule *policy.Rule, key []byte) policy.Profile {
 	if !rule.Profiled() {
 		return policy.Profile{}
 	}
-	p, expiry := load(r, &r.tx, r.tx.Key(record.TotalSpace, budgetKey(rule, key)), record.ProfileSubkey, record.DecodeProfile)
+	p, expiry := load(r, &r.tx, r.lastingProfileKey(rule, key), record.ProfileSubkey, record.DecodeProfile)
 	if expiry == 0 {
 		p, _ = load(r, &r.tx, r.tx.Key(record.PolicySpace, key), record.ProfileSubkey, record.DecodeProfile)
 	}
@@ -108,8 +117,8 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 	if c.Status != OK || r.share > 0 || r.turn.Version < fsm.VersionOperations {
 		return
 	}
-	granted := r.grantsLast(k.Name)
-	here, elsewhere := k, r.tx.Key(record.TotalSpace, budgetKey(rule, k.Name))
+	here, elsewhere := k, r.lastingProfileKey(rule, k.Name)
+	granted := r.grantsLast(elsewhere.Name)
 	lasting := r.hasLedger() && (rule.Keep > 0 || granted > 0)
 	if lasting {
 		here, elsewhere = elsewhere, here
@@ -133,17 +142,19 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 	if until != forever { // longer than is needed, so that few charges have to extend it
 		until += min(until-r.now, int64(24*time.Hour))
 	}
-	if lasting && expiry != forever { // earlier totals may be kept for longer
-		until = max(until, expiry)
+	if lasting { // earlier totals may be kept for longer, and a hold may end later
+		r.tx.Range(here, func(_ []byte, v txn.Value) {
+			if v.Expiry != forever {
+				until = max(until, v.Expiry)
+			}
+		})
 	}
 	if granted > 0 {
 		r.putUnbounded(c, here, record.ProfileSubkey, r.next, until)
 	} else {
 		r.putBeside(c, here, record.ProfileSubkey, r.next, until)
 	}
-	if lasting || bytes.Equal(here.Name, elsewhere.Name) { // a trial of a budget leaves the budget's alone
-		r.removeProfile(c, elsewhere)
-	}
+	r.removeProfile(c, elsewhere)
 	c.fail(OK, "")
 }
 

@@ -29,11 +29,12 @@ type Purged struct {
 	Credits   int64    `json:"credits"` // unspent, in those grants
 	Overrides int64    `json:"overrides"`
 	Budgets   []string `json:"budgets"` // that are included
+	Warning   string   `json:"warning"` // that a name is not in the document, and so may be a slip
 }
 
 // Add adds the counts of a later step, and takes its cursor.
 func (p *Purged) Add(next Purged) {
-	p.Cursor, p.Removed, p.Budgets = next.Cursor, next.Removed, next.Budgets
+	p.Cursor, p.Removed, p.Budgets, p.Warning = next.Cursor, next.Removed, next.Budgets, next.Warning
 	p.Counters, p.Totals, p.Grants, p.Overrides = p.Counters+next.Counters, p.Totals+next.Totals, p.Grants+next.Grants, p.Overrides+next.Overrides
 	p.Credits += min(next.Credits, maxTotal-p.Credits)
 }
@@ -65,7 +66,7 @@ func (r *Round) purge(c *Call, args [][]byte) (Reply, error) {
 		return Reply{}, err
 	}
 	cursor, err := strconv.ParseUint(string(args[3]), 10, 64)
-	if err != nil || cursor&^announced >= uint64(len(purgedSpaces))*phase {
+	if err != nil || cursor == announced || cursor&^announced >= uint64(len(purgedSpaces))*phase {
 		return Reply{}, errors.New("the cursor is not from this purge")
 	}
 	p := purger{Round: r, call: c, Purged: Purged{Removed: string(args[4]) == "1"}}
@@ -78,12 +79,15 @@ func (r *Round) purge(c *Call, args [][]byte) (Reply, error) {
 		return Reply{}, err
 	}
 	writes := r.tx.Writes()
-	p.Budgets, p.Cursor = p.selection.Budgets, p.step(cursor&^announced)
+	p.Budgets, p.Warning, p.Cursor = p.selection.Budgets, p.selection.Unknown, p.step(cursor&^announced)
 	if r.tx.Writes() != writes && cursor&announced == 0 {
 		cursor |= announced
 		e := Event{Type: EventPurge, Policy: name, Rule: rule, Key: p.selection.Caller, Note: note, Detail: "counters, totals, credits and overrides"}
-		if strings.HasPrefix(name, policy.BudgetPrefix) {
+		if budget, ok := strings.CutPrefix(name, policy.BudgetPrefix); ok {
 			e.Policy, e.Rule = "", name
+			if rules := r.document().Budgets[budget]; rules != nil {
+				e.Policy, e.Rule = rules[0].Policy, rules[0].Name
+			}
 		}
 		if day != "" {
 			e.Detail = "totals before " + day
@@ -144,14 +148,20 @@ func (p *purger) visitPage(ns uint8, keys [][]byte, from, to uint64) uint64 {
 // visit counts the selected records of a key, and removes them if it is to.
 func (p *purger) visit(k txn.Key) {
 	var subkeys [][]byte
-	counted := false
+	var others [][]byte // with before: the profile and the last periods, which serve the totals
+	counted, kept := false, false
 	p.tx.Range(k, func(subkey []byte, v txn.Value) {
 		p.visited++
 		switch k.NS {
 		case record.TotalSpace:
 			period, isPeriod := record.DecodePeriod(subkey)
 			isTotal := isPeriod && period.Kind == record.OfTotal
-			if p.before != 0 && (!isTotal || period.End > p.before) {
+			if p.before != 0 && isPeriod && period.End > p.before {
+				kept = true
+				return
+			}
+			if p.before != 0 && !isTotal {
+				others = append(others, bytes.Clone(subkey))
 				return
 			}
 			if isTotal {
@@ -171,6 +181,9 @@ func (p *purger) visit(k txn.Key) {
 		}
 		subkeys = append(subkeys, bytes.Clone(subkey))
 	})
+	if subkeys != nil && others != nil && !kept && p.records(p.tx.Key(record.PolicySpace, k.Name))+p.records(p.tx.Key(record.CreditSpace, k.Name)) == 0 {
+		subkeys = append(subkeys, others...)
+	}
 	p.Counters += int64(oneIf(counted))
 	for i := 0; i < len(subkeys) && p.Removed; i++ {
 		p.remove(p.call, k, subkeys[i])

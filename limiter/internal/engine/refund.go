@@ -13,7 +13,7 @@ import (
 	"limitd/mutant"
 )
 
-// Under a policy with refunds = true, a check with an ID stores what each rule has charged, as a
+// Under a policy with refunds = true, a check with an ID or a hold stores what each rule has charged, as a
 // [record.Spent]. A refund undoes that, whatever the document says by then.
 
 // CommandRefund takes a policy, and the digest, the ID and the hold's name of a check. It replies
@@ -32,8 +32,8 @@ func RefundCall(check *Call) (Call, error) {
 	switch {
 	case check.Op != Check:
 		return Call{}, errMalformed
-	case len(check.ID) == 0:
-		return Call{}, errors.New("a refund needs the ID of the check that it undoes")
+	case len(check.ID) == 0 && !check.Reserves():
+		return Call{}, errors.New("a refund needs the ID of the check that it undoes, or its hold")
 	}
 	digest := checkDigest(check)
 	args := [][]byte{[]byte(CommandRefund), bytes.Clone(check.Body.Check.Policy), digest[:], bytes.Clone(check.ID), bytes.Clone(check.Body.Hold.Name)}
@@ -83,18 +83,10 @@ func (r *Round) noteCounted(a *account, l *algo.Limit, units int64, receipt algo
 }
 
 // keepSpent adds the charge of an account to what the call stores for a refund.
-func (r *Round) keepSpent(c *Call, a *account, units int64) {
-	if a.spent == nil {
-		return
-	}
-	a.spent.Units = units
-	r.spent = append(r.spent, *a.spent)
-	if until := creditsReturnUntil(a.spent); until > a.spent.CreditPeriod && a.spent.Grants != nil {
-		for _, g := range r.grantsOf(a.key.Name) {
-			if slices.ContainsFunc(a.spent.Grants, func(p record.Paid) bool { return p.ID == g.id }) {
-				r.putGrant(c, a.key.Name, &g, until)
-			}
-		}
+func (r *Round) keepSpent(a *account, units int64) {
+	if a.spent != nil {
+		a.spent.Units = units
+		r.spent = append(r.spent, *a.spent)
 	}
 }
 
@@ -110,6 +102,10 @@ func creditsReturnUntil(x *record.Spent) int64 {
 func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
 	name, digest, id, hold := args[0], args[1], args[2], args[3]
 	stored, taken := r.findCheck(c, r.tx.Key(c.NS+record.IDSpace, id))
+	if !taken && len(hold) > 0 && (len(id) == 0 || bytes.Equal(id, hold)) {
+		stored, taken = r.findCheck(c, r.tx.Key(record.PolicySpace+record.HoldSpace, hold))
+		id = nil
+	}
 	same := stored != nil && bytes.Equal(stored.Digest[:], digest)
 	if !same || !stored.Refundable {
 		return Reply{}, r.refusedRefund(c, name, taken, same)
@@ -119,7 +115,7 @@ func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
 	}
 	r.noteSpending(false)
 	answer := Refund{Refunded: true}
-	cancelled := r.forgetHold(c, hold, stored.Digest)
+	cancelled := r.forgetHold(c, hold, id, stored.Digest)
 	for i := range slices.Backward(stored.Spent) {
 		answer.Units = max(answer.Units, r.undo(c, &stored.Spent[i]))
 	}
@@ -144,18 +140,18 @@ func (r *Round) refusedRefund(c *Call, name []byte, taken, same bool) error {
 	case taken:
 		c.fail(IDTaken, "ERR ID is that of another call; nothing was refunded. Repeat the attributes, cost and hold of the check")
 	default:
-		c.fail(IDUnknown, "ERR ID is not that of a check that this user was charged for within limits.id_ttl or its IDTTL; nothing was refunded")
+		c.fail(IDUnknown, "ERR ID is not that of a check that this user was charged for, or its IDTTL or limits.id_ttl is over; nothing was refunded")
 	}
 	return nil
 }
 
 // forgetHold releases the hold of a check, and frees its name for a retry. It reports whether it was live.
-func (r *Round) forgetHold(c *Call, name []byte, digest [16]byte) bool {
+func (r *Round) forgetHold(c *Call, name, id []byte, digest [16]byte) bool {
 	if len(name) == 0 {
 		return false
 	}
 	cancel := &Call{Op: Settle, NS: c.NS, Owner: c.Owner, Body: &Body{Hold: Hold{Name: name, Action: Cancel}}}
-	if h := r.findHold(cancel); h != nil && h.ns == record.PolicySpace && (h.Settled || h.Digest == digest) {
+	if h := r.findHold(cancel); h != nil && h.ns == record.PolicySpace && h.Digest == digest && bytes.Equal(h.ID, id) {
 		r.settle(cancel)
 		r.remove(cancel, r.holdKey(cancel, h.ns), record.HoldSubkey(uint64(c.Owner)))
 	}
@@ -179,17 +175,20 @@ func (r *Round) undo(c *Call, x *record.Spent) (units int64) {
 			allowance = n
 		}
 	}
-	var credits int64
+	credits := excess.covered // that the totals have for this call, and no longer should
+	for _, p := range x.Grants {
+		credits += p.Units
+	}
 	if date < creditsReturnUntil(x) {
-		credits = r.returnCredits(c, k, x, excess)
-		units = max(units, allowance+credits)
+		returned, passedOn := r.returnCredits(c, k, x, excess)
+		units, credits = max(units, allowance+returned+passedOn), credits-passedOn
 	}
 	totals := r.tx.Key(record.TotalSpace, x.TotalKey)
 	for _, p := range x.Totals {
 		subkey := p.Append(nil)
 		if t := r.totalAt(totals, subkey); t.Epoch == p.Epoch && date < t.End {
-			units = max(units, min(t.Units, x.Units))
-			t.add(-x.Units, -credits)
+			units = max(units, min(t.Units, p.Units))
+			t.add(-p.Units, -credits)
 			r.putUnbounded(c, totals, subkey, t.Append(nil), t.expiry)
 		}
 	}

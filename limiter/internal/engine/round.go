@@ -59,9 +59,9 @@ type Round struct {
 
 // tallies counts what a round has written, where the table cannot say so yet.
 type tallies struct {
-	added                                         int64 // bytes of records
-	overrides, signals, bans, grants, adjustments int
-	unrecorded                                    int64 // units of the present call that no total could take
+	added                            int64 // bytes of records
+	overrides, signals, bans, grants int
+	unrecorded                       int64 // units of the present call that no total could take
 }
 
 // policyState is what a round needs to decide checks.
@@ -84,6 +84,7 @@ type policyState struct {
 	billed     []record.BilledLimit // memory for the periods of a bill
 	refundable bool                 // the present call notes in spent what a refund needs
 	spent      []record.Spent
+	lapsed     *storedCheck // the present check under its ID, if its hold has ended without a commit
 }
 
 func (p *policyState) reset(tx *txn.Txn) {

@@ -27,7 +27,7 @@ type total struct {
 	expiry int64
 }
 
-func (t *total) stored() bool { return t.expiry != 0 }
+func (t total) stored() bool { return t.expiry != 0 }
 
 // add adds units, of which credits have paid for some. Either may be negative.
 func (t *total) add(units, credits int64) {
@@ -49,14 +49,16 @@ func (r *Round) totalAt(k txn.Key, subkey []byte) (t total) {
 	return t
 }
 
-// lastPeriod returns the subkey of a key's latest period under a limit. Its End is 0 if there is none.
+// lastPeriod returns the subkey of a key's latest period under a limit that has begun; after a correction
+// of the date, not all have. Its End is 0 if there is none.
 func (r *Round) lastPeriod(k txn.Key, l *algo.Limit) (last record.Period) {
 	if mutant.On("period-forgotten") {
 		return last
 	}
-	r.tx.Range(k, func(subkey []byte, _ txn.Value) {
+	r.tx.Range(k, func(subkey []byte, v txn.Value) {
 		p, ok := record.DecodePeriod(subkey)
-		if ok && bytes.Equal(p.Limit, l.Ident()) && (p.End > last.End || p.End == last.End && p.Kind == record.OfTotal) {
+		begun := ok && record.StartOfTotal(v.Head) <= r.now+r.offset
+		if begun && bytes.Equal(p.Limit, l.Ident()) && (p.End > last.End || p.End == last.End && p.Kind == record.OfTotal) {
 			last.Kind, last.End = p.Kind, p.End
 		}
 	})
@@ -103,6 +105,9 @@ func (r *Round) openTotal(k txn.Key, l *algo.Limit) total {
 		}
 	}
 	p := r.period(r.tx.Key(record.PolicySpace, k.Name), l)
+	if r.totalAt(k, r.totalSubkey(record.OfTotal, p.End, l)).stored() { // the counter is from a later date
+		p.Start, p.End = start, end
+	}
 	p.Start = max(p.Start, min(last.End, date))
 	if last.stored() && last.End <= date && date < r.endAfter(&last) {
 		p.Start = last.End
@@ -150,17 +155,20 @@ func (r *Round) putTotal(c *Call, k txn.Key, l *algo.Limit, t *total, keep int64
 	}
 }
 
-// extendTotals makes the entry that replaces the document extend the stored totals of each rule whose keep rises.
+// extendTotals makes the entry that replaces the document extend the stored totals of each rule whose
+// keep rises, and the IDs of their adjustments.
 func (r *Round) extendTotals(before, after *policy.Document) {
 	if !r.hasLedger() || mutant.On("keep-not-extended") {
 		return
 	}
+	extend := func(prefix []byte, kind record.PeriodKind, keep int64) {
+		r.final = append(r.final, fsm.Effect{Op: fsm.OpExtend, NS: record.TotalSpace, Key: prefix, Ident: []byte{byte(kind)}, Expiry: keep - r.offset})
+	}
 	had, has := before.Retention(), after.Retention()
 	for _, scope := range slices.Sorted(maps.Keys(has)) {
 		if has[scope] > had[scope] {
-			r.final = append(r.final, fsm.Effect{
-				Op: fsm.OpExtend, NS: record.TotalSpace, Key: []byte(scope), Ident: []byte{byte(record.OfTotal)}, Expiry: has[scope] - r.offset,
-			})
+			extend([]byte(scope), record.OfTotal, has[scope])
+			extend(record.UsedIDKey([]byte(scope), ""), record.OfAdjustment, has[scope]+usedIDTTL)
 		}
 	}
 }
@@ -210,18 +218,18 @@ func (r *Round) previous(s *series) *total {
 	return nil
 }
 
-// dayEnd returns the last moment of a day like 2027-01-31, in the zone of the limit with a subkey.
-func dayEnd(day string, limit []byte) (int64, error) {
-	id, err := algo.ReadIdent(limit)
-	if err != nil {
-		return 0, err
+// dayOf returns the first and the last moment of a day like 2027-01-31, in the zone of the limit with
+// a subkey. Where the clocks change at midnight, neither is at that hour.
+func (r *Round) dayOf(day string, limit []byte) (first, last int64, err error) {
+	id, badLimit := algo.ReadIdent(limit)
+	date, badDay := time.Parse(time.DateOnly, day)
+	zone, badZone := algo.LoadZone(id.Zone)
+	days, err := r.e.limits.Parse([]byte("fixed:1/day,tz=" + id.Zone))
+	if err = cmp.Or(badLimit, badDay, badZone, err); err != nil {
+		return 0, 0, err
 	}
-	zone, err := algo.LoadZone(id.Zone)
-	if err != nil {
-		return 0, err
-	}
-	start, err := time.ParseInLocation(time.DateOnly, day, zone)
-	return nanoseconds(start.AddDate(0, 0, 1)) - 1, err
+	first, end, _ := days.CalendarWindow(nanoseconds(time.Date(date.Year(), date.Month(), date.Day(), 12, 0, 0, 0, zone)))
+	return first, end - 1, nil
 }
 
 // nanoseconds is UnixNano for any date. It saturates.

@@ -164,6 +164,7 @@ func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage,
 }
 
 func (l *listing) ofCaller() (err error) {
+	listed := map[string]bool{} // rules of one budget share their totals
 	for _, rule := range l.rules {
 		key, keyErr := l.policy.KeyOf(rule, l.q.Attrs)
 		if keyErr != nil {
@@ -172,7 +173,10 @@ func (l *listing) ofCaller() (err error) {
 			}
 			continue
 		}
-		l.add(rule, key)
+		if l.q.current() || !listed[string(key)] {
+			l.add(rule, key)
+		}
+		listed[string(key)] = true
 		if own := ownKey(rule, key); !l.q.current() && rule.Budget != "" { // 0.3.0 kept the totals of a trial apart
 			l.add(rule, own)
 		}

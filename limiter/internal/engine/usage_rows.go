@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -87,8 +88,13 @@ func (u *Usage) unlimited(l *algo.Limit) {
 // closedUsage returns a key's totals for the previous period, or that of a date.
 func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	for _, s := range l.totalsOf(key) {
-		previous := l.previous(&s)
-		day, err := dayEnd(l.q.Period, s.limit)
+		selected, at := l.previous(&s), int64(math.MinInt64)
+		if l.q.Period != "previous" {
+			selected = nil
+			_, day, err := l.dayOf(l.q.Period, s.limit)
+			l.decoded(err)
+			at = day
+		}
 		for i := range s.totals {
 			t := &s.totals[i]
 			// For a rule with notify alone, 0.3.0 stored totals that end with their period.
@@ -96,7 +102,7 @@ func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 				continue
 			}
 			l.found = true
-			if l.q.Period == "previous" && t == previous || err == nil && t.contains(day) {
+			if t == selected || t.contains(at) {
 				rows = append(rows, l.totalUsage(rule, t))
 			}
 		}

@@ -46,6 +46,9 @@ func DecodeTotal(b []byte) (Total, error) {
 	return t, in.done("total")
 }
 
+// StartOfTotal returns the Start of an encoded total, without allocating.
+func StartOfTotal(b []byte) int64 { return (&reader{b: b}).varint() }
+
 // Grant is a number of credits for one key.
 type Grant struct {
 	Units, Left int64

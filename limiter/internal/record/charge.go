@@ -120,6 +120,7 @@ type Spent struct {
 type Posted struct {
 	Period
 	Epoch uint64
+	Units int64
 }
 
 // Counted is what one limit was charged.
@@ -134,6 +135,9 @@ type Counted struct {
 type Paid struct {
 	ID    string
 	Units int64
+
+	// These restore the grant if it has been used up and dropped since.
+	Granted, At, Until int64
 }
 
 // Append encodes the record.
@@ -157,7 +161,7 @@ func (s *Spent) append(dst []byte) []byte {
 	}
 	dst = appendCount(dst, len(s.Grants))
 	for _, g := range s.Grants {
-		dst = appendVarints(appendBytes(dst, g.ID), g.Units)
+		dst = appendVarints(appendBytes(dst, g.ID), g.Units, g.Granted, g.At, g.Until)
 	}
 	dst = appendVarints(dst, s.CreditPeriod)
 	if s.CreditPeriod != 0 {
@@ -165,7 +169,7 @@ func (s *Spent) append(dst []byte) []byte {
 	}
 	dst = appendCount(appendBytes(dst, s.TotalKey), len(s.Totals))
 	for _, p := range s.Totals {
-		dst = appendUint64(appendBytes(appendVarints(dst, p.End), p.Limit), p.Epoch)
+		dst = appendUint64(appendBytes(appendVarints(dst, p.Units, p.End), p.Limit), p.Epoch)
 	}
 	return dst
 }
@@ -199,7 +203,7 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 		s.Counters = append(s.Counters, x)
 	}
 	for range in.count() {
-		s.Grants = append(s.Grants, Paid{ID: in.string(), Units: in.varint()})
+		s.Grants = append(s.Grants, Paid{ID: in.string(), Units: in.varint(), Granted: in.varint(), At: in.varint(), Until: in.varint()})
 	}
 	s.CreditPeriod = in.varint()
 	if s.CreditPeriod != 0 {
@@ -207,6 +211,6 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 	}
 	s.TotalKey = in.bytes()
 	for range in.count() {
-		s.Totals = append(s.Totals, Posted{Period: Period{Kind: OfTotal, End: in.varint(), Limit: in.bytes()}, Epoch: in.uint64()})
+		s.Totals = append(s.Totals, Posted{Units: in.varint(), Period: Period{Kind: OfTotal, End: in.varint(), Limit: in.bytes()}, Epoch: in.uint64()})
 	}
 }

@@ -217,13 +217,14 @@ func TestRecordsOfLevel5(t *testing.T) {
 		{TotalSpace, bob, period.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Units: 3, Limit: month.String(), Unlimited: true}},
 		{TotalSpace, bob, last.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Limit: month.String()}},
 		{TotalSpace, bob, ProfileSubkey, Profile{Month: time.January, Day: 6}},
-		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), AdjustmentIDSubkey, UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
+		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), Period{Kind: OfAdjustment, End: period.End}.Append(nil), UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
 		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{Units: 4, Mark: algo.Mark{Tag: tag, End: 14}}}}},
 		{IDSpace, "check-2", IDSubkey(app), Check{Digest: digest("24a640eab770b1fbe5fedc8a70698637"), Refundable: true, Answer: check.Answer, Spent: []Spent{{
-			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, Credited: month, ExcessEpoch: excess.Epoch, Overran: true,
+			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3, Granted: 5, At: at(2), Until: Forever}}, CreditPeriod: period.End, Credited: month, ExcessEpoch: excess.Epoch, Overran: true,
 			Counters: []Counted{{Limit: month, Credited: true, Units: 4, Receipt: algo.Receipt{Mark: algo.Mark{Tag: tag, End: 14}, At: at(5), Until: period.End + month.Lingers()}}},
-			TotalKey: []byte(ann), Totals: []Posted{{Period: period, Epoch: total.Epoch}},
+			TotalKey: []byte(ann), Totals: []Posted{{Period: period, Epoch: total.Epoch, Units: 7}},
 		}}}},
+		{PolicySpace + HoldSpace, "over", HoldSubkey(app), Hold{Settled: true, Digest: check.Digest, ID: []byte("check-2")}},
 		{PolicySpace + HoldSpace, "open", HoldSubkey(app), Hold{
 			Digest: digest("3876d834abd5cbfd1f51566aaf1c5b3e"), Until: at(9) + hour, Answer: unhex("80e8d8e989c0ce972f020001010100000000000005000000"), Policy: []byte("p"),
 			Claims: []Claim{{

@@ -5,7 +5,8 @@ import (
 	"limitd/internal/policy"
 )
 
-// Hold is a reservation. Once it is settled, nothing else of it is stored.
+// Hold is a reservation. Once it is settled, only its Digest and ID are stored, and only if the
+// Digest is not zero, which needs feature level 5.
 type Hold struct {
 	Settled bool
 	Legacy  bool     // it has the layout from before feature level 5, without Bill and Counting
@@ -61,6 +62,8 @@ const (
 // Append encodes the record.
 func (h *Hold) Append(dst []byte) []byte {
 	switch {
+	case h.Settled && h.Digest != [16]byte{}:
+		return appendBytes(append(append(dst, holdSettled), h.Digest[:]...), h.ID)
 	case h.Settled:
 		return append(dst, holdSettled)
 	case h.Legacy:
@@ -113,7 +116,14 @@ func DecodeHold(b []byte, parse ParseLimit) (h Hold, err error) {
 		in.fail()
 	}
 	if version == holdSettled {
-		return Hold{Settled: true}, in.done("hold")
+		h.Settled = true
+		if in.more() {
+			h.Digest, h.ID = in.digest(), in.bytes()
+		}
+		if h.Digest == [16]byte{} && h.ID != nil {
+			in.fail()
+		}
+		return h, in.done("hold")
 	}
 	h.Legacy = version == holdV1
 	copy(h.Digest[:], in.bytes())

@@ -51,9 +51,7 @@ var (
 	GrantIDSubkey = []byte{2} // CreditSpace: UsedID
 	ShapesSubkey  = []byte{2} // BanSpace: BanShapes
 
-	// The table counts the records that have these subkeys.
-	SignalSubkey       = []byte{fsm.CountedIdent, 3} // SystemSpace: Signal
-	AdjustmentIDSubkey = []byte{fsm.CountedIdent, 4} // TotalSpace: UsedID
+	SignalSubkey = []byte{fsm.CountedIdent, 3} // SystemSpace: Signal; the table counts them
 )
 
 // DocumentKey is the key of all versions of the policy document.
@@ -65,7 +63,8 @@ func VersionSubkey(version int64) []byte { return binary.AppendVarint([]byte{244
 // TextSubkey names the text of a version of the document.
 func TextSubkey(version int64) []byte { return binary.AppendVarint([]byte{245}, version) }
 
-// IDSubkey names an owner's [Charge] or [Check]. The table counts them.
+// IDSubkey names an owner's [Charge] or [Check]. The table counts them. In HoldSpace, it is that of a
+// refundable check that has a hold and no ID.
 func IDSubkey(owner uint64) []byte {
 	subkey := append(make([]byte, 0, 9), fsm.CountedIdent)
 	if owner == 0 {
@@ -131,6 +130,9 @@ const (
 	// OfLastPeriod marks an empty copy that outlives a billing period's total, so that the next
 	// period cannot overlap it.
 	OfLastPeriod PeriodKind = 2
+	// OfAdjustment marks the [UsedID] of an adjustment instead. It has no limit, and is kept like a
+	// total that ends on that date.
+	OfAdjustment PeriodKind = 3
 )
 
 // Period is the subkey of a [Total].
