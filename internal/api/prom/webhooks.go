@@ -2,6 +2,9 @@ package prom
 
 // webhooks exports every webhook on every node, so that its counters start at zero.
 func (c collector) webhooks(s scrape) {
+	if c.Webhooks == nil {
+		return
+	}
 	all, digest := c.Webhooks()
 	s.gauge("webhook_config_hash", "Equal on nodes that have the same webhooks; 0 without any.", float64(digest))
 	for _, w := range all {
