@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+
+	"limitd/algo"
 )
 
 // Ineffective says why an override of a rule would limit no call with that key, or returns "".
@@ -103,19 +105,65 @@ func (r *Rule) TiersLosingCredits(next *Policy) []string {
 // Hides returns the scopes under which the document lists totals and the next one does not, each
 // with a rule that has it.
 func (d *Document) Hides(next *Document) map[string]*Rule {
-	hidden := map[string]*Rule{}
-	for _, name := range d.Names() {
-		for _, r := range d.Policies[name].Rules {
-			hidden[string(r.Scope)], hidden[string(r.OwnScope)] = r, r
-		}
-	}
-	for _, p := range next.Policies {
-		for _, r := range p.Rules {
-			delete(hidden, string(r.Scope))
-			delete(hidden, string(r.OwnScope))
-		}
+	hidden := d.scopes()
+	for scope := range next.scopes() {
+		delete(hidden, scope)
 	}
 	return hidden
+}
+
+// Rekeying is a rule and its next version, which has the same scope and another key.
+type Rekeying struct{ Old, New *Rule }
+
+// Rekeyings returns the scopes whose key the next document changes.
+func (d *Document) Rekeyings(next *Document) map[string]Rekeying {
+	now, changed := next.scopes(), map[string]Rekeying{}
+	for scope, old := range d.scopes() {
+		if heir := now[scope]; heir != nil && heir.keyShape != old.keyShape {
+			changed[scope] = Rekeying{Old: old, New: heir}
+		}
+	}
+	return changed
+}
+
+// scopes returns a rule for each scope under which the document lists totals.
+func (d *Document) scopes() map[string]*Rule {
+	all := map[string]*Rule{}
+	for _, name := range d.Names() {
+		for _, r := range d.Policies[name].Rules {
+			all[string(r.Scope)], all[string(r.OwnScope)] = r, r
+		}
+	}
+	return all
+}
+
+// ChangesPeriod reports whether the next version of the policy, which may be nil, replaces a calendar
+// limit of some tier with one that has other counters.
+func (r *Rule) ChangesPeriod(next *Policy) bool {
+	lacksOneOf := func(have, want []algo.Identity) bool {
+		return slices.ContainsFunc(want, func(id algo.Identity) bool { return !slices.Contains(have, id) })
+	}
+	for _, heir := range next.heirs(r) {
+		tiers := slices.AppendSeq([]string{""}, maps.Keys(r.tiers))
+		for _, tier := range slices.AppendSeq(tiers, maps.Keys(heir.tiers)) {
+			old, now := r.calendars(tier), heir.calendars(tier)
+			if lacksOneOf(old, now) && lacksOneOf(now, old) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// calendars returns the identities of the counters of a tier's calendar limits.
+func (r *Rule) calendars(tier string) (all []algo.Identity) {
+	for _, l := range r.LimitsOf([]byte(tier)) {
+		if id, err := algo.ReadIdent(l.Ident()); err == nil && l.Dated() {
+			id.Cycle = id.Cycle || r.Anchor != "" && (l.Monthly() || l.Yearly())
+			all = append(all, id)
+		}
+	}
+	return all
 }
 
 // Forgotten returns the attributes of the policy that its next version, which may be nil, does not use.

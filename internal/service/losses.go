@@ -22,7 +22,9 @@ type losses struct {
 	incomplete    error // why the counting has stopped
 
 	removed                 []string // policies
+	restarted               []string // rules whose calendar counters start from zero
 	overrides, bans, totals map[string]int64
+	rekeyed                 map[string]int64   // callers whose totals stay under a key that the rule no longer has
 	stranded, disabled      map[string]credits // the second under a rule of which some tiers cease to take them
 }
 
@@ -41,12 +43,17 @@ func (s *Service) countLosses(current, next *policy.Document) *losses {
 	l := &losses{
 		s: s, current: current, next: next, deadline: time.Now().Add(s.reviewTime),
 		overrides: map[string]int64{}, bans: map[string]int64{}, totals: map[string]int64{},
-		stranded: map[string]credits{}, disabled: map[string]credits{},
+		rekeyed: map[string]int64{}, stranded: map[string]credits{}, disabled: map[string]credits{},
 	}
 	for _, name := range current.Names() {
 		p, heir := current.Policies[name], next.Policies[name]
 		if heir == nil {
 			l.removed = append(l.removed, name)
+		}
+		for _, r := range p.Rules {
+			if r.ChangesPeriod(heir) {
+				l.restarted = append(l.restarted, placeOf(name, r.Name))
+			}
 		}
 		l.countOverrides(p, heir)
 		l.countCredits(p, heir)
@@ -152,13 +159,17 @@ func (l *losses) countBans() {
 }
 
 func (l *losses) countTotals() {
-	hidden := l.current.Hides(l.next)
-	if len(hidden) == 0 {
+	hidden, rekeyed := l.current.Hides(l.next), l.current.Rekeyings(l.next)
+	if len(hidden)+len(rekeyed) == 0 {
 		return
 	}
 	eachRow(l, l.s.full.TotalKeys, func(key []byte) {
-		if r := hidden[string(policy.ScopeOf(key))]; r != nil {
+		scope := string(policy.ScopeOf(key))
+		if r := hidden[scope]; r != nil {
 			l.totals[placeOf(r.Policy, r.Name)]++
+		}
+		if r, ok := rekeyed[scope]; ok && r.Old.Fits(key) && !r.New.Fits(key) {
+			l.rekeyed[placeOf(r.Old.Policy, r.Old.Name)]++
 		}
 	})
 }
@@ -189,10 +200,21 @@ func (l *losses) report(r *Review, done bool) {
 		return fmt.Sprintf("%s credits for %s, because they need exactly one fixed limit; the rule has %v", this("disable", "disabled"), place, c)
 	})
 	r.add(WarnCredits, append(stranded, disabled...))
-	r.add(WarnTotals, describe(l.totals, func(place string, n int64) string {
+	hidden := describe(l.totals, func(place string, n int64) string {
 		return fmt.Sprintf("%s the totals of %s under %s, because it removes the rule or changes its name or budget; they are listed again if that is undone",
 			this("hide", "hid"), numberOf(n, "caller"), place)
-	}))
+	})
+	rekeyed := describe(l.rekeyed, func(place string, n int64) string {
+		return fmt.Sprintf("%s the totals of %s under their old keys in %s, because it changes the attributes of by; a lookup by the new ones does not find them",
+			this("leave", "left"), numberOf(n, "caller"), place)
+	})
+	r.add(WarnTotals, append(hidden, rekeyed...))
+	var restarted []string
+	for _, place := range l.restarted {
+		restarted = append(restarted, fmt.Sprintf("%s calendar counters of %s from zero, because it adds or removes anchor or day=, or changes a limit's period, zone, hour or weekday",
+			this("start", "started"), place))
+	}
+	r.add(WarnPeriods, restarted)
 	if l.incomplete != nil {
 		r.add(WarnIncomplete, []string{"more overrides, bans, credits or totals may be affected: " + l.incomplete.Error()})
 	}

@@ -36,7 +36,8 @@ const (
 	WarnOverrides  = "overrides"  // they are lifted
 	WarnBans       = "bans"       // they are stranded
 	WarnCredits    = "credits"    // they are stranded, or a tier ceases to take them
-	WarnTotals     = "totals"     // they are hidden
+	WarnTotals     = "totals"     // they are hidden, or stay under an old key
+	WarnPeriods    = "periods"    // calendar counters start from zero
 	WarnIncomplete = "incomplete" // there may be more than the others say
 )
 

@@ -72,10 +72,13 @@ func TestReview(t *testing.T) {
 		{`"fixed:99/month"`, `"fixed:99/month", "10/1s"`},
 		{`"fixed:99/month"`, `"fixed:99/month", "fixed:5/day"`,
 			"credits: this would disable credits for tier pro of rule q of policy api, because they need exactly one fixed limit; the rule has 12 credits of 2 callers"},
-		{`["fixed:9/month"]`, `[], gold = ["fixed:1/day"], trial = ["1/1s"]`, "credits: this would disable credits for tiers default, trial of rule q"},
+		{`["fixed:9/month"]`, `[], gold = ["fixed:1/day"], trial = ["1/1s"]`, "credits: this would disable credits for tiers default, trial of rule q", "periods: this would start calendar counters of rule q of policy api from zero"},
 		{`/month"]`, `/month", "fixed:5/day"]`, stranded},
 		{`name = "q"`, `name = "quota"`, lifted, stranded, hidden},
-		{`by = "c"`, `by = "d"`, lifted, "bans: this would strand 1 ban on c under policy api", stranded},
+		{`by = "c"`, `by = "d"`, lifted, "bans: this would strand 1 ban on c under policy api", stranded,
+			"totals: this would leave the totals of 2 callers under their old keys in rule q of policy api", "totals: this would leave the totals of 2 callers under their old keys in rule shared"},
+		{`"q", by = "c"`, `"q", by = ["c", "d"]`, lifted, stranded, "totals: this would leave the totals of 2 callers"},
+		{`"marks", by = "c"`, `"marks", by = "d"`},
 		{`name = "shared"`, `name = "common"`},
 		{`, keep = "400d"`, ""},
 		{`name = "marks"`, `name = "alerts"`},
@@ -134,5 +137,37 @@ func TestReviewIsBounded(t *testing.T) {
 	wantWarnings(t, r, err, "policies: this removed the policies p0, p1, p10,", "incomplete:")
 	if r.Version != 3 {
 		t.Errorf("version %d is in force", r.Version)
+	}
+}
+
+func TestReviewOfPeriods(t *testing.T) {
+	s := New(Config{MaxKey: 100}, testnode.New(t, nil).Follower, nil)
+	document := func(keys string) []byte { return []byte(`policy.api.rule = [{name = "q", by = "c", ` + keys + `}]`) }
+	const plain, anchored = `limits = "fixed:9/month"`, `limits = "fixed:9/month", anchor = "since"`
+	for _, c := range []struct {
+		a, b     string
+		restarts bool
+	}{
+		{plain, anchored, true},
+		{plain, `limits = "fixed:9/month,day=5"`, true},
+		{plain, `limits = "fixed:9/month,tz=Asia/Dhaka"`, true},
+		{plain, `limits = "fixed:9/month,hour=3"`, true},
+		{plain, `limits = "fixed:9/year"`, true},
+		{plain, `tier_by = "plan", tiers = {pro = ["fixed:9/month,day=5"], default = ["fixed:9/month"]}`, true},
+		{plain, `limits = "fixed:50/month,tz=UTC"`, false},
+		{plain, `limits = ["fixed:9/month", "fixed:1/day"]`, false},
+		{anchored, `limits = "fixed:9/month,day=5"`, false},
+		{`limits = "fixed:9/month,day=6"`, `limits = "fixed:9/month,day=5"`, false},
+	} {
+		for _, change := range [][2]string{{c.a, c.b}, {c.b, c.a}} {
+			if _, err := s.SetPolicies(auth.Anyone, document(change[0]), AnyVersion, ""); err != nil {
+				t.Fatal(err)
+			}
+			r, err := s.ReviewPolicies(viewer, document(change[1]))
+			warned := slices.ContainsFunc(r.Warnings, func(w Warning) bool { return w.Type == WarnPeriods })
+			if err != nil || warned != c.restarts {
+				t.Errorf("from %s to %s: %v, %v", change[0], change[1], r.Warnings, err)
+			}
+		}
 	}
 }
