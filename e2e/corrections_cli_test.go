@@ -29,6 +29,9 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 	expect(0, "check api c=b --cost 20 --id job --wait 1s --refund", "^refunded 20 units\n$")
 	expect(0, "check api c=b --cost 20 --id job --refund", "^nothing refunded")
 	expect(0, "check api c=b --cost 20 --id job --refund --json", `"refunded": false`)
+	expect(0, "check api c=b --cost 7 --hold h", "93 of 100")
+	expect(0, "check api c=b --cost 7 --hold h --refund", "^refunded 7 units\n$")
+	expect(0, "check api c=b --cost 7 --hold h --refund", "^nothing refunded: the check with hold h ")
 	expect(0, "check api c=b", "99 of 100")
 
 	expect(0, "adjust api q c=a --units -5 --id t1", "^adjusted c=a by -5 units under ID t1\n  fixed:100/year: 25 used from .*Z\n$")
@@ -41,7 +44,13 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 	expect(2, "purge api c=a", "^would remove "+ofA+"\n.*nothing was removed; add --yes")
 	expect(2, "purge api q --json", `"removed": false.*"totals": 2`)
 	expect(2, "purge api  --yes", "is empty")
-	expect(0, "purge api c= --yes", "^nothing to remove")
+	expect(2, "purge api c= --yes", "has no value")
+	expect(2, "purge api --before= --yes", "--before is empty")
+	expect(2, "adjust api q c=a --units 1 --id t4 --period=", "--period is empty")
+	expect(2, "adjust api q c= --units 1 --id t4", "has no value")
+	expect(0, "purge apo c=a", "^nothing to remove\nlimitd: warning: [^\n]+\n$")
+	expect(0, "purge api d=a --yes", "^nothing to remove\nlimitd: warning: [^\n]+\n$")
+	expect(0, "purge api typo --yes --json", `"warning": "[^"]`)
 	expect(0, "purge api --before 2020-01-01 --yes", "^nothing to remove")
 	for _, step := range [][2]string{{"\n", "nothing was removed"}, {"y\n", "removed " + ofA}} {
 		term := openTerminal(t, tools.limitd, command("purge api c=a")...)
@@ -50,6 +59,8 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 		term.await(step[1])
 	}
 	expect(0, "purge api c=a", "^nothing to remove")
+	expect(0, "policy reset api  c=z", "the rule is empty")
+	expect(0, `purge api c="" --yes`, "^nothing to remove\n$")
 	expect(0, "purge api --yes --json", `"removed": true.*"counters": 1.*"totals": 1`)
 	expect(0, "check api c=b", "99 of 100")
 }

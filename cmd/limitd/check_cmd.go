@@ -40,8 +40,8 @@ func newCheck() *cobra.Command {
 			switch {
 			case cost < 0:
 				return fmt.Errorf("--cost must be 0 or more, not %d: to undo a check, repeat it with its --id and --refund", cost)
-			case refund && (id == "" || peek || explain):
-				return errors.New("--refund needs the --id of the check, and cannot be used with --peek or --explain")
+			case refund && (id == "" && hold == "" || peek || explain):
+				return errors.New("--refund needs the --id or the --hold of the check, and cannot be used with --peek or --explain")
 			case explain:
 				return c.show(cmd, printExplanation, append(words(args, "RL.EXPLAIN"), "COST", cost)...)
 			}
@@ -55,7 +55,7 @@ func newCheck() *cobra.Command {
 				}
 			}
 			if refund {
-				return c.refund(cmd, call, id)
+				return c.refund(cmd, call, id, hold)
 			}
 			d, _ := algo.ParseDuration(wait, int64(limiter.MaxWait)) // the node reports a bad value
 			c.wait = time.Duration(d)
@@ -67,7 +67,7 @@ func newCheck() *cobra.Command {
 	cmd.Flags().BoolVar(&peek, "peek", false, "decide without charging")
 	cmd.Flags().BoolVar(&explain, "explain", false, "show each rule's key and usage instead, without charging")
 	cmd.Flags().StringVar(&id, "id", "", "idempotency key; a retry with the same `TOKEN` is not charged again")
-	cmd.Flags().BoolVar(&refund, "refund", false, "undo the same check that was made with this --id")
+	cmd.Flags().BoolVar(&refund, "refund", false, "undo the same check that was made with this --id or --hold")
 	cmd.Flags().StringVar(&hold, "hold", "", "reserve under this `NAME`, to be settled with RL.COMMIT or RL.CANCEL")
 	cmd.Flags().StringVar(&ttl, "ttl", "30s", "`DURATION` after which the hold expires")
 	cmd.Flags().StringVar(&wait, "wait", "", "wait up to this `DURATION` for admission")

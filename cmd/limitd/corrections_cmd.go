@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,7 +27,7 @@ func (c *remote) callForMap(cmd *cobra.Command, flag string, call []any) (fields
 }
 
 // refund sends a check again, to undo it.
-func (c *remote) refund(cmd *cobra.Command, check []any, id string) error {
+func (c *remote) refund(cmd *cobra.Command, check []any, id, hold string) error {
 	reply, refunded, err := c.callForMap(cmd, "refunded", append(check, "REFUND"))
 	if err != nil {
 		return err
@@ -35,9 +36,28 @@ func (c *remote) refund(cmd *cobra.Command, check []any, id string) error {
 		warn(cmd, fmt.Sprint(why))
 	}
 	if !refunded {
-		return c.print(cmd, reply, fmt.Sprintf("nothing refunded: the check with ID %s was already refunded\n", id))
+		name := "ID " + id
+		if id == "" {
+			name = "hold " + hold
+		}
+		return c.print(cmd, reply, fmt.Sprintf("nothing refunded: the check with %s was already refunded\n", name))
 	}
 	return c.print(cmd, reply, "refunded "+numberOf(reply.number("units"), "unit")+"\n")
+}
+
+// refuseEmpty keeps an unset shell variable from widening a correction, or from pointing it at
+// another caller or period.
+func refuseEmpty(cmd *cobra.Command, args []string, flag string) error {
+	if f := cmd.Flags().Lookup(flag); f.Changed && f.Value.String() == "" {
+		return fmt.Errorf("--%s is empty; nothing was changed", flag)
+	}
+	for i, arg := range args {
+		name, value, isAttribute := strings.Cut(arg, "=")
+		if name == "" || isAttribute && value == "" {
+			return fmt.Errorf("argument %d is empty or has no value; nothing was changed", i+1)
+		}
+	}
+	return nil
 }
 
 func newAdjust() *cobra.Command {
@@ -60,6 +80,9 @@ func newAdjust() *cobra.Command {
 }
 
 func (c *remote) adjust(cmd *cobra.Command, args []string) error {
+	if err := refuseEmpty(cmd, args, "period"); err != nil {
+		return err
+	}
 	reply, adjusted, err := c.callForMap(cmd, "adjusted", withFlags(cmd, words(args, "RL.ADJUST"), "units", "UNITS", "id", "ID", "period", "PERIOD", "note", "NOTE"))
 	if err != nil {
 		return err
@@ -91,8 +114,8 @@ func newPurge() *cobra.Command {
   limitd purge api quota --before 2027-01-01 --yes`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(1), attributesFrom(2))),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if slices.Contains(args, "") { // an unset variable must not widen the purge
-				return errors.New("an argument is empty; nothing was removed")
+			if err := refuseEmpty(cmd, args, "before"); err != nil {
+				return err
 			}
 			return c.purge(cmd, withFlags(cmd, words(args, "RL.PURGE"), "before", "BEFORE", "note", "NOTE"), yes)
 		},
@@ -113,6 +136,7 @@ type purged struct {
 	Credits   int64    `json:"credits"`
 	Overrides int64    `json:"overrides"`
 	Budgets   []string `json:"budgets"`
+	Warning   string   `json:"warning"`
 }
 
 func (p *purged) add(step object) {
@@ -121,6 +145,8 @@ func (p *purged) add(step object) {
 	p.Grants += step.number("grants")
 	p.Credits += min(step.number("credits"), 1<<62-p.Credits)
 	p.Overrides += step.number("overrides")
+	warning, _ := step.get("warning").(string)
+	p.Warning = cmp.Or(p.Warning, warning)
 	budgets, _ := step.get("budgets").([]any)
 	for _, budget := range budgets {
 		if name := fmt.Sprint(budget); !slices.Contains(p.Budgets, name) {
@@ -144,6 +170,9 @@ func (c *remote) purge(cmd *cobra.Command, call []any, yes bool) error {
 	const nothing = "nothing to remove\n"
 	if !yes {
 		found, err := c.purgeSteps(cmd, call)
+		if found.Warning != "" {
+			warn(cmd, found.Warning)
+		}
 		switch {
 		case err != nil:
 			return err
@@ -156,6 +185,9 @@ func (c *remote) purge(cmd *cobra.Command, call []any, yes bool) error {
 		}
 	}
 	done, err := c.purgeSteps(cmd, append(call, "CONFIRM", "yes"))
+	if yes && done.Warning != "" { // otherwise the count has printed it
+		warn(cmd, done.Warning)
+	}
 	switch {
 	case err != nil && !done.empty():
 		return fmt.Errorf("the purge is not complete, and is safe to repeat; it has removed at least %v: %w", done, err)

@@ -37,6 +37,9 @@ func newPolicy() *cobra.Command {
 	add("history", "List the stored versions", cobra.NoArgs, c.showHistory)
 	add("overrides [POLICY]", "List the overrides of one policy, or of all", cobra.MaximumNArgs(1), c.listOverrides)
 	reset := verb(cmd, "reset POLICY [RULE] [NAME=VALUE...]", "Clear one caller's counters and blocks", 2, func(cmd *cobra.Command, args []string) error {
+		if args[1] == "" {
+			warn(cmd, "the rule is empty, so this resets the caller under all rules")
+		}
 		return c.report(cmd, "rules", "rules reset: %v\n", withFlags(cmd, words(args, "RL.POLICY", "RESET"), "note", "NOTE")...)
 	})
 	noteFlag(reset)

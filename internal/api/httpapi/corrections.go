@@ -21,8 +21,8 @@ func (s *Server) refundCheck(w http.ResponseWriter, r *http.Request, u *auth.Use
 	switch {
 	case err != nil:
 		return err
-	case o.ID == nil:
-		return errors.New("a refund needs the id of the check in its body")
+	case o.ID == nil && o.Hold == nil:
+		return errors.New("a refund needs the hold or the id of the check in its body")
 	case o.Peek:
 		return errors.New("a refund cannot be used with peek")
 	}
@@ -37,6 +37,7 @@ func (s *Server) refundCheck(w http.ResponseWriter, r *http.Request, u *auth.Use
 func (s *Server) adjust(w http.ResponseWriter, r *http.Request, u *auth.User) error {
 	var q struct {
 		action
+		noEmptyFields
 		Units  int64   `json:"units"`
 		ID     *string `json:"id"`
 		Period string  `json:"period"`
@@ -53,6 +54,7 @@ func (s *Server) adjust(w http.ResponseWriter, r *http.Request, u *auth.User) er
 func (s *Server) purge(w http.ResponseWriter, r *http.Request, u *auth.User) error {
 	var q struct {
 		action
+		noEmptyFields
 		Before  string `json:"before"`
 		Confirm bool   `json:"confirm"`
 		Cursor  string `json:"cursor"`
@@ -62,9 +64,9 @@ func (s *Server) purge(w http.ResponseWriter, r *http.Request, u *auth.User) err
 	if err := cmp.Or(err, badCursor); err != nil {
 		return err
 	}
-	// An undefined variable, or the key of a global rule, must not stand for all callers.
-	if len(attrs) == 0 && (q.Attributes != nil || q.Printed != "" && q.Rule == "") {
-		return errors.New("attributes or key name no caller; to purge all callers, leave both out")
+	// The key of a global rule must not stand for all callers.
+	if len(attrs) == 0 && q.Printed != "" && q.Rule == "" {
+		return errors.New("the key names no caller; to purge all callers, leave it out")
 	}
 	who := service.Caller{Policy: r.PathValue("policy"), Rule: q.Rule, Attrs: attrs}
 	purged, err := s.cfg.Service.Purge(u, service.PurgeRequest{Caller: who, Before: q.Before, Note: q.Note, Confirm: q.Confirm, Cursor: cursor})

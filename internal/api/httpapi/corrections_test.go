@@ -29,6 +29,11 @@ func corrections(a *apiFixture) {
 	const held = quotedAnn + `,"cost":5,"id":"held","hold":"h","ttl":"1m"}`
 	a.send("/v1/check/billed", held).want(200, `"remaining":65`)
 	a.send("/v1/check/billed/refund", held).want(200, `"refunded":true,"units":5`)
+	const reserved = quotedAnn + `,"cost":5,"hold":"r","ttl":"1m"}`
+	a.send("/v1/check/billed", reserved).want(200, `"remaining":65`)
+	a.send("/v1/holds/r/commit", `{}`).want(200)
+	a.send("/v1/check/billed/refund", reserved).want(200, `"refunded":true,"units":5`)
+	a.send("/v1/check/billed/refund", reserved).want(200, `"refunded":false`)
 
 	const adjustment = quotedAnn + `,"rule":"quota","units":-4`
 	a.send(billed+"adjust", adjustment+`,"id":"t1","note":"twice"}`).want(200, `"adjusted":true`, `"used":26`)
@@ -40,6 +45,7 @@ func corrections(a *apiFixture) {
 	a.send(billed+"purge", quotedAnn+`,"confirm":true,"cursor":"0"}`).want(200, `"removed":true`, `"counters":1`, `"totals":1`)
 	a.send(billed+"usage", quotedAnn+presentTotal).want(200, `"usage":[]`)
 	a.send(billed+"usage", plainAnn+presentTotal).want(200, `"used":7`)
+	a.send("/v1/policies/biled/purge", `{"confirm":true}`).want(200, `"totals":0`, `"warning":"`, `!"warning":""`)
 	a.send("/v1/events", quotedAnn+`}`).want(200, `"type":"adjust"`, `"note":"twice"`, `"type":"purge"`)
 }
 
@@ -63,8 +69,6 @@ func TestBadCorrectionsChangeNothing(t *testing.T) {
 		{billed + "adjust", adjustment + `,"id":"t2"}`, 400, "units"},
 		{billed + "adjust", adjustment + `,"units":-11,"id":"t2"}`, 400, "cannot be lowered"},
 		{billed + "adjust", adjustment + `,"units":2,"id":"t1"}`, 409, "id_conflict"},
-		{billed + "purge", `{"confirm":true,"attributes":{}}`, 400, "no caller"},
-		{billed + "purge", `{"confirm":true,"attributes":{"customer":null}}`, 200, `"totals":0`},
 		{billed + "purge", `{"confirm":true,"key":"*"}`, 400, "no caller"},
 		{billed + "purge", `{"confirm":true,"cursor":"x"}`, 400, "cursor"},
 		{billed + "purge", `{"confirm":true,"before":"soon"}`, 400, ""},
@@ -87,4 +91,31 @@ func TestPurgeOfARemovedPolicyReadsAttributesLiterally(t *testing.T) {
 	a.send(billed+"purge", quotedAnn+`,"confirm":true}`).want(200, `"totals":1`)
 	a.send("/v1/policies/rollback", `{"version":1}`).want(200)
 	a.send(billed+"usage", `{"period":"2027-03-01"}`).want(200, `"used":7`, `!"used":3`)
+}
+
+func TestEmptyFieldsOfCorrectionsAreRefused(t *testing.T) {
+	a := newAPI(t, billedPolicy)
+	a.send("/v1/check/billed", plainAnn+`,"cost":9}`).want(200)
+	const adjustment = `"units":1,"id":"t"`
+	for _, c := range []struct{ route, others, field string }{
+		{"purge", `"confirm":true`, "key"},
+		{"purge", `"confirm":true`, "rule"},
+		{"purge", `"confirm":true`, "before"},
+		{"purge", `"confirm":true`, "cursor"},
+		{"adjust", adjustment + `,"rule":"quota","key":"customer=x"`, "period"},
+		{"adjust", adjustment + `,"rule":"quota"`, "key"},
+		{"adjust", adjustment + `,"key":"customer=x"`, "rule"},
+	} {
+		for _, value := range []string{`""`, "null"} {
+			a.send(billed+c.route, `{`+c.others+`,"`+c.field+`":`+value+`}`).want(400, c.field+`\" is empty or null`)
+		}
+	}
+	for _, value := range []string{"null", "{ }", `{"customer":null}`, `{"customer":""}`} {
+		a.send(billed+"purge", `{"confirm":true,"attributes":`+value+`}`).want(400, "is empty or null")
+		a.send(billed+"adjust", `{`+adjustment+`,"rule":"quota","attributes":`+value+`}`).want(400, "is empty or null")
+	}
+	a.send(billed+"purge", `{}`).want(200, `"totals":1`)
+	a.send(billed+"purge", `{"note":""}`).want(200, `"totals":1`)
+	a.send(billed+"usage", plainAnn+presentTotal).want(200, `"used":9`)
+	a.send(billed+"reset", plainAnn+`,"rule":""}`).want(200, `"reset":1`) // as in 0.3.0
 }

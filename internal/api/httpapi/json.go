@@ -42,7 +42,11 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 	if _, err := b.ReadFrom(http.MaxBytesReader(w, r.Body, maxJSONBytes)); err != nil || b.Len() == 0 {
 		return err
 	}
-	err := json.Unmarshal(bytes.TrimPrefix(b.Bytes(), []byte("\uFEFF")), v, readOptions)
+	text := bytes.TrimPrefix(b.Bytes(), []byte("\uFEFF"))
+	err := json.Unmarshal(text, v, readOptions)
+	if body, ok := v.(interface{ checkText([]byte) error }); ok && err == nil {
+		return body.checkText(text)
+	}
 	if e, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
 		return fmt.Errorf("invalid JSON at byte %d, in %s: %w", e.ByteOffset, fieldName(e.JSONPointer), e.Err)
 	}
@@ -56,6 +60,25 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 		return fmt.Errorf("%s %w", fieldName(e.JSONPointer), errScalar)
 	}
 	return fmt.Errorf("%s must be %s", fieldName(e.JSONPointer), cmp.Or(kindNames[e.GoType.Kind()], "an object"))
+}
+
+// noEmptyFields, embedded in a body, makes readJSON refuse null, "" and {} everywhere but in the note.
+// A client's undefined variable would otherwise select the default: all callers, or another period.
+type noEmptyFields struct{}
+
+func (noEmptyFields) checkText(text []byte) error {
+	d := jsontext.NewDecoder(bytes.NewReader(text))
+	for {
+		token, err := d.ReadToken()
+		if err != nil {
+			return nil // the end: the text is valid
+		}
+		kind, at := token.Kind(), d.StackPointer()
+		empty := kind == 'n' || kind == '"' && token.String() == "" || kind == '{' && d.PeekKind() == '}'
+		if empty && at != "" && at != "/note" {
+			return fmt.Errorf("%s is empty or null; give it a value, or leave it out", fieldName(at))
+		}
+	}
 }
 
 var kindNames = map[reflect.Kind]string{

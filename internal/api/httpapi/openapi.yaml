@@ -75,7 +75,7 @@ paths:
   /v1/check/{policy}/refund:
     post:
       operationId: refundCheck
-      summary: Undo a check, given its body with its id
+      summary: Undo a check, given its body with its id or its hold
       parameters:
         - {$ref: '#/components/parameters/policy'}
       requestBody:
@@ -857,7 +857,7 @@ components:
       additionalProperties: false
       required: [type, message]
       properties:
-        type: {type: string, enum: [document, policies, overrides, bans, credits, totals, incomplete]}
+        type: {type: string, enum: [document, policies, overrides, bans, credits, totals, periods, incomplete]}
         message: {type: string}
     Empty:
       type: object
@@ -1211,6 +1211,7 @@ components:
         warning: {type: string, description: "Why nothing came back."}
     Adjust:
       type: object
+      description: No field or attribute may be empty or null, except the note.
       additionalProperties: false
       required: [rule, units]
       properties:
@@ -1233,6 +1234,7 @@ components:
         totals: {type: array, items: {$ref: '#/components/schemas/UsageRow'}}
     Purge:
       type: object
+      description: No field or attribute may be empty or null, except the note.
       additionalProperties: false
       properties:
         rule: {type: string}
@@ -1246,7 +1248,7 @@ components:
       type: object
       description: One step. Repeat the request with its cursor until that is 0, and add up the counts.
       additionalProperties: false
-      required: [cursor, removed, counters, totals, grants, credits, overrides, budgets]
+      required: [cursor, removed, counters, totals, grants, credits, overrides, budgets, warning]
       properties:
         cursor: {$ref: '#/components/schemas/Cursor'}
         removed: {type: boolean, description: "False if the request was not confirmed."}
@@ -1256,6 +1258,7 @@ components:
         credits: {type: integer, format: int64, description: "The unspent units of those grants."}
         overrides: {type: integer, format: int64}
         budgets: {type: array, items: {type: string}}
+        warning: {type: string, description: "Says that the policy, the rule or an attribute is not in the current document."}
     RuleHoldQuery:
       type: object
       additionalProperties: false
