@@ -164,11 +164,11 @@ func (l *losses) countTotals() {
 		return
 	}
 	eachRow(l, l.s.full.TotalKeys, func(key []byte) {
-		scope := string(policy.ScopeOf(key))
-		if r := hidden[scope]; r != nil {
+		scope := policy.ScopeOf(key)
+		if r := hidden[string(scope)]; r != nil {
 			l.totals[placeOf(r.Policy, r.Name)]++
 		}
-		if r, ok := rekeyed[scope]; ok && r.Old.Fits(key) && !r.New.Fits(key) {
+		if r, ok := rekeyed[string(scope)]; ok && r.Old.Fits(key) && !r.New.Fits(key) {
 			l.rekeyed[placeOf(r.Old.Policy, r.Old.Name)]++
 		}
 	})
