@@ -56,6 +56,9 @@ func (d *Document) Select(name, rule string, attrs []Attr) (*Selection, error) {
 	}
 	for _, budget := range s.Budgets {
 		s.prefixes = append(s.prefixes, scope("", budget))
+		for _, r := range d.Budgets[budget] { // where it is not enforced, a rule counts the budget on its own
+			s.prefixes = append(s.prefixes, r.OwnScope)
+		}
 	}
 	if p == nil {
 		s.Unknown = "the document has no policy or budget of that name, so only what an earlier version stored can match"

@@ -60,7 +60,7 @@ func (r *Round) grantsLast(key []byte) (expiry int64) {
 	return expiry
 }
 
-// putGrant stores a grant for as long as it can be spent or counts in a period. Only a new one can lack room.
+// putGrant stores a grant for as long as it can be spent or refunded to. Only a new one can lack room.
 func (r *Round) putGrant(c *Call, key []byte, g *grant) {
 	r.synchronously()
 	expiry := r.now
@@ -69,6 +69,9 @@ func (r *Round) putGrant(c *Call, key []byte, g *grant) {
 	}
 	if g.Spent > 0 {
 		expiry = max(expiry, g.Period-r.offset)
+	}
+	if g.Refundable != 0 {
+		expiry = max(expiry, g.Refundable-r.offset)
 	}
 	put := r.putUnbounded
 	if g.expiry == 0 {
@@ -179,7 +182,7 @@ func (r *Round) chargeBalance(c *Call, a *account, b *balance, cost int64, force
 		g.Left, g.Spent, a.paid = g.Left-n*int64(oneIf(!mutant.On("credit-not-spent"))), g.Spent+n, a.paid+n
 		r.putGrant(c, b.key.Name, g)
 		if r.refundable && n > 0 {
-			r.spending(a).Grants = append(r.spending(a).Grants, record.Paid{ID: g.id, Units: n, Granted: g.Units, At: g.At, Until: g.Until})
+			r.spending(a).Grants = append(r.spending(a).Grants, record.Paid{ID: g.id, Units: n})
 		}
 	}
 	room := b.limit.Burst - b.period.Used

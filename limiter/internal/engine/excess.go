@@ -67,28 +67,14 @@ func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
 	return e
 }
 
-// grantsToRefund returns a key's grants, with those that have paid for a charge and were dropped
-// since because they were used up. payers are the charge's grants, without revoked or purged ones that are gone.
-func (r *Round) grantsToRefund(x *record.Spent) (grants []grant, payers []record.Paid) {
-	grants = r.grantsOf(x.Key)
-	for _, p := range x.Grants {
-		if !slices.ContainsFunc(grants, func(g grant) bool { return g.id == p.ID }) {
-			used, expiry := load(r, &r.tx, r.creditIDKey(x.Key, p.ID), record.GrantIDSubkey, record.DecodeUsedID)
-			if used.Revoked || expiry == 0 {
-				continue
-			}
-			grants = append(grants, grant{Grant: record.Grant{Units: p.Granted, At: p.At, Until: p.Until}, id: p.ID, expiry: expiry})
-		}
-		payers = append(payers, p)
-	}
-	return grants, payers
-}
-
 // returnCredits gives the credits of a refunded call back to their grants, except those that pay for
 // later excess. Call it after the counters were refunded. It returns how many have come back, and how
 // many have gone to that excess.
 func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess) (returned, passedOn int64) {
-	grants, payers := r.grantsToRefund(x)
+	grants := r.grantsOf(x.Key)
+	payers := slices.DeleteFunc(slices.Clone(x.Grants), func(p record.Paid) bool { // the others were purged
+		return !slices.ContainsFunc(grants, func(g grant) bool { return g.id == p.ID })
+	})
 	credits := e.covered
 	for _, p := range payers {
 		credits += p.Units

@@ -83,7 +83,7 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	bill := r.billOfClaim(h, cl, a.rule)
 	r.post(c, &a, &bill, units)
 	if cl.Charge != policy.ChargeFailure { // a refund undoes no failure
-		r.keepSpent(&a, units)
+		r.keepSpent(c, &a, units)
 	}
 	if a.rule != nil {
 		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)

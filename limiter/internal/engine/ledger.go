@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"slices"
 
 	"limitd/algo"
@@ -55,7 +56,7 @@ func (r *Round) bills(s *step) bool {
 	for i := 0; i < len(r.steps) && s.Mode != policy.Enforce && s.Rule.Budget != ""; i++ {
 		other := &r.steps[i]
 		earlier = earlier && other != s
-		if other.item == s.item && other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0 && s.yieldsTo(other, earlier) {
+		if other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0 && s.yieldsTo(other, earlier) {
 			return false
 		}
 	}
@@ -67,10 +68,10 @@ func (r *Round) bills(s *step) bool {
 func (s *step) yieldsTo(other *step, earlier bool) bool {
 	meant, otherMeant := s.Rule.Mode == policy.Enforce, other.Rule.Mode == policy.Enforce
 	if meant != otherMeant {
-		return otherMeant
+		return otherMeant && bytes.Equal(s.OverrideKey(), other.OverrideKey())
 	}
 	sameCost := s.Rule.Cost == other.Rule.Cost && s.Rule.CostAttribute == other.Rule.CostAttribute
-	return sameCost && (earlier || other.Mode == policy.Enforce)
+	return other.item == s.item && sameCost && (earlier || other.Mode == policy.Enforce)
 }
 
 // chargeLedger notes what an admitted step adds to the totals: now, or when its hold is committed.
@@ -145,7 +146,7 @@ func (r *Round) postAll(c *Call, digest [16]byte) {
 		if s.due != 0 && r.bills(s) {
 			r.postStep(c, s)
 		}
-		r.keepSpent(&s.account, s.due)
+		r.keepSpent(c, &s.account, s.due)
 	}
 	if (len(c.ID) > 0 || r.refundable) && c.Status == OK {
 		r.rememberCheck(c, digest)

@@ -146,6 +146,27 @@ func TestANegativeCostReturnsCreditsUnderAnUnlimitedOverride(t *testing.T) {
 	}
 }
 
+func TestARefundableHoldUsesNoID(t *testing.T) {
+	l := newLedgerRun(t, 0, "refunds = true\n"+`rule = [{ name = "q", limits = "fixed:100/month", keep = "9d" }]`)
+	l.r.e.cfg.MaxIDs = 1
+	l.check(1, "", "id")
+	c := checkCall(1, "")
+	c.Body.Hold = Hold{Name: []byte("h"), TTL: 1e9}
+	if l.Do(testStart, &c); c.Status != OK || l.r.e.IDs(0) != 1 {
+		t.Errorf("%s, with %d IDs", c.ErrorText(), l.r.e.IDs(0))
+	}
+}
+
+func TestATrialInAnotherItemAddsNothingToItsBudget(t *testing.T) {
+	l := newLedgerRun(t, 0, `rule = [
+{ name = "q", by = "user", when = { path = "a" }, limits = "fixed:100/month", keep = "9d", budget = "b" },
+{ name = "t", by = "user", when = { path = "b" }, limits = "fixed:10/month", keep = "9d", budget = "b", mode = "shadow" }]`)
+	c := checkCall(5, "user=u path=a", "user=u path=b")
+	if l.Do(testStart, &c); fmt.Sprint(l.totals(testDay)) != "[5]" {
+		t.Errorf("the totals are %v", l.totals(testDay))
+	}
+}
+
 // During an upgrade, the new rules apply with the old layouts.
 func TestHoldsAreBilledBelowLevel5(t *testing.T) {
 	g := &goldenRun{offline(0), t, fsm.VersionOperations, testStart}

@@ -131,7 +131,7 @@ func (r *Round) peekCheck(c *Call) {
 		for j := range it.plan.Steps {
 			r.steps = append(r.steps, step{Step: &it.plan.Steps[j], item: i, peek: c.Peek || it.Peek})
 			s := &r.steps[len(r.steps)-1]
-			s.prepaid = r.lapsed != nil && s.Rule.Keep > 0 && !s.Rule.Charge.Deferred()
+			s.prepaid = r.lapsed != nil && !s.Rule.Charge.Deferred() && slices.Contains(r.lapsed.Billed, s.Rule.Name)
 			if r.resolve(s); mutant.On("policy-versions-mixed") && j > 0 {
 				r.previousLimits(p, s)
 			}

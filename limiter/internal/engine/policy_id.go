@@ -14,10 +14,18 @@ type storedCheck struct {
 	expiry int64
 }
 
+// checkSubkey is that of the caller's check under the key of an ID, or of a hold.
+func checkSubkey(c *Call, k txn.Key) []byte {
+	if k.NS == record.PolicySpace+record.HoldSpace {
+		return record.CheckOfHoldSubkey(uint64(c.Owner))
+	}
+	return c.Owner.ident()
+}
+
 // findCheck returns the check that the caller has stored under an ID, or nil. taken says that
 // something is stored, which may be another kind of call.
 func (r *Round) findCheck(c *Call, k txn.Key) (stored *storedCheck, taken bool) {
-	b, expiry, taken := r.tx.Get(k, c.Owner.ident())
+	b, expiry, taken := r.tx.Get(k, checkSubkey(c, k))
 	if !taken {
 		return nil, false
 	}
@@ -53,13 +61,22 @@ func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
 // hold, for as long as that is.
 func (r *Round) rememberCheck(c *Call, digest [16]byte) {
 	k, expiry := c.idKey(), r.idExpiry(c)
-	if len(c.ID) == 0 {
-		k, expiry = r.holdKey(c, record.PolicySpace), r.now+c.Body.Hold.TTL+int64(r.e.cfg.IDTTL)
-	}
-	c.Status = r.countID(c, c.Owner)
 	stored := record.Check{Digest: digest, Refundable: r.refundable, Spent: r.spent}
+	switch {
+	case len(c.ID) == 0:
+		k, expiry = r.holdKey(c, record.PolicySpace), r.now+c.Body.Hold.TTL+int64(r.e.cfg.IDTTL)
+	case r.lapsed != nil && len(r.lapsed.Billed) > 0: // what was paid once must not admit retries for ever
+		stored.Refundable, expiry = r.refundable && r.lapsed.Refundable, r.lapsed.expiry
+	default:
+		c.Status = r.countID(c, c.Owner)
+	}
+	for i := 0; i < len(r.steps) && len(c.ID) > 0 && c.Reserves() && r.hasLedger(); i++ {
+		if s := &r.steps[i]; s.prepaid || s.due > 0 && s.Rule.Keep > 0 {
+			stored.Billed = append(stored.Billed, s.Rule.Name)
+		}
+	}
 	r.next = checkAnswer.append(stored.Append(r.next[:0]), c) // the answer ends the record
-	r.put(c, k, c.Owner.ident(), r.next, expiry)
+	r.put(c, k, checkSubkey(c, k), r.next, expiry)
 }
 
 // keepCheckOfHold gives a check that is stored beside its hold the hold's new expiry.
@@ -68,13 +85,16 @@ func (r *Round) keepCheckOfHold(c *Call, h *holdRecord, expiry int64) {
 		return
 	}
 	k := r.holdKey(c, h.ns)
-	if b, _, found := r.tx.Get(k, c.Owner.ident()); found {
-		r.putUnbounded(c, k, c.Owner.ident(), slices.Clone(b), expiry)
+	if b, _, found := r.tx.Get(k, checkSubkey(c, k)); found {
+		r.putUnbounded(c, k, checkSubkey(c, k), slices.Clone(b), expiry)
 	}
 }
 
 // checkOf returns the stored check that made a hold, or nil.
 func (r *Round) checkOf(c *Call, h *holdRecord) *storedCheck {
+	if h.Legacy && len(h.ID) == 0 {
+		return nil
+	}
 	k := r.holdKey(c, h.ns)
 	if len(h.ID) > 0 {
 		k = r.tx.Key(h.IDNS+record.IDSpace, h.ID)
@@ -90,5 +110,5 @@ func (r *Round) checkOf(c *Call, h *holdRecord) *storedCheck {
 // lasts, which can be much longer than the hold is remembered. A refund then includes the commit.
 func (r *Round) markCommitted(c *Call, stored *storedCheck) {
 	stored.Answer, stored.Spent = append(stored.Answer, record.HoldCommitted), append(stored.Spent, r.spent...)
-	r.put(c, stored.key, c.Owner.ident(), stored.Append(nil), stored.expiry)
+	r.put(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
 }

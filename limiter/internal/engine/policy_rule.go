@@ -82,6 +82,13 @@ func (r *Round) note(into *Result, s *step, l *algo.Limit, v *algo.Verdict) {
 	into.merge(&x)
 }
 
+// notePrepaid merges what is left of a limit that the call has already paid.
+func (r *Round) notePrepaid(into *Result, s *step, l *algo.Limit) {
+	v := r.peekLimit(&s.account, l, 0)
+	v.Allowed, v.RetryAfter, v.Delay = true, 0, 0
+	r.note(into, s, l, &v)
+}
+
 // refuse denies the step for a cause other than a limit, unless wait is 0.
 func (s *step) refuse(wait int64, reason policy.Reason) {
 	if x := &s.before; wait != 0 {
@@ -105,6 +112,7 @@ func (r *Round) peekStep(s *step) {
 	for i := range s.limits {
 		l := &s.limits[i]
 		if s.prepaid && l.Algorithm != algo.Concurrent {
+			r.notePrepaid(&s.before, s, l)
 			continue
 		}
 		cost := min(s.CostFor(l), math.MaxInt64-s.ahead) + s.ahead
@@ -172,6 +180,9 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		} else {
 			if h != nil && t.ResetOnSuccess {
 				limits = append(limits, record.HeldLimit{Limit: *l})
+			}
+			if passed && s.prepaid {
+				r.notePrepaid(&s.after, s, l)
 			}
 			if !passed || s.prepaid {
 				continue

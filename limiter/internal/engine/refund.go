@@ -82,11 +82,23 @@ func (r *Round) noteCounted(a *account, l *algo.Limit, units int64, receipt algo
 	}
 }
 
-// keepSpent adds the charge of an account to what the call stores for a refund.
-func (r *Round) keepSpent(a *account, units int64) {
-	if a.spent != nil {
-		a.spent.Units = units
-		r.spent = append(r.spent, *a.spent)
+// keepSpent adds the charge of an account to what the call stores for a refund. Its grants stay for
+// as long as they can get their units back.
+func (r *Round) keepSpent(c *Call, a *account, units int64) {
+	if a.spent == nil {
+		return
+	}
+	a.spent.Units = units
+	r.spent = append(r.spent, *a.spent)
+	until := creditsReturnUntil(a.spent)
+	if until == a.spent.CreditPeriod || a.spent.Grants == nil {
+		return
+	}
+	for _, g := range r.grantsOf(a.key.Name) {
+		if g.Refundable < until && slices.ContainsFunc(a.spent.Grants, func(p record.Paid) bool { return p.ID == g.id }) {
+			g.Refundable = until
+			r.putGrant(c, a.key.Name, &g)
+		}
 	}
 }
 
@@ -120,9 +132,9 @@ func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
 		answer.Units = max(answer.Units, r.undo(c, &stored.Spent[i]))
 	}
 	if !mutant.On("check-refunded-twice") {
-		stored.Refunded, stored.Spent, stored.Answer = true, nil, nil
+		stored.Check = record.Check{Digest: stored.Digest, Refundable: true, Refunded: true}
 	}
-	r.putUnbounded(c, stored.key, c.Owner.ident(), stored.Append(nil), stored.expiry)
+	r.putUnbounded(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
 	if answer.Units == 0 && !cancelled {
 		answer.Warning = "nothing came back: the check charged nothing that can be refunded, or its periods have ended or were reset"
 	}

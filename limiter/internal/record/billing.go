@@ -56,11 +56,17 @@ type Grant struct {
 	Period      int64 // the date on which the last period that spent some ends
 	Spent       int64 // in that period
 	User, Note  []byte
+
+	Refundable int64 // the date until which a refund can return some, if that is after Period; it needs feature level 5
 }
 
 // Append encodes the record.
 func (g *Grant) Append(dst []byte) []byte {
-	return appendBytes(appendBytes(appendVarints(dst, g.Units, g.Left, g.At, g.Until, g.Period, g.Spent), g.User), g.Note)
+	dst = appendBytes(appendBytes(appendVarints(dst, g.Units, g.Left, g.At, g.Until, g.Period, g.Spent), g.User), g.Note)
+	if g.Refundable != 0 {
+		dst = appendVarints(dst, g.Refundable)
+	}
+	return dst
 }
 
 // DecodeGrant reads what Append wrote. It does not allocate.
@@ -69,6 +75,9 @@ func DecodeGrant(b []byte) (Grant, error) {
 	g := Grant{
 		Units: in.varint(), Left: in.varint(), At: in.varint(), Until: in.varint(), Period: in.varint(), Spent: in.varint(),
 		User: in.bytes(), Note: in.bytes(),
+	}
+	if in.more() {
+		g.Refundable = in.varint()
 	}
 	return g, in.done("grant")
 }

@@ -4,11 +4,11 @@ import "limitd/algo"
 
 // The first byte of what is stored under an ID.
 const (
-	chargeV1        = 1
-	chargeV2        = 2
-	plainCheck      = 3
-	leaseTerms      = 4 // they precede a charge
-	refundableCheck = 5
+	chargeV1      = 1
+	chargeV2      = 2
+	plainCheck    = 3
+	leaseTerms    = 4 // they precede a charge
+	detailedCheck = 5
 )
 
 // Charge is a call on plain keys that was charged under an ID.
@@ -90,6 +90,7 @@ type Check struct {
 	Refundable bool // its policy had refunds = true
 	Refunded   bool
 	Spent      []Spent
+	Billed     []string // the rules with keep that it has paid at once, if it has a hold
 
 	// Answer is as in a forwarded reply, which only the call can delimit. [HoldCommitted] follows it
 	// once the check's hold is committed.
@@ -135,17 +136,18 @@ type Counted struct {
 type Paid struct {
 	ID    string
 	Units int64
-
-	// These restore the grant if it has been used up and dropped since.
-	Granted, At, Until int64
 }
 
 // Append encodes the record.
 func (k *Check) Append(dst []byte) []byte {
-	if !k.Refundable {
+	if !k.Refundable && len(k.Billed) == 0 {
 		return append(append(append(dst, plainCheck), k.Digest[:]...), k.Answer...)
 	}
-	dst = appendBools(append(append(dst, refundableCheck), k.Digest[:]...), k.Refunded)
+	dst = appendBools(append(append(dst, detailedCheck), k.Digest[:]...), k.Refundable, k.Refunded)
+	dst = appendCount(dst, len(k.Billed))
+	for _, rule := range k.Billed {
+		dst = appendBytes(dst, rule)
+	}
 	dst = appendCount(dst, len(k.Spent))
 	for i := range k.Spent {
 		dst = k.Spent[i].append(dst)
@@ -161,7 +163,7 @@ func (s *Spent) append(dst []byte) []byte {
 	}
 	dst = appendCount(dst, len(s.Grants))
 	for _, g := range s.Grants {
-		dst = appendVarints(appendBytes(dst, g.ID), g.Units, g.Granted, g.At, g.Until)
+		dst = appendVarints(appendBytes(dst, g.ID), g.Units)
 	}
 	dst = appendVarints(dst, s.CreditPeriod)
 	if s.CreditPeriod != 0 {
@@ -178,13 +180,19 @@ func (s *Spent) append(dst []byte) []byte {
 func DecodeCheck(b []byte, parse ParseLimit) (k Check, err error) {
 	in := reader{b: b}
 	kind := in.byte()
-	if kind != plainCheck && kind != refundableCheck {
+	if kind != plainCheck && kind != detailedCheck {
 		in.fail()
 	}
-	k.Digest, k.Refundable = in.digest(), kind == refundableCheck
-	if k.Refundable {
-		k.Refunded = in.bool()
+	k.Digest = in.digest()
+	if kind == detailedCheck {
+		k.Refundable, k.Refunded = in.bool(), in.bool()
+		for range in.count() {
+			k.Billed = append(k.Billed, in.string())
+		}
 		k.Spent = make([]Spent, in.count())
+	}
+	if kind == detailedCheck && !k.Refundable && len(k.Billed) == 0 {
+		in.fail()
 	}
 	for i := range k.Spent {
 		k.Spent[i].read(&in, parse)
@@ -203,7 +211,7 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 		s.Counters = append(s.Counters, x)
 	}
 	for range in.count() {
-		s.Grants = append(s.Grants, Paid{ID: in.string(), Units: in.varint(), Granted: in.varint(), At: in.varint(), Until: in.varint()})
+		s.Grants = append(s.Grants, Paid{ID: in.string(), Units: in.varint()})
 	}
 	s.CreditPeriod = in.varint()
 	if s.CreditPeriod != 0 {

@@ -220,7 +220,7 @@ func TestRecordsOfLevel5(t *testing.T) {
 		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), Period{Kind: OfAdjustment, End: period.End}.Append(nil), UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
 		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{Units: 4, Mark: algo.Mark{Tag: tag, End: 14}}}}},
 		{IDSpace, "check-2", IDSubkey(app), Check{Digest: digest("24a640eab770b1fbe5fedc8a70698637"), Refundable: true, Answer: check.Answer, Spent: []Spent{{
-			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3, Granted: 5, At: at(2), Until: Forever}}, CreditPeriod: period.End, Credited: month, ExcessEpoch: excess.Epoch, Overran: true,
+			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, Credited: month, ExcessEpoch: excess.Epoch, Overran: true,
 			Counters: []Counted{{Limit: month, Credited: true, Units: 4, Receipt: algo.Receipt{Mark: algo.Mark{Tag: tag, End: 14}, At: at(5), Until: period.End + month.Lingers()}}},
 			TotalKey: []byte(ann), Totals: []Posted{{Period: period, Epoch: total.Epoch, Units: 7}},
 		}}}},
@@ -251,7 +251,9 @@ func TestLayoutsByHand(t *testing.T) {
 		{Total{Start: 1, End: 2, MarksOnly: true, Epoch: 7}, "\x02\x04\x00\x00\x00\x00\x00\x01\x07"},
 		{Excess{Epoch: 1, Calls: []Overrun{{Units: 2, Covered: 3, Mark: algo.Mark{End: 4, Tag: 5}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x08\x05\x00\x00\x00\x00\x00\x00\x00"},
 		{Override{Limits: []byte("1/1s")}, "1/1s"},
-		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Refunded: true}, "\x050123456789abcdef\x01\x00"},
+		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Refunded: true}, "\x050123456789abcdef\x01\x01\x00\x00"},
+		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Billed: []string{"q"}}, "\x050123456789abcdef\x01\x00\x01\x01q\x00"},
+		{Grant{Units: 1, Refundable: 64}, "\x02\x00\x00\x00\x00\x00\x00\x00\x80\x01"},
 		{
 			Charge{Legacy: true, Digest: [16]byte([]byte("0123456789abcdef")), At: 64, Parts: []Charged{{
 				Place: 0x0102030405060708, Cost: 1, Refunded: true, Receipt: algo.Receipt{At: 64, Until: 100},

@@ -63,8 +63,7 @@ func VersionSubkey(version int64) []byte { return binary.AppendVarint([]byte{244
 // TextSubkey names the text of a version of the document.
 func TextSubkey(version int64) []byte { return binary.AppendVarint([]byte{245}, version) }
 
-// IDSubkey names an owner's [Charge] or [Check]. The table counts them. In HoldSpace, it is that of a
-// refundable check that has a hold and no ID.
+// IDSubkey names an owner's [Charge] or [Check]. The table counts them.
 func IDSubkey(owner uint64) []byte {
 	subkey := append(make([]byte, 0, 9), fsm.CountedIdent)
 	if owner == 0 {
@@ -84,6 +83,11 @@ func OwnerOfID(subkey []byte) uint64 {
 // HoldSubkey names an owner's [Hold]. The table counts them.
 func HoldSubkey(owner uint64) []byte {
 	return binary.LittleEndian.AppendUint64(append(make([]byte, 0, 10), fsm.CountedIdent, 1), owner)
+}
+
+// CheckOfHoldSubkey names the refundable [Check] of a hold that has no ID. It has the hold's key.
+func CheckOfHoldSubkey(owner uint64) []byte {
+	return binary.LittleEndian.AppendUint64([]byte{239}, owner)
 }
 
 // OwnerOfHold is the inverse of HoldSubkey. It reports false for any other subkey.
