@@ -277,8 +277,8 @@ func (r *run) auditGrants(m match) {
 	for _, g := range m.account.grants {
 		r.coverIf(g.expired > 0, "grant expired")
 		if g.units != g.spent+left[g.id]+g.expired+g.revoked {
-			r.fail(r.blame(WhoPaid), "grant %s of %s has %d units: %d spent, %d left, %d expired, %d revoked",
-				g.id, m.caller.key(), g.units, g.spent, left[g.id], g.expired, g.revoked)
+			r.fail(r.blame(WhoPaid), "grant %s of %s has %d units: %d spent, %d left, %d expired, %d revoked; all that is left: %v",
+				g.id, m.caller.key(), g.units, g.spent, left[g.id], g.expired, g.revoked, left)
 		}
 	}
 }

@@ -20,6 +20,7 @@ type call struct {
 	first        reply
 	hold         *hold
 	entries      []*entry
+	paid         bool // an earlier attempt has paid the rules that charge at once
 	refunded     bool
 }
 
@@ -169,7 +170,7 @@ func (r *run) decide(c *call) {
 		}
 		r.enter(c, m, admit, lost)
 	}
-	if admit && p.at(2).int() != remaining {
+	if admit && !c.paid && p.at(2).int() != remaining {
 		r.fail(WhoPaid, "the reply is %s, want %d remaining", p, remaining)
 	}
 	if c.id != "" && (admit || len(c.entries) > 0) {
@@ -204,6 +205,7 @@ func (r *run) enter(c *call, m match, admitted bool, lost *losses) {
 		if !slices.Contains(m.account.held, c.hold) {
 			m.account.held = append(m.account.held, c.hold)
 		}
+	case admitted && c.paid:
 	case admitted:
 		r.charge(c, m, c.cost, counted, lost.rows(c, m, c.cost, !m.enforced))
 	case charge == "always" && !m.stopped:
@@ -273,6 +275,8 @@ func (r *run) repeat() {
 		r.calls = slices.DeleteFunc(r.calls, func(other *call) bool { return other == c })
 		r.holds = slices.DeleteFunc(r.holds, func(other *hold) bool { return other == h })
 		r.decide(&call{policy: c.policy, caller: c.caller, cost: c.cost, id: c.id, ttl: c.ttl, holdName: c.holdName, holdTTL: c.holdTTL})
+	case !expired && h != nil && !h.settled && r.now.After(h.expires.Add(2*idTTL)):
+		r.repeatLapsed(c)
 	case !expired && (h == nil || h.committed || !h.settled && r.now.Before(h.expires)):
 		r.cover("repeat")
 		r.coverIf(slices.ContainsFunc(c.entries, func(e *entry) bool { return !e.enforced }), "repeat under an unenforced rule")
@@ -281,6 +285,20 @@ func (r *run) repeat() {
 			r.fail(Conservation, "the reply is %s, want the first one, %s", p, c.first)
 		}
 	}
+}
+
+// repeatLapsed repeats a check whose hold has expired. It is decided afresh, but the rules that it has paid
+// are not charged again. The manual does not say how these decide, so they must have room for the cost.
+func (r *run) repeatLapsed(c *call) {
+	denies := func(m match) bool { return !m.allows(c.cost) }
+	if r.full || c.hold.version != len(r.versions) || slices.ContainsFunc(r.matches(c.policy, c.caller), denies) {
+		return
+	}
+	r.coverIf(len(c.entries) > 0, "repeat after the hold has expired")
+	r.calls = slices.DeleteFunc(r.calls, func(other *call) bool { return other == c })
+	r.holds = slices.DeleteFunc(r.holds, func(other *hold) bool { return other == c.hold })
+	c.paid = len(c.entries) > 0
+	r.decide(c)
 }
 
 // settle commits or cancels a hold.
@@ -304,6 +322,9 @@ func (r *run) settle() {
 	case r.now.After(h.expires.Add(idTTL)):
 		r.cover("commit too late")
 		r.expectError(Conservation, r.do("RL.COMMIT %s", name), "the hold has expired")
+		if slices.Contains(r.calls, h.call) && r.now.Before(h.call.expires) {
+			r.repeatLapsed(h.call)
+		}
 	case live && r.chance(6):
 		r.cover("cancel")
 		r.expectInt(Replies, r.do("RL.CANCEL %s", name), 1)

@@ -46,7 +46,7 @@ var kinds = []string{
 	"previous day", "previous month", "previous year", "day= changed", "new anchor with a reset", "period of a changed billing day",
 	"cancel", "commit above the hold", "commit below the hold", "commit after the expiry", "commit too late",
 	"commit in a later period", "commit after a policy edit",
-	"repeat", "repeat under an unenforced rule", "repeat after a refund",
+	"repeat", "repeat under an unenforced rule", "repeat after a refund", "repeat after the hold has expired",
 	"second refund", "refund of a hold", "refund of a commit", "refund of credits", "refund after a reset",
 	"refund after the period's end", "refund to one period of two", "refund of an unknown ID",
 	"paid by credits", "paid by credits under a daily override", "grant repeated", "grant revoked", "grant expired",
