@@ -86,7 +86,7 @@ func (cp *compactor) snapshotDue() bool {
 	records, bytes := cp.replica.fsm.Pending()
 	few := cp.cfg.SnapshotRecords
 	if most := cp.cfg.MaxMemory; most > 0 && cp.replica.fsm.Table().Used() > most/4*3 {
-		few = snapshotTight
+		few = int(min(snapshotTight, max(1, most/10_000))) // about 1% of a small table, or a purge would free nothing
 	}
 	return records >= few || bytes >= snapshotBytes
 }

@@ -1,9 +1,11 @@
 package e2e
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestCorrectionsOnTheCommandLine(t *testing.T) {
@@ -63,4 +65,31 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 	expect(0, `purge api c="" --yes`, "^nothing to remove\n$")
 	expect(0, "purge api --yes --json", `"removed": true.*"counters": 1.*"totals": 1`)
 	expect(0, "check api c=b", "99 of 100")
+}
+
+// Removed records take memory until a snapshot has them, and a full cluster writes too little for Raft to begin one.
+func TestAPurgeMakesRoomInAFullCluster(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 1, "[limits]\nmax_memory = \"16MiB\"")
+	c.startAll()
+	nd := c.nodes[0]
+	const document = `policy.api.rule = [{name = "q", by = ["a", "b", "c", "d"], limits = "fixed:100/year", keep = "400d"}]`
+	if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", document).Err(); err != nil {
+		t.Fatal(err)
+	}
+	long, n := strings.Repeat("x", 120), 0
+	newCallers := func() error {
+		pipe := nd.r.Pipeline()
+		for range 500 {
+			n++
+			pipe.Do(t.Context(), "RL.CHECK", "api", fmt.Sprint("a=", n, long), "b="+long, "c="+long, "d="+long)
+		}
+		_, err := pipe.Exec(t.Context())
+		return err
+	}
+	eventually(t, time.Minute, "memory is full", func() bool { return code(newCallers()) == "OOM" })
+	if stdout, stderr, exit := limitd(t, "purge", "api", "--yes", "--addr", nd.resp); exit != 0 {
+		t.Fatalf("exit code %d\n%s%s", exit, stdout, stderr)
+	}
+	eventually(t, time.Minute, "new callers are admitted", func() bool { return newCallers() == nil })
 }

@@ -112,14 +112,23 @@ func (d *Document) Hides(next *Document) map[string]*Rule {
 	return hidden
 }
 
-// Rekeying is a rule and its next version, which has the same scope and another key.
+// Rekeying is a rule and its next version, which still lists its totals, but counts under other keys.
 type Rekeying struct{ Old, New *Rule }
 
-// Rekeyings returns the scopes whose key the next document changes.
+// Abandons reports whether the old rule counts under a key of its scope, and the new one does not. If
+// only the types of the attributes differ, that is assumed.
+func (r Rekeying) Abandons(key []byte) bool {
+	retyped := slices.EqualFunc(r.Old.by, r.New.by, func(a, b []field) bool {
+		return slices.EqualFunc(a, b, func(x, y field) bool { return x.name == y.name })
+	})
+	return r.Old.Fits(key) && (retyped || r.New.ScopeHash != r.Old.ScopeHash || !r.New.Fits(key))
+}
+
+// Rekeyings returns the scopes whose key the next document changes, or that it leaves for a budget.
 func (d *Document) Rekeyings(next *Document) map[string]Rekeying {
 	now, changed := next.scopes(), map[string]Rekeying{}
 	for scope, old := range d.scopes() {
-		if heir := now[scope]; heir != nil && heir.keyShape != old.keyShape {
+		if heir := now[scope]; heir != nil && (heir.keyShape != old.keyShape || scope == string(old.Scope) && scope != string(heir.Scope)) {
 			changed[scope] = Rekeying{Old: old, New: heir}
 		}
 	}
@@ -131,7 +140,7 @@ func (d *Document) scopes() map[string]*Rule {
 	all := map[string]*Rule{}
 	for _, name := range d.Names() {
 		for _, r := range d.Policies[name].Rules {
-			all[string(r.Scope)], all[string(r.OwnScope)] = r, r
+			all[string(r.Scope)], all[string(r.OwnScope)] = cmp.Or(d.byScope[string(r.Scope)], r), r
 		}
 	}
 	return all

@@ -121,7 +121,16 @@ func (l *losses) countCredits(p, heir *policy.Policy) {
 		l.incomplete = err
 		return rows, next
 	}
+	counted := map[[2]string]bool{}
 	eachRow(l, page, func(row limiter.Usage) {
+		caller := [2]string{row.Rule, row.Key}
+		if counted[caller] {
+			return
+		}
+		counted[caller], row.Credits = true, l.spendable(p, row)
+		if row.Credits == 0 {
+			return
+		}
 		if p.Strands(heir, row.Rule, row.Key) {
 			place := placeOf(p.Name, row.Rule)
 			l.stranded[place] = l.stranded[place].plus(row.Credits)
@@ -129,6 +138,19 @@ func (l *losses) countCredits(p, heir *policy.Policy) {
 			l.disabled[place] = l.disabled[place].plus(row.Credits)
 		}
 	})
+}
+
+// spendable returns the credits that the caller of a row finds under the current document. The row's
+// own may be stranded already, under a key of an earlier version.
+func (l *losses) spendable(p *policy.Policy, row limiter.Usage) (units int64) {
+	attrs := append([]policy.Attr{}, policy.SplitKey(row.Key)...)
+	found, _, _ := l.s.full.Usage(p, limiter.UsageQuery{Rule: row.Rule, Attrs: attrs, State: "credited"})
+	for _, u := range found {
+		if u.Key == row.Key {
+			units = max(units, u.Credits)
+		}
+	}
+	return units
 }
 
 func (l *losses) countBans() {
@@ -168,7 +190,7 @@ func (l *losses) countTotals() {
 		if r := hidden[string(scope)]; r != nil {
 			l.totals[placeOf(r.Policy, r.Name)]++
 		}
-		if r, ok := rekeyed[string(scope)]; ok && r.Old.Fits(key) && !r.New.Fits(key) {
+		if r, ok := rekeyed[string(scope)]; ok && r.Abandons(key) {
 			l.rekeyed[placeOf(r.Old.Policy, r.Old.Name)]++
 		}
 	})
@@ -205,7 +227,8 @@ func (l *losses) report(r *Review, done bool) {
 			this("hide", "hid"), numberOf(n, "caller"), place)
 	})
 	rekeyed := describe(l.rekeyed, func(place string, n int64) string {
-		return fmt.Sprintf("%s the totals of %s under their old keys in %s, because it changes the attributes of by; a lookup by the new ones does not find them",
+		return fmt.Sprintf("%s the totals of %s under their old keys in %s, because it changes the attributes of by or their types, or adds a budget; "+
+			"the quota and the total start again from zero under the new keys",
 			this("leave", "left"), numberOf(n, "caller"), place)
 	})
 	r.add(WarnTotals, append(hidden, rekeyed...))
