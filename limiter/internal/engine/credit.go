@@ -180,10 +180,11 @@ func (r *Round) chargeBalance(c *Call, a *account, b *balance, cost int64, force
 			return
 		}
 		g.Left, g.Spent, a.paid = g.Left-n*int64(oneIf(!mutant.On("credit-not-spent"))), g.Spent+n, a.paid+n
-		r.putGrant(c, b.key.Name, g)
 		if r.refundable && n > 0 {
+			g.Refundable = max(g.Refundable, b.period.End) // a later call may have a shorter period
 			r.spending(a).Grants = append(r.spending(a).Grants, record.Paid{ID: g.id, Units: n})
 		}
+		r.putGrant(c, b.key.Name, g)
 	}
 	room := b.limit.Burst - b.period.Used
 	if cost > 0 {

@@ -56,7 +56,7 @@ func (r *Round) bills(s *step) bool {
 	for i := 0; i < len(r.steps) && s.Mode != policy.Enforce && s.Rule.Budget != ""; i++ {
 		other := &r.steps[i]
 		earlier = earlier && other != s
-		if other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0 && s.yieldsTo(other, earlier) {
+		if other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0 && !other.peek && s.yieldsTo(other, earlier) {
 			return false
 		}
 	}
@@ -77,7 +77,7 @@ func (s *step) yieldsTo(other *step, earlier bool) bool {
 // chargeLedger notes what an admitted step adds to the totals: now, or when its hold is committed.
 func (r *Round) chargeLedger(s *step, h *holdRecord) {
 	if h == nil || !s.Rule.Charge.Deferred() {
-		s.due = s.Cost * int64(oneIf(!s.prepaid))
+		s.due = s.Cost
 		return
 	}
 	s.heldUntil = h.Until

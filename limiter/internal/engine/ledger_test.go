@@ -165,6 +165,11 @@ func TestATrialInAnotherItemAddsNothingToItsBudget(t *testing.T) {
 	if l.Do(testStart, &c); fmt.Sprint(l.totals(testDay)) != "[5]" {
 		t.Errorf("the totals are %v", l.totals(testDay))
 	}
+	c = checkCall(2, "user=u path=a", "user=u path=b")
+	c.Body.Check.Items[0].Peek = true
+	if l.Do(testStart, &c); fmt.Sprint(l.totals(testDay)) != "[7]" {
+		t.Errorf("beside an item that only peeks, the totals are %v", l.totals(testDay))
+	}
 }
 
 // During an upgrade, the new rules apply with the old layouts.

@@ -56,14 +56,18 @@ func (r *Round) check(c *Call) {
 	if len(c.ID) > 0 || reserves {
 		digest = checkDigest(c)
 	}
-	r.lapsed = nil
-	if len(c.ID) > 0 && r.repeatCheck(c, digest) || reserves && r.repeatReserve(c, digest) {
+	var repeated bool
+	var lapsed *storedCheck
+	if len(c.ID) > 0 {
+		repeated, lapsed = r.repeatCheck(c, digest)
+	}
+	if repeated || reserves && r.repeatReserve(c, digest) {
 		return
 	}
 	r.peekCheck(c)
 	r.noteSpending(c.Status == OK && (len(c.ID) > 0 || reserves) && c.Body.Check.planned.Refunds)
-	if r.lapsed != nil {
-		r.spent = append(r.spent, r.lapsed.Spent...)
+	if lapsed != nil && c.Status == OK {
+		r.retryLapsed(c, lapsed)
 	}
 	if c.Status == OK && c.Verdict.Allowed && !c.Peek {
 		r.admit(c, reserves, digest)
@@ -131,7 +135,6 @@ func (r *Round) peekCheck(c *Call) {
 		for j := range it.plan.Steps {
 			r.steps = append(r.steps, step{Step: &it.plan.Steps[j], item: i, peek: c.Peek || it.Peek})
 			s := &r.steps[len(r.steps)-1]
-			s.prepaid = r.lapsed != nil && !s.Rule.Charge.Deferred() && slices.Contains(r.lapsed.Billed, s.Rule.Name)
 			if r.resolve(s); mutant.On("policy-versions-mixed") && j > 0 {
 				r.previousLimits(p, s)
 			}
@@ -209,7 +212,7 @@ func (r *Round) summarise(c *Call, of func(*step) *Result) {
 
 // recordedAnyway reports whether the step has a cost that is recorded whatever the answer.
 func (s *step) recordedAnyway(k *PolicyCheck) bool {
-	if s.peek || s.banned || s.prepaid || s.Cost == 0 || !s.limiting() && s.Rule.Keep == 0 {
+	if s.peek || s.banned || s.Cost == 0 || !s.limiting() && s.Rule.Keep == 0 {
 		return false
 	}
 	return s.Cost < 0 || s.Rule.Charge == policy.ChargeAlways || s.Rule.Charge == policy.ChargeForce && len(k.Items) > 1

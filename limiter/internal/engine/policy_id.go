@@ -37,24 +37,43 @@ func (r *Round) findCheck(c *Call, k txn.Key) (stored *storedCheck, taken bool) 
 }
 
 // repeatCheck answers a check whose ID is in use, and reports whether it has. Until its hold
-// is committed, a check has not paid in full, so the hold decides what a retry gets.
-func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
+// is committed, a check has not paid in full, so the hold decides what a retry gets. It is then returned.
+func (r *Round) repeatCheck(c *Call, digest [16]byte) (repeated bool, uncommitted *storedCheck) {
 	stored, taken := r.findCheck(c, c.idKey())
 	switch {
 	case !taken || stored != nil && stored.Refunded:
-		return false
+		return false, nil
 	case stored == nil || stored.Digest != digest:
 		c.Status = IDTaken
-		return true
+		return true, nil
 	}
 	in := frameReader{b: stored.Answer}
 	checkAnswer.read(&in, c)
 	if c.Reserves() && c.Verdict.Allowed && r.share == 0 && in.byte() != record.HoldCommitted {
-		r.lapsed = stored
-		return false
+		return false, stored
 	}
 	c.Repeated, c.changes = true, r.uncommitted(c.idKey(), c.Owner.ident())
-	return true
+	return true, nil
+}
+
+// retryLapsed prepares the retry of a check whose hold was never committed and is now forgotten. It
+// is decided afresh, unless that would bill its ID again. Below feature level 5 the stored check
+// cannot say so, and the present rules do.
+func (r *Round) retryLapsed(c *Call, first *storedCheck) {
+	if first.Billed || r.billsAtOnce() {
+		c.fail(HoldTaken, "ERR this ID has been billed, and its hold has ended without a commit; nothing was reserved. Give the next attempt its own ID")
+	}
+	r.spent = append(r.spent, first.Spent...)
+}
+
+// billsAtOnce reports whether the present check adds to a total without waiting for its commit.
+func (r *Round) billsAtOnce() bool {
+	for i := range r.steps {
+		if s := &r.steps[i]; s.Cost > 0 && !s.Rule.Charge.Deferred() && r.bills(s) {
+			return true
+		}
+	}
+	return false
 }
 
 // rememberCheck stores the answer under the ID. A refundable check without one is stored beside its
@@ -62,18 +81,11 @@ func (r *Round) repeatCheck(c *Call, digest [16]byte) bool {
 func (r *Round) rememberCheck(c *Call, digest [16]byte) {
 	k, expiry := c.idKey(), r.idExpiry(c)
 	stored := record.Check{Digest: digest, Refundable: r.refundable, Spent: r.spent}
-	switch {
-	case len(c.ID) == 0:
+	stored.Billed = c.Reserves() && r.hasLedger() && r.billsAtOnce()
+	if len(c.ID) == 0 {
 		k, expiry = r.holdKey(c, record.PolicySpace), r.now+c.Body.Hold.TTL+int64(r.e.cfg.IDTTL)
-	case r.lapsed != nil && len(r.lapsed.Billed) > 0: // what was paid once must not admit retries for ever
-		stored.Refundable, expiry = r.refundable && r.lapsed.Refundable, r.lapsed.expiry
-	default:
+	} else {
 		c.Status = r.countID(c, c.Owner)
-	}
-	for i := 0; i < len(r.steps) && len(c.ID) > 0 && c.Reserves() && r.hasLedger(); i++ {
-		if s := &r.steps[i]; s.prepaid || s.due > 0 && s.Rule.Keep > 0 {
-			stored.Billed = append(stored.Billed, s.Rule.Name)
-		}
 	}
 	r.next = checkAnswer.append(stored.Append(r.next[:0]), c) // the answer ends the record
 	r.put(c, k, checkSubkey(c, k), r.next, expiry)

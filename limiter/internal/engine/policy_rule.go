@@ -24,7 +24,6 @@ type step struct {
 	heldUntil     int64        // if they are charged at a commit, the expiry of the hold
 	claimed       bool         // the hold's last claim is for them
 	overrideUntil int64        // 0: no override
-	prepaid       bool         // an earlier call under this ID has paid, and its hold has lapsed
 	inGap         bool         // the key has to wait out a gap
 	banned        bool         // the override has a zero limit
 	unlimited     bool         // the override lifts the limits
@@ -82,13 +81,6 @@ func (r *Round) note(into *Result, s *step, l *algo.Limit, v *algo.Verdict) {
 	into.merge(&x)
 }
 
-// notePrepaid merges what is left of a limit that the call has already paid.
-func (r *Round) notePrepaid(into *Result, s *step, l *algo.Limit) {
-	v := r.peekLimit(&s.account, l, 0)
-	v.Allowed, v.RetryAfter, v.Delay = true, 0, 0
-	r.note(into, s, l, &v)
-}
-
 // refuse denies the step for a cause other than a limit, unless wait is 0.
 func (s *step) refuse(wait int64, reason policy.Reason) {
 	if x := &s.before; wait != 0 {
@@ -111,10 +103,6 @@ func (r *Round) peekStep(s *step) {
 	}
 	for i := range s.limits {
 		l := &s.limits[i]
-		if s.prepaid && l.Algorithm != algo.Concurrent {
-			r.notePrepaid(&s.before, s, l)
-			continue
-		}
 		cost := min(s.CostFor(l), math.MaxInt64-s.ahead) + s.ahead
 		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
 			cost = 1 // asks whether anything is left
@@ -167,7 +155,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 	var limits []record.HeldLimit
 	if passed {
 		s.after = unlimited
-	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 && !s.prepaid {
+	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 {
 		r.recordStep(c, s)
 	}
 	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
@@ -181,10 +169,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 			if h != nil && t.ResetOnSuccess {
 				limits = append(limits, record.HeldLimit{Limit: *l})
 			}
-			if passed && s.prepaid {
-				r.notePrepaid(&s.after, s, l)
-			}
-			if !passed || s.prepaid {
+			if !passed {
 				continue
 			}
 			if left := r.chargeLimit(c, &s.account, l, cost, t.Charge == policy.ChargeForce && cost > 0, &v); cost > 0 {
@@ -200,7 +185,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		held.Counting = true
 		limits = append(limits, held)
 	}
-	if passed && !later && !s.prepaid {
+	if passed && !later {
 		r.countStep(c, s, s.Cost)
 	}
 	if passed && s.Cost > 0 && !(later && t.Charge == policy.ChargeFailure) {

@@ -134,6 +134,9 @@ func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
 	if !mutant.On("check-refunded-twice") {
 		stored.Check = record.Check{Digest: stored.Digest, Refundable: true, Refunded: true}
 	}
+	if stored.key.NS == record.PolicySpace+record.HoldSpace { // it lasts like a hold that has ended
+		stored.expiry = r.now + int64(r.e.cfg.IDTTL)
+	}
 	r.putUnbounded(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
 	if answer.Units == 0 && !cancelled {
 		answer.Warning = "nothing came back: the check charged nothing that can be refunded, or its periods have ended or were reset"

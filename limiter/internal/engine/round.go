@@ -84,7 +84,6 @@ type policyState struct {
 	billed     []record.BilledLimit // memory for the periods of a bill
 	refundable bool                 // the present call notes in spent what a refund needs
 	spent      []record.Spent
-	lapsed     *storedCheck // the present check under its ID, if its hold has ended without a commit
 }
 
 func (p *policyState) reset(tx *txn.Txn) {

@@ -57,7 +57,7 @@ type Grant struct {
 	Spent       int64 // in that period
 	User, Note  []byte
 
-	Refundable int64 // the date until which a refund can return some, if that is after Period; it needs feature level 5
+	Refundable int64 // the date until which a refund can return some; it needs feature level 5
 }
 
 // Append encodes the record.

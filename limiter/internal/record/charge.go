@@ -90,7 +90,7 @@ type Check struct {
 	Refundable bool // its policy had refunds = true
 	Refunded   bool
 	Spent      []Spent
-	Billed     []string // the rules with keep that it has paid at once, if it has a hold
+	Billed     bool // it has a hold, and has added to a total without waiting for the commit
 
 	// Answer is as in a forwarded reply, which only the call can delimit. [HoldCommitted] follows it
 	// once the check's hold is committed.
@@ -140,14 +140,10 @@ type Paid struct {
 
 // Append encodes the record.
 func (k *Check) Append(dst []byte) []byte {
-	if !k.Refundable && len(k.Billed) == 0 {
+	if !k.Refundable && !k.Billed {
 		return append(append(append(dst, plainCheck), k.Digest[:]...), k.Answer...)
 	}
-	dst = appendBools(append(append(dst, detailedCheck), k.Digest[:]...), k.Refundable, k.Refunded)
-	dst = appendCount(dst, len(k.Billed))
-	for _, rule := range k.Billed {
-		dst = appendBytes(dst, rule)
-	}
+	dst = appendBools(append(append(dst, detailedCheck), k.Digest[:]...), k.Refundable, k.Refunded, k.Billed)
 	dst = appendCount(dst, len(k.Spent))
 	for i := range k.Spent {
 		dst = k.Spent[i].append(dst)
@@ -185,13 +181,10 @@ func DecodeCheck(b []byte, parse ParseLimit) (k Check, err error) {
 	}
 	k.Digest = in.digest()
 	if kind == detailedCheck {
-		k.Refundable, k.Refunded = in.bool(), in.bool()
-		for range in.count() {
-			k.Billed = append(k.Billed, in.string())
-		}
+		k.Refundable, k.Refunded, k.Billed = in.bool(), in.bool(), in.bool()
 		k.Spent = make([]Spent, in.count())
 	}
-	if kind == detailedCheck && !k.Refundable && len(k.Billed) == 0 {
+	if kind == detailedCheck && !k.Refundable && !k.Billed {
 		in.fail()
 	}
 	for i := range k.Spent {

@@ -252,7 +252,7 @@ func TestLayoutsByHand(t *testing.T) {
 		{Excess{Epoch: 1, Calls: []Overrun{{Units: 2, Covered: 3, Mark: algo.Mark{End: 4, Tag: 5}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x08\x05\x00\x00\x00\x00\x00\x00\x00"},
 		{Override{Limits: []byte("1/1s")}, "1/1s"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Refunded: true}, "\x050123456789abcdef\x01\x01\x00\x00"},
-		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Billed: []string{"q"}}, "\x050123456789abcdef\x01\x00\x01\x01q\x00"},
+		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Billed: true}, "\x050123456789abcdef\x00\x00\x01\x00"},
 		{Grant{Units: 1, Refundable: 64}, "\x02\x00\x00\x00\x00\x00\x00\x00\x80\x01"},
 		{
 			Charge{Legacy: true, Digest: [16]byte([]byte("0123456789abcdef")), At: 64, Parts: []Charged{{
