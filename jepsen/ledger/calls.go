@@ -20,7 +20,6 @@ type call struct {
 	first        reply
 	hold         *hold
 	entries      []*entry
-	paid         bool // an earlier attempt has paid the rules that charge at once
 	refunded     bool
 }
 
@@ -170,7 +169,7 @@ func (r *run) decide(c *call) {
 		}
 		r.enter(c, m, admit, lost)
 	}
-	if admit && !c.paid && p.at(2).int() != remaining {
+	if admit && p.at(2).int() != remaining {
 		r.fail(WhoPaid, "the reply is %s, want %d remaining", p, remaining)
 	}
 	if c.id != "" && (admit || len(c.entries) > 0) {
@@ -205,7 +204,6 @@ func (r *run) enter(c *call, m match, admitted bool, lost *losses) {
 		if !slices.Contains(m.account.held, c.hold) {
 			m.account.held = append(m.account.held, c.hold)
 		}
-	case admitted && c.paid:
 	case admitted:
 		r.charge(c, m, c.cost, counted, lost.rows(c, m, c.cost, !m.enforced))
 	case charge == "always" && !m.stopped:
@@ -287,17 +285,18 @@ func (r *run) repeat() {
 	}
 }
 
-// repeatLapsed repeats a check whose hold has expired. It is decided afresh, but the rules that it has paid
-// are not charged again. The manual does not say how these decide, so they must have room for the cost.
+// repeatLapsed repeats a check whose hold has expired. It is refused if it has been billed, and otherwise decided afresh.
 func (r *run) repeatLapsed(c *call) {
-	denies := func(m match) bool { return !m.allows(c.cost) }
-	if r.full || c.hold.version != len(r.versions) || slices.ContainsFunc(r.matches(c.policy, c.caller), denies) {
+	if r.full || c.hold.version != len(r.versions) {
 		return
 	}
-	r.coverIf(len(c.entries) > 0, "repeat after the hold has expired")
+	if len(c.entries) > 0 {
+		r.cover("repeat after the hold has expired")
+		r.expectError(Conservation, r.sendCheck(c), "its ID has been billed")
+		return
+	}
 	r.calls = slices.DeleteFunc(r.calls, func(other *call) bool { return other == c })
 	r.holds = slices.DeleteFunc(r.holds, func(other *hold) bool { return other == c.hold })
-	c.paid = len(c.entries) > 0
 	r.decide(c)
 }
 
