@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"limitd/algo"
 )
@@ -115,13 +116,13 @@ func (d *Document) Hides(next *Document) map[string]*Rule {
 // Rekeying is a rule and its next version, which still lists its totals, but counts under other keys.
 type Rekeying struct{ Old, New *Rule }
 
-// Abandons reports whether the old rule counts under a key of its scope, and the new one does not. If
-// only the types of the attributes differ, that is assumed.
+// Abandons reports whether the old rule counts under a key of its scope, and the new one may not.
+// Only adding or removing the last alternatives of by is sure to leave other callers their key.
 func (r Rekeying) Abandons(key []byte) bool {
-	retyped := slices.EqualFunc(r.Old.by, r.New.by, func(a, b []field) bool {
-		return slices.EqualFunc(a, b, func(x, y field) bool { return x.name == y.name })
+	alike := slices.EqualFunc(strings.Split(r.Old.keyShape, ","), strings.Split(r.New.keyShape, ","), func(a, b string) bool {
+		return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 	})
-	return r.Old.Fits(key) && (retyped || r.New.ScopeHash != r.Old.ScopeHash || !r.New.Fits(key))
+	return r.Old.Fits(key) && (!alike || r.New.ScopeHash != r.Old.ScopeHash || !r.New.Fits(key))
 }
 
 // Rekeyings returns the scopes whose key the next document changes, or that it leaves for a budget.

@@ -285,14 +285,19 @@ func (r *run) repeat() {
 	}
 }
 
-// repeatLapsed repeats a check whose hold has expired. It is refused if it has been billed, and otherwise decided afresh.
+// repeatLapsed repeats a check whose hold has expired. It is refused if an enforced rule has billed it,
+// and decided afresh if none has.
 func (r *run) repeatLapsed(c *call) {
 	if r.full || c.hold.version != len(r.versions) {
 		return
 	}
-	if len(c.entries) > 0 {
+	if slices.ContainsFunc(c.entries, func(e *entry) bool { return e.enforced }) {
 		r.cover("repeat after the hold has expired")
-		r.expectError(Conservation, r.sendCheck(c), "its ID has been billed")
+		if p := r.sendCheck(c); p.err == nil && p.at(0).int() != 0 {
+			r.fail(Conservation, "the reply is %s, although the ID has been billed", p)
+		}
+	}
+	if len(c.entries) > 0 {
 		return
 	}
 	r.calls = slices.DeleteFunc(r.calls, func(other *call) bool { return other == c })

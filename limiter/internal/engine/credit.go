@@ -98,13 +98,14 @@ func digestOfUse(key []byte, units int64) [16]byte {
 func usable(g *record.Grant, at int64) int64 { return g.Left * int64(oneIf(g.Until > at)) }
 
 // untouchedCredits returns the credits of an account without allocating, which is enough for a
-// charge within the allowance. It reports false if some were spent in the present period.
+// charge within the allowance. It reports false if some were spent in the present period, or
+// can still be refunded.
 func (r *Round) untouchedCredits(a *account) (credits int64, ok bool) {
 	n, ok := 0, true
 	r.tx.Range(r.tx.Key(record.CreditSpace, a.key.Name), func(_ []byte, v txn.Value) {
 		g, err := record.DecodeGrant(v.Head)
 		r.decoded(err)
-		n, credits, ok = n+1, credits+usable(&g, r.now), ok && (g.Spent == 0 || g.Period <= r.now+r.offset)
+		n, credits, ok = n+1, credits+usable(&g, r.now), ok && (g.Spent == 0 || g.Period <= r.now+r.offset) && g.Refundable <= r.now+r.offset
 	})
 	r.listed += n / 4
 	return credits, ok

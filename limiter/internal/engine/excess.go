@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 
 	"limitd/algo"
@@ -15,31 +16,38 @@ import (
 // maxOverruns bounds a [record.Excess]. Further calls share one more entry.
 const maxOverruns = 64
 
+func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
+	return load(r, &r.tx, k, record.ExcessSubkey, func(b []byte) (record.Excess, error) { return record.DecodeExcess(b, r.e.limits.Parse) })
+}
+
 // noteExcess records where a charge of the limit that credits add to stands among the key's overruns,
 // and adds it to them if some of its units are over.
 func (r *Round) noteExcess(c *Call, a *account, b *balance, over int64, mark algo.Mark) {
 	if !r.document().Refunds || !r.hasLedger() {
 		return
 	}
-	x, _ := load(r, &r.tx, a.key, record.ExcessSubkey, record.DecodeExcess)
+	x, expiry := r.excessOf(a.key)
+	refundable := slices.MaxFunc(b.grants, func(a, b grant) int { return cmp.Compare(a.Refundable, b.Refundable) }).Refundable
+	overran := over > 0 && refundable > r.now+r.offset
 	index := min(len(x.Calls), maxOverruns)
-	if over > 0 && b.spent() > 0 {
+	if overran {
 		if x.Epoch == 0 {
 			x.Epoch = r.newTag()
 		}
 		if index == len(x.Calls) {
 			x.Calls = append(x.Calls, record.Overrun{})
 		}
+		x.Calls[index].Limit, x.Calls[index].Period = *b.limit, b.period.End
 		x.Calls[index].Units += min(over, maxTotal-x.Calls[index].Units)
 		if index < maxOverruns {
 			x.Calls[index].Mark = mark
 		}
-		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), b.period.End-r.offset)
+		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), max(expiry, max(refundable, b.period.End)-r.offset))
 	}
 	if r.refundable {
 		spent := r.spending(a)
-		spent.Credited, spent.CreditPeriod = *b.limit, b.period.End
-		spent.ExcessEpoch, spent.ExcessIndex, spent.Overran = x.Epoch, int64(index), over > 0 && b.spent() > 0 && index < maxOverruns
+		spent.CreditPeriod = b.period.End
+		spent.ExcessEpoch, spent.ExcessIndex, spent.Overran = x.Epoch, int64(index), overran && index < maxOverruns
 	}
 }
 
@@ -53,15 +61,16 @@ type laterExcess struct {
 
 // excessSince takes a call that is being refunded out of its key's overruns.
 func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
-	if x.CreditPeriod <= r.now+r.offset {
+	if x.CreditPeriod == 0 || creditsReturnUntil(x) <= r.now+r.offset {
 		return e
 	}
-	e.Excess, e.expiry = load(r, &r.tx, k, record.ExcessSubkey, record.DecodeExcess)
+	e.Excess, e.expiry = r.excessOf(k)
 	e.later = e.Calls
 	if e.Epoch == x.ExcessEpoch { // otherwise the list began after the call
 		e.later = e.Calls[min(x.ExcessIndex, int64(len(e.Calls))):]
 		if x.Overran && len(e.later) > 0 {
-			e.covered, e.later[0] = e.later[0].Covered, record.Overrun{}
+			own := &e.later[0]
+			e.covered, own.Covered, own.Units = own.Covered, 0, 0
 		}
 	}
 	return e
@@ -80,12 +89,15 @@ func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess
 		credits += p.Units
 	}
 	if e.expiry != 0 {
-		over := max(0, r.period(k, &x.Credited).Used-x.Credited.Burst)
 		for i := range e.later {
 			o := &e.later[i]
-			n := r.undoCounter(c, k, &x.Credited, min(credits, over, o.Units), algo.Receipt{Mark: o.Mark, At: r.now, Until: forever})
+			n := min(credits, o.Units)
+			if o.Period > r.now+r.offset { // the allowance that the refund has freed pays first
+				over := max(0, r.period(k, &o.Limit).Used-o.Limit.Burst)
+				n = r.undoCounter(c, k, &o.Limit, min(n, over), algo.Receipt{Mark: o.Mark, At: r.now, Until: forever})
+			}
 			o.Units, o.Covered, o.Mark.End = o.Units-n, o.Covered+n, o.Mark.End-n
-			credits, over, passedOn = credits-n, over-n, passedOn+n
+			credits, passedOn = credits-n, passedOn+n
 		}
 		r.putUnbounded(c, k, record.ExcessSubkey, e.Append(nil), e.expiry)
 	}
@@ -107,6 +119,11 @@ func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess
 	for i := range slices.Backward(grants) { // what had covered the call's excess
 		if g := &grants[i]; g.Period == x.CreditPeriod {
 			give(g, min(left, g.Spent))
+		}
+	}
+	for i := range slices.Backward(grants) { // the same, if that was in another period
+		if g := &grants[i]; g.Refundable != 0 {
+			give(g, min(left, g.Units-g.Left))
 		}
 	}
 	return credits, passedOn

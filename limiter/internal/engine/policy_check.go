@@ -66,8 +66,8 @@ func (r *Round) check(c *Call) {
 	}
 	r.peekCheck(c)
 	r.noteSpending(c.Status == OK && (len(c.ID) > 0 || reserves) && c.Body.Check.planned.Refunds)
-	if lapsed != nil && c.Status == OK {
-		r.retryLapsed(c, lapsed)
+	if lapsed != nil && c.Status == OK && !r.retryLapsed(c, lapsed) {
+		return
 	}
 	if c.Status == OK && c.Verdict.Allowed && !c.Peek {
 		r.admit(c, reserves, digest)

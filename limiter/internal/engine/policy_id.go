@@ -3,6 +3,7 @@ package engine
 import (
 	"slices"
 
+	"limitd/internal/policy"
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
 )
@@ -56,20 +57,25 @@ func (r *Round) repeatCheck(c *Call, digest [16]byte) (repeated bool, uncommitte
 	return true, nil
 }
 
-// retryLapsed prepares the retry of a check whose hold was never committed and is now forgotten. It
-// is decided afresh, unless that would bill its ID again. Below feature level 5 the stored check
-// cannot say so, and the present rules do.
-func (r *Round) retryLapsed(c *Call, first *storedCheck) {
-	if first.Billed || r.billsAtOnce() {
-		c.fail(HoldTaken, "ERR this ID has been billed, and its hold has ended without a commit; nothing was reserved. Give the next attempt its own ID")
+// retryLapsed prepares the retry of a check whose hold was never committed and is now forgotten, and
+// reports whether it may be charged. It is decided afresh, unless an enforced rule would bill its ID
+// again. The stored check cannot say so before feature level 5, so the present rules count too.
+func (r *Round) retryLapsed(c *Call, first *storedCheck) bool {
+	billed := first.Billed || r.billsAtOnce()
+	if billed && c.Verdict.Allowed {
+		c.fail(HoldTaken, "ERR this ID may have been billed, and its hold has ended without a commit; nothing was reserved. Give the next attempt its own ID")
+	}
+	for i := range r.steps {
+		r.steps[i].repeated = r.steps[i].Mode != policy.Enforce
 	}
 	r.spent = append(r.spent, first.Spent...)
+	return !billed
 }
 
-// billsAtOnce reports whether the present check adds to a total without waiting for its commit.
+// billsAtOnce reports whether an enforced rule of the present check adds to a total without waiting for its commit.
 func (r *Round) billsAtOnce() bool {
 	for i := range r.steps {
-		if s := &r.steps[i]; s.Cost > 0 && !s.Rule.Charge.Deferred() && r.bills(s) {
+		if s := &r.steps[i]; s.Mode == policy.Enforce && s.Cost > 0 && !s.Rule.Charge.Deferred() && r.bills(s) {
 			return true
 		}
 	}

@@ -123,7 +123,7 @@ func DecodeProfile(b []byte) (Profile, error) {
 	return p, in.done("tier and anchor")
 }
 
-// Excess lists the calls of one period that were forced past both the allowance and the credits.
+// Excess lists the calls that were forced past both the allowance and the credits.
 // When an earlier call is refunded, its credits pay for them first.
 type Excess struct {
 	Epoch uint64 // tells this list from one that was reset
@@ -132,26 +132,30 @@ type Excess struct {
 
 // Overrun is one call of an [Excess].
 type Overrun struct {
-	Units   int64     // that the counter still holds
-	Covered int64     // that refunded credits have paid for since
-	Mark    algo.Mark // of Units in the counter
+	Limit   algo.Limit // that it was charged under
+	Period  int64      // the date on which its period ends
+	Units   int64      // that the counter still holds
+	Covered int64      // that refunded credits have paid for since
+	Mark    algo.Mark  // of Units in the counter
 }
 
 // Append encodes the record.
 func (x *Excess) Append(dst []byte) []byte {
 	dst = appendUint64(dst, x.Epoch)
 	for _, o := range x.Calls {
-		dst = appendUint64(appendVarints(dst, o.Units, o.Covered, o.Mark.End), o.Mark.Tag)
+		dst = appendUint64(appendVarints(appendBytes(dst, o.Limit.String()), o.Period, o.Units, o.Covered, o.Mark.End), o.Mark.Tag)
 	}
 	return dst
 }
 
 // DecodeExcess reads what Append wrote.
-func DecodeExcess(b []byte) (Excess, error) {
+func DecodeExcess(b []byte, parse ParseLimit) (Excess, error) {
 	in := reader{b: b}
 	x := Excess{Epoch: in.uint64()}
 	for in.more() {
-		x.Calls = append(x.Calls, Overrun{Units: in.varint(), Covered: in.varint(), Mark: algo.Mark{End: in.varint(), Tag: in.uint64()}})
+		x.Calls = append(x.Calls, Overrun{
+			Limit: in.limit(parse), Period: in.varint(), Units: in.varint(), Covered: in.varint(), Mark: algo.Mark{End: in.varint(), Tag: in.uint64()},
+		})
 	}
 	return x, in.done("excess")
 }

@@ -90,7 +90,7 @@ type Check struct {
 	Refundable bool // its policy had refunds = true
 	Refunded   bool
 	Spent      []Spent
-	Billed     bool // it has a hold, and has added to a total without waiting for the commit
+	Billed     bool // it has a hold, and an enforced rule has added to a total without waiting for the commit
 
 	// Answer is as in a forwarded reply, which only the call can delimit. [HoldCommitted] follows it
 	// once the check's hold is committed.
@@ -107,11 +107,10 @@ type Spent struct {
 	Counters []Counted
 
 	Grants       []Paid
-	CreditPeriod int64      // the date on which the period of Credited ends; 0: the key had no credits
-	Credited     algo.Limit // the limit that they add to
-	ExcessEpoch  uint64     // of the key's [Excess] at the time
-	ExcessIndex  int64      // how many calls that listed before this one
-	Overran      bool       // this one is the next
+	CreditPeriod int64  // the date on which the period of the limit that credits add to ends; 0: the key had no credits
+	ExcessEpoch  uint64 // of the key's [Excess] at the time
+	ExcessIndex  int64  // how many calls that listed before this one
+	Overran      bool   // this one is the next
 
 	TotalKey []byte
 	Totals   []Posted
@@ -163,7 +162,7 @@ func (s *Spent) append(dst []byte) []byte {
 	}
 	dst = appendVarints(dst, s.CreditPeriod)
 	if s.CreditPeriod != 0 {
-		dst = appendBools(appendVarints(appendUint64(appendBytes(dst, s.Credited.String()), s.ExcessEpoch), s.ExcessIndex), s.Overran)
+		dst = appendBools(appendVarints(appendUint64(dst, s.ExcessEpoch), s.ExcessIndex), s.Overran)
 	}
 	dst = appendCount(appendBytes(dst, s.TotalKey), len(s.Totals))
 	for _, p := range s.Totals {
@@ -208,7 +207,7 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 	}
 	s.CreditPeriod = in.varint()
 	if s.CreditPeriod != 0 {
-		s.Credited, s.ExcessEpoch, s.ExcessIndex, s.Overran = in.limit(parse), in.uint64(), in.varint(), in.bool()
+		s.ExcessEpoch, s.ExcessIndex, s.Overran = in.uint64(), in.varint(), in.bool()
 	}
 	s.TotalKey = in.bytes()
 	for range in.count() {

@@ -77,12 +77,13 @@ func codecOf[T any, P interface {
 
 var codecs = map[string]codec{
 	"Ban": codecOf(DecodeBan), "BanScope": codecOf(DecodeBanScope), "BanShapes": codecOf(DecodeBanShapes), "Charge": codecOf(DecodeCharge),
-	"DocumentHead": codecOf(DecodeDocumentHead), "Event": codecOf(DecodeEvent), "Excess": codecOf(DecodeExcess), "Feed": codecOf(DecodeFeed),
+	"DocumentHead": codecOf(DecodeDocumentHead), "Event": codecOf(DecodeEvent), "Feed": codecOf(DecodeFeed),
 	"Grant": codecOf(DecodeGrant), "Held": codecOf(DecodeHeld), "Level": codecOf(DecodeLevel), "Outcomes": codecOf(DecodeOutcomes),
 	"Override": codecOf(DecodeOverride), "Penalty": codecOf(DecodePenalty), "Profile": codecOf(DecodeProfile), "Receipt": codecOf(DecodeReceipt),
 	"Signal": codecOf(DecodeSignal), "Total": codecOf(DecodeTotal), "UsedID": codecOf(DecodeUsedID),
-	"Check": codecOf(func(b []byte) (Check, error) { return DecodeCheck(b, parse) }),
-	"Hold":  codecOf(func(b []byte) (Hold, error) { return DecodeHold(b, parse) }),
+	"Check":  codecOf(func(b []byte) (Check, error) { return DecodeCheck(b, parse) }),
+	"Excess": codecOf(func(b []byte) (Excess, error) { return DecodeExcess(b, parse) }),
+	"Hold":   codecOf(func(b []byte) (Hold, error) { return DecodeHold(b, parse) }),
 }
 
 // golden returns the states in a file by namespace, key and subkey.
@@ -208,7 +209,7 @@ func TestRecordsOfLevel5(t *testing.T) {
 	states := golden(t, 5)
 	total, _ := DecodeTotal(states[fmt.Sprintf("251 %+q %x", ann, period.Append(nil))])
 	check, _ := DecodeCheck(states[fmt.Sprintf("016 %q %x", "check-2", IDSubkey(app))], parse)
-	excess, _ := DecodeExcess(states[fmt.Sprintf("048 %+q %x", ann, ExcessSubkey)])
+	excess, _ := DecodeExcess(states[fmt.Sprintf("048 %+q %x", ann, ExcessSubkey)], parse)
 	if total.Epoch == 0 || excess.Epoch == 0 || total.Epoch == excess.Epoch {
 		t.Errorf("the epochs are %x and %x", total.Epoch, excess.Epoch)
 	}
@@ -218,9 +219,9 @@ func TestRecordsOfLevel5(t *testing.T) {
 		{TotalSpace, bob, last.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Limit: month.String()}},
 		{TotalSpace, bob, ProfileSubkey, Profile{Month: time.January, Day: 6}},
 		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), Period{Kind: OfAdjustment, End: period.End}.Append(nil), UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
-		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{Units: 4, Mark: algo.Mark{Tag: tag, End: 14}}}}},
+		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{Limit: month, Period: period.End, Units: 4, Mark: algo.Mark{Tag: tag, End: 14}}}}},
 		{IDSpace, "check-2", IDSubkey(app), Check{Digest: digest("24a640eab770b1fbe5fedc8a70698637"), Refundable: true, Answer: check.Answer, Spent: []Spent{{
-			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, Credited: month, ExcessEpoch: excess.Epoch, Overran: true,
+			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, ExcessEpoch: excess.Epoch, Overran: true,
 			Counters: []Counted{{Limit: month, Credited: true, Units: 4, Receipt: algo.Receipt{Mark: algo.Mark{Tag: tag, End: 14}, At: at(5), Until: period.End + month.Lingers()}}},
 			TotalKey: []byte(ann), Totals: []Posted{{Period: period, Epoch: total.Epoch, Units: 7}},
 		}}}},
@@ -249,7 +250,7 @@ func TestLayoutsByHand(t *testing.T) {
 		{Event{ID: 1, At: 2, Offset: 3, Value: 4}, "\x02\x04\x06\x08\x00\x00\x00\x00\x00\x00\x00"},
 		{Outcomes{{Expiry: 1, Total: 3, Failed: 2}}, "\x02\x06\x04"},
 		{Total{Start: 1, End: 2, MarksOnly: true, Epoch: 7}, "\x02\x04\x00\x00\x00\x00\x00\x01\x07"},
-		{Excess{Epoch: 1, Calls: []Overrun{{Units: 2, Covered: 3, Mark: algo.Mark{End: 4, Tag: 5}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x08\x05\x00\x00\x00\x00\x00\x00\x00"},
+		{Excess{Epoch: 1, Calls: []Overrun{{Limit: month, Period: 6, Units: 2, Covered: 3, Mark: algo.Mark{End: 4, Tag: 5}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x0dfixed:9/month\x0c\x04\x06\x08\x05\x00\x00\x00\x00\x00\x00\x00"},
 		{Override{Limits: []byte("1/1s")}, "1/1s"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Refunded: true}, "\x050123456789abcdef\x01\x01\x00\x00"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Billed: true}, "\x050123456789abcdef\x00\x00\x01\x00"},
