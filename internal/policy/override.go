@@ -147,6 +147,11 @@ func (d *Document) scopes() map[string]*Rule {
 	return all
 }
 
+// LosesKeep reports whether the next version of the policy, which may be nil, has the rule without its keep.
+func (r *Rule) LosesKeep(next *Policy) bool {
+	return r.Keep > 0 && next != nil && slices.ContainsFunc(next.Rules, func(heir *Rule) bool { return heir.Name == r.Name && heir.Keep == 0 })
+}
+
 // ChangesPeriod reports whether the next version of the policy, which may be nil, replaces a calendar
 // limit of some tier with one that has other counters.
 func (r *Rule) ChangesPeriod(next *Policy) bool {

@@ -23,6 +23,7 @@ type losses struct {
 
 	removed                 []string // policies
 	restarted               []string // rules whose calendar counters start from zero
+	unrecorded              []string // rules that lose keep
 	overrides, bans, totals map[string]int64
 	rekeyed                 map[string]int64   // callers whose totals stay under a key that the rule no longer has
 	stranded, disabled      map[string]credits // the second under a rule of which some tiers cease to take them
@@ -51,6 +52,9 @@ func (s *Service) countLosses(current, next *policy.Document) *losses {
 			l.removed = append(l.removed, name)
 		}
 		for _, r := range p.Rules {
+			if r.LosesKeep(heir) {
+				l.unrecorded = append(l.unrecorded, placeOf(name, r.Name))
+			}
 			if r.ChangesPeriod(heir) {
 				l.restarted = append(l.restarted, placeOf(name, r.Name))
 			}
@@ -231,6 +235,9 @@ func (l *losses) report(r *Review, done bool) {
 			"the quota and the total start again from zero under the new keys",
 			this("leave", "left"), numberOf(n, "caller"), place)
 	})
+	for _, place := range l.unrecorded {
+		hidden = append(hidden, fmt.Sprintf("%s recording the totals of %s, because it removes keep; the stored ones stay", this("stop", "stopped"), place))
+	}
 	r.add(WarnTotals, append(hidden, rekeyed...))
 	var restarted []string
 	for _, place := range l.restarted {
