@@ -149,7 +149,12 @@ func (d *Document) scopes() map[string]*Rule {
 
 // LosesKeep reports whether the next version of the policy, which may be nil, has the rule without its keep.
 func (r *Rule) LosesKeep(next *Policy) bool {
-	return r.Keep > 0 && next != nil && slices.ContainsFunc(next.Rules, func(heir *Rule) bool { return heir.Name == r.Name && heir.Keep == 0 })
+	has := func(keep bool) bool {
+		return slices.ContainsFunc(next.Rules, func(heir *Rule) bool {
+			return (heir.Name == r.Name || heir.ScopeHash == r.ScopeHash) && (heir.Keep > 0) == keep
+		})
+	}
+	return r.Keep > 0 && next != nil && has(false) && !has(true)
 }
 
 // ChangesPeriod reports whether the next version of the policy, which may be nil, replaces a calendar

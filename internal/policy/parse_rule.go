@@ -221,10 +221,11 @@ func (c *compiler) budget(r *Rule, n node) {
 	r.OwnScope = scope(c.policy.Name, r.Name)
 	for _, alternatives := range r.by {
 		for _, f := range alternatives {
-			r.keyShape += f.name + ":" + kindNames[c.policy.attrs[f.attr].kind] + "|"
+			r.keyShape += f.name + ":" + kindNames[c.policy.attrs[f.attr].kind]
 			if bits := c.policy.attrs[f.attr].bits; bits != 0 && !f.net {
-				r.keyShape += fmt.Sprint(bits, "|")
+				r.keyShape += fmt.Sprint("/", bits)
 			}
+			r.keyShape += "|"
 		}
 		r.keyShape += ","
 	}

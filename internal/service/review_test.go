@@ -80,7 +80,7 @@ func TestReview(t *testing.T) {
 		{`"q", by = "c"`, `"q", by = ["c", "d"]`, lifted, stranded, "totals: this would leave the totals of 2 callers"},
 		{`"marks", by = "c"`, `"marks", by = "d"`},
 		{`name = "shared"`, `name = "common"`},
-		{`, keep = "400d"`, ""},
+		{`, keep = "400d"`, "", "totals: this would stop recording the totals of rule q of policy api", "totals: this would stop", "totals: this would stop"},
 		{`name = "marks"`, `name = "alerts"`},
 		{`"pool"`, `"lake"`, "totals: this would hide the totals of 2 callers under rule shared"},
 		{"policy.web", "policy.www", "policies: this would remove the policy web"},

@@ -26,6 +26,7 @@ type account struct {
 type outcome struct {
 	paid      int64         // by credits; negative if they got units back
 	keptUntil int64         // the latest expiry of the totals that it added to
+	overran   bool          // it is the last entry of the key's excess
 	spent     *record.Spent // nil unless the call can be refunded
 }
 
@@ -114,12 +115,12 @@ func (r *Round) chargeCredited(c *Call, a *account, l *algo.Limit, cost int64, f
 func (r *Round) chargeCounter(c *Call, a *account, l *algo.Limit, cost int64, force bool, v *algo.Verdict) (left int64) {
 	if !force && cost >= 0 || a.key.NS != record.PolicySpace {
 		receipt, left := r.charge(c, a.key, l, cost, r.tagFor(cost), force, v)
-		r.noteCounted(a, l, cost, receipt, v)
+		r.noteCounted(a, record.Counted{Limit: *l, Credited: a.takesCredits(l), Units: cost, Receipt: receipt}, v)
 		return left
 	}
 	counter := recording(l)
 	receipt, left := r.charge(c, a.key, &counter, cost, r.tagFor(cost), force, v)
-	r.noteCounted(a, l, cost, receipt, v)
+	r.noteCounted(a, record.Counted{Limit: *l, Credited: a.takesCredits(l), Units: cost, Receipt: receipt}, v)
 	if l.Burst == 0 {
 		v.Limit, v.Remaining, left = 0, 0, 0
 	}
@@ -141,8 +142,17 @@ func (r *Round) count(c *Call, a *account, l *algo.Limit, cost int64) {
 	if !mutant.On("paid-twice") {
 		cost -= a.paid
 	}
-	if cost != 0 {
-		r.chargeCounter(c, a, l, cost, cost > 0, &algo.Verdict{})
+	if cost == 0 {
+		return
+	}
+	counter, tag, v := recording(l), r.tagFor(cost), algo.Verdict{}
+	if a.overran && tag == 0 {
+		tag = r.newTag()
+	}
+	receipt, _ := r.charge(c, a.key, &counter, cost, tag, cost > 0, &v)
+	r.noteCounted(a, record.Counted{Limit: *l, Credited: true, Units: cost, Receipt: receipt}, &v)
+	if a.overran {
+		r.noteExcessCounted(c, a, l, receipt)
 	}
 }
 

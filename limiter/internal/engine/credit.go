@@ -205,11 +205,11 @@ func (r *Round) chargeBalance(c *Call, a *account, b *balance, cost int64, force
 			tag = r.newTag() // the refund of an earlier call may cover it
 		}
 		receipt = r.apply(c, b.key, &counter, cost-a.paid, tag, cost > 0, v)
-		r.noteCounted(a, b.limit, cost-a.paid, receipt, v)
+		r.noteCounted(a, record.Counted{Limit: *b.limit, Credited: true, Units: cost - a.paid, Receipt: receipt}, v)
 		b.period = r.period(b.key, b.limit)
 	}
 	if cost > 0 {
-		r.noteExcess(c, a, b, over, receipt.Mark)
+		r.noteExcess(c, a, b, over, receipt)
 	}
 	*v = r.peekBalance(b, 0)
 	v.Allowed, v.RetryAfter = true, 0

@@ -11,9 +11,9 @@ import (
 
 // A forced cost or a commit can go past both the allowance and the credits. Had an earlier call not
 // been made, its credits would have paid for that excess. So a refund hands them on to the later
-// calls, which get them back when they are refunded in turn.
+// calls, which give them back to the same grants when they are refunded in turn.
 
-// maxOverruns bounds a [record.Excess]. Further calls share one more entry.
+// maxOverruns bounds a [record.Excess]. Further calls share one more entry, which they do not leave.
 const maxOverruns = 64
 
 func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
@@ -21,33 +21,42 @@ func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
 }
 
 // noteExcess records where a charge of the limit that credits add to stands among the key's overruns,
-// and adds it to them if some of its units are over.
-func (r *Round) noteExcess(c *Call, a *account, b *balance, over int64, mark algo.Mark) {
+// and adds it to them if some of its units are over while an earlier charge can be refunded.
+func (r *Round) noteExcess(c *Call, a *account, b *balance, over int64, receipt algo.Receipt) {
 	if !r.document().Refunds || !r.hasLedger() {
 		return
 	}
 	x, expiry := r.excessOf(a.key)
 	refundable := slices.MaxFunc(b.grants, func(a, b grant) int { return cmp.Compare(a.Refundable, b.Refundable) }).Refundable
-	overran := over > 0 && refundable > r.now+r.offset
 	index := min(len(x.Calls), maxOverruns)
-	if overran {
+	if over > 0 && refundable > r.now+r.offset {
 		if x.Epoch == 0 {
 			x.Epoch = r.newTag()
 		}
 		if index == len(x.Calls) {
-			x.Calls = append(x.Calls, record.Overrun{})
+			x.Calls = append(x.Calls, record.Overrun{At: r.now})
 		}
-		x.Calls[index].Limit, x.Calls[index].Period = *b.limit, b.period.End
-		x.Calls[index].Units += min(over, maxTotal-x.Calls[index].Units)
-		if index < maxOverruns {
-			x.Calls[index].Mark = mark
+		a.overran = index < maxOverruns
+		if !a.overran {
+			receipt.Mark = algo.Mark{}
 		}
+		o := &x.Calls[index]
+		o.Period, o.Units = b.period.End, o.Units+min(over, maxTotal-o.Units)
+		o.Counters = []record.Counted{{Limit: *b.limit, Receipt: receipt}}
 		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), max(expiry, max(refundable, b.period.End)-r.offset))
 	}
 	if r.refundable {
 		spent := r.spending(a)
-		spent.CreditPeriod = b.period.End
-		spent.ExcessEpoch, spent.ExcessIndex, spent.Overran = x.Epoch, int64(index), overran && index < maxOverruns
+		spent.CreditPeriod, spent.ExcessEpoch, spent.ExcessIndex, spent.Overran = b.period.End, x.Epoch, int64(index), a.overran
+	}
+}
+
+// noteExcessCounted adds a limit that an override has removed to the overrun that was just noted.
+func (r *Round) noteExcessCounted(c *Call, a *account, l *algo.Limit, receipt algo.Receipt) {
+	if x, expiry := r.excessOf(a.key); len(x.Calls) > 0 {
+		o := &x.Calls[len(x.Calls)-1]
+		o.Counters = append(o.Counters, record.Counted{Limit: *l, Receipt: receipt})
+		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), expiry)
 	}
 }
 
@@ -56,7 +65,7 @@ type laterExcess struct {
 	record.Excess
 	expiry  int64
 	later   []record.Overrun // a part of Calls
-	covered int64            // what the credits of earlier refunds have paid of the call's own excess
+	covered []record.Paid    // what the credits of earlier refunds have paid of the call's own excess
 }
 
 // excessSince takes a call that is being refunded out of its key's overruns.
@@ -70,10 +79,17 @@ func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
 		e.later = e.Calls[min(x.ExcessIndex, int64(len(e.Calls))):]
 		if x.Overran && len(e.later) > 0 {
 			own := &e.later[0]
-			e.covered, own.Covered, own.Units = own.Covered, 0, 0
+			e.covered, own.Covered, own.Units = own.Covered, nil, 0
 		}
 	}
 	return e
+}
+
+func sumPaid(all []record.Paid) (units int64) {
+	for _, p := range all {
+		units += p.Units
+	}
+	return units
 }
 
 // returnCredits gives the credits of a refunded call back to their grants, except those that pay for
@@ -81,50 +97,51 @@ func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
 // many have gone to that excess.
 func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess) (returned, passedOn int64) {
 	grants := r.grantsOf(x.Key)
-	payers := slices.DeleteFunc(slices.Clone(x.Grants), func(p record.Paid) bool { // the others were purged
-		return !slices.ContainsFunc(grants, func(g grant) bool { return g.id == p.ID })
-	})
-	credits := e.covered
-	for _, p := range payers {
-		credits += p.Units
-	}
-	if e.expiry != 0 {
-		for i := range e.later {
-			o := &e.later[i]
-			n := min(credits, o.Units)
-			if o.Period > r.now+r.offset { // the allowance that the refund has freed pays first
-				over := max(0, r.period(k, &o.Limit).Used-o.Limit.Burst)
-				n = r.undoCounter(c, k, &o.Limit, min(n, over), algo.Receipt{Mark: o.Mark, At: r.now, Until: forever})
-			}
-			o.Units, o.Covered, o.Mark.End = o.Units-n, o.Covered+n, o.Mark.End-n
-			credits, passedOn = credits-n, passedOn+n
+	for _, p := range slices.Concat(x.Grants, e.covered) {
+		i := slices.IndexFunc(grants, func(g grant) bool { return g.id == p.ID })
+		if i < 0 { // it was purged
+			continue
 		}
-		r.putUnbounded(c, k, record.ExcessSubkey, e.Append(nil), e.expiry)
-	}
-	left := credits
-	give := func(g *grant, n int64) {
-		if n <= 0 {
-			return
+		g, units := &grants[i], p.Units
+		for j := range e.later {
+			n := r.cover(c, k, &e.later[j], g, units)
+			units, passedOn = units-n, passedOn+n
 		}
-		g.Left, left = g.Left+n, left-n
+		units = min(units, g.Units-g.Left)
+		g.Left, returned = g.Left+units, returned+units
 		if g.Period == x.CreditPeriod {
-			g.Spent = max(0, g.Spent-n)
+			g.Spent = max(0, g.Spent-units)
 		}
 		r.putGrant(c, x.Key, g)
 	}
-	for _, p := range slices.Backward(payers) {
-		g := &grants[slices.IndexFunc(grants, func(g grant) bool { return g.id == p.ID })]
-		give(g, min(p.Units, left, g.Units-g.Left))
+	if e.expiry != 0 {
+		r.putUnbounded(c, k, record.ExcessSubkey, e.Append(nil), e.expiry)
 	}
-	for i := range slices.Backward(grants) { // what had covered the call's excess
-		if g := &grants[i]; g.Period == x.CreditPeriod {
-			give(g, min(left, g.Spent))
-		}
+	return returned, passedOn
+}
+
+// cover pays for an overrun with up to some units of a grant that was live at the time, and returns how many.
+func (r *Round) cover(c *Call, k txn.Key, o *record.Overrun, g *grant, units int64) int64 {
+	n := min(units, o.Units)
+	if g.Until <= o.At || len(o.Counters) == 0 {
+		return 0
 	}
-	for i := range slices.Backward(grants) { // the same, if that was in another period
-		if g := &grants[i]; g.Refundable != 0 {
-			give(g, min(left, g.Units-g.Left))
-		}
+	if l := &o.Counters[0].Limit; o.Period > r.now+r.offset { // the allowance that the refund has freed pays first
+		n = min(n, max(0, r.period(k, l).Used-l.Burst))
 	}
-	return credits, passedOn
+	if n == 0 {
+		return 0
+	}
+	for i := range o.Counters {
+		x := &o.Counters[i]
+		r.undoCounter(c, k, &x.Limit, n, x.Receipt)
+		x.Receipt.End -= n
+	}
+	i := slices.IndexFunc(o.Covered, func(p record.Paid) bool { return p.ID == g.id })
+	if i < 0 {
+		i, o.Covered = len(o.Covered), append(o.Covered, record.Paid{ID: g.id})
+	}
+	o.Units, o.Covered[i].Units = o.Units-n, o.Covered[i].Units+n
+	g.Refundable = max(g.Refundable, o.Period)
+	return n
 }

@@ -49,7 +49,7 @@ func (r *Round) billOf(s *step) record.Bill {
 // bills reports whether a step adds to totals. A rule with a budget that is not enforced is often a
 // trial of another rule of that budget, and then leaves the call to that one.
 func (r *Round) bills(s *step) bool {
-	if s.Rule.Keep == 0 || s.peek || s.repeated && !s.Rule.Charge.Deferred() || r.share > 0 || s.Mode == policy.Flag && mutant.On("total-skips-flag") {
+	if s.Rule.Keep == 0 || s.peek || s.repeated || r.share > 0 || s.Mode == policy.Flag && mutant.On("total-skips-flag") {
 		return false
 	}
 	earlier := true

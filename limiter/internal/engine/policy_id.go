@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"slices"
 
 	"limitd/internal/policy"
@@ -58,28 +59,28 @@ func (r *Round) repeatCheck(c *Call, digest [16]byte) (repeated bool, uncommitte
 }
 
 // retryLapsed prepares the retry of a check whose hold was never committed and is now forgotten, and
-// reports whether it may be charged. It is decided afresh, unless an enforced rule would bill its ID
-// again. The stored check cannot say so before feature level 5, so the present rules count too.
+// reports whether it may be charged. It is decided afresh, but adds to no total that has had its ID:
+// an enforced rule refuses it instead.
 func (r *Round) retryLapsed(c *Call, first *storedCheck) bool {
-	billed := first.Billed || r.billsAtOnce()
-	if billed && c.Verdict.Allowed {
+	refused := false
+	for i := range r.steps {
+		s := &r.steps[i]
+		enforced, key := s.Mode == policy.Enforce, budgetKey(s.Rule, s.Key)
+		// Before feature level 5, the stored check cannot say what it has billed.
+		assumed := !first.Refundable && first.Billed == nil && (enforced || !r.hasLedger()) && r.billsAtOnce(s)
+		s.repeated = s.Rule.Keep > 0 && (assumed || slices.ContainsFunc(first.Billed, func(billed []byte) bool { return bytes.Equal(billed, key) }))
+		refused = refused || s.repeated && enforced
+	}
+	if refused && c.Verdict.Allowed {
 		c.fail(HoldTaken, "ERR this ID may have been billed, and its hold has ended without a commit; nothing was reserved. Give the next attempt its own ID")
 	}
-	for i := range r.steps {
-		r.steps[i].repeated = r.steps[i].Mode != policy.Enforce
-	}
 	r.spent = append(r.spent, first.Spent...)
-	return !billed
+	return !refused
 }
 
-// billsAtOnce reports whether an enforced rule of the present check adds to a total without waiting for its commit.
-func (r *Round) billsAtOnce() bool {
-	for i := range r.steps {
-		if s := &r.steps[i]; s.Mode == policy.Enforce && s.Cost > 0 && !s.Rule.Charge.Deferred() && r.bills(s) {
-			return true
-		}
-	}
-	return false
+// billsAtOnce reports whether a step adds to a total without waiting for a commit.
+func (r *Round) billsAtOnce(s *step) bool {
+	return s.Cost > 0 && !s.Rule.Charge.Deferred() && r.bills(s)
 }
 
 // rememberCheck stores the answer under the ID. A refundable check without one is stored beside its
@@ -87,7 +88,11 @@ func (r *Round) billsAtOnce() bool {
 func (r *Round) rememberCheck(c *Call, digest [16]byte) {
 	k, expiry := c.idKey(), r.idExpiry(c)
 	stored := record.Check{Digest: digest, Refundable: r.refundable, Spent: r.spent}
-	stored.Billed = c.Reserves() && r.hasLedger() && r.billsAtOnce()
+	for i := 0; i < len(r.steps) && c.Reserves() && r.hasLedger(); i++ {
+		if s := &r.steps[i]; s.repeated || r.billsAtOnce(s) {
+			stored.Billed = append(stored.Billed, budgetKey(s.Rule, s.Key))
+		}
+	}
 	if len(c.ID) == 0 {
 		k, expiry = r.holdKey(c, record.PolicySpace), r.now+c.Body.Hold.TTL+int64(r.e.cfg.IDTTL)
 	} else {

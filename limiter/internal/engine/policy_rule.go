@@ -24,7 +24,7 @@ type step struct {
 	heldUntil     int64        // if they are charged at a commit, the expiry of the hold
 	claimed       bool         // the hold's last claim is for them
 	overrideUntil int64        // 0: no override
-	repeated      bool         // a rule that is not enforced has had this ID, and bills only a commit
+	repeated      bool         // its totals have had this ID
 	inGap         bool         // the key has to wait out a gap
 	banned        bool         // the override has a zero limit
 	unlimited     bool         // the override lifts the limits

@@ -75,10 +75,10 @@ func (r *Round) spending(a *account) *record.Spent {
 }
 
 // noteCounted notes the charge of a counter, if it was made.
-func (r *Round) noteCounted(a *account, l *algo.Limit, units int64, receipt algo.Receipt, v *algo.Verdict) {
-	if r.refundable && units > 0 && v.Allowed && receipt.Tag != 0 {
+func (r *Round) noteCounted(a *account, x record.Counted, v *algo.Verdict) {
+	if r.refundable && x.Units > 0 && v.Allowed && x.Receipt.Tag != 0 {
 		spent := r.spending(a)
-		spent.Counters = append(spent.Counters, record.Counted{Limit: *l, Credited: a.takesCredits(l), Units: units, Receipt: receipt})
+		spent.Counters = append(spent.Counters, x)
 	}
 }
 
@@ -178,22 +178,20 @@ func (r *Round) forgetHold(c *Call, name, id []byte, digest [16]byte) bool {
 func (r *Round) undo(c *Call, x *record.Spent) (units int64) {
 	k, date := r.tx.Key(record.PolicySpace, x.Key), r.now+r.offset
 	excess := r.excessSince(k, x)
+	covered := sumPaid(excess.covered)
 	var allowance int64
 	for i := range x.Counters {
 		counted := &x.Counters[i]
 		if counted.Credited {
-			counted.Units, counted.Receipt.End = counted.Units-excess.covered, counted.Receipt.End-excess.covered
+			counted.Units, counted.Receipt.End = counted.Units-covered, counted.Receipt.End-covered
 		}
 		n := r.undoCounter(c, k, &counted.Limit, counted.Units, counted.Receipt)
 		units = max(units, n)
 		if counted.Credited {
-			allowance = n
+			allowance = max(allowance, n)
 		}
 	}
-	credits := excess.covered // that the totals have for this call, and no longer should
-	for _, p := range x.Grants {
-		credits += p.Units
-	}
+	credits := covered + sumPaid(x.Grants) // that the totals have for this call
 	if date < creditsReturnUntil(x) {
 		returned, passedOn := r.returnCredits(c, k, x, excess)
 		units, credits = max(units, allowance+returned+passedOn), credits-passedOn

@@ -3,8 +3,6 @@ package record
 import (
 	"encoding/binary"
 	"time"
-
-	"limitd/algo"
 )
 
 // Total is what a key was charged in one period of one calendar limit.
@@ -132,18 +130,18 @@ type Excess struct {
 
 // Overrun is one call of an [Excess].
 type Overrun struct {
-	Limit   algo.Limit // that it was charged under
-	Period  int64      // the date on which its period ends
-	Units   int64      // that the counter still holds
-	Covered int64      // that refunded credits have paid for since
-	Mark    algo.Mark  // of Units in the counter
+	At       int64
+	Period   int64     // the date on which the period of its first counter ends
+	Units    int64     // that nothing has paid for
+	Counters []Counted // that hold them: the limit that credits add to, then any that an override has removed
+	Covered  []Paid    // what refunded credits have paid for since
 }
 
 // Append encodes the record.
 func (x *Excess) Append(dst []byte) []byte {
 	dst = appendUint64(dst, x.Epoch)
 	for _, o := range x.Calls {
-		dst = appendUint64(appendVarints(appendBytes(dst, o.Limit.String()), o.Period, o.Units, o.Covered, o.Mark.End), o.Mark.Tag)
+		dst = appendPaid(appendCounted(appendVarints(dst, o.At, o.Period, o.Units), o.Counters), o.Covered)
 	}
 	return dst
 }
@@ -153,9 +151,7 @@ func DecodeExcess(b []byte, parse ParseLimit) (Excess, error) {
 	in := reader{b: b}
 	x := Excess{Epoch: in.uint64()}
 	for in.more() {
-		x.Calls = append(x.Calls, Overrun{
-			Limit: in.limit(parse), Period: in.varint(), Units: in.varint(), Covered: in.varint(), Mark: algo.Mark{End: in.varint(), Tag: in.uint64()},
-		})
+		x.Calls = append(x.Calls, Overrun{At: in.varint(), Period: in.varint(), Units: in.varint(), Counters: in.counted(parse), Covered: in.paid()})
 	}
 	return x, in.done("excess")
 }

@@ -90,7 +90,7 @@ type Check struct {
 	Refundable bool // its policy had refunds = true
 	Refunded   bool
 	Spent      []Spent
-	Billed     bool // it has a hold, and an enforced rule has added to a total without waiting for the commit
+	Billed     [][]byte // if it has a hold: the keys of the totals that it has added to without waiting for the commit
 
 	// Answer is as in a forwarded reply, which only the call can delimit. [HoldCommitted] follows it
 	// once the check's hold is committed.
@@ -126,7 +126,7 @@ type Posted struct {
 // Counted is what one limit was charged.
 type Counted struct {
 	algo.Limit
-	Credited bool // credits add to it
+	Credited bool // what credits pay for is not counted in it
 	Units    int64
 	Receipt  algo.Receipt
 }
@@ -139,10 +139,14 @@ type Paid struct {
 
 // Append encodes the record.
 func (k *Check) Append(dst []byte) []byte {
-	if !k.Refundable && !k.Billed {
+	if !k.Refundable && len(k.Billed) == 0 {
 		return append(append(append(dst, plainCheck), k.Digest[:]...), k.Answer...)
 	}
-	dst = appendBools(append(append(dst, detailedCheck), k.Digest[:]...), k.Refundable, k.Refunded, k.Billed)
+	dst = appendBools(append(append(dst, detailedCheck), k.Digest[:]...), k.Refundable, k.Refunded)
+	dst = appendCount(dst, len(k.Billed))
+	for _, key := range k.Billed {
+		dst = appendBytes(dst, key)
+	}
 	dst = appendCount(dst, len(k.Spent))
 	for i := range k.Spent {
 		dst = k.Spent[i].append(dst)
@@ -151,15 +155,7 @@ func (k *Check) Append(dst []byte) []byte {
 }
 
 func (s *Spent) append(dst []byte) []byte {
-	dst = appendCount(appendVarints(appendBytes(dst, s.Key), s.Units), len(s.Counters))
-	for _, x := range s.Counters {
-		dst = appendUint64(appendBools(appendBytes(dst, x.String()), x.Credited), x.Receipt.Tag)
-		dst = appendVarints(dst, x.Units, x.Receipt.End, x.Receipt.At, x.Receipt.Until-x.Receipt.At, x.Receipt.Interval)
-	}
-	dst = appendCount(dst, len(s.Grants))
-	for _, g := range s.Grants {
-		dst = appendVarints(appendBytes(dst, g.ID), g.Units)
-	}
+	dst = appendPaid(appendCounted(appendVarints(appendBytes(dst, s.Key), s.Units), s.Counters), s.Grants)
 	dst = appendVarints(dst, s.CreditPeriod)
 	if s.CreditPeriod != 0 {
 		dst = appendBools(appendVarints(appendUint64(dst, s.ExcessEpoch), s.ExcessIndex), s.Overran)
@@ -180,10 +176,13 @@ func DecodeCheck(b []byte, parse ParseLimit) (k Check, err error) {
 	}
 	k.Digest = in.digest()
 	if kind == detailedCheck {
-		k.Refundable, k.Refunded, k.Billed = in.bool(), in.bool(), in.bool()
+		k.Refundable, k.Refunded = in.bool(), in.bool()
+		for range in.count() {
+			k.Billed = append(k.Billed, in.bytes())
+		}
 		k.Spent = make([]Spent, in.count())
 	}
-	if kind == detailedCheck && !k.Refundable && !k.Billed {
+	if kind == detailedCheck && !k.Refundable && len(k.Billed) == 0 {
 		in.fail()
 	}
 	for i := range k.Spent {
@@ -194,17 +193,7 @@ func DecodeCheck(b []byte, parse ParseLimit) (k Check, err error) {
 }
 
 func (s *Spent) read(in *reader, parse ParseLimit) {
-	s.Key, s.Units = in.bytes(), in.varint()
-	for range in.count() {
-		x := Counted{Limit: in.limit(parse), Credited: in.bool()}
-		rc := &x.Receipt
-		rc.Tag, x.Units, rc.End, rc.At = in.uint64(), in.varint(), in.varint(), in.varint()
-		rc.Until, rc.Interval = rc.At+in.varint(), in.varint()
-		s.Counters = append(s.Counters, x)
-	}
-	for range in.count() {
-		s.Grants = append(s.Grants, Paid{ID: in.string(), Units: in.varint()})
-	}
+	s.Key, s.Units, s.Counters, s.Grants = in.bytes(), in.varint(), in.counted(parse), in.paid()
 	s.CreditPeriod = in.varint()
 	if s.CreditPeriod != 0 {
 		s.ExcessEpoch, s.ExcessIndex, s.Overran = in.uint64(), in.varint(), in.bool()
@@ -213,4 +202,39 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 	for range in.count() {
 		s.Totals = append(s.Totals, Posted{Units: in.varint(), Period: Period{Kind: OfTotal, End: in.varint(), Limit: in.bytes()}, Epoch: in.uint64()})
 	}
+}
+
+func appendCounted(dst []byte, all []Counted) []byte {
+	dst = appendCount(dst, len(all))
+	for _, x := range all {
+		dst = appendUint64(appendBools(appendBytes(dst, x.String()), x.Credited), x.Receipt.Tag)
+		dst = appendVarints(dst, x.Units, x.Receipt.End, x.Receipt.At, x.Receipt.Until-x.Receipt.At, x.Receipt.Interval)
+	}
+	return dst
+}
+
+func (r *reader) counted(parse ParseLimit) (all []Counted) {
+	for range r.count() {
+		x := Counted{Limit: r.limit(parse), Credited: r.bool()}
+		rc := &x.Receipt
+		rc.Tag, x.Units, rc.End, rc.At = r.uint64(), r.varint(), r.varint(), r.varint()
+		rc.Until, rc.Interval = rc.At+r.varint(), r.varint()
+		all = append(all, x)
+	}
+	return all
+}
+
+func appendPaid(dst []byte, all []Paid) []byte {
+	dst = appendCount(dst, len(all))
+	for _, p := range all {
+		dst = appendVarints(appendBytes(dst, p.ID), p.Units)
+	}
+	return dst
+}
+
+func (r *reader) paid() (all []Paid) {
+	for range r.count() {
+		all = append(all, Paid{ID: r.string(), Units: r.varint()})
+	}
+	return all
 }

@@ -206,6 +206,7 @@ func TestRecordsOfLevel5(t *testing.T) {
 	month := limit("fixed:10/month,day=6")
 	period := Period{Kind: OfTotal, End: date(2023, 12, 6), Limit: month.Ident()}
 	last := Period{Kind: OfLastPeriod, End: period.End, Limit: period.Limit}
+	overrun := algo.Receipt{Mark: algo.Mark{Tag: tag, End: 14}, At: at(5), Until: period.End + month.Lingers()}
 	states := golden(t, 5)
 	total, _ := DecodeTotal(states[fmt.Sprintf("251 %+q %x", ann, period.Append(nil))])
 	check, _ := DecodeCheck(states[fmt.Sprintf("016 %q %x", "check-2", IDSubkey(app))], parse)
@@ -219,10 +220,10 @@ func TestRecordsOfLevel5(t *testing.T) {
 		{TotalSpace, bob, last.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Limit: month.String()}},
 		{TotalSpace, bob, ProfileSubkey, Profile{Month: time.January, Day: 6}},
 		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), Period{Kind: OfAdjustment, End: period.End}.Append(nil), UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
-		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{Limit: month, Period: period.End, Units: 4, Mark: algo.Mark{Tag: tag, End: 14}}}}},
+		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{At: at(5), Period: period.End, Units: 4, Counters: []Counted{{Limit: month, Receipt: overrun}}}}}},
 		{IDSpace, "check-2", IDSubkey(app), Check{Digest: digest("24a640eab770b1fbe5fedc8a70698637"), Refundable: true, Answer: check.Answer, Spent: []Spent{{
 			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, ExcessEpoch: excess.Epoch, Overran: true,
-			Counters: []Counted{{Limit: month, Credited: true, Units: 4, Receipt: algo.Receipt{Mark: algo.Mark{Tag: tag, End: 14}, At: at(5), Until: period.End + month.Lingers()}}},
+			Counters: []Counted{{Limit: month, Credited: true, Units: 4, Receipt: overrun}},
 			TotalKey: []byte(ann), Totals: []Posted{{Period: period, Epoch: total.Epoch, Units: 7}},
 		}}}},
 		{PolicySpace + HoldSpace, "over", HoldSubkey(app), Hold{Settled: true, Digest: check.Digest, ID: []byte("check-2")}},
@@ -250,10 +251,10 @@ func TestLayoutsByHand(t *testing.T) {
 		{Event{ID: 1, At: 2, Offset: 3, Value: 4}, "\x02\x04\x06\x08\x00\x00\x00\x00\x00\x00\x00"},
 		{Outcomes{{Expiry: 1, Total: 3, Failed: 2}}, "\x02\x06\x04"},
 		{Total{Start: 1, End: 2, MarksOnly: true, Epoch: 7}, "\x02\x04\x00\x00\x00\x00\x00\x01\x07"},
-		{Excess{Epoch: 1, Calls: []Overrun{{Limit: month, Period: 6, Units: 2, Covered: 3, Mark: algo.Mark{End: 4, Tag: 5}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x0dfixed:9/month\x0c\x04\x06\x08\x05\x00\x00\x00\x00\x00\x00\x00"},
+		{Excess{Epoch: 1, Calls: []Overrun{{At: 2, Period: 3, Units: 4, Covered: []Paid{{ID: "g", Units: 5}}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x08\x00\x01\x01g\x0a"},
 		{Override{Limits: []byte("1/1s")}, "1/1s"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Refunded: true}, "\x050123456789abcdef\x01\x01\x00\x00"},
-		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Billed: true}, "\x050123456789abcdef\x00\x00\x01\x00"},
+		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Billed: [][]byte{{'k'}}}, "\x050123456789abcdef\x00\x00\x01\x01k\x00"},
 		{Grant{Units: 1, Refundable: 64}, "\x02\x00\x00\x00\x00\x00\x00\x00\x80\x01"},
 		{
 			Charge{Legacy: true, Digest: [16]byte([]byte("0123456789abcdef")), At: 64, Parts: []Charged{{
