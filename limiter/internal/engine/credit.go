@@ -209,7 +209,7 @@ func (r *Round) chargeBalance(c *Call, a *account, b *balance, cost int64, force
 		b.period = r.period(b.key, b.limit)
 	}
 	if cost > 0 {
-		r.noteExcess(c, a, b, over, receipt)
+		r.noteExcess(c, a, b, over, max(0, -room), receipt)
 	}
 	*v = r.peekBalance(b, 0)
 	v.Allowed, v.RetryAfter = true, 0

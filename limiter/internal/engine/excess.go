@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -13,7 +14,7 @@ import (
 // been made, its credits would have paid for that excess. So a refund hands them on to the later
 // calls, which give them back to the same grants when they are refunded in turn.
 
-// maxOverruns bounds a [record.Excess]. Further calls share one more entry, which they do not leave.
+// maxOverruns bounds a [record.Excess]. Further calls share one more entry.
 const maxOverruns = 64
 
 func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
@@ -22,8 +23,8 @@ func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
 
 // noteExcess records where a charge of the limit that credits add to stands among the key's overruns,
 // and adds it to them if some of its units are over while an earlier charge can be refunded.
-func (r *Round) noteExcess(c *Call, a *account, b *balance, over int64, receipt algo.Receipt) {
-	if !r.document().Refunds || !r.hasLedger() {
+func (r *Round) noteExcess(c *Call, a *account, b *balance, over, debt int64, receipt algo.Receipt) {
+	if !r.refundable && (!r.document().Refunds || !r.hasLedger()) {
 		return
 	}
 	x, expiry := r.excessOf(a.key)
@@ -34,20 +35,16 @@ func (r *Round) noteExcess(c *Call, a *account, b *balance, over int64, receipt 
 			x.Epoch = r.newTag()
 		}
 		if index == len(x.Calls) {
-			x.Calls = append(x.Calls, record.Overrun{At: r.now})
-		}
-		a.overran = index < maxOverruns
-		if !a.overran {
-			receipt.Mark = algo.Mark{}
+			x.Calls = append(x.Calls, record.Overrun{At: r.now, Debt: debt})
 		}
 		o := &x.Calls[index]
-		o.Period, o.Units = b.period.End, o.Units+min(over, maxTotal-o.Units)
+		a.overran, o.Period, o.Units = true, b.period.End, o.Units+min(over, maxTotal-o.Units)
 		o.Counters = []record.Counted{{Limit: *b.limit, Receipt: receipt}}
 		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), max(expiry, max(refundable, b.period.End)-r.offset))
 	}
 	if r.refundable {
 		spent := r.spending(a)
-		spent.CreditPeriod, spent.ExcessEpoch, spent.ExcessIndex, spent.Overran = b.period.End, x.Epoch, int64(index), a.overran
+		spent.CreditPeriod, spent.ExcessEpoch, spent.ExcessIndex, spent.Over = b.period.End, x.Epoch, int64(index), over*int64(oneIf(a.overran))
 	}
 }
 
@@ -64,25 +61,46 @@ func (r *Round) noteExcessCounted(c *Call, a *account, l *algo.Limit, receipt al
 type laterExcess struct {
 	record.Excess
 	expiry  int64
-	later   []record.Overrun // a part of Calls
-	covered []record.Paid    // what the credits of earlier refunds have paid of the call's own excess
+	from    int           // the first of Calls that is later
+	covered []record.Paid // what the credits of earlier refunds have paid of the call's own excess
 }
 
 // excessSince takes a call that is being refunded out of its key's overruns.
 func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
-	if x.CreditPeriod == 0 || creditsReturnUntil(x) <= r.now+r.offset {
+	e.Excess, e.expiry = r.excessOf(k)
+	if e.Epoch != x.ExcessEpoch || x.ExcessIndex >= int64(len(e.Calls)) && x.Over > 0 { // the list began after the call
 		return e
 	}
-	e.Excess, e.expiry = r.excessOf(k)
-	e.later = e.Calls
-	if e.Epoch == x.ExcessEpoch { // otherwise the list began after the call
-		e.later = e.Calls[min(x.ExcessIndex, int64(len(e.Calls))):]
-		if x.Overran && len(e.later) > 0 {
-			own := &e.later[0]
-			e.covered, own.Covered, own.Units = own.Covered, nil, 0
-		}
+	e.from = min(int(x.ExcessIndex), len(e.Calls))
+	if x.Over == 0 {
+		return e
+	}
+	own, left := &e.Calls[e.from], x.Over
+	if e.from == maxOverruns { // the entry is shared, so the call takes its part of what is unpaid first
+		n := min(left, own.Units)
+		own.Units, left = own.Units-n, left-n
+	} else {
+		own.Units = 0
+	}
+	for i := range own.Covered {
+		p := &own.Covered[i]
+		n := min(left, p.Units)
+		p.Units, left, e.covered = p.Units-n, left-n, append(e.covered, record.Paid{ID: p.ID, Units: n})
 	}
 	return e
+}
+
+// absorb lets the allowance pay for the overruns after a charge, of which some units have left their counter.
+func (e *laterExcess) absorb(charge *record.Counted, units int64) {
+	for i := range e.Calls {
+		o := &e.Calls[i]
+		if len(o.Counters) == 0 {
+			continue
+		}
+		if own := &o.Counters[0]; sameCounter(own.Limit, charge.Limit) && own.Receipt.Tag == charge.Receipt.Tag && own.Receipt.End > charge.Receipt.End {
+			o.Units, o.Debt = max(0, o.Units-max(0, units-o.Debt)), max(0, o.Debt-units)
+		}
+	}
 }
 
 func sumPaid(all []record.Paid) (units int64) {
@@ -93,55 +111,75 @@ func sumPaid(all []record.Paid) (units int64) {
 }
 
 // returnCredits gives the credits of a refunded call back to their grants, except those that pay for
-// later excess. Call it after the counters were refunded. It returns how many have come back, and how
-// many have gone to that excess.
-func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e laterExcess) (returned, passedOn int64) {
+// later excess. It returns how many have done either.
+func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e *laterExcess) (returned int64) {
 	grants := r.grantsOf(x.Key)
 	for _, p := range slices.Concat(x.Grants, e.covered) {
 		i := slices.IndexFunc(grants, func(g grant) bool { return g.id == p.ID })
 		if i < 0 { // it was purged
 			continue
 		}
-		g, units := &grants[i], p.Units
-		for j := range e.later {
-			n := r.cover(c, k, &e.later[j], g, units)
-			units, passedOn = units-n, passedOn+n
-		}
-		units = min(units, g.Units-g.Left)
-		g.Left, returned = g.Left+units, returned+units
+		g := &grants[i]
+		units := min(p.Units, g.Units-g.Left)
+		returned += units
 		if g.Period == x.CreditPeriod {
 			g.Spent = max(0, g.Spent-units)
 		}
+		for j := e.from; j < len(e.Calls) && units > 0; j++ {
+			units -= r.cover(c, k, e, j, g, units)
+		}
+		g.Left += units
 		r.putGrant(c, x.Key, g)
 	}
-	if e.expiry != 0 {
-		r.putUnbounded(c, k, record.ExcessSubkey, e.Append(nil), e.expiry)
-	}
-	return returned, passedOn
+	return returned
 }
 
-// cover pays for an overrun with up to some units of a grant that was live at the time, and returns how many.
-func (r *Round) cover(c *Call, k txn.Key, o *record.Overrun, g *grant, units int64) int64 {
+// cover pays for the i-th overrun with up to some units of a grant that was live at the time, and returns how many.
+func (r *Round) cover(c *Call, k txn.Key, e *laterExcess, i int, g *grant, units int64) int64 {
+	o := &e.Calls[i]
 	n := min(units, o.Units)
-	if g.Until <= o.At || len(o.Counters) == 0 {
+	if n == 0 || g.Until <= o.At {
 		return 0
 	}
-	if l := &o.Counters[0].Limit; o.Period > r.now+r.offset { // the allowance that the refund has freed pays first
-		n = min(n, max(0, r.period(k, l).Used-l.Burst))
+	for j := range o.Counters {
+		x := &o.Counters[j]
+		e.absorb(x, n)
+		if i < maxOverruns {
+			r.undoCounter(c, k, &x.Limit, n, x.Receipt)
+			x.Receipt.End -= n
+		} else { // these units are of several calls
+			r.undoCounter(c, k, &x.Limit, n, algo.Receipt{At: x.Receipt.At, Until: x.Receipt.Until})
+		}
 	}
-	if n == 0 {
-		return 0
+	at := slices.IndexFunc(o.Covered, func(p record.Paid) bool { return p.ID == g.id })
+	if at < 0 {
+		at, o.Covered = len(o.Covered), append(o.Covered, record.Paid{ID: g.id})
 	}
-	for i := range o.Counters {
-		x := &o.Counters[i]
-		r.undoCounter(c, k, &x.Limit, n, x.Receipt)
-		x.Receipt.End -= n
-	}
-	i := slices.IndexFunc(o.Covered, func(p record.Paid) bool { return p.ID == g.id })
-	if i < 0 {
-		i, o.Covered = len(o.Covered), append(o.Covered, record.Paid{ID: g.id})
-	}
-	o.Units, o.Covered[i].Units = o.Units-n, o.Covered[i].Units+n
+	o.Units, o.Covered[at].Units = o.Units-n, o.Covered[at].Units+n
 	g.Refundable = max(g.Refundable, o.Period)
+	if g.Period == o.Period {
+		g.Spent += n
+	}
+	r.creditTotals(c, k.Name, o, n)
 	return n
+}
+
+// creditTotals notes in the totals of an overrun that credits have paid for some of its units.
+func (r *Round) creditTotals(c *Call, key []byte, o *record.Overrun, units int64) {
+	all := r.totalsOf(key)
+	own := slices.DeleteFunc(slices.Clone(all), func(s series) bool {
+		return !slices.ContainsFunc(o.Counters, func(x record.Counted) bool { return bytes.Equal(x.Ident(), s.limit) })
+	})
+	if len(own) == 0 { // its tier has no calendar limit
+		own = all
+	}
+	for _, s := range own {
+		for _, t := range s.totals {
+			if t.contains(o.At+r.offset) && !t.MarksOnly {
+				t.add(0, units)
+				subkey := record.Period{Kind: record.OfTotal, End: t.End, Limit: s.limit}.Append(nil)
+				r.putUnbounded(c, r.tx.Key(record.TotalSpace, key), subkey, t.Append(nil), t.expiry)
+			}
+		}
+	}
 }

@@ -69,6 +69,11 @@ func (r *Round) retryLapsed(c *Call, first *storedCheck) bool {
 		// Before feature level 5, the stored check cannot say what it has billed.
 		assumed := !first.Refundable && first.Billed == nil && (enforced || !r.hasLedger()) && r.billsAtOnce(s)
 		s.repeated = s.Rule.Keep > 0 && (assumed || slices.ContainsFunc(first.Billed, func(billed []byte) bool { return bytes.Equal(billed, key) }))
+		if s.repeated && !enforced && s.Rule.Charge.Deferred() { // another rule of its budget may have billed the ID
+			s.repeated = !slices.ContainsFunc(r.steps, func(o step) bool {
+				return o.Rule.Keep > 0 && !o.Rule.Charge.Deferred() && bytes.Equal(budgetKey(o.Rule, o.Key), key)
+			})
+		}
 		refused = refused || s.repeated && enforced
 	}
 	if refused && c.Verdict.Allowed {

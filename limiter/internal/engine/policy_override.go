@@ -268,7 +268,7 @@ func (r *Round) clearCounters(c *Call, name []byte) int {
 	k := r.tx.Key(record.PolicySpace, name)
 	var idents [][]byte
 	r.tx.Range(k, func(ident []byte, _ txn.Value) {
-		if ident[0] != algo.HeldKind && ident[0] != record.ProfileSubkey[0] {
+		if ident[0] != algo.HeldKind && ident[0] != record.ProfileSubkey[0] && ident[0] != record.ExcessSubkey[0] {
 			idents = append(idents, bytes.Clone(ident))
 		}
 	})

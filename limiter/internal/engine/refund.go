@@ -186,6 +186,7 @@ func (r *Round) undo(c *Call, x *record.Spent) (units int64) {
 			counted.Units, counted.Receipt.End = counted.Units-covered, counted.Receipt.End-covered
 		}
 		n := r.undoCounter(c, k, &counted.Limit, counted.Units, counted.Receipt)
+		excess.absorb(counted, counted.Units)
 		units = max(units, n)
 		if counted.Credited {
 			allowance = max(allowance, n)
@@ -193,8 +194,10 @@ func (r *Round) undo(c *Call, x *record.Spent) (units int64) {
 	}
 	credits := covered + sumPaid(x.Grants) // that the totals have for this call
 	if date < creditsReturnUntil(x) {
-		returned, passedOn := r.returnCredits(c, k, x, excess)
-		units, credits = max(units, allowance+returned+passedOn), credits-passedOn
+		units = max(units, allowance+r.returnCredits(c, k, x, &excess))
+	}
+	if excess.expiry != 0 {
+		r.putUnbounded(c, k, record.ExcessSubkey, excess.Append(nil), excess.expiry)
 	}
 	totals := r.tx.Key(record.TotalSpace, x.TotalKey)
 	for _, p := range x.Totals {

@@ -133,6 +133,7 @@ type Overrun struct {
 	At       int64
 	Period   int64     // the date on which the period of its first counter ends
 	Units    int64     // that nothing has paid for
+	Debt     int64     // how far its first counter was over the limit before it
 	Counters []Counted // that hold them: the limit that credits add to, then any that an override has removed
 	Covered  []Paid    // what refunded credits have paid for since
 }
@@ -141,7 +142,7 @@ type Overrun struct {
 func (x *Excess) Append(dst []byte) []byte {
 	dst = appendUint64(dst, x.Epoch)
 	for _, o := range x.Calls {
-		dst = appendPaid(appendCounted(appendVarints(dst, o.At, o.Period, o.Units), o.Counters), o.Covered)
+		dst = appendPaid(appendCounted(appendVarints(dst, o.At, o.Period, o.Units, o.Debt), o.Counters), o.Covered)
 	}
 	return dst
 }
@@ -151,7 +152,7 @@ func DecodeExcess(b []byte, parse ParseLimit) (Excess, error) {
 	in := reader{b: b}
 	x := Excess{Epoch: in.uint64()}
 	for in.more() {
-		x.Calls = append(x.Calls, Overrun{At: in.varint(), Period: in.varint(), Units: in.varint(), Counters: in.counted(parse), Covered: in.paid()})
+		x.Calls = append(x.Calls, Overrun{At: in.varint(), Period: in.varint(), Units: in.varint(), Debt: in.varint(), Counters: in.counted(parse), Covered: in.paid()})
 	}
 	return x, in.done("excess")
 }

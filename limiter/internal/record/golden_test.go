@@ -222,7 +222,7 @@ func TestRecordsOfLevel5(t *testing.T) {
 		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), Period{Kind: OfAdjustment, End: period.End}.Append(nil), UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
 		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{At: at(5), Period: period.End, Units: 4, Counters: []Counted{{Limit: month, Receipt: overrun}}}}}},
 		{IDSpace, "check-2", IDSubkey(app), Check{Digest: digest("24a640eab770b1fbe5fedc8a70698637"), Refundable: true, Answer: check.Answer, Spent: []Spent{{
-			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, ExcessEpoch: excess.Epoch, Overran: true,
+			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, ExcessEpoch: excess.Epoch, Over: 4,
 			Counters: []Counted{{Limit: month, Credited: true, Units: 4, Receipt: overrun}},
 			TotalKey: []byte(ann), Totals: []Posted{{Period: period, Epoch: total.Epoch, Units: 7}},
 		}}}},
@@ -251,7 +251,7 @@ func TestLayoutsByHand(t *testing.T) {
 		{Event{ID: 1, At: 2, Offset: 3, Value: 4}, "\x02\x04\x06\x08\x00\x00\x00\x00\x00\x00\x00"},
 		{Outcomes{{Expiry: 1, Total: 3, Failed: 2}}, "\x02\x06\x04"},
 		{Total{Start: 1, End: 2, MarksOnly: true, Epoch: 7}, "\x02\x04\x00\x00\x00\x00\x00\x01\x07"},
-		{Excess{Epoch: 1, Calls: []Overrun{{At: 2, Period: 3, Units: 4, Covered: []Paid{{ID: "g", Units: 5}}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x08\x00\x01\x01g\x0a"},
+		{Excess{Epoch: 1, Calls: []Overrun{{At: 2, Period: 3, Units: 4, Debt: 6, Covered: []Paid{{ID: "g", Units: 5}}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x08\x0c\x00\x01\x01g\x0a"},
 		{Override{Limits: []byte("1/1s")}, "1/1s"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Refunded: true}, "\x050123456789abcdef\x01\x01\x00\x00"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Billed: [][]byte{{'k'}}}, "\x050123456789abcdef\x00\x00\x01\x01k\x00"},
