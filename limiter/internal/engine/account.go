@@ -152,7 +152,7 @@ func (r *Round) count(c *Call, a *account, l *algo.Limit, cost int64) {
 	receipt, _ := r.charge(c, a.key, &counter, cost, tag, cost > 0, &v)
 	r.noteCounted(a, record.Counted{Limit: *l, Credited: true, Units: cost, Receipt: receipt}, &v)
 	if a.overran {
-		r.noteExcessCounted(c, a, l, receipt)
+		r.changeOverrun(c, a, func(o *record.Overrun) { o.Counters = append(o.Counters, record.Counted{Limit: *l, Receipt: receipt}) })
 	}
 }
 

@@ -210,6 +210,8 @@ func (r *Round) chargeBalance(c *Call, a *account, b *balance, cost int64, force
 	}
 	if cost > 0 {
 		r.noteExcess(c, a, b, over, max(0, -room), receipt)
+	} else {
+		r.lowerExcess(c, b, a.paid-cost)
 	}
 	*v = r.peekBalance(b, 0)
 	v.Allowed, v.RetryAfter = true, 0

@@ -14,7 +14,7 @@ import (
 // been made, its credits would have paid for that excess. So a refund hands them on to the later
 // calls, which give them back to the same grants when they are refunded in turn.
 
-// maxOverruns bounds a [record.Excess]. Further calls share one more entry.
+// maxOverruns bounds a [record.Excess]. The excess of further calls stays what it is.
 const maxOverruns = 64
 
 func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
@@ -29,31 +29,43 @@ func (r *Round) noteExcess(c *Call, a *account, b *balance, over, debt int64, re
 	}
 	x, expiry := r.excessOf(a.key)
 	refundable := slices.MaxFunc(b.grants, func(a, b grant) int { return cmp.Compare(a.Refundable, b.Refundable) }).Refundable
-	index := min(len(x.Calls), maxOverruns)
-	if over > 0 && refundable > r.now+r.offset {
+	index := len(x.Calls)
+	a.overran = over > 0 && refundable > r.now+r.offset && index < maxOverruns
+	if a.overran {
 		if x.Epoch == 0 {
 			x.Epoch = r.newTag()
 		}
-		if index == len(x.Calls) {
-			x.Calls = append(x.Calls, record.Overrun{At: r.now, Debt: debt})
-		}
-		o := &x.Calls[index]
-		a.overran, o.Period, o.Units = true, b.period.End, o.Units+min(over, maxTotal-o.Units)
-		o.Counters = []record.Counted{{Limit: *b.limit, Receipt: receipt}}
+		x.Calls = append(x.Calls, record.Overrun{
+			At: r.now, Period: b.period.End, Until: b.period.End, Units: over, Debt: debt, Counters: []record.Counted{{Limit: *b.limit, Receipt: receipt}},
+		})
 		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), max(expiry, max(refundable, b.period.End)-r.offset))
 	}
 	if r.refundable {
 		spent := r.spending(a)
-		spent.CreditPeriod, spent.ExcessEpoch, spent.ExcessIndex, spent.Over = b.period.End, x.Epoch, int64(index), over*int64(oneIf(a.overran))
+		spent.CreditPeriod, spent.ExcessEpoch, spent.ExcessIndex, spent.Overran = b.period.End, x.Epoch, int64(index), a.overran
 	}
 }
 
-// noteExcessCounted adds a limit that an override has removed to the overrun that was just noted.
-func (r *Round) noteExcessCounted(c *Call, a *account, l *algo.Limit, receipt algo.Receipt) {
+// changeOverrun completes the overrun that was just noted.
+func (r *Round) changeOverrun(c *Call, a *account, change func(*record.Overrun)) {
 	if x, expiry := r.excessOf(a.key); len(x.Calls) > 0 {
 		o := &x.Calls[len(x.Calls)-1]
-		o.Counters = append(o.Counters, record.Counted{Limit: *l, Receipt: receipt})
-		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), expiry)
+		change(o)
+		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), max(expiry, o.Until-r.offset))
+	}
+}
+
+// lowerExcess takes the units that a negative cost has returned to a counter off its overruns, the latest first.
+func (r *Round) lowerExcess(c *Call, b *balance, units int64) {
+	x, expiry := r.excessOf(b.key)
+	for i := range slices.Backward(x.Calls) {
+		if o := &x.Calls[i]; o.Period == b.period.End && sameCounter(o.Counters[0].Limit, *b.limit) {
+			n := min(units, o.Units)
+			o.Units, units = o.Units-n, units-n
+		}
+	}
+	if expiry != 0 {
+		r.putUnbounded(c, b.key, record.ExcessSubkey, x.Append(nil), expiry)
 	}
 }
 
@@ -68,24 +80,13 @@ type laterExcess struct {
 // excessSince takes a call that is being refunded out of its key's overruns.
 func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
 	e.Excess, e.expiry = r.excessOf(k)
-	if e.Epoch != x.ExcessEpoch || x.ExcessIndex >= int64(len(e.Calls)) && x.Over > 0 { // the list began after the call
+	if e.Epoch != x.ExcessEpoch { // the list began after the call
 		return e
 	}
 	e.from = min(int(x.ExcessIndex), len(e.Calls))
-	if x.Over == 0 {
-		return e
-	}
-	own, left := &e.Calls[e.from], x.Over
-	if e.from == maxOverruns { // the entry is shared, so the call takes its part of what is unpaid first
-		n := min(left, own.Units)
-		own.Units, left = own.Units-n, left-n
-	} else {
-		own.Units = 0
-	}
-	for i := range own.Covered {
-		p := &own.Covered[i]
-		n := min(left, p.Units)
-		p.Units, left, e.covered = p.Units-n, left-n, append(e.covered, record.Paid{ID: p.ID, Units: n})
+	if x.Overran && e.from < len(e.Calls) {
+		own := &e.Calls[e.from]
+		e.covered, own.Covered, own.Units = own.Covered, nil, 0
 	}
 	return e
 }
@@ -94,9 +95,6 @@ func (r *Round) excessSince(k txn.Key, x *record.Spent) (e laterExcess) {
 func (e *laterExcess) absorb(charge *record.Counted, units int64) {
 	for i := range e.Calls {
 		o := &e.Calls[i]
-		if len(o.Counters) == 0 {
-			continue
-		}
 		if own := &o.Counters[0]; sameCounter(own.Limit, charge.Limit) && own.Receipt.Tag == charge.Receipt.Tag && own.Receipt.End > charge.Receipt.End {
 			o.Units, o.Debt = max(0, o.Units-max(0, units-o.Debt)), max(0, o.Debt-units)
 		}
@@ -144,19 +142,15 @@ func (r *Round) cover(c *Call, k txn.Key, e *laterExcess, i int, g *grant, units
 	for j := range o.Counters {
 		x := &o.Counters[j]
 		e.absorb(x, n)
-		if i < maxOverruns {
-			r.undoCounter(c, k, &x.Limit, n, x.Receipt)
-			x.Receipt.End -= n
-		} else { // these units are of several calls
-			r.undoCounter(c, k, &x.Limit, n, algo.Receipt{At: x.Receipt.At, Until: x.Receipt.Until})
-		}
+		r.undoCounter(c, k, &x.Limit, n, x.Receipt)
+		x.Receipt.End -= n
 	}
 	at := slices.IndexFunc(o.Covered, func(p record.Paid) bool { return p.ID == g.id })
 	if at < 0 {
 		at, o.Covered = len(o.Covered), append(o.Covered, record.Paid{ID: g.id})
 	}
 	o.Units, o.Covered[at].Units = o.Units-n, o.Covered[at].Units+n
-	g.Refundable = max(g.Refundable, o.Period)
+	g.Refundable = max(g.Refundable, o.Until)
 	if g.Period == o.Period {
 		g.Spent += n
 	}
@@ -170,8 +164,9 @@ func (r *Round) creditTotals(c *Call, key []byte, o *record.Overrun, units int64
 	own := slices.DeleteFunc(slices.Clone(all), func(s series) bool {
 		return !slices.ContainsFunc(o.Counters, func(x record.Counted) bool { return bytes.Equal(x.Ident(), s.limit) })
 	})
-	if len(own) == 0 { // its tier has no calendar limit
-		own = all
+	if len(own) == 0 && len(all) > 0 { // its tier has no calendar limit, so it has the longest period
+		length := func(s series) int64 { return s.totals[0].End - s.totals[0].Start }
+		own = append(own, slices.MaxFunc(all, func(a, b series) int { return cmp.Compare(length(a), length(b)) }))
 	}
 	for _, s := range own {
 		for _, t := range s.totals {

@@ -63,6 +63,18 @@ rule = [{ name = "q", by = "user", tier_by = "plan", charge = "force", keep = "9
 	}
 }
 
+func TestRefundedCreditsDoNotPayForExcessThatWasReturned(t *testing.T) {
+	l := newLedgerRun(t, 0, "refunds = true\n"+`rule = [{ name = "q", by = "user", limits = "fixed:0/month", charge = "force", keep = "9d" }]`)
+	l.command(testStart, CommandCreditAdd, "p", "q", 50, "", "g", "", "user=a")
+	first := l.check(50, "user=a", "x")
+	l.check(50, "user=a", "")
+	l.check(-50, "user=a", "")
+	refund, _ := RefundCall(&first)
+	if l.Do(testStart, &refund); l.creditsLeft() != 50 || l.creditsBilled() != 0 {
+		t.Errorf("%d credits are left, and the totals have %d", l.creditsLeft(), l.creditsBilled())
+	}
+}
+
 func (l ledgerRun) creditsLeft() (left int64) {
 	var grants []Credit
 	if err := json.Unmarshal([]byte(l.command(testStart, CommandCreditList, "p", "q", "user=a").Text), &grants); err != nil {

@@ -2,6 +2,8 @@ package record
 
 import (
 	"encoding/binary"
+	"fmt"
+	"slices"
 	"time"
 )
 
@@ -132,6 +134,7 @@ type Excess struct {
 type Overrun struct {
 	At       int64
 	Period   int64     // the date on which the period of its first counter ends
+	Until    int64     // the date until which it can be refunded
 	Units    int64     // that nothing has paid for
 	Debt     int64     // how far its first counter was over the limit before it
 	Counters []Counted // that hold them: the limit that credits add to, then any that an override has removed
@@ -142,7 +145,7 @@ type Overrun struct {
 func (x *Excess) Append(dst []byte) []byte {
 	dst = appendUint64(dst, x.Epoch)
 	for _, o := range x.Calls {
-		dst = appendPaid(appendCounted(appendVarints(dst, o.At, o.Period, o.Units, o.Debt), o.Counters), o.Covered)
+		dst = appendPaid(appendCounted(appendVarints(dst, o.At, o.Period, o.Until, o.Units, o.Debt), o.Counters), o.Covered)
 	}
 	return dst
 }
@@ -152,7 +155,13 @@ func DecodeExcess(b []byte, parse ParseLimit) (Excess, error) {
 	in := reader{b: b}
 	x := Excess{Epoch: in.uint64()}
 	for in.more() {
-		x.Calls = append(x.Calls, Overrun{At: in.varint(), Period: in.varint(), Units: in.varint(), Debt: in.varint(), Counters: in.counted(parse), Covered: in.paid()})
+		x.Calls = append(x.Calls, Overrun{
+			At: in.varint(), Period: in.varint(), Until: in.varint(), Units: in.varint(), Debt: in.varint(),
+			Counters: in.counted(parse), Covered: in.paid(),
+		})
+	}
+	if slices.ContainsFunc(x.Calls, func(o Overrun) bool { return len(o.Counters) == 0 }) {
+		return Excess{}, fmt.Errorf("%w: excess without a counter", ErrUnreadable)
 	}
 	return x, in.done("excess")
 }

@@ -110,7 +110,7 @@ type Spent struct {
 	CreditPeriod int64  // the date on which the period of the limit that credits add to ends; 0: the key had no credits
 	ExcessEpoch  uint64 // of the key's [Excess] at the time
 	ExcessIndex  int64  // how many calls that listed before this one
-	Over         int64  // the units that it has added to the next entry
+	Overran      bool   // this one is the next
 
 	TotalKey []byte
 	Totals   []Posted
@@ -158,7 +158,7 @@ func (s *Spent) append(dst []byte) []byte {
 	dst = appendPaid(appendCounted(appendVarints(appendBytes(dst, s.Key), s.Units), s.Counters), s.Grants)
 	dst = appendVarints(dst, s.CreditPeriod)
 	if s.CreditPeriod != 0 {
-		dst = appendVarints(appendUint64(dst, s.ExcessEpoch), s.ExcessIndex, s.Over)
+		dst = appendBools(appendVarints(appendUint64(dst, s.ExcessEpoch), s.ExcessIndex), s.Overran)
 	}
 	dst = appendCount(appendBytes(dst, s.TotalKey), len(s.Totals))
 	for _, p := range s.Totals {
@@ -196,7 +196,7 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 	s.Key, s.Units, s.Counters, s.Grants = in.bytes(), in.varint(), in.counted(parse), in.paid()
 	s.CreditPeriod = in.varint()
 	if s.CreditPeriod != 0 {
-		s.ExcessEpoch, s.ExcessIndex, s.Over = in.uint64(), in.varint(), in.varint()
+		s.ExcessEpoch, s.ExcessIndex, s.Overran = in.uint64(), in.varint(), in.bool()
 	}
 	s.TotalKey = in.bytes()
 	for range in.count() {
