@@ -8,6 +8,7 @@ import (
 
 // account is what the cluster should know of one key under a rule or a budget.
 type account struct {
+	credited []*entry // the charges that credits could pay for, in order
 	counters map[period]*counter
 	totals   []*total
 	grants   []*grant // oldest first
@@ -275,6 +276,7 @@ type entry struct {
 	allowance int64 // not paid by grants
 	excess    int64 // the part of that beyond the limit
 	paid      []payment
+	live      []*grant // at the time
 	counters  map[period]*counter
 	totals    []*total
 }
@@ -298,7 +300,8 @@ func (m match) charge(now time.Time, units, counted int64, rows []period) *entry
 				e.paid = append(e.paid, payment{g, n})
 			}
 		}
-		e.excess = owed
+		e.excess, e.live = owed, slices.DeleteFunc(slices.Clone(a.grants), func(g *grant) bool { return g.over })
+		a.credited = append(a.credited, e)
 	}
 	credits := counted - e.allowance
 	for _, p := range m.counters() {
@@ -343,10 +346,11 @@ func (e *entry) refund(now time.Time) (open bool) {
 	for _, p := range e.paid {
 		credits += p.units
 	}
-	if !e.shift(now, -e.units, -e.allowance, -credits) {
+	open = e.shift(now, -e.units, -e.allowance, -credits)
+	e.excess, e.allowance = 0, 0
+	if !open {
 		return false
 	}
-	e.excess = 0
 	// The grants that a charge would spend first pay for the excess.
 	slices.SortFunc(e.paid, func(p, q payment) int {
 		return cmp.Or(p.grant.expires.Compare(q.grant.expires), slices.Index(e.account.grants, p.grant)-slices.Index(e.account.grants, q.grant))
@@ -363,20 +367,36 @@ func (e *entry) refund(now time.Time) (open bool) {
 
 // payExcess lets refunded credits pay for what later calls were forced past the limit, and returns how many did.
 func (e *entry) payExcess(now time.Time, p payment) (paid int64) {
-	l := e.fixed()[0]
-	c := e.counters[l.period]
-	if c != e.account.counters[l.period] {
-		return 0
-	}
-	for _, other := range c.entries[slices.Index(c.entries, e)+1:] {
-		n := min(p.units-paid, other.excess, c.used-l.units)
-		if n > 0 {
-			other.excess, other.allowance, paid = other.excess-n, other.allowance-n, paid+n
-			other.paid = append(other.paid, payment{p.grant, n})
-			other.shift(now, 0, -n, n)
+	all := e.account.credited
+	for _, other := range all[slices.Index(all, e)+1:] {
+		if other.excess == 0 || !slices.Contains(other.live, p.grant) {
+			continue
+		}
+		n := min(p.units-paid, other.stillOver())
+		if n == 0 {
+			continue
+		}
+		other.excess, other.allowance, paid = other.excess-n, other.allowance-n, paid+n
+		other.paid = append(other.paid, payment{p.grant, n})
+		other.shift(now, 0, -n, n)
+		for _, t := range other.totals {
+			if !t.has(now) {
+				t.credits += n
+			}
 		}
 	}
 	return paid
+}
+
+// stillOver returns the part of a charge's excess for which the refunds of earlier charges have made no room.
+func (e *entry) stillOver() int64 {
+	l := e.fixed()[0]
+	c := e.counters[l.period]
+	var used int64
+	for _, other := range c.entries[:slices.Index(c.entries, e)+1] {
+		used += other.allowance
+	}
+	return max(0, min(e.excess, used-l.units))
 }
 
 // extend retains the total for at least keep after its end.
