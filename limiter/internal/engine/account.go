@@ -26,7 +26,8 @@ type account struct {
 type outcome struct {
 	paid      int64         // by credits; negative if they got units back
 	keptUntil int64         // the latest expiry of the totals that it added to
-	overran   bool          // it is the last entry of the key's excess
+	overran   bool          // it is an entry of the key's excess
+	overrun   int           // which one
 	spent     *record.Spent // nil unless the call can be refunded
 }
 

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
@@ -18,7 +17,7 @@ import (
 const maxOverruns = 64
 
 func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
-	return load(r, &r.tx, k, record.ExcessSubkey, func(b []byte) (record.Excess, error) { return record.DecodeExcess(b, r.e.limits.Parse) })
+	return load(r, &r.tx, k, record.ExcessSubkey, func(b []byte) (record.Excess, error) { return record.DecodeExcess(slices.Clone(b), r.e.limits.Parse) })
 }
 
 // noteExcess records where a charge of the limit that credits add to stands among the key's overruns,
@@ -32,6 +31,7 @@ func (r *Round) noteExcess(c *Call, a *account, b *balance, over, debt int64, re
 	index := len(x.Calls)
 	a.overran = over > 0 && refundable > r.now+r.offset && index < maxOverruns
 	if a.overran {
+		a.overrun = index
 		if x.Epoch == 0 {
 			x.Epoch = r.newTag()
 		}
@@ -46,10 +46,10 @@ func (r *Round) noteExcess(c *Call, a *account, b *balance, over, debt int64, re
 	}
 }
 
-// changeOverrun completes the overrun that was just noted.
+// changeOverrun completes the overrun of the present charge.
 func (r *Round) changeOverrun(c *Call, a *account, change func(*record.Overrun)) {
-	if x, expiry := r.excessOf(a.key); len(x.Calls) > 0 {
-		o := &x.Calls[len(x.Calls)-1]
+	if x, expiry := r.excessOf(a.key); a.overrun < len(x.Calls) {
+		o := &x.Calls[a.overrun]
 		change(o)
 		r.putUnbounded(c, a.key, record.ExcessSubkey, x.Append(nil), max(expiry, o.Until-r.offset))
 	}
@@ -154,27 +154,12 @@ func (r *Round) cover(c *Call, k txn.Key, e *laterExcess, i int, g *grant, units
 	if g.Period == o.Period {
 		g.Spent += n
 	}
-	r.creditTotals(c, k.Name, o, n)
-	return n
-}
-
-// creditTotals notes in the totals of an overrun that credits have paid for some of its units.
-func (r *Round) creditTotals(c *Call, key []byte, o *record.Overrun, units int64) {
-	all := r.totalsOf(key)
-	own := slices.DeleteFunc(slices.Clone(all), func(s series) bool {
-		return !slices.ContainsFunc(o.Counters, func(x record.Counted) bool { return bytes.Equal(x.Ident(), s.limit) })
-	})
-	if len(own) == 0 && len(all) > 0 { // its tier has no calendar limit, so it has the longest period
-		length := func(s series) int64 { return s.totals[0].End - s.totals[0].Start }
-		own = append(own, slices.MaxFunc(all, func(a, b series) int { return cmp.Compare(length(a), length(b)) }))
-	}
-	for _, s := range own {
-		for _, t := range s.totals {
-			if t.contains(o.At+r.offset) && !t.MarksOnly {
-				t.add(0, units)
-				subkey := record.Period{Kind: record.OfTotal, End: t.End, Limit: s.limit}.Append(nil)
-				r.putUnbounded(c, r.tx.Key(record.TotalSpace, key), subkey, t.Append(nil), t.expiry)
-			}
+	totals := r.tx.Key(record.TotalSpace, k.Name)
+	for _, p := range o.Totals {
+		if t := r.totalAt(totals, p.Append(nil)); t.stored() {
+			t.add(0, n)
+			r.putUnbounded(c, totals, p.Append(nil), t.Append(nil), t.expiry)
 		}
 	}
+	return n
 }

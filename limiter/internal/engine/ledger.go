@@ -195,9 +195,12 @@ func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
 			return
 		}
 		a.keptUntil = max(a.keptUntil, t.expiry)
+		period := record.Period{Kind: record.OfTotal, End: t.End, Limit: l.Ident()}
+		if a.overran {
+			r.changeOverrun(c, a, func(o *record.Overrun) { o.Totals, o.Until = append(o.Totals, period), max(o.Until, period.End) })
+		}
 		if r.refundable && units > 0 {
 			spent := r.spending(a)
-			period := record.Period{Kind: record.OfTotal, End: t.End, Limit: l.Ident()}
 			spent.TotalKey, spent.Totals = bill.Key, append(spent.Totals, record.Posted{Period: period, Epoch: t.Epoch, Units: t.Units - before})
 		}
 	}

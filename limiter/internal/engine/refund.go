@@ -91,9 +91,6 @@ func (r *Round) keepSpent(c *Call, a *account, units int64) {
 	a.spent.Units = units
 	r.spent = append(r.spent, *a.spent)
 	until := creditsReturnUntil(a.spent)
-	if a.overran && until > a.spent.CreditPeriod {
-		r.changeOverrun(c, a, func(o *record.Overrun) { o.Until = until })
-	}
 	if until == a.spent.CreditPeriod || a.spent.Grants == nil {
 		return
 	}

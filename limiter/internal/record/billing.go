@@ -139,6 +139,7 @@ type Overrun struct {
 	Debt     int64     // how far its first counter was over the limit before it
 	Counters []Counted // that hold them: the limit that credits add to, then any that an override has removed
 	Covered  []Paid    // what refunded credits have paid for since
+	Totals   []Period  // that it has added to
 }
 
 // Append encodes the record.
@@ -146,6 +147,10 @@ func (x *Excess) Append(dst []byte) []byte {
 	dst = appendUint64(dst, x.Epoch)
 	for _, o := range x.Calls {
 		dst = appendPaid(appendCounted(appendVarints(dst, o.At, o.Period, o.Until, o.Units, o.Debt), o.Counters), o.Covered)
+		dst = appendCount(dst, len(o.Totals))
+		for _, p := range o.Totals {
+			dst = appendBytes(appendVarints(dst, p.End), p.Limit)
+		}
 	}
 	return dst
 }
@@ -155,10 +160,14 @@ func DecodeExcess(b []byte, parse ParseLimit) (Excess, error) {
 	in := reader{b: b}
 	x := Excess{Epoch: in.uint64()}
 	for in.more() {
-		x.Calls = append(x.Calls, Overrun{
+		o := Overrun{
 			At: in.varint(), Period: in.varint(), Until: in.varint(), Units: in.varint(), Debt: in.varint(),
 			Counters: in.counted(parse), Covered: in.paid(),
-		})
+		}
+		for range in.count() {
+			o.Totals = append(o.Totals, Period{Kind: OfTotal, End: in.varint(), Limit: in.bytes()})
+		}
+		x.Calls = append(x.Calls, o)
 	}
 	if slices.ContainsFunc(x.Calls, func(o Overrun) bool { return len(o.Counters) == 0 }) {
 		return Excess{}, fmt.Errorf("%w: excess without a counter", ErrUnreadable)

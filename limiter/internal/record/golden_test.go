@@ -220,7 +220,7 @@ func TestRecordsOfLevel5(t *testing.T) {
 		{TotalSpace, bob, last.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Limit: month.String()}},
 		{TotalSpace, bob, ProfileSubkey, Profile{Month: time.January, Day: 6}},
 		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), Period{Kind: OfAdjustment, End: period.End}.Append(nil), UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
-		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{At: at(5), Period: period.End, Until: period.End, Units: 4, Counters: []Counted{{Limit: month, Receipt: overrun}}}}}},
+		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{At: at(5), Period: period.End, Until: period.End, Units: 4, Counters: []Counted{{Limit: month, Receipt: overrun}}, Totals: []Period{period}}}}},
 		{IDSpace, "check-2", IDSubkey(app), Check{Digest: digest("24a640eab770b1fbe5fedc8a70698637"), Refundable: true, Answer: check.Answer, Spent: []Spent{{
 			Key: []byte(ann), Units: 7, Grants: []Paid{{ID: "inv-1", Units: 3}}, CreditPeriod: period.End, ExcessEpoch: excess.Epoch, Overran: true,
 			Counters: []Counted{{Limit: month, Credited: true, Units: 4, Receipt: overrun}},
@@ -251,7 +251,7 @@ func TestLayoutsByHand(t *testing.T) {
 		{Event{ID: 1, At: 2, Offset: 3, Value: 4}, "\x02\x04\x06\x08\x00\x00\x00\x00\x00\x00\x00"},
 		{Outcomes{{Expiry: 1, Total: 3, Failed: 2}}, "\x02\x06\x04"},
 		{Total{Start: 1, End: 2, MarksOnly: true, Epoch: 7}, "\x02\x04\x00\x00\x00\x00\x00\x01\x07"},
-		{Excess{Epoch: 1, Calls: []Overrun{{At: 2, Period: 3, Until: 7, Units: 4, Debt: 6, Counters: []Counted{{Limit: month}}, Covered: []Paid{{ID: "g", Units: 5}}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x0e\x08\x0c\x01\x0dfixed:9/month\x00" + strings.Repeat("\x00", 13) + "\x01\x01g\x0a"},
+		{Excess{Epoch: 1, Calls: []Overrun{{At: 2, Period: 3, Until: 7, Units: 4, Debt: 6, Counters: []Counted{{Limit: month}}, Covered: []Paid{{ID: "g", Units: 5}}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x0e\x08\x0c\x01\x0dfixed:9/month\x00" + strings.Repeat("\x00", 13) + "\x01\x01g\x0a\x00"},
 		{Override{Limits: []byte("1/1s")}, "1/1s"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Refundable: true, Refunded: true}, "\x050123456789abcdef\x01\x01\x00\x00"},
 		{Check{Digest: [16]byte([]byte("0123456789abcdef")), Billed: [][]byte{{'k'}}}, "\x050123456789abcdef\x00\x00\x01\x01k\x00"},
