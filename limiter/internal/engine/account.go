@@ -143,6 +143,9 @@ func (r *Round) count(c *Call, a *account, l *algo.Limit, cost int64) {
 	if !mutant.On("paid-twice") {
 		cost -= a.paid
 	}
+	if a.spent != nil && a.spent.CreditPeriod != 0 {
+		a.spent.CountedUntil = max(a.spent.CountedUntil, r.period(a.key, l).End)
+	}
 	if cost == 0 {
 		return
 	}
@@ -153,7 +156,10 @@ func (r *Round) count(c *Call, a *account, l *algo.Limit, cost int64) {
 	receipt, _ := r.charge(c, a.key, &counter, cost, tag, cost > 0, &v)
 	r.noteCounted(a, record.Counted{Limit: *l, Credited: true, Units: cost, Receipt: receipt}, &v)
 	if a.overran {
-		r.changeOverrun(c, a, func(o *record.Overrun) { o.Counters = append(o.Counters, record.Counted{Limit: *l, Receipt: receipt}) })
+		end := r.period(a.key, l).End
+		r.changeOverrun(c, a, func(o *record.Overrun) {
+			o.Counters, o.Until = append(o.Counters, record.Counted{Limit: *l, Receipt: receipt}), max(o.Until, end)
+		})
 	}
 }
 

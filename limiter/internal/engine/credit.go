@@ -201,7 +201,7 @@ func (r *Round) chargeBalance(c *Call, a *account, b *balance, cost int64, force
 	over := cost - a.paid - max(0, room)
 	if cost != a.paid && c.Status == OK {
 		counter, tag := recording(b.limit), r.tagFor(cost)
-		if tag == 0 && cost > 0 && over > 0 && r.document().Refunds {
+		if tag == 0 && cost > 0 && over > 0 && b.refundable() > r.now+r.offset {
 			tag = r.newTag() // the refund of an earlier call may cover it
 		}
 		receipt = r.apply(c, b.key, &counter, cost-a.paid, tag, cost > 0, v)

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"slices"
 
 	"limitd/algo"
@@ -20,14 +19,22 @@ func (r *Round) excessOf(k txn.Key) (record.Excess, int64) {
 	return load(r, &r.tx, k, record.ExcessSubkey, func(b []byte) (record.Excess, error) { return record.DecodeExcess(slices.Clone(b), r.e.limits.Parse) })
 }
 
+// refundable returns the date until which some spent credits can be refunded.
+func (b *balance) refundable() (until int64) {
+	for i := range b.grants {
+		until = max(until, b.grants[i].Refundable)
+	}
+	return until
+}
+
 // noteExcess records where a charge of the limit that credits add to stands among the key's overruns,
 // and adds it to them if some of its units are over while an earlier charge can be refunded.
 func (r *Round) noteExcess(c *Call, a *account, b *balance, over, debt int64, receipt algo.Receipt) {
-	if !r.refundable && (!r.document().Refunds || !r.hasLedger()) {
+	refundable := b.refundable()
+	if !r.refundable && refundable <= r.now+r.offset {
 		return
 	}
 	x, expiry := r.excessOf(a.key)
-	refundable := slices.MaxFunc(b.grants, func(a, b grant) int { return cmp.Compare(a.Refundable, b.Refundable) }).Refundable
 	index := len(x.Calls)
 	a.overran = over > 0 && refundable > r.now+r.offset && index < maxOverruns
 	if a.overran {
@@ -127,6 +134,9 @@ func (r *Round) returnCredits(c *Call, k txn.Key, x *record.Spent, e *laterExces
 			units -= r.cover(c, k, e, j, g, units)
 		}
 		g.Left += units
+		if g.Until <= r.now { // these are lost
+			returned -= units
+		}
 		r.putGrant(c, x.Key, g)
 	}
 	return returned

@@ -82,7 +82,7 @@ func (r *Round) profile(rule *policy.Rule, key []byte) policy.Profile {
 	if !rule.Profiled() {
 		return policy.Profile{}
 	}
-	p, expiry := load(r, &r.tx, r.lastingProfileKey(rule, key), record.ProfileSubkey, record.DecodeProfile)
+	p, expiry := load(r, &r.tx, r.lastingProfileKey(rule, key), record.LastingProfileSubkey, record.DecodeProfile)
 	if expiry == 0 {
 		p, _ = load(r, &r.tx, r.tx.Key(record.PolicySpace, key), record.ProfileSubkey, record.DecodeProfile)
 	}
@@ -135,7 +135,7 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 		}
 	})
 	r.next = record.Profile(p).Append(r.next[:0])
-	stored, expiry, _ := r.tx.Get(here, record.ProfileSubkey)
+	stored, expiry, _ := r.tx.Get(here, profileSubkey(here))
 	if bytes.Equal(stored, r.next) && expiry >= until && (expiry != forever || until == forever) {
 		return
 	}
@@ -150,16 +150,23 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 		})
 	}
 	if granted > 0 {
-		r.putUnbounded(c, here, record.ProfileSubkey, r.next, until)
+		r.putUnbounded(c, here, profileSubkey(here), r.next, until)
 	} else {
-		r.putBeside(c, here, record.ProfileSubkey, r.next, until)
+		r.putBeside(c, here, profileSubkey(here), r.next, until)
 	}
 	r.removeProfile(c, elsewhere)
 	c.fail(OK, "")
 }
 
+func profileSubkey(k txn.Key) []byte {
+	if k.NS == record.TotalSpace {
+		return record.LastingProfileSubkey
+	}
+	return record.ProfileSubkey
+}
+
 func (r *Round) removeProfile(c *Call, k txn.Key) {
-	if _, _, found := r.tx.Get(k, record.ProfileSubkey); found {
-		r.remove(c, k, record.ProfileSubkey)
+	if _, _, found := r.tx.Get(k, profileSubkey(k)); found {
+		r.remove(c, k, profileSubkey(k))
 	}
 }

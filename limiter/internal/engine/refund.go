@@ -104,7 +104,7 @@ func (r *Round) keepSpent(c *Call, a *account, units int64) {
 
 // creditsReturnUntil is the date on which the last period that has counted a charge ends.
 func creditsReturnUntil(x *record.Spent) int64 {
-	until := x.CreditPeriod
+	until := max(x.CreditPeriod, x.CountedUntil)
 	for _, p := range x.Totals {
 		until = max(until, p.End)
 	}

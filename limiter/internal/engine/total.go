@@ -21,6 +21,9 @@ import (
 // maxTotal is where a total saturates.
 const maxTotal = 1 << 62
 
+// longestPeriod is that of a yearly limit whose billing day has changed.
+const longestPeriod = int64(2 * 366 * 24 * time.Hour)
+
 // total is a [record.Total] with its expiry, which is 0 until it is stored.
 type total struct {
 	record.Total
@@ -156,19 +159,20 @@ func (r *Round) putTotal(c *Call, k txn.Key, l *algo.Limit, t *total, keep int64
 }
 
 // extendTotals makes the entry that replaces the document extend the stored totals of each rule whose
-// keep rises, and the IDs of their adjustments.
+// keep rises, their profiles and the IDs of their adjustments.
 func (r *Round) extendTotals(before, after *policy.Document) {
 	if !r.hasLedger() || mutant.On("keep-not-extended") {
 		return
 	}
-	extend := func(prefix []byte, kind record.PeriodKind, keep int64) {
-		r.final = append(r.final, fsm.Effect{Op: fsm.OpExtend, NS: record.TotalSpace, Key: prefix, Ident: []byte{byte(kind)}, Expiry: keep - r.offset})
+	extend := func(prefix []byte, kind byte, by int64) {
+		r.final = append(r.final, fsm.Effect{Op: fsm.OpExtend, NS: record.TotalSpace, Key: prefix, Ident: []byte{kind}, Expiry: by})
 	}
 	had, has := before.Retention(), after.Retention()
 	for _, scope := range slices.Sorted(maps.Keys(has)) {
 		if has[scope] > had[scope] {
-			extend([]byte(scope), record.OfTotal, has[scope])
-			extend(record.UsedIDKey([]byte(scope), ""), record.OfAdjustment, has[scope]+usedIDTTL)
+			extend([]byte(scope), byte(record.OfTotal), has[scope]-r.offset)
+			extend([]byte(scope), record.LastingProfileSubkey[0], r.now+longestPeriod+has[scope])
+			extend(record.UsedIDKey([]byte(scope), ""), byte(record.OfAdjustment), has[scope]+usedIDTTL-r.offset)
 		}
 	}
 }

@@ -108,6 +108,7 @@ type Spent struct {
 
 	Grants       []Paid
 	CreditPeriod int64  // the date on which the period of the limit that credits add to ends; 0: the key had no credits
+	CountedUntil int64  // the date on which the last period ends of the limits that an override has removed
 	ExcessEpoch  uint64 // of the key's [Excess] at the time
 	ExcessIndex  int64  // how many calls that listed before this one
 	Overran      bool   // this one is the next
@@ -158,7 +159,7 @@ func (s *Spent) append(dst []byte) []byte {
 	dst = appendPaid(appendCounted(appendVarints(appendBytes(dst, s.Key), s.Units), s.Counters), s.Grants)
 	dst = appendVarints(dst, s.CreditPeriod)
 	if s.CreditPeriod != 0 {
-		dst = appendBools(appendVarints(appendUint64(dst, s.ExcessEpoch), s.ExcessIndex), s.Overran)
+		dst = appendBools(appendVarints(appendUint64(dst, s.ExcessEpoch), s.ExcessIndex, s.CountedUntil), s.Overran)
 	}
 	dst = appendCount(appendBytes(dst, s.TotalKey), len(s.Totals))
 	for _, p := range s.Totals {
@@ -196,7 +197,7 @@ func (s *Spent) read(in *reader, parse ParseLimit) {
 	s.Key, s.Units, s.Counters, s.Grants = in.bytes(), in.varint(), in.counted(parse), in.paid()
 	s.CreditPeriod = in.varint()
 	if s.CreditPeriod != 0 {
-		s.ExcessEpoch, s.ExcessIndex, s.Overran = in.uint64(), in.varint(), in.bool()
+		s.ExcessEpoch, s.ExcessIndex, s.CountedUntil, s.Overran = in.uint64(), in.varint(), in.varint(), in.bool()
 	}
 	s.TotalKey = in.bytes()
 	for range in.count() {

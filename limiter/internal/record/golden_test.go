@@ -218,7 +218,7 @@ func TestRecordsOfLevel5(t *testing.T) {
 		{TotalSpace, ann, period.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Units: 18, Credits: 5, Limit: month.String(), Epoch: total.Epoch}},
 		{TotalSpace, bob, period.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Units: 3, Limit: month.String(), Unlimited: true}},
 		{TotalSpace, bob, last.Append(nil), Total{Start: date(2023, 11, 6), End: period.End, Limit: month.String()}},
-		{TotalSpace, bob, ProfileSubkey, Profile{Month: time.January, Day: 6}},
+		{TotalSpace, bob, LastingProfileSubkey, Profile{Month: time.January, Day: 6}},
 		{TotalSpace, string(UsedIDKey([]byte(ann), "ticket-1")), Period{Kind: OfAdjustment, End: period.End}.Append(nil), UsedID{Digest: digest("36077e1b88c28976afc94158fc57d6af")}},
 		{PolicySpace, ann, ExcessSubkey, Excess{Epoch: excess.Epoch, Calls: []Overrun{{At: at(5), Period: period.End, Until: period.End, Units: 4, Counters: []Counted{{Limit: month, Receipt: overrun}}, Totals: []Period{period}}}}},
 		{IDSpace, "check-2", IDSubkey(app), Check{Digest: digest("24a640eab770b1fbe5fedc8a70698637"), Refundable: true, Answer: check.Answer, Spent: []Spent{{

@@ -37,7 +37,7 @@ var (
 	BlockSubkey   = []byte{241} // PolicySpace: Penalty
 	GapSubkey     = []byte{242} // PolicySpace: Penalty
 	RatioSubkey   = []byte{243} // PolicySpace: Outcomes
-	ProfileSubkey = []byte{250} // PolicySpace or TotalSpace: Profile
+	ProfileSubkey = []byte{250} // PolicySpace: Profile
 	ExcessSubkey  = []byte{251} // PolicySpace: Excess
 
 	HeadSubkey            = []byte{244} // SystemSpace: DocumentHead
@@ -45,6 +45,10 @@ var (
 	LoadedScriptSubkey    = []byte{247} // SystemSpace: a script's source, or under the empty key their names
 	EvaluatedScriptSubkey = []byte{248} // likewise
 	ReceiptSubkey         = []byte{249} // SystemSpace: Receipt
+
+	// LastingProfileSubkey is that of a Profile in TotalSpace. It ends in the varint 0, so that
+	// fsm.OpExtend can postpone its expiry to a given time.
+	LastingProfileSubkey = []byte{250, 0}
 
 	EventSubkey   = []byte{1} // EventSpace: Event, or under the empty key Feed
 	CursorSubkey  = []byte{2} // EventSpace: the cursor of the webhook that the key names
