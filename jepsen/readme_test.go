@@ -29,7 +29,7 @@ func TestTheReadmeHasARowForEachNemesisCheckAndMutant(t *testing.T) {
 	const checkRow = `(?m)^\t\{"([a-z-]+)", "`
 	same(t, rows(text, "## Checks"), slices.Concat(
 		inCode(t, "check/run.go", checkRow), inCode(t, "check/async.go", checkRow), inCode(t, "invariant/invariant.go", checkRow)))
-	same(t, rows(text, "## Self-test"), mutants(t))
+	same(t, slices.Concat(rows(text, "## Self-test"), rows(text, "## The ledger model")), mutants(t))
 }
 
 var quoted = regexp.MustCompile("`([a-z-]+)`")

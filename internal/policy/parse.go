@@ -80,7 +80,6 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 		Headers: Headers(n.get("headers").choice(headerNames)),
 		Refunds: n.get("refunds").boolean(),
 	}
-	c.doc.Refunds = c.doc.Refunds || p.Refunds
 	c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || n.get("refunds").present()
 	if d := n.get("durability"); d.present() {
 		p.Durability, c.doc.NeedsLevel4 = Sync+Durability(d.choice([]string{"sync", "async"})), true

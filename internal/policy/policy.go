@@ -43,7 +43,6 @@ type Document struct {
 	UsesAlways  bool     // a rule has charge = "always", which older releases cannot read
 	NeedsLevel4 bool     // it has another key or limit that they cannot read
 	NeedsLevel5 bool     // it has refunds or notify_left
-	Refunds     bool     // some policy has refunds = true
 	Unsafe      Problems // settings that [Load] has dropped, because they would switch limits off
 	Warnings    Problems // valid settings that limit less than they seem to
 }

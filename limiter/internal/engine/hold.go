@@ -148,8 +148,10 @@ func (r *Round) putHold(c *Call, h *holdRecord) {
 	if c.Op == Settle {
 		r.keepCheckOfHold(c, h, h.Until+int64(r.e.cfg.IDTTL))
 	}
-	if h.Settled && (h.Legacy || !r.document().Refunds) { // only a refund needs to know whose it was
-		h.Digest = [16]byte{}
+	if h.Settled { // only a refund needs to know whose it was
+		if stored := r.checkOf(c, h); h.Legacy || stored == nil || !stored.Refundable {
+			h.Digest = [16]byte{}
+		}
 	}
 	r.next = h.Append(r.next[:0])
 	r.put(c, r.holdKey(c, h.ns), record.HoldSubkey(uint64(c.Owner)), r.next, h.Until+int64(r.e.cfg.IDTTL))

@@ -181,7 +181,7 @@ func (p *purger) visit(k txn.Key) {
 		}
 		subkeys = append(subkeys, bytes.Clone(subkey))
 	})
-	if subkeys != nil && others != nil && !kept && p.records(p.tx.Key(record.PolicySpace, k.Name))+p.records(p.tx.Key(record.CreditSpace, k.Name)) == 0 {
+	if others != nil && !kept && p.records(p.tx.Key(record.PolicySpace, k.Name))+p.records(p.tx.Key(record.CreditSpace, k.Name)) == 0 {
 		subkeys = append(subkeys, others...)
 	}
 	p.Counters += int64(oneIf(counted))

@@ -139,7 +139,7 @@ func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
 	}
 	r.putUnbounded(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
 	if answer.Units == 0 && !cancelled {
-		answer.Warning = "nothing came back: the check charged nothing that can be refunded, or its periods have ended or were reset"
+		answer.Warning = "nothing came back: the check charged nothing that can be refunded, its periods or grants have ended, or the caller was reset or purged"
 	}
 	return answer.reply(), nil
 }

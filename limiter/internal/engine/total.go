@@ -21,9 +21,6 @@ import (
 // maxTotal is where a total saturates.
 const maxTotal = 1 << 62
 
-// longestPeriod is that of a yearly limit whose billing day has changed.
-const longestPeriod = int64(2 * 366 * 24 * time.Hour)
-
 // total is a [record.Total] with its expiry, which is 0 until it is stored.
 type total struct {
 	record.Total
@@ -171,7 +168,11 @@ func (r *Round) extendTotals(before, after *policy.Document) {
 	for _, scope := range slices.Sorted(maps.Keys(has)) {
 		if has[scope] > had[scope] {
 			extend([]byte(scope), byte(record.OfTotal), has[scope]-r.offset)
-			extend([]byte(scope), record.LastingProfileSubkey[0], r.now+longestPeriod+has[scope])
+			if rule := after.RuleOf([]byte(scope)); rule != nil && rule.Profiled() && rule.Longest != nil {
+				start, end, _ := rule.Longest[0].CalendarWindow(r.now + r.offset)
+				open := 2 * (end - start) // a period is at most that long, after a change of the billing day
+				extend([]byte(scope), record.LastingProfileSubkey[0], r.now+open+has[scope])
+			}
 			extend(record.UsedIDKey([]byte(scope), ""), byte(record.OfAdjustment), has[scope]+usedIDTTL-r.offset)
 		}
 	}
