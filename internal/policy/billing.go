@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -202,14 +203,25 @@ func (c *compiler) warnOfUnbilled(items []node) {
 	}
 }
 
+// shareKeep gives the rules that add to a budget's totals its longest keep. A rule that is not enforced may state another.
+func (c *compiler) shareKeep() {
+	for _, rules := range c.doc.Budgets {
+		longest := slices.MaxFunc(rules, func(a, b *Rule) int { return cmp.Compare(a.Keep, b.Keep) }).Keep
+		for _, r := range rules {
+			if r.Keep > 0 {
+				r.Keep = longest
+			}
+		}
+	}
+}
+
 // Retention returns for how long the totals of each scope are kept.
 func (d *Document) Retention() map[string]int64 {
 	keep := map[string]int64{}
 	for _, p := range d.Policies {
 		for _, r := range p.Rules {
 			if r.Keep > 0 {
-				keep[string(r.Scope)] = max(keep[string(r.Scope)], r.Keep)
-				keep[string(r.OwnScope)] = r.Keep
+				keep[string(r.Scope)], keep[string(r.OwnScope)] = r.Keep, r.Keep
 			}
 		}
 	}

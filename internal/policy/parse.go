@@ -65,6 +65,7 @@ func Load(text []byte) (*Document, error) {
 		c.doc.Policies[name] = c.compilePolicy(n.checkName(name), n)
 	}
 	c.checkResets()
+	c.shareKeep()
 	if problems != nil {
 		return nil, append(problems, c.doc.Unsafe...).locate(withoutBOM(text))
 	}

@@ -13,7 +13,11 @@ import (
 
 // commit charges the claims of a hold.
 func (r *Round) commit(c *Call, h *holdRecord) {
-	if err := h.setCosts(c.Body.Hold.Costs); err != nil {
+	meant := func(cl *record.Claim) bool {
+		rule := r.ruleOf(h, cl)
+		return rule != nil && rule.Mode == policy.Enforce
+	}
+	if err := h.setCosts(c.Body.Hold.Costs, meant); err != nil {
 		c.fail(Invalid, "ERR "+err.Error()+"; the hold is unchanged")
 	}
 	stored := r.checkOf(c, h)
@@ -137,24 +141,34 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 
 // setCosts replaces the costs of the claims that are charged at commit. Rules that are not enforced
 // have no influence on which enforced rule gets a cost, but get what they would if they were enforced.
-func (h *holdRecord) setCosts(costs []ActualCost) error {
-	var all, enforced []*record.Claim
+// meant reports whether an optional claim is so only because its key is outside a rollout.
+func (h *holdRecord) setCosts(costs []ActualCost, meant func(*record.Claim) bool) error {
+	var all, enforced, rolledOut []*record.Claim
 	for i := range h.Claims {
 		if cl := &h.Claims[i]; cl.Charge == policy.ChargeCommit {
 			all = append(all, cl)
 			if !cl.Optional {
 				enforced = append(enforced, cl)
 			}
+			if !cl.Optional || meant(cl) {
+				rolledOut = append(rolledOut, cl)
+			}
 		}
+	}
+	listed := enforced // the claims that COSTS may give a number each
+	if len(costs) == len(rolledOut) {
+		listed = rolledOut
+	} else if enforced == nil {
+		listed = all
 	}
 	for i, actual := range costs {
 		switch source := actual.For; {
-		case source == CostOfNext && enforced == nil && len(costs) == len(all):
-			all[i].Units = actual.Units
-		case source == CostOfNext && len(costs) == len(enforced):
-			enforced[i].Units = actual.Units
-			if sourceOf(enforced[i]) != fixedCost {
-				setOptionalCost(all, sourceOf(enforced[i]), actual.Units)
+		case source == CostOfNext && len(costs) == len(listed):
+			listed[i].Units = actual.Units
+			for _, cl := range all {
+				if !slices.Contains(listed, cl) && sourceOf(cl) == sourceOf(listed[i]) && sourceOf(cl) != fixedCost {
+					cl.Units = actual.Units
+				}
 			}
 		case source == CostOfNext && enforced != nil:
 			return fmt.Errorf("COSTS needs %d numbers for this hold, not %d", len(enforced), len(costs))
