@@ -203,6 +203,41 @@ func (c *compiler) warnOfUnbilled(items []node) {
 	}
 }
 
+// trial is a rule of a budget that is not enforced and adds to the budget's totals.
+type trial struct {
+	rule *Rule
+	keep node
+}
+
+// checkTrials finds the trials that would start a budget's billing periods on another day. The enforced
+// counters follow those periods.
+func (c *compiler) checkTrials() {
+	for _, t := range c.trials {
+		enforced := c.firstEnforced[t.rule.Budget]
+		if enforced == nil {
+			continue
+		}
+		if days, others := t.rule.billingDays(), enforced.billingDays(); days != nil && others != nil && !slices.Equal(days, others) {
+			t.keep.into(&c.doc.Unsafe).fail("this would move the billing periods of rule %s of policy %s; use its billing day, remove keep, or use another budget", enforced.Name, enforced.Policy)
+			t.rule.Keep = 0
+		}
+	}
+}
+
+// billingDays names the days on which a rule's billing cycles start.
+func (r *Rule) billingDays() (days []string) {
+	if r.Anchor != "" {
+		return []string{"anchor"}
+	}
+	for _, l := range slices.Concat(r.LimitSets()...) {
+		if l.Cyclic() {
+			days = append(days, fmt.Sprint(l.CycleStart()))
+		}
+	}
+	slices.Sort(days)
+	return slices.Compact(days)
+}
+
 // shareKeep gives the rules that add to a budget's totals its longest keep. A rule that is not enforced may state another.
 func (c *compiler) shareKeep() {
 	for _, rules := range c.doc.Budgets {

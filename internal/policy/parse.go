@@ -23,6 +23,7 @@ type compiler struct {
 
 	firstEnforced map[string]*Rule // of each budget
 	resets        []reset
+	trials        []trial
 }
 
 // maxListEntries bounds the entries of all lists, counted once for each type they are used with.
@@ -65,6 +66,7 @@ func Load(text []byte) (*Document, error) {
 		c.doc.Policies[name] = c.compilePolicy(n.checkName(name), n)
 	}
 	c.checkResets()
+	c.checkTrials()
 	c.shareKeep()
 	if problems != nil {
 		return nil, append(problems, c.doc.Unsafe...).locate(withoutBOM(text))

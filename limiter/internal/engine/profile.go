@@ -87,6 +87,16 @@ func (r *Round) profile(rule *policy.Rule, key []byte) policy.Profile {
 		p, _ = load(r, &r.tx, r.tx.Key(record.PolicySpace, key), record.ProfileSubkey, record.DecodeProfile)
 	}
 	p.Tier = slices.Clone(p.Tier)
+	if rule.Anchor != "" && rule.Budget != "" && rule.Mode != policy.Enforce && (p.Day == 0 || r.document().RuleOf(rule.Scope) != nil) {
+		// A trial adds to the budget's totals, so it follows the billing day of the enforced calls.
+		shared, _ := load(r, &r.tx, r.tx.Key(record.TotalSpace, budgetKey(rule, key)), record.LastingProfileSubkey, record.DecodeProfile)
+		if shared.Day == 0 {
+			shared, _ = load(r, &r.tx, r.tx.Key(record.PolicySpace, budgetKey(rule, key)), record.ProfileSubkey, record.DecodeProfile)
+		}
+		if shared.Day != 0 {
+			p.Month, p.Day = shared.Month, shared.Day
+		}
+	}
 	return policy.Profile(p)
 }
 
