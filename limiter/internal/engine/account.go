@@ -192,7 +192,11 @@ func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used int64) {
 func (r *Round) announceLow(c *Call, a *account, l *algo.Limit, before, after int64) {
 	for _, mark := range a.rule.NotifyLeft {
 		if before > mark && after <= mark {
-			r.emitAbout(c, a, Event{Type: EventLow, Value: mark, Detail: fmt.Sprintf("%d left of %s and credits", after, l)})
+			detail := fmt.Sprintf("%d left of %s", after, l)
+			if a.takesCredits(l) {
+				detail += " and credits"
+			}
+			r.emitAbout(c, a, Event{Type: EventLow, Value: mark, Detail: detail})
 		}
 	}
 }

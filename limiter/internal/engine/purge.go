@@ -185,12 +185,21 @@ func (p *purger) visit(k txn.Key) {
 		subkeys = append(subkeys, others...)
 	}
 	p.Counters += int64(oneIf(counted))
+	if (k.NS == record.PolicySpace || k.NS == record.TotalSpace) && p.held(k.Name) { // its commit is listed and adjusted by the profile
+		subkeys = slices.DeleteFunc(subkeys, func(subkey []byte) bool { return bytes.Equal(subkey, profileSubkey(k)) })
+	}
 	for i := 0; i < len(subkeys) && p.Removed; i++ {
 		p.remove(p.call, k, subkeys[i])
 		if k.NS == record.CreditSpace {
 			p.retireID(k.Name, record.IDOfGrant(subkeys[i]))
 		}
 	}
+}
+
+// held reports whether a key has a live hold.
+func (p *purger) held(key []byte) (found bool) {
+	p.tx.Range(p.tx.Key(record.PolicySpace, key), func(subkey []byte, _ txn.Value) { found = found || subkey[0] == algo.HeldKind })
+	return found
 }
 
 // retireID treats the ID of a purged grant like that of a revoked one, so that it expires.
