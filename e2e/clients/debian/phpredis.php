@@ -8,7 +8,9 @@ function connect(): Redis
 {
     global $host, $port, $user, $password;
     $client = new Redis();
-    $client->connect($host, (int) $port);
+    // If the connection ends between a write and its read, phpredis reconnects and waits
+    // there for the reply, until the read timeout.
+    $client->connect($host, (int) $port, 10.0, null, 0, 10.0);
     if ($password !== '') {
         $client->auth($user === '' ? $password : [$user, $password]);
     }
