@@ -167,11 +167,13 @@ func TestFollowerThatSleptDoesNotAnswerFromWhatLayInTheKernel(t *testing.T) {
 	l := c.leader()
 	put(t, l, "a")
 	f := c.others(l)[0]
+	commit := l.replica.fsm.Applied()
+	eventually(t, "the follower to apply the batch", func() bool { return f.replica.fsm.Applied() >= commit })
 	inTouch(t, f)
 	c.sever(f)
 	stops(t, f)
 	r := f.replica.raft.Load()
-	buffered := &raft.AppendEntriesRequest{Term: r.CurrentTerm(), LeaderCommitIndex: r.CommitIndex()}
+	buffered := &raft.AppendEntriesRequest{Term: r.CurrentTerm(), LeaderCommitIndex: commit}
 	f.clock.boot.Add(int64(time.Hour))
 	f.lease.heard(buffered)
 	if f.lease.inTouch() {
