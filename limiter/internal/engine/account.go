@@ -18,7 +18,6 @@ type account struct {
 	key      txn.Key
 	rule     *policy.Rule // nil for a plain key, under on_error, and if a hold has outlived its rule
 	credited []byte       // the subkey of the limit that the key's credits add to; nil: none can
-	quiet    bool         // the rule is no longer enforced for the key, so a commit raises no events
 
 	outcome
 }
@@ -78,7 +77,7 @@ func (r *Round) peekLimit(a *account, l *algo.Limit, cost int64) algo.Verdict {
 
 // chargeLimit is charge for a limit of an account. It returns what is left when holds are not counted.
 func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, force bool, v *algo.Verdict) (left int64) {
-	announces := a.rule != nil && !r.optional && !a.quiet && cost > 0
+	announces := a.rule != nil && !r.optional && cost > 0
 	watched := announces && a.rule.NotifyLeft != nil && (l.Dated() || a.takesCredits(l))
 	var before int64
 	if watched {

@@ -77,7 +77,6 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 			}
 		}
 		r.openAccount(&a, r.ruleOf(h, cl), limits, !cl.Optional)
-		a.quiet = a.rule != nil && !a.rule.Enforces(cl.Key)
 	}
 	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units) }) {
 		a.discard()
