@@ -161,6 +161,7 @@ const (
 	Commit     = engine.Commit
 	Cancel     = engine.Cancel
 	Renew      = engine.Renew
+	Abandon    = engine.Abandon
 	NoOutcome  = engine.NoOutcome
 	Success    = engine.Success
 	Failure    = engine.Failure

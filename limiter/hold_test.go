@@ -97,7 +97,7 @@ func TestWaitersGetPermitsOneByOne(t *testing.T) {
 	}
 	close(cancel)
 	<-done
-	if s := l.Stats(); s.Allowed != 4 || s.Denied != 1 || len(l.waiters.lines) != 0 {
+	if s := l.Stats(); s.Allowed != 4 || s.Denied+s.TryAgain != 1 || len(l.waiters.lines) != 0 {
 		t.Errorf("%+v with %d lines", s, len(l.waiters.lines))
 	}
 	for range MaxWaiters {
@@ -106,5 +106,58 @@ func TestWaitersGetPermitsOneByOne(t *testing.T) {
 	chunk := Chunk{Calls: []Call{reserveCall("more", limit, 1, time.Hour)}}
 	if l.Wait(&chunk, time.Minute, nil); chunk.Calls[0].Status != Busy {
 		t.Errorf("a waiter over the limit got %v", chunk.Calls[0].Status)
+	}
+}
+
+// startWaiter reserves permits with a wait, and returns when the call stands in line.
+func startWaiter(t *testing.T, l *Limiter, c Call, done chan<- *Call) {
+	before := l.Stats().Waiters
+	go func() {
+		chunk := Chunk{Calls: []Call{c}}
+		l.Wait(&chunk, time.Hour, t.Context().Done())
+		done <- &chunk.Calls[0]
+	}()
+	eventually(t, "it waits", func() bool { return l.Stats().Waiters > before })
+}
+
+func TestAWorkerThatAsksAgainGoesBehindTheWaiters(t *testing.T) {
+	for _, text := range []string{"concurrent:1", "log:1/1h"} {
+		l, limit, done := newFake().limiter(t, nil), parsed(t, text), make(chan *Call, 2)
+		ask(l, reserveCall("0", limit, 1, time.Hour))
+		startWaiter(t, l, reserveCall("1", limit, 1, time.Hour), done)
+		for i := range 20 {
+			ask(l, settleCall(strconv.Itoa(i), Cancel, 0))
+			go func() {
+				chunk := Chunk{Calls: []Call{reserveCall(strconv.Itoa(i+2), limit, 1, time.Hour)}}
+				l.Wait(&chunk, time.Hour, t.Context().Done())
+				done <- &chunk.Calls[0]
+			}()
+			if c := <-done; string(c.Body.Hold.Name) != strconv.Itoa(i+1) || !c.Verdict.Allowed {
+				t.Fatalf("%s: %s ended with %+v before %d", text, c.Body.Hold.Name, c.Verdict, i+1)
+			}
+			eventually(t, "the other waits", func() bool { return l.Stats().Waiters == 1 })
+		}
+	}
+}
+
+func TestSmallCostsDoNotStarveALargeOneOfPermits(t *testing.T) {
+	l, limit, done := newFake().limiter(t, nil), parsed(t, "concurrent:2"), make(chan *Call, 2)
+	ask(l, reserveCall("held", limit, 1, time.Hour))
+	startWaiter(t, l, reserveCall("large", limit, 2, time.Hour), done)
+	startWaiter(t, l, reserveCall("small", limit, 1, time.Hour), done)
+
+	// Calls whose answer is certain do not stand in line. The repeat would wait for its own permit.
+	for c, want := range map[*Call]bool{new(reserveCall("held", limit, 1, time.Hour)): true, new(reserveCall("huge", limit, 3, time.Hour)): false} {
+		chunk := Chunk{Calls: []Call{*c}}
+		l.Wait(&chunk, time.Hour, nil)
+		if got := chunk.Calls[0]; got.Status != OK || got.Verdict.Allowed != want {
+			t.Fatalf("%s got %v %+v", c.Body.Hold.Name, got.Status, got.Verdict)
+		}
+	}
+	for _, step := range [][2]string{{"held", "large"}, {"large", "small"}} {
+		ask(l, settleCall(step[0], Cancel, 0))
+		if c := <-done; string(c.Body.Hold.Name) != step[1] || !c.Verdict.Allowed {
+			t.Fatalf("after %s, %s got %+v", step[0], c.Body.Hold.Name, c.Verdict)
+		}
 	}
 }

@@ -145,7 +145,7 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	bounds.Subscribers, bounds.Unsupported = l.broker.Subscribers, l.noteUnsupported
 	l.engine = engine.New(bounds, f, &l.docs)
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
-	l.waiters.lines, l.activity.policies = map[string]*line{}, map[string]*PolicyStats{}
+	l.waiters.lines, l.activity.policies = map[engine.Contested]map[engine.Obstacle]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
 	l.stopped.Add(4)
 	go l.watchDocument()

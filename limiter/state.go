@@ -1,9 +1,10 @@
 package limiter
 
 import (
+	"time"
+
 	"limitd/algo"
 	"limitd/internal/policy"
-	"time"
 )
 
 // Size is the number of records of a namespace on this node, expired ones

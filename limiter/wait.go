@@ -2,10 +2,8 @@ package limiter
 
 import (
 	"fmt"
-	"sync"
 	"time"
 
-	"limitd/internal/base/slots"
 	"limitd/internal/syntax"
 	"limitd/limiter/internal/engine"
 )
@@ -20,38 +18,10 @@ const (
 	// waiter of a line asks again at intervals that grow between these bounds.
 	minPoll = 5 * time.Millisecond
 	maxPoll = 250 * time.Millisecond
+
+	// maxYield is how long a new reserve lets earlier waiters ask first.
+	maxYield = time.Second
 )
-
-// waiters are the waiting calls of a node, in one line for each limit that denies them.
-// Only the first of a line asks again, so a free unit does not cause a stampede.
-type waiters struct {
-	slots slots.Pool
-	mu    sync.Mutex
-	lines map[string]*line
-}
-
-type line struct {
-	first   chan struct{} // full while a waiter is first; blocked senders are served in order
-	members int
-}
-
-func (w *waiters) join(name string) *line {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.lines[name] == nil {
-		w.lines[name] = &line{first: make(chan struct{}, 1)}
-	}
-	w.lines[name].members++
-	return w.lines[name]
-}
-
-func (w *waiters) leave(name string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.lines[name].members--; w.lines[name].members == 0 {
-		delete(w.lines, name)
-	}
-}
 
 var tooManyWaiters = fmt.Sprintf("BUSY %d calls are already waiting on this node, and this user has their share; not charged, retry later", MaxWaiters)
 
@@ -63,60 +33,113 @@ func (l *Limiter) Wait(chunk *Chunk, d time.Duration, cancel <-chan struct{}) {
 
 // WaitWhile is Wait, but it also ends if permitted returns false, which it asks before each repeat.
 func (l *Limiter) WaitWhile(chunk *Chunk, d time.Duration, cancel <-chan struct{}, permitted func() bool) {
-	c, began := &chunk.Calls[0], l.now()
-	deadline := time.NewTimer(d)
+	w := waiter{l: l, chunk: chunk, cancel: cancel, permitted: permitted}
+	c, deadline := &chunk.Calls[0], time.NewTimer(d)
 	defer deadline.Stop()
-	l.answer(chunk)
-	took := l.now() - began
-	for again := true; again && l.engine.Obstacle(c) != ""; {
-		again = l.waitInLine(chunk, deadline.C, cancel, permitted)
+	w.deadline = deadline.C
+	obstacle, waits := w.yield(min(d, maxYield))
+	if !waits {
+		obstacle, waits = w.ask()
 	}
-	l.count(chunk.Calls, l.now()-took)
+	for waits {
+		obstacle, waits = w.standInLine(obstacle)
+	}
+	if !w.asked && c.Status == OK {
+		c.Status = TryAgain // it has no denial to return
+	}
+	l.count(chunk.Calls, l.now()-w.took)
 }
 
-// waitInLine reports true when the call is no longer denied by the same limit, and false
+// waiter is a call during [Limiter.WaitWhile].
+type waiter struct {
+	l         *Limiter
+	chunk     *Chunk
+	deadline  <-chan time.Time
+	cancel    <-chan struct{}
+	permitted func() bool
+
+	asked bool
+	took  int64 // ns, for the first answer
+}
+
+// ask decides the call, and returns what it can wait for.
+func (w *waiter) ask() (engine.Obstacle, bool) {
+	c, began := &w.chunk.Calls[0], w.l.now()
+	engine.TakeLocalDenial(c)
+	w.l.answer(w.chunk)
+	if !w.asked {
+		w.asked, w.took = true, w.l.now()-began
+	}
+	return w.l.engine.Obstacle(c)
+}
+
+// yield lets those who wait for the keys of a reserve ask before it, until one of each line is denied.
+// Otherwise a worker that releases a permit and asks again would always get it back. Permits of plain
+// keys go strictly in order, so that small costs cannot starve a large one; yield returns that line.
+func (w *waiter) yield(bound time.Duration) (engine.Obstacle, bool) {
+	c := &w.chunk.Calls[0]
+	if !c.Reserves() || w.l.waiters.empty() {
+		return engine.Obstacle{}, false
+	}
+	over := time.NewTimer(bound)
+	defer over.Stop()
+	for _, denied := range w.l.waiters.wake(w.l.engine.Contests(c)) {
+		select {
+		case <-denied:
+		case <-over.C:
+			return engine.Obstacle{}, false
+		}
+	}
+	now, _ := w.l.r.Touch()
+	return w.l.waiters.firstWithLine(w.l.engine.NeedsPermits(c, now))
+}
+
+// standInLine returns the next obstacle when the call is no longer denied by this one, and false
 // when the wait has ended.
-func (l *Limiter) waitInLine(chunk *Chunk, deadline <-chan time.Time, cancel <-chan struct{}, permitted func() bool) bool {
-	c := &chunk.Calls[0]
-	slot := l.waiters.slots.Acquire(uint64(c.Owner), MaxWaiters)
+func (w *waiter) standInLine(obstacle engine.Obstacle) (engine.Obstacle, bool) {
+	c, all := &w.chunk.Calls[0], &w.l.waiters
+	slot := all.slots.Acquire(uint64(c.Owner), MaxWaiters)
 	if slot == nil {
 		c.Status, c.Detail = Busy, tooManyWaiters
-		return false
+		return obstacle, false
 	}
 	defer slot.Release()
-	name := l.engine.Obstacle(c)
-	line := l.waiters.join(name)
-	defer l.waiters.leave(name)
+	line := all.join(obstacle)
+	defer all.leave(obstacle)
 	first, pause := line.first, minPoll
 	var poll <-chan time.Time
+	var woken <-chan struct{}
 	for {
 		over := false
 		select {
 		case first <- struct{}{}:
-			first = nil
+			first, woken = nil, line.woken
 			defer func() { <-line.first }()
 		case <-poll:
-		case <-deadline:
+		case <-woken:
+		case <-w.deadline:
 			over = true
-		case <-cancel:
+		case <-w.cancel:
 		case <-slot.Context().Done():
 			c.Status, c.Detail = Busy, tooManyWaiters
-			return false
-		case <-l.stop:
-			return false
+			return obstacle, false
+		case <-w.l.stop:
+			return obstacle, false
 		}
 		select {
-		case <-cancel:
-			return false
+		case <-w.cancel:
+			return obstacle, false
 		default:
 		}
-		if !permitted() {
-			return false
+		if !w.permitted() {
+			return obstacle, false
 		}
-		engine.TakeLocalDenial(c)
-		if l.answer(chunk); over || l.engine.Obstacle(c) != name {
-			return !over
+		arrivals := all.arrivals(line)
+		next, waits := w.ask()
+		if over || !waits || next != obstacle {
+			return next, waits && !over
 		}
+		all.denied(line, arrivals)
 		poll = time.After(min(pause, time.Duration(c.Verdict.RetryAfter)))
 		pause = min(pause+pause/8, maxPoll)
 	}

@@ -25,7 +25,8 @@ func holdCommands() []*command {
 			summary: "Ends a hold and charges its actual cost. Returns 0 if it was already settled.",
 		},
 		{
-			name: "rl.cancel", arity: 2, ask: cancel, flags: "write fast", args: []argument{hold},
+			name: "rl.cancel", arity: -2, ask: cancel, flags: "write fast",
+			args:    []argument{hold, {name: "abandon", kind: "pure-token", token: "ABANDON", optional: true}},
 			summary: "Ends a hold without charging it. Returns 0 if there was nothing to release.",
 		},
 		{
@@ -79,8 +80,16 @@ func commit(c *client, args [][]byte) (err error) {
 	return c.settleHold(h)
 }
 
+// cancel is RL.CANCEL hold [ABANDON].
 func cancel(c *client, args [][]byte) error {
-	return c.settleHold(limiter.Hold{Name: args[1], Action: limiter.Cancel})
+	h := limiter.Hold{Name: args[1], Action: limiter.Cancel}
+	for _, arg := range args[2:] {
+		if h.Action == limiter.Abandon || !wire.Is(arg, "abandon") {
+			return fmt.Errorf("wrong number of arguments for 'rl.cancel' command: unexpected %s; use RL.CANCEL hold [ABANDON]", syntax.Quoted(arg))
+		}
+		h.Action = limiter.Abandon
+	}
+	return c.settleHold(h)
 }
 
 func renew(c *client, args [][]byte) error {

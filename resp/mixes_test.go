@@ -409,7 +409,8 @@ func (m *mix) settle() {
 			w.until = m.now + 20*time.Second
 		}
 	case "RL.CANCEL":
-		w.settled = m.do(mixApp, action, w.hold)[0] == "1" || w.settled
+		args := oneOf(m, []string{action, w.hold}, []string{action, w.hold, "ABANDON"})
+		w.settled = m.do(mixApp, args...)[0] == "1" || w.settled
 	default:
 		cost := 1 + m.rnd.IntN(3)
 		if live && w.atCommit && m.do(mixApp, action, w.hold, "tokens=1")[0] == "1" {

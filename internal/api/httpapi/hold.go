@@ -45,10 +45,17 @@ func (s *Server) commit(w http.ResponseWriter, r *http.Request, u *auth.User) er
 }
 
 func (s *Server) cancel(w http.ResponseWriter, r *http.Request, u *auth.User) error {
-	if err := readJSON(w, r, &struct{}{}); err != nil {
+	var q struct {
+		Abandon bool `json:"abandon"`
+	}
+	if err := readJSON(w, r, &q); err != nil {
 		return err
 	}
-	return s.count(w, u, "cancelled", settle(r, limiter.Hold{Action: limiter.Cancel}))
+	h := limiter.Hold{Action: limiter.Cancel}
+	if q.Abandon {
+		h.Action = limiter.Abandon
+	}
+	return s.count(w, u, "cancelled", settle(r, h))
 }
 
 func (s *Server) renew(w http.ResponseWriter, r *http.Request, u *auth.User) error {

@@ -29,6 +29,7 @@ const (
 	Commit Action = iota
 	Cancel
 	Renew
+	Abandon // Cancel, which also uses up an unknown name
 )
 
 // Outcome is how the work of a committed hold ended.
@@ -132,14 +133,20 @@ func (r *Round) hold(c *Call, k txn.Key, l *algo.Limit, units, until int64) reco
 
 // createHold stores a new hold with the answer that c has.
 func (r *Round) createHold(c *Call, h *holdRecord) {
-	if c.Status == OK && r.tab.Count(record.HoldSubkey(uint64(c.Owner)))+r.holds[c.Owner] >= r.e.cfg.MaxIDs {
-		c.fail(HoldsFull, "OOM this user has limits.max_ids holds, counting those that ended within limits.id_ttl; nothing was reserved")
-	}
 	h.Answer = operations[c.Op].answer.append(nil, c)
 	if c.Op == Check {
 		h.Policy, h.ID, h.IDNS = c.Body.Check.Policy, c.ID, c.NS
 	}
-	if r.putHold(c, h); c.Status == OK {
+	r.addHold(c, h)
+}
+
+// addHold stores a hold under a new name, within the user's limit.
+func (r *Round) addHold(c *Call, h *holdRecord) {
+	if c.Status == OK && r.tab.Count(record.HoldSubkey(uint64(c.Owner)))+r.holds[c.Owner] >= r.e.cfg.MaxIDs {
+		c.fail(HoldsFull, "OOM this user has limits.max_ids holds, counting those that ended within limits.id_ttl; nothing was reserved")
+	}
+	r.putHold(c, h)
+	if c.Status == OK {
 		r.holds[c.Owner]++
 	}
 }

@@ -14,10 +14,13 @@ func (r *Round) settle(c *Call) {
 	if h == nil && q.Action == Commit {
 		c.Status = HoldUnknown
 	}
+	if h == nil && q.Action == Abandon { // a reserve in any database looks among the holds of policies
+		r.addHold(c, &holdRecord{Hold: record.Hold{Legacy: true, Settled: true, Until: r.now}, ns: record.PolicySpace})
+	}
 	if h == nil || h.Settled {
 		return
 	}
-	if q.Action != Cancel && !h.permits(c.Body.user()) {
+	if (q.Action == Commit || q.Action == Renew) && !h.permits(c.Body.user()) {
 		c.Status = Forbidden
 		return
 	}

@@ -1,12 +1,10 @@
 package engine
 
 import (
-	"fmt"
 	"time"
 
 	"limitd/algo"
 	"limitd/fsm"
-	"limitd/limiter/internal/record"
 )
 
 // followerMargin: a follower's time is a lower bound, so a wait shorter than
@@ -128,37 +126,4 @@ func dated(calls []Call) bool {
 		}
 	}
 	return false
-}
-
-// Obstacle names the limit that has denied a call, or is empty if waiting cannot help.
-func (e *Engine) Obstacle(c *Call) string {
-	switch {
-	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never || c.MayHaveChanged():
-		return ""
-	case c.Op == Check:
-		return fmt.Sprint(record.PolicySpace, " ", c.Verdict.Limit, " ", e.standing(c), " ", string(c.Body.Check.Key))
-	}
-	key, limit := Denier(c)
-	return fmt.Sprint(c.NS, " ", *limit, " ", string(key))
-}
-
-// standing tells apart the waiters for one key that do not pass in order. A load can shed
-// one priority and not another, and an adapted limit can be below one cost and not another.
-func (e *Engine) standing(c *Call) (all []int64) {
-	k := c.Body.Check
-	doc := e.RecentPolicies()
-	if c.plan(doc.Policies[string(k.Policy)]) != nil || k.planned == nil {
-		return nil
-	}
-	for i := range k.Items {
-		for _, s := range k.Items[i].plan.Steps {
-			if s.Rule.Shed != nil {
-				all = append(all, s.Priority)
-			}
-			if s.Rule.Adaptive != nil && s.Cost > k.Limit {
-				all = append(all, s.Cost)
-			}
-		}
-	}
-	return all
 }

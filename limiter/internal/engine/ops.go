@@ -107,6 +107,7 @@ func init() {
 			name: "settle", since: fsm.VersionTxn, exec: (*Round).settle, validate: validateSettle, count: countSettle,
 			// Calls that meet a hold go to the leader, so releasing one needs no fence.
 			frees: func(c *Call) bool { return c.Body.Hold.Outcome == Success },
+			level: func(c *Call) uint8 { return fsm.VersionLedger * oneIf(c.Body.Hold.Action == Abandon) },
 			args:  settleArgs, answer: settleAnswer,
 		},
 		Check: {

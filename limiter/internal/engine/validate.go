@@ -89,7 +89,7 @@ func (c *Call) checkAlgorithm(a algo.Algorithm, cost int64) error {
 }
 
 func (h *Hold) check() error {
-	if h.Action > Renew || h.Outcome > Failure || len(h.Costs) > MaxParts {
+	if h.Action > Abandon || h.Outcome > Failure || len(h.Costs) > MaxParts {
 		return fmt.Errorf("a hold is committed, cancelled or renewed, with at most %d costs", MaxParts)
 	}
 	for i, cost := range h.Costs {

@@ -1,0 +1,93 @@
+package engine
+
+import (
+	"fmt"
+
+	"limitd/algo"
+	"limitd/limiter/internal/record"
+)
+
+// Obstacle is the limit that has denied a call. Calls with the same one pass in order.
+type Obstacle struct {
+	Key   Contested
+	Limit string
+}
+
+// Contested is a key that calls compete for.
+type Contested struct {
+	ns   uint8
+	name string
+}
+
+// Obstacle returns what has denied a call, and false if waiting cannot help.
+func (e *Engine) Obstacle(c *Call) (Obstacle, bool) {
+	switch {
+	case c.Status != OK || c.Verdict.Allowed || c.Verdict.RetryAfter == algo.Never || c.MayHaveChanged():
+		return Obstacle{}, false
+	case c.Op == Check:
+		key := Contested{record.PolicySpace, string(c.Body.Check.Key)}
+		return Obstacle{Key: key, Limit: fmt.Sprint(c.Verdict.Limit, e.standing(c))}, true
+	}
+	key, limit := Denier(c)
+	return plainObstacle(c.NS, key, limit), true
+}
+
+func plainObstacle(ns uint8, key []byte, l *algo.Limit) Obstacle {
+	return Obstacle{Key: Contested{ns, string(key)}, Limit: fmt.Sprint(*l)}
+}
+
+// Contests returns the keys on which a reserve would hold units.
+func (e *Engine) Contests(c *Call) (keys []Contested) {
+	for i := range c.Parts {
+		keys = append(keys, Contested{c.NS, string(c.Parts[i].Key)})
+	}
+	if c.Op != Check {
+		return keys
+	}
+	k := c.Body.Check
+	if c.plan(e.RecentPolicies().Policies[string(k.Policy)]) != nil || k.planned == nil {
+		return nil
+	}
+	for _, s := range k.Items[0].plan.Steps {
+		keys = append(keys, Contested{record.PolicySpace, string(s.Key)})
+	}
+	return keys
+}
+
+// NeedsPermits returns the concurrent limits from which a plain reserve needs permits. It returns none if
+// this node knows the hold's name or if a cost can never fit, because the answer is then certain.
+func (e *Engine) NeedsPermits(c *Call, now int64) (all []Obstacle) {
+	for i := range c.Parts {
+		switch p := &c.Parts[i]; {
+		case p.Cost > p.Limit.Burst:
+			return nil
+		case p.Cost > 0 && p.Limit.Algorithm == algo.Concurrent:
+			all = append(all, plainObstacle(c.NS, p.Key, &p.Limit))
+		}
+	}
+	if all == nil || e.reader(now).findHold(c) != nil {
+		return nil
+	}
+	return all
+}
+
+// standing tells apart the waiters for one key that do not pass in order. A load can shed
+// one priority and not another, and an adapted limit can be below one cost and not another.
+func (e *Engine) standing(c *Call) (all []int64) {
+	k := c.Body.Check
+	doc := e.RecentPolicies()
+	if c.plan(doc.Policies[string(k.Policy)]) != nil || k.planned == nil {
+		return nil
+	}
+	for i := range k.Items {
+		for _, s := range k.Items[i].plan.Steps {
+			if s.Rule.Shed != nil {
+				all = append(all, s.Priority)
+			}
+			if s.Rule.Adaptive != nil && s.Cost > k.Limit {
+				all = append(all, s.Cost)
+			}
+		}
+	}
+	return all
+}
