@@ -52,8 +52,9 @@ type Target struct {
 
 // AppendKey appends the key of the bans of this shape that can match a value in a check under p.
 // It returns the address, if the value is one, and false if no such ban can match.
-// parsed saves parsing the same value for each shape; it starts as the zero address.
-func (s *Shape) AppendKey(dst []byte, p *Policy, raw []byte, parsed *netip.Addr) (key []byte, addr netip.Addr, ok bool) {
+// parsed saves parsing the same value for each shape; it starts as the zero address. With printed, a secret
+// may be given as its hash.
+func (s *Shape) AppendKey(dst []byte, p *Policy, raw []byte, parsed *netip.Addr, printed bool) (key []byte, addr netip.Addr, ok bool) {
 	a := attribute{kind: kind(s.Kind), region: s.Region}
 	if a.kind == ipKind {
 		if !parsed.IsValid() {
@@ -69,6 +70,9 @@ func (s *Shape) AppendKey(dst []byte, p *Policy, raw []byte, parsed *netip.Addr)
 	}
 	var room []byte
 	v, err := a.canonical(&room, raw)
+	if printed && a.kind == secretKind && printedSecret.Match(raw) {
+		v, err = a.readPrinted(&room, raw)
+	}
 	return v.appendField(s.appendName(dst)), addr, err == nil
 }
 

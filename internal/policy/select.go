@@ -95,6 +95,9 @@ func (s *Selection) read(p *Policy, args []Attr) error {
 		if p != nil && !slices.Contains(p.KeyAttributes(), string(a.Name)) {
 			s.Unknown = cmp.Or(s.Unknown, "no rule of the policy counts by one of these attributes, so only keys of an earlier version can match")
 		}
+		if v.subnet {
+			s.Unknown = cmp.Or(s.Unknown, "a range does not select the addresses in it; give one address, or name.net=range for a rule that counts by subnet")
+		}
 		s.values = append(s.values, wanted{name: string(a.Name), canonical: string(v.appendField(nil)[1:]), printed: string(literal.appendField(nil)[1:])})
 		printed = v.appendField(appendField(printed, a.Name))
 	}

@@ -217,9 +217,10 @@ func (r *run) enter(c *call, m match, admitted bool, lost *losses) {
 // charge enters a charge in the books, with the events that it should raise.
 func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	a := m.account
+	inForce := r.inForce(c, m)
 	var balances, used []int64
-	for _, l := range m.fixed() {
-		balances, used = append(balances, m.balance(l)), append(used, a.used(l.period))
+	for _, l := range inForce.fixed() {
+		balances, used = append(balances, inForce.balance(l)), append(used, a.used(l.period))
 	}
 	r.learnPeriods(m.rule, m.caller, rows, r.now, false)
 	e := m.charge(r.now, units, counted, rows)
@@ -230,10 +231,12 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 		t.extend(max(present.keep, m.terms.keep))
 		r.coverIf(!t.equal(t.cycle.around(t.period, r.now)), "period of a changed billing day")
 	}
-	for i, l := range m.fixed() {
-		if m.enforced && present.notify {
-			r.expectEvents(m, l, balances[i], used[i])
+	for i, l := range inForce.fixed() {
+		if inForce.enforced && m.counted && present.notify {
+			r.expectEvents(inForce, l, balances[i], used[i])
 		}
+	}
+	for _, l := range m.fixed() {
 		r.coverIf(m.enforced && l.units == terabytes, "limit of 10^13")
 		r.coverIf(m.enforced && l.units == terabytes && len(e.paid) > 0, "credits beyond a limit of 10^13")
 		r.coverIf(m.enforced && l.units == 0 && e.allowance > 0, "zero limit exceeded")
@@ -249,6 +252,27 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	r.coverIf(m.replaced && m.terms.dated && m.capacity(monthly) > 0, "override of a month with day=")
 	r.coverIf(len(e.paid) > 0, "paid by credits")
 	r.coverIf(len(e.paid) > 0 && m.replaced && m.capacity(m.terms.longest()) < 0, "paid by credits under a daily override")
+}
+
+// inForce returns the match that decides the events of a charge. For a commit, that is the present
+// rule with the caller's last tier.
+func (r *run) inForce(c *call, m match) match {
+	if c.hold == nil || !c.hold.committed {
+		return m
+	}
+	a := m.account
+	i := slices.IndexFunc(r.doc.rules, func(now rule) bool { return now.policy == m.policy && now.name == m.name })
+	if i < 0 || a.asked == (caller{}) {
+		r.anyEvents = true
+		return m
+	}
+	now := newMatch(r.doc.rules[i], a.asked, a, r.enforces(r.doc.rules[i], a.asked))
+	if now.stopped {
+		now.limits = now.terms.tier(a.asked)
+		now.credited = now.enforced && len(now.fixed()) == 1
+	}
+	r.coverIf(now.enforced && now.terms.notify && !slices.Equal(now.limits, m.limits), "commit under other limits")
+	return now
 }
 
 // pickCall returns a remembered call, more often a recent one.

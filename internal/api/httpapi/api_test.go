@@ -38,7 +38,7 @@ func TestEveryOperation(t *testing.T) {
 	a.send("/v1/holds/a%2Fb%20c/commit", `{"costs":[3]}`).want(200, `"committed":true`)
 	a.send("/v1/holds/a%2Fb%20c/cancel", "").want(200, `"cancelled":false`)
 	a.send("/v1/holds/late/cancel", `{"abandon":true}`).want(200, `"cancelled":false`)
-	a.send("/v1/take", `{"key":"k","limit":"concurrent:1","hold":"late","ttl":"1m"}`).want(400, "hold name is in use")
+	a.send("/v1/take", `{"key":"k","limit":"concurrent:1","hold":"late","ttl":"1m"}`).want(409, "hold name is in use")
 	a.send("/v1/holds/other/commit", "").want(404, "unknown_hold")
 	a.send("/v1/take", k+`}`).want(200, `"remaining":6`)
 

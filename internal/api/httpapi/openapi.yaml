@@ -104,6 +104,8 @@ paths:
       summary: End a hold without a charge
       parameters:
         - {$ref: '#/components/parameters/hold'}
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Cancel'}}}
       responses:
         '200':
           description: OK
@@ -931,6 +933,11 @@ components:
       required: [cancelled]
       properties:
         cancelled: {type: boolean}
+    Cancel:
+      type: object
+      additionalProperties: false
+      properties:
+        abandon: {type: boolean, description: 'Use up an unknown name, so that a reserve which arrives later is refused.'}
     Renew:
       type: object
       additionalProperties: false

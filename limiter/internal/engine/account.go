@@ -2,8 +2,6 @@ package engine
 
 import (
 	"bytes"
-	"fmt"
-	"math/bits"
 
 	"limitd/algo"
 	"limitd/internal/policy"
@@ -18,6 +16,7 @@ type account struct {
 	key      txn.Key
 	rule     *policy.Rule // nil for a plain key, under on_error, and if a hold has outlived its rule
 	credited []byte       // the subkey of the limit that the key's credits add to; nil: none can
+	quiet    bool         // its charges raise neither threshold nor low; see gaugeFor
 
 	outcome
 }
@@ -77,11 +76,11 @@ func (r *Round) peekLimit(a *account, l *algo.Limit, cost int64) algo.Verdict {
 
 // chargeLimit is charge for a limit of an account. It returns what is left when holds are not counted.
 func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, force bool, v *algo.Verdict) (left int64) {
-	announces := a.rule != nil && !r.optional && cost > 0
-	watched := announces && a.rule.NotifyLeft != nil && (l.Dated() || a.takesCredits(l))
+	announces := a.rule != nil && !a.quiet && !r.optional && cost > 0
+	watched := announces && a.marks(l)
 	var before int64
 	if watched {
-		before = max(0, l.Burst-r.period(a.key, l).Used) + r.balance(a, l).credits(r.now)
+		before = r.unspent(a, l)
 	}
 	var b *balance
 	if a.takesCredits(l) {
@@ -161,48 +160,4 @@ func (r *Round) count(c *Call, a *account, l *algo.Limit, cost int64) {
 			o.Counters, o.Until = append(o.Counters, record.Counted{Limit: *l, Receipt: receipt}), max(o.Until, end)
 		})
 	}
-}
-
-// announceShares raises an event for each share of a limit that used has reached for the first time
-// in the period. The period's total remembers the highest, even if the rule has no keep.
-func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used int64) {
-	if !reaches(used, l.Burst, a.rule.Notify[0]) {
-		return
-	}
-	k := r.tx.Key(record.TotalSpace, a.key.Name)
-	t := r.openTotal(k, l)
-	before := t.Notified
-	for _, share := range a.rule.Notify {
-		if share > t.Notified && reaches(used, l.Burst, share) {
-			t.Notified = share
-			r.emitAbout(c, a, Event{Type: EventThreshold, Value: share, Detail: fmt.Sprintf("%d%% of %s, %d used", share, l, used)})
-		}
-	}
-	if t.Notified == before {
-		return
-	}
-	if !t.stored() {
-		t.Limit, t.MarksOnly, t.expiry = l.String(), true, t.End-r.offset
-	}
-	r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(&t, l), t.expiry)
-}
-
-// announceLow raises an event for each mark that a charge has taken the balance down to.
-func (r *Round) announceLow(c *Call, a *account, l *algo.Limit, before, after int64) {
-	for _, mark := range a.rule.NotifyLeft {
-		if before > mark && after <= mark {
-			detail := fmt.Sprintf("%d left of %s", after, l)
-			if a.takesCredits(l) {
-				detail += " and credits"
-			}
-			r.emitAbout(c, a, Event{Type: EventLow, Value: mark, Detail: detail})
-		}
-	}
-}
-
-// reaches reports whether used is at least a percentage of a limit above 0.
-func reaches(used, limit, percent int64) bool {
-	usedHigh, usedLow := bits.Mul64(uint64(used), 100)
-	high, low := bits.Mul64(uint64(limit), uint64(percent))
-	return limit > 0 && (usedHigh > high || usedHigh == high && usedLow >= low)
 }

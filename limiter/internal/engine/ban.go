@@ -122,7 +122,7 @@ func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 			a, parsed := &it.Attrs[k], netip.Addr{}
 			for j := range shapes {
 				if string(a.BanName()) == shapes[j].Name && len(a.Value) > 0 {
-					r.findBan(&it.ban, p, &shapes[j].Shape, a.Value, &parsed)
+					r.findBan(it, p, &shapes[j].Shape, a.Value, &parsed)
 				}
 			}
 		}
@@ -131,9 +131,9 @@ func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 	return banned
 }
 
-// findBan merges the bans of one shape that match a value into a result.
-func (r *Round) findBan(into *Result, p *policy.Policy, shape *policy.Shape, value []byte, parsed *netip.Addr) {
-	key, addr, ok := shape.AppendKey(r.banKey[:0], p, value, parsed)
+// findBan merges the bans of one shape that match a value into the ban of an item.
+func (r *Round) findBan(it *Item, p *policy.Policy, shape *policy.Shape, value []byte, parsed *netip.Addr) {
+	key, addr, ok := shape.AppendKey(r.banKey[:0], p, value, parsed, it.printed)
 	if r.banKey = key; !ok {
 		return
 	}
@@ -149,7 +149,7 @@ func (r *Round) findBan(into *Result, p *policy.Policy, shape *policy.Shape, val
 		if x.RetryAfter, x.ResetAfter = v.Expiry-r.now, v.Expiry-r.now; v.Expiry == forever {
 			x.RetryAfter, x.ResetAfter = algo.Never, 0
 		}
-		into.merge(&x)
+		it.ban.merge(&x)
 	})
 }
 
@@ -251,7 +251,7 @@ func (e *Engine) BansOn(attrs []policy.Attr, now int64) (list []Ban) {
 			keys := [][]byte{t.Key}
 			for _, s := range r.banShapes() {
 				if t.Range.IsValid() && s.Name == t.Name && s.Kind == t.Kind && s.Bits != t.Bits {
-					if key, _, ok := s.AppendKey(nil, nil, nil, new(t.Range.Addr())); ok {
+					if key, _, ok := s.AppendKey(nil, nil, nil, new(t.Range.Addr()), false); ok {
 						keys = append(keys, key)
 					}
 				}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"slices"
 
 	"limitd/algo"
@@ -92,11 +93,20 @@ func (r *Round) repeatReserve(c *Call, digest [16]byte) bool {
 	case h == nil:
 	case h.Settled || h.Until <= r.now || h.Digest != digest:
 		c.Status = HoldTaken
+	case len(c.ID) > 0 && !bytes.Equal(c.ID, h.ID) && r.billsByID(h):
+		c.fail(HoldTaken, "ERR this hold was reserved under another ID, or without one; nothing was reserved. Repeat a check with its first ID")
 	default:
 		operations[c.Op].answer.read(&frameReader{b: h.Answer}, c)
 		c.Repeated, c.changes = true, r.tx.Changed(r.holdKey(c, h.ns), record.HoldSubkey(uint64(c.Owner)))
 	}
 	return h != nil
+}
+
+// billsByID reports whether the policy of a hold has totals or refunds. An ID that got an answer without
+// being stored could then be billed again later, and could not be refunded.
+func (r *Round) billsByID(h *holdRecord) bool {
+	p := r.document().Policies[string(h.Policy)]
+	return p != nil && (p.Refunds || slices.ContainsFunc(p.Rules, func(rule *policy.Rule) bool { return rule.Keep > 0 }))
 }
 
 // reserveParts holds the cost on all limits of a TakeAll, or on none.

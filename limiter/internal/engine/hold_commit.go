@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"limitd/algo"
@@ -65,7 +66,7 @@ func (r *Round) ruleOf(h *holdRecord, cl *record.Claim) *policy.Rule {
 }
 
 func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
-	a, units := account{key: r.tx.Key(h.ns, cl.Key)}, int64(0)
+	a, units := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}, int64(0)
 	if cl.Charge == policy.ChargeCommit || cl.Charge == policy.ChargeFailure && c.Body.Hold.Outcome == Failure {
 		units = cl.Units
 	}
@@ -113,6 +114,11 @@ func (r *Round) billOfClaim(h *holdRecord, cl *record.Claim, rule *policy.Rule) 
 func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int64) {
 	q := &c.Body.Hold
 	resets := cl.ResetOnSuccess && q.Outcome == Success
+	var events *gauge
+	if units > 0 && !resets {
+		events = r.gaugeFor(a.rule, cl.Key)
+	}
+	left := int64(math.MaxInt64)
 	for i := 0; i < len(cl.Limits) && c.Status == OK; i++ {
 		switch l := &cl.Limits[i]; {
 		case l.Algorithm == algo.Concurrent:
@@ -125,10 +131,14 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 		case l.Counting: // these come last
 			r.count(c, a, &l.Limit, units)
 		default:
-			r.blockIfExhausted(c, a, &cl.Terms, r.chargeLimit(c, a, &l.Limit, units, true, &algo.Verdict{}))
+			left = min(left, r.chargeLimit(c, a, &l.Limit, units, true, &algo.Verdict{}))
 		}
 		q.Overrun = q.Overrun || units > cl.Limits[i].Units && !cl.Optional
 	}
+	if events != nil {
+		r.announce(c, events)
+	}
+	r.blockIfExhausted(c, a, &cl.Terms, left)
 	if cl.Charge == policy.ChargeFailure && q.Outcome == Failure {
 		r.startGap(c, a.key, &cl.Terms)
 	} else if resets {

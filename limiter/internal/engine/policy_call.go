@@ -35,8 +35,9 @@ type Item struct {
 	OwnLimit string // an Envoy descriptor's limit, which applies instead of the rules
 	Result
 
-	plan policy.Plan
-	ban  Result // of the ban that denies it, if its Reason is policy.Banned
+	printed bool // its attributes may come from a printed key; never so in a check
+	plan    policy.Plan
+	ban     Result // of the ban that denies it, if its Reason is policy.Banned
 }
 
 // Result is the verdict of one limit of one rule. Limit and Remaining are [Unlimited] if no

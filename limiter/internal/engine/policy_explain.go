@@ -58,7 +58,7 @@ func (r *Round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 		return Reply{}, err
 	}
 	rules := []RuleState{}
-	if caller := []Item{{Attrs: attrs}}; r.findBans(p, caller) {
+	if caller := []Item{{Attrs: attrs, printed: true}}; r.findBans(p, caller) {
 		ban := &caller[0].ban
 		rules = append(rules, RuleState{
 			Mode: policy.Enforce.String(), Result: "deny", Reason: ban.Reason.String(), Key: policy.FormatKey(ban.Key),

@@ -1,0 +1,107 @@
+package engine
+
+import (
+	"bytes"
+	"fmt"
+	"math/bits"
+
+	"limitd/algo"
+	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
+)
+
+// marks reports whether notify_left applies to a limit of the account.
+func (a *account) marks(l *algo.Limit) bool {
+	return a.rule.NotifyLeft != nil && (l.Dated() || a.takesCredits(l))
+}
+
+// unspent is the allowance of a fixed limit plus the credits that add to it.
+func (r *Round) unspent(a *account, l *algo.Limit) int64 {
+	return max(0, l.Burst-r.period(a.key, l).Used) + r.balance(a, l).credits(r.now)
+}
+
+// gauge raises the events of a commit. A commit charges the limits that admitted its hold, but an
+// override or an edit may have changed them since, and a warning has to be true when it is sent.
+type gauge struct {
+	*step
+	before []int64 // what was unspent of each limit
+}
+
+// gaugeFor reads the limits that are in force for a key. It returns nil if they raise no events.
+func (r *Round) gaugeFor(rule *policy.Rule, key []byte) *gauge {
+	if rule == nil || rule.Notify == nil && rule.NotifyLeft == nil || !bytes.HasPrefix(key, rule.Scope) || !rule.Enforces(key) {
+		return nil
+	}
+	g := &gauge{step: r.lookUp(rule, key)}
+	if g.banned { // a zero override is a block, not a capacity
+		g.limits, g.credited = g.own, nil
+		r.openAccount(&g.account, rule, g.own, true)
+	}
+	g.before = make([]int64, len(g.limits))
+	for i := range g.limits {
+		if g.marks(&g.limits[i]) {
+			g.before[i] = r.unspent(&g.account, &g.limits[i])
+		}
+	}
+	return g
+}
+
+// announce raises the events for what has been charged since gaugeFor.
+func (r *Round) announce(c *Call, g *gauge) {
+	a, optional := &g.account, r.optional
+	r.optional = false // the rule is enforced now, whatever it was at the hold
+	defer func() { r.optional = optional }()
+	for i := range g.limits {
+		l := &g.limits[i]
+		if a.rule.Notify != nil && l.Dated() {
+			r.announceShares(c, a, l, r.period(a.key, l).Used+r.balance(a, l).spent())
+		}
+		if a.marks(l) {
+			r.announceLow(c, a, l, g.before[i], r.unspent(a, l))
+		}
+	}
+}
+
+// announceShares raises an event for each share of a limit that used has reached for the first time
+// in the period. The period's total remembers the highest, even if the rule has no keep.
+func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used int64) {
+	if !reaches(used, l.Burst, a.rule.Notify[0]) {
+		return
+	}
+	k := r.tx.Key(record.TotalSpace, a.key.Name)
+	t := r.openTotal(k, l)
+	before := t.Notified
+	for _, share := range a.rule.Notify {
+		if share > t.Notified && reaches(used, l.Burst, share) {
+			t.Notified = share
+			r.emitAbout(c, a, Event{Type: EventThreshold, Value: share, Detail: fmt.Sprintf("%d%% of %s, %d used", share, l, used)})
+		}
+	}
+	if t.Notified == before {
+		return
+	}
+	if !t.stored() {
+		t.Limit, t.MarksOnly, t.expiry = l.String(), true, t.End-r.offset
+	}
+	r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(&t, l), t.expiry)
+}
+
+// announceLow raises an event for each mark that a charge has taken the balance down to.
+func (r *Round) announceLow(c *Call, a *account, l *algo.Limit, before, after int64) {
+	for _, mark := range a.rule.NotifyLeft {
+		if before > mark && after <= mark {
+			detail := fmt.Sprintf("%d left of %s", after, l)
+			if a.takesCredits(l) {
+				detail += " and credits"
+			}
+			r.emitAbout(c, a, Event{Type: EventLow, Value: mark, Detail: detail})
+		}
+	}
+}
+
+// reaches reports whether used is at least a percentage of a limit above 0.
+func reaches(used, limit, percent int64) bool {
+	usedHigh, usedLow := bits.Mul64(uint64(used), 100)
+	high, low := bits.Mul64(uint64(limit), uint64(percent))
+	return limit > 0 && (usedHigh > high || usedHigh == high && usedLow >= low)
+}
