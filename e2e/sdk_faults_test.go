@@ -2,16 +2,24 @@ package e2e
 
 import (
 	"bytes"
+	"crypto/tls"
+	"io"
 	"net"
+	"net/http/httptest"
+	"regexp"
+	"strconv"
 	"sync"
 	"testing"
+	"time"
 )
 
 // links are the proxies between one client and all nodes.
 type links struct {
 	mu       sync.Mutex
-	fault    string // "", "silent" or "cut"
+	fault    string // "", "silent", "cut" or "untrusted"
 	lose     []byte // the reply to the next request with this text is dropped
+	delay    []byte // the next request with this text is kept back, and delivered by release
+	delayed  func()
 	conns    []net.Conn
 	requests []linkRequest
 }
@@ -57,6 +65,47 @@ func (l *links) loseReply(text string) {
 	l.lose = bytes.ToLower([]byte(text))
 }
 
+func (l *links) delayRequest(text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.delay = bytes.ToLower([]byte(text))
+}
+
+// keepBack reports whether a request is the one to delay. It is later sent on a connection of its own,
+// like one that was stuck in a queue when its sender left.
+func (l *links) keepBack(upstream string, request []byte) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.delay == nil || !bytes.Contains(bytes.ToLower(request), l.delay) {
+		return false
+	}
+	request = bytes.Clone(request)
+	l.delay, l.delayed = nil, func() {
+		if conn, err := net.Dial("tcp", upstream); err == nil {
+			defer conn.Close()
+			conn.SetDeadline(time.Now().Add(time.Minute))
+			conn.Write(request)
+			conn.Read(make([]byte, 1))
+		}
+	}
+	return true
+}
+
+// release delivers the delayed request, and waits for its reply.
+func (l *links) release() {
+	l.mu.Lock()
+	deliver := l.delayed
+	l.mu.Unlock()
+	deliver()
+}
+
+// untrustedTLS has a certificate that no client trusts.
+var untrustedTLS = sync.OnceValue(func() *tls.Config {
+	server := httptest.NewTLSServer(nil)
+	defer server.Close()
+	return &tls.Config{Certificates: server.TLS.Certificates}
+})
+
 // seen returns the receivers of the requests that had a text.
 func (l *links) seen(text string) (to []*node) {
 	l.mu.Lock()
@@ -90,6 +139,10 @@ func (l *links) serve(down net.Conn, to *node, upstream string) {
 		return
 	}
 	defer down.Close()
+	if fault == "untrusted" {
+		tls.Server(down, untrustedTLS()).Handshake()
+		return
+	}
 	up, err := net.Dial("tcp", upstream)
 	if err != nil {
 		return
@@ -103,9 +156,13 @@ func (l *links) serve(down net.Conn, to *node, upstream string) {
 	go func() {
 		defer up.Close()
 		for b := make([]byte, 64<<10); ; {
-			n, err := down.Read(b)
+			n, err := readRequest(down, b)
 			if l.record(to, b[:n]) {
 				mark()
+			}
+			if l.keepBack(upstream, b[:n]) {
+				io.Copy(io.Discard, down) // later requests would be stuck behind it
+				return
 			}
 			if _, failed := up.Write(b[:n]); failed != nil || err != nil {
 				return
@@ -123,4 +180,17 @@ func (l *links) serve(down net.Conn, to *node, upstream string) {
 			return
 		}
 	}
+}
+
+var contentLength = regexp.MustCompile(`(?is)^POST .*?\r\ncontent-length: (\d+)\r\n(?:.*?\r\n)??\r\n`)
+
+// readRequest is Read, but completes an HTTP request whose body was written apart from its headers.
+func readRequest(conn net.Conn, b []byte) (int, error) {
+	n, err := conn.Read(b)
+	if head := contentLength.FindSubmatch(b[:n]); head != nil && err == nil {
+		length, _ := strconv.Atoi(string(head[1]))
+		more, err := io.ReadFull(conn, b[n:max(n, min(len(b), len(head[0])+length))])
+		return n + more, err
+	}
+	return n, err
 }

@@ -22,21 +22,34 @@ import (
 
 const scenarioPolicies = `
 policy.sdk.rule = [{ name = "hour", by = "user", limits = "log:1/1h", reason = "quota" }]
-policy.tokens.rule = [{ name = "hour", by = "user", limits = "log:100/1h", cost = "tokens", charge = "commit" }]`
+policy.tokens.rule = [{ name = "hour", by = "user", limits = "log:100/1h", cost = "tokens", charge = "commit" }]
+policy.failures.rule = [{ name = "hour", by = "user", limits = "log:5/1h", charge = "failure" }]
+policy.hidden = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h" }] }`
+
+// scenarioUsers configures the node of the scenarios that are locked.
+const scenarioUsers = `requirepass = "admin"
+[[user]]
+name = "app"
+password = "right"
+commands = ["limit"]
+keys = ["allowed:*"]
+`
 
 type sdkScenario struct {
 	Name   string
+	Locked bool
 	Client map[string]any
 	Steps  []sdkStep
 }
 
 type sdkStep struct {
-	Call, Request, Want map[string]any
-	Headers             map[string]string
-	During              []sdkStep
-	Left, Command       []any
-	Fault, Text, Until  string
-	Seen                *struct {
+	Call, Request, Want        map[string]any
+	Headers                    map[string]string
+	During, Meanwhile          []sdkStep
+	Times                      int
+	Left, Command              []any
+	Fault, Text, Until, Driver string
+	Seen                       *struct {
 		Text     string
 		Min, Max int
 	}
@@ -62,6 +75,13 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 	if err := c.leader().r.Do(t.Context(), "RL.POLICY", "SET", scenarioPolicies).Err(); err != nil {
 		t.Fatal(err)
 	}
+	locked := sync.OnceValues(func() (*cluster, map[*node]string) {
+		c := newCluster(t, 1, scenarioUsers+patientLimits)
+		c.nodes[0].r.Options().Password = "admin"
+		urls := c.withHTTP()
+		c.startAll()
+		return c, urls
+	})
 	address := addr(reservePorts(t, 1)[0])
 	driver := launchBinary(t, command[0], []string{"PORT=" + portOf(address)}, dir, "the driver", command[1:]...)
 	awaitHTTP(t, "http://"+address, 404, "")
@@ -73,6 +93,13 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 		in.DisallowUnknownFields()
 		if err := in.Decode(&run.sdkScenario); err != nil {
 			t.Fatal(err)
+		}
+		urls := urls
+		if run.Locked {
+			run.cluster, urls = locked()
+		}
+		if slices.Contains(command, "sync") && bytes.Contains(raw, []byte(`"abort"`)) {
+			continue // a thread cannot be cancelled
 		}
 		play := func() { t.Run(run.Name, func(t *testing.T) { run.play(t, urls) }) }
 		if bytes.Contains(raw, []byte(`"kill"`)) {
@@ -99,10 +126,14 @@ type scenarioRun struct {
 
 func (r *scenarioRun) play(t *testing.T, urlOf map[*node]string) {
 	var addrs, urls []string
+	scheme := "http://"
+	if r.Client["tls"] == true {
+		scheme = "https://"
+	}
 	leader := r.cluster.leader()
 	for _, nd := range append(r.cluster.others(leader), leader) {
 		addrs = append(addrs, r.listen(t, nd, nd.resp))
-		urls = append(urls, "http://"+r.listen(t, nd, strings.TrimPrefix(urlOf[nd], "http://")))
+		urls = append(urls, scheme+r.listen(t, nd, strings.TrimPrefix(urlOf[nd], "http://")))
 	}
 	r.settings = map[string]any{"name": r.key, "addrs": addrs, "urls": urls, "timeout_ms": 50_000}
 	maps.Copy(r.settings, r.Client)
@@ -113,9 +144,14 @@ func (r *scenarioRun) steps(t *testing.T, steps []sdkStep) {
 	for i, s := range steps {
 		var err error
 		if s.Until == "" && s.Seen == nil {
-			err = r.step(t, s)
+			for n := 0; n < max(1, s.Times) && err == nil; n++ {
+				err = r.step(t, s)
+			}
 		} else {
-			eventually(t, time.Minute, fmt.Sprintf("step %d", i+1), func() bool { return r.step(t, s) == nil })
+			deadline := time.Now().Add(time.Minute)
+			for err = r.step(t, s); err != nil && time.Now().Before(deadline); err = r.step(t, s) {
+				time.Sleep(20 * time.Millisecond)
+			}
 		}
 		if err != nil {
 			t.Fatalf("step %d: %v", i+1, err)
@@ -130,7 +166,7 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 		if s.Seen.Max > 0 && n > s.Seen.Max {
 			t.Fatalf("%d requests had %q, want at most %d", n, s.Seen.Text, s.Seen.Max)
 		} else if n < s.Seen.Min {
-			return io.EOF
+			return fmt.Errorf("%d requests had %q, want %d", n, s.Seen.Text, s.Seen.Min)
 		}
 	case s.Left != nil:
 		return r.left(t, s.Left[0], s.Left[1], s.Left[2])
@@ -142,6 +178,15 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 		return err
 	case s.Fault == "lose":
 		r.loseReply(s.Text)
+	case s.Fault == "delay":
+		r.delayRequest(s.Text)
+	case s.Fault == "release":
+		r.release()
+	case s.Driver != "":
+		body, _ := json.Marshal(map[string]any{"client": r.settings})
+		req, _ := http.NewRequest("POST", r.driver+"/"+s.Driver, bytes.NewReader(body))
+		req.Header.Set("Content-Type", "application/json")
+		return compareAnswer(req, s.Want)
 	case s.Fault == "kill":
 		r.cluster.leader().kill()
 	case s.Fault != "":
@@ -189,6 +234,7 @@ func (r *scenarioRun) ask(t *testing.T, s sdkStep) error {
 	}
 	done := make(chan error, 1)
 	go func() { done <- compareAnswer(req, s.Want) }()
+	r.steps(t, s.Meanwhile)
 	if s.During != nil {
 		select {
 		case err := <-done:
@@ -213,7 +259,7 @@ func compareAnswer(req *http.Request, want map[string]any) error {
 	json.Unmarshal(body, &got) // the application's own answer need not be JSON
 	if req.Method == "GET" {
 		problem, _ := got["error"].(map[string]any)
-		got = map[string]any{"status": float64(res.StatusCode), "code": problem["code"]}
+		got = map[string]any{"status": float64(res.StatusCode), "code": problem["code"], "scope": problem["scope"]}
 		for name := range want {
 			if value := res.Header.Get(name); value != "" {
 				got[name] = value

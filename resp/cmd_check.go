@@ -26,7 +26,8 @@ func checkCommands() []*command {
 	return limitGroup([]*command{
 		{
 			name: "rl.check", arity: -2, ask: check, needs: MayLimit | MayRead, flags: "write denyoom fast",
-			args:    []argument{policyArg, attrsArg, costArg, peekArg, idArg, idTTLArg, hold, waitArg, {name: "refund", kind: "pure-token", token: "REFUND", optional: true}},
+			args: []argument{policyArg, attrsArg, costArg, peekArg, idArg, idTTLArg, hold, waitArg, {name: "refund", kind: "pure-token", token: "REFUND", optional: true},
+				{name: "withheaders", kind: "pure-token", token: "WITHHEADERS", optional: true}},
 			summary: "Decides a call under a policy, and charges all of its matching rules or none.",
 		},
 		blocking(explain, &command{
@@ -91,8 +92,11 @@ func appendAttrs(dst []policy.Attr, args [][]byte) []policy.Attr {
 func check(c *client, args [][]byte) error {
 	attrs, rest := splitAttrs(args[2:])
 	o := c.options()
-	if err := o.Read(rest, syntax.Cost|syntax.Peek|syntax.ID|syntax.IDTTL|syntax.Hold|syntax.Wait|syntax.Refund, 0); err != nil {
+	if err := o.Read(rest, syntax.Cost|syntax.Peek|syntax.ID|syntax.IDTTL|syntax.Hold|syntax.Wait|syntax.Refund|syntax.WithHeaders, 0); err != nil {
 		return err
+	}
+	if o.Has(syntax.Refund) && o.Has(syntax.WithHeaders) {
+		return errors.New("REFUND cannot be used with WITHHEADERS")
 	}
 	if !o.Has(syntax.Refund) {
 		c.beforeWait(&o)
@@ -103,17 +107,30 @@ func check(c *client, args [][]byte) error {
 	if o.Has(syntax.Refund) {
 		return c.refund(body, &o)
 	}
-	call := c.call(checked)
+	reply := checked
+	if o.Has(syntax.WithHeaders) {
+		reply = checkedWithHeaders
+	}
+	call := c.call(reply)
 	call.Op, call.Body = limiter.Check, body
 	return c.decide(call, &o)
 }
 
-var checked = &form{appendChecked}
+var checked, checkedWithHeaders = &form{appendChecked}, &form{appendCheckedWithHeaders}
 
 // appendChecked is the reply of RL.TAKE followed by rule, reason and the flags.
 func appendChecked(dst []byte, call *limiter.Call) []byte {
+	return appendCheckFields(append(dst, "*10\r\n"...), call)
+}
+
+// appendCheckedWithHeaders adds the policy's headers key, so that middleware can hide what the policy hides.
+func appendCheckedWithHeaders(dst []byte, call *limiter.Call) []byte {
+	return redcon.AppendBulkString(appendCheckFields(append(dst, "*11\r\n"...), call), call.Body.Check.Headers.String())
+}
+
+func appendCheckFields(dst []byte, call *limiter.Call) []byte {
 	k := call.Body.Check
-	dst = wire.AppendInt(append(dst, "*10\r\n"...), int64(oneIf(k.Allowed)))
+	dst = wire.AppendInt(dst, int64(oneIf(k.Allowed)))
 	dst = wire.AppendInt(appendLimitOf(dst, &k.Verdict), ceilMS(call.At))
 	return appendStrings(appendPair(dst, k.Rule, k.Reason.String()), k.Flags())
 }

@@ -243,8 +243,9 @@ func (c Charge) Spent() bool { return c == ChargeForce || c == ChargeAlways }
 // Deferred reports whether a call with a hold is charged when that is settled.
 func (c Charge) Deferred() bool { return c == ChargeCommit || c == ChargeFailure }
 
-func (m Mode) String() string   { return nameOf(modeNames, m) }
-func (r Reason) String() string { return nameOf(reasonNames, r) }
+func (m Mode) String() string    { return nameOf(modeNames, m) }
+func (r Reason) String() string  { return nameOf(reasonNames, r) }
+func (h Headers) String() string { return nameOf(headerNames, h) }
 
 func nameOf[T ~uint8](names []string, v T) string {
 	if int(v) < len(names) {

@@ -24,6 +24,7 @@ const (
 	Min
 	TTL
 	Refund
+	WithHeaders
 )
 
 type optionSyntax struct {
@@ -46,6 +47,7 @@ var optionTable = []optionSyntax{
 	{Min, "min", "MIN n", 1, "a value: the fewest units to accept"},
 	{TTL, "ttl", "TTL duration", 1, "a duration, such as 1s"},
 	{Refund, "refund", "REFUND", 0, ""},
+	{WithHeaders, "withheaders", "WITHHEADERS", 0, ""},
 }
 
 // Options are the options of one command.
