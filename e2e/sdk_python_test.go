@@ -62,7 +62,7 @@ func startTLSNode(t *testing.T) []string {
 	return []string{"NODE_DIR=" + dir, "NODE_ADDR=" + addr(ports[0])}
 }
 
-// The wheel runs on a current redis-py, and on Debian's, which is the oldest that it supports.
+// The wheel runs on a current Python and frameworks, and on Debian's, which are the oldest that it supports.
 func TestSDKPython(t *testing.T) {
 	t.Parallel()
 	current, debian := testenv.Program(t, "python3-sdk"), needPython(t)

@@ -1,49 +1,84 @@
-"""A proxy for a chat completions API that gives each customer 10,000 tokens an hour.
+"""Streams chat completions, and charges each tenant the tokens that it used.
 
 Start a cluster with `make run`. Then, in the checkout:
 
-    pip install ./sdk/python fastapi uvicorn httpx
-    export MODEL_URL=http://127.0.0.1:8080/v1/chat/completions MODEL_KEY=... CUSTOMERS='{"secret-1": "acme"}'
-    uvicorn --app-dir examples/python llm_proxy:app
-    curl localhost:8000/v1/chat/completions -H 'Authorization: Bearer secret-1' \
-        --json '{"model": "small", "messages": [{"role": "user", "content": "Hello"}]}'
+    bin/limitd policy apply examples/policies/10-llm.toml
+    pip install ./sdk/python fastapi uvicorn openai
+    export OPENAI_BASE_URL=http://127.0.0.1:8080/v1 OPENAI_API_KEY=... CUSTOMERS='{"secret-1": "acme"}'
+    python examples/python/llm_proxy.py
+    curl -N localhost:8000/chat -H 'Authorization: Bearer secret-1' --json '{"prompt": "Hello", "max_tokens": 100}'
 """
 
 import json
+import math
 import os
-from typing import Annotated, Any
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Annotated
 
-import httpx
+import uvicorn
 from fastapi import FastAPI, Header, HTTPException
+from fastapi.responses import StreamingResponse
+from openai import AsyncOpenAI
 from pydantic import BaseModel, Field
 
 import limitd
 from limitd.fastapi import handle_errors
 
-CUSTOMERS = json.loads(os.environ["CUSTOMERS"])  # by API key
+CUSTOMERS = json.loads(os.environ["CUSTOMERS"])  # the tenant of each API key
+MODEL = os.environ.get("MODEL", "gpt-4o-mini")
 
-app = FastAPI()
-handle_errors(app)  # answers 429 to limitd.Denied, and 503 to limitd.Unavailable
 limits = limitd.AsyncClient(os.environ.get("LIMITD_ADDR", "127.0.0.1:6381,127.0.0.1:6382,127.0.0.1:6383"))
-model = httpx.AsyncClient(headers={"Authorization": "Bearer " + os.environ["MODEL_KEY"]}, timeout=120)
+provider = AsyncOpenAI(base_url=os.environ["OPENAI_BASE_URL"], max_retries=0)  # a retry would be a second bill
 
 
-class Chat(BaseModel, extra="forbid"):  # fields such as n and stream would escape the budget
-    model: str
-    messages: list[dict[str, str]]
+@asynccontextmanager
+async def lifespan(_: FastAPI) -> AsyncIterator[None]:
+    yield
+    await limits.close()  # on SIGTERM: waits for pending commits
+
+
+app = FastAPI(lifespan=lifespan)
+
+
+class Chat(BaseModel, extra="forbid"):
+    prompt: str = Field(max_length=400_000)
     max_tokens: int = Field(1000, gt=0, le=100_000)
 
 
-@app.post("/v1/chat/completions")
-async def complete(chat: Chat, authorization: Annotated[str, Header()] = "") -> Any:
-    customer = CUSTOMERS.get(authorization.removeprefix("Bearer "))
-    if not customer:
+# docs: begin
+handle_errors(app)  # answers limitd.Denied with 429 or 402, and limitd.Unavailable with 503
+
+
+def costs(tokens: int) -> dict[str, int]:
+    return {"tokens": tokens, "cents": math.ceil(tokens / 1000)}
+
+
+async def complete(chat: Chat, hold: limitd.AsyncHold) -> AsyncIterator[str]:
+    async with await provider.chat.completions.create(
+        model=MODEL,
+        messages=[{"role": "user", "content": chat.prompt}],
+        max_tokens=chat.max_tokens,
+        stream=True,
+        stream_options={"include_usage": True},
+    ) as chunks:
+        async for chunk in chunks:
+            if chunk.usage:
+                hold.report(costs=costs(chunk.usage.total_tokens))
+            yield "".join(choice.delta.content or "" for choice in chunk.choices)
+
+
+@app.post("/chat")
+async def answer(chat: Chat, authorization: Annotated[str, Header()] = "") -> StreamingResponse:
+    tenant = CUSTOMERS.get(authorization.removeprefix("Bearer "))
+    if not tenant:
         raise HTTPException(401, "unknown API key")
-    estimate = len(json.dumps(chat.messages)) // 4 + chat.max_tokens
-    async with limits.reserve(f"tokens:{customer}", "log:10000/1h", cost=estimate, ttl=300) as hold:
-        response = await model.post(os.environ["MODEL_URL"], json=chat.model_dump())
-        if response.is_error:
-            raise HTTPException(502, "the model failed")  # cancels the hold
-        answer = response.json()
-        hold.report(answer["usage"]["total_tokens"])
-    return answer
+    estimate = costs(math.ceil(len(chat.prompt) / 4) + chat.max_tokens)
+    async with limits.reserve(policy="llm", attributes={"tenant": tenant, **estimate}) as hold:
+        return StreamingResponse(hold.stream(complete(chat, hold)), media_type="text/plain")
+
+
+# docs: end
+
+if __name__ == "__main__":
+    uvicorn.run(app, host="127.0.0.1", port=int(os.environ.get("PORT", "8000")), log_level="warning")

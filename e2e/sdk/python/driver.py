@@ -8,9 +8,15 @@ import json
 import logging
 import math
 import os
+import ssl
 import sys
+import threading
+import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import aclosing, contextmanager
+from dataclasses import asdict
 from typing import Any
 
 import limitd
@@ -27,8 +33,18 @@ class Raised(Exception):
 def client(kind: Callable[..., Any], call: JSON) -> Any:
     given = call["client"]
     fallbacks = {"open": limitd.ADMIT_ALL, "local": limitd.LocalLimit(given.get("local_count", 1), 3600)}
-    new = kind(given["addrs"], fallback=fallbacks.get(given.get("fallback")), **times(given))
-    return clients.setdefault(given["name"], new)
+    if given["name"] not in clients:
+        options = times(given) | {"username": given.get("user"), "password": given.get("password")}
+        options |= {"tls": ssl.create_default_context() if given.get("tls") else None}
+        options.pop("close_timeout", None)
+        clients.setdefault(
+            given["name"], kind(given["addrs"], fallback=fallbacks.get(given.get("fallback")), **options)
+        )
+    return clients[given["name"]]
+
+
+def close_timeout(call: JSON) -> list[float]:
+    return [seconds for name, seconds in times(call["client"]).items() if name == "close_timeout"]
 
 
 def times(fields: JSON) -> JSON:
@@ -51,13 +67,60 @@ def describe(call: JSON, ip_key: Callable[[Any, int], str]) -> Callable[[Any], l
     return charge
 
 
-def work(call: JSON, hold: Any) -> None:
+def gate(call: JSON) -> None:
     if "gate" in call:
         urllib.request.build_opener(urllib.request.ProxyHandler({})).open(call["gate"]).close()
+
+
+def report(call: JSON, hold: Any) -> None:
+    if "actual" in call or "actuals" in call:
+        hold.report(call.get("actual"), costs=call.get("actuals"))
+
+
+def work(call: JSON, hold: Any) -> None:
+    gate(call)
     if call.get("work") == "raise":
         raise Raised
     if call.get("work") == "commit":
-        hold.report(call.get("actual"), costs=call.get("actuals"))
+        report(call, hold)
+
+
+def source(call: JSON, hold: Any) -> Iterator[int]:
+    for item in range(3):
+        if item == {"fail_first": 0, "fail": 1}.get(call.get("stream")):
+            raise Raised
+        if item == 2:
+            report(call, hold)
+        yield item
+
+
+async def async_source(call: JSON, hold: Any) -> AsyncIterator[int]:
+    for item in source(call, hold):
+        yield item
+
+
+class Crew:
+    """Counts the jobs of a call with workers."""
+
+    def __init__(self, call: JSON) -> None:
+        self.jobs, self.done, self.lock = call["jobs"], [0] * call["workers"], threading.Lock()
+        self.running = self.overlap = 0
+
+    def busy(self) -> bool:
+        return sum(self.done) < self.jobs
+
+    @contextmanager
+    def job(self, worker: int) -> Iterator[None]:
+        with self.lock:
+            self.done[worker] += self.busy()
+            self.running += 1
+            self.overlap = max(self.overlap, self.running)
+        yield
+        with self.lock:
+            self.running -= 1
+
+    def answer(self) -> JSON:
+        return {"fewest": min(self.done), "overlap": self.overlap}
 
 
 def answer(d: limitd.Decision) -> JSON:
@@ -69,14 +132,16 @@ def answer(d: limitd.Decision) -> JSON:
 ERRORS = {
     limitd.Denied: "denied",
     Raised: "raised",
+    asyncio.CancelledError: "aborted",
     limitd.HoldLost: "lost",
+    limitd.Refused: "invalid",
     limitd.Unavailable: "unavailable",
     limitd.InvalidCall: "invalid",
     limitd.ReplyError: "invalid",
 }
 
 
-def failure(error: Exception) -> JSON:
+def failure(error: BaseException) -> JSON:
     return {"error": next(name for kind, name in ERRORS.items() if isinstance(error, kind))}
 
 
@@ -88,20 +153,48 @@ def serve_sync() -> None:
 
     app = flask.Flask(__name__)
 
-    @app.post("/call")
-    def play() -> JSON:
-        call = flask.request.get_json()
-        try:
-            result = method(client(limitd.Client, call), call)(**arguments(call))
-            if call["op"] == "take":
-                return answer(result)
-            with result as hold:
+    def start(call: JSON) -> Any:
+        return method(client(limitd.Client, call), call)(**arguments(call))
+
+    def repeat(call: JSON, crew: Crew, worker: int) -> None:
+        while crew.busy():
+            with start(call), crew.job(worker):
+                time.sleep(0.005)
+
+    def play(call: JSON) -> JSON:
+        if call["op"] == "take":
+            return answer(start(call))
+        if "workers" in call:
+            crew = Crew(call)
+            with ThreadPoolExecutor(call["workers"]) as threads:
+                list(threads.map(lambda worker: repeat(call, crew, worker), range(call["workers"])))
+            return crew.answer()
+        with start(call) as hold:
+            if call.get("work") == "stream":
+                stream = hold.stream(source(call, hold))
+            else:
                 work(call, hold)
-                if call.get("work") == "await_loss":
-                    hold.wait_lost()
-            return answer(hold.decision)
+            if call.get("work") == "await_loss":
+                hold.wait_lost()
+        if call.get("work") == "late_report":
+            report(call, hold)
+        if call.get("work") == "stream":
+            next(stream)
+            gate(call)
+            stream.close() if call.get("stream") == "drop" else list(stream)
+        return answer(hold.decision)
+
+    @app.post("/<any(call, stats, close):action>")
+    def post(action: str) -> JSON:
+        call = flask.request.get_json(force=True)
+        try:
+            if action == "call":
+                return play(call)
         except tuple(ERRORS) as error:
             return failure(error)
+        if action == "close":
+            client(limitd.Client, call).close(*close_timeout(call))
+        return asdict(client(limitd.Client, call).stats())
 
     @app.get("/app")
     def limited() -> flask.Response:
@@ -113,33 +206,71 @@ def serve_sync() -> None:
 
 
 def serve_asyncio() -> None:
-    from concurrent.futures import ThreadPoolExecutor
-
     import uvicorn
     from starlette.requests import Request
     from starlette.responses import JSONResponse, Response
 
     from limitd.asgi import RateLimitMiddleware, ip_key
 
-    gates = ThreadPoolExecutor(32)
+    gates = ThreadPoolExecutor(64)
+    running: dict[asyncio.Task[JSON], str] = {}  # with the name of the client
+
+    def start(call: JSON) -> Any:
+        return method(client(limitd.AsyncClient, call), call)(**arguments(call))
+
+    async def repeat(call: JSON, crew: Crew, worker: int) -> None:
+        while crew.busy():
+            async with start(call):
+                with crew.job(worker):
+                    await asyncio.sleep(0.005)
 
     async def play(call: JSON) -> JSON:
-        try:
-            result = method(client(limitd.AsyncClient, call), call)(**arguments(call))
-            if call["op"] == "take":
-                return answer(await result)
-            async with result as hold:
+        if call["op"] == "take":
+            return answer(await start(call))
+        if "workers" in call:
+            crew = Crew(call)
+            await asyncio.gather(*(repeat(call, crew, worker) for worker in range(call["workers"])))
+            return crew.answer()
+        async with start(call) as hold:
+            if call.get("work") == "stream":
+                stream = hold.stream(async_source(call, hold))
+            else:
                 await asyncio.wrap_future(gates.submit(work, call, hold))
-                if call.get("work") == "await_loss":
-                    await hold.wait_lost()
-            return answer(hold.decision)
-        except tuple(ERRORS) as error:
-            return failure(error)
+            if call.get("work") == "await_loss":
+                await hold.wait_lost()
+            if call.get("work") == "await_abort":
+                await asyncio.Future()
+        if call.get("work") == "late_report":
+            report(call, hold)
+        if call.get("work") == "stream":
+            async with aclosing(stream):
+                await anext(stream)
+                await asyncio.wrap_future(gates.submit(gate, call))
+                if call.get("stream") != "drop":
+                    [item async for item in stream]
+        return answer(hold.decision)
+
+    async def post(path: str, call: JSON) -> JSON:
+        name, limits = call["client"]["name"], client(limitd.AsyncClient, call)
+        if path == "/call":
+            task = asyncio.create_task(play(call))
+            running[task] = name
+            task.add_done_callback(running.pop)
+            try:
+                return await task
+            except tuple(ERRORS) as error:
+                return failure(error)
+        if path == "/abort":
+            for task in [task for task in running if running[task] == name]:
+                task.cancel()
+        if path == "/close":
+            await limits.close(*close_timeout(call))
+        return asdict(limits.stats())
 
     async def app(scope: Any, receive: Any, send: Any) -> None:
         request, respond = Request(scope, receive), Response(status_code=404)
-        if scope["path"] == "/call":
-            respond = JSONResponse(await play(await request.json()))
+        if scope["path"] in ("/call", "/abort", "/stats", "/close"):
+            respond = JSONResponse(await post(scope["path"], await request.json()))
         elif scope["path"] == "/app":
             call = json.loads(request.headers["X-Call"])
             respond = RateLimitMiddleware(Response("ok"), client(limitd.AsyncClient, call), describe(call, ip_key))

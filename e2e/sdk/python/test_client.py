@@ -45,12 +45,14 @@ class Clients(unittest.TestCase):
                 call(ADDR, self.key, fails_open | {"username": None, "password": None})
             with self.assertRaisesRegex(limitd.ReplyError, "^NOPERM "):
                 call(ADDR, "other", fails_open)
+            with self.assertRaisesRegex(limitd.ReplyError, "requires TLS"):
+                call(ADDR, self.key, fails_open | {"tls": None})
             for addr, tls in (
                 (ADDR, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)),
                 (ADDR.replace("127.0.0.1", "localhost"), TLS),
             ):
-                with self.assertRaises(limitd.Unavailable) as caught:
-                    call(addr, self.key, LOGIN | {"tls": tls, "timeout": 0.3})
+                with self.assertRaises(limitd.Refused) as caught:
+                    call(addr, self.key, fails_open | {"tls": tls})
                 self.assertFalse(caught.exception.in_doubt)
         self.assertEqual(self.left(), 100)
 
@@ -123,7 +125,7 @@ class Clients(unittest.TestCase):
                 hold.report(ok=ok)  # type: ignore[arg-type]
         self.assertRaises(limitd.Denied, self.limits.reserve, policy="login", attributes=login)
 
-    def test_a_cancelled_task_releases_its_hold(self) -> None:
+    def test_a_cancelled_task_commits_its_hold(self) -> None:
         async def scenario() -> None:
             held = asyncio.Event()
 
@@ -141,7 +143,7 @@ class Clients(unittest.TestCase):
                 self.assertTrue(task.cancelled())
 
         asyncio.run(scenario())
-        self.assertEqual(self.left(), 100)
+        self.assertEqual(self.left(), 40)
 
     def test_a_closed_client_does_not_fall_back(self) -> None:
         limits = limitd.Client(ADDR, fallback=limitd.ADMIT_ALL, **LOGIN)

@@ -6,11 +6,12 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 import limitd
-from limitd import Call, _admit, _cluster, _fallback, _hold, _http
+from limitd import Call, _admit, _backlog, _cluster, _fallback, _hold, _http
+from limitd._base import BaseClient
 from limitd._errors import NetworkError
 from limitd._io import PENDING
 from limitd._settings import Settings
-from limitd._sync import run
+from limitd._threads import run
 
 CALL = Call("k", "10/s")
 ALLOWED = [1, 10, 9, 0, 100, 0]
@@ -34,15 +35,26 @@ class Event:
         return self.flag
 
 
-class ScriptedIO:
-    """Also serves as every connection. It runs the jobs that a call waits for, and drops the others."""
+class ScriptedIO(BaseClient):
+    """Also serves as the client and every connection. It runs the jobs that a call waits for, and drops the others."""
 
     def __init__(self, reply: Callable[[list[Any]], Any], **options: Any) -> None:
         self.time, self.reply, self.sent, self.jobs = 0.0, reply, [], []
-        self.cluster = _cluster.Cluster(Settings([("a", 1), ("b", 1)], **options), self)
+        super().__init__(Settings([("a", 1), ("b", 1)], **options))
+        self.cluster = self._own_backlog._cluster = _cluster.Cluster(self._settings, self)
+
+    def _cluster(self) -> Any:
+        return self.cluster
 
     def take(self, call: Call = CALL) -> limitd.Decision:
-        return run(_admit.admit(self.cluster, call))[0]
+        return run(_admit.Admission(self.cluster, call).decide())
+
+    def hold(self, policy: str = "", name: str = "h") -> limitd.Hold:
+        call = Call(policy=policy, id=name) if policy else Call("k", "10/s", id=name)
+        return limitd.Hold(_hold.HoldState(self, call, limitd.Decision(True, 1, 0, policy=policy, id=name), 60, 0))
+
+    def send_backlog(self) -> None:
+        run(self._backlog()._work())
 
     def now(self) -> float:
         return self.time
@@ -51,7 +63,7 @@ class ScriptedIO:
         return Event(self)
 
     def spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        if work.__name__ in ("_connect", "send"):
+        if work.__name__ == "_connect":
             self.jobs.append(work)
         else:
             work.close()
@@ -60,10 +72,12 @@ class ScriptedIO:
         return self
 
     async def send(self, command: list[Any]) -> None:
-        self.sent.append(command)
+        self.last = command
+        if command != ["PING"]:
+            self.sent.append(command)
 
     async def receive(self, timeout: float) -> Any:
-        reply = self.reply(self.sent[-1])
+        reply = b"PONG" if self.last == ["PING"] else self.reply(self.last)
         if isinstance(reply, Exception):
             raise reply
         if reply is PENDING:
@@ -87,15 +101,31 @@ class Waiting(unittest.TestCase):
             draws = [draw() for _ in range(1000)]
             self.assertTrue(0 <= min(draws) < bound * 0.1 and bound * 0.9 < max(draws) <= bound, bound)
 
-    def test_waiters_spread_out_and_keep_max_wait(self) -> None:
-        ends = set()
-        for _ in range(20):
-            io = ScriptedIO(lambda _: [0, 10, 0, 1000, 1000, 0])
-            self.assertFalse(io.take(Call("k", "1/s", max_wait=3.5)))
-            self.assertEqual(len(io.sent), 4)
-            self.assertTrue(3 < io.time <= 3.035, io.time)
-            ends.add(io.time)
-        self.assertEqual(len(ends), 20)
+    def test_a_long_wait_is_split_into_requests(self) -> None:
+        def deny(command: list[Any]) -> list[int]:
+            io.time += int(command[-1].removesuffix("ms")) / 1000 if "WAIT" in command else 0
+            return [0, 10, 0, 1000, 1000, 0]
+
+        io = ScriptedIO(deny)
+        self.assertFalse(io.take(Call("k", "1/s", max_wait=1300)))
+        self.assertEqual([command[7:8] for command in io.sent], [[], ["WAIT"], ["WAIT"], ["WAIT"]])
+        self.assertEqual(io.sent[1][8], "600000ms")
+        self.assertAlmostEqual(io.time, 1300, delta=0.002)
+
+    def test_too_many_waiters_are_no_outage(self) -> None:
+        busy = limitd.ReplyError("BUSY", "10000 calls are already waiting on this node")
+        io = ScriptedIO(lambda c: busy if "WAIT" in c else [0, 10, 0, 1000, 1000, 0], fallback=limitd.ADMIT_ALL)
+        self.assertEqual(io.take(Call("k", "1/s", max_wait=30)).reason, "rate")
+        self.assertAlmostEqual(io.time, 30)
+
+    def test_a_wait_at_a_silent_node_falls_back_in_the_usual_time(self) -> None:
+        io = ScriptedIO(lambda _: PENDING, fallback=limitd.ADMIT_ALL)
+        with self.assertLogs("limitd"):
+            state = run(_hold.reserve(io, Call("k", "concurrent:1", max_wait=60), 30, renew=False))
+        self.assertAlmostEqual(io.time, 0.2)
+        io.reply = lambda command: limitd.ReplyError("ERR", "wrong number") if "ABANDON" in command else 0
+        io.send_backlog()
+        self.assertEqual(io.sent[1:], [["RL.CANCEL", state.decision.id, *rest] for rest in (["ABANDON"], [])])
 
     def test_a_recorded_denial_ends_the_wait(self) -> None:
         io = ScriptedIO(lambda _: [0, 10, 0, 9000, 9000, 0, 1234, b"r", b"rate", []])
@@ -148,17 +178,39 @@ class Failures(unittest.TestCase):
 
     def test_an_unanswered_commit_is_not_replaced_by_a_cancel(self) -> None:
         io = ScriptedIO(lambda _: PENDING)
-        hold = limitd.Hold(_hold.HoldState(lambda: io.cluster, limitd.Decision(True, 1, 0, id="h"), 60))
+        hold = io.hold()
         hold.report(7)
         self.assertRaises(limitd.Unavailable, hold.commit)
+        self.assertEqual(io.stats(), limitd.Stats(1, 0))
         io.reply = lambda _: 1
         hold.cancel()
         self.assertEqual(io.sent[-1], ["RL.COMMIT", "h", "COST", "7"])
+        self.assertEqual(io.stats(), limitd.Stats(0, 0))
+
+    def test_a_full_backlog_drops_cancels_and_then_counts_commits(self) -> None:
+        io, most = ScriptedIO(lambda _: 1), _backlog.MAX_ENTRIES
+        with self.assertLogs("limitd") as logs:
+            for i in range(most + 7):
+                state = io.hold(name=f"h{i}")._state
+                state.choose(commit=i >= 5)
+                state.queue()
+        self.assertEqual((io.stats(), len(logs.output)), (limitd.Stats(most, 2), 2))
+        self.assertIn(f"hold='h{most + 6}' key='k' estimate=1", logs.output[1])
+        io.send_backlog()
+        self.assertEqual(sorted(io.sent), sorted(["RL.COMMIT", f"h{i}"] for i in range(5, most + 5)))
+
+    def test_cancellations_commit_a_failure_and_other_errors_cancel(self) -> None:
+        gone = type("ClientDisconnect", (Exception,), {})()
+        for error in GeneratorExit(), KeyboardInterrupt(), SystemExit(), gone, ExceptionGroup("", [gone]), KeyError():
+            io = ScriptedIO(lambda _: 1)
+            with self.assertRaises(type(error)), io.hold("p"):
+                raise error
+            failure = ["RL.COMMIT", "h", "OUTCOME", "fail"]
+            self.assertEqual(io.sent, [["RL.CANCEL", "h"] if isinstance(error, KeyError) else failure])
 
     def test_a_refused_commit_charges_the_estimate(self) -> None:
         io = ScriptedIO(lambda command: limitd.ReplyError("ERR", "") if "typo=7" in command else 1)
-        decision = limitd.Decision(True, 1, 0, policy="p", id="h")
-        with limitd.Hold(_hold.HoldState(lambda: io.cluster, decision, 60)) as hold:
+        with io.hold("p") as hold:
             hold.report(costs={"typo": 7}, ok=False)
             self.assertRaises(limitd.ReplyError, hold.commit)
         self.assertEqual(io.sent[1:], [["RL.COMMIT", "h", "OUTCOME", "fail"]])
@@ -173,7 +225,7 @@ class Failures(unittest.TestCase):
             Call("é" * 31_000, "1/s"),
             Call("k", "1/s", cost=1.5),
             Call("k", "1/s", max_wait=math.nan),
-            Call(policy="p", attributes={"user": None}),
+            Call(policy="p", attributes={"user": 1.5}),
             Call(policy="p", attributes={"a=b": "c"}),
             Call(policy="p", attributes={f"a{i}": i for i in range(65)}),
         ]:

@@ -2,14 +2,11 @@
 
 import contextlib
 import io
-import json
 import os
 import re
 import runpy
-import threading
 import unittest
 from collections.abc import Callable
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -121,44 +118,10 @@ class Adapters(unittest.TestCase):
                 self.enterContext(browser.websocket_connect("/socket", headers={"X-Forwarded-For": "192.0.2.2"}))
 
 
-class Model(BaseHTTPRequestHandler):
-    """Uses 3,000 tokens for each answer. The model "broken" fails."""
-
-    calls = 0
-
-    def do_POST(self) -> None:
-        Model.calls += 1
-        chat = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
-        self.send_response(500 if chat["model"] == "broken" else 200)
-        self.end_headers()
-        self.wfile.write(b'{"usage": {"total_tokens": 3000}}')
-
-    def log_message(self, *_: Any) -> None:
-        pass
-
-
 class Examples(unittest.TestCase):
     def test_endpoint(self) -> None:
         browser = runpy.run_path(str(CHECKOUT / "examples/python/app.py"))["app"].test_client()
         self.assertEqual([browser.get("/hello").status_code for _ in range(6)], [200] * 5 + [429])
-
-    def test_llm_proxy(self) -> None:
-        model = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Model))
-        threading.Thread(target=model.serve_forever, daemon=True).start()
-        self.addCleanup(model.shutdown)
-        url = f"http://127.0.0.1:{model.server_port}"
-        os.environ.update(MODEL_URL=url, MODEL_KEY="k", CUSTOMERS='{"secret": "proxied"}', no_proxy="127.0.0.1")
-        browser = self.enterContext(TestClient(runpy.run_path(str(CHECKOUT / "examples/python/llm_proxy.py"))["app"]))
-
-        def ask(key: str = "secret", **fields: Any) -> int:
-            chat = {"model": "small", "messages": [{"role": "user", "content": "Hello"}], "max_tokens": 5000} | fields
-            return browser.post(
-                "/v1/chat/completions", json=chat, headers={"Authorization": "Bearer " + key}
-            ).status_code
-
-        got = [ask("wrong"), ask(n=9), ask(model="broken"), ask(), ask(), ask(), ask(max_tokens=3500)]
-        self.assertEqual((got, Model.calls), ([401, 422, 502, 200, 200, 429, 200], 4))
-        self.assertEqual(limits.take("tokens:proxied", "log:10000/1h").remaining, 999)
 
     def test_manual(self) -> None:
         text = (CHECKOUT / "docs/python.md").read_text() + (CHECKOUT / "sdk/python/README.md").read_text()

@@ -7,10 +7,13 @@ The web adapters are in limitd.flask, limitd.django, limitd.fastapi and limitd.a
 """
 
 from ._async import AsyncClient, AsyncHold, AsyncPermit
+from ._async_stream import AsyncStream
+from ._backlog import Stats
 from ._call import Call, Decision
-from ._errors import Closed, Denied, Error, HoldLost, InvalidCall, ReplyError, Unavailable
+from ._errors import Closed, Denied, Error, HoldLost, InvalidCall, Refused, ReplyError, Unavailable
 from ._fallback import ADMIT_ALL, LocalLimit
 from ._http import Refusal, refusal
+from ._stream import Stream
 from ._sync import Client, Hold, Permit
 
 __all__ = [
@@ -18,6 +21,7 @@ __all__ = [
     "AsyncClient",
     "AsyncHold",
     "AsyncPermit",
+    "AsyncStream",
     "Call",
     "Client",
     "Closed",
@@ -30,7 +34,10 @@ __all__ = [
     "LocalLimit",
     "Permit",
     "Refusal",
+    "Refused",
     "ReplyError",
+    "Stats",
+    "Stream",
     "Unavailable",
     "refusal",
 ]

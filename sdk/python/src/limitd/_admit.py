@@ -1,18 +1,19 @@
 """Decides a call: IDs, waiting and the fallback."""
 
 import math
+import os
 import random
-import secrets
-from dataclasses import replace
 
-from ._call import Call, Decision, command, millis, parse_decision, validate
-from ._cluster import Cluster
-from ._errors import Error, ReplyError, Unavailable
+from ._call import Call, Decision, command, millis, parse_decision, validate, with_id
+from ._cluster import Cluster, Request
+from ._errors import Error, Refused, ReplyError, Unavailable
 
 
 def undecided(error: Error) -> bool:
     """Whether a valid call got no decision: no node answered, or there was no room."""
-    return isinstance(error, Unavailable) or (isinstance(error, ReplyError) and error.code == "OOM")
+    if isinstance(error, ReplyError):
+        return error.code == "OOM"
+    return isinstance(error, Unavailable) and not isinstance(error, Refused)
 
 
 def jitter(tries: int, slack: float) -> float:
@@ -20,49 +21,55 @@ def jitter(tries: int, slack: float) -> float:
     return random.uniform(0, min(0.005 * (1 << min(tries, 8)), slack / 2))
 
 
-async def admit(cluster: Cluster, call: Call, ttl: float = 0) -> tuple[Decision, float]:
-    """Ask until the call is admitted or max_wait is used up. Also return when the last question began."""
-    validate(call)
-    # A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
-    sends_id = not ttl or bool(call.policy and call.max_wait and not call.id)
-    automatic = sends_id and not call.id
-    call = replace(call, id=call.id or secrets.token_hex(16))
-    give_up, denied_at, tries = cluster.io.now() + call.max_wait, 0, 0
-    while True:
-        sent = cluster.io.now()
-        decision = await decide(cluster, call, ttl, sends_id, automatic)
-        # A rule with charge = "always" stores its denial under the ID. A repeat then has the same time.
-        may_be_stored = sends_id and decision._denied_at != 0
-        if decision.allowed or (may_be_stored and decision._denied_at == denied_at):
-            return decision, sent
-        left, wait = give_up - cluster.io.now(), decision.retry_after
-        if ttl:  # retry_after is only a hint: a holder may finish at any time
-            wait = min(wait, left, 0.005 * (1 << min(tries, 5)))
-        if decision.retry_after == math.inf or left <= 0 or wait > left:
-            return decision, sent
-        if may_be_stored and tries == 0:  # find out before the long wait
-            wait = min(wait, 0.005)
-        await cluster.sleep(wait + jitter(tries, left - wait))
-        denied_at, tries = decision._denied_at, tries + 1
+class Admission:
+    """One call. With a ttl, it reserves a hold."""
 
+    def __init__(self, cluster: Cluster, call: Call, ttl: float = 0) -> None:
+        validate(call)
+        # A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
+        self._sends_id = not ttl or bool(call.policy and call.max_wait and not call.id)
+        self._automatic = self._sends_id and not call.id
+        self._cluster, self._ttl = cluster, ttl
+        self.call = call if call.id else with_id(call, os.urandom(16).hex())
+        self.request = Request(command(self.call, ttl) + (["ID", self.call.id] if self._sends_id else []))
 
-async def decide(cluster: Cluster, call: Call, ttl: float, sends_id: bool, automatic: bool) -> Decision:
-    cluster.ensure_open()
-    fallback = cluster.settings.fallback
-    if fallback and cluster.down:
-        cluster.log(Unavailable("the cluster is still down"))
-        return fallback.decide(call, cluster.io.now())
-    full = command(call, ttl) + (["ID", call.id] if sends_id else [])
-    # A repeat asks for the ID's full lifetime, because the first copy may be waiting in a paused node.
-    id_ttl = cluster.id_ttl() if automatic else 0
-    first = [*full, "IDTTL", millis(id_ttl)] if id_ttl else full
-    try:
-        reply = await cluster.send(first, cluster.settings.fallback_timeout if fallback else math.inf, full)
-    except Error as error:
-        if not fallback or not undecided(error):
-            raise
-        if isinstance(error, Unavailable):  # a full cluster still decides other calls
-            cluster.watch([*command(call), "PEEK"])
-        cluster.log(error)
-        return fallback.decide(call, cluster.io.now())
-    return parse_decision(call, bool(ttl), reply)
+    async def decide(self) -> Decision:
+        """Ask until the call is admitted or max_wait is used up."""
+        if not self.call.max_wait:
+            return await self._ask()
+        now = self._cluster.io.now
+        give_up, denied_at, tries = now() + self.call.max_wait, 0, 0
+        if self._ttl:  # without WAIT, it would overtake those that wait already
+            self.request.wait_until = give_up
+        while True:
+            decision = await self._ask()
+            # A rule with charge = "always" stores its denial under the ID. A repeat then has the same time.
+            if decision.allowed or (self._sends_id and 0 != decision._denied_at == denied_at):
+                return decision
+            left, wait = give_up - now(), decision.retry_after
+            if wait == math.inf or left <= 0 or (wait > left and not self._ttl):  # a holder may finish at any time
+                return decision
+            if decision.reason == "fallback":
+                await self._cluster.sleep(min(wait, left, 1) + jitter(tries, max(0, left - wait)))
+            elif self.request.wait_until:  # the node has ended the wait early
+                await self._cluster.sleep(jitter(tries, left))
+            self.request.wait_until, denied_at, tries = give_up, decision._denied_at, tries + 1
+
+    async def _ask(self) -> Decision:
+        cluster, call, fallback = self._cluster, self.call, self._cluster.settings.fallback
+        if fallback and cluster.down and not cluster.may_be_refused():
+            cluster.ensure_open()
+            cluster.log(Unavailable("the cluster is still down"))
+            return fallback.decide(call, cluster.io.now())
+        id_ttl = cluster.id_ttl() if self._automatic else 0
+        self.request.first_only = ["IDTTL", millis(id_ttl)] if id_ttl else []
+        try:
+            reply = await cluster.ask(self.request, cluster.settings.fallback_timeout if fallback else math.inf)
+        except Error as error:
+            if not fallback or not undecided(error):
+                raise
+            if isinstance(error, Unavailable):  # a full cluster still decides other calls
+                cluster.watch([*command(call), "PEEK"])
+            cluster.log(error)
+            return fallback.decide(call, cluster.io.now())
+        return parse_decision(call, bool(self._ttl), reply)

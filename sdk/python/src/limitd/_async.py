@@ -3,117 +3,45 @@
 import asyncio
 import math
 import os
-import time
-from collections.abc import AsyncIterator, Coroutine, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from typing import Any, Self, TypeVar, Unpack
+from collections.abc import AsyncIterable, AsyncIterator, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from typing import Self, TypeVar, Unpack
 
-import redis.asyncio
-
-from ._admit import admit
-from ._call import Attributes, Call, CallOptions, Command, Decision, encode
+from ._admit import Admission
+from ._async_stream import AsyncStream, AsyncTie
+from ._backlog import CLOSE_TIMEOUT
+from ._base import BaseClient
+from ._call import Attributes, Call, CallOptions, Decision
 from ._cluster import Cluster
-from ._errors import Closed, Error
+from ._errors import Closed, InvalidCall
 from ._hold import BaseHold, reserve
-from ._io import PENDING
 from ._lock import process_lock
-from ._redis import connection_options, translated
+from ._loop import LoopIO
 from ._settings import Options, Settings, parse_addrs
 
 H = TypeVar("H", bound="AsyncHold")
-
-
-class LoopEvent:
-    def __init__(self) -> None:
-        self._event = asyncio.Event()
-
-    def set(self) -> None:
-        self._event.set()
-
-    def is_set(self) -> bool:
-        return self._event.is_set()
-
-    async def wait(self, timeout: float) -> bool:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(None if timeout == math.inf else timeout):
-                await self._event.wait()
-        return self._event.is_set()
-
-
-class LoopConnection:
-    """Each command is a task, so that waiting for it can time out without cancelling a read."""
-
-    def __init__(self, io: "LoopIO", connection: Any) -> None:
-        self._io, self._connection = io, connection
-        self._reply: asyncio.Task[Any] | None = None
-
-    async def send(self, command: Command) -> None:
-        self._reply = asyncio.create_task(self._exchange(command))
-
-    async def receive(self, timeout: float) -> Any:
-        assert self._reply
-        await asyncio.wait([self._reply], timeout=timeout)
-        return self._reply.result() if self._reply.done() else PENDING
-
-    def close(self) -> None:
-        self._io.spawn(self.disconnect())
-
-    async def disconnect(self) -> None:
-        if self._reply:
-            self._reply.cancel()
-            await asyncio.gather(self._reply, return_exceptions=True)
-        with suppress(Error), translated():
-            await self._connection.disconnect()
-
-    async def _exchange(self, command: Command) -> Any:
-        with translated():
-            await self._connection.send_command(*map(encode, command))
-            return await self._connection.read_response()
-
-
-class LoopIO:
-    def __init__(self, settings: Settings) -> None:
-        self._settings = settings
-        self.tasks: set[asyncio.Task[None]] = set()  # the loop holds tasks only weakly
-
-    def now(self) -> float:
-        return time.monotonic()
-
-    def event(self) -> LoopEvent:
-        return LoopEvent()
-
-    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
-        # Not create_task: an eager task factory would start the work under the caller's locks.
-        task = asyncio.Task(work)
-        self.tasks.add(task)
-        task.add_done_callback(self.tasks.discard)
-
-    async def connect(self, host: str, port: int) -> LoopConnection:
-        options, tls = connection_options(self._settings, host, port), self._settings.tls
-        connection: Any = (redis.asyncio.SSLConnection if tls else redis.asyncio.Connection)(**options)
-        if tls:
-            connection.ssl_context.context = tls
-        opened = LoopConnection(self, connection)
-        try:
-            with translated():
-                async with asyncio.timeout(self._settings.attempt_timeout):
-                    await connection.connect()
-        except Error:
-            opened.close()
-            raise
-        return opened
+T = TypeVar("T")
 
 
 class AsyncHold(BaseHold):
-    """A cost that is set aside. Its block commits it, or cancels it on an exception before any report."""
+    """A cost that is set aside. Its block commits it, or cancels it on an error before any report."""
 
     async def commit(self) -> None:
         """End the hold now, and charge what was reported or else the estimate."""
-        await self._state.settle(commit=True)
+        await self._state.end(commit=True)
 
     async def cancel(self) -> None:
         """End the hold now, and charge nothing."""
-        await self._state.settle(commit=False)
+        await self._state.end(commit=False)
+
+    def stream(self, source: AsyncIterable[T]) -> AsyncStream[T]:
+        """Renew the hold until the returned iterator ends, and settle it then instead of at the end of the block."""
+        if not isinstance(source, AsyncIterable):
+            raise InvalidCall(f"a {type(source).__name__} is not an async iterable; a plain iterator needs a Client")
+        tie = AsyncTie(self._state, source)
+        self._state.tie(tie)
+        tie.start()
+        return AsyncStream(tie)
 
 
 class AsyncPermit(AsyncHold):
@@ -129,21 +57,20 @@ class AsyncPermit(AsyncHold):
         return await self._state.wait_lost(timeout)
 
 
-class AsyncClient:
+class AsyncClient(BaseClient):
     """Client for asyncio. Each event loop and each forked process gets its own connections."""
 
     def __init__(self, addrs: str | Sequence[str], **options: Unpack[Options]) -> None:
-        self._settings = Settings(parse_addrs(addrs), **options)
+        super().__init__(Settings(parse_addrs(addrs), **options))
         self._views: dict[tuple[int, asyncio.AbstractEventLoop], tuple[Cluster, LoopIO]] = {}
-        self._closed = False
 
     async def take(self, key: str, limit: str, **options: Unpack[CallOptions]) -> Decision:
         """Charge a key if it is within its limit, such as "100/min". A denial is not an error."""
-        return (await admit(self._cluster(), Call(key, limit, **options)))[0]
+        return await Admission(self._cluster(), Call(key, limit, **options)).decide()
 
     async def check(self, policy: str, attributes: Attributes, **options: Unpack[CallOptions]) -> Decision:
         """Charge a call if a policy allows it."""
-        return (await admit(self._cluster(), Call(policy=policy, attributes=attributes, **options)))[0]
+        return await Admission(self._cluster(), Call(policy=policy, attributes=attributes, **options)).decide()
 
     def reserve(
         self,
@@ -171,15 +98,21 @@ class AsyncClient:
         """Like reserve, but renew the hold every third of ttl. For limits such as "concurrent:10"."""
         return self._hold(AsyncPermit, Call(key, limit, policy=policy, attributes=attributes, **options), ttl)
 
-    async def close(self) -> None:
-        """End all calls and close the running loop's connections. Unsettled holds expire."""
-        self._closed = True
-        if view := self._views.get((os.getpid(), asyncio.get_running_loop())):
-            cluster, io = view
+    async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
+        """End all streams and the running loop's calls, and wait up to timeout for pending commits.
+
+        Other unsettled holds expire.
+        """
+        self._begin_close(timeout)
+        backlog = self._backlog()
+        backlog.draining = True
+        cluster, io = self._views.get((os.getpid(), asyncio.get_running_loop()), (None, LoopIO(self._settings)))
+        if cluster:
             cluster.close()
-            deadline = io.now() + self._settings.attempt_timeout  # a permit's task may sleep for longer
-            while io.tasks and io.now() < deadline:
-                await asyncio.wait(io.tasks, timeout=deadline - io.now())
+        await backlog.close(io, timeout)
+        for task in io.tasks:
+            task.cancel()
+        await asyncio.gather(*io.tasks, asyncio.sleep(0), return_exceptions=True)
 
     async def __aenter__(self) -> Self:
         return self
@@ -189,16 +122,18 @@ class AsyncClient:
 
     @asynccontextmanager
     async def _hold(self, kind: type[H], call: Call, ttl: float) -> AsyncIterator[H]:
-        state = await reserve(self._cluster, call, ttl, renew=kind is AsyncPermit)
+        state = await reserve(self, call, ttl, renew=kind is AsyncPermit)
         try:
             yield kind(state)
-        except BaseException:
-            await state.exit(failed=True)
+        except BaseException as error:
+            await state.exit(error, wait=not isinstance(error, GeneratorExit))  # the garbage collector allows no await
             raise
-        await state.exit(failed=False)
+        await state.exit(None)
 
     def _cluster(self) -> Cluster:
         here = os.getpid(), asyncio.get_running_loop()
+        if view := self._views.get(here):
+            return view[0]
         with process_lock:
             if here not in self._views:
                 if self._closed:

@@ -11,7 +11,7 @@ from ._errors import Error, InvalidCall, InvalidKey
 MAX_BYTES = 60 << 10
 MAX_ATTRIBUTES = 64
 
-Attributes = Mapping[str, str | int]
+Attributes = Mapping[str, str | int | None]
 Command = list[str | int]
 
 
@@ -35,7 +35,7 @@ class Call:
     attributes: Attributes | None = None
     cost: int = 1
     max_wait: float = 0
-    """Seconds to keep asking after a denial."""
+    """Seconds to wait for admission."""
     id: str = ""
     """The idempotency key, or the name of a hold; random by default. A call that repeats an ID is free."""
     fallback_key: str = ""
@@ -86,9 +86,9 @@ def validate_attributes(attributes: Attributes) -> None:
     for name, value in attributes.items():
         if not isinstance(name, str) or "=" in name:
             raise InvalidCall(f"the attribute name {name!r:.64} is not a string without =")
-        if not isinstance(value, str | int):
+        if not isinstance(value, str | int | None):
             raise InvalidKey(f"the attribute {name!r:.64} is a {type(value).__name__}; pass a string or an integer")
-    if len(attributes) > MAX_ATTRIBUTES:
+    if len(attributes) > MAX_ATTRIBUTES and len(pairs(attributes)) > MAX_ATTRIBUTES:
         raise InvalidKey(f"a call has at most {MAX_ATTRIBUTES} attributes")
 
 
@@ -101,13 +101,26 @@ def validate(call: Call) -> None:
     if not call.max_wait >= 0:
         raise InvalidCall(f"max_wait is {call.max_wait}; pass 0 or more seconds")
     validate_cost(call.cost)
-    validate_attributes(call.attributes or {})
-    if sum(len(encode(part)) for part in [*command(call), call.id]) > MAX_BYTES:
+    if call.attributes:
+        validate_attributes(call.attributes)
+    text = "".join(map(str, [call.key, call.limit, call.policy, call.id, *pairs(call.attributes)]))
+    if len(encode(text)) > MAX_BYTES:
         raise InvalidKey(f"a call has at most {MAX_BYTES} bytes")
 
 
+def with_id(call: Call, id: str) -> Call:
+    """dataclasses.replace, in a fifth of the time."""
+    named = object.__new__(Call)
+    vars(named).update(vars(call), id=id)
+    return named
+
+
 def pairs(attributes: Attributes | None) -> list[str]:
-    return [f"{name}={str(v).lower() if isinstance(v, bool) else v}" for name, v in sorted((attributes or {}).items())]
+    """An attribute that is None is left out."""
+    if not attributes:
+        return []
+    items = sorted(attributes.items())
+    return [f"{name}={str(v).lower() if isinstance(v, bool) else v}" for name, v in items if v is not None]
 
 
 def command(call: Call, ttl: float = 0) -> Command:

@@ -6,32 +6,23 @@ import random
 import threading
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from dataclasses import dataclass
+from copy import copy
+from dataclasses import dataclass, field
 from typing import Any
 
-from ._call import Command
-from ._errors import Closed, Error, NetworkError, ReplyError, Unavailable
+from ._call import Command, millis
+from ._errors import Closed, Error, NetworkError, Refused, ReplyError, Unavailable
 from ._io import IO, PENDING
+from ._node import Info, Leadership, Node, number, temporary
 from ._pool import Pool
 from ._settings import Settings
 
 REFRESH_INTERVAL = 1  # how often a client that is in use asks a node about the cluster
 MIN_PATIENCE = 0.1  # plus two round trips: how long the leader may take before it counts as late
 POLL = 0.05
-
-Info = dict[str, str]
-
-
-def number(info: Info, name: str) -> int:
-    return int(info[name]) if info.get(name, "").isdecimal() else 0
-
-
-def temporary(error: Error) -> bool:
-    """Follows docs/errors.md."""
-    if not isinstance(error, ReplyError):
-        return isinstance(error, NetworkError)
-    codes = "INDOUBT", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "BUSY"
-    return error.code in codes or error.message.startswith("max number of clients")
+PROBE_INTERVAL = 0.2  # how often a node with waiting calls is asked whether it is alive and leads
+LOGIN_INTERVAL = 1  # between logins after a refusal
+MAX_WAIT = 600  # of one request
 
 
 def backoff(rounds: int) -> float:
@@ -39,35 +30,23 @@ def backoff(rounds: int) -> float:
     return random.uniform(0, 0.025 * (1 << min(rounds, 4)))
 
 
-@dataclass(eq=False)
-class Leadership:
-    """What a leader has reported about itself."""
+@dataclass(slots=True)
+class Request:
+    """An idempotent command, and what has become of it."""
 
-    info: Info
-    patience: float
-
-    def ended_in(self, view: Info) -> bool:
-        return (
-            view.get("raft_leader_id", "") not in ("", self.info.get("node_id"))
-            and view.get("cluster_id") == self.info.get("cluster_id")
-            and number(view, "raft_term") > number(self.info, "raft_term")
-        )
-
-
-@dataclass(eq=False)
-class Node:
-    name: str
-    calls: Pool
-    checks: Pool  # separate, because waiting calls can fill their pool
-    leads: Leadership | None = None
-    replaced: int = 0  # how often the node was found silent and replaced
+    command: Command
+    first_only: Command = field(default_factory=list)
+    """Left out once the command may have run, because the first copy may be waiting in a paused node."""
+    wait_until: float = 0
+    """Until when the node may delay its answer, with WAIT."""
+    in_doubt: bool = False
+    """Whether a copy that got no answer may have run."""
+    alive_at: float = 0
+    """The timeouts count from this time, which advances while the command waits at a working node."""
 
 
-@dataclass
-class Doubt:
-    """Whether a command may have run."""
-
-    raised: bool = False
+class Moved(Exception):
+    """A waiting call is not at the leader."""
 
 
 class Cluster:
@@ -76,21 +55,18 @@ class Cluster:
     def __init__(self, settings: Settings, io: IO) -> None:
         self.settings, self.io = settings, io
         self.down = False
-        self._nodes = [
-            Node(f"{addr[0]}:{addr[1]}", Pool(io, addr, settings.pool_size), Pool(io, addr, 2))
-            for addr in settings.addrs
-        ]
+        self.refusal: Error | None = None  # until a login succeeds
+        self._nodes = [Node(settings, io, addr, self._remember) for addr in settings.addrs]
         self._current = self._nodes[0]
         self._closed = io.event()
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()  # the garbage collector can end a hold at any point
         self._next_run: dict[object, float] = {}
         self._short_ids = 0.0, -math.inf  # their lifetime, and until when to use it
 
     def close(self) -> None:
         self._closed.set()
         for node in self._nodes:
-            node.calls.close()
-            node.checks.close()
+            node.close()
 
     def ensure_open(self) -> None:
         if self._closed.is_set():
@@ -104,27 +80,89 @@ class Cluster:
     def log(self, error: Exception) -> None:
         self.settings.log.failure(error, self.io.now())
 
-    async def send(self, command: Command, timeout: float = math.inf, repeat: Command | None = None) -> Any:
-        """Send an idempotent command until a node answers. repeat replaces it once it may have run."""
-        deadline, doubt = self.io.now() + min(timeout, self.settings.timeout), Doubt()
-        for tries in itertools.count(1):
+    async def send(self, command: Command, timeout: float = math.inf) -> Any:
+        return await self.ask(Request(command), timeout)
+
+    async def ask(self, request: Request, timeout: float) -> Any:
+        """Send a request until a node answers."""
+        timeout, request.alive_at, tries = min(timeout, self.settings.timeout), self.io.now(), 0
+        while True:
+            if self.refusal:
+                self.ensure_open()
+                raise self._refusal_of(request, self.refusal)
             node = self._current
+            pool = node.waits if request.wait_until and request.wait_until > self.io.now() else node.calls
             try:
-                reply = await self._try(
-                    node, node.calls, repeat if repeat and doubt.raised else command, deadline, doubt
-                )
+                reply = await self._try(node, pool, request, timeout)
+            except Moved:
+                continue
             except Error as error:
                 if not temporary(error):
                     raise
-                self._move(node, self._nodes[(self._nodes.index(node) + 1) % len(self._nodes)])
-                rounds, rest = divmod(tries, len(self._nodes))
-                await self.sleep(0 if rest else min(backoff(rounds - 1), deadline - self.io.now()))
-                if self.io.now() >= deadline:
-                    message = f"no answer from the cluster; last error, from {node.name}: {error}"
-                    raise Unavailable(message, doubt.raised) from error
+                tries += 1
+                if pool is node.waits and isinstance(error, ReplyError) and "already waiting" in error.message:
+                    await self.sleep(min(backoff(tries), request.wait_until - self.io.now()))
+                    request.alive_at = self.io.now()
+                else:
+                    await self._fail_over(node, request, timeout, tries, error)
             else:
                 self._background("refresh", REFRESH_INTERVAL, self._refresh, node)
                 return reply
+
+    def may_be_refused(self) -> bool:
+        return self.refusal is not None or any(node.unjudged for node in self._nodes)
+
+    async def _fail_over(self, node: Node, request: Request, timeout: float, tries: int, error: Error) -> None:
+        """Prepare the next try, or raise if there is none."""
+        self._move(node, self._nodes[(self._nodes.index(node) + 1) % len(self._nodes)])
+        deadline = request.alive_at + timeout
+        rounds, rest = divmod(tries, len(self._nodes))
+        if not rest and not self._note_refusal():
+            await self.sleep(min(backoff(rounds - 1), deadline - self.io.now()))
+        if self.io.now() < deadline:
+            return
+        while not self.refusal and self.may_be_refused():
+            if self.io.now() >= request.alive_at + self.settings.timeout:
+                raise Refused("the node delays its answer to the login; check the password", request.in_doubt)
+            await self.sleep(0.01)
+        if not self._note_refusal():
+            message = f"no answer from the cluster; last error, from {node.name}: {error}"
+            raise Unavailable(message, request.in_doubt) from error
+
+    def _note_refusal(self) -> bool:
+        """One node with a bad certificate is a failed node. It is a refusal if no other node answers."""
+        refusal = next((node.refusal for node in self._nodes if node.refusal), None)
+        if refusal and not any(node.answers for node in self._nodes):
+            self._remember(refusal)
+        return self.refusal is not None
+
+    def _refusal_of(self, request: Request, refusal: Error) -> Error:
+        return Refused(str(refusal), request.in_doubt) if isinstance(refusal, Refused) else copy(refusal)
+
+    def _remember(self, refusal: Error) -> None:
+        with self._lock:
+            if self.refusal:
+                return
+            self.refusal = refusal
+        try:
+            self.io.spawn(self._await_login())
+        except RuntimeError as error:  # no thread is to be had, so nothing would end the refusal
+            self.refusal = None
+            raise refusal from error
+
+    async def _await_login(self) -> None:
+        try:
+            for node in itertools.cycle(self._nodes):
+                if await self._closed.wait(LOGIN_INTERVAL):
+                    return
+                with suppress(NetworkError, ReplyError):
+                    (await node.connect()).close()
+                    for other in self._nodes:
+                        other.refusal = None
+                    self._current = node
+                    return
+        finally:
+            self.refusal = None
 
     def watch(self, peek: Command) -> None:
         """Repeat a peek in the background until it is answered. Once that has timed out too, the cluster is down."""
@@ -135,32 +173,47 @@ class Cluster:
         ttl, until = self._short_ids
         return ttl if self.io.now() < until else 0
 
-    async def _try(self, node: Node, pool: Pool, command: Command, deadline: float, doubt: Doubt) -> Any:
+    async def _try(self, node: Node, pool: Pool, request: Request, timeout: float) -> Any:
         began, replaced = self.io.now(), node.replaced
-        deadline = min(deadline, began + self.settings.attempt_timeout)
+        wait_end = began  # of this try
 
         def patience() -> float:
             self.ensure_open()
             now, leads = self.io.now(), node.leads
+            if wait_end > began:
+                self._background(("probe", node), PROBE_INTERVAL, self._refresh, node)
+                if node is not self._current and self._current.leads and not leads:
+                    raise Moved
+                next_probe = node.in_quorum_at + PROBE_INTERVAL + 2 * POLL
+                request.alive_at = max(request.alive_at, min(next_probe, wait_end, now))
+            since = max(began, request.alive_at)
+            deadline = min(request.alive_at + timeout, since + self.settings.attempt_timeout)
             if now >= deadline:
                 raise NetworkError("timed out")
-            if pool is node.calls and node.replaced != replaced:
+            if pool is not node.checks and node.replaced != replaced:
                 raise NetworkError("the leader is silent and has been replaced")
-            if pool is node.calls and leads and now - began >= leads.patience:
+            if pool is not node.checks and leads and now - since >= leads.patience:
                 self._background(("check", node), MIN_PATIENCE, self._check_leader, node, leads)
             return min(POLL, deadline - now)
 
         self.ensure_open()
-        connection = await pool.get(patience)
-        doubted, doubt.raised = doubt.raised, True
+        try:
+            connection = await pool.get(patience)
+        except NetworkError:
+            node.answers = False
+            raise
+        command = request.command if request.in_doubt else request.command + request.first_only
+        if pool is node.waits and (wait := min(request.wait_until - self.io.now(), MAX_WAIT)) > 0:
+            command, wait_end = [*command, "WAIT", millis(wait)], self.io.now() + wait
+        doubted, request.in_doubt = request.in_doubt, True
         try:
             await connection.send(command)
-            reply = await connection.receive(max(0, min(POLL, deadline - self.io.now())))
+            reply = await connection.receive(max(0, min(POLL, request.alive_at + timeout - self.io.now())))
             while reply is PENDING:
                 reply = await connection.receive(patience())
         except ReplyError as error:
-            doubt.raised = doubted or error.code == "INDOUBT"
-            if error.code in ("ERR", "NOPERM", "OOM") and not temporary(error):
+            request.in_doubt, node.answers = doubted or error.code == "INDOUBT", True
+            if error.code in ("ERR", "NOPERM", "OOM", "BUSY"):
                 pool.put(connection)
             else:
                 pool.discard(connection)
@@ -168,10 +221,15 @@ class Cluster:
         except BaseException as error:
             pool.discard(connection)  # its reply must not reach another call
             if isinstance(error, NetworkError):
+                node.answers = False
                 pool.discard_idle()  # after a restart of the node, each of them would cost a try
             raise
         pool.put(connection)
+        request.in_doubt, node.answers = doubted, True
         return reply
+
+    async def _check(self, node: Node, *command: str) -> Any:
+        return await self._try(node, node.checks, Request([*command], alive_at=self.io.now()), math.inf)
 
     def _move(self, old: Node, new: Node) -> None:
         with self._lock:
@@ -190,6 +248,8 @@ class Cluster:
             finally:
                 self._next_run[name] = self.io.now() + pause
 
+        if self.io.now() < self._next_run.get(name, -math.inf):
+            return
         with self._lock:
             if self.io.now() < self._next_run.get(name, -math.inf):
                 return
@@ -206,6 +266,8 @@ class Cluster:
                 try:
                     await self.send(peek)
                     return
+                except Refused:
+                    return
                 except Unavailable:
                     self.down = True
                 except Error:
@@ -218,11 +280,13 @@ class Cluster:
         """The fields of INFO raft and INFO ids, or none if the node does not answer."""
         began = self.io.now()
         try:
-            text = await self._try(node, node.checks, ["INFO", "raft", "ids"], math.inf, Doubt())
+            text = await self._check(node, "INFO", "raft", "ids")
         except (NetworkError, ReplyError):
             return {}
         lines = text.decode(errors="replace").splitlines() if isinstance(text, bytes) else []
         info = {name: value for name, _, value in (line.partition(":") for line in lines)}
+        if info.get("raft_leader_id"):
+            node.in_quorum_at = self.io.now()
         leads = info.get("raft_role") == "leader" and len(self._nodes) > 1
         node.leads = Leadership(info, MIN_PATIENCE + 2 * (self.io.now() - began)) if leads else None
         return info
@@ -273,6 +337,6 @@ class Cluster:
                 if other is not node:
                     self._background(("witness", node, other), 0, ask, other)
             with suppress(NetworkError, ReplyError):
-                await self._try(node, node.checks, ["PING"], math.inf, Doubt())
+                await self._check(node, "PING")
         finally:
             over.set()

@@ -19,6 +19,10 @@ class Unavailable(Error):
         self.in_doubt = in_doubt
 
 
+class Refused(Unavailable):
+    """A certificate was not accepted, TLS met a plaintext port, or a login was left unanswered. No fallback applies."""
+
+
 class ReplyError(Error):
     """An error reply of a node, with a code such as ERR, NOPERM or OOM."""
 
@@ -61,3 +65,6 @@ class Closed(Error):
 
 class NetworkError(Error):
     """One try on one node got no reply. Callers see Unavailable instead."""
+
+    tls = False
+    """Whether one side rejected the other's TLS, as opposed to the connection breaking."""

@@ -4,14 +4,15 @@ import asyncio
 from collections.abc import Callable
 from typing import Generic, TypedDict, TypeVar
 
-from ._admit import admit
+from ._admit import Admission
 from ._async import AsyncClient
 from ._call import Call
 from ._cluster import Cluster
 from ._errors import Error
 from ._fallback import LocalLimit
 from ._http import Refusal, limit_headers, refill_interval, refusal, until_more
-from ._sync import Client, run
+from ._sync import Client
+from ._threads import run
 
 R = TypeVar("R")  # the framework's request
 Limit = str | Callable[[R], Call | None]
@@ -72,7 +73,7 @@ class Guard(Generic[R]):
 
     async def _decide(self, cluster: Cluster, call: Call) -> Headers | Refusal:
         try:
-            decision, _ = await admit(cluster, call)
+            decision = await Admission(cluster, call).decide()
             if not decision.allowed:
                 return refusal(decision, retry_after_only=self._retry_after_only)
             await cluster.sleep(decision.delay)

@@ -1,33 +1,60 @@
 """Holds and permits: reserving, renewing and settling."""
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
+from typing import Protocol
 
-from ._admit import admit
+from ._admit import Admission
+from ._backlog import OpenStream, Settlement, unanswered
+from ._base import BaseClient
 from ._call import Call, Command, Decision, millis, pairs, validate_attributes, validate_cost
-from ._cluster import POLL, Cluster
-from ._errors import Denied, Error, HoldLost, InvalidCall, ReplyError, Unavailable
+from ._cluster import POLL
+from ._errors import Closed, Denied, Error, HoldLost, InvalidCall, Unavailable
+
+# The exceptions of Starlette, Werkzeug, Django and Uvicorn, by name, because none of them is a dependency.
+DISCONNECTS = {"ClientDisconnect", "WebSocketDisconnect", "ClientDisconnected", "RequestAborted", "UnreadablePostError"}
+
+
+def is_cancellation(error: BaseException) -> bool:
+    """Whether the work was stopped from outside, as by CancelledError, GeneratorExit or KeyboardInterrupt."""
+    if isinstance(error, BaseExceptionGroup):
+        return any(map(is_cancellation, error.exceptions))
+    return not isinstance(error, Exception) or any(kind.__name__ in DISCONNECTS for kind in type(error).__mro__)
+
+
+class TiedStream(OpenStream, Protocol):
+    idle_since: float
+    """math.inf while a consumer waits for the source."""
+
+    async def fail(self, error: BaseException) -> None:
+        """End the stream, because its block has raised."""
 
 
 class HoldState:
-    """A hold that was admitted. cluster returns the view of the running process."""
+    """A hold that was admitted, no earlier than at the time since."""
 
-    def __init__(self, cluster: Callable[[], Cluster], decision: Decision, ttl: float) -> None:
-        self.decision, self.reported = decision, Command()
-        self._cluster, self._io, self._ttl = cluster, cluster().io, ttl
+    def __init__(self, client: BaseClient, call: Call, decision: Decision, ttl: float, since: float) -> None:
+        self.client, self.decision, self.io = client, decision, client._cluster().io
+        self.began = False  # whether its stream has produced an item
+        self._call, self._ttl, self._valid_until = call, ttl, since + ttl
         self._stored = decision.reason not in ("degraded", "fallback")
-        self._ended = self._io.event()
-        self._valid_until = math.inf  # of a permit
+        self._ended = self.io.event()
+        self._kept = False
+        self._stream: TiedStream | None = None
         self._loss: Error | None = None
-        self._settlement: Command | None = None  # the first one counts, and later ones repeat it
-        self._settled = False
-        self._estimate: Command | None = None  # set by any report: what to commit if that report is invalid
+        self._reported = False  # even an invalid report shows that the work was done
+        self._figures = Command()
+        self._outcome = ""
+        self._settlement: Settlement | None = None  # the first one counts, and later ones repeat it
+        self._sent = self._settled = False
 
     def report(self, cost: int | None, costs: Mapping[str, int] | None, ok: bool | None) -> None:
         if self._settlement:
-            raise InvalidCall("the hold has ended, so a report would have no effect")
-        succeeded = ok is None or ok is True
-        self.reported = self._estimate = [] if succeeded or not self.decision.policy else ["OUTCOME", "fail"]
+            raise InvalidCall(
+                "the hold has ended, so a report would have no effect; to report from a stream, use hold.stream(source)"
+            )
+        self._reported, self._figures = True, []
+        self._outcome = "" if ok is None or not self.decision.policy else "ok" if ok is True else "fail"
         if ok is not None and not isinstance(ok, bool):
             raise InvalidCall(f"ok is {ok!r:.64}; pass True or False")
         if cost is None and not costs and ok is None:
@@ -37,15 +64,11 @@ class HoldState:
         for n in [*(costs or {}).values(), *([] if cost is None else [cost])]:
             validate_cost(n)
         validate_attributes(costs or {})
-        self.reported = [
-            *([] if cost is None else ["COST", str(cost)]),
-            *pairs(costs),
-            *([] if ok is None else ["OUTCOME", "ok" if ok else "fail"]),
-        ]
+        self._figures = [*([] if cost is None else ["COST", str(cost)]), *pairs(costs)]
 
     @property
     def lost(self) -> bool:
-        if not self._ended.is_set() and self._io.now() >= self._valid_until:
+        if self._kept and self._stored and self.io.now() >= self._valid_until:
             self._lose(Unavailable("no renewal was confirmed within the ttl"))
         return self._loss is not None
 
@@ -53,74 +76,116 @@ class HoldState:
         await self._ended.wait(timeout)
         return self.lost
 
-    async def start_renewing(self, sent: float) -> None:
-        if not self._stored:
-            return
-        now = self._io.now()
-        if now - sent > self._ttl / 3:  # after retries, the answer may be an old one
-            await self._renew(math.inf)
-            sent = now
-        self._valid_until = sent + self._ttl
-        self._io.spawn(self._keep())
-
-    async def settle(self, commit: bool) -> None:
-        lost, cluster = self.lost, self._cluster()
-        self._ended.set()
-        if not self._settlement:
-            name = self.decision.id
-            self._settlement = ["RL.COMMIT", name, *self.reported] if commit else ["RL.CANCEL", name]
-        if self._settled or not self._stored:
-            return
-        # In the background, so that it also completes if the caller is interrupted or cannot wait.
-        settlement, done, failures, waiting = self._settlement, cluster.io.event(), list[Error](), True
-
-        async def send() -> None:
+    async def confirm(self, strict: bool) -> None:
+        """Renew a hold that may be old: after a wait or retries, the time of its admission is not known."""
+        if self._stored and self._valid_until - self.io.now() < self._ttl * 2 / 3:
+            settings = self.client._settings
             try:
-                await self._send_settlement(settlement)
-            except Error as error:
-                failures.append(error)
-                if not waiting:
-                    cluster.log(error)
-            finally:
-                done.set()
+                await self._renew(settings.fallback_timeout if settings.fallback and not strict else math.inf)
+            except Error:
+                if strict:
+                    raise
 
-        cluster.io.spawn(send())
-        fallback = cluster.settings.fallback
-        try:
-            await done.wait(0 if lost else cluster.settings.fallback_timeout if fallback else math.inf)
-        finally:
-            waiting = False
-        if failures and not isinstance(failures[0], Unavailable):
-            if not self._settled:
-                self._settlement = None  # it was refused, so the caller may correct it
-            raise failures[0]
-        if failures and not (fallback or lost):
-            raise failures[0]
-        if failures:
-            cluster.log(failures[0])
-        self._settled = not failures
+    def keep(self) -> None:
+        """Renew the hold until it ends."""
+        if not self._kept and (self._stored or self._stream):
+            self.io.spawn(self._keep())
+            self._kept = True
 
-    async def _send_settlement(self, settlement: Command) -> None:
-        """A report that the cluster refuses commits the estimate, because the work was done."""
+    def tie(self, stream: TiedStream) -> None:
+        if self._settlement or self._stream:
+            raise InvalidCall("the hold has ended or already has a stream; call stream once, inside its block")
+        self._stream = stream
         try:
-            await self._cluster().send(settlement)
-        except ReplyError as error:
-            estimate = [*settlement[:2], *(self._estimate or [])]
-            if error.code == "ERR" and settlement[0] == "RL.COMMIT" and settlement != estimate:
-                await self._cluster().send(estimate)
-                self._settled = True
+            self.keep()
+        except RuntimeError:
+            self._stream = None
             raise
+        self.client._backlog().track(stream)
 
-    async def exit(self, failed: bool) -> None:
-        """End a with block. What was reported has been spent, even if the block then raises."""
+    def conclude(self, error: BaseException | None) -> None:
+        """Choose the settlement for work that has ended, unless there is one. What was reported has been spent."""
+        if error and is_cancellation(error):
+            self._outcome = self._outcome or ("fail" if self.decision.policy else "")
+            self.choose(commit=True)
+        else:
+            self.choose(commit=error is None or self._reported or self.began)
+
+    def choose(self, commit: bool) -> None:
+        if self._settlement:
+            return
+        call, outcome = self._call, ["OUTCOME", self._outcome] if self._outcome else []
+        if commit:
+            plain: Command = ["RL.COMMIT", call.id, *(outcome if self._outcome == "fail" else [])]
+            what = f"policy={call.policy!r} attributes={pairs(call.attributes)}" if call.policy else f"key={call.key!r}"
+            about = f"hold={call.id!r} {what} estimate={call.cost} report={[*self._figures, *outcome]}"
+            self._settlement = Settlement(["RL.COMMIT", call.id, *self._figures, *outcome], plain, about)
+        else:
+            cancel: Command = ["RL.CANCEL", call.id]
+            self._settlement = Settlement(cancel, cancel, until=self.io.now() + self._ttl)
+
+    def queue(self) -> None:
+        """Leave the settlement to the backlog. Any thread may call this."""
+        if self._settlement and self._stored and not self._sent:
+            self._sent = True
+            self.client._backlog().add(self._settlement)
+
+    async def settle(self, explicit: bool, wait: bool = True) -> None:
+        """Send the settlement. If it gets no answer, queue it; that is an error only for an explicit call."""
+        lost, backlog, entry = self.lost, self.client._backlog(), self._settlement
+        self._ended.set()
+        if not entry or not self._stored or self._settled or (self._sent and not explicit):
+            return
+        if lost or not wait or (backlog.draining and not explicit):
+            self.queue()
+            return
+        settings, self._sent = self.client._settings, True
+        backlog.in_flight.add(entry)
         try:
-            await self.settle(commit=not failed or self._estimate is not None)
-        except Error as error:
-            if not failed:
+            cluster = self.client._cluster()
+            await entry.send(cluster, settings.fallback_timeout if settings.fallback else math.inf)
+        except BaseException as error:
+            if isinstance(error, Error) and not isinstance(error, Closed) and not unanswered(error, cluster):
+                backlog.lose(entry, error)
                 raise
-            self._cluster().log(error)  # the block's own exception matters more
-        if self._loss and not failed:
-            raise HoldLost(f"the permit was lost: {self._loss}") from self._loss
+            backlog.add(entry)
+            if not isinstance(error, Error) or (explicit and not (settings.fallback and type(error) is Unavailable)):
+                raise
+            settings.log.failure(error, self.io.now())
+        else:
+            self._settled = True
+            backlog.remove(entry)
+            if entry.refusal:  # the estimate was committed, because the work was done
+                raise entry.refusal
+        finally:
+            backlog.in_flight.discard(entry)
+
+    async def end(self, commit: bool) -> None:
+        if not commit and self._settlement and self._settlement.lost:  # a user who may not commit can still cancel
+            self._settlement = None
+        self.choose(commit)
+        await self.settle(explicit=True)
+
+    async def exit(self, error: BaseException | None, wait: bool = True) -> None:
+        """End a with block."""
+        if self._stream:
+            if error:
+                await self._stream.fail(error)
+            return
+        self.conclude(error)
+        try:
+            await self.settle(explicit=False, wait=wait)
+        except Error as failure:
+            if not error:
+                raise
+            self.client._settings.log.failure(failure, self.io.now())  # the block's own exception matters more
+        if self._loss and not error:
+            raise self.loss()
+
+    def loss(self) -> HoldLost:
+        error = HoldLost(f"the permit was lost: {self._loss}")
+        error.__cause__ = self._loss
+        return error
 
     def _lose(self, cause: Error) -> None:
         if not self._ended.is_set():
@@ -128,32 +193,61 @@ class HoldState:
             self._ended.set()
 
     async def _renew(self, timeout: float) -> None:
-        if await self._cluster().send(["RL.RENEW", self.decision.id, millis(self._ttl)], timeout) != 1:
+        sent = self.io.now()
+        if await self.client._cluster().send(["RL.RENEW", self.decision.id, millis(self._ttl)], timeout) != 1:
             raise HoldLost("it has expired or was released")
+        self._valid_until = sent + self._ttl
 
     async def _keep(self) -> None:
+        try:
+            await self._renew_until_end()
+        finally:
+            if not self._stream:
+                self._lose(Closed("the client is closed, or its event loop has ended"))
+
+    async def _renew_until_end(self) -> None:
         due = self._valid_until - self._ttl * 2 / 3
-        while not await self._ended.wait(due - self._io.now()) and not self.lost:
-            sent = self._io.now()
+        while not await self._ended.wait(due - self.io.now()) and not self.lost and not self._sent:
+            now, stream = self.io.now(), self._stream
+            if stream and now - stream.idle_since >= self._ttl:
+                stream.interrupt(HoldLost(f"nobody read the stream for its ttl of {self._ttl:g} s"))
+                return
+            due = now + self._ttl / 3
             try:
-                await self._renew(self._valid_until - sent)
-                self._valid_until, due = sent + self._ttl, sent + self._ttl / 3
-            except Unavailable:
-                due = min(self._io.now() + POLL, self._valid_until)
+                if self._stored:
+                    await self._renew(self._valid_until - now)
             except Error as error:
-                self._lose(error)
+                if isinstance(error, Closed) or not unanswered(error, self.client._cluster()):
+                    self._lose(error)
+                due = min(self.io.now() + POLL, self._valid_until)
+        if self._stream and self._loss:
+            self._stream.interrupt(self.loss())
 
 
-async def reserve(cluster: Callable[[], Cluster], call: Call, ttl: float, renew: bool) -> HoldState:
+async def reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> HoldState:
     if not 0.001 <= ttl < math.inf:
         raise InvalidCall(f"the ttl is {ttl}; pass at least 0.001 seconds")
-    decision, sent = await admit(cluster(), call, ttl)
-    if not decision.allowed:
-        raise Denied(decision)
-    state = HoldState(cluster, decision, ttl)
-    if renew:
-        await state.start_renewing(sent)
-    return state
+    cluster, backlog = client._cluster(), client._backlog()
+    admission, since, state, held = Admission(cluster, call, ttl), cluster.io.now(), None, False
+    backlog.in_flight.add(admission)
+    try:
+        decision = await admission.decide()
+        if not decision.allowed:
+            raise Denied(decision)
+        state = HoldState(client, admission.call, decision, ttl, since)
+        if renew or call.max_wait:
+            await state.confirm(strict=renew)
+        if renew:
+            state.keep()
+        held = state._stored
+        return state
+    finally:
+        granted = state is not None and state._stored
+        # A name of the caller's is theirs to repeat.
+        if not held and not call.id and (granted or admission.request.in_doubt):
+            cancel: Command = ["RL.CANCEL", admission.call.id]
+            backlog.add(Settlement([*cancel, "ABANDON"], cancel, until=cluster.io.now() + ttl))
+        backlog.in_flight.discard(admission)
 
 
 class BaseHold:

@@ -1,7 +1,7 @@
 """What the core needs from the outside world.
 
-The core (_pool, _cluster, _admit and _hold) has no sockets, threads or clock. It is written as coroutines over IO.
-Under asyncio they are awaited. With threads, IO blocks instead of suspending, so they finish in one step.
+The core (_pool, _node, _cluster, _admit and _hold) has no sockets, threads or clock. It is written as coroutines over
+IO. Under asyncio they are awaited. With threads, IO blocks instead of suspending, so they finish in one step.
 """
 
 from collections.abc import Coroutine
@@ -22,9 +22,9 @@ class Event(Protocol):
 
 
 class Connection(Protocol):
-    """One command at a time. The methods raise NetworkError or ReplyError."""
+    """The methods raise NetworkError or ReplyError."""
 
-    async def send(self, command: Command) -> None: ...
+    async def send(self, *commands: Command) -> None: ...
 
     async def receive(self, timeout: float) -> Any:
         """Return the reply, or PENDING if it has not arrived yet."""
@@ -37,6 +37,7 @@ class IO(Protocol):
 
     def event(self) -> Event: ...
 
-    def spawn(self, work: Coroutine[Any, Any, None]) -> None: ...
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        """Start the work, or raise RuntimeError."""
 
     async def connect(self, host: str, port: int) -> Connection: ...

@@ -2,7 +2,8 @@
 
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from copy import copy
 from dataclasses import dataclass
 
 from ._errors import Error
@@ -18,9 +19,9 @@ class Waiter:
 class Pool:
     """Connects in the background, so that no deadline depends on DNS, TLS or a login."""
 
-    def __init__(self, io: IO, addr: tuple[str, int], size: int) -> None:
-        self._io, self._addr, self._size = io, addr, size
-        self._lock = threading.Lock()
+    def __init__(self, io: IO, connect: Callable[[], Awaitable[Connection]], size: int, max_idle: int) -> None:
+        self._io, self._open_one, self._size, self._max_idle = io, connect, size, max_idle
+        self._lock = threading.RLock()  # the garbage collector can end a hold at any point
         self._idle: list[Connection] = []
         self._waiters: deque[Waiter] = deque()
         self._open = self._connecting = 0
@@ -34,7 +35,8 @@ class Pool:
             waiter = Waiter(self._io.event())
             self._waiters.append(waiter)
         try:
-            self._grow()
+            if not self._grow():
+                await self._connect_here()
             while not await waiter.ready.wait(patience()):
                 pass
         except BaseException:
@@ -49,7 +51,7 @@ class Pool:
         with self._lock:
             if self._hand_over(connection):
                 return
-            if not self._closed:
+            if not self._closed and len(self._idle) < self._max_idle:
                 self._idle.append(connection)
                 return
         self.discard(connection)
@@ -85,20 +87,36 @@ class Pool:
         if waiter.result is not None and not isinstance(waiter.result, Error):
             self.put(waiter.result)
 
-    def _grow(self) -> None:
+    def _grow(self) -> bool:
+        """Return False if no thread is to be had. The first connection goes alone, because its login may be refused."""
         with self._lock:
-            while not self._closed and self._connecting < min(len(self._waiters), self._size - self._open):
-                self._io.spawn(self._connect())
+            wanted = min(len(self._waiters), self._size - self._open if self._open else 1)
+            while not self._closed and self._connecting < wanted:
+                try:
+                    self._io.spawn(self._connect())
+                except RuntimeError:
+                    return False
                 self._connecting += 1
+        return True
+
+    async def _connect_here(self) -> None:
+        with self._lock:
+            self._connecting += 1
+        await self._connect()
 
     async def _connect(self) -> None:
         try:
-            connection = await self._io.connect(*self._addr)
+            connection = await self._open_one()
         except Error as error:
             with self._lock:
                 self._connecting -= 1
-                self._hand_over(error)
+                while self._hand_over(copy(error)) and not self._open:
+                    pass
             self._grow()
+        except BaseException:
+            with self._lock:
+                self._connecting -= 1
+            raise
         else:
             with self._lock:
                 self._connecting -= 1

@@ -1,0 +1,103 @@
+"""IO for asyncio."""
+
+import asyncio
+import math
+import time
+from collections.abc import Coroutine
+from contextlib import suppress
+from typing import Any, cast
+
+from ._call import Command
+from ._errors import NetworkError
+from ._io import PENDING
+from ._resp import Replies, network_error, pack
+from ._settings import Settings
+
+
+class LoopEvent:
+    def __init__(self) -> None:
+        self._event = asyncio.Event()
+
+    def set(self) -> None:
+        self._event.set()
+
+    def is_set(self) -> bool:
+        return self._event.is_set()
+
+    async def wait(self, timeout: float) -> bool:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(None if timeout == math.inf else timeout):
+                await self._event.wait()
+        return self._event.is_set()
+
+
+class LoopConnection(asyncio.Protocol):
+    def __init__(self) -> None:
+        self._loop, self._replies = asyncio.get_running_loop(), Replies()
+        self._arrival: asyncio.Future[bool] | None = None
+        self._failure: NetworkError | None = None
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+
+    def data_received(self, data: bytes) -> None:
+        self._replies.data += data
+        self._wake(True)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._failure = network_error(exc)
+        self._wake(True)
+
+    async def send(self, *commands: Command) -> None:
+        if not self._transport.is_closing():
+            self._transport.write(b"".join(map(pack, commands)))
+
+    async def receive(self, timeout: float) -> Any:
+        arrived = True
+        while (reply := self._replies.take()) is PENDING and arrived:
+            if self._failure:
+                raise self._failure
+            self._arrival = self._loop.create_future()
+            timer = self._loop.call_later(timeout, self._wake, False)
+            try:
+                arrived = await self._arrival
+            finally:
+                timer.cancel()
+        return reply
+
+    def close(self) -> None:
+        with suppress(RuntimeError):  # the loop has ended
+            self._transport.abort()
+
+    def _wake(self, arrived: bool) -> None:
+        if self._arrival and not self._arrival.done():
+            self._arrival.set_result(arrived)
+
+
+class LoopIO:
+    def __init__(self, settings: Settings) -> None:
+        self._settings = settings
+        self.tasks: set[asyncio.Task[None]] = set()  # the loop holds tasks only weakly
+
+    now = staticmethod(time.monotonic)
+
+    def event(self) -> LoopEvent:
+        return LoopEvent()
+
+    def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        try:
+            # Not create_task: an eager task factory would start the work under the caller's locks.
+            task = asyncio.Task(work, loop=asyncio.get_running_loop())
+        except RuntimeError:
+            work.close()
+            raise
+        self.tasks.add(task)
+        task.add_done_callback(self.tasks.discard)
+
+    async def connect(self, host: str, port: int) -> LoopConnection:
+        loop = asyncio.get_running_loop()
+        try:
+            async with asyncio.timeout(self._settings.attempt_timeout):
+                return (await loop.create_connection(LoopConnection, host, port, ssl=self._settings.tls))[1]
+        except (OSError, UnicodeError) as error:
+            raise network_error(error) from error

@@ -1,0 +1,139 @@
+"""Ties a hold to an iterator."""
+
+import math
+import os
+import threading
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from typing import Any, Generic, TypeVar
+
+from ._errors import Error, InvalidCall
+from ._hold import HoldState
+from ._threads import run
+
+T = TypeVar("T")
+
+
+class BaseTie:
+    """The state of a stream. It is apart from the object that the consumer has, so that dropping that is noticed."""
+
+    def __init__(self, state: HoldState) -> None:
+        self.state, self.backlog = state, state.client._backlog()
+        self.idle_since = state.io.now()
+        self.ending = False
+        self.cause: BaseException | None = None  # decides the settlement
+        self.error: BaseException | None = None  # for the consumer
+
+    def begin_end(self, cause: BaseException | None, error: BaseException | None = None) -> bool:
+        """Return whether this is the first reason to end."""
+        if self.ending:
+            return False
+        self.ending, self.cause, self.error = True, cause, error
+        return True
+
+    def cause_of(self, interruption: Error) -> BaseException | None:
+        """A lost hold says nothing about the outcome. Any other interruption is a cancellation."""
+        return None if self.state.lost and not self.backlog.draining else GeneratorExit()
+
+    def note(self, error: Exception) -> None:
+        """An error while ending goes to a consumer that has read to the end, and otherwise to the log."""
+        if self.cause or self.error:
+            self.state.client._settings.log.failure(error, self.state.io.now())
+        else:
+            self.error = error
+
+    async def settle(self, wait: bool = True) -> None:
+        self.state.conclude(self.cause)
+        try:
+            await self.state.settle(explicit=False, wait=wait)
+        except Error as error:
+            self.note(error)
+        finally:
+            self.give_up()
+
+    def give_up(self) -> None:
+        self.state.conclude(self.cause if self.ending else GeneratorExit())
+        self.state.queue()
+        self.backlog.streams.discard(self)
+        self.backlog.release()
+
+    def take_error(self) -> BaseException | None:
+        error, self.error = self.error, None
+        return error
+
+
+class Tie(BaseTie, Generic[T]):
+    def __init__(self, state: HoldState, source: Iterable[T]) -> None:
+        super().__init__(state)
+        self._source, self._items = source, iter(source)
+        self._lock = threading.RLock()
+        self._reading = False
+
+    def next(self) -> T:
+        if self.state.lost:
+            self.interrupt(self.state.loss())
+        with self._lock:
+            if self._reading:
+                raise InvalidCall("the stream is already being read")
+            if self.ending:
+                raise self.take_error() or StopIteration
+            self._reading, self.idle_since = True, math.inf
+        try:
+            item = next(self._items)
+            self.state.began = True
+        except StopIteration:
+            self.begin_end(None)
+        except BaseException as error:
+            self.begin_end(error, error)
+        with self._lock:
+            self._reading, self.idle_since = False, self.state.io.now()
+            if not self.ending:
+                return item
+        self._finish()
+        raise self.take_error() or StopIteration
+
+    def end(self, cause: BaseException | None, error: BaseException | None = None) -> None:
+        """A running source cannot be closed, so its reader does that when it returns."""
+        with self._lock:
+            if not self.begin_end(cause, error) or self._reading:
+                return
+        self._finish()
+
+    def interrupt(self, cause: Error) -> None:
+        self.end(self.cause_of(cause), cause)
+
+    async def fail(self, error: BaseException) -> None:
+        self.end(error)
+
+    async def drop(self) -> None:
+        self.end(GeneratorExit())
+
+    def _finish(self) -> None:
+        try:
+            parts: list[Any] = [self._items] if self._items is self._source else [self._items, self._source]
+            for part in parts:
+                if hasattr(part, "close"):
+                    part.close()
+        except Exception as error:
+            self.note(error)
+        finally:
+            run(self.settle())
+
+
+class Stream(Iterator[T]):
+    """The items of a source. Its hold is settled when it ends, is closed or is dropped."""
+
+    def __init__(self, tie: Tie[T]) -> None:
+        self._tie = tie
+
+    def __next__(self) -> T:
+        return self._tie.next()
+
+    def close(self) -> None:
+        """Close the source and commit. WSGI servers call this."""
+        self._tie.end(GeneratorExit())
+
+    def __del__(self) -> None:
+        if not self._tie.ending and self._tie.backlog.pid == os.getpid():
+            with suppress(RuntimeError):  # without a thread, the ttl ends it
+                self._tie.state.io.spawn(self._tie.drop())
