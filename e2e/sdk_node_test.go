@@ -23,7 +23,7 @@ func installTarball(t *testing.T) string {
 	if len(tarballs) != 1 {
 		t.Fatalf("make dist-node wrote %q", tarballs)
 	}
-	// Express, Hono and the compiler are found in the parent directory.
+	// Express, Hono, esbuild and the compiler are found in the parent directory.
 	modules, _ := filepath.Abs("../sdk/node/node_modules")
 	if err := os.Symlink(modules, filepath.Join(root, "node_modules")); err != nil {
 		t.Fatal(err)
@@ -32,6 +32,7 @@ func installTarball(t *testing.T) string {
 		t.Fatal(err)
 	}
 	examples, _ := filepath.Glob("../examples/node/*.ts")
+	examples = slices.DeleteFunc(examples, func(path string) bool { return strings.Contains(path, "/llm-") }) // they have their own packages
 	toolOutput(t, ".", "cp", append(examples, "../examples/node/tsconfig.json", dir)...)
 	writeNodeFile(t, dir, "package.json", `{"type": "module"}`)
 	toolOutput(t, dir, "npm", "install", "--offline", "--no-audit", tarballs[0])
@@ -49,10 +50,10 @@ func TestSDKNode(t *testing.T) {
 	t.Parallel()
 	nodeJS := needNode(t, "sdk/node")
 	dir := installTarball(t)
-	for _, middleware := range []string{"express", "hono", "fetch"} {
-		t.Run(middleware, func(t *testing.T) {
+	for middleware, transport := range map[string]string{"express": "addrs", "hono": "urls", "fetch": "addrs"} {
+		t.Run(middleware+"-"+transport, func(t *testing.T) {
 			t.Parallel()
-			runScenarios(t, dir, nodeJS, "dist/driver.js", middleware)
+			runScenarios(t, dir, nodeJS, "dist/driver.js", middleware, transport)
 		})
 	}
 	t.Run("unit", func(t *testing.T) { // before the others, because it keeps a processor busy
@@ -68,7 +69,8 @@ func TestSDKNode(t *testing.T) {
 type nodeApps struct {
 	t           *testing.T
 	nodeJS, dir string
-	urls        []string
+	urls, addrs []string
+	cookie      string // sent with each request, if any
 }
 
 func (a *nodeApps) read(path string) string {
@@ -81,9 +83,10 @@ func (a *nodeApps) read(path string) string {
 
 func (a *nodeApps) write(name, code, port string) {
 	// A rate by the hour does not refill while the test runs.
-	pairs := []string{"3000", port, `"5/min"`, `"5/h"`, "{ urls:", "{ timeoutMs: 50000, user: 'app', password: 'pä:ss', urls:"}
+	const options = "{ timeoutMs: 50000, user: 'app', password: 'pä:ss', "
+	pairs := []string{"3000", port, `"5/min"`, `"5/h"`, "{ urls:", options + "urls:", "{ addrs:", options + "addrs:"}
 	for i, u := range a.urls {
-		pairs = append(pairs, fmt.Sprint("http://127.0.0.1:", 8381+i), u)
+		pairs = append(pairs, fmt.Sprint("http://127.0.0.1:", 8381+i), u, fmt.Sprint("127.0.0.1:", 6381+i), a.addrs[i])
 	}
 	writeNodeFile(a.t, a.dir, name, strings.NewReplacer(pairs...).Replace(code))
 }
@@ -99,15 +102,19 @@ func (a *nodeApps) serve(name, code string) string {
 	return "http://" + address
 }
 
-// want sends a form, or else a GET, for each status.
-func (a *nodeApps) want(target string, form url.Values, statuses ...int) {
+// want sends a form, or else a GET, for each status, and returns the last cookie that was set.
+// Each request claims another address, which no example may believe.
+func (a *nodeApps) want(target string, form url.Values, statuses ...int) (cookie string) {
 	a.t.Helper()
 	for i, status := range statuses {
-		send := func() (*http.Response, error) { return http.PostForm(target, form) }
+		req, _ := http.NewRequest("POST", target, strings.NewReader(form.Encode()))
 		if form == nil {
-			send = func() (*http.Response, error) { return http.Get(target) }
+			req.Method = "GET"
 		}
-		res, err := send()
+		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		req.Header.Set("X-Forwarded-For", fmt.Sprint("192.0.2.", i))
+		req.Header.Set("Cookie", a.cookie)
+		res, err := http.DefaultClient.Do(req)
 		if err != nil {
 			a.t.Fatal(err)
 		}
@@ -117,7 +124,9 @@ func (a *nodeApps) want(target string, form url.Values, statuses ...int) {
 		if res.StatusCode != status || reveals != (form == nil) {
 			a.t.Fatalf("%s %v, request %d: %s %v %s, want %d", target, form, i+1, res.Status, res.Header, body, status)
 		}
+		cookie, _, _ = strings.Cut(res.Header.Get("Set-Cookie"), ";")
 	}
+	return cookie
 }
 
 func testNodeExamples(t *testing.T, nodeJS, dir string) {
@@ -128,9 +137,9 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	urlOf := c.withHTTP()
 	c.startAll()
 	leader := c.leader()
-	a := &nodeApps{t: t, nodeJS: nodeJS, dir: dir, urls: []string{urlOf[leader]}}
-	for _, nd := range c.others(leader) {
-		a.urls = append(a.urls, urlOf[nd])
+	a := &nodeApps{t: t, nodeJS: nodeJS, dir: dir}
+	for _, nd := range append([]*node{leader}, c.others(leader)...) {
+		a.urls, a.addrs = append(a.urls, urlOf[nd]), append(a.addrs, nd.resp)
 	}
 	policies := a.read("../examples/policies/01-login.toml") + a.read("../examples/policies/18-edge-chat.toml")
 	if err := leader.r.Do(t.Context(), "RL.POLICY", "SET", policies).Err(); err != nil {
@@ -142,7 +151,7 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	if !strings.Contains(a.read("../sdk/node/README.md"), blocks[0].code) {
 		t.Error("sdk/node/README.md does not have the first example of docs/node.md")
 	}
-	script := snippet{code: fmt.Sprintf("import { Limitd } from 'limitd';\nconst limitd = new Limitd({ urls: [%q] });\n", a.urls[1])}
+	script := snippet{code: fmt.Sprintf("import { Limitd } from 'limitd';\nconst limitd = new Limitd({ addrs: [%q] });\n", a.addrs[1])}
 	for _, block := range blocks[1:] {
 		script.code += block.code
 	}
@@ -161,7 +170,7 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	a.want(express, nil, 200, 200)
 	a.want(edge, nil, 200, 200)
 	a.want(login, url.Values{"user": {"ann", "bob"}, "password": {"guess"}}, 400)
-	a.want(login, right, 200, 200, 200, 200, 200, 200)
+	known := a.want(login, right, 200, 200, 200, 200, 200, 200)
 	a.want(login, wrong, 401, 401, 401)
 	leader.kill()
 	a.want(express, nil, 200, 200, 429)
@@ -169,4 +178,8 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	a.want(edge, nil, 200, 200, 200, 429)
 	a.want(login, wrong, 401, 401, 429)
 	a.want(login, right, 429)
+	a.cookie = "device=" + strings.Repeat("0", 64)
+	a.want(login, right, 429)
+	a.cookie = known
+	a.want(login, right, 200) // the strangers have not locked the owner out
 }

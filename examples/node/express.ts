@@ -4,7 +4,7 @@
 import express from "express";
 import { ipKey, Limitd } from "limitd";
 
-const limitd = new Limitd({ urls: ["http://127.0.0.1:8381", "http://127.0.0.1:8382", "http://127.0.0.1:8383"] });
+const limitd = new Limitd({ addrs: ["127.0.0.1:6381", "127.0.0.1:6382", "127.0.0.1:6383"] });
 
 const app = express();
 app.use(limitd.express((req) => ({ key: `ip:${ipKey(req)}`, limit: "5/min" })));

@@ -2,18 +2,29 @@
 //   ../../bin/limitd policy apply ../policies/01-login.toml
 //   npm install && npm run build && node dist/login.js
 //   curl -i 127.0.0.1:3000/login -d user=ann -d password=wrong
+import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import express from "express";
 import { clientIp, DeniedError, Limitd } from "limitd";
 
-const limitd = new Limitd({ urls: ["http://127.0.0.1:8381", "http://127.0.0.1:8382", "http://127.0.0.1:8383"] });
+const limitd = new Limitd({ addrs: ["127.0.0.1:6381", "127.0.0.1:6382", "127.0.0.1:6383"] });
 
 // Replace this with a look-up of the user's password hash.
 const passwordMatches = async (user: string, password: string) => user === "ann" && password === "correct horse";
 
-async function logIn(user: string, password: string, ip: string): Promise<[status: number, text: string]> {
+// A browser in which the user has logged in keeps a signed cookie. It is exempt from the lock on the
+// user name, so strangers cannot lock the owner out. Give all your processes the same secret.
+const secret = process.env.DEVICE_SECRET || randomBytes(32);
+const deviceToken = (user: string) => createHmac("sha256", secret).update(user.toLowerCase()).digest("hex");
+
+function deviceOf(user: string, cookies = ""): "known" | "new" {
+  const token = /(?:^|; )device=([\da-f]{64})(?:;|$)/.exec(cookies)?.[1];
+  return token && timingSafeEqual(Buffer.from(token), Buffer.from(deviceToken(user))) ? "known" : "new";
+}
+
+async function logIn(user: string, password: string, ip: string, device: string): Promise<[status: number, text: string]> {
   try {
     // The attempt is reserved first, so that parallel guesses cannot all pass.
-    return await limitd.reserve({ policy: "login", attributes: { user, ip }, ttlMs: 10_000 }, async (attempt) => {
+    return await limitd.reserve({ policy: "login", attributes: { user, ip, device }, ttlMs: 10_000 }, async (attempt) => {
       const ok = await passwordMatches(user, password);
       attempt.report({ outcome: ok ? "ok" : "fail" });
       return ok ? [200, "Welcome."] : [401, "Wrong user or password."];
@@ -35,6 +46,9 @@ app.post("/login", express.urlencoded(), (req, res, next) => {
     res.status(400).send("Enter a user and a password.");
     return;
   }
-  logIn(user, password, clientIp(req)).then(([status, text]) => res.status(status).send(text), next);
+  logIn(user, password, clientIp(req), deviceOf(user, req.get("Cookie"))).then(([status, text]) => {
+    if (status === 200) res.cookie("device", deviceToken(user), { httpOnly: true, sameSite: "strict", secure: req.secure, maxAge: 365 * 86_400_000 });
+    res.status(status).send(text);
+  }, next);
 });
 app.listen(3000, "127.0.0.1");

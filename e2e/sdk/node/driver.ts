@@ -1,15 +1,30 @@
 // Plays the calls of sdk/scenarios.json on the Node SDK. See sdk/README.md.
-// The argument names the middleware behind /app: express, hono or fetch.
-import { once } from "node:events";
+// The arguments name the middleware behind /app (express, hono or fetch) and the transport (addrs or urls).
+import { once, setMaxListeners } from "node:events";
 import type { AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { getRequestListener, type HttpBindings } from "@hono/node-server";
 import express from "express";
 import { type Context, Hono } from "hono";
 import { type Attributes, type Decision, DeniedError, type Hold, type HoldCall, HoldLostError } from "limitd";
 import { ipKey, Limitd, LimitdError, LocalLimit, UnavailableError } from "limitd";
 
+interface Settings {
+  name: string;
+  addrs: string[];
+  urls: string[];
+  user?: string;
+  password?: string;
+  tls?: boolean;
+  timeout_ms: number;
+  fallback?: "open" | "local";
+  fallback_timeout_ms?: number;
+  local_count: number;
+  close_timeout_ms?: number;
+}
+
 interface Step {
-  client: { name: string; urls: string[]; timeout_ms: number; fallback?: "open" | "local"; fallback_timeout_ms?: number; local_count: number };
+  client: Settings;
   op: "take" | "reserve" | "acquire";
   key: string;
   limit: string;
@@ -19,18 +34,24 @@ interface Step {
   max_wait_ms?: number;
   ttl_ms?: number;
   gate?: string;
-  work?: "commit" | "raise" | "await_loss";
+  work?: "commit" | "raise" | "await_loss" | "await_abort" | "late_report" | "stream";
+  stream?: "end" | "drop" | "fail" | "fail_first";
+  workers?: number;
+  jobs?: number;
   actual?: number;
   actuals?: Record<string, number>;
   proxies?: number;
 }
 
 const clients = new Map<string, Limitd>();
+const aborts = new Map<string, AbortController>();
 const raised = new Error("raised");
 
 function clientOf({ client }: Step): Limitd {
   const limitd = clients.get(client.name) ?? new Limitd({
-    urls: client.urls,
+    ...(process.argv[3] === "addrs" ? { addrs: client.addrs, tls: client.tls } : { urls: client.urls }),
+    user: client.user,
+    password: client.password,
     timeoutMs: client.timeout_ms,
     fallback: client.fallback === "local" ? new LocalLimit(client.local_count, 3_600_000) : client.fallback,
     fallbackTimeoutMs: client.fallback_timeout_ms,
@@ -45,19 +66,88 @@ function callOf(step: Step, address?: (proxies: number) => string): HoldCall {
   return { ...options, key: step.key + (step.proxies === undefined ? "" : address?.(step.proxies)), limit: step.limit };
 }
 
-async function work(step: Step, hold: Hold): Promise<Decision> {
-  if (step.gate) await (await fetch(step.gate)).text();
-  if (step.work === "await_loss" && !hold.signal.aborted) await once(hold.signal, "abort");
+/** The signal that /abort aborts. */
+function signalOf({ client }: Step): AbortSignal {
+  const abort = aborts.get(client.name) ?? new AbortController();
+  aborts.set(client.name, abort);
+  setMaxListeners(0, abort.signal);
+  return abort.signal;
+}
+
+async function passGate({ gate }: Step): Promise<void> {
+  if (gate) await (await fetch(gate)).text();
+}
+
+const report = (step: Step, hold: Hold) => hold.report({ cost: step.actual, costs: step.actuals });
+
+async function work(step: Step, hold: Hold): Promise<Hold> {
+  await passGate(step);
+  if (step.work?.startsWith("await_") && !hold.signal.aborted) await once(hold.signal, "abort");
   hold.signal.throwIfAborted();
   if (step.work === "raise") throw raised;
-  if (step.work === "commit") hold.report({ cost: step.actual, costs: step.actuals });
+  if (step.work === "commit") report(step, hold);
   return hold;
 }
 
-function run(step: Step): Promise<Decision> {
-  const [limitd, options] = [clientOf(step), { cost: step.cost, maxWaitMs: step.max_wait_ms }];
-  if (step.op !== "take") return limitd[step.op](callOf(step), (hold) => work(step, hold));
-  return step.policy === undefined ? limitd.take(step.key, step.limit, options) : limitd.check(step.policy, step.attributes, options);
+async function* source(step: Step, hold: Hold): AsyncGenerator<number> {
+  if (step.stream === "fail_first") throw raised;
+  yield 1;
+  if (step.stream === "fail") throw raised;
+  yield 2;
+  report(step, hold);
+  yield 3;
+}
+
+async function consume(step: Step, items: AsyncIterable<number>): Promise<void> {
+  for await (const item of items) {
+    if (item === 1) await passGate(step);
+    if (step.stream === "drop") break;
+  }
+}
+
+async function compete(step: Step, call: HoldCall): Promise<object> {
+  let [started, running, overlap] = [0, 0, 0];
+  const done = await Promise.all(Array.from({ length: step.workers ?? 0 }, async () => {
+    let mine = 0;
+    while (started < (step.jobs ?? 0)) {
+      mine += await clientOf(step).acquire(call, async () => {
+        if (started++ >= (step.jobs ?? 0)) return 0;
+        overlap = Math.max(overlap, ++running);
+        await sleep(5);
+        running--;
+        return 1;
+      });
+    }
+    return mine;
+  }));
+  return { fewest: Math.min(...done), overlap };
+}
+
+async function decide(step: Step, signal: AbortSignal): Promise<Decision> {
+  const [limitd, call] = [clientOf(step), { ...callOf(step), signal }];
+  if (step.op === "take") {
+    const options = { cost: step.cost, maxWaitMs: step.max_wait_ms, signal };
+    return step.policy === undefined ? limitd.take(step.key, step.limit, options) : limitd.check(step.policy, step.attributes, options);
+  }
+  if (step.work === "stream") {
+    const [decision, items] = await limitd[step.op](call, (hold) => [hold, hold.stream(source(step, hold))] as const);
+    await consume(step, items);
+    return decision;
+  }
+  const ended = await limitd[step.op](call, (hold) => work(step, hold));
+  if (step.work === "late_report") report(step, ended);
+  return ended;
+}
+
+async function run(step: Step): Promise<object> {
+  if (step.workers) return compete(step, callOf(step));
+  const decision = await decide(step, signalOf(step));
+  return { ...decision, retry_after_ms: decision.retryAfterMs };
+}
+
+function statsOf(step: Step): object {
+  const { pendingCommits, lostCommits } = clientOf(step).stats();
+  return { pending_commits: pendingCommits, lost_commits: lostCommits };
 }
 
 function kindOf(error: unknown): string {
@@ -65,6 +155,7 @@ function kindOf(error: unknown): string {
   if (error instanceof HoldLostError) return "lost";
   if (error instanceof UnavailableError) return "unavailable";
   if (error instanceof LimitdError) return "invalid";
+  if (error instanceof Error && error.name === "AbortError") return "aborted";
   return error === raised ? "raised" : String(error);
 }
 
@@ -73,7 +164,7 @@ const stepOf = (header?: string | null): Step => JSON.parse(header ?? "");
 
 const hono = new Hono<Env>().get("/app", (context, next) => {
   const step = stepOf(context.req.header("X-Call"));
-  const describe = (c: Context<Env>) => callOf(step, (n) => ipKey(c.req.raw, n, c.env.incoming.socket.remoteAddress));
+  const describe = (c: Context<Env>) => callOf(step, (n) => ipKey(c.req.raw, n));
   return clientOf(step).hono(describe)(context, next);
 }, (context) => context.text("ok"));
 
@@ -86,9 +177,18 @@ const plain = getRequestListener((request, env) => {
 const app = express();
 app.post("/call", express.json(), (req, res) => {
   run(req.body).then(
-    (decision) => res.json({ ...decision, retry_after_ms: decision.retryAfterMs }),
+    (answer) => res.json(answer),
     (error: unknown) => res.json({ error: kindOf(error), detail: String(error) }),
   );
+});
+app.post("/abort", express.json(), (req, res) => {
+  aborts.get(req.body.client.name)?.abort();
+  aborts.delete(req.body.client.name);
+  res.json({});
+});
+app.post("/stats", express.json(), (req, res) => res.json(statsOf(req.body)));
+app.post("/close", express.json(), (req, res, next) => {
+  clientOf(req.body).close({ timeoutMs: req.body.client.close_timeout_ms }).then(() => res.json(statsOf(req.body)), next);
 });
 if (process.argv[2] === "express") {
   app.get("/app", (req, res, next) => {

@@ -26,29 +26,41 @@ function parseIp(text = ""): string | undefined {
   return groupsOf(ip).slice(6).map((group) => parseInt(group, 16)).flatMap((n) => [n >> 8, n & 255]).join(".");
 }
 
+/** A request of Node, Express or the Fetch API, or Hono's request or context. */
+type AnyRequest = NodeRequest | Request | { raw: Request } | { req: { raw: Request } };
+
+/** The peer of a Fetch request from @hono/node-server, which keeps Node's request under a symbol. */
+function peerOf(request: Request): string | undefined {
+  const parts = Object.getOwnPropertySymbols(request).map((symbol) => Reflect.get(request, symbol));
+  const incoming = parts.find((part) => part?.rawHeaders);
+  return incoming && (incoming.socket?.remoteAddress ?? "unknown"); // a closed socket has no address
+}
+
 /**
  * The caller's address, for an attribute of type `ip`. Behind n proxies that append to X-Forwarded-For it is
  * the n-th entry from the right, which the caller cannot forge. Without such an entry it is the peer's
- * address, or "unknown". A Fetch request has no peer, so pass the one that your runtime reports.
+ * address, or "unknown". Outside @hono/node-server a Fetch request has no peer, so pass the one that your runtime reports.
  */
-export function clientIp(request: NodeRequest | Request, proxies = 0, peer?: string): string {
+export function clientIp(request: AnyRequest, proxies = 0, peer?: string): string {
   wholeNumber("proxies", proxies, 0);
   let forwarded: string;
   if ("socket" in request) {
     forwarded = String(request.headers["x-forwarded-for"] ?? "");
     peer ??= request.socket.remoteAddress;
   } else {
+    const raw = "req" in request ? request.req.raw : "raw" in request ? request.raw : request;
+    peer ??= peerOf(raw);
     if (proxies === 0 && peer === undefined) {
       throw new TypeError("limitd: a Fetch request has no address; pass the number of proxies or the peer");
     }
-    forwarded = request.headers.get("X-Forwarded-For") ?? "";
+    forwarded = raw.headers.get("X-Forwarded-For") ?? "";
   }
   const hop = proxies > 0 ? forwarded.split(",").at(-proxies) : undefined;
   return parseIp(hop) ?? parseIp(peer) ?? "unknown";
 }
 
 /** `clientIp` as a key. It counts IPv6 by /64, because one caller controls all of that. */
-export function ipKey(request: NodeRequest | Request, proxies = 0, peer?: string): string {
+export function ipKey(request: AnyRequest, proxies = 0, peer?: string): string {
   const ip = clientIp(request, proxies, peer);
   return ip.includes(":") ? `${compress(`${groupsOf(ip).slice(0, 4).join(":")}::`)}/64` : ip;
 }

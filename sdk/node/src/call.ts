@@ -16,7 +16,7 @@ export type Fallback = "closed" | "open" | LocalLimit;
 export interface CallOptions {
   /** The units to charge. Default: 1. */
   cost?: number;
-  /** How long to keep asking after a denial. Default: 0. */
+  /** How long to wait for admission. Default: 0. */
   maxWaitMs?: number;
   /** Replaces the client's fallback for this call. */
   fallback?: Fallback;
@@ -72,6 +72,19 @@ export function wholeNumber(name: string, value: number, min: number, max = Numb
   return value;
 }
 
+/** Refuses options that would be ignored. One that is undefined asks for nothing. */
+export function checkOptions<T extends object>(options: T, known: ReadonlySet<string>): T {
+  if (typeof options !== "object" || options === null) throw new LimitdError("invalid_request", "options must be an object, such as { cost: 5 }");
+  for (const name in options) {
+    if (known.has(name) || options[name] === undefined) continue;
+    throw new LimitdError("invalid_request", `unknown option ${JSON.stringify(name.slice(0, 64))}; use ${[...known].join(", ")}`);
+  }
+  return options;
+}
+
+export const CALL_OPTIONS = new Set(["cost", "maxWaitMs", "fallback", "fallbackKey", "id", "signal"]);
+export const CALL_FIELDS = new Set(["key", "limit", "policy", "attributes", ...CALL_OPTIONS]);
+
 export function checkFallback(fallback: Fallback): Fallback {
   if (fallback !== "closed" && fallback !== "open" && typeof fallback?.decide !== "function") {
     throw new LimitdError("invalid_request", 'fallback must be "closed", "open" or a LocalLimit');
@@ -79,72 +92,77 @@ export function checkFallback(fallback: Fallback): Fallback {
   return fallback;
 }
 
-const MAX_ATTRIBUTES = 64;
+// Beyond these bounds a node may close the connection, which other calls share.
+export const MAX_ATTRIBUTES = 64;
 const MAX_BYTES = 60 << 10;
+const MAX_NAME = 1024;
 
 const isText = (value: unknown): value is string => typeof value === "string" && !/\p{Surrogate}/u.test(value);
+export const isName = (value: unknown): value is string => isText(value) && value !== "" && value.length <= MAX_NAME;
 
-function attributesOf(given: Attributes): Record<string, string> {
-  const entries = Object.entries(given ?? {}).filter(([, value]) => value !== undefined && value !== null);
-  if (entries.length > MAX_ATTRIBUTES) throw new InputError(`a call has at most ${MAX_ATTRIBUTES} attributes`);
-  if (!entries.every(([, value]) => isText(value) || typeof value === "boolean" || Number.isFinite(value))) {
-    throw new InputError("an attribute must be text, a finite number or a boolean");
-  }
-  entries.sort(([a], [b]) => (a < b ? -1 : 1));
-  return Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
-}
-
-/** A valid call in the form of the HTTP API. `subject` identifies whom it charges. */
-export interface Question {
-  path: string;
-  body: object;
-  subject: string;
-}
-
-export function questionOf(call: Call): Question {
-  const cost = wholeNumber("cost", call.cost ?? 1, 0);
-  wholeNumber("maxWaitMs", call.maxWaitMs ?? 0, 0, MAX_MS);
-  let question: Question;
-  if (call.policy === undefined && call.attributes === undefined && isText(call.limit) && call.limit !== "") {
-    // An empty key is usually a missing header, and would put all such callers on one counter.
-    if (!isText(call.key) || call.key === "") throw new InputError("the key is empty or is not text");
-    question = { path: "/v1/take", body: { key: call.key, limit: call.limit, cost }, subject: JSON.stringify(call.key) };
-  } else if (call.key === undefined && call.limit === undefined && isText(call.policy) && /[^.]/.test(call.policy)) {
-    const attributes = attributesOf(call.attributes);
-    const subject = JSON.stringify([call.policy, attributes]);
-    question = { path: `/v1/check/${encodeURIComponent(call.policy)}`, body: { attributes, cost }, subject };
-  } else {
-    throw new LimitdError("invalid_request", "a call needs either a key and a limit, or a policy and attributes");
-  }
-  if (question.subject.length > MAX_BYTES / 3 && new TextEncoder().encode(question.subject).length > MAX_BYTES) {
+function checkSize(text: string): void {
+  if (text.length > MAX_BYTES / 3 && new TextEncoder().encode(text).length > MAX_BYTES) {
     throw new InputError("the key or the attributes are larger than 60 KiB");
   }
-  return question;
 }
 
-/** Reads a decision, or returns undefined if the response is not one. */
-export function decisionOf(body: Record<string, unknown>, response: Response): Decision | undefined {
-  const numbers = [body.limit, body.remaining, body.retry_after_ms, body.reset_after_ms, body.delay_ms, body.at_ms];
-  const agrees = body.allowed === true ? response.status === 200 : body.allowed === false && response.status >= 400;
-  if (!agrees || !numbers.every(Number.isInteger) || typeof body.reason !== "string") return undefined;
-  const decision: Decision = {
-    allowed: body.allowed === true,
-    limit: Number(body.limit),
-    remaining: Number(body.remaining),
-    retryAfterMs: Number(body.retry_after_ms),
-    resetAfterMs: Number(body.reset_after_ms),
-    delayMs: Number(body.delay_ms),
-    reason: body.reason as Reason,
-    flags: Array.isArray(body.flags) ? body.flags : [],
-  };
-  if (typeof body.policy === "string") decision.policy = body.policy;
-  if (typeof body.rule === "string") decision.rule = body.rule;
-  const { headers } = response;
-  const reset = headers.get("RateLimit")?.match(/;[tw]=(\d+)/)?.[1] ?? headers.get("RateLimit-Reset") ?? headers.get("X-RateLimit-Reset");
-  details.set(decision, {
-    at: Number(body.at_ms),
-    moreIn: reset === null ? undefined : Number(reset),
-    hidden: reset === null && decision.policy !== undefined,
-  });
-  return decision;
+function attributesOf(given: Attributes): [string, string][] {
+  const entries = Object.entries(given ?? {}).filter(([, value]) => value !== undefined && value !== null);
+  if (entries.length > MAX_ATTRIBUTES) throw new InputError(`a call has at most ${MAX_ATTRIBUTES} attributes`);
+  let all = "";
+  for (const [name, value] of entries) {
+    if (!isText(value) && typeof value !== "boolean" && !Number.isFinite(value)) {
+      throw new InputError("an attribute must be text, a finite number or a boolean");
+    }
+    if (name.includes("=")) throw new InputError("the name of an attribute cannot contain =");
+    all += name + value;
+  }
+  checkSize(all);
+  return entries.map(([name, value]) => [name, String(value)]);
+}
+
+/** A valid call. */
+export class Question {
+  readonly op = "decide";
+  readonly key: string = "";
+  readonly limit: string = "";
+  readonly policy?: string;
+  readonly attributes?: [string, string][];
+  readonly cost: number;
+  /** The idempotency key, or the name of the hold. */
+  readonly id: string;
+  readonly generatedId: boolean;
+  readonly sendsId: boolean;
+  /** Until when the node may wait for admission; 0 for not at all. */
+  waitUntil = 0;
+  /** A node may have received the question without the client getting its answer. */
+  inDoubt = false;
+
+  /** With `ttlMs`, it asks for a hold. */
+  constructor(target: Target, options: CallOptions, readonly ttlMs = 0) {
+    this.cost = wholeNumber("cost", options.cost ?? 1, 0);
+    wholeNumber("maxWaitMs", options.maxWaitMs ?? 0, 0, MAX_MS);
+    if (target.policy === undefined && target.attributes === undefined && isName(target.limit)) {
+      // An empty key is usually a missing header, and would put all such callers on one counter.
+      if (!isText(target.key) || target.key === "") throw new InputError("the key is empty or is not text");
+      checkSize(target.key);
+      this.key = target.key;
+      this.limit = target.limit;
+    } else if (target.key === undefined && target.limit === undefined && isName(target.policy) && /[^.]/.test(target.policy)) {
+      this.policy = target.policy;
+      this.attributes = attributesOf(target.attributes);
+    } else {
+      throw new LimitdError("invalid_request", "a call needs either a key and a limit, or a policy and attributes");
+    }
+    this.id = options.id ?? crypto.randomUUID();
+    this.generatedId = this.id !== options.id;
+    if (!this.generatedId && !isName(this.id)) throw new LimitdError("invalid_request", "id must be text of 1 to 128 bytes");
+    // A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
+    this.sendsId = ttlMs === 0 || (this.policy !== undefined && Boolean(options.maxWaitMs) && this.generatedId);
+  }
+
+  /** Identifies whom the call charges. */
+  get subject(): string {
+    return JSON.stringify(this.attributes ? [this.policy, this.attributes.toSorted(([a], [b]) => (a < b ? -1 : 1))] : this.key);
+  }
 }

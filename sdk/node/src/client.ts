@@ -1,16 +1,25 @@
 import type { NodeRequest } from "./address.js";
-import { type Attributes, type CallOptions, checkFallback, type Decision, type Fallback, wholeNumber } from "./call.js";
+import { type Attributes, CALL_OPTIONS, type CallOptions, checkFallback, checkOptions, type Decision } from "./call.js";
+import { type Fallback, Question, wholeNumber } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { Decider } from "./decider.js";
 import { LimitdError } from "./errors.js";
-import { type HoldCall, withHold, type Work } from "./hold.js";
+import { type HoldCall, Holds, type Work } from "./hold.js";
+import { HttpLink } from "./http.js";
+import type { Link, TlsOptions } from "./link.js";
 import * as middleware from "./middleware.js";
 import type { Describe, ExpressMiddleware, Handler, HonoContext, HonoMiddleware, MiddlewareOptions } from "./middleware.js";
+import { respLinks } from "./resp.js";
+import { CLOSE_MS, Settler, type Stats } from "./settler.js";
 import { MAX_MS, now } from "./time.js";
 
 export interface Options {
-  /** The nodes' HTTP listeners, such as `http://127.0.0.1:8381`. */
-  urls: readonly string[];
+  /** The nodes' RESP listeners, such as `127.0.0.1:6381`. */
+  addrs?: readonly string[];
+  /** Connects to `addrs` with TLS. `true` trusts the default CAs. */
+  tls?: boolean | TlsOptions;
+  /** In place of `addrs`, for runtimes without sockets: the HTTP listeners, such as `http://127.0.0.1:8381`. */
+  urls?: readonly string[];
   /** Default: the default user. */
   user?: string;
   password?: string;
@@ -22,7 +31,7 @@ export interface Options {
   fallback?: Fallback;
   /** How long a call with a fallback waits for the cluster. Default: 200 ms. */
   fallbackTimeoutMs?: number;
-  /** Receives the errors that are not thrown. The default logs one in 10 s. */
+  /** Receives the errors that are not thrown. The default logs every lost commit, and one other error in 10 s. */
   onError?: (error: unknown) => void;
 }
 
@@ -35,13 +44,27 @@ function sparseLog(): (error: unknown) => void {
   };
 }
 
-/** A client of one cluster. Create it once and share it. It needs no closing. */
+const OPTIONS = new Set(["addrs", "tls", "urls", "user", "password", "timeoutMs", "attemptTimeoutMs", "fallback", "fallbackTimeoutMs", "onError"]);
+
+function linksOf({ addrs, tls, urls, user, password }: Options, attemptMs: number, timeoutMs: number): Link[] {
+  const nodes = addrs ?? urls;
+  if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > 64 || (addrs && urls)) {
+    throw new LimitdError("invalid_request", 'either addrs or urls must list 1 to 64 nodes, as in addrs: ["127.0.0.1:6381"]');
+  }
+  if (user && !password) throw new LimitdError("invalid_request", "a user needs a password");
+  const settings = { login: password ? { user: String(user || "default"), password: String(password) } : undefined, attemptMs, timeoutMs };
+  if (addrs) return respLinks(addrs, tls ?? false, settings);
+  if (tls) throw new LimitdError("invalid_request", "tls is for addrs; with urls, use https://");
+  return nodes.map((url, i) => new HttpLink(String(url), i, settings));
+}
+
+/** A client of one cluster. Create it once and share it. */
 export class Limitd {
   readonly #decider: Decider;
+  readonly #holds: Holds;
 
-  constructor({ urls, user, password, timeoutMs = 5000, attemptTimeoutMs, fallback, fallbackTimeoutMs, onError, ...unknown }: Options) {
-    for (const name of Object.keys(unknown)) throw new LimitdError("invalid_request", `unknown option ${name}`);
-    if (user && !password) throw new LimitdError("invalid_request", "a user needs a password");
+  constructor(options: Options) {
+    const { timeoutMs = 5000, attemptTimeoutMs, fallback, fallbackTimeoutMs, onError } = checkOptions(options, OPTIONS);
     const settings = {
       timeoutMs: wholeNumber("timeoutMs", timeoutMs, 1, MAX_MS),
       fallback: checkFallback(fallback ?? "closed"),
@@ -49,30 +72,46 @@ export class Limitd {
       onError: onError ?? sparseLog(),
     };
     const attemptMs = wholeNumber("attemptTimeoutMs", attemptTimeoutMs ?? Math.min(2000, Math.ceil(timeoutMs / 2)), 1, MAX_MS);
-    this.#decider = new Decider(new Cluster(urls, password ? `${user || "default"}:${password}` : undefined, attemptMs), settings);
+    const cluster = new Cluster(linksOf(options, attemptMs, timeoutMs), attemptMs);
+    const onLost = onError ?? ((error: unknown) => console.error(String(error)));
+    this.#decider = new Decider(cluster, settings);
+    this.#holds = new Holds(this.#decider, new Settler(cluster, settings, onLost));
   }
 
   /** Charges a key if it is within a limit such as `100/min`. A denial is not an error. */
   async take(key: string, limit: string, options: CallOptions = {}): Promise<Decision> {
-    return (await this.#decider.admit({ ...checkOptions(options), key, limit })).decision;
+    return await this.#decider.admit(new Question({ key, limit }, checkOptions(options, CALL_OPTIONS)), options);
   }
 
   /** Charges a call if a policy admits it. A denial is not an error. */
   async check(policy: string, attributes: Attributes, options: CallOptions = {}): Promise<Decision> {
-    return (await this.#decider.admit({ ...checkOptions(options), policy, attributes })).decision;
+    return await this.#decider.admit(new Question({ policy, attributes }, checkOptions(options, CALL_OPTIONS)), options);
   }
 
   /**
-   * Holds the cost while `work` runs, and returns its result. It commits when `work` returns, and
-   * cancels if it throws before it has reported anything. A denial is a `DeniedError`.
+   * Holds the cost while `work` runs, and returns its result. It commits when `work` returns or is aborted,
+   * and cancels if it throws another error before it has reported anything. A denial is a `DeniedError`.
    */
   reserve<T>(call: HoldCall, work: Work<T>): Promise<T> {
-    return withHold(this.#decider, call, false, work);
+    return this.#holds.run(call, false, work);
   }
 
   /** `reserve` for work of unknown length, under a limit such as `concurrent:10`. It renews every third of `ttlMs`. */
   acquire<T>(call: HoldCall, work: Work<T>): Promise<T> {
-    return withHold(this.#decider, call, true, work);
+    return this.#holds.run(call, true, work);
+  }
+
+  stats(): Stats {
+    return this.#holds.settler.stats();
+  }
+
+  /** Refuses new calls, ends open streams, and waits for running work and pending commits: 15 s by default. */
+  async close(options: { timeoutMs?: number } = {}): Promise<void> {
+    const { timeoutMs = CLOSE_MS } = checkOptions(options, new Set(["timeoutMs"]));
+    wholeNumber("timeoutMs", timeoutMs, 0, MAX_MS);
+    this.#decider.cluster.closed = true;
+    await this.#holds.close(timeoutMs);
+    this.#decider.cluster.disconnect();
   }
 
   /** Middleware for Express. Handlers find the decision in `res.locals.limitd`. */
@@ -91,10 +130,4 @@ export class Limitd {
   ): (request: Req, ...rest: Rest) => Promise<Response> {
     return middleware.protect<[Req, ...Rest]>(this.#decider, describe, handler, options);
   }
-}
-
-/** Without this, `take(key, limit, 5)` would charge 1. */
-function checkOptions(options: CallOptions): CallOptions {
-  if (typeof options !== "object") throw new LimitdError("invalid_request", "options must be an object, such as { cost: 5 }");
-  return options;
 }

@@ -1,143 +1,152 @@
-import { LimitdError, UnavailableError } from "./errors.js";
-import { now, retryPause, sleep } from "./time.js";
+import { Attempt, type Bounds, type Peer, type Surroundings } from "./attempt.js";
+import type { Decision, Question } from "./call.js";
+import { closedError, codeOf, LimitdError, messageOf, UnavailableError } from "./errors.js";
+import type { Answer, HoldMessage, Link, Message } from "./link.js";
+import { now, retryPause, sleep, within } from "./time.js";
 
-/** Extracts the result from a response, or returns undefined if it has none. */
-export type Reader<T> = (body: Record<string, unknown>, response: Response) => T | undefined;
-
-const LEADER_HEADER = "Limitd-Leader";
 const TEMPORARY = new Set(["clusterdown", "tryagain", "indoubt", "busy", "loading"]);
-const MAX_RESPONSE_BYTES = 1 << 20;
-/** How often an unanswered call looks for another leader. */
-const LATE_MS = 200;
+const MAX_WAIT_MS = 600_000;
+/** How often a refused login is tried again, and how long the call that does so waits for it. */
+const RELOGIN_MS = 1000;
+const RELOGIN_WAIT_MS = 200;
 
-function baseOf(text: string, index: number): string {
-  const url = /^https?:\/\/[^/?#@\s]+(\/[^?#]*)?$/i.test(text.trim()) && URL.canParse(text) && new URL(text);
-  if (!url) { // the text is not repeated, because it may hold a password
-    throw new LimitdError("invalid_request", `urls[${index}] must be like http://127.0.0.1:8381, without a user or query`);
-  }
-  return url.href.replace(/\/+$/, "");
-}
+/** A refusal of the login or of a certificate. */
+export const isRefusal = (error: unknown): boolean => codeOf(error) === "unauthorized" || codeOf(error) === "tls";
 
-async function bodyOf(response: Response): Promise<Record<string, unknown>> {
-  const [reader, decoder] = [response.body?.getReader(), new TextDecoder()];
-  let [text, size] = ["", 0];
-  for (let part = await reader?.read(); part?.value; part = await reader?.read()) {
-    size += part.value.length;
-    if (size > MAX_RESPONSE_BYTES) {
-      await reader?.cancel();
-      return {};
-    }
-    text += decoder.decode(part.value, { stream: true });
-  }
-  try {
-    return Object(JSON.parse(text));
-  } catch {
-    return {};
-  }
-}
+const misconfigured = (error: Error) => codeOf(error) === "unexpected_response" || codeOf(error) === "tls";
 
-/** Sends requests that are safe to repeat to the leader, or to any node that answers. */
-export class Cluster {
-  readonly #urls: string[];
-  readonly #headers: Record<string, string> = { "Content-Type": "application/json" };
-  readonly #attemptMs: number;
-  #current = 0;
-  // Times rather than promises, because an edge runtime may drop a search when its request ends.
+export const tooManyWaiters = (error: unknown): boolean => codeOf(error) === "busy" && /waiting|number of clients/.test(messageOf(error));
+
+/** Sends messages to the leader, or to any node that answers. */
+export class Cluster implements Surroundings {
+  closed = false;
+  /** Until a login succeeds, every question gets this error. */
+  refusal?: { error: unknown; triedAt: number };
+  readonly #peers: Peer[];
+  #current: Peer;
   #searchedAt = -Infinity;
-  #leader = { node: -1, foundAt: -Infinity };
+  #leader?: { peer: Peer; foundAt: number };
 
-  constructor(urls: readonly string[], credentials: string | undefined, attemptMs: number) {
-    if (!Array.isArray(urls) || urls.length === 0 || urls.length > 64) {
-      throw new LimitdError("invalid_request", 'urls must list 1 to 64 nodes, as in ["http://127.0.0.1:8381"]');
-    }
-    this.#urls = urls.map((url, i) => baseOf(String(url), i));
-    this.#attemptMs = attemptMs;
-    if (credentials !== undefined) {
-      this.#headers.Authorization = `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(credentials)))}`;
-    }
+  constructor(links: Link[], readonly attemptMs: number) {
+    this.#peers = links.map((link) => ({ link, probedAt: -Infinity, healthyAt: -Infinity, doubtedAt: Infinity }));
+    this.#current = this.#peers[0] as Peer;
   }
 
-  async post<T>(path: string, body: object, read: Reader<T>, timeoutMs: number, signal?: AbortSignal): Promise<T> {
-    const [deadline, text, count] = [now() + timeoutMs, JSON.stringify(body), this.#urls.length];
-    const strangers = new Set<number>();
-    for (let tries = 1; ; tries++) {
+  /** Tries the nodes in turn for `timeoutMs`, or for `loginMs` while only the verdict on the login is outstanding. */
+  send(message: Question, timeoutMs: number, signal?: AbortSignal, loginMs?: number): Promise<Decision>;
+  send(message: HoldMessage, timeoutMs: number, signal?: AbortSignal): Promise<boolean>;
+  async send(message: Message, timeoutMs: number, signal?: AbortSignal, loginMs = timeoutMs): Promise<Answer> {
+    let began = now();
+    const bounds: Bounds = { timeoutMs, deadline: began + timeoutMs, loginDeadline: began + loginMs, signal };
+    const question = message.op === "decide" ? message : undefined;
+    let failures: Map<Peer, Error> | undefined;
+    for (let tries = 1; ; tries++, began = now()) {
       signal?.throwIfAborted();
-      const node = this.#current;
+      if (question && this.closed) throw closedError();
+      const peer = this.#current;
+      const waitMs = question?.waitUntil ? Math.max(0, Math.min(MAX_WAIT_MS, Math.ceil(question.waitUntil - began))) : 0;
+      const attempt = new Attempt(this, peer, bounds, began, tries === 1, waitMs);
       let failure: Error;
       try {
-        const [response, answer] = await this.#attempt(node, path, text, deadline, signal);
-        const result = read(answer, response);
-        if (result !== undefined) {
-          if (response.headers.get(LEADER_HEADER) === "false") this.#findLeader(node, 1000);
-          return result;
-        }
-        failure = problemOf(answer, response, this.#urls[node]);
+        const answer = await peer.link.send(message, attempt);
+        if (question && peer.link.follows) this.findLeader(peer, 1000);
+        return answer;
       } catch (error) {
+        if (question && attempt.sent && ["", "indoubt", "closed", "login_pending"].includes(codeOf(error))) question.inDoubt = true;
         signal?.throwIfAborted();
-        failure = new Error(`${this.#urls[node]}: ${messageOf(error)}`, { cause: error });
+        failure = error instanceof LimitdError ? error : new Error(`${peer.link.name}: ${messageOf(error)}`, { cause: error });
       }
-      if (failure instanceof LimitdError) {
-        // One wrong URL is a failed node. If all are wrong, that is no outage, and no fallback may hide it.
-        const permanent = failure.code === "unexpected_response" ? strangers.add(node).size === count : !TEMPORARY.has(failure.code);
-        if (permanent) throw failure;
-      }
-      if (this.#current === node) this.#current = (node + 1) % count;
-      if (tries % count === 0) await sleep(Math.min(retryPause(tries / count - 1), deadline - now()), signal);
-      if (deadline - now() < 2) { // a timer can fire a millisecond early
-        throw new UnavailableError("unavailable", `no answer within ${Math.round(timeoutMs)} ms; last error: ${messageOf(failure)}`, { cause: failure });
-      }
+      if (waitMs > 0 && tooManyWaiters(failure)) throw failure;
+      failures ??= new Map();
+      // A node that has refused a certificate may reset the next connection before its reason is read.
+      if (failure instanceof LimitdError || codeOf(failures.get(peer)) !== "tls") failures.set(peer, failure);
+      this.#throwIfFinal(failure, [...failures.values()]);
+      attempt.extendDeadline();
+      this.#leave(peer);
+      const rounds = tries / this.#peers.length;
+      if (Number.isInteger(rounds)) await sleep(Math.min(retryPause(rounds - 1), bounds.deadline - now()), signal);
+      if (bounds.deadline - now() < 2) throw this.#giveUp(failure, [...failures.values()], timeoutMs); // a timer can fire a millisecond early
     }
   }
 
-  async #attempt(node: number, path: string, body: string, deadline: number, signal?: AbortSignal) {
-    const [began, stop] = [now(), new AbortController()];
-    const abort = () => stop.abort();
-    const timeout = setTimeout(() => stop.abort(new Error("timed out")), Math.ceil(Math.max(0, Math.min(this.#attemptMs, deadline - began))));
-    const late = setInterval(() => {
-      if (this.#leader.foundAt > began && this.#leader.node !== node) stop.abort(new Error("another node leads"));
-      else this.#findLeader(node, LATE_MS / 2);
-    }, LATE_MS);
-    signal?.addEventListener("abort", abort);
+  /** Tries one node, and probes no other, so that nothing is left to keep the process alive. */
+  async sendOnce(message: HoldMessage): Promise<void> {
+    const [peer, began] = [this.#current, now()];
     try {
-      const init: RequestInit = { method: "POST", headers: this.#headers, body, redirect: "manual", signal: stop.signal };
-      const response = await fetch(this.#urls[node] + path, init);
-      return [response, await bodyOf(response)] as const;
-    } finally {
-      clearTimeout(timeout);
-      clearInterval(late);
-      signal?.removeEventListener("abort", abort);
+      const attempt = { began, first: false, waitMs: 0, sent: false, due: began + this.attemptMs, overdue: () => new Error("timed out") };
+      await peer.link.send(message, attempt);
+    } catch (error) {
+      if (error instanceof LimitdError && !TEMPORARY.has(error.code) && error.code !== "unexpected_response" && !isRefusal(error)) throw error;
+      this.#leave(peer);
+      throw new UnavailableError("unavailable", `${peer.link.name}: ${messageOf(error)}`, { cause: error });
     }
   }
 
-  /** Asks the other nodes whether they lead. Any node answers correctly, so no call waits for this. */
-  #findLeader(except: number, intervalMs: number): void {
+  /** Throws the remembered refusal, unless the login works again. */
+  async checkRefusal(): Promise<void> {
+    const [refusal, peer] = [this.refusal, this.#current];
+    if (refusal && now() - refusal.triedAt >= RELOGIN_MS) {
+      refusal.triedAt = now();
+      this.#leave(peer);
+      await within(RELOGIN_WAIT_MS, peer.link.login().then((accepted) => {
+        if (!accepted) return;
+        this.refusal = undefined;
+        this.#current = peer;
+      }, () => {}));
+    }
+    if (this.refusal) throw this.refusal.error;
+  }
+
+  /** Any node answers correctly, so no call waits for this. */
+  findLeader(except: Peer, intervalMs: number): void {
     if (now() - this.#searchedAt < intervalMs) return;
     this.#searchedAt = now();
-    for (const [node, url] of this.#urls.entries()) {
-      if (node !== except) this.#probe(node, url).catch(() => {});
+    for (const peer of this.#peers) {
+      if (peer !== except) this.probe(peer, 0);
     }
   }
 
-  async #probe(node: number, url: string): Promise<void> {
-    const response = await fetch(`${url}/healthz`, { method: "HEAD", redirect: "manual", signal: AbortSignal.timeout(this.#attemptMs) });
-    if (response.headers.get(LEADER_HEADER) === "true") {
-      this.#current = node;
-      this.#leader = { node, foundAt: now() };
-    }
+  probe(peer: Peer, intervalMs: number): void {
+    if (now() - peer.probedAt < intervalMs) return;
+    peer.probedAt = now();
+    peer.doubtedAt = Math.min(peer.doubtedAt, peer.probedAt);
+    peer.link.role().then((role) => {
+      if (role === "cut off") return;
+      peer.healthyAt = now();
+      peer.doubtedAt = Infinity;
+      if (role !== "leader") return;
+      this.#current = peer;
+      this.#leader = { peer, foundAt: now() };
+    }, () => {});
   }
-}
 
-function messageOf(error: unknown): string {
-  if (error instanceof LimitdError) return error.detail;
-  if (error instanceof TypeError && error.cause instanceof Error) return error.cause.message || error.message; // of fetch
-  return error instanceof Error ? error.message : String(error);
-}
-
-function problemOf(body: Record<string, unknown>, { status }: Response, url?: string): Error {
-  const { code, message } = Object(body.error);
-  if (typeof body.may_have_charged === "boolean" && typeof code === "string" && body.status === status) {
-    return code === "oom" ? new UnavailableError(code, message) : new LimitdError(code, message);
+  replaced(peer: Peer, since: number): boolean {
+    return this.#leader !== undefined && this.#leader.foundAt > since && this.#leader.peer !== peer;
   }
-  const detail = `${url} answered with status ${status}, and not as limitd does`;
-  return status >= 500 ? new Error(detail) : new LimitdError("unexpected_response", detail);
+
+  disconnect(): void {
+    for (const { link } of this.#peers) link.disconnect();
+  }
+
+  #leave(peer: Peer): void {
+    if (this.#current === peer) this.#current = this.#peers[(this.#peers.indexOf(peer) + 1) % this.#peers.length] ?? peer;
+  }
+
+  /** One wrong address or certificate is a failed node. If all are wrong, that is no outage, and no fallback may hide it. */
+  #throwIfFinal(failure: Error, all: Error[]): void {
+    if (!(failure instanceof LimitdError) || TEMPORARY.has(failure.code)) return;
+    if (misconfigured(failure) && all.filter(misconfigured).length < this.#peers.length) return;
+    throw this.#remember(failure);
+  }
+
+  #giveUp(last: Error, all: Error[], timeoutMs: number): Error {
+    const refused = all.find(isRefusal);
+    if (refused && !all.some((error) => TEMPORARY.has(codeOf(error)))) return this.#remember(refused);
+    return new UnavailableError("unavailable", `no answer within ${Math.round(timeoutMs)} ms; last error: ${messageOf(last)}`, { cause: last });
+  }
+
+  #remember(error: Error): Error {
+    if (isRefusal(error)) this.refusal ??= { error, triedAt: now() };
+    return error;
+  }
 }

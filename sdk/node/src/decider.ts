@@ -1,6 +1,6 @@
-import { type Call, checkFallback, type Decision, decisionOf, details, type Fallback, type Question, questionOf } from "./call.js";
-import type { Cluster } from "./cluster.js";
-import { UnavailableError } from "./errors.js";
+import { type CallOptions, checkFallback, type Decision, details, type Fallback, type Question } from "./call.js";
+import { type Cluster, tooManyWaiters } from "./cluster.js";
+import { closedError, UnavailableError } from "./errors.js";
 import { now, sleep, waitPause } from "./time.js";
 
 export interface Settings {
@@ -19,73 +19,80 @@ export class Decider {
 
   constructor(readonly cluster: Cluster, readonly settings: Settings) {}
 
-  fallbackOf(call: Call): Fallback {
-    return checkFallback(call.fallback ?? this.settings.fallback);
+  /** Asks until the call is admitted or its wait is used up. */
+  admit(question: Question, options: CallOptions): Promise<Decision> {
+    return options.maxWaitMs ? this.#wait(question, options, now() + options.maxWaitMs) : this.#decide(question, options);
   }
 
-  /** Asks until the call is admitted or its wait is used up. `sentAt` is when the last question began. */
-  async admit(call: Call, ttlMs?: number): Promise<{ decision: Decision; id: string; sentAt: number }> {
-    const [question, id] = [questionOf(call), call.id ?? crypto.randomUUID()];
-    // A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
-    const sendsId = ttlMs === undefined || (call.policy !== undefined && Boolean(call.maxWaitMs) && call.id === undefined);
-    question.body = { ...question.body, ...(sendsId && { id }), ...(ttlMs !== undefined && { hold: id, ttl: `${ttlMs}ms` }) };
-    const deadline = now() + (call.maxWaitMs ?? 0);
+  async #wait(question: Question, options: CallOptions, deadline: number): Promise<Decision> {
+    // A hold joins the queue at once, or it would overtake those who wait. Its stated wait is only a hint.
+    const holds = question.ttlMs > 0;
+    if (holds) question.waitUntil = deadline;
     let deniedAt: number | undefined;
     for (let tries = 0; ; tries++) {
-      const sentAt = now();
-      const decision = await this.#decide(call, question);
-      // A rule with charge = "always" stores its denial under the ID. A repeat then has the same time.
-      const mayBeStored = sendsId && decision.policy !== undefined && decision.reason !== "degraded";
-      const at = mayBeStored ? details.get(decision)?.at : undefined;
-      const left = deadline - now();
-      // For a hold the wait is only a hint, because a holder may finish at any time.
-      let wait = ttlMs === undefined ? decision.retryAfterMs : Math.min(decision.retryAfterMs, left, 5 * 2 ** Math.min(tries, 5));
-      if (decision.allowed || decision.retryAfterMs < 0 || left <= 0 || wait > left || (mayBeStored && at === deniedAt)) {
-        return { decision, id, sentAt };
+      let decision: Decision;
+      try {
+        decision = await this.#decide(question, options);
+      } catch (error) {
+        if (!tooManyWaiters(error)) throw error;
+        await sleep(waitPause(tries + 3, 0, deadline - now()), options.signal);
+        continue;
       }
-      if (mayBeStored && tries === 0) wait = Math.min(wait, 5); // find out before the long wait
+      // A rule with charge = "always" stores its denial under the ID. A repeat then has the same time.
+      const mayBeStored = question.sendsId && decision.policy !== undefined && decision.reason !== "degraded";
+      const at = mayBeStored ? details.get(decision)?.at : undefined;
+      const [left, wait] = [deadline - now(), decision.retryAfterMs];
+      if (decision.allowed || wait < 0 || left <= 0 || (wait > left && !holds) || (mayBeStored && at === deniedAt)) return decision;
       deniedAt = at;
-      await sleep(waitPause(tries, wait, left), call.signal);
+      if (decision.reason === "fallback") await sleep(waitPause(tries, Math.min(wait, left, holds ? 200 : Infinity), left), options.signal);
+      else if (question.waitUntil > 0) await sleep(waitPause(tries, 0, left), options.signal); // the node has ended the wait early
+      question.waitUntil = deadline;
     }
   }
 
-  async #decide(call: Call, question: Question): Promise<Decision> {
-    const fallback = this.fallbackOf(call);
-    if (fallback === "closed") return this.#ask(question, this.settings.timeoutMs, call.signal);
-    try {
-      call.signal?.throwIfAborted();
-      this.#refuseInOutage();
-      return await this.#ask(question, Math.min(this.settings.timeoutMs, this.settings.fallbackTimeoutMs), call.signal);
-    } catch (error) {
-      if (!(error instanceof UnavailableError)) throw error;
-      this.settings.onError(error);
+  async #decide(question: Question, options: CallOptions): Promise<Decision> {
+    const { cluster, settings } = this;
+    const fallback = checkFallback(options.fallback ?? settings.fallback);
+    options.signal?.throwIfAborted();
+    if (cluster.closed) throw closedError();
+    if (cluster.refusal) await cluster.checkRefusal();
+    if (fallback === "closed" || !this.#skipsCluster()) {
+      try {
+        const timeoutMs = fallback === "closed" ? settings.timeoutMs : Math.min(settings.timeoutMs, settings.fallbackTimeoutMs);
+        const decision = await cluster.send(question, timeoutMs, options.signal, settings.timeoutMs);
+        this.#outage = undefined;
+        return decision;
+      } catch (error) {
+        if (!(error instanceof UnavailableError) || error.code === "login_pending") {
+          if (cluster.refusal || error instanceof UnavailableError) this.#outage = undefined;
+          throw error;
+        }
+        if (error.code !== "oom") this.#noteOutage(error); // a full cluster still decides other calls
+        if (cluster.refusal) throw cluster.refusal.error;
+        if (fallback === "closed") throw error;
+        settings.onError(error);
+      }
+    } else {
+      settings.onError(this.#outage?.error);
     }
     if (fallback === "open") {
       return { allowed: true, limit: -1, remaining: -1, retryAfterMs: 0, resetAfterMs: 0, delayMs: 0, reason: "fallback", flags: [] };
     }
-    return fallback.decide(call.fallbackKey ?? question.subject, call.cost ?? 1, now());
+    return fallback.decide(options.fallbackKey ?? question.subject, question.cost, now());
   }
 
   /** Once calls have failed for the whole timeout, most calls with a fallback stop waiting. */
-  #refuseInOutage(): void {
+  #skipsCluster(): boolean {
     const outage = this.#outage;
-    if (!outage || outage.triedAt - outage.since < this.settings.timeoutMs) return;
-    if (now() - outage.triedAt < TRIAL_MS) throw outage.error;
+    if (!outage || outage.triedAt - outage.since < this.settings.timeoutMs) return false;
+    if (now() - outage.triedAt < TRIAL_MS) return true;
     outage.triedAt = now();
+    return false;
   }
 
-  async #ask({ path, body }: Question, timeoutMs: number, signal?: AbortSignal): Promise<Decision> {
-    try {
-      const decision = await this.cluster.post(path, body, decisionOf, timeoutMs, signal);
-      this.#outage = undefined;
-      return decision;
-    } catch (error) {
-      if (error instanceof UnavailableError && error.code !== "oom") { // a full cluster still decides other calls
-        const last = this.#outage;
-        const since = last && now() - last.triedAt < this.settings.timeoutMs ? last.since : now();
-        this.#outage = { since, triedAt: now(), error };
-      }
-      throw error;
-    }
+  #noteOutage(error: UnavailableError): void {
+    const last = this.#outage;
+    const since = last && now() - last.triedAt < this.settings.timeoutMs ? last.since : now();
+    this.#outage = { since, triedAt: now(), error };
   }
 }

@@ -39,3 +39,26 @@ export class InputError extends LimitdError {
     super("invalid_request", detail);
   }
 }
+
+export function messageOf(error: unknown): string {
+  if (error instanceof LimitdError) return error.detail;
+  if (error instanceof TypeError && error.cause instanceof Error) return error.cause.message || error.message; // of fetch
+  return error instanceof Error ? error.message : String(error);
+}
+
+export const codeOf = (error: unknown): string => (error instanceof LimitdError ? error.code : "");
+
+/** The error for a node's own refusal, with the code of the HTTP API. */
+export const nodeError = (code: string, message: string): LimitdError =>
+  code === "oom" ? new UnavailableError(code, message) : new LimitdError(code, message);
+
+export const closedError = (): LimitdError => new LimitdError("closed", "the client is closed");
+
+const TLS_CODES = /^ERR_(SSL|TLS)_|CERT|^UNABLE_TO_|^EPROTO$|^INVALID_(CA|PURPOSE)$|^PATH_LENGTH_EXCEEDED$/;
+
+/** Tells a failed TLS handshake, which waiting will not repair, from other failures of a connection. */
+export function connectError(node: string, error: unknown): unknown {
+  const cause = Object(Object(error).cause ?? error);
+  if (!TLS_CODES.test(String(cause.code))) return error;
+  return new LimitdError("tls", `${node}: TLS failed: ${cause.reason ?? cause.message}; check the certificates, and that the port has TLS`, { cause });
+}

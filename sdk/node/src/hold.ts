@@ -1,119 +1,251 @@
-import { type Call, type Decision, wholeNumber } from "./call.js";
+import { type Call, CALL_FIELDS, checkOptions, type Decision, isName, MAX_ATTRIBUTES, Question, wholeNumber } from "./call.js";
 import type { Decider } from "./decider.js";
-import { DeniedError, HoldLostError, LimitdError, UnavailableError } from "./errors.js";
-import { MAX_MS, now, sleep } from "./time.js";
+import { closedError, DeniedError, HoldLostError, LimitdError } from "./errors.js";
+import type { Report } from "./link.js";
+import { estimateFor, type Settler } from "./settler.js";
+import { type Ending, isOwnStream, type Owner, type Tie, tieTo } from "./stream.js";
+import { MAX_MS, now, sleep, within } from "./time.js";
 
 export type HoldCall = Call & {
   /** How long the hold lasts unless it is renewed. Default: 60 s. */
   ttlMs?: number;
 };
 
-/** What the work cost or how it ended. */
-export interface Report {
-  /** The actual cost, which may be 0 or more than was held. */
-  cost?: number;
-  /** The actual values of a policy's cost attributes. */
-  costs?: Record<string, number>;
-  outcome?: "ok" | "fail";
-}
-
 /** The decision that admitted the work of `reserve` or `acquire`. */
 export interface Hold extends Decision {
-  /** Aborts with the call's signal, or with a `HoldLostError` when a permit is lost. */
+  /** Aborts with the call's signal, when a stream ends early, or with a `HoldLostError` when a permit is lost. */
   signal: AbortSignal;
-  /** Sets what is committed when the work ends, even if it throws afterwards. */
+  /** Sets what is committed when the work ends, even if it throws afterwards. It throws once the hold has ended. */
   report(report: Report): void;
+  /** Keeps the hold until a stream ends for any reason, and settles it then. Use the returned stream in place of the source. */
+  stream<T>(source: ReadableStream<T>): ReadableStream<T>;
+  stream(source: Response): Response;
+  stream<T extends AsyncIterable<unknown> & { readableObjectMode: boolean }>(source: T): T;
+  stream<T>(source: AsyncIterable<T>): AsyncIterableIterator<T>;
 }
 
 export type Work<T> = (hold: Hold) => T | Promise<T>;
 
-function commitBody({ cost, costs, outcome, ...unknown }: Report): object {
+const HOLD_FIELDS = new Set([...CALL_FIELDS, "ttlMs"]);
+
+function checkReport({ cost, costs, outcome, ...unknown }: Report): void {
   if (Object.keys(unknown).length > 0 || (outcome !== undefined && outcome !== "ok" && outcome !== "fail")) {
     throw new LimitdError("invalid_request", 'a report has only cost, costs, and an outcome of "ok" or "fail"');
   }
   if (cost !== undefined) wholeNumber("cost", cost, 0);
+  const names = Object.keys(costs ?? {});
+  if (names.length > MAX_ATTRIBUTES || !names.every((name) => isName(name) && !name.includes("="))) {
+    throw new LimitdError("invalid_request", `costs must have at most ${MAX_ATTRIBUTES} names of attributes`);
+  }
   for (const [name, value] of Object.entries(costs ?? {})) wholeNumber(`costs.${name}`, value, 0);
-  return { cost, attributes: costs, outcome };
 }
 
-/** A hold that the cluster has stored. */
-class Stored {
-  constructor(readonly decider: Decider, readonly name: string, readonly ttlMs: number, public renewedAt: number) {}
+/** Whether an error says that the work was cancelled. The openai client's error has only its class to show that. */
+function isAbort(error: unknown): boolean {
+  const { name, code, constructor } = Object(error);
+  return name === "AbortError" || code === "ERR_STREAM_PREMATURE_CLOSE" || constructor?.name === "APIUserAbortError";
+}
 
-  #send(verb: string, field: string, body: object, timeoutMs = this.decider.settings.timeoutMs, signal?: AbortSignal) {
-    const read = (answer: Record<string, unknown>, { status }: Response) =>
-      status === 200 && typeof answer[field] === "boolean" ? answer[field] : undefined;
-    return this.decider.cluster.post(`/v1/holds/${encodeURIComponent(this.name)}/${verb}`, body, read, timeoutMs, signal);
+/** One admitted call, from the start of its work until it is settled. */
+class Permit implements Owner {
+  readonly ttlMs: number;
+  readonly hold: Hold;
+  tie?: Tie;
+  readonly #stored: boolean;
+  readonly #work = new AbortController();
+  readonly #renewals = new AbortController();
+  #renewing = false;
+  #report?: Report;
+  #lost?: HoldLostError;
+  #ended = false;
+
+  constructor(
+    readonly holds: Holds, readonly call: HoldCall, readonly question: Question, decision: Decision,
+    public renewedAt: number, readonly onSettled: () => void,
+  ) {
+    this.ttlMs = question.ttlMs;
+    this.#stored = decision.reason !== "fallback" && decision.reason !== "degraded";
+    this.hold = {
+      ...decision,
+      signal: this.#work.signal,
+      report: (report) => {
+        this.#checkLive("report");
+        this.#report = { ...this.#report, ...report };
+      },
+      stream: (source: unknown) => this.#stream(source) as never,
+    };
   }
 
-  cancel(): Promise<boolean> {
-    return this.#send("cancel", "cancelled", {});
+  async run<T>(renews: boolean, work: Work<T>): Promise<T> {
+    const { signal } = this.call;
+    try {
+      const mayBeOld = this.#stored && (renews || this.call.maxWaitMs) && now() - this.renewedAt > this.ttlMs / 3;
+      if (mayBeOld) await this.#renew(this.holds.decider.settings.timeoutMs, signal);
+      signal?.throwIfAborted();
+    } catch (error) { // the work has not begun
+      if (this.#stored && this.question.generatedId) this.holds.settler.sendLater(this.question, { op: "cancel", hold: this.question.id });
+      this.onSettled();
+      throw error;
+    }
+    signal?.addEventListener("abort", this.#onAbort);
+    if (renews) this.#keep();
+    let result: T;
+    try {
+      result = await work(this.hold);
+      const expired = this.#lost || now() - this.renewedAt >= this.ttlMs;
+      if (!this.tie && !expired && isOwnStream(result)) result = this.#stream(result) as T;
+    } catch (error) {
+      const ending = { kind: "failed", error } as const;
+      await (this.tie?.end(ending) ?? this.settle(ending, false).catch(this.holds.settler.warn));
+      throw error;
+    }
+    if (!this.tie) await this.settle({ kind: "done" }, true);
+    return result;
+  }
+
+  abort(reason: unknown): void {
+    this.#work.abort(reason);
+  }
+
+  warn(error: unknown): void {
+    if (!isAbort(error)) this.holds.settler.warn(error);
+  }
+
+  interrupt(error: unknown): void {
+    void this.tie?.end({ kind: "interrupted", error });
+  }
+
+  /** Work that began is committed. Only a failure with nothing to show for it is free. */
+  async settle(ending: Ending, delivered: boolean): Promise<void> {
+    this.#ended = true;
+    this.#renewals.abort();
+    this.call.signal?.removeEventListener("abort", this.#onAbort);
+    const cancelled = ending.kind === "failed" ? isAbort(ending.error) || Boolean(this.call.signal?.aborted || this.#lost) : ending.kind !== "done";
+    try {
+      if (!this.#stored) return;
+      if (cancelled || delivered || this.#report || ending.kind === "done") await this.#commit(cancelled);
+      else await this.holds.settler.send(this.question, { op: "cancel", hold: this.question.id });
+      if (this.#lost && ending.kind === "done") throw this.#lost;
+    } finally {
+      this.onSettled();
+    }
   }
 
   /** An invalid report commits the estimate before it throws, because the work was done. */
-  async commit(report: Report): Promise<void> {
+  async #commit(cancelled: boolean): Promise<void> {
+    const { question, holds: { settler } } = this;
+    const report = { ...this.#report };
+    if (cancelled && question.policy !== undefined) report.outcome ??= "fail";
+    const numbers = Object.fromEntries(Object.entries(this.call.attributes ?? {}).filter(([, value]) => typeof value === "number"));
+    const send = async (valid: Report) => {
+      const message = { op: "commit", hold: question.id, report: valid } as const;
+      if (this.#lost?.cause) settler.sendLater(question, message, numbers); // the cluster did not answer the renewal
+      else if (this.#lost) await settler.send(question, message, numbers).catch(() => {}); // the loss is the error to throw
+      else await settler.send(question, message, numbers);
+    };
     try {
-      await this.#send("commit", "committed", commitBody(report));
+      checkReport(report);
     } catch (error) {
-      if (error instanceof LimitdError && error.code === "invalid_request") {
-        await this.#send("commit", "committed", report.outcome === "fail" ? { outcome: "fail" } : {}).catch(this.decider.settings.onError);
-      }
+      await send(estimateFor(report)).catch(() => {});
       throw error;
     }
+    await send(report);
   }
 
-  async renew(timeoutMs?: number, signal?: AbortSignal): Promise<void> {
+  #checkLive(method: string): void {
+    if (!this.#ended) return;
+    throw new LimitdError("invalid_request", `hold.${method}() came after the hold had ended; to keep a hold during a stream, return hold.stream(source)`);
+  }
+
+  #stream(source: unknown): unknown {
+    this.#checkLive("stream");
+    if (this.tie) throw new LimitdError("invalid_request", "a hold can be tied to only one stream");
+    if (source instanceof Response && !source.body) return source;
+    const [tie, stream] = tieTo(source, this);
+    this.tie = tie;
+    this.#keep();
+    if (this.#work.signal.aborted) this.interrupt(this.#work.signal.reason);
+    else if (this.holds.decider.cluster.closed) this.interrupt(closedError());
+    return stream;
+  }
+
+  readonly #onAbort = (): void => this.#stop(this.call.signal?.reason);
+
+  #stop(reason: unknown): void {
+    this.interrupt(reason);
+    this.abort(reason);
+  }
+
+  async #renew(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const sentAt = now();
-    if (!(await this.#send("renew", "renewed", { ttl: `${this.ttlMs}ms` }, timeoutMs, signal))) throw new HoldLostError();
+    const renewed = await this.holds.decider.cluster.send({ op: "renew", hold: this.question.id, ttlMs: this.ttlMs }, timeoutMs, signal);
+    if (!renewed) throw new HoldLostError();
     this.renewedAt = sentAt;
   }
 
-  /** Renews until `done`, and rejects with the reason why it stopped. */
-  async keep(done: AbortSignal): Promise<never> {
-    for (;;) {
-      await sleep(this.renewedAt + this.ttlMs / 3 - now(), done);
-      await this.renew(Math.max(0, this.renewedAt + this.ttlMs - now()), done);
-    }
+  /** Renews until the hold is settled or lost. */
+  #keep(): void {
+    if (this.#renewing || !this.#stored) return;
+    this.#renewing = true;
+    const { signal } = this.#renewals;
+    const renew = async () => {
+      for (;;) {
+        await sleep(this.renewedAt + this.ttlMs / 3 - now(), signal);
+        await this.#renew(Math.max(0, this.renewedAt + this.ttlMs - now()), signal);
+      }
+    };
+    renew().catch((error: unknown) => {
+      if (signal.aborted) return;
+      this.#lost = error instanceof HoldLostError ? error : new HoldLostError(error);
+      this.#stop(this.#lost);
+    });
   }
 }
 
-/** Runs work under a hold, and settles it. */
-export async function withHold<T>(decider: Decider, call: HoldCall, renews: boolean, work: Work<T>): Promise<T> {
-  if (typeof work !== "function") throw new LimitdError("invalid_request", "reserve and acquire need a function to run");
-  const ttlMs = wholeNumber("ttlMs", call.ttlMs ?? 60_000, 1, MAX_MS);
-  const { decision, id, sentAt } = await decider.admit(call, ttlMs);
-  if (!decision.allowed) throw new DeniedError(decision);
+/** A call of `reserve` or `acquire` that is not settled yet. */
+interface Running {
+  permit?: Permit;
+}
 
-  const [lost, done] = [new AbortController(), new AbortController()];
-  const signal = call.signal ? AbortSignal.any([call.signal, lost.signal]) : lost.signal;
-  let reported: Report | undefined;
-  const hold: Hold = { ...decision, signal, report: (report) => void (reported = { ...reported, ...report }) };
-  if (decision.reason === "fallback" || decision.reason === "degraded") return work(hold);
+/** Runs work under holds, and knows which are unsettled. */
+export class Holds {
+  readonly #running = new Set<Running>();
+  readonly #whenIdle: (() => void)[] = [];
 
-  const stored = new Stored(decider, id, ttlMs, sentAt);
-  if (renews) {
-    if (now() - sentAt > ttlMs / 3) await stored.renew(); // after retries, the answer may be an old one
-    stored.keep(done.signal).catch((error: unknown) => {
-      if (!done.signal.aborted) lost.abort(error instanceof HoldLostError ? error : new HoldLostError(error));
-    });
+  constructor(readonly decider: Decider, readonly settler: Settler) {}
+
+  async run<T>(call: HoldCall, renews: boolean, work: Work<T>): Promise<T> {
+    if (typeof work !== "function") throw new LimitdError("invalid_request", "reserve and acquire need a function to run");
+    const ttlMs = wholeNumber("ttlMs", checkOptions(call, HOLD_FIELDS).ttlMs ?? 60_000, 1, MAX_MS);
+    const [question, began] = [new Question(call, call, ttlMs), now()];
+    const running: Running = {};
+    const finish = () => {
+      this.#running.delete(running);
+      if (this.#running.size === 0) for (const resolve of this.#whenIdle.splice(0)) resolve();
+    };
+    this.#running.add(running);
+    let decision: Decision | undefined;
+    try {
+      decision = await this.decider.admit(question, call);
+      if (!decision.allowed) throw new DeniedError(decision);
+    } finally {
+      const held = decision?.allowed && decision.reason !== "fallback" && decision.reason !== "degraded";
+      if (!held && question.inDoubt && question.generatedId) this.settler.sendLater(question, { op: "abandon", hold: question.id });
+      if (!decision?.allowed) finish();
+    }
+    // A node answers a wait as it grants the hold, but the answer to a repeat may be an old one.
+    const grantedAt = call.maxWaitMs && !question.inDoubt && question.generatedId ? now() : began;
+    running.permit = new Permit(this, call, question, decision, grantedAt, finish);
+    return running.permit.run(renews, work);
   }
-  let result: T;
-  try {
-    result = await work(hold);
-  } catch (error) {
-    done.abort();
-    if (reported) await stored.commit(reported).catch(decider.settings.onError);
-    else if (!lost.signal.aborted) await stored.cancel().catch(decider.settings.onError);
-    throw error;
+
+  async close(timeoutMs: number): Promise<void> {
+    const deadline = now() + timeoutMs;
+    const idle = new Promise<void>((resolve) => (this.#running.size === 0 ? resolve() : this.#whenIdle.push(resolve)));
+    for (const { permit } of this.#running) permit?.interrupt(closedError());
+    await within(timeoutMs / 2, idle);
+    for (const { permit } of this.#running) permit?.tie?.hurry();
+    await within(Math.max(0, deadline - now()), idle.then(() => this.settler.drained()));
+    this.settler.stop("the client was closed");
   }
-  done.abort();
-  try {
-    await stored.commit(reported ?? {});
-  } catch (error) {
-    const tolerated = lost.signal.aborted || (error instanceof UnavailableError && decider.fallbackOf(call) !== "closed");
-    if (!tolerated) throw error;
-    decider.settings.onError(error);
-  }
-  lost.signal.throwIfAborted();
-  return result;
 }

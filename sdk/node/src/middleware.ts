@@ -1,8 +1,8 @@
 import type { NodeRequest } from "./address.js";
-import type { Call, Decision } from "./call.js";
+import { type Call, CALL_FIELDS, checkOptions, type Decision, Question } from "./call.js";
 import type { Decider } from "./decider.js";
 import { LimitdError } from "./errors.js";
-import { denial, failure, type HeaderValues, limitHeaders, type Refusal, responseOf, type ResponseOptions } from "./response.js";
+import { denial, failure, type HeaderValues, limitHeaders, moreIn, type Refusal, responseOf, type ResponseOptions } from "./response.js";
 import { sleep } from "./time.js";
 
 /** Says what a request is charged to. */
@@ -33,6 +33,8 @@ export type HonoMiddleware<Context> = (context: Context, next: () => Promise<voi
 
 export type Handler<Args extends unknown[]> = (...args: Args) => Response | Promise<Response>;
 
+const OPTIONS = new Set(["retryAfterOnly", "skip"]);
+
 type Verdict = Refusal | { headers: HeaderValues; decision?: Decision };
 
 async function judge<Args extends [unknown, ...unknown[]]>(
@@ -41,10 +43,10 @@ async function judge<Args extends [unknown, ...unknown[]]>(
   if (options.skip?.(args[0]) === true) return { headers: {} }; // a promise must not exempt everything
   const call = await describe(...args);
   try {
-    const { decision } = await decider.admit(call);
+    const decision = await decider.admit(new Question(checkOptions(call, CALL_FIELDS), call), call);
     if (!decision.allowed) return denial(decision, options);
     if (decision.delayMs > 0) await sleep(decision.delayMs, call.signal);
-    return { headers: limitHeaders(decision, options), decision };
+    return { headers: limitHeaders(decision, options, moreIn(decision, call.limit)), decision };
   } catch (error) {
     if (!(error instanceof LimitdError)) throw error;
     decider.settings.onError(error);
@@ -55,6 +57,7 @@ async function judge<Args extends [unknown, ...unknown[]]>(
 export function express<Req extends NodeRequest>(
   decider: Decider, describe: Describe<[Req]>, options: MiddlewareOptions<Req>,
 ): ExpressMiddleware<Req> {
+  checkOptions(options, OPTIONS);
   async function admits(request: Req, response: NodeResponse): Promise<boolean> {
     const verdict = await judge(decider, describe, options, [request]);
     for (const [name, value] of Object.entries(verdict.headers)) response.setHeader(name, value);
@@ -78,6 +81,7 @@ export function express<Req extends NodeRequest>(
 export function hono<Context extends HonoContext>(
   decider: Decider, describe: Describe<[Context]>, options: MiddlewareOptions<Context>,
 ): HonoMiddleware<Context> {
+  checkOptions(options, OPTIONS);
   return async (context, next) => {
     const verdict = await judge(decider, describe, options, [context]);
     if ("status" in verdict) return responseOf(verdict);
@@ -90,6 +94,7 @@ export function hono<Context extends HonoContext>(
 export function protect<Args extends [Request, ...unknown[]]>(
   decider: Decider, describe: Describe<Args>, handler: Handler<Args>, options: MiddlewareOptions<Args[0]>,
 ): (...args: Args) => Promise<Response> {
+  checkOptions(options, OPTIONS);
   return async (...args) => {
     const verdict = await judge(decider, describe, options, args);
     if ("status" in verdict) return responseOf(verdict);

@@ -1,4 +1,4 @@
-import { type Decision, details } from "./call.js";
+import { checkOptions, type Decision, details } from "./call.js";
 import { DeniedError, InputError, LimitdError } from "./errors.js";
 
 export interface ResponseOptions {
@@ -27,10 +27,18 @@ const DENIALS: Record<string, [Status, string]> = {
 const seconds = (ms: number) => Math.ceil(ms / 1000);
 const hides = (decision: Decision, options: ResponseOptions) => options.retryAfterOnly || details.get(decision)?.hidden;
 
-export function limitHeaders(decision: Decision, options: ResponseOptions, retryAfter?: number): HeaderValues {
+/** The seconds until more units are available after an admission. Unless the node has said, it is an upper bound. */
+export function moreIn(decision: Decision, limit?: string): number {
+  const [told, used] = [details.get(decision)?.moreIn, decision.limit - decision.remaining];
+  if (told !== undefined) return told;
+  if (decision.resetAfterMs === 0) return Math.min(used, 1); // held units can return at any time
+  const refillsEvenly = limit !== undefined && !/^\s*(fixed|sliding|log)/i.test(limit);
+  return seconds(decision.resetAfterMs / (refillsEvenly ? Math.max(1, used) : 1));
+}
+
+export function limitHeaders(decision: Decision, options: ResponseOptions, reset: number): HeaderValues {
   if (hides(decision, options) || decision.limit < 0) return {};
   const { limit, remaining } = decision;
-  const reset = retryAfter ?? details.get(decision)?.moreIn ?? seconds(decision.resetAfterMs);
   const name = JSON.stringify(decision.rule ?? "default");
   const headers: HeaderValues = { RateLimit: `${name};r=${remaining};t=${reset}`, "RateLimit-Policy": `${name};q=${limit}` };
   for (const prefix of ["RateLimit", "X-RateLimit"]) {
@@ -77,5 +85,6 @@ export const responseOf = ({ body, status, headers }: Refusal): Response => new 
 /** The response that the middleware would send for an error of this package. Any other error is thrown again. */
 export function errorResponse(error: unknown, options: ResponseOptions = {}): Response {
   if (!(error instanceof LimitdError)) throw error;
+  checkOptions(options, new Set(["retryAfterOnly", "skip"])); // the middleware's options may be passed as they are
   return responseOf(error instanceof DeniedError ? denial(error.decision, options) : failure(error));
 }

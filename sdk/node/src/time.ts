@@ -18,6 +18,16 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/** Waits for a promise that does not reject, for at most some time. */
+export async function within(ms: number, promise: Promise<unknown>): Promise<void> {
+  let timer: number | undefined;
+  await Promise.race([promise, new Promise((resolve) => (timer = setTimeout(resolve, ms)))]);
+  clearTimeout(timer);
+}
+
+/** Lets the process exit before a timer fires, in runtimes that have such a thing. */
+export const unref = (timer: unknown): void => Object(timer).unref?.();
+
 /** The pause after all nodes have failed for the given time, counted from 0. */
 export const retryPause = (round: number): number => Math.random() * 25 * 2 ** Math.min(round, 4);
 

@@ -1,0 +1,70 @@
+import type { Decision, Question } from "./call.js";
+
+/** What the work cost or how it ended. */
+export interface Report {
+  /** The actual cost, which may be 0 or more than was held. */
+  cost?: number;
+  /** The actual values of a policy's cost attributes. */
+  costs?: Record<string, number>;
+  outcome?: "ok" | "fail";
+}
+
+/** Certificates and keys are in PEM form. */
+export interface TlsOptions {
+  /** The CAs to trust in place of the default ones. */
+  ca?: string | Uint8Array;
+  /** The client's certificate, with its `key`. */
+  cert?: string | Uint8Array;
+  key?: string | Uint8Array;
+  /** The name to expect in the nodes' certificates. Default: the host of each address. */
+  servername?: string;
+}
+
+export type HoldMessage =
+  | { op: "commit"; hold: string; report: Report }
+  | { op: "renew"; hold: string; ttlMs: number }
+  | { op: "cancel" | "abandon"; hold: string };
+
+/** Every message is safe to repeat. */
+export type Message = Question | HoldMessage;
+export type Answer = Decision | boolean;
+
+export type Role = "leader" | "follower" | "cut off";
+
+/** Bounds the wait for the verdict on a login. A node delays a refusal by up to 1 s. */
+export const LOGIN_MS = 3000;
+
+export interface LinkSettings {
+  login?: { user: string; password: string };
+  attemptMs: number;
+  timeoutMs: number;
+}
+
+/** One try of a message on one node. The link keeps the timer, and the try has the rules. */
+export interface Try {
+  readonly began: number;
+  readonly first: boolean;
+  /** How long the node may wait for admission. */
+  readonly waitMs: number;
+  readonly signal?: AbortSignal;
+  /** Set by the link once the node may have the message. */
+  sent: boolean;
+  /** When to call `overdue`. */
+  due: number;
+  /** Returns the error to end the try with, or else moves `due`. */
+  overdue(): Error | undefined;
+}
+
+/** The way to one node. A `LimitdError` is an answer or a refusal; any other error is a failure of the node. */
+export interface Link {
+  readonly name: string;
+  /** The node has said that it does not lead. */
+  readonly follows: boolean;
+  send(message: Message, attempt: Try): Promise<Answer>;
+  role(): Promise<Role>;
+  /** Tries the certificates and credentials afresh. */
+  login(): Promise<boolean>;
+  /** Whether the node is alive, and only its verdict on the login is outstanding. The first call may only start to find out. */
+  loginPending(attempt: Try): boolean;
+  disconnect(): void;
+}

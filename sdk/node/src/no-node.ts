@@ -1,0 +1,3 @@
+import type { NodeRuntime } from "./node.js";
+
+export const node: NodeRuntime | undefined = undefined;
