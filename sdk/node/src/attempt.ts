@@ -22,6 +22,8 @@ export interface Peer {
 export interface Surroundings {
   readonly attemptMs: number;
   readonly closed: boolean;
+  /** Until then, a new client whose login or certificates are untested does not take silence for an outage. */
+  readonly untestedUntil: number;
   probe(peer: Peer, intervalMs: number): void;
   findLeader(except: Peer, intervalMs: number): void;
   /** Whether another node has been found to lead since a time. */
@@ -64,8 +66,10 @@ export class Attempt implements Try {
     }
     const end = this.#end();
     const onTime = time < end - 1; // a timer can fire a millisecond early
-    if (loginPending) {
-      if (!onTime && time >= this.bounds.loginDeadline) return new UnavailableError("login_pending", `${peer.link.name} has not accepted the login in time`);
+    const { deadline, loginDeadline } = this.bounds;
+    if (loginPending && !onTime && time >= loginDeadline) {
+      return new UnavailableError("login_pending", `${peer.link.name} has not accepted the login in time`);
+    } else if (loginPending || (deadline < loginDeadline && time < Math.min(cluster.untestedUntil, loginDeadline))) {
       this.due = time + LOGIN_POLL_MS;
     } else if (cluster.replaced(peer, began)) {
       return new Error("another node leads");

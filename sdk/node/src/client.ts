@@ -72,7 +72,9 @@ export class Limitd {
       onError: onError ?? sparseLog(),
     };
     const attemptMs = wholeNumber("attemptTimeoutMs", attemptTimeoutMs ?? Math.min(2000, Math.ceil(timeoutMs / 2)), 1, MAX_MS);
-    const cluster = new Cluster(linksOf(options, attemptMs, timeoutMs), attemptMs);
+    const links = linksOf(options, attemptMs, timeoutMs);
+    const secured = Boolean(options.password || options.tls) || links.some(({ name }) => name.startsWith("https://"));
+    const cluster = new Cluster(links, attemptMs, secured);
     const onLost = onError ?? ((error: unknown) => console.error(String(error)));
     this.#decider = new Decider(cluster, settings);
     this.#holds = new Holds(this.#decider, new Settler(cluster, settings, onLost));

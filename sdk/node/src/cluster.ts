@@ -9,6 +9,8 @@ const MAX_WAIT_MS = 600_000;
 /** How often a refused login is tried again, and how long the call that does so waits for it. */
 const RELOGIN_MS = 1000;
 const RELOGIN_WAIT_MS = 200;
+/** Covers a node's longest delay of a failed login, and a first connection from a process that is busy starting. */
+const FIRST_CONTACT_MS = 1500;
 
 /** A refusal of the login or of a certificate. */
 export const isRefusal = (error: unknown): boolean => codeOf(error) === "unauthorized" || codeOf(error) === "tls";
@@ -20,6 +22,7 @@ export const tooManyWaiters = (error: unknown): boolean => codeOf(error) === "bu
 /** Sends messages to the leader, or to any node that answers. */
 export class Cluster implements Surroundings {
   closed = false;
+  untestedUntil: number;
   /** Until a login succeeds, every question gets this error. */
   refusal?: { error: unknown; triedAt: number };
   readonly #peers: Peer[];
@@ -27,7 +30,8 @@ export class Cluster implements Surroundings {
   #searchedAt = -Infinity;
   #leader?: { peer: Peer; foundAt: number };
 
-  constructor(links: Link[], readonly attemptMs: number) {
+  constructor(links: Link[], readonly attemptMs: number, secured: boolean) {
+    this.untestedUntil = secured ? Infinity : -Infinity;
     this.#peers = links.map((link) => ({ link, probedAt: -Infinity, healthyAt: -Infinity, doubtedAt: Infinity }));
     this.#current = this.#peers[0] as Peer;
   }
@@ -38,6 +42,7 @@ export class Cluster implements Surroundings {
   async send(message: Message, timeoutMs: number, signal?: AbortSignal, loginMs = timeoutMs): Promise<Answer> {
     let began = now();
     const bounds: Bounds = { timeoutMs, deadline: began + timeoutMs, loginDeadline: began + loginMs, signal };
+    if (this.untestedUntil === Infinity) this.untestedUntil = began + FIRST_CONTACT_MS;
     const question = message.op === "decide" ? message : undefined;
     let failures: Map<Peer, Error> | undefined;
     for (let tries = 1; ; tries++, began = now()) {
@@ -49,6 +54,7 @@ export class Cluster implements Surroundings {
       let failure: Error;
       try {
         const answer = await peer.link.send(message, attempt);
+        this.untestedUntil = -Infinity;
         if (question && peer.link.follows) this.findLeader(peer, 1000);
         return answer;
       } catch (error) {
