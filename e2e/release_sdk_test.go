@@ -36,6 +36,8 @@ func TestReleaseNodeSDK(t *testing.T) {
 		api := func(dir string) string { return toolOutput(t, ".", "node", "sdk/node/api.mjs", dir) }
 		wantLinesKept(t, "Limitd.take takes 2", api(released), api("../sdk/node"))
 
+		testNodeLive(t, installTarball(t), rel.bin) // today's package against the release's node
+
 		// Inside the package, the driver's import of "limitd" is the package itself.
 		writeNodeFile(t, released, "src/driver.ts", readText(t, filepath.Join(rel.src, "e2e/sdk/node/driver.ts")))
 		toolOutput(t, released, "node", filepath.Join(modules, "typescript/bin/tsc"), "--noCheck", "--declaration", "false")

@@ -12,19 +12,26 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/testcert"
 )
 
 // installTarball packs the package, installs it in a new directory, and compiles the tests and examples against it.
 func installTarball(t *testing.T) string {
 	root := t.TempDir()
 	dir := filepath.Join(root, "app")
-	toolOutput(t, "..", "make", "dist-node", "DIST="+root)
+	// In a copy, because the build empties sdk/node/dist, which other tests use.
+	toolOutput(t, "..", "sh", "-ec", `tar -c --exclude node_modules --exclude dist Makefile sdk/node | tar -x -C "$0"`, root)
+	modules, _ := filepath.Abs("../sdk/node/node_modules")
+	if err := os.Symlink(modules, filepath.Join(root, "sdk/node/node_modules")); err != nil {
+		t.Fatal(err)
+	}
+	toolOutput(t, root, "make", "dist-node", "DIST="+root)
 	tarballs, _ := filepath.Glob(filepath.Join(root, "*.tgz"))
 	if len(tarballs) != 1 {
 		t.Fatalf("make dist-node wrote %q", tarballs)
 	}
 	// Express, Hono, esbuild and the compiler are found in the parent directory.
-	modules, _ := filepath.Abs("../sdk/node/node_modules")
 	if err := os.Symlink(modules, filepath.Join(root, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
@@ -59,10 +66,43 @@ func TestSDKNode(t *testing.T) {
 	t.Run("unit", func(t *testing.T) { // before the others, because it keeps a processor busy
 		toolOutput(t, dir, "node", "--no-warnings", "dist/client.test.js")
 	})
+	t.Run("live", func(t *testing.T) {
+		t.Parallel()
+		testNodeLive(t, dir, tools.limitd)
+	})
+	t.Run("tls", func(t *testing.T) {
+		t.Parallel()
+		testNodeTLS(t, dir)
+	})
 	t.Run("examples", func(t *testing.T) {
 		t.Parallel()
 		testNodeExamples(t, nodeJS, dir)
 	})
+}
+
+// testNodeLive runs sdk/node/live.test.ts against one node of a build.
+func testNodeLive(t *testing.T, dir, bin string) {
+	c := newCluster(t, 1, patientLimits+"max_ids = 10000\n")
+	nd, urlOf := c.nodes[0], c.withHTTP()
+	c.startBuild(bin, nd)
+	c.awaitAllDecide()
+	const policy = `policy.always = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h", charge = "always" }] }`
+	if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
+		t.Fatal(err)
+	}
+	toolOutput(t, dir, "env", "ADDR="+nd.resp, "URL="+urlOf[nd], "node", "dist/live.test.js")
+}
+
+func testNodeTLS(t *testing.T, dir string) {
+	files, ports := t.TempDir(), reservePorts(t, 3)
+	ca := testcert.NewCA(files, "ca")
+	ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
+	ca.Issue("app", time.Now().Add(time.Hour))
+	writeNodeFile(t, files, "passwords", "first\n")
+	p := launchBinary(t, tools.limitd, nil, files, "n1", "serve", "--node", "n1", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]),
+		"--http-listen", addr(ports[2]), "--passwords-file", "passwords", "--tls-cert", "node.crt", "--tls-key", "node.key", "--tls-client-ca", "ca.crt")
+	eventually(t, time.Minute, "the node serves", func() bool { return strings.Contains(p.out.String(), "msg=serving") })
+	toolOutput(t, dir, "env", "ADDR="+addr(ports[0]), "HTTP="+addr(ports[2]), "DIR="+files, fmt.Sprint("NODE_PID=", p.cmd.Process.Pid), "node", "dist/tls.test.js")
 }
 
 // nodeApps runs programs that were written for `limitd local` against a test cluster, as a user who may only limit.

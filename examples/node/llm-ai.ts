@@ -24,7 +24,7 @@ function chat(tenant: string, prompt: string, maxTokens: number, signal: AbortSi
     // textStream would hide the provider's errors, and a call that failed at once would be charged.
     const text = result.stream.pipeThrough(new TransformStream({
       transform(part, out) {
-        if (part.type === "error") throw part.error;
+        if (part.type === "error") throw new Error(`the model failed: ${part.error}`);
         if (part.type === "text-delta") out.enqueue(new TextEncoder().encode(part.text));
         if (part.type === "finish" && part.totalUsage.totalTokens) hold.report({ costs: costsOf(part.totalUsage.totalTokens) });
       },

@@ -5,11 +5,17 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
+import { runInNewContext } from "node:vm";
+import { getRequestListener } from "@hono/node-server";
+import { build } from "esbuild";
+import { Hono } from "hono";
 import { clientIp, type Decision, ipKey, Limitd, LocalLimit, type Options } from "limitd";
 
 const admission = { allowed: true, limit: 5, remaining: 4, retry_after_ms: 0, reset_after_ms: 1, delay_ms: 0, at_ms: 1, reason: "ok" };
 const anything = { ...admission, committed: true, cancelled: true, renewed: true };
 const patient = { timeoutMs: 60_000, attemptTimeoutMs: 60_000 };
+
+const internal = (file: string) => import(new URL(file, import.meta.resolve("limitd")).href);
 
 /** A mock node, which records the paths and bodies of its POST requests. */
 async function mock(t: TestContext, answer: (res: ServerResponse, req: IncomingMessage) => unknown) {
@@ -98,7 +104,7 @@ test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long ou
 });
 
 test("pauses have jitter within their bounds", async (t) => {
-  const { retryPause, waitPause } = await import(new URL("time.js", import.meta.resolve("limitd")).href);
+  const { retryPause, waitPause } = await internal("time.js");
   const pauses = () => [retryPause(0), retryPause(99), waitPause(0, 100, 9000), waitPause(99, 100, 9000), waitPause(99, 100, 120)];
   const random = t.mock.method(Math, "random", () => 0);
   assert.deepEqual(pauses(), [0, 0, 100, 100, 100]);
@@ -118,7 +124,9 @@ test("a local limit refills, and keys beyond 100,000 share a bucket", () => {
 test("bad input is refused before it is sent", async (t) => {
   const { url, posts } = await mock(t, says(200, admission));
   for (const bad of [{ urls: [] }, { urls: url }, { urls: ["127.0.0.1:6381"] }, { urls: ["http://a:secret@127.0.0.1"] },
-    { timeoutMs: 0 }, { timeoutMs: 2 ** 31 }, { fallback: "Open" }, { timeout: 1 }, { user: "app" }]) {
+    { timeoutMs: 0 }, { timeoutMs: 2 ** 31 }, { fallback: "Open" }, { timeout: 1 }, { user: "app" }, { tls: true }, { addrs: ["127.0.0.1:1"] },
+    ...[[], ["127.0.0.1"], ["127.0.0.1:0"], ["redis://a:secret@127.0.0.1:1"]].map((addrs) => ({ urls: undefined, addrs })),
+    ...["yes", { verify: false }, { cert: "a" }, { cert: "a", key: "secret" }].map((tls) => ({ urls: undefined, addrs: ["127.0.0.1:1"], tls }))]) {
     assert.throws(() => new Limitd({ urls: [url], ...bad } as Options), { code: "invalid_request", message: /^(?!.*secret)/ });
   }
   const limitd = new Limitd({ urls: [url], fallback: "open" });
@@ -127,7 +135,24 @@ test("bad input is refused before it is sent", async (t) => {
     limitd.take("k", "5/min", { cost: NaN }), limitd.take("k", "5/min", 5 as never), limitd.take("k", "5/min", { maxWaitMs: -1 }),
     limitd.check("..", {}), limitd.check("p", { user: {} as never }), limitd.reserve({ key: "k", limit: "5/min", ttlMs: 0 }, () => {}),
     limitd.check("p", Object.fromEntries(Array.from({ length: 65 }, (_, i) => [`a${i}`, i]))),
+    limitd.check("p", { "a=b": "c" }), limitd.take("k", "5/min".padEnd(1025)), limitd.take("k", "5/min", { id: "" }),
   ].map((call) => assert.rejects(call, { code: "invalid_request" })));
+  assert.deepEqual(posts, []);
+});
+
+test("an unknown option is refused wherever it is given", async (t) => {
+  const { url, posts } = await mock(t, says(200, admission));
+  const errors: unknown[] = [];
+  const limitd = new Limitd({ urls: [url], fallback: "open", onError: (error) => errors.push(error) });
+  const [peek, call, unknown] = [{ peek: true } as never, { key: "k", limit: "5/min", peek: true }, /unknown option "peek"/];
+  await Promise.all([
+    limitd.take("k", "5/min", peek), limitd.check("p", {}, peek), limitd.reserve(call, () => {}), limitd.acquire(call, () => {}), limitd.close(peek),
+  ].map((refused) => assert.rejects(refused, unknown)));
+  assert.throws(() => limitd.express(() => call, peek), unknown);
+  assert.throws(() => limitd.hono(() => call, peek), unknown);
+  assert.throws(() => limitd.protect(() => call, () => new Response(), peek), unknown);
+  assert.equal((await limitd.protect(() => call, () => new Response())(new Request(url))).status, 503);
+  assert.match(String(errors), unknown);
   assert.deepEqual(posts, []);
 });
 
@@ -165,6 +190,63 @@ test("the middleware hides limits, skips, and adds headers to a redirect", async
     return (await handler(new Request("http://127.0.0.1/"))).headers.get("RateLimit-Reset");
   };
   assert.deepEqual(await Promise.all([{}, { retryAfterOnly: true }, { skip: () => true }, { skip: async () => false }].map(header)), ["7", null, null, "7"]);
+});
+
+test("the queue holds 10,000 commits, and every lost one is counted and logged", async (t) => {
+  const [{ Settler }, { Cluster }, { HttpLink }] = await Promise.all(["settler.js", "cluster.js", "http.js"].map(internal));
+  const [{ url }, logged] = [await mock(t, problem(503, "clusterdown")), [] as unknown[]];
+  const settler = new Settler(new Cluster([new HttpLink(url, 0, {})], 60_000, false), {}, (error: unknown) => logged.push(error));
+  const question = { key: "k", limit: "5/min", cost: 9, ttlMs: 60_000 };
+  for (let i = 0; i < 10; i++) settler.sendLater(question, { op: "cancel", hold: `c${i}` });
+  for (let i = 0; i <= 10_000; i++) settler.sendLater(question, { op: "commit", hold: `h${i}`, report: { cost: 3 } });
+  assert.deepEqual(settler.stats(), { pendingCommits: 10_000, lostCommits: 1 });
+  assert.match(String(logged), /"hold":"h10000","key":"k","limit":"5\/min","estimate":9,"report":\{"cost":3\}/);
+  settler.stop("closed");
+  assert.deepEqual([settler.stats(), logged.length], [{ pendingCommits: 0, lostCommits: 10_001 }, 10_001]);
+});
+
+test("too many waiters make a call ask again within its budget", async (t) => {
+  const busy = says(503, { status: 503, may_have_charged: false, error: { code: "busy", message: "too many requests are waiting" } });
+  const { url, posts } = await mock(t, (res) => (posts.length < 3 ? busy : says(200, anything))(res));
+  assert.equal(await new Limitd({ urls: [url], ...patient }).acquire({ key: "k", limit: "concurrent:1", maxWaitMs: 700_000 }, () => "done"), "done");
+  assert.deepEqual(posts.map(([, body]) => body.wait), ["600000ms", "600000ms", "600000ms", undefined]);
+});
+
+test("replies are read however they are split", async () => {
+  const { Parser, ErrorReply } = await internal("wire.js");
+  const input = new TextEncoder().encode("*3\r\n:-1\r\n*1\r\n:1798168124668\r\n$4\r\né\r\n\r\n+OK\r\n-ERR no\r\n$-1\r\n*0\r\n$0\r\n\r\n");
+  for (let size = 1; size <= input.length; size++) {
+    const [parser, replies, buffer] = [new Parser(), [] as unknown[], new Uint8Array(size)];
+    for (let at = 0; at < input.length; at += size) {
+      buffer.set(input.subarray(at, at + size)); // a socket reuses its buffer
+      parser.feed(buffer.subarray(0, input.length - at), (reply: unknown) => replies.push(reply));
+    }
+    assert.deepEqual(replies, [[-1, [1798168124668], "é\r\n"], "OK", new ErrorReply("ERR no"), null, [], ""]);
+  }
+  for (const bad of ["HTTP/1.1 400", ":1x\r\n", "*1\r\n".repeat(9), `+${"x".repeat(1 << 20)}`]) {
+    assert.throws(() => new Parser().feed(new TextEncoder().encode(bad), assert.fail), /not RESP|too large/);
+  }
+});
+
+test("the package bundles and runs without Node's modules", async (t) => {
+  const { url } = await mock(t, says(200, anything));
+  const stdin = { contents: 'export * from "limitd";', resolveDir: process.cwd() };
+  for (const conditions of [[], ["workerd", "worker"], ["edge-light", "node"]]) {
+    const { outputFiles } = await build({ stdin, bundle: true, write: false, platform: "neutral", conditions, format: "iife", globalName: "sdk" });
+    const web = { fetch, Response, Headers, ReadableStream, URL, TextEncoder, TextDecoder, AbortController, AbortSignal, DOMException };
+    const edge = runInNewContext(`${outputFiles[0]?.text}; sdk`, { ...web, crypto, performance, setTimeout, clearTimeout });
+    const limitd = new edge.Limitd({ urls: [url], ...patient });
+    assert.equal(await (await limitd.reserve({ key: "k", limit: "5/min" }, () => new Response("hello"))).text(), "hello");
+    assert.throws(() => new edge.Limitd({ addrs: ["127.0.0.1:1"] }), /in this runtime, use urls/);
+  }
+});
+
+test("Hono's context and requests have an address", async (t) => {
+  const app = new Hono().get("/", (c) => c.json([ipKey(c), ipKey(c.req), ipKey(c.req.raw), ipKey(c, 1)]));
+  const listener = getRequestListener(app.fetch, { overrideGlobalObjects: false });
+  const { url } = await mock(t, (res, req) => listener(req, res));
+  const response = await fetch(url, { headers: { "X-Forwarded-For": "192.0.2.1" } });
+  assert.deepEqual(await response.json(), ["127.0.0.1", "127.0.0.1", "127.0.0.1", "192.0.2.1"]);
 });
 
 test("addresses", () => {

@@ -67,7 +67,7 @@ class Permit implements Owner {
     this.#stored = decision.reason !== "fallback" && decision.reason !== "degraded";
     this.hold = {
       ...decision,
-      signal: this.#work.signal,
+      signal: call.signal ? AbortSignal.any([call.signal, this.#work.signal]) : this.#work.signal,
       report: (report) => {
         this.#checkLive("report");
         this.#report = { ...this.#report, ...report };
@@ -83,7 +83,7 @@ class Permit implements Owner {
       if (mayBeOld) await this.#renew(this.holds.decider.settings.timeoutMs, signal);
       signal?.throwIfAborted();
     } catch (error) { // the work has not begun
-      if (this.#stored && this.question.generatedId) this.holds.settler.sendLater(this.question, { op: "cancel", hold: this.question.id });
+      if (this.#stored) this.holds.settler.sendLater(this.question, { op: "cancel", hold: this.question.id });
       this.onSettled();
       throw error;
     }
