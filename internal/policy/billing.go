@@ -61,6 +61,9 @@ func (r *Rule) LimitsOf(tier []byte) []algo.Limit {
 // Profiled reports whether the limits of a key depend on attributes that are not part of it.
 func (r *Rule) Profiled() bool { return r.tiers != nil || r.Anchor != "" }
 
+// Tiered reports whether the rule has tiers.
+func (r *Rule) Tiered() bool { return r.tiers != nil }
+
 // LimitSets returns the limits of each tier.
 func (r *Rule) LimitSets() [][]algo.Limit {
 	sets := [][]algo.Limit{r.Limits}
@@ -103,14 +106,24 @@ func ScopeOf(key []byte) []byte {
 }
 
 // RuleOf returns the rule of the policy that counts a key now, or nil.
-func (p *Policy) RuleOf(key []byte) *Rule {
+func (p *Policy) RuleOf(key []byte) *Rule { return Counting(p.Rules, key) }
+
+// Counting returns the rule that counts a key, or nil. Of the rules of a budget, it is the first that is
+// enforced for the key, or else the first that is enforced for any.
+func Counting(rules []*Rule, key []byte) (best *Rule) {
 	scope := ScopeOf(key)
-	for _, r := range p.Rules {
-		if bytes.Equal(scope, r.Scope) || bytes.Equal(scope, r.OwnScope) {
+	for _, r := range rules {
+		switch {
+		case bytes.Equal(scope, r.OwnScope):
 			return r
+		case !bytes.Equal(scope, r.Scope):
+		case r.Enforces(key):
+			return r
+		case best == nil || best.Mode != Enforce && r.Mode == Enforce:
+			best = r
 		}
 	}
-	return nil
+	return best
 }
 
 // Fits reports whether a key in the rule's scope has the attributes of its by. One from an

@@ -255,20 +255,20 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 }
 
 // inForce returns the match that decides the events of a charge. For a commit, that is the present
-// rule with the caller's last tier.
+// rule, with the attributes of the hold's call.
 func (r *run) inForce(c *call, m match) match {
 	if c.hold == nil || !c.hold.committed {
 		return m
 	}
 	a := m.account
 	i := slices.IndexFunc(r.doc.rules, func(now rule) bool { return now.policy == m.policy && now.name == m.name })
-	if i < 0 || a.asked == (caller{}) {
+	if i < 0 {
 		r.anyEvents = true
 		return m
 	}
-	now := newMatch(r.doc.rules[i], a.asked, a, r.enforces(r.doc.rules[i], a.asked))
+	now := newMatch(r.doc.rules[i], m.caller, a, r.enforces(r.doc.rules[i], m.caller))
 	if now.stopped {
-		now.limits = now.terms.tier(a.asked)
+		now.limits = now.terms.tier(m.caller)
 		now.credited = now.enforced && len(now.fixed()) == 1
 	}
 	r.coverIf(now.enforced && now.terms.notify && !slices.Equal(now.limits, m.limits), "commit under other limits")

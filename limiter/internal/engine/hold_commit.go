@@ -58,6 +58,10 @@ func (r *Round) ruleOf(h *holdRecord, cl *record.Claim) *policy.Rule {
 		return nil
 	}
 	if p := r.document().Policies[string(h.Policy)]; p != nil {
+		named := slices.IndexFunc(p.Rules, func(rule *policy.Rule) bool { return rule.Name == cl.Origin.Rule })
+		if named >= 0 && policy.Counting(p.Rules[named:named+1], cl.Key) != nil {
+			return p.Rules[named]
+		}
 		if rule := p.RuleOf(cl.Key); rule != nil {
 			return rule
 		}
@@ -71,13 +75,7 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 		units = cl.Units
 	}
 	if h.ns == record.PolicySpace {
-		var limits []algo.Limit
-		for _, l := range cl.Limits {
-			if !l.Counting {
-				limits = append(limits, l.Limit)
-			}
-		}
-		r.openAccount(&a, r.ruleOf(h, cl), limits, !cl.Optional)
+		r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	}
 	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units) }) {
 		a.discard()
@@ -91,8 +89,18 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 		r.keepSpent(c, &a, units)
 	}
 	if a.rule != nil {
-		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
+		r.extendProfileOf(c, a.rule, cl, a.keptUntil)
 	}
+}
+
+// enforcedLimits returns the limits of a claim that no override had replaced.
+func enforcedLimits(cl *record.Claim) (limits []algo.Limit) {
+	for _, l := range cl.Limits {
+		if !l.Counting {
+			limits = append(limits, l.Limit)
+		}
+	}
+	return limits
 }
 
 // billOfClaim returns the totals that a commit adds to. They are those that admitted the hold. If
@@ -106,7 +114,7 @@ func (r *Round) billOfClaim(h *holdRecord, cl *record.Claim, rule *policy.Rule) 
 	case !cl.Optional || !slices.ContainsFunc(h.Claims, func(other record.Claim) bool {
 		return !other.Optional && rule.Budget != "" && bytes.Equal(other.Key, budgetKey(rule, cl.Key))
 	}):
-		bill = r.billOf(r.lookUp(rule, cl.Key))
+		bill = r.billOf(r.lookUpAs(rule, cl.Key, r.profileOf(rule, cl)))
 	}
 	return bill
 }
@@ -116,7 +124,7 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 	resets := cl.ResetOnSuccess && q.Outcome == Success
 	var events *gauge
 	if units > 0 && !resets {
-		events = r.gaugeFor(a.rule, cl.Key)
+		events = r.gaugeFor(a.rule, cl)
 	}
 	left := int64(math.MaxInt64)
 	for i := 0; i < len(cl.Limits) && c.Status == OK; i++ {
@@ -135,10 +143,15 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 		}
 		q.Overrun = q.Overrun || units > cl.Limits[i].Units && !cl.Optional
 	}
+	optional := r.optional
+	if a.rule != nil { // events follow the mode in force, whatever it was at the hold
+		r.optional = !enforces(a.rule, cl.Key)
+	}
 	if events != nil {
 		r.announce(c, events)
 	}
 	r.blockIfExhausted(c, a, &cl.Terms, left)
+	r.optional = optional
 	if cl.Charge == policy.ChargeFailure && q.Outcome == Failure {
 		r.startGap(c, a.key, &cl.Terms)
 	} else if resets {

@@ -87,7 +87,7 @@ func (r *Round) chargeLedger(s *step, h *holdRecord) {
 	last := len(h.Claims) - 1
 	if !s.claimed { // it has not passed, so it holds nothing
 		terms := policy.Terms{Charge: s.Rule.Charge, Cost: s.Rule.Cost, CostAttribute: s.Rule.CostAttribute}
-		h.Claims, last = append(h.Claims, record.Claim{Terms: terms, Key: s.Key, Units: s.Cost, Optional: true}), last+1
+		h.Claims, last = append(h.Claims, record.Claim{Terms: terms, Key: s.Key, Units: s.Cost, Optional: true, Origin: s.origin()}), last+1
 	}
 	bill := record.Bill{Keep: s.Rule.Keep}
 	if r.bills(s) {

@@ -27,12 +27,23 @@ type gauge struct {
 	before []int64 // what was unspent of each limit
 }
 
-// gaugeFor reads the limits that are in force for a key. It returns nil if they raise no events.
-func (r *Round) gaugeFor(rule *policy.Rule, key []byte) *gauge {
-	if rule == nil || rule.Notify == nil && rule.NotifyLeft == nil || !bytes.HasPrefix(key, rule.Scope) || !rule.Enforces(key) {
+func enforces(rule *policy.Rule, key []byte) bool {
+	return bytes.HasPrefix(key, rule.Scope) && rule.Enforces(key)
+}
+
+// gaugeFor reads the limits that the call of a claim would have now. It returns nil if they raise no events.
+func (r *Round) gaugeFor(rule *policy.Rule, cl *record.Claim) *gauge {
+	if rule == nil || rule.Notify == nil && rule.NotifyLeft == nil || !enforces(rule, cl.Key) {
 		return nil
 	}
-	g := &gauge{step: r.lookUp(rule, key)}
+	s := &policy.Step{Rule: rule, Key: cl.Key, Mode: policy.Enforce, Profile: policy.Profile(cl.Origin.Profile)}
+	if cl.Origin.Rule == rule.Name && (cl.Origin.Tiered || !rule.Tiered()) {
+		s.Limits = rule.LimitsOf(s.Tier)
+	} else { // the caller's tier under this rule is unknown
+		s.Limits = enforcedLimits(cl)
+	}
+	g := &gauge{step: &step{Step: s}}
+	r.resolve(g.step)
 	if g.banned { // a zero override is a block, not a capacity
 		g.limits, g.credited = g.own, nil
 		r.openAccount(&g.account, rule, g.own, true)
@@ -48,9 +59,7 @@ func (r *Round) gaugeFor(rule *policy.Rule, key []byte) *gauge {
 
 // announce raises the events for what has been charged since gaugeFor.
 func (r *Round) announce(c *Call, g *gauge) {
-	a, optional := &g.account, r.optional
-	r.optional = false // the rule is enforced now, whatever it was at the hold
-	defer func() { r.optional = optional }()
+	a := &g.account
 	for i := range g.limits {
 		l := &g.limits[i]
 		if a.rule.Notify != nil && l.Dated() {

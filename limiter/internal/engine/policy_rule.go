@@ -196,12 +196,16 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		limits = r.holdAttempt(c, s, limits, h.Until)
 	}
 	if h != nil && c.Status == OK && (later || limits != nil || t.ResetOnSuccess || t.Ratio.Window > 0) {
-		cl := record.Claim{Terms: *t, Key: s.Key, Units: s.Cost, Optional: s.Mode != policy.Enforce, Limits: limits}
+		cl := record.Claim{Terms: *t, Key: s.Key, Units: s.Cost, Optional: s.Mode != policy.Enforce, Limits: limits, Origin: s.origin()}
 		if !later {
 			cl.Charge = policy.ChargeNow
 		}
 		h.Claims, s.claimed = append(h.Claims, cl), later
 	}
+}
+
+func (s *step) origin() record.Origin {
+	return record.Origin{Rule: s.Rule.Name, Tiered: s.Rule.Tiered(), Profile: record.Profile(s.Profile)}
 }
 
 // countStep records a cost on the limits that only count.

@@ -110,6 +110,9 @@ func (r *Round) noteProfile(c *Call, s *step, until int64) {
 		stored := r.profile(s.Rule, s.Key)
 		p.Month, p.Day = stored.Month, stored.Day
 	}
+	if s.Rule.Budget != "" && !s.Rule.Tiered() { // another rule of the budget may have tiers
+		p.Tier = r.profile(s.Rule, s.Key).Tier
+	}
 	r.optional = s.Mode != policy.Enforce && s.Rule.Keep == 0
 	r.putProfile(c, s.Rule, s.key, p, until)
 	r.optional = false
@@ -119,6 +122,21 @@ func (r *Round) noteProfile(c *Call, s *step, until int64) {
 func (r *Round) extendProfile(c *Call, rule *policy.Rule, key []byte, until int64) {
 	if rule.Profiled() {
 		r.putProfile(c, rule, r.tx.Key(record.PolicySpace, key), r.profile(rule, key), until)
+	}
+}
+
+// profileOf returns the profile of a claim's key, or that of its call if a purge has removed it.
+func (r *Round) profileOf(rule *policy.Rule, cl *record.Claim) policy.Profile {
+	if p := r.profile(rule, cl.Key); len(p.Tier) > 0 || p.Day != 0 {
+		return p
+	}
+	return policy.Profile(cl.Origin.Profile)
+}
+
+// extendProfileOf is extendProfile for a claim.
+func (r *Round) extendProfileOf(c *Call, rule *policy.Rule, cl *record.Claim, until int64) {
+	if rule.Profiled() {
+		r.putProfile(c, rule, r.tx.Key(record.PolicySpace, cl.Key), r.profileOf(rule, cl), until)
 	}
 }
 

@@ -173,8 +173,10 @@ func (l *listing) ofCaller() (err error) {
 			}
 			continue
 		}
-		if l.q.current() || !listed[string(key)] {
+		if l.q.current() {
 			l.add(rule, key)
+		} else if !listed[string(key)] {
+			l.add(cmp.Or(policy.Counting(l.rules, key), rule), key)
 		}
 		listed[string(key)] = true
 		if own := ownKey(rule, key); !l.q.current() && rule.Budget != "" { // 0.3.0 kept the totals of a trial apart
@@ -207,12 +209,10 @@ func (l *listing) ofPresent(count int) (next uint64) {
 }
 
 func (l *listing) visit(key []byte) {
-	scope := policy.ScopeOf(key)
-	i := slices.IndexFunc(l.rules, func(r *policy.Rule) bool { return bytes.Equal(scope, r.Scope) || bytes.Equal(scope, r.OwnScope) })
-	if i < 0 {
+	rule := policy.Counting(l.rules, key)
+	if rule == nil {
 		return
 	}
-	rule := l.rules[i]
 	if l.q.current() {
 		shared := budgetKey(rule, key)
 		listedWithTotals := rule.Keep > 0 && !bytes.Equal(shared, key) && l.records(l.tx.Key(record.TotalSpace, shared)) > 0

@@ -233,6 +233,7 @@ func TestRecordsOfLevel5(t *testing.T) {
 				Terms: policy.Terms{Charge: policy.ChargeCommit, Cost: -1, Forget: day}, Key: []byte(bob), Units: 4,
 				Limits: []HeldLimit{{Limit: month, Units: 4, Epoch: 0x4c06190970c3e5f7, Counting: true}},
 				Bill:   Bill{Key: []byte(bob), Keep: 9 * day, Periods: []BilledLimit{{Limit: month, Unlimited: true}}},
+				Origin: Origin{Rule: "q", Profile: Profile{Month: 1, Day: 6}},
 			}},
 		}},
 	} {

@@ -1,6 +1,8 @@
 package record
 
 import (
+	"time"
+
 	"limitd/algo"
 	"limitd/internal/policy"
 )
@@ -29,6 +31,15 @@ type Claim struct {
 	Optional bool  // of a rule that is not enforced: it cannot fail the call
 	Limits   []HeldLimit
 	Bill     Bill
+	Origin   Origin
+}
+
+// Origin is the rule that made a claim, and what its call said about the caller. The rules of a budget
+// share their keys, so the key does not tell. It is empty in a legacy hold.
+type Origin struct {
+	Rule    string
+	Tiered  bool // the rule had tiers, so Profile.Tier is the caller's
+	Profile Profile
 }
 
 // HeldLimit is a limit of a claim.
@@ -105,7 +116,8 @@ func (cl *Claim) append(dst []byte, legacy bool) []byte {
 	for _, l := range cl.Bill.Periods {
 		dst = appendBools(appendBytes(dst, l.String()), l.Unlimited)
 	}
-	return dst
+	o := &cl.Origin
+	return appendBytes(append(appendBools(appendBytes(dst, o.Rule), o.Tiered), byte(o.Profile.Month), byte(o.Profile.Day)), o.Profile.Tier)
 }
 
 // DecodeHold reads what Append wrote.
@@ -158,4 +170,6 @@ func (cl *Claim) read(in *reader, parse ParseLimit, legacy bool) {
 	for range in.count() {
 		cl.Bill.Periods = append(cl.Bill.Periods, BilledLimit{Limit: in.limit(parse), Unlimited: in.bool()})
 	}
+	cl.Origin = Origin{Rule: in.string(), Tiered: in.bool()}
+	cl.Origin.Profile = Profile{Month: time.Month(in.byte()), Day: int(in.byte()), Tier: in.bytes()}
 }
