@@ -83,12 +83,16 @@ func TestSDKPython(t *testing.T) {
 	start("core", func(t *testing.T) { runPython(t, current, dir, nil, "-m", "unittest", "test_core") })
 	start("web", func(t *testing.T) {
 		nd := startPatientCluster(t, 1).leader()
-		policy := `policy.api.rule = [{ name = "minute", by = "user", limits = "100/min" }]`
+		policy := `policy.api.rule = [{ name = "minute", by = "user", limits = "100/min" }]
+policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user", limits = "log:1/1h" }] }`
 		if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
 			t.Fatal(err)
 		}
 		checkout, _ := filepath.Abs("..")
 		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp, "CHECKOUT=" + checkout}, "-m", "unittest", "test_web")
+	})
+	start("streams", func(t *testing.T) {
+		runPython(t, current, dir, []string{"LIMITD_ADDR=" + startPatientCluster(t, 1).leader().resp}, "-m", "unittest", "test_streams")
 	})
 	start("silent-leader", func(t *testing.T) {
 		c := startCluster(t, 3)

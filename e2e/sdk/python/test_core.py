@@ -166,6 +166,13 @@ class Failures(unittest.TestCase):
             with self.assertRaises(limitd.Error):
                 ScriptedIO(lambda _, reply=reply: reply, fallback=limitd.ADMIT_ALL).take()
 
+    def test_an_old_node_is_asked_without_withheaders(self) -> None:
+        old = limitd.ReplyError("ERR", 'unknown option "WITHHEADERS"')
+        io = ScriptedIO(lambda command: old if "WITHHEADERS" in command else [*ALLOWED, 1, b"r", b"ok", []])
+        for io.time in 0, 59, 61:
+            self.assertTrue(io.take(Call(policy="p")))
+        self.assertEqual(["WITHHEADERS" in command for command in io.sent], [True, False, False, True, False])
+
     def test_only_the_first_try_shortens_a_crowded_id(self) -> None:
         replies = iter([NetworkError("reset"), ALLOWED, ALLOWED])
         io = ScriptedIO(lambda _: next(replies))

@@ -100,6 +100,20 @@ class Adapters(unittest.TestCase):
             self.assertEqual(browser.get("/key").json()["error"]["code"], "invalid_request")
             self.assertEqual(browser.get("/key", headers={"Key": "k"}).status_code, 200)
 
+    def test_handle_errors_hides_what_the_policy_hides(self) -> None:
+        app = fastapi.FastAPI()
+        limitd.fastapi.handle_errors(app)
+
+        @app.get("/")
+        def login() -> None:
+            limits.reserve(policy="login", attributes={"user": "ann", "device": None}).commit()
+
+        with TestClient(app) as browser:
+            self.assertEqual(browser.get("/").status_code, 200)
+            denial = browser.get("/")
+        self.assertEqual((denial.status_code, "Retry-After" in denial.headers), (429, True))
+        self.assertNotRegex(f"{denial.headers.items()} {denial.text}", "(?i)guesses|login|ratelimit")
+
     def test_asgi(self) -> None:
         app = fastapi.FastAPI()
         app.add_middleware(limitd.asgi.RateLimitMiddleware, client=async_limits, limit=LIMIT, proxies=1)

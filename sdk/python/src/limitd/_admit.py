@@ -3,10 +3,13 @@
 import math
 import os
 import random
+from typing import Any
 
 from ._call import Call, Decision, command, millis, parse_decision, validate, with_id
 from ._cluster import Cluster, Request
 from ._errors import Error, Refused, ReplyError, Unavailable
+
+OLD_NODE_INTERVAL = 60  # after which a node of 0.3.0 may have been upgraded
 
 
 def undecided(error: Error) -> bool:
@@ -31,7 +34,8 @@ class Admission:
         self._automatic = self._sends_id and not call.id
         self._cluster, self._ttl = cluster, ttl
         self.call = call if call.id else with_id(call, os.urandom(16).hex())
-        self.request = Request(command(self.call, ttl) + (["ID", self.call.id] if self._sends_id else []))
+        self._command = command(self.call, ttl) + (["ID", self.call.id] if self._sends_id else [])
+        self.request = Request(self._command)
 
     async def decide(self) -> Decision:
         """Ask until the call is admitted or max_wait is used up."""
@@ -64,7 +68,7 @@ class Admission:
         id_ttl = cluster.id_ttl() if self._automatic else 0
         self.request.first_only = ["IDTTL", millis(id_ttl)] if id_ttl else []
         try:
-            reply = await cluster.ask(self.request, cluster.settings.fallback_timeout if fallback else math.inf)
+            reply = await self._send(cluster.settings.fallback_timeout if fallback else math.inf)
         except Error as error:
             if not fallback or not undecided(error):
                 raise
@@ -73,3 +77,16 @@ class Admission:
             cluster.log(error)
             return fallback.decide(call, cluster.io.now())
         return parse_decision(call, bool(self._ttl), reply)
+
+    async def _send(self, timeout: float) -> Any:
+        cluster = self._cluster
+        if self.call.policy and cluster.io.now() >= cluster.old_until:
+            self.request.command = [*self._command, "WITHHEADERS"]
+            try:
+                return await cluster.ask(self.request, timeout)
+            except ReplyError as error:
+                if not error.message.startswith("unknown option"):
+                    raise
+                cluster.old_until = cluster.io.now() + OLD_NODE_INTERVAL
+        self.request.command = self._command
+        return await cluster.ask(self.request, timeout)

@@ -62,6 +62,8 @@ class Decision:
     rule: str = ""
     flags: tuple[str, ...] = ()
     id: str = ""
+    headers: str = "all"
+    """The policy's headers key: all, retry-after or none."""
     _denied_at: int = field(default=0, repr=False, compare=False)  # cluster time of a policy's denial
 
     def __bool__(self) -> bool:
@@ -154,6 +156,7 @@ def parse_decision(call: Call, held: bool, reply: Any) -> Decision:
             rule=rule.decode(),
             flags=tuple(flag.decode() for flag in flags),
             id=call.id,
+            headers=reply[10].decode() if call.policy and len(reply) > 10 else "all",
             _denied_at=0 if allowed or reason == b"degraded" else at,  # without a quorum, time may stand still
         )
     except (AttributeError, TypeError, ValueError):

@@ -55,6 +55,7 @@ class Cluster:
     def __init__(self, settings: Settings, io: IO) -> None:
         self.settings, self.io = settings, io
         self.down = False
+        self.old_until = -math.inf  # a node does not know WITHHEADERS
         self.refusal: Error | None = None  # until a login succeeds
         self._nodes = [Node(settings, io, addr, self._remember) for addr in settings.addrs]
         self._current = self._nodes[0]

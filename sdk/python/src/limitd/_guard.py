@@ -80,7 +80,7 @@ class Guard(Generic[R]):
         except Error as error:
             cluster.log(error)
             return refusal(error)
-        if self._retry_after_only:
+        if self._retry_after_only or decision.headers != "all":
             return {}
         fallback = cluster.settings.fallback
         if decision.reason != "fallback":

@@ -25,7 +25,7 @@ class Refusal:
 
 
 def refusal(cause: Decision | Error, *, retry_after_only: bool = False) -> Refusal:
-    """The response to a denial or an error. retry_after_only hides limits and the names of rules."""
+    """The response to a denial or an error. retry_after_only hides limits and rule names, as a policy can."""
     if isinstance(cause, Denied):
         cause = cause.decision
     if isinstance(cause, Error):
@@ -41,7 +41,9 @@ def refusal(cause: Decision | Error, *, retry_after_only: bool = False) -> Refus
     else:
         wait = max(1, math.ceil(cause.retry_after))
         message = f"limit exceeded; retry in {wait} s"
-    if retry_after_only:
+    if cause.headers == "none":
+        return problem(status, code, "limit exceeded")
+    if retry_after_only or cause.headers != "all":
         return problem(status, code, message, wait)
     denial = problem(status, code, message, wait, policy=cause.policy, scope=cause.rule)
     denial.headers.update(limit_headers(cause, wait))

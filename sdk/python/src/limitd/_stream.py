@@ -1,10 +1,14 @@
 """Ties a hold to an iterator."""
 
+import asyncio
+import contextvars
 import math
 import os
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from itertools import islice
 from typing import Any, Generic, TypeVar
 
 from ._errors import Error, InvalidCall
@@ -133,7 +137,20 @@ class Stream(Iterator[T]):
         """Close the source and commit. WSGI servers call this."""
         self._tie.end(GeneratorExit())
 
+    async def __aiter__(self) -> AsyncIterator[T]:
+        """Starlette prefers this to its own adapter, which would not reveal a disconnect."""
+        loop, context, thread = asyncio.get_running_loop(), contextvars.copy_context(), ThreadPoolExecutor(1)
+        try:
+            while items := await loop.run_in_executor(thread, context.run, lambda: list(islice(self, 1))):
+                yield items[0]
+        finally:
+            self._drop()
+            thread.shutdown(wait=False)
+
     def __del__(self) -> None:
+        self._drop()
+
+    def _drop(self) -> None:
         if not self._tie.ending and self._tie.backlog.pid == os.getpid():
             with suppress(RuntimeError):  # without a thread, the ttl ends it
                 self._tie.state.io.spawn(self._tie.drop())

@@ -51,11 +51,11 @@ def rate_limit(client: Client | AsyncClient, limit: Limit[Request], **options: U
     return Depends(dependency)
 
 
-def handle_errors(app: FastAPI) -> None:
+def handle_errors(app: FastAPI, *, retry_after_only: bool = False) -> None:
     """Answer refusals with the whole problem document, and likewise a Denied or other Error that a route raises."""
 
     async def respond(_: Request, error: Any) -> Response:
-        response = error.response if isinstance(error, _Refused) else refusal(error)
+        response = error.response if isinstance(error, _Refused) else refusal(error, retry_after_only=retry_after_only)
         return Response(response.body, response.status, response.headers)
 
     app.add_exception_handler(_Refused, respond)
