@@ -166,6 +166,18 @@ class Failures(unittest.TestCase):
             with self.assertRaises(limitd.Error):
                 ScriptedIO(lambda _, reply=reply: reply, fallback=limitd.ADMIT_ALL).take()
 
+    def test_a_slow_first_connection_is_awaited_before_a_fallback(self) -> None:
+        class Slow(ScriptedIO):
+            def spawn(self, work: Coroutine[Any, Any, None]) -> None:
+                work.close()
+
+        for password, first in (None, 0.2), ("secret", 1.5):
+            io = Slow(lambda _: PENDING, fallback=limitd.ADMIT_ALL, password=password)
+            with self.assertLogs("limitd"):
+                for end in first, first + 0.2:
+                    self.assertEqual(io.take().reason, "fallback")
+                    self.assertAlmostEqual(io.time, end, delta=0.02)
+
     def test_an_old_node_is_asked_without_withheaders(self) -> None:
         old = limitd.ReplyError("ERR", 'unknown option "WITHHEADERS"')
         io = ScriptedIO(lambda command: old if "WITHHEADERS" in command else [*ALLOWED, 1, b"r", b"ok", []])

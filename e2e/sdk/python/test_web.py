@@ -140,13 +140,15 @@ class Examples(unittest.TestCase):
     def test_manual(self) -> None:
         text = (CHECKOUT / "docs/python.md").read_text() + (CHECKOUT / "sdk/python/README.md").read_text()
         blocks = re.findall(r"```python\n(.*?)```", re.sub(r"127.0.0.1:6381,[^\"]*", ADDR, text), re.DOTALL)
-        self.assertEqual(len(blocks), 6)
+        self.assertEqual(len(blocks), 7)
         for block in blocks:
             names: dict[str, Any] = {"__name__": "manual", "limits": limits}
             with contextlib.redirect_stdout(io.StringIO()) as out:
                 exec(block, names)
             self.assertEqual(out.getvalue().splitlines(), re.findall(r"print\(.*  # (.*)", block))
             if app := names.get("app"):
-                self.assertLessEqual(len([line for line in block.splitlines() if line]), 10)
+                self.assertLessEqual(
+                    len([line for line in block.splitlines() if line]), 14 if "stream" in block else 10
+                )
                 browser = app.test_client() if isinstance(app, flask.Flask) else self.enterContext(TestClient(app))
                 self.assertEqual([browser.get("/hello").status_code for _ in range(6)], [200] * 5 + [429])

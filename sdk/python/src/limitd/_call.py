@@ -62,9 +62,9 @@ class Decision:
     rule: str = ""
     flags: tuple[str, ...] = ()
     id: str = ""
+    _denied_at: int = field(default=0, repr=False, compare=False)  # cluster time of a policy's denial
     headers: str = "all"
     """The policy's headers key: all, retry-after or none."""
-    _denied_at: int = field(default=0, repr=False, compare=False)  # cluster time of a policy's denial
 
     def __bool__(self) -> bool:
         return self.allowed

@@ -22,6 +22,7 @@ MIN_PATIENCE = 0.1  # plus two round trips: how long the leader may take before 
 POLL = 0.05
 PROBE_INTERVAL = 0.2  # how often a node with waiting calls is asked whether it is alive and leads
 LOGIN_INTERVAL = 1  # between logins after a refusal
+FIRST_CONTACT = 1.5  # covers the first connection of a process that is busy starting
 MAX_WAIT = 600  # of one request
 
 
@@ -87,6 +88,8 @@ class Cluster:
     async def ask(self, request: Request, timeout: float) -> Any:
         """Send a request until a node answers."""
         timeout, request.alive_at, tries = min(timeout, self.settings.timeout), self.io.now(), 0
+        if self.settings.untested_until is None and (self.settings.password or self.settings.tls):
+            self.settings.untested_until = request.alive_at + min(FIRST_CONTACT, self.settings.timeout)
         while True:
             if self.refusal:
                 self.ensure_open()
@@ -111,7 +114,11 @@ class Cluster:
                 return reply
 
     def may_be_refused(self) -> bool:
-        return self.refusal is not None or any(node.unjudged for node in self._nodes)
+        """Whether it is too early to take silence for an outage."""
+        if self.refusal or any(node.unjudged for node in self._nodes):
+            return True
+        untested = self.io.now() < (self.settings.untested_until or -math.inf)
+        return untested and any(node.calls.connecting or node.waits.connecting for node in self._nodes)
 
     async def _fail_over(self, node: Node, request: Request, timeout: float, tries: int, error: Error) -> None:
         """Prepare the next try, or raise if there is none."""

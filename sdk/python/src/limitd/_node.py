@@ -83,7 +83,7 @@ class Node:
         finally:
             if connection:
                 self.unjudged.discard(connection)
-        self.refusal, self.answers = None, True
+        self.refusal, self.answers, self._settings.untested_until = None, True, -math.inf
         return connection
 
     async def _log_in(self, connection: Connection) -> None:

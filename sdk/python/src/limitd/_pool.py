@@ -47,6 +47,10 @@ class Pool:
             raise waiter.result
         return waiter.result
 
+    @property
+    def connecting(self) -> bool:
+        return self._connecting > 0
+
     def put(self, connection: Connection) -> None:
         with self._lock:
             if self._hand_over(connection):

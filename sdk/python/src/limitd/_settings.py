@@ -59,6 +59,8 @@ class Settings:
     """Decides when the cluster does not. Without one, such calls raise Unavailable."""
     fallback_timeout: float = 0.2
     log: Log = field(default_factory=Log, init=False)
+    untested_until: float | None = field(default=None, init=False)
+    """Set by the first call. Until then or the first login, a slow connection may yet be refused."""
 
     def __post_init__(self) -> None:
         self.attempt_timeout = self.attempt_timeout or min(2, self.timeout / 2)
