@@ -153,7 +153,7 @@ func init() {
 	for _, w := range workloads {
 		rows = append(rows, row{"workload:" + strings.ReplaceAll(strings.ReplaceAll(w.name, ",", ""), " ", "-"), false, w.measure})
 	}
-	rows = append(rows, bigRows...)
+	rows = slices.Concat(rows, sdkRows(), bigRows)
 }
 
 // env is what the rows run on.
@@ -215,7 +215,7 @@ func run(ctx context.Context) (err error) {
 		return isolateLeader(ctx)
 	}
 	var e env
-	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, ordinary or all: "+rowNames())
+	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, ordinary, sdk or all: "+rowNames())
 	program := flag.String("limitd", "", "measure this `PROGRAM` instead of building ./cmd/limitd")
 	profiles := flag.String("profiles", "", "measure nothing, and write profiles of the nodes under each workload into this `DIRECTORY`")
 	file := flag.String("results", "", "write the figures to this `FILE`, and plots beside it")
@@ -387,9 +387,9 @@ func choose(names string, lacking ...string) ([]row, error) {
 	}
 	var chosen []row
 	for name := range strings.SplitSeq(strings.Replace(names, "ordinary", ordinaryRows, 1), ",") {
-		if name == "smoke" || name == "all" {
+		if name == "smoke" || name == "sdk" || name == "all" {
 			for _, r := range rows {
-				if r.smoke || name == "all" && !lacks(r) {
+				if name == "smoke" && r.smoke || name == "sdk" && strings.HasPrefix(r.name, "sdk-") || name == "all" && !lacks(r) {
 					chosen = append(chosen, r)
 				}
 			}

@@ -21,24 +21,29 @@ const targetColumns = "| row | limitd | against | figure (spread) | required | |
 func (e *env) writeResults(file string, results []*result) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\nAn unnamed baseline is the GCRA script on Redis without persistence.\n\n%s\n", invocation(), e.where())
-	fmt.Fprint(&b, "\n## Main rows\n\n", targetColumns)
+	var main, further, free string
 	for _, row := range mainRows {
 		if i := slices.IndexFunc(results, func(r *result) bool { return r.row == row }); i >= 0 {
-			fmt.Fprintln(&b, results[i].markdown())
+			main += results[i].markdown() + "\n"
 		}
 	}
-	fmt.Fprint(&b, "\n## Further rows with a target\n\n", targetColumns)
 	for _, r := range results {
-		if !r.free && !slices.Contains(mainRows, r.row) {
-			fmt.Fprintln(&b, r.markdown())
+		switch {
+		case slices.Contains(mainRows, r.row):
+		case !r.free:
+			further += r.markdown() + "\n"
+		case r.plot == "":
+			free += r.markdown() + "\n"
 		}
 	}
-	fmt.Fprintf(&b, "\n## Rows without a target\n\n| row | limitd | against | figure (spread) |\n|---|---|---|---|\n")
-	for _, r := range results {
-		if r.free && r.plot == "" && !slices.Contains(mainRows, r.row) {
-			fmt.Fprintln(&b, r.markdown())
+	table := func(title, columns, lines string) {
+		if lines != "" {
+			fmt.Fprintf(&b, "\n## %s\n\n%s%s", title, columns, lines)
 		}
 	}
+	table("Main rows", targetColumns, main)
+	table("Further rows with a target", targetColumns, further)
+	table("Rows without a target", "| row | limitd | against | figure (spread) |\n|---|---|---|---|\n", free)
 	errs := []error{}
 	for _, r := range results {
 		if r.plot == "" {
