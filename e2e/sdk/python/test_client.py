@@ -145,6 +145,23 @@ class Clients(unittest.TestCase):
         asyncio.run(scenario())
         self.assertEqual(self.left(), 40)
 
+    def test_a_new_client_gives_each_waiter_a_connection(self) -> None:
+        async def scenario() -> None:
+            async def work() -> None:
+                async with limits.acquire(self.key, "concurrent:1", max_wait=600):
+                    pass
+
+            async with limitd.AsyncClient(ADDR, pool_size=1, **LOGIN) as limits:
+                with self.limits.acquire(self.key, "concurrent:1", ttl=600):
+                    workers = asyncio.gather(*(work() for _ in range(5)))
+                    async with asyncio.timeout(30):
+                        while limits._cluster()._current.waits._open < 5:  # noqa: ASYNC110
+                            await asyncio.sleep(0.01)
+                    self.assertTrue(await limits.take(self.key + ":other", LIMIT))
+                await workers
+
+        asyncio.run(scenario())
+
     def test_a_closed_client_does_not_fall_back(self) -> None:
         limits = limitd.Client(ADDR, fallback=limitd.ADMIT_ALL, **LOGIN)
         limits.close()

@@ -6,7 +6,7 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 import limitd
-from limitd import Call, _admit, _backlog, _cluster, _fallback, _hold, _http
+from limitd import Call, _admit, _backlog, _cluster, _fallback, _hold, _http, _resp
 from limitd._base import BaseClient
 from limitd._errors import NetworkError
 from limitd._io import PENDING
@@ -254,6 +254,22 @@ class Failures(unittest.TestCase):
             self.assertRaises(ValueError, limitd.Client, addrs)
         for options in {"timeout": 0}, {"timeout": math.nan}, {"pool_size": 0}, {"tls": True}, {"fallback": "open"}:
             self.assertRaises((ValueError, TypeError), limitd.Client, "[::1]:6381", **options)
+
+
+class Protocol(unittest.TestCase):
+    def test_replies_may_arrive_in_any_pieces(self) -> None:
+        data = b"*7\r\n" + b":-1\r\n" * 7 + b"*3\r\n$2\r\n\r\n\r\n*0\r\n$-1\r\n+OK\r\n"
+        for size in range(1, len(data) + 1):
+            replies, got = _resp.Replies(), []
+            for start in range(0, len(data), size):
+                replies.data += data[start : start + size]
+                got += iter(replies.take, PENDING)
+            self.assertEqual(got, [[-1] * 7, [b"\r\n", [], None], b"OK"])
+
+    def test_another_protocol_is_an_error(self) -> None:
+        replies = _resp.Replies()
+        for replies.data in b"HTTP/1.1 400 Bad Request\r\n", b"*1\r\n" * 9, b":x\r\n", b"+" * (_resp.MAX_REPLY + 1):
+            self.assertRaisesRegex(limitd.ReplyError, "not a RESP port", replies.take)
 
 
 class LocalLimit(unittest.TestCase):

@@ -105,8 +105,8 @@ def validate(call: Call) -> None:
     validate_cost(call.cost)
     if call.attributes:
         validate_attributes(call.attributes)
-    text = "".join(map(str, [call.key, call.limit, call.policy, call.id, *pairs(call.attributes)]))
-    if len(encode(text)) > MAX_BYTES:
+    text = f"{call.key}{call.limit}{call.policy}{call.id}{''.join(pairs(call.attributes))}"
+    if len(text) > MAX_BYTES // 4 and len(encode(text)) > MAX_BYTES:
         raise InvalidKey(f"a call has at most {MAX_BYTES} bytes")
 
 
@@ -143,21 +143,22 @@ def parse_decision(call: Call, held: bool, reply: Any) -> Decision:
             admitted, limit, remaining, retry, reset, delay = reply[:6]
         allowed = admitted == 1
         at, rule, reason, flags = reply[6:10] if call.policy else (0, b"", b"ok" if allowed else b"rate", [])
-        retry, reset, delay = (math.inf if ms < 0 else ms / 1000 for ms in (retry, reset, delay))
-        return Decision(
+        decision = object.__new__(Decision)  # the __init__ of a frozen class takes several times as long
+        vars(decision).update(
             allowed=allowed,
             limit=int(limit),
             remaining=int(remaining),
-            retry_after=retry,
-            reset_after=reset,
-            delay=delay,
+            retry_after=math.inf if retry < 0 else retry / 1000,
+            reset_after=math.inf if reset < 0 else reset / 1000,
+            delay=math.inf if delay < 0 else delay / 1000,
             reason=reason.decode(),
             policy=call.policy,
             rule=rule.decode(),
-            flags=tuple(flag.decode() for flag in flags),
+            flags=tuple(map(bytes.decode, flags)),
             id=call.id,
             headers=reply[10].decode() if call.policy and len(reply) > 10 else "all",
             _denied_at=0 if allowed or reason == b"degraded" else at,  # without a quorum, time may stand still
         )
+        return decision
     except (AttributeError, TypeError, ValueError):
         raise Error(f"unexpected reply: {reply!r:.200}") from None

@@ -110,7 +110,8 @@ class Cluster:
                 else:
                     await self._fail_over(node, request, timeout, tries, error)
             else:
-                self._background("refresh", REFRESH_INTERVAL, self._refresh, node)
+                if request.alive_at >= self._next_run.get("refresh", -math.inf):  # spares most calls the lock
+                    self._background("refresh", REFRESH_INTERVAL, self._refresh, node)
                 return reply
 
     def may_be_refused(self) -> bool:
@@ -256,8 +257,6 @@ class Cluster:
             finally:
                 self._next_run[name] = self.io.now() + pause
 
-        if self.io.now() < self._next_run.get(name, -math.inf):
-            return
         with self._lock:
             if self.io.now() < self._next_run.get(name, -math.inf):
                 return

@@ -31,17 +31,23 @@ class LoopEvent:
         return self._event.is_set()
 
 
-class LoopConnection(asyncio.Protocol):
+class LoopConnection(asyncio.BufferedProtocol):
     def __init__(self) -> None:
         self._loop, self._replies = asyncio.get_running_loop(), Replies()
+        self._buffer = memoryview(bytearray(2048))
         self._arrival: asyncio.Future[bool] | None = None
         self._failure: NetworkError | None = None
+        self._deadline = self._timer_at = math.inf
+        self._timer: asyncio.TimerHandle | None = None  # outlasts a call, because one for each is costly
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
 
-    def data_received(self, data: bytes) -> None:
-        self._replies.data += data
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return self._buffer
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self._replies.data += self._buffer[:nbytes]
         self._wake(True)
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -58,16 +64,31 @@ class LoopConnection(asyncio.Protocol):
             if self._failure:
                 raise self._failure
             self._arrival = self._loop.create_future()
-            timer = self._loop.call_later(timeout, self._wake, False)
-            try:
-                arrived = await self._arrival
-            finally:
-                timer.cancel()
+            self._deadline = time.monotonic() + timeout
+            if self._timer_at > self._deadline:
+                self._set_timer()
+            arrived = await self._arrival
         return reply
 
     def close(self) -> None:
         with suppress(RuntimeError):  # the loop has ended
             self._transport.abort()
+
+    def _set_timer(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+        self._timer, self._timer_at = (
+            self._loop.call_later(self._deadline - time.monotonic(), self._on_timer),
+            self._deadline,
+        )
+
+    def _on_timer(self) -> None:
+        moved = self._deadline > self._timer_at
+        self._timer, self._timer_at = None, math.inf
+        if moved:
+            self._set_timer()
+        else:
+            self._wake(False)
 
     def _wake(self, arrived: bool) -> None:
         if self._arrival and not self._arrival.done():

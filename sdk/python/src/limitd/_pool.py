@@ -126,3 +126,4 @@ class Pool:
                 self._connecting -= 1
                 self._open += 1
             self.put(connection)
+            self._grow()

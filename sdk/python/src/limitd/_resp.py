@@ -1,5 +1,6 @@
 """The part of RESP2 that the client uses."""
 
+import re
 import ssl
 from typing import Any
 
@@ -9,9 +10,13 @@ from ._io import PENDING
 
 MAX_REPLY = 1 << 20
 MAX_DEPTH = 4
+TAKE_REPLY = re.compile(rb"\*7\r\n" + rb":(-?\d{1,19})\r\n" * 7)  # the most frequent one
 
 
 def pack(command: Command) -> bytes:
+    text = "".join([f"${len(part)}\r\n{part}\r\n" for part in map(str, command)])
+    if text.isascii():  # the lengths are those in bytes
+        return f"*{len(command)}\r\n{text}".encode()
     parts = [b"$%d\r\n%b\r\n" % (len(data), data) for data in map(encode, command)]
     return b"*%d\r\n%b" % (len(parts), b"".join(parts))
 
@@ -30,6 +35,9 @@ class Replies:
         """Return the next reply or PENDING, or raise it if it is an error."""
         if not self.data:
             return PENDING
+        if match := TAKE_REPLY.fullmatch(self.data):
+            self.data = b""
+            return list(map(int, match.groups()))
         try:
             reply, end = parse(self.data, 0, MAX_DEPTH)
         except (Incomplete, ValueError) as error:
