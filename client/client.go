@@ -1,8 +1,8 @@
 // Package client is the Go client of limitd.
 //
 // A [Request] names a key and its limit, several of them, or a policy. [Client.Take] decides it,
-// [Client.Wait] blocks until it may proceed, [Client.Reserve] holds its cost until the outcome is
-// known, and [Client.Acquire] returns a permit that renews itself. [Client.Middleware] limits
+// [Client.Wait] blocks until it may proceed, and [Client.Do] holds its cost while some work runs.
+// [Client.Reserve] and [Client.Acquire] leave the settling to the caller. [Client.Middleware] limits
 // incoming HTTP requests and [Transport] paces outgoing ones.
 //
 // The client talks to the leader, and moves to the next node when that fails. Each charge carries
@@ -59,6 +59,8 @@ type Options struct {
 	// FallbackTimeout is how long a request with a Fallback waits for the cluster. The default
 	// is 200 ms, so that an outage does not stall a request handler.
 	FallbackTimeout time.Duration
+	// CloseTimeout is how long Close waits for commits that have no answer yet. The default is 15 s.
+	CloseTimeout time.Duration
 
 	// DisableAutoID turns automatic idempotency keys off. Followers can then deny without asking
 	// the leader, and admissions do not count towards limits.max_ids. In return, a charge whose
@@ -86,6 +88,10 @@ type Client struct {
 	short         atomic.Pointer[shortLife]
 	logged        atomic.Pointer[time.Time] // see logError
 	leases        *leaser
+	logins        logins
+	settler       settler
+	waiters       atomic.Int32              // calls with WAIT
+	plainUntil    atomic.Pointer[time.Time] // see refusesHeaders
 
 	// Tests replace these.
 	now   func() time.Time
@@ -97,7 +103,7 @@ func New(o Options) (*Client, error) {
 	if len(o.Addrs) == 0 {
 		return nil, errors.New("limitd: Options.Addrs is empty")
 	}
-	if o.Timeout < 0 || o.AttemptTimeout < 0 || o.FallbackTimeout < 0 || o.DB < 0 || o.PoolSize < 0 || o.PoolSize > 65535 {
+	if o.Timeout < 0 || o.AttemptTimeout < 0 || o.FallbackTimeout < 0 || o.CloseTimeout < 0 || o.DB < 0 || o.PoolSize < 0 || o.PoolSize > 65535 {
 		return nil, errors.New("limitd: options must not be negative, and PoolSize is at most 65535")
 	}
 	for i, addr := range o.Addrs {
@@ -108,7 +114,9 @@ func New(o Options) (*Client, error) {
 	o.Timeout = cmp.Or(o.Timeout, 5*time.Second)
 	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, min(2*time.Second, o.Timeout/2))
 	o.FallbackTimeout = cmp.Or(o.FallbackTimeout, 200*time.Millisecond)
+	o.CloseTimeout = cmp.Or(o.CloseTimeout, 15*time.Second)
 	c := &Client{opts: o, now: time.Now}
+	c.logins.waiting, c.logins.refused, c.settler.streams = map[chan struct{}]bool{}, map[string]refusedAt{}, map[*stream]bool{}
 	var err error
 	if c.leases, err = newLeaser(c, o.Lease); err != nil {
 		return nil, err
@@ -116,41 +124,54 @@ func New(o Options) (*Client, error) {
 	c.open, c.close = context.WithCancel(context.Background())
 	c.sleep = c.pause
 	for _, addr := range o.Addrs {
-		c.nodes = append(c.nodes, newEndpoint(&o, addr))
+		c.nodes = append(c.nodes, newEndpoint(&o, addr, &c.logins))
 	}
 	return c, nil
 }
 
-// Close ends all calls and permits, and closes the connections. Unsettled holds expire.
-// It first returns unused leased units, which takes at most AttemptTimeout.
+// Close ends all calls and permits, and closes the connections. It first returns unused leased units, which
+// takes at most AttemptTimeout. It then ends the streams, and waits up to CloseTimeout for commits and cancels
+// that have no answer. The commits that are left count as lost. Other unsettled holds expire.
 func (c *Client) Close() (err error) {
 	c.leases.close()
+	ctx, cancel := context.WithTimeout(c.open, c.opts.CloseTimeout)
+	defer cancel()
+	c.settler.endStreams(ctx)
+	c.settler.wait(ctx)
 	c.close()
 	for _, node := range c.nodes {
 		err = errors.Join(err, node.close())
 	}
+	ctx, cancel = context.WithTimeout(context.Background(), c.opts.AttemptTimeout)
+	defer cancel()
+	c.settler.wait(ctx) // until the lost ones are logged
 	return err
 }
 
 // do sends a command until a node answers it. Unless the command is idempotent, it is sent
 // again only if it certainly did not run.
 func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply any, err error) {
-	return c.send(ctx, idempotent, args, args)
+	return c.send(ctx, idempotent, args, args, new(false))
 }
 
-// send is do, but sends repeat in place of args once the command may have run.
-func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any) (reply any, err error) {
+// send is do, but sends repeat in place of args once the command may have run. It then sets
+// doubt, because that copy may still take effect after another has been answered.
+func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, doubt *bool) (reply any, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.opts.Timeout)
 	defer cancel()
-	inDoubt := false
+	inDoubt, answered := *doubt, false
+	var untrusted error
 	defer func() {
 		if err != nil && inDoubt {
 			err = fmt.Errorf("%w (%w)", err, ErrInDoubt)
 		}
 	}()
+	if inDoubt {
+		args = repeat
+	}
 	for try := 0; ; try++ {
 		node := c.current.Load()
 		var sent bool
@@ -159,8 +180,19 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any) 
 			return reply, nil
 		}
 		temporary, mayHaveRun := classify(err, sent)
-		if inDoubt = inDoubt || mayHaveRun; !temporary {
+		inDoubt = inDoubt || mayHaveRun
+		*doubt = inDoubt
+		if !temporary {
 			return nil, err
+		}
+		_, replied := errors.AsType[*Error](err)
+		answered = answered || replied
+		if tlsRefusal(err) {
+			untrusted = fmt.Errorf("limitd: TLS with %s failed: %w", c.nodes[node].addr, err)
+		}
+		if untrusted != nil && !answered && (try+1 >= len(c.nodes) || ctx.Err() != nil) { // one such node is only a failed node
+			c.logins.refusal.Store(&untrusted)
+			return nil, untrusted
 		}
 		if inDoubt {
 			args = repeat
@@ -203,15 +235,28 @@ func (c *Client) attempt(ctx context.Context, node uint32, args []any) (reply an
 		late := time.AfterFunc(l.patience, func() { c.watchCall(ctx, cancel, node, p, l) })
 		defer late.Stop()
 	}
-	name := &commandName{name: args[0].(string)}
-	reply, err = p.Do(ctx, append([]any{name}, args[1:]...)...).Result()
-	if e, ok := errors.AsType[redis.Error](err); ok {
-		code, message, _ := strings.Cut(e.Error(), " ")
-		err = &Error{code, message}
-	} else if err != nil && strings.Contains(err.Error(), `"HTTP/1.`) {
-		err = &Error{"ERR", p.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
-	} else if err != nil && p != c.nodes[node].pool.Load() {
+	reply, sent, err = c.exchange(ctx, p.Client, args)
+	if _, replied := errors.AsType[*Error](err); err != nil && !replied && p != c.nodes[node].pool.Load() {
 		err = errReplaced
+	}
+	return reply, sent, err
+}
+
+// exchange sends a command once.
+func (c *Client) exchange(ctx context.Context, to *redis.Client, args []any) (reply any, sent bool, err error) {
+	name := &commandName{name: args[0].(string)}
+	reply, err = to.Do(ctx, append([]any{name}, args[1:]...)...).Result()
+	if err == nil {
+		c.logins.noteReply(&c.opts, nil)
+	} else if e, ok := errors.AsType[redis.Error](err); ok {
+		code, message, _ := strings.Cut(e.Error(), " ")
+		refusal := &Error{code, message}
+		c.logins.noteReply(&c.opts, refusal)
+		err = refusal
+	} else if strings.Contains(err.Error(), `"HTTP/1.`) {
+		err = &Error{"ERR", to.Options().Addr + " speaks HTTP; Options.Addrs needs the RESP ports"}
+	} else if e, ok := errors.AsType[*Error](err); ok { // of the login
+		err = e
 	}
 	return reply, name.written, err
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
@@ -14,8 +15,13 @@ import (
 
 // endpoint is the client's side of one node.
 type endpoint struct {
-	pool atomic.Pointer[pool]
-	ping *redis.Client // has its own connection, because waiting calls can fill the pool
+	opts   *Options
+	addr   string
+	logins *logins
+
+	pool  atomic.Pointer[pool]
+	lines lines
+	ping  *redis.Client // has its own connection, because waiting calls can fill the pool
 
 	leads    atomic.Pointer[leadership] // nil unless the node's last report said that it leads
 	checking atomic.Bool                // see watchCall
@@ -30,33 +36,51 @@ type pool struct {
 	abandoned chan struct{}
 }
 
-func newEndpoint(o *Options, addr string) *endpoint {
-	e := &endpoint{ping: connect(o, addr, 1)}
-	e.pool.Store(newPool(o, addr))
+func newEndpoint(o *Options, addr string, l *logins) *endpoint {
+	e := &endpoint{opts: o, addr: addr, logins: l}
+	e.ping = e.connect(1, o.AttemptTimeout)
+	e.pool.Store(e.newPool())
 	return e
 }
 
-func newPool(o *Options, addr string) *pool {
-	return &pool{connect(o, addr, cmp.Or(o.PoolSize, 100)), make(chan struct{})}
+func (e *endpoint) newPool() *pool {
+	return &pool{e.connect(cmp.Or(e.opts.PoolSize, 100), e.opts.AttemptTimeout), make(chan struct{})}
 }
 
-func connect(o *Options, addr string, poolSize int) *redis.Client {
-	dial := redis.NewDialer(&redis.Options{DialTimeout: o.AttemptTimeout, TLSConfig: o.TLS})
+// connect returns a pool of connections. With a readTimeout of -1, only the context bounds a read.
+func (e *endpoint) connect(poolSize int, readTimeout time.Duration) *redis.Client {
+	o := e.opts
 	return redis.NewClient(&redis.Options{
-		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := dial(ctx, network, addr)
+		Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
+			conn, err := e.dial(ctx, network)
 			if err != nil {
 				conn, _ = net.Pipe()
 				conn = undialed{conn, err}
 			}
 			return conn, nil
 		},
-		Addr: addr, Username: o.Username, Password: o.Password, TLSConfig: o.TLS, DB: o.DB, PoolSize: poolSize,
-		DialTimeout: o.AttemptTimeout, ReadTimeout: o.AttemptTimeout, ContextTimeoutEnabled: true,
+		Addr: e.addr, TLSConfig: o.TLS, DB: o.DB, PoolSize: poolSize,
+		DialTimeout: o.AttemptTimeout, ReadTimeout: readTimeout, ContextTimeoutEnabled: true,
 		MaxRetries: -1, DialerRetries: 1, // only do knows what is safe to repeat
 		Protocol: 2, DisableIdentity: true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
+}
+
+// dial returns a connection that has logged in.
+func (e *endpoint) dial(ctx context.Context, network string) (net.Conn, error) {
+	if err := e.logins.recent(e.addr); err != nil {
+		return nil, err
+	}
+	conn, err := redis.NewDialer(&redis.Options{DialTimeout: e.opts.AttemptTimeout, TLSConfig: e.opts.TLS})(ctx, network, e.addr)
+	if err != nil || e.opts.Password == "" {
+		return conn, err
+	}
+	if err := e.logins.login(conn, e.opts, e.addr); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
 }
 
 // undialed defers the error of a dial to the handshake, because go-redis logs every failed
@@ -71,14 +95,14 @@ func (u undialed) Write([]byte) (int, error) { return 0, u.err }
 
 // abandon fails the calls that wait for the node. It replaces the pool, because go-redis
 // interrupts a read only when its connection is closed.
-func (e *endpoint) abandon(o *Options) {
+func (e *endpoint) abandon() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.closed {
 		return
 	}
 	old := e.pool.Load()
-	e.pool.Store(newPool(o, old.Options().Addr))
+	e.pool.Store(e.newPool())
 	close(old.abandoned)
 	old.Close()
 }
@@ -87,5 +111,6 @@ func (e *endpoint) close() error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.closed = true
+	e.lines.close()
 	return errors.Join(e.pool.Load().Close(), e.ping.Close())
 }

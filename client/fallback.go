@@ -104,14 +104,17 @@ func (c *Client) patience(ctx context.Context, r *Request) (context.Context, con
 	return context.WithTimeout(ctx, c.opts.FallbackTimeout)
 }
 
-// fallBack decides a request that the cluster has not decided because of cause.
-func (c *Client) fallBack(r *Request, peek bool, cause error) Decision {
+// fallBack decides a request that the cluster has not decided because of cause, unless the client has been refused.
+func (c *Client) fallBack(ctx context.Context, r *Request, peek bool, cause error) (Decision, error) {
+	if err := c.logins.verdict(ctx); err != nil && errors.Is(cause, ErrUnavailable) {
+		return Decision{}, err
+	}
 	if errors.Is(cause, ErrUnavailable) && !c.down.Load() { // a full cluster still decides other calls
 		c.watch(r.command(mode{peek: true}))
 	}
 	d := r.Fallback.decide(r, c.now(), peek)
 	d.cause = cause
-	return d
+	return d, nil
 }
 
 // watch repeats a peek in the background until the cluster answers. Once that has failed too,

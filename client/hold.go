@@ -6,44 +6,77 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// ErrHoldLost means that a hold has expired or was settled, so others may be using its units.
-var ErrHoldLost = errors.New("limitd: the hold has expired or was settled")
+var (
+	// ErrHoldLost means that a hold has expired or was settled, so others may be using its units.
+	ErrHoldLost = errors.New("limitd: the hold has expired or was settled")
+	// ErrHoldEnded means that a report or a stream came after the hold's commit or cancel.
+	ErrHoldEnded = errors.New("limitd: the hold has ended, so this has no effect; to keep a hold until a stream ends, use Hold.Stream")
+)
 
 // Hold is a cost that is set aside. End it with Commit or Cancel. The first of them counts, so
 // Cancel can be deferred. Both ignore the cancellation of their context, because work that was
 // interrupted must be settled too.
 type Hold struct {
 	Decision
-	c    *Client
-	sent time.Time // no later than the start of the ttl
-	end  func()
+	c         *Client
+	request   Request
+	ttl       time.Duration
+	sent      time.Time // no later than the start of the ttl
+	impatient bool      // its request has a fallback
+	lost      atomic.Bool
 
-	mu         sync.Mutex
-	settled    bool
-	unanswered []any // the first settlement, which later ones repeat
-	refused    []any // after a commit with invalid options: the commit of the estimate, which replaces Cancel
+	sending sync.Mutex // held during settle
+
+	mu      sync.Mutex
+	work    context.Context // nil until the hold is renewed
+	end     func()          // ends that, and the renewals
+	report  []any
+	stream  *stream
+	first   *settlement // later ones repeat it
+	queued  bool        // first is being retried in the background
+	refused bool        // first is a commit with invalid options, so the estimate replaces Cancel
 }
 
-// Reserve holds the request's cost for ttl. A denial is a *DeniedError.
+// Reserve holds the request's cost for ttl. A denial is a *DeniedError. If ctx ends first, or no answer
+// comes, the client makes sure that nothing stays held, unless the request has its own ID.
 func (c *Client) Reserve(ctx context.Context, r Request, ttl time.Duration) (*Hold, error) {
-	if ttl < time.Millisecond {
-		return nil, fmt.Errorf("limitd: the ttl %v is less than 1ms", ttl)
+	return c.reserve(ctx, r, mode{hold: ttl}, false)
+}
+
+// reserve returns a hold. If it is to be renewed, at most a third of its ttl has passed.
+func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (*Hold, error) {
+	if m.hold < time.Millisecond {
+		return nil, fmt.Errorf("limitd: the ttl %v is less than 1ms", m.hold)
 	}
-	d, sent, err := c.admit(ctx, r, mode{hold: ttl})
+	d, sent, err := c.admit(ctx, r, m)
 	if err != nil {
 		return nil, err
 	}
 	if !d.Allowed {
 		return nil, &DeniedError{d}
 	}
-	return &Hold{Decision: d, c: c, sent: sent, end: func() {}}, nil
+	h := &Hold{Decision: d, c: c, request: r, ttl: m.hold, sent: sent, impatient: r.Fallback != nil, end: func() {}}
+	if now := c.now(); renews && now.Sub(sent) > h.ttl/3 { // after retries or a wait, the answer may be an old one
+		err, h.sent = h.Renew(ctx, h.ttl), now
+	}
+	if err == nil && r.ID == "" && h.stored() {
+		err = ctx.Err()
+	}
+	if err == nil {
+		return h, nil
+	}
+	if r.ID == "" {
+		c.abandon(h.ID, h.ttl)
+	}
+	return nil, err
 }
 
 // stored reports whether the cluster knows the hold.
-func (h *Hold) stored() bool { return h.Reason != ReasonDegraded && h.Reason != ReasonFallback }
+func (d *Decision) stored() bool { return d.Reason != ReasonDegraded && d.Reason != ReasonFallback }
 
 // CommitOption reports what the work cost or how it ended.
 type CommitOption struct{ args []any }
@@ -73,41 +106,114 @@ func Outcome(ok bool) CommitOption {
 	return CommitOption{[]any{"OUTCOME", "fail"}}
 }
 
-// Commit ends the hold and charges its cost. After ErrUnavailable, any further Commit or Cancel
-// sends the same commit again. If the cluster refuses the options, the work was still done, so a
-// later Cancel commits the estimate.
-func (h *Hold) Commit(ctx context.Context, options ...CommitOption) error {
-	args := []any{"RL.COMMIT", h.ID}
+// Report sets what a commit without options charges, in place of the estimate and of any earlier report.
+// It returns ErrHoldEnded once the hold has been committed or cancelled.
+func (h *Hold) Report(options ...CommitOption) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.first != nil {
+		return ErrHoldEnded
+	}
+	h.report = argsOf(options)
+	return nil
+}
+
+func argsOf(options []CommitOption) (args []any) {
 	for _, o := range options {
 		args = append(args, o.args...)
 	}
-	return h.settle(ctx, args...)
+	return args
 }
 
-// Cancel ends the hold and charges nothing.
-func (h *Hold) Cancel(ctx context.Context) error { return h.settle(ctx, "RL.CANCEL", h.ID) }
+// Commit ends the hold and charges its cost. After ErrUnavailable, the client keeps sending the commit in
+// the background, and so does any further Commit or Cancel. If the cluster refuses the options, the work was
+// still done, so a later Cancel commits the estimate.
+func (h *Hold) Commit(ctx context.Context, options ...CommitOption) error {
+	return h.settle(context.WithoutCancel(ctx), h.commitOf(options, false))
+}
 
-func (h *Hold) settle(ctx context.Context, args ...any) error {
-	h.end()
+// Cancel ends the hold and charges nothing. It returns an error and has no effect while the hold has a [Hold.Stream].
+func (h *Hold) Cancel(ctx context.Context) error {
+	h.mu.Lock()
+	streaming := h.stream != nil && h.first == nil
+	h.mu.Unlock()
+	if streaming {
+		return errors.New("limitd: the hold's stream will settle it, so it is not cancelled")
+	}
+	return h.settle(context.WithoutCancel(ctx), nil)
+}
+
+// commitOf returns the command that commits the hold. Interrupted work without an outcome has failed.
+func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.stored() || h.settled {
-		return nil
+	args := argsOf(options)
+	if args == nil {
+		args = h.report
 	}
-	if h.unanswered != nil {
-		args, h.unanswered = h.unanswered, nil
+	args = slices.Concat([]any{"RL.COMMIT", h.ID}, args)
+	if interrupted && h.request.Policy != "" && !slices.Contains(args[2:], "OUTCOME") {
+		args = append(args, "OUTCOME", "fail")
 	}
-	if args[0] == "RL.CANCEL" && h.refused != nil {
-		args = h.refused
+	return args
+}
+
+// settlementOf ends the hold's work, and returns what to send for a commit, or for a cancel if that is nil.
+// It reports whether the settlement is new.
+func (h *Hold) settlementOf(commit []any) (*settlement, bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.end()
+	if h.first != nil && (h.queued || h.first.done.Load()) {
+		return h.first, false
 	}
-	_, err := h.c.do(context.WithoutCancel(ctx), true, args...)
-	if e, ok := errors.AsType[*Error](err); ok && e.Code == "ERR" && args[0] == "RL.COMMIT" && h.refused == nil {
-		if h.refused = []any{"RL.COMMIT", h.ID}; h.Rule != "" && slices.Contains(args, "fail") {
-			h.refused = append(h.refused, "OUTCOME", "fail")
+	if commit == nil && h.first != nil && h.first.commits() {
+		commit = h.first.args
+		if h.refused {
+			commit = h.first.instead
 		}
 	}
-	if h.settled = err == nil; errors.Is(err, ErrUnavailable) {
-		h.unanswered = args
+	s := &settlement{args: commit}
+	if commit == nil {
+		s.args, s.until = []any{"RL.CANCEL", h.ID}, h.c.now().Add(h.ttl)
+	} else {
+		s.instead, s.subject = []any{"RL.COMMIT", h.ID}, h.request.subject()
+		if h.request.Policy != "" && slices.Contains(commit[2:], "fail") {
+			s.instead = append(s.instead, "OUTCOME", "fail")
+		}
+	}
+	h.first = s
+	return s, true
+}
+
+func (h *Hold) settle(ctx context.Context, commit []any) error {
+	h.sending.Lock()
+	defer h.sending.Unlock()
+	s, isNew := h.settlementOf(commit)
+	if !h.stored() || s.done.Load() {
+		return nil
+	}
+	if isNew {
+		h.c.settler.begin(s)
+	}
+	_, err := h.c.do(ctx, true, s.args...)
+	if err == nil {
+		s.done.Store(true)
+	}
+	if !isNew {
+		return err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.queued, h.refused = unanswered(err), invalid(err) && s.commits() && len(s.args) > len(s.instead)
+	switch {
+	case h.queued:
+		h.c.settleLater(s)
+	case h.refused:
+		h.c.settler.end(s, nil)
+	default:
+		s.done.Store(true)
+		h.c.settler.end(s, err)
 	}
 	return err
 }
@@ -138,22 +244,39 @@ func (p *Permit) Context() context.Context { return p.ctx }
 // The permit is renewed every third of ttl. If the process dies it is free again within ttl;
 // 10 s or more also outlasts an election.
 func (c *Client) Acquire(ctx context.Context, r Request, ttl time.Duration) (*Permit, error) {
-	h, err := c.Reserve(ctx, r, ttl)
+	return c.acquire(ctx, r, mode{hold: ttl})
+}
+
+func (c *Client) acquire(ctx context.Context, r Request, m mode) (*Permit, error) {
+	h, err := c.reserve(ctx, r, m, true)
 	if err != nil {
 		return nil, err
 	}
-	if now := c.now(); now.Sub(h.sent) > ttl/3 { // after retries, the answer may be an old one
-		if err := h.Renew(ctx, ttl); err != nil {
-			return nil, err
-		}
-		h.sent = now
+	return &Permit{h, h.startRenewing(ctx, true)}, nil
+}
+
+// startRenewing renews the hold until it is settled, or if bound, until ctx ends. It returns the context
+// for the work. Only its first call has an effect.
+func (h *Hold) startRenewing(ctx context.Context, bound bool) context.Context {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.work != nil {
+		return h.work
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	h.end = func() { cancel(nil) }
+	work, stop := context.WithCancelCause(ctx)
+	if !bound { // work that is told to stop still has its permit until it has
+		ctx = context.WithoutCancel(ctx)
+	}
+	renewing, settled := context.WithCancel(ctx)
+	h.work, h.end = work, func() { stop(nil); settled() }
 	if h.stored() {
-		go func() { cancel(h.keep(ctx, ttl)) }()
+		go func() {
+			err := h.keep(renewing, h.ttl)
+			h.lost.Store(errors.Is(err, ErrHoldLost))
+			stop(err)
+		}()
 	}
-	return &Permit{h, ctx}, nil
+	return work
 }
 
 // keep renews the hold, and returns why it stopped.

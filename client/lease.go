@@ -86,7 +86,7 @@ func newLeaser(c *Client, o LeaseOptions) (*leaser, error) {
 }
 
 func (r *Request) leasable(m mode) bool {
-	return r.Lease && m == mode{} && r.Limit != "" && r.ID == "" && r.IDTTL == 0 && !r.Force
+	return r.Lease && !m.peek && m.hold == 0 && r.Limit != "" && r.ID == "" && r.IDTTL == 0 && !r.Force
 }
 
 // decide answers from memory, after a fetch, or with a single call whose ID it leaves in r.
@@ -95,6 +95,7 @@ func (l *leaser) decide(ctx context.Context, r *Request) (Decision, error) {
 	if err := ctx.Err(); err != nil {
 		return Decision{}, err
 	}
+	caller := ctx
 	for waits := 0; ; waits++ {
 		d, decided, f := l.fromMemory(r, waits == 0)
 		if decided {
@@ -124,7 +125,7 @@ func (l *leaser) decide(ctx context.Context, r *Request) (Decision, error) {
 		if r.Fallback == nil {
 			return Decision{}, err
 		}
-		return l.c.fallBack(r, false, err), nil
+		return l.c.fallBack(caller, r, false, err)
 	}
 }
 

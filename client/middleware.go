@@ -24,7 +24,7 @@ type MiddlewareOptions struct {
 	// FailOpen admits requests on ErrUnavailable and OOM instead of answering 503, after
 	// Options.FallbackTimeout at most. Other errors never admit.
 	FailOpen bool
-	// RetryAfterOnly hides limits and rule names, for routes such as a login.
+	// RetryAfterOnly hides limits and rule names, for routes such as a login. So does a policy's headers key.
 	RetryAfterOnly bool
 	// OnError receives errors. The default logs one in 10 s with slog.
 	OnError func(*http.Request, error)
@@ -104,7 +104,7 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 			}
 		})
 		defer func() {
-			if err := permit.Commit(ctx); err != nil {
+			if err := permit.settle(context.WithoutCancel(ctx), permit.commitOf(nil, r.Context().Err() != nil)); err != nil {
 				o.OnError(r, err)
 			}
 		}()
@@ -132,10 +132,10 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 
 func (o *MiddlewareOptions) enter(ctx context.Context, c *Client, r Request) (Decision, *Permit, error) {
 	if o.PermitTTL == 0 {
-		d, err := c.Take(ctx, r)
+		d, _, err := c.admit(ctx, r, mode{headers: true})
 		return d, nil, err
 	}
-	permit, err := c.Acquire(ctx, r, o.PermitTTL)
+	permit, err := c.acquire(ctx, r, mode{hold: o.PermitTTL, headers: true})
 	if denied, ok := errors.AsType[*DeniedError](err); ok {
 		return denied.Decision, nil, nil
 	} else if err != nil {
@@ -165,15 +165,23 @@ func (o *MiddlewareOptions) deny(w http.ResponseWriter, policy string, d Decisio
 	if p.Message = fmt.Sprintf("limit exceeded; retry in %d s", p.RetryAfter); d.RetryAfter == Never {
 		p.Message, p.RetryAfter = "the request is larger than the limit", 60 // clients should still back off
 	}
-	if !o.RetryAfterOnly {
+	if !o.hides(d) {
 		p.Policy, p.Scope = policy, d.Rule
 	}
 	o.setHeaders(w.Header(), d, p.RetryAfter)
+	if d.headers == "none" {
+		p.Message, p.RetryAfter = "limit exceeded", 0
+	}
 	p.write(w, status)
 }
 
+// hides reports whether the response must not reveal limits or rules.
+func (o *MiddlewareOptions) hides(d Decision) bool {
+	return o.RetryAfterOnly || d.headers != "" && d.headers != "all"
+}
+
 func (o *MiddlewareOptions) setHeaders(h http.Header, d Decision, reset int64) {
-	if o.RetryAfterOnly || d.Limit < 0 {
+	if o.hides(d) || d.Limit < 0 {
 		return
 	}
 	name := cmp.Or(d.Rule, "default")

@@ -67,6 +67,9 @@ func parseDecision(command, reply any) (d Decision, err error) {
 		if !d.Allowed && d.Reason != ReasonDegraded { // without a quorum, time may stand still
 			d.at = field[int64](p, list, 6)
 		}
+		if len(list) > 10 {
+			d.headers = field[string](p, list, 10)
+		}
 		flags := field[[]any](p, list, 9)
 		for i := range flags {
 			d.Flags = append(d.Flags, field[string](p, flags, i))

@@ -33,7 +33,7 @@ type Request struct {
 	// Policy, ID, IDTTL or Force, or on peeks and holds.
 	Lease bool
 
-	// MaxWait is how long to keep asking after a denial.
+	// MaxWait is how long to wait for admission.
 	MaxWait time.Duration
 
 	// Fallback decides when the cluster cannot, or not within Options.FallbackTimeout. If it is nil,
@@ -69,8 +69,9 @@ type Decision struct {
 	Index            int      // into Request.Limits
 	ID               string   // the idempotency key or hold name that was sent
 
-	at    int64 // cluster time of a policy's denial, in ms
-	cause error // of a fallback
+	at      int64  // cluster time of a policy's denial, in ms
+	cause   error  // of a fallback
+	headers string // the policy's key, if the node was asked for it
 }
 
 // Reason says why a call was allowed or denied.
@@ -102,9 +103,11 @@ func (e *DeniedError) Error() string {
 
 // mode is what to do with a request. The zero value charges it.
 type mode struct {
-	peek   bool
-	hold   time.Duration
-	autoID bool // the client chose the request's ID, and sends it as the idempotency key
+	peek    bool
+	hold    time.Duration
+	autoID  bool  // the client chose the request's ID, and sends it as the idempotency key
+	headers bool  // ask a policy which headers it allows
+	doubt   *bool // set once a try may have run without an answer
 }
 
 func (r *Request) cost() int64 { return cmp.Or(r.Cost, 1) }
@@ -183,6 +186,18 @@ func (r *Request) command(m mode) (args []any) {
 		args = append(args, "FORCE")
 	}
 	return args
+}
+
+// subject says what a request charges, for the log.
+func (r *Request) subject() string {
+	parts := []any{"cost", r.cost()}
+	for _, l := range r.limits() {
+		parts = append(parts, l.Key, l.Limit)
+	}
+	if r.Policy != "" {
+		parts = append(parts, r.Attrs.appendTo("policy", r.Policy)...)
+	}
+	return fmt.Sprint(parts)
 }
 
 func (r *Request) appendLimits(args ...any) []any {

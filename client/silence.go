@@ -96,7 +96,7 @@ func (c *Client) checkLeader(node uint32, l *leadership) {
 	select {
 	case witness := <-witnesses:
 		c.current.CompareAndSwap(node, witness)
-		c.nodes[node].abandon(&c.opts)
+		c.nodes[node].abandon()
 	case <-unanswered.Done():
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -38,37 +39,50 @@ func (c *Client) Wait(ctx context.Context, r Request) error {
 	return c.sleep(ctx, d.Delay)
 }
 
-// admit asks until the request is admitted or MaxWait is used up. sent is when the last question began.
+// admit asks until the request is admitted or MaxWait is used up. sent is about when the last question was decided.
 func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent time.Time, err error) {
 	if err := r.validate(); err != nil {
 		return d, sent, err
 	}
-	lease := r.leasable(m)
+	lease, generated := r.leasable(m), false
 	if r.ID == "" && !lease && !m.peek && (m.hold > 0 || !c.opts.DisableAutoID) {
-		r.ID = crand.Text()
+		r.ID, generated = crand.Text(), true
 		// A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
 		m.autoID = m.hold == 0 || r.Policy != "" && r.MaxWait > 0 && !c.opts.DisableAutoID
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		r.MaxWait = min(r.MaxWait, time.Until(deadline))
+		r.MaxWait = min(r.MaxWait, time.Until(deadline)-replyMargin)
 	}
-	for try, began := 0, c.now(); ; try++ {
-		deniedAt := d.at
-		if lease {
+	m.doubt = new(false)
+	if generated && m.hold > 0 {
+		defer func() {
+			if held := err == nil && d.Allowed && d.stored(); !held && (*m.doubt || d.Reason == ReasonDegraded) {
+				c.abandon(r.ID, m.hold)
+			}
+		}()
+	}
+	for try, began, left := 0, c.now(), r.MaxWait; ; try++ {
+		deniedAt, waited := d.at, false
+		sent = c.now()
+		switch {
+		case lease:
 			d, err = c.leases.decide(ctx, &r)
-		} else {
-			sent = c.now()
+		case left > 0 && r.ID != "" && !m.peek && (m.hold > 0 || try > 0): // a hold must not overtake the waiters
+			d, waited, err = c.queue(ctx, &r, m, left)
+			if age := c.now().Sub(sent); d.cause == nil && !*m.doubt && age > c.opts.AttemptTimeout {
+				sent = sent.Add(age - c.opts.AttemptTimeout)
+			}
+		default:
 			d, err = c.decide(ctx, &r, m)
 		}
-		if d.ID = r.ID; err != nil || d.Allowed {
-			return d, sent, err
-		}
+		d.ID = r.ID
 		// A rule with charge = "always" stores its denial under the ID. A repeat then has the same time.
 		mayBeStored := d.at != 0 && r.sendsID(m)
-		if mayBeStored && d.at == deniedAt {
+		if err != nil || d.Allowed || waited || mayBeStored && d.at == deniedAt {
 			return d, sent, err
 		}
-		left, wait := r.MaxWait-c.now().Sub(began), d.RetryAfter
+		left = r.MaxWait - c.now().Sub(began)
+		wait := d.RetryAfter
 		if m.hold > 0 { // RetryAfter is only a hint: a holder may finish at any time
 			wait = min(wait, left, 5*time.Millisecond<<min(try, 5))
 		}
@@ -76,36 +90,73 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 			return d, sent, err
 		}
 		if mayBeStored && try == 0 { // find out before the long wait
-			wait = min(wait, 5*time.Millisecond)
+			left, wait = 0, min(wait, 5*time.Millisecond)
 		}
 		// Waiters that keep colliding spread out further.
-		jitter := rand.N(min(5*time.Millisecond<<min(try, 8), (left-wait)/2) + 1)
-		if err := c.sleep(ctx, wait+jitter); err != nil {
+		wait += rand.N(min(5*time.Millisecond<<min(try, 8), max(0, left-wait)/2) + 1)
+		if err := c.sleep(ctx, wait); err != nil {
 			return d, sent, err
 		}
+		left -= wait
 	}
+}
+
+// queue waits at a node for up to left, and reports whether it has used all of that. If the node
+// fails or has no room for a waiter, it asks once without waiting.
+func (c *Client) queue(ctx context.Context, r *Request, m mode, left time.Duration) (d Decision, waited bool, err error) {
+	defer c.waiters.Add(-1)
+	if c.waiters.Add(1) <= maxWaiters && (r.Fallback == nil || !c.down.Load()) && c.pause(ctx, 0) == nil {
+		began := time.Now()
+		d, final, err := c.waitAtNode(ctx, r, m, min(left, longestWait))
+		if final {
+			return d, time.Since(began) >= left, err
+		}
+	}
+	d, err = c.decide(ctx, r, m)
+	return d, false, err
 }
 
 func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, error) {
 	if r.Fallback != nil && c.down.Load() && c.pause(ctx, 0) == nil {
-		return c.fallBack(r, m.peek, ErrUnavailable), nil
+		return c.fallBack(ctx, r, m.peek, ErrUnavailable)
 	}
-	ctx, cancel := c.patience(ctx, r)
+	limited, cancel := c.patience(ctx, r)
 	defer cancel()
-	args := r.command(m)
+	args := c.command(r, m)
 	// A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
 	first := args
 	if ttl := c.autoIDTTL(); ttl > 0 && m.autoID && r.IDTTL == 0 {
 		first = append(args, "IDTTL", millis(ttl))
 	}
-	reply, err := c.send(ctx, m.peek || r.ID != "", first, args)
+	reply, err := c.send(limited, m.peek || r.ID != "", first, args, cmp.Or(m.doubt, new(false)))
 	switch {
 	case err == nil:
 		return parseDecision(args[0], reply)
+	case c.refusesHeaders(m, err):
+		m.headers = false
+		return c.decide(ctx, r, m)
 	case r.Fallback == nil || !undecided(err):
 		return Decision{}, err
 	}
-	return c.fallBack(r, m.peek, err), nil
+	return c.fallBack(ctx, r, m.peek, err)
+}
+
+func (c *Client) command(r *Request, m mode) []any {
+	args := r.command(m)
+	if until := c.plainUntil.Load(); m.headers && r.Policy != "" && (until == nil || c.now().After(*until)) {
+		return append(args, "WITHHEADERS")
+	}
+	return args
+}
+
+// refusesHeaders reports whether a node of 0.3.0 has refused WITHHEADERS. The client then leaves that out for a minute.
+func (c *Client) refusesHeaders(m mode, err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || !m.headers || !strings.HasPrefix(e.Message, "unknown option") {
+		return false
+	}
+	c.plainUntil.Store(new(c.now().Add(time.Minute)))
+	return true
 }
 
 // Refund returns Cost units of a request with Key and Limit. With the ID of the [Decision] it

@@ -23,6 +23,18 @@ func Example() {
 	// Output: true 99 <nil>
 }
 
+func ExampleClient_Do() {
+	tokens := client.Request{Key: "tokens:beta", Limit: "log:200000/1h", Cost: 5000}
+	err := limits.Do(ctx, tokens, time.Minute, func(ctx context.Context, hold *client.Hold) error {
+		// Call the model with ctx, then report what it used.
+		return hold.Report(client.Cost(1800))
+	})
+
+	d, _ := limits.Peek(ctx, tokens)
+	fmt.Println(d.Remaining, err)
+	// Output: 198200 <nil>
+}
+
 func ExampleClient_Reserve() {
 	tokens := client.Request{Key: "tokens:acme", Limit: "log:200000/1h", Cost: 5000}
 	hold, err := limits.Reserve(ctx, tokens, 5*time.Minute)

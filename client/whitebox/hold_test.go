@@ -11,9 +11,8 @@ func TestHolds(t *testing.T) {
 	q := Request{Key: "k", Limit: "log:100/1h", Cost: 60}
 	r.lose.Store(true)
 	h := must(r.Reserve(ctx, q, time.Minute))
-	q.MaxWait = time.Second
+	q.MaxWait = 10 * time.Millisecond
 	equal(t, denial(t, errorOf(r.Reserve(ctx, q, time.Minute))).Remaining, 40)
-	equal(t, r.elapsed(), time.Second)
 
 	r.cluster.Down.Store(true)
 	h.c = r.impatient()

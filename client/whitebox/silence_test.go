@@ -158,7 +158,7 @@ func TestACallThatIsConnectingLeavesASilentLeader(t *testing.T) {
 	c, a, b := ledBy(t, Options{DisableAutoID: true})
 	a.every.Lock()
 	defer a.every.Unlock()
-	c.nodes[0].abandon(&c.opts) // no connection is left
+	c.nodes[0].abandon() // no connection is left
 	c.nodes[0].pool.Load().AddHook(droppedDials{until: t.Context()})
 	b.sees("ours", "b", 6)
 	equal(t, startTakes(t, c, 1)()[0], nil)

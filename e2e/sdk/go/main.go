@@ -3,11 +3,14 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"io"
 	"log"
 	"net/http"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,17 +18,20 @@ import (
 )
 
 type settings struct {
-	Name, Fallback    string
-	Addrs             []string
-	TimeoutMS         int64 `json:"timeout_ms"`
-	FallbackTimeoutMS int64 `json:"fallback_timeout_ms"`
-	LocalCount        int64 `json:"local_count"`
+	Name, Fallback, User, Password string
+	TLS                            bool
+	CloseTimeoutMS                 int64 `json:"close_timeout_ms"`
+	Addrs                          []string
+	TimeoutMS                      int64 `json:"timeout_ms"`
+	FallbackTimeoutMS              int64 `json:"fallback_timeout_ms"`
+	LocalCount                     int64 `json:"local_count"`
 }
 
 type call struct {
 	Client                       settings
 	Op, Key, Limit, Policy, Gate string
-	Work                         string
+	Work, Stream                 string
+	Workers, Jobs                int64
 	Attributes                   client.Attrs
 	Cost, Actual                 int64
 	Actuals                      map[string]int64
@@ -37,6 +43,8 @@ type call struct {
 type session struct {
 	*client.Client
 	fallback *client.LocalLimit
+	ctx      context.Context
+	abort    func()
 }
 
 var (
@@ -51,14 +59,32 @@ func (s settings) open() session {
 	mu.Lock()
 	defer mu.Unlock()
 	if _, ok := sessions[s.Name]; !ok {
-		c, err := client.New(client.Options{Addrs: s.Addrs, Timeout: millis(s.TimeoutMS), FallbackTimeout: millis(s.FallbackTimeoutMS)})
+		o := client.Options{
+			Addrs: s.Addrs, Username: s.User, Password: s.Password,
+			Timeout: millis(s.TimeoutMS), FallbackTimeout: millis(s.FallbackTimeoutMS), CloseTimeout: millis(s.CloseTimeoutMS),
+		}
+		if s.TLS {
+			o.TLS = &tls.Config{}
+		}
+		c, err := client.New(o)
 		if err != nil {
 			log.Fatal(err)
 		}
 		fallbacks := map[string]*client.LocalLimit{"open": client.AdmitAll, "local": client.NewLocalLimit(max(1, s.LocalCount), time.Hour)}
-		sessions[s.Name] = session{c, fallbacks[s.Fallback]}
+		ctx, abort := context.WithCancel(context.Background())
+		sessions[s.Name] = session{c, fallbacks[s.Fallback], ctx, abort}
 	}
 	return sessions[s.Name]
+}
+
+// abort cancels the running calls of a client, but not later ones.
+func (s settings) abort() {
+	mu.Lock()
+	defer mu.Unlock()
+	session := sessions[s.Name]
+	session.abort()
+	session.ctx, session.abort = context.WithCancel(context.Background())
+	sessions[s.Name] = session
 }
 
 func (c *call) request() client.Request {
@@ -68,26 +94,32 @@ func (c *call) request() client.Request {
 	}
 }
 
-func (c *call) run(ctx context.Context) (client.Decision, error) {
-	limits, ttl := c.Client.open(), millis(c.TTLMS)
-	switch c.Op {
-	case "take":
-		return limits.Take(ctx, c.request())
-	case "reserve":
-		hold, err := limits.Reserve(ctx, c.request(), ttl)
-		if err != nil {
-			return client.Decision{}, err
+func (c *call) run() (d client.Decision, err error) {
+	limits := c.Client.open()
+	if c.Op == "take" {
+		return limits.Take(limits.ctx, c.request())
+	}
+	var held *client.Hold
+	var stream io.ReadCloser
+	err = limits.Do(limits.ctx, c.request(), millis(c.TTLMS), func(ctx context.Context, hold *client.Hold) error {
+		held, d = hold, hold.Decision
+		if c.Work == "stream" {
+			stream = hold.Stream(&source{call: c, hold: hold})
+			return nil
 		}
-		return hold.Decision, c.work(ctx, hold)
+		return c.work(ctx, hold)
+	})
+	switch {
+	case err != nil:
+	case c.Work == "late_report":
+		err = held.Report(client.Cost(c.Actual))
+	case c.Work == "stream":
+		err = c.consume(stream)
 	}
-	permit, err := limits.Acquire(ctx, c.request(), ttl)
-	if err != nil {
-		return client.Decision{}, err
-	}
-	return permit.Decision, c.work(permit.Context(), permit.Hold)
+	return d, err
 }
 
-func (c *call) work(ctx context.Context, hold *client.Hold) error {
+func (c *call) passGate() {
 	if c.Gate != "" {
 		res, err := http.Get(c.Gate)
 		if err != nil {
@@ -95,22 +127,97 @@ func (c *call) work(ctx context.Context, hold *client.Hold) error {
 		}
 		res.Body.Close()
 	}
-	if c.Work == "await_loss" {
-		<-ctx.Done()
-		return context.Cause(ctx)
-	}
-	defer hold.Cancel(ctx)
+}
+
+func (c *call) work(ctx context.Context, hold *client.Hold) error {
+	c.passGate()
 	var costs []client.CommitOption
 	for name, n := range c.Actuals {
 		costs = append(costs, client.CostOf(name, n))
 	}
-	switch {
-	case c.Work == "raise":
+	switch c.Work {
+	case "await_loss", "await_abort":
+		<-ctx.Done()
+		return context.Cause(ctx)
+	case "raise":
 		return errRaised
-	case c.Work == "commit" && costs == nil:
-		costs = append(costs, client.Cost(c.Actual))
+	case "commit":
+		if costs == nil {
+			costs = append(costs, client.Cost(c.Actual))
+		}
+		return hold.Report(costs...)
 	}
-	return hold.Commit(ctx, costs...)
+	return nil
+}
+
+// source has three items of one byte.
+type source struct {
+	call *call
+	hold *client.Hold
+	read int
+}
+
+func (s *source) Read([]byte) (int, error) {
+	s.read++
+	switch {
+	case s.call.Stream == "fail_first" || s.call.Stream == "fail" && s.read == 2:
+		return 0, errRaised
+	case s.read == 3:
+		return 1, s.hold.Report(client.Cost(s.call.Actual))
+	case s.read > 3:
+		return 0, io.EOF
+	}
+	return 1, nil
+}
+
+func (s *source) Close() error { return nil }
+
+func (c *call) consume(stream io.ReadCloser) error {
+	if _, err := stream.Read(make([]byte, 1)); err != nil {
+		return err
+	}
+	c.passGate()
+	if c.Stream == "drop" {
+		return stream.Close()
+	}
+	_, err := io.Copy(io.Discard, stream)
+	return err
+}
+
+// compete runs the call's workers.
+func (c *call) compete() map[string]any {
+	var counts sync.Mutex
+	var begun, running, overlap int64
+	count := func(fn func()) {
+		counts.Lock()
+		defer counts.Unlock()
+		fn()
+	}
+	limits, jobs, failures := c.Client.open(), make([]int64, c.Workers), make([]error, c.Workers)
+	var workers sync.WaitGroup
+	for i := range jobs {
+		workers.Go(func() {
+			for more := true; more && failures[i] == nil; {
+				failures[i] = limits.Do(limits.ctx, c.request(), millis(c.TTLMS), func(context.Context, *client.Hold) error {
+					count(func() {
+						begun, running = begun+1, running+1
+						more, overlap = begun <= c.Jobs, max(overlap, running)
+					})
+					if more {
+						jobs[i]++
+						time.Sleep(5 * time.Millisecond)
+					}
+					count(func() { running-- })
+					return nil
+				})
+			}
+		})
+	}
+	workers.Wait()
+	if err := errors.Join(failures...); err != nil {
+		return answer(client.Decision{}, err)
+	}
+	return map[string]any{"fewest": slices.Min(jobs), "overlap": overlap}
 }
 
 func answer(d client.Decision, err error) map[string]any {
@@ -127,6 +234,8 @@ func answer(d client.Decision, err error) map[string]any {
 		kind = "denied"
 	case err == errRaised:
 		kind = "raised"
+	case errors.Is(err, context.Canceled):
+		kind = "aborted"
 	case errors.Is(err, client.ErrHoldLost):
 		kind = "lost"
 	case errors.Is(err, client.ErrUnavailable):
@@ -136,12 +245,26 @@ func answer(d client.Decision, err error) map[string]any {
 }
 
 func main() {
-	http.HandleFunc("POST /call", func(w http.ResponseWriter, r *http.Request) {
+	http.HandleFunc("POST /{verb}", func(w http.ResponseWriter, r *http.Request) {
 		var c call
 		if err := json.NewDecoder(r.Body).Decode(&c); err != nil {
 			log.Fatal(err)
 		}
-		json.NewEncoder(w).Encode(answer(c.run(r.Context())))
+		limits, out := c.Client.open(), json.NewEncoder(w)
+		switch verb := r.PathValue("verb"); {
+		case verb == "call" && c.Workers > 0:
+			out.Encode(c.compete())
+			return
+		case verb == "call":
+			out.Encode(answer(c.run()))
+			return
+		case verb == "abort":
+			c.Client.abort()
+		case verb == "close":
+			limits.Close()
+		}
+		stats := limits.Stats()
+		out.Encode(map[string]any{"pending_commits": stats.PendingCommits, "lost_commits": stats.LostCommits})
 	})
 	http.HandleFunc("GET /app", func(w http.ResponseWriter, r *http.Request) {
 		var c call

@@ -1,0 +1,105 @@
+package client
+
+import (
+	"crypto/tls"
+	"errors"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+)
+
+// The node answers PING, and gives its verdict only when the call has run out of patience.
+func TestASlowRefusalIsNoOutage(t *testing.T) {
+	t.Parallel()
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	verdict := make(chan struct{})
+	go func() {
+		conn := must(ln.Accept())
+		defer conn.Close()
+		conn.Read(make([]byte, 100))
+		conn.Write([]byte("-NOAUTH Authentication required.\r\n"))
+		<-verdict
+		conn.Write([]byte("-WRONGPASS no\r\n"))
+	}()
+	c := must(New(Options{Addrs: []string{ln.Addr().String()}, Password: "stale", Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Millisecond}))
+	defer c.Close()
+	q := Request{Key: "k", Limit: "1/1h"}
+	go c.Take(t.Context(), q)
+	eventually(t, func() bool {
+		c.logins.mu.Lock()
+		defer c.logins.mu.Unlock()
+		return len(c.logins.waiting) == 1
+	})
+	time.AfterFunc(50*time.Millisecond, func() { close(verdict) })
+	q.Fallback = AdmitAll
+	for range 3 {
+		if e, ok := errors.AsType[*Error](errorOf(c.Take(t.Context(), q))); !ok || e.Code != "WRONGPASS" {
+			t.Fatalf("got %v", e)
+		}
+	}
+}
+
+func TestARefusalLastsUntilALoginSucceeds(t *testing.T) {
+	t.Parallel()
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	var accepts atomic.Bool
+	go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
+		switch name := strings.ToUpper(string(cmd.Args[0])); {
+		case name == "PING" || name == "AUTH" && accepts.Load():
+			c.WriteString("OK")
+		case name == "AUTH":
+			c.WriteError("WRONGPASS no")
+		default:
+			c.WriteError("CLUSTERDOWN no leader")
+		}
+	}, nil, nil)
+	c := must(New(Options{Addrs: []string{ln.Addr().String()}, Password: "new"}))
+	defer c.Close()
+	q := Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}
+	equal(t, errorOf(c.Take(t.Context(), Request{Key: "k", Limit: "1/1h"})).Error(), "limitd: WRONGPASS no")
+	equal(t, errorOf(c.Take(t.Context(), q)).Error(), "limitd: WRONGPASS no")
+	accepts.Store(true)
+	eventually(t, func() bool {
+		d, _ := c.Take(t.Context(), q)
+		return d.Reason == ReasonFallback
+	})
+}
+
+func TestTLSAgainstAPlaintextPortIsNoOutage(t *testing.T) {
+	r := newRig(t, Options{})
+	r.opts.TLS = &tls.Config{}
+	c := must(New(r.opts))
+	defer c.Close()
+	if _, err := c.Take(t.Context(), Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}); !tlsRefusal(err) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestAnOlderNodeIsAskedWithoutWithHeaders(t *testing.T) {
+	t.Parallel()
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	var refused atomic.Int32
+	go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
+		if strings.Contains(string(cmd.Raw), "WITHHEADERS") {
+			refused.Add(1)
+			c.WriteError(`ERR unknown option "WITHHEADERS", use name=value first`)
+		} else if string(cmd.Args[0]) == "RL.CHECK" {
+			c.WriteRaw([]byte("*10\r\n:1\r\n:5\r\n:4\r\n:0\r\n:1000\r\n:0\r\n:1\r\n$1\r\nr\r\n$2\r\nok\r\n*0\r\n"))
+		} else {
+			c.WriteError("ERR unknown command")
+		}
+	}, nil, nil)
+	c := must(New(Options{Addrs: []string{ln.Addr().String()}, Timeout: time.Minute, AttemptTimeout: time.Minute}))
+	defer c.Close()
+	for range 3 {
+		equal(t, visit(c, Request{Policy: "p"}, MiddlewareOptions{}, served), `204||"r";r=4;t=1`)
+	}
+	equal(t, refused.Load(), 1)
+}

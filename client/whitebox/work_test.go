@@ -1,0 +1,122 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+)
+
+// awake makes renewals wait in real time, so that they do not move the cluster's clock.
+func (r *rig) awake() *rig {
+	r.sleep = r.pause
+	return r
+}
+
+func TestDoSettles(t *testing.T) {
+	failed := errors.New("failed")
+	for name, c := range map[string]struct {
+		work func(*Hold, context.CancelFunc) error
+		left int64
+		err  string
+	}{
+		"a report outlasts an error": {func(h *Hold, _ context.CancelFunc) error { h.Report(Cost(7)); return failed }, 93, "failed"},
+		"a hang-up":                  {func(_ *Hold, hangUp context.CancelFunc) error { hangUp(); return failed }, 40, "failed"},
+		"a deadline of its own":      {func(*Hold, context.CancelFunc) error { return context.DeadlineExceeded }, 40, "deadline"},
+		"a panic":                    {func(*Hold, context.CancelFunc) error { panic("on purpose") }, 100, ""},
+		"an invalid report":          {func(h *Hold, _ context.CancelFunc) error { return h.Report(Cost(-1)) }, 40, "ERR"},
+		"its own commit":             {func(h *Hold, _ context.CancelFunc) error { return h.Commit(context.Background(), Cost(9)) }, 91, ""},
+		"its own cancel":             {func(h *Hold, _ context.CancelFunc) error { return h.Cancel(context.Background()) }, 100, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+			ctx, hangUp := context.WithCancel(t.Context())
+			defer hangUp()
+			var err error
+			func() {
+				defer func() { recover() }()
+				err = r.Do(ctx, q, time.Hour, func(_ context.Context, h *Hold) error { return c.work(h, hangUp) })
+			}()
+			if (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
+				t.Errorf("got the error %v, want %q", err, c.err)
+			}
+			r.cluster.Advance(time.Minute)
+			r.expectLeft(q, c.left)
+			equal(t, r.Stats(), Stats{})
+		})
+	}
+}
+
+// reporting is a source that reports when it is closed.
+type reporting struct {
+	*io.PipeReader
+	hold *Hold
+}
+
+func (s reporting) Close() error { return errors.Join(s.hold.Report(Cost(7)), s.PipeReader.Close()) }
+
+func TestAStreamSettlesHoweverItEnds(t *testing.T) {
+	for ending, want := range map[string]error{"hang-up": context.Canceled, "unread": errUnread, "lost": ErrHoldLost, "client closed": ErrClosed} {
+		t.Run(ending, func(t *testing.T) {
+			r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+			c := must(New(r.opts))
+			defer c.Close()
+			renew := make(chan struct{})
+			c.sleep = func(ctx context.Context, _ time.Duration) error {
+				select {
+				case <-renew:
+				case <-ctx.Done():
+				}
+				return ctx.Err()
+			}
+			ctx, hangUp := context.WithCancel(t.Context())
+			defer hangUp()
+			var s *stream
+			is(t, c.Do(ctx, q, time.Hour, func(_ context.Context, h *Hold) error {
+				source, _ := io.Pipe()
+				s = h.Stream(reporting{source, h}).(*stream)
+				equal(t, h.Cancel(ctx) != nil, true)
+				return nil
+			}), nil)
+			r.expectLeft(q, 40)
+			switch ending {
+			case "hang-up":
+				hangUp()
+			case "unread":
+				s.idle.Reset(0)
+			case "lost":
+				is(t, r.Reset(ctx, q), nil)
+				close(renew)
+			case "client closed":
+				c.Close()
+			}
+			eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
+			is(t, errorOf(s.Read(make([]byte, 1))), want)
+			is(t, s.h.Report(Cost(1)), ErrHoldEnded)
+		})
+	}
+}
+
+func TestACommitOfAForgottenHoldIsLost(t *testing.T) {
+	r := newRig(t, Options{})
+	h := must(r.Reserve(t.Context(), Request{Key: "k", Limit: "log:100/1h"}, time.Second))
+	r.cluster.Advance(time.Hour)
+	equal(t, h.Commit(t.Context()) != nil, true)
+	equal(t, r.Stats(), Stats{LostCommits: 1})
+}
+
+func TestCommitsDisplaceCancelsFromAFullQueue(t *testing.T) {
+	c := must(New(Options{Addrs: []string{"127.0.0.1:0"}, CloseTimeout: 1, AttemptTimeout: 1}))
+	defer c.Close()
+	c.settler.senders = maxSettlers // so that none starts
+	c.abandon("cancelled", time.Hour)
+	for range maxQueued + 1 {
+		s := &settlement{args: []any{"RL.COMMIT", "h"}}
+		c.settler.begin(s)
+		c.settleLater(s)
+	}
+	equal(t, c.Stats(), Stats{PendingCommits: maxQueued, LostCommits: 1})
+	equal(t, len(c.settler.cancels), 0)
+}

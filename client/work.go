@@ -1,0 +1,79 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+)
+
+// Do runs work under a hold, which it renews meanwhile and settles afterwards. A denial is a *DeniedError.
+// The work's context ends with ctx, or with the cause ErrHoldLost.
+//
+// Do commits the last [Hold.Report], or else the estimate, also if ctx has ended. It cancels the hold only if
+// work fails for another reason and has reported nothing. If work calls [Hold.Stream] and returns nil, the
+// stream settles the hold instead. A commit that gets no answer is retried in the background, and is no error.
+func (c *Client) Do(ctx context.Context, r Request, ttl time.Duration, work func(context.Context, *Hold) error) (err error) {
+	h, err := c.reserve(ctx, r, mode{hold: ttl}, true)
+	if err != nil {
+		return err
+	}
+	ctx = h.startRenewing(ctx, false)
+	failure := errors.New("limitd: the work panicked")
+	defer func() {
+		if s := h.streamed(); s == nil {
+			err = cmp.Or(failure, h.finish(ctx, failure, false))
+		} else if failure != nil {
+			s.end(failure)
+			err = failure
+		}
+	}()
+	failure = work(ctx, h)
+	return nil
+}
+
+// finish settles a hold whose work has ended with failure, which may be nil. ctx is that of the work,
+// and begun says that it has produced something.
+func (h *Hold) finish(ctx context.Context, failure error, begun bool) error {
+	cause := context.Cause(ctx)
+	interrupted := cause != nil || errors.Is(failure, context.Canceled) || errors.Is(failure, context.DeadlineExceeded)
+	h.mu.Lock()
+	explicit, reported := h.first != nil, h.report != nil
+	h.mu.Unlock()
+	if explicit { // the work has settled it; after invalid options, this commits the estimate
+		return h.settleQuietly(nil)
+	}
+	var args []any
+	if failure == nil || interrupted || begun || reported {
+		args = h.commitOf(nil, interrupted && !errors.Is(cause, ErrHoldLost))
+	}
+	err := h.settleQuietly(args)
+	if errors.Is(cause, ErrHoldLost) {
+		return cause
+	}
+	return err
+}
+
+// settleQuietly is settle for a caller who cannot try again.
+func (h *Hold) settleQuietly(commit []any) error {
+	ctx := context.Background()
+	if h.impatient || h.lost.Load() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, h.c.opts.FallbackTimeout)
+		defer cancel()
+	}
+	h.mu.Lock()
+	retrying := h.first != nil && h.queued
+	h.mu.Unlock()
+	if retrying {
+		return nil
+	}
+	err := h.settle(ctx, commit)
+	if invalid(err) {
+		h.settle(ctx, nil) // commits the estimate
+	}
+	if unanswered(err) {
+		return nil
+	}
+	return err
+}
