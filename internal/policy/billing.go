@@ -22,6 +22,7 @@ const (
 
 // Billing holds the keys of a rule that concern its calendar periods.
 type Billing struct {
+	TierBy     string  // the attribute that selects a tier, or ""
 	Anchor     string  // the attribute that gives each caller's billing day, or ""
 	Keep       int64   // ns for which the total of a closed period is retained
 	Notify     []int64 // shares of a limit in percent, ascending
@@ -60,9 +61,6 @@ func (r *Rule) LimitsOf(tier []byte) []algo.Limit {
 
 // Profiled reports whether the limits of a key depend on attributes that are not part of it.
 func (r *Rule) Profiled() bool { return r.tiers != nil || r.Anchor != "" }
-
-// Tiered reports whether the rule has tiers.
-func (r *Rule) Tiered() bool { return r.tiers != nil }
 
 // LimitSets returns the limits of each tier.
 func (r *Rule) LimitSets() [][]algo.Limit {

@@ -193,6 +193,7 @@ func (c *compiler) tiers(r *Rule, n node) {
 	}
 	r.tierBy, r.tiers = c.attribute(by, by.text()), map[string][]algo.Limit{}
 	a := c.policy.attrs[r.tierBy]
+	r.TierBy = a.name
 	if a.kind > lowerKind {
 		by.fail("%s has type %s; select tiers by a text or lower attribute", a.name, kindNames[a.kind])
 	}

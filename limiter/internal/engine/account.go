@@ -76,8 +76,8 @@ func (r *Round) peekLimit(a *account, l *algo.Limit, cost int64) algo.Verdict {
 
 // chargeLimit is charge for a limit of an account. It returns what is left when holds are not counted.
 func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, force bool, v *algo.Verdict) (left int64) {
-	announces := a.rule != nil && !a.quiet && !r.optional && cost > 0
-	watched := announces && a.marks(l)
+	raises := a.rule != nil && !a.quiet && !r.optional && cost > 0
+	watched := raises && a.marks(l)
 	var before int64
 	if watched {
 		before = r.unspent(a, l)
@@ -88,7 +88,7 @@ func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, forc
 	} else {
 		left = r.chargeCounter(c, a, l, cost, force, v)
 	}
-	if announces && v.Allowed && a.rule.Notify != nil && l.Dated() {
+	if raises && v.Allowed && a.rule.Notify != nil && l.Dated() {
 		r.announceShares(c, a, l, r.period(a.key, l).Used+b.spent())
 	}
 	if watched && v.Allowed {

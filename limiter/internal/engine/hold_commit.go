@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -52,23 +51,6 @@ func (r *Round) optionally(c *Call, optional bool, fn func()) bool {
 	return ok
 }
 
-// ruleOf returns the present version of a claim's rule, or nil.
-func (r *Round) ruleOf(h *holdRecord, cl *record.Claim) *policy.Rule {
-	if h.ns != record.PolicySpace {
-		return nil
-	}
-	if p := r.document().Policies[string(h.Policy)]; p != nil {
-		named := slices.IndexFunc(p.Rules, func(rule *policy.Rule) bool { return rule.Name == cl.Origin.Rule })
-		if named >= 0 && policy.Counting(p.Rules[named:named+1], cl.Key) != nil {
-			return p.Rules[named]
-		}
-		if rule := p.RuleOf(cl.Key); rule != nil {
-			return rule
-		}
-	}
-	return r.document().RuleOf(cl.Key)
-}
-
 func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	a, units := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}, int64(0)
 	if cl.Charge == policy.ChargeCommit || cl.Charge == policy.ChargeFailure && c.Body.Hold.Outcome == Failure {
@@ -77,7 +59,7 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	if h.ns == record.PolicySpace {
 		r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	}
-	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units) }) {
+	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units, announces(a.rule, h, cl)) }) {
 		a.discard()
 	}
 	if units == 0 || h.ns != record.PolicySpace {
@@ -93,37 +75,11 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	}
 }
 
-// enforcedLimits returns the limits of a claim that no override had replaced.
-func enforcedLimits(cl *record.Claim) (limits []algo.Limit) {
-	for _, l := range cl.Limits {
-		if !l.Counting {
-			limits = append(limits, l.Limit)
-		}
-	}
-	return limits
-}
-
-// billOfClaim returns the totals that a commit adds to. They are those that admitted the hold. If
-// its rule has got keep since, or the hold is from before feature level 5, they are the present ones.
-func (r *Round) billOfClaim(h *holdRecord, cl *record.Claim, rule *policy.Rule) record.Bill {
-	bill := cl.Bill
-	switch {
-	case rule == nil || rule.Keep == 0:
-	case bill.Keep > 0:
-		bill.Keep = max(bill.Keep, rule.Keep)
-	case !cl.Optional || !slices.ContainsFunc(h.Claims, func(other record.Claim) bool {
-		return !other.Optional && rule.Budget != "" && bytes.Equal(other.Key, budgetKey(rule, cl.Key))
-	}):
-		bill = r.billOf(r.lookUpAs(rule, cl.Key, r.profileOf(rule, cl)))
-	}
-	return bill
-}
-
-func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int64) {
+func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int64, announced bool) {
 	q := &c.Body.Hold
 	resets := cl.ResetOnSuccess && q.Outcome == Success
 	var events *gauge
-	if units > 0 && !resets {
+	if announced && units > 0 && !resets {
 		events = r.gaugeFor(a.rule, cl)
 	}
 	left := int64(math.MaxInt64)
@@ -145,7 +101,7 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 	}
 	optional := r.optional
 	if a.rule != nil { // events follow the mode in force, whatever it was at the hold
-		r.optional = !enforces(a.rule, cl.Key)
+		r.optional = !announced
 	}
 	if events != nil {
 		r.announce(c, events)

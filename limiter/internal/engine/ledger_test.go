@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -193,6 +194,28 @@ rule = [{ name = "q", by = "user", tier_by = "plan", tiers = { all = [], default
 		g.r.e.CompileFor([]Call{c})
 		if Level(&c) != fsm.VersionLedger {
 			t.Errorf("%s needs level %d", c.Body.Args[0], Level(&c))
+		}
+	}
+}
+
+func TestAHoldFromBelowLevel5IsBilledUnderItsOwnLimits(t *testing.T) {
+	for rules, want := range map[string]string{
+		// A later call in the daily tier must not move the commit out of the month.
+		`{ name = "q", by = "user", tier_by = "plan", tiers = { pro = ["fixed:1000/month"], default = ["fixed:10/day"] }, keep = "9d", charge = "commit" }`: "[1 7]",
+		// The trial has a total of its own, so the budget's is 8 and not 16.
+		`{ name = "q", by = "user", budget = "b", limits = "fixed:1000/month", keep = "9d" },
+		 { name = "t", by = "user", budget = "b", limits = "fixed:1000/month", keep = "9d", charge = "commit", mode = "shadow" }`: "[7 8]",
+	} {
+		g := &goldenRun{offline(0), t, fsm.VersionOperations, testStart}
+		g.do(setCall("policy.p.rule = [" + rules + "]"))
+		g.check(7, "user=a plan=pro", "", "h")
+		g.check(1, "user=a", "", "")
+		g.level = fsm.VersionLedger
+		g.do(settleCall("h", Commit, 0))
+		totals := (ledgerRun{g.Offline, t}).totals(testDay)
+		slices.Sort(totals)
+		if fmt.Sprint(totals) != want {
+			t.Errorf("the totals are %v, want %s, under %s", totals, want, rules)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"fmt"
 	"math/bits"
 
@@ -27,23 +26,12 @@ type gauge struct {
 	before []int64 // what was unspent of each limit
 }
 
-func enforces(rule *policy.Rule, key []byte) bool {
-	return bytes.HasPrefix(key, rule.Scope) && rule.Enforces(key)
-}
-
 // gaugeFor reads the limits that the call of a claim would have now. It returns nil if they raise no events.
 func (r *Round) gaugeFor(rule *policy.Rule, cl *record.Claim) *gauge {
-	if rule == nil || rule.Notify == nil && rule.NotifyLeft == nil || !enforces(rule, cl.Key) {
+	if rule.Notify == nil && rule.NotifyLeft == nil {
 		return nil
 	}
-	s := &policy.Step{Rule: rule, Key: cl.Key, Mode: policy.Enforce, Profile: policy.Profile(cl.Origin.Profile)}
-	if cl.Origin.Rule == rule.Name && (cl.Origin.Tiered || !rule.Tiered()) {
-		s.Limits = rule.LimitsOf(s.Tier)
-	} else { // the caller's tier under this rule is unknown
-		s.Limits = enforcedLimits(cl)
-	}
-	g := &gauge{step: &step{Step: s}}
-	r.resolve(g.step)
+	g := &gauge{step: r.stepOfClaim(rule, cl)}
 	if g.banned { // a zero override is a block, not a capacity
 		g.limits, g.credited = g.own, nil
 		r.openAccount(&g.account, rule, g.own, true)

@@ -205,7 +205,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 }
 
 func (s *step) origin() record.Origin {
-	return record.Origin{Rule: s.Rule.Name, Tiered: s.Rule.Tiered(), Profile: record.Profile(s.Profile)}
+	return record.Origin{Rule: s.Rule.Name, TierBy: s.Rule.TierBy, Profile: record.Profile(s.Profile)}
 }
 
 // countStep records a cost on the limits that only count.

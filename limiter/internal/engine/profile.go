@@ -110,7 +110,7 @@ func (r *Round) noteProfile(c *Call, s *step, until int64) {
 		stored := r.profile(s.Rule, s.Key)
 		p.Month, p.Day = stored.Month, stored.Day
 	}
-	if s.Rule.Budget != "" && !s.Rule.Tiered() { // another rule of the budget may have tiers
+	if s.Rule.Budget != "" && s.Rule.TierBy == "" { // another rule of the budget may have tiers
 		p.Tier = r.profile(s.Rule, s.Key).Tier
 	}
 	r.optional = s.Mode != policy.Enforce && s.Rule.Keep == 0
@@ -125,19 +125,17 @@ func (r *Round) extendProfile(c *Call, rule *policy.Rule, key []byte, until int6
 	}
 }
 
-// profileOf returns the profile of a claim's key, or that of its call if a purge has removed it.
-func (r *Round) profileOf(rule *policy.Rule, cl *record.Claim) policy.Profile {
-	if p := r.profile(rule, cl.Key); len(p.Tier) > 0 || p.Day != 0 {
-		return p
-	}
-	return policy.Profile(cl.Origin.Profile)
-}
-
-// extendProfileOf is extendProfile for a claim.
+// extendProfileOf is extendProfile for a commit. A purge cannot see a claim that holds no units, and
+// may have removed its profile, so that is stored again.
 func (r *Round) extendProfileOf(c *Call, rule *policy.Rule, cl *record.Claim, until int64) {
-	if rule.Profiled() {
-		r.putProfile(c, rule, r.tx.Key(record.PolicySpace, cl.Key), r.profileOf(rule, cl), until)
+	if !rule.Profiled() {
+		return
 	}
+	p, holds := r.profile(rule, cl.Key), slices.ContainsFunc(cl.Limits, func(l record.HeldLimit) bool { return l.Units > 0 })
+	if !holds && len(p.Tier) == 0 && p.Day == 0 && cl.Origin.TierBy == rule.TierBy {
+		p = policy.Profile(cl.Origin.Profile)
+	}
+	r.putProfile(c, rule, r.tx.Key(record.PolicySpace, cl.Key), p, until)
 }
 
 // putProfile does not fail the call.

@@ -38,7 +38,7 @@ type Claim struct {
 // share their keys, so the key does not tell. It is empty in a legacy hold.
 type Origin struct {
 	Rule    string
-	Tiered  bool // the rule had tiers, so Profile.Tier is the caller's
+	TierBy  string // the attribute that gave Profile.Tier; empty without tiers
 	Profile Profile
 }
 
@@ -117,7 +117,7 @@ func (cl *Claim) append(dst []byte, legacy bool) []byte {
 		dst = appendBools(appendBytes(dst, l.String()), l.Unlimited)
 	}
 	o := &cl.Origin
-	return appendBytes(append(appendBools(appendBytes(dst, o.Rule), o.Tiered), byte(o.Profile.Month), byte(o.Profile.Day)), o.Profile.Tier)
+	return appendBytes(append(appendBytes(appendBytes(dst, o.Rule), o.TierBy), byte(o.Profile.Month), byte(o.Profile.Day)), o.Profile.Tier)
 }
 
 // DecodeHold reads what Append wrote.
@@ -170,6 +170,6 @@ func (cl *Claim) read(in *reader, parse ParseLimit, legacy bool) {
 	for range in.count() {
 		cl.Bill.Periods = append(cl.Bill.Periods, BilledLimit{Limit: in.limit(parse), Unlimited: in.bool()})
 	}
-	cl.Origin = Origin{Rule: in.string(), Tiered: in.bool()}
+	cl.Origin = Origin{Rule: in.string(), TierBy: in.string()}
 	cl.Origin.Profile = Profile{Month: time.Month(in.byte()), Day: int(in.byte()), Tier: in.bytes()}
 }
