@@ -18,7 +18,7 @@ GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk sdk-node-lint sdk-python-lint envoy-compare test no-race e2e-short ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim ledger jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk streams sdk-node-lint sdk-python-lint envoy-compare test no-race e2e-short ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim ledger jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -76,6 +76,10 @@ libraries:
 sdk: sdk-node-lint sdk-python-lint
 	$(GO) test -count=1 -timeout 20m -run '^TestSDK' ./e2e
 
+# Streams through the LLM examples, with hang-ups and an outage, from SEED. Needs node22 and `npm ci --prefix examples/node`.
+streams:
+	$(GO) test -count=1 -timeout 20m -v -run '^TestStreams$$' ./e2e -stream-seed $(SEED)
+
 # After `npm ci --prefix sdk/node`. TestSDKNode type-checks the tests and examples against the installed package.
 sdk-node-lint:
 	sdk/node/node_modules/.bin/tsc -p sdk/node --noEmit
@@ -87,7 +91,7 @@ sdk-python-lint:
 	$(PYTHON) -m mypy --cache-dir=/dev/null --config-file sdk/python/pyproject.toml --strict sdk/python/src
 
 # The tests of the built binary that other targets run.
-OWN_TARGET := ^Test(Release|Deploy|Libraries|SDK)
+OWN_TARGET := ^Test(Release|Deploy|Libraries|SDK|Streams)
 
 # Left to FULL=1: the tests of the benchmark, client and Jepsen harnesses, and the tests of the
 # built binary that compile further programs or start hundreds of processes or connections.
@@ -123,7 +127,7 @@ e2e-short:
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
 	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin fuzz FUZZWIRE=4s
-	$(MAKE) -j1 jepsen e2e deploy-test clients-ci SEEDS=12
+	$(MAKE) -j1 jepsen e2e deploy-test clients-ci streams SEEDS=12
 	$(MAKE) -j2 -O compat sdk libraries churn CHURN=1m
 
 lint:

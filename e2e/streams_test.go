@@ -1,0 +1,319 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"limitd/internal/testutil/testenv"
+)
+
+var (
+	streamCount = flag.Int("streams", 1000, "the number of streams of TestStreams")
+	streamSeed  = flag.Uint64("stream-seed", 1, "the seed of TestStreams; with an odd one the outage is a crash, and otherwise a freeze")
+)
+
+// Each stream has a tenant of its own, so that its charge can be told apart. All share the permits.
+const (
+	streamPermits = 8
+	streamPolicy  = `policy.llm.rule = [
+		{ name = "permits", limits = "concurrent:8" },
+		{ name = "tokens", by = "tenant", limits = "log:1000000/1h", cost = "tokens", charge = "commit" },
+		{ name = "spend", by = "tenant", limits = "log:1000000/1h", cost = "cents", charge = "commit" }]`
+	streamEstimate = 1002 // max_tokens, and 2 for the prompt
+
+	// settleWithin is longer than the outage with an election, and shorter than the ttl of a hold that has leaked.
+	settleWithin = 40 * time.Second
+)
+
+const (
+	failNever = iota
+	failAtOnce
+	failMidway
+)
+
+const (
+	hangUpNever = iota
+	hangUpSoon  // at a random time after the request
+	hangUpWhenCalled
+	hangUpAfterWords
+)
+
+// plannedStream is one request to a proxy, with what the provider and the client will do to it.
+type plannedStream struct {
+	name, proxy      string
+	words, actual    int
+	gap, soon        time.Duration
+	failure, hangUp  int
+	wordsBeforeLeave int
+
+	called    func()        // by the provider
+	delivered chan struct{} // closed when the client has data, or has left
+	calls     int           // of the provider
+
+	text    string
+	hungUp  bool
+	endedAt atomic.Pointer[time.Time]
+}
+
+func planStream(rng *rand.Rand, n int) *plannedStream {
+	s := &plannedStream{
+		name: fmt.Sprintf("t%06d", n), words: 1 + rng.IntN(8), actual: 10 + rng.IntN(300),
+		gap: time.Duration(rng.IntN(10)) * time.Millisecond, soon: time.Duration(rng.IntN(30_000)) * time.Microsecond,
+		failure: max(0, rng.IntN(10)-7), hangUp: max(0, rng.IntN(6)-2), delivered: make(chan struct{}),
+	}
+	s.wordsBeforeLeave = 1 + rng.IntN(s.words)
+	return s
+}
+
+// send makes the request, and repeats it while it is refused before it reaches the provider.
+func (s *plannedStream) send(t *testing.T, p *mockProvider, url string) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	delivered := sync.OnceFunc(func() { close(s.delivered) })
+	defer delivered()
+	leave := func() { p.locked(func() { s.hungUp = s.hungUp || ctx.Err() == nil; cancel() }) }
+	p.locked(func() { s.called = func() {} })
+	switch s.hangUp {
+	case hangUpWhenCalled:
+		p.locked(func() { s.called = leave })
+	case hangUpSoon:
+		defer time.AfterFunc(s.soon, leave).Stop()
+	}
+	for calls := 0; calls == 0 && ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
+		req, _ := http.NewRequestWithContext(ctx, "POST", url+"/chat", strings.NewReader(`{"prompt":"`+s.name+`","max_tokens":1000}`))
+		req.Header.Set("Authorization", "Bearer "+s.name)
+		req.Header.Set("Content-Type", "application/json")
+		req.Close = true
+		res, err := http.DefaultClient.Do(req)
+		if err == nil {
+			s.read(res, delivered, leave)
+		}
+		p.locked(func() { calls = s.calls })
+		if calls == 0 && ctx.Err() == nil && (err != nil || res.StatusCode != 429 && res.StatusCode != 503) {
+			t.Errorf("%s at %s did not reach the provider, and was not refused either: %v %v", s.name, s.proxy, res, err)
+			return
+		}
+	}
+	if ctx.Err() == context.DeadlineExceeded {
+		t.Errorf("%s at %s did not end", s.name, s.proxy)
+	}
+}
+
+func (s *plannedStream) read(res *http.Response, delivered, leave func()) {
+	defer res.Body.Close()
+	for word := make([]byte, len("word ")); res.StatusCode == 200; {
+		if _, err := io.ReadFull(res.Body, word); err != nil {
+			return
+		}
+		s.text += string(word)
+		delivered()
+		if s.hangUp == hangUpAfterWords && len(s.text) == s.wordsBeforeLeave*len(word) {
+			leave()
+		}
+	}
+}
+
+// charges returns the kind of a stream that has ended, and what it may have cost.
+func (s *plannedStream) charges() (string, []int) {
+	switch {
+	case s.calls == 0:
+		return "left before the provider had it", []int{0, streamEstimate} // the request may have been on its way
+	case s.failure == failAtOnce && s.hungUp:
+		return "left while the provider refused it", []int{0, streamEstimate}
+	case s.failure == failAtOnce:
+		return "refused by the provider", []int{0}
+	case s.failure == failMidway:
+		return "broken off by the provider", []int{streamEstimate}
+	case s.hungUp:
+		return "left during the completion", []int{streamEstimate, s.actual}
+	}
+	return "complete", []int{s.actual}
+}
+
+// startProxies runs the LLM examples, and returns their URLs.
+func startProxies(t *testing.T, env []string) (urls map[string]string, all []*process) {
+	python, node22 := testenv.Program(t, "python3-sdk"), testenv.Program(t, "node22")
+	needNode(t, "examples/node")
+	toolOutput(t, "../sdk/node", "npm", "run", "--silent", "prepare")
+	source, _ := filepath.Abs("../sdk/python/src")
+	urls = map[string]string{}
+	for name, command := range map[string][]string{
+		"python": {python, "-B", "python/llm_proxy.py"},
+		"openai": {node22, "--experimental-strip-types", "node/llm-openai.ts"},
+		"ai":     {node22, "--experimental-strip-types", "node/llm-ai.ts"},
+	} {
+		address := addr(reservePorts(t, 1)[0])
+		env := append(slices.Clone(env), "PORT="+portOf(address), "PYTHONPATH="+source)
+		urls[name], all = "http://"+address, append(all, launchBinary(t, command[0], env, "../examples", name, command[1:]...))
+	}
+	for _, url := range urls {
+		awaitHTTP(t, url, 404, "")
+	}
+	return urls, all
+}
+
+type tokenUsage struct{ used, held int }
+
+// tokensByTenant lists the rule tokens, or returns nil if the node does not answer.
+func tokensByTenant(t *testing.T, nd *node) map[string]tokenUsage {
+	out, _, code := limitd(t, "usage", "llm", "tokens", "--format", "jsonl", "--addr", nd.resp)
+	if code != 0 {
+		return nil
+	}
+	all := map[string]tokenUsage{}
+	for line := range strings.Lines(out) {
+		var row struct {
+			Key        string
+			Used, Held int
+		}
+		if err := json.Unmarshal([]byte(line), &row); err != nil {
+			t.Fatalf("%v: %s", err, line)
+		}
+		all[strings.TrimPrefix(row.Key, "tenant=")] = tokenUsage{row.Used, row.Held}
+	}
+	return all
+}
+
+func (c *cluster) outage(crash bool, d time.Duration) {
+	signal := func(sig syscall.Signal) {
+		for _, nd := range c.nodes {
+			nd.cmd.Process.Signal(sig)
+		}
+	}
+	if crash {
+		for _, nd := range c.nodes {
+			nd.kill()
+		}
+	} else {
+		signal(syscall.SIGSTOP)
+	}
+	time.Sleep(d)
+	signal(syscall.SIGCONT)
+	c.startAll()
+}
+
+// TestStreams sends streams through the LLM examples, with hang-ups, provider errors, a leader kill and an outage.
+func TestStreams(t *testing.T) {
+	c := startPatientCluster(t, 3)
+	if err := c.leader().r.Do(t.Context(), "RL.POLICY", "SET", streamPolicy).Err(); err != nil {
+		t.Fatal(err)
+	}
+	provider := &mockProvider{streams: map[string]*plannedStream{}, limit: streamPermits, active: map[net.Conn]bool{}}
+	rng, queue, customers := rand.New(rand.NewPCG(*streamSeed, 0)), make(chan *plannedStream, *streamCount), map[string]string{}
+	for n := range *streamCount {
+		s := planStream(rng, n)
+		s.proxy = []string{"python", "openai", "ai"}[n%3]
+		provider.streams[s.name], customers[s.name] = s, s.name
+		queue <- s
+	}
+	close(queue)
+	server := httptest.NewServer(provider)
+	defer server.Close()
+	keys, _ := json.Marshal(customers)
+	urls, proxies := startProxies(t, []string{
+		"OPENAI_BASE_URL=" + server.URL, "OPENAI_API_KEY=mock", "CUSTOMERS=" + string(keys), "NO_PROXY=127.0.0.1",
+		"LIMITD_ADDR=" + strings.Join([]string{c.nodes[0].resp, c.nodes[1].resp, c.nodes[2].resp}, ","),
+	})
+
+	var ended atomic.Int64
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	for range streamPermits + 4 {
+		clients.Go(func() {
+			for s := range queue {
+				if !t.Failed() {
+					s.send(t, provider, urls[s.proxy])
+				}
+				s.endedAt.Store(new(time.Now()))
+				ended.Add(1)
+			}
+		})
+	}
+	// audit fails if a stream that ended long ago still has a hold, and reports whether any has one.
+	audit := func() (held bool) {
+		usage := tokensByTenant(t, c.leader())
+		for name, u := range usage {
+			s := provider.streams[name]
+			if at := s.endedAt.Load(); u.held > 0 && at != nil && time.Since(*at) > settleWithin {
+				t.Fatalf("the hold of %s at %s is still live", name, s.proxy)
+			}
+			held = held || u.held > 0
+		}
+		return held || usage == nil
+	}
+	awaitEnded := func(percent int) {
+		for next := time.Now(); ended.Load() < int64(*streamCount*percent/100); time.Sleep(5 * time.Millisecond) {
+			if time.Now().After(next) {
+				audit()
+				next = time.Now().Add(2 * time.Second)
+			}
+		}
+	}
+	awaitEnded(30)
+	c.leader().kill()
+	awaitEnded(45)
+	c.startAll()
+	awaitEnded(60)
+	c.outage(*streamSeed%2 == 1, 10*time.Second)
+	awaitEnded(100)
+	for audit() {
+		time.Sleep(200 * time.Millisecond)
+	}
+	for _, p := range proxies {
+		p.cmd.Process.Signal(syscall.SIGTERM)
+		p.wait(time.Minute)
+		if lost := regexp.MustCompile(`(?i).*commit.* lost.*|.*lost.* commit.*`).FindString(p.out.String()); lost != "" {
+			t.Errorf("%s: %s", p.name, lost)
+		}
+	}
+	checkStreams(t, provider, tokensByTenant(t, c.leader()))
+}
+
+func checkStreams(t *testing.T, provider *mockProvider, usage map[string]tokenUsage) {
+	provider.mu.Lock()
+	defer provider.mu.Unlock()
+	kinds := map[string]int{}
+	for name, s := range provider.streams {
+		kind, allowed := s.charges()
+		kinds[kind]++
+		if u := usage[name]; !slices.Contains(allowed, u.used) || u.held != 0 || s.calls > 1 {
+			t.Errorf("%s at %s, %s after %d calls and %q: %d used and %d held, want one of %v", name, s.proxy, kind, s.calls, s.text, u.used, u.held, allowed)
+		}
+		if want := strings.Repeat("word ", s.words); kind == "complete" && s.text != want {
+			t.Errorf("%s at %s delivered %q, want %q", name, s.proxy, s.text, want)
+		}
+	}
+	if provider.overlap > streamPermits || provider.overlap < 2 {
+		t.Errorf("at most %d completions ran at once, want 2 to %d", provider.overlap, streamPermits)
+	}
+	if len(kinds) < 6 {
+		t.Errorf("some kinds of stream did not occur")
+	}
+	t.Logf("%d streams, at most %d at once: %v", len(provider.streams), provider.overlap, kinds)
+}
+
+func TestTheLLMPageShowsTheExamples(t *testing.T) {
+	page := readText(t, "../docs/llm.md")
+	for _, file := range []string{"python/llm_proxy.py", "node/llm-openai.ts", "node/llm-ai.ts"} {
+		core := regexp.MustCompile(`(?s)docs: begin\n(.*?)\n+(#|//) docs: end`).FindStringSubmatch(readText(t, "../examples/"+file))
+		if core == nil || !strings.Contains(page, core[1]) {
+			t.Errorf("docs/llm.md does not show the marked part of %s", file)
+		}
+	}
+}
