@@ -63,6 +63,13 @@ test("a call leaves a silent node when another leads", { timeout: 50_000 }, asyn
   assert.ok((await new Limitd({ urls: [silent.url, leader.url], ...patient }).take("k", "5/min")).allowed);
 });
 
+test("probes do not pile up at a node that is slow", async (t) => {
+  const probes: string[] = [];
+  const [silent, slow] = [await mock(t, () => {}), await mock(t, (_res, req) => req.method === "HEAD" && probes.push(req.url ?? ""))];
+  await assert.rejects(new Limitd({ urls: [silent.url, slow.url], timeoutMs: 1000, attemptTimeoutMs: 60_000 }).take("k", "5/min"), { name: "UnavailableError" });
+  assert.ok(probes.length <= 1, String(probes));
+});
+
 test("a fallback covers a full cluster, but not a refused login", async (t) => {
   const take = async (answer: (res: ServerResponse) => unknown) => {
     const urls = [(await mock(t, answer)).url];

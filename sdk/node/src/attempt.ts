@@ -11,10 +11,12 @@ const LOGIN_POLL_MS = 20;
 /** What the client knows about a node. Times rather than promises, because an edge runtime may drop a probe when its request ends. */
 export interface Peer {
   readonly link: Link;
-  probedAt: number;
+  /** When the probes that are on their way were sent. */
+  readonly unanswered: { search: number; heartbeat: number };
+  heartbeatAt: number;
   /** When it last said that it leads or has a leader. */
   healthyAt: number;
-  /** When it was first probed after that, or Infinity. */
+  /** The time of the first heartbeat after that, or Infinity. */
   doubtedAt: number;
 }
 
@@ -24,7 +26,7 @@ export interface Surroundings {
   readonly closed: boolean;
   /** Until then, a new client whose login or certificates are untested does not take silence for an outage. */
   readonly untestedUntil: number;
-  probe(peer: Peer, intervalMs: number): void;
+  heartbeat(peer: Peer, intervalMs: number): void;
   findLeader(except: Peer, intervalMs: number): void;
   /** Whether another node has been found to lead since a time. */
   replaced(peer: Peer, since: number): boolean;
@@ -61,7 +63,7 @@ export class Attempt implements Try {
     const loginPending = peer.link.loginPending(this);
     if (waitMs > 0) {
       if (cluster.closed) return closedError();
-      cluster.probe(peer, HEARTBEAT_MS);
+      cluster.heartbeat(peer, HEARTBEAT_MS);
       this.extendDeadline();
     }
     const end = this.#end();

@@ -6,6 +6,8 @@ import { now, retryPause, sleep, within } from "./time.js";
 
 const TEMPORARY = new Set(["clusterdown", "tryagain", "indoubt", "busy", "loading"]);
 const MAX_WAIT_MS = 600_000;
+/** An unanswered probe is not repeated sooner, or a process that is overloaded would keep adding to its load. */
+const SLOW_PROBE_MS = 2000;
 /** How often a refused login is tried again, and how long the call that does so waits for it. */
 const RELOGIN_MS = 1000;
 const RELOGIN_WAIT_MS = 200;
@@ -32,7 +34,9 @@ export class Cluster implements Surroundings {
 
   constructor(links: Link[], readonly attemptMs: number, secured: boolean) {
     this.untestedUntil = secured ? Infinity : -Infinity;
-    this.#peers = links.map((link) => ({ link, probedAt: -Infinity, healthyAt: -Infinity, doubtedAt: Infinity }));
+    this.#peers = links.map((link) => ({
+      link, unanswered: { search: -Infinity, heartbeat: -Infinity }, heartbeatAt: -Infinity, healthyAt: -Infinity, doubtedAt: Infinity,
+    }));
     this.#current = this.#peers[0] as Peer;
   }
 
@@ -108,22 +112,15 @@ export class Cluster implements Surroundings {
     if (now() - this.#searchedAt < intervalMs) return;
     this.#searchedAt = now();
     for (const peer of this.#peers) {
-      if (peer !== except) this.probe(peer, 0);
+      if (peer !== except) void this.#probe(peer, "search");
     }
   }
 
-  probe(peer: Peer, intervalMs: number): void {
-    if (now() - peer.probedAt < intervalMs) return;
-    peer.probedAt = now();
-    peer.doubtedAt = Math.min(peer.doubtedAt, peer.probedAt);
-    peer.link.role().then((role) => {
-      if (role === "cut off") return;
-      peer.healthyAt = now();
-      peer.doubtedAt = Infinity;
-      if (role !== "leader") return;
-      this.#current = peer;
-      this.#leader = { peer, foundAt: now() };
-    }, () => {});
+  heartbeat(peer: Peer, intervalMs: number): void {
+    if (now() - peer.heartbeatAt < intervalMs) return;
+    peer.heartbeatAt = now();
+    peer.doubtedAt = Math.min(peer.doubtedAt, now());
+    void this.#probe(peer, "heartbeat");
   }
 
   replaced(peer: Peer, since: number): boolean {
@@ -132,6 +129,19 @@ export class Cluster implements Surroundings {
 
   disconnect(): void {
     for (const { link } of this.#peers) link.disconnect();
+  }
+
+  async #probe(peer: Peer, kind: "search" | "heartbeat"): Promise<void> {
+    if (now() - peer.unanswered[kind] < SLOW_PROBE_MS) return;
+    peer.unanswered[kind] = now();
+    const role = await peer.link.role(kind === "heartbeat").catch(() => "cut off");
+    peer.unanswered[kind] = -Infinity;
+    if (role === "cut off") return;
+    peer.healthyAt = now();
+    peer.doubtedAt = Infinity;
+    if (role !== "leader") return;
+    this.#current = peer;
+    this.#leader = { peer, foundAt: now() };
   }
 
   #leave(peer: Peer): void {

@@ -128,11 +128,11 @@ export class HttpLink implements Link {
     }
   }
 
-  async role(): Promise<Role> {
+  async role(thorough: boolean): Promise<Role> {
     const leads = (await this.#head("/healthz")).headers.get(LEADER_HEADER);
     this.follows = leads === "false";
     if (leads === "true") return "leader";
-    return (await this.#head("/readyz")).ok ? "follower" : "cut off";
+    return thorough && (await this.#head("/readyz")).ok ? "follower" : "cut off";
   }
 
   /** An empty call is invalid on any node, even without a quorum, but its credentials are checked first. */

@@ -61,7 +61,8 @@ export interface Link {
   /** The node has said that it does not lead. */
   readonly follows: boolean;
   send(message: Message, attempt: Try): Promise<Answer>;
-  role(): Promise<Role>;
+  /** Unless it is `thorough`, a follower may be reported as cut off, if that saves a request. */
+  role(thorough: boolean): Promise<Role>;
   /** Tries the certificates and credentials afresh. */
   login(): Promise<boolean>;
   /** Whether the node is alive, and only its verdict on the login is outstanding. The first call may only start to find out. */
