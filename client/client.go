@@ -160,8 +160,7 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, 
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.opts.Timeout)
-	defer cancel()
+	deadline := time.Now().Add(c.opts.Timeout)
 	inDoubt, answered := *doubt, false
 	var untrusted error
 	defer func() {
@@ -175,9 +174,14 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, 
 	for try := 0; ; try++ {
 		node := c.current.Load()
 		var sent bool
-		if reply, sent, err = c.attempt(ctx, node, args); err == nil {
+		if reply, sent, err = c.attempt(ctx, deadline, node, args); err == nil {
 			c.refresh(node)
 			return reply, nil
+		}
+		if try == 0 { // most calls need no timer of their own
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithDeadline(ctx, deadline)
+			defer cancel()
 		}
 		temporary, mayHaveRun := classify(err, sent)
 		inDoubt = inDoubt || mayHaveRun
@@ -227,15 +231,21 @@ func (n *commandName) MarshalBinary() ([]byte, error) {
 	return []byte(n.name), nil
 }
 
-func (c *Client) attempt(ctx context.Context, node uint32, args []any) (reply any, sent bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.opts.AttemptTimeout)
-	defer cancel()
-	p := c.nodes[node].pool.Load()
-	if l := c.nodes[node].leads.Load(); l != nil {
-		late := time.AfterFunc(l.patience, func() { c.watchCall(ctx, cancel, node, p, l) })
-		defer late.Stop()
+// attempt makes one try, which ends by the call's deadline.
+func (c *Client) attempt(ctx context.Context, deadline time.Time, node uint32, args []any) (reply any, sent bool, err error) {
+	now := time.Now()
+	g := c.join(node, now)
+	defer g.running.Add(-1)
+	if own, ok := ctx.Deadline(); ok && own.Before(deadline) {
+		deadline = own
 	}
-	reply, sent, err = c.exchange(ctx, p.Client, args)
+	try, p := g.ctx, g.pool
+	if deadline.Sub(now) < c.opts.AttemptTimeout {
+		var cancel context.CancelFunc
+		try, cancel = context.WithDeadline(try, deadline)
+		defer cancel()
+	}
+	reply, sent, err = c.exchange(try, p.Client, args)
 	if _, replied := errors.AsType[*Error](err); err != nil && !replied && p != c.nodes[node].pool.Load() {
 		err = errReplaced
 	}

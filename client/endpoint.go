@@ -19,9 +19,10 @@ type endpoint struct {
 	addr   string
 	logins *logins
 
-	pool  atomic.Pointer[pool]
-	lines lines
-	ping  *redis.Client // has its own connection, because waiting calls can fill the pool
+	pool   atomic.Pointer[pool]
+	cohort atomic.Pointer[cohort]
+	lines  lines
+	ping   *redis.Client // has its own connection, because waiting calls can fill the pool
 
 	leads    atomic.Pointer[leadership] // nil unless the node's last report said that it leads
 	checking atomic.Bool                // see watchCall
