@@ -67,35 +67,45 @@ func (r *Round) stepOfClaim(rule *policy.Rule, cl *record.Claim) *step {
 	return s
 }
 
-// billOfClaim returns the totals that a commit adds to. A claim has none if its rule has got keep since,
-// or if it is from before feature level 5.
+// billOfClaim returns the totals that a commit adds to. They were chosen at the hold; see chargeLedger.
 func (r *Round) billOfClaim(h *holdRecord, cl *record.Claim, rule *policy.Rule) record.Bill {
 	bill := cl.Bill
-	switch trial := rule != nil && rule.Budget != "" && cl.Optional; {
-	case rule == nil || rule.Keep == 0:
-	case bill.Keep > 0:
-		bill.Keep = max(bill.Keep, rule.Keep)
-	case trial && !h.Legacy: // another rule of the budget may have counted the call
-	default:
-		bill = r.lateBill(rule, cl)
-		bill.Key = cl.Key // which keeps the total of a legacy trial apart, as 0.3.0 did
+	if rule == nil || rule.Keep == 0 {
+		if bill.Keep == 0 {
+			bill.Periods = nil
+		}
+		return bill
 	}
+	if h.Legacy {
+		return r.legacyBill(rule, cl)
+	}
+	bill.Keep = max(bill.Keep, rule.Keep)
 	return bill
 }
 
-// lateBill works out the totals of a claim that has none.
-func (r *Round) lateBill(rule *policy.Rule, cl *record.Claim) record.Bill {
-	if knowsTier(rule, cl) {
-		return r.billOf(r.stepOfClaim(rule, cl))
-	}
-	bill, own := record.Bill{Keep: rule.Keep}, slices.Concat(rule.LimitSets()...)
+// legacyBill returns the totals of a claim from before feature level 5. Like 0.3.0, it goes by the limits
+// that admitted the claim, and keeps the total of a budget's trial apart.
+func (r *Round) legacyBill(rule *policy.Rule, cl *record.Claim) record.Bill {
+	bill, own := record.Bill{Key: cl.Key, Keep: rule.Keep}, slices.Concat(rule.LimitSets()...)
 	for _, l := range cl.Limits {
-		if slices.ContainsFunc(own, func(other algo.Limit) bool { return sameUnit(l.Limit, other) }) { // an override adds no row
+		if slices.ContainsFunc(own, func(other algo.Limit) bool { return sameUnit(l.Limit, other) }) {
 			bill.Periods = append(bill.Periods, record.BilledLimit{Limit: l.Limit, Unlimited: l.Counting})
 		}
 	}
 	if bill.Periods == nil {
-		return r.billOf(r.lookUp(rule, cl.Key))
+		bill.Periods = r.billOf(r.lookUp(rule, cl.Key)).Periods
 	}
 	return bill
+}
+
+// purgedProfile returns the profile of a claim's call if a purge has left nothing of its key, and otherwise nil.
+// A purge keeps the profile only while units are held.
+func (r *Round) purgedProfile(rule *policy.Rule, cl *record.Claim) *policy.Profile {
+	if rule == nil || !rule.Profiled() || cl.Origin.Rule != rule.Name || cl.Origin.TierBy != rule.TierBy {
+		return nil
+	}
+	if r.records(r.tx.Key(record.PolicySpace, cl.Key))+r.records(r.lastingProfileKey(rule, cl.Key)) > 0 {
+		return nil
+	}
+	return (*policy.Profile)(&cl.Origin.Profile)
 }

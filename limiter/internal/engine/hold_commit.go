@@ -59,6 +59,7 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	if h.ns == record.PolicySpace {
 		r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	}
+	purged := r.purgedProfile(a.rule, cl)
 	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units, announces(a.rule, h, cl)) }) {
 		a.discard()
 	}
@@ -70,8 +71,10 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	if cl.Charge != policy.ChargeFailure { // a refund undoes no failure
 		r.keepSpent(c, &a, units)
 	}
-	if a.rule != nil {
-		r.extendProfileOf(c, a.rule, cl, a.keptUntil)
+	if purged != nil {
+		r.putProfile(c, a.rule, a.key, *purged, a.keptUntil)
+	} else if a.rule != nil {
+		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
 	}
 }
 
@@ -100,9 +103,7 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 		q.Overrun = q.Overrun || units > cl.Limits[i].Units && !cl.Optional
 	}
 	optional := r.optional
-	if a.rule != nil { // events follow the mode in force, whatever it was at the hold
-		r.optional = !announced
-	}
+	r.optional = !announced // events follow the mode in force, whatever it was at the hold
 	if events != nil {
 		r.announce(c, events)
 	}

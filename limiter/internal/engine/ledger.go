@@ -82,6 +82,10 @@ func (r *Round) chargeLedger(s *step, h *holdRecord) {
 	}
 	s.heldUntil = h.Until
 	if s.Rule.Keep == 0 {
+		if s.claimed && r.mayBillLater(s) {
+			bill := r.billOf(s)
+			h.Claims[len(h.Claims)-1].Bill = record.Bill{Key: bill.Key, Periods: slices.Clone(bill.Periods)}
+		}
 		return
 	}
 	last := len(h.Claims) - 1
@@ -95,6 +99,14 @@ func (r *Round) chargeLedger(s *step, h *holdRecord) {
 		bill.Periods = slices.Clone(bill.Periods)
 	}
 	h.Claims[last].Bill = bill
+}
+
+// mayBillLater reports whether a step without keep adds to totals if its rule gets keep before the commit.
+// On a budget, no other rule may have counted the call.
+func (r *Round) mayBillLater(s *step) bool {
+	return s.Rule.Longest != nil && (s.Rule.Budget == "" || s.Mode == policy.Enforce && !slices.ContainsFunc(r.steps, func(other step) bool {
+		return other.Rule.Budget == s.Rule.Budget && other.Rule.Keep > 0
+	}))
 }
 
 // idNeed says how much a check depends on its ID being stored.

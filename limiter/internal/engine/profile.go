@@ -125,19 +125,6 @@ func (r *Round) extendProfile(c *Call, rule *policy.Rule, key []byte, until int6
 	}
 }
 
-// extendProfileOf is extendProfile for a commit. A purge cannot see a claim that holds no units, and
-// may have removed its profile, so that is stored again.
-func (r *Round) extendProfileOf(c *Call, rule *policy.Rule, cl *record.Claim, until int64) {
-	if !rule.Profiled() {
-		return
-	}
-	p, holds := r.profile(rule, cl.Key), slices.ContainsFunc(cl.Limits, func(l record.HeldLimit) bool { return l.Units > 0 })
-	if !holds && len(p.Tier) == 0 && p.Day == 0 && cl.Origin.TierBy == rule.TierBy {
-		p = policy.Profile(cl.Origin.Profile)
-	}
-	r.putProfile(c, rule, r.tx.Key(record.PolicySpace, cl.Key), p, until)
-}
-
 // putProfile does not fail the call.
 func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profile, until int64) {
 	if c.Status != OK || r.share > 0 || r.turn.Version < fsm.VersionOperations {

@@ -50,7 +50,7 @@ type HeldLimit struct {
 	Counting bool   // an override has replaced it, so it denies nothing
 }
 
-// Bill says which totals a charge adds to. Its Key is empty for a rule without keep.
+// Bill says which totals a charge adds to. With a Keep of 0, that happens only if the rule has got keep since.
 type Bill struct {
 	Key     []byte
 	Keep    int64
