@@ -83,11 +83,11 @@ streams:
 # After `npm ci --prefix sdk/node`. TestSDKNode type-checks the tests and examples against the installed package.
 sdk-node-lint:
 	sdk/node/node_modules/.bin/tsc -p sdk/node --noEmit
-	sdk/node/node_modules/.bin/oxlint --deny-warnings -D suspicious sdk/node/src e2e/sdk/node examples/node
+	sdk/node/node_modules/.bin/oxlint --deny-warnings -D suspicious sdk/node/src e2e/sdk/node examples/node bench/sdk
 
 sdk-python-lint:
-	$(PYTHON) -m ruff check --no-cache --config sdk/python/pyproject.toml sdk/python e2e/sdk/python examples/python
-	$(PYTHON) -m ruff format --no-cache --config sdk/python/pyproject.toml --diff sdk/python/src e2e/sdk/python examples/python
+	$(PYTHON) -m ruff check --no-cache --config sdk/python/pyproject.toml sdk/python e2e/sdk/python examples/python bench/sdk
+	$(PYTHON) -m ruff format --no-cache --config sdk/python/pyproject.toml --diff sdk/python/src e2e/sdk/python examples/python bench/sdk
 	$(PYTHON) -m mypy --cache-dir=/dev/null --config-file sdk/python/pyproject.toml --strict sdk/python/src
 
 # The tests of the built binary that other targets run.
@@ -140,9 +140,12 @@ lint:
 	$(GO) vet -tags simdisk ./cluster/internal/logstore
 	$(GO) -C e2e/clients/go mod tidy -diff
 	$(GO) -C e2e/clients/go vet ./...
+	$(GO) -C bench/sdk mod tidy -diff
+	$(GO) -C bench/sdk vet ./...
 	$(GO) run $(STATICCHECK) ./...
 	$(GO) run $(STATICCHECK) -tags failpoint $(FAILPOINTS)
 	cd e2e/clients/go && $(GO) run $(STATICCHECK) ./...
+	cd bench/sdk && $(GO) run $(STATICCHECK) ./...
 	GO=$(GO) .ci/vulncheck $(GOVULNCHECK)
 
 # Types and lint of the console's scripts, after `npm ci --prefix internal/api/console`.

@@ -18,7 +18,7 @@ type links struct {
 	mu       sync.Mutex
 	fault    string // "", "silent", "cut" or "untrusted"
 	lose     []byte // the reply to the next request with this text is dropped
-	delay    []byte // the next request with this text is kept back, and delivered by release
+	delay    []byte // requests with this text are kept back, and release delivers the last
 	delayed  func()
 	conns    []net.Conn
 	requests []linkRequest
@@ -71,7 +71,7 @@ func (l *links) delayRequest(text string) {
 	l.delay = bytes.ToLower([]byte(text))
 }
 
-// keepBack reports whether a request is the one to delay. It is later sent on a connection of its own,
+// keepBack reports whether a request is to be delayed. It is later sent on a connection of its own,
 // like one that was stuck in a queue when its sender left.
 func (l *links) keepBack(upstream string, request []byte) bool {
 	l.mu.Lock()
@@ -80,7 +80,7 @@ func (l *links) keepBack(upstream string, request []byte) bool {
 		return false
 	}
 	request = bytes.Clone(request)
-	l.delay, l.delayed = nil, func() {
+	l.delayed = func() {
 		if conn, err := net.Dial("tcp", upstream); err == nil {
 			defer conn.Close()
 			conn.SetDeadline(time.Now().Add(time.Minute))
@@ -95,6 +95,7 @@ func (l *links) keepBack(upstream string, request []byte) bool {
 func (l *links) release() {
 	l.mu.Lock()
 	deliver := l.delayed
+	l.delay = nil
 	l.mu.Unlock()
 	deliver()
 }
