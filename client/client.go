@@ -116,7 +116,8 @@ func New(o Options) (*Client, error) {
 	o.FallbackTimeout = cmp.Or(o.FallbackTimeout, 200*time.Millisecond)
 	o.CloseTimeout = cmp.Or(o.CloseTimeout, 15*time.Second)
 	c := &Client{opts: o, now: time.Now}
-	c.logins.waiting, c.logins.refused, c.settler.streams = map[chan struct{}]bool{}, map[string]refusedAt{}, map[*stream]bool{}
+	c.logins.waiting, c.logins.refused = map[chan struct{}]bool{}, map[string]refusedAt{}
+	c.settler.streams, c.settler.working = map[*stream]bool{}, map[*Hold]bool{}
 	var err error
 	if c.leases, err = newLeaser(c, o.Lease); err != nil {
 		return nil, err
@@ -130,13 +131,15 @@ func New(o Options) (*Client, error) {
 }
 
 // Close ends all calls and permits, and closes the connections. It first returns unused leased units, which
-// takes at most AttemptTimeout. It then ends the streams, and waits up to CloseTimeout for commits and cancels
-// that have no answer. The commits that are left count as lost. Other unsettled holds expire.
+// takes at most AttemptTimeout. It gives running calls of Do half of CloseTimeout, commits them and the streams,
+// and waits for the rest of that time for commits and cancels that have no answer. The commits that are left count as lost. Other unsettled holds expire.
 func (c *Client) Close() (err error) {
 	c.leases.close()
 	ctx, cancel := context.WithTimeout(c.open, c.opts.CloseTimeout)
 	defer cancel()
-	c.settler.endStreams(ctx)
+	patient, stop := context.WithTimeout(ctx, c.opts.CloseTimeout/2)
+	defer stop()
+	c.settler.endWork(patient, ctx)
 	c.settler.wait(ctx)
 	c.close()
 	for _, node := range c.nodes {

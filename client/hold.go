@@ -24,9 +24,9 @@ type Hold struct {
 	Decision
 	c         *Client
 	request   Request
-	ttl       time.Duration
-	sent      time.Time // no later than the start of the ttl
-	impatient bool      // its request has a fallback
+	ttl       time.Duration // with sent, constant once work is set
+	sent      time.Time     // no later than the start of the ttl
+	impatient bool          // its request has a fallback
 	lost      atomic.Bool
 
 	sending sync.Mutex // held during settle
@@ -47,7 +47,7 @@ func (c *Client) Reserve(ctx context.Context, r Request, ttl time.Duration) (*Ho
 	return c.reserve(ctx, r, mode{hold: ttl}, false)
 }
 
-// reserve returns a hold. If it is to be renewed, at most a third of its ttl has passed.
+// reserve returns a hold. If it is to be renewed or has waited, at most a third of its ttl has passed.
 func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (*Hold, error) {
 	if m.hold < time.Millisecond {
 		return nil, fmt.Errorf("limitd: the ttl %v is less than 1ms", m.hold)
@@ -60,8 +60,8 @@ func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (*
 		return nil, &DeniedError{d}
 	}
 	h := &Hold{Decision: d, c: c, request: r, ttl: m.hold, sent: sent, impatient: r.Fallback != nil, end: func() {}}
-	if now := c.now(); renews && now.Sub(sent) > h.ttl/3 { // after retries or a wait, the answer may be an old one
-		err, h.sent = h.Renew(ctx, h.ttl), now
+	if (renews || r.MaxWait > 0) && c.now().Sub(sent) > h.ttl/3 { // after retries or a wait, the answer may be an old one
+		err = h.Renew(ctx, h.ttl)
 	}
 	if err == nil && r.ID == "" && h.stored() {
 		err = ctx.Err()
@@ -223,11 +223,20 @@ func (h *Hold) Renew(ctx context.Context, ttl time.Duration) error {
 	if !h.stored() {
 		return nil
 	}
+	sent := h.c.now()
 	reply, err := h.c.do(ctx, true, "RL.RENEW", h.ID, millis(ttl))
-	if err == nil && reply != int64(1) {
+	if err != nil {
+		return err
+	}
+	if reply != int64(1) {
 		return ErrHoldLost
 	}
-	return err
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.work == nil { // renewals that begin later go on from here
+		h.sent, h.ttl = sent, ttl
+	}
+	return nil
 }
 
 // Permit is a [Hold] that renews itself until its Context ends.
@@ -244,15 +253,15 @@ func (p *Permit) Context() context.Context { return p.ctx }
 // The permit is renewed every third of ttl. If the process dies it is free again within ttl;
 // 10 s or more also outlasts an election.
 func (c *Client) Acquire(ctx context.Context, r Request, ttl time.Duration) (*Permit, error) {
-	return c.acquire(ctx, r, mode{hold: ttl})
+	return c.acquire(ctx, r, mode{hold: ttl}, true)
 }
 
-func (c *Client) acquire(ctx context.Context, r Request, m mode) (*Permit, error) {
+func (c *Client) acquire(ctx context.Context, r Request, m mode, bound bool) (*Permit, error) {
 	h, err := c.reserve(ctx, r, m, true)
 	if err != nil {
 		return nil, err
 	}
-	return &Permit{h, h.startRenewing(ctx, true)}, nil
+	return &Permit{h, h.startRenewing(ctx, bound)}, nil
 }
 
 // startRenewing renews the hold until it is settled, or if bound, until ctx ends. It returns the context

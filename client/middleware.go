@@ -104,7 +104,12 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 			}
 		})
 		defer func() {
-			if err := permit.settle(context.WithoutCancel(ctx), permit.commitOf(nil, r.Context().Err() != nil)); err != nil {
+			ctx := context.WithoutCancel(ctx)
+			err := permit.settle(ctx, permit.commitOf(nil, r.Context().Err() != nil))
+			if invalid(err) {
+				permit.settle(ctx, nil) // commits the estimate
+			}
+			if err != nil {
 				o.OnError(r, err)
 			}
 		}()
@@ -135,7 +140,7 @@ func (o *MiddlewareOptions) enter(ctx context.Context, c *Client, r Request) (De
 		d, _, err := c.admit(ctx, r, mode{headers: true})
 		return d, nil, err
 	}
-	permit, err := c.acquire(ctx, r, mode{hold: o.PermitTTL, headers: true})
+	permit, err := c.acquire(ctx, r, mode{hold: o.PermitTTL, headers: true}, false)
 	if denied, ok := errors.AsType[*DeniedError](err); ok {
 		return denied.Decision, nil, nil
 	} else if err != nil {

@@ -51,6 +51,7 @@ type settler struct {
 	open             int           // settlements that were begun and have not ended
 	idle             chan struct{} // closed when open falls to 0
 	streams          map[*stream]bool
+	working          map[*Hold]bool // in Do
 	stats            Stats
 }
 
@@ -174,10 +175,22 @@ func (c *Client) abandon(name string, ttl time.Duration) {
 	c.settleLater(s)
 }
 
-// endStreams ends the streams that are open. It returns when they have begun to settle.
-func (q *settler) endStreams(ctx context.Context) {
+// endWork waits for running calls of Do while patient lasts. It then settles them and the open streams.
+func (q *settler) endWork(patient, ctx context.Context) {
 	var ending sync.WaitGroup
 	q.mu.Lock()
+	for len(q.working) > 0 && patient.Err() == nil {
+		q.mu.Unlock()
+		time.Sleep(5 * time.Millisecond)
+		q.mu.Lock()
+	}
+	for h := range q.working {
+		ending.Go(func() {
+			if h.streamed() == nil {
+				h.finish(ctx, context.Canceled, true)
+			}
+		})
+	}
 	for s := range q.streams {
 		ending.Go(func() { s.end(ErrClosed) })
 	}
@@ -187,6 +200,17 @@ func (q *settler) endStreams(ctx context.Context) {
 	select {
 	case <-ended:
 	case <-ctx.Done():
+	}
+}
+
+// trackWork notes that a call of Do has begun or ended.
+func (q *settler) trackWork(h *Hold, running bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if running {
+		q.working[h] = true
+	} else {
+		delete(q.working, h)
 	}
 }
 

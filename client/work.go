@@ -19,6 +19,8 @@ func (c *Client) Do(ctx context.Context, r Request, ttl time.Duration, work func
 		return err
 	}
 	ctx = h.startRenewing(ctx, false)
+	c.settler.trackWork(h, true)
+	defer c.settler.trackWork(h, false)
 	failure := errors.New("limitd: the work panicked")
 	defer func() {
 		if s := h.streamed(); s == nil {

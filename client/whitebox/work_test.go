@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -119,4 +121,55 @@ func TestCommitsDisplaceCancelsFromAFullQueue(t *testing.T) {
 	}
 	equal(t, c.Stats(), Stats{PendingCommits: maxQueued, LostCommits: 1})
 	equal(t, len(c.settler.cancels), 0)
+}
+
+func TestCloseCommitsWorkThatIsStillRunning(t *testing.T) {
+	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+	c := must(New(r.opts))
+	running, done := make(chan struct{}), make(chan error)
+	go func() {
+		done <- c.Do(t.Context(), q, time.Hour, func(ctx context.Context, h *Hold) error {
+			h.Report(Cost(7))
+			close(running)
+			<-ctx.Done()
+			return nil
+		})
+	}()
+	<-running
+	impatient, stop := context.WithCancel(t.Context())
+	stop()
+	c.settler.endWork(impatient, t.Context())
+	is(t, errors.Join(<-done, c.Close()), nil)
+	r.expectLeft(q, 93)
+}
+
+func TestAStreamGoesOnFromTheLastRenewal(t *testing.T) {
+	r := newRig(t, Options{}).awake()
+	h := must(r.Reserve(t.Context(), Request{Key: "k", Limit: "concurrent:1"}, time.Minute))
+	is(t, h.Renew(t.Context(), time.Hour), nil)
+	r.cluster.Advance(2 * time.Minute)
+	equal(t, h.ttl, time.Hour)
+	equal(t, string(must(io.ReadAll(h.Stream(io.NopCloser(strings.NewReader("all")))))), "all")
+}
+
+func TestTheMiddlewareRenewsPastAHangUpAndChargesARefusedReport(t *testing.T) {
+	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+	asleep := make(chan context.Context, 1)
+	r.sleep = func(ctx context.Context, d time.Duration) error {
+		if d > 0 {
+			asleep <- ctx
+		}
+		return r.pause(ctx, d)
+	}
+	ctx, hangUp := context.WithCancel(t.Context())
+	defer hangUp()
+	options := MiddlewareOptions{PermitTTL: time.Minute, OnError: func(*http.Request, error) {}}
+	r.Middleware(func(*http.Request) Request { return q }, options)(http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+		hangUp()
+		is(t, (<-asleep).Err(), nil)
+		permit, _ := PermitFrom(req.Context())
+		permit.Report(Cost(-1))
+	})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
+	r.cluster.Advance(5 * time.Minute)
+	r.expectLeft(q, 40)
 }

@@ -107,6 +107,14 @@ class Clients(unittest.TestCase):
         self.assertEqual(self.left(), 75)
         self.assertRaises(limitd.InvalidCall, hold.report, 1)
 
+    def test_close_waits_for_a_running_block(self) -> None:
+        other = limitd.Client(ADDR, **LOGIN)
+        with ThreadPoolExecutor() as pool, other.reserve(self.key, LIMIT, cost=60) as hold:
+            closing = pool.submit(other.close, 100)
+            self.assertRaises(TimeoutError, closing.result, 0.05)
+            hold.report(25)
+        self.assertEqual((self.left(), other.stats().lost_commits), (75, 0))
+
     def test_only_failures_count_under_a_login_policy(self) -> None:
         for ok in True, True, True, False, False:
             with self.limits.reserve(policy="login", attributes={"user": self.key}) as hold:

@@ -127,6 +127,16 @@ class Waiting(unittest.TestCase):
         io.send_backlog()
         self.assertEqual(io.sent[1:], [["RL.CANCEL", state.decision.id, *rest] for rest in (["ABANDON"], [])])
 
+    def test_a_stall_of_the_process_is_no_silence_of_the_node(self) -> None:
+        def reply(_: list[Any]) -> Any:
+            if not io.time:
+                io.time = 5
+            return PENDING if io.time < 5.1 else [1, -1, 0, 0, [1, 0, 0, 0, 0]]
+
+        io = ScriptedIO(reply, fallback=limitd.ADMIT_ALL)
+        state = run(_hold.reserve(io, Call("k", "concurrent:1", max_wait=60), 30, renew=False))
+        self.assertEqual((state.decision.reason, len(io.sent)), ("ok", 1))
+
     def test_a_recorded_denial_ends_the_wait(self) -> None:
         io = ScriptedIO(lambda _: [0, 10, 0, 9000, 9000, 0, 1234, b"r", b"rate", []])
         self.assertFalse(io.take(Call(policy="p", max_wait=60)))

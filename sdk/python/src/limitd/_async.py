@@ -99,10 +99,7 @@ class AsyncClient(BaseClient):
         return self._hold(AsyncPermit, Call(key, limit, policy=policy, attributes=attributes, **options), ttl)
 
     async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """End all streams and the running loop's calls, and wait up to timeout for pending commits.
-
-        Other unsettled holds expire.
-        """
+        """End all streams and the running loop's calls, and wait up to timeout for running blocks and commits."""
         self._begin_close(timeout)
         backlog = self._backlog()
         backlog.draining = True

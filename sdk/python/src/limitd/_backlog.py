@@ -70,12 +70,14 @@ def unanswered(error: Error, cluster: Cluster) -> bool:
     return isinstance(error, Unavailable | Closed)
 
 
-class OpenStream(Protocol):
+class OpenBlock(Protocol):
+    def give_up(self) -> None:
+        """Queue the commit without waiting for the work."""
+
+
+class OpenStream(OpenBlock, Protocol):
     def interrupt(self, cause: Error) -> None:
         """Begin to end the stream. Any thread may call this."""
-
-    def give_up(self) -> None:
-        """Queue the commit without waiting for the source."""
 
 
 class Backlog:
@@ -84,6 +86,7 @@ class Backlog:
     def __init__(self, settings: Settings) -> None:
         self.pid = os.getpid()
         self.streams: set[OpenStream] = set()
+        self.blocks: set[OpenBlock] = set()  # that are running and have no stream
         self.in_flight: set[object] = set()  # reserves and settlements, which may yet add an entry
         self.draining = False
         self._cluster = Cluster(settings, ThreadIO(settings))
@@ -137,7 +140,7 @@ class Backlog:
         return len(self._commits) + len(self._cancels)
 
     async def close(self, io: IO, timeout: float) -> None:
-        """End the streams and send what is queued, within timeout."""
+        """End the streams, wait for the blocks and send what is queued, within timeout."""
         try:
             await self._drain(io, timeout, everything=True)
         finally:
@@ -161,8 +164,12 @@ class Backlog:
             if waited >= min(timeout / 2, CLEAN_UP_TIMEOUT):
                 for stream in list(self.streams):
                     stream.give_up()
+            if everything and waited >= timeout / 2:
+                for block in list(self.blocks):
+                    block.give_up()
             # In the order in which work passes through them, so that none is missed.
-            if not (self.streams or ((everything or waited < 1) and (self.in_flight or len(self))) or self._commits):
+            working = (everything and self.blocks) or self.streams
+            if not (working or ((everything or waited < 1) and (self.in_flight or len(self))) or self._commits):
                 return
             if not self._workers and not everything and (entry := self._next()):  # Python starts no thread at exit
                 await self._send(entry, timeout - waited if entry.commits else 1)

@@ -184,18 +184,21 @@ class Cluster:
 
     async def _try(self, node: Node, pool: Pool, request: Request, timeout: float) -> Any:
         began, replaced = self.io.now(), node.replaced
-        wait_end = began  # of this try
+        wait_end = polled = began  # the end of this try's WAIT, and the last call of patience
 
         def patience() -> float:
+            nonlocal polled
             self.ensure_open()
             now, leads = self.io.now(), node.leads
             if wait_end > began:
                 self._background(("probe", node), PROBE_INTERVAL, self._refresh, node)
                 if node is not self._current and self._current.leads and not leads:
                     raise Moved
+                if now - polled > 2 * POLL:  # this process has stalled, and sent no probe meanwhile
+                    request.alive_at += now - polled - POLL
                 next_probe = node.in_quorum_at + PROBE_INTERVAL + 2 * POLL
                 request.alive_at = max(request.alive_at, min(next_probe, wait_end, now))
-            since = max(began, request.alive_at)
+            since, polled = max(began, request.alive_at), now
             deadline = min(request.alive_at + timeout, since + self.settings.attempt_timeout)
             if now >= deadline:
                 raise NetworkError("timed out")

@@ -102,6 +102,13 @@ class HoldState:
             self._stream = None
             raise
         self.client._backlog().track(stream)
+        self.client._backlog().blocks.discard(self)
+
+    def give_up(self) -> None:
+        """Commit a block that is still running when its client closes."""
+        self.conclude(GeneratorExit())
+        self.queue()
+        self.client._backlog().blocks.discard(self)
 
     def conclude(self, error: BaseException | None) -> None:
         """Choose the settlement for work that has ended, unless there is one. What was reported has been spent."""
@@ -132,6 +139,12 @@ class HoldState:
 
     async def settle(self, explicit: bool, wait: bool = True) -> None:
         """Send the settlement. If it gets no answer, queue it; that is an error only for an explicit call."""
+        try:
+            await self._settle(explicit, wait)
+        finally:
+            self.client._backlog().blocks.discard(self)
+
+    async def _settle(self, explicit: bool, wait: bool) -> None:
         lost, backlog, entry = self.lost, self.client._backlog(), self._settlement
         self._ended.set()
         if not entry or not self._stored or self._settled or (self._sent and not explicit):
@@ -240,6 +253,8 @@ async def reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> Ho
         if renew:
             state.keep()
         held = state._stored
+        if held:
+            backlog.blocks.add(state)
         return state
     finally:
         granted = state is not None and state._stored

@@ -106,7 +106,7 @@ class Client(BaseClient):
         return Permit(run(reserve(self, call, ttl, renew=True)))
 
     def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
-        """End all calls and streams, and wait up to timeout for pending commits. Other unsettled holds expire."""
+        """End all calls and streams, and wait up to timeout for running blocks and pending commits."""
         self._begin_close(timeout)
         cluster, backlog = self._cluster(), self._backlog()
         backlog.draining = True
