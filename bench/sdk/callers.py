@@ -4,7 +4,9 @@ import asyncio
 import random
 import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from typing import Any
 
 import limits
 import limits.aio
@@ -16,11 +18,11 @@ CALLERS, WARMUP, SECONDS = int(sys.argv[4]), float(sys.argv[5]), float(sys.argv[
 HOURLY = limits.parse("1000/hour")
 
 
-def key():
+def key() -> str:
     return f"key:{random.randrange(100_000)}"
 
 
-def decider():
+def decider() -> Callable[[], Any]:
     if SERVER == "limitd":
         client = (limitd.Client if MODE == "threads" else limitd.AsyncClient)(ADDRS)
         return lambda: client.take(key(), "1000/1h")
@@ -32,7 +34,7 @@ def decider():
     return lambda: window.hit(HOURLY, key())
 
 
-def call_until(end):
+def call_until(end: float) -> int:
     calls = 0
     while time.monotonic() < end:
         if not take():
@@ -41,7 +43,7 @@ def call_until(end):
     return calls
 
 
-async def await_until(end):
+async def await_until(end: float) -> int:
     calls = 0
     while time.monotonic() < end:
         if not await take():
@@ -50,7 +52,7 @@ async def await_until(end):
     return calls
 
 
-async def gather(ends):
+async def gather(ends: list[float]) -> list[int]:
     return await asyncio.gather(*map(await_until, ends))
 
 

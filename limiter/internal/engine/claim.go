@@ -98,14 +98,23 @@ func (r *Round) legacyBill(rule *policy.Rule, cl *record.Claim) record.Bill {
 	return bill
 }
 
-// purgedProfile returns the profile of a claim's call if a purge has left nothing of its key, and otherwise nil.
-// A purge keeps the profile only while units are held.
-func (r *Round) purgedProfile(rule *policy.Rule, cl *record.Claim) *policy.Profile {
-	if rule == nil || !rule.Profiled() || cl.Origin.Rule != rule.Name || cl.Origin.TierBy != rule.TierBy {
-		return nil
+// restoreProfiles stores the profiles of a hold's call again where a purge has removed them. A purge keeps a
+// profile only beside held units, which not every claim has.
+func (r *Round) restoreProfiles(c *Call, h *holdRecord) {
+	var purged []*step
+	for i := range h.Claims {
+		cl := &h.Claims[i]
+		rule := r.ruleOf(h, cl)
+		if h.Legacy || rule == nil || !rule.Profiled() || !cl.Charge.Deferred() || cl.Origin.TierBy != rule.TierBy {
+			continue
+		}
+		k := r.tx.Key(record.PolicySpace, cl.Key)
+		if !r.hasProfile(k) && !r.hasProfile(r.lastingProfileKey(rule, cl.Key)) {
+			call := &policy.Step{Rule: rule, Key: cl.Key, Mode: rule.Mode, Profile: policy.Profile(cl.Origin.Profile)}
+			purged = append(purged, &step{Step: call, account: account{key: k}})
+		}
 	}
-	if r.records(r.tx.Key(record.PolicySpace, cl.Key))+r.records(r.lastingProfileKey(rule, cl.Key)) > 0 {
-		return nil
+	for _, s := range purged { // only now, because the rules of a budget share one
+		r.noteProfile(c, s, 0)
 	}
-	return (*policy.Profile)(&cl.Origin.Profile)
 }

@@ -20,6 +20,7 @@ func (r *Round) commit(c *Call, h *holdRecord) {
 	if err := h.setCosts(c.Body.Hold.Costs, meant); err != nil {
 		c.fail(Invalid, "ERR "+err.Error()+"; the hold is unchanged")
 	}
+	r.restoreProfiles(c, h)
 	stored := r.checkOf(c, h)
 	r.noteSpending(stored != nil && stored.Refundable)
 	for i := 0; i < len(h.Claims) && c.Status == OK; i++ {
@@ -59,7 +60,6 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	if h.ns == record.PolicySpace {
 		r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	}
-	purged := r.purgedProfile(a.rule, cl)
 	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units, announces(a.rule, h, cl)) }) {
 		a.discard()
 	}
@@ -71,9 +71,7 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	if cl.Charge != policy.ChargeFailure { // a refund undoes no failure
 		r.keepSpent(c, &a, units)
 	}
-	if purged != nil {
-		r.putProfile(c, a.rule, a.key, *purged, a.keptUntil)
-	} else if a.rule != nil {
+	if a.rule != nil {
 		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
 	}
 }

@@ -69,10 +69,11 @@ func (r *Round) anchored(s *step, limits []algo.Limit) []algo.Limit {
 	return r.overridden[from:]
 }
 
-// lastingProfileKey keeps a trial of a budget, which may have other tiers, from replacing the budget's profile.
+// lastingProfileKey keeps a trial of a budget, which may have other tiers, from replacing the profile of an
+// enforced rule. Without one, the trial has the budget's, so that a change of mode loses nothing.
 func (r *Round) lastingProfileKey(rule *policy.Rule, key []byte) txn.Key {
 	key = budgetKey(rule, key)
-	if rule.Budget != "" && rule.Mode != policy.Enforce {
+	if rule.Budget != "" && rule.Mode != policy.Enforce && r.document().RuleOf(rule.Scope) != nil {
 		key = ownKey(rule, key)
 	}
 	return r.tx.Key(record.TotalSpace, key)
@@ -136,9 +137,8 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 	if lasting {
 		here, elsewhere = elsewhere, here
 	}
-	if len(p.Tier) == 0 && p.Day == 0 {
-		r.removeProfile(c, here)
-		r.removeProfile(c, elsewhere)
+	// An empty profile is stored only over another. A commit can then tell it from one that a purge has removed.
+	if len(p.Tier) == 0 && p.Day == 0 && !r.hasProfile(here) && !r.hasProfile(elsewhere) {
 		return
 	}
 	until = max(until, granted, r.now+int64(time.Minute))
@@ -178,8 +178,13 @@ func profileSubkey(k txn.Key) []byte {
 	return record.ProfileSubkey
 }
 
+func (r *Round) hasProfile(k txn.Key) bool {
+	_, _, found := r.tx.Get(k, profileSubkey(k))
+	return found
+}
+
 func (r *Round) removeProfile(c *Call, k txn.Key) {
-	if _, _, found := r.tx.Get(k, profileSubkey(k)); found {
+	if r.hasProfile(k) {
 		r.remove(c, k, profileSubkey(k))
 	}
 }
