@@ -274,6 +274,22 @@ func (d *Document) Retention() map[string]int64 {
 	return keep
 }
 
+// ProfiledRule returns a rule with calendar limits that may have stored profiles in a scope, in any mode, or nil.
+func (d *Document) ProfiledRule(scope string) *Rule {
+	rules := []*Rule{d.byScope[scope]}
+	for _, sharing := range d.Budgets {
+		if string(sharing[0].Scope) == scope {
+			rules = sharing
+		}
+	}
+	for _, r := range rules {
+		if r != nil && r.Profiled() && r.Longest != nil {
+			return r
+		}
+	}
+	return nil
+}
+
 // Enforces reports whether the rule limits the caller with a key of its Scope.
 func (r *Rule) Enforces(key []byte) bool { return r.Mode == Enforce && r.rolledOut(key) }
 

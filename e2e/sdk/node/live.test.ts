@@ -58,6 +58,44 @@ function onTransport(transport: string, nodes: Options): void {
   void describe(transport, { concurrency: true }, () => {
     const limitd = new Limitd({ ...nodes, ...patient });
 
+    it("returns what released programs expect", async () => {
+      const call = { key: crypto.randomUUID(), limit: "concurrent:1" };
+      for (let i = 0; i < 10; i++) await limitd.acquire(call, () => Response.json({ i }));
+      class Reply extends Response {}
+      assert.ok((await limitd.acquire(call, () => new Reply("a"))) instanceof Reply);
+      const reader = (await limitd.acquire(call, () => new Blob(["ab"]).stream())).getReader({ mode: "byob" });
+      assert.equal((await reader.read(new Uint8Array(9))).value?.length, 2);
+      assert.equal((await reader.read(new Uint8Array(9))).done, true);
+    });
+
+    it("counts a failure if work returns because its signal has aborted", async (t) => {
+      const [link, stop] = [await proxy(t, transport), new AbortController()];
+      const call = { policy: "always", attributes: { user: crypto.randomUUID() }, signal: stop.signal };
+      await new Limitd({ ...link.options, ...patient }).reserve(call, () => stop.abort());
+      assert.match(link.sent.join(""), /outcome.{1,12}fail/is);
+    });
+
+    it("keeps the encoding of a Readable", async () => {
+      for (const encoding of ["utf8", "hex", "base64", "latin1"] as const) {
+        const source = Readable.from([Buffer.from("héllo")], { objectMode: false, encoding });
+        const stream = await limitd.reserve(newCall(), (hold) => hold.stream(source));
+        assert.equal((await stream.toArray()).join(""), Buffer.from("héllo").toString(encoding));
+      }
+    });
+
+    it("abandons a reserve whatever the reason of its signal", async (t) => {
+      const [link, call, stop] = [await proxy(t, transport), newCall(), new AbortController()];
+      const client = new Limitd({ ...link.options, ...patient, onError() {} });
+      await client.take(crypto.randomUUID(), LIMIT); // opens the connection
+      link.silent = true;
+      const failure = rejection(client.reserve({ ...call, signal: stop.signal }, () => {}));
+      await until(() => link.sent.join("").includes(call.key));
+      stop.abort(await rejection(limitd.reserve({ ...call, cost: 101 }, () => {})));
+      await failure;
+      await until(() => /abandon/i.test(link.sent.join("")));
+      await client.close({ timeoutMs: 1 });
+    });
+
     it("ties a stream or response that the work made, and counts a report from its clean-up", async () => {
       for (const wrap of [(body: ReadableStream) => body, (body: ReadableStream) => new Response(body, { status: 201, headers: { a: "b" } })]) {
         const call = newCall();

@@ -69,36 +69,49 @@ func (r *Round) anchored(s *step, limits []algo.Limit) []algo.Limit {
 	return r.overridden[from:]
 }
 
-// lastingProfileKey keeps a trial of a budget, which may have other tiers, from replacing the profile of an
-// enforced rule. Without one, the trial has the budget's, so that a change of mode loses nothing.
+// lastingProfileKey is where a rule stores a lasting profile. A trial of a budget has its own, because it may
+// have other tiers. An enforced rule removes its own when it stores the budget's, so one that exists is the newer.
 func (r *Round) lastingProfileKey(rule *policy.Rule, key []byte) txn.Key {
 	key = budgetKey(rule, key)
-	if rule.Budget != "" && rule.Mode != policy.Enforce && r.document().RuleOf(rule.Scope) != nil {
+	if rule.Budget != "" && rule.Mode != policy.Enforce {
 		key = ownKey(rule, key)
 	}
 	return r.tx.Key(record.TotalSpace, key)
 }
 
+// firstProfile returns the first profile that one of the keys has.
+func (r *Round) firstProfile(keys ...txn.Key) policy.Profile {
+	for _, k := range keys {
+		if p, expiry := load(r, &r.tx, k, profileSubkey(k), record.DecodeProfile); expiry != 0 {
+			p.Tier = slices.Clone(p.Tier)
+			return policy.Profile(p)
+		}
+	}
+	return policy.Profile{}
+}
+
+// profile returns a key's profile under a rule. On a budget, it outlasts a change of the rule's mode.
 func (r *Round) profile(rule *policy.Rule, key []byte) policy.Profile {
 	if !rule.Profiled() {
 		return policy.Profile{}
 	}
-	p, expiry := load(r, &r.tx, r.lastingProfileKey(rule, key), record.LastingProfileSubkey, record.DecodeProfile)
-	if expiry == 0 {
-		p, _ = load(r, &r.tx, r.tx.Key(record.PolicySpace, key), record.ProfileSubkey, record.DecodeProfile)
+	shared := budgetKey(rule, key)
+	lasting, beside := r.tx.Key(record.TotalSpace, shared), r.tx.Key(record.PolicySpace, key)
+	if rule.Budget == "" {
+		return r.firstProfile(lasting, beside)
 	}
-	p.Tier = slices.Clone(p.Tier)
-	if rule.Anchor != "" && rule.Budget != "" && rule.Mode != policy.Enforce && (p.Day == 0 || r.document().RuleOf(rule.Scope) != nil) {
+	own := r.tx.Key(record.TotalSpace, ownKey(rule, shared))
+	if rule.Mode == policy.Enforce && !r.hasProfile(own) {
+		return r.firstProfile(lasting, beside)
+	}
+	p := r.firstProfile(own, beside, lasting)
+	if rule.Anchor != "" && (p.Day == 0 || r.document().RuleOf(rule.Scope) != nil) {
 		// A trial adds to the budget's totals, so it follows the billing day of the enforced calls.
-		shared, _ := load(r, &r.tx, r.tx.Key(record.TotalSpace, budgetKey(rule, key)), record.LastingProfileSubkey, record.DecodeProfile)
-		if shared.Day == 0 {
-			shared, _ = load(r, &r.tx, r.tx.Key(record.PolicySpace, budgetKey(rule, key)), record.ProfileSubkey, record.DecodeProfile)
-		}
-		if shared.Day != 0 {
-			p.Month, p.Day = shared.Month, shared.Day
+		if enforced := r.firstProfile(lasting, r.tx.Key(record.PolicySpace, shared)); enforced.Day != 0 {
+			p.Month, p.Day = enforced.Month, enforced.Day
 		}
 	}
-	return policy.Profile(p)
+	return p
 }
 
 // noteProfile stores the profile of a step that was charged, at least until a time.
@@ -137,8 +150,12 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 	if lasting {
 		here, elsewhere = elsewhere, here
 	}
+	if rule.Budget != "" && rule.Mode == policy.Enforce {
+		r.removeProfile(c, r.tx.Key(record.TotalSpace, ownKey(rule, budgetKey(rule, k.Name))))
+	}
 	// An empty profile is stored only over another. A commit can then tell it from one that a purge has removed.
-	if len(p.Tier) == 0 && p.Day == 0 && !r.hasProfile(here) && !r.hasProfile(elsewhere) {
+	if len(p.Tier) == 0 && p.Day == 0 && !r.hasProfile(k) && !r.hasProfile(r.lastingProfileKey(rule, k.Name)) &&
+		!(rule.Budget != "" && r.hasProfile(r.tx.Key(record.TotalSpace, budgetKey(rule, k.Name)))) {
 		return
 	}
 	until = max(until, granted, r.now+int64(time.Minute))

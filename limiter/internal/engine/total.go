@@ -168,7 +168,7 @@ func (r *Round) extendTotals(before, after *policy.Document) {
 	for _, scope := range slices.Sorted(maps.Keys(has)) {
 		if has[scope] > had[scope] {
 			extend([]byte(scope), byte(record.OfTotal), has[scope]-r.offset)
-			if rule := after.RuleOf([]byte(scope)); rule != nil && rule.Profiled() && rule.Longest != nil {
+			if rule := after.ProfiledRule(scope); rule != nil {
 				start, end, _ := rule.Longest[0].CalendarWindow(r.now + r.offset)
 				open := 2 * (end - start) // a period is at most that long, after a change of the billing day
 				extend([]byte(scope), record.LastingProfileSubkey[0], r.now+open+has[scope])

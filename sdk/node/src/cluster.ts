@@ -62,7 +62,9 @@ export class Cluster implements Surroundings {
         if (question && peer.link.follows) this.findLeader(peer, 1000);
         return answer;
       } catch (error) {
-        if (question && attempt.sent && ["", "indoubt", "closed", "login_pending"].includes(codeOf(error))) question.inDoubt = true;
+        // The reason of a signal can be any error, even one of another call.
+        const unanswered = signal?.aborted || ["", "indoubt", "closed", "login_pending"].includes(codeOf(error));
+        if (question && attempt.sent && unanswered) question.inDoubt = true;
         signal?.throwIfAborted();
         failure = error instanceof LimitdError ? error : new Error(`${peer.link.name}: ${messageOf(error)}`, { cause: error });
       }

@@ -90,16 +90,21 @@ class Permit implements Owner {
     signal?.addEventListener("abort", this.#onAbort);
     if (renews) this.#keep();
     let result: T;
+    let mayBeComplete = false;
     try {
       result = await work(this.hold);
       const expired = this.#lost || now() - this.renewedAt >= this.ttlMs;
-      if (!this.tie && !expired && isOwnStream(result)) result = this.#stream(result) as T;
+      if (!this.tie && !expired && isOwnStream(result)) {
+        mayBeComplete = result instanceof Response;
+        result = this.#stream(result) as T;
+      }
     } catch (error) {
       const ending = { kind: "failed", error } as const;
       await (this.tie?.end(ending) ?? this.settle(ending, false).catch(this.holds.settler.warn));
       throw error;
     }
     if (!this.tie) await this.settle({ kind: "done" }, true);
+    else if (mayBeComplete) await this.tie.settleIfComplete();
     return result;
   }
 
@@ -120,7 +125,8 @@ class Permit implements Owner {
     this.#ended = true;
     this.#renewals.abort();
     this.call.signal?.removeEventListener("abort", this.#onAbort);
-    const cancelled = ending.kind === "failed" ? isAbort(ending.error) || Boolean(this.call.signal?.aborted || this.#lost) : ending.kind !== "done";
+    const stopped = ending.kind === "failed" ? isAbort(ending.error) || Boolean(this.#lost) : ending.kind !== "done";
+    const cancelled = stopped || Boolean(this.call.signal?.aborted);
     try {
       if (!this.#stored) return;
       if (cancelled || delivered || this.#report || ending.kind === "done") await this.#commit(cancelled);

@@ -57,5 +57,7 @@ export const node: NodeRuntime | undefined = {
     return () => exitListeners?.delete(listener);
   },
   destroy: (stream) => new Promise((resolve) => finished(stream.destroy(), resolve)),
-  readableLike: (model, items) => Readable.from(items, { objectMode: model.readableObjectMode, encoding: model.readableEncoding, highWaterMark: 1 }),
+  // defaultEncoding says that the model's strings have been decoded already.
+  readableLike: ({ readableObjectMode: objectMode, readableEncoding: encoding }, items) =>
+    Readable.from(items, { objectMode, encoding, defaultEncoding: encoding ?? undefined, highWaterMark: 1 }),
 };

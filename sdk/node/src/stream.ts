@@ -1,7 +1,7 @@
 import { node } from "#node";
 import { LimitdError } from "./errors.js";
 import type { NodeReadable } from "./node.js";
-import { now, within } from "./time.js";
+import { now, sleep, within } from "./time.js";
 
 /** Why a stream ends. */
 export type Ending = { kind: "done" } | { kind: "stopped" } | { kind: "failed" | "interrupted"; error: unknown };
@@ -77,6 +77,12 @@ export class Tie implements AsyncIterableIterator<unknown> {
     return this.#ended;
   }
 
+  /** Waits for the settlement if the source ends without waiting for anything, as a text does. */
+  async settleIfComplete(): Promise<void> {
+    await sleep(0);
+    await this.#ended;
+  }
+
   /** Stops waiting for a source that is slow to close. */
   hurry(): void {
     this.#hurry?.();
@@ -124,22 +130,44 @@ export class Tie implements AsyncIterableIterator<unknown> {
 const isWebStream = (value: unknown): value is ReadableStream => typeof Object(value).getReader === "function";
 const isNodeStream = (value: unknown): value is NodeReadable => typeof Object(value).pipe === "function" && "readableObjectMode" in Object(value);
 
-/** Whether the work's result is a stream that it made. A program may never read the body of a response that it fetched. */
+/** A framework may have replaced the global class, so the runtime's own counts too. */
+function isPlainResponse(value: unknown): value is Response {
+  if (!(value instanceof Response)) return false;
+  const prototype = Object.getPrototypeOf(value);
+  return prototype === Response.prototype || Object.getPrototypeOf(prototype) === Object.prototype;
+}
+
+function isByteStream(stream: ReadableStream): boolean {
+  try {
+    stream.getReader({ mode: "byob" }).releaseLock();
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Whether the work's result is a stream that it made. A program may never read the body of a response that it
+ * fetched, and one of a subclass could not be rebuilt.
+ */
 export function isOwnStream(result: unknown): boolean {
-  const body = result instanceof Response && result.type === "default" && result.url === "" ? result.body : result;
+  const body = isPlainResponse(result) && result.type === "default" && result.url === "" ? result.body : result;
   return isWebStream(body) && !body.locked;
 }
 
 function tieWebStream(source: ReadableStream, owner: Owner, highWaterMark: number): [Tie, ReadableStream] {
+  const type = highWaterMark === 0 && isByteStream(source) ? "bytes" : undefined;
   const reader = source.getReader();
   const tie = new Tie({ next: () => reader.read(), close: (reason) => reader.cancel(reason) }, owner);
   let cancelled = false;
   return [tie, new ReadableStream({
+    type: type as undefined,
     async pull(controller) {
       const { done, value } = await tie.next();
       if (cancelled) return;
-      if (done) controller.close();
-      else controller.enqueue(value);
+      if (!done) return controller.enqueue(value);
+      controller.close();
+      (controller as unknown as ReadableByteStreamController).byobRequest?.respond(0);
     },
     async cancel() {
       cancelled = true;
