@@ -32,6 +32,10 @@ type Billing struct {
 	// period of a tier without any.
 	Longest []algo.Limit
 
+	// OwnProfile marks a shadow or flag rule that reads a caller's tier or billing day differently from
+	// its budget, and so must not store them as the budget's.
+	OwnProfile bool
+
 	anchorAttr int
 	yearly     bool // the anchor needs a month too
 }
@@ -259,6 +263,27 @@ func (c *compiler) shareKeep() {
 			}
 		}
 	}
+}
+
+// separateProfiles sets OwnProfile. A budget's way is that of its first enforced rule with tiers or an anchor,
+// or else of the first such rule with keep, or else of the first.
+func (c *compiler) separateProfiles() {
+	for _, rules := range c.doc.Budgets {
+		var lead *Rule
+		for _, r := range rules {
+			if r.Profiled() && (lead == nil || lead.Mode != Enforce && (r.Mode == Enforce || lead.Keep == 0 && r.Keep > 0)) {
+				lead = r
+			}
+		}
+		for _, r := range rules {
+			r.OwnProfile = r.Mode != Enforce && r.Profiled() && !r.readsLike(lead)
+		}
+	}
+}
+
+func (r *Rule) readsLike(other *Rule) bool {
+	sameTiers := maps.EqualFunc(r.tiers, other.tiers, func(_, _ []algo.Limit) bool { return true })
+	return r.TierBy == other.TierBy && sameTiers && r.Anchor == other.Anchor && (r.Keep > 0) == (other.Keep > 0)
 }
 
 // Retention returns for how long the totals of each scope are kept.

@@ -68,6 +68,7 @@ func Load(text []byte) (*Document, error) {
 	c.checkResets()
 	c.checkTrials()
 	c.shareKeep()
+	c.separateProfiles()
 	if problems != nil {
 		return nil, append(problems, c.doc.Unsafe...).locate(withoutBOM(text))
 	}

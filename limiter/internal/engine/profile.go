@@ -69,11 +69,10 @@ func (r *Round) anchored(s *step, limits []algo.Limit) []algo.Limit {
 	return r.overridden[from:]
 }
 
-// lastingProfileKey is where a rule stores a lasting profile. A trial of a budget has its own, because it may
-// have other tiers. An enforced rule removes its own when it stores the budget's, so one that exists is the newer.
+// lastingProfileKey is beside the key's totals, whatever the rule's mode, unless the rule is a trial with other tiers.
 func (r *Round) lastingProfileKey(rule *policy.Rule, key []byte) txn.Key {
 	key = budgetKey(rule, key)
-	if rule.Budget != "" && rule.Mode != policy.Enforce {
+	if rule.OwnProfile {
 		key = ownKey(rule, key)
 	}
 	return r.tx.Key(record.TotalSpace, key)
@@ -90,25 +89,22 @@ func (r *Round) firstProfile(keys ...txn.Key) policy.Profile {
 	return policy.Profile{}
 }
 
-// profile returns a key's profile under a rule. On a budget, it outlasts a change of the rule's mode.
 func (r *Round) profile(rule *policy.Rule, key []byte) policy.Profile {
 	if !rule.Profiled() {
 		return policy.Profile{}
 	}
-	shared := budgetKey(rule, key)
-	lasting, beside := r.tx.Key(record.TotalSpace, shared), r.tx.Key(record.PolicySpace, key)
+	lasting, beside := r.lastingProfileKey(rule, key), r.tx.Key(record.PolicySpace, key)
 	if rule.Budget == "" {
 		return r.firstProfile(lasting, beside)
 	}
-	own := r.tx.Key(record.TotalSpace, ownKey(rule, shared))
-	if rule.Mode == policy.Enforce && !r.hasProfile(own) {
-		return r.firstProfile(lasting, beside)
+	shared := budgetKey(rule, key)
+	p := r.firstProfile(lasting, beside)
+	if rule.Mode != policy.Enforce { // administration names the budget's key, but its counters are under its own
+		p = r.firstProfile(lasting, r.tx.Key(record.PolicySpace, ownKey(rule, shared)), beside)
 	}
-	p := r.firstProfile(own, beside, lasting)
-	if rule.Anchor != "" && (p.Day == 0 || r.document().RuleOf(rule.Scope) != nil) {
-		// A trial adds to the budget's totals, so it follows the billing day of the enforced calls.
-		if enforced := r.firstProfile(lasting, r.tx.Key(record.PolicySpace, shared)); enforced.Day != 0 {
-			p.Month, p.Day = enforced.Month, enforced.Day
+	if rule.OwnProfile && rule.Anchor != "" { // it adds to the budget's totals, so it follows their billing day
+		if budget := r.firstProfile(r.tx.Key(record.TotalSpace, shared), r.tx.Key(record.PolicySpace, shared)); budget.Day != 0 {
+			p.Month, p.Day = budget.Month, budget.Day
 		}
 	}
 	return p
@@ -150,12 +146,8 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 	if lasting {
 		here, elsewhere = elsewhere, here
 	}
-	if rule.Budget != "" && rule.Mode == policy.Enforce {
-		r.removeProfile(c, r.tx.Key(record.TotalSpace, ownKey(rule, budgetKey(rule, k.Name))))
-	}
 	// An empty profile is stored only over another. A commit can then tell it from one that a purge has removed.
-	if len(p.Tier) == 0 && p.Day == 0 && !r.hasProfile(k) && !r.hasProfile(r.lastingProfileKey(rule, k.Name)) &&
-		!(rule.Budget != "" && r.hasProfile(r.tx.Key(record.TotalSpace, budgetKey(rule, k.Name)))) {
+	if len(p.Tier) == 0 && p.Day == 0 && !r.hasProfile(here) && !r.hasProfile(elsewhere) {
 		return
 	}
 	until = max(until, granted, r.now+int64(time.Minute))
