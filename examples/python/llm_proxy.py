@@ -17,7 +17,7 @@ from contextlib import asynccontextmanager
 from typing import Annotated
 
 import uvicorn
-from fastapi import FastAPI, Header, HTTPException
+from fastapi import FastAPI, Header, HTTPException, Request
 from fastapi.responses import StreamingResponse
 from openai import AsyncOpenAI
 from pydantic import BaseModel, Field
@@ -69,12 +69,14 @@ async def complete(chat: Chat, hold: limitd.AsyncHold) -> AsyncIterator[str]:
 
 
 @app.post("/chat")
-async def answer(chat: Chat, authorization: Annotated[str, Header()] = "") -> StreamingResponse:
+async def answer(chat: Chat, request: Request, authorization: Annotated[str, Header()] = "") -> StreamingResponse:
     tenant = CUSTOMERS.get(authorization.removeprefix("Bearer "))
     if not tenant:
         raise HTTPException(401, "unknown API key")
     estimate = costs(math.ceil(len(chat.prompt) / 4) + chat.max_tokens)
     async with limits.reserve(policy="llm", attributes={"tenant": tenant, **estimate}) as hold:
+        if await request.is_disconnected():
+            raise HTTPException(499)  # nothing has begun, so this cancels the hold
         return StreamingResponse(hold.stream(complete(chat, hold)), media_type="text/plain")
 
 

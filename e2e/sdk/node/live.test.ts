@@ -75,6 +75,17 @@ function onTransport(transport: string, nodes: Options): void {
       assert.match(link.sent.join(""), /outcome.{1,12}fail/is);
     });
 
+    it("commits work that outlasts close", async () => {
+      const [call, client] = [newCall(), new Limitd({ ...nodes, ...patient })];
+      await client.reserve(call, async (hold) => {
+        hold.report({ cost: 25 });
+        const closing = client.close({ timeoutMs: 6000 });
+        await once(hold.signal, "abort");
+        await closing;
+      });
+      await until(async () => (await left(call.key)) === 75);
+    });
+
     it("keeps the encoding of a Readable", async () => {
       for (const encoding of ["utf8", "hex", "base64", "latin1"] as const) {
         const source = Readable.from([Buffer.from("héllo")], { objectMode: false, encoding });

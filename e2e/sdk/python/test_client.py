@@ -4,12 +4,15 @@ import asyncio
 import os
 import secrets
 import ssl
+import subprocess
+import sys
 import unittest
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import limitd
+from limitd._threads import run
 
 ADDR = os.environ["NODE_ADDR"]
 LIMIT = "log:100/1h"
@@ -111,9 +114,27 @@ class Clients(unittest.TestCase):
         other = limitd.Client(ADDR, **LOGIN)
         with ThreadPoolExecutor() as pool, other.reserve(self.key, LIMIT, cost=60) as hold:
             closing = pool.submit(other.close, 100)
-            self.assertRaises(TimeoutError, closing.result, 0.05)
+            while not other._cluster().closing:
+                self.assertRaises(TimeoutError, closing.result, 0.01)
+            self.assertRaises(limitd.Closed, other.take, self.key, LIMIT)
+            run(hold._state._renew(50))
             hold.report(25)
         self.assertEqual((self.left(), other.stats().lost_commits), (75, 0))
+
+    def test_an_exit_commits_the_block_of_a_daemon_thread(self) -> None:
+        program = f"""
+import threading, limitd, test_client as t
+reported = threading.Event()
+def work():
+    with limitd.Client(t.ADDR, **t.LOGIN).reserve({self.key!r}, t.LIMIT, cost=60) as hold:
+        hold.report(25)
+        reported.set()
+        threading.Event().wait()
+threading.Thread(target=work, daemon=True).start()
+reported.wait()
+"""
+        subprocess.run([sys.executable, "-c", program], check=True, timeout=100)
+        self.assertEqual(self.left(), 75)
 
     def test_only_failures_count_under_a_login_policy(self) -> None:
         for ok in True, True, True, False, False:

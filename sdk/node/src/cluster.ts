@@ -29,6 +29,7 @@ export class Cluster implements Surroundings {
   refusal?: { error: unknown; triedAt: number };
   readonly #peers: Peer[];
   #current: Peer;
+  #relogin?: Promise<void>;
   #searchedAt = -Infinity;
   #leader?: { peer: Peer; foundAt: number };
 
@@ -100,12 +101,13 @@ export class Cluster implements Surroundings {
     if (refusal && now() - refusal.triedAt >= RELOGIN_MS) {
       refusal.triedAt = now();
       this.#leave(peer);
-      await within(RELOGIN_WAIT_MS, peer.link.login().then((accepted) => {
+      this.#relogin = within(RELOGIN_WAIT_MS, peer.link.login().then((accepted) => {
         if (!accepted) return;
         this.refusal = undefined;
         this.#current = peer;
       }, () => {}));
     }
+    await this.#relogin;
     if (this.refusal) throw this.refusal.error;
   }
 

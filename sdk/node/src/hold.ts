@@ -57,6 +57,7 @@ class Permit implements Owner {
   #renewing = false;
   #report?: Report;
   #lost?: HoldLostError;
+  #begun = false;
   #ended = false;
 
   constructor(
@@ -89,6 +90,7 @@ class Permit implements Owner {
     }
     signal?.addEventListener("abort", this.#onAbort);
     if (renews) this.#keep();
+    this.#begun = true;
     let result: T;
     let mayBeComplete = false;
     try {
@@ -120,8 +122,18 @@ class Permit implements Owner {
     void this.tie?.end({ kind: "interrupted", error });
   }
 
+  /** Commits work that is still running when the client closes. */
+  giveUp(): void {
+    if (this.tie) return this.tie.hurry();
+    if (!this.#begun) return;
+    const error = closedError();
+    this.settle({ kind: "interrupted", error }, true).catch(this.holds.settler.warn);
+    this.abort(error);
+  }
+
   /** Work that began is committed. Only a failure with nothing to show for it is free. */
   async settle(ending: Ending, delivered: boolean): Promise<void> {
+    if (this.#ended) return;
     this.#ended = true;
     this.#renewals.abort();
     this.call.signal?.removeEventListener("abort", this.#onAbort);
@@ -250,7 +262,7 @@ export class Holds {
     const idle = new Promise<void>((resolve) => (this.#running.size === 0 ? resolve() : this.#whenIdle.push(resolve)));
     for (const { permit } of this.#running) permit?.interrupt(closedError());
     await within(timeoutMs / 2, idle);
-    for (const { permit } of this.#running) permit?.tie?.hurry();
+    for (const { permit } of this.#running) permit?.giveUp();
     await within(Math.max(0, deadline - now()), idle.then(() => this.settler.drained()));
     this.settler.stop("the client was closed");
   }

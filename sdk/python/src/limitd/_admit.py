@@ -35,7 +35,7 @@ class Admission:
         self._cluster, self._ttl = cluster, ttl
         self.call = call if call.id else with_id(call, os.urandom(16).hex())
         self._command = command(self.call, ttl) + (["ID", self.call.id] if self._sends_id else [])
-        self.request = Request(self._command)
+        self.request = Request(self._command, decides=True)
 
     async def decide(self) -> Decision:
         """Ask until the call is admitted or max_wait is used up."""
@@ -62,7 +62,7 @@ class Admission:
     async def _ask(self) -> Decision:
         cluster, call, fallback = self._cluster, self.call, self._cluster.settings.fallback
         if fallback and cluster.down and not cluster.may_be_refused():
-            cluster.ensure_open()
+            cluster.ensure_open(decides=True)
             cluster.log(Unavailable("the cluster is still down"))
             return fallback.decide(call, cluster.io.now())
         id_ttl = cluster.id_ttl() if self._automatic else 0

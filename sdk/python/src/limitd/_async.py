@@ -105,8 +105,12 @@ class AsyncClient(BaseClient):
         backlog.draining = True
         cluster, io = self._views.get((os.getpid(), asyncio.get_running_loop()), (None, LoopIO(self._settings)))
         if cluster:
-            cluster.close()
-        await backlog.close(io, timeout)
+            cluster.closing = True
+        try:
+            await backlog.close(io, timeout)
+        finally:
+            if cluster:
+                cluster.close()
         for task in io.tasks:
             task.cancel()
         await asyncio.gather(*io.tasks, asyncio.sleep(0), return_exceptions=True)

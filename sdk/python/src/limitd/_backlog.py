@@ -136,6 +136,15 @@ class Backlog:
             self.streams.add(stream)
             in_use.add(self)
 
+    def enter(self, block: OpenBlock) -> None:
+        with self._lock:
+            self.blocks.add(block)
+            in_use.add(self)
+
+    def leave(self, block: OpenBlock) -> None:
+        self.blocks.discard(block)
+        self.release()
+
     def __len__(self) -> int:
         return len(self._commits) + len(self._cancels)
 
@@ -164,11 +173,11 @@ class Backlog:
             if waited >= min(timeout / 2, CLEAN_UP_TIMEOUT):
                 for stream in list(self.streams):
                     stream.give_up()
-            if everything and waited >= timeout / 2:
+            if not everything or waited >= timeout / 2:  # at exit, only daemon threads have blocks
                 for block in list(self.blocks):
                     block.give_up()
             # In the order in which work passes through them, so that none is missed.
-            working = (everything and self.blocks) or self.streams
+            working = self.blocks or self.streams
             if not (working or ((everything or waited < 1) and (self.in_flight or len(self))) or self._commits):
                 return
             if not self._workers and not everything and (entry := self._next()):  # Python starts no thread at exit
@@ -176,8 +185,8 @@ class Backlog:
             await never.wait(0.005)
 
     def _drop(self, cause: str) -> None:
-        for stream in list(self.streams):
-            stream.give_up()
+        for work in [*self.blocks, *self.streams]:
+            work.give_up()
         with self._lock:
             left = [*self._commits, *self._cancels]
             in_use.discard(self)
@@ -212,7 +221,7 @@ class Backlog:
     def release(self) -> None:
         """Let an idle backlog be collected with its client."""
         with self._lock:
-            if not self.streams and not len(self):
+            if not self.streams and not self.blocks and not len(self):
                 in_use.discard(self)
 
     async def _send(self, entry: Settlement, timeout: float) -> bool:

@@ -42,6 +42,8 @@ class Request:
     """Until when the node may delay its answer, with WAIT."""
     in_doubt: bool = False
     """Whether a copy that got no answer may have run."""
+    decides: bool = False
+    """Whether it asks for an admission, which a closing client refuses."""
     alive_at: float = 0
     """The timeouts count from this time, which advances while the command waits at a working node."""
 
@@ -56,6 +58,7 @@ class Cluster:
     def __init__(self, settings: Settings, io: IO) -> None:
         self.settings, self.io = settings, io
         self.down = False
+        self.closing = False  # it still renews and settles holds
         self.old_until = -math.inf  # a node does not know WITHHEADERS
         self.refusal: Error | None = None  # until a login succeeds
         self._nodes = [Node(settings, io, addr, self._remember) for addr in settings.addrs]
@@ -70,8 +73,8 @@ class Cluster:
         for node in self._nodes:
             node.close()
 
-    def ensure_open(self) -> None:
-        if self._closed.is_set():
+    def ensure_open(self, decides: bool = False) -> None:
+        if self._closed.is_set() or (decides and self.closing):
             raise Closed("the client is closed")
 
     async def sleep(self, seconds: float) -> None:
@@ -188,7 +191,7 @@ class Cluster:
 
         def patience() -> float:
             nonlocal polled
-            self.ensure_open()
+            self.ensure_open(request.decides)
             now, leads = self.io.now(), node.leads
             if wait_end > began:
                 self._background(("probe", node), PROBE_INTERVAL, self._refresh, node)
@@ -208,7 +211,7 @@ class Cluster:
                 self._background(("check", node), MIN_PATIENCE, self._check_leader, node, leads)
             return min(POLL, deadline - now)
 
-        self.ensure_open()
+        self.ensure_open(request.decides)
         try:
             connection = await pool.get(patience)
         except NetworkError:

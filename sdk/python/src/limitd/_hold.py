@@ -102,13 +102,13 @@ class HoldState:
             self._stream = None
             raise
         self.client._backlog().track(stream)
-        self.client._backlog().blocks.discard(self)
+        self.client._backlog().leave(self)
 
     def give_up(self) -> None:
         """Commit a block that is still running when its client closes."""
         self.conclude(GeneratorExit())
         self.queue()
-        self.client._backlog().blocks.discard(self)
+        self.client._backlog().leave(self)
 
     def conclude(self, error: BaseException | None) -> None:
         """Choose the settlement for work that has ended, unless there is one. What was reported has been spent."""
@@ -142,7 +142,7 @@ class HoldState:
         try:
             await self._settle(explicit, wait)
         finally:
-            self.client._backlog().blocks.discard(self)
+            self.client._backlog().leave(self)
 
     async def _settle(self, explicit: bool, wait: bool) -> None:
         lost, backlog, entry = self.lost, self.client._backlog(), self._settlement
@@ -254,7 +254,7 @@ async def reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> Ho
             state.keep()
         held = state._stored
         if held:
-            backlog.blocks.add(state)
+            backlog.enter(state)
         return state
     finally:
         granted = state is not None and state._stored

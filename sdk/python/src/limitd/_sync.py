@@ -109,9 +109,11 @@ class Client(BaseClient):
         """End all calls and streams, and wait up to timeout for running blocks and pending commits."""
         self._begin_close(timeout)
         cluster, backlog = self._cluster(), self._backlog()
-        backlog.draining = True
-        cluster.close()
-        run(backlog.close(cluster.io, timeout))
+        backlog.draining = cluster.closing = True
+        try:
+            run(backlog.close(cluster.io, timeout))
+        finally:
+            cluster.close()
 
     def __enter__(self) -> Self:
         return self
