@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"sync"
 	"syscall"
+	"testing"
 	"time"
 )
 
@@ -15,6 +16,8 @@ import (
 type mockProvider struct {
 	streams map[string]*plannedStream
 	limit   int
+
+	stall sync.RWMutex // while it is locked, completions begin but send nothing
 
 	mu      sync.Mutex // while it is held, no stream advances and no client hangs up
 	active  map[net.Conn]bool
@@ -38,6 +41,24 @@ func (p *mockProvider) admit(conn net.Conn) {
 		}
 	}
 	p.overlap = max(p.overlap, len(p.active))
+}
+
+// saturate stalls the completions until they have taken all permits, and long enough for one too many to arrive.
+func (p *mockProvider) saturate(t *testing.T) {
+	p.stall.Lock()
+	defer p.stall.Unlock()
+	eventually(t, settleWithin, "all permits are in use", func() bool {
+		running := 0
+		p.locked(func() {
+			for conn := range p.active {
+				if !closedByPeer(conn) {
+					running++
+				}
+			}
+		})
+		return running >= p.limit
+	})
+	time.Sleep(500 * time.Millisecond)
 }
 
 func closedByPeer(conn net.Conn) (closed bool) {
@@ -65,6 +86,8 @@ func (p *mockProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// send waits for the next gap. last ends the completion before the proxy can know.
 	send := func(text string, last bool) (ok bool) {
 		time.Sleep(s.gap)
+		p.stall.RLock()
+		defer p.stall.RUnlock()
 		p.locked(func() {
 			if last {
 				delete(p.active, conn)

@@ -268,9 +268,12 @@ func TestStreams(t *testing.T) {
 	awaitEnded(30)
 	c.leader().kill()
 	awaitEnded(45)
+	provider.saturate(t)
 	c.startAll()
 	awaitEnded(60)
 	c.outage(*streamSeed%2 == 1, 10*time.Second)
+	awaitEnded(75)
+	provider.saturate(t)
 	awaitEnded(100)
 	for audit() {
 		time.Sleep(200 * time.Millisecond)
@@ -299,8 +302,8 @@ func checkStreams(t *testing.T, provider *mockProvider, usage map[string]tokenUs
 			t.Errorf("%s at %s delivered %q, want %q", name, s.proxy, s.text, want)
 		}
 	}
-	if provider.overlap > streamPermits || provider.overlap < 2 {
-		t.Errorf("at most %d completions ran at once, want 2 to %d", provider.overlap, streamPermits)
+	if provider.overlap != streamPermits {
+		t.Errorf("at most %d completions ran at once, want %d", provider.overlap, streamPermits)
 	}
 	if len(kinds) < 6 {
 		t.Errorf("some kinds of stream did not occur")

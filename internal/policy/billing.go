@@ -242,7 +242,7 @@ func (c *compiler) checkTrials() {
 // billingDays names the days on which a rule's billing cycles start.
 func (r *Rule) billingDays() (days []string) {
 	if r.Anchor != "" {
-		return []string{"anchor"}
+		return []string{"anchor " + r.Anchor}
 	}
 	for _, l := range slices.Concat(r.LimitSets()...) {
 		if l.Cyclic() {

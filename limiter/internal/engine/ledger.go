@@ -52,6 +52,9 @@ func (r *Round) bills(s *step) bool {
 	if s.Rule.Keep == 0 || s.peek || s.repeated || r.share > 0 || s.Mode == policy.Flag && mutant.On("total-skips-flag") {
 		return false
 	}
+	if r.lacksBillingDay(s) {
+		return false
+	}
 	earlier := true
 	for i := 0; i < len(r.steps) && s.Mode != policy.Enforce && s.Rule.Budget != ""; i++ {
 		other := &r.steps[i]
@@ -61,6 +64,16 @@ func (r *Round) bills(s *step) bool {
 		}
 	}
 	return true
+}
+
+// lacksBillingDay reports whether a trial would open a period of an enforced budget on a day that it had to guess.
+// The enforced counters would follow that period.
+func (r *Round) lacksBillingDay(s *step) bool {
+	rule := s.Rule
+	if rule.Mode == policy.Enforce || rule.Budget == "" || rule.Anchor == "" || s.Day != 0 {
+		return false
+	}
+	return r.document().RuleOf(rule.Scope) != nil && r.profile(rule, s.Key).Day == 0
 }
 
 // yieldsTo reports whether a step that is not enforced leaves a call to another of its budget. Rules

@@ -142,7 +142,7 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 	}
 	here, elsewhere := k, r.lastingProfileKey(rule, k.Name)
 	granted := r.grantsLast(elsewhere.Name)
-	lasting := r.hasLedger() && (rule.Keep > 0 || granted > 0)
+	lasting := r.hasLedger() && (rule.Keep > 0 || granted > 0 || rule.Budget != "" && r.hasProfile(elsewhere)) // another rule may rely on that one
 	if lasting {
 		here, elsewhere = elsewhere, here
 	}
