@@ -83,6 +83,7 @@ type Client struct {
 	open  context.Context // ends with Close
 	close context.CancelFunc
 
+	closing       atomic.Bool // Close has begun: holds are still renewed and settled, but nothing is admitted
 	down, probing atomic.Bool // see watch
 	refreshing    atomic.Bool // see refresh
 	short         atomic.Pointer[shortLife]
@@ -131,9 +132,10 @@ func New(o Options) (*Client, error) {
 }
 
 // Close ends all calls and permits, and closes the connections. It first returns unused leased units, which
-// takes at most AttemptTimeout. It gives running calls of Do half of CloseTimeout, commits them and the streams,
+// takes at most AttemptTimeout. It gives running calls of Do and of the middleware half of CloseTimeout, commits them and the streams,
 // and waits for the rest of that time for commits and cancels that have no answer. The commits that are left count as lost. Other unsettled holds expire.
 func (c *Client) Close() (err error) {
+	c.closing.Store(true)
 	c.leases.close()
 	ctx, cancel := context.WithTimeout(c.open, c.opts.CloseTimeout)
 	defer cancel()

@@ -74,10 +74,15 @@ func (e *endpoint) dial(ctx context.Context, network string) (net.Conn, error) {
 		return nil, err
 	}
 	conn, err := redis.NewDialer(&redis.Options{DialTimeout: e.opts.AttemptTimeout, TLSConfig: e.opts.TLS})(ctx, network, e.addr)
-	if err != nil || e.opts.Password == "" {
-		return conn, err
+	if err != nil {
+		return nil, err
 	}
-	if err := e.logins.login(conn, e.opts, e.addr); err != nil {
+	if e.opts.Password != "" {
+		err = e.logins.login(conn, e.opts, e.addr)
+	} else if e.opts.TLS == nil {
+		err = checkPlaintext(conn, e.opts)
+	}
+	if err != nil {
 		conn.Close()
 		return nil, err
 	}

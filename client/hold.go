@@ -52,6 +52,8 @@ func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (*
 	if m.hold < time.Millisecond {
 		return nil, fmt.Errorf("limitd: the ttl %v is less than 1ms", m.hold)
 	}
+	c.settler.reserving.Add(1)
+	defer c.settler.reserving.Add(-1)
 	d, sent, err := c.admit(ctx, r, m)
 	if err != nil {
 		return nil, err
@@ -65,8 +67,14 @@ func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (*
 	}
 	if err == nil && r.ID == "" && h.stored() {
 		err = ctx.Err()
+		if c.closing.Load() {
+			err = ErrClosed
+		}
 	}
 	if err == nil {
+		if m.scoped {
+			c.settler.trackWork(h, true)
+		}
 		return h, nil
 	}
 	if r.ID == "" {

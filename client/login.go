@@ -2,10 +2,12 @@ package client
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -122,6 +124,20 @@ func (l *logins) login(conn net.Conn, o *Options, addr string) error {
 			l.refused[addr] = refusedAt{err, time.Now()}
 			l.refusal.Store(&err)
 		}
+	}
+	return err
+}
+
+// checkPlaintext finds a port that requires TLS. go-redis would ignore that reply, and report only the closed connection.
+func checkPlaintext(conn net.Conn, o *Options) error {
+	conn.SetDeadline(time.Now().Add(o.AttemptTimeout))
+	defer conn.SetDeadline(time.Time{})
+	if _, err := io.WriteString(conn, "*2\r\n$4\r\nECHO\r\n$0\r\n\r\n"); err != nil {
+		return err
+	}
+	line, err := bufio.NewReader(conn).ReadSlice('\n')
+	if err == nil && (line[0] != '+' && line[0] != '-' || bytes.Contains(line, []byte("requires TLS"))) {
+		return errorOfLine(string(line))
 	}
 	return err
 }

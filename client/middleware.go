@@ -85,6 +85,9 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 		request.Fallback = AdmitAll
 	}
 	d, permit, err := o.enter(ctx, c, request)
+	if permit != nil {
+		defer c.settler.trackWork(permit.Hold, false)
+	}
 	if failsOpen && d.cause != nil {
 		if permit != nil {
 			permit.end()
@@ -140,7 +143,7 @@ func (o *MiddlewareOptions) enter(ctx context.Context, c *Client, r Request) (De
 		d, _, err := c.admit(ctx, r, mode{headers: true})
 		return d, nil, err
 	}
-	permit, err := c.acquire(ctx, r, mode{hold: o.PermitTTL, headers: true}, false)
+	permit, err := c.acquire(ctx, r, mode{hold: o.PermitTTL, headers: true, scoped: true}, false)
 	if denied, ok := errors.AsType[*DeniedError](err); ok {
 		return denied.Decision, nil, nil
 	} else if err != nil {

@@ -107,6 +107,7 @@ type mode struct {
 	hold    time.Duration
 	autoID  bool  // the client chose the request's ID, and sends it as the idempotency key
 	headers bool  // ask a policy which headers it allows
+	scoped  bool  // the client will settle the hold, so Close waits for it
 	doubt   *bool // set once a try may have run without an answer
 }
 

@@ -51,7 +51,8 @@ type settler struct {
 	open             int           // settlements that were begun and have not ended
 	idle             chan struct{} // closed when open falls to 0
 	streams          map[*stream]bool
-	working          map[*Hold]bool // in Do
+	working          map[*Hold]bool // in Do or the middleware
+	reserving        atomic.Int32   // calls that may yet add to working, or abandon a hold
 	stats            Stats
 }
 
@@ -175,11 +176,11 @@ func (c *Client) abandon(name string, ttl time.Duration) {
 	c.settleLater(s)
 }
 
-// endWork waits for running calls of Do while patient lasts. It then settles them and the open streams.
+// endWork waits for running work while patient lasts. It then settles them and the open streams.
 func (q *settler) endWork(patient, ctx context.Context) {
 	var ending sync.WaitGroup
 	q.mu.Lock()
-	for len(q.working) > 0 && patient.Err() == nil {
+	for (q.reserving.Load() > 0 || len(q.working) > 0) && patient.Err() == nil {
 		q.mu.Unlock()
 		time.Sleep(5 * time.Millisecond)
 		q.mu.Lock()
@@ -203,7 +204,7 @@ func (q *settler) endWork(patient, ctx context.Context) {
 	}
 }
 
-// trackWork notes that a call of Do has begun or ended.
+// trackWork notes that the work of a hold has begun or ended.
 func (q *settler) trackWork(h *Hold, running bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

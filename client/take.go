@@ -62,6 +62,9 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 		}()
 	}
 	for try, began, left := 0, c.now(), r.MaxWait; ; try++ {
+		if c.closing.Load() {
+			return Decision{}, sent, ErrClosed
+		}
 		deniedAt, waited := d.at, false
 		sent = c.now()
 		switch {
@@ -110,6 +113,9 @@ func (c *Client) queue(ctx context.Context, r *Request, m mode, left time.Durati
 		d, final, err := c.waitAtNode(ctx, r, m, min(left, longestWait))
 		if final {
 			return d, time.Since(began) >= left, err
+		}
+		if c.closing.Load() {
+			return d, false, ErrClosed
 		}
 	}
 	d, err = c.decide(ctx, r, m)

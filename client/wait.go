@@ -119,8 +119,8 @@ func (c *Client) watchWait(call context.Context, node uint32, patience time.Dura
 			go c.probe(node)
 		}
 		switch err := c.pause(call, probeEvery/2); {
-		case err == ErrClosed:
-			return err
+		case c.closing.Load():
+			return ErrClosed
 		case err != nil:
 			return errReplaced
 		}

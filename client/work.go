@@ -14,12 +14,11 @@ import (
 // work fails for another reason and has reported nothing. If work calls [Hold.Stream] and returns nil, the
 // stream settles the hold instead. A commit that gets no answer is retried in the background, and is no error.
 func (c *Client) Do(ctx context.Context, r Request, ttl time.Duration, work func(context.Context, *Hold) error) (err error) {
-	h, err := c.reserve(ctx, r, mode{hold: ttl}, true)
+	h, err := c.reserve(ctx, r, mode{hold: ttl, scoped: true}, true)
 	if err != nil {
 		return err
 	}
 	ctx = h.startRenewing(ctx, false)
-	c.settler.trackWork(h, true)
 	defer c.settler.trackWork(h, false)
 	failure := errors.New("limitd: the work panicked")
 	defer func() {

@@ -3,6 +3,7 @@ package client
 import (
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -102,4 +103,17 @@ func TestAnOlderNodeIsAskedWithoutWithHeaders(t *testing.T) {
 		equal(t, visit(c, Request{Policy: "p"}, MiddlewareOptions{}, served), `204||"r";r=4;t=1`)
 	}
 	equal(t, refused.Load(), 1)
+}
+
+func TestPlaintextAgainstATLSPortIsNoOutage(t *testing.T) {
+	t.Parallel()
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	go redcon.Serve(ln, func(c redcon.Conn, _ redcon.Command) {
+		c.WriteError("ERR this port requires TLS")
+		c.Close()
+	}, nil, nil)
+	c := must(New(Options{Addrs: []string{ln.Addr().String()}, FallbackTimeout: time.Minute}))
+	defer c.Close()
+	equal(t, fmt.Sprint(errorOf(c.Take(t.Context(), Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}))), "limitd: ERR this port requires TLS")
 }

@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -172,4 +174,26 @@ func TestTheMiddlewareRenewsPastAHangUpAndChargesARefusedReport(t *testing.T) {
 	})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, "GET", "/", nil))
 	r.cluster.Advance(5 * time.Minute)
 	r.expectLeft(q, 40)
+}
+
+func TestCloseLeavesNoHoldAndLosesNoCharge(t *testing.T) {
+	r := newRig(t, Options{}).awake()
+	c := must(New(r.opts))
+	q := Request{Limits: []Limit{{Key: "n", Limit: "log:100000/1h"}, {Key: "k", Limit: "concurrent:4"}}, MaxWait: time.Hour}
+	var begun atomic.Int64
+	var workers sync.WaitGroup
+	for range 8 {
+		workers.Go(func() {
+			var err error
+			for err == nil {
+				err = c.Do(t.Context(), q, time.Hour, func(context.Context, *Hold) error { begun.Add(1); return nil })
+			}
+			is(t, err, ErrClosed)
+		})
+	}
+	eventually(t, func() bool { return begun.Load() > 50 })
+	is(t, c.Close(), nil)
+	workers.Wait()
+	r.expectLeft(Request{Key: "k", Limit: "concurrent:4"}, 4)
+	r.expectLeft(Request{Key: "n", Limit: "log:100000/1h"}, 100000-begun.Load())
 }

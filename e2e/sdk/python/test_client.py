@@ -136,6 +136,12 @@ reported.wait()
         subprocess.run([sys.executable, "-c", program], check=True, timeout=100)
         self.assertEqual(self.left(), 75)
 
+    def test_close_leaves_a_hold_outside_a_block_to_another_process(self) -> None:
+        with limitd.Client(ADDR, **LOGIN) as other:
+            other.reserve(self.key, LIMIT, cost=60, id=self.key)
+        self.assertEqual(run(self.limits._cluster().send(["RL.COMMIT", self.key, "COST", "25"])), 1)
+        self.assertEqual(self.left(), 75)
+
     def test_only_failures_count_under_a_login_policy(self) -> None:
         for ok in True, True, True, False, False:
             with self.limits.reserve(policy="login", attributes={"user": self.key}) as hold:

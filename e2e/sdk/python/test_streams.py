@@ -278,7 +278,11 @@ hold.report({REPORT})
 
     def test_a_commit_that_is_left_at_close_is_logged(self) -> None:
         key, client = new_key(), limitd.Client(ADDR, timeout=50)
-        with self.assertLogs("limitd", "ERROR") as logs, client.reserve(key, **HOLD) as hold:
+        with (
+            self.assertLogs("limitd", "ERROR") as logs,
+            self.assertRaises(limitd.HoldLost),
+            client.reserve(key, **HOLD) as hold,
+        ):
             hold.report(REPORT)
             client.close(0)
         self.assertEqual(client.stats(), limitd.Stats(pending_commits=0, lost_commits=1))

@@ -124,6 +124,7 @@ class AsyncClient(BaseClient):
     @asynccontextmanager
     async def _hold(self, kind: type[H], call: Call, ttl: float) -> AsyncIterator[H]:
         state = await reserve(self, call, ttl, renew=kind is AsyncPermit)
+        state.enter()
         try:
             yield kind(state)
         except BaseException as error:

@@ -2,6 +2,7 @@
 
 import math
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Protocol
 
 from ._admit import Admission
@@ -104,8 +105,15 @@ class HoldState:
         self.client._backlog().track(stream)
         self.client._backlog().leave(self)
 
+    def enter(self) -> None:
+        """Begin a with block, which the client settles if it closes first."""
+        if self._stored and not self._settlement and not self._stream:
+            self.client._backlog().enter(self)
+
     def give_up(self) -> None:
         """Commit a block that is still running when its client closes."""
+        with suppress(RuntimeError):  # its event loop has ended
+            self._lose(Closed("the client is closed"))
         self.conclude(GeneratorExit())
         self.queue()
         self.client._backlog().leave(self)
@@ -253,8 +261,6 @@ async def reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> Ho
         if renew:
             state.keep()
         held = state._stored
-        if held:
-            backlog.enter(state)
         return state
     finally:
         granted = state is not None and state._stored

@@ -40,6 +40,7 @@ class Hold(BaseHold):
         return Stream(tie)
 
     def __enter__(self) -> Self:
+        self._state.enter()
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, *_: object) -> None:
