@@ -132,7 +132,7 @@ func (l *logins) login(conn net.Conn, o *Options, addr string) error {
 func checkPlaintext(conn net.Conn, o *Options) error {
 	conn.SetDeadline(time.Now().Add(o.AttemptTimeout))
 	defer conn.SetDeadline(time.Time{})
-	if _, err := io.WriteString(conn, "*2\r\n$4\r\nECHO\r\n$0\r\n\r\n"); err != nil {
+	if _, err := io.WriteString(conn, "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"); err != nil {
 		return err
 	}
 	line, err := bufio.NewReader(conn).ReadSlice('\n')
