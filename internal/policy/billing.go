@@ -232,21 +232,36 @@ func (c *compiler) checkTrials() {
 		if enforced == nil {
 			continue
 		}
-		if days, others := t.rule.billingDays(), enforced.billingDays(); days != nil && others != nil && !slices.Equal(days, others) {
-			t.keep.into(&c.doc.Unsafe).fail("this would move the billing periods of rule %s of policy %s; use its billing day, remove keep, or use another budget", enforced.Name, enforced.Policy)
+		if t.rule.movesPeriodsOf(enforced) {
+			t.keep.into(&c.doc.Unsafe).fail("this would move the billing periods of rule %s of policy %s; use its one billing day, remove keep, or use another budget", enforced.Name, enforced.Policy)
 			t.rule.Keep = 0
 		}
 	}
 }
 
-// billingDays names the days on which a rule's billing cycles start.
-func (r *Rule) billingDays() (days []string) {
-	if r.Anchor != "" {
-		return []string{"anchor " + r.Anchor}
+// movesPeriodsOf reports whether a rule could start a month or a year on another day than an enforced one. If tiers
+// have different days, it could, because its calls need not name the same tier.
+func (r *Rule) movesPeriodsOf(enforced *Rule) bool {
+	for _, unit := range []func(algo.Limit) bool{algo.Limit.Monthly, algo.Limit.Yearly} {
+		days, others := r.billingDays(unit), enforced.billingDays(unit)
+		if days != nil && others != nil && (len(others) > 1 || !slices.Equal(days, others)) {
+			return true
+		}
 	}
+	return false
+}
+
+// billingDays names the days on which a rule's periods of one unit start.
+func (r *Rule) billingDays(unit func(algo.Limit) bool) (days []string) {
 	for _, l := range slices.Concat(r.LimitSets()...) {
-		if l.Cyclic() {
+		switch {
+		case !unit(l):
+		case r.Anchor != "":
+			days = append(days, "anchor "+r.Anchor)
+		case l.Cyclic():
 			days = append(days, fmt.Sprint(l.CycleStart()))
+		default:
+			days = append(days, "calendar")
 		}
 	}
 	slices.Sort(days)
@@ -283,7 +298,7 @@ func (c *compiler) separateProfiles() {
 
 func (r *Rule) readsLike(other *Rule) bool {
 	sameTiers := maps.EqualFunc(r.tiers, other.tiers, func(_, _ []algo.Limit) bool { return true })
-	return r.TierBy == other.TierBy && sameTiers && r.Anchor == other.Anchor && (r.Keep > 0) == (other.Keep > 0)
+	return r.TierBy == other.TierBy && sameTiers && r.Anchor == other.Anchor && (r.Anchor == "" || r.yearly == other.yearly) && (r.Keep > 0) == (other.Keep > 0)
 }
 
 // Retention returns for how long the totals of each scope are kept.

@@ -66,14 +66,15 @@ func (r *Round) bills(s *step) bool {
 	return true
 }
 
-// lacksBillingDay reports whether a trial would open a period of an enforced budget on a day that it had to guess.
+// lacksBillingDay reports whether a step that is not enforced would open a period of an enforced budget on a day that it had to guess.
 // The enforced counters would follow that period.
 func (r *Round) lacksBillingDay(s *step) bool {
 	rule := s.Rule
-	if rule.Mode == policy.Enforce || rule.Budget == "" || rule.Anchor == "" || s.Day != 0 {
+	if s.Mode == policy.Enforce || rule.Budget == "" || rule.Anchor == "" || s.Day != 0 {
 		return false
 	}
-	return r.document().RuleOf(rule.Scope) != nil && r.profile(rule, s.Key).Day == 0
+	enforcesToo := func(other *policy.Rule) bool { return other != rule && other.Mode == policy.Enforce }
+	return slices.ContainsFunc(r.document().Budgets[rule.Budget], enforcesToo) && r.profile(rule, s.Key).Day == 0
 }
 
 // yieldsTo reports whether a step that is not enforced leaves a call to another of its budget. Rules
