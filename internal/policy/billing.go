@@ -228,11 +228,9 @@ type trial struct {
 // counters follow those periods.
 func (c *compiler) checkTrials() {
 	for _, t := range c.trials {
-		enforced := c.firstEnforced[t.rule.Budget]
-		if enforced == nil {
-			continue
-		}
-		if t.rule.movesPeriodsOf(enforced) {
+		rules := c.doc.Budgets[t.rule.Budget]
+		if i := slices.IndexFunc(rules, func(r *Rule) bool { return r.Mode == Enforce && t.rule.movesPeriodsOf(r) }); i >= 0 {
+			enforced := rules[i]
 			t.keep.into(&c.doc.Unsafe).fail("this would move the billing periods of rule %s of policy %s; use its one billing day, remove keep, or use another budget", enforced.Name, enforced.Policy)
 			t.rule.Keep = 0
 		}
@@ -248,7 +246,9 @@ func (r *Rule) movesPeriodsOf(enforced *Rule) bool {
 			return true
 		}
 	}
-	return false
+	// An override can give the enforced rule a limit of the other unit, under its anchor.
+	cyclic := r.Anchor != "" || slices.ContainsFunc(slices.Concat(r.LimitSets()...), algo.Limit.Cyclic)
+	return enforced.Anchor != "" && cyclic && r.Anchor != enforced.Anchor
 }
 
 // billingDays names the days on which a rule's periods of one unit start.

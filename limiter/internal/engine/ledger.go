@@ -73,7 +73,7 @@ func (r *Round) lacksBillingDay(s *step) bool {
 	if s.Mode == policy.Enforce || rule.Budget == "" || rule.Anchor == "" || s.Day != 0 {
 		return false
 	}
-	enforcesToo := func(other *policy.Rule) bool { return other != rule && other.Mode == policy.Enforce }
+	enforcesToo := func(other *policy.Rule) bool { return other != rule && other.Enforces(budgetKey(rule, s.Key)) }
 	return slices.ContainsFunc(r.document().Budgets[rule.Budget], enforcesToo) && r.profile(rule, s.Key).Day == 0
 }
 

@@ -104,7 +104,10 @@ func (r *Round) profile(rule *policy.Rule, key []byte) policy.Profile {
 	}
 	if rule.OwnProfile && rule.Anchor != "" { // it adds to the budget's totals, so it follows their billing day
 		if budget := r.firstProfile(r.tx.Key(record.TotalSpace, shared), r.tx.Key(record.PolicySpace, shared)); budget.Day != 0 {
-			p.Month, p.Day = budget.Month, budget.Day
+			if budget.Day != p.Day || budget.Month != time.January { // an anchor without a month is stored as January
+				p.Month = budget.Month
+			}
+			p.Day = budget.Day
 		}
 	}
 	return p
