@@ -95,9 +95,12 @@ func TestWaitersGetPermitsOneByOne(t *testing.T) {
 			t.Fatalf("waiter %s was denied", holder)
 		}
 	}
+	for _, denied := range l.waiters.wake(l.engine.Contests(new(reserveCall("", limit, 1, time.Hour)))) {
+		<-denied // the last waiter has had its turn
+	}
 	close(cancel)
 	<-done
-	if s := l.Stats(); s.Allowed != 4 || s.Denied+s.TryAgain != 1 || len(l.waiters.lines) != 0 {
+	if s := l.Stats(); s.Allowed != 4 || s.Denied != 1 || len(l.waiters.lines) != 0 {
 		t.Errorf("%+v with %d lines", s, len(l.waiters.lines))
 	}
 	for range MaxWaiters {
@@ -153,6 +156,13 @@ func TestSmallCostsDoNotStarveALargeOneOfPermits(t *testing.T) {
 		if got := chunk.Calls[0]; got.Status != OK || got.Verdict.Allowed != want {
 			t.Fatalf("%s got %v %+v", c.Body.Hold.Name, got.Status, got.Verdict)
 		}
+	}
+	gone := make(chan struct{})
+	close(gone)
+	left := Chunk{Calls: []Call{reserveCall("left", limit, 1, time.Hour)}}
+	l.Wait(&left, time.Hour, gone)
+	if got := left.Calls[0].Status; got != TryAgain {
+		t.Fatalf("a waiter that left before its turn got %v", got)
 	}
 	for _, step := range [][2]string{{"held", "large"}, {"large", "small"}} {
 		ask(l, settleCall(step[0], Cancel, 0))

@@ -11,8 +11,10 @@ func TestHolds(t *testing.T) {
 	q := Request{Key: "k", Limit: "log:100/1h", Cost: 60}
 	r.lose.Store(true)
 	h := must(r.Reserve(ctx, q, time.Minute))
-	q.MaxWait = 10 * time.Millisecond
+	q.MaxWait = 100 * time.Millisecond
+	began := time.Now()
 	equal(t, denial(t, errorOf(r.Reserve(ctx, q, time.Minute))).Remaining, 40)
+	equal(t, time.Since(began) >= q.MaxWait, true) // the node waits in real time
 
 	r.cluster.Down.Store(true)
 	h.c = r.impatient()
