@@ -95,8 +95,9 @@ type Client struct {
 	plainUntil    atomic.Pointer[time.Time] // see refusesHeaders
 
 	// Tests replace these.
-	now   func() time.Time
-	sleep func(context.Context, time.Duration) error
+	now      func() time.Time
+	sleep    func(context.Context, time.Duration) error
+	retryFor atomic.Int64 // Options.Timeout in send
 }
 
 // New returns a client. It connects on first use.
@@ -125,6 +126,7 @@ func New(o Options) (*Client, error) {
 	}
 	c.open, c.close = context.WithCancel(context.Background())
 	c.sleep = c.pause
+	c.retryFor.Store(int64(o.Timeout))
 	for _, addr := range o.Addrs {
 		c.nodes = append(c.nodes, newEndpoint(&o, addr, &c.logins))
 	}
@@ -165,7 +167,7 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, 
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	deadline := time.Now().Add(c.opts.Timeout)
+	deadline := time.Now().Add(time.Duration(c.retryFor.Load()))
 	inDoubt, answered := *doubt, false
 	var untrusted error
 	defer func() {

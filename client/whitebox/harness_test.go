@@ -84,7 +84,7 @@ func (r *rig) impatient() *Client {
 // giveUpSoon stops retries early but lets each attempt finish, so that a slow machine
 // neither looks like an outage nor runs an abandoned call later.
 func giveUpSoon(c *Client) {
-	c.opts.Timeout = 20 * time.Millisecond
+	c.retryFor.Store(int64(20 * time.Millisecond))
 	c.nodes[0].pool.Load().AddHook(wholeAttempts{})
 }
 

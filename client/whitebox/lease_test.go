@@ -178,9 +178,9 @@ func TestLeaseInDoubtIsNotTheCallers(t *testing.T) {
 	c := w.client()
 	calls := admitted(c, q, minBatchCalls)
 	c.nodes[0].pool.Load().AddHook(lostLeases{})
-	c.opts.Timeout = time.Nanosecond
+	c.retryFor.Store(1)
 	c.leases.spawn = func(fetch func()) {
-		c.leases.spawn = func(refund func()) { c.opts.Timeout = time.Minute; refund() }
+		c.leases.spawn = func(refund func()) { c.retryFor.Store(int64(time.Minute)); refund() }
 		fetch()
 	}
 	_, err := c.Take(t.Context(), q)
