@@ -218,56 +218,6 @@ func (c *compiler) warnOfUnbilled(items []node) {
 	}
 }
 
-// trial is a rule of a budget that is not enforced and adds to the budget's totals.
-type trial struct {
-	rule *Rule
-	keep node
-}
-
-// checkTrials finds the trials that would start a budget's billing periods on another day. The enforced
-// counters follow those periods.
-func (c *compiler) checkTrials() {
-	for _, t := range c.trials {
-		rules := c.doc.Budgets[t.rule.Budget]
-		if i := slices.IndexFunc(rules, func(r *Rule) bool { return r.Mode == Enforce && t.rule.movesPeriodsOf(r) }); i >= 0 {
-			enforced := rules[i]
-			t.keep.into(&c.doc.Unsafe).fail("this would move the billing periods of rule %s of policy %s; use its one billing day, remove keep, or use another budget", enforced.Name, enforced.Policy)
-			t.rule.Keep = 0
-		}
-	}
-}
-
-// movesPeriodsOf reports whether a rule could start a month or a year on another day than an enforced one. If tiers
-// have different days, it could, because its calls need not name the same tier.
-func (r *Rule) movesPeriodsOf(enforced *Rule) bool {
-	for _, unit := range []func(algo.Limit) bool{algo.Limit.Monthly, algo.Limit.Yearly} {
-		days, others := r.billingDays(unit), enforced.billingDays(unit)
-		if days != nil && others != nil && (len(others) > 1 || !slices.Equal(days, others)) {
-			return true
-		}
-	}
-	// An override can give the enforced rule a limit of the other unit, under its anchor.
-	cyclic := r.Anchor != "" || slices.ContainsFunc(slices.Concat(r.LimitSets()...), algo.Limit.Cyclic)
-	return enforced.Anchor != "" && cyclic && r.Anchor != enforced.Anchor
-}
-
-// billingDays names the days on which a rule's periods of one unit start.
-func (r *Rule) billingDays(unit func(algo.Limit) bool) (days []string) {
-	for _, l := range slices.Concat(r.LimitSets()...) {
-		switch {
-		case !unit(l):
-		case r.Anchor != "":
-			days = append(days, "anchor "+r.Anchor)
-		case l.Cyclic():
-			days = append(days, fmt.Sprint(l.CycleStart()))
-		default:
-			days = append(days, "calendar")
-		}
-	}
-	slices.Sort(days)
-	return slices.Compact(days)
-}
-
 // shareKeep gives the rules that add to a budget's totals its longest keep. A rule that is not enforced may state another.
 func (c *compiler) shareKeep() {
 	for _, rules := range c.doc.Budgets {

@@ -23,7 +23,6 @@ type compiler struct {
 
 	firstEnforced map[string]*Rule // of each budget
 	resets        []reset
-	trials        []trial
 }
 
 // maxListEntries bounds the entries of all lists, counted once for each type they are used with.
@@ -66,7 +65,6 @@ func Load(text []byte) (*Document, error) {
 		c.doc.Policies[name] = c.compilePolicy(n.checkName(name), n)
 	}
 	c.checkResets()
-	c.checkTrials()
 	c.shareKeep()
 	c.separateProfiles()
 	if problems != nil {

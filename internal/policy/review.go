@@ -17,9 +17,6 @@ func (c *compiler) review(r *Rule, n node) {
 	if r.ResetOnSuccess && r.Budget != "" && r.Mode == Enforce {
 		c.resets = append(c.resets, reset{r, n.get("reset_on_success")})
 	}
-	if r.Keep > 0 && r.Budget != "" && r.Mode != Enforce {
-		c.trials = append(c.trials, trial{r, n.get("keep")})
-	}
 	n = n.into(&c.doc.Warnings)
 	if r.ResetOnSuccess && r.Budget == "" && r.sharedKey() { // right for a circuit breaker, wrong for logins
 		n.get("reset_on_success").fail("callers share this rule's key, so a success of any clears it for all; add by if that is not intended")

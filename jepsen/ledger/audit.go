@@ -50,6 +50,29 @@ func (r *run) usage(rule rule, options string) (rows []row) {
 	}
 }
 
+// confirmPeriods asks which period a charge to the quota has given its total, beside or in place of a tentative one.
+func (r *run) confirmPeriods(m match, periods []period) {
+	a := m.account
+	for _, p := range periods {
+		allowed := a.quotaWindows(p, m.terms.cycleOf(m.caller), r.now)
+		if allowed == nil {
+			continue
+		}
+		r.must(r.cluster.Settle())
+		a.chosen[p] = allowed[0]
+		for _, row := range r.usage(m.rule, fmt.Sprint(m.caller.key(), " PERIOD ", r.now.In(m.terms.cycle.zone).Format(time.DateOnly))) {
+			if row.period == p && slices.ContainsFunc(allowed, row.equal) {
+				a.chosen[p] = row.window
+			}
+		}
+		if t := a.totalAt(p, r.now); t != nil {
+			w := a.chosen[p]
+			t.window, t.until = w, t.until.Add(max(0, w.end.Sub(t.end)))
+			delete(a.chosen, p)
+		}
+	}
+}
+
 // learnPeriods asks which period a new total has got, where the manual allows two.
 func (r *run) learnPeriods(rule rule, c caller, periods []period, at time.Time, adjusted bool) {
 	a := r.account(rule.terms, c)

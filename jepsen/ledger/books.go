@@ -41,6 +41,7 @@ type total struct {
 	charges       int   // 0 if only adjustments made it
 	until         time.Time
 	purged        bool
+	tentative     bool    // no charge to the quota has added to it
 	raised        []int64 // shares of notify
 }
 
@@ -168,12 +169,36 @@ func (a *account) windows(p period, c cycle, at time.Time, adjusted bool) []wind
 	return all
 }
 
+// quotaWindows returns the periods that the manual allows for the total of a charge to the quota, or
+// nil if no tentative total can matter. The quota follows none of those.
+func (a *account) quotaWindows(p period, c cycle, at time.Time) (all []window) {
+	tentative := func(t *total) bool { return t.period == p && t.tentative }
+	stored, known := a.totalAt(p, at), slices.Concat(a.past, a.totals)
+	if stored != nil && !stored.tentative || !slices.ContainsFunc(known, tentative) {
+		return nil
+	}
+	confirmed := account{past: slices.DeleteFunc(slices.Clone(known), tentative)}
+	quotas := confirmed.windows(p, c, at, false)
+	if open := a.counters[p]; open != nil {
+		quotas = []window{open.window}
+	}
+	for _, quota := range quotas {
+		for _, w := range a.windows(p, c, at, false) {
+			all = append(all, window{w.start, quota.end})
+		}
+		if stored == nil && !slices.ContainsFunc(a.totals, func(t *total) bool { return t.period == p && t.overlaps(quota) }) {
+			all = append(all, quota)
+		}
+	}
+	return all
+}
+
 // openTotal returns the total that has a moment, and creates it if need be.
 func (a *account) openTotal(p period, c cycle, at time.Time, keep time.Duration) *total {
 	t := a.totalAt(p, at)
 	if t == nil {
 		w := a.window(p, c, at)
-		t = &total{window: w, period: p, first: c, cycle: c, until: w.end.Add(keep)}
+		t = &total{window: w, period: p, first: c, cycle: c, until: w.end.Add(keep), tentative: true}
 		a.totals = append(a.totals, t)
 		delete(a.chosen, p)
 	}
@@ -320,6 +345,7 @@ func (m match) charge(now time.Time, units, counted int64, rows []period) *entry
 		t := a.openTotal(p, cycle, now, m.terms.keep)
 		t.used, t.credits = t.used+units, t.credits+credits
 		t.cycle, t.capacity, t.charges = cycle, m.capacity(p), t.charges+1
+		t.tentative = t.tentative && !m.counted
 		e.totals = append(e.totals, t)
 	}
 	return e

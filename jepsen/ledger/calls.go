@@ -223,6 +223,9 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 		balances, used = append(balances, inForce.balance(l)), append(used, a.used(l.period))
 	}
 	r.learnPeriods(m.rule, m.caller, rows, r.now, false)
+	if m.counted {
+		r.confirmPeriods(m, rows)
+	}
 	e := m.charge(r.now, units, counted, rows)
 	c.entries = append(c.entries, e)
 	a.last, a.certain = m.caller, a.asked == m.caller && (m.counted && m.totalled || a.certain)

@@ -176,7 +176,7 @@ func (r *Round) momentOf(day string, limit []byte) (int64, error) {
 // newTotal returns an empty total for a day on which a key has none. It overlaps no other period.
 func (r *Round) newTotal(k txn.Key, l *algo.Limit, day string, neighbours []total) (total, error) {
 	at, err := r.momentOf(day, l.Ident())
-	open := r.openTotal(k, l)
+	open := r.openTotal(k, l, true)
 	if err != nil || at >= open.Start {
 		return open, err
 	}
@@ -188,5 +188,5 @@ func (r *Round) newTotal(k txn.Key, l *algo.Limit, day string, neighbours []tota
 			end = min(end, other.Start)
 		}
 	}
-	return total{Total: record.Total{Start: start, End: end}}, nil
+	return total{Total: record.Total{Start: start, End: end, Tentative: l.Cyclic()}}, nil
 }

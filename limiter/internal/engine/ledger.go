@@ -43,16 +43,17 @@ func (r *Round) billOf(s *step) record.Bill {
 		}
 		r.billed = append(r.billed, billed)
 	}
-	return record.Bill{Key: budgetKey(s.Rule, s.Key), Keep: s.Rule.Keep, Periods: r.billed}
+	bill := record.Bill{Key: s.Key, Keep: s.Rule.Keep, Periods: r.billed}
+	if r.hasLedger() { // before, no total can be tentative, so a budget's trial has its own
+		bill.Key = budgetKey(s.Rule, s.Key)
+	}
+	return bill
 }
 
 // bills reports whether a step adds to totals. A rule with a budget that is not enforced is often a
 // trial of another rule of that budget, and then leaves the call to that one.
 func (r *Round) bills(s *step) bool {
 	if s.Rule.Keep == 0 || s.peek || s.repeated || r.share > 0 || s.Mode == policy.Flag && mutant.On("total-skips-flag") {
-		return false
-	}
-	if r.lacksBillingDay(s) {
 		return false
 	}
 	earlier := true
@@ -64,17 +65,6 @@ func (r *Round) bills(s *step) bool {
 		}
 	}
 	return true
-}
-
-// lacksBillingDay reports whether a step that is not enforced would open a period of an enforced budget on a day that it had to guess.
-// The enforced counters would follow that period.
-func (r *Round) lacksBillingDay(s *step) bool {
-	rule := s.Rule
-	if s.Mode == policy.Enforce || rule.Budget == "" || rule.Anchor == "" || s.Day != 0 {
-		return false
-	}
-	enforcesToo := func(other *policy.Rule) bool { return other != rule && other.Enforces(budgetKey(rule, s.Key)) }
-	return slices.ContainsFunc(r.document().Budgets[rule.Budget], enforcesToo) && r.profile(rule, s.Key).Day == 0
 }
 
 // yieldsTo reports whether a step that is not enforced leaves a call to another of its budget. Rules
@@ -202,9 +192,15 @@ func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
 		return
 	}
 	k := r.tx.Key(record.TotalSpace, bill.Key)
+	trial := !bytes.Equal(a.key.Name, bill.Key)
 	for i := range bill.Periods {
 		l := &bill.Periods[i]
-		t := r.openTotal(k, &l.Limit)
+		var t total
+		if trial || units < 0 {
+			t = r.openTotal(k, &l.Limit, true)
+		} else {
+			t = r.confirmedTotal(c, k, &l.Limit)
+		}
 		if units < 0 && (!t.stored() || t.MarksOnly) {
 			continue
 		}

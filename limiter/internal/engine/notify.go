@@ -66,7 +66,7 @@ func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used int64) {
 		return
 	}
 	k := r.tx.Key(record.TotalSpace, a.key.Name)
-	t := r.openTotal(k, l)
+	t := r.confirmedTotal(c, k, l)
 	before := t.Notified
 	for _, share := range a.rule.Notify {
 		if share > t.Notified && reaches(used, l.Burst, share) {

@@ -201,11 +201,11 @@ func (r *Round) undo(c *Call, x *record.Spent) (units int64) {
 	}
 	totals := r.tx.Key(record.TotalSpace, x.TotalKey)
 	for _, p := range x.Totals {
-		subkey := p.Append(nil)
-		if t := r.totalAt(totals, subkey); t.Epoch == p.Epoch && date < t.End {
+		if t := r.postedTotal(totals, &p); date < t.End {
+			p.End = t.End
 			units = max(units, min(t.Units, p.Units))
 			t.add(-p.Units, -credits)
-			r.putUnbounded(c, totals, subkey, t.Append(nil), t.expiry)
+			r.putUnbounded(c, totals, p.Append(nil), t.Append(nil), t.expiry)
 		}
 	}
 	return min(x.Units, units)

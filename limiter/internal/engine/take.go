@@ -91,7 +91,7 @@ func (r *Round) identOf(k txn.Key, l *algo.Limit) []byte {
 // view calls fn with the state of a limit's record, in place.
 func (r *Round) view(k txn.Key, l *algo.Limit, fn func(algo.State)) {
 	if k.NS == record.PolicySpace && l.Cyclic() {
-		r.viewCycle(k, l, fn)
+		r.viewCycle(k, l, false, fn)
 		return
 	}
 	r.tx.View(k, r.identOf(k, l), func(v txn.Value) { fn(algo.State{Head: v.Head, Tail: v.Tail}) })

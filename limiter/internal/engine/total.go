@@ -17,6 +17,8 @@ import (
 
 // A total is stored under its period's end and its limit's subkey. The periods of a billing cycle
 // depend on the one before, so for them the totals are the authority: they outlast the counter.
+// A total that an adjustment or a budget's trial has opened is tentative: no counter follows it, and
+// the first charge to the counter moves it to the counter's period.
 
 // maxTotal is where a total saturates.
 const maxTotal = 1 << 62
@@ -51,14 +53,18 @@ func (r *Round) totalAt(k txn.Key, subkey []byte) (t total) {
 
 // lastPeriod returns the subkey of a key's latest period under a limit that has begun; after a correction
 // of the date, not all have. Its End is 0 if there is none.
-func (r *Round) lastPeriod(k txn.Key, l *algo.Limit) (last record.Period) {
+func (r *Round) lastPeriod(k txn.Key, l *algo.Limit, tentative bool) (last record.Period) {
 	if mutant.On("period-forgotten") {
 		return last
 	}
 	r.tx.Range(k, func(subkey []byte, v txn.Value) {
 		p, ok := record.DecodePeriod(subkey)
-		begun := ok && record.StartOfTotal(v.Head) <= r.now+r.offset
-		if begun && bytes.Equal(p.Limit, l.Ident()) && (p.End > last.End || p.End == last.End && p.Kind == record.OfTotal) {
+		if !ok || !bytes.Equal(p.Limit, l.Ident()) {
+			return
+		}
+		t, err := record.PeekTotal(v.Head)
+		r.decoded(err)
+		if t.Start <= r.now+r.offset && (tentative || !t.Tentative) && (p.End > last.End || p.End == last.End && p.Kind == record.OfTotal) {
 			last.Kind, last.End = p.Kind, p.End
 		}
 	})
@@ -67,7 +73,7 @@ func (r *Round) lastPeriod(k txn.Key, l *algo.Limit) (last record.Period) {
 
 // viewCycle is view for a billing cycle of a rule. A counter that was reset or never charged continues
 // from the key's last total, so that a new billing day cannot end that period early.
-func (r *Round) viewCycle(k txn.Key, l *algo.Limit, fn func(algo.State)) {
+func (r *Round) viewCycle(k txn.Key, l *algo.Limit, tentative bool, fn func(algo.State)) {
 	var end int64
 	subkey := r.identOf(k, l)
 	r.tx.View(k, subkey, func(v txn.Value) {
@@ -80,15 +86,16 @@ func (r *Round) viewCycle(k txn.Key, l *algo.Limit, fn func(algo.State)) {
 	if end > r.now+r.offset {
 		return
 	}
-	if last := r.lastPeriod(r.tx.Key(record.TotalSpace, k.Name), l); last.End > end {
+	if last := r.lastPeriod(r.tx.Key(record.TotalSpace, k.Name), l, tentative); last.End > end {
 		fn(algo.UnusedUntil(last.End))
 		return
 	}
 	r.tx.View(k, subkey, func(v txn.Value) { fn(algo.State{Head: v.Head}) })
 }
 
-// openTotal returns a key's total of the present period under a calendar limit, or a new one.
-func (r *Round) openTotal(k txn.Key, l *algo.Limit) total {
+// openTotal returns a key's total of the present period under a calendar limit, or a new one,
+// which may be tentative.
+func (r *Round) openTotal(k txn.Key, l *algo.Limit, tentative bool) total {
 	date := r.now + r.offset
 	start, end, _ := l.CalendarWindow(date)
 	if t := r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)); t.stored() {
@@ -98,13 +105,14 @@ func (r *Round) openTotal(k txn.Key, l *algo.Limit) total {
 		return total{Total: record.Total{Start: start, End: end}}
 	}
 	var last total
-	if p := r.lastPeriod(k, l); p.End != 0 {
+	if p := r.lastPeriod(k, l, true); p.End != 0 {
 		last = r.totalAt(k, r.totalSubkey(p.Kind, p.End, l))
 		if last.End > date && p.Kind == record.OfTotal {
 			return last
 		}
 	}
-	p := r.period(r.tx.Key(record.PolicySpace, k.Name), l)
+	var p algo.Period
+	r.viewCycle(r.tx.Key(record.PolicySpace, k.Name), l, tentative, func(s algo.State) { p = l.PeriodAt(s, r.now, r.offset) })
 	if r.totalAt(k, r.totalSubkey(record.OfTotal, p.End, l)).stored() { // the counter is from a later date
 		p.Start, p.End = start, end
 	}
@@ -112,7 +120,39 @@ func (r *Round) openTotal(k txn.Key, l *algo.Limit) total {
 	if last.stored() && last.End <= date && date < r.endAfter(&last) {
 		p.Start = last.End
 	}
-	return total{Total: record.Total{Start: p.Start, End: p.End}}
+	return total{Total: record.Total{Start: p.Start, End: p.End, Tentative: tentative}}
+}
+
+// confirmedTotal is openTotal for a charge to the key's counter.
+func (r *Round) confirmedTotal(c *Call, k txn.Key, l *algo.Limit) total {
+	t := r.openTotal(k, l, false)
+	if !t.Tentative {
+		return t
+	}
+	for _, kind := range []record.PeriodKind{record.OfTotal, record.OfLastPeriod} {
+		if subkey := r.totalSubkey(kind, t.End, l); r.totalAt(k, subkey).stored() {
+			r.remove(c, k, subkey)
+		}
+	}
+	t.Tentative = false
+	if end := r.period(r.tx.Key(record.PolicySpace, k.Name), l).End; !r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)).stored() {
+		t.End, t.expiry = end, t.expiry+max(0, end-t.End)
+	}
+	r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(&t, l), t.expiry)
+	return t
+}
+
+// postedTotal returns the total that a charge has added to, also if it has moved since. It is not stored if it was purged.
+func (r *Round) postedTotal(k txn.Key, p *record.Posted) total {
+	if t := r.totalAt(k, p.Append(nil)); t.Epoch == p.Epoch {
+		return t
+	}
+	for _, s := range r.totalsOf(k.Name) {
+		if i := slices.IndexFunc(s.totals, func(t total) bool { return t.Epoch == p.Epoch }); i >= 0 && bytes.Equal(s.limit, p.Limit) {
+			return s.totals[i]
+		}
+	}
+	return total{}
 }
 
 // endAfter is the end of the period after that of a total, if the billing day stays the same.
@@ -147,7 +187,7 @@ func (r *Round) putTotal(c *Call, k txn.Key, l *algo.Limit, t *total, keep int64
 		r.put(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(t, l), t.expiry)
 	}
 	if l.Cyclic() && keep < l.Lingers() && r.hasLedger() {
-		last := total{Total: record.Total{Start: t.Start, End: t.End, Limit: t.Limit}}
+		last := total{Total: record.Total{Start: t.Start, End: t.End, Limit: t.Limit, Tentative: t.Tentative}}
 		value, subkey := r.encodeTotal(&last, l), r.totalSubkey(record.OfLastPeriod, t.End, l)
 		if stored, _, _ := r.tx.Get(k, subkey); !bytes.Equal(stored, value) {
 			r.putUnbounded(c, k, subkey, value, t.End-r.offset+l.Lingers())

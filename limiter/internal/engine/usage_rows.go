@@ -41,7 +41,7 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 		l, u := &limits[i], base
 		r.counterUsage(&u, s, l)
 		if rule.Keep > 0 && l.Dated() {
-			u.addTotal(r.openTotal(totals, l), !enforced || i >= counted)
+			u.addTotal(r.openTotal(totals, l, true), !enforced || i >= counted)
 		}
 		if i >= len(s.limits) {
 			u.unlimited(l)
@@ -70,7 +70,7 @@ func (r *Round) counterUsage(u *Usage, s *step, l *algo.Limit) {
 // addTotal completes the row of a counter from the total of its period, which also knows the credits
 // that were spent under an override. The counter is incomplete if no enforced limit has charged it.
 func (u *Usage) addTotal(t total, incomplete bool) {
-	if !t.stored() || t.MarksOnly {
+	if !t.stored() || t.MarksOnly || t.Tentative && !incomplete {
 		return
 	}
 	credits := max(u.CreditsUsed, t.Credits)

@@ -20,6 +20,7 @@ type Total struct {
 	Unlimited bool   // Limit gave the period, but did not apply
 	MarksOnly bool   // it counts no units, and is stored for Notified
 	Epoch     uint64 // tells it from a purged one; 0 until a charge can be refunded
+	Tentative bool   // no charge to the key's counter has confirmed its period
 }
 
 // LegacyUnlimited is the size that stands for [Total.Unlimited] and [HeldLimit.Counting] before
@@ -32,22 +33,32 @@ func (t *Total) Append(dst []byte) []byte {
 	if t.Legacy {
 		return dst
 	}
-	return binary.AppendUvarint(appendBools(dst, t.Unlimited, t.MarksOnly), t.Epoch)
+	return binary.AppendUvarint(appendBools(dst, t.Unlimited, t.MarksOnly, t.Tentative), t.Epoch)
 }
 
 // DecodeTotal reads what Append wrote.
 func DecodeTotal(b []byte) (Total, error) {
-	in := reader{b: b}
-	t := Total{Start: in.varint(), End: in.varint(), Units: in.varint(), Credits: in.varint(), Notified: in.varint(), Limit: in.string()}
-	t.Legacy = !in.more()
-	if !t.Legacy {
-		t.Unlimited, t.MarksOnly, t.Epoch = in.bool(), in.bool(), in.uvarint()
-	}
-	return t, in.done("total")
+	t, limit, err := decodeTotal(b)
+	t.Limit = string(limit)
+	return t, err
 }
 
-// StartOfTotal returns the Start of an encoded total, without allocating.
-func StartOfTotal(b []byte) int64 { return (&reader{b: b}).varint() }
+// PeekTotal is DecodeTotal without the Limit. It does not allocate.
+func PeekTotal(b []byte) (Total, error) {
+	t, _, err := decodeTotal(b)
+	return t, err
+}
+
+func decodeTotal(b []byte) (t Total, limit []byte, err error) {
+	in := reader{b: b}
+	t = Total{Start: in.varint(), End: in.varint(), Units: in.varint(), Credits: in.varint(), Notified: in.varint()}
+	limit = in.bytes()
+	t.Legacy = !in.more()
+	if !t.Legacy {
+		t.Unlimited, t.MarksOnly, t.Tentative, t.Epoch = in.bool(), in.bool(), in.bool(), in.uvarint()
+	}
+	return t, limit, in.done("total")
+}
 
 // Grant is a number of credits for one key.
 type Grant struct {
