@@ -158,12 +158,12 @@ func (c *Client) Close() (err error) {
 // do sends a command until a node answers it. Unless the command is idempotent, it is sent
 // again only if it certainly did not run.
 func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply any, err error) {
-	return c.send(ctx, idempotent, args, args, new(false))
+	return c.send(ctx, idempotent, args, args, new(false), sharing{})
 }
 
 // send is do, but sends repeat in place of args once the command may have run. It then sets
 // doubt, because that copy may still take effect after another has been answered.
-func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, doubt *bool) (reply any, err error) {
+func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, doubt *bool, with sharing) (reply any, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -181,11 +181,12 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, 
 	for try := 0; ; try++ {
 		node := c.current.Load()
 		var sent bool
-		if reply, sent, err = c.attempt(ctx, deadline, node, args); err == nil {
+		if reply, sent, err = c.attempt(ctx, deadline, node, args, with); err == nil {
 			c.refresh(node)
 			return reply, nil
 		}
-		if try == 0 { // most calls need no timer of their own
+		with = sharing{} // if one call has broken the connection, it must not fail the others again
+		if try == 0 {    // most calls need no timer of their own
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithDeadline(ctx, deadline)
 			defer cancel()
@@ -239,7 +240,7 @@ func (n *commandName) MarshalBinary() ([]byte, error) {
 }
 
 // attempt makes one try, which ends by the call's deadline.
-func (c *Client) attempt(ctx context.Context, deadline time.Time, node uint32, args []any) (reply any, sent bool, err error) {
+func (c *Client) attempt(ctx context.Context, deadline time.Time, node uint32, args []any, with sharing) (reply any, sent bool, err error) {
 	now := time.Now()
 	g := c.join(node, now)
 	defer g.running.Add(-1)
@@ -252,17 +253,31 @@ func (c *Client) attempt(ctx context.Context, deadline time.Time, node uint32, a
 		try, cancel = context.WithDeadline(try, deadline)
 		defer cancel()
 	}
-	reply, sent, err = c.exchange(try, p.Client, args)
+	name, cmd := newCommand(try, args)
+	g.run(try, cmd, with)
+	reply, err = c.result(p.Client, cmd)
 	if _, replied := errors.AsType[*Error](err); err != nil && !replied && p != c.nodes[node].pool.Load() {
 		err = errReplaced
 	}
-	return reply, sent, err
+	return reply, name.written, err
 }
 
 // exchange sends a command once.
 func (c *Client) exchange(ctx context.Context, to *redis.Client, args []any) (reply any, sent bool, err error) {
+	name, cmd := newCommand(ctx, args)
+	to.Process(ctx, cmd)
+	reply, err = c.result(to, cmd)
+	return reply, name.written, err
+}
+
+func newCommand(ctx context.Context, args []any) (*commandName, *redis.Cmd) {
 	name := &commandName{name: args[0].(string)}
-	reply, err = to.Do(ctx, append([]any{name}, args[1:]...)...).Result()
+	return name, redis.NewCmd(ctx, append([]any{name}, args[1:]...)...)
+}
+
+// result returns the reply to a command that has run, and notes what that says about the login.
+func (c *Client) result(to *redis.Client, cmd *redis.Cmd) (reply any, err error) {
+	reply, err = cmd.Result()
 	if err == nil {
 		c.logins.noteReply(&c.opts, nil)
 	} else if e, ok := errors.AsType[redis.Error](err); ok {
@@ -275,7 +290,7 @@ func (c *Client) exchange(ctx context.Context, to *redis.Client, args []any) (re
 	} else if e, ok := errors.AsType[*Error](err); ok { // of the login
 		err = e
 	}
-	return reply, name.written, err
+	return reply, err
 }
 
 // undecided reports whether a valid call got no decision: no node answered, or there was no room.

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -16,6 +17,9 @@ type cohort struct {
 	pool    *pool
 	closes  time.Time // to new tries
 	running atomic.Int32
+
+	mu        sync.Mutex
+	gathering map[batchKey]*batch // those that still take calls
 }
 
 // join returns the cohort of a try that begins now. The caller decrements running when the try has ended.
@@ -26,7 +30,7 @@ func (c *Client) join(node uint32, now time.Time) *cohort {
 		return g
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), c.opts.AttemptTimeout)
-	g := &cohort{ctx: ctx, pool: p, closes: now.Add(min(cohortSpan, c.opts.AttemptTimeout/100))}
+	g := &cohort{ctx: ctx, pool: p, closes: now.Add(min(cohortSpan, c.opts.AttemptTimeout/100)), gathering: map[batchKey]*batch{}}
 	g.running.Store(1)
 	l, patience := e.leads.Load(), minPatience
 	if l != nil {

@@ -64,6 +64,7 @@ func (e *endpoint) connect(poolSize int, readTimeout time.Duration) *redis.Clien
 		DialTimeout: o.AttemptTimeout, ReadTimeout: readTimeout, ContextTimeoutEnabled: true,
 		MaxRetries: -1, DialerRetries: 1, // only do knows what is safe to repeat
 		Protocol: 2, DisableIdentity: true,
+		PipelinePoolSize:         -1, // batches count towards poolSize
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	})
 }

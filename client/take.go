@@ -134,7 +134,8 @@ func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, erro
 	if ttl := c.autoIDTTL(); ttl > 0 && m.autoID && r.IDTTL == 0 {
 		first = append(args, "IDTTL", millis(ttl))
 	}
-	reply, err := c.send(limited, m.peek || r.ID != "", first, args, cmp.Or(m.doubt, new(false)))
+	with := sharing{allowed: m.hold == 0 && r.sendsID(m), policy: r.Policy}
+	reply, err := c.send(limited, m.peek || r.ID != "", first, args, cmp.Or(m.doubt, new(false)), with)
 	switch {
 	case err == nil:
 		return parseDecision(args[0], reply)

@@ -94,6 +94,10 @@ func (wholeAttempts) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error { return next(context.WithoutCancel(ctx), cmd) }
 }
 
+func (wholeAttempts) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error { return next(context.WithoutCancel(ctx), cmds) }
+}
+
 func (r *rig) elapsed() time.Duration { return r.now().Sub(testnode.Start) }
 
 func (r *rig) expectLeft(q Request, want int64) {
