@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +17,8 @@ var (
 )
 
 // Stream ties the hold to source, such as the body of a model's response. The hold is renewed until
-// the result has been read to its end, fails or is closed. Then source is closed, and the hold is committed with
-// the last [Hold.Report] or the estimate. It is cancelled only if source fails before any data or report.
+// the result is closed, so a reader can report what it has found in the last bytes. Then source is closed, and the hold is committed
+// with the last [Hold.Report] or the estimate. It is cancelled only if source has failed before any data or report.
 //
 // The stream also ends with the context of [Client.Do] or [Client.Acquire], if the hold is lost, and if nobody reads
 // it for the hold's ttl. Its source must allow Close during a Read.
@@ -73,12 +74,13 @@ type stream struct {
 	mu    sync.Mutex
 	idle  *time.Timer // runs between reads
 	begun bool
+	last  error // of the source, before the stream has ended
 	err   error // why it has ended
 }
 
 func (s *stream) Read(p []byte) (int, error) {
 	s.mu.Lock()
-	ended := s.err
+	ended := cmp.Or(s.err, s.last)
 	if ended == nil {
 		s.idle.Stop()
 	}
@@ -88,19 +90,15 @@ func (s *stream) Read(p []byte) (int, error) {
 	}
 	n, err := s.source.Read(p)
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.begun = s.begun || n > 0
-	if err == nil && s.err == nil {
+	if s.err == nil {
+		s.last = err
 		s.idle.Reset(s.h.ttl)
+	} else if err != nil {
+		err = s.err
 	}
-	s.mu.Unlock()
-	if err == nil {
-		return n, nil
-	}
-	ended = s.end(err)
-	if ended == io.EOF && s.settled != nil {
-		return n, s.settled
-	}
-	return n, ended
+	return n, err
 }
 
 // Close returns an error if the cluster has refused the commit.
@@ -109,10 +107,14 @@ func (s *stream) Close() error {
 	return s.settled
 }
 
-// end settles the hold once, and returns the first cause.
-func (s *stream) end(cause error) error {
+// end settles the hold once. If the source has ended first, that is the cause.
+func (s *stream) end(cause error) {
 	s.once.Do(func() {
 		s.mu.Lock()
+		ctx := s.ctx
+		if s.last != nil {
+			ctx, cause = context.Background(), s.last
+		}
 		s.err = cause
 		s.idle.Stop()
 		begun := s.begun
@@ -124,8 +126,7 @@ func (s *stream) end(cause error) error {
 		case ErrClosed:
 			cause = errStreamClosed
 		}
-		s.settled = s.h.finish(s.ctx, cause, begun)
+		s.settled = s.h.finish(ctx, cause, begun)
 		s.h.c.settler.track(s, false)
 	})
-	return s.err
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"time"
 )
 
@@ -100,6 +101,20 @@ func TestAStreamSettlesHoweverItEnds(t *testing.T) {
 			is(t, errorOf(s.Read(make([]byte, 1))), want)
 			is(t, s.h.Report(Cost(1)), ErrHoldEnded)
 		})
+	}
+}
+
+func TestAReaderReportsWhatItFoundInTheLastBytes(t *testing.T) {
+	r := newRig(t, Options{}).awake()
+	for _, end := range []error{io.EOF, io.ErrUnexpectedEOF} {
+		q := Request{Key: end.Error(), Limit: "log:100/1h", Cost: 60}
+		h := must(r.Reserve(t.Context(), q, time.Hour))
+		s := h.Stream(io.NopCloser(iotest.DataErrReader(io.MultiReader(strings.NewReader("usage"), iotest.ErrReader(end)))))
+		text, err := io.ReadAll(s)
+		equal(t, err == nil, end == io.EOF)
+		is(t, h.Report(Cost(int64(len(text)))), nil)
+		is(t, s.Close(), nil)
+		r.expectLeft(q, 95)
 	}
 }
 

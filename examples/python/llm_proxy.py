@@ -76,7 +76,7 @@ async def answer(chat: Chat, request: Request, authorization: Annotated[str, Hea
     estimate = costs(math.ceil(len(chat.prompt) / 4) + chat.max_tokens)
     async with limits.reserve(policy="llm", attributes={"tenant": tenant, **estimate}) as hold:
         if await request.is_disconnected():
-            raise HTTPException(499)  # nothing has begun, so this cancels the hold
+            raise HTTPException(499, "hung up")  # nothing has begun, so this cancels the hold
         return StreamingResponse(hold.stream(complete(chat, hold)), media_type="text/plain")
 
 

@@ -173,6 +173,7 @@ func (s *source) Read([]byte) (int, error) {
 func (s *source) Close() error { return nil }
 
 func (c *call) consume(stream io.ReadCloser) error {
+	defer stream.Close()
 	if _, err := stream.Read(make([]byte, 1)); err != nil {
 		return err
 	}

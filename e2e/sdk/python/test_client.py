@@ -3,6 +3,7 @@
 import asyncio
 import os
 import secrets
+import socket
 import ssl
 import subprocess
 import sys
@@ -12,9 +13,11 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import limitd
-from limitd._threads import run
+from limitd._io import PENDING
+from limitd._threads import ThreadConnection, run
 
 ADDR = os.environ["NODE_ADDR"]
+HOST, PORT = ADDR.split(":")
 LIMIT = "log:100/1h"
 TLS = ssl.create_default_context(cafile=os.environ["NODE_DIR"] + "/ca.crt")
 LOGIN: dict[str, Any] = {"username": "app", "password": "s3cret1", "tls": TLS, "timeout": 50}
@@ -27,6 +30,18 @@ class Clients(unittest.TestCase):
 
     def left(self) -> int:
         return self.limits.take(self.key, LIMIT, cost=101).remaining
+
+    def test_a_broken_connection_does_not_fail_the_threads_next_ones(self) -> None:
+        with socket.create_connection((HOST, int(PORT))) as plain, TLS.wrap_socket(plain, server_hostname=HOST) as tls:
+            socket.socket.shutdown(tls, socket.SHUT_WR)
+            run(ThreadConnection(tls, 5).send(("PING",)))
+        with socket.socket() as own:
+            own.settimeout(5)
+            with ThreadPoolExecutor(1) as background:  # a handshake in this thread would hide the fault
+                tls = background.submit(TLS.wrap_socket, own, server_hostname=HOST).result()
+                background.submit(tls.connect, (HOST, int(PORT))).result()
+            with tls:
+                self.assertIs(run(ThreadConnection(tls, 5).receive(0.01)), PENDING)
 
     def test_refusals_are_errors_with_codes(self) -> None:
         def take(addr: str, key: str, options: dict[str, Any]) -> None:

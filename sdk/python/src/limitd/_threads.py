@@ -1,6 +1,7 @@
 """IO that blocks, for threads."""
 
 import socket
+import ssl
 import threading
 import time
 from collections.abc import Coroutine
@@ -53,7 +54,7 @@ class ThreadConnection:
         except TimeoutError as error:
             raise network_error(error) from error
         except OSError:
-            pass  # receive fails too, but first reads why the node has closed the connection
+            self._clear_tls_error()  # receive fails too, but first reads why the node has closed the connection
 
     async def receive(self, timeout: float) -> Any:
         while (reply := self._replies.take()) is PENDING:
@@ -64,11 +65,18 @@ class ThreadConnection:
             except OSError as error:
                 if isinstance(error, TimeoutError) and error.errno is None:  # ours, not that of TCP
                     break
+                self._clear_tls_error()
                 raise network_error(error) from error
             if not data:
                 raise network_error(None)
             self._replies.data += data
         return reply
+
+    def _clear_tls_error(self) -> None:
+        """Some versions of Python leave a socket's error in the thread's OpenSSL queue, where it fails the
+        reads of every other connection. Making a TLS object clears the queue."""
+        if isinstance(self._socket, ssl.SSLSocket):
+            self._socket.context.wrap_bio(ssl.MemoryBIO(), ssl.MemoryBIO(), server_hostname="limitd")
 
     def close(self) -> None:
         with suppress(OSError):
