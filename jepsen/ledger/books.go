@@ -229,13 +229,16 @@ type match struct {
 
 func newMatch(r rule, c caller, a *account, enforced bool) match {
 	m := match{rule: r, caller: c, account: a, enforced: enforced, limits: r.terms.tier(c), totalled: true}
-	m.counted = enforced || !r.terms.budget
+	m.counted = !m.trial()
 	if a.override != nil {
 		m.limits, m.replaced, m.stopped = a.override.limits, true, a.override.zero()
 	}
 	m.credited = enforced && !m.stopped && len(m.fixed()) == 1
 	return m
 }
+
+// trial reports whether the rule is of a budget, and not enforced for the key.
+func (m match) trial() bool { return m.terms.budget && !m.enforced }
 
 func (m match) fixed() []limit {
 	return slices.DeleteFunc(slices.Clone(m.limits), func(l limit) bool { return l.period == bucket })
@@ -344,8 +347,10 @@ func (m match) charge(now time.Time, units, counted int64, rows []period) *entry
 	for _, p := range rows {
 		t := a.openTotal(p, cycle, now, m.terms.keep)
 		t.used, t.credits = t.used+units, t.credits+credits
-		t.cycle, t.capacity, t.charges = cycle, m.capacity(p), t.charges+1
-		t.tentative = t.tentative && !m.counted
+		if !m.trial() || t.tentative {
+			t.cycle, t.capacity = cycle, m.capacity(p)
+		}
+		t.charges, t.tentative = t.charges+1, t.tentative && m.trial()
 		e.totals = append(e.totals, t)
 	}
 	return e

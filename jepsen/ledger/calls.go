@@ -223,7 +223,7 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 		balances, used = append(balances, inForce.balance(l)), append(used, a.used(l.period))
 	}
 	r.learnPeriods(m.rule, m.caller, rows, r.now, false)
-	if m.counted {
+	if !m.trial() {
 		r.confirmPeriods(m, rows)
 	}
 	e := m.charge(r.now, units, counted, rows)

@@ -82,7 +82,11 @@ func (r *Round) adjust(c *Call, rule *policy.Rule, key []byte, args [][]byte) (R
 		r.putTotal(c, k, &t.limit, &t.total, rule.Keep)
 		row := r.totalUsage(rule, &t.total)
 		row.complete(rule, key)
-		answer.Totals, end, until = append(answer.Totals, row), max(end, t.End), max(until, t.expiry)
+		var move int64 // how much later a charge can make the period end
+		if t.Tentative && t.limit.Cyclic() && t.End > r.now+r.offset {
+			move = 2 * t.limit.Lingers()
+		}
+		answer.Totals, end, until = append(answer.Totals, row), max(end, t.End+move), max(until, t.expiry+move)
 	}
 	r.put(c, idKey, record.Period{Kind: record.OfAdjustment, End: end}.Append(nil), record.UsedID{Digest: digest}.Append(nil), until+usedIDTTL)
 	if rule.Profiled() && len(known.Tier) == 0 && known.Day == 0 && profile.Day != 0 { // the listing needs the day of a new total
@@ -188,5 +192,5 @@ func (r *Round) newTotal(k txn.Key, l *algo.Limit, day string, neighbours []tota
 			end = min(end, other.Start)
 		}
 	}
-	return total{Total: record.Total{Start: start, End: end, Tentative: l.Cyclic()}}, nil
+	return total{Total: record.Total{Start: start, End: end, Tentative: true}}, nil
 }

@@ -206,9 +206,10 @@ func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
 		}
 		before := t.Units
 		t.add(units, a.paid)
-		if units > 0 {
+		if units > 0 && (!trial || t.Tentative) { // the limit also says when the next period ends
 			t.setLimit(l)
 		}
+		t.MarksOnly = false
 		if r.refundable && units > 0 && t.Epoch == 0 {
 			t.Epoch = r.newTag()
 		}

@@ -102,7 +102,7 @@ func (r *Round) openTotal(k txn.Key, l *algo.Limit, tentative bool) total {
 		return t
 	}
 	if !l.Cyclic() {
-		return total{Total: record.Total{Start: start, End: end}}
+		return total{Total: record.Total{Start: start, End: end, Tentative: tentative}}
 	}
 	var last total
 	if p := r.lastPeriod(k, l, true); p.End != 0 {
@@ -135,7 +135,7 @@ func (r *Round) confirmedTotal(c *Call, k txn.Key, l *algo.Limit) total {
 		}
 	}
 	t.Tentative = false
-	if end := r.period(r.tx.Key(record.PolicySpace, k.Name), l).End; !r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)).stored() {
+	if end := r.period(r.tx.Key(record.PolicySpace, k.Name), l).End; l.Cyclic() && !r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)).stored() {
 		t.End, t.expiry = end, t.expiry+max(0, end-t.End)
 	}
 	r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(&t, l), t.expiry)
