@@ -65,7 +65,7 @@ func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (*
 	if (renews || r.MaxWait > 0) && c.now().Sub(sent) > h.ttl/3 { // after retries or a wait, the answer may be an old one
 		err = h.Renew(ctx, h.ttl)
 	}
-	if err == nil && r.ID == "" && h.stored() {
+	if err == nil && (r.ID == "" || m.scoped) && h.stored() {
 		err = ctx.Err()
 		if c.closing.Load() {
 			err = ErrClosed

@@ -89,6 +89,9 @@ func (s *stream) Read(p []byte) (int, error) {
 		return 0, ended
 	}
 	n, err := s.source.Read(p)
+	if err != nil && err != io.EOF && s.ctx.Err() != nil { // a source can report its cancellation as any error
+		s.end(context.Cause(s.ctx))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.begun = s.begun || n > 0

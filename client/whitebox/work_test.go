@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 // awake makes renewals wait in real time, so that they do not move the cluster's clock.
@@ -116,6 +118,38 @@ func TestAReaderReportsWhatItFoundInTheLastBytes(t *testing.T) {
 		is(t, s.Close(), nil)
 		r.expectLeft(q, 95)
 	}
+}
+
+type readerFunc func([]byte) (int, error)
+
+func (fn readerFunc) Read(p []byte) (int, error) { return fn(p) }
+
+func TestACancelledSourceIsChargedWhateverItsError(t *testing.T) {
+	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h"}
+	for range 50 { // the read races with the end of the context
+		ctx, stop := context.WithCancelCause(t.Context())
+		var s io.ReadCloser
+		is(t, r.Do(ctx, q, time.Hour, func(_ context.Context, h *Hold) error {
+			s = h.Stream(io.NopCloser(readerFunc(func([]byte) (int, error) {
+				stop(errors.New("the user has left"))
+				return 0, io.ErrClosedPipe
+			})))
+			return nil
+		}), nil)
+		equal(t, errorOf(s.Read(make([]byte, 1))) != nil, true)
+		is(t, s.Close(), nil)
+	}
+	r.expectLeft(q, 50)
+}
+
+func TestWorkDoesNotBeginAfterItsCallerHasGivenUp(t *testing.T) {
+	r := newRig(t, Options{}).awake()
+	ctx, giveUp := context.WithCancel(t.Context())
+	r.nodes[0].pool.Load().AddHook(afterCall(func(*redis.Cmd) { giveUp() }))
+	q := Request{Key: "k", Limit: "log:100/1h", ID: "own"}
+	is(t, r.Do(ctx, q, time.Second, func(context.Context, *Hold) error { return errors.New("it began") }), context.Canceled)
+	r.cluster.Advance(2 * time.Second)
+	r.expectLeft(Request{Key: q.Key, Limit: q.Limit}, 100)
 }
 
 func TestACommitOfAForgottenHoldIsLost(t *testing.T) {

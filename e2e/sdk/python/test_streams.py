@@ -257,6 +257,18 @@ class Endings(unittest.TestCase):
             self.assertEqual(await_commit(key), REPORT)
             del stream
 
+    def test_a_stream_that_is_tied_during_close_is_ended(self) -> None:
+        key, client = new_key(), limitd.Client(ADDR, timeout=50)
+        closing = threading.Thread(target=client.close, args=(100,))
+        with client.reserve(key, **HOLD) as hold:
+            closing.start()
+            while not client._backlog().draining:
+                time.sleep(0.001)
+            stream = hold.stream(source(key, hold))
+        closing.join()
+        self.assertRaises(limitd.Closed, next, stream)
+        self.assertEqual(left(key), 40)
+
     def run_program(self, program: str) -> str:
         prelude = f"import limitd, os, sys\nlimits = limitd.Client({ADDR!r}, timeout=50)\nHOLD = {HOLD!r}\n"
         return subprocess.run(

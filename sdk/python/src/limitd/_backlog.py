@@ -167,9 +167,11 @@ class Backlog:
     async def _drain(self, io: IO, timeout: float, everything: bool) -> None:
         began, never = io.now(), io.event()
         self.draining = True
-        for stream in list(self.streams):
-            stream.interrupt(Closed("the client is closed"))
-        while (waited := io.now() - began) < timeout:
+        while True:
+            for stream in list(self.streams):  # each time, because a running block can still tie one
+                stream.interrupt(Closed("the client is closed"))
+            if (waited := io.now() - began) >= timeout:
+                return
             if waited >= min(timeout / 2, CLEAN_UP_TIMEOUT):
                 for stream in list(self.streams):
                     stream.give_up()

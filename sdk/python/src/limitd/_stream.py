@@ -11,7 +11,7 @@ from contextlib import suppress
 from itertools import islice
 from typing import Any, Generic, TypeVar
 
-from ._errors import Error, InvalidCall
+from ._errors import Closed, Error, InvalidCall
 from ._hold import HoldState
 from ._threads import run
 
@@ -56,7 +56,8 @@ class BaseTie:
             self.give_up()
 
     def give_up(self) -> None:
-        self.state.conclude(self.cause if self.ending else GeneratorExit())
+        self.begin_end(GeneratorExit(), Closed("the client is closed"))
+        self.state.conclude(self.cause)
         self.state.queue()
         self.backlog.streams.discard(self)
         self.backlog.release()
