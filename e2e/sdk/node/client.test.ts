@@ -79,6 +79,17 @@ test("a fallback covers a full cluster, but not a refused login", async (t) => {
   await assert.rejects(take(problem(401, "unauthorized")), { code: "unauthorized" });
 });
 
+test("a refusal is remembered even if its call has fallen back", async (t) => {
+  let answer: (res: ServerResponse) => unknown = says(200, admission);
+  const { url } = await mock(t, (res, req) => req.method === "POST" && answer(res)); // no health check finishes
+  const limitd = new Limitd({ urls: [url], password: "stale", fallback: "open", fallbackTimeoutMs: 40, onError() {} });
+  await limitd.take("k", "5/min");
+  answer = (res) => setTimeout(problem(401, "unauthorized"), 200, res);
+  await assert.rejects(async () => {
+    for (const until = Date.now() + 4000; Date.now() < until;) await limitd.take("k", "5/min");
+  }, { code: "unauthorized" });
+});
+
 test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long outage", async (t) => {
   let [clock, asked] = [0, 0];
   t.mock.method(performance, "now", () => clock);

@@ -39,6 +39,7 @@ export class Cluster implements Surroundings {
       link, unanswered: { search: -Infinity, heartbeat: -Infinity }, heartbeatAt: -Infinity, healthyAt: -Infinity, doubtedAt: Infinity,
     }));
     this.#current = this.#peers[0] as Peer;
+    for (const link of links) link.onRefusal = (error) => this.#remember(error);
   }
 
   /** Tries the nodes in turn for `timeoutMs`, or for `loginMs` while only the verdict on the login is outstanding. */

@@ -86,6 +86,7 @@ function problemOf(body: Record<string, unknown>, { status }: Response, url: str
 export class HttpLink implements Link {
   readonly name: string;
   follows = false;
+  onRefusal?: (error: Error) => void;
   readonly #settings: LinkSettings;
   readonly #headers: Record<string, string> = { "Content-Type": "application/json" };
   /** When the last check of the login began, the last that found the node alive, and the last that met no login delay. */
@@ -149,7 +150,11 @@ export class HttpLink implements Link {
       const note = (fact: "alive" | "passed") => (checks[fact] = Math.max(checks[fact], began));
       this.#head("/healthz").then(() => note("alive"), () => {});
       this.#post("/v1/take", {}, AbortSignal.timeout(LOGIN_MS))
-        .then((response) => (response.status !== 401 && note("passed"), response.body?.cancel()))
+        .then(async (response) => {
+          if (response.status === 401) return this.onRefusal?.(problemOf(await bodyOf(response), response, this.name));
+          note("passed");
+          await response.body?.cancel();
+        })
         .catch(() => note("passed"));
     }
     return checks.alive >= since && checks.passed < since;

@@ -60,6 +60,8 @@ export interface Link {
   readonly name: string;
   /** The node has said that it does not lead. */
   readonly follows: boolean;
+  /** Is told of a refusal that no call waits for. */
+  onRefusal?: (error: Error) => void;
   send(message: Message, attempt: Try): Promise<Answer>;
   /** Unless it is `thorough`, a follower may be reported as cut off, if that saves a request. */
   role(thorough: boolean): Promise<Role>;
