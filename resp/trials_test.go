@@ -15,7 +15,7 @@ import (
 // Two callers make the same enforced calls. One of them also meets trials of the budget with other billing
 // days, and has adjustments. Both must get the same answers, and every unit must be in one total.
 func TestTrialsChangeNoAdmission(t *testing.T) {
-	for seed := range uint64(24) {
+	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runTwins(t, rand.New(rand.NewPCG(seed, 0))) })
 	}
 }
@@ -35,8 +35,12 @@ func runTwins(t *testing.T, rnd *rand.Rand) {
 	keep := pick("999d", "999d", "1d")
 	quota := `limits="fixed:100/month", anchor="since"` + pick("", ", notify=[50]")
 	trial := pick(quota+", rollout=0", quota+`, mode="shadow"`, `limits="fixed:9/month,day=3", mode="flag"`)
-	s.apply(fmt.Sprintf(`policy.api.rule = [{name="q", by="u", budget="b", keep="%s", charge="commit", %s}]
-		policy.two.rule = [{name="t", by="u", budget="b", keep="%[1]s", charge="commit", %[3]s}]`, keep, quota, trial))
+	billed := strings.Contains(trial, "rollout") || rnd.IntN(2) == 0 // otherwise, only the trial has totals
+	if billed {
+		quota += `, keep="` + keep + `"`
+	}
+	s.apply(fmt.Sprintf(`policy.api.rule = [{name="q", by="u", budget="b", charge="commit", %s}]
+		policy.two.rule = [{name="t", by="u", budget="b", charge="commit", keep="%s", %s}]`, quota, keep, trial))
 
 	since, want, began := 15, 0, s.cluster.Now()
 	for step := range 60 {
@@ -47,7 +51,7 @@ func runTwins(t *testing.T, rnd *rand.Rand) {
 			if plain != tried {
 				t.Fatalf("step %d: got %s, but %s without trials", step, tried, plain)
 			}
-			if tried[0] == '1' {
+			if tried[0] == '1' && billed {
 				want += cost
 			}
 		case 3:
@@ -58,7 +62,7 @@ func runTwins(t *testing.T, rnd *rand.Rand) {
 			send("RL.COMMIT h%d COST %d", step, cost)
 			want += cost
 		case 5:
-			send("RL.ADJUST api q u=a since=9 UNITS %d ID t%d", cost, step)
+			send("RL.ADJUST two t u=a since=9 UNITS %d ID t%d", cost, step)
 			want += cost
 		case 6:
 			since = 1 + rnd.IntN(31)
@@ -75,7 +79,7 @@ func runTwins(t *testing.T, rnd *rand.Rand) {
 	}
 	got, lastEnd := 0, ""
 	for day := began; day <= s.cluster.Now(); day += int64(24 * time.Hour) {
-		rows := send("RL.USAGE api u=a PERIOD %s", time.Unix(0, day).UTC().Format(time.DateOnly))
+		rows := send("RL.USAGE two u=a RULE t PERIOD %s", time.Unix(0, day).UTC().Format(time.DateOnly))
 		m := listedTotal.FindStringSubmatch(rows)
 		if strings.Count(rows, "period_end") > 1 || m != nil && m[3] != lastEnd && m[2] < lastEnd {
 			t.Fatalf("periods overlap: %s", rows)

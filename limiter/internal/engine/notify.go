@@ -81,6 +81,7 @@ func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used int64) {
 		t.Limit, t.MarksOnly, t.expiry = l.String(), true, t.End-r.offset
 	}
 	r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(&t, l), t.expiry)
+	r.keepPeriod(c, k, l, &t, a.rule.Keep) // or it would depend on a trial's keep whether the quota follows it
 }
 
 // announceLow raises an event for each mark that a charge has taken the balance down to.

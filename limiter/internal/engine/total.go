@@ -135,6 +135,7 @@ func (r *Round) confirmedTotal(c *Call, k txn.Key, l *algo.Limit) total {
 		}
 	}
 	t.Tentative = false
+	t.setLimit(&record.BilledLimit{Limit: *l})
 	if end := r.period(r.tx.Key(record.PolicySpace, k.Name), l).End; l.Cyclic() && !r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)).stored() {
 		t.End, t.expiry = end, t.expiry+max(0, end-t.End)
 	}
@@ -186,6 +187,11 @@ func (r *Round) putTotal(c *Call, k txn.Key, l *algo.Limit, t *total, keep int64
 	} else {
 		r.put(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(t, l), t.expiry)
 	}
+	r.keepPeriod(c, k, l, t, keep)
+}
+
+// keepPeriod makes a billing period outlast its total for as long as the next one depends on it.
+func (r *Round) keepPeriod(c *Call, k txn.Key, l *algo.Limit, t *total, keep int64) {
 	if l.Cyclic() && keep < l.Lingers() && r.hasLedger() {
 		last := total{Total: record.Total{Start: t.Start, End: t.End, Limit: t.Limit, Tentative: t.Tentative}}
 		value, subkey := r.encodeTotal(&last, l), r.totalSubkey(record.OfLastPeriod, t.End, l)
