@@ -37,6 +37,7 @@ type Hold struct {
 	report  []any
 	stream  *stream
 	first   *settlement // later ones repeat it
+	catchUp func()      // ends work if its parent has ended, which a goroutine can see first
 	queued  bool        // first is being retried in the background
 	refused bool        // first is a commit with invalid options, so the estimate replaces Cancel
 }
@@ -281,6 +282,12 @@ func (h *Hold) startRenewing(ctx context.Context, bound bool) context.Context {
 		return h.work
 	}
 	work, stop := context.WithCancelCause(ctx)
+	caller := ctx
+	h.catchUp = func() {
+		if caller.Err() != nil {
+			stop(context.Cause(caller))
+		}
+	}
 	if !bound { // work that is told to stop still has its permit until it has
 		ctx = context.WithoutCancel(ctx)
 	}

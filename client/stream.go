@@ -89,8 +89,10 @@ func (s *stream) Read(p []byte) (int, error) {
 		return 0, ended
 	}
 	n, err := s.source.Read(p)
-	if err != nil && err != io.EOF && s.ctx.Err() != nil { // a source can report its cancellation as any error
-		s.end(context.Cause(s.ctx))
+	if err != nil { // a source can report its cancellation as any error, or as its end
+		if s.h.catchUp(); s.ctx.Err() != nil {
+			s.end(context.Cause(s.ctx))
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,6 +22,7 @@ func (c *Client) Do(ctx context.Context, r Request, ttl time.Duration, work func
 	defer c.settler.trackWork(h, false)
 	failure := errors.New("limitd: the work panicked")
 	defer func() {
+		h.catchUp()
 		if s := h.streamed(); s == nil {
 			err = cmp.Or(failure, h.finish(ctx, failure, false))
 		} else if failure != nil {

@@ -142,6 +142,32 @@ func TestACancelledSourceIsChargedWhateverItsError(t *testing.T) {
 	r.expectLeft(q, 50)
 }
 
+// lateContext has ended, but has not told its children yet.
+type lateContext struct {
+	context.Context
+	ended *atomic.Bool
+}
+
+func (c lateContext) Err() error {
+	if c.ended.Load() {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestWorkThatSeesItsCallersEndFirstIsCancelled(t *testing.T) {
+	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h"}
+	ctx, gone := lateContext{context.Background(), new(atomic.Bool)}, errors.New("gone")
+	is(t, r.Do(ctx, q, time.Hour, func(context.Context, *Hold) error { ctx.ended.Store(true); return gone }), gone)
+	r.expectLeft(q, 99)
+
+	ctx.ended.Store(false)
+	is(t, r.Do(ctx, q, time.Hour, func(_ context.Context, h *Hold) error {
+		return errorOf(io.ReadAll(h.Stream(io.NopCloser(readerFunc(func([]byte) (int, error) { ctx.ended.Store(true); return 0, io.EOF })))))
+	}), context.Canceled)
+	r.expectLeft(q, 98)
+}
+
 func TestWorkDoesNotBeginAfterItsCallerHasGivenUp(t *testing.T) {
 	r := newRig(t, Options{}).awake()
 	ctx, giveUp := context.WithCancel(t.Context())

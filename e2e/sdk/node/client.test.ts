@@ -90,6 +90,18 @@ test("a refusal is remembered even if its call has fallen back", async (t) => {
   }, { code: "unauthorized" });
 });
 
+test("work does not begin once its client is closing", async (t) => {
+  let closed: Promise<void> | undefined;
+  const { url, posts } = await mock(t, (res) => {
+    closed ??= limitd.close();
+    says(200, anything)(res);
+  });
+  const limitd = new Limitd({ urls: [url], ...patient });
+  await assert.rejects(limitd.reserve({ key: "k", limit: "5/min" }, () => assert.fail("it began")), { code: "closed" });
+  await closed;
+  assert.match(posts.at(-1)?.[0] ?? "", /cancel$/);
+});
+
 test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long outage", async (t) => {
   let [clock, asked] = [0, 0];
   t.mock.method(performance, "now", () => clock);

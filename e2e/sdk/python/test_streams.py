@@ -269,6 +269,23 @@ class Endings(unittest.TestCase):
         self.assertRaises(limitd.Closed, next, stream)
         self.assertEqual(left(key), 40)
 
+    def test_close_does_not_wait_for_a_source_that_hangs_in_its_clean_up(self) -> None:
+        key, client, closed = new_key(), limitd.Client(ADDR, timeout=50), threading.Event()
+
+        def hanging() -> Iterator[int]:
+            try:
+                yield 1
+            finally:
+                late.append(closed.wait(20))
+
+        late: list[bool] = []
+        with client.reserve(key, **HOLD) as hold:
+            stream = hold.stream(hanging())
+        next(stream)
+        client.close(4)
+        self.assertEqual((late, client.stats().lost_commits, left(key)), ([], 0, 40))
+        closed.set()
+
     def run_program(self, program: str) -> str:
         prelude = f"import limitd, os, sys\nlimits = limitd.Client({ADDR!r}, timeout=50)\nHOLD = {HOLD!r}\n"
         return subprocess.run(

@@ -71,7 +71,7 @@ class Permit implements Owner {
       signal: call.signal ? AbortSignal.any([call.signal, this.#work.signal]) : this.#work.signal,
       report: (report) => {
         this.#checkLive("report");
-        this.#report = { ...this.#report, ...report };
+        this.#report = { ...this.#report, ...Object.fromEntries(Object.entries(report ?? {}).filter(([, value]) => value !== undefined)) };
       },
       stream: (source: unknown) => this.#stream(source) as never,
     };
@@ -83,6 +83,7 @@ class Permit implements Owner {
       const mayBeOld = this.#stored && (renews || this.call.maxWaitMs) && now() - this.renewedAt > this.ttlMs / 3;
       if (mayBeOld) await this.#renew(this.holds.decider.settings.timeoutMs, signal);
       signal?.throwIfAborted();
+      if (this.holds.decider.cluster.closed) throw closedError();
     } catch (error) { // the work has not begun
       if (this.#stored) this.holds.settler.sendLater(this.question, { op: "cancel", hold: this.question.id });
       this.onSettled();

@@ -97,15 +97,19 @@ class Tie(BaseTie, Generic[T]):
         self._finish()
         raise self.take_error() or StopIteration
 
-    def end(self, cause: BaseException | None, error: BaseException | None = None) -> None:
+    def end(self, cause: BaseException | None, error: BaseException | None = None, wait: bool = True) -> None:
         """A running source cannot be closed, so its reader does that when it returns."""
         with self._lock:
             if not self.begin_end(cause, error) or self._reading:
                 return
+        if not wait:
+            with suppress(RuntimeError):  # no thread is to be had
+                threading.Thread(target=self._finish, name="limitd", daemon=True).start()
+                return
         self._finish()
 
     def interrupt(self, cause: Error) -> None:
-        self.end(self.cause_of(cause), cause)
+        self.end(self.cause_of(cause), cause, wait=not self.backlog.draining)  # a slow source must not hold up close
 
     async def fail(self, error: BaseException) -> None:
         self.end(error)
