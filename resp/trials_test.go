@@ -32,7 +32,7 @@ func runTwins(t *testing.T, rnd *rand.Rand) {
 		}
 		return flatten(reply, true)
 	}
-	keep := pick("999d", "999d", "1d")
+	keep := pick("999d", "999d", "20d")
 	quota := `limits="fixed:100/month", anchor="since"` + pick("", ", notify=[50]")
 	trial := pick(quota+", rollout=0", quota+`, mode="shadow"`, `limits="fixed:9/month,day=3", mode="flag"`)
 	billed := strings.Contains(trial, "rollout") || rnd.IntN(2) == 0 // otherwise, only the trial has totals
@@ -62,7 +62,8 @@ func runTwins(t *testing.T, rnd *rand.Rand) {
 			send("RL.COMMIT h%d COST %d", step, cost)
 			want += cost
 		case 5:
-			send("RL.ADJUST two t u=a since=9 UNITS %d ID t%d", cost, step)
+			day := max(began, s.cluster.Now()-int64(rnd.IntN(2)*rnd.IntN(19))*int64(24*time.Hour))
+			send("RL.ADJUST two t u=a since=%s UNITS %d ID t%d PERIOD %s", pick("9", fmt.Sprint(since)), cost, step, time.Unix(0, day).UTC().Format(time.DateOnly))
 			want += cost
 		case 6:
 			since = 1 + rnd.IntN(31)

@@ -154,7 +154,9 @@ func (r *Round) totalsToAdjust(rule *policy.Rule, k txn.Key, profile policy.Prof
 			return nil, err
 		}
 		if t.End-r.offset+rule.Keep > r.now { // a day may have expired before its month
-			t.setLimit(&l)
+			if t.MarksOnly = false; !t.stored() { // otherwise it has the limit that raised its threshold
+				t.setLimit(&l)
+			}
 			own = append(own, adjusted{total: t, limit: l.Limit})
 		}
 	}

@@ -195,7 +195,8 @@ func (r *Round) keepPeriod(c *Call, k txn.Key, l *algo.Limit, t *total, keep int
 	if l.Cyclic() && keep < l.Lingers() && r.hasLedger() {
 		last := total{Total: record.Total{Start: t.Start, End: t.End, Limit: t.Limit, Tentative: t.Tentative}}
 		value, subkey := r.encodeTotal(&last, l), r.totalSubkey(record.OfLastPeriod, t.End, l)
-		if stored, _, _ := r.tx.Get(k, subkey); !bytes.Equal(stored, value) {
+		stored, _, found := r.tx.Get(k, subkey)
+		if !found || !t.Tentative && !bytes.Equal(stored, value) { // a tentative total must not replace a confirmed period
 			r.putUnbounded(c, k, subkey, value, t.End-r.offset+l.Lingers())
 		}
 	}
