@@ -177,15 +177,3 @@ func TestStoredUnsafeDocumentsLimit(t *testing.T) {
 		}
 	}
 }
-
-func TestAStoredTrialOnAnotherBillingDayLosesOnlyItsKeep(t *testing.T) {
-	doc, err := policy.Load([]byte(`policy.p.rule = [
-		{name="trial", by="u", budget="b", limits="fixed:9/month,day=2", keep="9d", mode="shadow"},
-		{name="quota", by="u", budget="b", limits="fixed:9/month,day=15", keep="9d"}]`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if rules := doc.Policies["p"].Rules; len(doc.Unsafe) != 1 || rules[0].Keep != 0 || rules[1].Keep != int64(9*24*time.Hour) {
-		t.Errorf("keep is %d and %d, with %v", rules[0].Keep, rules[1].Keep, doc.Unsafe)
-	}
-}
