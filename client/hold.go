@@ -286,6 +286,8 @@ func (h *Hold) startRenewing(ctx context.Context, bound bool) context.Context {
 	h.catchUp = func() {
 		if caller.Err() != nil {
 			stop(context.Cause(caller))
+		} else if end, ok := caller.Deadline(); ok && !time.Now().Before(end) { // a socket's deadline can fire first
+			stop(context.DeadlineExceeded)
 		}
 	}
 	if !bound { // work that is told to stop still has its permit until it has

@@ -193,6 +193,7 @@ func (q *settler) endWork(patient, ctx context.Context) {
 		})
 	}
 	for s := range q.streams {
+		time.AfterFunc(s.h.c.opts.CloseTimeout/4, s.hurry)
 		ending.Go(func() { s.end(ErrClosed) })
 	}
 	q.mu.Unlock()

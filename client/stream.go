@@ -24,6 +24,7 @@ var (
 // it for the hold's ttl. Its source must allow Close during a Read.
 func (h *Hold) Stream(source io.ReadCloser) io.ReadCloser {
 	s := &stream{h: h, source: source}
+	s.patience, s.hurry = context.WithCancel(context.Background())
 	h.mu.Lock()
 	switch {
 	case h.stream != nil:
@@ -67,6 +68,9 @@ type stream struct {
 	h      *Hold
 	source io.ReadCloser
 	ctx    context.Context
+
+	patience context.Context // for a source that is slow to close
+	hurry    func()
 
 	once    sync.Once
 	settled error
@@ -124,7 +128,11 @@ func (s *stream) end(cause error) {
 		s.idle.Stop()
 		begun := s.begun
 		s.mu.Unlock()
-		s.source.Close() // before the permit is free; it may still report
+		go func() {
+			defer s.hurry()
+			s.source.Close() // before the permit is free; it may still report
+		}()
+		<-s.patience.Done()
 		switch cause {
 		case io.EOF:
 			cause = nil

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -166,6 +167,38 @@ func TestWorkThatSeesItsCallersEndFirstIsCancelled(t *testing.T) {
 		return errorOf(io.ReadAll(h.Stream(io.NopCloser(readerFunc(func([]byte) (int, error) { ctx.ended.Store(true); return 0, io.EOF })))))
 	}), context.Canceled)
 	r.expectLeft(q, 98)
+}
+
+// dueContext reaches its deadline when it is told to, before its timer has fired.
+type dueContext struct {
+	context.Context
+	due *atomic.Bool
+}
+
+func (c dueContext) Deadline() (time.Time, bool) { return time.Unix(1, 0), c.due.Load() }
+
+func TestWorkThatEndsAtItsDeadlineIsCancelled(t *testing.T) {
+	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h"}
+	ctx := dueContext{context.Background(), new(atomic.Bool)}
+	is(t, r.Do(ctx, q, time.Hour, func(context.Context, *Hold) error { ctx.due.Store(true); return os.ErrDeadlineExceeded }), os.ErrDeadlineExceeded)
+	r.expectLeft(q, 99)
+}
+
+type hangingSource struct {
+	io.Reader
+	until <-chan struct{}
+}
+
+func (s hangingSource) Close() error { <-s.until; return nil }
+
+func TestCloseCommitsAStreamWhoseSourceHangs(t *testing.T) {
+	r, q := newRig(t, Options{CloseTimeout: 4 * time.Second}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+	c := must(New(r.opts))
+	h := must(c.Reserve(t.Context(), q, time.Hour))
+	h.Stream(hangingSource{until: t.Context().Done()})
+	is(t, h.Report(Cost(7)), nil)
+	c.Close()
+	r.expectLeft(q, 93)
 }
 
 func TestWorkDoesNotBeginAfterItsCallerHasGivenUp(t *testing.T) {

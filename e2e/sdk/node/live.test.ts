@@ -160,7 +160,9 @@ function onTransport(transport: string, nodes: Options): void {
       const [unread, slow] = [{ ...newCall(), ttlMs: 7500 }, { ...newCall(), ttlMs: 7500 }];
       const items = await limitd.reserve(slow, (hold) => hold.stream((async function* () {
         await limitd.reserve(unread, stalling);
-        await until(async () => (await left(unread.key)) === 75);
+        const quiet = { ...newCall(), ttlMs: 7500 };
+        await limitd.reserve(quiet, (own) => (own.report({ cost: 25 }), new Response(new ReadableStream())));
+        await until(async () => (await left(unread.key)) === 75 && (await left(quiet.key)) === 75);
         yield "late";
       })()));
       assert.deepEqual(await Readable.from(items).toArray(), ["late"]);

@@ -154,7 +154,7 @@ func (r *Round) totalsToAdjust(rule *policy.Rule, k txn.Key, profile policy.Prof
 			return nil, err
 		}
 		if t.End-r.offset+rule.Keep > r.now { // a day may have expired before its month
-			if t.MarksOnly = false; !t.stored() { // otherwise it has the limit that raised its threshold
+			if t.MarksOnly = false; !t.stored() || rule.Budget == "" || rule.Enforces(k.Name) { // a trial leaves the quota's limit
 				t.setLimit(&l)
 			}
 			own = append(own, adjusted{total: t, limit: l.Limit})
@@ -188,7 +188,9 @@ func (r *Round) newTotal(k txn.Key, l *algo.Limit, day string, neighbours []tota
 	}
 	start, end, _ := l.CalendarWindow(at)
 	for _, other := range append(neighbours, open) {
-		if other.End <= at {
+		if other.contains(at) { // it has only the mark of a threshold
+			return other, nil
+		} else if other.End <= at {
 			start = max(start, other.End)
 		} else if other.Start > at {
 			end = min(end, other.Start)

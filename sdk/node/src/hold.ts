@@ -71,7 +71,8 @@ class Permit implements Owner {
       signal: call.signal ? AbortSignal.any([call.signal, this.#work.signal]) : this.#work.signal,
       report: (report) => {
         this.#checkLive("report");
-        this.#report = { ...this.#report, ...Object.fromEntries(Object.entries(report ?? {}).filter(([, value]) => value !== undefined)) };
+        const fields = typeof report === "object" && report ? report : { report: true }; // refused at the end, like an unknown field
+        this.#report = { ...this.#report, ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) };
       },
       stream: (source: unknown) => this.#stream(source) as never,
     };

@@ -32,6 +32,7 @@ export class Tie implements AsyncIterableIterator<unknown> {
   #readAt = now();
   /** The reads in progress, each with a way to end it. */
   readonly #reads = new Set<(step: typeof DONE) => void>();
+  #unwanted = false;
   #idleTimer?: number;
   #ended?: Promise<void>;
   /** What the consumer is told after the end. */
@@ -83,6 +84,12 @@ export class Tie implements AsyncIterableIterator<unknown> {
     await this.#ended;
   }
 
+  /** Says whether a consumer is waiting, where reads are also made ahead of it. */
+  noteDemand(waiting: boolean): void {
+    this.#unwanted = !waiting;
+    this.#readAt = now();
+  }
+
   /** Stops waiting for a source that is slow to close. */
   hurry(): void {
     this.#hurry?.();
@@ -121,7 +128,7 @@ export class Tie implements AsyncIterableIterator<unknown> {
   }
 
   #watchIdle(): void {
-    const left = this.#owner.ttlMs - (this.#reads.size > 0 ? 0 : now() - this.#readAt);
+    const left = this.#owner.ttlMs - (this.#reads.size > 0 && !this.#unwanted ? 0 : now() - this.#readAt);
     if (left > 0) this.#idleTimer = setTimeout(() => this.#watchIdle(), Math.ceil(left));
     else void this.end({ kind: "interrupted", error: abortError("nobody has read the stream for the hold's ttl") });
   }
@@ -176,6 +183,23 @@ function tieWebStream(source: ReadableStream, owner: Owner, highWaterMark: numbe
   }, { highWaterMark })];
 }
 
+/** Reading ahead finds the end of a body that is only a text, so that its hold need not wait for a reader. */
+function tieBody(source: ReadableStream, owner: Owner): [Tie, ReadableStream] {
+  const [tie, ahead] = tieWebStream(source, owner, 2);
+  const reader = ahead.getReader();
+  tie.noteDemand(false);
+  return [tie, new ReadableStream({
+    async pull(controller) {
+      tie.noteDemand(true);
+      const { done, value } = await reader.read();
+      tie.noteDemand(false);
+      if (done) controller.close();
+      else controller.enqueue(value);
+    },
+    cancel: (reason) => reader.cancel(reason),
+  }, { highWaterMark: 0 })];
+}
+
 function tieIterable(source: AsyncIterable<unknown>, owner: Owner): [Tie, unknown] {
   const items = source[Symbol.asyncIterator]();
   const runtime = node;
@@ -194,8 +218,7 @@ function tieIterable(source: AsyncIterable<unknown>, owner: Owner): [Tie, unknow
 export function tieTo(source: unknown, owner: Owner): [Tie, unknown] {
   if (isWebStream(source)) return tieWebStream(source, owner, 0);
   if (source instanceof Response && source.body) {
-    // Reading ahead finds the end of a body that is only a text, so that its hold need not wait for a reader.
-    const [tie, body] = tieWebStream(source.body, owner, 2);
+    const [tie, body] = tieBody(source.body, owner);
     const { status, statusText } = source;
     const headers = new Headers(source.headers);
     if (source.url !== "" && headers.has("Content-Encoding")) { // fetch has decoded the body
