@@ -77,9 +77,13 @@ func (l *Limiter) decideAtOnce(t *task) bool {
 	if l.open.Load() == nil || !l.engine.Asynchronous(t.calls) {
 		return false
 	}
-	l.deciding.Lock()
+	if !t.forwarded() {
+		l.deciding.Lock()
+	} else if !l.deciding.TryLock() {
+		return false
+	}
 	rd, now := l.open.Load(), l.now()
-	if rd == nil || rd.HalfFull() || now >= t.deadline || !l.sched.admitsAtOnce(t, now, cmp.Or(l.cfg.RoundTime, l.cfg.RequestTimeout)) {
+	if rd == nil || rd.HalfFull() || now >= t.startBy || !l.sched.admitsAtOnce(t, now, cmp.Or(l.cfg.RoundTime, l.cfg.RequestTimeout)) {
 		l.deciding.Unlock()
 		return false
 	}

@@ -156,6 +156,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 func (l *Limiter) submit(t *task) Status {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
 	t.queued = l.now()
+	t.startBy = t.deadline - (t.deadline-t.queued)/4
 	if l.decideAtOnce(t) {
 		return OK
 	}
@@ -203,7 +204,7 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 	}
 	t.calls, t.next, t.at, t.answer = calls, 0, engine.Position{}, reply
 	t.version = payload[0]
-	t.deadline = l.now() + int64(timeout)
+	t.deadline = l.now() + int64(timeout-timeout/8) // a reply after the sender's timeout leaves every call in doubt
 	if !l.engine.MayCompile(calls) {
 		l.queueRemote(t)
 		return

@@ -134,7 +134,7 @@ func (l *Limiter) decideQueued(rd *round) (resume int64) {
 	}
 	l.began = l.now()
 	n := l.decideTasks(rd.Round, tasks, l.began)
-	l.q.putBack(tasks[n:])
+	l.q.putBack(l.shed(tasks[n:]))
 	l.pace.round(tasks[:n])
 	for _, t := range tasks[:n] {
 		if l.dispatch(rd, t) {
@@ -146,6 +146,19 @@ func (l *Limiter) decideQueued(rd *round) (resume int64) {
 	return 0
 }
 
+// shed takes the tasks that a round had no time for, refuses those that have waited for half of the
+// request timeout, and returns the others.
+func (l *Limiter) shed(left []*task) []*task {
+	oldest := l.began - int64(l.cfg.RequestTimeout/2)
+	return slices.DeleteFunc(left, func(t *task) bool {
+		old := t.queued < oldest
+		if old {
+			t.fail(Busy, Busy)
+		}
+		return old
+	})
+}
+
 // nextTasks takes the tasks of the next round from the queue. If there are none, it returns
 // the time until which those that wait are paused.
 func (l *Limiter) nextTasks(dst []*task) (_ []*task, resume int64) {
@@ -154,7 +167,7 @@ func (l *Limiter) nextTasks(dst []*task) (_ []*task, resume int64) {
 		most = math.MaxInt
 	}
 	tasks := slices.DeleteFunc(l.q.take(dst, most), func(t *task) bool {
-		late := t.deadline <= now // runDeadlines does not see a task that goes from round to round
+		late := t.startBy <= now // runDeadlines does not see a task that goes from round to round
 		if late {
 			t.fail(TryAgain, TryAgain)
 		}

@@ -16,6 +16,7 @@ type task struct {
 	batch    engine.Batch
 	bytes    int64
 	deadline int64           // by Limiter.now
+	startBy  int64           // no call is begun later, so that its commit and its reply have time
 	next     int             // calls[:next] are answered; a long chunk takes several rounds
 	upTo     int             // calls[next:upTo] are in the round that decides or is proposed
 	at       engine.Position // of the effects of these calls
@@ -54,6 +55,10 @@ func (t *task) fail(s, inFlight Status) {
 
 // giveBack settles a task whose remaining calls certainly have no effect.
 func (t *task) giveBack() { t.settle() }
+
+// forwarded reports whether the task is from another node. Its submitter then reads that node's connection, and
+// must not be held up: what waits in a socket is unseen by the scheduler.
+func (t *task) forwarded() bool { return t.reply != nil }
 
 func (t *task) owner() Owner { return t.calls[0].Owner }
 
@@ -176,13 +181,13 @@ func (q *queue) putBack(ts []*task) {
 	q.tasks = slices.Insert(q.tasks, 0, ts...)
 }
 
-// expired takes out the tasks that are over their deadline.
+// expired takes out the tasks that it is too late to begin.
 func (q *queue) expired(now int64, dst []*task) []*task {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	kept := q.tasks[:0]
 	for _, t := range q.tasks {
-		if t.deadline > now {
+		if t.startBy > now {
 			kept = append(kept, t)
 			continue
 		}

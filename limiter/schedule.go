@@ -78,17 +78,18 @@ func (s *scheduler) noteWait(t *task, now int64) {
 
 // admitsAtOnce reports whether a task may be decided without queueing. Callers get the lock in
 // order of arrival, so once that takes longer than a round, all but the cheapest must queue.
+// So must all but the cheapest from another node.
 func (s *scheduler) admitsAtOnce(t *task, now int64, roundTime time.Duration) bool {
 	each := s.predict(kindOf(&t.calls[0]))
 	t.slow = each >= slowCall
 	s.noteWait(t, now)
-	return !t.slow && (now-t.queued < int64(roundTime) || each*time.Duration(len(t.calls)) < cheapTask)
+	return !t.slow && (now-t.queued < int64(roundTime) && !t.forwarded() || each*time.Duration(len(t.calls)) < cheapTask)
 }
 
 func (s *scheduler) pauseOf(o Owner) int64 { return min(s.pausedUntil[o], s.contendedUntil) }
 
-// rank sorts tasks by when they would finish under fair sharing. That counts from when they
-// were queued, so none waits for ever.
+// rank sorts tasks by when they would finish under fair sharing. The time that they have waited
+// counts at a quarter, so that large ones get their turn, but a backlog of them does not hold up a small one.
 func (s *scheduler) rank(tasks []*task) {
 	perOwner := map[Owner]int64{}
 	for _, t := range tasks {
@@ -96,7 +97,7 @@ func (s *scheduler) rank(tasks []*task) {
 	}
 	for _, t := range tasks {
 		cost := int64(s.predict(kindOf(&t.calls[t.next]))) * int64(len(t.calls)-t.next)
-		t.rank = t.queued + cost*perOwner[t.owner()]*int64(len(perOwner))
+		t.rank = t.queued/4 + cost*perOwner[t.owner()]*int64(len(perOwner))
 	}
 	slices.SortStableFunc(tasks, func(a, b *task) int { return cmp.Compare(a.rank, b.rank) })
 }
