@@ -333,7 +333,10 @@ func TestDeployHelmGrowsFromOnePod(t *testing.T) {
 	r.render("existingSecret=limitd")
 	r.reconcile("three pods")
 
-	for args, want := range map[string]string{"a --set replicas=0": "replicas", "a --set replicaCount=5": "replicaCount", strings.Repeat("a", 24): "release name"} {
+	if out := toolOutput(t, ".", "helm", "template", "a", chartDir, "--set-json", "image.tag=20261226"); !strings.Contains(out, `:20261226"`) {
+		t.Error("a numeric tag has lost its digits")
+	}
+	for args, want := range map[string]string{"a --set-json image.tag=1.10": "in quotes", "a --set replicas=0": "replicas", "a --set replicaCount=5": "replicaCount", strings.Repeat("a", 24): "release name"} {
 		out, err := exec.Command("helm", strings.Fields("template "+args+" "+chartDir)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("helm template %s: %v\n%.300s", args, err, out)

@@ -88,6 +88,9 @@ func TestLocalServesMetrics(t *testing.T) {
 	p := launchBinary(t, tools.limitd, []string{"LIMITD_REQUIREPASS=other", "LIMITD_JOIN=" + addr(port)}, t.TempDir(), "local", "local", "--nodes", "1", "--port", strconv.Itoa(port))
 	url := "http://" + addr(port+2000)
 	eventually(t, time.Minute, "the URL is printed", func() bool { return strings.Contains(p.out.String(), url) })
+	if out := p.out.String(); !strings.Contains(out, "Ignoring LIMITD_REQUIREPASS, LIMITD_JOIN:") {
+		t.Errorf("the ignored settings are not named:\n%s", out)
+	}
 	r := dial(t, addr(port))
 	for range 5 {
 		r.Do(t.Context(), "RL.TAKE", "k", "3/24h")

@@ -293,6 +293,16 @@ func TestConfirmFindsAnEntryWhoseOutcomeWasUnknown(t *testing.T) {
 	})
 }
 
+func TestAWriteInDoubtIsNotConfirmed(t *testing.T) {
+	inBubble(t, nil, func(t *testing.T, g *gatedCluster) {
+		answers := g.sendFor(&g.receipts, []Call{commandCall("incr", "n")})
+		g.end(fsm.Unknown)
+		if status := (<-answers)[0].Status; status != InDoubt || g.confirm() || !g.confirm() {
+			t.Errorf("got %v, and its possible loss was not reported once", status)
+		}
+	})
+}
+
 func TestStoppingCommitsEarlyAnswers(t *testing.T) {
 	for _, transfer := range []bool{false, true} {
 		inBubble(t, nil, func(t *testing.T, g *gatedCluster) {

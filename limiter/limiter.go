@@ -182,6 +182,7 @@ func (l *Limiter) answer(c *Chunk) {
 		failAll(c.Calls, Loading)
 	} else if n := l.answerLocally(c); n < len(c.Calls) {
 		l.negotiate(c, c.Calls[n:])
+		c.Receipts.noteDoubts(c.Calls[n:])
 	}
 	l.degrade(c.Calls)
 }

@@ -16,7 +16,7 @@ const maxReceipts = 64
 // confirmed. The zero value has none.
 type Receipts struct {
 	latest  []engine.Receipt // of each run
-	dropped bool             // there were too many, so some can no longer be confirmed
+	dropped bool             // some cannot be confirmed: there were too many, or a write was in doubt
 }
 
 func (r *Receipts) add(x engine.Receipt) {
@@ -33,11 +33,20 @@ func (r *Receipts) add(x engine.Receipt) {
 	}
 }
 
+// noteDoubts records the calls that may or may not have taken effect. They have no receipt.
+func (r *Receipts) noteDoubts(calls []Call) {
+	for i := 0; r != nil && i < len(calls); i++ {
+		r.dropped = r.dropped || calls[i].Status == InDoubt
+	}
+}
+
 // Confirm waits at most d until the writes are committed, and reports whether all are known to
 // be. It forgets them once the leader has answered, so a loss is reported once.
 func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 	if len(r.latest) == 0 || mutant.On("wait-does-not-wait") {
-		return true
+		committed := !r.dropped
+		r.dropped = false
+		return committed
 	}
 	var chunk Chunk
 	defer chunk.Reset()

@@ -201,7 +201,7 @@ func checkAsyncBound(e *evidence, r *result) {
 }
 
 // checkAsyncWait: if WAIT or WAITAOF reports a replica, each write that it covers is in an entry
-// that a node had applied before the reply. If WAITAOF reports a loss before its timeout, a leader
+// that a node had applied before the reply. If WAITAOF reports a loss before its timeout, a call was in doubt or a leader
 // may have failed since the previous one; it trusts the same as checkAsyncLoss for that. (WAIT's 0
 // can also mean that there are no other voters.)
 func checkAsyncWait(e *evidence, r *result) {
@@ -215,14 +215,15 @@ func checkAsyncWait(e *evidence, r *result) {
 			reported++
 			timeout, _ := strconv.ParseInt(w.invoke.Cmd[len(w.invoke.Cmd)-1], 10, 64)
 			inTime := w.to()-w.from() < timeout*1e6
-			if inTime && len(w.reply) == 2 && !e.failureNear(e.byTag[w.invoke.After[0]].from(), w.to()) {
+			inDoubt := slices.ContainsFunc(w.invoke.After, func(tag uint64) bool { return e.byTag[tag].typ == history.Info })
+			if inTime && !inDoubt && len(w.reply) == 2 && !e.failureNear(e.byTag[w.invoke.After[0]].from(), w.to()) {
 				r.bad(Example{Says: fmt.Sprintf("%s, although nothing failed", w), Node: w.invoke.Node, Events: w.events()})
 			}
 			continue
 		}
 		for _, tag := range w.invoke.After {
 			o := e.byTag[tag]
-			if !o.changed() {
+			if o.typ == history.Info || !o.changed() {
 				continue
 			}
 			confirmed++

@@ -40,7 +40,7 @@ func (c *client) ask(node string, calls []call) []outcome {
 			e.Error = o.err.Error()
 		}
 		c.w.c.Recorder.Event(e)
-		if o.Type == history.OK && c.async {
+		if o.Type != history.Fail && c.async {
 			c.answered = append(c.answered, calls[i].tag)
 		}
 		if o.Type == history.Info {

@@ -38,7 +38,7 @@ func (c *child) start(self, file string, exited chan<- *child) error {
 	}
 	defer log.Close() // the child has its own
 	cmd := exec.Command(self, c.args(file)...)
-	cmd.Env = childEnv()
+	cmd.Env, _ = childEnv()
 	cmd.Stdout, cmd.Stderr = log, log
 	release, err := startTied(cmd)
 	if err != nil {
@@ -67,19 +67,23 @@ func (c *child) args(file string) []string {
 	return append(args, "--node", c.node.ID)
 }
 
-// childEnv is the environment without the variables that would override cluster.toml.
+// childEnv is the environment without the variables that would override cluster.toml, and their names.
 // Those of the log are harmless, and are kept.
-func childEnv() []string {
+func childEnv() (env, dropped []string) {
 	drop := []string{config.Variable("join")}
 	for _, s := range config.Settings() {
 		if !strings.HasPrefix(s.Key, "log.") {
 			drop = append(drop, s.Variables()...)
 		}
 	}
-	return slices.DeleteFunc(os.Environ(), func(entry string) bool {
-		name, _, _ := strings.Cut(entry, "=")
-		return slices.Contains(drop, name)
-	})
+	for _, entry := range os.Environ() {
+		if name, _, _ := strings.Cut(entry, "="); slices.Contains(drop, name) {
+			dropped = append(dropped, name)
+		} else {
+			env = append(env, entry)
+		}
+	}
+	return env, dropped
 }
 
 func (c *child) pid() int { return int(c.lastPID.Load()) }

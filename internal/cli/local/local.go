@@ -94,6 +94,9 @@ func (l *local) run(ctx context.Context) error {
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
 
+	if _, dropped := childEnv(); dropped != nil {
+		fmt.Fprintf(l.out, "Ignoring %s: a local cluster has fixed settings. To change them, use `limitd serve`.\n", strings.Join(dropped, ", "))
+	}
 	fmt.Fprintf(l.out, "Starting %d nodes; data and logs in %s\n", len(l.children), l.dir)
 	for _, c := range l.children {
 		if err := c.start(l.self, l.file, l.exited); err != nil {

@@ -34,3 +34,15 @@ labels: {{- include "limitd.labels" . | nindent 2 }}
 {{- if $on.sentinel }}{{ $_ := set $ports "sentinel" 26380 }}{{ end -}}
 {{- toJson $ports -}}
 {{- end -}}
+
+{{/* YAML reads an unquoted tag as a float. A whole one keeps its digits, but 1.10 would become 1.1. */}}
+{{- define "limitd.tag" -}}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{- if not (kindIs "float64" $tag) -}}
+{{- $tag -}}
+{{- else if and (eq (floor $tag) $tag) (lt $tag 1e15) -}}
+{{- int64 $tag -}}
+{{- else -}}
+{{- fail "image.tag was read as a number; write it in quotes" -}}
+{{- end -}}
+{{- end }}

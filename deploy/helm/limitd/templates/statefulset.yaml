@@ -53,7 +53,7 @@ spec:
             {{- end }}
       containers:
         - name: limitd
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: "{{ .Values.image.repository }}:{{ include "limitd.tag" . }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [/usr/bin/limitd]
           args:
