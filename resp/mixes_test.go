@@ -383,6 +383,10 @@ func (m *mix) requestInDoubt() {
 	lost := !m.clusters[0].InDoubt.Swap(false)
 	m.clusters[1].InDoubt.Store(false)
 	synctest.Wait()
+	reports := m.send(1, 0, mixApp, "WAITAOF", "1", "1", "0") + ", " + m.send(1, 1, mixApp, "WAITAOF", "1", "1", "0")
+	if outcome == "INDOUBT" && !strings.Contains(reports, "0 0") {
+		m.failf("after a write in doubt, WAITAOF replied %s", reports)
+	}
 	switch {
 	case !lost:
 		return

@@ -191,6 +191,14 @@ type hangingSource struct {
 
 func (s hangingSource) Close() error { <-s.until; return nil }
 
+func TestASourceHasOneTTLToClose(t *testing.T) {
+	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+	h := must(r.Reserve(t.Context(), q, 50*time.Millisecond))
+	is(t, h.Report(Cost(7)), nil)
+	h.Stream(hangingSource{until: t.Context().Done()})
+	eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
+}
+
 func TestCloseCommitsAStreamWhoseSourceHangs(t *testing.T) {
 	r, q := newRig(t, Options{CloseTimeout: 4 * time.Second}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
 	c := must(New(r.opts))

@@ -21,7 +21,7 @@ export interface NodeReadable<T = unknown> extends AsyncIterable<T> {
   readonly readableEncoding: string | null;
   destroy(): unknown;
   listenerCount(event: string): number;
-  on(event: "error", listener: (error: unknown) => void): unknown;
+  on(event: string, listener: (detail: unknown) => void): unknown;
 }
 
 export interface NodeRuntime {

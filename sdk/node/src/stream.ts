@@ -211,6 +211,10 @@ function tieIterable(source: AsyncIterable<unknown>, owner: Owner): [Tie, unknow
   const tie = new Tie({ next: () => items.next(), close: () => runtime.destroy(source) }, owner);
   const stream = runtime.readableLike(source, tie);
   stream.on("error", (error) => stream.listenerCount("error") === 1 && owner.warn(error)); // a hang-up must not end the process
+  // A Readable reads ahead, also while it is paused or has lost its destination.
+  stream.on("pause", () => tie.noteDemand(stream.listenerCount("readable") > 0));
+  stream.on("resume", () => tie.noteDemand(true));
+  stream.on("newListener", (event) => event === "readable" && tie.noteDemand(true));
   return [tie, stream];
 }
 
