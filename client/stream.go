@@ -21,7 +21,7 @@ var (
 // with the last [Hold.Report] or the estimate. It is cancelled only if source has failed before any data or report.
 //
 // The stream also ends with the context of [Client.Do] or [Client.Acquire], if the hold is lost, and if nobody reads
-// it for the hold's ttl. Its source must allow Close during a Read, and is given one ttl for that.
+// it for the hold's ttl. Its source must allow Close during a Read, and is given a third of the ttl for that.
 func (h *Hold) Stream(source io.ReadCloser) io.ReadCloser {
 	s := &stream{h: h, source: source}
 	s.patience, s.hurry = context.WithCancel(context.Background())
@@ -132,7 +132,7 @@ func (s *stream) end(cause error) {
 			defer s.hurry()
 			s.source.Close() // before the permit is free; it may still report
 		}()
-		defer time.AfterFunc(s.h.ttl, s.hurry).Stop()
+		defer time.AfterFunc(s.h.ttl/3, s.hurry).Stop() // the renewals may have ended
 		<-s.patience.Done()
 		switch cause {
 		case io.EOF:

@@ -191,7 +191,7 @@ type hangingSource struct {
 
 func (s hangingSource) Close() error { <-s.until; return nil }
 
-func TestASourceHasOneTTLToClose(t *testing.T) {
+func TestASourceHasLimitedTimeToClose(t *testing.T) {
 	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
 	h := must(r.Reserve(t.Context(), q, 50*time.Millisecond))
 	is(t, h.Report(Cost(7)), nil)

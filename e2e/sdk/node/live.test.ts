@@ -164,9 +164,7 @@ function onTransport(transport: string, nodes: Options): void {
         await limitd.reserve(quiet, (own) => (own.report({ cost: 25 }), new Response(new ReadableStream())));
         const unpiped = { ...newCall(), ttlMs: 7500 };
         const readable = await limitd.reserve(unpiped, (own) => (own.report({ cost: 25 }), own.stream(new PassThrough())));
-        const gone = readable.pipe(new PassThrough());
-        await new Promise(setImmediate);
-        gone.destroy();
+        readable.unpipe(readable.pipe(new PassThrough()));
         for (const { key } of [unread, quiet, unpiped]) await until(async () => (await left(key)) === 75);
         yield "late";
       })()));

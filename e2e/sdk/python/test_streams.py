@@ -217,6 +217,21 @@ class Endings(unittest.TestCase):
         self.assertEqual(await_commit(key), ESTIMATE)
         self.assertRaises(limitd.HoldLost, next, stream)
 
+    def test_an_unread_stream_is_renewed_while_its_source_closes(self) -> None:
+        key, seen = new_key(), []
+
+        def closing() -> Iterator[int]:
+            try:
+                yield 1
+            finally:
+                time.sleep(2.5)
+                seen.append(left(key))
+
+        with limits.reserve(key, **HOLD | {"ttl": 3}) as hold:
+            stream = hold.stream(closing())
+        next(stream)
+        self.assertEqual((await_commit(key), seen), (ESTIMATE, [100 - ESTIMATE]))
+
     def test_a_slow_source_is_renewed(self) -> None:
         async def slow() -> AsyncIterator[int]:
             await asyncio.sleep(4.5)

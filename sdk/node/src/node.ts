@@ -20,6 +20,7 @@ export interface NodeReadable<T = unknown> extends AsyncIterable<T> {
   readonly readableObjectMode: boolean;
   readonly readableEncoding: string | null;
   destroy(): unknown;
+  isPaused(): boolean;
   listenerCount(event: string): number;
   on(event: string, listener: (detail: unknown) => void): unknown;
 }

@@ -32,7 +32,8 @@ export class Tie implements AsyncIterableIterator<unknown> {
   #readAt = now();
   /** The reads in progress, each with a way to end it. */
   readonly #reads = new Set<(step: typeof DONE) => void>();
-  #unwanted = false;
+  /** Whether a consumer waits for the reads in progress. They can also be made ahead of it. */
+  wanted = () => true;
   #idleTimer?: number;
   #ended?: Promise<void>;
   /** What the consumer is told after the end. */
@@ -84,9 +85,8 @@ export class Tie implements AsyncIterableIterator<unknown> {
     await this.#ended;
   }
 
-  /** Says whether a consumer is waiting, where reads are also made ahead of it. */
-  noteDemand(waiting: boolean): void {
-    this.#unwanted = !waiting;
+  /** Notes that a consumer has just been there. */
+  touch(): void {
     this.#readAt = now();
   }
 
@@ -128,7 +128,7 @@ export class Tie implements AsyncIterableIterator<unknown> {
   }
 
   #watchIdle(): void {
-    const left = this.#owner.ttlMs - (this.#reads.size > 0 && !this.#unwanted ? 0 : now() - this.#readAt);
+    const left = this.#owner.ttlMs - (this.#reads.size > 0 && this.wanted() ? 0 : now() - this.#readAt);
     if (left > 0) this.#idleTimer = setTimeout(() => this.#watchIdle(), Math.ceil(left));
     else void this.end({ kind: "interrupted", error: abortError("nobody has read the stream for the hold's ttl") });
   }
@@ -187,12 +187,14 @@ function tieWebStream(source: ReadableStream, owner: Owner, highWaterMark: numbe
 function tieBody(source: ReadableStream, owner: Owner): [Tie, ReadableStream] {
   const [tie, ahead] = tieWebStream(source, owner, 2);
   const reader = ahead.getReader();
-  tie.noteDemand(false);
+  let waiting = false;
+  tie.wanted = () => waiting;
   return [tie, new ReadableStream({
     async pull(controller) {
-      tie.noteDemand(true);
+      waiting = true;
       const { done, value } = await reader.read();
-      tie.noteDemand(false);
+      waiting = false;
+      tie.touch();
       if (done) controller.close();
       else controller.enqueue(value);
     },
@@ -212,9 +214,8 @@ function tieIterable(source: AsyncIterable<unknown>, owner: Owner): [Tie, unknow
   const stream = runtime.readableLike(source, tie);
   stream.on("error", (error) => stream.listenerCount("error") === 1 && owner.warn(error)); // a hang-up must not end the process
   // A Readable reads ahead, also while it is paused or has lost its destination.
-  stream.on("pause", () => tie.noteDemand(stream.listenerCount("readable") > 0));
-  stream.on("resume", () => tie.noteDemand(true));
-  stream.on("newListener", (event) => event === "readable" && tie.noteDemand(true));
+  tie.wanted = () => !stream.isPaused() || stream.listenerCount("readable") > 0;
+  stream.on("pause", () => tie.touch());
   return [tie, stream];
 }
 

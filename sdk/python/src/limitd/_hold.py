@@ -6,7 +6,7 @@ from contextlib import suppress
 from typing import Protocol
 
 from ._admit import Admission
-from ._backlog import OpenStream, Settlement, unanswered
+from ._backlog import CLEAN_UP_TIMEOUT, OpenStream, Settlement, unanswered
 from ._base import BaseClient
 from ._call import Call, Command, Decision, millis, pairs, validate_attributes, validate_cost
 from ._cluster import POLL
@@ -227,12 +227,15 @@ class HoldState:
                 self._lose(Closed("the client is closed, or its event loop has ended"))
 
     async def _renew_until_end(self) -> None:
-        due = self._valid_until - self._ttl * 2 / 3
+        due, closed_by = self._valid_until - self._ttl * 2 / 3, math.inf
         while not await self._ended.wait(due - self.io.now()) and not self.lost and not self._sent:
             now, stream = self.io.now(), self._stream
-            if stream and now - stream.idle_since >= self._ttl:
-                stream.interrupt(HoldLost(f"nobody read the stream for its ttl of {self._ttl:g} s"))
+            if stream and now >= closed_by:
+                stream.give_up()
                 return
+            if stream and closed_by == math.inf and now - stream.idle_since >= self._ttl:
+                closed_by = now + 2 * CLEAN_UP_TIMEOUT  # the source keeps its permit while it closes
+                stream.interrupt(HoldLost(f"nobody read the stream for its ttl of {self._ttl:g} s"))
             due = now + self._ttl / 3
             try:
                 if self._stored:

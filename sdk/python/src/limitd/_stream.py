@@ -76,7 +76,8 @@ class Tie(BaseTie, Generic[T]):
 
     def next(self) -> T:
         if self.state.lost:
-            self.interrupt(self.state.loss())
+            loss = self.state.loss()
+            self.end(self.cause_of(loss), loss)
         with self._lock:
             if self._reading:
                 raise InvalidCall("the stream is already being read")
@@ -109,7 +110,7 @@ class Tie(BaseTie, Generic[T]):
         self._finish()
 
     def interrupt(self, cause: Error) -> None:
-        self.end(self.cause_of(cause), cause, wait=not self.backlog.draining)  # a slow source must not hold up close
+        self.end(self.cause_of(cause), cause, wait=False)  # a slow source must hold up neither close nor the renewals
 
     async def fail(self, error: BaseException) -> None:
         self.end(error)
