@@ -165,7 +165,12 @@ function onTransport(transport: string, nodes: Options): void {
         const unpiped = { ...newCall(), ttlMs: 7500 };
         const readable = await limitd.reserve(unpiped, (own) => (own.report({ cost: 25 }), own.stream(new PassThrough())));
         readable.unpipe(readable.pipe(new PassThrough()));
-        for (const { key } of [unread, quiet, unpiped]) await until(async () => (await left(key)) === 75);
+        const released = { ...newCall(), ttlMs: 7500 };
+        const reader = (await limitd.reserve(released, (own) => (own.report({ cost: 25 }), new ReadableStream()))).getReader();
+        reader.read().catch(() => {});
+        await new Promise(setImmediate);
+        reader.releaseLock();
+        for (const { key } of [unread, quiet, unpiped, released]) await until(async () => (await left(key)) === 75);
         yield "late";
       })()));
       assert.deepEqual(await Readable.from(items).toArray(), ["late"]);

@@ -167,7 +167,7 @@ function tieWebStream(source: ReadableStream, owner: Owner, highWaterMark: numbe
   const reader = source.getReader();
   const tie = new Tie({ next: () => reader.read(), close: (reason) => reader.cancel(reason) }, owner);
   let cancelled = false;
-  return [tie, new ReadableStream({
+  const stream = new ReadableStream({
     type: type as undefined,
     async pull(controller) {
       const { done, value } = await tie.next();
@@ -180,7 +180,9 @@ function tieWebStream(source: ReadableStream, owner: Owner, highWaterMark: numbe
       cancelled = true;
       await tie.return();
     },
-  }, { highWaterMark })];
+  }, { highWaterMark });
+  tie.wanted = () => stream.locked;
+  return [tie, stream];
 }
 
 /** Reading ahead finds the end of a body that is only a text, so that its hold need not wait for a reader. */
@@ -188,8 +190,7 @@ function tieBody(source: ReadableStream, owner: Owner): [Tie, ReadableStream] {
   const [tie, ahead] = tieWebStream(source, owner, 2);
   const reader = ahead.getReader();
   let waiting = false;
-  tie.wanted = () => waiting;
-  return [tie, new ReadableStream({
+  const body = new ReadableStream({
     async pull(controller) {
       waiting = true;
       const { done, value } = await reader.read();
@@ -199,7 +200,9 @@ function tieBody(source: ReadableStream, owner: Owner): [Tie, ReadableStream] {
       else controller.enqueue(value);
     },
     cancel: (reason) => reader.cancel(reason),
-  }, { highWaterMark: 0 })];
+  }, { highWaterMark: 0 });
+  tie.wanted = () => waiting && body.locked;
+  return [tie, body];
 }
 
 function tieIterable(source: AsyncIterable<unknown>, owner: Owner): [Tie, unknown] {
