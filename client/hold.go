@@ -300,6 +300,9 @@ func (h *Hold) startRenewing(ctx context.Context, bound bool) context.Context {
 			err := h.keep(renewing, h.ttl)
 			h.lost.Store(errors.Is(err, ErrHoldLost))
 			stop(err)
+			if s := h.streamed(); s != nil && h.lost.Load() {
+				time.AfterFunc(lostCloseTime, s.hurry)
+			}
 		}()
 	}
 	return work

@@ -16,6 +16,9 @@ var (
 	errSecondStream = errors.New("limitd: the hold already has a stream")
 )
 
+// lostCloseTime is how long the source of a lost hold has to close. The time in which the cluster accepts its commit is running out.
+const lostCloseTime = 2 * time.Second
+
 // Stream ties the hold to source, such as the body of a model's response. The hold is renewed until
 // the result is closed, so a reader can report what it has found in the last bytes. Then source is closed, and the hold is committed
 // with the last [Hold.Report] or the estimate. It is cancelled only if source has failed before any data or report.

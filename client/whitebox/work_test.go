@@ -199,6 +199,16 @@ func TestASourceHasLimitedTimeToClose(t *testing.T) {
 	eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
 }
 
+func TestALostHoldDoesNotWaitLongForItsSource(t *testing.T) {
+	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+	h := must(r.Reserve(t.Context(), q, time.Hour))
+	is(t, h.Report(Cost(7)), nil)
+	is(t, r.Reset(t.Context(), q), nil)
+	h.sent = h.sent.Add(-30 * time.Minute) // its renewal is due
+	h.Stream(hangingSource{until: t.Context().Done()})
+	eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
+}
+
 func TestCloseCommitsAStreamWhoseSourceHangs(t *testing.T) {
 	r, q := newRig(t, Options{CloseTimeout: 4 * time.Second}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
 	c := must(New(r.opts))

@@ -102,6 +102,17 @@ test("work does not begin once its client is closing", async (t) => {
   assert.match(posts.at(-1)?.[0] ?? "", /cancel$/);
 });
 
+test("a lost hold does not wait for its ttl if its source hangs", async (t) => {
+  const { url, posts } = await mock(t, says(200, { ...anything, renewed: false }));
+  const clock = performance.now.bind(performance);
+  const stream = await new Limitd({ urls: [url], ...patient }).reserve({ key: "k", limit: "5/min", ttlMs: 3_000_000 }, (hold) => {
+    t.mock.method(performance, "now", () => clock() + 1_500_000); // its renewal is due
+    return hold.stream(new ReadableStream({ cancel: () => new Promise(() => {}) }));
+  });
+  await assert.rejects(stream.getReader().read(), { name: "HoldLostError" });
+  assert.match(posts.at(-1)?.[0] ?? "", /commit$/);
+});
+
 test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long outage", async (t) => {
   let [clock, asked] = [0, 0];
   t.mock.method(performance, "now", () => clock);

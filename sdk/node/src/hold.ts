@@ -26,6 +26,8 @@ export interface Hold extends Decision {
 
 export type Work<T> = (hold: Hold) => T | Promise<T>;
 
+/** How long the source of a lost hold has to close. The time in which the cluster accepts its commit is running out. */
+const LOST_CLOSE_MS = 2000;
 const HOLD_FIELDS = new Set([...CALL_FIELDS, "ttlMs"]);
 
 function checkReport({ cost, costs, outcome, ...unknown }: Report): void {
@@ -218,6 +220,7 @@ class Permit implements Owner {
       if (signal.aborted) return;
       this.#lost = error instanceof HoldLostError ? error : new HoldLostError(error);
       this.#stop(this.#lost);
+      if (this.tie) sleep(LOST_CLOSE_MS, signal).then(() => this.tie?.hurry(), () => {});
     });
   }
 }
