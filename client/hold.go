@@ -300,9 +300,7 @@ func (h *Hold) startRenewing(ctx context.Context, bound bool) context.Context {
 			err := h.keep(renewing, h.ttl)
 			h.lost.Store(errors.Is(err, ErrHoldLost))
 			stop(err)
-			if s := h.streamed(); s != nil && h.lost.Load() {
-				time.AfterFunc(lostCloseTime, s.hurry)
-			}
+			h.hurryIfLost()
 		}()
 	}
 	return work

@@ -48,7 +48,14 @@ func (h *Hold) Stream(source io.ReadCloser) io.ReadCloser {
 	s.idle = time.AfterFunc(h.ttl, func() { s.end(errUnread) })
 	context.AfterFunc(s.ctx, func() { s.end(context.Cause(s.ctx)) })
 	h.c.settler.track(s, true)
+	h.hurryIfLost()
 	return s
+}
+
+func (h *Hold) hurryIfLost() {
+	if s := h.streamed(); s != nil && h.lost.Load() {
+		time.AfterFunc(lostCloseTime, s.hurry)
+	}
 }
 
 func (h *Hold) streamed() *stream {

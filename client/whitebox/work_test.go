@@ -200,13 +200,19 @@ func TestASourceHasLimitedTimeToClose(t *testing.T) {
 }
 
 func TestALostHoldDoesNotWaitLongForItsSource(t *testing.T) {
-	r, q := newRig(t, Options{}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
-	h := must(r.Reserve(t.Context(), q, time.Hour))
-	is(t, h.Report(Cost(7)), nil)
-	is(t, r.Reset(t.Context(), q), nil)
-	h.sent = h.sent.Add(-30 * time.Minute) // its renewal is due
-	h.Stream(hangingSource{until: t.Context().Done()})
-	eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
+	r := newRig(t, Options{}).awake()
+	for _, tied := range []string{"before", "after"} {
+		q := Request{Key: tied, Limit: "log:100/1h", Cost: 60}
+		h := must(r.Reserve(t.Context(), q, time.Hour))
+		is(t, h.Report(Cost(7)), nil)
+		is(t, r.Reset(t.Context(), q), nil)
+		h.sent = h.sent.Add(-30 * time.Minute) // its renewal is due
+		if tied == "after" {
+			<-h.startRenewing(t.Context(), false).Done()
+		}
+		h.Stream(hangingSource{until: t.Context().Done()})
+		eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
+	}
 }
 
 func TestCloseCommitsAStreamWhoseSourceHangs(t *testing.T) {

@@ -232,6 +232,17 @@ class Endings(unittest.TestCase):
         next(stream)
         self.assertEqual((await_commit(key), seen), (ESTIMATE, [100 - ESTIMATE]))
 
+    def test_a_stream_that_is_tied_to_a_lost_permit_is_committed(self) -> None:
+        key = new_key()
+        with limits.reserve(key, **HOLD) as hold:
+            hold.report(REPORT)
+            hold._state.keep()
+            hold._state._lose(limitd.HoldLost("in this test"))
+            time.sleep(0.05)  # lets the renewals end first, which is the case of interest
+            stream = hold.stream(iter([1]))
+        self.assertEqual(await_commit(key), REPORT)
+        self.assertRaises(limitd.HoldLost, next, stream)
+
     def test_a_slow_source_is_renewed(self) -> None:
         async def slow() -> AsyncIterator[int]:
             await asyncio.sleep(4.5)

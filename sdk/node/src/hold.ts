@@ -188,7 +188,12 @@ class Permit implements Owner {
     this.#keep();
     if (this.#work.signal.aborted) this.interrupt(this.#work.signal.reason);
     else if (this.holds.decider.cluster.closed) this.interrupt(closedError());
+    this.#hurryIfLost();
     return stream;
+  }
+
+  #hurryIfLost(): void {
+    if (this.tie && this.#lost) sleep(LOST_CLOSE_MS, this.#renewals.signal).then(() => this.tie?.hurry(), () => {});
   }
 
   readonly #onAbort = (): void => this.#stop(this.call.signal?.reason);
@@ -220,7 +225,7 @@ class Permit implements Owner {
       if (signal.aborted) return;
       this.#lost = error instanceof HoldLostError ? error : new HoldLostError(error);
       this.#stop(this.#lost);
-      if (this.tie) sleep(LOST_CLOSE_MS, signal).then(() => this.tie?.hurry(), () => {});
+      this.#hurryIfLost();
     });
   }
 }

@@ -104,6 +104,8 @@ class HoldState:
             raise
         self.client._backlog().track(stream)
         self.client._backlog().leave(self)
+        if self._loss:  # its renewals have ended, so nothing else would
+            stream.interrupt(self.loss())
 
     def enter(self) -> None:
         """Begin a with block, which the client settles if it closes first."""
