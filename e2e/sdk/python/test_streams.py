@@ -12,6 +12,7 @@ import time
 import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any
+from unittest import mock
 
 import django.conf
 import django.core.asgi
@@ -242,6 +243,25 @@ class Endings(unittest.TestCase):
             stream = hold.stream(iter([1]))
         self.assertEqual(await_commit(key), REPORT)
         self.assertRaises(limitd.HoldLost, next, stream)
+
+    def test_a_source_that_has_ended_has_limited_time_to_close(self) -> None:
+        class Hanging(AsyncIterator[int]):
+            async def __anext__(self) -> int:
+                raise StopAsyncIteration
+
+            async def aclose(self) -> None:
+                await asyncio.sleep(30)
+                closed.append(True)
+
+        async def scenario() -> list[int]:
+            async with limitd.AsyncClient(ADDR, timeout=50) as client:
+                async with client.reserve(key, **HOLD) as hold:
+                    stream = hold.stream(Hanging())
+                return [item async for item in stream]
+
+        key, closed = new_key(), []
+        with mock.patch("limitd._async_stream.CLEAN_UP_TIMEOUT", 0.05):
+            self.assertEqual((asyncio.run(scenario()), closed, await_commit(key)), ([], [], ESTIMATE))
 
     def test_a_slow_source_is_renewed(self) -> None:
         async def slow() -> AsyncIterator[int]:

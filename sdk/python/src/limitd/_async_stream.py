@@ -110,6 +110,7 @@ class AsyncTie(BaseTie, Generic[T]):
         except BaseException as error:
             self.begin_end(error, error)
         self._reading = False
+        self._overdue = self._overdue or self._loop.call_later(CLEAN_UP_TIMEOUT, self._force)
         try:
             await self._close_source()
         except Exception as error:
