@@ -154,7 +154,8 @@ func (r *Round) totalsToAdjust(rule *policy.Rule, k txn.Key, profile policy.Prof
 			return nil, err
 		}
 		if t.End-r.offset+rule.Keep > r.now { // a day may have expired before its month
-			if t.MarksOnly = false; !t.stored() || rule.Budget == "" || rule.Enforces(k.Name) { // a trial leaves the quota's limit
+			t.MarksOnly = false
+			if !t.stored() || rule.Budget == "" || rule.Enforces(k.Name) { // a trial leaves the quota's limit
 				t.setLimit(&l)
 			}
 			own = append(own, adjusted{total: t, limit: l.Limit})
