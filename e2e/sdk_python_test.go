@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -59,7 +60,9 @@ func startTLSNode(t *testing.T) []string {
 		_, _, code := limitd(t, "policy", "apply", policy, "--addr", "rediss://default:s3cret2@"+addr(ports[0]), "--cacert", ca.CertFile)
 		return code == 0
 	})
-	return []string{"NODE_DIR=" + dir, "NODE_ADDR=" + addr(ports[0])}
+	web := httptest.NewServer(nil) // answers RESP as a node's HTTP port does
+	t.Cleanup(web.Close)
+	return []string{"NODE_DIR=" + dir, "NODE_ADDR=" + addr(ports[0]), "HTTP_ADDR=" + web.Listener.Addr().String()}
 }
 
 // The wheel runs on a current Python and frameworks, and on Debian's, which are the oldest that it supports.
@@ -93,6 +96,14 @@ policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user
 	})
 	start("streams", func(t *testing.T) {
 		runPython(t, current, dir, []string{"LIMITD_ADDR=" + startPatientCluster(t, 1).leader().resp}, "-m", "unittest", "test_streams")
+	})
+	start("endings", func(t *testing.T) {
+		nd := startPatientCluster(t, 1).leader()
+		policy := `policy.llm.rule = [{ name = "tokens", by = "tenant", limits = "log:100/1h", cost = "tokens", charge = "commit" }]`
+		if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
+			t.Fatal(err)
+		}
+		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp}, "-m", "unittest", "test_endings")
 	})
 	start("silent-leader", func(t *testing.T) {
 		c := startCluster(t, 3)

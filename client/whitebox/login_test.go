@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http/httptest"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -79,6 +80,22 @@ func TestTLSAgainstAPlaintextPortIsNoOutage(t *testing.T) {
 	defer c.Close()
 	if _, err := c.Take(t.Context(), Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}); !tlsRefusal(err) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestAnHTTPPortIsNoOutage(t *testing.T) {
+	r, web := newRig(t, Options{}), httptest.NewServer(nil)
+	defer web.Close()
+	q, o := Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}, r.opts
+	o.Addrs = []string{web.Listener.Addr().String()}
+	for _, o.Password = range []string{"secret", ""} {
+		c := must(New(o))
+		defer c.Close()
+		for range 2 {
+			if _, err := c.Take(t.Context(), q); !strings.Contains(fmt.Sprint(err), "speaks HTTP") {
+				t.Errorf("got %v", err)
+			}
+		}
 	}
 }
 

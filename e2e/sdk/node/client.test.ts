@@ -5,11 +5,12 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { test, type TestContext } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { runInNewContext } from "node:vm";
 import { getRequestListener } from "@hono/node-server";
 import { build } from "esbuild";
 import { Hono } from "hono";
-import { clientIp, type Decision, ipKey, Limitd, LocalLimit, type Options } from "limitd";
+import { clientIp, type Decision, type Hold, ipKey, Limitd, LocalLimit, type Options } from "limitd";
 
 const admission = { allowed: true, limit: 5, remaining: 4, retry_after_ms: 0, reset_after_ms: 1, delay_ms: 0, at_ms: 1, reason: "ok" };
 const anything = { ...admission, committed: true, cancelled: true, renewed: true };
@@ -112,6 +113,72 @@ test("a lost hold does not wait for its ttl if its source hangs", async (t) => {
   await assert.rejects(stream.getReader().read(), { name: "HoldLostError" });
   assert.match(posts.at(-1)?.[0] ?? "", /commit$/);
 });
+
+/** One item, unless it fails first. What follows depends on its kind. */
+function plannedSource(kind: string, hold: Hold, note: () => void, spoken: Promise<unknown>): AsyncIterableIterator<number> {
+  let reads = 0;
+  return {
+    [Symbol.asyncIterator]() { return this; },
+    async next() {
+      if (kind === (++reads === 1 ? "fails first" : "fails later")) throw new RangeError("the source failed");
+      if (reads === 1) return { done: false, value: 1 };
+      if (kind === "silent") await spoken;
+      return this.return!();
+    },
+    async return() {
+      if (kind === "slow to close") await sleep(30).then(() => hold.report({ costs: { tokens: 25 } }));
+      note();
+      return { done: true, value: undefined };
+    },
+  };
+}
+
+async function testEnding(t: TestContext, kind: string, ending: string, error?: object) {
+  const [events, hangUp, speak] = [[] as unknown[], new AbortController(), new AbortController()];
+  const [renewal, spoken] = [new AbortController(), once(speak.signal, "abort")];
+  const { url, posts } = await mock(t, async (res, req) => {
+    const op = req.url?.match(/(commit|cancel|renew)$/)?.[0];
+    if (op === "renew" && !renewal.signal.aborted) await once(renewal.signal, "abort");
+    else if (op && op !== "renew") events.push([op, posts.at(-1)?.[1]]);
+    says(200, { ...anything, policy: "llm", renewed: false })(res);
+  });
+  const limitd = new Limitd({ urls: [url], ...patient });
+  const [clock, call] = [performance.now.bind(performance), { policy: "llm", attributes: { tokens: 60 }, ttlMs: 3_000_000, signal: hangUp.signal }];
+  let signal!: AbortSignal;
+  const stream = await limitd.reserve(call, (hold) => {
+    signal = hold.signal;
+    if (ending === "hold lost") t.mock.method(performance, "now", () => clock() + 1_500_000); // its renewal is due
+    return hold.stream(plannedSource(kind, hold, () => events.push("closed"), spoken));
+  });
+  const fails = kind.startsWith("fails");
+  if (kind !== "fails first") await stream.next();
+  const pending = fails || kind === "silent" || ending === "end" ? stream.next().catch((failure: unknown) => failure) : undefined;
+  if (fails) await pending;
+
+  if (ending === "end") speak.abort();
+  else if (ending === "consumer stops") await stream.return?.();
+  else if (ending === "consumer cancelled") hangUp.abort();
+  else if (ending === "hold lost") renewal.abort();
+  else await limitd.close();
+  if (ending !== "end" && !signal.aborted) await once(signal, "abort");
+
+  const last = await (pending ?? stream.next().catch((failure: unknown) => failure));
+  assert.throws(() => { throw last; }, fails ? RangeError : (error ?? { done: true }));
+  await stream.return?.();
+  await limitd.close();
+  const report = { ...(kind === "slow to close" && { attributes: { tokens: 25 } }), ...(!fails && ending !== "end" && { outcome: "fail" }) };
+  assert.deepEqual(events, ["closed", [kind === "fails first" ? "cancel" : "commit", report]]);
+  assert.deepEqual(limitd.stats(), { pendingCommits: 0, lostCommits: 0 });
+}
+
+for (const kind of ["normal", "silent", "slow to close", "fails first", "fails later"]) {
+  for (const [ending, error] of Object.entries({
+    "end": undefined, "consumer stops": undefined, "consumer cancelled": { name: "AbortError" },
+    "hold lost": { name: "HoldLostError" }, "client closed": { code: "closed" },
+  })) {
+    test(`a stream is settled once: ${kind}, ${ending}`, { timeout: 50_000 }, (t) => testEnding(t, kind, ending, error));
+  }
+}
 
 test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long outage", async (t) => {
   let [clock, asked] = [0, 0];

@@ -65,6 +65,9 @@ class Clients(unittest.TestCase):
                 call(ADDR, "other", fails_open)
             with self.assertRaisesRegex(limitd.ReplyError, "requires TLS"):
                 call(ADDR, self.key, fails_open | {"tls": None})
+            for login in {}, {"username": None, "password": None}:
+                with self.assertRaisesRegex(limitd.ReplyError, "not a RESP port"):
+                    call(os.environ["HTTP_ADDR"], self.key, fails_open | login | {"tls": None})
             for addr, tls in (
                 (ADDR, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)),
                 (ADDR.replace("127.0.0.1", "localhost"), TLS),

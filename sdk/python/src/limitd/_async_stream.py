@@ -26,9 +26,9 @@ class AsyncTie(BaseTie, Generic[T]):
         super().__init__(state)
         self._source, self._items = source, aiter(source)
         self._loop = asyncio.get_running_loop()
-        self._wake = asyncio.Event()
+        self._wake, self._over = asyncio.Event(), asyncio.Event()
         self._wanted: asyncio.Future[tuple[T, ...]] | None = None  # gets the item, or none at the end
-        self._reading = self._over = False
+        self._reading = False
         self._overdue: asyncio.TimerHandle | None = None
 
     def start(self) -> None:
@@ -40,7 +40,7 @@ class AsyncTie(BaseTie, Generic[T]):
             raise InvalidCall("the stream is already being read")
         if self.state.lost:
             self._interrupt(self.state.loss())
-        if not self._over:
+        if not self._over.is_set():
             self._wanted, self.idle_since = self._loop.create_future(), math.inf
             self._wake.set()
             try:
@@ -62,7 +62,7 @@ class AsyncTie(BaseTie, Generic[T]):
     async def end(self, cause: BaseException) -> None:
         self._stop(cause)
         if asyncio.current_task() is not self._task:
-            await asyncio.wait([self._task])
+            await self._over.wait()
 
     def end_soon(self, error: Error | None = None) -> None:
         """The consumer is gone. Any thread may call this."""
@@ -83,7 +83,8 @@ class AsyncTie(BaseTie, Generic[T]):
         self._stop(self.cause_of(cause), cause)
 
     def _stop(self, cause: BaseException | None, error: BaseException | None = None) -> None:
-        if self.begin_end(cause, error):
+        self.begin_end(cause, error)
+        if not self._overdue and not self._over.is_set():  # also after give_up, which leaves the source open
             self._wake.set()
             if self._reading:
                 self._task.cancel()
@@ -132,7 +133,7 @@ class AsyncTie(BaseTie, Generic[T]):
             self._wanted.set_result(item)
 
     def _done(self, _: object) -> None:
-        self._over = True
+        self._over.set()
         self.begin_end(GeneratorExit())
         if self._overdue:
             self._overdue.cancel()

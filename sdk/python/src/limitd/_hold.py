@@ -147,6 +147,11 @@ class HoldState:
             self._sent = True
             self.client._backlog().add(self._settlement)
 
+    def mark_ended(self) -> None:
+        """Wake wait_lost and the renewals."""
+        with suppress(RuntimeError):  # its event loop has ended
+            self._ended.set()
+
     async def settle(self, explicit: bool, wait: bool = True) -> None:
         """Send the settlement. If it gets no answer, queue it; that is an error only for an explicit call."""
         try:

@@ -59,6 +59,7 @@ class BaseTie:
         self.begin_end(GeneratorExit(), Closed("the client is closed"))
         self.state.conclude(self.cause)
         self.state.queue()
+        self.state.mark_ended()
         self.backlog.streams.discard(self)
         self.backlog.release()
 
