@@ -66,6 +66,7 @@ type plannedStream struct {
 	delivered chan struct{} // closed when the client has data, or has left
 	calls     int           // of the provider
 
+	status  int
 	text    string
 	hungUp  bool
 	endedAt atomic.Pointer[time.Time]
@@ -117,6 +118,7 @@ func (s *plannedStream) send(t *testing.T, p *mockProvider, url string) {
 
 func (s *plannedStream) read(res *http.Response, delivered, leave func()) {
 	defer res.Body.Close()
+	s.status = res.StatusCode
 	for word := make([]byte, len("word ")); res.StatusCode == 200; {
 		if _, err := io.ReadFull(res.Body, word); err != nil {
 			return
@@ -297,6 +299,9 @@ func checkStreams(t *testing.T, provider *mockProvider, usage map[string]tokenUs
 		kinds[kind]++
 		if u := usage[name]; !slices.Contains(allowed, u.used) || u.held != 0 || s.calls > 1 {
 			t.Errorf("%s at %s, %s after %d calls and %q: %d used and %d held, want one of %v", name, s.proxy, kind, s.calls, s.text, u.used, u.held, allowed)
+		}
+		if kind == "refused by the provider" && s.status != http.StatusBadGateway {
+			t.Errorf("%s at %s, %s: the status is %d, want 502", name, s.proxy, kind, s.status)
 		}
 		if want := strings.Repeat("word ", s.words); kind == "complete" && s.text != want {
 			t.Errorf("%s at %s delivered %q, want %q", name, s.proxy, s.text, want)

@@ -7,7 +7,7 @@ import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { serve } from "@hono/node-server";
 import { streamText } from "ai";
 import { Hono } from "hono";
-import { errorResponse, Limitd } from "limitd";
+import { errorResponse, Limitd, LimitdError } from "limitd";
 
 const limitd = new Limitd({ addrs: (process.env.LIMITD_ADDR ?? "127.0.0.1:6381,127.0.0.1:6382,127.0.0.1:6383").split(",") });
 const { OPENAI_BASE_URL: baseURL = "https://api.openai.com/v1", OPENAI_API_KEY: apiKey } = process.env;
@@ -19,7 +19,7 @@ const costsOf = (tokens: number) => ({ tokens, cents: Math.ceil(tokens / 1000) }
 
 function chat(tenant: string, prompt: string, maxTokens: number, signal: AbortSignal): Promise<Response> {
   const attributes = { tenant, ...costsOf(Math.ceil(prompt.length / 4) + maxTokens) };
-  return limitd.reserve({ policy: "llm", attributes, signal }, (hold) => {
+  return limitd.reserve({ policy: "llm", attributes, signal }, async (hold) => {
     const result = streamText({ model, prompt, maxOutputTokens: maxTokens, maxRetries: 0, abortSignal: hold.signal, onError() {} });
     // textStream would hide the provider's errors, and a call that failed at once would be charged.
     const text = result.stream.pipeThrough(new TransformStream({
@@ -29,8 +29,15 @@ function chat(tenant: string, prompt: string, maxTokens: number, signal: AbortSi
         if (part.type === "finish" && part.totalUsage.totalTokens) hold.report({ costs: costsOf(part.totalUsage.totalTokens) });
       },
     }));
-    return new Response(hold.stream(text), { headers: { "Content-Type": "text/plain; charset=utf-8" } });
-  }).catch((error) => (signal.aborted ? new Response(null, { status: 499 }) : errorResponse(error)));
+    const [first, body] = hold.stream(text).tee();
+    const reader = first.getReader();
+    await reader.read(); // a failure before the first chunk throws here, before any header
+    reader.cancel().catch(() => {});
+    return new Response(body, { headers: { "Content-Type": "text/plain; charset=utf-8" } });
+  }).catch((error) => {
+    if (signal.aborted) return new Response(null, { status: 499 });
+    return error instanceof LimitdError ? errorResponse(error) : new Response("The model failed.", { status: 502 });
+  });
 }
 // docs: end
 

@@ -30,10 +30,11 @@ async function chat(tenant: string, prompt: string, maxTokens: number, res: expr
           yield chunk.choices[0]?.delta.content ?? "";
         }
       }
-      await pipeline(hold.stream(text()), res.type("text/plain"));
+      await pipeline(hold.stream(text()), res.type("text/plain"), { end: false }); // a failure leaves res open
+      res.end();
     });
   } catch (error) {
-    if (res.destroyed) return; // the client has left, or the stream broke
+    if (res.destroyed || res.headersSent) return void res.destroy(); // the client has left, or the stream broke
     const refusal = error instanceof LimitdError ? errorResponse(error) : new Response("The model failed.", { status: 502 });
     res.writeHead(refusal.status, Object.fromEntries(refusal.headers)).end(await refusal.text());
   }

@@ -18,9 +18,10 @@ from typing import Annotated
 
 import uvicorn
 from fastapi import FastAPI, Header, HTTPException, Request
-from fastapi.responses import StreamingResponse
+from fastapi.responses import PlainTextResponse, StreamingResponse
 from openai import AsyncOpenAI
 from pydantic import BaseModel, Field
+from starlette.types import Message, Receive, Scope, Send
 
 import limitd
 from limitd.fastapi import handle_errors
@@ -68,6 +69,25 @@ async def complete(chat: Chat, hold: limitd.AsyncHold) -> AsyncIterator[str]:
             yield "".join(choice.delta.content or "" for choice in chunk.choices)
 
 
+class Completion(StreamingResponse):
+    """Sends its headers with the first chunk, so that a failure before that is a 502."""
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        unsent: list[Message] = []
+
+        async def send_late(message: Message) -> None:
+            unsent.append(message)
+            while unsent and message["type"] != "http.response.start":
+                await send(unsent.pop(0))
+
+        try:
+            await super().__call__(scope, receive, send_late)
+        except Exception:
+            if not unsent:
+                raise
+            await PlainTextResponse("The model failed.", 502)(scope, receive, send)
+
+
 @app.post("/chat")
 async def answer(chat: Chat, request: Request, authorization: Annotated[str, Header()] = "") -> StreamingResponse:
     tenant = CUSTOMERS.get(authorization.removeprefix("Bearer "))
@@ -77,7 +97,7 @@ async def answer(chat: Chat, request: Request, authorization: Annotated[str, Hea
     async with limits.reserve(policy="llm", attributes={"tenant": tenant, **estimate}) as hold:
         if await request.is_disconnected():
             raise HTTPException(499, "hung up")  # nothing has begun, so this cancels the hold
-        return StreamingResponse(hold.stream(complete(chat, hold)), media_type="text/plain")
+        return Completion(hold.stream(complete(chat, hold)), media_type="text/plain")
 
 
 # docs: end
