@@ -276,6 +276,8 @@ it("writes the calls of one tick together, and shortens automatic IDs once there
 it("takes neither the other listener nor a port without TLS for an outage", async () => {
   const open = { ...patient, fallback: "open", fallbackTimeoutMs: 50_000 } as const;
   await assert.rejects(new Limitd({ addrs: [new URL(url).host], ...open }).take("k", LIMIT), { code: "unexpected_response" });
+  await assert.rejects(new Limitd({ urls: [`http://${ADDR}`], ...open }).take("k", LIMIT), { code: "unexpected_response", message: /use addrs/ });
+  assert.ok((await new Limitd({ urls: [`http://${ADDR}`, url], ...patient }).take("k", "1000/1s")).allowed);
   await assert.rejects(new Limitd({ addrs: [ADDR], tls: true, ...open }).take("k", LIMIT), { code: "tls" });
   await assert.rejects(new Limitd({ urls: [url.replace("http", "https")], ...open }).take("k", LIMIT), { code: "tls" });
   assert.ok((await new Limitd({ addrs: [new URL(url).host, ADDR], ...patient }).take("k", "1000/1s")).allowed);

@@ -23,6 +23,7 @@ test("a fallback hides no fault of TLS", async () => {
     const limitd = client(options);
     for (let i = 0; i < 2; i++) await assert.rejects(take(limitd), { code: "tls" }, JSON.stringify(Object.keys(options.tls ?? options)));
   }
+  await assert.rejects(take(client({ urls: [`http://${ADDR}`] })), { code: "unexpected_response" });
 });
 
 test("a refused login is remembered until the password works", { timeout: 50_000 }, async () => {

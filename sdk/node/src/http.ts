@@ -1,3 +1,4 @@
+import { node } from "#node";
 import { type Decision, details, type Reason } from "./call.js";
 import { connectError, LimitdError, nodeError } from "./errors.js";
 import { type Answer, type Link, type LinkSettings, LOGIN_MS, type Message, type Role, type Try } from "./link.js";
@@ -5,6 +6,7 @@ import { now } from "./time.js";
 
 const LEADER_HEADER = "Limitd-Leader";
 const MAX_RESPONSE_BYTES = 1 << 20;
+const CLOSED_CODES = /^(UND_ERR_SOCKET|ECONNRESET|EPIPE)$/;
 const SETTLED = { commit: "committed", cancel: "cancelled", abandon: "cancelled", renew: "renewed" };
 
 function baseOf(text: string, index: number): string {
@@ -82,11 +84,32 @@ function problemOf(body: Record<string, unknown>, { status }: Response, url: str
   return status >= 500 ? new Error(detail) : new LimitdError("unexpected_response", detail);
 }
 
+/** A RESP port closes an HTTP request without an answer, as a failing node does. Only a PING tells them apart. */
+function speaksResp({ protocol, hostname, port }: URL, signal: AbortSignal): Promise<boolean> {
+  return new Promise((resolve) => {
+    if (!node || signal.aborted) return resolve(false);
+    const secure = protocol === "https:";
+    const end = (found: boolean) => {
+      socket.destroy();
+      resolve(found);
+    };
+    const dial = node.dialer(secure ? {} : undefined);
+    const socket = dial(hostname.replace(/^\[|\]$/g, ""), Number(port) || (secure ? 443 : 80), (bytes) => {
+      end(/^(\+PONG|-[A-Z]+ )/.test(new TextDecoder().decode(bytes)));
+    });
+    socket.on("error", () => end(false));
+    socket.on("close", () => end(false));
+    signal.addEventListener("abort", () => end(false));
+    socket.write("PING\r\n");
+  });
+}
+
 /** A node's HTTP API. Calls share no timer or promise, because an edge runtime may drop those when a request ends. */
 export class HttpLink implements Link {
   readonly name: string;
   follows = false;
   onRefusal?: (error: Error) => void;
+  #speaksHttp = false;
   readonly #settings: LinkSettings;
   readonly #headers: Record<string, string> = { "Content-Type": "application/json" };
   /** When the last check of the login began, the last that found the node alive, and the last that met no login delay. */
@@ -115,13 +138,19 @@ export class HttpLink implements Link {
     attempt.sent = true;
     try {
       const response = await this.#post(path, request, stop.signal);
+      this.#speaksHttp = true;
       const body = await bodyOf(response);
       const answer = message.op === "decide" ? decisionOf(body, response) : body[SETTLED[message.op]];
       if (message.op === "decide" ? !answer : typeof answer !== "boolean" || response.status !== 200) throw problemOf(body, response, this.name);
       if (message.op === "decide") this.follows = response.headers.get(LEADER_HEADER) === "false";
       return answer as Answer;
     } catch (error) {
-      if (Object(error).cause?.code === "ECONNREFUSED") attempt.sent = false;
+      const { code, name } = Object(Object(error).cause);
+      if (code === "ECONNREFUSED") attempt.sent = false;
+      const broken = name === "HTTPParserError" || CLOSED_CODES.test(String(code));
+      if (broken && !this.#speaksHttp && (await speaksResp(new URL(this.name), stop.signal))) {
+        throw new LimitdError("unexpected_response", `${this.name} is a RESP port; use addrs, or give urls the HTTP port`, { cause: error });
+      }
       throw connectError(this.name, error);
     } finally {
       clearTimeout(timer);
