@@ -13,12 +13,14 @@ import (
 	"limitd/internal/base/osutil"
 	"limitd/internal/cli/calltrace"
 	"limitd/internal/cli/explain"
+	"limitd/internal/config"
 )
 
 func newSimulate() *cobra.Command {
 	var file, zone string
 	var opts calltrace.Options
-	var each bool
+	var each, gateway bool
+	var proxies []string
 	var subject simulated
 	c := &cobra.Command{
 		Use:   "simulate LIMIT --trace FILE",
@@ -29,8 +31,9 @@ needed, and the file may have any length.
 
 FILE is CSV (with commas, tabs, semicolons or |), JSON lines, or an access log of nginx,
 Apache, HAProxy, Envoy, Istio, Traefik, Caddy, AWS load balancers, CloudFront or
-Cloudflare. It may be gzipped. The time, cost and key columns are found by their
-names or chosen with flags. Without a header, a line is time or time,cost.
+Cloudflare. It may be gzipped, or the output of docker logs. The time, cost and key
+columns are found by their names or chosen with flags.
+Without a header, a line is time or time,cost.
 
 A time is a number or a date. The cost defaults to 1; 0 is a peek and a negative
 cost is a refund. Each key is limited separately. Assumptions about the file are
@@ -71,6 +74,14 @@ rule would deny, and suggests limits. See docs/simulate.md.`,
 					return fmt.Errorf("--time-zone: %w", err)
 				}
 			}
+			if cmd.Flags().Changed("gateway") {
+				opts.Gateway = &gateway
+			}
+			ranges := strings.Fields(strings.ReplaceAll(strings.Join(proxies, ","), ",", " "))
+			opts.Proxies, err = config.HTTP{TrustedProxies: ranges}.Proxies()
+			if err != nil {
+				return fmt.Errorf("--trusted-proxies: %w", err)
+			}
 			trace, err := calltrace.NewReader(name, in, opts)
 			if err != nil {
 				return err
@@ -91,6 +102,8 @@ rule would deny, and suggests limits. See docs/simulate.md.`,
 	c.Flags().StringVar(&opts.DateOrder, "date-order", "", "`ORDER` of dates like 03/04/2026: dmy or mdy")
 	c.Flags().IntVar(&opts.Reorder, "reorder", calltrace.DefaultReorder, "sort rows that are up to this many `ROWS` late; 0 requires a sorted file")
 	c.Flags().IntVar(&opts.Hops, "proxy-hops", 0, "the client is the `N`th address from the end of a forwarded-for list (default 1)")
+	c.Flags().StringArrayVar(&proxies, "trusted-proxies", nil, "the `RANGES` of http.trusted_proxies, separated by commas, to find the client in a forwarded-for list")
+	c.Flags().BoolVar(&gateway, "gateway", false, "read each row as forward-auth reads a request (default: if the file has HTTP requests)")
 	subject.flags(c)
 	if err := c.MarkFlagRequired("trace"); err != nil {
 		panic(err) // it has been added above
@@ -142,6 +155,6 @@ func (s *simulated) prepare(cmd *cobra.Command, args []string, opts *calltrace.O
 	if err != nil {
 		return nil, err
 	}
-	opts.Fields = replay.Fields()
+	opts.Fields, opts.Query = replay.Fields(), replay.UsesQuery()
 	return replay.Run, nil
 }

@@ -1,13 +1,13 @@
 package httpapi
 
 import (
-	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 
 	"limitd/internal/auth"
+	"limitd/internal/policy"
 )
 
 // userHandler handles a request of an authenticated user.
@@ -48,20 +48,12 @@ func (s *Server) checkExposure(r *http.Request) error {
 	if s.cfg.Exposed {
 		return errExposed
 	}
-	host := normalHost(r.Host)
+	host := policy.NormalHost(r.Host)
 	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" || host == "" ||
-		slices.ContainsFunc(s.cfg.AllowedHosts, func(name string) bool { return normalHost(name) == host }) {
+		slices.ContainsFunc(s.cfg.AllowedHosts, func(name string) bool { return policy.NormalHost(name) == host }) {
 		return nil
 	}
 	return errHost
-}
-
-// normalHost is a host in lower case, without port, brackets or a final dot.
-func normalHost(host string) string {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	return strings.ToLower(strings.TrimRight(strings.Trim(host, "[]"), "."))
 }
 
 // crossSite reports whether a page of another origin caused the request. Such a page may
@@ -97,18 +89,8 @@ func (s *Server) login(need auth.Permission, next userHandler) http.Handler {
 func (s *Server) authenticate(w http.ResponseWriter, r *http.Request, header string) *auth.User {
 	users := s.cfg.Service.Users
 	u, tried := users.AuthenticateHeader(r.Header.Get(header))
-	if u == nil && tried && !users.Failures.Wait(parseAddr(r.RemoteAddr)) {
+	if u == nil && tried && !users.Failures.Wait(policy.HostAddr(r.RemoteAddr)) {
 		w.Header().Set("Connection", "close")
 	}
 	return u
-}
-
-// parseAddr reads an IP address with an optional port. The result is invalid if it is neither.
-func parseAddr(text string) netip.Addr {
-	withPort, err := netip.ParseAddrPort(text)
-	addr := withPort.Addr()
-	if err != nil {
-		addr, _ = netip.ParseAddr(strings.Trim(text, "[]"))
-	}
-	return addr.WithZone("").Unmap()
 }

@@ -10,6 +10,7 @@ import (
 
 	"limitd/internal/api/rateheader"
 	"limitd/internal/auth"
+	"limitd/internal/policy"
 	"limitd/internal/service"
 	"limitd/limiter"
 )
@@ -73,7 +74,7 @@ func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, kind pro
 	if err := s.checkExposure(r); err != nil {
 		return nil, 0, err
 	}
-	if peer := parseAddr(r.RemoteAddr); !peer.IsLoopback() && !s.trusts(peer) {
+	if peer := policy.HostAddr(r.RemoteAddr); !peer.IsLoopback() && !s.proxies().Contains(peer) {
 		return nil, 0, refuse(http.StatusForbidden, "untrusted_proxy", "the proxy's address is not in http.trusted_proxies")
 	}
 	u = s.authenticate(w, r, proxyLogin)

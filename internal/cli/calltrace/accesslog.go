@@ -1,58 +1,63 @@
 package calltrace
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
 // logFormat is a proxy's text log. The groups of its line are named after accessColumns,
 // except for rest, which is searched for a forwarded-for list.
-type logFormat struct {
-	line     *regexp.Regexp
-	expected string // describes a line; "": the proxy writes other messages to the same file
-}
+type logFormat struct{ line *regexp.Regexp }
 
 // accessColumns are the columns of all logFormats, in the order of their positions.
-var accessColumns = strings.Fields("host ip remote_user time request status bytes referer user_agent method path forwarded_for")
+var accessColumns = strings.Fields("host ip remote_user time request status bytes referer user_agent method path forwarded_for query")
 
 // newLogFormat expands "<name>" to a quoted string, and ADDRESS to the client's address and port.
-func newLogFormat(pattern, expected string) logFormat {
+func newLogFormat(pattern string) logFormat {
 	pattern = regexp.MustCompile(`"<(\w+)>"`).ReplaceAllString(pattern, `"(?P<$1>(?:[^"\\]|\\.)*)"`)
 	pattern = strings.ReplaceAll(pattern, "ADDRESS", `\[?(?P<ip>[0-9A-Fa-f.:]+)\]?:\d+`)
-	return logFormat{regexp.MustCompile(pattern), expected}
+	return logFormat{regexp.MustCompile(pattern)}
 }
 
 var logFormats = []logFormat{
 	// The common and combined formats, optionally after a virtual host.
-	newLogFormat(`^(?:(?P<host>[^\s,]+)\s+)??(?P<ip>[^\s,]+)(?:, ?[^\s,]+)*\s+-\s+(?P<remote_user>\S.*?)\s+\[(?P<time>[^\]]+)\]\s+"<request>"`+
-		`(?:\s+(?P<status>\S+)\s+(?P<bytes>\S+)(?:\s+"<referer>"\s+"<user_agent>"(?P<rest>.*))?)?`, `address - user [time] "request"`),
+	newLogFormat(`^(?:(?P<host>[^\s,]+)\s+)??(?P<ip>[^\s,]+)(?:, ?[^\s,]+)*\s+-\s+(?P<remote_user>\S.*?)\s+\[(?P<time>[^\]]+)\]\s+"<request>"` +
+		`(?:\s+(?P<status>\S+)\s+(?P<bytes>\S+)(?:\s+"<referer>"\s+"<user_agent>"(?P<rest>.*))?)?`),
 	// AWS Application and Classic Load Balancers.
-	newLogFormat(`^(?:\w+ )?(?P<time>\d{4}-\S+Z) \S+ ADDRESS \S+(?: [-\d.]+){3} (?P<status>\S+) \S+ \S+ (?P<bytes>\S+) "<request>"(?: "<user_agent>")?`,
-		`type time balancer client:port ... "request"`),
+	newLogFormat(`^(?:\w+ )?(?P<time>\d{4}-\S+Z) \S+ ADDRESS \S+(?: [-\d.]+){3} (?P<status>\S+) \S+ \S+ (?P<bytes>\S+) "<request>"(?: "<user_agent>")?`),
 	// HAProxy's httplog and tcplog, after any syslog prefix.
-	newLogFormat(`(?:^|\s)ADDRESS \[(?P<time>[^\]]+)\] \S+ \S+/\S+ [-+\d/]+ (?:(?P<status>-?\d+) )?\+?(?P<bytes>\d+) (?P<rest>[^"]*)(?:"<request>")?`, ""),
+	newLogFormat(`(?:^|\s)ADDRESS \[(?P<time>[^\]]+)\] \S+ \S+/\S+ [-+\d/]+ (?:(?P<status>-?\d+) )?\+?(?P<bytes>\d+) (?P<rest>[^"]*)(?:"<request>")?`),
 	// Envoy's default format, and Istio's, which has more fields.
-	newLogFormat(`^\[(?P<time>\d{4}-[^\]]+)\] "<request>" (?P<status>\d+) .*?\d+ (?P<bytes>\d+) \d+ \S+ "<forwarded_for>" "<user_agent>" "[^"]*" "<host>" "[^"]*"`+
-		`(?: \S+ \S+ \S+ ADDRESS)?`, ""),
+	newLogFormat(`^\[(?P<time>\d{4}-[^\]]+)\] "<request>" (?P<status>\d+) .*?\d+ (?P<bytes>\d+) \d+ \S+ "<forwarded_for>" "<user_agent>" "[^"]*" "<host>" "[^"]*"` +
+		`(?: \S+ \S+ \S+ ADDRESS)?`),
 }
 
-// findLogFormat returns the format of the first line, or of a later one if other messages
-// may precede it, and the fields of that line.
-func (r *Reader) findLogFormat() (*logFormat, []string) {
-	for i := range maxPreamble {
-		row, _ := r.lines.peek(i)
-		for n := range logFormats {
-			if f := &logFormats[n]; i == 0 || f.expected == "" {
-				if fields := f.split(row); fields != nil {
-					return f, fields
-				}
-			}
+// findLogFormat returns the format and the fields of a row, or nil if it is not a request.
+func findLogFormat(row string) (*logFormat, []string) {
+	for i := range logFormats {
+		if fields := logFormats[i].split(row); fields != nil {
+			return &logFormats[i], fields
 		}
 	}
 	return nil, nil
+}
+
+// logEscape matches how nginx and Apache write quotes, backslashes and bytes outside ASCII.
+var logEscape = regexp.MustCompile(`\\(x[0-9A-Fa-f]{2}|["\\])`)
+
+func unescape(text string) string {
+	if !strings.Contains(text, `\`) {
+		return text
+	}
+	return logEscape.ReplaceAllStringFunc(text, func(escape string) string {
+		plain, _ := strconv.Unquote(`"` + escape + `"`)
+		return plain
+	})
 }
 
 // addressList matches a field in quotes, or one of HAProxy's captured headers.
@@ -66,18 +71,15 @@ func (f *logFormat) split(row string) []string {
 	}
 	v := map[string]string{}
 	for i, name := range f.line.SubexpNames() {
-		v[name] = m[i]
+		v[name] = unescape(m[i])
 	}
 	if list := addressList.FindStringSubmatch(v["rest"]); list != nil {
 		v["forwarded_for"] = list[1]
 	}
 	method, target, _ := strings.Cut(v["request"], " ")
-	target = target[:strings.IndexAny(target+" ", " ?")]
-	if scheme, rest, ok := strings.Cut(target, "://"); ok && !strings.Contains(scheme, "/") {
-		host, path, _ := strings.Cut(rest, "/")
-		v["host"], target = host, "/"+path
-	}
-	v["method"], v["path"] = method, target
+	target, _, _ = strings.Cut(target, " ")
+	host, path, query := splitTarget(target)
+	v["method"], v["host"], v["path"], v["query"] = method, cmp.Or(host, v["host"]), path, query
 	if v["bytes"] == "-" { // Apache's way to write 0
 		v["bytes"] = "0"
 	}
@@ -98,39 +100,28 @@ func (r *Reader) openAccessLog(f *logFormat, first []string) error {
 	if first[ipColumn] == "" { // Envoy's default format has only the forwarded-for list
 		names[ipColumn] = "-"
 	}
+	r.setGateway(true)
 	cols, err := r.choose(names)
-	skipped := 0
 	r.decode = func(row string) (values, error) {
 		if comment(row) {
 			return values{}, errSkip
 		}
 		fields := f.split(row)
-		switch {
-		case fields == nil && f.expected != "":
-			return values{}, errors.New("not an access log line: expected " + f.expected)
-		case fields == nil:
-			skipped++
-			return values{}, errSkip
-		case absent(fields[forwardedColumn]):
+		if fields == nil {
+			return r.skip()
+		}
+		forwarded := fields[forwardedColumn]
+		if absent(forwarded) {
 			fields[forwardedColumn] = fields[ipColumn]
-		case first[ipColumn] != "" && (cols[keyRole] == ipColumn && r.opts.Key == "" || slices.Contains(r.fieldCols, ipColumn)):
+		} else if first[ipColumn] != "" && (cols[keyRole] == ipColumn && r.opts.Key == "" || slices.Contains(r.fieldCols, ipColumn)) {
 			r.warnForwarded("ip")
 		}
 		r.pickFields(fields)
+		r.forwarded = forwarded
 		r.dropDashes()
 		return pick(cols, fields), nil
 	}
-	r.finish = func() error {
-		r.warnSkipped(skipped)
-		return nil
-	}
 	return err
-}
-
-func (r *Reader) warnSkipped(lines int) {
-	if lines > 0 {
-		r.warn("lines skipped because they are not requests: %d", lines)
-	}
 }
 
 // absent reports whether text is a log's way to write that there is no value.
@@ -148,6 +139,7 @@ func (r *Reader) dropDashes() {
 // openW3C reads the extended log format of CloudFront and IIS, whose times are UTC.
 func (r *Reader) openW3C(directive string) error {
 	names := strings.Fields(directive)[1:]
+	r.setGateway(true)
 	cols, err := r.choose(names)
 	if err == nil && cols[timeRole] < 0 {
 		err = fmt.Errorf("no time column among %s; choose one with --time-column", list(names))

@@ -2,8 +2,11 @@ package calltrace
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
+
+	"limitd/internal/policy"
 )
 
 const (
@@ -63,13 +66,17 @@ func TestTheClientsAddress(t *testing.T) {
 	}{
 		{combined + ` "192.0.2.1"`, Options{}, "10.0.0.9", `column "forwarded_for"`},
 		{combined + ` "192.0.2.1"` + "\n" + combined + ` "-"`, forwarded, "192.0.2.1 10.0.0.9", ""},
-		{combined + ` 0.003 "TLSv1.3" "forged, 2001:db8::1"`, forwarded, "2001:db8::1", "--proxy-hops"},
+		{combined + ` 0.003 "TLSv1.3" "forged, 2001:db8::1"`, forwarded, "2001:db8::/64", "--proxy-hops"},
 		{combined + ` "forged, 192.0.2.1, 192.0.2.2"`, Options{Key: "forwarded_for", Hops: 2}, "192.0.2.1", ""},
 		{combined + ` "192.0.2.1, 192.0.2.2"`, Options{Key: "forwarded_for", Hops: 3}, "192.0.2.1", ""},
+		{combined + ` "forged, 192.0.2.1, 10.0.0.8"`, Options{Proxies: policy.Proxies{netip.MustParsePrefix("10.0.0.0/8")}}, "192.0.2.1", ""},
+		{strings.Replace(combined, "10.0.0.9", "2001:db8::1", 1), Options{Gateway: new(false)}, "2001:db8::1", ""},
+		{"Shop.example:443 " + combined, Options{Key: "host"}, "shop.example", ""},
+		{strings.Replace(combined, "/a", "//%61/", 1), Options{Key: "path"}, "/a", ""},
 		{caddyBehind, Options{}, "10.0.0.9", `column "forwarded_for"`},
 		{caddyBehind, forwarded, "192.0.2.1", "--proxy-hops"},
 		{haproxyLine + `{example.com|192.0.2.7} "GET / HTTP/1.1"`, forwarded, "192.0.2.7", ""},
-		{`2001:db8::1:50001 [04/Mar/2026:10:00:00.000] tcp app/s1 0/0/5007 212 -- 0/0/0/0/3 0/0`, Options{}, "2001:db8::1", ""},
+		{`2001:db8::1:50001 [04/Mar/2026:10:00:00.000] tcp app/s1 0/0/5007 212 -- 0/0/0/0/3 0/0`, Options{}, "2001:db8::/64", ""},
 		{"time,remote_addr\n1,[2001:db8::1]:443\n2,2001:db8::1:443", Options{}, "2001:db8::1 2001:db8::1:443", ""},
 		{"time,key\n1,192.0.2.1:443", Options{}, "192.0.2.1:443", ""},
 		{`{"ts":1,"user_id":"ann","ip":"a"}` + "\n" + `{"ts":2,"user_id":"","ip":"b"}`, Options{}, "a b", ""},

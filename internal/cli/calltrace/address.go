@@ -1,9 +1,10 @@
 package calltrace
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
+
+	"limitd/internal/policy"
 )
 
 // MaxHops bounds Options.Hops.
@@ -22,7 +23,9 @@ func forwardedAlias(names []string) int {
 }
 
 func (r *Reader) warnForwarded(used string) {
-	r.warn(`requests were forwarded, so %.40q may be a proxy's address; the client's is in the column "forwarded_for"`, used)
+	if r.opts.Proxies == nil {
+		r.warn(`requests were forwarded, so %.40q may be a proxy's address; set --trusted-proxies, or use the column "forwarded_for"`, used)
+	}
 }
 
 func isAddress(column string) bool { return slices.Contains(addressNames, normalise(column)) }
@@ -30,14 +33,21 @@ func isAddress(column string) bool { return slices.Contains(addressNames, normal
 // address returns the client's address in the text of an address column: without its port,
 // which differs for each connection, and of a forwarded-for list only one entry.
 func (r *Reader) address(text string) string {
-	if list := strings.Split(text, ","); len(list) > 1 {
+	if r.opts.Proxies != nil && !absent(r.forwarded) {
+		r.anyForwarded = true
+		text = r.forwarded + "," + text // as the proxy appends its own peer
+	}
+	text = strings.ReplaceAll(text, HeaderSeparator, ",")
+	if r.opts.Proxies != nil {
+		text = r.opts.Proxies.Client(text)
+	} else if list := strings.Split(text, ","); len(list) > 1 {
 		if r.opts.Hops == 0 {
-			r.warn("using the last address of a forwarded-for list; behind several proxies, set --proxy-hops")
+			r.warn("using the last address of a forwarded-for list; behind several proxies, set --trusted-proxies or --proxy-hops")
 		}
 		text = strings.TrimSpace(list[max(0, len(list)-max(1, r.opts.Hops))])
 	}
-	if a, err := netip.ParseAddrPort(text); err == nil {
-		return a.Addr().String()
+	if a := policy.HostAddr(text); a.IsValid() {
+		return a.String()
 	}
-	return text
+	return strings.Clone(text)
 }

@@ -115,6 +115,7 @@ func (r *Reader) find(ro role, names []string) int {
 
 // choose finds the column for each role. One that an option names must exist.
 func (r *Reader) choose(names []string) (cols [roles]int, err error) {
+	r.forwardedCol, r.queryCol = forwardedAlias(names), r.findQuery(names)
 	for ro := range roles {
 		if cols[ro] = r.find(ro, names); cols[ro] >= 0 {
 			r.use(ro, names[cols[ro]])
@@ -171,12 +172,19 @@ func (r *Reader) call(line int, v values) (c Call, err error) {
 	if r.keyIsAddress {
 		v[keyRole] = r.address(v[keyRole])
 	}
+	if r.gateway {
+		v[keyRole] = r.requestKey(v[keyRole])
+	}
 	for i, text := range r.fields {
-		if r.fieldIsAddress[i] && len(text) <= MaxValue {
+		if r.fieldIsAddress[i] && len(text) <= maxField {
 			r.fields[i] = r.address(text)
 		}
+		if header := r.opts.Fields[i].Header; header != "" && text == "REDACTED" {
+			r.warn("the log hides the header %s, so it counts as missing", header)
+			r.fields[i] = ""
+		}
 	}
-	c = Call{Line: line, Text: strings.Clone(strings.Join(strings.Fields(v[timeRole]), " ")), Key: strings.Clone(v[keyRole]), Fields: r.fields}
+	c = Call{Line: line, Text: strings.Clone(strings.Join(strings.Fields(v[timeRole]), " ")), Key: strings.Clone(v[keyRole]), Fields: r.fields, Query: r.query}
 	if c.At, err = r.times.parse(c.Text); err != nil {
 		return c, fmt.Errorf("time %.60q is %w", c.Text, err)
 	}

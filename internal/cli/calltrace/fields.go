@@ -9,7 +9,19 @@ import (
 type Field struct {
 	Name   string
 	Column string // a name or position that must exist, or None; "": found by Name, if possible
+
+	// Where a request has the field, if it is in a header or a query parameter.
+	Header, Parameter string
 }
+
+// HeaderSeparator is between the values of a header that a request has repeated.
+const HeaderSeparator = "\n"
+
+// maxField is the most bytes of a field that are kept: more than a proxy accepts in a request line.
+const maxField = 64 << 10
+
+// headerPrefixes precede a header's name in the logs of Caddy, Traefik, nginx, Cloudflare and CloudFront.
+var headerPrefixes = []string{"request.headers.", "request_", "http_", "ClientRequest", "cs", ""}
 
 // fieldAliases are what common loggers call a field, normalised, best first.
 var fieldAliases = map[string][]string{
@@ -17,8 +29,8 @@ var fieldAliases = map[string][]string{
 	"user":   strings.Fields("userid username remoteuser clientusername csusername"),
 	"key":    strings.Fields("apikey"),
 	"method": strings.Fields("requestmethod httpmethod clientrequestmethod csmethod"),
-	"path":   strings.Fields("requestpath uri requesturi xenvoyoriginpath clientrequestpath clientrequesturi csuristem"),
-	"host":   strings.Fields("requesthost authority clientrequesthost xhostheader cshost"),
+	"path":   strings.Fields("requestpath requesturi uri xenvoyoriginpath clientrequestpath clientrequesturi csuristem"),
+	"host":   strings.Fields("requesthost httphost authority clientrequesthost xhostheader cshost"),
 	"status": strings.Fields("outcome statuscode httpstatus responsestatus responsecode downstreamstatus edgeresponsestatus scstatus"),
 }
 
@@ -29,7 +41,16 @@ func (r *Reader) Column(i int) string { return r.fieldNames[i] }
 func (r *Reader) findField(i int, names []string) int {
 	f := r.opts.Fields[i]
 	candidates := []string{f.Column}
-	if f.Column == "" {
+	switch {
+	case f.Column != "":
+	case r.gateway && f.Header != "":
+		for _, prefix := range headerPrefixes {
+			candidates = append(candidates, prefix+f.Header)
+		}
+		candidates = append(candidates, f.Name)
+	case r.gateway && f.Parameter != "":
+		candidates = []string{f.Name}
+	default:
 		candidates = append([]string{f.Name}, fieldAliases[normalise(f.Name)]...)
 	}
 	for _, want := range candidates {
@@ -53,6 +74,12 @@ func (r *Reader) missingField(names []string) error {
 
 // pickFields copies the wanted fields of a row into r.fields.
 func (r *Reader) pickFields(row []string) {
+	if r.forwardedCol >= 0 && r.forwardedCol < len(row) {
+		r.forwarded = row[r.forwardedCol]
+	}
+	if r.queryCol >= 0 && r.queryCol < len(row) {
+		r.setQuery(row[r.queryCol])
+	}
 	for i, col := range r.fieldCols {
 		if col >= 0 && col < len(row) {
 			r.fields[i] = fieldText(row[col])
@@ -61,4 +88,4 @@ func (r *Reader) pickFields(row []string) {
 }
 
 // fieldText copies a value. Of one that is too long, it keeps enough to tell so.
-func fieldText(s string) string { return strings.Clone(s[:min(len(s), MaxValue+1)]) }
+func fieldText(s string) string { return strings.Clone(s[:min(len(s), maxField+1)]) }

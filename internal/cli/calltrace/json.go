@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -15,27 +16,43 @@ const maxPath = 256
 // jsonLines decodes one JSON object per line. Loggers omit empty fields, so a role gets
 // its field from the first object that has one.
 type jsonLines struct {
-	r       *Reader
-	names   values
-	last    []string        // the names in the last object
-	gaps    map[string]bool // fields that are empty in one of the first objects
-	proxy   bool            // the first objects include requests with an address
-	skipped int
+	r        *Reader
+	names    values
+	last     []string        // the names in the last object
+	gaps     map[string]bool // fields that are empty in one of the first objects
+	proxy    bool            // the first objects include requests with an address
+	requests bool            // they are HTTP requests
 }
 
-// newJSONLines looks at the first objects, because the first alone may not be typical.
-func newJSONLines(r *Reader) *jsonLines {
+// openJSON looks at the first objects from a line on, because the first alone may not be typical.
+func (r *Reader) openJSON(from int) {
 	j := &jsonLines{r: r, gaps: map[string]bool{}}
 	for i := range maxPreamble {
-		row, _ := r.lines.peek(i)
+		row, _ := r.lines.peek(from + i)
+		if r.container != nil {
+			row = unwrap(row).text
+		}
 		fields, _ := parseObject(row) // decode reports errors
+		if isCaddyMessage(fields) {
+			j.proxy = true
+			continue
+		}
 		for name, text := range fields {
 			j.gaps[name] = j.gaps[name] || absent(text)
 			j.proxy = j.proxy || isAddress(name)
 		}
+		j.requests = j.requests || isRequest(slices.Collect(maps.Keys(fields)))
 	}
-	return j
+	r.guessGateway(j.requests)
+	r.decode, r.finish = j.decode, j.finish
 }
+
+func isObject(row string) bool { return strings.HasPrefix(strings.TrimSpace(row), "{") }
+
+// caddyMessage matches the loggers of Caddy that are not its access log, although they may name a request.
+var caddyMessage = regexp.MustCompile(`^(admin\.api|tls\.|http\.(log\.error|handlers\.|matchers\.|authentication\.))`)
+
+func isCaddyMessage(fields map[string]string) bool { return caddyMessage.MatchString(fields["logger"]) }
 
 func parseObject(row string) (map[string]string, error) {
 	var object map[string]any
@@ -71,14 +88,22 @@ func (j *jsonLines) decode(row string) (v values, err error) {
 	if comment(row) {
 		return v, errSkip
 	}
+	if !isObject(row) && (j.requests || j.r.container != nil) {
+		return j.r.skip()
+	}
 	fields, err := parseObject(row)
 	if err != nil {
 		return v, err
 	}
 	names := slices.Sorted(maps.Keys(fields))
-	if j.proxy && fields["level"] != "" && fields["msg"]+fields["message"] != "" && !slices.ContainsFunc(names, isAddress) {
-		j.skipped++ // one of the proxy's own messages
-		return v, errSkip
+	if j.isMessage(names, fields) {
+		return j.r.skip()
+	}
+	if i := forwardedAlias(names); i >= 0 {
+		j.r.forwarded = fields[names[i]]
+	}
+	if i := j.r.findQuery(names); i >= 0 {
+		j.r.setQuery(fields[names[i]])
 	}
 	for ro := range roles {
 		if j.names[ro] == "" {
@@ -98,7 +123,7 @@ func (j *jsonLines) decode(row string) (v values, err error) {
 			j.r.fields[i] = fieldText(fields[j.r.fieldNames[i]])
 		}
 		if j.proxy && j.r.opts.Fields[i].Name == "path" {
-			j.r.fields[i], _, _ = strings.Cut(j.r.fields[i], "?")
+			_, j.r.fields[i], _ = splitTarget(j.r.fields[i])
 		}
 	}
 	if j.proxy {
@@ -109,6 +134,18 @@ func (j *jsonLines) decode(row string) (v values, err error) {
 		return v, fmt.Errorf("no time field among %s; choose one with --time-column", list(names))
 	}
 	return v, nil
+}
+
+// isMessage reports whether an object is one of the proxy's own messages.
+func (j *jsonLines) isMessage(names []string, fields map[string]string) bool {
+	switch {
+	case isCaddyMessage(fields):
+		return true
+	case !j.proxy || slices.ContainsFunc(names, isAddress):
+		return false
+	}
+	hasText := fields["msg"]+fields["message"] != ""
+	return hasText && fields["level"] != "" || j.requests && (hasText || j.r.find(timeRole, names) < 0)
 }
 
 // checkForwarded warns if an address that the user has not chosen differs from the forwarded one.
@@ -130,7 +167,6 @@ func (j *jsonLines) checkForwarded(names []string, fields map[string]string) {
 
 // finish reports a field that an option names but no object had.
 func (j *jsonLines) finish() error {
-	j.r.warnSkipped(j.skipped)
 	for ro := range roles {
 		if want := j.r.option(ro); want != "" && want != None && j.names[ro] == "" {
 			return fmt.Errorf("%s: --%s-column %q is in none of the objects", j.r.name, ro, want)
@@ -157,7 +193,11 @@ func flatten(fields map[string]string, prefix string, object map[string]any) {
 			for i, item := range value {
 				items[i] = fmt.Sprint(item)
 			}
-			fields[name] = strings.Join(items, ", ")
+			separator := ", "
+			if prefix == "request.headers." {
+				separator = HeaderSeparator
+			}
+			fields[name] = strings.Join(items, separator)
 		default:
 			fields[name] = fmt.Sprint(value)
 		}

@@ -15,6 +15,8 @@ import (
 	"golang.org/x/text/transform"
 )
 
+var errLongLine = fmt.Errorf("the line is longer than %d bytes", MaxRow)
+
 // lines reads text that may be gzipped, UTF-16 with a byte order mark, and have any line ending.
 type lines struct {
 	scan   *bufio.Scanner
@@ -57,7 +59,7 @@ func (l *lines) peek(i int) (string, bool) {
 		if l.scan.Scan() {
 			l.ahead = append(l.ahead, strings.TrimPrefix(l.scan.Text(), "\ufeff"))
 		} else if l.err = cmp.Or(l.scan.Err(), io.EOF); errors.Is(l.err, bufio.ErrTooLong) {
-			l.err = fmt.Errorf("the line is longer than %d bytes", MaxRow)
+			l.err = errLongLine
 		}
 	}
 	if len(l.ahead) <= i {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"limitd/internal/base/osutil"
+	"limitd/internal/policy"
 )
 
 // Limits on the input.
@@ -37,6 +38,7 @@ type Call struct {
 	Key  string
 
 	Fields []string // one for each of Options.Fields
+	Query  string   // of a request, with Options.Query
 }
 
 // Options override what the reader detects. The zero value is valid.
@@ -47,10 +49,13 @@ type Options struct {
 	Zone            *time.Location // --time-zone of times without an offset; nil: UTC
 	Reorder         int            // --reorder: how many rows late a row may be
 	Hops            int            // --proxy-hops: the client's place in a forwarded-for list, from its end; 0: the last
+	Proxies         policy.Proxies // --trusted-proxies, instead of Hops
+	Gateway         *bool          // --gateway: the rows are HTTP requests; nil: detected
 	Warn            func(string)   // called once per kind of assumption
 
 	// With Fields, there is no key, and only a column named cost is taken for the cost.
 	Fields []Field
+	Query  bool // fill in Call.Query
 }
 
 // Reader reads one trace.
@@ -63,8 +68,17 @@ type Reader struct {
 	finish func() error                     // checks the whole trace; may be nil
 	times  timeParser
 
+	container             *container // nil: the lines are not wrapped
+	gateway               bool       // the rows are HTTP requests
+	skipped, firstSkipped int        // lines that are not requests: how many, and the number of the first
+
 	keyName      string // "": no key so far
 	keyIsAddress bool
+
+	forwardedCol, queryCol int    // -1: none; not used in JSON
+	queryName              string // "": no such column so far
+	forwarded, query       string // of the current row; filled by decode
+	anyForwarded           bool
 
 	fieldNames     []string // the columns of opts.Fields
 	fieldIsAddress []bool
@@ -87,6 +101,8 @@ func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
 		return nil, fmt.Errorf("--reorder must be 0 to %d, not %d", MaxReorder, o.Reorder)
 	case o.Hops < 0 || o.Hops > MaxHops:
 		return nil, fmt.Errorf("--proxy-hops must be 1 to %d, not %d", MaxHops, o.Hops)
+	case o.Hops > 0 && o.Proxies != nil:
+		return nil, errors.New("give --proxy-hops or --trusted-proxies, not both")
 	case o.Time == None:
 		return nil, fmt.Errorf("--time-column cannot be %s: every call needs a time", None)
 	}
@@ -104,6 +120,12 @@ func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
 
 // Name returns the name given to NewReader.
 func (r *Reader) Name() string { return r.name }
+
+// Gateway reports whether the rows are HTTP requests, to be read as forward-auth reads them.
+func (r *Reader) Gateway() bool { return r.gateway }
+
+// QueryColumn returns the column of Call.Query, or "" if the rows so far had none.
+func (r *Reader) QueryColumn() string { return r.queryName }
 
 // Keyed reports whether the rows read so far have a key column.
 func (r *Reader) Keyed() bool { return r.keyName != "" }
@@ -144,12 +166,13 @@ func (r *Reader) Next() (Call, error) {
 // read adds the next row's call, if it has one, to pending.
 func (r *Reader) read() error {
 	row, err := r.lines.next()
+	if err == nil && r.container != nil {
+		row, err = r.container.line(row)
+	}
 	line := r.lines.number
 	switch {
-	case err == io.EOF && r.finish != nil:
-		return cmp.Or(r.finish(), err)
 	case err == io.EOF:
-		return err
+		return cmp.Or(r.end(), err)
 	case err != nil:
 		return r.At(line, err)
 	case blank(row):
@@ -158,6 +181,7 @@ func (r *Reader) read() error {
 	if r.opts.Fields != nil {
 		r.fields = make([]string, len(r.opts.Fields))
 	}
+	r.forwarded, r.query = "", ""
 	v, err := r.decode(row)
 	if err == errSkip {
 		return nil
@@ -172,8 +196,32 @@ func (r *Reader) read() error {
 		return r.At(line, fmt.Errorf("time %s is before the one of line %d, %s, and more than %d rows late; sort the file or raise --reorder",
 			c.Text, r.last.Line, r.last.Text, r.opts.Reorder))
 	}
+	if r.container != nil {
+		r.checkService()
+	}
 	r.pending.push(c)
 	return nil
+}
+
+// skip counts the current line as one of the server's own messages.
+func (r *Reader) skip() (values, error) {
+	r.skipped++
+	r.firstSkipped = cmp.Or(r.firstSkipped, r.lines.number)
+	return values{}, errSkip
+}
+
+// end checks the trace as a whole.
+func (r *Reader) end() error {
+	if r.skipped > 0 {
+		r.warn("lines skipped because they are not requests: %d; the first is line %d", r.skipped, r.firstSkipped)
+	}
+	if r.opts.Proxies != nil && !r.anyForwarded {
+		r.warn("--trusted-proxies has no effect, because no address was read together with a forwarded-for list")
+	}
+	if r.finish == nil {
+		return nil
+	}
+	return r.finish()
 }
 
 func (r *Reader) warn(format string, args ...any) {

@@ -91,8 +91,9 @@ func TestFormatsAndColumns(t *testing.T) {
 		{"2,1\n3,2\n2,3\n2,4\n1,5", Options{Reorder: 4}, "1s/5/ 2s/1/ 2s/3/ 2s/4/ 3s/2/", "out of order: 3"},
 		{"2,1\n2,2\n1,3\n2,4", Options{Reorder: 2}, "1s/3/ 2s/1/ 2s/2/ 2s/4/", "out of order: 1"},
 		{logLine + ` "-" "Mozilla/5.0 (a, b; c)" 0.003`, Options{}, "7s/1/192.0.2.1", `each "ip"`},
+		{logLine + "\n1,2", Options{}, "7s/1/192.0.2.1", "not requests: 1; the first is line 2"},
 		{"example.com:443 " + logLine, Options{Key: "ip"}, "7s/1/192.0.2.1", ""},
-		{"2001:db8::1, " + logLine, Options{Key: "ip"}, "7s/1/2001:db8::1", ""},
+		{"2001:db8::1, " + logLine, Options{Key: "ip"}, "7s/1/2001:db8::/64", ""},
 		{logLine + "\n" + strings.Replace(logLine, "612", "-", 1), Options{Key: "path", Cost: "bytes"}, "7s/612//a 7s/0//a", ""},
 		{`{"ts":1e0,"key":9007199254740993}` + "\n" + `{"cost":3,"key":"b","ts":"2"}`, Options{}, "1s/1/9007199254740993 2s/3/b", ""},
 		{`{"timeMs":5,"usage":{"n":7}}`, Options{Cost: "usage.n"}, "5ms/7/", ""},
@@ -145,7 +146,6 @@ func TestBadTracesAreRefusedWithTheirLine(t *testing.T) {
 		":2: the line is longer": {"1\n" + strings.Repeat(" ", MaxRow+3)},
 		":2: the key is longer":  {"time,key\n1," + strings.Repeat("k", MaxValue+1)},
 		":2: a quoted field":     {"time,key\n1,\"a\n2,b"},
-		":2: not an access log":  {logLine + "\n1,2"},
 		"one JSON object":        {"{", `{"ts":1}{"ts":2}`},
 		"JSON array":             {`[{"ts":1}]`},
 		"--time-column":          {"id,when,user\n1,2,3", "user,when\n1,2", `{"when":1}`},
@@ -198,6 +198,7 @@ func FuzzTrace(f *testing.F) {
 	}
 	for _, log := range proxyLogs {
 		f.Add(log.text)
+		f.Add(wrappers["json-file"](log.text))
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		calls, _, err := readAll(strings.NewReader(text), Options{Reorder: 2})

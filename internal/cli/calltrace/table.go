@@ -102,6 +102,7 @@ func (r *Reader) openTable(row string, isHeader bool) (err error) {
 	for len(names) < t.width {
 		names = append(names, strconv.Itoa(len(names)+1))
 	}
+	r.guessGateway(isRequest(names))
 	if t.cols, err = r.choose(names); err != nil {
 		return err
 	}

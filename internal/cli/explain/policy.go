@@ -16,13 +16,14 @@ import (
 
 // PolicyReplay replays a trace through the server's evaluation of one policy.
 type PolicyReplay struct {
-	opts    PolicyOptions
-	policy  *policy.Policy
-	fields  []calltrace.Field // attributes, then the status
-	fixed   []policy.Attr
-	limiter *limiter.Offline
-	chunk   limiter.Chunk
-	plan    policy.Plan
+	opts           PolicyOptions
+	policy         *policy.Policy
+	fields         []calltrace.Field // attributes, then the status
+	fixed          []policy.Attr
+	attributeNames []string
+	limiter        *limiter.Offline
+	chunk          limiter.Chunk
+	plan           policy.Plan
 
 	first, last                              calltrace.Call
 	calls, admitted, exempt, denied, invalid int64
@@ -49,6 +50,9 @@ func NewPolicyReplay(o PolicyOptions) (*PolicyReplay, error) {
 // Fields are the columns that the trace's reader must supply.
 func (r *PolicyReplay) Fields() []calltrace.Field { return r.fields }
 
+// UsesQuery reports whether the reader must supply the query of requests too.
+func (r *PolicyReplay) UsesQuery() bool { return len(r.policy.RequestQuery) > 0 }
+
 // Run replays the trace to its end and writes the report.
 func (r *PolicyReplay) Run(w io.Writer, trace *calltrace.Reader, each bool) error {
 	for {
@@ -58,7 +62,7 @@ func (r *PolicyReplay) Run(w io.Writer, trace *calltrace.Reader, each bool) erro
 		} else if err != nil {
 			return err
 		}
-		c, err := r.call(row)
+		c, err := r.call(row, trace.Gateway())
 		if err != nil {
 			return trace.At(row.Line, err)
 		}
@@ -93,7 +97,7 @@ func errorText(c *limiter.Call) string {
 }
 
 // call checks a row with a hold, and commits that at once with the row's outcome.
-func (r *PolicyReplay) call(row calltrace.Call) (limiter.Call, error) {
+func (r *PolicyReplay) call(row calltrace.Call, gateway bool) (limiter.Call, error) {
 	if r.calls++; r.calls == 1 {
 		r.first = row
 		set := limiter.Call{Op: limiter.Command, Body: &limiter.Body{Args: [][]byte{[]byte(limiter.CommandPolicySet), r.opts.Text, nil, nil}}}
@@ -102,8 +106,14 @@ func (r *PolicyReplay) call(row calltrace.Call) (limiter.Call, error) {
 		}
 	}
 	r.last = row
-	c := r.newCheck(row)
-	if err := r.do(row.At, &c); c.Status == limiter.Invalid {
+	attrs, err := r.attributes(row, gateway)
+	c := r.newCheck(row, attrs)
+	if err != nil {
+		c.Status, c.Detail = limiter.Invalid, err.Error()
+	} else {
+		err = r.do(row.At, &c)
+	}
+	if c.Status == limiter.Invalid {
 		if r.invalid++; r.invalid == 1 {
 			r.firstInvalid = fmt.Errorf("line %d: %w", row.Line, err)
 		}
@@ -119,14 +129,11 @@ func (r *PolicyReplay) call(row calltrace.Call) (limiter.Call, error) {
 	return c, r.do(row.At, &limiter.Call{Op: limiter.Settle, Body: &limiter.Body{Hold: hold}})
 }
 
-func (r *PolicyReplay) newCheck(row calltrace.Call) limiter.Call {
+func (r *PolicyReplay) newCheck(row calltrace.Call, attrs []policy.Attr) limiter.Call {
 	r.chunk.Reset()
 	c := limiter.Call{Op: limiter.Check, Body: r.chunk.NewCheck([]byte(r.policy.Name))}
 	item := c.Body.Check.AddItem(row.Cost)
-	item.Attrs = append(item.Attrs, r.fixed...)
-	for i, value := range row.Fields[:len(row.Fields)-1] {
-		item.Attrs = append(item.Attrs, policy.Attr{Name: []byte(r.fields[i].Name), Value: []byte(value)})
-	}
+	item.Attrs = append(item.Attrs, attrs...)
 	if row.Cost >= 0 {
 		c.Body.Hold = limiter.Hold{Name: strconv.AppendInt(nil, r.calls, 10), TTL: hour}
 	}

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -55,7 +56,7 @@ func (r *PolicyReplay) configure() error {
 		case given[name]:
 			return fmt.Errorf("attribute %s is given twice", name)
 		case i < len(o.Columns):
-			r.fields = append(r.fields, calltrace.Field{Name: name, Column: value})
+			r.fields = append(r.fields, r.field(name, value))
 		default:
 			r.fixed = append(r.fixed, policy.Attr{Name: []byte(name), Value: []byte(value)})
 		}
@@ -63,11 +64,16 @@ func (r *PolicyReplay) configure() error {
 	}
 	for _, name := range attributes {
 		if !given[name] {
-			r.fields = append(r.fields, calltrace.Field{Name: name})
+			r.fields = append(r.fields, r.field(name, ""))
 		}
 	}
 	r.fields = append(r.fields, calltrace.Field{Name: "status", Column: o.Status})
+	r.attributeNames = attributes
 	return nil
+}
+
+func (r *PolicyReplay) field(name, column string) calltrace.Field {
+	return calltrace.Field{Name: name, Column: column, Header: r.policy.RequestHeaders[name], Parameter: r.policy.RequestQuery[name]}
 }
 
 func (r *PolicyReplay) outcome(status string) limiter.Outcome {
@@ -92,10 +98,18 @@ func (r *PolicyReplay) usesOutcomes() bool {
 	})
 }
 
+// column returns the column that a field was read from, or "".
+func (r *PolicyReplay) column(trace *calltrace.Reader, i int) string {
+	if r.fields[i].Parameter != "" {
+		return cmp.Or(trace.Column(i), trace.QueryColumn())
+	}
+	return trace.Column(i)
+}
+
 // warnAbout names what the policy needs and the trace does not have.
 func (r *PolicyReplay) warnAbout(trace *calltrace.Reader) {
 	for i, f := range r.fields[:len(r.fields)-1] {
-		if f.Column == "" && trace.Column(i) == "" {
+		if f.Column == "" && r.column(trace, i) == "" {
 			r.opts.Warn(fmt.Sprintf("no column for attribute %s; use --attribute %[1]s=COLUMN or --set %[1]s=VALUE", f.Name))
 		}
 	}

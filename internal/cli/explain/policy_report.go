@@ -92,7 +92,7 @@ func (r *PolicyReplay) report(w io.Writer, trace *calltrace.Reader) {
 	}
 	var columns []string
 	for i, f := range r.fields {
-		if column := trace.Column(i); column == f.Name {
+		if column := r.column(trace, i); column == f.Name {
 			columns = append(columns, column)
 		} else if column != "" {
 			columns = append(columns, fmt.Sprintf("%s from %.40q", f.Name, column))
