@@ -78,6 +78,7 @@ func TestLibrariesImport(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, importRun){
 		"library": importContinuesCounts, "types": importCopiesEveryType, "skipped": importReportsSkippedKeys,
 		"cell": importConvertsRedisCell, "cluster": importReadsACluster, "login": importLogsIn,
+		"switch": importUndoesNothing,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, importRun{t, to}) })
 	}
@@ -107,6 +108,43 @@ func importContinuesCounts(t *testing.T, im importRun) {
 	hit(after, "allow 0")
 	im.want(2, "skipped="+n, args...)
 	hit(after, "deny 0")
+}
+
+// Whatever the application does in limitd after the switch stays, even if the import is repeated.
+func importUndoesNothing(t *testing.T, im importRun) {
+	source := launchRedis(t)
+	from, to := dial(t, source), im.to.r
+	for _, args := range [][]any{
+		{"SET", "u:lockout", 1, "EX", 3600}, {"SET", "u:expiring", 1, "EX", 3600}, {"SET", "u:count", 5, "EX", 3600},
+		{"ZADD", "u:permit", 1, "a"}, {"ZADD", "u:permits", 1, "a", 2, "b"}, {"HSET", "u:hash", "a", 1, "b", 2},
+		{"SADD", "u:set", "a", "b"}, {"RPUSH", "u:list", "a", "b"}, {"SET", "u:cell", time.Now().Add(time.Hour).UnixNano(), "EX", 3600},
+		{"SET", "v:other", 1},
+	} {
+		wantReply(t, from, "", args...)
+	}
+	args := []string{"redis://" + source, "--redis-cell", "--match", "u:*"}
+	if _, stderr := im.want(0, "converted=1 copied=9", append(args, "--dry-run")...); !strings.Contains(stderr, "keys without a TTL: 5;") {
+		t.Errorf("no warning in %q", stderr)
+	}
+	im.want(0, "converted=1 copied=9", args...)
+	wantReply(t, from, "1", "ZADD", "u:late", 1, "a") // taken in Redis, and released in limitd
+
+	for _, args := range [][]any{
+		{"DEL", "u:lockout", "u:cell"}, {"PEXPIRE", "u:expiring", 1}, {"DECR", "u:count"}, {"ZREM", "u:permit", "a"}, {"ZREM", "u:permits", "a"},
+		{"HDEL", "u:hash", "a"}, {"SREM", "u:set", "a"}, {"LPOP", "u:list"}, {"ZREM", "u:late", "a"},
+	} {
+		wantReply(t, to, "", args...)
+	}
+	eventually(t, time.Minute, "the key to expire", func() bool { return to.Exists(t.Context(), "u:expiring").Val() == 0 })
+	im.want(2, "skipped=10", args...)
+	im.want(2, "copied=1 skipped=10", append(args, "--match", "*")...)
+	wantReply(t, to, "0", "EXISTS", "u:lockout", "u:cell", "u:expiring", "u:permit", "u:late")
+	wantReply(t, to, "[4 [b] [b 2] [b] [b]]", "EVAL", `return {redis.call('GET', 'u:count'), redis.call('ZRANGE', 'u:permits', 0, -1),
+		redis.call('HGETALL', 'u:hash'), redis.call('SMEMBERS', 'u:set'), redis.call('LRANGE', 'u:list', 0, -1)}`, 0)
+
+	im.want(0, "converted=1 copied=5 replaced=5", append(args, "--replace", "--dry-run")...)
+	wantReply(t, to, "1", "DEL", "limitd:imported:"+source+"/0")
+	im.want(2, "converted=1 copied=5 skipped=5", args...)
 }
 
 func importCopiesEveryType(t *testing.T, im importRun) {

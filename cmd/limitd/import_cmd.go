@@ -29,8 +29,9 @@ func newImportRedis() *cobra.Command {
 
 URL is the Redis to read, and --addr is the limitd to write to. The user and password of
 Redis come from the URL, or from $` + redisimport.EnvUser + ` and $` + redisimport.EnvPassword + `.
-A key that exists in limitd is kept, unless you pass --replace. The exit code is 2 if a key
-was skipped or none matched. See docs/import.md.`,
+Import before the application switches to limitd. Unless you pass --replace, a key that
+exists in limitd is kept, and a repeated import does not bring back one that is gone. The
+exit code is 2 if a key was skipped or none matched. See docs/import.md.`,
 		Example: "  limitd import redis redis://10.0.0.5:6379 --match 'LIMITER*' --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -57,7 +58,7 @@ was skipped or none matched. See docs/import.md.`,
 	f := cmd.Flags()
 	f.StringVar(&o.Match, "match", "", "glob `PATTERN` of the keys, as in SCAN")
 	f.BoolVar(&o.DryRun, "dry-run", false, "report what would happen, and write nothing")
-	f.BoolVar(&o.Replace, "replace", false, "overwrite keys that differ in limitd, and lose what limitd has counted on them")
+	f.BoolVar(&o.Replace, "replace", false, "make the keys what they are in Redis, and undo what was counted or deleted in limitd")
 	f.BoolVar(&o.Cell, "redis-cell", false, "convert the keys of redis-cell for CL.THROTTLE")
 	f.IntVar(&o.DB, "db", 0, "`NUMBER` of the database in limitd (default: the one in --addr, or else the source's)")
 	f.StringVar(&files.CA, "source-cacert", "", "CA `FILE` that verifies Redis (default: the system's CAs)")
@@ -86,9 +87,15 @@ func (c *remote) importRedis(cmd *cobra.Command, o redisimport.Options) error {
 	if report.LikeCell > 0 {
 		warn(cmd, fmt.Sprintf("%d strings look like keys of redis-cell; CL.THROTTLE can use them only after an import with --redis-cell --replace", report.LikeCell))
 	}
+	if report.Permanent > 0 {
+		warn(cmd, fmt.Sprintf("keys without a TTL: %d; stop the application first, or what it removes from them in Redis before the switch stays in limitd", report.Permanent))
+	}
+	if report.Unrecorded != nil {
+		warn(cmd, fmt.Sprintf("this import is not recorded, so repeating it would bring back keys that are deleted in limitd: %v", report.Unrecorded))
+	}
 	switch {
 	case failed != nil:
-		return fmt.Errorf("the import is incomplete, and can be repeated: %w", failed)
+		return fmt.Errorf("the import is incomplete, and can be repeated until the application uses limitd: %w", failed)
 	case report.Matched == 0:
 		return fmt.Errorf("no key in database %d of the source matches %q", o.Source.DB, o.Match)
 	case report.Skipped > 0:

@@ -27,7 +27,7 @@ type Options struct {
 
 	Match    string
 	Cell     bool // convert redis-cell's keys
-	Replace  bool // overwrite keys that differ at the target
+	Replace  bool // overwrite keys that differ at the target, or are absent there after an earlier import
 	DryRun   bool
 	Progress func(*Report) // called after each batch
 }
@@ -44,6 +44,9 @@ type Report struct {
 
 	Converted int `json:"converted"` // of those copied or replaced, as redis-cell's keys
 	LikeCell  int `json:"-"`         // strings that look like redis-cell's and were not converted
+
+	Permanent  int   `json:"-"` // of those copied or replaced, the keys without a TTL
+	Unrecorded error `json:"-"` // why a later import will not know of this one
 }
 
 // Skipped lists the keys that were not imported for one reason.
@@ -64,8 +67,14 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err != nil {
 		return report, err
 	}
+	earlier, err := readHistory(ctx, to, o.Source)
+	if hasPrefix(err, "NOPERM", "key is too long", "this feature is not available") {
+		report.Unrecorded = fmt.Errorf("the key %s: %w", earlier.key, err)
+	} else if err != nil {
+		return report, fmt.Errorf("limitd, at the key %s: %w", earlier.key, err)
+	}
 	for _, m := range masters {
-		if err := o.importNode(ctx, m.addr, to, report); err != nil {
+		if err := o.importNode(ctx, m.addr, to, earlier, report); err != nil {
 			return report, err
 		}
 	}
@@ -74,10 +83,13 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err == nil && !slices.Equal(masters, after) {
 		err = errors.New("the source cluster moved slots during the import, so keys may be missing; run it again")
 	}
+	if err == nil && !o.DryRun && report.Matched > report.Skipped && report.Unrecorded == nil {
+		report.Unrecorded = earlier.record(ctx, o.Match)
+	}
 	return report, err
 }
 
-func (o *Options) importNode(ctx context.Context, addr string, to *target, report *Report) error {
+func (o *Options) importNode(ctx context.Context, addr string, to *target, earlier *history, report *Report) error {
 	from := &reader{redis: o.Source.connect(addr), cell: o.Cell}
 	defer from.redis.Close()
 	for cursor, more := uint64(0), true; more; more = cursor != 0 {
@@ -96,7 +108,7 @@ func (o *Options) importNode(ctx context.Context, addr string, to *target, repor
 				return sourceError(addr, err)
 			}
 			for _, part := range batches(batch, maxBatchBytes, (*entry).bytes) {
-				if err := o.store(ctx, to, part); err != nil {
+				if err := o.store(ctx, to, earlier, part); err != nil {
 					return err
 				}
 				report.add(part)
@@ -107,9 +119,15 @@ func (o *Options) importNode(ctx context.Context, addr string, to *target, repor
 	return nil
 }
 
-func (o *Options) store(ctx context.Context, to *target, entries []*entry) error {
-	if err := to.compare(ctx, pending(entries), o.Replace); err != nil || o.DryRun {
+func (o *Options) store(ctx context.Context, to *target, earlier *history, entries []*entry) error {
+	if err := to.compare(ctx, pending(entries), o.Replace); err != nil {
 		return err
+	}
+	if !o.Replace {
+		earlier.skipAbsent(entries)
+	}
+	if o.DryRun {
+		return nil
 	}
 	return to.write(ctx, pending(entries))
 }
@@ -148,6 +166,9 @@ func (r *Report) add(entries []*entry) {
 		}
 		if e.isPending() && e.kind == cellKind {
 			r.Converted++
+		}
+		if e.isPending() && e.expires.IsZero() {
+			r.Permanent++
 		}
 	}
 }

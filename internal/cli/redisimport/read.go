@@ -37,7 +37,7 @@ func (r *reader) each(ctx context.Context, entries []*entry, commands func(*entr
 		case err == nil:
 			use(e, replies[i])
 		case is("MOVED", "ASK", "TRYAGAIN", "WRONGTYPE"):
-			e.skip("moved or changed its type while it was read; run the import again")
+			e.skip("moved or changed its type while it was read; run the import again with --replace")
 		case is("NOPERM No permissions to access", "NOPERM this user has no permissions to access"):
 			e.skip("the source's user may not read it")
 		default:
