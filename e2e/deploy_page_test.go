@@ -78,6 +78,15 @@ func TestDeployPage(t *testing.T) {
 	before := load.admitted.Load()
 	d.shell("until limitd cluster transfer n1; do sleep 1; done") // so n1 has all of those
 	d.section("Back up")
+	d.section("Schedule backups")
+	// The backup to restore is one that the unit takes while the first of its addresses is down.
+	d.shell(`until limitd cluster transfer n2; do sleep 1; done
+ssh root@n1.limitd.test 'systemctl stop limitd && echo BACKUP_KEEP=1 >> /etc/limitd/backup.env && systemctl start limitd-backup'
+test $(ssh root@n1.limitd.test ls /var/lib/limitd-backup | wc -l) = 1
+ssh root@n1.limitd.test 'cat /var/lib/limitd-backup/*-000002-*' > scheduled.snapshot
+ssh root@n1.limitd.test systemctl start limitd
+limitd cluster wait n1 n2 n3
+mv scheduled.snapshot backup.snapshot`)
 	after := load.admitted.Load() + int64(len(deployHosts)) // and one call in flight for each
 	load.progress()
 	all := load.stop()

@@ -46,21 +46,34 @@ type manifest struct {
 		}
 		Replicas             int
 		VolumeClaimTemplates []manifest
-		Template             struct {
-			Metadata any
-			Spec     struct {
-				SecurityContext struct{ RunAsUser, RunAsGroup int }
-				Containers      []containerSpec
-				Volumes         []struct {
-					Name      string
-					EmptyDir  *struct{}
-					ConfigMap struct{ Name string }
-					Secret    struct{ SecretName string }
-				}
-			}
+		Template             podTemplate
+		JobTemplate          struct {
+			Spec struct{ Template podTemplate }
 		}
 	}
 }
+
+type podTemplate struct {
+	Metadata struct{ Labels, Annotations map[string]string }
+	Spec     podSpec
+}
+
+type podSpec struct {
+	SecurityContext struct{ RunAsUser, RunAsGroup int }
+	Containers      []containerSpec
+	Volumes         []struct {
+		Name      string
+		EmptyDir  *struct{}
+		ConfigMap struct{ Name string }
+		Secret    struct {
+			SecretName string
+			Items      []secretItem
+		}
+		PersistentVolumeClaim struct{ ClaimName string }
+	}
+}
+
+type secretItem struct{ Key, Path string }
 
 type containerSpec struct {
 	Image         string
@@ -131,9 +144,14 @@ func (r *helmRelease) render(values string) {
 	}
 }
 
-// startPod creates a pod with a new IP address.
+// startPod creates a pod of the StatefulSet with a new IP address.
 func (r *helmRelease) startPod(i int) {
-	pod, name := r.set.Spec.Template.Spec, fmt.Sprintf("%s-%d", r.set.Metadata.Name, i)
+	c, argv := r.newPod(fmt.Sprintf("%s-%d", r.set.Metadata.Name, i), r.set.Spec.Template.Spec, r.set.Spec.VolumeClaimTemplates)
+	c.main, r.pods[i] = c.start(nil, argv...), c
+}
+
+// newPod prepares a pod, and returns its command line.
+func (r *helmRelease) newPod(name string, pod podSpec, claims []manifest) (*container, []string) {
 	spec := pod.Containers[0]
 	c := newContainer(r.lan, name+"."+r.set.Spec.ServiceName+"."+r.set.Metadata.Namespace+".svc.cluster.local")
 	c.user = fmt.Sprintf("%d:%d", pod.SecurityContext.RunAsUser, pod.SecurityContext.RunAsGroup)
@@ -141,16 +159,21 @@ func (r *helmRelease) startPod(i int) {
 	for _, m := range spec.VolumeMounts {
 		mounts[m.Name] = m.MountPath
 	}
-	for _, claim := range r.set.Spec.VolumeClaimTemplates {
+	for _, claim := range claims {
 		c.addVolume(mounts[claim.Metadata.Name], filepath.Join(r.claims, claim.Metadata.Name+"-"+name))
 	}
 	for _, v := range pod.Volumes {
 		if v.EmptyDir != nil {
 			c.addVolume(mounts[v.Name], r.t.TempDir())
 		}
+		if claim := v.PersistentVolumeClaim.ClaimName; claim != "" {
+			c.addVolume(mounts[v.Name], filepath.Join(r.claims, claim))
+		}
 		for _, source := range []string{"ConfigMap/" + v.ConfigMap.Name, "Secret/" + v.Secret.SecretName} {
 			for key, text := range r.objects[source].Data {
-				c.addFile(mounts[v.Name]+"/"+key, text)
+				if v.Secret.Items == nil || slices.Contains(v.Secret.Items, secretItem{key, key}) {
+					c.addFile(mounts[v.Name]+"/"+key, text)
+				}
 			}
 		}
 	}
@@ -168,7 +191,7 @@ func (r *helmRelease) startPod(i int) {
 	for i := range argv {
 		argv[i] = expand(argv[i])
 	}
-	c.main, r.pods[i] = c.start(nil, c.command(argv...)...), c
+	return c, c.command(argv...)
 }
 
 func (r *helmRelease) deletePod(i int, stop func(*process)) {
@@ -320,6 +343,61 @@ func TestDeployHelmLifecycle(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.reconcile("lost volume")
+
+	r.render(values + ",existingSecret=limitd,backup.enabled=true,backup.existingClaim=limitd-backups,backup.keep=1")
+	r.restore(r.backUpWithoutFirstPod())
+	r.reconcile("restored")
+}
+
+// backUpWithoutFirstPod runs the CronJob's pod before and after a node fails, and returns the file that is left.
+func (r *helmRelease) backUpWithoutFirstPod() string {
+	job := r.objects["CronJob/limitd-backup"].Spec.JobTemplate.Spec.Template
+	if reflect.DeepEqual(job.Metadata.Labels, r.set.Spec.Template.Metadata.Labels) {
+		r.t.Error("the Services would select the backup's pod")
+	}
+	c, argv := r.newPod("backup", job.Spec, nil)
+	backUp := func() bool {
+		out, err := c.run(nil, argv...)
+		r.t.Log(out)
+		return err == nil
+	}
+	if !backUp() {
+		r.t.Fatal("the backup failed")
+	}
+	r.deletePod(0, (*process).kill)
+	eventually(r.t, time.Minute, "a backup from another pod", backUp)
+	files, _ := filepath.Glob(r.claims + "/limitd-backups/limitd-*")
+	if len(files) != 1 || !strings.Contains(files[0], "-000002-") {
+		r.t.Fatalf("the volume has %q", files)
+	}
+	return filepath.Base(files[0])
+}
+
+// restore deletes all pods and their volumes, and runs the pod of docs/kubernetes.md.
+func (r *helmRelease) restore(file string) {
+	for i := range r.pods {
+		r.deletePod(i, (*process).kill)
+	}
+	for i := range r.set.Spec.Replicas {
+		if err := os.Rename(fmt.Sprint(r.claims, "/data-limitd-", i), fmt.Sprint(r.claims, "/deleted-", i)); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+	_, text, _ := strings.Cut(readText(r.t, "../docs/kubernetes.md"), "```yaml\n")
+	text, _, _ = strings.Cut(text, "```")
+	var doc any
+	if err := yaml.Unmarshal([]byte(strings.Replace(text, "FILE", file, 1)), &doc); err != nil {
+		r.t.Fatal(err)
+	}
+	var pod podTemplate
+	asJSON, _ := json.Marshal(doc)
+	if err := json.Unmarshal(asJSON, &pod); err != nil {
+		r.t.Fatal(err)
+	}
+	c, argv := r.newPod("restore", pod.Spec, nil)
+	if out, err := c.run(nil, argv...); err != nil {
+		r.t.Fatalf("%v\n%s", err, out)
+	}
 }
 
 func TestDeployHelmGrowsFromOnePod(t *testing.T) {
@@ -336,7 +414,7 @@ func TestDeployHelmGrowsFromOnePod(t *testing.T) {
 	if out := toolOutput(t, ".", "helm", "template", "a", chartDir, "--set-json", "image.tag=20261226"); !strings.Contains(out, `:20261226"`) {
 		t.Error("a numeric tag has lost its digits")
 	}
-	for args, want := range map[string]string{"a --set-json image.tag=1.10": "in quotes", "a --set replicas=0": "replicas", "a --set replicaCount=5": "replicaCount", strings.Repeat("a", 24): "release name"} {
+	for args, want := range map[string]string{"a --set-json image.tag=1.10": "in quotes", "a --set replicas=0": "replicas", "a --set backup.enabled=true": "existingClaim", "a --set backup.keep=0": "keep", "a --set replicaCount=5": "replicaCount", strings.Repeat("a", 24): "release name"} {
 		out, err := exec.Command("helm", strings.Fields("template "+args+" "+chartDir)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("helm template %s: %v\n%.300s", args, err, out)

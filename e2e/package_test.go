@@ -73,15 +73,19 @@ func TestDeployPackages(t *testing.T) {
 	}
 	const unit, env = "/usr/lib/systemd/system/limitd.service", "/etc/limitd/limitd.env"
 	rpm := toolOutput(t, root, "rpm", "--dbpath", t.TempDir(), "-qp", "--scripts", "--qf", "[%{FILEMODES:octal} %{FILENAMES} %{FILEFLAGS:fflags}\n]", distFile(t, ".rpm"))
-	for _, want := range []string{"755 /usr/bin/limitd", "644 " + unit, "600 " + env + " cn", "useradd"} {
+	for _, want := range []string{"755 /usr/bin/limitd", "644 " + unit, "600 " + env + " cn", "600 /etc/limitd/backup.env cn", "useradd"} {
 		if !strings.Contains(rpm, want) {
 			t.Errorf("the .rpm lacks %q:\n%s", want, rpm)
 		}
 	}
-	// systemd-analyze wants the program to exist.
-	if err := os.WriteFile(root+unit, []byte(strings.ReplaceAll(readText(t, root+unit), "=/usr/bin/limitd", "="+root+"/usr/bin/limitd")), 0o644); err != nil {
-		t.Fatal(err)
+	const backup = "/usr/lib/systemd/system/limitd-backup"
+	for _, service := range []string{root + unit, root + backup + ".service"} {
+		// systemd-analyze wants the program to exist.
+		if err := os.WriteFile(service, []byte(strings.ReplaceAll(readText(t, service), "=/usr/bin/limitd", "="+root+"/usr/bin/limitd")), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		toolOutput(t, root, "systemd-analyze", "verify", "--recursive-errors=no", service)
+		toolOutput(t, root, "systemd-analyze", "security", "--offline=true", "--threshold=20", service)
 	}
-	toolOutput(t, root, "systemd-analyze", "verify", "--recursive-errors=no", root+unit)
-	toolOutput(t, root, "systemd-analyze", "security", "--offline=true", "--threshold=20", root+unit)
+	toolOutput(t, root, "systemd-analyze", "verify", "--recursive-errors=no", root+backup+".timer")
 }

@@ -1,3 +1,3 @@
 #!/bin/sh
-# The data directory and its owner are kept.
+# The data directory, the backups and their owner are kept.
 if [ -d /run/systemd/system ]; then systemctl daemon-reload || true; fi

@@ -47,6 +47,15 @@ priorityClassName: ""
 podAnnotations: {}
 clusterDomain: cluster.local
 
+# Scheduled backups. See docs/kubernetes.md.
+backup:
+  enabled: false
+  existingClaim: "" # a PersistentVolumeClaim with space for keep + 1 backups
+  schedule: "17 * * * *"
+  keep: 24 # from 1 to 10000
+  resources:
+    requests: {cpu: 100m, memory: 128Mi}
+
 # Needs the Prometheus Operator.
 serviceMonitor:
   enabled: false

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"limitd/internal/client"
+	"limitd/internal/service/admin"
+)
+
+const maxKeep = 10_000
+
+func newBackup() *cobra.Command {
+	var c remote
+	var path string
+	var keep int
+	cmd := &cobra.Command{
+		Use:   "backup --dir DIRECTORY --keep N",
+		Short: "Add a backup to a directory, and remove the oldest",
+		Long: `Download a backup from the first node that has a leader, and print its path. Once it is
+verified and on disk, remove the oldest backups that this command has made of the same
+cluster. A run that fails removes nothing. See docs/backup.md.`,
+		Example: "  limitd backup --dir /var/lib/limitd-backup --keep 24 --addr n1,n2,n3",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if path == "" {
+				return errors.New("--dir is empty: give the directory for the backups")
+			}
+			if keep < 1 || keep > maxKeep {
+				return fmt.Errorf("--keep must be 1 to %d, not %d", maxKeep, keep)
+			}
+			return c.backUp(cmd, path, keep)
+		},
+	}
+	c.flags(cmd)
+	cmd.Flags().StringVar(&path, "dir", "", "the `DIRECTORY` for the backups, which must exist")
+	cmd.Flags().IntVar(&keep, "keep", 0, "keep this `NUMBER` of backups, including the new one")
+	for _, name := range []string{"dir", "keep"} {
+		_ = cmd.MarkFlagRequired(name)
+	}
+	return cmd
+}
+
+func (c *remote) backUp(cmd *cobra.Command, path string, keep int) error {
+	addresses := cmp.Or(c.Addr, os.Getenv(client.EnvAddr))
+	if _, err := client.Hosts(addresses); err != nil {
+		return err
+	}
+	dir, err := lockBackupDir(path)
+	if err != nil {
+		return err
+	}
+	defer dir.close()
+	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	var failures []error
+	for address := range strings.SplitSeq(addresses, ",") {
+		node := c.Client
+		node.Addr = address
+		file, err := dir.add(func(w io.Writer) error { return downloadCurrent(ctx, node, w) })
+		if err != nil {
+			failures = append(failures, err)
+			if ctx.Err() != nil {
+				break
+			}
+			continue
+		}
+		for _, failure := range failures {
+			warn(cmd, "used another node: "+failure.Error())
+		}
+		return errors.Join(c.printPath(cmd, file.path), dir.prune(file.cluster, keep))
+	}
+	return fmt.Errorf("no backup was made, and none was removed: %w", errors.Join(failures...))
+}
+
+// downloadCurrent first reads a key, which takes a leader. A node that is cut off would send
+// the same outdated state each time, until that had displaced every other backup.
+func downloadCurrent(ctx context.Context, node client.Client, w io.Writer) error {
+	if _, err := node.Call(ctx, client.Timeout, "EXISTS", admin.ProbeKey); err != nil {
+		return err
+	}
+	return node.Backup(ctx, saveTimeout, w, func(int64, int64) {})
+}

@@ -1,0 +1,134 @@
+package e2e
+
+import (
+	"io"
+	"maps"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// relayReplies passes one node's connections on, and calls then once a connection has carried some bytes of replies.
+func relayReplies(t *testing.T, to string, bytes int64, then func()) string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			front, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer front.Close()
+				back, err := net.Dial("tcp", to)
+				if err != nil {
+					return
+				}
+				go func() {
+					io.Copy(back, front)
+					back.Close()
+				}()
+				if _, err := io.CopyN(front, back, bytes); err == nil {
+					then()
+				}
+			}()
+		}
+	}()
+	return l.Addr().String()
+}
+
+func TestScheduledBackupsKeepTheGoodOnes(t *testing.T) {
+	t.Parallel()
+	c, dir := startPatientCluster(t, 3), t.TempDir()
+	leader := c.leader()
+	followers := c.others(leader)
+	wantReply(t, leader.r, "OK", "SET", "large", strings.Repeat("x", 50_000))
+	contents := func() map[string]string {
+		files := map[string]string{}
+		paths, _ := filepath.Glob(dir + "/[^.]*")
+		for _, path := range paths {
+			files[path] = readText(t, path)
+		}
+		return files
+	}
+	backUp := func(addresses ...string) string {
+		t.Helper()
+		stdout, stderr, code := limitd(t, "backup", "--dir", dir, "--keep", "2", "--addr", strings.Join(addresses, ","))
+		if code != 0 {
+			t.Fatalf("exit code %d: %s", code, stderr)
+		}
+		return strings.TrimSpace(stdout)
+	}
+	wantFailure := func(want string, args ...string) {
+		t.Helper()
+		before := contents()
+		_, stderr, code := limitd(t, append([]string{"backup", "--dir", dir, "--keep", "1", "--addr", leader.resp}, args...)...)
+		if code != 2 || !strings.Contains(stderr, want) || !maps.Equal(before, contents()) {
+			t.Errorf("%q: exit code %d, want 2, %q and the same files: %s", args, code, want, stderr)
+		}
+	}
+	wantFiles := func(want ...string) {
+		t.Helper()
+		if got := slices.Sorted(maps.Keys(contents())); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+			t.Fatalf("the directory has\n%q, want\n%q", got, want)
+		}
+	}
+
+	first := backUp(leader.resp)
+	others := []string{dir + "/manual.snapshot", first + ".gz", dir + "/limitd-00000000-000001-20200101T000000Z.snapshot"}
+	for _, path := range others {
+		if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The first backup was made while the clock was ahead.
+	if err := os.Rename(first, first[:strings.LastIndex(first, "-")]+"-20990101T000000Z.snapshot"); err != nil {
+		t.Fatal(err)
+	}
+	second, third := backUp(leader.resp), backUp(followers[0].resp)
+	wantFiles(append(others, second, third)...)
+
+	broken := relayReplies(t, leader.resp, 20_000, func() {})
+	wantFailure("backup failed after", "--addr", broken)
+	wantFailure("--keep must be 1 to", "--keep", "0")
+	wantFailure("cannot write to", "--dir", dir+"/absent")
+
+	reached := make(chan struct{})
+	stalled := relayReplies(t, leader.resp, 20_000, func() {
+		close(reached)
+		<-t.Context().Done()
+	})
+	running := launch(t, dir, "backup", "backup", "--dir", dir, "--keep", "1", "--addr", stalled)
+	select {
+	case <-reached:
+	case <-time.After(time.Minute):
+		t.Fatal("the download did not start")
+	}
+	wantFailure("another backup is running")
+	running.kill()
+	wantFiles(append(others, second, third)...)
+
+	followers[0].kill()
+	fourth := backUp(followers[0].resp, relayReplies(t, followers[1].resp, 20_000, func() {}), followers[1].resp, leader.resp)
+	wantFiles(append(others, third, fourth)...)
+	if partial, _ := filepath.Glob(dir + "/.*partial"); partial != nil {
+		t.Errorf("%s remains", partial)
+	}
+
+	followers[1].kill()
+	eventually(t, time.Minute, "the leader to step down", func() bool {
+		return !strings.Contains(leader.r.Info(t.Context(), "raft").Val(), "raft_role:leader")
+	})
+	wantFailure("none was removed")
+
+	empty := startPatientCluster(t, 1).nodes[0].resp
+	backUp(empty)
+	wantFiles(append(others, third, fourth, backUp(empty), backUp(empty))...)
+}
