@@ -15,7 +15,7 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// upstashOnRedis serves /pipeline from a real Redis, which does not know Upstash's shebang flag.
+// upstashOnRedis serves /pipeline, and /multi-exec without isolation, from a real Redis, which does not know Upstash's shebang flag.
 func upstashOnRedis(t *testing.T) string {
 	reference := dial(t, launchRedis(t))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -119,9 +119,9 @@ func TestErrorReferenceIsComplete(t *testing.T) {
 	awaitAnswer(t, addr(ports[0]))
 	key := strings.Repeat("k", 9000)
 	for _, sent := range []string{
-		"*1025\r\n",
+		"*131073\r\n",
 		"*1\r\n$65537\r\n",
-		"*20\r\n" + strings.Repeat("$65536\r\n"+strings.Repeat("x", 65536)+"\r\n", 16),
+		"*50\r\n" + strings.Repeat("$65536\r\n"+strings.Repeat("x", 65536)+"\r\n", 49),
 		"CL.THROTTLE " + key + " 1 1 1\r\nQUIT\r\n",
 	} {
 		conn, err := net.DialTimeout("tcp", addr(ports[0]), 5*time.Second)

@@ -39,6 +39,12 @@ const VersionMessages = VersionAlways
 // notify_left and webhooks.
 const VersionLedger = 5
 
+// VersionShortCursors is the feature level from which SCAN's cursors have 31 bits.
+const VersionShortCursors = VersionLedger
+
+// VersionBulk is the feature level of ZUNION, and of commands with more than 65,536 arguments.
+const VersionBulk = VersionLedger
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

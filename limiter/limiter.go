@@ -8,6 +8,7 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/base/pubsub"
+	"limitd/internal/base/refusal"
 	"limitd/limiter/internal/engine"
 	"limitd/trace"
 )
@@ -92,6 +93,8 @@ func (c *Config) bounds() engine.Config {
 
 // Limiter decides calls. Its methods may be used by many goroutines at once.
 type Limiter struct {
+	Refusals *refusal.Log // shared with the front ends
+
 	cfg    Config
 	f      *fsm.FSM
 	engine *engine.Engine
@@ -143,6 +146,8 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	})
 	bounds := cfg.bounds()
 	bounds.Subscribers, bounds.Unsupported = l.broker.Subscribers, l.noteUnsupported
+	l.Refusals = refusal.NewLog(cfg.Log)
+	bounds.Refusals = l.Refusals
 	l.engine = engine.New(bounds, f, &l.docs)
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[engine.Contested]map[engine.Obstacle]*line{}, map[string]*PolicyStats{}

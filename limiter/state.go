@@ -14,7 +14,7 @@ func (l *Limiter) Size(ns uint8) int { return l.f.Table().Len(ns) }
 // Scan returns about count keys of ns that hold state on this node, from cursor
 // on, and the next cursor; 0 ends the iteration.
 func (l *Limiter) Scan(ns uint8, cursor uint64, count int) ([][]byte, uint64) {
-	return l.f.Table().Scan(ns, cursor, count, l.looksAt())
+	return l.f.Table().ScanRedis(ns, cursor, count, l.looksAt(), l.entryVersion())
 }
 
 // looksAt is the cluster time by which this node tells what it holds.

@@ -154,10 +154,8 @@ func whoAmI(c *client, dst []byte, _ [][]byte) []byte {
 
 // kind is what CLIENT LIST TYPE and CLIENT KILL TYPE tell clients apart by.
 func (c *client) kind() string {
-	for i := range c.subs.copies {
-		if len(c.subs.shared(i)) > 0 {
-			return "pubsub"
-		}
+	if c.subs.all() > 0 {
+		return "pubsub"
 	}
 	return "normal"
 }
@@ -233,7 +231,7 @@ func (c *client) line(now time.Time) string {
 		flags = "N"
 	}
 	age, idle := now.Sub(c.since), now.Sub(c.srv.started.Add(time.Duration(c.used.Load())))
-	n := func(kind int) int { return len(c.subs.shared(kind)) }
+	n := c.subs.count
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d cmd=%s user=%s redir=%d lib-name=%s lib-ver=%s resp=%d\n",

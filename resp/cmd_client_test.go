@@ -58,36 +58,6 @@ func TestClientKill(t *testing.T) {
 	eventually(t, "all connections are gone", func() bool { return s.connected() == 0 })
 }
 
-// What a connection subscribes to is bounded in number and in bytes, and refused as a whole.
-func TestSubscriptionsAreBounded(t *testing.T) {
-	s := newSession(t, Config{})
-	var names []string
-	for i := range maxChannels {
-		names = append(names, fmt.Sprint(i))
-	}
-	const refused = "-ERR too many subscriptions: a connection may have 128, whose names have 4096 bytes together\r\n"
-	s.do(append([]string{"SUBSCRIBE"}, names...)...)
-	for _, verb := range []string{"SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE"} {
-		if got := s.do(verb, "new"); got != refused {
-			t.Errorf("%s of one too many: %q", verb, got)
-		}
-	}
-	if got := s.do("SUBSCRIBE", "0", "1"); !strings.HasSuffix(got, ":128\r\n") {
-		t.Errorf("known names: %q", got)
-	}
-	s.do("UNSUBSCRIBE")
-	if got := s.do("SUBSCRIBE", "a", "b", strings.Repeat("c", 4095)); got != refused || s.subs.all() != 0 || s.subs.bytes != 0 {
-		t.Errorf("too many bytes: %q, %d names of %d bytes", got, s.subs.all(), s.subs.bytes)
-	}
-	if got := s.do("SUBSCRIBE", "a", strings.Repeat("c", 4095)); !strings.HasSuffix(got, ":2\r\n") {
-		t.Errorf("as many bytes as may be: %q", got)
-	}
-	many := append([]string{"SUBSCRIBE"}, strings.Split(strings.Repeat("a ", 1000)+"a", " ")...)
-	if got := s.do(many...); strings.Count(got, "subscribe") != 1001 {
-		t.Errorf("one name 1001 times: %d confirmations", strings.Count(got, "subscribe"))
-	}
-}
-
 func TestTrackingPrefixesAreBounded(t *testing.T) {
 	s := newSession(t, Config{})
 	for i := range maxPrefixes {

@@ -27,11 +27,19 @@ func dataCommands() []*command {
 		if d.Since >= fsm.VersionSets {
 			cmd.since = "0.3.0"
 		}
+		if d.Since >= fsm.VersionBulk {
+			cmd.since = "0.4.0"
+		}
 		if d.KeyStep > 0 {
 			cmd.lastKey, cmd.keyStep = -1, d.KeyStep
 		}
 		if d.Syntax != "" {
 			cmd.args = []argument{keyArg[0], {name: d.Syntax, kind: "string"}}
+		}
+		if d.Counted {
+			cmd.lastKey, cmd.flags = 0, cmd.flags+" movablekeys"
+			cmd.keysOf = func(args [][]byte) [][]byte { return data.CountedKeys(args[1:]) }
+			cmd.args = append([]argument{{name: "numkeys", kind: "integer"}}, cmd.args...)
 		}
 		list = append(list, cmd)
 	}
@@ -66,12 +74,7 @@ func scriptCommands() []*command {
 	return list
 }
 
-func keysOfScript(args [][]byte) [][]byte {
-	if n, ok := data.ParseInt(args[2]); ok && n >= 0 && n <= int64(len(args)-3) {
-		return args[3 : 3+n]
-	}
-	return nil
-}
+func keysOfScript(args [][]byte) [][]byte { return data.CountedKeys(args[2:]) }
 
 func scriptFlush(c *client, args [][]byte) error {
 	if len(args) > 3 || len(args) == 3 && !wire.Is(args[2], "sync") && !wire.Is(args[2], "async") {

@@ -3,12 +3,10 @@ package resp
 import (
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/base/glob"
-	"limitd/internal/base/pubsub"
 	"limitd/limiter"
 )
 
@@ -49,51 +47,7 @@ func pubsubCommands() []*command {
 // Any user may subscribe, because some clients do so when they connect. Permissions are checked
 // for each message.
 
-// The bounds of what one connection may subscribe to, because names are kept as long as it.
-const (
-	maxChannels     = 128
-	maxChannelBytes = 4 << 10
-)
-
-// subscriptions of a connection: to channels, patterns and shard channels.
-type subscriptions struct {
-	names  [3][]string
-	bytes  int
-	only   bool            // there are any: in RESP2 little else is allowed
-	copies [3]atomic.Value // of names, for other goroutines
-}
-
-func (s *subscriptions) shared(kind int) []string {
-	names, _ := s.copies[kind].Load().([]string)
-	return names
-}
-
-// The kinds of subscriptions.
-const (
-	toChannel = pubsub.Channel
-	toPattern = pubsub.Pattern
-	toShard   = pubsub.Shard
-)
-
 var kindPrefix = [...]string{"", "p", "s"}
-
-func (s *subscriptions) clear() {
-	for kind := range s.names {
-		s.names[kind] = nil
-		s.changed(kind)
-	}
-	s.bytes, s.only = 0, false
-}
-
-// total is the number that a confirmation tells: channels and patterns together, shard channels apart.
-func (s *subscriptions) total(kind int) int {
-	if kind == toShard {
-		return len(s.names[toShard])
-	}
-	return len(s.names[toChannel]) + len(s.names[toPattern])
-}
-
-func (s *subscriptions) all() int { return s.total(toChannel) + s.total(toShard) }
 
 func errSubscribed(name string) string {
 	return fmt.Sprintf("ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", name)
@@ -118,24 +72,14 @@ func (c *client) confirmation(dst []byte, verb string, kind int, name []byte) []
 // per name. Names beyond the bounds are refused all together.
 func subscribe(kind int) func(*client, []byte, [][]byte) []byte {
 	return func(c *client, dst []byte, args [][]byte) []byte {
-		s := &c.subs
-		more, size := 0, s.bytes
-		for i, name := range args[1:] {
-			if !slices.Contains(s.names[kind], string(name)) && !containsBytes(args[1:1+i], name) {
-				more, size = more+1, size+len(name)
-			}
-			if s.all()+more > maxChannels || size > maxChannelBytes {
-				return redcon.AppendError(dst, fmt.Sprintf(
-					"ERR too many subscriptions: a connection may have %d, whose names have %d bytes together", maxChannels, maxChannelBytes))
-			}
+		c.subs.mem.of = &c.srv.subscribed
+		if text := c.subs.reserve(kind, args[1:]); text != "" {
+			return redcon.AppendError(dst, text)
 		}
 		for _, name := range args[1:] {
-			if !slices.Contains(s.names[kind], string(name)) {
-				s.names[kind] = append(s.names[kind], string(name))
-				s.bytes += len(name)
-				c.register(kind, string(name))
+			if kept := string(name); c.subs.add(kind, kept) {
+				c.register(kind, kept)
 			}
-			s.changed(kind)
 			dst = c.confirmation(dst, "subscribe", kind, name)
 		}
 		c.aloud = c.mute || c.skip
@@ -148,17 +92,15 @@ func unsubscribe(kind int) func(*client, []byte, [][]byte) []byte {
 	return func(c *client, dst []byte, args [][]byte) []byte {
 		s, names := &c.subs, args[1:]
 		if len(names) == 0 {
-			for _, name := range s.names[kind] {
+			for _, name := range s.list(kind) {
 				names = append(names, []byte(name))
 			}
 		}
 		for _, name := range names {
-			if i := slices.Index(s.names[kind], string(name)); i >= 0 {
-				s.names[kind] = slices.Delete(s.names[kind], i, i+1)
-				s.bytes -= len(name)
+			if s.has(kind, string(name)) {
 				c.inbox.pause()
 				c.unregister(kind, string(name))
-				s.changed(kind)
+				s.remove(kind, string(name))
 			}
 			dst = c.confirmation(dst, "unsubscribe", kind, name)
 		}
@@ -168,16 +110,6 @@ func unsubscribe(kind int) func(*client, []byte, [][]byte) []byte {
 		c.aloud = c.mute || c.skip
 		return dst
 	}
-}
-
-// changed follows a change of the names of a kind.
-func (s *subscriptions) changed(kind int) {
-	s.only = s.all() > 0
-	s.copies[kind].Store(slices.Clone(s.names[kind]))
-}
-
-func containsBytes(list [][]byte, b []byte) bool {
-	return slices.ContainsFunc(list, func(x []byte) bool { return string(x) == string(b) })
 }
 
 // publish makes PUBLISH or SPUBLISH. The message travels in a log entry.

@@ -16,7 +16,7 @@ import (
 // Bounds of one transaction. They keep it within one forwarded frame.
 const (
 	maxQueued      = 10_000
-	maxQueuedBytes = 1 << 20 // of all arguments, with argOverhead for each
+	minQueuedBytes = 1 << 20 // of all arguments, with argOverhead for each; resp.max_request_bytes if that is more
 	argOverhead    = 8
 )
 
@@ -62,6 +62,9 @@ func multi(c *client, dst []byte, _ [][]byte) []byte {
 		return redcon.AppendError(dst, "ERR MULTI calls can not be nested")
 	}
 	c.tx = transaction{open: true, mem: share{of: &c.srv.buffers}}
+	for _, k := range c.watching.keys {
+		c.tx.bytes += len(k.key) + c.patterns
+	}
 	c.queuing.Store(1)
 	return redcon.AppendOK(dst)
 }
@@ -82,7 +85,8 @@ func (c *client) endTransaction() {
 
 // enqueue adds a command to the open transaction.
 func (c *client) enqueue(cmd *command, args [][]byte) {
-	tx, size := &c.tx, argOverhead*len(args)
+	tx, size := &c.tx, argOverhead*len(args)+c.patterns
+	most := max(minQueuedBytes, c.srv.cfg.MaxRequestBytes)
 	for _, arg := range args {
 		size += len(arg)
 	}
@@ -91,8 +95,11 @@ func (c *client) enqueue(cmd *command, args [][]byte) {
 		c.reject(cmd, "ERR Command not allowed inside a transaction")
 		return
 	case tx.failed: // nothing will run, so nothing is kept
-	case len(tx.queue) == maxQueued || tx.bytes+size > maxQueuedBytes:
-		c.reject(cmd, fmt.Sprintf("ERR a transaction holds at most %d commands and %d bytes", maxQueued, maxQueuedBytes))
+	case len(tx.queue) == maxQueued:
+		c.reject(cmd, fmt.Sprintf("ERR a transaction holds at most %d commands", maxQueued))
+		return
+	case tx.bytes+size > most:
+		c.reject(cmd, fmt.Sprintf("ERR a transaction holds at most %d bytes (resp.max_request_bytes)", most))
 		return
 	case !tx.mem.hold(tx.mem.held + size + 24*len(args) + 48):
 		c.reject(cmd, "OOM queued commands and buffers of all connections have reached resp.max_buffers")
@@ -133,6 +140,7 @@ func execQueued(c *client, _ [][]byte) error {
 		c.settle()
 		c.batch.more = false
 	}
+	c.carried += tx.bytes
 	c.tx.running = true
 	c.gatherQueued(tx.queue, watching.keys, exec)
 	c.tx.running = false

@@ -49,7 +49,7 @@ func TestTransactionBounds(t *testing.T) {
 		queue, want string
 	}{
 		{Config{}, strings.Repeat("DEL k;", maxQueued+1), "-ERR a transaction holds at most"},
-		{Config{}, strings.Repeat(long, maxQueuedBytes/1000), "-ERR a transaction holds at most"},
+		{Config{}, strings.Repeat(long, DefaultConfig().MaxRequestBytes/1000), "-ERR a transaction holds at most"},
 		{Config{MaxBuffers: 5000}, strings.Repeat(long, 5), "-OOM"},
 	} {
 		s := newSession(t, tc.cfg)

@@ -38,9 +38,9 @@ type Config struct {
 // DefaultConfig is what an unconfigured server uses.
 func DefaultConfig() Config {
 	return Config{
-		MaxArgs:         1024,
+		MaxArgs:         1 << 17,
 		MaxArgBytes:     64 << 10,
-		MaxRequestBytes: 1 << 20,
+		MaxRequestBytes: 3 << 20,
 		MaxPipeline:     10000,
 		MaxClients:      20000,
 		WriteTimeout:    5 * time.Second,

@@ -91,7 +91,7 @@ func (c *conn) serve() {
 		c.finishOutput()
 		linger(c.nc)
 	case err == errBuffers:
-		c.srv.closedFor(c.addr, err)
+		c.srv.svc.Refusals.Note(err.Error(), c.addr)
 		c.out.Write(redcon.AppendError(nil, "ERR "+err.Error()))
 		linger(c.nc)
 	case err == io.EOF: // perhaps it still reads: printf … | nc

@@ -17,6 +17,10 @@ const keepSize = 64 << 10
 // flushSize is the size above which replies leave before their chunk is done with.
 const flushSize = 64 << 10
 
+// chunkSize is the size of commands above which a chunk ends. With one more command or
+// transaction of the largest size, it must fit the 4 MiB that a follower can forward at once.
+const chunkSize = 256 << 10
+
 // slowMax is the number of commands that read state or the cluster after which replies
 // leave as well.
 const slowMax = 16
@@ -82,7 +86,7 @@ func (s *scratch) room(max int, mem *share) []byte {
 	}
 	if s.w == len(s.in) {
 		size := min(2*len(s.in), max)
-		if !mem.hold(size) {
+		if !mem.hold(s.parser.Memory(size)) {
 			return nil
 		}
 		in := make([]byte, size)
@@ -202,7 +206,7 @@ func (c *conn) park() bool {
 	}
 	c.srv.pool.put(s)
 	c.s = nil
-	return c.in.hold(cap(c.half.in))
+	return c.in.hold(c.half.parser.Memory(cap(c.half.in)))
 }
 
 // setDeadline sets until when the next bytes must come.

@@ -23,7 +23,7 @@ func TestHalfSentCommands(t *testing.T) {
 			expect(t, c, "+PONG\r\n")
 			eventually(t, "it waits for more", func() bool { return s.buffers.used.Load() == 0 == (at <= 14) })
 			held := s.buffers.used.Load()
-			if most := int64(max(readSize, 2*at)); held > most {
+			if most := int64(max(readSize, 2*at) + 128); held > most {
 				t.Errorf("%d bytes of a command of %d cost %d", at, len(b), held)
 			}
 			c.Write(b[at:])

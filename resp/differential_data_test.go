@@ -95,6 +95,7 @@ ZCARD {z}; ZCOUNT {z} {bound} {bound}; ZSCORE {z} {member}; ZMSCORE {z} {member}
 ZRANGE {z} {int} {int} [REV] [WITHSCORES]; ZRANGE {z} {bound} {bound} [BYSCORE] [REV] [{limit}] [WITHSCORES]; ZREVRANGE {z} {int} {int} [WITHSCORES]
 ZRANGEBYSCORE {z} {bound} {bound} [WITHSCORES] [{limit}]; ZREVRANGEBYSCORE {z} {bound} {bound} [{limit}]; ZREM {z} {member} [{member}]
 ZREMRANGEBYSCORE {z} {bound} {bound}; ZREMRANGEBYRANK {z} {int} {int}; ZPOPMIN {z} [{int}]; ZPOPMAX {z} [{int}]
+ZUNION 2 {z} {any} [{weights}] [{aggregate}] [WITHSCORES]; ZUNION 3 {z} {e} {z} [{aggregate}] WITHSCORES; ZUNION {int} {z} [{z}] [{weights}]
 LPUSH {l} {value} {value} [{value}]; RPUSH {l} {value} {value}; LPUSHX {l} {value}; RPUSHX {l} {value}; LPOP {l} [{int}]; RPOP {l} [{int}]
 LLEN {l}; LINDEX {l} {int}; LRANGE {l} {int} {int}; LSET {l} {int} {value}; LTRIM {l} {int} {int}; LREM {l} {int} {value}
 RENAME {any} {any}; RENAMENX {any} {any}; COPY {any} {any} [REPLACE] [{db}]
@@ -111,6 +112,7 @@ var argumentKinds = map[string]string{
 	"value": "{int}|{int}|{float}|text", "member": "m{n}|m{n}|a|b|", "bound": "{float}|({float}|-inf|+inf",
 	"second": "4000000000|4000000001|5000000000|1|0", "past": "0|-1|x|9223372036854775807", "expiry": "EXAT {second}|pxat {second}500|EX 0|PX",
 	"set": "NX|XX|get|KEEPTTL", "if": "NX|XX|GT|lt|GT|what", "add": "NX|XX|GT|LT|ch|INCR", "limit": "LIMIT {int} {int}",
+	"weights": "WEIGHTS {weight} {weight}|weights {weight}", "weight": "{n}|{n}.1|0.5|x", "aggregate": "AGGREGATE SUM|AGGREGATE min|aggregate MAX|AGGREGATE x",
 	"by": "BYINT {int}|BYINT {int}|BYFLOAT {float}", "low": "LBOUND {int}", "high": "UBOUND {int}|UBOUND {float}", "ttl": "{expiry}|PERSIST",
 }
 

@@ -277,6 +277,9 @@ func (m *mix) rotate() {
 	if m.do(auth.Anyone, "EXISTS", "this")[0] != "0" || (m.do(auth.Anyone, "SISMEMBER", "last", member)[0] == "1") != done {
 		m.failf("the script ran in part")
 	}
+	if slices.Contains(m.do(auth.Anyone, "ZUNION", "2", "this", "last"), member) != done {
+		m.failf("ZUNION disagrees with the script")
+	}
 }
 
 func (m *mix) pass() {

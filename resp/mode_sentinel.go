@@ -68,10 +68,10 @@ func (c *client) deliver(channel, message string) {
 	send := func(kind int, name string) {
 		c.out.Write(c.appendMessage(nil, pubsub.Subscription{Kind: kind, Name: name}, channel, message)) // the connection's own goroutine notices an error
 	}
-	if slices.Contains(c.subs.shared(toChannel), channel) {
+	if c.subs.has(toChannel, channel) {
 		send(toChannel, channel)
 	}
-	for _, pattern := range c.subs.shared(toPattern) {
+	for _, pattern := range c.subs.list(toPattern) {
 		if glob.Match([]byte(pattern), []byte(channel)) {
 			send(toPattern, pattern)
 		}

@@ -55,6 +55,7 @@ func (c *client) call(r *form) *limiter.Call {
 	call := c.s.chunk.Add()
 	call.NS = uint8(c.db.Load())
 	call.Tag, c.tag = c.tag, 0
+	c.carried += c.patterns
 	return call
 }
 

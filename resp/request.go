@@ -25,8 +25,12 @@ type Request struct {
 	Watch func(gone chan<- struct{}) (stop func())
 }
 
-// MaxRequestBytes returns the size of the largest command.
-func (s *Server) MaxRequestBytes() int { return s.cfg.MaxRequestBytes }
+// Buffer returns a function that sets how much of resp.max_buffers its caller holds, and reports
+// whether there is that much. The caller must end with 0.
+func (s *Server) Buffer() (hold func(bytes int) bool) { return (&share{of: &s.buffers}).hold }
+
+// Refused logs the error of a request that has failed as a whole, if a limit is the cause.
+func (s *Server) Refused(text, client string) { s.svc.Refusals.Note(text, client) }
 
 // MayWrite reports whether a command can change anything.
 func (s *Server) MayWrite(args [][]byte) bool {

@@ -30,12 +30,13 @@ type Server struct {
 	svc *service.Service
 	log *slog.Logger
 
-	table   *table
-	pool    pool
-	buffers budget
-	turns   chan struct{} // taken by those whose chunk is much work
-	started time.Time
-	runID   string
+	table      *table
+	pool       pool
+	buffers    budget
+	subscribed budget        // the memory of subscriptions, apart, so that they cannot starve commands
+	turns      chan struct{} // taken by those whose chunk is much work
+	started    time.Time
+	runID      string
 
 	announcer        announcer
 	handshakeTimeout time.Duration
@@ -43,7 +44,6 @@ type Server struct {
 	draining    atomic.Bool
 	lastCall    time.Duration
 	wholeWithin time.Duration
-	said        seldom
 	saidTLS     seldom
 	saidDenied  seldom
 	saidHTTP    seldom
@@ -80,6 +80,7 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 		lastCall:         lastCall,
 		wholeWithin:      wholeWithin,
 		buffers:          budget{max: cfg.MaxBuffers},
+		subscribed:       budget{max: cfg.MaxBuffers / 2},
 		turns:            make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		runID:            hex.EncodeToString(id[:]),
 		listeners:        map[net.Listener]Mode{},
@@ -159,6 +160,7 @@ func (s *Server) admit(nc net.Conn, mode Mode) {
 		nc.Close()
 	case full != "":
 		s.svc.Metrics.Rejected.Add(1)
+		s.svc.Refusals.Note(full, c.addr)
 		s.turnAway(nc, full)
 	default:
 		go c.serve()
@@ -267,13 +269,6 @@ func linger(nc net.Conn) {
 		for err := error(nil); err == nil; {
 			_, err = nc.Read(b)
 		}
-	}
-}
-
-// closedFor tells the log why connections are closed, seldom.
-func (s *Server) closedFor(client string, err error) {
-	if s.said.now(time.Now()) {
-		s.log.Warn("closing a connection; suppressing similar messages for 10s", "client", client, "reason", err)
 	}
 }
 

@@ -60,7 +60,7 @@ func TestKillersAsFirstBytes(t *testing.T) {
 	_, addr := listen(t, Config{}, newFakeLimiter())
 	for in, want := range map[string]string{
 		"*1\r\n$9223372036854775807\r\n":     "-ERR Protocol error: invalid bulk length: more than resp.max_arg_bytes = 65536\r\n",
-		"*9000000000000000000\r\n":           "-ERR Protocol error: invalid multibulk length: more than resp.max_args = 1024\r\n",
+		"*9000000000000000000\r\n":           "-ERR Protocol error: invalid multibulk length: more than resp.max_args = 131072\r\n",
 		"*1\r\n$4\r\nPING\r\n*-1\r\n*1\r\n+": "+PONG\r\n-ERR Protocol error: expected '$', got '+'\r\n",
 	} {
 		c := dial(t, addr)

@@ -56,6 +56,8 @@ type client struct {
 	skip     bool // this reply
 	aloud    bool // this reply is a message: it is not muted although others are
 	slow     int  // commands of this chunk, since the last flush, that are not cheap
+	carried  int  // bytes that this chunk forwards besides its input: queued commands and key patterns
+	patterns int  // bytes of its user's key patterns, which are forwarded with each data command
 	turn     turn
 	quit     error
 
@@ -110,10 +112,11 @@ func (c *client) reset() {
 // connection; everything before it was answered.
 func (c *client) answer(b []byte) (n int, more bool, err error) {
 	c.stats.began = time.Since(c.srv.started)
-	c.slow = 0
+	c.slow, c.carried = 0, 0
 	defer c.turn.end()
 	for count := 0; c.quit == nil; count++ {
-		if more = count == c.srv.cfg.MaxPipeline; more {
+		more = count == c.srv.cfg.MaxPipeline || n+c.carried > chunkSize
+		if more {
 			break
 		}
 		if taken := c.again(b[n:]); taken > 0 {
@@ -166,6 +169,10 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 	return n, more, c.quit
 }
 
+// maxLocalArgs bounds the commands that are neither calls nor subscriptions. Some of them, such as
+// COMMAND DOCS and WATCH, do much for each argument.
+const maxLocalArgs = 1024
+
 // exec executes one command or gathers it.
 func (c *client) exec(args [][]byte) {
 	c.skip, c.skipNext = c.skipNext, false
@@ -183,6 +190,8 @@ func (c *client) exec(args [][]byte) {
 	switch {
 	case cmd.arity > 0 && len(args) != cmd.arity, len(args) < -cmd.arity:
 		c.reject(cmd, cmd.usageError())
+	case len(args) > maxLocalArgs && cmd.ask == nil && !cmd.pubsub:
+		c.reject(cmd, fmt.Sprintf("ERR '%s' command takes at most %d arguments", cmd.name, maxLocalArgs))
 	case !c.free && c.refused(cmd, args):
 	case c.subs.only && !cmd.pubsub && c.p() == 2:
 		c.reject(cmd, errSubscribed(cmd.name))

@@ -33,6 +33,10 @@ func (c *client) userName() string {
 func (c *client) become(u *User) {
 	c.who.Store(u)
 	c.free = u != nil && u.Unrestricted()
+	c.patterns = 0
+	for i := 0; u != nil && i < len(u.Keys); i++ {
+		c.patterns += 2 + len(u.Keys[i])
+	}
 	if c.s != nil {
 		c.s.parser.Strict = u == nil
 	}

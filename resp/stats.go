@@ -89,6 +89,7 @@ func (s *calls) count(d time.Duration) {
 func (c *client) erred(cmd *command, reply []byte) {
 	c.stats.errors++
 	c.srv.svc.Metrics.CountError(reply[1:bytes.IndexAny(reply, " \r")])
+	c.srv.svc.Refusals.Note(string(reply[1:bytes.IndexByte(reply, '\r')]), c.addr)
 	if cmd != nil {
 		cmd.cost.Errors.Add(1)
 	}

@@ -2,7 +2,6 @@ package resp
 
 import (
 	"errors"
-	"slices"
 	"sync"
 
 	"limitd/internal/base/pubsub"
@@ -60,7 +59,7 @@ func (c *client) Receive(through pubsub.Subscription, m *pubsub.Message) {
 	case in.closed:
 	case in.mem.held > c.srv.cfg.OutputBuffer || !in.mem.hold(in.mem.held+m.Size()):
 		in.closed = true
-		c.srv.closedFor(c.addr, errSlowSubscriber)
+		c.srv.svc.Refusals.Note(errSlowSubscriber.Error(), c.addr)
 		if c.hangUp != nil {
 			go c.hangUp()
 		}
@@ -99,7 +98,7 @@ func (c *client) writeBatch(batch []delivery) {
 	defer c.inbox.gate.Unlock()
 	var out []byte
 	for _, d := range batch {
-		if slices.Contains(c.subs.shared(d.through.Kind), d.through.Name) {
+		if c.subs.has(d.through.Kind, d.through.Name) {
 			out = c.appendMessage(out, d.through, d.message.Channel, d.message.Text)
 		}
 	}
@@ -135,10 +134,10 @@ func (c *client) unregister(kind int, name string) {
 
 // endSubscriptions drops all subscriptions, without confirmations.
 func (c *client) endSubscriptions() {
-	for kind, names := range c.subs.names {
-		for _, name := range names {
+	for kind := range kindPrefix {
+		for _, name := range c.subs.list(kind) {
 			c.unregister(kind, name)
+			c.subs.remove(kind, name)
 		}
 	}
-	c.subs.clear()
 }

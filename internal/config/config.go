@@ -98,13 +98,23 @@ type RESP struct {
 	SentinelMaster  string   `toml:"sentinel_master"`
 }
 
+const defaultMaxRequest = 3 << 20
+
+// RequestBytes is the size of the largest command. The default yields to a small max_buffers.
+func (r RESP) RequestBytes() Size {
+	if r.MaxRequestBytes == defaultMaxRequest {
+		return min(defaultMaxRequest, max(1<<20, r.MaxBuffers/2))
+	}
+	return r.MaxRequestBytes
+}
+
 // Default returns the defaults, without any node.
 func Default() Config {
 	return Config{
 		Cluster: Cluster{Name: "limitd"},
 		Log:     Log{Level: "info", Format: "text"},
 		Process: Process{ShortTimeSlices: true},
-		HTTP:    HTTP{Headers: []string{"draft-10"}, MaxClients: 4096},
+		HTTP:    HTTP{Headers: []string{"draft-10"}, MaxClients: 4096, MaxUpstashBody: 10 << 20},
 		Raft: Raft{
 			Heartbeat: Duration(time.Second),
 			Election:  Duration(time.Second),
@@ -132,9 +142,9 @@ func Default() Config {
 			MaxRecordsPerKey: 1024,
 		},
 		RESP: RESP{
-			MaxArgs:         1024,
+			MaxArgs:         1 << 17,
 			MaxArgBytes:     64 << 10,
-			MaxRequestBytes: 1 << 20,
+			MaxRequestBytes: defaultMaxRequest,
 			MaxPipeline:     10000,
 			MaxClients:      20000,
 			MaxClientsPerIP: 0,

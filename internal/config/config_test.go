@@ -63,7 +63,7 @@ func TestWrongKeysAreNamedWithTheirLine(t *testing.T) {
 		{"request above what is forwarded", "[resp]\nmax_request_bytes = \"8MiB\"", "resp.max_request_bytes: 8MiB is outside the range"},
 		{"key above argument", "[limits]\nmax_key = \"32KiB\"\n[resp]\nmax_arg_bytes = \"16KiB\"", "f.toml:14: limits.max_key: 32KiB is above resp.max_arg_bytes (16KiB)"},
 		{"an id that is forgotten at once", "[limits]\nid_ttl = \"0s\"", "f.toml:14: limits.id_ttl: "},
-		{"buffers for one client", "[resp]\nmax_buffers = \"12MiB\"", "f.toml:14: resp.max_buffers: 12MiB is below twice resp.max_request_bytes (1MiB) or twice resp.output_buffer (8MiB)"},
+		{"buffers for one client", "[resp]\nmax_buffers = \"12MiB\"", "f.toml:14: resp.max_buffers: 12MiB is below twice resp.max_request_bytes (3MiB) or twice resp.output_buffer (8MiB)"},
 		{"clients per ip", "[resp]\nmax_clients_per_ip = \"none\"", "f.toml:14: resp.max_clients_per_ip: \"none\" is not a count"},
 		{"idle timeout", "[resp]\nidle_timeout = 30", "f.toml:14: resp.idle_timeout: 30ns is below 1s"},
 		{"user without name", "[[user]]\npassword = \"x\"\ncommands = [\"limit\"]", "f.toml:13: user[0].name: \"\" is not a valid name"},
@@ -261,4 +261,15 @@ func FuzzParseConfig(f *testing.F) {
 			t.Errorf("accepted what Validate refuses: %v", c.Validate())
 		}
 	})
+}
+
+// Files that were valid with a smaller default of max_request_bytes still are.
+func TestTheDefaultRequestSizeYieldsToSmallBuffers(t *testing.T) {
+	for buffers, want := range map[string]Size{"2MiB": 1 << 20, "4MiB": 2 << 20, "1GiB": 3 << 20} {
+		node := "[[node]]\nid = 'n1'\nresp = '127.0.0.1:6381'\npeer = '127.0.0.1:7381'\ndata = 'd'\n"
+		c, err := Parse("f.toml", []byte(node+"[resp]\noutput_buffer = '1MiB'\nmax_buffers = '"+buffers+"'"))
+		if err != nil || c.RESP.RequestBytes() != want {
+			t.Errorf("%s: %v, %v", buffers, c.RESP.RequestBytes(), err)
+		}
+	}
 }

@@ -13,6 +13,7 @@ type HTTP struct {
 	TrustedProxies []string `toml:"trusted_proxies"`
 	AllowedHosts   []string `toml:"allowed_hosts"`
 	MaxClients     int      `toml:"max_clients"`
+	MaxUpstashBody Size     `toml:"max_upstash_body"`
 }
 
 const maxHTTPList = 1024
@@ -57,4 +58,5 @@ func (c *Config) validateHTTP(es *KeyErrors) {
 	within(es, "http.trusted_proxies", len(h.TrustedProxies), 0, maxHTTPList)
 	within(es, "http.allowed_hosts", len(h.AllowedHosts), 0, maxHTTPList)
 	within(es, "http.max_clients", h.MaxClients, 2, 1<<20)
+	sizeWithin(es, "http.max_upstash_body", h.MaxUpstashBody, 1<<10, 128<<20)
 }

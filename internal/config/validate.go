@@ -144,7 +144,7 @@ func checkDurability(es *KeyErrors, key, value string) {
 func (c *Config) validateRESP(es *KeyErrors) {
 	r := c.RESP
 	// What a node takes from a client it must be able to hand on to the leader.
-	within(es, "resp.max_args", r.MaxArgs, 8, 1<<16)
+	within(es, "resp.max_args", r.MaxArgs, 8, 1<<17)
 	sizeWithin(es, "resp.max_arg_bytes", r.MaxArgBytes, 64, 3<<20)
 	sizeWithin(es, "resp.max_request_bytes", r.MaxRequestBytes, 1<<10, 3<<20)
 	within(es, "resp.max_pipeline", r.MaxPipeline, 1, 1<<20)
@@ -156,6 +156,7 @@ func (c *Config) validateRESP(es *KeyErrors) {
 	atLeast(es, "resp.write_timeout", r.WriteTimeout, 10*time.Millisecond)
 	sizeWithin(es, "resp.output_buffer", r.OutputBuffer, 64<<10, 1<<30)
 	sizeWithin(es, "resp.max_buffers", r.MaxBuffers, 1<<20, 1<<40)
+	r.MaxRequestBytes = r.RequestBytes()
 	if r.MaxBuffers < 2*r.MaxRequestBytes || r.MaxBuffers < 2*r.OutputBuffer {
 		es.add("resp.max_buffers", "%v is below twice resp.max_request_bytes (%v) or twice resp.output_buffer (%v): one client could take it all", r.MaxBuffers, r.MaxRequestBytes, r.OutputBuffer)
 	}

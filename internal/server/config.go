@@ -86,7 +86,7 @@ func respConfig(cfg config.Config, maxMemory int64, log *slog.Logger) resp.Confi
 	return resp.Config{
 		MaxArgs:         r.MaxArgs,
 		MaxArgBytes:     int(r.MaxArgBytes),
-		MaxRequestBytes: int(r.MaxRequestBytes),
+		MaxRequestBytes: int(r.RequestBytes()),
 		MaxPipeline:     r.MaxPipeline,
 		MaxClients:      r.MaxClients,
 		MaxClientsPerIP: int(r.MaxClientsPerIP),

@@ -57,7 +57,7 @@ func (s *server) serveHTTP(o Options, maxMemory int64) error {
 	s.http.api = httpapi.New(httpapi.Config{
 		Service: s.svc, Ready: s.ready, Metrics: metrics, TLS: s.tls.Config("http/1.1"), Log: s.log, MaxConns: int64(cfg.MaxClients),
 		Exposed: exposed, AllowedHosts: cfg.AllowedHosts, TrustedProxies: proxies, Dialects: cfg.Dialects(),
-		Upstash: &upstash.Handler{RESP: s.resp}, Leading: s.node.Leading,
+		Upstash: &upstash.Handler{RESP: s.resp, MaxBody: int64(cfg.MaxUpstashBody)}, Leading: s.node.Leading,
 	})
 	if exposed && s.svc.Users.Open() {
 		s.log.Warn("serving only health checks and metrics over HTTP: the API and the console need a password or a loopback address", "address", o.Node.HTTP)

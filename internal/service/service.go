@@ -16,6 +16,7 @@ import (
 	"limitd/algo"
 	"limitd/internal/auth"
 	"limitd/internal/base/pubsub"
+	"limitd/internal/base/refusal"
 	"limitd/internal/service/admin"
 	"limitd/internal/service/metrics"
 	"limitd/limiter"
@@ -42,8 +43,9 @@ type Config struct {
 
 // Service is shared by all front ends of a node. It is safe for concurrent use.
 type Service struct {
-	Users   *auth.Store
-	Metrics *metrics.Registry
+	Users    *auth.Store
+	Metrics  *metrics.Registry
+	Refusals *refusal.Log
 
 	limiter Limiter
 	admin   admin.Admin
@@ -70,7 +72,9 @@ func New(cfg Config, l Limiter, a admin.Admin) *Service {
 	}
 	if full != nil {
 		full.ReportVitals(s.vitals)
+		s.Refusals = full.Refusals
 	} else {
+		s.Refusals = refusal.NewLog(cfg.Log)
 		s.silent = pubsub.New(func() (int64, bool) { return 0, true })
 	}
 	return s

@@ -25,6 +25,18 @@ export function onBottleneck(port) {
     }),
     peek: (id) => withReservoir(id, (limiter) => limiter.currentReservoir()),
     refund: (id) => withReservoir(id, (limiter) => limiter.incrementReservoir(1)),
+    // Each key of a group takes two channels of one connection, and its second job is woken by a message.
+    group: async (keys) => {
+      const group = new Bottleneck.Group({ id: 'group', datastore: 'ioredis', clientOptions: { host: '127.0.0.1', port }, maxConcurrent: 1 });
+      group.on('error', (err) => console.error(err));
+      const names = Array.from({ length: Number(keys) }, (_, i) => `user-${i}`);
+      let done = 0;
+      const jobs = Promise.all([...names, ...names].map((name) => group.key(name).schedule(async () => done++)));
+      await Promise.race([jobs, new Promise((resolve) => setTimeout(resolve, 60_000))]);
+      const listed = new Set(await group.clusterKeys());
+      await group.disconnect();
+      return [done, names.filter((name) => listed.has(name)).length];
+    },
     // A job on another port waits for the only slot, and is woken by a message.
     handoff: async (otherPort) => {
       const id = `handoff-${Math.random()}`;

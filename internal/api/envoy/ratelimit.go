@@ -189,5 +189,6 @@ func (s *Server) statusOf(err error) error {
 		code, prefix = codes.Unavailable, strings.ToUpper(failed.Status.Code())
 	}
 	s.cfg.Service.Metrics.CountError([]byte(prefix))
+	s.cfg.Service.Refusals.Note(err.Error(), "grpc")
 	return status.Error(code, err.Error())
 }

@@ -90,5 +90,6 @@ func (s *Server) fail(w http.ResponseWriter, err error) {
 		w.Header().Set("Retry-After", "1")
 	}
 	s.cfg.Service.Metrics.CountError([]byte(prefix))
+	s.cfg.Service.Refusals.Note(p.Detail, "http")
 	writeBody(w, p.Status, p)
 }

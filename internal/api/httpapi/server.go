@@ -115,6 +115,7 @@ func (s *Server) track(c net.Conn, state http.ConnState) {
 	case http.StateNew:
 		if s.conns.Add(1) > s.cfg.MaxConns {
 			s.cfg.Service.Metrics.Rejected.Add(1)
+			s.cfg.Service.Refusals.Note("closed a connection above http.max_clients", c.RemoteAddr().String())
 			c.Close()
 		}
 	case http.StateClosed, http.StateHijacked:

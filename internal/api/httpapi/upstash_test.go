@@ -15,7 +15,7 @@ const anyToken = "Authorization: Bearer anything"
 func newUpstash(t *testing.T, limits resp.Config) *apiFixture {
 	a := newAPI(t, "")
 	cfg := a.cfg
-	cfg.Upstash = &upstash.Handler{RESP: resp.NewFrontEnd(limits, cfg.Service)}
+	cfg.Upstash = &upstash.Handler{RESP: resp.NewFrontEnd(limits, cfg.Service), MaxBody: 1 << 20}
 	a.Server = New(cfg)
 	return a
 }
@@ -92,14 +92,16 @@ func TestUpstashWaits(t *testing.T) {
 }
 
 func TestUpstashLimits(t *testing.T) {
-	a := newUpstash(t, resp.Config{MaxArgs: 4, MaxArgBytes: 2000, MaxRequestBytes: 4096, MaxPipeline: 4, OutputBuffer: 4096})
+	a := newUpstash(t, resp.Config{MaxArgs: 4, MaxArgBytes: 2000, MaxRequestBytes: 4096, MaxPipeline: 4, OutputBuffer: 4096, MaxBuffers: 8 << 20})
 	quoted := func(n int) string { return `"` + strings.Repeat("x", n) + `"` }
 	upstashSteps{
 		{"/upstash", `["SET","k",` + quoted(2000) + `]`, 200, `OK`},
 		{"/upstash/pipeline", `[["SET","k",` + quoted(2001) + `],["STRLEN","k"]]`, 200, `resp.max_arg_bytes = 2000"},{"result":2000}]`},
 		{"/upstash", `["GET",` + quoted(1025) + `]`, 400, `key is too long`},
 		{"/upstash/del/k/a/b/c", "", 400, `resp.max_args = 4`},
-		{"/upstash/set/k", quoted(4096), 413, `resp.max_request_bytes`},
+		{"/upstash/set/k", quoted(1 << 20), 413, `http.max_upstash_body`},
+		{"/upstash/pipeline", "[" + strings.Repeat("[1],", 100_000) + "[1]]", 503, `OOM this request`},
+		{"/upstash/pipeline", `[["SET","k",` + quoted(2000) + `],["SETNX","k",` + quoted(2000) + `],["SETNX","k",` + quoted(2000) + `]]`, 200, `{"result":0}]`},
 		{"/upstash/pipeline", `[["DEL","k"],["PING"],["PING"],["PING"],["PING"]]`, 400, `at most 4 commands`},
 		{"/upstash/multi-exec", `[["INCR","n"],["INCR","n"],["INCR","n"],["INCR","n"]]`, 200, `{"result":4}]`},
 		{"/upstash/pipeline", `[["GET","k"],["GET","k"],["GET","k"]]`, 400, `INDOUBT the replies exceed`},

@@ -4,7 +4,6 @@ package upstash
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -22,7 +21,10 @@ func Owns(r *http.Request) bool {
 }
 
 // Handler runs requests on the command table of a RESP server.
-type Handler struct{ RESP *resp.Server }
+type Handler struct {
+	RESP    *resp.Server
+	MaxBody int64 // bytes
+}
 
 // Serve answers a request of an authenticated user. For watch, see [resp.Request].
 func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, u *auth.User, watch func(gone chan<- struct{}) (stop func())) {
@@ -32,9 +34,15 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, u *auth.User, wa
 		Fail(w, http.StatusMethodNotAllowed, "ERR use POST")
 		return
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(h.RESP.MaxRequestBytes())))
+	hold := h.RESP.Buffer()
+	defer hold(0)
+	body, err := readBody(http.MaxBytesReader(w, r.Body, h.MaxBody), hold)
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		Fail(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("ERR the body is larger than %d bytes (resp.max_request_bytes)", large.Limit))
+		h.refuse(w, r, http.StatusRequestEntityTooLarge, fmt.Sprintf("ERR the body is larger than %d bytes (http.max_upstash_body)", large.Limit))
+		return
+	}
+	if err == errNoRoom {
+		h.refuse(w, r, http.StatusServiceUnavailable, err.Error())
 		return
 	}
 	var req request
@@ -52,6 +60,11 @@ func (h *Handler) Serve(w http.ResponseWriter, r *http.Request, u *auth.User, wa
 	}
 	run := resp.Request{User: u, Addr: r.RemoteAddr, Commands: req.commands, Atomic: req.atomic, Watch: watch}
 	if err := h.RESP.Execute(run, func(replies []byte) { req.answer(w, replies) }); err != nil {
-		Fail(w, http.StatusBadRequest, err.Error())
+		h.refuse(w, r, http.StatusBadRequest, err.Error())
 	}
+}
+
+func (h *Handler) refuse(w http.ResponseWriter, r *http.Request, status int, text string) {
+	h.RESP.Refused(text, r.RemoteAddr)
+	Fail(w, status, text)
 }

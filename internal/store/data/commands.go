@@ -6,7 +6,7 @@ import (
 	"limitd/fsm"
 )
 
-// Commands is the command table. Each command's first argument is a key; Syntax has the rest.
+// Commands is the command table. Syntax has the arguments after the first key.
 var Commands = slices.Concat(
 	group("string", []row{
 		{"get", 2, Reads, get, "", "Returns a string."},
@@ -108,6 +108,9 @@ var Commands = slices.Concat(
 		{"sunionstore", -3, Grows, combineAndStore(union), "key [key ...]", "Stores the result of SUNION."},
 		{"sdiffstore", -3, Grows, combineAndStore(difference), "key [key ...]", "Stores the result of SDIFF."},
 	})),
+	since(fsm.VersionBulk, group("sorted-set", []row{
+		{"zunion", -3, Reads, zunion, "[key ...] [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]", "Returns the members that any sorted set has."},
+	})),
 )
 
 // DropPages deletes a key if it is a collection with pages, which deleting its records would
@@ -133,7 +136,7 @@ func group(name string, rows []row) (all []*Command) {
 	steps := map[string]int{"mget": 1, "mset": 2, "sinter": 1, "sunion": 1, "sdiff": 1, "sinterstore": 1, "sunionstore": 1, "sdiffstore": 1}
 	keys := map[string]int{"rename": 2, "renamenx": 2, "copy": 2, "smove": 2}
 	for _, r := range rows {
-		all = append(all, &Command{r.name, r.syntax, r.summary, name, r.arity, r.access, max(1, keys[r.name]), steps[r.name], fsm.VersionTxn, r.run})
+		all = append(all, &Command{r.name, r.syntax, r.summary, name, r.arity, r.access, max(1, keys[r.name]), steps[r.name], r.name == "zunion", fsm.VersionTxn, r.run})
 	}
 	return all
 }

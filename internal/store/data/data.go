@@ -64,8 +64,9 @@ type DB struct {
 
 	ResetLimit bool // set by a command that overwrites the counters of a limit
 
-	cmd *Command
-	v   value // the open key
+	visited int // records of the keys that the command has opened
+	cmd     *Command
+	v       value // the open key
 }
 
 // Command is a row of [Commands].
@@ -76,6 +77,7 @@ type Command struct {
 	Access                Access
 	Keys                  int   // how many of the first arguments are keys
 	KeyStep               int   // if not 0, every n-th argument is a key
+	Counted               bool  // the first argument is the number of keys; see CountedKeys
 	Since                 uint8 // the feature level that it needs
 
 	run func(db *DB, args [][]byte) Reply
@@ -104,7 +106,8 @@ func (db *DB) Run(cmd *Command, args [][]byte) (reply Reply) {
 			reply = Error(fmt.Sprintf("ERR cannot read the value: %v", cause))
 		}
 	}()
-	if db.cmd = cmd; !cmd.Accepts(len(args)) {
+	db.cmd, db.visited = cmd, 0
+	if !cmd.Accepts(len(args)) {
 		db.failArity()
 	}
 	return cmd.run(db, args)

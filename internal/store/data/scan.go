@@ -14,6 +14,7 @@ const MaxMatchWork = 1 << 21
 type ScanOptions struct {
 	Pattern, Type []byte // nil: any
 	Count         int64
+	Counted       bool // COUNT was given
 }
 
 // Matches reports whether a name matches the pattern.
@@ -48,7 +49,7 @@ func ParseScan(args [][]byte) (o ScanOptions, problem string) {
 			if n < 1 {
 				return o, errSyntax
 			}
-			o.Count = n
+			o.Count, o.Counted = n, true
 		default:
 			return o, errSyntax
 		}

@@ -12,7 +12,7 @@ import (
 // A set is a tree of its members, with empty values.
 
 const (
-	maxCombined = 2 * MaxLength // members that SINTER, SUNION or SDIFF reads
+	maxCombined = 2 * MaxLength // members that SINTER, SUNION, SDIFF or ZUNION reads
 	maxIntSet   = 512           // Redis lists a set of up to this many integers in numeric order
 )
 
@@ -55,8 +55,17 @@ func listed(members []string) []string {
 func sadd(db *DB, args [][]byte) Reply {
 	v := db.open(args[0], Set)
 	before := v.len()
-	for _, member := range args[1:] {
-		v.addMember(member)
+	if v.exists() || len(args) == 2 {
+		for _, member := range args[1:] {
+			v.addMember(member)
+		}
+	} else {
+		members := make([]string, len(args)-1)
+		for i, member := range args[1:] {
+			members[i] = string(bounded(member, MaxMember, "a member"))
+		}
+		slices.Sort(members)
+		v.load(slices.Compact(members))
 	}
 	v.save()
 	return Int(v.len() - before)
@@ -173,24 +182,35 @@ func intersection(_ bool, in, sets int) bool  { return in == sets }
 func union(bool, int, int) bool               { return true }
 func difference(inFirst bool, in, _ int) bool { return inFirst && in == 1 }
 
+// combined bounds the sets that one command reads.
+type combined struct {
+	members int
+	bytes   int64
+}
+
+func (c *combined) add(v *value) {
+	c.members += v.len()
+	c.bytes += v.bytes
+	if c.members > maxCombined || c.bytes > 2*MaxBytes {
+		fail(fmt.Sprintf("ERR the sets of one command have at most %d members and %d bytes together", maxCombined, 2*MaxBytes))
+	}
+}
+
 func (keeps setOperation) apply(db *DB, keys [][]byte) []string {
 	type presence struct {
 		inFirst bool
 		in      int
 	}
-	found, members, size := map[string]presence{}, 0, int64(0)
+	found, read := map[string]presence{}, combined{}
 	for i, key := range keys {
 		v := db.open(key, Set)
-		members, size = members+v.len(), size+v.bytes
-		if members > maxCombined || size > 2*MaxBytes {
-			fail(fmt.Sprintf("ERR the sets of one command have at most %d members and %d bytes together", maxCombined, 2*MaxBytes))
-		}
+		read.add(v)
 		for _, member := range v.setMembers(0, v.len()) {
 			p := found[member]
 			found[member] = presence{p.inFirst || i == 0, p.in + 1}
 		}
 	}
-	db.Tx.AddWork(members)
+	db.Tx.AddWork(read.members)
 	maps.DeleteFunc(found, func(_ string, p presence) bool { return !keeps(p.inFirst, p.in, len(keys)) })
 	return slices.Sorted(maps.Keys(found))
 }
@@ -204,9 +224,7 @@ func combineAndStore(op setOperation) func(*DB, [][]byte) Reply {
 		members := op.apply(db, args[1:])
 		db.lookup(args[0]).delete()
 		v := db.open(args[0], Set)
-		for _, member := range members {
-			v.put([]byte(member), nil)
-		}
+		v.load(members)
 		v.save()
 		return Int(len(members))
 	}

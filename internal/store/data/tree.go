@@ -207,6 +207,47 @@ func (t *tree) split(p *page, height int64) (right *page, moved int) {
 	return right, moved
 }
 
+// load fills an empty tree with sorted, distinct keys and empty values. It builds one level after
+// the other, which is several times faster than a put for each key.
+func (t *tree) load(keys []string) {
+	var level []byte // the entries of a level, as one node
+	for _, key := range keys {
+		level = append(append(binary.AppendUvarint(level, uint64(len(key))), key...), 0)
+	}
+	t.count, t.bytes, t.changed = int64(len(keys)), int64(len(level)), len(keys) > 0
+	for {
+		lower, upper := page{node: level}, page{}
+		start, end, count := lower.fill(0, t.height)
+		if end == len(level) {
+			break
+		}
+		for start < len(level) {
+			upper.link(len(upper.node), lower.at(start).key, t.newPage(level[start:end]), count)
+			start, end, count = lower.fill(end, t.height)
+		}
+		level = upper.node
+		t.height++
+	}
+	t.root.node = append(t.root.node[:0], level...)
+}
+
+// fill returns the span and the count of as many entries from start on as make one node.
+func (p *page) fill(start int, height int64) (_, end, count int) {
+	least := 1
+	if height > 0 {
+		least = 4 // as after a split
+	}
+	end = start
+	for n := 0; end < len(p.node); n++ {
+		e := p.at(end)
+		if n >= least && e.end-start > nodeSize {
+			break
+		}
+		end, count = e.end, count+e.weight(height)
+	}
+	return start, end, count
+}
+
 // remove deletes a key and reports whether it was there.
 func (t *tree) remove(key []byte) bool {
 	rank, _, found := t.find(key)

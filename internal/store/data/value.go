@@ -30,6 +30,9 @@ type value struct {
 // headPrefix is the size of the type and the stamp, which changes with each write for WATCH.
 const headPrefix = 9
 
+// maxVisited bounds the records that a command reads to open its keys. The key of a limit can have many.
+const maxVisited = 1 << 20
+
 // lookup opens a key of any type. The result is valid until the next call.
 func (db *DB) lookup(name []byte) *value { return db.read(&db.v, name) }
 
@@ -38,6 +41,7 @@ func (db *DB) read(v *value, name []byte) *value {
 	v.id, v.pagesExpiry, v.sequence = 0, 0, 0
 	v.tree.reset(v)
 	db.Tx.Range(v.key, func(ident []byte, x txn.Value) {
+		db.visited++
 		if ident[0] == Kind {
 			v.head = append(append(v.head[:0], x.Head...), x.Tail...)
 			v.stored, v.expiry, v.text = Type(v.head[0]), x.Expiry, v.head[headPrefix:]
@@ -45,6 +49,7 @@ func (db *DB) read(v *value, name []byte) *value {
 			v.stored = Limit
 		}
 	})
+	failIf(db.visited > maxVisited, "ERR the command reads too many records at once; nothing was changed. Name fewer keys")
 	if db.Tx.AddWork(1 + len(v.text)/256); v.stored > String {
 		for _, field := range v.fields() {
 			n, size := binary.Varint(v.text)

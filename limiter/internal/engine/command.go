@@ -8,6 +8,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/internal/store/data"
 )
 
 // command is a row of the table behind [Command], the generic operation: arguments in,
@@ -17,6 +18,7 @@ type command struct {
 	keys     int   // how many of the first arguments are keys
 	args     int   // how many it needs at least
 	keyStep  int   // if not 0, every n-th argument is a key
+	counted  bool  // the first argument is the number of keys, which follow it
 	readOnly bool
 	frees    bool // it can return capacity
 	routine  bool // it changes only records, like a charge, so a round may open above it
@@ -147,6 +149,13 @@ func commandEarly(c *Call) bool {
 
 func commandKeys(c *Call, i int) ([]byte, bool) {
 	cmd := c.command()
+	if cmd.counted && len(c.Body.Args) > 1 {
+		keys := data.CountedKeys(c.Body.Args[1:])
+		if i >= len(keys) {
+			return nil, false
+		}
+		return keys[i], true
+	}
 	at := 1 + i*max(1, cmd.keyStep)
 	if at >= len(c.Body.Args) || cmd.keyStep == 0 && i >= cmd.keys {
 		return nil, false

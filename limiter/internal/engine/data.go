@@ -25,7 +25,8 @@ const (
 func init() {
 	for _, cmd := range data.Commands {
 		commands[cmd.Name] = &command{
-			since: cmd.Since, needs: auth.MayData, keys: cmd.Keys, keyStep: cmd.KeyStep, readOnly: cmd.Access == data.Reads, inScripts: cmd.Accepts,
+			since: cmd.Since, needs: auth.MayData, keys: cmd.Keys, keyStep: cmd.KeyStep, counted: cmd.Counted,
+			readOnly: cmd.Access == data.Reads, inScripts: cmd.Accepts,
 			run: func(r *Round, c *Call, args [][]byte) Reply { return r.runData(c, cmd, args) },
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/base/pubsub"
+	"limitd/internal/base/refusal"
 )
 
 // Config holds the bounds of an engine. The fields are those of limiter.Config.
@@ -36,6 +37,7 @@ type Config struct {
 
 	Subscribers func(kind pubsub.Kind, channel string) int // on this node; may be nil
 	Unsupported func(command []byte)                       // is told when a script calls one; may be nil
+	Refusals    *refusal.Log                               // is told of errors that a script could swallow; may be nil
 }
 
 // Engine is safe for concurrent use.

@@ -37,7 +37,8 @@ const (
 // Bounds of a request that a node takes from another, whatever it says.
 const (
 	maxFrameCalls = 1 << 16
-	maxFrameKeys  = 1 << 16
+	maxFrameKeys  = 1 << 17
+	oldFrameKeys  = 1 << 16 // below fsm.VersionBulk
 )
 
 // FrameVersion is the newest frame that all members read at a feature level.

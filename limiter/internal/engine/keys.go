@@ -12,15 +12,28 @@ import (
 
 // Operations on whole keys and namespaces.
 
+// fewKeys is the number of keys that a call may name however large they are.
+const fewKeys = 1024
+
+// eachKey visits the keys of a call until that fails, or has done too much work.
+func (r *Round) eachKey(c *Call, visit func(key []byte)) {
+	budget := r.work() + execWork
+	c.keys(func(key []byte) {
+		if c.Status == OK && len(c.More) > fewKeys && r.work() > budget {
+			c.Status = TooLarge
+		}
+		if c.Status == OK {
+			visit(key)
+		}
+	})
+}
+
 // reset removes all records of the keys, or none if that is too much for one entry.
 func (r *Round) reset(c *Call) {
 	c.N = 0
 	writes := r.tx.Writes()
 	r.atomically(c, func() {
-		c.keys(func(key []byte) {
-			if c.Status != OK {
-				return
-			}
+		r.eachKey(c, func(key []byte) {
 			_, _, isData := r.tx.Get(r.tx.Key(c.NS, key), []byte{data.Kind})
 			if isData {
 				reply := r.runData(c, data.DropPages, [][]byte{key})
@@ -64,7 +77,7 @@ func (r *Round) flushAll(c *Call) {
 
 func (r *Round) exists(c *Call) {
 	c.N = 0
-	c.keys(func(key []byte) { c.N += int64(min(1, r.records(r.tx.Key(c.NS, key)))) })
+	r.eachKey(c, func(key []byte) { c.N += int64(min(1, r.records(r.tx.Key(c.NS, key)))) })
 }
 
 // records counts the live records of a key.

@@ -245,6 +245,9 @@ func Level(c *Call) uint8 {
 	if op.level != nil {
 		v = max(v, op.level(c))
 	}
+	if len(c.More) > oldFrameKeys || c.Body != nil && len(c.Body.Args) > oldFrameKeys {
+		v = max(v, fsm.VersionBulk)
+	}
 	return v
 }
 

@@ -38,6 +38,9 @@ func (h *scriptHost) Call(args [][]byte) (Reply, int) {
 	}
 	before := h.r.work()
 	reply := h.run(args)
+	if log := h.r.e.cfg.Refusals; log != nil && reply.Type == ReplyError {
+		log.Note(reply.Text, "script")
+	}
 	return reply, 8 + 2*(h.r.work()-before)
 }
 

@@ -16,6 +16,10 @@ const commandScan = "scan"
 // maxScanCount bounds the keys that one step visits.
 const maxScanCount = 10_000
 
+// matchScanCount is the COUNT of a step that has only MATCH. Libraries find a caller's keys by
+// scanning the whole table in one script, and steps of ten would spend its budget on overhead.
+const matchScanCount = 1000
+
 func init() {
 	commands[commandScan] = &command{
 		since: fsm.VersionTxn, needs: auth.MayData, args: 1, readOnly: true, run: (*Round).scanKeys,
@@ -33,10 +37,14 @@ func (r *Round) scanKeys(c *Call, args [][]byte) Reply {
 		return data.Error(problem)
 	}
 	count := int(min(options.Count, maxScanCount))
-	keys, next := r.tab.Scan(c.NS, cursor, count, r.now)
+	if options.Pattern != nil && !options.Counted {
+		count = matchScanCount
+	}
+	level := r.turn.Version
+	keys, next := r.tab.ScanRedis(c.NS, cursor, count, r.now, level)
 	written := r.tx.Written(c.NS)
 	for _, key := range written {
-		if place := r.tab.Cursor(c.NS, key); place >= cursor && (next == 0 || place < next) {
+		if place := r.tab.Cursor(c.NS, key); place >= fsm.PlaceOf(cursor, level) && (next == 0 || place < fsm.PlaceOf(next, level)) {
 			keys = append(keys, key)
 		}
 	}
@@ -47,12 +55,10 @@ func (r *Round) scanKeys(c *Call, args [][]byte) Reply {
 	if r.tx.AddWork(min(work, roundWork)); work > data.MaxMatchWork {
 		return data.Error("ERR the pattern is too long for this many keys; use a smaller COUNT")
 	}
+	keys = slices.DeleteFunc(keys, func(key []byte) bool { return !options.Matches(key) || !c.Body.user().MayUse(key) })
 	slices.SortFunc(keys, bytes.Compare)
 	found := data.Array()
 	for _, key := range slices.CompactFunc(keys, bytes.Equal) {
-		if !options.Matches(key) || !c.Body.user().MayUse(key) {
-			continue
-		}
 		probe := Call{NS: c.NS, Key: key}
 		probe.place(r.tab)
 		r.typeOf(&probe)

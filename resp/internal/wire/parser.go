@@ -70,6 +70,13 @@ func (p *Parser) CopyFrom(other *Parser) {
 	p.spans = spans
 }
 
+// Memory is about what a command takes whose first size bytes have arrived: those, and the lists
+// of the arguments that they can hold.
+func (p *Parser) Memory(size int) int {
+	const shortestArg, argMemory = len("$0\r\n\r\n"), 64
+	return size + argMemory*min(len(p.spans)+p.left, size/shortestArg)
+}
+
 // Shrink releases the memory of an idle parser.
 func (p *Parser) Shrink() { p.spans = nil }
 

@@ -1,0 +1,56 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/internal/testutil/testenv"
+)
+
+// With the default sizes, libraries work on a follower at the scale of a busy application.
+func TestLibrariesAtScale(t *testing.T) {
+	t.Parallel()
+	node := nodeWithLibraries(t)
+	if _, err := os.Stat("libraries/upstash/node_modules"); err != nil {
+		testenv.Missing(t, "needs npm ci --prefix e2e/libraries/upstash")
+	}
+	c := newCluster(t, 3, patientLimits)
+	urls := c.withHTTP()
+	c.startAll()
+	follower := c.others(c.leader())[0]
+	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.Do(t.Context(), "ZUNION", 1, "ready").Err() == nil })
+	var pairs []any // so that clusterKeys takes several steps
+	for i := range 30_000 {
+		pairs = append(pairs, fmt.Sprint("other:", i), 1)
+	}
+	if err := follower.r.MSet(t.Context(), pairs...).Err(); err != nil {
+		t.Fatal(err)
+	}
+
+	t.Run("bottleneck", func(t *testing.T) {
+		d := startLineDriver(t, node, "libraries/node/libraries.mjs", portOf(follower.resp))
+		if got := d.ask("bottleneck", "group", "1000"); got != "2000,1000" {
+			t.Errorf("jobs done and keys listed: %s\n%s", got, d.log.String())
+		}
+	})
+	t.Run("upstash", func(t *testing.T) {
+		d := startLineDriver(t, node, "libraries/upstash/scale.mjs", urls[follower]+"/upstash", "token", "base64")
+		for _, step := range [][3]string{
+			{"cold", "500", "300"},
+			{"protect", "1400", `["true","denyList","true","denyList",1399]`},
+			{"protect", "70000", `["true","denyList","true","denyList",69999]`},
+		} {
+			if got := d.ask("scale", step[0], step[1]); got != step[2] {
+				t.Errorf("%s %s: %s, want %s", step[0], step[1], got, step[2])
+			}
+		}
+		reference := startLineDriver(t, node, "libraries/upstash/scale.mjs", upstashOnRedis(t), "token", "none")
+		want, got := reference.ask("scale", "analytics", "200"), d.ask("scale", "analytics", "200")
+		if got != want || !strings.HasPrefix(got, `[200,{"success":6,"blocked":4},`) {
+			t.Errorf("analytics\n Redis: %s\nlimitd: %s", want, got)
+		}
+	})
+}
