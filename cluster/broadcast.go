@@ -19,7 +19,7 @@ func (n *Node) Broadcast(payload []byte, timeout time.Duration) map[string][]byt
 			continue
 		}
 		all.Go(func() {
-			reply, _ := n.peers.port.Call(string(s.Address), peer.KindForward, payload, timeout)
+			reply, _ := n.peers.port.Call(n.replica.addressOf(s), peer.KindForward, payload, timeout)
 			mu.Lock()
 			defer mu.Unlock()
 			replies[datadir.NodeID(string(s.ID))] = reply

@@ -146,7 +146,7 @@ func (ct *clusterTime) hearVoters(ctx context.Context) ([]testimony, error) {
 	answers := make(chan *testimony, len(others))
 	for _, s := range others {
 		go func() {
-			b, o := ct.peers.port.Call(string(s.Address), peer.KindReceipt, nil, ct.cfg.Heartbeat)
+			b, o := ct.peers.port.Call(ct.replica.addressOf(s), peer.KindReceipt, nil, ct.cfg.Heartbeat)
 			if t, err := decodeTestimony(b); o == fsm.Applied && err == nil {
 				answers <- &t
 				return

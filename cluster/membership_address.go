@@ -25,7 +25,7 @@ func localOnly(addr string) bool {
 func (ms *membership) needsNewAddress(c indexedConfiguration) bool {
 	own := ms.cfg.self().Peer
 	s, ok := findServer(c.servers, ms.replica.raftID)
-	return ok && string(s.Address) != own && (ms.cfg.AutoJoin || localOnly(string(s.Address)) && !localOnly(own))
+	return ok && string(s.Address) != own && (ms.cfg.AutoJoin || localOnly(string(s.Address)) && !localOnly(own) || ms.peers.foundHere())
 }
 
 // registerAddress keeps the cluster's address for this node up to date, until Close.

@@ -75,7 +75,7 @@ func (ms *membership) rejoin(ctx context.Context, base indexedConfiguration, c C
 	if !ok || string(old.ID) == c.ID {
 		return ms.takeIn(ctx, base, c)
 	}
-	_, err := askStatus(ms.peers.port, string(old.Address), pollTimeout)
+	_, err := askStatus(ms.peers.port, ms.replica.addressOf(old), pollTimeout)
 	if ref, ok := errors.AsType[*peer.Refusal](err); !ok || ref.RaftID != c.ID {
 		return alreadyMember(old)
 	}

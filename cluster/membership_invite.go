@@ -1,12 +1,14 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -60,6 +62,9 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 	}
 	for _, s := range base.servers {
 		if string(s.Address) == c.Peer && s.ID != member.ID {
+			if now := ms.whereIs(s); is && now != c.Peer {
+				return ms.vacate(ctx, base, s, now)
+			}
 			return fmt.Errorf("%s is the peer address of %s: give %s another one (node.peer, --peer-listen), set --advertise on both if they are on different machines, or remove %s first: limitd cluster remove %s",
 				c.Peer, name(s), c.ID, name(s), name(s))
 		}
@@ -102,6 +107,25 @@ func (ms *membership) moveTo(ctx context.Context, base indexedConfiguration, s r
 		}
 		return r.AddNonvoter(s.ID, raft.ServerAddress(addr), base.index, ms.cfg.Heartbeat)
 	})
+}
+
+// whereIs is the peer address of a member as far as this node knows, registered or not.
+func (ms *membership) whereIs(s raft.Server) string {
+	if s.ID == ms.replica.serverID() && ms.peers.foundHere() {
+		return ms.cfg.self().Peer
+	}
+	return ms.replica.addressOf(s)
+}
+
+// vacate frees the registered address of a member that has moved to now, so that the change that
+// needs it succeeds when it is repeated. Raft refuses two members at one address. So if members have
+// exchanged theirs, this one gets the same with a leading zero in the port until it registers again.
+func (ms *membership) vacate(ctx context.Context, base indexedConfiguration, s raft.Server, now string) error {
+	for slices.ContainsFunc(base.servers, func(o raft.Server) bool { return string(o.Address) == now }) {
+		host, port, _ := net.SplitHostPort(now)
+		now = net.JoinHostPort(host, "0"+port)
+	}
+	return cmp.Or(ms.moveTo(ctx, base, s, now), passing(name(s)+" was registered at that address"))
 }
 
 func alreadyMember(s raft.Server) error {

@@ -74,7 +74,7 @@ func (ms *membership) caughtUp(s raft.Server) (peerStatus, error) {
 	if why := ms.shortOf(s.ID); why != "" {
 		return peerStatus{}, fmt.Errorf("%s %s", name(s), why)
 	}
-	status, err := askStatus(ms.peers.port, string(s.Address), checkEvery)
+	status, err := askStatus(ms.peers.port, ms.replica.addressOf(s), checkEvery)
 	if err != nil {
 		return status, fmt.Errorf("cannot get the status of %s: %w", name(s), err)
 	}

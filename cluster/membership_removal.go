@@ -220,7 +220,7 @@ func (ms *membership) warnOfAddress(c indexedConfiguration) {
 			continue
 		}
 		ms.removed.warned = string(s.Address)
-		ms.log.Warn("the cluster has a different peer address for this node; restart it with that address, or move the member",
+		ms.log.Warn("the cluster has a different peer address for this node; unless the other members list the new one, restart it with that address or move the member",
 			"cluster_has", s.Address, "listens_on", own, "to_move", joinLine(ms.cfg.self(), ""))
 	}
 }

@@ -39,6 +39,7 @@ type Node struct {
 	time      *clusterTime
 	lease     *readLease
 	proposer  *proposer
+	notices   *notices
 	transfers *transfers
 	failover  *failover
 	detector  *detector
@@ -93,9 +94,13 @@ func newNode(cfg Config) *Node {
 		lead: n.lead, formats: n.formats, time: n.time, lease: n.lease,
 		turn: make(chan struct{}, 1),
 	}
+	n.notices = &notices{
+		cfg: &n.cfg, clock: n.clock, life: n.life, replica: n.replica, peers: n.peers,
+		lease: n.lease, proposer: n.proposer, stopping: map[raft.ServerID]int64{},
+	}
 	n.transfers = &transfers{
 		cfg: &n.cfg, clock: n.clock, awake: n.awake, life: n.life, replica: n.replica,
-		lead: n.lead, lease: n.lease, proposer: n.proposer,
+		lead: n.lead, lease: n.lease, proposer: n.proposer, notices: n.notices,
 	}
 	n.reach = &reachability{
 		clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
@@ -198,6 +203,7 @@ func (n *Node) Start() error {
 			peer.KindChange:  n.members.answerChange,
 			peer.KindInvite:  n.members.answerInvite,
 			peer.KindPing:    peer.AnswerPing,
+			peer.KindNotice:  n.notices.answer,
 		},
 	})
 	if err != nil {

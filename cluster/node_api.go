@@ -114,6 +114,17 @@ func (n *Node) ConfirmLeader(d time.Duration) bool { return n.lease.confirm(d) }
 // FailingOver reports whether an early election began within the last heartbeat timeout.
 func (n *Node) FailingOver() bool { return n.clock.Boot() < n.failover.dueUntil.Load() }
 
+// HandingOver reports whether a leader has announced a transfer within the last two election timeouts.
+func (n *Node) HandingOver() bool { return n.notices.within(&n.notices.handOverUntil) }
+
+// LosingQuorum reports whether a voter that the quorum needs has announced its stop. No call may
+// be answered before its commit then, and the turn must not be kept.
+func (n *Node) LosingQuorum() bool { return n.notices.within(&n.notices.quorumUntil) }
+
+// AnnounceStop tells the leader that this node is about to close. If the quorum needs this node,
+// it waits, for about a heartbeat timeout at most, until the leader has committed what it has answered.
+func (n *Node) AnnounceStop() { n.notices.announceStop() }
+
 // AwaitLeader waits until a leader is known, here or elsewhere.
 func (n *Node) AwaitLeader(d time.Duration) bool { return n.peers.awaitLeader(d) }
 

@@ -127,6 +127,7 @@ func (n *Node) pollOnce() {
 	n.health.judgeDisks()
 	n.reach.notePoll(failed)
 	n.members.judgeMembership(answers)
+	n.peers.findMoved(answers)
 }
 
 // watchLeader announces what raft observes of other nodes' leaderships.

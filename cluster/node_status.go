@@ -110,7 +110,7 @@ func (n *Node) ownStatus() peerStatus {
 	s.Leads = n.Leading()
 	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
 	s.DetectsSilence, s.Started = n.cfg.SilenceTimeout > 0, n.startedAt
-	s.Undialable = n.reach.undialable()
+	s.Undialable, s.Moved = n.reach.undialable(), n.replica.moves()
 	s.Current = s.Leads || n.lease.inTouch()
 	s.setConfiguration(n.replica.newestConfiguration())
 	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()

@@ -54,6 +54,7 @@ type peerStatus struct {
 	Started        int64 `json:"started,omitempty"`         // wall clock at the start of its process, unix ns
 
 	Undialable []string `json:"undialable,omitempty"` // Raft IDs of the members that it cannot connect to
+	Moved      moves    `json:"moved,omitempty"`      // where it has found members that are not at their registered address
 }
 
 // peerServer is a member in raft's configuration.

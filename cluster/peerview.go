@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -71,7 +72,7 @@ func (pv *peerView) leaderByHearsay() (raft.ServerID, string) {
 	// What it says of itself is newer than this node's log, which may hold nothing yet.
 	for _, s := range append(leads.configuration(), pv.replica.configuration().Servers...) {
 		if string(s.ID) == leads.RaftID {
-			return s.ID, string(s.Address)
+			return s.ID, pv.replica.addressOf(s)
 		}
 	}
 	return "", ""
@@ -105,7 +106,7 @@ func (pv *peerView) roster() []NodeInfo {
 			rows = append(rows, NodeInfo{ID: id, ContactMS: -1})
 		}
 		r := &rows[i]
-		r.RaftID, r.Peer = string(s.ID), string(s.Address)
+		r.RaftID, r.Peer = string(s.ID), pv.replica.addressOf(s)
 		switch {
 		case s.ID == leader:
 			r.Role = "leader"
@@ -115,7 +116,8 @@ func (pv *peerView) roster() []NodeInfo {
 			r.Role = "nonvoter"
 		}
 	}
-	return rows
+	// A node that is listed by its IP address keeps its first name when that changes.
+	return slices.DeleteFunc(rows, func(r NodeInfo) bool { return r.RaftID == "" && r.ID != pv.cfg.ID && pv.replica.lookup(r.Peer) != "" })
 }
 
 func (pv *peerView) askPeer(m NodeInfo) bootAnswer {

@@ -29,6 +29,7 @@ type replica struct {
 	raft    atomic.Pointer[raft.Raft]
 	trans   *transport
 	configs configurations
+	moved   atomic.Pointer[moves]
 }
 
 // serverID is this node's raft id as raft wants it.
@@ -124,16 +125,6 @@ func (rp *replica) configuration() raft.Configuration {
 		}
 	}
 	return rp.stored
-}
-
-// lookup finds the raft id of the member at a peer address.
-func (rp *replica) lookup(addr string) string {
-	for _, s := range rp.configuration().Servers {
-		if string(s.Address) == addr {
-			return string(s.ID)
-		}
-	}
-	return ""
 }
 
 // known says whether a raft id is a member's, or else which member has the same

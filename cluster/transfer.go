@@ -28,6 +28,7 @@ type transfers struct {
 	lead     *leaderState
 	lease    *readLease
 	proposer *proposer
+	notices  *notices
 
 	running     sync.Mutex   // held by handOver
 	transferred atomic.Int64 // boot clock of the end of the newest transfer, or of the newest order to lead
@@ -56,6 +57,7 @@ func (tr *transfers) handOver(id string) error {
 		return err
 	}
 
+	tr.notices.announceHandOver()
 	tr.lead.transferring.Store(true)
 	defer tr.lead.news.announce()
 	defer func() { tr.lead.transferring.Store(err != nil && mutant.On("transfer-without-guard")) }()
@@ -234,6 +236,7 @@ func (tr *transfers) pass() (to raft.Server, answer <-chan error, err error) {
 	if err != nil {
 		return to, nil, err
 	}
+	tr.notices.announceHandOver()
 	boot := tr.clock.Boot()
 	tr.lease.acks.discount(boot+2*int64(tr.cfg.Election), tr.replica.configuration())
 	tr.transferred.Store(boot)

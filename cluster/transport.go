@@ -40,6 +40,7 @@ type transportReplica interface {
 	isBehind(term uint64) bool
 	admitCandidate(*raft.RPCHeader)
 	replicatesTo(id raft.ServerID, target raft.ServerAddress, term uint64) bool
+	route(id raft.ServerID, registered raft.ServerAddress) raft.ServerAddress
 	stuck(boot int64) bool
 }
 
@@ -198,7 +199,7 @@ func (t *transport) appendEntries(id raft.ServerID, target raft.ServerAddress, r
 		return errStalled
 	}
 	t.lease.sending(req.Term)
-	if err := t.NetworkTransport.AppendEntries(id, target, t.lease.outgoing(req), resp); err != nil {
+	if err := t.NetworkTransport.AppendEntries(id, t.replica.route(id, target), t.lease.outgoing(req), resp); err != nil {
 		return err
 	}
 	if err := t.severed(id); err != nil {
@@ -221,7 +222,7 @@ func (t *transport) RequestVote(id raft.ServerID, target raft.ServerAddress, req
 	if err := t.severed(id); err != nil {
 		return err
 	}
-	return skipClosedConns(func() error { return t.NetworkTransport.RequestVote(id, target, req, resp) })
+	return skipClosedConns(func() error { return t.NetworkTransport.RequestVote(id, t.replica.route(id, target), req, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -229,7 +230,12 @@ func (t *transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	if err := t.severed(id); err != nil {
 		return err
 	}
-	return skipClosedConns(func() error { return t.NetworkTransport.RequestPreVote(id, target, req, resp) })
+	return skipClosedConns(func() error { return t.NetworkTransport.RequestPreVote(id, t.replica.route(id, target), req, resp) })
+}
+
+// TimeoutNow implements raft.Transport.
+func (t *transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	return t.NetworkTransport.TimeoutNow(id, t.replica.route(id, target), req, resp)
 }
 
 // skipClosedConns repeats a request that met a closed connection. Followers exchange no Raft

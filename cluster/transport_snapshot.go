@@ -34,7 +34,7 @@ func (t *transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, re
 	if f := t.slow.Load(); f != nil {
 		data = (*f)(data)
 	}
-	return t.NetworkTransport.InstallSnapshot(id, target, req, resp, data)
+	return t.NetworkTransport.InstallSnapshot(id, t.replica.route(id, target), req, resp, data)
 }
 
 // watchInstall notes that a snapshot is being installed, and that it moves on: raft's

@@ -31,7 +31,7 @@ type AsyncStats struct {
 	// Calls that waited for their commit instead, by the cause.
 	WaitedForAmount uint64 // too much of a limit was uncommitted
 	WaitedForLag    uint64 // a write had been uncommitted for Config.MaxAsyncLag
-	WaitedForLease  uint64 // the leader did not have the exclusive lease
+	WaitedForLease  uint64 // the leader did not have the exclusive lease, or its quorum was about to stop
 	WaitedForBatch  uint64 // their pipeline had a synchronous call, or did not fit in the round
 }
 
@@ -146,7 +146,7 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 		a.batch.Add(calls)
 	case l.lagging(rd) && !mutant.On("async-lag-unbounded"):
 		a.lag.Add(calls)
-	case !l.failover.ConfirmLeader(0) && !mutant.On("async-without-lease"):
+	case !l.failover.ConfirmLeader(0) && !mutant.On("async-without-lease"), l.losingQuorum():
 		a.lease.Add(calls)
 	case writes > 0 && !l.issueReceipt(rd, t, writes):
 		a.batch.Add(calls)

@@ -20,6 +20,16 @@ type failoverRouter interface {
 	FailingOver() bool
 }
 
+// plannedRouter is implemented by a [Router] that knows of planned interruptions.
+type plannedRouter interface {
+	// HandingOver reports whether leadership is being transferred.
+	HandingOver() bool
+	// LosingQuorum reports whether a voter that the quorum needs is about to stop.
+	LosingQuorum() bool
+}
+
+func (l *Limiter) losingQuorum() bool { return l.planned != nil && l.planned.LosingQuorum() }
+
 // plainRouter adapts a Router that has none of these methods.
 type plainRouter struct{ Router }
 
@@ -45,11 +55,17 @@ func (l *Limiter) confirmLeader(deadline int64) bool {
 
 // awaitLeader waits for a leader on behalf of calls that have had none since the given time.
 // During a fast failover, calls with an ID wait beyond LeaderWait: a client that times out
-// meanwhile can safely send them again.
+// meanwhile can safely send them again. During a transfer all calls do, but leave time to be decided.
 func (l *Limiter) awaitLeader(calls []Call, since, deadline int64) bool {
 	wait := time.Duration(min(since+int64(l.cfg.LeaderWait), deadline) - l.now())
 	if wait > 0 && l.r.AwaitLeader(wait) {
 		return true
+	}
+	if l.planned != nil && l.planned.HandingOver() {
+		wait = time.Duration(deadline-l.now()) - l.cfg.RequestTimeout/4
+		if wait > 0 && l.r.AwaitLeader(wait) {
+			return true
+		}
 	}
 	if !l.failover.FailingOver() || slices.ContainsFunc(calls, func(c Call) bool { return len(c.ID) == 0 }) {
 		return false

@@ -116,13 +116,13 @@ func (l *Limiter) resume(rd *round) (resume int64) {
 	return l.decideQueued(rd)
 }
 
-// mayContinue reports whether this node still leads and is not about to stop or hand over.
+// mayContinue reports whether this node still leads and is not about to stop, hand over or lose its quorum.
 func (l *Limiter) mayContinue() bool {
 	select {
 	case <-l.stop:
 		return false
 	default:
-		return l.r.Leading()
+		return l.r.Leading() && !l.losingQuorum()
 	}
 }
 

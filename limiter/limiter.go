@@ -102,6 +102,7 @@ type Limiter struct {
 	r      Router
 
 	failover failoverRouter
+	planned  plannedRouter // may be nil
 
 	start time.Time
 	q     queue
@@ -138,6 +139,7 @@ type Limiter struct {
 // New makes a limiter over the applied state of f and starts its rounds.
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l := &Limiter{cfg: cfg, f: f, p: p, r: r, failover: failoverOf(r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
+	l.planned, _ = r.(plannedRouter)
 	l.broker, l.unsupported.counts = pubsub.New(func() (int64, bool) { return r.Touch() }), map[string]uint64{"other": 0}
 	f.OnMessage(func(m *fsm.Effect, at int64) {
 		if kind := pubsub.Kind(m.NS); kind == pubsub.Channel || kind == pubsub.Shard {

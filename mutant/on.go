@@ -50,6 +50,8 @@ var Names = []string{
 	"check-refunded-twice",
 	"sync-denial-early",
 	"transfer-drops-round",
+	"stop-unannounced",
+	"moved-members-unsought",
 	"async-round-kept",
 	"async-id-dropped",
 	"async-without-lease",

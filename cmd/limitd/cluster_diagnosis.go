@@ -81,7 +81,7 @@ func diagnose(nodes []surveyed) diagnosis {
 	case runningVoters >= needed:
 		d.advise(running, "An election takes a few seconds. If this lasts, check the peer ports and credentials of %s.")
 	case runningVoters+downVoters >= needed:
-		d.advise(down, "Start %s, or check the network. If their data is gone for good, see `limitd recover --help`.")
+		d.advise(down, "Start %s, or check the network. If they run on new addresses, list those in --peers or the configuration file of every node. If their data is gone for good, see `limitd recover --help`.")
 	default:
 		d.advise(slices.Concat(running, down), "Too many voters have lost their data. Keep the data of %s: stop the node and run `limitd recover` on its data directory. Recover only one node.")
 	}

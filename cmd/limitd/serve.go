@@ -91,7 +91,7 @@ func (f *serveFlags) run(cmd *cobra.Command) error {
 		return err
 	}
 	f.asks = cmd.Flags().Changed("join")
-	f.source.Getenv, f.source.Flags = os.Getenv, map[string]string{}
+	f.source.Getenv, f.source.KeptID, f.source.Flags = os.Getenv, server.KeptNodeID, map[string]string{}
 	cmd.Flags().Visit(func(flag *pflag.Flag) { f.source.Flags[flag.Name] = flag.Value.String() })
 	r, err := f.resolve()
 	if w, ok := cmd.ErrOrStderr().(*logWriter); ok {

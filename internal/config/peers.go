@@ -73,21 +73,35 @@ func idOfHost(host string) string {
 	return label
 }
 
+func namedByIP(m cluster.Member) bool {
+	host := hostOf(m.Peer)
+	return net.ParseIP(host) != nil && m.ID == idOfHost(host)
+}
+
 // Members returns the configured nodes with their advertised addresses, in bootstrap order.
 func (c *Config) Members() []cluster.Member {
 	members, _ := c.Peers.parseMembers() // Validate reports the error
 	for _, n := range c.Nodes {
-		if i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == n.ID }); i >= 0 {
-			members[i] = n.Member()
-		} else {
+		named := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == n.ID })
+		at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Peer == n.Member().Peer })
+		switch {
+		case at >= 0 && len(c.Peers.Members) > 0 && namedByIP(members[at]):
+			if named >= 0 {
+				members[named].ID = members[at].ID // another node has this one's former address
+			}
+			members[at] = n.Member()
+		case named >= 0:
+			members[named] = n.Member()
+		default:
 			members = append(members, n.Member())
 		}
 	}
 	return members
 }
 
-// identify finds this node in peers.members by the given ID, its address or the host name.
-func (p Peers) identify(self *Node, id string) error {
+// identify finds this node in peers.members by the given ID, its address or the host name. kept is
+// the ID in its data directory, which outlasts an IP address that it was named after.
+func (p Peers) identify(self *Node, id, kept string) error {
 	members, err := p.parseMembers()
 	if err != nil || len(members) == 0 {
 		return err
@@ -95,6 +109,9 @@ func (p Peers) identify(self *Node, id string) error {
 	address, known := self.Member().Peer, self.Advertise+self.PeerAdvertise != ""
 	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Peer == address })
 	switch {
+	case kept != "" && cmp.Or(id, kept) == kept && at >= 0 && namedByIP(members[at]):
+		self.ID, self.PeerAdvertise = kept, cmp.Or(self.PeerAdvertise, address)
+		return nil
 	case id != "":
 	case at >= 0:
 		id = members[at].ID
@@ -132,7 +149,11 @@ func (s Source) placeNode(c *Config, self *Node, file Node, listed bool, origins
 		return nil
 	}
 	self.defaultListeners(origins)
-	err := c.Peers.identify(self, s.Node)
+	kept := ""
+	if s.KeptID != nil {
+		kept = s.KeptID(self.Data)
+	}
+	err := c.Peers.identify(self, s.Node, kept)
 	self.defaultListeners(origins) // the list may have supplied the address
 	return err
 }

@@ -25,6 +25,7 @@ type Source struct {
 	Node   string            // this node's ID; required if the file lists nodes
 	Flags  map[string]string // by flag name
 	Getenv func(string) string
+	KeptID func(dataDir string) string // the node that a data directory belongs to, or ""; may be nil
 }
 
 // Resolved is the validated configuration of one node.

@@ -45,6 +45,12 @@ func NodeID(dir, asked string) (string, error) {
 	return id, nil
 }
 
+// KeptNodeID returns the id that dir belongs to, or "" if it has none or that cannot be read.
+func KeptNodeID(dir string) string {
+	id, _ := keptNodeID(dir)
+	return id
+}
+
 // errWhose is for a directory with a node whose identity cannot be read.
 var errWhose = errors.New("cannot determine the node ID: pass --node")
 

@@ -221,6 +221,7 @@ func (s *server) stop() error {
 	s.resp.Drain(drainTime)
 	drained.Wait()
 	s.limiter.Close()
+	s.node.AnnounceStop()
 	if err := s.node.Close(); err != nil {
 		return fmt.Errorf("close node: %w", err)
 	}

@@ -111,7 +111,8 @@ const (
 )
 
 // failureNear reports whether a leader may have failed around an interval of the harness's time:
-// there was a fault other than a transfer or a restart by SIGTERM, or no healthy majority.
+// there was a fault other than a transfer or a restart by SIGTERM, or no healthy majority
+// for another reason.
 func (e *evidence) failureNear(from, to int64) bool {
 	from, to = from-faultBefore, to+faultAfter
 	active := 0
@@ -128,9 +129,23 @@ func (e *evidence) failureNear(from, to int64) bool {
 	}
 	for i, h := range e.health {
 		over := i+1 < len(e.health) && e.health[i+1].Time < from
-		if !over && h.Time <= to && majority(h) == nil {
+		if !over && h.Time <= to && majority(h) == nil && !e.allStopped(h.Time) {
 			return true
 		}
 	}
 	return active > 0
+}
+
+// allStopped reports whether the whole cluster had been stopped on purpose at a time of health.jsonl.
+func (e *evidence) allStopped(at int64) bool {
+	stopped := false
+	for _, x := range e.faults {
+		if x.F != history.StopAll && x.F != history.NewAddresses {
+			continue
+		}
+		if x.Phase == "start" && x.Time <= at || x.Time+faultAfter <= at {
+			stopped = x.Phase == "start"
+		}
+	}
+	return stopped
 }

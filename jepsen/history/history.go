@@ -98,3 +98,9 @@ type Run struct {
 
 	MaxAsyncLagNS int64 `json:"max_async_lag_ns,omitempty"` // of the nodes
 }
+
+// The orderly faults during which no majority runs.
+const (
+	StopAll      = "stop-all"
+	NewAddresses = "new-addresses"
+)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,16 +21,21 @@ const subnet = "10.77.0."
 // like any node, so that they can be cut off too.
 type namespaces struct {
 	links
-	names []string
+	names   []string
+	numbers sync.Map // the last byte of an endpoint's address, if it was renumbered
 }
 
 // host is the address of an endpoint.
-func (s *namespaces) host(end string) string {
-	i := slices.Index(s.ends, end)
-	if end == Client {
-		i = 100
+func (s *namespaces) host(end string) string { return fmt.Sprint(subnet, s.number(end)) }
+
+func (s *namespaces) number(end string) int {
+	if n, ok := s.numbers.Load(end); ok {
+		return n.(int)
 	}
-	return fmt.Sprint(subnet, i)
+	if end == Client {
+		return 100
+	}
+	return slices.Index(s.ends, end)
 }
 
 func (s *namespaces) address(id string, port Port) string {

@@ -60,14 +60,19 @@ func Open(o Options) (Lab, error) {
 			return nil, errors.Join(err, l.Close())
 		}
 	}
-	for i, n := range l.nodes {
-		newer := os.WriteFile(n.configFile(false), []byte(l.config(i, o.Settings)), 0o600)
-		older := os.WriteFile(n.configFile(true), []byte(l.config(i, o.OlderSettings)), 0o600)
-		if err := errors.Join(newer, older); err != nil {
-			return nil, errors.Join(err, l.Close())
-		}
+	if err := l.writeConfigs(); err != nil {
+		return nil, errors.Join(err, l.Close())
 	}
 	return l, nil
+}
+
+func (l *lab) writeConfigs() (err error) {
+	for i, n := range l.nodes {
+		newer := os.WriteFile(n.configFile(false), []byte(l.config(i, l.o.Settings)), 0o600)
+		older := os.WriteFile(n.configFile(true), []byte(l.config(i, l.o.OlderSettings)), 0o600)
+		err = errors.Join(err, newer, older)
+	}
+	return err
 }
 
 // connect makes the network that the options ask for.

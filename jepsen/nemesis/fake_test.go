@@ -323,3 +323,10 @@ func (l *fakeLab) Reject(rules []lab.Cut) error {
 	l.mu.Unlock()
 	return l.Cut(rules)
 }
+
+func (l *fakeLab) Renumber(*rand.Rand) error {
+	if slices.ContainsFunc(l.nodes, func(n *fakeNode) bool { return n.running }) {
+		return errors.New("a node runs while its address changes")
+	}
+	return nil
+}

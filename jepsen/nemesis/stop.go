@@ -2,7 +2,11 @@ package nemesis
 
 import (
 	"context"
+	"errors"
 	"time"
+
+	"limitd/jepsen/history"
+	"limitd/jepsen/lab"
 )
 
 // stopTime is how long a node may take to end after SIGTERM: it hands over and drains.
@@ -33,6 +37,27 @@ var stops = []Nemesis{
 		}
 		return nil
 	}},
+	{history.StopAll, "a leader that answers early while its followers leave", Nodes | Members, nil, func(_ context.Context, e *Env) error {
+		return e.restartAll(func() error { return nil })
+	}},
+	{history.NewAddresses, "a cluster that stays down; one member taken for another", Nodes | Members | Links | Firewall, []lab.Ability{lab.Netns}, func(_ context.Context, e *Env) error {
+		return e.restartAll(func() error { return e.Lab.(lab.Renumberer).Renumber(e.Rand) })
+	}},
+}
+
+// restartAll stops all members at once, calls meanwhile, and starts them again.
+func (e *Env) restartAll(meanwhile func() error) error {
+	ids := e.everybody()
+	return e.orderly(ids, "SIGTERM", func() error {
+		err := e.each(ids, func(n lab.Node) error { return e.stop(n.ID()) })
+		if err == nil {
+			err = meanwhile()
+		}
+		for _, id := range ids {
+			err = errors.Join(err, e.start(id))
+		}
+		return err
+	})
 }
 
 // stop ends a node in order. It must end with code 0, or with 3 if it may have been removed.

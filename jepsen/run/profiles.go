@@ -22,7 +22,7 @@ var profiles = map[string]Options{
 		Nemeses: "reject-leader,reject-some,reject-one-way,slow-links,slow-node,kill-leader,kill-after-ack,power-one"},
 
 	// No failures, so no asynchronous call may be lost.
-	"orderly": {Time: time.Minute, Nodes: 3, Workers: 24, Rate: 500, Nemeses: "transfer,stop,rolling-restart,upgrade"},
+	"orderly": {Time: time.Minute, Nodes: 3, Workers: 24, Rate: 500, Nemeses: "transfer,stop,rolling-restart,upgrade,stop-all,new-addresses"},
 
 	// What every change goes through: each kind of fault, mixed with its kin.
 	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
@@ -35,10 +35,12 @@ var profiles = map[string]Options{
 		Nemeses: "transfer-hung,undialable-leader,mute,deaf"},
 	"ci-orderly": {Time: 10 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
 		Nemeses: "transfer,rolling-restart"},
+	"ci-operations": {Time: 20 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
+		Nemeses: "stop-all,new-addresses,overload"},
 }
 
 // CI are the profiles of every change.
-var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly"}
+var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly", "ci-operations"}
 
 // Profile returns the options with this name.
 func Profile(name string) (Options, error) {

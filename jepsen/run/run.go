@@ -45,7 +45,15 @@ id_ttl = "8s"
 name = "` + workload.AsyncUser + `"
 password = "` + workload.Password + `"
 commands = ["limit", "read", "admin"]
-%s`
+%[3]s[[user]]
+name = "` + workload.FloodUser + `"
+password = "` + workload.Password + `"
+commands = ["admin"]
+[[user]]
+name = "` + workload.AsyncFloodUser + `"
+password = "` + workload.Password + `"
+commands = ["admin"]
+%[3]s`
 
 // idTTL is limits.id_ttl: so short that IDs are forgotten within a run, and longer than
 // clients repeat.

@@ -15,16 +15,11 @@ import (
 
 const dialTimeout = 2 * time.Second // connect and handshake of a link
 
-// dial connects to the member at addr and makes the handshake, all within timeout.
-// An error means that nothing but the handshake was sent.
-func (p *Port) dial(ctx context.Context, addr string, purpose uint8, timeout time.Duration) (net.Conn, error) {
-	return p.dialFor(ctx, linkKey{addr: addr}, purpose, timeout)
-}
-
-// dialFor is dial with the expectations of a link.
+// dialFor connects and makes the handshake, all within timeout. An error means that nothing
+// but the handshake was sent.
 func (p *Port) dialFor(ctx context.Context, to linkKey, purpose uint8, timeout time.Duration) (net.Conn, error) {
-	h := Hello{version: peerVersion, purpose: purpose, Identity: p.cfg.Identity(), RaftID: p.cfg.RaftID}
-	if !to.anyone {
+	h := Hello{version: peerVersion, purpose: purpose, Identity: p.cfg.Identity(), RaftID: p.cfg.RaftID, Expect: to.member}
+	if !to.anyone && to.member == "" {
 		h.Expect = p.cfg.Lookup(to.addr)
 	}
 	if to.guest {

@@ -69,7 +69,7 @@ func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 			l := startPeers(t, b, c.listener, withLog(&listenerLog))
 			d := startPeers(t, c.dialerID, c.dialer, withLog(&dialerLog))
 			for range 3 {
-				conn, err := d.dial(t.Context(), l.Addr(), purposeRPC, time.Second)
+				conn, err := d.dialFor(t.Context(), linkKey{addr: l.Addr()}, purposeRPC, time.Second)
 				if c.code == handshakeOK {
 					if err != nil {
 						t.Fatal(err)
@@ -304,7 +304,7 @@ func TestDialerDoesNotRelyOnTheListenersJudgement(t *testing.T) {
 			io.Copy(io.Discard, conn)
 		})
 		d := startPeers(t, self, withCluster(1), expects(expected))
-		conn, err := d.dial(t.Context(), addr, purposeRaft, time.Second)
+		conn, err := d.dialFor(t.Context(), linkKey{addr: addr}, purposeRaft, time.Second)
 		var ref *Refusal
 		switch {
 		case c.want == handshakeOK && err == nil:
@@ -318,7 +318,7 @@ func TestDialerDoesNotRelyOnTheListenersJudgement(t *testing.T) {
 		conn.Write(appendAnswer(nil, answer{version: peerVersion, raftID: self}))
 	})
 	var ref *Refusal
-	if _, err := startPeers(t, self).dial(t.Context(), addr, purposeRaft, time.Second); !errors.As(err, &ref) || ref.Code != RefusedSelf {
+	if _, err := startPeers(t, self).dialFor(t.Context(), linkKey{addr: addr}, purposeRaft, time.Second); !errors.As(err, &ref) || ref.Code != RefusedSelf {
 		t.Errorf("itself: %v", err)
 	}
 }
@@ -328,7 +328,7 @@ func TestDialerDoesNotRelyOnTheListenersJudgement(t *testing.T) {
 func TestMemberThatLagsTakesANewMemberUnderAKnownNodeID(t *testing.T) {
 	l := startPeers(t, "n5-00000005", withCluster(1), knows("n3-00000003", "n3-0000000f"))
 	d := startPeers(t, "n3-00000003", withCluster(1))
-	conn, err := d.dial(t.Context(), l.Addr(), purposeRPC, time.Second)
+	conn, err := d.dialFor(t.Context(), linkKey{addr: l.Addr()}, purposeRPC, time.Second)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -29,6 +29,7 @@ const (
 	KindChange  uint8 = 4 // a change of membership or leadership, for the leader
 	KindInvite  uint8 = 5 // the leader asks a node that waits whether it would join
 	KindPing    uint8 = 6 // a sign of life
+	KindNotice  uint8 = 7 // a planned stop or hand-over
 )
 
 const (
@@ -93,6 +94,7 @@ type Port struct {
 // the member with that address.
 type linkKey struct {
 	addr   string
+	member string // the Raft ID to expect; "": look it up
 	anyone bool
 	guest  bool // dial under a name that no member has
 	prompt bool // reset the connection when a call times out
@@ -175,6 +177,15 @@ func (p *Port) CallPromptly(addr string, kind uint8, payload []byte, timeout tim
 // CallAsGuest is Call for a node that is not a member, and accepts any Raft ID at addr.
 func (p *Port) CallAsGuest(addr string, kind uint8, payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
 	l := p.linkTo(linkKey{addr: addr, anyone: true, guest: true})
+	if l == nil {
+		return nil, fsm.Refused
+	}
+	return l.call(kind, payload, timeout)
+}
+
+// CallAnyone is Call that accepts any Raft ID at addr.
+func (p *Port) CallAnyone(addr string, kind uint8, payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
+	l := p.linkTo(linkKey{addr: addr, anyone: true})
 	if l == nil {
 		return nil, fsm.Refused
 	}

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,9 +37,17 @@ func newStreamLayer(p *Port) *streamLayer {
 	return &streamLayer{p: p, addr: addr, conns: make(chan net.Conn, raftBacklog), closed: make(chan struct{})}
 }
 
+// MemberAt is an address for Dial at which only that member may answer.
+func MemberAt(id raft.ServerID, addr string) raft.ServerAddress {
+	return raft.ServerAddress(addr + " " + string(id))
+}
+
 // Dial connects to a member for raft.
 func (s *streamLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	dial := func() (net.Conn, error) { return s.p.dial(s.p.ctx, string(address), purposeRaft, timeout) }
+	addr, member, _ := strings.Cut(string(address), " ")
+	dial := func() (net.Conn, error) {
+		return s.p.dialFor(s.p.ctx, linkKey{addr: addr, member: member}, purposeRaft, timeout)
+	}
 	epoch := s.p.epoch.Load()
 	conn, err := dial()
 	if err != nil {

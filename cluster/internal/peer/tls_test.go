@@ -104,7 +104,7 @@ func TestTLSDialerRefusesBadListeners(t *testing.T) {
 		"wrong secret, plaintext allowed": {credentials(t, lax, peertls.NewSecret()), credentials(t, lax, peertls.NewSecret()), peertls.ErrUntrusted},
 	} {
 		l := startPeers(t, "n2-00000002", withTLS(c.listener))
-		if _, err := startPeers(t, "n1-00000001", withTLS(c.dialer)).dial(t.Context(), l.Addr(), purposeRPC, time.Minute); !errors.Is(err, c.want) {
+		if _, err := startPeers(t, "n1-00000001", withTLS(c.dialer)).dialFor(t.Context(), linkKey{addr: l.Addr()}, purposeRPC, time.Minute); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}

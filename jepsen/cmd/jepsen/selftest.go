@@ -56,6 +56,8 @@ var defects = []defect{
 	{"event-not-stored", []string{"events"}, "none", 6 * time.Second, 2},
 	{"sync-denial-early", []string{"sync-replies"}, "none", 6 * time.Second, 1},
 	{"transfer-drops-round", []string{"async-loss"}, "transfer", 15 * time.Second, 3},
+	{"stop-unannounced", []string{"async-loss"}, "stop-all", 15 * time.Second, 3},
+	{"moved-members-unsought", []string{"availability"}, "new-addresses", 6 * time.Second, 1},
 	{"async-round-kept", []string{"async-order"}, "none", 6 * time.Second, 3},
 	{"async-id-dropped", []string{"witness"}, "none", 6 * time.Second, 1},
 	{"async-without-lease", []string{"async-lease"}, "reject-leader", 10 * time.Second, 3},

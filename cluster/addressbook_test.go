@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestClusterReturnsOnOtherAddresses(t *testing.T) {
+	for how, places := range map[string][]int{ // 0 to 2 are the old addresses
+		"all new": {3, 4, 5}, "rotated": {1, 2, 0}, "two exchanged": {1, 0, 2}, "shifted": {1, 2, 3},
+	} {
+		for _, autoJoin := range []bool{false, true} {
+			t.Run(fmt.Sprint(how, " ", autoJoin), func(t *testing.T) {
+				t.Parallel()
+				c := startTestCluster(t, 3, func(cfg *Config) { cfg.AutoJoin = autoJoin })
+				put(t, c.leader(), "before")
+				c.stop()
+				members := slices.Clone(c.nodes[0].cfg.Members)
+				addrs := []string{members[0].Peer, members[1].Peer, members[2].Peer, freeAddr(t), freeAddr(t), freeAddr(t)}
+				for i := range members {
+					members[i].Peer = addrs[places[i]]
+				}
+				for _, tn := range c.nodes {
+					tn.cfg.Members = members
+					c.start(tn)
+				}
+				put(t, c.leader(), "after")
+				for _, tn := range c.nodes {
+					eventually(t, tn.cfg.ID+" has both writes and all new addresses", func() bool {
+						newest, committed := tn.replica.newestConfiguration()
+						outdated := slices.ContainsFunc(newest.servers, func(s raft.Server) bool {
+							m, _ := tn.cfg.member(name(s))
+							return m.Peer != string(s.Address)
+						})
+						return committed && !outdated && len(tn.replica.moves()) == 0 && has(tn, "before") && has(tn, "after")
+					})
+				}
+			})
+		}
+	}
+}
+
+func TestRaftNeverReachesAnotherMemberThanItMeans(t *testing.T) {
+	c := startTestCluster(t, 3)
+	l := c.leader()
+	a, b := c.others(l)[0], c.others(l)[1]
+	put(t, l, "k") // the pools have connections to both
+	req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+	send := func(to *testNode, at *testNode) error {
+		return l.replica.trans.appendEntries(to.replica.serverID(), raft.ServerAddress(at.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
+	}
+	if err := send(a, a); err != nil {
+		t.Fatal(err)
+	}
+	if send(b, a) == nil {
+		t.Error("a request for one member was answered by another")
+	}
+}
