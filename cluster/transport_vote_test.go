@@ -3,6 +3,7 @@ package cluster
 import (
 	"io"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -25,7 +26,7 @@ func (p restartingPort) Accept() (net.Conn, error) {
 }
 
 func (restartingPort) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	return net.DialTimeout("tcp", string(addr), timeout)
+	return net.DialTimeout("tcp", strings.Fields(string(addr))[0], timeout) // see peer.MemberAt
 }
 
 func TestVoteRequestsReachAVoterThatHasRestarted(t *testing.T) {
@@ -48,7 +49,7 @@ func TestVoteRequestsReachAVoterThatHasRestarted(t *testing.T) {
 		},
 	} {
 		own, _ := listen()
-		candidate := &transport{NetworkTransport: own}
+		candidate := &transport{NetworkTransport: own, transportConfig: transportConfig{replica: &replica{}}}
 		voter, port := listen()
 		// The voter answers when all n requests have arrived, so that each has its own connection.
 		askAtOnce := func(n int) {

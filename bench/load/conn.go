@@ -15,6 +15,7 @@ type conn struct {
 	nc net.Conn
 	r  *bufio.Reader
 	tally
+	refused bool // a reply to the latest pipeline was an error
 }
 
 func dial(ctx context.Context, addr string) (*conn, error) {
@@ -45,10 +46,14 @@ func (c *conn) closed(p *Plan, rnd *rand.Rand) {
 			b = p.Next(b, rnd)
 		}
 		x.send(b)
+		c.refused = false
 		for range p.Pipeline {
 			if !c.receive(sent) {
 				return
 			}
+		}
+		if c.refused && p.Backoff > 0 {
+			time.Sleep(p.Backoff/2 + rand.N(p.Backoff))
 		}
 	}
 }
@@ -107,6 +112,7 @@ func (c *conn) receive(due time.Time) bool {
 		c.broke(err)
 		return false
 	}
+	c.refused = c.refused || failed != ""
 	c.count(due, time.Now(), first, failed)
 	return true
 }

@@ -25,6 +25,7 @@ type Plan struct {
 	Conns    int           // connections in all
 	Pipeline int           // commands that a connection sends in one write and awaits together; 0: 1
 	Rate     float64       // arrivals per second in all; 0: as fast as answered
+	Backoff  time.Duration // without Rate: a connection pauses for half to one and a half times this after an error
 	Warmup   time.Duration // sent and not measured
 	Time     time.Duration // measured
 

@@ -136,6 +136,10 @@ var rows = []row{
 	{"neighbour-loop", false, loopFlood.measure},
 	{"neighbour-keys", false, keysFlood.measure},
 	{"overload", false, overload},
+	{"flooded-sync-leader", false, flooded{}.measure},
+	{"flooded-sync-follower", false, flooded{follower: true}.measure},
+	{"flooded-async-leader", false, flooded{async: true}.measure},
+	{"flooded-async-follower", false, flooded{async: true, follower: true}.measure},
 	{"allocations-denied", false, allocationsOf("leader allocations per denial", 0.001, deniedAtLeader)},
 	{"allocations-admitted", false, allocationsOf("leader allocations per admission", 0.1, admittedAtLeader)},
 }
