@@ -97,13 +97,15 @@ func (p *mockProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		})
 		return ok
 	}
-	if s.failure == failAtOnce && s.words%2 == 0 {
+	if s.failure == failAtOnce && s.words%3 == 0 {
 		send("HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}", true)
 		return
 	}
 	ok := send("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n", false)
 	if s.failure == failAtOnce { // after its headers
-		send(httpChunk(`data: {"error":{"message":"overloaded"}}`+"\n\n")+httpChunk(""), true)
+		failure := httpChunk(`data: {"error":{"message":"overloaded"}}` + "\n\n")
+		role := completionChunk(`"choices":[{"index":0,"delta":{"role":"assistant","content":""}}]`)
+		send([]string{failure, role + failure, role, ""}[s.actual%4]+httpChunk(""), true)
 		return
 	}
 	for i := 0; i < s.words && ok; i++ {

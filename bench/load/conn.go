@@ -27,6 +27,18 @@ func dial(ctx context.Context, addr string) (*conn, error) {
 	return &conn{nc: nc, r: bufio.NewReaderSize(nc, 16<<10)}, nil
 }
 
+func (c *conn) login(password string) error {
+	if password == "" {
+		return nil
+	}
+	fmt.Fprintf(c.nc, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n", len(password), password) // a failure shows in the reply
+	_, failed, err := readReply(c.r)
+	if failed != "" {
+		return fmt.Errorf("load: %s", failed)
+	}
+	return err
+}
+
 // closed sends the next commands when those before are answered.
 func (c *conn) closed(p *Plan, rnd *rand.Rand) {
 	x, err := newExchange(c.nc.(*net.TCPConn), c.clock.to.Add(patience))

@@ -22,6 +22,7 @@ import (
 // Plan is one run.
 type Plan struct {
 	Addrs    []string      // host:port; the connections are dealt out to them in turn
+	Password string        // of the default user; empty: no login
 	Conns    int           // connections in all
 	Pipeline int           // commands that a connection sends in one write and awaits together; 0: 1
 	Rate     float64       // arrivals per second in all; 0: as fast as answered
@@ -120,6 +121,9 @@ func Run(ctx context.Context, p Plan) (*Result, error) {
 			return nil, err
 		}
 		conns[i] = c
+		if err := c.login(p.Password); err != nil {
+			return nil, err
+		}
 	}
 	shared := make([]*latencies, min(p.Conns, histograms))
 	for i := range shared {

@@ -17,7 +17,8 @@ import (
 const (
 	floodScript = `local n = redis.call("INCR", KEYS[1]) if n == 1 then redis.call("PEXPIRE", KEYS[1], 60000) end return n`
 	floodPolicy = `policy.api.rule = [{name = "a", by = "u", limits = ["1000000/1s", "fixed:1000000000/day"]}, {name = "b", by = "u", limits = "sliding:100000000/1m"}]`
-	lightUser   = "[[user]]\nname = 'light'\npassword = 'the password of the light user'\ncommands = ['limit']\n\n"
+	floodSecret = "the password of both users"
+	floodUsers  = "requirepass = '" + floodSecret + "'\n[[user]]\nname = 'light'\npassword = '" + floodSecret + "'\ncommands = ['limit']\n\n"
 	mostInDoubt = 0.001
 )
 
@@ -33,7 +34,7 @@ func (f flooded) measure(ctx context.Context, e *env) (*result, error) {
 		where = "a follower"
 	}
 	res := &result{name: fmt.Sprintf("a flood at %s, %s: successful calls / peak", where, mode), unit: "calls/s", ratio: true, bound: 0.8, other: "peak"}
-	cfg := nodes.Config{Program: e.cluster.Program, Settings: lightUser, Args: func(*nodes.Node) []string { return []string{"--durability", mode} }}
+	cfg := nodes.Config{Program: e.cluster.Program, Settings: floodUsers, Password: floodSecret, Args: func(*nodes.Node) []string { return []string{"--durability", mode} }}
 	return res, e.withClusters(ctx, []nodes.Config{cfg}, func(clusters []*nodes.Cluster) error {
 		var calls, inDoubt int64
 		for round := range e.rounds {
@@ -70,7 +71,7 @@ func (f flooded) round(ctx context.Context, e *env, c *nodes.Cluster, res *resul
 			return appendCall(b, "EVALSHA", sha, "1", fmt.Sprint("k", r.IntN(20_000)))
 		}
 	}
-	plan := e.plan(load.Plan{Addrs: []string{at.Addr}, Conns: 50, Pipeline: 64, Next: next, Admits: func(n int64) bool { return n > 0 }})
+	plan := e.plan(load.Plan{Addrs: []string{at.Addr}, Password: floodSecret, Conns: 50, Pipeline: 64, Next: next, Admits: func(n int64) bool { return n > 0 }})
 	plan.Warmup, plan.Time = time.Second, max(plan.Time, 3*time.Second) // the backlog is about a second long
 	peak, err := drive(ctx, plan, true)
 	if err != nil {
@@ -90,7 +91,7 @@ func (f flooded) round(ctx context.Context, e *env, c *nodes.Cluster, res *resul
 
 // startLightUser makes an admission every 10 ms until stop, or until its first error.
 func startLightUser(ctx context.Context, at *nodes.Node) (stop func() (longest time.Duration, err error)) {
-	client := redis.NewClient(&redis.Options{Addr: at.Addr, Username: "light", Password: "the password of the light user", MaxRetries: -1})
+	client := redis.NewClient(&redis.Options{Addr: at.Addr, Username: "light", Password: floodSecret, MaxRetries: -1})
 	err := client.Ping(ctx).Err()
 	var longest time.Duration
 	var calling sync.WaitGroup

@@ -24,13 +24,18 @@ async function chat(tenant: string, prompt: string, maxTokens: number, res: expr
         model: "gpt-4o-mini", messages: [{ role: "user", content: prompt }], max_tokens: maxTokens,
         stream: true, stream_options: { include_usage: true },
       }, { signal: hold.signal });
-      async function* text() {
+      async function* texts() {
+        let answered = false;
         for await (const chunk of completion) {
+          const text = chunk.choices[0]?.delta.content ?? "";
           if (chunk.usage) hold.report({ costs: costsOf(chunk.usage.total_tokens) });
-          yield chunk.choices[0]?.delta.content ?? "";
+          if (!text && !chunk.usage) continue;
+          answered = true;
+          yield text;
         }
+        if (!answered) throw new Error("the model sent no answer");
       }
-      await pipeline(hold.stream(text()), res.type("text/plain"), { end: false }); // a failure leaves res open
+      await pipeline(hold.stream(texts()), res.type("text/plain"), { end: false }); // a failure leaves res open
       res.end();
     });
   } catch (error) {

@@ -63,10 +63,16 @@ async def complete(chat: Chat, hold: limitd.AsyncHold) -> AsyncIterator[str]:
         stream=True,
         stream_options={"include_usage": True},
     ) as chunks:
+        answered = False
         async for chunk in chunks:
+            text = "".join(choice.delta.content or "" for choice in chunk.choices)
             if chunk.usage:
                 hold.report(costs=costs(chunk.usage.total_tokens))
-            yield "".join(choice.delta.content or "" for choice in chunk.choices)
+            if text or chunk.usage:
+                answered = True
+                yield text
+    if not answered:
+        raise RuntimeError("the model sent no answer")
 
 
 class Completion(StreamingResponse):

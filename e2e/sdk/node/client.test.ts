@@ -363,3 +363,21 @@ test("addresses", () => {
   assert.equal(clientIp(request, 0, "::ffff:127.0.0.1"), "127.0.0.1");
   assert.throws(() => clientIp(request), TypeError);
 });
+
+test("a node that refuses a call ends an outage", async (t) => {
+  let clock = 0;
+  let answer = says(404, "no route");
+  t.mock.method(performance, "now", () => clock);
+  for (const refusal of [answer, problem(403, "forbidden")]) {
+    answer = (res) => {
+      clock += 600;
+      return problem(503, "clusterdown")(res);
+    };
+    const { url } = await mock(t, (res) => answer(res));
+    const limitd = new Limitd({ urls: [url], timeoutMs: 1000, fallback: "open", fallbackTimeoutMs: 500, onError() {} });
+    for (let i = 0; i < 5; i++) assert.equal((await limitd.take("k", "1/1h")).reason, "fallback");
+    answer = refusal;
+    clock += 600;
+    for (let i = 0; i < 3; i++) await assert.rejects(limitd.take("k", "1/1h"));
+  }
+});

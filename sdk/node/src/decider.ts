@@ -1,6 +1,6 @@
 import { type CallOptions, checkFallback, type Decision, details, type Fallback, type Question } from "./call.js";
 import { type Cluster, tooManyWaiters } from "./cluster.js";
-import { closedError, UnavailableError } from "./errors.js";
+import { closedError, InputError, LimitdError, UnavailableError } from "./errors.js";
 import { now, sleep, waitPause } from "./time.js";
 
 export interface Settings {
@@ -64,7 +64,8 @@ export class Decider {
         return decision;
       } catch (error) {
         if (!(error instanceof UnavailableError) || error.code === "login_pending") {
-          if (cluster.refusal || error instanceof UnavailableError) this.#outage = undefined;
+          const answered = error instanceof LimitdError && !(error instanceof InputError) && !options.signal?.aborted;
+          if (answered || cluster.refusal) this.#outage = undefined;
           throw error;
         }
         if (error.code !== "oom") this.#noteOutage(error); // a full cluster still decides other calls
