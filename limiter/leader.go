@@ -295,8 +295,20 @@ func (l *Limiter) decideTasks(r *engine.Round, tasks []*task, now int64) (begun 
 				break
 			}
 			r.Decide(&t.batch, c)
+			if !l.sched.simple(k) {
+				now = l.now()
+				l.sched.ran(k, began, now)
+				continue
+			}
+			n := 1
+			for ; n < simpleRun && t.upTo+1 < len(t.calls) && !r.Full() && kindOf(&t.calls[t.upTo+1]) == k; n++ {
+				t.upTo++
+				r.Decide(&t.batch, &t.calls[t.upTo])
+			}
 			now = l.now()
-			l.sched.ran(k, began, now)
+			each := time.Duration(now-began) / time.Duration(n)
+			l.sched.record(k, each)
+			end += int64(min(each, simpleCall)) * int64(n)
 		}
 		if t.upTo < len(t.calls) {
 			l.sched.crowded = true

@@ -11,7 +11,8 @@ import (
 // The leader decides one call at a time and cannot interrupt it, and replies leave only when
 // their round has ended. The scheduler keeps expensive calls from delaying the others:
 //
-//   - A round ends after Config.RoundTime.
+//   - A round ends after Config.RoundTime. Simple calls are timed in runs and do not count,
+//     since a round has only so many and a commit costs more than they do.
 //   - When tasks are left over, the next round takes them in the order in which they would
 //     finish if the time were shared equally between users, and then between their connections.
 //   - Calls that are predicted to be slow get rounds of their own, which alternate with the others.
@@ -19,6 +20,8 @@ import (
 //     with the square of the call's duration, as does the total delay that the call causes.
 const (
 	slowCall    = 2 * time.Millisecond
+	simpleCall  = 2 * time.Microsecond
+	simpleRun   = 32
 	cheapTask   = 50 * time.Microsecond
 	pauseScale  = 4 * time.Millisecond // a call of this length is followed by an equal pause
 	maxPause    = 500 * time.Millisecond
@@ -105,6 +108,12 @@ func (s *scheduler) rank(tasks []*task) {
 // admits reports whether a call that begins at now belongs in the present round.
 func (s *scheduler) admits(k kind, now int64) bool {
 	return s.predict(k) < slowCall || s.slowRound && s.pauseOf(k.owner) <= now
+}
+
+// simple reports whether calls of a kind charge one limit and have been quick.
+func (s *scheduler) simple(k kind) bool {
+	mean := s.find(k)
+	return k.op == Take && mean != nil && *mean < 4*simpleCall
 }
 
 // ran records a call.
