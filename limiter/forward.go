@@ -155,7 +155,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 // otherwise from the queue. Unless it returns OK, the task will not be settled.
 func (l *Limiter) submit(t *task) Status {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
-	t.queued = l.now()
+	t.queued, t.kindOfNext = l.now(), 0
 	t.startBy = t.deadline - (t.deadline-t.queued)/4
 	if l.decideAtOnce(t) {
 		return OK

@@ -26,6 +26,9 @@ type task struct {
 	slow     bool            // calls[next] is predicted to be slow
 	rank     int64           // see scheduler.rank
 
+	kind       kind
+	kindOfNext int // kind is that of calls[kindOfNext-1]; 0: not known
+
 	done  chan struct{} // local: signalled when settled
 	reply func(*task)   // from another node: called when settled
 }

@@ -44,7 +44,7 @@ type scheduler struct {
 func (s *scheduler) pick(tasks []*task, now int64) (n int, resume int64) {
 	quick, slow := 0, 0
 	for _, t := range tasks {
-		t.slow = s.predict(kindOf(&t.calls[t.next])) >= slowCall
+		t.slow = s.predict(t.nextKind()) >= slowCall
 		s.noteWait(t, now)
 	}
 	resume = s.contendedUntil
@@ -99,7 +99,7 @@ func (s *scheduler) rank(tasks []*task) {
 		perOwner[t.owner()]++
 	}
 	for _, t := range tasks {
-		cost := int64(s.predict(kindOf(&t.calls[t.next]))) * int64(len(t.calls)-t.next)
+		cost := int64(s.predict(t.nextKind())) * int64(len(t.calls)-t.next)
 		t.rank = t.queued/4 + cost*perOwner[t.owner()]*int64(len(perOwner))
 	}
 	slices.SortStableFunc(tasks, func(a, b *task) int { return cmp.Compare(a.rank, b.rank) })
@@ -144,6 +144,14 @@ type kind struct {
 }
 
 func kindOf(c *Call) kind { return kind{c.Owner, c.Op, engine.Variant(c)<<1 | 1} }
+
+// nextKind is the kind of calls[next]. It is remembered, because under overload each round asks for it.
+func (t *task) nextKind() kind {
+	if t.kindOfNext != t.next+1 {
+		t.kind, t.kindOfNext = kindOf(&t.calls[t.next]), t.next+1
+	}
+	return t.kind
+}
 
 // costs predicts how long a call takes, from a moving average for each kind.
 type costs struct {

@@ -19,6 +19,8 @@ const maxFallback = 64 << 20
 type fallback struct {
 	mu    sync.Mutex
 	local *Offline
+
+	readers sync.Pool // *Round; an overloaded leader asks for each call that it refuses
 }
 
 // Undecided reports whether a status says that a valid call failed because the cluster was unavailable or full.
@@ -41,10 +43,16 @@ type Outage struct {
 // overrides, blocks and signals that this node has applied. If the cluster may yet create a hold
 // for the check, it returns the call that cancels it.
 func (e *Engine) Degrade(c *Call, o Outage) (cancel *Call) {
-	applied, k := e.reader(o.Now), c.Body.Check
+	applied, ok := e.fallback.readers.Get().(*Round)
+	if !ok {
+		applied = &Round{e: e}
+	}
+	applied.beginReadOnly(e.f.Table(), o.Now, e.f.State().Offset)
+	k := c.Body.Check
 	applied.patience = UntilCompiled
 	p := applied.document().Policies[string(k.Policy)]
 	if p == nil || p.OnError == policy.FailClosed && (c.Status == InDoubt || !applied.findBans(p, k.Items)) {
+		e.fallback.readers.Put(applied)
 		return nil
 	}
 	mayHold := c.Status == InDoubt && c.Reserves()

@@ -46,7 +46,7 @@ var statusText = [Statuses]string{
 	TryAgain:     "TRYAGAIN not decided in time or leadership changed; certainly not charged, retry",
 	InDoubt:      "INDOUBT proposed but not confirmed in time; perhaps charged, do not retry blindly",
 	ClusterDown:  "CLUSTERDOWN no leader is known or reachable; certainly not charged, retry shortly",
-	Busy:         "BUSY the leader's queue is full (limits.max_queue_requests, limits.max_queue_bytes); not charged, retry later",
+	Busy:         "BUSY the leader's queue is full (limits.max_queue_requests, limits.max_queue_bytes) or too slow; not charged, retry later",
 	OOM:          "OOM the leader is at limits.max_memory, or less than limits.min_free_disk is free on its disk or on the disks of too many voters; not charged, retry when there is room",
 	LogFull:      "ERR the log of a key has limits.max_log_entries entries; not charged. Use a larger cost for several calls at once, use sliding: instead of log:, or raise the setting",
 	IDTaken:      idTakenText + "key, limit and COST",
