@@ -105,7 +105,8 @@ func (p *mockProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if s.failure == failAtOnce { // after its headers
 		failure := httpChunk(`data: {"error":{"message":"overloaded"}}` + "\n\n")
 		role := completionChunk(`"choices":[{"index":0,"delta":{"role":"assistant","content":""}}]`)
-		send([]string{failure, role + failure, role, ""}[s.actual%4]+httpChunk(""), true)
+		finish := completionChunk(`"choices":[{"index":0,"delta":{},"finish_reason":"error"}]`) + httpChunk("data: [DONE]\n\n")
+		send([]string{failure, role + failure, role, role + finish, ""}[s.actual%5]+httpChunk(""), true)
 		return
 	}
 	for i := 0; i < s.words && ok; i++ {

@@ -22,11 +22,17 @@ function chat(tenant: string, prompt: string, maxTokens: number, signal: AbortSi
   return limitd.reserve({ policy: "llm", attributes, signal }, async (hold) => {
     const result = streamText({ model, prompt, maxOutputTokens: maxTokens, maxRetries: 0, abortSignal: hold.signal, onError() {} });
     // textStream would hide the provider's errors, and a call that failed at once would be charged.
+    let answered = false;
     const text = result.stream.pipeThrough(new TransformStream({
       transform(part, out) {
         if (part.type === "error") throw new Error(`the model failed: ${part.error}`);
-        if (part.type === "text-delta") out.enqueue(new TextEncoder().encode(part.text));
-        if (part.type === "finish" && part.totalUsage.totalTokens) hold.report({ costs: costsOf(part.totalUsage.totalTokens) });
+        if (part.type === "text-delta" && part.text) {
+          answered = true;
+          out.enqueue(new TextEncoder().encode(part.text));
+        }
+        if (part.type !== "finish") return;
+        if (part.totalUsage.totalTokens) hold.report({ costs: costsOf(part.totalUsage.totalTokens) });
+        else if (!answered) throw new Error("the model sent no answer");
       },
     }));
     const [first, body] = hold.stream(text).tee();
