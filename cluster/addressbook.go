@@ -75,7 +75,7 @@ func (pv *peerView) findMoved(answers []bootAnswer) {
 	for _, m := range pv.cfg.Members {
 		places = append(places, m.Peer)
 	}
-	if slices.ContainsFunc(others, func(s raft.Server) bool { return !isAt(s, rp.addressOf(s)) }) {
+	if slices.ContainsFunc(others, func(s raft.Server) bool { return !isAt(s, string(s.Address)) }) {
 		pv.askAll(places, answered)
 	}
 
@@ -86,7 +86,7 @@ func (pv *peerView) findMoved(answers []bootAnswer) {
 			addr = places[i]
 			pv.notePolled(*answered[addr])
 		}
-		if addr == string(s.Address) {
+		if addr == string(s.Address) || isAt(s, string(s.Address)) {
 			continue
 		}
 		now[string(s.ID)] = addr

@@ -43,6 +43,29 @@ func TestClusterReturnsOnOtherAddresses(t *testing.T) {
 	}
 }
 
+// n1 takes the address of n3, which is away and then returns empty on a new one.
+func TestMemberTakesTheAddressOfOneThatIsAway(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 3, func(cfg *Config) { cfg.AutoJoin = true })
+	put(t, c.leader(), "before")
+	c.stop()
+	members, away := slices.Clone(c.nodes[0].cfg.Members), c.nodes[2]
+	members[0].Peer, members[1].Peer, members[2].Peer = members[2].Peer, freeAddr(t), freeAddr(t)
+	lost := away.replica.raftID
+	for _, tn := range c.nodes[:2] {
+		tn.cfg.Members = members
+		c.start(tn)
+	}
+	registered := func(tn *testNode) bool {
+		s, _ := findServer(c.nodes[1].replica.configuration().Servers, tn.replica.raftID)
+		return string(s.Address) == tn.cfg.self().Peer && s.Suffrage == raft.Voter
+	}
+	eventually(t, "both have registered", func() bool { return registered(c.nodes[0]) && registered(c.nodes[1]) })
+	away.cfg.Members, away.cfg.DataDir = members, t.TempDir()
+	c.start(away)
+	eventually(t, "the empty node replaces its member", func() bool { return away.replica.raftID != lost && registered(away) && has(away, "before") })
+}
+
 func TestRaftNeverReachesAnotherMemberThanItMeans(t *testing.T) {
 	c := startTestCluster(t, 3)
 	l := c.leader()

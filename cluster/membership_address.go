@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"limitd/cluster/internal/peer"
@@ -20,12 +21,18 @@ func localOnly(addr string) bool {
 	return isLoopback(host) || isWildcard(addr)
 }
 
+// isParked reports whether a registered address is one that vacate has made.
+func isParked(addr string) bool {
+	_, port, _ := net.SplitHostPort(addr)
+	return strings.HasPrefix(port, "0")
+}
+
 // needsNewAddress reports whether this node should register its advertised address by itself.
 // Other differences are left to the operator, since the registered address may be a proxy's.
 func (ms *membership) needsNewAddress(c indexedConfiguration) bool {
 	own := ms.cfg.self().Peer
 	s, ok := findServer(c.servers, ms.replica.raftID)
-	return ok && string(s.Address) != own && (ms.cfg.AutoJoin || localOnly(string(s.Address)) && !localOnly(own) || ms.peers.foundHere())
+	return ok && string(s.Address) != own && (ms.cfg.AutoJoin || localOnly(string(s.Address)) && !localOnly(own) || ms.peers.foundHere() || isParked(string(s.Address)))
 }
 
 // registerAddress keeps the cluster's address for this node up to date, until Close.

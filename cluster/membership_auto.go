@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strings"
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/peer"
@@ -66,7 +68,8 @@ func (ms *membership) askToJoin() error {
 }
 
 // rejoin makes a changeRejoin on the leader. It removes a member only after finding the empty
-// node at that member's address, so a node that reuses a name cannot evict a running member.
+// node at that member's address, or at the one that is listed for a member that does not answer.
+// So a node that reuses a name cannot evict a running member.
 func (ms *membership) rejoin(ctx context.Context, base indexedConfiguration, c Change) error {
 	if err := ms.checkPeerAddress(c.Peer); err != nil {
 		return err
@@ -75,8 +78,12 @@ func (ms *membership) rejoin(ctx context.Context, base indexedConfiguration, c C
 	if !ok || string(old.ID) == c.ID {
 		return ms.takeIn(ctx, base, c)
 	}
-	_, err := askStatus(ms.peers.port, ms.replica.addressOf(old), pollTimeout)
-	if ref, ok := errors.AsType[*peer.Refusal](err); !ok || ref.RaftID != c.ID {
+	listed, _ := ms.cfg.member(name(old))
+	switch {
+	case ms.emptyNodeAt(ms.replica.addressOf(old), c.ID):
+	case ms.healthy(old.ID):
+		return fmt.Errorf("%s is already a member, and runs at %s: give this node an empty data directory and another ID, as in --peers NAME=%s", name(old), ms.whereIs(old), c.Peer)
+	case listed.Peer != c.Peer || listed.NamedByIP() || !ms.emptyNodeAt(c.Peer, c.ID):
 		return alreadyMember(old)
 	}
 	if err := ms.takeOut(ctx, base, old, Change{Op: ChangeRemove}); err != nil {
@@ -84,4 +91,18 @@ func (ms *membership) rejoin(ctx context.Context, base indexedConfiguration, c C
 	}
 	ms.log.Warn("removed a member that lost its data directory", "peer", old.ID, "replacement", c.ID)
 	return passing("the old member " + string(old.ID) + " was removed")
+}
+
+// emptyNodeAt reports whether the handshake at addr is refused because raftID answers there.
+func (ms *membership) emptyNodeAt(addr, raftID string) bool {
+	_, err := askStatus(ms.peers.port, addr, pollTimeout)
+	ref, ok := errors.AsType[*peer.Refusal](err)
+	return ok && ref.RaftID == raftID
+}
+
+// NamedByIP reports whether the ID is the peer address's IP with dashes. After addresses have
+// changed, it may be another member's.
+func (m Member) NamedByIP() bool {
+	host, _, _ := net.SplitHostPort(m.Peer)
+	return net.ParseIP(host) != nil && m.ID == strings.NewReplacer(".", "-", ":", "-").Replace(host)
 }

@@ -62,7 +62,7 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 	}
 	for _, s := range base.servers {
 		if string(s.Address) == c.Peer && s.ID != member.ID {
-			if now := ms.whereIs(s); is && now != c.Peer {
+			if now := ms.whereIs(s); is && (now != c.Peer || ms.whereIs(member) == c.Peer) {
 				return ms.vacate(ctx, base, s, now)
 			}
 			return fmt.Errorf("%s is the peer address of %s: give %s another one (node.peer, --peer-listen), set --advertise on both if they are on different machines, or remove %s first: limitd cluster remove %s",
@@ -111,7 +111,7 @@ func (ms *membership) moveTo(ctx context.Context, base indexedConfiguration, s r
 
 // whereIs is the peer address of a member as far as this node knows, registered or not.
 func (ms *membership) whereIs(s raft.Server) string {
-	if s.ID == ms.replica.serverID() && ms.peers.foundHere() {
+	if s.ID == ms.replica.serverID() && (ms.cfg.AutoJoin || ms.peers.foundHere()) {
 		return ms.cfg.self().Peer
 	}
 	return ms.replica.addressOf(s)
@@ -119,7 +119,7 @@ func (ms *membership) whereIs(s raft.Server) string {
 
 // vacate frees the registered address of a member that has moved to now, so that the change that
 // needs it succeeds when it is repeated. Raft refuses two members at one address. So if members have
-// exchanged theirs, this one gets the same with a leading zero in the port until it registers again.
+// exchanged theirs, or this one is away, it gets the same with a leading zero in the port until it registers again.
 func (ms *membership) vacate(ctx context.Context, base indexedConfiguration, s raft.Server, now string) error {
 	for slices.ContainsFunc(base.servers, func(o raft.Server) bool { return string(o.Address) == now }) {
 		host, port, _ := net.SplitHostPort(now)

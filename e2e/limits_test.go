@@ -2,12 +2,15 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"limitd/internal/testutil/testenv"
 )
@@ -220,5 +223,39 @@ func TestSeveralLimitsByHand(t *testing.T) {
 	}
 	if got := redisCLI(t, port, "RL.TAKE", "k", "10/1x"); !strings.Contains(got, `10/1x: unknown unit "x", use ms, s, m, h, d, w`) {
 		t.Errorf("a bad limit: %q", got)
+	}
+}
+
+func TestKeyPatternsDoNotShrinkATransaction(t *testing.T) {
+	t.Parallel()
+	patterns := strings.Repeat(`"tenant:0123456789-0123456789-0123456789-012345:*", `, 100)
+	c := newCluster(t, 3, "requirepass = 'pw'\n"+patientLimits+"\n[[user]]\nname = 'app'\npassword = 'pw'\ncommands = ['data', 'script']\nkeys = ["+patterns+"'app:*']")
+	login := func(nd *node, user string) *redis.Client {
+		r := redis.NewClient(&redis.Options{Addr: nd.resp, Username: user, Password: "pw", MaxRetries: -1, ReadTimeout: time.Minute})
+		t.Cleanup(func() { r.Close() })
+		return r
+	}
+	for _, nd := range c.nodes {
+		nd.r.Client = login(nd, "default")
+	}
+	c.startAll()
+	run := func(nd *node, commands int) error {
+		pipe := login(nd, "app").TxPipeline()
+		for range commands {
+			pipe.Eval(t.Context(), "return redis.call('INCR', KEYS[1])", []string{"app:n"})
+		}
+		_, err := pipe.Exec(t.Context())
+		return err
+	}
+	leader := c.leader()
+	follower := c.others(leader)[0]
+	if err := errors.Join(run(leader, 1000), run(follower, 750)); err != nil {
+		t.Fatal(err)
+	}
+	if err := run(follower, 1000); err == nil || !strings.Contains(err.Error(), "too large to forward") {
+		t.Errorf("5 MB at a follower: %v", err)
+	}
+	if n := leader.r.Get(t.Context(), "app:n").Val(); n != "1750" {
+		t.Errorf("the counter is %s", n)
 	}
 }

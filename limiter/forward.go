@@ -101,6 +101,11 @@ func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline in
 	}
 }
 
+// maxForwarded is the largest request of the peer protocol (cluster/FORMAT.md).
+const maxForwarded = 4<<20 - 13
+
+const tooLargeToForward = "ERR the transaction is too large to forward, with the user's key patterns for each script; nothing was changed. Split it, or send it to the leader"
+
 // route sends the calls to where the leader is, once. It returns how many were
 // answered, those at the front; the others are certainly not charged. A status
 // other than OK is the answer for those. refused says that no leader took them.
@@ -110,6 +115,14 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 		return n, s, false
 	}
 	c.frame = engine.AppendRequest(c.frame[:0], engine.FrameVersion(l.entryVersion()), calls)
+	for len(c.frame) > maxForwarded {
+		if len(calls) == 1 {
+			calls[0].Status, calls[0].Detail = TooLarge, tooLargeToForward
+			return 1, OK, false
+		}
+		calls = calls[:len(calls)/2]
+		c.frame = engine.AppendRequest(c.frame[:0], engine.FrameVersion(l.entryVersion()), calls)
+	}
 	reply, leader, o := l.failover.ForwardExcept(except, c.frame, time.Duration(deadline-l.now()))
 	switch o {
 	case fsm.Applied:

@@ -13,7 +13,7 @@ import (
 // MULTI queues commands and EXEC runs them. Their limiter calls become one limiter.Exec
 // call, which the leader decides in one round and writes as one entry.
 
-// Bounds of one transaction. They keep it within one forwarded frame.
+// Bounds of one transaction. They keep it within one forwarded frame, unless its user has many key patterns.
 const (
 	maxQueued      = 10_000
 	minQueuedBytes = 1 << 20 // of all arguments, with argOverhead for each; resp.max_request_bytes if that is more
@@ -63,7 +63,7 @@ func multi(c *client, dst []byte, _ [][]byte) []byte {
 	}
 	c.tx = transaction{open: true, mem: share{of: &c.srv.buffers}}
 	for _, k := range c.watching.keys {
-		c.tx.bytes += len(k.key) + c.patterns
+		c.tx.bytes += len(k.key)
 	}
 	c.queuing.Store(1)
 	return redcon.AppendOK(dst)
@@ -85,7 +85,7 @@ func (c *client) endTransaction() {
 
 // enqueue adds a command to the open transaction.
 func (c *client) enqueue(cmd *command, args [][]byte) {
-	tx, size := &c.tx, argOverhead*len(args)+c.patterns
+	tx, size := &c.tx, argOverhead*len(args)
 	most := max(minQueuedBytes, c.srv.cfg.MaxRequestBytes)
 	for _, arg := range args {
 		size += len(arg)

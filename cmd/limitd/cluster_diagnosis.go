@@ -74,7 +74,7 @@ func diagnose(nodes []surveyed) diagnosis {
 		d.steps = []string{"For a new cluster, start every listed node. Otherwise pass the client address of a node that has data with --addr."}
 	case d.quorum:
 		d.advise(down, "Start %s, or check the network. Replace a node that is gone for good.")
-		d.advise(slices.Concat(lost, foreign), "Replace %s: run `limitd cluster remove ID`, then start the node empty, with --join. With --peers, this is automatic.")
+		d.advise(slices.Concat(lost, foreign), "Replace %s: run `limitd cluster remove ID`, then start the node empty, with --join. With --peers, this is automatic if every node lists its address.")
 		d.advise(behind, "Run `limitd cluster wait`. If that times out, check the log and the peer port of %s.")
 	case len(foreign) > 0: // a second recovery would split the cluster
 		d.advise(foreign, "The cluster may have been recovered or replaced. Ask %s with --addr before you change anything.")

@@ -129,7 +129,7 @@ func askEach(ctx context.Context, ask askFunc, lister, first *selfReport) []surv
 		switch id := row.text("id"); {
 		case id == lister.status.text("id"):
 			m.own = lister
-		case id == first.status.text("id"):
+		case id == first.status.text("id") && (first.status.text("raft_id") == row.text("raft_id") || !heardLately(row)): // else a namesake
 			m.own = first
 		case row.text("resp") != "":
 			asking.Go(func() {
@@ -142,6 +142,11 @@ func askEach(ctx context.Context, ask askFunc, lister, first *selfReport) []surv
 	}
 	asking.Wait()
 	return members
+}
+
+func heardLately(row object) bool {
+	contact := row.number("contact_ms")
+	return contact >= 0 && contact <= unreachableAfterMS
 }
 
 // surveyed is one node as a member lists it, and as it describes itself.
@@ -173,7 +178,6 @@ func (m surveyed) diskLow() bool {
 
 // status relies on the lister where the node's client address is out of reach from here.
 func (m surveyed) status(quorum bool) string {
-	contact := m.listed.number("contact_ms")
 	switch {
 	case m.own != nil && !m.isItself() && m.own.row() == nil && m.own.status.text("cluster_id") == "":
 		return nodeEmpty
@@ -181,7 +185,7 @@ func (m surveyed) status(quorum bool) string {
 		return nodeForeign
 	case m.own == nil && m.listed.number("data_lost") == 1:
 		return nodeEmpty
-	case m.own == nil && (contact < 0 || contact > unreachableAfterMS):
+	case m.own == nil && !heardLately(m.listed):
 		return nodeUnreachable
 	case !quorum || m.own != nil && !m.ready():
 		return nodeNotReady

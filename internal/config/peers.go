@@ -73,11 +73,6 @@ func idOfHost(host string) string {
 	return label
 }
 
-func namedByIP(m cluster.Member) bool {
-	host := hostOf(m.Peer)
-	return net.ParseIP(host) != nil && m.ID == idOfHost(host)
-}
-
 // Members returns the configured nodes with their advertised addresses, in bootstrap order.
 func (c *Config) Members() []cluster.Member {
 	members, _ := c.Peers.parseMembers() // Validate reports the error
@@ -85,7 +80,7 @@ func (c *Config) Members() []cluster.Member {
 		named := slices.IndexFunc(members, func(m cluster.Member) bool { return m.ID == n.ID })
 		at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Peer == n.Member().Peer })
 		switch {
-		case at >= 0 && len(c.Peers.Members) > 0 && namedByIP(members[at]):
+		case at >= 0 && len(c.Peers.Members) > 0 && members[at].NamedByIP():
 			if named >= 0 {
 				members[named].ID = members[at].ID // another node has this one's former address
 			}
@@ -109,7 +104,7 @@ func (p Peers) identify(self *Node, id, kept string) error {
 	address, known := self.Member().Peer, self.Advertise+self.PeerAdvertise != ""
 	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Peer == address })
 	switch {
-	case kept != "" && cmp.Or(id, kept) == kept && at >= 0 && namedByIP(members[at]):
+	case kept != "" && cmp.Or(id, kept) == kept && at >= 0 && members[at].NamedByIP():
 		self.ID, self.PeerAdvertise = kept, cmp.Or(self.PeerAdvertise, address)
 		return nil
 	case id != "":

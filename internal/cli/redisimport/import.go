@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	if err == nil && !slices.Equal(masters, after) {
 		err = errors.New("the source cluster moved slots during the import, so keys may be missing; run it again")
 	}
-	if err == nil && !o.DryRun && report.Matched > report.Skipped && report.Unrecorded == nil {
+	if err == nil && !o.DryRun && report.Matched > 0 && report.Unrecorded == nil {
 		report.Unrecorded = earlier.record(ctx, o.Match)
 	}
 	return report, err
