@@ -112,9 +112,19 @@ func (c *Client) fallBack(ctx context.Context, r *Request, peek bool, cause erro
 	if errors.Is(cause, ErrUnavailable) && !c.down.Load() { // a full cluster still decides other calls
 		c.watch(r.command(mode{peek: true}))
 	}
+	if errors.Is(cause, ErrUnavailable) && !c.down.Load() && outOfTime(ctx) {
+		return Decision{}, cause
+	}
 	d := r.Fallback.decide(r, c.now(), peek)
 	d.cause = cause
 	return d, nil
+}
+
+// outOfTime reports whether the caller's own deadline has passed. That says nothing about the
+// cluster, and a remote caller may have chosen it.
+func outOfTime(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && !time.Now().Before(deadline)
 }
 
 // watch repeats a peek in the background until the cluster answers. Once that has failed too,

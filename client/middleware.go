@@ -124,7 +124,7 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 		o.OnError(r, failure)
 	}
 	switch {
-	case o.FailOpen && undecided(err):
+	case o.FailOpen && undecided(err) && !outOfTime(ctx):
 		next.ServeHTTP(w, r)
 	case badInput(err):
 		problem{Code: "invalid_request", Message: "the request lacks a valid value for its rate limit"}.write(w, http.StatusBadRequest)

@@ -59,6 +59,25 @@ func TestFailOpenCoversEveryUndecidedCall(t *testing.T) {
 	}
 }
 
+func TestTheCallersOwnDeadlineIsNoOutage(t *testing.T) {
+	silent := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer silent.Close()
+	c := must(New(Options{Addrs: []string{silent.Addr().String()}, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Minute}))
+	defer c.Close()
+	for _, q := range []Request{{Key: "k", Limit: "5/1m"}, {Key: "k", Limit: "5/1m", Lease: true}} {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		w := httptest.NewRecorder()
+		c.Middleware(func(*http.Request) Request { return q }, MiddlewareOptions{FailOpen: true})(http.HandlerFunc(served)).ServeHTTP(w, httptest.NewRequestWithContext(ctx, "GET", "/", nil))
+		cancel()
+		equal(t, w.Code, http.StatusServiceUnavailable)
+
+		ctx, cancel = context.WithTimeout(t.Context(), 20*time.Millisecond)
+		q.Fallback = AdmitAll
+		is(t, errorOf(c.Take(ctx, q)), context.DeadlineExceeded)
+		cancel()
+	}
+}
+
 func TestACallThatWasNotSentIsNotInDoubt(t *testing.T) {
 	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "5/1h"}
 	dials := map[string]func(context.Context) (net.Conn, error){
