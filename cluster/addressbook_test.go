@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -64,6 +65,35 @@ func TestMemberTakesTheAddressOfOneThatIsAway(t *testing.T) {
 	away.cfg.Members, away.cfg.DataDir = members, t.TempDir()
 	c.start(away)
 	eventually(t, "the empty node replaces its member", func() bool { return away.replica.raftID != lost && registered(away) && has(away, "before") })
+}
+
+// A member was parked on its way to the address of one that is away, and is now found there.
+func TestParkedMemberGetsTheAddressOfOneThatIsAway(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 3)
+	l := c.leader()
+	mover, away := c.others(l)[0], c.others(l)[1]
+	taken := away.cfg.self().Peer
+	base, _ := l.replica.newestConfiguration()
+	s, _ := findServer(base.servers, mover.replica.raftID)
+	mover.Close()
+	if err := l.members.vacate(t.Context(), base, s, taken); !errors.Is(err, ErrNotNow) {
+		t.Fatal(err)
+	}
+	away.Close()
+	mover.cfg.Members = slices.Clone(mover.cfg.Members)
+	for i, m := range mover.cfg.Members {
+		if m.ID == mover.cfg.ID {
+			mover.cfg.Members[i].Peer = taken
+		} else if m.ID == away.cfg.ID {
+			mover.cfg.Members[i].Peer = freeAddr(t)
+		}
+	}
+	c.start(mover)
+	eventually(t, "it registers", func() bool {
+		s, _ := findServer(l.replica.configuration().Servers, mover.replica.raftID)
+		return string(s.Address) == taken
+	})
 }
 
 func TestRaftNeverReachesAnotherMemberThanItMeans(t *testing.T) {

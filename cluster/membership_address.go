@@ -21,10 +21,10 @@ func localOnly(addr string) bool {
 	return isLoopback(host) || isWildcard(addr)
 }
 
-// isParked reports whether a registered address is one that vacate has made.
-func isParked(addr string) bool {
-	_, port, _ := net.SplitHostPort(addr)
-	return strings.HasPrefix(port, "0")
+// unparked removes the leading zeros that vacate has put in a port.
+func unparked(addr string) string {
+	host, port, _ := net.SplitHostPort(addr)
+	return net.JoinHostPort(host, strings.TrimLeft(port, "0"))
 }
 
 // needsNewAddress reports whether this node should register its advertised address by itself.
@@ -32,7 +32,7 @@ func isParked(addr string) bool {
 func (ms *membership) needsNewAddress(c indexedConfiguration) bool {
 	own := ms.cfg.self().Peer
 	s, ok := findServer(c.servers, ms.replica.raftID)
-	return ok && string(s.Address) != own && (ms.cfg.AutoJoin || localOnly(string(s.Address)) && !localOnly(own) || ms.peers.foundHere() || isParked(string(s.Address)))
+	return ok && string(s.Address) != own && (ms.cfg.AutoJoin || localOnly(string(s.Address)) && !localOnly(own) || ms.peers.foundHere() || unparked(string(s.Address)) != string(s.Address))
 }
 
 // registerAddress keeps the cluster's address for this node up to date, until Close.

@@ -62,7 +62,7 @@ func (ms *membership) takeIn(ctx context.Context, base indexedConfiguration, c C
 	}
 	for _, s := range base.servers {
 		if string(s.Address) == c.Peer && s.ID != member.ID {
-			if now := ms.whereIs(s); is && (now != c.Peer || ms.whereIs(member) == c.Peer) {
+			if now := ms.whereIs(s); is && (now != c.Peer || unparked(ms.whereIs(member)) == c.Peer) {
 				return ms.vacate(ctx, base, s, now)
 			}
 			return fmt.Errorf("%s is the peer address of %s: give %s another one (node.peer, --peer-listen), set --advertise on both if they are on different machines, or remove %s first: limitd cluster remove %s",

@@ -178,7 +178,7 @@ func wrongReceiver(want, got string) string {
 
 // MismatchText says what is wrong with a raft id whose node id is a member's.
 func MismatchText(raftID, member string) string {
-	return fmt.Sprintf("Raft ID %s does not match member %s: the data directory of %s is new. %s", raftID, member, datadir.NodeID(raftID), replaceMember(member))
+	return fmt.Sprintf("Raft ID %s does not match member %s: the data directory of %s is new. %s. If that member still runs, give the new node another ID instead", raftID, member, datadir.NodeID(raftID), replaceMember(member))
 }
 
 func replaceMember(old string) string {
