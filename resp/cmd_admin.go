@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/auth"
+	"limitd/internal/service/admin"
+	"limitd/internal/syntax"
 	"limitd/limiter"
 	"limitd/resp/internal/wire"
 )
@@ -54,7 +57,23 @@ func clusterCommands() []*command {
 
 // rlTime is RL.TIME: cluster time, calendar offset and cluster time minus the
 // wall clock in ms, term, leader id.
-func rlTime(c *client, dst []byte, _ [][]byte) []byte {
+func (c *client) advance(args [][]byte) error {
+	if len(args) != 2 || !wire.Is(args[0], "advance") {
+		return errors.New("wrong number of arguments for 'rl.time' command: it takes none, or ADVANCE duration")
+	}
+	d, err := syntax.Duration("ADVANCE", args[1], admin.MaxAdvance)
+	if err != nil {
+		return err
+	}
+	return c.srv.svc.Advance(c.user(), time.Duration(d))
+}
+
+func rlTime(c *client, dst []byte, args [][]byte) []byte {
+	if len(args) > 1 {
+		if err := c.advance(args[1:]); err != nil {
+			return redcon.AppendError(dst, refusal(err))
+		}
+	}
 	st := c.srv.svc.Status()
 	dst = redcon.AppendArray(dst, 5)
 	dst = redcon.AppendInt(dst, ceilMS(st.Time))

@@ -77,9 +77,10 @@ func limitCommands() []*command {
 			summary: "Removes all limits of keys, so that they are full again.",
 		},
 		&command{
-			name: "rl.time", arity: 1, run: rlTime, settles: true,
+			name: "rl.time", arity: -1, run: rlTime, settles: true,
 			flags: "readonly fast", group: "limit", since: "0.1.0",
 			summary: "Returns cluster time, calendar offset, cluster time minus wall clock (all in ms), term and leader.",
+			args:    []argument{{name: "duration", kind: "string", token: "ADVANCE", optional: true}},
 		},
 	)
 }

@@ -86,6 +86,7 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 	root.AddCommand(
 		newServe(),
 		newLocal(),
+		newDev(),
 		newCluster(),
 		newHealth(),
 		newCheck(),

@@ -58,9 +58,15 @@ const (
 	emailKind
 	pathKind
 	secretKind
+	lowerPathKind
 )
 
-var kindNames = []string{"text", "lower", "ip", "phone", "email", "path", "secret"}
+var kindNames = []string{"text", "lower", "ip", "phone", "email", "path", "secret", "path:lower"}
+
+func (k kind) isPath() bool { return k == pathKind || k == lowerPathKind }
+
+// IsPath reports whether a result of [Policy.TypeOf] is a type of path.
+func IsPath(typeName string) bool { return strings.HasPrefix(typeName, "path") }
 
 // attribute is an attribute that a policy knows.
 type attribute struct {
@@ -119,6 +125,9 @@ func (a *attribute) canonical(buf *[]byte, raw []byte) (v value, err error) {
 		text, err = normalEmail(string(raw))
 	case pathKind:
 		text, err = NormalPath(string(raw))
+	case lowerPathKind:
+		text, err = NormalPath(string(raw))
+		text = fold(text)
 	case secretKind:
 		sum := sha256.Sum256(raw)
 		*buf = hex.AppendEncode(append(*buf, secretPrefix...), sum[:])

@@ -36,7 +36,7 @@ func (p *Policy) AppendRequest(dst []Attr, q HTTPRequest) ([]Attr, error) {
 	}
 	if kind := p.TypeOf("path"); kind != "" {
 		path, err := requestPath(q.URI)
-		if err == nil && kind != "path" {
+		if err == nil && !IsPath(kind) {
 			path, err = NormalPath(path)
 		}
 		if err != nil && p.Enforces("path") {

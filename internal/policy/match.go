@@ -76,7 +76,7 @@ func (s *set) add(a *attribute, pattern string) error {
 	case notCIDR == nil:
 		return fmt.Errorf(`%q is a CIDR range; declare attributes = { %s = "ip" }, or write \/ to match it as text`, pattern, a.name)
 	case strings.ContainsAny(pattern, `*?[\`):
-		if a.kind == lowerKind || a.kind == emailKind {
+		if a.kind == lowerKind || a.kind == emailKind || a.kind == lowerPathKind {
 			pattern = fold(pattern)
 		}
 		s.globs = append(s.globs, []byte(pattern))

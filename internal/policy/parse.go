@@ -184,6 +184,7 @@ func (c *compiler) declare(a *attribute, n node) {
 		}
 	} else if region, ok := strings.CutPrefix(n.text(), "phone:"); !ok {
 		a.kind = kind(n.choice(kindNames))
+		c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || a.kind == lowerPathKind
 	} else if a.kind, a.region = phoneKind, strings.ToUpper(region); !phonenumbers.GetSupportedRegions()[a.region] {
 		n.fail(`unknown region %.64q; use a two-letter ISO 3166 code, as in "phone:GB"`, region)
 	}
@@ -251,7 +252,7 @@ func (c *compiler) compileSet(a *attribute, items []node) *set {
 			item.fail(`a list cannot include another; name both in the matcher, or write \@ for a literal @`)
 		} else if err := s.add(a, pattern); err != nil {
 			item.fail("%v", err)
-		} else if a.kind == textKind || a.kind == pathKind {
+		} else if a.kind == textKind || a.kind.isPath() {
 			c.warnOfLookalike(item, pattern)
 		}
 	}

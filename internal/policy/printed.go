@@ -139,6 +139,8 @@ func (a *attribute) readPrinted(buf *[]byte, raw []byte) (v value, err error) {
 		v = value{text: text, short: true, rough: true}
 	case a.kind == pathKind && quoted && strings.HasPrefix(string(text), "/"):
 		v.text = text // it has been decoded
+	case a.kind == lowerPathKind && quoted && strings.HasPrefix(string(text), "/"):
+		v.text = []byte(fold(string(text)))
 	default:
 		v, err = a.canonical(buf, text)
 	}

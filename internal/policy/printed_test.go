@@ -12,7 +12,7 @@ func TestPrintedKeysReadBack(t *testing.T) {
 	pieces := rapid.SampledFrom([]string{"a", "B", "É", " ", `"`, `\`, "%25", "%3F", "/", ".", "+", "=", " v=", "\xff", "\n", secretPrefix, strings.Repeat("x", 64)})
 	text := rapid.Map(rapid.SliceOfN(pieces, 0, 6), func(all []string) string { return strings.Join(all, "") })
 	values := map[string]*rapid.Generator[string]{
-		"text": text, "lower": text, "path": text, "secret": text,
+		"text": text, "lower": text, "path": text, "path:lower": text, "secret": text,
 		"email":    rapid.StringMatching(`[a-zA-Z]{1,3}(x{130})?[.+]?[a-z]@(gmail\.com|B\.example)`),
 		"ip":       rapid.SampledFrom([]string{"192.0.2.7", "2001:db8:1:2::3", "::ffff:192.0.2.7"}),
 		"ip/48":    rapid.SampledFrom([]string{"192.0.2.7:80", "2001:db8:1:2::3"}),
@@ -40,5 +40,23 @@ func TestPrintedKeysReadBack(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestLowerPathsMatchEverySpelling(t *testing.T) {
+	doc, err := Parse([]byte(`policy.p.attributes = { path = "path:lower" }
+policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Login", "/API/*"] }}]`))
+	if err != nil || !doc.NeedsLevel5 {
+		t.Fatalf("%v; NeedsLevel5 must be set", err)
+	}
+	a := doc.Policies["p"].attrs[0]
+	for raw, want := range map[string]string{"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é"} {
+		if v, err := a.normalise(new([]byte), []byte(raw)); err != nil || string(v.text) != want {
+			t.Errorf("%s became %q, %v", raw, v.text, err)
+		}
+	}
+	var s set
+	if err := s.add(&a, "/API/*"); err != nil || string(s.globs[0]) != "/api/*" {
+		t.Errorf("the pattern became %q, %v", s.globs, err)
 	}
 }

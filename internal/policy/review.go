@@ -41,7 +41,7 @@ func (c *compiler) review(r *Rule, n node) {
 
 // canMatch reports whether some normalised value may be in the set.
 func (a *attribute) canMatch(s *set) bool {
-	first := map[kind]string{pathKind: "/", phoneKind: "+"}[a.kind]
+	first := map[kind]string{pathKind: "/", lowerPathKind: "/", phoneKind: "+"}[a.kind]
 	return len(s.exact)+len(s.prefixes) > 0 || slices.ContainsFunc(s.globs[:min(len(s.globs), MaxPatterns)], func(g []byte) bool {
 		return first == "" || strings.IndexByte(first+`*?[\`, g[0]) >= 0
 	})

@@ -57,14 +57,21 @@ func (s *server) clusterConfig(cfg config.Config, self config.Node, join Join) c
 }
 
 func (s *server) limiterConfig(l config.Limits, maxMemory int64) limiter.Config {
+	c := limitsConfig(s.node.Status().ID, l, maxMemory, s.log)
+	c.DiskLow, c.OwnDiskLow, c.Loading = s.node.DiskLow, s.node.OwnDiskLow, s.loading.Load
+	c.Voters = func() int { return s.node.Status().Voters }
+	return c
+}
+
+func limitsConfig(id string, l config.Limits, maxMemory int64, log *slog.Logger) limiter.Config {
 	return limiter.Config{
-		Node:             s.node.Status().ID,
+		Node:             id,
 		RequestTimeout:   time.Duration(l.RequestTimeout),
 		LeaderWait:       time.Duration(l.LeaderWait),
 		RoundTime:        limiter.ServerRoundTime,
 		MaxAsyncLag:      time.Duration(l.MaxAsyncLag),
 		AsyncFlush:       min(limiter.DefaultConfig().AsyncFlush, time.Duration(l.MaxAsyncLag)/4),
-		Log:              s.log,
+		Log:              log,
 		MaxQueue:         l.MaxQueueRequests,
 		MaxQueueBytes:    int64(l.MaxQueueBytes),
 		MaxMemory:        maxMemory,
@@ -74,10 +81,6 @@ func (s *server) limiterConfig(l config.Limits, maxMemory int64) limiter.Config 
 		MaxIDs:           l.MaxIDs,
 		MaxRecordsPerKey: l.MaxRecordsPerKey,
 		IDTTL:            time.Duration(l.IDTTL),
-		DiskLow:          s.node.DiskLow,
-		OwnDiskLow:       s.node.OwnDiskLow,
-		Voters:           func() int { return s.node.Status().Voters },
-		Loading:          s.loading.Load,
 	}
 }
 

@@ -17,6 +17,11 @@ func (s *server) serveGRPC(o Options) error {
 	if err != nil {
 		return fmt.Errorf("cannot listen for gRPC on %s: %w", o.Node.GRPC, osutil.Cause(err))
 	}
+	s.acceptGRPC(ln, o)
+	return nil
+}
+
+func (s *server) acceptGRPC(ln net.Listener, o Options) {
 	s.grpc = envoy.New(envoy.Config{Service: s.svc, Ready: s.ready, TLS: s.tls.Config("h2"), Dialects: o.Config.HTTP.Dialects()})
 	go func() {
 		if err := s.grpc.Serve(ln); err != nil {
@@ -24,5 +29,4 @@ func (s *server) serveGRPC(o Options) error {
 		}
 	}()
 	s.log.Info("listening for gRPC", "address", ln.Addr().String())
-	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"limitd/fsm"
 	"limitd/internal/api/httpapi"
 	"limitd/internal/api/prom"
 	"limitd/internal/api/upstash"
@@ -37,13 +38,25 @@ func (s *server) serveHTTP(o Options, maxMemory int64) error {
 	if err != nil {
 		return fmt.Errorf("%w on %s: %w", ErrHTTPListen, o.Node.HTTP, osutil.Cause(err))
 	}
+	s.acceptHTTP(ln, o, s.node, maxMemory)
+	return nil
+}
+
+// replica is what the HTTP front end shows of a cluster's node, or of the node of `limitd dev`.
+type replica interface {
+	FSM() *fsm.FSM
+	Leading() bool
+	LogWriteTimes() ([]uint64, time.Duration)
+}
+
+func (s *server) acceptHTTP(ln net.Listener, o Options, node replica, maxMemory int64) {
 	metrics := prom.Handler(prom.Node{
 		Service:   s.svc,
 		Version:   o.Version,
 		MaxMemory: maxMemory,
 		Ready:     s.ready,
-		TableUsed: func() int64 { return s.node.FSM().Table().Used() },
-		LogWrites: s.node.LogWriteTimes,
+		TableUsed: func() int64 { return node.FSM().Table().Used() },
+		LogWrites: node.LogWriteTimes,
 		Webhooks:  s.hooks.Stats,
 		Connections: func() map[string]int {
 			return map[string]int{"resp": s.resp.Connections(), "http": s.http.api.Connections()}
@@ -57,7 +70,7 @@ func (s *server) serveHTTP(o Options, maxMemory int64) error {
 	s.http.api = httpapi.New(httpapi.Config{
 		Service: s.svc, Ready: s.ready, Metrics: metrics, TLS: s.tls.Config("http/1.1"), Log: s.log, MaxConns: int64(cfg.MaxClients),
 		Exposed: exposed, AllowedHosts: cfg.AllowedHosts, TrustedProxies: proxies, Dialects: cfg.Dialects(),
-		Upstash: &upstash.Handler{RESP: s.resp, MaxBody: int64(cfg.MaxUpstashBody)}, Leading: s.node.Leading,
+		Upstash: &upstash.Handler{RESP: s.resp, MaxBody: int64(cfg.MaxUpstashBody)}, Leading: node.Leading,
 	})
 	if exposed && s.svc.Users.Open() {
 		s.log.Warn("serving only health checks and metrics over HTTP: the API and the console need a password or a loopback address", "address", o.Node.HTTP)
@@ -68,7 +81,6 @@ func (s *server) serveHTTP(o Options, maxMemory int64) error {
 		}
 	}()
 	s.log.Info("listening for HTTP", "address", ln.Addr().String())
-	return nil
 }
 
 func (h *httpFront) drain(d time.Duration) {

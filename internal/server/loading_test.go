@@ -33,7 +33,7 @@ func startingServer(t *testing.T) (*server, net.Listener, *redis.Client) {
 	}
 	s.limiter = limiter.New(s.limiterConfig(cfg.Limits, 0), s.node.FSM(), s.node, s.node)
 	s.node.SetHandler(s.limiter.Serve)
-	s.resp = resp.NewFrontEnd(respConfig(cfg, 0, log), s.newService(cfg))
+	s.resp = resp.NewFrontEnd(respConfig(cfg, 0, log), s.newService(cfg, s.admin()))
 	s.openWebhooks(cfg)
 	ln, err := net.Listen("tcp", self.RESP)
 	if err != nil {

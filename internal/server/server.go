@@ -17,6 +17,7 @@ import (
 	"limitd/internal/base/osutil"
 	"limitd/internal/config"
 	"limitd/internal/service"
+	"limitd/internal/service/admin"
 	"limitd/internal/webhook"
 	"limitd/limiter"
 	"limitd/resp"
@@ -92,7 +93,7 @@ func openServer(o Options) (*server, error) {
 	}
 	s.limiter = limiter.New(lc, s.node.FSM(), s.node, s.node)
 	s.node.SetHandler(s.limiter.Serve)
-	s.svc = s.newService(cfg)
+	s.svc = s.newService(cfg, s.admin())
 	s.resp = resp.NewFrontEnd(rc, s.svc)
 	ln, err := net.Listen("tcp", self.RESP)
 	if err != nil {
@@ -123,11 +124,11 @@ func openServer(o Options) (*server, error) {
 }
 
 // newService returns the service that all front ends of the node share.
-func (s *server) newService(cfg config.Config) *service.Service {
+func (s *server) newService(cfg config.Config, a admin.Admin) *service.Service {
 	return service.New(service.Config{
 		Users: cfg.AuthUsers(), MaxKey: int(cfg.Limits.MaxKey), MaxHold: time.Duration(cfg.Limits.MaxHold),
 		Async: cfg.Limits.Durability == "async", Log: s.log,
-	}, s.limiter, s.admin())
+	}, s.limiter, a)
 }
 
 // start loads the state; the only voter of a cluster is ready then.

@@ -205,6 +205,18 @@ func (s *Service) Change(u *auth.User, ch admin.Change) (err error) {
 	return s.admin.Change(ch)
 }
 
+// Advance moves a manual clock forward.
+func (s *Service) Advance(u *auth.User, d time.Duration) error {
+	clock, ok := s.admin.(admin.Clock)
+	if !ok {
+		return admin.ErrNoManualClock
+	}
+	if err := u.AuthorizeAll(auth.MayAdmin); err != nil {
+		return err
+	}
+	return clock.Advance(d)
+}
+
 // SaveSnapshot writes a backup on this node and returns its path.
 func (s *Service) SaveSnapshot(u *auth.User) (path string, err error) {
 	defer func() { s.Audit(u, "snapshot save", err, "path", path) }()

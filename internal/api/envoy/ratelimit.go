@@ -116,7 +116,7 @@ func describe(it *limiter.Item, d *common.RateLimitDescriptor, p *policy.Policy)
 // admit by default. Long text keeps its ends, for patterns, around a hash.
 func shorten(value, kind string) []byte {
 	const kept = 512
-	if kind == "path" {
+	if policy.IsPath(kind) {
 		value, _, _ = strings.Cut(value, "?")
 	}
 	switch {
@@ -124,8 +124,11 @@ func shorten(value, kind string) []byte {
 		return []byte(value)
 	case kind == "lower" || kind == "email": // other spellings must get the same hash
 		return shorten(strings.ToLower(strings.TrimSpace(value)), "text")
-	case kind == "path":
+	case policy.IsPath(kind):
 		if normal, err := policy.NormalPath(value); err == nil {
+			if kind == "path:lower" {
+				normal = strings.ToLower(normal)
+			}
 			return shorten(policy.EscapePath(string(shorten(normal, "text"))), "text")
 		}
 	}

@@ -34,7 +34,7 @@ func appendBannable(dst []policy.Attr, asked original, addr netip.Addr, p *polic
 	if p.TypeOf("method") == "" {
 		dst = policy.AppendForBans(dst, "method", strings.ToUpper(asked.method))
 	}
-	if p.TypeOf("path") != "path" || !p.Enforces("path") {
+	if !policy.IsPath(p.TypeOf("path")) || !p.Enforces("path") {
 		if path, err := policy.NormalPath(asked.uri); err == nil {
 			dst = policy.AppendForBans(dst, "path", policy.EscapePath(path))
 		}

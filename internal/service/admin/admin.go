@@ -1,7 +1,10 @@
 // Package admin defines what front ends can see and change of the cluster.
 package admin
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // Status is what INFO, ROLE, TIME, RL.TIME and RL.CLUSTER STATUS show of the
 // cluster, as this node knows it.
@@ -62,6 +65,15 @@ type NodeInfo struct {
 
 // HashPoint is one pair of RL.HASH: the chain hash over the entries up to Index.
 type HashPoint struct{ Index, Hash uint64 }
+
+// Clock is an [Admin] whose time may be moved by hand.
+type Clock interface{ Advance(time.Duration) error }
+
+// MaxAdvance bounds the sum of the steps of a [Clock].
+const MaxAdvance = 36500 * 24 * time.Hour
+
+// ErrNoManualClock refuses to move a real clock.
+var ErrNoManualClock = errors.New("only the clock of `limitd dev --clock manual` can be advanced")
 
 // Admin is what front ends need of the node.
 type Admin interface {
