@@ -95,7 +95,6 @@ func (l *leaser) decide(ctx context.Context, r *Request) (Decision, error) {
 	if err := ctx.Err(); err != nil {
 		return Decision{}, err
 	}
-	caller := ctx
 	for waits := 0; ; waits++ {
 		d, decided, f := l.fromMemory(r, waits == 0)
 		if decided {
@@ -104,28 +103,32 @@ func (l *leaser) decide(ctx context.Context, r *Request) (Decision, error) {
 		if f == nil || waits == maxFetchWaits || r.Fallback != nil && l.c.down.Load() {
 			return l.single(ctx, r)
 		}
-		if waits == 0 { // not before: a decision from memory must not pay for a timer
-			var cancel context.CancelFunc
-			ctx, cancel = l.c.patience(ctx, r)
-			defer cancel()
-		}
-		var err error
-		select {
-		case <-f.done:
-			if !errors.Is(f.err, ErrUnavailable) {
-				continue
-			}
-			err = f.err
-		case <-ctx.Done():
-			if ctx.Err() != context.DeadlineExceeded {
-				return Decision{}, ctx.Err()
-			}
-			err = fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
-		}
-		if r.Fallback == nil {
+		switch err := l.await(ctx, r, f); {
+		case err == nil:
+		case r.Fallback == nil || !errors.Is(err, ErrUnavailable):
 			return Decision{}, err
+		default:
+			return l.c.fallBack(ctx, r, false, err)
 		}
-		return l.c.fallBack(caller, r, false, err)
+	}
+}
+
+// await returns nil if the cluster has answered a fetch. Each wait has the request's whole
+// patience, because an answer shows that there is no outage.
+func (l *leaser) await(ctx context.Context, r *Request, f *fetch) error {
+	ctx, cancel := l.c.patience(ctx, r)
+	defer cancel()
+	select {
+	case <-f.done:
+		if errors.Is(f.err, ErrUnavailable) {
+			return f.err
+		}
+		return nil
+	case <-ctx.Done():
+		if ctx.Err() != context.DeadlineExceeded {
+			return ctx.Err()
+		}
+		return fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 	}
 }
 

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net"
@@ -149,4 +150,37 @@ type dialing struct {
 
 func (d dialing) DialHook(redis.DialHook) redis.DialHook {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) { return d.dial(ctx) }
+}
+
+// silentTakes refuses each RL.LEASE, and after the first leaves each RL.TAKE unanswered.
+type silentTakes struct {
+	afterCall
+	fetched *atomic.Bool
+}
+
+func (s silentTakes) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		switch name := fmt.Sprint(cmd.Args()[0]); {
+		case name == "RL.LEASE":
+			s.fetched.Store(true)
+			cmd.Args()[2] = "no limit"
+		case name == "RL.TAKE" && s.fetched.Load():
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func TestALeasedCallFallsBackAfterAnAnsweredFetch(t *testing.T) {
+	o := newRig(t, Options{}).opts
+	o.FallbackTimeout = 200 * time.Millisecond
+	c, hook := must(New(o)), silentTakes{fetched: new(atomic.Bool)}
+	defer c.Close()
+	c.nodes[0].pool.Load().AddHook(hook)
+	eventually(t, func() bool { // the first calls on a key fetch nothing
+		d, err := c.Take(t.Context(), Request{Key: "k", Limit: "100000/1s", Lease: true, Fallback: AdmitAll})
+		is(t, err, nil)
+		return hook.fetched.Load() && d.Reason == ReasonFallback
+	})
 }
