@@ -25,6 +25,9 @@ type Request struct {
 	Watch func(gone chan<- struct{}) (stop func())
 }
 
+// MaxRequestBytes returns the size of the largest command.
+func (s *Server) MaxRequestBytes() int { return s.cfg.MaxRequestBytes }
+
 // Buffer returns a function that sets how much of resp.max_buffers its caller holds, and reports
 // whether there is that much. The caller must end with 0.
 func (s *Server) Buffer() (hold func(bytes int) bool) { return (&share{of: &s.buffers}).hold }
