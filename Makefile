@@ -127,8 +127,9 @@ e2e-short:
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
 	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin fuzz FUZZWIRE=4s
-	$(MAKE) -j1 jepsen e2e deploy-test clients-ci streams SEEDS=12
-	$(MAKE) -j2 -O compat sdk libraries churn CHURN=1m
+	$(MAKE) -j1 jepsen e2e clients-ci streams SEEDS=12
+	$(MAKE) -j2 -O deploy-test churn CHURN=1m
+	$(MAKE) -j2 -O compat sdk libraries
 
 lint:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt these files:"; echo "$$unformatted"; exit 1; }
