@@ -68,6 +68,7 @@ const (
 	Settle   = engine.Settle
 	Check    = engine.Check
 	Lease    = engine.Lease
+	Drain    = engine.Drain
 )
 
 // How a call ended.

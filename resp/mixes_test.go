@@ -49,7 +49,7 @@ func TestMixesOfFeatures(t *testing.T) {
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst",
-		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged",
+		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -60,7 +60,7 @@ func TestMixesOfFeatures(t *testing.T) {
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
 	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate},
-	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct},
+	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).provide},
 )
 
 const mixWindow = time.Minute
@@ -111,6 +111,7 @@ type mix struct {
 	granted   map[string]bool // by ID
 	doubtful  map[string]int  // units that degraded calls may have been charged
 	ledger    mixLedger
+	provider  mixProvider
 }
 
 type mixOverride struct {

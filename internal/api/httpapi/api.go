@@ -27,6 +27,7 @@ func (s *Server) endpoints() []endpoint {
 	return []endpoint{
 		{"POST /v1/take", "take", s.take, nil},
 		{"POST /v1/lease", "lease", s.lease, nil},
+		{"POST /v1/drain", "drain", s.drain, nil},
 		{"POST /v1/refund", "refund", s.refund, nil},
 		{"POST /v1/reset", "reset", s.resetKey, nil},
 		{"POST /v1/check/{policy}", "check", s.check, nil},

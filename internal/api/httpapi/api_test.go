@@ -41,6 +41,7 @@ func TestEveryOperation(t *testing.T) {
 	a.send("/v1/take", `{"key":"k","limit":"concurrent:1","hold":"late","ttl":"1m"}`).want(409, "hold name is in use")
 	a.send("/v1/holds/other/commit", "").want(404, "unknown_hold")
 	a.send("/v1/take", k+`}`).want(200, `"remaining":6`)
+	a.send("/v1/drain", k+`,"to":2}`).want(200, `"remaining":2`)
 
 	a.send("/v1/policies/chat/overrides", ann+`,"rule":"minute","limits":["1/1h"],"ttl":"1d"}`).want(200)
 	a.send("GET /v1/policies/chat/overrides?cursor=0", "").want(200, "user=ann")

@@ -51,7 +51,7 @@ func resultOf(c *limiter.Call) limiter.Result {
 	switch {
 	case c.Op == limiter.Check:
 		return c.Body.Check.Result
-	case c.Op == limiter.Take, c.Op == limiter.Lease:
+	case c.Op == limiter.Take, c.Op == limiter.Lease, c.Op == limiter.Drain:
 		return plainResult(&c.Limit, c.Verdict, c.At)
 	case !c.Verdict.Allowed:
 		return plainResult(&c.Parts[c.N].Limit, c.Parts[c.N].Verdict, c.At)

@@ -34,6 +34,15 @@ paths:
         '200': {$ref: '#/components/responses/Allowed'}
         '429': {$ref: '#/components/responses/Denied'}
         default: {$ref: '#/components/responses/Failed'}
+  /v1/drain:
+    post:
+      operationId: drain
+      summary: Lower what is left of a limit, or pause it
+      requestBody:
+        content: {application/json: {schema: {$ref: '#/components/schemas/Drain'}}}
+      responses:
+        '200': {$ref: '#/components/responses/Allowed'}
+        default: {$ref: '#/components/responses/Failed'}
   /v1/refund:
     post:
       operationId: refund
@@ -889,6 +898,16 @@ components:
         min: {type: integer, format: int64, minimum: 1, default: 1}
         id: {$ref: '#/components/schemas/Token'}
         ttl: {$ref: '#/components/schemas/Duration'}
+        db: {$ref: '#/components/schemas/Database'}
+    Drain:
+      type: object
+      additionalProperties: false
+      required: [key, limit]
+      properties:
+        key: {type: string}
+        limit: {type: string, example: 50/1s}
+        to: {description: The most units to leave., type: integer, format: int64, minimum: 0, default: 0}
+        for: {description: Admit nothing for this long. Only for gcra and token., type: string, example: 3s}
         db: {$ref: '#/components/schemas/Database'}
     Refund:
       type: object

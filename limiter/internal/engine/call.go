@@ -38,7 +38,7 @@ type Call struct {
 	ID          []byte // Take, TakeAll: what is charged under it is charged once, see idempotency.go; empty: none
 	Tag         uint64 // by which traces name the call; 0: none
 	Owner       Owner  // of ID and Body.Hold
-	Body        *Body  // of Exec, Command, Settle, Check and Lease; optional for Take and TakeAll
+	Body        *Body  // of Exec, Command, Settle, Check, Lease and Drain; optional for Take and TakeAll
 
 	Status   Status       // OK, or why there is no answer
 	Detail   string       // a more specific text for Status; see ErrorText
@@ -169,6 +169,7 @@ type Body struct {
 	Hold  Hold  // Settle; a TakeAll or Check that names one reserves
 	Check *PolicyCheck
 	Lease LeaseTerms
+	Pause int64 // Drain: ns; 0: none
 
 	command  *command  // what Args names, once it has been looked up
 	pooled   bool      // it came from NewCheck or NewCommand

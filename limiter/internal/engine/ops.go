@@ -28,6 +28,7 @@ const (
 	Settle             // commit, cancel or renew Body.Hold; N = 1 if that was done now
 	Check              // decide Body.Check under its policy
 	Lease              // charge from Cost to Body.Lease.Max units of Limit on Key; N = units granted
+	Drain              // leave at most Cost units of Limit on Key, and none for Body.Pause
 
 	opCount
 )
@@ -121,6 +122,10 @@ func init() {
 			name: "lease", since: fsm.VersionTxn, decides: true, exec: (*Round).lease, local: (*Round).leaseLocally,
 			level:    func(c *Call) uint8 { return limitLevel(&c.Limit) },
 			validate: validateLease, key: ownKeys, count: countLease, args: leaseArgs, answer: leaseAnswer,
+		},
+		Drain: {
+			name: "drain", since: fsm.VersionLedger, exec: (*Round).drain, validate: validateDrain, key: ownKeys,
+			args: drainArgs, answer: takeAnswer,
 		},
 	}
 	for i := range operations {
