@@ -24,7 +24,16 @@ const scenarioPolicies = `
 policy.sdk.rule = [{ name = "hour", by = "user", limits = "log:1/1h", reason = "quota" }]
 policy.tokens.rule = [{ name = "hour", by = "user", limits = "log:100/1h", cost = "tokens", charge = "commit" }]
 policy.failures.rule = [{ name = "hour", by = "user", limits = "log:5/1h", charge = "failure" }]
-policy.hidden = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h" }] }`
+policy.hidden = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h" }] }
+policy.guesses.rule = [{ name = "hour", by = "user", limits = "log:2/1h", charge = "failure" }]
+policy.jobs.rule = [{ name = "jobs", by = "user", limits = "concurrent:1" }]
+policy.pair.rule = [{ name = "hour", by = "user", limits = "log:2/1h" }, { name = "day", by = "user", limits = "log:3/1d" }]
+policy.orgs.rule = [{ name = "hour", by = ["user", "org"], limits = "log:1/1h" }]
+policy.shed.rule = [{ name = "shed", shed.signal = "sdk" }]
+policy.paid = { refunds = true, rule = [{ name = "quota", by = "user", limits = "fixed:10/year" }] }
+policy.metered.rule = [{ name = "quota", by = "user", limits = "fixed:10/year", keep = "400d" }]
+policy.overridden.rule = [{ name = "hour", by = "user", limits = ["log:3/1h", "log:5/1d"] }]
+policy.banning.rule = [{ name = "hour", by = "user", limits = "1000000/1s" }]`
 
 // scenarioUsers configures the node of the scenarios that are locked.
 const scenarioUsers = `requirepass = "admin"
@@ -47,7 +56,8 @@ type sdkStep struct {
 	Headers                    map[string]string
 	During, Meanwhile          []sdkStep
 	Times                      int
-	Left, Command              []any
+	Left, Used, Command        []any
+	Provider                   [][]int
 	Fault, Text, Until, Driver string
 	Seen                       *struct {
 		Text     string
@@ -110,7 +120,7 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 		}
 	}
 	running.Wait()
-	if lines := strings.Count(driver.out.String(), "\n"); lines > 30 {
+	if lines := strings.Count(driver.out.String(), "\n"); lines > 45 {
 		t.Errorf("the driver logged %d lines for a few outages", lines)
 	}
 }
@@ -143,7 +153,7 @@ func (r *scenarioRun) play(t *testing.T, urlOf map[*node]string) {
 func (r *scenarioRun) steps(t *testing.T, steps []sdkStep) {
 	for i, s := range steps {
 		var err error
-		if s.Until == "" && s.Seen == nil {
+		if s.Until == "" && s.Seen == nil && s.Used == nil {
 			for n := 0; n < max(1, s.Times) && err == nil; n++ {
 				err = r.step(t, s)
 			}
@@ -170,6 +180,8 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 		}
 	case s.Left != nil:
 		return r.left(t, s.Left[0], s.Left[1], s.Left[2])
+	case s.Used != nil:
+		return r.used(t, s.Used[0], s.Used[1], s.Used[2])
 	case s.Command != nil:
 		err := r.cluster.leader().r.Do(t.Context(), s.Command...).Err()
 		for _, nd := range r.cluster.nodes {
@@ -210,6 +222,50 @@ func (r *scenarioRun) left(t *testing.T, key, limit, want any) error {
 	return err
 }
 
+// used checks what a policy has charged to a user, who must hold nothing.
+func (r *scenarioRun) used(t *testing.T, policy, user, want any) error {
+	page, err := r.cluster.leader().r.Do(t.Context(), "RL.USAGE", policy, fmt.Sprint("user=", user)).Slice()
+	if err != nil {
+		return err
+	}
+	var used, held int64
+	for _, row := range page[1].([]any) {
+		pairs := row.([]any)
+		used += pairs[slices.Index(pairs, any("used"))+1].(int64)
+		held += pairs[slices.Index(pairs, any("held"))+1].(int64)
+	}
+	if float64(used) != want || held != 0 {
+		return fmt.Errorf("%d units of %s are used and %d held, want %v and 0", used, policy, held, want)
+	}
+	return nil
+}
+
+// scriptedProvider gives each answer once: a status, and optionally Retry-After.
+func scriptedProvider(t *testing.T, answers [][]int) (url string, stop func()) {
+	var mu sync.Mutex
+	var resume time.Time
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
+		if len(answers) == 0 || time.Now().Before(resume) {
+			t.Error("the provider got a request too many, or one during its pause")
+			return
+		}
+		if len(answers[0]) > 1 {
+			w.Header().Set("Retry-After", fmt.Sprint(answers[0][1]))
+			resume = time.Now().Add(time.Duration(answers[0][1]) * time.Second)
+		}
+		w.WriteHeader(answers[0][0])
+		answers = answers[1:]
+	}))
+	return server.URL, func() {
+		server.Close()
+		if len(answers) > 0 {
+			t.Errorf("nobody asked for the provider's answers %v", answers)
+		}
+	}
+}
+
 // ask sends a call or a request to the driver, and runs the steps during its work.
 func (r *scenarioRun) ask(t *testing.T, s sdkStep) error {
 	call := map[string]any{"client": r.settings}
@@ -223,6 +279,11 @@ func (r *scenarioRun) ask(t *testing.T, s sdkStep) error {
 		call["gate"] = gate.URL
 	}
 	defer open()
+	if s.Provider != nil {
+		url, stop := scriptedProvider(t, s.Provider)
+		defer stop()
+		call["url"] = url
+	}
 	body, _ := json.Marshal(call)
 	req, _ := http.NewRequest("POST", r.driver+"/call", bytes.NewReader(body))
 	if req.Header.Set("Content-Type", "application/json"); s.Request != nil {
@@ -257,9 +318,13 @@ func compareAnswer(req *http.Request, want map[string]any) error {
 	body, _ := io.ReadAll(res.Body)
 	got := map[string]any{}
 	json.Unmarshal(body, &got) // the application's own answer need not be JSON
+	if rows, ok := got["rows"].([]any); ok {
+		got["rows"] = float64(len(rows))
+		flattenAnswer(got, "", rows)
+	}
 	if req.Method == "GET" {
 		problem, _ := got["error"].(map[string]any)
-		got = map[string]any{"status": float64(res.StatusCode), "code": problem["code"], "scope": problem["scope"]}
+		got = map[string]any{"status": float64(res.StatusCode), "code": problem["code"], "scope": problem["scope"], "body": string(body)}
 		for name := range want {
 			if value := res.Header.Get(name); value != "" {
 				got[name] = value
@@ -267,10 +332,33 @@ func compareAnswer(req *http.Request, want map[string]any) error {
 		}
 	}
 	for name, value := range want {
-		pattern, isPattern := strings.CutPrefix(fmt.Sprint(value), "~")
-		if isPattern && !regexp.MustCompile(pattern).MatchString(fmt.Sprint(got[name])) || !isPattern && got[name] != value {
+		if !answerMatches(got[name], value) {
 			return fmt.Errorf("%s is %v, want %v: %s %s", name, got[name], value, res.Status, body)
 		}
 	}
 	return nil
+}
+
+func answerMatches(got, want any) bool {
+	text, _ := want.(string)
+	if !strings.HasPrefix(text, "~") && !strings.HasPrefix(text, "!") {
+		return got == want
+	}
+	return got != nil && regexp.MustCompile(text[1:]).MatchString(fmt.Sprint(got)) == (text[0] == '~')
+}
+
+// flattenAnswer stores the parts of value under names such as 0.limits.1.
+func flattenAnswer(into map[string]any, path string, value any) {
+	switch parts := value.(type) {
+	case []any:
+		for i, part := range parts {
+			flattenAnswer(into, fmt.Sprint(path, i, "."), part)
+		}
+	case map[string]any:
+		for name, part := range parts {
+			flattenAnswer(into, path+name+".", part)
+		}
+	default:
+		into[strings.TrimSuffix(path, ".")] = value
+	}
 }
