@@ -138,6 +138,9 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key)+n
 		"count(limitd_certificate_expiry_timestamp_seconds - time() > 86400 < 2 * 86400) == 6")
 	await(dashboardQueries(t)...)
 	for _, r := range alertRules(t) {
+		if strings.HasPrefix(r.Alert, "LimitdSDK") { // applications export these
+			continue
+		}
 		await(regexp.MustCompile(`limitd_\w+(\{.*?\})?`).FindAllString(r.Expr, -1)...)
 	}
 	for _, h := range []string{"limitd_fsync_duration_seconds", "limitd_request_duration_seconds"} { // sums and buckets have one unit

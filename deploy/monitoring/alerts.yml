@@ -179,3 +179,17 @@ groups:
         annotations:
           summary: Admitted units are missing from the totals, because the leader had no room for them.
           runbook_url: docs/troubleshooting.md#units-are-missing-from-totals
+      # Applications export the limitd_sdk_ metrics; see docs/applications.md.
+      - alert: LimitdSDKFallback
+        expr: sum by (namespace, job) (rate(limitd_sdk_calls_total{result="fallback"}[2m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: An application decides calls without the cluster, so its shared limits are off.
+          runbook_url: docs/troubleshooting.md#an-application-falls-back
+      - alert: LimitdSDKLostCommits
+        expr: sum by (namespace, job) (increase(limitd_sdk_lost_commits_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: An application has done work that was never charged.
+          runbook_url: docs/troubleshooting.md#an-application-falls-back

@@ -255,3 +255,17 @@ tests:
       - expr: count by (job) (ALERTS{alertname="LimitdUnitsUnrecorded",alertstate="firing"})
         eval_time: 25m
         exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_sdk_calls_total{job="down",result="fallback"}', values: 0+9x40}
+      - {series: 'limitd_sdk_calls_total{job="failover",result="fallback"}', values: 0+0x4 30+0x40}
+      - {series: 'limitd_sdk_calls_total{job="failover",result="allowed"}', values: 0+9x40}
+      - {series: 'limitd_sdk_lost_commits_total{job="down"}', values: 0+0x4 1+0x40}
+      - {series: 'limitd_sdk_lost_commits_total{job="failover"}', values: 7+0x40}
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdSDKFallback",alertstate="firing"}[20m]))
+        eval_time: 20m
+        exp_samples: [{labels: '{job="down"}', value: 1}]
+      - expr: count by (job) (ALERTS{alertname="LimitdSDKLostCommits",alertstate="firing"})
+        eval_time: 5m
+        exp_samples: [{labels: '{job="down"}', value: 1}]
