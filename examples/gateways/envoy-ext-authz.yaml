@@ -16,10 +16,22 @@ static_resources:
                   virtual_hosts:
                     - name: app
                       domains: ["*"]
+                      typed_per_filter_config:
+                        envoy.filters.http.cors:
+                          "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.CorsPolicy
+                          allow_origin_string_match: [{ exact: "https://www.example.com" }]
+                          allow_methods: GET, POST, PUT, PATCH, DELETE
+                          allow_headers: Authorization, Content-Type, X-Api-Key
+                          expose_headers: Retry-After, RateLimit, RateLimit-Policy
+                          forward_not_matching_preflights: false
                       routes:
                         - match: { prefix: / }
                           route: { cluster: app }
                 http_filters:
+                  # This comes first, to answer preflights before the check and to let pages read refusals.
+                  - name: envoy.filters.http.cors
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.Cors
                   - name: envoy.filters.http.header_mutation
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation

@@ -18,6 +18,14 @@ static_resources:
                   virtual_hosts:
                     - name: app
                       domains: ["*"]
+                      typed_per_filter_config:
+                        envoy.filters.http.cors:
+                          "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.CorsPolicy
+                          allow_origin_string_match: [{ exact: "https://www.example.com" }]
+                          allow_methods: GET, POST, PUT, PATCH, DELETE
+                          allow_headers: Authorization, Content-Type, X-Api-Key
+                          expose_headers: Retry-After, RateLimit, RateLimit-Policy
+                          forward_not_matching_preflights: false
                       routes:
                         - match: { prefix: / }
                           route: { cluster: app }
@@ -28,6 +36,10 @@ static_resources:
                             - remote_address: {}
                             - request_headers: { header_name: ":path", descriptor_key: path }
                 http_filters:
+                  # This comes first, to answer preflights before the check and to let pages read refusals.
+                  - name: envoy.filters.http.cors
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.cors.v3.Cors
                   # The rate limit filter appends limitd's header to one that the client has sent.
                   - name: envoy.filters.http.header_mutation
                     typed_config:

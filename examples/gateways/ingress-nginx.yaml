@@ -1,5 +1,5 @@
 # Limits the Service "app" with the policy "web", on limitd's Helm chart in the namespace "default".
-# This has not been run in ingress-nginx: see docs/gateways.md.
+# ingress-nginx is retired, and this has not been run in it: see docs/gateways.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -15,6 +15,12 @@ metadata:
     nginx.ingress.kubernetes.io/auth-url: http://limitd.default.svc.cluster.local:8380/v1/auth/web/ingress-nginx
     nginx.ingress.kubernetes.io/auth-proxy-set-headers: default/limitd-headers
     nginx.ingress.kubernetes.io/auth-response-headers: Limitd-Flags
+    # The controller answers preflights before the check. Name your site here and in the server-snippet.
+    nginx.ingress.kubernetes.io/enable-cors: "true"
+    nginx.ingress.kubernetes.io/cors-allow-origin: https://www.example.com
+    nginx.ingress.kubernetes.io/cors-allow-headers: Authorization, Content-Type, X-Api-Key
+    nginx.ingress.kubernetes.io/cors-allow-credentials: "false"
+    nginx.ingress.kubernetes.io/cors-expose-headers: Retry-After
     # The snippets give a refusal its real status. If the controller does not allow snippets,
     # remove both, and every refusal is a 403.
     nginx.ingress.kubernetes.io/configuration-snippet: |
@@ -23,6 +29,8 @@ metadata:
       error_page 403 = @limitd_denied;
     nginx.ingress.kubernetes.io/server-snippet: |
       location @limitd_denied {
+        add_header Access-Control-Allow-Origin https://www.example.com always;
+        add_header Access-Control-Expose-Headers Retry-After always;
         add_header Cache-Control no-store always;
         add_header Retry-After $limitd_wait always;
         if ($limitd_status = 429) { return 429; }

@@ -14,7 +14,7 @@ http:
     app:
       entryPoints: [web]
       rule: PathPrefix(`/`)
-      middlewares: [drop-forged, limit]
+      middlewares: [cors, drop-forged, limit]
       service: app
     limitd:
       entryPoints: [limitd]
@@ -23,6 +23,14 @@ http:
       service: limitd
 
   middlewares:
+    # This answers preflights before the check, and lets the pages of these sites read refusals.
+    cors:
+      headers:
+        accessControlAllowOriginList: ["https://www.example.com"]
+        accessControlAllowMethods: [GET, POST, PUT, PATCH, DELETE]
+        accessControlAllowHeaders: [Authorization, Content-Type, X-Api-Key]
+        accessControlExposeHeaders: [Retry-After, RateLimit, RateLimit-Policy]
+        addVaryHeader: true
     # A load balancer passes these on from the client, and trustForwardHeader would believe them.
     drop-forged:
       headers:

@@ -37,6 +37,8 @@ const native = `
 [policy.llm]
 attributes = { ip = "ip" }
 rule = [{ name = "tokens", by = "ip", limits = "fixed:100/10m", charge = "force" }]
+[policy.permits]
+rule = [{ name = "slots", limits = "concurrent:1" }]
 [policy.watched]
 rule = [{ name = "fast", mode = "flag", limits = "1/1h" }, { name = "all", limits = "2/1h" }]
 [policy.spent]
@@ -170,6 +172,7 @@ func TestCostsAndErrors(t *testing.T) {
 		{imported, strings.Repeat("a", maxMessageBytes), "ResourceExhausted"},
 		{"", "a=1", "InvalidArgument"},
 		{"unknown", "a=1|b=1", "OK|OK"},
+		{"permits", "a=1", "FailedPrecondition"},
 		{"llm", "ip=nowhere", "InvalidArgument"},
 		{"llm", "ip=::1,HITS=0", "OK 100/100 MINUTE"},
 		{"llm", "ip=::1,HITS=500", "OK 0/100 MINUTE"},

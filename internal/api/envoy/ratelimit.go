@@ -183,6 +183,8 @@ func (s *Server) statusOf(err error) error {
 		code, prefix = codes.Unauthenticated, "NOAUTH"
 	case err == auth.ErrCommand || err == auth.ErrPolicy:
 		code, prefix = codes.PermissionDenied, "NOPERM"
+	case policy.HoldFault(err) != "":
+		code, err = codes.FailedPrecondition, errors.New(policy.HoldFault(err))
 	case !ok || failed.Status == limiter.Invalid:
 	case failed.Status == limiter.InDoubt:
 		code, prefix = codes.DeadlineExceeded, "INDOUBT"

@@ -59,6 +59,9 @@ func (s *Server) forEndUser(r *http.Request, p *problem) *problem {
 		public.MayHaveCharged = p.MayHaveCharged
 		return public
 	}
+	if p.Summary.Code == setupError {
+		return p
+	}
 	public, sample := p, &s.badRequestLog
 	if p.Status != http.StatusBadRequest {
 		public, sample = refuse(http.StatusInternalServerError, p.Summary.Code, "the request could not be checked"), &s.badSetupLog
@@ -67,6 +70,24 @@ func (s *Server) forEndUser(r *http.Request, p *problem) *problem {
 		s.cfg.Log.Warn("forward-auth request refused", "proxy", r.RemoteAddr, "code", p.Summary.Code, "error", fmt.Sprintf("%.200s", p.Detail))
 	})
 	return public
+}
+
+const setupError = "setup_error"
+
+// blameSetup turns the error of a rule that cannot work at a gateway into a 500. Like a
+// denial, that names the rule unless the policy hides it.
+func (s *Server) blameSetup(r *http.Request, p *policy.Policy, err error) error {
+	fault := p.ForwardAuthFault(err)
+	if fault == "" {
+		return err
+	}
+	s.badRuleLog.Do(func() {
+		s.cfg.Log.Warn("forward-auth request refused", "proxy", r.RemoteAddr, "code", setupError, "policy", p.Name, "error", fault)
+	})
+	if p.Headers != policy.AllHeaders {
+		fault = "the request could not be checked"
+	}
+	return refuse(http.StatusInternalServerError, setupError, fault)
 }
 
 // checkForwarded writes a denial, or only the headers of an admission.
@@ -106,8 +127,9 @@ func (s *Server) checkForwarded(w http.ResponseWriter, r *http.Request, kind pro
 		call.ID = append(append(call.ID, ' '), p.Name...)
 		call.Body.IDTTL = int64(min(requestIDTTL, s.cfg.Service.MaxHold()))
 	}
-	if err := s.cfg.Service.Decide(u, chunk, 0, nil); err != nil {
-		return nil, 0, err
+	err = s.cfg.Service.Decide(u, chunk, 0, nil)
+	if err != nil {
+		return nil, 0, s.blameSetup(r, p, err)
 	}
 	s.writeHeaders(w, &k.Result, k.Headers)
 	if !k.Allowed {

@@ -37,6 +37,16 @@ rule = [{ name = "r", by = ["ip", "host", "method", "path", "key", "login"], mis
 [policy.silent]
 headers = "none"
 rule = [{ name = "r", limits = "0/1h", reason = "quota" }]
+[policy.unmapped]
+rule = [{ name = "r", by = "user|org", limits = "1/1h" }]
+[policy.mapped]
+request_query = { org = "org" }
+rule = [{ name = "r", by = "user|org", limits = "1/1h" }]
+[policy.permits]
+rule = [{ name = "slots", limits = "concurrent:1" }]
+[policy.failures]
+headers = "none"
+rule = [{ name = "guesses", limits = "1/1h", charge = "failure" }]
 [policy.paced]
 rule = [{ name = "r", limits = "leaky:1/1m,queue=5" }]`
 
@@ -87,7 +97,11 @@ func TestForwardAuthAnswers(t *testing.T) {
 	ask("signup/nginx").want(403, "Limitd-Status: 429", "Retry-After")
 	ask("silent").want(402, "!etry")
 	ask("silent/nginx").want(403, "Limitd-Status: 402")
-	ask("otp/nginx").want(403, "Limitd-Status: 400", "phone is missing")
+	ask("otp/nginx").want(403, "Limitd-Status: 500")
+	ask("unmapped").want(500, `"setup_error"`, "rule r needs the attribute user or org")
+	ask("mapped/nginx").want(403, "Limitd-Status: 400", "user or org is missing")
+	ask("permits/nginx").want(403, "Limitd-Status: 500", "rule slots counts failures or concurrent calls, which a gateway")
+	ask("failures").want(500, `"setup_error"`, "!guesses")
 	ask("none/nginx").want(403, "Limitd-Status: 500", "unknown policy")
 	a.endWaits()
 	ask("paced").want(200)

@@ -62,14 +62,14 @@ type Server struct {
 	draining context.Context
 	endWaits context.CancelFunc
 
-	badRequestLog, badSetupLog rate.Sometimes
+	badRequestLog, badSetupLog, badRuleLog rate.Sometimes
 }
 
 // New returns a server that is not listening yet.
 func New(cfg Config) *Server {
 	cfg.MaxConns = cmp.Or(cfg.MaxConns, defaultMaxConns)
 	s := &Server{cfg: cfg}
-	s.badRequestLog.Interval, s.badSetupLog.Interval = refusalLogInterval, refusalLogInterval
+	s.badRequestLog.Interval, s.badSetupLog.Interval, s.badRuleLog.Interval = refusalLogInterval, refusalLogInterval, refusalLogInterval
 	s.draining, s.endWaits = context.WithCancel(context.Background())
 	s.http = http.Server{
 		Handler:           withHeaders(s.withExtAuthz(s.withUpstash(s.routes()))),
