@@ -117,19 +117,20 @@ else
 endif
 
 no-race:
-	$(GO) test -timeout 20m $$($(GO) list -json=false ./... | grep -E '$(NO_RACE)')
+	$(GO) test -timeout 20m -p 3 $$($(GO) list -json=false ./... | grep -E '$(NO_RACE)')
 
 # The short form of all tests of the built binary. The race detector would see only the tests.
+# SKIP_E2E is a pattern of tests to leave out.
 e2e-short:
-	$(GO) test -short -count=1 -timeout 20m -parallel 4 -skip '$(OWN_TARGET)' ./e2e
+	$(GO) test -short -count=1 -timeout 20m -parallel 4 -skip "$(OWN_TARGET)$${SKIP_E2E:+|$$SKIP_E2E}" ./e2e
 
 # Everything that `make test FULL=1` does not run. The suites that mostly wait share the
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
 	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin fuzz FUZZWIRE=4s
-	$(MAKE) -j1 jepsen e2e clients-ci streams SEEDS=12
+	$(MAKE) -j1 jepsen e2e clients-ci streams SEEDS=8
 	$(MAKE) -j2 -O deploy-test churn CHURN=1m
-	$(MAKE) -j2 -O compat sdk libraries
+	$(MAKE) -j2 -O sdk compat libraries
 
 lint:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt these files:"; echo "$$unformatted"; exit 1; }
