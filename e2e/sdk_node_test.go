@@ -40,7 +40,7 @@ func installTarball(t *testing.T) string {
 	}
 	examples, _ := filepath.Glob("../examples/node/*.ts")
 	examples = slices.DeleteFunc(examples, func(path string) bool { return strings.Contains(path, "/llm-") }) // they have their own packages
-	toolOutput(t, ".", "cp", append(examples, "../examples/node/tsconfig.json", dir)...)
+	toolOutput(t, ".", "cp", append(examples, "../examples/node/tsconfig.json", "../examples/node/reports.toml", dir)...)
 	writeNodeFile(t, dir, "package.json", `{"type": "module"}`)
 	toolOutput(t, dir, "npm", "install", "--offline", "--no-audit", tarballs[0])
 	toolOutput(t, dir, "node", filepath.Join(modules, "typescript/bin/tsc"))
@@ -70,6 +70,12 @@ func TestSDKNode(t *testing.T) {
 		t.Parallel()
 		testNodeLive(t, dir, tools.limitd)
 	})
+	for _, name := range []string{"applications", "reports"} { // they start their own nodes
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "node", "dist/"+name+".test.js")
+		})
+	}
 	t.Run("tls", func(t *testing.T) {
 		t.Parallel()
 		testNodeTLS(t, dir)
@@ -160,7 +166,7 @@ func (a *nodeApps) want(target string, form url.Values, statuses ...int) (cookie
 		}
 		body, _ := io.ReadAll(res.Body)
 		res.Body.Close()
-		reveals := res.Header.Get("RateLimit") != "" || strings.ContainsAny(string(body), "0123456789")
+		reveals := res.Header.Get("RateLimit") != "" || strings.Contains(string(body), `"policy"`) || strings.Contains(string(body), `"scope"`)
 		if res.StatusCode != status || reveals != (form == nil) {
 			a.t.Fatalf("%s %v, request %d: %s %v %s, want %d", target, form, i+1, res.Status, res.Header, body, status)
 		}
@@ -197,7 +203,7 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	}
 	script.code += "console.log(await new Limitd({ urls: ['http://127.0.0.1:8381'], password: 'wrong' }).take('k', '1/s').catch((e) => e.code)); // unauthorized\n"
 	a.write("page.js", script.code, "")
-	if got := strings.Split(strings.TrimSpace(toolOutput(t, dir, "node", "page.js")), "\n"); !slices.Equal(got, script.prints()) {
+	if got := strings.Split(strings.TrimSpace(toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "node", "page.js")), "\n"); !slices.Equal(got, script.prints()) {
 		t.Errorf("docs/node.md prints %q, want %q", got, script.prints())
 	}
 

@@ -3,8 +3,8 @@
 //   npm install && npm run build && node dist/login.js
 //   curl -i 127.0.0.1:3000/login -d user=ann -d password=wrong
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
-import express from "express";
-import { clientIp, DeniedError, Limitd } from "limitd";
+import express, { type Request, type RequestHandler } from "express";
+import { clientIp, Limitd } from "limitd";
 
 const limitd = new Limitd({ addrs: ["127.0.0.1:6381", "127.0.0.1:6382", "127.0.0.1:6383"] });
 
@@ -21,34 +21,28 @@ function deviceOf(user: string, cookies = ""): "known" | "new" {
   return token && timingSafeEqual(Buffer.from(token), Buffer.from(deviceToken(user))) ? "known" : "new";
 }
 
-async function logIn(user: string, password: string, ip: string, device: string): Promise<[status: number, text: string]> {
-  try {
-    // The attempt is reserved first, so that parallel guesses cannot all pass.
-    return await limitd.reserve({ policy: "login", attributes: { user, ip, device }, ttlMs: 10_000 }, async (attempt) => {
-      const ok = await passwordMatches(user, password);
-      attempt.report({ outcome: ok ? "ok" : "fail" });
-      return ok ? [200, "Welcome."] : [401, "Wrong user or password."];
-    });
-  } catch (error) {
-    if (error instanceof DeniedError) return [429, "Too many attempts. Try again later."];
-    console.error(String(error));
-    return [503, "Logging in is not possible now."];
-  }
-}
+const validForm: RequestHandler = (req, res, next) => {
+  const { user, password } = req.body ?? {};
+  if (typeof user === "string" && typeof password === "string" && user && user.length <= 64) next();
+  else res.status(400).send("Enter a user and a password.");
+};
+
+// Each attempt is held until its response has ended, so parallel guesses get no extra tries. A hang-up is a failure.
+const countFailures = limitd.express(
+  (req: Request) => ({ policy: "login", attributes: { user: req.body.user, ip: clientIp(req), device: deviceOf(req.body.user, req.get("Cookie")) } }),
+  { settle: (status) => (status === 200 ? "ok" : "fail") },
+);
 
 const app = express();
 app.get("/login", (_req, res) => {
   res.send('<form method="post"><label>User <input name="user"></label> <label>Password <input name="password" type="password"></label> <button>Log in</button></form>');
 });
-app.post("/login", express.urlencoded(), (req, res, next) => {
-  const { user, password } = req.body ?? {};
-  if (typeof user !== "string" || typeof password !== "string" || !user || user.length > 64) {
-    res.status(400).send("Enter a user and a password.");
-    return;
-  }
-  logIn(user, password, clientIp(req), deviceOf(user, req.get("Cookie"))).then(([status, text]) => {
-    if (status === 200) res.cookie("device", deviceToken(user), { httpOnly: true, sameSite: "strict", secure: req.secure, maxAge: 365 * 86_400_000 });
-    res.status(status).send(text);
+app.post("/login", express.urlencoded(), validForm, countFailures, (req, res, next) => {
+  const { user, password } = req.body;
+  passwordMatches(user, password).then((ok) => {
+    if (!ok) return res.status(401).send("Wrong user or password.");
+    res.cookie("device", deviceToken(user), { httpOnly: true, sameSite: "strict", secure: req.secure, maxAge: 365 * 86_400_000 });
+    return res.send("Welcome.");
   }, next);
 });
 app.listen(3000, "127.0.0.1");

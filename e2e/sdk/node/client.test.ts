@@ -168,7 +168,7 @@ async function testEnding(t: TestContext, kind: string, ending: string, error?: 
   await limitd.close();
   const report = { ...(kind === "slow to close" && { attributes: { tokens: 25 } }), ...(!fails && ending !== "end" && { outcome: "fail" }) };
   assert.deepEqual(events, ["closed", [kind === "fails first" ? "cancel" : "commit", report]]);
-  assert.deepEqual(limitd.stats(), { pendingCommits: 0, lostCommits: 0 });
+  assert.deepEqual(limitd.stats(), { allowed: 1, denied: 0, fallbacks: 0, errors: 0, pendingCommits: 0, lostCommits: 0 });
 }
 
 for (const kind of ["normal", "silent", "slow to close", "fails first", "fails later"]) {

@@ -1,13 +1,15 @@
 // Plays the calls of sdk/scenarios.json on the Node SDK. See sdk/README.md.
 // The arguments name the middleware behind /app (express, hono or fetch) and the transport (addrs or urls).
+import assert from "node:assert";
 import { once, setMaxListeners } from "node:events";
 import type { AddressInfo } from "node:net";
+import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { getRequestListener, type HttpBindings } from "@hono/node-server";
-import express from "express";
+import express, { type ErrorRequestHandler } from "express";
 import { type Context, Hono } from "hono";
 import { type Attributes, type Decision, DeniedError, type Hold, type HoldCall, HoldLostError } from "limitd";
-import { ipKey, Limitd, LimitdError, LocalLimit, UnavailableError } from "limitd";
+import { holdOf, ipKey, type Limit, Limitd, LimitdError, LocalLimit, type MiddlewareOptions, UnavailableError } from "limitd";
 
 interface Settings {
   name: string;
@@ -25,9 +27,10 @@ interface Settings {
 
 interface Step {
   client: Settings;
-  op: "take" | "reserve" | "acquire";
+  op: string;
   key: string;
   limit: string;
+  limits?: Limit[];
   policy?: string;
   attributes: Attributes;
   cost?: number;
@@ -41,6 +44,27 @@ interface Step {
   actual?: number;
   actuals?: Record<string, number>;
   proxies?: number;
+  refund?: boolean;
+  settle?: Record<string, "ok" | "fail" | "free">;
+  outcome?: "ok" | "fail";
+  status?: number;
+}
+
+interface FurtherStep extends Step {
+  policy: string;
+  rule: string;
+  id: string;
+  name: string;
+  values: Record<string, number>;
+  to?: number;
+  for_ms?: number;
+  url: string;
+  units: number;
+  note?: string;
+  state?: "ok";
+  over?: number;
+  period?: string;
+  override: string[];
 }
 
 const clients = new Map<string, Limitd>();
@@ -62,6 +86,7 @@ function clientOf({ client }: Step): Limitd {
 
 function callOf(step: Step, address?: (proxies: number) => string): HoldCall {
   const options = { cost: step.cost, maxWaitMs: step.max_wait_ms, ttlMs: step.ttl_ms };
+  if (step.limits) return { ...options, limits: step.limits };
   if (step.policy !== undefined) return { ...options, policy: step.policy, attributes: step.attributes };
   return { ...options, key: step.key + (step.proxies === undefined ? "" : address?.(step.proxies)), limit: step.limit };
 }
@@ -123,31 +148,68 @@ async function compete(step: Step, call: HoldCall): Promise<object> {
   return { fewest: Math.min(...done), overlap };
 }
 
-async function decide(step: Step, signal: AbortSignal): Promise<Decision> {
-  const [limitd, call] = [clientOf(step), { ...callOf(step), signal }];
+async function decide(step: Step, signal: AbortSignal, id?: string): Promise<Decision> {
+  const [limitd, call] = [clientOf(step), { ...callOf(step), signal, id }];
+  const op = step.op as "reserve" | "acquire";
+  if (step.op === "peek") return limitd.peek(call);
   if (step.op === "take") {
-    const options = { cost: step.cost, maxWaitMs: step.max_wait_ms, signal };
+    const options = { cost: step.cost, maxWaitMs: step.max_wait_ms, signal, id };
+    if (step.limits) return limitd.takeAll(step.limits, options);
     return step.policy === undefined ? limitd.take(step.key, step.limit, options) : limitd.check(step.policy, step.attributes, options);
   }
   if (step.work === "stream") {
-    const [decision, items] = await limitd[step.op](call, (hold) => [hold, hold.stream(source(step, hold))] as const);
+    const [decision, items] = await limitd[op](call, (hold) => [hold, hold.stream(source(step, hold))] as const);
     await consume(step, items);
     return decision;
   }
-  const ended = await limitd[step.op](call, (hold) => work(step, hold));
+  const ended = await limitd[op](call, (hold) => work(step, hold));
   if (step.work === "late_report") report(step, ended);
   return ended;
 }
 
+const rowsOf = async (rows: AsyncIterable<object>) => ({ rows: await Readable.from(rows).toArray() });
+const countOf = async (count: Promise<number | boolean>) => ({ count: Number(await count) });
+
+function further(step: FurtherStep): Promise<object> | undefined {
+  const { key, limit, policy, attributes, rule, id, note, ttl_ms: ttlMs } = step;
+  const [limitd, caller] = [clientOf(step), { policy, attributes, rule }];
+  const { p99_ms: p99Ms, ...values } = step.values ?? {};
+  const calls: Record<string, () => Promise<object>> = {
+    refund: () => limitd.refund({ key, limit, cost: step.cost }),
+    reset: () => countOf(limitd.reset(policy ? caller : { key })),
+    signal: () => limitd.signal(step.name, { p99Ms, ...values }).then(() => ({})),
+    drain: () => limitd.drain(key, limit, { to: step.to, forMs: step.for_ms }),
+    fetch: () => limitd.fetch(() => callOf(step))(step.url).then(({ status }) => ({ status })),
+    grant_credits: () => limitd.grantCredits({ ...caller, units: step.units, id, ttlMs, note }),
+    list_credits: () => limitd.listCredits(caller).then((rows) => ({ rows })),
+    revoke_credits: () => countOf(limitd.revokeCredits({ ...caller, id })),
+    usage: () => rowsOf(limitd.usage({ ...caller, state: step.state, over: step.over, period: step.period })),
+    set_override: () => limitd.setOverride({ ...caller, limits: step.override, ttlMs: ttlMs ?? "forever" }),
+    delete_override: () => countOf(limitd.deleteOverride(caller)),
+    list_overrides: () => rowsOf(limitd.listOverrides({ policy })),
+    ban: () => limitd.ban({ policy, attributes, ttlMs, note }),
+    unban: () => countOf(limitd.unban({ policy, attributes })),
+    list_bans: () => rowsOf(limitd.listBans({ policy })),
+  };
+  return calls[step.op]?.();
+}
+
 async function run(step: Step): Promise<object> {
   if (step.workers) return compete(step, callOf(step));
-  const decision = await decide(step, signalOf(step));
+  const answer = further(step as FurtherStep);
+  if (answer) return answer;
+  const id = step.refund ? crypto.randomUUID() : undefined;
+  const decision = await decide(step, signalOf(step), id);
+  if (step.refund) {
+    const { key, limit, policy, attributes, cost } = step;
+    await clientOf(step).refund(policy ? { policy, attributes, cost, ...(step.op === "take" ? { id } : { hold: id }) } : { key, limit, cost, id });
+  }
   return { ...decision, retry_after_ms: decision.retryAfterMs };
 }
 
 function statsOf(step: Step): object {
-  const { pendingCommits, lostCommits } = clientOf(step).stats();
-  return { pending_commits: pendingCommits, lost_commits: lostCommits };
+  const { pendingCommits, lostCommits, ...counts } = clientOf(step).stats();
+  return { ...counts, pending_commits: pendingCommits, lost_commits: lostCommits };
 }
 
 function kindOf(error: unknown): string {
@@ -162,16 +224,29 @@ function kindOf(error: unknown): string {
 type Env = { Bindings: HttpBindings };
 const stepOf = (header?: string | null): Step => JSON.parse(header ?? "");
 
-const hono = new Hono<Env>().get("/app", (context, next) => {
+function optionsOf({ settle }: Step): MiddlewareOptions<unknown> {
+  return settle ? { settle: (status) => settle[status] ?? assert.fail(`no entry for ${status}`) } : {};
+}
+
+/** The handler behind the middleware. It returns the status. */
+async function handle(step: Step, hold: Hold | undefined): Promise<number> {
+  await passGate(step);
+  if (step.work === "raise") throw raised;
+  if (hold && step.work === "commit") report(step, hold);
+  if (step.outcome) hold?.report({ outcome: step.outcome });
+  return step.status ?? 200;
+}
+
+const hono = new Hono<Env>().onError((_error, context) => context.text("", 500)).get("/app", (context, next) => {
   const step = stepOf(context.req.header("X-Call"));
   const describe = (c: Context<Env>) => callOf(step, (n) => ipKey(c.req.raw, n));
-  return clientOf(step).hono(describe)(context, next);
-}, (context) => context.text("ok"));
+  return clientOf(step).hono(describe, optionsOf(step))(context, next);
+}, async (context) => new Response("ok", { status: await handle(stepOf(context.req.header("X-Call")), holdOf(context)) }));
 
 const plain = getRequestListener((request, env) => {
   const step = stepOf(request.headers.get("X-Call"));
   const describe = (r: Request) => callOf(step, (n) => ipKey(r, n, env.incoming.socket.remoteAddress));
-  return clientOf(step).protect(describe, () => new Response("ok"))(request);
+  return clientOf(step).protect(describe, async () => new Response("ok", { status: await handle(step, holdOf(request)) }), optionsOf(step))(request);
 });
 
 const app = express();
@@ -193,8 +268,11 @@ app.post("/close", express.json(), (req, res, next) => {
 if (process.argv[2] === "express") {
   app.get("/app", (req, res, next) => {
     const step = stepOf(req.get("X-Call"));
-    clientOf(step).express((r) => callOf(step, (n) => ipKey(r, n)))(req, res, next);
-  }, (_req, res) => res.send("ok"));
+    clientOf(step).express((r) => callOf(step, (n) => ipKey(r, n)), optionsOf(step))(req, res, next);
+  }, (req, res, next) => {
+    handle(stepOf(req.get("X-Call")), holdOf(req)).then((status) => res.status(status).send("ok"), next);
+  });
+  app.use(((_error, _req, res, _next) => res.sendStatus(500)) as ErrorRequestHandler);
 } else {
   const listener = process.argv[2] === "hono" ? getRequestListener(hono.fetch) : plain;
   app.get("/app", (req, res) => listener(req, res));

@@ -5,10 +5,18 @@ import { MAX_MS } from "./time.js";
 /** The attributes of a call under a policy. Those that are null or undefined are left out. */
 export type Attributes = Record<string, string | number | boolean | null | undefined>;
 
-/** What to charge: a key under a limit such as `100/min`, or a policy. */
+/** One of several limits. Its cost defaults to that of the call. */
+export interface Limit {
+  key: string;
+  limit: string;
+  cost?: number;
+}
+
+/** What to charge: a key under a limit such as `100/min`, a policy, or all or none of up to 32 limits. */
 export type Target =
-  | { key: string; limit: string; policy?: undefined; attributes?: undefined }
-  | { policy: string; attributes: Attributes; key?: undefined; limit?: undefined };
+  | { key: string; limit: string; policy?: undefined; attributes?: undefined; limits?: undefined }
+  | { policy: string; attributes: Attributes; key?: undefined; limit?: undefined; limits?: undefined }
+  | { limits: readonly Limit[]; key?: undefined; limit?: undefined; policy?: undefined; attributes?: undefined };
 
 /** What decides when the cluster cannot. `closed` throws an `UnavailableError`, and `open` admits. */
 export type Fallback = "closed" | "open" | LocalLimit;
@@ -33,7 +41,7 @@ export type Call = Target & CallOptions;
 export type Reason =
   | "ok" | "exempt" | "degraded" | "fallback" | "rate" | "blocked" | "banned" | "quota" | "budget" | "overload";
 
-/** The answer to a call. Under a policy, it describes the denying limit or else the tightest. */
+/** The answer to a call. Under a policy or several limits, it describes the denying limit or else the tightest. */
 export interface Decision {
   allowed: boolean;
   /** -1 if no limit applies. */
@@ -51,7 +59,11 @@ export interface Decision {
   rule?: string;
   /** The flag rules that would have denied. */
   flags: string[];
+  /** The state of each of the call's `limits`, unless a fallback has decided. */
+  limits?: LimitState[];
 }
+
+export type LimitState = Pick<Decision, "limit" | "remaining" | "retryAfterMs" | "resetAfterMs" | "delayMs">;
 
 /** What the client knows about a decision beyond its fields. */
 export interface Details {
@@ -83,7 +95,7 @@ export function checkOptions<T extends object>(options: T, known: ReadonlySet<st
 }
 
 export const CALL_OPTIONS = new Set(["cost", "maxWaitMs", "fallback", "fallbackKey", "id", "signal"]);
-export const CALL_FIELDS = new Set(["key", "limit", "policy", "attributes", ...CALL_OPTIONS]);
+export const CALL_FIELDS = new Set(["key", "limit", "policy", "attributes", "limits", ...CALL_OPTIONS]);
 
 export function checkFallback(fallback: Fallback): Fallback {
   if (fallback !== "closed" && fallback !== "open" && typeof fallback?.decide !== "function") {
@@ -96,6 +108,8 @@ export function checkFallback(fallback: Fallback): Fallback {
 export const MAX_ATTRIBUTES = 64;
 const MAX_BYTES = 60 << 10;
 const MAX_NAME = 1024;
+const MAX_LIMITS = 32;
+const LIMIT_FIELDS = new Set(["key", "limit", "cost"]);
 
 const isText = (value: unknown): value is string => typeof value === "string" && !/\p{Surrogate}/u.test(value);
 export const isName = (value: unknown): value is string => isText(value) && value !== "" && value.length <= MAX_NAME;
@@ -106,7 +120,32 @@ function checkSize(text: string): void {
   }
 }
 
-function attributesOf(given: Attributes): [string, string][] {
+/** An empty key is usually a missing header, and would put all such callers on one counter. */
+export function checkKey(key: unknown): string {
+  if (!isText(key) || key === "") throw new InputError("the key is empty or is not text");
+  checkSize(key);
+  return key;
+}
+
+function limitsOf(given: readonly Limit[], callCost: number): Required<Limit>[] {
+  if (!Array.isArray(given) || given.length === 0 || given.length > MAX_LIMITS || !given.every((item) => isName(item?.limit))) {
+    throw new LimitdError("invalid_request", `limits must list 1 to ${MAX_LIMITS} items such as { key: "a", limit: "100/min" }`);
+  }
+  const limits = given.map((item: Limit) => {
+    const { key, limit, cost } = checkOptions(item, LIMIT_FIELDS);
+    return { key: checkKey(key), limit, cost: wholeNumber("cost", cost ?? callCost, 0) };
+  });
+  checkSize(limits.map(({ key }) => key).join(""));
+  return limits;
+}
+
+/** The keys and limits that a call names. A policy has none. */
+export function limitsIn({ key, limit, limits }: Target): readonly Limit[] {
+  if (Array.isArray(limits)) return limits;
+  return key === undefined ? [] : [{ key, limit }];
+}
+
+export function attributesOf(given: Attributes): [string, string][] {
   const entries = Object.entries(given ?? {}).filter(([, value]) => value !== undefined && value !== null);
   if (entries.length > MAX_ATTRIBUTES) throw new InputError(`a call has at most ${MAX_ATTRIBUTES} attributes`);
   let all = "";
@@ -128,6 +167,7 @@ export class Question {
   readonly limit: string = "";
   readonly policy?: string;
   readonly attributes?: [string, string][];
+  readonly limits?: Required<Limit>[];
   readonly cost: number;
   /** The idempotency key, or the name of the hold. */
   readonly id: string;
@@ -139,30 +179,33 @@ export class Question {
   inDoubt = false;
 
   /** With `ttlMs`, it asks for a hold. */
-  constructor(target: Target, options: CallOptions, readonly ttlMs = 0) {
+  constructor(target: Target, options: CallOptions, readonly ttlMs = 0, readonly peek = false) {
     this.cost = wholeNumber("cost", options.cost ?? 1, 0);
     wholeNumber("maxWaitMs", options.maxWaitMs ?? 0, 0, MAX_MS);
-    if (target.policy === undefined && target.attributes === undefined && isName(target.limit)) {
-      // An empty key is usually a missing header, and would put all such callers on one counter.
-      if (!isText(target.key) || target.key === "") throw new InputError("the key is empty or is not text");
-      checkSize(target.key);
-      this.key = target.key;
+    if (target.limits !== undefined) {
+      if ((target.key ?? target.limit ?? target.policy ?? target.attributes) !== undefined) {
+        throw new LimitdError("invalid_request", "a call with limits has no key, limit, policy or attributes of its own");
+      }
+      this.limits = limitsOf(target.limits, this.cost);
+    } else if (target.policy === undefined && target.attributes === undefined && isName(target.limit)) {
+      this.key = checkKey(target.key);
       this.limit = target.limit;
     } else if (target.key === undefined && target.limit === undefined && isName(target.policy) && /[^.]/.test(target.policy)) {
       this.policy = target.policy;
       this.attributes = attributesOf(target.attributes);
     } else {
-      throw new LimitdError("invalid_request", "a call needs either a key and a limit, or a policy and attributes");
+      throw new LimitdError("invalid_request", "a call needs either a key and a limit, limits, or a policy and attributes");
     }
     this.id = options.id ?? crypto.randomUUID();
     this.generatedId = this.id !== options.id;
     if (!this.generatedId && !isName(this.id)) throw new LimitdError("invalid_request", "id must be text of 1 to 128 bytes");
     // A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
-    this.sendsId = ttlMs === 0 || (this.policy !== undefined && Boolean(options.maxWaitMs) && this.generatedId);
+    this.sendsId = (ttlMs === 0 && !peek) || (this.policy !== undefined && Boolean(options.maxWaitMs) && this.generatedId);
   }
 
   /** Identifies whom the call charges. */
   get subject(): string {
+    if (this.limits) return JSON.stringify(this.limits.map(({ key }) => key));
     return JSON.stringify(this.attributes ? [this.policy, this.attributes.toSorted(([a], [b]) => (a < b ? -1 : 1))] : this.key);
   }
 }

@@ -1,14 +1,16 @@
 import type { NodeRequest } from "./address.js";
 import { type Attributes, CALL_OPTIONS, type CallOptions, checkFallback, checkOptions, type Decision } from "./call.js";
-import { type Fallback, Question, wholeNumber } from "./call.js";
+import { type Fallback, type Limit, Question, type Target, wholeNumber } from "./call.js";
 import { Cluster } from "./cluster.js";
 import { Decider } from "./decider.js";
 import { LimitdError } from "./errors.js";
+import { type FetchOptions, Provider } from "./fetch.js";
 import { type HoldCall, Holds, type Work } from "./hold.js";
 import { HttpLink } from "./http.js";
 import type { Link, TlsOptions } from "./link.js";
 import * as middleware from "./middleware.js";
-import type { Describe, ExpressMiddleware, Handler, HonoContext, HonoMiddleware, MiddlewareOptions } from "./middleware.js";
+import type { Describe, ExpressMiddleware, Handler, HonoContext, HonoMiddleware, Host, MiddlewareOptions } from "./middleware.js";
+import { Operations } from "./operations.js";
 import { respLinks } from "./resp.js";
 import { CLOSE_MS, Settler, type Stats } from "./settler.js";
 import { MAX_MS, now } from "./time.js";
@@ -46,6 +48,8 @@ function sparseLog(): (error: unknown) => void {
 
 const OPTIONS = new Set(["addrs", "tls", "urls", "user", "password", "timeoutMs", "attemptTimeoutMs", "fallback", "fallbackTimeoutMs", "onError"]);
 
+const PEEK_FIELDS = new Set(["key", "limit", "policy", "attributes", "limits", "cost", "signal"]);
+
 function linksOf({ addrs, tls, urls, user, password }: Options, attemptMs: number, timeoutMs: number): Link[] {
   const nodes = addrs ?? urls;
   if (!Array.isArray(nodes) || nodes.length === 0 || nodes.length > 64 || (addrs && urls)) {
@@ -59,9 +63,11 @@ function linksOf({ addrs, tls, urls, user, password }: Options, attemptMs: numbe
 }
 
 /** A client of one cluster. Create it once and share it. */
-export class Limitd {
+export class Limitd extends Operations {
   readonly #decider: Decider;
   readonly #holds: Holds;
+  readonly #host: Host;
+  readonly #provider: Provider;
 
   constructor(options: Options) {
     const { timeoutMs = 5000, attemptTimeoutMs, fallback, fallbackTimeoutMs, onError } = checkOptions(options, OPTIONS);
@@ -76,18 +82,42 @@ export class Limitd {
     const secured = Boolean(options.password || options.tls) || links.some(({ name }) => name.startsWith("https://"));
     const cluster = new Cluster(links, attemptMs, secured);
     const onLost = onError ?? ((error: unknown) => console.error(String(error)));
+    super(cluster, timeoutMs);
     this.#decider = new Decider(cluster, settings);
     this.#holds = new Holds(this.#decider, new Settler(cluster, settings, onLost));
+    this.#host = { client: this, decider: this.#decider, warn: this.#holds.settler.warn };
+    this.#provider = new Provider(this, this.#host.warn);
   }
 
   /** Charges a key if it is within a limit such as `100/min`. A denial is not an error. */
-  async take(key: string, limit: string, options: CallOptions = {}): Promise<Decision> {
-    return await this.#decider.admit(new Question({ key, limit }, checkOptions(options, CALL_OPTIONS)), options);
+  take(key: string, limit: string, options: CallOptions = {}): Promise<Decision> {
+    return this.#charge({ key, limit }, options);
+  }
+
+  /** Charges all of up to 32 limits, or none. */
+  takeAll(limits: readonly Limit[], options: CallOptions = {}): Promise<Decision> {
+    return this.#charge({ limits }, options);
   }
 
   /** Charges a call if a policy admits it. A denial is not an error. */
-  async check(policy: string, attributes: Attributes, options: CallOptions = {}): Promise<Decision> {
-    return await this.#decider.admit(new Question({ policy, attributes }, checkOptions(options, CALL_OPTIONS)), options);
+  check(policy: string, attributes: Attributes, options: CallOptions = {}): Promise<Decision> {
+    return this.#charge({ policy, attributes }, options);
+  }
+
+  async #charge(target: Target, options: CallOptions): Promise<Decision> {
+    const decider = this.#decider;
+    try {
+      return decider.count(await decider.admit(new Question(target, checkOptions(options, CALL_OPTIONS)), options));
+    } catch (error) {
+      decider.countError(error, options);
+      throw error;
+    }
+  }
+
+  /** Says whether a call would be admitted, and charges nothing. It never falls back. */
+  async peek(call: Target & Pick<CallOptions, "cost" | "signal">): Promise<Decision> {
+    const question = new Question(checkOptions(call, PEEK_FIELDS), call, 0, true);
+    return await this.#decider.admit(question, { fallback: "closed", signal: call.signal });
   }
 
   /**
@@ -104,7 +134,12 @@ export class Limitd {
   }
 
   stats(): Stats {
-    return this.#holds.settler.stats();
+    return { ...this.#decider.counts, ...this.#holds.settler.stats() };
+  }
+
+  /** @internal */
+  get settling(): boolean {
+    return this.#holds.settler.busy;
   }
 
   /** Refuses new calls, ends open streams, and waits for running work and pending commits: 15 s by default. */
@@ -116,20 +151,25 @@ export class Limitd {
     this.#decider.cluster.disconnect();
   }
 
+  /** Returns a `fetch` that waits for a turn before each try, and shares a provider's `Retry-After` with all workers. */
+  fetch(describe: Describe<[Request]>, options: FetchOptions = {}): (input: string | URL | Request, init?: RequestInit) => Promise<Response> {
+    return this.#provider.wrap(describe, options);
+  }
+
   /** Middleware for Express. Handlers find the decision in `res.locals.limitd`. */
   express<Req extends NodeRequest>(describe: Describe<[Req]>, options: MiddlewareOptions<Req> = {}): ExpressMiddleware<Req> {
-    return middleware.express(this.#decider, describe, options);
+    return middleware.express(this.#host, describe, options);
   }
 
   /** Middleware for Hono. */
   hono<Context extends HonoContext>(describe: Describe<[Context]>, options: MiddlewareOptions<Context> = {}): HonoMiddleware<Context> {
-    return middleware.hono(this.#decider, describe, options);
+    return middleware.hono(this.#host, describe, options);
   }
 
   /** Limits a function from a Fetch request to a response, such as a Next.js route or an edge function. */
   protect<Req extends Request, Rest extends unknown[] = []>(
     describe: Describe<[Req, ...Rest]>, handler: Handler<[Req, ...Rest]>, options: MiddlewareOptions<Req> = {},
   ): (request: Req, ...rest: Rest) => Promise<Response> {
-    return middleware.protect<[Req, ...Rest]>(this.#decider, describe, handler, options);
+    return middleware.protect<[Req, ...Rest]>(this.#host, describe, handler, options);
   }
 }

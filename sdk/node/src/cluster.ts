@@ -1,7 +1,7 @@
 import { Attempt, type Bounds, type Peer, type Surroundings } from "./attempt.js";
 import type { Decision, Question } from "./call.js";
 import { closedError, codeOf, LimitdError, messageOf, UnavailableError } from "./errors.js";
-import type { Answer, HoldMessage, Link, Message } from "./link.js";
+import type { Answer, Command, Fields, HoldMessage, Link, Message } from "./link.js";
 import { now, retryPause, sleep, within } from "./time.js";
 
 const TEMPORARY = new Set(["clusterdown", "tryagain", "indoubt", "busy", "loading"]);
@@ -45,16 +45,18 @@ export class Cluster implements Surroundings {
   /** Tries the nodes in turn for `timeoutMs`, or for `loginMs` while only the verdict on the login is outstanding. */
   send(message: Question, timeoutMs: number, signal?: AbortSignal, loginMs?: number): Promise<Decision>;
   send(message: HoldMessage, timeoutMs: number, signal?: AbortSignal): Promise<boolean>;
+  send(message: Command, timeoutMs: number, signal?: AbortSignal): Promise<Fields>;
   async send(message: Message, timeoutMs: number, signal?: AbortSignal, loginMs = timeoutMs): Promise<Answer> {
     let began = now();
     const bounds: Bounds = { timeoutMs, deadline: began + timeoutMs, loginDeadline: began + loginMs, signal };
     if (this.untestedUntil === Infinity) this.untestedUntil = began + FIRST_CONTACT_MS;
     const question = message.op === "decide" ? message : undefined;
+    const command = message.op === "command" ? message : undefined;
     let failures: Map<Peer, Error> | undefined;
     for (let tries = 1; ; tries++, began = now()) {
       signal?.throwIfAborted();
-      if (question && this.closed) throw closedError();
-      const peer = this.#current;
+      if ((question || command) && this.closed) throw closedError();
+      const peer = (command?.listing && this.#peers.find(({ link }) => link === command.listing?.link)) ?? this.#current;
       const waitMs = question?.waitUntil ? Math.max(0, Math.min(MAX_WAIT_MS, Math.ceil(question.waitUntil - began))) : 0;
       const attempt = new Attempt(this, peer, bounds, began, tries === 1, waitMs);
       let failure: Error;
@@ -62,12 +64,17 @@ export class Cluster implements Surroundings {
         const answer = await peer.link.send(message, attempt);
         this.untestedUntil = -Infinity;
         if (question && peer.link.follows) this.findLeader(peer, 1000);
+        if (command?.listing) command.listing.link = peer.link;
         return answer;
       } catch (error) {
         // The reason of a signal can be any error, even one of another call.
         const unanswered = signal?.aborted || ["", "indoubt", "closed", "login_pending"].includes(codeOf(error));
         if (question && attempt.sent && unanswered) question.inDoubt = true;
         signal?.throwIfAborted();
+        if (command?.once && attempt.sent && unanswered) {
+          this.#leave(peer);
+          throw new UnavailableError("indoubt", `the call may have taken effect, and is not safe to repeat: ${messageOf(error)}`, { cause: error });
+        }
         failure = error instanceof LimitdError ? error : new Error(`${peer.link.name}: ${messageOf(error)}`, { cause: error });
       }
       if (waitMs > 0 && tooManyWaiters(failure)) throw failure;

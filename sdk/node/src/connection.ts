@@ -21,6 +21,7 @@ const CODES: [RegExp, string][] = [
   [/^ERR unknown command/, "unexpected_response"],
   [/^ERR unknown policy/, "unknown_policy"],
   [/^ERR unknown hold/, "unknown_hold"],
+  [/^ERR ID is not that of/, "unknown_id"],
   [/^ERR ID was used/, "id_conflict"],
   [/^ERR (hold name is in use|this ID may have been billed)/, "hold_conflict"],
   [/^ERR (this feature is not|the leader does not know|this node cannot read)/, "upgrading"],

@@ -10,11 +10,24 @@ export interface Settings {
   onError: (error: unknown) => void;
 }
 
+/** How the charging calls of a client have ended. Each call is in at most one count. */
+export interface Counts {
+  /** Admitted by the cluster. */
+  allowed: number;
+  /** Denied by the cluster. */
+  denied: number;
+  /** Decided by a fallback, either way. */
+  fallbacks: number;
+  /** Ended with an error, other than by their own signal. */
+  errors: number;
+}
+
 /** In a long outage, one call in this time still asks the cluster. */
 const TRIAL_MS = 500;
 
 /** Gets decisions from the cluster or a fallback, and waits for admission. */
 export class Decider {
+  readonly counts: Counts = { allowed: 0, denied: 0, fallbacks: 0, errors: 0 };
   #outage?: { since: number; triedAt: number; error: UnavailableError };
 
   constructor(readonly cluster: Cluster, readonly settings: Settings) {}
@@ -22,6 +35,17 @@ export class Decider {
   /** Asks until the call is admitted or its wait is used up. */
   admit(question: Question, options: CallOptions): Promise<Decision> {
     return options.maxWaitMs ? this.#wait(question, options, now() + options.maxWaitMs) : this.#decide(question, options);
+  }
+
+  count(decision: Decision): Decision {
+    if (decision.reason === "fallback") this.counts.fallbacks++;
+    else if (decision.allowed) this.counts.allowed++;
+    else this.counts.denied++;
+    return decision;
+  }
+
+  countError(error: unknown, options?: CallOptions): void {
+    if (!options?.signal?.aborted || error !== options.signal.reason) this.counts.errors++;
   }
 
   async #wait(question: Question, options: CallOptions, deadline: number): Promise<Decision> {

@@ -1,4 +1,4 @@
-import { type Call, CALL_FIELDS, checkOptions, type Decision, isName, MAX_ATTRIBUTES, Question, wholeNumber } from "./call.js";
+import { type Call, CALL_FIELDS, checkOptions, type Decision, details, isName, MAX_ATTRIBUTES, Question, wholeNumber } from "./call.js";
 import type { Decider } from "./decider.js";
 import { closedError, DeniedError, HoldLostError, LimitdError } from "./errors.js";
 import type { Report } from "./link.js";
@@ -26,8 +26,12 @@ export interface Hold extends Decision {
 
 export type Work<T> = (hold: Hold) => T | Promise<T>;
 
+/** Work that throws this is not charged, whatever it has reported. */
+export const FREE = Symbol("free");
+
 /** How long the source of a lost hold has to close. The time in which the cluster accepts its commit is running out. */
 const LOST_CLOSE_MS = 2000;
+export const TTL_MS = 60_000;
 const HOLD_FIELDS = new Set([...CALL_FIELDS, "ttlMs"]);
 
 function checkReport({ cost, costs, outcome, ...unknown }: Report): void {
@@ -78,6 +82,7 @@ class Permit implements Owner {
       },
       stream: (source: unknown) => this.#stream(source) as never,
     };
+    details.set(this.hold, details.get(decision) ?? {});
   }
 
   async run<T>(renews: boolean, work: Work<T>): Promise<T> {
@@ -145,7 +150,8 @@ class Permit implements Owner {
     const cancelled = stopped || Boolean(this.call.signal?.aborted);
     try {
       if (!this.#stored) return;
-      if (cancelled || delivered || this.#report || ending.kind === "done") await this.#commit(cancelled);
+      const free = ending.kind === "failed" && ending.error === FREE;
+      if (!free && (cancelled || delivered || this.#report || ending.kind === "done")) await this.#commit(cancelled);
       else await this.holds.settler.send(this.question, { op: "cancel", hold: this.question.id });
       if (this.#lost && ending.kind === "done") throw this.#lost;
     } finally {
@@ -243,9 +249,7 @@ export class Holds {
   constructor(readonly decider: Decider, readonly settler: Settler) {}
 
   async run<T>(call: HoldCall, renews: boolean, work: Work<T>): Promise<T> {
-    if (typeof work !== "function") throw new LimitdError("invalid_request", "reserve and acquire need a function to run");
-    const ttlMs = wholeNumber("ttlMs", checkOptions(call, HOLD_FIELDS).ttlMs ?? 60_000, 1, MAX_MS);
-    const [question, began] = [new Question(call, call, ttlMs), now()];
+    const [question, began] = [this.#questionOf(call, work), now()];
     const running: Running = {};
     const finish = () => {
       this.#running.delete(running);
@@ -254,8 +258,11 @@ export class Holds {
     this.#running.add(running);
     let decision: Decision | undefined;
     try {
-      decision = await this.decider.admit(question, call);
+      decision = this.decider.count(await this.decider.admit(question, call));
       if (!decision.allowed) throw new DeniedError(decision);
+    } catch (error) {
+      if (!decision) this.decider.countError(error, call);
+      throw error;
     } finally {
       const held = decision?.allowed && decision.reason !== "fallback" && decision.reason !== "degraded";
       if (!held && question.inDoubt && question.generatedId) this.settler.sendLater(question, { op: "abandon", hold: question.id });
@@ -265,6 +272,16 @@ export class Holds {
     const grantedAt = call.maxWaitMs && !question.inDoubt && question.generatedId ? now() : began;
     running.permit = new Permit(this, call, question, decision, grantedAt, finish);
     return running.permit.run(renews, work);
+  }
+
+  #questionOf(call: HoldCall, work: unknown): Question {
+    try {
+      if (typeof work !== "function") throw new LimitdError("invalid_request", "reserve and acquire need a function to run");
+      return new Question(call, call, wholeNumber("ttlMs", checkOptions(call, HOLD_FIELDS).ttlMs ?? TTL_MS, 1, MAX_MS));
+    } catch (error) {
+      this.decider.countError(error);
+      throw error;
+    }
   }
 
   async close(timeoutMs: number): Promise<void> {

@@ -1,7 +1,8 @@
 import { node } from "#node";
 import { type Decision, details, type Reason } from "./call.js";
 import { connectError, LimitdError, nodeError } from "./errors.js";
-import { type Answer, type Link, type LinkSettings, LOGIN_MS, type Message, type Role, type Try } from "./link.js";
+import { type Answer, type Fields, type Link, type LinkSettings, LOGIN_MS, type Message, type Role, type Try } from "./link.js";
+import { camelCased } from "./records.js";
 import { now } from "./time.js";
 
 const LEADER_HEADER = "Limitd-Leader";
@@ -35,10 +36,15 @@ async function bodyOf(response: Response): Promise<Record<string, unknown>> {
   }
 }
 
-function requestOf(message: Message, waitMs: number): [path: string, body: object] {
+function requestOf(message: Message, waitMs: number): [path: string, body?: object] {
+  if (message.op === "command") return [message.path, message.body];
   if (message.op === "decide") {
-    const { key, limit, policy, attributes = [], cost, id, ttlMs } = message;
-    const options = { cost, ...(message.sendsId && { id }), ...(ttlMs > 0 && { hold: id, ttl: `${ttlMs}ms` }), ...(waitMs > 0 && { wait: `${waitMs}ms` }) };
+    const { key, limit, limits, policy, attributes = [], cost, id, ttlMs } = message;
+    const options = {
+      cost, ...(message.sendsId && { id }), ...(message.peek && { peek: true }),
+      ...(ttlMs > 0 && { hold: id, ttl: `${ttlMs}ms` }), ...(waitMs > 0 && { wait: `${waitMs}ms` }),
+    };
+    if (limits) return ["/v1/take", { limits, ...options }];
     if (policy === undefined) return ["/v1/take", { key, limit, ...options }];
     return [`/v1/check/${encodeURIComponent(policy)}`, { attributes: Object.fromEntries(attributes), ...options }];
   }
@@ -46,7 +52,7 @@ function requestOf(message: Message, waitMs: number): [path: string, body: objec
   if (message.op === "renew") return [`${hold}/renew`, { ttl: `${message.ttlMs}ms` }];
   if (message.op !== "commit") return [`${hold}/cancel`, message.op === "abandon" ? { abandon: true } : {}];
   const { cost, costs, outcome } = message.report;
-  return [`${hold}/commit`, { cost, attributes: costs, outcome }];
+  return [`${hold}/commit`, Array.isArray(costs) ? { cost, costs, outcome } : { cost, attributes: costs, outcome }];
 }
 
 /** Reads a decision, or returns undefined if the response is not one. */
@@ -66,6 +72,7 @@ function decisionOf(body: Record<string, unknown>, response: Response): Decision
   };
   if (typeof body.policy === "string") decision.policy = body.policy;
   if (typeof body.rule === "string") decision.rule = body.rule;
+  if (Array.isArray(body.limits)) decision.limits = body.limits.map((limit) => camelCased(limit));
   const { headers } = response;
   const reset = headers.get("RateLimit")?.match(/;[tw]=(\d+)/)?.[1] ?? headers.get("RateLimit-Reset") ?? headers.get("X-RateLimit-Reset");
   details.set(decision, {
@@ -74,6 +81,14 @@ function decisionOf(body: Record<string, unknown>, response: Response): Decision
     hidden: reset === null && decision.policy !== undefined,
   });
   return decision;
+}
+
+function answerOf(message: Message, body: Fields, response: Response): Answer | undefined {
+  if (message.op === "decide") return decisionOf(body, response);
+  if (response.status !== 200) return undefined;
+  if (message.op === "command") return (message.expects ? message.expects in body : !("text" in body)) ? body : undefined;
+  const settled = body[SETTLED[message.op]];
+  return typeof settled === "boolean" ? settled : undefined;
 }
 
 function problemOf(body: Record<string, unknown>, { status }: Response, url: string): Error {
@@ -137,13 +152,13 @@ export class HttpLink implements Link {
     attempt.signal?.addEventListener("abort", abort);
     attempt.sent = true;
     try {
-      const response = await this.#post(path, request, stop.signal);
+      const response = await this.#request(path, request, stop.signal);
       this.#speaksHttp = true;
       const body = await bodyOf(response);
-      const answer = message.op === "decide" ? decisionOf(body, response) : body[SETTLED[message.op]];
-      if (message.op === "decide" ? !answer : typeof answer !== "boolean" || response.status !== 200) throw problemOf(body, response, this.name);
+      const answer = answerOf(message, body, response);
+      if (answer === undefined) throw problemOf(body, response, this.name);
       if (message.op === "decide") this.follows = response.headers.get(LEADER_HEADER) === "false";
-      return answer as Answer;
+      return answer;
     } catch (error) {
       const { code, name } = Object(Object(error).cause);
       if (code === "ECONNREFUSED") attempt.sent = false;
@@ -167,7 +182,7 @@ export class HttpLink implements Link {
 
   /** An empty call is invalid on any node, even without a quorum, but its credentials are checked first. */
   async login(): Promise<boolean> {
-    const response = await this.#post("/v1/take", {}, AbortSignal.timeout(LOGIN_MS));
+    const response = await this.#request("/v1/take", {}, AbortSignal.timeout(LOGIN_MS));
     return response.status !== 401 && typeof (await bodyOf(response)).may_have_charged === "boolean";
   }
 
@@ -178,7 +193,7 @@ export class HttpLink implements Link {
       checks.latest = began;
       const note = (fact: "alive" | "passed") => (checks[fact] = Math.max(checks[fact], began));
       this.#head("/healthz").then(() => note("alive"), () => {});
-      this.#post("/v1/take", {}, AbortSignal.timeout(LOGIN_MS))
+      this.#request("/v1/take", {}, AbortSignal.timeout(LOGIN_MS))
         .then(async (response) => {
           if (response.status === 401) return this.onRefusal?.(problemOf(await bodyOf(response), response, this.name));
           note("passed");
@@ -191,8 +206,8 @@ export class HttpLink implements Link {
 
   disconnect(): void {}
 
-  #post(path: string, body: object, signal: AbortSignal): Promise<Response> {
-    return fetch(this.name + path, { method: "POST", headers: this.#headers, body: JSON.stringify(body), redirect: "manual", signal });
+  #request(path: string, body: object | undefined, signal: AbortSignal): Promise<Response> {
+    return fetch(this.name + path, { method: body ? "POST" : "GET", headers: this.#headers, body: JSON.stringify(body), redirect: "manual", signal });
   }
 
   #head(path: string): Promise<Response> {

@@ -1,10 +1,13 @@
 export { clientIp, ipKey } from "./address.js";
-export type { Attributes, Call, CallOptions, Decision, Fallback, Reason, Target } from "./call.js";
+export type { Attributes, Call, CallOptions, Decision, Fallback, Limit, LimitState, Reason, Target } from "./call.js";
 export { Limitd, type Options } from "./client.js";
 export { DeniedError, HoldLostError, LimitdError, UnavailableError } from "./errors.js";
+export type { FetchOptions } from "./fetch.js";
 export type { Hold, HoldCall } from "./hold.js";
 export type { Report, TlsOptions } from "./link.js";
 export { LocalLimit } from "./local.js";
-export type { MiddlewareOptions } from "./middleware.js";
+export { holdOf, type MiddlewareOptions } from "./middleware.js";
+export type { Ban, Credit, Grant, Override, Refund, Usage } from "./records.js";
 export { errorResponse } from "./response.js";
+export type { Settle } from "./settle.js";
 export type { Stats } from "./settler.js";

@@ -1,11 +1,12 @@
 import type { Decision, Question } from "./call.js";
+import type { Reply } from "./wire.js";
 
 /** What the work cost or how it ended. */
 export interface Report {
   /** The actual cost, which may be 0 or more than was held. */
   cost?: number;
-  /** The actual values of a policy's cost attributes. */
-  costs?: Record<string, number>;
+  /** The actual values of a policy's cost attributes, or the actual cost of each of the call's `limits`. */
+  costs?: Record<string, number> | readonly number[];
   outcome?: "ok" | "fail";
 }
 
@@ -25,9 +26,28 @@ export type HoldMessage =
   | { op: "renew"; hold: string; ttlMs: number }
   | { op: "cancel" | "abandon"; hold: string };
 
-/** Every message is safe to repeat. */
-export type Message = Question | HoldMessage;
-export type Answer = Decision | boolean;
+export type Fields = Record<string, unknown>;
+
+/** Any other call, in the words of both transports. Its answer is the body of the HTTP API. */
+export interface Command {
+  op: "command";
+  args: string[];
+  /** Turns the reply to `args` into that body. */
+  read(reply: Reply): Fields | undefined;
+  path: string;
+  /** Without one, the request is a GET. */
+  body?: object;
+  /** A field that the answer must have. */
+  expects?: string;
+  /** It must not be repeated once a node may have it. */
+  once?: boolean;
+  /** Keeps the pages of a listing on the node that its cursor belongs to. */
+  listing?: { link?: Link };
+}
+
+/** Questions and the messages of holds are safe to repeat. */
+export type Message = Question | HoldMessage | Command;
+export type Answer = Decision | boolean | Fields;
 
 export type Role = "leader" | "follower" | "cut off";
 

@@ -1,9 +1,13 @@
 import type { NodeRequest } from "./address.js";
-import { type Call, CALL_FIELDS, checkOptions, type Decision, Question } from "./call.js";
+import { type Call, CALL_FIELDS, checkOptions, type Decision, limitsIn, wholeNumber } from "./call.js";
+import { charge } from "./charge.js";
+import type { Limitd } from "./client.js";
 import type { Decider } from "./decider.js";
-import { LimitdError } from "./errors.js";
+import { DeniedError, LimitdError } from "./errors.js";
+import type { Hold } from "./hold.js";
 import { denial, failure, type HeaderValues, limitHeaders, moreIn, type Refusal, responseOf, type ResponseOptions } from "./response.js";
-import { sleep } from "./time.js";
+import { type Settle, Ticket } from "./settle.js";
+import { MAX_MS, sleep } from "./time.js";
 
 /** Says what a request is charged to. */
 export type Describe<Args extends unknown[]> = (...args: Args) => Call | Promise<Call>;
@@ -11,10 +15,20 @@ export type Describe<Args extends unknown[]> = (...args: Args) => Call | Promise
 export interface MiddlewareOptions<Req> extends ResponseOptions {
   /** Exempts the requests for which it returns true, such as health checks. */
   skip?: (request: Req) => boolean;
+  /** Holds the cost until the response has ended, and then says by its status how it counts. A hang-up is `fail`. */
+  settle?: Settle;
+  /** With `settle`: how long the hold outlasts a crash of this process. Default: 60 s. */
+  ttlMs?: number;
+}
+
+interface Emitter {
+  destroyed?: boolean;
+  once?(event: string, listener: () => void): unknown;
+  off?(event: string, listener: () => void): unknown;
 }
 
 /** The parts of Express's response that the middleware uses. */
-export interface NodeResponse {
+export interface NodeResponse extends Emitter {
   statusCode: number;
   locals?: Record<string, unknown>;
   setHeader(name: string, value: string): unknown;
@@ -26,6 +40,8 @@ export type ExpressMiddleware<Req> = (request: Req, response: NodeResponse, next
 /** The parts of Hono's context that the middleware uses. */
 export interface HonoContext {
   req: { raw: Request; path: string; header(name: string): string | undefined };
+  res?: Response;
+  finalized?: boolean;
   header(name: string, value: string): void;
 }
 
@@ -33,33 +49,113 @@ export type HonoMiddleware<Context> = (context: Context, next: () => Promise<voi
 
 export type Handler<Args extends unknown[]> = (...args: Args) => Response | Promise<Response>;
 
-const OPTIONS = new Set(["retryAfterOnly", "skip"]);
+/** What the middleware needs from its client. */
+export interface Host {
+  client: Limitd;
+  decider: Decider;
+  warn(error: unknown): void;
+}
 
-type Verdict = Refusal | { headers: HeaderValues; decision?: Decision };
+const OPTIONS = new Set(["retryAfterOnly", "skip", "settle", "ttlMs"]);
+const holds = new WeakMap<object, Hold>();
 
-async function judge<Args extends [unknown, ...unknown[]]>(
-  decider: Decider, describe: Describe<Args>, options: MiddlewareOptions<Args[0]>, args: Args,
-): Promise<Verdict> {
+/** The hold that middleware with `settle` has taken for a request of Express or Fetch, or for Hono's context. */
+export const holdOf = (request: object): Hold | undefined => holds.get(request);
+
+function checkSetup<Req>(options: MiddlewareOptions<Req>): void {
+  const { settle, ttlMs } = checkOptions(options, OPTIONS);
+  if (settle !== undefined && typeof settle !== "function") throw new LimitdError("invalid_request", "settle must be a function of the response's status");
+  if (ttlMs === undefined) return;
+  if (!settle) throw new LimitdError("invalid_request", "ttlMs needs settle, without which the middleware takes no hold");
+  wholeNumber("ttlMs", ttlMs, 1, MAX_MS);
+}
+
+const ADD_SETTLE = "so the middleware needs the option settle, such as settle: (status) => (status < 400 ? \"ok\" : \"fail\")";
+const REMOVE_SETTLE = "a leaky limit takes no holds, so remove the middleware's option settle or use another algorithm";
+
+/** A limit that cannot work is refused here, because in an outage a fallback would hide the cluster's refusal. */
+function checkLimits(host: Host, call: Call, settles: boolean): void {
+  const unfit = settles ? /^\s*leaky/i : /^\s*concurrent/i;
+  if (!limitsIn(call).some((item) => unfit.test(item?.limit))) return;
+  host.decider.counts.errors++;
+  throw new LimitdError("setup_error", settles ? REMOVE_SETTLE : `a concurrent limit has only holds, ${ADD_SETTLE}`);
+}
+
+/** Rewords the cluster's refusal of a rule that cannot work through this middleware. */
+function explained(error: LimitdError): LimitdError {
+  const needsHold = /^rule \S+ counts failures or concurrent calls/.exec(error.detail);
+  return needsHold ? new LimitdError("setup_error", `${needsHold[0]}, ${ADD_SETTLE}`, { cause: error }) : error;
+}
+
+interface Admission {
+  headers: HeaderValues;
+  decision?: Decision;
+  ticket?: Ticket;
+}
+
+/** The answer to a client that has hung up before it was admitted. Only logs see it. */
+const GONE: Refusal = { status: 499, headers: {}, body: "" };
+
+/** `gone` returns a signal that aborts when the client hangs up. */
+async function judge<Args extends [object, ...unknown[]]>(
+  host: Host, describe: Describe<Args>, options: MiddlewareOptions<Args[0]>, args: Args, gone: () => AbortSignal,
+): Promise<Refusal | Admission> {
   if (options.skip?.(args[0]) === true) return { headers: {} }; // a promise must not exempt everything
+  const { settle, ttlMs } = options;
+  const settling = settle && { settle, gone: gone() };
   const call = await describe(...args);
   try {
-    const decision = await decider.admit(new Question(checkOptions(call, CALL_FIELDS), call), call);
+    checkLimits(host, checkOptions(call, CALL_FIELDS), Boolean(settle));
+    if (settling) {
+      const ticket = await Ticket.open(host.client, { ...call, ttlMs }, settling.settle, settling.gone, host.warn);
+      holds.set(args[0], ticket.hold);
+      return { headers: limitHeaders(ticket.granted, options, moreIn(ticket.granted, call.limit)), decision: ticket.hold, ticket };
+    }
+    const decision = await charge(host.client, call);
     if (!decision.allowed) return denial(decision, options);
     if (decision.delayMs > 0) await sleep(decision.delayMs, call.signal);
     return { headers: limitHeaders(decision, options, moreIn(decision, call.limit)), decision };
   } catch (error) {
+    if (settling?.gone.aborted && error === settling.gone.reason) return GONE;
     if (!(error instanceof LimitdError)) throw error;
-    decider.settings.onError(error);
-    return failure(error);
+    if (error instanceof DeniedError) return denial(error.decision, options);
+    const problem = explained(error);
+    host.decider.settings.onError(problem);
+    return failure(problem);
   }
 }
 
-export function express<Req extends NodeRequest>(
-  decider: Decider, describe: Describe<[Req]>, options: MiddlewareOptions<Req>,
-): ExpressMiddleware<Req> {
-  checkOptions(options, OPTIONS);
+/** Watches a response of Node. `ended` has its status, or undefined after a hang-up. */
+function watch(request: object, response: NodeResponse): { gone: AbortSignal; ended: Promise<number | undefined> } {
+  const hangUp = new AbortController();
+  const { socket } = request as { socket?: Emitter }; // a response that waits behind a pipelined one has no close event
+  const ended = new Promise<number | undefined>((resolve) => {
+    const close = () => {
+      hangUp.abort();
+      resolve(undefined);
+    };
+    if (response.destroyed || socket?.destroyed) return close();
+    response.once?.("close", close);
+    socket?.once?.("close", close);
+    response.once?.("finish", () => {
+      if (socket?.destroyed) return close();
+      response.off?.("close", close);
+      socket?.off?.("close", close);
+      resolve(response.statusCode);
+    });
+  });
+  return { gone: hangUp.signal, ended };
+}
+
+export function express<Req extends NodeRequest>(host: Host, describe: Describe<[Req]>, options: MiddlewareOptions<Req>): ExpressMiddleware<Req> {
+  checkSetup(options);
   async function admits(request: Req, response: NodeResponse): Promise<boolean> {
-    const verdict = await judge(decider, describe, options, [request]);
+    let watched: ReturnType<typeof watch> | undefined;
+    const verdict = await judge(host, describe, options, [request], () => {
+      watched = watch(request, response);
+      return watched.gone;
+    });
+    if ("ticket" in verdict) void watched?.ended.then((status) => verdict.ticket?.end(status));
     for (const [name, value] of Object.entries(verdict.headers)) response.setHeader(name, value);
     if ("status" in verdict) {
       response.statusCode = verdict.status;
@@ -78,30 +174,46 @@ export function express<Req extends NodeRequest>(
   };
 }
 
-export function hono<Context extends HonoContext>(
-  decider: Decider, describe: Describe<[Context]>, options: MiddlewareOptions<Context>,
-): HonoMiddleware<Context> {
-  checkOptions(options, OPTIONS);
+export function hono<Context extends HonoContext>(host: Host, describe: Describe<[Context]>, options: MiddlewareOptions<Context>): HonoMiddleware<Context> {
+  checkSetup(options);
   return async (context, next) => {
-    const verdict = await judge(decider, describe, options, [context]);
+    const verdict = await judge(host, describe, options, [context], () => context.req.raw.signal);
     if ("status" in verdict) return responseOf(verdict);
-    await next();
-    for (const [name, value] of Object.entries(verdict.headers)) context.header(name, value);
+    try {
+      await next();
+      for (const [name, value] of Object.entries(verdict.headers)) context.header(name, value);
+      if (verdict.ticket && context.finalized && context.res) {
+        const response = await verdict.ticket.follow(context.req.raw, context.res);
+        if (response !== context.res) context.res = response;
+      } else {
+        await verdict.ticket?.end(500); // Hono's answer if the handler has given none
+      }
+    } catch (error) {
+      await verdict.ticket?.end(context.req.raw.signal.aborted ? undefined : 500);
+      throw error;
+    }
     return undefined;
   };
 }
 
 export function protect<Args extends [Request, ...unknown[]]>(
-  decider: Decider, describe: Describe<Args>, handler: Handler<Args>, options: MiddlewareOptions<Args[0]>,
+  host: Host, describe: Describe<Args>, handler: Handler<Args>, options: MiddlewareOptions<Args[0]>,
 ): (...args: Args) => Promise<Response> {
-  checkOptions(options, OPTIONS);
+  checkSetup(options);
   return async (...args) => {
-    const verdict = await judge(decider, describe, options, args);
+    const [request] = args;
+    const verdict = await judge(host, describe, options, args, () => request.signal);
     if ("status" in verdict) return responseOf(verdict);
-    const response = await handler(...args);
-    if (response.status < 200) return response; // an upgrade cannot be copied
-    const copy = new Response(response.body, response); // the headers of a redirect or a fetch are immutable
-    for (const [name, value] of Object.entries(verdict.headers)) copy.headers.set(name, value);
-    return copy;
+    try {
+      let response = await handler(...args);
+      if (response.status >= 200) { // an upgrade cannot be copied
+        response = new Response(response.body, response); // the headers of a redirect or a fetch are immutable
+        for (const [name, value] of Object.entries(verdict.headers)) response.headers.set(name, value);
+      }
+      return verdict.ticket ? await verdict.ticket.follow(request, response) : response;
+    } catch (error) {
+      await verdict.ticket?.end(request.signal.aborted ? undefined : 500);
+      throw error;
+    }
   };
 }

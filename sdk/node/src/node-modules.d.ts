@@ -5,3 +5,5 @@ declare module "node:buffer";
 declare module "node:process";
 declare module "node:stream";
 declare module "node:timers";
+declare module "node:child_process";
+declare module "node:fs/promises";

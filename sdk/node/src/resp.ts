@@ -15,18 +15,22 @@ const MAX_SPARE = 16;
 const OLD_NODE_MS = 60_000;
 
 function questionArgs(question: Question, waitMs: number, idTtlMs: number): string[] {
-  const { policy, id, ttlMs } = question;
+  const { policy, limits, id, ttlMs } = question;
   let args: string[];
   if (policy !== undefined) {
     args = ["RL.CHECK", policy];
     for (const [name, value] of question.attributes ?? []) args.push(`${name}=${value}`);
     if (ttlMs > 0) args.push("HOLD", id, `${ttlMs}ms`);
+  } else if (limits) {
+    args = ttlMs > 0 ? ["RL.RESERVE", id, `${ttlMs}ms`] : ["RL.TAKEALL"];
+    args.push(String(limits.length), ...limits.flatMap(({ key, limit }) => [key, limit]), "COSTS", ...limits.map(({ cost }) => String(cost)));
   } else if (ttlMs > 0) {
     args = ["RL.RESERVE", id, `${ttlMs}ms`, "1", question.key, question.limit];
   } else {
     args = ["RL.TAKE", question.key, question.limit];
   }
-  if (question.cost !== 1) args.push("COST", String(question.cost));
+  if (question.cost !== 1 && !limits) args.push("COST", String(question.cost));
+  if (question.peek) args.push("PEEK");
   if (question.sendsId) args.push("ID", id);
   if (idTtlMs > 0) args.push("IDTTL", `${idTtlMs}ms`);
   if (waitMs > 0) args.push("WAIT", `${waitMs}ms`);
@@ -39,7 +43,8 @@ function holdArgs(message: HoldMessage): string[] {
   const { cost, costs, outcome } = message.report;
   const args = ["RL.COMMIT", message.hold];
   if (cost !== undefined) args.push("COST", String(cost));
-  for (const [name, value] of Object.entries(costs ?? {})) args.push(`${name}=${value}`);
+  if (Array.isArray(costs)) args.push("COSTS", ...costs.map(String));
+  else for (const [name, value] of Object.entries(costs ?? {})) args.push(`${name}=${value}`);
   if (outcome) args.push("OUTCOME", outcome);
   return args;
 }
@@ -58,6 +63,15 @@ function taken(reply: Reply): Decision | undefined {
 function reserved(reply: Reply): Decision | undefined {
   const [allowed = null, , , at = null, limit] = Array.isArray(reply) ? reply : [];
   return Array.isArray(limit) ? taken([allowed, ...limit, at]) : undefined;
+}
+
+function takenAll(reply: Reply): Decision | undefined {
+  const [allowed = null, deniedBy, , at = null, ...parts] = Array.isArray(reply) ? reply : [];
+  const all = parts.flatMap((part) => (Array.isArray(part) && taken([allowed, ...part, at])) || []);
+  if (all.length === 0 || all.length < parts.length) return undefined;
+  const tightest = all[Number(deniedBy)] ?? all.reduce((a, b) => (b.remaining < a.remaining ? b : a));
+  const limits = all.map(({ limit, remaining, retryAfterMs, resetAfterMs, delayMs }) => ({ limit, remaining, retryAfterMs, resetAfterMs, delayMs }));
+  return { ...tightest, delayMs: Math.max(...all.map(({ delayMs }) => delayMs)), limits };
 }
 
 const checked = (policy: string): Decode<Decision> => (reply) => {
@@ -101,14 +115,16 @@ class RespLink implements Link {
   }
 
   send(message: Message, attempt: Try): Promise<Answer> {
+    if (message.op === "command") return this.#connection().request(message.args, attempt, message.read);
     if (message.op !== "decide") return this.#connection().request(holdArgs(message), attempt, settled);
     if (attempt.began >= this.#refreshAt) {
       if (attempt.began > this.#refreshAt + 2 * REFRESH_MS) this.#idTtlMs = 0;
       this.role().catch(() => {});
     }
     // A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
-    const short = attempt.first && attempt.waitMs === 0 && message.generatedId && message.ttlMs === 0;
+    const short = attempt.first && attempt.waitMs === 0 && message.generatedId && message.ttlMs === 0 && !message.peek;
     const args = questionArgs(message, attempt.waitMs, short ? this.#idTtlMs : 0);
+    if (message.limits) return this.#ask(args, attempt, takenAll);
     if (message.policy === undefined) return this.#ask(args, attempt, message.ttlMs > 0 ? reserved : taken);
     const decode = checked(message.policy);
     if (attempt.began < this.#oldUntil) return this.#ask(args, attempt, decode);

@@ -15,7 +15,9 @@ export interface Refusal {
   body: string;
 }
 
-const TITLES = { 400: "Bad Request", 402: "Payment Required", 403: "Forbidden", 429: "Too Many Requests", 503: "Service Unavailable" };
+const TITLES = {
+  400: "Bad Request", 402: "Payment Required", 403: "Forbidden", 429: "Too Many Requests", 500: "Internal Server Error", 503: "Service Unavailable",
+};
 type Status = keyof typeof TITLES;
 
 const DENIALS: Record<string, [Status, string]> = {
@@ -37,7 +39,7 @@ export function moreIn(decision: Decision, limit?: string): number {
 }
 
 export function limitHeaders(decision: Decision, options: ResponseOptions, reset: number): HeaderValues {
-  if (hides(decision, options) || decision.limit < 0) return {};
+  if (hides(decision, options) || !(decision.limit >= 0)) return {}; // a mock may have no limit
   const { limit, remaining } = decision;
   const name = JSON.stringify(decision.rule ?? "default");
   const headers: HeaderValues = { RateLimit: `${name};r=${remaining};t=${reset}`, "RateLimit-Policy": `${name};q=${limit}` };
@@ -67,13 +69,14 @@ export function denial(decision: Decision, options: ResponseOptions): Refusal {
   if (decision.reason === "banned") return refuse(403, { code: "banned", message: "banned" });
   const [status, code] = DENIALS[decision.reason] ?? [429, "rate_limit_exceeded"];
   const never = decision.retryAfterMs < 0;
-  const wait = never ? 60 : Math.max(1, seconds(decision.retryAfterMs)); // clients should always back off
+  const wait = never ? 60 : Math.max(1, seconds(decision.retryAfterMs || 0)); // clients should always back off
   const message = never ? "the request is larger than the limit" : `limit exceeded; retry in ${wait} s`;
   const names = hides(decision, options) ? {} : { policy: decision.policy, scope: decision.rule };
   return refuse(status, { code, message, retry_after: wait, ...names }, limitHeaders(decision, options, wait));
 }
 
 export function failure(error: LimitdError): Refusal {
+  if (error.code === "setup_error") return refuse(500, { code: error.code, message: "the rate limit is not set up correctly" });
   if (error instanceof InputError || /^(attribute |key is too long)/.test(error.detail)) {
     return refuse(400, { code: "invalid_request", message: "the request lacks a valid value for its rate limit" });
   }
@@ -85,6 +88,6 @@ export const responseOf = ({ body, status, headers }: Refusal): Response => new 
 /** The response that the middleware would send for an error of this package. Any other error is thrown again. */
 export function errorResponse(error: unknown, options: ResponseOptions = {}): Response {
   if (!(error instanceof LimitdError)) throw error;
-  checkOptions(options, new Set(["retryAfterOnly", "skip"])); // the middleware's options may be passed as they are
+  checkOptions(options, new Set(["retryAfterOnly", "skip", "settle", "ttlMs"])); // the middleware's options may be passed as they are
   return responseOf(error instanceof DeniedError ? denial(error.decision, options) : failure(error));
 }

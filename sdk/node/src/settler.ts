@@ -1,12 +1,12 @@
 import { node } from "#node";
 import type { Question } from "./call.js";
 import { type Cluster, isRefusal } from "./cluster.js";
-import type { Settings } from "./decider.js";
+import type { Counts, Settings } from "./decider.js";
 import { codeOf, LimitdError, messageOf, UnavailableError } from "./errors.js";
 import type { HoldMessage, Report } from "./link.js";
 import { now, unref } from "./time.js";
 
-export interface Stats {
+export interface Stats extends Counts {
   /** Commits that got no answer, and are being retried in the background. */
   pendingCommits: number;
   /** Commits that the client has given up. Each one was logged. */
@@ -26,9 +26,10 @@ interface Entry {
   expires: number;
 }
 
-function entryOf({ key, limit, policy, cost, ttlMs }: Question, message: HoldMessage, numbers?: object): Entry {
+function entryOf({ key, limit, limits, policy, cost, ttlMs }: Question, message: HoldMessage, numbers?: object): Entry {
   if (message.op !== "commit") return { message, label: "", expires: now() + ttlMs };
-  const target = policy === undefined ? { key: key.slice(0, 256), limit } : { policy, attributes: numbers };
+  const keys = limits ? { limits: limits.map((item) => ({ ...item, key: item.key.slice(0, 256) })) } : { key: key.slice(0, 256), limit };
+  const target = policy === undefined ? keys : { policy, attributes: numbers };
   return { message, label: JSON.stringify({ hold: message.hold, ...target, estimate: cost, report: message.report }), expires: Infinity };
 }
 
@@ -66,7 +67,12 @@ export class Settler {
     this.#onLost = onLost;
   }
 
-  stats(): Stats {
+  /** Whether a commit or a cancellation is on its way. */
+  get busy(): boolean {
+    return this.#sending.size > 0 || this.#draining !== undefined;
+  }
+
+  stats(): Omit<Stats, keyof Counts> {
     return { pendingCommits: this.#commits.size, lostCommits: this.#lost };
   }
 
