@@ -210,6 +210,26 @@ test("express: a pipelined request whose connection closes gives up its hold", a
   assert.equal(await charged(call), 2);
 });
 
+test("express: a response that closes its connection is no hang-up", async (t) => {
+  const call = newKey();
+  const app = await serve(t, "express", call, { settle: byStatus });
+  const socket = connect(Number(new URL(app.url).port), "127.0.0.1");
+  socket.write("GET /422 HTTP/1.0\r\n\r\n");
+  assert.match(await text(socket), /^HTTP\/1.1 422/);
+  assert.equal(await charged(call), 0);
+});
+
+test("the middleware renews its hold", async (t) => {
+  const call = newCaller("jobs");
+  const app = await serve(t, "hono", call, { settle: byStatus, ttlMs: 7500 }, async () => {
+    await node.advance(7000);
+    await until(async () => (await node.client.peek(call)).retryAfterMs > 500);
+    await node.advance(7000);
+    return (await left(call)) === 0 ? 200 : 500;
+  });
+  assert.deepEqual(await app.statuses(200), [200]);
+});
+
 test("the middleware's options are checked at once", () => {
   for (const options of [{ settle: "ok" }, { ttlMs: 1000 }, { settle: byStatus, ttlMs: 0 }]) {
     assert.throws(() => node.client.express(newKey, options as never), { code: "invalid_request" });
