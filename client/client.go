@@ -3,7 +3,8 @@
 // A [Request] names a key and its limit, several of them, or a policy. [Client.Take] decides it,
 // [Client.Wait] blocks until it may proceed, and [Client.Do] holds its cost while some work runs.
 // [Client.Reserve] and [Client.Acquire] leave the settling to the caller. [Client.Middleware] limits
-// incoming HTTP requests and [Transport] paces outgoing ones.
+// incoming HTTP requests and [Transport] paces outgoing ones. Further methods serve a billing back end, such as
+// [Client.GrantCredits] and [Client.Usage].
 //
 // The client talks to the leader, and moves to the next node when that fails. Each charge carries
 // an idempotency key, so a call that is repeated across a failover is charged once.
@@ -91,6 +92,7 @@ type Client struct {
 	leases        *leaser
 	logins        logins
 	settler       settler
+	pauses        pauses
 	waiters       atomic.Int32              // calls with WAIT
 	plainUntil    atomic.Pointer[time.Time] // see refusesHeaders
 
@@ -98,6 +100,8 @@ type Client struct {
 	now      func() time.Time
 	sleep    func(context.Context, time.Duration) error
 	retryFor atomic.Int64 // Options.Timeout in send
+
+	calls callCounts
 }
 
 // New returns a client. It connects on first use.
@@ -120,6 +124,7 @@ func New(o Options) (*Client, error) {
 	c := &Client{opts: o, now: time.Now}
 	c.logins.waiting, c.logins.refused = map[chan struct{}]bool{}, map[string]refusedAt{}
 	c.settler.streams, c.settler.working = map[*stream]bool{}, map[*Hold]bool{}
+	c.pauses.until = map[leaseKey]time.Time{}
 	var err error
 	if c.leases, err = newLeaser(c, o.Lease); err != nil {
 		return nil, err

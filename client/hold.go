@@ -49,7 +49,15 @@ func (c *Client) Reserve(ctx context.Context, r Request, ttl time.Duration) (*Ho
 }
 
 // reserve returns a hold. If it is to be renewed or has waited, at most a third of its ttl has passed.
-func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (*Hold, error) {
+func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (_ *Hold, err error) {
+	var d Decision
+	defer func() {
+		if _, denied := err.(*DeniedError); denied {
+			c.calls.add(ctx, m, &d, nil)
+		} else {
+			c.calls.add(ctx, m, &d, err)
+		}
+	}()
 	if m.hold < time.Millisecond {
 		return nil, fmt.Errorf("limitd: the ttl %v is less than 1ms", m.hold)
 	}

@@ -18,8 +18,13 @@ import (
 type MiddlewareOptions struct {
 	// Skip exempts requests, such as health checks.
 	Skip func(*http.Request) bool
-	// PermitTTL, if set, holds a permit while the handler runs, as concurrency limits require.
-	// It is committed afterwards, unless the handler has settled it through [PermitFrom].
+	// Settle, if set, holds the cost while the handler runs, and then says from the response's status
+	// what to charge. Failure rules and concurrency limits need a hold. An [Outcome] that the handler has reported
+	// through [PermitFrom] takes precedence. Otherwise a disconnect, a panic in Settle or an unknown result counts as SettleFail.
+	// A handler that panics before it has answered has the status 500, and one that hijacks the connection 101.
+	Settle func(status int) Settlement
+	// PermitTTL is the ttl of that hold, which renews itself; the default is a minute. Without Settle, it also takes
+	// a hold, which is committed afterwards unless the handler has settled it through [PermitFrom].
 	PermitTTL time.Duration
 	// FailOpen admits requests on ErrUnavailable and OOM instead of answering 503, after
 	// Options.FallbackTimeout at most. Other errors never admit.
@@ -48,10 +53,13 @@ func PermitFrom(ctx context.Context) (*Permit, bool) {
 }
 
 // Middleware limits a handler. describe says what each HTTP request is charged to. A denial is
-// answered with 429, 402 (quota) or 503 (budget, overload), and an invalid key or attribute with 400.
+// answered with 429, 402 (quota) or 503 (budget, overload), an invalid key or attribute with 400, and [ErrSetup] with 500.
 func (c *Client) Middleware(describe func(*http.Request) Request, o MiddlewareOptions) func(http.Handler) http.Handler {
 	if o.OnError == nil {
 		o.OnError = c.logError
+	}
+	if o.Settle != nil {
+		o.PermitTTL = cmp.Or(o.PermitTTL, defaultSettleTTL)
 	}
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -84,11 +92,13 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 	if failsOpen {
 		request.Fallback = AdmitAll
 	}
-	d, permit, err := o.enter(ctx, c, request)
+	m := mode{hold: o.PermitTTL, headers: true, scoped: o.PermitTTL != 0, open: o.FailOpen}
+	d, permit, err := c.enter(ctx, request, m)
+	err = asSetupError(err)
 	if permit != nil {
 		defer c.settler.trackWork(permit.Hold, false)
 	}
-	if failsOpen && d.cause != nil {
+	if failsOpen && d.cause != nil && o.Settle == nil {
 		if permit != nil {
 			permit.end()
 		}
@@ -106,6 +116,13 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 				stop(cause)
 			}
 		})
+	}
+	var watched *watchedResponse
+	if permit != nil && o.Settle != nil {
+		watched = &watchedResponse{ResponseWriter: w, request: r.Context()}
+		w = watched
+		defer o.settle(permit.Hold, watched, r)
+	} else if permit != nil {
 		defer func() {
 			ctx := context.WithoutCancel(ctx)
 			err := permit.settle(ctx, permit.commitOf(nil, r.Context().Err() != nil))
@@ -124,8 +141,10 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 		o.OnError(r, failure)
 	}
 	switch {
-	case o.FailOpen && undecided(err) && !outOfTime(ctx):
+	case m.failsOpen(ctx, err):
 		next.ServeHTTP(w, r)
+	case errors.Is(err, ErrSetup):
+		problem{Code: "setup_error", Message: "the rate limit is set up wrongly"}.write(w, http.StatusInternalServerError)
 	case badInput(err):
 		problem{Code: "invalid_request", Message: "the request lacks a valid value for its rate limit"}.write(w, http.StatusBadRequest)
 	case err != nil:
@@ -136,14 +155,22 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 	default:
 		o.deny(w, request.Policy, d)
 	}
+	if watched != nil {
+		watched.returned = true
+	}
 }
 
-func (o *MiddlewareOptions) enter(ctx context.Context, c *Client, r Request) (Decision, *Permit, error) {
-	if o.PermitTTL == 0 {
-		d, _, err := c.admit(ctx, r, mode{headers: true})
+func (c *Client) enter(ctx context.Context, r Request, m mode) (Decision, *Permit, error) {
+	if err := checkSetup(&r, m.hold != 0); err != nil {
+		c.calls.errors.Add(1)
+		return Decision{}, nil, err
+	}
+	if m.hold == 0 {
+		d, _, err := c.admit(ctx, r, m)
+		c.calls.add(ctx, m, &d, err)
 		return d, nil, err
 	}
-	permit, err := c.acquire(ctx, r, mode{hold: o.PermitTTL, headers: true, scoped: true}, false)
+	permit, err := c.acquire(ctx, r, m, false)
 	if denied, ok := errors.AsType[*DeniedError](err); ok {
 		return denied.Decision, nil, nil
 	} else if err != nil {

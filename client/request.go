@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -52,7 +53,7 @@ type Limit struct {
 	Cost       int64 // 0: that of the request
 }
 
-// Never is the RetryAfter of a call that no wait will admit.
+// Never is the RetryAfter of a call that no wait will admit, and the expiry of what lasts forever.
 const Never time.Duration = -1
 
 // Decision is the answer to a [Request]. Of several limits, it describes the denying one with the
@@ -108,7 +109,12 @@ type mode struct {
 	autoID  bool  // the client chose the request's ID, and sends it as the idempotency key
 	headers bool  // ask a policy which headers it allows
 	scoped  bool  // the client will settle the hold, so Close waits for it
+	open    bool  // the caller admits what the cluster does not decide
 	doubt   *bool // set once a try may have run without an answer
+}
+
+func (m mode) failsOpen(ctx context.Context, err error) bool {
+	return m.open && undecided(err) && !outOfTime(ctx)
 }
 
 func (r *Request) cost() int64 { return cmp.Or(r.Cost, 1) }

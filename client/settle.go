@@ -19,19 +19,6 @@ const (
 
 var errQueueFull = fmt.Errorf("%d settlements are already waiting for the cluster", maxQueued)
 
-// Stats are the counters of a [Client].
-type Stats struct {
-	PendingCommits int64 // have no answer yet, and are being retried
-	LostCommits    int64 // will not be retried; each is logged with slog
-}
-
-// Stats returns the client's counters.
-func (c *Client) Stats() Stats {
-	c.settler.mu.Lock()
-	defer c.settler.mu.Unlock()
-	return c.settler.stats
-}
-
 // settlement is a commit or a cancel.
 type settlement struct {
 	args    []any

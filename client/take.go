@@ -15,6 +15,7 @@ import (
 // the decision's ID is set, so that the call can be repeated later.
 func (c *Client) Take(ctx context.Context, r Request) (Decision, error) {
 	d, _, err := c.admit(ctx, r, mode{})
+	c.calls.add(ctx, mode{}, &d, err)
 	return d, err
 }
 
@@ -171,7 +172,7 @@ func (c *Client) refusesHeaders(m mode, err error) bool {
 // see Request.IDTTL.
 func (c *Client) Refund(ctx context.Context, r Request) error {
 	if r.Limit == "" {
-		return errors.New("limitd: a refund needs Key and Limit")
+		return errors.New("limitd: a refund needs Key and Limit; under a policy, use RefundCheck or RefundHold")
 	}
 	args := []any{"RL.REFUND", r.Key, r.Limit, r.cost()}
 	if r.ID != "" {
@@ -189,12 +190,12 @@ func (c *Client) Reset(ctx context.Context, r Request) error {
 	if err := r.validate(); err != nil {
 		return err
 	}
+	if r.Policy != "" {
+		return c.ResetCaller(ctx, Caller{Policy: r.Policy, Attrs: r.Attrs})
+	}
 	args := []any{"RL.RESET"}
 	for _, l := range r.limits() {
 		args = append(args, l.Key)
-	}
-	if r.Policy != "" {
-		args = r.Attrs.appendTo("RL.POLICY", "RESET", r.Policy)
 	}
 	_, err := c.do(ctx, false, args...) // a repeat would also clear what was charged in between
 	return err

@@ -6,7 +6,12 @@ import (
 	"log"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"limitd/client"
 )
@@ -80,6 +85,58 @@ func ExampleClient_Middleware() {
 	// Output: 429 1
 }
 
+func ExampleSettlement() {
+	login := limits.Middleware(client.ByIP("login", "log:5/15m", 0), client.MiddlewareOptions{
+		Settle: func(status int) client.Settlement {
+			if status == http.StatusUnauthorized {
+				return client.SettleFail
+			}
+			return client.SettleFree
+		},
+	})
+
+	for _, status := range []int{401, 401, 401, 401, 200, 200, 401, 200} {
+		w := httptest.NewRecorder()
+		login(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })).ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
+		fmt.Print(w.Code, " ")
+	}
+	// Output: 401 401 401 401 200 200 401 429
+}
+
+func ExampleClient_Stats() {
+	limits, _ := client.New(client.Options{Addrs: addrs, Timeout: time.Minute})
+	defer limits.Close()
+	for range 3 {
+		limits.Take(ctx, client.Request{Key: "counted", Limit: "2/1h"})
+	}
+
+	for result, count := range map[string]func() int64{
+		"allowed":  func() int64 { return limits.Stats().Allowed },
+		"denied":   func() int64 { return limits.Stats().Denied },
+		"fallback": func() int64 { return limits.Stats().Fallbacks },
+		"error":    func() int64 { return limits.Stats().Errors },
+	} {
+		o := prometheus.CounterOpts{Name: "limitd_sdk_calls_total", ConstLabels: prometheus.Labels{"result": result}}
+		promauto.NewCounterFunc(o, func() float64 { return float64(count()) })
+	}
+	o := prometheus.CounterOpts{Name: "limitd_sdk_lost_commits_total"}
+	promauto.NewCounterFunc(o, func() float64 { return float64(limits.Stats().LostCommits) })
+
+	w := httptest.NewRecorder()
+	promhttp.Handler().ServeHTTP(w, httptest.NewRequest("GET", "/metrics", nil))
+	for line := range strings.Lines(w.Body.String()) {
+		if strings.HasPrefix(line, "limitd_sdk") {
+			fmt.Print(line)
+		}
+	}
+	// Output:
+	// limitd_sdk_calls_total{result="allowed"} 2
+	// limitd_sdk_calls_total{result="denied"} 1
+	// limitd_sdk_calls_total{result="error"} 0
+	// limitd_sdk_calls_total{result="fallback"} 0
+	// limitd_sdk_lost_commits_total 0
+}
+
 func ExampleTransport() {
 	provider := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer provider.Close()
@@ -87,7 +144,7 @@ func ExampleTransport() {
 	paced := &http.Client{Transport: &client.Transport{
 		Client: limits,
 		Describe: func(r *http.Request) client.Request {
-			return client.Request{Key: "out:" + r.URL.Host, Limit: "leaky:40/1s,queue=200"}
+			return client.Request{Key: "out:" + r.URL.Host, Limit: "45/1s,burst=1"}
 		},
 	}}
 	res, err := paced.Get(provider.URL)

@@ -145,3 +145,8 @@ func eventually(t *testing.T, ok func() bool) {
 		}
 	}
 }
+
+func commitStats(c *Client) Stats {
+	s := c.Stats()
+	return Stats{PendingCommits: s.PendingCommits, LostCommits: s.LostCommits}
+}

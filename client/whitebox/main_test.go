@@ -49,6 +49,8 @@ func TestMain(m *testing.M) {
 func TestManualQuotesTheExamples(t *testing.T) {
 	page, _ := os.ReadFile("../../docs/go-client.md")
 	examples, _ := os.ReadFile("example_test.go")
+	withBinary, _ := os.ReadFile("../../e2e/sdk_go_test.go")
+	examples = append(examples, withBinary...)
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	if len(blocks) == 0 {
 		t.Fatal("the page has no Go code")

@@ -138,6 +138,6 @@ func testStreamEnding(t *testing.T, kind string, e streamEnding) {
 	c.Close()
 	equal(t, <-events+", "+<-events, "closed, "+want)
 	equal(t, len(events), 0)
-	equal(t, c.Stats(), Stats{})
+	equal(t, commitStats(c), Stats{})
 	equal(t, len(c.settler.streams), 0)
 }

@@ -52,7 +52,7 @@ func TestDoSettles(t *testing.T) {
 			}
 			r.cluster.Advance(time.Minute)
 			r.expectLeft(q, c.left)
-			equal(t, r.Stats(), Stats{})
+			equal(t, commitStats(r.Client), Stats{})
 		})
 	}
 }
@@ -240,7 +240,7 @@ func TestACommitOfAForgottenHoldIsLost(t *testing.T) {
 	h := must(r.Reserve(t.Context(), Request{Key: "k", Limit: "log:100/1h"}, time.Second))
 	r.cluster.Advance(time.Hour)
 	equal(t, h.Commit(t.Context()) != nil, true)
-	equal(t, r.Stats(), Stats{LostCommits: 1})
+	equal(t, commitStats(r.Client), Stats{LostCommits: 1})
 }
 
 func TestCommitsDisplaceCancelsFromAFullQueue(t *testing.T) {
@@ -253,7 +253,7 @@ func TestCommitsDisplaceCancelsFromAFullQueue(t *testing.T) {
 		c.settler.begin(s)
 		c.settleLater(s)
 	}
-	equal(t, c.Stats(), Stats{PendingCommits: maxQueued, LostCommits: 1})
+	equal(t, commitStats(c), Stats{PendingCommits: maxQueued, LostCommits: 1})
 	equal(t, len(c.settler.cancels), 0)
 }
 

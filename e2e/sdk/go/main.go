@@ -38,6 +38,12 @@ type call struct {
 	MaxWaitMS                    int64 `json:"max_wait_ms"`
 	TTLMS                        int64 `json:"ttl_ms"`
 	Proxies                      *int
+	Limits                       []client.Limit
+	Refund                       bool
+	Settle                       map[int]client.Settlement
+	Status                       int
+	Outcome                      string
+	further
 }
 
 type session struct {
@@ -89,15 +95,20 @@ func (s settings) abort() {
 
 func (c *call) request() client.Request {
 	return client.Request{
-		Key: c.Key, Limit: c.Limit, Policy: c.Policy, Attrs: c.Attributes, Cost: c.Cost,
+		Key: c.Key, Limit: c.Limit, Limits: c.Limits, Policy: c.Policy, Attrs: c.Attributes, Cost: c.Cost,
 		MaxWait: millis(c.MaxWaitMS), Fallback: c.Client.open().fallback,
 	}
 }
 
 func (c *call) run() (d client.Decision, err error) {
 	limits := c.Client.open()
-	if c.Op == "take" {
+	switch c.Op {
+	case "take":
 		return limits.Take(limits.ctx, c.request())
+	case "peek":
+		return limits.Peek(limits.ctx, c.request())
+	case "drain":
+		return limits.Drain(limits.ctx, c.Key, c.Limit, c.To, millis(c.ForMS))
 	}
 	var held *client.Hold
 	var stream io.ReadCloser
@@ -245,6 +256,33 @@ func answer(d client.Decision, err error) map[string]any {
 	return map[string]any{"error": kind}
 }
 
+func (c *call) middlewareOptions() (o client.MiddlewareOptions) {
+	if c.Settle != nil {
+		o.Settle = func(status int) client.Settlement {
+			if c.Settle[status] == "" {
+				panic(errRaised)
+			}
+			return c.Settle[status]
+		}
+	}
+	return o
+}
+
+// ServeHTTP is the handler behind the middleware.
+func (c *call) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if permit, ok := client.PermitFrom(r.Context()); ok {
+		if err := c.work(r.Context(), permit.Hold); err != nil {
+			panic(err)
+		}
+		if c.Outcome != "" {
+			permit.Report(client.Outcome(c.Outcome == "ok"))
+		}
+	}
+	if c.Status != 0 {
+		w.WriteHeader(c.Status)
+	}
+}
+
 func main() {
 	http.HandleFunc("POST /{verb}", func(w http.ResponseWriter, r *http.Request) {
 		var c call
@@ -257,7 +295,7 @@ func main() {
 			out.Encode(c.compete())
 			return
 		case verb == "call":
-			out.Encode(answer(c.run()))
+			out.Encode(c.play())
 			return
 		case verb == "abort":
 			c.Client.abort()
@@ -265,7 +303,10 @@ func main() {
 			limits.Close()
 		}
 		stats := limits.Stats()
-		out.Encode(map[string]any{"pending_commits": stats.PendingCommits, "lost_commits": stats.LostCommits})
+		out.Encode(map[string]any{
+			"allowed": stats.Allowed, "denied": stats.Denied, "fallbacks": stats.Fallbacks, "errors": stats.Errors,
+			"pending_commits": stats.PendingCommits, "lost_commits": stats.LostCommits,
+		})
 	})
 	http.HandleFunc("GET /app", func(w http.ResponseWriter, r *http.Request) {
 		var c call
@@ -277,8 +318,13 @@ func main() {
 				c.Key += client.IPKey(r, *c.Proxies)
 			}
 			return c.request()
-		}, client.MiddlewareOptions{})
-		limited(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})).ServeHTTP(w, r)
+		}, c.middlewareOptions())
+		defer func() {
+			if recover() != nil {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+		}()
+		limited(&c).ServeHTTP(w, r)
 	})
 	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))
 }

@@ -1,0 +1,58 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"time"
+)
+
+// refusing is a provider that answers 429, and calls itself first.
+type refusing func() (retryAfter string)
+
+func (f refusing) RoundTrip(*http.Request) (*http.Response, error) {
+	return &http.Response{StatusCode: 429, Header: http.Header{"Retry-After": {f()}}, Body: http.NoBody}, nil
+}
+
+// sendOnce returns what the transport has reported, and its error.
+func sendOnce(ctx context.Context, c *Client, q Request, provider refusing) (reported, err error) {
+	paced := &Transport{
+		Client: c, Base: provider, MaxTries: 1,
+		Describe: func(*http.Request) Request { return q }, OnError: func(_ *http.Request, err error) { reported = err },
+	}
+	_, err = paced.RoundTrip(must(http.NewRequestWithContext(ctx, "GET", "http://127.0.0.1/", nil)))
+	return reported, err
+}
+
+func TestTransportSharesAPauseOnItsLastTryAndAfterCancellation(t *testing.T) {
+	r := newRig(t, Options{})
+	for asked, want := range map[string]time.Duration{"30": 30 * time.Second, "99999999999": time.Hour, "soon": time.Second, "": time.Second} {
+		q := Request{Limits: []Limit{{Key: "a" + asked, Limit: "60/1m"}, {Key: "b" + asked, Limit: "Token:60/1m"}}}
+		ctx, cancel := context.WithCancel(t.Context())
+		reported, err := sendOnce(ctx, r.Client, q, func() string { cancel(); return asked })
+		is(t, reported, nil)
+		is(t, err, nil)
+		for _, l := range q.Limits {
+			equal(t, must(r.Peek(t.Context(), Request{Key: l.Key, Limit: l.Limit})).RetryAfter, want)
+		}
+	}
+	reported, _ := sendOnce(t.Context(), r.Client, Request{Key: "k", Limit: "log:9/1h"}, func() string { return "1" })
+	is(t, reported, errNotShared)
+}
+
+func TestAFallbackDoesNotSendDuringAPause(t *testing.T) {
+	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "60/1m", Fallback: AdmitAll}
+	r.cluster.Down.Store(true)
+	c := r.impatient()
+	reported, _ := sendOnce(t.Context(), c, q, func() string { return "30" })
+	is(t, reported, ErrUnavailable)
+
+	q.MaxWait = 29 * time.Second
+	_, err := sendOnce(t.Context(), c, q, nil)
+	equal(t, denial(t, err).RetryAfter, 30*time.Second)
+
+	q.MaxWait = 0
+	c.sleep = r.sleep
+	_, err = sendOnce(t.Context(), c, q, func() string { equal(t, r.elapsed() >= 30*time.Second, true); return "" })
+	is(t, err, nil)
+}

@@ -1,0 +1,113 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Each handler runs in a real server, whose function says that any status is free.
+func TestSettleSeesHowAResponseEnds(t *testing.T) {
+	for name, tc := range map[string]struct {
+		handler http.HandlerFunc
+		status  int // that the function gets; 0: it is not asked, and the call is charged
+	}{
+		"nothing": {func(http.ResponseWriter, *http.Request) {}, 200},
+		"hints":   {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(103); w.WriteHeader(422) }, 422},
+		"panic":   {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 500},
+		"deadline": {func(w http.ResponseWriter, _ *http.Request) {
+			is(t, http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Hour)), nil)
+		}, 200},
+		"hijack": {func(w http.ResponseWriter, _ *http.Request) {
+			conn, _, err := w.(http.Hijacker).Hijack()
+			is(t, err, nil)
+			conn.Close()
+		}, 101},
+		"hang-up in a stream": {func(w http.ResponseWriter, r *http.Request) {
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+		}, 0},
+		"hang-up in a body": {func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Length", "5")
+			io.WriteString(w, "body")
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+		}, 0},
+		"hang-up after the end": {func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Content-Length", "4")
+			io.WriteString(w, "body")
+			w.(http.Flusher).Flush()
+			<-r.Context().Done()
+		}, 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, q, asked := newRig(t, Options{}), Request{Policy: "login", Attrs: Attrs{"user": "ann", "ip": "::1"}}, 0
+			r.sleep = r.pause
+			server := httptest.NewServer(r.Middleware(func(*http.Request) Request { return q }, MiddlewareOptions{
+				Settle: func(status int) Settlement { asked = status; return SettleFree },
+			})(tc.handler))
+			if res, err := server.Client().Get(server.URL); err == nil {
+				res.Body.Close()
+			}
+			server.Close()
+			eventually(t, func() bool {
+				r.settler.mu.Lock()
+				defer r.settler.mu.Unlock()
+				return len(r.settler.working) == 0
+			})
+			equal(t, asked, tc.status)
+			equal(t, must(r.Reserve(t.Context(), q, time.Minute)).Remaining == 3, tc.status == 0)
+		})
+	}
+}
+
+func TestSettleReportsItsFaults(t *testing.T) {
+	r, login := newRig(t, Options{}), Request{Policy: "login", Attrs: Attrs{"user": "ann", "ip": "::1"}}
+	r.sleep = r.pause
+	run := func(c *Client, q Request, settle func(int) Settlement, handler http.HandlerFunc) (status int, reported error) {
+		w := httptest.NewRecorder()
+		o := MiddlewareOptions{Settle: settle, FailOpen: true, OnError: func(_ *http.Request, err error) { reported = err }}
+		c.Middleware(func(*http.Request) Request { return q }, o)(handler).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+		return w.Code, reported
+	}
+	for want, settle := range map[string]func(int) Settlement{
+		"204 limitd: Settle(204) returned \"\"":           func(int) Settlement { return "" },
+		"204 limitd: Settle(204) panicked":                func(int) Settlement { panic("crash") },
+		"add MiddlewareOptions.Settle: limitd: ERR rule ": nil,
+	} {
+		if got := fmt.Sprintln(run(r.Client, login, settle, served)); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+
+	r.cluster.Down.Store(true)
+	status, err := run(r.impatient(), Request{Key: "k", Limit: " Concurrent:1"}, nil, served)
+	equal(t, status, 500)
+	is(t, err, ErrSetup)
+	c := r.impatient()
+	status, err = run(c, login, func(int) Settlement { return SettleOK }, func(_ http.ResponseWriter, r *http.Request) {
+		permit, _ := PermitFrom(r.Context())
+		is(t, permit.Report(Outcome(false)), nil)
+	})
+	equal(t, status, 200)
+	is(t, err, ErrUnavailable)
+	equal(t, c.Stats(), Stats{Fallbacks: 1})
+}
+
+func TestStatsLeaveOutCancelledCalls(t *testing.T) {
+	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "1/1s"}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	is(t, errors.Join(errorOf(r.Take(ctx, q)), errorOf(r.Reserve(ctx, q, time.Minute))), context.Canceled)
+	must(r.Take(t.Context(), q))
+	r.sleep = func(context.Context, time.Duration) error { r.cluster.Advance(time.Second); return nil }
+	r.opts.DisableAutoID = true // so that it asks twice
+	is(t, r.Wait(t.Context(), q), nil)
+	equal(t, r.Stats(), Stats{Allowed: 2})
+}
