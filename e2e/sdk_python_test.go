@@ -92,7 +92,17 @@ policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user
 			t.Fatal(err)
 		}
 		checkout, _ := filepath.Abs("..")
-		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp, "CHECKOUT=" + checkout}, "-m", "unittest", "test_web")
+		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp, "CHECKOUT=" + checkout, "LIMITD_BIN=" + tools.limitd}, "-m", "unittest", "test_web")
+	})
+	pytest := func(t *testing.T, tests ...string) {
+		env := []string{"LIMITD_BIN=" + tools.limitd, "PYTHONDONTWRITEBYTECODE=1"}
+		runPython(t, current, dir, env, append([]string{"-m", "pytest", "-q", "-p", "no:cacheprovider"}, tests...)...)
+	}
+	start("settle", func(t *testing.T) { pytest(t, "test_settle.py") })
+	start("calls", func(t *testing.T) { pytest(t, "test_calls.py", "test_httpx.py") })
+	start("accounts", func(t *testing.T) {
+		example, _ := filepath.Abs("../examples/python/accounts")
+		pytest(t, example)
 	})
 	start("streams", func(t *testing.T) {
 		runPython(t, current, dir, []string{"LIMITD_ADDR=" + startPatientCluster(t, 1).leader().resp}, "-m", "unittest", "test_streams")

@@ -17,6 +17,7 @@ import django.urls
 import django.views
 import fastapi
 import flask
+import prometheus_client
 from fastapi.testclient import TestClient
 from starlette.websockets import WebSocketDisconnect
 
@@ -25,6 +26,7 @@ import limitd.asgi
 import limitd.django
 import limitd.fastapi
 import limitd.flask
+import limitd.testing
 
 ADDR, CHECKOUT = os.environ["LIMITD_ADDR"], Path(os.environ["CHECKOUT"])
 LIMIT = "log:2/1h"
@@ -140,12 +142,19 @@ class Examples(unittest.TestCase):
     def test_manual(self) -> None:
         text = (CHECKOUT / "docs/python.md").read_text() + (CHECKOUT / "sdk/python/README.md").read_text()
         blocks = re.findall(r"```python\n(.*?)```", re.sub(r"127.0.0.1:6381,[^\"]*", ADDR, text), re.DOTALL)
-        self.assertEqual(len(blocks), 7)
+        self.assertEqual(len(blocks), 11)
         for block in blocks:
             names: dict[str, Any] = {"__name__": "manual", "limits": limits}
             with contextlib.redirect_stdout(io.StringIO()) as out:
                 exec(block, names)
             self.assertEqual(out.getvalue().splitlines(), re.findall(r"print\(.*  # (.*)", block))
+            if "test_the_hour_ends" in names:
+                names["test_the_hour_ends"](self.enterContext(limitd.testing.Node()))
+            if "REGISTRY" in names:
+                sample = prometheus_client.REGISTRY.get_sample_value
+                self.assertEqual(sample("limitd_sdk_calls_total", {"result": "allowed"}), limits.stats().allowed)
+                self.assertEqual(sample("limitd_sdk_calls_total", {"result": "fallback"}), 0)
+                self.assertEqual(sample("limitd_sdk_lost_commits_total"), 0)
             if app := names.get("app"):
                 self.assertLessEqual(
                     len([line for line in block.splitlines() if line]), 14 if "stream" in block else 10

@@ -40,13 +40,13 @@ class Admission:
     async def decide(self) -> Decision:
         """Ask until the call is admitted or max_wait is used up."""
         if not self.call.max_wait:
-            return await self._ask()
+            return await self.ask()
         now = self._cluster.io.now
         give_up, denied_at, tries = now() + self.call.max_wait, 0, 0
         if self._ttl:  # without WAIT, it would overtake those that wait already
             self.request.wait_until = give_up
         while True:
-            decision = await self._ask()
+            decision = await self.ask()
             # A rule with charge = "always" stores its denial under the ID. A repeat then has the same time.
             if decision.allowed or (self._sends_id and 0 != decision._denied_at == denied_at):
                 return decision
@@ -59,7 +59,12 @@ class Admission:
                 await self._cluster.sleep(jitter(tries, left))
             self.request.wait_until, denied_at, tries = give_up, decision._denied_at, tries + 1
 
-    async def _ask(self) -> Decision:
+    async def peek(self) -> Decision:
+        """Ask without charging, and without the fallback."""
+        self._command = [*command(self.call), "PEEK"]
+        return parse_decision(with_id(self.call, ""), False, await self._send(math.inf))
+
+    async def ask(self) -> Decision:
         cluster, call, fallback = self._cluster, self.call, self._cluster.settings.fallback
         if fallback and cluster.down and not cluster.may_be_refused():
             cluster.ensure_open(decides=True)
@@ -90,3 +95,15 @@ class Admission:
                 cluster.old_until = cluster.io.now() + OLD_NODE_INTERVAL
         self.request.command = self._command
         return await cluster.ask(self.request, timeout)
+
+
+async def charge(cluster: Cluster, call: Call) -> Decision:
+    """Decide a call that takes no hold, and count it."""
+    try:
+        admission = Admission(cluster, call)
+        decision = await (admission.decide() if call.max_wait else admission.ask())
+    except Error:
+        cluster.counters.add(None)
+        raise
+    cluster.counters.add(decision)
+    return decision

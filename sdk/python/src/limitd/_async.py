@@ -7,16 +7,16 @@ from collections.abc import AsyncIterable, AsyncIterator, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Self, TypeVar, Unpack
 
-from ._admit import Admission
+from ._admit import charge
 from ._async_stream import AsyncStream, AsyncTie
 from ._backlog import CLOSE_TIMEOUT
-from ._base import BaseClient
-from ._call import Attributes, Call, CallOptions, Decision
+from ._call import Attributes, Call, CallOptions, Decision, Limits
 from ._cluster import Cluster
 from ._errors import Closed, InvalidCall
 from ._hold import BaseHold, reserve
 from ._lock import process_lock
 from ._loop import LoopIO
+from ._operations import Operations
 from ._settings import Options, Settings, parse_addrs
 
 H = TypeVar("H", bound="AsyncHold")
@@ -57,7 +57,7 @@ class AsyncPermit(AsyncHold):
         return await self._state.wait_lost(timeout)
 
 
-class AsyncClient(BaseClient):
+class AsyncClient(Operations):
     """Client for asyncio. Each event loop and each forked process gets its own connections."""
 
     def __init__(self, addrs: str | Sequence[str], **options: Unpack[Options]) -> None:
@@ -66,11 +66,15 @@ class AsyncClient(BaseClient):
 
     async def take(self, key: str, limit: str, **options: Unpack[CallOptions]) -> Decision:
         """Charge a key if it is within its limit, such as "100/min". A denial is not an error."""
-        return await Admission(self._cluster(), Call(key, limit, **options)).decide()
+        return await charge(self._cluster(), Call(key, limit, **options))
+
+    async def take_all(self, limits: Limits, **options: Unpack[CallOptions]) -> Decision:
+        """Charge each (key, limit) or (key, limit, cost) if all have room, and otherwise none."""
+        return await charge(self._cluster(), Call(limits=limits, **options))
 
     async def check(self, policy: str, attributes: Attributes, **options: Unpack[CallOptions]) -> Decision:
         """Charge a call if a policy allows it."""
-        return await Admission(self._cluster(), Call(policy=policy, attributes=attributes, **options)).decide()
+        return await charge(self._cluster(), Call(policy=policy, attributes=attributes, **options))
 
     def reserve(
         self,
@@ -79,11 +83,13 @@ class AsyncClient(BaseClient):
         *,
         policy: str = "",
         attributes: Attributes | None = None,
+        limits: Limits = (),
         ttl: float = 60,
         **options: Unpack[CallOptions],
     ) -> AbstractAsyncContextManager[AsyncHold]:
         """For async with: set the cost aside for ttl seconds, or raise Denied."""
-        return self._hold(AsyncHold, Call(key, limit, policy=policy, attributes=attributes, **options), ttl)
+        call = Call(key, limit, policy=policy, attributes=attributes, limits=limits, **options)
+        return self._hold(AsyncHold, call, ttl)
 
     def acquire(
         self,
@@ -92,11 +98,13 @@ class AsyncClient(BaseClient):
         *,
         policy: str = "",
         attributes: Attributes | None = None,
+        limits: Limits = (),
         ttl: float = 30,
         **options: Unpack[CallOptions],
     ) -> AbstractAsyncContextManager[AsyncPermit]:
         """Like reserve, but renew the hold every third of ttl. For limits such as "concurrent:10"."""
-        return self._hold(AsyncPermit, Call(key, limit, policy=policy, attributes=attributes, **options), ttl)
+        call = Call(key, limit, policy=policy, attributes=attributes, limits=limits, **options)
+        return self._hold(AsyncPermit, call, ttl)
 
     async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
         """End all streams and the running loop's calls, and wait up to timeout for running blocks and commits."""
@@ -143,5 +151,5 @@ class AsyncClient(BaseClient):
                 # A parent's views stay: collecting them here would unregister its sockets from its selector.
                 self._views = {place: view for place, view in self._views.items() if not place[1].is_closed()}
                 io = LoopIO(self._settings)
-                self._views[here] = Cluster(self._settings, io), io
+                self._views[here] = Cluster(self._settings, io, self._backlog().counters), io
             return self._views[here][0]

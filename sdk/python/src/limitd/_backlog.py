@@ -13,6 +13,7 @@ from typing import Protocol
 
 from ._call import Command
 from ._cluster import Cluster
+from ._counters import Counters
 from ._errors import Closed, Error, ReplyError, Unavailable
 from ._io import IO
 from ._settings import Settings
@@ -32,6 +33,14 @@ class Stats:
     """Commits that are being retried in the background."""
     lost_commits: int
     """Commits that were given up. Each was logged."""
+    # These are left out of comparisons, so that stats() == Stats(0, 0) still means that all commits have arrived.
+    allowed: int = field(default=0, compare=False)
+    """Charging calls that the cluster admitted. Each call counts once, however often it asked."""
+    denied: int = field(default=0, compare=False)
+    fallbacks: int = field(default=0, compare=False)
+    """Charging calls that the fallback decided, either way."""
+    errors: int = field(default=0, compare=False)
+    """Charging calls that raised an Error other than Denied."""
 
 
 @dataclass(eq=False)
@@ -89,6 +98,7 @@ class Backlog:
         self.blocks: set[OpenBlock] = set()  # that are running and have no stream
         self.in_flight: set[object] = set()  # reserves and settlements, which may yet add an entry
         self.draining = False
+        self.counters = Counters()
         self._cluster = Cluster(settings, ThreadIO(settings))
         self._lock = threading.RLock()  # the garbage collector can end a hold at any point
         self._commits: OrderedDict[Settlement, None] = OrderedDict()
@@ -99,7 +109,12 @@ class Backlog:
 
     def stats(self) -> Stats:
         with self._lock:
-            return Stats(len(self._commits), self._lost)
+            calls = self.counters
+            return Stats(len(self._commits), self._lost, calls.allowed, calls.denied, calls.fallbacks, calls.errors)
+
+    def settling(self) -> bool:
+        """Whether a commit or cancel is on its way."""
+        return any(isinstance(work, Settlement) for work in list(self.in_flight)) or len(self) > 0
 
     def add(self, entry: Settlement) -> None:
         with self._lock:

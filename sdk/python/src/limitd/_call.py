@@ -1,8 +1,9 @@
 """Calls, their commands and their replies."""
 
 import math
-from collections.abc import Mapping
-from dataclasses import KW_ONLY, dataclass, field
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import Any, TypedDict
 
 from ._errors import Error, InvalidCall, InvalidKey
@@ -10,9 +11,12 @@ from ._errors import Error, InvalidCall, InvalidKey
 # Beyond its own bounds for a request, a node closes the connection, which would look like an outage.
 MAX_BYTES = 60 << 10
 MAX_ATTRIBUTES = 64
+MAX_LIMITS = 32
 
 Attributes = Mapping[str, str | int | None]
 Command = list[str | int]
+Limits = Sequence[tuple[str, str] | tuple[str, str, int]]
+"""Each is a key, its limit and optionally its own cost."""
 
 
 class CallOptions(TypedDict, total=False):
@@ -26,7 +30,7 @@ class CallOptions(TypedDict, total=False):
 
 @dataclass(frozen=True)
 class Call:
-    """What to charge: either a key and its limit, or a policy and its attributes."""
+    """What to charge: a key and its limit, several limits, or a policy and its attributes."""
 
     key: str = ""
     limit: str = ""
@@ -40,6 +44,8 @@ class Call:
     """The idempotency key, or the name of a hold; random by default. A call that repeats an ID is free."""
     fallback_key: str = ""
     """What a LocalLimit counts by. The default is the key, or the policy with all attributes."""
+    limits: Limits = ()
+    """Up to 32 limits that are charged together or not at all."""
 
 
 @dataclass(frozen=True)
@@ -65,6 +71,10 @@ class Decision:
     _denied_at: int = field(default=0, repr=False, compare=False)  # cluster time of a policy's denial
     headers: str = "all"
     """The policy's headers key: all, retry-after or none."""
+    limits: tuple["Decision", ...] = ()
+    """One for each of a call's several limits. The fields above are those of the denying or the emptiest one."""
+    denied_by: int = -1
+    """The index in limits of the denial with the longest wait."""
 
     def __bool__(self) -> bool:
         return self.allowed
@@ -94,9 +104,39 @@ def validate_attributes(attributes: Attributes) -> None:
         raise InvalidKey(f"a call has at most {MAX_ATTRIBUTES} attributes")
 
 
+def algorithm(limit: str) -> str:
+    named = re.match(r"\s*([a-z]+)\s*:", str(limit).lower())
+    return named[1] if named else "gcra"
+
+
+def parts(call: Call) -> list[Call]:
+    """A call for each limit of a call without a policy."""
+    if not call.limits:
+        return [call] if call.limit else []
+    if not isinstance(call.limits, Sequence) or len(call.limits) > MAX_LIMITS:
+        raise InvalidCall(f"limits needs a list of at most {MAX_LIMITS} entries")
+    if not all(isinstance(part, tuple | list) and len(part) in (2, 3) for part in call.limits):
+        raise InvalidCall("each entry of limits is (key, limit) or (key, limit, cost)")
+    return [
+        Call(part[0], part[1], cost=part[2] if len(part) == 3 else call.cost, max_wait=call.max_wait, id=call.id)
+        for part in call.limits
+    ]
+
+
+def validate_size(command: Command) -> None:
+    if sum(len(encode(word)) for word in command) > MAX_BYTES:
+        raise InvalidKey(f"a call has at most {MAX_BYTES} bytes")
+
+
 def validate(call: Call) -> None:
-    if bool(call.limit) == bool(call.policy) or (call.key if call.policy else call.attributes):
-        raise InvalidCall("a call needs either a key and a limit, or a policy and its attributes")
+    if call.limits and not (call.key or call.limit or call.policy or call.attributes):
+        validate_cost(call.cost)
+        for part in parts(call):
+            validate(part)
+        validate_size([*command(call), call.id])
+        return
+    if bool(call.limit) == bool(call.policy) or (call.key if call.policy else call.attributes) or call.limits:
+        raise InvalidCall("a call needs either a key and a limit, or limits, or a policy and its attributes")
     # An empty key is usually a missing header, and would put all such callers on one counter.
     if call.limit and not (call.key and isinstance(call.key, str)):
         raise InvalidKey(f"the key {call.key!r:.64} is empty or not a string")
@@ -130,13 +170,30 @@ def command(call: Call, ttl: float = 0) -> Command:
     if call.policy:
         hold = ["HOLD", call.id, millis(ttl)] if ttl else []
         return ["RL.CHECK", call.policy, *pairs(call.attributes), "COST", call.cost, *hold]
+    if call.limits:
+        each = parts(call)
+        head: Command = ["RL.RESERVE", call.id, millis(ttl)] if ttl else ["RL.TAKEALL"]
+        named = [word for part in each for word in (part.key, part.limit)]
+        return [*head, len(each), *named, "COSTS", *(part.cost for part in each)]
     if ttl:
         return ["RL.RESERVE", call.id, millis(ttl), 1, call.key, call.limit, "COST", call.cost]
     return ["RL.TAKE", call.key, call.limit, "COST", call.cost]
 
 
+def parse_several(call: Call, reply: Any) -> Decision:
+    admitted, denied_by, _, _, *rows = reply
+    each = tuple(
+        parse_decision(part, False, [int(admitted == 1 or (row[2] == 0 and i != denied_by)), *row])
+        for i, (part, row) in enumerate(zip(parts(call), rows, strict=True))
+    )
+    shown = min(each, key=lambda part: part.remaining) if admitted == 1 else each[denied_by]
+    return replace(shown, delay=max(part.delay for part in each), limits=each, denied_by=denied_by)
+
+
 def parse_decision(call: Call, held: bool, reply: Any) -> Decision:
     try:
+        if call.limits:
+            return parse_several(call, reply)
         if held and not call.policy:
             admitted, _, retry, _, (limit, remaining, _, reset, delay, *_) = reply
         else:
@@ -160,5 +217,5 @@ def parse_decision(call: Call, held: bool, reply: Any) -> Decision:
             _denied_at=0 if allowed or reason == b"degraded" else at,  # without a quorum, time may stand still
         )
         return decision
-    except (AttributeError, TypeError, ValueError):
+    except (AttributeError, IndexError, TypeError, ValueError):
         raise Error(f"unexpected reply: {reply!r:.200}") from None

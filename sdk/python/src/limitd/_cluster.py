@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from ._call import Command, millis
+from ._counters import Counters
 from ._errors import Closed, Error, NetworkError, Refused, ReplyError, Unavailable
 from ._io import IO, PENDING
 from ._node import Info, Leadership, Node, number, temporary
@@ -33,7 +34,7 @@ def backoff(rounds: int) -> float:
 
 @dataclass(slots=True)
 class Request:
-    """An idempotent command, and what has become of it."""
+    """A command, and what has become of it."""
 
     command: Command
     first_only: Command = field(default_factory=list)
@@ -46,6 +47,10 @@ class Request:
     """Whether it asks for an admission, which a closing client refuses."""
     alive_at: float = 0
     """The timeouts count from this time, which advances while the command waits at a working node."""
+    once: bool = False
+    """Whether the command must not be repeated once it may have run."""
+    node: Node | None = None
+    """The one that was asked last."""
 
 
 class Moved(Exception):
@@ -55,8 +60,8 @@ class Moved(Exception):
 class Cluster:
     """The client's view of the nodes, in one process and event loop."""
 
-    def __init__(self, settings: Settings, io: IO) -> None:
-        self.settings, self.io = settings, io
+    def __init__(self, settings: Settings, io: IO, counters: Counters | None = None) -> None:
+        self.settings, self.io, self.counters = settings, io, counters or Counters()
         self.down = False
         self.closing = False  # it still renews and settles holds
         self.old_until = -math.inf  # a node does not know WITHHEADERS
@@ -97,7 +102,7 @@ class Cluster:
             if self.refusal:
                 self.ensure_open()
                 raise self._refusal_of(request, self.refusal)
-            node = self._current
+            node = request.node = self._current
             pool = node.waits if request.wait_until and request.wait_until > self.io.now() else node.calls
             try:
                 reply = await self._try(node, pool, request, timeout)
@@ -127,6 +132,8 @@ class Cluster:
     async def _fail_over(self, node: Node, request: Request, timeout: float, tries: int, error: Error) -> None:
         """Prepare the next try, or raise if there is none."""
         self._move(node, self._nodes[(self._nodes.index(node) + 1) % len(self._nodes)])
+        if request.once and request.in_doubt:
+            raise Unavailable(f"no answer from {node.name}, and the call is not safe to repeat: {error}", True)
         deadline = request.alive_at + timeout
         rounds, rest = divmod(tries, len(self._nodes))
         if not rest and not self._note_refusal():

@@ -42,6 +42,10 @@ class InvalidKey(InvalidCall):
     """The wrong argument is a key or an attribute, which usually comes from an end user."""
 
 
+class SetupError(InvalidCall):
+    """An adapter's options do not suit its limit."""
+
+
 class Denied(Error):
     """A hold was not admitted."""
 

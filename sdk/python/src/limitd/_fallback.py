@@ -60,7 +60,8 @@ class LocalLimit(Fallback):
 
     def _slot(self, call: Call, now: float) -> int | None:
         """A bucket in use is never evicted, which would reset it."""
-        slot = hash(call.fallback_key or (call.key, call.policy, *pairs(call.attributes)))
+        keys = [part[0] for part in call.limits]
+        slot = hash(call.fallback_key or (call.key, call.policy, *pairs(call.attributes), *keys))
         if slot in self._buckets:
             return slot
         for _ in range(SWEEP):

@@ -1,22 +1,31 @@
 """Admits or refuses a web request. The framework adapters only translate."""
 
 import asyncio
-from collections.abc import Callable
-from typing import Generic, TypedDict, TypeVar
+import inspect
+import math
+import re
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Any, Generic, TypedDict, TypeVar
 
-from ._admit import Admission
 from ._async import AsyncClient
-from ._call import Call
-from ._cluster import Cluster
-from ._errors import Error
+from ._call import Call, Decision, algorithm, parts
+from ._errors import Denied, Error, ReplyError, SetupError
 from ._fallback import LocalLimit
 from ._http import Refusal, limit_headers, refill_interval, refusal, until_more
+from ._public import arguments, as_decision, charge, require_client, settings_of
+from ._settings import Log
+from ._settle import Settle, Ticket
 from ._sync import Client
-from ._threads import run
 
 R = TypeVar("R")  # the framework's request
 Limit = str | Callable[[R], Call | None]
 Headers = dict[str, str]
+Entry = tuple[Headers | Refusal, Ticket | None]
+"""The headers for an admitted request's response, with its hold under settle; or the refusal."""
+
+NEEDS_HOLD = re.compile(r"rule \S+ counts failures or concurrent calls")
 
 
 class GuardOptions(TypedDict, total=False):
@@ -28,6 +37,10 @@ class GuardOptions(TypedDict, total=False):
     """With a limit string, the number of trusted proxies that append to X-Forwarded-For."""
     retry_after_only: bool
     """Hide limits and the names of rules, for routes such as a login."""
+    settle: Settle | None
+    """Hold the cost until the response has ended, and then ask this function of its status: "ok", "fail" or "free"."""
+    ttl: float | None
+    """With settle, the ttl of the hold, which is renewed while the request runs. The default is 60 s."""
 
 
 class Guard(Generic[R]):
@@ -41,14 +54,23 @@ class Guard(Generic[R]):
         name: str = "",
         proxies: int = 0,
         retry_after_only: bool = False,
+        settle: Settle | None = None,
+        ttl: float | None = None,
     ) -> None:
-        if not isinstance(client, Client | AsyncClient):
-            raise TypeError("the first argument must be a limitd.Client or limitd.AsyncClient")
+        require_client(client)
+        if settle is not None and (not callable(settle) or inspect.iscoroutinefunction(settle)):
+            raise TypeError('settle needs a plain function from a status to "ok", "fail" or "free"')
+        if ttl is not None and not (settle and 0.001 <= ttl < math.inf):
+            raise ValueError(f"ttl is {ttl!r}; it needs settle, and at least 0.001 seconds")
         if not isinstance(proxies, int) or proxies < 0:
             raise ValueError(f"proxies is {proxies!r}; pass the number of proxies in front of the server")
         if not isinstance(limit, str) and (name or proxies):
             raise ValueError("name and proxies apply to a limit string; in a function, use ip_key(request, proxies)")
         self._client, self._retry_after_only = client, retry_after_only
+        self._settle, self._ttl, self._settings = settle, ttl or 60, settings_of(client)
+        self._log = Log()  # of its own, so that an outage does not hide a mistake in the setup
+        if isinstance(limit, str):
+            self._check_setup(Call(limit=limit))
         self._describe: Callable[[R], Call | None] = (
             (lambda request: Call(f"{name or view_name(request)}:{ip_key(request, proxies)}", limit))
             if isinstance(limit, str)
@@ -59,32 +81,107 @@ class Guard(Generic[R]):
         if isinstance(self._client, AsyncClient):
             raise TypeError("this view needs a limitd.Client, not an AsyncClient")
 
-    def enter(self, request: R) -> Headers | Refusal:
-        """Return the headers for an admitted request's response, or the refusal."""
-        call = self._describe(request)
-        return {} if call is None else run(self._decide(self._client._cluster(), call))
-
-    async def enter_async(self, request: R) -> Headers | Refusal:
+    def enter(self, request: R) -> Entry:
         call = self._describe(request)
         if call is None:
-            return {}
-        work = self._decide(self._client._cluster(), call)
-        return await (work if isinstance(self._client, AsyncClient) else asyncio.to_thread(run, work))
-
-    async def _decide(self, cluster: Cluster, call: Call) -> Headers | Refusal:
+            return {}, None
         try:
-            decision = await Admission(cluster, call).decide()
-            if not decision.allowed:
-                return refusal(decision, retry_after_only=self._retry_after_only)
-            await cluster.sleep(decision.delay)
+            self._check_setup(call)
+            decision, ticket = self._admit(call)
         except Error as error:
-            cluster.log(error)
-            return refusal(error)
+            return self.refuse(error), None
+        decision = as_decision(decision)
+        if decision.allowed and decision.delay:
+            with abandoning(ticket):
+                time.sleep(decision.delay)
+        return self._answer(call, decision), ticket
+
+    async def enter_async(self, request: R) -> Entry:
+        call = self._describe(request)
+        if call is None:
+            return {}, None
+        try:
+            self._check_setup(call)
+            decision, ticket = await self._admit_async(call)
+            decision = as_decision(await decision if inspect.isawaitable(decision) else decision)
+        except Error as error:
+            return self.refuse(error), None
+        if decision.allowed and decision.delay:
+            with abandoning(ticket):
+                await asyncio.sleep(decision.delay)
+        return self._answer(call, decision), ticket
+
+    def refuse(self, error: Error) -> Refusal:
+        if isinstance(error, ReplyError) and (rule := NEEDS_HOLD.match(error.message)):
+            error = SetupError(f"{rule[0]}; add the option settle to the rate limit of this route")
+        if not isinstance(error, Denied):
+            (self._log if isinstance(error, SetupError) else self._settings.log).failure(error, time.monotonic())
+        return refusal(error, retry_after_only=self._retry_after_only)
+
+    def _check_setup(self, call: Call) -> None:
+        """Here as well as in the cluster, because a fallback would admit the call."""
+        for part in parts(call):
+            kind = algorithm(part.limit)
+            if kind == "concurrent" and not self._settle:
+                raise SetupError(f"the limit {part.limit!r:.64} counts concurrent calls; add the option settle")
+            if kind == "leaky" and self._settle:
+                raise SetupError(f"the limit {part.limit!r:.64} takes no holds; remove settle or change the algorithm")
+
+    def _admit(self, call: Call) -> tuple[Any, Ticket | None]:
+        if not self._settle:
+            return charge(self._client, call), None
+        hold = self._client.acquire(**arguments(call), ttl=self._ttl)
+        return self._issue(self._settle, hold, None)
+
+    async def _admit_async(self, call: Call) -> tuple[Any, Ticket | None]:
+        if isinstance(self._client, AsyncClient) or inspect.iscoroutinefunction(self._client.take):
+            if not self._settle:
+                return charge(self._client, call), None
+            block: Any = self._client.acquire(**arguments(call), ttl=self._ttl)
+            block = await block if inspect.isawaitable(block) else block  # an AsyncMock
+            return self._issue(self._settle, await block.__aenter__(), block)
+        if not self._settle:
+            return await asyncio.to_thread(self._admit, call)
+        admission = asyncio.ensure_future(asyncio.to_thread(self._admit, call))
+        try:
+            return await asyncio.shield(admission)
+        except asyncio.CancelledError:  # the thread goes on, and its permit would be renewed for ever
+            admission.add_done_callback(abandon)
+            raise
+
+    def _issue(self, settle: Settle, hold: Any, block: Any) -> tuple[Decision, Ticket]:
+        decision = as_decision(hold.decision)
+        if not decision.allowed:  # only a mock returns such a hold
+            raise Denied(decision)
+        return decision, Ticket(hold, block, settle, self._log)
+
+    def _answer(self, call: Call, decision: Decision) -> Headers | Refusal:
+        if not decision.allowed:
+            return refusal(decision, retry_after_only=self._retry_after_only)
         if self._retry_after_only or decision.headers != "all":
             return {}
-        fallback = cluster.settings.fallback
-        if decision.reason != "fallback":
-            interval = refill_interval(call.limit)
-        else:
+        fallback = self._settings.fallback
+        if decision.reason == "fallback":
             interval = fallback.period / fallback.count if isinstance(fallback, LocalLimit) else 0
+        elif call.limits and decision.limits:
+            left = [part.remaining for part in decision.limits]
+            interval = refill_interval(call.limits[left.index(min(left))][1])
+        else:
+            interval = refill_interval(call.limit)
         return limit_headers(decision, until_more(decision, interval))
+
+
+@contextmanager
+def abandoning(ticket: Ticket | None) -> Iterator[None]:
+    try:
+        yield
+    except BaseException:
+        if ticket:
+            ticket.abandon()
+        raise
+
+
+def abandon(admission: asyncio.Future[tuple[Any, Ticket | None]]) -> None:
+    ticket = None if admission.cancelled() or admission.exception() else admission.result()[1]
+    if ticket:
+        ticket.abandon()

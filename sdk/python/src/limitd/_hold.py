@@ -37,6 +37,7 @@ class HoldState:
     def __init__(self, client: BaseClient, call: Call, decision: Decision, ttl: float, since: float) -> None:
         self.client, self.decision, self.io = client, decision, client._cluster().io
         self.began = False  # whether its stream has produced an item
+        self.in_middleware = False
         self._call, self._ttl, self._valid_until = call, ttl, since + ttl
         self._stored = decision.reason not in ("degraded", "fallback")
         self._ended = self.io.event()
@@ -94,6 +95,8 @@ class HoldState:
             self._kept = True
 
     def tie(self, stream: TiedStream) -> None:
+        if self.in_middleware:
+            raise InvalidCall("with settle, the hold lasts until the response ends; stream the source itself")
         if self._settlement or self._stream:
             raise InvalidCall("the hold has ended or already has a stream; call stream once, inside its block")
         self._stream = stream
@@ -128,6 +131,12 @@ class HoldState:
         else:
             self.choose(commit=error is None or self._reported or self.began)
 
+    def resolve(self, result: str) -> None:
+        """Choose the settlement for ok, fail or free, unless there is one. A reported outcome wins."""
+        if self.decision.policy and not self._outcome and result != "free":
+            self._outcome = result
+        self.choose(commit=result != "free" or bool(self._outcome))
+
     def choose(self, commit: bool) -> None:
         if self._settlement:
             return
@@ -135,6 +144,7 @@ class HoldState:
         if commit:
             plain: Command = ["RL.COMMIT", call.id, *(outcome if self._outcome == "fail" else [])]
             what = f"policy={call.policy!r} attributes={pairs(call.attributes)}" if call.policy else f"key={call.key!r}"
+            what = f"limits={call.limits!r}" if call.limits else what
             about = f"hold={call.id!r} {what} estimate={call.cost} report={[*self._figures, *outcome]}"
             self._settlement = Settlement(["RL.COMMIT", call.id, *self._figures, *outcome], plain, about)
         else:
@@ -256,6 +266,17 @@ class HoldState:
 
 
 async def reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> HoldState:
+    counters = client._backlog().counters
+    try:
+        state = await _reserve(client, call, ttl, renew)
+    except Error as error:
+        counters.add(error.decision if isinstance(error, Denied) else None)
+        raise
+    counters.add(state.decision)
+    return state
+
+
+async def _reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> HoldState:
     if not 0.001 <= ttl < math.inf:
         raise InvalidCall(f"the ttl is {ttl}; pass at least 0.001 seconds")
     cluster, backlog = client._cluster(), client._backlog()

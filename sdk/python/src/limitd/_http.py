@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 
 from ._call import Decision
-from ._errors import Denied, Error, InvalidKey, ReplyError
+from ._errors import Denied, Error, InvalidKey, ReplyError, SetupError
 
 DENIALS = {"quota": (402, "quota_exceeded"), "budget": (503, "budget_exhausted"), "overload": (503, "overloaded")}
 UNIT_SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
@@ -28,6 +28,8 @@ def refusal(cause: Decision | Error, *, retry_after_only: bool = False) -> Refus
     """The response to a denial or an error. retry_after_only hides limits and rule names, as a policy can."""
     if isinstance(cause, Denied):
         cause = cause.decision
+    if isinstance(cause, SetupError):
+        return problem(500, "setup_error", "the rate limit is set up wrongly; see the server's log")
     if isinstance(cause, Error):
         bad_value = isinstance(cause, ReplyError) and cause.message.startswith(("attribute ", "key is too long"))
         if bad_value or isinstance(cause, InvalidKey):

@@ -44,6 +44,8 @@ class LoopConnection(asyncio.BufferedProtocol):
         self._transport = cast(asyncio.Transport, transport)
 
     def get_buffer(self, sizehint: int) -> memoryview:
+        if len(self._replies.data) > len(self._buffer):  # a long reply is parsed only a few times
+            self._buffer = memoryview(bytearray(min(2 * len(self._replies.data), 1 << 18)))
         return self._buffer
 
     def buffer_updated(self, nbytes: int) -> None:

@@ -2,22 +2,35 @@
 
 import math
 import os
-from collections.abc import Iterable, Sequence
-from typing import Self, TypeVar, Unpack
+from collections.abc import Callable, Coroutine, Iterable, Sequence
+from functools import wraps
+from typing import Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
 
-from ._admit import Admission
+from ._admit import charge
 from ._backlog import CLOSE_TIMEOUT
 from ._base import BaseClient
-from ._call import Attributes, Call, CallOptions, Decision
+from ._call import Attributes, Call, CallOptions, Decision, Limits
 from ._cluster import Cluster
 from ._errors import InvalidCall
 from ._hold import BaseHold, reserve
 from ._lock import process_lock
+from ._operations import Operations
 from ._settings import Options, Settings, parse_addrs
 from ._stream import Stream, Tie
 from ._threads import ThreadIO, run
 
+P = ParamSpec("P")
 T = TypeVar("T")
+
+
+def blocking(
+    operation: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]],
+) -> Callable[Concatenate[BaseClient, P], T]:
+    @wraps(operation)
+    def method(self: BaseClient, /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(operation(self, *args, **kwargs))
+
+    return method
 
 
 class Hold(BaseHold):
@@ -68,15 +81,19 @@ class Client(BaseClient):
 
     def __init__(self, addrs: str | Sequence[str], **options: Unpack[Options]) -> None:
         super().__init__(Settings(parse_addrs(addrs), **options))
-        self._view = os.getpid(), Cluster(self._settings, ThreadIO(self._settings))
+        self._view = os.getpid(), Cluster(self._settings, ThreadIO(self._settings), self._backlog().counters)
 
     def take(self, key: str, limit: str, **options: Unpack[CallOptions]) -> Decision:
         """Charge a key if it is within its limit, such as "100/min". A denial is not an error."""
-        return run(Admission(self._cluster(), Call(key, limit, **options)).decide())
+        return run(charge(self._cluster(), Call(key, limit, **options)))
+
+    def take_all(self, limits: Limits, **options: Unpack[CallOptions]) -> Decision:
+        """Charge each (key, limit) or (key, limit, cost) if all have room, and otherwise none."""
+        return run(charge(self._cluster(), Call(limits=limits, **options)))
 
     def check(self, policy: str, attributes: Attributes, **options: Unpack[CallOptions]) -> Decision:
         """Charge a call if a policy allows it."""
-        return run(Admission(self._cluster(), Call(policy=policy, attributes=attributes, **options)).decide())
+        return run(charge(self._cluster(), Call(policy=policy, attributes=attributes, **options)))
 
     def reserve(
         self,
@@ -85,11 +102,12 @@ class Client(BaseClient):
         *,
         policy: str = "",
         attributes: Attributes | None = None,
+        limits: Limits = (),
         ttl: float = 60,
         **options: Unpack[CallOptions],
     ) -> Hold:
         """Set the cost aside for ttl seconds, or raise Denied."""
-        call = Call(key, limit, policy=policy, attributes=attributes, **options)
+        call = Call(key, limit, policy=policy, attributes=attributes, limits=limits, **options)
         return Hold(run(reserve(self, call, ttl, renew=False)))
 
     def acquire(
@@ -99,12 +117,29 @@ class Client(BaseClient):
         *,
         policy: str = "",
         attributes: Attributes | None = None,
+        limits: Limits = (),
         ttl: float = 30,
         **options: Unpack[CallOptions],
     ) -> Permit:
         """Like reserve, but renew the hold every third of ttl. For limits such as "concurrent:10"."""
-        call = Call(key, limit, policy=policy, attributes=attributes, **options)
+        call = Call(key, limit, policy=policy, attributes=attributes, limits=limits, **options)
         return Permit(run(reserve(self, call, ttl, renew=True)))
+
+    peek = blocking(Operations.peek)
+    refund = blocking(Operations.refund)
+    reset = blocking(Operations.reset)
+    drain = blocking(Operations.drain)
+    signal = blocking(Operations.signal)
+    grant_credits = blocking(Operations.grant_credits)
+    list_credits = blocking(Operations.list_credits)
+    revoke_credits = blocking(Operations.revoke_credits)
+    usage = blocking(Operations.usage)
+    set_override = blocking(Operations.set_override)
+    delete_override = blocking(Operations.delete_override)
+    list_overrides = blocking(Operations.list_overrides)
+    ban = blocking(Operations.ban)
+    unban = blocking(Operations.unban)
+    list_bans = blocking(Operations.list_bans)
 
     def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
         """End all calls and streams, and wait up to timeout for running blocks and pending commits."""
@@ -128,7 +163,7 @@ class Client(BaseClient):
             return self._view[1]
         with process_lock:
             if self._view[0] != os.getpid():
-                self._view = os.getpid(), Cluster(self._settings, ThreadIO(self._settings))
+                self._view = os.getpid(), Cluster(self._settings, ThreadIO(self._settings), self._backlog().counters)
                 if self._closed:
                     self._view[1].close()
             return self._view[1]

@@ -61,7 +61,7 @@ class ThreadConnection:
             try:
                 if self._socket.gettimeout() != timeout:
                     self._socket.settimeout(max(timeout, 0.001))
-                data = self._socket.recv(16384)
+                data = self._socket.recv(16384 + len(self._replies.data))  # a long reply is parsed only a few times
             except OSError as error:
                 if isinstance(error, TimeoutError) and error.errno is None:  # ours, not that of TCP
                     break

@@ -1,20 +1,20 @@
 """Rate limits for any ASGI application."""
 
-from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Unpack
 
 from . import _http
+from ._asgi_watch import App, Message, Receive, Scope, Send, Watch
 from ._async import AsyncClient
 from ._guard import Guard, GuardOptions, Headers, Limit
+from ._settle import HOLD
 from ._sync import Client
 
-__all__ = ["RateLimitMiddleware", "ip_key", "remote_ip"]
+__all__ = ["RateLimitMiddleware", "hold_of", "ip_key", "remote_ip"]
 
-Scope = MutableMapping[str, Any]
-Message = MutableMapping[str, Any]
-Receive = Callable[[], Awaitable[Message]]
-Send = Callable[[Message], Awaitable[None]]
-App = Callable[[Scope, Receive, Send], Awaitable[None]]
+
+def hold_of(scope: Scope) -> Any:
+    """The hold that settle has taken for the request, to report its cost or outcome. None if it is exempt."""
+    return scope.get(HOLD)
 
 
 def remote_ip(scope: Scope, proxies: int = 0) -> str:
@@ -45,7 +45,9 @@ class RateLimitMiddleware:
         self._app, self._guard = app, Guard(client, limit, ip_key, lambda _: "http", **options)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        result = await self._guard.enter_async(scope) if scope["type"] in ("http", "websocket") else {}
+        if scope["type"] not in ("http", "websocket"):
+            return await self._app(scope, receive, send)
+        result, ticket = await self._guard.enter_async(scope)
         if not isinstance(result, _http.Refusal):
 
             async def send_with_headers(message: Message) -> None:
@@ -55,7 +57,11 @@ class RateLimitMiddleware:
                     message = {**message, "headers": own + [h for h in _encode(result) if h[0] not in names]}
                 await send(message)
 
-            await self._app(scope, receive, send_with_headers)
+            if ticket:
+                scope[HOLD] = ticket.hold
+                await Watch(scope, receive, send_with_headers, [ticket]).run(self._app)
+            else:
+                await self._app(scope, receive, send_with_headers)
         elif scope["type"] == "websocket":
             await send({"type": "websocket.close"})
         else:

@@ -1,17 +1,20 @@
 """Rate limits for FastAPI."""
 
+from contextlib import suppress
 from typing import Any, Unpack
 
 from fastapi import Depends, FastAPI, HTTPException, Request, Response
 
 from . import asgi
+from ._asgi_watch import TICKETS, App, Receive, Scope, Send, Watch
 from ._async import AsyncClient
-from ._errors import Error
+from ._errors import Error, SetupError
 from ._guard import Guard, GuardOptions, Limit
 from ._http import Refusal, refusal
+from ._settle import HOLD
 from ._sync import Client
 
-__all__ = ["handle_errors", "ip_key", "rate_limit", "remote_ip"]
+__all__ = ["handle_errors", "hold_of", "ip_key", "rate_limit", "remote_ip"]
 
 
 class _Refused(HTTPException):
@@ -30,6 +33,24 @@ def ip_key(request: Request, proxies: int = 0) -> str:
     return asgi.ip_key(request.scope, proxies)
 
 
+def hold_of(request: Request) -> Any:
+    """The hold that settle has taken for the request, to report its cost or outcome. None if it is exempt."""
+    return request.scope.get(HOLD)
+
+
+class _Watcher:
+    """A dependency cannot see the response, so this settles its holds."""
+
+    def __init__(self, app: App) -> None:
+        self._app = app
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "http":
+            await Watch(scope, receive, send, []).run(self._app)
+        else:
+            await self._app(scope, receive, send)
+
+
 def _view_name(request: Request) -> str:
     view = request.scope["endpoint"]
     return f"{view.__module__}.{getattr(view, '__qualname__', type(view).__name__)}"
@@ -39,20 +60,29 @@ def rate_limit(client: Client | AsyncClient, limit: Limit[Request], **options: U
     """An entry for the dependencies of a route, router or application.
 
     limit applies to each address, or is a function from the request to a Call, or to None for no limit.
+    settle needs handle_errors(app).
     """
     guard = Guard(client, limit, ip_key, _view_name, **options)
 
     async def dependency(request: Request, response: Response) -> None:
-        result = await guard.enter_async(request)
+        if options.get("settle") and TICKETS not in request.scope:
+            raise _Refused(guard.refuse(SetupError("settle needs limitd.fastapi.handle_errors(app)")))
+        result, ticket = await guard.enter_async(request)
         if isinstance(result, Refusal):
             raise _Refused(result)
+        if ticket:
+            request.scope[HOLD] = ticket.hold
+            request.scope[TICKETS].append(ticket)
         response.headers.update(result)
 
     return Depends(dependency)
 
 
 def handle_errors(app: FastAPI, *, retry_after_only: bool = False) -> None:
-    """Answer refusals with the whole problem document, and likewise a Denied or other Error that a route raises."""
+    """Answer refusals with the whole problem document, and likewise a Denied or other Error that a route raises.
+
+    It also adds the middleware that shows responses to the option settle.
+    """
 
     async def respond(_: Request, error: Any) -> Response:
         response = error.response if isinstance(error, _Refused) else refusal(error, retry_after_only=retry_after_only)
@@ -60,3 +90,5 @@ def handle_errors(app: FastAPI, *, retry_after_only: bool = False) -> None:
 
     app.add_exception_handler(_Refused, respond)
     app.add_exception_handler(Error, respond)
+    with suppress(RuntimeError):  # the application has started; a dependency with settle says what is missing
+        app.add_middleware(_Watcher)

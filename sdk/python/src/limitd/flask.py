@@ -1,16 +1,22 @@
 """Rate limits for Flask."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
 from functools import wraps
 from typing import Any, Unpack
 
 import flask
+from werkzeug.wsgi import ClosingIterator
 
 from . import _http
 from ._guard import Guard, GuardOptions, Limit
+from ._hold import is_cancellation
+from ._settle import HOLD, Body, Ticket, has_body, status_unless_gone
 from ._sync import Client
 
-__all__ = ["ip_key", "rate_limit", "remote_ip"]
+__all__ = ["hold_of", "ip_key", "rate_limit", "remote_ip"]
+
+_TICKETS = "limitd.tickets"  # in the environ: those whose views have ended
 
 
 def remote_ip(request: flask.Request, proxies: int = 0) -> str:
@@ -23,6 +29,43 @@ def ip_key(request: flask.Request, proxies: int = 0) -> str:
     return _http.ip_key(remote_ip(request, proxies))
 
 
+def hold_of(request: flask.Request) -> Any:
+    """The hold that settle has taken for the request, to report its cost or outcome. None if it is exempt."""
+    return request.environ.get(HOLD)
+
+
+def _on_response(_: object, response: flask.Response, **__: object) -> None:
+    """Sees the response after the error handlers and the after_request functions."""
+    request = flask.request
+    for ticket in request.environ.pop(_TICKETS, ()):
+        # Flask wraps the finished page of an HTTPException in an iterator.
+        page = isinstance(response.response, ClosingIterator) and response.content_length is not None
+        if response.is_streamed and not page and has_body(request.method, response.status_code):
+            response.response = Body(response.response, ticket, response.status_code)
+        else:
+            ticket.end(status_unless_gone(request.environ, response.status_code))
+
+
+def _on_teardown(_: object, **__: object) -> None:
+    """Tickets are left if an exception has passed through Flask to the server."""
+    for ticket in flask.request.environ.pop(_TICKETS, ()):
+        ticket.end(500)
+
+
+@contextmanager
+def _holding(ticket: Ticket) -> Iterator[None]:
+    environ = flask.request.environ
+    environ[HOLD] = ticket.hold
+    try:
+        yield
+    except BaseException as error:
+        if is_cancellation(error):
+            ticket.end(None)
+        raise
+    finally:
+        environ.setdefault(_TICKETS, []).append(ticket)
+
+
 def rate_limit(
     client: Client, limit: Limit[flask.Request], **options: Unpack[GuardOptions]
 ) -> Callable[[Callable[..., Any]], Callable[..., flask.Response]]:
@@ -32,14 +75,18 @@ def rate_limit(
     """
     guard = Guard(client, limit, ip_key, lambda request: str(request.endpoint), **options)
     guard.require_sync()
+    if options.get("settle"):
+        flask.request_finished.connect(_on_response)
+        flask.request_tearing_down.connect(_on_teardown)
 
     def decorate(view: Callable[..., Any]) -> Callable[..., flask.Response]:
         @wraps(view)
         def limited(*args: Any, **kwargs: Any) -> flask.Response:
-            result = guard.enter(flask.request)
+            result, ticket = guard.enter(flask.request)
             if isinstance(result, _http.Refusal):
                 return flask.Response(result.body, result.status, result.headers)
-            response = flask.make_response(flask.current_app.ensure_sync(view)(*args, **kwargs))
+            with _holding(ticket) if ticket else nullcontext():
+                response = flask.make_response(flask.current_app.ensure_sync(view)(*args, **kwargs))
             for name, value in result.items():
                 response.headers.setdefault(name, value)
             return response
