@@ -69,8 +69,8 @@ func startTLSNode(t *testing.T) []string {
 func TestSDKPython(t *testing.T) {
 	t.Parallel()
 	current, debian := testenv.Program(t, "python3-sdk"), needPython(t)
-	if exec.Command(debian, "-c", "import flask, starlette, uvicorn").Run() != nil {
-		testenv.Missing(t, "needs flask, starlette and uvicorn for %s", debian)
+	if exec.Command(debian, "-c", "import blinker, flask, httpx, starlette, uvicorn").Run() != nil {
+		testenv.Missing(t, "needs blinker, flask, httpx, starlette and uvicorn for %s", debian)
 	}
 	dir := installWheel(t, current)
 	var running sync.WaitGroup // they mostly wait, so -parallel need not limit them

@@ -16,13 +16,20 @@ import urllib.request
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, contextmanager
-from dataclasses import asdict
+from dataclasses import asdict, is_dataclass
 from typing import Any
 
+import httpx
+
 import limitd
+from limitd.httpx import AsyncTransport, Transport
 
 JSON = dict[str, Any]
 PORT = int(os.environ["PORT"])
+ARGUMENTS = "key", "limit", "policy", "attributes", "cost", "rule", "name", "to", "units", "id", "note"
+ARGUMENTS += "state", "over", "period"
+HOLDS = "reserve", "acquire"
+NO_ROOTS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # loading certificates would stall the other scenarios
 clients: dict[str, Any] = {}
 
 
@@ -52,17 +59,35 @@ def times(fields: JSON) -> JSON:
 
 
 def arguments(call: JSON) -> JSON:
-    return {name: call[name] for name in ("key", "limit", "policy", "attributes", "cost") if name in call} | times(call)
+    given = {name: call[name] for name in ARGUMENTS if name in call} | times(call) | call.get("values", {})
+    if "limits" in call:
+        given["limits"] = [
+            tuple(part[name] for name in ("key", "limit", "cost") if name in part) for part in call["limits"]
+        ]
+    if "override" in call:
+        given["limits"] = call["override"]
+    if "for" in given:
+        given["duration"] = given.pop("for")
+    return given
+
+
+def refund_arguments(call: JSON, decision: limitd.Decision) -> JSON:
+    return {name: value for name, value in arguments(call).items() if name not in times(call)} | {"id": decision.id}
+
+
+def options(call: JSON) -> JSON:
+    return {"settle": lambda status: call["settle"][str(status)]} if "settle" in call else {}
 
 
 def method(limits: Any, call: JSON) -> Any:
-    return getattr(limits, "check" if call["op"] == "take" and "policy" in call else call["op"])
+    take = "check" if "policy" in call else "take_all" if "limits" in call else "take"
+    return getattr(limits, take if call["op"] == "take" else call["op"])
 
 
 def describe(call: JSON, ip_key: Callable[[Any, int], str]) -> Callable[[Any], limitd.Call]:
     def charge(request: Any) -> limitd.Call:
         key = {"key": call["key"] + ip_key(request, call["proxies"])} if "proxies" in call else {}
-        return limitd.Call(**arguments(call) | key)
+        return limitd.Call(**{name: v for name, v in arguments(call).items() if name != "ttl"} | key)
 
     return charge
 
@@ -83,6 +108,14 @@ def work(call: JSON, hold: Any) -> None:
         raise Raised
     if call.get("work") == "commit":
         report(call, hold)
+
+
+def handle(call: JSON, hold: Any) -> int:
+    """The handler behind the middleware, which returns its status."""
+    work(call, hold)
+    if "outcome" in call:
+        hold.report(call.get("actual"), costs=call.get("actuals"), ok=call["outcome"] == "ok")
+    return call.get("status", 200)
 
 
 def source(call: JSON, hold: Any) -> Iterator[int]:
@@ -129,6 +162,17 @@ def answer(d: limitd.Decision) -> JSON:
     return {name: getattr(d, name) for name in fields} | {"retry_after_ms": wait}
 
 
+def result(value: Any) -> JSON:
+    """The answer to a call that takes no hold."""
+    if isinstance(value, limitd.Decision):
+        return answer(value)
+    if isinstance(value, list):
+        return {"rows": [result(row) for row in value]}
+    if is_dataclass(value):
+        return {name: v for name, v in vars(value).items() if isinstance(v, str | int | tuple)}
+    return {"warning" if isinstance(value, str) else "count": value}
+
+
 ERRORS = {
     limitd.Denied: "denied",
     Raised: "raised",
@@ -138,6 +182,7 @@ ERRORS = {
     limitd.Unavailable: "unavailable",
     limitd.InvalidCall: "invalid",
     limitd.ReplyError: "invalid",
+    TypeError: "invalid",  # an unknown keyword
 }
 
 
@@ -149,12 +194,17 @@ def serve_sync() -> None:
     import flask
     from werkzeug.serving import make_server
 
-    from limitd.flask import ip_key, rate_limit
+    from limitd.flask import hold_of, ip_key, rate_limit
 
     app = flask.Flask(__name__)
 
     def start(call: JSON) -> Any:
         return method(client(limitd.Client, call), call)(**arguments(call))
+
+    def finish(call: JSON, value: Any) -> JSON:
+        if call.get("refund"):
+            client(limitd.Client, call).refund(**refund_arguments(call, value))
+        return result(value)
 
     def repeat(call: JSON, crew: Crew, worker: int) -> None:
         while crew.busy():
@@ -162,8 +212,13 @@ def serve_sync() -> None:
                 time.sleep(0.005)
 
     def play(call: JSON) -> JSON:
-        if call["op"] == "take":
-            return answer(start(call))
+        if call["op"] == "fetch":
+            plain = httpx.HTTPTransport(verify=NO_ROOTS)
+            transport = Transport(client(limitd.Client, call), limitd.Call(**arguments(call)), transport=plain)
+            with httpx.Client(transport=transport, trust_env=False) as web:
+                return {"status": web.get(call["url"]).status_code}
+        if call["op"] not in HOLDS:
+            return finish(call, start(call))
         if "workers" in call:
             crew = Crew(call)
             with ThreadPoolExecutor(call["workers"]) as threads:
@@ -182,7 +237,7 @@ def serve_sync() -> None:
             next(stream)
             gate(call)
             stream.close() if call.get("stream") == "drop" else list(stream)
-        return answer(hold.decision)
+        return finish(call, hold.decision)
 
     @app.post("/<any(call, stats, close):action>")
     def post(action: str) -> JSON:
@@ -199,7 +254,10 @@ def serve_sync() -> None:
     @app.get("/app")
     def limited() -> flask.Response:
         call = json.loads(flask.request.headers["X-Call"])
-        return rate_limit(client(limitd.Client, call), describe(call, ip_key))(lambda: "ok")()
+        limit = rate_limit(client(limitd.Client, call), describe(call, ip_key), **options(call))
+        return limit(lambda: ("ok", handle(call, hold_of(flask.request))))()
+
+    app.register_error_handler(Raised, lambda _: ("raised", 500))
 
     logging.getLogger("werkzeug").setLevel(logging.WARNING)
     make_server("127.0.0.1", PORT, app, threaded=True).serve_forever()
@@ -210,13 +268,18 @@ def serve_asyncio() -> None:
     from starlette.requests import Request
     from starlette.responses import JSONResponse, Response
 
-    from limitd.asgi import RateLimitMiddleware, ip_key
+    from limitd.asgi import RateLimitMiddleware, hold_of, ip_key
 
     gates = ThreadPoolExecutor(64)
     running: dict[asyncio.Task[JSON], str] = {}  # with the name of the client
 
     def start(call: JSON) -> Any:
         return method(client(limitd.AsyncClient, call), call)(**arguments(call))
+
+    async def finish(call: JSON, value: Any) -> JSON:
+        if call.get("refund"):
+            await client(limitd.AsyncClient, call).refund(**refund_arguments(call, value))
+        return result(value)
 
     async def repeat(call: JSON, crew: Crew, worker: int) -> None:
         while crew.busy():
@@ -225,8 +288,15 @@ def serve_asyncio() -> None:
                     await asyncio.sleep(0.005)
 
     async def play(call: JSON) -> JSON:
-        if call["op"] == "take":
-            return answer(await start(call))
+        if call["op"] == "fetch":
+            plain = httpx.AsyncHTTPTransport(verify=NO_ROOTS)
+            transport = AsyncTransport(
+                client(limitd.AsyncClient, call), limitd.Call(**arguments(call)), transport=plain
+            )
+            async with httpx.AsyncClient(transport=transport, trust_env=False) as web:
+                return {"status": (await web.get(call["url"])).status_code}
+        if call["op"] not in HOLDS:
+            return await finish(call, await start(call))
         if "workers" in call:
             crew = Crew(call)
             await asyncio.gather(*(repeat(call, crew, worker) for worker in range(call["workers"])))
@@ -248,7 +318,7 @@ def serve_asyncio() -> None:
                 await asyncio.wrap_future(gates.submit(gate, call))
                 if call.get("stream") != "drop":
                     [item async for item in stream]
-        return answer(hold.decision)
+        return await finish(call, hold.decision)
 
     async def post(path: str, call: JSON) -> JSON:
         name, limits = call["client"]["name"], client(limitd.AsyncClient, call)
@@ -273,8 +343,18 @@ def serve_asyncio() -> None:
             respond = JSONResponse(await post(scope["path"], await request.json()))
         elif scope["path"] == "/app":
             call = json.loads(request.headers["X-Call"])
-            respond = RateLimitMiddleware(Response("ok"), client(limitd.AsyncClient, call), describe(call, ip_key))
-        await respond(scope, receive, send)
+
+            async def handler(scope: Any, receive: Any, send: Any) -> None:
+                status = await asyncio.wrap_future(gates.submit(handle, call, hold_of(scope)))
+                await Response("ok", status)(scope, receive, send)
+
+            respond = RateLimitMiddleware(
+                handler, client(limitd.AsyncClient, call), describe(call, ip_key), **options(call)
+            )
+        try:
+            await respond(scope, receive, send)
+        except Raised:
+            await Response("raised", 500)(scope, receive, send)
 
     uvicorn.run(app, host="127.0.0.1", port=PORT, lifespan="off", log_level="warning", proxy_headers=False)
 

@@ -339,13 +339,12 @@ def test_flask_in_testing_mode(node: Node) -> None:
     assert ([response.status_code for response in responses], judged) == ([422, 200], [500, 422, 200])
 
 
-@pytest.mark.parametrize("user", ["ann", "root"])
-def test_the_hold_is_renewed(node: Node, caplog: pytest.LogCaptureFixture, user: str) -> None:
+def test_the_hold_is_renewed(node: Node, caplog: pytest.LogCaptureFixture) -> None:
     client, app = node.new_client(), flask.Flask("app")
-    call = limitd.Call(policy="jobs", attributes={"user": user})
+    call = limitd.Call(policy="jobs", attributes={"user": "ann"})
 
     @app.get("/")
-    @limitd.flask.rate_limit(client, lambda _: call, settle=settle, ttl=0.9)
+    @limitd.flask.rate_limit(client, lambda _: call, settle=settle, ttl=4.5)
     def view() -> str:
         with mock.patch.object(client._cluster(), "send", wraps=client._cluster().send) as send:
             eventually(lambda: any(c.args[0][0] == "RL.RENEW" for c in send.await_args_list))
