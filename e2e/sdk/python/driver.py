@@ -29,7 +29,7 @@ PORT = int(os.environ["PORT"])
 ARGUMENTS = "key", "limit", "policy", "attributes", "cost", "rule", "name", "to", "units", "id", "note"
 ARGUMENTS += "state", "over", "period"
 HOLDS = "reserve", "acquire"
-NO_ROOTS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # loading certificates would stall the other scenarios
+NO_ROOTS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # loading certificates would block the event loop
 clients: dict[str, Any] = {}
 
 

@@ -14,21 +14,39 @@ from ._resp import Replies, network_error, pack
 from ._settings import Settings
 
 
+def release(waiter: asyncio.Future[None]) -> None:
+    if not waiter.done():
+        waiter.set_result(None)
+
+
 class LoopEvent:
+    """Does without asyncio.timeout, which in Python 3.11.2 raises CancelledError in a task that has used AnyIO 3."""
+
     def __init__(self) -> None:
-        self._event = asyncio.Event()
+        self._set = False
+        self._waiters: set[asyncio.Future[None]] = set()
 
     def set(self) -> None:
-        self._event.set()
+        self._set = True
+        for waiter in list(self._waiters):
+            release(waiter)
 
     def is_set(self) -> bool:
-        return self._event.is_set()
+        return self._set
 
     async def wait(self, timeout: float) -> bool:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(None if timeout == math.inf else timeout):
-                await self._event.wait()
-        return self._event.is_set()
+        loop = asyncio.get_running_loop()
+        waiter = loop.create_future()
+        timer = None if timeout == math.inf else loop.call_later(timeout, release, waiter)
+        self._waiters.add(waiter)
+        try:
+            if not self._set:
+                await waiter
+        finally:
+            self._waiters.discard(waiter)
+            if timer:
+                timer.cancel()
+        return self._set
 
 
 class LoopConnection(asyncio.BufferedProtocol):
