@@ -264,6 +264,7 @@ def serve_sync() -> None:
 
 
 def serve_asyncio() -> None:
+    import anyio
     import uvicorn
     from starlette.requests import Request
     from starlette.responses import JSONResponse, Response
@@ -356,6 +357,9 @@ def serve_asyncio() -> None:
         except Raised:
             await Response("raised", 500)(scope, receive, send)
 
+    # httpx and AnyIO import much on first use, which would block the event loop during a scenario.
+    httpx.AsyncHTTPTransport(verify=NO_ROOTS)
+    anyio.run(anyio.sleep, 0)
     uvicorn.run(app, host="127.0.0.1", port=PORT, lifespan="off", log_level="warning", proxy_headers=False)
 
 
