@@ -73,12 +73,13 @@ type Config struct {
 	Version  string // of the binary, shown to peers
 	ZoneData string // version of the time zone data, compared with the peers'
 	Logger   *slog.Logger
-	Clock    Clock       // nil: the machine's
-	Network  Network     // of the peers; nil: the machine's
-	NoPacing bool        // read and install snapshots without yielding the CPU; for simulations
-	Write    WriteHook   // nil; around each write to the log, and of a term or vote: simulates a disk
-	Removed  func(error) // called once when the node is no member any more (wraps ErrRemoved): stop it in order; nil: Fatal
-	Fatal    func(error) // called once when the node must not go on (fail-stop); cmd prints the reason and exits
+	Clock    Clock         // nil: the machine's
+	Network  Network       // of the peers; nil: the machine's
+	Distance time.Duration // a simulated round trip to all peers
+	NoPacing bool          // read and install snapshots without yielding the CPU; for simulations
+	Write    WriteHook     // nil; around each write to the log, and of a term or vote: simulates a disk
+	Removed  func(error)   // called once when the node is no member any more (wraps ErrRemoved): stop it in order; nil: Fatal
+	Fatal    func(error)   // called once when the node must not go on (fail-stop); cmd prints the reason and exits
 
 	Endpoints map[string]string // further addresses of this node for clients, by name
 

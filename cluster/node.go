@@ -193,7 +193,7 @@ func (n *Node) Start() error {
 	var err error
 	n.peers.port, err = peer.Listen(peer.Config{
 		Listen: cmp.Or(n.cfg.PeerListen, n.cfg.self().Peer), Advertise: n.cfg.self().Peer, TLS: n.cfg.TLS,
-		RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Clock: n.clock,
+		RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Distance: n.cfg.Distance, Clock: n.clock,
 		Identity: n.members.allegiance, Lookup: n.replica.lookup, Known: n.replica.known, Hello: n.members.noteHello, Logger: n.log,
 		HungUp: n.failover.hungUp,
 		Handlers: map[uint8]peer.Handler{

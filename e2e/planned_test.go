@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/internal/testutil/farlink"
+	"limitd/internal/base/farlink"
 )
 
 // stopAll sends SIGTERM to all nodes at once.

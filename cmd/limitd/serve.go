@@ -140,7 +140,8 @@ func addLabFlags(c *cobra.Command, l *server.Lab) {
 	c.Flags().Uint64Var(&l.SnapshotEvery, "snapshot-every", 0, "take a snapshot every `N` entries, and keep only N trailing entries")
 	c.Flags().IntVar(&l.Portion, "snapshot-portion", 0, "treat snapshots with `N` or more changed records as large")
 	c.Flags().StringVar(&l.Profiles, "profiles", "", "serve profiles on the Unix socket `FILE` (net/http/pprof)")
-	for _, name := range []string{"trace", "snapshot-every", "snapshot-portion", "profiles"} {
+	c.Flags().DurationVar(&l.Distance, "simulate-distance", 0, "add a round trip of `DURATION` to all peer connections")
+	for _, name := range []string{"simulate-distance", "trace", "snapshot-every", "snapshot-portion", "profiles"} {
 		if err := c.Flags().MarkHidden(name); err != nil {
 			panic(err) // it has been added above
 		}

@@ -11,11 +11,12 @@ import (
 )
 
 var flagTypes = map[string]string{
-	"bool":     "true or false",
-	"duration": "a duration such as 30s or 5m",
-	"int":      "a whole number",
-	"int64":    "a whole number",
-	"uint64":   "a whole number, 0 or more",
+	"bool":          "true or false",
+	"duration":      "a duration such as 30s or 5m",
+	"durationSlice": "durations such as 80ms,160ms",
+	"int":           "a whole number",
+	"int64":         "a whole number",
+	"uint64":        "a whole number, 0 or more",
 }
 
 // flagError replaces the parser's error for an invalid value with what the flag expects.

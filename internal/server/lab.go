@@ -8,10 +8,11 @@ import (
 
 // Lab holds the settings for fault tests and benchmarks. It is zero in production.
 type Lab struct {
-	Trace         string // file that records every decision
-	Profiles      string // Unix socket for net/http/pprof
-	SnapshotEvery uint64 // entries between snapshots
-	Portion       int    // changed records that make a snapshot large
+	Trace         string        // file that records every decision
+	Profiles      string        // Unix socket for net/http/pprof
+	SnapshotEvery uint64        // entries between snapshots
+	Portion       int           // changed records that make a snapshot large
+	Distance      time.Duration // a simulated round trip to all peers
 }
 
 // labSnapshotInterval is how often a node with --snapshot-every looks whether one is

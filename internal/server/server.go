@@ -76,6 +76,7 @@ func openServer(o Options) (*server, error) {
 		return nil, err
 	}
 	lab.hurry(&cc)
+	cc.Distance = lab.Distance
 	s.node, err = cluster.Open(cc, nil)
 	if err != nil {
 		return nil, err

@@ -56,6 +56,7 @@ type Config struct {
 	Insecure  bool                 // peers.insecure
 	TLS       *peertls.Credentials // nil: plaintext
 	Network   Network
+	Distance  time.Duration // a simulated round trip to all peers
 	Clock     clock.Clock
 
 	Identity func() Identity
@@ -129,6 +130,9 @@ func Listen(cfg Config) (*Port, error) {
 	p.credentials.Store(cfg.TLS)
 	if cfg.Network == nil {
 		p.cfg.Network = machineNetwork{func() bool { return cfg.Insecure || p.credentials.Load() != nil }}
+	}
+	if cfg.Distance > 0 {
+		p.cfg.Network = distantNetwork{p.cfg.Network, cfg.Distance}
 	}
 	var err error
 	if p.ln, err = p.cfg.Network.Listen(ctx, cfg.Listen); err != nil {

@@ -20,8 +20,11 @@ import (
 // child is one node of a local cluster.
 type child struct {
 	node     config.Node
-	log      string // file of its output
-	http     string // its HTTP address, if any
+	file     string        // its configuration
+	joins    string        // of a remote node: the address of a voter
+	delay    time.Duration // and its round trip
+	log      string        // file of its output
+	http     string        // its HTTP address, if any
 	async    bool
 	cmd      *exec.Cmd
 	alive    context.Context // ends when cmd exits
@@ -31,13 +34,13 @@ type child struct {
 
 // start runs the node. The calling goroutine must keep its thread for as long
 // as the child shall live.
-func (c *child) start(self, file string, exited chan<- *child) error {
+func (c *child) start(self string, exited chan<- *child) error {
 	log, err := os.OpenFile(c.log, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return fmt.Errorf("open log of %s: %w", c.node.ID, err)
 	}
 	defer log.Close() // the child has its own
-	cmd := exec.Command(self, c.args(file)...)
+	cmd := exec.Command(self, c.args(c.file)...)
 	cmd.Env, _ = childEnv()
 	cmd.Stdout, cmd.Stderr = log, log
 	release, err := startTied(cmd)
@@ -63,6 +66,9 @@ func (c *child) args(file string) []string {
 	}
 	if c.async {
 		args = append(args, "--durability", "async")
+	}
+	if c.joins != "" {
+		args = append(args, "--join", c.joins, "--non-voter", "--simulate-distance", c.delay.String())
 	}
 	return append(args, "--node", c.node.ID)
 }

@@ -46,7 +46,7 @@ func (l *local) retryWithoutHTTP(c *child) bool {
 		return false
 	}
 	l.withoutHTTP(c)
-	return c.start(l.self, l.file, l.exited) == nil
+	return c.start(l.self, l.exited) == nil
 }
 
 func (l *local) withoutHTTP(c *child) {

@@ -37,7 +37,7 @@ type local struct {
 
 // Run starts nodes on consecutive ports, with their files in dir, and supervises them until
 // a signal arrives or ctx ends. The running program must be limitd.
-func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP, demo bool, durability string) error {
+func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http HTTP, demo bool, durability string, remote Remote) error {
 	if durability != "sync" && durability != "async" {
 		return fmt.Errorf("--durability %q is unknown: use sync or async", durability)
 	}
@@ -45,13 +45,25 @@ func Run(ctx context.Context, out io.Writer, dir string, nodes, port int, http H
 	if err != nil {
 		return err
 	}
-	if err := http.check(nodes, port); err != nil {
+	err = remote.check(nodes)
+	if err != nil {
 		return err
 	}
-	if err := checkPorts(cfg); err != nil {
+	all, err := localConfig(dir, nodes+remote.Count, port)
+	if err != nil {
+		return err
+	}
+	if err := http.check(len(all.Nodes), port); err != nil {
+		return err
+	}
+	if err := checkPorts(all); err != nil {
 		return err
 	}
 	l, err := prepareLocal(cfg, dir)
+	if err != nil {
+		return err
+	}
+	err = l.addRemote(all, remote)
 	if err != nil {
 		return err
 	}
@@ -79,7 +91,7 @@ func prepareLocal(cfg config.Config, dir string) (*local, error) {
 		return nil, err
 	}
 	for _, n := range cfg.Nodes {
-		l.children = append(l.children, &child{node: n, log: filepath.Join(dir, n.ID+".log")})
+		l.children = append(l.children, &child{node: n, file: l.file, log: filepath.Join(dir, n.ID+".log")})
 	}
 	return l, nil
 }
@@ -99,7 +111,7 @@ func (l *local) run(ctx context.Context) error {
 	}
 	fmt.Fprintf(l.out, "Starting %d nodes; data and logs in %s\n", len(l.children), l.dir)
 	for _, c := range l.children {
-		if err := c.start(l.self, l.file, l.exited); err != nil {
+		if err := c.start(l.self, l.exited); err != nil {
 			return errors.Join(err, l.stop(signals))
 		}
 	}
@@ -167,7 +179,11 @@ func (l *local) awaitAll(ctx context.Context, signals <-chan os.Signal) error {
 // announce says how to talk to the nodes.
 func (l *local) announce() {
 	for _, c := range l.children {
-		fmt.Fprintf(l.out, "  %s  %s  pid %d\n", c.node.ID, c.node.RESP, c.pid())
+		far := ""
+		if c.joins != "" {
+			far = fmt.Sprintf("  non-voter, %v away", c.delay)
+		}
+		fmt.Fprintf(l.out, "  %s  %s  pid %d%s\n", c.node.ID, c.node.RESP, c.pid(), far)
 	}
 	port := l.children[min(1, len(l.children)-1)].node.RESP
 	port = port[strings.LastIndexByte(port, ':')+1:]
@@ -180,7 +196,7 @@ func (l *local) announce() {
 
 // startLine is what a person pastes to start a dead node again.
 func (l *local) startLine(c *child) string {
-	return osutil.ShellQuote(shortPath(l.self)) + " " + strings.Join(c.args(osutil.ShellQuote(l.file)), " ")
+	return osutil.ShellQuote(shortPath(l.self)) + " " + strings.Join(c.args(osutil.ShellQuote(c.file)), " ")
 }
 
 func (l *local) running() int {

@@ -1,4 +1,4 @@
-// Package farlink simulates distance with a TCP proxy that delays all bytes.
+// Package farlink simulates distance by delaying all bytes of a connection.
 package farlink
 
 import (
