@@ -3,6 +3,8 @@ package cluster
 import (
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"limitd/cluster/internal/peer"
 	"limitd/fsm"
 	"limitd/internal/base/peertls"
@@ -116,6 +118,17 @@ func (n *Node) FailingOver() bool { return n.clock.Boot() < n.failover.dueUntil.
 
 // HandingOver reports whether a leader has announced a transfer within the last two election timeouts.
 func (n *Node) HandingOver() bool { return n.notices.within(&n.notices.handOverUntil) }
+
+// CutOff reports whether this node is a non-voter that has lost its leader and its read lease,
+// other than by a transfer.
+func (n *Node) CutOff() bool {
+	_, leased := n.lease.touch()
+	if leased || n.peers.leaderKnown() || n.HandingOver() {
+		return false
+	}
+	self, member := findServer(n.replica.configuration().Servers, n.replica.raftID)
+	return member && self.Suffrage != raft.Voter
+}
 
 // LosingQuorum reports whether a voter that the quorum needs has announced its stop. No call may
 // be answered before its commit then, and the turn must not be kept.

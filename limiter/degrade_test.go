@@ -58,7 +58,9 @@ func TestDegradedChecksHonourWhatTheNodeKnows(t *testing.T) {
 					expect(1, "u=banned", false, policy.Rate)
 					expect(1, "u=blocked", false, policy.Blocked)
 					if fault == "no quorum" {
-						time.Sleep(time.Minute)
+						time.Sleep(time.Minute) // the block ends, but the limit is still used up
+						expect(1, "u=blocked", onError == "open", policy.Degraded)
+						time.Sleep(time.Hour)
 						expect(1, "u=blocked", true, policy.Degraded)
 					}
 				})

@@ -28,6 +28,12 @@ type plannedRouter interface {
 	LosingQuorum() bool
 }
 
+// remoteRouter is implemented by a [Router] that may be a non-voter.
+type remoteRouter interface {
+	// CutOff reports whether this node is a non-voter that has lost its leader and its read lease.
+	CutOff() bool
+}
+
 func (l *Limiter) losingQuorum() bool { return l.planned != nil && l.planned.LosingQuorum() }
 
 // plainRouter adapts a Router that has none of these methods.
@@ -56,7 +62,12 @@ func (l *Limiter) confirmLeader(deadline int64) bool {
 // awaitLeader waits for a leader on behalf of calls that have had none since the given time.
 // During a fast failover, calls with an ID wait beyond LeaderWait: a client that times out
 // meanwhile can safely send them again. During a transfer all calls do, but leave time to be decided.
+// A non-voter that is cut off does not wait, because that may last for hours.
 func (l *Limiter) awaitLeader(calls []Call, since, deadline int64) bool {
+	remote, ok := l.r.(remoteRouter)
+	if ok && remote.CutOff() {
+		return false
+	}
 	wait := time.Duration(min(since+int64(l.cfg.LeaderWait), deadline) - l.now())
 	if wait > 0 && l.r.AwaitLeader(wait) {
 		return true

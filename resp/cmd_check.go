@@ -26,7 +26,7 @@ func checkCommands() []*command {
 	return limitGroup([]*command{
 		{
 			name: "rl.check", arity: -2, ask: check, needs: MayLimit | MayRead, flags: "write denyoom fast",
-			args: []argument{policyArg, attrsArg, costArg, peekArg, idArg, idTTLArg, hold, waitArg, {name: "refund", kind: "pure-token", token: "REFUND", optional: true},
+			args: []argument{policyArg, attrsArg, costArg, peekArg, idArg, newIDArg, idTTLArg, hold, waitArg, {name: "refund", kind: "pure-token", token: "REFUND", optional: true},
 				{name: "withheaders", kind: "pure-token", token: "WITHHEADERS", optional: true}},
 			summary: "Decides a call under a policy, and charges all of its matching rules or none.",
 		},
@@ -92,11 +92,11 @@ func appendAttrs(dst []policy.Attr, args [][]byte) []policy.Attr {
 func check(c *client, args [][]byte) error {
 	attrs, rest := splitAttrs(args[2:])
 	o := c.options()
-	if err := o.Read(rest, syntax.Cost|syntax.Peek|syntax.ID|syntax.IDTTL|syntax.Hold|syntax.Wait|syntax.Refund|syntax.WithHeaders, 0); err != nil {
+	if err := o.Read(rest, syntax.Cost|syntax.Peek|syntax.ID|syntax.IDTTL|syntax.Hold|syntax.Wait|syntax.Refund|syntax.WithHeaders|syntax.NewID, 0); err != nil {
 		return err
 	}
-	if o.Has(syntax.Refund) && o.Has(syntax.WithHeaders) {
-		return errors.New("REFUND cannot be used with WITHHEADERS")
+	if o.Has(syntax.Refund) && o.Has(syntax.WithHeaders|syntax.NewID) {
+		return errors.New("REFUND cannot be used with WITHHEADERS or NEWID")
 	}
 	if !o.Has(syntax.Refund) {
 		c.beforeWait(&o)

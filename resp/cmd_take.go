@@ -22,6 +22,7 @@ var (
 	costArg   = argument{name: "units", kind: "integer", token: "COST", optional: true}
 	costsArg  = argument{name: "cost", kind: "oneof", optional: true, oneOf: []argument{{name: "units", kind: "integer", token: "COST"}, {name: "units", kind: "integer", token: "COSTS", multiple: true}}}
 	idArg     = argument{name: "token", kind: "string", token: "ID", optional: true}
+	newIDArg  = argument{name: "token", kind: "string", token: "NEWID", optional: true}
 	idTTLArg  = argument{name: "duration", kind: "string", token: "IDTTL", optional: true}
 	peekArg   = argument{name: "peek", kind: "pure-token", token: "PEEK", optional: true}
 	waitArg   = argument{name: "duration", kind: "string", token: "WAIT", optional: true}
@@ -42,7 +43,7 @@ func limitCommands() []*command {
 	}
 	const limitSummary = "A limit is [algorithm:]limit/period[,option...], as in 100/1m or log:3/10m."
 	options := []argument{peekArg, idArg, {name: "trace", kind: "pure-token", token: "TRACE", optional: true},
-		{name: "force", kind: "pure-token", token: "FORCE", optional: true}, idTTLArg, waitArg}
+		{name: "force", kind: "pure-token", token: "FORCE", optional: true}, idTTLArg, waitArg, newIDArg}
 	return append(list,
 		&command{
 			name: "rl.take", arity: -3, ask: takes(false),
@@ -86,7 +87,7 @@ func limitCommands() []*command {
 }
 
 // takeOpts are the options of RL.TAKE.
-const takeOpts = syntax.Cost | syntax.Peek | syntax.ID | syntax.Trace | syntax.Force | syntax.IDTTL | syntax.Wait
+const takeOpts = syntax.Cost | syntax.Peek | syntax.ID | syntax.Trace | syntax.Force | syntax.IDTTL | syntax.Wait | syntax.NewID
 
 func (c *client) options() syntax.Options { return syntax.Options{MaxHold: c.srv.svc.MaxHold()} }
 
@@ -236,6 +237,7 @@ func listOf(c *client, args [][]byte) error {
 // decide completes the call that was gathered last with its options.
 func (c *client) decide(call *limiter.Call, o *syntax.Options) error {
 	call.Peek, call.Traced, call.Force, call.ID = o.Has(syntax.Peek), o.Has(syntax.Trace), o.Has(syntax.Force), o.ID
+	call.NewID = o.Has(syntax.NewID)
 	if o.Has(syntax.IDTTL | syntax.Hold) {
 		if call.Body == nil {
 			call.Body = &limiter.Body{}

@@ -25,6 +25,7 @@ const (
 	TTL
 	Refund
 	WithHeaders
+	NewID // it gives ID too
 )
 
 type optionSyntax struct {
@@ -48,6 +49,7 @@ var optionTable = []optionSyntax{
 	{TTL, "ttl", "TTL duration", 1, "a duration, such as 1s"},
 	{Refund, "refund", "REFUND", 0, ""},
 	{WithHeaders, "withheaders", "WITHHEADERS", 0, ""},
+	{NewID, "newid", "NEWID token", 1, "a value: the token of the call"},
 }
 
 // Options are the options of one command.
@@ -80,7 +82,7 @@ func (o *Options) Read(args [][]byte, allowed Option, limits int) (err error) {
 		}
 		x := optionTable[i]
 		switch {
-		case allowed&x.Option == 0 || o.Has(x.Option) || x.Option <= Costs && o.Has(Cost|Costs):
+		case allowed&x.Option == 0 || o.Has(x.Option) || x.Option <= Costs && o.Has(Cost|Costs) || x.Option == NewID && o.Has(ID):
 			return fmt.Errorf("unexpected %s: use %s, each at most once", Quoted(args[0]), allowed.usage())
 		case x.Option == Costs && len(args) <= limits:
 			return fmt.Errorf("COSTS needs a value for each of the %d limits", limits)
@@ -104,7 +106,8 @@ func (o *Options) Set(x Option, values [][]byte) (err error) {
 		o.Cost, err = Units("COST", values[0])
 	case Costs:
 		o.Costs = values
-	case ID:
+	case ID, NewID:
+		o.Given |= ID
 		o.ID, err = values[0], CheckID(values[0], false)
 	case IDTTL:
 		o.IDTTL, err = Duration("IDTTL", values[0], o.MaxHold)

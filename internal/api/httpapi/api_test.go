@@ -132,6 +132,8 @@ func TestIdempotencyKeyHeader(t *testing.T) {
 	const k, header = `{"key":"k","limit":"9/1h"`, "Idempotency-Key: a"
 	a.send("/v1/take", k+"}", header).want(200, ";r=8;")
 	a.send("/v1/take", k+"}", `Idempotency-Key: "a"`).want(200, ";r=8;")
+	a.send("/v1/take", k+`,"new_id":true}`, header).want(200, ";r=8;")
+	a.send("/v1/take", k+`,"new_id":true}`).want(400, "new_id needs an id")
 	a.send("/v1/take", k+`,"id":"a"}`).want(200, ";r=8;")
 	a.send("/v1/take", k+`,"id":"b"}`, header).want(400, "two different")
 	a.send("/v1/refund", k+"}", header).want(400, "id of the charge")

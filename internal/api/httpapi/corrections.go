@@ -23,8 +23,8 @@ func (s *Server) refundCheck(w http.ResponseWriter, r *http.Request, u *auth.Use
 		return err
 	case o.ID == nil && o.Hold == nil:
 		return errors.New("a refund needs the hold or the id of the check in its body")
-	case o.Peek:
-		return errors.New("a refund cannot be used with peek")
+	case o.Peek || o.NewID:
+		return errors.New("a refund cannot be used with peek or new_id")
 	}
 	r.Header.Del("Idempotency-Key") // some clients send a new one with every POST
 	if _, err := s.applyOptions(r, call, &o); err != nil {

@@ -19,6 +19,7 @@ import (
 type options struct {
 	Peek  bool    `json:"peek"`
 	ID    *string `json:"id"`
+	NewID bool    `json:"new_id"`
 	IDTTL string  `json:"id_ttl"`
 	Hold  *string `json:"hold"`
 	TTL   string  `json:"ttl"`
@@ -185,7 +186,10 @@ func (s *Server) applyOptions(r *http.Request, call *limiter.Call, o *options) (
 		call.Body = cmp.Or(call.Body, &limiter.Body{})
 		call.Body.IDTTL = idTTL
 	}
+	call.NewID = o.NewID
 	switch {
+	case o.NewID && len(id) == 0:
+		return 0, errors.New("new_id needs an id")
 	case (o.Hold != nil) != (ttl != 0):
 		return 0, errors.New(`hold and ttl go together, as in {"hold": "job-17", "ttl": "30s"}`)
 	case o.Hold == nil:

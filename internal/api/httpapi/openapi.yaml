@@ -679,6 +679,7 @@ components:
         db: {$ref: '#/components/schemas/Database'}
         peek: {type: boolean, description: "Decide without charging."}
         id: {$ref: '#/components/schemas/Token'}
+        new_id: {type: boolean, description: "The id has never been sent, so any node may deny the call."}
         id_ttl: {$ref: '#/components/schemas/Duration'}
         hold: {$ref: '#/components/schemas/Token'}
         ttl: {$ref: '#/components/schemas/Duration'}
@@ -691,6 +692,7 @@ components:
         cost: {$ref: '#/components/schemas/Cost'}
         peek: {type: boolean, description: "Decide without charging."}
         id: {$ref: '#/components/schemas/Token'}
+        new_id: {type: boolean, description: "The id has never been sent, so any node may deny the call."}
         id_ttl: {$ref: '#/components/schemas/Duration'}
         hold: {$ref: '#/components/schemas/Token'}
         ttl: {$ref: '#/components/schemas/Duration'}

@@ -28,6 +28,7 @@ type Call struct {
 	CountRefund bool // Take with a negative Cost: N = the units that were refunded
 	Force       bool // Take, TakeAll: record the cost even past the limit
 	Async       bool // it may be answered before its entry commits, unless its policy says otherwise
+	NewID       bool // the caller promises that ID has never been sent, so any node may deny the call
 	Key         []byte
 	More        [][]byte // further keys of Reset and Exists
 	Limit       algo.Limit

@@ -44,7 +44,7 @@ func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
 	i := 0
 	for ; i < len(calls); i++ {
 		c := &calls[i]
-		if len(c.ID) > 0 || c.Force || c.namesHold() {
+		if len(c.ID) > 0 && !c.NewID || c.Force || c.namesHold() {
 			break // whether it was charged before is known for certain in a round
 		}
 		if v.Leading && !v.Current && c.ReadOnly() {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"slices"
 	"sync"
 
 	"limitd/algo"
@@ -63,14 +64,22 @@ func (e *Engine) Degrade(c *Call, o Outage) (cancel *Call) {
 	}
 	applied.summarise(c, (*step).firmDenial)
 	denied := !k.Allowed
+	if p.OnError == policy.FailLocal && !denied {
+		applied.summarise(c, applied.exhaustion)
+	}
+	exhausted := !k.Allowed
 	c.At = o.Date
-	if p.OnError == policy.FailLocal && (!denied || applied.anySpent(c)) {
+	if p.OnError == policy.FailLocal && (!exhausted || applied.anySpent(c)) {
 		e.decideLocally(c, applied, o.Voters)
 	}
 	if denied {
 		c.fail(OK, "")
 		applied.summarise(c, (*step).firmDenial)
 		return nil
+	}
+	if exhausted {
+		c.fail(OK, "")
+		applied.summarise(c, applied.exhaustion)
 	}
 	for j := range k.Items {
 		k.Items[j].Reason = policy.Degraded
@@ -93,6 +102,18 @@ func (s *step) firmDenial() *Result {
 		return x
 	}
 	return &unlimited
+}
+
+// exhaustion returns the step's result on the applied state. It leaves out concurrent limits,
+// whose permits cannot be released during an outage.
+func (r *Round) exhaustion(s *step) *Result {
+	if s.before.Allowed {
+		return &unlimited
+	}
+	rated := *s
+	rated.limits = slices.DeleteFunc(slices.Clone(s.limits), func(l algo.Limit) bool { return l.Algorithm == algo.Concurrent })
+	r.peekStep(&rated)
+	return &rated.before
 }
 
 func (e *Engine) decideLocally(c *Call, applied *Round, countVoters func() int) {
