@@ -123,9 +123,11 @@ func (n *Node) HandingOver() bool { return n.notices.within(&n.notices.handOverU
 // other than by a transfer.
 func (n *Node) CutOff() bool {
 	_, leased := n.lease.touch()
-	if leased || n.peers.leaderKnown() || n.HandingOver() {
-		return false
-	}
+	return !leased && !n.peers.leaderKnown() && !n.HandingOver() && n.NonVoter()
+}
+
+// NonVoter reports whether this node is a member without a vote.
+func (n *Node) NonVoter() bool {
 	self, member := findServer(n.replica.configuration().Servers, n.replica.raftID)
 	return member && self.Suffrage != raft.Voter
 }

@@ -18,6 +18,7 @@ type Chunk struct {
 	task  *task  // kept from one Do to the next, for its channel
 	frame []byte // memory of the request to the leader
 	local engine.Reader
+	index uint64 // of the newest entry with effects of its calls
 }
 
 // partsKept is how many parts' memory a chunk keeps.

@@ -30,6 +30,8 @@ type plannedRouter interface {
 
 // remoteRouter is implemented by a [Router] that may be a non-voter.
 type remoteRouter interface {
+	// NonVoter reports whether this node is a member without a vote.
+	NonVoter() bool
 	// CutOff reports whether this node is a non-voter that has lost its leader and its read lease.
 	CutOff() bool
 }

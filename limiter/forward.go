@@ -22,6 +22,11 @@ func (l *Limiter) entryVersion() uint8 {
 // others here. An older leader would refuse the whole batch for one such call.
 func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 	deadline := l.now() + int64(l.cfg.RequestTimeout)
+	behind := l.followReports(calls)
+	if behind != OK {
+		failAll(calls, behind)
+		return
+	}
 	version, first := l.entryVersion(), 0
 	for version < fsm.ReadsEntry && first < len(calls) && engine.Level(&calls[first]) <= version {
 		first++
@@ -161,6 +166,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 	<-t.done
 	t.calls = nil
 	c.Receipts.add(t.at.Receipt)
+	c.index = max(c.index, t.at.Index)
 	return t.next, OK
 }
 
@@ -259,6 +265,7 @@ func (l *Limiter) takeReply(chunk *Chunk, calls []Call, reply []byte) (int, Stat
 		return 0, InDoubt
 	}
 	chunk.Receipts.add(at.Receipt)
+	chunk.index = max(chunk.index, at.Index)
 	for i := range calls[:n] {
 		if c := &calls[i]; c.Status == OK && engine.Frees(c) {
 			l.raiseFence(at.Index)

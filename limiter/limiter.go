@@ -48,6 +48,7 @@ type Config struct {
 	RoundTime        time.Duration   // a round begins no call after this long; 0: no bound, and calls are taken in order of arrival
 	MaxAsyncLag      time.Duration   // no call is answered early while a write has been uncommitted for this long; 100 ms
 	AsyncFlush       time.Duration   // how long a round with only early answers stays open; 10 ms
+	MaxReportAge     time.Duration   // a non-voter admits nothing while a report has been unconfirmed for this long; 1 s
 	MaxQueue         int             // requests that may wait for a round; 65536
 	MaxQueueBytes    int64           // and their bytes; 64 MiB
 	MaxMemory        int64           // bytes of table in use above which it may not grow, see MemoryReserve; 0: no bound
@@ -75,6 +76,7 @@ func DefaultConfig() Config {
 		LeaderWait:       200 * time.Millisecond,
 		MaxAsyncLag:      100 * time.Millisecond,
 		AsyncFlush:       10 * time.Millisecond,
+		MaxReportAge:     time.Second,
 		MaxQueue:         65536,
 		MaxQueueBytes:    64 << 20,
 		MaxLogEntries:    100_000,
@@ -120,6 +122,7 @@ type Limiter struct {
 	lastSeen lastSeen
 	orphans  chan *Call // cancellations of holds that nobody else will settle
 	waiters  waiters
+	reports  reporter
 	activity activity
 
 	broker      *pubsub.Broker
@@ -159,12 +162,14 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	go l.runAbandons()
 	go l.runRounds()
 	go l.runDeadlines()
+	l.startReports()
 	return l
 }
 
 // Close answers what waits with TryAgain and stops the rounds. It waits for the
-// round in flight, and commits the calls that were answered early.
+// round in flight, and commits the calls that were answered early or admitted regionally.
 func (l *Limiter) Close() {
+	l.endReports()
 	l.q.close()
 	close(l.stop)
 	l.stopped.Wait()
@@ -205,13 +210,14 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 	if !leased {
 		return 0
 	}
-	view := engine.View{Now: now, Leading: l.r.Leading()}
+	view := engine.View{Now: now, Leading: l.r.Leading(), Backlog: l.reports.Backlog}
 	view.Current = view.Leading && !ahead && l.failover.ConfirmLeader(0)
 	index := l.f.Applied()
 	if !view.Current && l.fence.Load() > index {
 		return 0 // this node freed capacity and has not applied that yet
 	}
 	n := l.engine.AnswerLocally(&c.local, c.Calls, view)
+	c.Receipts.noteReports(c.Calls[:n])
 	if l.cfg.Trace != nil && n > 0 {
 		l.traceLocal(c.Calls[:n], now, index, l.f.Applied(), view.Leading)
 	}

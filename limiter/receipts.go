@@ -17,6 +17,7 @@ const maxReceipts = 64
 type Receipts struct {
 	latest  []engine.Receipt // of each run
 	dropped bool             // some cannot be confirmed: there were too many, or a write was in doubt
+	report  uint64           // the last of its regional admissions
 }
 
 func (r *Receipts) add(x engine.Receipt) {
@@ -40,9 +41,19 @@ func (r *Receipts) noteDoubts(calls []Call) {
 	}
 }
 
+func (r *Receipts) noteReports(calls []Call) {
+	for i := 0; r != nil && i < len(calls); i++ {
+		r.report = max(r.report, engine.ReportOf(&calls[i]))
+	}
+}
+
 // Confirm waits at most d until the writes are committed, and reports whether all are known to
 // be. It forgets them once the leader has answered, so a loss is reported once.
 func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
+	end := l.now() + int64(d)
+	if !l.awaitReport(r.report, d) {
+		return false
+	}
 	if len(r.latest) == 0 || mutant.On("wait-does-not-wait") {
 		committed := !r.dropped
 		r.dropped = false
@@ -55,7 +66,7 @@ func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 	for _, x := range r.latest {
 		c.Body.Args = append(c.Body.Args, strconv.AppendUint(nil, x.Run, 10), strconv.AppendUint(nil, x.Round, 10))
 	}
-	for end := l.now() + int64(d); l.now() < end; {
+	for l.now() < end {
 		l.agree(&chunk, chunk.Calls, min(end, l.now()+int64(l.cfg.RequestTimeout)))
 		if c.Status == OK {
 			committed := (c.Body.Reply.Int == 1 || mutant.On("wait-hides-loss")) && !r.dropped

@@ -21,6 +21,7 @@ type Stats struct {
 	Unrecorded                                uint64 // units that this node, as the leader, had no room to add to a total
 	Waiters                                   int    // calls that are waiting for admission now
 	Async                                     AsyncStats
+	Regional                                  RegionalStats
 }
 
 type counters struct {
@@ -75,7 +76,7 @@ func (l *Limiter) Stats() Stats {
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),
 		Keys: uint64(keys), TableBytes: tab.Bytes(),
-		Rounds: s.rounds.Load(), RoundCalls: s.roundCalls.Load(), Async: l.asyncStats(),
+		Rounds: s.rounds.Load(), RoundCalls: s.roundCalls.Load(), Async: l.asyncStats(), Regional: l.regionalStats(),
 	}
 }
 

@@ -211,6 +211,8 @@ func infoLimiter(s *Server, w *infoWriter) {
 	w.field("allowed", st.Allowed)
 	w.field("denied", st.Denied)
 	w.field("denied_local", st.DeniedLocal)
+	w.field("regional_admitted", st.Regional.Admitted)
+	w.field("regional_unconfirmed_units", st.Regional.UnconfirmedUnits)
 	w.field("busy", st.Busy)
 	w.field("tryagain", st.TryAgain)
 	w.field("indoubt", st.InDoubt)

@@ -27,7 +27,7 @@ var mixSeeds = flag.Int("mix-seeds", 24, "seeds of TestMixesOfFeatures")
 //
 //   - admitted work is charged or held, and stays within the limit;
 //   - a banned key is never admitted;
-//   - shadow rules and asynchronous durability change no answer: a twin cluster that has them
+//   - shadow rules, asynchronous durability and regional admissions change no answer: a twin cluster that has them
 //     gets the same commands.
 //
 // A new feature adds a step to mixSteps, and a situation to the list below.
@@ -43,13 +43,14 @@ func TestMixesOfFeatures(t *testing.T) {
 					m.checkBooks()
 				}
 				seen["answered early"] += int(m.clusters[1].Leader.Stats().Async.Calls)
+				seen["admitted regionally"] += int(m.clusters[1].Follower.Stats().Regional.Admitted)
 			})
 		})
 	}
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst",
-		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed",
+		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed", "admitted regionally",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -102,6 +103,7 @@ type mix struct {
 	limit     int
 	atCommit  bool
 	async     bool // the twin's policy
+	regional  bool // likewise
 	overrides map[string]mixOverride
 	bans      map[string]time.Duration
 	works     []*work
@@ -130,6 +132,7 @@ func newMix(t *testing.T, seed uint64, seen map[string]int) *mix {
 			m.nodes[i][j].use(NewServer(Config{Logger: quiet()}, l, newFakeAdmin()))
 		}
 		m.clusters[i] = c
+		c.Remote.Store(true)
 	}
 	m.edit()
 	if m.full = seed%4 == 3; m.full {
@@ -164,8 +167,8 @@ func (m *mix) send(cluster, node int, u *User, command ...string) string {
 func (m *mix) do(u *User, command ...string) []string {
 	m.t.Helper()
 	node := m.rnd.IntN(2)
-	if node == 1 {
-		m.confirm() // a follower denies from committed state
+	if node == 1 || m.regional {
+		m.confirm() // a follower denies from committed state, and the leader must have its reports
 	}
 	plain, shadowed := m.send(0, node, u, command...), m.send(1, node, u, command...)
 	m.log = append(m.log, fmt.Sprintf("%v, node %d: %s -> %s", m.now, node, strings.Join(command, " "), plain))
@@ -202,6 +205,11 @@ func (m *mix) edit() {
 	shadowed := plain
 	if m.async = m.rnd.IntN(2) == 0; m.async {
 		shadowed = strings.Replace(plain, "\n", "\ndurability = \"async\"\n", 1)
+	}
+	m.confirm()
+	m.regional = m.rnd.IntN(2) == 0
+	if m.regional {
+		shadowed = strings.Replace(shadowed, "\n", "\nregional = \"50%\"\n", 1)
 	}
 	for i := range 1 + m.rnd.IntN(3) {
 		shadowed += rule(fmt.Sprint("trial", i), oneOf(m, "email", "user", "absent"), `mode = "shadow"; `+oneOf(m,
@@ -376,7 +384,7 @@ func (m *mix) admit(w *work) {
 
 // requestInDoubt loses the outcome of an entry. The application retries at once if it may.
 func (m *mix) requestInDoubt() {
-	if m.async { // the twin would answer before it lost the outcome
+	if m.async || m.regional { // the twin would answer before it lost the outcome
 		return
 	}
 	w := m.newWork()

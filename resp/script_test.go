@@ -128,6 +128,7 @@ func (s *scripted) run(script string) {
 }
 
 func (s *scripted) apply(document string) {
+	s.cluster.Remote.Store(strings.Contains(document, "regional"))
 	if reply := s.do("RL.POLICY", "SET", document); reply[0] != ':' {
 		s.t.Fatal(reply)
 	}

@@ -179,6 +179,13 @@ groups:
         annotations:
           summary: Admitted units are missing from the totals, because the leader had no room for them.
           runbook_url: docs/troubleshooting.md#units-are-missing-from-totals
+      - alert: LimitdRegionalUnconfirmed
+        expr: limitd_regional_unconfirmed_age_seconds > 10
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A regional node cannot get its admissions recorded.
+          runbook_url: docs/troubleshooting.md#regional-admissions-are-unconfirmed
       # Applications export the limitd_sdk_ metrics; see docs/applications.md.
       - alert: LimitdSDKFallback
         expr: sum by (namespace, job) (rate(limitd_sdk_calls_total{result="fallback"}[2m])) > 0

@@ -269,3 +269,11 @@ tests:
       - expr: count by (job) (ALERTS{alertname="LimitdSDKLostCommits",alertstate="firing"})
         eval_time: 5m
         exp_samples: [{labels: '{job="down"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_regional_unconfirmed_age_seconds{job="limitd-bad"}', values: 0+60x10}
+      - {series: 'limitd_regional_unconfirmed_age_seconds{job="limitd-good"}', values: 0.3 0.3 20 0.3 0.3}
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdRegionalUnconfirmed",alertstate="firing"}[5m]))
+        eval_time: 4m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]

@@ -75,14 +75,16 @@ func Load(text []byte) (*Document, error) {
 }
 
 func (c *compiler) compilePolicy(name string, n node) *Policy {
-	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "request_query", "exempt", "refunds", "rule")
+	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "request_query", "exempt", "refunds", "regional", "rule")
 	p := &Policy{
 		Name: name, index: map[string]int{},
-		OnError: OnError(n.get("on_error").choice(onErrorNames)),
-		Headers: Headers(n.get("headers").choice(headerNames)),
-		Refunds: n.get("refunds").boolean(),
+		OnError:  OnError(n.get("on_error").choice(onErrorNames)),
+		Headers:  Headers(n.get("headers").choice(headerNames)),
+		Refunds:  n.get("refunds").boolean(),
+		Regional: regional(n.get("regional")),
 	}
-	c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || n.get("refunds").present()
+	c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || n.get("refunds").present() || p.Regional > 0
+	c.doc.HasRegional = c.doc.HasRegional || p.Regional > 0
 	if d := n.get("durability"); d.present() {
 		p.Durability, c.doc.NeedsLevel4 = Sync+Durability(d.choice([]string{"sync", "async"})), true
 	}
@@ -121,6 +123,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	c.checkReplaces(items)
 	c.warnOfUnbilled(items)
 	c.checkDeclarations(n.get("attributes"))
+	reviewRegional(p, n.get("regional").into(&c.doc.Warnings))
 	return p
 }
 

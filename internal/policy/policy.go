@@ -40,9 +40,10 @@ type Document struct {
 
 	byScope map[string]*Rule // see RuleOf
 
-	UsesAlways  bool     // a rule has charge = "always", which older releases cannot read
-	NeedsLevel4 bool     // it has another key or limit that they cannot read
-	NeedsLevel5 bool     // it has refunds, notify_left or path:lower
+	UsesAlways  bool // a rule has charge = "always", which older releases cannot read
+	NeedsLevel4 bool // it has another key or limit that they cannot read
+	NeedsLevel5 bool // it has refunds, regional, notify_left or path:lower
+	HasRegional bool
 	Unsafe      Problems // settings that [Load] has dropped, because they would switch limits off
 	Warnings    Problems // valid settings that limit less than they seem to
 }
@@ -71,6 +72,7 @@ type Policy struct {
 	Durability     Durability
 	Headers        Headers
 	Refunds        bool              // a check with an ID stores what a refund needs
+	Regional       int64             // the share of each limit that a non-voter may admit, in percent; 0: none
 	RequestHeaders map[string]string // forward-auth: attribute to HTTP header
 	RequestQuery   map[string]string // forward-auth: attribute to query parameter
 	Rules          []*Rule

@@ -92,6 +92,7 @@ func openServer(o Options) (*server, error) {
 		s.node.FSM().Trace(w.Write)
 		lc.Trace, rc.Trace = w.Write, true
 	}
+	lc.MaxReportAge = time.Duration(cfg.Raft.Heartbeat)
 	s.limiter = limiter.New(lc, s.node.FSM(), s.node, s.node)
 	s.node.SetHandler(s.limiter.Serve)
 	s.svc = s.newService(cfg, s.admin())

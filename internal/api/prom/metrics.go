@@ -41,6 +41,12 @@ func (c collector) limiter(s scrape) {
 	}
 	s.counter("async_lost_calls_total", "Writes that were answered before their commit and may have been lost.", st.Async.Lost)
 	s.gauge("async_lag_seconds", "The age of the oldest answered write that is not committed.", st.Async.Lag.Seconds())
+	s.counter("regional_admissions_total", "Checks that this non-voter admitted from its replica.", st.Regional.Admitted)
+	for i, cause := range limiter.ForwardCauses {
+		s.counter("regional_forwarded_total", "Checks of regional policies that this non-voter sent to the leader.", st.Regional.Forwarded[i], "cause", cause)
+	}
+	s.gauge("regional_unconfirmed_units", "Units that this non-voter admitted and its replica does not show yet.", float64(st.Regional.UnconfirmedUnits))
+	s.gauge("regional_unconfirmed_age_seconds", "The age of the oldest of them.", st.Regional.UnconfirmedAge.Seconds())
 	for command, n := range c.Service.UnsupportedCommands() {
 		s.counter("script_unsupported_commands_total", "Calls from scripts of commands that scripts cannot use.", n, "command", command)
 	}

@@ -24,6 +24,7 @@ type Cluster struct {
 	FSM              *fsm.FSM
 	Down             atomic.Bool // there is no quorum
 	InDoubt          atomic.Bool // the next entry takes effect, but the leader does not learn that
+	Remote           atomic.Bool // the follower has no vote
 
 	elapsed atomic.Int64
 }
@@ -60,6 +61,8 @@ func (n node) Leading() bool                  { return n.leader && !n.Down.Load(
 func (n node) Touch() (int64, bool)           { return n.Now(), !n.Down.Load() }
 func (n node) AwaitLeader(time.Duration) bool { return !n.Down.Load() }
 func (n node) EntryVersion() uint8            { return fsm.ReadsEntry }
+func (n node) NonVoter() bool                 { return !n.leader && n.Remote.Load() }
+func (n node) CutOff() bool                   { return n.NonVoter() && n.Down.Load() }
 func (n node) Abort()                         {}
 
 func (n node) Begin() (fsm.Turn, error) {

@@ -53,6 +53,8 @@ type Call struct {
 	idHash  uint64 // of ID
 	changes bool   // its answer depends on an entry of its own being committed
 	timing  Timing
+	cause   Cause  // of a check that a non-voter forwards
+	report  uint64 // of one that it has admitted; see ReportOf
 
 	deniedLocally bool   // from this node's state; cleared when it is counted
 	undecodable   bool   // another node forwarded it, and this one does not understand it

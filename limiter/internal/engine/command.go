@@ -70,6 +70,7 @@ var commands = map[string]*command{
 	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*Round).resetCaller)},
 	CommandCommitted:      {since: fsm.VersionAsync, args: 2, readOnly: true, run: (*Round).committed},
 	commandAbandon:        {since: fsm.VersionTxn, args: 2, routine: true, run: (*Round).abandonHold},
+	commandReport:         {since: fsm.VersionLedger, args: 3, routine: true, run: fallible((*Round).report)},
 	CommandRefund:         {since: fsm.VersionLedger, args: 4, frees: true, routine: true, run: fallible((*Round).refundCheck)},
 	CommandAdjust:         {since: fsm.VersionLedger, args: 6, run: onKey(4, (*Round).adjust)},
 	CommandPurge:          {since: fsm.VersionLedger, args: 6, frees: true, run: fallible((*Round).purge)},

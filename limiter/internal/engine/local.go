@@ -19,7 +19,8 @@ const stateRoom = 64
 type View struct {
 	Now     int64 // a cluster time that is not ahead
 	Leading bool
-	Current bool // it leads, and its applied state reflects every answered call
+	Current bool     // it leads, and its applied state reflects every answered call
+	Backlog *Backlog // for the checks that a non-voter admits; may be nil
 }
 
 // Reader is the memory for local answers. The zero value is ready for one goroutine at a time.
@@ -27,7 +28,7 @@ type Reader struct{ r *Round }
 
 // AnswerLocally answers the calls at the front that need no round, and returns their number.
 // A denial stays true whatever is in flight, since that can only consume. The leader answers
-// reads too.
+// reads too, and a non-voter admits the checks of regional policies.
 func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
 	if in.r == nil {
 		in.r = &Round{next: make([]byte, 0, stateRoom)}
@@ -44,6 +45,13 @@ func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
 	i := 0
 	for ; i < len(calls); i++ {
 		c := &calls[i]
+		if r.regional(c, &v) {
+			if !r.checkRegionally(c, v.Backlog) {
+				break
+			}
+			c.deniedLocally = !c.Verdict.Allowed
+			continue
+		}
 		if len(c.ID) > 0 && !c.NewID || c.Force || c.namesHold() {
 			break // whether it was charged before is known for certain in a round
 		}

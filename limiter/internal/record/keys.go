@@ -45,6 +45,7 @@ var (
 	LoadedScriptSubkey    = []byte{247} // SystemSpace: a script's source, or under the empty key their names
 	EvaluatedScriptSubkey = []byte{248} // likewise
 	ReceiptSubkey         = []byte{249} // SystemSpace: Receipt
+	ReportedSubkey        = []byte{250} // SystemSpace: Reported
 
 	// LastingProfileSubkey is that of a Profile in TotalSpace. It ends in the varint 0, so that
 	// fsm.OpExtend can postpone its expiry to a given time.

@@ -1,0 +1,107 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"limitd/algo"
+	"limitd/internal/policy"
+	"limitd/limiter/internal/record"
+)
+
+// commandReport takes a stream's name, the number of its last acknowledged report, the number before this
+// batch, and the reports. It replies with the number of the last report that is recorded, which is
+// below the batch if an earlier one is missing.
+const commandReport = "regional.report"
+
+// reportedTTL is how long the leader remembers a stream, and so how long a link can be cut without
+// a report being recorded twice.
+const reportedTTL = int64(400 * 24 * time.Hour)
+
+func (r *Round) report(c *Call, args [][]byte) (Reply, error) {
+	acked, badAcked := strconv.ParseUint(string(args[1]), 10, 63)
+	before, badBefore := strconv.ParseUint(string(args[2]), 10, 63)
+	err := cmp.Or(badAcked, badBefore)
+	if err != nil {
+		return Reply{}, err
+	}
+	k := r.tx.Key(record.SystemSpace, args[0])
+	stored, _ := load(r, &r.tx, k, record.ReportedSubkey, record.DecodeReported)
+	done := max(uint64(stored), acked)
+	for i, encoded := range args[3:] {
+		if before+uint64(i) != done || r.failed(c) {
+			continue
+		}
+		x, err := record.DecodeReport(encoded, r.e.limits.Parse)
+		if err != nil {
+			return Reply{}, err
+		}
+		call := r.record(&x)
+		c.fail(call.Status, call.Detail)
+		done++
+	}
+	r.put(c, k, record.ReportedSubkey, record.Reported(done).Append(r.next[:0]), r.now+reportedTTL)
+	return Reply{Type: ReplyInt, Int: int64(done)}, nil
+}
+
+// record charges a report, unless its call has been charged under its ID. Like a commit, it is not
+// subject to the bounds on memory and disk.
+func (r *Round) record(x *record.Report) *Call {
+	c := &Call{Op: Settle, Owner: Owner(x.Owner), NS: x.IDNS, ID: x.ID, Body: &Body{}}
+	c.place(r.tab)
+	remember := false
+	if len(x.ID) > 0 {
+		stored, taken := r.findCheck(c, c.idKey())
+		if stored != nil && stored.Digest == x.Digest {
+			return c
+		}
+		remember = !taken
+	}
+	r.noteSpending(x.Refundable && remember)
+	h := &holdRecord{Hold: x.Hold, ns: record.PolicySpace}
+	for i := 0; i < len(h.Claims) && c.Status == OK; i++ {
+		r.recordClaim(c, h, &h.Claims[i])
+	}
+	if remember {
+		r.ids[c.Owner]++
+		stored := record.Check{Digest: x.Digest, Refundable: r.refundable, Spent: r.spent, Answer: x.Answer}
+		r.put(c, c.idKey(), c.Owner.ident(), stored.Append(nil), r.now+x.IDTTL)
+	}
+	return c
+}
+
+// recordClaim charges the counters now, except for windows that have ended, and the totals of the time of the admission.
+func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
+	a := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}
+	cl.Limits = slices.DeleteFunc(cl.Limits, func(l record.HeldLimit) bool { return l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now })
+	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
+	for i := 0; i < len(cl.Limits) && c.Status == OK; i++ {
+		l := &cl.Limits[i]
+		if l.Algorithm == algo.Log && r.logIsFull(&a, &l.Limit) { // it denies anyway
+			cl.Limits, i = slices.Delete(cl.Limits, i, i+1), i-1
+		}
+	}
+	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, cl.Units, announces(a.rule, h, cl)) }) {
+		a.discard()
+	}
+	bill, now := r.billOfClaim(h, cl, a.rule), r.now
+	r.now = min(now, h.Until)
+	r.post(c, &a, &bill, cl.Units)
+	r.now = now
+	r.keepSpent(c, &a, cl.Units)
+	if a.rule != nil && a.rule.TierBy == cl.Origin.TierBy {
+		call := &policy.Step{Rule: a.rule, Key: cl.Key, Mode: a.rule.Mode, Profile: policy.Profile(cl.Origin.Profile)}
+		r.noteProfile(c, &step{Step: call, account: a}, a.keptUntil)
+	}
+}
+
+// logIsFull reports whether another entry would exceed Config.MaxLogEntries.
+func (r *Round) logIsFull(a *account, l *algo.Limit) bool {
+	var e algo.Effect
+	r.view(a.key, l, func(s algo.State) {
+		l.Force(&algo.Verdict{}, &e, s, algo.Request{Now: r.now, Offset: r.offset, Cost: 1, Tag: 1}, r.next)
+	})
+	return e.Entries > r.e.cfg.MaxLogEntries
+}

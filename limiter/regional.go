@@ -1,0 +1,170 @@
+package limiter
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"limitd/limiter/internal/engine"
+)
+
+// A non-voter sends the reports of its local admissions to the leader in numbered batches, several
+// at a time. After any failure it sends all unacknowledged ones again; the leader skips what it has.
+
+const (
+	reportPause   = 5 * time.Millisecond // between requests
+	maxReporting  = 64                   // requests in flight
+	reportsOnStop = 5 * time.Second      // how long Close waits for a leader to take the backlog
+)
+
+// RegionalStats describe the checks of regional policies at a non-voter.
+type RegionalStats = engine.RegionalStats
+
+// ForwardCauses names the elements of [RegionalStats.Forwarded].
+var ForwardCauses = engine.CauseNames
+
+type reporter struct {
+	*engine.Backlog
+	added   chan struct{}
+	refused rate.Sometimes
+
+	mu    sync.Mutex
+	acked chan struct{} // closed and replaced after each acknowledgement
+}
+
+// startReports makes the backlog, if the router can be a non-voter.
+func (l *Limiter) startReports() {
+	remote, ok := l.r.(remoteRouter)
+	if !ok {
+		return
+	}
+	r := &l.reports
+	r.added, r.acked = make(chan struct{}, 1), make(chan struct{})
+	r.refused.Interval = time.Minute
+	r.Backlog = engine.NewBacklog(engine.BacklogConfig{
+		Stream: fmt.Sprintf("%s %016x", l.cfg.Node, rand.Uint64()), MaxAge: l.cfg.MaxReportAge, NonVoter: remote.NonVoter, Now: l.now,
+		Added: func() {
+			select {
+			case r.added <- struct{}{}:
+			default:
+			}
+		},
+	})
+	l.stopped.Go(l.runReports)
+}
+
+func (l *Limiter) runReports() {
+	var sent uint64
+	inFlight, results := 0, make(chan bool, maxReporting)
+	for ; ; time.Sleep(reportPause) {
+		recorded := true
+		calls, last := l.reports.Batches(sent)
+		if len(calls) > 0 && inFlight < maxReporting {
+			sent, inFlight = last, inFlight+1
+			go func() { results <- l.sendReports(calls, last) }()
+		} else {
+			select {
+			case <-l.stop:
+				return
+			case <-l.reports.added:
+				continue
+			case recorded = <-results:
+				inFlight--
+			}
+		}
+		for ; inFlight > 0 && (!recorded || len(results) > 0); inFlight-- {
+			recorded = <-results && recorded
+		}
+		if !recorded {
+			sent = 0
+			select {
+			case <-l.stop:
+				return
+			case <-time.After(retryPauseMax):
+			}
+		}
+	}
+}
+
+// sendReports reports whether the leader has recorded the reports up to last.
+func (l *Limiter) sendReports(calls []Call, last uint64) bool {
+	chunk, r, recorded := Chunk{Calls: calls}, &l.reports, uint64(0)
+	l.agree(&chunk, calls, l.now()+int64(l.cfg.RequestTimeout))
+	for i := range calls {
+		c := &calls[i]
+		if c.Status == OK {
+			recorded = max(recorded, uint64(c.Body.Reply.Int))
+		} else if !engine.Undecided(c.Status) && l.cfg.Log != nil {
+			r.refused.Do(func() { l.cfg.Log.Error("the leader refuses this node's regional reports", "error", c.ErrorText()) })
+		}
+	}
+	r.Acknowledge(recorded, chunk.index)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	close(r.acked)
+	r.acked = make(chan struct{})
+	return recorded >= last
+}
+
+// awaitReport waits at most d until the leader has committed the reports up to a number.
+func (l *Limiter) awaitReport(number uint64, d time.Duration) bool {
+	r := &l.reports
+	if number == 0 || r.Acknowledged(number) {
+		return true
+	}
+	timeout := time.NewTimer(d)
+	defer timeout.Stop()
+	for {
+		r.mu.Lock()
+		acked := r.acked
+		r.mu.Unlock()
+		if r.Acknowledged(number) {
+			return true
+		}
+		select {
+		case <-acked:
+		case <-timeout.C:
+			return false
+		case <-l.stop:
+			return false
+		}
+	}
+}
+
+// followReports holds calls back until the leader has the reports that concern them. Unless it
+// returns OK, that is their answer.
+func (l *Limiter) followReports(calls []Call) Status {
+	if l.reports.Backlog == nil {
+		return OK
+	}
+	_, leased := l.r.Touch()
+	number := l.engine.Forwarding(l.reports.Backlog, calls, leased)
+	if number == 0 || l.reports.Acknowledged(number) {
+		return OK
+	}
+	if l.r.(remoteRouter).CutOff() {
+		return ClusterDown
+	}
+	if l.awaitReport(number, l.cfg.RequestTimeout/2) {
+		return OK
+	}
+	return TryAgain
+}
+
+// endReports ends local admissions, and waits for the leader to take their reports.
+func (l *Limiter) endReports() {
+	if l.reports.Backlog == nil || l.awaitReport(l.reports.Close(), reportsOnStop) || l.cfg.Log == nil {
+		return
+	}
+	l.cfg.Log.Error("stopping with regional admissions that no leader has confirmed; they may be missing from the totals", "units", l.regionalStats().UnconfirmedUnits)
+}
+
+func (l *Limiter) regionalStats() RegionalStats {
+	if l.reports.Backlog == nil {
+		return RegionalStats{}
+	}
+	return l.reports.Stats(l.f.Applied())
+}
