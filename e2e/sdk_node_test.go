@@ -76,6 +76,10 @@ func TestSDKNode(t *testing.T) {
 			toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "node", "dist/"+name+".test.js")
 		})
 	}
+	t.Run("provider", func(t *testing.T) {
+		t.Parallel()
+		testWorkersShareAProvider(t, dir)
+	})
 	t.Run("tls", func(t *testing.T) {
 		t.Parallel()
 		testNodeTLS(t, dir)

@@ -6,7 +6,7 @@ const [addrs = "", url = "", key = "", limit = "", workers] = process.argv.slice
 // Each has a client of its own, as separate processes do, so only the cluster can tell it of another's pause.
 await Promise.all(Array.from({ length: Number(workers) }, async (_, n) => {
   const limitd = new Limitd({ addrs: addrs.split(",") });
-  const polite = limitd.fetch(() => ({ limits: [{ key, limit }, { key: `${key}:count`, limit: "fixed:1000000/1d" }] }));
+  const polite = limitd.fetch(() => ({ limits: [{ key, limit }, { key: `${key}:count`, limit: "log:1000000/1d" }] }));
   for (let status = 0; status !== 410;) {
     const response = await polite(url, { headers: { "X-Worker": `node-${n}` } });
     await response.arrayBuffer();

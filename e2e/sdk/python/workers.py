@@ -13,7 +13,7 @@ import limitd
 from limitd.httpx import AsyncTransport, Transport
 
 addrs, url, key, limit, count = sys.argv[1:]
-call = limitd.Call(limits=[(key, limit), (key + ":count", "fixed:1000000/1d")])
+call = limitd.Call(limits=[(key, limit), (key + ":count", "log:1000000/1d")])
 
 
 def thread(web: httpx.Client, n: int) -> None:
