@@ -68,8 +68,12 @@ func TestDevMovesItsClockOnlyByHand(t *testing.T) {
 	if third := check(); first != http.StatusOK || second != http.StatusTooManyRequests || third != http.StatusOK {
 		t.Errorf("a monthly limit answered %d, %d and, a month later, %d", first, second, third)
 	}
+	do("RL.TIME", "ADVANCE", "18200d")
+	if got := do("RL.TAKE", "late", "fixed:1/month"); got[0] != int64(1) {
+		t.Errorf("almost 50 years later: %v", got)
+	}
 	now := do("RL.TIME")[0]
-	for _, bad := range [][]any{{"ADVANCE"}, {"ADVANCE", "-1s"}, {"ADVANCE", "soon"}, {"BACK", "1s"}, {"ADVANCE", "1s", "1s"}, {"ADVANCE", "36500d"}} {
+	for _, bad := range [][]any{{"ADVANCE"}, {"ADVANCE", "-1s"}, {"ADVANCE", "soon"}, {"BACK", "1s"}, {"ADVANCE", "1s", "1s"}, {"ADVANCE", "50d"}} {
 		if err := r.Do(t.Context(), append([]any{"RL.TIME"}, bad...)...).Err(); code(err) != "ERR" || do("RL.TIME")[0] != now {
 			t.Errorf("RL.TIME %v: %v", bad, err)
 		}

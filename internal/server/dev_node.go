@@ -22,8 +22,9 @@ type devNode struct {
 	manual  bool
 	started time.Time
 
-	turn     sync.Mutex
-	advanced atomic.Int64 // ns
+	turn      sync.Mutex
+	advancing sync.Mutex
+	advanced  atomic.Int64 // ns
 }
 
 func (n *devNode) now() int64 {
@@ -69,16 +70,18 @@ func (n *devNode) Advance(d time.Duration) error {
 	if !n.manual {
 		return admin.ErrNoManualClock
 	}
-	n.turn.Lock() // a round has one time
-	fits := n.advanced.Load() <= int64(admin.MaxAdvance-d)
-	if fits {
-		n.advanced.Add(int64(d))
-	}
-	n.turn.Unlock()
-	if !fits {
+	n.advancing.Lock()
+	defer n.advancing.Unlock()
+	if n.advanced.Load() > int64(admin.MaxAdvance-d) {
 		return fmt.Errorf("the clock can advance by at most %s in all; restart limitd dev", algo.FormatDuration(int64(admin.MaxAdvance)))
 	}
-	n.tick()
+	const step = 365 * 24 * time.Hour // the state machine ignores a jump of over 400 days
+	for ; d > 0; d -= step {
+		n.turn.Lock() // a round has one time
+		n.advanced.Add(int64(min(d, step)))
+		n.turn.Unlock()
+		n.tick()
+	}
 	return nil
 }
 

@@ -21,11 +21,12 @@ type Status struct {
 	Offset               int64  // calendar offset, ns: a date is Time + Offset
 	WallOffset           int64  // cluster time minus this node's wall clock, ns
 	Voters               int
-	DiskFree             int64 // bytes
-	DiskLow              bool  // its disk, or the disks of too many voters, have little space left: a leader refuses charges
-	WritesEntry          uint8 // newest version of the log's entries that all members read
-	Ready                bool  // this node answers
-	Loading              bool  // the state is still being loaded
+	DiskFree             int64         // bytes
+	Lag                  time.Duration // at most how old the applied state is; negative: unknown
+	DiskLow              bool          // its disk, or the disks of too many voters, have little space left: a leader refuses charges
+	WritesEntry          uint8         // newest version of the log's entries that all members read
+	Ready                bool          // this node answers
+	Loading              bool          // the state is still being loaded
 
 	Saving     bool          // a snapshot is being written
 	Saved      time.Time     // wall clock at the end of the last one; zero: none since the start
@@ -70,7 +71,7 @@ type HashPoint struct{ Index, Hash uint64 }
 type Clock interface{ Advance(time.Duration) error }
 
 // MaxAdvance bounds the sum of the steps of a [Clock].
-const MaxAdvance = 36500 * 24 * time.Hour
+const MaxAdvance = 50 * 365 * 24 * time.Hour // limits work until 2116
 
 // ErrNoManualClock refuses to move a real clock.
 var ErrNoManualClock = errors.New("only the clock of `limitd dev --clock manual` can be advanced")
