@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -53,6 +54,18 @@ func (rl *readLease) inTouch() bool {
 
 func (rl *readLease) leaderInTouch(l *leadership, boot int64) bool {
 	return rl.replica.fsm.Halted() == nil && !rl.lead.transferring.Load() && !rl.replica.stuck(boot) && rl.acks.fresh(l.term, boot, int64(rl.cfg.Heartbeat))
+}
+
+// lag bounds how old this node's applied state is. It is negative if that is unknown.
+func (rl *readLease) lag() time.Duration {
+	if rl.lead.leading() {
+		return 0
+	}
+	l := rl.arrivals.log.Load()
+	if l == nil || l.newest(rl.replica.hasApplied) == never {
+		return -time.Millisecond
+	}
+	return time.Duration(max(0, rl.clock.Boot()-l.newest(rl.replica.hasApplied)))
 }
 
 func (rl *readLease) followerInTouch(boot int64) bool {

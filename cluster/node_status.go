@@ -30,6 +30,8 @@ type Status struct {
 	DiskLow                                        bool
 	Ready                                          bool // leader: may decide; follower: in touch, and able to dial the leader
 
+	Lag time.Duration // at most how old the applied state is; negative: unknown
+
 	WritesEntry uint8 // newest version of the entry that all members read; a leader writes it
 
 	Drift          time.Duration // the date minus the voters' median wall clock
@@ -69,6 +71,7 @@ func (n *Node) Status() Status {
 		PeerCertExpiry: n.peers.credentials.Load().Expiry(),
 		BoundedClock:   n.time.boundedBases.Load(),
 		FastElections:  n.failover.campaigns.Load(),
+		Lag:            n.lease.lag(),
 		LogStore:       n.replica.logs.Kind,
 		WritesEntry:    n.EntryVersion(),
 	}

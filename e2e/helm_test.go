@@ -101,6 +101,7 @@ type httpProbe struct {
 // helmRelease plays the StatefulSet controller and the kubelet for a rendered chart.
 type helmRelease struct {
 	*lan
+	name    string
 	objects map[string]manifest // by kind/name; the data of Secrets is decoded
 	set     manifest
 	claims  string // directory of the persistent volumes
@@ -109,11 +110,11 @@ type helmRelease struct {
 }
 
 func newHelmRelease(t *testing.T) *helmRelease {
-	return &helmRelease{lan: newLAN(t), objects: map[string]manifest{}, claims: t.TempDir(), pods: map[int]*container{}}
+	return &helmRelease{lan: newLAN(t), name: "limitd", objects: map[string]manifest{}, claims: t.TempDir(), pods: map[int]*container{}}
 }
 
 func (r *helmRelease) render(values string) {
-	text := toolOutput(r.t, ".", "helm", "template", "limitd", chartDir, "--namespace", "prod", "--set", values)
+	text := toolOutput(r.t, ".", "helm", "template", r.name, chartDir, "--namespace", "prod", "--set", values)
 	for dec := yaml.NewDecoder(strings.NewReader(text)); ; {
 		var doc any
 		if err := dec.Decode(&doc); err == io.EOF {
@@ -137,7 +138,7 @@ func (r *helmRelease) render(values string) {
 		}
 		r.objects[m.Kind+"/"+m.Metadata.Name] = m
 	}
-	r.set = r.objects["StatefulSet/limitd"]
+	r.set = r.objects["StatefulSet/"+r.name]
 	service := r.objects["Service/"+r.set.Spec.ServiceName].Spec
 	if service.ClusterIP != "None" || !service.PublishNotReadyAddresses || r.set.Spec.PodManagementPolicy != "Parallel" {
 		r.t.Fatal("pods that are not ready must start and have DNS names")
@@ -411,10 +412,18 @@ func TestDeployHelmGrowsFromOnePod(t *testing.T) {
 	r.render("existingSecret=limitd")
 	r.reconcile("three pods")
 
+	eu := &helmRelease{lan: r.lan, name: "limitd-eu", objects: r.objects, claims: t.TempDir(), pods: map[int]*container{}}
+	eu.render("replicas=1,existingSecret=limitd,regionalOf={" + r.objects["ConfigMap/limitd"].Data["peers"] + "}")
+	eu.startPod(0)
+	eu.awaitProbe(eu.pods[0], eu.set.Spec.Template.Spec.Containers[0].ReadinessProbe, "")
+	eu.pods[0].charge(r.charges + 1)
+	r.pods[0].await("limitd cluster wait", "caught up")
+	r.pods[0].await("limitd cluster nodes", `limitd-eu-0 .* nonvoter`)
+
 	if out := toolOutput(t, ".", "helm", "template", "a", chartDir, "--set-json", "image.tag=20261226"); !strings.Contains(out, `:20261226"`) {
 		t.Error("a numeric tag has lost its digits")
 	}
-	for args, want := range map[string]string{"a --set-json image.tag=1.10": "in quotes", "a --set replicas=0": "replicas", "a --set backup.enabled=true": "existingClaim", "a --set backup.keep=0": "keep", "a --set replicaCount=5": "replicaCount", strings.Repeat("a", 24): "release name"} {
+	for args, want := range map[string]string{"a --set-json image.tag=1.10": "in quotes", "a --set regionalOf={b}": "existingSecret", "a --set existingSecret=s,regionalOf={a-limitd-0.x}": "release name", "a --set replicas=0": "replicas", "a --set backup.enabled=true": "existingClaim", "a --set backup.keep=0": "keep", "a --set replicaCount=5": "replicaCount", strings.Repeat("a", 24): "release name"} {
 		out, err := exec.Command("helm", strings.Fields("template "+args+" "+chartDir)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("helm template %s: %v\n%.300s", args, err, out)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -32,6 +33,14 @@ func TestARemoteNodeDeniesLocallyAndWhenCutOff(t *testing.T) {
 	if time.Since(began) < delay || remote.info()["raft_role"] != "nonvoter" {
 		t.Errorf("a %s had a call admitted in %v", remote.info()["raft_role"], time.Since(began))
 	}
+
+	eventually(t, time.Minute, "cluster nodes shows the lag", func() bool {
+		out, _, _ := limitd(t, "cluster", "nodes", "--json", "--addr", addr(port))
+		var rows []struct {
+			Lag int64 `json:"lag_ms"`
+		}
+		return json.Unmarshal([]byte(out), &rows) == nil && len(rows) == 2 && rows[0].Lag == 0 && rows[1].Lag >= delay.Milliseconds()
+	})
 
 	n := 0
 	eventually(t, time.Minute, "a new ID is denied from memory", func() bool {

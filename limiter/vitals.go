@@ -8,6 +8,7 @@ type Vitals struct {
 	Table    int64             `json:"table_bytes"`
 	MaxTable int64             `json:"max_table_bytes"` // 0: no bound
 	DiskFree int64             `json:"disk_free_bytes"`
+	LagMS    int64             `json:"lag_ms"` // at most how old its state is; -1: unknown
 }
 
 // ReportVitals makes reports with counters include what read returns. The limiter adds the table's size.

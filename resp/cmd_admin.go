@@ -107,7 +107,7 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 
 func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	st := c.srv.svc.Status()
-	dst = redcon.AppendArray(dst, 2*18)
+	dst = redcon.AppendArray(dst, 2*19)
 	dst = appendPair(dst, "id", st.ID)
 	dst = appendPair(dst, "raft_id", st.RaftID)
 	dst = appendPair(dst, "role", st.Role)
@@ -125,7 +125,8 @@ func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	dst = appendIntPair(dst, "voters", int64(st.Voters))
 	dst = appendIntPair(dst, "disk_free", st.DiskFree)
 	dst = appendIntPair(dst, "writes_entry", int64(st.WritesEntry))
-	return appendIntPair(dst, "ready", int64(oneIf(st.Ready)))
+	dst = appendIntPair(dst, "ready", int64(oneIf(st.Ready)))
+	return appendIntPair(dst, "lag_ms", st.Lag.Milliseconds())
 }
 
 func rlHash(c *client, dst []byte, _ [][]byte) []byte {

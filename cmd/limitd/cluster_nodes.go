@@ -30,6 +30,8 @@ func newClusterNodes(c *remote) *cobra.Command {
   foreign      its data is not that of this member
   unreachable  it does not answer, and its peers have not heard from it for 3s
 
+LAG_MS bounds how old a node's copy of the state is; -1 is unknown.
+
 Whether there is a quorum, and what to do next, is printed to standard error.
 With --json, every row has both. The exit code is 0 even without a quorum.`,
 		Example: `  limitd cluster nodes
@@ -206,5 +208,9 @@ func (m surveyed) columns(quorum bool) (row object) {
 		}
 		row = append(row, p)
 	}
-	return append(row, pair{"status", m.status(quorum)})
+	lag := int64(-1)
+	if m.own != nil && m.own.status.field("lag_ms") != nil {
+		lag = m.own.status.number("lag_ms")
+	}
+	return append(row, pair{"lag_ms", lag}, pair{"status", m.status(quorum)})
 }

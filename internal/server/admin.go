@@ -38,6 +38,7 @@ func (a nodeAdmin) Status() admin.Status {
 		DiskFree:   s.DiskFree,
 		DiskLow:    s.DiskLow,
 		Ready:      s.Ready,
+		Lag:        s.Lag,
 		Loading:    a.loading(),
 
 		Saving:     s.Saves.Running,

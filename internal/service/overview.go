@@ -103,9 +103,10 @@ var deciding = []string{
 
 // vitals is this node's part of an overview.
 func (s *Service) vitals() limiter.Vitals {
+	status := s.Status()
 	v := limiter.Vitals{
 		Errors: map[string]uint64{}, Latency: make([]uint64, metrics.LatencyBuckets),
-		RSS: metrics.ReadMemory().RSS, DiskFree: s.Status().DiskFree,
+		RSS: metrics.ReadMemory().RSS, DiskFree: status.DiskFree, LagMS: status.Lag.Milliseconds(),
 	}
 	maps.Copy(v.Errors, s.Metrics.ErrorCodes())
 	for name, c := range s.Metrics.AllCommands() {

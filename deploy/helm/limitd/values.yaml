@@ -1,6 +1,10 @@
 # Voters, from 1 to 9. Read docs/kubernetes.md before lowering it.
 replicas: 3
 
+# Makes this release the regional nodes of another: its pods join as non-voters. List the voters' peer
+# addresses, and set existingSecret to a copy of their Secret. See docs/regions.md.
+regionalOf: []
+
 # Build deploy/Dockerfile and push it to your registry.
 image:
   repository: limitd

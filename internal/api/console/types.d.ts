@@ -35,6 +35,7 @@ interface Vitals {
   table_bytes: number;
   max_table_bytes: number;
   disk_free_bytes: number;
+  lag_ms: number;
 }
 
 interface PolicyCounts extends Counts {

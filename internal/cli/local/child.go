@@ -29,6 +29,7 @@ type child struct {
 	cmd      *exec.Cmd
 	alive    context.Context // ends when cmd exits
 	lastPID  atomic.Int64    // awaitAnswer reads it while the node may be started again
+	asked    bool            // to stop
 	exitSeen bool            // its exit was taken from local.exited
 }
 

@@ -212,10 +212,10 @@ func (l *local) running() int {
 // stop asks each running child to stop, each by its pid, and waits; a signal
 // meanwhile, or too long a wait, kills what is left.
 func (l *local) stop(signals <-chan os.Signal) error {
-	l.signal(syscall.SIGTERM)
-	patience := time.After(server.StopTime + 6*time.Second)
+	patience := time.After(server.StopTime + 11*time.Second)
 	var err error
 	for l.running() > 0 {
+		l.askToStop()
 		select {
 		case c := <-l.exited:
 			c.exitSeen = true
@@ -229,6 +229,18 @@ func (l *local) stop(signals <-chan os.Signal) error {
 		}
 	}
 	return err
+}
+
+// askToStop sends each child one SIGTERM: first the remote ones, which need a leader for their reports.
+func (l *local) askToStop() {
+	runs := func(c *child) bool { return c.cmd != nil && !c.exitSeen }
+	remotes := slices.ContainsFunc(l.children, func(c *child) bool { return runs(c) && c.joins != "" })
+	for _, c := range l.children {
+		if runs(c) && !c.asked && (c.joins != "" || !remotes) {
+			c.asked = true
+			c.cmd.Process.Signal(syscall.SIGTERM)
+		}
+	}
 }
 
 func (l *local) signal(sig syscall.Signal) {

@@ -1,4 +1,8 @@
-{{- $peers := list }}
+{{- $peers := .Values.regionalOf | default list }}
+{{- if and $peers (not .Values.existingSecret) }}{{ fail "regionalOf needs existingSecret, a copy of the voters' Secret" }}{{ end }}
+{{- range $peers }}
+{{- if regexMatch (printf "^%s-[0-9]+([.:=]|$)" (include "limitd.name" $)) . }}{{ fail "regional pods would have the voters' names: choose another release name" }}{{ end }}
+{{- end }}
 {{- range until (int .Values.replicas) }}
 {{- $peers = append $peers (printf "%s-%d.%s" (include "limitd.name" $) . (include "limitd.domain" $)) }}
 {{- end }}

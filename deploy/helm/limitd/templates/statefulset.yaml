@@ -67,6 +67,9 @@ spec:
             {{- range $listener, $port := include "limitd.listeners" . | fromJson }}
             - --{{ $listener }}-listen=0.0.0.0:{{ $port }}
             {{- end }}
+            {{- if .Values.regionalOf }}
+            - --non-voter
+            {{- end }}
             - --data-dir=/data/limitd
             - --cluster-secret-file=/etc/limitd/secrets/cluster-secret
             - --passwords-file=/etc/limitd/secrets/password

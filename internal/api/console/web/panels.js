@@ -57,9 +57,10 @@ const latency = (ms) => (ms === undefined ? "–" : `≤${count(Math.max(0.1, ms
 /** @param {Member} n */
 function vitalLines(n) {
   if (!n.vitals) return [];
-  const { rss_bytes, table_bytes, max_table_bytes, disk_free_bytes } = n.vitals;
+  const { rss_bytes, table_bytes, max_table_bytes, disk_free_bytes, lag_ms } = n.vitals;
   const share = max_table_bytes ? ` · data ${percent(table_bytes, max_table_bytes)} of limit` : "";
-  return [el("small", "", `Memory ${bytes(rss_bytes)}${share}`), el("small", "", `Disk ${bytes(disk_free_bytes)} free`)];
+  const lag = lag_ms > 0 ? ` · lag ≤${count(lag_ms)} ms` : "";
+  return [el("small", "", `Memory ${bytes(rss_bytes)}${share}`), el("small", "", `Disk ${bytes(disk_free_bytes)} free${lag}`)];
 }
 
 /** Updates a panel, unless the user is clicking in it or has selected its text. @param {string} id @param {Node[]} content */

@@ -1,0 +1,207 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"limitd/proc"
+	"limitd/proc/nodes"
+)
+
+const (
+	regionalPolicies = `
+policy.exact.rule = [{name = "user", by = "user", limits = "60/min,burst=20"}]
+policy.near = {regional = "25%", rule = [{name = "user", by = "user", limits = "60/min,burst=20"}]}
+policy.quota = {regional = "25%", rule = [{name = "user", by = "user", limits = "fixed:400/year", keep = "1d"}]}`
+	regionalQuota = 400
+	regionalBound = 2 * regionalQuota / 4
+)
+
+// regions is a cluster with two distant non-voters.
+type regions struct {
+	home   *redis.Client
+	remote []*redis.Client
+	named  atomic.Int64 // users and IDs
+}
+
+func (e *env) withRegions(ctx context.Context, round func(*regions) error) error {
+	return e.onNewCluster(ctx, e.cluster.Config, func(other *env, leader *nodes.Node) error {
+		connect := func(n *nodes.Node) *redis.Client {
+			return redis.NewClient(&redis.Options{Addr: n.Addr, PoolSize: 200, MaxRetries: -1, ReadTimeout: time.Minute})
+		}
+		r := &regions{home: connect(leader)}
+		defer r.home.Close()
+		err := setPolicies(regionalPolicies)(ctx, leader.Client)
+		for i, distance := range []string{"80ms", "160ms"} {
+			n, errAddr := other.cluster.Another(fmt.Sprint("far", i))
+			if err != nil || errAddr != nil {
+				return cmp.Or(err, errAddr)
+			}
+			err = n.Serve(e.cluster.Program, "--node", n.ID, "--listen", n.Addr, "--peer-listen", n.Peer, "--data-dir", n.Data,
+				"--join", leader.Addr, "--non-voter", "--simulate-distance", distance)
+			if err != nil {
+				return err
+			}
+			defer n.Kill()
+			c := connect(n)
+			defer c.Close()
+			r.remote = append(r.remote, c)
+			err = proc.Await(ctx, n.ID+" admits nothing itself", nodes.Patience, func(ctx context.Context) error {
+				_, errCheck := r.check(ctx, c, "near", r.named.Add(1))
+				admitted, errInfo := sumInfo(ctx, r.remote[i:], "regional_admitted")
+				if admitted == 0 {
+					return cmp.Or(errCheck, errInfo, errors.New("it forwards"))
+				}
+				return nil
+			})
+		}
+		for i := 0; i < e.rounds && err == nil; i++ {
+			err = round(r)
+		}
+		return err
+	})
+}
+
+func (r *regions) check(ctx context.Context, at *redis.Client, policy string, user int64) (allowed bool, err error) {
+	reply, err := at.Do(ctx, "RL.CHECK", policy, fmt.Sprint("user=", user), "NEWID", r.named.Add(1)).Slice()
+	return err == nil && reply[0] == int64(1), err
+}
+
+func sumInfo(ctx context.Context, clients []*redis.Client, fields ...string) (sum float64, err error) {
+	for _, c := range clients {
+		info, err := nodes.Info(ctx, c, "limiter")
+		for _, field := range fields {
+			n, errField := strconv.ParseFloat(info[field], 64)
+			if err != nil || errField != nil {
+				return 0, cmp.Or(err, errField)
+			}
+			sum += n
+		}
+	}
+	return sum, nil
+}
+
+// visits begins 100 visits a second, and returns the latency of each call in ms.
+func (r *regions) visits(ctx context.Context, at []*redis.Client, policy string, n int) (latencies []float64, err error) {
+	var mu sync.Mutex
+	var visiting sync.WaitGroup
+	for range n {
+		user, region, roams := r.named.Add(1), rand.IntN(len(at)), rand.IntN(20) == 0
+		visiting.Go(func() {
+			for burst := range 1 + rand.IntN(3) {
+				time.Sleep(time.Duration(min(burst, 1)) * time.Second)
+				for range 1 + rand.IntN(6) {
+					if roams {
+						region = rand.IntN(len(at))
+					}
+					began := time.Now()
+					_, errCheck := r.check(ctx, at[region], policy, user)
+					took := time.Since(began)
+					mu.Lock()
+					latencies, err = append(latencies, micro(took)/1000), cmp.Or(err, errCheck)
+					mu.Unlock()
+					time.Sleep(20 * time.Millisecond)
+				}
+			}
+		})
+		time.Sleep(10 * time.Millisecond)
+	}
+	visiting.Wait()
+	return latencies, err
+}
+
+func (e *env) visitCount() int { return max(20, int(1000*e.scale)) }
+
+func regionalLocal(ctx context.Context, e *env) (*result, error) {
+	res := &result{name: "regional visits: calls answered locally / all", unit: "calls", ratio: true, bound: 0.9, stretch: 0.96, other: "all"}
+	return res, e.withRegions(ctx, func(r *regions) error {
+		before, errBefore := sumInfo(ctx, r.remote, "regional_admitted", "denied_local")
+		calls, err := r.visits(ctx, r.remote, "near", e.visitCount())
+		after, errAfter := sumInfo(ctx, r.remote, "regional_admitted", "denied_local")
+		res.add(after-before, float64(len(calls)))
+		return errors.Join(errBefore, err, errAfter)
+	})
+}
+
+func regionalLatency(ctx context.Context, e *env) (*result, error) {
+	res := &result{name: "regional visits: median latency / without regional", unit: "µs", ratio: true, less: true, bound: 0.03, stretch: 0.01, other: "without regional"}
+	return res, e.withRegions(ctx, func(r *regions) error {
+		near, errNear := r.visits(ctx, r.remote, "near", e.visitCount())
+		at80, err80 := r.visits(ctx, r.remote[:1], "exact", e.visitCount()/2)
+		at160, err160 := r.visits(ctx, r.remote[1:], "exact", e.visitCount()/2)
+		home, errHome := r.visits(ctx, []*redis.Client{r.home}, "exact", e.visitCount()/2)
+		res.add(1000*median(near), 1000*median(append(at80[:len(at80):len(at80)], at160...)))
+		res.note("without regional: %.1f ms at the leader, %.0f ms at 80 ms, %.0f ms at 160 ms", median(home), median(at80), median(at160))
+		return errors.Join(errNear, err80, err160, errHome)
+	})
+}
+
+// flood calls one key from 20 connections in each region, each until it is denied.
+func (r *regions) flood(ctx context.Context, user int64) (admitted float64, err error) {
+	var total atomic.Int64
+	var flooding sync.WaitGroup
+	all := append([]*redis.Client{r.home}, r.remote...)
+	errs := make([]error, 20*len(all))
+	for i := range errs {
+		flooding.Go(func() {
+			for allowed := true; allowed; {
+				allowed, errs[i] = r.check(ctx, all[i%len(all)], "quota", user)
+				if allowed {
+					total.Add(1)
+				} else if redis.HasErrorPrefix(errs[i], "TRYAGAIN") {
+					allowed = true
+				}
+			}
+		})
+	}
+	flooding.Wait()
+	return float64(total.Load()), cmp.Or(errs...)
+}
+
+func regionalExcess(ctx context.Context, e *env) (*result, error) {
+	res := &result{name: "one key flooded from all regions: admitted over its limit of 400", unit: "units", bound: regionalBound, worst: true, digits: -1}
+	return res, e.withRegions(ctx, func(r *regions) error {
+		admitted, err := r.flood(ctx, r.named.Add(1))
+		res.add(admitted - regionalQuota)
+		return err
+	})
+}
+
+func regionalTotals(ctx context.Context, e *env) (*result, error) {
+	res := &result{name: "that flood: the total in usage / units admitted", unit: "units", ratio: true, bound: 1, other: "admitted"}
+	return res, e.withRegions(ctx, func(r *regions) error {
+		user := r.named.Add(1)
+		admitted, err := r.flood(ctx, user)
+		err = cmp.Or(err, proc.Await(ctx, "reports stay unconfirmed", nodes.Patience, func(ctx context.Context) error {
+			units, err := sumInfo(ctx, r.remote, "regional_unconfirmed_units")
+			if units > 0 {
+				return fmt.Errorf("%v units", units)
+			}
+			return err
+		}))
+		reply, errUsage := r.home.Do(ctx, "RL.USAGE", "quota", fmt.Sprint("user=", user), "PERIOD", time.Now().UTC().Format(time.DateOnly)).Slice()
+		if err != nil || errUsage != nil {
+			return cmp.Or(err, errUsage)
+		}
+		var billed int64
+		rows, _ := reply[1].([]any)
+		for _, row := range rows {
+			fields, _ := row.(map[any]any)
+			billed, _ = fields["used"].(int64)
+		}
+		res.add(float64(billed), admitted)
+		if float64(billed) > admitted {
+			return fmt.Errorf("%d units were billed for %v", billed, admitted)
+		}
+		return nil
+	})
+}
