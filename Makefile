@@ -193,6 +193,7 @@ SEED  ?= 1
 SEEDS ?= 41
 sim:
 	$(GO) test -count=1 -tags failpoint ./jepsen/sim -run TestSeeds -seeds $(SEEDS) -seed $(SEED) -minutes 5 -workers 2
+	$(GO) test -count=1 -tags failpoint ./jepsen/sim -run TestSeeds -regional all -seeds 2 -seed $(SEED) -minutes 1 -workers 2
 
 # The invariants of docs/billing.md over months of cluster time, for seeds from SEED on.
 STEPS ?= 300

@@ -29,6 +29,8 @@ func TestTheReadmeHasARowForEachNemesisCheckAndMutant(t *testing.T) {
 	const checkRow = `(?m)^\t\{"([a-z-]+)", "`
 	same(t, rows(text, "## Checks"), slices.Concat(
 		inCode(t, "check/run.go", checkRow), inCode(t, "check/async.go", checkRow), inCode(t, "invariant/invariant.go", checkRow)))
+	same(t, rows(text, "## Regional checks"), inCode(t, "regional/check.go", checkRow))
+	same(t, rows(text, "## Regional faults"), inCode(t, "regional/faults.go", `(?m)^\t\{"([a-z-]+)", func`))
 	same(t, slices.Concat(rows(text, "## Self-test"), rows(text, "## The ledger model")), mutants(t))
 }
 

@@ -51,7 +51,7 @@ func (r *Receipts) noteReports(calls []Call) {
 // be. It forgets them once the leader has answered, so a loss is reported once.
 func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 	end := l.now() + int64(d)
-	if !l.awaitReport(r.report, d) {
+	if !mutant.On("wait-skips-reports") && !l.awaitReport(r.report, d) {
 		return false
 	}
 	if len(r.latest) == 0 || mutant.On("wait-does-not-wait") {

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"limitd/limiter/internal/engine"
+	"limitd/mutant"
 )
 
 // A non-voter sends the reports of its local admissions to the leader in numbered batches, several
@@ -142,7 +143,7 @@ func (l *Limiter) followReports(calls []Call) Status {
 	}
 	_, leased := l.r.Touch()
 	number := l.engine.Forwarding(l.reports.Backlog, calls, leased)
-	if number == 0 || l.reports.Acknowledged(number) {
+	if number == 0 || l.reports.Acknowledged(number) || mutant.On("report-overtaken") {
 		return OK
 	}
 	if l.r.(remoteRouter).CutOff() {
@@ -156,7 +157,7 @@ func (l *Limiter) followReports(calls []Call) Status {
 
 // endReports ends local admissions, and waits for the leader to take their reports.
 func (l *Limiter) endReports() {
-	if l.reports.Backlog == nil || l.awaitReport(l.reports.Close(), reportsOnStop) || l.cfg.Log == nil {
+	if l.reports.Backlog == nil || mutant.On("stop-drops-reports") || l.awaitReport(l.reports.Close(), reportsOnStop) || l.cfg.Log == nil {
 		return
 	}
 	l.cfg.Log.Error("stopping with regional admissions that no leader has confirmed; they may be missing from the totals", "units", l.regionalStats().UnconfirmedUnits)

@@ -64,6 +64,9 @@ func (l *Limiter) traceLocal(calls []Call, now int64, index, upto uint64, leadin
 		if calls[i].Tag != 0 {
 			row.Calls = engine.AppendTraced(row.Calls, &calls[i], 0)
 		}
+		if engine.ReportOf(&calls[i]) > 0 {
+			row.Stream = l.reports.Stream()
+		}
 	}
 	if len(row.Calls) > 0 {
 		l.cfg.Trace(row)

@@ -60,4 +60,16 @@
 //	async-fails-at-bound         a call over the amount bound is answered -INDOUBT         a bound only delays
 //	wait-does-not-wait           WAIT succeeds at once                                     WAIT
 //	wait-hides-loss              WAIT succeeds although writes were lost                   WAIT
+//	regional-share-unbounded     a non-voter admits beyond its share                       P9: share
+//	regional-no-margin           a non-voter admits the last share of a limit              P9: margin
+//	report-skips-counters        a report charges only the totals                          P9: excess
+//	report-recorded-twice        a report that is sent again is recorded again             P9: totals
+//	report-ignores-id            a report is charged although its ID was                   P9: totals
+//	report-billed-on-arrival     a report counts in the period of its arrival              P9: totals
+//	stop-drops-reports           SIGTERM does not wait for the reports                     P9: loss
+//	wait-skips-reports           WAIT does not wait for the reports                        P9: loss
+//	report-overtaken             a forwarded call does not wait for the reports            P9: order
+//	regional-age-unbounded       a non-voter admits however old its reports                P9: freshness
+//	cut-off-waits                a non-voter that is cut off waits for a leader            P9: cut-off
+//	regional-any-rule            a non-voter admits under rules that need the leader       P9: at-leader
 package mutant

@@ -60,6 +60,18 @@ var Names = []string{
 	"async-fails-at-bound",
 	"wait-does-not-wait",
 	"wait-hides-loss",
+	"regional-share-unbounded",
+	"regional-no-margin",
+	"report-skips-counters",
+	"report-recorded-twice",
+	"report-ignores-id",
+	"report-billed-on-arrival",
+	"stop-drops-reports",
+	"wait-skips-reports",
+	"report-overtaken",
+	"regional-age-unbounded",
+	"cut-off-waits",
+	"regional-any-rule",
 }
 
 var chosen atomic.Pointer[string]

@@ -45,6 +45,7 @@ type Row struct {
 	Chain     string   `json:"chain,omitempty"`   // Applied, Restored: the chain hash, 16 hex digits
 	ClusterID string   `json:"cluster,omitempty"` // Restored
 	Leading   bool     `json:"leading,omitempty"` // Local: the node led
+	Stream    string   `json:"stream,omitempty"`  // Local: the name of the process's regional reports, if a call has one
 	Calls     []Call   `json:"calls,omitempty"`   // Round: all, in the order decided; Local: those that carry a tag
 	Effects   []Effect `json:"effects,omitempty"` // Applied
 }
@@ -72,7 +73,10 @@ type Call struct {
 	Peek  bool   `json:"peek,omitempty"`  // take, takeall: nothing was to be charged
 	Parts []Part `json:"parts,omitempty"` // takeall
 
-	At    int64 `json:"at,omitempty"`    // in a Round: when it was decided, if that is not the row's At
+	Policy uint64 `json:"policy,omitempty"` // check: the version of the document
+	Report uint64 `json:"report,omitempty"` // check: the number of its report, if a non-voter admitted it
+
+	At    int64 `json:"at,omitempty"`    // when it was decided, if that may not be the row's At
 	Early bool  `json:"early,omitempty"` // it was answered before its entry was committed
 
 	Status    string `json:"status"` // ok, or the reason of a refusal

@@ -90,7 +90,14 @@ func Run(dir string) (Verdict, error) {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}
 	v := Verdict{Status: Valid, Figures: e.figures()}
-	for _, c := range slices.Concat(checks, e.asyncChecks(), more) {
+	all, err := e.regionalChecks(v.Figures)
+	if err != nil {
+		return Verdict{}, fmt.Errorf("check: %w", err)
+	}
+	if all == nil {
+		all = slices.Concat(checks, e.asyncChecks(), more)
+	}
+	for _, c := range all {
 		r := &result{Result: Result{Name: c.name, Promise: c.promise, Says: c.says}}
 		c.run(e, r)
 		r.Status = r.status()

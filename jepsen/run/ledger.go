@@ -46,6 +46,9 @@ func Entry(dir string) (history.SoakRun, error) {
 			e.Operations++
 		}
 	}
+	if o.Regional {
+		e.Operations = v.Figures["operations"]
+	}
 	e.LeaderChanges, err = leaderChanges(dir)
 	return e, err
 }

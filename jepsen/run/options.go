@@ -10,6 +10,7 @@ import (
 
 	"limitd/jepsen/lab"
 	"limitd/jepsen/nemesis"
+	"limitd/jepsen/regional"
 )
 
 // OptionsFile is what a run directory keeps of its options: `jepsen replay` reads them.
@@ -33,6 +34,8 @@ type Options struct {
 	Binary  string            `json:"binary,omitempty"`
 	Env     map[string]string `json:"env,omitempty"` // of the nodes
 
+	Regional bool `json:"regional,omitempty"` // the workload and the faults are those of package regional
+
 	From       string `json:"from,omitempty"`     // commit of the older binary; empty: the newest with another one
 	Previous   string `json:"previous,omitempty"` // the older binary
 	NoPrevious string `json:"-"`                  // why there is none
@@ -48,7 +51,12 @@ func (o Options) Validate() error {
 			all = append(all, fmt.Errorf(says, args...))
 		}
 	}
-	if _, err := nemesis.Find(o.Nemeses); err != nil {
+	_, err := nemesis.Find(o.Nemeses)
+	if o.Regional {
+		err = regional.ValidFaults(o.Nemeses)
+		need(o.Nodes == 5, "-nodes must be 5 in a regional run, not %d", o.Nodes)
+	}
+	if err != nil {
 		all = append(all, fmt.Errorf("-nemesis: %w", err))
 	}
 	need(o.Time > 0, "-time must be above 0, not %v", o.Time)
@@ -126,6 +134,12 @@ func (o Options) gates() map[string]int64 {
 // nemeses are the faults that the lab can make, and why it cannot make the others. Of
 // all, those that need slow links are wanted only where the lab has them.
 func (o Options) nemeses(able func(lab.Ability) error) (can, cannot []nemesis.Nemesis, skipped []string, err error) {
+	if o.Regional {
+		if why := able(lab.Delay); why != nil {
+			skipped = []string{fmt.Sprintf("delays beyond the non-voters' distance: %v", why)}
+		}
+		return nil, nil, skipped, nil
+	}
 	wanted, err := nemesis.Find(o.Nemeses)
 	if o.Nemeses == "all" && !o.Slow {
 		wanted = slices.DeleteFunc(wanted, func(n nemesis.Nemesis) bool { return slices.Contains(n.Needs, lab.Delay) })

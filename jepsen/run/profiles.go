@@ -24,6 +24,10 @@ var profiles = map[string]Options{
 	// No failures, so no asynchronous call may be lost.
 	"orderly": {Time: time.Minute, Nodes: 3, Workers: 24, Rate: 500, Nemeses: "transfer,stop,rolling-restart,upgrade,stop-all,new-addresses"},
 
+	// P9. The faults are those of package regional, each at least once.
+	"regional":    {Nemeses: "all", Time: time.Minute, Nodes: 5, Workers: 8, Rate: 100, Slow: true, Regional: true},
+	"ci-regional": {Nemeses: "far,cut,deaf,kill,stop,kill-leader", Time: 10 * time.Second, Nodes: 5, Workers: 8, Rate: 100, Slow: true, Regional: true},
+
 	// What every change goes through: each kind of fault, mixed with its kin.
 	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
 		Nemeses: "isolate-leader,halves,bridge,mute,peers-only,clients-only,sever,kill-leader,kill-after-ack,kill-majority,pause,stop,transfer,transfer-storm"},
@@ -40,7 +44,7 @@ var profiles = map[string]Options{
 }
 
 // CI are the profiles of every change.
-var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly", "ci-operations"}
+var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly", "ci-operations", "ci-regional"}
 
 // Profile returns the options with this name.
 func Profile(name string) (Options, error) {

@@ -74,6 +74,7 @@ type runner struct {
 	env *nemesis.Env
 
 	machine machine
+	ahead   time.Duration // of the nodes' wall clocks
 }
 
 // Run makes a run in o.Dir. The process must be inside a lab's namespaces, but for
@@ -89,7 +90,7 @@ func Run(o Options) (err error) {
 	r.lab, err = lab.Open(lab.Options{
 		Dir: o.Dir, Seed: o.Seed, Nodes: o.Nodes, Spare: spares(o.Nodes), Settings: o.settings(false), Env: o.Env, Binary: o.Binary,
 		Older: o.Previous, OlderSettings: o.settings(true), NoOlder: o.NoPrevious,
-		TLS: o.TLS, Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy})
+		TLS: o.TLS, Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy && !o.Regional})
 	if err != nil {
 		return err
 	}
@@ -161,9 +162,9 @@ func (r *runner) setDate() error {
 	}
 	draw := rand.New(rand.NewPCG(r.o.Seed, dateStream))
 	lead := foundTime + time.Duration(draw.Int64N(int64(r.o.Time)/2+1))
-	ahead := time.Until(workload.TurnOver.Add(-lead))
+	r.ahead = time.Until(workload.TurnOver.Add(-lead))
 	for _, n := range r.lab.Nodes() {
-		if err := n.JumpWall(ahead); err != nil {
+		if err := n.JumpWall(r.ahead); err != nil {
 			return err
 		}
 	}
@@ -204,6 +205,9 @@ func (r *runner) found(ids []string, older bool) error {
 // act is the run itself: what did not come back, and all else that the nodes did and must
 // not do, is in unsettled. first, if there is one, is of the first period.
 func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettled []string, err error) {
+	if r.o.Regional {
+		return r.actRegionally()
+	}
 	c := workload.Config{
 		Seed: r.o.Seed, Nodes: r.env.Roster.List, Dial: r.env.Ask, Async: r.dialer(workload.AsyncUser),
 		Recorder: r.rec, Workers: r.o.Workers, Rate: r.o.Rate}

@@ -66,7 +66,7 @@ func (p *process) dial(async bool) net.Conn {
 
 func (p *process) newFront(async bool) *resp.Server {
 	svc := service.New(service.Config{MaxKey: 1 << 10, MaxHold: p.m.w.maxHold, Async: async}, p.limiter, noAdmin{})
-	return resp.NewFrontEnd(resp.Config{Logger: slog.New(slog.DiscardHandler)}, svc)
+	return resp.NewFrontEnd(resp.Config{Logger: slog.New(slog.DiscardHandler), Trace: true}, svc)
 }
 
 // noAdmin has only the status that WAITAOF reads for its count of replicas, which no client uses.

@@ -5,6 +5,8 @@ package sim
 import (
 	"strings"
 	"testing"
+
+	"limitd/jepsen/regional"
 )
 
 // TestDefectsAreFound runs seeds with each known defect that a simulation can show,
@@ -70,6 +72,25 @@ func TestDefectsBreakTheirInvariant(t *testing.T) {
 				}
 			}
 			t.Errorf("%s does not report it: %v", checker, err)
+		})
+	}
+}
+
+func TestRegionalDefectsAreFound(t *testing.T) {
+	defer func(m float64, r string) { *minutes, *remote = m, r }(*minutes, *remote)
+	for _, d := range regional.Defects {
+		t.Run(d.Mutant, func(t *testing.T) {
+			t.Setenv("LIMITD_MUTANT", d.Mutant)
+			*minutes, *remote = 0, d.Fault
+			var err error
+			for i := range uint64(20) {
+				_, err = runChild(*first + i)
+				if err != nil && strings.Contains(err.Error(), " "+d.Checker+": ") {
+					t.Logf("seed %d: %v", *first+i, err)
+					return
+				}
+			}
+			t.Errorf("%s does not report it: %v", d.Checker, err)
 		})
 	}
 }

@@ -16,12 +16,12 @@ type fault struct {
 func (w *world) torment(length time.Duration) {
 	rng := rand.New(rand.NewPCG(w.seed, streamNemesis))
 	total := 0
-	for _, f := range faults {
+	for _, f := range w.faults {
 		total += f.weight
 	}
 	draw := func() fault {
 		n := rng.IntN(total)
-		for _, f := range faults {
+		for _, f := range w.faults {
 			if n -= f.weight; n < 0 {
 				return f
 			}

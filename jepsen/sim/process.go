@@ -129,6 +129,9 @@ func (p *process) trace(row trace.Row) {
 		row.Calls = slices.DeleteFunc(row.Calls, invariant.OwnsCall)
 		p.m.w.oracle.row(p, &row)
 	}
+	if !p.dead.Load() && p.m.w.regions != nil {
+		p.m.w.regions.row(p, row)
+	}
 }
 
 // fatal is what a node calls that must not go on: cmd/limitd prints the reason and
@@ -162,6 +165,7 @@ func (p *process) kill(power bool) {
 	m := p.m
 	p.nic.kill(power) // first: what it decides from now on leaves no trace, and reaches nobody
 	p.dead.Store(true)
+	m.w.regions.ended(p, time.Now(), true)
 	next := filepath.Join(m.w.dir, fmt.Sprintf("%s-%d", m.member.ID, m.w.images.Add(1)))
 	if err := copyImage(p.dir, next); err != nil {
 		m.w.fail("image of %s: %v", p.dir, err)
@@ -189,10 +193,14 @@ func (p *process) bury() {
 }
 
 // close closes the node in the order of `limitd serve`; the rounds wait for an entry
-// that raft may never answer, so the two go side by side.
+// that raft may never answer, so the two go side by side. A non-voter
+// has no rounds, and needs its node to send its reports.
 func (p *process) close() error {
 	var wg sync.WaitGroup
 	wg.Go(p.limiter.Close)
+	if p.node.NonVoter() {
+		wg.Wait()
+	}
 	err := p.node.Close()
 	wg.Wait()
 	return err
@@ -209,9 +217,11 @@ func (p *process) stop() {
 	}
 	m.w.log("%s stops", p.name)
 	close(p.died)
+	signalled := time.Now()
 	err := p.close()
 	p.nic.kill(false)
 	p.dead.Store(true)
+	m.w.regions.ended(p, signalled, false)
 	if err != nil {
 		m.w.fail("%s does not stop: %v", p.name, err)
 	}

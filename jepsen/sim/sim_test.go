@@ -26,6 +26,7 @@ var (
 	minutes = flag.Float64("minutes", 1, "virtual minutes of faults for each")
 	workers = flag.Int("workers", 1, "seeds at the same time")
 	diaries = flag.String("diary", "", "write what the nodes of a seed that fails have logged to this file")
+	remote  = flag.String("regional", "", "run the regional workload, with these faults of its own or all")
 	keep    = flag.Bool("keep-going", false, "run all seeds, though one has failed")
 )
 
@@ -89,7 +90,7 @@ func TestSeeds(t *testing.T) {
 				if err != nil {
 					stop = !*keep
 					t.Fail()
-					fmt.Printf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -diary FILE\n", seed, err, tagged, seed, *minutes)
+					fmt.Printf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -regional=%s -diary FILE\n", seed, err, tagged, seed, *minutes, *remote)
 				}
 				mu.Unlock()
 			}
@@ -97,7 +98,7 @@ func TestSeeds(t *testing.T) {
 	}
 	wg.Wait()
 	fmt.Printf("%s\n%d seeds, %.0f virtual minutes in %.0f s\n", sum, sum.seeds, sum.Virtual.Minutes(), time.Since(begun).Seconds())
-	if sum.seeds > 0 && (sum.Counts["answered"] == 0 || sum.Counts["entries"] == 0) {
+	if sum.seeds > 0 && (sum.Counts["answered"] == 0 || sum.Counts["entries"] == 0) && sum.Counts["regional admitted_locally"] == 0 {
 		t.Error("nothing was decided")
 	}
 }
@@ -106,7 +107,7 @@ func TestSeeds(t *testing.T) {
 // ends, since that panics if goroutines are left.
 func runHere(t *testing.T, seed uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR"), OracleOnly: os.Getenv(oracleOnly) != ""})
+		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR"), Regional: *remote, OracleOnly: os.Getenv(oracleOnly) != ""})
 		if *diaries != "" && len(r.Violations) > 0 {
 			if err := os.WriteFile(*diaries, []byte(r.Diary), 0o600); err != nil {
 				t.Error(err)
@@ -136,7 +137,7 @@ func runChild(seed uint64) (Result, error) {
 	defer os.RemoveAll(dir)
 	ctx, cancel := context.WithTimeout(context.Background(), childTime())
 	defer cancel()
-	args := []string{"-test.run", "^TestSeeds$", "-test.timeout", "0", "-minutes", fmt.Sprint(*minutes)}
+	args := []string{"-test.run", "^TestSeeds$", "-test.timeout", "0", "-minutes", fmt.Sprint(*minutes), "-regional", *remote}
 	if *diaries != "" {
 		args = append(args, "-diary", *diaries)
 	}

@@ -20,6 +20,8 @@ type Config struct {
 	Dir    string        // for the nodes' files; emptied afterwards
 
 	OracleOnly bool // leave out the workloads of package invariant
+
+	Regional string // run the workload of package regional instead, with these faults of its own
 }
 
 // Result of a run.
@@ -54,7 +56,9 @@ type world struct {
 	dir      string
 	net      *network
 	machines []*machine
-	oracle   *oracle // nil in a Cluster
+	oracle   *oracle  // nil in a Cluster
+	regions  *regions // nil unless Config.Regional is set
+	faults   []fault
 	clients  clients
 	diary    diary
 
@@ -85,7 +89,7 @@ func newWorld(cfg Config) *world {
 	w := emptyWorld(cfg.Seed, cfg.Dir)
 	shape := rand.New(rand.NewPCG(cfg.Seed, streamShape))
 	size := 3
-	if shape.IntN(6) == 0 {
+	if shape.IntN(6) == 0 || cfg.Regional != "" {
 		size = 5
 	}
 	timeout := []time.Duration{500 * time.Millisecond, time.Second, 2 * time.Second}[shape.IntN(3)]
@@ -98,6 +102,7 @@ func newWorld(cfg Config) *world {
 	w.settings.SilenceTimeout = timeout * 3 / 10 * time.Duration(min(cfg.Seed%4, 1)) // off for a quarter of the seeds
 	w.settings.SerialSync = cfg.Seed%8 == 0
 	w.limits.IDTTL = idTTL
+	w.faults = faults
 	w.build(size)
 	w.oracle = newOracle(w)
 	return w
@@ -131,6 +136,9 @@ func (w *world) build(size int) {
 
 // Run simulates a cluster. It must be called in a bubble of testing/synctest.
 func Run(cfg Config) Result {
+	if cfg.Regional != "" {
+		return runRegional(cfg)
+	}
 	w := newWorld(cfg)
 	w.begin()
 	begun := time.Now()

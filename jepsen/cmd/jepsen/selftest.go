@@ -13,6 +13,7 @@ import (
 
 	"limitd/jepsen/check"
 	"limitd/jepsen/history"
+	"limitd/jepsen/regional"
 	"limitd/jepsen/run"
 )
 
@@ -68,6 +69,15 @@ var defects = []defect{
 	{"wait-hides-loss", []string{"async-wait"}, "reject-leader,kill-leader", 15 * time.Second, 3},
 }
 
+// allDefects adds those of package regional. Each run has a cut, so that every checker has work.
+func allDefects() []defect {
+	all := slices.Clone(defects)
+	for _, d := range regional.Defects {
+		all = append(all, defect{d.Mutant, []string{d.Checker}, d.Fault + ",cut," + d.Fault, 15 * time.Second, 6})
+	}
+	return all
+}
+
 // selftestVerb shows that the checkers see: each defect is reported by the checks that
 // are for it, and the same seed without a defect is valid.
 func selftestVerb(args []string) (int, error) {
@@ -92,15 +102,15 @@ func selftestVerb(args []string) (int, error) {
 			return unknown, err
 		}
 	}
-	chosen := defects
+	chosen := allDefects()
 	if *only != "" {
 		chosen = nil
 		for _, name := range strings.Split(*only, ",") {
-			i := slices.IndexFunc(defects, func(d defect) bool { return d.name == name })
-			if i < 0 {
+			named := slices.DeleteFunc(allDefects(), func(d defect) bool { return d.name != name })
+			if len(named) == 0 {
 				return unknown, fmt.Errorf("-mutant: there is no mutant %q", name)
 			}
-			chosen = append(chosen, defects[i])
+			chosen = append(chosen, named...)
 		}
 	}
 	missed, clean := 0, map[string]bool{}
@@ -126,7 +136,7 @@ func selftestVerb(args []string) (int, error) {
 func (d defect) find(dir, binary string, clean map[string]bool) (string, error) {
 	seen := map[string]bool{}
 	for seed := 1; seed <= d.seeds; seed++ {
-		v, err := d.run(filepath.Join(dir, fmt.Sprintf("%s-%d", d.name, seed)), binary, seed, d.name)
+		v, err := d.run(filepath.Join(dir, fmt.Sprintf("%s-%s-%d", d.name, d.checks[0], seed)), binary, seed, d.name)
 		if err != nil {
 			return "", err
 		}
@@ -144,7 +154,7 @@ func (d defect) find(dir, binary string, clean map[string]bool) (string, error) 
 		if clean[key] {
 			return says, nil
 		}
-		at := filepath.Join(dir, fmt.Sprintf("%s-%d-clean", d.name, seed))
+		at := filepath.Join(dir, fmt.Sprintf("%s-%s-%d-clean", d.name, d.checks[0], seed))
 		v, err = d.run(at, binary, seed, "")
 		if err != nil {
 			return "", err
@@ -160,7 +170,11 @@ func (d defect) find(dir, binary string, clean map[string]bool) (string, error) 
 
 // run makes one run and returns its verdict.
 func (d defect) run(dir, binary string, seed int, mutant string) (check.Verdict, error) {
-	args := []string{"run", "-dir", dir, "-binary", binary, "-profile", "selftest", "-seed", fmt.Sprint(seed), "-nemesis", d.nemesis, "-time", d.time.String()}
+	profile := "selftest"
+	if strings.HasPrefix(d.checks[0], "regional-") {
+		profile = "regional"
+	}
+	args := []string{"run", "-dir", dir, "-binary", binary, "-profile", profile, "-seed", fmt.Sprint(seed), "-nemesis", d.nemesis, "-time", d.time.String()}
 	if mutant != "" {
 		args = append(args, "-env", "LIMITD_MUTANT="+mutant)
 	}

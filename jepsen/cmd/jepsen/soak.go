@@ -27,6 +27,7 @@ func soakVerb(args []string) (int, error) {
 	older := run.Options{}
 	f.StringVar(&older.From, "from", "", "commit that upgrade and downgrade take for the older one: see run -h")
 	f.StringVar(&older.Previous, "previous", "", "limitd of that commit, built by jepsen; default: build it")
+	onlyRegional := f.Bool("regional", false, "run only the regional workload")
 	summary := f.Bool("summary", false, "print what the ledger says, and make no run")
 	if err := flags(f, args, 0); err != nil {
 		return unknown, err
@@ -51,8 +52,10 @@ func soakVerb(args []string) (int, error) {
 			return unknown, err
 		}
 	}
-	if err := older.FindOlder(*dir); err != nil {
-		return unknown, err
+	if !*onlyRegional {
+		if err := older.FindOlder(*dir); err != nil {
+			return unknown, err
+		}
 	}
 	if older.NoPrevious != "" {
 		fmt.Println("skipped: all that needs an older binary:", older.NoPrevious)
@@ -64,6 +67,9 @@ func soakVerb(args []string) (int, error) {
 	worst := valid
 	for end := time.Now().Add(*total); time.Now().Before(end); seed++ {
 		o := soakOptions(seed)
+		if *onlyRegional || seed%11 == 0 {
+			o.Profile, o.Nodes = "regional", 5
+		}
 		at := filepath.Join(*dir, fmt.Sprintf("run-%d", seed))
 		code, e, err := soakOne(at, *binary, older, o, *each)
 		if err != nil {

@@ -113,7 +113,7 @@ func init() {
 		},
 		Check: {
 			name: "check", since: fsm.VersionTxn, decides: true, dated: true, exec: (*Round).check, local: (*Round).checkLocally,
-			validate: validateCheck, readOnly: peeks, args: checkArgs, answer: checkAnswer,
+			validate: validateCheck, readOnly: peeks, args: checkArgs, answer: checkAnswer, trace: traceCheck,
 			frees:   func(c *Call) bool { return c.Body.Check.refunds() },
 			early:   func(c *Call) bool { return !c.Body.Check.refunds() },
 			variant: func(c *Call) uint64 { return maphash.Bytes(variantSeed, c.Body.Check.Policy) },

@@ -7,6 +7,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/policy"
 	"limitd/limiter/internal/record"
+	"limitd/mutant"
 )
 
 // A non-voter admits a check of a regional policy on its replica plus its own unconfirmed units,
@@ -60,7 +61,7 @@ func (r *Round) checkRegionally(c *Call, b *Backlog) bool {
 		}
 		return c.cause == causeMargin && r.stands(&c.Verdict, false)
 	}
-	if slices.ContainsFunc(r.steps, r.needsLeader) || r.unreadable != nil {
+	if slices.ContainsFunc(r.steps, r.needsLeader) && !mutant.On("regional-any-rule") || r.unreadable != nil {
 		return false
 	}
 	b.mu.Lock()
@@ -85,7 +86,7 @@ func (r *Round) admitRegionally(c *Call, b *Backlog) Cause {
 	// The units that confirm removes must be in the table, and in a window that is not after the call's.
 	b.confirm(r.e.f.Applied())
 	r.now = max(r.now, r.e.f.Time())
-	if b.stale() || r.tab != r.e.f.Table() {
+	if b.stale() && !mutant.On("regional-age-unbounded") || r.tab != r.e.f.Table() {
 		return causeStale
 	}
 	cfg, hasID := &r.e.cfg, len(c.ID) > 0
@@ -144,7 +145,7 @@ func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Ca
 		l := &s.limits[i]
 		counter := string(appendBytes(nil, s.Key)) + string(l.Ident())
 		share, own := policy.ShareOf(l, percent), b.units[counter]+u.unitsOf(counter)
-		if s.Mode == policy.Enforce && s.Cost > share-own {
+		if s.Mode == policy.Enforce && s.Cost > share-own && !mutant.On("regional-share-unbounded") {
 			return causeShare
 		}
 		var v algo.Verdict
@@ -152,7 +153,7 @@ func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Ca
 		r.view(s.key, l, func(state algo.State) {
 			l.Apply(&v, &e, state, &algo.Request{Now: r.now, Offset: r.offset, Cost: s.Cost + own}, r.next)
 		})
-		if s.Mode == policy.Enforce && (!v.Allowed || v.Remaining < share) {
+		if s.Mode == policy.Enforce && (!v.Allowed || v.Remaining < share && !mutant.On("regional-no-margin")) {
 			return causeMargin
 		}
 		if l.Algorithm == algo.Log && l.Burst > int64(r.e.cfg.MaxLogEntries) && e.Entries+len(b.reports) > r.e.cfg.MaxLogEntries {

@@ -71,6 +71,9 @@ func NewBacklog(cfg BacklogConfig) *Backlog {
 	return &Backlog{cfg: cfg, units: map[string]int64{}, latest: map[string]uint64{}}
 }
 
+// Stream returns the name under which the reports are sent.
+func (b *Backlog) Stream() string { return b.cfg.Stream }
+
 func (b *Backlog) last() uint64 { return b.confirmed + uint64(len(b.reports)) }
 func (b *Backlog) full() bool   { return b.closed || b.bytes >= maxBacklogBytes }
 func (b *Backlog) stale() bool  { return b.age() >= b.cfg.MaxAge }

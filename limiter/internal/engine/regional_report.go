@@ -9,6 +9,7 @@ import (
 	"limitd/algo"
 	"limitd/internal/policy"
 	"limitd/limiter/internal/record"
+	"limitd/mutant"
 )
 
 // commandReport takes a stream's name, the number of its last acknowledged report, the number before this
@@ -30,6 +31,9 @@ func (r *Round) report(c *Call, args [][]byte) (Reply, error) {
 	k := r.tx.Key(record.SystemSpace, args[0])
 	stored, _ := load(r, &r.tx, k, record.ReportedSubkey, record.DecodeReported)
 	done := max(uint64(stored), acked)
+	if mutant.On("report-recorded-twice") {
+		done = min(done, before)
+	}
 	for i, encoded := range args[3:] {
 		if before+uint64(i) != done || r.failed(c) {
 			continue
@@ -54,7 +58,7 @@ func (r *Round) record(x *record.Report) *Call {
 	remember := false
 	if len(x.ID) > 0 {
 		stored, taken := r.findCheck(c, c.idKey())
-		if stored != nil && stored.Digest == x.Digest {
+		if stored != nil && stored.Digest == x.Digest && !mutant.On("report-ignores-id") {
 			return c
 		}
 		remember = !taken
@@ -76,6 +80,9 @@ func (r *Round) record(x *record.Report) *Call {
 func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	a := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}
 	cl.Limits = slices.DeleteFunc(cl.Limits, func(l record.HeldLimit) bool { return l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now })
+	if mutant.On("report-skips-counters") {
+		cl.Limits = nil
+	}
 	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	for i := 0; i < len(cl.Limits) && c.Status == OK; i++ {
 		l := &cl.Limits[i]
@@ -87,7 +94,9 @@ func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 		a.discard()
 	}
 	bill, now := r.billOfClaim(h, cl, a.rule), r.now
-	r.now = min(now, h.Until)
+	if !mutant.On("report-billed-on-arrival") {
+		r.now = min(now, h.Until)
+	}
 	r.post(c, &a, &bill, cl.Units)
 	r.now = now
 	r.keepSpent(c, &a, cl.Units)

@@ -85,6 +85,16 @@ func traceTake(x *trace.Call, c *Call) {
 	}
 }
 
+func traceCheck(x *trace.Call, c *Call) {
+	if c.Status != OK {
+		return
+	}
+	x.Allowed, x.Remaining, x.Policy, x.Report = c.Verdict.Allowed, c.Verdict.Remaining, uint64(c.Body.Check.Version), c.report
+	if c.report > 0 {
+		x.At = c.At
+	}
+}
+
 func traceParts(x *trace.Call, c *Call) {
 	x.Allowed, x.Retry, x.Peek = c.Verdict.Allowed, c.Verdict.RetryAfter, c.Peek
 	for i := range c.Parts {
