@@ -56,10 +56,19 @@ func (r *Request) pausable() []Limit {
 	})
 }
 
+// pauseNames returns the request's limits, or for a policy, a name for its caller that no limit has.
+func (r *Request) pauseNames() []Limit {
+	if r.Policy == "" {
+		return r.limits()
+	}
+	return []Limit{{Key: fmt.Sprintf("%q %#v", r.Policy, r.Attrs)}}
+}
+
 // sharePause tells this process and the cluster that a provider has refused r, even if ctx has ended.
 func (c *Client) sharePause(ctx context.Context, r *Request, pause time.Duration) (err error) {
 	limits, pause := r.pausable(), min(pause, maxSharedPause)
 	if len(limits) == 0 {
+		c.pauses.add(r.pauseNames(), c.now(), pause)
 		return errNotShared
 	}
 	c.pauses.add(limits, c.now(), pause)
@@ -107,7 +116,7 @@ func (p *pauses) left(limits []Limit, now time.Time) (longest time.Duration) {
 func (c *Client) awaitTurn(ctx context.Context, r Request) error {
 	began, patience := c.now(), cmp.Or(r.MaxWait, forever)
 	for admitted := false; ; {
-		pause, left := c.pauses.left(r.limits(), c.now()), patience-c.now().Sub(began)
+		pause, left := c.pauses.left(r.pauseNames(), c.now()), patience-c.now().Sub(began)
 		if deadline, ok := ctx.Deadline(); ok {
 			left = min(left, time.Until(deadline))
 		}

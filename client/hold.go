@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,13 +29,15 @@ type Hold struct {
 	sent      time.Time     // no later than the start of the ttl
 	impatient bool          // its request has a fallback
 	lost      atomic.Bool
+	served    bool  // the middleware has taken it
+	outer     *Hold // of the same HTTP request
 
 	sending sync.Mutex // held during settle
 
 	mu      sync.Mutex
 	work    context.Context // nil until the hold is renewed
 	end     func()          // ends that, and the renewals
-	report  []any
+	report  report
 	stream  *stream
 	first   *settlement // later ones repeat it
 	catchUp func()      // ends work if its parent has ended, which a goroutine can see first
@@ -96,10 +99,20 @@ func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (_
 func (d *Decision) stored() bool { return d.Reason != ReasonDegraded && d.Reason != ReasonFallback }
 
 // CommitOption reports what the work cost or how it ended.
-type CommitOption struct{ args []any }
+type CommitOption struct {
+	args     []any
+	outcome  Settlement
+	negative bool
+}
+
+// report is what the work has said so far.
+type report struct {
+	costs   []any
+	outcome Settlement
+}
 
 // Cost is the actual cost, which may be 0 or more than was held.
-func Cost(n int64) CommitOption { return CommitOption{[]any{"COST", n}} }
+func Cost(n int64) CommitOption { return CommitOption{args: []any{"COST", n}, negative: n < 0} }
 
 // Costs are the actual costs of each of Request.Limits.
 func Costs(each ...int64) CommitOption {
@@ -107,39 +120,60 @@ func Costs(each ...int64) CommitOption {
 	for _, n := range each {
 		args = append(args, n)
 	}
-	return CommitOption{args}
+	return CommitOption{args: args, negative: len(each) > 0 && slices.Min(each) < 0}
 }
 
 // CostOf is the actual value of a policy's cost attribute.
 func CostOf(attribute string, n int64) CommitOption {
-	return CommitOption{[]any{fmt.Sprintf("%s=%d", attribute, n)}}
+	return CommitOption{args: []any{fmt.Sprintf("%s=%d", attribute, n)}, negative: n < 0}
 }
 
 // Outcome tells a policy whether the work succeeded.
 func Outcome(ok bool) CommitOption {
 	if ok {
-		return CommitOption{[]any{"OUTCOME", "ok"}}
+		return CommitOption{outcome: SettleOK}
 	}
-	return CommitOption{[]any{"OUTCOME", "fail"}}
+	return CommitOption{outcome: SettleFail}
 }
 
-// Report sets what a commit without options charges, in place of the estimate and of any earlier report.
+// Report sets what a commit charges. Its costs replace the estimate or earlier costs, and its outcome an earlier outcome.
 // It returns ErrHoldEnded once the hold has been committed or cancelled.
 func (h *Hold) Report(options ...CommitOption) error {
+	r := h.share(options)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.first != nil {
 		return ErrHoldEnded
 	}
-	h.report = argsOf(options)
+	h.report = r.over(h.report)
 	return nil
 }
 
-func argsOf(options []CommitOption) (args []any) {
+// share reads options, and gives their outcome to the outer holds of the HTTP request.
+func (h *Hold) share(options []CommitOption) (r report) {
 	for _, o := range options {
-		args = append(args, o.args...)
+		r.costs, r.outcome = append(r.costs, o.args...), cmp.Or(o.outcome, r.outcome)
 	}
-	return args
+	if h.served && slices.ContainsFunc(options, func(o CommitOption) bool { return o.negative }) {
+		r.outcome = SettleFail
+	}
+	if h.outer != nil && r.outcome != "" {
+		h.outer.Report(Outcome(r.outcome == SettleOK)) // which may have ended
+	}
+	return r
+}
+
+func (r report) over(earlier report) report {
+	if r.costs == nil {
+		r.costs = earlier.costs
+	}
+	return report{r.costs, cmp.Or(r.outcome, earlier.outcome)}
+}
+
+func (h *Hold) reported() report {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.report
 }
 
 // Commit ends the hold and charges its cost. After ErrUnavailable, the client keeps sending the commit in
@@ -162,15 +196,17 @@ func (h *Hold) Cancel(ctx context.Context) error {
 
 // commitOf returns the command that commits the hold. Interrupted work without an outcome has failed.
 func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	args := argsOf(options)
-	if args == nil {
-		args = h.report
+	return h.commitWith(h.share(options), interrupted)
+}
+
+func (h *Hold) commitWith(last report, interrupted bool) []any {
+	r, policy := last.over(h.reported()), h.request.Policy != ""
+	if interrupted && policy {
+		r.outcome = cmp.Or(r.outcome, SettleFail)
 	}
-	args = slices.Concat([]any{"RL.COMMIT", h.ID}, args)
-	if interrupted && h.request.Policy != "" && !slices.Contains(args[2:], "OUTCOME") {
-		args = append(args, "OUTCOME", "fail")
+	args := slices.Concat([]any{"RL.COMMIT", h.ID}, r.costs)
+	if r.outcome != "" && (policy || !h.served) { // a handler need not know its kind of limit
+		args = append(args, "OUTCOME", string(r.outcome))
 	}
 	return args
 }

@@ -20,7 +20,7 @@ type MiddlewareOptions struct {
 	Skip func(*http.Request) bool
 	// Settle, if set, holds the cost while the handler runs, and then says from the response's status
 	// what to charge. Failure rules and concurrency limits need a hold. An [Outcome] that the handler has reported
-	// through [PermitFrom] takes precedence. Otherwise a disconnect, a panic in Settle or an unknown result counts as SettleFail.
+	// through [PermitFrom] takes precedence. Otherwise a disconnect, a panic in mid-response or in Settle, or an unknown result counts as SettleFail.
 	// A handler that panics before it has answered has the status 500, and one that hijacks the connection 101.
 	Settle func(status int) Settlement
 	// PermitTTL is the ttl of that hold, which renews itself; the default is a minute. Without Settle, it also takes
@@ -46,7 +46,8 @@ func DecisionFrom(ctx context.Context) (Decision, bool) {
 	return d, ok
 }
 
-// PermitFrom returns the permit that the middleware holds for a request.
+// PermitFrom returns the permit that the innermost middleware holds for a request. An [Outcome] reported
+// on it also applies to the request's other permits.
 func PermitFrom(ctx context.Context) (*Permit, bool) {
 	p, ok := ctx.Value(permitKey{}).(*Permit)
 	return p, ok
@@ -107,6 +108,10 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 		return
 	}
 	if permit != nil {
+		permit.served = true
+		if outer, ok := PermitFrom(ctx); ok {
+			permit.outer = outer.Hold
+		}
 		// The handler stops if the permit is lost, but may go on after it has settled it.
 		var stop context.CancelCauseFunc
 		ctx, stop = context.WithCancelCause(context.WithValue(ctx, permitKey{}, permit))

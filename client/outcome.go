@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -56,17 +55,13 @@ func asSetupError(err error) error {
 
 // settle ends the hold of a request whose handler has returned or panicked.
 func (o *MiddlewareOptions) settle(h *Hold, res *watchedResponse, r *http.Request) {
-	commit, result := h.commitOf(nil, false), SettleFail
-	if slices.Contains(commit[2:], "OUTCOME") {
-		result = "" // the handler's own
-	} else if !res.cutOff() {
+	result := h.reported().outcome
+	if result == "" && !res.cutOff() && !res.abandoned() {
 		result = o.askSettle(res.finalStatus(), r)
 	}
-	switch {
-	case result == SettleFree:
-		commit = nil
-	case result != "" && h.request.Policy != "":
-		commit = append(commit, "OUTCOME", string(result))
+	var commit []any
+	if result != SettleFree {
+		commit = h.commitWith(report{outcome: cmp.Or(result, SettleFail)}, false)
 	}
 	if err := h.settleQuietly(commit); err != nil {
 		o.OnError(r, err)
@@ -100,6 +95,9 @@ type watchedResponse struct {
 }
 
 func (w *watchedResponse) cutOff() bool { return !w.complete && (w.broken || w.request.Err() != nil) }
+
+// abandoned reports whether the handler has panicked in mid-response.
+func (w *watchedResponse) abandoned() bool { return !w.returned && w.status != 0 && !w.complete }
 
 func (w *watchedResponse) finalStatus() int {
 	if w.returned {

@@ -2,10 +2,11 @@ package client
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -95,10 +96,13 @@ func retryable(r *http.Request, res *http.Response) bool {
 	return res.StatusCode == http.StatusTooManyRequests || idempotent
 }
 
+var decimal = regexp.MustCompile(`^\d+(\.\d+)?$`)
+
 // retryAfter reads seconds or a date. A date is measured by the server's clock if it sent that.
 func retryAfter(h http.Header, now time.Time) time.Duration {
-	if n, err := strconv.ParseUint(h.Get("Retry-After"), 10, 31); err == nil || errors.Is(err, strconv.ErrRange) {
-		return time.Duration(n) * time.Second
+	if decimal.MatchString(h.Get("Retry-After")) {
+		n, _ := strconv.ParseFloat(h.Get("Retry-After"), 64) // infinite if it is too large
+		return time.Duration(math.Ceil(min(n, math.MaxInt32)*1000)) * time.Millisecond
 	}
 	if sent, err := http.ParseTime(h.Get("Date")); err == nil {
 		now = sent

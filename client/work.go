@@ -40,7 +40,7 @@ func (h *Hold) finish(ctx context.Context, failure error, begun bool) error {
 	cause := context.Cause(ctx)
 	interrupted := cause != nil || errors.Is(failure, context.Canceled) || errors.Is(failure, context.DeadlineExceeded)
 	h.mu.Lock()
-	explicit, reported := h.first != nil, h.report != nil
+	explicit, reported := h.first != nil, h.report.costs != nil || h.report.outcome != ""
 	h.mu.Unlock()
 	if explicit { // the work has settled it; after invalid options, this commits the estimate
 		return h.settleQuietly(nil)

@@ -26,7 +26,7 @@ func sendOnce(ctx context.Context, c *Client, q Request, provider refusing) (rep
 
 func TestTransportSharesAPauseOnItsLastTryAndAfterCancellation(t *testing.T) {
 	r := newRig(t, Options{})
-	for asked, want := range map[string]time.Duration{"30": 30 * time.Second, "99999999999": time.Hour, "soon": time.Second, "": time.Second} {
+	for asked, want := range map[string]time.Duration{"30": 30 * time.Second, "2.5": 2500 * time.Millisecond, "99999999999": time.Hour, "soon": time.Second, "": time.Second} {
 		q := Request{Limits: []Limit{{Key: "a" + asked, Limit: "60/1m"}, {Key: "b" + asked, Limit: "Token:60/1m"}}}
 		ctx, cancel := context.WithCancel(t.Context())
 		reported, err := sendOnce(ctx, r.Client, q, func() string { cancel(); return asked })
@@ -55,4 +55,18 @@ func TestAFallbackDoesNotSendDuringAPause(t *testing.T) {
 	c.sleep = r.sleep
 	_, err = sendOnce(t.Context(), c, q, func() string { equal(t, r.elapsed() >= 30*time.Second, true); return "" })
 	is(t, err, nil)
+}
+
+func TestAPauseThatIsNotSharedStillStopsThisProcess(t *testing.T) {
+	r := newRig(t, Options{})
+	login := func(user string) Request { return Request{Policy: "search", Attrs: Attrs{"user": user, "ip": "::1"}} }
+	must(r.do(t.Context(), false, "RL.POLICY", "SET", `policy.search.rule = [{ name = "r", by = ["user", "ip"], limits = "100/1s" }]`))
+	for _, q := range []Request{login("ann"), login("bob"), {Key: "a", Limit: "log:9/1h"}, {Key: "b", Limit: "leaky:9/1s,queue=9"}} {
+		q.MaxWait = 29 * time.Second
+		reported, err := sendOnce(t.Context(), r.Client, q, func() string { return "30" })
+		is(t, reported, errNotShared)
+		is(t, err, nil)
+		_, err = sendOnce(t.Context(), r.Client, q, nil)
+		equal(t, denial(t, err).RetryAfter, 30*time.Second)
+	}
 }

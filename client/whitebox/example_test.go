@@ -88,10 +88,10 @@ func ExampleClient_Middleware() {
 func ExampleSettlement() {
 	login := limits.Middleware(client.ByIP("login", "log:5/15m", 0), client.MiddlewareOptions{
 		Settle: func(status int) client.Settlement {
-			if status == http.StatusUnauthorized {
-				return client.SettleFail
+			if status == http.StatusOK {
+				return client.SettleFree
 			}
-			return client.SettleFree
+			return client.SettleFail
 		},
 	})
 

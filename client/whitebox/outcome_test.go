@@ -21,6 +21,10 @@ func TestSettleSeesHowAResponseEnds(t *testing.T) {
 		"nothing": {func(http.ResponseWriter, *http.Request) {}, 200},
 		"hints":   {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(103); w.WriteHeader(422) }, 422},
 		"panic":   {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 500},
+		"panic in a body": {func(w http.ResponseWriter, _ *http.Request) {
+			io.WriteString(w, "body")
+			panic(http.ErrAbortHandler)
+		}, 0},
 		"deadline": {func(w http.ResponseWriter, _ *http.Request) {
 			is(t, http.NewResponseController(w).SetWriteDeadline(time.Now().Add(time.Hour)), nil)
 		}, 200},
@@ -110,4 +114,34 @@ func TestStatsLeaveOutCancelledCalls(t *testing.T) {
 	r.opts.DisableAutoID = true // so that it asks twice
 	is(t, r.Wait(t.Context(), q), nil)
 	equal(t, r.Stats(), Stats{Allowed: 2})
+}
+
+// The login is the outer middleware, and both functions say that any status is free.
+func TestAnOutcomeReachesAllHoldsOfARequest(t *testing.T) {
+	for name, tc := range map[string]struct {
+		work    func(*Permit)
+		charged int64 // by the inner one
+	}{
+		"outcome, cost": {func(p *Permit) { p.Report(Outcome(false)); p.Report(Cost(7)) }, 7},
+		"cost, outcome": {func(p *Permit) { p.Report(Cost(7)); p.Report(Outcome(false)) }, 7},
+		"commit":        {func(p *Permit) { p.Commit(p.Context(), Cost(7), Outcome(false)) }, 7},
+		"invalid":       {func(p *Permit) { p.Report(Cost(-1)) }, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, plain := newRig(t, Options{}), Request{Key: "k", Limit: "log:100/1h"}
+			login := Request{Policy: "login", Attrs: Attrs{"user": "ann", "ip": "::1"}}
+			r.sleep = r.pause
+			var handler http.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+				permit, _ := PermitFrom(r.Context())
+				tc.work(permit)
+			})
+			for _, q := range []Request{plain, login} {
+				o := MiddlewareOptions{Settle: func(int) Settlement { return SettleFree }, OnError: func(*http.Request, error) {}}
+				handler = r.Middleware(func(*http.Request) Request { return q }, o)(handler)
+			}
+			handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+			equal(t, must(r.Reserve(t.Context(), login, time.Minute)).Remaining, 3)
+			equal(t, must(r.Take(t.Context(), plain)).Remaining, 99-tc.charged)
+		})
+	}
 }

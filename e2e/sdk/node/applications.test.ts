@@ -93,6 +93,24 @@ async function serve(t: TestContext, kind: string, call: Call, options: Middlewa
   return { limitd, errors, url, get, statuses };
 }
 
+for (const kind of ["express", "hono", "protect", "protect and hono"]) {
+  test(`${kind}: an outcome reaches all holds of a request, and a cost the innermost`, async (t) => {
+    for (const [reports, cost] of [[[{ outcome: "fail" }, { cost: 7 }], 7], [[{ cost: -1 }], 1], [[{ outcome: "failed" }], 1]] as const) {
+      const [login, plain, { limitd, errors }, options] = [newCaller("login"), newKey(), client(), { settle: () => "free" as const }];
+      const work = (request: object) => reports.forEach((report) => holdOf(request)?.report(report as never));
+      const inner = () => new Hono().use(limitd.hono(() => plain, options)).all("*", (c) => (work(c), c.text("")));
+      const listener = {
+        express: () => express().use(limitd.express(() => login, options), limitd.express(() => plain, options), (req, res) => (work(req), res.end())),
+        hono: () => getRequestListener(new Hono().use(limitd.hono(() => login, options)).route("/", inner()).fetch),
+        protect: () => getRequestListener(limitd.protect(() => login, limitd.protect(() => plain, (request) => (work(request), respond(200)), options), options)),
+        "protect and hono": () => getRequestListener(limitd.protect(() => login, (request) => inner().fetch(request), options)),
+      }[kind]!();
+      await (await fetch(await listen(t, listener))).text();
+      assert.deepEqual([await charged(login), await charged(plain), errors.length], [1, cost, cost === 1 ? 1 : 0]);
+    }
+  });
+}
+
 for (const kind of ["express", "hono", "protect"]) {
   test(`${kind}: a 422 is free, and the handler reports the cost`, async (t) => {
     const call = newKey();

@@ -61,6 +61,7 @@ def send(request: pytest.FixtureRequest, node: Node) -> Iterator[Send]:
     ("status", "method", "tries", "headers", "pause"),
     [
         (429, "GET", 1, {"retry_after": "30"}, 30),
+        (429, "GET", 1, {"retry_after": "30.5"}, 30.5),
         (429, "GET", 5, {"retry_after": "61"}, 61),
         (429, "GET", 5, {"retry_after": "9" * 400}, 3600),
         (503, "POST", 5, {"retry_after": "30"}, 30),
@@ -69,7 +70,7 @@ def send(request: pytest.FixtureRequest, node: Node) -> Iterator[Send]:
     ],
 )
 def test_a_returned_refusal_is_shared(
-    send: Send, node: Node, key: str, status: int, method: str, tries: int, headers: dict[str, str], pause: int
+    send: Send, node: Node, key: str, status: int, method: str, tries: int, headers: dict[str, str], pause: float
 ) -> None:
     provider, call = Provider(status, **headers), Call(limits=[(key + "n", "fixed:9/1d"), (key, LIMIT)])
     assert (send(call, provider, method, max_tries=tries).status_code, len(provider.times)) == (status, 1)

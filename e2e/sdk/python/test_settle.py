@@ -56,6 +56,14 @@ def describe(headers: Any) -> limitd.Call:
     return limitd.Call(policy=headers["policy"], attributes={"user": headers["user"]})
 
 
+def limits_of(options: Any, headers_of: Callable[[Any], Any]) -> list[tuple[Any, Any]]:
+    """The arguments of an application's limits, outermost first. The option inner adds a second limit."""
+    options = dict(options)
+    inner = options.pop("inner", None)
+    outer = lambda request: describe(headers_of(request)), options
+    return [outer, (lambda _: inner, options)] if inner else [outer]
+
+
 def work(headers: Any, hold: Any, not_found: Exception) -> int:
     """What every handler does. The header do says what."""
     arrived.append(headers["user"])
@@ -64,6 +72,13 @@ def work(headers: Any, hold: Any, not_found: Exception) -> int:
         gates[headers["user"]].wait(20)
     if "report" in do:
         hold.report(7, ok=False)
+    if "apart" in do:
+        hold.report(ok=False)
+        hold.report(7)
+    if "outcome" in do:
+        hold.report(ok=False)
+    if "invalid" in do:
+        hold.report(-1)
     if "raise" in do:
         raise RuntimeError("the handler is broken")
     if "abort" in do:
@@ -88,13 +103,14 @@ async def async_chunks(user: str, do: str) -> AsyncIterator[bytes]:
 def flask_app(client: Any, options: Any) -> Any:
     app = flask.Flask("app")
 
-    @app.get("/")
-    @limitd.flask.rate_limit(client, lambda request: describe(request.headers), **options)
     def view() -> Any:
         headers = flask.request.headers
         status = work(headers, limitd.flask.hold_of(flask.request), LookupError())
         return chunks(headers["user"], headers["do"]) if "stream" in headers["do"] else "done", status
 
+    for limit, rest in reversed(limits_of(options, lambda request: request.headers)):
+        view = limitd.flask.rate_limit(client, limit, **rest)(view)
+    app.get("/")(view)
     app.register_error_handler(LookupError, lambda _: ("missing", 404))
     return app
 
@@ -111,8 +127,10 @@ def django_app(client: Any, options: Any, asynchronous: bool) -> Any:
     async def async_view(request: Any) -> Any:
         return await asyncio.to_thread(view, request)
 
-    limited = limitd.django.rate_limit(client, lambda request: describe(request.headers), **options)
-    urlpatterns[:] = [django.urls.path("", limited(async_view if asynchronous else view))]
+    limited = async_view if asynchronous else view
+    for limit, rest in reversed(limits_of(options, lambda request: request.headers)):
+        limited = limitd.django.rate_limit(client, limit, **rest)(limited)
+    urlpatterns[:] = [django.urls.path("", limited)]
     django.urls.clear_url_caches()
     return django.core.asgi.get_asgi_application() if asynchronous else django.core.wsgi.get_wsgi_application()
 
@@ -121,11 +139,12 @@ def fastapi_app(client: Any, options: Any, middleware: bool) -> Any:
     app, dependencies = fastapi.FastAPI(), []
 
     if middleware:
-        limit = lambda scope: describe(fastapi.Request(scope).headers)  # noqa: E731
-        app.add_middleware(limitd.asgi.RateLimitMiddleware, client=client, limit=limit, **options)
+        for limit, rest in reversed(limits_of(options, lambda scope: fastapi.Request(scope).headers)):
+            app.add_middleware(limitd.asgi.RateLimitMiddleware, client=client, limit=limit, **rest)
     else:
         limitd.fastapi.handle_errors(app)
-        dependencies = [limitd.fastapi.rate_limit(client, lambda request: describe(request.headers), **options)]
+        limits = limits_of(options, lambda request: request.headers)
+        dependencies = [limitd.fastapi.rate_limit(client, limit, **rest) for limit, rest in limits]
 
     @app.get("/", dependencies=dependencies)
     def view(request: fastapi.Request, page: int = 1) -> Any:
@@ -246,6 +265,15 @@ def test_a_broken_function_fails(site: Site, node: Node, caplog: pytest.LogCaptu
 def test_the_handlers_report_wins(site: Site, node: Node) -> None:
     assert [site.get("login", 200, "report"), site.get("paid", 422, "report")] == [200, 422]
     assert (usage(node, site, "login"), usage(node, site, "paid")) == ((1, 0), (7, 0))
+
+
+@pytest.mark.parametrize(("do", "cost"), [("outcome", 1), ("apart", 7), ("apart outcome", 7), ("invalid", 1)])
+def test_an_outcome_reaches_all_holds(site: Site, node: Node, do: str, cost: int) -> None:
+    inner = limitd.Call(site.user, "log:100/1h")
+    site.install(site.client, settle=lambda _: "free", inner=inner)
+    assert (site.get("login", do=do) >= 500) == (do == "invalid")
+    eventually(lambda: usage(node, site, "login") == (1, 0))
+    assert node.client.peek(inner.key, inner.limit).remaining == 100 - cost
 
 
 def test_parallel_guesses_get_no_more_tries(site: Site, node: Node) -> None:
@@ -423,5 +451,5 @@ def test_a_fallback_admits_but_hides_no_setup_error() -> None:
         app.get("/with", endpoint="a")(limitd.flask.rate_limit(client, lambda _: call, settle=settle)(lambda: "ok"))
         app.get("/without", endpoint="b")(limitd.flask.rate_limit(client, lambda _: call)(lambda: "ok"))
         assert [app.test_client().get(path).status_code for path in ("/with", "/without")] == [200, 500]
-        assert client.stats().fallbacks == 1
+        assert (client.stats().fallbacks, client.stats().errors) == (1, 1)
         client.close(0)

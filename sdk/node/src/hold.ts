@@ -34,7 +34,7 @@ const LOST_CLOSE_MS = 2000;
 export const TTL_MS = 60_000;
 const HOLD_FIELDS = new Set([...CALL_FIELDS, "ttlMs"]);
 
-function checkReport({ cost, costs, outcome, ...unknown }: Report): void {
+export function checkReport({ cost, costs, outcome, ...unknown }: Report): void {
   if (Object.keys(unknown).length > 0 || (outcome !== undefined && outcome !== "ok" && outcome !== "fail")) {
     throw new LimitdError("invalid_request", 'a report has only cost, costs, and an outcome of "ok" or "fail"');
   }

@@ -57,10 +57,20 @@ export interface Host {
 }
 
 const OPTIONS = new Set(["retryAfterOnly", "skip", "settle", "ttlMs"]);
-const holds = new WeakMap<object, Hold>();
+const tickets = new WeakMap<object, Ticket>();
 
-/** The hold that middleware with `settle` has taken for a request of Express or Fetch, or for Hono's context. */
-export const holdOf = (request: object): Hold | undefined => holds.get(request);
+/**
+ * The hold that the innermost middleware with `settle` has taken for a request of Express or Fetch, or for Hono's context.
+ * An outcome reported on it applies to all holds of the request.
+ */
+export const holdOf = (request: object): Hold | undefined => tickets.get(request)?.hold;
+
+/** Hono's context shares its holds with its request, which `protect` may have seen. */
+function attach(request: object, ticket: Ticket): void {
+  const raw = (request as Partial<HonoContext>).req?.raw ?? request;
+  ticket.nestIn(tickets.get(request) ?? tickets.get(raw));
+  tickets.set(request, ticket).set(raw, ticket);
+}
 
 function checkSetup<Req>(options: MiddlewareOptions<Req>): void {
   const { settle, ttlMs } = checkOptions(options, OPTIONS);
@@ -70,7 +80,7 @@ function checkSetup<Req>(options: MiddlewareOptions<Req>): void {
   wholeNumber("ttlMs", ttlMs, 1, MAX_MS);
 }
 
-const ADD_SETTLE = "so the middleware needs the option settle, such as settle: (status) => (status < 400 ? \"ok\" : \"fail\")";
+const ADD_SETTLE = "so the middleware needs the option settle, such as settle: (status) => (status === 200 ? \"ok\" : \"fail\")";
 const REMOVE_SETTLE = "a leaky limit takes no holds, so remove the middleware's option settle or use another algorithm";
 
 /** A limit that cannot work is refused here, because in an outage a fallback would hide the cluster's refusal. */
@@ -108,7 +118,7 @@ async function judge<Args extends [object, ...unknown[]]>(
     checkLimits(host, checkOptions(call, CALL_FIELDS), Boolean(settle));
     if (settling) {
       const ticket = await Ticket.open(host.client, { ...call, ttlMs }, settling.settle, settling.gone, host.warn);
-      holds.set(args[0], ticket.hold);
+      attach(args[0], ticket);
       return { headers: limitHeaders(ticket.granted, options, moreIn(ticket.granted, call.limit)), decision: ticket.hold, ticket };
     }
     const decision = await charge(host.client, call);

@@ -1,17 +1,30 @@
 import type { Limitd } from "./client.js";
 import { LimitdError } from "./errors.js";
-import { FREE, type Hold, type HoldCall, TTL_MS } from "./hold.js";
+import { checkReport, FREE, type Hold, type HoldCall, TTL_MS } from "./hold.js";
+import type { Report } from "./link.js";
 import { tieTo } from "./stream.js";
 import { sleep } from "./time.js";
 
 /** Says how a response counts: `ok` and `fail` commit its hold with that outcome, and `free` cancels it. */
 export type Settle = (status: number) => "ok" | "fail" | "free";
 
+/** An invalid report is a failure. */
+function outcomeIn(report: Report): Report["outcome"] {
+  try {
+    checkReport(report);
+    return typeof report === "object" ? report.outcome : "fail";
+  } catch {
+    return "fail";
+  }
+}
+
 /** The hold of one request, from its admission until its response has ended. */
 export class Ticket {
   /** What the handler gets. */
   readonly hold: Hold;
-  #reportedOutcome = false;
+  #outer?: Ticket;
+  #reportedOutcome: Report["outcome"];
+  #concluded = false;
   #end!: (status: number | undefined) => void;
   readonly #ended = new Promise<number | undefined>((resolve) => (this.#end = resolve));
 
@@ -41,15 +54,27 @@ export class Ticket {
     this.hold = {
       ...granted,
       report: (report) => {
+        const outcome = outcomeIn(report);
+        if (outcome) this.#noteOutcome(outcome);
         try {
-          granted.report(report);
-          this.#reportedOutcome ||= report?.outcome !== undefined;
+          // A plain limit takes no outcome, and the handler need not know which kind it has.
+          granted.report(outcome && call.policy === undefined && report?.outcome === outcome ? { ...report, outcome: undefined } : report);
         } catch (error) { // a hang-up can end the hold at any time, and must not make the handler throw
           warn(error);
         }
       },
       stream: (source: unknown) => source as never, // the hold lasts until the response ends anyway
     };
+  }
+
+  /** Reported outcomes then also apply to `outer`, an earlier hold of the same request. */
+  nestIn(outer: Ticket | undefined): void {
+    if (outer && !outer.#concluded) this.#outer = outer;
+  }
+
+  #noteOutcome(outcome: Report["outcome"]): void {
+    this.#reportedOutcome = outcome;
+    if (this.#outer) this.#outer.#noteOutcome(outcome);
   }
 
   /** Settles the hold. Without a status, the response was cut off. Only the first call counts. */
@@ -82,8 +107,8 @@ export class Ticket {
 
   async #conclude(settle: Settle): Promise<void> {
     const status = await this.#ended;
-    if (this.#reportedOutcome) return;
-    const outcome = status === undefined ? "fail" : this.#outcomeOf(settle, status);
+    this.#concluded = true;
+    const outcome = this.#reportedOutcome ?? (status === undefined ? "fail" : this.#outcomeOf(settle, status));
     if (outcome === "free") throw FREE;
     if (this.call.policy !== undefined) this.granted.report({ outcome });
   }

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any, Generic, TypedDict, TypeVar
 
 from ._async import AsyncClient
+from ._base import BaseClient
 from ._call import Call, Decision, algorithm, parts
 from ._errors import Denied, Error, ReplyError, SetupError
 from ._fallback import LocalLimit
@@ -112,6 +113,8 @@ class Guard(Generic[R]):
         return self._answer(call, decision), ticket
 
     def refuse(self, error: Error) -> Refusal:
+        if isinstance(error, SetupError) and issubclass(type(self._client), BaseClient):  # not a mock
+            self._client._backlog().counters.add(None)  # the client has not seen this call
         if isinstance(error, ReplyError) and (rule := NEEDS_HOLD.match(error.message)):
             error = SetupError(f"{rule[0]}; add the option settle to the rate limit of this route")
         if not isinstance(error, Denied):

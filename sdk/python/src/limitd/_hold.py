@@ -38,6 +38,7 @@ class HoldState:
         self.client, self.decision, self.io = client, decision, client._cluster().io
         self.began = False  # whether its stream has produced an item
         self.in_middleware = False
+        self.outer: HoldState | None = None  # of the same web request
         self._call, self._ttl, self._valid_until = call, ttl, since + ttl
         self._stored = decision.reason not in ("degraded", "fallback")
         self._ended = self.io.event()
@@ -51,22 +52,35 @@ class HoldState:
         self._sent = self._settled = False
 
     def report(self, cost: int | None, costs: Mapping[str, int] | None, ok: bool | None) -> None:
+        outcome = "" if ok is None else "ok" if ok is True else "fail"
+        try:
+            figures = self._figures_of(cost, costs, ok)
+        except Exception:
+            self._note([], "fail" if self.in_middleware else outcome)
+            raise
+        self._note(figures or self._figures, outcome)
         if self._settlement:
             raise InvalidCall(
                 "the hold has ended, so a report would have no effect; to report from a stream, use hold.stream(source)"
             )
-        self._reported, self._figures = True, []
-        self._outcome = "" if ok is None or not self.decision.policy else "ok" if ok is True else "fail"
+
+    def _note(self, figures: Command, outcome: str) -> None:
+        if not self._settlement:
+            self._reported, self._figures, self._outcome = True, figures, outcome or self._outcome
+        if self.outer and outcome:
+            self.outer._note(self.outer._figures, outcome)
+
+    def _figures_of(self, cost: int | None, costs: Mapping[str, int] | None, ok: bool | None) -> Command:
         if ok is not None and not isinstance(ok, bool):
             raise InvalidCall(f"ok is {ok!r:.64}; pass True or False")
         if cost is None and not costs and ok is None:
             raise InvalidCall("a report needs cost, costs or ok")
-        if not self.decision.policy and (costs or ok is not None):
+        if not self.decision.policy and (costs or (ok is not None and not self.in_middleware)):
             raise InvalidCall("costs and ok need the hold of a policy")
         for n in [*(costs or {}).values(), *([] if cost is None else [cost])]:
             validate_cost(n)
         validate_attributes(costs or {})
-        self._figures = [*([] if cost is None else ["COST", str(cost)]), *pairs(costs)]
+        return [*([] if cost is None else ["COST", str(cost)]), *pairs(costs)]
 
     @property
     def lost(self) -> bool:
@@ -140,7 +154,7 @@ class HoldState:
     def choose(self, commit: bool) -> None:
         if self._settlement:
             return
-        call, outcome = self._call, ["OUTCOME", self._outcome] if self._outcome else []
+        call, outcome = self._call, ["OUTCOME", self._outcome] if self._outcome and self.decision.policy else []
         if commit:
             plain: Command = ["RL.COMMIT", call.id, *(outcome if self._outcome == "fail" else [])]
             what = f"policy={call.policy!r} attributes={pairs(call.attributes)}" if call.policy else f"key={call.key!r}"
@@ -312,7 +326,7 @@ class BaseHold:
     def report(
         self, cost: int | None = None, *, costs: Mapping[str, int] | None = None, ok: bool | None = None
     ) -> None:
-        """Say what the commit charges, in place of the estimate and of any earlier report.
+        """Say what the commit charges, in place of the estimate. Earlier costs or an earlier ok stay if left out.
 
         For a policy, costs has the actual values of its cost attributes, and ok is the outcome.
         """

@@ -5,7 +5,7 @@ import inspect
 import selectors
 import socket
 import time
-from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, MutableMapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any
@@ -33,6 +33,13 @@ class Ticket:
         if self._state:
             self._state.in_middleware = True
             self._state.enter()
+
+    def attach(self, request: MutableMapping[str, Any], scope: Mapping[str, Any] | None = None) -> None:
+        """Become the innermost hold in an environ or a scope. Django's request has both."""
+        outer = getattr(request.get(HOLD) or (scope or {}).get(HOLD), "_state", None)
+        if self._state and isinstance(outer, HoldState):
+            self._state.outer = outer
+        request[HOLD] = self.hold
 
     def end(self, status: int | None, wait: bool = True) -> None:
         if self._ended:

@@ -58,7 +58,7 @@ class RateLimitMiddleware:
                 await send(message)
 
             if ticket:
-                scope[HOLD] = ticket.hold
+                ticket.attach(scope)
                 await Watch(scope, receive, send_with_headers, [ticket]).run(self._app)
             else:
                 await self._app(scope, receive, send_with_headers)

@@ -83,7 +83,7 @@ def rate_limit(
                 return _refuse(result)
             if not ticket:
                 return _add(result, await view(request, *args, **kwargs))
-            request.META[HOLD] = ticket.hold
+            ticket.attach(request.META, getattr(request, "scope", None))
             try:
                 response = _add(result, await view(request, *args, **kwargs))
                 if not _hand_over(ticket, request, response):
@@ -99,7 +99,7 @@ def rate_limit(
                 return _refuse(result)
             if not ticket:
                 return _add(result, view(request, *args, **kwargs))
-            request.META[HOLD] = ticket.hold
+            ticket.attach(request.META, getattr(request, "scope", None))
             try:
                 response = _add(result, view(request, *args, **kwargs))
                 if not _hand_over(ticket, request, response):

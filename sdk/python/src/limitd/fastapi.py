@@ -71,7 +71,7 @@ def rate_limit(client: Client | AsyncClient, limit: Limit[Request], **options: U
         if isinstance(result, Refusal):
             raise _Refused(result)
         if ticket:
-            request.scope[HOLD] = ticket.hold
+            ticket.attach(request.scope)
             request.scope[TICKETS].append(ticket)
         response.headers.update(result)
 

@@ -55,7 +55,7 @@ def _on_teardown(_: object, **__: object) -> None:
 @contextmanager
 def _holding(ticket: Ticket) -> Iterator[None]:
     environ = flask.request.environ
-    environ[HOLD] = ticket.hold
+    ticket.attach(environ)
     try:
         yield
     except BaseException as error:

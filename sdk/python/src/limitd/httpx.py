@@ -4,6 +4,7 @@ import asyncio
 import inspect
 import math
 import random
+import re
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Hashable
@@ -42,7 +43,7 @@ def _timestamp(text: str) -> float | None:
 def _retry_after(headers: httpx.Headers) -> float:
     """Seconds, or 0 without a usable value. A date is measured by the provider's clock if it sent that."""
     text = headers.get("Retry-After", "").strip()
-    if text.isascii() and text.isdigit():
+    if re.fullmatch(r"[0-9]+(\.[0-9]+)?", text):
         return float(text)
     return max(0, (_timestamp(text) or 0) - (_timestamp(headers.get("Date", "")) or time.time()))
 
