@@ -65,7 +65,12 @@ func (l *Limiter) runReports() {
 		calls, last := l.reports.Batches(sent)
 		if len(calls) > 0 && inFlight < maxReporting {
 			sent, inFlight = last, inFlight+1
-			go func() { results <- l.sendReports(calls, last) }()
+			began := make(chan struct{}) // so that the pause keeps requests in order on a busy machine too
+			go func() {
+				close(began)
+				results <- l.sendReports(calls, last)
+			}()
+			<-began
 		} else {
 			select {
 			case <-l.stop:

@@ -100,6 +100,9 @@ func (s *scheduler) rank(tasks []*task) {
 	}
 	for _, t := range tasks {
 		cost := int64(s.predict(t.nextKind())) * int64(len(t.calls)-t.next)
+		if engine.IsReport(&t.calls[0]) { // one that overtakes another has to be sent again
+			cost = 0
+		}
 		t.rank = t.queued/4 + cost*perOwner[t.owner()]*int64(len(perOwner))
 	}
 	slices.SortStableFunc(tasks, func(a, b *task) int { return cmp.Compare(a.rank, b.rank) })

@@ -135,6 +135,9 @@ func (b *Backlog) Batches(after uint64) (calls []Call, last uint64) {
 	return calls, last
 }
 
+// IsReport reports whether a call is a batch of reports.
+func IsReport(c *Call) bool { return c.Op == Command && c.command() == commands[commandReport] }
+
 // Acknowledge notes that the entry with an index, or an earlier one, has recorded the reports up to a number.
 func (b *Backlog) Acknowledge(number, index uint64) {
 	b.mu.Lock()
