@@ -58,39 +58,43 @@ func (l *Limiter) startReports() {
 }
 
 func (l *Limiter) runReports() {
+	type result struct {
+		attempt  int
+		recorded bool
+	}
 	var sent uint64
-	inFlight, results := 0, make(chan bool, maxReporting)
+	attempt, inFlight, results := 0, 0, make(chan result, maxReporting)
+	take := func(r result) {
+		inFlight--
+		if !r.recorded && r.attempt == attempt { // the requests behind it are lost too
+			sent, attempt = 0, attempt+1
+		}
+	}
 	for ; ; time.Sleep(reportPause) {
-		recorded := true
+		for len(results) > 0 {
+			take(<-results)
+		}
+		select {
+		case <-l.stop:
+			return
+		default:
+		}
 		calls, last := l.reports.Batches(sent)
 		if len(calls) > 0 && inFlight < maxReporting {
 			sent, inFlight = last, inFlight+1
 			began := make(chan struct{}) // so that the pause keeps requests in order on a busy machine too
-			go func() {
+			go func(attempt int) {
 				close(began)
-				results <- l.sendReports(calls, last)
-			}()
+				results <- result{attempt, l.sendReports(calls, last)}
+			}(attempt)
 			<-began
-		} else {
-			select {
-			case <-l.stop:
-				return
-			case <-l.reports.added:
-				continue
-			case recorded = <-results:
-				inFlight--
-			}
+			continue
 		}
-		for ; inFlight > 0 && (!recorded || len(results) > 0); inFlight-- {
-			recorded = <-results && recorded
-		}
-		if !recorded {
-			sent = 0
-			select {
-			case <-l.stop:
-				return
-			case <-time.After(retryPauseMax):
-			}
+		select {
+		case <-l.stop:
+		case <-l.reports.added:
+		case r := <-results:
+			take(r)
 		}
 	}
 }
@@ -106,6 +110,9 @@ func (l *Limiter) sendReports(calls []Call, last uint64) bool {
 		} else if !engine.Undecided(c.Status) && l.cfg.Log != nil {
 			r.refused.Do(func() { l.cfg.Log.Error("the leader refuses this node's regional reports", "error", c.ErrorText()) })
 		}
+	}
+	if recorded == 0 { // an error, rather than a batch out of order
+		time.Sleep(retryPauseMax)
 	}
 	r.Acknowledge(recorded, chunk.index)
 	r.mu.Lock()
