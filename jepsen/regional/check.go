@@ -62,8 +62,8 @@ func checkMargin(e *Evidence, r *Result) {
 	})
 }
 
-// checkExcess judges each version's admissions on their own, as P1 does. It leaves out those that
-// a crash found unconfirmed, which checkShare bounds. So it does those under an old version.
+// checkExcess judges each version's admissions on their own, as P1 does. What a crash or an edit
+// found unconfirmed is left out, because checkShare bounds it.
 func checkExcess(e *Evidence, r *Result) {
 	for _, all := range e.byKey {
 		byVersion := map[uint64][]charge{}
@@ -108,9 +108,9 @@ func checkTotals(e *Evidence, r *Result) {
 		}
 		least, most := map[string]int64{}, map[string]int64{}
 		for _, a := range e.all {
-			if a.charged && a.Policy == o.Policy && a.at/day == o.Day {
+			if (a.charged || a.tied) && a.Policy == o.Policy && a.at/day == o.Day {
 				most[a.User] += a.Cost
-				if a.index < applied {
+				if a.index < applied && !a.tied {
 					least[a.User] += a.Cost
 				}
 			}

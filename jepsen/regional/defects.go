@@ -12,7 +12,7 @@ var Defects = []struct{ Mutant, Checker, Fault string }{
 	{"wait-skips-reports", "regional-loss", "far"},
 	{"report-overtaken", "regional-order", "far"},
 	{"regional-age-unbounded", "regional-freshness", "slow-quorum"},
-	{"cut-off-waits", "regional-cut-off", "cut"},
+	{"cut-off-waits", "regional-cut-off", "cut-idle"},
 	{"regional-any-rule", "regional-at-leader", "far"},
 	{"denial-out-of-touch", "regional-freshness", "cut-idle"},
 }

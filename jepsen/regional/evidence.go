@@ -24,6 +24,7 @@ type admission struct {
 	index   uint64 // of the entry that records it
 	arrival int64  // a cluster time at or before that
 	charged bool   // it is recorded, and is the first under its ID
+	tied    bool   // its entry has another admission under its ID, and either may be the first
 	crashed bool   // it was unconfirmed at the last admission of a process that crashed
 }
 
@@ -74,10 +75,16 @@ func Join(h History, rows []trace.Row) *Evidence {
 		e.follow(name)
 	}
 	slices.SortStableFunc(e.all, func(a, b *admission) int { return cmp.Compare(a.index, b.index) })
-	ids := map[string]bool{}
+	first := map[string]*admission{}
 	for _, a := range e.all {
-		a.charged = a.index != never && (a.ID == "" || !ids[a.ID])
-		ids[a.ID] = true
+		b := first[a.ID]
+		a.charged = a.index != never && b == nil
+		if b != nil && b.index == a.index && a.index != never {
+			a.tied, b.tied = true, true
+		}
+		if b == nil && a.ID != "" {
+			first[a.ID] = a
+		}
 		e.byKey[key{a.Policy, a.User}] = append(e.byKey[key{a.Policy, a.User}], a)
 	}
 	return e
@@ -182,7 +189,7 @@ func (e *Evidence) afterLocals(f func(o *Op, earlier []*admission)) {
 // promises nothing about those under another burst.
 func (e *Evidence) known(a *admission, index uint64) (charges []charge) {
 	for _, b := range e.byKey[key{a.Policy, a.User}] {
-		if b.charged && b.index <= index && (a.Policy != "gcra" || b.call.Policy == a.call.Policy) {
+		if b.charged && !b.tied && b.index <= index && (a.Policy != "gcra" || b.call.Policy == a.call.Policy) {
 			charges = append(charges, charge{b.arrival, b.Cost})
 		}
 	}
