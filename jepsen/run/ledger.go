@@ -47,7 +47,7 @@ func Entry(dir string) (history.SoakRun, error) {
 		}
 	}
 	if o.Regional {
-		e.Operations = v.Figures["operations"]
+		e.Operations, e.NoService = v.Figures["operations"], nil // its calls are not among the events
 	}
 	e.LeaderChanges, err = leaderChanges(dir)
 	return e, err
