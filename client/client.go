@@ -63,13 +63,12 @@ type Options struct {
 	// CloseTimeout is how long Close waits for commits that have no answer yet. The default is 15 s.
 	CloseTimeout time.Duration
 
-	// DisableAutoID turns automatic idempotency keys off. Followers can then deny without asking
-	// the leader, and admissions do not count towards limits.max_ids. In return, a charge whose
-	// answer is lost ends with ErrInDoubt instead of being retried.
+	// DisableAutoID turns automatic idempotency keys off. Admissions then do not count towards
+	// limits.max_ids. In return, a charge whose answer is lost ends with ErrInDoubt instead of being retried.
 	DisableAutoID bool
 
-	// DisableFollowLeader makes the client stay with a node until that fails. Together with
-	// DisableAutoID, it lets clients spread their denials over the nodes, or use the nearest.
+	// DisableFollowLeader makes the client use the first of Addrs that works, and return to an earlier
+	// one when that works again. It lets clients use the nearest node, or spread their denials.
 	DisableFollowLeader bool
 
 	Lease LeaseOptions
@@ -94,7 +93,7 @@ type Client struct {
 	settler       settler
 	pauses        pauses
 	waiters       atomic.Int32              // calls with WAIT
-	plainUntil    atomic.Pointer[time.Time] // see refusesHeaders
+	plainUntil    atomic.Pointer[time.Time] // see refusesOptions
 
 	// Tests replace these.
 	now      func() time.Time
@@ -163,12 +162,12 @@ func (c *Client) Close() (err error) {
 // do sends a command until a node answers it. Unless the command is idempotent, it is sent
 // again only if it certainly did not run.
 func (c *Client) do(ctx context.Context, idempotent bool, args ...any) (reply any, err error) {
-	return c.send(ctx, idempotent, args, args, new(false), sharing{})
+	return c.send(ctx, idempotent, args, func() []any { return args }, new(false), sharing{})
 }
 
-// send is do, but sends repeat in place of args once the command may have run. It then sets
-// doubt, because that copy may still take effect after another has been answered.
-func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, doubt *bool, with sharing) (reply any, err error) {
+// send is do, but only the first try has args, and the others the result of repeat. Once the command
+// may have run, it sets doubt, because that copy may still take effect after another has been answered.
+func (c *Client) send(ctx context.Context, idempotent bool, args []any, repeat func() []any, doubt *bool, with sharing) (reply any, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -181,7 +180,7 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, 
 		}
 	}()
 	if inDoubt {
-		args = repeat
+		args = repeat()
 	}
 	for try := 0; ; try++ {
 		node := c.current.Load()
@@ -211,9 +210,7 @@ func (c *Client) send(ctx context.Context, idempotent bool, args, repeat []any, 
 			c.logins.refusal.Store(&untrusted)
 			return nil, untrusted
 		}
-		if inDoubt {
-			args = repeat
-		}
+		args = repeat()
 		c.current.CompareAndSwap(node, (node+1)%uint32(len(c.nodes)))
 		var wait time.Duration
 		if (try+1)%len(c.nodes) == 0 && (idempotent || !inDoubt) {

@@ -25,6 +25,7 @@ type endpoint struct {
 	ping   *redis.Client // has its own connection, because waiting calls can fill the pool
 
 	leads    atomic.Pointer[leadership] // nil unless the node's last report said that it leads
+	nonvoter atomic.Pointer[time.Time]  // when its last report said that it cannot lead, or nil
 	checking atomic.Bool                // see watchCall
 
 	mu     sync.Mutex // orders abandon and close

@@ -10,6 +10,9 @@ import (
 // refreshInterval is how often a client that is in use asks a node about the cluster.
 const refreshInterval = time.Second
 
+// promotionInterval is how often the search for the leader includes a non-voter.
+const promotionInterval = time.Minute
+
 func (c *Client) followsLeader() bool { return len(c.nodes) > 1 && !c.opts.DisableFollowLeader }
 
 // refresh is called when a node has answered. At most once in refreshInterval, it reads the
@@ -17,7 +20,7 @@ func (c *Client) followsLeader() bool { return len(c.nodes) > 1 && !c.opts.Disab
 // Any node answers correctly, so no call waits for this or fails because of it.
 func (c *Client) refresh(node uint32) {
 	follow := c.followsLeader()
-	if !follow && c.opts.DisableAutoID || c.refreshing.Load() || c.refreshing.Swap(true) {
+	if !follow && node == 0 && c.opts.DisableAutoID || c.refreshing.Load() || c.refreshing.Swap(true) {
 		return
 	}
 	go func() {
@@ -28,12 +31,24 @@ func (c *Client) refresh(node uint32) {
 		view := c.info(ctx, node)
 		c.noteIDs(view)
 		if !follow {
+			for earlier := range node {
+				go c.returnTo(earlier, node)
+			}
 			return
 		}
 		if leader, found := c.findLeader(ctx, view); found {
 			c.current.CompareAndSwap(node, leader)
 		}
 	}()
+}
+
+// returnTo moves the client to an earlier node if that knows of a leader.
+func (c *Client) returnTo(earlier, from uint32) {
+	ctx, cancel := context.WithTimeout(c.open, c.opts.AttemptTimeout)
+	defer cancel()
+	if c.info(ctx, earlier)["raft_leader_id"] != "" {
+		c.current.CompareAndSwap(from, earlier)
+	}
 }
 
 // findLeader asks the nodes which of them is the leader that view names. It compares IDs, because
@@ -45,6 +60,9 @@ func (c *Client) findLeader(ctx context.Context, view map[string]string) (leader
 	leaders := make(chan uint32, len(c.nodes))
 	var asking sync.WaitGroup
 	for i := range uint32(len(c.nodes)) {
+		if at := c.nodes[i].nonvoter.Load(); at != nil && time.Since(*at) < promotionInterval {
+			continue
+		}
 		asking.Go(func() {
 			info := c.info(ctx, i)
 			if info["node_id"] == view["raft_leader_id"] && info["raft_role"] == "leader" && info["cluster_id"] == view["cluster_id"] {

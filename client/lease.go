@@ -186,7 +186,7 @@ func (l *leaser) single(ctx context.Context, r *Request) (Decision, error) {
 	if !l.c.opts.DisableAutoID {
 		r.ID = crand.Text()
 	}
-	d, err := l.c.decide(ctx, r, mode{autoID: r.ID != ""})
+	d, err := l.c.decide(ctx, r, mode{autoID: r.ID != "", newID: r.ID != ""})
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stats.Singles++

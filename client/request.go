@@ -107,10 +107,16 @@ type mode struct {
 	peek    bool
 	hold    time.Duration
 	autoID  bool  // the client chose the request's ID, and sends it as the idempotency key
+	newID   bool  // that ID has never been sent, so any node may deny the call
 	headers bool  // ask a policy which headers it allows
 	scoped  bool  // the client will settle the hold, so Close waits for it
 	open    bool  // the caller admits what the cluster does not decide
 	doubt   *bool // set once a try may have run without an answer
+}
+
+func (m mode) repeated() mode {
+	m.newID = false
+	return m
 }
 
 func (m mode) failsOpen(ctx context.Context, err error) bool {
@@ -183,7 +189,9 @@ func (r *Request) command(m mode) (args []any) {
 	if m.peek {
 		return append(args, "PEEK")
 	}
-	if r.sendsID(m) {
+	if m.newID {
+		args = append(args, "NEWID", r.ID)
+	} else if r.sendsID(m) {
 		args = append(args, "ID", r.ID)
 	}
 	if r.IDTTL != 0 {

@@ -28,6 +28,11 @@ type leadership struct {
 
 // noteRole records whether a node leads, from its INFO and the time that this took.
 func (e *endpoint) noteRole(info map[string]string, roundTrip time.Duration) {
+	if info["raft_role"] == "nonvoter" {
+		e.nonvoter.Store(new(time.Now()))
+	} else {
+		e.nonvoter.Store(nil)
+	}
 	if info["raft_role"] != "leader" {
 		e.leads.Store(nil)
 		return

@@ -68,6 +68,7 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 		}
 		deniedAt, waited := d.at, false
 		sent = c.now()
+		m.newID = generated && m.hold == 0 && try == 0 // only the leader decides a hold
 		switch {
 		case lease:
 			d, err = c.leases.decide(ctx, &r)
@@ -131,17 +132,17 @@ func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, erro
 	defer cancel()
 	args := c.command(r, m)
 	// A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
-	first := args
+	repeat := func() []any { return c.command(r, m.repeated()) }
 	if ttl := c.autoIDTTL(); ttl > 0 && m.autoID && r.IDTTL == 0 {
-		first = append(args, "IDTTL", millis(ttl))
+		args = append(args, "IDTTL", millis(ttl))
 	}
 	with := sharing{allowed: m.hold == 0 && r.sendsID(m), policy: r.Policy}
-	reply, err := c.send(limited, m.peek || r.ID != "", first, args, cmp.Or(m.doubt, new(false)), with)
+	reply, err := c.send(limited, m.peek || r.ID != "", args, repeat, cmp.Or(m.doubt, new(false)), with)
 	switch {
 	case err == nil:
 		return parseDecision(args[0], reply)
-	case c.refusesHeaders(m, err):
-		m.headers = false
+	case c.refusesOptions(m, err):
+		m.headers, m.newID = false, false
 		return c.decide(ctx, r, m)
 	case r.Fallback == nil || !undecided(err):
 		return Decision{}, err
@@ -150,17 +151,20 @@ func (c *Client) decide(ctx context.Context, r *Request, m mode) (Decision, erro
 }
 
 func (c *Client) command(r *Request, m mode) []any {
+	if until := c.plainUntil.Load(); until != nil && !c.now().After(*until) {
+		m.headers, m.newID = false, false
+	}
 	args := r.command(m)
-	if until := c.plainUntil.Load(); m.headers && r.Policy != "" && (until == nil || c.now().After(*until)) {
+	if m.headers && r.Policy != "" {
 		return append(args, "WITHHEADERS")
 	}
 	return args
 }
 
-// refusesHeaders reports whether a node of 0.3.0 has refused WITHHEADERS. The client then leaves that out for a minute.
-func (c *Client) refusesHeaders(m mode, err error) bool {
+// refusesOptions reports whether a node of 0.3.0 has refused WITHHEADERS or NEWID. The client then leaves both out for a minute.
+func (c *Client) refusesOptions(m mode, err error) bool {
 	e, ok := errors.AsType[*Error](err)
-	if !ok || !m.headers || !strings.HasPrefix(e.Message, "unknown option") {
+	if !ok || !m.headers && !m.newID || !strings.HasPrefix(e.Message, "unknown option") {
 		return false
 	}
 	c.plainUntil.Store(new(c.now().Add(time.Minute)))

@@ -102,7 +102,7 @@ func (c *Client) waitAtNode(ctx context.Context, r *Request, m mode, wait time.D
 	if temporary && err != errMoved && ctx.Err() == nil {
 		c.current.CompareAndSwap(node, (node+1)%uint32(len(c.nodes)))
 	}
-	return d, !temporary && !undecided(err) && !c.refusesHeaders(m, err), err
+	return d, !temporary && !undecided(err) && !c.refusesOptions(m, err), err
 }
 
 // watchWait returns why a wait at a node should end.

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -107,12 +108,17 @@ var untrustedTLS = sync.OnceValue(func() *tls.Config {
 	return &tls.Config{Certificates: server.TLS.Certificates}
 })
 
-// seen returns the receivers of the requests that had a text.
+// seen returns the receivers of the requests that had a text, or a match of the regular expression after ~.
 func (l *links) seen(text string) (to []*node) {
+	expression, given := strings.CutPrefix(text, "~")
+	if !given {
+		expression = regexp.QuoteMeta(strings.ToLower(text))
+	}
+	pattern := regexp.MustCompile(expression)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, r := range l.requests {
-		if bytes.Contains(r.text, bytes.ToLower([]byte(text))) {
+		if pattern.Match(r.text) {
 			to = append(to, r.to)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -62,6 +63,7 @@ type sdkStep struct {
 	Seen                       *struct {
 		Text     string
 		Min, Max int
+		First    bool
 	}
 }
 
@@ -130,6 +132,7 @@ type scenarioRun struct {
 	sdkScenario
 	links
 	cluster     *cluster
+	first       *node // of the client's addresses
 	driver, key string
 	settings    map[string]any
 }
@@ -141,7 +144,9 @@ func (r *scenarioRun) play(t *testing.T, urlOf map[*node]string) {
 		scheme = "https://"
 	}
 	leader := r.cluster.leader()
-	for _, nd := range append(r.cluster.others(leader), leader) {
+	nodes := append(r.cluster.others(leader), leader)
+	r.first = nodes[0]
+	for _, nd := range nodes {
 		addrs = append(addrs, r.listen(t, nd, nd.resp))
 		urls = append(urls, scheme+r.listen(t, nd, strings.TrimPrefix(urlOf[nd], "http://")))
 	}
@@ -175,6 +180,8 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 		n := len(r.seen(s.Seen.Text))
 		if s.Seen.Max > 0 && n > s.Seen.Max {
 			t.Fatalf("%d requests had %q, want at most %d", n, s.Seen.Text, s.Seen.Max)
+		} else if s.Seen.First && slices.ContainsFunc(r.seen(s.Seen.Text), func(to *node) bool { return to != r.first }) {
+			t.Fatalf("a request with %q did not go to the first address", s.Seen.Text)
 		} else if n < s.Seen.Min {
 			return fmt.Errorf("%d requests had %q, want %d", n, s.Seen.Text, s.Seen.Min)
 		}
@@ -203,6 +210,13 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 		r.cluster.leader().kill()
 	case s.Fault != "":
 		r.set(strings.TrimPrefix(s.Fault, "heal"))
+	case s.Until == "first":
+		before, denied := len(r.seen(r.key)), r.first.r.info()["denied_local"]
+		err := r.ask(t, s)
+		if !slices.Equal(r.seen(r.key)[before:], []*node{r.first}) || r.first.r.info()["denied_local"] == denied {
+			return errors.New("the first address has not denied the call itself")
+		}
+		return err
 	default:
 		before := len(r.seen(r.key))
 		err := r.ask(t, s)

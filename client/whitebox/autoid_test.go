@@ -58,7 +58,7 @@ type recording struct {
 
 func (r recording) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		if slices.Contains(cmd.Args(), "ID") {
+		if slices.Contains(cmd.Args(), "ID") || slices.Contains(cmd.Args(), "NEWID") {
 			*r.short = append(*r.short, slices.Contains(cmd.Args(), "IDTTL"))
 		}
 		return next(ctx, cmd)

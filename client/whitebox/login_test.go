@@ -99,13 +99,13 @@ func TestAnHTTPPortIsNoOutage(t *testing.T) {
 	}
 }
 
-func TestAnOlderNodeIsAskedWithoutWithHeaders(t *testing.T) {
+func TestAnOlderNodeIsAskedWithoutNewOptions(t *testing.T) {
 	t.Parallel()
 	ln := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer ln.Close()
 	var refused atomic.Int32
 	go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
-		if strings.Contains(string(cmd.Raw), "WITHHEADERS") {
+		if strings.Contains(string(cmd.Raw), "WITHHEADERS") || strings.Contains(string(cmd.Raw), "NEWID") {
 			refused.Add(1)
 			c.WriteError(`ERR unknown option "WITHHEADERS", use name=value first`)
 		} else if string(cmd.Args[0]) == "RL.CHECK" {
@@ -120,6 +120,11 @@ func TestAnOlderNodeIsAskedWithoutWithHeaders(t *testing.T) {
 		equal(t, visit(c, Request{Policy: "p"}, MiddlewareOptions{}, served), `204||"r";r=4;t=1`)
 	}
 	equal(t, refused.Load(), 1)
+	c.plainUntil.Store(new(time.Now().Add(-time.Second)))
+	for range 3 {
+		equal(t, must(c.Take(t.Context(), Request{Policy: "p"})).Remaining, 4)
+	}
+	equal(t, refused.Load(), 2)
 }
 
 func TestPlaintextAgainstATLSPortIsNoOutage(t *testing.T) {

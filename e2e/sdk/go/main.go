@@ -24,6 +24,7 @@ type settings struct {
 	Addrs                          []string
 	TimeoutMS                      int64 `json:"timeout_ms"`
 	FallbackTimeoutMS              int64 `json:"fallback_timeout_ms"`
+	FollowLeader                   *bool `json:"follow_leader"`
 	LocalCount                     int64 `json:"local_count"`
 }
 
@@ -68,6 +69,7 @@ func (s settings) open() session {
 		o := client.Options{
 			Addrs: s.Addrs, Username: s.User, Password: s.Password,
 			Timeout: millis(s.TimeoutMS), FallbackTimeout: millis(s.FallbackTimeoutMS), CloseTimeout: millis(s.CloseTimeoutMS),
+			DisableFollowLeader: s.FollowLeader != nil && !*s.FollowLeader,
 		}
 		if s.TLS {
 			o.TLS = &tls.Config{}
@@ -95,7 +97,7 @@ func (s settings) abort() {
 
 func (c *call) request() client.Request {
 	return client.Request{
-		Key: c.Key, Limit: c.Limit, Limits: c.Limits, Policy: c.Policy, Attrs: c.Attributes, Cost: c.Cost,
+		Key: c.Key, Limit: c.Limit, Limits: c.Limits, Policy: c.Policy, Attrs: c.Attributes, Cost: c.Cost, ID: c.ID,
 		MaxWait: millis(c.MaxWaitMS), Fallback: c.Client.open().fallback,
 	}
 }

@@ -34,6 +34,38 @@ const says = (status: number, body: object | string, headers = {}) => (res: Serv
   res.writeHead(status, headers).end(typeof body === "string" ? body : JSON.stringify(body));
 const problem = (status: number, code: string) => says(status, { status, may_have_charged: false, error: { code, message: code } });
 
+// This comes first: a connection of another test that closed under mock timers could not clear its real timer.
+test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long outage", async (t) => {
+  let [clock, asked] = [0, 0];
+  t.mock.method(performance, "now", () => clock);
+  t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] });
+  t.mock.method(globalThis, "fetch", async (_url: string, { signal }: { signal: AbortSignal }) => {
+    asked++;
+    await once(signal, "abort");
+    throw signal.reason;
+  });
+  const warn = t.mock.method(console, "warn", () => {});
+  const limitd = new Limitd({ urls: ["http://127.0.0.1:1"], fallback: "open" });
+  const tick = async () => {
+    clock++;
+    t.mock.timers.tick(1);
+    await new Promise(setImmediate);
+  };
+  async function duration(): Promise<number> {
+    const [began, decided] = [clock, [] as Decision[]];
+    void limitd.take("k", "5/min").then((decision) => decided.push(decision));
+    do await tick(); while (decided.length === 0);
+    assert.equal(decided[0]?.reason, "fallback");
+    return clock - began;
+  }
+  for (let i = 0; i < 26; i++) assert.ok([200, 201].includes(await duration()));
+  assert.equal(await duration(), 1);
+  assert.deepEqual([asked, warn.mock.callCount()], [26, 1]);
+  clock += 10_000;
+  assert.ok((await duration()) >= 200);
+  assert.deepEqual([asked, warn.mock.callCount()], [27, 2]);
+});
+
 test("an answer that is not limitd's never admits", async (t) => {
   const good = await mock(t, says(200, admission));
   for (const answer of [
@@ -55,8 +87,19 @@ test("temporary errors move on under one ID, and an older node keeps its calls",
   const limitd = new Limitd({ urls: [doubtful.url, old.url], ...patient });
   await limitd.take("k", "5/min");
   await limitd.take("k", "5/min");
-  assert.deepEqual(doubtful.posts, old.posts.slice(0, 1));
+  assert.deepEqual(doubtful.posts, [["/v1/take", { ...old.posts[0]?.[1], new_id: true }]]);
+  assert.equal(old.posts[0]?.[1].new_id, undefined);
   assert.notEqual(old.posts[0]?.[1].id, old.posts[1]?.[1].id);
+});
+
+test("a node that does not know new_id is asked without it", async (t) => {
+  const refuse = says(400, { status: 400, may_have_charged: false, error: { code: "invalid_request", message: 'unknown field "new_id"' } });
+  const old = await mock(t, (res): unknown => (old.posts.at(-1)?.[1].new_id ? refuse : says(200, admission))(res));
+  const limitd = new Limitd({ urls: [old.url], ...patient });
+  await limitd.take("k", "5/min");
+  await limitd.take("k", "5/min");
+  assert.deepEqual(old.posts.map(([, body]) => body.new_id), [true, undefined, undefined]);
+  assert.equal(old.posts[0]?.[1].id, old.posts[1]?.[1].id);
 });
 
 test("a call leaves a silent node when another leads", { timeout: 50_000 }, async (t) => {
@@ -179,37 +222,6 @@ for (const kind of ["normal", "silent", "slow to close", "fails first", "fails l
     test(`a stream is settled once: ${kind}, ${ending}`, { timeout: 50_000 }, (t) => testEnding(t, kind, ending, error));
   }
 }
-
-test("a fallback waits 200 ms, logs once in 10 s, and stops waiting in a long outage", async (t) => {
-  let [clock, asked] = [0, 0];
-  t.mock.method(performance, "now", () => clock);
-  t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] });
-  t.mock.method(globalThis, "fetch", async (_url: string, { signal }: { signal: AbortSignal }) => {
-    asked++;
-    await once(signal, "abort");
-    throw signal.reason;
-  });
-  const warn = t.mock.method(console, "warn", () => {});
-  const limitd = new Limitd({ urls: ["http://127.0.0.1:1"], fallback: "open" });
-  const tick = async () => {
-    clock++;
-    t.mock.timers.tick(1);
-    await new Promise(setImmediate);
-  };
-  async function duration(): Promise<number> {
-    const [began, decided] = [clock, [] as Decision[]];
-    void limitd.take("k", "5/min").then((decision) => decided.push(decision));
-    do await tick(); while (decided.length === 0);
-    assert.equal(decided[0]?.reason, "fallback");
-    return clock - began;
-  }
-  for (let i = 0; i < 26; i++) assert.ok([200, 201].includes(await duration()));
-  assert.equal(await duration(), 1);
-  assert.deepEqual([asked, warn.mock.callCount()], [26, 1]);
-  clock += 10_000;
-  assert.ok((await duration()) >= 200);
-  assert.deepEqual([asked, warn.mock.callCount()], [27, 2]);
-});
 
 test("pauses have jitter within their bounds", async (t) => {
   const { retryPause, waitPause } = await internal("time.js");

@@ -21,6 +21,7 @@ interface Settings {
   timeout_ms: number;
   fallback?: "open" | "local";
   fallback_timeout_ms?: number;
+  follow_leader?: boolean;
   local_count: number;
   close_timeout_ms?: number;
 }
@@ -28,6 +29,7 @@ interface Settings {
 interface Step {
   client: Settings;
   op: string;
+  id?: string;
   key: string;
   limit: string;
   limits?: Limit[];
@@ -79,6 +81,7 @@ function clientOf({ client }: Step): Limitd {
     timeoutMs: client.timeout_ms,
     fallback: client.fallback === "local" ? new LocalLimit(client.local_count, 3_600_000) : client.fallback,
     fallbackTimeoutMs: client.fallback_timeout_ms,
+    followLeader: client.follow_leader,
   });
   clients.set(client.name, limitd);
   return limitd;
@@ -148,7 +151,7 @@ async function compete(step: Step, call: HoldCall): Promise<object> {
   return { fewest: Math.min(...done), overlap };
 }
 
-async function decide(step: Step, signal: AbortSignal, id?: string): Promise<Decision> {
+async function decide(step: Step, signal: AbortSignal, id = step.id): Promise<Decision> {
   const [limitd, call] = [clientOf(step), { ...callOf(step), signal, id }];
   const op = step.op as "reserve" | "acquire";
   if (step.op === "peek") return limitd.peek(call);

@@ -265,7 +265,8 @@ it("writes the calls of one tick together, and shortens automatic IDs once there
   const limitd = new Limitd({ ...link.options, timeoutMs: 20_000 });
   const take = (options = {}) => limitd.take("many", "1000000/1s", options);
   await Promise.all(Array.from({ length: 10 }, () => take()));
-  assert.deepEqual(link.sent.map((text) => text.match(/RL\.TAKE/g)?.length).filter(Boolean), [10]);
+  // A node that refuses NEWID gets them twice.
+  assert.match(link.sent.map((text) => text.match(/RL\.TAKE/g)?.length).filter(Boolean).join(), /^10(,10)?$/);
   assert.doesNotMatch(link.sent.join(), /IDTTL/);
   await Promise.all(Array.from({ length: 5000 }, () => take())); // half of limits.max_ids
   await until(async () => (await take()) && link.sent.at(-1)?.includes("IDTTL\r\n$7\r\n28000ms"));

@@ -43,6 +43,7 @@ def client(kind: Callable[..., Any], call: JSON) -> Any:
     if given["name"] not in clients:
         options = times(given) | {"username": given.get("user"), "password": given.get("password")}
         options |= {"tls": ssl.create_default_context() if given.get("tls") else None}
+        options |= {"follow_leader": given.get("follow_leader", True)}
         options.pop("close_timeout", None)
         clients.setdefault(
             given["name"], kind(given["addrs"], fallback=fallbacks.get(given.get("fallback")), **options)

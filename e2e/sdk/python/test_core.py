@@ -158,8 +158,8 @@ class Failures(unittest.TestCase):
             self.assertEqual(caught.exception.in_doubt, in_doubt)
             self.assertAlmostEqual(io.time, 5)
             self.assertTrue(3 <= len(io.sent) < 200)
-            self.assertEqual(io.sent, io.sent[:1] * len(io.sent))
-            self.assertIn("ID", io.sent[0])
+            self.assertEqual(io.sent[0][-2], "NEWID")
+            self.assertEqual(io.sent[1:], [[*io.sent[0][:-2], "ID", io.sent[0][-1]]] * (len(io.sent) - 1))
 
     def test_a_fallback_waits_200_ms_and_logs_once_in_10_s(self) -> None:
         io = ScriptedIO(lambda _: PENDING, fallback=limitd.ADMIT_ALL)
@@ -195,6 +195,13 @@ class Failures(unittest.TestCase):
             self.assertTrue(io.take(Call(policy="p")))
         self.assertEqual(["WITHHEADERS" in command for command in io.sent], [True, False, False, True, False])
 
+    def test_an_old_node_is_asked_without_newid(self) -> None:
+        old = limitd.ReplyError("ERR", 'unknown option "NEWID"')
+        io = ScriptedIO(lambda command: old if "NEWID" in command else ALLOWED)
+        for io.time in 0, 59, 61:
+            self.assertTrue(io.take())
+        self.assertEqual([command[-2] for command in io.sent], ["NEWID", "ID", "ID", "NEWID", "ID"])
+
     def test_only_the_first_try_shortens_a_crowded_id(self) -> None:
         replies = iter([NetworkError("reset"), ALLOWED, ALLOWED])
         io = ScriptedIO(lambda _: next(replies))
@@ -202,7 +209,7 @@ class Failures(unittest.TestCase):
         io.cluster._note_ids({name: str(n) for name, n in info.items()})
         io.take()
         io.take(Call("k", "10/s", id="mine"))
-        self.assertEqual(io.sent[0], [*io.sent[1], "IDTTL", "7000ms"])
+        self.assertEqual(io.sent[0], [*io.sent[1][:-2], "NEWID", io.sent[1][-1], "IDTTL", "7000ms"])
         self.assertEqual(io.sent[2][-2:], ["ID", "mine"])
 
     def test_an_unanswered_commit_is_not_replaced_by_a_cancel(self) -> None:

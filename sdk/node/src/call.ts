@@ -173,6 +173,8 @@ export class Question {
   readonly id: string;
   readonly generatedId: boolean;
   readonly sendsId: boolean;
+  /** The ID was generated and has never been sent, so any node may deny the call. */
+  newId: boolean;
   /** Until when the node may wait for admission; 0 for not at all. */
   waitUntil = 0;
   /** A node may have received the question without the client getting its answer. */
@@ -201,6 +203,7 @@ export class Question {
     if (!this.generatedId && !isName(this.id)) throw new LimitdError("invalid_request", "id must be text of 1 to 128 bytes");
     // A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
     this.sendsId = (ttlMs === 0 && !peek) || (this.policy !== undefined && Boolean(options.maxWaitMs) && this.generatedId);
+    this.newId = this.generatedId && ttlMs === 0 && !peek; // only the leader decides a hold
   }
 
   /** Identifies whom the call charges. */

@@ -33,6 +33,8 @@ export interface Options {
   fallback?: Fallback;
   /** How long a call with a fallback waits for the cluster. Default: 200 ms. */
   fallbackTimeoutMs?: number;
+  /** If false, the client uses the first node that works, and returns to an earlier one when that works again. Default: true. */
+  followLeader?: boolean;
   /** Receives the errors that are not thrown. The default logs every lost commit, and one other error in 10 s. */
   onError?: (error: unknown) => void;
 }
@@ -46,7 +48,9 @@ function sparseLog(): (error: unknown) => void {
   };
 }
 
-const OPTIONS = new Set(["addrs", "tls", "urls", "user", "password", "timeoutMs", "attemptTimeoutMs", "fallback", "fallbackTimeoutMs", "onError"]);
+const OPTIONS = new Set([
+  "addrs", "tls", "urls", "user", "password", "timeoutMs", "attemptTimeoutMs", "fallback", "fallbackTimeoutMs", "followLeader", "onError",
+]);
 
 const PEEK_FIELDS = new Set(["key", "limit", "policy", "attributes", "limits", "cost", "signal"]);
 
@@ -70,7 +74,8 @@ export class Limitd extends Operations {
   readonly #provider: Provider;
 
   constructor(options: Options) {
-    const { timeoutMs = 5000, attemptTimeoutMs, fallback, fallbackTimeoutMs, onError } = checkOptions(options, OPTIONS);
+    const { timeoutMs = 5000, attemptTimeoutMs, fallback, fallbackTimeoutMs, followLeader = true, onError } = checkOptions(options, OPTIONS);
+    if (typeof followLeader !== "boolean") throw new LimitdError("invalid_request", "followLeader must be true or false");
     const settings = {
       timeoutMs: wholeNumber("timeoutMs", timeoutMs, 1, MAX_MS),
       fallback: checkFallback(fallback ?? "closed"),
@@ -80,7 +85,7 @@ export class Limitd extends Operations {
     const attemptMs = wholeNumber("attemptTimeoutMs", attemptTimeoutMs ?? Math.min(2000, Math.ceil(timeoutMs / 2)), 1, MAX_MS);
     const links = linksOf(options, attemptMs, timeoutMs);
     const secured = Boolean(options.password || options.tls) || links.some(({ name }) => name.startsWith("https://"));
-    const cluster = new Cluster(links, attemptMs, secured);
+    const cluster = new Cluster(links, attemptMs, secured, followLeader);
     const onLost = onError ?? ((error: unknown) => console.error(String(error)));
     super(cluster, timeoutMs);
     this.#decider = new Decider(cluster, settings);

@@ -8,6 +8,8 @@ const TEMPORARY = new Set(["clusterdown", "tryagain", "indoubt", "busy", "loadin
 const MAX_WAIT_MS = 600_000;
 /** An unanswered probe is not repeated sooner, or a process that is overloaded would keep adding to its load. */
 const SLOW_PROBE_MS = 2000;
+/** How often the search for the leader includes a non-voter. */
+const PROMOTION_MS = 60_000;
 /** How often a refused login is tried again, and how long the call that does so waits for it. */
 const RELOGIN_MS = 1000;
 const RELOGIN_WAIT_MS = 200;
@@ -33,7 +35,7 @@ export class Cluster implements Surroundings {
   #searchedAt = -Infinity;
   #leader?: { peer: Peer; foundAt: number };
 
-  constructor(links: Link[], readonly attemptMs: number, secured: boolean) {
+  constructor(links: Link[], readonly attemptMs: number, secured: boolean, readonly followLeader = true) {
     this.untestedUntil = secured ? Infinity : -Infinity;
     this.#peers = links.map((link) => ({
       link, unanswered: { search: -Infinity, heartbeat: -Infinity }, heartbeatAt: -Infinity, healthyAt: -Infinity, doubtedAt: Infinity,
@@ -63,7 +65,8 @@ export class Cluster implements Surroundings {
       try {
         const answer = await peer.link.send(message, attempt);
         this.untestedUntil = -Infinity;
-        if (question && peer.link.follows) this.findLeader(peer, 1000);
+        if (!this.followLeader) this.#findEarlier(peer);
+        else if (question && peer.link.follows) this.findLeader(peer, 1000);
         if (command?.listing) command.listing.link = peer.link;
         return answer;
       } catch (error) {
@@ -76,6 +79,8 @@ export class Cluster implements Surroundings {
           throw new UnavailableError("indoubt", `the call may have taken effect, and is not safe to repeat: ${messageOf(error)}`, { cause: error });
         }
         failure = error instanceof LimitdError ? error : new Error(`${peer.link.name}: ${messageOf(error)}`, { cause: error });
+      } finally {
+        if (question) question.newId = false;
       }
       if (waitMs > 0 && tooManyWaiters(failure)) throw failure;
       failures ??= new Map();
@@ -121,11 +126,17 @@ export class Cluster implements Surroundings {
 
   /** Any node answers correctly, so no call waits for this. */
   findLeader(except: Peer, intervalMs: number): void {
-    if (now() - this.#searchedAt < intervalMs) return;
+    if (!this.followLeader || now() - this.#searchedAt < intervalMs) return;
     this.#searchedAt = now();
     for (const peer of this.#peers) {
-      if (peer !== except) void this.#probe(peer, "search");
+      if (peer !== except && now() - (peer.link.nonvoterAt ?? -Infinity) >= PROMOTION_MS) void this.#probe(peer, "search");
     }
+  }
+
+  #findEarlier(peer: Peer): void {
+    if (peer === this.#peers[0] || now() - this.#searchedAt < 1000) return;
+    this.#searchedAt = now();
+    for (const earlier of this.#peers.slice(0, this.#peers.indexOf(peer))) void this.#probe(earlier, "search");
   }
 
   heartbeat(peer: Peer, intervalMs: number): void {
@@ -146,14 +157,17 @@ export class Cluster implements Surroundings {
   async #probe(peer: Peer, kind: "search" | "heartbeat"): Promise<void> {
     if (now() - peer.unanswered[kind] < SLOW_PROBE_MS) return;
     peer.unanswered[kind] = now();
-    const role = await peer.link.role(kind === "heartbeat").catch(() => "cut off");
+    const role = await peer.link.role(kind === "heartbeat" || !this.followLeader).catch(() => "cut off");
     peer.unanswered[kind] = -Infinity;
     if (role === "cut off") return;
     peer.healthyAt = now();
     peer.doubtedAt = Infinity;
-    if (role !== "leader") return;
-    this.#current = peer;
-    this.#leader = { peer, foundAt: now() };
+    if (!this.followLeader) {
+      if (kind === "search" && this.#peers.indexOf(peer) < this.#peers.indexOf(this.#current)) this.#current = peer;
+    } else if (role === "leader") {
+      this.#current = peer;
+      this.#leader = { peer, foundAt: now() };
+    }
   }
 
   #leave(peer: Peer): void {

@@ -1,7 +1,7 @@
 import { node } from "#node";
 import { type Decision, details, type Reason } from "./call.js";
-import { connectError, LimitdError, nodeError } from "./errors.js";
-import { type Answer, type Fields, type Link, type LinkSettings, LOGIN_MS, type Message, type Role, type Try } from "./link.js";
+import { codeOf, connectError, LimitdError, messageOf, nodeError } from "./errors.js";
+import { type Answer, type Fields, type Link, type LinkSettings, LOGIN_MS, type Message, OLD_NODE_MS, type Role, type Try } from "./link.js";
 import { camelCased } from "./records.js";
 import { now } from "./time.js";
 
@@ -36,12 +36,12 @@ async function bodyOf(response: Response): Promise<Record<string, unknown>> {
   }
 }
 
-function requestOf(message: Message, waitMs: number): [path: string, body?: object] {
+function requestOf(message: Message, waitMs: number, newId: boolean): [path: string, body?: object] {
   if (message.op === "command") return [message.path, message.body];
   if (message.op === "decide") {
     const { key, limit, limits, policy, attributes = [], cost, id, ttlMs } = message;
     const options = {
-      cost, ...(message.sendsId && { id }), ...(message.peek && { peek: true }),
+      cost, ...(message.sendsId && { id }), ...(newId && { new_id: true }), ...(message.peek && { peek: true }),
       ...(ttlMs > 0 && { hold: id, ttl: `${ttlMs}ms` }), ...(waitMs > 0 && { wait: `${waitMs}ms` }),
     };
     if (limits) return ["/v1/take", { limits, ...options }];
@@ -125,6 +125,7 @@ export class HttpLink implements Link {
   follows = false;
   onRefusal?: (error: Error) => void;
   #speaksHttp = false;
+  #oldUntil = -Infinity;
   readonly #settings: LinkSettings;
   readonly #headers: Record<string, string> = { "Content-Type": "application/json" };
   /** When the last check of the login began, the last that found the node alive, and the last that met no login delay. */
@@ -140,7 +141,8 @@ export class HttpLink implements Link {
   }
 
   async send(message: Message, attempt: Try): Promise<Answer> {
-    const [[path, request], stop] = [requestOf(message, attempt.waitMs), new AbortController()];
+    const newId = message.op === "decide" && message.newId && attempt.began >= this.#oldUntil;
+    const [[path, request], stop] = [requestOf(message, attempt.waitMs, newId), new AbortController()];
     const abort = () => stop.abort();
     const delay = () => Math.max(0, Math.ceil(attempt.due - now()));
     const watch = () => {
@@ -160,6 +162,11 @@ export class HttpLink implements Link {
       if (message.op === "decide") this.follows = response.headers.get(LEADER_HEADER) === "false";
       return answer;
     } catch (error) {
+      if (newId && codeOf(error) === "invalid_request" && /unknown.*"new_id"/.test(messageOf(error))) {
+        this.#oldUntil = now() + OLD_NODE_MS;
+        attempt.signal?.throwIfAborted();
+        return this.send(message, attempt);
+      }
       const { code, name } = Object(Object(error).cause);
       if (code === "ECONNREFUSED") attempt.sent = false;
       const broken = name === "HTTPParserError" || CLOSED_CODES.test(String(code));

@@ -54,6 +54,9 @@ export type Role = "leader" | "follower" | "cut off";
 /** Bounds the wait for the verdict on a login. A node delays a refusal by up to 1 s. */
 export const LOGIN_MS = 3000;
 
+/** How long to leave out the options of 0.4.0 after a node has refused one. */
+export const OLD_NODE_MS = 60_000;
+
 export interface LinkSettings {
   login?: { user: string; password: string };
   attemptMs: number;
@@ -80,6 +83,8 @@ export interface Link {
   readonly name: string;
   /** The node has said that it does not lead. */
   readonly follows: boolean;
+  /** When the node last said that it cannot lead. Only RESP tells. */
+  readonly nonvoterAt?: number;
   /** Is told of a refusal that no call waits for. */
   onRefusal?: (error: Error) => void;
   send(message: Message, attempt: Try): Promise<Answer>;

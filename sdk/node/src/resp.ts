@@ -2,7 +2,8 @@ import { node } from "#node";
 import { checkOptions, type Decision, details, type Question, type Reason } from "./call.js";
 import { type Address, Connection, type Decode } from "./connection.js";
 import { LimitdError, messageOf } from "./errors.js";
-import { type Answer, type HoldMessage, type Link, type LinkSettings, LOGIN_MS, type Message, type Role, type TlsOptions, type Try } from "./link.js";
+import { type Answer, type HoldMessage, type Link, type LinkSettings, LOGIN_MS, type Message, OLD_NODE_MS } from "./link.js";
+import type { Role, TlsOptions, Try } from "./link.js";
 import { now } from "./time.js";
 import type { Reply } from "./wire.js";
 
@@ -11,10 +12,8 @@ const REFRESH_MS = 1000;
 /** Each call that waits for admission has a connection of its own. */
 const MAX_WAITERS = 1000;
 const MAX_SPARE = 16;
-/** How long to leave out WITHHEADERS after a node has refused it. */
-const OLD_NODE_MS = 60_000;
 
-function questionArgs(question: Question, waitMs: number, idTtlMs: number): string[] {
+function questionArgs(question: Question, waitMs: number, idTtlMs: number, old: boolean): string[] {
   const { policy, limits, id, ttlMs } = question;
   let args: string[];
   if (policy !== undefined) {
@@ -31,9 +30,10 @@ function questionArgs(question: Question, waitMs: number, idTtlMs: number): stri
   }
   if (question.cost !== 1 && !limits) args.push("COST", String(question.cost));
   if (question.peek) args.push("PEEK");
-  if (question.sendsId) args.push("ID", id);
+  if (question.sendsId) args.push(question.newId && !old ? "NEWID" : "ID", id);
   if (idTtlMs > 0) args.push("IDTTL", `${idTtlMs}ms`);
   if (waitMs > 0) args.push("WAIT", `${waitMs}ms`);
+  if (policy !== undefined && !old) args.push("WITHHEADERS");
   return args;
 }
 
@@ -87,6 +87,12 @@ const checked = (policy: string): Decode<Decision> => (reply) => {
   return decision;
 };
 
+function decoderOf({ limits, policy, ttlMs }: Question): Decode<Decision> {
+  if (limits) return takenAll;
+  if (policy !== undefined) return checked(policy);
+  return ttlMs > 0 ? reserved : taken;
+}
+
 const settled: Decode<boolean> = (reply) => (typeof reply === "number" ? reply > 0 : undefined);
 
 const infoFields: Decode<Map<string, string>> = (reply) =>
@@ -98,6 +104,7 @@ const lasting = (ms: number): Try => ({ began: now(), first: true, waitMs: 0, se
 class RespLink implements Link {
   readonly name: string;
   follows = false;
+  nonvoterAt?: number;
   readonly #address: Address;
   readonly #settings: LinkSettings;
   #shared?: Connection;
@@ -123,16 +130,13 @@ class RespLink implements Link {
     }
     // A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
     const short = attempt.first && attempt.waitMs === 0 && message.generatedId && message.ttlMs === 0 && !message.peek;
-    const args = questionArgs(message, attempt.waitMs, short ? this.#idTtlMs : 0);
-    if (message.limits) return this.#ask(args, attempt, takenAll);
-    if (message.policy === undefined) return this.#ask(args, attempt, message.ttlMs > 0 ? reserved : taken);
-    const decode = checked(message.policy);
-    if (attempt.began < this.#oldUntil) return this.#ask(args, attempt, decode);
-    return this.#ask([...args, "WITHHEADERS"], attempt, decode).catch((error: unknown) => {
-      if (!/^unknown option.*WITHHEADERS/i.test(messageOf(error))) throw error;
+    const ask = (old: boolean) => this.#ask(questionArgs(message, attempt.waitMs, short ? this.#idTtlMs : 0, old), attempt, decoderOf(message));
+    if (attempt.began < this.#oldUntil) return ask(true);
+    return ask(false).catch((error: unknown) => {
+      if (!/^unknown option.*(WITHHEADERS|NEWID)/i.test(messageOf(error))) throw error;
       this.#oldUntil = now() + OLD_NODE_MS;
       attempt.signal?.throwIfAborted();
-      return this.#ask(args, attempt, decode);
+      return ask(true);
     });
   }
 
@@ -141,6 +145,7 @@ class RespLink implements Link {
     const info = await this.#connection().request(["INFO", "raft", "ids"], lasting(this.#settings.attemptMs), infoFields);
     this.#noteIds((name) => Number(info.get(name)));
     this.follows = info.get("raft_role") !== "leader";
+    this.nonvoterAt = info.get("raft_role") === "nonvoter" ? now() : undefined;
     if (!this.follows) return "leader";
     return info.get("raft_leader_id") ? "follower" : "cut off";
   }

@@ -32,6 +32,7 @@ class Admission:
         # A hold's name makes it safe to repeat, but a policy stores a denial only under an ID.
         self._sends_id = not ttl or bool(call.policy and call.max_wait and not call.id)
         self._automatic = self._sends_id and not call.id
+        self._new_id = self._automatic and not ttl  # only the leader decides a hold
         self._cluster, self._ttl = cluster, ttl
         self.call = call if call.id else with_id(call, os.urandom(16).hex())
         self._command = command(self.call, ttl) + (["ID", self.call.id] if self._sends_id else [])
@@ -61,7 +62,7 @@ class Admission:
 
     async def peek(self) -> Decision:
         """Ask without charging, and without the fallback."""
-        self._command = [*command(self.call), "PEEK"]
+        self._command, self._new_id = [*command(self.call), "PEEK"], False
         return parse_decision(with_id(self.call, ""), False, await self._send(math.inf))
 
     async def ask(self) -> Decision:
@@ -84,16 +85,17 @@ class Admission:
         return parse_decision(call, bool(self._ttl), reply)
 
     async def _send(self, timeout: float) -> Any:
-        cluster = self._cluster
-        if self.call.policy and cluster.io.now() >= cluster.old_until:
-            self.request.command = [*self._command, "WITHHEADERS"]
+        cluster, new_id, self._new_id = self._cluster, self._new_id, False
+        if (new_id or self.call.policy) and cluster.io.now() >= cluster.old_until:
+            self.request.command = [*self._command, "WITHHEADERS"] if self.call.policy else self._command
+            self.request.new_id_at = len(self._command) - 2 if new_id else 0
             try:
                 return await cluster.ask(self.request, timeout)
             except ReplyError as error:
                 if not error.message.startswith("unknown option"):
                     raise
                 cluster.old_until = cluster.io.now() + OLD_NODE_INTERVAL
-        self.request.command = self._command
+        self.request.command, self.request.new_id_at = self._command, 0
         return await cluster.ask(self.request, timeout)
 
 

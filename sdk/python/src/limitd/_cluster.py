@@ -19,6 +19,7 @@ from ._pool import Pool
 from ._settings import Settings
 
 REFRESH_INTERVAL = 1  # how often a client that is in use asks a node about the cluster
+PROMOTION_INTERVAL = 60  # how often the search for the leader includes a non-voter
 MIN_PATIENCE = 0.1  # plus two round trips: how long the leader may take before it counts as late
 POLL = 0.05
 PROBE_INTERVAL = 0.2  # how often a node with waiting calls is asked whether it is alive and leads
@@ -39,6 +40,8 @@ class Request:
     command: Command
     first_only: Command = field(default_factory=list)
     """Left out once the command may have run, because the first copy may be waiting in a paused node."""
+    new_id_at: int = 0
+    """Until the command has been sent once: the index of its option ID, to send as NEWID."""
     wait_until: float = 0
     """Until when the node may delay its answer, with WAIT."""
     in_doubt: bool = False
@@ -64,7 +67,7 @@ class Cluster:
         self.settings, self.io, self.counters = settings, io, counters or Counters()
         self.down = False
         self.closing = False  # it still renews and settles holds
-        self.old_until = -math.inf  # a node does not know WITHHEADERS
+        self.old_until = -math.inf  # a node does not know WITHHEADERS and NEWID
         self.refusal: Error | None = None  # until a login succeeds
         self._nodes = [Node(settings, io, addr, self._remember) for addr in settings.addrs]
         self._current = self._nodes[0]
@@ -225,6 +228,9 @@ class Cluster:
             node.answers = False
             raise
         command = request.command if request.in_doubt else request.command + request.first_only
+        if request.new_id_at:
+            command = command.copy()
+            command[request.new_id_at], request.new_id_at = "NEWID", 0
         if pool is node.waits and (wait := min(request.wait_until - self.io.now(), MAX_WAIT)) > 0:
             command, wait_end = [*command, "WAIT", millis(wait)], self.io.now() + wait
         doubted, request.in_doubt = request.in_doubt, True
@@ -307,7 +313,8 @@ class Cluster:
         info = {name: value for name, _, value in (line.partition(":") for line in lines)}
         if info.get("raft_leader_id"):
             node.in_quorum_at = self.io.now()
-        leads = info.get("raft_role") == "leader" and len(self._nodes) > 1
+        node.nonvoter_at = self.io.now() if info.get("raft_role") == "nonvoter" else -math.inf
+        leads = info.get("raft_role") == "leader" and len(self._nodes) > 1 and self.settings.follow_leader
         node.leads = Leadership(info, MIN_PATIENCE + 2 * (self.io.now() - began)) if leads else None
         return info
 
@@ -315,10 +322,17 @@ class Cluster:
         """Any node answers correctly, so no call waits for this or fails because of it."""
         view = await self._info(node)
         self._note_ids(view)
-        if view.get("raft_leader_id", "") not in ("", view.get("node_id")):
+        if not self.settings.follow_leader:
+            for earlier in self._nodes[: self._nodes.index(node)]:
+                self._background(("return", earlier), REFRESH_INTERVAL / 2, self._return, node, earlier)
+        elif view.get("raft_leader_id", "") not in ("", view.get("node_id")):
             for other in self._nodes:
-                if other is not node:
+                if other is not node and self.io.now() >= other.nonvoter_at + PROMOTION_INTERVAL:
                     self._background(("follow", other), 0, self._follow, node, other, view)
+
+    async def _return(self, node: Node, earlier: Node) -> None:
+        if (await self._info(earlier)).get("raft_leader_id"):
+            self._move(node, earlier)
 
     async def _follow(self, node: Node, other: Node, view: Info) -> None:
         """Compares IDs, because the addresses that nodes advertise need not be those that the client uses."""

@@ -55,6 +55,7 @@ class Node:
         self.waits = Pool(io, partial(self.connect, on_refusal), MAX_WAITERS, settings.pool_size)
         self.checks = Pool(io, self.connect, 2, 2)
         self.leads: Leadership | None = None
+        self.nonvoter_at = -math.inf  # when it last said that it cannot lead
         self.replaced = 0  # how often the node was found silent and replaced
         self.in_quorum_at = -math.inf  # when it last named a leader
         self.answers = False  # whether the last try got a reply after the login

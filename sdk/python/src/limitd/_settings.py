@@ -26,6 +26,7 @@ class Options(TypedDict, total=False):
     attempt_timeout: float
     fallback: Fallback | None
     fallback_timeout: float
+    follow_leader: bool
 
 
 class Log:
@@ -58,6 +59,8 @@ class Settings:
     fallback: Fallback | None = None
     """Decides when the cluster does not. Without one, such calls raise Unavailable."""
     fallback_timeout: float = 0.2
+    follow_leader: bool = True
+    """If false, the client uses the first address that works, and returns to an earlier one when that works again."""
     log: Log = field(default_factory=Log, init=False)
     untested_until: float | None = field(default=None, init=False)
     """Set by the first call. Until then or the first login, a slow connection may yet be refused."""
@@ -71,6 +74,8 @@ class Settings:
             raise ValueError("db must not be negative, and pool_size is from 1 to 65535")
         if not isinstance(self.tls, ssl.SSLContext | None):
             raise TypeError("tls needs an ssl.SSLContext, such as ssl.create_default_context()")
+        if not isinstance(self.follow_leader, bool):
+            raise TypeError("follow_leader needs True or False")
         if not isinstance(self.fallback, Fallback | None):
             raise TypeError("fallback needs limitd.ADMIT_ALL or a limitd.LocalLimit")
 
