@@ -86,9 +86,9 @@ func (c *Client) ListCredits(ctx context.Context, who Caller) ([]Credit, error) 
 	})
 }
 
-// RevokeCredits takes back what is left of a grant. It returns the units, or 0 if a try whose reply was lost took them.
+// RevokeCredits takes back what is left of a grant. It returns the units.
 func (c *Client) RevokeCredits(ctx context.Context, who Caller, id, note string) (int64, error) {
-	return perform(ctx, c, aboutRule(who, "RL.CREDIT", "REVOKE").with("ID", id).option("NOTE", note), true, readCount)
+	return perform(ctx, c, aboutRule(who, "RL.CREDIT", "REVOKE").with("ID", id).option("NOTE", note), false, readCount)
 }
 
 // UsageQuery selects rows of usage. Only Policy is required.

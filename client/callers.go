@@ -31,12 +31,12 @@ func (c *Client) SetOverride(ctx context.Context, who Caller, limits []string, t
 	for _, l := range limits {
 		op = op.with(l)
 	}
-	return perform(ctx, c, op.ttl(ttl).with("NOTE", note), true, readWarning) // without NOTE, the reply lacks warnings
+	return perform(ctx, c, op.ttl(ttl).with("NOTE", note), false, readWarning) // without NOTE, the reply lacks warnings
 }
 
-// DeleteOverride reports whether there was an override. It may not know that after a lost reply.
+// DeleteOverride reports whether there was an override.
 func (c *Client) DeleteOverride(ctx context.Context, who Caller, note string) (bool, error) {
-	n, err := perform(ctx, c, aboutRule(who, "RL.POLICY", "OVERRIDE").with("DELETE").option("NOTE", note), true, readCount)
+	n, err := perform(ctx, c, aboutRule(who, "RL.POLICY", "OVERRIDE").with("DELETE").option("NOTE", note), false, readCount)
 	return n > 0, err
 }
 
@@ -63,13 +63,13 @@ type Ban struct {
 // The warning says how the value was read, if it seems to mean something else.
 func (c *Client) Ban(ctx context.Context, policy, attribute, value string, ttl time.Duration, note string) (warning string, err error) {
 	op := about(Caller{Policy: policy, Attrs: Attrs{attribute: value}}, "RL.BAN", "ADD")
-	return perform(ctx, c, op.ttl(ttl).option("NOTE", note), true, readWarning)
+	return perform(ctx, c, op.ttl(ttl).option("NOTE", note), false, readWarning)
 }
 
-// Unban reports whether there was such a ban. It may not know that after a lost reply.
+// Unban reports whether there was such a ban.
 func (c *Client) Unban(ctx context.Context, policy, attribute, value, note string) (bool, error) {
 	op := about(Caller{Policy: policy, Attrs: Attrs{attribute: value}}, "RL.BAN", "DEL")
-	n, err := perform(ctx, c, op.option("NOTE", note), true, readCount)
+	n, err := perform(ctx, c, op.option("NOTE", note), false, readCount)
 	return n > 0, err
 }
 

@@ -30,6 +30,7 @@ type Hold struct {
 	impatient bool          // its request has a fallback
 	lost      atomic.Bool
 	served    bool  // the middleware has taken it
+	judged    bool  // by MiddlewareOptions.Settle
 	outer     *Hold // of the same HTTP request
 
 	sending sync.Mutex // held during settle
@@ -194,9 +195,10 @@ func (h *Hold) Cancel(ctx context.Context) error {
 	return h.settle(context.WithoutCancel(ctx), nil)
 }
 
-// commitOf returns the command that commits the hold. Interrupted work without an outcome has failed.
+// commitOf returns the command that commits the hold. Interrupted work without an outcome has failed,
+// and so has work that commits before Settle can judge it.
 func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
-	return h.commitWith(h.share(options), interrupted)
+	return h.commitWith(h.share(options), interrupted || h.judged)
 }
 
 func (h *Hold) commitWith(last report, interrupted bool) []any {

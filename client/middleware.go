@@ -20,8 +20,8 @@ type MiddlewareOptions struct {
 	Skip func(*http.Request) bool
 	// Settle, if set, holds the cost while the handler runs, and then says from the response's status
 	// what to charge. Failure rules and concurrency limits need a hold. An [Outcome] that the handler has reported
-	// through [PermitFrom] takes precedence. Otherwise a disconnect, a panic in mid-response or in Settle, or an unknown result counts as SettleFail.
-	// A handler that panics before it has answered has the status 500, and one that hijacks the connection 101.
+	// through [PermitFrom] takes precedence. Otherwise a disconnect, a panic, a short body or an unknown result counts as SettleFail.
+	// So does the handler's own [Hold.Commit] without an Outcome. A handler that hijacks the connection has the status 101.
 	Settle func(status int) Settlement
 	// PermitTTL is the ttl of that hold, which renews itself; the default is a minute. Without Settle, it also takes
 	// a hold, which is committed afterwards unless the handler has settled it through [PermitFrom].
@@ -108,7 +108,7 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 		return
 	}
 	if permit != nil {
-		permit.served = true
+		permit.served, permit.judged = true, o.Settle != nil
 		if outer, ok := PermitFrom(ctx); ok {
 			permit.outer = outer.Hold
 		}

@@ -56,8 +56,9 @@ func asSetupError(err error) error {
 // settle ends the hold of a request whose handler has returned or panicked.
 func (o *MiddlewareOptions) settle(h *Hold, res *watchedResponse, r *http.Request) {
 	result := h.reported().outcome
-	if result == "" && !res.cutOff() && !res.abandoned() {
-		result = o.askSettle(res.finalStatus(), r)
+	res.begin(http.StatusOK)
+	if result == "" && res.returned && !res.cutOff() && !res.short(r.Method) {
+		result = o.askSettle(res.status, r)
 	}
 	var commit []any
 	if result != SettleFree {
@@ -96,14 +97,9 @@ type watchedResponse struct {
 
 func (w *watchedResponse) cutOff() bool { return !w.complete && (w.broken || w.request.Err() != nil) }
 
-// abandoned reports whether the handler has panicked in mid-response.
-func (w *watchedResponse) abandoned() bool { return !w.returned && w.status != 0 && !w.complete }
-
-func (w *watchedResponse) finalStatus() int {
-	if w.returned {
-		return cmp.Or(w.status, http.StatusOK)
-	}
-	return cmp.Or(w.status, http.StatusInternalServerError)
+// short reports whether the body lacks some of its Content-Length.
+func (w *watchedResponse) short(method string) bool {
+	return !w.complete && w.unsent > 0 && method != http.MethodHead
 }
 
 func (w *watchedResponse) begin(status int) {

@@ -1,10 +1,14 @@
 package client
 
 import (
+	"context"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 )
 
 func newBillingRig(t *testing.T) *rig {
@@ -46,6 +50,37 @@ func TestListingsAreCompleteAndTyped(t *testing.T) {
 	equal(t, fmt.Sprint(must(r.ListOverrides(ctx, ""))), fmt.Sprint([]Override{{"api", "quota", "user=ann", []string{"fixed:20/month"}, Never, "default", "a note"}}))
 	must(r.Ban(ctx, "*", "user", "eve", time.Hour, ""))
 	equal(t, must(r.ListBans(ctx, ""))[0].ExpiresIn, time.Hour)
+}
+
+// lostReplies runs each RL command to its end, and loses the reply.
+type lostReplies struct {
+	afterCall
+	sent *int
+}
+
+func (l lostReplies) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		err := next(ctx, cmd)
+		if strings.HasPrefix(cmd.Name(), "rl.") {
+			*l.sent++
+			err = io.ErrUnexpectedEOF
+			cmd.SetErr(err)
+		}
+		return err
+	}
+}
+
+// A repeat could undo what another client has changed in between.
+func TestAChangeIsNotRepeatedAfterALostReply(t *testing.T) {
+	r, ctx, sent := newBillingRig(t), t.Context(), 0
+	who := Caller{Policy: "api", Rule: "quota", Attrs: Attrs{"user": "ann"}}
+	r.nodes[0].pool.Load().AddHook(lostReplies{sent: &sent})
+	is(t, errorOf(r.Ban(ctx, "api", "user", "ann", 0, "")), ErrInDoubt)
+	is(t, errorOf(r.Unban(ctx, "api", "user", "ann", "")), ErrInDoubt)
+	is(t, errorOf(r.SetOverride(ctx, who, []string{"unlimited"}, Never, "")), ErrInDoubt)
+	is(t, errorOf(r.DeleteOverride(ctx, who, "")), ErrInDoubt)
+	is(t, errorOf(r.RevokeCredits(ctx, who, "pay", "")), ErrInDoubt)
+	equal(t, sent, 5)
 }
 
 func TestBadOperationsChangeNothing(t *testing.T) {

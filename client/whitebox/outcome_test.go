@@ -18,9 +18,25 @@ func TestSettleSeesHowAResponseEnds(t *testing.T) {
 		handler http.HandlerFunc
 		status  int // that the function gets; 0: it is not asked, and the call is charged
 	}{
-		"nothing": {func(http.ResponseWriter, *http.Request) {}, 200},
-		"hints":   {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(103); w.WriteHeader(422) }, 422},
-		"panic":   {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 500},
+		"nothing":           {func(http.ResponseWriter, *http.Request) {}, 200},
+		"hints":             {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(103); w.WriteHeader(422) }, 422},
+		"panic":             {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, 0},
+		"panic after a 204": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(204); panic(http.ErrAbortHandler) }, 0},
+		"panic after a body": {func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "4")
+			io.WriteString(w, "body")
+			panic(http.ErrAbortHandler)
+		}, 0},
+		"short body": {func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "5")
+			io.WriteString(w, "body")
+		}, 0},
+		"missing body": {func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Length", "5") }, 0},
+		"HEAD":         {func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Content-Length", "5") }, 200},
+		"not modified": {func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Length", "5")
+			w.WriteHeader(304)
+		}, 304},
 		"panic in a body": {func(w http.ResponseWriter, _ *http.Request) {
 			io.WriteString(w, "body")
 			panic(http.ErrAbortHandler)
@@ -56,7 +72,11 @@ func TestSettleSeesHowAResponseEnds(t *testing.T) {
 			server := httptest.NewServer(r.Middleware(func(*http.Request) Request { return q }, MiddlewareOptions{
 				Settle: func(status int) Settlement { asked = status; return SettleFree },
 			})(tc.handler))
-			if res, err := server.Client().Get(server.URL); err == nil {
+			fetch := server.Client().Get
+			if name == "HEAD" {
+				fetch = server.Client().Head
+			}
+			if res, err := fetch(server.URL); err == nil {
 				res.Body.Close()
 			}
 			server.Close()
@@ -68,6 +88,21 @@ func TestSettleSeesHowAResponseEnds(t *testing.T) {
 			equal(t, asked, tc.status)
 			equal(t, must(r.Reserve(t.Context(), q, time.Minute)).Remaining == 3, tc.status == 0)
 		})
+	}
+}
+
+func TestAnEarlyCommitFailsUnlessItHasAnOutcome(t *testing.T) {
+	r := newRig(t, Options{})
+	r.sleep = r.pause
+	for left, options := range map[int64][]CommitOption{3: {Cost(1)}, 4: {Outcome(true)}} {
+		q := Request{Policy: "login", Attrs: Attrs{"user": fmt.Sprint(left), "ip": "::1"}}
+		o := MiddlewareOptions{Settle: func(int) Settlement { return SettleFail }}
+		r.Middleware(func(*http.Request) Request { return q }, o)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			permit, _ := PermitFrom(r.Context())
+			is(t, permit.Commit(r.Context(), options...), nil)
+			w.WriteHeader(http.StatusUnauthorized)
+		})).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+		equal(t, must(r.Reserve(t.Context(), q, time.Minute)).Remaining, left)
 	}
 }
 

@@ -272,6 +272,11 @@ func (c *call) middlewareOptions() (o client.MiddlewareOptions) {
 
 // ServeHTTP is the handler behind the middleware.
 func (c *call) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	defer func() { // as the frameworks of the other languages do
+		if recover() != nil {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}()
 	if permit, ok := client.PermitFrom(r.Context()); ok {
 		if err := c.work(r.Context(), permit.Hold); err != nil {
 			panic(err)
@@ -321,11 +326,6 @@ func main() {
 			}
 			return c.request()
 		}, c.middlewareOptions())
-		defer func() {
-			if recover() != nil {
-				w.WriteHeader(http.StatusInternalServerError)
-			}
-		}()
 		limited(&c).ServeHTTP(w, r)
 	})
 	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))

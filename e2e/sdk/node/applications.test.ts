@@ -328,6 +328,15 @@ test("a change is repeated after a lost reply only if that is safe", async (t) =
   await node.client.take(call.key, call.limit, { cost: 5 });
   await assert.rejects(limitd.refund(call), { code: "indoubt" });
   assert.equal(await left(call), 6);
+  const caller = newCaller("api");
+  for (const change of [
+    () => limitd.ban(caller), () => limitd.unban(caller),
+    () => limitd.setOverride({ ...quota, limits: ["unlimited"], ttlMs: 1000 }), () => limitd.deleteOverride(quota),
+  ]) {
+    posts = 0;
+    await assert.rejects(change(), { code: "indoubt" });
+    assert.equal(posts, 1);
+  }
   await assert.rejects(client(absent).limitd.peek(call), { name: "UnavailableError" });
 });
 

@@ -197,6 +197,17 @@ def test_only_safe_changes_are_repeated(node: Node, key: str) -> None:
     assert (raised.value.in_doubt, node.client.peek(key, "log:10/1h").remaining) == (True, 6)
     with losing_one_reply(node, b"RL.RESET") as limits, pytest.raises(limitd.Unavailable):
         limits.reset(key)
+    user = {"user": key}
+    for change in [
+        lambda: limits.ban("api", user),
+        lambda: limits.unban("api", user),
+        lambda: limits.set_override("api", "quota", user, "unlimited", ttl=60),
+        lambda: limits.delete_override("api", "quota", user),
+        lambda: limits.revoke_credits("api", "quota", user, "pay"),
+    ]:
+        with losing_one_reply(node, key.encode()) as limits, pytest.raises(limitd.Unavailable) as raised:
+            change()
+        assert raised.value.in_doubt
     with losing_one_reply(node, b"RL.CREDIT") as limits:
         assert limits.grant_credits("api", "quota", {"user": key}, 5).granted
         assert len(limits.list_credits("api", "quota", {"user": key})) == 1

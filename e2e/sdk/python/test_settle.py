@@ -17,6 +17,7 @@ import django.conf
 import django.core.asgi
 import django.core.wsgi
 import django.http
+import django.test
 import django.urls
 import fastapi
 import flask
@@ -381,6 +382,54 @@ def test_the_hold_is_renewed(node: Node, caplog: pytest.LogCaptureFixture) -> No
         return "ok"
 
     assert (app.test_client().get("/").status_code, caplog.text) == (200, "")
+
+
+def test_an_unread_body_fails(node: Node) -> None:
+    """After a hang-up, Django under ASGI may neither read nor close a response."""
+    client, users = node.new_client(), []
+
+    def respond(source: Any) -> Any:
+        users.append({"user": uuid.uuid4().hex})
+        call = limitd.Call(policy="login", attributes=users[-1])
+        limited = limitd.django.rate_limit(client, lambda _: call, settle=settle, ttl=3)
+        return limited(lambda _: django.http.StreamingHttpResponse(source))(django.test.RequestFactory().get("/"))
+
+    def failures() -> list[int]:
+        return [sum(row.used for row in node.client.usage("login", user)) for user in users]
+
+    def slow() -> Iterator[bytes]:
+        yield b"first"
+        eventually(lambda: failures()[1:] == [1] * 4)
+        yield b"last"
+
+    async def main() -> None:
+        working = respond(slow())  # the oldest, but a body that waits for its source is not unread
+        responses = [respond(source("unread", "")) for source in (chunks, chunks, async_chunks, async_chunks)]
+        begun, async_begun = iter(responses[1]), aiter(responses[3])
+        assert (next(begun), await anext(async_begun)) == (b"first", b"first")
+        assert list(working) == [b"first", b"last"]
+        with pytest.raises(limitd.HoldLost):
+            next(begun)
+        with pytest.raises(limitd.HoldLost):
+            await anext(async_begun)
+
+    asyncio.run(main())
+    assert failures() == [0, 1, 1, 1, 1]
+
+
+@pytest.mark.parametrize(("report", "failures"), [({"cost": 1}, 1), ({"ok": True}, 0)])
+def test_an_early_commit_fails_without_an_outcome(node: Node, report: Any, failures: int) -> None:
+    app, user = flask.Flask("app"), {"user": uuid.uuid4().hex}
+
+    @app.get("/")
+    @limitd.flask.rate_limit(node.client, lambda _: limitd.Call(policy="login", attributes=user), settle=settle)
+    def view() -> Any:
+        limitd.flask.hold_of(flask.request).report(**report)
+        limitd.flask.hold_of(flask.request).commit()
+        return "wrong", 401
+
+    assert app.test_client().get("/").status_code == 401
+    assert sum(row.used for row in node.client.usage("login", user)) == failures
 
 
 def test_a_websocket_holds_its_permit(node: Node) -> None:

@@ -188,7 +188,7 @@ export class Operations {
     const options = { ttl: duration("ttlMs", ttlMs), note: noteOf(call) ?? "" }; // RESP warns only if there is a NOTE
     const { args, path, body } = aboutRule(call, ["RL.POLICY", "OVERRIDE"], "overrides", {});
     args.push("LIMITS", ...limits.map((limit) => text("a limit", limit)), ...words(options));
-    const { warning = "" } = await this.#send(call, { args, path, body: { ...body, limits, ...options }, read: acknowledged });
+    const { warning = "" } = await this.#send(call, { args, path, body: { ...body, limits, ...options }, read: acknowledged, once: true });
     return { warning: String(warning) };
   }
 
@@ -196,7 +196,7 @@ export class Operations {
   async deleteOverride(call: RuleCaller & Noted): Promise<boolean> {
     const note = noteOf(only(call, "policy", "rule", "attributes", "note"));
     const { args, path, body } = aboutRule(call, ["RL.POLICY", "OVERRIDE"], "overrides/delete", {});
-    return (await this.#count(call, { args: [...args, "DELETE", ...words({ note })], path, body: { ...body, note } }, "deleted")) > 0;
+    return (await this.#count(call, { args: [...args, "DELETE", ...words({ note })], path, body: { ...body, note }, once: true }, "deleted")) > 0;
   }
 
   /** Yields the overrides of one policy, or of all. */
@@ -209,14 +209,14 @@ export class Operations {
   /** Denies every check that has one value of one attribute, by default forever. The policy `*` stands for all. */
   async ban(call: Caller & Noted & { ttlMs?: number | "forever" }): Promise<{ warning: string }> {
     const options = { ttl: optional(duration, "ttlMs", only(call, "policy", "attributes", "ttlMs", "note").ttlMs), note: noteOf(call) };
-    const { warning = "" } = await this.#send(call, { ...aboutBan(call, "ADD", "/v1/bans", options), read: acknowledged, expects: "bans" });
+    const { warning = "" } = await this.#send(call, { ...aboutBan(call, "ADD", "/v1/bans", options), read: acknowledged, expects: "bans", once: true });
     return { warning: String(warning) };
   }
 
   /** Returns whether there was such a ban. */
   async unban(call: Caller & Noted): Promise<boolean> {
     const note = noteOf(only(call, "policy", "attributes", "note"));
-    return (await this.#count(call, aboutBan(call, "DEL", "/v1/bans/delete", { note }), "deleted")) > 0;
+    return (await this.#count(call, { ...aboutBan(call, "DEL", "/v1/bans/delete", { note }), once: true }, "deleted")) > 0;
   }
 
   /** Yields the bans of one policy, or all bans. */

@@ -38,6 +38,7 @@ class HoldState:
         self.client, self.decision, self.io = client, decision, client._cluster().io
         self.began = False  # whether its stream has produced an item
         self.in_middleware = False
+        self.unread_since = math.inf  # while the body of its response waits for the server
         self.outer: HoldState | None = None  # of the same web request
         self._call, self._ttl, self._valid_until = call, ttl, since + ttl
         self._stored = decision.reason not in ("degraded", "fallback")
@@ -215,6 +216,8 @@ class HoldState:
     async def end(self, commit: bool) -> None:
         if not commit and self._settlement and self._settlement.lost:  # a user who may not commit can still cancel
             self._settlement = None
+        if commit and self.in_middleware:  # before the response, so settle cannot judge it
+            self.resolve("fail")
         self.choose(commit)
         await self.settle(explicit=True)
 
@@ -232,6 +235,12 @@ class HoldState:
                 raise
             self.client._settings.log.failure(failure, self.io.now())  # the block's own exception matters more
         if self._loss and not error:
+            raise self.loss()
+
+    def resume(self) -> None:
+        """Let the server read on in a response's body, unless it has left that for too long."""
+        since, self.unread_since = self.unread_since, math.inf
+        if self._loss and self.io.now() - since >= self._ttl:
             raise self.loss()
 
     def loss(self) -> HoldLost:
@@ -261,6 +270,11 @@ class HoldState:
         due, closed_by = self._valid_until - self._ttl * 2 / 3, math.inf
         while not await self._ended.wait(due - self.io.now()) and not self.lost and not self._sent:
             now, stream = self.io.now(), self._stream
+            if now - self.unread_since >= self._ttl:
+                self.resolve("fail")
+                self._lose(HoldLost(f"nobody read the response for its ttl of {self._ttl:g} s"))
+                await self.settle(explicit=False, wait=False)
+                return
             if stream and now >= closed_by:
                 stream.give_up()
                 return

@@ -54,7 +54,7 @@ def lifetime(ttl: float) -> str:
 
 
 class Operations(BaseClient):
-    """No fallback applies. A change that is repeated after a lost reply reports what the repeat did."""
+    """No fallback applies. After a lost reply, a change that is unsafe to repeat raises Unavailable with in_doubt."""
 
     async def peek(
         self,
@@ -162,7 +162,7 @@ class Operations(BaseClient):
     async def revoke_credits(self, policy: str, rule: str, attributes: Attributes, id: str, *, note: str = "") -> int:
         """Take back what is left of a grant, and return that number of units."""
         words: Command = ["RL.CREDIT", "REVOKE", policy, rule, *caller(attributes), "ID", id, *optional(NOTE=note)]
-        return int(await send(self, words))
+        return int(await send(self, words, once=True))
 
     async def usage(
         self,
@@ -186,12 +186,13 @@ class Operations(BaseClient):
     ) -> str:
         """Replace a rule's limits for one caller, and return the server's warning or "". ttl may be math.inf."""
         change = ["LIMITS", *([limits] if isinstance(limits, str) else limits), "TTL", lifetime(ttl), "NOTE", note]
-        return warning(await send(self, ["RL.POLICY", "OVERRIDE", policy, rule, *caller(attributes), *change]))
+        words: Command = ["RL.POLICY", "OVERRIDE", policy, rule, *caller(attributes), *change]
+        return warning(await send(self, words, once=True))
 
     async def delete_override(self, policy: str, rule: str, attributes: Attributes, *, note: str = "") -> int:
         """Return the number of overrides that were deleted."""
         words: Command = ["RL.POLICY", "OVERRIDE", policy, rule, *caller(attributes), "DELETE", *optional(NOTE=note)]
-        return int(await send(self, words))
+        return int(await send(self, words, once=True))
 
     async def list_overrides(self, policy: str = "*") -> list[Override]:
         """The overrides of one policy or of all."""
@@ -200,11 +201,11 @@ class Operations(BaseClient):
     async def ban(self, policy: str, attributes: Attributes, *, ttl: float = math.inf, note: str = "") -> str:
         """Deny all checks that carry one value, and return the server's warning or "". The policy may be "*"."""
         options = optional(TTL=lifetime(ttl), NOTE=note)
-        return warning(await send(self, ["RL.BAN", "ADD", policy, *caller(attributes), *options]))
+        return warning(await send(self, ["RL.BAN", "ADD", policy, *caller(attributes), *options], once=True))
 
     async def unban(self, policy: str, attributes: Attributes, *, note: str = "") -> int:
         """Return the number of bans that were removed."""
-        return int(await send(self, ["RL.BAN", "DEL", policy, *caller(attributes), *optional(NOTE=note)]))
+        return int(await send(self, ["RL.BAN", "DEL", policy, *caller(attributes), *optional(NOTE=note)], once=True))
 
     async def list_bans(self, policy: str = "") -> list[Ban]:
         """The bans of one policy or of all."""

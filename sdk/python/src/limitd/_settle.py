@@ -70,6 +70,15 @@ class Ticket:
         finally:
             self._queue()
 
+    def pause(self) -> None:
+        """The body waits for the server, which may never read or close it. After the ttl, the request has failed."""
+        if self._state:
+            self._state.unread_since = self._state.io.now()
+
+    def resume(self) -> None:
+        if self._state:
+            self._state.resume()
+
     def abandon(self) -> None:
         """Cancel the hold of a request that has ended before its handler began."""
         self._settle = lambda _: "free"
@@ -127,6 +136,7 @@ class BaseBody:
 
     def __init__(self, source: Any, ticket: Ticket, status: int) -> None:
         self._source, self._ticket, self._status = source, ticket, status
+        ticket.pause()
 
     def close(self) -> None:
         try:
@@ -143,7 +153,11 @@ class Body(BaseBody):
     def __iter__(self) -> Iterator[Any]:
         source: Iterable[Any] = self._source
         try:
-            yield from source
+            self._ticket.resume()
+            for item in source:
+                self._ticket.pause()
+                yield item
+                self._ticket.resume()
         except Exception:
             self._ticket.end(None)
             raise
@@ -154,8 +168,11 @@ class AsyncBody(BaseBody):
     async def __aiter__(self) -> AsyncIterator[Any]:
         source: AsyncIterable[Any] = self._source
         try:
+            self._ticket.resume()
             async for item in source:
+                self._ticket.pause()
                 yield item
+                self._ticket.resume()
         except BaseException:
             self._ticket.end(None, wait=False)
             raise
