@@ -41,7 +41,8 @@
 //   - The heartbeat fast path changes the term outside the main loop. We disable it, so
 //     the heartbeat timeout must exceed the slowest healthy write (transport.go).
 //   - Pipelined replication can hang permanently after a failed append. We send one
-//     request per follower at a time (transport.go).
+//     request per follower at a time (transport.go), and make those to a non-voter longer, so
+//     that a distant one keeps up (transport_extend.go).
 //   - The leader syncs an entry before it replicates it. We send the request ahead and
 //     give Raft the reply when it asks (transport_early.go).
 //   - Replication backs off for up to 10 s, even after the follower is back. We report

@@ -51,7 +51,7 @@ func (n *Node) startRaft(first *raft.Configuration) error {
 	n.replica.trans = newTransport(transportConfig{
 		clock: n.clock, heartbeat: n.cfg.Heartbeat, life: n.life,
 		lease: n.lease, replica: n.replica, formats: n.formats, holdLog: n.compactor.holdLog,
-		checkOrder: n.transfers.checkOrder,
+		checkOrder: n.transfers.checkOrder, extend: n.extendRequest,
 	}, n.peers.port.StreamLayer(), cfg.Logger)
 	if !n.cfg.SerialSync {
 		n.replica.logs.BeforeAppend = n.replica.sendEarly

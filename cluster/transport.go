@@ -59,6 +59,7 @@ type transportConfig struct {
 	formats   transportFormats
 	holdLog   func(id raft.ServerID, index uint64) (ended func())
 
+	extend     func(raft.ServerID, *raft.AppendEntriesRequest) // may be nil
 	checkOrder func(*raft.TimeoutNowRequest) error
 }
 
@@ -177,6 +178,9 @@ func (t *transport) deliver(rpc raft.RPC) bool {
 
 // AppendEntries implements raft.Transport.
 func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if t.extend != nil {
+		t.extend(id, req)
+	}
 	err := t.early.request(id, target, req, resp)
 	if replicates(req) {
 		t.paceRetry(id, target, req.Term, err)

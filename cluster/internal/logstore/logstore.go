@@ -3,6 +3,7 @@ package logstore
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -15,7 +16,7 @@ const (
 	deleteChunk = 1024  // entries deleted in one transaction, so that appends get in between
 	MaxTrailing = 10240 // most entries kept behind a snapshot
 	MinTrailing = 1024  // default for the fewest
-	MaxAppend   = 8     // entries in one StoreLogs; detecting torn writes relies on it
+	MaxAppend   = 8     // entries in one write; detecting torn writes relies on it
 )
 
 // Store is a node's Raft log and stable store. It stops at the first failure and
@@ -81,6 +82,16 @@ func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l})
 
 // StoreLogs implements raft.LogStore.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
+	for batch := range slices.Chunk(logs, MaxAppend) {
+		err := s.storeBatch(batch)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Store) storeBatch(logs []*raft.Log) error {
 	if err := s.checkVersions(logs); err != nil {
 		return s.disk.fail(err)
 	}
