@@ -46,7 +46,7 @@ func (r *Round) regional(c *Call, v *View) bool {
 // checkRegionally denies or admits a check, and reports whether that answer stands.
 func (r *Round) checkRegionally(c *Call, b *Backlog) bool {
 	c.cause = causeKind
-	if c.Peek || c.namesHold() {
+	if c.Peek || c.namesHold() || slices.ContainsFunc(c.Body.Check.Items, func(it Item) bool { return it.Peek || it.Cost < 0 }) {
 		return false
 	}
 	r.peekCheck(c)
@@ -136,11 +136,10 @@ func (r *Round) admitRegionally(c *Call, b *Backlog) Cause {
 // and no margin.
 func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Cause {
 	s.after = s.before
-	if s.peek || !s.before.Allowed {
+	if !s.before.Allowed {
 		return admitted
 	}
 	s.after = unlimited
-	others := len(u.charges)
 	for i := range s.limits {
 		l := &s.limits[i]
 		counter := string(appendBytes(nil, s.Key)) + string(l.Ident())
@@ -153,7 +152,8 @@ func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Ca
 		r.view(s.key, l, func(state algo.State) {
 			l.Apply(&v, &e, state, &algo.Request{Now: r.now, Offset: r.offset, Cost: s.Cost + own}, r.next)
 		})
-		if s.Mode == policy.Enforce && (!v.Allowed || v.Remaining < share && !mutant.On("regional-no-margin")) {
+		// Unconfirmed units may have refilled, so only the leader can tell whether a flag is due.
+		if !v.Allowed || s.Mode == policy.Enforce && v.Remaining < share && !mutant.On("regional-no-margin") {
 			return causeMargin
 		}
 		if l.Algorithm == algo.Log && l.Burst > int64(r.e.cfg.MaxLogEntries) && e.Entries+len(b.reports) > r.e.cfg.MaxLogEntries {
@@ -162,9 +162,6 @@ func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Ca
 		r.held(s.key, l.HeldIdent()) // sets metHold
 		r.note(&s.after, s, l, &v)
 		u.charges = append(u.charges, counted{counter, s.Cost})
-	}
-	if !s.after.Allowed {
-		u.charges = u.charges[:others]
 	}
 	return admitted
 }
@@ -184,7 +181,7 @@ func (r *Round) reportOf(c *Call) *record.Report {
 			if l.Algorithm == algo.Fixed {
 				held.Epoch = uint64(r.period(s.key, &l).End - r.offset)
 			}
-			if s.after.Allowed {
+			if s.before.Allowed {
 				cl.Limits = append(cl.Limits, held)
 			}
 		}
@@ -192,7 +189,7 @@ func (r *Round) reportOf(c *Call) *record.Report {
 			cl.Bill = r.billOf(s)
 			cl.Bill.Periods = slices.Clone(cl.Bill.Periods)
 		}
-		if !s.peek && s.Cost > 0 && (cl.Limits != nil || cl.Bill.Keep > 0 || s.Rule.Profiled()) {
+		if s.Cost > 0 && (cl.Limits != nil || cl.Bill.Keep > 0 || s.Rule.Profiled()) {
 			x.Claims = append(x.Claims, cl)
 			usesID = usesID || cl.Bill.Keep > 0 || !cl.Optional && cl.Limits != nil
 		}

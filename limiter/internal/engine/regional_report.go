@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 	"strconv"
@@ -58,10 +59,11 @@ func (r *Round) record(x *record.Report) *Call {
 	remember := false
 	if len(x.ID) > 0 {
 		stored, taken := r.findCheck(c, c.idKey())
-		if stored != nil && stored.Digest == x.Digest && !mutant.On("report-ignores-id") {
+		refunded := stored != nil && stored.Refunded
+		if stored != nil && !refunded && stored.Digest == x.Digest && !mutant.On("report-ignores-id") {
 			return c
 		}
-		remember = !taken
+		remember = !taken || refunded
 	}
 	r.noteSpending(x.Refundable && remember)
 	h := &holdRecord{Hold: x.Hold, ns: record.PolicySpace}
@@ -79,11 +81,11 @@ func (r *Round) record(x *record.Report) *Call {
 // recordClaim charges the counters now, except for windows that have ended, and the totals of the time of the admission.
 func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	a := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}
+	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	cl.Limits = slices.DeleteFunc(cl.Limits, func(l record.HeldLimit) bool { return l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now })
 	if mutant.On("report-skips-counters") {
 		cl.Limits = nil
 	}
-	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	for i := 0; i < len(cl.Limits) && c.Status == OK; i++ {
 		l := &cl.Limits[i]
 		if l.Algorithm == algo.Log && r.logIsFull(&a, &l.Limit) { // it denies anyway
@@ -93,17 +95,35 @@ func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, cl.Units, announces(a.rule, h, cl)) }) {
 		a.discard()
 	}
-	bill, now := r.billOfClaim(h, cl, a.rule), r.now
-	if !mutant.On("report-billed-on-arrival") {
-		r.now = min(now, h.Until)
+	bill := r.billOfClaim(h, cl, a.rule)
+	for i := range bill.Periods {
+		r.postLate(c, &a, &record.Bill{Key: bill.Key, Keep: bill.Keep, Periods: bill.Periods[i : i+1]}, cl.Units, h.Until)
 	}
-	r.post(c, &a, &bill, cl.Units)
-	r.now = now
 	r.keepSpent(c, &a, cl.Units)
 	if a.rule != nil && a.rule.TierBy == cl.Origin.TierBy {
 		call := &policy.Step{Rule: a.rule, Key: cl.Key, Mode: a.rule.Mode, Profile: policy.Profile(cl.Origin.Profile)}
 		r.noteProfile(c, &step{Step: call, account: a}, a.keptUntil)
 	}
+}
+
+// postLate adds units to the one total of a bill as of an earlier time. If a billing period has begun
+// since that a new total would overlap, they go to that period.
+func (r *Round) postLate(c *Call, a *account, bill *record.Bill, units, at int64) {
+	now, l := r.now, &bill.Periods[0].Limit
+	if !mutant.On("report-billed-on-arrival") {
+		r.now = min(now, at)
+	}
+	if l.Cyclic() {
+		own := r.openTotal(r.tx.Key(record.TotalSpace, bill.Key), l, false)
+		for _, s := range r.totalsOf(bill.Key) {
+			i := slices.IndexFunc(s.totals, func(t total) bool { return t.Start > r.now+r.offset && t.Start < own.End })
+			if i >= 0 && !own.stored() && bytes.Equal(s.limit, l.Ident()) {
+				r.now = min(now, s.totals[i].Start-r.offset)
+			}
+		}
+	}
+	r.post(c, a, bill, units)
+	r.now = now
 }
 
 // logIsFull reports whether another entry would exceed Config.MaxLogEntries.
