@@ -126,7 +126,9 @@ func (m mode) failsOpen(ctx context.Context, err error) bool {
 func (r *Request) cost() int64 { return cmp.Or(r.Cost, 1) }
 
 // sendsID reports whether ID is sent as an idempotency key, and not only as the name of a hold.
-func (r *Request) sendsID(m mode) bool { return r.ID != "" && !m.peek && (m.hold == 0 || m.autoID) }
+func (r *Request) sendsID(m mode) bool {
+	return r.ID != "" && !m.peek && (m.hold == 0 || m.autoID || r.Policy != "" && r.IDTTL != 0)
+}
 
 func (r *Request) limits() []Limit {
 	if r.Limit != "" {

@@ -104,3 +104,11 @@ func TestBadOperationsChangeNothing(t *testing.T) {
 	}
 	r.expectLeft(q, 9)
 }
+
+func TestAHoldCanBeRefundedForItsIDTTL(t *testing.T) {
+	r, ctx := newBillingRig(t), t.Context()
+	q := Request{Policy: "api", Attrs: Attrs{"user": "ann"}, Cost: 3, ID: "job", IDTTL: time.Hour}
+	is(t, must(r.Reserve(ctx, q, time.Minute)).Commit(ctx), nil)
+	r.cluster.Advance(10 * time.Minute)
+	equal(t, must(r.RefundHold(ctx, q)).Units, 3)
+}
