@@ -48,16 +48,17 @@ type Node struct {
 	compactor *compactor
 	members   *membership
 
-	startedAt int64 // wall clock
-	started   bool
-	closeOnce sync.Once
-	closeErr  error
+	startedAt   int64 // wall clock
+	startedBoot int64
+	started     bool
+	closeOnce   sync.Once
+	closeErr    error
 }
 
 // newNode connects the parts of a node. Each part holds only parts created before it;
 // calls in the other direction go through function fields.
 func newNode(cfg Config) *Node {
-	n := &Node{cfg: cfg, clock: cfg.Clock, log: cfg.Logger, startedAt: cfg.Clock.Wall()}
+	n := &Node{cfg: cfg, clock: cfg.Clock, log: cfg.Logger, startedAt: cfg.Clock.Wall(), startedBoot: cfg.Clock.Boot()}
 	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
 	n.disk = logstore.NewDisk(n.clock, n.fatal)
 	n.life = &lifecycle{fatal: n.fatal, stopping: make(chan struct{}), halted: make(chan struct{})}

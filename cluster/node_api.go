@@ -123,7 +123,15 @@ func (n *Node) HandingOver() bool { return n.notices.within(&n.notices.handOverU
 // other than by a transfer.
 func (n *Node) CutOff() bool {
 	_, leased := n.lease.touch()
-	return !leased && !n.peers.leaderKnown() && !n.HandingOver() && n.NonVoter()
+	return !leased && !n.peers.leaderKnown() && !n.HandingOver() && n.NonVoter() && !n.Starting()
+}
+
+// startingTime is how long a non-voter expects to hear from a leader after its start.
+const startingTime = 10 * time.Second
+
+// Starting reports whether this node is a non-voter that has just started and not yet caught up.
+func (n *Node) Starting() bool {
+	return n.clock.Boot()-n.startedBoot < int64(startingTime) && n.lease.lag() < 0 && n.NonVoter()
 }
 
 // NonVoter reports whether this node is a member without a vote.

@@ -35,6 +35,8 @@ type remoteRouter interface {
 	NonVoter() bool
 	// CutOff reports whether this node is a non-voter that has lost its leader and its read lease.
 	CutOff() bool
+	// Starting reports whether this node is a non-voter that has just started and not yet caught up.
+	Starting() bool
 }
 
 func (l *Limiter) losingQuorum() bool { return l.planned != nil && l.planned.LosingQuorum() }

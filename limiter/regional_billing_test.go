@@ -86,3 +86,19 @@ func TestTheLeaderDecidesDoubtfulFlagsAndEnvoysPeeksAndRefunds(t *testing.T) {
 		}
 	})
 }
+
+func TestAReportOfAnEndedWindowKeepsTheNewerTier(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, regionalPolicy(`tier_by = "t", tiers = {default = "fixed:40/day", pro = "fixed:400/day"}, keep = "9d"`))
+		leader := w.nodes[0]
+		w.nodes[1].cut.Store(true)
+		w.nodes[1].want(t, 7, "u=a t=free", "", "local")
+		w.clock.Add(int64(2 * time.Minute))
+		leader.want(t, 300, "u=a t=pro", "", "leader")
+		w.settle()
+		rows, _, _ := leader.Usage(leader.docs.Current().Policies["p"], UsageQuery{Count: 100})
+		if len(rows) != 1 || rows[0].Capacity != 400 || rows[0].Used != 300 {
+			t.Errorf("%+v", rows)
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/fsm"
+	"limitd/internal/policy"
 )
 
 // world is a leader and non-voters whose replicas, links and clock move by hand.
@@ -30,6 +31,7 @@ type region struct {
 	w           *world
 	f           *fsm.FSM
 	leads       bool
+	starting    atomic.Bool
 	cut, silent atomic.Bool // it cannot send; it gets no replies
 }
 
@@ -50,6 +52,7 @@ func newWorld(t *testing.T, remotes int, document string) *world {
 
 func (n *region) Leading() bool                  { return n.leads }
 func (n *region) NonVoter() bool                 { return !n.leads }
+func (n *region) Starting() bool                 { return n.starting.Load() }
 func (n *region) CutOff() bool                   { return n.cut.Load() }
 func (n *region) Touch() (int64, bool)           { return n.w.clock.Load(), true }
 func (n *region) AwaitLeader(time.Duration) bool { return !n.cut.Load() }
@@ -203,6 +206,19 @@ func TestANonVoterStopsAdmittingWhileAReportIsOld(t *testing.T) {
 		w.settle()
 		if w.used("2027-03-01") != 2 || w.used("") != 0 {
 			t.Errorf("the day that has ended has %d units, and the next %d", w.used("2027-03-01"), w.used(""))
+		}
+	})
+}
+
+func TestAStartingNonVoterDoesNotDegrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newWorld(t, 1, `policy.p = {on_error = "open", rule = [{name = "r", by = "u", limits = "9/1h"}]}`).nodes[1]
+		n.cut.Store(true)
+		n.starting.Store(true)
+		n.want(t, 1, "u=a", "", "clusterdown")
+		n.starting.Store(false)
+		if ask(n.Limiter, checkCall(1, "u=a")).Body.Check.Reason != policy.Degraded {
+			t.Error("on_error has not answered")
 		}
 	})
 }

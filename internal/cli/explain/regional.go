@@ -42,7 +42,7 @@ func Regional(w io.Writer, doc *policy.Document, nonVoters int64) error {
 	}
 	err := tab.Flush()
 	if err == nil {
-		_, err = fmt.Fprintf(w, "\nThe excess is in units for each key, with %d non-voters. Each crash of one adds a share, and an override has its own.\n", nonVoters)
+		_, err = fmt.Fprintf(w, "\nThe excess is in units by which the limit or burst rises for each key, with %d non-voters. Each crash of one adds a share, and an override has its own.\n", nonVoters)
 	}
 	return err
 }

@@ -63,6 +63,7 @@ func (n node) AwaitLeader(time.Duration) bool { return !n.Down.Load() }
 func (n node) EntryVersion() uint8            { return fsm.ReadsEntry }
 func (n node) NonVoter() bool                 { return !n.leader && n.Remote.Load() }
 func (n node) CutOff() bool                   { return n.NonVoter() && n.Down.Load() }
+func (n node) Starting() bool                 { return false }
 func (n node) Abort()                         {}
 
 func (n node) Begin() (fsm.Turn, error) {

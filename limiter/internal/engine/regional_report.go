@@ -82,7 +82,9 @@ func (r *Round) record(x *record.Report) *Call {
 func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	a := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}
 	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
-	cl.Limits = slices.DeleteFunc(cl.Limits, func(l record.HeldLimit) bool { return l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now })
+	ended := func(l record.HeldLimit) bool { return l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now }
+	late := slices.ContainsFunc(cl.Limits, ended)
+	cl.Limits = slices.DeleteFunc(cl.Limits, ended)
 	if mutant.On("report-skips-counters") {
 		cl.Limits = nil
 	}
@@ -100,7 +102,9 @@ func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 		r.postLate(c, &a, &record.Bill{Key: bill.Key, Keep: bill.Keep, Periods: bill.Periods[i : i+1]}, cl.Units, h.Until)
 	}
 	r.keepSpent(c, &a, cl.Units)
-	if a.rule != nil && a.rule.TierBy == cl.Origin.TierBy {
+	if a.rule != nil && late && (r.hasProfile(a.key) || r.hasProfile(r.lastingProfileKey(a.rule, cl.Key))) {
+		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
+	} else if a.rule != nil && a.rule.TierBy == cl.Origin.TierBy {
 		call := &policy.Step{Rule: a.rule, Key: cl.Key, Mode: a.rule.Mode, Profile: policy.Profile(cl.Origin.Profile)}
 		r.noteProfile(c, &step{Step: call, account: a}, a.keptUntil)
 	}
