@@ -198,7 +198,11 @@ func (h *Hold) Cancel(ctx context.Context) error {
 // commitOf returns the command that commits the hold. Interrupted work without an outcome has failed,
 // and so has work that commits before Settle can judge it.
 func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
-	return h.commitWith(h.share(options), interrupted || h.judged)
+	r := h.share(options)
+	if h.judged && h.outer != nil && cmp.Or(r.outcome, h.reported().outcome) == "" {
+		h.outer.Report(Outcome(false))
+	}
+	return h.commitWith(r, interrupted || h.judged)
 }
 
 func (h *Hold) commitWith(last report, interrupted bool) []any {

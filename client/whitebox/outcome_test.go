@@ -160,6 +160,7 @@ func TestAnOutcomeReachesAllHoldsOfARequest(t *testing.T) {
 		"outcome, cost": {func(p *Permit) { p.Report(Outcome(false)); p.Report(Cost(7)) }, 7},
 		"cost, outcome": {func(p *Permit) { p.Report(Cost(7)); p.Report(Outcome(false)) }, 7},
 		"commit":        {func(p *Permit) { p.Commit(p.Context(), Cost(7), Outcome(false)) }, 7},
+		"bare commit":   {func(p *Permit) { p.Commit(p.Context(), Cost(7)) }, 7},
 		"invalid":       {func(p *Permit) { p.Report(Cost(-1)) }, 1},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -418,11 +418,13 @@ def test_an_unread_body_fails(node: Node) -> None:
 
 
 @pytest.mark.parametrize(("report", "failures"), [({"cost": 1}, 1), ({"ok": True}, 0)])
-def test_an_early_commit_fails_without_an_outcome(node: Node, report: Any, failures: int) -> None:
+@pytest.mark.parametrize("inner", [False, True])
+def test_an_early_commit_fails_without_an_outcome(node: Node, report: Any, failures: int, inner: bool) -> None:
     app, user = flask.Flask("app"), {"user": uuid.uuid4().hex}
 
     @app.get("/")
-    @limitd.flask.rate_limit(node.client, lambda _: limitd.Call(policy="login", attributes=user), settle=settle)
+    @limitd.flask.rate_limit(node.client, lambda _: limitd.Call(policy="login", attributes=user), settle=lambda _: "ok")
+    @limitd.flask.rate_limit(node.client, lambda _: limitd.Call("inner", "99/1s") if inner else None, settle=settle)
     def view() -> Any:
         limitd.flask.hold_of(flask.request).report(**report)
         limitd.flask.hold_of(flask.request).commit()

@@ -217,6 +217,8 @@ class HoldState:
         if not commit and self._settlement and self._settlement.lost:  # a user who may not commit can still cancel
             self._settlement = None
         if commit and self.in_middleware:  # before the response, so settle cannot judge it
+            if not self._settlement:
+                self._note(self._figures, self._outcome or "fail")
             self.resolve("fail")
         self.choose(commit)
         await self.settle(explicit=True)
