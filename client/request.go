@@ -27,6 +27,8 @@ type Request struct {
 	ID string
 	// IDTTL is how long the idempotency key is remembered. The default is limits.id_ttl. While the
 	// user has half of limits.max_ids, a random ID lasts only for the client's retries: 7 s by default.
+	// A hold takes it only under a policy. Repeating a committed hold within that time reserves
+	// nothing, and its commit counts as lost.
 	IDTTL time.Duration
 
 	// Lease lets the client pay for a hot key in batches and decide from memory; see docs/leases.md.

@@ -102,3 +102,22 @@ func TestAReportOfAnEndedWindowKeepsTheNewerTier(t *testing.T) {
 		}
 	})
 }
+
+func TestAReportCountsInThePeriodThatTheLeaderHasOpen(t *testing.T) {
+	for _, c := range []struct {
+		leader, remote string
+		used           int64
+	}{{"d=20", "d=2", 101}, {"d=2", "d=20", 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1, regionalPolicy(`limits = "fixed:400/month", anchor = "d", keep = "400d"`))
+			w.nodes[1].cut.Store(true)
+			w.nodes[0].want(t, 1, "u=a "+c.leader, "", "leader")
+			w.nodes[1].want(t, 100, "u=a "+c.remote, "", "local")
+			w.clock.Add(int64(2 * time.Minute))
+			w.settle()
+			if w.used("") != c.used || w.used("2027-03-01") != 101 {
+				t.Errorf("%+v: %d are used now, and the total is %d", c, w.used(""), w.used("2027-03-01"))
+			}
+		})
+	}
+}
