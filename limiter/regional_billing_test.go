@@ -107,7 +107,7 @@ func TestAReportCountsInThePeriodThatTheLeaderHasOpen(t *testing.T) {
 	for _, c := range []struct {
 		leader, remote string
 		used           int64
-	}{{"d=20", "d=2", 101}, {"d=2", "d=20", 0}} {
+	}{{"d=20", "d=2", 101}, {"d=2", "d=20", 100}} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 1, regionalPolicy(`limits = "fixed:400/month", anchor = "d", keep = "400d"`))
 			w.nodes[1].cut.Store(true)
@@ -120,4 +120,25 @@ func TestAReportCountsInThePeriodThatTheLeaderHasOpen(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheLongPeriodAfterAChangeOfBillingDayIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, regionalPolicy(`limits = "fixed:100/month", anchor = "d", keep = "400d"`))
+		w.nodes[0].want(t, 1, "u=a d=20", "", "leader")
+		w.nodes[0].want(t, 1, "u=a d=2", "", "leader")
+		w.clock.Add(int64(24 * 24 * time.Hour))
+		w.settle()
+		admitted := 0
+		for range 30 {
+			if w.nodes[1].check(10, "u=a d=2", "") != "denied" {
+				admitted += 10
+			}
+			w.clock.Add(int64(40 * time.Millisecond))
+			w.settle()
+		}
+		if admitted != 100 {
+			t.Errorf("%d units were admitted", admitted)
+		}
+	})
 }

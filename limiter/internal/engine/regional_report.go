@@ -83,10 +83,10 @@ func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	a := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}
 	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	ended := func(l record.HeldLimit) bool {
-		if l.Cyclic() { // the node may not have known the period that another billing day had opened
-			return r.period(a.key, &l.Limit).Start > h.Until+r.offset
-		}
-		return l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now
+		over := l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now
+		// The node may not have known a period that another billing day had opened. Start alone
+		// cannot tell, because it is an estimate after a change of the day.
+		return over && (!l.Cyclic() || r.period(a.key, &l.Limit).Start > h.Until+r.offset)
 	}
 	late := slices.ContainsFunc(cl.Limits, ended)
 	cl.Limits = slices.DeleteFunc(cl.Limits, ended)
