@@ -199,8 +199,14 @@ func (h *Hold) Cancel(ctx context.Context) error {
 // and so has work that commits before Settle can judge it.
 func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
 	r := h.share(options)
-	if h.judged && h.outer != nil && cmp.Or(r.outcome, h.reported().outcome) == "" {
-		h.outer.Report(Outcome(false))
+	if h.judged { // keep the outcome, in case the cluster refuses this commit
+		outcome := cmp.Or(r.outcome, h.reported().outcome, SettleFail)
+		h.mu.Lock()
+		ended := h.first != nil
+		h.mu.Unlock()
+		if !ended {
+			h.Report(Outcome(outcome == SettleOK))
+		}
 	}
 	return h.commitWith(r, interrupted || h.judged)
 }

@@ -229,6 +229,9 @@ class HoldState:
             if error:
                 await self._stream.fail(error)
             return
+        if self.in_middleware and not self._settlement:  # a handler's own block, which settle cannot judge
+            self._note(self._figures, self._outcome or "fail")
+            self.resolve("fail")
         self.conclude(error)
         try:
             await self.settle(explicit=False, wait=wait)
