@@ -1,4 +1,4 @@
-# Three nodes on one Docker host. docs/install.md shows how to create the two secrets.
+# Three nodes on one Docker host. docs/deploy.md shows how to create the two secrets.
 name: limitd
 
 x-node: &node

@@ -167,7 +167,7 @@ type deployment struct {
 
 func newDeployment(t *testing.T) *deployment {
 	d := &deployment{lan: newLAN(t)}
-	for _, page := range []string{"deploy", "operate", "time", "storage", "backup"} {
+	for _, page := range []string{"deploy", "operate", "sizing", "backup"} {
 		d.page += readText(t, "../docs/"+page+".md")
 	}
 	for _, program := range []string{"bash", "curl", "nginx", "dpkg", "openssl", "redis-cli", "setpriv"} {

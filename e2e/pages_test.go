@@ -25,7 +25,7 @@ func TestPagesAskACluster(t *testing.T) {
 	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)
 	}
-	for page, least := range map[string]int{"commands.md": 18, "clients.md": 2, "idempotency.md": 6, "transactions.md": 1, "migrate.md": 10, "data.md": 2, "scripting.md": 2, "holds.md": 7, "leases.md": 4, "policies.md": 13} {
+	for page, least := range map[string]int{"commands.md": 18, "clients.md": 2, "idempotency.md": 6, "migrate.md": 10, "data.md": 5, "holds.md": 7, "leases.md": 4, "policies.md": 13} {
 		t.Run(page, func(t *testing.T) {
 			c.flush(c.nodes[0])
 			if asked := c.typePage(t, page, bin); asked < least {

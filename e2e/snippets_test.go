@@ -75,7 +75,7 @@ func TestPagesRun(t *testing.T) {
 	c := startPatientCluster(t, 3)
 
 	var all []snippet
-	for _, page := range []string{"clients.md", "errors.md", "failover.md", "authentication.md", "migrate.md"} {
+	for _, page := range []string{"clients.md", "errors.md", "security.md", "migrate.md"} {
 		all = append(all, snippets(t, page)...)
 	}
 	slices.SortStableFunc(all, func(a, b snippet) int { return oneIf(a.firstIsDown) - oneIf(b.firstIsDown) })

@@ -31,7 +31,7 @@ URL is the Redis to read, and --addr is the limitd to write to. The user and pas
 Redis come from the URL, or from $` + redisimport.EnvUser + ` and $` + redisimport.EnvPassword + `.
 Import before the application switches to limitd. Unless you pass --replace, a key that
 exists in limitd is kept, and a repeated import does not bring back one that is gone. The
-exit code is 2 if a key was skipped or none matched. See docs/import.md.`,
+exit code is 2 if a key was skipped or none matched. See docs/migrate.md.`,
 		Example: "  limitd import redis redis://10.0.0.5:6379 --match 'LIMITER*' --dry-run",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
