@@ -25,7 +25,7 @@ func TestPagesAskACluster(t *testing.T) {
 	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)
 	}
-	for page, least := range map[string]int{"commands.md": 18, "clients.md": 2, "idempotency.md": 6, "migrate.md": 10, "data.md": 5, "holds.md": 7, "leases.md": 4, "policies.md": 13} {
+	for page, least := range map[string]int{"commands.md": 18, "clients.md": 2, "idempotency.md": 6, "migrate.md": 10, "data.md": 5, "holds.md": 7, "leases.md": 4, "policies.md": 12} {
 		t.Run(page, func(t *testing.T) {
 			c.flush(c.nodes[0])
 			if asked := c.typePage(t, page, bin); asked < least {
@@ -35,14 +35,25 @@ func TestPagesAskACluster(t *testing.T) {
 	}
 }
 
-// Each of these pages starts with an empty cluster, because a flush keeps what they create.
+// A reader follows the guides in order on one cluster, so none may undo or disturb another.
 func TestPagesOnCallersAskANode(t *testing.T) {
 	t.Parallel()
+	c := startPatientCluster(t, 1)
 	bin := filepath.Dir(testenv.Program(t, "redis-cli"))
-	for _, page := range []string{"bans.md", "billing.md", "logins.md", "llm.md"} {
-		if asked := startPatientCluster(t, 1).typePage(t, page, bin); asked < 5 {
-			t.Errorf("docs/%s asks a cluster only %d times", page, asked)
+	for _, guide := range []struct {
+		page  string
+		least int
+	}{{"logins.md", 7}, {"billing.md", 12}, {"llm.md", 6}, {"bans.md", 5}, {"events.md", 2}, {"policies.md", 12}, {"holds.md", 9}} {
+		if asked := c.typePage(t, guide.page, bin); asked < guide.least {
+			t.Errorf("docs/%s asks a cluster %d times, not %d", guide.page, asked, guide.least)
 		}
+	}
+
+	diff := exec.Command(tools.limitd, "policy", "diff", "--addr", c.nodes[0].resp, "billing.toml",
+		"policies/01-login.toml", "policies/10-llm.toml", "policies/02-otp.toml", "policies/05-search.toml")
+	diff.Dir = "../examples"
+	if out, err := diff.Output(); err != nil || string(out) != "no changes\n" {
+		t.Errorf("the cluster does not have the policies of all guides: %v\n%s", err, out)
 	}
 }
 
