@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 )
 
-// client is one row of the table: a library, and how its driver is started.
+// client is a library, and how its driver is started.
 type client struct {
 	name string
 	// The driver; "bin/" stands for the directory of what was built. The four

@@ -3,7 +3,7 @@
 // is `make clients` and, with fewer kills, `make clients-ci`, and runs in the root
 // of the module.
 //
-// A cell of its table is one client at one task (cells.go). A limit of L is asked
+// A cell is one client at one task (cells.go). A limit of L is asked
 // 3·L times, and a cell is green only if the client itself counted what it should:
 // exactly L without a fault, and across a fault what count.go says. Afterwards the
 // server must have nothing left, so that the count is of all there was.
@@ -52,7 +52,7 @@ func main() {
 	flag.IntVar(&o.limit, "limit", 100, "the limit that each key has")
 	flag.IntVar(&o.pipelined, "pipelined", 1000, "calls in a pipeline")
 	flag.StringVar(&o.limitd, "limitd", "", "run this `PROGRAM` instead of building ./cmd/limitd")
-	flag.StringVar(&o.write, "write", "", "put the table into this `FILE`, between its markers")
+	flag.StringVar(&o.write, "write", "", "put the summary into this `FILE`, between its markers")
 	flag.BoolVar(&o.keep, "keep", false, "keep the directory with configuration, data and logs, and print its path")
 	flag.BoolVar(&o.errors, "errors", false, "print the errors that each client saw in the cells with faults")
 	flag.Parse()
@@ -106,7 +106,7 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	note("done")
-	text := m.table()
+	text := m.summary()
 	fmt.Print("\n", text)
 	if o.errors {
 		fmt.Print("\n", m.surprises())
@@ -115,7 +115,7 @@ func run(ctx context.Context, o options) (err error) {
 		return fmt.Errorf("%d of the cells failed:\n\n%s", len(failed), strings.Join(failed, "\n\n"))
 	}
 	if o.write != "" {
-		return writeTable(o.write, text)
+		return writeSummary(o.write, text)
 	}
 	return nil
 }
