@@ -121,7 +121,7 @@ func New(o Options) (*Client, error) {
 	o.FallbackTimeout = cmp.Or(o.FallbackTimeout, 200*time.Millisecond)
 	o.CloseTimeout = cmp.Or(o.CloseTimeout, 15*time.Second)
 	c := &Client{opts: o, now: time.Now}
-	c.logins.waiting, c.logins.refused = map[chan struct{}]bool{}, map[string]refusedAt{}
+	c.logins.init(&o)
 	c.settler.streams, c.settler.working = map[*stream]bool{}, map[*Hold]bool{}
 	c.pauses.until = map[leaseKey]time.Time{}
 	var err error

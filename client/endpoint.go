@@ -75,6 +75,8 @@ func (e *endpoint) dial(ctx context.Context, network string) (net.Conn, error) {
 	if err := e.logins.recent(e.addr); err != nil {
 		return nil, err
 	}
+	e.logins.untested()
+	defer e.logins.tested()
 	conn, err := redis.NewDialer(&redis.Options{DialTimeout: e.opts.AttemptTimeout, TLSConfig: e.opts.TLS})(ctx, network, e.addr)
 	if err != nil {
 		return nil, err

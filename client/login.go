@@ -22,9 +22,16 @@ import (
 // loginRetry is how often a node that has refused the password is asked again.
 const loginRetry = time.Second
 
+// firstContact is how long a new client with a password gives its first connection before it takes silence
+// for an outage. A process that is busy starting can need longer than FallbackTimeout.
+const firstContact = 1500 * time.Millisecond
+
 // logins is what the client knows about its credentials.
 type logins struct {
 	refusal atomic.Pointer[error] // the last one, until the client is accepted
+
+	untested func() context.Context // ends firstContact after its first call, or with tested
+	tested   func()                 // a dial has ended
 
 	mu      sync.Mutex
 	waiting map[chan struct{}]bool // each is closed with the verdict of a node that is alive
@@ -36,6 +43,19 @@ type refusedAt struct {
 	at  time.Time
 }
 
+func (l *logins) init(o *Options) {
+	l.waiting, l.refused = map[chan struct{}]bool{}, map[string]refusedAt{}
+	ctx, cancel := context.WithCancel(context.Background())
+	l.tested = cancel
+	l.untested = sync.OnceValue(func() context.Context {
+		time.AfterFunc(min(firstContact, o.Timeout), cancel)
+		return ctx
+	})
+	if o.Password == "" {
+		cancel()
+	}
+}
+
 // refusalNow returns the refusal that stands, or nil.
 func (l *logins) refusalNow() error {
 	if err := l.refusal.Load(); err != nil {
@@ -44,8 +64,12 @@ func (l *logins) refusalNow() error {
 	return nil
 }
 
-// verdict is refusalNow, after a login that a live node has yet to answer.
+// verdict is refusalNow, after the first contact and after a login that a live node has yet to answer.
 func (l *logins) verdict(ctx context.Context) error {
+	select {
+	case <-l.untested().Done():
+	case <-ctx.Done():
+	}
 	var next chan struct{}
 	l.mu.Lock()
 	for done := range l.waiting {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -44,6 +45,25 @@ func TestASlowRefusalIsNoOutage(t *testing.T) {
 			t.Fatalf("got %v", e)
 		}
 	}
+}
+
+func TestASlowFirstContactIsNoOutage(t *testing.T) {
+	t.Parallel()
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	c := must(New(Options{Addrs: []string{ln.Addr().String()}, Password: "stale", Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: 20 * time.Millisecond}))
+	defer c.Close()
+	ctx, tested := context.WithCancel(t.Context())
+	c.logins.tested = tested
+	c.logins.untested = func() context.Context { return ctx } // no timer ends it
+	go func() {
+		conn := must(ln.Accept())
+		defer conn.Close()
+		conn.Read(make([]byte, 100))
+		time.Sleep(5 * c.opts.FallbackTimeout)
+		conn.Write([]byte("-NOAUTH Authentication required.\r\n-WRONGPASS no\r\n"))
+	}()
+	equal(t, fmt.Sprint(errorOf(c.Take(t.Context(), Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}))), "limitd: WRONGPASS no")
 }
 
 func TestARefusalLastsUntilALoginSucceeds(t *testing.T) {

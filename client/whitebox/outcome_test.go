@@ -106,6 +106,37 @@ func TestAnEarlyCommitFailsUnlessItHasAnOutcome(t *testing.T) {
 	}
 }
 
+// Each handler runs inside the middleware of a login, whose function says that any status is free.
+func TestAHandlersOwnCommit(t *testing.T) {
+	for name, tc := range map[string]struct {
+		work     func(*Permit)
+		failures int64
+	}{
+		"refused":             {func(p *Permit) { p.Commit(p.Context(), Cost(-1), Outcome(true)) }, 1},
+		"repeated":            {func(p *Permit) { p.Commit(p.Context(), Outcome(true)); p.Commit(p.Context()) }, 0},
+		"after a cancel":      {func(p *Permit) { p.Cancel(p.Context()); p.Commit(p.Context()) }, 0},
+		"reported, then bare": {func(p *Permit) { p.Report(Outcome(true)); p.Commit(p.Context()) }, 0},
+	} {
+		for _, nested := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, ", nested: ", nested), func(t *testing.T) {
+				r, login := newRig(t, Options{}), Request{Policy: "login", Attrs: Attrs{"user": "ann", "ip": "::1"}}
+				r.sleep = r.pause
+				var handler http.Handler = http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+					permit, _ := PermitFrom(r.Context())
+					tc.work(permit)
+				})
+				o := MiddlewareOptions{Settle: func(int) Settlement { return SettleFree }, OnError: func(*http.Request, error) {}}
+				if nested {
+					handler = r.Middleware(func(*http.Request) Request { return Request{Key: "k", Limit: "log:100/1h"} }, o)(handler)
+				}
+				handler = r.Middleware(func(*http.Request) Request { return login }, o)(handler)
+				handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("GET", "/", nil))
+				equal(t, must(r.Reserve(t.Context(), login, time.Minute)).Remaining, 4-tc.failures)
+			})
+		}
+	}
+}
+
 func TestSettleReportsItsFaults(t *testing.T) {
 	r, login := newRig(t, Options{}), Request{Policy: "login", Attrs: Attrs{"user": "ann", "ip": "::1"}}
 	r.sleep = r.pause

@@ -419,15 +419,22 @@ def test_an_unread_body_fails(node: Node) -> None:
 
 @pytest.mark.parametrize(("report", "failures"), [({"cost": 1}, 1), ({"ok": True}, 0)])
 @pytest.mark.parametrize("inner", [False, True])
-def test_an_early_commit_fails_without_an_outcome(node: Node, report: Any, failures: int, inner: bool) -> None:
+@pytest.mark.parametrize("block", [False, True])
+def test_an_early_commit_fails_without_an_outcome(
+    node: Node, report: Any, failures: int, inner: bool, block: bool
+) -> None:
     app, user = flask.Flask("app"), {"user": uuid.uuid4().hex}
 
     @app.get("/")
     @limitd.flask.rate_limit(node.client, lambda _: limitd.Call(policy="login", attributes=user), settle=lambda _: "ok")
     @limitd.flask.rate_limit(node.client, lambda _: limitd.Call("inner", "99/1s") if inner else None, settle=settle)
     def view() -> Any:
-        limitd.flask.hold_of(flask.request).report(**report)
-        limitd.flask.hold_of(flask.request).commit()
+        if block:
+            with limitd.flask.hold_of(flask.request) as hold:
+                hold.report(**report)
+        else:
+            limitd.flask.hold_of(flask.request).report(**report)
+            limitd.flask.hold_of(flask.request).commit()
         return "wrong", 401
 
     assert app.test_client().get("/").status_code == 401
