@@ -17,7 +17,7 @@ func newConfig() *cobra.Command {
 		Args:  cobra.NoArgs,
 		RunE:  showHelp,
 	}
-	c.AddCommand(newConfigCheck())
+	c.AddCommand(newConfigCheck(), newSchema("config", "configuration file", config.Schema))
 	return c
 }
 

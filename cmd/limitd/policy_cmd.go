@@ -44,6 +44,7 @@ func newPolicy() *cobra.Command {
 	})
 	noteFlag(reset)
 	cmd.AddCommand(newPolicyApply(c), newPolicyDiff(c), newPolicyRollback(c), newPolicyOverride(c), newPolicyImport(c))
+	cmd.AddCommand(newSchema("policy", "policy file", policy.Schema))
 	return cmd
 }
 

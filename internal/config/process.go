@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 )
 
@@ -25,6 +26,8 @@ type Process struct {
 	ShortTimeSlices bool `toml:"short_time_slices"`
 }
 
+var logFormats = []string{"text", "json"}
+
 var logLevels = map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
 
 // SlogLevel returns the level of a validated configuration.
@@ -34,7 +37,7 @@ func (c *Config) validateProcess(es *KeyErrors) {
 	if _, ok := logLevels[strings.ToLower(c.Log.Level)]; !ok {
 		es.add("log.level", "%.64q is unknown: use debug, info, warn or error", c.Log.Level)
 	}
-	if c.Log.Format != "text" && c.Log.Format != "json" {
+	if !slices.Contains(logFormats, c.Log.Format) {
 		es.add("log.format", "%.64q is unknown: use text or json", c.Log.Format)
 	}
 	switch t := c.TLS; {

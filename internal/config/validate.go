@@ -135,8 +135,10 @@ func (c *Config) validateLimits(es *KeyErrors) {
 	within(es, "limits.max_log_entries", l.MaxLogEntries, 1, fsm.MaxState/algo.LogEntry)
 }
 
+var durabilities = []string{"sync", "async"}
+
 func checkDurability(es *KeyErrors, key, value string) {
-	if value != "sync" && value != "async" {
+	if !slices.Contains(durabilities, value) {
 		es.add(key, `%q is unknown: use "sync" or "async"`, value)
 	}
 }

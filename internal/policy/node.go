@@ -67,10 +67,10 @@ func (n node) entries() iter.Seq2[string, node] {
 }
 
 // allow reports the keys of a table that are not listed.
-func (n node) allow(keys ...string) {
+func (n node) allow(known keys) {
 	for key, child := range n.entries() {
-		if !slices.Contains(keys, key) {
-			child.unknown("key", key, keys)
+		if !slices.Contains(known.names, key) {
+			child.unknown("key", key, known.names)
 		}
 	}
 }

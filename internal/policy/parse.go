@@ -45,7 +45,7 @@ func Load(text []byte) (*Document, error) {
 	}
 	var problems Problems
 	root := node{v: tree, problems: &problems}
-	root.allow("policy", "lists")
+	root.allow(documentKeys)
 	c := compiler{
 		doc:   &Document{Policies: map[string]*Policy{}, Adaptive: map[string][]*Rule{}, Budgets: map[string][]*Rule{}, Signals: map[string][]string{}, byScope: map[string]*Rule{}},
 		lists: root.get("lists"), sets: map[attribute]*set{}, firstEnforced: map[string]*Rule{},
@@ -75,7 +75,7 @@ func Load(text []byte) (*Document, error) {
 }
 
 func (c *compiler) compilePolicy(name string, n node) *Policy {
-	n.allow("on_error", "durability", "headers", "attributes", "request_headers", "request_query", "exempt", "refunds", "regional", "rule")
+	n.allow(policyKeys)
 	p := &Policy{
 		Name: name, index: map[string]int{},
 		OnError:  OnError(n.get("on_error").choice(onErrorNames)),
@@ -86,7 +86,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || n.get("refunds").present() || p.Regional > 0
 	c.doc.HasRegional = c.doc.HasRegional || p.Regional > 0
 	if d := n.get("durability"); d.present() {
-		p.Durability, c.doc.NeedsLevel4 = Sync+Durability(d.choice([]string{"sync", "async"})), true
+		p.Durability, c.doc.NeedsLevel4 = Sync+Durability(d.choice(durabilityNames)), true
 	}
 	c.policy, c.used = p, map[string]bool{}
 	for name, typ := range n.get("attributes").entries() {

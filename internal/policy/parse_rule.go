@@ -24,9 +24,7 @@ const (
 
 func (c *compiler) compileRule(n node) *Rule {
 	before := len(*n.problems)
-	n.allow("name", "by", "when", "unless", "missing", "limits", "tier_by", "tiers", "budget", "cost", "max_cost", "charge",
-		"reset_on_success", "block", "gaps", "forget", "failure_ratio", "adaptive", "shed", "mode", "rollout", "reason", "replaces",
-		"anchor", "keep", "notify", "notify_left")
+	n.allow(ruleKeys)
 	r := &Rule{
 		Policy:  c.policy.Name,
 		Name:    n.need("name", `"per-user"`).name(),
@@ -81,7 +79,7 @@ func compileTerms(n node) Terms {
 		return all
 	}
 	ratio := n.get("failure_ratio")
-	ratio.allow("over", "window", "min")
+	ratio.allow(ratioKeys)
 	t := Terms{
 		Charge:         Charge(n.get("charge").choice(chargeNames)),
 		Cost:           -1,
@@ -269,10 +267,10 @@ func (c *compiler) adaptive(r *Rule, n node) {
 		return
 	}
 	before := len(*n.problems)
-	n.allow("signal", "min", "max", "step", "factor", "interval", "increase_below", "decrease_above")
+	n.allow(adaptiveKeys)
 	thresholds := func(key string, p99, errors float64) Signal {
 		t := n.get(key)
-		t.allow("p99_ms", "errors")
+		t.allow(thresholdKeys)
 		return Signal{P99: t.get("p99_ms").fraction(p99, 0, maxP99), Errors: t.get("errors").fraction(errors, 0, 1)}
 	}
 	a := &Adaptive{
@@ -308,7 +306,7 @@ func (c *compiler) shed(n node) *Shed {
 	if !n.present() {
 		return nil
 	}
-	n.allow("signal", "priority", "priorities", "from", "step", "stale")
+	n.allow(shedKeys)
 	s := &Shed{
 		Signal: []byte(c.signal(n)), priorities: map[string]int64{},
 		attr: c.attribute(n.get("priority"), cmp.Or(n.get("priority").text(), "priority")),

@@ -237,6 +237,8 @@ var (
 	modeNames    = []string{"enforce", "shadow", "flag"}
 	reasonNames  = []string{"rate", "quota", "budget", "overload", "blocked", "ok", "exempt", "degraded", "banned"}
 	missingNames = []string{"error", "skip", "shared"}
+
+	durabilityNames = []string{"sync", "async"}
 )
 
 // Spent reports whether a cost is recorded even if it does not fit.

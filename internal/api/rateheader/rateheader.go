@@ -27,14 +27,15 @@ const (
 	Legacy                       // X-RateLimit-Limit, -Remaining and -Reset
 )
 
-var dialectNames = []string{"draft-10", "draft-12", "draft-6", "x-ratelimit"}
+// DialectNames has the name of each dialect, in the order of their bits.
+var DialectNames = []string{"draft-10", "draft-12", "draft-6", "x-ratelimit"}
 
 // Parse reads the names of dialects.
 func Parse(names []string) (d Dialects, err error) {
 	for _, name := range names {
-		i := slices.Index(dialectNames, name)
+		i := slices.Index(DialectNames, name)
 		if i < 0 {
-			return 0, fmt.Errorf("%.64q is unknown: use any of %s", name, strings.Join(dialectNames, ", "))
+			return 0, fmt.Errorf("%.64q is unknown: use any of %s", name, strings.Join(DialectNames, ", "))
 		}
 		d |= 1 << i
 	}
