@@ -13,12 +13,13 @@ NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
+ACTIONLINT  := github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
 
 # The packages with crash points, which only the tag compiles in.
 FAILPOINTS = $$(grep -rl --include='*.go' '^//go:build failpoint' . | xargs -n1 dirname | sort -u)
 
-.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk streams sdk-node-lint sdk-python-lint envoy-compare test no-race e2e-short ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim ledger jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
+.PHONY: run build install dist dist-node dist-python darwin deploy-test libraries sdk streams sdk-node-lint sdk-python-lint envoy-compare test no-race e2e-short e2e-race ci lint console-lint fuzz failpoint nextformat bolt mutants e2e compat churn sim ledger jepsen selftest soak stability bench-smoke bench-peers bench profile clients clients-ci
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -109,7 +110,7 @@ NO_RACE := /engine$$|^limitd/jepsen/(check|lab|ledger)
 test:
 ifeq ($(FULL),1)
 	$(GO) test -race -timeout 20m -parallel 4 $$($(GO) list -json=false ./... | grep -Ev '/e2e$$|$(NO_RACE)')
-	$(MAKE) -j2 -O no-race e2e-short
+	$(MAKE) -j2 -Orecurse $(call timed,no-race e2e-short)
 else
 	GOGC=400 $(GO) test -exec 'env -u GOGC' -short -vet=off -count=1 -timeout 20m -p 3 -parallel 6 -skip '$(OWN_TARGET)|$(HEAVY_E2E)' \
 		./e2e ./cluster/... $$($(GO) list -json=false ./... | grep -Ev '$(HARNESSES)') ./jepsen/check/model ./jepsen/sim ./jepsen/ledger
@@ -127,10 +128,17 @@ e2e-short:
 # Everything that `make test FULL=1` does not run. The suites that mostly wait share the
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
-	$(MAKE) -j2 -O bolt lint console-lint failpoint nextformat mutants darwin fuzz FUZZWIRE=4s
-	$(MAKE) -j1 jepsen e2e clients-ci streams SEEDS=8
-	$(MAKE) -j2 -O deploy-test churn CHURN=1m
-	$(MAKE) -j2 -O sdk compat libraries
+	$(MAKE) -j2 -Orecurse $(call timed,bolt lint console-lint failpoint nextformat mutants darwin fuzz) FUZZWIRE=4s
+	$(MAKE) -j1 $(call timed,jepsen e2e e2e-race clients-ci streams) SEEDS=8
+	$(MAKE) -j2 -Orecurse $(call timed,deploy-test churn) CHURN=1m
+	$(MAKE) -j2 -Orecurse $(call timed,sdk compat libraries)
+
+# timed-TARGET makes TARGET and prints how long that took, also into the file TIMES.
+TIMES ?= /dev/null
+timed = $(addprefix timed-,$(1))
+timed-%:
+	@began=$$(date +%s); $(MAKE) --no-print-directory $*; code=$$?; \
+	echo "$$(($$(date +%s) - began)) s: make $*$$([ $$code = 0 ] || echo ', which failed')" | tee -a "$(TIMES)"; exit $$code
 
 lint:
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "gofmt these files:"; echo "$$unformatted"; exit 1; }
@@ -148,6 +156,7 @@ lint:
 	$(GO) run $(STATICCHECK) -tags failpoint $(FAILPOINTS)
 	cd e2e/clients/go && $(GO) run $(STATICCHECK) ./...
 	cd bench/sdk && $(GO) run $(STATICCHECK) ./...
+	$(GO) run $(ACTIONLINT) .github/workflows/*.yml
 	GO=$(GO) .ci/vulncheck $(GOVULNCHECK)
 
 # Types and lint of the console's scripts, after `npm ci --prefix internal/api/console`.
@@ -179,6 +188,11 @@ fuzz:
 # The tests of the built binary that have a short form, in their long one.
 e2e:
 	$(GO) test -count=1 -timeout 20m -parallel 6 -v -run "$$(.ci/longtests e2e)" -skip '^TestChurn$$|$(OWN_TARGET)' ./e2e
+
+# Failover, all protocols, webhooks and regions, on nodes that are built with the race detector. Needs gcc.
+RACE_E2E := ^Test(KillOfTheLeaderUnderLoad|CountSurvivesKillOfAll|AsyncOverEveryProtocol|MessagesReachEveryNode|WebhooksDeliverEveryEvent|ARemoteNode|PagesOnCallers)
+e2e-race:
+	$(GO) test -short -count=1 -timeout 20m -parallel 2 -run '$(RACE_E2E)' ./e2e -race-nodes
 
 # Programs, exported Go names, data, backups, SDKs and a rolling upgrade from each release, built from Git history.
 compat:

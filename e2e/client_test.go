@@ -54,7 +54,7 @@ func (c client) mustThrottle(key string, burst, count, period, quantity int64) r
 		var err error
 		r, err = c.throttle(key, burst, count, period, quantity)
 		if code(err) == "INDOUBT" && !machine.calm(began) {
-			c.t.Skipf("NOT TESTED: this machine stood still, and a call of which all depends is in doubt (%v)", err)
+			testenv.Missing(c.t, "needs a machine that does not stall: a call that the test depends on is in doubt (%v)", err)
 		}
 		if err != nil && !notCharged(err) {
 			c.t.Fatalf("CL.THROTTLE %s: %v", key, err)

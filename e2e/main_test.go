@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -22,6 +24,7 @@ var tools struct {
 
 func TestMain(m *testing.M) {
 	logging.Disable()
+	flag.Parse()
 	if addrs := os.Getenv(leaseHolderEnv); addrs != "" {
 		holdLeases(addrs)
 		return
@@ -41,14 +44,15 @@ func TestMain(m *testing.M) {
 			fmt.Fprintln(os.Stderr, "e2e:", err)
 			return 1
 		}
-		return m.Run()
+		code := m.Run()
+		return max(code, min(1, printRaces(dir)))
 	}())
 }
 
 func prepare(dir string) (err error) {
 	tools.dir = dir
 	tools.limitd, err = build("")
-	return err
+	return errors.Join(err, logRaces(dir))
 }
 
 // findPython returns a python3 that can import redis, or "". It tries each one in PATH,
@@ -83,7 +87,7 @@ func build(tag string) (bin string, err error) {
 		return bin, nil
 	}
 	bin = filepath.Join(tools.dir, strings.TrimSuffix("limitd-"+tag, "-"))
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-tags", tag, "-o", bin, "limitd/cmd/limitd").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", fmt.Sprint("-race=", *raceNodes), "-tags", tag, "-o", bin, "limitd/cmd/limitd").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build limitd with the tag %q: %w\n%s", tag, err, out)
 	}
 	if builds.done == nil {
