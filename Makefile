@@ -261,11 +261,11 @@ PROFILES ?= profiles
 profile:
 	$(GO) run ./bench/run -profiles $(PROFILES)
 
-# Real Redis clients against three nodes that are broken under them, and the table
+# Real Redis clients against three nodes that are broken under them, and the list
 # of docs/clients.md. e2e/clients/README.md lists what must be installed.
 clients:
 	$(GO) run ./e2e/clients -write docs/clients.md
 
-# The same with one kill of the leader, and no table.
+# The same with one kill of the leader, and no list.
 clients-ci:
 	$(GO) run ./e2e/clients -kills 1 -limit 60

@@ -13,7 +13,7 @@ import (
 	"limitd/internal/testutil/testcert"
 )
 
-// TestDeployPeerCredentials makes each change in the table of docs/security.md under load, by SIGHUP.
+// TestDeployPeerCredentials makes each change of credentials in docs/security.md under load, by SIGHUP.
 func TestDeployPeerCredentials(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT TESTED in the short form: run by make deploy-test")
