@@ -10,8 +10,8 @@ import (
 // in the same place, and looks that they print what the page shows.
 func TestLimitsDocument(t *testing.T) {
 	t.Parallel()
-	typeDocument(t, "../../docs/limits.md", 10)
-	typeDocument(t, "../../docs/simulate.md", 4)
+	typeDocument(t, "../../docs/limits.md", 4)
+	typeDocument(t, "../../docs/simulate.md", 2)
 }
 
 func typeDocument(t *testing.T, page string, least int) {

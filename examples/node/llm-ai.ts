@@ -14,7 +14,6 @@ const { OPENAI_BASE_URL: baseURL = "https://api.openai.com/v1", OPENAI_API_KEY: 
 const model = createOpenAICompatible({ name: "openai", baseURL, apiKey, includeUsage: true }).chatModel("gpt-4o-mini");
 const customers = new Map<string, string>(Object.entries(JSON.parse(process.env.CUSTOMERS ?? "{}")));
 
-// docs: begin
 const costsOf = (tokens: number) => ({ tokens, cents: Math.ceil(tokens / 1000) });
 
 function chat(tenant: string, prompt: string, maxTokens: number, signal: AbortSignal): Promise<Response> {
@@ -45,7 +44,6 @@ function chat(tenant: string, prompt: string, maxTokens: number, signal: AbortSi
     return error instanceof LimitdError ? errorResponse(error) : new Response("The model failed.", { status: 502 });
   });
 }
-// docs: end
 
 const app = new Hono().post("/chat", async (c) => {
   const tenant = customers.get(c.req.header("Authorization")?.replace(/^Bearer /, "") ?? "");
