@@ -248,7 +248,7 @@ bench-peers:
 	cd bench/peers && $(GO) run $(STATICCHECK) ./...
 	$(GO) -C bench/peers test ./...
 
-# All rows, into bench/RESULTS.md and plots beside it: about thirty minutes, on an otherwise idle machine. The loads are a quarter as
+# All rows, into bench/RESULTS.md and plots beside it: about 45 minutes, on an otherwise idle machine. The loads are a quarter as
 # long as those of single rows, where that is enough; BENCHSCALE=1 for all of their length. BENCHFLAGS names
 # programs for further rows, as bench/README.md says.
 BENCHSCALE ?= 0.25

@@ -31,15 +31,17 @@ var (
 
 // measure compares the p99 of a light caller beside the flood with its normal one. Any error
 // of the light caller fails the row.
-func (n neighbour) measure(ctx context.Context, e *env) (*result, error) {
-	e.filled = false
-	leader, err := e.cluster.AwaitReady(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := leader.Client.FlushAll(ctx).Err(); err != nil {
-		return nil, err
-	}
+func (n neighbour) measure(ctx context.Context, e *env) (res *result, err error) {
+	// A flush would keep the overrides of earlier rows, and KEYS is refused above 100,000 records.
+	err = e.onNewCluster(ctx, e.cluster.Config, func(other *env, leader *nodes.Node) error {
+		other.rounds = e.rounds
+		res, err = n.measureAt(ctx, other, leader)
+		return err
+	})
+	return res, err
+}
+
+func (n neighbour) measureAt(ctx context.Context, e *env, leader *nodes.Node) (*result, error) {
 	if err := repeat(ctx, leader.Client, n.keys, func(i int) string { return fmt.Sprintf("SET key:%d 1", i) }); err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ const targetColumns = "| row | limitd | against | figure (spread) | required | |
 // writeResults writes what was measured as a page, and its plots beside it.
 func (e *env) writeResults(file string, results []*result) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\nAn unnamed baseline is the GCRA script on Redis without persistence.\n\n%s\n", invocation(), e.where())
+	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\nAn unnamed baseline is the GCRA script on Redis without persistence. A ratio is the median of the rounds' ratios.\n\n%s\n", invocation(), e.where())
 	var main, further, free string
 	for _, row := range mainRows {
 		if i := slices.IndexFunc(results, func(r *result) bool { return r.row == row }); i >= 0 {

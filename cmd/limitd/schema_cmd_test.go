@@ -109,7 +109,7 @@ func changes(tree any, try func(mustFail bool)) {
 	case map[string]any:
 		for _, key := range slices.Sorted(maps.Keys(tree)) {
 			was := tree[key]
-			for _, other := range []any{"x", 1, 0, -1, 0.5, true, []any{}, []any{was}, map[string]any{}} {
+			for _, other := range []any{"x", 1, 0, -1, 0.5, true, []any{}, []any{was}, map[string]any{"x": 1}} {
 				tree[key] = other
 				try(false)
 			}
