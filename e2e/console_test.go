@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -36,6 +37,7 @@ password = "pässword"
 commands = ["support"]`)
 	lockedURL := locked.withHTTP()[locked.nodes[0]]
 	locked.start(locked.nodes[0])
+	guidesURL := startGuidesCluster(t)
 	c := newCluster(t, 3, "[limits]\nrequest_timeout = \"5s\"")
 	urls := c.withHTTP()
 	for _, nd := range c.nodes { // the probes of startAll would count as calls
@@ -50,7 +52,7 @@ commands = ["support"]`)
 	defer cancel()
 	leader := c.leader()
 	nodes := append([]*node{leader}, c.others(leader)...)
-	cmd := exec.CommandContext(ctx, nodeJS, "../internal/api/console/test/browser.js", chromium, lockedURL, urls[nodes[0]], urls[nodes[1]], urls[nodes[2]])
+	cmd := exec.CommandContext(ctx, nodeJS, "../internal/api/console/test/browser.js", chromium, guidesURL, lockedURL, urls[nodes[0]], urls[nodes[1]], urls[nodes[2]])
 	cmd.Stderr = t.Output()
 	requests, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {
@@ -68,6 +70,33 @@ commands = ["support"]`)
 	if err := cmd.Wait(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// startGuidesCluster starts a node with the policies that the manual's guides apply, and returns its URL.
+func startGuidesCluster(t *testing.T) string {
+	c := newCluster(t, 1, `requirepass = "pässword"
+[[user]]
+name = "sam"
+password = "pässword"
+commands = ["support"]
+[[user]]
+name = "tess"
+password = "pässword"
+commands = ["support"]
+policies = ["login", "otp", "search"]`)
+	url := c.withHTTP()[c.nodes[0]]
+	c.start(c.nodes[0])
+	awaitHTTP(t, url+"/readyz", 200, "ready")
+	for _, name := range []string{"policies/01-login", "policies/02-otp", "policies/05-search", "policies/10-llm", "billing", "gateways/policy"} {
+		file, err := filepath.Abs("../examples/" + name + ".toml")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, stderr, code := limitd(t, "policy", "apply", "--merge", file, "--addr", c.nodes[0].resp, "--password", "pässword"); code != 0 {
+			t.Fatalf("applying %s: %s", name, stderr)
+		}
+	}
+	return url
 }
 
 func TestDemoAndTop(t *testing.T) {

@@ -76,9 +76,15 @@ interface Override extends RuleKey, Noted { limits: string[] }
 interface Credit extends Noted { id: string; units: number; remaining: number }
 interface Hold { id: string; name: string; user: string; units: number; expires_in_ms: number }
 interface FeedEvent extends RuleKey { time: string; type: string; detail: string; user: string; note: string }
-interface CallerRule extends RuleKey { limits: string[]; takes_credits: boolean; may_act: boolean }
+interface CallerRule extends RuleKey { limits: string[]; takes_credits: boolean; may_act: boolean; keeps: boolean; not_enforced: string }
 interface CallerAttribute { name: string; key: string; ban_under: string[] }
-interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[] }
+interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[]; denials: Denial[] }
+interface Denial extends RuleKey { cause: string; limit: string; wait_ms: number; until: string | null; at_most: boolean; only: string }
+interface Match extends Pick<Caller, "key" | "bans" | "overrides" | "usage" | "denials"> { attribute?: string }
+interface Search { matches: Match[]; idle: string[]; untried: number; unlisted: boolean; unsearched: string[] }
+interface Period extends UsageRow { open: boolean }
+interface Statement { periods: Period[]; adjustments: FeedEvent[]; more: boolean }
+interface StoredDocument { version: number; document: string; sections: Record<string, { from: number; to: number }[]> }
 interface Version { version: number; time: string; user: string; rollback_of?: number; message?: string }
 interface Problem { line: number; key?: string; message: string }
 interface Warning { type: string; message: string }
@@ -90,18 +96,31 @@ interface UsageRow extends RuleKey {
   held: number;
   credits: number;
   credits_used: number;
+  period_start: string | null;
   period_end: string | null;
   blocked_until: string | null;
   state: "ok" | "exhausted" | "blocked";
 }
 
+/** All that a caller's page has loaded about one rule. */
+interface RuleView {
+  rule: CallerRule;
+  usage: UsageRow[];
+  override: Override | undefined;
+  credits: Credit[];
+  holds: Hold[];
+  moreHolds: boolean;
+  statement: Statement;
+  inUse: boolean;
+}
+
 type Content = Node | string;
 
-/** A change that the user has to confirm. run reads the fields by name. */
+/** A change that the user has to confirm. effect and run read the fields by name. */
 interface Action {
   title: string;
   verb: string;
-  effect: Content[];
+  effect: Content[] | ((value: (name: string) => string) => Content[]);
   fields: Node[];
   danger?: boolean;
   roomy?: boolean;
@@ -117,6 +136,9 @@ interface Routes {
   lookup: { rules: RuleState[]; records: KeyRecord[]; may_reset: boolean };
   reset: { reset: number };
   caller: Caller;
+  search: Search;
+  "statement/{policy}": Statement;
+  document: StoredDocument;
   validate: { problems: Problem[]; warnings: Warning[] };
   "v1/bans": { bans: Ban[]; cursor: string; warning?: string };
   "v1/bans/delete": { deleted: number };

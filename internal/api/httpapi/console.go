@@ -27,6 +27,9 @@ func (s *Server) consoleRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /console/api/lookup", s.consoleAPI(s.consoleLookup))
 	mux.Handle("POST /console/api/reset", s.consoleAPI(s.consoleReset))
 	mux.Handle("POST /console/api/caller", s.consoleAPI(s.consoleCaller))
+	mux.Handle("POST /console/api/search", s.consoleAPI(s.consoleSearch))
+	mux.Handle("POST /console/api/statement/{policy}", s.consoleAPI(s.consoleStatement))
+	mux.Handle("GET /console/api/document", s.consoleAPI(s.consoleDocument))
 	mux.Handle("POST /console/api/validate", s.consoleAPI(s.consoleValidate))
 	for _, e := range s.endpoints() {
 		if slices.Contains([]string{"policy", "ban", "credit", "usage", "holds", "events"}, e.name) {

@@ -3,16 +3,16 @@ package httpapi
 import (
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
+	"time"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
 	"limitd/internal/service"
 )
 
-// What the console's caller page and editor need beyond the routes under /v1.
+// What the console's search and caller page need beyond the routes under /v1.
 
 // callerAttribute is one attribute of a caller who was looked up.
 type callerAttribute struct {
@@ -32,32 +32,89 @@ func (s *Server) consoleCaller(w http.ResponseWriter, r *http.Request, u *auth.U
 	if attrs == nil {
 		return errors.New(`write the caller as name=value, with one space between attributes and quotes around a value that has spaces`)
 	}
-	found, err := s.cfg.Service.LookUp(u, attrs)
+	found, err := s.cfg.Service.StandingOf(u, attrs)
 	if err != nil {
 		return err
 	}
 	doc, _ := s.cfg.Service.Policies()
-	described, printed := make([]callerAttribute, len(attrs)), make([]string, len(attrs))
-	for i, a := range attrs {
-		if described[i], err = describeAttribute(doc, u, a); err != nil {
-			return fmt.Errorf("attribute %d: %w", i+1, err)
-		}
-		printed[i] = described[i].Key
+	key, described, err := describeCaller(doc, u, attrs)
+	if err != nil {
+		return err
 	}
 	type rule struct {
 		service.CallerRule
-		MayAct bool `json:"may_act"`
+		MayAct      bool   `json:"may_act"`
+		Keeps       bool   `json:"keeps"`        // it records totals
+		NotEnforced string `json:"not_enforced"` // why it limits no call of this caller
 	}
 	var rules []rule
 	for _, c := range found.Rules {
 		reset := service.ResetCall(c.Policy, c.Rule, attrs)
-		rules = append(rules, rule{c, s.cfg.Service.Verify(u, &reset) == nil})
+		keeps, notEnforced := service.DescribeRule(doc, c, attrs)
+		rules = append(rules, rule{CallerRule: c, MayAct: s.cfg.Service.Verify(u, &reset) == nil, Keeps: keeps, NotEnforced: notEnforced})
 	}
 	writeJSON(w, object{
-		"key": strings.Join(printed, " "), "attributes": described, "rules": rules,
+		"key": key, "attributes": described, "rules": rules, "denials": found.Denials,
 		"bans": found.Bans, "overrides": found.Overrides, "usage": found.Usage,
 	})
 	return nil
+}
+
+// searchTime is for how long a search may scan for keys of several attributes.
+const searchTime = time.Second
+
+// consoleSearch repeats the value only where it is stored, because it may be a secret.
+func (s *Server) consoleSearch(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q struct {
+		Value string `json:"value"`
+	}
+	if err := readJSON(w, r, &q); err != nil {
+		return err
+	}
+	found, err := s.cfg.Service.Search(u, []byte(q.Value), time.Now().Add(searchTime))
+	if err != nil {
+		return err
+	}
+	doc, _ := s.cfg.Service.Policies()
+	var matches []object
+	for _, m := range found.Matches {
+		key, described, err := describeCaller(doc, u, m.Attrs)
+		if err != nil { // a key of an earlier document
+			continue
+		}
+		match := object{"key": key, "denials": m.Denials, "usage": m.Usage, "overrides": m.Overrides, "bans": m.Bans}
+		if len(described) == 1 {
+			match["attribute"] = described[0].Name
+		}
+		matches = append(matches, match)
+	}
+	writeJSON(w, object{"matches": matches, "idle": found.Idle, "untried": found.Untried, "unlisted": found.Unlisted, "unsearched": found.Unsearched})
+	return nil
+}
+
+func (s *Server) consoleStatement(w http.ResponseWriter, r *http.Request, u *auth.User) error {
+	var q struct {
+		Rule string `json:"rule"`
+		Key  string `json:"key"`
+	}
+	if err := readJSON(w, r, &q); err != nil {
+		return err
+	}
+	statement, err := s.cfg.Service.StatementOf(u, service.Caller{Policy: r.PathValue("policy"), Rule: q.Rule, Attrs: policy.SplitKey(q.Key)})
+	return answer(w, statement, err)
+}
+
+// describeCaller returns the key for a link, and its attributes.
+func describeCaller(doc *policy.Document, u *auth.User, attrs []policy.Attr) (key string, described []callerAttribute, err error) {
+	var printed []string
+	for i, a := range attrs {
+		d, err := describeAttribute(doc, u, a)
+		if err != nil {
+			return "", nil, fmt.Errorf("attribute %d: %w", i+1, err)
+		}
+		described, printed = append(described, d), append(printed, d.Key)
+	}
+	return strings.Join(printed, " "), described, nil
 }
 
 // describeAttribute prints an attribute for a link. It hashes the value if any policy calls it a
@@ -92,21 +149,4 @@ func describeAttribute(doc *policy.Document, u *auth.User, a policy.Attr) (calle
 		d.BanUnder = append(d.BanUnder, policy.AllPolicies)
 	}
 	return d, nil
-}
-
-// consoleValidate reports a draft's problems, or else its warnings.
-func (s *Server) consoleValidate(w http.ResponseWriter, r *http.Request, u *auth.User) error {
-	if !service.AbilitiesOf(u).EditDocument {
-		return auth.ErrCommand
-	}
-	text, err := io.ReadAll(http.MaxBytesReader(w, r.Body, policy.MaxDocument))
-	if err != nil {
-		return err
-	}
-	review, err := s.cfg.Service.ReviewPolicies(u, text)
-	problems, invalid := errors.AsType[policy.Problems](err)
-	if invalid {
-		err = nil
-	}
-	return answer(w, object{"problems": problems, "warnings": review.Warnings}, err)
 }

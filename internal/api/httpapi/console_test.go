@@ -1,7 +1,10 @@
 package httpapi
 
 import (
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"limitd/internal/auth"
 )
@@ -41,4 +44,87 @@ func TestConsoleOffersOnlyWhatTheUserMayDo(t *testing.T) {
 	}
 	a.send("/console/api/v1/bans", `{"policy":"paid","key":"customer=c"}`).want(401, "Bearer")
 	a.send("/console/api/v1/bans", `{"policy":"paid","key":"customer=c"}`, "Authorization: Bearer viewer:pw").want(403)
+}
+
+const denyingPolicies = `
+[policy.d]
+exempt = { who = "boss" }
+rule = [
+  { name = "plans", by = "team", missing = "skip", tier_by = "plan", tiers = { pro = ["log:3/1h"], default = ["log:1/1h"] } },
+  { name = "dear", by = "shop", missing = "skip", limits = "log:7/1h", cost = 5 },
+  { name = "posts", by = "poster", missing = "skip", when = { method = "POST" }, limits = "fixed:1/day" },
+  { name = "both", by = "who", missing = "skip", limits = "fixed:1/day", block = "1m" },
+  { name = "trial", by = "guest", missing = "skip", limits = "log:1/1h", block = "1h", mode = "flag" },
+  { name = "prepaid", by = "payer", missing = "skip", limits = "fixed:0/month", anchor = "since" },
+  { name = "pair", by = ["left", "right"], missing = "skip", limits = "log:1/1h", block = "1h" },
+]`
+
+func TestCallerPageSaysWhatDenies(t *testing.T) {
+	a := newAPI(t, denyingPolicies)
+	admit := func(attributes string) {
+		t.Helper()
+		a.send("/v1/check/d", `{"attributes":{`+attributes+`}}`).want(200)
+	}
+	says := func(key string, texts ...string) {
+		t.Helper()
+		a.send("/console/api/caller", `{"key":"`+key+`"}`).want(200, texts...)
+	}
+	const nothing = `"denials":[]`
+
+	admit(`"team":"t","plan":"pro"`)
+	admit(`"team":"t","plan":"pro"`)
+	says("team=t", nothing)
+	says("team=t plan=free", `"cause":"usage"`, `"at_most":false`)
+	admit(`"team":"t","plan":"pro"`)
+	says("team=t", `"cause":"usage","limit":"log:3/1h","wait_ms":3600000`, `"at_most":true`)
+	a.send("/v1/policies/d/overrides", `{"rule":"plans","key":"team=t","limits":["unlimited"],"ttl":"1h"}`).want(200)
+	says("team=t", nothing)
+	a.send("/v1/policies/d/overrides", `{"rule":"plans","key":"team=t","limits":["0/1h"],"ttl":"2h"}`).want(200)
+	says("team=t", `"cause":"override","limit":"","wait_ms":7200000`)
+
+	admit(`"shop":"s"`)
+	says("shop=s", `"cause":"usage"`) // 2 are left
+
+	admit(`"poster":"p","method":"POST"`)
+	says("poster=p", `"until":"2027-03-02T00:00:00Z"`, `"only":"calls that meet`)
+
+	admit(`"who":"w"`)
+	says("who=w", `"cause":"block"`, `"until":"2027-03-02T00:00:00Z"`) // the quota outlasts the block
+	a.send("/v1/bans", `{"policy":"d","key":"who=w"}`).want(200)
+	says("who=w", `"denials":[{"policy":"d","rule":"","key":"who=w","cause":"ban","limit":"","wait_ms":-1`)
+
+	a.send("/v1/policies/d/overrides", `{"rule":"both","key":"who=boss","limits":["0/1h"],"ttl":"2h"}`).want(200)
+	admit(`"who":"boss"`)
+	says("who=boss", nothing, "this key is exempt")
+
+	admit(`"guest":"g"`)
+	says("guest=g", nothing, `"state":"blocked"`, "in flag mode")
+
+	says("payer=p", `"cause":"capacity"`, `"wait_ms":-1`)
+	a.send("/v1/policies/d/credits", `{"rule":"prepaid","key":"payer=p","units":1}`).want(200)
+	says("payer=p", nothing)
+}
+
+func TestSearchIsBoundedAndKeepsSecrets(t *testing.T) {
+	wide := "\n[policy.wide]\nrule = [\n"
+	for i := range 40 {
+		wide += fmt.Sprintf("{ name = 'r%d', by = 'z%d', missing = 'skip', limits = '9/1h' },\n", i, i)
+	}
+	a := newAPI(t, denyingPolicies+wide+"]")
+	a.addUsers(auth.User{Name: "all", May: auth.MayAll}, auth.User{Name: "one", May: auth.MayRead, Policies: []string{"wide"}})
+	const all, one = "Authorization: Bearer all:pw", "Authorization: Bearer one:pw"
+	for i := range 21 {
+		a.send("/v1/check/d", fmt.Sprintf(`{"attributes":{"left":"ann","right":"r%d"}}`, i), all).want(200)
+	}
+	a.send("/console/api/search", `{"value":"ann"}`, all).want(200, `"key":"left=ann right=r`, `"unlisted":true`, `"unsearched":[]`)
+	a.send("/console/api/search", `{"value":"ann"}`, one).want(200, `"matches":[]`, `"untried":8`, "!left")
+	a.send("/console/api/search", `{"value":"hunter2"}`, all).want(200, `"matches":[]`, "!hunter2")
+	a.send("/console/api/search", `{"value":""}`, all).want(400)
+	a.send("/console/api/statement/d", `{"rule":"both","key":"who=w"}`, one).want(403)
+	a.send("GET /console/api/document", "", one).want(403)
+
+	late, err := a.cfg.Service.Search(auth.Anyone, []byte("r7"), time.Time{})
+	if err != nil || !slices.Equal(late.Unsearched, []string{"d"}) || len(late.Matches) != 1 {
+		t.Errorf("without time for a scan, a block should be found by its event: %+v, %v", late, err)
+	}
 }

@@ -1,22 +1,13 @@
 // Drives the console in Chromium, for TestConsoleInChromium in e2e. That test owns the nodes and
-// reads "kill N" and "start N" from standard output. SCREENSHOTS names a directory for pictures.
+// reads "kill N" and "start N" from standard output.
 /* oxlint-disable no-await-in-loop */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import axe from "axe-core";
-import { chromium } from "playwright-core";
+import { guideSteps } from "./guides.js";
+import { act, api, browser, click, confirm, dialog, faults, inspect, inspectBoth, open, page, press, see, signIn } from "./page.js";
 
-const [executablePath, locked, ...nodes] = process.argv.slice(2);
-const browser = await chromium.launch({
-  executablePath,
-  args: ["--no-proxy-server", "--host-resolver-rules=MAP rebound.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"],
-});
-const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
-page.setDefaultTimeout(45000);
-const faults = [];
-page.on("pageerror", (error) => faults.push(error));
-page.on("console", (m) => m.type() === "error" && !m.text().startsWith("Failed to load resource") && faults.push(m.text()));
+const [guides, locked, ...nodes] = process.argv.slice(3);
 
 const policies = `
 [policy.shop]
@@ -44,66 +35,9 @@ rule = [{ name = "attempts", by = "user", limits = "log:1/1h", block = "1h" }]
 const markup = "<img/src=x/onerror=alert(1)>";
 const awkward = `"line\nbreak\u202e${"w".repeat(300)}`;
 
-async function api(node, path, body, method = "POST") {
-  const headers = { authorization: `Basic ${Buffer.from(":pässword").toString("base64")}` };
-  const response = await fetch(`${node}/v1/${path}`, { method, headers, body: method === "PUT" ? body : JSON.stringify(body) });
-  assert.ok(response.ok || [402, 429].includes(response.status) || path.startsWith("check/") && response.status === 403, await response.text());
-  return response.ok;
-}
 const take = (node, key) => api(node, "take", { key, limit: "log:1/1h" });
 const check = (node, attributes) => api(node, "check/shop", { attributes });
-const see = (selector, hasText) => page.locator(selector, { hasText }).first().waitFor();
-const click = (name) => page.getByRole("button", { name, exact: true }).click();
 const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
-
-async function press(...keys) {
-  for (const key of keys) await page.keyboard.press(key);
-}
-
-async function checkOverflow(name) {
-  if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}.png`, fullPage: true, caret: "initial" });
-  assert.ok(await page.evaluate(() => [...document.querySelectorAll("html, dialog, .scroll")].every((e) => e.scrollWidth <= e.clientWidth)), `${name} overflows`);
-}
-
-/** Checks accessibility, contrast and overflow. */
-async function inspect(name) {
-  await checkOverflow(name);
-  await page.evaluate(`if (!window.axe) { ${axe.source} }`);
-  const { violations } = await page.evaluate(() => window.axe.run({ preload: false, runOnly: ["wcag2a", "wcag2aa"] }));
-  assert.deepEqual(violations.map((v) => `${name}: ${v.id}: ${v.nodes[0].html}`), []);
-}
-
-async function signIn(user, password) {
-  await page.getByLabel("User", { exact: true }).fill(user);
-  await page.getByLabel("Password").fill(password);
-  await press("Enter");
-}
-
-/** Checks a state at desktop and phone width. */
-async function inspectBoth(name) {
-  await inspect(name);
-  await page.setViewportSize({ width: 360, height: 740 });
-  await checkOverflow(`${name}-phone`);
-  await page.setViewportSize({ width: 1280, height: 800 });
-}
-
-const dialog = page.locator("#action");
-
-async function open(button, fields = {}) {
-  await page.getByRole("button", { name: button }).click();
-  for (const [label, value] of Object.entries(fields)) await dialog.getByLabel(label, { exact: true }).fill(value);
-}
-
-async function confirm(outcome) {
-  await page.click("#action-submit");
-  await see("#outcome", outcome);
-}
-
-async function act(button, fields, outcome) {
-  await open(button, fields);
-  await confirm(outcome);
-}
-
 const reserve = (hold, cost) => api(locked, "check/api", { attributes: { token: "hunter2" }, hold, ttl: "1h", cost });
 let calls = 0;
 
@@ -120,7 +54,7 @@ const steps = {
     await page.goto(locked);
     await signIn("", "wrong");
     await see("#login-error", "Wrong user name");
-    await inspect("login");
+    await inspectBoth("login");
     await signIn("app", "pässword");
     await see("#login-error", '"read"');
     await signIn("viewer", "pässword");
@@ -188,7 +122,7 @@ const steps = {
     await see("#events", "threshold");
     await inspectBoth("lists");
     await page.locator("#blocked a", { hasText: markup }).click();
-    await see("#caller h2", "blocked");
+    await see("#verdict", "is blocked by login / attempts");
     await act("Reset login / attempts", {}, "was reset");
     assert.equal(await api(locked, "check/login", { attributes: { user: markup } }), true);
 
@@ -201,6 +135,7 @@ const steps = {
     await page.goto("about:blank");
     await page.goto(link);
     assert.equal(await paid(), false);
+    await see("#verdict", "has filled concurrent:1 under api / jobs with calls in progress");
     await act("Cancel hold leaked", {}, "hold was cancelled");
     assert.equal(await paid(15), true);
     assert.equal(await paid(), false);
@@ -224,15 +159,14 @@ const steps = {
     await click("Cancel");
     assert.equal(await paid(), true);
     await open(/^Ban token=/, { Note: "Ticket 4711" });
-    await dialog.getByLabel("Under").selectOption("*");
-    await confirm("is banned");
+    await confirm("is banned under all policies");
     assert.deepEqual([await paid(), await check(locked, { token: "hunter2" })], [false, false]);
-    await see("#caller h2", "banned");
-    await see("#caller q", markup);
+    await see("#verdict", "is banned under all policies");
+    await see("#caller .rule q", markup);
     assert.equal(await page.locator("main img").count(), 0);
     await inspectBoth("caller");
 
-    await act("Unban", {}, "ban was removed");
+    await act("Lift the ban", {}, "ban was removed");
     assert.equal(await paid(), true);
     await act("Delete override of api / jobs", {}, "override was deleted");
     await act("Revoke", {}, "Revoked 47 credits");
@@ -246,6 +180,8 @@ const steps = {
     await page.getByRole("link", { name: "Overview" }).click();
     assert.equal(await page.locator("#keys tr", { hasText: "shop · banned" }).locator("a").evaluate((a) => a.href), link);
   },
+
+  ...guideSteps(guides),
 
   async empty() {
     await page.goto(nodes[0]);
@@ -280,7 +216,7 @@ const steps = {
 
   async appearance() {
     await click("Pause");
-    await inspect("light");
+    await inspectBoth("light");
     const light = await background();
     await page.emulateMedia({ colorScheme: "dark" });
     assert.notEqual(await background(), light);

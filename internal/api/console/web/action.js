@@ -7,6 +7,9 @@ const form = control("action-form", HTMLFormElement);
 const submit = control("action-submit", HTMLButtonElement);
 const cancel = control("action-cancel", HTMLButtonElement);
 
+/** A change that took effect only in part. Its message says in which. */
+export class PartlyDone extends Error {}
+
 /** @type {{action: Action, after: () => unknown} | undefined} */
 let current;
 
@@ -21,6 +24,17 @@ export function choice(label, name, options) {
   return el("label", "", label, Object.assign(el("select", "", ...options.map((o) => new Option(...o))), { name }));
 }
 
+/** @param {string} name */
+function value(name) {
+  const entered = new FormData(form).get(name);
+  return typeof entered === "string" ? entered.trim() : "";
+}
+
+function showEffect() {
+  const effect = current?.action.effect ?? [];
+  show("action-effect", ...(typeof effect === "function" ? effect(value) : effect));
+}
+
 /** Asks for a change, and calls after when the dialog closes, because a failed attempt may have taken effect too.
  * @param {Action} action @param {() => unknown} after */
 export function confirmAction(action, after) {
@@ -28,7 +42,9 @@ export function confirmAction(action, after) {
   show("action-title", action.title);
   show("action-error");
   show("outcome");
-  byId("action-fields").replaceChildren(el("p", "", ...action.effect), ...action.fields);
+  byId("action-fields").replaceChildren(...action.fields);
+  byId("action-fields").hidden = action.fields.length === 0;
+  showEffect();
   submit.textContent = action.verb;
   submit.className = action.danger ? "danger" : "primary";
   dialog.classList.toggle("roomy", Boolean(action.roomy));
@@ -39,21 +55,19 @@ export function confirmAction(action, after) {
 form.addEventListener("submit", async (event) => {
   event.preventDefault();
   if (!current || submit.disabled) return;
-  const values = new FormData(form);
+  const values = new Map([...new FormData(form).keys()].map((name) => [name, value(name)]));
   submit.disabled = cancel.disabled = true;
   show("action-error");
   try {
-    const { done, warning, more = [] } = await current.action.run((name) => {
-      const value = values.get(name);
-      return typeof value === "string" ? value.trim() : "";
-    });
+    const { done, warning, more = [] } = await current.action.run((name) => values.get(name) ?? "");
     show("outcome", warning ? notice("warn", `${done} Note that ${warning}.`) : notice("good", done), ...more);
     dialog.close();
   } catch (error) {
-    show("action-error", `The change was not confirmed: ${describe(error)}`);
+    show("action-error", error instanceof PartlyDone ? error.message : `The change was not confirmed: ${describe(error)}`);
   }
   submit.disabled = cancel.disabled = false;
 });
+form.addEventListener("change", showEffect);
 cancel.addEventListener("click", () => dialog.close());
 dialog.addEventListener("cancel", (event) => submit.disabled && event.preventDefault());
 dialog.addEventListener("close", () => current?.after());

@@ -1,12 +1,13 @@
-// One caller's page: what every policy holds about them, and the controls to change it.
+// One caller's page: why they are denied, what every policy holds about them, and the controls to change it.
 import { confirmAction } from "./action.js";
 import { call, describe } from "./api.js";
-import { author, banEntry, callerHash, details, entry, eventList, expires, noteOf, usageMeter } from "./entries.js";
+import { banEntry, callerHash, eventList } from "./entries.js";
+import { loadRule, ruleCard, under } from "./rule.js";
 import * as support from "./support.js";
-import { badge, button, byId, card, code, el, exact, notice, refocus } from "./ui.js";
+import { button, byId, card, code, el, fold, notice, refocus } from "./ui.js";
+import { verdict } from "./verdict.js";
 
 const maxRules = 50;
-const maxHolds = 20;
 const maxEvents = 50;
 const page = byId("caller");
 
@@ -33,19 +34,27 @@ async function load(session) {
   /** @type {Offer} */
   const offer = (text, subject, action) => {
     const id = `${text} ${subject}`;
-    const node = button(text, "", () => confirmAction(action(), () => entered === key && load(session).then(() => refocus(page, id))));
+    const restoreFocus = () => document.activeElement === document.body && refocus(page, id); // unless the user has moved on
+    const node = button(text, "", () => confirmAction(action(), () => entered === key && load(session).then(restoreFocus)));
     node.ariaLabel = node.dataset.id = id;
     return node;
   };
   try {
     const found = await call("caller", { body: { key } });
-    const [events, ...rules] = await Promise.all([
-      call("v1/events", { body: { key, last: true, count: maxEvents } }).then((feed) => card("Events", "Newest first", ...eventList(feed.events, found.key))),
-      ...found.rules.slice(0, maxRules).map((r) => ruleCard(r, found, session, r.may_act ? offer : () => "")),
+    /** @param {CallerRule} r */
+    const rank = (r) => (found.denials.some(under(r)) ? 0 : found.usage.some(under(r)) || found.overrides.some(under(r)) ? 1 : 2);
+    const [feed, ...views] = await Promise.all([
+      call("v1/events", { body: { key, last: true, count: maxEvents } }),
+      ...found.rules.toSorted((a, b) => rank(a) - rank(b)).slice(0, maxRules).map((r) => loadRule(r, found)),
     ]);
     if (turn !== latest) return undefined;
-    const hint = found.rules.length > maxRules ? `Only the first ${maxRules} rules are shown.` : "A rule is shown if you entered every attribute that it counts by.";
-    page.replaceChildren(summary(found, session, offer), el("div", "columns", el("div", "stack", ...rules, el("small", "", hint)), events));
+    /** @param {boolean} inUse */
+    const cards = (inUse) => views.filter((v) => v.inUse === inUse).map((v) => ruleCard(v, found, session, offer));
+    const idle = cards(false);
+    const rules = el("div", "stack", ...cards(true),
+      idle.length ? fold(`${idle.length} ${idle.length === 1 ? "rule" : "rules"} without usage`, page.querySelector(".columns > .stack > details[open]") !== null, ...idle) : "",
+      found.rules.length > maxRules ? el("small", "", `Only ${maxRules} of ${found.rules.length} rules are shown.`) : "");
+    page.replaceChildren(summary(found, session, offer, views), el("div", "columns", rules, card("Events", "Newest first", ...eventList(feed.events, found.key))));
     return found.key;
   } catch (error) {
     if (turn === latest) page.replaceChildren(notice("bad", describe(error)));
@@ -53,14 +62,14 @@ async function load(session) {
   }
 }
 
-/** @param {Caller} found @param {Session} session @param {Offer} offer */
-function summary(found, { may }, offer) {
+/** @param {Caller} found @param {Session} session @param {Offer} offer @param {RuleView[]} views */
+function summary(found, session, offer, views) {
+  const { may } = session;
   const typed = entered.match(/[^= ]+=(?:"(?:[^"\\]|\\.)*"(?= |$)|[^ ]*)/g) ?? [];
   const banButtons = found.attributes.map((a, i) => {
     const text = found.attributes.length > 1 ? `Ban ${a.name}` : "Ban";
     return a.ban_under.length ? offer(text, a.key, () => support.ban(a, typed[i] ?? a.key)) : "";
   });
-  const states = new Set([...found.bans.map(() => "banned"), ...found.usage.map((u) => u.state).filter((s) => s !== "ok")]);
   const link = Object.assign(el("input", ""), { readOnly: true, value: new URL(callerHash(found.key), location.href).href });
   link.addEventListener("focus", () => link.select());
   const copy = button("Copy", "", async () => {
@@ -68,38 +77,11 @@ function summary(found, { may }, offer) {
     // There is no clipboard without TLS. The selection can still be copied by hand.
     copy.textContent = await navigator.clipboard?.writeText(link.value).then(() => "Copied", () => undefined) ?? "Selected";
   });
+  const stranded = found.bans.filter((b) => !found.denials.some((d) => d.cause === "ban" && d.policy === b.policy));
   return el("section", "card stack",
-    el("div", "spread wrap", el("h2", "", code(found.key), ...[...states].flatMap((s) => [" ", badge(s, "bad")])), el("div", "actions", ...banButtons)),
+    el("div", "spread wrap", el("h2", "", code(found.key)), el("div", "actions", ...banButtons)),
+    verdict(found, session, offer, views),
+    ...stranded.map((b) => banEntry(b, may.act ? offer("Unban", `${b.key} under ${b.policy}`, () => support.unban(b)) : "")),
     el("div", "inline", el("label", "", el("small", "", "Link for a ticket"), link), copy),
-    ...found.bans.map((b) => banEntry(b, (b.policy === "*" ? may.act_on_all : may.act) ? offer("Unban", `${b.key} under ${b.policy}`, () => support.unban(b)) : "")),
     may.act ? "" : el("small", "", 'Your user may only look. Changes need the group "support" or "policy".'));
-}
-
-/** @param {CallerRule} r @param {Caller} found @param {Session} session @param {Offer} offer */
-async function ruleCard(r, found, session, offer) {
-  const name = `${r.policy} / ${r.rule}`;
-  /** @param {RuleKey} x */
-  const here = (x) => x.policy === r.policy && x.rule === r.rule;
-  const usage = found.usage.filter(here);
-  const override = found.overrides.find(here);
-  const request = { policy: r.policy, body: { rule: r.rule, key: r.key } };
-  const [{ credits }, { holds, cursor }] = await Promise.all([
-    r.takes_credits || usage.some((u) => u.credits) ? call("v1/policies/{policy}/credits/list", request) : { credits: [] },
-    usage.some((u) => u.held) ? call("v1/policies/{policy}/holds/list", request) : { holds: [], cursor: "0" },
-  ]);
-  const controls = el("div", "actions",
-    offer("Override", name, () => support.override(r, override)),
-    r.takes_credits ? offer("Credit", name, () => support.credit(r)) : "",
-    offer("Reset", name, () => support.reset(r)));
-  return el("section", "card stack rule",
-    el("div", "spread wrap", el("div", "", el("h3", "", name), r.key === found.key ? "" : code(r.key)), controls),
-    ...(usage.length ? usage.map(usageMeter) : [details("No usage", r.limits.length ? `default limits: ${r.limits.join("; ")}` : "")]),
-    override ? entry([badge("override", "accent"), " ", code(override.limits.join("; ")), details(expires(override), author(override)), noteOf(override)],
-      offer("Delete", `override of ${name}`, () => support.deleteOverride(override))) : "",
-    ...credits.map((c) => entry([badge("credits", "good"), ` ${exact(c.remaining)} of ${exact(c.units)} left `, code(c.id), details(expires(c), author(c)), noteOf(c)],
-      c.remaining ? offer("Revoke", c.id, () => support.revoke(r, c)) : "")),
-    ...holds.slice(0, maxHolds).map((h) => entry([badge("hold"), " ", code(h.name), details(`${exact(h.units)} held`, expires(h), author(h))],
-      offer("Cancel", `hold ${h.name}`, () => support.cancelHold(r, h)))),
-    holds.length > maxHolds || cursor !== "0" ? details("There are more holds. The HTTP API lists them all.") : "",
-    session.may.act && !r.may_act ? details("Your user may not change this rule, because other policies share its budget.") : "");
 }

@@ -2,19 +2,23 @@
 import { confirmAction, field } from "./action.js";
 import { call, describe } from "./api.js";
 import { diff } from "./diff.js";
+import { partOf, strayKeys, withDraft } from "./draft.js";
 import { author, details, entry, noteOf } from "./entries.js";
-import { badge, button, byId, control, date, el, notice, show } from "./ui.js";
+import { badge, button, byId, control, date, el, notice, offer, show } from "./ui.js";
 
 const editor = control("editor", HTMLTextAreaElement);
 const gutter = byId("gutter");
+const part = control("part", HTMLSelectElement);
 
-let base = { version: 0, document: "" }; // what the draft began as
+/** @type {StoredDocument} */
+let base = { version: 0, document: "", sections: {} }; // what the draft began from
+let unedited = ""; // the part of it that the editor was given
 /** @type {Session | undefined} */
 let session;
 let numbered = 0; // lines in the gutter
 
 const lineCount = () => editor.value.split("\n").length;
-const edited = () => editor.value !== base.document;
+const edited = () => editor.value !== unedited;
 
 /** @param {unknown} error */
 const fail = (error) => show("outcome", notice("bad", describe(error)));
@@ -31,17 +35,31 @@ export async function showDocument(current) {
 
 async function load() {
   try {
-    const [stored, { versions }] = await Promise.all([call("v1/policies/document"), call("v1/policies/history")]);
+    const [stored, { versions }] = await Promise.all([call("document"), call("v1/policies/history")]);
     if (!edited()) {
-      editor.value = stored.document;
-      base = { version: stored.version, document: editor.value }; // a text area normalises line ends
-      mark([]);
+      base = stored;
+      offer(part, "All policies", Object.keys(stored.sections).toSorted().map((name) => ({ name })));
+      showPart();
     }
     show("document-version", base.version ? `Version ${base.version}` : "None yet");
     byId("versions").replaceChildren(...(versions.length ? versions.map((v) => versionEntry(v, stored.version)) : [el("p", "empty", "No versions yet.")]));
   } catch (error) {
     fail(error);
   }
+}
+
+function showPart() {
+  editor.value = partOf(base, part.value);
+  unedited = editor.value;
+  editor.scrollTop = 0;
+  mark([]);
+  lockPart();
+}
+
+/** A draft belongs to the part that it began as. */
+function lockPart() {
+  part.disabled = edited();
+  part.title = edited() ? "Apply or discard your draft to choose another policy." : "";
 }
 
 /** Numbers the lines, and points out those with a problem. @param {Problem[]} problems */
@@ -73,14 +91,24 @@ function goTo(line) {
 /** @param {Warning[]} warnings */
 const notices = (warnings) => warnings.map((w) => notice("warn", `${w.message.charAt(0).toUpperCase()}${w.message.slice(1)}.`));
 
+/** Counts lines from the start of the draft. @param {Problem} p @param {number} before @returns {Problem} */
+function inDraft(p, before) {
+  const line = p.line - before;
+  if (!part.value || p.line === 0 || line > 0 && line <= lineCount()) return { ...p, line: Math.max(0, line) };
+  return { ...p, line: 0, message: `${p.message} (outside this draft)` };
+}
+
 async function review() {
-  const text = editor.value;
-  const [{ problems, warnings }, stored] = await Promise.all([call("validate", { text, method: "POST" }), call("v1/policies/document")]);
-  if (editor.value !== text) return;
-  mark(problems);
-  if (problems.length) return;
-  const overtaken = stored.version === base.version ? []
-    : [notice("warn", `Your draft began as version ${base.version}, so it undoes the changes made since then.`)];
+  const [draft, name] = [editor.value, part.value];
+  const stored = await call("document"); // one policy goes into the latest version, which keeps the changes to the others
+  const { text, before } = withDraft(stored, name, draft);
+  const stray = name ? strayKeys(draft) : [];
+  const { problems, warnings } = await call("validate", { text, method: "POST" });
+  if (editor.value !== draft) return;
+  mark(stray.length ? stray : problems.map((p) => inDraft(p, before)));
+  if (stray.length + problems.length) return;
+  const undoes = name ? partOf(stored, name) !== partOf(base, name) : stored.version !== base.version;
+  const overtaken = undoes ? [notice("warn", `Your draft began as version ${base.version}, so it undoes the changes made ${name ? `to ${name} ` : ""}since then.`)] : [];
   confirmAction({
     title: "Apply these changes?", verb: "Apply", roomy: true,
     effect: [stored.version ? `Compared with version ${stored.version}.` : "This is the first version."],
@@ -88,7 +116,7 @@ async function review() {
     async run(value) {
       const query = { if_version: String(stored.version), message: value("message") };
       const applied = await call("v1/policies/document", { query, text, method: "PUT" });
-      base = { version: applied.version, document: text };
+      unedited = draft;
       return { done: `Applied as version ${applied.version}.`, more: notices(applied.warnings ?? []) };
     },
   }, load);
@@ -125,12 +153,14 @@ async function compareWith(version) {
 }
 
 editor.addEventListener("input", () => lineCount() !== numbered && mark([])); // problems stay until their lines move
+editor.addEventListener("input", lockPart);
+part.addEventListener("change", showPart);
 editor.addEventListener("scroll", () => (gutter.scrollTop = editor.scrollTop));
 byId("review").addEventListener("click", () => review().catch(fail));
 byId("discard").addEventListener("click", () => confirmAction({
   title: "Discard your draft?", verb: "Discard", danger: true, effect: ["The editor returns to the stored document."], fields: [],
   async run() {
-    editor.value = base.document;
+    editor.value = unedited;
     return { done: "The draft was discarded." };
   },
 }, load));

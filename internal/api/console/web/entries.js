@@ -39,7 +39,7 @@ export function usageMeter(u) {
     u.state === "blocked" ? `blocked ${u.blocked_until ? `until ${date(u.blocked_until)}` : "without an expiry"}` : "",
     u.held ? `${exact(u.held)} of them held` : "", u.credits ? `${exact(u.credits)} credits left` : "", u.period_end ? `period ends ${date(u.period_end)}` : "");
   if (!u.limit) return el("div", "", state, " ", more);
-  return el("div", "", el("div", "spread", el("span", "", code(u.limit), " ", state), el("small", "figure", figure)),
+  return el("div", "", el("div", "spread meter", el("span", "", code(u.limit), " ", state), el("small", "figure", figure)),
     bar(Math.min(1, share), u.state === "ok" ? (share >= 0.8 ? "warn" : "accent") : "bad"), more);
 }
 

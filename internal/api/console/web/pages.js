@@ -1,15 +1,18 @@
 // Shows the page that the URL's fragment names. A fragment is never sent to a server.
+import { call, describe } from "./api.js";
 import { closeCaller, openCaller } from "./caller.js";
 import { showDocument } from "./document.js";
 import { callerHash } from "./entries.js";
 import { showLists } from "./lists.js";
-import { button, byId, control, offer, show } from "./ui.js";
+import { gaps, isBare, keyOf, quoted, results } from "./search.js";
+import { button, byId, control, el, notice, offer, show } from "./ui.js";
 
 const search = control("search", HTMLInputElement);
 const maxSuggestions = 16;
 
 /** @type {Session | undefined} */
 let session;
+let searches = 0; // replies to earlier searches are dropped
 
 /** Takes a new session, or none after a sign-out. @param {Session | undefined} next */
 export function setSession(next) {
@@ -46,6 +49,36 @@ async function lookUp(key, current, record) {
   if (location.hash !== callerHash(printed)) history[record](null, "", callerHash(printed));
 }
 
+/** Empties the place of a search's results and of a caller's page. */
+function clear() {
+  searches++;
+  byId("matches").replaceChildren();
+  show("outcome");
+  closeCaller();
+}
+
+/** Tries a value under each attribute, and opens the caller if there is only one. @param {string} value @param {Session} current */
+async function searchFor(value, current) {
+  const turn = searches;
+  const place = byId("matches");
+  /** A value that nothing is stored under may be a secret, so its page gets no URL. @param {string} key @param {boolean} linkable */
+  const open = (key, linkable) => {
+    place.replaceChildren();
+    void (linkable ? lookUp(key, current, "pushState") : openCaller(key, current));
+  };
+  if (location.hash !== "#callers") history.pushState(null, "", "#callers");
+  place.replaceChildren(el("p", "empty", "Searching…"));
+  try {
+    const found = await call("search", { body: { value } });
+    if (turn !== searches) return;
+    const [only, second] = found.matches;
+    if (only && !second) open(keyOf(only, value), true);
+    place.replaceChildren(...(only && !second ? gaps(found) : results(found, value, open)).filter(Boolean));
+  } catch (error) {
+    if (turn === searches) place.replaceChildren(notice("bad", describe(error)));
+  }
+}
+
 function route() {
   const [, name = "", key = ""] = /^#(callers?|policies)(?:\/(.*))?$/.exec(location.hash) ?? [];
   const page = name === "caller" ? "callers" : name;
@@ -56,9 +89,8 @@ function route() {
   byId("lists").hidden = key !== "";
   for (const link of byId("pages").querySelectorAll("a")) link.ariaCurrent = link.hash.slice(1) === page ? "page" : null;
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
-  show("outcome");
   search.value = "";
-  closeCaller();
+  clear();
   if (!session) return;
   if (page === "policies") void showDocument(session);
   else if (key) void lookUp(decode(key), session, "replaceState");
@@ -69,8 +101,9 @@ addEventListener("hashchange", route);
 byId("search-form").addEventListener("submit", (event) => {
   event.preventDefault();
   byId("lists").hidden = true;
-  show("outcome");
-  if (session) void lookUp(search.value.trim(), session, "pushState");
+  clear();
+  const text = search.value.trim();
+  if (session) void (isBare(text, session) ? searchFor(quoted(text), session) : lookUp(text, session, "pushState"));
 });
 byId("list-filter").addEventListener("change", () => session && showLists(session));
 byId("list-refresh").addEventListener("click", () => session && showLists(session));

@@ -1,6 +1,6 @@
 // What support staff can do to a caller, as descriptions for the confirmation dialog.
-import { choice, field } from "./action.js";
-import { call } from "./api.js";
+import { choice, field, PartlyDone } from "./action.js";
+import { call, describe } from "./api.js";
 import { code, exact } from "./ui.js";
 
 const note = () => field("Note", "note", { maxLength: 256 }, "Such as a ticket number. It is recorded with your user name.");
@@ -17,21 +17,55 @@ const request = (r, value, more = {}) => ({ policy: r.policy, body: { rule: r.ru
 /** @param {string} policy */
 export const scope = (policy) => (policy === "*" ? "all policies" : policy);
 
+const maxNames = 20;
+
+/** @param {string[]} policies */
+function listed(policies) {
+  const names = policies.length > maxNames ? [...policies.slice(0, maxNames), `${policies.length - maxNames} more`] : policies.map(scope);
+  return new Intl.ListFormat("en-GB").format(names);
+}
+
+/** Bans under each policy in turn, and stops at the first that fails. @param {string[]} policies @param {object} body */
+async function banUnder(policies, body) {
+  /** @type {Routes["v1/bans"][]} */
+  const replies = [];
+  for (const [i, policy] of policies.entries()) {
+    try {
+      replies.push(await call("v1/bans", { body: { ...body, policy } })); // oxlint-disable-line no-await-in-loop
+    } catch (error) {
+      if (i === 0) throw error;
+      const rest = policies.slice(i + 1);
+      const untried = rest.length ? ` It was not tried under ${listed(rest)}.` : "";
+      throw new PartlyDone(`The caller is banned under ${listed(policies.slice(0, i))}. The ban under ${policy} was not confirmed: ${describe(error).replace(/\.?$/, ".")}${untried} It is safe to try again.`);
+    }
+  }
+  return replies;
+}
+
 /** @param {CallerAttribute} attribute @param {string} entered the attribute as it was typed @returns {Action} */
-export const ban = (attribute, entered) => ({
-  title: "Ban this caller?", verb: "Ban", danger: true,
-  effect: ["Every check that carries ", code(attribute.key), " will be denied."],
-  fields: [choice("Under", "policy", attribute.ban_under.map((p) => [scope(p), p])), expiry("1d"), note()],
-  async run(value) {
-    const { warning } = await call("v1/bans", { body: { policy: value("policy"), key: entered, ttl: value("ttl"), note: value("note") } });
-    return { done: "The caller is banned.", warning };
-  },
-});
+export function ban(attribute, entered) {
+  const each = attribute.ban_under.filter((p) => p !== "*");
+  const all = attribute.ban_under.includes("*") ? ["*"] : each;
+  /** @type {[string, string][]} */
+  const widest = all[0] === "*" ? [["All policies", ""]] : each.length > 1 ? [[`All ${each.length} of your policies with this attribute`, ""]] : [];
+  /** @param {(name: string) => string} value */
+  const chosen = (value) => (value("policy") ? [value("policy")] : all);
+  return {
+    title: "Ban this caller?", verb: "Ban", danger: true,
+    effect: (value) => ["Checks that carry ", code(attribute.key), ` will be denied under ${listed(chosen(value))}`,
+      chosen(value)[0] === "*" ? ", including later ones." : ". Other policies are not affected."],
+    fields: [choice("Under", "policy", widest.concat(each.map((p) => [`Only ${p}`, p]))), expiry("1d"), note()],
+    async run(value) {
+      const replies = await banUnder(chosen(value), { key: entered, ttl: value("ttl"), note: value("note") });
+      return { done: `The caller is banned under ${listed(chosen(value))}.`, warning: replies.find((r) => r.warning)?.warning };
+    },
+  };
+}
 
 /** @param {Ban} b @returns {Action} */
 export const unban = (b) => ({
   title: "Remove this ban?", verb: "Unban",
-  effect: ["Checks that carry ", code(b.key), ` under ${scope(b.policy)} will follow the rules again.`],
+  effect: ["This removes the ban of ", code(b.key), ` under ${scope(b.policy)}. Any other bans and the rules still apply.`],
   fields: [note()],
   async run(value) {
     const { deleted } = await call("v1/bans/delete", { body: { policy: b.policy, key: b.key, note: value("note") } });

@@ -55,6 +55,9 @@ export const notice = (tone, text) => el("p", `notice ${tone}`, text);
 /** @param {string} title @param {string} remark @param {Node[]} content */
 export const card = (title, remark, ...content) => el("section", "card", el("header", "", el("h2", "", title), el("small", "", remark)), ...content);
 
+/** @param {string} title @param {boolean} open @param {(Node | string)[]} content */
+export const fold = (title, open, ...content) => Object.assign(el("details", "", el("summary", "", title), el("div", "stack", ...content)), { open });
+
 /** @param {number} fraction @param {string} tone */
 export function bar(fraction, tone) {
   const fill = el("div", "");
@@ -80,7 +83,7 @@ export function usage(u, name = "") {
 }
 
 /** Offers "none" and each policy, and keeps the choice if it is still there.
- * @param {HTMLSelectElement} select @param {string} none @param {Session["policies"]} policies */
+ * @param {HTMLSelectElement} select @param {string} none @param {{name: string}[]} policies */
 export function offer(select, none, policies) {
   const options = policies.map((p) => new Option(p.name, p.name, false, p.name === select.value));
   select.replaceChildren(new Option(none, ""), ...options);
