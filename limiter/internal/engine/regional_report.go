@@ -82,12 +82,7 @@ func (r *Round) record(x *record.Report) *Call {
 func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	a := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}
 	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
-	ended := func(l record.HeldLimit) bool {
-		over := l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now
-		// The node may not have known a period that another billing day had opened. Start alone
-		// cannot tell, because it is an estimate after a change of the day.
-		return over && (!l.Cyclic() || r.period(a.key, &l.Limit).Start > h.Until+r.offset)
-	}
+	ended := func(l record.HeldLimit) bool { return r.windowEnded(&a, &l, h.Until) }
 	late := slices.ContainsFunc(cl.Limits, ended)
 	cl.Limits = slices.DeleteFunc(cl.Limits, ended)
 	if mutant.On("report-skips-counters") {
@@ -115,10 +110,24 @@ func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	}
 }
 
+// windowEnded reports whether a key's counter has left the window in which a node admitted a call at a time.
+func (r *Round) windowEnded(a *account, l *record.HeldLimit, at int64) bool {
+	over := l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now
+	if !over || !l.Cyclic() {
+		return over
+	}
+	// The node may not have known a period that another billing day had opened. Start alone
+	// cannot tell, because it is an estimate after a change of the day.
+	open := r.period(a.key, &l.Limit)
+	return open.Start > at+r.offset || open.End >= l.EndAfter(int64(l.Epoch)+r.offset)
+}
+
 // postLate adds units to the one total of a bill as of an earlier time. If a billing period has begun
 // since that a new total would overlap, they go to that period.
 func (r *Round) postLate(c *Call, a *account, bill *record.Bill, units, at int64) {
 	now, l := r.now, &bill.Periods[0].Limit
+	r.backdated = true
+	defer func() { r.now, r.backdated = now, false }()
 	if !mutant.On("report-billed-on-arrival") {
 		r.now = min(now, at)
 	}
@@ -132,7 +141,6 @@ func (r *Round) postLate(c *Call, a *account, bill *record.Bill, units, at int64
 		}
 	}
 	r.post(c, a, bill, units)
-	r.now = now
 }
 
 // logIsFull reports whether another entry would exceed Config.MaxLogEntries.

@@ -29,6 +29,8 @@ type Round struct {
 	inExec bool  // the calls of an Exec are being decided
 	must   bool  // propose even without effects
 
+	backdated bool // now is the time of a regional admission, and later periods may have totals
+
 	timing  Timing // of the present call
 	barrier bool   // a call has administered or flushed: no later one is answered early
 

@@ -98,7 +98,7 @@ func (r *Round) viewCycle(k txn.Key, l *algo.Limit, tentative bool, fn func(algo
 func (r *Round) openTotal(k txn.Key, l *algo.Limit, tentative bool) total {
 	date := r.now + r.offset
 	start, end, _ := l.CalendarWindow(date)
-	if t := r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)); t.stored() {
+	if t := r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)); t.stored() && !(r.backdated && l.Cyclic() && t.Start > date) {
 		return t
 	}
 	if !l.Cyclic() {
