@@ -76,7 +76,8 @@ func (e *endpoint) dial(ctx context.Context, network string) (net.Conn, error) {
 		return nil, err
 	}
 	e.logins.untested()
-	defer e.logins.tested()
+	e.logins.dialing.Add(1)
+	defer e.logins.dialing.Add(-1)
 	conn, err := redis.NewDialer(&redis.Options{DialTimeout: e.opts.AttemptTimeout, TLSConfig: e.opts.TLS})(ctx, network, e.addr)
 	if err != nil {
 		return nil, err

@@ -151,6 +151,7 @@ func (h *Hold) Report(options ...CommitOption) error {
 }
 
 // share reads options, and gives their outcome to the outer holds of the HTTP request.
+// After the hold has ended, only a failure reaches them.
 func (h *Hold) share(options []CommitOption) (r report) {
 	for _, o := range options {
 		r.costs, r.outcome = append(r.costs, o.args...), cmp.Or(o.outcome, r.outcome)
@@ -158,7 +159,7 @@ func (h *Hold) share(options []CommitOption) (r report) {
 	if h.served && slices.ContainsFunc(options, func(o CommitOption) bool { return o.negative }) {
 		r.outcome = SettleFail
 	}
-	if h.outer != nil && r.outcome != "" {
+	if h.outer != nil && (r.outcome == SettleFail || r.outcome == SettleOK && !h.ended()) {
 		h.outer.Report(Outcome(r.outcome == SettleOK)) // which may have ended
 	}
 	return r
@@ -169,6 +170,12 @@ func (r report) over(earlier report) report {
 		r.costs = earlier.costs
 	}
 	return report{r.costs, cmp.Or(r.outcome, earlier.outcome)}
+}
+
+func (h *Hold) ended() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.first != nil
 }
 
 func (h *Hold) reported() report {
@@ -201,10 +208,7 @@ func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
 	r := h.share(options)
 	if h.judged { // keep the outcome, in case the cluster refuses this commit
 		outcome := cmp.Or(r.outcome, h.reported().outcome, SettleFail)
-		h.mu.Lock()
-		ended := h.first != nil
-		h.mu.Unlock()
-		if !ended {
+		if !h.ended() {
 			h.Report(Outcome(outcome == SettleOK))
 		}
 	}

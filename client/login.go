@@ -31,7 +31,8 @@ type logins struct {
 	refusal atomic.Pointer[error] // the last one, until the client is accepted
 
 	untested func() context.Context // ends firstContact after its first call, or with tested
-	tested   func()                 // a dial has ended
+	tested   func()                 // a node has judged a login
+	dialing  atomic.Int32
 
 	mu      sync.Mutex
 	waiting map[chan struct{}]bool // each is closed with the verdict of a node that is alive
@@ -66,9 +67,12 @@ func (l *logins) refusalNow() error {
 
 // verdict is refusalNow, after the first contact and after a login that a live node has yet to answer.
 func (l *logins) verdict(ctx context.Context) error {
-	select {
-	case <-l.untested().Done():
-	case <-ctx.Done():
+	for l.untested().Err() == nil && l.dialing.Load() > 0 {
+		select {
+		case <-time.After(10 * time.Millisecond):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	var next chan struct{}
 	l.mu.Lock()
@@ -142,11 +146,13 @@ func (l *logins) login(conn net.Conn, o *Options, addr string) error {
 	case line[0] == '+':
 		delete(l.refused, addr)
 		l.refusal.Store(nil)
+		l.tested()
 	default:
 		err = errorOfLine(string(line))
 		if temporary, _ := classify(err, false); !temporary {
 			l.refused[addr] = refusedAt{err, time.Now()}
 			l.refusal.Store(&err)
+			l.tested()
 		}
 	}
 	return err

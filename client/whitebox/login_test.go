@@ -16,6 +16,15 @@ import (
 )
 
 // The node answers PING, and gives its verdict only when the call has run out of patience.
+// takeError repeats a call whose tiny FallbackTimeout has passed before it began.
+func takeError(ctx context.Context, c *Client, q Request) error {
+	for {
+		if _, err := c.Take(ctx, q); err != context.DeadlineExceeded {
+			return err
+		}
+	}
+}
+
 func TestASlowRefusalIsNoOutage(t *testing.T) {
 	t.Parallel()
 	ln := must(net.Listen("tcp", "127.0.0.1:0"))
@@ -41,7 +50,7 @@ func TestASlowRefusalIsNoOutage(t *testing.T) {
 	time.AfterFunc(50*time.Millisecond, func() { close(verdict) })
 	q.Fallback = AdmitAll
 	for range 3 {
-		if e, ok := errors.AsType[*Error](errorOf(c.Take(t.Context(), q))); !ok || e.Code != "WRONGPASS" {
+		if e, ok := errors.AsType[*Error](takeError(t.Context(), c, q)); !ok || e.Code != "WRONGPASS" {
 			t.Fatalf("got %v", e)
 		}
 	}
@@ -51,19 +60,22 @@ func TestASlowFirstContactIsNoOutage(t *testing.T) {
 	t.Parallel()
 	ln := must(net.Listen("tcp", "127.0.0.1:0"))
 	defer ln.Close()
-	c := must(New(Options{Addrs: []string{ln.Addr().String()}, Password: "stale", Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: 20 * time.Millisecond}))
+	c := must(New(Options{Addrs: []string{"127.0.0.1:0", ln.Addr().String()}, Password: "stale", Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Millisecond}))
 	defer c.Close()
 	ctx, tested := context.WithCancel(t.Context())
 	c.logins.tested = tested
 	c.logins.untested = func() context.Context { return ctx } // no timer ends it
-	go func() {
-		conn := must(ln.Accept())
-		defer conn.Close()
-		conn.Read(make([]byte, 100))
-		time.Sleep(5 * c.opts.FallbackTimeout)
-		conn.Write([]byte("-NOAUTH Authentication required.\r\n-WRONGPASS no\r\n"))
-	}()
-	equal(t, fmt.Sprint(errorOf(c.Take(t.Context(), Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}))), "limitd: WRONGPASS no")
+	q := Request{Key: "k", Limit: "1/1h"}
+	go c.Take(t.Context(), q) // its first address is dead
+	conn := must(ln.Accept())
+	defer conn.Close()
+
+	q.Fallback = AdmitAll
+	impatient, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(30*time.Millisecond, cancel)
+	is(t, takeError(impatient, c, q), context.Canceled)
+	time.AfterFunc(30*time.Millisecond, func() { conn.Write([]byte("-NOAUTH Authentication required.\r\n-WRONGPASS no\r\n")) })
+	equal(t, fmt.Sprint(takeError(t.Context(), c, q)), "limitd: WRONGPASS no")
 }
 
 func TestARefusalLastsUntilALoginSucceeds(t *testing.T) {

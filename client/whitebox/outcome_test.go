@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 )
 
@@ -112,8 +113,14 @@ func TestAHandlersOwnCommit(t *testing.T) {
 		work     func(*Permit)
 		failures int64
 	}{
-		"refused":             {func(p *Permit) { p.Commit(p.Context(), Cost(-1), Outcome(true)) }, 1},
-		"repeated":            {func(p *Permit) { p.Commit(p.Context(), Outcome(true)); p.Commit(p.Context()) }, 0},
+		"refused":      {func(p *Permit) { p.Commit(p.Context(), Cost(-1), Outcome(true)) }, 1},
+		"repeated":     {func(p *Permit) { p.Commit(p.Context(), Outcome(true)); p.Commit(p.Context()) }, 0},
+		"late success": {func(p *Permit) { p.Commit(p.Context()); p.Report(Outcome(true)) }, 1},
+		"stream that fails at once": {func(p *Permit) {
+			body := p.Stream(io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF)))
+			io.ReadAll(body)
+			body.Close()
+		}, 1},
 		"after a cancel":      {func(p *Permit) { p.Cancel(p.Context()); p.Commit(p.Context()) }, 0},
 		"reported, then bare": {func(p *Permit) { p.Report(Outcome(true)); p.Commit(p.Context()) }, 0},
 	} {

@@ -435,6 +435,8 @@ def test_an_early_commit_fails_without_an_outcome(
         else:
             limitd.flask.hold_of(flask.request).report(**report)
             limitd.flask.hold_of(flask.request).commit()
+        with pytest.raises(limitd.InvalidCall):
+            limitd.flask.hold_of(flask.request).report(ok=True)
         return "wrong", 401
 
     assert app.test_client().get("/").status_code == 401

@@ -68,7 +68,7 @@ class HoldState:
     def _note(self, figures: Command, outcome: str) -> None:
         if not self._settlement:
             self._reported, self._figures, self._outcome = True, figures, outcome or self._outcome
-        if self.outer and outcome:
+        if self.outer and (outcome == "fail" or (outcome and not self._settlement)):  # a late report cannot acquit
             self.outer._note(self.outer._figures, outcome)
 
     def _figures_of(self, cost: int | None, costs: Mapping[str, int] | None, ok: bool | None) -> Command:
