@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"net/http"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -38,7 +39,11 @@ commands = ["support"]`)
 	lockedURL := locked.withHTTP()[locked.nodes[0]]
 	locked.start(locked.nodes[0])
 	guidesURL := startGuidesCluster(t)
-	c := newCluster(t, 3, "[limits]\nrequest_timeout = \"5s\"")
+	broken := newReceiver(t, func(w http.ResponseWriter, _ *http.Request) bool {
+		w.WriteHeader(http.StatusInternalServerError)
+		return true
+	})
+	c := newCluster(t, 3, "[limits]\nrequest_timeout = \"5s\""+newReceiver(t, nil).table("billing")+broken.table("crm"))
 	urls := c.withHTTP()
 	for _, nd := range c.nodes { // the probes of startAll would count as calls
 		c.start(nd)

@@ -9,6 +9,17 @@ type Vitals struct {
 	MaxTable int64             `json:"max_table_bytes"` // 0: no bound
 	DiskFree int64             `json:"disk_free_bytes"`
 	LagMS    int64             `json:"lag_ms"` // at most how old its state is; -1: unknown
+
+	Webhooks []WebhookVitals `json:"webhooks,omitempty"`
+}
+
+// WebhookVitals are a node's counters of one webhook.
+type WebhookVitals struct {
+	Name      string `json:"name"`
+	Delivered uint64 `json:"delivered"`
+	Failed    uint64 `json:"failed"` // attempts
+	Missed    uint64 `json:"missed"` // events that the feed dropped first
+	LagMS     int64  `json:"lag_ms"` // the age of the event that waits; 0 unless the node leads
 }
 
 // ReportVitals makes reports with counters include what read returns. The limiter adds the table's size.

@@ -10,6 +10,7 @@ import (
 	"limitd/internal/base/logging"
 	"limitd/internal/config"
 	"limitd/internal/webhook"
+	"limitd/limiter"
 )
 
 // reloader applies part of the configuration to a running node.
@@ -99,9 +100,18 @@ func (s *server) openSettings(o Options) error {
 func (s *server) openWebhooks(cfg config.Config) {
 	s.hooks = webhook.New(s.limiter, func() bool { return !s.loading.Load() && s.node.Leading() }, s.log)
 	s.hooks.Configure(cfg.Hooks())
+	s.svc.ReportWebhooks(s.webhookVitals)
 	s.onReload(func(c config.Config) (func(), error) {
 		return func() { s.hooks.Configure(c.Hooks()) }, nil
 	})
+}
+
+func (s *server) webhookVitals() (all []limiter.WebhookVitals) {
+	stats, _ := s.hooks.Stats()
+	for _, w := range stats {
+		all = append(all, limiter.WebhookVitals{Name: w.Name, Delivered: w.Delivered, Failed: w.Failed, Missed: w.Missed, LagMS: w.Lag.Milliseconds()})
+	}
+	return all
 }
 
 func (s *server) prepareTLS(c config.Config) (func(), error) {

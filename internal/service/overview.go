@@ -86,6 +86,9 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 	for _, m := range members {
 		n, reachable := report.Nodes[m.ID]
 		delete(report.Nodes, m.ID) // a node that is being replaced is listed twice
+		if n.Vitals != nil && authorizeDocument(u, auth.MayRead) != nil {
+			n.Vitals.Webhooks = nil // one may serve any policy
+		}
 		rates := Rates{rate(n.History.Allowed), rate(n.History.Denied)}
 		o.Allowed, o.Denied = o.Allowed+rates.Allowed, o.Denied+rates.Denied
 		if reachable || m.Role != "none" {
@@ -101,12 +104,18 @@ var deciding = []string{
 	"http.take", "http.check", "http.lease", "http.auth", "grpc.ratelimit",
 }
 
+// ReportWebhooks makes this node's part of an overview include what read returns.
+func (s *Service) ReportWebhooks(read func() []limiter.WebhookVitals) { s.webhooks.Store(&read) }
+
 // vitals is this node's part of an overview.
 func (s *Service) vitals() limiter.Vitals {
 	status := s.Status()
 	v := limiter.Vitals{
 		Errors: map[string]uint64{}, Latency: make([]uint64, metrics.LatencyBuckets),
 		RSS: metrics.ReadMemory().RSS, DiskFree: status.DiskFree, LagMS: status.Lag.Milliseconds(),
+	}
+	if read := s.webhooks.Load(); read != nil {
+		v.Webhooks = (*read)()
 	}
 	maps.Copy(v.Errors, s.Metrics.ErrorCodes())
 	for name, c := range s.Metrics.AllCommands() {

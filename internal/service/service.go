@@ -58,6 +58,8 @@ type Service struct {
 
 	downloads atomic.Int32 // open backups
 
+	webhooks atomic.Pointer[func() []limiter.WebhookVitals]
+
 	reviews    chan struct{} // a semaphore
 	reviewTime time.Duration
 }

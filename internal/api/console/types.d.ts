@@ -36,6 +36,7 @@ interface Vitals {
   max_table_bytes: number;
   disk_free_bytes: number;
   lag_ms: number;
+  webhooks?: { name: string; delivered: number; failed: number; missed: number; lag_ms: number }[];
 }
 
 interface PolicyCounts extends Counts {

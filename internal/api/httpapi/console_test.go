@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"limitd/internal/auth"
+	"limitd/internal/service"
+	"limitd/limiter"
 )
 
 func TestCallerLinksHoldNoSecret(t *testing.T) {
@@ -44,6 +46,15 @@ func TestConsoleOffersOnlyWhatTheUserMayDo(t *testing.T) {
 	}
 	a.send("/console/api/v1/bans", `{"policy":"paid","key":"customer=c"}`).want(401, "Bearer")
 	a.send("/console/api/v1/bans", `{"policy":"paid","key":"customer=c"}`, "Authorization: Bearer viewer:pw").want(403)
+}
+
+func TestOverviewHidesWebhooksFromRestrictedUsers(t *testing.T) {
+	a := newAPI(t, "")
+	leader := service.New(service.Config{}, a.Leader, oneMember{})
+	leader.ReportWebhooks(func() []limiter.WebhookVitals { return []limiter.WebhookVitals{{Name: "crm"}} })
+	a.addUsers(auth.User{Name: "all", May: auth.MayRead}, auth.User{Name: "one", May: auth.MayRead, Policies: []string{"login"}})
+	a.send("GET /console/api/overview", "", "Authorization: Bearer all:pw").want(200, `"name":"crm"`)
+	a.send("GET /console/api/overview", "", "Authorization: Bearer one:pw").want(200, `"vitals"`, "!crm")
 }
 
 const denyingPolicies = `

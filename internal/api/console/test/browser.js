@@ -214,6 +214,14 @@ const steps = {
     await see("#keys", markup);
   },
 
+  async webhooks() {
+    const follower = await browser.newPage();
+    await follower.goto(nodes[1]);
+    await follower.locator("#webhooks tr", { hasText: /billing up to date[1-9]/ }).waitFor();
+    await follower.locator("#webhooks tr", { hasText: /crm \d+ s behind0[1-9]/ }).waitFor();
+    await follower.close();
+  },
+
   async appearance() {
     await click("Pause");
     await inspectBoth("light");

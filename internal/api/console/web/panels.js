@@ -2,6 +2,7 @@ import { badge, bar, button, byId, bytes, count, duration, el, percent, refocus,
 import { callerLink } from "./entries.js";
 import { openLookup } from "./lookup.js";
 import { Gauges } from "./vitals.js";
+import { webhookTable } from "./webhooks.js";
 
 const gauges = new Gauges();
 
@@ -40,6 +41,9 @@ export function render(o) {
   panel("keys", table(["Key", "Denials"], o.keys.map((k) => keyRow(k, most)), "Nobody was denied recently."));
   panel("shadow", table(["Rule", "Would deny", "Share"], o.policies.flatMap(shadowRows), "No such rule would have denied a call."));
   panel("budgets", ...(o.budgets.length ? o.budgets.map((b) => usage(b, b.budget)) : [el("p", "empty", "No policy has a shared budget.")]));
+  const webhooks = webhookTable(o.nodes);
+  byId("webhook-card").hidden = !webhooks;
+  if (webhooks) panel("webhooks", webhooks);
 }
 
 /** Reports whether calls went undecided. Other errors are the clients' own. @param {Map<string, number> | undefined} errors */
