@@ -71,13 +71,16 @@ func (e *endpoint) connect(poolSize int, readTimeout time.Duration) *redis.Clien
 }
 
 // dial returns a connection that has logged in.
-func (e *endpoint) dial(ctx context.Context, network string) (net.Conn, error) {
+func (e *endpoint) dial(ctx context.Context, network string) (_ net.Conn, err error) {
 	if err := e.logins.recent(e.addr); err != nil {
 		return nil, err
 	}
 	e.logins.untested()
 	e.logins.dialing.Add(1)
-	defer e.logins.dialing.Add(-1)
+	defer func() {
+		e.logins.noteDial(e.addr, err)
+		e.logins.dialing.Add(-1)
+	}()
 	conn, err := redis.NewDialer(&redis.Options{DialTimeout: e.opts.AttemptTimeout, TLSConfig: e.opts.TLS})(ctx, network, e.addr)
 	if err != nil {
 		return nil, err

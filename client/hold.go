@@ -140,7 +140,8 @@ func Outcome(ok bool) CommitOption {
 // Report sets what a commit charges. Its costs replace the estimate or earlier costs, and its outcome an earlier outcome.
 // It returns ErrHoldEnded once the hold has been committed or cancelled.
 func (h *Hold) Report(options ...CommitOption) error {
-	r := h.share(options)
+	ended, _ := h.ended()
+	r := h.share(options, ended)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.first != nil {
@@ -151,15 +152,15 @@ func (h *Hold) Report(options ...CommitOption) error {
 }
 
 // share reads options, and gives their outcome to the outer holds of the HTTP request.
-// After the hold has ended, only a failure reaches them.
-func (h *Hold) share(options []CommitOption) (r report) {
+// If they come too late for this hold, only a failure does.
+func (h *Hold) share(options []CommitOption, late bool) (r report) {
 	for _, o := range options {
 		r.costs, r.outcome = append(r.costs, o.args...), cmp.Or(o.outcome, r.outcome)
 	}
 	if h.served && slices.ContainsFunc(options, func(o CommitOption) bool { return o.negative }) {
 		r.outcome = SettleFail
 	}
-	if h.outer != nil && (r.outcome == SettleFail || r.outcome == SettleOK && !h.ended()) {
+	if h.outer != nil && (r.outcome == SettleFail || r.outcome == SettleOK && !late) {
 		h.outer.Report(Outcome(r.outcome == SettleOK)) // which may have ended
 	}
 	return r
@@ -172,10 +173,11 @@ func (r report) over(earlier report) report {
 	return report{r.costs, cmp.Or(r.outcome, earlier.outcome)}
 }
 
-func (h *Hold) ended() bool {
+// ended reports whether the hold has been committed or cancelled, and whether another commit can still replace a refused one.
+func (h *Hold) ended() (ended, refused bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.first != nil
+	return h.first != nil, h.refused
 }
 
 func (h *Hold) reported() report {
@@ -205,12 +207,11 @@ func (h *Hold) Cancel(ctx context.Context) error {
 // commitOf returns the command that commits the hold. Interrupted work without an outcome has failed,
 // and so has work that commits before Settle can judge it.
 func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
-	r := h.share(options)
-	if h.judged { // keep the outcome, in case the cluster refuses this commit
+	ended, refused := h.ended()
+	r := h.share(options, ended && !refused)
+	if h.judged && !ended { // keep the outcome, in case the cluster refuses this commit
 		outcome := cmp.Or(r.outcome, h.reported().outcome, SettleFail)
-		if !h.ended() {
-			h.Report(Outcome(outcome == SettleOK))
-		}
+		h.Report(Outcome(outcome == SettleOK))
 	}
 	return h.commitWith(r, interrupted || h.judged)
 }

@@ -22,7 +22,7 @@ import (
 // loginRetry is how often a node that has refused the password is asked again.
 const loginRetry = time.Second
 
-// firstContact is how long a new client with a password gives its first connection before it takes silence
+// firstContact is how long a new client with a password or TLS gives its first connection before it takes silence
 // for an outage. A process that is busy starting can need longer than FallbackTimeout.
 const firstContact = 1500 * time.Millisecond
 
@@ -31,7 +31,7 @@ type logins struct {
 	refusal atomic.Pointer[error] // the last one, until the client is accepted
 
 	untested func() context.Context // ends firstContact after its first call, or with tested
-	tested   func()                 // a node has judged a login
+	tested   func()                 // a node has accepted the client, or refused its login
 	dialing  atomic.Int32
 
 	mu      sync.Mutex
@@ -52,7 +52,7 @@ func (l *logins) init(o *Options) {
 		time.AfterFunc(min(firstContact, o.Timeout), cancel)
 		return ctx
 	})
-	if o.Password == "" {
+	if o.Password == "" && o.TLS == nil {
 		cancel()
 	}
 }
@@ -88,6 +88,15 @@ func (l *logins) verdict(ctx context.Context) error {
 		}
 	}
 	return l.refusalNow()
+}
+
+// noteDial records a refused certificate during the first contact, when the call that dialled may have timed out.
+func (l *logins) noteDial(addr string, err error) {
+	if err == nil {
+		l.tested()
+	} else if tlsRefusal(err) && l.untested().Err() == nil {
+		l.refusal.Store(new(fmt.Errorf("limitd: TLS with %s failed: %w", addr, err)))
+	}
 }
 
 // noteReply is called when a node has run or refused a command. Without a password, that is the login.
@@ -146,7 +155,6 @@ func (l *logins) login(conn net.Conn, o *Options, addr string) error {
 	case line[0] == '+':
 		delete(l.refused, addr)
 		l.refusal.Store(nil)
-		l.tested()
 	default:
 		err = errorOfLine(string(line))
 		if temporary, _ := classify(err, false); !temporary {

@@ -27,7 +27,7 @@ type MiddlewareOptions struct {
 	// a hold, which is committed afterwards unless the handler has settled it through [PermitFrom].
 	PermitTTL time.Duration
 	// FailOpen admits requests on ErrUnavailable and OOM instead of answering 503, after
-	// Options.FallbackTimeout at most. Other errors never admit.
+	// Options.FallbackTimeout or the wait for a first login. Other errors never admit.
 	FailOpen bool
 	// RetryAfterOnly hides limits and rule names, for routes such as a login. So does a policy's headers key.
 	RetryAfterOnly bool

@@ -21,7 +21,8 @@ const lostCloseTime = 2 * time.Second
 
 // Stream ties the hold to source, such as the body of a model's response. The hold is renewed until
 // the result is closed, so a reader can report what it has found in the last bytes. Then source is closed, and the hold is committed
-// with the last [Hold.Report] or the estimate. It is cancelled only if source has failed before any data or report.
+// with the last [Hold.Report] or the estimate. It is cancelled only if source has failed before any data or report,
+// and the hold is not the middleware's.
 //
 // The stream also ends with the context of [Client.Do] or [Client.Acquire], if the hold is lost, and if nobody reads
 // it for the hold's ttl. Its source must allow Close during a Read, and is given a third of the ttl for that.

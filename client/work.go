@@ -46,7 +46,7 @@ func (h *Hold) finish(ctx context.Context, failure error, begun bool) error {
 		return h.settleQuietly(nil)
 	}
 	var args []any
-	if failure == nil || interrupted || begun || reported || h.judged {
+	if failure == nil || interrupted || begun || reported || h.served {
 		args = h.commitOf(nil, interrupted && !errors.Is(cause, ErrHoldLost))
 	}
 	err := h.settleQuietly(args)

@@ -78,6 +78,28 @@ func TestASlowFirstContactIsNoOutage(t *testing.T) {
 	equal(t, fmt.Sprint(takeError(t.Context(), c, q)), "limitd: WRONGPASS no")
 }
 
+func TestASlowFirstHandshakeIsNoOutage(t *testing.T) {
+	t.Parallel()
+	web := httptest.NewTLSServer(nil) // for a certificate that the client does not trust
+	defer web.Close()
+	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	defer ln.Close()
+	c := must(New(Options{Addrs: []string{ln.Addr().String()}, TLS: &tls.Config{}, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Millisecond}))
+	defer c.Close()
+	c.logins.untested = t.Context // no timer ends it
+	refusal := make(chan error)
+	c.logins.dialing.Add(1) // as if the dial had begun at once
+	go func() { refusal <- takeError(t.Context(), c, Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}) }()
+	conn := must(ln.Accept())
+	defer conn.Close()
+	c.logins.dialing.Add(-1)
+	time.Sleep(30 * c.opts.FallbackTimeout)
+	go tls.Server(conn, web.TLS).Handshake()
+	if err := <-refusal; !tlsRefusal(err) {
+		t.Errorf("got %v, want the refusal of the certificate", err)
+	}
+}
+
 func TestARefusalLastsUntilALoginSucceeds(t *testing.T) {
 	t.Parallel()
 	ln := must(net.Listen("tcp", "127.0.0.1:0"))

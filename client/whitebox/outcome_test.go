@@ -116,6 +116,10 @@ func TestAHandlersOwnCommit(t *testing.T) {
 		"refused":      {func(p *Permit) { p.Commit(p.Context(), Cost(-1), Outcome(true)) }, 1},
 		"repeated":     {func(p *Permit) { p.Commit(p.Context(), Outcome(true)); p.Commit(p.Context()) }, 0},
 		"late success": {func(p *Permit) { p.Commit(p.Context()); p.Report(Outcome(true)) }, 1},
+		"corrected": {func(p *Permit) {
+			equal(t, invalid(p.Commit(p.Context(), Cost(-1))), true)
+			p.Commit(p.Context(), Outcome(true))
+		}, 0},
 		"stream that fails at once": {func(p *Permit) {
 			body := p.Stream(io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF)))
 			io.ReadAll(body)
@@ -142,6 +146,18 @@ func TestAHandlersOwnCommit(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestTheMiddlewareCommitsAStreamThatFailsAtOnce(t *testing.T) {
+	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "log:100/1h"}
+	r.sleep = r.pause
+	visit(r.Client, q, MiddlewareOptions{PermitTTL: time.Minute}, func(_ http.ResponseWriter, r *http.Request) {
+		permit, _ := PermitFrom(r.Context())
+		body := permit.Stream(io.NopCloser(iotest.ErrReader(io.ErrUnexpectedEOF)))
+		io.ReadAll(body)
+		body.Close()
+	})
+	equal(t, must(r.Take(t.Context(), q)).Remaining, 98)
 }
 
 func TestSettleReportsItsFaults(t *testing.T) {

@@ -217,6 +217,19 @@ for (const kind of ["express", "hono", "protect"]) {
   });
 }
 
+test("a late report of success does not reach the outer hold", async () => {
+  const [login, { limitd }, options] = [newCaller("login"), client(), { settle: byStatus }];
+  let hold: Hold | undefined;
+  const inner = limitd.protect(newKey, (request) => ((hold = holdOf(request)), new Response(null, { status: 401 })), options);
+  const outer = limitd.protect(() => login, async (request) => {
+    const response = await inner(request);
+    hold!.report({ outcome: "ok" });
+    return response;
+  }, options);
+  await outer(new Request("http://127.0.0.1/"));
+  assert.equal(await charged(login), 1);
+});
+
 test("express: a pipelined request whose connection closes gives up its hold", async (t) => {
   const [call, holds] = [newCaller("login"), [] as Hold[]];
   const app = await serve(t, "express", call, { settle: byStatus }, (hold) => new Promise(() => holds.push(hold)));

@@ -73,6 +73,7 @@ export class Ticket {
   }
 
   #noteOutcome(outcome: Report["outcome"]): void {
+    if (this.#concluded && outcome !== "fail") return; // a late report cannot acquit the outer holds
     this.#reportedOutcome = outcome;
     if (this.#outer) this.#outer.#noteOutcome(outcome);
   }
