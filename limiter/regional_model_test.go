@@ -36,13 +36,13 @@ func (w *world) invoices(t *testing.T, since int64) (all []string, units int64) 
 }
 
 // Late reports leave the counter and the totals that the same calls leave at a leader alone. If the
-// billing day changes while reports are unconfirmed, they still bill every unit once.
+// billing day changes or an adjustment opens a period while reports are unconfirmed, they still bill every unit once.
 func TestLateReportsBillAsTheLeaderWould(t *testing.T) {
-	for seed := range uint64(120) {
+	for seed := range uint64(160) {
 		synctest.Test(t, func(t *testing.T) {
 			doc := regionalPolicy(`limits = "fixed:1000000/month", anchor = "d", keep = "900d"`)
 			alone, regional, random := newWorld(t, 0, doc), newWorld(t, 1, doc), rand.New(rand.NewPCG(seed, 80))
-			since, day, admitted, orderly := alone.clock.Load(), 1+random.IntN(31), int64(0), seed%4 != 0
+			since, day, admitted, orderly := alone.clock.Load(), 1+random.IntN(31), int64(0), seed%2 == 0
 			move := func(d time.Duration) { alone.clock.Add(int64(d)); regional.clock.Add(int64(d)) }
 			call := func(node int, where string) {
 				cost, attributes := 1+random.Int64N(99), fmt.Sprint("u=a d=", day)
@@ -50,7 +50,19 @@ func TestLateReportsBillAsTheLeaderWould(t *testing.T) {
 				regional.nodes[node].want(t, cost, attributes, "", where)
 				admitted += cost
 			}
+			adjust := func() {
+				if orderly || random.IntN(2) == 0 {
+					return
+				}
+				call := commandCall(CommandAdjust, "p", "r", 1000, fmt.Sprint(admitted), "", "", "u=a", fmt.Sprint("d=", 1+random.IntN(31)))
+				if c := ask(regional.nodes[0].Limiter, call); c.Status != OK {
+					t.Fatal(c.ErrorText())
+				}
+				admitted += 1000
+			}
 			for range 5 {
+				adjust()
+				regional.settle()
 				if random.IntN(2) == 0 {
 					day = 1 + (day+30+[]int{-2, -1, 1, random.IntN(31)}[random.IntN(4)])%31
 					if orderly {
@@ -69,6 +81,7 @@ func TestLateReportsBillAsTheLeaderWould(t *testing.T) {
 				if !orderly && random.IntN(2) == 0 {
 					day = 1 + random.IntN(31)
 				}
+				adjust()
 				if random.IntN(2) == 0 {
 					call(0, "leader")
 				}
@@ -82,4 +95,21 @@ func TestLateReportsBillAsTheLeaderWould(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestALateReportExtendsNoTentativeTotalIntoTheNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1, regionalPolicy(`limits = "fixed:400/month", anchor = "d", keep = "400d"`))
+		since := w.clock.Load() // a minute before the 2nd
+		ask(w.nodes[0].Limiter, commandCall(CommandAdjust, "p", "r", 1000, "a", "", "", "u=a", "d=2"))
+		w.settle()
+		w.nodes[1].cut.Store(true)
+		w.nodes[1].want(t, 7, "u=a d=20", "", "local")
+		w.clock.Add(int64(2 * time.Minute))
+		ask(w.nodes[0].Limiter, commandCall(CommandAdjust, "p", "r", 500, "b", "", "", "u=a", "d=20"))
+		w.settle()
+		if all, units := w.invoices(t, since); units != 1507 {
+			t.Errorf("billed %q", all)
+		}
+	})
 }

@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 	"strconv"
@@ -133,11 +132,10 @@ func (r *Round) postLate(c *Call, a *account, bill *record.Bill, units, at int64
 	}
 	if l.Cyclic() {
 		own := r.openTotal(r.tx.Key(record.TotalSpace, bill.Key), l, false)
-		for _, s := range r.totalsOf(bill.Key) {
-			i := slices.IndexFunc(s.totals, func(t total) bool { return t.Start > r.now+r.offset && t.Start < own.End })
-			if i >= 0 && !own.stored() && bytes.Equal(s.limit, l.Ident()) {
-				r.now = min(now, s.totals[i].Start-r.offset)
-			}
+		totals := r.totalsUnder(bill.Key, l)
+		i := slices.IndexFunc(totals, func(t total) bool { return t.Start > r.now+r.offset && t.Start < own.End })
+		if i >= 0 && !own.stored() {
+			r.now = min(now, totals[i].Start-r.offset)
 		}
 	}
 	r.post(c, a, bill, units)

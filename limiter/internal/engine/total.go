@@ -136,7 +136,9 @@ func (r *Round) confirmedTotal(c *Call, k txn.Key, l *algo.Limit) total {
 	}
 	t.Tentative = false
 	t.setLimit(&record.BilledLimit{Limit: *l})
-	if end := r.period(r.tx.Key(record.PolicySpace, k.Name), l).End; l.Cyclic() && !r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)).stored() {
+	end := r.period(r.tx.Key(record.PolicySpace, k.Name), l).End
+	followed := r.backdated && slices.ContainsFunc(r.totalsUnder(k.Name, l), func(later total) bool { return later.End > t.End })
+	if l.Cyclic() && !followed && !r.totalAt(k, r.totalSubkey(record.OfTotal, end, l)).stored() {
 		t.End, t.expiry = end, t.expiry+max(0, end-t.End)
 	}
 	r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(&t, l), t.expiry)
@@ -251,6 +253,16 @@ func (r *Round) totalsOf(key []byte) (all []series) {
 		r.listed += len(s.totals) / 4
 	}
 	return all
+}
+
+// totalsUnder returns a key's totals under one limit.
+func (r *Round) totalsUnder(key []byte, l *algo.Limit) []total {
+	for _, s := range r.totalsOf(key) {
+		if bytes.Equal(s.limit, l.Ident()) {
+			return s.totals
+		}
+	}
+	return nil
 }
 
 // previous returns the total of the period just before the present one, or nil.
