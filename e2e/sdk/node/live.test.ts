@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { PassThrough, Readable, Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
-import { describe, it, type TestContext } from "node:test";
+import { after, describe, it, type TestContext } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { errorResponse, type Hold, Limitd, type Options } from "limitd";
@@ -255,7 +255,10 @@ function onTransport(transport: string, nodes: Options): void {
   });
 }
 
-void describe("holds", { concurrency: true }, () => {
+// A failed test can leave a hold that is renewed for ever, which would keep its failure from being reported.
+after(() => void setTimeout(() => process.exit(1), 60_000).unref());
+
+void describe("holds", { concurrency: true, timeout: 180_000 }, () => {
   onTransport("addrs", { addrs: [ADDR] });
   onTransport("urls", { urls: [url] });
 });
