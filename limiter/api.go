@@ -29,6 +29,7 @@ type (
 type (
 	PolicyVersion = engine.PolicyVersion
 	RuleState     = engine.RuleState
+	Outlook       = engine.Outlook
 	LimitState    = engine.LimitState
 	BudgetState   = engine.BudgetState
 	Override      = engine.Override

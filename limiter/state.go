@@ -65,6 +65,11 @@ func (l *Limiter) Usage(p *policy.Policy, q UsageQuery) ([]Usage, uint64, error)
 	return l.engine.Usage(p, q, l.listsAt())
 }
 
+// Denying returns, from this node's state, the rules of a policy that deny a caller's cheapest call.
+func (l *Limiter) Denying(p *policy.Policy, attrs []policy.Attr) ([]Outlook, error) {
+	return l.engine.Denying(p, attrs, l.listsAt())
+}
+
 // Holds returns a page of the live holds on a key of ns, and the next cursor, as Scan does.
 func (l *Limiter) Holds(ns uint8, key []byte, cursor uint64) ([]LiveHold, uint64) {
 	return l.engine.Holds(ns, key, cursor, l.listsAt())

@@ -31,7 +31,7 @@ type Search struct {
 	Unsearched []string // policies whose keys of several attributes were not all looked at
 }
 
-// Match is a caller who has usage, a ban, an override or a gap.
+// Match is a caller who has usage, a ban, an override or a denial of their own.
 type Match struct {
 	Attrs []policy.Attr
 	Standing
@@ -86,8 +86,8 @@ func (s *Service) Search(u *auth.User, value []byte, deadline time.Time) (x Sear
 }
 
 func (x *Standing) inUse() bool {
-	inGap := slices.ContainsFunc(x.Denials, func(d Denial) bool { return d.Cause == causeGap || d.Cause == causeFailures })
-	return len(x.Usage)+len(x.Bans)+len(x.Overrides) > 0 || inGap
+	own := func(d Denial) bool { return d.Cause != causeCapacity && d.Cause != causeOther } // those deny any value
+	return len(x.Usage)+len(x.Bans)+len(x.Overrides) > 0 || slices.ContainsFunc(x.Denials, own)
 }
 
 // keepOnly drops what is stored under a part of the attributes.

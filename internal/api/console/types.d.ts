@@ -78,9 +78,9 @@ interface Credit extends Noted { id: string; units: number; remaining: number }
 interface Hold { id: string; name: string; user: string; units: number; expires_in_ms: number }
 interface FeedEvent extends RuleKey { time: string; type: string; detail: string; user: string; note: string }
 interface CallerRule extends RuleKey { limits: string[]; takes_credits: boolean; may_act: boolean; keeps: boolean; not_enforced: string }
-interface CallerAttribute { name: string; key: string; ban_under: string[] }
-interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[]; denials: Denial[] }
-interface Denial extends RuleKey { cause: string; limit: string; wait_ms: number; until: string | null; at_most: boolean; only: string }
+interface CallerAttribute { name: string; key: string; ban_under: string[]; readable_under: string[]; unseen_under: string[] }
+interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[]; denials: Denial[]; partial: boolean }
+interface Denial extends RuleKey { cause: string; limit: string; wait_ms: number; until: string | null; only: string }
 interface Match extends Pick<Caller, "key" | "bans" | "overrides" | "usage" | "denials"> { attribute?: string }
 interface Search { matches: Match[]; idle: string[]; untried: number; unlisted: boolean; unsearched: string[] }
 interface Period extends UsageRow { open: boolean }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -19,6 +20,10 @@ type callerAttribute struct {
 	Name     string   `json:"name"`
 	Key      string   `json:"key"`       // name=value, with the hash of a secret
 	BanUnder []string `json:"ban_under"` // the policies under which the user may ban it
+
+	// If only some policies call it a secret:
+	ReadableUnder []string `json:"readable_under"` // those of BanUnder under which a ban stores the value itself
+	UnseenUnder   []string `json:"unseen_under"`   // the user's policies that need the value, if only its hash was given
 }
 
 func (s *Server) consoleCaller(w http.ResponseWriter, r *http.Request, u *auth.User) error {
@@ -49,12 +54,18 @@ func (s *Server) consoleCaller(w http.ResponseWriter, r *http.Request, u *auth.U
 	}
 	var rules []rule
 	for _, c := range found.Rules {
+		unseen := func(a callerAttribute) bool {
+			return slices.Contains(a.UnseenUnder, c.Policy) && strings.Contains(c.Key, a.Key)
+		}
+		if slices.ContainsFunc(described, unseen) { // it has taken the hash for the value
+			continue
+		}
 		reset := service.ResetCall(c.Policy, c.Rule, attrs)
 		keeps, notEnforced := service.DescribeRule(doc, c, attrs)
 		rules = append(rules, rule{CallerRule: c, MayAct: s.cfg.Service.Verify(u, &reset) == nil, Keeps: keeps, NotEnforced: notEnforced})
 	}
 	writeJSON(w, object{
-		"key": key, "attributes": described, "rules": rules, "denials": found.Denials,
+		"key": key, "attributes": described, "rules": rules, "denials": found.Denials, "partial": found.Partial,
 		"bans": found.Bans, "overrides": found.Overrides, "usage": found.Usage,
 	})
 	return nil
@@ -122,6 +133,8 @@ func describeCaller(doc *policy.Document, u *auth.User, attrs []policy.Attr) (ke
 func describeAttribute(doc *policy.Document, u *auth.User, a policy.Attr) (callerAttribute, error) {
 	name, may, known := string(a.Name), service.AbilitiesOf(u), false
 	d := callerAttribute{Name: name, Key: name + "=" + string(a.Value)}
+	var secret bool
+	var plain []string // the user's policies that do not call it a secret
 	for _, p := range doc.Names() {
 		kind := doc.Policies[p].TypeOf(name)
 		if base, net := strings.CutSuffix(name, ".net"); net && doc.Policies[p].TypeOf(base) == "ip" {
@@ -136,7 +149,9 @@ func describeAttribute(doc *policy.Document, u *auth.User, a policy.Attr) (calle
 			if err != nil {
 				return d, err
 			}
-			d.Key = targets[0].Text
+			d.Key, secret = targets[0].Text, true
+		} else if u.MayUsePolicy(p) {
+			plain = append(plain, p)
 		}
 		if err == nil && may.Act && u.MayUsePolicy(p) {
 			d.BanUnder = append(d.BanUnder, p)
@@ -147,6 +162,18 @@ func describeAttribute(doc *policy.Document, u *auth.User, a policy.Attr) (calle
 	}
 	if len(d.BanUnder) > 0 && may.ActOnAll {
 		d.BanUnder = append(d.BanUnder, policy.AllPolicies)
+	}
+	if !secret {
+		return d, nil
+	}
+	if strings.EqualFold(d.Key, name+"="+string(policy.Unquote(string(a.Value)))) {
+		d.UnseenUnder = plain
+	}
+	for _, p := range d.BanUnder {
+		targets, _ := doc.Targets(p, a)
+		if slices.ContainsFunc(targets, func(t policy.Target) bool { return t.Text != d.Key }) {
+			d.ReadableUnder = append(d.ReadableUnder, p)
+		}
 	}
 	return d, nil
 }

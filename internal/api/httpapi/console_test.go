@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,9 +87,9 @@ func TestCallerPageSaysWhatDenies(t *testing.T) {
 	admit(`"team":"t","plan":"pro"`)
 	admit(`"team":"t","plan":"pro"`)
 	says("team=t", nothing)
-	says("team=t plan=free", `"cause":"usage"`, `"at_most":false`)
+	says("team=t plan=free", `"cause":"usage"`)
 	admit(`"team":"t","plan":"pro"`)
-	says("team=t", `"cause":"usage","limit":"log:3/1h","wait_ms":3600000`, `"at_most":true`)
+	says("team=t", `"cause":"usage","limit":"log:3/1h","wait_ms":3600000`)
 	a.send("/v1/policies/d/overrides", `{"rule":"plans","key":"team=t","limits":["unlimited"],"ttl":"1h"}`).want(200)
 	says("team=t", nothing)
 	a.send("/v1/policies/d/overrides", `{"rule":"plans","key":"team=t","limits":["0/1h"],"ttl":"2h"}`).want(200)
@@ -114,6 +116,84 @@ func TestCallerPageSaysWhatDenies(t *testing.T) {
 	says("payer=p", `"cause":"capacity"`, `"wait_ms":-1`)
 	a.send("/v1/policies/d/credits", `{"rule":"prepaid","key":"payer=p","units":1}`).want(200)
 	says("payer=p", nothing)
+}
+
+func TestCallerPageDecidesWithoutTierAndConditions(t *testing.T) {
+	const tiers = `tier_by = "plan", tiers = { default = "fixed:3/day", pro = "fixed:100/day" }`
+	const post = `when = { method = "POST" }, limits = "fixed:100/day"`
+	const ratio = `failure_ratio = { over = 0.3, window = "5m", min = 1 }`
+	const replaced = `limits = "log:1/1h" }, { name = "paid", by = "u", when = { plan = "pro" }, replaces = "r", limits = "9/1h"`
+	const gap, conditions = `"cause":"gap","limit":"","wait_ms":600000`, `"only":"calls that meet the rule's conditions"`
+	const always, nothing = `"only":""`, `"denials":[]`
+	for _, c := range []struct{ rule, call, key, cause, only string }{
+		{tiers + `, gaps = ["10m"]`, `"plan":"pro"`, "u=x", gap, always},
+		{post + `, gaps = ["10m"]`, `"method":"POST"`, "u=x", gap, conditions},
+		{post + `, gaps = ["10m"]`, `"method":"POST"`, "u=x method=POST", gap, always},
+		{post + `, gaps = ["10m"]`, `"method":"POST"`, "u=x method=GET", nothing, nothing},
+		{tiers + `, ` + ratio, `"plan":"pro"`, "u=x", `"cause":"failures"`, always},
+		{post + `, ` + ratio, `"method":"POST"`, "u=x", `"cause":"failures"`, conditions},
+		{`when = { method = "POST" }, limits = "log:1/1m", block = "2h"`, `"method":"POST"`, "u=x", `"cause":"block","limit":"","wait_ms":7200000`, conditions},
+		{`unless = { method = "GET" }, limits = "log:1/1h"`, `"method":"POST"`, "u=x", `"cause":"usage"`, conditions},
+		{replaced, `"plan":"free"`, "u=x", `"cause":"usage"`, `"only":"calls for which no other rule replaces`},
+		{replaced, `"plan":"free"`, "u=x plan=free", `"cause":"usage"`, always},
+		{replaced, `"plan":"free"`, "u=x plan=pro", nothing, nothing},
+	} {
+		t.Run(c.key, func(t *testing.T) {
+			a := newAPI(t, "\n[policy.p]\n"+`rule = [{ name = "r", by = "u", `+c.rule+` }]`)
+			call := `{"attributes":{"u":"x",` + c.call + `}`
+			if strings.Contains(c.rule, ratio) {
+				a.send("/v1/check/p", call+`,"hold":"h","ttl":"1m"}`).want(200)
+				a.send("/v1/holds/h/commit", `{"outcome":"fail"}`).want(200)
+			} else {
+				a.send("/v1/check/p", call+`}`).want(200)
+			}
+			a.send("/v1/check/p", call+`}`).want(429)
+			a.send("/console/api/caller", `{"key":"`+c.key+`"}`).want(200, c.cause, c.only)
+			if c.key == "u=x" {
+				a.send("/console/api/search", `{"value":"x"}`).want(200, c.cause, c.only)
+			}
+		})
+	}
+}
+
+const partlySecret = `
+[policy.priv]
+attributes = { sk = "secret" }
+rule = [{ name = "k", by = "sk", limits = "9/1h" }]
+[policy.pub]
+rule = [{ name = "k", by = "sk", limits = "9/1h" }]
+[policy.door]
+rule = [{ name = "u", by = "user", unless = { agent = "probe" }, limits = "9/1h" }]
+[policy.other]
+rule = [{ name = "u", by = "user", limits = "9/1h" }]`
+
+func supportAPI(t *testing.T) (a *apiFixture, all, tess string) {
+	a = newAPI(t, partlySecret)
+	a.addUsers(auth.User{Name: "all", May: auth.MayAll}, auth.User{Name: "tess", May: auth.MayRead | auth.MaySupport, Policies: []string{"door", "priv", "pub"}})
+	return a, "Authorization: Bearer all:pw", "Authorization: Bearer tess:pw"
+}
+
+func TestRestrictedUserMeetsBansUnderAllPolicies(t *testing.T) {
+	a, all, tess := supportAPI(t)
+	for _, ban := range []string{`"*","key":"user=eve"`, `"door","key":"user=eve","ttl":"1h"`, `"*","key":"user=mal"`, `"*","key":"agent=bot"`, `"other","key":"user=ann"`} {
+		a.send("/v1/bans", `{"note":"private","policy":`+ban+`}`, all).want(200)
+	}
+	a.send("/console/api/caller", `{"key":"user=eve"}`, tess).want(200,
+		`"denials":[{"policy":"*","rule":"","key":"user=eve","cause":"ban","limit":"","wait_ms":-1`, `"wait_ms":3600000`)
+	for _, value := range []string{"mal", "bot"} { // no rule counts by agent
+		a.send("/console/api/search", `{"value":"`+value+`"}`, tess).want(200, `"cause":"ban"`, "!private")
+	}
+	a.send("/console/api/search", `{"value":"ann"}`, tess).want(200, `"matches":[]`)
+}
+
+func TestCallerPageSaysWhereAHashIsNotTheValue(t *testing.T) {
+	a, all, tess := supportAPI(t)
+	link := fmt.Sprintf(`{"key":"sk=sha256:%x"}`, sha256.Sum256([]byte("sk_3")))
+	a.send("/v1/bans", `{"policy":"pub","key":"sk=sk_3"}`, all).want(200)
+	a.send("/console/api/caller", link, tess).want(200, `"ban_under":["priv"],"readable_under":[],"unseen_under":["pub"]`, `!"policy":"pub"`, "!sk_3")
+	a.send("/console/api/caller", `{"key":"sk=sk_3"}`, tess).want(200, `"ban_under":["priv","pub"],"readable_under":["pub"],"unseen_under":[]`, `"cause":"ban"`)
+	a.send("/console/api/caller", `{"key":"sk=sk_3"}`, all).want(200, `"ban_under":["priv","pub","*"],"readable_under":["pub"]`)
+	a.send("/console/api/caller", `{"key":"user=u"}`, tess).want(200, `"readable_under":[],"unseen_under":[]`)
 }
 
 func TestSearchIsBoundedAndKeepsSecrets(t *testing.T) {

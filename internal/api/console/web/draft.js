@@ -17,11 +17,12 @@ export function partOf(stored, name) {
  */
 export function withDraft(stored, name, draft) {
   if (!name) return { text: draft, before: 0 };
-  const lines = stored.document.split("\n");
+  const eol = stored.document.includes("\r\n") && !/(?<!\r)\n/.test(stored.document) ? "\r\n" : "\n";
+  const lines = stored.document.split(eol);
   const ranges = rangesOf(stored, name);
   const before = ranges[0]?.from ?? lines.length;
   const after = lines.filter((_, i) => i >= before && !ranges.some(({ from, to }) => from <= i && i < to));
-  return { text: [...lines.slice(0, before), draft, ...after].join("\n"), before };
+  return { text: [...lines.slice(0, before), ...draft.split("\n"), ...after].join(eol), before };
 }
 
 /** A key before the first header would become part of the policy above. @param {string} draft @returns {Problem[]} */

@@ -20,7 +20,7 @@ export const scope = (policy) => (policy === "*" ? "all policies" : policy);
 const maxNames = 20;
 
 /** @param {string[]} policies */
-function listed(policies) {
+export function listed(policies) {
   const names = policies.length > maxNames ? [...policies.slice(0, maxNames), `${policies.length - maxNames} more`] : policies.map(scope);
   return new Intl.ListFormat("en-GB").format(names);
 }
@@ -47,13 +47,19 @@ export function ban(attribute, entered) {
   const each = attribute.ban_under.filter((p) => p !== "*");
   const all = attribute.ban_under.includes("*") ? ["*"] : each;
   /** @type {[string, string][]} */
-  const widest = all[0] === "*" ? [["All policies", ""]] : each.length > 1 ? [[`All ${each.length} of your policies with this attribute`, ""]] : [];
+  const widest = all[0] === "*" ? [["All policies", ""]] : each.length > 1 ? [[`All ${each.length} of your policies ${attribute.unseen_under.length ? "that accept this hash" : "with this attribute"}`, ""]] : [];
   /** @param {(name: string) => string} value */
   const chosen = (value) => (value("policy") ? [value("policy")] : all);
+  /** @param {string[]} policies */
+  function caution(policies) {
+    const readable = policies.filter((p) => attribute.readable_under.includes(p));
+    if (readable.length) return ` The ban under ${listed(readable)} stores and shows the value that you typed, not this hash, because ${attribute.name} is not a secret in every policy.`;
+    return attribute.unseen_under.length && policies[0] !== "*" ? ` To ban the caller under ${listed(attribute.unseen_under)}, search for the value itself.` : "";
+  }
   return {
     title: "Ban this caller?", verb: "Ban", danger: true,
     effect: (value) => ["Checks that carry ", code(attribute.key), ` will be denied under ${listed(chosen(value))}`,
-      chosen(value)[0] === "*" ? ", including later ones." : ". Other policies are not affected."],
+      chosen(value)[0] === "*" ? ", including later ones." : ". Other policies are not affected.", caution(chosen(value))],
     fields: [choice("Under", "policy", widest.concat(each.map((p) => [`Only ${p}`, p]))), expiry("1d"), note()],
     async run(value) {
       const replies = await banUnder(chosen(value), { key: entered, ttl: value("ttl"), note: value("note") });

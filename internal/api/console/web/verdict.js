@@ -13,7 +13,6 @@ function cause(d) {
     case "override": return [`has an override with a limit of 0 under ${where}`];
     case "block": return [`is blocked by ${where} for reaching its limit`];
     case "usage": return ["has used up ", code(d.limit), ` under ${where}`];
-    case "estimate": return ["may have used up ", code(d.limit), ` under ${where}`];
     case "holds": return d.limit ? ["has filled ", code(d.limit), ` under ${where} with calls in progress`] : [`has an attempt in progress under ${where}`];
     case "capacity": return ["has no allowance for a call in ", code(d.limit), ` under ${where}`];
     case "gap": return [`must pause between calls under ${where}`];
@@ -24,7 +23,7 @@ function cause(d) {
 
 /** @param {Denial} d */
 function end(d) {
-  if (d.until) return `The denial ends on ${date(d.until)}${d.at_most ? " at the latest" : ""}, in ${duration(d.wait_ms)}.`;
+  if (d.until) return `The denial ends on ${date(d.until)}, in ${duration(d.wait_ms)}.`;
   return d.wait_ms < 0 ? "Waiting will not help." : "The denial ends when a hold is released.";
 }
 
@@ -53,6 +52,13 @@ function remedies(d, found, { may }, offer, views) {
   }
 }
 
+/** Says what may deny the caller although the page cannot show it. @param {Caller} found */
+const doubts = ({ attributes, partial }) => [
+  ...attributes.filter((a) => a.unseen_under.length).map((a) =>
+    `The hash of ${a.name} does not find its usage and bans under ${support.listed(a.unseen_under)}, where it is not a secret. Search for the value itself.`),
+  ...(partial ? ["So many rules count by these attributes that some may not have been looked at."] : []),
+];
+
 /** @param {Caller} found @param {Session} session @param {Offer} offer @param {RuleView[]} views */
 export function verdict(found, session, offer, views) {
   const sentences = found.denials.slice(0, maxDenials).map((d, i) => {
@@ -65,10 +71,13 @@ export function verdict(found, session, offer, views) {
   });
   const more = found.denials.length - maxDenials;
   const unseen = `Not looked at: rules that need other attributes or count all callers together${session.may.read_document ? "" : ", and policies that your user may not see"}.`;
-  const node = el("div", `verdict ${sentences.length ? "bad" : "good"}`,
-    ...(sentences.length ? sentences : [el("p", "", "Nothing on this page denies this caller.")]),
+  const unknown = doubts(found);
+  const [tone, otherwise] = unknown.length ? ["warn", "This page cannot tell whether this caller is denied."] : ["good", "Nothing on this page denies this caller."];
+  const node = el("div", `verdict ${sentences.length ? "bad" : tone}`,
+    ...(sentences.length ? sentences : [el("p", "", otherwise)]),
+    ...unknown.map((text) => el("p", "", text)),
     more > 0 ? details(`${more} more denials end sooner.`) : "",
-    details(`${unseen} A call's cost and further attributes can change its answer.`));
+    details(`${unseen} A call's cost, further attributes, or a tier other than that of the last admitted call can change its answer.`));
   node.id = "verdict";
   return node;
 }
