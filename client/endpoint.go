@@ -87,8 +87,8 @@ func (e *endpoint) dial(ctx context.Context, network string) (_ net.Conn, err er
 	}
 	if e.opts.Password != "" {
 		err = e.logins.login(conn, e.opts, e.addr)
-	} else if e.opts.TLS == nil {
-		err = checkPlaintext(conn, e.opts)
+	} else {
+		err = greet(conn, e.opts)
 	}
 	if err != nil {
 		conn.Close()

@@ -166,8 +166,9 @@ func (l *logins) login(conn net.Conn, o *Options, addr string) error {
 	return err
 }
 
-// checkPlaintext finds a port that requires TLS. go-redis would ignore that reply, and report only the closed connection.
-func checkPlaintext(conn net.Conn, o *Options) error {
+// greet makes a round trip without a login. It finds a port that requires TLS, whose reply go-redis would
+// ignore, and a refused client certificate, which TLS 1.3 reports only after the handshake.
+func greet(conn net.Conn, o *Options) error {
 	conn.SetDeadline(time.Now().Add(o.AttemptTimeout))
 	defer conn.SetDeadline(time.Time{})
 	if _, err := io.WriteString(conn, "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"); err != nil {

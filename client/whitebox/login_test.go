@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
@@ -80,24 +81,36 @@ func TestASlowFirstContactIsNoOutage(t *testing.T) {
 
 func TestASlowFirstHandshakeIsNoOutage(t *testing.T) {
 	t.Parallel()
-	web := httptest.NewTLSServer(nil) // for a certificate that the client does not trust
+	web := httptest.NewTLSServer(nil) // for its certificate
 	defer web.Close()
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer ln.Close()
-	c := must(New(Options{Addrs: []string{ln.Addr().String()}, TLS: &tls.Config{}, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Millisecond}))
-	defer c.Close()
-	c.logins.untested = t.Context // no timer ends it
-	refusal := make(chan error)
-	c.logins.dialing.Add(1) // as if the dial had begun at once
-	go func() { refusal <- takeError(t.Context(), c, Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}) }()
-	conn := must(ln.Accept())
-	defer conn.Close()
-	c.logins.dialing.Add(-1)
-	time.Sleep(30 * c.opts.FallbackTimeout)
-	go tls.Server(conn, web.TLS).Handshake()
-	if err := <-refusal; !tlsRefusal(err) {
-		t.Errorf("got %v, want the refusal of the certificate", err)
+	demanding := web.TLS.Clone()
+	demanding.ClientAuth = tls.RequireAnyClientCert
+	for _, config := range []*tls.Config{{}, web.Client().Transport.(*http.Transport).TLSClientConfig} { // either side refuses
+		ln := must(net.Listen("tcp", "127.0.0.1:0"))
+		defer ln.Close()
+		c := must(New(Options{Addrs: []string{ln.Addr().String()}, TLS: config, Timeout: time.Minute, AttemptTimeout: time.Minute, FallbackTimeout: time.Millisecond}))
+		defer c.Close()
+		ctx, tested := context.WithCancel(t.Context())
+		c.logins.tested = tested
+		c.logins.untested = func() context.Context { return ctx } // no timer ends it
+		refusal := make(chan error)
+		c.logins.dialing.Add(1) // as if the dial had begun at once
+		go func() { refusal <- takeError(t.Context(), c, Request{Key: "k", Limit: "1/1h", Fallback: AdmitAll}) }()
+		conn := must(ln.Accept())
+		defer conn.Close()
+		c.logins.dialing.Add(-1)
+		go tls.Server(slowWriter{conn}, demanding).Handshake()
+		if err := <-refusal; !tlsRefusal(err) {
+			t.Errorf("got %v, want the refusal of a certificate", err)
+		}
 	}
+}
+
+type slowWriter struct{ net.Conn }
+
+func (w slowWriter) Write(b []byte) (int, error) {
+	time.Sleep(30 * time.Millisecond)
+	return w.Conn.Write(b)
 }
 
 func TestARefusalLastsUntilALoginSucceeds(t *testing.T) {
