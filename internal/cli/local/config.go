@@ -113,7 +113,7 @@ func keepLocalFile(file, text string) error {
 	}
 	want, _ := config.Parse(file, []byte(text))
 	want.Webhooks = edited.Webhooks
-	if len(edited.Webhooks) == 0 || !reflect.DeepEqual(edited, want) {
+	if err != nil || !reflect.DeepEqual(edited, want) {
 		return fmt.Errorf("%s does not match --nodes and --port, or was edited: "+
 			"use the original flags or another --dir, or start its nodes with `limitd serve --config %s --node ID`", file, osutil.ShellQuote(file))
 	}

@@ -145,6 +145,8 @@ func TestOnlyWebhooksMayBeAddedToTheFile(t *testing.T) {
 	text, file := localFile(cfg), filepath.Join(t.TempDir(), "cluster.toml")
 	for edited, want := range map[string]string{
 		text + hook:                                     "<nil>",
+		text + "\n# no webhook\n":                       "<nil>",
+		"not TOML":                                      "was edited",
 		text + hook + "events = ['nope']":               `webhook[0].events: "nope" is not a type`,
 		text + hook + "[log]\nlevel = 'warn'":           "was edited",
 		strings.Replace(text, "6382", "6399", 1) + hook: "was edited",
