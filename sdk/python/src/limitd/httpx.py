@@ -156,7 +156,7 @@ class Transport(_Pacer, httpx.BaseTransport):
 
     describe is a Call, or a function from the request to a Call, or to None for no limit. A turn that does not come
     within the call's max_wait, or else 10 minutes, raises Denied. transport sends the requests. A 429, or a 503 with
-    Retry-After to an idempotent request, is retried if its body is not streamed and the pause is at most max_retry_after.
+    Retry-After to an idempotent request, is retried if its body is bytes and the pause is at most max_retry_after.
     """
 
     def __init__(
