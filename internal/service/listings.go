@@ -131,6 +131,8 @@ type EventQuery struct {
 	Count  int64         // 0: 100
 	Last   bool          // return the newest Count events, not the oldest
 	Wait   time.Duration // for an event, if there is none yet
+
+	skip func(*limiter.Event) bool // events that do not count towards Count; may be nil
 }
 
 // eventPoll is how often a waiting reader looks at this node's state.
@@ -179,7 +181,7 @@ func (s *Service) readEvents(u *auth.User, q *EventQuery, all *limiter.EventPage
 	if all.Next == q.After { // later parts begin where this reader has just been
 		all.Missed = append(all.Missed[:0], page.Missed...)
 	}
-	all.Events = append(all.Events, slices.DeleteFunc(page.Events, func(e limiter.Event) bool { return !seesEvent(u, &e) })...)
+	all.Events = append(all.Events, slices.DeleteFunc(page.Events, func(e limiter.Event) bool { return !seesEvent(u, &e) || q.skip != nil && q.skip(&e) })...)
 	all.Events, all.Next, all.More = all.Events[max(0, len(all.Events)-int(q.Count)):], page.Next, page.More
 	return err
 }

@@ -55,9 +55,10 @@ func (s *Service) StatementOf(u *auth.User, who Caller) (x Statement, err error)
 	if x.Periods == nil {
 		return x, nil
 	}
-	feed, err := s.Events(u, EventQuery{Policy: who.Policy, Attrs: who.Attrs, Last: true, Count: limiter.MaxEventPage}, nil)
-	x.Adjustments = slices.DeleteFunc(feed.Events, func(e limiter.Event) bool {
+	other := func(e *limiter.Event) bool {
 		return e.Type != "adjust" || e.Rule != who.Rule || e.Key != x.Periods[0].Key
-	})
+	}
+	feed, err := s.Events(u, EventQuery{Policy: who.Policy, Attrs: who.Attrs, Last: true, Count: limiter.MaxEventPage, skip: other}, nil)
+	x.Adjustments = feed.Events
 	return x, err
 }

@@ -196,6 +196,17 @@ func TestCallerPageSaysWhereAHashIsNotTheValue(t *testing.T) {
 	a.send("/console/api/caller", `{"key":"user=u"}`, tess).want(200, `"readable_under":[],"unseen_under":[]`)
 }
 
+func TestAStatementFindsAnAdjustmentAmongManyEvents(t *testing.T) {
+	a := newAPI(t, billedPolicy)
+	a.addUsers(auth.User{Name: "all", May: auth.MayAll})
+	const all = "Authorization: Bearer all:pw"
+	a.send(billed+"adjust", plainAnn+`,"rule":"quota","units":4,"id":"t1","note":"early"}`, all).want(200)
+	for range 1000 {
+		a.send("/v1/bans", plainAnn+`,"policy":"billed","ttl":"1s"}`, all).want(200)
+	}
+	a.send("/console/api/statement/billed", `{"rule":"quota","key":"customer=\"Ann Lee\""}`, all).want(200, `"note":"early"`, `!"type":"ban"`)
+}
+
 func TestSearchIsBoundedAndKeepsSecrets(t *testing.T) {
 	wide := "\n[policy.wide]\nrule = [\n"
 	for i := range 40 {

@@ -12,7 +12,7 @@ type Outlook struct {
 }
 
 // Denying returns, from this node's state, the rules of a policy that deny a caller. It decides as a peek
-// would, but takes a tier that the attributes lack, and the billing day, from the last admitted call.
+// would, but takes a tier that the attributes lack, and the billing day, from the caller's stored profile.
 func (e *Engine) Denying(p *policy.Policy, attrs []policy.Attr, now int64) (all []Outlook, err error) {
 	r := e.reader(now)
 	charged := map[string]int64{} // rules of one budget must fit together

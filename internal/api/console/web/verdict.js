@@ -77,7 +77,7 @@ export function verdict(found, session, offer, views) {
     ...(sentences.length ? sentences : [el("p", "", otherwise)]),
     ...unknown.map((text) => el("p", "", text)),
     more > 0 ? details(`${more} more denials end sooner.`) : "",
-    details(`${unseen} A call's cost, further attributes, or a tier other than that of the last admitted call can change its answer.`));
+    details(`${unseen} The page assumes the tier of the last charged call, or the default tier if that is no longer stored. A call's cost, tier or further attributes can change its answer.`));
   node.id = "verdict";
   return node;
 }
