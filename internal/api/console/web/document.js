@@ -146,6 +146,8 @@ async function compareWith(version) {
     effect: [`Compared with version ${stored.version}. The earlier text becomes a new version.`],
     fields: [...notices(warnings), changes],
     async run() {
+      const latest = await call("v1/policies/document");
+      if (latest.version !== stored.version) throw new Error(`version ${latest.version} has been applied meanwhile; cancel, and compare again`);
       const applied = await call("v1/policies/rollback", { body: { version } });
       return { done: `Rolled back as version ${applied.version}.`, more: notices(applied.warnings ?? []) };
     },

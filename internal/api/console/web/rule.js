@@ -56,10 +56,12 @@ export function ruleCard({ rule: r, usage, override, credits, holds, moreHolds, 
     offer("Override", name, () => support.override(r, override)),
     r.takes_credits ? offer("Credit", name, () => support.credit(r)) : "",
     offer("Reset", name, () => support.reset(r)));
+  const unlisted = found.denials.filter(under(r)).find((d) => d.cause === "usage" && !usage.some((u) => u.state === "exhausted"));
   return el("section", "card stack rule",
     el("div", "spread wrap", el("div", "", el("h3", "", name), r.key === found.key ? "" : code(r.key)), controls),
     r.not_enforced ? el("p", "notice", `Not enforced, because ${r.not_enforced}.`) : "",
-    ...(usage.length ? usage.map(usageMeter) : [details("No usage", r.limits.length ? `default limits: ${r.limits.join("; ")}` : "")]),
+    unlisted ? details(`${unlisted.limit} has no room for a call. This card lists only the usage of the last charged call's tier.`) : "",
+    ...(usage.length || unlisted ? usage.map(usageMeter) : [details("No usage", r.limits.length ? `default limits: ${r.limits.join("; ")}` : "")]),
     override ? entry([badge("override", "accent"), " ", code(override.limits.join("; ")), details(expires(override), author(override)), noteOf(override)],
       offer("Delete", `override of ${name}`, () => support.deleteOverride(override))) : "",
     ...credits.map((c) => entry([badge("credits", "good"), ` ${exact(c.remaining)} of ${exact(c.units)} left `, code(c.id), details(expires(c), author(c)), noteOf(c)],
