@@ -1,6 +1,6 @@
 // The policy document: its editor and its history. A draft lasts until it is applied or discarded.
 import { confirmAction, field } from "./action.js";
-import { call, describe } from "./api.js";
+import { call, describe, Refusal } from "./api.js";
 import { diff } from "./diff.js";
 import { partOf, strayKeys, withDraft } from "./draft.js";
 import { author, details, entry, noteOf } from "./entries.js";
@@ -147,7 +147,7 @@ async function compareWith(version) {
     fields: [...notices(warnings), changes],
     async run() {
       const latest = await call("v1/policies/document");
-      if (latest.version !== stored.version) throw new Error(`version ${latest.version} has been applied meanwhile; cancel, and compare again`);
+      if (latest.version !== stored.version) throw new Refusal({ code: "conflict", message: `version ${latest.version} has been applied meanwhile; cancel, and compare again` });
       const applied = await call("v1/policies/rollback", { body: { version } });
       return { done: `Rolled back as version ${applied.version}.`, more: notices(applied.warnings ?? []) };
     },
