@@ -100,7 +100,6 @@ func (s *server) openSettings(o Options) error {
 func (s *server) openWebhooks(cfg config.Config) {
 	s.hooks = webhook.New(s.limiter, func() bool { return !s.loading.Load() && s.node.Leading() }, s.log)
 	s.hooks.Configure(cfg.Hooks())
-	s.svc.ReportWebhooks(s.webhookVitals)
 	s.onReload(func(c config.Config) (func(), error) {
 		return func() { s.hooks.Configure(c.Hooks()) }, nil
 	})

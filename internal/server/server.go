@@ -103,6 +103,7 @@ func openServer(o Options) (*server, error) {
 		return nil, errors.Join(fmt.Errorf("cannot listen for clients on %s: %w", self.RESP, osutil.Cause(err)), s.node.Close())
 	}
 	s.openWebhooks(cfg)
+	s.svc.ReportWebhooks(s.webhookVitals)
 	patience := time.Duration(cfg.Limits.LeaderWait) + s.node.FoundingWait()
 	if err = s.serveHTTP(o, maxMemory); err == nil {
 		err = s.serveGRPC(o)
