@@ -3,6 +3,7 @@
 package logstore
 
 import (
+	"bytes"
 	"errors"
 	"maps"
 	"os"
@@ -43,7 +44,9 @@ func TestACrashOfTheFirstWriteToAWal(t *testing.T) {
 			w.size = 1 << 16
 			mustStore(t, s, entries(1, 20))
 			path := segmentsOf(t, dir)[0]
-			mustStore(t, s, entries(21, 35)) // some sectors
+			torn := entries(21, 20+MaxAppend) // one write, of several sectors
+			torn[0].Data = bytes.Repeat([]byte("x"), 2*sector)
+			mustStore(t, s, torn)
 			w.Close()
 			b, err := os.ReadFile(path)
 			if err != nil {
