@@ -46,6 +46,7 @@ func TestAutoJoinReplacesOnlyTheMemberAtItsAddress(t *testing.T) {
 }
 
 func TestAutoJoinRegistersAMoveButNotACopy(t *testing.T) {
+	changesAnAddress(t)
 	t.Parallel()
 	c := startTestCluster(t, 3, autoJoins)
 	put(t, c.leader(), "before")

@@ -232,6 +232,7 @@ func TestNewNodeDoesNotGiveUpWhenAMemberLagsBehind(t *testing.T) {
 }
 
 func TestMemberIsMovedToAnotherPeerAddress(t *testing.T) {
+	changesAnAddress(t)
 	t.Parallel()
 	var log lockedBuffer
 	c := startTestCluster(t, 3)
@@ -269,6 +270,7 @@ func TestMemberIsMovedToAnotherPeerAddress(t *testing.T) {
 
 // The leader is in the middle of a request to the old address, and tries it again and again.
 func TestMemberThatWasAwayIsReplicatedToAtItsNewAddress(t *testing.T) {
+	changesAnAddress(t)
 	t.Parallel()
 	c := startTestCluster(t, 3)
 	l := c.leader()
@@ -292,6 +294,7 @@ func TestMemberThatWasAwayIsReplicatedToAtItsNewAddress(t *testing.T) {
 // Another member is asked at its new address first. The leader would ask nobody, and the
 // others would look for it there until it is removed.
 func TestLeaderIsNotMovedToWhereItDoesNotListen(t *testing.T) {
+	changesAnAddress(t)
 	t.Parallel()
 	c := startTestCluster(t, 1)
 	l := c.leader()

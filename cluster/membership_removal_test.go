@@ -178,6 +178,7 @@ func TestWhatTheOthersSayOfANode(t *testing.T) {
 
 // It finds none of the members where it looks for them: one is gone, and where that one was, another is.
 func TestRemovedNodeIsToldByAMemberAtTheAddressOfAnother(t *testing.T) {
+	changesAnAddress(t)
 	t.Parallel()
 	c := startTestCluster(t, 3)
 	l := c.leader()

@@ -116,12 +116,19 @@ func TestFailedWriteStopsTheNodeAndNotTheCluster(t *testing.T) {
 			c, disks := startBreakableCluster(t)
 			l := c.leader()
 			put(t, l, "before")
+			var turn fsm.Turn // taken before the disk fails: else a tick may be the write that stops the node
+			eventually(t, "a turn", func() bool {
+				var err error
+				l = c.leader()
+				turn, err = l.Begin()
+				return err == nil
+			})
 			victim := l
 			if who == "follower" {
 				victim = c.others(l)[0]
 			}
 			disks[victim].failWrites(broken)
-			if _, o := tryPut(l, "meanwhile"); who == "leader" && o != fsm.Unknown {
+			if _, o := l.Commit(putEntry(turn, "meanwhile")); who == "leader" && o != fsm.Unknown {
 				t.Errorf("a batch whose write failed is %v, want unknown", o)
 			}
 			eventually(t, "the node to stop", func() bool { return victim.fatalReason() != nil })
