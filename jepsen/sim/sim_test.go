@@ -38,6 +38,9 @@ const inChild = "LIMITD_SIM_SEED"
 // oracleOnly sets Config.OracleOnly in such a process.
 const oracleOnly = "LIMITD_SIM_ORACLE_ONLY"
 
+// childEnv is what else the environment of such a process has.
+var childEnv []string
+
 // resultLine begins the line with which such a process tells its result.
 const resultLine = "sim result: "
 
@@ -89,8 +92,7 @@ func TestSeeds(t *testing.T) {
 				sum.add(r)
 				if err != nil {
 					stop = !*keep
-					t.Fail()
-					fmt.Printf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -regional=%s -diary FILE\n", seed, err, tagged, seed, *minutes, *remote)
+					t.Errorf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -regional=%s -diary FILE", seed, err, tagged, seed, *minutes, *remote)
 				}
 				mu.Unlock()
 			}
@@ -143,6 +145,7 @@ func runChild(seed uint64) (Result, error) {
 	}
 	cmd := exec.CommandContext(ctx, os.Args[0], args...)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", inChild, seed), "LIMITD_SIM_DIR="+dir, "GOTRACEBACK=all")
+	cmd.Env = append(cmd.Env, childEnv...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // and its goroutines tell
 	cmd.WaitDelay = 5 * time.Second
