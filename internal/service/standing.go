@@ -14,6 +14,7 @@ import (
 type Standing struct {
 	Lookup
 	Denials []Denial // the longest wait first
+	Barred  []Denial // rules that have no room for any call, if it meets conditions that the attributes do not decide
 	Partial bool     // more rules may have a key for the caller than were looked at
 }
 
@@ -50,13 +51,19 @@ func (s *Service) StandingOf(u *auth.User, attrs []policy.Attr) (Standing, error
 	}
 	doc, _ := s.Policies()
 	now, denials := s.full.Date(), banDenials(doc, u, s.full.BansOn(attrs))
+	var barred []Denial
 	for _, r := range slices.CompactFunc(slices.Clone(found.Rules), func(a, b CallerRule) bool { return a.Policy == b.Policy }) {
 		denying, err := s.full.Denying(cmp.Or(doc.Policies[r.Policy], &policy.Policy{}), attrs)
 		if err != nil {
 			return Standing{}, err
 		}
 		for i := range denying {
-			denials = append(denials, ruleDenial(&denying[i]))
+			d := ruleDenial(&denying[i])
+			if d.Cause == causeCapacity && denying[i].Conditional {
+				barred = append(barred, d)
+			} else {
+				denials = append(denials, d)
+			}
 		}
 	}
 	for i, d := range denials {
@@ -65,7 +72,7 @@ func (s *Service) StandingOf(u *auth.User, attrs []policy.Attr) (Standing, error
 		}
 	}
 	slices.SortStableFunc(denials, func(a, b Denial) int { return cmp.Compare(uint64(b.WaitMS), uint64(a.WaitMS)) })
-	return Standing{Lookup: found, Denials: denials, Partial: len(found.Rules) >= maxLookupRows}, nil
+	return Standing{Lookup: found, Denials: denials, Barred: barred, Partial: len(found.Rules) >= maxLookupRows}, nil
 }
 
 // banDenials leaves out the bans of removed policies. It includes those under all policies, which a

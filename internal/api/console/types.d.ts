@@ -79,7 +79,7 @@ interface Hold { id: string; name: string; user: string; units: number; expires_
 interface FeedEvent extends RuleKey { time: string; type: string; detail: string; user: string; note: string }
 interface CallerRule extends RuleKey { limits: string[]; takes_credits: boolean; may_act: boolean; keeps: boolean; not_enforced: string }
 interface CallerAttribute { name: string; key: string; ban_under: string[]; readable_under: string[]; unseen_under: string[] }
-interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[]; denials: Denial[]; partial: boolean }
+interface Caller { key: string; attributes: CallerAttribute[]; bans: Ban[]; overrides: Override[]; usage: UsageRow[]; rules: CallerRule[]; denials: Denial[]; barred: Denial[]; partial: boolean }
 interface Denial extends RuleKey { cause: string; limit: string; wait_ms: number; until: string | null; only: string }
 interface Match extends Pick<Caller, "key" | "bans" | "overrides" | "usage" | "denials"> { attribute?: string }
 interface Search { matches: Match[]; idle: string[]; untried: number; unlisted: boolean; unsearched: string[] }

@@ -65,7 +65,7 @@ func (s *Server) consoleCaller(w http.ResponseWriter, r *http.Request, u *auth.U
 		rules = append(rules, rule{CallerRule: c, MayAct: s.cfg.Service.Verify(u, &reset) == nil, Keeps: keeps, NotEnforced: notEnforced})
 	}
 	writeJSON(w, object{
-		"key": key, "attributes": described, "rules": rules, "denials": found.Denials, "partial": found.Partial,
+		"key": key, "attributes": described, "rules": rules, "denials": found.Denials, "barred": found.Barred, "partial": found.Partial,
 		"bans": found.Bans, "overrides": found.Overrides, "usage": found.Usage,
 	})
 	return nil

@@ -69,6 +69,8 @@ rule = [
   { name = "both", by = "who", missing = "skip", limits = "fixed:1/day", block = "1m" },
   { name = "trial", by = "guest", missing = "skip", limits = "log:1/1h", block = "1h", mode = "flag" },
   { name = "prepaid", by = "payer", missing = "skip", limits = "fixed:0/month", anchor = "since" },
+  { name = "bots", by = "client", missing = "skip", when = { suspicion = "certain" }, limits = "0/1m" },
+  { name = "visits", by = "client", missing = "skip", limits = "log:1/1h" },
   { name = "pair", by = ["left", "right"], missing = "skip", limits = "log:1/1h", block = "1h" },
 ]`
 
@@ -116,6 +118,12 @@ func TestCallerPageSaysWhatDenies(t *testing.T) {
 	says("payer=p", `"cause":"capacity"`, `"wait_ms":-1`)
 	a.send("/v1/policies/d/credits", `{"rule":"prepaid","key":"payer=p","units":1}`).want(200)
 	says("payer=p", nothing)
+
+	const bots = `{"policy":"d","rule":"bots","key":"client=c","cause":"capacity"`
+	says("client=c", nothing, `"barred":[`+bots)
+	says("client=c suspicion=certain", `"denials":[`+bots, `"barred":[]`)
+	admit(`"client":"c"`)
+	says("client=c", `"denials":[{"policy":"d","rule":"visits"`, `"barred":[`+bots)
 }
 
 func TestCallerPageDecidesWithoutTierAndConditions(t *testing.T) {

@@ -14,6 +14,7 @@ rule = [
   { name = "trial", by = "user", missing = "skip", limits = "log:1/1h", block = "1h", mode = "shadow" },
   { name = "mail", by = "to", missing = "skip", limits = "9/1h" },
   { name = "token", by = "token", missing = "skip", limits = "9/1h" },
+  { name = "bots", by = "user", missing = "skip", when = { suspicion = "certain" }, limits = "0/1m" },
 ]
 
 # The last word
@@ -94,6 +95,8 @@ export function guideSteps(node) {
       await inspectBoth("matches");
       await click("user=eve");
       await see("#verdict", "Nothing on this page denies"); // although the shadow rule has blocked her
+      await see("#verdict", "Calls that meet the conditions of door / bots have no allowance");
+      assert.equal(await page.locator("#verdict .primary").count(), 0);
       await see("#caller .rule", "rule trial is in shadow mode");
       await search("Eve+1@example.com");
       await click("to=eve@example.com user=eve");

@@ -34,7 +34,8 @@ export function render(o) {
   show("error-codes", errors?.size ? `Errors in the last minute: ${[...errors.keys()].toSorted().join(", ")}` : "");
   show("via", `Seen from ${o.node}`);
 
-  const noChecks = o.policy_version ? "No policy was checked recently." : "No policies yet. Add some with: limitd policy apply FILE";
+  // A restarted node may not know the policies until it has a quorum.
+  const noChecks = o.policy_version || o.problem ? "No policy was checked recently." : "No policies yet. Add some with: limitd policy apply FILE";
   const most = o.keys[0]?.denied ?? 1;
   panel("nodes", table(["Node", "Calls/s"], o.nodes.map((n) => nodeRow(n, o.time)), "This node has not joined a cluster."));
   panel("policies", table(["Policy and rule", "Checks", "Denied", "Share"], o.policies.flatMap(policyRows), noChecks));

@@ -69,14 +69,20 @@ export function verdict(found, session, offer, views) {
     const author = ban?.user || ban?.note ? details(ban.user && `By ${ban.user}`, ban.note && `“${ban.note}”`) : "";
     return entry([el("p", "", d.key === found.key ? "This caller" : code(d.key), " ", ...reason(d)), author, refused], el("div", "actions", ...controls));
   });
+  const barred = found.barred.slice(0, maxDenials).map((d) => entry(
+    [el("p", "", `Calls that meet the conditions of ${d.policy} / ${d.rule} have no allowance in `, code(d.limit), ".")],
+    el("div", "actions", ...remedies(d, found, session, offer, views))));
   const more = found.denials.length - maxDenials;
   const unseen = `Not looked at: rules that need other attributes or count all callers together${session.may.read_document ? "" : ", and policies that your user may not see"}.`;
   const unknown = doubts(found);
-  const [tone, otherwise] = unknown.length ? ["warn", "This page cannot tell whether this caller is denied."] : ["good", "Nothing on this page denies this caller."];
+  const clear = `Nothing on this page denies this caller${barred.length ? ", unless a call meets the conditions of a rule below" : ""}.`;
+  const [tone, otherwise] = unknown.length ? ["warn", "This page cannot tell whether this caller is denied."] : ["good", clear];
   const node = el("div", `verdict ${sentences.length ? "bad" : tone}`,
     ...(sentences.length ? sentences : [el("p", "", otherwise)]),
     ...unknown.map((text) => el("p", "", text)),
     more > 0 ? details(`${more} more denials end sooner.`) : "",
+    ...barred,
+    found.barred.length > maxDenials ? details(`${found.barred.length - maxDenials} more rules do the same.`) : "",
     details(`${unseen} The page assumes the tier of the last charged call, or the default tier if that is no longer stored. A call's cost, tier or further attributes can change its answer.`));
   node.id = "verdict";
   return node;
