@@ -146,6 +146,9 @@ func DecodeHold(b []byte, parse ParseLimit) (h Hold, err error) {
 	}
 	if in.more() {
 		h.Policy, h.ID, h.IDNS = in.bytes(), in.bytes(), in.byte()
+		if len(h.Policy) == 0 { // no release writes these fields without a policy
+			in.fail()
+		}
 	}
 	return h, in.done("hold")
 }
