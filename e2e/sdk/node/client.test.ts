@@ -286,12 +286,18 @@ test("work that was done is charged", async (t) => {
     throw new Error("wrong password");
   }), /wrong password/);
   assert.deepEqual(posts.at(-1), ["/v1/holds/a%2Fb/commit", { outcome: "fail" }]);
+  await limitd.reserve(call, (hold) => {
+    hold.report({ cost: 5, outcome: "ok" });
+    hold.report({ costs: [2, 3] });
+  });
+  assert.deepEqual(posts.at(-1), ["/v1/holds/a%2Fb/commit", { costs: [2, 3], outcome: "ok" }]);
 });
 
 test("a permit that the cluster has dropped aborts its work", async (t) => {
-  const { url } = await mock(t, says(200, { ...anything, renewed: false }));
-  const permit = new Limitd({ urls: [url], ...patient }).acquire({ key: "k", limit: "concurrent:1", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
+  const { url, posts } = await mock(t, says(200, { ...anything, renewed: false }));
+  const permit = new Limitd({ urls: [url], ...patient }).acquire({ policy: "p", id: "h", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
   await assert.rejects(permit, { name: "HoldLostError" });
+  assert.deepEqual(posts.at(-1), ["/v1/holds/h/commit", { outcome: "fail" }]);
 });
 
 test("a signal ends a wait, and a stored denial is not waited for", async (t) => {

@@ -11,6 +11,7 @@ import unittest
 import warnings
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
+from unittest import mock
 
 import limitd
 from limitd._io import PENDING
@@ -76,6 +77,16 @@ class Clients(unittest.TestCase):
                     call(addr, self.key, fails_open | {"tls": tls})
                 self.assertFalse(caught.exception.in_doubt)
         self.assertEqual(self.left(), 100)
+
+    def test_a_refusal_outlasts_its_event_loop(self) -> None:
+        options = LOGIN | {"password": "wrong", "fallback": limitd.ADMIT_ALL}
+        limits = limitd.AsyncClient(ADDR, **options)
+        self.addCleanup(lambda: asyncio.run(limits.close()))
+        with self.assertRaisesRegex(limitd.ReplyError, "^(WRONGPASS|NOAUTH) "):
+            asyncio.run(limits.take(self.key, LIMIT))
+        outage = mock.patch.object(asyncio.BaseEventLoop, "create_connection", side_effect=ConnectionRefusedError)
+        with outage, self.assertRaisesRegex(limitd.ReplyError, "^(WRONGPASS|NOAUTH) "):
+            asyncio.run(limits.take(self.key, LIMIT))
 
     def test_threads_count_exactly(self) -> None:
         with ThreadPoolExecutor(16) as threads:

@@ -78,7 +78,9 @@ class Permit implements Owner {
       report: (report) => {
         this.#checkLive("report");
         const fields = typeof report === "object" && report ? report : { report: true }; // refused at the end, like an unknown field
-        this.#report = { ...this.#report, ...Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) };
+        const given = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
+        const replaced = "cost" in given || "costs" in given ? { cost: undefined, costs: undefined } : {};
+        this.#report = { ...this.#report, ...replaced, ...given };
       },
       stream: (source: unknown) => this.#stream(source) as never,
     };
@@ -146,8 +148,8 @@ class Permit implements Owner {
     this.#ended = true;
     this.#renewals.abort();
     this.call.signal?.removeEventListener("abort", this.#onAbort);
-    const stopped = ending.kind === "failed" ? isAbort(ending.error) || Boolean(this.#lost) : ending.kind !== "done";
-    const cancelled = stopped || Boolean(this.call.signal?.aborted);
+    const stopped = ending.kind === "failed" ? isAbort(ending.error) : ending.kind !== "done";
+    const cancelled = stopped || Boolean(this.#lost) || Boolean(this.call.signal?.aborted);
     try {
       if (!this.#stored) return;
       const free = ending.kind === "failed" && ending.error === FREE;

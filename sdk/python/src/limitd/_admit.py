@@ -67,7 +67,7 @@ class Admission:
 
     async def ask(self) -> Decision:
         cluster, call, fallback = self._cluster, self.call, self._cluster.settings.fallback
-        if fallback and cluster.down and not cluster.may_be_refused():
+        if fallback and cluster.down and not cluster.may_be_refused() and not cluster.settings.refusal:
             cluster.ensure_open(decides=True)
             cluster.log(Unavailable("the cluster is still down"))
             return fallback.decide(call, cluster.io.now())
@@ -79,6 +79,8 @@ class Admission:
             if not fallback or not undecided(error):
                 raise
             if isinstance(error, Unavailable):  # a full cluster still decides other calls
+                if refusal := cluster.settings.refusal:
+                    raise cluster.refusal_of(self.request, refusal) from error
                 cluster.watch([*command(call), "PEEK"])
             cluster.log(error)
             return fallback.decide(call, cluster.io.now())

@@ -104,7 +104,7 @@ class Cluster:
         while True:
             if self.refusal:
                 self.ensure_open()
-                raise self._refusal_of(request, self.refusal)
+                raise self.refusal_of(request, self.refusal)
             node = request.node = self._current
             pool = node.waits if request.wait_until and request.wait_until > self.io.now() else node.calls
             try:
@@ -158,14 +158,14 @@ class Cluster:
             self._remember(refusal)
         return self.refusal is not None
 
-    def _refusal_of(self, request: Request, refusal: Error) -> Error:
+    def refusal_of(self, request: Request, refusal: Error) -> Error:
         return Refused(str(refusal), request.in_doubt) if isinstance(refusal, Refused) else copy(refusal)
 
     def _remember(self, refusal: Error) -> None:
         with self._lock:
             if self.refusal:
                 return
-            self.refusal = refusal
+            self.refusal = self.settings.refusal = refusal
         try:
             self.io.spawn(self._await_login())
         except RuntimeError as error:  # no thread is to be had, so nothing would end the refusal

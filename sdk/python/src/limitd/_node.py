@@ -85,6 +85,7 @@ class Node:
             if connection:
                 self.unjudged.discard(connection)
         self.refusal, self.answers, self._settings.untested_until = None, True, -math.inf
+        self._settings.refusal = None
         return connection
 
     async def _log_in(self, connection: Connection) -> None:

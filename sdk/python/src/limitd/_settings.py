@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TypedDict
 
+from ._errors import Error
 from ._fallback import Fallback
 from ._lock import process_lock
 
@@ -64,6 +65,8 @@ class Settings:
     log: Log = field(default_factory=Log, init=False)
     untested_until: float | None = field(default=None, init=False)
     """Set by the first call. Until then or the first login, a slow connection may yet be refused."""
+    refusal: Error | None = field(default=None, init=False)
+    """Prevents fallbacks until a login succeeds, also in an event loop or process that has not seen it."""
 
     def __post_init__(self) -> None:
         self.attempt_timeout = self.attempt_timeout or min(2, self.timeout / 2)
