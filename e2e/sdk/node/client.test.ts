@@ -295,7 +295,7 @@ test("work that was done is charged", async (t) => {
 
 test("a permit that the cluster has dropped aborts its work", async (t) => {
   const { url, posts } = await mock(t, says(200, { ...anything, renewed: false }));
-  const permit = new Limitd({ urls: [url], ...patient }).acquire({ policy: "p", id: "h", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
+  const permit = new Limitd({ urls: [url], ...patient }).acquire({ policy: "p", attributes: {}, id: "h", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
   await assert.rejects(permit, { name: "HoldLostError" });
   assert.deepEqual(posts.at(-1), ["/v1/holds/h/commit", { outcome: "fail" }]);
 });
