@@ -10,6 +10,7 @@ type Prospect struct {
 	Step
 	Waived      bool // as in [Plan.Waived]
 	Conditional bool // an unknown attribute may exclude the call
+	OpenWhen    bool // it is Conditional because the attributes do not decide its `when`
 	Replaceable bool // an unknown attribute may make another rule replace this one
 	AnyTier     bool // the tier is unknown, and Step has none
 	AnyPriority bool // the priority is unknown, and Step has the lowest
@@ -59,6 +60,7 @@ func (p *Policy) Prospects(attrs []Attr) (all []Prospect) {
 		case err == nil:
 			x := pl.prospect(r, key)
 			x.Conditional = applies == maybe
+			x.OpenWhen = r.when != nil && r.when.chance(pl.values) == maybe
 			all = append(all, x)
 			if x.Waived {
 				continue

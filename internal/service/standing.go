@@ -14,7 +14,7 @@ import (
 type Standing struct {
 	Lookup
 	Denials []Denial // the longest wait first
-	Barred  []Denial // rules that have no room for any call, if it meets conditions that the attributes do not decide
+	Barred  []Denial // rules that have no room for any call, but whose `when` needs further attributes
 	Partial bool     // more rules may have a key for the caller than were looked at
 }
 
@@ -59,7 +59,7 @@ func (s *Service) StandingOf(u *auth.User, attrs []policy.Attr) (Standing, error
 		}
 		for i := range denying {
 			d := ruleDenial(&denying[i])
-			if d.Cause == causeCapacity && denying[i].Conditional {
+			if d.Cause == causeCapacity && denying[i].OpenWhen {
 				barred = append(barred, d)
 			} else {
 				denials = append(denials, d)

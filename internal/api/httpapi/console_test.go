@@ -71,6 +71,8 @@ rule = [
   { name = "prepaid", by = "payer", missing = "skip", limits = "fixed:0/month", anchor = "since" },
   { name = "bots", by = "client", missing = "skip", when = { suspicion = "certain" }, limits = "0/1m" },
   { name = "visits", by = "client", missing = "skip", limits = "log:1/1h" },
+  { name = "tokens", by = "org", missing = "skip", cost = "n", limits = "fixed:0/month" },
+  { name = "strangers", by = "visitor", missing = "skip", unless = { verified = "yes" }, limits = "0/1m" },
   { name = "pair", by = ["left", "right"], missing = "skip", limits = "log:1/1h", block = "1h" },
 ]`
 
@@ -122,6 +124,8 @@ func TestCallerPageSaysWhatDenies(t *testing.T) {
 	const bots = `{"policy":"d","rule":"bots","key":"client=c","cause":"capacity"`
 	says("client=c", nothing, `"barred":[`+bots)
 	says("client=c suspicion=certain", `"denials":[`+bots, `"barred":[]`)
+	says("org=o", `"denials":[{"policy":"d","rule":"tokens"`, `"barred":[]`)
+	says("visitor=v", `"denials":[{"policy":"d","rule":"strangers"`, `"barred":[]`)
 	admit(`"client":"c"`)
 	says("client=c", `"denials":[{"policy":"d","rule":"visits"`, `"barred":[`+bots)
 }

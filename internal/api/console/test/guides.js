@@ -95,7 +95,7 @@ export function guideSteps(node) {
       await inspectBoth("matches");
       await click("user=eve");
       await see("#verdict", "Nothing on this page denies"); // although the shadow rule has blocked her
-      await see("#verdict", "Calls that meet the conditions of door / bots have no allowance");
+      await see("#verdict", /door \/ bots has no allowance in 0\/1m\. It applies only to calls that meet/);
       assert.equal(await page.locator("#verdict .primary").count(), 0);
       await see("#caller .rule", "rule trial is in shadow mode");
       await search("Eve+1@example.com");

@@ -31,7 +31,7 @@ export function render(o) {
   show("errors", errors ? errorRate(errors) : "–");
   byId("errors").classList.toggle("alarm", failing(errors));
   show("latency", latency(p99));
-  show("error-codes", errors?.size ? `Errors in the last minute: ${[...errors.keys()].toSorted().join(", ")}` : "");
+  show("error-codes", errors?.size ? `Recent errors: ${[...errors.keys()].toSorted().join(", ")}` : "");
   show("via", `Seen from ${o.node}`);
 
   // A restarted node may not know the policies until it has a quorum.

@@ -70,12 +70,12 @@ export function verdict(found, session, offer, views) {
     return entry([el("p", "", d.key === found.key ? "This caller" : code(d.key), " ", ...reason(d)), author, refused], el("div", "actions", ...controls));
   });
   const barred = found.barred.slice(0, maxDenials).map((d) => entry(
-    [el("p", "", `Calls that meet the conditions of ${d.policy} / ${d.rule} have no allowance in `, code(d.limit), ".")],
+    [el("p", "", `${d.policy} / ${d.rule} has no allowance in `, code(d.limit), `. It applies only to ${d.only}.`)],
     el("div", "actions", ...remedies(d, found, session, offer, views))));
   const more = found.denials.length - maxDenials;
   const unseen = `Not looked at: rules that need other attributes or count all callers together${session.may.read_document ? "" : ", and policies that your user may not see"}.`;
   const unknown = doubts(found);
-  const clear = `Nothing on this page denies this caller${barred.length ? ", unless a call meets the conditions of a rule below" : ""}.`;
+  const clear = `Nothing on this page denies this caller${barred.length ? ", unless a rule below applies to the call" : ""}.`;
   const [tone, otherwise] = unknown.length ? ["warn", "This page cannot tell whether this caller is denied."] : ["good", clear];
   const node = el("div", `verdict ${sentences.length ? "bad" : tone}`,
     ...(sentences.length ? sentences : [el("p", "", otherwise)]),
