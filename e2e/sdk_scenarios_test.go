@@ -26,6 +26,7 @@ policy.sdk.rule = [{ name = "hour", by = "user", limits = "log:1/1h", reason = "
 policy.tokens.rule = [{ name = "hour", by = "user", limits = "log:100/1h", cost = "tokens", charge = "commit" }]
 policy.failures.rule = [{ name = "hour", by = "user", limits = "log:5/1h", charge = "failure" }]
 policy.hidden = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h" }] }
+policy.silent = { headers = "none", rule = [{ name = "hour", by = "user", limits = "log:1/1h" }] }
 policy.guesses.rule = [{ name = "hour", by = "user", limits = "log:2/1h", charge = "failure" }]
 policy.jobs.rule = [{ name = "jobs", by = "user", limits = "concurrent:1" }]
 policy.pair.rule = [{ name = "hour", by = "user", limits = "log:2/1h" }, { name = "day", by = "user", limits = "log:3/1d" }]

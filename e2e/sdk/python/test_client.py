@@ -7,6 +7,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import time
 import unittest
 import warnings
 from concurrent.futures import ThreadPoolExecutor
@@ -87,6 +88,15 @@ class Clients(unittest.TestCase):
         outage = mock.patch.object(asyncio.BaseEventLoop, "create_connection", side_effect=ConnectionRefusedError)
         with outage, self.assertRaisesRegex(limitd.ReplyError, "^(WRONGPASS|NOAUTH) "):
             asyncio.run(limits.take(self.key, LIMIT))
+
+    def test_a_working_connection_retries_the_login_that_another_loop_was_refused(self) -> None:
+        self.left()
+        self.limits._settings.refusal = limitd.Refused("in an event loop that has ended")
+        deadline = time.monotonic() + 50
+        while self.limits._settings.refusal and time.monotonic() < deadline:
+            self.left()
+            time.sleep(0.05)
+        self.assertIsNone(self.limits._settings.refusal)
 
     def test_threads_count_exactly(self) -> None:
         with ThreadPoolExecutor(16) as threads:

@@ -73,6 +73,8 @@ export interface Details {
   moreIn?: number;
   /** The policy hides its limits from end users. */
   hidden?: boolean;
+  /** It also hides when to retry. */
+  silent?: boolean;
 }
 
 export const details = new WeakMap<Decision, Details>();

@@ -79,6 +79,7 @@ function decisionOf(body: Record<string, unknown>, response: Response): Decision
     at: Number(body.at_ms),
     moreIn: reset === null ? undefined : Number(reset),
     hidden: reset === null && decision.policy !== undefined,
+    silent: !headers.has("Retry-After") && decision.policy !== undefined,
   });
   return decision;
 }

@@ -83,7 +83,7 @@ const checked = (policy: string): Decode<Decision> => (reply) => {
   decision.flags = flags.map(String);
   decision.policy = policy;
   if (rule !== "") decision.rule = rule;
-  details.set(decision, { at: Number(at), hidden: headers !== "all" }); // also if the node is too old to say
+  details.set(decision, { at: Number(at), hidden: headers !== "all", silent: headers === "none" }); // hidden also if the node is too old to say
   return decision;
 };
 

@@ -68,6 +68,7 @@ function refuse(status: Status, error: Problem, limits: HeaderValues = {}): Refu
 export function denial(decision: Decision, options: ResponseOptions): Refusal {
   if (decision.reason === "banned") return refuse(403, { code: "banned", message: "banned" });
   const [status, code] = DENIALS[decision.reason] ?? [429, "rate_limit_exceeded"];
+  if (details.get(decision)?.silent) return refuse(status, { code, message: "limit exceeded" });
   const never = decision.retryAfterMs < 0;
   const wait = never ? 60 : Math.max(1, seconds(decision.retryAfterMs || 0)); // clients should always back off
   const message = never ? "the request is larger than the limit" : `limit exceeded; retry in ${wait} s`;

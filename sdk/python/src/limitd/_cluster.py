@@ -320,6 +320,8 @@ class Cluster:
 
     async def _refresh(self, node: Node) -> None:
         """Any node answers correctly, so no call waits for this or fails because of it."""
+        if self.settings.refusal and not self.refusal:  # the event loop that was refused may have ended
+            self._background("login", LOGIN_INTERVAL, self._log_in, node)
         view = await self._info(node)
         self._note_ids(view)
         if not self.settings.follow_leader:
@@ -329,6 +331,10 @@ class Cluster:
             for other in self._nodes:
                 if other is not node and self.io.now() >= other.nonvoter_at + PROMOTION_INTERVAL:
                     self._background(("follow", other), 0, self._follow, node, other, view)
+
+    async def _log_in(self, node: Node) -> None:
+        with suppress(NetworkError, ReplyError):
+            (await node.connect()).close()
 
     async def _return(self, node: Node, earlier: Node) -> None:
         if (await self._info(earlier)).get("raft_leader_id"):
