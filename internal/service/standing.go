@@ -59,7 +59,8 @@ func (s *Service) StandingOf(u *auth.User, attrs []policy.Attr) (Standing, error
 		}
 		for i := range denying {
 			d := ruleDenial(&denying[i])
-			if d.Cause == causeCapacity && denying[i].OpenWhen {
+			allowsNone := slices.ContainsFunc(denying[i].Usage, func(l limiter.LimitState) bool { return l.Capacity == 0 })
+			if d.Cause == causeCapacity && allowsNone && denying[i].OpenWhen {
 				barred = append(barred, d)
 			} else {
 				denials = append(denials, d)

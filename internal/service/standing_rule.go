@@ -36,7 +36,7 @@ func ruleDenial(o *limiter.Outlook) Denial {
 			only = append(only, calls)
 		}
 	}
-	add(o.Conditional, "calls that meet the rule's conditions")
+	add(o.Conditional, "calls that meet the rule's conditions and carry its attributes")
 	add(o.Replaceable && !o.ZeroOverride, "calls for which no other rule replaces this one")
 	add(o.Rule.Charge == policy.ChargeForce && !o.ZeroOverride, "peeks and calls of cost 0")
 	add(o.AnyTier && len(o.Tier) == 0 && d.Cause == causeCapacity, "calls on the default tier")

@@ -73,6 +73,7 @@ rule = [
   { name = "visits", by = "client", missing = "skip", limits = "log:1/1h" },
   { name = "tokens", by = "org", missing = "skip", cost = "n", limits = "fixed:0/month" },
   { name = "strangers", by = "visitor", missing = "skip", unless = { verified = "yes" }, limits = "0/1m" },
+  { name = "large", by = "big", missing = "skip", when = { method = "POST" }, cost = 5, limits = "2/1m" },
   { name = "pair", by = ["left", "right"], missing = "skip", limits = "log:1/1h", block = "1h" },
 ]`
 
@@ -126,6 +127,7 @@ func TestCallerPageSaysWhatDenies(t *testing.T) {
 	says("client=c suspicion=certain", `"denials":[`+bots, `"barred":[]`)
 	says("org=o", `"denials":[{"policy":"d","rule":"tokens"`, `"barred":[]`)
 	says("visitor=v", `"denials":[{"policy":"d","rule":"strangers"`, `"barred":[]`)
+	says("big=b", `"denials":[{"policy":"d","rule":"large"`, `"barred":[]`)
 	admit(`"client":"c"`)
 	says("client=c", `"denials":[{"policy":"d","rule":"visits"`, `"barred":[`+bots)
 }
@@ -135,7 +137,7 @@ func TestCallerPageDecidesWithoutTierAndConditions(t *testing.T) {
 	const post = `when = { method = "POST" }, limits = "fixed:100/day"`
 	const ratio = `failure_ratio = { over = 0.3, window = "5m", min = 1 }`
 	const replaced = `limits = "log:1/1h" }, { name = "paid", by = "u", when = { plan = "pro" }, replaces = "r", limits = "9/1h"`
-	const gap, conditions = `"cause":"gap","limit":"","wait_ms":600000`, `"only":"calls that meet the rule's conditions"`
+	const gap, conditions = `"cause":"gap","limit":"","wait_ms":600000`, `"only":"calls that meet the rule's conditions and carry its attributes"`
 	const always, nothing = `"only":""`, `"denials":[]`
 	for _, c := range []struct{ rule, call, key, cause, only string }{
 		{tiers + `, gaps = ["10m"]`, `"plan":"pro"`, "u=x", gap, always},

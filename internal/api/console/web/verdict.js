@@ -42,7 +42,8 @@ function remedies(d, found, { may }, offer, views) {
   const { rule, override, holds: [hold] } = view;
   const subject = `under ${d.policy} / ${d.rule}`;
   const credit = rule.takes_credits && d.limit.startsWith("fixed:") ? offer("Add credits", subject, () => support.credit(rule)) : "";
-  switch (d.cause) {
+  const onlyCredits = d.cause === "usage" && /^(\w+:)?0\//.test(d.limit); // a reset returns no credits
+  switch (onlyCredits ? "capacity" : d.cause) {
     case "override": return override ? [offer("Lift the override", subject, () => support.deleteOverride(override))] : [];
     case "block": return [offer("Lift the block", subject, () => ({ ...support.reset(rule), title: "Lift this block?", verb: "Lift", danger: false }))];
     case "holds": return hold ? [offer("End a hold", subject, () => support.cancelHold(rule, hold))] : [];
