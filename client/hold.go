@@ -377,12 +377,18 @@ func (h *Hold) keep(ctx context.Context, ttl time.Duration) error {
 		valid, cancel := context.WithTimeout(ctx, ttl-sent.Sub(renewed))
 		err := h.Renew(valid, ttl)
 		cancel()
+		left := ttl - h.c.now().Sub(renewed)
 		switch {
 		case err == nil:
 			renewed = sent
 		case err == ErrHoldLost:
 			return err
-		case !errors.Is(err, ErrUnavailable):
+		case errors.Is(err, ErrUnavailable):
+		case unanswered(err) && left > 0: // a refused login says nothing about the hold
+			if err := h.c.sleep(ctx, min(left, loginRetry/4)); err != nil {
+				return err
+			}
+		default:
 			return fmt.Errorf("%w: %w", ErrHoldLost, err)
 		}
 	}

@@ -329,3 +329,40 @@ func TestCloseLeavesNoHoldAndLosesNoCharge(t *testing.T) {
 	r.expectLeft(Request{Key: "k", Limit: "concurrent:4"}, 4)
 	r.expectLeft(Request{Key: "n", Limit: "log:100000/1h"}, 100000-begun.Load())
 }
+
+// staleLogin answers renewals as a node does that refuses the login, while left is positive.
+type staleLogin struct {
+	afterCall
+	left *atomic.Int64
+}
+
+func (r staleLogin) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if name, ok := cmd.Args()[0].(*commandName); ok && name.name == "RL.RENEW" && r.left.Add(-1) >= 0 {
+			return &Error{"WRONGPASS", "no"}
+		}
+		return next(ctx, cmd)
+	}
+}
+
+func TestARefusedRenewalIsRepeatedUntilTheTTLHasPassed(t *testing.T) {
+	r := newRig(t, Options{}).awake()
+	var left atomic.Int64
+	r.nodes[0].pool.Load().AddHook(staleLogin{left: &left})
+	due := func(key string, in time.Duration) context.Context {
+		h := must(r.Reserve(t.Context(), Request{Key: key, Limit: "concurrent:1"}, time.Hour))
+		h.sent = h.sent.Add(in - time.Hour)
+		return h.startRenewing(t.Context(), true)
+	}
+	left.Store(2)
+	work := due("soon accepted", 30*time.Minute)
+	eventually(t, func() bool { return left.Load() < 0 || work.Err() != nil })
+	is(t, work.Err(), nil)
+
+	left.Store(1 << 30)
+	work = due("never accepted", time.Minute)
+	eventually(t, func() bool { return left.Load() < 1<<30 })
+	r.cluster.Advance(2 * time.Minute)
+	eventually(t, func() bool { return work.Err() != nil })
+	is(t, context.Cause(work), ErrHoldLost)
+}

@@ -300,6 +300,27 @@ test("a permit that the cluster has dropped aborts its work", async (t) => {
   assert.deepEqual(posts.at(-1), ["/v1/holds/h/commit", { outcome: "fail" }]);
 });
 
+test("a renewal whose login is refused is repeated until the ttl has passed", async (t) => {
+  for (const [refusals, ttlMs] of [[1, 60_000], [Infinity, 600]] as const) {
+    let renewals = 0;
+    const accepted = new AbortController();
+    const { url } = await mock(t, (res, req) => {
+      const renews = req.url?.endsWith("/renew");
+      if (renews && ++renewals <= refusals) return problem(401, "unauthorized")(res);
+      if (renews) accepted.abort();
+      return says(200, anything)(res);
+    });
+    const clock = performance.now.bind(performance);
+    const permit = new Limitd({ urls: [url], ...patient, onError() {} }).reserve({ key: "k", limit: "concurrent:1", ttlMs }, async (hold) => {
+      if (refusals === 1) t.mock.method(performance, "now", () => clock() + ttlMs / 3); // its renewal is due
+      const source = new ReadableStream({ start: (stream) => void once(accepted.signal, "abort").then(() => stream.close()) });
+      await new Response(hold.stream(source)).text();
+    });
+    await (refusals === 1 ? permit : assert.rejects(permit, { name: "HoldLostError" }));
+    t.mock.restoreAll();
+  }
+});
+
 test("a signal ends a wait, and a stored denial is not waited for", async (t) => {
   const denied = { ...admission, allowed: false, retry_after_ms: 600_000, reason: "rate" };
   const limitd = new Limitd({ urls: [(await mock(t, says(429, denied))).url], ...patient });

@@ -1,4 +1,5 @@
 import { type Call, CALL_FIELDS, checkOptions, type Decision, details, isName, MAX_ATTRIBUTES, Question, wholeNumber } from "./call.js";
+import { isRefusal } from "./cluster.js";
 import type { Decider } from "./decider.js";
 import { closedError, DeniedError, HoldLostError, LimitdError } from "./errors.js";
 import type { Report } from "./link.js";
@@ -31,6 +32,8 @@ export const FREE = Symbol("free");
 
 /** How long the source of a lost hold has to close. The time in which the cluster accepts its commit is running out. */
 const LOST_CLOSE_MS = 2000;
+/** The pause before a renewal whose login was refused is tried again. */
+const REFUSED_RETRY_MS = 250;
 export const TTL_MS = 60_000;
 const HOLD_FIELDS = new Set([...CALL_FIELDS, "ttlMs"]);
 
@@ -223,10 +226,14 @@ class Permit implements Owner {
     if (this.#renewing || !this.#stored) return;
     this.#renewing = true;
     const { signal } = this.#renewals;
+    const left = () => Math.max(0, this.renewedAt + this.ttlMs - now());
     const renew = async () => {
       for (;;) {
         await sleep(this.renewedAt + this.ttlMs / 3 - now(), signal);
-        await this.#renew(Math.max(0, this.renewedAt + this.ttlMs - now()), signal);
+        await this.#renew(left(), signal).catch((error: unknown) => {
+          if (!isRefusal(error) || left() === 0) throw error;
+          return sleep(Math.min(left(), REFUSED_RETRY_MS), signal); // a refused login says nothing about the hold
+        });
       }
     };
     renew().catch((error: unknown) => {
