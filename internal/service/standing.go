@@ -36,6 +36,7 @@ const (
 	causeOverride = "override" // with a zero limit
 	causeBlock    = "block"
 	causeUsage    = "usage"    // has filled a limit
+	causeCredits  = "credits"  // are spent, and the limit alone is below the cost
 	causeHolds    = "holds"    // fill a limit by themselves
 	causeCapacity = "capacity" // is below the cost
 	causeGap      = "gap"

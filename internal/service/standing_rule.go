@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"limitd/algo"
 	"limitd/internal/policy"
 	"limitd/limiter"
 )
@@ -51,9 +52,13 @@ func causeOf(o *limiter.Outlook) (cause, limit string) {
 	if o.Rule.Charge.Spent() {
 		cost = max(1, cost)
 	}
-	var full *limiter.LimitState
+	needsCredits := func(l *limiter.LimitState) bool {
+		parsed, err := algo.Parse(l.Limit)
+		return err == nil && parsed.Burst < cost
+	}
+	var full *limiter.LimitState // the one that has no room for longest
 	for _, l := range o.Usage {
-		if l.Remaining < cost && (full == nil || l.ResetAfterMS > full.ResetAfterMS) {
+		if l.Remaining < cost && (full == nil || needsCredits(&l) || !needsCredits(full) && l.ResetAfterMS > full.ResetAfterMS) {
 			full = &l
 		}
 	}
@@ -66,6 +71,8 @@ func causeOf(o *limiter.Outlook) (cause, limit string) {
 		return causeCapacity, withoutBillingDay(full.Limit)
 	case full != nil && full.Capacity-full.Held < cost:
 		return causeHolds, withoutBillingDay(full.Limit)
+	case full != nil && needsCredits(full):
+		return causeCredits, withoutBillingDay(full.Limit)
 	case full != nil:
 		return causeUsage, withoutBillingDay(full.Limit)
 	case o.AttemptOpen:

@@ -74,6 +74,7 @@ rule = [
   { name = "tokens", by = "org", missing = "skip", cost = "n", limits = "fixed:0/month" },
   { name = "strangers", by = "visitor", missing = "skip", unless = { verified = "yes" }, limits = "0/1m" },
   { name = "large", by = "big", missing = "skip", when = { method = "POST" }, cost = 5, limits = "2/1m" },
+  { name = "paced", by = "buyer", missing = "skip", cost = 5, limits = ["fixed:2/month", "log:5/900h"] },
   { name = "pair", by = ["left", "right"], missing = "skip", limits = "log:1/1h", block = "1h" },
 ]`
 
@@ -121,6 +122,11 @@ func TestCallerPageSaysWhatDenies(t *testing.T) {
 	says("payer=p", `"cause":"capacity"`, `"wait_ms":-1`)
 	a.send("/v1/policies/d/credits", `{"rule":"prepaid","key":"payer=p","units":1}`).want(200)
 	says("payer=p", nothing)
+	admit(`"payer":"p","since":"2027-01-01"`)
+	says("payer=p", `"cause":"credits"`, `"wait_ms":-1`)
+	a.send("/v1/policies/d/credits", `{"rule":"paced","key":"buyer=b","units":3}`).want(200)
+	admit(`"buyer":"b"`)
+	says("buyer=b", `"cause":"credits","limit":"fixed:2/month"`)
 
 	const bots = `{"policy":"d","rule":"bots","key":"client=c","cause":"capacity"`
 	says("client=c", nothing, `"barred":[`+bots)

@@ -56,7 +56,7 @@ export function ruleCard({ rule: r, usage, override, credits, holds, moreHolds, 
     offer("Override", name, () => support.override(r, override)),
     r.takes_credits ? offer("Credit", name, () => support.credit(r)) : "",
     offer("Reset", name, () => support.reset(r)));
-  const unlisted = found.denials.filter(under(r)).find((d) => d.cause === "usage" && !usage.some((u) => u.limit.split(",")[0] === d.limit.split(",")[0]));
+  const unlisted = found.denials.filter(under(r)).find((d) => ["usage", "credits"].includes(d.cause) && !usage.some((u) => u.limit.split(",")[0] === d.limit.split(",")[0]));
   return el("section", "card stack rule",
     el("div", "spread wrap", el("div", "", el("h3", "", name), r.key === found.key ? "" : code(r.key)), controls),
     r.not_enforced ? el("p", "notice", `Not enforced, because ${r.not_enforced}.`) : "",

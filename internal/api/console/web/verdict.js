@@ -13,6 +13,7 @@ function cause(d) {
     case "override": return [`has an override with a limit of 0 under ${where}`];
     case "block": return [`is blocked by ${where} for reaching its limit`];
     case "usage": return ["has used up ", code(d.limit), ` under ${where}`];
+    case "credits": return ["has too few credits left for a call in ", code(d.limit), ` under ${where}`];
     case "holds": return d.limit ? ["has filled ", code(d.limit), ` under ${where} with calls in progress`] : [`has an attempt in progress under ${where}`];
     case "capacity": return ["has no allowance for a call in ", code(d.limit), ` under ${where}`];
     case "gap": return [`must pause between calls under ${where}`];
@@ -42,11 +43,11 @@ function remedies(d, found, { may }, offer, views) {
   const { rule, override, holds: [hold] } = view;
   const subject = `under ${d.policy} / ${d.rule}`;
   const credit = rule.takes_credits && d.limit.startsWith("fixed:") ? offer("Add credits", subject, () => support.credit(rule)) : "";
-  const onlyCredits = d.cause === "usage" && /^(\w+:)?0\//.test(d.limit); // a reset returns no credits
-  switch (onlyCredits ? "capacity" : d.cause) {
+  switch (d.cause) {
     case "override": return override ? [offer("Lift the override", subject, () => support.deleteOverride(override))] : [];
     case "block": return [offer("Lift the block", subject, () => ({ ...support.reset(rule), title: "Lift this block?", verb: "Lift", danger: false }))];
     case "holds": return hold ? [offer("End a hold", subject, () => support.cancelHold(rule, hold))] : [];
+    case "credits": // a reset does not return them
     case "capacity": return [credit, offer("Raise the limit", subject, () => support.override(rule, override))];
     case "other": return [];
     default: return [credit, offer("Clear the usage", subject, () => support.reset(rule))];
