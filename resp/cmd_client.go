@@ -317,6 +317,9 @@ func clientKill(c *client, dst []byte, args [][]byte) []byte {
 			continue
 		}
 		if &o.client != c {
+			if o.killed.Swap(true) {
+				continue
+			}
 			o.nc.Close() // its goroutine finds out and cleans up
 		} else if k.self {
 			c.quit = errQuit // after the reply

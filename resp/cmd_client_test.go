@@ -46,7 +46,9 @@ func TestClientKill(t *testing.T) {
 	if n, err := me.Read(line); err != nil || !bytes.Contains(line[:n], []byte(" flags=P db=0 sub=1 psub=0 ")) {
 		t.Errorf("%q, %v", line[:n], err)
 	}
-	ask(me, ":1\r\n", "CLIENT", "KILL", "TYPE", "pubsub")
+	kill := commandBytes("CLIENT", "KILL", "TYPE", "pubsub")
+	me.Write(append(kill, kill...))
+	ask(me, ":1\r\n:0\r\n+PONG\r\n", "PING")
 	expectClosed(t, c, "")
 
 	// Its own connection counts only if it says so.

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime/debug"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -41,6 +42,8 @@ type conn struct {
 
 	until time.Time // while the server drains: read no longer
 	last  bool      // what was read is the last
+
+	killed atomic.Bool // by CLIENT KILL, which counts it once
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
