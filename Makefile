@@ -129,9 +129,9 @@ e2e-short:
 # machine. The suites that measure latency or need their processor time run alone.
 ci:
 	$(MAKE) -j2 -Orecurse $(call timed,bolt lint console-lint failpoint nextformat mutants darwin fuzz) FUZZWIRE=4s
-	$(MAKE) -j1 $(call timed,jepsen e2e clients-ci) SEEDS=8
+	$(MAKE) -j1 $(call timed,jepsen e2e clients-ci sdk) SEEDS=8
 	$(MAKE) -j2 -Orecurse $(call timed,deploy-test churn e2e-race streams) CHURN=1m
-	$(MAKE) -j2 -Orecurse $(call timed,sdk compat libraries)
+	$(MAKE) -j2 -Orecurse $(call timed,compat libraries)
 
 # timed-TARGET makes TARGET and prints how long that took, also into the file TIMES.
 TIMES ?= /dev/null

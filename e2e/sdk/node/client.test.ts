@@ -295,9 +295,11 @@ test("work that was done is charged", async (t) => {
 
 test("a permit that the cluster has dropped aborts its work", async (t) => {
   const { url, posts } = await mock(t, says(200, { ...anything, renewed: false }));
-  const permit = new Limitd({ urls: [url], ...patient }).acquire({ policy: "p", attributes: {}, id: "h", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
+  const limitd = new Limitd({ urls: [url], ...patient });
+  const permit = limitd.acquire({ policy: "p", attributes: {}, id: "h", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
   await assert.rejects(permit, { name: "HoldLostError" });
-  assert.deepEqual(posts.at(-1), ["/v1/holds/h/commit", { outcome: "fail" }]);
+  await limitd.close(); // if the renewal timed out instead, the commit is sent in the background
+  assert.deepEqual(posts.find(([path]) => path.endsWith("/commit")), ["/v1/holds/h/commit", { outcome: "fail" }]);
 });
 
 test("a renewal whose login is refused is repeated until the ttl has passed", async (t) => {
