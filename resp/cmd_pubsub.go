@@ -76,6 +76,7 @@ func subscribe(kind int) func(*client, []byte, [][]byte) []byte {
 		if text := c.subs.reserve(kind, args[1:]); text != "" {
 			return redcon.AppendError(dst, text)
 		}
+		c.inbox.pause() // first: messages may still be queued from an earlier subscription of the same name
 		for _, name := range args[1:] {
 			if kept := string(name); c.subs.add(kind, kept) {
 				c.register(kind, kept)

@@ -123,7 +123,6 @@ func (c *client) appendMessage(dst []byte, through pubsub.Subscription, channel,
 // register tells the broker of a new subscription. A Sentinel listener has only its own channel.
 func (c *client) register(kind int, name string) {
 	if c.mode != Sentinel {
-		c.inbox.pause()
 		c.srv.svc.Broker().Subscribe(c, pubsub.Subscription{Kind: kind, Name: name})
 	}
 }
