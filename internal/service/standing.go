@@ -73,8 +73,20 @@ func (s *Service) StandingOf(u *auth.User, attrs []policy.Attr) (Standing, error
 			denials[i].Until = new(now.Add(time.Duration(d.WaitMS) * time.Millisecond).Round(time.Second).UTC())
 		}
 	}
-	slices.SortStableFunc(denials, func(a, b Denial) int { return cmp.Compare(uint64(b.WaitMS), uint64(a.WaitMS)) })
+	slices.SortStableFunc(denials, compareDenials)
 	return Standing{Lookup: found, Denials: denials, Barred: barred, Partial: len(found.Rules) >= maxLookupRows}, nil
+}
+
+// compareDenials puts the longest wait first. Of equal waits, a limit in which the caller has never had
+// room comes last, because they may not use that policy at all.
+func compareDenials(a, b Denial) int {
+	unused := func(d Denial) int {
+		if d.Cause == causeCapacity {
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(cmp.Compare(uint64(b.WaitMS), uint64(a.WaitMS)), unused(a)-unused(b))
 }
 
 // banDenials leaves out the bans of removed policies. It includes those under all policies, which a

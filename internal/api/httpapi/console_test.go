@@ -76,7 +76,13 @@ rule = [
   { name = "large", by = "big", missing = "skip", when = { method = "POST" }, cost = 5, limits = "2/1m" },
   { name = "paced", by = "buyer", missing = "skip", cost = 5, limits = ["fixed:2/month", "log:5/900h"] },
   { name = "pair", by = ["left", "right"], missing = "skip", limits = "log:1/1h", block = "1h" },
-]`
+]
+
+[policy.images]
+rule = [{ name = "prepaid", by = "artist", limits = "fixed:0/month" }]
+
+[policy.sounds]
+rule = [{ name = "prepaid", by = "artist", limits = "fixed:0/month" }]`
 
 func TestCallerPageSaysWhatDenies(t *testing.T) {
 	a := newAPI(t, denyingPolicies)
@@ -127,6 +133,14 @@ func TestCallerPageSaysWhatDenies(t *testing.T) {
 	a.send("/v1/policies/d/credits", `{"rule":"paced","key":"buyer=b","units":3}`).want(200)
 	admit(`"buyer":"b"`)
 	says("buyer=b", `"cause":"credits","limit":"fixed:2/month"`)
+
+	// The main button belongs to the first denial, and must not top up a policy that was never used.
+	for _, used := range []string{"images", "sounds"} {
+		artist := "artist=" + used
+		a.send("/v1/policies/"+used+"/credits", `{"rule":"prepaid","key":"`+artist+`","units":1}`).want(200)
+		a.send("/v1/check/"+used, `{"attributes":{"artist":"`+used+`"}}`).want(200)
+		says(artist, `"denials":[{"policy":"`+used+`","rule":"prepaid","key":"`+artist+`","cause":"credits"`, `"cause":"capacity"`)
+	}
 
 	const bots = `{"policy":"d","rule":"bots","key":"client=c","cause":"capacity"`
 	says("client=c", nothing, `"barred":[`+bots)
