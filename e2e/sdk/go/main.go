@@ -23,6 +23,7 @@ type settings struct {
 	CloseTimeoutMS                 int64 `json:"close_timeout_ms"`
 	Addrs                          []string
 	TimeoutMS                      int64 `json:"timeout_ms"`
+	AttemptTimeoutMS               int64 `json:"attempt_timeout_ms"`
 	FallbackTimeoutMS              int64 `json:"fallback_timeout_ms"`
 	FollowLeader                   *bool `json:"follow_leader"`
 	LocalCount                     int64 `json:"local_count"`
@@ -69,6 +70,7 @@ func (s settings) open() session {
 		o := client.Options{
 			Addrs: s.Addrs, Username: s.User, Password: s.Password,
 			Timeout: millis(s.TimeoutMS), FallbackTimeout: millis(s.FallbackTimeoutMS), CloseTimeout: millis(s.CloseTimeoutMS),
+			AttemptTimeout:      millis(s.AttemptTimeoutMS),
 			DisableFollowLeader: s.FollowLeader != nil && !*s.FollowLeader,
 		}
 		if s.TLS {

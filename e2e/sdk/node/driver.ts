@@ -19,6 +19,7 @@ interface Settings {
   password?: string;
   tls?: boolean;
   timeout_ms: number;
+  attempt_timeout_ms?: number;
   fallback?: "open" | "local";
   fallback_timeout_ms?: number;
   follow_leader?: boolean;
@@ -79,6 +80,7 @@ function clientOf({ client }: Step): Limitd {
     user: client.user,
     password: client.password,
     timeoutMs: client.timeout_ms,
+    attemptTimeoutMs: client.attempt_timeout_ms,
     fallback: client.fallback === "local" ? new LocalLimit(client.local_count, 3_600_000) : client.fallback,
     fallbackTimeoutMs: client.fallback_timeout_ms,
     followLeader: client.follow_leader,
