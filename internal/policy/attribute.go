@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -126,7 +127,7 @@ func (a *attribute) canonical(buf *[]byte, raw []byte) (v value, err error) {
 	case pathKind:
 		text, err = NormalPath(string(raw))
 	case lowerPathKind:
-		text, err = NormalPath(string(raw))
+		text, err = NormalPath(withoutOrigin(string(raw)))
 		text = fold(text)
 	case secretKind:
 		sum := sha256.Sum256(raw)
@@ -230,6 +231,16 @@ func normalEmail(s string) (string, error) {
 	return local + "@" + domain, nil
 }
 
+var urlOrigin = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://[^/?#]*`)
+
+// withoutOrigin returns what Express routes by if a request's target is a whole URL.
+func withoutOrigin(target string) string {
+	if strings.HasPrefix(target, "/") {
+		return target
+	}
+	return urlOrigin.ReplaceAllString(strings.ReplaceAll(target, `\`, "/"), "")
+}
+
 // EscapePath returns a path that NormalPath turns into a given normal one.
 func EscapePath(normal string) string { return pathEscaper.Replace(normal) }
 
@@ -238,6 +249,9 @@ var pathEscaper = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
 // NormalPath drops the query, decodes escapes once, resolves dot segments and removes
 // repeated and trailing slashes.
 func NormalPath(s string) (string, error) {
+	if strings.Contains(s, "#") { // Express then reads a backslash as a slash
+		s = strings.ReplaceAll(s, `\`, "/")
+	}
 	if i := strings.IndexAny(s, "?#"); i >= 0 {
 		s = s[:i]
 	}

@@ -68,8 +68,8 @@ func (p *Policy) AppendRequest(dst []Attr, q HTTPRequest) ([]Attr, error) {
 	return dst, nil
 }
 
-// requestPath returns the path of a request target, still encoded. It refuses "..",
-// because applications disagree on whether /api/../assets is under /api or /assets.
+// requestPath returns the path of a request target, still encoded. It refuses ".." and backslashes,
+// because applications disagree on whether /api/../assets is under /api or /assets, and /api\a under /api.
 func requestPath(uri string) (string, error) {
 	path, _, _ := strings.Cut(uri, "?")
 	decoded, err := url.PathUnescape(path)
@@ -80,6 +80,9 @@ func requestPath(uri string) (string, error) {
 		if segment == ".." {
 			return "", errors.New("the request's path contains a .. segment")
 		}
+	}
+	if strings.Contains(path, `\`) {
+		return "", errors.New("the request's path contains a backslash; encode it as %5C")
 	}
 	return "/" + strings.TrimPrefix(path, "/"), nil
 }

@@ -50,7 +50,11 @@ policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Lo
 		t.Fatalf("%v; NeedsLevel5 must be set", err)
 	}
 	a := doc.Policies["p"].attrs[0]
-	for raw, want := range map[string]string{"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é"} {
+	for raw, want := range map[string]string{
+		"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é",
+		`/login\#`: "/login", `/api\login?a#`: "/api/login", `/api\login`: `/api\login`, "/api%5Clogin#": `/api\login`,
+		"HTTP://host:1/Login?a": "/login", `http://host\api\login`: "/api/login", "http://host?/a": "/", "/http://host/a": "/http:/host/a",
+	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err != nil || string(v.text) != want {
 			t.Errorf("%s became %q, %v", raw, v.text, err)
 		}

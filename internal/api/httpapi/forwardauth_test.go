@@ -23,9 +23,10 @@ func TestForgedForwardedFor(t *testing.T) {
 	for _, forged := range []string{"X-Forwarded-For: 198.51.100.2", "X-Real-Ip: 198.51.100.2", "Forwarded: for=198.51.100.2", "X-Original-Uri: /assets/a", "User: bob"} {
 		a.send(chat+"?cost=0&ip=198.51.100.2", "", proxied("192.0.2.1", "/?/../assets/a", forged)...).want(429, "Retry-After: 60\r", `"scope":"minute"`)
 	}
+	a.send(chat, "", proxied("192.0.2.1", `/assets/a%5Cb?c=\`)...).want(200, "!RateLimit")
 	a.send(chat, "", proxied("198.51.100.3, unknown, 10.0.0.2", "/")...).want(400)
 	a.send(chat, "", proxied("192.0.2.1", "/assets/a?"+strings.Repeat("q", 5000))...).want(200, "!RateLimit")
-	for _, uri := range []string{"/assets/../api", "/api/..%2fassets/a", "/assets/%2e%2e;/api", `/assets/..\api`, "/%zz", "assets/a", strings.Repeat("/", 5000)} {
+	for _, uri := range []string{"/assets/../api", "/api/..%2fassets/a", "/assets/%2e%2e;/api", `/assets/..\api`, `/login\#`, `/api\a?b#`, `/assets\a`, "/%zz", "assets/a", strings.Repeat("/", 5000)} {
 		a.send(chat, "", proxied("192.0.2.1", uri)...).want(400)
 	}
 }
@@ -137,6 +138,7 @@ rule = []`)
 	}
 	a.send("GET /v1/auth/keyed/envoy/", "", "K: k", "X-Forwarded-For: 203.0.113.4").want(403, "banned")
 	ask("keyed", "192.0.2.1", "GET", "app", "/a/../admin", "1").want(403, "banned")
+	ask("keyed", "192.0.2.1", "GET", "app", `/admin\#`, "1").want(403, "banned")
 	// What the policy ignores neither fails a request nor tells it from its retry.
 	long := strings.Repeat("x", 5000)
 	for _, uri := range []string{"/", "/%zz", "/a/../b", "/admin%3F", "/" + long} {
