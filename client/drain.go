@@ -61,6 +61,9 @@ func (r *Request) pauseNames() []Limit {
 	if r.Policy == "" {
 		return r.limits()
 	}
+	if r.FallbackKey != "" {
+		return []Limit{{Key: r.FallbackKey}}
+	}
 	return []Limit{{Key: fmt.Sprintf("%q %#v", r.Policy, r.Attrs)}}
 }
 

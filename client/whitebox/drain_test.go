@@ -69,4 +69,11 @@ func TestAPauseThatIsNotSharedStillStopsThisProcess(t *testing.T) {
 		_, err = sendOnce(t.Context(), r.Client, q, nil)
 		equal(t, denial(t, err).RetryAfter, 30*time.Second)
 	}
+
+	first, second := login("cy"), login("cy")
+	first.FallbackKey, second.FallbackKey, second.Attrs["ip"], second.MaxWait = "cy", "cy", "192.0.2.1", time.Second
+	_, err := sendOnce(t.Context(), r.Client, first, func() string { return "30" })
+	is(t, err, nil)
+	_, err = sendOnce(t.Context(), r.Client, second, func() string { return "" })
+	equal(t, denial(t, err).RetryAfter, 30*time.Second)
 }

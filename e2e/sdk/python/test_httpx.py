@@ -112,6 +112,14 @@ def test_a_fallback_keeps_the_pause(send: Send, key: str) -> None:
     assert len(provider.times) == 1
 
 
+def test_a_policy_pauses_by_the_fallback_key(send: Send, key: str) -> None:
+    provider = Provider(429, retry_after="900")
+    assert send(Call(policy="paid", attributes={"user": key + "1"}, fallback_key=key), provider).status_code == 429
+    with pytest.raises(limitd.Denied):
+        send(Call(policy="paid", attributes={"user": key + "2"}, fallback_key=key), provider)
+    assert len(provider.times) == 1
+
+
 def test_a_streamed_body_is_not_repeated(node: Node, key: str) -> None:
     provider = Provider(429, retry_after="30")
     web = httpx.Client(transport=Transport(node.client, Call(key, LIMIT), transport=provider))

@@ -112,8 +112,10 @@ class _Pacer(ABC):
             await self._sleep(max(0, now + asked + backoff - time.monotonic()))
 
     def _names(self, call: Call) -> list[Hashable]:
-        """What a pause applies to: each key that can be drained, or else the whole call."""
+        """What a pause applies to: each key that can be drained, or else the fallback key or the whole call."""
         whole = call.policy, *pairs(call.attributes), *(part.key for part in parts(call))
+        if call.policy and call.fallback_key:
+            whole = (call.fallback_key,)
         return [(self._cluster, part.key) for part in _drainable(call)] or [(self._cluster, whole)]
 
     async def _wait_for_turn(self, call: Call) -> None:
