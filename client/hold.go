@@ -29,9 +29,10 @@ type Hold struct {
 	sent      time.Time     // no later than the start of the ttl
 	impatient bool          // its request has a fallback
 	lost      atomic.Bool
-	served    bool  // the middleware has taken it
-	judged    bool  // by MiddlewareOptions.Settle
-	outer     *Hold // of the same HTTP request
+	overdue   atomic.Bool // it was lost, and committed before its work had ended
+	served    bool        // the middleware has taken it
+	judged    bool        // by MiddlewareOptions.Settle
+	outer     *Hold       // of the same HTTP request
 
 	sending sync.Mutex // held during settle
 
@@ -190,6 +191,9 @@ func (h *Hold) reported() report {
 // the background, and so does any further Commit or Cancel. If the cluster refuses the options, the work was
 // still done, so a later Cancel commits the estimate.
 func (h *Hold) Commit(ctx context.Context, options ...CommitOption) error {
+	if h.overdue.Load() {
+		return ErrHoldEnded
+	}
 	return h.settle(context.WithoutCancel(ctx), h.commitOf(options, false))
 }
 
@@ -362,6 +366,7 @@ func (h *Hold) startRenewing(ctx context.Context, bound bool) context.Context {
 			h.lost.Store(errors.Is(err, ErrHoldLost))
 			stop(err)
 			h.hurryIfLost()
+			h.commitIfOverdue(renewing)
 		}()
 	}
 	return work

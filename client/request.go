@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -42,7 +43,8 @@ type Request struct {
 	// Fallback decides when the cluster cannot, or not within Options.FallbackTimeout. If it is nil,
 	// such calls return ErrUnavailable, or an *Error with the code OOM.
 	Fallback *LocalLimit
-	// FallbackKey is what Fallback counts by. The default is all keys and attributes together.
+	// FallbackKey is what Fallback counts by, and under a policy what a Transport pauses.
+	// The default is all keys and attributes together.
 	FallbackKey string
 }
 
@@ -207,14 +209,18 @@ func (r *Request) command(m mode) (args []any) {
 	return args
 }
 
-// subject says what a request charges, for the log.
+// subject says what a request charges, for the log. An attribute may be a secret, so it has the hash that a node shows for one.
 func (r *Request) subject() string {
 	parts := []any{"cost", r.cost()}
 	for _, l := range r.limits() {
 		parts = append(parts, l.Key, l.Limit)
 	}
 	if r.Policy != "" {
-		parts = append(parts, r.Attrs.appendTo("policy", r.Policy)...)
+		hashed := Attrs{}
+		for name, value := range r.Attrs {
+			hashed[name] = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(value)))
+		}
+		parts = append(parts, hashed.appendTo("policy", r.Policy)...)
 	}
 	return fmt.Sprint(parts)
 }

@@ -203,6 +203,12 @@ func (q *settler) trackWork(h *Hold, running bool) {
 	}
 }
 
+func (q *settler) isWorking(h *Hold) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.working[h]
+}
+
 // wait returns when no settlement is open, or ctx ends.
 func (q *settler) wait(ctx context.Context) {
 	q.mu.Lock()

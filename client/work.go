@@ -8,7 +8,8 @@ import (
 )
 
 // Do runs work under a hold, which it renews meanwhile and settles afterwards. A denial is a *DeniedError.
-// The work's context ends with ctx, or with the cause ErrHoldLost.
+// The work's context ends with ctx, or with the cause ErrHoldLost. Work that goes on for 30 s after that
+// loss is committed as cancelled.
 //
 // Do commits the last [Hold.Report], or else the estimate, also if ctx has ended. It cancels the hold only if
 // work fails for another reason and has reported nothing. If work calls [Hold.Stream] and returns nil, the
@@ -34,6 +35,21 @@ func (c *Client) Do(ctx context.Context, r Request, ttl time.Duration, work func
 	return nil
 }
 
+// lostWorkTime is how long work may go on after its hold was lost: half of the default limits.id_ttl,
+// after which the cluster refuses the commit.
+const lostWorkTime = 30 * time.Second
+
+// commitIfOverdue commits a lost hold of Do or the middleware as cancelled, unless settled ends in time.
+func (h *Hold) commitIfOverdue(settled context.Context) {
+	if !h.lost.Load() || !h.c.settler.isWorking(h) || h.c.sleep(settled, lostWorkTime) != nil {
+		return
+	}
+	if ended, _ := h.ended(); !ended && h.streamed() == nil {
+		h.overdue.Store(true)
+		h.settleQuietly(h.commitOf(nil, true)) // which logs a lost commit
+	}
+}
+
 // finish settles a hold whose work has ended with failure, which may be nil. ctx is that of the work,
 // and begun says that it has produced something.
 func (h *Hold) finish(ctx context.Context, failure error, begun bool) error {
@@ -42,6 +58,9 @@ func (h *Hold) finish(ctx context.Context, failure error, begun bool) error {
 	h.mu.Lock()
 	explicit, reported := h.first != nil, h.report.costs != nil || h.report.outcome != ""
 	h.mu.Unlock()
+	if explicit && h.overdue.Load() {
+		return cause
+	}
 	if explicit { // the work has settled it; after invalid options, this commits the estimate
 		return h.settleQuietly(nil)
 	}

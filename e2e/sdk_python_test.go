@@ -99,7 +99,7 @@ policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user
 		runPython(t, current, dir, env, append([]string{"-m", "pytest", "-q", "-p", "no:cacheprovider"}, tests...)...)
 	}
 	start("settle", func(t *testing.T) { pytest(t, "test_settle.py") })
-	start("calls", func(t *testing.T) { pytest(t, "test_calls.py", "test_httpx.py") })
+	start("calls", func(t *testing.T) { pytest(t, "test_calls.py", "test_httpx.py", "test_lost.py") })
 	start("accounts", func(t *testing.T) {
 		example, _ := filepath.Abs("../examples/python/accounts")
 		pytest(t, example)

@@ -215,6 +215,35 @@ func TestALostHoldDoesNotWaitLongForItsSource(t *testing.T) {
 	}
 }
 
+func TestWorkThatOutlastsItsLostHoldIsCommittedInTime(t *testing.T) {
+	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
+	reported := make(chan struct{})
+	r.sleep = func(ctx context.Context, d time.Duration) error {
+		<-reported
+		if d != lostWorkTime {
+			d = time.Minute // the renewal comes too late
+		}
+		r.cluster.Advance(d)
+		return ctx.Err()
+	}
+	is(t, r.Do(t.Context(), q, time.Minute, func(_ context.Context, h *Hold) error {
+		is(t, h.Report(Cost(7)), nil)
+		close(reported)
+		eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
+		r.cluster.Advance(10 * time.Minute)
+		is(t, h.Report(Cost(9)), ErrHoldEnded)
+		is(t, h.Commit(t.Context(), Cost(9)), ErrHoldEnded)
+		return nil
+	}), ErrHoldLost)
+	r.expectLeft(q, 93)
+	eventually(t, func() bool { return commitStats(r.Client) == Stats{} })
+}
+
+func TestTheLogHasNoValuesOfAttributes(t *testing.T) {
+	q := Request{Policy: "p", Attrs: Attrs{"key": "abc"}}
+	equal(t, q.subject(), "[cost 1 policy p key=sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad]")
+}
+
 func TestCloseCommitsAStreamWhoseSourceHangs(t *testing.T) {
 	r, q := newRig(t, Options{CloseTimeout: 4 * time.Second}).awake(), Request{Key: "k", Limit: "log:100/1h", Cost: 60}
 	c := must(New(r.opts))

@@ -157,6 +157,21 @@ test("a lost hold does not wait for its ttl if its source hangs", async (t) => {
   assert.match(posts.at(-1)?.[0] ?? "", /commit$/);
 });
 
+test("work that outlasts its lost hold is committed in time", async (t) => {
+  const { url, posts } = await mock(t, says(200, { ...anything, renewed: false }));
+  const setTimer = globalThis.setTimeout;
+  // The first renewal and the end of the 30 s come at once.
+  t.mock.method(globalThis, "setTimeout", (run: () => void, ms: number) => setTimer(run, ms === 30_000 || ms > 900_000 ? 0 : ms));
+  const commits = () => posts.filter(([path]) => path.endsWith("/commit")).map(([, body]) => [body.cost, body.outcome]);
+  const work = new Limitd({ urls: [url], ...patient }).acquire({ policy: "p", attributes: {}, ttlMs: 3_000_000 }, async (hold) => {
+    hold.report({ cost: 7 });
+    for (let polls = 0; commits().length === 0 && polls < 2000; polls++) await sleep(10);
+    assert.throws(() => hold.report({ cost: 9 }), { name: "HoldLostError" });
+  });
+  await assert.rejects(work, { name: "HoldLostError" });
+  assert.deepEqual(commits(), [[7, "fail"]]);
+});
+
 /** One item, unless it fails first. What follows depends on its kind. */
 function plannedSource(kind: string, hold: Hold, note: () => void, spoken: Promise<unknown>): AsyncIterableIterator<number> {
   let reads = 0;

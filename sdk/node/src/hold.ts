@@ -32,6 +32,8 @@ export const FREE = Symbol("free");
 
 /** How long the source of a lost hold has to close. The time in which the cluster accepts its commit is running out. */
 const LOST_CLOSE_MS = 2000;
+/** How long work may go on after its hold was lost: half of the default `limits.id_ttl`, after which the cluster refuses the commit. */
+const LOST_WORK_MS = 30_000;
 /** The pause before a renewal whose login was refused is tried again. */
 const REFUSED_RETRY_MS = 250;
 export const TTL_MS = 60_000;
@@ -68,6 +70,8 @@ class Permit implements Owner {
   #lost?: HoldLostError;
   #begun = false;
   #ended = false;
+  /** The hold was lost, and committed before its work had ended. */
+  #overdue = false;
 
   constructor(
     readonly holds: Holds, readonly call: HoldCall, readonly question: Question, decision: Decision,
@@ -119,6 +123,7 @@ class Permit implements Owner {
       await (this.tie?.end(ending) ?? this.settle(ending, false).catch(this.holds.settler.warn));
       throw error;
     }
+    if (this.#overdue) throw this.#lost;
     if (!this.tie) await this.settle({ kind: "done" }, true);
     else if (mayBeComplete) await this.tie.settleIfComplete();
     return result;
@@ -187,6 +192,7 @@ class Permit implements Owner {
 
   #checkLive(method: string): void {
     if (!this.#ended) return;
+    if (this.#overdue) throw this.#lost;
     throw new LimitdError("invalid_request", `hold.${method}() came after the hold had ended; to keep a hold during a stream, return hold.stream(source)`);
   }
 
@@ -205,6 +211,12 @@ class Permit implements Owner {
 
   #hurryIfLost(): void {
     if (this.tie && this.#lost) sleep(LOST_CLOSE_MS, this.#renewals.signal).then(() => this.tie?.hurry(), () => {});
+  }
+
+  #commitOverdue(): void {
+    if (this.tie || this.#ended) return;
+    this.#overdue = true;
+    this.settle({ kind: "interrupted", error: this.#lost }, true).catch(this.holds.settler.warn);
   }
 
   readonly #onAbort = (): void => this.#stop(this.call.signal?.reason);
@@ -241,6 +253,7 @@ class Permit implements Owner {
       this.#lost = error instanceof HoldLostError ? error : new HoldLostError(error);
       this.#stop(this.#lost);
       this.#hurryIfLost();
+      sleep(LOST_WORK_MS, signal).then(() => this.#commitOverdue(), () => {});
     });
   }
 }

@@ -89,9 +89,9 @@ def millis(seconds: float) -> str:
     return f"{math.ceil(round(seconds * 1000, 3))}ms"
 
 
-def validate_cost(cost: int) -> None:
+def validate_cost(cost: int, name: str = "the cost") -> None:
     if isinstance(cost, bool) or not isinstance(cost, int) or not 0 <= cost < 1 << 63:
-        raise InvalidCall(f"the cost {cost!r} is not an integer from 0 to 2**63 - 1")
+        raise InvalidCall(f"{name} {cost!r} is not an integer from 0 to 2**63 - 1")
 
 
 def validate_attributes(attributes: Attributes) -> None:

@@ -1,5 +1,6 @@
 """Holds and permits: reserving, renewing and settling."""
 
+import hashlib
 import math
 from collections.abc import Mapping
 from contextlib import suppress
@@ -8,12 +9,26 @@ from typing import Protocol
 from ._admit import Admission
 from ._backlog import CLEAN_UP_TIMEOUT, OpenStream, Settlement, unanswered
 from ._base import BaseClient
-from ._call import Call, Command, Decision, millis, pairs, validate_attributes, validate_cost
+from ._call import Call, Command, Decision, encode, millis, pairs, validate_attributes, validate_cost
 from ._cluster import POLL
 from ._errors import Closed, Denied, Error, HoldLost, InvalidCall, Unavailable
 
 # The exceptions of Starlette, Werkzeug, Django and Uvicorn, by name, because none of them is a dependency.
 DISCONNECTS = {"ClientDisconnect", "WebSocketDisconnect", "ClientDisconnected", "RequestAborted", "UnreadablePostError"}
+
+# How long work may go on after its hold was lost: half of the default limits.id_ttl, after which a commit is refused.
+LOST_WORK_TIME = 30
+
+
+def describe(call: Call) -> str:
+    """What a call charges, for the log. Text may be a secret, so it has the hash that a node shows for one."""
+    if not call.policy:
+        return f"limits={call.limits!r}" if call.limits else f"key={call.key!r}"
+    hashed = {
+        name: f"sha256:{hashlib.sha256(encode(value)).hexdigest()}" if isinstance(value, str) else value
+        for name, value in (call.attributes or {}).items()
+    }
+    return f"policy={call.policy!r} attributes={pairs(hashed)}"
 
 
 def is_cancellation(error: BaseException) -> bool:
@@ -43,6 +58,7 @@ class HoldState:
         self._call, self._ttl, self._valid_until = call, ttl, since + ttl
         self._stored = decision.reason not in ("degraded", "fallback")
         self._ended = self.io.event()
+        self._work_ended = self.io.event()  # a loss sets only _ended
         self._kept = False
         self._stream: TiedStream | None = None
         self._loss: Error | None = None
@@ -131,7 +147,7 @@ class HoldState:
             self.client._backlog().enter(self)
 
     def give_up(self) -> None:
-        """Commit a block that is still running when its client closes."""
+        """Commit a block that is still running when its client closes, or long after its hold was lost."""
         with suppress(RuntimeError):  # its event loop has ended
             self._lose(Closed("the client is closed"))
         self.conclude(GeneratorExit())
@@ -158,9 +174,7 @@ class HoldState:
         call, outcome = self._call, ["OUTCOME", self._outcome] if self._outcome and self.decision.policy else []
         if commit:
             plain: Command = ["RL.COMMIT", call.id, *(outcome if self._outcome == "fail" else [])]
-            what = f"policy={call.policy!r} attributes={pairs(call.attributes)}" if call.policy else f"key={call.key!r}"
-            what = f"limits={call.limits!r}" if call.limits else what
-            about = f"hold={call.id!r} {what} estimate={call.cost} report={[*self._figures, *outcome]}"
+            about = f"hold={call.id!r} {describe(call)} estimate={call.cost} report={[*self._figures, *outcome]}"
             self._settlement = Settlement(["RL.COMMIT", call.id, *self._figures, *outcome], plain, about)
         else:
             cancel: Command = ["RL.CANCEL", call.id]
@@ -176,6 +190,7 @@ class HoldState:
         """Wake wait_lost and the renewals."""
         with suppress(RuntimeError):  # its event loop has ended
             self._ended.set()
+            self._work_ended.set()
 
     async def settle(self, explicit: bool, wait: bool = True) -> None:
         """Send the settlement. If it gets no answer, queue it; that is an error only for an explicit call."""
@@ -187,6 +202,7 @@ class HoldState:
     async def _settle(self, explicit: bool, wait: bool) -> None:
         lost, backlog, entry = self.lost, self.client._backlog(), self._settlement
         self._ended.set()
+        self._work_ended.set()
         if not entry or not self._stored or self._settled or (self._sent and not explicit):
             return
         if lost or not wait or (backlog.draining and not explicit):
@@ -267,6 +283,10 @@ class HoldState:
     async def _keep(self) -> None:
         try:
             await self._renew_until_end()
+            if self._loss and not self._stream and not self._settlement:
+                await self._work_ended.wait(LOST_WORK_TIME)
+                if not self._settlement and self in self.client._backlog().blocks:
+                    self.give_up()
         finally:
             if not self._stream:
                 self._lose(Closed("the client is closed, or its event loop has ended"))

@@ -124,7 +124,7 @@ class Operations(BaseClient):
         """Lower what a key has left to at most to. With a duration, a gcra or token limit admits nothing until then."""
         call = Call(key, limit)
         validate(call)
-        validate_cost(to)
+        validate_cost(to, "to =")
         if not 0 <= duration < math.inf:
             raise InvalidCall(f"the duration is {duration}; pass 0 or more seconds")
         words: Command = ["RL.DRAIN", key, limit, "TO", to, *optional(FOR=millis(duration) if duration else None)]
