@@ -139,12 +139,15 @@ func Outcome(ok bool) CommitOption {
 }
 
 // Report sets what a commit charges. Its costs replace the estimate or earlier costs, and its outcome an earlier outcome.
-// It returns ErrHoldEnded once the hold has been committed or cancelled.
+// It returns ErrHoldEnded once the hold has been committed or cancelled, or ErrHoldLost if its loss caused that.
 func (h *Hold) Report(options ...CommitOption) error {
 	ended, _ := h.ended()
 	r := h.share(options, ended)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.first != nil && h.overdue.Load() {
+		return ErrHoldLost
+	}
 	if h.first != nil {
 		return ErrHoldEnded
 	}
@@ -192,7 +195,7 @@ func (h *Hold) reported() report {
 // still done, so a later Cancel commits the estimate.
 func (h *Hold) Commit(ctx context.Context, options ...CommitOption) error {
 	if h.overdue.Load() {
-		return ErrHoldEnded
+		return ErrHoldLost
 	}
 	return h.settle(context.WithoutCancel(ctx), h.commitOf(options, false))
 }

@@ -139,6 +139,9 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 			}
 		}()
 	}
+	if permit != nil {
+		defer permit.failIfLost()
+	}
 	if d.Allowed {
 		err = c.sleep(ctx, d.Delay)
 	}

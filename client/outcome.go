@@ -53,6 +53,17 @@ func asSetupError(err error) error {
 	return err
 }
 
+// failIfLost keeps Settle from judging a handler that the loss of this hold may have stopped before its answer.
+func (h *Hold) failIfLost() {
+	switch {
+	case !h.lost.Load() || h.reported().outcome != "":
+	case h.judged:
+		h.Report(Outcome(false))
+	case h.outer != nil:
+		h.outer.Report(Outcome(false))
+	}
+}
+
 // settle ends the hold of a request whose handler has returned or panicked.
 func (o *MiddlewareOptions) settle(h *Hold, res *watchedResponse, r *http.Request) {
 	result := h.reported().outcome

@@ -210,6 +210,7 @@ func (r *Request) command(m mode) (args []any) {
 }
 
 // subject says what a request charges, for the log. An attribute may be a secret, so it has the hash that a node shows for one.
+// A small number may be the cost, and its hash would not hide it.
 func (r *Request) subject() string {
 	parts := []any{"cost", r.cost()}
 	for _, l := range r.limits() {
@@ -218,7 +219,10 @@ func (r *Request) subject() string {
 	if r.Policy != "" {
 		hashed := Attrs{}
 		for name, value := range r.Attrs {
-			hashed[name] = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(value)))
+			if _, err := strconv.ParseUint(value, 10, 32); err != nil {
+				value = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(value)))
+			}
+			hashed[name] = value
 		}
 		parts = append(parts, hashed.appendTo("policy", r.Policy)...)
 	}

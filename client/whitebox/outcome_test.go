@@ -235,3 +235,36 @@ func TestAnOutcomeReachesAllHoldsOfARequest(t *testing.T) {
 		})
 	}
 }
+
+// The loss ends the handler's context, so its implicit 200 says nothing about the outcome.
+func TestALostHoldIsNoSuccess(t *testing.T) {
+	for _, nested := range []bool{false, true} {
+		t.Run(fmt.Sprint("nested=", nested), func(t *testing.T) {
+			r, q := newRig(t, Options{}), Request{Policy: "guess", Attrs: Attrs{"user": "ann"}}
+			must(r.do(t.Context(), false, "RL.POLICY", "SET",
+				`policy.guess.rule = [{ name = "r", by = "user", limits = "log:3/1h", charge = "failure", reset_on_success = true }]`))
+			running := make(chan struct{})
+			r.sleep = func(ctx context.Context, d time.Duration) error {
+				if d != time.Second { // any but the renewal of the hold that is to be lost
+					return r.pause(ctx, d)
+				}
+				<-running
+				r.cluster.Advance(4 * time.Second)
+				return nil
+			}
+			var handler http.Handler = http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+				close(running)
+				<-req.Context().Done()
+			})
+			ttl := 3 * time.Second
+			if nested {
+				handler = r.Middleware(ByIP("slots", "concurrent:1", 0), MiddlewareOptions{PermitTTL: ttl})(handler)
+				ttl = time.Hour
+			}
+			r.Middleware(func(*http.Request) Request { return q }, MiddlewareOptions{
+				PermitTTL: ttl, Settle: func(int) Settlement { return SettleOK },
+			})(handler).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/", nil))
+			r.expectLeft(q, 2)
+		})
+	}
+}

@@ -231,17 +231,17 @@ func TestWorkThatOutlastsItsLostHoldIsCommittedInTime(t *testing.T) {
 		close(reported)
 		eventually(t, func() bool { return must(r.Peek(t.Context(), q)).Remaining == 93 })
 		r.cluster.Advance(10 * time.Minute)
-		is(t, h.Report(Cost(9)), ErrHoldEnded)
-		is(t, h.Commit(t.Context(), Cost(9)), ErrHoldEnded)
+		is(t, h.Report(Cost(9)), ErrHoldLost)
+		is(t, h.Commit(t.Context(), Cost(9)), ErrHoldLost)
 		return nil
 	}), ErrHoldLost)
 	r.expectLeft(q, 93)
 	eventually(t, func() bool { return commitStats(r.Client) == Stats{} })
 }
 
-func TestTheLogHasNoValuesOfAttributes(t *testing.T) {
-	q := Request{Policy: "p", Attrs: Attrs{"key": "abc"}}
-	equal(t, q.subject(), "[cost 1 policy p key=sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad]")
+func TestTheLogHashesTextAttributes(t *testing.T) {
+	q := Request{Policy: "p", Attrs: Attrs{"key": "abc", "tokens": "100"}}
+	equal(t, q.subject(), "[cost 1 policy p key=sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad tokens=100]")
 }
 
 func TestCloseCommitsAStreamWhoseSourceHangs(t *testing.T) {

@@ -231,7 +231,10 @@ func normalEmail(s string) (string, error) {
 	return local + "@" + domain, nil
 }
 
-var urlOrigin = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://[^/?#]*`)
+var (
+	urlOrigin   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://[^/?#]*`)
+	userAndHost = regexp.MustCompile(`^//[^@/?#]+@[^/?#]*`)
+)
 
 // withoutOrigin returns what Express routes by if a request's target is a whole URL.
 func withoutOrigin(target string) string {
@@ -249,8 +252,8 @@ var pathEscaper = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
 // NormalPath drops the query, decodes escapes once, resolves dot segments and removes
 // repeated and trailing slashes.
 func NormalPath(s string) (string, error) {
-	if strings.Contains(s, "#") { // Express then reads a backslash as a slash
-		s = strings.ReplaceAll(s, `\`, "/")
+	if strings.Contains(s, "#") { // Express then reads a backslash as a slash, and //user@host as a host
+		s = userAndHost.ReplaceAllString(strings.ReplaceAll(s, `\`, "/"), "")
 	}
 	if i := strings.IndexAny(s, "?#"); i >= 0 {
 		s = s[:i]

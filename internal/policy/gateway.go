@@ -68,8 +68,8 @@ func (p *Policy) AppendRequest(dst []Attr, q HTTPRequest) ([]Attr, error) {
 	return dst, nil
 }
 
-// requestPath returns the path of a request target, still encoded. It refuses ".." and backslashes,
-// because applications disagree on whether /api/../assets is under /api or /assets, and /api\a under /api.
+// requestPath returns the path of a request target, still encoded. It refuses "..", backslashes and #,
+// because applications disagree on whether /api/../assets is under /api or /assets, and /api\a or //u@h/api# under /api.
 func requestPath(uri string) (string, error) {
 	path, _, _ := strings.Cut(uri, "?")
 	decoded, err := url.PathUnescape(path)
@@ -81,8 +81,8 @@ func requestPath(uri string) (string, error) {
 			return "", errors.New("the request's path contains a .. segment")
 		}
 	}
-	if strings.Contains(path, `\`) {
-		return "", errors.New("the request's path contains a backslash; encode it as %5C")
+	if strings.Contains(path, `\`) || strings.Contains(uri, "#") {
+		return "", errors.New("the request's target contains a backslash or #; encode them as %5C and %23")
 	}
 	return "/" + strings.TrimPrefix(path, "/"), nil
 }

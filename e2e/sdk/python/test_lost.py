@@ -42,8 +42,8 @@ def test_a_block_is_committed_in_time(node: Node, user: str) -> None:
         hold.report(7)
         lose(hold)
         eventually(lambda: charged(node, "paid", user) == [(7, 0)])
-        with pytest.raises(limitd.InvalidCall):
-            hold.report(9)
+        hold.report(9)
+        pytest.fail("the late report was accepted")
     assert charged(node, "paid", user) == [(7, 0)]
 
 

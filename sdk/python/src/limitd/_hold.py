@@ -60,6 +60,7 @@ class HoldState:
         self._ended = self.io.event()
         self._work_ended = self.io.event()  # a loss sets only _ended
         self._kept = False
+        self._overdue = False  # it was lost, and committed before its work had ended
         self._stream: TiedStream | None = None
         self._loss: Error | None = None
         self._reported = False  # even an invalid report shows that the work was done
@@ -76,6 +77,8 @@ class HoldState:
             self._note([], "fail" if self.in_middleware else outcome)
             raise
         self._note(figures or self._figures, outcome)
+        if self._overdue:
+            raise self.loss()
         if self._settlement:
             raise InvalidCall(
                 "the hold has ended, so a report would have no effect; to report from a stream, use hold.stream(source)"
@@ -286,6 +289,7 @@ class HoldState:
             if self._loss and not self._stream and not self._settlement:
                 await self._work_ended.wait(LOST_WORK_TIME)
                 if not self._settlement and self in self.client._backlog().blocks:
+                    self._overdue = True
                     self.give_up()
         finally:
             if not self._stream:
