@@ -219,7 +219,7 @@ func (r *Request) subject() string {
 	if r.Policy != "" {
 		hashed := Attrs{}
 		for name, value := range r.Attrs {
-			if _, err := strconv.ParseUint(value, 10, 32); err != nil {
+			if _, err := strconv.ParseUint(value, 10, 24); err != nil {
 				value = fmt.Sprintf("sha256:%x", sha256.Sum256([]byte(value)))
 			}
 			hashed[name] = value

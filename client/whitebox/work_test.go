@@ -242,6 +242,8 @@ func TestWorkThatOutlastsItsLostHoldIsCommittedInTime(t *testing.T) {
 func TestTheLogHashesTextAttributes(t *testing.T) {
 	q := Request{Policy: "p", Attrs: Attrs{"key": "abc", "tokens": "100"}}
 	equal(t, q.subject(), "[cost 1 policy p key=sha256:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad tokens=100]")
+	q.Attrs["key"] = "4155550123"
+	equal(t, strings.Contains(q.subject(), "4155550123"), false)
 }
 
 func TestCloseCommitsAStreamWhoseSourceHangs(t *testing.T) {

@@ -8,9 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"net/url"
-	"path"
-	"regexp"
 	"strings"
 	"unicode"
 
@@ -127,8 +124,7 @@ func (a *attribute) canonical(buf *[]byte, raw []byte) (v value, err error) {
 	case pathKind:
 		text, err = NormalPath(string(raw))
 	case lowerPathKind:
-		text, err = NormalPath(withoutOrigin(string(raw)))
-		text = fold(text)
+		text, err = NormalLowerPath(string(raw))
 	case secretKind:
 		sum := sha256.Sum256(raw)
 		*buf = hex.AppendEncode(append(*buf, secretPrefix...), sum[:])
@@ -229,38 +225,4 @@ func normalEmail(s string) (string, error) {
 		return "", errors.New("an email address of the form name@domain")
 	}
 	return local + "@" + domain, nil
-}
-
-var (
-	urlOrigin   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://[^/?#]*`)
-	userAndHost = regexp.MustCompile(`^//[^@/?#]+@[^/?#]*`)
-)
-
-// withoutOrigin returns what Express routes by if a request's target is a whole URL.
-func withoutOrigin(target string) string {
-	if strings.HasPrefix(target, "/") {
-		return target
-	}
-	return urlOrigin.ReplaceAllString(strings.ReplaceAll(target, `\`, "/"), "")
-}
-
-// EscapePath returns a path that NormalPath turns into a given normal one.
-func EscapePath(normal string) string { return pathEscaper.Replace(normal) }
-
-var pathEscaper = strings.NewReplacer("%", "%25", "?", "%3F", "#", "%23")
-
-// NormalPath drops the query, decodes escapes once, resolves dot segments and removes
-// repeated and trailing slashes.
-func NormalPath(s string) (string, error) {
-	if strings.Contains(s, "#") { // Express then reads a backslash as a slash, and //user@host as a host
-		s = userAndHost.ReplaceAllString(strings.ReplaceAll(s, `\`, "/"), "")
-	}
-	if i := strings.IndexAny(s, "?#"); i >= 0 {
-		s = s[:i]
-	}
-	s, err := url.PathUnescape(s)
-	if err != nil {
-		return "", errors.New("a URL path: % must be followed by two hexadecimal digits")
-	}
-	return path.Clean("/" + s), nil
 }

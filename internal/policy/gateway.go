@@ -76,10 +76,8 @@ func requestPath(uri string) (string, error) {
 	if err != nil || path != "" && path != "*" && path[0] != '/' {
 		return "", errors.New("the request's path is malformed")
 	}
-	for segment := range strings.FieldsFuncSeq(decoded, func(r rune) bool { return strings.ContainsRune(`/\;#`, r) }) {
-		if segment == ".." {
-			return "", errors.New("the request's path contains a .. segment")
-		}
+	if hasParentSegment(decoded) {
+		return "", errors.New("the request's path contains a .. segment")
 	}
 	if strings.Contains(path, `\`) || strings.Contains(uri, "#") {
 		return "", errors.New("the request's target contains a backslash or #; encode them as %5C and %23")

@@ -53,11 +53,16 @@ policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Lo
 	for raw, want := range map[string]string{
 		"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é",
 		`/login\#`: "/login", `/api\login?a#`: "/api/login", `/api\login`: `/api\login`, "/api%5Clogin#": `/api\login`,
-		"//u@h/login#": "/login", `/\u@v@h:1/login?a#`: "/login", "//u@h/login": "/u@h/login", "//h/login#": "/h/login",
+		"//u@h/login#": "/login", `/\u@v@h:1/login?a#`: "/login", "//u@h/login": "/u@h/login", "//h/login#": "/h/login", "/a..b?/../": "/a..b",
 		"HTTP://host:1/Login?a": "/login", `http://host\api\login`: "/api/login", "http://host?/a": "/", "/http://host/a": "/http:/host/a",
 	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err != nil || string(v.text) != want {
 			t.Errorf("%s became %q, %v", raw, v.text, err)
+		}
+	}
+	for _, raw := range []string{"/api/..", "/api/a%2F..%2F..%2Fx", "/api/%2e%2e/x", `/api/a\..\..\x#`} {
+		if v, err := a.normalise(new([]byte), []byte(raw)); err == nil {
+			t.Errorf("%s became %q", raw, v.text)
 		}
 	}
 	var s set

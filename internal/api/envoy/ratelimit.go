@@ -125,10 +125,11 @@ func shorten(value, kind string) []byte {
 	case kind == "lower" || kind == "email": // other spellings must get the same hash
 		return shorten(strings.ToLower(strings.TrimSpace(value)), "text")
 	case policy.IsPath(kind):
-		if normal, err := policy.NormalPath(value); err == nil {
-			if kind == "path:lower" {
-				normal = strings.ToLower(normal)
-			}
+		normalise := policy.NormalPath
+		if kind == "path:lower" {
+			normalise = policy.NormalLowerPath
+		}
+		if normal, err := normalise(value); err == nil {
 			return shorten(policy.EscapePath(string(shorten(normal, "text"))), "text")
 		}
 	}

@@ -35,7 +35,7 @@ func appendBannable(dst []policy.Attr, asked original, addr netip.Addr, p *polic
 		dst = policy.AppendForBans(dst, "method", strings.ToUpper(asked.method))
 	}
 	if !policy.IsPath(p.TypeOf("path")) || !p.Enforces("path") {
-		if path, err := policy.NormalPath(asked.uri); err == nil {
+		if path, err := policy.NormalPath(policy.RoutedTarget(asked.uri)); err == nil {
 			dst = policy.AppendForBans(dst, "path", policy.EscapePath(path))
 		}
 	}
