@@ -26,11 +26,15 @@ func RoutedTarget(target string) string {
 	return urlOrigin.ReplaceAllString(target, "")
 }
 
-// NormalLowerPath normalises a path:lower. It refuses "..", which routers leave in a parameter: resolved, it would lead out of their route.
+// NormalLowerPath normalises a path:lower. It refuses segments that would vanish or remove others,
+// such as ".", "%2F" and "..". Routers take those for parameters, so the path would leave its route's rule.
 func NormalLowerPath(target string) (string, error) {
 	target = RoutedTarget(target)
-	if decoded, err := url.PathUnescape(withoutQuery(target)); err == nil && hasParentSegment(decoded) {
-		return "", errors.New("a URL path without a .. segment")
+	for segment := range strings.SplitSeq(withoutQuery(target), "/") {
+		decoded, _ := url.PathUnescape(segment) // NormalPath refuses a bad escape
+		if hasParentSegment(decoded) || decoded != "" && path.Clean("/"+decoded) == "/" {
+			return "", errors.New("an unambiguous URL path: it has a segment such as ., .. or %2F")
+		}
 	}
 	normal, err := NormalPath(target)
 	return fold(normal), err

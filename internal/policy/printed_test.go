@@ -12,7 +12,11 @@ func TestPrintedKeysReadBack(t *testing.T) {
 	pieces := rapid.SampledFrom([]string{"a", "B", "É", " ", `"`, `\`, "%25", "%3F", "/", ".", "+", "=", " v=", "\xff", "\n", secretPrefix, strings.Repeat("x", 64)})
 	text := rapid.Map(rapid.SliceOfN(pieces, 0, 6), func(all []string) string { return strings.Join(all, "") })
 	values := map[string]*rapid.Generator[string]{
-		"text": text, "lower": text, "path": text, "path:lower": text, "secret": text,
+		"text": text, "lower": text, "path": text, "secret": text,
+		"path:lower": text.Filter(func(s string) bool {
+			_, err := NormalLowerPath(s)
+			return err == nil
+		}),
 		"email":    rapid.StringMatching(`[a-zA-Z]{1,3}(x{130})?[.+]?[a-z]@(gmail\.com|B\.example)`),
 		"ip":       rapid.SampledFrom([]string{"192.0.2.7", "2001:db8:1:2::3", "::ffff:192.0.2.7"}),
 		"ip/48":    rapid.SampledFrom([]string{"192.0.2.7:80", "2001:db8:1:2::3"}),
@@ -53,14 +57,14 @@ policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Lo
 	for raw, want := range map[string]string{
 		"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é",
 		`/login\#`: "/login", `/api\login?a#`: "/api/login", `/api\login`: `/api\login`, "/api%5Clogin#": `/api\login`,
-		"//u@h/login#": "/login", `/\u@v@h:1/login?a#`: "/login", "//u@h/login": "/u@h/login", "//h/login#": "/h/login", "/a..b?/../": "/a..b",
+		"//u@h/login#": "/login", `/\u@v@h:1/login?a#`: "/login", "//u@h/login": "/u@h/login", "//h/login#": "/h/login", "/a..b?/../": "/a..b", "/.../a%2Fb": "/.../a/b",
 		"HTTP://host:1/Login?a": "/login", `http://host\api\login`: "/api/login", "http://host?/a": "/", "/http://host/a": "/http:/host/a",
 	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err != nil || string(v.text) != want {
 			t.Errorf("%s became %q, %v", raw, v.text, err)
 		}
 	}
-	for _, raw := range []string{"/api/..", "/api/a%2F..%2F..%2Fx", "/api/%2e%2e/x", `/api/a\..\..\x#`} {
+	for _, raw := range []string{"/api/..", "/u/./export", "/api/%2e", "/api/%2F", "/api/.%2F.", "/api/a%2F..%2F..%2Fx", "/api/%2e%2e/x", `/api/a\..\..\x#`} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err == nil {
 			t.Errorf("%s became %q", raw, v.text)
 		}

@@ -129,8 +129,12 @@ func shorten(value, kind string) []byte {
 		if kind == "path:lower" {
 			normalise = policy.NormalLowerPath
 		}
-		if normal, err := normalise(value); err == nil {
+		normal, err := normalise(value)
+		if err == nil {
 			return shorten(policy.EscapePath(string(shorten(normal, "text"))), "text")
+		}
+		if kind == "path:lower" { // the hash could hide the fault, so pass on a short path that is refused too
+			return []byte("/..")
 		}
 	}
 	return fmt.Appendf(nil, "%s%x%s", value[:kept], sha256.Sum256([]byte(value)), value[len(value)-kept:])

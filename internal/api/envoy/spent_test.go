@@ -96,3 +96,12 @@ func TestBansHoldForIgnoredEntries(t *testing.T) {
 		}
 	}
 }
+
+func TestALongPathThatIsRefusedStaysSo(t *testing.T) {
+	pad := strings.Repeat("/a", 1100)
+	for _, fault := range []string{"/..", "/.", "/%zz"} {
+		if normal, err := policy.NormalLowerPath(string(shorten(pad+fault+pad, "path:lower"))); err == nil {
+			t.Errorf("a path with %s became %.40q", fault, normal)
+		}
+	}
+}
