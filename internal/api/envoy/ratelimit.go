@@ -117,7 +117,11 @@ func describe(it *limiter.Item, d *common.RateLimitDescriptor, p *policy.Policy)
 func shorten(value, kind string) []byte {
 	const kept = 512
 	if policy.IsPath(kind) {
-		value, _, _ = strings.Cut(value, "?")
+		path, query, _ := strings.Cut(value, "?")
+		value = path
+		if strings.Contains(query, "#") { // it changes how policy.RoutedTarget reads the path
+			value += "#"
+		}
 	}
 	switch {
 	case len(value) <= policy.MaxValue:

@@ -105,3 +105,11 @@ func TestALongPathThatIsRefusedStaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestAPathWithoutItsQueryIsReadAlike(t *testing.T) {
+	for _, target := range []string{`/api\login?a#`, "//u@h/api/login?a#", `/api\login?` + strings.Repeat("a", 5000) + "#", "/api/login?a"} {
+		if normal, err := policy.NormalLowerPath(string(shorten(target, "path:lower"))); normal != "/api/login" {
+			t.Errorf("%.40s became %q, %v", target, normal, err)
+		}
+	}
+}
