@@ -56,15 +56,18 @@ policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Lo
 	a := doc.Policies["p"].attrs[0]
 	for raw, want := range map[string]string{
 		"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é",
-		`/login\#`: "/login", `/api\login?a#`: "/api/login", `/api\login`: `/api\login`, "/api%5Clogin#": `/api\login`,
-		"//u@h/login#": "/login", `/\u@v@h:1/login?a#`: "/login", "//u@h/login": "/u@h/login", "//h/login#": "/h/login", "/a..b?/../": "/a..b", "/.../a%2Fb": "/.../a/b",
-		"HTTP://host:1/Login?a": "/login", `http://host\api\login`: "/api/login", "http://host?/a": "/", "/http://host/a": "/http:/host/a",
+		"/login#a": "/login", `/api\login`: `/api\login`, "/api%5Clogin#": `/api\login`,
+		"//u@h/login": "/u@h/login", "//h/login#": "/h/login", "/a..b?/../": "/a..b", "/.../a%2Fb": "/.../a/b",
+		"HTTP://host:1/Login?a": "/login", "http://host?/a": "/", "/http://host/a": "/http:/host/a",
 	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err != nil || string(v.text) != want {
 			t.Errorf("%s became %q, %v", raw, v.text, err)
 		}
 	}
-	for _, raw := range []string{"/api/..", "/u/./export", "/api/%2e", "/api/%2F", "/api/.%2F.", "/api/a%2F..%2F..%2Fx", "/api/%2e%2e/x", `/api/a\..\..\x#`} {
+	for _, raw := range []string{
+		`/login\#`, `/api\login?a#`, "//u@h/login#", `/\u@v@h:1/login?a#`, `http://host\api\login`, `http://host/api\login`,
+		"/api/..", "/u/./export", "/api/%2e", "/api/%2F", "/api/.%2F.", "/api/a%2F..%2F..%2Fx", "/api/%2e%2e/x", `/api/a\..\..\x#`,
+	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err == nil {
 			t.Errorf("%s became %q", raw, v.text)
 		}

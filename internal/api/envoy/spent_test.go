@@ -106,10 +106,10 @@ func TestALongPathThatIsRefusedStaysSo(t *testing.T) {
 	}
 }
 
-func TestAPathWithoutItsQueryIsReadAlike(t *testing.T) {
-	for _, target := range []string{`/api\login?a#`, "//u@h/api/login?a#", `/api\login?` + strings.Repeat("a", 5000) + "#", "/api/login?a"} {
-		if normal, err := policy.NormalLowerPath(string(shorten(target, "path:lower"))); normal != "/api/login" {
-			t.Errorf("%.40s became %q, %v", target, normal, err)
+func TestAnAmbiguousPathIsRefusedWithoutItsQueryToo(t *testing.T) {
+	for _, target := range []string{`/api\login?a#`, "//u@h/api/login?a#", `/api\login?` + strings.Repeat("a", 5000) + "#"} {
+		if normal, err := policy.NormalLowerPath(string(shorten(target, "path:lower"))); err == nil {
+			t.Errorf("%.40s became %q", target, normal)
 		}
 	}
 }
