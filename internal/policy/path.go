@@ -29,11 +29,11 @@ func RoutedTarget(target string) string {
 // NormalLowerPath normalises a path:lower. It refuses segments that would vanish or remove others,
 // such as ".", "%2F" and "..". Routers take those for parameters, so the path would leave its route's rule.
 func NormalLowerPath(target string) (string, error) {
-	routed := RoutedTarget(target)
-	target = urlOrigin.ReplaceAllString(target, "")
-	if withoutQuery(routed) != withoutQuery(target) { // Express and other routers disagree
-		return "", errors.New("an unambiguous URL path: it has a backslash or //user@host, and a # or a scheme")
+	wholeURL := urlOrigin.MatchString(target)
+	if strings.Contains(target, "#") || wholeURL && strings.Contains(withoutQuery(target), `\`) { // routers disagree on these
+		return "", errors.New("an unambiguous URL path: it has a #, or both a host and a backslash")
 	}
+	target = urlOrigin.ReplaceAllString(target, "")
 	for segment := range strings.SplitSeq(withoutQuery(target), "/") {
 		decoded, _ := url.PathUnescape(segment) // NormalPath refuses a bad escape
 		if hasParentSegment(decoded) || decoded != "" && path.Clean("/"+decoded) == "/" {

@@ -9,7 +9,7 @@ import (
 )
 
 func TestPrintedKeysReadBack(t *testing.T) {
-	pieces := rapid.SampledFrom([]string{"a", "B", "É", " ", `"`, `\`, "%25", "%3F", "/", ".", "+", "=", " v=", "\xff", "\n", secretPrefix, strings.Repeat("x", 64)})
+	pieces := rapid.SampledFrom([]string{"a", "B", "É", " ", `"`, `\`, "%25", "%3F", "%23", "/", ".", "+", "=", " v=", "\xff", "\n", secretPrefix, strings.Repeat("x", 64)})
 	text := rapid.Map(rapid.SliceOfN(pieces, 0, 6), func(all []string) string { return strings.Join(all, "") })
 	values := map[string]*rapid.Generator[string]{
 		"text": text, "lower": text, "path": text, "secret": text,
@@ -56,8 +56,8 @@ policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Lo
 	a := doc.Policies["p"].attrs[0]
 	for raw, want := range map[string]string{
 		"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é",
-		"/login#a": "/login", `/api\login`: `/api\login`, "/api%5Clogin#": `/api\login`,
-		"//u@h/login": "/u@h/login", "//h/login#": "/h/login", "/a..b?/../": "/a..b", "/.../a%2Fb": "/.../a/b",
+		"/login%23a": "/login#a", `/api\login`: `/api\login`, "/api%5Clogin": `/api\login`,
+		"//u@h/login": "/u@h/login", "/a..b?/../": "/a..b", "/.../a%2Fb": "/.../a/b",
 		"HTTP://host:1/Login?a": "/login", "http://host?/a": "/", "/http://host/a": "/http:/host/a",
 	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err != nil || string(v.text) != want {
@@ -65,7 +65,7 @@ policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Lo
 		}
 	}
 	for _, raw := range []string{
-		`/login\#`, `/api\login?a#`, "//u@h/login#", `/\u@v@h:1/login?a#`, `http://host\api\login`, `http://host/api\login`,
+		"/u/a#/export", `/login\#`, `/api\login?a#`, "//u@h/login#", `/\u@v@h:1/login?a#`, `http://host\api\login`, `http://host/api\login`,
 		"/api/..", "/u/./export", "/api/%2e", "/api/%2F", "/api/.%2F.", "/api/a%2F..%2F..%2Fx", "/api/%2e%2e/x", `/api/a\..\..\x#`,
 	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err == nil {

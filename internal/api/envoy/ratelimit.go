@@ -119,7 +119,7 @@ func shorten(value, kind string) []byte {
 	if policy.IsPath(kind) {
 		path, query, _ := strings.Cut(value, "?")
 		value = path
-		if strings.Contains(query, "#") { // it changes how policy.RoutedTarget reads the path
+		if strings.Contains(query, "#") { // it changes how Express reads the path, so path:lower refuses it
 			value += "#"
 		}
 	}
