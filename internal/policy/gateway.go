@@ -76,6 +76,9 @@ func requestPath(uri string) (string, error) {
 	if err != nil || path != "" && path != "*" && path[0] != '/' {
 		return "", errors.New("the request's path is malformed")
 	}
+	if endsInNewline(decoded) {
+		return "", errors.New("the request's path ends in a newline")
+	}
 	if hasParentSegment(decoded) {
 		return "", errors.New("the request's path contains a .. segment")
 	}

@@ -9,6 +9,7 @@ import (
 )
 
 var (
+	urlScheme   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*:`)
 	urlOrigin   = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]*://[^/?#]*`)
 	userAndHost = regexp.MustCompile(`^//[^@/?#]+@[^/?#]*`)
 )
@@ -34,6 +35,12 @@ func NormalLowerPath(target string) (string, error) {
 		return "", errors.New("an unambiguous URL path: it has a #, or both a host and a backslash")
 	}
 	target = urlOrigin.ReplaceAllString(target, "")
+	if urlScheme.MatchString(target) {
+		return "", errors.New("an unambiguous URL path: it has a scheme but no host")
+	}
+	if decoded, _ := url.PathUnescape(withoutQuery(target)); endsInNewline(decoded) {
+		return "", errors.New("an unambiguous URL path: it ends in a newline")
+	}
 	for segment := range strings.SplitSeq(withoutQuery(target), "/") {
 		decoded, _ := url.PathUnescape(segment) // NormalPath refuses a bad escape
 		if hasParentSegment(decoded) || decoded != "" && path.Clean("/"+decoded) == "/" {
@@ -43,6 +50,10 @@ func NormalLowerPath(target string) (string, error) {
 	normal, err := NormalPath(target)
 	return fold(normal), err
 }
+
+// endsInNewline finds the decoded paths that a router such as Starlette's matches without their last
+// byte, because the $ of its regular expressions allows a final newline.
+func endsInNewline(decoded string) bool { return strings.HasSuffix(decoded, "\n") }
 
 // hasParentSegment reports whether some application would find ".." in a decoded path.
 func hasParentSegment(decoded string) bool {

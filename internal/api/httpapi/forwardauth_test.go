@@ -26,7 +26,7 @@ func TestForgedForwardedFor(t *testing.T) {
 	a.send(chat, "", proxied("192.0.2.1", `/assets/a%5Cb?c=\`)...).want(200, "!RateLimit")
 	a.send(chat, "", proxied("198.51.100.3, unknown, 10.0.0.2", "/")...).want(400)
 	a.send(chat, "", proxied("192.0.2.1", "/assets/a?"+strings.Repeat("q", 5000))...).want(200, "!RateLimit")
-	for _, uri := range []string{"/assets/../api", "/api/..%2fassets/a", "/assets/%2e%2e;/api", `/assets/..\api`, `/login\#`, `/api\a?b#`, `/assets\a`, "//u@h/login#", "//u@h/login?a#", "/%zz", "assets/a", strings.Repeat("/", 5000)} {
+	for _, uri := range []string{"/assets/../api", "/api/..%2fassets/a", "/assets/%2e%2e;/api", `/assets/..\api`, `/login\#`, `/api\a?b#`, `/assets\a`, "/login%0A", "//u@h/login#", "//u@h/login?a#", "/%zz", "assets/a", strings.Repeat("/", 5000)} {
 		a.send(chat, "", proxied("192.0.2.1", uri)...).want(400)
 	}
 }
