@@ -30,13 +30,8 @@ func RoutedTarget(target string) string {
 // NormalLowerPath normalises a path:lower. It refuses segments that would vanish or remove others,
 // such as ".", "%2F" and "..". Routers take those for parameters, so the path would leave its route's rule.
 func NormalLowerPath(target string) (string, error) {
-	wholeURL := urlOrigin.MatchString(target)
-	if strings.Contains(target, "#") || wholeURL && strings.Contains(withoutQuery(target), `\`) { // routers disagree on these
-		return "", errors.New("an unambiguous URL path: it has a #, or both a host and a backslash")
-	}
-	target = urlOrigin.ReplaceAllString(target, "")
-	if urlScheme.MatchString(target) {
-		return "", errors.New("an unambiguous URL path: it has a scheme but no host")
+	if strings.Contains(target, "#") || urlScheme.MatchString(target) { // routers disagree on these
+		return "", errors.New("an unambiguous URL path: it has a # or a scheme")
 	}
 	if decoded, _ := url.PathUnescape(withoutQuery(target)); endsInNewline(decoded) {
 		return "", errors.New("an unambiguous URL path: it ends in a newline")

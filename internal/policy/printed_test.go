@@ -58,14 +58,14 @@ policy.p.rule = [{name = "r", by = "path", limits = "1/s", when = { path = ["/Lo
 		"/LOGIN": "/login", "/login/?x=Y": "/login", "//%4cogin": "/login", "/Api/É": "/api/é",
 		"/a%0Ab": "/a\nb", "/login%23a": "/login#a", `/api\login`: `/api\login`, "/api%5Clogin": `/api\login`,
 		"//u@h/login": "/u@h/login", "/a..b?/../": "/a..b", "/.../a%2Fb": "/.../a/b",
-		"HTTP://host:1/Login?a": "/login", "http://host?/a": "/", "/http://host/a": "/http:/host/a",
+		"/http://host/a": "/http:/host/a",
 	} {
 		if v, err := a.normalise(new([]byte), []byte(raw)); err != nil || string(v.text) != want {
 			t.Errorf("%s became %q, %v", raw, v.text, err)
 		}
 	}
 	for _, raw := range []string{
-		"/login%0A", "/login%0a?b", "/login\n", "http:/login",
+		"/login%0A", "/login%0a?b", "/login\n", "http:/login", "HTTP://host:1/login", "http://h:acme/report",
 		"/u/a#/export", `/login\#`, `/api\login?a#`, "//u@h/login#", `/\u@v@h:1/login?a#`, `http://host\api\login`, `http://host/api\login`,
 		"/api/..", "/u/./export", "/api/%2e", "/api/%2F", "/api/.%2F.", "/api/a%2F..%2F..%2Fx", "/api/%2e%2e/x", `/api/a\..\..\x#`,
 	} {
