@@ -34,6 +34,10 @@ type link struct {
 	used   time.Time // last asked for; the peers', under their mutex
 	prompt bool      // see linkKey
 
+	// calls holds the calls that have ended. It is not global, because a timer or channel
+	// cannot be used outside the testing/synctest bubble that made it.
+	calls sync.Pool
+
 	mu     sync.Mutex
 	wake   sync.Cond // run waits for something to do
 	queue  []*call
@@ -71,15 +75,16 @@ const (
 	callDropped           // by its caller, while queued: the queue still holds it
 )
 
-var calls = sync.Pool{New: func() any {
+func newCall() any {
 	t := time.NewTimer(time.Hour)
 	t.Stop()
 	return &call{done: make(chan struct{}, 1), timer: t}
-}}
+}
 
 func newLink(dial func(context.Context) (net.Conn, error)) *link {
 	l := &link{dial: dial, sent: make(map[uint64]*call)}
 	l.wake.L = &l.mu
+	l.calls.New = newCall
 	return l
 }
 
@@ -88,7 +93,7 @@ func (l *link) call(kind uint8, payload []byte, timeout time.Duration) ([]byte, 
 	if timeout <= 0 || len(payload) > maxRequest {
 		return nil, fsm.Refused
 	}
-	c := calls.Get().(*call)
+	c := l.calls.Get().(*call)
 	c.kind, c.payload, c.stage = kind, payload, callQueued
 	c.deadline = time.Now().Add(timeout)
 
@@ -96,7 +101,7 @@ func (l *link) call(kind uint8, payload []byte, timeout time.Duration) ([]byte, 
 	if l.closed || len(l.queue)+len(l.sent) >= maxCalls || l.bytes+len(payload) > maxQueuedBytes {
 		l.mu.Unlock()
 		c.payload = nil
-		calls.Put(c)
+		l.calls.Put(c)
 		return nil, fsm.Refused
 	}
 	l.queue = append(l.queue, c)
@@ -118,7 +123,7 @@ func (l *link) call(kind uint8, payload []byte, timeout time.Duration) ([]byte, 
 	}
 	reply, o := c.reply, c.outcome
 	c.reply, c.payload = nil, nil
-	calls.Put(c)
+	l.calls.Put(c)
 	return reply, o
 }
 
