@@ -15,13 +15,12 @@ func TestClusterReturnsOnOtherAddresses(t *testing.T) {
 		"all new": {3, 4, 5}, "rotated": {1, 2, 0}, "two exchanged": {1, 0, 2}, "shifted": {1, 2, 3},
 	} {
 		for _, autoJoin := range []bool{false, true} {
-			t.Run(fmt.Sprint(how, " ", autoJoin), func(t *testing.T) {
-				t.Parallel()
+			runVirtual(t, fmt.Sprint(how, " ", autoJoin), func(t *testing.T) {
 				c := startTestCluster(t, 3, func(cfg *Config) { cfg.AutoJoin = autoJoin })
 				put(t, c.leader(), "before")
 				c.stop()
 				members := slices.Clone(c.nodes[0].cfg.Members)
-				addrs := []string{members[0].Peer, members[1].Peer, members[2].Peer, freeAddr(t), freeAddr(t), freeAddr(t)}
+				addrs := []string{members[0].Peer, members[1].Peer, members[2].Peer, freeAddr(), freeAddr(), freeAddr()}
 				for i := range members {
 					members[i].Peer = addrs[places[i]]
 				}
@@ -49,76 +48,82 @@ func TestClusterReturnsOnOtherAddresses(t *testing.T) {
 func TestMemberTakesTheAddressOfOneThatIsAway(t *testing.T) {
 	changesAnAddress(t)
 	t.Parallel()
-	c := startTestCluster(t, 3, func(cfg *Config) { cfg.AutoJoin = true })
-	put(t, c.leader(), "before")
-	c.stop()
-	members, away := slices.Clone(c.nodes[0].cfg.Members), c.nodes[2]
-	members[0].Peer, members[1].Peer, members[2].Peer = members[2].Peer, freeAddr(t), freeAddr(t)
-	lost := away.replica.raftID
-	for _, tn := range c.nodes[:2] {
-		tn.cfg.Members = members
-		c.start(tn)
-	}
-	registered := func(tn *testNode) bool {
-		s, _ := findServer(c.nodes[1].replica.configuration().Servers, tn.replica.raftID)
-		return string(s.Address) == tn.cfg.self().Peer && s.Suffrage == raft.Voter
-	}
-	eventually(t, "both have registered", func() bool { return registered(c.nodes[0]) && registered(c.nodes[1]) })
-	away.cfg.Members, away.cfg.DataDir = members, t.TempDir()
-	c.start(away)
-	eventually(t, "the empty node replaces its member", func() bool { return away.replica.raftID != lost && registered(away) && has(away, "before") })
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3, func(cfg *Config) { cfg.AutoJoin = true })
+		put(t, c.leader(), "before")
+		c.stop()
+		members, away := slices.Clone(c.nodes[0].cfg.Members), c.nodes[2]
+		members[0].Peer, members[1].Peer, members[2].Peer = members[2].Peer, freeAddr(), freeAddr()
+		lost := away.replica.raftID
+		for _, tn := range c.nodes[:2] {
+			tn.cfg.Members = members
+			c.start(tn)
+		}
+		registered := func(tn *testNode) bool {
+			s, _ := findServer(c.nodes[1].replica.configuration().Servers, tn.replica.raftID)
+			return string(s.Address) == tn.cfg.self().Peer && s.Suffrage == raft.Voter
+		}
+		eventually(t, "both have registered", func() bool { return registered(c.nodes[0]) && registered(c.nodes[1]) })
+		away.cfg.Members, away.cfg.DataDir = members, t.TempDir()
+		c.start(away)
+		eventually(t, "the empty node replaces its member", func() bool { return away.replica.raftID != lost && registered(away) && has(away, "before") })
+	})
 }
 
 // A member was parked on its way to the address of one that is away, and is now found there.
 func TestParkedMemberGetsTheAddressOfOneThatIsAway(t *testing.T) {
 	changesAnAddress(t)
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	mover, away := c.others(l)[0], c.others(l)[1]
-	taken := away.cfg.self().Peer
-	base, _ := l.replica.newestConfiguration()
-	s, _ := findServer(base.servers, mover.replica.raftID)
-	mover.Close()
-	if err := l.members.vacate(t.Context(), base, s, taken); !errors.Is(err, ErrNotNow) {
-		t.Fatal(err)
-	}
-	away.Close()
-	mover.cfg.Members = slices.Clone(mover.cfg.Members)
-	for i, m := range mover.cfg.Members {
-		if m.ID == mover.cfg.ID {
-			mover.cfg.Members[i].Peer = taken
-		} else if m.ID == away.cfg.ID {
-			mover.cfg.Members[i].Peer = freeAddr(t)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		mover, away := c.others(l)[0], c.others(l)[1]
+		taken := away.cfg.self().Peer
+		base, _ := l.replica.newestConfiguration()
+		s, _ := findServer(base.servers, mover.replica.raftID)
+		mover.Close()
+		if err := l.members.vacate(t.Context(), base, s, taken); !errors.Is(err, ErrNotNow) {
+			t.Fatal(err)
 		}
-	}
-	c.start(mover)
-	eventually(t, "it registers", func() bool {
-		s, _ := findServer(l.replica.configuration().Servers, mover.replica.raftID)
-		return string(s.Address) == taken
+		away.Close()
+		mover.cfg.Members = slices.Clone(mover.cfg.Members)
+		for i, m := range mover.cfg.Members {
+			if m.ID == mover.cfg.ID {
+				mover.cfg.Members[i].Peer = taken
+			} else if m.ID == away.cfg.ID {
+				mover.cfg.Members[i].Peer = freeAddr()
+			}
+		}
+		c.start(mover)
+		eventually(t, "it registers", func() bool {
+			s, _ := findServer(l.replica.configuration().Servers, mover.replica.raftID)
+			return string(s.Address) == taken
+		})
 	})
 }
 
 func TestRaftNeverReachesAnotherMemberThanItMeans(t *testing.T) {
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	a, b := c.others(l)[0], c.others(l)[1]
-	put(t, l, "k") // the pools have connections to both
-	req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	send := func(to *testNode, at *testNode) error {
-		return l.replica.trans.appendEntries(to.replica.serverID(), raft.ServerAddress(at.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
-	}
-	if err := send(a, a); err != nil {
-		t.Fatal(err)
-	}
-	if send(b, a) == nil {
-		t.Error("a request for one member was answered by another")
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		a, b := c.others(l)[0], c.others(l)[1]
+		put(t, l, "k") // the pools have connections to both
+		req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
+		send := func(to *testNode, at *testNode) error {
+			return l.replica.trans.appendEntries(to.replica.serverID(), raft.ServerAddress(at.cfg.self().Peer), req, &raft.AppendEntriesResponse{})
+		}
+		if err := send(a, a); err != nil {
+			t.Fatal(err)
+		}
+		if send(b, a) == nil {
+			t.Error("a request for one member was answered by another")
+		}
+	})
 }
 
 var raceDetector bool
 
-// changesAnAddress skips a test under the race detector; `make bolt` runs it without. When a member's
+// changesAnAddress skips a test under the race detector; `make test` runs it without. When a member's
 // address changes, hashicorp/raft 1.8.0 rewrites the member while updateLastAppended reads its ID without
 // the lock. The ID stays the same, but the report would fail every test that is running.
 func changesAnAddress(t *testing.T) {

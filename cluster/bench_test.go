@@ -2,18 +2,40 @@ package cluster
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"limitd/fsm"
+	"limitd/proc/ports"
 )
+
+// tcpAddr is a loopback address that nobody else gets until the benchmark ends.
+func tcpAddr(b *testing.B) string {
+	b.Helper()
+	r, err := ports.Reserve(ports.Loopback, 0)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(r.Close)
+	return fmt.Sprintf("127.0.0.1:%d", r.Port)
+}
+
+// overTCP puts a node on the machine's network. The nodes of a testCluster share their Members.
+func overTCP(b *testing.B) func(*Config) {
+	return func(cfg *Config) {
+		cfg.Network = nil
+		cfg.Members[slices.Index(cfg.Members, cfg.self())].Peer = tcpAddr(b)
+	}
+}
 
 // BenchmarkCommit is one batch after the other through three nodes that sync
 // their logs, as limiter's rounds go.
 func BenchmarkCommit(b *testing.B) {
 	for _, size := range []int{100, 100 << 10} {
 		b.Run(map[int]string{100: "small", 100 << 10: "100KiB"}[size], func(b *testing.B) {
-			c := startTestCluster(b, 3, func(cfg *Config) {
+			c := startTestCluster(b, 3, overTCP(b), func(cfg *Config) {
 				cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second
 			})
 			defer c.stop()

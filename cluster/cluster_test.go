@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,21 +14,19 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/peer"
 	"limitd/fsm"
-	"limitd/proc/ports"
 )
 
-// movedClock is the machine's clock, moved by hand: what is added to its boot
+// movedClock is the test's clock, moved by hand: what is added to its boot
 // clock and to its wall clock.
 type movedClock struct {
 	boot, wall atomic.Int64
 	bootID     string
 }
 
-func (c *movedClock) Boot() int64 { return clock.Machine{}.Boot() + c.boot.Load() }
-func (c *movedClock) Wall() int64 { return clock.Machine{}.Wall() + c.wall.Load() }
+func (c *movedClock) Boot() int64 { return uptime() + c.boot.Load() }
+func (c *movedClock) Wall() int64 { return time.Now().UnixNano() + c.wall.Load() }
 func (c *movedClock) BootID() string {
 	if c.bootID == "" {
 		return "boot-1"
@@ -61,28 +58,12 @@ func (tn *testNode) removedReason() error {
 	return tn.out
 }
 
-// The timers of the tests' nodes are short, and longer on a machine with so much else
-// to do that they would run out while nothing is wrong. Patience costs nothing where
-// all is well.
-var testHeartbeat = onThisMachine(200 * time.Millisecond)
+const (
+	testHeartbeat = 200 * time.Millisecond
+	testPatience  = 30 * time.Second
+)
 
-const testPatience = 30 * time.Second
-
-// onThisMachine is d, times how many there are for each core's turn, if that is more
-// than two.
-func onThisMachine(d time.Duration) time.Duration {
-	var load float64
-	if b, err := os.ReadFile("/proc/loadavg"); err == nil {
-		fmt.Sscan(string(b), &load)
-	}
-	waiting := load / float64(runtime.NumCPU())
-	return time.Duration(float64(d) * min(max(waiting/2, 1), 5))
-}
-
-// busy says that the timers are not what they are on a machine that has time.
-func busy() bool { return testHeartbeat > 200*time.Millisecond || onThisMachine(1) > 1 }
-
-// testCluster is some nodes in this process, over loopback.
+// testCluster is some nodes in this process. Tests make one in virtual time: see virtual.
 type testCluster struct {
 	t     testing.TB
 	mu    sync.Mutex // for those that look while a test starts nodes
@@ -95,7 +76,7 @@ func newTestCluster(t testing.TB, n int, change ...func(*Config)) *testCluster {
 	c := &testCluster{t: t}
 	var members []Member
 	for i := range n {
-		members = append(members, Member{ID: fmt.Sprintf("n%d", i+1), Resp: fmt.Sprintf("127.0.0.1:%d", 6381+i), Peer: freeAddr(t)})
+		members = append(members, Member{ID: fmt.Sprintf("n%d", i+1), Resp: fmt.Sprintf("127.0.0.1:%d", 6381+i), Peer: freeAddr()})
 	}
 	for _, m := range members {
 		cfg := Config{
@@ -103,7 +84,7 @@ func newTestCluster(t testing.TB, n int, change ...func(*Config)) *testCluster {
 			Heartbeat: testHeartbeat, Election: testHeartbeat, Lease: testHeartbeat,
 			FoundingWait: time.Millisecond,
 			Version:      "test", Logger: testLogger(t, m.ID),
-			LogStore: testStore(),
+			LogStore: testStore(), Network: &network,
 		}
 		for _, f := range change {
 			f(&cfg)
@@ -155,17 +136,6 @@ func testLogger(t testing.TB, id string) *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", id, "test", t.Name())
-}
-
-// freeAddr is a loopback address that nobody else gets until the test ends.
-func freeAddr(t testing.TB) string {
-	t.Helper()
-	r, err := ports.Reserve(ports.Loopback, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(r.Close)
-	return fmt.Sprintf("127.0.0.1:%d", r.Port)
 }
 
 // start opens and starts a node; prepare is called between the two.
@@ -274,7 +244,7 @@ func (c *testCluster) heal() {
 	}
 }
 
-// put commits a batch that writes key, on n if it leads. On a busy machine it may
+// put commits a batch that writes key, on n if it leads. It may
 // have lost the leadership since it was asked; then on whoever leads.
 func put(t testing.TB, n *testNode, key string) {
 	t.Helper()
@@ -328,11 +298,13 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// startPeers runs a peer port on loopback until the test ends.
+// startPeers runs a peer port until the test ends.
 func startPeers(t testing.TB, raftID string, change ...func(*peer.Config)) *peer.Port {
 	t.Helper()
 	cfg := peer.Config{
-		Listen:   freeAddr(t), // stays reserved after Close
+		Listen:   freeAddr(),
+		Network:  &network,
+		Clock:    &movedClock{},
 		RaftID:   raftID,
 		Identity: func() peer.Identity { return peer.Identity{} },
 		Lookup:   func(string) string { return "" },

@@ -33,121 +33,135 @@ func lag(t *testing.T, l, f *testNode) time.Duration {
 }
 
 func TestFollowersTimeIsNeverAhead(t *testing.T) {
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	put(t, l, "a")
-	begun := l.clock.Boot()
-	for l.clock.Boot()-begun < int64(200*time.Millisecond) {
-		for _, f := range c.others(l) {
-			if d := lag(t, l, f); d > testHeartbeat {
-				t.Fatalf("%s is %s behind", f.cfg.ID, d)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		put(t, l, "a")
+		begun := l.clock.Boot()
+		for l.clock.Boot()-begun < int64(200*time.Millisecond) {
+			for _, f := range c.others(l) {
+				if d := lag(t, l, f); d > testHeartbeat {
+					t.Fatalf("%s is %s behind", f.cfg.ID, d)
+				}
 			}
+			time.Sleep(100 * time.Microsecond)
 		}
-	}
+	})
 }
 
 // What a node missed while it was away tells it the time of then. By that time a limit that
 // is long free again would be denied.
 func TestFollowerThatWasAwayDoesNotDenyByAnOldTime(t *testing.T) {
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	c.converge()
-	f := c.others(l)[0]
-	f.Close()
-	put(t, l, "a")
-	const away = tickEvery / 2
-	for _, n := range c.nodes {
-		n.clock.boot.Add(int64(away))
-	}
-	c.start(f)
-	if d := lag(t, c.leader(), f); d > testHeartbeat {
-		t.Errorf("it goes by a time that is %s behind", d)
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		c.converge()
+		f := c.others(l)[0]
+		f.Close()
+		put(t, l, "a")
+		const away = tickEvery / 2
+		for _, n := range c.nodes {
+			n.clock.boot.Add(int64(away))
+		}
+		c.start(f)
+		if d := lag(t, c.leader(), f); d > testHeartbeat {
+			t.Errorf("it goes by a time that is %s behind", d)
+		}
+	})
 }
 
 // The boot clocks of two machines may drift apart by more than a follower allows for.
 func TestFollowersTimeThatRanAheadIsSetBackByTheNextEntry(t *testing.T) {
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	f := c.others(l)[0]
-	inTouch(t, f)
-	f.clock.boot.Add(int64(testHeartbeat / 3))
-	eventually(t, "it to be behind its leader again", func() bool {
-		put(t, l, "a")
-		ft, ok := f.Touch()
-		lt, leads := l.Touch()
-		return ok && leads && ft <= lt
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		f := c.others(l)[0]
+		inTouch(t, f)
+		f.clock.boot.Add(int64(testHeartbeat / 3))
+		eventually(t, "it to be behind its leader again", func() bool {
+			put(t, l, "a")
+			ft, ok := f.Touch()
+			lt, leads := l.Touch()
+			return ok && leads && ft <= lt
+		})
 	})
 }
 
 func TestLeaderTellsTheTimeToWhoCameBack(t *testing.T) {
-	c := startTestCluster(t, 1)
-	n := c.leader()
-	n.proposer.tick()
-	last := n.FSM().State().Last
-	n.lease.acks.lose("n2", n.replica.raft.Load().CurrentTerm())
-	if n.proposer.tick(); n.FSM().State().Last != last {
-		t.Error("a tick though nobody came back")
-	}
-	if term := n.replica.raft.Load().CurrentTerm(); !n.lease.acks.regain("n2", term) || n.lease.acks.regain("n2", term) {
-		t.Error("who was lost does not come back once")
-	}
-	n.lease.returned.Store(n.clock.Boot())
-	if n.proposer.tick(); n.FSM().State().Last == last {
-		t.Error("no tick for who came back")
-	}
-	last = n.FSM().State().Last
-	if n.proposer.tick(); n.FSM().State().Last != last {
-		t.Error("a second tick for it")
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		n := c.leader()
+		n.proposer.tick()
+		last := n.FSM().State().Last
+		n.lease.acks.lose("n2", n.replica.raft.Load().CurrentTerm())
+		if n.proposer.tick(); n.FSM().State().Last != last {
+			t.Error("a tick though nobody came back")
+		}
+		if term := n.replica.raft.Load().CurrentTerm(); !n.lease.acks.regain("n2", term) || n.lease.acks.regain("n2", term) {
+			t.Error("who was lost does not come back once")
+		}
+		n.lease.returned.Store(n.clock.Boot())
+		time.Sleep(time.Millisecond) // so that the tick is later than the return
+		if n.proposer.tick(); n.FSM().State().Last == last {
+			t.Error("no tick for who came back")
+		}
+		last = n.FSM().State().Last
+		if n.proposer.tick(); n.FSM().State().Last != last {
+			t.Error("a second tick for it")
+		}
+	})
 }
 
 func TestTimeComesWithEntriesThatAreNew(t *testing.T) {
-	c := newTestCluster(t, 1)
-	c.start(c.nodes[0])
-	n := c.leader()
-	term := n.replica.raft.Load().CurrentTerm()
-	h := int64(n.cfg.Heartbeat)
-	command := func(index, term uint64, at int64) *raft.Log {
-		return &raft.Log{Index: index, Term: term, Data: fsm.AppendEntry(nil, fsm.Turn{At: at}, nil)}
-	}
-	type told = arrival
-	for _, tc := range []struct {
-		what    string
-		entries []*raft.Log
-		told    told
-		want    int64 // 0: no clock
-	}{
-		{"not committed when it was sent", []*raft.Log{command(8, term, 70)}, told{100 * h, 7}, 70},
-		{"the newest of two", []*raft.Log{command(8, term, 70), command(9, term, 71)}, told{100 * h, 7}, 71},
-		{"a barrier behind it", []*raft.Log{command(8, term, 70), {Index: 9, Term: term, Type: raft.LogBarrier}}, told{100 * h, 7}, 70},
-		{"committed before", []*raft.Log{command(7, term, 70)}, told{100 * h, 7}, 0},
-		{"only a barrier is new", []*raft.Log{command(7, term, 70), {Index: 8, Term: term, Type: raft.LogBarrier}}, told{100 * h, 7}, 0},
-		{"of another leader", []*raft.Log{command(8, term-1, 70)}, told{100 * h, 7}, 0},
-		{"nobody knows for how long it was committed", []*raft.Log{command(8, term, 70)}, told{99 * h, 7}, 0},
-	} {
-		n.time.followerClock.Store(nil)
-		n.time.hearTime(&raft.AppendEntriesRequest{Term: term, Entries: tc.entries}, tc.told, 100*h)
-		got := int64(0)
-		if fc := n.time.followerClock.Load(); fc != nil {
-			got = fc.at
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1)
+		c.start(c.nodes[0])
+		n := c.leader()
+		term := n.replica.raft.Load().CurrentTerm()
+		h := int64(n.cfg.Heartbeat)
+		command := func(index, term uint64, at int64) *raft.Log {
+			return &raft.Log{Index: index, Term: term, Data: fsm.AppendEntry(nil, fsm.Turn{At: at}, nil)}
 		}
-		if got != tc.want {
-			t.Errorf("%s: the clock says %d, want %d", tc.what, got, tc.want)
+		type told = arrival
+		for _, tc := range []struct {
+			what    string
+			entries []*raft.Log
+			told    told
+			want    int64 // 0: no clock
+		}{
+			{"not committed when it was sent", []*raft.Log{command(8, term, 70)}, told{100 * h, 7}, 70},
+			{"the newest of two", []*raft.Log{command(8, term, 70), command(9, term, 71)}, told{100 * h, 7}, 71},
+			{"a barrier behind it", []*raft.Log{command(8, term, 70), {Index: 9, Term: term, Type: raft.LogBarrier}}, told{100 * h, 7}, 70},
+			{"committed before", []*raft.Log{command(7, term, 70)}, told{100 * h, 7}, 0},
+			{"only a barrier is new", []*raft.Log{command(7, term, 70), {Index: 8, Term: term, Type: raft.LogBarrier}}, told{100 * h, 7}, 0},
+			{"of another leader", []*raft.Log{command(8, term-1, 70)}, told{100 * h, 7}, 0},
+			{"nobody knows for how long it was committed", []*raft.Log{command(8, term, 70)}, told{99 * h, 7}, 0},
+		} {
+			n.time.followerClock.Store(nil)
+			n.time.hearTime(&raft.AppendEntriesRequest{Term: term, Entries: tc.entries}, tc.told, 100*h)
+			got := int64(0)
+			if fc := n.time.followerClock.Load(); fc != nil {
+				got = fc.at
+			}
+			if got != tc.want {
+				t.Errorf("%s: the clock says %d, want %d", tc.what, got, tc.want)
+			}
 		}
-	}
+	})
 }
 
 // A time that was heard under another leader may be ahead of the new one's clock: that one
 // got the entry later, or never.
 func TestFollowersTimeIsNotAheadOfANewLeader(t *testing.T) {
-	c := startTestCluster(t, 3)
-	f := c.others(c.leader())[0]
-	inTouch(t, f)
-	boot, applied := f.clock.Boot(), f.FSM().Time()
-	before := &followerClock{applied + int64(time.Minute), boot, f.replica.raft.Load().CurrentTerm() - 1}
-	f.time.followerClock.Store(before)
-	if now, ok := f.time.followerTime(boot); f.time.followerClock.Load() == before && (ok || now >= before.at) {
-		t.Errorf("by the time of another leader it is %s ahead of what it applied, and sure: %v", time.Duration(now-applied), ok)
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		f := c.others(c.leader())[0]
+		inTouch(t, f)
+		boot, applied := f.clock.Boot(), f.FSM().Time()
+		before := &followerClock{applied + int64(time.Minute), boot, f.replica.raft.Load().CurrentTerm() - 1}
+		f.time.followerClock.Store(before)
+		if now, ok := f.time.followerTime(boot); f.time.followerClock.Load() == before && (ok || now >= before.at) {
+			t.Errorf("by the time of another leader it is %s ahead of what it applied, and sure: %v", time.Duration(now-applied), ok)
+		}
+	})
 }

@@ -3,8 +3,6 @@ package cluster
 import (
 	"testing"
 	"time"
-
-	"limitd/cluster/internal/clock"
 )
 
 // clockCase is something that happens to clocks and nodes, and by how much cluster
@@ -19,7 +17,7 @@ type clockCase struct {
 	// most says that it must get ahead by all of gain, or that what it loses must be
 	// all of lose: the case is about that.
 	most bool
-	// lose is by how much it may fall behind, beside what a busy machine takes.
+	// lose is by how much it may fall behind, beside what a change of leader takes.
 	lose time.Duration
 }
 
@@ -55,8 +53,7 @@ func TestRefillNeverExceedsElapsedTimeWhateverTheClocksSay(t *testing.T) {
 		"all machines rebooted":       rebootOfAll(),
 		"boot clocks":                 bootClocks(),
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			w := newWorld(t)
 			for _, tc := range cases {
 				w.check(t, tc, clockTaps(t))
@@ -69,14 +66,14 @@ func TestRefillNeverExceedsElapsedTimeWhateverTheClocksSay(t *testing.T) {
 func (w *world) check(t *testing.T, tc clockCase, taps []tap) {
 	t.Helper()
 	w.settle()
-	began := clock.Machine{}.Boot()
+	began := uptime()
 	before := w.drain(taps)
 	w.best = max(w.best, before.at-before.from)
 	w.wallsRight(before.at, before.to)
 	tc.happen(w)
 	after := w.drain(taps)
 	w.best += int64(tc.gain)
-	costly := time.Duration(clock.Machine{}.Boot() - began) // a hand-over, or nobody who leads: no more than the case took
+	costly := time.Duration(uptime() - began) // a hand-over, or nobody who leads: no more than the case took
 
 	moved := after.at - before.at
 	if moved < 0 {

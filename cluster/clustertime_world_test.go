@@ -8,12 +8,11 @@ import (
 	"time"
 
 	"limitd/algo"
-	"limitd/cluster/internal/clock"
 	"limitd/fsm"
 )
 
 // world is a cluster of three machines whose clocks a test moves, and the time that
-// truly goes by: this machine's boot clock and what the test adds to it. No node
+// truly goes by: the test's uptime and what the test adds to it. No node
 // can read that.
 type world struct {
 	*testCluster
@@ -38,11 +37,10 @@ func (c *worldClock) Boot() int64    { return c.w.now() + c.boot.Load() }
 func (c *worldClock) Wall() int64    { return c.w.now() + c.wall.Load() }
 func (c *worldClock) BootID() string { return *c.id.Load() }
 
-func (w *world) now() int64 { return clock.Machine{}.Boot() + w.passed.Load() }
+func (w *world) now() int64 { return uptime() + w.passed.Load() }
 
-// worldHeartbeat is long enough for a voter to be heard on a busy machine. Nothing
-// waits for it to run out: leaders are made by asking a node to campaign.
-var worldHeartbeat = onThisMachine(500 * time.Millisecond)
+// Nothing waits for worldHeartbeat to run out: leaders are made by asking a node to campaign.
+const worldHeartbeat = 500 * time.Millisecond
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
@@ -50,7 +48,7 @@ func newWorld(t *testing.T) *world {
 	w.testCluster = newTestCluster(t, 3, func(cfg *Config) {
 		cfg.Heartbeat, cfg.Election, cfg.Lease = worldHeartbeat, worldHeartbeat, worldHeartbeat
 	})
-	wall := clock.Machine{}.Wall() - w.now()
+	wall := time.Now().UnixNano() - w.now()
 	for _, n := range w.nodes {
 		c := &worldClock{w: w}
 		c.wall.Store(wall)

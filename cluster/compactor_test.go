@@ -31,97 +31,103 @@ func tryMany(n *testNode, first, count int, life time.Duration) fsm.Outcome {
 	return o
 }
 
-// awaitLargeSnapshot waits for a node's first snapshot. Writing it has its own, longer
-// deadline, because the writer rests between steps and yields to a busy machine.
+// awaitLargeSnapshot waits for a node's first snapshot.
 func awaitLargeSnapshot(t *testing.T, n *testNode) {
 	t.Helper()
-	written := func() bool { return n.Status().SnapshotIndex != 0 }
-	eventually(t, "a snapshot to begin", func() bool { return n.FSM().Saves().Running || written() })
-	for deadline := time.Now().Add(5 * testPatience); n.FSM().Saves().Running && time.Now().Before(deadline); {
-		time.Sleep(20 * time.Millisecond)
-	}
-	eventually(t, "the snapshot to be written", written)
+	eventually(t, "the snapshot to be written", func() bool { return n.Status().SnapshotIndex != 0 })
 }
 
 func TestSnapshotIsTakenWhenManyRecordsHaveChanged(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold, cfg.SnapshotRecords = 1<<40, 50_000 })
-	n := c.leader()
-	const batch = 10_000
-	for i := range n.cfg.SnapshotRecords / batch {
-		if n.Status().SnapshotIndex != 0 {
-			t.Fatal("a snapshot was taken before enough had changed")
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold, cfg.SnapshotRecords = 1<<40, 50_000 })
+		n := c.leader()
+		const batch = 10_000
+		for i := range n.cfg.SnapshotRecords / batch {
+			if n.Status().SnapshotIndex != 0 {
+				t.Fatal("a snapshot was taken before enough had changed")
+			}
+			putMany(t, n, i*batch, batch, time.Hour)
 		}
-		putMany(t, n, i*batch, batch, time.Hour)
-	}
-	awaitLargeSnapshot(t, n)
-	eventually(t, "nothing to be dirty", func() bool { records, _ := n.FSM().Pending(); return records == 0 })
+		awaitLargeSnapshot(t, n)
+		eventually(t, "nothing to be dirty", func() bool { records, _ := n.FSM().Pending(); return records == 0 })
+	})
 }
 
 // Removed records of a full table take memory until a snapshot has them: new ones are refused so long.
 func TestSnapshotIsTakenSoonerWhenTheTableIsNearlyFull(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold, cfg.MaxMemory = 1<<40, 8<<20 })
-	n := c.leader()
-	const batch = 10_000
-	for i := 0; n.FSM().Table().Used() <= 6<<20; i++ {
-		if n.Status().SnapshotIndex != 0 {
-			t.Fatalf("a snapshot was taken at %d bytes of %d", n.FSM().Table().Used(), n.cfg.MaxMemory)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold, cfg.MaxMemory = 1<<40, 8<<20 })
+		n := c.leader()
+		const batch = 10_000
+		for i := 0; n.FSM().Table().Used() <= 6<<20; i++ {
+			if n.Status().SnapshotIndex != 0 {
+				t.Fatalf("a snapshot was taken at %d bytes of %d", n.FSM().Table().Used(), n.cfg.MaxMemory)
+			}
+			putMany(t, n, i*batch, batch, time.Hour)
 		}
-		putMany(t, n, i*batch, batch, time.Hour)
-	}
-	awaitLargeSnapshot(t, n)
+		awaitLargeSnapshot(t, n)
+	})
 }
 
 func TestExpiredRecordsAreDropped(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	n := c.leader()
-	putMany(t, n, 0, 3*sweepSlots, time.Hour)
-	putMany(t, n, 3*sweepSlots, 10, 3*time.Hour)
-	n.clock.boot.Add(int64(2 * time.Hour))
-	putMany(t, n, 3*sweepSlots+10, 1, time.Hour) // moves cluster time
-	eventually(t, "what has expired to be gone", func() bool { return n.FSM().Table().Len(0) == 11 })
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		n := c.leader()
+		putMany(t, n, 0, 3*sweepSlots, time.Hour)
+		putMany(t, n, 3*sweepSlots, 10, 3*time.Hour)
+		n.clock.boot.Add(int64(2 * time.Hour))
+		putMany(t, n, 3*sweepSlots+10, 1, time.Hour) // moves cluster time
+		eventually(t, "what has expired to be gone", func() bool { return n.FSM().Table().Len(0) == 11 })
+	})
 }
 
 func TestLogBehindASnapshotStaysWithinItsBytes(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1, func(cfg *Config) { cfg.TrailingBytes = 1 })
-	n := c.leader()
-	if got := n.replica.raft.Load().ReloadableConfig().TrailingLogs; got < logstore.MinTrailing {
-		t.Fatalf("%d entries stay, the floor is %d", got, logstore.MinTrailing)
-	}
-	eventually(t, "raft to keep only the floor", func() bool { return n.replica.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing })
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1, func(cfg *Config) { cfg.TrailingBytes = 1 })
+		n := c.leader()
+		if got := n.replica.raft.Load().ReloadableConfig().TrailingLogs; got < logstore.MinTrailing {
+			t.Fatalf("%d entries stay, the floor is %d", got, logstore.MinTrailing)
+		}
+		eventually(t, "raft to keep only the floor", func() bool { return n.replica.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing })
+	})
 }
 
 func TestCloseInTheMiddleOfTheBootstrap(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	n := c.nodes[0]
-	c.start(n)
-	begun := time.Now()
-	if err := n.Close(); err != nil {
-		t.Error(err)
-	}
-	if took := time.Since(begun); took > 3*time.Second {
-		t.Errorf("it took %s", took)
-	}
-	if err := n.fatalReason(); err != nil {
-		t.Errorf("a plain stop was taken for a failure: %v", err)
-	}
-	c.start(n)
-	for _, other := range c.others(n) {
-		c.start(other)
-	}
-	c.leader()
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		n := c.nodes[0]
+		c.start(n)
+		begun := time.Now()
+		if err := n.Close(); err != nil {
+			t.Error(err)
+		}
+		if took := time.Since(begun); took > 3*time.Second {
+			t.Errorf("it took %s", took)
+		}
+		if err := n.fatalReason(); err != nil {
+			t.Errorf("a plain stop was taken for a failure: %v", err)
+		}
+		c.start(n)
+		for _, other := range c.others(n) {
+			c.start(other)
+		}
+		c.leader()
+	})
 }
 
 func TestStartTwice(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	if err := c.leader().Start(); err == nil {
-		t.Error("a node was started twice")
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		if err := c.leader().Start(); err == nil {
+			t.Error("a node was started twice")
+		}
+	})
 }
 
 // A snapshot of millions of keys takes a minute, as it rests between its steps. Ten times that would leave a log of gigabytes.

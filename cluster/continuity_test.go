@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -66,33 +67,37 @@ func refuses(t *testing.T, n *testNode, words ...string) {
 
 func TestNodeGoesOnFromSnapshotAndLog(t *testing.T) {
 	t.Parallel()
-	for _, cut := range []bool{false, true} {
-		c, n := oneStopped(t, cut)
-		want := n.FSM().State()
-		c.start(n)
-		l := c.leader()
-		if got := l.FSM().State(); got.Last <= want.Last || got.ClusterID != want.ClusterID { // the leadership began with a batch
-			t.Errorf("cut %v: it came back with %+v, it had %+v", cut, got, want)
-		}
-		for _, key := range []string{"key3", "later"} {
-			if !has(l, key) {
-				t.Errorf("cut %v: %s is gone", cut, key)
+	virtual(t, func(t *testing.T) {
+		for _, cut := range []bool{false, true} {
+			c, n := oneStopped(t, cut)
+			want := n.FSM().State()
+			c.start(n)
+			l := c.leader()
+			if got := l.FSM().State(); got.Last <= want.Last || got.ClusterID != want.ClusterID { // the leadership began with a batch
+				t.Errorf("cut %v: it came back with %+v, it had %+v", cut, got, want)
+			}
+			for _, key := range []string{"key3", "later"} {
+				if !has(l, key) {
+					t.Errorf("cut %v: %s is gone", cut, key)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestMissingSnapshotFile(t *testing.T) {
 	t.Parallel()
-	c, n := oneStopped(t, false)
-	remove(t, n.replica.snapshots().Path())
-	c.start(n)
-	if l := c.leader(); !has(l, "key3") || !has(l, "later") {
-		t.Error("the log holds everything, and the state was not rebuilt")
-	}
-	_, n = oneStopped(t, true)
-	remove(t, n.replica.snapshots().Path())
-	refuses(t, n, n.replica.snapshots().Path(), n.replica.logs.Path, "is lost", mendsAlone)
+	virtual(t, func(t *testing.T) {
+		c, n := oneStopped(t, false)
+		remove(t, n.replica.snapshots().Path())
+		c.start(n)
+		if l := c.leader(); !has(l, "key3") || !has(l, "later") {
+			t.Error("the log holds everything, and the state was not rebuilt")
+		}
+		_, n = oneStopped(t, true)
+		remove(t, n.replica.snapshots().Path())
+		refuses(t, n, n.replica.snapshots().Path(), n.replica.logs.Path, "is lost", mendsAlone)
+	})
 }
 
 func TestDamagedSnapshotFile(t *testing.T) {
@@ -102,7 +107,7 @@ func TestDamagedSnapshotFile(t *testing.T) {
 		"a record":    func(b []byte) []byte { return bytes.Replace(b, []byte("state of key3"), []byte("state of KEY3"), 1) },
 	}
 	for name, hurt := range damage {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			c, n := oneStopped(t, false)
 			rewrite(t, n.replica.snapshots().Path(), hurt)
 			c.start(n)
@@ -123,50 +128,56 @@ func TestDamagedSnapshotFile(t *testing.T) {
 // detector this failed.)
 func TestStatusWhileADamagedSnapshotIsReplaced(t *testing.T) {
 	t.Parallel()
-	c, tn := oneStopped(t, false)
-	rewrite(t, tn.replica.snapshots().Path(), func(b []byte) []byte {
-		return bytes.Replace(b, []byte("state of key3"), []byte("state of KEY3"), 1)
-	})
-	n, err := Open(tn.cfg, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tn.Node = n
-	asking, stop := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(asking)
-		for {
-			select {
-			case <-stop:
-				return
-			default:
-			}
-			if n.ownStatus().Empty {
-				t.Error("a node with a log says that it is empty")
-				return
-			}
+	virtual(t, func(t *testing.T) {
+		c, tn := oneStopped(t, false)
+		rewrite(t, tn.replica.snapshots().Path(), func(b []byte) []byte {
+			return bytes.Replace(b, []byte("state of key3"), []byte("state of KEY3"), 1)
+		})
+		n, err := Open(tn.cfg, nil)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}()
-	if err := n.Start(); err != nil {
-		t.Fatal(err)
-	}
-	c.leader()
-	close(stop)
-	<-asking
+		tn.Node = n
+		asking, stop := make(chan struct{}), make(chan struct{})
+		go func() {
+			defer close(asking)
+			for i := 1; ; i++ {
+				select {
+				case <-stop:
+					return
+				default:
+				}
+				if n.ownStatus().Empty {
+					t.Error("a node with a log says that it is empty")
+					return
+				}
+				if i%1000 == 0 {
+					time.Sleep(time.Millisecond) // lets virtual time pass
+				}
+				runtime.Gosched()
+			}
+		}()
+		if err := n.Start(); err != nil {
+			t.Fatal(err)
+		}
+		c.leader()
+		close(stop)
+		<-asking
+	})
 }
 
 // A voter that forgot what it acknowledged must not come back under its old name.
 func TestMissingLogIsRefused(t *testing.T) {
 	t.Parallel()
-	for name, lose := range map[string]func(path string){
-		"gone": func(path string) { putTree(t, path, nil) },
-		"empty": func(path string) {
+	for name, lose := range map[string]func(t *testing.T, path string){
+		"gone": func(t *testing.T, path string) { putTree(t, path, nil) },
+		"empty": func(t *testing.T, path string) {
 			putTree(t, path, map[string]string{map[bool]string{true: "meta.db"}[strings.HasSuffix(path, logstore.WalName)]: ""})
 		},
 	} {
-		_, n := oneStopped(t, false)
-		lose(n.replica.logs.Path)
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
+			_, n := oneStopped(t, false)
+			lose(t, n.replica.logs.Path)
 			refuses(t, n, n.replica.logs.Path, mendsAlone)
 			refuses(t, n, n.replica.logs.Path, mendsAlone) // and the refusal leaves nothing that would let it in
 		})
@@ -175,18 +186,22 @@ func TestMissingLogIsRefused(t *testing.T) {
 
 func TestTwoProcessesOnOneDirectory(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	n := c.leader()
-	refuses(t, n, n.cfg.DataDir, fmt.Sprint(os.Getpid()))
-	put(t, n, "still here")
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		n := c.leader()
+		refuses(t, n, n.cfg.DataDir, fmt.Sprint(os.Getpid()))
+		put(t, n, "still here")
+	})
 }
 
 func TestDirectoryOfAnotherNode(t *testing.T) {
 	t.Parallel()
-	_, n := oneStopped(t, false)
-	n.cfg.ID = "other"
-	n.cfg.Members = []Member{{ID: "other", Peer: n.cfg.Members[0].Peer}}
-	refuses(t, n, "other", n.cfg.DataDir)
+	virtual(t, func(t *testing.T) {
+		_, n := oneStopped(t, false)
+		n.cfg.ID = "other"
+		n.cfg.Members = []Member{{ID: "other", Peer: n.cfg.Members[0].Peer}}
+		refuses(t, n, "other", n.cfg.DataDir)
+	})
 }
 
 func remove(t *testing.T, path string) {
@@ -222,8 +237,7 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 		puts    int  // batches of the next leader
 		restart bool // the stale log ends above the snapshot: raft must forget its end
 	}{{"below", 12, 40, false}, {"above", 40, 3, true}} {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, tc.name, func(t *testing.T) {
 			c := startTestCluster(t, 3)
 			var old *testNode
 			var from uint64
@@ -294,53 +308,55 @@ func TestStaleTailBelowAnInstalledSnapshot(t *testing.T) {
 // take those away.
 func TestLateInstallKeepsAcknowledgedEntries(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	for i := range 10 {
-		put(t, l, fmt.Sprint("key", i))
-	}
-	want := c.converge()
-	f := c.others(l)[0]
-	for _, n := range []*testNode{l, f} {
-		eventually(t, "everything to be applied", func() bool { return n.FSM().Applied() >= want.Applied })
-		if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		for i := range 10 {
+			put(t, l, fmt.Sprint("key", i))
+		}
+		want := c.converge()
+		f := c.others(l)[0]
+		for _, n := range []*testNode{l, f} {
+			eventually(t, "everything to be applied", func() bool { return n.FSM().Applied() >= want.Applied })
+			if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		metas, err := l.replica.snapshots().List()
+		if err != nil || len(metas) != 1 {
+			t.Fatal(metas, err)
+		}
+		m, rc, err := l.replica.snapshots().Open(metas[0].ID)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	metas, err := l.replica.snapshots().List()
-	if err != nil || len(metas) != 1 {
-		t.Fatal(metas, err)
-	}
-	m, rc, err := l.replica.snapshots().Open(metas[0].ID)
-	if err != nil {
-		t.Fatal(err)
-	}
-	body, err := io.ReadAll(rc)
-	if err = errors.Join(err, rc.Close()); err != nil {
-		t.Fatal(err)
-	}
-	put(t, l, "acknowledged")
-	eventually(t, "it to be everywhere", func() bool { return has(f, "acknowledged") })
-	before, _ := f.replica.logs.LastIndex()
+		body, err := io.ReadAll(rc)
+		if err = errors.Join(err, rc.Close()); err != nil {
+			t.Fatal(err)
+		}
+		put(t, l, "acknowledged")
+		eventually(t, "it to be everywhere", func() bool { return has(f, "acknowledged") })
+		before, _ := f.replica.logs.LastIndex()
 
-	term := l.replica.raft.Load().CurrentTerm()
-	req := &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.replica.raftID), Addr: []byte(l.cfg.self().Peer)},
-		SnapshotVersion: 1, Term: term, LastLogIndex: m.Index, LastLogTerm: m.Term, Size: int64(len(body)),
-		Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
-	}
-	var resp raft.InstallSnapshotResponse
-	l.replica.trans.NetworkTransport.InstallSnapshot(f.replica.serverID(), raft.ServerAddress(f.cfg.self().Peer), req, &resp, bytes.NewReader(body))
-	if after, _ := f.replica.logs.LastIndex(); after < before {
-		t.Errorf("the log ended at %d, after a late snapshot of %d it ends at %d", before, m.Index, after)
-	}
-	if !has(f, "acknowledged") {
-		t.Error("the state went back to the snapshot")
-	}
-	c.converge()
-	if err := f.fatalReason(); err != nil {
-		t.Error(err)
-	}
+		term := l.replica.raft.Load().CurrentTerm()
+		req := &raft.InstallSnapshotRequest{
+			RPCHeader:       raft.RPCHeader{ProtocolVersion: 3, ID: []byte(l.replica.raftID), Addr: []byte(l.cfg.self().Peer)},
+			SnapshotVersion: 1, Term: term, LastLogIndex: m.Index, LastLogTerm: m.Term, Size: int64(len(body)),
+			Configuration: raft.EncodeConfiguration(m.Configuration), ConfigurationIndex: m.ConfigurationIndex,
+		}
+		var resp raft.InstallSnapshotResponse
+		l.replica.trans.NetworkTransport.InstallSnapshot(f.replica.serverID(), raft.ServerAddress(f.cfg.self().Peer), req, &resp, bytes.NewReader(body))
+		if after, _ := f.replica.logs.LastIndex(); after < before {
+			t.Errorf("the log ended at %d, after a late snapshot of %d it ends at %d", before, m.Index, after)
+		}
+		if !has(f, "acknowledged") {
+			t.Error("the state went back to the snapshot")
+		}
+		c.converge()
+		if err := f.fatalReason(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A first start that is killed in the middle of making its files begins anew.
@@ -349,22 +365,22 @@ func TestFirstStartThatWasKilled(t *testing.T) {
 	create := func(dir string) error {
 		return logstore.Init(dir, testStore())
 	}
-	for name, leave := range map[string]func(dir string){
-		"with an empty log file":                 func(dir string) { write(t, logstore.Path(dir, StoreBolt), "") },
-		"in the middle of the log's first write": func(dir string) { write(t, logstore.Path(dir, testStore())+".new", "half a page") },
-		"before the log":                         func(dir string) { create(dir); os.RemoveAll(logstore.Path(dir, testStore())) },
-		"before the identity": func(dir string) {
+	for name, leave := range map[string]func(t *testing.T, dir string){
+		"with an empty log file":                 func(t *testing.T, dir string) { write(t, logstore.Path(dir, StoreBolt), "") },
+		"in the middle of the log's first write": func(t *testing.T, dir string) { write(t, logstore.Path(dir, testStore())+".new", "half a page") },
+		"before the log":                         func(t *testing.T, dir string) { create(dir); os.RemoveAll(logstore.Path(dir, testStore())) },
+		"before the identity": func(t *testing.T, dir string) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)
 			}
 		},
-		"before the identity has its name": func(dir string) {
+		"before the identity has its name": func(t *testing.T, dir string) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)
 			}
 			write(t, filepath.Join(dir, datadir.IdentityFile+".tmp"), "limitd")
 		},
-		"before the snapshot file": func(dir string) {
+		"before the snapshot file": func(t *testing.T, dir string) {
 			if err := create(dir); err != nil {
 				t.Fatal(err)
 			}
@@ -373,12 +389,12 @@ func TestFirstStartThatWasKilled(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			c := newTestCluster(t, 1)
 			if name == "with an empty log file" {
 				c.nodes[0].cfg.LogStore = StoreBolt
 			}
-			leave(c.nodes[0].cfg.DataDir)
+			leave(t, c.nodes[0].cfg.DataDir)
 			c.start(c.nodes[0])
 			put(t, c.leader(), "a")
 		})

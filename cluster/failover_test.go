@@ -15,7 +15,7 @@ import (
 	"limitd/fsm"
 )
 
-// firewall is loopback TCP that can reject pairs of addresses.
+// firewall is a network that can reject pairs of addresses.
 type firewall struct {
 	mu       sync.Mutex
 	conns    map[[2]string][]net.Conn
@@ -72,20 +72,21 @@ type firewalled struct {
 	from string
 }
 
-func (firewalled) Listen(_ context.Context, addr string) (net.Listener, error) {
-	return net.Listen("tcp", addr)
+func (firewalled) Listen(ctx context.Context, addr string) (net.Listener, error) {
+	return network.Listen(ctx, addr)
 }
 
-func (f firewalled) Dial(_ context.Context, addr string, _ time.Time) (net.Conn, error) {
+func (f firewalled) Dial(ctx context.Context, addr string, deadline time.Time) (net.Conn, error) {
+	c, err := network.Dial(ctx, addr, deadline) // takes time, so not under the mutex
+	if err != nil {
+		return nil, err
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	pair := [2]string{f.from, addr}
 	if f.rejected[pair] {
+		c.Close()
 		return nil, syscall.ECONNREFUSED
-	}
-	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		return nil, err
 	}
 	f.conns[pair] = append(f.conns[pair], c)
 	return watchedConn{c, f.firewall, f.from, addr}, nil
@@ -107,7 +108,7 @@ func (c watchedConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// stoppableClock is the machine's clock until it is stopped; then the test moves it.
+// stoppableClock is the test's clock until it is stopped; then the test moves it.
 type stoppableClock struct {
 	movedClock
 	mu      sync.Mutex // no reading is later than the stop
@@ -205,67 +206,75 @@ func falseAlarm(t *testing.T, outwait bool) (stale bool) {
 
 func TestFalseAlarmAllowsNoStalePeek(t *testing.T) {
 	t.Parallel()
-	if falseAlarm(t, true) {
-		t.Error("the deposed leader still answers peeks")
-	}
+	virtual(t, func(t *testing.T) {
+		if falseAlarm(t, true) {
+			t.Error("the deposed leader still answers peeks")
+		}
+	})
 }
 
 func TestEarlyElectionNeedsAQuorum(t *testing.T) {
 	t.Parallel()
-	c, l := startPatientCluster(t, 5)
-	term, rest := l.Status().Term, c.others(l)
-	c.reject(l, rest[:2]...)
-	for _, tn := range rest[:2] {
-		eventually(t, "a suspicion", func() bool { return tn.failover.report() != nil })
-		if _, o := tn.Forward(nil, time.Second); o != fsm.Refused || tn.AwaitLeader(2*stragglerWait) {
-			t.Errorf("%s does not hold calls back: %s", tn.cfg.ID, o)
+	virtual(t, func(t *testing.T) {
+		c, l := startPatientCluster(t, 5)
+		term, rest := l.Status().Term, c.others(l)
+		c.reject(l, rest[:2]...)
+		for _, tn := range rest[:2] {
+			eventually(t, "a suspicion", func() bool { return tn.failover.report() != nil })
+			if _, o := tn.Forward(nil, time.Second); o != fsm.Refused || tn.AwaitLeader(2*stragglerWait) {
+				t.Errorf("%s does not hold calls back: %s", tn.cfg.ID, o)
+			}
 		}
-	}
-	put(t, l, "meanwhile")
-	for _, tn := range rest {
-		if tn.Status().Term != term || tn.FailingOver() {
-			t.Fatalf("%s acts on the word of a minority", tn.cfg.ID)
+		put(t, l, "meanwhile")
+		for _, tn := range rest {
+			if tn.Status().Term != term || tn.FailingOver() {
+				t.Fatalf("%s acts on the word of a minority", tn.cfg.ID)
+			}
 		}
-	}
-	c.reject(l, rest[2])
-	if next := c.leader(l); next != rest[2] {
-		t.Errorf("%s won without the longest log", next.cfg.ID)
-	}
+		c.reject(l, rest[2])
+		if next := c.leader(l); next != rest[2] {
+			t.Errorf("%s won without the longest log", next.cfg.ID)
+		}
+	})
 }
 
 func TestOneVoterTurnsEarlyElectionsOff(t *testing.T) {
 	t.Parallel()
-	c, _ := startPatientCluster(t, 3, func(c *Config) { c.NoFastFailover = c.ID == "n1" })
-	for _, tn := range c.nodes {
-		if tn.failover.enabled() {
-			t.Errorf("%s would hold an early election", tn.cfg.ID)
+	virtual(t, func(t *testing.T) {
+		c, _ := startPatientCluster(t, 3, func(c *Config) { c.NoFastFailover = c.ID == "n1" })
+		for _, tn := range c.nodes {
+			if tn.failover.enabled() {
+				t.Errorf("%s would hold an early election", tn.cfg.ID)
+			}
 		}
-	}
+	})
 }
 
 func TestLeaderWithoutALeaseRenewsNoFollowersLease(t *testing.T) {
 	t.Parallel()
-	c, l := startPatientCluster(t, 5)
-	loyal := c.others(l)[0]
-	quorumless := func(id raft.ServerID) error {
-		if id == loyal.replica.serverID() {
-			return nil
+	virtual(t, func(t *testing.T) {
+		c, l := startPatientCluster(t, 5)
+		loyal := c.others(l)[0]
+		quorumless := func(id raft.ServerID) error {
+			if id == loyal.replica.serverID() {
+				return nil
+			}
+			return errCut
 		}
-		return errCut
-	}
-	l.replica.trans.cut.Store(&quorumless)
-	l.lease.acks.discount(always, l.replica.configuration())
-	roundTrips := func() { // more than can be in flight
-		for range 4 {
-			heard := loyal.lease.arrivals.heard.Load()
-			eventually(t, "a request", func() bool { return loyal.lease.arrivals.heard.Load() != heard })
+		l.replica.trans.cut.Store(&quorumless)
+		l.lease.acks.discount(always, l.replica.configuration())
+		roundTrips := func() { // more than can be in flight
+			for range 4 {
+				heard := loyal.lease.arrivals.heard.Load()
+				eventually(t, "a request", func() bool { return loyal.lease.arrivals.heard.Load() != heard })
+			}
 		}
-	}
-	roundTrips()
-	before := loyal.lease.arrivals.log.Load()
-	if roundTrips(); loyal.lease.arrivals.log.Load() != before {
-		t.Error("the follower's lease was renewed")
-	}
+		roundTrips()
+		before := loyal.lease.arrivals.log.Load()
+		if roundTrips(); loyal.lease.arrivals.log.Load() != before {
+			t.Error("the follower's lease was renewed")
+		}
+	})
 }
 
 func TestCandidatesTakeTurns(t *testing.T) {

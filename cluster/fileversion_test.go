@@ -24,10 +24,11 @@ func sealedText(header, content string) []byte {
 // one says that it does not read it, and not that it is damaged; and it does not act on
 // anything of it.
 func TestVersionIsLookedAtBeforeAnythingElse(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 1))
 	noise := func(n int) []byte {
 		b := make([]byte, n)
 		for i := range b {
-			b[i] = byte(rand.Uint32())
+			b[i] = byte(rng.Uint32())
 		}
 		return b
 	}
@@ -87,7 +88,7 @@ func TestNodeLeavesTheFilesOfANewerLimitdAlone(t *testing.T) {
 		datadir.JoiningFile:  sealedText("limitd-joining 2", "witness\n"),
 		"unfinished":         sealedText("limitd-unfinished 2", "moved\n"),
 	} {
-		t.Run(file, func(t *testing.T) {
+		runVirtual(t, file, func(t *testing.T) {
 			c := startTestCluster(t, 1)
 			tn := c.leader()
 			if err := tn.Close(); err != nil {

@@ -60,8 +60,7 @@ func fill(t testing.TB, path string) (drain func()) {
 func TestFullDiskUnderTheLogStopsTheNodeUntilThereIsRoom(t *testing.T) {
 	t.Parallel()
 	for _, who := range []string{"leader", "follower"} {
-		t.Run(who, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, who, func(t *testing.T) {
 			c := startTestCluster(t, 3)
 			l := c.leader()
 			put(t, l, "before")
@@ -96,51 +95,55 @@ func TestFullDiskUnderTheLogStopsTheNodeUntilThereIsRoom(t *testing.T) {
 // without a restart.
 func TestFullDiskUnderTheSnapshotFileStopsNothing(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	n := c.leader()
-	put(t, n, "before")
-	eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.replica.snapshots().Receipt(); return ok })
-	drain := fill(t, n.replica.snapshots().Path())
-	if _, err := n.SaveSnapshot(); err == nil || !strings.Contains(err.Error(), n.replica.snapshots().Path()+": no space left on device") {
-		t.Errorf("a snapshot on a full disk: %v", err)
-	}
-	n.clock.boot.Add(2 * int64(receiptEvery))
-	put(t, n, "during") // with a newer receipt
-	if err := n.time.keepReceipt(); !errors.Is(err, unix.ENOSPC) {
-		t.Errorf("a receipt on a full disk: %v", err)
-	}
-	put(t, n, "still going on")
-	drain()
-	if err := n.time.keepReceipt(); err != nil {
-		t.Errorf("a receipt when there is room again: %v", err)
-	}
-	if _, err := n.SaveSnapshot(); err != nil {
-		t.Errorf("a snapshot when there is room again: %v", err)
-	}
-	if err := n.fatalReason(); err != nil {
-		t.Error("it stopped: ", err)
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		n := c.leader()
+		put(t, n, "before")
+		eventually(t, "the first receipt to be on disk", func() bool { _, ok := n.replica.snapshots().Receipt(); return ok })
+		drain := fill(t, n.replica.snapshots().Path())
+		if _, err := n.SaveSnapshot(); err == nil || !strings.Contains(err.Error(), n.replica.snapshots().Path()+": no space left on device") {
+			t.Errorf("a snapshot on a full disk: %v", err)
+		}
+		n.clock.boot.Add(2 * int64(receiptEvery))
+		put(t, n, "during") // with a newer receipt
+		if err := n.time.keepReceipt(); !errors.Is(err, unix.ENOSPC) {
+			t.Errorf("a receipt on a full disk: %v", err)
+		}
+		put(t, n, "still going on")
+		drain()
+		if err := n.time.keepReceipt(); err != nil {
+			t.Errorf("a receipt when there is room again: %v", err)
+		}
+		if _, err := n.SaveSnapshot(); err != nil {
+			t.Errorf("a snapshot when there is room again: %v", err)
+		}
+		if err := n.fatalReason(); err != nil {
+			t.Error("it stopped: ", err)
+		}
+	})
 }
 
 // After a failed sync nobody knows what the file holds.
 func TestFailedDiskUnderTheSnapshotFileStopsTheNode(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	victim := c.others(l)[0]
-	put(t, l, "before")
-	c.converge()
-	unwritable, err := os.Open(victim.replica.snapshots().Path())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer unwritable.Close()
-	replaceFile(t, victim.replica.snapshots().Path(), unwritable)
-	if _, err := victim.SaveSnapshot(); err == nil {
-		t.Fatal("a snapshot was written to a disk that fails")
-	}
-	stopsBecause(t, victim, victim.replica.snapshots().Path())
-	put(t, l, "after")
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		victim := c.others(l)[0]
+		put(t, l, "before")
+		c.converge()
+		unwritable, err := os.Open(victim.replica.snapshots().Path())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unwritable.Close()
+		replaceFile(t, victim.replica.snapshots().Path(), unwritable)
+		if _, err := victim.SaveSnapshot(); err == nil {
+			t.Fatal("a snapshot was written to a disk that fails")
+		}
+		stopsBecause(t, victim, victim.replica.snapshots().Path())
+		put(t, l, "after")
+	})
 }
 
 // logFile is the file to which the node writes its log.

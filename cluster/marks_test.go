@@ -29,85 +29,93 @@ func staleFile(t *testing.T, c *testCluster, n *testNode, name string) {
 
 func TestOldCopyOfTheLogIsRefused(t *testing.T) {
 	t.Parallel()
-	c, n := oneStopped(t, false)
-	staleFile(t, c, n, logstore.Path("", n.cfg.LogStore))
-	for range 2 { // and the refusal leaves nothing that would let it in
-		refuses(t, n, n.replica.logs.Path, "old copy", "incarnation 1 ", "incarnation 2", mendsAlone)
-	}
-	if _, err := Inspect(n.cfg.DataDir); err == nil || !strings.Contains(err.Error(), "old copy") {
-		t.Errorf("a recovery would take it: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		c, n := oneStopped(t, false)
+		staleFile(t, c, n, logstore.Path("", n.cfg.LogStore))
+		for range 2 { // and the refusal leaves nothing that would let it in
+			refuses(t, n, n.replica.logs.Path, "old copy", "incarnation 1 ", "incarnation 2", mendsAlone)
+		}
+		if _, err := Inspect(n.cfg.DataDir); err == nil || !strings.Contains(err.Error(), "old copy") {
+			t.Errorf("a recovery would take it: %v", err)
+		}
+	})
 }
 
 // A copy that was made while the node ran, of the same start.
 func TestOldCopyOfTheSameStartIsRefused(t *testing.T) {
 	t.Parallel()
-	c, n := oneStopped(t, false)
-	c.start(n)
-	put(t, c.leader(), "before the copy")
-	old := treeOf(t, n.replica.logs.Path)
-	put(t, n, "after the copy")
-	n.Close()
-	putTree(t, n.replica.logs.Path, old)
-	refuses(t, n, n.replica.logs.Path, "old copy", "ends at entry", mendsAlone)
+	virtual(t, func(t *testing.T) {
+		c, n := oneStopped(t, false)
+		c.start(n)
+		put(t, c.leader(), "before the copy")
+		old := treeOf(t, n.replica.logs.Path)
+		put(t, n, "after the copy")
+		n.Close()
+		putTree(t, n.replica.logs.Path, old)
+		refuses(t, n, n.replica.logs.Path, "old copy", "ends at entry", mendsAlone)
+	})
 }
 
 func TestOldCopyOfTheSnapshotFile(t *testing.T) {
 	t.Parallel()
-	c, n := oneStopped(t, false)
-	staleFile(t, c, n, "snapshot.db")
-	c.start(n) // the log continues it
-	if l := c.leader(); !has(l, "key3") || !has(l, "after the copy") {
-		t.Error("the state is not what the log made it")
-	}
+	virtual(t, func(t *testing.T) {
+		c, n := oneStopped(t, false)
+		staleFile(t, c, n, "snapshot.db")
+		c.start(n) // the log continues it
+		if l := c.leader(); !has(l, "key3") || !has(l, "after the copy") {
+			t.Error("the state is not what the log made it")
+		}
 
-	c, n = oneStopped(t, false)
-	staleFile(t, c, n, "snapshot.db")
-	changeLog(t, n, func(b logstore.Backend) error {
-		m, _ := n.replica.snapshots().Meta()
-		return b.DeleteRange(1, m.Index+2)
+		c, n = oneStopped(t, false)
+		staleFile(t, c, n, "snapshot.db")
+		changeLog(t, n, func(b logstore.Backend) error {
+			m, _ := n.replica.snapshots().Meta()
+			return b.DeleteRange(1, m.Index+2)
+		})
+		refuses(t, n, "snapshot.db", "old copy", "in between is lost", mendsAlone)
 	})
-	refuses(t, n, "snapshot.db", "old copy", "in between is lost", mendsAlone)
 }
 
 // A log that was emptied because a snapshot replaced it says nothing of the state:
 // without that snapshot, the node would start from nothing.
 func TestEmptiedLogNeedsItsSnapshot(t *testing.T) {
 	t.Parallel()
-	c, n := oneStopped(t, false)
-	path := n.replica.snapshots().Path()
-	before, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.start(n)
-	put(t, c.leader(), "later still")
-	if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
-		t.Fatal(err)
-	}
-	m, _ := n.replica.snapshots().Meta()
-	n.replica.logs.SetBase(m.Index)
-	if err := n.replica.logs.DeleteRange(1, 1<<40); err != nil {
-		t.Fatal(err)
-	}
-	n.Close()
-	whole, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	remove(t, path)
-	refuses(t, n, path, "missing", "is lost", mendsAlone)
-	if err := os.WriteFile(path, before, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	refuses(t, n, path, "old copy", "is lost", mendsAlone)
-	if err := os.WriteFile(path, whole, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.start(n)
-	if l := c.leader(); !has(l, "later still") {
-		t.Error("the state of the snapshot is gone")
-	}
+	virtual(t, func(t *testing.T) {
+		c, n := oneStopped(t, false)
+		path := n.replica.snapshots().Path()
+		before, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.start(n)
+		put(t, c.leader(), "later still")
+		if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+			t.Fatal(err)
+		}
+		m, _ := n.replica.snapshots().Meta()
+		n.replica.logs.SetBase(m.Index)
+		if err := n.replica.logs.DeleteRange(1, 1<<40); err != nil {
+			t.Fatal(err)
+		}
+		n.Close()
+		whole, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		remove(t, path)
+		refuses(t, n, path, "missing", "is lost", mendsAlone)
+		if err := os.WriteFile(path, before, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		refuses(t, n, path, "old copy", "is lost", mendsAlone)
+		if err := os.WriteFile(path, whole, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c.start(n)
+		if l := c.leader(); !has(l, "later still") {
+			t.Error("the state of the snapshot is gone")
+		}
+	})
 }
 
 // One value of the stable store goes back in time, the rest of the file does not.
@@ -121,7 +129,7 @@ func TestOldTermOrVoteIsRefused(t *testing.T) {
 		"LastVoteTerm": {binary.BigEndian.AppendUint64(nil, 1), "latest vote is from term 1"},
 		"LastVoteCand": {[]byte("somebody else"), `went to "somebody else"`},
 	} {
-		t.Run(key, func(t *testing.T) {
+		runVirtual(t, key, func(t *testing.T) {
 			_, n := oneStopped(t, false)
 			changeLog(t, n, func(b logstore.Backend) error {
 				return b.SetValues(logstore.Values{key: tc.value})
@@ -143,31 +151,29 @@ func changeLog(t *testing.T, n *testNode, change func(logstore.Backend) error) {
 // two nodes are told.
 func TestFilesOfTwoNodes(t *testing.T) {
 	t.Parallel()
-	_, a := oneStopped(t, false)
-	_, b := oneStopped(t, false)
-	for _, name := range []string{datadir.IdentityFile, logstore.Path("", a.cfg.LogStore), "snapshot.db"} {
-		t.Run(name, func(t *testing.T) {
+	for _, name := range []string{datadir.IdentityFile, logstore.Path("", testStore()), "snapshot.db"} {
+		runVirtual(t, name, func(t *testing.T) {
+			_, a := oneStopped(t, false)
+			_, b := oneStopped(t, false)
 			path := filepath.Join(a.cfg.DataDir, name)
-			own := treeOf(t, path)
 			putTree(t, path, treeOf(t, filepath.Join(b.cfg.DataDir, name)))
 			refuses(t, a, a.cfg.DataDir, datadir.IdentityFile, a.replica.raftID, b.replica.raftID, mendsAlone)
-			putTree(t, path, own)
 		})
 	}
 }
 
 func TestLostIdentityIsWrittenAnew(t *testing.T) {
 	t.Parallel()
-	for name, lose := range map[string]func(path string){
-		"missing":     func(path string) { remove(t, path) },
-		"empty":       func(path string) { rewrite(t, path, func([]byte) []byte { return nil }) },
-		"cut":         func(path string) { rewrite(t, path, func(b []byte) []byte { return b[:len(b)-3] }) },
-		"bit flipped": func(path string) { rewrite(t, path, func(b []byte) []byte { b[20] ^= 1; return b }) },
+	for name, lose := range map[string]func(t *testing.T, path string){
+		"missing":     func(t *testing.T, path string) { remove(t, path) },
+		"empty":       func(t *testing.T, path string) { rewrite(t, path, func([]byte) []byte { return nil }) },
+		"cut":         func(t *testing.T, path string) { rewrite(t, path, func(b []byte) []byte { return b[:len(b)-3] }) },
+		"bit flipped": func(t *testing.T, path string) { rewrite(t, path, func(b []byte) []byte { b[20] ^= 1; return b }) },
 	} {
-		t.Run(name, func(t *testing.T) {
+		runVirtual(t, name, func(t *testing.T) {
 			c, n := oneStopped(t, false)
 			want, path := n.replica.raftID, filepath.Join(n.cfg.DataDir, datadir.IdentityFile)
-			lose(path)
+			lose(t, path)
 			c.start(n)
 			if b, _ := os.ReadFile(path); n.replica.raftID != want || string(b) != string(datadir.FormatIdentity(want)) {
 				t.Errorf("it is %s now, the file has %q; it was %s", n.replica.raftID, b, want)
@@ -179,22 +185,24 @@ func TestLostIdentityIsWrittenAnew(t *testing.T) {
 // After a restart the newest term is read from the log.
 func TestNewestTermIsKnownAfterARestart(t *testing.T) {
 	t.Parallel()
-	for _, cut := range []bool{false, true} {
-		_, tn := oneStopped(t, cut)
-		n, err := Open(tn.cfg, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		n.Close()
-		term := tn.replica.logs.CurrentTerm()
-		last, _ := tn.replica.logs.LastIndex()
-		for i := range last + 1 {
-			got, was := n.replica.logs.Term.Covers(term, i), tn.replica.logs.Term.Covers(term, i)
-			if got && !was || !cut && got != was || i == last && !got {
-				t.Errorf("cut %v: entry %d is in term %d: %t, before the restart: %t", cut, i, term, got, was)
+	virtual(t, func(t *testing.T) {
+		for _, cut := range []bool{false, true} {
+			_, tn := oneStopped(t, cut)
+			n, err := Open(tn.cfg, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			n.Close()
+			term := tn.replica.logs.CurrentTerm()
+			last, _ := tn.replica.logs.LastIndex()
+			for i := range last + 1 {
+				got, was := n.replica.logs.Term.Covers(term, i), tn.replica.logs.Term.Covers(term, i)
+				if got && !was || !cut && got != was || i == last && !got {
+					t.Errorf("cut %v: entry %d is in term %d: %t, before the restart: %t", cut, i, term, got, was)
+				}
 			}
 		}
-	}
+	})
 }
 
 // openTestLog opens the log of node n1 and accepts entries of any version.

@@ -201,69 +201,75 @@ func fakeNodes(t *testing.T, log *lockedBuffer, raftIDs ...string) []*fakeNode {
 }
 
 func TestThreeEmptyNodesMakeOneClusterWithTheRaftIDsTheyTold(t *testing.T) {
-	var log lockedBuffer
-	nodes := fakeNodes(t, &log, id1, id2, id3)
-	nodes[1].start()
-	nodes[2].start()
-	eventually(t, "the others wait for the first", func() bool { return strings.Count(log.String(), "listed first and will bootstrap the cluster") == 2 })
-	select {
-	case err := <-nodes[1].done:
-		t.Fatalf("n2 did not wait: %v", err)
-	case err := <-nodes[2].done:
-		t.Fatalf("n3 did not wait: %v", err)
-	default:
-	}
-	nodes[0].start()
-	for i, f := range nodes {
-		if err := <-f.done; err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		var log lockedBuffer
+		nodes := fakeNodes(t, &log, id1, id2, id3)
+		nodes[1].start()
+		nodes[2].start()
+		eventually(t, "the others wait for the first", func() bool { return strings.Count(log.String(), "listed first and will bootstrap the cluster") == 2 })
+		select {
+		case err := <-nodes[1].done:
+			t.Fatalf("n2 did not wait: %v", err)
+		case err := <-nodes[2].done:
+			t.Fatalf("n3 did not wait: %v", err)
+		default:
 		}
-		if !f.running || f.created != (i == 0) {
-			t.Errorf("n%d: running %v, created %v", i+1, f.running, f.created)
+		nodes[0].start()
+		for i, f := range nodes {
+			if err := <-f.done; err != nil {
+				t.Fatal(err)
+			}
+			if !f.running || f.created != (i == 0) {
+				t.Errorf("n%d: running %v, created %v", i+1, f.running, f.created)
+			}
 		}
-	}
-	var ids []string
-	for _, s := range nodes[0].config.Servers {
-		ids = append(ids, string(s.ID))
-	}
-	if !slices.Equal(ids, []string{id1, id2, id3}) {
-		t.Errorf("the cluster is %v", ids)
-	}
+		var ids []string
+		for _, s := range nodes[0].config.Servers {
+			ids = append(ids, string(s.ID))
+		}
+		if !slices.Equal(ids, []string{id1, id2, id3}) {
+			t.Errorf("the cluster is %v", ids)
+		}
+	})
 }
 
 func TestNodeWithANewDiskIsToldSoAndDoesNotRun(t *testing.T) {
 	t.Parallel()
-	var log lockedBuffer
-	nodes := fakeNodes(t, &log, id1, id2, id3)
-	// The cluster was made when n1 had another disk. n3 is down.
-	nodes[1].config = raft.Configuration{Servers: []raft.Server{{ID: old1}, {ID: id2}, {ID: id3}}}
-	nodes[2].Close()
-	nodes[0].start()
-	select {
-	case err := <-nodes[0].done:
-		if err == nil || !strings.Contains(err.Error(), id1) || !strings.Contains(err.Error(), old1) || !strings.Contains(err.Error(), "--join") {
-			t.Errorf("%v; want both raft ids and what to do", err)
+	virtual(t, func(t *testing.T) {
+		var log lockedBuffer
+		nodes := fakeNodes(t, &log, id1, id2, id3)
+		// The cluster was made when n1 had another disk. n3 is down.
+		nodes[1].config = raft.Configuration{Servers: []raft.Server{{ID: old1}, {ID: id2}, {ID: id3}}}
+		nodes[2].Close()
+		nodes[0].start()
+		select {
+		case err := <-nodes[0].done:
+			if err == nil || !strings.Contains(err.Error(), id1) || !strings.Contains(err.Error(), old1) || !strings.Contains(err.Error(), "--join") {
+				t.Errorf("%v; want both raft ids and what to do", err)
+			}
+		case <-time.After(refusalStands + 5*time.Second):
+			t.Fatal("it goes on asking")
 		}
-	case <-time.After(refusalStands + 5*time.Second):
-		t.Fatal("it goes on asking")
-	}
-	if nodes[0].running {
-		t.Error("raft runs")
-	}
+		if nodes[0].running {
+			t.Error("raft runs")
+		}
+	})
 }
 
 func TestWaitingForTheClusterEndsWhenToldAndIsLoggedOnce(t *testing.T) {
-	var log lockedBuffer
-	nodes := fakeNodes(t, &log, id1, id2)
-	nodes[1].Close()
-	nodes[0].start()
-	eventually(t, "it waits", func() bool { return strings.Contains(log.String(), "waiting for the cluster") })
-	time.Sleep(3 * pollEvery)
-	close(nodes[0].stop)
-	if err := <-nodes[0].done; !errors.Is(err, errStopped) {
-		t.Errorf("%v, want errStopped", err)
-	}
-	if n := strings.Count(log.String(), "\n"); n != 1 {
-		t.Errorf("%d lines, want 1:\n%s", n, log.String())
-	}
+	virtual(t, func(t *testing.T) {
+		var log lockedBuffer
+		nodes := fakeNodes(t, &log, id1, id2)
+		nodes[1].Close()
+		nodes[0].start()
+		eventually(t, "it waits", func() bool { return strings.Contains(log.String(), "waiting for the cluster") })
+		time.Sleep(3 * pollEvery)
+		close(nodes[0].stop)
+		if err := <-nodes[0].done; !errors.Is(err, errStopped) {
+			t.Errorf("%v, want errStopped", err)
+		}
+		if n := strings.Count(log.String(), "\n"); n != 1 {
+			t.Errorf("%d lines, want 1:\n%s", n, log.String())
+		}
+	})
 }

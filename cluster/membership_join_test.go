@@ -39,27 +39,29 @@ func (tn *testNode) awaitFatal(words ...string) {
 
 func TestNodeJoinsWhenAnOperatorAsksForIt(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	n4 := c.waiting("n4")
-	c.start(n4)
-	eventually(t, "it to see the cluster", func() bool { return !n4.members.bootstrap().isMember() })
-	c.refuses(n4, Change{Op: ChangeLeave}, "not in a cluster yet")
-	c.refuses(l, Change{Op: ChangeJoin, ID: "n5", Peer: n4.cfg.self().Peer}, n4.replica.raftID, "not n5", "correct the peer address")
-	if n4.members.joining.wants() != joinsAsVoter {
-		t.Error("it does not know that it was invited")
-	}
-	c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.cfg.self().Peer, NonVoter: true})
-	eventually(t, "n4 to follow", func() bool {
-		return n4.replica.raft.Load() != nil && n4.members.role() == "nonvoter" && n4.FSM().Applied() > 0
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		n4 := c.waiting("n4")
+		c.start(n4)
+		eventually(t, "it to see the cluster", func() bool { return !n4.members.bootstrap().isMember() })
+		c.refuses(n4, Change{Op: ChangeLeave}, "not in a cluster yet")
+		c.refuses(l, Change{Op: ChangeJoin, ID: "n5", Peer: n4.cfg.self().Peer}, n4.replica.raftID, "not n5", "correct the peer address")
+		if n4.members.joining.wants() != joinsAsVoter {
+			t.Error("it does not know that it was invited")
+		}
+		c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.cfg.self().Peer, NonVoter: true})
+		eventually(t, "n4 to follow", func() bool {
+			return n4.replica.raft.Load() != nil && n4.members.role() == "nonvoter" && n4.FSM().Applied() > 0
+		})
+		if n4.members.joining.wants() != joinsAsNonVoter {
+			t.Errorf("it wants to be a %q", n4.members.joining.wants())
+		}
+		c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.cfg.self().Peer}) // made already
+		c.change(n4, Change{Op: ChangePromote, ID: "n4"})
+		c.awaitVoters(c.nodes...)
+		eventually(t, "it to forget that it joined", func() bool { return n4.members.joining.wants() == joinsNot })
 	})
-	if n4.members.joining.wants() != joinsAsNonVoter {
-		t.Errorf("it wants to be a %q", n4.members.joining.wants())
-	}
-	c.change(l, Change{Op: ChangeJoin, ID: "n4", Peer: n4.cfg.self().Peer}) // made already
-	c.change(n4, Change{Op: ChangePromote, ID: "n4"})
-	c.awaitVoters(c.nodes...)
-	eventually(t, "it to forget that it joined", func() bool { return n4.members.joining.wants() == joinsNot })
 }
 
 // Whatever step a node was stopped at, it goes on from there when it is started
@@ -67,8 +69,7 @@ func TestNodeJoinsWhenAnOperatorAsksForIt(t *testing.T) {
 func TestJoinerIsStoppedAtEachStep(t *testing.T) {
 	errStep := errors.New("stopped here")
 	for _, step := range []string{"before it asked", "when it was invited", "when it was a member", "when it had the log"} {
-		t.Run(step, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, step, func(t *testing.T) {
 			c := startTestCluster(t, 3)
 			l := c.leader()
 			put(t, l, "before")
@@ -122,88 +123,96 @@ func TestJoinerIsStoppedAtEachStep(t *testing.T) {
 
 func TestLeaderChangesWhileANodeJoins(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	old := c.leader()
-	n4 := c.newcomer("n4")
-	c.start(n4)
-	eventually(t, "n4 to be a member", func() bool { _, ok := findServer(old.replica.configuration().Servers, "n4"); return ok })
-	old.Close()
-	next := c.leader(old)
-	c.awaitMembers(c.others(old), c.nodes...)
-	put(t, next, "after")
-	c.start(old)
-	c.awaitVoters(c.nodes...)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		old := c.leader()
+		n4 := c.newcomer("n4")
+		c.start(n4)
+		eventually(t, "n4 to be a member", func() bool { _, ok := findServer(old.replica.configuration().Servers, "n4"); return ok })
+		old.Close()
+		next := c.leader(old)
+		c.awaitMembers(c.others(old), c.nodes...)
+		put(t, next, "after")
+		c.start(old)
+		c.awaitVoters(c.nodes...)
+	})
 }
 
 // A disk died: its node comes back empty, at the same address.
 func TestNodeWithAnEmptyDiskReplacesTheMemberThatItWas(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	put(t, l, "before")
-	n := c.others(l)[0]
-	other := c.others(l)[1]
-	id, old := n.cfg.ID, n.replica.raftID
-	n.Close()
-	n.wipe()
-	c.start(n)
-	var err error
-	unreached := func() bool { return err != nil && strings.Contains(err.Error(), "cannot reach a joining node at") }
-	eventually(t, "the leader to reach it", func() bool { // unless it has given up before
-		err = l.Change(Change{Op: ChangeJoin, ID: id, Peer: n.cfg.self().Peer})
-		return !unreached() || n.fatalReason() != nil
-	})
-	if !unreached() && (err == nil || !strings.Contains(err.Error(), old) || !strings.Contains(err.Error(), "limitd cluster remove "+id)) {
-		t.Errorf("the leader says: %v", err)
-	}
-	n.awaitFatal(old, n.replica.raftID, "limitd cluster remove "+id, "--join")
-	if n.replica.raft.Load() != nil {
-		t.Error("raft runs on an empty log")
-	}
-	n.forget()
-	c.restart(n, func(cfg *Config) { cfg.Join = c.joinFor(n) })
-	n.awaitFatal(old, "limitd cluster remove "+id)
-	if !errors.Is(n.fatalReason(), ErrJoinRefused) {
-		t.Errorf("%v is no ErrJoinRefused", n.fatalReason())
-	}
-	c.change(other, Change{Op: ChangeRemove, ID: id})
-	c.restart(n)
-	c.awaitVoters(c.nodes...)
-	eventually(t, "what was written before", func() bool { return has(n, "before") })
-	if n.replica.raftID == old {
-		t.Error("the new disk has the old raft id")
-	}
-	for _, row := range l.Nodes() {
-		if row.ID == id && row.RaftID != n.replica.raftID {
-			t.Errorf("the leader has %+v", row)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		put(t, l, "before")
+		n := c.others(l)[0]
+		other := c.others(l)[1]
+		id, old := n.cfg.ID, n.replica.raftID
+		n.Close()
+		n.wipe()
+		c.start(n)
+		var err error
+		unreached := func() bool { return err != nil && strings.Contains(err.Error(), "cannot reach a joining node at") }
+		eventually(t, "the leader to reach it", func() bool { // unless it has given up before
+			err = l.Change(Change{Op: ChangeJoin, ID: id, Peer: n.cfg.self().Peer})
+			return !unreached() || n.fatalReason() != nil
+		})
+		if !unreached() && (err == nil || !strings.Contains(err.Error(), old) || !strings.Contains(err.Error(), "limitd cluster remove "+id)) {
+			t.Errorf("the leader says: %v", err)
 		}
-	}
+		n.awaitFatal(old, n.replica.raftID, "limitd cluster remove "+id, "--join")
+		if n.replica.raft.Load() != nil {
+			t.Error("raft runs on an empty log")
+		}
+		n.forget()
+		c.restart(n, func(cfg *Config) { cfg.Join = c.joinFor(n) })
+		n.awaitFatal(old, "limitd cluster remove "+id)
+		if !errors.Is(n.fatalReason(), ErrJoinRefused) {
+			t.Errorf("%v is no ErrJoinRefused", n.fatalReason())
+		}
+		c.change(other, Change{Op: ChangeRemove, ID: id})
+		c.restart(n)
+		c.awaitVoters(c.nodes...)
+		eventually(t, "what was written before", func() bool { return has(n, "before") })
+		if n.replica.raftID == old {
+			t.Error("the new disk has the old raft id")
+		}
+		for _, row := range l.Nodes() {
+			if row.ID == id && row.RaftID != n.replica.raftID {
+				t.Errorf("the leader has %+v", row)
+			}
+		}
+	})
 }
 
 func TestNodeOfAnotherClusterIsNotTakenIn(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	other := startTestCluster(t, 1)
-	x := other.leader()
-	put(t, x, "of its own")
-	c.refuses(l, Change{Op: ChangeJoin, ID: x.replica.raftID, Peer: x.cfg.self().Peer}, "n1 is already a member")
-	for _, id := range []string{"n4", "n4-00000000"} {
-		c.refuses(l, Change{Op: ChangeJoin, ID: id, Peer: x.cfg.self().Peer}, x.replica.raftID, "cluster")
-	}
-	c.awaitVoters(c.nodes...)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		other := startTestCluster(t, 1)
+		x := other.leader()
+		put(t, x, "of its own")
+		c.refuses(l, Change{Op: ChangeJoin, ID: x.replica.raftID, Peer: x.cfg.self().Peer}, "n1 is already a member")
+		for _, id := range []string{"n4", "n4-00000000"} {
+			c.refuses(l, Change{Op: ChangeJoin, ID: id, Peer: x.cfg.self().Peer}, x.replica.raftID, "cluster")
+		}
+		c.awaitVoters(c.nodes...)
+	})
 }
 
 // A node that was a member once has data: it cannot join with that.
 func TestNodeWithDataIsNotTakenIn(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	out := c.others(l)[0]
-	out.awaitListed()
-	c.change(l, Change{Op: ChangeRemove, ID: out.cfg.ID})
-	out.awaitRemoved()
-	c.refuses(l, Change{Op: ChangeJoin, ID: out.replica.raftID, Peer: out.cfg.self().Peer}, out.replica.raftID, "already has cluster data", "move its data directory away", "--join")
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		out := c.others(l)[0]
+		out.awaitListed()
+		c.change(l, Change{Op: ChangeRemove, ID: out.cfg.ID})
+		out.awaitRemoved()
+		c.refuses(l, Change{Op: ChangeJoin, ID: out.replica.raftID, Peer: out.cfg.self().Peer}, out.replica.raftID, "already has cluster data", "move its data directory away", "--join")
+	})
 }
 
 // The first node that it asks has not heard yet that the member before it was removed.
@@ -234,61 +243,65 @@ func TestNewNodeDoesNotGiveUpWhenAMemberLagsBehind(t *testing.T) {
 func TestMemberIsMovedToAnotherPeerAddress(t *testing.T) {
 	changesAnAddress(t)
 	t.Parallel()
-	var log lockedBuffer
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	n := c.others(l)[0]
-	put(t, l, "before")
-	eventually(t, "it to have the log", func() bool { return has(n, "before") })
-	moved := freeAddr(t)
-	c.restart(n, func(cfg *Config) {
-		cfg.Members = append([]Member{}, cfg.Members...)
-		for i := range cfg.Members {
-			if cfg.Members[i].ID == cfg.ID {
-				cfg.Members[i].Peer = moved
+	virtual(t, func(t *testing.T) {
+		var log lockedBuffer
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		n := c.others(l)[0]
+		put(t, l, "before")
+		eventually(t, "it to have the log", func() bool { return has(n, "before") })
+		moved := freeAddr()
+		c.restart(n, func(cfg *Config) {
+			cfg.Members = append([]Member{}, cfg.Members...)
+			for i := range cfg.Members {
+				if cfg.Members[i].ID == cfg.ID {
+					cfg.Members[i].Peer = moved
+				}
+			}
+			cfg.Logger = logTo(&log)
+		})
+		eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "different peer address") })
+		for _, w := range []string{moved, "limitd cluster join " + n.cfg.ID + " " + moved} {
+			if !strings.Contains(log.String(), w) {
+				t.Errorf("%q is not said:\n%s", w, log.String())
 			}
 		}
-		cfg.Logger = logTo(&log)
-	})
-	eventually(t, "a warning", func() bool { return strings.Contains(log.String(), "different peer address") })
-	for _, w := range []string{moved, "limitd cluster join " + n.cfg.ID + " " + moved} {
-		if !strings.Contains(log.String(), w) {
-			t.Errorf("%q is not said:\n%s", w, log.String())
+		if got := strings.Count(log.String(), "different peer address"); got != 1 {
+			t.Errorf("it is said %d times", got)
 		}
-	}
-	if got := strings.Count(log.String(), "different peer address"); got != 1 {
-		t.Errorf("it is said %d times", got)
-	}
-	c.change(l, Change{Op: ChangeJoin, ID: n.cfg.ID, Peer: moved})
-	c.awaitVoters(c.nodes...)
-	put(t, c.leader(), "moved")
-	eventually(t, "the member to follow", func() bool { return has(n, "moved") })
-	if s, _ := findServer(l.replica.configuration().Servers, n.replica.raftID); s.Suffrage != raft.Voter || string(s.Address) != moved {
-		t.Errorf("it is %+v", s)
-	}
+		c.change(l, Change{Op: ChangeJoin, ID: n.cfg.ID, Peer: moved})
+		c.awaitVoters(c.nodes...)
+		put(t, c.leader(), "moved")
+		eventually(t, "the member to follow", func() bool { return has(n, "moved") })
+		if s, _ := findServer(l.replica.configuration().Servers, n.replica.raftID); s.Suffrage != raft.Voter || string(s.Address) != moved {
+			t.Errorf("it is %+v", s)
+		}
+	})
 }
 
 // The leader is in the middle of a request to the old address, and tries it again and again.
 func TestMemberThatWasAwayIsReplicatedToAtItsNewAddress(t *testing.T) {
 	changesAnAddress(t)
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	put(t, l, "before")
-	c.converge()
-	n := c.others(l)[0]
-	n.Close()
-	put(t, l, "while it was away")
-	moved := freeAddr(t)
-	n.cfg.Members = append([]Member{}, n.cfg.Members...)
-	for i := range n.cfg.Members {
-		if n.cfg.Members[i].ID == n.cfg.ID {
-			n.cfg.Members[i].Peer = moved
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		put(t, l, "before")
+		c.converge()
+		n := c.others(l)[0]
+		n.Close()
+		put(t, l, "while it was away")
+		moved := freeAddr()
+		n.cfg.Members = append([]Member{}, n.cfg.Members...)
+		for i := range n.cfg.Members {
+			if n.cfg.Members[i].ID == n.cfg.ID {
+				n.cfg.Members[i].Peer = moved
+			}
 		}
-	}
-	c.start(n)
-	c.change(l, Change{Op: ChangeJoin, ID: n.cfg.ID, Peer: moved})
-	eventually(t, "what was written meanwhile", func() bool { return has(n, "while it was away") })
+		c.start(n)
+		c.change(l, Change{Op: ChangeJoin, ID: n.cfg.ID, Peer: moved})
+		eventually(t, "what was written meanwhile", func() bool { return has(n, "while it was away") })
+	})
 }
 
 // Another member is asked at its new address first. The leader would ask nobody, and the
@@ -296,74 +309,80 @@ func TestMemberThatWasAwayIsReplicatedToAtItsNewAddress(t *testing.T) {
 func TestLeaderIsNotMovedToWhereItDoesNotListen(t *testing.T) {
 	changesAnAddress(t)
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	l := c.leader()
-	base := l.replica.committedConfiguration()
-	for _, id := range []string{l.cfg.ID, l.replica.raftID} {
-		err := l.members.takeIn(t.Context(), base, Change{Op: ChangeJoin, ID: id, Peer: freeAddr(t)})
-		if err == nil || !strings.Contains(err.Error(), "is the leader and its peer address is "+l.cfg.self().Peer) || !strings.Contains(err.Error(), "restart it with the new address first") {
-			t.Errorf("%s: %v", id, err)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		l := c.leader()
+		base := l.replica.committedConfiguration()
+		for _, id := range []string{l.cfg.ID, l.replica.raftID} {
+			err := l.members.takeIn(t.Context(), base, Change{Op: ChangeJoin, ID: id, Peer: freeAddr()})
+			if err == nil || !strings.Contains(err.Error(), "is the leader and its peer address is "+l.cfg.self().Peer) || !strings.Contains(err.Error(), "restart it with the new address first") {
+				t.Errorf("%s: %v", id, err)
+			}
 		}
-	}
-	if s, _ := findServer(l.replica.configuration().Servers, l.replica.raftID); string(s.Address) != l.cfg.self().Peer {
-		t.Errorf("it is %+v", s)
-	}
-	there := Change{Op: ChangeJoin, ID: l.cfg.ID, Peer: l.cfg.self().Peer}
-	if err := l.members.takeIn(t.Context(), base, there); err != nil {
-		t.Errorf("it is there already: %v", err)
-	}
-	base.servers = []raft.Server{{ID: l.replica.serverID(), Suffrage: raft.Voter, Address: "127.0.0.1:1"}}
-	if err := l.members.takeIn(t.Context(), base, there); err != nil {
-		t.Errorf("it was started with another address: %v", err)
-	}
+		if s, _ := findServer(l.replica.configuration().Servers, l.replica.raftID); string(s.Address) != l.cfg.self().Peer {
+			t.Errorf("it is %+v", s)
+		}
+		there := Change{Op: ChangeJoin, ID: l.cfg.ID, Peer: l.cfg.self().Peer}
+		if err := l.members.takeIn(t.Context(), base, there); err != nil {
+			t.Errorf("it is there already: %v", err)
+		}
+		base.servers = []raft.Server{{ID: l.replica.serverID(), Suffrage: raft.Voter, Address: "127.0.0.1:1"}}
+		if err := l.members.takeIn(t.Context(), base, there); err != nil {
+			t.Errorf("it was started with another address: %v", err)
+		}
+	})
 }
 
 // It would follow whoever reached it first, and the other one would count it as a member too.
 func TestNodeThatTwoClustersInviteJoinsTheFirst(t *testing.T) {
 	t.Parallel()
-	a, b := startTestCluster(t, 1), startTestCluster(t, 1)
-	la, lb := a.leader(), b.leader()
-	put(t, la, "of a")
-	put(t, lb, "of b")
-	x := a.newcomer("x", func(cfg *Config) {
-		cfg.Join = func(context.Context, string, bool) error { return errors.New("later") }
+	virtual(t, func(t *testing.T) {
+		a, b := startTestCluster(t, 1), startTestCluster(t, 1)
+		la, lb := a.leader(), b.leader()
+		put(t, la, "of a")
+		put(t, lb, "of b")
+		x := a.newcomer("x", func(cfg *Config) {
+			cfg.Join = func(context.Context, string, bool) error { return errors.New("later") }
+		})
+		a.start(x)
+		ask := Change{Op: ChangeJoin, ID: "x", Peer: x.cfg.self().Peer, NonVoter: true}
+		if _, err := askStatus(lb.peers.port, ask.Peer, testPatience); err != nil { // it has a connection from before
+			t.Fatal(err)
+		}
+		if _, err := la.members.invite(ask, invitation{Leader: la.cfg.self().Peer}); err != nil {
+			t.Fatal(err)
+		}
+		b.refuses(lb, ask, x.replica.raftID, "was invited into cluster "+la.Status().ClusterID, "restart it")
+		for _, to := range []struct {
+			from, to *testNode
+		}{{lb, x}, {x, lb}} {
+			conn, err := to.from.peers.port.StreamLayer().Dial(raft.ServerAddress(to.to.cfg.self().Peer), testPatience)
+			if err == nil {
+				conn.Close()
+			}
+			if !refusedAs(err, peer.RefusedCluster) {
+				t.Errorf("%s speaks to %s: %v", to.from.replica.raftID, to.to.replica.raftID, err)
+			}
+		}
+		if len(lb.replica.configuration().Servers) != 1 {
+			t.Errorf("the other cluster has %+v", lb.replica.configuration().Servers)
+		}
+		a.change(la, ask)
+		eventually(t, "it to follow the first", func() bool { return has(x, "of a") })
+		if has(x, "of b") {
+			t.Error("it has both")
+		}
 	})
-	a.start(x)
-	ask := Change{Op: ChangeJoin, ID: "x", Peer: x.cfg.self().Peer, NonVoter: true}
-	if _, err := askStatus(lb.peers.port, ask.Peer, testPatience); err != nil { // it has a connection from before
-		t.Fatal(err)
-	}
-	if _, err := la.members.invite(ask, invitation{Leader: la.cfg.self().Peer}); err != nil {
-		t.Fatal(err)
-	}
-	b.refuses(lb, ask, x.replica.raftID, "was invited into cluster "+la.Status().ClusterID, "restart it")
-	for _, to := range []struct {
-		from, to *testNode
-	}{{lb, x}, {x, lb}} {
-		conn, err := to.from.peers.port.StreamLayer().Dial(raft.ServerAddress(to.to.cfg.self().Peer), testPatience)
-		if err == nil {
-			conn.Close()
-		}
-		if !refusedAs(err, peer.RefusedCluster) {
-			t.Errorf("%s speaks to %s: %v", to.from.replica.raftID, to.to.replica.raftID, err)
-		}
-	}
-	if len(lb.replica.configuration().Servers) != 1 {
-		t.Errorf("the other cluster has %+v", lb.replica.configuration().Servers)
-	}
-	a.change(la, ask)
-	eventually(t, "it to follow the first", func() bool { return has(x, "of a") })
-	if has(x, "of b") {
-		t.Error("it has both")
-	}
 }
 
 func TestInvitationWithADamagedClusterID(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	for _, id := range []string{"x", "00", strings.Repeat("0", 34)} {
-		if err := c.leader().members.accept(invitation{ClusterID: id}); err == nil || !strings.Contains(err.Error(), "invalid cluster ID") {
-			t.Errorf("%q: %v", id, err)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		for _, id := range []string{"x", "00", strings.Repeat("0", 34)} {
+			if err := c.leader().members.accept(invitation{ClusterID: id}); err == nil || !strings.Contains(err.Error(), "invalid cluster ID") {
+				t.Errorf("%q: %v", id, err)
+			}
 		}
-	}
+	})
 }

@@ -10,18 +10,20 @@ import (
 // What the leader has heard of the member is up to a second old: from before its vote.
 func TestMemberThatWasDemotedAtOnceGetsNoVoteBack(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	n4 := c.newcomer("n4")
-	c.start(n4)
-	c.awaitVoters(c.nodes...)
-	c.change(l, Change{Op: ChangeDemote, ID: "n4"})
-	eventually(t, "n4 to know that it has no vote", func() bool { return n4.members.role() == "nonvoter" })
-	old := n4.ownStatus()
-	old.WantsVote = true
-	l.peers.notePolled(old)
-	l.members.promoteOne(n4.replica.serverID())
-	c.awaitMembers(c.nodes, c.nodes[:3]...)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		n4 := c.newcomer("n4")
+		c.start(n4)
+		c.awaitVoters(c.nodes...)
+		c.change(l, Change{Op: ChangeDemote, ID: "n4"})
+		eventually(t, "n4 to know that it has no vote", func() bool { return n4.members.role() == "nonvoter" })
+		old := n4.ownStatus()
+		old.WantsVote = true
+		l.peers.notePolled(old)
+		l.members.promoteOne(n4.replica.serverID())
+		c.awaitMembers(c.nodes, c.nodes[:3]...)
+	})
 }
 
 func TestVoteIsGivenOnlyToWhoKnowsThatItHasNone(t *testing.T) {
@@ -45,7 +47,7 @@ func TestVoteIsGivenOnlyToWhoKnowsThatItHasNone(t *testing.T) {
 // that it is demoted it would be promoted again.
 func TestNodeThatHasItsVoteForgetsThatItWantedOne(t *testing.T) {
 	for _, how := range []string{"committed", "in the snapshot at the start"} {
-		t.Run(how, func(t *testing.T) {
+		runVirtual(t, how, func(t *testing.T) {
 			n := newTestCluster(t, 1).nodes[0]
 			var err error
 			if n.Node, err = Open(n.cfg, nil); err != nil {
@@ -85,6 +87,7 @@ func TestVoteThatIsOnlyInTheLogIsNone(t *testing.T) {
 }
 
 // The status is made on the goroutine that reads the connection.
+// The test runs in real time: a wait for the mutex would stop virtual time, and hang it.
 func TestStatusDoesNotWaitForTheFileOfTheJoiner(t *testing.T) {
 	n := newTestCluster(t, 1).nodes[0]
 	var err error

@@ -47,43 +47,47 @@ func TestQuorumAfterAChange(t *testing.T) {
 // A node that would hold the others up gets no vote, and the reason has a figure.
 func TestMemberThatIsBehindGetsNoVote(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second })
-	l := c.leader()
-	n4 := c.newcomer("n4", func(cfg *Config) { cfg.NonVoter = true })
-	c.start(n4)
-	eventually(t, "n4 to follow", func() bool { return n4.members.role() == "nonvoter" })
-	put(t, l, "a")
-	s, _ := findServer(l.replica.configuration().Servers, "n4")
-	eventually(t, "n4 to be caught up", func() bool { _, err := l.members.caughtUp(s); return err == nil })
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second })
+		l := c.leader()
+		n4 := c.newcomer("n4", func(cfg *Config) { cfg.NonVoter = true })
+		c.start(n4)
+		eventually(t, "n4 to follow", func() bool { return n4.members.role() == "nonvoter" })
+		put(t, l, "a")
+		s, _ := findServer(l.replica.configuration().Servers, "n4")
+		eventually(t, "n4 to be caught up", func() bool { _, err := l.members.caughtUp(s); return err == nil })
 
-	tells := c.loseTouch(l, n4)
-	c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "n4 does not answer")
-	tells(0)
-	l.grow(caughtUpEntries + 1)
-	c.refuses(l, Change{Op: ChangePromote, ID: "n4", Force: true}, "n4 is ", "log entries behind (limit 1000)")
-	tells(l.replica.raft.Load().LastIndex())
-	l.clock.boot.Add(int64(3 * caughtUpTime))
-	put(t, l, "later")
-	c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "its state is", "behind (limit 1s)")
+		tells := c.loseTouch(l, n4)
+		c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "n4 does not answer")
+		tells(0)
+		l.grow(caughtUpEntries + 1)
+		c.refuses(l, Change{Op: ChangePromote, ID: "n4", Force: true}, "n4 is ", "log entries behind (limit 1000)")
+		tells(l.replica.raft.Load().LastIndex())
+		l.clock.boot.Add(int64(3 * caughtUpTime))
+		put(t, l, "later")
+		c.refuses(l, Change{Op: ChangePromote, ID: "n4"}, "its state is", "behind (limit 1s)")
+	})
 }
 
 // A voter that answers heartbeats and gets none of the log is of no help to a majority.
 func TestVoterThatIsBehindDoesNotCountForTheQuorum(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second })
-	l := c.leader()
-	behind, other := c.others(l)[0], c.others(l)[1]
-	tells := c.loseTouch(l, behind)
-	tells(0)
-	l.grow(caughtUpEntries + 1)
-	for _, op := range []ChangeOp{ChangeRemove, ChangeDemote} {
-		c.refuses(l, Change{Op: op, ID: other.cfg.ID}, "2 must answer and be caught up", behind.cfg.ID+" is ", "log entries behind (limit 1000): wait for "+behind.cfg.ID)
-	}
-	tells(l.replica.raft.Load().LastIndex() - caughtUpEntries/2) // what a busy one lacks
-	rest := slices.DeleteFunc(voters(l.replica.configuration().Servers), func(s raft.Server) bool { return s.ID == other.replica.serverID() })
-	if err := l.members.checkQuorum(t.Context(), "after it there are", rest); err != nil {
-		t.Errorf("it is only busy: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second })
+		l := c.leader()
+		behind, other := c.others(l)[0], c.others(l)[1]
+		tells := c.loseTouch(l, behind)
+		tells(0)
+		l.grow(caughtUpEntries + 1)
+		for _, op := range []ChangeOp{ChangeRemove, ChangeDemote} {
+			c.refuses(l, Change{Op: op, ID: other.cfg.ID}, "2 must answer and be caught up", behind.cfg.ID+" is ", "log entries behind (limit 1000): wait for "+behind.cfg.ID)
+		}
+		tells(l.replica.raft.Load().LastIndex() - caughtUpEntries/2) // what a busy one lacks
+		rest := slices.DeleteFunc(voters(l.replica.configuration().Servers), func(s raft.Server) bool { return s.ID == other.replica.serverID() })
+		if err := l.members.checkQuorum(t.Context(), "after it there are", rest); err != nil {
+			t.Errorf("it is only busy: %v", err)
+		}
+	})
 }
 
 // loseTouch cuts f off from the leader, until it counts as silent. What f acknowledged

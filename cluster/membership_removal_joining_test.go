@@ -30,7 +30,7 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 		n.replica.configs.noteCommitted(n.replica.serverID(), 1, []raft.Server{{ID: id2}, {ID: id3}}) // the oldest of the log
 		return n
 	}
-	t.Run("another node had told it that it was a member", func(t *testing.T) {
+	runVirtual(t, "another node had told it that it was a member", func(t *testing.T) {
 		n := arriving(t)
 		n.members.judgeMembership(says(9, id2, id3, n.replica.raftID))
 		n.members.judgeMembership(says(8, id2, id3)) // of one that lags behind
@@ -41,7 +41,7 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 		n.members.judgeMembership(says(10, id2, id3))
 		n.awaitRemoved("configuration 10")
 	})
-	t.Run("nobody had", func(t *testing.T) {
+	runVirtual(t, "nobody had", func(t *testing.T) {
 		n := arriving(t)
 		answers := says(9, id2, id3)
 		hears := func(longer time.Duration) error {
@@ -60,7 +60,7 @@ func TestNodeThatIsRemovedOnItsWayInIsTold(t *testing.T) {
 		hears(removedAfter / 2)
 		n.awaitRemoved(id2+" is up to date", "has not listed it")
 	})
-	t.Run("nobody had, and all that it has seen are gone", func(t *testing.T) {
+	runVirtual(t, "nobody had, and all that it has seen are gone", func(t *testing.T) {
 		n := arriving(t)
 		n.replica.logged = peer.Identity{Cluster: [16]byte{15: 0x0c}, Generation: 1}
 		answers := []bootAnswer{{status: &peerStatus{RaftID: old2, Servers: []peerServer{{RaftID: old2}}, ConfigIndex: 9, ConfigCommitted: true, Current: true}}}

@@ -13,8 +13,7 @@ import (
 // and is started with the line that it was always started with.
 func TestFirstNodeOfAGrownClusterFoundsNoSecondOne(t *testing.T) {
 	for _, left := range []string{"with a majority", "without one"} {
-		t.Run(left, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, left, func(t *testing.T) {
 			c := startTestCluster(t, 1)
 			n1 := c.leader()
 			n2, n3 := c.newcomer("n2"), c.newcomer("n3")
@@ -51,65 +50,70 @@ func TestFirstNodeOfAGrownClusterFoundsNoSecondOne(t *testing.T) {
 // Nobody calls, or somebody who has no cluster either.
 func TestNodeAloneFoundsWhenNoMemberCalls(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 1, func(cfg *Config) { cfg.FoundingWait = 500 * time.Millisecond })
-	n := c.nodes[0]
-	other := startPeers(t, "n2-00000002")
-	called := make(chan error, 1)
-	go func() {
-		var err error
-		for range 100 {
-			if _, err = askAnyone(other, n.cfg.self().Peer, time.Second); err == nil {
-				break
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 1, func(cfg *Config) { cfg.FoundingWait = 500 * time.Millisecond })
+		n := c.nodes[0]
+		other := startPeers(t, "n2-00000002")
+		called := make(chan error, 1)
+		go func() {
+			var err error
+			for range 100 {
+				if _, err = askAnyone(other, n.cfg.self().Peer, time.Second); err == nil {
+					break
+				}
+				time.Sleep(5 * time.Millisecond)
 			}
-			time.Sleep(5 * time.Millisecond)
+			called <- err
+		}()
+		begun := time.Now()
+		c.start(n)
+		if took := time.Since(begun); took < n.cfg.FoundingWait {
+			t.Errorf("it listened for %v", took)
 		}
-		called <- err
-	}()
-	begun := time.Now()
-	c.start(n)
-	if took := time.Since(begun); took < n.cfg.FoundingWait {
-		t.Errorf("it listened for %v", took)
-	}
-	if err := <-called; err != nil {
-		t.Fatal(err)
-	}
-	c.leader()
-	if n.FoundingWait() != 0 {
-		t.Error("it would listen again")
-	}
-	n.Close()
-	begun = time.Now()
-	c.start(n)
-	if took := time.Since(begun); took >= n.cfg.FoundingWait {
-		t.Errorf("it listened again, for %v", took)
-	}
+		if err := <-called; err != nil {
+			t.Fatal(err)
+		}
+		c.leader()
+		if n.FoundingWait() != 0 {
+			t.Error("it would listen again")
+		}
+		n.Close()
+		begun = time.Now()
+		c.start(n)
+		if took := time.Since(begun); took >= n.cfg.FoundingWait {
+			t.Errorf("it listened again, for %v", took)
+		}
+	})
 }
 
 // The operator is faster than the node: it is told to join while it listens.
 func TestNodeThatIsInvitedWhileItListensJoins(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	l := c.leader()
-	put(t, l, "k")
-	n2 := c.newcomer("n2", func(cfg *Config) { cfg.Join, cfg.FoundingWait = nil, time.Second })
-	asked := make(chan error, 1)
-	go func() {
-		err := errors.New("not asked")
-		ctx, cancel := context.WithTimeout(context.Background(), testPatience)
-		defer cancel()
-		for err != nil && ctx.Err() == nil {
-			err = l.Change(Change{Op: ChangeJoin, ID: "n2", Peer: n2.cfg.self().Peer})
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		l := c.leader()
+		put(t, l, "k")
+		n2 := c.newcomer("n2", func(cfg *Config) { cfg.Join, cfg.FoundingWait = nil, time.Second })
+		asked := make(chan error, 1)
+		go func() {
+			err := errors.New("not asked")
+			ctx, cancel := context.WithTimeout(context.Background(), testPatience)
+			defer cancel()
+			for err != nil && ctx.Err() == nil {
+				err = l.Change(Change{Op: ChangeJoin, ID: "n2", Peer: n2.cfg.self().Peer})
+				time.Sleep(time.Millisecond)
+			}
+			asked <- err
+		}()
+		c.start(n2)
+		if err := <-asked; err != nil {
+			t.Fatal(err)
 		}
-		asked <- err
-	}()
-	c.start(n2)
-	if err := <-asked; err != nil {
-		t.Fatal(err)
-	}
-	c.awaitVoters(l, n2)
-	if err := n2.fatalReason(); err != nil {
-		t.Error(err)
-	}
+		c.awaitVoters(l, n2)
+		if err := n2.fatalReason(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestWhichHelloTellsOfACluster(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 func (c *testCluster) newcomer(id string, change ...func(*Config)) *testNode {
 	c.t.Helper()
 	tn := c.add(Config{
-		ID: id, Members: []Member{{ID: id, Resp: "resp-of-" + id, Peer: freeAddr(c.t)}}, DataDir: c.t.TempDir(),
+		ID: id, Members: []Member{{ID: id, Resp: "resp-of-" + id, Peer: freeAddr()}}, DataDir: c.t.TempDir(),
 		Heartbeat: testHeartbeat, Election: testHeartbeat, Lease: testHeartbeat,
-		Version: "test", Logger: testLogger(c.t, id),
+		Version: "test", Logger: testLogger(c.t, id), Network: &network,
 	})
 	tn.cfg.Join = c.joinFor(tn)
 	for _, f := range change {
@@ -46,9 +46,8 @@ func (c *testCluster) joinFor(tn *testNode) func(context.Context, string, bool) 
 	}
 }
 
-// change makes a change, which must succeed. On a busy machine the voters of a
-// test, with its short timeouts, may seem not to answer, and a node that was taken in
-// a moment ago has not got its state yet.
+// change makes a change, which must succeed. A new leader may not have heard from its
+// voters yet, and a node that was taken in a moment ago has not got its state yet.
 func (c *testCluster) change(asked *testNode, ch Change) {
 	c.t.Helper()
 	eventually(c.t, fmt.Sprintf("%s %s, asked of %s", ch.Op, ch.ID, asked.cfg.ID), func() bool {

@@ -17,19 +17,22 @@ var migrationPoints = map[string]bool{
 // one is refused; and a second run finishes.
 func TestACrashOfAMigrationLeavesOneStoreOrTheOther(t *testing.T) {
 	for _, from := range LogStores {
-		stopped := startTestCluster(t, 1, func(cfg *Config) { cfg.LogStore = from })
-		put(t, stopped.leader(), "before")
-		put(t, stopped.nodes[0], "later")
-		stopped.nodes[0].Close()
-		sound := dirContents(t, stopped.nodes[0].cfg.DataDir)
+		var raftID string
+		var sound map[string]string
+		virtual(t, func(t *testing.T) {
+			stopped := startTestCluster(t, 1, func(cfg *Config) { cfg.LogStore = from })
+			put(t, stopped.leader(), "before")
+			put(t, stopped.nodes[0], "later")
+			stopped.nodes[0].Close()
+			raftID, sound = stopped.nodes[0].replica.raftID, dirContents(t, stopped.nodes[0].cfg.DataDir)
+		})
 		for point, switched := range migrationPoints {
-			t.Run(from+" "+point, func(t *testing.T) {
+			runVirtual(t, from+" "+point, func(t *testing.T) {
 				c := newTestCluster(t, 1, func(cfg *Config) { cfg.LogStore = from })
 				n := c.nodes[0]
 				dir, to := n.cfg.DataDir, otherStore(from)
 				writeAll(t, dir, sound)
-				t.Setenv(crashTo, to)
-				crashAt(t, point, dir, "", n.member().Peer)
+				crashAt(t, point, dir, "", n.member().Peer, crashTo+"="+to)
 				for range 2 { // started, and killed again
 					made, wrong := from, to
 					if switched {
@@ -45,7 +48,7 @@ func TestACrashOfAMigrationLeavesOneStoreOrTheOther(t *testing.T) {
 					}
 					n.Close()
 					if !switched {
-						crashAt(t, point, dir, "", n.member().Peer)
+						crashAt(t, point, dir, "", n.member().Peer, crashTo+"="+to)
 					}
 				}
 				if m, err := MigrateLog(dir, to); err != nil || m.To != to || (m.From == to) != switched {
@@ -56,7 +59,7 @@ func TestACrashOfAMigrationLeavesOneStoreOrTheOther(t *testing.T) {
 				}
 				n.cfg.LogStore = to
 				c.start(n)
-				if c.leader(); !has(n, "before") || !has(n, "later") || n.replica.raftID != stopped.nodes[0].replica.raftID {
+				if c.leader(); !has(n, "before") || !has(n, "later") || n.replica.raftID != raftID {
 					t.Error("after the migration keys are gone")
 				}
 				n.Close()

@@ -18,19 +18,21 @@ import (
 
 func TestEveryNodeTellsTheSameOfTheCluster(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	put(t, c.leader(), "a")
-	c.converge()
-	var wrong []string
-	for began := time.Now(); ; {
-		if wrong = c.tellOtherwise(); len(wrong) == 0 || time.Since(began) > testPatience { // they hear of each other, and of a new leader, in time
-			break
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		put(t, c.leader(), "a")
+		c.converge()
+		var wrong []string
+		for began := time.Now(); ; {
+			if wrong = c.tellOtherwise(); len(wrong) == 0 || time.Since(began) > testPatience { // they hear of each other, and of a new leader, in time
+				break
+			}
+			time.Sleep(testHeartbeat / 10)
 		}
-		time.Sleep(testHeartbeat / 10)
-	}
-	for _, w := range wrong {
-		t.Error(w)
-	}
+		for _, w := range wrong {
+			t.Error(w)
+		}
+	})
 }
 
 // tellOtherwise is what nodes say of the cluster that is not so.
@@ -68,65 +70,69 @@ func (c *testCluster) tellOtherwise() (wrong []string) {
 
 func TestNodeThatWaitsForItsClusterSaysSo(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	n := c.nodes[1]
-	c.start(n)
-	if s := n.Status(); s.Role != "waiting" || s.Ready || s.LeaderID != "" {
-		t.Errorf("%+v", s)
-	}
-	for _, r := range n.Nodes() {
-		if r.Role != "none" || r.RaftID != "" {
-			t.Errorf("%+v", r)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		n := c.nodes[1]
+		c.start(n)
+		if s := n.Status(); s.Role != "waiting" || s.Ready || s.LeaderID != "" {
+			t.Errorf("%+v", s)
 		}
-	}
-	if err := n.Transfer(""); err == nil {
-		t.Error("leadership was handed over by nobody")
-	}
-	if _, err := n.SaveSnapshot(); err == nil {
-		t.Error("a snapshot of nothing")
-	}
+		for _, r := range n.Nodes() {
+			if r.Role != "none" || r.RaftID != "" {
+				t.Errorf("%+v", r)
+			}
+		}
+		if err := n.Transfer(""); err == nil {
+			t.Error("leadership was handed over by nobody")
+		}
+		if _, err := n.SaveSnapshot(); err == nil {
+			t.Error("a snapshot of nothing")
+		}
+	})
 }
 
 func TestSavedSnapshotsOfEqualStatesAreEqual(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	for _, key := range []string{"a", "b", "c"} {
-		put(t, c.leader(), key)
-	}
-	c.converge()
-	eventually(t, "all to know what all read", func() bool { // one version has one way to write a state
-		return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.formats.writes() != ownVersions })
-	})
-	eventually(t, "all to save the state of one entry", func() bool { // a tick may come between
-		var first []byte
-		var last uint64
-		for _, n := range c.nodes {
-			path, err := n.SaveSnapshot()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if filepath.Dir(path) != filepath.Join(n.cfg.DataDir, "backups") {
-				t.Errorf("saved to %s", path)
-			}
-			b, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
-			info, err := snapshot.Inspect(bytes.NewReader(b))
-			if err != nil || info.Records != 4 {
-				t.Errorf("%+v, %v", info, err)
-			}
-			if first == nil {
-				first, last = b, info.Header.Last
-			}
-			if info.Header.Last != last {
-				return false
-			}
-			if !bytes.Equal(b, first) {
-				t.Errorf("%s saved other bytes than %s", n.cfg.ID, c.nodes[0].cfg.ID)
-			}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		for _, key := range []string{"a", "b", "c"} {
+			put(t, c.leader(), key)
 		}
-		return true
+		c.converge()
+		eventually(t, "all to know what all read", func() bool { // one version has one way to write a state
+			return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return n.formats.writes() != ownVersions })
+		})
+		eventually(t, "all to save the state of one entry", func() bool { // a tick may come between
+			var first []byte
+			var last uint64
+			for _, n := range c.nodes {
+				path, err := n.SaveSnapshot()
+				if err != nil {
+					t.Fatal(err)
+				}
+				if filepath.Dir(path) != filepath.Join(n.cfg.DataDir, "backups") {
+					t.Errorf("saved to %s", path)
+				}
+				b, err := os.ReadFile(path)
+				if err != nil {
+					t.Fatal(err)
+				}
+				info, err := snapshot.Inspect(bytes.NewReader(b))
+				if err != nil || info.Records != 4 {
+					t.Errorf("%+v, %v", info, err)
+				}
+				if first == nil {
+					first, last = b, info.Header.Last
+				}
+				if info.Header.Last != last {
+					return false
+				}
+				if !bytes.Equal(b, first) {
+					t.Errorf("%s saved other bytes than %s", n.cfg.ID, c.nodes[0].cfg.ID)
+				}
+			}
+			return true
+		})
 	})
 }
 
@@ -134,44 +140,45 @@ func TestSavedSnapshotsOfEqualStatesAreEqual(t *testing.T) {
 // agreed nevertheless, and one of a node that is left alone what that node knows.
 func TestABackupRightAfterAStartIsWhole(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	for _, key := range []string{"a", "b", "c"} {
-		put(t, c.leader(), key)
-	}
-	c.converge()
-	n := c.others(c.leader())[0]
-	saved := func(when string) {
-		t.Helper()
-		var path string
-		var err error
-		eventually(t, "a backup that is not refused as early", func() bool {
-			path, err = n.SaveSnapshot()
-			return err == nil || !strings.Contains(err.Error(), "not caught up")
-		})
-		if err != nil {
-			t.Fatalf("%s: %v", when, err)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		for _, key := range []string{"a", "b", "c"} {
+			put(t, c.leader(), key)
 		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
+		c.converge()
+		n := c.others(c.leader())[0]
+		saved := func(when string) {
+			t.Helper()
+			var path string
+			var err error
+			eventually(t, "a backup that is not refused as early", func() bool {
+				path, err = n.SaveSnapshot()
+				return err == nil || !strings.Contains(err.Error(), "not caught up")
+			})
+			if err != nil {
+				t.Fatalf("%s: %v", when, err)
+			}
+			b, err := os.ReadFile(path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if info, err := snapshot.Inspect(bytes.NewReader(b)); err != nil || info.Records != 4 {
+				t.Errorf("%s: %+v, %v", when, info, err)
+			}
 		}
-		if info, err := snapshot.Inspect(bytes.NewReader(b)); err != nil || info.Records != 4 {
-			t.Errorf("%s: %+v, %v", when, info, err)
+		c.restart(n)
+		saved("right after a start")
+		for _, other := range c.others(n) {
+			other.Close()
 		}
-	}
-	c.restart(n)
-	saved("right after a start")
-	for _, other := range c.others(n) {
-		other.Close()
-	}
-	eventually(t, "no leader to be known", func() bool { return !n.peers.leaderKnown() })
-	saved("alone")
+		eventually(t, "no leader to be known", func() bool { return !n.peers.leaderKnown() })
+		saved("alone")
+	})
 }
 
 func TestDisksBelowTheirFloor(t *testing.T) {
 	for low := range 4 { // so many nodes have little disk left
-		t.Run(fmt.Sprint(low, " of 3"), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprint(low, " of 3"), func(t *testing.T) {
 			c := startTestCluster(t, 3, func(cfg *Config) {
 				if cfg.ID <= fmt.Sprint("n", low) {
 					cfg.MinFreeDisk = 1 << 62
@@ -195,12 +202,14 @@ func TestDisksBelowTheirFloor(t *testing.T) {
 
 func TestSnapshotIsTakenWhenEnoughHasChanged(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold = 10; cfg.SnapshotInterval = 20 * time.Millisecond })
-	n := c.leader()
-	for i := range 20 {
-		put(t, n, string(rune('a'+i)))
-	}
-	eventually(t, "raft's own snapshot", func() bool { return n.Status().SnapshotIndex > 10 })
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1, func(cfg *Config) { cfg.SnapshotThreshold = 10; cfg.SnapshotInterval = 20 * time.Millisecond })
+		n := c.leader()
+		for i := range 20 {
+			put(t, n, string(rune('a'+i)))
+		}
+		eventually(t, "raft's own snapshot", func() bool { return n.Status().SnapshotIndex > 10 })
+	})
 }
 
 // Raft repeats itself at every attempt; the log must not.

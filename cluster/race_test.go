@@ -2,4 +2,11 @@
 
 package cluster
 
-func init() { raceDetector = true }
+import "runtime"
+
+func init() {
+	raceDetector = true
+	// The race detector crashes when two threads run timers of one synctest bubble
+	// (golang.org/issue/78156). It finds races with one thread too.
+	runtime.GOMAXPROCS(1)
+}

@@ -54,46 +54,50 @@ func (f *firewall) refuseDials(from, to *testNode, andClose bool) {
 
 func TestLeaderThatCannotBeDialledHandsOver(t *testing.T) {
 	t.Parallel()
-	c, old := startPatientCluster(t, 3)
-	a, b := c.others(old)[0], c.others(old)[1]
-	term := old.Status().Term
-	c.refuseDials(a, old, true)
-	eventually(t, "the leader to hear of one broken link", func() bool {
-		a.pollOnce()
-		old.pollOnce()
-		p, _ := old.peers.polledPeer(a.cfg.ID)
-		return slices.Contains(p.status.Undialable, old.replica.raftID)
-	})
-	if to := old.reach.betterLeader(); to != "" {
-		t.Fatalf("it hands over to %s because of one link", to)
-	}
+	virtual(t, func(t *testing.T) {
+		c, old := startPatientCluster(t, 3)
+		a, b := c.others(old)[0], c.others(old)[1]
+		term := old.Status().Term
+		c.refuseDials(a, old, true)
+		eventually(t, "the leader to hear of one broken link", func() bool {
+			a.pollOnce()
+			old.pollOnce()
+			p, _ := old.peers.polledPeer(a.cfg.ID)
+			return slices.Contains(p.status.Undialable, old.replica.raftID)
+		})
+		if to := old.reach.betterLeader(); to != "" {
+			t.Fatalf("it hands over to %s because of one link", to)
+		}
 
-	c.refuseDials(b, old, true)
-	next := c.leader(old)
-	put(t, next, "after")
-	for _, tn := range c.nodes {
-		tn.pollOnce()
-	}
-	if to := next.reach.betterLeader(); to != "" || next.Status().Term != term+1 {
-		t.Errorf("in term %d after %d, the successor would hand over to %q", next.Status().Term, term, to)
-	}
+		c.refuseDials(b, old, true)
+		next := c.leader(old)
+		put(t, next, "after")
+		for _, tn := range c.nodes {
+			tn.pollOnce()
+		}
+		if to := next.reach.betterLeader(); to != "" || next.Status().Term != term+1 {
+			t.Errorf("in term %d after %d, the successor would hand over to %q", next.Status().Term, term, to)
+		}
+	})
 }
 
 // A new firewall rule may spare the connections that carry the polls.
 func TestFailedForwardingIsReportedUntilItWorks(t *testing.T) {
 	t.Parallel()
-	c, l := startPatientCluster(t, 3)
-	f := c.others(l)[0]
-	reported := func() bool { return slices.Contains(f.ownStatus().Undialable, l.replica.raftID) }
-	f.peers.port.SetCredentials(nil) // retires the connections
-	c.refuseDials(f, l, false)
-	eventually(t, "a report", func() bool {
-		_, o := f.Forward([]byte("x"), time.Second)
-		f.reach.failed.Store(nil)
-		return o == fsm.Refused && reported()
+	virtual(t, func(t *testing.T) {
+		c, l := startPatientCluster(t, 3)
+		f := c.others(l)[0]
+		reported := func() bool { return slices.Contains(f.ownStatus().Undialable, l.replica.raftID) }
+		f.peers.port.SetCredentials(nil) // retires the connections
+		c.refuseDials(f, l, false)
+		eventually(t, "a report", func() bool {
+			_, o := f.Forward([]byte("x"), time.Second)
+			f.reach.failed.Store(nil)
+			return o == fsm.Refused && reported()
+		})
+		c.firewall.mu.Lock()
+		clear(c.rejected)
+		c.firewall.mu.Unlock()
+		eventually(t, "the report to end", func() bool { return !reported() })
 	})
-	c.firewall.mu.Lock()
-	clear(c.rejected)
-	c.firewall.mu.Unlock()
-	eventually(t, "the report to end", func() bool { return !reported() })
 }

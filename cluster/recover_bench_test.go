@@ -42,7 +42,7 @@ func savedKeys(b *testing.B, n int) string {
 // A node with a million keys, and a log with batches of 5,000 more.
 func BenchmarkAMillionKeys(b *testing.B) {
 	saved := savedKeys(b, 1_000_000)
-	from := Member{ID: "n1", Peer: freeAddr(b)}
+	from := Member{ID: "n1", Peer: tcpAddr(b)}
 	restored := filepath.Join(b.TempDir(), "restored")
 	b.Run("restore", func(b *testing.B) {
 		for range b.N {
@@ -85,7 +85,7 @@ func BenchmarkAMillionKeys(b *testing.B) {
 	})
 	b.Run("recover", func(b *testing.B) {
 		for range b.N {
-			r, err := Recover(restored, Member{ID: "n1", Peer: freeAddr(b)})
+			r, err := Recover(restored, Member{ID: "n1", Peer: tcpAddr(b)})
 			if err != nil || r.Records != 1_040_000 {
 				b.Fatalf("%+v, %v", r, err)
 			}

@@ -42,11 +42,12 @@ func TestCrashChild(t *testing.T) {
 	t.Fatal("the child went on:", err)
 }
 
-// crashAt runs the child and wants it to die at the point.
-func crashAt(t *testing.T, point, dir, file, peer string) {
+// crashAt runs the child, with env added to its environment, and wants it to die at the point.
+func crashAt(t *testing.T, point, dir, file, peer string, env ...string) {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run=^TestCrashChild$")
 	cmd.Env = append(os.Environ(), crashDir+"="+dir, crashFile+"="+file, crashPeer+"="+peer, "LIMITD_FAILPOINT="+point)
+	cmd.Env = append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) || exit.Sys().(syscall.WaitStatus).Signal() != syscall.SIGKILL {
@@ -74,10 +75,14 @@ var amidReplacement = []string{
 }
 
 func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
-	_, stopped := oneStopped(t, true)
-	sound := dirContents(t, stopped.cfg.DataDir)
+	var oldID string
+	var sound map[string]string
+	virtual(t, func(t *testing.T) {
+		_, stopped := oneStopped(t, true)
+		oldID, sound = stopped.replica.raftID, dirContents(t, stopped.cfg.DataDir)
+	})
 	for _, point := range append(beforeReplacement, amidReplacement...) {
-		t.Run(point, func(t *testing.T) {
+		runVirtual(t, point, func(t *testing.T) {
 			c := newTestCluster(t, 1)
 			n := c.nodes[0]
 			dir := n.cfg.DataDir
@@ -87,7 +92,7 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 			raftID, err := opens(t, n)
 			switch {
 			case slices.Contains(beforeReplacement, point):
-				if err != nil || raftID != stopped.replica.raftID {
+				if err != nil || raftID != oldID {
 					t.Errorf("the old node does not start any more: %q, %v", raftID, err)
 				}
 			case err == nil || !strings.Contains(err.Error(), "run it again"):
@@ -109,7 +114,7 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 			wantReplaced(t, n, r.Backup, nil)
 			c.start(n)
 			c.leader()
-			if !has(n, "key3") || !has(n, "later") || n.FSM().State().Generation != 2 || n.replica.raftID != r.NewRaftID || r.RaftID != stopped.replica.raftID {
+			if !has(n, "key3") || !has(n, "later") || n.FSM().State().Generation != 2 || n.replica.raftID != r.NewRaftID || r.RaftID != oldID {
 				t.Errorf("%s goes on with %+v after %+v", n.replica.raftID, n.FSM().State(), r)
 			}
 			n.Close()
@@ -118,14 +123,18 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 }
 
 func TestACrashOfARestoreLeavesADirectoryThatDoesNotStart(t *testing.T) {
-	_, file := savedState(t)
+	file := filepath.Join(t.TempDir(), "saved")
+	virtual(t, func(t *testing.T) {
+		_, path := savedState(t)
+		putTree(t, file, treeOf(t, path))
+	})
 	points := []string{
 		"create.built", "create.synced", "create.renamed", "create.dirsynced",
 		"install.begin", "install.batch", "install.built", "install.synced", "install.renamed", "install.dirsynced", "install.swapped", "install.hooked",
 		"restore.snapshot", "restore.log", "replace.noted", "replace.in=1", "replace.in=2", "replace.in=3", "replace.in=4", "replace.done",
 	}
 	for _, point := range points {
-		t.Run(point, func(t *testing.T) {
+		runVirtual(t, point, func(t *testing.T) {
 			n := newTestCluster(t, 1).nodes[0]
 			dir := n.cfg.DataDir
 			crashAt(t, point, dir, file, n.member().Peer)

@@ -47,87 +47,93 @@ func restored(t *testing.T, path string, id string) (*testNode, Survey) {
 
 func TestRestoredNodeIsANewClusterWithTheSavedState(t *testing.T) {
 	t.Parallel()
-	from, path := savedState(t)
-	was := from.FSM().State()
-	n, s := restored(t, path, "x1")
-	if names := topNames(t, n.cfg.DataDir); !slices.Equal(names, replacedOf(n.cfg.LogStore)) {
-		t.Errorf("the directory holds %v", names)
-	}
-	n.clock.wall.Add(int64(time.Hour)) // it may have been saved long ago
-	n.cluster.start(n)
-	n.cluster.leader()
-	if !has(n, "key0") || !has(n, "key1") || has(n, "after it was saved") {
-		t.Error("it does not hold what was saved")
-	}
-	st := n.FSM().State()
-	if st.ClusterID == was.ClusterID || st.Generation != 1 || n.replica.raftID != s.RaftID || datadir.NodeID(n.replica.raftID) != "x1" || s.Records != 2 {
-		t.Errorf("it goes on as %s with %+v and told %+v", n.replica.raftID, st, s)
-	}
-	if gone := time.Duration(st.T - s.Time); gone < 59*time.Minute || gone > 61*time.Minute {
-		t.Errorf("cluster time moved by %s, the wall clock by an hour", gone)
-	}
-	put(t, n, "new")
-	n.Close()
-	n.cluster.start(n)
-	if n.cluster.leader(); !has(n, "new") || !has(n, "key0") {
-		t.Error("after a restart keys are gone")
-	}
-
-	// The two are strangers from now on.
-	for _, way := range [][2]*testNode{{from, n}, {n, from}} {
-		var ref *peer.Refusal
-		_, err := way[0].peers.port.StreamLayer().Dial(raft.ServerAddress(way[1].member().Peer), time.Second)
-		if !errors.As(err, &ref) || ref.Code != peer.RefusedCluster {
-			t.Errorf("%s meets %s: %v", way[0].replica.raftID, way[1].replica.raftID, err)
+	virtual(t, func(t *testing.T) {
+		from, path := savedState(t)
+		was := from.FSM().State()
+		n, s := restored(t, path, "x1")
+		if names := topNames(t, n.cfg.DataDir); !slices.Equal(names, replacedOf(n.cfg.LogStore)) {
+			t.Errorf("the directory holds %v", names)
 		}
-	}
+		n.clock.wall.Add(int64(time.Hour)) // it may have been saved long ago
+		n.cluster.start(n)
+		n.cluster.leader()
+		if !has(n, "key0") || !has(n, "key1") || has(n, "after it was saved") {
+			t.Error("it does not hold what was saved")
+		}
+		st := n.FSM().State()
+		if st.ClusterID == was.ClusterID || st.Generation != 1 || n.replica.raftID != s.RaftID || datadir.NodeID(n.replica.raftID) != "x1" || s.Records != 2 {
+			t.Errorf("it goes on as %s with %+v and told %+v", n.replica.raftID, st, s)
+		}
+		if gone := time.Duration(st.T - s.Time); gone < 59*time.Minute || gone > 61*time.Minute {
+			t.Errorf("cluster time moved by %s, the wall clock by an hour", gone)
+		}
+		put(t, n, "new")
+		n.Close()
+		n.cluster.start(n)
+		if n.cluster.leader(); !has(n, "new") || !has(n, "key0") {
+			t.Error("after a restart keys are gone")
+		}
+
+		// The two are strangers from now on.
+		for _, way := range [][2]*testNode{{from, n}, {n, from}} {
+			var ref *peer.Refusal
+			_, err := way[0].peers.port.StreamLayer().Dial(raft.ServerAddress(way[1].member().Peer), time.Second)
+			if !errors.As(err, &ref) || ref.Code != peer.RefusedCluster {
+				t.Errorf("%s meets %s: %v", way[0].replica.raftID, way[1].replica.raftID, err)
+			}
+		}
+	})
 }
 
 func TestTimeDoesNotGoBackWhenTheWallClockIsBehindTheSavedState(t *testing.T) {
 	t.Parallel()
-	_, path := savedState(t)
-	n, s := restored(t, path, "x1")
-	n.clock.wall.Add(-int64(10 * time.Hour))
-	n.cluster.start(n)
-	n.cluster.leader()
-	if gone := time.Duration(n.FSM().Time() - s.Time); gone < 0 || gone > time.Minute {
-		t.Errorf("cluster time moved by %s", gone)
-	}
+	virtual(t, func(t *testing.T) {
+		_, path := savedState(t)
+		n, s := restored(t, path, "x1")
+		n.clock.wall.Add(-int64(10 * time.Hour))
+		n.cluster.start(n)
+		n.cluster.leader()
+		if gone := time.Duration(n.FSM().Time() - s.Time); gone < 0 || gone > time.Minute {
+			t.Errorf("cluster time moved by %s", gone)
+		}
+	})
 }
 
 func TestRestoreTakesWholeFilesAndNewDirectoriesOnly(t *testing.T) {
 	t.Parallel()
-	from, path := savedState(t)
-	whole, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	self := Member{ID: "x1", Peer: freeAddr(t)}
-	cut, flipped := filepath.Join(t.TempDir(), "cut"), filepath.Join(t.TempDir(), "flipped")
-	os.WriteFile(cut, whole[:len(whole)-20], 0o600)
-	whole[len(whole)-20] ^= 1
-	os.WriteFile(flipped, whole, 0o600)
-	for file, word := range map[string]string{cut: "ends after", flipped: "checksum", filepath.Join(t.TempDir(), "gone"): "no such file"} {
-		dir := filepath.Join(t.TempDir(), "new")
-		_, err := RestoreDir(file, dir, self, StoreBolt)
-		if err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), word) {
-			t.Errorf("%v; want %q", err, word)
+	virtual(t, func(t *testing.T) {
+		from, path := savedState(t)
+		whole, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if _, err := RestoreDir(path, dir, self, StoreBolt); err != nil {
-			t.Errorf("after that, a whole file: %v", err)
+		self := Member{ID: "x1", Peer: freeAddr()}
+		cut, flipped := filepath.Join(t.TempDir(), "cut"), filepath.Join(t.TempDir(), "flipped")
+		os.WriteFile(cut, whole[:len(whole)-20], 0o600)
+		whole[len(whole)-20] ^= 1
+		os.WriteFile(flipped, whole, 0o600)
+		for file, word := range map[string]string{cut: "ends after", flipped: "checksum", filepath.Join(t.TempDir(), "gone"): "no such file"} {
+			dir := filepath.Join(t.TempDir(), "new")
+			_, err := RestoreDir(file, dir, self, StoreBolt)
+			if err == nil || !strings.Contains(err.Error(), file) || !strings.Contains(err.Error(), word) {
+				t.Errorf("%v; want %q", err, word)
+			}
+			if _, err := RestoreDir(path, dir, self, StoreBolt); err != nil {
+				t.Errorf("after that, a whole file: %v", err)
+			}
 		}
-	}
 
-	used := t.TempDir()
-	os.WriteFile(filepath.Join(used, "notes.txt"), []byte("mine"), 0o600)
-	running := from.cfg.DataDir
-	for _, dir := range []string{used, running} {
-		before := dirContents(t, dir)
-		if _, err := RestoreDir(path, dir, self, StoreBolt); err == nil || !strings.Contains(err.Error(), dir+" is not empty") {
-			t.Error(err)
+		used := t.TempDir()
+		os.WriteFile(filepath.Join(used, "notes.txt"), []byte("mine"), 0o600)
+		running := from.cfg.DataDir
+		for _, dir := range []string{used, running} {
+			before := dirContents(t, dir)
+			if _, err := RestoreDir(path, dir, self, StoreBolt); err == nil || !strings.Contains(err.Error(), dir+" is not empty") {
+				t.Error(err)
+			}
+			if after := dirContents(t, dir); !maps.Equal(before, after) {
+				t.Error("files have changed")
+			}
 		}
-		if after := dirContents(t, dir); !maps.Equal(before, after) {
-			t.Error("files have changed")
-		}
-	}
+	})
 }

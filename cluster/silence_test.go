@@ -106,181 +106,195 @@ func (c *watchedCluster) awaitElection() (next *testNode) {
 
 func TestSilentLeaderIsReplacedAndItsCallsEnd(t *testing.T) {
 	t.Parallel()
-	c := startWatchedCluster(t)
-	outcomes := make(chan fsm.Outcome, 2)
-	c.followers[0].Forward(nil, testPatience)                // is connected
-	c.followers[1].peers.port.Abandon(c.old.cfg.self().Peer) // has to dial, which will hang
-	c.drop(c.old, c.followers...)
-	sending := make(chan struct{})
-	sent := sync.OnceFunc(func() { close(sending) })
-	before := func(_ string, b []byte) {
-		if string(b[max(len(b)-4, 0):]) == "call" {
-			sent()
+	virtual(t, func(t *testing.T) {
+		c := startWatchedCluster(t)
+		outcomes := make(chan fsm.Outcome, 2)
+		c.followers[0].Forward(nil, testPatience)                // is connected
+		c.followers[1].peers.port.Abandon(c.old.cfg.self().Peer) // has to dial, which will hang
+		c.drop(c.old, c.followers...)
+		sending := make(chan struct{})
+		sent := sync.OnceFunc(func() { close(sending) })
+		before := func(_ string, b []byte) {
+			if string(b[max(len(b)-4, 0):]) == "call" {
+				sent()
+			}
 		}
-	}
-	c.beforeWrite.Store(&before)
-	for _, tn := range c.followers {
-		go func() {
-			_, o := tn.Forward([]byte("call"), time.Hour)
-			outcomes <- o
-		}()
-	}
-	<-sending
-	c.run(testSilence - testCheck)
-	c.wantCalm("before the timeout")
+		c.beforeWrite.Store(&before)
+		for _, tn := range c.followers {
+			go func() {
+				_, o := tn.Forward([]byte("call"), time.Hour)
+				outcomes <- o
+			}()
+		}
+		<-sending
+		c.run(testSilence - testCheck)
+		c.wantCalm("before the timeout")
 
-	next := c.awaitElection()
-	time.Sleep(2 * exclusiveWait) // gives a defect time to show
-	if next.Leading() {
-		t.Error("the successor did not wait for the exclusive lease")
-	}
-	eventually(t, "the successor to decide, and the calls to end", func() bool {
-		c.step(time.Millisecond)
-		return next.Leading() && len(outcomes) == 2
+		next := c.awaitElection()
+		time.Sleep(2 * exclusiveWait) // gives a defect time to show
+		if next.Leading() {
+			t.Error("the successor did not wait for the exclusive lease")
+		}
+		eventually(t, "the successor to decide, and the calls to end", func() bool {
+			c.step(time.Millisecond)
+			return next.Leading() && len(outcomes) == 2
+		})
+		if a, b := <-outcomes, <-outcomes; a != fsm.Unknown && b != fsm.Unknown || a != fsm.Refused && b != fsm.Refused {
+			t.Errorf("the call that was sent and the one that was not ended as %s and %s", a, b)
+		}
+		if s := next.Status(); s.SilenceElections != 1 || s.FastElections != 0 {
+			t.Errorf("%d elections counted for silence and %d for refusal", s.SilenceElections, s.FastElections)
+		}
 	})
-	if a, b := <-outcomes, <-outcomes; a != fsm.Unknown && b != fsm.Unknown || a != fsm.Refused && b != fsm.Refused {
-		t.Errorf("the call that was sent and the one that was not ended as %s and %s", a, b)
-	}
-	if s := next.Status(); s.SilenceElections != 1 || s.FastElections != 0 {
-		t.Errorf("%d elections counted for silence and %d for refusal", s.SilenceElections, s.FastElections)
-	}
 }
 
 func TestSilentLeaderThatReturnsCausesBackoffUnlessItRestarted(t *testing.T) {
 	t.Parallel()
-	for restart, want := range map[bool]time.Duration{false: 2 * testSilence, true: testSilence} {
-		c := startWatchedCluster(t)
-		c.drop(c.old, c.followers...)
-		c.awaitElection()
-		c.deliver()
-		if restart {
-			c.old.Close()
-			c.start(c.old)
-		}
-		for tn, d := range c.detectors {
-			eventually(t, "the status of the process that runs now", func() bool {
-				tn.pollOnce()
-				p, _ := tn.peers.polledMember(c.old.replica.serverID())
-				return p.status.Started == c.old.startedAt
-			})
-			eventually(t, "news of the old leader", func() bool {
-				tn.pollOnce()
-				c.step(time.Millisecond)
-				return d.suspect == nil
-			})
-			if got := d.backoff.timeout(); got != want {
-				t.Errorf("restart %v: the timeout is %v, want %v", restart, got, want)
+	virtual(t, func(t *testing.T) {
+		for restart, want := range map[bool]time.Duration{false: 2 * testSilence, true: testSilence} {
+			c := startWatchedCluster(t)
+			c.drop(c.old, c.followers...)
+			c.awaitElection()
+			c.deliver()
+			if restart {
+				c.old.Close()
+				c.start(c.old)
+			}
+			for tn, d := range c.detectors {
+				eventually(t, "the status of the process that runs now", func() bool {
+					tn.pollOnce()
+					p, _ := tn.peers.polledMember(c.old.replica.serverID())
+					return p.status.Started == c.old.startedAt
+				})
+				eventually(t, "news of the old leader", func() bool {
+					tn.pollOnce()
+					c.step(time.Millisecond)
+					return d.suspect == nil
+				})
+				if got := d.backoff.timeout(); got != want {
+					t.Errorf("restart %v: the timeout is %v, want %v", restart, got, want)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestSilenceOnOneFlappingLinkBacksOffAndCausesNoElection(t *testing.T) {
 	t.Parallel()
-	c := startWatchedCluster(t)
-	alone := c.followers[0]
-	for _, timeout := range []time.Duration{testSilence, 2 * testSilence, 4 * testSilence} {
-		c.drop(c.old, alone)
-		took := c.runUntil("a suspicion", func() bool { return c.suspects(alone) })
-		if took < timeout-testSilence/2 { // the silence may have begun before the drop
-			t.Errorf("suspected after %v, with a timeout of %v", took, timeout)
+	virtual(t, func(t *testing.T) {
+		c := startWatchedCluster(t)
+		alone := c.followers[0]
+		for _, timeout := range []time.Duration{testSilence, 2 * testSilence, 4 * testSilence} {
+			c.drop(c.old, alone)
+			took := c.runUntil("a suspicion", func() bool { return c.suspects(alone) })
+			if took < timeout-testSilence/2 { // the silence may have begun before the drop
+				t.Errorf("suspected after %v, with a timeout of %v", took, timeout)
+			}
+			eventually(t, "calls to be held back", func() bool { return !alone.AwaitLeader(0) })
+			time.Sleep(2 * stragglerWait) // gives a defect time to show
+			c.deliver()
+			c.runUntil("the end of the suspicion", func() bool { return !c.suspects(alone) })
+			eventually(t, "calls to be forwarded", func() bool { return alone.AwaitLeader(0) })
+			if d := c.detectors[alone]; d.backoff.timeout() != 2*timeout || d.longest.Load() < int64(timeout) {
+				t.Fatalf("after a false alarm at %v: timeout %v, longest silence %d", timeout, d.backoff.timeout(), d.longest.Load())
+			}
 		}
-		eventually(t, "calls to be held back", func() bool { return !alone.AwaitLeader(0) })
-		time.Sleep(2 * stragglerWait) // gives a defect time to show
-		c.deliver()
-		c.runUntil("the end of the suspicion", func() bool { return !c.suspects(alone) })
-		eventually(t, "calls to be forwarded", func() bool { return alone.AwaitLeader(0) })
-		if d := c.detectors[alone]; d.backoff.timeout() != 2*timeout || d.longest.Load() < int64(timeout) {
-			t.Fatalf("after a false alarm at %v: timeout %v, longest silence %d", timeout, d.backoff.timeout(), d.longest.Load())
+		if alone.Status().Term != c.term || c.suspects(c.followers[1]) {
+			t.Error("one follower has caused an election")
 		}
-	}
-	if alone.Status().Term != c.term || c.suspects(c.followers[1]) {
-		t.Error("one follower has caused an election")
-	}
+	})
 }
 
 func TestSilenceDuringAPauseOfTheObserversDoesNotCount(t *testing.T) {
 	t.Parallel()
-	c := startWatchedCluster(t)
-	c.drop(c.old, c.followers...) // the leader's messages wait in the kernel
-	for range 3 {
-		c.step(2 * testSilence)
-		c.step(testCheck)
-	}
-	c.wantCalm("after its own pause")
+	virtual(t, func(t *testing.T) {
+		c := startWatchedCluster(t)
+		c.drop(c.old, c.followers...) // the leader's messages wait in the kernel
+		for range 3 {
+			c.step(2 * testSilence)
+			c.step(testCheck)
+		}
+		c.wantCalm("after its own pause")
+	})
 }
 
 func TestSlowDisksAreNotSilence(t *testing.T) {
 	t.Parallel()
-	var slow atomic.Bool
-	var waiting atomic.Int32
-	release := make(chan struct{})
-	c := startWatchedCluster(t, func(cfg *Config) {
-		cfg.Write = func(write func() error) error {
-			if slow.Load() && cfg.ID == "n1" {
-				waiting.Add(1)
-				<-release
+	virtual(t, func(t *testing.T) {
+		var slow atomic.Bool
+		var waiting atomic.Int32
+		release := make(chan struct{})
+		c := startWatchedCluster(t, func(cfg *Config) {
+			cfg.Write = func(write func() error) error {
+				if slow.Load() && cfg.ID == "n1" {
+					waiting.Add(1)
+					<-release
+				}
+				return write()
 			}
-			return write()
-		}
+		})
+		defer close(release)
+		slow.Store(true)
+		go tryPut(c.old, "slow")
+		eventually(t, "the leader's write", func() bool { return waiting.Load() > 0 })
+		mute := func(raft.ServerID) error { return errStalled } // as after a heartbeat timeout
+		c.old.replica.trans.cut.Store(&mute)
+		c.run(5 * testSilence)
+		c.wantCalm("for a slow disk")
 	})
-	defer close(release)
-	slow.Store(true)
-	go tryPut(c.old, "slow")
-	eventually(t, "the leader's write", func() bool { return waiting.Load() > 0 })
-	mute := func(raft.ServerID) error { return errStalled } // as after a heartbeat timeout
-	c.old.replica.trans.cut.Store(&mute)
-	c.run(5 * testSilence)
-	c.wantCalm("for a slow disk")
 }
 
 // Older releases send the same status as a node with the detector turned off.
 func TestSilenceIsIgnoredWhileAVoterLacksTheDetector(t *testing.T) {
 	t.Parallel()
-	for _, id := range []string{"n1", "n3"} { // the leader, and a follower
-		c := startWatchedCluster(t, func(cfg *Config) {
-			if cfg.ID == id {
-				cfg.SilenceTimeout = 0
+	virtual(t, func(t *testing.T) {
+		for _, id := range []string{"n1", "n3"} { // the leader, and a follower
+			c := startWatchedCluster(t, func(cfg *Config) {
+				if cfg.ID == id {
+					cfg.SilenceTimeout = 0
+				}
+			})
+			for tn := range c.detectors {
+				if tn.cfg.ID == id {
+					delete(c.detectors, tn)
+				}
 			}
-		})
-		for tn := range c.detectors {
-			if tn.cfg.ID == id {
-				delete(c.detectors, tn)
+			c.drop(c.old, c.followers...)
+			c.run(3 * testSilence)
+			for tn := range c.detectors {
+				if c.suspects(tn) || tn.Status().Term != c.term {
+					t.Errorf("%s has raised an alarm although %s has no detector", tn.cfg.ID, id)
+				}
 			}
 		}
-		c.drop(c.old, c.followers...)
-		c.run(3 * testSilence)
-		for tn := range c.detectors {
-			if c.suspects(tn) || tn.Status().Term != c.term {
-				t.Errorf("%s has raised an alarm although %s has no detector", tn.cfg.ID, id)
-			}
-		}
-	}
+	})
 }
 
 func TestTransferIsNotSilence(t *testing.T) {
 	t.Parallel()
-	c := startWatchedCluster(t)
-	next, other := c.followers[0], c.followers[1]
-	answer := make(chan func([]byte), 1)
-	c.old.SetHandler(func(_ []byte, _ time.Duration, reply func([]byte)) { answer <- reply })
-	outcome := make(chan fsm.Outcome, 1)
-	go func() {
-		_, o := other.Forward(nil, time.Hour)
-		outcome <- o
-	}()
-	reply := <-answer
-	next.replica.trans.campaign()
-	eventually(t, "the new term", func() bool { return other.Status().LeaderID == next.cfg.ID })
-	c.step(testCheck)
-	former := c.detectors[other].former
-	eventually(t, "the former leader's answer", func() bool {
-		c.step(time.Microsecond)
-		return former == nil || former.answered.Load() > former.replaced
+	virtual(t, func(t *testing.T) {
+		c := startWatchedCluster(t)
+		next, other := c.followers[0], c.followers[1]
+		answer := make(chan func([]byte), 1)
+		c.old.SetHandler(func(_ []byte, _ time.Duration, reply func([]byte)) { answer <- reply })
+		outcome := make(chan fsm.Outcome, 1)
+		go func() {
+			_, o := other.Forward(nil, time.Hour)
+			outcome <- o
+		}()
+		reply := <-answer
+		next.replica.trans.campaign()
+		eventually(t, "the new term", func() bool { return other.Status().LeaderID == next.cfg.ID })
+		c.step(testCheck)
+		former := c.detectors[other].former
+		eventually(t, "the former leader's answer", func() bool {
+			c.step(time.Microsecond)
+			return former == nil || former.answered.Load() > former.replaced
+		})
+		c.run(2 * testSilence)
+		reply([]byte("late"))
+		if o := <-outcome; o != fsm.Applied {
+			t.Errorf("a call that the former leader answered ended as %s", o)
+		}
 	})
-	c.run(2 * testSilence)
-	reply([]byte("late"))
-	if o := <-outcome; o != fsm.Applied {
-		t.Errorf("a call that the former leader answered ended as %s", o)
-	}
 }

@@ -41,52 +41,53 @@ func startBreakableCluster(t *testing.T, change ...func(*Config)) (*testCluster,
 // from electing; so it must fall silent, and stop when the disk does not come back.
 func TestOthersElectWhenTheLeadersDiskHangs(t *testing.T) {
 	t.Parallel()
-	c, disks := startBreakableCluster(t, func(cfg *Config) { cfg.DiskStall = 3 * time.Second })
-	l := c.leader()
-	put(t, l, "before")
-	turn, err := l.Begin() // before the disk hangs: else a tick may have the turn
-	if err != nil {
-		t.Fatal(err)
-	}
-	release := disks[l].holdWrites()
-	defer release()
-	outcome := make(chan fsm.Outcome, 1)
-	go func() {
-		_, o := l.Commit(putEntry(turn, "stuck"))
-		outcome <- o
-	}()
-	next := c.leader(l)
-	put(t, next, "after")
-	if _, ok := l.Touch(); ok {
-		t.Error("the node with the stuck disk still answers from its state")
-	}
-	if err := l.fatalReason(); err != nil {
-		t.Fatalf("it stopped before raft.disk_stall was over: %v", err)
-	}
-	l.runFor(4 * time.Second)
-	if err := l.health.loopStuck(&clock.Lasting[int64]{Value: l.health.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
-		t.Errorf("who looks at raft's loop sees %v", err)
-	}
-	eventually(t, "the node to stop", func() bool { return l.fatalReason() != nil })
-	if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.replica.logs.Path) {
-		t.Errorf("the reason names neither key nor file: %s", err)
-	}
-	if o := <-outcome; o != fsm.Unknown {
-		t.Errorf("the batch that hung is %v, want unknown", o)
-	}
-	if _, err := l.Begin(); err == nil {
-		t.Error("a node that must not go on begins a batch")
-	}
+	virtual(t, func(t *testing.T) {
+		c, disks := startBreakableCluster(t, func(cfg *Config) { cfg.DiskStall = 3 * time.Second })
+		l := c.leader()
+		put(t, l, "before")
+		turn, err := l.Begin() // before the disk hangs: else a tick may have the turn
+		if err != nil {
+			t.Fatal(err)
+		}
+		release := disks[l].holdWrites()
+		defer release()
+		outcome := make(chan fsm.Outcome, 1)
+		go func() {
+			_, o := l.Commit(putEntry(turn, "stuck"))
+			outcome <- o
+		}()
+		next := c.leader(l)
+		put(t, next, "after")
+		if _, ok := l.Touch(); ok {
+			t.Error("the node with the stuck disk still answers from its state")
+		}
+		if err := l.fatalReason(); err != nil {
+			t.Fatalf("it stopped before raft.disk_stall was over: %v", err)
+		}
+		l.runFor(4 * time.Second)
+		if err := l.health.loopStuck(&clock.Lasting[int64]{Value: l.health.newestStep()}); err == nil || !strings.Contains(err.Error(), "raft.disk_stall") {
+			t.Errorf("who looks at raft's loop sees %v", err)
+		}
+		eventually(t, "the node to stop", func() bool { return l.fatalReason() != nil })
+		if err := l.fatalReason().Error(); !strings.Contains(err, "raft.disk_stall") || !strings.Contains(err, l.replica.logs.Path) {
+			t.Errorf("the reason names neither key nor file: %s", err)
+		}
+		if o := <-outcome; o != fsm.Unknown {
+			t.Errorf("the batch that hung is %v, want unknown", o)
+		}
+		if _, err := l.Begin(); err == nil {
+			t.Error("a node that must not go on begins a batch")
+		}
+	})
 }
 
 func TestDiskThatComesBackInTimeDoesNoHarm(t *testing.T) {
 	t.Parallel()
-	t.Run("serial", func(t *testing.T) { diskComesBack(t, true) })
-	t.Run("overlapped", func(t *testing.T) { diskComesBack(t, false) })
+	runVirtual(t, "serial", func(t *testing.T) { diskComesBack(t, true) })
+	runVirtual(t, "overlapped", func(t *testing.T) { diskComesBack(t, false) })
 }
 
 func diskComesBack(t *testing.T, serial bool) {
-	t.Parallel()
 	c, disks := startBreakableCluster(t, func(cfg *Config) { cfg.SerialSync = serial })
 	l := c.leader()
 	release := disks[l].holdWrites()
@@ -111,8 +112,7 @@ func TestFailedWriteStopsTheNodeAndNotTheCluster(t *testing.T) {
 	t.Parallel()
 	broken := errors.New("input/output error")
 	for _, who := range []string{"leader", "follower"} {
-		t.Run(who, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, who, func(t *testing.T) {
 			c, disks := startBreakableCluster(t)
 			l := c.leader()
 			put(t, l, "before")
@@ -144,74 +144,78 @@ func TestFailedWriteStopsTheNodeAndNotTheCluster(t *testing.T) {
 // and not crash it.
 func TestUnreadableEntryStopsEveryNode(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l, asked := c.leader(), time.Time{}
-	eventually(t, "a node to stop", func() bool {
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l, asked := c.leader(), time.Time{}
+		eventually(t, "a node to stop", func() bool {
+			for _, n := range c.nodes {
+				if n.fatalReason() != nil {
+					return true
+				}
+				if n.Leading() && time.Since(asked) > 2*testHeartbeat { // a leader may be deposed before it is committed
+					l, asked = n, time.Now()
+					l.replica.raft.Load().Apply([]byte("no entry of limitd"), time.Second)
+				}
+			}
+			return false
+		})
+		asked = time.Now()
+		eventually(t, "all nodes to stop", func() bool {
+			var stopped, running []*testNode
+			for _, n := range c.nodes {
+				if n.fatalReason() != nil {
+					stopped = append(stopped, n)
+				} else {
+					running = append(running, n)
+				}
+			}
+			if len(running) > 0 && len(stopped) > 0 && time.Since(asked) > 20*testHeartbeat {
+				// They stopped before they told it that the entry is committed, and it cannot find out alone.
+				asked = time.Now()
+				stopped[0].forget()
+				c.restart(stopped[0])
+			}
+			return len(running) == 0
+		})
+		if _, o := tryPut(l, "after"); o != fsm.Refused {
+			t.Errorf("a halted node decides: %v", o)
+		}
 		for _, n := range c.nodes {
-			if n.fatalReason() != nil {
-				return true
-			}
-			if n.Leading() && time.Since(asked) > 2*testHeartbeat { // a leader may be deposed before it is committed
-				l, asked = n, time.Now()
-				l.replica.raft.Load().Apply([]byte("no entry of limitd"), time.Second)
+			if _, ok := n.Touch(); ok {
+				t.Errorf("%s answers from a halted machine", n.cfg.ID)
 			}
 		}
-		return false
 	})
-	asked = time.Now()
-	eventually(t, "all nodes to stop", func() bool {
-		var stopped, running []*testNode
-		for _, n := range c.nodes {
-			if n.fatalReason() != nil {
-				stopped = append(stopped, n)
-			} else {
-				running = append(running, n)
-			}
-		}
-		if len(running) > 0 && len(stopped) > 0 && time.Since(asked) > 20*testHeartbeat {
-			// They stopped before they told it that the entry is committed, and it cannot find out alone.
-			asked = time.Now()
-			stopped[0].forget()
-			c.restart(stopped[0])
-		}
-		return len(running) == 0
-	})
-	if _, o := tryPut(l, "after"); o != fsm.Refused {
-		t.Errorf("a halted node decides: %v", o)
-	}
-	for _, n := range c.nodes {
-		if _, ok := n.Touch(); ok {
-			t.Errorf("%s answers from a halted machine", n.cfg.ID)
-		}
-	}
 }
 
 func TestMainLoopThatDoesNotAnswerIsFound(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1, func(cfg *Config) { cfg.DiskStall = time.Second })
-	n := c.leader()
-	if !n.health.awaitProbe(closedChannel()) {
-		t.Fatal("an answer was not taken for one")
-	}
-	done := make(chan bool)
-	go func() { done <- n.health.awaitProbe(make(chan struct{})) }()
-	installing := time.Now()
-	n.replica.trans.installs.Add(1)
-	for time.Since(installing) < 1500*time.Millisecond { // a snapshot that moves is no stuck loop
-		n.replica.trans.moved()
-		time.Sleep(10 * time.Millisecond)
-	}
-	if err := n.fatalReason(); err != nil {
-		t.Fatalf("while a snapshot was being installed: %v", err)
-	}
-	n.replica.trans.installs.Add(-1)
-	n.runFor(3 * time.Second)
-	if <-done {
-		t.Error("no answer was taken for one")
-	}
-	if err := n.fatalReason(); err == nil || !strings.Contains(err.Error(), "main loop") {
-		t.Errorf("the reason is %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1, func(cfg *Config) { cfg.DiskStall = time.Second })
+		n := c.leader()
+		if !n.health.awaitProbe(closedChannel()) {
+			t.Fatal("an answer was not taken for one")
+		}
+		done := make(chan bool)
+		go func() { done <- n.health.awaitProbe(make(chan struct{})) }()
+		installing := time.Now()
+		n.replica.trans.installs.Add(1)
+		for time.Since(installing) < 1500*time.Millisecond { // a snapshot that moves is no stuck loop
+			n.replica.trans.moved()
+			time.Sleep(10 * time.Millisecond)
+		}
+		if err := n.fatalReason(); err != nil {
+			t.Fatalf("while a snapshot was being installed: %v", err)
+		}
+		n.replica.trans.installs.Add(-1)
+		n.runFor(3 * time.Second)
+		if <-done {
+			t.Error("no answer was taken for one")
+		}
+		if err := n.fatalReason(); err == nil || !strings.Contains(err.Error(), "main loop") {
+			t.Errorf("the reason is %v", err)
+		}
+	})
 }
 
 func closedChannel() chan struct{} {

@@ -55,27 +55,28 @@ func wantLeading(t *testing.T, l *testNode) {
 
 func TestTransferToAHungVoterPausesNothing(t *testing.T) {
 	t.Parallel()
-	c, l := startPatientCluster(t, 3, noWatchdog)
-	to := c.others(l)[0]
-	eventually(t, "a successor", func() bool { _, err := l.transfers.successor(to.cfg.ID); return err == nil })
-	c.hang(to, anyRequest)
-	done := make(chan error, 1)
-	go func() { done <- l.Transfer(to.cfg.ID) }()
-	wantLeading(t, l)
-	if err := expire(t, l, done); err == nil || !strings.Contains(err.Error(), to.cfg.ID+" does not answer") {
-		t.Errorf("transfer: %v", err)
-	}
-	if l.transfers.rest() > 0 {
-		t.Error("writes were paused for it")
-	}
-	wantLeading(t, l)
+	virtual(t, func(t *testing.T) {
+		c, l := startPatientCluster(t, 3, noWatchdog)
+		to := c.others(l)[0]
+		eventually(t, "a successor", func() bool { _, err := l.transfers.successor(to.cfg.ID); return err == nil })
+		c.hang(to, anyRequest)
+		done := make(chan error, 1)
+		go func() { done <- l.Transfer(to.cfg.ID) }()
+		wantLeading(t, l)
+		if err := expire(t, l, done); err == nil || !strings.Contains(err.Error(), to.cfg.ID+" does not answer") {
+			t.Errorf("transfer: %v", err)
+		}
+		if l.transfers.rest() > 0 {
+			t.Error("writes were paused for it")
+		}
+		wantLeading(t, l)
+	})
 }
 
 func TestWritesResumeWhenTheSuccessorHangsDuringATransfer(t *testing.T) {
 	t.Parallel()
 	for _, moment := range []string{"catching up", "at the order"} {
-		t.Run(moment, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, moment, func(t *testing.T) {
 			c, l := startPatientCluster(t, 3, noWatchdog)
 			to := c.others(l)[0]
 			eventually(t, "a successor", func() bool { _, err := l.transfers.successor(to.cfg.ID); return err == nil })
@@ -130,8 +131,7 @@ func TestLeadershipGoesToAVoterThatRuns(t *testing.T) {
 			l.transfers.cedeAtTheEnd()
 		},
 	} {
-		t.Run(reason, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, reason, func(t *testing.T) {
 			c, l := startPatientCluster(t, 5, noWatchdog)
 			hung := c.others(l)[0]
 			eventually(t, "a successor", func() bool { _, err := l.transfers.successor(hung.cfg.ID); return err == nil })
@@ -149,65 +149,71 @@ func TestLeadershipGoesToAVoterThatRuns(t *testing.T) {
 // releases send, so the successor cannot tell that it is late.
 func TestDelayedOrderAllowsNoStaleRead(t *testing.T) {
 	t.Parallel()
-	c, old := startPatientCluster(t, 3)
-	next := c.others(old)[0]
-	c.clock.stop()
-	eventually(t, "the exclusive lease", func() bool { return old.ConfirmLeader(0) })
-	eventually(t, "equal logs", func() bool { return next.Status().LogLast == old.Status().LogLast })
-	c.sever(old)
-	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(old.replica.raftID)}}
-	if err := old.replica.trans.TimeoutNow(next.replica.serverID(), raft.ServerAddress(next.cfg.self().Peer), req, &raft.TimeoutNowResponse{}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "an election", next.replica.leads)
-	time.Sleep(2 * exclusiveWait) // gives a defect time to show
-	eventually(t, "the successor to decide", func() bool {
-		c.clock.stopped.Add(int64(time.Millisecond))
-		return next.Leading()
+	virtual(t, func(t *testing.T) {
+		c, old := startPatientCluster(t, 3)
+		next := c.others(old)[0]
+		c.clock.stop()
+		eventually(t, "the exclusive lease", func() bool { return old.ConfirmLeader(0) })
+		eventually(t, "equal logs", func() bool { return next.Status().LogLast == old.Status().LogLast })
+		c.sever(old)
+		req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(old.replica.raftID)}}
+		if err := old.replica.trans.TimeoutNow(next.replica.serverID(), raft.ServerAddress(next.cfg.self().Peer), req, &raft.TimeoutNowResponse{}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "an election", next.replica.leads)
+		time.Sleep(2 * exclusiveWait) // gives a defect time to show
+		eventually(t, "the successor to decide", func() bool {
+			c.clock.stopped.Add(int64(time.Millisecond))
+			return next.Leading()
+		})
+		if old.ConfirmLeader(0) {
+			t.Error("the deposed leader still answers reads")
+		}
 	})
-	if old.ConfirmLeader(0) {
-		t.Error("the deposed leader still answers reads")
-	}
 }
 
 func TestLateOrderIsRefused(t *testing.T) {
 	t.Parallel()
-	c, l := startPatientCluster(t, 3)
-	to, _ := findServer(l.replica.configuration().Servers, c.others(l)[0].cfg.ID)
-	var sent sync.Map
-	note := func(_ string, b []byte) { sent.Store(timeoutNow(b), string(b)) }
-	c.beforeWrite.Store(&note)
-	term := l.Status().Term
-	if err := <-l.transfers.order(to, term-1); err == nil || err.Error() != errLateOrder.Error() {
-		t.Errorf("an order of an earlier term: %v", err)
-	}
-	if request, _ := sent.Load(true); !strings.Contains(request.(string), l.replica.raftID+" term ") {
-		t.Errorf("a release that trusts its leader's ID would skip the wait for the lease: %q", request)
-	}
-	c.clock.boot.Add(int64(l.Node.cfg.Heartbeat)) // the processes were stopped
-	if err := <-l.transfers.order(to, term); err == nil || err.Error() != errLateOrder.Error() {
-		t.Errorf("an order that waited for the process: %v", err)
-	}
-	wantLeading(t, l)
+	virtual(t, func(t *testing.T) {
+		c, l := startPatientCluster(t, 3)
+		to, _ := findServer(l.replica.configuration().Servers, c.others(l)[0].cfg.ID)
+		var sent sync.Map
+		note := func(_ string, b []byte) { sent.Store(timeoutNow(b), string(b)) }
+		c.beforeWrite.Store(&note)
+		term := l.Status().Term
+		if err := <-l.transfers.order(to, term-1); err == nil || err.Error() != errLateOrder.Error() {
+			t.Errorf("an order of an earlier term: %v", err)
+		}
+		if request, _ := sent.Load(true); !strings.Contains(request.(string), l.replica.raftID+" term ") {
+			t.Errorf("a release that trusts its leader's ID would skip the wait for the lease: %q", request)
+		}
+		c.clock.boot.Add(int64(l.Node.cfg.Heartbeat)) // the processes were stopped
+		if err := <-l.transfers.order(to, term); err == nil || err.Error() != errLateOrder.Error() {
+			t.Errorf("an order that waited for the process: %v", err)
+		}
+		wantLeading(t, l)
+	})
 }
 
 // Below feature level 3, the next leader may not wait for the exclusive lease.
 func TestLeaderBesideAnOldReleaseConfirmsEachRead(t *testing.T) {
 	t.Parallel()
-	var frozen stoppableClock
-	c := newTestCluster(t, 3, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second })
-	for _, tn := range c.nodes {
-		tn.cfg.Clock = &frozen
-		c.start(tn, beforeTxn)
-	}
-	var l *testNode
-	eventually(t, "a confirmed leader", func() bool {
-		l = c.leader()
-		return l.ConfirmLeader(time.Second)
+	virtual(t, func(t *testing.T) {
+		var frozen stoppableClock
+		c := newTestCluster(t, 3, func(cfg *Config) { cfg.Heartbeat, cfg.Election, cfg.Lease = time.Second, time.Second, time.Second })
+		for _, tn := range c.nodes {
+			tn.cfg.Clock = &frozen
+			c.start(tn, beforeTxn)
+		}
+		var l *testNode
+		eventually(t, "a confirmed leader", func() bool {
+			l = c.leader()
+			return l.ConfirmLeader(time.Second)
+		})
+		frozen.stop()
+		eventually(t, "acknowledgements", func() bool { return l.lease.acks.fresh(l.Status().Term, frozen.Boot(), int64(exclusiveLease)) })
+		if l.ConfirmLeader(0) {
+			t.Error("it relies on earlier acknowledgements")
+		}
 	})
-	frozen.stop()
-	eventually(t, "acknowledgements", func() bool { return l.lease.acks.fresh(l.Status().Term, frozen.Boot(), int64(exclusiveLease)) })
-	if l.ConfirmLeader(0) {
-		t.Error("it relies on earlier acknowledgements")
-	}
 }

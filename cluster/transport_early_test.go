@@ -163,8 +163,7 @@ func TestEarlyAppends(t *testing.T) {
 func TestLeaderDiesAfterSendingAndBeforeSyncing(t *testing.T) {
 	t.Parallel()
 	for _, kept := range []bool{true, false} {
-		t.Run(fmt.Sprint("kept=", kept), func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, fmt.Sprint("kept=", kept), func(t *testing.T) {
 			c := newTestCluster(t, 3)
 			var armed, died atomic.Bool
 			for i, tn := range c.nodes[:2] {

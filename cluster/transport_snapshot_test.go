@@ -66,6 +66,9 @@ func patiently(t testing.TB, what string, ok func() bool) {
 	}
 }
 
+// loadEvery is the pause between two batches of a load. Virtual time passes only in pauses.
+const loadEvery = 2 * time.Millisecond
+
 // load commits batch after batch, each with a key of its own, on whoever leads.
 type load struct {
 	stop, over chan struct{}
@@ -80,7 +83,7 @@ func (c *testCluster) startLoad() *load {
 			select {
 			case <-l.stop:
 				return
-			default:
+			case <-time.After(loadEvery):
 			}
 			key := fmt.Sprint("load", i)
 			for _, n := range c.running(nil) {
@@ -205,40 +208,44 @@ func (c *testCluster) caughtUp(f *testNode, end uint64) {
 
 func TestFollowerFarBehindCatchesUpUnderLoad(t *testing.T) {
 	t.Parallel()
-	c := installCluster(t)
-	load := c.startLoad()
-	f := c.others(c.leader())[0]
-	end := c.leaveBehind(f)
-	c.heal()
-	c.caughtUp(f, end)
-	load.endAndCheck(c)
+	virtual(t, func(t *testing.T) {
+		c := installCluster(t)
+		load := c.startLoad()
+		f := c.others(c.leader())[0]
+		end := c.leaveBehind(f)
+		c.heal()
+		c.caughtUp(f, end)
+		load.endAndCheck(c)
+	})
 }
 
 // A busy leader takes snapshot after snapshot while it sends one. Were the log behind
 // that one compacted, the follower would need the next one, and the next.
 func TestFollowerCatchesUpThoughTheLeaderCompactsMeanwhile(t *testing.T) {
 	t.Parallel()
-	c := installCluster(t)
-	load := c.startLoad()
-	f := c.others(c.leader())[0]
-	end := c.leaveBehind(f)
-	c.onSend(func(from *testNode, _ int) {
-		sent := from.keeps(f)
-		compact(from)
-		compact(from)
-		if m, _ := from.replica.snapshots().Meta(); m.Index < sent+logstore.MinTrailing {
-			return // it leads no more, and got nothing into its log
-		}
-		if first, _ := from.replica.logs.FirstIndex(); first > sent+1 {
-			t.Errorf("the log begins at %d, while a snapshot of %d is being sent", first, sent)
-		}
-	})
-	c.heal()
-	c.caughtUp(f, end)
-	load.endAndCheck(c)
-	l := c.leader()
-	patiently(t, "the leader to keep only the floor again", func() bool {
-		return l.replica.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing
+	virtual(t, func(t *testing.T) {
+		c := installCluster(t)
+		load := c.startLoad()
+		f := c.others(c.leader())[0]
+		end := c.leaveBehind(f)
+		c.onSend(func(from *testNode, _ int) {
+			sent := from.keeps(f)
+			compact(from)
+			compact(from)
+			if m, _ := from.replica.snapshots().Meta(); m.Index < sent+logstore.MinTrailing {
+				return // it leads no more, and got nothing into its log
+			}
+			if first, _ := from.replica.logs.FirstIndex(); first > sent+1 {
+				t.Errorf("the log begins at %d, while a snapshot of %d is being sent", first, sent)
+			}
+		})
+		c.heal()
+		c.caughtUp(f, end)
+		load.endAndCheck(c)
+		l := c.leader()
+		patiently(t, "the leader to keep only the floor again", func() bool {
+			return l.replica.raft.Load().ReloadableConfig().TrailingLogs == logstore.MinTrailing
+		})
 	})
 }
 
@@ -255,8 +262,7 @@ func TestFollowerThatIsStoppedInTheMiddleOfAnInstall(t *testing.T) {
 		"killed":  func(f *testNode) { f.kill() },
 		"stopped": func(f *testNode) { f.Close() },
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := installCluster(t)
 			load := c.startLoad()
 			f := c.others(c.leader())[0]
@@ -294,8 +300,7 @@ func TestLeaderChangesInTheMiddleOfAnInstall(t *testing.T) {
 		},
 		"killed": func(c *testCluster, old, next *testNode) { old.kill() },
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		runVirtual(t, name, func(t *testing.T) {
 			c := installCluster(t)
 			load := c.startLoad()
 			old := c.leader()
@@ -343,95 +348,99 @@ func offer(from, to *testNode, m raft.SnapshotMeta, body []byte) error {
 // A leader may send what the follower has, or less: raft itself would load it.
 func TestSnapshotThatIsNotNewerIsNotLoaded(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	f := c.others(l)[0]
-	take := func(n *testNode) raft.SnapshotMeta {
-		if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		f := c.others(l)[0]
+		take := func(n *testNode) raft.SnapshotMeta {
+			if err := n.compactor.takeSnapshot(n.replica.raft.Load()); err != nil {
+				t.Fatal(err)
+			}
+			metas, err := n.replica.snapshots().List()
+			if err != nil || len(metas) != 1 {
+				t.Fatal(metas, err)
+			}
+			return *metas[0]
 		}
-		metas, err := n.replica.snapshots().List()
-		if err != nil || len(metas) != 1 {
-			t.Fatal(metas, err)
+		body := func(n *testNode, m raft.SnapshotMeta) []byte {
+			_, rc, err := n.replica.snapshots().Open(m.ID)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer rc.Close()
+			b, err := io.ReadAll(rc)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return b
 		}
-		return *metas[0]
-	}
-	body := func(n *testNode, m raft.SnapshotMeta) []byte {
-		_, rc, err := n.replica.snapshots().Open(m.ID)
-		if err != nil {
-			t.Fatal(err)
+		put(t, l, "first")
+		older := take(l)
+		olderBody := body(l, older)
+		put(t, l, "second")
+		want := c.converge()
+		eventually(t, "it to be applied", func() bool { return f.FSM().Applied() >= want.Applied })
+		same := take(f)
+		sameBody := body(f, same)
+		file := func() os.FileInfo {
+			st, err := os.Stat(f.replica.snapshots().Path())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return st
 		}
-		defer rc.Close()
-		b, err := io.ReadAll(rc)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return b
-	}
-	put(t, l, "first")
-	older := take(l)
-	olderBody := body(l, older)
-	put(t, l, "second")
-	want := c.converge()
-	eventually(t, "it to be applied", func() bool { return f.FSM().Applied() >= want.Applied })
-	same := take(f)
-	sameBody := body(f, same)
-	file := func() os.FileInfo {
-		st, err := os.Stat(f.replica.snapshots().Path())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return st
-	}
-	before, table := file(), f.FSM().Table()
+		before, table := file(), f.FSM().Table()
 
-	if err := offer(l, f, same, sameBody); err != nil {
-		t.Errorf("what it has already was refused: %v", err)
-	}
-	if err := offer(l, f, older, olderBody); err == nil || !strings.Contains(err.Error(), "stale") && !strings.Contains(err.Error(), "older") {
-		t.Errorf("an older snapshot: %v", err)
-	}
-	if !os.SameFile(before, file()) || f.FSM().Table() != table || !has(f, "second") {
-		t.Error("file or state was replaced")
-	}
-	put(t, l, "third")
-	c.converge()
-	if err := f.fatalReason(); err != nil {
-		t.Error(err)
-	}
+		if err := offer(l, f, same, sameBody); err != nil {
+			t.Errorf("what it has already was refused: %v", err)
+		}
+		if err := offer(l, f, older, olderBody); err == nil || !strings.Contains(err.Error(), "stale") && !strings.Contains(err.Error(), "older") {
+			t.Errorf("an older snapshot: %v", err)
+		}
+		if !os.SameFile(before, file()) || f.FSM().Table() != table || !has(f, "second") {
+			t.Error("file or state was replaced")
+		}
+		put(t, l, "third")
+		c.converge()
+		if err := f.fatalReason(); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // A leader that dies in the middle of a snapshot, without a word, must not take the
 // vote of the follower with it: no leader could be elected.
 func TestSenderThatStallsDoesNotHoldTheVote(t *testing.T) {
 	t.Parallel()
-	c := installCluster(t)
-	load := c.startLoad()
-	old := c.leader()
-	f := c.others(old)[0]
-	end := c.leaveBehind(f)
-	middle, over := make(chan struct{}), make(chan struct{})
-	c.onSend(func(_ *testNode, count int) {
-		if count == 1 {
-			close(middle)
-			<-over
+	virtual(t, func(t *testing.T) {
+		c := installCluster(t)
+		load := c.startLoad()
+		old := c.leader()
+		f := c.others(old)[0]
+		end := c.leaveBehind(f)
+		middle, over := make(chan struct{}), make(chan struct{})
+		c.onSend(func(_ *testNode, count int) {
+			if count == 1 {
+				close(middle)
+				<-over
+			}
+		})
+		c.heal()
+		<-middle
+		begun := time.Now()
+		c.sever(old)
+		next := c.others(old)[1]
+		patiently(t, "the other one to lead, by the follower's vote", func() bool {
+			next.replica.trans.campaign()
+			time.Sleep(worldHeartbeat)
+			return next.Leading()
+		})
+		if took := time.Since(begun); took >= peer.ProgressTimeout { // by then the transfer is cut off
+			t.Errorf("the others elected after %s", took)
 		}
+		close(over)
+		c.heal()
+		c.caughtUp(f, end)
+		load.endAndCheck(c)
 	})
-	c.heal()
-	<-middle
-	begun := time.Now()
-	c.sever(old)
-	next := c.others(old)[1]
-	patiently(t, "the other one to lead, by the follower's vote", func() bool {
-		next.replica.trans.campaign()
-		time.Sleep(worldHeartbeat)
-		return next.Leading()
-	})
-	if took := time.Since(begun); took >= peer.ProgressTimeout && !busy() { // by then the transfer is cut off
-		t.Errorf("the others elected after %s", took)
-	}
-	close(over)
-	c.heal()
-	c.caughtUp(f, end)
-	load.endAndCheck(c)
 }

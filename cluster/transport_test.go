@@ -25,61 +25,67 @@ func replicate(l, b *testNode) <-chan error {
 // away, and that may be the one that makes the majority.
 func TestFollowerThatComesBackIsReplicatedToAtOnce(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	back := c.others(l)[0]
-	put(t, l, "before")
-	term, at := l.replica.raft.Load().CurrentTerm(), raft.ServerAddress(back.Node.cfg.self().Peer)
-	c.sever(back)
-	eventually(t, "the leader to miss it", func() bool { return !l.lease.inContact(back.replica.serverID(), term) })
-	done := replicate(l, back)
-	put(t, l, "meanwhile")
-	select {
-	case err := <-done:
-		if l.replica.replicatesTo(back.replica.serverID(), at, term) {
-			t.Errorf("raft hears at each attempt that there is no contact, and waits longer after each: %v", err)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		back := c.others(l)[0]
+		put(t, l, "before")
+		term, at := l.replica.raft.Load().CurrentTerm(), raft.ServerAddress(back.Node.cfg.self().Peer)
+		c.sever(back)
+		eventually(t, "the leader to miss it", func() bool { return !l.lease.inContact(back.replica.serverID(), term) })
+		done := replicate(l, back)
+		put(t, l, "meanwhile")
+		select {
+		case err := <-done:
+			if l.replica.replicatesTo(back.replica.serverID(), at, term) {
+				t.Errorf("raft hears at each attempt that there is no contact, and waits longer after each: %v", err)
+			}
+		default:
+			c.heal()
+			<-done
+			if l.replica.replicatesTo(back.replica.serverID(), at, term) && !l.lease.inContact(back.replica.serverID(), term) {
+				t.Error("raft is to replicate again though there is no contact")
+			}
 		}
-	default:
 		c.heal()
-		<-done
-		if l.replica.replicatesTo(back.replica.serverID(), at, term) && !l.lease.inContact(back.replica.serverID(), term) {
-			t.Error("raft is to replicate again though there is no contact")
-		}
-	}
-	c.heal()
-	c.converge()
+		c.converge()
+	})
 }
 
 func TestReplicationThatIsOfNoUseAnyMoreEnds(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	put(t, l, "before")
-	away := c.others(l)[0]
-	c.sever(l) // from both: it will not lead for long
-	done := replicate(l, away)
-	put(t, c.leader(l), "meanwhile")
-	if err := <-done; err == nil {
-		t.Error("a request came through though the link was cut")
-	}
-	c.heal()
-	c.converge()
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		put(t, l, "before")
+		away := c.others(l)[0]
+		c.sever(l) // from both: it will not lead for long
+		done := replicate(l, away)
+		put(t, c.leader(l), "meanwhile")
+		if err := <-done; err == nil {
+			t.Error("a request came through though the link was cut")
+		}
+		c.heal()
+		c.converge()
+	})
 }
 
 // A follower in a later term rejects heartbeats. Raft steps down only for a rejected append.
 func TestFollowerThatComesBackInALaterTermCatchesUp(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	l := c.leader()
-	back := c.others(l)[0]
-	put(t, l, "before")
-	c.converge()
-	term := l.replica.raft.Load().CurrentTerm()
-	c.sever(back)
-	back.replica.trans.campaign()
-	eventually(t, "a later term", func() bool { return back.replica.raft.Load().CurrentTerm() > term })
-	put(t, c.leader(back), "meanwhile")
-	time.Sleep(4 * testHeartbeat) // lets the election and Raft's retries end
-	c.heal()
-	eventually(t, "it to catch up", func() bool { return has(back, "meanwhile") })
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		l := c.leader()
+		back := c.others(l)[0]
+		put(t, l, "before")
+		c.converge()
+		term := l.replica.raft.Load().CurrentTerm()
+		c.sever(back)
+		back.replica.trans.campaign()
+		eventually(t, "a later term", func() bool { return back.replica.raft.Load().CurrentTerm() > term })
+		put(t, c.leader(back), "meanwhile")
+		time.Sleep(4 * testHeartbeat) // lets the election and Raft's retries end
+		c.heal()
+		eventually(t, "it to catch up", func() bool { return has(back, "meanwhile") })
+	})
 }

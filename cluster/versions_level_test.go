@@ -46,64 +46,68 @@ func dropLog(t *testing.T, tn *testNode) {
 
 func TestLevelHoldsFromBootstrapThroughRestartsWithAMemberDown(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	for _, tn := range c.nodes {
-		eventually(t, "raft to run", func() bool { return tn.replica.raft.Load() != nil })
-		wantLevel(t, tn.Node)
-	}
-	put(t, c.leader(), "k")
-	for _, tn := range c.nodes {
-		eventually(t, "the batch", func() bool { return has(tn, "k") })
-	}
-	dropLog(t, c.nodes[0])
-	c.stop()
-	for _, tn := range c.nodes[:2] {
-		c.start(tn, func(n *Node) { wantLevel(t, n) })
-	}
-	if got := turnVersion(c); got != fsm.ReadsEntry {
-		t.Errorf("a turn has version %d while a member is down", got)
-	}
-	if c.leader().formats.unreadable(peerStatus{ReadsEntry: fsm.VersionTxn - 1}) == nil {
-		t.Error("an old node may join")
-	}
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		for _, tn := range c.nodes {
+			eventually(t, "raft to run", func() bool { return tn.replica.raft.Load() != nil })
+			wantLevel(t, tn.Node)
+		}
+		put(t, c.leader(), "k")
+		for _, tn := range c.nodes {
+			eventually(t, "the batch", func() bool { return has(tn, "k") })
+		}
+		dropLog(t, c.nodes[0])
+		c.stop()
+		for _, tn := range c.nodes[:2] {
+			c.start(tn, func(n *Node) { wantLevel(t, n) })
+		}
+		if got := turnVersion(c); got != fsm.ReadsEntry {
+			t.Errorf("a turn has version %d while a member is down", got)
+		}
+		if c.leader().formats.unreadable(peerStatus{ReadsEntry: fsm.VersionTxn - 1}) == nil {
+			t.Error("an old node may join")
+		}
+	})
 }
 
 func TestLevelWaitsForTheLastMemberAndArrivesWithASnapshot(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	last := c.nodes[2]
-	c.start(c.nodes[0])
-	c.start(c.nodes[1])
-	c.start(last, beforeTxn)
-	put(t, c.leader(), "mixed")
-	for _, tn := range c.nodes {
-		eventually(t, "the batch", func() bool { return has(tn, "mixed") })
-		tn.pollOnce()
-		if got, turn := tn.EntryVersion(), turnVersion(c); max(got, turn) >= fsm.VersionTxn {
-			t.Fatalf("%s is at level %d and a turn at %d while a member is old", tn.cfg.ID, got, turn)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		last := c.nodes[2]
+		c.start(c.nodes[0])
+		c.start(c.nodes[1])
+		c.start(last, beforeTxn)
+		put(t, c.leader(), "mixed")
+		for _, tn := range c.nodes {
+			eventually(t, "the batch", func() bool { return has(tn, "mixed") })
+			tn.pollOnce()
+			if got, turn := tn.EntryVersion(), turnVersion(c); max(got, turn) >= fsm.VersionTxn {
+				t.Fatalf("%s is at level %d and a turn at %d while a member is old", tn.cfg.ID, got, turn)
+			}
+			if tn.failover.enabled() {
+				t.Errorf("%s allows early elections while a member is old", tn.cfg.ID)
+			}
 		}
-		if tn.failover.enabled() {
-			t.Errorf("%s allows early elections while a member is old", tn.cfg.ID)
+		last.Close()
+		for _, tn := range c.nodes[:2] { // it was seen upgraded and went down again
+			tn.pollOnce()
+			tn.peers.notePolled(peerStatus{RaftID: last.replica.raftID, ReadsEntry: fsm.ReadsEntry})
 		}
-	}
-	last.Close()
-	for _, tn := range c.nodes[:2] { // it was seen upgraded and went down again
-		tn.pollOnce()
-		tn.peers.notePolled(peerStatus{RaftID: last.replica.raftID, ReadsEntry: fsm.ReadsEntry})
-	}
-	put(t, c.leader(last), "upgraded")
-	for _, tn := range c.nodes[:2] {
-		eventually(t, "the batch", func() bool { return has(tn, "upgraded") })
-		wantLevel(t, tn.Node)
-		dropLog(t, tn)
-	}
-	c.start(last)
-	noPolls := func(raft.ServerID) error { return errCut }
-	last.replica.trans.cut.Store(&noPolls)
-	eventually(t, "the snapshot", func() bool { return has(last, "upgraded") })
-	if m, err := logstore.DecodeNote(last.replica.snapshots().Note()); err != nil || m.Level != fsm.ReadsEntry {
-		t.Errorf("the installed snapshot notes level %d: %v", m.Level, err)
-	}
+		put(t, c.leader(last), "upgraded")
+		for _, tn := range c.nodes[:2] {
+			eventually(t, "the batch", func() bool { return has(tn, "upgraded") })
+			wantLevel(t, tn.Node)
+			dropLog(t, tn)
+		}
+		c.start(last)
+		noPolls := func(raft.ServerID) error { return errCut }
+		last.replica.trans.cut.Store(&noPolls)
+		eventually(t, "the snapshot", func() bool { return has(last, "upgraded") })
+		if m, err := logstore.DecodeNote(last.replica.snapshots().Note()); err != nil || m.Level != fsm.ReadsEntry {
+			t.Errorf("the installed snapshot notes level %d: %v", m.Level, err)
+		}
+	})
 }
 
 func TestOldNodeCannotJoinWhileAnUnheardMemberMayHaveRaisedTheLevel(t *testing.T) {

@@ -42,73 +42,75 @@ func newestVersionOf(t *testing.T, tn *testNode) byte {
 // what is written, what is sent to it, whether it may join, how it ends.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	old := c.nodes[2]
-	c.start(c.nodes[0])
-	c.start(c.nodes[1])
-	c.start(old, asOld)
-	leader := c.leader(old)
-	if leader.Transfer(leader.cfg.ID) != nil {
-		leader = c.leader(old)
-	}
-	allHeard := func() bool {
-		for _, s := range leader.replica.configuration().Servers {
-			if _, ok := leader.peers.polledPeer(datadir.NodeID(string(s.ID))); !ok && s.ID != leader.replica.serverID() {
-				return false
-			}
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		old := c.nodes[2]
+		c.start(c.nodes[0])
+		c.start(c.nodes[1])
+		c.start(old, asOld)
+		leader := c.leader(old)
+		if leader.Transfer(leader.cfg.ID) != nil {
+			leader = c.leader(old)
 		}
-		return true
-	}
-	eventually(t, "the leader to hear what all read", allHeard)
-	put(t, leader, "before")
-	if v := newestVersionOf(t, leader); v != oldVersions.entry || old.fatalReason() != nil {
-		t.Fatalf("version %d was written, the old node reads up to %d (%v)", v, oldVersions.entry, old.fatalReason())
-	}
-	if s := leader.Status(); s.WritesEntry != oldVersions.entry {
-		t.Errorf("the status tells version %d", s.WritesEntry)
-	}
+		allHeard := func() bool {
+			for _, s := range leader.replica.configuration().Servers {
+				if _, ok := leader.peers.polledPeer(datadir.NodeID(string(s.ID))); !ok && s.ID != leader.replica.serverID() {
+					return false
+				}
+			}
+			return true
+		}
+		eventually(t, "the leader to hear what all read", allHeard)
+		put(t, leader, "before")
+		if v := newestVersionOf(t, leader); v != oldVersions.entry || old.fatalReason() != nil {
+			t.Fatalf("version %d was written, the old node reads up to %d (%v)", v, oldVersions.entry, old.fatalReason())
+		}
+		if s := leader.Status(); s.WritesEntry != oldVersions.entry {
+			t.Errorf("the status tells version %d", s.WritesEntry)
+		}
 
-	old.Close()
-	c.start(old) // upgraded
-	leader = c.leader()
-	eventually(t, "the new version", func() bool {
-		put(t, c.leader(), "after")
-		return newestVersionOf(t, c.leader()) == fsm.ReadsEntry
-	})
-	eventually(t, "the new format on the upgraded node", func() bool { return has(old, "after") && newestVersionOf(t, old) == fsm.ReadsEntry })
+		old.Close()
+		c.start(old) // upgraded
+		leader = c.leader()
+		eventually(t, "the new version", func() bool {
+			put(t, c.leader(), "after")
+			return newestVersionOf(t, c.leader()) == fsm.ReadsEntry
+		})
+		eventually(t, "the new format on the upgraded node", func() bool { return has(old, "after") && newestVersionOf(t, old) == fsm.ReadsEntry })
 
-	joiner := c.newcomer("n9", func(cfg *Config) { cfg.NonVoter = true })
-	c.start(joiner, asOld)
-	eventually(t, "the old newcomer to be refused", func() bool { return joiner.fatalReason() != nil })
-	refusal := fmt.Sprintf("reads entries up to version %d, but version %d is in use", oldVersions.entry, fsm.ReadsEntry)
-	if err := joiner.fatalReason(); !errors.Is(err, ErrJoinRefused) || !strings.Contains(err.Error(), refusal) {
-		t.Errorf("the old newcomer: %v", err)
-	}
+		joiner := c.newcomer("n9", func(cfg *Config) { cfg.NonVoter = true })
+		c.start(joiner, asOld)
+		eventually(t, "the old newcomer to be refused", func() bool { return joiner.fatalReason() != nil })
+		refusal := fmt.Sprintf("reads entries up to version %d, but version %d is in use", oldVersions.entry, fsm.ReadsEntry)
+		if err := joiner.fatalReason(); !errors.Is(err, ErrJoinRefused) || !strings.Contains(err.Error(), refusal) {
+			t.Errorf("the old newcomer: %v", err)
+		}
 
-	if leader = c.leader(); leader == old {
-		if err := leader.Transfer(c.nodes[0].cfg.ID); err != nil {
+		if leader = c.leader(); leader == old {
+			if err := leader.Transfer(c.nodes[0].cfg.ID); err != nil {
+				t.Fatal(err)
+			}
+			leader = c.leader(old)
+		}
+		old.Close()
+		put(t, leader, "without it")
+		n, err := Open(old.cfg, nil) // and downgraded again; what is in its log it would find here, what is sent it gets later
+		if err != nil {
 			t.Fatal(err)
 		}
-		leader = c.leader(old)
-	}
-	old.Close()
-	put(t, leader, "without it")
-	n, err := Open(old.cfg, nil) // and downgraded again; what is in its log it would find here, what is sent it gets later
-	if err != nil {
-		t.Fatal(err)
-	}
-	asOld(n)
-	unknown := fmt.Sprintf("unknown entry version %d", fsm.ReadsEntry)
-	old.Node = n
-	if err := n.Start(); err != nil { // it came before raft was ready
-		wantNewer(t, err, unknown)
-	}
-	eventually(t, "the downgraded node to stop", func() bool { return old.fatalReason() != nil })
-	wantNewer(t, old.fatalReason(), unknown)
-	put(t, leader, "the others go on")
-	for _, tn := range c.others(old) {
-		if tn != joiner && tn.fatalReason() != nil {
-			t.Errorf("%s stopped too: %v", tn.cfg.ID, tn.fatalReason())
+		asOld(n)
+		unknown := fmt.Sprintf("unknown entry version %d", fsm.ReadsEntry)
+		old.Node = n
+		if err := n.Start(); err != nil { // it came before raft was ready
+			wantNewer(t, err, unknown)
 		}
-	}
+		eventually(t, "the downgraded node to stop", func() bool { return old.fatalReason() != nil })
+		wantNewer(t, old.fatalReason(), unknown)
+		put(t, leader, "the others go on")
+		for _, tn := range c.others(old) {
+			if tn != joiner && tn.fatalReason() != nil {
+				t.Errorf("%s stopped too: %v", tn.cfg.ID, tn.fatalReason())
+			}
+		}
+	})
 }

@@ -67,55 +67,57 @@ func unknownEntry(index uint64) string {
 // before the entry is in its log: it can neither acknowledge it nor lead with it.
 func TestNodeStopsBeforeItStoresAnEntryThatItDoesNotRead(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t, 3)
-	var victim atomic.Pointer[Node]
-	for _, tn := range c.nodes {
-		c.start(tn, func(n *Node) {
-			n.replica.logs.Readable = func(data []byte) error {
-				if victim.Load() == n {
-					return fsm.CheckVersion(data)
+	virtual(t, func(t *testing.T) {
+		c := newTestCluster(t, 3)
+		var victim atomic.Pointer[Node]
+		for _, tn := range c.nodes {
+			c.start(tn, func(n *Node) {
+				n.replica.logs.Readable = func(data []byte) error {
+					if victim.Load() == n {
+						return fsm.CheckVersion(data)
+					}
+					return nil
 				}
-				return nil
-			}
-		})
-	}
-	put(t, c.leader(), "before")
-	var leader *testNode
-	var turn fsm.Turn
-	eventually(t, "the turn of a leader", func() (ok bool) {
-		leader = c.leader()
-		var err error
-		turn, err = leader.Begin()
-		return err == nil
-	})
-	old := c.others(leader)[0]
-	eventually(t, "the batch on the victim", func() bool { return has(old, "before") })
-	victim.Store(old.Node)
-	var last uint64
-	for {
-		last, _ = leader.replica.logs.LastIndex() // and nobody proposes while the turn is held
-		if _, o := leader.Commit(inVersion(nextEntry, putEntry(turn, "after"))); o != fsm.Refused {
-			break
+			})
 		}
-		eventually(t, "the turn of another leader", func() bool { // it did not lead any more
-			leader = c.leader(old)
+		put(t, c.leader(), "before")
+		var leader *testNode
+		var turn fsm.Turn
+		eventually(t, "the turn of a leader", func() (ok bool) {
+			leader = c.leader()
 			var err error
 			turn, err = leader.Begin()
 			return err == nil
 		})
-	}
-	eventually(t, "the victim to stop", func() bool { return old.fatalReason() != nil })
-	wantNewer(t, old.fatalReason(), unknownEntry(last+1))
-	if old.Leading() {
-		t.Error("it leads")
-	}
-	var l raft.Log
-	if err := old.replica.logs.Backend.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("the entry is in its log: %v", err)
-	}
-	if err := old.replica.logs.Backend.GetLog(last, &l); err != nil {
-		t.Errorf("the entry before is not: %v", err)
-	}
+		old := c.others(leader)[0]
+		eventually(t, "the batch on the victim", func() bool { return has(old, "before") })
+		victim.Store(old.Node)
+		var last uint64
+		for {
+			last, _ = leader.replica.logs.LastIndex() // and nobody proposes while the turn is held
+			if _, o := leader.Commit(inVersion(nextEntry, putEntry(turn, "after"))); o != fsm.Refused {
+				break
+			}
+			eventually(t, "the turn of another leader", func() bool { // it did not lead any more
+				leader = c.leader(old)
+				var err error
+				turn, err = leader.Begin()
+				return err == nil
+			})
+		}
+		eventually(t, "the victim to stop", func() bool { return old.fatalReason() != nil })
+		wantNewer(t, old.fatalReason(), unknownEntry(last+1))
+		if old.Leading() {
+			t.Error("it leads")
+		}
+		var l raft.Log
+		if err := old.replica.logs.Backend.GetLog(last+1, &l); !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("the entry is in its log: %v", err)
+		}
+		if err := old.replica.logs.Backend.GetLog(last, &l); err != nil {
+			t.Errorf("the entry before is not: %v", err)
+		}
+	})
 }
 
 // What is found in the data directory at a start is judged before anything runs.
@@ -171,17 +173,17 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 		}
 		wantNewer(t, err, words...)
 	}
-	t.Run("the newest entry", func(t *testing.T) {
+	runVirtual(t, "the newest entry", func(t *testing.T) {
 		tn, last := stopped(t, false)
 		rewrite(t, tn, last+1, last+1)
 		refuses(t, tn, unknownEntry(last+1))
 	})
-	t.Run("the first entry of several", func(t *testing.T) {
+	runVirtual(t, "the first entry of several", func(t *testing.T) {
 		tn, last := stopped(t, true)
 		rewrite(t, tn, last+1, last+3)
 		refuses(t, tn, unknownEntry(last+1))
 	})
-	t.Run("every entry of the log", func(t *testing.T) {
+	runVirtual(t, "every entry of the log", func(t *testing.T) {
 		tn, last := stopped(t, false)
 		rewrite(t, tn, 1, last)
 		s := openTestLog(t, tn.cfg.DataDir)
@@ -194,7 +196,7 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 		s.Backend.Close()
 		refuses(t, tn, unknownEntry(first-1))
 	})
-	t.Run("entries that the snapshot holds are not needed", func(t *testing.T) {
+	runVirtual(t, "entries that the snapshot holds are not needed", func(t *testing.T) {
 		tn, last := stopped(t, true)
 		rewrite(t, tn, 1, last)
 		tn.cluster.start(tn)
@@ -202,7 +204,7 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 			t.Error("the state is not that of the snapshot")
 		}
 	})
-	t.Run("the snapshot file", func(t *testing.T) {
+	runVirtual(t, "the snapshot file", func(t *testing.T) {
 		tn, _ := stopped(t, true)
 		path := filepath.Join(tn.cfg.DataDir, snapshot.FileName)
 		db, err := bbolt.Open(path, 0o600, nil)
@@ -223,35 +225,37 @@ func TestNodeDoesNotStartWithWhatItDoesNotRead(t *testing.T) {
 // A follower that is sent a snapshot it does not read stops, and keeps its own.
 func TestNodeStopsAtASnapshotThatItDoesNotRead(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3)
-	leader := c.leader()
-	put(t, leader, "k")
-	old := c.others(leader)[0]
-	eventually(t, "the batch on the follower", func() bool { return has(old, "k") })
-	var b bytes.Buffer
-	w := snapshot.NewStreamWriter(&b, snapshot.Header{Last: 1, T: 1})
-	if _, err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	b.Bytes()[len("LIMITD")] = snapshot.Reads + 1
-	before, _ := old.replica.snapshots().Meta()
-	r := old.replica.raft.Load()
-	rpc := raft.RPC{
-		Command: &raft.InstallSnapshotRequest{
-			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.replica.raftID)}, SnapshotVersion: raft.SnapshotVersionMax,
-			Term: r.CurrentTerm(), LastLogIndex: r.LastIndex() + 1000, LastLogTerm: r.CurrentTerm(), Size: int64(b.Len()),
-			Configuration: raft.EncodeConfiguration(old.replica.configuration()), ConfigurationIndex: 1,
-		},
-		Reader:   &b,
-		RespChan: make(chan raft.RPCResponse, 1),
-	}
-	old.replica.trans.deliver(old.replica.trans.watchInstall(rpc))
-	eventually(t, "the follower to stop", func() bool { return old.fatalReason() != nil })
-	wantNewer(t, old.fatalReason(), "snapshot from the leader", fmt.Sprintf("unknown format version %d, this limitd reads versions up to %d", snapshot.Reads+1, snapshot.Reads))
-	if after, _ := old.replica.snapshots().Meta(); after.Index != before.Index {
-		t.Errorf("the snapshot at %d was replaced by one at %d", before.Index, after.Index)
-	}
-	put(t, leader, "the others go on")
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		leader := c.leader()
+		put(t, leader, "k")
+		old := c.others(leader)[0]
+		eventually(t, "the batch on the follower", func() bool { return has(old, "k") })
+		var b bytes.Buffer
+		w := snapshot.NewStreamWriter(&b, snapshot.Header{Last: 1, T: 1})
+		if _, err := w.Close(); err != nil {
+			t.Fatal(err)
+		}
+		b.Bytes()[len("LIMITD")] = snapshot.Reads + 1
+		before, _ := old.replica.snapshots().Meta()
+		r := old.replica.raft.Load()
+		rpc := raft.RPC{
+			Command: &raft.InstallSnapshotRequest{
+				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.replica.raftID)}, SnapshotVersion: raft.SnapshotVersionMax,
+				Term: r.CurrentTerm(), LastLogIndex: r.LastIndex() + 1000, LastLogTerm: r.CurrentTerm(), Size: int64(b.Len()),
+				Configuration: raft.EncodeConfiguration(old.replica.configuration()), ConfigurationIndex: 1,
+			},
+			Reader:   &b,
+			RespChan: make(chan raft.RPCResponse, 1),
+		}
+		old.replica.trans.deliver(old.replica.trans.watchInstall(rpc))
+		eventually(t, "the follower to stop", func() bool { return old.fatalReason() != nil })
+		wantNewer(t, old.fatalReason(), "snapshot from the leader", fmt.Sprintf("unknown format version %d, this limitd reads versions up to %d", snapshot.Reads+1, snapshot.Reads))
+		if after, _ := old.replica.snapshots().Meta(); after.Index != before.Index {
+			t.Errorf("the snapshot at %d was replaced by one at %d", before.Index, after.Index)
+		}
+		put(t, leader, "the others go on")
+	})
 }
 
 // member is a node of the tests below with what it told of itself.
@@ -312,35 +316,37 @@ func TestLeaderWritesTheNewestVersionThatAllMembersRead(t *testing.T) {
 // A snapshot goes out in a version that its receiver reads, however new the sender is.
 func TestSnapshotIsSentInAVersionThatItsReceiverReads(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 1)
-	tn := c.leader()
-	put(t, tn, "k")
-	if _, err := tn.SaveSnapshot(); err != nil {
-		t.Fatal(err)
-	}
-	for reads := uint8(0); reads <= snapshot.Reads+1; reads++ {
-		tn.peers.notePolled(peerStatus{RaftID: "n7-77777777", ReadsStream: reads})
-		for id, want := range map[raft.ServerID]uint8{"n7-77777777": min(max(reads, 1), snapshot.Reads), "n8-88888888": 1} {
-			list, err := tn.replica.snapshots().List()
-			if err != nil {
-				t.Fatal(err)
-			}
-			_, rc, err := tn.replica.snapshots().Open(list[0].ID)
-			if err != nil {
-				t.Fatal(err)
-			}
-			req := raft.InstallSnapshotRequest{}
-			err = tn.formats.fitStream(id, &req, rc)
-			b, readErr := io.ReadAll(rc)
-			rc.Close()
-			if err != nil || readErr != nil || b[len("LIMITD")] != want || int64(len(b)) != req.Size {
-				t.Errorf("to %s, which reads %d: version %d, want %d; %d bytes, announced %d; %v, %v", id, reads, b[len("LIMITD")], want, len(b), req.Size, err, readErr)
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 1)
+		tn := c.leader()
+		put(t, tn, "k")
+		if _, err := tn.SaveSnapshot(); err != nil {
+			t.Fatal(err)
+		}
+		for reads := uint8(0); reads <= snapshot.Reads+1; reads++ {
+			tn.peers.notePolled(peerStatus{RaftID: "n7-77777777", ReadsStream: reads})
+			for id, want := range map[raft.ServerID]uint8{"n7-77777777": min(max(reads, 1), snapshot.Reads), "n8-88888888": 1} {
+				list, err := tn.replica.snapshots().List()
+				if err != nil {
+					t.Fatal(err)
+				}
+				_, rc, err := tn.replica.snapshots().Open(list[0].ID)
+				if err != nil {
+					t.Fatal(err)
+				}
+				req := raft.InstallSnapshotRequest{}
+				err = tn.formats.fitStream(id, &req, rc)
+				b, readErr := io.ReadAll(rc)
+				rc.Close()
+				if err != nil || readErr != nil || b[len("LIMITD")] != want || int64(len(b)) != req.Size {
+					t.Errorf("to %s, which reads %d: version %d, want %d; %d bytes, announced %d; %v, %v", id, reads, b[len("LIMITD")], want, len(b), req.Size, err, readErr)
+				}
 			}
 		}
-	}
-	if err := tn.formats.fitStream("n7-77777777", &raft.InstallSnapshotRequest{}, strings.NewReader("no snapshot")); err == nil {
-		t.Error("something else is sent")
-	}
+		if err := tn.formats.fitStream("n7-77777777", &raft.InstallSnapshotRequest{}, strings.NewReader("no snapshot")); err == nil {
+			t.Error("something else is sent")
+		}
+	})
 }
 
 func TestNodeThatDoesNotReadWhatIsInUseCannotJoin(t *testing.T) {

@@ -46,42 +46,46 @@ func granted(t *testing.T, voter, candidate *testNode, req raft.RequestVoteReque
 
 func TestTornVoteOnDiskElectsNoStaleCandidate(t *testing.T) {
 	t.Parallel()
-	for _, store := range LogStores {
-		voter, candidate := restartedVoters(t, store, func(n *Node, candidate string) {
-			key := []byte("LastVoteTerm")
-			n.replica.logs.SetUint64([]byte("CurrentTerm"), 1000)
-			n.replica.logs.SetUint64(key, 999)
-			n.replica.logs.Set([]byte("LastVoteCand"), []byte(candidate))
-			if err := n.replica.logs.Backend.SetValues(logstore.Values{"LastVoteTerm": binary.BigEndian.AppendUint64(nil, 1000)}); err != nil {
-				t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		for _, store := range LogStores {
+			voter, candidate := restartedVoters(t, store, func(n *Node, candidate string) {
+				key := []byte("LastVoteTerm")
+				n.replica.logs.SetUint64([]byte("CurrentTerm"), 1000)
+				n.replica.logs.SetUint64(key, 999)
+				n.replica.logs.Set([]byte("LastVoteCand"), []byte(candidate))
+				if err := n.replica.logs.Backend.SetValues(logstore.Values{"LastVoteTerm": binary.BigEndian.AppendUint64(nil, 1000)}); err != nil {
+					t.Fatal(err)
+				}
+			})
+			voter.clock.boot.Add(int64(time.Minute))
+			if granted(t, voter, candidate, raft.RequestVoteRequest{Term: 1000, LastLogIndex: 1, LastLogTerm: 1}) {
+				t.Errorf("%s: a candidate with a stale log got the vote", store)
 			}
-		})
-		voter.clock.boot.Add(int64(time.Minute))
-		if granted(t, voter, candidate, raft.RequestVoteRequest{Term: 1000, LastLogIndex: 1, LastLogTerm: 1}) {
-			t.Errorf("%s: a candidate with a stale log got the vote", store)
-		}
-		for range 2 {
-			if !granted(t, voter, candidate, raft.RequestVoteRequest{Term: 1001, LastLogIndex: 999, LastLogTerm: 999}) {
-				t.Errorf("%s: a current candidate was refused in the next term", store)
+			for range 2 {
+				if !granted(t, voter, candidate, raft.RequestVoteRequest{Term: 1001, LastLogIndex: 999, LastLogTerm: 999}) {
+					t.Errorf("%s: a current candidate was refused in the next term", store)
+				}
 			}
 		}
-	}
+	})
 }
 
 func TestRestartedNodeCastsNoVoteInsideTheReadLease(t *testing.T) {
 	t.Parallel()
-	voter, candidate := restartedVoters(t, testStore(), func(*Node, string) {})
-	req := raft.RequestVoteRequest{Term: 1000, LastLogIndex: 999, LastLogTerm: 999}
-	if granted(t, voter, candidate, req) {
-		t.Error("it voted within a heartbeat timeout of its start")
-	}
-	req.LeadershipTransfer = true
-	if !granted(t, voter, candidate, req) {
-		t.Error("it refused a leadership transfer")
-	}
-	voter.clock.boot.Add(int64(time.Minute))
-	req.Term, req.LeadershipTransfer = 1001, false
-	if !granted(t, voter, candidate, req) {
-		t.Error("it refused after the lease")
-	}
+	virtual(t, func(t *testing.T) {
+		voter, candidate := restartedVoters(t, testStore(), func(*Node, string) {})
+		req := raft.RequestVoteRequest{Term: 1000, LastLogIndex: 999, LastLogTerm: 999}
+		if granted(t, voter, candidate, req) {
+			t.Error("it voted within a heartbeat timeout of its start")
+		}
+		req.LeadershipTransfer = true
+		if !granted(t, voter, candidate, req) {
+			t.Error("it refused a leadership transfer")
+		}
+		voter.clock.boot.Add(int64(time.Minute))
+		req.Term, req.LeadershipTransfer = 1001, false
+		if !granted(t, voter, candidate, req) {
+			t.Error("it refused after the lease")
+		}
+	})
 }

@@ -61,7 +61,7 @@ func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 		{name: "the dialer knows better", dialer: knows(b, "n2-0000000f"), listener: none, code: RefusedMismatch, local: true, text: []string{b, "n2-0000000f", "remove member"}},
 		{name: "a copied data directory", dialer: none, listener: none, dialerID: b, code: RefusedSelf, text: []string{b, "copied"}},
 	} {
-		t.Run(c.name, func(t *testing.T) {
+		runVirtual(t, c.name, func(t *testing.T) {
 			if c.dialerID == "" {
 				c.dialerID = a
 			}
@@ -110,7 +110,7 @@ func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 // exchange sends raw bytes to a peer port and returns its answer.
 func exchange(t *testing.T, addr string, b []byte) (answer, error) {
 	t.Helper()
-	conn, err := net.Dial("tcp", addr)
+	conn, err := dial(t, addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,81 +121,87 @@ func exchange(t *testing.T, addr string, b []byte) (answer, error) {
 }
 
 func TestHandshakeRefusesOtherVersionsPurposesAndNotesRaftIsNotThere(t *testing.T) {
-	p := startPeers(t, "n1-00000001")
-	ask := Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2-00000002"}
-	for _, c := range []struct {
-		name   string
-		change func(*Hello)
-		want   RefusalCode
-	}{
-		{"fine", func(*Hello) {}, handshakeOK},
-		{"newer version", func(h *Hello) { h.version = peerVersion + 1 }, RefusedVersion},
-		{"unknown purpose", func(h *Hello) { h.purpose = 9 }, RefusedPurpose},
-		{"raft does not run", func(h *Hello) { h.purpose = purposeRaft }, RefusedNotReady},
-	} {
-		h := ask
-		c.change(&h)
-		a, err := exchange(t, p.Addr(), appendHello(nil, h))
-		if err != nil || a.code != c.want || (a.code != handshakeOK) != (a.text != "") {
-			t.Errorf("%s: code %d, text %q, %v; want code %d", c.name, a.code, a.text, err, c.want)
+	virtual(t, func(t *testing.T) {
+		p := startPeers(t, "n1-00000001")
+		ask := Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2-00000002"}
+		for _, c := range []struct {
+			name   string
+			change func(*Hello)
+			want   RefusalCode
+		}{
+			{"fine", func(*Hello) {}, handshakeOK},
+			{"newer version", func(h *Hello) { h.version = peerVersion + 1 }, RefusedVersion},
+			{"unknown purpose", func(h *Hello) { h.purpose = 9 }, RefusedPurpose},
+			{"raft does not run", func(h *Hello) { h.purpose = purposeRaft }, RefusedNotReady},
+		} {
+			h := ask
+			c.change(&h)
+			a, err := exchange(t, p.Addr(), appendHello(nil, h))
+			if err != nil || a.code != c.want || (a.code != handshakeOK) != (a.text != "") {
+				t.Errorf("%s: code %d, text %q, %v; want code %d", c.name, a.code, a.text, err, c.want)
+			}
 		}
-	}
+	})
 }
 
 func TestListenerClosesWhatIsNoHandshake(t *testing.T) {
-	p := startPeers(t, "n1-00000001")
-	good := appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2-00000002"})
-	edit := func(f func(b []byte) []byte) []byte { return f(bytes.Clone(good)) }
-	for name, b := range map[string][]byte{
-		"a Redis client":     []byte("*1\r\n$4\r\nPING\r\n"),
-		"too long":           edit(func(b []byte) []byte { b[10], b[11] = 0xff, 0xff; return b }),
-		"too short":          edit(func(b []byte) []byte { b[10], b[11] = 0, 3; return b[:15] }),
-		"string beyond":      edit(func(b []byte) []byte { b[37] = 200; return b }),
-		"bytes left over":    edit(func(b []byte) []byte { b[11]++; return append(b, 0) }),
-		"no raft id":         appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC}),
-		"raft id with lines": appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2\nx-00000002"}),
-		"long raft id":       appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: strings.Repeat("n", datadir.MaxRaftID+1)}),
-	} {
-		a, err := exchange(t, p.Addr(), b)
-		var ne net.Error
-		if err == nil || errors.As(err, &ne) && ne.Timeout() {
-			t.Errorf("%s: answer %+v, %v; want a closed connection", name, a, err)
+	virtual(t, func(t *testing.T) {
+		p := startPeers(t, "n1-00000001")
+		good := appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2-00000002"})
+		edit := func(f func(b []byte) []byte) []byte { return f(bytes.Clone(good)) }
+		for name, b := range map[string][]byte{
+			"a Redis client":     []byte("*1\r\n$4\r\nPING\r\n"),
+			"too long":           edit(func(b []byte) []byte { b[10], b[11] = 0xff, 0xff; return b }),
+			"too short":          edit(func(b []byte) []byte { b[10], b[11] = 0, 3; return b[:15] }),
+			"string beyond":      edit(func(b []byte) []byte { b[37] = 200; return b }),
+			"bytes left over":    edit(func(b []byte) []byte { b[11]++; return append(b, 0) }),
+			"no raft id":         appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC}),
+			"raft id with lines": appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: "n2\nx-00000002"}),
+			"long raft id":       appendHello(nil, Hello{version: peerVersion, purpose: purposeRPC, RaftID: strings.Repeat("n", datadir.MaxRaftID+1)}),
+		} {
+			a, err := exchange(t, p.Addr(), b)
+			var ne net.Error
+			if err == nil || errors.As(err, &ne) && ne.Timeout() {
+				t.Errorf("%s: answer %+v, %v; want a closed connection", name, a, err)
+			}
 		}
-	}
+	})
 }
 
 func TestSilentStrangersAreCutOffAndDoNotLockOutPeers(t *testing.T) {
 	t.Parallel()
-	p := startPeers(t, "n1-00000001", withHandler(KindForward, echo))
-	begun := time.Now()
-	silent := make([]net.Conn, maxHandshakes)
-	for i := range silent {
-		c, err := net.Dial("tcp", p.Addr())
-		if err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		p := startPeers(t, "n1-00000001", withHandler(KindForward, echo))
+		begun := time.Now()
+		silent := make([]net.Conn, maxHandshakes)
+		for i := range silent {
+			c, err := dial(t, p.Addr())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer c.Close()
+			silent[i] = c
 		}
-		defer c.Close()
-		silent[i] = c
-	}
-	until(t, "all slots are taken", func() bool { return len(p.handshakes) == maxHandshakes })
-	if _, err := exchange(t, p.Addr(), nil); err == nil || time.Since(begun) > handshakeTimeout {
-		t.Errorf("one more is not closed at once: %v", err)
-	}
-	for _, c := range silent {
-		c.SetReadDeadline(begun.Add(handshakeTimeout + 3*time.Second))
-		if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatalf("a silent stranger is not cut off: %v", err)
+		until(t, "all slots are taken", func() bool { return len(p.handshakes) == maxHandshakes })
+		if _, err := exchange(t, p.Addr(), nil); err == nil || time.Since(begun) > handshakeTimeout {
+			t.Errorf("one more is not closed at once: %v", err)
 		}
-	}
-	d := startPeers(t, "n2-00000002")
-	until(t, "a peer gets in", func() bool {
-		_, o := d.Call(p.Addr(), KindForward, []byte("x"), time.Second)
-		return o == 0
-	})
-	until(t, "only the connection of the peer is held", func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return len(p.accepted) == 1
+		for _, c := range silent {
+			c.SetReadDeadline(begun.Add(handshakeTimeout + 3*time.Second))
+			if _, err := c.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Fatalf("a silent stranger is not cut off: %v", err)
+			}
+		}
+		d := startPeers(t, "n2-00000002")
+		until(t, "a peer gets in", func() bool {
+			_, o := d.Call(p.Addr(), KindForward, []byte("x"), time.Second)
+			return o == 0
+		})
+		until(t, "only the connection of the peer is held", func() bool {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			return len(p.accepted) == 1
+		})
 	})
 }
 
@@ -282,57 +288,61 @@ func TestPeerProtocolVersion2IsReadAndWrittenAsItWas(t *testing.T) {
 }
 
 func TestDialerDoesNotRelyOnTheListenersJudgement(t *testing.T) {
-	const self, expected = "n1-00000001", "n2-00000002"
-	good := answer{version: peerVersion, of: Identity{[16]byte{15: 1}, 1}, raftID: expected}
-	for _, c := range []struct {
-		name   string
-		change func(*answer)
-		want   RefusalCode
-	}{
-		{"as it should be", func(*answer) {}, handshakeOK},
-		{"another version", func(a *answer) { a.version++ }, RefusedVersion},
-		{"another cluster", func(a *answer) { a.of.Cluster[15] = 2 }, RefusedCluster},
-		{"another generation", func(a *answer) { a.of.Generation = 2 }, RefusedGeneration},
-		{"a new disk", func(a *answer) { a.raftID = "n2-0000000f" }, RefusedReceiver},
-		{"another node", func(a *answer) { a.raftID = "n3-00000003" }, RefusedReceiver},
-	} {
-		a := good
-		c.change(&a)
+	virtual(t, func(t *testing.T) {
+		const self, expected = "n1-00000001", "n2-00000002"
+		good := answer{version: peerVersion, of: Identity{[16]byte{15: 1}, 1}, raftID: expected}
+		for _, c := range []struct {
+			name   string
+			change func(*answer)
+			want   RefusalCode
+		}{
+			{"as it should be", func(*answer) {}, handshakeOK},
+			{"another version", func(a *answer) { a.version++ }, RefusedVersion},
+			{"another cluster", func(a *answer) { a.of.Cluster[15] = 2 }, RefusedCluster},
+			{"another generation", func(a *answer) { a.of.Generation = 2 }, RefusedGeneration},
+			{"a new disk", func(a *answer) { a.raftID = "n2-0000000f" }, RefusedReceiver},
+			{"another node", func(a *answer) { a.raftID = "n3-00000003" }, RefusedReceiver},
+		} {
+			a := good
+			c.change(&a)
+			addr := fakePeer(t, func(_ int, conn net.Conn) {
+				readHello(conn)
+				conn.Write(appendAnswer(nil, a))
+				io.Copy(io.Discard, conn)
+			})
+			d := startPeers(t, self, withCluster(1), expects(expected))
+			conn, err := d.dialFor(t.Context(), linkKey{addr: addr}, purposeRaft, time.Second)
+			var ref *Refusal
+			switch {
+			case c.want == handshakeOK && err == nil:
+				conn.Close()
+			case !errors.As(err, &ref) || ref.Code != c.want || !ref.Local:
+				t.Errorf("%s: %v; want refusal %d by the dialer", c.name, err, c.want)
+			}
+		}
 		addr := fakePeer(t, func(_ int, conn net.Conn) {
 			readHello(conn)
-			conn.Write(appendAnswer(nil, a))
-			io.Copy(io.Discard, conn)
+			conn.Write(appendAnswer(nil, answer{version: peerVersion, raftID: self}))
 		})
-		d := startPeers(t, self, withCluster(1), expects(expected))
-		conn, err := d.dialFor(t.Context(), linkKey{addr: addr}, purposeRaft, time.Second)
 		var ref *Refusal
-		switch {
-		case c.want == handshakeOK && err == nil:
-			conn.Close()
-		case !errors.As(err, &ref) || ref.Code != c.want || !ref.Local:
-			t.Errorf("%s: %v; want refusal %d by the dialer", c.name, err, c.want)
+		if _, err := startPeers(t, self).dialFor(t.Context(), linkKey{addr: addr}, purposeRaft, time.Second); !errors.As(err, &ref) || ref.Code != RefusedSelf {
+			t.Errorf("itself: %v", err)
 		}
-	}
-	addr := fakePeer(t, func(_ int, conn net.Conn) {
-		readHello(conn)
-		conn.Write(appendAnswer(nil, answer{version: peerVersion, raftID: self}))
 	})
-	var ref *Refusal
-	if _, err := startPeers(t, self).dialFor(t.Context(), linkKey{addr: addr}, purposeRaft, time.Second); !errors.As(err, &ref) || ref.Code != RefusedSelf {
-		t.Errorf("itself: %v", err)
-	}
 }
 
 // Two who dial one another do not agree on who is a member, and both are of the
 // cluster: the one that lags must not keep the other away.
 func TestMemberThatLagsTakesANewMemberUnderAKnownNodeID(t *testing.T) {
-	l := startPeers(t, "n5-00000005", withCluster(1), knows("n3-00000003", "n3-0000000f"))
-	d := startPeers(t, "n3-00000003", withCluster(1))
-	conn, err := d.dialFor(t.Context(), linkKey{addr: l.Addr()}, purposeRPC, time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn.Close()
+	virtual(t, func(t *testing.T) {
+		l := startPeers(t, "n5-00000005", withCluster(1), knows("n3-00000003", "n3-0000000f"))
+		d := startPeers(t, "n3-00000003", withCluster(1))
+		conn, err := d.dialFor(t.Context(), linkKey{addr: l.Addr()}, purposeRPC, time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.Close()
+	})
 }
 
 // The body of another version is not parsed, so the refusal can name the version.

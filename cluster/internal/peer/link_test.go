@@ -15,88 +15,94 @@ import (
 	"limitd/fsm"
 )
 
-// cutter forwards TCP to target and cuts each connection after a random number
+// cutter forwards connections to target and cuts each connection after a random number
 // of bytes in either direction.
 func cutter(t testing.TB, target func() string, upTo int64) (addr string) {
-	return fakePeer(t, func(_ int, in net.Conn) {
-		out, err := net.Dial("tcp", target())
+	return fakePeer(t, func(n int, in net.Conn) {
+		out, err := dial(t, target())
 		if err != nil {
 			return
 		}
 		defer out.Close()
 		var wg sync.WaitGroup
-		half := func(dst, src net.Conn) {
-			io.CopyN(dst, src, rand.Int64N(upTo))
+		rng := rand.New(rand.NewPCG(1, uint64(n)))
+		there, back := rng.Int64N(upTo), rng.Int64N(upTo)
+		half := func(dst, src net.Conn, bytes int64) {
+			io.CopyN(dst, src, bytes)
 			in.Close()
 			out.Close()
 		}
-		wg.Go(func() { half(out, in) })
-		half(in, out)
+		wg.Go(func() { half(out, in, there) })
+		half(in, out, back)
 		wg.Wait()
 	})
 }
 
 func TestOutcomesAreTrueWhenConnectionsBreakAnywhere(t *testing.T) {
 	t.Parallel()
-	type seen struct {
-		taken   atomic.Int32
-		outcome atomic.Int32
-	}
-	const callers, each = 16, 400
-	all := make([]seen, callers*each)
-	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
-		i := binary.BigEndian.Uint32(p)
-		switch {
-		case i%7 == 0:
-			reply(nil) // it does not take these
-			return
-		case i%11 == 0:
-			all[i].taken.Add(1) // and these it never answers
-			return
+	virtual(t, func(t *testing.T) {
+		type seen struct {
+			taken   atomic.Int32
+			outcome atomic.Int32
 		}
-		all[i].taken.Add(1)
-		time.AfterFunc(rand.N(3*time.Millisecond), func() { reply(p[:4]) })
-	}))
-	a := startPeers(t, "n1-00000001")
-	addr := cutter(t, b.Addr, 100_000)
-	var wg sync.WaitGroup
-	for g := range callers {
-		wg.Go(func() {
-			for i := range each {
-				n := uint32(g*each + i)
-				payload := make([]byte, 4+rand.N(2000))
-				binary.BigEndian.PutUint32(payload, n)
-				reply, o := a.Call(addr, KindForward, payload, time.Millisecond+rand.N(30*time.Millisecond))
-				clear(payload)
-				if o == fsm.Applied && (len(reply) != 4 || binary.BigEndian.Uint32(reply) != n) {
-					t.Errorf("call %d got the answer %x", n, reply)
-				}
-				all[n].outcome.Store(int32(o))
+		const callers, each = 16, 400
+		all := make([]seen, callers*each)
+		b := startPeers(t, "n2-00000002", withHandler(KindForward, func(p []byte, _ time.Duration, reply func([]byte)) {
+			i := binary.BigEndian.Uint32(p)
+			switch {
+			case i%7 == 0:
+				reply(nil) // it does not take these
+				return
+			case i%11 == 0:
+				all[i].taken.Add(1) // and these it never answers
+				return
 			}
-		})
-	}
-	wg.Wait()
-	a.Close()
-	b.Close() // nothing reaches the handler any more
-	var count [4]int
-	for i := range all {
-		o, taken := fsm.Outcome(all[i].outcome.Load()), all[i].taken.Load()
-		count[o]++
-		if taken > 1 {
-			t.Errorf("call %d was taken %d times", i, taken)
+			all[i].taken.Add(1)
+			rng := rand.New(rand.NewPCG(2, uint64(i)))
+			time.AfterFunc(time.Duration(rng.Int64N(int64(3*time.Millisecond))), func() { reply(p[:4]) })
+		}))
+		a := startPeers(t, "n1-00000001")
+		addr := cutter(t, b.Addr, 100_000)
+		var wg sync.WaitGroup
+		for g := range callers {
+			wg.Go(func() {
+				rng := rand.New(rand.NewPCG(3, uint64(g)))
+				for i := range each {
+					n := uint32(g*each + i)
+					payload := make([]byte, 4+rng.IntN(2000))
+					binary.BigEndian.PutUint32(payload, n)
+					reply, o := a.Call(addr, KindForward, payload, time.Millisecond+time.Duration(rng.Int64N(int64(30*time.Millisecond))))
+					clear(payload)
+					if o == fsm.Applied && (len(reply) != 4 || binary.BigEndian.Uint32(reply) != n) {
+						t.Errorf("call %d got the answer %x", n, reply)
+					}
+					all[n].outcome.Store(int32(o))
+				}
+			})
 		}
-		if o == fsm.Refused && taken != 0 {
-			t.Errorf("call %d is said to be refused, and a handler took it", i)
+		wg.Wait()
+		a.Close()
+		b.Close() // nothing reaches the handler any more
+		var count [4]int
+		for i := range all {
+			o, taken := fsm.Outcome(all[i].outcome.Load()), all[i].taken.Load()
+			count[o]++
+			if taken > 1 {
+				t.Errorf("call %d was taken %d times", i, taken)
+			}
+			if o == fsm.Refused && taken != 0 {
+				t.Errorf("call %d is said to be refused, and a handler took it", i)
+			}
+			if o == fsm.Applied && taken != 1 {
+				t.Errorf("call %d was answered, and no handler took it", i)
+			}
 		}
-		if o == fsm.Applied && taken != 1 {
-			t.Errorf("call %d was answered, and no handler took it", i)
+		for _, o := range []fsm.Outcome{fsm.Applied, fsm.Refused, fsm.Unknown} {
+			if count[o] < 50 {
+				t.Errorf("outcome %v came %d times only: this test tries nothing", o, count[o])
+			}
 		}
-	}
-	for _, o := range []fsm.Outcome{fsm.Applied, fsm.Refused, fsm.Unknown} {
-		if count[o] < 50 {
-			t.Errorf("outcome %v came %d times only: this test tries nothing", o, count[o])
-		}
-	}
+	})
 }
 
 func TestFramesThatNeverLeftABrokenConnectionAreRefused(t *testing.T) {
@@ -133,53 +139,59 @@ func (s *shortConn) SetWriteDeadline(time.Time) error { return nil }
 
 func TestPeerThatNeverReadsCostsBoundedMemoryAndNoTime(t *testing.T) {
 	t.Parallel()
-	addr := fakePeer(t, func(_ int, conn net.Conn) {
-		welcome(conn)
-		conn.(*net.TCPConn).SetReadBuffer(4096)
-		time.Sleep(2 * time.Second) // it reads nothing
-	})
-	p := startPeers(t, "n1-00000001")
-	const timeout = 500 * time.Millisecond
-	var count [4]atomic.Int32
-	var worst atomic.Int64
-	var wg sync.WaitGroup
-	payload := make([]byte, 1<<20)
-	for range 64 {
-		wg.Go(func() {
-			begun := time.Now()
-			_, o := p.Call(addr, KindForward, payload, timeout)
-			if o == fsm.Unknown && time.Since(begun) < timeout {
-				t.Errorf("unknown before the timeout")
-			}
-			count[o].Add(1)
-			l := p.link(addr)
-			l.mu.Lock()
-			worst.Store(max(worst.Load(), int64(l.bytes)))
-			l.mu.Unlock()
-			if d := time.Since(begun); d > timeout+400*time.Millisecond {
-				t.Errorf("a caller waited %s", d)
-			}
+	virtual(t, func(t *testing.T) {
+		addr := fakePeer(t, func(_ int, conn net.Conn) {
+			welcome(conn)
+			time.Sleep(2 * time.Second) // it reads nothing
 		})
-	}
-	wg.Wait()
-	if worst.Load() > maxQueuedBytes {
-		t.Errorf("%d bytes were queued, at most %d are allowed", worst.Load(), maxQueuedBytes)
-	}
-	if r, u := count[fsm.Refused].Load(), count[fsm.Unknown].Load(); r < 40 || u < 1 || r+u != 64 {
-		t.Errorf("%d refused, %d unknown; want most refused and the written ones unknown", r, u)
-	}
-	l := p.link(addr)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.bytes != 0 || len(l.sent) != 0 {
-		t.Errorf("after all have returned %d bytes are queued and %d calls are open", l.bytes, len(l.sent))
-	}
+		p := startPeers(t, "n1-00000001")
+		const timeout = 500 * time.Millisecond
+		var count [4]atomic.Int32
+		var worst atomic.Int64
+		var wg sync.WaitGroup
+		payload := make([]byte, 1<<20)
+		for range 64 {
+			wg.Go(func() {
+				begun := time.Now()
+				_, o := p.Call(addr, KindForward, payload, timeout)
+				if o == fsm.Unknown && time.Since(begun) < timeout {
+					t.Errorf("unknown before the timeout")
+				}
+				count[o].Add(1)
+				l := p.link(addr)
+				l.mu.Lock()
+				worst.Store(max(worst.Load(), int64(l.bytes)))
+				l.mu.Unlock()
+				if d := time.Since(begun); d > timeout+400*time.Millisecond {
+					t.Errorf("a caller waited %s", d)
+				}
+			})
+		}
+		wg.Wait()
+		if worst.Load() > maxQueuedBytes {
+			t.Errorf("%d bytes were queued, at most %d are allowed", worst.Load(), maxQueuedBytes)
+		}
+		if r, u := count[fsm.Refused].Load(), count[fsm.Unknown].Load(); r < 40 || u < 1 || r+u != 64 {
+			t.Errorf("%d refused, %d unknown; want most refused and the written ones unknown", r, u)
+		}
+		l := p.link(addr)
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.bytes != 0 || len(l.sent) != 0 {
+			t.Errorf("after all have returned %d bytes are queued and %d calls are open", l.bytes, len(l.sent))
+		}
+	})
 }
 
+// It runs in real time, because the reset is the kernel's.
 func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 	t.Parallel()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
 	ended := make(chan error, 1)
-	addr := fakePeer(t, func(n int, conn net.Conn) {
+	addr := fakePeerOn(t, ln, func(n int, conn net.Conn) {
 		if n == 0 {
 			welcome(conn)
 		}
@@ -188,9 +200,9 @@ func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 			ended <- err
 		}
 	})
-	p := startPeers(t, "n1-00000001")
+	p := startPeers(t, "n1-00000001", overTCP)
 	begun := time.Now()
-	until(t, "calls are refused", func() bool {
+	within(t, time.Minute, "calls are refused", func() bool {
 		_, o := p.Call(addr, KindForward, nil, 100*time.Millisecond)
 		return o == fsm.Refused && len(ended) > 0 // a call that times out in the queue is refused too
 	})
@@ -202,65 +214,89 @@ func TestSilentPeerIsCutOffSoThatCallsAreRefusedNotLost(t *testing.T) {
 	}
 }
 
+func TestSilentPeerIsCutOffSoonAfterTheQuietLimit(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		ended := make(chan struct{}, 1)
+		addr := fakePeer(t, func(n int, conn net.Conn) {
+			if n == 0 {
+				welcome(conn)
+				defer func() { ended <- struct{}{} }()
+			}
+			io.Copy(io.Discard, conn)
+		})
+		p := startPeers(t, "n1-00000001")
+		within(t, quietLimit+time.Second, "calls are refused", func() bool {
+			_, o := p.Call(addr, KindForward, nil, 100*time.Millisecond)
+			return o == fsm.Refused && len(ended) > 0
+		})
+	})
+}
+
 func TestCallersThatDoNotReadAnswersAreNotReadFrom(t *testing.T) {
 	t.Parallel()
-	var taken atomic.Int64
-	b := startPeers(t, "n2-00000002", withHandler(KindForward, func(_ []byte, _ time.Duration, reply func([]byte)) {
-		taken.Add(1)
-		reply(make([]byte, 256<<10))
-	}))
-	conn := rawRPC(t, b.Addr())
-	conn.SetWriteDeadline(time.Now().Add(2 * time.Second))
-	for id := uint64(1); ; id++ {
-		if _, err := conn.Write(appendRequest(nil, rpcRequest{id: id, kind: KindForward, remaining: 60_000, payload: make([]byte, 64<<10)})); err != nil {
-			break
+	virtual(t, func(t *testing.T) {
+		var taken atomic.Int64
+		b := startPeers(t, "n2-00000002", withHandler(KindForward, func(_ []byte, _ time.Duration, reply func([]byte)) {
+			taken.Add(1)
+			reply(make([]byte, 256<<10))
+		}))
+		conn := rawRPC(t, b.Addr())
+		conn.SetWriteDeadline(time.Now().Add(2 * time.Second))
+		for id := uint64(1); ; id++ {
+			if _, err := conn.Write(appendRequest(nil, rpcRequest{id: id, kind: KindForward, remaining: 60_000, payload: make([]byte, 64<<10)})); err != nil {
+				break
+			}
+			if id > 1000 {
+				t.Fatal("1000 requests were read while no answer was")
+			}
 		}
-		if id > 1000 {
-			t.Fatal("1000 requests were read while no answer was")
+		if n := taken.Load(); n < 10 || n*256<<10 > 64<<20 {
+			t.Errorf("%d answers of 256 KiB were made for a caller that reads none", n)
 		}
-	}
-	if n := taken.Load(); n < 10 || n*256<<10 > 64<<20 {
-		t.Errorf("%d answers of 256 KiB were made for a caller that reads none", n)
-	}
+	})
 }
 
 func TestLinkComesBackWhenThePeerDoes(t *testing.T) {
-	b := startPeers(t, "n2-00000002", withHandler(KindForward, echo))
-	addr := b.Addr()
-	a := startPeers(t, "n1-00000001")
-	if _, o := a.Call(addr, KindForward, nil, time.Second); o != fsm.Applied {
-		t.Fatal(o)
-	}
-	b.Close()
-	until(t, "the peer is missed", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Refused })
-	if a.LastError(addr) == nil {
-		t.Error("no reason is told")
-	}
-	startPeers(t, "n2-00000002", withHandler(KindForward, echo), func(c *Config) { c.Listen = addr })
-	until(t, "the peer is back", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Applied })
-	if err := a.LastError(addr); err != nil {
-		t.Errorf("it answers, and the error is still %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		b := startPeers(t, "n2-00000002", withHandler(KindForward, echo))
+		addr := b.Addr()
+		a := startPeers(t, "n1-00000001")
+		if _, o := a.Call(addr, KindForward, nil, time.Second); o != fsm.Applied {
+			t.Fatal(o)
+		}
+		b.Close()
+		until(t, "the peer is missed", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Refused })
+		if a.LastError(addr) == nil {
+			t.Error("no reason is told")
+		}
+		startPeers(t, "n2-00000002", withHandler(KindForward, echo), func(c *Config) { c.Listen = addr })
+		until(t, "the peer is back", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Applied })
+		if err := a.LastError(addr); err != nil {
+			t.Errorf("it answers, and the error is still %v", err)
+		}
+	})
 }
 
 func TestDeadPeerIsNotDialedInABusyLoop(t *testing.T) {
-	var dials atomic.Int32
-	addr := fakePeer(t, func(int, net.Conn) { dials.Add(1) })
-	p := startPeers(t, "n1-00000001")
-	end := time.Now().Add(time.Second)
-	for time.Now().Before(end) {
-		p.Call(addr, KindForward, nil, time.Second)
-	}
-	if n := dials.Load(); n < 3 || n > 20 {
-		t.Errorf("dialed %d times in a second", n)
-	}
+	virtual(t, func(t *testing.T) {
+		var dials atomic.Int32
+		addr := fakePeer(t, func(int, net.Conn) { dials.Add(1) })
+		p := startPeers(t, "n1-00000001")
+		end := time.Now().Add(time.Second)
+		for time.Now().Before(end) {
+			p.Call(addr, KindForward, nil, time.Second)
+		}
+		if n := dials.Load(); n < 3 || n > 20 {
+			t.Errorf("dialed %d times in a second", n)
+		}
+	})
 }
 
 // BenchmarkCall is one forwarded chunk of 64 commands: 3 KB there, 1 KB back.
 func BenchmarkCall(b *testing.B) {
 	answer := make([]byte, 1024)
-	server := startPeers(b, "n2-00000002", withHandler(KindForward, func(_ []byte, _ time.Duration, reply func([]byte)) { reply(answer) }))
-	client := startPeers(b, "n1-00000001")
+	server := startPeers(b, "n2-00000002", overTCP, withHandler(KindForward, func(_ []byte, _ time.Duration, reply func([]byte)) { reply(answer) }))
+	client := startPeers(b, "n1-00000001", overTCP)
 	addr := server.Addr()
 	payload := make([]byte, 3<<10)
 	b.ReportAllocs()
@@ -288,30 +324,32 @@ func TestCallWhoseTimeRanOutInTheQueueIsNotSent(t *testing.T) {
 // Each mistaken address of an operator, and each that a member has left, would cost a
 // goroutine for ever.
 func TestLinkThatNobodyAsksForIsDropped(t *testing.T) {
-	old := startPeers(t, "n2-00000002", withHandler(KindForward, echo))
-	used := startPeers(t, "n3-00000003", withHandler(KindForward, echo))
-	fresh := startPeers(t, "n4-00000004", withHandler(KindForward, echo))
-	p := startPeers(t, "n1-00000001")
-	call := func(to *Port) {
-		t.Helper()
-		if _, o := p.Call(to.Addr(), KindForward, nil, time.Second); o != fsm.Applied {
-			t.Errorf("a call to %s: %v", to.Addr(), o)
+	virtual(t, func(t *testing.T) {
+		old := startPeers(t, "n2-00000002", withHandler(KindForward, echo))
+		used := startPeers(t, "n3-00000003", withHandler(KindForward, echo))
+		fresh := startPeers(t, "n4-00000004", withHandler(KindForward, echo))
+		p := startPeers(t, "n1-00000001")
+		call := func(to *Port) {
+			t.Helper()
+			if _, o := p.Call(to.Addr(), KindForward, nil, time.Second); o != fsm.Applied {
+				t.Errorf("a call to %s: %v", to.Addr(), o)
+			}
 		}
-	}
-	call(old)
-	call(used)
-	idle, busy := p.link(old.Addr()), p.link(used.Addr())
-	p.mu.Lock()
-	idle.used = idle.used.Add(-linkIdle - time.Second)
-	p.mu.Unlock()
-	call(fresh)
-	until(t, "the idle link is gone", func() bool {
-		idle.mu.Lock()
-		defer idle.mu.Unlock()
-		return idle.closed && idle.conn == nil
+		call(old)
+		call(used)
+		idle, busy := p.link(old.Addr()), p.link(used.Addr())
+		p.mu.Lock()
+		idle.used = idle.used.Add(-linkIdle - time.Second)
+		p.mu.Unlock()
+		call(fresh)
+		until(t, "the idle link is gone", func() bool {
+			idle.mu.Lock()
+			defer idle.mu.Unlock()
+			return idle.closed && idle.conn == nil
+		})
+		if p.link(used.Addr()) != busy {
+			t.Error("one that is in use was dropped")
+		}
+		call(old) // over another one
 	})
-	if p.link(used.Addr()) != busy {
-		t.Error("one that is in use was dropped")
-	}
-	call(old) // over another one
 }

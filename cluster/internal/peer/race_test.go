@@ -1,0 +1,9 @@
+//go:build race
+
+package peer
+
+import "runtime"
+
+// The race detector crashes when two threads run timers of one synctest bubble
+// (golang.org/issue/78156). It finds races with one thread too.
+func init() { runtime.GOMAXPROCS(1) }
