@@ -1,3 +1,5 @@
+//go:build churn
+
 package e2e
 
 import (
@@ -13,7 +15,7 @@ import (
 )
 
 var (
-	churnFor  = flag.Duration("churn", 0, "how long TestChurn goes on `DURATION` (default 1m, with -short none)")
+	churnFor  = flag.Duration("churn", time.Minute, "how long TestChurn goes on `DURATION`")
 	churnSeed = flag.Uint64("seed", 0, "`SEED` of TestChurn's choices (default: a new one, which it prints)")
 )
 
@@ -26,15 +28,10 @@ var (
 // and started again at once, and a power cut of all.
 func TestChurn(t *testing.T) {
 	length, seed := *churnFor, *churnSeed
-	if length == 0 && testing.Short() {
-		t.Skip("NOT TESTED in the short form: `make churn` does")
-	} else if length == 0 {
-		length = time.Minute
-	}
 	if seed == 0 {
 		seed = rand.Uint64N(1_000_000)
 	}
-	t.Logf("again with: go test -count=1 -v -run '^TestChurn$' ./e2e -churn=%v -seed=%d", length, seed)
+	t.Logf("again with: go test -count=1 -v -tags churn ./e2e -churn=%v -seed=%d", length, seed)
 
 	w := newChurn(t, seed)
 	tr := startTraffic(t, 3, w.pick, w.nodes...)
@@ -96,8 +93,8 @@ func (w *churn) report(length time.Duration, tr *traffic) {
 	if troubles < int(length/(8*time.Second)) {
 		w.t.Errorf("%d kills, pauses and stops in %v: too few", troubles, length)
 	}
-	if n := tr.reached(); n < int(length/time.Second) && machine.calm(tr.began) {
-		w.t.Errorf("%d keys reached their limit in %v: an admission too many would not have shown", n, length)
+	if n := tr.reached(); n < int(length/time.Second) {
+		failUnlessStalled(w.t, tr.began, "%d keys reached their limit in %v: an admission too many would not have shown", n, length)
 	}
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -53,8 +55,9 @@ func (c client) mustThrottle(key string, burst, count, period, quantity int64) r
 	eventually(c.t, 20*time.Second, "an answer to CL.THROTTLE", func() bool {
 		var err error
 		r, err = c.throttle(key, burst, count, period, quantity)
-		if code(err) == "INDOUBT" && !machine.calm(began) {
-			testenv.Missing(c.t, "needs a machine that does not stall: a call that the test depends on is in doubt (%v)", err)
+		if code(err) == "INDOUBT" {
+			failUnlessStalled(c.t, began, "the test cannot go on, because CL.THROTTLE %s is in doubt: %v", key, err)
+			c.t.SkipNow()
 		}
 		if err != nil && !notCharged(err) {
 			c.t.Fatalf("CL.THROTTLE %s: %v", key, err)
@@ -155,3 +158,73 @@ func python(t testing.TB, port string, args ...string) string {
 
 // portOf is the port of an address.
 func portOf(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
+
+func number(t testing.TB, info map[string]string, name string) int64 {
+	t.Helper()
+	v, err := strconv.ParseInt(info[name], 10, 64)
+	if err != nil {
+		t.Fatalf("INFO's %s is %q", name, info[name])
+	}
+	return v
+}
+
+// wantReply sends a command and checks how its reply prints.
+func wantReply(t *testing.T, r redis.UniversalClient, want string, args ...any) {
+	t.Helper()
+	if got, err := r.Do(t.Context(), args...).Result(); err != nil || want != "" && fmt.Sprint(got) != want {
+		t.Fatalf("%.80q: %.200v, %v; want %s", fmt.Sprint(args...), got, err, want)
+	}
+}
+
+// replies sends a command that is safe to repeat until it is decided, and matches the start
+// of the printed reply or error. In want, * stands for any text.
+func (c client) replies(want, command string, more ...any) {
+	c.t.Helper()
+	var args []any
+	for word := range strings.FieldsSeq(command) {
+		args = append(args, word)
+	}
+	var got string
+	eventually(c.t, time.Minute, "an answer to "+command, func() bool {
+		reply, err := c.Do(c.t.Context(), append(args, more...)...).Result()
+		if got = fmt.Sprint(reply); err != nil {
+			got = err.Error()
+		}
+		return err == nil || code(err) == "ERR" || code(err) == want
+	})
+	if got != want && !regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(want), `\*`, ".*")).MatchString(got) {
+		c.t.Fatalf("%s: got %.200s, want %.200s", command, got, want)
+	}
+}
+
+// ints sends a command until it is decided and returns its reply.
+func (c client) ints(args ...any) (reply []int64) {
+	c.t.Helper()
+	eventually(c.t, 20*time.Second, fmt.Sprint("an answer to ", args), func() bool {
+		var err error
+		if reply, err = c.Do(c.t.Context(), args...).Int64Slice(); err != nil && !notCharged(err) {
+			c.t.Fatalf("%v: %v", args, err)
+		}
+		return err == nil
+	})
+	return reply
+}
+
+func (c client) backup() string {
+	c.t.Helper()
+	path, err := c.Do(c.t.Context(), "RL.SNAPSHOT", "SAVE").Text()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return path
+}
+
+// awaitAnswer waits until a node decides.
+func awaitAnswer(t *testing.T, address string) {
+	t.Helper()
+	r := dial(t, address)
+	eventually(t, 10*time.Second, address+" answers", func() bool {
+		_, err := r.throttle("limitd:ready", 0, 1, 1, 0)
+		return err == nil
+	})
+}

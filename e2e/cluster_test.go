@@ -174,3 +174,18 @@ func (c *cluster) awaitSameHash(nodes ...*node) {
 		return newest > 0 && len(common) > 0
 	})
 }
+
+// patientLimits keeps a slow disk from failing calls that are not retried.
+const patientLimits = "[limits]\nrequest_timeout = '4s'\nleader_wait = '3s'\n"
+
+func forEachStore(t *testing.T, test func(t *testing.T, settings string)) {
+	for _, store := range []string{"wal", "bolt"} {
+		t.Run(store, func(t *testing.T) {
+			t.Parallel()
+			test(t, fmt.Sprintf("[raft]\nlog_store = %q", store))
+		})
+	}
+}
+
+// withBolt is the setting of nodes that keep their log in one bbolt file.
+const withBolt = "[raft]\nlog_store = \"bolt\"\n"

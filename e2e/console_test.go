@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -18,9 +20,6 @@ import (
 
 // The steps are in internal/api/console/test/browser.js, which asks for nodes to be killed and started.
 func TestConsoleInChromium(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs in make e2e")
-	}
 	nodeJS, chromium := needNode(t, "internal/api/console"), testenv.Program(t, "chromium")
 	locked := newCluster(t, 1, `requirepass = "pässword"
 [[user]]

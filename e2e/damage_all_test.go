@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -18,9 +20,6 @@ func TestDamageOfAllNodes(t *testing.T) {
 		for how, stop := range map[string]func(*process){"stopped": (*process).terminate, "killed": (*process).kill} {
 			t.Run(name+" "+how, func(t *testing.T) {
 				t.Parallel()
-				if testing.Short() && store.settings != "" {
-					t.Skip("NOT TESTED in the short form: the default log store is")
-				}
 				damageAllNodes(t, store, stop)
 			})
 		}

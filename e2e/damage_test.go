@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -27,14 +29,6 @@ func someDamages(t testing.TB, n, first int) (some []damage) {
 func TestDamagedNodeUnderLoad(t *testing.T) {
 	t.Parallel()
 	damageUnderLoad(t, logStores["wal"])
-}
-
-func TestDamagedNodeWithBoltUnderLoad(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: the default log store is")
-	}
-	damageUnderLoad(t, logStores["bolt"])
 }
 
 func damageUnderLoad(t *testing.T, store logStore) {

@@ -159,3 +159,26 @@ func printedPIDs(t *testing.T, text string) []int {
 func firstThree(text string) string {
 	return strings.Join(regexp.MustCompile(`-?\d+`).FindAllString(text, 3), " ")
 }
+
+// startLocal runs `limitd local` in dir until it says that all nodes answer.
+func startLocal(t *testing.T, dir string, port, nodes int) *process {
+	t.Helper()
+	p := launch(t, dir, "local", "local", "--dir", "lab", "--port", strconv.Itoa(port), "--nodes", strconv.Itoa(nodes))
+	eventually(t, 60*time.Second, "limitd local says how to talk to it", func() bool {
+		if !p.running() {
+			t.Fatalf("limitd local has ended:\n%s", p.out)
+		}
+		return strings.Contains(p.out.String(), "Ctrl-C")
+	})
+	return p
+}
+
+// alive says whether a process exists and is not just waiting to be reaped.
+func alive(pid int) bool {
+	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
+	if err != nil {
+		return false
+	}
+	_, rest, _ := strings.Cut(string(stat), ") ")
+	return !strings.HasPrefix(rest, "Z")
+}

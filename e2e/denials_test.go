@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -92,15 +94,6 @@ func measure(t *testing.T, c *cluster, leader, follower *node) measured {
 		m.written += storageBytes(t, nd.pid())
 	}
 	return m
-}
-
-func number(t testing.TB, info map[string]string, name string) int64 {
-	t.Helper()
-	v, err := strconv.ParseInt(info[name], 10, 64)
-	if err != nil {
-		t.Fatalf("INFO's %s is %q", name, info[name])
-	}
-	return v
 }
 
 // storageBytes is write_bytes of /proc/PID/io.

@@ -1,51 +1,15 @@
-//go:build linux
+//go:build linux && deploy
 
 package e2e
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"limitd/internal/base/peertls"
 )
-
-var lanPassword = []string{"LIMITD_REQUIREPASS=pw", "LIMITD_PASSWORD=pw"}
-
-func (h *lanHost) serve(flags string) *process {
-	return h.start(lanPassword, append([]string{tools.limitd, "serve"}, strings.Fields(flags)...)...)
-}
-
-func (h *lanHost) cli(args string) (string, error) {
-	return h.run(lanPassword, append([]string{tools.limitd}, strings.Fields(args)...)...)
-}
-
-// awaitCLI repeats a subcommand until its output matches pattern.
-func (h *lanHost) awaitCLI(args, pattern string) {
-	h.t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		out, _ := h.cli(args)
-		if regexp.MustCompile(pattern).MatchString(out) {
-			return
-		}
-		if time.Now().After(end) {
-			h.t.Fatalf("limitd %s printed %q, want %s", args, out, pattern)
-		}
-	}
-}
-
-// chargeEach waits for the hosts to be voters, and charges one key through each of them.
-func (l *lan) chargeEach(left int, hosts ...*lanHost) {
-	l.t.Helper()
-	for _, h := range hosts {
-		id, _, _ := strings.Cut(h.name, ".")
-		left--
-		l.hub.awaitCLI(fmt.Sprintf("cluster wait %s --addr %s:6380", id, h.name), "caught up")
-		l.hub.awaitCLI(fmt.Sprintf("take k 100/365d --json --id call-%d --addr %s:6380", left, h.name), fmt.Sprintf(`"remaining": %d\b`, left))
-	}
-}
 
 func (p *process) awaitRefusal(texts ...string) {
 	p.t.Helper()
@@ -55,12 +19,6 @@ func (p *process) awaitRefusal(texts ...string) {
 	for _, text := range texts {
 		p.awaitLog(text)
 	}
-}
-
-func threeHosts(t *testing.T) (l *lan, a, b, c *lanHost) {
-	t.Parallel()
-	l = newLAN(t)
-	return l, l.add("a.test"), l.add("b.test"), l.add("c.test")
 }
 
 func TestDeploySharedFileWithWildcardsAndLateDNS(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build deploy
+
 package e2e
 
 import (
@@ -15,9 +17,6 @@ import (
 
 // TestDeployPeerCredentials makes each change of credentials in docs/security.md under load, by SIGHUP.
 func TestDeployPeerCredentials(t *testing.T) {
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: run by make deploy-test")
-	}
 	t.Parallel()
 	c := startCluster(t, 3)
 	write := func(name, text string) string {

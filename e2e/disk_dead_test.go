@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -12,9 +14,6 @@ import (
 // raft.disk_stall is over; then nobody waits for a process that the disk still holds.
 func TestDiskThatDoesNotComeBackEndsTheNode(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: disks that stall for longer than every other limit of time")
-	}
 	const longStall, diskStall = 40 * time.Second, 20 * time.Second // longer than any other limit of time
 	c, disks := newClusterOnDisks(t, 5, "[raft]\ndisk_stall = \"20s\"")
 	c.startAll()

@@ -1,19 +1,24 @@
-// Package e2e tests the built binary from outside: real processes on loopback,
-// real clients (redis-cli, go-redis, python3-redis), kill -9 and damaged files, and
-// disks that lose their power, hang, fill up and fail (disk_image_test.go,
-// disk_inject_test.go).
+// Package e2e tests the built binary from outside: real processes on loopback, real
+// clients, kill -9, damaged files, and disks that lose power, hang, fill up and fail.
 //
-// TestMain builds limitd once and fails if a client that the tests need is not
-// installed. Ports are reserved before a node starts ([reservePorts] says how),
-// nothing waits by sleeping, and every process is ended by its pid.
+// Files without a build tag hold the harness, the smoke tests and the checks of the
+// manual. A build tag adds one suite to them:
 //
-// TestChurn does everything at once, in random order; `make churn` runs it for
-// longer, and its flag -seed repeats what it did.
+//	e2e        failover, membership, disks, protocols and the command line
+//	sdk        the scenarios of sdk/README.md on each SDK
+//	compat     every release, built from Git history
+//	deploy     packages, the deployment guide, gateways, the Helm chart and alerts
+//	libraries  unmodified rate-limit libraries
+//	streams    the LLM examples, with hang-ups and an outage
+//	churn      random membership changes while nodes are killed
 //
-// Most tests wait rather than work, so they run side by side: give -parallel twice as
-// many as there are cores. What bounds a time allows for what the machine was late by
-// meanwhile (machine_test.go), so that a bound in seconds can be a close one.
+// Beside e2e, the tag bolt adds the tests of the bolt log store, and the tag latency makes
+// an exceeded latency bound a failure (machine_test.go). With -race, the nodes are built
+// with the race detector too, and the main tests of e2e are included.
 //
-// With -short each test does the same with fewer calls and fewer rounds. The few
-// that take minutes are left out, and say NOT TESTED.
+// With -short a test does the same with fewer calls and rounds. Most tests wait rather than
+// work, so give -parallel two or three times the number of cores.
+//
+// Ports are reserved before a node starts ([reservePorts] says how), tests poll with
+// deadlines, and every process is ended by its pid.
 package e2e

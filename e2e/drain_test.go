@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -38,8 +40,8 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 			if !leads {
 				most = c.elections(nd) - starved // on a busy machine one of the others may hear too late from the leader
 			}
-			if now := c.term(); now > term+most && machine.calm(began) {
-				t.Errorf("%s (leader: %v) restarted: the term went from %d to %d, and by %d at most it should", nd.id, leads, term, now, most)
+			if now := c.term(); now > term+most {
+				failUnlessStalled(t, began, "%s (leader: %v) restarted: the term went from %d to %d, and by %d at most it should", nd.id, leads, term, now, most)
 			}
 		}
 	}
@@ -97,8 +99,8 @@ func TestLeaderThatStopsHandsOver(t *testing.T) {
 		t.Errorf("the leader ended with code %d", code)
 	}
 	for _, o := range c.others(leader) {
-		if n := o.r.info()["fast_elections"]; n != "0" && machine.calm(stopped) {
-			t.Errorf("%s held %s elections because the leader was gone", o.id, n)
+		if n := o.r.info()["fast_elections"]; n != "0" {
+			failUnlessStalled(t, stopped, "%s held %s elections because the leader was gone", o.id, n)
 		}
 	}
 	within(t, "the slowest call while the leader stopped", 900*time.Millisecond, slowest, stopped) // an election takes 1 s at least
@@ -139,8 +141,9 @@ func TestLeaderThatStopsKeepsAnswering(t *testing.T) {
 	}
 	for time.Since(began) < 1500*time.Millisecond {
 		for what, r := range map[string]client{"an open": open, "a new": dial(t, leader.resp)} {
-			if !all.call(r, "kept", limit) && machine.calm(began) {
-				t.Fatalf("%v after SIGTERM %s connection to the leader is not answered: %v", time.Since(began), what, all)
+			if !all.call(r, "kept", limit) {
+				failUnlessStalled(t, began, "%v after SIGTERM %s connection to the leader is not answered: %v", time.Since(began), what, all)
+				t.SkipNow()
 			}
 		}
 	}

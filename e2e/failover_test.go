@@ -1,3 +1,5 @@
+//go:build e2e || race
+
 package e2e
 
 import (
@@ -126,9 +128,6 @@ func TestCountSurvivesKillOfAllNodes(t *testing.T) {
 
 // Calls with an ID are answered, and charged once, while the leader is killed.
 func TestCallsWithAnIDDoNotNoticeAKilledLeader(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs in make e2e")
-	}
 	t.Parallel()
 	c := newCluster(t, 3, "[limits]\nrequest_timeout = '8s'\nleader_wait = '8s'")
 	c.startAll()
@@ -146,9 +145,8 @@ func TestCallsWithAnIDDoNotNoticeAKilledLeader(t *testing.T) {
 					err := conn.Do(t.Context(), "RL.TAKE", "k", limit, "ID", fmt.Sprint(i, "-", j)).Err()
 					if err == nil {
 						break
-					} else if machine.calm(began) {
-						t.Error(err)
 					}
+					failUnlessStalled(t, began, "a call with an ID failed: %v", err)
 				}
 				if made.Add(1) == callers*each/2 {
 					leader.kill()
@@ -160,7 +158,7 @@ func TestCallsWithAnIDDoNotNoticeAKilledLeader(t *testing.T) {
 	if used := 1000 - remaining(others[0].r, "k", limit); used != callers*each {
 		t.Errorf("%d calls used %d units", callers*each, used)
 	}
-	if others[0].r.info()["fast_elections"]+others[1].r.info()["fast_elections"] == "00" && machine.calm(began) {
-		t.Error("the survivors waited for the heartbeat timeout")
+	if others[0].r.info()["fast_elections"]+others[1].r.info()["fast_elections"] == "00" {
+		failUnlessStalled(t, began, "the survivors waited for the heartbeat timeout")
 	}
 }

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -40,8 +42,8 @@ func TestFullDiskOfAFollowerStopsItAlone(t *testing.T) {
 	tr.flows("with it again")
 	tr.check(full)
 	c.awaitSameHash(c.nodes...)
-	if now := c.leader(); machine.calm(tr.began) && (now != leader || now.r.info()["raft_term"] != term) {
-		t.Errorf("one full follower was noticed: led by %s in term %s before, by %s in term %s after", leader.id, term, now.id, now.r.info()["raft_term"])
+	if now := c.leader(); now != leader || now.r.info()["raft_term"] != term {
+		failUnlessStalled(t, tr.began, "one full follower was noticed: led by %s in term %s before, by %s in term %s after", leader.id, term, now.id, now.r.info()["raft_term"])
 	}
 	decided(t, "with one full follower", tr.sum(), tr.began)
 	within(t, "the longest time without an admission", time.Second, tr.gap, tr.began)

@@ -1,3 +1,5 @@
+//go:build deploy
+
 package e2e
 
 import (

@@ -1,8 +1,9 @@
+//go:build e2e
+
 package e2e
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -21,7 +22,7 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-var hostileFor = flag.Duration("hostile", 0, "run TestHostileClients for `DURATION` and also bound its latency, which needs an idle machine")
+var hostileFor = flag.Duration("hostile", 5*time.Second, "run TestHostileClients for `DURATION`")
 
 const (
 	idleClients = 10_000
@@ -32,9 +33,9 @@ const (
 
 // TestHostileClients: 10,000 connections that do nothing, 1,000 that take for ever to
 // send a command and some that never read cost bounded memory, and a client that works
-// beside them gets its answers. With -hostile, its p99 may at most double.
+// beside them gets its answers. With the build tag latency, its p99 may at most double.
 func TestHostileClients(t *testing.T) {
-	length := cmp.Or(*hostileFor, 5*time.Second)
+	length, began := *hostileFor, time.Now()
 	var files syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
 		t.Fatal(err)
@@ -55,8 +56,14 @@ func TestHostileClients(t *testing.T) {
 	}
 	for kind, r := range ratios {
 		slices.Sort(r)
-		if r[rounds/2] > 2 && *hostileFor > 0 {
-			t.Errorf("p99 of a call that is %s is %.1f times as long beside them (%.2f)", kind, r[rounds/2], r)
+		if r[rounds/2] <= 2 {
+			continue
+		}
+		problem := fmt.Sprintf("p99 of a call that is %s is %.1f times as long beside them (%.2f)", kind, r[rounds/2], r)
+		if boundsLatency {
+			failUnlessStalled(t, began, "%s", problem)
+		} else {
+			testenv.Inconclusive(t, "%s", problem)
 		}
 	}
 }

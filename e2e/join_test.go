@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -239,8 +241,8 @@ func TestTheLastOfThreeIsANodeOfItsOwn(t *testing.T) {
 	c.start(last)
 	eventually(t, 20*time.Second, "the first connection", func() bool {
 		_, err := last.r.throttle("limitd:ready", 0, 1, 1, 0)
-		if code(err) != "" && machine.calm(began) {
-			t.Fatalf("it accepted a connection before it could decide: %v", err)
+		if code(err) != "" {
+			failUnlessStalled(t, began, "it accepted a connection before it could decide: %v", err)
 		}
 		return err == nil
 	})

@@ -1,3 +1,5 @@
+//go:build libraries
+
 package e2e
 
 import (
@@ -59,14 +61,6 @@ func (im importRun) wantError(text string, args ...string) {
 	im.t.Helper()
 	if _, stderr := im.want(2, "", args...); !strings.Contains(stderr, text) {
 		im.t.Errorf("%q: the error %q lacks %q", args, stderr, text)
-	}
-}
-
-// wantReply sends a command and checks how its reply prints.
-func wantReply(t *testing.T, r redis.UniversalClient, want string, args ...any) {
-	t.Helper()
-	if got, err := r.Do(t.Context(), args...).Result(); err != nil || want != "" && fmt.Sprint(got) != want {
-		t.Fatalf("%.80q: %.200v, %v; want %s", fmt.Sprint(args...), got, err, want)
 	}
 }
 

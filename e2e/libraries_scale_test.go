@@ -1,3 +1,5 @@
+//go:build libraries
+
 package e2e
 
 import (

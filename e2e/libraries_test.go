@@ -1,3 +1,5 @@
+//go:build libraries
+
 package e2e
 
 import (
@@ -149,6 +151,3 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 		}
 	}
 }
-
-// patientLimits keeps a slow disk from failing calls that are not retried.
-const patientLimits = "[limits]\nrequest_timeout = '4s'\nleader_wait = '3s'\n"

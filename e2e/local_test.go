@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -10,19 +12,6 @@ import (
 	"testing"
 	"time"
 )
-
-// startLocal runs `limitd local` in dir until it says that all nodes answer.
-func startLocal(t *testing.T, dir string, port, nodes int) *process {
-	t.Helper()
-	p := launch(t, dir, "local", "local", "--dir", "lab", "--port", strconv.Itoa(port), "--nodes", strconv.Itoa(nodes))
-	eventually(t, 60*time.Second, "limitd local says how to talk to it", func() bool {
-		if !p.running() {
-			t.Fatalf("limitd local has ended:\n%s", p.out)
-		}
-		return strings.Contains(p.out.String(), "Ctrl-C")
-	})
-	return p
-}
 
 func TestNoNodeOutlivesLocal(t *testing.T) {
 	t.Parallel()
@@ -122,14 +111,4 @@ func TestDemoBesideAnotherClusterTouchesNothing(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "limitd-local")); err == nil {
 		t.Error("the demo made its directory")
 	}
-}
-
-// alive says whether a process exists and is not just waiting to be reaped.
-func alive(pid int) bool {
-	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
-	if err != nil {
-		return false
-	}
-	_, rest, _ := strings.Cut(string(stat), ") ")
-	return !strings.HasPrefix(rest, "Z")
 }

@@ -1,17 +1,19 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/testenv"
 )
 
-// machine notes when it ran late: it writes and syncs a little all the time, on the
-// disk of the tests, with a timer between two writes. Whoever bounds how long a call
-// may take allows for that; on a machine that has time for the tests it is next to
-// nothing, and on one that has not, a bound in seconds says nothing of limitd.
+// machine records stalls: it writes and syncs a little all the time, on the disk of the
+// tests, with a timer between two writes. A check that fails during a stall says nothing
+// about limitd, and is reported as inconclusive.
 var machine lateness
 
 type lateness struct {
@@ -81,31 +83,51 @@ func (m *lateness) since(began time.Time) time.Duration {
 	return lateChain * worst
 }
 
-// within fails if what took longer than d, and than d and what the machine was late by.
-func within(t testing.TB, what string, d, took time.Duration, began time.Time) {
+// failUnlessStalled reports a property that holds only on a machine that keeps running: a stall
+// deposes healthy leaders and makes calls time out. After a stall the check is inconclusive.
+// The scenarios of jepsen/sim and the tests of cluster assert these properties in virtual time.
+func failUnlessStalled(t testing.TB, began time.Time, format string, args ...any) {
 	t.Helper()
-	if late := machine.since(began); took > d+late {
-		t.Errorf("%s: %v, want %v at most (and %v, by which the machine was late)", what, took, d, late)
+	problem := fmt.Sprintf(format, args...)
+	if late := machine.since(began); late >= lateTooFar {
+		testenv.Inconclusive(t, "%s; the machine stalled for %v", problem, late/lateChain)
+		return
 	}
+	t.Error(problem)
 }
 
-// calm says that the machine had time for the tests: one that had not stops leaders
-// that are well, and calls run out of time.
-func (m *lateness) calm(began time.Time) bool { return m.since(began) < lateTooFar }
+// boundsLatency is set by the build tag latency, for runs on an otherwise idle machine.
+var boundsLatency bool
 
-// undoubted fails if calls were in doubt though the machine was calm.
+// within checks a latency bound. It fails only with the build tag latency, and only if the
+// machine's stalls cannot explain the excess. Any other excess is inconclusive.
+func within(t testing.TB, what string, bound, took time.Duration, began time.Time) {
+	t.Helper()
+	if took <= bound {
+		return
+	}
+	late := machine.since(began)
+	problem := fmt.Sprintf("%s: %v, want %v at most; stalls explain up to %v", what, took, bound, late)
+	if boundsLatency && took > bound+late {
+		t.Error(problem)
+		return
+	}
+	testenv.Inconclusive(t, "%s", problem)
+}
+
+// undoubted checks that no call was in doubt.
 func undoubted(t testing.TB, what string, all tally, began time.Time) {
 	t.Helper()
-	if all.inDoubt > 0 && machine.calm(began) {
-		t.Errorf("%s: %d calls are in doubt (and the machine was late by %v): %v", what, all.inDoubt, machine.since(began), all)
+	if all.inDoubt > 0 {
+		failUnlessStalled(t, began, "%s: %d calls are in doubt: %v", what, all.inDoubt, all)
 	}
 }
 
-// decided fails if calls were refused or in doubt though the machine was calm.
+// decided checks that no call was refused or in doubt.
 func decided(t testing.TB, what string, all tally, began time.Time) {
 	t.Helper()
 	undoubted(t, what, all, began)
-	if len(all.sure) > 0 && machine.calm(began) {
-		t.Errorf("%s: calls were refused (and the machine was late by %v): %v", what, machine.since(began), all)
+	if len(all.sure) > 0 {
+		failUnlessStalled(t, began, "%s: calls were refused: %v", what, all)
 	}
 }

@@ -12,8 +12,6 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
-
-	"limitd/internal/testutil/testenv"
 )
 
 // tools are what TestMain built.
@@ -55,25 +53,6 @@ func prepare(dir string) (err error) {
 	return errors.Join(err, logRaces(dir))
 }
 
-// findPython returns a python3 that can import redis, or "". It tries each one in PATH,
-// because Debian's package serves only Debian's interpreter.
-var findPython = sync.OnceValue(func() string {
-	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
-		if path := filepath.Join(dir, "python3"); exec.Command(path, "-c", "import redis").Run() == nil {
-			return path
-		}
-	}
-	return ""
-})
-
-func needPython(t testing.TB) string {
-	t.Helper()
-	if findPython() == "" {
-		testenv.Missing(t, "needs python3 with the redis module")
-	}
-	return findPython()
-}
-
 var builds struct {
 	sync.Mutex
 	done map[string]string // path by tag
@@ -87,7 +66,7 @@ func build(tag string) (bin string, err error) {
 		return bin, nil
 	}
 	bin = filepath.Join(tools.dir, strings.TrimSuffix("limitd-"+tag, "-"))
-	if out, err := exec.Command("go", "build", "-buildvcs=false", fmt.Sprint("-race=", *raceNodes), "-tags", tag, "-o", bin, "limitd/cmd/limitd").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", fmt.Sprint("-race=", raceNodes), "-tags", tag, "-o", bin, "limitd/cmd/limitd").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build limitd with the tag %q: %w\n%s", tag, err, out)
 	}
 	if builds.done == nil {

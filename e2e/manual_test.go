@@ -104,3 +104,13 @@ func TestManualMapMatchesTheTree(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLLMPageShowsTheExamples(t *testing.T) {
+	page := readText(t, "../docs/llm.md")
+	for _, file := range []string{"python/llm_proxy.py", "node/llm-openai.ts"} {
+		core := regexp.MustCompile(`(?s)docs: begin\n(.*?)\n+(#|//) docs: end`).FindStringSubmatch(readText(t, "../examples/"+file))
+		if core == nil || !strings.Contains(page, core[1]) {
+			t.Errorf("docs/llm.md does not show the marked part of %s", file)
+		}
+	}
+}

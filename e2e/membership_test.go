@@ -144,3 +144,12 @@ func (c *cluster) ends(nd *node, code int, words ...string) {
 		}
 	}
 }
+
+func (c *cluster) makeLeader(nd *node) {
+	c.t.Helper()
+	eventually(c.t, 20*time.Second, nd.id+" leads", func() bool {
+		nd.r.Do(c.t.Context(), "RL.CLUSTER", "TRANSFER", nd.id)
+		return nd.r.info()["raft_role"] == "leader"
+	})
+	c.awaitAllDecide()
+}

@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && (e2e || deploy)
 
 package e2e
 
@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -38,9 +39,6 @@ type lanHost struct {
 
 func newLAN(t *testing.T) *lan {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: it needs network namespaces")
-	}
 	for _, program := range []string{"ip", "unshare", "nsenter"} {
 		testenv.Program(t, program)
 	}
@@ -192,4 +190,45 @@ func (p *process) awaitLog(text string) {
 		}
 		return found
 	})
+}
+
+var lanPassword = []string{"LIMITD_REQUIREPASS=pw", "LIMITD_PASSWORD=pw"}
+
+func (h *lanHost) serve(flags string) *process {
+	return h.start(lanPassword, append([]string{tools.limitd, "serve"}, strings.Fields(flags)...)...)
+}
+
+func (h *lanHost) cli(args string) (string, error) {
+	return h.run(lanPassword, append([]string{tools.limitd}, strings.Fields(args)...)...)
+}
+
+// awaitCLI repeats a subcommand until its output matches pattern.
+func (h *lanHost) awaitCLI(args, pattern string) {
+	h.t.Helper()
+	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		out, _ := h.cli(args)
+		if regexp.MustCompile(pattern).MatchString(out) {
+			return
+		}
+		if time.Now().After(end) {
+			h.t.Fatalf("limitd %s printed %q, want %s", args, out, pattern)
+		}
+	}
+}
+
+// chargeEach waits for the hosts to be voters, and charges one key through each of them.
+func (l *lan) chargeEach(left int, hosts ...*lanHost) {
+	l.t.Helper()
+	for _, h := range hosts {
+		id, _, _ := strings.Cut(h.name, ".")
+		left--
+		l.hub.awaitCLI(fmt.Sprintf("cluster wait %s --addr %s:6380", id, h.name), "caught up")
+		l.hub.awaitCLI(fmt.Sprintf("take k 100/365d --json --id call-%d --addr %s:6380", left, h.name), fmt.Sprintf(`"remaining": %d\b`, left))
+	}
+}
+
+func threeHosts(t *testing.T) (l *lan, a, b, c *lanHost) {
+	t.Parallel()
+	l = newLAN(t)
+	return l, l.add("a.test"), l.add("b.test"), l.add("c.test")
 }

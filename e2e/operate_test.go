@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -20,9 +22,6 @@ import (
 // have left. The last one finds what the backup held.
 func TestOperateFromAFile(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: it starts 14 nodes, one after the other")
-	}
 	out := paste(t, otherPorts(t, readText(t, "testdata/operate.sh")))
 
 	var left []int64
@@ -38,19 +37,6 @@ func TestOperateFromAFile(t *testing.T) {
 	}
 	if t.Failed() {
 		t.Log(out)
-	}
-}
-
-// shellBlocks are the blocks that a reader is to paste.
-func shellBlocks(markdown string) []string {
-	var blocks []string
-	for {
-		_, rest, ok := strings.Cut(markdown, "\n```sh\n")
-		if !ok {
-			return blocks
-		}
-		block, after, _ := strings.Cut(rest, "\n```")
-		blocks, markdown = append(blocks, block), after
 	}
 }
 
@@ -101,20 +87,4 @@ func paste(t *testing.T, script string) string {
 		t.Fatalf("the page hangs after:\n%s", tail(out.String(), 30))
 	}
 	return out.String()
-}
-
-// throttleReplies finds the replies of CL.THROTTLE in what redis-cli printed.
-func throttleReplies(out string) (replies []reply) {
-	lines := strings.Split(out, "\n")
-	for i, line := range lines {
-		if !strings.Contains(line, "+ redis-cli") || !strings.Contains(line, "CL.THROTTLE") || i+5 >= len(lines) {
-			continue
-		}
-		var r reply
-		for j := range r {
-			r[j], _ = strconv.ParseInt(lines[i+1+j], 10, 64)
-		}
-		replies = append(replies, r)
-	}
-	return replies
 }

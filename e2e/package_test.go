@@ -1,3 +1,5 @@
+//go:build deploy
+
 package e2e
 
 import (
@@ -9,8 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"limitd/internal/testutil/testenv"
 )
 
 // TestSDKNode builds the npm tarball, so this run is that of a machine without npm.
@@ -21,9 +21,6 @@ var makeDist = sync.OnceValues(func() ([]byte, error) {
 // distFile returns the file with a suffix that `make dist` builds for this machine.
 func distFile(t testing.TB, suffix string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("run by make deploy-test")
-	}
 	if out, err := makeDist(); err != nil {
 		t.Fatalf("make dist: %v\n%s", err, out)
 	}
@@ -32,19 +29,6 @@ func distFile(t testing.TB, suffix string) string {
 		t.Fatalf("make dist wrote %q for %s", files, suffix)
 	}
 	return files[0]
-}
-
-// toolOutput runs a program that must succeed.
-func toolOutput(t testing.TB, dir, program string, args ...string) string {
-	t.Helper()
-	var stderr strings.Builder
-	cmd := exec.Command(testenv.Program(t, program), args...)
-	cmd.Dir, cmd.Stderr = dir, &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%s %q: %v\n%s%s", program, args, err, out, &stderr)
-	}
-	return string(out)
 }
 
 func TestDeployPackages(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build e2e || race
+
 package e2e
 
 import (
@@ -55,48 +57,6 @@ func TestPagesOnCallersAskANode(t *testing.T) {
 	if out, err := diff.Output(); err != nil || string(out) != "no changes\n" {
 		t.Errorf("the cluster does not have the policies of all guides: %v\n%s", err, out)
 	}
-}
-
-// atMS is what a time of the cluster looks like, in ms, or a wait that is running out.
-var atMS = regexp.MustCompile(`\b1[0-9]{12}\b|\b(in|for) [0-9.]+ s\b`)
-
-// typePage types the blocks of a page that ask, and counts the commands. In their output,
-// an ellipsis stands for any text.
-func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
-	eventually(t, 2*time.Minute, "no day ends during the page", func() bool { return time.Now().Unix()%86400 < 86400-60 })
-	text, err := os.ReadFile("../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for block := range strings.SplitSeq(string(text), "\n```redis\n") {
-		block, _, _ = strings.Cut(block, "\n```")
-		if !strings.HasPrefix(block, "$ ") {
-			continue
-		}
-		for step := range strings.SplitSeq(strings.TrimPrefix(block, "$ "), "\n$ ") {
-			line, want, _ := strings.Cut(step, "\n")
-			if input, rest, ok := strings.Cut(step, "\nEND\n"); ok {
-				line, want = input+"\nEND", rest
-			}
-			cmd := exec.Command("sh", "-c", strings.ReplaceAll(c.withPorts(line), "bin/limitd", tools.limitd))
-			cmd.Dir = ".."
-			cmd.Env = append(os.Environ(), "LIMITD_ADDR="+c.nodes[0].resp, "PATH="+bin+":"+os.Getenv("PATH"))
-			out, err := cmd.CombinedOutput()
-			got := atMS.ReplaceAllString(strings.TrimSpace(strings.ReplaceAll(string(out), "\r", "")), "T")
-			pattern := strings.ReplaceAll(regexp.QuoteMeta(atMS.ReplaceAllString(want, "T")), "…", ".*")
-			refused := strings.HasPrefix(want, "denied") || strings.HasPrefix(want, "standard input:")
-			if (err != nil) != refused || !regexp.MustCompile("(?s)^"+pattern+"$").MatchString(got) {
-				t.Errorf("$ %s\n%s\nwant\n%s\n%v", line, got, want, err)
-			}
-			asked++
-		}
-	}
-	return asked
-}
-
-// withPorts puts the cluster's ports in the place of those that the pages name.
-func (c *cluster) withPorts(text string) string {
-	return strings.NewReplacer("6381", portOf(c.nodes[0].resp), "6382", portOf(c.nodes[1%len(c.nodes)].resp), "6383", portOf(c.nodes[2%len(c.nodes)].resp)).Replace(text)
 }
 
 // flush has the cluster forget everything.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -9,41 +11,7 @@ import (
 	"time"
 )
 
-const clusterPolicies = `
-policy.api.rule = [
-	{name = "user", by = "user", limits = "log:2/1d"},
-	{name = "trial", by = "user", limits = "log:1/1d", mode = "shadow"},
-]
-policy.sms.rule = [{name = "spend", budget = "sms", limits = "log:10/1d", charge = "commit"}]
-policy.open = {on_error = "open", rule = [{name = "all", limits = "log:1/1d"}]}
-policy.local = {on_error = "local", rule = [{name = "all", limits = "log:6/1d"}]}
-`
-
-// replies sends a command that is safe to repeat until it is decided, and matches the start
-// of the printed reply or error. In want, * stands for any text.
-func (c client) replies(want, command string, more ...any) {
-	c.t.Helper()
-	var args []any
-	for word := range strings.FieldsSeq(command) {
-		args = append(args, word)
-	}
-	var got string
-	eventually(c.t, time.Minute, "an answer to "+command, func() bool {
-		reply, err := c.Do(c.t.Context(), append(args, more...)...).Result()
-		if got = fmt.Sprint(reply); err != nil {
-			got = err.Error()
-		}
-		return err == nil || code(err) == "ERR" || code(err) == want
-	})
-	if got != want && !regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(want), `\*`, ".*")).MatchString(got) {
-		c.t.Fatalf("%s: got %.200s, want %.200s", command, got, want)
-	}
-}
-
 func TestPoliciesInACluster(t *testing.T) {
-	if testing.Short() {
-		t.Skip("run by make e2e")
-	}
 	t.Parallel()
 	c := newCluster(t, 3, "")
 	urls := c.withHTTP()

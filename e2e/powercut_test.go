@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -45,15 +47,6 @@ func TestThePowerCutOfThisTestLosesWhatWasNotSynced(t *testing.T) {
 func TestPowerCutOfAllNodesKeepsEveryAnsweredAdmission(t *testing.T) {
 	t.Parallel()
 	powerCuts(t, "")
-}
-
-// TestPowerCutOfAllNodesWithBolt is the same with the other log store.
-func TestPowerCutOfAllNodesWithBolt(t *testing.T) {
-	t.Parallel()
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: the default log store is")
-	}
-	powerCuts(t, withBolt)
 }
 
 func powerCuts(t *testing.T, settings string) {

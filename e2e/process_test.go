@@ -126,12 +126,21 @@ func limitd(t testing.TB, args ...string) (stdout, stderr string, code int) {
 func eventually(t testing.TB, d time.Duration, what string, ok func() bool) {
 	t.Helper()
 	began := time.Now()
-	for !ok() {
-		if waited := time.Since(began); waited > d && waited > d+5*machine.since(began) {
-			t.Fatalf("not within %v: %s", waited, what)
-		}
-		time.Sleep(20 * time.Millisecond) // between two polls
+	if !poll(d, ok) {
+		t.Fatalf("not within %v: %s", time.Since(began), what)
 	}
+}
+
+// poll reports whether ok became true within d. The machine's stalls extend the deadline.
+func poll(d time.Duration, ok func() bool) bool {
+	began := time.Now()
+	for !ok() {
+		if time.Since(began) > d+5*machine.since(began) {
+			return false
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+	return true
 }
 
 func tail(s string, lines int) string {

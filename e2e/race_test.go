@@ -1,13 +1,13 @@
 package e2e
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 )
 
-var raceNodes = flag.Bool("race-nodes", false, "build limitd with the race detector, and fail if a process reports a race")
+// raceNodes builds limitd with the race detector. It is set when the tests are built with it.
+var raceNodes bool
 
 // logRaces has every process write its reports to a file in dir. An exit code would miss those of a node that is killed.
 func logRaces(dir string) error {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -93,9 +95,6 @@ func TestASurvivorIsRecoveredAndNothingMixes(t *testing.T) {
 	t.Parallel()
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
-			if role == "follower" && testing.Short() {
-				t.Skip("NOT TESTED in the short form: a follower that is recovered, the leader is")
-			}
 			t.Parallel()
 			recoverUnderLoad(t, role)
 		})

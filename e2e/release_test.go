@@ -1,3 +1,5 @@
+//go:build compat
+
 package e2e
 
 import (
@@ -51,9 +53,6 @@ func forEachRelease(t *testing.T, test func(*testing.T, release)) { forEachRelea
 
 // forEachReleaseSince leaves out the releases that do not read an entry version.
 func forEachReleaseSince(t *testing.T, entry int64, test func(*testing.T, release)) {
-	if testing.Short() {
-		t.Skip("NOT TESTED in the short form: builds the releases from git history; run make compat")
-	}
 	t.Parallel()
 	for _, rel := range releases {
 		if rel.entry < entry {
@@ -116,19 +115,6 @@ var slowLimits = sync.OnceValue(func() []string {
 	}
 })
 
-// ints sends a command until it is decided and returns its reply.
-func (c client) ints(args ...any) (reply []int64) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, fmt.Sprint("an answer to ", args), func() bool {
-		var err error
-		if reply, err = c.Do(c.t.Context(), args...).Int64Slice(); err != nil && !notCharged(err) {
-			c.t.Fatalf("%v: %v", args, err)
-		}
-		return err == nil
-	})
-	return reply
-}
-
 // wantUsed checks how many units a key has used, by comparison with an unused key.
 func (c client) wantUsed(key, limit string, want int64) {
 	c.t.Helper()
@@ -183,15 +169,6 @@ func writeSample(old client, prefix string, records int) (check func(client)) {
 			r.t.Errorf("CL.THROTTLE has %d left, want 5", left)
 		}
 	}
-}
-
-func (c client) backup() string {
-	c.t.Helper()
-	path, err := c.Do(c.t.Context(), "RL.SNAPSHOT", "SAVE").Text()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return path
 }
 
 func (c *cluster) wantLevel(nd *node, want int64) {

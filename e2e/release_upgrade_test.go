@@ -1,3 +1,5 @@
+//go:build compat
+
 package e2e
 
 import (
@@ -73,15 +75,6 @@ func (c *cluster) startLedgers() (ledgers []*ledger, stop func()) {
 	}
 	stop = func() { stopped.Store(true); running.Wait() }
 	return ledgers, stop
-}
-
-func (c *cluster) makeLeader(nd *node) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, nd.id+" leads", func() bool {
-		nd.r.Do(c.t.Context(), "RL.CLUSTER", "TRANSFER", nd.id)
-		return nd.r.info()["raft_role"] == "leader"
-	})
-	c.awaitAllDecide()
 }
 
 func TestReleaseRollingUpgrade(t *testing.T) {

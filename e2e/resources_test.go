@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -15,15 +17,6 @@ import (
 func (c *cluster) startLimited(nd *node, limit string) {
 	args := append([]string{"-c", "ulimit " + limit + ` && exec "$@"`, "sh", tools.limitd}, nd.args...)
 	nd.process = launchBinary(c.t, "sh", nil, c.dir, nd.id, args...)
-}
-
-func forEachStore(t *testing.T, test func(t *testing.T, settings string)) {
-	for _, store := range []string{"wal", "bolt"} {
-		t.Run(store, func(t *testing.T) {
-			t.Parallel()
-			test(t, fmt.Sprintf("[raft]\nlog_store = %q", store))
-		})
-	}
 }
 
 func TestResourceLimitsAreNotCorruption(t *testing.T) {

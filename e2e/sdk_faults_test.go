@@ -1,3 +1,5 @@
+//go:build sdk || compat
+
 package e2e
 
 import (

@@ -1,3 +1,5 @@
+//go:build sdk
+
 package e2e
 
 import (
@@ -7,7 +9,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,43 +16,6 @@ import (
 
 	"limitd/internal/testutil/testcert"
 )
-
-// installTarball packs the package, installs it in a new directory, and compiles the tests and examples against it.
-func installTarball(t *testing.T) string {
-	root := t.TempDir()
-	dir := filepath.Join(root, "app")
-	// In a copy, because the build empties sdk/node/dist, which other tests use.
-	toolOutput(t, "..", "sh", "-ec", `tar -c --exclude node_modules --exclude dist Makefile sdk/node | tar -x -C "$0"`, root)
-	modules, _ := filepath.Abs("../sdk/node/node_modules")
-	if err := os.Symlink(modules, filepath.Join(root, "sdk/node/node_modules")); err != nil {
-		t.Fatal(err)
-	}
-	toolOutput(t, root, "make", "dist-node", "DIST="+root)
-	tarballs, _ := filepath.Glob(filepath.Join(root, "*.tgz"))
-	if len(tarballs) != 1 {
-		t.Fatalf("make dist-node wrote %q", tarballs)
-	}
-	// Express, Hono, esbuild and the compiler are found in the parent directory.
-	if err := os.Symlink(modules, filepath.Join(root, "node_modules")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(dir, os.DirFS("sdk/node")); err != nil {
-		t.Fatal(err)
-	}
-	examples, _ := filepath.Glob("../examples/node/*.ts")
-	examples = slices.DeleteFunc(examples, func(path string) bool { return strings.Contains(path, "/llm-") }) // they have their own packages
-	toolOutput(t, ".", "cp", append(examples, "../examples/node/tsconfig.json", "../examples/node/reports.toml", dir)...)
-	writeNodeFile(t, dir, "package.json", `{"type": "module"}`)
-	toolOutput(t, dir, "npm", "install", "--offline", "--no-audit", tarballs[0])
-	toolOutput(t, dir, "node", filepath.Join(modules, "typescript/bin/tsc"))
-	return dir
-}
-
-func writeNodeFile(t *testing.T, dir, name, text string) {
-	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestSDKNode(t *testing.T) {
 	t.Parallel()
@@ -88,19 +52,6 @@ func TestSDKNode(t *testing.T) {
 		t.Parallel()
 		testNodeExamples(t, nodeJS, dir)
 	})
-}
-
-// testNodeLive runs sdk/node/live.test.ts against one node of a build.
-func testNodeLive(t *testing.T, dir, bin string) {
-	c := newCluster(t, 1, patientLimits+"max_ids = 10000\n")
-	nd, urlOf := c.nodes[0], c.withHTTP()
-	c.startBuild(bin, nd)
-	c.awaitAllDecide()
-	const policy = `policy.always = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h", charge = "always" }] }`
-	if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
-		t.Fatal(err)
-	}
-	toolOutput(t, dir, "env", "ADDR="+nd.resp, "URL="+urlOf[nd], "node", "dist/live.test.js")
 }
 
 func testNodeTLS(t *testing.T, dir string) {

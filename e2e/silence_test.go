@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && e2e
 
 package e2e
 
@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -62,15 +61,12 @@ func checkSilentFailover(t *testing.T, survivors []client, fault func()) {
 	if used := 100000 - remaining(survivors[0], "k", limit); used != admitted.Load() {
 		t.Errorf("%d calls used %d units", admitted.Load(), used)
 	}
-	if survivors[0].info()["silence_elections"]+survivors[1].info()["silence_elections"] == "00" && machine.calm(began) {
-		t.Error("the survivors waited for the heartbeat timeout")
+	if survivors[0].info()["silence_elections"]+survivors[1].info()["silence_elections"] == "00" {
+		failUnlessStalled(t, began, "the survivors waited for the heartbeat timeout")
 	}
 }
 
 func TestStoppedLeaderIsReplacedEarly(t *testing.T) {
-	if testing.Short() {
-		t.Skip("runs in make e2e")
-	}
 	t.Parallel()
 	c := startCluster(t, 3)
 	leader := c.leader()
@@ -85,9 +81,10 @@ func TestStoppedLeaderIsReplacedEarly(t *testing.T) {
 	signal(syscall.SIGCONT)
 	c.awaitFollows(leader)
 	c.awaitSameHash(c.nodes...)
-	eventually(t, 20*time.Second, "the backoff", func() bool {
-		return number(t, others[0].r.info(), "silence_timeout_ms") > 300 || !machine.calm(began)
-	})
+	backedOff := func() bool { return number(t, others[0].r.info(), "silence_timeout_ms") > 300 }
+	if !poll(20*time.Second, backedOff) {
+		failUnlessStalled(t, began, "%s did not raise its silence timeout after a false alarm", others[0].id)
+	}
 }
 
 func TestLeaderWhosePacketsAreDroppedIsReplacedEarly(t *testing.T) {
@@ -114,32 +111,4 @@ func TestLeaderWhosePacketsAreDroppedIsReplacedEarly(t *testing.T) {
 	}
 	// A port that has left the bridge stays up, so no side gets an error.
 	checkSilentFailover(t, survivors, func() { l.hub.sh("ip link set v$1 nomaster", hosts[leader].pid) })
-}
-
-// A release before 0.3.0 answers no ping. Its followers must not take that for silence.
-func TestReleaseLeaderIsNotSuspected(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, rel release) {
-		if rel.entry >= billingEntry {
-			t.Skip("it answers pings")
-		}
-		c := rel.start(t, 3, "")
-		old, upgraded := c.nodes[0], c.nodes[1:]
-		for _, nd := range upgraded {
-			nd.terminate()
-			c.startBuild(tools.limitd, nd)
-			c.awaitDecides(nd)
-			eventually(t, 20*time.Second, nd.id+" has heard of all nodes", nd.r.hasHeardAll)
-		}
-		c.makeLeader(old)
-		if err := old.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
-		defer old.cmd.Process.Signal(syscall.SIGCONT)
-		for _, nd := range upgraded {
-			c.awaitDecides(nd)
-			if strings.Contains(nd.out.String(), "leader is silent") {
-				t.Errorf("%s suspected a leader that runs %s", nd.id, rel.commit)
-			}
-		}
-	})
 }

@@ -1,51 +1,12 @@
+//go:build e2e
+
 package e2e
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 )
-
-// startSingle runs `limitd serve` without a configuration file in dir.
-func startSingle(t testing.TB, dir string, ports []int) *process {
-	return launch(t, dir, "single", "serve", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]))
-}
-
-func TestServeWithoutConfigIsReadyAtOnceAndDurable(t *testing.T) {
-	t.Parallel()
-	dir, ports := t.TempDir(), reservePorts(t, 2)
-	r := dial(t, addr(ports[0]))
-	for round := range int64(3) {
-		began := time.Now()
-		p := startSingle(t, dir, ports)
-		var got reply
-		eventually(t, 10*time.Second, "the first connection", func() bool {
-			if !p.running() {
-				t.Fatalf("it has ended:\n%s", p.out)
-			}
-			var err error
-			got, err = r.throttle("user:42", 15, 16, 86400, 1)
-			slowStart := code(err) == "LOADING" && time.Since(began) >= 200*time.Millisecond // limits.leader_wait
-			if code(err) != "" && !slowStart && machine.calm(began) {
-				t.Fatalf("it accepted a connection before it could decide: %v", err)
-			}
-			return err == nil
-		})
-		t.Logf("first answer after %v", time.Since(began))
-		within(t, "the first answer", 3*time.Second, time.Since(began), began)
-		if got[0] != 0 || got[2] != 15-round {
-			t.Fatalf("round %d: %v, want remaining %d", round, got, 15-round)
-		}
-		p.kill()
-	}
-	id, err := os.ReadFile(filepath.Join(dir, "limitd-data", "node-id"))
-	if err != nil || !regexp.MustCompile(`^n-[0-9a-f]{6}\n$`).Match(id) {
-		t.Errorf("the node's id is kept as %q, %v", id, err)
-	}
-}
 
 func TestTwoProcessesOnOneDataDirectory(t *testing.T) {
 	t.Parallel()

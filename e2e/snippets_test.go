@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -14,59 +16,6 @@ import (
 
 	"limitd/internal/testutil/testenv"
 )
-
-// snippet is a block of a page in a programming language. What it prints stands in
-// comments behind what prints it.
-type snippet struct {
-	page, heading, language, code string
-	firstIsDown                   bool // it is for the day on which the first node does not answer
-
-	program func(*testing.T) *exec.Cmd // of Go; nil: there is none
-}
-
-var (
-	fence    = regexp.MustCompile("^```([a-z]*)$")
-	printing = regexp.MustCompile(`print|Println|console\.log|echo |^p |io:format`)
-	comment  = regexp.MustCompile(`.*[;)\]}.,] *(?://|#|--|%) (.*)$`)
-)
-
-// snippets are the blocks of a page in languages, in order.
-func snippets(t *testing.T, page string) (found []snippet) {
-	text, err := os.ReadFile("../docs/" + page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var at snippet
-	var open bool
-	for line := range strings.SplitSeq(string(text), "\n") {
-		m := fence.FindStringSubmatch(line)
-		switch {
-		case open && line == "```":
-			found, open = append(found, at), false
-			at.firstIsDown = false
-		case open:
-			at.code += line + "\n"
-		case m != nil:
-			open = true
-			at.page, at.language, at.code = page, m[1], ""
-		case strings.HasPrefix(line, "#"):
-			at.heading = strings.TrimLeft(line, "# ")
-		case line == "<!-- 6381 is down -->":
-			at.firstIsDown = true
-		}
-	}
-	return found
-}
-
-// prints is what the snippet says that it prints, line by line.
-func (s *snippet) prints() (lines []string) {
-	for line := range strings.Lines(s.code) {
-		if m := comment.FindStringSubmatch(strings.TrimSpace(line)); m != nil && printing.MatchString(line) {
-			lines = append(lines, m[1])
-		}
-	}
-	return lines
-}
 
 // TestPagesRun runs each snippet of the pages against a cluster, by the languages and
 // libraries that this machine has, and looks that it prints what the page says.
@@ -158,16 +107,6 @@ func (c *cluster) losesOne(t *testing.T, s *snippet, cmds []*exec.Cmd, p *lossy)
 	}
 }
 
-// awaitAnswer waits until a node decides.
-func awaitAnswer(t *testing.T, address string) {
-	t.Helper()
-	r := dial(t, address)
-	eventually(t, 10*time.Second, address+" answers", func() bool {
-		_, err := r.throttle("limitd:ready", 0, 1, 1, 0)
-		return err == nil
-	})
-}
-
 func oneIf(b bool) int {
 	if b {
 		return 1
@@ -194,16 +133,6 @@ var languages = map[string]func(*testing.T, *snippet) []*exec.Cmd{
 	"haproxy": func(t *testing.T, s *snippet) []*exec.Cmd {
 		return []*exec.Cmd{exec.Command(testenv.Program(t, "haproxy"), "-c", "-f", file(t, "haproxy.cfg", s.code))}
 	},
-}
-
-// file writes a file to be run.
-func file(t *testing.T, name, text string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }
 
 // interpreted makes a runner for an interpreter, which must pass the probe.

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package e2e
 
 import (
@@ -50,8 +52,8 @@ func TestLeaderWhoseDiskStallsForSecondsIsReplaced(t *testing.T) {
 		tr.check(stalled)
 		c.awaitSameHash(c.nodes...)
 		gaps = append(gaps, tr.gap)
-		if beside.gap >= stall && machine.calm(beside.began) {
-			t.Errorf("the clients of %s were served by nobody while its disk stalled", stalled.id)
+		if beside.gap >= stall {
+			failUnlessStalled(t, beside.began, "the clients of %s were served by nobody while its disk stalled", stalled.id)
 		}
 	}
 	slices.Sort(gaps)
@@ -95,8 +97,8 @@ func TestFollowerWhoseDiskStallsForSecondsHoldsNobodyUp(t *testing.T) {
 	unhindered(t, tr)
 	c.awaitFollows(stalled)
 	c.awaitSameHash(c.nodes...)
-	if c.leader() != leader && machine.calm(tr.began) {
-		t.Errorf("%s leads now, and not %s: a follower's disk is no reason", c.leader().id, leader.id)
+	if c.leader() != leader {
+		failUnlessStalled(t, tr.began, "%s leads now, and not %s: a follower's disk is no reason", c.leader().id, leader.id)
 	}
 }
 

@@ -1,3 +1,5 @@
+//go:build streams
+
 package e2e
 
 import (

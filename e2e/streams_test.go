@@ -1,3 +1,5 @@
+//go:build streams
+
 package e2e
 
 import (
@@ -314,14 +316,4 @@ func checkStreams(t *testing.T, provider *mockProvider, usage map[string]tokenUs
 		t.Errorf("some kinds of stream did not occur")
 	}
 	t.Logf("%d streams, at most %d at once: %v", len(provider.streams), provider.overlap, kinds)
-}
-
-func TestTheLLMPageShowsTheExamples(t *testing.T) {
-	page := readText(t, "../docs/llm.md")
-	for _, file := range []string{"python/llm_proxy.py", "node/llm-openai.ts"} {
-		core := regexp.MustCompile(`(?s)docs: begin\n(.*?)\n+(#|//) docs: end`).FindStringSubmatch(readText(t, "../examples/"+file))
-		if core == nil || !strings.Contains(page, core[1]) {
-			t.Errorf("docs/llm.md does not show the marked part of %s", file)
-		}
-	}
 }

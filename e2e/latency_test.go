@@ -1,0 +1,5 @@
+//go:build latency
+
+package e2e
+
+func init() { boundsLatency = true }

@@ -1,0 +1,94 @@
+package e2e
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"regexp"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	goclient "limitd/client"
+)
+
+func TestGoClientCountsExactlyThroughALeaderKill(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	leader, ctx := c.leader(), t.Context()
+	addrs := []string{leader.resp, c.others(leader)[0].resp, c.others(leader)[1].resp}
+	var allowed atomic.Int64
+	var callers sync.WaitGroup
+	var permits []*goclient.Permit
+	for _, addrs := range [][]string{addrs, addrs[1:]} { // through the leader, and through a follower
+		limits, err := goclient.New(goclient.Options{Addrs: addrs, Timeout: 50 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer limits.Close()
+		permit, err := limits.Acquire(ctx, goclient.Request{Key: "job", Limit: "concurrent:2"}, 5*time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		permits = append(permits, permit)
+		for range 16 {
+			callers.Go(func() {
+				for range 40 {
+					if d, err := limits.Take(ctx, goclient.Request{Key: "k", Limit: "log:1000/1d"}); err != nil {
+						t.Error(err)
+						return
+					} else if d.Allowed && allowed.Add(1) == 300 {
+						leader.kill()
+					}
+				}
+			})
+		}
+	}
+	if callers.Wait(); allowed.Load() != 1000 {
+		t.Errorf("%d of 1280 calls were allowed under a limit of 1000", allowed.Load())
+	}
+	for _, p := range permits {
+		if err := p.Renew(ctx, time.Minute); err != nil || p.Context().Err() != nil {
+			t.Errorf("a permit did not survive: %v, %v", err, context.Cause(p.Context()))
+		}
+	}
+}
+
+// startSingle runs `limitd serve` without a configuration file in dir.
+func startSingle(t testing.TB, dir string, ports []int) *process {
+	return launch(t, dir, "single", "serve", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]))
+}
+
+func TestServeWithoutConfigIsReadyAtOnceAndDurable(t *testing.T) {
+	t.Parallel()
+	dir, ports := t.TempDir(), reservePorts(t, 2)
+	r := dial(t, addr(ports[0]))
+	for round := range int64(3) {
+		began := time.Now()
+		p := startSingle(t, dir, ports)
+		var got reply
+		eventually(t, 10*time.Second, "the first connection", func() bool {
+			if !p.running() {
+				t.Fatalf("it has ended:\n%s", p.out)
+			}
+			var err error
+			got, err = r.throttle("user:42", 15, 16, 86400, 1)
+			slowStart := code(err) == "LOADING" && time.Since(began) >= 200*time.Millisecond // limits.leader_wait
+			if code(err) != "" && !slowStart {
+				failUnlessStalled(t, began, "it accepted a connection before it could decide: %v", err)
+			}
+			return err == nil
+		})
+		t.Logf("first answer after %v", time.Since(began))
+		within(t, "the first answer", 3*time.Second, time.Since(began), began)
+		if got[0] != 0 || got[2] != 15-round {
+			t.Fatalf("round %d: %v, want remaining %d", round, got, 15-round)
+		}
+		p.kill()
+	}
+	id, err := os.ReadFile(filepath.Join(dir, "limitd-data", "node-id"))
+	if err != nil || !regexp.MustCompile(`^n-[0-9a-f]{6}\n$`).Match(id) {
+		t.Errorf("the node's id is kept as %q, %v", id, err)
+	}
+}
