@@ -27,7 +27,7 @@ func TestACrashOfAMigrationLeavesOneStoreOrTheOther(t *testing.T) {
 			raftID, sound = stopped.nodes[0].replica.raftID, dirContents(t, stopped.nodes[0].cfg.DataDir)
 		})
 		for point, switched := range migrationPoints {
-			runVirtual(t, from+" "+point, func(t *testing.T) {
+			runSerially(t, from+" "+point, func(t *testing.T) {
 				c := newTestCluster(t, 1, func(cfg *Config) { cfg.LogStore = from })
 				n := c.nodes[0]
 				dir, to := n.cfg.DataDir, otherStore(from)

@@ -42,6 +42,14 @@ func TestCrashChild(t *testing.T) {
 	t.Fatal("the child went on:", err)
 }
 
+// runSerially is runVirtual for a test that starts children, which must run alone. Between fork
+// and exec a child shares the file locks of every running test, and virtual time does not wait
+// for it to release them.
+func runSerially(t *testing.T, name string, f func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { virtual(t, f) })
+}
+
 // crashAt runs the child, with env added to its environment, and wants it to die at the point.
 func crashAt(t *testing.T, point, dir, file, peer string, env ...string) {
 	t.Helper()
@@ -82,7 +90,7 @@ func TestACrashOfARecoveryLeavesTheOldNodeOrOneThatIsFinished(t *testing.T) {
 		oldID, sound = stopped.replica.raftID, dirContents(t, stopped.cfg.DataDir)
 	})
 	for _, point := range append(beforeReplacement, amidReplacement...) {
-		runVirtual(t, point, func(t *testing.T) {
+		runSerially(t, point, func(t *testing.T) {
 			c := newTestCluster(t, 1)
 			n := c.nodes[0]
 			dir := n.cfg.DataDir
@@ -134,7 +142,7 @@ func TestACrashOfARestoreLeavesADirectoryThatDoesNotStart(t *testing.T) {
 		"restore.snapshot", "restore.log", "replace.noted", "replace.in=1", "replace.in=2", "replace.in=3", "replace.in=4", "replace.done",
 	}
 	for _, point := range points {
-		runVirtual(t, point, func(t *testing.T) {
+		runSerially(t, point, func(t *testing.T) {
 			n := newTestCluster(t, 1).nodes[0]
 			dir := n.cfg.DataDir
 			crashAt(t, point, dir, file, n.member().Peer)
