@@ -12,6 +12,7 @@ type diskState struct {
 	rng   *rand.Rand
 	slow  time.Duration // a write takes up to so long
 	stall chan struct{} // closed when writes go on; nil: they do
+	err   error         // with which writes fail; nil: they succeed
 	kills int           // the process is killed at the so manyth write from now on; 0: it is not
 	after bool          // and that write is on disk
 	point string        // crash point of the snapshot file at which the process is killed; "": none
@@ -23,13 +24,16 @@ func (p *process) write(f func() error) error {
 	d := &p.disk
 	d.mu.Lock()
 	before, after := d.time(), d.time()
-	stall := d.stall
+	stall, broken := d.stall, d.err
 	die := false
 	if d.kills > 0 {
 		d.kills--
 		die = d.kills == 0
 	}
 	d.mu.Unlock()
+	if broken != nil {
+		return broken
+	}
 	if stall != nil {
 		select {
 		case <-stall:
@@ -90,23 +94,31 @@ func (m *machine) slowDisk(d time.Duration) {
 // stallDisk has no write end.
 func (m *machine) stallDisk() {
 	if p := m.up(); p != nil {
-		p.disk.set(func() {
-			if p.disk.stall == nil {
-				p.disk.stall = make(chan struct{})
-			}
-		})
+		p.disk.hold()
 	}
+}
+
+func (d *diskState) hold() {
+	d.set(func() {
+		if d.stall == nil {
+			d.stall = make(chan struct{})
+		}
+	})
 }
 
 // fastDisk ends slowDisk and stallDisk.
 func (m *machine) fastDisk() {
 	if p := m.up(); p != nil {
-		p.disk.set(func() {
-			p.disk.slow, p.disk.kills, p.disk.point = 0, 0, ""
-			if p.disk.stall != nil {
-				close(p.disk.stall)
-				p.disk.stall = nil
-			}
-		})
+		p.disk.heal()
 	}
+}
+
+func (d *diskState) heal() {
+	d.set(func() {
+		d.slow, d.kills, d.point = 0, 0, ""
+		if d.stall != nil {
+			close(d.stall)
+			d.stall = nil
+		}
+	})
 }

@@ -45,6 +45,9 @@
 // A [Cluster] is the same nodes without the nemesis and the oracle, for a test that sends its own
 // commands and moves the clocks by months.
 //
+// [Hosts] are the machines alone, for a test that brings its own nodes. The scenarios of
+// internal/server run the server's real start and stop on them.
+//
 // # What it cannot show
 //
 // A pause stops the network and the disk of a node, not its timers. Files lose nothing

@@ -71,6 +71,12 @@ func (m *machine) start() {
 	if m.process != nil || m.w.over.Load() {
 		return
 	}
+	p := m.newProcess()
+	asProcess(p, func() { m.w.running.Go(p.run) })
+}
+
+// newProcess gives a process the machine's disk and network. m.mu is held.
+func (m *machine) newProcess() *process {
 	m.starts++
 	p := &process{m: m, name: fmt.Sprintf("%s/%d", m.member.ID, m.starts), dir: m.dir, died: make(chan struct{})}
 	p.disk.rng = rand.New(rand.NewPCG(m.rng.Uint64(), 1))
@@ -79,7 +85,7 @@ func (m *machine) start() {
 	p.loading.Store(true)
 	m.process = p
 	m.w.log("%s starts", p.name)
-	asProcess(p, func() { m.w.running.Go(p.run) })
+	return p
 }
 
 // run opens the node as `limitd serve` does.
