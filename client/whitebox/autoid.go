@@ -1,1 +1,0 @@
-../autoid.go

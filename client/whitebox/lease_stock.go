@@ -1,1 +1,0 @@
-../lease_stock.go

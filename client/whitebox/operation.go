@@ -1,1 +1,0 @@
-../operation.go

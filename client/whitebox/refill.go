@@ -1,1 +1,0 @@
-../refill.go

@@ -1,1 +1,0 @@
-../settle.go

@@ -1,1 +1,0 @@
-../silence.go
