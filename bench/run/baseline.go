@@ -13,31 +13,20 @@ import (
 	"limitd/proc/nodes"
 )
 
-// baseline is a Redis server without persistence that holds the script or, in its place,
-// has the module redis-cell.
+// baseline is a Redis server without persistence that holds the script.
 type baseline struct {
 	addr, sha string
-	cell      bool
 	proc      *proc.Process
 	client    *redis.Client
 }
 
 func startBaseline(ctx context.Context, dir string) (*baseline, error) {
-	return startRedis(ctx, dir, "")
-}
-
-// startRedis starts a baseline with a module, if it is given the file of one.
-func startRedis(ctx context.Context, dir, module string) (*baseline, error) {
 	addrs, err := proc.FreeAddrs(1)
 	if err != nil {
 		return nil, err
 	}
-	b := &baseline{addr: addrs[0], client: newClient(addrs[0]), cell: module != ""}
-	var args []string
-	if b.cell {
-		args = []string{"--loadmodule", module}
-	}
-	if b.proc, err = startServer(dir, b.addr, args...); err != nil {
+	b := &baseline{addr: addrs[0], client: newClient(addrs[0])}
+	if b.proc, err = startServer(dir, b.addr); err != nil {
 		return nil, err
 	}
 	err = proc.Await(ctx, "redis-server does not answer", readyPatience, func(ctx context.Context) error {
@@ -54,19 +43,9 @@ func startRedis(ctx context.Context, dir, module string) (*baseline, error) {
 	return b, nil
 }
 
-// call is the script, or the module's command, as redis-benchmark sends it.
+// call is the script as redis-benchmark sends it.
 func (b *baseline) call(args ...string) []string {
-	if b.cell {
-		return append([]string{"CL.THROTTLE"}, args...)
-	}
 	return append([]string{"EVALSHA", b.sha, "1"}, args...)
-}
-
-func (b *baseline) what() string {
-	if b.cell {
-		return "redis-cell"
-	}
-	return "bench/gcra.lua"
 }
 
 // check makes sure that what runs there is the script, on a server that keeps
@@ -84,11 +63,8 @@ func (b *baseline) check(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if b.cell { // its seconds are rounded down, and depend on when it is asked
-			got, want = got[:min(3, len(got))], want[:3]
-		}
 		if !slices.Equal(got, want) {
-			return fmt.Errorf("%s answers call %d with %v, not %v", b.what(), i, got, want)
+			return fmt.Errorf("bench/gcra.lua answers call %d with %v, not %v", i, got, want)
 		}
 	}
 	return b.client.Del(ctx, "check").Err()

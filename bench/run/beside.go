@@ -8,13 +8,6 @@ import (
 	"limitd/proc/nodes"
 )
 
-// walAdmitted compares the load of the row admitted on the nodes of all rows, and on
-// nodes with the other log store.
-func walAdmitted(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: `admitted with raft.log_store = "wal", the default / with "bolt"`, unit: "calls/s", ratio: true, free: true, other: "bolt"}
-	return admittedAtLeader.beside(ctx, e, res, nodes.Config{Program: e.cluster.Program, Settings: "[raft]\nlog_store = \"bolt\"\n\n"})
-}
-
 // againstPrevious compares a load with the same load on the binary that -previous names.
 func againstPrevious(r rates) func(context.Context, *env) (*result, error) {
 	return func(ctx context.Context, e *env) (*result, error) {
@@ -36,40 +29,25 @@ func (e *env) previousResult(name string) *result {
 
 // beside alternates a load between the cluster of all rows and a second one.
 func (r rates) beside(ctx context.Context, e *env, res *result, cfg nodes.Config) (*result, error) {
-	return res, r.alternate(ctx, e, cfg, func(mine float64, runOther func() (float64, error)) error {
-		theirs, err := runOther()
-		res.add(mine, theirs)
-		return err
+	return res, e.onNewCluster(ctx, cfg, func(other *env, _ *nodes.Node) error {
+		other.baseline = e.baseline
+		if err := errors.Join(r.prepare(ctx, e), r.prepare(ctx, other)); err != nil {
+			return err
+		}
+		l := benchmark{e.scaled(r.ours), r.keys, append(words("CL.THROTTLE key:__rand_int__"), words(r.args)...)}
+		for range e.rounds {
+			mine, err := r.run(ctx, e, l)
+			if err != nil {
+				return err
+			}
+			theirs, err := r.run(ctx, other, l)
+			if err != nil {
+				return err
+			}
+			res.add(mine, theirs)
+		}
+		return nil
 	})
-}
-
-// alternate starts a second cluster. In each round it runs the load on the first, and
-// passes that rate to round, which runs the load on the second.
-func (r rates) alternate(ctx context.Context, e *env, cfg nodes.Config, round func(first float64, runOther func() (float64, error)) error) (err error) {
-	c, err := e.newCluster(cfg)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, c.Stop()) }()
-	if _, err := c.Start(ctx); err != nil {
-		return err
-	}
-	other := &env{cluster: c, baseline: e.baseline, scale: e.scale}
-	if err := errors.Join(r.prepare(ctx, e), r.prepare(ctx, other)); err != nil {
-		return err
-	}
-	l := benchmark{e.scaled(r.ours), r.keys, append(words("CL.THROTTLE key:__rand_int__"), words(r.args)...)}
-	for range e.rounds {
-		mine, err := r.run(ctx, e, l)
-		if err != nil {
-			return err
-		}
-		err = round(mine, func() (float64, error) { return r.run(ctx, other, l) })
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // withClusters runs measure on new clusters, one for each configuration.
@@ -99,4 +77,21 @@ func (e *env) newCluster(cfg nodes.Config) (_ *nodes.Cluster, err error) {
 		return nil, err
 	}
 	return nodes.New(cfg)
+}
+
+// onNewCluster runs fn on a second cluster, which has no records of earlier rows.
+func (e *env) onNewCluster(ctx context.Context, cfg nodes.Config, fn func(other *env, leader *nodes.Node) error) (err error) {
+	c, err := e.newCluster(cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.Stop()) }()
+	if _, err := c.Start(ctx); err != nil {
+		return err
+	}
+	leader, err := c.AwaitReady(ctx)
+	if err != nil {
+		return err
+	}
+	return fn(&env{cluster: c, scale: e.scale}, leader)
 }

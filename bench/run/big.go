@@ -154,25 +154,13 @@ func (e *env) perNode(ctx context.Context, name, unit string, bound, stretch flo
 	return res, nil
 }
 
-// pauses are the longest waits of calls beside a snapshot of many keys.
-func pausesOfDenials(ctx context.Context, e *env) (*result, error) {
-	return e.besideASnapshot(ctx, "p99.9 of a denial with many live keys and a snapshot running", 0, 0,
-		command{before: []string{"CL.THROTTLE"}, after: words("0 1 86400 1"), keys: e.bigKeys}, false, 2000)
-}
-
+// pausesOfAdmissions measures the longest waits of admissions beside a snapshot of many keys.
 func pausesOfAdmissions(ctx context.Context, e *env) (*result, error) {
-	return e.besideASnapshot(ctx, "p99.9 of an admission with many live keys and a snapshot running", 100, 50,
-		command{before: []string{"CL.THROTTLE"}, after: words("1000000 1000 3600 1"), keys: 100_000}, true, 1000)
-}
-
-func (e *env) besideASnapshot(ctx context.Context, name string, bound, stretch float64, c command, allowed bool, rate float64) (*result, error) {
 	if err := e.fill(ctx); err != nil {
 		return nil, err
 	}
-	if !allowed {
-		c.name = bigKey
-	}
-	res := &result{name: name, unit: "ms", bound: bound, stretch: stretch, free: bound == 0}
+	c := command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: workloadKeys}
+	res := &result{name: "p99.9 of an admission with many live keys and a snapshot running", unit: "ms", bound: 100, stretch: 50}
 	for range e.rounds {
 		leader, err := e.cluster.AwaitReady(ctx)
 		if err != nil {
@@ -190,7 +178,7 @@ func (e *env) besideASnapshot(ctx context.Context, name string, bound, stretch f
 		began := time.Now()
 		var all *load.Result
 		for saving := true; saving; { // the load goes on until the save is over
-			r, err := drive(ctx, load.Plan{Addrs: []string{leader.Addr}, Conns: 50, Rate: rate, Warmup: loadWarmup, Time: max(time.Second, time.Duration(float64(loadTime)*e.scale)), Next: c.next()}, allowed)
+			r, err := drive(ctx, load.Plan{Addrs: []string{leader.Addr}, Conns: 50, Rate: 1000, Warmup: loadWarmup, Time: max(time.Second, time.Duration(float64(loadTime)*e.scale)), Next: c.next()}, true)
 			if err != nil {
 				return nil, err
 			}
@@ -222,6 +210,8 @@ func (e *env) touch(ctx context.Context, leader *nodes.Node) error {
 	})
 }
 
+const restartPatience = 2 * time.Minute
+
 // restartBig is the time from the start of a follower to its first answer, with many keys.
 func restartBig(ctx context.Context, e *env) (*result, error) {
 	if err := e.fill(ctx); err != nil {
@@ -252,4 +242,17 @@ func restartBig(ctx context.Context, e *env) (*result, error) {
 	}
 	_, err = e.cluster.AwaitReady(ctx)
 	return res, err
+}
+
+// denies wants the denial of a key that is used up: the answer of a node that
+// has its state.
+func denies(ctx context.Context, n *nodes.Node, key string) error {
+	got, err := n.Client.Do(ctx, "CL.THROTTLE", key, 0, 1, 86400, 1).Int64Slice()
+	if err != nil {
+		return err
+	}
+	if len(got) != 5 || got[0] != 1 {
+		return proc.Permanent(fmt.Errorf("%s has forgotten %s: %v", n.ID, key, got))
+	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"limitd/bench/load"
 	"limitd/proc"
 )
 
@@ -87,4 +88,33 @@ func rssAnon(p *proc.Process) (int64, error) {
 		}
 	}
 	return 0, fmt.Errorf("%s has no RssAnon", file)
+}
+
+// cpuOf is the processor time that some processes use while f runs.
+func cpuOf(procs []*proc.Process, f func() error) (used time.Duration, err error) {
+	for _, p := range procs {
+		before, err := cpuTime(p)
+		if err != nil {
+			return 0, err
+		}
+		used -= before
+	}
+	if err := f(); err != nil {
+		return 0, err
+	}
+	for _, p := range procs {
+		after, err := cpuTime(p)
+		if err != nil {
+			return 0, err
+		}
+		used += after
+	}
+	return used, nil
+}
+
+// perCall is the part of a processor time in µs that one call had, if the warm-up went at
+// the rate that was measured.
+func (e *env) perCall(cpu time.Duration, rate float64) float64 {
+	span := e.plan(load.Plan{})
+	return micro(cpu) / (rate * (span.Warmup + span.Time).Seconds())
 }

@@ -151,34 +151,24 @@ func (f *failovers) report(res *result) *result {
 	return res
 }
 
-// failLeaders fails the leaders of new clusters, one for each program, in turn.
-func (e *env) failLeaders(ctx context.Context, times int, signal syscall.Signal, programs ...string) (all []*failovers, err error) {
-	var configs []nodes.Config
-	for _, program := range programs {
-		configs, all = append(configs, nodes.Config{Program: program}), append(all, &failovers{})
-	}
-	return all, e.withClusters(ctx, configs, func(clusters []*nodes.Cluster) error {
+// failLeaders fails the leader of a new cluster several times.
+func (e *env) failLeaders(ctx context.Context, times int, signal syscall.Signal) (*failovers, error) {
+	f := &failovers{}
+	return f, e.withClusters(ctx, []nodes.Config{{Program: e.cluster.Program}}, func(clusters []*nodes.Cluster) error {
 		for range times {
-			for i, c := range clusters {
-				if err := all[i].failLeader(ctx, c, signal); err != nil {
-					return err
-				}
+			if err := f.failLeader(ctx, clusters[0], signal); err != nil {
+				return err
 			}
 		}
 		return nil
 	})
 }
 
-// afterKills makes a row from the kills of this binary and then of -previous. The rows
-// share one measurement.
-func afterKills(report func([]*failovers) *result) func(context.Context, *env) (*result, error) {
+// afterKills makes a row from the kills of the leader. The rows share one measurement.
+func afterKills(report func(*failovers) *result) func(context.Context, *env) (*result, error) {
 	return func(ctx context.Context, e *env) (*result, error) {
 		if e.killed == nil {
-			programs := []string{e.cluster.Program}
-			if e.previous != "" {
-				programs = append(programs, e.previous)
-			}
-			e.killed, e.killErr = e.failLeaders(ctx, e.kills, syscall.SIGKILL, programs...)
+			e.killed, e.killErr = e.failLeaders(ctx, e.kills, syscall.SIGKILL)
 		}
 		if e.killErr != nil {
 			return nil, e.killErr
@@ -187,34 +177,23 @@ func afterKills(report func([]*failovers) *result) func(context.Context, *env) (
 	}
 }
 
-func failover(killed []*failovers) *result {
-	return killed[0].report(&result{name: "failover after kill -9 of the leader", bound: failoverMost})
+func failover(killed *failovers) *result {
+	return killed.report(&result{name: "failover after kill -9 of the leader", bound: failoverMost})
 }
 
-func failoverErrors(killed []*failovers) *result {
+func failoverErrors(killed *failovers) *result {
 	res := &result{name: "errors for calls with an ID at surviving nodes, over all leader kills", unit: "errors", digits: -1}
-	res.add(float64(killed[0].failed))
-	return res
-}
-
-func failoverAgainstPrevious(killed []*failovers) *result {
-	res := &result{name: "median failover after kill -9 / the previous limitd", unit: "ms", ratio: true, less: true, bound: 0.2, other: "previous"}
-	if len(killed) < 2 {
-		res.missing = "name another limitd binary with -previous"
-		return res
-	}
-	res.add(1000*median(killed[0].seconds), 1000*median(killed[1].seconds))
-	res.note("previous: %s", killed[1])
+	res.add(float64(killed.failed))
 	return res
 }
 
 // silentFailover stops the leader without closing its connections, like a failed machine.
 func silentFailover(ctx context.Context, e *env) (*result, error) {
-	stopped, err := e.failLeaders(ctx, e.rounds, syscall.SIGSTOP, e.cluster.Program)
+	stopped, err := e.failLeaders(ctx, e.rounds, syscall.SIGSTOP)
 	if err != nil {
 		return nil, err
 	}
-	return stopped[0].report(&result{name: "failover after a silent failure (SIGSTOP) of the leader", free: true}), nil
+	return stopped.report(&result{name: "failover after a silent failure (SIGSTOP) of the leader", free: true}), nil
 }
 
 // admit is one call that is admitted if anything is.

@@ -26,7 +26,7 @@ func TestOutageIsNotProlongedByHangingCalls(t *testing.T) {
 
 func TestOneFailedCallMissesTheFailoverTarget(t *testing.T) {
 	for failed := range 2 {
-		if ok := failoverErrors([]*failovers{{failed: failed}}).ok(); ok != (failed == 0) {
+		if ok := failoverErrors(&failovers{failed: failed}).ok(); ok != (failed == 0) {
 			t.Errorf("%d errors: ok = %v", failed, ok)
 		}
 	}

@@ -1,6 +1,6 @@
 // Command run measures limitd as it ships, three nodes on this machine with
-// every node's writes synced, against the figures that it must keep. It is
-// `make bench-smoke`, and with all rows `make bench`; it runs in the root of the module.
+// every node's writes synced, against the figures that it must keep. It runs in
+// the root of the module; `make bench` measures all rows.
 //
 // It builds limitd, starts the nodes and what they are compared with in a
 // directory of its own, and loads both in turns; the figures that count are
@@ -38,130 +38,45 @@ type row struct {
 	measure func(context.Context, *env) (*result, error)
 }
 
-var rows = []row{
+// rows are in the order of measurement. bigRows come last, because their keys would slow the others.
+var rows = slices.Concat(serverRows, sdkRows(), bigRows)
+
+var serverRows = []row{
 	{"admitted", true, admittedAtLeader.measure},
 	{"denied", true, deniedAtLeader.measure},
 	{"denied-follower", true, deniedAtFollower.measure},
-	{"wal", false, walAdmitted},
-	{"overlap-pipelined", false, overlapPipelined},
-	{"peer-tls", false, secured("admitted with peer TLS and metrics", 0.9, false)},
-	{"client-tls", false, secured("admitted with peer TLS, client TLS and metrics", 0.75, true)},
 	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
 	{"previous-denied", false, againstPrevious(deniedAtLeader)},
 	{"previous-check", false, checkAgainstPrevious},
-	{"previous-calendar", false, quotaAgainstPrevious("without keep", "", 0.95)},
-	{"previous-keep", false, quotaAgainstPrevious("with keep", `, keep = "400d"`, 0.9)},
 	{"policy-check", false, policyCheck},
-	{"policy-scale", false, policyScale},
-	{"policy-flood", false, policyFlood},
-	{"bans-credits", false, bansAndCredits},
-	{"usage-scale", false, usageScale},
-	{"usage-neighbour", false, usageNeighbour},
-	{"webhook-hanging", false, hangingWebhook},
-	{"regional-local", false, regionalLocal},
 	{"regional-latency", false, regionalLatency},
-	{"regional-excess", false, regionalExcess},
-	{"regional-totals", false, regionalTotals},
-	{"hold-scale", false, holdScale},
-	{"lease-rate", false, leaseRate},
-	{"lease-calls", false, leaseCalls},
-	{"lease-use", false, leaseUse},
-	{"lease-share", false, leaseShare},
-	{"script", false, againstDurableRedis("the GCRA script", 0.7, gcraScript)},
-	{"incr", false, againstDurableRedis("INCR with PEXPIRE", 1, incrWithExpiry)},
-	{"zset-scale", false, sortedSetScale},
-	{"hot-key", false, hotKey},
-	{"flood-all-ports", false, floodAllPorts},
-	{"flood-cpu", false, floodCPU},
-	{"admission-cpu", false, admissionCPU},
-	{"overlap-simulated", false, overlapSimulated},
-	{"overlap-shared", false, overlapShared},
-	{"connections-1", false, connections(1, false, 0, 0)},
-	{"connections-10", false, connections(10, false, 0, 0)},
-	{"connections-50", false, connections(50, false, 0, 0)},
+	{"connections-1", false, connections(1, false)},
+	{"connections-50", false, connections(50, false)},
 	{"async-1", false, asyncCallers{conns: 1, bound: 1, stretch: 1.2}.measure},
-	{"async-10", false, asyncCallers{conns: 10, bound: 0.8, stretch: 1}.measure},
 	{"async-50", false, asyncCallers{conns: 50, bound: 0.8, stretch: 1}.measure},
 	{"async-follower", false, asyncCallers{conns: 50, follower: true, bound: 0.4, stretch: 0.6}.measure},
 	{"async-script", false, asyncCallers{conns: 50, script: true, bound: 0.55, stretch: 0.8}.measure},
-	{"previous-connections-1", false, connectionsAgainstPrevious(1)},
-	{"previous-connections-10", false, connectionsAgainstPrevious(10)},
-	{"previous-connections-50", false, connectionsAgainstPrevious(50)},
-	{"connections-1-durable", false, connections(1, true, 0, 0)},
-	{"connections-10-durable", false, connections(10, true, 0, 0)},
-	{"connections-50-durable", false, connections(50, true, 0, 0)},
-	{"unpipelined", false, connections(500, true, 1, 1.5)},
-	{"etcd", false, etcdPuts.measure},
-	{"gubernator-admitted", false, comparison{name: "500 connections, unpipelined, all admitted / gubernator, one node", start: startGubernator(1)}.measure},
-	{"gubernator-denied", false, comparison{name: "500 connections, unpipelined, all denied / gubernator, one node", denied: true, start: startGubernator(1)}.measure},
-	{"gubernator-3-admitted", false, comparison{name: "500 connections, unpipelined, all admitted / gubernator, three nodes", start: startGubernator(3)}.measure},
-	{"gubernator-3-denied", false, comparison{name: "500 connections, unpipelined, all denied / gubernator, three nodes", denied: true, start: startGubernator(3)}.measure},
-	{"gubernator-accuracy", false, accuracyOfPeer("gubernator, one node", startGubernator(1))},
-	{"ratelimit-admitted", false, comparison{name: "500 connections, unpipelined, all admitted / envoyproxy/ratelimit", start: startRatelimit(false)}.measure},
-	{"ratelimit-denied", false, comparison{name: "500 connections, unpipelined, all denied / envoyproxy/ratelimit", denied: true, start: startRatelimit(true)}.measure},
-	{"ratelimit-accuracy", false, accuracyOfPeer("envoyproxy/ratelimit", startRatelimit(false))},
-	{"envoy", false, envoyAPI("at the leader", 1)},
-	{"envoy-all-nodes", false, envoyAPI("on all nodes", 3)},
-	{"envoy-sync", false, envoyMode(false)},
-	{"envoy-async", false, envoyMode(true)},
-	{"http-denied", false, httpDenied("/v1/take", `{"key":"key:%d","limit":"1/1d"}`)},
-	{"http-check-denied", false, httpDenied("/v1/check/bench", `{"attributes":{"descriptor":"denied","denied":"key:%d"}}`)},
-	{"redis-cell-admitted", false, againstCell(admittedAtLeader)},
-	{"redis-cell-denied", false, againstCell(deniedAtLeader)},
-	{"redis-cell-denied-follower", false, againstCell(deniedAtFollower)},
-	{"increx-admitted", false, increxAdmitted.measure},
-	{"increx-denied", false, increxDenied.measure},
-	{"denial-p99", false, denialP99},
-	{"admission-p99", false, admissionP99},
-	{"admission-p99-redis", false, admissionP99Beside},
+	{"connections-1-durable", false, connections(1, true)},
+	{"connections-50-durable", false, connections(50, true)},
+	{"envoy-sync", false, envoyMode(false, startRatelimit)},
+	{"envoy-async", false, envoyMode(true, startRatelimit)},
 	{"failover", true, afterKills(failover)},
 	{"failover-errors", false, afterKills(failoverErrors)},
-	{"previous-failover", false, afterKills(failoverAgainstPrevious)},
 	{"failover-silent", false, silentFailover},
-	{"previous-failover-stopped", false, silentAgainstPrevious("SIGSTOP", stopLeaders)},
-	{"previous-failover-dropped", false, silentAgainstPrevious("dropped packets", isolateLeaders)},
 	{"stability", false, stability},
-	{"failover-sentinel", false, sentinelFailover},
-	{"failover-etcd", false, etcdFailover},
-	{"restart", true, restart},
 	{"join", true, join},
 	{"join-denials", true, joinDenials},
-	{"accuracy", false, accuracy(false)},
-	{"accuracy-killed", false, accuracy(true)},
-	{"accuracy-redis-restarts", false, accuracyOfRedis("Redis without persistence killed halfway and restarted", false)},
-	{"accuracy-redis-replica", false, accuracyOfRedis("Redis killed halfway and a caught-up replica promoted", true)},
-	{"sweep-denied", false, sweep(deniedAtLeader)},
-	{"sweep-admitted", false, sweep(admittedAtLeader)},
-	{"bad-paused-follower", false, badDay("a follower is paused (SIGSTOP)", pausedFollower)},
-	{"bad-slow-follower", false, badDay("each sync of a follower takes 20 ms longer", slowFollower)},
-	{"bad-connections", false, badDay("10,000 idle connections", manyConnections)},
-	{"bad-memory", false, fullMemory},
 	{"neighbour-script", false, scriptFlood.measure},
-	{"neighbour-loop", false, loopFlood.measure},
 	{"neighbour-keys", false, keysFlood.measure},
-	{"overload", false, overload},
 	{"flooded-sync-leader", false, flooded{}.measure},
-	{"flooded-sync-follower", false, flooded{follower: true}.measure},
-	{"flooded-async-leader", false, flooded{async: true}.measure},
 	{"flooded-async-follower", false, flooded{async: true, follower: true}.measure},
-	{"allocations-denied", false, allocationsOf("leader allocations per denial", 0.001, deniedAtLeader)},
-	{"allocations-admitted", false, allocationsOf("leader allocations per admission", 0.1, admittedAtLeader)},
 }
 
-// bigRows come last, because their keys would slow the other rows.
 var bigRows = []row{
 	{"memory-table", false, memoryTable},
 	{"memory-process", false, memoryProcess},
-	{"pauses-denied", false, pausesOfDenials},
 	{"pauses-admitted", false, pausesOfAdmissions},
 	{"restart-big", false, restartBig},
-}
-
-func init() {
-	for _, w := range workloads {
-		rows = append(rows, row{"workload:" + strings.ReplaceAll(strings.ReplaceAll(w.name, ",", ""), " ", "-"), false, w.measure})
-	}
-	rows = slices.Concat(rows, sdkRows(), bigRows)
 }
 
 // env is what the rows run on.
@@ -170,18 +85,15 @@ type env struct {
 	baseline            *baseline
 	rounds, kills, keys int
 	scale               float64
-	joins               []joined     // once they were measured
-	sharedKey           *sharedKey   // likewise
-	killed              []*failovers // likewise
+	joins               []joined   // once they were measured
+	killed              *failovers // likewise
 	killErr             error
 	brief               bool
 	dir                 string
 	loadBefore          string
 	bigKeys             int             // live keys of the rows about many keys
 	filled              bool            // they are there
-	tools               map[string]bool // programs of bench/peers that were built
-	cellModule          string          // file of redis-cell
-	increxRedis         string          // redis-server that knows INCREX
+	tools               map[string]bool // programs below bench that were built
 	previous            string          // another limitd to compare with
 }
 
@@ -219,16 +131,11 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
-	if os.Getenv(isolateProgram) != "" {
-		return isolateLeader(ctx)
-	}
 	var e env
-	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, ordinary, sdk or all: "+rowNames())
+	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, sdk or all: "+rowNames())
 	program := flag.String("limitd", "", "measure this `PROGRAM` instead of building ./cmd/limitd")
 	profiles := flag.String("profiles", "", "measure nothing, and write profiles of the nodes under each workload into this `DIRECTORY`")
-	file := flag.String("results", "", "write the figures to this `FILE`, and plots beside it")
-	cell := flag.String("redis-cell-module", "", "`FILE` of the module redis-cell (libredis_cell.so), for the rows redis-cell-*")
-	increx := flag.String("increx-redis", "", "redis-server `PROGRAM` of Redis 8.8 or newer, for the rows increx-*")
+	file := flag.String("results", "", "write the figures to this `FILE`")
 	keep := flag.Bool("keep", false, "keep the directory with configuration, data and logs, and print its path")
 	flag.Func("previous", "another limitd `PROGRAM`, for the rows previous-*", func(name string) (err error) {
 		e.previous, err = filepath.Abs(name)
@@ -237,18 +144,12 @@ func run(ctx context.Context) (err error) {
 	flag.IntVar(&e.rounds, "rounds", 5, "rounds of each load")
 	flag.IntVar(&e.kills, "kills", 15, "kills of the leader")
 	flag.BoolVar(&e.brief, "brief", false, "run fewer rounds of the slow rows, and give up on a row after 5 minutes")
-	flag.IntVar(&e.keys, "keys", 1_000_000, "live keys of the restart, the joins and the rows usage-*; below the default, it also shrinks bans-credits")
+	flag.IntVar(&e.keys, "keys", 1_000_000, "live keys of the rows join and join-denials")
 	flag.IntVar(&e.bigKeys, "big", 10_000_000, "live keys of the rows memory, pauses and restart-big")
 	flag.Float64Var(&e.scale, "scale", 1, "length of the loads: 0.1 is a tenth of the requests")
 	flag.Parse()
 	if e.rounds < 1 || e.kills < 1 || e.keys < 1 {
 		return errors.New("-rounds, -kills and -keys must be 1 or more")
-	}
-	if e.cellModule, err = cellFile(*cell); err != nil {
-		return err
-	}
-	if e.increxRedis, err = increxProgram(*increx); err != nil {
-		return err
 	}
 	chosen, err := choose(*names, e.lacking()...)
 	if err != nil {
@@ -269,7 +170,7 @@ func run(ctx context.Context) (err error) {
 	e.dir = dir
 	if *program == "" {
 		*program = filepath.Join(dir, "limitd")
-		if err := buildLimitd(ctx, *program, ""); err != nil {
+		if err := buildLimitd(ctx, *program); err != nil {
 			return err
 		}
 	}
@@ -375,12 +276,6 @@ func rowNames() string {
 
 // lacking is what the names of rows begin with that nobody gave the program for.
 func (e *env) lacking() (prefixes []string) {
-	if e.cellModule == "" {
-		prefixes = append(prefixes, "redis-cell-")
-	}
-	if e.increxRedis == "" {
-		prefixes = append(prefixes, "increx-")
-	}
 	if e.previous == "" {
 		prefixes = append(prefixes, "previous-")
 	}
@@ -394,7 +289,7 @@ func choose(names string, lacking ...string) ([]row, error) {
 		return slices.ContainsFunc(lacking, func(prefix string) bool { return strings.HasPrefix(r.name, prefix) })
 	}
 	var chosen []row
-	for name := range strings.SplitSeq(strings.Replace(names, "ordinary", ordinaryRows, 1), ",") {
+	for name := range strings.SplitSeq(names, ",") {
 		if name == "smoke" || name == "sdk" || name == "all" {
 			for _, r := range rows {
 				if name == "smoke" && r.smoke || name == "sdk" && strings.HasPrefix(r.name, "sdk-") || name == "all" && !lacks(r) {

@@ -24,8 +24,6 @@ type neighbour struct {
 var (
 	scriptFlood = neighbour{name: "one connection pipelines 150 scripts that compare long strings", conns: 1, pipeline: 150,
 		command: []any{"EVAL", "local a=string.rep('x',100000) local n=0 for i=1,150 do if a<a then n=n+1 end end return n", 0}}
-	loopFlood = neighbour{name: "60 connections run a script of 900,000 instructions", conns: 60, pipeline: 1,
-		command: []any{"EVAL", "local n=0 for i=1,450000 do n=n+1 end return n", 0}}
 	keysFlood = neighbour{name: "60 connections run KEYS over 90,000 keys", conns: 60, pipeline: 1, command: []any{"KEYS", "*"}, keys: 90_000}
 )
 

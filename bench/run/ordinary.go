@@ -12,11 +12,6 @@ import (
 	"limitd/proc/nodes"
 )
 
-// ordinaryRows is what -rows ordinary stands for: callers that send one call and wait, in both
-// durability modes, and the comparisons with the previous release.
-const ordinaryRows = "async-1,async-10,async-50,async-follower,async-script,connections-1,connections-10,connections-50," +
-	"envoy-sync,envoy-async,previous-connections-1,previous-connections-10,previous-connections-50,previous-admitted,previous-denied"
-
 var asyncFlags = []string{"--durability", "async"}
 
 // answeredEarly runs a load, and fails unless the leader answered calls before their commit meanwhile.
@@ -125,71 +120,4 @@ func (a asyncCallers) round(ctx context.Context, e *env, c *nodes.Cluster, res *
 	res.note("p50 and p99: limitd %v and %v, Redis %v and %v; server CPU time per call: about %.0f and %.0f µs; %d calls answered early",
 		mine.Quantile(0.5), mine.Quantile(0.99), base.Quantile(0.5), base.Quantile(0.99), myCost, baseCost, early)
 	return nil
-}
-
-// connectionsAgainstPrevious compares synchronous, unpipelined admissions with those of the
-// binary that -previous names. Both clusters are new, so that they hold the same keys.
-func connectionsAgainstPrevious(conns int) func(context.Context, *env) (*result, error) {
-	return func(ctx context.Context, e *env) (*result, error) {
-		res := e.previousResult(connectionCount(conns) + ", unpipelined, all admitted")
-		if res.missing != "" {
-			return res, nil
-		}
-		return res, e.withClusters(ctx, []nodes.Config{{Program: e.cluster.Program}, {Program: e.previous}}, func(clusters []*nodes.Cluster) error {
-			for range e.rounds {
-				sum, err := e.inTurns(ctx, clusters, conns)
-				if err != nil {
-					return err
-				}
-				res.add(sum[0].rate, sum[1].rate)
-			}
-			return nil
-		})
-	}
-}
-
-// envoyCallers is the load of a few gateways, at which the p99 is not mostly queueing.
-var envoyCallers = asking{clients: 50, conns: 5}
-
-// envoyMode compares gRPC admissions at the leader, in one durability mode, with envoyproxy/ratelimit.
-func envoyMode(async bool) func(context.Context, *env) (*result, error) {
-	return func(ctx context.Context, e *env) (res *result, err error) {
-		mode, flags := "synchronous", []string(nil)
-		if async {
-			mode, flags = "asynchronous", asyncFlags
-		}
-		res = &result{name: "Envoy's API, " + mode + ", 50 callers, all admitted / envoyproxy/ratelimit", unit: "calls/s", ratio: true, free: true, other: "ratelimit"}
-		theirs, err := e.startPeer(ctx, startRatelimit(false))
-		if err != nil {
-			return res.lacks(err)
-		}
-		defer func() { err = errors.Join(err, theirs.stop()) }()
-		return res, e.withListener(ctx, "--grpc-listen", flags, func(addrs []string, procs []*proc.Process, leader *nodes.Node) error {
-			c, sides := comparison{name: res.name}, [2]*peer{{kind: "ratelimit", addrs: addrs[:1]}, theirs}
-			l := c.load()
-			l.asking = envoyCallers
-			var p99 [2][]float64
-			err := e.pairs(res, [2][]*proc.Process{procs, theirs.procs}, func(side int) (_ float64, err error) {
-				var counts *counted
-				run := func() (err error) {
-					counts, err = e.drivePeer(ctx, sides[side], l)
-					return err
-				}
-				if async && side == 0 {
-					_, err = answeredEarly(ctx, leader, run)
-				} else {
-					err = run()
-				}
-				if err != nil {
-					return 0, err
-				}
-				p99[side] = append(p99[side], micro(counts.P99)/1000)
-				return counts.Rate, c.check(counts)
-			})
-			if err == nil {
-				res.note("p99 in ms, where Envoy's default timeout is 20: limitd %.1f (rounds: %.1f), ratelimit %.1f", median(p99[0]), p99[0], median(p99[1]))
-			}
-			return err
-		})
-	}
 }

@@ -12,11 +12,8 @@ import (
 
 // side is one of two pipelined loads that a row compares.
 type side struct {
-	client  *redis.Client                              // of the server; nil: limitd's leader
 	prepare func(context.Context, *redis.Client) error // after FLUSHALL, in each round; may be nil
 	next    func([]byte, *rand.Rand) []byte
-	replies int              // to what next appends; 0: 1
-	valid   func(int64) bool // of the first integer in the reply; nil: it is 1
 }
 
 // pair alternates two loads, and adds their rates to res.
@@ -41,19 +38,13 @@ func (s side) rate(ctx context.Context, e *env) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if s.client == nil {
-		s.client = leader.Client
-	}
-	if s.valid == nil {
-		s.valid = func(n int64) bool { return n == 1 }
-	}
-	if err = s.client.FlushAll(ctx).Err(); err == nil && s.prepare != nil {
-		err = s.prepare(ctx, s.client)
+	if err = leader.Client.FlushAll(ctx).Err(); err == nil && s.prepare != nil {
+		err = s.prepare(ctx, leader.Client)
 	}
 	if err != nil {
 		return 0, err
 	}
-	p := e.plan(load.Plan{Addrs: []string{s.client.Options().Addr}, Conns: 50, Pipeline: 64, Next: s.next, Replies: s.replies, Admits: s.valid})
+	p := e.plan(load.Plan{Addrs: []string{leader.Addr}, Conns: 50, Pipeline: 64, Next: s.next, Admits: func(n int64) bool { return n == 1 }})
 	p.Time /= 2
 	r, err := drive(ctx, p, true)
 	if err != nil {

@@ -14,9 +14,11 @@ func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
 	}
 	e := &env{}
 	for _, r := range []row{
-		{"bound", false, comparison{name: "a ratio", bound: 4, stretch: 8, start: absent}.measure},
-		{"free", false, comparison{name: "a ratio without bound", start: absent}.measure},
-		{"accuracy", false, accuracyOfPeer("it", absent)},
+		{"bound", false, func(ctx context.Context, e *env) (*result, error) {
+			_, err := absent(ctx, e)
+			return (&result{name: "a ratio", ratio: true, bound: 4, stretch: 8}).lacks(err)
+		}},
+		{"free", false, envoyMode(false, absent)},
 	} {
 		res, err := r.measure(t.Context(), e)
 		if err != nil {
@@ -45,8 +47,8 @@ func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
 func TestAPeerThatFailsIsNoRowThatIsSkipped(t *testing.T) {
 	broken := errors.New("it has died")
 	e := &env{}
-	c := comparison{name: "a ratio", bound: 4, start: func(context.Context, *env) (*peer, error) { return nil, broken }}
-	if res, err := c.measure(t.Context(), e); !errors.Is(err, broken) || res != nil {
+	measure := envoyMode(false, func(context.Context, *env) (*peer, error) { return nil, broken })
+	if res, err := measure(t.Context(), e); !errors.Is(err, broken) || res != nil {
 		t.Errorf("measure = %v, %v", res, err)
 	}
 }
@@ -63,17 +65,9 @@ func TestVerdictNamesWhatWasMissedAndWhatWasNotMeasured(t *testing.T) {
 
 // A peer that decides otherwise than the row says must not become a figure.
 func TestComparisonsCheckWhatThePeerDid(t *testing.T) {
-	admitted, denied := comparison{name: "admitted"}, comparison{name: "denied", denied: true}
-	for _, c := range []struct {
-		row  comparison
-		n    counted
-		good bool
-	}{
-		{admitted, counted{Allowed: 9}, true}, {admitted, counted{Allowed: 9, Denied: 1}, false}, {admitted, counted{}, false},
-		{denied, counted{Denied: 9}, true}, {denied, counted{Allowed: 1, Denied: 9}, false}, {denied, counted{}, false},
-	} {
-		if err := c.row.check(&c.n); (err == nil) != c.good {
-			t.Errorf("%s, %+v: %v", c.row.name, c.n, err)
+	for n, good := range map[counted]bool{{Allowed: 9}: true, {Allowed: 9, Denied: 1}: false, {Denied: 9}: false, {}: false} {
+		if err := n.check(); (err == nil) != good {
+			t.Errorf("%+v: %v", n, err)
 		}
 	}
 }

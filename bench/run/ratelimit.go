@@ -5,81 +5,73 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 
 	"limitd/proc"
 )
 
-// ratelimitConfig has the limits of the loads. Its windows are aligned to the clock: a
+// ratelimitConfig has the limit of the load. Its windows are aligned to the clock: a
 // year is the longest.
 const ratelimitConfig = `domain: bench
 descriptors:
   - key: admitted
     rate_limit: {unit: year, requests_per_unit: 1000000}
-  - key: denied
-    rate_limit: {unit: year, requests_per_unit: 1}
-  - key: accuracy
-    rate_limit: {unit: year, requests_per_unit: %d}
 `
 
 // startRatelimit starts envoyproxy/ratelimit and the Redis that it counts in, which keeps
-// nothing on disk. With a local cache it answers for keys that are used up by itself.
-func startRatelimit(localCache bool) starter {
-	return func(ctx context.Context, e *env) (_ *peer, err error) {
-		if err := installed("redis-server", "apt-get install redis-server"); err != nil {
-			return nil, err
-		}
-		program, err := e.tool(ctx, "ratelimit", "peers/ratelimit", "github.com/envoyproxy/ratelimit/src/service_cmd")
-		if err != nil {
-			return nil, err
-		}
-		addrs, err := proc.FreeAddrs(4)
-		if err != nil {
-			return nil, err
-		}
-		dir, err := os.MkdirTemp(e.dir, "ratelimit-")
-		if err != nil {
-			return nil, err
-		}
-		if err := writeLimits(dir); err != nil {
-			return nil, err
-		}
-		p := &peer{kind: "ratelimit", addrs: addrs[:1], clients: grpcClients,
-			about: fmt.Sprintf("envoyproxy/ratelimit %s, one process, on a redis-server without persistence", versionOf(program))}
-		defer func() {
-			if err != nil {
-				err = errors.Join(err, p.stop())
-			}
-		}()
-		port := make([]string, len(addrs))
-		for i, addr := range addrs {
-			_, port[i], _ = net.SplitHostPort(addr)
-		}
-		const host = "127.0.0.1"
-		if err := p.startRedis(ctx, dir, addrs[1]); err != nil {
-			return nil, err
-		}
-		env := []string{
-			"GRPC_HOST=" + host, "GRPC_PORT=" + port[0], "HOST=" + host, "PORT=" + port[2], "DEBUG_HOST=" + host, "DEBUG_PORT=" + port[3],
-			"REDIS_SOCKET_TYPE=tcp", "REDIS_URL=" + addrs[1], "REDIS_POOL_SIZE=50",
-			"RUNTIME_ROOT=" + dir, "RUNTIME_SUBDIRECTORY=limits", "RUNTIME_WATCH_ROOT=false",
-			"USE_STATSD=false", "LOG_LEVEL=warn",
-		}
-		if localCache {
-			env = append(env, "LOCAL_CACHE_SIZE_IN_BYTES=67108864")
-			p.about += ", local cache of 64 MiB"
-		}
-		server, err := proc.Start("ratelimit", filepath.Join(dir, "log"), env, program)
-		if err != nil {
-			return nil, err
-		}
-		p.procs = append([]*proc.Process{server}, p.procs...) // it ends before its Redis does
-		return p, proc.Await(ctx, "ratelimit is not ready", readyPatience, func(ctx context.Context) error {
-			_, err := httpGet(ctx, "http://"+addrs[2]+"/healthcheck")
-			return err
-		}, p.procs...)
+// nothing on disk.
+func startRatelimit(ctx context.Context, e *env) (_ *peer, err error) {
+	if err := installed("redis-server", "apt-get install redis-server"); err != nil {
+		return nil, err
 	}
+	program, err := e.tool(ctx, "ratelimit", "peers/ratelimit", "github.com/envoyproxy/ratelimit/src/service_cmd")
+	if err != nil {
+		return nil, err
+	}
+	if _, err := e.loader(ctx); err != nil { // now, so that no round includes its build
+		return nil, err
+	}
+	addrs, err := proc.FreeAddrs(4)
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp(e.dir, "ratelimit-")
+	if err != nil {
+		return nil, err
+	}
+	if err := writeLimits(dir); err != nil {
+		return nil, err
+	}
+	p := &peer{addr: addrs[0]}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, p.stop())
+		}
+	}()
+	port := make([]string, len(addrs))
+	for i, addr := range addrs {
+		_, port[i], _ = net.SplitHostPort(addr)
+	}
+	const host = "127.0.0.1"
+	if err := p.startRedis(ctx, dir, addrs[1]); err != nil {
+		return nil, err
+	}
+	env := []string{
+		"GRPC_HOST=" + host, "GRPC_PORT=" + port[0], "HOST=" + host, "PORT=" + port[2], "DEBUG_HOST=" + host, "DEBUG_PORT=" + port[3],
+		"REDIS_SOCKET_TYPE=tcp", "REDIS_URL=" + addrs[1], "REDIS_POOL_SIZE=50",
+		"RUNTIME_ROOT=" + dir, "RUNTIME_SUBDIRECTORY=limits", "RUNTIME_WATCH_ROOT=false",
+		"USE_STATSD=false", "LOG_LEVEL=warn",
+	}
+	server, err := proc.Start("ratelimit", filepath.Join(dir, "log"), env, program)
+	if err != nil {
+		return nil, err
+	}
+	p.procs = append([]*proc.Process{server}, p.procs...) // it ends before its Redis does
+	return p, proc.Await(ctx, "ratelimit is not ready", readyPatience, func(ctx context.Context) error {
+		return healthy(ctx, "http://"+addrs[2]+"/healthcheck")
+	}, p.procs...)
 }
 
 // writeLimits writes the configuration where ratelimit looks for it below its root.
@@ -88,7 +80,7 @@ func writeLimits(root string) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(dir, "bench.yaml"), fmt.Appendf(nil, ratelimitConfig, accuracyLimit), 0o600)
+	return os.WriteFile(filepath.Join(dir, "bench.yaml"), []byte(ratelimitConfig), 0o600)
 }
 
 // startRedis starts the Redis that ratelimit counts in.
@@ -101,4 +93,21 @@ func (p *peer) startRedis(ctx context.Context, dir, addr string) error {
 	client := newClient(addr)
 	defer client.Close()
 	return proc.Await(ctx, "the redis-server of ratelimit does not answer", readyPatience, func(ctx context.Context) error { return client.Ping(ctx).Err() }, server)
+}
+
+// healthy fails unless url answers with status 200.
+func healthy(ctx context.Context, url string) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	r, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return err
+	}
+	defer r.Body.Close()
+	if r.StatusCode != http.StatusOK {
+		return fmt.Errorf("%s: %s", url, r.Status)
+	}
+	return nil
 }

@@ -39,12 +39,13 @@ var (
 
 func (r rates) measure(ctx context.Context, e *env) (*result, error) {
 	res := &result{name: r.name, unit: "calls/s", bound: r.minimum, stretch: r.stretch, ratio: true}
-	return res, r.compare(ctx, e, e.baseline, res)
+	return res, r.compare(ctx, e, res)
 }
 
 // compare adds the rounds of both sides to a result.
-func (r rates) compare(ctx context.Context, e *env, b *baseline, res *result) error {
-	if err := r.prepareBoth(ctx, e, b); err != nil {
+func (r rates) compare(ctx context.Context, e *env, res *result) error {
+	b := e.baseline
+	if err := r.prepare(ctx, e); err != nil {
 		return err
 	}
 	ours := benchmark{e.scaled(r.ours), r.keys, append(words("CL.THROTTLE key:__rand_int__"), words(r.args)...)}
@@ -54,7 +55,7 @@ func (r rates) compare(ctx context.Context, e *env, b *baseline, res *result) er
 		if err != nil {
 			return err
 		}
-		base, err := r.runBaseline(ctx, e, b, theirs)
+		base, err := r.runBaseline(ctx, b, theirs)
 		if err != nil {
 			return err
 		}
@@ -64,10 +65,7 @@ func (r rates) compare(ctx context.Context, e *env, b *baseline, res *result) er
 }
 
 // runBaseline is one load on the other side, with a look at what it did.
-func (r rates) runBaseline(ctx context.Context, e *env, b *baseline, l benchmark) (float64, error) {
-	if b.cell {
-		return r.runCell(ctx, e, b, l)
-	}
+func (r rates) runBaseline(ctx context.Context, b *baseline, l benchmark) (float64, error) {
 	before, err := b.written(ctx)
 	if err != nil {
 		return 0, err
@@ -84,9 +82,8 @@ func (r rates) runBaseline(ctx context.Context, e *env, b *baseline, l benchmark
 }
 
 // prepare empties limitd and the script and, for denials, charges every key once.
-func (r rates) prepare(ctx context.Context, e *env) error { return r.prepareBoth(ctx, e, e.baseline) }
-
-func (r rates) prepareBoth(ctx context.Context, e *env, b *baseline) error {
+func (r rates) prepare(ctx context.Context, e *env) error {
+	b := e.baseline
 	leader, err := e.cluster.Leader(ctx)
 	if err != nil {
 		return err
@@ -123,9 +120,6 @@ func (r rates) run(ctx context.Context, e *env, l benchmark) (float64, error) {
 	before, err := admittedBy(ctx, e.cluster)
 	if err != nil {
 		return 0, err
-	}
-	if e.cluster.TLS != nil {
-		l.args = append([]string{"--tls", "--insecure"}, l.args...) // verification affects only the handshake
 	}
 	rate, err := l.run(ctx, target.Addr)
 	if err != nil {

@@ -87,15 +87,6 @@ func (t *trio) stop() error { return proc.StopAll(t.procs...) }
 // startServer starts a redis-server whose data and log lie in dir. It writes nothing to
 // the disk but its log, if more settings do not say so.
 func startServer(dir, addr string, more ...string) (*proc.Process, error) {
-	p, err := startProgram("redis-server", dir, addr, more...)
-	if err != nil {
-		return nil, fmt.Errorf("%w (Debian: apt-get install redis-server redis-tools)", err)
-	}
-	return p, nil
-}
-
-// startProgram is startServer with a redis-server of another name.
-func startProgram(program, dir, addr string, more ...string) (*proc.Process, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err == nil {
 		err = os.MkdirAll(dir, 0o700)
@@ -103,8 +94,12 @@ func startProgram(program, dir, addr string, more ...string) (*proc.Process, err
 	if err != nil {
 		return nil, err
 	}
-	return proc.Start("redis-server", filepath.Join(dir, "redis.log"), nil, program,
+	p, err := proc.Start("redis-server", filepath.Join(dir, "redis.log"), nil, "redis-server",
 		append([]string{"--bind", host, "--port", port, "--dir", dir, "--save", "", "--appendonly", "no"}, more...)...)
+	if err != nil {
+		return nil, fmt.Errorf("%w (Debian: apt-get install redis-server redis-tools)", err)
+	}
+	return p, nil
 }
 
 // replicaOf are the settings of a replica.

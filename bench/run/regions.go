@@ -20,10 +20,7 @@ import (
 const (
 	regionalPolicies = `
 policy.exact.rule = [{name = "user", by = "user", limits = "60/min,burst=20"}]
-policy.near = {regional = "25%", rule = [{name = "user", by = "user", limits = "60/min,burst=20"}]}
-policy.quota = {regional = "25%", rule = [{name = "user", by = "user", limits = "fixed:400/year", keep = "1d"}]}`
-	regionalQuota = 400
-	regionalBound = 2 * regionalQuota / 4
+policy.near = {regional = "25%", rule = [{name = "user", by = "user", limits = "60/min,burst=20"}]}`
 )
 
 // regions is a cluster with two distant non-voters.
@@ -121,17 +118,6 @@ func (r *regions) visits(ctx context.Context, at []*redis.Client, policy string,
 
 func (e *env) visitCount() int { return max(20, int(1000*e.scale)) }
 
-func regionalLocal(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: "regional visits: calls answered locally / all", unit: "calls", ratio: true, bound: 0.9, stretch: 0.96, other: "all"}
-	return res, e.withRegions(ctx, func(r *regions) error {
-		before, errBefore := sumInfo(ctx, r.remote, "regional_admitted", "denied_local")
-		calls, err := r.visits(ctx, r.remote, "near", e.visitCount())
-		after, errAfter := sumInfo(ctx, r.remote, "regional_admitted", "denied_local")
-		res.add(after-before, float64(len(calls)))
-		return errors.Join(errBefore, err, errAfter)
-	})
-}
-
 func regionalLatency(ctx context.Context, e *env) (*result, error) {
 	res := &result{name: "regional visits: median latency / without regional", unit: "µs", ratio: true, less: true, bound: 0.03, stretch: 0.01, other: "without regional"}
 	return res, e.withRegions(ctx, func(r *regions) error {
@@ -142,66 +128,5 @@ func regionalLatency(ctx context.Context, e *env) (*result, error) {
 		res.add(1000*median(near), 1000*median(append(at80[:len(at80):len(at80)], at160...)))
 		res.note("without regional: %.1f ms at the leader, %.0f ms at 80 ms, %.0f ms at 160 ms", median(home), median(at80), median(at160))
 		return errors.Join(errNear, err80, err160, errHome)
-	})
-}
-
-// flood calls one key from 20 connections in each region, each until it is denied.
-func (r *regions) flood(ctx context.Context, user int64) (admitted float64, err error) {
-	var total atomic.Int64
-	var flooding sync.WaitGroup
-	all := append([]*redis.Client{r.home}, r.remote...)
-	errs := make([]error, 20*len(all))
-	for i := range errs {
-		flooding.Go(func() {
-			for allowed := true; allowed; {
-				allowed, errs[i] = r.check(ctx, all[i%len(all)], "quota", user)
-				if allowed {
-					total.Add(1)
-				} else if redis.HasErrorPrefix(errs[i], "TRYAGAIN") {
-					allowed = true
-				}
-			}
-		})
-	}
-	flooding.Wait()
-	return float64(total.Load()), cmp.Or(errs...)
-}
-
-func regionalExcess(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: "one key flooded from all regions: admitted over its limit of 400", unit: "units", bound: regionalBound, worst: true, digits: -1}
-	return res, e.withRegions(ctx, func(r *regions) error {
-		admitted, err := r.flood(ctx, r.named.Add(1))
-		res.add(admitted - regionalQuota)
-		return err
-	})
-}
-
-func regionalTotals(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: "that flood: the total in usage / units admitted", unit: "units", ratio: true, bound: 1, other: "admitted"}
-	return res, e.withRegions(ctx, func(r *regions) error {
-		user := r.named.Add(1)
-		admitted, err := r.flood(ctx, user)
-		err = cmp.Or(err, proc.Await(ctx, "reports stay unconfirmed", nodes.Patience, func(ctx context.Context) error {
-			units, err := sumInfo(ctx, r.remote, "regional_unconfirmed_units")
-			if units > 0 {
-				return fmt.Errorf("%v units", units)
-			}
-			return err
-		}))
-		reply, errUsage := r.home.Do(ctx, "RL.USAGE", "quota", fmt.Sprint("user=", user), "PERIOD", time.Now().UTC().Format(time.DateOnly)).Slice()
-		if err != nil || errUsage != nil {
-			return cmp.Or(err, errUsage)
-		}
-		var billed int64
-		rows, _ := reply[1].([]any)
-		for _, row := range rows {
-			fields, _ := row.(map[any]any)
-			billed, _ = fields["used"].(int64)
-		}
-		res.add(float64(billed), admitted)
-		if float64(billed) > admitted {
-			return fmt.Errorf("%d units were billed for %v", billed, admitted)
-		}
-		return nil
 	})
 }

@@ -15,14 +15,12 @@ type result struct {
 	name    string
 	unit    string
 	bound   float64
-	ratio   bool    // samples are pairs (ours, baseline), and the median of ours/baseline must reach the bound
-	less    bool    // the ratio must not exceed the bound
-	worst   bool    // the largest sample counts, not the median
-	free    bool    // there is no bound
-	stretch float64 // what would be better still; 0: nothing is said
-	digits  int     // of values that are no ratios; 0: 2, -1: none
-	plot    string  // file of the plot that shows series
-	series  []series
+	ratio   bool        // samples are pairs (ours, baseline), and the median of ours/baseline must reach the bound
+	less    bool        // the ratio must not exceed the bound
+	worst   bool        // the largest sample counts, not the median
+	free    bool        // there is no bound
+	stretch float64     // what would be better still; 0: nothing is said
+	digits  int         // of values that are no ratios; 0: 2, -1: none
 	other   string      // what the second of a pair is of; "": the baseline
 	samples [][]float64 // one value, or a pair
 	notes   []string

@@ -1,23 +1,21 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 )
 
 // mainRows open the page: they are what a user asks first.
-var mainRows = strings.Fields(`connections-1 connections-10 connections-50 async-1 async-10 async-50 async-follower async-script
+var mainRows = strings.Fields(`connections-1 connections-50 async-1 async-50 async-follower async-script
 	admitted denied failover failover-silent`)
 
 const targetColumns = "| row | limitd | against | figure (spread) | required | |\n|---|---|---|---|---|---|\n"
 
-// writeResults writes what was measured as a page, and its plots beside it.
+// writeResults writes what was measured as a page.
 func (e *env) writeResults(file string, results []*result) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\nAn unnamed baseline is the GCRA script on Redis without persistence. A ratio is the median of the rounds' ratios.\n\n%s\n", invocation(), e.where())
@@ -32,7 +30,7 @@ func (e *env) writeResults(file string, results []*result) error {
 		case slices.Contains(mainRows, r.row):
 		case !r.free:
 			further += r.markdown() + "\n"
-		case r.plot == "":
+		default:
 			free += r.markdown() + "\n"
 		}
 	}
@@ -44,28 +42,16 @@ func (e *env) writeResults(file string, results []*result) error {
 	table("Main rows", targetColumns, main)
 	table("Further rows with a target", targetColumns, further)
 	table("Rows without a target", "| row | limitd | against | figure (spread) |\n|---|---|---|---|\n", free)
-	errs := []error{}
-	for _, r := range results {
-		if r.plot == "" {
-			continue
-		}
-		errs = append(errs, os.WriteFile(filepath.Join(filepath.Dir(file), r.plot), []byte(plotSVG(r.name, r.series)), 0o644))
-		fmt.Fprintf(&b, "\n## %s\n\n![%s](%s)\n\n", r.name, r.name, r.plot)
-		for _, n := range r.notes {
-			fmt.Fprintf(&b, "    %s\n", n)
-		}
-	}
 	fmt.Fprintf(&b, "\n## Details\n")
 	for _, r := range results {
-		if len(r.notes) > 0 && r.plot == "" {
+		if len(r.notes) > 0 {
 			fmt.Fprintf(&b, "\n%s:\n\n", r.name)
 			for _, n := range r.notes {
 				fmt.Fprintf(&b, "- %s\n", n)
 			}
 		}
 	}
-	errs = append(errs, os.WriteFile(file, []byte(b.String()), 0o644))
-	return errors.Join(errs...)
+	return os.WriteFile(file, []byte(b.String()), 0o644)
 }
 
 // invocation is how this run was called.

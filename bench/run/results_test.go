@@ -1,8 +1,6 @@
 package main
 
 import (
-	"encoding/xml"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,10 +17,8 @@ func TestResultsPage(t *testing.T) {
 	missed.note("why")
 	free := &result{name: "free", unit: "calls/s", free: true, digits: -1}
 	free.add(1234.4)
-	line := &result{name: "a plot", free: true, plot: "p.svg", series: []series{{"a & b", []point{{100, 0.1, 1}, {1000, 0.2, 20}}}}}
-	line.add(1)
 	file := filepath.Join(t.TempDir(), "RESULTS.md")
-	if err := (&env{}).writeResults(file, []*result{kept, missed, free, line}); err != nil {
+	if err := (&env{}).writeResults(file, []*result{kept, missed, free}); err != nil {
 		t.Fatal(err)
 	}
 	text, err := os.ReadFile(file)
@@ -33,25 +29,11 @@ func TestResultsPage(t *testing.T) {
 		"| kept | 267,551 calls/s | 100,000 calls/s | **2.68 ×** (2.50 to 2.85) | at least 2 (stretch 2.5) | pass, stretch too |",
 		"| missed |  |  | **7.00 ms** (one run) | at most 5 | **missed** |\n\n## Further rows",
 		"| free |  |  | **1234 calls/s** (one run) |",
-		"![a plot](p.svg)", "missed:\n\n- why",
+		"missed:\n\n- why",
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%q is missing in:\n%s", want, text)
 		}
-	}
-	svg, err := os.ReadFile(filepath.Join(filepath.Dir(file), "p.svg"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for d := xml.NewDecoder(strings.NewReader(string(svg))); ; {
-		if _, err := d.Token(); err == io.EOF {
-			break
-		} else if err != nil {
-			t.Fatalf("the plot is no XML: %v\n%s", err, svg)
-		}
-	}
-	if !strings.Contains(string(svg), "a &amp; b (p99; dashed: p50)") || strings.Count(string(svg), "<polyline") != 2 {
-		t.Errorf("plot:\n%s", svg)
 	}
 }
 
@@ -60,18 +42,16 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 	if err != nil || len(all) != len(rows) {
 		t.Errorf("%d rows of %d, %v", len(all), len(rows), err)
 	}
-	optional := func(r row) bool {
-		return strings.Contains(r.name, "cell") || strings.Contains(r.name, "increx") || strings.HasPrefix(r.name, "previous-")
-	}
+	optional := func(r row) bool { return strings.HasPrefix(r.name, "previous-") }
 	some, err := choose("all", (&env{}).lacking()...)
 	if err != nil || len(some) != len(slices.DeleteFunc(slices.Clone(rows), optional)) || slices.ContainsFunc(some, optional) {
 		t.Errorf("with what every machine has: %d rows of %d, %v", len(some), len(rows), err)
 	}
-	if none := (&env{cellModule: "m", increxRedis: "r", previous: "p"}).lacking(); none != nil {
+	if none := (&env{previous: "p"}).lacking(); none != nil {
 		t.Errorf("with all that can be given, %q are lacking", none)
 	}
-	smoke, err := choose("smoke,hot-key")
-	if err != nil || len(smoke) != 8 || smoke[7].name != "hot-key" {
+	smoke, err := choose("smoke,policy-check")
+	if err != nil || len(smoke) != 7 || smoke[6].name != "policy-check" {
 		t.Errorf("%v, %v", smoke, err)
 	}
 	if _, err := choose("smok"); err == nil {

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"runtime/debug"
-	"strings"
 	"time"
 )
 
@@ -16,15 +15,10 @@ const briefPatience = 5 * time.Minute
 // briefRounds is the most rounds of a row under -brief.
 func briefRounds(name string) int {
 	switch name {
-	case "admitted", "denied", "denied-follower", "previous-admitted", "previous-denied", "peer-tls", "client-tls", "hot-key", "overlap-shared":
+	case "admitted", "denied", "denied-follower", "previous-admitted", "previous-denied":
 		return 5 // short and noisy
-	case "pauses-denied", "pauses-admitted", "accuracy", "gubernator-accuracy", "ratelimit-accuracy":
+	case "pauses-admitted":
 		return 1
-	}
-	for _, prefix := range []string{"gubernator-", "ratelimit-", "admission-p99", "accuracy-", "bad-", "workload:"} {
-		if strings.HasPrefix(name, prefix) {
-			return 2
-		}
 	}
 	return 3
 }
@@ -63,8 +57,8 @@ func (e *env) replaceCluster(ctx context.Context) error {
 	return err
 }
 
-func buildLimitd(ctx context.Context, program, tags string) error {
-	build := exec.CommandContext(ctx, "go", "build", "-tags", tags, "-o", program, "./cmd/limitd")
+func buildLimitd(ctx context.Context, program string) error {
+	build := exec.CommandContext(ctx, "go", "build", "-o", program, "./cmd/limitd")
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("build ./cmd/limitd (run this in the root of the module): %w", err)

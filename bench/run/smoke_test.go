@@ -78,8 +78,8 @@ func TestChooseNamesTheRowsThereAre(t *testing.T) {
 	if got, err := choose(rowNames()); err != nil || len(got) != len(rows) {
 		t.Errorf("choose(all) = %v, %v", got, err)
 	}
-	if got, err := choose("ordinary,failover"); err != nil || len(got) != strings.Count(ordinaryRows, ",")+2 {
-		t.Errorf("choose(ordinary,failover) = %v, %v", got, err)
+	if got, err := choose("sdk,failover"); err != nil || len(got) != len(sdkRows())+1 {
+		t.Errorf("choose(sdk,failover) = %v, %v", got, err)
 	}
 	if _, err := choose("admitted,deny"); err == nil || !strings.Contains(err.Error(), "failover") {
 		t.Errorf("choose of a wrong row: %v", err)

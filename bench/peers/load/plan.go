@@ -130,7 +130,7 @@ func (t *tally) merge(o *tally) {
 
 // report is what is printed.
 type report struct {
-	Rate       float64       `json:"rate"` // answered calls (puts of etcd) a second
+	Rate       float64       `json:"rate"` // answered calls a second
 	Allowed    int64         `json:"allowed"`
 	Denied     int64         `json:"denied"`
 	Errors     int64         `json:"errors"`

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -15,9 +16,11 @@ type limiter struct {
 	asked map[string]int
 	conns map[int]int
 	fail  bool
+	delay time.Duration
 }
 
 func (l *limiter) decide(_ context.Context, conn int, key string) (bool, error) {
+	time.Sleep(l.delay)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.asked[key]++; l.fail && l.asked[key] == 1 {
@@ -69,12 +72,15 @@ func TestErrorsAreNotInTheRate(t *testing.T) {
 
 // What is sent in the warm-up is answered and not counted.
 func TestTheWarmUpIsNotCounted(t *testing.T) {
-	l := newLimiter(1 << 30)
-	p := plan{clients: 1, conns: 1, keys: 1, prefix: "key", warmup: 50 * time.Millisecond, time: 50 * time.Millisecond}
-	r := p.run(t.Context(), l).report()
-	if asked := int64(l.asked[p.key(0)]); r.Allowed == 0 || r.Allowed >= asked {
-		t.Errorf("%d of %d calls are counted", r.Allowed, asked)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := newLimiter(1 << 30)
+		l.delay = time.Millisecond
+		p := plan{clients: 1, conns: 1, keys: 1, prefix: "key", warmup: 50 * time.Millisecond, time: 50 * time.Millisecond}
+		r := p.run(t.Context(), l).report()
+		if asked := int64(l.asked[p.key(0)]); r.Allowed == 0 || r.Allowed >= asked {
+			t.Errorf("%d of %d calls are counted", r.Allowed, asked)
+		}
+	})
 }
 
 func TestPlansThatMakeNoLoadAreErrors(t *testing.T) {

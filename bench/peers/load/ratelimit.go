@@ -13,15 +13,15 @@ import (
 type envoy struct {
 	*conns
 	clients []ratelimit.RateLimitServiceClient
-	limit   limit
+	limit   string
 }
 
-func dialRatelimit(_ context.Context, addrs []string, n int, l limit) (peer, error) {
+func dialRatelimit(addrs []string, n int, limit string) (peer, error) {
 	c, err := dialAll(addrs, n)
 	if err != nil {
 		return nil, err
 	}
-	e := &envoy{conns: c, limit: l}
+	e := &envoy{conns: c, limit: limit}
 	for _, cc := range c.all {
 		e.clients = append(e.clients, ratelimit.NewRateLimitServiceClient(cc))
 	}
@@ -30,7 +30,7 @@ func dialRatelimit(_ context.Context, addrs []string, n int, l limit) (peer, err
 
 func (e *envoy) decide(ctx context.Context, conn int, key string) (bool, error) {
 	r, err := e.clients[conn].ShouldRateLimit(ctx, &ratelimit.RateLimitRequest{Domain: "bench", Descriptors: []*descriptor.RateLimitDescriptor{{
-		Entries: []*descriptor.RateLimitDescriptor_Entry{{Key: e.limit.name, Value: key}},
+		Entries: []*descriptor.RateLimitDescriptor_Entry{{Key: e.limit, Value: key}},
 	}}})
 	if err == nil {
 		err = limited(r)
