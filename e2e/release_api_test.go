@@ -9,7 +9,6 @@ import (
 	"go/types"
 	"io"
 	"os"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,8 +23,9 @@ func TestReleaseExportedNamesRemain(t *testing.T) {
 		if rel.hasFeatures() {
 			packages = append(packages, "client", "examples/policies")
 		}
-		now := exportedAPI(t, "..", packages)
-		for _, line := range exportedAPI(t, rel.src, packages) {
+		now := exportedAPI(t, packages, "go", "-C", "..", "list")
+		// With the settings of release.build, so that nothing is compiled again.
+		for _, line := range exportedAPI(t, packages, "env", "CGO_ENABLED=0", "go", "-C", rel.src, "list", "-trimpath") {
 			if !slices.Contains(now, line) {
 				t.Errorf("removed or changed: %s", line)
 			}
@@ -33,14 +33,19 @@ func TestReleaseExportedNamesRemain(t *testing.T) {
 	})
 }
 
-// exportedAPI lists the exported names of packages in dir.
-func exportedAPI(t *testing.T, dir string, packages []string) (lines []string) {
+// exportedAPI lists the exported names of packages, which a go list command finds.
+func exportedAPI(t *testing.T, packages []string, goList ...string) (lines []string) {
+	args := slices.Concat(goList[1:], []string{"-export", "-f", "{{.ImportPath}} {{.Export}}"})
+	for _, path := range packages {
+		args = append(args, "limitd/"+path)
+	}
+	exportFiles := map[string]string{}
+	for line := range strings.Lines(toolOutput(t, ".", goList[0], args...)) {
+		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
+		exportFiles[path] = file
+	}
 	imports := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
-		out, err := exec.Command("go", "-C", dir, "list", "-export", "-f", "{{.Export}}", path).Output()
-		if err != nil {
-			return nil, err
-		}
-		return os.Open(strings.TrimSpace(string(out)))
+		return os.Open(exportFiles[path])
 	})
 	parameterName := regexp.MustCompile(`(\(|, )\w+ `)
 	add := func(prefix string, obj types.Object, typ types.Type) {

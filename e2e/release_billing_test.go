@@ -181,7 +181,9 @@ func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 		grow("with the release leading", last)
 		grow("with an upgraded leader again", first)
 		c.wantLevel(first, rel.entry)
-		eventually(t, 20*time.Second, "the webhook waits", func() bool { return strings.Contains(first.out.String(), "webhooks wait for the upgrade") })
+		if rel.entry < correctionsEntry {
+			eventually(t, 20*time.Second, "the webhook waits", func() bool { return strings.Contains(first.out.String(), "webhooks wait for the upgrade") })
+		}
 		for _, nd := range c.others(first) {
 			upgrade(nd)
 		}

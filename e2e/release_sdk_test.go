@@ -29,16 +29,19 @@ func TestReleasePythonSDK(t *testing.T) {
 }
 
 func TestReleaseNodeSDK(t *testing.T) {
-	forEachReleaseSince(t, billingEntry, func(t *testing.T, rel release) {
-		nodeJS, released := needNode(t, "sdk/node"), filepath.Join(rel.src, "sdk/node")
+	t.Parallel()
+	nodeJS := needNode(t, "sdk/node")
+	api := func(t *testing.T, dir string) string { return toolOutput(t, ".", "node", "sdk/node/api.mjs", dir) }
+	now, installed := api(t, "../sdk/node"), installTarball(t)
+	runReleases(t, billingEntry, func(t *testing.T, rel release) {
+		released := filepath.Join(rel.src, "sdk/node")
 		modules, _ := filepath.Abs("../sdk/node/node_modules")
 		if err := os.Symlink(modules, filepath.Join(released, "node_modules")); err != nil && !os.IsExist(err) {
 			t.Fatal(err)
 		}
-		api := func(dir string) string { return toolOutput(t, ".", "node", "sdk/node/api.mjs", dir) }
-		wantLinesKept(t, "Limitd.take takes 2", api(released), api("../sdk/node"))
+		wantLinesKept(t, "Limitd.take takes 2", api(t, released), now)
 
-		testNodeLive(t, installTarball(t), rel.bin) // today's package against the release's node
+		testNodeLive(t, installed, rel.bin) // today's package against the release's node
 
 		// Inside the package, the driver's import of "limitd" is the package itself.
 		writeNodeFile(t, released, "src/driver.ts", readText(t, filepath.Join(rel.src, "e2e/sdk/node/driver.ts")))

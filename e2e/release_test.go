@@ -24,7 +24,12 @@ type release struct {
 	src, bin string // set by forEachRelease
 }
 
-var releases = []release{{commit: "f8d3a70", entry: 2}, {commit: "ff920a1", entry: 3}, {commit: "597e73e", entry: 4}}
+var releases = []release{
+	{commit: "f8d3a70", entry: 2}, // 0.1.0
+	{commit: "ff920a1", entry: 3}, // 0.2.0
+	{commit: "597e73e", entry: 4}, // 0.3.0
+	{commit: "4f0d017", entry: 5}, // 0.4.0
+}
 
 // hasFeatures reports whether the release has policies, holds, data commands and HTTP.
 func (r release) hasFeatures() bool { return r.entry >= 3 }
@@ -54,6 +59,11 @@ func forEachRelease(t *testing.T, test func(*testing.T, release)) { forEachRelea
 // forEachReleaseSince leaves out the releases that do not read an entry version.
 func forEachReleaseSince(t *testing.T, entry int64, test func(*testing.T, release)) {
 	t.Parallel()
+	runReleases(t, entry, test)
+}
+
+// runReleases is forEachReleaseSince for a test that is parallel already, and has prepared what its subtests share.
+func runReleases(t *testing.T, entry int64, test func(*testing.T, release)) {
 	for _, rel := range releases {
 		if rel.entry < entry {
 			continue

@@ -159,9 +159,11 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 		nd.r.checkNewFeatures("upgraded "+nd.id, true)
 	}
 	progress()
-	ports := reservePorts(t, 2)
-	launchBinary(t, rel.bin, nil, c.dir, "n4", "serve", "--node", "n4", "--data-dir", t.TempDir(),
-		"--listen", addr(ports[0]), "--peer-listen", addr(ports[1]), "--join", first.resp).wantRefusal(fmt.Sprint("reads entries up to version ", rel.entry))
+	if rel.entry < thisEntry { // otherwise it may join, as it did above
+		ports := reservePorts(t, 2)
+		launchBinary(t, rel.bin, nil, c.dir, "n4", "serve", "--node", "n4", "--data-dir", t.TempDir(),
+			"--listen", addr(ports[0]), "--peer-listen", addr(ports[1]), "--join", first.resp).wantRefusal(fmt.Sprint("reads entries up to version ", rel.entry))
+	}
 
 	for _, nd := range c.nodes {
 		nd.kill()
