@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 	"golang.org/x/sys/unix"
 
+	"limitd/internal/base/osutil"
 	"limitd/mutant"
 )
 
@@ -113,7 +114,7 @@ func (f walFile) Sync() error {
 		return nil
 	}
 	for {
-		err := syncSegment(f.File)
+		err := osutil.SyncData(f.File)
 		if err != unix.EINTR {
 			return wrapSync(f.Name(), err)
 		}
