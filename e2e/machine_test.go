@@ -85,7 +85,7 @@ func (m *lateness) since(began time.Time) time.Duration {
 
 // failUnlessStalled reports a property that holds only on a machine that keeps running: a stall
 // deposes healthy leaders and makes calls time out. After a stall the check is inconclusive.
-// The scenarios of jepsen/sim and the tests of cluster assert these properties in virtual time.
+// The scenarios of internal/server and the tests of cluster assert these properties in virtual time.
 func failUnlessStalled(t testing.TB, began time.Time, format string, args ...any) {
 	t.Helper()
 	problem := fmt.Sprintf(format, args...)

@@ -195,7 +195,7 @@ func jsProgram(t *testing.T, s *snippet) (cmds []*exec.Cmd) {
 	installed, _ := filepath.Abs("./clients/node/node_modules")
 	for _, version := range jsPackages[m[1]] {
 		if _, err := os.Stat(filepath.Join(installed, version)); err != nil {
-			testenv.Missing(t, "%v (make clients installs it)", err)
+			testenv.Missing(t, "%v (.ci/setup installs it)", err)
 		}
 		program := file(t, "snippet.mjs", s.code+"\nprocess.exit(0);\n")
 		link := filepath.Join(filepath.Dir(program), "node_modules", m[1])

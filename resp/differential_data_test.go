@@ -148,7 +148,7 @@ func TestDataAnswersAsRedisDoes(t *testing.T) {
 			t.Errorf("no template for %s", cmd.Name)
 		}
 	}
-	for seed := range *dataSeeds {
+	for seed := *firstSeed; seed < *firstSeed+*dataSeeds; seed++ {
 		g, size := &grammar{rand.New(rand.NewPCG(seed, 3))}, []int{6, 6, 900, 900}[seed%4]
 		for range 12 {
 			commands := [][]string{{"HELLO", fmt.Sprint(2 + seed%2)}, {"DEL", "h", "z", "l", "e"}}
@@ -175,7 +175,7 @@ func TestDataAnswersAsRedisDoes(t *testing.T) {
 
 func TestIncrexAnswersAsRedisDoes(t *testing.T) {
 	w := newTwins(t, startRedis(t, testenv.Program(t, "redis-server-8.8"), "8.8."))
-	for seed := range *dataSeeds {
+	for seed := *firstSeed; seed < *firstSeed+*dataSeeds; seed++ {
 		g := &grammar{rand.New(rand.NewPCG(seed, 4))}
 		commands := [][]string{{"HELLO", fmt.Sprint(2 + seed%2)}}
 		for range 300 {
@@ -218,7 +218,7 @@ func TestScriptsAnswerAsRedisDoes(t *testing.T) {
 	for line := range strings.Lines(readFile(t, "testdata/scripts.lua")) {
 		w.compare([][]string{{"FLUSHALL"}, {"EVAL", strings.ReplaceAll(line, "¶", "\n"), "1", "k", "3", "1e3"}})
 	}
-	for seed := range *dataSeeds {
+	for seed := *firstSeed; seed < *firstSeed+*dataSeeds; seed++ {
 		g := &grammar{rand.New(rand.NewPCG(seed, 5))}
 		var commands [][]string
 		for range 100 {

@@ -20,7 +20,10 @@ import (
 	"limitd/limiter"
 )
 
-var mixSeeds = flag.Int("mix-seeds", 24, "seeds of TestMixesOfFeatures")
+var (
+	mixSeeds  = flag.Uint64("mix-seeds", 24, "seeds of TestMixesOfFeatures")
+	firstSeed = flag.Uint64("seed", 0, "the first seed of TestMixesOfFeatures and of the comparisons with redis-server")
+)
 
 // TestMixesOfFeatures plays an application and its operator at random, and checks what they
 // rely on:
@@ -33,11 +36,11 @@ var mixSeeds = flag.Int("mix-seeds", 24, "seeds of TestMixesOfFeatures")
 // A new feature adds a step to mixSteps, and a situation to the list below.
 func TestMixesOfFeatures(t *testing.T) {
 	seen := map[string]int{}
-	for seed := range *mixSeeds {
+	for seed := *firstSeed; seed < *firstSeed+*mixSeeds; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				time.Sleep(time.Until(testnode.Start))
-				m := newMix(t, uint64(seed), seen)
+				m := newMix(t, seed, seen)
 				for range 300 {
 					mixSteps[m.rnd.IntN(len(mixSteps))](m)
 					m.checkBooks()

@@ -1,7 +1,6 @@
 // Command clients runs real, unmodified Redis clients against three real nodes of
 // limitd, breaks the nodes under them, and counts what each client was allowed. It
-// is `make clients` and, with fewer kills, `make clients-ci`, and runs in the root
-// of the module.
+// runs in the root of the module.
 //
 // A cell is one client at one task (cells.go). A limit of L is asked
 // 3·L times, and a cell is green only if the client itself counted what it should:

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	summaryBegin = "<!-- This list is written by make clients. -->"
+	summaryBegin = "<!-- This list is written by e2e/clients. -->"
 	summaryEnd   = "<!-- End of the list. -->"
 	summaryWidth = 116
 )

@@ -1,3 +1,5 @@
+//go:build slow || mutant
+
 package ledger
 
 import (
@@ -72,7 +74,7 @@ func TestLedger(t *testing.T) {
 		seed := *first + uint64(n)
 		covered, err := runSeed(t, seed, *length)
 		if err != nil {
-			t.Errorf("%v\nagain: go test ./jepsen/ledger -seeds 1 -seed %d -steps %d -history 1000", err, seed, *length)
+			t.Errorf("%v\nagain: go test -tags slow ./jepsen/ledger -seeds 1 -seed %d -steps %d -history 1000", err, seed, *length)
 		}
 		for kind, count := range covered {
 			sum[kind] += count

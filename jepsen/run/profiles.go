@@ -28,7 +28,7 @@ var profiles = map[string]Options{
 	"regional":    {Nemeses: "all", Time: time.Minute, Nodes: 5, Workers: 8, Rate: 100, Slow: true, Regional: true},
 	"ci-regional": {Nemeses: "far,cut,deaf,kill,stop,kill-leader", Time: 10 * time.Second, Nodes: 5, Workers: 8, Rate: 100, Slow: true, Regional: true},
 
-	// What every change goes through: each kind of fault, mixed with its kin.
+	// What `make jepsen` runs: each kind of fault, mixed with its kin.
 	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
 		Nemeses: "isolate-leader,halves,bridge,mute,peers-only,clients-only,sever,kill-leader,kill-after-ack,kill-majority,pause,stop,transfer,transfer-storm"},
 	"ci-machines": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400,
@@ -43,7 +43,7 @@ var profiles = map[string]Options{
 		Nemeses: "stop-all,new-addresses,overload"},
 }
 
-// CI are the profiles of every change.
+// CI are the profiles of `make jepsen`.
 var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly", "ci-operations", "ci-regional"}
 
 // Profile returns the options with this name.

@@ -1,3 +1,5 @@
+//go:build slow || mutant
+
 package sim
 
 import (
@@ -46,7 +48,7 @@ const resultLine = "sim result: "
 
 // tagged is what go test needs for this build: with crash points a seed draws other
 // faults.
-var tagged = map[bool]string{true: " -tags failpoint"}[crashPoints != nil]
+var tagged = map[bool]string{false: " -tags slow", true: " -tags slow,failpoint"}[crashPoints != nil]
 
 // TestSeeds simulates a cluster under faults once for each seed, and says how a seed
 // that fails is run again.

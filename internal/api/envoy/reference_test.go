@@ -1,3 +1,5 @@
+//go:build reference
+
 package envoy
 
 import (
@@ -49,7 +51,7 @@ func startReference(t *testing.T) *grpc.ClientConn {
 // The reference uses the wall clock, so this must not run across midnight UTC.
 func TestReference(t *testing.T) {
 	if *reference == "" {
-		t.Skip("run by make envoy-compare")
+		t.Fatal("name the program with -reference, as .ci/suites envoy does")
 	}
 	theirs := startReference(t)
 	for _, step := range script {

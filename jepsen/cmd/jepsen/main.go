@@ -6,7 +6,7 @@
 //	jepsen report D                                     the page of a run or of a soak, for people
 //	jepsen soak -time 2h -dir D                         run after run, a line for each in D/soak.jsonl
 //	jepsen soak -summary -dir D                         what the runs of a soak say together
-//	jepsen ci                                           the runs of every change, and the quick part of the self-test
+//	jepsen ci                                           one run of each profile whose name starts with ci-
 //	jepsen selftest                                     known-bad builds, each of which must be reported
 //
 // Exit codes: 0 valid, 1 invalid, 2 the verdict is unknown or there is no run.

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestReportShowsAllThatDidNotPass(t *testing.T) {
+	const events = `
+{"Action":"build-output","Output":"a.go:1: undefined: x\n"}
+{"Action":"output","Package":"p","Test":"TestQuiet","Output":"    a_test.go:1: detail\n"}
+{"Action":"pass","Package":"p","Test":"TestQuiet"}
+{"Action":"output","Package":"p","Test":"TestStall","Output":"    a_test.go:2: INCONCLUSIVE: too slow\n"}
+{"Action":"pass","Package":"p","Test":"TestStall"}
+{"Action":"output","Package":"p","Test":"TestRoot","Output":"    a_test.go:3: needs root\n"}
+{"Action":"output","Package":"p","Test":"TestRoot","Output":"--- SKIP: TestRoot (0.00s)\n"}
+{"Action":"skip","Package":"p","Test":"TestRoot"}
+{"Action":"output","Package":"p","Test":"TestWrong","Output":"=== RUN   TestWrong\n"}
+{"Action":"output","Package":"p","Test":"TestWrong","Output":"    a_test.go:4: got 1, want 2\n"}
+{"Action":"fail","Package":"p","Test":"TestWrong"}
+{"Action":"output","Package":"p","Test":"TestHangs","Output":"panic: test timed out\n"}
+{"Action":"output","Package":"p","Output":"FAIL\tp\n"}
+{"Action":"fail","Package":"p"}`
+	const want = `a.go:1: undefined: x
+    a_test.go:4: got 1, want 2
+FAIL	p
+panic: test timed out
+SKIPPED: p TestRoot: a_test.go:3: needs root
+INCONCLUSIVE: p TestStall: too slow
+2 tests passed, 1 failed, 1 skipped; 1 checks were inconclusive
+`
+	var got strings.Builder
+	if err := report(&got, strings.NewReader(events)); err != nil || got.String() != want {
+		t.Errorf("got %q, %v", got.String(), err)
+	}
+}
+
+func TestARunWithoutTestsFails(t *testing.T) {
+	if err := report(&strings.Builder{}, strings.NewReader(`{"Action":"skip","Package":"p"}`)); err == nil {
+		t.Error("it passed")
+	}
+}
