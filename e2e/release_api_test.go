@@ -25,7 +25,7 @@ func TestReleaseExportedNamesRemain(t *testing.T) {
 		}
 		now := exportedAPI(t, packages, "go", "-C", "..", "list")
 		// With the settings of release.build, so that nothing is compiled again.
-		for _, line := range exportedAPI(t, packages, "env", "CGO_ENABLED=0", "go", "-C", rel.src, "list", "-trimpath") {
+		for _, line := range exportedAPI(t, packages, "go", "-C", rel.src, "list", "-trimpath") {
 			if !slices.Contains(now, line) {
 				t.Errorf("removed or changed: %s", line)
 			}

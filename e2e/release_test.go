@@ -41,8 +41,8 @@ func (r release) build() error {
 	for _, args := range [][]string{
 		{"git", "-C", "..", "archive", "-o", r.src + ".tar", r.commit},
 		{"tar", "-xf", r.src + ".tar", "-C", r.src},
-		// As make dist builds. With -trimpath, the build cache serves any directory.
-		{"env", "CGO_ENABLED=0", "GOGC=400", "go", "build", "-C", r.src, "-buildvcs=false", "-trimpath", "-ldflags=-s", "-o", r.bin, "./cmd/limitd"},
+		// With -trimpath, the build cache serves any directory, and .ci/run has compiled the dependencies.
+		{"go", "build", "-C", r.src, "-buildvcs=false", "-trimpath", "-ldflags=-s", "-o", r.bin, "./cmd/limitd"},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%v: %w\n%s", args, err, out)
