@@ -228,3 +228,15 @@ func awaitAnswer(t *testing.T, address string) {
 		return err == nil
 	})
 }
+
+// remaining is what RL.PEEK says is left.
+func remaining(c client, key, limit string) int64 {
+	c.t.Helper()
+	var v []int64
+	eventually(c.t, 20*time.Second, "an answer to RL.PEEK", func() bool {
+		var err error
+		v, err = c.Do(context.Background(), "RL.PEEK", key, limit).Int64Slice()
+		return err == nil && len(v) == 7
+	})
+	return v[2]
+}

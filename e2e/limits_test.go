@@ -188,18 +188,6 @@ func oneCall(c client, command string, patience time.Duration) (got tally) {
 	}
 }
 
-// remaining is what RL.PEEK says is left.
-func remaining(c client, key, limit string) int64 {
-	c.t.Helper()
-	var v []int64
-	eventually(c.t, 20*time.Second, "an answer to RL.PEEK", func() bool {
-		var err error
-		v, err = c.Do(context.Background(), "RL.PEEK", key, limit).Int64Slice()
-		return err == nil && len(v) == 7
-	})
-	return v[2]
-}
-
 // What a person would type.
 func TestSeveralLimitsByHand(t *testing.T) {
 	t.Parallel()

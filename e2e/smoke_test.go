@@ -62,6 +62,7 @@ func startSingle(t testing.TB, dir string, ports []int) *process {
 
 func TestServeWithoutConfigIsReadyAtOnceAndDurable(t *testing.T) {
 	t.Parallel()
+	projectFiles(t, ".go") // so that Go's test cache sees a change to the binary's source
 	dir, ports := t.TempDir(), reservePorts(t, 2)
 	r := dial(t, addr(ports[0]))
 	for round := range int64(3) {

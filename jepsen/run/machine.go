@@ -72,7 +72,7 @@ func (m *machine) watch(o Options) (end func() error, err error) {
 	return func() error {
 		stop()
 		if late := m.behind(); late > 0 {
-			fmt.Printf("the machine did not keep up for %.1f s of the run\n", late.Seconds())
+			fmt.Printf("INCONCLUSIVE: jepsen availability: not checked for %.1f s, in which the machine did not keep up\n", late.Seconds())
 		}
 		return <-ended
 	}, nil
