@@ -33,7 +33,8 @@ const (
 
 // TestHostileClients: 10,000 connections that do nothing, 1,000 that take for ever to
 // send a command and some that never read cost bounded memory, and a client that works
-// beside them gets its answers. With the build tag latency, its p99 may at most double.
+// beside them gets its answers. Its p99 may at most double. With -hostile=1m or more, on an idle
+// machine, a higher ratio fails; in shorter runs it varies too much, and is inconclusive.
 func TestHostileClients(t *testing.T) {
 	length, began := *hostileFor, time.Now()
 	var files syscall.Rlimit
@@ -60,7 +61,7 @@ func TestHostileClients(t *testing.T) {
 			continue
 		}
 		problem := fmt.Sprintf("p99 of a call that is %s is %.1f times as long beside them (%.2f)", kind, r[rounds/2], r)
-		if boundsLatency {
+		if length >= time.Minute {
 			failUnlessStalled(t, began, "%s", problem)
 		} else {
 			testenv.Inconclusive(t, "%s", problem)

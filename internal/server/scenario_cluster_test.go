@@ -122,14 +122,15 @@ func (sc *scenario) await(what string, ok func() bool) {
 	}
 }
 
-// roles returns the leader and the other running nodes.
+// roles returns the leader and the other running nodes. A deposed leader that has not yet
+// heard of the newest term is one of the others.
 func (sc *scenario) roles() (leader *simNode, followers []*simNode) {
 	sc.Helper()
 	for _, n := range sc.nodes {
 		if !n.runs() {
 			continue
 		}
-		if leader == nil && n.server.node.Leading() {
+		if n.server.node.Leading() && n.status().Term == sc.term() {
 			leader = n
 		} else {
 			followers = append(followers, n)

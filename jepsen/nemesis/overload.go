@@ -35,7 +35,7 @@ var overloads = []Nemesis{
 func (e *Env) judgeFlood(user, key string, f *workload.Flood, reader workload.Dialer) {
 	count, err := reader.Flooded(e.leader(), key)
 	if err != nil {
-		fmt.Printf("overload by %s: not judged: %v\n", user, err)
+		fmt.Printf("INCONCLUSIVE: jepsen overload by %s: the counter could not be read: %v\n", user, err)
 		return
 	}
 	fmt.Printf("overload by %s: %v\n", user, f)

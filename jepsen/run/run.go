@@ -48,11 +48,11 @@ commands = ["limit", "read", "admin"]
 %[3]s[[user]]
 name = "` + workload.FloodUser + `"
 password = "` + workload.Password + `"
-commands = ["admin"]
+commands = ["limit", "read", "admin"]
 [[user]]
 name = "` + workload.AsyncFloodUser + `"
 password = "` + workload.Password + `"
-commands = ["admin"]
+commands = ["limit", "read", "admin"]
 %[3]s`
 
 // idTTL is limits.id_ttl: so short that IDs are forgotten within a run, and longer than
