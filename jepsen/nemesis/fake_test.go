@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"limitd/internal/testutil/memnet"
 	"limitd/jepsen/history"
 	"limitd/jepsen/lab"
 )
@@ -26,6 +27,9 @@ import (
 type fakeLab struct {
 	undialable string // the target of the firewall rules
 	clings     bool   // it leads nevertheless
+
+	counters map[string]int // of the floods
+	miscount int            // added to a counter when it is read
 
 	lab.Lab
 	dir     string // of the history
@@ -64,7 +68,7 @@ type fakeNode struct {
 }
 
 func newFakeLab(voters, spares int) *fakeLab {
-	l := &fakeLab{members: map[string]string{}}
+	l := &fakeLab{members: map[string]string{}, counters: map[string]int{}}
 	for i := range voters + spares {
 		n := &fakeNode{l: l, id: fmt.Sprintf("n%d", i+1), data: data(), drift: 1}
 		if i < voters {
@@ -200,7 +204,7 @@ func (l *fakeLab) Dial(id string, _ lab.Port, _ time.Duration) (net.Conn, error)
 	if !l.node(id).Running() {
 		return nil, errors.New("nobody")
 	}
-	here, there := net.Pipe()
+	here, there := memnet.Pipe()
 	go func() {
 		defer there.Close()
 		for in := bufio.NewReader(there); ; {
@@ -216,6 +220,9 @@ func (l *fakeLab) Dial(id string, _ lab.Port, _ time.Duration) (net.Conn, error)
 				b := make([]byte, size+2)
 				io.ReadFull(in, b)
 				args = append(args, string(b[:size]))
+			}
+			if args[0] == "EVAL" {
+				time.Sleep(50 * time.Millisecond) // or a flood would keep virtual time from passing
 			}
 			if _, err := io.WriteString(there, l.answer(id, args)); err != nil {
 				return
@@ -239,6 +246,13 @@ func (l *fakeLab) answer(id string, args []string) string {
 		l.entries += 100
 		text := fmt.Sprintf("raft_role:%s\r\nraft_term:1\r\nready:1\r\nraft_commit_index:%d\r\n", role, l.entries)
 		return fmt.Sprintf("$%d\r\n%s\r\n", len(text), text)
+	case args[0] == "AUTH", args[0] == "SELECT":
+		return "+OK\r\n"
+	case args[0] == "EVAL":
+		l.counters[args[3]]++
+		return ":1\r\n"
+	case args[0] == "GET":
+		return fmt.Sprintf("+%d\r\n", l.counters[args[1]]+l.miscount)
 	case line == "RL.CLUSTER NODES":
 		text := fmt.Sprintf("*%d\r\n", len(l.nodes))
 		for _, n := range l.nodes {

@@ -24,6 +24,9 @@ type conn struct {
 	readBy, writeBy time.Time
 }
 
+// Pipe is like net.Pipe, but a write does not wait for its reader until the window is full.
+func Pipe() (net.Conn, net.Conn) { return pair(&net.TCPAddr{}, &net.TCPAddr{}) }
+
 func pair(clientAddr, serverAddr net.Addr) (client, server *conn) {
 	changed := sync.NewCond(new(sync.Mutex))
 	client = &conn{addr: clientAddr, changed: changed}

@@ -1,0 +1,24 @@
+package nemesis
+
+import (
+	"context"
+	"fmt"
+	"testing"
+)
+
+// Both floods must not count too much, and only the asynchronous one may count too little.
+func TestAFloodsCounterMustMatchItsReplies(t *testing.T) {
+	for miscount, complaints := range map[int]int{1: 2, 0: 0, -1: 1} {
+		inBubble(t, fmt.Sprint(miscount), func(t *testing.T, ctx context.Context) {
+			e, l := newEnv(t, 3, 0)
+			l.miscount = miscount
+			found, _ := Find("overload")
+			if err := found[0].Run(ctx, e); err != nil {
+				t.Fatal(err)
+			}
+			if len(l.counters) != 2 || len(e.Complaints()) != complaints {
+				t.Errorf("counters %v, complaints %q; want 2 and %d", l.counters, e.Complaints(), complaints)
+			}
+		})
+	}
+}
