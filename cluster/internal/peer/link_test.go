@@ -265,10 +265,11 @@ func TestLinkComesBackWhenThePeerDoes(t *testing.T) {
 			t.Fatal(o)
 		}
 		b.Close()
-		until(t, "the peer is missed", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Refused })
-		if a.LastError(addr) == nil {
-			t.Error("no reason is told")
-		}
+		// A failed write refuses a call too, but only a failed dial gives a reason.
+		until(t, "the peer is missed for a reason", func() bool {
+			_, o := a.Call(addr, KindForward, nil, time.Second)
+			return o == fsm.Refused && a.LastError(addr) != nil
+		})
 		startPeers(t, "n2-00000002", withHandler(KindForward, echo), func(c *Config) { c.Listen = addr })
 		until(t, "the peer is back", func() bool { _, o := a.Call(addr, KindForward, nil, time.Second); return o == fsm.Applied })
 		if err := a.LastError(addr); err != nil {
