@@ -1,5 +1,5 @@
-// Command gotest runs go test with its arguments, and ends with a list of the skipped tests and
-// inconclusive checks. go test itself shows those only among all other output, with -v.
+// Command gotest runs go test with its arguments, and ends with a list of the skipped tests,
+// inconclusive checks and failed tests. go test itself shows those only among all other output.
 package main
 
 import (
@@ -25,7 +25,7 @@ func run(args []string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	if err := report(os.Stdout, events); err != nil {
+	if err := report(os.Stdout, events, args); err != nil {
 		cmd.Process.Kill()
 		return err
 	}

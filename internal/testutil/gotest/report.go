@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 
@@ -24,12 +25,14 @@ type results struct {
 	passed, failed int
 	skipped        []string
 	inconclusive   []string
+	args           []string // of go test
+	reruns         []string // a command for each failed top-level test
 }
 
 // report prints each package's result and the output of failed tests, then the skipped tests,
-// the inconclusive checks and the totals.
-func report(w io.Writer, events io.Reader) error {
-	r := &results{w: w, running: map[string]map[string][]string{}}
+// the inconclusive checks, the commands that repeat the failures, and the totals.
+func report(w io.Writer, events io.Reader, args []string) error {
+	r := &results{w: w, args: args, running: map[string]map[string][]string{}}
 	for decoder := json.NewDecoder(events); ; {
 		var e event
 		err := decoder.Decode(&e)
@@ -45,7 +48,7 @@ func report(w io.Writer, events io.Reader) error {
 			r.testEvent(e)
 		}
 	}
-	for _, line := range slices.Concat(r.skipped, r.inconclusive) {
+	for _, line := range slices.Concat(r.skipped, r.inconclusive, r.reruns) {
 		fmt.Fprintln(w, line)
 	}
 	fmt.Fprintf(w, "%d tests passed, %d failed, %d skipped; %d checks were inconclusive\n", r.passed, r.failed, len(r.skipped), len(r.inconclusive))
@@ -84,13 +87,39 @@ func (r *results) testEvent(e event) {
 		r.passed++
 	case "fail":
 		r.failed++
-		fmt.Fprint(r.w, strings.Join(tests[e.Test], ""))
+		fmt.Fprint(r.w, strings.Join(resultFirst(tests[e.Test]), ""))
+		if !strings.Contains(e.Test, "/") {
+			r.reruns = append(r.reruns, "FAILED: "+r.rerun(e))
+		}
 	case "skip":
 		r.skipped = append(r.skipped, "SKIPPED: "+name+": "+skipReason(tests[e.Test]))
 	default:
 		return
 	}
 	delete(tests, e.Test)
+}
+
+// resultFirst moves the line that names a failed test above its messages, where go test has it.
+func resultFirst(output []string) []string {
+	i := slices.IndexFunc(output, func(line string) bool { return strings.HasPrefix(line, "--- FAIL") })
+	if i < 0 {
+		return output
+	}
+	return slices.Concat(output[i:i+1], output[:i], output[i+1:])
+}
+
+// rerun returns the command that runs one test with the flags and the seed of this run.
+func (r *results) rerun(e event) string {
+	words := []string{"go test", e.Package, "-run '^" + e.Test + "$'"}
+	if seed := os.Getenv("RAPID_SEED"); seed != "" {
+		words = slices.Insert(words, 0, "RAPID_SEED="+seed)
+	}
+	for _, arg := range r.args {
+		if !strings.HasPrefix(arg, "./") {
+			words = append(words, arg)
+		}
+	}
+	return strings.Join(words, " ")
 }
 
 // skipReason returns the last line that a test logged.

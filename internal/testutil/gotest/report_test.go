@@ -17,26 +17,30 @@ func TestReportShowsAllThatDidNotPass(t *testing.T) {
 {"Action":"skip","Package":"p","Test":"TestRoot"}
 {"Action":"output","Package":"p","Test":"TestWrong","Output":"=== RUN   TestWrong\n"}
 {"Action":"output","Package":"p","Test":"TestWrong","Output":"    a_test.go:4: got 1, want 2\n"}
+{"Action":"output","Package":"p","Test":"TestWrong","Output":"--- FAIL: TestWrong (0.00s)\n"}
 {"Action":"fail","Package":"p","Test":"TestWrong"}
 {"Action":"output","Package":"p","Test":"TestHangs","Output":"panic: test timed out\n"}
 {"Action":"output","Package":"p","Output":"FAIL\tp\n"}
 {"Action":"fail","Package":"p"}`
 	const want = `a.go:1: undefined: x
+--- FAIL: TestWrong (0.00s)
     a_test.go:4: got 1, want 2
 FAIL	p
 panic: test timed out
 SKIPPED: p TestRoot: a_test.go:3: needs root
 INCONCLUSIVE: p TestStall: too slow
+FAILED: RAPID_SEED=7 go test p -run '^TestWrong$' -tags slow
 2 tests passed, 1 failed, 1 skipped; 1 checks were inconclusive
 `
+	t.Setenv("RAPID_SEED", "7")
 	var got strings.Builder
-	if err := report(&got, strings.NewReader(events)); err != nil || got.String() != want {
+	if err := report(&got, strings.NewReader(events), []string{"-tags", "slow", "./..."}); err != nil || got.String() != want {
 		t.Errorf("got %q, %v", got.String(), err)
 	}
 }
 
 func TestARunWithoutTestsFails(t *testing.T) {
-	if err := report(&strings.Builder{}, strings.NewReader(`{"Action":"skip","Package":"p"}`)); err == nil {
+	if err := report(&strings.Builder{}, strings.NewReader(`{"Action":"skip","Package":"p"}`), nil); err == nil {
 		t.Error("it passed")
 	}
 }
