@@ -88,5 +88,6 @@ func downloadCurrent(ctx context.Context, node client.Client, w io.Writer) error
 	if _, err := node.Call(ctx, client.Timeout, "EXISTS", admin.ProbeKey); err != nil {
 		return err
 	}
-	return node.Backup(ctx, saveTimeout, w, func(int64, int64) {})
+	_, err := node.Backup(ctx, saveTimeout, w, func(int64, int64) {})
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,10 +78,15 @@ func (c *remote) rows(ctx context.Context, timeout time.Duration, addr, what str
 func waitForCluster(ctx context.Context, ask func(ctx context.Context, addr, what string) ([]object, error), ids []string, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	var missing []string
 	for {
-		missing := clusterMisses(ctx, ask, ids)
-		if len(missing) == 0 {
+		polled := clusterMisses(ctx, ask, ids)
+		if len(polled) == 0 {
 			return nil
+		}
+		// A poll that the deadline cut short would blame healthy nodes.
+		if deadline, _ := ctx.Deadline(); missing == nil || time.Now().Before(deadline) {
+			missing = polled
 		}
 		select {
 		case <-ctx.Done():
@@ -99,36 +105,30 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 	if err != nil {
 		return []string{err.Error()}
 	}
-	var lead int64
-	members := map[string]int64{} // applied index
-	for _, n := range nodes {
-		id, role := n.text("id"), n.text("role")
-		if role == "none" {
-			continue
-		}
-		if role == "nonvoter" && slices.Contains(ids, id) {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n object) bool { return n.text("role") == "none" })
+	applied, errs := make([]int64, len(nodes)), make([]error, len(nodes))
+	var asking sync.WaitGroup // all at once, so that a dead machine does not use up the others' time
+	for i, n := range nodes {
+		asking.Go(func() { applied[i], errs[i] = askMember(ctx, ask, n.text("resp")) })
+	}
+	asking.Wait()
+	leader := slices.IndexFunc(nodes, func(n object) bool { return n.text("role") == "leader" })
+	for i, n := range nodes {
+		id := n.text("id")
+		if n.text("role") == "nonvoter" && slices.Contains(ids, id) {
 			missing = append(missing, id+" is not a voter yet")
 		}
-		applied, err := askMember(ctx, ask, n.text("resp"))
-		if err != nil {
-			missing = append(missing, fmt.Sprintf("%s: %v", id, err))
-			continue
-		}
-		members[id] = applied
-		if role == "leader" {
-			lead = applied
+		if errs[i] != nil {
+			missing = append(missing, fmt.Sprintf("%s: %v", id, errs[i]))
+		} else if leader >= 0 && applied[i]+waitLevel < applied[leader] {
+			missing = append(missing, fmt.Sprintf("%s is %d entries behind", id, applied[leader]-applied[i]))
 		}
 	}
-	if lead == 0 {
+	if leader < 0 || errs[leader] != nil {
 		missing = append(missing, "no leader is known")
 	}
-	for id, applied := range members {
-		if applied+waitLevel < lead {
-			missing = append(missing, fmt.Sprintf("%s is %d entries behind", id, lead-applied))
-		}
-	}
 	for _, id := range ids {
-		if !slices.ContainsFunc(nodes, func(n object) bool { return n.text("id") == id && n.text("role") != "none" }) {
+		if !slices.ContainsFunc(nodes, func(n object) bool { return n.text("id") == id }) {
 			missing = append(missing, id+" is not a member")
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -79,5 +80,33 @@ func TestWaitGivesUpWithTheReason(t *testing.T) {
 	}
 	if err := waitForCluster(context.Background(), level().ask, nil, time.Minute); err != nil {
 		t.Errorf("%v", err)
+	}
+}
+
+func TestWaitBlamesOnlyTheDeadMachine(t *testing.T) {
+	f := level()
+	f.nodes[0], f.nodes[1] = f.nodes[1], f.nodes[0] // it is listed before the leader
+	ask := func(ctx context.Context, addr, what string) ([]object, error) {
+		takes := 10 * time.Millisecond
+		if addr == "a2" {
+			takes = 5 * time.Second
+		}
+		select {
+		case <-ctx.Done():
+		case <-time.After(takes):
+			if addr != "a2" {
+				return f.ask(ctx, addr, what)
+			}
+		}
+		return nil, errors.New("timed out")
+	}
+	// The deadline falls into the first poll, and into each part of the second.
+	for _, ms := range []time.Duration{1000, 5100, 5215, 5225, 6000} {
+		synctest.Test(t, func(t *testing.T) {
+			err := waitForCluster(t.Context(), ask, nil, ms*time.Millisecond)
+			if want := "timed out after " + (ms * time.Millisecond).String() + ": n2: timed out"; err == nil || err.Error() != want {
+				t.Errorf("got %v, want %s", err, want)
+			}
+		})
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func newHealth() *cobra.Command {
-	var c remote
+	c := remote{Client: client.Client{AnyState: true}}
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "health",

@@ -3,10 +3,12 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -21,6 +23,10 @@ func runLine(t *testing.T, line string) (string, int) {
 
 // scriptedNode answers connection commands itself and passes the last argument of others to reply.
 func scriptedNode(t *testing.T, reply func(c net.Conn, last string)) string {
+	return nodeWithStatus(t, "*2\r\n+ready\r\n:1", reply)
+}
+
+func nodeWithStatus(t *testing.T, status string, reply func(c net.Conn, last string)) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -37,13 +43,15 @@ func scriptedNode(t *testing.T, reply func(c net.Conn, last string)) string {
 				if err != nil {
 					break
 				}
-				switch name := strings.ToUpper(string(cmd.Args[0])); name {
-				case "HELLO":
+				switch name, last := strings.ToUpper(string(cmd.Args[0])), string(cmd.Args[len(cmd.Args)-1]); {
+				case name == "HELLO":
 					io.WriteString(c, "*0\r\n")
-				case "PING":
+				case name == "PING":
 					io.WriteString(c, "+PONG\r\n")
+				case name == "RL.CLUSTER" && last == "STATUS":
+					io.WriteString(c, status+"\r\n")
 				default:
-					reply(c, string(cmd.Args[len(cmd.Args)-1]))
+					reply(c, last)
 				}
 			}
 			c.Close()
@@ -67,6 +75,35 @@ func TestNextAddressIsTriedOnlyIfNothingRan(t *testing.T) {
 		t.Setenv("LIMITD_ADDR", first+", redis://"+good)
 		if out, code := runLine(t, "throttle k 0 1 1"); code != want {
 			t.Errorf("exit %d, want %d: %s", code, want, out)
+		}
+	}
+}
+
+func TestSaveChoosesTheMostCurrentNode(t *testing.T) {
+	node := func(path, status string) string {
+		return nodeWithStatus(t, status, func(c net.Conn, _ string) { io.WriteString(c, "+"+path+"\r\n") })
+	}
+	const status = "*6\r\n+applied_index\r\n:%d\r\n+ready\r\n:%d\r\n+lag_ms\r\n:%d"
+	var (
+		ready     = node("ready", fmt.Sprintf(status, 5, 1, 0))
+		ahead     = node("ahead", fmt.Sprintf(status, 9, 0, 61_500))
+		restarted = node("restarted", fmt.Sprintf(status, 7, 0, -1))
+		silent    = node("silent", "-NOPERM no")
+		dead      = freeAddress(t)
+	)
+	for _, c := range []struct {
+		addresses []string
+		want      string
+	}{
+		{[]string{ahead, dead, ready}, `^ready\n$`},
+		{[]string{ahead, silent}, `^silent\n$`},
+		{[]string{restarted, ahead, dead}, ahead + ` has no leader.* the last 1m2s\nahead\n$`},
+		{[]string{ahead, restarted}, `\nahead\n$`},
+		{[]string{restarted}, `every write since the cluster_time .*\nrestarted\n$`},
+	} {
+		out, code := runLine(t, "snapshot save --addr "+strings.Join(c.addresses, ","))
+		if code != exitOK || !regexp.MustCompile(c.want).MatchString(out) {
+			t.Errorf("exit %d: %q, want %s", code, out, c.want)
 		}
 	}
 }

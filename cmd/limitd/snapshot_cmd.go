@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"limitd/internal/base/osutil"
+	"limitd/internal/client"
 	"limitd/snapshot"
 )
 
@@ -35,7 +36,10 @@ func newSnapshotSave(c *remote) *cobra.Command {
 		Use:   "save",
 		Short: "Save a backup and print its path",
 		Long: `Save a verified backup and print its path. With --output, the backup is downloaded
-to this machine. Without it, the backup stays on the node's disk.`,
+to this machine. Without it, the backup stays on the node's disk.
+
+It comes from the first node that has a leader. If none has, it comes from the node
+with the most data, and a warning says how old that may be.`,
 		Example: `  limitd snapshot save --output backup.snapshot
   limitd snapshot save --output - | gzip > backup.snapshot.gz
   limitd snapshot save --addr 127.0.0.1:6381`,
@@ -46,13 +50,30 @@ to this machine. Without it, the backup stays on the node's disk.`,
 		if cmd.Flags().Changed("output") {
 			return c.download(cmd, *output)
 		}
-		path, err := c.Call(cmd.Context(), saveTimeout, "RL.SNAPSHOT", "SAVE")
+		path, from, err := c.Save(cmd.Context(), saveTimeout)
 		if err != nil {
 			return err
 		}
+		warnIfStale(cmd, from)
 		return c.printPath(cmd, path)
 	}
 	return cmd
+}
+
+func warnIfStale(cmd *cobra.Command, from client.Source) {
+	if !from.Stale {
+		return
+	}
+	var lacks string
+	switch {
+	case from.Lag > 0:
+		lacks = fmt.Sprintf("the writes of the last %v", from.Lag.Truncate(time.Second)+time.Second)
+	case !from.Changed.IsZero():
+		lacks = "every write since " + from.Changed.UTC().Format(time.RFC3339)
+	default:
+		lacks = "every write since the cluster_time that `limitd snapshot inspect` shows"
+	}
+	warn(cmd, from.Host+" has no leader, so the backup may lack "+lacks)
 }
 
 func (c *remote) printPath(cmd *cobra.Command, path any) error {

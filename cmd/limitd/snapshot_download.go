@@ -32,10 +32,14 @@ func (c *remote) download(cmd *cobra.Command, output string) error {
 			progress = cmd.ErrOrStderr()
 		}
 		fmt.Fprint(progress, "taking a snapshot")
-		defer fmt.Fprintln(progress)
-		return c.Backup(ctx, saveTimeout, w, func(done, total int64) {
+		from, err := c.Backup(ctx, saveTimeout, w, func(done, total int64) {
 			fmt.Fprintf(progress, "\rreceived %.1f of %.1f MiB (%d%%)", float64(done)/(1<<20), float64(total)/(1<<20), 100*done/total)
 		})
+		fmt.Fprintln(progress)
+		if err == nil {
+			warnIfStale(cmd, from)
+		}
+		return err
 	}
 	switch {
 	case output == "":

@@ -11,10 +11,37 @@ import (
 	"limitd/snapshot"
 )
 
+// Source describes the node that made a backup.
+type Source struct {
+	Host    string
+	Stale   bool          // it had no leader, so the backup may lack recent writes
+	Lag     time.Duration // bounds the age of a stale backup; not positive: unknown
+	Changed time.Time     // the cluster's date at the last change, for a download
+}
+
+func (s *session) source(ctx context.Context) (Source, error) {
+	st, err := s.status(ctx, Timeout)
+	return Source{Host: s.host, Stale: st.leaderless, Lag: st.lag}, err
+}
+
+// Save has a node write a backup to its own disk, and returns the path.
+func (c Client) Save(ctx context.Context, timeout time.Duration) (path any, from Source, err error) {
+	err = c.withSession(ctx, func(s *session) (err error) {
+		if from, err = s.source(ctx); err == nil {
+			path, err = s.call(ctx, timeout, "RL.SNAPSHOT", "SAVE")
+		}
+		return err
+	})
+	return path, from, err
+}
+
 // Backup has a node take a snapshot, copies it to w, and verifies it on the way.
 // After an error, what was written must be discarded. timeout applies to each command.
-func (c Client) Backup(ctx context.Context, timeout time.Duration, w io.Writer, progress func(done, total int64)) error {
-	return c.withSession(ctx, func(s *session) error {
+func (c Client) Backup(ctx context.Context, timeout time.Duration, w io.Writer, progress func(done, total int64)) (from Source, err error) {
+	err = c.withSession(ctx, func(s *session) (err error) {
+		if from, err = s.source(ctx); err != nil {
+			return err
+		}
 		reply, err := s.call(ctx, timeout, "RL.SNAPSHOT", "OPEN")
 		if text, _ := ErrorReply(err); strings.HasPrefix(text, "ERR unknown") {
 			return fmt.Errorf("%s cannot send backups: upgrade it, or omit --output to save on its disk", s.host)
@@ -25,7 +52,7 @@ func (c Client) Backup(ctx context.Context, timeout time.Duration, w io.Writer, 
 		total, _ := reply.(int64)
 		var done int64
 		var failed error // reported in place of the truncation that it causes
-		_, err = snapshot.Inspect(&partReader{next: func() string {
+		info, err := snapshot.Inspect(&partReader{next: func() string {
 			if failed != nil || done >= total {
 				return ""
 			}
@@ -41,8 +68,10 @@ func (c Client) Backup(ctx context.Context, timeout time.Duration, w io.Writer, 
 		if err = cmp.Or(failed, err); err != nil {
 			return fmt.Errorf("backup failed after %d of %d bytes: %v", done, total, err) // not wrapped: w cannot start again
 		}
+		from.Changed = time.Unix(0, info.Header.T+info.Header.Offset)
 		return nil
 	})
+	return from, err
 }
 
 // partReader reads the parts that next returns, until one is empty.

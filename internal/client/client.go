@@ -12,7 +12,6 @@ import (
 	"net"
 	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"limitd/internal/base/osutil"
@@ -52,6 +51,9 @@ type Client struct {
 	CACert, Cert, Key string // PEM files
 	SNI               string // the name to verify, if it is not the address's
 
+	// AnyState uses the first node that answers, even without a leader, for a question about that node.
+	AnyState bool
+
 	host string // see At
 }
 
@@ -63,49 +65,6 @@ func (c Client) Call(ctx context.Context, timeout time.Duration, args ...any) (r
 		return err
 	})
 	return reply, err
-}
-
-// withSession runs use on the first node that is available.
-func (c Client) withSession(ctx context.Context, use func(*session) error) error {
-	all, err := c.endpoints()
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrConnect, err)
-	}
-	config, secure, err := c.TLSConfig()
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrConnect, err)
-	}
-	// The default addresses belong to different clusters: one that accepts is never skipped.
-	defaults := c.Addr+c.host+os.Getenv(EnvAddr) == ""
-	var errs []error
-	for i, e := range all {
-		e.tls = e.tls || secure
-		s, err := dial(ctx, e, config)
-		for try := 1; len(all) == 1 && try < 5 && errors.Is(err, syscall.ECONNREFUSED); try++ { // it may be starting
-			time.Sleep(100 * time.Millisecond)
-			s, err = dial(ctx, e, config)
-		}
-		if err == nil {
-			if !defaults && i < len(all)-1 {
-				err = s.probe(ctx)
-			}
-			if err == nil {
-				err = use(s)
-			}
-			s.close()
-		}
-		reply, _ := ErrorReply(err)
-		code, _, _ := strings.Cut(reply, " ")
-		skip := errors.Is(err, ErrConnect) || code == "CLUSTERDOWN" || code == "LOADING"
-		if !skip || defaults && !errors.Is(err, syscall.ECONNREFUSED) {
-			return err
-		}
-		errs = append(errs, err)
-	}
-	if defaults {
-		return fmt.Errorf("%w to %s: start a node with `limitd serve`, or pass --addr", ErrConnect, strings.ReplaceAll(defaultAddrs, ",", " or "))
-	}
-	return errors.Join(errs...)
 }
 
 // session is one connection. It is never reopened.
@@ -150,15 +109,6 @@ func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error)
 func (s *session) close() {
 	s.redis.Close()
 	s.conn.Close()
-}
-
-// probe detects a node that accepts connections but does not answer.
-func (s *session) probe(ctx context.Context) error {
-	_, err := s.call(ctx, probeTimeout, "PING")
-	if err != nil && !errors.Is(err, ErrConnect) {
-		return fmt.Errorf("%w to %w", ErrConnect, err)
-	}
-	return err
 }
 
 func (s *session) call(ctx context.Context, timeout time.Duration, args ...any) (any, error) {
