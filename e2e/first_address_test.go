@@ -51,6 +51,7 @@ limits = "concurrent:2"
 	l.hub.sh("redis-cli -h 127.0.0.1 -p 6379 SET imported 1")
 
 	ran := "health\n"
+	var found string // by the group in an earlier pattern
 	for _, step := range []struct {
 		line, want string
 		fails      bool
@@ -66,8 +67,8 @@ limits = "concurrent:2"
 		{line: "policy overrides", want: "bob"},
 		{line: "check api u=ann --cost 10 --json", want: `"remaining": 90`},
 		{line: "check jobs --hold job", want: "allowed"},
-		{line: "holds list jobs running", want: "job"},
-		{line: "holds cancel jobs running --id job"},
+		{line: "holds list jobs running --json", want: `"id": "(\S+)"`},
+		{line: "holds cancel jobs running --id FOUND"},
 		{line: "adjust api quota u=ann --units -1 --id ticket"},
 		{line: "usage api", want: "ann"},
 		{line: "credit add api quota u=ann --units 5 --id gift"},
@@ -96,9 +97,13 @@ limits = "concurrent:2"
 		{line: "cluster demote d", want: "is now a non-voter"},
 		{line: "cluster remove d", want: "was removed"},
 	} {
-		out, err := l.hub.cli(step.line + list)
-		if (err != nil) != step.fails || !regexp.MustCompile(step.want).MatchString(out) {
+		out, err := l.hub.cli(strings.Replace(step.line, "FOUND", found, 1) + list)
+		match := regexp.MustCompile(step.want).FindStringSubmatch(out)
+		if (err != nil) != step.fails || match == nil {
 			t.Errorf("limitd %s: %v, and it printed %q; want %s", step.line, err, out, step.want)
+		}
+		if len(match) > 1 {
+			found = match[1]
 		}
 		ran += step.line + "\n"
 	}
