@@ -45,6 +45,8 @@ func TestDeployPage(t *testing.T) {
 	load := d.startLoad("maintenance")
 
 	load.progress()
+	d.checkLoopsStop()
+	load.progress()
 	d.section("Restart and stop")
 	load.progress()
 	d.section("Rotate the cluster secret")
@@ -114,6 +116,37 @@ for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
 	t.Logf("%d admissions before the backup, all restored", total)
 }
 
+// checkLoopsStop pastes the procedures that stop every node into a shell that goes on after an
+// error, as an operator's does, while something is wrong.
+func (d *deployment) checkLoopsStop() {
+	mustFail := func(running string, titles ...string) {
+		for _, title := range titles {
+			_, body, _ := strings.Cut(d.page, "\n## "+title+"\n")
+			d.shell(fmt.Sprintf(`pids() { for h in %s; do ssh root@$h.limitd.test 'kill -0 $(cat /var/lib/limitd.pid) && cat /var/lib/limitd.pid' || return; done; }
+before=$(pids)
+if . %q; then false; fi
+test "$(pids)" = "$before"`, running, d.hub.write("pasted.sh", shellBlocks(body)[0])))
+		}
+	}
+	mustFail("n1 n2 n3", "Restore") // there is no backup
+	d.shell(`limitd snapshot save --output backup.snapshot
+ssh root@n3.limitd.test 'echo "[limitz]" >> /etc/limitd/limitd.toml'`)
+	mustFail("n1 n2 n3", "Restart and stop", "Log stores", "Restore")
+
+	d.shell(`push n3.limitd.test; rm backup.snapshot
+limitd() { command limitd "$@" --timeout 3s; } # only cluster wait follows
+ssh root@n3.limitd.test systemctl stop limitd`)
+	mustFail("n1 n2", "Restart and stop", "Log stores")
+	d.shell("unset -f limitd; ssh root@n3.limitd.test systemctl start limitd; limitd cluster wait")
+
+	// A node that passes the check and then does not start.
+	d.shell(`limitd() { command limitd "$@" --timeout 10s; }
+ssh root@n1.limitd.test chmod 0 /var/lib/limitd/data/LOCK`)
+	mustFail("n2 n3", "Restart and stop")
+	d.shell(`unset -f limitd
+ssh root@n1.limitd.test 'chmod 600 /var/lib/limitd/data/LOCK && systemctl start limitd'; limitd cluster wait`)
+}
+
 // checkCredentials checks that every node has taken the new credentials and refuses the rest.
 func (d *deployment) checkCredentials() {
 	t, ctx := d.t, d.t.Context()
@@ -170,7 +203,7 @@ func newDeployment(t *testing.T) *deployment {
 	for _, page := range []string{"deploy", "operate", "sizing", "backup"} {
 		d.page += readText(t, "../docs/"+page+".md")
 	}
-	for _, program := range []string{"bash", "curl", "nginx", "dpkg", "openssl", "redis-cli", "setpriv"} {
+	for _, program := range []string{"bash", "curl", "nginx", "dpkg", "openssl", "redis-cli", "runuser", "setpriv"} {
 		testenv.Program(t, program)
 	}
 	for _, script := range []string{"ssh", "systemctl"} {
