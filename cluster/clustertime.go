@@ -69,6 +69,31 @@ func (ct *clusterTime) noteBounded(applied int64) {
 	ct.boundedBases.Add(1)
 }
 
+// A jump of cluster time is logged as a warning from warnJump, and as an error from errorJump.
+const (
+	warnJump  = time.Hour
+	errorJump = 24 * time.Hour
+)
+
+// noteJump logs a large step that wall clocks gave cluster time. No node can tell a long outage
+// from clocks that are ahead, but the operator can.
+func (ct *clusterTime) noteJump(applied, base int64) {
+	base, _ = boundBase(base, applied)
+	jump := time.Duration(base - applied)
+	if jump < warnJump {
+		return
+	}
+	level := slog.LevelWarn
+	if jump >= errorJump {
+		level = slog.LevelError
+	}
+	offset := ct.replica.fsm.State().Offset
+	date := func(at int64) time.Time { return time.Unix(0, at+offset).UTC() }
+	ct.log.Log(context.Background(), level,
+		"cluster time jumped forward to the voters' wall clocks; unless the cluster was down that long, limits, bans and credits have expired early",
+		"jump", jump.Round(time.Second), "from", date(applied), "to", date(base), "see", "docs/operate.md#clocks-and-dates")
+}
+
 // errNoMajority: too few voters told their clocks.
 var errNoMajority = errors.New("no quorum of voters reported their clocks")
 
@@ -102,6 +127,9 @@ func (ct *clusterTime) electClock(ctx context.Context) (*leaderClock, error) {
 			said[i].wall -= ct.replica.fsm.State().Offset // a wall clock tells the date
 		}
 		base = baseOf(said)
+		if !slices.ContainsFunc(said, func(t testimony) bool { return t.known }) {
+			ct.noteJump(applied, base)
+		}
 	}
 	base, bounded := boundBase(base, applied)
 	if bounded {
