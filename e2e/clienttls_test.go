@@ -87,7 +87,8 @@ func TestClientTLSAndReload(t *testing.T) {
 	write("c.toml", "")
 	reload("turning authentication off")
 	run(take+as("s3cret2", app), 2, "WRONGPASS")
-	run(take+as("s3cret1", app)+" --sni other", 2, "other")
+	logged("reloaded certificates", 1) // a renewed certificate needs no signal, and brings no password with it
+	run("cluster wait"+as("s3cret1", app)+" --sni other", 0, "caught up")
 	write("c.toml", user+"[log]\nlevel='warn'\n[limits]\nmax_ids=7")
 	reload("reloaded configuration")
 	logged(`"keys":["limits.max_ids"]`, 1)

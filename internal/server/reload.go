@@ -25,19 +25,24 @@ func (s *server) onReload(prepare func(config.Config) (commit func(), err error)
 	s.reloaders = append(s.reloaders, reloader{prepare, keys})
 }
 
-// reloadOn reloads at each signal, until done is closed.
+// reloadOn reloads at each signal, and when certificate files change, until done is closed.
 func (s *server) reloadOn(signals <-chan os.Signal, done <-chan struct{}, o Options) {
-	for {
+	var err error // of the last signal
+	for polls := time.Tick(certPoll); ; {
 		select {
 		case <-done:
 			return
+		case <-polls:
+			s.pollCertificates()
+			s.warnOfExpiry()
+			s.svc.Metrics.ReloadFailed.Store(err != nil || s.watch.failed())
 		case <-signals:
-		}
-		err := s.reload(o)
-		if s.svc.Metrics.ReloadFailed.Store(err != nil); err != nil {
-			s.log.Error("reload failed; keeping the previous settings", "error", err)
-		} else {
-			logging.Always(s.log, "reloaded configuration")
+			err = s.reload(o)
+			if s.svc.Metrics.ReloadFailed.Store(err != nil); err != nil {
+				s.log.Error("reload failed; keeping the previous settings", "error", err)
+			} else {
+				logging.Always(s.log, "reloaded configuration")
+			}
 		}
 	}
 }
@@ -72,9 +77,7 @@ func (s *server) warn(cfg config.Config) {
 	for _, text := range cfg.Warnings() {
 		s.log.Warn(text)
 	}
-	if s.tls != nil && time.Now().After(s.tls.NotAfter()) {
-		s.log.Error("the TLS certificate has expired", "file", cfg.TLS.Cert, "expired", s.tls.NotAfter())
-	}
+	s.warnOfExpiry()
 }
 
 // openSettings loads the certificate for clients and registers the reloadable settings.
@@ -82,13 +85,16 @@ func (s *server) openSettings(o Options) error {
 	if o.Config.TLS.Cert != "" {
 		s.tls = new(certs.Server)
 	}
-	commit, err := s.prepareTLS(o.Config)
-	if err != nil {
-		return err
-	}
-	commit()
-	s.warn(o.Config)
+	s.onReload(s.prepareWatch)
 	s.onReload(s.prepareTLS, "tls.cert", "tls.key", "tls.client_ca")
+	for _, r := range s.reloaders { // these two also load the first settings
+		commit, err := r.prepare(o.Config)
+		if err != nil {
+			return err
+		}
+		commit()
+	}
+	s.warn(o.Config)
 	s.onReload(s.prepareUsers, "requirepass", "requirepass_file", "passwords_file")
 	s.onReload(func(c config.Config) (func(), error) {
 		return func() { o.Level.Set(c.Log.SlogLevel()) }, nil

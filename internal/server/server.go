@@ -46,7 +46,11 @@ type server struct {
 	removed chan removal  // the node is no member any more: it is to stop in order
 	failed  chan error    // a *FatalError, or why the node cannot go on for other reasons
 
-	reloaders []reloader
+	// After the start, only reloadOn uses these.
+	reloaders    []reloader
+	watch        certWatch
+	clientExpiry expiryWarning
+	peerExpiry   expiryWarning
 }
 
 // removal is why a node is no member any more, and whether it was asked to leave.

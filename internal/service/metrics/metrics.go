@@ -15,7 +15,7 @@ import (
 // Registry holds the counters since the start of a node. The zero value is ready, and it
 // is safe for concurrent use.
 type Registry struct {
-	ReloadFailed atomic.Bool // the last SIGHUP was refused
+	ReloadFailed atomic.Bool // the last SIGHUP, or a change of certificate files, was refused
 
 	Accepted, Rejected atomic.Uint64 // connections
 	Commands, Errors   atomic.Uint64 // executed, and replies that were errors
