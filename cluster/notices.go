@@ -33,15 +33,18 @@ type notices struct {
 	handOverUntil atomic.Int64 // boot clock
 	quorumUntil   atomic.Int64 // boot clock; until then the quorum may vanish at any moment
 
-	mu       sync.Mutex
-	stopping map[raft.ServerID]int64 // boot clock, until when a voter counts as gone
+	flush atomic.Pointer[func(time.Duration)] // see Node.OnLosingQuorum
+
+	mu              sync.Mutex
+	stopping        map[raft.ServerID]int64 // boot clock, until when a voter counts as gone
+	stoppingProcess map[raft.ServerID]int64 // at a non-voter: peerStatus.Started of a voter when it announced its stop
 }
 
 // send uses the connection of the polls, which is open and carries no forwarded calls.
-func (nt *notices) send(addr string, n notice) {
+func (nt *notices) send(addr string, n notice, timeout time.Duration) {
 	n.RaftID = nt.replica.raftID
 	b, _ := json.Marshal(n) // cannot fail
-	nt.peers.port.CallAnyone(addr, peer.KindNotice, b, nt.cfg.Heartbeat)
+	nt.peers.port.CallAnyone(addr, peer.KindNotice, b, timeout)
 }
 
 // announceHandOver makes all members hold their calls for the next leader. It does not wait.
@@ -49,7 +52,7 @@ func (nt *notices) announceHandOver() {
 	nt.expectHandOver()
 	for _, s := range nt.replica.configuration().Servers {
 		if s.ID != nt.replica.serverID() {
-			nt.life.background.Go(func() { nt.send(nt.replica.addressOf(s), notice{HandOver: true}) })
+			nt.life.background.Go(func() { nt.send(nt.replica.addressOf(s), notice{HandOver: true}, nt.cfg.Heartbeat) })
 		}
 	}
 }
@@ -69,7 +72,7 @@ func (nt *notices) announceStop() {
 		if leader == "" || leader == told {
 			return
 		}
-		nt.send(addr, notice{Stops: true})
+		nt.send(addr, notice{Stops: true}, nt.cfg.Heartbeat)
 		told = leader
 	}
 }
@@ -83,6 +86,13 @@ func (nt *notices) answer(payload []byte, timeout time.Duration, reply func([]by
 	}
 	if n.HandOver {
 		nt.expectHandOver()
+	}
+	if n.Stops && !nt.replica.votes() && !nt.replica.leads() {
+		nt.life.background.Go(func() {
+			nt.releaseVoter(raft.ServerID(n.RaftID), timeout)
+			reply([]byte{})
+		})
+		return
 	}
 	if !n.Stops || nt.quorumOutlasts(raft.ServerID(n.RaftID)) {
 		reply([]byte{})

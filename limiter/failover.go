@@ -39,6 +39,14 @@ type remoteRouter interface {
 	Starting() bool
 }
 
+// flushingRouter is implemented by a [Router] whose voters wait for the non-voters before they stop.
+type flushingRouter interface {
+	// AwaitNonVoters waits briefly, on a voter, until the non-voters can do without it.
+	AwaitNonVoters()
+	// OnLosingQuorum sets what a non-voter does while a voter that the quorum needs waits for it.
+	OnLosingQuorum(flush func(timeout time.Duration))
+}
+
 func (l *Limiter) losingQuorum() bool { return l.planned != nil && l.planned.LosingQuorum() }
 
 // plainRouter adapts a Router that has none of these methods.

@@ -168,8 +168,10 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 
 // Close answers what waits with TryAgain and stops the rounds. It waits for the
 // round in flight, and commits the calls that were answered early or admitted regionally.
+// A voter first waits briefly for the reports of the non-voters.
 func (l *Limiter) Close() {
 	l.endReports()
+	l.awaitNonVoters()
 	l.q.close()
 	close(l.stop)
 	l.stopped.Wait()

@@ -47,6 +47,7 @@ func (l *Limiter) startReports() {
 	r.refused.Interval = time.Minute
 	r.Backlog = engine.NewBacklog(engine.BacklogConfig{
 		Stream: fmt.Sprintf("%s %016x", l.cfg.Node, rand.Uint64()), MaxAge: l.cfg.MaxReportAge, NonVoter: remote.NonVoter, Now: l.now,
+		Paused: l.losingQuorum,
 		Added: func() {
 			select {
 			case r.added <- struct{}{}:
@@ -54,6 +55,9 @@ func (l *Limiter) startReports() {
 			}
 		},
 	})
+	if f, ok := l.r.(flushingRouter); ok {
+		f.OnLosingQuorum(func(timeout time.Duration) { l.awaitReport(r.Last(), timeout) })
+	}
 	l.stopped.Go(l.runReports)
 }
 
@@ -172,7 +176,19 @@ func (l *Limiter) endReports() {
 	if l.reports.Backlog == nil || mutant.On("stop-drops-reports") || l.awaitReport(l.reports.Close(), reportsOnStop) || l.cfg.Log == nil {
 		return
 	}
-	l.cfg.Log.Error("stopping with regional admissions that no leader has confirmed; they may be missing from the totals", "units", l.regionalStats().UnconfirmedUnits)
+	checks, units := l.reports.Unacknowledged()
+	l.cfg.Log.Error("stopping with regional admissions that no leader has confirmed; they may be missing from the totals", "checks", checks, "units", units)
+}
+
+// awaitNonVoters keeps a stopping voter's rounds running while non-voters may need them.
+func (l *Limiter) awaitNonVoters() {
+	f, ok := l.r.(flushingRouter)
+	if !ok {
+		return
+	}
+	if doc := l.docs.Current(); doc != nil && doc.HasRegional {
+		f.AwaitNonVoters()
+	}
 }
 
 func (l *Limiter) regionalStats() RegionalStats {

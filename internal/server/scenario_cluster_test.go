@@ -42,6 +42,8 @@ type simNode struct {
 	members []*simNode // listed in its configuration
 	joins   *simNode   // as with --join
 
+	distance time.Duration // the round trip to its peers, from its next start on
+
 	process *sim.Process
 	server  *server
 	signals chan os.Signal
@@ -204,6 +206,7 @@ func (n *simNode) launch() {
 			return err
 		}
 	}
+	cc.Distance = n.distance
 	process, err := n.Start(&cc)
 	if err != nil {
 		n.sc.Fatal(err)
@@ -212,7 +215,9 @@ func (n *simNode) launch() {
 		n.sc.Fatal(err)
 	}
 	const maxMemory = 1 << 30
-	s.limiter = limiter.New(s.limiterConfig(cfg.Limits, maxMemory), s.node.FSM(), s.node, s.node)
+	lc := s.limiterConfig(cfg.Limits, maxMemory)
+	lc.MaxReportAge = time.Duration(cfg.Raft.Heartbeat)
+	s.limiter = limiter.New(lc, s.node.FSM(), s.node, s.node)
 	s.node.SetHandler(s.limiter.Serve)
 	s.svc = s.newService(cfg, s.admin())
 	s.resp = resp.NewFrontEnd(respConfig(cfg, maxMemory, s.log), s.svc)

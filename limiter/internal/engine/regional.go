@@ -22,7 +22,7 @@ const (
 	causeID                  // its ID is in use, or it would be denied and its ID is not new
 	causeShare               // the node has its share of a limit unconfirmed
 	causeMargin              // less than the share would be left
-	causeStale               // the replica or the oldest report is too old
+	causeStale               // the replica or the oldest report is too old, or the quorum is stopping
 	causeFull                // the backlog, the memory, the disk, a log or the user's IDs have no room
 	admitted
 )

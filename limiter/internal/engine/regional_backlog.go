@@ -19,6 +19,7 @@ type BacklogConfig struct {
 	Stream   string        // names this process among all that have ever reported
 	MaxAge   time.Duration // of the oldest unconfirmed report, for the node to admit
 	NonVoter func() bool
+	Paused   func() bool  // the quorum is about to stop, so a new report might not reach it
 	Now      func() int64 // the node's own clock
 	Added    func()       // must not block
 }
@@ -76,7 +77,7 @@ func (b *Backlog) Stream() string { return b.cfg.Stream }
 
 func (b *Backlog) last() uint64 { return b.confirmed + uint64(len(b.reports)) }
 func (b *Backlog) full() bool   { return b.closed || b.bytes >= maxBacklogBytes }
-func (b *Backlog) stale() bool  { return b.age() >= b.cfg.MaxAge }
+func (b *Backlog) stale() bool  { return b.age() >= b.cfg.MaxAge || b.cfg.Paused() }
 
 func (b *Backlog) age() time.Duration {
 	if len(b.reports) == 0 {
@@ -152,6 +153,24 @@ func (b *Backlog) Acknowledged(number uint64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.acked >= number
+}
+
+// Unacknowledged returns the number and the units of the reports that the leader may not have.
+func (b *Backlog) Unacknowledged() (reports int, units int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	rest := b.reports[b.acked-b.confirmed:]
+	for i := range rest {
+		units += rest[i].units
+	}
+	return len(rest), units
+}
+
+// Last returns the number of the last report.
+func (b *Backlog) Last() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.last()
 }
 
 // Close ends local admissions, and returns the number of the last report.
