@@ -37,6 +37,9 @@ password = "pässword"
 commands = ["support"]`)
 	lockedURL := locked.withHTTP()[locked.nodes[0]]
 	locked.start(locked.nodes[0])
+	full := newCluster(t, 1, "[limits]\nmax_ids = 1\nid_ttl = \"10m\"")
+	fullURL := full.withHTTP()[full.nodes[0]]
+	full.start(full.nodes[0])
 	guidesURL := startGuidesCluster(t)
 	broken := newReceiver(t, func(w http.ResponseWriter, _ *http.Request) bool {
 		w.WriteHeader(http.StatusInternalServerError)
@@ -51,12 +54,13 @@ commands = ["support"]`)
 		awaitHTTP(t, url+"/readyz", 200, "ready")
 	}
 	awaitHTTP(t, lockedURL+"/readyz", 200, "ready")
+	awaitHTTP(t, fullURL+"/readyz", 200, "ready")
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	leader := c.leader()
 	nodes := append([]*node{leader}, c.others(leader)...)
-	cmd := exec.CommandContext(ctx, nodeJS, "../internal/api/console/test/browser.js", chromium, guidesURL, lockedURL, urls[nodes[0]], urls[nodes[1]], urls[nodes[2]])
+	cmd := exec.CommandContext(ctx, nodeJS, "../internal/api/console/test/browser.js", chromium, fullURL, guidesURL, lockedURL, urls[nodes[0]], urls[nodes[1]], urls[nodes[2]])
 	cmd.Stderr = t.Output()
 	requests, _ := cmd.StdoutPipe()
 	if err := cmd.Start(); err != nil {

@@ -20,6 +20,7 @@ func (l *Limiter) degrade(calls []Call) {
 			return
 		}
 		cancel := l.engine.Degrade(c, engine.Outage{Now: l.estimateTime(), Date: l.start.UnixNano() + l.now(), Voters: l.cfg.Voters})
+		l.stats.degraded.Add(oneIf(c.Status == OK))
 		if cancel == nil {
 			continue
 		}

@@ -26,6 +26,8 @@ type Stats struct {
 
 type counters struct {
 	allowed, denied, deniedLocal atomic.Uint64
+	others                       atomic.Uint64 // answers that neither allow nor deny
+	degraded                     atomic.Uint64 // answers by on_error
 	status                       [engine.Statuses]atomic.Uint64
 	rounds, roundCalls           atomic.Uint64
 	ops                          engine.Counters
@@ -33,7 +35,7 @@ type counters struct {
 
 // count adds the answers of a chunk, and reports whether it has denials and checks.
 func (s *counters) count(calls []Call) (denials, checks bool) {
-	var allowed, denied, local uint64
+	var allowed, denied, local, others uint64
 	for i := range calls {
 		c := &calls[i]
 		switch checks = checks || c.Op == Check; {
@@ -43,6 +45,7 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 			d, k := s.count(engine.SubCalls(c))
 			denials, checks = denials || d, checks || k
 		case !c.Decides():
+			others++
 			s.ops.Count(c)
 		case c.Verdict.Allowed:
 			allowed++
@@ -54,6 +57,9 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 	}
 	if allowed > 0 {
 		s.allowed.Add(allowed)
+	}
+	if others > 0 {
+		s.others.Add(others)
 	}
 	if denied > 0 {
 		s.denied.Add(denied)

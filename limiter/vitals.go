@@ -10,7 +10,14 @@ type Vitals struct {
 	DiskFree int64             `json:"disk_free_bytes"`
 	LagMS    int64             `json:"lag_ms"` // at most how old its state is; -1: unknown
 
+	Answers  *Answers        `json:"answers,omitempty"` // nil from an older release
 	Webhooks []WebhookVitals `json:"webhooks,omitempty"`
+}
+
+// Answers count the calls of any kind that the limiter has answered without an error.
+type Answers struct {
+	All      uint64 `json:"all"`
+	Degraded uint64 `json:"degraded"` // by on_error, because the cluster did not decide them
 }
 
 // WebhookVitals are a node's counters of one webhook.
@@ -22,7 +29,7 @@ type WebhookVitals struct {
 	LagMS     int64  `json:"lag_ms"` // the age of the event that waits; 0 unless the node leads
 }
 
-// ReportVitals makes reports with counters include what read returns. The limiter adds the table's size.
+// ReportVitals makes reports with counters include what read returns. The limiter adds the table's size and its answers.
 func (l *Limiter) ReportVitals(read func() Vitals) { l.readVitals.Store(&read) }
 
 func (l *Limiter) vitals() *Vitals {
@@ -32,5 +39,7 @@ func (l *Limiter) vitals() *Vitals {
 	}
 	v := (*read)()
 	v.Table, v.MaxTable = l.f.Table().Used(), l.cfg.MaxMemory
+	s := &l.stats
+	v.Answers = &Answers{All: s.allowed.Load() + s.denied.Load() + s.others.Load(), Degraded: s.degraded.Load()}
 	return &v
 }

@@ -30,6 +30,7 @@ interface Member extends Rates {
 
 interface Vitals {
   errors: Record<string, number>;
+  answers?: { all: number; degraded: number };
   latency: number[];
   rss_bytes: number;
   table_bytes: number;
@@ -114,6 +115,9 @@ interface RuleView {
   statement: Statement;
   inUse: boolean;
 }
+
+/** How the recent calls ended. The answered ones include the degraded ones. */
+interface Calls { answered: number; degraded: number; errors: Map<string, number> }
 
 type Content = Node | string;
 

@@ -5,9 +5,10 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { guideSteps } from "./guides.js";
+import { healthSteps } from "./health.js";
 import { act, api, browser, click, confirm, dialog, faults, inspect, inspectBoth, open, page, press, see, signIn } from "./page.js";
 
-const [guides, locked, ...nodes] = process.argv.slice(3);
+const [full, guides, locked, ...nodes] = process.argv.slice(3);
 
 const policies = `
 [policy.shop]
@@ -47,6 +48,8 @@ async function paid(cost = 1) {
 }
 
 const steps = {
+  ...healthSteps(full),
+
   async login() {
     await api(locked, "policies/document", policies, "PUT");
     await api(locked, "check/private", {});

@@ -1,5 +1,6 @@
 import { badge, bar, button, byId, bytes, count, duration, el, percent, refocus, row, show, table, usage } from "./ui.js";
 import { callerLink } from "./entries.js";
+import { health, isUndecided } from "./health.js";
 import { openLookup } from "./lookup.js";
 import { Gauges } from "./vitals.js";
 import { webhookTable } from "./webhooks.js";
@@ -15,19 +16,13 @@ export function showHealth(label, tone, detail = "") {
 
 /** @param {Overview} o */
 export function render(o) {
-  const missing = o.nodes.filter((n) => !n.reachable).map((n) => n.id).join(", ");
-  const partial = missing && `No report from ${missing}. The figures cover only the reachable nodes.`;
-  if (o.problem) {
-    showHealth(o.problem.includes("quorum") ? "No quorum" : "Not ready", "bad", `${o.node} cannot charge calls: ${o.problem}. ${partial}`);
-  } else {
-    showHealth(missing ? "Degraded" : "Healthy", missing ? "warn" : "good", partial);
-  }
+  gauges.add(o);
+  const { errors, p99, calls } = gauges.read(o.nodes);
+  showHealth(...health(o, calls));
   show("allowed", count(o.allowed_per_second));
   show("denied", count(o.denied_per_second));
   // Calls that fail are neither allowed nor denied, so a share would look healthy.
   show("share", o.problem ? badge("Not deciding", "bad") : percent(o.denied_per_second, o.allowed_per_second + o.denied_per_second));
-  gauges.add(o);
-  const { errors, p99 } = gauges.read(o.nodes);
   show("errors", errors ? errorRate(errors) : "–");
   byId("errors").classList.toggle("alarm", failing(errors));
   show("latency", latency(p99));
@@ -48,7 +43,7 @@ export function render(o) {
 }
 
 /** Reports whether calls went undecided. Other errors are the clients' own. @param {Map<string, number> | undefined} errors */
-const failing = (errors) => ["CLUSTERDOWN", "TRYAGAIN", "INDOUBT", "BUSY", "LOADING", "OOM"].some((code) => errors?.has(code));
+const failing = (errors) => [...(errors?.keys() ?? [])].some(isUndecided);
 
 /** @param {Map<string, number>} errors */
 function errorRate(errors) {

@@ -1,0 +1,48 @@
+// The steps in which a node is ready but its calls fail. The node has room for one ID.
+/* oxlint-disable no-await-in-loop */
+import { api, inspectBoth, page, see } from "./page.js";
+
+const policies = `
+[policy.strict]
+rule = [{ name = "user", by = "user", limits = "100000/1h" }]
+[policy.lenient]
+on_error = "open"
+rule = [{ name = "user", by = "user", limits = "fixed:100000/month", keep = "1d" }] # billed, so it needs its ID`;
+
+const plain = () => ({ attributes: { user: "ann" } });
+
+/** @param {string} node */
+export function healthSteps(node) {
+  let ids = 0;
+  const check = (policy, body) => fetch(`${node}/v1/check/${policy}`, { method: "POST", body: JSON.stringify(body) }).then((r) => r.text());
+  const withID = () => ({ ...plain(), id: `call-${ids++}` });
+
+  /** Opens the page anew, so that it sees only these calls. */
+  async function expectAfter({ good, bad, policy, body }, label, banner) {
+    await page.goto(node);
+    await see("#health", "Healthy");
+    for (let i = 0; i < good; i++) await check("strict", plain());
+    for (let i = 0; i < bad; i++) await check(policy, body());
+    await see("#banner", banner);
+    await see("#health", label);
+  }
+
+  return {
+    async undecidedCalls() {
+      await api(node, "policies/document", policies, "PUT");
+      await api(node, "check/strict", withID());
+      await expectAfter({ good: 5, bad: 15, policy: "strict", body: withID }, "Failing", "75.0% of recent calls were not decided (OOM)");
+      await inspectBoth("failing");
+      await expectAfter({ good: 19, bad: 1, policy: "strict", body: withID }, "Degraded", "5.0% of recent calls were not decided (OOM)");
+    },
+
+    async callsAnsweredByOnError() {
+      await expectAfter({ good: 5, bad: 15, policy: "lenient", body: withID }, "Failing", "75.0% of recent calls were not decided (answered by on_error)");
+    },
+
+    async refusedCalls() {
+      await expectAfter({ good: 5, bad: 15, policy: "deleted", body: plain }, "Failing", "75.0% of recent calls were refused (ERR)");
+      await expectAfter({ good: 45, bad: 15, policy: "strict", body: () => ({}) }, "Degraded", "25.0% of recent calls were refused (ERR)");
+    },
+  };
+}
