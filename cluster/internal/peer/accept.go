@@ -3,7 +3,10 @@ package peer
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"net"
+	"os"
+	"syscall"
 	"time"
 )
 
@@ -53,9 +56,8 @@ func (p *Port) serve(raw net.Conn) {
 	conn, err := p.authenticate(raw)
 	if err == nil {
 		h, err = p.answer(conn)
-	} else if !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
-		host, _, _ := net.SplitHostPort(raw.RemoteAddr().String())
-		p.log.warn("tls "+host, "peer authentication failed", "remote", raw.RemoteAddr(), "error", err)
+	} else {
+		p.logFailedHandshake(raw, "peer authentication failed", err)
 	}
 	<-p.handshakes
 	if err != nil {
@@ -80,6 +82,28 @@ func (p *Port) serve(raw net.Conn) {
 		serveRPC(conn, p.cfg.Handlers)
 		p.untrack(raw)
 	}
+}
+
+// logFailedHandshake warns with msg, unless the network failed, which says nothing about the dialer.
+func (p *Port) logFailedHandshake(conn net.Conn, msg string, err error) {
+	if errors.Is(err, io.EOF) || p.ctx.Err() != nil {
+		return
+	}
+	level := slog.LevelWarn
+	if interrupted(err) {
+		level, msg = slog.LevelInfo, "peer handshake was interrupted"
+	}
+	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
+	if due, _ := p.log.due(msg + " " + host); due {
+		p.log.logger.Log(p.ctx, level, msg, "remote", conn.RemoteAddr(), "error", err)
+	}
+}
+
+// interrupted reports whether a connection timed out or broke. A net.OpError does not show
+// that, because TLS alerts have that type too.
+func interrupted(err error) bool {
+	_, fromKernel := errors.AsType[syscall.Errno](err)
+	return fromKernel || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // track notes an accepted connection, so that Close can close it; false if there

@@ -2,9 +2,7 @@ package peer
 
 import (
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 
 	"limitd/cluster/internal/datadir"
@@ -34,10 +32,7 @@ func (r *Refusal) Error() string {
 func (p *Port) answer(conn net.Conn) (Hello, error) {
 	h, err := readHello(conn)
 	if err != nil {
-		if !errors.Is(err, io.EOF) && p.ctx.Err() == nil {
-			host, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
-			p.log.warn("hello "+host, "invalid handshake on the peer port", "remote", conn.RemoteAddr(), "error", err)
-		}
+		p.logFailedHandshake(conn, "invalid handshake on the peer port", err)
 		return h, err
 	}
 	if p.cfg.Hello != nil {

@@ -24,17 +24,23 @@ func newRefusalLog(l *slog.Logger) *refusalLog {
 }
 
 func (r *refusalLog) warn(key, msg string, args ...any) {
-	now := time.Now()
+	if due, _ := r.due(key); due {
+		r.logger.Warn(msg, args...)
+	}
+}
+
+// due reports whether to write a line for key now, and whether one was written in the
+// interval before, so that its cause has lasted.
+func (r *refusalLog) due(key string) (due, lasting bool) {
 	r.mu.Lock()
-	last, ok := r.seen[key]
-	if ok && now.Sub(last) < refusalEvery {
-		r.mu.Unlock()
-		return
+	defer r.mu.Unlock()
+	age := time.Since(r.seen[key])
+	if age < refusalEvery {
+		return false, false
 	}
 	if len(r.seen) >= refusalKeys {
 		clear(r.seen)
 	}
-	r.seen[key] = now
-	r.mu.Unlock()
-	r.logger.Warn(msg, args...)
+	r.seen[key] = time.Now()
+	return true, age < 2*refusalEvery
 }
