@@ -106,3 +106,9 @@ func (m Member) NamedByIP() bool {
 	host, _, _ := net.SplitHostPort(m.Peer)
 	return net.ParseIP(host) != nil && m.ID == strings.NewReplacer(".", "-", ":", "-").Replace(host)
 }
+
+// Renumbered reports whether the ID was made from an IP address that the member no longer has.
+func (m Member) Renumbered() bool {
+	isIP := func(separator string) bool { return net.ParseIP(strings.ReplaceAll(m.ID, "-", separator)) != nil }
+	return (isIP(".") || isIP(":")) && !m.NamedByIP()
+}

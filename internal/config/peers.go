@@ -103,10 +103,13 @@ func (p Peers) identify(self *Node, id, kept string) error {
 	}
 	address, known := self.Member().Peer, self.Advertise+self.PeerAdvertise != ""
 	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Peer == address })
+	if kept != "" && cmp.Or(id, kept) == kept {
+		if peer, ok := keptAddress(members, at, cluster.Member{ID: kept, Peer: address}); ok {
+			self.ID, self.PeerAdvertise = kept, cmp.Or(self.PeerAdvertise, peer)
+			return nil
+		}
+	}
 	switch {
-	case kept != "" && cmp.Or(id, kept) == kept && at >= 0 && members[at].NamedByIP():
-		self.ID, self.PeerAdvertise = kept, cmp.Or(self.PeerAdvertise, address)
-		return nil
 	case id != "":
 	case at >= 0:
 		id = members[at].ID
@@ -131,6 +134,28 @@ func (p Peers) identify(self *Node, id, kept string) error {
 		return fmt.Errorf("does not list this node (%s): add it, choose an entry with --node, or pass --advertise HOST", id)
 	}
 	return nil
+}
+
+// keptAddress returns the peer address of a node that keeps the ID in its data directory, where
+// an empty node would be named after its IP address. at is the entry with its address, or -1.
+func keptAddress(members []cluster.Member, at int, self cluster.Member) (peer string, ok bool) {
+	if at >= 0 {
+		return self.Peer, members[at].NamedByIP()
+	}
+	host := hostOf(self.Peer)
+	if net.ParseIP(host) == nil {
+		return "", false
+	}
+	for _, m := range members {
+		if hostOf(m.Peer) != host {
+			continue
+		}
+		if m.ID == self.ID || (m.NamedByIP() && self.Renumbered()) {
+			return m.Peer, true // the list supplies the port
+		}
+	}
+	listed := slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == self.ID })
+	return self.Peer, self.Renumbered() && !listed && routable(self.Peer)
 }
 
 // placeNode completes this node's ID and addresses after flags and variables were applied.
