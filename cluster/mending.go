@@ -48,16 +48,33 @@ func (c Config) mending() string {
 	if c.LogStore != "" && c.LogStore != NewStore {
 		restore = strings.TrimSuffix(restore, "`") + " --log-store " + c.LogStore + "`"
 	}
-	replace := func(member string) string {
-		return fmt.Sprintf("`limitd cluster remove %s --addr %s`, `mv %s %s`, and start this node with `--join %s`", c.ID, member, dir, away, member)
+	move := fmt.Sprintf("`mv %s %s`", dir, away)
+	if len(c.Members) == 1 {
+		return fmt.Sprintf("If this node is the only one: %s, then %s. Otherwise, using the client address of another member: %s", move, restore, c.replaceThrough("ADDRESS", move))
+	}
+	return fmt.Sprintf("To replace this node: %s. If the cluster has lost its quorum, run `limitd recover` on the healthy node with the highest last entry. If no node is healthy: %s, %s, then join the others",
+		c.replacement(move), move, restore)
+}
+
+// replacement is how a node that lists other members comes back with an empty directory.
+func (c Config) replacement(move string) string {
+	const placeholder = " (ADDRESS is the client address of a healthy member)"
+	if c.AutoJoin && c.Join == nil {
+		if self := c.self(); self.Renumbered() { // an empty node would get another ID, and replace nobody
+			return fmt.Sprintf("`limitd cluster remove %s --addr ADDRESS`, %s, and start it with a new name in --peers, as in NAME=%s", c.ID, move, self.Peer) + placeholder
+		}
+		return move + ", and start it as before"
 	}
 	for _, m := range c.Members {
-		if m.ID != c.ID {
-			return fmt.Sprintf("To replace this node: %s (or another healthy member). If the cluster has lost its quorum, run `limitd recover` on the healthy node with the highest last entry. If no node is healthy: `mv %s %s`, %s, then join the others",
-				replace(m.Resp), dir, away, restore)
+		if m.ID != c.ID && m.Resp != "" {
+			return c.replaceThrough(m.Resp, move) + " (or another healthy member)"
 		}
 	}
-	return fmt.Sprintf("If this node is the only one: `mv %s %s`, then %s. Otherwise, using the client address of another member: %s", dir, away, restore, replace("ADDRESS"))
+	return c.replaceThrough("ADDRESS", move) + placeholder
+}
+
+func (c Config) replaceThrough(member, move string) string {
+	return fmt.Sprintf("`limitd cluster remove %s --addr %s`, %s, and start this node with `--join %s`", c.ID, member, move, member)
 }
 
 // freeName is a name for the data directory to be moved to.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -74,4 +75,32 @@ func TestMendingNamesWhatIsThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	wants("`mv "+dir+" "+dir+".damaged-2`", "restore "+dir+".damaged-2/backups/limitd-20260301T000000Z-5.snapshot ")
+}
+
+func TestMendingFitsHowTheNodeJoins(t *testing.T) {
+	join := func(context.Context, string, bool) error { return nil }
+	listed := func(id, peer string) []Member {
+		return []Member{{ID: "n1", Peer: "10.0.0.1:7380"}, {ID: id, Resp: "10.0.0.2:6380", Peer: peer}}
+	}
+	for _, tc := range []struct {
+		name string
+		cfg  Config
+		want string
+	}{
+		{"--peers", Config{ID: "n2", Members: listed("n2", "10.0.0.2:7380")},
+			"To replace this node: `mv d d.damaged-1`, and start it as before. If"},
+		{"--peers with IP addresses", Config{ID: "10-0-0-2", Members: listed("10-0-0-2", "10.0.0.2:7380")},
+			"To replace this node: `mv d d.damaged-1`, and start it as before. If"},
+		{"--peers with a new IP address", Config{ID: "10-0-0-9", Members: listed("10-0-0-9", "10.0.0.2:7380")},
+			"`limitd cluster remove 10-0-0-9 --addr ADDRESS`, `mv d d.damaged-1`, and start it with a new name in --peers, as in NAME=10.0.0.2:7380"},
+		{"--peers and --join", Config{ID: "n2", Members: listed("n2", "10.0.0.2:7380"), Join: join},
+			"`limitd cluster remove n2 --addr ADDRESS`, `mv d d.damaged-1`, and start this node with `--join ADDRESS` (ADDRESS is"},
+		{"--peers with only this node", Config{ID: "n2", Members: listed("n2", "10.0.0.2:7380")[1:]},
+			"If this node is the only one"},
+	} {
+		tc.cfg.AutoJoin, tc.cfg.DataDir = true, "d"
+		if got := tc.cfg.mending(); !strings.Contains(got, tc.want) {
+			t.Errorf("%s: %s", tc.name, got)
+		}
+	}
 }
