@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -113,4 +114,26 @@ func TestFollowerThatCannotDialTheLeaderIsNotReady(t *testing.T) {
 		c.restart(leader, func(cfg *Config) { cfg.PeerListen = "" })
 		eventually(t, "readiness", func() bool { return follower.Status().Ready })
 	})
+}
+
+func TestAutomaticReplacementAsksNothingOfTheOperator(t *testing.T) {
+	t.Parallel()
+	for _, away := range []time.Duration{0, 130 * time.Millisecond, 1100 * time.Millisecond, 10100 * time.Millisecond} {
+		virtual(t, func(t *testing.T) {
+			var log lockedBuffer
+			c := startTestCluster(t, 3, autoJoins, func(cfg *Config) { cfg.Logger = logTo(&log) })
+			put(t, c.leader(), "kept")
+			c.awaitVoters(c.nodes...)
+			tn := c.others(c.leader())[0]
+			tn.Close()
+			tn.wipe()
+			time.Sleep(away)
+			c.start(tn)
+			c.awaitVoters(c.nodes...)
+			time.Sleep(70 * time.Second) // a refusal that lasts a minute is a warning
+			if line := regexp.MustCompile(`.*([Rr]estore th|already a member|rejected peer|handshake failed).*`).FindString(log.String()); line != "" {
+				t.Errorf("away for %s: %s", away, line)
+			}
+		})
+	}
 }

@@ -67,7 +67,7 @@ func (j *joining) load(dataDir string) error {
 	if errors.Is(err, ErrVersion) {
 		return fmt.Errorf("%s: %w", j.path, err)
 	} else if err != nil {
-		return fmt.Errorf("%s: %w. Remove the file; if the data directory holds no log yet, start the node with --join", j.path, err)
+		return fmt.Errorf("%s: %w. Remove the file; if the data directory holds no log yet, start the node with --peers or --join", j.path, err)
 	}
 	j.intent.Store(intent)
 	return nil

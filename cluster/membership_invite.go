@@ -217,7 +217,7 @@ func (ms *membership) accept(q invitation) error {
 	ms.joining.mu.Lock()
 	defer ms.joining.mu.Unlock()
 	if !ms.replica.empty() || ms.replica.raft.Load() != nil {
-		return fmt.Errorf("%s already has cluster data: stop it, move its data directory away, and start it with --join", ms.replica.raftID)
+		return fmt.Errorf("%s already has cluster data: stop it, move its data directory away, and start it with --peers or --join", ms.replica.raftID)
 	}
 	if into := ms.joining.into.Load(); into != nil && *into != of {
 		return fmt.Errorf("%s was invited into cluster %x, generation %d: restart it to join a different cluster", ms.replica.raftID, into.Cluster, into.Generation)

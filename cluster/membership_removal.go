@@ -183,7 +183,7 @@ func (ms *membership) noteRemoved(how, other string) {
 		ms.removed.mu.Unlock()
 		return
 	}
-	err := &removedError{what + fmt.Sprintf(". To rejoin, move %s away and start it with an empty directory and --join", ms.cfg.DataDir)}
+	err := &removedError{what + fmt.Sprintf(". To rejoin, move %s away and start it with an empty directory and --peers or --join", ms.cfg.DataDir)}
 	ms.removed.why = err
 	ms.removed.mu.Unlock()
 	ms.lead.news.announce()

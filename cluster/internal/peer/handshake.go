@@ -42,9 +42,7 @@ func (p *Port) answer(conn net.Conn) (Hello, error) {
 	a := answer{version: peerVersion, of: p.cfg.Identity(), raftID: p.cfg.RaftID}
 	if ref != nil {
 		a.code, a.text = ref.Code, ref.Text[:min(len(ref.Text), maxRefusalText)]
-		if ref.Code != RefusedNotReady {
-			p.log.warn(fmt.Sprintf("in %s %d", h.RaftID, ref.Code), "rejected peer connection", "peer", h.RaftID, "remote", conn.RemoteAddr(), "reason", ref.Text)
-		}
+		p.log.refused("in", ref, "rejected peer connection", "peer", h.RaftID, "remote", conn.RemoteAddr())
 	}
 	if _, err := conn.Write(appendAnswer(nil, a)); err != nil {
 		return h, err
@@ -105,9 +103,7 @@ func (p *Port) introduce(conn net.Conn, addr string, h Hello) error {
 		p.noteTransport(a.raftID, conn)
 		return nil
 	}
-	if ref.Code != RefusedNotReady {
-		p.log.warn(fmt.Sprintf("out %s %d", addr, ref.Code), "peer handshake failed", "address", addr, "reason", ref.Error())
-	}
+	p.log.refused("out "+addr, ref, "peer handshake failed", "peer", a.raftID, "address", addr)
 	return ref
 }
 
@@ -146,7 +142,7 @@ func otherCluster(a string, of Identity, b string, bOf Identity) string {
 	if of.Cluster == bOf.Cluster || of.Cluster == [16]byte{} || bOf.Cluster == [16]byte{} {
 		return ""
 	}
-	return fmt.Sprintf("%s belongs to cluster %s but %s belongs to cluster %s: correct the peer addresses, or move the wrong data directory away and start that node with --join",
+	return fmt.Sprintf("%s belongs to cluster %s but %s belongs to cluster %s: correct the peer addresses, or move the wrong data directory away and start that node with --peers or --join",
 		a, hex.EncodeToString(of.Cluster[:]), b, hex.EncodeToString(bOf.Cluster[:]))
 }
 
@@ -159,7 +155,7 @@ func otherGeneration(a string, of Identity, b string, bOf Identity) string {
 	if of.Generation > bOf.Generation {
 		a, of, b, bOf = b, bOf, a, of
 	}
-	return fmt.Sprintf("%s has cluster generation %d but %s has generation %d: the cluster was recovered without %s (limitd recover). Stop %s, move its data directory away, and start it with --join",
+	return fmt.Sprintf("%s has cluster generation %d but %s has generation %d: the cluster was recovered without %s (limitd recover). Stop %s, move its data directory away, and start it with --peers or --join",
 		a, of.Generation, b, bOf.Generation, a, datadir.NodeID(a))
 }
 
@@ -177,5 +173,5 @@ func MismatchText(raftID, member string) string {
 }
 
 func replaceMember(old string) string {
-	return fmt.Sprintf("Restore the old data directory, or remove member %s from the cluster (limitd cluster remove %s) and start the node with --join", old, datadir.NodeID(old))
+	return fmt.Sprintf("With --peers, the leader replaces the member automatically. Otherwise check the directory's path and mount, or remove member %s from the cluster (limitd cluster remove %s) and start the node with --join", old, datadir.NodeID(old))
 }

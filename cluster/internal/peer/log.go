@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -26,6 +27,23 @@ func newRefusalLog(l *slog.Logger) *refusalLog {
 func (r *refusalLog) warn(key, msg string, args ...any) {
 	if due, _ := r.due(key); due {
 		r.logger.Warn(msg, args...)
+	}
+}
+
+// refused logs a refused handshake. An unexpected Raft ID is normal while a member is replaced
+// or moves, so it becomes a warning, with its advice, only if it lasts.
+func (r *refusalLog) refused(key string, ref *Refusal, msg string, args ...any) {
+	if ref.Code == RefusedNotReady {
+		return
+	}
+	due, lasting := r.due(fmt.Sprintf("%s %s %d", key, ref.RaftID, ref.Code))
+	unexpectedID := ref.Code == RefusedReceiver || ref.Code == RefusedMismatch
+	switch {
+	case !due:
+	case unexpectedID && !lasting:
+		r.logger.Info("a member has a new data directory or address; waiting for the membership to change", args...)
+	default:
+		r.logger.Warn(msg, append(args, "reason", ref.Error())...)
 	}
 }
 

@@ -76,3 +76,31 @@ func TestAResetIsNotLoggedAsFailedAuthentication(t *testing.T) {
 		t.Errorf("logged: %s", got)
 	}
 }
+
+func TestAnUnexpectedNodeIsAWarningOnlyIfItLasts(t *testing.T) {
+	const a, b = "n1-00000001", "n2-00000002"
+	none := func(*Config) {}
+	for _, c := range []struct {
+		name             string
+		dialer, listener func(*Config)
+	}{
+		{"the listener is new", expects("n2-0000000f"), none},
+		{"the dialer is new", none, knows(a, "n1-0000000f")},
+		{"addresses were exchanged", expects("n3-00000003"), none},
+	} {
+		runVirtual(t, c.name, func(t *testing.T) {
+			var log lockedBuffer
+			l, d := startPeers(t, b, c.listener, withLog(&log)), startPeers(t, a, c.dialer, withLog(&log))
+			for _, step := range []struct {
+				after           time.Duration
+				infos, warnings int // so far, on both sides
+			}{{0, 2, 0}, {refusalEvery / 2, 2, 0}, {refusalEvery / 2, 2, 2}, {time.Hour, 4, 2}} {
+				time.Sleep(step.after)
+				d.dialFor(t.Context(), linkKey{addr: l.Addr()}, purposeRPC, time.Second)
+				if got := log.String(); strings.Count(got, "INFO") != step.infos || strings.Count(got, "WARN") != step.warnings {
+					t.Fatalf("%+v:\n%s", step, got)
+				}
+			}
+		})
+	}
+}
