@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -199,6 +200,9 @@ func checkRefusal(nd *node, d damage) {
 	}
 	last := tail(text, 1)
 	mends := "`limitd cluster remove " + nd.id + " --addr "
+	if slices.Contains(nd.args, "--peers") {
+		mends = "start it as before"
+	}
 	file := d.file
 	if filepath.Dir(file) == walDir {
 		file = walDir // it may be another file in it that does not fit any more

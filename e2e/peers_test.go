@@ -17,7 +17,8 @@ import (
 // listedCluster is nodes that --peers lists by IP address alone.
 type listedCluster struct {
 	*cluster
-	charged int64
+	charged   int64
+	advertise bool // pass --advertise IP instead of --peer-listen, so that only the list has the port
 }
 
 func newListedCluster(t *testing.T, n int) *listedCluster {
@@ -30,7 +31,7 @@ func newListedCluster(t *testing.T, n int) *listedCluster {
 	return c
 }
 
-func peerOn(t *testing.T, host int) string {
+func peerOn(t testing.TB, host int) string {
 	ip := [4]byte{127, 0, 0, byte(host)}
 	return net.JoinHostPort(net.IP(ip[:]).String(), strconv.Itoa(reserveOn(t, ip)))
 }
@@ -43,7 +44,13 @@ func (c *listedCluster) serve() {
 		peers, ids = append(peers, nd.peer), append(ids, nd.id)
 	}
 	for _, nd := range c.nodes {
-		nd.args = []string{"serve", "--listen", nd.resp, "--peer-listen", nd.peer, "--data-dir", nd.data, "--peers", strings.Join(peers, ",")}
+		place := "--peer-listen=" + nd.peer
+		if host, _, _ := net.SplitHostPort(nd.peer); c.advertise {
+			place = "--advertise=" + host
+			nd.resp = peerOn(c.t, int(net.ParseIP(host).To4()[3]))
+			nd.r = dial(c.t, nd.resp)
+		}
+		nd.args = []string{"serve", "--listen", nd.resp, place, "--data-dir", nd.data, "--peers", strings.Join(peers, ",")}
 	}
 	c.startAll()
 	c.cli(append([]string{"wait"}, ids...)...)
@@ -67,7 +74,13 @@ func (c *listedCluster) cli(args ...string) string {
 
 func TestNodesNamedByIPReturnOnOtherAddresses(t *testing.T) {
 	t.Parallel()
+	t.Run("peer-listen", func(t *testing.T) { returnOnOtherAddresses(t, false) })
+	t.Run("advertise", func(t *testing.T) { returnOnOtherAddresses(t, true) })
+}
+
+func returnOnOtherAddresses(t *testing.T, advertise bool) {
 	c := newListedCluster(t, 3)
+	c.advertise = advertise
 	c.serve()
 	c.stopAll()
 	c.nodes[0].peer, c.nodes[1].peer, c.nodes[2].peer = c.nodes[1].peer, c.nodes[0].peer, peerOn(t, 20)
@@ -78,6 +91,19 @@ func TestNodesNamedByIPReturnOnOtherAddresses(t *testing.T) {
 			return len(rows) == 3 && slices.ContainsFunc(rows, func(r string) bool { return strings.HasPrefix(r, nd.id+" ") && strings.Contains(r, nd.peer) })
 		})
 	}
+}
+
+func TestRefusalOfAListedNodeSaysWhatMendsIt(t *testing.T) {
+	t.Parallel()
+	c := newListedCluster(t, 3)
+	c.serve()
+	victim := c.nodes[2]
+	victim.kill()
+	c.ruin(t, victim)
+	if flags := c.mend(victim, "To replace this node: ", "If the cluster has lost"); len(flags) > 0 {
+		t.Fatalf("it asks for the flags %q", flags)
+	}
+	c.serve()
 }
 
 // The procedure of docs/operate.md: remove the node while it runs.
