@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -24,17 +25,40 @@ func newRefusalLog(l *slog.Logger) *refusalLog {
 }
 
 func (r *refusalLog) warn(key, msg string, args ...any) {
-	now := time.Now()
-	r.mu.Lock()
-	last, ok := r.seen[key]
-	if ok && now.Sub(last) < refusalEvery {
-		r.mu.Unlock()
+	if due, _ := r.due(key); due {
+		r.logger.Warn(msg, args...)
+	}
+}
+
+// refused logs a refused handshake. An unexpected Raft ID is normal while a member is replaced
+// or moves, so it becomes a warning, with its advice, only if it lasts.
+func (r *refusalLog) refused(key string, ref *Refusal, msg string, args ...any) {
+	if ref.Code == RefusedNotReady {
 		return
+	}
+	due, lasting := r.due(fmt.Sprintf("%s %s %d", key, ref.RaftID, ref.Code))
+	unexpectedID := ref.Code == RefusedReceiver || ref.Code == RefusedMismatch
+	switch {
+	case !due:
+	case unexpectedID && !lasting:
+		r.logger.Info("a member has a new data directory or address; waiting for the membership to change", args...)
+	default:
+		r.logger.Warn(msg, append(args, "reason", ref.Error())...)
+	}
+}
+
+// due reports whether to write a line for key now, and whether one was written in the
+// interval before, so that its cause has lasted.
+func (r *refusalLog) due(key string) (due, lasting bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	age := time.Since(r.seen[key])
+	if age < refusalEvery {
+		return false, false
 	}
 	if len(r.seen) >= refusalKeys {
 		clear(r.seen)
 	}
-	r.seen[key] = now
-	r.mu.Unlock()
-	r.logger.Warn(msg, args...)
+	r.seen[key] = time.Now()
+	return true, age < 2*refusalEvery
 }
