@@ -84,7 +84,7 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 	root.SetVersionTemplate(versionLine())
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(
-		newServe(),
+		withChartCheck(newServe()),
 		newLocal(),
 		newDev(),
 		newCluster(),
@@ -107,6 +107,7 @@ Exit codes: 0 allowed or done, 1 denied, 2 error, 3 the node stopped itself.`,
 		newSnapshot(),
 		newRecover(),
 		newMigrateLog(),
+		newIdle(),
 		newConfig(),
 		newSecret(),
 		newExplain(),

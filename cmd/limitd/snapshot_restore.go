@@ -29,7 +29,9 @@ func newSnapshotRestore(c *remote) *cobra.Command {
 needed. The cluster gets a new ID, so it rejects the nodes of the old one.
 
 The directory must be new. The node is the only voter; others --join it with empty
-directories. Charges made after the snapshot are lost.`,
+directories. Charges made after the snapshot are lost.
+
+If FILE is -, the snapshot is read from standard input.`,
 		Example: `  limitd snapshot restore FILE --data-dir limitd-data/n1 --node n1 --config cluster.toml
   limitd snapshot restore FILE --data-dir limitd-data --node n1`,
 		Args: withUsage(cobra.ExactArgs(1)),
@@ -51,6 +53,9 @@ func (f restoreFlags) run(out io.Writer, file string, json bool) error {
 	self, store, next, err := f.resolve()
 	if err != nil {
 		return err
+	}
+	if file == "-" {
+		file = "/dev/stdin"
 	}
 	s, err := cluster.RestoreDir(file, f.dataDir, self, store)
 	if err != nil {

@@ -13,7 +13,8 @@ image:
 imagePullSecrets: []
 
 # A Secret with the keys cluster-secret, password and metrics-password. If empty, the chart
-# generates one. Set it if you render without cluster access (helm template, Argo CD).
+# generates one. Set it if you render without cluster access (helm template, Argo CD), or
+# Kubernetes refuses the Secret of the second rendering.
 existingSecret: ""
 
 # A Secret with tls.crt, tls.key and ca.crt. Turns on TLS for all client ports.
@@ -30,7 +31,20 @@ listeners:
 config: ""
 # More environment variables, in the form of a container's env.
 env: []
+# More volumes and their mounts, for files that config refers to.
+extraVolumes: []
+extraVolumeMounts: []
 
+# A policy document, in TOML. It replaces all policies after each install, upgrade and rollback.
+# If empty, the chart leaves the policies alone.
+policy: ""
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# Read docs/kubernetes.md before changing this on an installed release.
 storage:
   size: 10Gi
   className: ""
@@ -49,7 +63,34 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {} # also for the pods of the Jobs
 clusterDomain: cluster.local
+
+# For all pods. The chart adds what the "restricted" Pod Security level needs. Where the platform
+# assigns the user, as OpenShift does, set these three to null.
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+
+# limitd does not call the Kubernetes API, and its pods get no token.
+serviceAccount:
+  create: false
+  name: "" # default: the StatefulSet's name with create, and otherwise the namespace's default
+  annotations: {}
+
+# A Job that refuses a harmful install or upgrade. See docs/kubernetes.md.
+upgradeCheck:
+  enabled: true
+  timeoutSeconds: 180 # includes pulling the image
+
+# For the Jobs of upgradeCheck and policy.
+jobResources:
+  requests: {cpu: 100m, memory: 128Mi}
+  limits: {memory: 512Mi}
+
+# A pod's name, such as limitd-0. It stops the cluster, and leaves that pod idle for a restore or recovery.
+maintenance: ""
 
 # Scheduled backups. See docs/kubernetes.md.
 backup:

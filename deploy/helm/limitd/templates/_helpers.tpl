@@ -46,3 +46,35 @@ labels: {{- include "limitd.labels" . | nindent 2 }}
 {{- fail "image.tag was read as a number; write it in quotes" -}}
 {{- end -}}
 {{- end }}
+
+{{- define "limitd.serviceAccount" -}}
+{{- (.Values.serviceAccount).name | default (ternary (include "limitd.name" .) "" (eq (.Values.serviceAccount).create true)) -}}
+{{- end -}}
+
+{{/* The peer addresses that a node is started with. */}}
+{{- define "limitd.peers" -}}
+{{- $peers := .Values.regionalOf | default list -}}
+{{- range until (int .Values.replicas) -}}
+{{- $peers = append $peers (printf "%s-%d.%s" (include "limitd.name" $) . (include "limitd.domain" $)) -}}
+{{- end -}}
+{{- join "," $peers -}}
+{{- end -}}
+
+{{- define "limitd.config" -}}
+# Written by the Helm chart.
+{{ .Values.config }}
+
+[[user]]
+name = "metrics"
+passwords_file = "/etc/limitd/secrets/metrics-password"
+commands = ["read"]
+keys = ["limitd:ready"]
+policies = ["*"]
+{{- end -}}
+
+{{/* A quantity in bytes, because Kubernetes stores 1024Mi as 1Gi. It is empty for other notations. */}}
+{{- define "limitd.bytes" -}}
+{{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 -}}
+{{- $number := regexFind "^[0-9.]+" . -}}
+{{- with get $units (trimPrefix $number .) }}{{ mulf $number . | ceil | int64 }}{{ end -}}
+{{- end -}}

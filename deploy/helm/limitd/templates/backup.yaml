@@ -10,49 +10,32 @@ metadata:
 spec:
   schedule: {{ $backup.schedule | default "17 * * * *" | quote }}
   concurrencyPolicy: Forbid
+  {{- if .Values.maintenance }}
+  suspend: true
+  {{- end }}
   jobTemplate:
     spec:
       backoffLimit: 2
       activeDeadlineSeconds: 2700
       template:
         metadata:
-          labels: # not the nodes' labels, which the Services and the disruption budget select
-            app.kubernetes.io/name: limitd-backup
-            app.kubernetes.io/instance: {{ .Release.Name | quote }}
+          labels: {{- include "limitd.podLabels" (list . "limitd-backup") | nindent 12 }}
         spec:
           restartPolicy: Never
-          automountServiceAccountToken: false
-          enableServiceLinks: false
-          imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-          nodeSelector: {{ toJson .Values.nodeSelector }}
-          tolerations: {{ toJson .Values.tolerations }}
-          securityContext:
-            runAsNonRoot: true
-            runAsUser: 65532
-            runAsGroup: 65532
-            fsGroup: 65532
-            fsGroupChangePolicy: OnRootMismatch
-            seccompProfile: {type: RuntimeDefault}
+          {{- include "limitd.podSettings" . | nindent 10 }}
+          {{- with include "limitd.serviceAccount" . }}
+          serviceAccountName: {{ quote . }}
+          {{- end }}
           containers:
             - name: backup
-              image: "{{ .Values.image.repository }}:{{ include "limitd.tag" . }}"
-              imagePullPolicy: {{ .Values.image.pullPolicy }}
-              command: [/usr/bin/limitd]
+              {{- include "limitd.container" . | nindent 14 }}
               args: [backup, --dir=/backups, --keep={{ $backup.keep | default 24 | int }}]
               env:
                 - name: LIMITD_ADDR
                   valueFrom:
                     configMapKeyRef: {name: {{ $name }}, key: peers}
-                - {name: LIMITD_PASSWORD_FILE, value: /etc/limitd/secrets/password}
-                {{- if .Values.tlsSecret }}
-                - {name: LIMITD_CACERT, value: /etc/limitd/tls/ca.crt}
-                {{- end }}
+                {{- include "limitd.loginEnv" . | nindent 16 }}
               resources: {{ toJson ($backup.resources | default dict) }}
-              terminationMessagePolicy: FallbackToLogsOnError
-              securityContext:
-                allowPrivilegeEscalation: false
-                readOnlyRootFilesystem: true
-                capabilities: {drop: [ALL]}
               volumeMounts:
                 - {name: backups, mountPath: /backups}
                 - {name: secrets, mountPath: /etc/limitd/secrets, readOnly: true}

@@ -4,7 +4,11 @@ metadata:
   name: {{ include "limitd.name" . }}
   {{- include "limitd.metadata" . | nindent 2 }}
     app.kubernetes.io/component: clients
+  {{- with (.Values.service).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector: {{- include "limitd.labels" . | nindent 4 }}
   ports:
     - {name: resp, port: 6380, targetPort: resp}

@@ -1,0 +1,111 @@
+{{/* The StatefulSet's pod template. */}}
+{{- define "limitd.node" -}}
+{{- $name := include "limitd.name" . }}
+{{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
+{{- /* helm upgrade --reuse-values does not add new defaults. */}}
+{{- $drain := ternary .Values.drainSeconds 5 (hasKey .Values "drainSeconds") | int }}
+{{- $backups := and .Values.maintenance (.Values.backup).existingClaim -}}
+metadata:
+  labels: {{- include "limitd.podLabels" (list . "limitd") | nindent 4 }}
+  annotations:
+    checksum/config: {{ sha256sum .Values.config | quote }}
+    {{- with .Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  {{- include "limitd.podSettings" . | nindent 2 }}
+  {{- with include "limitd.serviceAccount" . }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
+  terminationGracePeriodSeconds: {{ add 30 $drain }}
+  priorityClassName: {{ quote .Values.priorityClassName }}
+  affinity:
+    podAntiAffinity:
+      {{- if eq .Values.antiAffinity "required" }}
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector:
+            matchLabels: {{- include "limitd.labels" . | nindent 14 }}
+      {{- end }}
+      preferredDuringSchedulingIgnoredDuringExecution:
+        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
+        - weight: 100
+          podAffinityTerm:
+            topologyKey: {{ . }}
+            labelSelector:
+              matchLabels: {{- include "limitd.labels" $ | nindent 16 }}
+        {{- end }}
+  containers:
+    - name: limitd
+      {{- include "limitd.container" . | nindent 6 }}
+      env:
+        - name: POD_NAME
+          valueFrom:
+            fieldRef: {fieldPath: metadata.name}
+        - name: LIMITD_PEERS
+          valueFrom:
+            configMapKeyRef: {name: {{ $name }}, key: peers}
+        # For subcommands under kubectl exec.
+        - {name: LIMITD_ADDR, value: "$(POD_NAME).{{ include "limitd.domain" . }}:6380"}
+        {{- include "limitd.loginEnv" . | nindent 8 }}
+        {{- if .Values.maintenance }}
+        - {name: LIMITD_CLUSTER_SECRET_FILE, value: /etc/limitd/secrets/cluster-secret}
+        {{- end }}
+        {{- with .Values.env }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- if .Values.maintenance }}
+      args: [idle] # and no ports, so that the Service has no endpoint
+      {{- else }}
+      args: {{- include "limitd.serveArgs" . | nindent 8 }}
+      ports:
+        - {name: resp, containerPort: 6380}
+        - {name: peer, containerPort: 7380}
+        - {name: http, containerPort: 8380}
+        {{- range $listener, $port := include "limitd.listeners" . | fromJson }}
+        - {name: {{ $listener }}, containerPort: {{ $port }}}
+        {{- end }}
+      startupProbe: # files are verified before the listener opens
+        httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+        periodSeconds: 2
+        failureThreshold: 300
+      livenessProbe:
+        httpGet: {path: /healthz, port: http, scheme: {{ $scheme }}}
+        timeoutSeconds: 5
+        failureThreshold: 6
+      readinessProbe: # a new pod waits for a quorum, and then stays in the Service without one
+        httpGet: {path: "/readyz?sticky", port: http, scheme: {{ $scheme }}}
+        periodSeconds: 3
+        timeoutSeconds: 3
+        failureThreshold: 3
+      {{- if and $drain (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}
+      lifecycle:
+        preStop: # serve until every proxy has dropped this pod
+          sleep: {seconds: {{ $drain }}}
+      {{- end }}
+      {{- end }}
+      resources: {{ toJson .Values.resources }}
+      volumeMounts:
+        - {name: data, mountPath: /data}
+        - {name: tmp, mountPath: /tmp}
+        {{- include "limitd.serveMounts" . | nindent 8 }}
+        {{- if $backups }}
+        - {name: backups, mountPath: /backups, readOnly: true}
+        {{- end }}
+  volumes:
+    - {name: tmp, emptyDir: {}}
+    - name: config
+      configMap: {name: {{ $name }}}
+    - name: secrets
+      secret: {secretName: {{ include "limitd.secret" . | quote }}, defaultMode: 0440}
+    {{- if .Values.tlsSecret }}
+    - name: tls
+      secret: {secretName: {{ .Values.tlsSecret | quote }}, defaultMode: 0440}
+    {{- end }}
+    {{- with .Values.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- with $backups }}
+    - name: backups
+      persistentVolumeClaim: {claimName: {{ quote . }}}
+    {{- end }}
+{{- end -}}
+
+{{/* The pods restart when this changes. */}}
+{{- define "limitd.revision" -}}
+{{- include "limitd.node" . | fromYaml | toJson | sha256sum -}}
+{{- end -}}

@@ -1,0 +1,87 @@
+{{/*
+What the chart's pods have in common. helm upgrade --reuse-values does not add new defaults, so
+values that are newer than the first chart have their defaults here too.
+*/}}
+
+{{/* Takes the context and a name. Only the nodes have the name limitd, which the Services and the disruption budget select. */}}
+{{- define "limitd.podLabels" -}}
+{{- $root := first . -}}
+{{- $own := dict "app.kubernetes.io/name" (last .) "app.kubernetes.io/instance" $root.Release.Name -}}
+{{- range $label, $_ := $root.Values.podLabels -}}
+{{- if hasKey $own $label }}{{ fail (printf "podLabels must not set %s, which selects the pods" $label) }}{{ end -}}
+{{- end -}}
+{{- merge $own ($root.Values.podLabels | default dict) | toYaml -}}
+{{- end -}}
+
+{{- define "limitd.podSettings" -}}
+{{- $security := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
+{{- $user := dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 -}}
+{{- range $key, $value := ternary .Values.podSecurityContext $user (hasKey .Values "podSecurityContext") -}}
+{{- $security = ternary (omit $security $key) (set $security $key $value) (kindIs "invalid" $value) -}}
+{{- end -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext: {{ toJson $security }}
+{{- end -}}
+
+{{- define "limitd.container" -}}
+image: "{{ .Values.image.repository }}:{{ include "limitd.tag" . }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+command: [/usr/bin/limitd]
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end -}}
+
+{{- define "limitd.jobResources" -}}
+{{- $default := dict "requests" (dict "cpu" "100m" "memory" "128Mi") "limits" (dict "memory" "512Mi") -}}
+{{- .Values.jobResources | default $default | toJson -}}
+{{- end -}}
+
+{{/* The variables with which a subcommand logs in. */}}
+{{- define "limitd.loginEnv" -}}
+- {name: LIMITD_PASSWORD_FILE, value: /etc/limitd/secrets/password}
+{{- if .Values.tlsSecret }}
+- {name: LIMITD_CACERT, value: /etc/limitd/tls/ca.crt}
+{{- end }}
+{{- end -}}
+
+{{- define "limitd.serveArgs" -}}
+- serve
+- --config=/etc/limitd/config/limitd.toml
+- --node=$(POD_NAME)
+- --advertise=$(POD_NAME).{{ include "limitd.domain" . }}
+- --listen=0.0.0.0:6380
+- --peer-listen=0.0.0.0:7380
+- --http-listen=0.0.0.0:8380
+{{- range $listener, $port := include "limitd.listeners" . | fromJson }}
+- --{{ $listener }}-listen=0.0.0.0:{{ $port }}
+{{- end }}
+{{- if .Values.regionalOf }}
+- --non-voter
+{{- end }}
+- --data-dir=/data/limitd
+- --cluster-secret-file=/etc/limitd/secrets/cluster-secret
+- --passwords-file=/etc/limitd/secrets/password
+{{- if .Values.tlsSecret }}
+- --tls-cert=/etc/limitd/tls/tls.crt
+- --tls-key=/etc/limitd/tls/tls.key
+{{- end }}
+{{- end -}}
+
+{{/* The mounts of the files that serve reads. */}}
+{{- define "limitd.serveMounts" -}}
+- {name: config, mountPath: /etc/limitd/config, readOnly: true}
+- {name: secrets, mountPath: /etc/limitd/secrets, readOnly: true}
+{{- if .Values.tlsSecret }}
+- {name: tls, mountPath: /etc/limitd/tls, readOnly: true}
+{{- end }}
+{{- with .Values.extraVolumeMounts }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
