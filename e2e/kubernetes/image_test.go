@@ -1,0 +1,82 @@
+//go:build linux && kubernetes
+
+package kubernetes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+)
+
+const (
+	repository = "registry.example.com/limitd"
+	pauseImage = "registry.example.com/pause:1"
+	released   = "4f0d017" // the commit of the first chart, and the tag of its image
+)
+
+// The tags of this tree's image: the one that the guide installs, and the one that it upgrades to.
+const installedTag, upgradedTag = "0.4.0", "0.4.1"
+
+// sources returns the tree of each image.
+func sources() map[string]string {
+	return map[string]string{"current": "../..", released: state("source")}
+}
+
+// buildStages does the work of each Dockerfile's first stage, whose base image would need a registry.
+func buildStages(ctx context.Context) error {
+	const export = `git -C ../.. archive --prefix=source/ "$1" | tar -x -C "$2"`
+	if err := run(ctx, "bash", "-o", "pipefail", "-c", export, "-", released, state()); err != nil {
+		return fmt.Errorf("a shallow clone needs git fetch --unshallow: %w", err)
+	}
+	for name, source := range sources() {
+		dockerfile, err := os.ReadFile(source + "/deploy/Dockerfile")
+		if err != nil {
+			return err
+		}
+		build := regexp.MustCompile(`(?m)^RUN (.*make install.*)`).FindSubmatch(dockerfile)
+		_, last, ok := strings.Cut(string(dockerfile), "\nFROM scratch\n")
+		if build == nil || !ok {
+			return errors.New("the Dockerfile does not run make install and end with a stage from scratch")
+		}
+		script := `umask 022; cd "$1" && mkdir -p "$2/etc" && cp --parents /etc/ssl/certs/ca-certificates.crt "$2" && ` +
+			strings.NewReplacer("/out", `"$2"/out`, "/state", `"$2"/state`).Replace(string(build[1]))
+		if err := run(ctx, "sh", "-c", script, "-", source, state(name)); err != nil {
+			return err
+		}
+		if err := writeFiles(state(name), map[string]string{"Dockerfile": "FROM scratch\n" + last}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// buildImages builds the last stages into archives, which each machine imports.
+func buildImages() error {
+	err := writeFiles(state(), map[string]string{
+		"policy.json":      `{"default": [{"type": "insecureAcceptAnything"}]}`,
+		"pause/Dockerfile": "FROM scratch\nCOPY --from=build catatonit /\nUSER 65535:65535\nENTRYPOINT [\"/catatonit\", \"-P\"]\n",
+	})
+	build := func(name, stage, image string) string {
+		return fmt.Sprintf("buildah --storage-driver=vfs build --signature-policy=%s --isolation=chroot --build-context=build=%s --tag=docker-archive:%s:%s %s",
+			state("policy.json"), stage, state(name+".tar"), image, state(name))
+	}
+	return errors.Join(err, runAll(
+		"mount -t tmpfs tmpfs /var/lib", // buildah's storage
+		build("pause", tool("debian/usr/bin"), pauseImage),
+		build("current", state("current"), repository+":"+installedTag),
+		build(released, state(released), repository+":"+released),
+	))
+}
+
+func importImages() error {
+	const ctr = "ctr --namespace=k8s.io images "
+	return runAll(
+		ctr+"import "+state("pause.tar"),
+		ctr+"import "+state("current.tar"),
+		ctr+"import "+state(released+".tar"),
+		ctr+"tag --force "+repository+":"+installedTag+" "+repository+":"+upgradedTag,
+	)
+}

@@ -1,0 +1,162 @@
+//go:build linux && kubernetes
+
+package kubernetes
+
+import (
+	"context"
+	"crypto/tls"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+const (
+	// capacity is that of each caller's limit, which regains its first unit after an hour.
+	capacity = 1_000_000
+
+	// maxGap is the longest time without an admission that a planned change may cause.
+	maxGap = 2 * time.Second
+	// outage is the bound for a step that may stop the cluster.
+	outage = 10 * time.Minute
+)
+
+// caller charges one key through the Service, a call at a time, and checks every count.
+type caller struct {
+	key       string
+	options   redis.Options
+	reconnect bool // for each call, so that it meets every endpoint
+
+	sync.Mutex
+	used      int64 // in the last reply
+	unknown   int64 // failed calls that may still be charged
+	acked     int
+	last      time.Time     // of the last reply
+	gap       time.Duration // the longest since the last check
+	lastError error
+	rewindTo  int64 // the count may fall once, as far as this; negative: it may not
+	faults    []string
+}
+
+func (c *caller) run(ctx context.Context) {
+	client := redis.NewClient(&c.options)
+	for ctx.Err() == nil {
+		reply, err := client.Do(ctx, "CL.THROTTLE", c.key, capacity-1, 1, 3600).Int64Slice()
+		c.record(reply, err)
+		if err != nil || c.reconnect {
+			client.Close()
+			client = redis.NewClient(&c.options)
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+	client.Close()
+}
+
+func (c *caller) record(reply []int64, err error) {
+	c.Lock()
+	defer c.Unlock()
+	if err != nil {
+		c.unknown++
+		c.lastError = err
+		return
+	}
+	used := capacity - reply[2]
+	switch extra := used - c.used - 1; {
+	case reply[0] != 0:
+		c.faults = append(c.faults, fmt.Sprint("denied: ", reply))
+	case extra < 0 && c.rewindTo >= 0 && used > c.rewindTo:
+		c.rewindTo = -1
+	case extra < 0:
+		c.faults = append(c.faults, fmt.Sprintf("calls were lost: the count went from %d to %d", c.used, used))
+	case extra > c.unknown:
+		c.faults = append(c.faults, fmt.Sprintf("calls were repeated: the count went from %d to %d after %d failures", c.used, used, c.unknown))
+	default:
+		c.unknown -= extra
+	}
+	c.used = used
+	c.acked++
+	c.gap = max(c.gap, time.Since(c.last))
+	c.last = time.Now()
+}
+
+// load is one caller that keeps its connection, and one that does not.
+type load struct {
+	ns      *namespace
+	callers []*caller
+}
+
+// startLoad runs until the test ends. trust is nil without TLS.
+func (ns *namespace) startLoad(secret string, trust *tls.Config) *load {
+	ns.t.Helper()
+	options := redis.Options{
+		Addr:            ns.field("service limitd", ".spec.clusterIP") + ":6380",
+		Password:        ns.secret(secret, "password"),
+		TLSConfig:       trust,
+		MaxRetries:      -1,
+		DialerRetries:   1,
+		DialTimeout:     time.Second,
+		ReadTimeout:     3 * time.Second,
+		DisableIdentity: true,
+	}
+	l := &load{ns: ns}
+	var running sync.WaitGroup
+	for _, key := range []string{"persistent", "reconnecting"} {
+		c := &caller{key: key, options: options, reconnect: key == "reconnecting", last: time.Now(), rewindTo: -1}
+		l.callers = append(l.callers, c)
+		running.Go(func() { c.run(ns.t.Context()) })
+	}
+	ns.t.Cleanup(running.Wait)
+	l.check("start", outage)
+	return l
+}
+
+// check waits for further admissions. It then checks the counts, and the gaps since the last check.
+func (l *load) check(step string, limit time.Duration) {
+	t := l.ns.t
+	t.Helper()
+	var gap time.Duration
+	acked := 0
+	for _, c := range l.callers {
+		c.Lock()
+		goal := c.acked + 10
+		c.Unlock()
+		l.ns.must(poll(2*time.Minute, func() error {
+			c.Lock()
+			defer c.Unlock()
+			if c.acked < goal {
+				return fmt.Errorf("%s: the %s caller is not admitted: %v", step, c.key, c.lastError)
+			}
+			return nil
+		}))
+		c.Lock()
+		for _, fault := range c.faults {
+			t.Errorf("%s: %s caller: %s", step, c.key, fault)
+		}
+		if c.gap > limit {
+			t.Errorf("%s: the %s caller had no admission for %v; the last error was: %v", step, c.key, c.gap, c.lastError)
+		}
+		gap = max(gap, c.gap)
+		acked += c.acked
+		c.gap, c.faults, c.rewindTo = 0, nil, -1
+		c.Unlock()
+	}
+	t.Logf("%s: the longest gap was %.2f s, with %d calls so far", step, gap.Seconds(), acked)
+}
+
+// mark notes the present counts. After allowLoss, they may fall back that far, until the next check.
+func (l *load) mark() (allowLoss func()) {
+	counts := map[*caller]int64{}
+	for _, c := range l.callers {
+		c.Lock()
+		counts[c] = c.used
+		c.Unlock()
+	}
+	return func() {
+		for c, used := range counts {
+			c.Lock()
+			c.rewindTo = used
+			c.Unlock()
+		}
+	}
+}

@@ -1,0 +1,143 @@
+//go:build linux && kubernetes
+
+package kubernetes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"syscall"
+	"testing"
+
+	"github.com/redis/go-redis/v9/logging"
+
+	"limitd/internal/testutil/testenv"
+)
+
+const (
+	roleEnv  = "LIMITD_KUBERNETES_ROLE"
+	stateEnv = "LIMITD_KUBERNETES_STATE"
+	toolsEnv = "LIMITD_KUBERNETES_TOOLS"
+)
+
+// unavailable ends each test if there is no cluster.
+var unavailable func(*testing.T)
+
+// state returns a path in the temporary directory of this run.
+func state(path ...string) string {
+	return filepath.Join(os.Getenv(stateEnv), filepath.Join(path...))
+}
+
+func tool(path string) string { return filepath.Join(os.Getenv(toolsEnv), path) }
+
+func TestMain(m *testing.M) {
+	logging.Disable()
+	flag.Parse()
+	var err error
+	switch role := os.Getenv(roleEnv); role {
+	case "":
+		if unavailable = missingPrerequisite(); unavailable != nil {
+			os.Exit(m.Run())
+		}
+		err = runOnHost()
+	case "sandbox":
+		if err = startCluster(); err == nil {
+			os.Exit(max(m.Run(), reportUnusedCommands()))
+		}
+	default:
+		err = runMachine(role)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "kubernetes:", err)
+		os.Exit(1)
+	}
+}
+
+func missingPrerequisite() func(*testing.T) {
+	if os.Geteuid() != 0 {
+		return func(t *testing.T) { testenv.Missing(t, "needs root") }
+	}
+	// Nothing can be installed to fix the kernel, so this is a skip even with LIMITD_TEST_REQUIRE_ALL.
+	if err := checkKernel(); err != nil {
+		return func(t *testing.T) { t.Skipf("NOT TESTED: this kernel cannot run the nodes: %v", err) }
+	}
+	for _, program := range []string{"micromamba", "apt-get", "ip", "git", "make"} {
+		if _, err := exec.LookPath(program); err != nil {
+			return func(t *testing.T) { testenv.Program(t, program) }
+		}
+	}
+	return nil
+}
+
+func checkKernel() error {
+	if _, err := ownCgroups(); err != nil {
+		return err
+	}
+	return run(context.Background(), "unshare", "--net", "--mount", "--pid", "--uts", "--ipc", "--cgroup", "--fork", "true")
+}
+
+// runOnHost prepares what needs the network, and runs the tests in the sandbox.
+func runOnHost() (err error) {
+	runtime.LockOSThread() // the sandbox is killed when the thread that started it ends
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
+	defer stop()
+	cache, _ := os.UserCacheDir()
+	tools, err := filepath.Abs(cmp.Or(os.Getenv(toolsEnv), filepath.Join(cache, "limitd-kubernetes")))
+	if err != nil {
+		return err
+	}
+	dir, err := os.MkdirTemp("", "limitd-k8s-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	os.Setenv(toolsEnv, tools)
+	os.Setenv(stateEnv, dir)
+	if err := run(ctx, "../../.ci/setup-kubernetes", tools); err != nil {
+		return err
+	}
+	if err := buildStages(ctx); err != nil {
+		return err
+	}
+
+	own, err := ownCgroups()
+	if err != nil {
+		return err
+	}
+	groups, err := own.child(filepath.Base(dir))
+	defer func() { err = errors.Join(err, groups.remove()) }()
+	if err != nil {
+		return err
+	}
+	sandbox := exec.CommandContext(ctx, os.Args[0], os.Args[1:]...)
+	sandbox.Env = sandboxEnv()
+	sandbox.Stdout, sandbox.Stderr = os.Stdout, os.Stderr
+	if err := startIsolated(sandbox, groups.add); err != nil {
+		return err
+	}
+	return sandbox.Wait()
+}
+
+// sandboxEnv has nothing of the user's, such as a proxy or another cluster's credentials.
+func sandboxEnv() []string {
+	libraries := tool("debian/usr/lib/x86_64-linux-gnu")
+	return []string{
+		roleEnv + "=sandbox",
+		stateEnv + "=" + state(),
+		toolsEnv + "=" + tool(""),
+		"HOME=" + state(),
+		"TMPDIR=" + state(),
+		"KUBECONFIG=" + state("kubeconfig"),
+		"PATH=" + tool("kubernetes/bin") + ":" + tool("debian/usr/bin") + ":" + tool("debian/usr/sbin") + ":" +
+			state("current/out/usr/bin") + ":/usr/sbin:/usr/bin:/sbin:/bin",
+		"LD_LIBRARY_PATH=" + libraries + ":" + tool("debian/lib/x86_64-linux-gnu"),
+		"XTABLES_LIBDIR=" + libraries + "/xtables",
+	}
+}

@@ -1,0 +1,138 @@
+//go:build linux && kubernetes
+
+package kubernetes
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	skipCheck = `--set upgradeCheck\.enabled=false`
+	wrongTag  = " --set image.tag=typo,upgradeCheck.timeoutSeconds=15"
+	typo      = " --set config=log.levle=1"
+)
+
+func (ns *namespace) machineOf(pod string) *machine {
+	name := ns.field("pod "+pod, ".spec.nodeName")
+	return machines[slices.IndexFunc(machines, func(m *machine) bool { return m.name() == name })]
+}
+
+func TestMachines(t *testing.T) {
+	ns := newNamespace(t)
+	ns.want(ns.follow("Install", "helm install"), "Quorum: yes")
+	ns.want(ns.follow("Install", "password"), `^\w{64}$`)
+	load := ns.startLoad("limitd", nil)
+
+	leader := ns.leader()
+	drained := ns.machineOf(leader)
+	t.Cleanup(func() { ns.sh("kubectl uncordon " + drained.name()) })
+	ns.sh("NODE=" + drained.name() + "\n" + ns.block("Outages and restarts", "sh", "drain"))
+	ns.awaitVoters(3)
+	if ns.machineOf(leader) == drained {
+		t.Fatal("the drain did not move the leader's pod")
+	}
+	load.check("drain of the leader's machine", maxGap)
+
+	dead := ns.machineOf("limitd-0")
+	ns.must(dead.kill())
+	t.Cleanup(func() {
+		if dead.init.ProcessState != nil {
+			ns.must(dead.start())
+		}
+		ns.must(dead.awaitReady())
+	})
+	ns.await("kubectl get endpointslices --selector kubernetes.io/service-name=limitd -o jsonpath='{..conditions.ready}'", "false")
+	time.Sleep(maxGap) // for kube-proxy, and the calls that it sent there
+	load.check("loss of a machine", outage)
+
+	ns.refused(upgrade+restartPods, "restarting limitd-2 would cost the quorum", "bring back or replace limitd-0", skipCheck)
+	ns.refused(upgrade+wrongTag, "limitd-check")
+	ns.refused(strings.Replace(ns.block("Upgrade", "sh", "rollout restart"), "limitd-0", "limitd-1", 1), "limitd-0")
+	ns.want(ns.sh(upgrade+" --set service.annotations.restarts=nothing"), "the cluster can take this upgrade")
+	load.check("upgrades while a machine is dead", maxGap)
+
+	ns.must(dead.start())
+	ns.awaitVoters(3)
+	load.check("return of the machine", outage)
+}
+
+func TestUpgrade(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.sh("helm install limitd " + state("source", chart) + image + " --set image.tag=" + released + " --wait")
+	load := ns.startLoad("limitd", nil)
+
+	pods := ns.field("pods "+nodes, "..metadata.uid")
+	ns.want(ns.sh(upgrade+" --wait"), "the configuration is valid")
+	if ns.field("pods "+nodes, "..metadata.uid") != pods {
+		t.Error("the new chart restarted the pods, with the same image and values")
+	}
+	load.check("new chart with the released image", maxGap)
+
+	ns.want(ns.follow("Upgrade", "image.tag"), "the cluster can take this upgrade")
+	ns.want(ns.field("pods "+nodes, "..spec.containers[0].image"), `^(\S+:`+upgradedTag+` ?){3}$`)
+	load.check("rolling upgrade from the release", maxGap)
+
+	ns.refused(upgrade+typo, "levle", skipCheck)
+	ns.refused(upgrade+" --set existingSecret=absent", "/etc/limitd/secrets", skipCheck)
+	ns.refused(upgrade+" --set policy=nonsense", "not a valid policy document", skipCheck)
+	ns.sh("kubectl delete pod limitd-0")
+	ns.awaitVoters(3)
+	load.check("restart of a pod after a typo in config", maxGap)
+
+	ns.want(ns.sh(upgrade+wrongTag+",upgradeCheck.enabled=false"), "WARNING: upgrades are not checked")
+	ns.await("kubectl get pod limitd-2", "ErrImage|ImagePull")
+	ns.want(ns.sh(upgrade+" --set image.tag="+upgradedTag+",upgradeCheck.enabled=true,upgradeCheck.timeoutSeconds=180 --wait"), "can take this upgrade")
+	ns.awaitVoters(3)
+	load.check("repair of an unchecked upgrade", maxGap)
+}
+
+func TestFailedInstall(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.refused(install+wrongTag, "limitd-check")
+	ns.want(ns.follow("Upgrade", "events"), `limitd:typo`)
+	ns.refused("helm upgrade limitd "+chart+image+typo, "levle")
+
+	// With one machine, the check passes and two pods cannot be scheduled.
+	oneMachine := ` --set 'nodeSelector.kubernetes\.io/hostname=` + machines[0].name() + `',resources.requests.cpu=10m`
+	ns.sh("helm upgrade limitd " + chart + image + oneMachine)
+	ns.await("kubectl get pods "+nodes, `0/1 +Running`)
+	ns.want(ns.sh(upgrade+" --set antiAffinity=preferred"), "kubectl delete statefulset limitd")
+	ns.follow("If the first install fails")
+	ns.awaitVoters(3)
+	ns.startLoad("limitd", nil)
+}
+
+func TestScale(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.sh(install + " --set replicas=1 --wait")
+	load := ns.startLoad("limitd", nil)
+	first := ns.field("pod limitd-0", ".metadata.uid")
+	ns.follow("Scale", "replicas=5")
+	ns.awaitVoters(5)
+	load.check("from 1 to 5 pods", outage)
+
+	ns.refused(upgrade+" --set replicas=3", "still members: limitd-3, limitd-4", "cluster remove", skipCheck)
+	ns.follow("Scale", "cluster remove")
+	ns.awaitVoters(3)
+	if ns.field("pod limitd-0", ".metadata.uid") != first {
+		t.Error("scaling restarted a pod")
+	}
+	load.check("from 5 to 3 pods", outage)
+
+	ns.await("kubectl get poddisruptionbudget limitd -o jsonpath='{.status.expectedPods} {.status.disruptionsAllowed}'", "^3 1$")
+	evict := func(pod string) string {
+		return `kubectl create --raw /api/v1/namespaces/` + ns.name + `/pods/` + pod + `/eviction -f - <<<'` +
+			`{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "` + pod + `"}}'`
+	}
+	ns.sh(evict("limitd-0"))
+	ns.refused(evict("limitd-1"), "disruption budget")
+	ns.await("kubectl get pod limitd-0 -o jsonpath='{.metadata.uid}' | grep -v "+first, ".")
+	ns.awaitVoters(3)
+	load.check("eviction after scaling down", maxGap)
+}

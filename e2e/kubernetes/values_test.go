@@ -1,0 +1,136 @@
+//go:build linux && kubernetes
+
+package kubernetes
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"limitd/internal/testutil/testcert"
+)
+
+func TestTLS(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ca := testcert.NewCA(ns.dir, "ca")
+	trust := ca.Trust()
+	trust.ServerName = "limitd." + ns.name + ".svc"
+	issue := func(validity time.Duration) *testcert.Cert {
+		cert := ca.Issue("tls", time.Now().Add(validity), trust.ServerName, "*.limitd-peers."+ns.name+".svc.cluster.local")
+		ns.follow("Secrets and TLS", "limitd-tls")
+		return cert
+	}
+	issue(time.Hour)
+	ns.sh(install + " --wait --set tlsSecret=limitd-tls,listeners.grpc=true,listeners.redisCluster=true,listeners.sentinel=true")
+	load := ns.startLoad("limitd", trust)
+	ns.checkPorts(trust)
+
+	renewed := issue(2 * time.Hour)
+	for i := range 3 {
+		addr := ns.field(fmt.Sprint("pod limitd-", i), ".status.podIP") + ":6380"
+		ns.must(poll(3*time.Minute, func() error {
+			conn, err := tls.Dial("tcp", addr, trust)
+			if err != nil {
+				return err
+			}
+			defer conn.Close()
+			if !conn.ConnectionState().PeerCertificates[0].Equal(renewed.Leaf) {
+				return errors.New(addr + " still has the old certificate")
+			}
+			return nil
+		}))
+	}
+	load.check("certificate renewal", maxGap)
+
+	ns.refused(upgrade+" --set replicas=2", "still members: limitd-2") // the check logs in over TLS
+	ns.follow("Upgrade", "rollout restart")
+	load.check("rolling restart", maxGap)
+}
+
+// checkPorts calls the Service's other ports.
+func (ns *namespace) checkPorts(trust *tls.Config) {
+	host, ctx := ns.field("service limitd", ".spec.clusterIP"), ns.t.Context()
+	pod := `limitd-\d\.limitd-peers\.` + ns.name + `\.svc\.cluster\.local `
+	ask := func(port string, command ...any) string {
+		client := redis.NewClient(&redis.Options{Addr: host + port, Password: ns.secret("limitd", "password"), TLSConfig: trust})
+		defer client.Close()
+		return client.Do(ctx, command...).String()
+	}
+	ns.want(ask(":6390", "CLUSTER", "SLOTS"), pod+"6390")
+	ns.want(ask(":26380", "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"), pod+"6380")
+	ns.want(ns.field("service limitd-peers", ".spec.ports[*].port"), "^6380 7380 9380 6390 26380$")
+
+	conn, err := grpc.NewClient(host+":9380", grpc.WithTransportCredentials(credentials.NewTLS(trust)))
+	ns.must(err)
+	defer conn.Close()
+	health, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+	ns.must(err)
+	ns.want(health.GetStatus().String(), "^SERVING$")
+
+	prometheus := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{TLSClientConfig: trust.Clone(), DisableKeepAlives: true}}
+	res, err := prometheus.Get("https://metrics:" + ns.secret("limitd", "metrics-password") + "@" + host + ":8380/metrics")
+	ns.must(err)
+	res.Body.Close()
+	ns.want(res.Status, "^200")
+}
+
+const platformValues = `
+existingSecret: limitd-keys
+podLabels: {team: edge}
+serviceAccount: {create: true, annotations: {role: limiter}}
+service: {type: NodePort, annotations: {internal: "true"}}
+podSecurityContext: {runAsUser: 1000670000, runAsGroup: null, fsGroup: 1000670000}
+extraVolumes: [{name: app, secret: {secretName: app}}]
+extraVolumeMounts: [{name: app, mountPath: /etc/app}]
+env: [{name: LIMITD_LOG_FORMAT, valueFrom: {secretKeyRef: {name: app, key: format}}}]
+config: |
+  [[user]]
+  name = "app"
+  passwords_file = "/etc/app/password"
+  commands = ["read"]
+  keys = ["*"]
+`
+
+func TestPlatformValues(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.write("values.yaml", platformValues)
+	// As on Argo CD's first sync, the check runs before the Secrets exist.
+	ns.want(ns.sh(install+" --values values.yaml"), "warning: the pods will not start until")
+	ns.follow("Argo CD and helm template", "create secret")
+	ns.sh("kubectl create secret generic app --from-literal=password=app-password --from-literal=format=json")
+	ns.awaitVoters(3)
+	load := ns.startLoad("limitd-keys", nil)
+
+	ns.want(ns.sh("kubectl exec limitd-0 -- limitd health --user app --password app-password"), "^ready$")
+	ns.want(ns.sh("kubectl logs limitd-0"), `"msg":"serving"`)
+	ns.want(ns.field("pods --selector team=edge", "..metadata.name"), "limitd-0 limitd-1 limitd-2")
+	ns.want(ns.field("pod limitd-0", ".spec.serviceAccountName"), "^limitd$")
+	ns.want(ns.field("serviceaccount limitd", ".metadata.annotations.role"), "^limiter$")
+	ns.want(ns.field("service limitd", ".spec.type} {.metadata.annotations.internal"), "^NodePort true$")
+	ns.want(ns.field("pod limitd-0", ".spec.securityContext.runAsUser},{.spec.securityContext.runAsGroup"), "^1000670000,$")
+
+	const policies = "kubectl exec limitd-0 -- limitd policy list"
+	ns.sh("cp deploy/../examples/policies/01-login.toml policies.toml")
+	ns.follow("Apply policies")
+	ns.want(ns.sh(policies), "login")
+	ns.want(ns.sh(upgrade+" --set-file policy=deploy/../examples/policies/02-otp.toml"), `removed the policies \[login`)
+	ns.want(ns.sh(policies), "otp")
+	ns.sh("helm rollback limitd")
+	ns.want(ns.sh(policies), "login")
+	load.check("changes of the policies", maxGap)
+
+	ns.sh("helm install limitd-eu " + chart + image + " --wait --set 'replicas=1,existingSecret=limitd-keys,regionalOf={" + ns.field("configmap limitd", ".data.peers") + "}'")
+	ns.await("kubectl exec limitd-0 -- limitd cluster nodes", `limitd-eu-0 .* nonvoter`)
+	ns.want(ns.sh("helm upgrade limitd-eu "+chart+" --reuse-values"+restartPods), "the cluster can take this upgrade")
+	load.check("a regional release", maxGap)
+}
