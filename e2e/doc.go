@@ -7,10 +7,12 @@
 //	e2e        failover, membership, disks, protocols and the command line
 //	sdk        the scenarios of sdk/README.md on each SDK
 //	compat     every release, built from Git history
-//	deploy     packages, the deployment guide, gateways, the Helm chart and alerts
+//	deploy     packages, the deployment guide, gateways, the Helm chart's output and alerts
 //	libraries  unmodified rate-limit libraries
 //	streams    the LLM examples, with hang-ups and an outage
 //	churn      random membership changes while nodes are killed
+//
+// The folder kubernetes runs the chart, with a harness of its own.
 //
 // Beside e2e, the tag bolt adds the tests of the bolt log store, and the tag latency makes
 // an exceeded latency bound a failure (machine_test.go). With -race, the nodes are built

@@ -5,8 +5,10 @@ package kubernetes
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -157,6 +159,35 @@ func (l *load) mark() (allowLoss func()) {
 			c.Lock()
 			c.rewindTo = used
 			c.Unlock()
+		}
+	}
+}
+
+func TestCallerNoticesWrongCounts(t *testing.T) {
+	const failed = -1
+	for _, c := range []struct {
+		counts   []int64
+		rewindTo int64
+		faults   int
+	}{
+		{[]int64{1, 2, failed, 3, failed, 6}, -1, 0},
+		{[]int64{1, 2, 2}, -1, 1},
+		{[]int64{1, 3}, -1, 1},
+		{[]int64{1, failed, 4}, -1, 1},
+		{[]int64{1, 2, 3, 2}, 1, 0},
+		{[]int64{1, 2, 3, 1}, 1, 1},
+		{[]int64{1, 2, 3, 2, 2}, 1, 1},
+	} {
+		caller := caller{rewindTo: c.rewindTo}
+		for _, used := range c.counts {
+			if used == failed {
+				caller.record(nil, errors.New("timeout"))
+			} else {
+				caller.record([]int64{0, capacity, capacity - used}, nil)
+			}
+		}
+		if len(caller.faults) != c.faults {
+			t.Errorf("%+v: %q", c, caller.faults)
 		}
 	}
 }

@@ -39,4 +39,11 @@ func TestTemplate(t *testing.T) {
 	ns.sh("kubectl delete pod limitd-1")
 	ns.awaitVoters(3)
 	load.check("restart of a pod after a second apply", maxGap)
+
+	// The released chart's Secret is protected too.
+	secret := func(chart string) string {
+		return "helm template old " + chart + " --namespace " + ns.name + " --show-only templates/secret.yaml | kubectl apply -f -"
+	}
+	ns.sh(secret(state("source", chart)))
+	ns.refused(secret(chart), "set-existingSecret", "immutable")
 }

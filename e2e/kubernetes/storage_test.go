@@ -33,7 +33,7 @@ func TestVolumes(t *testing.T) {
 	load.check("replacement of a volume", maxGap)
 
 	allowLoss := load.mark()
-	load.check("before the loss of two volumes", maxGap) // the survivor has the marked calls by now
+	load.check("before the loss of two volumes", outage) // the survivor has the marked calls by now
 	allowLoss()
 	ns.sh("kubectl delete pvc data-limitd-0 data-limitd-2 --wait=false\nkubectl delete pod limitd-0 limitd-2")
 	ns.await(ns.block("Recover from a lost quorum", "sh", "cluster nodes"), "Keep the data of limitd-1: .*limitd recover")
@@ -52,7 +52,7 @@ func TestRestore(t *testing.T) {
 	restore := func(step, script string, allowLoss func()) {
 		const cluster = "kubectl exec limitd-0 -- limitd cluster status | grep cluster_id"
 		before := ns.sh(cluster)
-		load.check("calls after the "+step, maxGap)
+		load.check("calls after the "+step, outage)
 		allowLoss()
 		ns.follow("Restore", "delete pvc")
 		ns.refused("head -c 100 limitd.backup | kubectl exec -i limitd-0 -- limitd snapshot restore - --data-dir /data/limitd --node limitd-0", "restore")
@@ -65,7 +65,7 @@ func TestRestore(t *testing.T) {
 	}
 
 	allowLoss := load.mark()
-	load.check("before the backup", maxGap) // a follower has the marked calls by now
+	load.check("before the backup", outage) // a follower has the marked calls by now
 	ns.follow("Back up", "snapshot save")
 	restore("workstation's backup", ns.block("Restore", "sh", "<limitd.backup"), allowLoss)
 

@@ -93,13 +93,13 @@ func TestUpgrade(t *testing.T) {
 func TestFailedInstall(t *testing.T) {
 	t.Parallel()
 	ns := newNamespace(t)
-	ns.refused(install+wrongTag, "limitd-check")
+	ns.refused(install+wrongTag, "limitd-check", "(?i)deadline")
 	ns.want(ns.follow("Upgrade", "events"), `limitd:typo`)
-	ns.refused("helm upgrade limitd "+chart+image+typo, "levle")
+	ns.refused(upgrade+" --set image.tag=,upgradeCheck.timeoutSeconds=180"+typo, "levle")
 
 	// With one machine, the check passes and two pods cannot be scheduled.
 	oneMachine := ` --set 'nodeSelector.kubernetes\.io/hostname=` + machines[0].name() + `',resources.requests.cpu=10m`
-	ns.sh("helm upgrade limitd " + chart + image + oneMachine)
+	ns.sh(upgrade + " --set config=" + oneMachine)
 	ns.await("kubectl get pods "+nodes, `0/1 +Running`)
 	ns.want(ns.sh(upgrade+" --set antiAffinity=preferred"), "kubectl delete statefulset limitd")
 	ns.follow("If the first install fails")

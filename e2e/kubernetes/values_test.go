@@ -18,6 +18,11 @@ import (
 	"limitd/internal/testutil/testcert"
 )
 
+const (
+	examples = "deploy/../examples/policies/" // deploy is a link into the repository
+	policies = "kubectl exec limitd-0 -- limitd policy list"
+)
+
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	ns := newNamespace(t)
@@ -30,7 +35,11 @@ func TestTLS(t *testing.T) {
 		return cert
 	}
 	issue(time.Hour)
-	ns.sh(install + " --wait --set tlsSecret=limitd-tls,listeners.grpc=true,listeners.redisCluster=true,listeners.sentinel=true")
+	// Without --wait, the policy's Job starts before the cluster has formed.
+	ns.sh(install + " --set-file policy=" + examples + "02-otp.toml" +
+		" --set tlsSecret=limitd-tls,listeners.grpc=true,listeners.redisCluster=true,listeners.sentinel=true")
+	ns.awaitVoters(3)
+	ns.want(ns.sh(policies), "otp")
 	load := ns.startLoad("limitd", trust)
 	ns.checkPorts(trust)
 
@@ -119,11 +128,10 @@ func TestPlatformValues(t *testing.T) {
 	ns.want(ns.field("service limitd", ".spec.type} {.metadata.annotations.internal"), "^NodePort true$")
 	ns.want(ns.field("pod limitd-0", ".spec.securityContext.runAsUser},{.spec.securityContext.runAsGroup"), "^1000670000,$")
 
-	const policies = "kubectl exec limitd-0 -- limitd policy list"
-	ns.sh("cp deploy/../examples/policies/01-login.toml policies.toml")
+	ns.sh("cp " + examples + "01-login.toml policies.toml")
 	ns.follow("Apply policies")
 	ns.want(ns.sh(policies), "login")
-	ns.want(ns.sh(upgrade+" --set-file policy=deploy/../examples/policies/02-otp.toml"), `removed the policies \[login`)
+	ns.want(ns.sh(upgrade+" --set-file policy="+examples+"02-otp.toml"), `removed the policies \[login`)
 	ns.want(ns.sh(policies), "otp")
 	ns.sh("helm rollback limitd")
 	ns.want(ns.sh(policies), "login")

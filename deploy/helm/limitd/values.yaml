@@ -44,7 +44,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# Read docs/kubernetes.md before changing this on an installed release.
+# To change the size of an installed release, see docs/kubernetes.md.
 storage:
   size: 10Gi
   className: ""
@@ -73,7 +73,8 @@ podSecurityContext:
   runAsGroup: 65532
   fsGroup: 65532
 
-# limitd does not call the Kubernetes API, and its pods get no token.
+# limitd does not call the Kubernetes API, and its pods get no token. With create, the Job of
+# upgradeCheck uses the namespace's default account, because it runs before the chart's exists.
 serviceAccount:
   create: false
   name: "" # default: the StatefulSet's name with create, and otherwise the namespace's default

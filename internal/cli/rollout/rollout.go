@@ -7,6 +7,7 @@ package rollout
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -79,6 +80,7 @@ func (p Plan) checkScale(members []Member) error {
 	if len(stranded) == 0 {
 		return nil
 	}
+	slices.Sort(stranded)
 	return fmt.Errorf("replicas=%d would stop pods that are still members: %s. First run `limitd cluster remove POD` for each",
 		p.Replicas, strings.Join(stranded, ", "))
 }

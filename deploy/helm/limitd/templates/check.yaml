@@ -16,7 +16,7 @@ template:
   spec:
     restartPolicy: Never
     {{- include "limitd.podSettings" . | nindent 4 }}
-    {{- if and (.Values.serviceAccount).name (not .Values.serviceAccount.create) }}
+    {{- if and (.Values.serviceAccount).name (not (.Values.serviceAccount).create) }}
     serviceAccountName: {{ quote .Values.serviceAccount.name }}
     {{- end }}
     containers:

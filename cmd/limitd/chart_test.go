@@ -1,0 +1,73 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"limitd/internal/cli/rollout"
+)
+
+func TestChartCheckOfTheSettings(t *testing.T) {
+	const (
+		skip        = "--set upgradeCheck.enabled=false"
+		absentFile  = "[[user]]\nname = 'app'\npasswords_file = 'absent'\ncommands = ['read']\nkeys = ['*']"
+		validPolicy = "[[policy.p.rule]]\nname = 'r'\nlimits = ['1/1s']"
+	)
+	for _, c := range []struct {
+		name, installed, config, policy string
+		code                            int
+		want                            []string
+	}{
+		{"first install", "", "", validPolicy, exitOK, []string{"the configuration is valid"}},
+		{"first install before its Secrets", "", absentFile, "", exitOK, []string{"warning: the pods will not start", "absent"}},
+		{"first install with a typo", "", "log.levle = 1", "", exitError, []string{"levle", skip}},
+		{"invalid policy", "", "", "nonsense", exitError, []string{"not a valid policy document", skip}},
+		{"upgrade without a file", "limitd-0.invalid", absentFile, "", exitError, []string{"absent", skip}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := t.TempDir()
+			write := func(name, text string) string {
+				file := filepath.Join(dir, name)
+				if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				return file
+			}
+			t.Setenv("LIMITD_CHART_NAME", "limitd")
+			t.Setenv("LIMITD_CHART_REPLICAS", "3")
+			t.Setenv("LIMITD_CHART_INSTALLED_PEERS", c.installed)
+			if c.policy != "" {
+				t.Setenv("LIMITD_CHART_POLICY", write("policy.toml", c.policy))
+			}
+			out, code := runLine(t, "serve --check --data-dir "+dir+"/data --config "+write("limitd.toml", c.config))
+			for _, want := range c.want {
+				if code != c.code || !strings.Contains(out, want) {
+					t.Errorf("code %d; want %d and %q in:\n%s", code, c.code, want, out)
+				}
+			}
+		})
+	}
+}
+
+// The verdicts on a cluster that answers are tested in internal/cli/rollout and e2e/kubernetes.
+func TestChartCheckPassesIfItCannotAsk(t *testing.T) {
+	for addr, reason := range map[string]string{
+		freeAddress(t): "cannot connect",
+		replying(t, "-WRONGPASS invalid password"): "WRONGPASS",
+	} {
+		var out strings.Builder
+		cmd := &cobra.Command{}
+		cmd.SetContext(t.Context())
+		cmd.SetErr(&out)
+		err := checkChartCluster(cmd, rollout.Plan{Name: "limitd", Replicas: 1, Restarts: true, Installed: []string{addr}})
+		for _, want := range []string{"warning: the quorum and the members were not checked", reason, "kubectl delete statefulset limitd"} {
+			if err != nil || !strings.Contains(out.String(), want) {
+				t.Errorf("%v; want %q in:\n%s", err, want, &out)
+			}
+		}
+	}
+}
