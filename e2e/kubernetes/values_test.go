@@ -128,6 +128,7 @@ func TestPlatformValues(t *testing.T) {
 	ns.want(ns.field("service limitd", ".spec.type} {.metadata.annotations.internal"), "^NodePort true$")
 	ns.want(ns.field("pod limitd-0", ".spec.securityContext.runAsUser},{.spec.securityContext.runAsGroup"), "^1000670000,$")
 
+	generation := ns.field("statefulset limitd", ".metadata.generation")
 	ns.sh("cp " + examples + "01-login.toml policies.toml")
 	ns.follow("Apply policies")
 	ns.want(ns.sh(policies), "login")
@@ -135,6 +136,9 @@ func TestPlatformValues(t *testing.T) {
 	ns.want(ns.sh(policies), "otp")
 	ns.sh("helm rollback limitd")
 	ns.want(ns.sh(policies), "login")
+	if ns.field("statefulset limitd", ".metadata.generation") != generation {
+		t.Error("a policy changed the StatefulSet")
+	}
 	load.check("changes of the policies", maxGap)
 
 	ns.sh("helm install limitd-eu " + chart + image + " --wait --set 'replicas=1,existingSecret=limitd-keys,regionalOf={" + ns.field("configmap limitd", ".data.peers") + "}'")
