@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -33,11 +34,15 @@ type namespace struct {
 	dir  string // the working directory, with the repository's deploy in it
 }
 
+// namespaces numbers them, because a deleted one lingers.
+var namespaces atomic.Int64
+
 func newNamespace(t *testing.T) *namespace {
 	if unavailable != nil {
 		unavailable(t)
 	}
-	ns := &namespace{t, strings.ToLower(strings.TrimPrefix(filepath.Base(t.Name()), "Test")), t.TempDir()}
+	name := strings.ToLower(strings.TrimPrefix(filepath.Base(t.Name()), "Test"))
+	ns := &namespace{t, fmt.Sprint(name, "-", namespaces.Add(1)), t.TempDir()}
 	deploy, err := filepath.Abs("../../deploy")
 	ns.must(errors.Join(err, os.Symlink(deploy, filepath.Join(ns.dir, "deploy"))))
 	ns.sh(fmt.Sprintf(`cp %s kubeconfig

@@ -14,7 +14,7 @@ func TestAllPodsDeleted(t *testing.T) {
 		limit  time.Duration
 	}{
 		"UsualDNS": {"cluster.local", 90 * time.Second},
-		"BriefDNS": {briefDomain, 30 * time.Second}, // less than the usual cache alone would take
+		"BriefDNS": {briefDomain, 20 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			ns := newNamespace(t)

@@ -32,11 +32,12 @@ func TestVolumes(t *testing.T) {
 	}
 	load.check("replacement of a volume", maxGap)
 
+	ns.refused(ns.block("Recover from a lost quorum", "sh", "limitd recover")) // the cluster has a quorum
 	allowLoss := load.mark()
 	load.check("before the loss of two volumes", outage) // the survivor has the marked calls by now
 	allowLoss()
 	ns.sh("kubectl delete pvc data-limitd-0 data-limitd-2 --wait=false\nkubectl delete pod limitd-0 limitd-2")
-	ns.await(ns.block("Recover from a lost quorum", "sh", "cluster nodes"), "Keep the data of limitd-1: .*limitd recover")
+	ns.await(ns.block("Recover from a lost quorum", "sh", "cluster nodes\n"), "Keep the data of limitd-1: .*limitd recover")
 	// The survivor stays in the Service, so that on_error can answer. The empty pods do not enter it.
 	ns.want(ns.sh("kubectl get pods "+nodes), `limitd-0 +0/1`, `limitd-1 +1/1`, `limitd-2 +0/1`)
 	ns.follow("Recover from a lost quorum", "limitd recover")
