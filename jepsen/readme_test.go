@@ -31,6 +31,8 @@ func TestTheReadmeHasARowForEachNemesisCheckAndMutant(t *testing.T) {
 		inCode(t, "check/run.go", checkRow), inCode(t, "check/async.go", checkRow), inCode(t, "invariant/invariant.go", checkRow)))
 	same(t, rows(text, "## Regional checks"), inCode(t, "regional/check.go", checkRow))
 	same(t, rows(text, "## Regional faults"), inCode(t, "regional/faults.go", `(?m)^\t\{"([a-z-]+)", func`))
+	same(t, rows(text, "## Recovery checks"), inCode(t, "check/recovery.go", checkRow))
+	same(t, rows(text, "## Recovery faults"), inCode(t, "nemesis/recovery.go", `(?m)^\t\{"([a-z-]+)", Recovery`))
 	same(t, slices.Concat(rows(text, "## Self-test"), rows(text, "## The ledger model")), mutants(t))
 }
 

@@ -58,6 +58,9 @@ func (e *evidence) figures() map[string]int64 {
 		f["allowed_percent"], f["denied_percent"] = 100*f["admitted"]/n, 100*f["denied"]/n
 	}
 	f["turned_over"] = e.turnedOver()
+	if e.run.Recovery {
+		f["contested"] = e.contested()
+	}
 	for _, l := range e.locals {
 		for i := range l.Calls {
 			f["answered_alone"]++

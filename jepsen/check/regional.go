@@ -29,12 +29,7 @@ func (e *evidence) regionalChecks(figures map[string]int64) ([]check, error) {
 	joined := regional.Join(h, rows)
 	maps.Copy(figures, joined.Figures())
 	all := slices.DeleteFunc(slices.Clone(checks), func(c check) bool { return c.name != "logs" && c.name != "replicas" })
-	all = append(all, check{"availability", "P7", "all nodes serve after each fault", func(_ *evidence, r *result) {
-		r.Checked++
-		for _, says := range e.run.Unsettled {
-			r.bad(Example{Says: says})
-		}
-	}})
+	all = append(all, check{"availability", "P7", "all nodes serve after each fault", checkUnsettled})
 	for _, c := range regional.Checkers {
 		all = append(all, check{c.Name, "P9", c.Says, func(_ *evidence, r *result) {
 			var found regional.Result

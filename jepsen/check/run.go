@@ -94,6 +94,9 @@ func Run(dir string) (Verdict, error) {
 	if err != nil {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}
+	if e.run.Recovery {
+		all = allRecoveryChecks()
+	}
 	if all == nil {
 		all = slices.Concat(checks, e.asyncChecks(), more)
 	}

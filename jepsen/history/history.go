@@ -97,6 +97,7 @@ type Run struct {
 	Tools       map[string]string `json:"tools,omitempty"`
 
 	MaxAsyncLagNS int64 `json:"max_async_lag_ns,omitempty"` // of the nodes
+	Recovery      bool  `json:"recovery,omitempty"`         // the cluster was recovered or restored
 }
 
 // The orderly faults during which no majority runs.

@@ -105,7 +105,8 @@ type Node interface {
 	ID() string
 	RESP() string // address for clients, also from other nodes
 	Peer() string
-	Data() string // data directory
+	Data() string   // data directory
+	Config() string // configuration file
 
 	Start(args ...string) error      // further arguments of serve, as --join
 	StartOlder(args ...string) error // the same with the older binary

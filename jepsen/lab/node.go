@@ -40,6 +40,8 @@ func (n *node) RESP() string { return n.l.net.address(n.id, RESPPort) }
 func (n *node) Peer() string { return n.l.net.address(n.id, PeerPort) }
 func (n *node) Data() string { return filepath.Join(n.l.o.Dir, "data", n.id, "limitd") }
 
+func (n *node) Config() string { return n.configFile(false) }
+
 func (n *node) Log() io.Reader {
 	f, err := os.Open(n.log)
 	if err != nil {

@@ -29,7 +29,7 @@ const labSetting = "id_ttl"
 // WantsOlder says that some nemesis of the options needs an older binary.
 func (o Options) WantsOlder() bool {
 	wanted, _ := nemesis.Find(o.Nemeses)
-	return !o.Regional && slices.ContainsFunc(wanted, func(n nemesis.Nemesis) bool { return slices.Contains(n.Needs, lab.Older) })
+	return !o.Regional && !o.Recovery && slices.ContainsFunc(wanted, func(n nemesis.Nemesis) bool { return slices.Contains(n.Needs, lab.Older) })
 }
 
 // FindOlder sees to the older binary, which it builds in dir if none is named. That there

@@ -35,6 +35,7 @@ type Options struct {
 	Env     map[string]string `json:"env,omitempty"` // of the nodes
 
 	Regional bool `json:"regional,omitempty"` // the workload and the faults are those of package regional
+	Recovery bool `json:"recovery,omitempty"` // the faults are those of nemesis.Recovery
 
 	From       string `json:"from,omitempty"`     // commit of the older binary; empty: the newest with another one
 	Previous   string `json:"previous,omitempty"` // the older binary
@@ -55,6 +56,10 @@ func (o Options) Validate() error {
 	if o.Regional {
 		err = regional.ValidFaults(o.Nemeses)
 		need(o.Nodes == 5, "-nodes must be 5 in a regional run, not %d", o.Nodes)
+	}
+	if o.Recovery {
+		_, err = nemesis.RecoveryFaults(o.Nemeses)
+		need(o.Workers >= o.Nodes, "-workers must be at least -nodes in a recovery run, not %d", o.Workers)
 	}
 	if err != nil {
 		all = append(all, fmt.Errorf("-nemesis: %w", err))
@@ -128,7 +133,12 @@ func (o Options) previous() string {
 // gates are the least counts that make a run worth a verdict: some clients were served,
 // and denied, in what is left between the faults.
 func (o Options) gates() map[string]int64 {
-	return map[string]int64{"operations": int64(o.Time.Seconds() * o.Rate / 20), "denied_percent": 5, "allowed_percent": 5}
+	gates := map[string]int64{"operations": int64(o.Time.Seconds() * o.Rate / 20), "denied_percent": 5, "allowed_percent": 5}
+	if o.Recovery {
+		faults, _ := nemesis.RecoveryFaults(o.Nemeses) // Validate reports the error
+		gates["contested"] = int64(len(faults))
+	}
+	return gates
 }
 
 // nemeses are the faults that the lab can make, and why it cannot make the others. Of
@@ -139,6 +149,9 @@ func (o Options) nemeses(able func(lab.Ability) error) (can, cannot []nemesis.Ne
 			skipped = []string{fmt.Sprintf("delays beyond the non-voters' distance: %v", why)}
 		}
 		return nil, nil, skipped, nil
+	}
+	if o.Recovery {
+		return nil, nil, nil, nil
 	}
 	wanted, err := nemesis.Find(o.Nemeses)
 	if o.Nemeses == "all" && !o.Slow {

@@ -28,6 +28,9 @@ var profiles = map[string]Options{
 	"regional":    {Nemeses: "all", Time: time.Minute, Nodes: 5, Workers: 8, Rate: 100, Slow: true, Regional: true},
 	"ci-regional": {Nemeses: "far,cut,deaf,kill,stop,kill-leader", Time: 10 * time.Second, Nodes: 5, Workers: 8, Rate: 100, Slow: true, Regional: true},
 
+	// Former members return after a recovery or a restore. Each fault is injected at least once.
+	"ci-recovery": {Nemeses: "all", Time: 5 * time.Second, Nodes: 3, Workers: 6, Rate: 300, Recovery: true},
+
 	// What `make jepsen` runs: each kind of fault, mixed with its kin.
 	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
 		Nemeses: "isolate-leader,halves,bridge,mute,peers-only,clients-only,sever,kill-leader,kill-after-ack,kill-majority,pause,stop,transfer,transfer-storm"},
@@ -44,7 +47,7 @@ var profiles = map[string]Options{
 }
 
 // CI are the profiles of `make jepsen`.
-var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly", "ci-operations", "ci-regional"}
+var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly", "ci-operations", "ci-regional", "ci-recovery"}
 
 // Profile returns the options with this name.
 func Profile(name string) (Options, error) {

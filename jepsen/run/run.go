@@ -90,7 +90,7 @@ func Run(o Options) (err error) {
 	r.lab, err = lab.Open(lab.Options{
 		Dir: o.Dir, Seed: o.Seed, Nodes: o.Nodes, Spare: spares(o.Nodes), Settings: o.settings(false), Env: o.Env, Binary: o.Binary,
 		Older: o.Previous, OlderSettings: o.settings(true), NoOlder: o.NoPrevious,
-		TLS: o.TLS, Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy && !o.Regional})
+		TLS: o.TLS, Slow: o.Slow, Proxy: o.Proxy, Clocks: true, Disks: !o.Proxy && !o.Regional && !o.Recovery})
 	if err != nil {
 		return err
 	}
@@ -98,7 +98,7 @@ func Run(o Options) (err error) {
 	meta := history.Run{
 		Seed: o.Seed, Profile: o.Profile, Commit: commit(), Mode: "netns", HeartbeatNS: int64(heartbeat), IDTTLNS: int64(idTTL),
 		Started: time.Now().UTC().Format(time.RFC3339), Settings: o.settings(false), Replay: o.replay(), Gates: o.gates(),
-		Previous: o.previous(), MaxAsyncLagNS: int64(o.maxAsyncLag()),
+		Previous: o.previous(), MaxAsyncLagNS: int64(o.maxAsyncLag()), Recovery: o.Recovery,
 	}
 	if o.Proxy {
 		meta.Mode = "proxy"
@@ -142,7 +142,7 @@ func Run(o Options) (err error) {
 	var first *nemesis.Nemesis
 	if older {
 		first = &upgrade
-	} else {
+	} else if !o.Recovery { // whose clients are synchronous
 		meta.Gates["early"] = 1 // an upgrade can last until the clients stop
 	}
 	meta.Unsettled, err = r.act(first, can)
@@ -158,6 +158,9 @@ const foundTime = 5 * time.Second
 // set. The first leader takes cluster time from there, so that it does while clients ask.
 func (r *runner) setDate() error {
 	if r.lab.Able(lab.WallTime) != nil {
+		return nil
+	}
+	if r.o.Recovery { // recover and restore run on the machine's clock
 		return nil
 	}
 	draw := rand.New(rand.NewPCG(r.o.Seed, dateStream))
@@ -207,6 +210,9 @@ func (r *runner) found(ids []string, older bool) error {
 func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettled []string, err error) {
 	if r.o.Regional {
 		return r.actRegionally()
+	}
+	if r.o.Recovery {
+		return r.actOnRecoveries(), nil
 	}
 	c := workload.Config{
 		Seed: r.o.Seed, Nodes: r.env.Roster.List, Dial: r.env.Ask, Async: r.dialer(workload.AsyncUser),

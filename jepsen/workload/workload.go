@@ -48,6 +48,7 @@ type Workload struct {
 	tag       atomic.Uint64
 
 	drains [drainers]*client
+	paused sync.RWMutex // see Pause
 
 	mu     sync.Mutex
 	used   map[place]Key // keys that were asked of
