@@ -26,6 +26,7 @@
 //   - health: watchdogs, free disk space and calendar drift.
 //   - compactor: snapshot scheduling and log retention.
 //   - membership: bootstrap, join, promotion and removal.
+//   - history: stops a node that a recovery or restore has superseded, and reports two that serve.
 //
 // The packages under internal provide the clocks, the peer port, the data directory,
 // the log store and offline recovery. None of them imports this package.

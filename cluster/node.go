@@ -47,6 +47,7 @@ type Node struct {
 	health    *health
 	compactor *compactor
 	members   *membership
+	history   *history
 
 	startedAt   int64 // wall clock
 	startedBoot int64
@@ -122,6 +123,10 @@ func newNode(cfg Config) *Node {
 		transfers: n.transfers, startRaft: n.startRaft, ownStatus: n.ownStatus,
 		changing: make(chan struct{}, 1),
 	}
+	n.history = &history{
+		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
+		believed: n.members.believed, current: n.current,
+	}
 	return n
 }
 
@@ -155,6 +160,10 @@ func (n *Node) openStores() (err error) {
 	if n.lock, err = lockDir(dir); err != nil {
 		return err
 	}
+	if err := datadir.CheckSuperseded(dir); err != nil {
+		return err
+	}
+	n.history.loadSource()
 	if err := n.openLog(dir); err != nil {
 		return err
 	}
@@ -185,7 +194,7 @@ func (n *Node) FSM() *fsm.FSM { return n.replica.fsm }
 
 // Start opens the peer port and loads the state. It returns before a leader is
 // known; a cluster of one leads by then or a moment later. Before a node founds a
-// cluster of one it listens for FoundingWait.
+// cluster of one it listens for FoundingWait. The error may be an [ErrSuperseded].
 func (n *Node) Start() error {
 	if n.started {
 		return errors.New("node already started")
@@ -195,7 +204,7 @@ func (n *Node) Start() error {
 	n.peers.port, err = peer.Listen(peer.Config{
 		Listen: cmp.Or(n.cfg.PeerListen, n.cfg.self().Peer), Advertise: n.cfg.self().Peer, TLS: n.cfg.TLS,
 		RaftID: n.replica.raftID, Insecure: n.cfg.Insecure, Network: n.cfg.Network, Distance: n.cfg.Distance, Clock: n.clock,
-		Identity: n.members.allegiance, Lookup: n.replica.lookup, Known: n.replica.known, Hello: n.members.noteHello, Logger: n.log,
+		Identity: n.members.allegiance, Lookup: n.replica.lookup, Known: n.replica.known, Hello: n.noteHello, Logger: n.log,
 		HungUp: n.failover.hungUp,
 		Handlers: map[uint8]peer.Handler{
 			peer.KindForward: n.answerForward,
@@ -218,7 +227,9 @@ func (n *Node) Start() error {
 		if n.cfg.Join != nil {
 			n.log.Info("node already has cluster state; skipping join", "raft_id", n.replica.raftID)
 		}
-		err = n.startRaft(nil)
+		if err = n.history.checkAtStart(); err == nil {
+			err = n.startRaft(nil)
+		}
 	}
 	if err != nil {
 		return err
@@ -228,6 +239,7 @@ func (n *Node) Start() error {
 	n.life.background.Go(n.proposeTicks)
 	n.life.background.Go(n.time.keepReceipts)
 	n.life.background.Go(n.poll)
+	n.life.background.Go(n.history.watch)
 	n.life.background.Go(n.failover.watch)
 	if n.cfg.SilenceTimeout > 0 {
 		n.life.background.Go(n.detector.run)
@@ -236,6 +248,11 @@ func (n *Node) Start() error {
 	n.life.background.Go(n.members.followMembership)
 	n.life.background.Go(n.members.registerAddress)
 	return nil
+}
+
+func (n *Node) noteHello(h peer.Hello) {
+	n.members.noteHello(h)
+	n.history.noteHello(h)
 }
 
 // answerForward handles peer.KindForward.

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"cmp"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -39,6 +38,8 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
+	Conflicts []Conflict // heard in the last 10 s
+
 	PeerCertExpiry time.Time // zero without a peer certificate file
 
 	LogStore     string        // that keeps the log
@@ -62,8 +63,8 @@ func (n *Node) Status() Status {
 	s := Status{
 		ID: n.cfg.ID, RaftID: n.replica.raftID,
 		LeaderID: leader.ID, LeaderRaftID: string(id), LeaderResp: leader.Resp,
-		Role:       n.members.role(),
-		Generation: st.Generation, Applied: st.Applied, Last: st.Last,
+		Role:    n.members.role(),
+		Applied: st.Applied, Last: st.Last,
 		Time: now, Offset: st.Offset, WallOffset: now - n.clock.Wall(),
 		Voters:   n.replica.voters(),
 		DiskFree: n.health.diskFree.Load(), DiskLow: n.DiskLow(),
@@ -75,9 +76,9 @@ func (n *Node) Status() Status {
 		LogStore:       n.replica.logs.Kind,
 		WritesEntry:    n.EntryVersion(),
 	}
-	if id := st.ClusterID; id != [16]byte{} {
-		s.ClusterID = hex.EncodeToString(id[:])
-	}
+	of := n.replica.lineage()
+	s.ClusterID, s.Generation = clusterIDText(of.Cluster), of.Generation
+	s.Conflicts = n.history.conflicts.list(n.clock.Boot())
 	if r := n.replica.raft.Load(); r != nil {
 		s.Term, s.Commit = r.CurrentTerm(), r.CommitIndex()
 		if r.State() == raft.Leader {
@@ -101,6 +102,9 @@ func (n *Node) Status() Status {
 	return s
 }
 
+// current says that this node leads, or is in touch with its leader.
+func (n *Node) current() bool { return n.Leading() || n.lease.inTouch() }
+
 // ownStatus is what this node tells its peers.
 func (n *Node) ownStatus() peerStatus {
 	s := peerStatus{
@@ -114,7 +118,7 @@ func (n *Node) ownStatus() peerStatus {
 	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
 	s.DetectsSilence, s.Started = n.cfg.SilenceTimeout > 0, n.startedAt
 	s.Undialable, s.Moved = n.reach.undialable(), n.replica.moves()
-	s.Current = s.Leads || n.lease.inTouch()
+	s.Current, s.Source = s.Leads || n.lease.inTouch(), n.history.sourceID()
 	s.setConfiguration(n.replica.newestConfiguration())
 	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
 	return s
@@ -220,7 +224,7 @@ type NodeInfo struct {
 	Applied                uint64
 	Version                string
 	DiskLow                bool // its own disk
-	DataLost               bool // a node with its name and another data directory answers at its peer address
+	DataLost               bool // an empty node with its name answers at its peer address
 }
 
 // Nodes lists the nodes of the cluster as this one sees them.

@@ -21,6 +21,7 @@ type peerStatus struct {
 	RaftID     string   `json:"raft_id"`
 	ClusterID  string   `json:"cluster_id,omitempty"` // hex; "": none yet
 	Generation uint64   `json:"generation,omitempty"` // of the cluster; 0: none yet
+	Source     string   `json:"source,omitempty"`     // ID of the cluster from whose backup its cluster was restored
 	Empty      bool     `json:"empty"`                // neither log nor snapshot holds anything
 	Listed     []string `json:"listed"`               // node ids in the order of its configuration file
 	Resp       string   `json:"resp"`                 // its address for clients
@@ -113,10 +114,15 @@ func (s *peerStatus) lists(raftID string) (ok bool, other string) {
 
 // setLineage notes what it belongs to; zeros: nothing yet.
 func (s *peerStatus) setLineage(of peer.Identity) {
-	s.ClusterID, s.Generation = "", of.Generation
-	if of.Cluster != [16]byte{} {
-		s.ClusterID = hex.EncodeToString(of.Cluster[:])
+	s.ClusterID, s.Generation = clusterIDText(of.Cluster), of.Generation
+}
+
+// clusterIDText is a cluster ID in hex, or "" for none.
+func clusterIDText(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
 	}
+	return hex.EncodeToString(id[:])
 }
 
 // isOf says that it is of this generation of this cluster.

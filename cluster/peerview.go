@@ -29,7 +29,7 @@ type peerView struct {
 	credentials atomic.Pointer[peertls.Credentials]
 	unroutable  atomic.Value  // string: the Raft ID of a leader that this node cannot dial
 	lostTerm    atomic.Uint64 // the term of a leader that seems to be dead; 0: none
-	wiped       sync.Map      // Raft IDs of members at whose address a namesake answered the latest poll
+	wiped       sync.Map      // Raft IDs of members at whose address an empty namesake answered the latest poll
 }
 
 // pollCache holds what the peers said of themselves.
@@ -126,7 +126,7 @@ func (pv *peerView) askPeer(m NodeInfo) bootAnswer {
 		return a
 	}
 	s, err := askAnyone(pv.port, m.Peer, checkEvery)
-	if ref, ok := errors.AsType[*peer.Refusal](err); ok && ref.RaftID != m.RaftID && datadir.NodeID(ref.RaftID) == m.ID && m.RaftID != "" {
+	if ref, ok := errors.AsType[*peer.Refusal](err); ok && ref.Local && ref.Code == peer.RefusedMismatch && datadir.NodeID(ref.RaftID) == m.ID {
 		pv.wiped.Store(m.RaftID, true)
 	} else {
 		pv.wiped.Delete(m.RaftID)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/recovery"
 )
@@ -36,8 +37,17 @@ func Inspect(dataDir string) (Survey, error) { return recovery.Inspect(dataDir) 
 // Raft ID and generation and everything in its log. The old files move to a
 // subdirectory. Calling it again finishes an interrupted recovery.
 func Recover(dataDir string, self Member) (Recovery, error) {
-	return recovery.Recover(dataDir, recovery.Node{ID: self.ID, Peer: self.Peer})
+	return RecoverIf(dataDir, self, func(Survey) error { return nil })
 }
+
+// RecoverIf is [Recover], unless approve returns an error for what the directory holds.
+// An interrupted recovery needs no new approval.
+func RecoverIf(dataDir string, self Member, approve func(Survey) error) (Recovery, error) {
+	return recovery.Recover(dataDir, recovery.Node{ID: self.ID, Peer: self.Peer}, approve)
+}
+
+// CheckSuperseded returns an [ErrSuperseded] if the node in dataDir may be neither started nor recovered.
+func CheckSuperseded(dataDir string) error { return datadir.CheckSuperseded(dataDir) }
 
 // RestoreDir creates, in the empty dataDir, the only voter of a new cluster with the
 // state saved in file. An empty store means [NewStore].

@@ -52,6 +52,7 @@
 //	transfer-drops-round         a transfer drops the open round                           loss without a failure
 //	stop-unannounced             a follower stops without telling the leader               loss without a failure
 //	moved-members-unsought       members are sought only at their registered addresses     P7
+//	superseded-node-serves       former members start after a recovery or restore          P1: two clusters serve
 //	async-round-kept             every 16th entry is void, and the round above it is kept  the loss is no suffix
 //	async-id-dropped             an early charge is committed without its ID               P7
 //	async-without-lease          a leader answers early without the exclusive lease        the time bound

@@ -52,6 +52,7 @@ var Names = []string{
 	"transfer-drops-round",
 	"stop-unannounced",
 	"moved-members-unsought",
+	"superseded-node-serves",
 	"async-round-kept",
 	"async-id-dropped",
 	"async-without-lease",

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -107,7 +108,7 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 
 func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	st := c.srv.svc.Status()
-	dst = redcon.AppendArray(dst, 2*19)
+	dst = redcon.AppendArray(dst, 2*20)
 	dst = appendPair(dst, "id", st.ID)
 	dst = appendPair(dst, "raft_id", st.RaftID)
 	dst = appendPair(dst, "role", st.Role)
@@ -126,7 +127,12 @@ func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	dst = appendIntPair(dst, "disk_free", st.DiskFree)
 	dst = appendIntPair(dst, "writes_entry", int64(st.WritesEntry))
 	dst = appendIntPair(dst, "ready", int64(oneIf(st.Ready)))
-	return appendIntPair(dst, "lag_ms", st.Lag.Milliseconds())
+	dst = appendIntPair(dst, "lag_ms", st.Lag.Milliseconds())
+	var conflicts []string
+	for _, c := range st.Conflicts {
+		conflicts = append(conflicts, c.RaftID+"@"+c.Resp)
+	}
+	return appendPair(dst, "conflicts", strings.Join(conflicts, " "))
 }
 
 func rlHash(c *client, dst []byte, _ [][]byte) []byte {

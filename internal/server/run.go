@@ -68,7 +68,7 @@ func Run(ctx context.Context, o Options) error {
 		return nil
 	}
 	s, err := openServer(o)
-	if errors.Is(err, cluster.ErrVersion) {
+	if errors.Is(err, cluster.ErrVersion) || errors.Is(err, cluster.ErrSuperseded) {
 		return &FatalError{err} // as if it had met that while it ran
 	}
 	if err != nil {

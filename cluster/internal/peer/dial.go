@@ -18,12 +18,15 @@ const dialTimeout = 2 * time.Second // connect and handshake of a link
 // dialFor connects and makes the handshake, all within timeout. An error means that nothing
 // but the handshake was sent.
 func (p *Port) dialFor(ctx context.Context, to linkKey, purpose uint8, timeout time.Duration) (net.Conn, error) {
-	h := Hello{version: peerVersion, purpose: purpose, Identity: p.cfg.Identity(), RaftID: p.cfg.RaftID, Expect: to.member}
+	h := Hello{version: peerVersion, purpose: purpose, RaftID: p.cfg.RaftID, Expect: to.member}
+	if !to.stranger {
+		h.Identity = p.cfg.Identity()
+	}
 	if !to.anyone && to.member == "" {
 		h.Expect = p.cfg.Lookup(to.addr)
 	}
 	if to.guest {
-		h.RaftID = "guest." + h.RaftID
+		h.RaftID = guestPrefix + h.RaftID
 	}
 	deadline, creds := time.Now().Add(timeout), p.credentials.Load()
 	conn, err := p.connect(ctx, to.addr, h, creds, deadline)

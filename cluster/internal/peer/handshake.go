@@ -72,11 +72,11 @@ func (p *Port) check(h Hello) *Refusal {
 	if text := otherGeneration(h.RaftID, h.Identity, self, own); text != "" { // it also explains the raft ids that do not match
 		return no(RefusedGeneration, "%s", text)
 	}
+	if text := otherCluster(h.RaftID, h.Identity, self, own); text != "" { // so does this, after a restore
+		return no(RefusedCluster, "%s", text)
+	}
 	if h.Expect != "" && h.Expect != self {
 		return no(RefusedReceiver, "%s", wrongReceiver(h.Expect, self))
-	}
-	if text := otherCluster(h.RaftID, h.Identity, self, own); text != "" {
-		return no(RefusedCluster, "%s", text)
 	}
 	// One that knows the cluster is no wiped disk: it was a member before, and shall
 	// hear that it is none any more; or it is one now, and this node lags behind.
@@ -121,14 +121,14 @@ func (p *Port) checkAnswer(h Hello, a answer) *Refusal {
 	if text := otherGeneration(a.raftID, a.of, h.RaftID, h.Identity); text != "" {
 		return no(RefusedGeneration, text)
 	}
+	if text := otherCluster(a.raftID, a.of, h.RaftID, h.Identity); text != "" {
+		return no(RefusedCluster, text)
+	}
 	switch {
 	case h.Expect != "" && a.raftID != h.Expect:
 		return no(RefusedReceiver, wrongReceiver(h.Expect, a.raftID))
 	case a.raftID == h.RaftID:
 		return no(RefusedSelf, "the peer has this node's Raft ID "+h.RaftID)
-	}
-	if text := otherCluster(a.raftID, a.of, h.RaftID, h.Identity); text != "" {
-		return no(RefusedCluster, text)
 	}
 	if ok, conflict := p.cfg.Known(a.raftID); !ok && conflict != "" && a.of.Cluster == [16]byte{} { // as in check
 		return no(RefusedMismatch, MismatchText(a.raftID, conflict))
@@ -142,8 +142,8 @@ func otherCluster(a string, of Identity, b string, bOf Identity) string {
 	if of.Cluster == bOf.Cluster || of.Cluster == [16]byte{} || bOf.Cluster == [16]byte{} {
 		return ""
 	}
-	return fmt.Sprintf("%s belongs to cluster %s but %s belongs to cluster %s: correct the peer addresses, or move the wrong data directory away and start that node with --peers or --join",
-		a, hex.EncodeToString(of.Cluster[:]), b, hex.EncodeToString(bOf.Cluster[:]))
+	return fmt.Sprintf("%s belongs to cluster %s but %s belongs to cluster %s: correct the peer addresses if they are wrong. %s",
+		a, hex.EncodeToString(of.Cluster[:]), b, hex.EncodeToString(bOf.Cluster[:]), compareFirst)
 }
 
 // otherGeneration says what is wrong if the two are of one cluster that was
@@ -155,9 +155,12 @@ func otherGeneration(a string, of Identity, b string, bOf Identity) string {
 	if of.Generation > bOf.Generation {
 		a, of, b, bOf = b, bOf, a, of
 	}
-	return fmt.Sprintf("%s has cluster generation %d but %s has generation %d: the cluster was recovered without %s (limitd recover). Stop %s, move its data directory away, and start it with --peers or --join",
-		a, of.Generation, b, bOf.Generation, a, datadir.NodeID(a))
+	return fmt.Sprintf("%s has cluster generation %d but %s has generation %d: the cluster was recovered without %s (limitd recover). %s",
+		a, of.Generation, b, bOf.Generation, a, compareFirst)
 }
+
+// compareFirst favours neither side, because a recovery or restore may be a mistake.
+const compareFirst = "Keep both data directories, and compare the nodes with `limitd cluster nodes`"
 
 // wrongReceiver says what is wrong if got answers where want was expected.
 func wrongReceiver(want, got string) string {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"limitd/cluster/internal/datadir"
 )
@@ -157,6 +158,12 @@ func checkRaftID(id string) error {
 	}
 	return nil
 }
+
+// guestPrefix makes a Raft ID into one that no member has.
+const guestPrefix = "guest."
+
+// IsGuest says that the dialer does not call as a member.
+func (h Hello) IsGuest() bool { return strings.HasPrefix(h.RaftID, guestPrefix) }
 
 // HasCluster says that the dialer belongs to a cluster, or looks for a member of one.
 func (h Hello) HasCluster() bool { return h.Identity.Cluster != [16]byte{} || h.Expect != "" }

@@ -94,12 +94,13 @@ type Port struct {
 // linkKey says where a link goes, and whether anyone may answer there: else only
 // the member with that address.
 type linkKey struct {
-	addr   string
-	member string // the Raft ID to expect; "": look it up
-	anyone bool
-	guest  bool // dial under a name that no member has
-	prompt bool // reset the connection when a call times out
-	ping   bool // for pings only, which must not wait behind other calls
+	addr     string
+	member   string // the Raft ID to expect; "": look it up
+	anyone   bool
+	guest    bool // dial under a name that no member has
+	stranger bool // claim no cluster
+	prompt   bool // reset the connection when a call times out
+	ping     bool // for pings only, which must not wait behind other calls
 }
 
 // errClosed is what calls and dials get after Close.
@@ -107,21 +108,33 @@ var errClosed = errors.New("peer port is closed")
 
 // Listen binds the peer address and starts to answer.
 func Listen(cfg Config) (*Port, error) {
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
 	if err := checkRaftID(cfg.RaftID); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(context.Background())
+	p := newPort(cfg)
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	var err error
+	if p.ln, err = p.cfg.Network.Listen(p.ctx, cfg.Listen); err != nil {
+		p.cancel()
+		return nil, fmt.Errorf("listen on peer address %q: %w", cfg.Listen, err)
+	}
+	p.raft = newStreamLayer(p)
+	p.wg.Add(1)
+	go p.accept()
+	return p, nil
+}
+
+// newPort returns a port that can only dial.
+func newPort(cfg Config) *Port {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
 	if cfg.Clock == nil {
 		cfg.Clock = clock.Machine{}
 	}
 	p := &Port{
 		cfg:        cfg,
 		log:        newRefusalLog(cfg.Logger),
-		ctx:        ctx,
-		cancel:     cancel,
 		handshakes: make(chan struct{}, maxHandshakes),
 		links:      make(map[linkKey]*link),
 		accepted:   make(map[net.Conn]*authentication),
@@ -134,15 +147,7 @@ func Listen(cfg Config) (*Port, error) {
 	if cfg.Distance > 0 {
 		p.cfg.Network = distantNetwork{p.cfg.Network, cfg.Distance}
 	}
-	var err error
-	if p.ln, err = p.cfg.Network.Listen(ctx, cfg.Listen); err != nil {
-		cancel()
-		return nil, fmt.Errorf("listen on peer address %q: %w", cfg.Listen, err)
-	}
-	p.raft = newStreamLayer(p)
-	p.wg.Add(1)
-	go p.accept()
-	return p, nil
+	return p
 }
 
 // Addr is the address that is bound; it differs from Advertise when that left the

@@ -44,6 +44,8 @@ type Survey struct {
 	Records          int      `json:"records"`   // alive at Time
 	Voters           []string `json:"voters"`    // raft ids, by the newest configuration
 	NonVoters        []string `json:"non_voters"`
+
+	Addresses map[string]string `json:"-"` // of those members, by Raft ID
 }
 
 // LastIndex is the index of the last entry. Of two survivors, the one whose last
@@ -82,12 +84,13 @@ func Inspect(dataDir string) (Survey, error) {
 // Recover makes the stopped node of dataDir the only voter of its cluster, with all
 // that its log holds, under a new raft id and the next generation. self is the node
 // as it will be started. The old files are moved to a directory of their own in
-// dataDir. A recovery that was interrupted is finished.
+// dataDir. An error from approve ends a new recovery before it has changed anything.
+// A recovery that was interrupted is finished.
 //
 // No step can be interrupted so that the node starts with a part of it: until the
 // new files are whole the old ones are untouched, and from then on the node does
 // not start before a second Recover has put them in place.
-func Recover(dataDir string, self Node) (Recovery, error) {
+func Recover(dataDir string, self Node, approve func(Survey) error) (Recovery, error) {
 	lock, err := lockStopped(dataDir)
 	if err != nil {
 		return Recovery{}, err
@@ -96,7 +99,7 @@ func Recover(dataDir string, self Node) (Recovery, error) {
 	rep, err := readReplacement(dataDir)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		rep, err = prepareRecovery(dataDir, self)
+		rep, err = prepareRecovery(dataDir, self, approve)
 	case err == nil && rep.By != byRecover:
 		err = rep.refusal(dataDir)
 	case err == nil && (rep.Recovery.ID != self.ID || rep.Peer != self.Peer):
@@ -115,7 +118,10 @@ func Recover(dataDir string, self Node) (Recovery, error) {
 }
 
 // prepareRecovery builds the new files of the node and notes that they are whole.
-func prepareRecovery(dataDir string, self Node) (*replacement, error) {
+func prepareRecovery(dataDir string, self Node, approve func(Survey) error) (*replacement, error) {
+	if err := datadir.CheckSuperseded(dataDir); err != nil {
+		return nil, err
+	}
 	s, err := readSurvivor(dataDir)
 	if err != nil {
 		return nil, err
@@ -125,6 +131,9 @@ func prepareRecovery(dataDir string, self Node) (*replacement, error) {
 	}
 	if s.leadsAlone(self) {
 		return nil, fmt.Errorf("node %s is already the only voter of its cluster: start it", s.ID)
+	}
+	if err := approve(s.Survey); err != nil {
+		return nil, err
 	}
 	backup, err := freeBackup(dataDir)
 	if err != nil {

@@ -27,7 +27,7 @@ const (
 
 // replaced are the files of a node that an offline command makes anew, in the order in
 // which they are put in place: without a log the node does not start. It has one log.
-var replaced = []string{datadir.IdentityFile, snapshotName, logstore.KindFile, logstore.WalName, logstore.BoltName}
+var replaced = []string{datadir.IdentityFile, datadir.SourceFile, snapshotName, logstore.KindFile, logstore.WalName, logstore.BoltName}
 
 // outdated are files that the new node does not need: how the old one came into its
 // cluster.

@@ -115,6 +115,9 @@ func (s *Survey) install(saved *os.File, next string, c raft.Configuration) erro
 		w    *snapshot.StreamWriter
 	)
 	head := func(h snapshot.Header) (err error) {
+		if err := datadir.WriteSource(next, hex.EncodeToString(h.ClusterID[:])); err != nil {
+			return err
+		}
 		rand.Read(h.ClusterID[:])
 		h.Generation = s.Generation
 		s.ClusterID, s.Last, s.Time = hex.EncodeToString(h.ClusterID[:]), h.Last, h.T

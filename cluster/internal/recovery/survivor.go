@@ -110,7 +110,9 @@ func (s *survivor) readSnapshot() (m snapshot.Meta, err error) {
 
 func (s *survivor) listServers(c raft.Configuration) {
 	s.servers, s.Voters, s.NonVoters = c.Servers, nil, nil
+	s.Addresses = map[string]string{}
 	for _, sv := range c.Servers {
+		s.Addresses[string(sv.ID)] = string(sv.Address)
 		if sv.Suffrage == raft.Voter {
 			s.Voters = append(s.Voters, string(sv.ID))
 		} else {

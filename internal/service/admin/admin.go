@@ -39,6 +39,8 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
+	Conflicts []Conflict // heard in the last 10 s
+
 	PeerCertExpiry time.Time // zero without a peer certificate file
 
 	LogStore     string        // that keeps the log: bolt or wal
@@ -53,6 +55,12 @@ type Status struct {
 	LongestSilence   time.Duration // of a leader that was then heard again
 }
 
+// Conflict is a running node that holds another history of this cluster.
+type Conflict struct {
+	RaftID string
+	Resp   string // its client address; "": unknown
+}
+
 // NodeInfo is one row of RL.CLUSTER NODES.
 type NodeInfo struct {
 	ID, RaftID, Resp, Peer string
@@ -61,7 +69,7 @@ type NodeInfo struct {
 	Applied                uint64
 	Version                string
 	DiskLow                bool // its own disk
-	DataLost               bool // a node with its name and another data directory answers at its peer address
+	DataLost               bool // an empty node with its name answers at its peer address
 }
 
 // HashPoint is one pair of RL.HASH: the chain hash over the entries up to Index.

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"limitd/cluster/internal/datadir"
+	"limitd/cluster/internal/peer"
+)
+
+// FormerMember is what answers at the address of a member of a cluster that is about to be recovered.
+type FormerMember struct {
+	ID, Peer  string
+	Err       error // why it could not be asked
+	HasData   bool  // it runs, and belongs to a cluster
+	HasLeader bool  // that cluster has a leader
+}
+
+// AskFormerMembers asks the members that a stopped node knew, and the nodes that cfg lists. Of cfg,
+// it uses only Members, TLS, Insecure and Network. The node itself is in the result only if
+// something answers in its place, as when s describes a copy.
+func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember {
+	names := map[string]string{} // by address
+	for _, m := range cfg.Members {
+		names[m.Peer] = m.ID
+	}
+	for raftID, addr := range s.Addresses {
+		names[addr] = datadir.NodeID(raftID)
+	}
+	port := peer.NewStranger(peer.Config{RaftID: s.RaftID, TLS: cfg.TLS, Insecure: cfg.Insecure, Network: cfg.Network})
+	answers := askAsStranger(ctx, port, slices.Collect(maps.Keys(names)), rivalAskTimeout)
+	var members []FormerMember
+	for range names {
+		a := <-answers
+		m := FormerMember{ID: names[a.member.Peer], Peer: a.member.Peer, Err: a.err}
+		if a.status != nil {
+			m.HasData, m.HasLeader = a.status.ClusterID != "", a.status.Current
+		}
+		if m.ID != s.ID || m.Err == nil {
+			members = append(members, m)
+		}
+	}
+	slices.SortFunc(members, func(a, b FormerMember) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Peer, b.Peer)) })
+	return members
+}
