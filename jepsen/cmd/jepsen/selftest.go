@@ -59,6 +59,7 @@ var defects = []defect{
 	{"transfer-drops-round", []string{"async-loss"}, "transfer", 15 * time.Second, 3},
 	{"stop-unannounced", []string{"async-loss"}, "stop-all", 15 * time.Second, 6},
 	{"moved-members-unsought", []string{"availability"}, "new-addresses", 20 * time.Second, 1},
+	{"superseded-node-serves", []string{"recovery-counts", "recovery-steps", "over-admission-wall"}, "recover-together", time.Second, 1},
 	{"async-round-kept", []string{"async-order"}, "none", 6 * time.Second, 3},
 	{"async-id-dropped", []string{"witness"}, "none", 6 * time.Second, 1},
 	{"async-without-lease", []string{"async-lease"}, "reject-leader", 10 * time.Second, 3},
@@ -173,6 +174,9 @@ func (d defect) run(dir, binary string, seed int, mutant string) (check.Verdict,
 	profile := "selftest"
 	if strings.HasPrefix(d.checks[0], "regional-") {
 		profile = "regional"
+	}
+	if strings.HasPrefix(d.checks[0], "recovery-") {
+		profile = "ci-recovery"
 	}
 	args := []string{"run", "-dir", dir, "-binary", binary, "-profile", profile, "-seed", fmt.Sprint(seed), "-nemesis", d.nemesis, "-time", d.time.String()}
 	if mutant != "" {
