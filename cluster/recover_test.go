@@ -282,7 +282,7 @@ func TestDirectoriesThatCannotBeRecoveredAreNamedAndLeftAlone(t *testing.T) {
 	})
 }
 
-// The others come back with their old data, and are a majority of the old
+// The others come back first, with their old data, and are a majority of the old
 // configuration. They may go on among themselves; the recovered node hears nothing.
 func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 	t.Parallel()
@@ -290,11 +290,12 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 		c := threeStopped(t)
 		n3 := c.nodes[2]
 		recovered(t, n3)
-		for _, tn := range c.nodes {
+		for _, tn := range c.others(n3) {
 			c.start(tn)
 		}
-		c.leader(c.nodes[:2]...)
 		old := c.leader(n3)
+		c.start(n3)
+		c.leader(c.nodes[:2]...)
 		put(t, n3, "of the new generation")
 		if _, o := tryPut(old, "of the old one"); o != fsm.Applied {
 			t.Logf("the old majority: outcome %v", o)
@@ -304,7 +305,7 @@ func TestNodesLeftBehindByARecoveryCannotMix(t *testing.T) {
 			_, err := askAnyone(old.peers.port, n3.member().Peer, checkEvery)
 			return errors.As(err, &ref) && ref.Code == peer.RefusedGeneration
 		})
-		for _, w := range []string{"generation 1", "generation 2", "Stop " + old.cfg.ID, "--join"} {
+		for _, w := range []string{"generation 1", "generation 2", "recovered without " + old.replica.raftID, "Keep both"} {
 			if !strings.Contains(ref.Error(), w) {
 				t.Errorf("the refusal does not say %q: %v", w, ref)
 			}

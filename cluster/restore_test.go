@@ -51,7 +51,7 @@ func TestRestoredNodeIsANewClusterWithTheSavedState(t *testing.T) {
 		from, path := savedState(t)
 		was := from.FSM().State()
 		n, s := restored(t, path, "x1")
-		if names := topNames(t, n.cfg.DataDir); !slices.Equal(names, replacedOf(n.cfg.LogStore)) {
+		if names := topNames(t, n.cfg.DataDir); !slices.Equal(names, append(replacedOf(n.cfg.LogStore), datadir.SourceFile)) {
 			t.Errorf("the directory holds %v", names)
 		}
 		n.clock.wall.Add(int64(time.Hour)) // it may have been saved long ago

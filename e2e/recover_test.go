@@ -148,37 +148,31 @@ func recoverUnderLoad(t *testing.T, role string) {
 		t.Errorf("%d are used; %d were allowed when all had them, then %v", used, before.allowed, during)
 	}
 
-	// The old ones come back, a majority of the old members. They may admit among
-	// themselves; the survivor counts on.
+	// The old ones come back, a majority of the old members. They stop, and the survivor counts on.
+	l = startLoad(t, "k", limit, 2, survivor.resp)
 	for _, nd := range lost {
 		if err := os.CopyFS(nd.data, os.DirFS(old[nd])); err != nil {
 			t.Fatal(err)
 		}
-		c.start(nd)
 	}
-	for _, nd := range lost {
-		c.awaitDecides(nd)
+	for range 2 { // the second start meets the file
+		for _, nd := range lost {
+			c.start(nd)
+		}
+		for _, nd := range lost {
+			if code := nd.wait(20 * time.Second); code != 3 || !strings.Contains(tail(nd.out.String(), 2), "this node is superseded") {
+				t.Fatalf("%s ended with %d:\n%s", nd.id, code, tail(nd.out.String(), 10))
+			}
+		}
 	}
-	var ghosts tally
-	l = startLoad(t, "k", limit, 2, survivor.resp)
-	for i := range 60 {
-		ghosts.call(lost[i%2].r, "ghost", limit)
-		ghosts.call(lost[i%2].r, "k", limit)
-	}
-	for _, nd := range append(lost, survivor) {
-		eventually(t, 20*time.Second, nd.id+" says what is wrong", func() bool {
-			text := nd.out.String()
-			return strings.Contains(text, "has cluster generation 1") && strings.Contains(text, "has generation 2: the cluster was recovered without") && strings.Contains(text, "--join")
-		})
+	if _, stderr, code := limitd(t, "recover", "--data-dir", lost[0].data, "--peers", c.file, "--yes", "--force"); code != 2 || !strings.Contains(stderr, "superseded") {
+		t.Errorf("recover of a superseded node: code %d: %s", code, stderr)
 	}
 	eventually(t, 20*time.Second, "answers of the survivor", func() bool { return l.answers() > 100 })
 	l.end()
 	after := l.sum()
 	if r := survivor.r.mustThrottle("k", limit-1, 1, 3600, 0); r[2] != left-after.allowed || after.inDoubt+after.broken > 0 {
 		t.Errorf("%d left, want %d minus what was allowed: %v", r[2], left, after)
-	}
-	if r := survivor.r.mustThrottle("ghost", limit-1, 1, 3600, 0); r[2] != limit || ghosts.allowed == 0 {
-		t.Errorf("%d left of a key that only the old nodes charged: %v", r[2], ghosts)
 	}
 	if roles := survivor.roles(); len(roles) != 1 || roles[survivor.id] != "leader" {
 		t.Errorf("the members are %v", roles)
@@ -188,7 +182,6 @@ func recoverUnderLoad(t *testing.T, role string) {
 	left = survivor.r.mustThrottle("k", limit-1, 1, 3600, 0)[2]
 	l = startLoad(t, "k", limit, 1, survivor.resp)
 	for _, nd := range lost {
-		nd.kill()
 		c.joinEmpty(nd, survivor)
 	}
 	for _, nd := range lost {
@@ -203,9 +196,6 @@ func recoverUnderLoad(t *testing.T, role string) {
 	for _, nd := range c.nodes {
 		if r := nd.r.mustThrottle("k", limit-1, 1, 3600, 0); r[2] > most || r[2] < most-joined.inDoubt-joined.broken {
 			t.Errorf("%s: %d left, want %d: %v", nd.id, r[2], most, joined)
-		}
-		if r := nd.r.mustThrottle("ghost", limit-1, 1, 3600, 0); r[2] != limit {
-			t.Errorf("%s: %d left of a key that only the old nodes charged", nd.id, r[2])
 		}
 	}
 	c.awaitSameHash(c.nodes...)

@@ -8,9 +8,10 @@ import (
 
 // diagnosis says whether a cluster has a quorum, and what its operator should do.
 type diagnosis struct {
-	quorum bool
-	reason string
-	steps  []string
+	quorum    bool
+	reason    string
+	histories []string // if there is more than one
+	steps     []string
 }
 
 func (d diagnosis) nextStep() string { return strings.Join(d.steps, " ") }
@@ -19,6 +20,9 @@ func (d diagnosis) String() string {
 	text := "\nQuorum: no. " + d.reason + "\n"
 	if d.quorum {
 		text = "\nQuorum: yes. " + d.reason + "\n"
+	}
+	if d.histories != nil {
+		text += "Conflict: the nodes hold different histories.\n  " + strings.Join(d.histories, "\n  ") + "\n"
 	}
 	for _, step := range d.steps {
 		text += "Next: " + step + "\n"
@@ -33,8 +37,8 @@ func (d *diagnosis) advise(ids []string, format string) {
 	}
 }
 
-func diagnose(nodes []surveyed) diagnosis {
-	d := diagnosis{quorum: slices.ContainsFunc(nodes, surveyed.ready)} // only a leader with a quorum makes a node ready
+func diagnose(nodes []surveyed, histories []string) diagnosis {
+	d := diagnosis{histories: histories, quorum: slices.ContainsFunc(nodes, surveyed.ready)} // only a leader with a quorum makes a node ready
 	var running, down, lost, foreign, behind, low []string
 	var voters, runningVoters, downVoters int
 	for _, n := range nodes {
@@ -69,6 +73,8 @@ func diagnose(nodes []surveyed) diagnosis {
 	needed := voters/2 + 1
 	d.reason = fmt.Sprintf("Voters running with their data: %d of %d; needed: %d.", runningVoters, voters, needed)
 	switch {
+	case histories != nil:
+		d.steps = []string{conflictAdvice}
 	case voters == 0:
 		d.reason = "No node that answered is a member of a cluster."
 		d.steps = []string{"For a new cluster, start every listed node. Otherwise pass the client address of a node that has data with --addr."}

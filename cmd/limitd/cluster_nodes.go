@@ -1,8 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,25 +37,30 @@ func newClusterNodes(c *remote) *cobra.Command {
 
 LAG_MS bounds how old a node's copy of the state is; -1 is unknown.
 
-Whether there is a quorum, and what to do next, is printed to standard error.
-With --json, every row has both. The exit code is 0 even without a quorum.`,
+Whether there is a quorum, and what to do next, is printed to standard error. So are
+the histories, if the members or the addresses of --addr hold more than one, as after
+a mistaken recovery. With --json, every row has all of these. The exit code is 0 even without a quorum.`,
 		Example: `  limitd cluster nodes
   limitd cluster nodes --json | jq -r '.[] | select(.role=="leader").id'`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			members, err := survey(cmd.Context(), func(ctx context.Context, addr, what string) ([]object, error) {
+			addrs, err := client.Hosts(cmp.Or(c.Addr, os.Getenv(client.EnvAddr)))
+			if err != nil {
+				return err
+			}
+			members, histories, err := surveyAll(cmd.Context(), addrs, func(ctx context.Context, addr, what string) ([]object, error) {
 				return c.rows(ctx, client.Timeout, addr, what)
 			})
 			if err != nil {
 				return err
 			}
-			d := diagnose(members)
+			d := diagnose(members, histories)
 			rows := make([]object, len(members))
 			for i, m := range members {
 				rows[i] = m.columns(d.quorum)
 				if c.json {
 					rows[i] = append(rows[i], pair{"answered", m.own != nil}, pair{"disk_low", m.diskLow()},
-						pair{"quorum", d.quorum}, pair{"next_step", d.nextStep()})
+						pair{"quorum", d.quorum}, pair{"next_step", d.nextStep()}, pair{"conflict", strings.Join(histories, "; ")})
 				}
 			}
 			if c.json {
@@ -94,6 +104,47 @@ func (r *selfReport) row() object {
 		}
 	}
 	return nil
+}
+
+// surveyAll is survey, and compares the members with the nodes at addrs and with the rivals that any of them hears.
+func surveyAll(ctx context.Context, addrs []string, ask askFunc) (members []surveyed, histories []string, err error) {
+	given := make(chan []*selfReport, 1)
+	go func() { given <- askAll(ctx, ask, addrs) }()
+	if members, err = survey(ctx, ask); err != nil {
+		return nil, nil, err
+	}
+	var reports []*selfReport
+	for _, m := range members {
+		if m.own != nil {
+			reports = append(reports, m.own)
+		}
+	}
+	reports = append(reports, <-given...)
+	heard := map[string]string{}
+	for _, r := range reports {
+		for raftID, addr := range rivals(r.status) {
+			heard[raftID] = cmp.Or(addr, heard[raftID])
+		}
+	}
+	reports = append(reports, askAll(ctx, ask, slices.Sorted(maps.Values(heard)))...)
+	histories = describeHistories(reports)
+	for i, m := range members {
+		members[i].displaced = histories != nil && m.hasNamesake(reports, heard)
+	}
+	return members, histories, nil
+}
+
+// hasNamesake reports whether a node with other data runs under the member's name.
+func (m surveyed) hasNamesake(reports []*selfReport, rivals map[string]string) bool {
+	raftIDs := slices.Collect(maps.Keys(rivals))
+	for _, r := range reports {
+		if r.hasData() {
+			raftIDs = append(raftIDs, r.status.text("raft_id"))
+		}
+	}
+	return slices.ContainsFunc(raftIDs, func(id string) bool {
+		return id != m.listed.text("raft_id") && id[:max(strings.LastIndex(id, "-"), 0)] == m.listed.text("id")
+	})
 }
 
 // survey lists the nodes and asks each of them. A node without data knows no members, so
@@ -153,8 +204,9 @@ func heardLately(row object) bool {
 
 // surveyed is one node as a member lists it, and as it describes itself.
 type surveyed struct {
-	listed object
-	own    *selfReport // nil: no answer at its client address
+	listed    object
+	own       *selfReport // nil: no answer at its client address
+	displaced bool        // a node of another history runs under its name
 }
 
 // The values of the status column.
@@ -184,6 +236,8 @@ func (m surveyed) status(quorum bool) string {
 	case m.own != nil && !m.isItself() && m.own.row() == nil && m.own.status.text("cluster_id") == "":
 		return nodeEmpty
 	case m.own != nil && !m.isItself():
+		return nodeForeign
+	case m.own == nil && m.displaced && !heardLately(m.listed):
 		return nodeForeign
 	case m.own == nil && m.listed.number("data_lost") == 1:
 		return nodeEmpty

@@ -13,6 +13,7 @@ import (
 //	low                ready, with a low disk
 //	wiped              it has a new data directory
 //	recovered          it has been recovered into another cluster
+//	rival              n2 only: it was recovered, and only its peers hear it
 //	hidden             ready, but its client address leads to n1
 //	down               nobody hears from it
 func fakeNodes(states string) askFunc {
@@ -26,9 +27,12 @@ func fakeNodes(states string) askFunc {
 			id = "n1"
 		}
 		own := state[id]
-		raftID, clusterID := id+"-a", "c"
+		raftID, clusterID, conflicts := id+"-a", "c", ""
+		if state["n2"] == "rival" {
+			conflicts = "n2-b@"
+		}
 		switch own {
-		case "down":
+		case "down", "rival":
 			return nil, errors.New("connection refused")
 		case "wiped":
 			raftID, clusterID = id+"-b", ""
@@ -36,16 +40,19 @@ func fakeNodes(states string) askFunc {
 			raftID = id + "-b"
 		}
 		if what == "STATUS" {
-			return []object{{{"id", id}, {"raft_id", raftID}, {"cluster_id", clusterID}, {"ready", flag[own == "ready" || own == "low"]}}}, nil
+			return []object{{{"id", id}, {"raft_id", raftID}, {"cluster_id", clusterID}, {"conflicts", conflicts}, {"ready", flag[own == "ready" || own == "low" || own == "recovered"]}}}, nil
 		}
 		var rows []object
 		for _, other := range ids {
 			listed, role := other+"-a", "voter"
-			if own == "wiped" {
+			if own == "wiped" || own == "recovered" {
 				listed, role = "", "none"
 			}
+			if own == "recovered" && other == id {
+				listed, role = raftID, "leader"
+			}
 			rows = append(rows, object{{"id", other}, {"raft_id", listed}, {"resp", other}, {"role", role},
-				{"contact_ms", -flag[state[other] == "down"]}, {"disk_low", flag[other == id && own == "low"]}})
+				{"contact_ms", -flag[state[other] == "down" || state[other] == "rival"]}, {"disk_low", flag[other == id && own == "low"]}})
 		}
 		return rows, nil
 	}
@@ -67,14 +74,18 @@ func TestClusterNodesDiagnosis(t *testing.T) {
 		{"leaderless wiped down", "not-ready empty unreachable", false, "Start n3,"},
 		{"wiped wiped leaderless", "empty empty not-ready", false, "Keep the data of n3:"},
 		{"leaderless wiped wiped", "not-ready empty empty", false, "Keep the data of n1:"},
-		{"leaderless recovered down", "not-ready foreign unreachable", false, "n2 with --addr"},
+		{"leaderless recovered down", "not-ready foreign unreachable", false, "keep all data directories"},
+		{"ready recovered ready", "ok foreign ok", true, "keep all data directories"},
+		{"ready rival ready", "ok foreign ok", true, "keep all data directories"},
+		{"leaderless rival wiped", "not-ready foreign empty", false, "keep all data directories"},
+		{"recovered recovered down", "ok foreign unreachable", true, "keep all data directories"},
 		{"wiped wiped down", "empty empty unreachable", false, "a node that has data"},
 	} {
-		nodes, err := survey(t.Context(), fakeNodes(tc.states))
+		nodes, histories, err := surveyAll(t.Context(), nil, fakeNodes(tc.states))
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := diagnose(nodes)
+		d := diagnose(nodes, histories)
 		var statuses []string
 		for _, n := range nodes {
 			statuses = append(statuses, n.columns(d.quorum).text("status"))

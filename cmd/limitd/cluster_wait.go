@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -24,6 +25,7 @@ func newClusterWait(c *remote) *cobra.Command {
 		Short: "Wait until all members are caught up and the named nodes are voters",
 		Long: `Wait until every member is reachable, knows the leader and has caught up with it,
 and until each ID is a voter. Each member is queried at its own client address.
+While a member hears a node with another history of the cluster, the wait goes on.
 
 Run it after starting a cluster, after adding a node, and between the steps of a
 rolling restart.`,
@@ -109,7 +111,7 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 	applied, errs := make([]int64, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup // all at once, so that a dead machine does not use up the others' time
 	for i, n := range nodes {
-		asking.Go(func() { applied[i], errs[i] = askMember(ctx, ask, n.text("resp")) })
+		asking.Go(func() { applied[i], errs[i] = askMember(ctx, ask, n) })
 	}
 	asking.Wait()
 	leader := slices.IndexFunc(nodes, func(n object) bool { return n.text("role") == "leader" })
@@ -124,7 +126,7 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 			missing = append(missing, fmt.Sprintf("%s is %d entries behind", id, applied[leader]-applied[i]))
 		}
 	}
-	if leader < 0 || errs[leader] != nil {
+	if leader < 0 || (errs[leader] != nil && !errors.Is(errs[leader], errConflict)) {
 		missing = append(missing, "no leader is known")
 	}
 	for _, id := range ids {
@@ -135,14 +137,23 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 	return missing
 }
 
+var errConflict = errors.New("it hears nodes with another history")
+
 // askMember asks a member itself whether it is ready, and how far it is.
-func askMember(ctx context.Context, ask func(ctx context.Context, addr, what string) ([]object, error), addr string) (applied int64, err error) {
+func askMember(ctx context.Context, ask func(ctx context.Context, addr, what string) ([]object, error), member object) (applied int64, err error) {
+	addr := member.text("resp")
 	if addr == "" {
 		return 0, errors.New("its client address is not known yet")
 	}
 	status, err := ask(ctx, addr, "STATUS")
 	if err != nil {
 		return 0, err
+	}
+	if heard := rivals(status[0]); len(heard) > 0 {
+		return 0, fmt.Errorf("%w (%s): run `limitd cluster nodes`", errConflict, strings.Join(slices.Sorted(maps.Keys(heard)), ", "))
+	}
+	if status[0].text("id") == member.text("id") && status[0].text("raft_id") != member.text("raft_id") {
+		return 0, errors.New("a node with another data directory answers in its place")
 	}
 	if status[0].number("ready") != 1 {
 		return 0, errors.New("it is not ready")

@@ -57,6 +57,10 @@ func TestWaitSaysWhatIsMissing(t *testing.T) {
 		{"a member is down", nil, func(f *fakeCluster) { delete(f.status, "a2") }, "n2: a2: connection refused"},
 		{"a member is not ready", nil, func(f *fakeCluster) { f.status["a3"] = standing(0, 5000) }, "n3: it is not ready"},
 		{"a member is behind", nil, func(f *fakeCluster) { f.status["a3"] = standing(1, 3999) }, "n3 is 1001 entries behind"},
+		{"a member hears another history", nil, func(f *fakeCluster) { f.status["a1"] = append(standing(1, 5000), pair{"conflicts", "n9-b@"}) }, "n1: it hears nodes with another history (n9-b): run `limitd cluster nodes`"},
+		{"a recovered node is ready in a member's place", nil, func(f *fakeCluster) {
+			f.status["a2"] = append(standing(1, 5000), pair{"id", "n2"}, pair{"raft_id", "n2-b"})
+		}, "n2: a node with another data directory answers in its place"},
 		{"nobody leads", nil, func(f *fakeCluster) { f.nodes[0] = member("n1", "voter", "a1") }, "no leader is known"},
 		{"an address is unknown", nil, func(f *fakeCluster) { f.nodes[1] = member("n2", "voter", "") }, "n2: its client address is not known yet"},
 	} {

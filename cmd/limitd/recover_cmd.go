@@ -19,7 +19,7 @@ import (
 // recoverFlags are the flags of `limitd recover`.
 type recoverFlags struct {
 	dataDir, peers, advertise string
-	yes, json                 bool
+	yes, force, json          bool
 }
 
 // onlyLooked ends what `limitd recover` prints without --yes.
@@ -36,21 +36,27 @@ Stop all nodes first. Without --yes, this only shows what the data directory hol
 Compare the survivors and recover exactly one: the one with the highest last_term
 or, if those are equal, the highest last_entry.
 
-With --yes, the node becomes the cluster's only voter. It gets a new generation and
-Raft ID, so nodes that return with old data are rejected; they must rejoin with
-empty directories. Its whole log is kept, including uncommitted entries. Charges
-that never reached it are lost, so those units can be admitted again.
+With --yes, the node becomes the cluster's only voter, with a new generation and
+Raft ID. Its whole log is kept, including uncommitted entries. Charges that never
+reached it are lost, so those units can be admitted again. Former members that
+start after it exit with code 3; they must rejoin with empty directories.
+
+The former members are asked first, with the peer credentials of "limitd serve":
+its flags, its variables, or the file of --peers. If one reports a leader, the
+recovery is refused. Those that cannot be asked are listed.
 
 The old files are moved to before-recovery-<n> in the data directory. If recovery
 is interrupted, the node does not start until you run the command again.`,
 		Example: `  limitd recover --data-dir limitd-data/n3 --peers cluster.toml
   limitd recover --data-dir limitd-data/n3 --peers cluster.toml --yes`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd.OutOrStdout()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` of the survivor")
 	cmd.Flags().StringVar(&f.peers, "peers", "", "configuration `FILE` (TOML) of the cluster, which supplies the survivor's peer address")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "perform the recovery")
+	cmd.Flags().BoolVar(&f.force, "force", false, "recover even if a former member reports a leader")
+	addPeerFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 	cmd.Flags().StringVar(&f.advertise, "peer-advertise", "", "the survivor's peer address, `HOST:PORT`, if no file lists the nodes")
 	_ = cmd.MarkFlagRequired("data-dir")
@@ -58,7 +64,7 @@ is interrupted, the node does not start until you run the command again.`,
 	return cmd
 }
 
-func (f recoverFlags) run(out io.Writer) (err error) {
+func (f recoverFlags) run(cmd *cobra.Command) (err error) {
 	var cfg config.Config
 	switch {
 	case f.advertise != "":
@@ -82,18 +88,41 @@ func (f recoverFlags) run(out io.Writer) (err error) {
 	} else if !ok {
 		return fmt.Errorf("--peers: %s does not list node %s, which owns %s: add the node with its new addresses", f.peers, id, f.dataDir)
 	}
-	if !f.yes {
-		s, err := cluster.Inspect(f.dataDir)
-		if err != nil {
-			return err
-		}
-		return f.print(out, surveyPairs(s), surveyText(s)+onlyLooked)
-	}
-	r, err := cluster.Recover(f.dataDir, self.Member())
+	ask, err := memberAsker(cmd.Context(), cmd.Flags(), cfg, self)
 	if err != nil {
 		return err
 	}
-	return f.print(out, recoveryPairs(r), surveyText(r.Survey)+f.nextLines(cfg, self))
+	if !f.yes {
+		return f.inspect(cmd.OutOrStdout(), ask)
+	}
+	var members formerMembers
+	r, err := cluster.RecoverIf(f.dataDir, self.Member(), func(s cluster.Survey) error {
+		if members = ask(s); members.withLeader() != "" && !f.force {
+			return fmt.Errorf("a cluster is still serving (a leader is reported by %s), and a recovery would make a second one. Nothing was changed. "+
+				"Start this node as it is, or replace it. To recover it anyway, stop the others first or pass --force", members.withLeader())
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return f.print(cmd.OutOrStdout(), append(recoveryPairs(r), members.pairs()...), surveyText(r.Survey)+members.String()+f.nextLines(cfg, self))
+}
+
+func (f recoverFlags) inspect(out io.Writer, ask func(cluster.Survey) formerMembers) error {
+	s, err := cluster.Inspect(f.dataDir)
+	if err != nil {
+		return err
+	}
+	members, end := ask(s), onlyLooked
+	superseded := cluster.CheckSuperseded(f.dataDir)
+	switch {
+	case superseded != nil:
+		end = fmt.Sprintf("\nIt cannot be recovered, because %v\n", superseded)
+	case members.withLeader() != "":
+		end = "\nNothing was changed. Start this node as it is, or replace it.\n"
+	}
+	return f.print(out, append(surveyPairs(s), members.pairs()...), surveyText(s)+members.String()+end)
 }
 
 func (f recoverFlags) print(out io.Writer, ps []pair, text string) error {

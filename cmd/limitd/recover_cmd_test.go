@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,15 +14,42 @@ import (
 // threeNodesFile writes a configuration file for three nodes with their data in dir.
 func threeNodesFile(t *testing.T, dir string, firstPort int) string {
 	t.Helper()
+	return nodesFile(t, dir, firstPort, func(port int) string { return fmt.Sprint("127.0.0.1:", port+1000) })
+}
+
+// muteNodesFile is threeNodesFile with peer ports that the test holds, because `limitd recover` calls them.
+func muteNodesFile(t *testing.T, dir string, firstPort int) string {
+	t.Helper()
+	return nodesFile(t, dir, firstPort, func(int) string { return mutePeer(t) })
+}
+
+func nodesFile(t *testing.T, dir string, firstPort int, peer func(clientPort int) string) string {
+	t.Helper()
 	var b strings.Builder
 	for i := range 3 {
-		fmt.Fprintf(&b, "[[node]]\nid = \"n%d\"\nresp = \"127.0.0.1:%d\"\npeer = \"127.0.0.1:%d\"\ndata = %q\n", i+1, firstPort+i, firstPort+1000+i, filepath.Join(dir, fmt.Sprint("n", i+1)))
+		fmt.Fprintf(&b, "[[node]]\nid = \"n%d\"\nresp = \"127.0.0.1:%d\"\npeer = %q\ndata = %q\n", i+1, firstPort+i, peer(firstPort+i), filepath.Join(dir, fmt.Sprint("n", i+1)))
 	}
 	file := filepath.Join(t.TempDir(), "cluster.toml")
 	if err := os.WriteFile(file, []byte(b.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return file
+}
+
+// mutePeer returns an address that hangs up on every caller.
+func mutePeer(t *testing.T) string {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	go func() {
+		for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
+			conn.Close()
+		}
+	}()
+	return ln.Addr().String()
 }
 
 func runVerb(t *testing.T, args ...string) (stdout, stderr string, code int) {
@@ -36,7 +64,7 @@ const goldenState = "../../snapshot/testdata/stream-v1.bin"
 func TestRestoreAndRecoverSayWhatToTypeNext(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, "n2")
-	file := threeNodesFile(t, dir, 6381)
+	file := muteNodesFile(t, dir, 6381)
 
 	out, stderr, code := runVerb(t, "snapshot", "restore", goldenState, "--data-dir", data, "--node", "n2", "--config", file)
 	for _, line := range []string{
@@ -49,7 +77,7 @@ func TestRestoreAndRecoverSayWhatToTypeNext(t *testing.T) {
 		}
 	}
 
-	moved := threeNodesFile(t, dir, 6391) // the node is to be at another address, so it has something to recover
+	moved := muteNodesFile(t, dir, 6391) // the node is to be at another address, so it has something to recover
 	out, stderr, code = runVerb(t, "recover", "--data-dir", data, "--peers", moved)
 	if code != exitOK || !strings.Contains(out, "Nothing was changed.") || !strings.Contains(out, "--yes") || !strings.Contains(out, "last_entry") || !strings.Contains(out, "Lost:") {
 		t.Errorf("without --yes: code %d\n%s%s", code, out, stderr)
@@ -75,20 +103,20 @@ func TestRestoreAndRecoverSayWhatToTypeNext(t *testing.T) {
 func TestRecoverPrintsJSON(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, "elsewhere")
-	if _, stderr, code := runVerb(t, "snapshot", "restore", goldenState, "--data-dir", data, "--node", "n1", "--json"); code != exitOK {
+	if _, stderr, code := runVerb(t, "snapshot", "restore", goldenState, "--data-dir", data, "--node", "n1", "--peer-listen", mutePeer(t), "--json"); code != exitOK {
 		t.Fatal(stderr)
 	}
-	file := threeNodesFile(t, dir, 6381)
+	file := muteNodesFile(t, dir, 6381)
 	out, _, _ := runVerb(t, "recover", "--data-dir", data, "--peers", file, "--yes", "--json")
 	var got map[string]any
-	if err := json.Unmarshal([]byte(out), &got); err != nil || got["node"] != "n1" || got["generation"] != 1.0 || got["new_generation"] != 2.0 {
+	if err := json.Unmarshal([]byte(out), &got); err != nil || got["node"] != "n1" || got["generation"] != 1.0 || got["new_generation"] != 2.0 || got["members_not_asked"] != "n2 n3" {
 		t.Errorf("%v, %v", got, err)
 	}
 }
 
 func TestRecoverAndRestoreRefuseWhatDoesNotFit(t *testing.T) {
 	dir := t.TempDir()
-	file := threeNodesFile(t, dir, 6381)
+	file := muteNodesFile(t, dir, 6381)
 	data := filepath.Join(dir, "x9")
 	if _, stderr, code := runVerb(t, "snapshot", "restore", goldenState, "--data-dir", data, "--node", "x9"); code != exitOK {
 		t.Fatal(stderr)
@@ -98,6 +126,7 @@ func TestRecoverAndRestoreRefuseWhatDoesNotFit(t *testing.T) {
 		args  []string
 	}{
 		{[]string{"does not list node x9", file}, []string{"recover", "--data-dir", data, "--peers", file, "--yes"}},
+		{[]string{"cluster secret file", "gone"}, []string{"recover", "--data-dir", data, "--peer-advertise", mutePeer(t), "--cluster-secret-file", file + "gone"}},
 		{[]string{"peers", "required"}, []string{"recover", "--data-dir", data, "--yes"}},
 		{[]string{"data-dir", "required"}, []string{"recover", "--peers", file, "--yes"}},
 		{[]string{"--data-dir", "no such file"}, []string{"recover", "--data-dir", data + "gone", "--peers", file}},

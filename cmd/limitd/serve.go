@@ -36,7 +36,7 @@ durable single-node cluster.
 
 Flags override environment variables, which override the file. Each flag has a
 variable: --data-dir is LIMITD_DATA_DIR. SIGHUP reloads certificates, users and
-the log level.
+the log level. Changed certificate files are also reloaded without a signal.
 
 With --peers, every node can run the same command. The listed nodes bootstrap a
 cluster once all of them are up and empty; later, an empty node joins it.
@@ -46,7 +46,8 @@ any member, and is promoted to voter once it has caught up. A node that is
 already a member ignores --join.
 
 A node stops when it is removed from its cluster. The exit code is 0 after
-"limitd cluster leave" and 3 otherwise.
+"limitd cluster leave" and 3 otherwise. A node also exits with 3 if it starts
+after its cluster was recovered or restored without it.
 
 On the first signal, a leader transfers leadership and keeps serving for 2s. The
 node then drains its connections and stops. A second signal stops it immediately.`,

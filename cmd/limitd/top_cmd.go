@@ -95,6 +95,9 @@ func formatTop(o service.Overview, rows int) string {
 		}
 	}
 	fmt.Fprintf(w, "%.1f allowed/s, %.1f denied/s (%s). Counts cover the last 5 to 10 minutes.\n", o.Allowed, o.Denied, denialShare(o.Allowed, o.Denied))
+	if o.Conflicts != nil {
+		fmt.Fprintf(w, "CONFLICT: nodes with another history are running (%s); see `limitd cluster nodes`\n", strings.Join(o.Conflicts, ", "))
+	}
 	if o.Problem != "" {
 		fmt.Fprintf(w, "%s is NOT READY: %s\n", o.Node, o.Problem)
 	}

@@ -24,6 +24,13 @@ groups:
         annotations:
           summary: No node of the cluster is ready.
           runbook_url: docs/troubleshooting.md#clients-get-clusterdown
+      - alert: LimitdConflictingHistories
+        expr: limitd_conflicting_nodes > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Nodes with another history of the cluster are running, so limits may be exceeded.
+          runbook_url: docs/troubleshooting.md#two-clusters-serve
       - alert: LimitdNotReady
         expr: limitd_ready == 0
         for: 2m

@@ -125,6 +125,14 @@ tests:
         exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
   - interval: 1m
     input_series:
+      - {series: 'limitd_conflicting_nodes{job="limitd-bad"}', values: 1+0x40}
+      - {series: 'limitd_conflicting_nodes{job="limitd-good"}', values: 0+0x29 1 0+0x10}
+    promql_expr_test:
+      - expr: count by (job) (ALERTS{alertname="LimitdConflictingHistories",alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{job="limitd-bad"}', value: 1}]
+  - interval: 1m
+    input_series:
       - {series: 'limitd_clock_drift_seconds{job="limitd-bad"}', values: -61+0x40}
       - {series: 'limitd_clock_drift_seconds{job="limitd-good"}', values: 59+0x40}
     promql_expr_test:

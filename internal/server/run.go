@@ -29,7 +29,8 @@ type Options struct {
 	Reload  func() (config.Resolved, error) // reads the configuration again, on SIGHUP
 }
 
-// StopTime is the longest that an orderly stop waits for leadership and clients to move.
+// StopTime is the longest that an orderly stop waits for leadership and clients to move. A voter
+// may then wait for up to two heartbeat timeouts for regional reports.
 const StopTime = grace + drainTime
 
 // FatalError is why a node stopped itself: continuing would have been unsafe.

@@ -22,7 +22,8 @@ type Overview struct {
 	Rates
 	Time          int64                 `json:"time"` // the Unix second at which each history ends
 	Node          string                `json:"node"`
-	Problem       string                `json:"problem"` // why this node cannot admit calls
+	Problem       string                `json:"problem"`            // why this node cannot admit calls
+	Conflicts     []string              `json:"conflicts,omitzero"` // Raft IDs of the nodes with another history that this node hears
 	PolicyVersion int64                 `json:"policy_version"`
 	Nodes         []NodeOverview        `json:"nodes"`
 	Policies      []PolicyOverview      `json:"policies"` // most denials first
@@ -82,6 +83,9 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 	}
 	if problem := status.NotReady(); problem != nil {
 		o.Problem = problem.Error()
+	}
+	for _, c := range status.Conflicts {
+		o.Conflicts = append(o.Conflicts, c.RaftID)
 	}
 	for _, m := range members {
 		n, reachable := report.Nodes[m.ID]

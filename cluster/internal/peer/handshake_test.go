@@ -51,9 +51,10 @@ func TestHandshakeRefusesWhoDoesNotBelongHere(t *testing.T) {
 		{name: "the expected raft id", dialer: expects(b), listener: none},
 
 		{name: "another cluster", dialer: withCluster(1), listener: withCluster(2), code: RefusedCluster, text: []string{a, b, "01", "02", "peer addresses"}},
-		{name: "the dialer was left behind by a recovery", dialer: withLineage(1, 1), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{a + " has cluster generation 1", b + " has generation 2", "Stop n1", "--join"}},
-		{name: "the listener was left behind by a recovery", dialer: withLineage(1, 3), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{b + " has cluster generation 2", a + " has generation 3", "Stop n2", "--join"}},
-		{name: "the listener got its raft id in a recovery", dialer: both(withLineage(1, 1), expects("n2-0000000f")), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{"Stop n1"}},
+		{name: "the dialer was left behind by a recovery", dialer: withLineage(1, 1), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{a + " has cluster generation 1", b + " has generation 2", "recovered without " + a, "Keep both"}},
+		{name: "the listener was left behind by a recovery", dialer: withLineage(1, 3), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{b + " has cluster generation 2", a + " has generation 3", "recovered without " + b, "Keep both"}},
+		{name: "the listener got its raft id in a recovery", dialer: both(withLineage(1, 1), expects("n2-0000000f")), listener: withLineage(1, 2), code: RefusedGeneration, text: []string{"recovered without " + a}},
+		{name: "the listener got its raft id in a restore", dialer: both(withLineage(1, 1), expects("n2-0000000f")), listener: withLineage(2, 1), code: RefusedCluster, text: []string{"Keep both"}},
 		{name: "a fresh node dials a recovered cluster", dialer: none, listener: withLineage(1, 2)},
 		{name: "the listener's disk is new", dialer: expects("n2-0000000f"), listener: none, code: RefusedReceiver, text: []string{b, "n2-0000000f", "remove member", "--join"}},
 		{name: "another node listens", dialer: expects("n3-00000003"), listener: none, code: RefusedReceiver, text: []string{b, "n3-00000003", "correct the peer addresses"}},

@@ -8,6 +8,7 @@ interface Overview extends Rates {
   time: number;
   node: string;
   problem: string;
+  conflicts?: string[];
   policy_version: number;
   nodes: Member[];
   policies: PolicyCounts[];

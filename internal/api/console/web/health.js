@@ -39,6 +39,9 @@ function failures({ answered, degraded, errors }) {
 export function health(o, calls) {
   const missing = o.nodes.filter((n) => !n.reachable).map((n) => n.id).join(", ");
   const partial = missing && `No report from ${missing}. The figures cover only the reachable nodes.`;
+  if (o.conflicts) {
+    return ["Conflict", "bad", `Nodes with another history of this cluster are running (${o.conflicts.join(", ")}), so limits may be exceeded. Run limitd cluster nodes.`];
+  }
   if (o.problem) {
     return [o.problem.includes("quorum") ? "No quorum" : "Not ready", "bad", `${o.node} cannot charge calls: ${o.problem}. ${partial}`];
   }
