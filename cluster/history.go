@@ -18,17 +18,19 @@ import (
 //
 // A rival is a node with another history that has a member's name and address. It is a successor
 // if it has a later generation of this cluster, or was restored from this cluster's backup.
-// A node that finds a successor before it has heard of a leader of its own history is superseded,
+// A node that finds a successor before it has seen its own history serving is superseded,
 // and stops for good. Any other node only reports the conflict, because the recovery may be a mistake.
 
 // ErrSuperseded reports a node whose cluster was recovered or restored without it.
 var ErrSuperseded = datadir.ErrSuperseded
 
 const (
-	// A starting node withholds its vote for about this long anyway, so a dead peer costs little.
-	startingAskTimeout = time.Second
-	// This is enough for the four round trips of a new connection to a distant peer.
-	rivalAskTimeout = 2 * time.Second
+	// askTimeout allows for a lost SYN, or for the four round trips of a new connection to a distant
+	// peer. A machine that drops packets delays a start by this much, unless a leader is reported.
+	askTimeout = 2500 * time.Millisecond
+	// Once Raft runs, the verdict must come before an election does, so the other nodes get only
+	// this long after a successor has answered.
+	verdictWait = 200 * time.Millisecond
 	// A starting node that has found a successor waits this many election timeouts for its own
 	// side, which may be serving and between two leaders.
 	electionsAwaited = 4
@@ -36,18 +38,24 @@ const (
 
 // history looks for rivals.
 type history struct {
-	cfg      *Config
-	clock    Clock
-	log      *slog.Logger
-	life     *lifecycle
-	replica  *replica
-	peers    *peerView
-	believed func(*peerStatus) bool // the status is from a member of this history
-	current  func() bool            // this node leads, or is in touch with its leader
+	cfg       *Config
+	clock     Clock
+	log       *slog.Logger
+	life      *lifecycle
+	replica   *replica
+	peers     *peerView
+	isOwn     func(*peerStatus) bool // the status is from a member of this history
+	hasLeader func() bool
 
 	source    atomic.Value // string: see datadir.SourceFile
-	led       bool         // this history has had a leader since the start; only checkAtStart and then watch use it
 	conflicts conflicts
+
+	// safe says that this history has been seen serving since the node started, so that nothing
+	// supersedes the node any more. Only checkAtStart and then watch use it.
+	safe bool
+	// contested says that this node has had a leader while it heard the present rivals. That makes
+	// a member safe that restarts, even if the cluster has no quorum without it.
+	contested atomic.Bool
 }
 
 // sighting is what one round of questions has shown.
@@ -58,37 +66,39 @@ type sighting struct {
 
 // checkAtStart runs before Raft does, and returns an ErrSuperseded if it must not.
 func (h *history) checkAtStart() error {
-	seen := h.look(startingAskTimeout)
+	seen := h.look(askTimeout)
 	successor := seen.successor
 	deadline := time.Now().Add(electionsAwaited * h.cfg.Election)
-	for successor != "" && seen.own && !h.led && time.Now().Before(deadline) {
+	for successor != "" && seen.own && !h.safe && time.Now().Before(deadline) {
 		select {
 		case <-h.life.stopping:
 			return errStopped
 		case <-time.After(pollEvery):
 		}
-		seen = h.look(startingAskTimeout)
+		seen = h.look(askTimeout)
 	}
 	return h.judge(successor)
 }
 
-// watch looks for rivals until the node stops.
+// watch looks for rivals until the node stops. It begins at once, because a successor may have
+// started while this node loaded its state.
 func (h *history) watch() {
 	t := time.NewTicker(checkEvery)
 	defer t.Stop()
 	for {
+		h.safe = h.safe || h.hasLeader()
+		if err := h.judge(h.look(verdictWait).successor); err != nil {
+			h.life.fatal(err)
+			return
+		}
+		rivals := h.conflicts.report(h.log, h.clock.Boot())
+		h.contested.Store(rivals && (h.contested.Load() || h.hasLeader()))
+		h.learnSource()
 		select {
 		case <-h.life.stopping:
 			return
 		case <-t.C:
 		}
-		h.led = h.led || h.current()
-		if err := h.judge(h.look(rivalAskTimeout).successor); err != nil {
-			h.life.fatal(err)
-			return
-		}
-		h.conflicts.report(h.log, h.clock.Boot())
-		h.learnSource()
 	}
 }
 
@@ -96,14 +106,15 @@ func (h *history) judge(successor string) error {
 	if mutant.On("superseded-node-serves") {
 		return nil
 	}
-	if successor == "" || h.led || h.current() {
+	if successor == "" || h.safe || h.hasLeader() {
 		return nil
 	}
 	return datadir.Supersede(h.cfg.DataDir, successor)
 }
 
-// look asks the other nodes once, and notes the rivals and whether this history has a leader.
-func (h *history) look(timeout time.Duration) (seen sighting) {
+// look asks the other nodes once, and notes the rivals. After a successor has answered, it waits
+// for the rest for at most patience.
+func (h *history) look(patience time.Duration) (seen sighting) {
 	own := h.replica.lineage()
 	if own.Cluster == [16]byte{} {
 		return seen
@@ -111,35 +122,51 @@ func (h *history) look(timeout time.Duration) (seen sighting) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	names, addrs := h.places()
-	answers := askAsStranger(ctx, h.peers.port, addrs, timeout)
+	answers := askAsStranger(ctx, h.peers.port, addrs)
+	var verdictDue <-chan time.Time
 	for range addrs {
 		var s *peerStatus
 		select {
 		case a := <-answers:
 			s = a.status
+		case <-verdictDue:
+			return seen
 		case <-h.life.stopping:
 			return sighting{}
 		}
-		switch {
-		case s == nil || s.ClusterID == "":
-		case h.believed(s):
+		if s == nil || s.ClusterID == "" {
+			continue
+		}
+		if h.isOwn(s) {
 			seen.own = true
-			if s.Current && !h.led {
-				h.led = true
-				return seen // nothing can supersede this node now, so its start need not wait for the others
+			if !h.safe && (s.Current || s.Contested) {
+				h.safe = true
+				return seen // a start need not wait for the others now
 			}
-		case !slices.Contains(names, datadir.NodeID(s.RaftID)):
-		case s.isOf(own) && !(s.Current && h.current()):
-			// Two recoveries from one source differ only in their members, and
-			// so does a node that was away for long. Two leaders tell them apart.
-		default:
-			h.conflicts.note(Conflict{RaftID: s.RaftID, Resp: s.Resp}, h.clock.Boot())
-			if why := supersedes(s, own); why != "" {
-				seen.successor = why
-			}
+			continue
+		}
+		if !h.isRival(s, own, names) {
+			continue
+		}
+		h.conflicts.note(s.RaftID, s.Resp, h.clock.Boot())
+		if why := supersedes(s, own); why != "" && seen.successor == "" {
+			seen.successor, verdictDue = why, time.After(patience)
 		}
 	}
 	return seen
+}
+
+// isRival judges a node that has a cluster, is at a member's address, and is not known as a member.
+func (h *history) isRival(s *peerStatus, own peer.Identity, names []string) bool {
+	if !slices.Contains(names, datadir.NodeID(s.RaftID)) {
+		return false // another cluster has taken over the address
+	}
+	if !s.isOf(own) {
+		return true
+	}
+	// Two recoveries from one source differ only in their members, and so does a node that
+	// was away while all of them were replaced. Only the first case has two leaders.
+	return s.Current && h.hasLeader()
 }
 
 // supersedes says why the node with status s is a successor of own, or "" if it is not.
@@ -154,32 +181,33 @@ func supersedes(s *peerStatus, own peer.Identity) string {
 	return ""
 }
 
-// places returns the names of the members and listed nodes, and the addresses at which a rival may be.
+// places returns the names of the members and listed nodes, and the addresses at which a rival may
+// be. Once this node is safe, those leave out where a member has just answered its poll.
 func (h *history) places() (names, addrs []string) {
-	accounted := map[string]bool{h.cfg.self().Peer: true}
+	occupied := map[string]bool{h.cfg.self().Peer: true}
 	for _, s := range h.replica.configuration().Servers {
 		names, addrs = append(names, name(s)), append(addrs, string(s.Address))
-		if p, ok := h.peers.polledMember(s.ID); ok && h.led && h.clock.Boot()-p.heard < int64(2*checkEvery) {
-			accounted[h.replica.addressOf(s)] = true
+		if p, ok := h.peers.polledMember(s.ID); ok && h.safe && h.clock.Boot()-p.heard < int64(2*checkEvery) {
+			occupied[h.replica.addressOf(s)] = true
 		}
 	}
 	for _, m := range h.cfg.Members {
 		names, addrs = append(names, m.ID), append(addrs, m.Peer)
 	}
 	slices.Sort(addrs)
-	return names, slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return accounted[addr] })
+	return names, slices.DeleteFunc(slices.Compact(addrs), func(addr string) bool { return occupied[addr] })
 }
 
 // noteHello notices a rival by its own calls. A recovered node has forgotten the former members,
-// so unless they are listed, this is all that it hears of them.
+// so unless they are listed, this is all that it hears of them. After a restore they are of
+// another cluster, and call for a member with this node's name.
 func (h *history) noteHello(hello peer.Hello) {
 	own, theirs := h.replica.lineage(), hello.Identity
 	if own.Cluster == [16]byte{} || theirs.Cluster == [16]byte{} || theirs == own || hello.IsGuest() {
 		return
 	}
-	related := theirs.Cluster == own.Cluster || clusterIDText(theirs.Cluster) == h.sourceID()
-	if related || datadir.NodeID(hello.Expect) == h.cfg.ID {
-		h.conflicts.note(Conflict{RaftID: hello.RaftID}, h.clock.Boot())
+	if theirs.Cluster == own.Cluster || datadir.NodeID(hello.Expect) == h.cfg.ID {
+		h.conflicts.note(hello.RaftID, "", h.clock.Boot())
 	}
 }
 
@@ -212,12 +240,12 @@ func (h *history) learnSource() {
 }
 
 // askAsStranger asks all addresses at once, and delivers one answer for each.
-func askAsStranger(ctx context.Context, port peer.Stranger, addrs []string, timeout time.Duration) <-chan bootAnswer {
+func askAsStranger(ctx context.Context, port peer.Stranger, addrs []string) <-chan bootAnswer {
 	answers := make(chan bootAnswer, len(addrs))
 	for _, addr := range addrs {
 		go func() {
 			a := bootAnswer{member: Member{Peer: addr}}
-			s, err := statusReply(port.AskAsStranger(ctx, addr, peer.KindStatus, timeout))
+			s, err := statusReply(port.AskAsStranger(ctx, addr, peer.KindStatus, askTimeout))
 			if a.err = err; err == nil {
 				a.status = &s
 			}

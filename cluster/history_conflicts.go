@@ -16,12 +16,6 @@ const (
 	maxConflicts     = 32
 )
 
-// Conflict is a running node that holds another history of this cluster.
-type Conflict struct {
-	RaftID string
-	Resp   string // its client address; "": unknown
-}
-
 // conflicts holds the rivals that were heard lately. Times are of the boot clock.
 type conflicts struct {
 	mu     sync.Mutex
@@ -32,49 +26,53 @@ type conflicts struct {
 }
 
 type heardRival struct {
-	Conflict
+	resp  string // its client address; "": unknown
 	heard int64
 }
 
-func (c *conflicts) note(rival Conflict, now int64) {
+func (c *conflicts) note(raftID, resp string, now int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before, known := c.rivals[rival.RaftID]
+	before, known := c.rivals[raftID]
 	if !known && len(c.rivals) >= maxConflicts {
 		return
 	}
 	if c.rivals == nil {
 		c.rivals = map[string]heardRival{}
 	}
-	rival.Resp = cmp.Or(rival.Resp, before.Resp)
-	c.rivals[rival.RaftID] = heardRival{rival, now}
+	c.rivals[raftID] = heardRival{cmp.Or(resp, before.resp), now}
 }
 
-// list returns the rivals in the order of their Raft IDs.
-func (c *conflicts) list(now int64) (list []Conflict) {
+// recent forgets the rivals that have fallen silent, and returns the others.
+func (c *conflicts) recent(now int64) map[string]heardRival {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.rivals, func(_ string, r heardRival) bool { return now-r.heard > int64(conflictLasts) })
-	for _, id := range slices.Sorted(maps.Keys(c.rivals)) {
-		list = append(list, c.rivals[id].Conflict)
+	return maps.Clone(c.rivals)
+}
+
+// text is Status.Conflicts.
+func (c *conflicts) text(now int64) string {
+	var entries []string
+	for raftID, r := range c.recent(now) {
+		entries = append(entries, raftID+"@"+r.resp)
 	}
-	return list
+	slices.Sort(entries)
+	return strings.Join(entries, " ")
 }
 
 // report logs a conflict when it begins, changes or ends, and now and then while it lasts.
-func (c *conflicts) report(log *slog.Logger, now int64) {
-	var ids []string
-	for _, rival := range c.list(now) {
-		ids = append(ids, rival.RaftID)
-	}
-	nodes := strings.Join(ids, " ")
+// It returns whether there is one.
+func (c *conflicts) report(log *slog.Logger, now int64) bool {
+	nodes := strings.Join(slices.Sorted(maps.Keys(c.recent(now))), " ")
 	if nodes == c.reported && (nodes == "" || now-c.reportedAt < int64(conflictReminder)) {
-		return
+		return nodes != ""
 	}
 	c.reported, c.reportedAt = nodes, now
 	if nodes == "" {
 		log.Info("no node with another history of this cluster is heard any more")
-		return
+		return false
 	}
 	log.Error("nodes with another history of this cluster are running, so limits may be exceeded; compare them with `limitd cluster nodes`, and stop one side", "nodes", nodes)
+	return true
 }

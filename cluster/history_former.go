@@ -3,24 +3,27 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/peer"
+	"limitd/internal/base/peertls"
 )
 
 // FormerMember is what answers at the address of a member of a cluster that is about to be recovered.
 type FormerMember struct {
 	ID, Peer  string
 	Err       error // why it could not be asked
+	Refused   bool  // something runs there, and did not accept the credentials or the protocol
 	HasData   bool  // it runs, and belongs to a cluster
 	HasLeader bool  // that cluster has a leader
 }
 
 // AskFormerMembers asks the members that a stopped node knew, and the nodes that cfg lists. Of cfg,
-// it uses only Members, TLS, Insecure and Network. The node itself is in the result only if
-// something answers in its place, as when s describes a copy.
+// it uses only Members, TLS and Network; without TLS it asks in plaintext, which reveals only a Raft ID.
+// The node itself is in the result only if something answers in its place, as when s describes a copy.
 func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember {
 	names := map[string]string{} // by address
 	for _, m := range cfg.Members {
@@ -29,16 +32,18 @@ func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember 
 	for raftID, addr := range s.Addresses {
 		names[addr] = datadir.NodeID(raftID)
 	}
-	port := peer.NewStranger(peer.Config{RaftID: s.RaftID, TLS: cfg.TLS, Insecure: cfg.Insecure, Network: cfg.Network})
-	answers := askAsStranger(ctx, port, slices.Collect(maps.Keys(names)), rivalAskTimeout)
+	port := peer.NewStranger(peer.Config{RaftID: s.RaftID, TLS: cfg.TLS, Insecure: true, Network: cfg.Network})
+	answers := askAsStranger(ctx, port, slices.Collect(maps.Keys(names)))
 	var members []FormerMember
 	for range names {
 		a := <-answers
 		m := FormerMember{ID: names[a.member.Peer], Peer: a.member.Peer, Err: a.err}
+		_, refusal := errors.AsType[*peer.Refusal](a.err)
+		m.Refused = refusal || errors.Is(a.err, peertls.ErrUntrusted)
 		if a.status != nil {
 			m.HasData, m.HasLeader = a.status.ClusterID != "", a.status.Current
 		}
-		if m.ID != s.ID || m.Err == nil {
+		if m.ID != s.ID || m.Err == nil || m.Refused {
 			members = append(members, m)
 		}
 	}

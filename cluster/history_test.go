@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"time"
 
@@ -74,24 +74,61 @@ func wantSuperseded(t *testing.T, tn *testNode, err error) {
 }
 
 func (tn *testNode) hearsRival(rival *testNode) bool {
-	return slices.ContainsFunc(tn.Status().Conflicts, func(c Conflict) bool { return c.RaftID == rival.replica.raftID })
+	return strings.Contains(tn.Status().Conflicts, rival.replica.raftID+"@")
 }
 
 // unlist makes a node list only itself, as one does that has neither a file nor --peers.
 func unlist(cfg *Config) { cfg.Members = []Member{cfg.self()} }
 
-// deafNetwork cannot dial one address while it is deaf.
-type deafNetwork struct {
+// slowNetwork takes some time to dial an address, and drops the packets to it if that is too long.
+type slowNetwork struct {
 	Network
-	addr string
-	deaf atomic.Bool
+	delays sync.Map // time.Duration by address
 }
 
-func (n *deafNetwork) Dial(ctx context.Context, addr string, deadline time.Time) (net.Conn, error) {
-	if addr == n.addr && n.deaf.Load() {
-		return nil, errCut
+const dropped = time.Hour
+
+func (n *slowNetwork) Dial(ctx context.Context, addr string, deadline time.Time) (net.Conn, error) {
+	if delay, ok := n.delays.Load(addr); ok {
+		select {
+		case <-time.After(delay.(time.Duration)):
+		case <-time.After(time.Until(deadline)):
+			return nil, os.ErrDeadlineExceeded
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
 	}
 	return n.Network.Dial(ctx, addr, deadline)
+}
+
+// slowTo makes the nodes take delay to dial one node.
+func slowTo(to *testNode, delay time.Duration, nodes ...*testNode) *slowNetwork {
+	slow := &slowNetwork{Network: &network}
+	slow.delays.Store(to.member().Peer, delay)
+	for _, tn := range nodes {
+		tn.cfg.Network = slow
+	}
+	return slow
+}
+
+// startTogether starts nodes at once. Its result waits until each is superseded, at its start or later.
+func startTogether(t *testing.T, nodes []*testNode) (wantAllSuperseded func()) {
+	errs := make([]chan error, len(nodes))
+	for i, tn := range nodes {
+		errs[i] = make(chan error, 1)
+		go func() { errs[i] <- tn.tryStart() }()
+	}
+	return func() {
+		t.Helper()
+		for i, tn := range nodes {
+			err := <-errs[i]
+			if err == nil {
+				eventually(t, tn.cfg.ID+" to stop", func() bool { return tn.fatalReason() != nil })
+				err = tn.fatalReason()
+			}
+			wantSuperseded(t, tn, err)
+		}
+	}
 }
 
 func TestFormerMembersThatStartAreSuperseded(t *testing.T) {
@@ -103,15 +140,7 @@ func TestFormerMembersThatStartAreSuperseded(t *testing.T) {
 
 		unlist(&former[0].cfg) // it knows the members only from its log
 		wantSuperseded(t, former[0], former[0].tryStart())
-		together := former[1:] // a quorum of the five
-		errs := make([]chan error, len(together))
-		for i, tn := range together {
-			errs[i] = make(chan error, 1)
-			go func() { errs[i] <- tn.tryStart() }()
-		}
-		for i, tn := range together {
-			wantSuperseded(t, tn, <-errs[i])
-		}
+		startTogether(t, former[1:])() // a quorum of the five
 		put(t, c.leader(), "after")
 
 		// The file blocks them even while the successor is away.
@@ -144,6 +173,115 @@ func TestNodeThatWaitsForItsFirstLeaderIsSupersededLater(t *testing.T) {
 		c.start(successor)
 		eventually(t, "the early node to stop", func() bool { return early.fatalReason() != nil })
 		wantSuperseded(t, early, early.fatalReason())
+	})
+}
+
+func TestSuccessorThatIsSlowToAnswerSupersedes(t *testing.T) {
+	forEachFork(t, 3, func(t *testing.T, c *testCluster, fork func(*testNode)) {
+		c.stop()
+		successor, former := c.nodes[0], c.nodes[1:]
+		fork(successor)
+		c.start(successor)
+		slowTo(successor, 2*time.Second, former...)
+		startTogether(t, former)()
+	})
+}
+
+func TestDeadMachineDoesNotHideASuccessorThatStartsAMomentLater(t *testing.T) {
+	forEachFork(t, 5, func(t *testing.T, c *testCluster, fork func(*testNode)) {
+		c.stop()
+		successor, former, dead := c.nodes[0], c.nodes[1:4], c.nodes[4]
+		fork(successor)
+		slowTo(dead, dropped, former...)
+		for _, tn := range former {
+			tn.cfg.Heartbeat, tn.cfg.Election = time.Second, time.Second // the defaults, which outlast verdictWait
+		}
+		wantAllSuperseded := startTogether(t, former)
+		time.Sleep(300 * time.Millisecond)
+		c.start(successor)
+		wantAllSuperseded()
+	})
+}
+
+func TestDeadMachineDoesNotDelayARestartBesideALeader(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 5)
+		put(t, c.leader(), "k")
+		c.converge()
+		dead, restarted := c.others(c.leader())[0], c.others(c.leader())[1]
+		dead.Close()
+		restarted.Close()
+		slowTo(dead, dropped, restarted)
+		began := time.Now()
+		if c.start(restarted); time.Since(began) >= askTimeout {
+			t.Errorf("the start took %s", time.Since(began))
+		}
+	})
+}
+
+func TestMistakenForkDoesNotTurnACrashIntoAnOutage(t *testing.T) {
+	forEachFork(t, 3, func(t *testing.T, c *testCluster, fork func(*testNode)) {
+		mistake := c.others(c.leader())[0]
+		mistake.Close()
+		fork(mistake)
+		c.start(mistake)
+		for _, crashed := range c.others(mistake) {
+			time.Sleep(5 * time.Second)
+			crashed.Close()
+			time.Sleep(time.Minute) // without a quorum
+			c.start(crashed)
+			put(t, c.leader(mistake), "after")
+		}
+	})
+}
+
+func TestForkUnderAnotherNameAtAMembersAddressSupersedesNothing(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		put(t, c.leader(), "k")
+		c.converge()
+		backup, err := c.leader().SaveSnapshot()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.stop()
+		staging, _ := restored(t, backup, "staging")
+		staging.cfg.Members[0].Peer = c.nodes[0].member().Peer
+		staging.cluster.start(staging)
+		c.start(c.nodes[1])
+		c.start(c.nodes[2])
+		put(t, c.leader(c.nodes[0]), "after")
+	})
+}
+
+func TestNodeThatKnowsNoneOfTheMembersIsNoRival(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3, autoJoins)
+		put(t, c.leader(), "k")
+		c.converge()
+		away, others := c.nodes[0], c.nodes[1:]
+		away.Close()
+		fourth := c.newcomer("n4")
+		c.start(fourth)
+		c.change(others[0], Change{Op: ChangeRemove, ID: "n1"})
+		c.awaitVoters(append(others[:2:2], fourth)...)
+		for _, tn := range others[:2] {
+			tn.Close()
+			tn.wipe()
+			c.start(tn)
+			c.awaitVoters(append(others[:2:2], fourth)...)
+		}
+		c.restart(others[0]) // it forgets whom it has seen
+		c.start(away)
+		for range 30 {
+			time.Sleep(checkEvery)
+			if conflicts := away.Status().Conflicts + others[0].Status().Conflicts; conflicts != "" {
+				t.Fatalf("conflicts: %s", conflicts)
+			}
+		}
 	})
 }
 
@@ -202,7 +340,7 @@ func TestMistakenForkStopsNobodyAndIsReportedByBothSides(t *testing.T) {
 
 		mistake.Close()
 		for _, tn := range serving {
-			eventually(t, tn.cfg.ID+" to end its report", func() bool { return tn.Status().Conflicts == nil })
+			eventually(t, tn.cfg.ID+" to end its report", func() bool { return tn.Status().Conflicts == "" })
 		}
 	})
 }
@@ -213,14 +351,12 @@ func TestFormerMembersThatCouldNotAskKeepServingAndReport(t *testing.T) {
 		successor := c.nodes[0]
 		fork(successor)
 		c.start(successor)
-		cut := &deafNetwork{Network: &network, addr: successor.member().Peer}
-		cut.deaf.Store(true)
+		cut := slowTo(successor, dropped, c.others(successor)...)
 		for _, tn := range c.others(successor) {
-			tn.cfg.Network = cut
 			c.start(tn)
 		}
 		old := c.leader(successor)
-		cut.deaf.Store(false)
+		cut.delays.Clear()
 		eventually(t, "both to report", func() bool { return old.hearsRival(successor) && successor.hearsRival(old) })
 		for _, tn := range c.nodes {
 			if err := tn.fatalReason(); err != nil {
@@ -246,7 +382,7 @@ func TestCopyElsewhereSupersedesNothing(t *testing.T) {
 		put(t, c.leader(), "after")
 		time.Sleep(time.Minute)
 		for _, tn := range append(c.nodes, rehearsal) {
-			if err, conflicts := tn.fatalReason(), tn.Status().Conflicts; err != nil || conflicts != nil {
+			if err, conflicts := tn.fatalReason(), tn.Status().Conflicts; err != nil || conflicts != "" {
 				t.Errorf("%s: %v, %v", tn.cfg.ID, err, conflicts)
 			}
 		}

@@ -125,7 +125,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.history = &history{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		believed: n.members.believed, current: n.current,
+		isOwn: n.members.believed, hasLeader: n.current,
 	}
 	return n
 }

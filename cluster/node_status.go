@@ -38,7 +38,7 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
-	Conflicts []Conflict // heard in the last 10 s
+	Conflicts string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
 
 	PeerCertExpiry time.Time // zero without a peer certificate file
 
@@ -78,7 +78,7 @@ func (n *Node) Status() Status {
 	}
 	of := n.replica.lineage()
 	s.ClusterID, s.Generation = clusterIDText(of.Cluster), of.Generation
-	s.Conflicts = n.history.conflicts.list(n.clock.Boot())
+	s.Conflicts = n.history.conflicts.text(n.clock.Boot())
 	if r := n.replica.raft.Load(); r != nil {
 		s.Term, s.Commit = r.CurrentTerm(), r.CommitIndex()
 		if r.State() == raft.Leader {
@@ -118,7 +118,8 @@ func (n *Node) ownStatus() peerStatus {
 	s.FastFailover, s.Lost = !n.cfg.NoFastFailover, n.failover.report()
 	s.DetectsSilence, s.Started = n.cfg.SilenceTimeout > 0, n.startedAt
 	s.Undialable, s.Moved = n.reach.undialable(), n.replica.moves()
-	s.Current, s.Source = s.Leads || n.lease.inTouch(), n.history.sourceID()
+	s.Current = s.Leads || n.lease.inTouch()
+	s.Source, s.Contested = n.history.sourceID(), n.history.contested.Load()
 	s.setConfiguration(n.replica.newestConfiguration())
 	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
 	return s

@@ -33,6 +33,8 @@ type peerStatus struct {
 	Leads           bool         `json:"leads,omitempty"`            // it may decide
 	Current         bool         `json:"current,omitempty"`          // it leads, or has applied what the leader committed a moment ago
 
+	Contested bool `json:"contested,omitempty"` // it has had a leader while it heard the rivals that it hears now
+
 	Applied  uint64 `json:"applied"`
 	Time     int64  `json:"time"` // cluster time of the applied state, ns
 	Version  string `json:"version"`

@@ -16,11 +16,14 @@ func TestAMistakenRecoveryStopsNobodyAndAlertsBothSides(t *testing.T) {
 	t.Parallel()
 	const limit = 1000
 	c := newCluster(t, 3, "")
-	secret := filepath.Join(c.dir, "secret")
-	text, _, _ := limitd(t, "secret", "new")
-	if err := os.WriteFile(secret, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+	newSecret := func(name string) string {
+		text, _, _ := limitd(t, "secret", "new")
+		if err := os.WriteFile(filepath.Join(c.dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return filepath.Join(c.dir, name)
 	}
+	secret := newSecret("secret")
 	var peers []string
 	for _, nd := range c.nodes {
 		peers = append(peers, nd.id+"="+nd.peer)
@@ -39,14 +42,17 @@ func TestAMistakenRecoveryStopsNobodyAndAlertsBothSides(t *testing.T) {
 	c.awaitDecides(n3)
 
 	recoverArgs := []string{"recover", "--data-dir", mistake.data, "--peer-advertise", mistake.peer}
-	if out, _, code := limitd(t, recoverArgs...); code != 0 || printed(out)["members_not_asked"] != "n1 n3" || !strings.Contains(out, "TLS is required") {
+	if out, _, code := limitd(t, recoverArgs...); code != 0 || printed(out)["members_not_asked"] != "n1 n3" || !strings.Contains(out, "WARNING: n1 is running") {
 		t.Errorf("without the secret: code %d\n%s", code, out)
+	}
+	if _, stderr, code := limitd(t, append(recoverArgs, "--cluster-secret-file", newSecret("wrong"), "--yes")...); code != 2 || !strings.Contains(stderr, "not accepted by n1 n3") {
+		t.Fatalf("with a wrong secret: code %d: %s", code, stderr)
 	}
 	recoverArgs = append(recoverArgs, "--cluster-secret-file", secret, "--yes")
 	if _, stderr, code := limitd(t, recoverArgs...); code != 2 || !strings.Contains(stderr, "still serving") || !strings.Contains(stderr, "--force") {
 		t.Fatalf("without --force: code %d: %s", code, stderr)
 	}
-	if out, stderr, code := limitd(t, append(recoverArgs, "--force")...); code != 0 || printed(out)["new_generation"] != "2" || printed(out)["members_running"] != "n1 n3" {
+	if out, stderr, code := limitd(t, append(recoverArgs, "--force")...); code != 0 || printed(out)["new_generation"] != "2" || !strings.Contains(out, "leave them as they are") {
 		t.Fatalf("with --force: code %d\n%s%s", code, out, stderr)
 	}
 	mistake.args = unlisted

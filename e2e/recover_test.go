@@ -160,7 +160,7 @@ func recoverUnderLoad(t *testing.T, role string) {
 			c.start(nd)
 		}
 		for _, nd := range lost {
-			if code := nd.wait(20 * time.Second); code != 3 || !strings.Contains(tail(nd.out.String(), 2), "this node is superseded") {
+			if code := nd.wait(20 * time.Second); code != 3 || !strings.Contains(tail(nd.out.String(), 2), "the data directory is superseded") {
 				t.Fatalf("%s ended with %d:\n%s", nd.id, code, tail(nd.out.String(), 10))
 			}
 		}

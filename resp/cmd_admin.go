@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -128,11 +127,7 @@ func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	dst = appendIntPair(dst, "writes_entry", int64(st.WritesEntry))
 	dst = appendIntPair(dst, "ready", int64(oneIf(st.Ready)))
 	dst = appendIntPair(dst, "lag_ms", st.Lag.Milliseconds())
-	var conflicts []string
-	for _, c := range st.Conflicts {
-		conflicts = append(conflicts, c.RaftID+"@"+c.Resp)
-	}
-	return appendPair(dst, "conflicts", strings.Join(conflicts, " "))
+	return appendPair(dst, "conflicts", st.Conflicts)
 }
 
 func rlHash(c *client, dst []byte, _ [][]byte) []byte {

@@ -84,7 +84,7 @@ func describeHistories(reports []*selfReport) (lines []string) {
 		}
 	}
 	if slices.Sort(unasked); unasked != nil {
-		lines = append(lines, strings.Join(slices.Compact(unasked), ", ")+": another history; add their client addresses to --addr to see it")
+		lines = append(lines, strings.Join(slices.Compact(unasked), ", ")+": another history, heard by peers in the last 10 s; to see it, list its nodes in --addr")
 	}
 	if len(lines) < 2 {
 		return nil

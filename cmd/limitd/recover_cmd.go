@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -25,6 +26,13 @@ type recoverFlags struct {
 // onlyLooked ends what `limitd recover` prints without --yes.
 const onlyLooked = "\nNothing was changed. Run it again with --yes to make this node the only voter of the cluster.\n"
 
+// mayBeServing replaces the next steps, which would discard the other nodes' data.
+const mayBeServing = `
+Before you start this node, run "limitd cluster nodes" on the others. If they have a quorum,
+leave them as they are, and do not start this node where clients can reach it.
+Otherwise start it, and have the others join it with empty data directories.
+`
+
 func newRecover() *cobra.Command {
 	var f recoverFlags
 	cmd := &cobra.Command{
@@ -42,8 +50,8 @@ reached it are lost, so those units can be admitted again. Former members that
 start after it exit with code 3; they must rejoin with empty directories.
 
 The former members are asked first, with the peer credentials of "limitd serve":
-its flags, its variables, or the file of --peers. If one reports a leader, the
-recovery is refused. Those that cannot be asked are listed.
+its flags, its variables, or the file of --peers. If one reports a leader or rejects
+the credentials, the recovery is refused. Those that cannot be asked are listed.
 
 The old files are moved to before-recovery-<n> in the data directory. If recovery
 is interrupted, the node does not start until you run the command again.`,
@@ -55,8 +63,8 @@ is interrupted, the node does not start until you run the command again.`,
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` of the survivor")
 	cmd.Flags().StringVar(&f.peers, "peers", "", "configuration `FILE` (TOML) of the cluster, which supplies the survivor's peer address")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "perform the recovery")
-	cmd.Flags().BoolVar(&f.force, "force", false, "recover even if a former member reports a leader")
-	addPeerFlags(cmd.Flags())
+	cmd.Flags().BoolVar(&f.force, "force", false, "recover even if a former member reports a leader or rejects the credentials")
+	addCredentialFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 	cmd.Flags().StringVar(&f.advertise, "peer-advertise", "", "the survivor's peer address, `HOST:PORT`, if no file lists the nodes")
 	_ = cmd.MarkFlagRequired("data-dir")
@@ -97,16 +105,19 @@ func (f recoverFlags) run(cmd *cobra.Command) (err error) {
 	}
 	var members formerMembers
 	r, err := cluster.RecoverIf(f.dataDir, self.Member(), func(s cluster.Survey) error {
-		if members = ask(s); members.withLeader() != "" && !f.force {
-			return fmt.Errorf("a cluster is still serving (a leader is reported by %s), and a recovery would make a second one. Nothing was changed. "+
-				"Start this node as it is, or replace it. To recover it anyway, stop the others first or pass --force", members.withLeader())
+		if members = ask(s); f.force {
+			return nil
 		}
-		return nil
+		return members.objection()
 	})
 	if err != nil {
 		return err
 	}
-	return f.print(cmd.OutOrStdout(), append(recoveryPairs(r), members.pairs()...), surveyText(r.Survey)+members.String()+f.nextLines(cfg, self))
+	next := f.nextLines(cfg, self)
+	if members.withLeader()+members.refusing() != "" {
+		next = mayBeServing
+	}
+	return f.print(cmd.OutOrStdout(), append(recoveryPairs(r), members.pairs()...), surveyText(r.Survey)+members.String()+next)
 }
 
 func (f recoverFlags) inspect(out io.Writer, ask func(cluster.Survey) formerMembers) error {
@@ -115,14 +126,14 @@ func (f recoverFlags) inspect(out io.Writer, ask func(cluster.Survey) formerMemb
 		return err
 	}
 	members, end := ask(s), onlyLooked
-	superseded := cluster.CheckSuperseded(f.dataDir)
-	switch {
-	case superseded != nil:
-		end = fmt.Sprintf("\nIt cannot be recovered, because %v\n", superseded)
-	case members.withLeader() != "":
-		end = "\nNothing was changed. Start this node as it is, or replace it.\n"
+	ps := append(surveyPairs(s), members.pairs()...)
+	if refusal := cmp.Or(cluster.CheckSuperseded(f.dataDir), members.objection()); refusal != nil {
+		end = fmt.Sprintf("\nNothing was changed. With --yes, it would be refused: %v\n", refusal)
+		if f.json {
+			ps = append(ps, pair{"refusal", refusal.Error()})
+		}
 	}
-	return f.print(out, append(surveyPairs(s), members.pairs()...), surveyText(s)+members.String()+end)
+	return f.print(out, ps, surveyText(s)+members.String()+end)
 }
 
 func (f recoverFlags) print(out io.Writer, ps []pair, text string) error {

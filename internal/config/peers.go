@@ -138,6 +138,7 @@ func (p Peers) identify(self *Node, id, kept string) error {
 
 // keptAddress returns the peer address of a node that keeps the ID in its data directory, where
 // an empty node would be named after its IP address. at is the entry with its address, or -1.
+// The address means nothing unless ok.
 func keptAddress(members []cluster.Member, at int, self cluster.Member) (peer string, ok bool) {
 	if at >= 0 {
 		return self.Peer, members[at].NamedByIP()

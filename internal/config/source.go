@@ -71,6 +71,15 @@ func (s Source) Load() (Resolved, error) {
 	return Resolved{c, c.Nodes[self], listed}, nil
 }
 
+// OverridePeers applies the variables and then the flags to p, as Load does.
+func (s Source) OverridePeers(p Peers) (Peers, error) {
+	c := Config{Peers: p}
+	if _, es := s.override(&c, &Node{}); len(es) > 0 {
+		return p, es
+	}
+	return c.Peers, nil
+}
+
 // selectNode returns the index of this node, and adds it if no nodes are listed.
 func (s Source) selectNode(c *Config) (int, error) {
 	if len(c.Nodes) == 0 {

@@ -19,10 +19,6 @@ type nodeAdmin struct {
 
 func (a nodeAdmin) Status() admin.Status {
 	s := a.node.Status()
-	var conflicts []admin.Conflict
-	for _, c := range s.Conflicts {
-		conflicts = append(conflicts, admin.Conflict(c))
-	}
 	return admin.Status{
 		ID:         s.ID,
 		RaftID:     s.RaftID,
@@ -62,7 +58,7 @@ func (a nodeAdmin) Status() admin.Status {
 		SilenceElections: s.SilenceElections, SilenceTimeout: s.SilenceTimeout, LongestSilence: s.LongestSilence,
 
 		PeerCertExpiry: s.PeerCertExpiry,
-		Conflicts:      conflicts,
+		Conflicts:      s.Conflicts,
 
 		Drift:          s.Drift,
 		DriftKnown:     s.DriftKnown,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
@@ -84,8 +85,9 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 	if problem := status.NotReady(); problem != nil {
 		o.Problem = problem.Error()
 	}
-	for _, c := range status.Conflicts {
-		o.Conflicts = append(o.Conflicts, c.RaftID)
+	for entry := range strings.FieldsSeq(status.Conflicts) {
+		raftID, _, _ := strings.Cut(entry, "@")
+		o.Conflicts = append(o.Conflicts, raftID)
 	}
 	for _, m := range members {
 		n, reachable := report.Nodes[m.ID]

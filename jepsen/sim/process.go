@@ -98,7 +98,7 @@ func (p *process) run() {
 		return
 	}
 	err := p.node.Start()
-	if err != nil && !p.dead.Load() {
+	if err != nil && !p.dead.Load() && !p.ending.Load() { // a stop may interrupt the start
 		p.m.w.fail("%s does not start: %v", p.name, err)
 	}
 	p.loading.Store(false)

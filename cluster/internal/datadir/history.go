@@ -52,7 +52,7 @@ func ValidClusterID(id string) bool {
 }
 
 // ErrSuperseded reports a node whose cluster was recovered or restored without it.
-var ErrSuperseded = errors.New("this node is superseded")
+var ErrSuperseded = errors.New("the data directory is superseded")
 
 // Supersede blocks the directory, and returns the error that [CheckSuperseded] gives from now on.
 // The reason is one line.

@@ -39,7 +39,7 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
-	Conflicts []Conflict // heard in the last 10 s
+	Conflicts string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
 
 	PeerCertExpiry time.Time // zero without a peer certificate file
 
@@ -53,12 +53,6 @@ type Status struct {
 	SilenceElections uint64        // elections that this node started because the leader was silent
 	SilenceTimeout   time.Duration // including the backoff; 0: turned off
 	LongestSilence   time.Duration // of a leader that was then heard again
-}
-
-// Conflict is a running node that holds another history of this cluster.
-type Conflict struct {
-	RaftID string
-	Resp   string // its client address; "": unknown
 }
 
 // NodeInfo is one row of RL.CLUSTER NODES.
