@@ -21,6 +21,7 @@ type peerStatus struct {
 	RaftID     string   `json:"raft_id"`
 	ClusterID  string   `json:"cluster_id,omitempty"` // hex; "": none yet
 	Generation uint64   `json:"generation,omitempty"` // of the cluster; 0: none yet
+	Source     string   `json:"source,omitempty"`     // ID of the cluster from whose backup its cluster was restored
 	Empty      bool     `json:"empty"`                // neither log nor snapshot holds anything
 	Listed     []string `json:"listed"`               // node ids in the order of its configuration file
 	Resp       string   `json:"resp"`                 // its address for clients
@@ -31,6 +32,8 @@ type peerStatus struct {
 	WantsVote       bool         `json:"wants_vote,omitempty"`       // it joins as a voter and has no vote yet
 	Leads           bool         `json:"leads,omitempty"`            // it may decide
 	Current         bool         `json:"current,omitempty"`          // it leads, or has applied what the leader committed a moment ago
+
+	Contested bool `json:"contested,omitempty"` // it has had a leader while it heard the rivals that it hears now
 
 	Applied  uint64 `json:"applied"`
 	Time     int64  `json:"time"` // cluster time of the applied state, ns
@@ -113,10 +116,15 @@ func (s *peerStatus) lists(raftID string) (ok bool, other string) {
 
 // setLineage notes what it belongs to; zeros: nothing yet.
 func (s *peerStatus) setLineage(of peer.Identity) {
-	s.ClusterID, s.Generation = "", of.Generation
-	if of.Cluster != [16]byte{} {
-		s.ClusterID = hex.EncodeToString(of.Cluster[:])
+	s.ClusterID, s.Generation = clusterIDText(of.Cluster), of.Generation
+}
+
+// clusterIDText is a cluster ID in hex, or "" for none.
+func clusterIDText(id [16]byte) string {
+	if id == [16]byte{} {
+		return ""
 	}
+	return hex.EncodeToString(id[:])
 }
 
 // isOf says that it is of this generation of this cluster.

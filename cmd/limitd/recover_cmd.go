@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -19,11 +20,18 @@ import (
 // recoverFlags are the flags of `limitd recover`.
 type recoverFlags struct {
 	dataDir, peers, advertise string
-	yes, json                 bool
+	yes, force, json          bool
 }
 
 // onlyLooked ends what `limitd recover` prints without --yes.
 const onlyLooked = "\nNothing was changed. Run it again with --yes to make this node the only voter of the cluster.\n"
+
+// mayBeServing replaces the next steps, which would discard the other nodes' data.
+const mayBeServing = `
+Before you start this node, run "limitd cluster nodes" on the others. If they have a quorum,
+leave them as they are, and do not start this node where clients can reach it.
+Otherwise start it, and have the others join it with empty data directories.
+`
 
 func newRecover() *cobra.Command {
 	var f recoverFlags
@@ -36,21 +44,27 @@ Stop all nodes first. Without --yes, this only shows what the data directory hol
 Compare the survivors and recover exactly one: the one with the highest last_term
 or, if those are equal, the highest last_entry.
 
-With --yes, the node becomes the cluster's only voter. It gets a new generation and
-Raft ID, so nodes that return with old data are rejected; they must rejoin with
-empty directories. Its whole log is kept, including uncommitted entries. Charges
-that never reached it are lost, so those units can be admitted again.
+With --yes, the node becomes the cluster's only voter, with a new generation and
+Raft ID. Its whole log is kept, including uncommitted entries. Charges that never
+reached it are lost, so those units can be admitted again. Former members that
+start after it exit with code 3; they must rejoin with empty directories.
+
+The former members are asked first, with the peer credentials of "limitd serve":
+its flags, its variables, or the file of --peers. If one reports a leader or rejects
+the credentials, the recovery is refused. Those that cannot be asked are listed.
 
 The old files are moved to before-recovery-<n> in the data directory. If recovery
 is interrupted, the node does not start until you run the command again.`,
 		Example: `  limitd recover --data-dir limitd-data/n3 --peers cluster.toml
   limitd recover --data-dir limitd-data/n3 --peers cluster.toml --yes`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd.OutOrStdout()) },
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` of the survivor")
 	cmd.Flags().StringVar(&f.peers, "peers", "", "configuration `FILE` (TOML) of the cluster, which supplies the survivor's peer address")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "perform the recovery")
+	cmd.Flags().BoolVar(&f.force, "force", false, "recover even if a former member reports a leader or rejects the credentials")
+	addCredentialFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 	cmd.Flags().StringVar(&f.advertise, "peer-advertise", "", "the survivor's peer address, `HOST:PORT`, if no file lists the nodes")
 	_ = cmd.MarkFlagRequired("data-dir")
@@ -58,7 +72,7 @@ is interrupted, the node does not start until you run the command again.`,
 	return cmd
 }
 
-func (f recoverFlags) run(out io.Writer) (err error) {
+func (f recoverFlags) run(cmd *cobra.Command) (err error) {
 	var cfg config.Config
 	switch {
 	case f.advertise != "":
@@ -82,18 +96,44 @@ func (f recoverFlags) run(out io.Writer) (err error) {
 	} else if !ok {
 		return fmt.Errorf("--peers: %s does not list node %s, which owns %s: add the node with its new addresses", f.peers, id, f.dataDir)
 	}
-	if !f.yes {
-		s, err := cluster.Inspect(f.dataDir)
-		if err != nil {
-			return err
-		}
-		return f.print(out, surveyPairs(s), surveyText(s)+onlyLooked)
-	}
-	r, err := cluster.Recover(f.dataDir, self.Member())
+	ask, err := memberAsker(cmd.Context(), cmd.Flags(), cfg, self)
 	if err != nil {
 		return err
 	}
-	return f.print(out, recoveryPairs(r), surveyText(r.Survey)+f.nextLines(cfg, self))
+	if !f.yes {
+		return f.inspect(cmd.OutOrStdout(), ask)
+	}
+	var members formerMembers
+	r, err := cluster.RecoverIf(f.dataDir, self.Member(), func(s cluster.Survey) error {
+		if members = ask(s); f.force {
+			return nil
+		}
+		return members.objection()
+	})
+	if err != nil {
+		return err
+	}
+	next := f.nextLines(cfg, self)
+	if members.withLeader()+members.refusing() != "" {
+		next = mayBeServing
+	}
+	return f.print(cmd.OutOrStdout(), append(recoveryPairs(r), members.pairs()...), surveyText(r.Survey)+members.String()+next)
+}
+
+func (f recoverFlags) inspect(out io.Writer, ask func(cluster.Survey) formerMembers) error {
+	s, err := cluster.Inspect(f.dataDir)
+	if err != nil {
+		return err
+	}
+	members, end := ask(s), onlyLooked
+	ps := append(surveyPairs(s), members.pairs()...)
+	if refusal := cmp.Or(cluster.CheckSuperseded(f.dataDir), members.objection()); refusal != nil {
+		end = fmt.Sprintf("\nNothing was changed. With --yes, it would be refused: %v\n", refusal)
+		if f.json {
+			ps = append(ps, pair{"refusal", refusal.Error()})
+		}
+	}
+	return f.print(out, ps, surveyText(s)+members.String()+end)
 }
 
 func (f recoverFlags) print(out io.Writer, ps []pair, text string) error {

@@ -29,7 +29,8 @@ type Options struct {
 	Reload  func() (config.Resolved, error) // reads the configuration again, on SIGHUP
 }
 
-// StopTime is the longest that an orderly stop waits for leadership and clients to move.
+// StopTime is the longest that an orderly stop waits for leadership and clients to move. A voter
+// may then wait for up to two heartbeat timeouts for regional reports.
 const StopTime = grace + drainTime
 
 // FatalError is why a node stopped itself: continuing would have been unsafe.
@@ -68,7 +69,7 @@ func Run(ctx context.Context, o Options) error {
 		return nil
 	}
 	s, err := openServer(o)
-	if errors.Is(err, cluster.ErrVersion) {
+	if errors.Is(err, cluster.ErrVersion) || errors.Is(err, cluster.ErrSuperseded) {
 		return &FatalError{err} // as if it had met that while it ran
 	}
 	if err != nil {

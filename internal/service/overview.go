@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
@@ -22,7 +23,8 @@ type Overview struct {
 	Rates
 	Time          int64                 `json:"time"` // the Unix second at which each history ends
 	Node          string                `json:"node"`
-	Problem       string                `json:"problem"` // why this node cannot admit calls
+	Problem       string                `json:"problem"`            // why this node cannot admit calls
+	Conflicts     []string              `json:"conflicts,omitzero"` // Raft IDs of the nodes with another history that this node hears
 	PolicyVersion int64                 `json:"policy_version"`
 	Nodes         []NodeOverview        `json:"nodes"`
 	Policies      []PolicyOverview      `json:"policies"` // most denials first
@@ -82,6 +84,10 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 	}
 	if problem := status.NotReady(); problem != nil {
 		o.Problem = problem.Error()
+	}
+	for entry := range strings.FieldsSeq(status.Conflicts) {
+		raftID, _, _ := strings.Cut(entry, "@")
+		o.Conflicts = append(o.Conflicts, raftID)
 	}
 	for _, m := range members {
 		n, reachable := report.Nodes[m.ID]

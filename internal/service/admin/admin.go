@@ -39,6 +39,8 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
+	Conflicts string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
+
 	PeerCertExpiry time.Time // zero without a peer certificate file
 
 	LogStore     string        // that keeps the log: bolt or wal
@@ -61,7 +63,7 @@ type NodeInfo struct {
 	Applied                uint64
 	Version                string
 	DiskLow                bool // its own disk
-	DataLost               bool // a node with its name and another data directory answers at its peer address
+	DataLost               bool // an empty node with its name answers at its peer address
 }
 
 // HashPoint is one pair of RL.HASH: the chain hash over the entries up to Index.
