@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"io"
+
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/logstore"
 	"limitd/cluster/internal/recovery"
@@ -53,6 +55,11 @@ func CheckSuperseded(dataDir string) error { return datadir.CheckSuperseded(data
 // state saved in file. An empty store means [NewStore].
 func RestoreDir(file, dataDir string, self Member, store string) (Survey, error) {
 	return recovery.RestoreDir(file, dataDir, recovery.Node{ID: self.ID, Peer: self.Peer}, store)
+}
+
+// RestoreFrom is [RestoreDir] for a stream, which errors call name.
+func RestoreFrom(saved io.Reader, name, dataDir string, self Member, store string) (Survey, error) {
+	return recovery.RestoreFrom(saved, name, dataDir, recovery.Node{ID: self.ID, Peer: self.Peer}, store)
 }
 
 // NodeOf returns the ID of the node that owns dataDir, or an error that may wrap [ErrNoNode].

@@ -35,7 +35,9 @@ If FILE is -, the snapshot is read from standard input.`,
 		Example: `  limitd snapshot restore FILE --data-dir limitd-data/n1 --node n1 --config cluster.toml
   limitd snapshot restore FILE --data-dir limitd-data --node n1`,
 		Args: withUsage(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd.OutOrStdout(), args[0], c.json) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return f.run(cmd.InOrStdin(), cmd.OutOrStdout(), args[0], c.json)
+		},
 	}
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "new data `DIRECTORY`")
 	cmd.Flags().StringVar(&f.node, "node", "", "`ID` of the node")
@@ -49,15 +51,17 @@ If FILE is -, the snapshot is read from standard input.`,
 	return cmd
 }
 
-func (f restoreFlags) run(out io.Writer, file string, json bool) error {
+func (f restoreFlags) run(in io.Reader, out io.Writer, file string, json bool) error {
 	self, store, next, err := f.resolve()
 	if err != nil {
 		return err
 	}
+	var s cluster.Survey
 	if file == "-" {
-		file = "/dev/stdin"
+		s, err = cluster.RestoreFrom(in, "standard input", f.dataDir, self, store)
+	} else {
+		s, err = cluster.RestoreDir(file, f.dataDir, self, store)
 	}
-	s, err := cluster.RestoreDir(file, f.dataDir, self, store)
 	if err != nil {
 		return err
 	}

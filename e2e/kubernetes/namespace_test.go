@@ -138,7 +138,7 @@ func (ns *namespace) await(script, pattern string) {
 }
 
 // refused checks that a script fails for the given reasons, and changes nothing that pods run with.
-func (ns *namespace) refused(script string, patterns ...string) {
+func (ns *namespace) refused(script string, patterns ...string) string {
 	ns.t.Helper()
 	const snapshot = `kubectl get statefulset/limitd configmap/limitd secret/limitd --ignore-not-found -o jsonpath='{..metadata.generation} {..data}'`
 	before := ns.sh(snapshot)
@@ -150,6 +150,7 @@ func (ns *namespace) refused(script string, patterns ...string) {
 	if after := ns.sh(snapshot); after != before {
 		ns.t.Fatalf("%s failed, but changed\n%s\nto\n%s", script, before, after)
 	}
+	return out
 }
 
 // awaitVoters waits until the first n pods are ready, caught up, and the only voters.

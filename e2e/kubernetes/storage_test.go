@@ -56,7 +56,7 @@ func TestRestore(t *testing.T) {
 		load.check("calls after the "+step, outage)
 		allowLoss()
 		ns.follow("Restore", "delete pvc")
-		ns.refused("head -c 100 limitd.backup | kubectl exec -i limitd-0 -- limitd snapshot restore - --data-dir /data/limitd --node limitd-0", "restore")
+		ns.refused("head -c 100 limitd.backup | kubectl exec -i limitd-0 -- limitd snapshot restore - --data-dir /data/limitd --node limitd-0", "restore standard input")
 		ns.sh(script)
 		ns.awaitVoters(3)
 		load.check("restore of the "+step, outage)

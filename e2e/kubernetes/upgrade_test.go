@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -76,7 +77,8 @@ func TestUpgrade(t *testing.T) {
 	ns.want(ns.field("pods "+nodes, "..spec.containers[0].image"), `^(\S+:`+upgradedTag+` ?){3}$`)
 	load.check("rolling upgrade from the release", maxGap)
 
-	ns.refused(upgrade+typo, "levle", skipCheck)
+	refusal := ns.refused(upgrade+typo, "levle", skipCheck)
+	ns.want(ns.sh("kubectl logs job/"+regexp.MustCompile(`limitd-check-\w+`).FindString(refusal)), "levle")
 	ns.refused(upgrade+" --set existingSecret=absent", "/etc/limitd/secrets", skipCheck)
 	ns.refused(upgrade+" --set policy=nonsense", "not a valid policy document", skipCheck)
 	ns.sh("kubectl delete pod limitd-0")

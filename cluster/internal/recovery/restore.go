@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,15 +23,20 @@ import (
 // that is named, or logstore.Default. Cluster time goes on from the saved one, or from the wall clock of the
 // first start if that is later.
 func RestoreDir(file, dataDir string, self Node, store string) (Survey, error) {
-	store = cmp.Or(store, logstore.Default)
-	if err := checkEmpty(dataDir); err != nil {
-		return Survey{}, err
-	}
 	saved, err := os.Open(file)
 	if err != nil {
 		return Survey{}, fmt.Errorf("open backup: %w", err)
 	}
 	defer saved.Close()
+	return RestoreFrom(saved, file, dataDir, self, store)
+}
+
+// RestoreFrom is [RestoreDir] for a stream, which errors call file.
+func RestoreFrom(saved io.Reader, file, dataDir string, self Node, store string) (Survey, error) {
+	store = cmp.Or(store, logstore.Default)
+	if err := checkEmpty(dataDir); err != nil {
+		return Survey{}, err
+	}
 	if err := os.MkdirAll(dataDir, 0o700); err != nil {
 		return Survey{}, fmt.Errorf("create data directory: %w", err)
 	}
@@ -79,7 +85,7 @@ func checkEmpty(dir string) error {
 }
 
 // restoreInto builds the files of the new node in nextDir.
-func restoreInto(saved *os.File, dataDir string, rep *replacement, store string) (Survey, error) {
+func restoreInto(saved io.Reader, dataDir string, rep *replacement, store string) (Survey, error) {
 	next, err := makeNext(dataDir)
 	if err != nil {
 		return Survey{}, err
@@ -104,7 +110,7 @@ func (s *Survey) firstMark() logstore.Watermark {
 
 // install writes the saved state under a new cluster id, as the snapshot at its last
 // batch.
-func (s *Survey) install(saved *os.File, next string, c raft.Configuration) error {
+func (s *Survey) install(saved io.Reader, next string, c raft.Configuration) error {
 	store, err := snapshot.OpenStore(next, snapshot.Options{Note: func() []byte { return s.firstMark().AppendNote(nil) }})
 	if err != nil {
 		return err

@@ -89,8 +89,8 @@ func (p Plan) checkQuorum(members []Member) error {
 	if !p.Restarts {
 		return nil
 	}
-	first := p.highest(members)
-	if !first.Voter || !first.Ready {
+	first := p.highestVoter(members)
+	if !first.Ready {
 		return nil // restarting it costs no vote, and may be the repair
 	}
 	voters := 0
@@ -115,11 +115,11 @@ func (p Plan) checkQuorum(members []Member) error {
 		first.ID, left, voters, needed, strings.Join(down, ", "))
 }
 
-// highest returns the member that Kubernetes restarts first, or the zero Member.
-func (p Plan) highest(members []Member) (highest Member) {
+// highestVoter returns the voter that Kubernetes restarts first, or the zero Member.
+func (p Plan) highestVoter(members []Member) (highest Member) {
 	top := -1
 	for _, m := range members {
-		if n, ok := p.ordinal(m.ID); ok && n > top {
+		if n, ok := p.ordinal(m.ID); ok && m.Voter && n > top {
 			highest, top = m, n
 		}
 	}

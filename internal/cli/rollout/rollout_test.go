@@ -36,7 +36,7 @@ func TestCheck(t *testing.T) {
 		{"one of four is down", "vVVV", "", 4, true, "2 of 4 voters would be left, and 3 are needed"},
 		{"one voter", "V", "", 1, true, ""},
 		{"two voters", "VV", "", 2, true, ""},
-		{"the highest pod has no vote", "vVVN", "", 4, true, ""},
+		{"the highest pod has no vote", "vVVN", "", 4, true, "restarting limitd-2"},
 		{"the highest pod is no member", "vVV-", "", 4, true, "restarting limitd-2"},
 		{"growing restarts the present pods too", "vVV", "", 5, true, "restarting limitd-2"},
 		{"non-voters do not help", "vVV", "NNNN", 3, true, "1 of 3"},

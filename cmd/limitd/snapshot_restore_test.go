@@ -1,0 +1,30 @@
+package main
+
+import (
+	"io"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestRestoreFromStandardInput(t *testing.T) {
+	backup, dir := readFile(t, goldenState), filepath.Join(t.TempDir(), "data")
+	restore := func(input string) error {
+		root := newRoot()
+		root.SetArgs([]string{"snapshot", "restore", "-", "--data-dir", dir, "--node", "n1"})
+		root.SetIn(strings.NewReader(input))
+		root.SetOut(io.Discard)
+		return root.Execute()
+	}
+	for _, size := range []int{0, len(backup) / 2, len(backup) - 1} {
+		if err := restore(backup[:size]); err == nil || !strings.Contains(err.Error(), "restore standard input") {
+			t.Fatalf("the first %d bytes: %v", size, err)
+		}
+	}
+	if err := restore(backup); err != nil { // the failures have left the directory empty
+		t.Fatal(err)
+	}
+	if err := restore(backup); err == nil || !strings.Contains(err.Error(), "not empty") {
+		t.Errorf("a second restore: %v", err)
+	}
+}
