@@ -95,8 +95,8 @@ func TestUpgrade(t *testing.T) {
 func TestFailedInstall(t *testing.T) {
 	t.Parallel()
 	ns := newNamespace(t)
-	ns.refused(install+wrongTag, "limitd-check", "(?i)deadline")
-	ns.want(ns.follow("Upgrade", "events"), `limitd:typo`)
+	ns.refused(install+wrongTag, "limitd-check")
+	ns.want(ns.follow("Upgrade", "events"), "limitd:typo", "DeadlineExceeded")
 	ns.refused(upgrade+" --set image.tag=,upgradeCheck.timeoutSeconds=180"+typo, "levle")
 
 	// With one machine, the check passes and two pods cannot be scheduled.
