@@ -38,6 +38,7 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
+	WantsVote bool   // it joins as a voter, and has no vote yet
 	Conflicts string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
 
 	PeerCertExpiry time.Time // zero without a peer certificate file
@@ -78,6 +79,7 @@ func (n *Node) Status() Status {
 	}
 	of := n.replica.lineage()
 	s.ClusterID, s.Generation = clusterIDText(of.Cluster), of.Generation
+	s.WantsVote = n.wantsVote()
 	s.Conflicts = n.history.conflicts.text(n.clock.Boot())
 	if r := n.replica.raft.Load(); r != nil {
 		s.Term, s.Commit = r.CurrentTerm(), r.CommitIndex()
@@ -121,8 +123,12 @@ func (n *Node) ownStatus() peerStatus {
 	s.Current = s.Leads || n.lease.inTouch()
 	s.Source, s.Contested = n.history.sourceID(), n.history.contested.Load()
 	s.setConfiguration(n.replica.newestConfiguration())
-	s.WantsVote = n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
+	s.WantsVote = n.wantsVote()
 	return s
+}
+
+func (n *Node) wantsVote() bool {
+	return n.members.joining.wants() == joinsAsVoter && !n.replica.configs.hasVoted()
 }
 
 // Endpoint returns one of a member's [Config].Endpoints, or "" if it is not known.

@@ -45,8 +45,10 @@ func TestAMistakenRecoveryStopsNobodyAndAlertsBothSides(t *testing.T) {
 	if out, _, code := limitd(t, recoverArgs...); code != 0 || printed(out)["members_not_asked"] != "n1 n3" || !strings.Contains(out, "WARNING: n1 is running") {
 		t.Errorf("without the secret: code %d\n%s", code, out)
 	}
-	if _, stderr, code := limitd(t, append(recoverArgs, "--cluster-secret-file", newSecret("wrong"), "--yes")...); code != 2 || !strings.Contains(stderr, "not accepted by n1 n3") {
-		t.Fatalf("with a wrong secret: code %d: %s", code, stderr)
+	for _, credentials := range [][]string{{"--yes"}, {"--yes", "--cluster-secret-file", newSecret("wrong")}} {
+		if _, stderr, code := limitd(t, append(recoverArgs, credentials...)...); code != 2 || !strings.Contains(stderr, "not accepted by n1 n3") {
+			t.Fatalf("with %s: code %d: %s", credentials, code, stderr)
+		}
 	}
 	recoverArgs = append(recoverArgs, "--cluster-secret-file", secret, "--yes")
 	if _, stderr, code := limitd(t, recoverArgs...); code != 2 || !strings.Contains(stderr, "still serving") || !strings.Contains(stderr, "--force") {
@@ -77,6 +79,17 @@ func TestAMistakenRecoveryStopsNobodyAndAlertsBothSides(t *testing.T) {
 		if _, stderr, code := limitd(t, "cluster", "wait", "--timeout", "2s", "--addr", addrs); code != 2 || !strings.Contains(stderr, "another history") {
 			t.Errorf("cluster wait --addr %s: code %d: %s", addrs, code, stderr)
 		}
+	}
+
+	for _, command := range [][]string{{"take", "other", "5/1d"}, {"snapshot", "save"}, {"backup", "--dir", t.TempDir(), "--keep", "1"}} {
+		for _, addrs := range []string{mistake.resp + "," + n1.resp, addr(reservePorts(t, 1)[0]) + "," + mistake.resp} {
+			if _, stderr, code := limitd(t, append(command, "--addr", addrs)...); code != 2 || !strings.Contains(stderr, "another history") {
+				t.Errorf("%s --addr %s: code %d: %s", command, addrs, code, stderr)
+			}
+		}
+	}
+	if _, stderr, code := limitd(t, "snapshot", "save", "--addr", n1.resp); code != 0 {
+		t.Errorf("snapshot save at one address: %s", stderr)
 	}
 
 	// The cluster has served throughout, and the way out keeps its counts.

@@ -88,6 +88,9 @@ func downloadCurrent(ctx context.Context, node client.Client, w io.Writer) error
 	if _, err := node.Call(ctx, client.Timeout, "EXISTS", admin.ProbeKey); err != nil {
 		return err
 	}
-	_, err := node.Backup(ctx, saveTimeout, w, func(int64, int64) {})
+	from, err := node.Backup(ctx, saveTimeout, w, func(int64, int64) {})
+	if err == nil && from.Conflict { // the wrong side's backups would displace the right one's
+		return fmt.Errorf("%s hears nodes with another history of the cluster: run `limitd cluster nodes`", from.Host)
+	}
 	return err
 }

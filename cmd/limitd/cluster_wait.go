@@ -24,8 +24,9 @@ func newClusterWait(c *remote) *cobra.Command {
 		Use:   "wait [ID ...]",
 		Short: "Wait until all members are caught up and the named nodes are voters",
 		Long: `Wait until every member is reachable, knows the leader and has caught up with it,
-and until each ID is a voter. Each member is queried at its own client address.
-While a member hears a node with another history of the cluster, the wait goes on.
+and until each ID, and each node that is joining as a voter, has its vote. Each member
+is queried at its own client address. While a member hears a node with another history
+of the cluster, the wait goes on.
 
 Run it after starting a cluster, after adding a node, and between the steps of a
 rolling restart.`,
@@ -56,7 +57,9 @@ func (c *remote) all(ctx context.Context, addr, what string) ([]object, error) {
 
 // rows is all with a timeout.
 func (c *remote) rows(ctx context.Context, timeout time.Duration, addr, what string) ([]object, error) {
-	reply, err := c.At(addr).Call(ctx, timeout, "RL.CLUSTER", what)
+	node := c.At(addr)
+	node.InConflict = true
+	reply, err := node.Call(ctx, timeout, "RL.CLUSTER", what)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +110,14 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 	if err != nil {
 		return []string{err.Error()}
 	}
-	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n object) bool { return n.text("role") == "none" })
+	isOutside := func(n object) bool { return n.text("role") == "none" }
+	for _, n := range nodes {
+		// A node that is being replaced is outside for a moment. Restarting the next one then could cost the quorum.
+		if isOutside(n) && n.text("resp") != "" && wantsVote(ctx, ask, n) {
+			missing = append(missing, n.text("id")+" is still joining")
+		}
+	}
+	nodes = slices.DeleteFunc(slices.Clone(nodes), isOutside)
 	applied, errs := make([]int64, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup // all at once, so that a dead machine does not use up the others' time
 	for i, n := range nodes {
@@ -137,6 +147,11 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 	return missing
 }
 
+func wantsVote(ctx context.Context, ask askFunc, node object) bool {
+	status, err := ask(ctx, node.text("resp"), "STATUS")
+	return err == nil && status[0].text("id") == node.text("id") && status[0].number("wants_vote") == 1
+}
+
 var errConflict = errors.New("it hears nodes with another history")
 
 // askMember asks a member itself whether it is ready, and how far it is.
@@ -157,6 +172,9 @@ func askMember(ctx context.Context, ask func(ctx context.Context, addr, what str
 	}
 	if status[0].number("ready") != 1 {
 		return 0, errors.New("it is not ready")
+	}
+	if status[0].number("wants_vote") == 1 {
+		return 0, errors.New("it is waiting for its vote")
 	}
 	return status[0].number("applied_index"), nil
 }

@@ -50,8 +50,8 @@ reached it are lost, so those units can be admitted again. Former members that
 start after it exit with code 3; they must rejoin with empty directories.
 
 The former members are asked first, with the peer credentials of "limitd serve":
-its flags, its variables, or the file of --peers. If one reports a leader or rejects
-the credentials, the recovery is refused. Those that cannot be asked are listed.
+its flags, its variables, or the file of --peers. If one reports a leader or needs
+other credentials, the recovery is refused. Those that cannot be asked are listed.
 
 The old files are moved to before-recovery-<n> in the data directory. If recovery
 is interrupted, the node does not start until you run the command again.`,
@@ -63,7 +63,7 @@ is interrupted, the node does not start until you run the command again.`,
 	cmd.Flags().StringVar(&f.dataDir, "data-dir", "", "data `DIRECTORY` of the survivor")
 	cmd.Flags().StringVar(&f.peers, "peers", "", "configuration `FILE` (TOML) of the cluster, which supplies the survivor's peer address")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "perform the recovery")
-	cmd.Flags().BoolVar(&f.force, "force", false, "recover even if a former member reports a leader or rejects the credentials")
+	cmd.Flags().BoolVar(&f.force, "force", false, "recover even if a former member reports a leader or needs other credentials")
 	addCredentialFlags(cmd.Flags())
 	cmd.Flags().BoolVar(&f.json, "json", false, "print JSON")
 	cmd.Flags().StringVar(&f.advertise, "peer-advertise", "", "the survivor's peer address, `HOST:PORT`, if no file lists the nodes")
@@ -195,7 +195,7 @@ This node cannot tell whether there are any. The units they charged can be admit
 // nextLines are what to type after a recovery.
 func (f recoverFlags) nextLines(cfg config.Config, self config.Node) string {
 	if f.peers == "" {
-		return fmt.Sprintf("\nStart %s as usual. Then move the other nodes' data away, and start them with --peers or --join.\n", self.ID)
+		return fmt.Sprintf("\nStop the other nodes, and start %s as usual. Then move their data away, and start them with --peers or --join.\n", self.ID)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nStart %s:\n  %s\n", self.ID, serveLine(f.peers, self, f.dataDir))

@@ -23,10 +23,7 @@ func addCredentialFlags(flags *pflag.FlagSet) {
 }
 
 // formerMembers is what the other nodes have answered before a recovery.
-type formerMembers struct {
-	answers     []cluster.FormerMember
-	credentials bool // were presented
-}
+type formerMembers []cluster.FormerMember
 
 // memberAsker returns a function that asks the former members of self's cluster.
 func memberAsker(ctx context.Context, flags *pflag.FlagSet, cfg config.Config, self config.Node) (func(cluster.Survey) formerMembers, error) {
@@ -52,14 +49,14 @@ func memberAsker(ctx context.Context, flags *pflag.FlagSet, cfg config.Config, s
 				answers[i].Err = unusable
 			}
 		}
-		return formerMembers{answers, credentials != nil}
+		return answers
 	}, nil
 }
 
 // named returns the IDs of the members for which is holds, separated by spaces.
 func (ms formerMembers) named(is func(cluster.FormerMember) bool) string {
 	var ids []string
-	for _, m := range ms.answers {
+	for _, m := range ms {
 		if is(m) {
 			ids = append(ids, m.ID)
 		}
@@ -75,15 +72,15 @@ func (ms formerMembers) refusing() string {
 	return ms.named(func(m cluster.FormerMember) bool { return m.Refused })
 }
 
-// objection returns why the recovery needs --force, or nil. A node that demands credentials when
-// none were presented is no objection, because earlier releases took none.
+// objection returns why the recovery needs --force, or nil.
 func (ms formerMembers) objection() error {
 	if ids := ms.withLeader(); ids != "" {
 		return fmt.Errorf("a cluster is still serving (a leader is reported by %s), and a recovery would make a second one: "+
-			"see `limitd cluster nodes`. To rehearse on a copy of the directory, pass --force", ids)
+			"if you stopped this node for the recovery, start it again. To rehearse on a copy of the directory, pass --force", ids)
 	}
-	if ids := ms.refusing(); ids != "" && ms.credentials {
-		return fmt.Errorf("the peer credentials were not accepted by %s, so a cluster may still be serving: correct them, or pass --force", ids)
+	if ids := ms.refusing(); ids != "" {
+		return fmt.Errorf("a cluster may still be serving, because the peer credentials are missing or were not accepted by %s: "+
+			"pass those of `limitd serve`, such as --cluster-secret-file, or --force", ids)
 	}
 	return nil
 }
@@ -98,7 +95,7 @@ func (ms formerMembers) pairs() []pair {
 
 func (ms formerMembers) String() string {
 	var b strings.Builder
-	for _, m := range ms.answers {
+	for _, m := range ms {
 		switch {
 		case m.Refused:
 			fmt.Fprintf(&b, "WARNING: %s is running, and could not be asked whether it has a leader: %v\n", m.ID, m.Err)

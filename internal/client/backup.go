@@ -17,11 +17,13 @@ type Source struct {
 	Stale   bool          // it had no leader, so the backup may lack recent writes
 	Lag     time.Duration // bounds the age of a stale backup; not positive: unknown
 	Changed time.Time     // the cluster's date at the last change, for a download
+
+	Conflict bool // the node hears another history of the cluster
 }
 
 func (s *session) source(ctx context.Context) (Source, error) {
 	st, err := s.status(ctx, Timeout)
-	return Source{Host: s.host, Stale: st.leaderless, Lag: st.lag}, err
+	return Source{Host: s.host, Stale: st.leaderless, Lag: st.lag, Conflict: st.conflict}, err
 }
 
 // Save has a node write a backup to its own disk, and returns the path.

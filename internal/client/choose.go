@@ -34,7 +34,7 @@ func (c Client) withSession(ctx context.Context, use func(*session) error) error
 	case len(all) == 1:
 		return v.only(ctx, all[0])
 	}
-	return v.best(ctx, all, c.AnyState)
+	return v.best(ctx, all, c.AnyState, c.AnyState || c.InConflict)
 }
 
 // visitor runs one operation on a node.
@@ -74,7 +74,7 @@ func (v visitor) only(ctx context.Context, e endpoint) error {
 
 var errNoLeader = errors.New("no leader")
 
-func (v visitor) best(ctx context.Context, all []endpoint, anyState bool) error {
+func (v visitor) best(ctx context.Context, all []endpoint, anyState, inConflict bool) error {
 	type leaderless struct {
 		endpoint
 		applied int64
@@ -84,10 +84,17 @@ func (v visitor) best(ctx context.Context, all []endpoint, anyState bool) error 
 	for i, e := range all {
 		lastChoice := i == len(all)-1 && len(later) == 0
 		err := v.visit(ctx, e, func(s *session) error {
+			timeout := probeTimeout
 			if lastChoice {
+				timeout = Timeout
+			}
+			st, err := s.status(ctx, timeout)
+			if st.conflict && !inConflict {
+				return conflictAt(s.host)
+			}
+			if lastChoice && (err == nil || errorCode(err) != "") { // the command's own error says more
 				return v.use(s)
 			}
-			st, err := s.status(ctx, probeTimeout)
 			if err != nil && !errors.Is(err, ErrConnect) {
 				return fmt.Errorf("%w to %w", ErrConnect, err)
 			}
@@ -119,6 +126,10 @@ func (v visitor) best(ctx context.Context, all []endpoint, anyState bool) error 
 	return errors.Join(errs...)
 }
 
+func conflictAt(host string) error {
+	return fmt.Errorf("%s hears nodes with another history of the cluster, so nothing was done: run `limitd cluster nodes`, or give the one address that you mean", host)
+}
+
 func refused(err error) bool {
 	return errors.Is(err, ErrConnect) && errors.Is(err, syscall.ECONNREFUSED)
 }
@@ -138,6 +149,7 @@ func errorCode(err error) string {
 // nodeStatus is the part of RL.CLUSTER STATUS that tells how current a node is.
 type nodeStatus struct {
 	leaderless bool
+	conflict   bool // it hears another history
 	applied    int64
 	lag        time.Duration // not positive: unknown
 }
@@ -154,6 +166,8 @@ func (s *session) status(ctx context.Context, timeout time.Duration) (st nodeSta
 		switch fields[i] {
 		case "ready":
 			st.leaderless = n == 0
+		case "conflicts":
+			st.conflict = fields[i+1] != ""
 		case "applied_index":
 			st.applied = n
 		case "lag_ms":

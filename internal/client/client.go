@@ -53,6 +53,8 @@ type Client struct {
 
 	// AnyState uses the first node that answers, even without a leader, for a question about that node.
 	AnyState bool
+	// InConflict allows a choice among several addresses while the cluster has two histories.
+	InConflict bool
 
 	host string // see At
 }

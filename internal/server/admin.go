@@ -58,6 +58,7 @@ func (a nodeAdmin) Status() admin.Status {
 		SilenceElections: s.SilenceElections, SilenceTimeout: s.SilenceTimeout, LongestSilence: s.LongestSilence,
 
 		PeerCertExpiry: s.PeerCertExpiry,
+		WantsVote:      s.WantsVote,
 		Conflicts:      s.Conflicts,
 
 		Drift:          s.Drift,

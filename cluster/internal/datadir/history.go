@@ -75,5 +75,5 @@ func CheckSuperseded(dir string) error {
 		reason = "its cluster was recovered or restored without it"
 	}
 	return fmt.Errorf("%w: %s. Nothing was deleted. To join the new cluster, move %s away and start this node with --peers or --join. "+
-		"To go back to this node's data instead, stop every node of the new cluster, and then delete %s", ErrSuperseded, reason, dir, path)
+		"To go back to this node's data instead, stop every node of the new cluster, move their directories away so that it cannot return, and then delete %s", ErrSuperseded, reason, dir, path)
 }

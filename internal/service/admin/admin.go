@@ -39,6 +39,7 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
+	WantsVote bool   // it joins as a voter, and has no vote yet
 	Conflicts string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
 
 	PeerCertExpiry time.Time // zero without a peer certificate file
