@@ -53,8 +53,8 @@ type history struct {
 	// safe says that this history has been seen serving since the node started, so that nothing
 	// supersedes the node any more. Only checkAtStart and then watch use it.
 	safe bool
-	// contested says that this node has had a leader while it heard the present rivals. That makes
-	// a member safe that restarts, even if the cluster has no quorum without it.
+	// contested says that this node has had a leader during the present conflict, which lasts while any rival
+	// is heard. That makes a member safe that restarts, even if the cluster has no quorum without it.
 	contested atomic.Bool
 }
 

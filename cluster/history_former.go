@@ -39,7 +39,7 @@ func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember 
 		a := <-answers
 		m := FormerMember{ID: names[a.member.Peer], Peer: a.member.Peer, Err: a.err}
 		_, refusal := errors.AsType[*peer.Refusal](a.err)
-		m.Refused = refusal || errors.Is(a.err, peertls.ErrUntrusted)
+		m.Refused = refusal || errors.Is(a.err, peertls.ErrUntrusted) || errors.Is(a.err, peer.ErrNoTLS)
 		if a.status != nil {
 			m.HasData, m.HasLeader = a.status.ClusterID != "", a.status.Current
 		}

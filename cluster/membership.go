@@ -34,10 +34,11 @@ type membership struct {
 	startRaft func(first *raft.Configuration) error
 	ownStatus func() peerStatus
 
-	joining  joining
-	caller   atomic.Pointer[peer.Hello] // the first node with a cluster that called
-	changing chan struct{}              // holds one token while the membership is being changed
-	removed  removal
+	joining    joining
+	caller     atomic.Pointer[peer.Hello] // the first node with a cluster that called
+	changing   chan struct{}              // holds one token while the membership is being changed
+	removed    removal
+	applicants heardNodes // the names of nodes that have asked this leader to add them as voters
 }
 
 // role is what this node is in raft, as far as it knows itself: one that was taken in

@@ -74,6 +74,9 @@ func (ms *membership) rejoin(ctx context.Context, base indexedConfiguration, c C
 	if err := ms.checkPeerAddress(c.Peer); err != nil {
 		return err
 	}
+	if !c.NonVoter {
+		ms.applicants.note(datadir.NodeID(c.ID), "", ms.clock.Boot())
+	}
 	old, ok := findServer(base.servers, datadir.NodeID(c.ID))
 	if !ok || string(old.ID) == c.ID {
 		return ms.takeIn(ctx, base, c)

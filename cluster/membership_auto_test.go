@@ -130,7 +130,13 @@ func TestAutomaticReplacementAsksNothingOfTheOperator(t *testing.T) {
 			time.Sleep(away)
 			c.start(tn)
 			c.awaitVoters(c.nodes...)
+			if got := c.leader().Status().Applicants; got != tn.cfg.ID {
+				t.Errorf("away for %s: the leader's applicants are %q", away, got)
+			}
 			time.Sleep(70 * time.Second) // a refusal that lasts a minute is a warning
+			if got := c.leader().Status().Applicants; got != "" {
+				t.Errorf("away for %s: %q are still applicants", away, got)
+			}
 			if line := regexp.MustCompile(`.*([Rr]estore th|already a member|rejected peer|handshake failed).*`).FindString(log.String()); line != "" {
 				t.Errorf("away for %s: %s", away, line)
 			}

@@ -81,11 +81,20 @@ func TestAMistakenRecoveryStopsNobodyAndAlertsBothSides(t *testing.T) {
 		}
 	}
 
-	for _, command := range [][]string{{"take", "other", "5/1d"}, {"snapshot", "save"}, {"backup", "--dir", t.TempDir(), "--keep", "1"}} {
+	backups := t.TempDir()
+	for _, command := range [][]string{{"take", "other", "5/1d"}, {"cluster", "remove", "n3"}, {"snapshot", "save"}, {"backup", "--dir", backups, "--keep", "1"}} {
 		for _, addrs := range []string{mistake.resp + "," + n1.resp, addr(reservePorts(t, 1)[0]) + "," + mistake.resp} {
-			if _, stderr, code := limitd(t, append(command, "--addr", addrs)...); code != 2 || !strings.Contains(stderr, "another history") {
+			if _, stderr, code := limitd(t, append(command, "--addr", addrs)...); code != 2 || !strings.Contains(stderr, "another history") || strings.Contains(stderr, "may have been made") {
 				t.Errorf("%s --addr %s: code %d: %s", command, addrs, code, stderr)
 			}
+		}
+	}
+	if saved, _ := filepath.Glob(filepath.Join(backups, "*.snapshot")); len(saved) != 2 {
+		t.Errorf("two backups during the conflict have left %q", saved)
+	}
+	for _, command := range [][]string{{"top", "--once"}, {"cluster", "status"}} {
+		if out, stderr, code := limitd(t, append(command, "--addr", n1.resp+","+n3.resp)...); code != 0 || !strings.Contains(strings.ToLower(out), "conflict") {
+			t.Errorf("%s: code %d: %s%s", command, code, out, stderr)
 		}
 	}
 	if _, stderr, code := limitd(t, "snapshot", "save", "--addr", n1.resp); code != 0 {
@@ -111,5 +120,22 @@ func TestAMistakenRecoveryStopsNobodyAndAlertsBothSides(t *testing.T) {
 	}
 	for _, nd := range c.nodes {
 		awaitHTTP(t, urls[nd]+"/metrics", 200, "\nlimitd_conflicting_nodes 0")
+	}
+}
+
+func TestRecoverWithASecretNoticesAClusterWithoutOne(t *testing.T) {
+	t.Parallel()
+	c := startPatientCluster(t, 3)
+	c.awaitSameHash(c.nodes...)
+	stopped := c.nodes[1]
+	stopped.terminate()
+	secret := filepath.Join(c.dir, "secret")
+	text, _, _ := limitd(t, "secret", "new")
+	if err := os.WriteFile(secret, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, stderr, code := limitd(t, "recover", "--data-dir", stopped.data, "--peer-advertise", stopped.peer, "--cluster-secret-file", secret, "--yes")
+	if code != 2 || !strings.Contains(stderr, "not accepted by n1 n3") {
+		t.Errorf("code %d: %s", code, stderr)
 	}
 }

@@ -107,7 +107,7 @@ func clusterNodes(c *client, dst []byte, _ [][]byte) []byte {
 
 func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	st := c.srv.svc.Status()
-	dst = redcon.AppendArray(dst, 2*21)
+	dst = redcon.AppendArray(dst, 2*22)
 	dst = appendPair(dst, "id", st.ID)
 	dst = appendPair(dst, "raft_id", st.RaftID)
 	dst = appendPair(dst, "role", st.Role)
@@ -128,6 +128,7 @@ func clusterStatus(c *client, dst []byte, _ [][]byte) []byte {
 	dst = appendIntPair(dst, "ready", int64(oneIf(st.Ready)))
 	dst = appendIntPair(dst, "lag_ms", st.Lag.Milliseconds())
 	dst = appendIntPair(dst, "wants_vote", int64(oneIf(st.WantsVote)))
+	dst = appendPair(dst, "applicants", st.Applicants)
 	return appendPair(dst, "conflicts", st.Conflicts)
 }
 

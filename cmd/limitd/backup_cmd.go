@@ -66,7 +66,11 @@ func (c *remote) backUp(cmd *cobra.Command, path string, keep int) error {
 	for address := range strings.SplitSeq(addresses, ",") {
 		node := c.Client
 		node.Addr = address
-		file, err := dir.add(func(w io.Writer) error { return downloadCurrent(ctx, node, w) })
+		var from client.Source
+		file, err := dir.add(func(w io.Writer) (err error) {
+			from, err = downloadCurrent(ctx, node, w)
+			return err
+		})
 		if err != nil {
 			failures = append(failures, err)
 			if ctx.Err() != nil {
@@ -77,6 +81,9 @@ func (c *remote) backUp(cmd *cobra.Command, path string, keep int) error {
 		for _, failure := range failures {
 			warn(cmd, "used another node: "+failure.Error())
 		}
+		if from.Conflict { // the wrong side's backups would displace the right one's
+			return fmt.Errorf("saved %s, but removed no backup, because %s hears nodes with another history of the cluster: run `limitd cluster nodes`", file.path, from.Host)
+		}
 		return errors.Join(c.printPath(cmd, file.path), dir.prune(file.cluster, keep))
 	}
 	return fmt.Errorf("no backup was made, and none was removed: %w", errors.Join(failures...))
@@ -84,13 +91,9 @@ func (c *remote) backUp(cmd *cobra.Command, path string, keep int) error {
 
 // downloadCurrent first reads a key, which takes a leader. A node that is cut off would send
 // the same outdated state each time, until that had displaced every other backup.
-func downloadCurrent(ctx context.Context, node client.Client, w io.Writer) error {
+func downloadCurrent(ctx context.Context, node client.Client, w io.Writer) (client.Source, error) {
 	if _, err := node.Call(ctx, client.Timeout, "EXISTS", admin.ProbeKey); err != nil {
-		return err
+		return client.Source{}, err
 	}
-	from, err := node.Backup(ctx, saveTimeout, w, func(int64, int64) {})
-	if err == nil && from.Conflict { // the wrong side's backups would displace the right one's
-		return fmt.Errorf("%s hears nodes with another history of the cluster: run `limitd cluster nodes`", from.Host)
-	}
-	return err
+	return node.Backup(ctx, saveTimeout, w, func(int64, int64) {})
 }

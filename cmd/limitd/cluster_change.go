@@ -30,7 +30,7 @@ func (c *remote) change(cmd *cobra.Command, said string, made map[string]any, ca
 
 // doubtful says of a call that was sent and not answered that it may have been done.
 func doubtful(err error) error {
-	if _, replied := client.ErrorReply(err); replied || errors.Is(err, client.ErrConnect) {
+	if _, replied := client.ErrorReply(err); replied || errors.Is(err, client.ErrConnect) || errors.Is(err, client.ErrConflict) {
 		return err
 	}
 	return fmt.Errorf("no reply, so the change may have been made: see `limitd cluster nodes` (%w)", err)

@@ -37,6 +37,7 @@ func newClusterStatus(c *remote) *cobra.Command {
 		Example: "  limitd cluster status --addr 127.0.0.1:6382",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			c.InConflict = true
 			reply, err := c.Call(cmd.Context(), client.Timeout, "RL.CLUSTER", "STATUS")
 			if err != nil {
 				return err

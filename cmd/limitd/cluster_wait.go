@@ -110,20 +110,17 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 	if err != nil {
 		return []string{err.Error()}
 	}
-	isOutside := func(n object) bool { return n.text("role") == "none" }
-	for _, n := range nodes {
-		// A node that is being replaced is outside for a moment. Restarting the next one then could cost the quorum.
-		if isOutside(n) && n.text("resp") != "" && wantsVote(ctx, ask, n) {
-			missing = append(missing, n.text("id")+" is still joining")
-		}
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n object) bool { return n.text("role") == "none" })
+	isMember := func(id string) bool {
+		return slices.ContainsFunc(nodes, func(n object) bool { return n.text("id") == id })
 	}
-	nodes = slices.DeleteFunc(slices.Clone(nodes), isOutside)
-	applied, errs := make([]int64, len(nodes)), make([]error, len(nodes))
+	statuses, errs := make([]object, len(nodes)), make([]error, len(nodes))
 	var asking sync.WaitGroup // all at once, so that a dead machine does not use up the others' time
 	for i, n := range nodes {
-		asking.Go(func() { applied[i], errs[i] = askMember(ctx, ask, n) })
+		asking.Go(func() { statuses[i], errs[i] = askMember(ctx, ask, n) })
 	}
 	asking.Wait()
+	applied := func(i int) int64 { return statuses[i].number("applied_index") }
 	leader := slices.IndexFunc(nodes, func(n object) bool { return n.text("role") == "leader" })
 	for i, n := range nodes {
 		id := n.text("id")
@@ -132,51 +129,52 @@ func clusterMisses(ctx context.Context, ask func(ctx context.Context, addr, what
 		}
 		if errs[i] != nil {
 			missing = append(missing, fmt.Sprintf("%s: %v", id, errs[i]))
-		} else if leader >= 0 && applied[i]+waitLevel < applied[leader] {
-			missing = append(missing, fmt.Sprintf("%s is %d entries behind", id, applied[leader]-applied[i]))
+		} else if leader >= 0 && applied(i)+waitLevel < applied(leader) {
+			missing = append(missing, fmt.Sprintf("%s is %d entries behind", id, applied(leader)-applied(i)))
+		}
+		// A node that is being replaced is no member for a moment. Restarting the next one then could cost the quorum.
+		for applicant := range strings.FieldsSeq(statuses[i].text("applicants")) {
+			if !isMember(applicant) {
+				missing = append(missing, applicant+" is still joining")
+			}
 		}
 	}
 	if leader < 0 || (errs[leader] != nil && !errors.Is(errs[leader], errConflict)) {
 		missing = append(missing, "no leader is known")
 	}
 	for _, id := range ids {
-		if !slices.ContainsFunc(nodes, func(n object) bool { return n.text("id") == id }) {
+		if !isMember(id) {
 			missing = append(missing, id+" is not a member")
 		}
 	}
 	return missing
 }
 
-func wantsVote(ctx context.Context, ask askFunc, node object) bool {
-	status, err := ask(ctx, node.text("resp"), "STATUS")
-	return err == nil && status[0].text("id") == node.text("id") && status[0].number("wants_vote") == 1
-}
-
 var errConflict = errors.New("it hears nodes with another history")
 
-// askMember asks a member itself whether it is ready, and how far it is.
-func askMember(ctx context.Context, ask func(ctx context.Context, addr, what string) ([]object, error), member object) (applied int64, err error) {
+// askMember returns a member's own status, or why it is not ready.
+func askMember(ctx context.Context, ask func(ctx context.Context, addr, what string) ([]object, error), member object) (object, error) {
 	addr := member.text("resp")
 	if addr == "" {
-		return 0, errors.New("its client address is not known yet")
+		return nil, errors.New("its client address is not known yet")
 	}
 	status, err := ask(ctx, addr, "STATUS")
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	if heard := rivals(status[0]); len(heard) > 0 {
-		return 0, fmt.Errorf("%w (%s): run `limitd cluster nodes`", errConflict, strings.Join(slices.Sorted(maps.Keys(heard)), ", "))
+		return nil, fmt.Errorf("%w (%s): run `limitd cluster nodes`", errConflict, strings.Join(slices.Sorted(maps.Keys(heard)), ", "))
 	}
 	if status[0].text("id") == member.text("id") && status[0].text("raft_id") != member.text("raft_id") {
-		return 0, errors.New("a node with another data directory answers in its place")
+		return nil, errors.New("a node with another data directory answers in its place")
 	}
 	if status[0].number("ready") != 1 {
-		return 0, errors.New("it is not ready")
+		return nil, errors.New("it is not ready")
 	}
 	if status[0].number("wants_vote") == 1 {
-		return 0, errors.New("it is waiting for its vote")
+		return nil, errors.New("it is waiting for its vote")
 	}
-	return status[0].number("applied_index"), nil
+	return status[0], nil
 }
 
 // field is the value of a field of a flat reply, nil if there is none.

@@ -61,8 +61,7 @@ func TestWaitSaysWhatIsMissing(t *testing.T) {
 		{"a recovered node is ready in a member's place", nil, func(f *fakeCluster) {
 			f.status["a2"] = append(standing(1, 5000), pair{"id", "n2"}, pair{"raft_id", "n2-b"})
 		}, "n2: a node with another data directory answers in its place"},
-		{"a replacement is not a member yet", nil, func(f *fakeCluster) { f.status["a4"] = object{{"id", "n4"}, {"wants_vote", int64(1)}} }, "n4 is still joining"},
-		{"a listed node waits to be added", nil, func(f *fakeCluster) { f.status["a4"] = object{{"id", "n4"}} }, ""},
+		{"a replacement is not a member yet", nil, func(f *fakeCluster) { f.status["a1"] = append(standing(1, 5000), pair{"applicants", "n2 n4"}) }, "n4 is still joining"},
 		{"a replacement has no vote yet", nil, func(f *fakeCluster) { f.status["a3"] = append(standing(1, 5000), pair{"wants_vote", int64(1)}) }, "n3: it is waiting for its vote"},
 		{"nobody leads", nil, func(f *fakeCluster) { f.nodes[0] = member("n1", "voter", "a1") }, "no leader is known"},
 		{"an address is unknown", nil, func(f *fakeCluster) { f.nodes[1] = member("n2", "voter", "") }, "n2: its client address is not known yet"},
@@ -95,7 +94,7 @@ func TestWaitBlamesOnlyTheDeadMachine(t *testing.T) {
 	f.nodes[0], f.nodes[1] = f.nodes[1], f.nodes[0] // it is listed before the leader
 	ask := func(ctx context.Context, addr, what string) ([]object, error) {
 		takes := 10 * time.Millisecond
-		if addr == "a2" {
+		if addr == "a2" || addr == "a4" { // n4 is dead too, but no member
 			takes = 5 * time.Second
 		}
 		select {

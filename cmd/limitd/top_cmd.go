@@ -37,6 +37,7 @@ In a terminal it refreshes until Ctrl-C. Otherwise it prints once.`,
 			if rows < 1 || rows > 100 || interval < time.Second {
 				return errors.New("--rows must be 1 to 100, and --interval at least 1s")
 			}
+			c.InConflict = true
 			read := func() (o service.Overview, err error) {
 				reply, err := c.Call(cmd.Context(), client.Timeout, words(args, "RL.OVERVIEW")...)
 				if err == nil {

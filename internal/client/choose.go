@@ -27,20 +27,22 @@ func (c Client) withSession(ctx context.Context, use func(*session) error) error
 	for i := range all {
 		all[i].tls = all[i].tls || secure
 	}
-	v := visitor{config: config, use: use}
+	v := visitor{config: config, use: use, needsLeader: !c.AnyState, needsOneHistory: !c.AnyState && !c.InConflict}
 	switch {
 	case c.Addr+c.host+os.Getenv(EnvAddr) == "":
 		return v.firstThatAccepts(ctx, all)
 	case len(all) == 1:
 		return v.only(ctx, all[0])
 	}
-	return v.best(ctx, all, c.AnyState, c.AnyState || c.InConflict)
+	return v.best(ctx, all)
 }
 
 // visitor runs one operation on a node.
 type visitor struct {
 	config *tls.Config
 	use    func(*session) error
+
+	needsLeader, needsOneHistory bool // when choosing among several nodes
 }
 
 func (v visitor) visit(ctx context.Context, e endpoint, use func(*session) error) error {
@@ -72,9 +74,12 @@ func (v visitor) only(ctx context.Context, e endpoint) error {
 	return err
 }
 
+// ErrConflict follows the name of a node in an error, if a command was not sent because the choice of a node would choose a history.
+var ErrConflict = errors.New("hears nodes with another history of the cluster, so nothing was done: run `limitd cluster nodes`, or give the one address that you mean")
+
 var errNoLeader = errors.New("no leader")
 
-func (v visitor) best(ctx context.Context, all []endpoint, anyState, inConflict bool) error {
+func (v visitor) best(ctx context.Context, all []endpoint) error {
 	type leaderless struct {
 		endpoint
 		applied int64
@@ -89,8 +94,8 @@ func (v visitor) best(ctx context.Context, all []endpoint, anyState, inConflict 
 				timeout = Timeout
 			}
 			st, err := s.status(ctx, timeout)
-			if st.conflict && !inConflict {
-				return conflictAt(s.host)
+			if st.conflict && v.needsOneHistory {
+				return fmt.Errorf("%s %w", s.host, ErrConflict)
 			}
 			if lastChoice && (err == nil || errorCode(err) != "") { // the command's own error says more
 				return v.use(s)
@@ -101,7 +106,7 @@ func (v visitor) best(ctx context.Context, all []endpoint, anyState, inConflict 
 			if err != nil {
 				return err
 			}
-			if st.leaderless && !anyState {
+			if st.leaderless && v.needsLeader {
 				later = append(later, leaderless{e, st.applied})
 				return errNoLeader
 			}
@@ -124,10 +129,6 @@ func (v visitor) best(ctx context.Context, all []endpoint, anyState, inConflict 
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
-}
-
-func conflictAt(host string) error {
-	return fmt.Errorf("%s hears nodes with another history of the cluster, so nothing was done: run `limitd cluster nodes`, or give the one address that you mean", host)
 }
 
 func refused(err error) bool {

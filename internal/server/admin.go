@@ -59,6 +59,7 @@ func (a nodeAdmin) Status() admin.Status {
 
 		PeerCertExpiry: s.PeerCertExpiry,
 		WantsVote:      s.WantsVote,
+		Applicants:     s.Applicants,
 		Conflicts:      s.Conflicts,
 
 		Drift:          s.Drift,

@@ -30,7 +30,7 @@ func (p *Port) dialFor(ctx context.Context, to linkKey, purpose uint8, timeout t
 	}
 	deadline, creds := time.Now().Add(timeout), p.credentials.Load()
 	conn, err := p.connect(ctx, to.addr, h, creds, deadline)
-	if errors.Is(err, errNoTLS) && creds.AllowsPlaintext() {
+	if errors.Is(err, ErrNoTLS) && creds.AllowsPlaintext() {
 		return p.connect(ctx, to.addr, h, nil, deadline)
 	}
 	return conn, err
@@ -55,7 +55,7 @@ func (p *Port) connect(ctx context.Context, addr string, h Hello, creds *peertls
 	case err == nil:
 		err = p.introduce(conn, addr, h)
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
-		err = errNoTLS
+		err = ErrNoTLS
 	case errors.Is(err, peertls.ErrUntrusted):
 		p.log.warn("tls "+addr, "peer authentication failed", "address", addr, "error", err)
 	}

@@ -20,7 +20,7 @@ const (
 
 var (
 	errNeedsTLS = errors.New("peer TLS is required: give every node the same --cluster-secret-file or peer CA")
-	errNoTLS    = errors.New("the peer closed the connection during the TLS handshake; if it has no TLS yet, set peers.allow_plaintext until it does")
+	ErrNoTLS    = errors.New("the peer closed the connection during the TLS handshake; if it has no TLS yet, set peers.allow_plaintext until it does")
 )
 
 // SetCredentials replaces the credentials. Accepted connections that they do not allow are

@@ -101,7 +101,7 @@ func TestTLSDialerRefusesBadListeners(t *testing.T) {
 			dialer, listener *peertls.Credentials
 			want             error
 		}{
-			"no TLS":                          {named, nil, errNoTLS},
+			"no TLS":                          {named, nil, ErrNoTLS},
 			"another host":                    {named, named, peertls.ErrUntrusted},
 			"wrong secret, plaintext allowed": {credentials(t, lax, peertls.NewSecret()), credentials(t, lax, peertls.NewSecret()), peertls.ErrUntrusted},
 		} {

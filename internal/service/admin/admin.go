@@ -39,8 +39,9 @@ type Status struct {
 	ZoneData       string        // version of this node's time zone data
 	ZoneMismatches int           // members with other zone data
 
-	WantsVote bool   // it joins as a voter, and has no vote yet
-	Conflicts string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
+	WantsVote  bool   // it joins as a voter, and has no vote yet
+	Applicants string // the nodes that have asked it in the last 10 s to add them as voters, separated by spaces
+	Conflicts  string // nodes with another history that were heard lately, as RAFT_ID@[CLIENT_ADDRESS], separated by spaces
 
 	PeerCertExpiry time.Time // zero without a peer certificate file
 
