@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"testing"
 	"time"
@@ -17,6 +18,9 @@ import (
 const (
 	// capacity is that of each caller's limit, which regains its first unit after an hour.
 	capacity = 1_000_000
+
+	// settled is the number of replies after which an earlier failed call may no longer be charged.
+	settled = 10
 
 	// maxGap is the longest time without an admission that a planned change may cause.
 	maxGap = 2 * time.Second
@@ -31,14 +35,15 @@ type caller struct {
 	reconnect bool // for each call, so that it meets every endpoint
 
 	sync.Mutex
-	used      int64 // in the last reply
-	unknown   int64 // failed calls that may still be charged
-	acked     int
-	last      time.Time     // of the last reply
-	gap       time.Duration // the longest since the last check
-	lastError error
-	rewindTo  int64 // the count may fall once, as far as this; negative: it may not
-	faults    []string
+	used         int64 // in the last reply
+	unknown      int64 // failed calls that may still be charged
+	sinceFailure int   // replies
+	acked        int
+	last         time.Time     // of the last reply
+	gap          time.Duration // the longest since the last check
+	lastError    error
+	rewindTo     int64 // the count may fall once, as far as this; negative: it may not
+	faults       []string
 }
 
 func (c *caller) run(ctx context.Context) {
@@ -59,8 +64,13 @@ func (c *caller) record(reply []int64, err error) {
 	c.Lock()
 	defer c.Unlock()
 	if err != nil {
-		c.unknown++
 		c.lastError = err
+		var op *net.OpError
+		if errors.As(err, &op) && op.Op == "dial" {
+			return // the call was not sent
+		}
+		c.unknown++
+		c.sinceFailure = 0
 		return
 	}
 	used := capacity - reply[2]
@@ -78,6 +88,10 @@ func (c *caller) record(reply []int64, err error) {
 	}
 	c.used = used
 	c.acked++
+	c.sinceFailure++
+	if c.sinceFailure >= settled {
+		c.unknown = 0
+	}
 	c.gap = max(c.gap, time.Since(c.last))
 	c.last = time.Now()
 }
@@ -121,7 +135,7 @@ func (l *load) check(step string, limit time.Duration) {
 	acked := 0
 	for _, c := range l.callers {
 		c.Lock()
-		goal := c.acked + 10
+		goal := c.acked + settled
 		c.Unlock()
 		l.ns.must(poll(2*time.Minute, func() error {
 			c.Lock()
@@ -164,7 +178,7 @@ func (l *load) mark() (allowLoss func()) {
 }
 
 func TestCallerNoticesWrongCounts(t *testing.T) {
-	const failed = -1
+	const failed, unsent = -1, -2
 	for _, c := range []struct {
 		counts   []int64
 		rewindTo int64
@@ -172,6 +186,8 @@ func TestCallerNoticesWrongCounts(t *testing.T) {
 	}{
 		{[]int64{1, 2, failed, 3, failed, 6}, -1, 0},
 		{[]int64{1, 2, 2}, -1, 1},
+		{[]int64{1, unsent, 3}, -1, 1},
+		{[]int64{failed, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 12}, -1, 1},
 		{[]int64{1, 3}, -1, 1},
 		{[]int64{1, failed, 4}, -1, 1},
 		{[]int64{1, 2, 3, 2}, 1, 0},
@@ -180,9 +196,12 @@ func TestCallerNoticesWrongCounts(t *testing.T) {
 	} {
 		caller := caller{rewindTo: c.rewindTo}
 		for _, used := range c.counts {
-			if used == failed {
+			switch used {
+			case failed:
 				caller.record(nil, errors.New("timeout"))
-			} else {
+			case unsent:
+				caller.record(nil, &net.OpError{Op: "dial"})
+			default:
 				caller.record([]int64{0, capacity, capacity - used}, nil)
 			}
 		}
