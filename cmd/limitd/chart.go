@@ -3,12 +3,16 @@ package main
 // What the Helm chart needs of its image, which has no shell.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"os/signal"
+	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -16,11 +20,13 @@ import (
 
 	"limitd/internal/cli/rollout"
 	"limitd/internal/client"
-	"limitd/internal/config"
 )
 
 // chartSurveyTimeout leaves the check time to pass with a warning before its Job's deadline.
 const chartSurveyTimeout = time.Minute
+
+// missingInput matches the text of a configuration's errors, which do not wrap their causes.
+var missingInput = regexp.MustCompile("no such file or directory|the variable is not set")
 
 // withChartCheck makes `serve --check` judge the whole upgrade when the chart runs it. It is not a
 // subcommand of its own, because an older image would fail on that and could not be installed.
@@ -32,7 +38,8 @@ func withChartCheck(serve *cobra.Command) *cobra.Command {
 		}
 		plan, err := rollout.FromEnv(os.Getenv)
 		if err == nil {
-			err = checkChartSettings(cmd, plan, run(cmd, args))
+			invalid := run(cmd, args)
+			err = checkChartSettings(cmd, plan, invalid)
 		}
 		if err == nil {
 			err = checkChartCluster(cmd, plan)
@@ -56,21 +63,24 @@ func checkChartSettings(cmd *cobra.Command, plan rollout.Plan, invalid error) er
 		return invalid
 	}
 	// A first sync may create the Secrets after the check.
-	file, _ := cmd.Flags().GetString("config")
-	if err := config.CheckSyntax(file); err != nil {
-		return err
+	if !missingInput.MatchString(invalid.Error()) {
+		return invalid
 	}
 	warn(cmd, "the pods will not start until this is resolved: "+invalid.Error())
 	return nil
 }
 
-// checkChartCluster passes if it cannot ask the cluster, because the upgrade may be the repair.
+// checkChartCluster passes if it reaches no pod, because the upgrade may be the repair.
 func checkChartCluster(cmd *cobra.Command, plan rollout.Plan) error {
 	if len(plan.Installed) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), chartSurveyTimeout)
 	defer cancel()
+	if err := checkChartLogin(ctx, plan.Installed); err != nil {
+		return fmt.Errorf("a pod is running, but the check cannot ask it: %w\n"+
+			"To change the password or tlsSecret, follow \"Secrets and TLS\" in docs/kubernetes.md", err)
+	}
 	members, unasked := chartMembers(ctx, plan.Installed)
 	if err := plan.Check(members); err != nil {
 		return err
@@ -85,10 +95,36 @@ func checkChartCluster(cmd *cobra.Command, plan rollout.Plan) error {
 		warn(cmd, "the cluster has no quorum, or has not formed yet")
 	}
 	if plan.Restarts {
-		warn(cmd, "while no pod is ready, Kubernetes updates only the highest one. If the upgrade stalls for that reason, run "+
+		warn(cmd, "while no pod is ready, Kubernetes updates only the highest one. "+
+			"If the upgrade stalls and `kubectl get pods` shows none of them ready, run "+
 			"`kubectl delete statefulset "+plan.Name+" --cascade=foreground`, which keeps the volumes, and upgrade again")
 	}
 	return nil
+}
+
+// checkChartLogin fails if a pod accepts connections but does not give its status, as with another
+// password or other TLS settings. The survey would count that pod as down, although it may serve.
+func checkChartLogin(ctx context.Context, hosts []string) error {
+	addrs, err := client.Hosts(strings.Join(hosts, ","))
+	if err != nil {
+		return err
+	}
+	refusals := make([]error, len(addrs))
+	var asking sync.WaitGroup
+	for i, addr := range addrs {
+		asking.Go(func() {
+			dialer := net.Dialer{Timeout: memberTimeout}
+			conn, err := dialer.DialContext(ctx, "tcp", addr)
+			if err != nil {
+				return // it is down, which the survey reports
+			}
+			conn.Close()
+			c := remote{Client: client.Client{Addr: addr}}
+			_, refusals[i] = c.rows(ctx, client.Timeout, addr, "STATUS")
+		})
+	}
+	asking.Wait()
+	return cmp.Or(refusals...)
 }
 
 func chartMembers(ctx context.Context, hosts []string) (members []rollout.Member, err error) {

@@ -25,6 +25,8 @@ func TestChartCheckOfTheSettings(t *testing.T) {
 		{"first install", "", "", validPolicy, exitOK, []string{"the configuration is valid"}},
 		{"first install before its Secrets", "", absentFile, "", exitOK, []string{"warning: the pods will not start", "absent"}},
 		{"first install with a typo", "", "log.levle = 1", "", exitError, []string{"levle", skip}},
+		{"first install before its variables", "", strings.Replace(absentFile, "passwords_file", "password_env", 1), "", exitOK, []string{"warning: the pods will not start"}},
+		{"first install with a wrong value", "", "log.level = 'loud'", "", exitError, []string{"loud", skip}},
 		{"invalid policy", "", "", "nonsense", exitError, []string{"not a valid policy document", skip}},
 		{"upgrade without a file", "limitd-0.invalid", absentFile, "", exitError, []string{"absent", skip}},
 	} {
@@ -54,20 +56,33 @@ func TestChartCheckOfTheSettings(t *testing.T) {
 }
 
 // The verdicts on a cluster that answers are tested in internal/cli/rollout and e2e/kubernetes.
-func TestChartCheckPassesIfItCannotAsk(t *testing.T) {
-	for addr, reason := range map[string]string{
-		freeAddress(t): "cannot connect",
-		replying(t, "-WRONGPASS invalid password"): "WRONGPASS",
-	} {
-		var out strings.Builder
-		cmd := &cobra.Command{}
-		cmd.SetContext(t.Context())
-		cmd.SetErr(&out)
-		err := checkChartCluster(cmd, rollout.Plan{Name: "limitd", Replicas: 1, Restarts: true, Installed: []string{addr}})
-		for _, want := range []string{"warning: the quorum and the members were not checked", reason, "kubectl delete statefulset limitd"} {
-			if err != nil || !strings.Contains(out.String(), want) {
-				t.Errorf("%v; want %q in:\n%s", err, want, &out)
-			}
+func TestChartCheckPassesIfItReachesNoPod(t *testing.T) {
+	out, err := checkPods(t, freeAddress(t))
+	for _, want := range []string{"warning: the quorum and the members were not checked", "cannot connect", "shows none of them ready"} {
+		if err != nil || !strings.Contains(out, want) {
+			t.Errorf("%v; want %q in:\n%s", err, want, out)
 		}
 	}
+}
+
+func TestChartCheckFailsIfAPodRefusesIt(t *testing.T) {
+	for reply, want := range map[string]string{
+		"-WRONGPASS invalid password": "WRONGPASS",
+		"-ERR this port requires TLS": "requires TLS",
+	} {
+		out, err := checkPods(t, freeAddress(t), nodeWithStatus(t, reply, nil))
+		if err == nil || !strings.Contains(err.Error(), want) || out != "" {
+			t.Errorf("%v; want %q, and no warning:\n%s", err, want, out)
+		}
+	}
+}
+
+// checkPods returns the warnings and the verdict on a restart of these pods.
+func checkPods(t *testing.T, addrs ...string) (string, error) {
+	var out strings.Builder
+	cmd := &cobra.Command{}
+	cmd.SetContext(t.Context())
+	cmd.SetErr(&out)
+	err := checkChartCluster(cmd, rollout.Plan{Name: "limitd", Replicas: len(addrs), Restarts: true, Installed: addrs})
+	return out.String(), err
 }
