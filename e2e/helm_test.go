@@ -22,6 +22,8 @@ func TestDeployHelmRenders(t *testing.T) {
 		"--set-json image.tag=20261226": `:20261226"`,
 		"--set serviceMonitor.enabled=true,tlsSecret=tls": `(?s)kind: ServiceMonitor.*scheme: https`,
 		"--set serviceAccount.name=own":                   `(?s)kind: StatefulSet.*serviceAccountName: "own".*kind: Job.*serviceAccountName: "own"`,
+		"--set podAnnotations.b=c":                        `(?s)kind: Job.*annotations: \{"b":"c"\}`,
+		"--set podSecurityContext=null":                   `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccomp`,
 		// OpenShift assigns these.
 		"--set podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null": `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":\{"type":"RuntimeDefault"\}\}`,
 	} {
@@ -47,9 +49,8 @@ func TestDeployHelmRefusesValues(t *testing.T) {
 		{`a --set podLabels.app\.kubernetes\.io/name=b`, "selects the pods"},
 		{"a --set serviceAccount.annotations.b=c", "serviceAccount.create"},
 		{"a --set service.type=ExternalName", "type"},
-		{"a --set maintenance=limitd-0", "such as a-limitd-0"},
-		{"a --set maintenance=a-limitd-3", "such as a-limitd-0"},
-		{"a --set maintenance=a-limitd-1 --kube-version 1.26.0", "1.27"},
+		{"a --set idle.volume=data-limitd-0", "such as data-a-limitd-0"},
+		{"a --set idle.volume=new,idle.backups=true", "existingClaim"},
 	} {
 		out, err := exec.Command("helm", strings.Fields("template "+c.args+" "+chartDir)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), c.want) {

@@ -4,8 +4,44 @@ package kubernetes
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 )
+
+// withIdle puts the guide's function idle before a script.
+func (ns *namespace) withIdle(script string) string {
+	return ns.block("Start an idle pod", "sh") + script
+}
+
+// interrupt runs a block of the guide, and makes it fail at a command.
+func (ns *namespace) interrupt(script, command string) {
+	ns.t.Helper()
+	out, _ := ns.try(strings.Replace(script, command, "echo interrupted && false && "+command, 1))
+	ns.want(out, "(?m)^interrupted$")
+}
+
+// cutOff separates a pod from the other pods, inside its own network namespace. Its probes still pass.
+func (ns *namespace) cutOff(pod string) (reconnect func()) {
+	pid := ns.sh("pgrep -f '^/usr/bin/limitd serve .*--advertise=" + pod + ".limitd-peers." + ns.name + ".svc'")
+	iptables := "nsenter --target " + pid + " --net iptables --wait "
+	for _, match := range []string{"--dport 7380", "--sport 7380", "--sport 6380"} {
+		ns.sh(iptables + "-A INPUT ! -i lo -p tcp " + match + " -j DROP")
+	}
+	return func() { ns.sh(iptables + "-F INPUT") }
+}
+
+func (ns *namespace) createBackupClaim() {
+	ns.write("claim.yaml", `{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "limitd-backups"},
+"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}`)
+	ns.sh("kubectl create -f claim.yaml")
+}
+
+// runBackupJob runs the CronJob's Job now, and returns its log.
+func (ns *namespace) runBackupJob(name string) string {
+	ns.t.Helper()
+	ns.sh("kubectl create job " + name + " --from=cronjob/limitd-backup\nkubectl wait --for=condition=Complete --timeout=2m job/" + name)
+	return ns.sh("kubectl logs job/" + name)
+}
 
 func TestVolumes(t *testing.T) {
 	t.Parallel()
@@ -22,7 +58,8 @@ func TestVolumes(t *testing.T) {
 		t.Error("growing the volumes restarted the pods")
 	}
 	load.check("larger claims", maxGap)
-	ns.sh("kubectl delete statefulset limitd --cascade=orphan\n" + upgrade + " --set storage.size=10Gi --wait") // what the test's volumes have
+	// The test's spare volumes have 10Gi, so the larger claims of the next steps would never be bound.
+	ns.sh("kubectl delete statefulset limitd --cascade=orphan\n" + upgrade + " --set storage.size=10Gi --wait")
 
 	old := ns.field("pvc data-limitd-0", ".spec.volumeName")
 	ns.follow("Replace a volume")
@@ -32,15 +69,29 @@ func TestVolumes(t *testing.T) {
 	}
 	load.check("replacement of a volume", maxGap)
 
-	ns.refused(ns.block("Recover from a lost quorum", "sh", "limitd recover")) // the cluster has a quorum
+	const members = "kubectl exec limitd-1 -- limitd cluster nodes"
+	stop := ns.withIdle(ns.block("Recover from a lost quorum", "sh", "delete statefulset"))
+	recovery := ns.withIdle(ns.block("Recover from a lost quorum", "sh", "limitd recover"))
+	ns.refused(stop, "Quorum: yes")
+	reconnect := ns.cutOff("limitd-1")
+	ns.await(members, "Quorum: no")
+	ns.refused(stop, "Quorum: no")
+	ns.refused(recovery, "in use|lock")
+	ns.refused(ns.block("Replace a volume", "sh"), "Quorum: no")
+	reconnect()
+	ns.awaitVoters(3)
+	load.check("a pod that is cut off", outage)
+
 	allowLoss := load.mark()
 	load.check("before the loss of two volumes", outage) // the survivor has the marked calls by now
 	allowLoss()
 	ns.sh("kubectl delete pvc data-limitd-0 data-limitd-2 --wait=false\nkubectl delete pod limitd-0 limitd-2")
-	ns.await(ns.block("Recover from a lost quorum", "sh", "cluster nodes\n"), "Keep the data of limitd-1: .*limitd recover")
+	ns.await(members, "Keep the data of limitd-1: .*limitd recover")
 	// The survivor stays in the Service, so that on_error can answer. The empty pods do not enter it.
 	ns.want(ns.sh("kubectl get pods "+nodes), `limitd-0 +0/1`, `limitd-1 +1/1`, `limitd-2 +0/1`)
-	ns.follow("Recover from a lost quorum", "limitd recover")
+	ns.sh(stop)
+	ns.interrupt(recovery, "kubectl delete pod limitd-idle &&")
+	ns.sh(recovery)
 	ns.awaitVoters(3)
 	load.check("recovery", outage)
 }
@@ -50,14 +101,15 @@ func TestRestore(t *testing.T) {
 	ns := newNamespace(t)
 	ns.follow("Install", "helm install")
 	load := ns.startLoad("limitd", nil)
-	restore := func(step, script string, allowLoss func()) {
+	script := func(source string) string {
+		return ns.withIdle(ns.block("Restore", "sh", source) + ns.block("Restore", "sh", "delete pvc"))
+	}
+	restore := func(step string, allowLoss, run func()) {
 		const cluster = "kubectl exec limitd-0 -- limitd cluster status | grep cluster_id"
 		before := ns.sh(cluster)
 		load.check("calls after the "+step, outage)
 		allowLoss()
-		ns.follow("Restore", "delete pvc")
-		ns.refused("head -c 100 limitd.backup | kubectl exec -i limitd-0 -- limitd snapshot restore - --data-dir /data/limitd --node limitd-0", "restore standard input")
-		ns.sh(script)
+		run()
 		ns.awaitVoters(3)
 		load.check("restore of the "+step, outage)
 		if ns.sh(cluster) == before {
@@ -65,19 +117,40 @@ func TestRestore(t *testing.T) {
 		}
 	}
 
+	fromWorkstation := script("<limitd.backup")
+	ns.write("limitd.backup", "damaged")
+	ns.refused(fromWorkstation, "restore standard input")
 	allowLoss := load.mark()
-	load.check("before the backup", outage) // a follower has the marked calls by now
+	load.check("a restore of a damaged backup", maxGap) // a follower has the marked calls by now
 	ns.follow("Back up", "snapshot save")
-	restore("workstation's backup", ns.block("Restore", "sh", "<limitd.backup"), allowLoss)
+	restore("workstation's backup", allowLoss, func() {
+		ns.interrupt(fromWorkstation, "kubectl delete pod limitd-idle &&")
+		ns.refused(ns.block("Back up", "sh", "snapshot save"), "not found") // and keeps the backup
+		ns.sh(fromWorkstation)
+	})
 
-	ns.write("claim.yaml", `{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "limitd-backups"},
-"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}`)
-	ns.sh("kubectl create -f claim.yaml")
+	// No revision of the release stops the cluster.
+	ns.refused(upgrade+" --set idle.volume=scratch", "only for helm template")
+	ns.sh("helm rollback limitd --wait")
+	ns.awaitVoters(3)
+	load.check("rollback after a restore", maxGap)
+
+	ns.createBackupClaim()
 	allowLoss = load.mark()
 	ns.follow("Back up", "backup.enabled")
 	ns.sh(upgrade + " --set 'backup.schedule=* * * * *'")
 	ns.await("kubectl get pods --selector app.kubernetes.io/name=limitd-backup", "Completed")
 	log, name := ns.follow("Back up", "logs"), `/backups/limitd-\S+`
 	ns.want(log, name)
-	restore("scheduled backup", "FILE="+regexp.MustCompile(name).FindString(log)+"\n"+ns.block("Restore", "sh", "$FILE"), allowLoss)
+	restore("scheduled backup", allowLoss, func() {
+		ns.sh("FILE=" + regexp.MustCompile(name).FindString(log) + "\n" + script("$FILE"))
+	})
+}
+
+func TestInstallOnOldVolumes(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.sh(install + " --set replicas=2\nkubectl wait --for=create pvc/data-limitd-1\nhelm uninstall limitd")
+	ns.refused(install+" --set replicas=1", "data-limitd-1 is left from a larger cluster")
+	ns.sh(install + " --set replicas=2")
 }

@@ -13,6 +13,7 @@ import (
 const (
 	skipCheck = `--set upgradeCheck\.enabled=false`
 	wrongTag  = " --set image.tag=typo,upgradeCheck.timeoutSeconds=15"
+	backups   = " --set backup.enabled=true,backup.existingClaim=limitd-backups,backup.keep=1"
 	typo      = " --set config=log.levle=1"
 )
 
@@ -52,7 +53,12 @@ func TestMachines(t *testing.T) {
 	ns.refused(upgrade+restartPods, "restarting limitd-2 would cost the quorum", "bring back or replace limitd-0", skipCheck)
 	ns.refused(upgrade+wrongTag, "limitd-check")
 	ns.refused(strings.Replace(ns.block("Upgrade", "sh", "rollout restart"), "limitd-0", "limitd-1", 1), "limitd-0")
+	replaceAnother := strings.NewReplacer("limitd-0", "limitd-2", "[12]", "[01]").Replace(ns.block("Replace a volume", "sh"))
+	ns.refused(replaceAnother, "Start limitd-0")
 	ns.want(ns.sh(upgrade+" --set service.annotations.restarts=nothing"), "the cluster can take this upgrade")
+	ns.createBackupClaim()
+	ns.sh(upgrade + backups)
+	ns.want(ns.runBackupJob("backup"), "/backups/limitd-")
 	load.check("upgrades while a machine is dead", maxGap)
 
 	ns.must(dead.start())
@@ -71,8 +77,13 @@ func TestUpgrade(t *testing.T) {
 	if ns.field("pods "+nodes, "..metadata.uid") != pods {
 		t.Error("the new chart restarted the pods, with the same image and values")
 	}
+	ns.follow("Back up", "snapshot save")
+	restore := ns.withIdle(ns.block("Restore", "sh", "<limitd.backup") + ns.block("Restore", "sh", "delete pvc"))
+	ns.refused(strings.Replace(restore, "--timeout 3m", "--timeout 8s", 1), "timed out")
+	ns.await("kubectl describe pod limitd-idle", `unknown command "idle"`)
 	load.check("new chart with the released image", maxGap)
 
+	ns.want(ns.sh(upgrade+" --dry-run=server --set podSecurityContext.runAsUser=1000"), `"fsGroup":65532,.*"runAsUser":1000`)
 	ns.want(ns.follow("Upgrade", "image.tag"), "the cluster can take this upgrade")
 	ns.want(ns.field("pods "+nodes, "..spec.containers[0].image"), `^(\S+:`+upgradedTag+` ?){3}$`)
 	load.check("rolling upgrade from the release", maxGap)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -31,17 +32,19 @@ func TestTLS(t *testing.T) {
 	trust.ServerName = "limitd." + ns.name + ".svc"
 	issue := func(validity time.Duration) *testcert.Cert {
 		cert := ca.Issue("tls", time.Now().Add(validity), trust.ServerName, "*.limitd-peers."+ns.name+".svc.cluster.local")
-		ns.follow("Secrets and TLS", "limitd-tls")
+		ns.follow("Secrets and TLS", "create secret")
 		return cert
 	}
 	issue(time.Hour)
+	ns.createBackupClaim()
 	// Without --wait, the policy's Job starts before the cluster has formed.
-	ns.sh(install + " --set-file policy=" + examples + "02-otp.toml" +
+	ns.sh(install + backups + " --set-file policy=" + examples + "02-otp.toml" +
 		" --set tlsSecret=limitd-tls,listeners.grpc=true,listeners.redisCluster=true,listeners.sentinel=true")
 	ns.awaitVoters(3)
 	ns.want(ns.sh(policies), "otp")
 	load := ns.startLoad("limitd", trust)
 	ns.checkPorts(trust)
+	ns.want(ns.runBackupJob("backup"), "/backups/limitd-")
 
 	renewed := issue(2 * time.Hour)
 	for i := range 3 {
@@ -63,6 +66,37 @@ func TestTLS(t *testing.T) {
 	ns.refused(upgrade+" --set replicas=2", "still members: limitd-2") // the check logs in over TLS
 	ns.follow("Upgrade", "rollout restart")
 	load.check("rolling restart", maxGap)
+}
+
+func TestChangedLogin(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.follow("Install", "helm install")
+	old := ns.secret("limitd", "password")
+	replace := func(password string) {
+		ns.sh(`kubectl patch secret limitd --patch '{"stringData": {"password": "` + password + `"}}'`)
+	}
+	replace("unknown-to-the-pods")
+	ns.refused(upgrade+restartPods, "WRONGPASS", "Secrets and TLS", skipCheck)
+	replace(old)
+	ns.await("kubectl exec limitd-0 -- limitd cluster wait --timeout 10s", "")
+
+	const passwords = "NEW='a new \"password\"'\n"
+	add := ns.block("Change the password", "sh", "$lines")
+	ns.sh(passwords + "OLD=" + old + "\n" + add)
+	withOld := "kubectl exec limitd-0 -- limitd health --password " + old
+	ns.sh(withOld)
+	ns.sh(passwords + `kubectl create secret generic client --from-literal=password="$NEW"`)
+	load := ns.startLoad("client", nil)
+	function, _, _ := strings.Cut(add, "\nset_passwords ")
+	ns.sh(passwords + function + "\n" + ns.block("Change the password", "sh", `set_passwords "${NEW`))
+	ns.refused(withOld, "WRONGPASS")
+	load.check("removal of the old password", maxGap)
+
+	testcert.NewCA(ns.dir, "ca").Issue("tls", time.Now().Add(time.Hour), "*.limitd-peers."+ns.name+".svc.cluster.local")
+	ns.follow("Secrets and TLS", "create secret")
+	ns.refused(upgrade+" --set tlsSecret=limitd-tls", "does not use TLS", skipCheck)
+	ns.want(ns.follow("Secrets and TLS", "upgradeCheck"), "the cluster can take this upgrade")
 }
 
 // checkPorts calls the Service's other ports.
@@ -100,7 +134,9 @@ service: {type: NodePort, annotations: {internal: "true"}}
 podSecurityContext: {runAsUser: 1000670000, runAsGroup: null, fsGroup: 1000670000}
 extraVolumes: [{name: app, secret: {secretName: app}}]
 extraVolumeMounts: [{name: app, mountPath: /etc/app}]
-env: [{name: LIMITD_LOG_FORMAT, valueFrom: {secretKeyRef: {name: app, key: format}}}]
+env:
+  - {name: LIMITD_LOG_FORMAT, valueFrom: {secretKeyRef: {name: app, key: format}}}
+  - {name: GOMEMLIMIT, valueFrom: {resourceFieldRef: {containerName: limitd, resource: limits.memory}}}
 config: |
   [[user]]
   name = "app"

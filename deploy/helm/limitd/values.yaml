@@ -62,7 +62,7 @@ antiAffinity: required
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-podAnnotations: {}
+podAnnotations: {} # also for the pod of upgradeCheck
 podLabels: {} # also for the pods of the Jobs
 clusterDomain: cluster.local
 
@@ -90,8 +90,10 @@ jobResources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 512Mi}
 
-# A pod's name, such as limitd-0. It stops the cluster, and leaves that pod idle for a restore or recovery.
-maintenance: ""
+# The pod for a restore or recovery, which only helm template renders. See docs/kubernetes.md.
+idle:
+  volume: "" # scratch: a temporary one; new: a new claim for the first pod; or the name of a pod's claim
+  backups: false # mounts backup.existingClaim
 
 # Scheduled backups. See docs/kubernetes.md.
 backup:

@@ -3,8 +3,7 @@
 {{- $name := include "limitd.name" . }}
 {{- $scheme := ternary "HTTP" "HTTPS" (empty .Values.tlsSecret) }}
 {{- /* helm upgrade --reuse-values does not add new defaults. */}}
-{{- $drain := ternary .Values.drainSeconds 5 (hasKey .Values "drainSeconds") | int }}
-{{- $backups := and .Values.maintenance (.Values.backup).existingClaim -}}
+{{- $drain := ternary .Values.drainSeconds 5 (hasKey .Values "drainSeconds") | int -}}
 metadata:
   labels: {{- include "limitd.podLabels" (list . "limitd") | nindent 4 }}
   annotations:
@@ -46,13 +45,7 @@ spec:
         # For subcommands under kubectl exec.
         - {name: LIMITD_ADDR, value: "$(POD_NAME).{{ include "limitd.domain" . }}:6380"}
         {{- include "limitd.loginEnv" . | nindent 8 }}
-        {{- if .Values.maintenance }}
-        - {name: LIMITD_CLUSTER_SECRET_FILE, value: /etc/limitd/secrets/cluster-secret}
-        {{- end }}
         {{- with .Values.env }}{{ toYaml . | nindent 8 }}{{ end }}
-      {{- if .Values.maintenance }}
-      args: [idle] # and no ports, so that the Service has no endpoint
-      {{- else }}
       args: {{- include "limitd.serveArgs" . | nindent 8 }}
       ports:
         - {name: resp, containerPort: 6380}
@@ -79,30 +72,12 @@ spec:
         preStop: # serve until every proxy has dropped this pod
           sleep: {seconds: {{ $drain }}}
       {{- end }}
-      {{- end }}
       resources: {{ toJson .Values.resources }}
       volumeMounts:
         - {name: data, mountPath: /data}
         - {name: tmp, mountPath: /tmp}
         {{- include "limitd.serveMounts" . | nindent 8 }}
-        {{- if $backups }}
-        - {name: backups, mountPath: /backups, readOnly: true}
-        {{- end }}
-  volumes:
-    - {name: tmp, emptyDir: {}}
-    - name: config
-      configMap: {name: {{ $name }}}
-    - name: secrets
-      secret: {secretName: {{ include "limitd.secret" . | quote }}, defaultMode: 0440}
-    {{- if .Values.tlsSecret }}
-    - name: tls
-      secret: {secretName: {{ .Values.tlsSecret | quote }}, defaultMode: 0440}
-    {{- end }}
-    {{- with .Values.extraVolumes }}{{ toYaml . | nindent 4 }}{{ end }}
-    {{- with $backups }}
-    - name: backups
-      persistentVolumeClaim: {claimName: {{ quote . }}}
-    {{- end }}
+  volumes: {{- include "limitd.volumes" . | nindent 4 }}
 {{- end -}}
 
 {{/* The pods restart when this changes. */}}

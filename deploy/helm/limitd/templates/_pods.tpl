@@ -15,9 +15,16 @@ values that are newer than the first chart have their defaults here too.
 
 {{- define "limitd.podSettings" -}}
 {{- $security := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") -}}
-{{- $user := dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532 -}}
-{{- range $key, $value := ternary .Values.podSecurityContext $user (hasKey .Values "podSecurityContext") -}}
-{{- $security = ternary (omit $security $key) (set $security $key $value) (kindIs "invalid" $value) -}}
+{{- /* Values that are reused from the first chart lack idle, and the defaults of podSecurityContext. */ -}}
+{{- if not (hasKey .Values "idle") -}}
+{{- $security = merge $security (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532) -}}
+{{- end -}}
+{{- range $key, $value := .Values.podSecurityContext -}}
+{{- if kindIs "invalid" $value -}}
+{{- $security = omit $security $key -}}
+{{- else -}}
+{{- $security = set $security $key $value -}}
+{{- end -}}
 {{- end -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
@@ -84,4 +91,30 @@ securityContext:
 {{- with .Values.extraVolumeMounts }}
 {{ toYaml . }}
 {{- end }}
+{{- end -}}
+
+{{/* The volumes of limitd.serveMounts, and one for /tmp. */}}
+{{- define "limitd.volumes" -}}
+- {name: tmp, emptyDir: {}}
+- name: config
+  configMap: {name: {{ include "limitd.name" . }}}
+- name: secrets
+  secret: {secretName: {{ include "limitd.secret" . | quote }}, defaultMode: 0440}
+{{- if .Values.tlsSecret }}
+- name: tls
+  secret: {secretName: {{ .Values.tlsSecret | quote }}, defaultMode: 0440}
+{{- end }}
+{{- with .Values.extraVolumes }}
+{{ toYaml . }}
+{{- end }}
+{{- end -}}
+
+{{/* The spec of a node's claim. */}}
+{{- define "limitd.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: {storage: {{ quote .Values.storage.size }}}
 {{- end -}}

@@ -10,9 +10,6 @@ metadata:
 spec:
   schedule: {{ $backup.schedule | default "17 * * * *" | quote }}
   concurrencyPolicy: Forbid
-  {{- if .Values.maintenance }}
-  suspend: true
-  {{- end }}
   jobTemplate:
     spec:
       backoffLimit: 2

@@ -13,6 +13,9 @@ ttlSecondsAfterFinished: 3600
 template:
   metadata:
     labels: {{- include "limitd.podLabels" (list . "limitd-check") | nindent 6 }}
+    {{- with .Values.podAnnotations }}
+    annotations: {{ toJson . }}
+    {{- end }}
   spec:
     restartPolicy: Never
     {{- include "limitd.podSettings" . | nindent 4 }}
@@ -20,7 +23,7 @@ template:
     serviceAccountName: {{ quote .Values.serviceAccount.name }}
     {{- end }}
     containers:
-      - name: check
+      - name: limitd # as in the StatefulSet, because env may refer to it
         {{- include "limitd.container" . | nindent 8 }}
         args: {{- include "limitd.serveArgs" . | nindent 10 }}
           - --check
@@ -72,7 +75,7 @@ template:
       {{- end }}
 {{- end }}
 
-{{- if and (ne (.Values.upgradeCheck).enabled false) (not .Values.maintenance) }}
+{{- if ne (.Values.upgradeCheck).enabled false }}
 {{- $job := include "limitd.checkJob" . }}
 apiVersion: v1
 kind: ConfigMap

@@ -39,7 +39,7 @@ template:
 {{- end }}
 
 {{- if and .Values.policy .Values.regionalOf }}{{ fail "policy would replace the voters' policies: set it in their release, not with regionalOf" }}{{ end }}
-{{- if and .Values.policy (not .Values.maintenance) }}
+{{- if .Values.policy }}
 {{- $job := include "limitd.policyJob" . }}
 apiVersion: v1
 kind: ConfigMap

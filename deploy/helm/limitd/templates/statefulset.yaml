@@ -8,6 +8,11 @@
 {{- fail (printf "storage.size is %s, but the StatefulSet has %s and cannot change it: follow \"Grow the volumes\" in docs/kubernetes.md, or set storage.size=%s" $.Values.storage.size $size $size) }}
 {{- end }}
 {{- end }}
+{{- /* After an uninstall, only the volumes show that the cluster has more members. */}}
+{{- $next := printf "data-%s-%d" $name (int .Values.replicas) }}
+{{- if and .Release.IsInstall (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $next) }}
+{{- fail (printf "replicas is %d, but the claim %s is left from a larger cluster: install with the former replicas and then scale down, or delete all of its claims to start a new cluster" (int .Values.replicas) $next) }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -15,21 +20,7 @@ metadata:
   {{- include "limitd.metadata" . | nindent 2 }}
 spec:
   serviceName: {{ $name }}-peers
-  {{- if .Values.maintenance }}
-  {{- $ordinal := trimPrefix (printf "%s-" $name) .Values.maintenance | atoi }}
-  {{- if or (ne .Values.maintenance (printf "%s-%d" $name $ordinal)) (lt $ordinal 0) (ge $ordinal (int .Values.replicas)) }}
-  {{- fail (printf "maintenance is %q: name one of the pods, such as %s-0" .Values.maintenance $name) }}
-  {{- end }}
-  {{- if and $ordinal (semverCompare "<1.27-0" .Capabilities.KubeVersion.Version) }}
-  {{- fail (printf "maintenance of another pod than %s-0 needs Kubernetes 1.27" $name) }}
-  {{- end }}
-  replicas: 1
-  {{- if $ordinal }}
-  ordinals: {start: {{ $ordinal }}}
-  {{- end }}
-  {{- else }}
   replicas: {{ .Values.replicas }}
-  {{- end }}
   podManagementPolicy: Parallel # no pod becomes ready without a quorum
   minReadySeconds: 5
   selector:
@@ -37,10 +28,4 @@ spec:
   template: {{- include "limitd.node" . | nindent 4 }}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: {storage: {{ quote .Values.storage.size }}}
+      spec: {{- include "limitd.claim" . | nindent 8 }}
