@@ -90,8 +90,9 @@ func TestVolumes(t *testing.T) {
 	// The survivor stays in the Service, so that on_error can answer. The empty pods do not enter it.
 	ns.want(ns.sh("kubectl get pods "+nodes), `limitd-0 +0/1`, `limitd-1 +1/1`, `limitd-2 +0/1`)
 	ns.sh(stop)
-	ns.interrupt(recovery, "kubectl delete pod limitd-idle &&")
 	ns.sh(recovery)
+	ns.refused(recovery, "already the only voter")
+	ns.follow("Recover from a lost quorum", "helm upgrade")
 	ns.awaitVoters(3)
 	load.check("recovery", outage)
 }
