@@ -4,12 +4,12 @@ import (
 	"maps"
 	"strconv"
 
-	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/policy"
 	"limitd/internal/store/data"
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 )
 
 // Asynchronous calls are answered before their entry commits. This file decides which calls
@@ -17,19 +17,16 @@ import (
 // are the caller's.
 
 // Timing says when the answer of a decided call may leave.
-type Timing uint8
+type Timing = state.Timing
 
 const (
-	AfterCommit Timing = iota // the call is synchronous
-	Early                     // at once
-	OverAmount                // after the commit, because too much of a limit is uncommitted
+	AfterCommit = state.AfterCommit
+	Early       = state.Early
+	OverAmount  = state.OverAmount
 )
 
 // TimingOf returns the timing of a call that a round has decided.
 func TimingOf(c *Call) Timing { return c.timing }
-
-// uncommittedShare is the part of a limit that may be uncommitted, unless it is a single charge.
-const uncommittedShare = 100
 
 // Asynchronous reports whether all the calls are expected to be. Only such calls may be decided
 // in a round above another. The round has the last word; see [TimingOf].
@@ -67,55 +64,39 @@ func (r *Round) chooseTiming(c *Call) {
 	if c.Op == Check || c.Op == Exec {
 		doc = r.document()
 	}
-	if r.timing = AfterCommit; r.turn.Version >= fsm.VersionAsync && !r.barrier && c.asynchronous(c.Async, doc) {
-		r.timing = Early
+	if r.tx.Timing = AfterCommit; r.tx.Turn.Version >= fsm.VersionAsync && !r.tx.Barrier && c.asynchronous(c.Async, doc) {
+		r.tx.Timing = Early
 	}
 }
-
-// synchronously makes the answer of the present call wait for the commit.
-func (r *Round) synchronously() { r.timing = AfterCommit }
 
 // uncommitted reports whether a stored answer may yet be lost. Its repeat then waits for the
 // commit, because the first call may be waiting for it too.
 func (r *Round) uncommitted(k txn.Key, ident []byte) bool {
 	changed := r.tx.Changed(k, ident)
 	if changed {
-		r.synchronously()
+		r.tx.Synchronously()
 	}
 	return changed
 }
 
-// tally counts a charge of an asynchronous call against the bound on uncommitted units.
-func (r *Round) tally(k txn.Key, ident []byte, cost int64, v *algo.Verdict) {
-	switch {
-	case r.timing == AfterCommit:
-	case cost < 0:
-		r.synchronously()
-	default:
-		if before := r.tx.Tally(k, ident, cost); before > 0 && cost > v.Limit/uncommittedShare-before {
-			r.timing = OverAmount
-		}
-	}
-}
-
 // Stackable reports whether a round can begin above this one. It cannot after administration
 // or a flush, whose effects are not only records.
-func (r *Round) Stackable() bool { return !r.barrier }
+func (r *Round) Stackable() bool { return !r.tx.Barrier }
 
 // BeginAbove starts the round on the state that below will leave, whose Entry has been taken.
 // If that is applied, call Rebase. Otherwise the round is worthless.
 func (r *Round) BeginAbove(below *Round, number uint64) {
-	r.Begin(below.turn, number)
-	r.tx.BeginAbove(&below.tx, below.turn.Base)
-	r.tab, r.scripts, r.tags, r.added = below.tab, below.scripts, below.tags, below.added
+	r.Begin(below.tx.Turn, number)
+	r.tx.Stack(&below.tx)
+	r.counters.Stack(&below.counters)
+	r.scripts = below.scripts
 	maps.Copy(r.ids, below.ids)
 	maps.Copy(r.holds, below.holds)
 }
 
 // Rebase continues the round on the table, which now holds the effects of below.
 func (r *Round) Rebase(below *Round, turn fsm.Turn) {
-	r.tx.Detach()
-	r.turn.Base, r.turn.Version, r.added = turn.Base, turn.Version, r.added-below.added
+	r.tx.Unstack(&below.tx, turn)
 	subtract(r.ids, below.ids)
 	subtract(r.holds, below.holds)
 	r.Advance(turn.At)
@@ -131,14 +112,13 @@ func subtract(from, counts map[Owner]int) {
 
 // Advance moves the time of the round's further calls, and of its entry, forward.
 func (r *Round) Advance(now int64) {
-	if now > r.now && len(r.final) == 0 {
-		r.now, r.turn.At = now, now
+	if now > r.tx.Now && len(r.final) == 0 {
 		r.tx.Advance(now)
 	}
 }
 
 // Turn is what the round's entry is decided on.
-func (r *Round) Turn() fsm.Turn { return r.turn }
+func (r *Round) Turn() fsm.Turn { return r.tx.Turn }
 
 // HalfFull reports whether the rest of the round should be kept for calls that have queued.
 func (r *Round) HalfFull() bool { return r.filled(2) }
@@ -150,7 +130,7 @@ type Receipt struct{ Run, Round uint64 }
 // Sign stores the receipt in the round's entry, where [CommandCommitted] finds it, and reports
 // whether that worked. The low byte of Run selects the record, so a later run can replace it.
 func (r *Round) Sign(x Receipt) bool {
-	value := record.Receipt(x).Append(r.next[:0])
+	value := record.Receipt(x).Append(r.tx.Scratch[:0])
 	return r.tx.Put(r.receiptKey(x.Run), record.ReceiptSubkey, value, forever) == nil
 }
 
@@ -166,7 +146,7 @@ func (r *Round) committed(_ *Call, args [][]byte) Reply {
 	for ; len(args) >= 2; args = args[2:] {
 		run, _ := strconv.ParseUint(string(args[0]), 10, 64)
 		round, err := strconv.ParseUint(string(args[1]), 10, 64)
-		last, _ := load(r, &r.tx, r.receiptKey(run), record.ReceiptSubkey, record.DecodeReceipt)
+		last, _ := state.Load(&r.tx, r.receiptKey(run), record.ReceiptSubkey, record.DecodeReceipt)
 		if err != nil || last.Run != run || last.Round < round {
 			return data.Bool(false)
 		}

@@ -61,7 +61,7 @@ func (r *Round) shapeRecord() *shapeCache {
 	if found {
 		var err error
 		read.BanShapes, err = record.DecodeBanShapes(b)
-		if r.decoded(err); err != nil {
+		if r.tx.Decoded(err); err != nil {
 			return &shapeCache{}
 		}
 	}
@@ -88,15 +88,15 @@ func (r *Round) countShape(c *Call, shape policy.Shape, before, after int64) err
 	if shapes[i].Permanent += int64(oneIf(after == forever)) - int64(oneIf(before == forever)); after != forever {
 		shapes[i].Until = max(shapes[i].Until, after)
 	}
-	shapes = slices.DeleteFunc(shapes, func(s record.BanShape) bool { return s.Permanent <= 0 && s.Until <= r.now })
+	shapes = slices.DeleteFunc(shapes, func(s record.BanShape) bool { return s.Permanent <= 0 && s.Until <= r.tx.Now })
 	if len(shapes) > maxBanShapes {
 		return fmt.Errorf("bans already use %d different attributes, types and lengths of ranges; remove some", maxBanShapes)
 	}
-	expiry := r.now
+	expiry := r.tx.Now
 	for _, s := range shapes {
 		expiry = max(expiry, s.Until, forever*min(1, s.Permanent))
 	}
-	r.put(c, r.shapesKey(), record.ShapesSubkey, (&record.BanShapes{Changed: r.now, Shapes: shapes}).Append(r.next[:0]), expiry)
+	r.put(c, r.shapesKey(), record.ShapesSubkey, (&record.BanShapes{Changed: r.tx.Now, Shapes: shapes}).Append(r.tx.Scratch[:0]), expiry)
 	return nil
 }
 
@@ -106,13 +106,13 @@ func banIdent(scope []byte, t *policy.Target) []byte {
 
 // knownUnbanned reports whether the check's local pass found no ban, and none has been added since.
 func (r *Round) knownUnbanned(k *PolicyCheck, p *policy.Policy) bool {
-	return k.unbannedAt != 0 && k.planned == p && r.mayHave(record.BanSpace) && r.shapeRecord().Changed < k.unbannedAt
+	return k.unbannedAt != 0 && k.planned == p && r.tx.MayHave(record.BanSpace) && r.shapeRecord().Changed < k.unbannedAt
 }
 
 // findBans sets the ban of each item, and reports whether any has one.
 func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 	var shapes []record.BanShape
-	if r.mayHave(record.BanSpace) {
+	if r.tx.MayHave(record.BanSpace) {
 		shapes = r.banShapes()
 	}
 	for i := range items {
@@ -139,14 +139,14 @@ func (r *Round) findBan(it *Item, p *policy.Policy, shape *policy.Shape, value [
 	}
 	r.system.Range(r.system.Key(record.BanSpace, key), func(ident []byte, v txn.Value) {
 		scope, err := record.DecodeBanScope(ident)
-		r.decoded(err)
+		r.tx.Decoded(err)
 		if string(scope.Policy) != p.Name && string(scope.Policy) != policy.AllPolicies || addr.IsValid() && !scope.Range.Contains(addr) {
 			return
 		}
 		ban, err := record.DecodeBan(v.Head)
-		r.decoded(err)
+		r.tx.Decoded(err)
 		x := Result{Reason: policy.Banned, Key: policy.BanKey(string(ban.Text))}
-		if x.RetryAfter, x.ResetAfter = v.Expiry-r.now, v.Expiry-r.now; v.Expiry == forever {
+		if x.RetryAfter, x.ResetAfter = v.Expiry-r.tx.Now, v.Expiry-r.tx.Now; v.Expiry == forever {
 			x.RetryAfter, x.ResetAfter = algo.Never, 0
 		}
 		it.ban.merge(&x)
@@ -174,16 +174,16 @@ func (r *Round) addBan(c *Call, args [][]byte) (Reply, error) {
 		return Reply{}, err
 	}
 	targets, err := doc.Targets(string(scope), attr)
-	r.listed += len(doc.Policies) / 16
+	r.tx.Listed += len(doc.Policies) / 16
 	var added Banned
 	for i := 0; i < len(targets) && err == nil; i++ {
 		t := &targets[i]
 		k, ident := r.tx.Key(record.BanSpace, t.Key), banIdent(scope, t)
 		_, before, exists := r.tx.Get(k, ident)
-		if r.bans += int(oneIf(!exists)); !exists && r.tab.Len(record.BanSpace)+r.bans > MaxBans {
+		if r.bans += int(oneIf(!exists)); !exists && r.tx.Table.Len(record.BanSpace)+r.bans > MaxBans {
 			return Reply{}, fmt.Errorf("there are already %d bans; remove some, or ban ranges", MaxBans)
 		}
-		value := (&record.Ban{Text: []byte(t.Text), At: r.now, User: []byte(c.Body.Actor), Note: []byte(note)}).Append(nil)
+		value := (&record.Ban{Text: []byte(t.Text), At: r.tx.Now, User: []byte(c.Body.Actor), Note: []byte(note)}).Append(nil)
 		r.put(c, k, ident, value, until)
 		err = r.countShape(c, t.Shape, before, until)
 		r.emit(c, Event{Type: EventBan, Policy: string(scope), Key: t.Text, Note: note, Detail: "banned" + r.lasting(until)})
@@ -205,7 +205,7 @@ func (r *Round) removeBan(c *Call, args [][]byte) (Reply, error) {
 		regions = append(regions, s.Region)
 	}
 	reply, doc := Reply{Type: ReplyInt}, r.document()
-	r.listed += len(doc.Policies) / 16
+	r.tx.Listed += len(doc.Policies) / 16
 	for _, t := range doc.Readings(attr, regions...) {
 		k, ident := r.tx.Key(record.BanSpace, t.Key), banIdent(scope, &t)
 		if _, before, exists := r.tx.Get(k, ident); exists && err == nil {
@@ -221,7 +221,7 @@ func (r *Round) removeBan(c *Call, args [][]byte) (Reply, error) {
 func (r *Round) describeBan(ident, value []byte, expiry int64) Ban {
 	scope, badScope := record.DecodeBanScope(ident)
 	ban, err := record.DecodeBan(value)
-	r.decoded(cmp.Or(badScope, err))
+	r.tx.Decoded(cmp.Or(badScope, err))
 	return Ban{
 		Policy: string(scope.Policy), Key: string(ban.Text), ExpiresInMS: r.millisUntil(expiry),
 		Time: r.date(ban.At), User: string(ban.User), Note: string(ban.Note),
@@ -232,7 +232,7 @@ func (r *Round) describeBan(ident, value []byte, expiry int64) Ban {
 func (e *Engine) Bans(cursor uint64, now int64) (list []Ban, next uint64) {
 	r := e.reader(now)
 	next = r.scan(record.BanSpace, cursor, pageKeys, func(key []byte) {
-		r.tab.Records(r.tab.Hash(record.BanSpace, key), record.BanSpace, key, func(x fsm.Record) {
+		r.tx.Table.Records(r.tx.Table.Hash(record.BanSpace, key), record.BanSpace, key, func(x fsm.Record) {
 			if len(key) > 0 && x.Expiry > now {
 				list = append(list, r.describeBan(x.Ident, x.State, x.Expiry))
 			}

@@ -17,7 +17,7 @@ const (
 )
 
 func (r *Round) calendarOffset(*Call, [][]byte) Reply {
-	return Reply{Type: ReplyInt, Int: r.offset / 1e6}
+	return Reply{Type: ReplyInt, Int: r.tx.Offset / 1e6}
 }
 
 // setCalendar sets the offset between cluster time and the date. The same entry moves the
@@ -29,7 +29,7 @@ func (r *Round) setCalendar(_ *Call, args [][]byte) Reply {
 	}
 	ms, err := strconv.ParseInt(string(args[0]), 10, 64)
 	offset := ms * 1e6
-	if err != nil || offset/1e6 != ms || !algo.ValidOffset(r.now, offset) {
+	if err != nil || offset/1e6 != ms || !algo.ValidOffset(r.tx.Now, offset) {
 		return Reply{Type: ReplyError, Text: "ERR offset_ms must be a whole number of milliseconds, within 73 years, that gives a date from 1934 to 2115"}
 	}
 	idents := map[string]bool{}
@@ -38,15 +38,15 @@ func (r *Round) setCalendar(_ *Call, args [][]byte) Reply {
 			idents[string(ident)] = true
 		}
 	}
-	if offset != r.offset {
-		r.tab.Idents(r.now, note)
+	if offset != r.tx.Offset {
+		r.tx.Table.Idents(r.tx.Now, note)
 		for _, e := range r.tx.Effects() {
 			note(e.Ident)
 		}
 	}
 	r.final = []fsm.Effect{{Op: fsm.OpSetOffset, State: binary.LittleEndian.AppendUint64(nil, uint64(offset))}}
 	for _, ident := range slices.Sorted(maps.Keys(idents)) {
-		if prefix, expiry, ok := algo.Redate([]byte(ident), r.now, offset); ok {
+		if prefix, expiry, ok := algo.Redate([]byte(ident), r.tx.Now, offset); ok {
 			r.final = append(r.final, fsm.Effect{Op: fsm.OpRetime, Ident: []byte(ident), State: prefix, Expiry: expiry})
 		}
 	}

@@ -111,7 +111,7 @@ func (r *Round) restoreProfiles(c *Call, h *holdRecord) {
 		k := r.tx.Key(record.PolicySpace, cl.Key)
 		if !r.hasProfile(k) && !r.hasProfile(r.lastingProfileKey(rule, cl.Key)) {
 			call := &policy.Step{Rule: rule, Key: cl.Key, Mode: rule.Mode, Profile: policy.Profile(cl.Origin.Profile)}
-			purged = append(purged, &step{Step: call, account: account{key: k}})
+			purged = append(purged, &step{Step: call, account: accountOf(k)})
 		}
 	}
 	for _, s := range purged { // only now, because the rules of a budget share one

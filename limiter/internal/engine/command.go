@@ -81,9 +81,7 @@ var commands = map[string]*command{
 func fallible(run func(*Round, *Call, [][]byte) (Reply, error)) func(*Round, *Call, [][]byte) Reply {
 	return func(r *Round, c *Call, args [][]byte) Reply {
 		reply, err := run(r, c, args)
-		if err != nil {
-			c.fail(Invalid, "ERR "+err.Error())
-		}
+		c.failOn(err)
 		return reply
 	}
 }
@@ -137,7 +135,7 @@ func (r *Round) runCommand(c *Call, boundReply bool) {
 	r.tx.Release()
 	if c.changes = !cmd.readOnly && r.tx.Writes() != writes; !cmd.readOnly && cmd.needs == 0 {
 		r.agreed(c)
-		r.barrier = r.barrier || !cmd.routine
+		r.tx.Barrier = r.tx.Barrier || !cmd.routine
 	}
 }
 

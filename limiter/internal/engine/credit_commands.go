@@ -10,6 +10,7 @@ import (
 
 	"limitd/internal/policy"
 	"limitd/internal/syntax"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
 )
 
@@ -19,6 +20,13 @@ const (
 	CommandCreditAdd    = "credit.add"    // units, ttl or "", ID or "", note: a Grant, as JSON
 	CommandCreditRevoke = "credit.revoke" // ID, note: the units taken back
 	CommandCreditList   = "credit.list"   // []Credit, as JSON
+)
+
+// Limits of credits.
+const (
+	MaxGrants      = 1_000_000 // of all keys, counting remembered IDs
+	MaxGrantsOfKey = 256
+	MaxCreditUnits = 1 << 50 // of one grant
 )
 
 // Credit is a grant as it is listed.
@@ -66,17 +74,17 @@ func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte)
 	if err != nil {
 		return Reply{}, err
 	}
-	grants := r.grantsOf(key)
-	if used, expiry := load(r, &r.tx, r.creditIDKey(key, g.id), record.GrantIDSubkey, record.DecodeUsedID); expiry != 0 {
-		if used.Digest != digestOfUse(key, g.Units) {
+	grants := r.ledger.Grants(key)
+	if earlier, used := r.ledger.GrantedBefore(key, &g); used {
+		if !earlier.Same {
 			c.fail(IDTaken, "ERR this ID has granted other units, or to another key; nothing was granted")
 		}
-		g.Left, g.Until = 0, r.now
-		if i := slices.IndexFunc(grants, g.sameID); i >= 0 {
+		g.Left, g.Until = 0, r.tx.Now
+		if i := slices.IndexFunc(grants, func(other ledger.Grant) bool { return other.ID == g.ID }); i >= 0 {
 			g = grants[i]
 		}
 		repeat := Grant{Credit: r.describeGrant(key, &g)}
-		if used.Revoked {
+		if earlier.Revoked {
 			repeat.Warning = "the grant with this ID was revoked or purged; to grant again, use a new ID"
 		}
 		return jsonReply(repeat), nil
@@ -86,14 +94,14 @@ func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte)
 		return Reply{}, fmt.Errorf("credits add to one fixed limit, and rule %s has none or several", rule.Name)
 	case len(grants) >= MaxGrantsOfKey:
 		return Reply{}, fmt.Errorf("this key already has %d grants; revoke some, or grant more units at a time", MaxGrantsOfKey)
-	case (r.tab.Len(record.CreditSpace)+1)/2+r.grants >= MaxGrants:
+	case (r.tx.Table.Len(record.CreditSpace)+1)/2+r.grants >= MaxGrants:
 		return Reply{}, fmt.Errorf("there are already %d grants; revoke some, or let them expire", MaxGrants)
 	}
 	r.grants++
-	r.putGrant(c, key, &g)
+	c.failOn(r.ledger.AddGrant(key, &g))
 	r.extendProfile(c, rule, key, 0)
 	r.emit(c, Event{Type: EventCredit, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: string(g.Note), Value: g.Units,
-		Detail: fmt.Sprintf("%d units, ID %s%s", g.Units, policy.Quote([]byte(g.id)), r.lasting(g.Until))})
+		Detail: fmt.Sprintf("%d units, ID %s%s", g.Units, policy.Quote([]byte(g.ID)), r.lasting(g.Until))})
 	warning := r.caution(c, rule, args)
 	if why := r.document().Ineffective(rule, key, false); why != "" {
 		warning = "the credits have no effect while " + why
@@ -101,20 +109,18 @@ func (r *Round) addCredit(c *Call, rule *policy.Rule, key []byte, args [][]byte)
 	return jsonReply(Grant{r.describeGrant(key, &g), true, warning}), nil
 }
 
-func (g grant) sameID(other grant) bool { return g.id == other.id }
-
-func (r *Round) readGrant(c *Call, args [][]byte) (g grant, err error) {
-	g = grant{id: string(args[2]), Grant: record.Grant{At: r.now, User: []byte(c.Body.Actor), Note: args[3]}}
+func (r *Round) readGrant(c *Call, args [][]byte) (g ledger.Grant, err error) {
+	g = ledger.Grant{ID: string(args[2]), Grant: record.Grant{At: r.tx.Now, User: []byte(c.Body.Actor), Note: args[3]}}
 	g.Units, _ = strconv.ParseInt(string(args[0]), 10, 64)
 	if g.Units < 1 || g.Units > MaxCreditUnits {
 		return g, errors.New("the units must be a whole number from 1 to 2^50")
 	}
 	g.Left = g.Units
-	if g.id == "" {
-		g.id = fmt.Sprintf("%016x", r.newTag())
+	if g.ID == "" {
+		g.ID = fmt.Sprintf("%016x", r.tx.NewTag())
 	}
 	g.Until, err = r.expiryOf(args[1])
-	return g, cmp.Or(checkUsedID(g.id), err, CheckNote(string(g.Note)))
+	return g, cmp.Or(checkUsedID(g.ID), err, CheckNote(string(g.Note)))
 }
 
 // checkUsedID validates the ID of a grant or an adjustment.
@@ -130,13 +136,13 @@ func (r *Round) revokeCredit(c *Call, rule *policy.Rule, key []byte, args [][]by
 		return Reply{}, err
 	}
 	reply := Reply{Type: ReplyInt}
-	for _, g := range r.grantsOf(key) {
-		if g.id == string(args[0]) && g.Until > r.now {
-			reply.Int, g.Left, g.Until, g.revoked = g.Left, 0, r.now, true
-			r.putGrant(c, key, &g)
+	for _, g := range r.ledger.Grants(key) {
+		if g.ID == string(args[0]) && g.Until > r.tx.Now {
+			reply.Int = g.Left
+			c.failOn(r.ledger.Revoke(key, &g))
 			r.extendProfile(c, rule, key, 0)
 			r.emit(c, Event{Type: EventCreditRevoke, Policy: rule.Policy, Rule: rule.Name, Key: policy.FormatKey(key), Note: string(args[1]),
-				Value: reply.Int, Detail: fmt.Sprintf("%d units, ID %s", reply.Int, g.id)})
+				Value: reply.Int, Detail: fmt.Sprintf("%d units, ID %s", reply.Int, g.ID)})
 		}
 	}
 	return reply, nil
@@ -144,15 +150,15 @@ func (r *Round) revokeCredit(c *Call, rule *policy.Rule, key []byte, args [][]by
 
 func (r *Round) listCredits(_ *Call, _ *policy.Rule, key []byte, _ [][]byte) (Reply, error) {
 	list := []Credit{}
-	for _, g := range r.grantsOf(key) {
+	for _, g := range r.ledger.Grants(key) {
 		list = append(list, r.describeGrant(key, &g))
 	}
 	return jsonReply(list), nil
 }
 
-func (r *Round) describeGrant(key []byte, g *grant) Credit {
+func (r *Round) describeGrant(key []byte, g *ledger.Grant) Credit {
 	return Credit{
-		ID: g.id, Key: policy.FormatKey(key), Units: g.Units, Remaining: usable(&g.Grant, r.now),
+		ID: g.ID, Key: policy.FormatKey(key), Units: g.Units, Remaining: g.Usable(r.tx.Now),
 		ExpiresInMS: r.millisUntil(g.Until), Time: r.date(g.At), User: string(g.User), Note: string(g.Note),
 	}
 }

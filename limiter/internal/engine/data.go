@@ -39,16 +39,16 @@ func init() {
 // dataHost is a round as data commands see it.
 type dataHost Round
 
-func (h *dataHost) Stamp() uint64 { return (*Round)(h).newTag() }
+func (h *dataHost) Stamp() uint64 { return h.tx.NewTag() }
 
-func (h *dataHost) Room(bytes int) string { return (*Round)(h).allocate(int64(bytes), checkReserve) }
+func (h *dataHost) Room(bytes int) string { return h.tx.RoomForData(bytes) }
 
 func (r *Round) runData(c *Call, cmd *data.Command, args [][]byte) Reply {
-	r.db.Host, r.db.Tx, r.db.NS, r.db.Offset = (*dataHost)(r), &r.tx, c.NS, r.offset
+	r.db.Host, r.db.Tx, r.db.NS, r.db.Offset = (*dataHost)(r), &r.tx.Txn, c.NS, r.tx.Offset
 	r.db.ResetLimit = false
 	reply := r.db.Run(cmd, args)
 	if r.db.ResetLimit {
-		r.synchronously()
+		r.tx.Synchronously()
 	}
 	return reply
 }
@@ -59,7 +59,7 @@ func (r *Round) fingerprint(ns uint8, key []byte) string {
 	r.tx.Range(r.tx.Key(ns, key), func(ident []byte, v txn.Value) {
 		sum := sha256.Sum256(slices.Concat(appendVarints(appendBytes(nil, ident), v.Expiry), v.Head, v.Tail))
 		subtle.XORBytes(all[:], all[:], sum[:])
-		r.listed += 1 + v.Len()/512
+		r.tx.Listed += 1 + v.Len()/512
 	})
 	return string(all[:])
 }
@@ -90,15 +90,15 @@ const maxSortedKeys = 1000
 func (r *Round) matchingKeys(c *Call, args [][]byte) Reply {
 	records, pattern := 0, args[0]
 	for ns := range 256 {
-		records += r.tab.Len(uint8(ns))
+		records += r.tx.Table.Len(uint8(ns))
 	}
 	if records > MaxKeysRecords {
 		return data.Error(fmt.Sprintf("ERR KEYS is refused above %d stored records, and there are %d; use SCAN", MaxKeysRecords, records))
 	}
-	keys, _ := r.tab.Scan(c.NS, 0, 1<<30, r.now)
+	keys, _ := r.tx.Table.Scan(c.NS, 0, 1<<30, r.tx.Now)
 	written := r.tx.Written(c.NS)
 	keys = append(keys, written...)
-	pending := len(written) > 0 || r.barrier // a flush may have removed any
+	pending := len(written) > 0 || r.tx.Barrier // a flush may have removed any
 	work := 256 + records
 	for _, key := range keys {
 		work += 1 + len(key)*len(pattern)/256
@@ -107,7 +107,7 @@ func (r *Round) matchingKeys(c *Call, args [][]byte) Reply {
 		return data.Error("ERR the pattern is too long for this many keys; use SCAN")
 	}
 	keys = slices.DeleteFunc(keys, func(key []byte) bool {
-		return !glob.Match(pattern, key) || !c.Body.user().MayUse(key) || pending && r.records(r.tx.Key(c.NS, key)) == 0
+		return !glob.Match(pattern, key) || !c.Body.user().MayUse(key) || pending && r.tx.Records(r.tx.Key(c.NS, key)) == 0
 	})
 	if pending || len(keys) <= maxSortedKeys {
 		slices.SortFunc(keys, bytes.Compare)

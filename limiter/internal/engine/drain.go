@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"limitd/algo"
+	"limitd/limiter/internal/counter"
 )
 
 // A drain makes a limit follow what a provider has said. It names the result instead of a
@@ -31,35 +32,18 @@ func validateDrain(c *Call, maxPause int64) error {
 // drain answers with what is left afterwards, and the wait for one unit.
 func (r *Round) drain(c *Call) {
 	k, l := c.key(), &c.Limit
-	c.At = r.now
+	c.At = r.tx.Now
 	if c.Body.Pause > 0 {
-		r.pause(c)
+		c.failOn(r.counters.Pause(k, l, c.Body.Pause))
 	} else {
-		excess := r.peek(k, l, 0).Remaining - c.Cost
+		excess := r.counters.Peek(k, l, 0).Remaining - c.Cost
 		if excess > 0 {
-			r.apply(c, k, l, excess, 0, true, &algo.Verdict{})
+			_, err := r.counters.Apply(k, l, counter.Charge{Cost: excess, Force: true}, &algo.Verdict{})
+			c.failOn(err)
 		}
 	}
-	c.Verdict = r.peek(k, l, 1)
+	c.Verdict = r.counters.Peek(k, l, 1)
 	c.Verdict.Allowed = true
-}
-
-// pause ignores holds, so that ending one admits nothing early.
-func (r *Round) pause(c *Call) {
-	var e algo.Effect
-	k, l, size := c.key(), &c.Limit, 0
-	r.view(k, l, func(s algo.State) {
-		size = s.Len()
-		l.Pause(&e, s, algo.Request{Now: r.now, Offset: r.offset}, c.Body.Pause, r.next)
-	})
-	if e.Op == algo.None {
-		return
-	}
-	c.Status = r.room(c, k, growth(l, &e, size), size == 0)
-	if !r.failed(c) {
-		c.Status = r.store(k, l.Ident(), &e, size)
-		c.changes = c.Status == OK
-	}
 }
 
 var drainArgs = codec{

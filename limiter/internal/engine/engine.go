@@ -9,6 +9,9 @@
 //   - [Engine.AnswerLocally] gives the answers that need no write, such as most denials.
 //   - [Engine.Degrade] answers a check that the cluster could not decide.
 //
+// Packages state, counter and ledger do the reading and writing. They return errors, which this
+// package turns into the [Status] of a call.
+//
 // The operation table in ops.go describes each kind of call, and ../../FORMAT.md its encoding.
 package engine
 
@@ -20,6 +23,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/base/pubsub"
 	"limitd/internal/base/refusal"
+	"limitd/limiter/internal/state"
 )
 
 // Config holds the bounds of an engine. The fields are those of limiter.Config.
@@ -43,6 +47,7 @@ type Config struct {
 // Engine is safe for concurrent use.
 type Engine struct {
 	cfg      Config
+	bounds   state.Config
 	f        *fsm.FSM
 	docs     Compiler
 	limits   Limits
@@ -56,7 +61,17 @@ type Engine struct {
 func (e *Engine) Unrecorded() uint64 { return e.unrecorded.Load() }
 
 // New returns an engine over the applied state of f.
-func New(cfg Config, f *fsm.FSM, docs Compiler) *Engine { return &Engine{cfg: cfg, f: f, docs: docs} }
+func New(cfg Config, f *fsm.FSM, docs Compiler) *Engine {
+	e := &Engine{cfg: cfg, f: f, docs: docs}
+	e.bounds = state.Config{
+		Node: cfg.Node, MaxMemory: cfg.MaxMemory, MaxLogEntries: cfg.MaxLogEntries, MaxRecordsPerKey: cfg.MaxRecordsPerKey,
+		DiskLow: cfg.DiskLow, OwnDiskLow: cfg.OwnDiskLow, Parse: e.limits.Parse,
+	}
+	return e
+}
+
+// MemoryReserve returns how many bytes of a memory limit only policy checks and administration can use.
+func MemoryReserve(limit int64) int64 { return state.MemoryReserve(limit) }
 
 // Parse reads a limit expression, from memory if it was read before.
 func (e *Engine) Parse(expr []byte) (algo.Limit, error) { return e.limits.Parse(expr) }

@@ -16,6 +16,7 @@ import (
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 	"limitd/mutant"
 )
 
@@ -86,7 +87,7 @@ type EventPage struct {
 }
 
 func (r *Round) feed() record.Feed {
-	f, _ := load(r, &r.tx, r.tx.Key(record.EventSpace, nil), record.EventSubkey, record.DecodeFeed)
+	f, _ := state.Load(&r.tx, r.tx.Key(record.EventSpace, nil), record.EventSubkey, record.DecodeFeed)
 	return f
 }
 
@@ -96,13 +97,13 @@ func (r *Round) eventKey(class int, n int64) txn.Key {
 
 // eventAt returns the n-th event of a class. It is valid until the transaction is used again.
 func (r *Round) eventAt(class int, n int64) record.Event {
-	e, _ := load(r, &r.tx, r.eventKey(class, n), record.EventSubkey, record.DecodeEvent)
+	e, _ := state.Load(&r.tx, r.eventKey(class, n), record.EventSubkey, record.DecodeEvent)
 	return e
 }
 
 // emit appends an event, unless the call has failed. It fills in the ID, the time and the user.
 func (r *Round) emit(c *Call, e Event) {
-	if c.Status != OK || r.optional || r.share > 0 || r.turn.Version < fsm.VersionOperations {
+	if c.Status != OK || r.share > 0 || r.tx.Turn.Version < fsm.VersionOperations {
 		return
 	}
 	f, class := r.feed(), classOf(e.Type)
@@ -115,7 +116,7 @@ func (r *Round) emit(c *Call, e Event) {
 	}
 	f.Last++
 	stored := record.Event{
-		ID: f.Last, At: r.now, Offset: r.offset, Value: e.Value, Type: []byte(e.Type), Policy: []byte(e.Policy), Rule: []byte(e.Rule),
+		ID: f.Last, At: r.tx.Now, Offset: r.tx.Offset, Value: e.Value, Type: []byte(e.Type), Policy: []byte(e.Policy), Rule: []byte(e.Rule),
 		Key: []byte(e.Key), Detail: []byte(e.Detail), User: []byte(e.User), Note: []byte(e.Note),
 	}
 	if !mutant.On("event-not-stored") || f.Last%5 != 0 {
@@ -127,8 +128,11 @@ func (r *Round) emit(c *Call, e Event) {
 
 // emitAbout is emit for an event on an account. That of a budget goes to the policy that has charged it.
 func (r *Round) emitAbout(c *Call, a *account, e Event) {
-	e.Key = policy.FormatKey(a.key.Name)
-	e.Policy, e.Rule = policy.NamesOf(a.key.Name)
+	if a.optional {
+		return
+	}
+	e.Key = policy.FormatKey(a.CounterKey.Name)
+	e.Policy, e.Rule = policy.NamesOf(a.CounterKey.Name)
 	if a.rule != nil {
 		e.Policy, e.Rule = a.rule.Policy, a.rule.Name
 	}
@@ -145,7 +149,7 @@ func (r *Round) events(_ *Call, args [][]byte) (Reply, error) {
 	if err != nil {
 		return Reply{}, errors.New("SINCE must be a number and a unit, such as 1h, up to 520 weeks")
 	}
-	since = r.now - (since - r.now)
+	since = r.tx.Now - (since - r.tx.Now)
 	matches, err := r.eventFilter(string(args[3]), args[4:])
 	if err != nil {
 		return Reply{}, err
@@ -182,7 +186,7 @@ func (r *Round) events(_ *Call, args [][]byte) (Reply, error) {
 		}
 		x := r.eventAt(class, next[class])
 		next[class]++
-		r.listed++
+		r.tx.Listed++
 		size := len(x.Type) + len(x.Policy) + len(x.Rule) + len(x.Key) + len(x.Detail) + len(x.User) + len(x.Note)
 		e := Event{
 			ID: id, Time: dateOf(x.At + x.Offset), Value: x.Value, Type: string(x.Type), Policy: string(x.Policy), Rule: string(x.Rule),
@@ -201,7 +205,7 @@ func (r *Round) eventFilter(name string, args [][]byte) (func(*Event) bool, erro
 	var readings [][]policy.Target
 	for _, a := range attrs {
 		readings = append(readings, r.document().Readings(a))
-		r.listed += len(r.document().Policies) / 16
+		r.tx.Listed += len(r.document().Policies) / 16
 	}
 	return func(e *Event) bool {
 		if name != "" && e.Policy != name && e.Policy != policy.AllPolicies && e.Type != EventPolicy {
@@ -233,7 +237,7 @@ func (r *Round) expiryOf(ttl []byte) (int64, error) {
 	if err != nil {
 		return 0, errors.New("TTL must be a number and a unit, such as 30d, up to 520 weeks")
 	}
-	return r.now + d, nil
+	return r.tx.Now + d, nil
 }
 
 // millisUntil returns -1 for forever.
@@ -241,7 +245,7 @@ func (r *Round) millisUntil(expiry int64) int64 {
 	if expiry == forever {
 		return -1
 	}
-	return Millis(max(0, expiry-r.now))
+	return Millis(max(0, expiry-r.tx.Now))
 }
 
 // lasting says how long something new lasts, as the end of a phrase.
@@ -249,13 +253,13 @@ func (r *Round) lasting(expiry int64) string {
 	if expiry == forever {
 		return ", no expiry"
 	}
-	if day := int64(24 * time.Hour); (expiry-r.now)%day == 0 {
-		return fmt.Sprintf(", for %dd", (expiry-r.now)/day)
+	if day := int64(24 * time.Hour); (expiry-r.tx.Now)%day == 0 {
+		return fmt.Sprintf(", for %dd", (expiry-r.tx.Now)/day)
 	}
-	return ", for " + algo.FormatDuration(expiry-r.now)
+	return ", for " + algo.FormatDuration(expiry-r.tx.Now)
 }
 
 // date converts a cluster time.
-func (r *Round) date(at int64) time.Time { return dateOf(at + r.offset) }
+func (r *Round) date(at int64) time.Time { return dateOf(at + r.tx.Offset) }
 
 func dateOf(ns int64) time.Time { return time.Unix(0, ns).UTC().Truncate(time.Millisecond) }

@@ -8,6 +8,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/counter"
 	"limitd/limiter/internal/record"
 )
 
@@ -91,7 +92,7 @@ func (r *Round) repeatReserve(c *Call, digest [16]byte) bool {
 	h := r.findHold(c)
 	switch {
 	case h == nil:
-	case h.Settled || h.Until <= r.now || h.Digest != digest:
+	case h.Settled || h.Until <= r.tx.Now || h.Digest != digest:
 		c.Status = HoldTaken
 	case len(c.ID) > 0 && !bytes.Equal(c.ID, h.ID) && r.billsByID(h):
 		c.fail(HoldTaken, "ERR this hold was reserved under another ID, or without one; nothing was reserved. Repeat a check with its first ID")
@@ -118,27 +119,25 @@ func (r *Round) reserveParts(c *Call) {
 	r.atomically(c, func() {
 		for i := 0; i < len(c.Parts) && c.Status == OK; i++ {
 			p := &c.Parts[i]
+			a := accountOf(p.key(c.NS))
 			p.Verdict.Remaining -= p.Cost
 			h.Claims = append(h.Claims, record.Claim{
 				Terms: policy.Terms{Charge: policy.ChargeCommit, Cost: -1}, Key: p.Key, Units: p.Cost,
-				Limits: []record.HeldLimit{r.hold(c, p.key(c.NS), &p.Limit, p.Cost, h.Until)},
+				Limits: []record.HeldLimit{r.hold(c, &a, &p.Limit, p.Cost, h.Until)},
 			})
 		}
 		r.createHold(c, h)
 	})
 }
 
-// hold sets units aside on a limit that has room for them.
-func (r *Round) hold(c *Call, k txn.Key, l *algo.Limit, units, until int64) record.HeldLimit {
-	if units == 0 {
-		return record.HeldLimit{Limit: *l}
-	}
-	r.holds[c.Owner] += 0 // from here on, mayHold is true
-	if r.held(k, l.HeldIdent()).Holds >= MaxHolds {
-		c.Status = HoldsFull
-	}
-	r.changeHeld(c, record.Span{Until: until, Units: units, Holds: 1})
-	return record.HeldLimit{Limit: *l, Units: units, Epoch: r.tree.epoch}
+// MaxHolds is the most live holds on one limit.
+const MaxHolds = counter.MaxHolds
+
+// hold sets units aside on a limit of an account that has room for them.
+func (r *Round) hold(c *Call, a *account, l *algo.Limit, units, until int64) record.HeldLimit {
+	held, err := r.counters.Hold(r.classFor(c, a.optional), a.CounterKey, l, units, until)
+	c.failOn(err)
+	return held
 }
 
 // createHold stores a new hold with the answer that c has.
@@ -152,7 +151,7 @@ func (r *Round) createHold(c *Call, h *holdRecord) {
 
 // addHold stores a hold under a new name, within the user's limit.
 func (r *Round) addHold(c *Call, h *holdRecord) {
-	if c.Status == OK && r.tab.Count(record.HoldSubkey(uint64(c.Owner)))+r.holds[c.Owner] >= r.e.cfg.MaxIDs {
+	if c.Status == OK && r.tx.Table.Count(record.HoldSubkey(uint64(c.Owner)))+r.holds[c.Owner] >= r.e.cfg.MaxIDs {
 		c.fail(HoldsFull, "OOM this user has limits.max_ids holds, counting those that ended within limits.id_ttl; nothing was reserved")
 	}
 	r.putHold(c, h)
@@ -170,8 +169,8 @@ func (r *Round) putHold(c *Call, h *holdRecord) {
 			h.Digest = [16]byte{}
 		}
 	}
-	r.next = h.Append(r.next[:0])
-	r.put(c, r.holdKey(c, h.ns), record.HoldSubkey(uint64(c.Owner)), r.next, h.Until+int64(r.e.cfg.IDTTL))
+	r.tx.Scratch = h.Append(r.tx.Scratch[:0])
+	r.put(c, r.holdKey(c, h.ns), record.HoldSubkey(uint64(c.Owner)), r.tx.Scratch, h.Until+int64(r.e.cfg.IDTTL))
 }
 
 // readHold takes a hold that it cannot decode for a settled one, so that its name stays in use.
@@ -185,5 +184,5 @@ func (e *Engine) readHold(b []byte, ns uint8) *holdRecord {
 
 // newHold begins the hold that a call asks for.
 func (r *Round) newHold(c *Call, ns uint8, digest [16]byte) *holdRecord {
-	return &holdRecord{Hold: record.Hold{Legacy: ns != record.PolicySpace || !r.hasLedger(), Digest: digest, Until: r.now + c.Body.Hold.TTL}, ns: ns}
+	return &holdRecord{Hold: record.Hold{Legacy: ns != record.PolicySpace || !r.tx.HasLedger(), Digest: digest, Until: r.tx.Now + c.Body.Hold.TTL}, ns: ns}
 }

@@ -33,35 +33,40 @@ func (r *Round) commit(c *Call, h *holdRecord) {
 
 // attempt runs fn. If that fails, it discards its writes, spares the call and reports false.
 func (r *Round) attempt(c *Call, fn func()) bool {
-	changes := c.changes
 	r.atomically(c, fn)
 	ok := c.Status == OK
-	c.Status, c.Detail, c.changes = OK, "", c.changes || changes
+	c.Status, c.Detail = OK, ""
 	return ok
 }
 
 // optionally runs fn, as an attempt if it is for a rule that is not enforced.
 func (r *Round) optionally(c *Call, optional bool, fn func()) bool {
-	if !optional {
-		fn()
-		return true
+	if optional {
+		return r.attempt(c, fn)
 	}
-	r.optional = true
-	ok := r.attempt(c, fn)
-	r.optional = false
-	return ok
+	fn()
+	return true
 }
 
-func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
-	a, units := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}, int64(0)
-	if cl.Charge == policy.ChargeCommit || cl.Charge == policy.ChargeFailure && c.Body.Hold.Outcome == Failure {
-		units = cl.Units
-	}
+// accountOfClaim returns the account that a claim is committed to. Its events follow the mode in
+// force, whatever that was at the hold.
+func (r *Round) accountOfClaim(h *holdRecord, cl *record.Claim) account {
+	a := accountOf(r.tx.Key(h.ns, cl.Key))
 	if h.ns == record.PolicySpace {
 		r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
 	}
-	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units, announces(a.rule, h, cl)) }) {
-		a.discard()
+	a.quiet = true
+	a.optional = !announces(a.rule, h, cl)
+	return a
+}
+
+func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
+	a, units := r.accountOfClaim(h, cl), int64(0)
+	if cl.Charge == policy.ChargeCommit || cl.Charge == policy.ChargeFailure && c.Body.Hold.Outcome == Failure {
+		units = cl.Units
+	}
+	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, units) }) {
+		a.Discard()
 	}
 	if units == 0 || h.ns != record.PolicySpace {
 		return
@@ -72,15 +77,15 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 		r.keepSpent(c, &a, units)
 	}
 	if a.rule != nil {
-		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
+		r.extendProfile(c, a.rule, cl.Key, a.KeptUntil())
 	}
 }
 
-func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int64, announced bool) {
+func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int64) {
 	q := &c.Body.Hold
 	resets := cl.ResetOnSuccess && q.Outcome == Success
 	var events *gauge
-	if announced && units > 0 && !resets {
+	if !a.optional && units > 0 && !resets {
 		events = r.gaugeFor(a.rule, cl)
 	}
 	left := int64(math.MaxInt64)
@@ -89,7 +94,7 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 		case l.Algorithm == algo.Concurrent:
 			continue
 		case resets:
-			r.remove(c, a.key, l.Ident())
+			r.remove(c, a.CounterKey, l.Ident())
 			continue
 		case units == 0:
 			continue
@@ -100,20 +105,17 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 		}
 		q.Overrun = q.Overrun || units > cl.Limits[i].Units && !cl.Optional
 	}
-	optional := r.optional
-	r.optional = !announced // events follow the mode in force, whatever it was at the hold
 	if events != nil {
 		r.announce(c, events)
 	}
 	r.blockIfExhausted(c, a, &cl.Terms, left)
-	r.optional = optional
 	if cl.Charge == policy.ChargeFailure && q.Outcome == Failure {
-		r.startGap(c, a.key, &cl.Terms)
+		r.startGap(c, a, &cl.Terms)
 	} else if resets {
-		r.remove(c, a.key, record.GapSubkey)
+		r.remove(c, a.CounterKey, record.GapSubkey)
 	}
 	if cl.Ratio.Window > 0 && q.Outcome != NoOutcome {
-		r.recordOutcome(c, a.key, cl.Ratio, q.Outcome == Failure)
+		r.recordOutcome(c, a.CounterKey, cl.Ratio, q.Outcome == Failure)
 	}
 }
 

@@ -36,7 +36,7 @@ func (e *Engine) HoldsOfRule(key []byte, cursor uint64, now int64) ([]LiveHold, 
 func (e *Engine) Holds(ns uint8, key []byte, cursor uint64, now int64) (list []LiveHold, next uint64) {
 	r := e.reader(now)
 	next = r.scan(ns+record.HoldSpace, cursor, MaxUsagePage, func(name []byte) {
-		r.tab.Records(r.tab.Hash(ns+record.HoldSpace, name), ns+record.HoldSpace, name, func(x fsm.Record) {
+		r.tx.Table.Records(r.tx.Table.Hash(ns+record.HoldSpace, name), ns+record.HoldSpace, name, func(x fsm.Record) {
 			owner, isHold := record.OwnerOfHold(x.Ident)
 			if !isHold || !bytes.Contains(x.State, key) {
 				return
@@ -79,7 +79,7 @@ func (r *Round) cancelHold(c *Call, ns uint8, key []byte, args [][]byte, e Event
 		return Reply{}, err
 	}
 	cancel := &Call{Op: Settle, NS: c.NS, Owner: Owner(binary.LittleEndian.Uint64(id)), Body: &Body{Hold: Hold{Name: id[8:], Action: Cancel}}}
-	if h := r.findHold(cancel); h != nil && h.ns == ns && h.Until > r.now {
+	if h := r.findHold(cancel); h != nil && h.ns == ns && h.Until > r.tx.Now {
 		if _, ok := h.unitsOn(key); ok {
 			r.settle(cancel)
 		}

@@ -3,6 +3,7 @@ package engine
 import (
 	"encoding/binary"
 
+	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
@@ -10,12 +11,12 @@ import (
 // settle commits, cancels or renews a hold.
 func (r *Round) settle(c *Call) {
 	q, h := &c.Body.Hold, r.findHold(c)
-	c.N, c.At, q.Overrun, q.Late = 0, r.now, false, false
+	c.N, c.At, q.Overrun, q.Late = 0, r.tx.Now, false, false
 	if h == nil && q.Action == Commit {
 		c.Status = HoldUnknown
 	}
 	if h == nil && q.Action == Abandon { // a reserve in any database looks among the holds of policies
-		r.addHold(c, &holdRecord{Hold: record.Hold{Legacy: true, Settled: true, Until: r.now}, ns: record.PolicySpace})
+		r.addHold(c, &holdRecord{Hold: record.Hold{Legacy: true, Settled: true, Until: r.tx.Now}, ns: record.PolicySpace})
 	}
 	if h == nil || h.Settled {
 		return
@@ -33,13 +34,13 @@ func (r *Round) settle(c *Call) {
 			r.renew(c, h)
 			return
 		}
-		live := h.Until > r.now
-		r.eachHeld(h, func(l *record.HeldLimit) { r.changeHeld(c, record.Span{Until: h.Until, Units: -l.Units, Holds: -1}) })
+		live := h.Until > r.tx.Now
+		r.eachHeld(h, func(k txn.Key, l *record.HeldLimit) { c.failOn(r.counters.Release(k, l, h.Until)) })
 		if q.Action == Commit {
 			q.Late = !live
 			r.commit(c, h)
 		}
-		h.Settled, h.Until = !mutant.On("hold-settled-twice"), r.now
+		h.Settled, h.Until = !mutant.On("hold-settled-twice"), r.tx.Now
 		r.putHold(c, h)
 		c.N = int64(oneIf(live || q.Action == Commit))
 	})
@@ -50,36 +51,29 @@ func countSettle(c *Call, s *Counters) {
 	s.LateCommits.Add(uint64(oneIf(c.Body.Hold.Late)))
 }
 
-// eachHeld calls fn, with the tree loaded, for each limit that still counts the hold. It
-// reports whether all do: a hold loses its units when it expires or its key is reset.
-func (r *Round) eachHeld(h *holdRecord, fn func(*record.HeldLimit)) (intact bool) {
-	if h.Until <= r.now {
-		return false
+// eachHeld calls fn for each limit on which a live hold has set units aside.
+func (r *Round) eachHeld(h *holdRecord, fn func(txn.Key, *record.HeldLimit)) {
+	if h.Until <= r.tx.Now {
+		return
 	}
-	intact = true
 	for _, cl := range h.Claims {
 		for i := range cl.Limits {
-			switch l := &cl.Limits[i]; {
-			case l.Units == 0:
-			case r.loadHeld(r.tx.Key(h.ns, cl.Key), l.HeldIdent()).epoch == l.Epoch:
-				fn(l)
-			default:
-				intact = false
+			if l := &cl.Limits[i]; l.Units != 0 {
+				fn(r.tx.Key(h.ns, cl.Key), l)
 			}
 		}
 	}
-	return intact
 }
 
+// renew does nothing if the hold has lost units, as it does when it expires or its key is reset.
 func (r *Round) renew(c *Call, h *holdRecord) {
-	if !r.eachHeld(h, func(*record.HeldLimit) {}) {
+	intact := h.Until > r.tx.Now
+	r.eachHeld(h, func(k txn.Key, l *record.HeldLimit) { intact = intact && r.counters.StillHeld(k, l) })
+	if !intact {
 		return
 	}
-	until := r.now + c.Body.Hold.TTL
-	r.eachHeld(h, func(l *record.HeldLimit) {
-		r.changeHeld(c, record.Span{Until: until, Units: l.Units, Holds: 1})
-		r.changeHeld(c, record.Span{Until: h.Until, Units: -l.Units, Holds: -1})
-	})
+	until := r.tx.Now + c.Body.Hold.TTL
+	r.eachHeld(h, func(k txn.Key, l *record.HeldLimit) { c.failOn(r.counters.Renew(k, l, h.Until, until)) })
 	h.Until, c.N = until, 1
 	r.putHold(c, h)
 	for i := 0; i < len(h.Claims) && h.ns == record.PolicySpace; i++ {

@@ -7,6 +7,10 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"limitd/limiter/internal/counter"
+	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 )
 
 // The tree must equal a plain list of holds while its pages split, merge and expire.
@@ -44,8 +48,9 @@ func TestHeldUnitsMatchAListOfHolds(t *testing.T) {
 			}
 			h.until = now + int64(ttl)*int64(oneIf(action == Renew))
 		}
-		mostPages = max(mostPages, o.r.tree.pages.Len())
-		if size := len(o.entry.Data); size > 4*pageSpans*24 { // a renewal writes two pages and the root
+		root, _ := state.Load(&o.r.tx, o.r.tx.Key(0, []byte("k")), limit.HeldIdent(), record.DecodeHeld)
+		mostPages = max(mostPages, root.Pages.Len())
+		if size := len(o.entry.Data); size > 4*counter.PageSpans*24 { // a renewal writes two pages and the root
 			t.Fatalf("step %d wrote %d bytes for %d holds", i, size, len(live))
 		}
 	}

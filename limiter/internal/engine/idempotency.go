@@ -11,6 +11,7 @@ import (
 	"limitd/internal/store/txn"
 	"limitd/internal/syntax"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 	"limitd/mutant"
 )
 
@@ -44,7 +45,7 @@ func (o Owner) ident() []byte { return record.IDSubkey(uint64(o)) }
 
 // owner is the owner of the call's ID. Older members know only the default one.
 func (r *Round) owner(c *Call) Owner {
-	if r.legacy() {
+	if r.tx.Legacy() {
 		return 0
 	}
 	return c.Owner
@@ -107,41 +108,31 @@ func (r *Round) chargeFor(c *Call, parts []Part) *charge {
 	return fresh
 }
 
-// newTag returns a tag that no other charge has, in any round of any leader.
-func (r *Round) newTag() uint64 {
-	r.tags++
-	return max(1, (uint64(r.now)+r.turn.Base*0x9e3779b97f4a7c15+r.tags*0xc2b2ae3d27d4eb4f)&(1<<63-1))
-}
-
 // remember stores a call's charge under its ID, in place of any cancelled run of the call.
-func (r *Round) remember(c *Call, ch *charge) Status {
-	if mutant.On("id-not-kept") || mutant.On("async-id-dropped") && r.timing == Early {
-		return OK
+func (r *Round) remember(c *Call, ch *charge) {
+	if mutant.On("id-not-kept") || mutant.On("async-id-dropped") && r.tx.Timing == Early {
+		return
 	}
 	if ch.expiry == 0 {
-		if s := r.countID(c, ch.owner); s != OK {
-			return s
+		if c.Status = r.countID(c, ch.owner); c.Status != OK {
+			return
 		}
 	}
 	for _, old := range r.charges(c) {
 		if old.Digest == ch.Digest && old.owner != ch.owner {
-			if err := r.tx.Delete(c.idKey(), old.owner.ident()); err != nil {
-				return statusOf(err)
-			}
+			r.remove(c, c.idKey(), old.owner.ident())
 		}
 	}
-	ch.At, ch.expiry = r.now, r.idExpiry(c)+ch.Valid
-	ch.Legacy = r.legacy()
-	size := len(ch.Append(r.next[:0]))
-	if s := r.room(c, c.idKey(), size, true); s != OK {
-		return s
-	}
-	return r.putCharge(c, ch)
+	ch.At, ch.expiry = r.tx.Now, r.idExpiry(c)+ch.Valid
+	ch.Legacy = r.tx.Legacy()
+	size := len(ch.Append(r.tx.Scratch[:0]))
+	c.failOn(r.tx.Room(state.Ordinary, c.idKey(), size, true))
+	r.putCharge(c, ch)
 }
 
 // countID counts a new ID against its owner's quota.
 func (r *Round) countID(c *Call, owner Owner) Status {
-	if r.share == 0 && r.tab.Count(owner.ident())+r.ids[owner] >= r.e.cfg.MaxIDs {
+	if r.share == 0 && r.tx.Table.Count(owner.ident())+r.ids[owner] >= r.e.cfg.MaxIDs {
 		return IDsFull
 	}
 	r.ids[owner]++
@@ -151,7 +142,7 @@ func (r *Round) countID(c *Call, owner Owner) Status {
 // IDs is the number of an owner's IDs in the applied state.
 func (e *Engine) IDs(o Owner) int { return e.f.Table().Count(o.ident()) }
 
-func (r *Round) idExpiry(c *Call) int64 { return r.now + int64(r.e.IDTTL(c)) }
+func (r *Round) idExpiry(c *Call) int64 { return r.tx.Now + int64(r.e.IDTTL(c)) }
 
 // IDTTL is how long the ID of a call is remembered.
 func (e *Engine) IDTTL(c *Call) time.Duration {
@@ -161,9 +152,9 @@ func (e *Engine) IDTTL(c *Call) time.Duration {
 	return e.cfg.IDTTL
 }
 
-func (r *Round) putCharge(c *Call, ch *charge) Status {
-	ch.Legacy = r.legacy()
-	return statusOf(r.tx.Put(c.idKey(), ch.owner.ident(), ch.Append(r.next[:0]), ch.expiry))
+func (r *Round) putCharge(c *Call, ch *charge) {
+	ch.Legacy = r.tx.Legacy()
+	r.putUnbounded(c, c.idKey(), ch.owner.ident(), ch.Append(r.tx.Scratch[:0]), ch.expiry)
 }
 
 // refundID refunds up to -Cost units of what the ID's call was charged for one limit.
@@ -176,32 +167,26 @@ func (r *Round) refundID(c *Call) {
 		return
 	}
 	part := all[i].part(place)
-	q := algo.Request{Now: r.now, Offset: r.offset, Cost: max(c.Cost, -part.Cost)}
+	units := -max(c.Cost, -part.Cost)
 	c.Repeated = part.Refunded
 	if c.Repeated {
-		q.Cost = 0
+		units = 0
 	}
-	if q.Cost < 0 && part.Receipt.Interval == 0 {
+	if units > 0 && part.Receipt.Interval == 0 {
 		part.Receipt.Interval = intervalOf(part, &c.Limit)
 	}
-	var e algo.Effect
-	var size int
-	var returned int64
-	r.view(c.key(), &c.Limit, func(s algo.State) {
-		size = s.Len()
-		c.Verdict, e, returned = c.Limit.Undo(s, &q, part.Receipt, r.next)
-	})
-	c.Verdict.Remaining = max(0, c.Verdict.Remaining-r.held(c.key(), c.Limit.HeldIdent()).Units)
-	if q.Cost < 0 {
-		if !mutant.On("refund-id-twice") {
-			part.Refunded, part.Cost, part.Returned = true, part.Cost+q.Cost, returned
+	r.atomically(c, func() {
+		returned, err := r.counters.Undo(c.key(), &c.Limit, units, part.Receipt, &c.Verdict)
+		c.failOn(err)
+		if units == 0 {
+			return
 		}
-		r.atomically(c, func() {
-			if c.Status = r.store(c.key(), r.identOf(c.key(), &c.Limit), &e, size); c.Status == OK {
-				c.Status = r.putCharge(c, &all[i])
-			}
-		})
-	}
+		if !mutant.On("refund-id-twice") {
+			part.Refunded, part.Cost, part.Returned = true, part.Cost-units, returned
+		}
+		r.putCharge(c, &all[i])
+	})
+	c.Verdict.Remaining = max(0, c.Verdict.Remaining-r.counters.Held(c.key(), c.Limit.HeldIdent()).Units)
 	if c.CountRefund {
 		c.N = part.Returned
 	}

@@ -44,46 +44,40 @@ func (r *Round) reset(c *Call) {
 			}
 			existed, err := r.tx.DeleteKey(r.tx.Key(c.NS, key))
 			c.N += int64(oneIf(existed))
-			if c.Status = statusOf(err); !isData {
+			c.failOn(err)
+			if !isData {
 				// It resets limits. Even if none are left here, the caller's node may still deny from them.
-				r.synchronously()
+				r.tx.Synchronously()
 			}
 		})
 	})
-	if c.changes = r.tx.Writes() != writes; r.timing == AfterCommit {
+	if c.changes = r.tx.Writes() != writes; r.tx.Timing == AfterCommit {
 		r.agreed(c)
 	}
 }
 
 func (r *Round) flush(c *Call) {
-	r.barrier = true
-	if c.Status = statusOf(r.tx.Clear(c.NS)); c.Status == OK {
-		c.Status = statusOf(r.tx.Clear(c.NS + record.IDSpace))
+	r.tx.Barrier = true
+	c.failOn(r.tx.Clear(c.NS))
+	c.failOn(r.tx.Clear(c.NS + record.IDSpace))
+	if len(r.holds) > 0 || r.counters.MayHold(c.NS) {
+		c.failOn(r.tx.Clear(c.NS + record.HoldSpace))
 	}
-	if c.Status == OK && r.mayHold(c.NS) {
-		c.Status = statusOf(r.tx.Clear(c.NS + record.HoldSpace))
-	}
-	if c.Status == OK && (r.tab.Len(c.NS+data.PageSpace) > 0 || r.tx.Writes() > 0) {
-		c.Status = statusOf(r.tx.Clear(c.NS + data.PageSpace))
+	if r.tx.Table.Len(c.NS+data.PageSpace) > 0 || r.tx.Writes() > 0 {
+		c.failOn(r.tx.Clear(c.NS + data.PageSpace))
 	}
 	r.agreed(c)
 }
 
 func (r *Round) flushAll(c *Call) {
-	r.barrier = true
-	c.Status = statusOf(r.tx.ClearBelow(record.EventSpace))
+	r.tx.Barrier = true
+	c.failOn(r.tx.ClearBelow(record.EventSpace))
 	r.agreed(c)
 }
 
 func (r *Round) exists(c *Call) {
 	c.N = 0
-	r.eachKey(c, func(key []byte) { c.N += int64(min(1, r.records(r.tx.Key(c.NS, key)))) })
-}
-
-// records counts the live records of a key.
-func (r *Round) records(k txn.Key) (n int) {
-	r.tx.Range(k, func([]byte, txn.Value) { n++ })
-	return n
+	r.eachKey(c, func(key []byte) { c.N += int64(min(1, r.tx.Records(r.tx.Key(c.NS, key)))) })
 }
 
 func (r *Round) typeOf(c *Call) {
@@ -96,11 +90,11 @@ func (r *Round) ttl(c *Call) {
 	r.tx.Range(c.key(), func(ident []byte, v txn.Value) {
 		switch {
 		case ident[0] != data.Kind:
-			c.N = max(c.N, v.Expiry-r.now)
+			c.N = max(c.N, v.Expiry-r.tx.Now)
 		case v.Expiry == data.Forever:
 			c.N = noExpiry
 		default:
-			c.N = NoKey - (v.Expiry - r.now)
+			c.N = NoKey - (v.Expiry - r.tx.Now)
 		}
 	})
 }
@@ -114,16 +108,16 @@ func (r *Round) list(c *Call) {
 		}
 		c.Parts = append(c.Parts, Part{
 			Ident:   bytes.Clone(ident),
-			N:       algo.Usage(ident, algo.State{Head: v.Head, Tail: v.Tail}, r.now, r.offset),
-			Verdict: algo.Verdict{ResetAfter: v.Expiry - r.now},
+			N:       algo.Usage(ident, algo.State{Head: v.Head, Tail: v.Tail}, r.tx.Now, r.tx.Offset),
+			Verdict: algo.Verdict{ResetAfter: v.Expiry - r.tx.Now},
 		})
 	})
 	for i := range c.Parts {
 		if p := &c.Parts[i]; p.Ident[0] == algo.HeldKind {
-			p.N = r.held(c.key(), p.Ident).Units
+			p.N = r.counters.Held(c.key(), p.Ident).Units
 		}
 	}
-	r.listed += len(c.Parts)
+	r.tx.Listed += len(c.Parts)
 	slices.SortFunc(c.Parts, func(a, b Part) int { return bytes.Compare(a.Ident, b.Ident) })
 }
 
@@ -182,7 +176,7 @@ func TTLSeconds(n int64) int64 {
 // TypeOf is the reply of TYPE from this node's state.
 func (e *Engine) TypeOf(ns uint8, key []byte, now int64) string {
 	r, c := e.reader(now), Call{NS: ns, Key: key}
-	c.place(r.tab)
+	c.place(r.tx.Table)
 	r.typeOf(&c)
 	return TypeName(c.N)
 }

@@ -49,13 +49,13 @@ func validateLease(c *Call, maxTTL int64) error {
 
 // peekLease answers a lease as if nothing were granted, and reports whether its minimum is available.
 func (r *Round) peekLease(c *Call) bool {
-	c.At, c.N, c.Body.Lease.Valid = r.now, 0, 0
-	c.Verdict = r.peek(c.key(), &c.Limit, c.Cost)
+	c.At, c.N, c.Body.Lease.Valid = r.tx.Now, 0, 0
+	c.Verdict = r.counters.Peek(c.key(), &c.Limit, c.Cost)
 	return c.Verdict.Allowed
 }
 
 func (r *Round) leaseLocally(c *Call) bool {
-	c.place(r.tab)
+	c.place(r.tx.Table)
 	r.peekLease(c)
 	return r.stands(&c.Verdict, false)
 }
@@ -81,7 +81,7 @@ func (r *Round) lease(c *Call) {
 		if ch == nil {
 			return
 		}
-		tag = r.newTag()
+		tag = r.tx.NewTag()
 	}
 	if !r.peekLease(c) {
 		return
@@ -89,7 +89,7 @@ func (r *Round) lease(c *Call) {
 	terms := &c.Body.Lease
 	units := min(terms.Max, c.Verdict.Remaining)
 	r.atomically(c, func() {
-		receipt, _ := r.charge(c, c.key(), &c.Limit, units, tag, false, &c.Verdict)
+		receipt := r.charge(c, c.key(), &c.Limit, units, tag, false, &c.Verdict)
 		if c.Status != OK || !c.Verdict.Allowed {
 			return
 		}
@@ -104,7 +104,7 @@ func (r *Round) lease(c *Call) {
 		if ch != nil {
 			ch.Parts[0] = record.Charged{Place: ch.Parts[0].Place, Cost: units, Receipt: receipt, Verdict: c.Verdict}
 			ch.Leased, ch.Valid = c.N, terms.Valid
-			c.Status = r.remember(c, ch)
+			r.remember(c, ch)
 		}
 	})
 }
@@ -117,7 +117,7 @@ func (r *Round) repeatLease(c *Call) {
 		if ch.Digest != digest {
 			continue
 		}
-		c.N, c.Verdict, c.Body.Lease.Valid = ch.Leased, ch.Parts[0].Verdict, max(0, ch.At+ch.Valid-r.now)
+		c.N, c.Verdict, c.Body.Lease.Valid = ch.Leased, ch.Parts[0].Verdict, max(0, ch.At+ch.Valid-r.tx.Now)
 		if mutant.On("lease-extended") {
 			c.Body.Lease.Valid = ch.Valid
 		}

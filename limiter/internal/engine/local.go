@@ -30,14 +30,14 @@ type Reader struct{ r *Round }
 // A denial stays true whatever is in flight, since that can only consume. The leader answers
 // reads too, and a non-voter admits the checks of regional policies.
 func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
-	if in.r == nil {
-		in.r = &Round{next: make([]byte, 0, stateRoom)}
+	if in.r == nil || in.r.e != e {
+		in.r = e.newRound(stateRoom)
 	}
 	r, offset := in.r, int64(0)
 	if dated(calls) {
 		offset = e.f.State().Offset
 	}
-	r.e, r.leading = e, v.Leading
+	r.leading = v.Leading
 	appliedAt := e.f.Time() // before the table, which may be replaced
 	r.beginReadOnly(e.f.Table(), v.Now, offset)
 	r.appliedAt = appliedAt
@@ -62,10 +62,10 @@ func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
 		if local == nil || !local(r, c) {
 			break
 		}
-		if r.unreadable != nil {
+		if r.tx.Err() != nil {
 			break // a round reports it
 		}
-		if r.metHold {
+		if r.counters.MetHold() {
 			break // holds end all the time and span several records, so only a round sees them whole
 		}
 		if c.Traced {
@@ -89,16 +89,15 @@ func (e *Engine) DenyZeroLimit(c *Call, now int64) bool {
 
 // reader returns a new read-only round on the applied state.
 func (e *Engine) reader(now int64) *Round {
-	r := &Round{e: e}
+	r := e.newRound(0)
 	r.beginReadOnly(e.f.Table(), now, e.f.State().Offset)
 	return r
 }
 
 func (r *Round) beginReadOnly(tab *fsm.Table, now, offset int64) {
-	r.tab, r.now, r.offset, r.metHold = tab, now, offset, false
-	r.unreadable = nil
-	r.policyState.reset(&r.tx)
-	r.tx.BeginReadOnly(tab, now)
+	r.tx.BeginReadOnly(tab, now, offset)
+	r.counters.Reset()
+	r.policyState.reset(&r.tx.Txn)
 }
 
 // stands reports whether a verdict that was reached without writing is the answer. A
@@ -114,7 +113,7 @@ func (r *Round) stands(v *algo.Verdict, peek bool) bool {
 // readLocally is the local column of the operations that only read.
 func (r *Round) readLocally(c *Call) bool {
 	if r.leading {
-		c.place(r.tab)
+		c.place(r.tx.Table)
 		operations[c.Op].exec(r, c)
 	}
 	return r.leading

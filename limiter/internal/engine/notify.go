@@ -11,12 +11,13 @@ import (
 
 // marks reports whether notify_left applies to a limit of the account.
 func (a *account) marks(l *algo.Limit) bool {
-	return a.rule.NotifyLeft != nil && (l.Dated() || a.takesCredits(l))
+	return a.rule.NotifyLeft != nil && (l.Dated() || a.TakesCredits(l))
 }
 
 // unspent is the allowance of a fixed limit plus the credits that add to it.
 func (r *Round) unspent(a *account, l *algo.Limit) int64 {
-	return max(0, l.Burst-r.period(a.key, l).Used) + r.balance(a, l).credits(r.now)
+	credits, _ := r.ledger.Credits(&a.Account, l)
+	return max(0, l.Burst-r.counters.Period(a.CounterKey, l).Used) + credits
 }
 
 // gauge raises the events of a commit. A commit charges the limits that admitted its hold, but an
@@ -33,7 +34,7 @@ func (r *Round) gaugeFor(rule *policy.Rule, cl *record.Claim) *gauge {
 	}
 	g := &gauge{step: r.stepOfClaim(rule, cl)}
 	if g.banned { // a zero override is a block, not a capacity
-		g.limits, g.credited = g.own, nil
+		g.limits, g.Credited = g.own, nil
 		r.openAccount(&g.account, rule, g.own, true)
 	}
 	g.before = make([]int64, len(g.limits))
@@ -51,7 +52,8 @@ func (r *Round) announce(c *Call, g *gauge) {
 	for i := range g.limits {
 		l := &g.limits[i]
 		if a.rule.Notify != nil && l.Dated() {
-			r.announceShares(c, a, l, r.period(a.key, l).Used+r.balance(a, l).spent())
+			_, spent := r.ledger.Credits(&a.Account, l)
+			r.announceShares(c, a, l, r.counters.Period(a.CounterKey, l).Used+spent)
 		}
 		if a.marks(l) {
 			r.announceLow(c, a, l, g.before[i], r.unspent(a, l))
@@ -60,28 +62,23 @@ func (r *Round) announce(c *Call, g *gauge) {
 }
 
 // announceShares raises an event for each share of a limit that used has reached for the first time
-// in the period. The period's total remembers the highest, even if the rule has no keep.
+// in the period.
 func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used int64) {
-	if !reaches(used, l.Burst, a.rule.Notify[0]) {
+	shares := a.rule.Notify // ascending
+	reached := 0
+	for reached < len(shares) && reaches(used, l.Burst, shares[reached]) {
+		reached++
+	}
+	if reached == 0 || c.Status != OK {
 		return
 	}
-	k := r.tx.Key(record.TotalSpace, a.key.Name)
-	t := r.confirmedTotal(c, k, l)
-	before := t.Notified
-	for _, share := range a.rule.Notify {
-		if share > t.Notified && reaches(used, l.Burst, share) {
-			t.Notified = share
+	before, err := r.ledger.RaiseMark(a.CounterKey.Name, l, shares[reached-1], a.rule.Keep)
+	c.failOn(err)
+	for _, share := range shares[:reached] {
+		if share > before {
 			r.emitAbout(c, a, Event{Type: EventThreshold, Value: share, Detail: fmt.Sprintf("%d%% of %s, %d used", share, l, used)})
 		}
 	}
-	if t.Notified == before {
-		return
-	}
-	if !t.stored() {
-		t.Limit, t.MarksOnly, t.expiry = l.String(), true, t.End-r.offset
-	}
-	r.putUnbounded(c, k, r.totalSubkey(record.OfTotal, t.End, l), r.encodeTotal(&t, l), t.expiry)
-	r.keepPeriod(c, k, l, &t, a.rule.Keep) // or it would depend on a trial's keep whether the quota follows it
 }
 
 // announceLow raises an event for each mark that a charge has taken the balance down to.
@@ -89,7 +86,7 @@ func (r *Round) announceLow(c *Call, a *account, l *algo.Limit, before, after in
 	for _, mark := range a.rule.NotifyLeft {
 		if before > mark && after <= mark {
 			detail := fmt.Sprintf("%d left of %s", after, l)
-			if a.takesCredits(l) {
+			if a.TakesCredits(l) {
 				detail += " and credits"
 			}
 			r.emitAbout(c, a, Event{Type: EventLow, Value: mark, Detail: detail})

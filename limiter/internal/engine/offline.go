@@ -33,7 +33,7 @@ func (o *Offline) begin(now int64) {
 	for t := o.f.Time(); t != 0 && now-t > year; t += year {
 		o.apply(o.turn(t+year), nil)
 	}
-	o.r.begin(o.f, o.turn(max(now, o.r.now)))
+	o.r.begin(o.f, o.turn(max(now, o.r.tx.Now)))
 	o.r.patience = UntilCompiled
 }
 
@@ -42,12 +42,12 @@ func (o *Offline) turn(at int64) fsm.Turn {
 }
 
 func (o *Offline) decide(c *Call) {
-	c.place(o.r.tab)
+	c.place(o.r.tx.Table)
 	o.r.replied = 0
 	o.r.decide(c)
 	o.r.countUnrecorded()
 	if effects := append(o.r.tx.Effects(), o.r.final...); len(effects) > 0 {
-		o.apply(o.r.turn, effects)
+		o.apply(o.r.tx.Turn, effects)
 	}
 }
 

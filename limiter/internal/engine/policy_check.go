@@ -128,7 +128,7 @@ func (r *Round) peekCheck(c *Call) {
 		c.fail(Invalid, "ERR "+invalid.Error()+"; not charged")
 		return
 	}
-	c.At, k.Version, k.Headers, r.steps = r.now, r.version, p.Headers, r.steps[:0]
+	c.At, k.Version, k.Headers, r.steps = r.tx.Now, r.version, p.Headers, r.steps[:0]
 	r.overridden, k.Recorded = r.overridden[:0], false
 	for i := 0; i < len(k.Items) && invalid == nil; i++ {
 		it := &k.Items[i]
@@ -146,9 +146,9 @@ func (r *Round) peekCheck(c *Call) {
 			}
 		}
 	}
-	r.listed += len(r.steps) / 4
-	if r.timing != AfterCommit && slices.ContainsFunc(r.steps, func(s step) bool { return s.Rule.Budget != "" }) {
-		r.synchronously()
+	r.tx.Listed += len(r.steps) / 4
+	if r.tx.Timing != AfterCommit && slices.ContainsFunc(r.steps, func(s step) bool { return s.Rule.Budget != "" }) {
+		r.tx.Synchronously()
 	}
 	r.summarise(c, func(s *step) *Result { return &s.before })
 }
@@ -168,7 +168,7 @@ func (r *Round) chargeCheck(c *Call, h *holdRecord) (charged bool) {
 		}
 		writes := r.tx.Writes()
 		if !r.optionally(c, s.Mode != policy.Enforce, func() { r.chargeStep(c, s, h) }) {
-			s.discard()
+			s.Discard()
 		}
 		r.chargeLedger(s, h)
 		charged = charged || s.Mode == policy.Enforce && r.tx.Writes() != writes
@@ -236,31 +236,33 @@ func (r *Round) anySpent(c *Call) bool {
 // recordDenied records the spent costs of a denied check, and the denial under its ID. A cost
 // that cannot be stored is dropped, because a gateway would admit an error.
 func (r *Round) recordDenied(c *Call, digest [16]byte) {
-	if r.turn.Version < fsm.VersionAlways || !r.anySpent(c) {
+	if r.tx.Turn.Version < fsm.VersionAlways || !r.anySpent(c) {
 		return
 	}
 	r.refundable = r.refundable && len(c.ID) > 0 // a denial has no hold to stand in for one
+	writes := r.tx.Writes()
 	r.atomically(c, func() {
 		for i := range r.steps {
 			s := &r.steps[i]
-			s.due, s.heldUntil, s.outcome = 0, 0, outcome{} // after an overdrawn second pass
+			s.due, s.heldUntil = 0, 0 // after an overdrawn second pass
+			s.Discard()
 			if !s.recordedAnyway(c.Body.Check) {
 				continue
 			}
 			if s.limiting() && !r.attempt(c, func() { r.recordStep(c, s) }) {
-				s.discard()
+				s.Discard()
 			}
 			s.due = s.deniedCost()
 		}
 		c.Body.Check.Recorded = true // for the stored answer, which exists only if it is
 		r.summarise(c, func(s *step) *Result { return &s.before })
 		need := idUnused
-		if c.changes {
+		if r.tx.Writes() != writes {
 			need = idWanted
 		}
 		r.book(c, digest, need)
 	})
-	c.Body.Check.Recorded = c.changes
+	c.Body.Check.Recorded = r.tx.Writes() != writes
 }
 
 // deniedCost is what the step records of a cost that does not fit.

@@ -72,7 +72,7 @@ func (r *Round) usableDocument(c *Call) *Document {
 // documentText returns a copy of a version's text, or nil.
 func (r *Round) documentText(version int64) (text []byte) {
 	r.system.View(r.documentKey(), record.TextSubkey(version), func(v txn.Value) { text = slices.Clone(v.Head) })
-	r.listed += len(text) / 256
+	r.tx.Listed += len(text) / 256
 	return text
 }
 
@@ -133,7 +133,7 @@ func (r *Round) storeDocument(c *Call, text []byte, v PolicyVersion) Reply {
 		return Reply{Type: ReplyInt, Int: r.version}
 	}
 	v.Version, v.SHA256, v.Bytes = r.version+1, hex.EncodeToString(doc.Sum[:]), len(text)
-	v.Time = time.Unix(0, r.now+r.offset).UTC().Truncate(time.Millisecond)
+	v.Time = time.Unix(0, r.tx.Date()).UTC().Truncate(time.Millisecond)
 	k := r.documentKey()
 	r.put(c, k, record.HeadSubkey, record.DocumentHead{Version: v.Version, Sum: doc.Sum}.Append(nil), forever)
 	r.put(c, k, record.VersionSubkey(v.Version), []byte(jsonReply(v).Text), forever)

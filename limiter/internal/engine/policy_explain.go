@@ -87,7 +87,7 @@ func (r *Round) explain(_ *Call, p *policy.Policy, args [][]byte, attrs []policy
 		}
 		rules = append(rules, x)
 	}
-	r.listed += 4 * len(rules)
+	r.tx.Listed += 4 * len(rules)
 	return jsonReply(rules), nil
 }
 
@@ -95,8 +95,8 @@ func (r *Round) usage(s *step) []LimitState {
 	all := []LimitState{}
 	for i := range s.limits {
 		l := &s.limits[i]
-		v := r.peekLimit(&s.account, l, 0)
-		all = append(all, LimitState{l.String(), v.Limit, v.Remaining, r.held(s.key, l.HeldIdent()).Units, Millis(v.ResetAfter)})
+		v := r.ledger.Peek(&s.Account, l, 0)
+		all = append(all, LimitState{l.String(), v.Limit, v.Remaining, r.counters.Held(s.CounterKey, l.HeldIdent()).Units, Millis(v.ResetAfter)})
 	}
 	return all
 }
@@ -112,19 +112,19 @@ func (r *Round) notes(s *step) []string {
 	add(s.unlimited, "an override lifts the limits")
 	add(s.overrideUntil == forever, "override has no expiry")
 	for i := range s.limits {
-		credits := r.balance(&s.account, &s.limits[i]).credits(r.now)
+		credits, _ := r.ledger.Credits(&s.Account, &s.limits[i])
 		add(credits > 0, "%d credits are left", credits)
 	}
-	add(s.overrideUntil > 0 && s.overrideUntil < forever, "override expires in %v", seconds(min(s.overrideUntil-r.now, policy.MaxDuration)))
+	add(s.overrideUntil > 0 && s.overrideUntil < forever, "override expires in %v", seconds(min(s.overrideUntil-r.tx.Now, policy.MaxDuration)))
 	add(rule.MaxCost >= 0 && s.Cost > rule.MaxCost, "cost is above max_cost = %d", rule.MaxCost)
 	add(rule.Charge == policy.ChargeForce && s.Cost > 0 && !s.banned, `charge = "force" admits any cost above 0`)
 	add(rule.Gaps != nil && rule.Charge == policy.ChargeFailure && r.attemptWait(s) > 0, "an attempt is still open")
-	block, gap := r.penalty(s.key, record.BlockSubkey), r.penalty(s.key, record.GapSubkey)
-	add(rule.Block != nil && block.Count > 0, "block %d has %v left", block.Count, seconds(block.Until-r.now))
-	add(rule.Gaps != nil && gap.Count > 0, "gap %d has %v left", gap.Count, seconds(gap.Until-r.now))
+	block, gap := r.penalty(s.CounterKey, record.BlockSubkey), r.penalty(s.CounterKey, record.GapSubkey)
+	add(rule.Block != nil && block.Count > 0, "block %d has %v left", block.Count, seconds(block.Until-r.tx.Now))
+	add(rule.Gaps != nil && gap.Count > 0, "gap %d has %v left", gap.Count, seconds(gap.Until-r.tx.Now))
 	var total, failed int64
-	for _, o := range r.outcomes(s.key) {
-		if o.Expiry > r.now {
+	for _, o := range r.outcomes(s.CounterKey) {
+		if o.Expiry > r.tx.Now {
 			total, failed = total+o.Total, failed+o.Failed
 		}
 	}
@@ -132,7 +132,7 @@ func (r *Round) notes(s *step) []string {
 	if rule.Shed != nil {
 		level, at := r.load(rule.Shed.Signal)
 		add(at == 0, "signal %s has reported no load", rule.Shed.Signal)
-		add(at != 0, "priority %d; signal %s reported load %g, %v ago", s.Priority, rule.Shed.Signal, float64(level)/1e6, seconds(r.now-at))
+		add(at != 0, "priority %d; signal %s reported load %g, %v ago", s.Priority, rule.Shed.Signal, float64(level)/1e6, seconds(r.tx.Now-at))
 	}
 	return notes
 }

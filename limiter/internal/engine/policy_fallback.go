@@ -46,7 +46,7 @@ type Outage struct {
 func (e *Engine) Degrade(c *Call, o Outage) (cancel *Call) {
 	applied, ok := e.fallback.readers.Get().(*Round)
 	if !ok {
-		applied = &Round{e: e}
+		applied = e.newRound(0)
 	}
 	applied.beginReadOnly(e.f.Table(), o.Now, e.f.State().Offset)
 	k := c.Body.Check
@@ -148,7 +148,7 @@ func (r *Round) abandonHold(c *Call, args [][]byte) Reply {
 	cancel := &Call{Op: Settle, Owner: c.Owner, Body: &Body{Hold: Hold{Name: args[0], Action: Cancel}}}
 	switch h := r.findHold(cancel); {
 	case h == nil:
-		r.putHold(cancel, &holdRecord{Hold: record.Hold{Settled: true, Until: r.now}, ns: record.PolicySpace})
+		r.putHold(cancel, &holdRecord{Hold: record.Hold{Settled: true, Until: r.tx.Now}, ns: record.PolicySpace})
 	case bytes.Equal(h.Digest[:], args[1]):
 		r.settle(cancel)
 	}

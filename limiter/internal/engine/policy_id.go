@@ -67,7 +67,7 @@ func (r *Round) retryLapsed(c *Call, first *storedCheck) bool {
 		s := &r.steps[i]
 		enforced, key := s.Mode == policy.Enforce, budgetKey(s.Rule, s.Key)
 		// Before feature level 5, the stored check cannot say what it has billed.
-		assumed := !first.Refundable && first.Billed == nil && (enforced || !r.hasLedger()) && r.billsAtOnce(s)
+		assumed := !first.Refundable && first.Billed == nil && (enforced || !r.tx.HasLedger()) && r.billsAtOnce(s)
 		s.repeated = s.Rule.Keep > 0 && (assumed || slices.ContainsFunc(first.Billed, func(billed []byte) bool { return bytes.Equal(billed, key) }))
 		if s.repeated && !enforced && s.Rule.Charge.Deferred() { // another rule of its budget may have billed the ID
 			s.repeated = !slices.ContainsFunc(r.steps, func(o step) bool {
@@ -93,18 +93,18 @@ func (r *Round) billsAtOnce(s *step) bool {
 func (r *Round) rememberCheck(c *Call, digest [16]byte) {
 	k, expiry := c.idKey(), r.idExpiry(c)
 	stored := record.Check{Digest: digest, Refundable: r.refundable, Spent: r.spent}
-	for i := 0; i < len(r.steps) && c.Reserves() && r.hasLedger(); i++ {
+	for i := 0; i < len(r.steps) && c.Reserves() && r.tx.HasLedger(); i++ {
 		if s := &r.steps[i]; s.repeated || r.billsAtOnce(s) {
 			stored.Billed = append(stored.Billed, budgetKey(s.Rule, s.Key))
 		}
 	}
 	if len(c.ID) == 0 {
-		k, expiry = r.holdKey(c, record.PolicySpace), r.now+c.Body.Hold.TTL+int64(r.e.cfg.IDTTL)
+		k, expiry = r.holdKey(c, record.PolicySpace), r.tx.Now+c.Body.Hold.TTL+int64(r.e.cfg.IDTTL)
 	} else {
 		c.Status = r.countID(c, c.Owner)
 	}
-	r.next = checkAnswer.append(stored.Append(r.next[:0]), c) // the answer ends the record
-	r.put(c, k, checkSubkey(c, k), r.next, expiry)
+	r.tx.Scratch = checkAnswer.append(stored.Append(r.tx.Scratch[:0]), c) // the answer ends the record
+	r.put(c, k, checkSubkey(c, k), r.tx.Scratch, expiry)
 }
 
 // keepCheckOfHold gives a check that is stored beside its hold the hold's new expiry.

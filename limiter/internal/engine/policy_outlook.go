@@ -35,14 +35,14 @@ func (e *Engine) Denying(p *policy.Policy, attrs []policy.Attr, now int64) (all 
 		}
 		rule, wait := x.Rule, s.before.RetryAfter
 		if s.banned && s.overrideUntil != forever {
-			wait = s.overrideUntil - r.now
+			wait = s.overrideUntil - r.tx.Now
 		}
 		all = append(all, Outlook{
 			Prospect: x, RetryAfterMS: Millis(wait), Usage: r.usage(s),
 			ZeroOverride: s.banned, Blocked: s.before.Reason == policy.Blocked, InGap: s.inGap,
 			AttemptOpen: rule.Gaps != nil && rule.Charge == policy.ChargeFailure && r.attemptWait(s) > 0,
-			Failing:     rule.Ratio.Window > 0 && rule.Ratio.Wait(r.outcomes(s.key), r.now) != 0,
+			Failing:     rule.Ratio.Window > 0 && rule.Ratio.Wait(r.outcomes(s.CounterKey), r.tx.Now) != 0,
 		})
 	}
-	return all, r.unreadable
+	return all, r.tx.Err()
 }

@@ -11,7 +11,9 @@ import (
 	"limitd/fsm"
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/counter"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 )
 
 // MaxOverrides bounds the overrides of all policies.
@@ -30,7 +32,7 @@ func (r *Round) override(s *step) bool {
 	if r.overrides == 0 && (tab.Len(record.OverrideSpace) == 0 || tab.Count(ident) == 0) {
 		return false
 	}
-	o, expiry := load(r, r.system, r.system.Key(record.OverrideSpace, s.OverrideKey()), ident, record.DecodeOverride)
+	o, expiry := loadSystem(r, r.system.Key(record.OverrideSpace, s.OverrideKey()), ident, record.DecodeOverride)
 	if expiry == 0 {
 		return false
 	}
@@ -62,7 +64,7 @@ func (r *Round) adoptPeriods(limits, own []algo.Limit) []algo.Limit {
 		if !own[i].Dated() {
 			continue
 		}
-		at := slices.IndexFunc(limits, func(l algo.Limit) bool { return sameCounter(l, own[i]) })
+		at := slices.IndexFunc(limits, func(l algo.Limit) bool { return counter.Same(l, own[i]) })
 		if at < 0 {
 			at = slices.IndexFunc(limits, func(l algo.Limit) bool { return sameUnit(l, own[i]) && !sharesCounter(own, l) })
 		}
@@ -79,15 +81,13 @@ func (r *Round) adoptPeriods(limits, own []algo.Limit) []algo.Limit {
 	return distinct
 }
 
-func sameCounter(a, b algo.Limit) bool { return bytes.Equal(a.Ident(), b.Ident()) }
-
 func sameUnit(a, b algo.Limit) bool { return a.Dated() && b.Dated() && a.Period() == b.Period() }
 
 // samePeriods compares two calendar limits without their sizes.
 func samePeriods(a, b algo.Limit) bool {
 	month, day := a.CycleStart()
 	otherMonth, otherDay := b.CycleStart()
-	return sameCounter(a, b) && month == otherMonth && day == otherDay
+	return counter.Same(a, b) && month == otherMonth && day == otherDay
 }
 
 // keepCounting returns the caller's calendar limits that the step's override has removed.
@@ -102,7 +102,7 @@ func (r *Round) keepCounting(s *step) []algo.Limit {
 }
 
 func sharesCounter(limits []algo.Limit, l algo.Limit) bool {
-	return slices.ContainsFunc(limits, func(other algo.Limit) bool { return sameCounter(other, l) })
+	return slices.ContainsFunc(limits, func(other algo.Limit) bool { return counter.Same(other, l) })
 }
 
 // NoEffect separates the OK of an override that limits no call from the reason.
@@ -138,9 +138,7 @@ func onPolicy(n int, run func(*Round, *Call, *policy.Policy, [][]byte, []policy.
 		if err == nil {
 			reply, err = run(r, c, p, args[1:1+n], attrs)
 		}
-		if err != nil {
-			c.fail(Invalid, "ERR "+err.Error())
-		}
+		c.failOn(err)
 		return reply
 	}
 }
@@ -174,15 +172,15 @@ func (r *Round) setOverride(c *Call, rule *policy.Rule, name []byte, args [][]by
 	if err != nil {
 		return Reply{}, err
 	}
-	if !exists && r.tab.Len(record.OverrideSpace)+r.overrides >= MaxOverrides {
+	if !exists && r.tx.Table.Len(record.OverrideSpace)+r.overrides >= MaxOverrides {
 		return Reply{}, fmt.Errorf("there are already %d overrides; delete some, or use tiers", MaxOverrides)
 	}
 	r.overrides++
-	value := record.Override{Limits: limits, Noted: r.turn.Version >= fsm.VersionOperations, User: []byte(c.Body.Actor), Note: []byte(e.Note)}
+	value := record.Override{Limits: limits, Noted: r.tx.Turn.Version >= fsm.VersionOperations, User: []byte(c.Body.Actor), Note: []byte(e.Note)}
 	r.put(c, k, ident, value.Append(nil), expiry)
 	s := step{Step: &policy.Step{Rule: rule, Key: name, Limits: rule.Limits}}
 	r.override(&s)
-	if (slices.ContainsFunc(s.limits, algo.Limit.Cyclic) || slices.ContainsFunc(s.limits, algo.Limit.Staged)) && r.turn.Version < fsm.VersionOperations {
+	if (slices.ContainsFunc(s.limits, algo.Limit.Cyclic) || slices.ContainsFunc(s.limits, algo.Limit.Staged)) && r.tx.Turn.Version < fsm.VersionOperations {
 		c.Status = NeedsUpgrade
 	}
 	e.Type, e.Detail = EventOverride, strings.ReplaceAll(string(limits), ";", " and ")+r.lasting(expiry)
@@ -222,7 +220,7 @@ func (r *Round) dropped(s *step) string {
 	}
 	var names []string
 	for _, l := range slices.Concat(sets...) {
-		stays := slices.ContainsFunc(s.limits, func(other algo.Limit) bool { return sameCounter(l, other) || sameUnit(l, other) })
+		stays := slices.ContainsFunc(s.limits, func(other algo.Limit) bool { return counter.Same(l, other) || sameUnit(l, other) })
 		if !s.banned && !stays && !slices.Contains(names, l.String()) {
 			names = append(names, l.String())
 		}
@@ -318,7 +316,7 @@ func (e *Engine) OverridesOn(p *policy.Policy, attrs []policy.Attr, now int64) (
 }
 
 func (r *Round) appendOverride(list []Override, rule *policy.Rule, name []byte) []Override {
-	o, expiry := load(r, &r.tx, r.tx.Key(record.OverrideSpace, name), record.OverrideSubkey(rule.ScopeHash), record.DecodeOverride)
+	o, expiry := state.Load(&r.tx, r.tx.Key(record.OverrideSpace, name), record.OverrideSubkey(rule.ScopeHash), record.DecodeOverride)
 	if expiry == 0 {
 		return list
 	}

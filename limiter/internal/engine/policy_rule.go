@@ -9,6 +9,7 @@ import (
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 )
 
 // step is a matching rule during a check.
@@ -38,8 +39,8 @@ const signalRetry = int64(time.Second)
 // resolve finds the step's key and the limits in force: an override, an adapted limit, or
 // those of the document.
 func (r *Round) resolve(s *step) {
-	s.key, s.own, s.counting = r.tx.Key(record.PolicySpace, s.Key), r.anchored(s, s.Limits), nil
-	s.limits = s.own
+	s.CounterKey, s.own, s.counting = r.tx.Key(record.PolicySpace, s.Key), r.anchored(s, s.Limits), nil
+	s.limits, s.optional = s.own, s.Mode != policy.Enforce
 	switch overridden := r.override(s); {
 	case overridden && !s.banned:
 		s.limits = r.adoptPeriods(r.anchored(s, s.limits), r.periodsOf(s))
@@ -73,7 +74,7 @@ func (r *Round) resized(l *algo.Limit, n int64) algo.Limit {
 // note merges the verdict of one limit into a result of the step.
 func (r *Round) note(into *Result, s *step, l *algo.Limit, v *algo.Verdict) {
 	x := Result{Verdict: *v, Rule: s.Rule.Name, Reason: policy.OK, Quota: l.PerPeriod(), Window: l.PeriodLength(), Interval: l.Interval}
-	if start, end, ok := l.CalendarWindow(r.now + r.offset); ok {
+	if start, end, ok := l.CalendarWindow(r.tx.Date()); ok {
 		x.Window = end - start
 	}
 	if !v.Allowed {
@@ -108,7 +109,7 @@ func (r *Round) peekStep(s *step) {
 		if rule.Charge == policy.ChargeForce || rule.Charge == policy.ChargeAlways && cost == 0 {
 			cost = 1 // asks whether anything is left
 		}
-		v := r.peekLimit(&s.account, l, cost)
+		v := r.ledger.Peek(&s.Account, l, cost)
 		if v.RetryAfter == algo.Never && rule.Adaptive != nil && s.overrideUntil == 0 && cost <= rule.Adaptive.Max {
 			v.RetryAfter = signalRetry // the limit may rise again
 		}
@@ -118,15 +119,15 @@ func (r *Round) peekStep(s *step) {
 		s.refuse(algo.Never, rule.Reason)
 	}
 	if rule.Shed != nil {
-		if level, at := r.load(rule.Shed.Signal); rule.Shed.Denies(s.Priority, level, r.now-at) {
+		if level, at := r.load(rule.Shed.Signal); rule.Shed.Denies(s.Priority, level, r.tx.Now-at) {
 			s.refuse(signalRetry, rule.Reason)
 		}
 	}
 	if rule.Ratio.Window > 0 {
-		s.refuse(rule.Ratio.Wait(r.outcomes(s.key), r.now), rule.Reason)
+		s.refuse(rule.Ratio.Wait(r.outcomes(s.CounterKey), r.tx.Now), rule.Reason)
 	}
 	if rule.Gaps != nil {
-		wait := max(0, r.penalty(s.key, record.GapSubkey).Until-r.now)
+		wait := max(0, r.penalty(s.CounterKey, record.GapSubkey).Until-r.tx.Now)
 		s.refuse(wait, rule.Reason)
 		s.inGap = wait > 0
 	}
@@ -134,7 +135,7 @@ func (r *Round) peekStep(s *step) {
 		s.refuse(r.attemptWait(s), rule.Reason)
 	}
 	if rule.Block != nil {
-		s.refuse(max(0, r.penalty(s.key, record.BlockSubkey).Until-r.now), policy.Blocked)
+		s.refuse(max(0, r.penalty(s.CounterKey, record.BlockSubkey).Until-r.tx.Now), policy.Blocked)
 	}
 }
 
@@ -163,8 +164,8 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		l, v := &s.limits[i], algo.Verdict{}
 		cost := s.CostFor(l)
 		if later || h != nil && passed && l.Algorithm == algo.Concurrent {
-			if v = r.peekLimit(&s.account, l, cost); v.Allowed {
-				limits, v.Remaining = append(limits, r.hold(c, s.key, l, cost, h.Until)), v.Remaining-cost
+			if v = r.ledger.Peek(&s.Account, l, cost); v.Allowed {
+				limits, v.Remaining = append(limits, r.hold(c, &s.account, l, cost, h.Until)), v.Remaining-cost
 			}
 		} else {
 			if h != nil && t.ResetOnSuccess {
@@ -182,7 +183,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		}
 	}
 	for i := 0; i < len(s.counting) && later && c.Status == OK; i++ {
-		held := r.hold(c, s.key, &s.counting[i], s.Cost, h.Until)
+		held := r.hold(c, &s.account, &s.counting[i], s.Cost, h.Until)
 		held.Counting = true
 		limits = append(limits, held)
 	}
@@ -190,7 +191,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		r.countStep(c, s, s.Cost)
 	}
 	if passed && s.Cost > 0 && !(later && t.Charge == policy.ChargeFailure) {
-		r.startGap(c, s.key, t)
+		r.startGap(c, &s.account, t)
 	}
 	if later && t.Charge == policy.ChargeFailure && t.Gaps != nil && c.Status == OK {
 		limits = r.holdAttempt(c, s, limits, h.Until)
@@ -210,10 +211,10 @@ func (s *step) origin() record.Origin {
 
 // countStep records a cost on the limits that only count.
 func (r *Round) countStep(c *Call, s *step, cost int64) {
-	if sole := policy.SoleFixed(s.counting); cost < 0 && sole != nil && s.credited == nil && s.Mode == policy.Enforce {
-		s.credited = sole.Ident() // the credits that it has spent come back, although none can be spent now
+	if sole := policy.SoleFixed(s.counting); cost < 0 && sole != nil && s.Credited == nil && s.Mode == policy.Enforce {
+		s.Credited = sole.Ident() // the credits that it has spent come back, although none can be spent now
 		r.chargeLimit(c, &s.account, sole, cost, false, &algo.Verdict{})
-		s.credited = nil
+		s.Credited = nil
 		return
 	}
 	for i := 0; i < len(s.counting) && c.Status == OK; i++ {
@@ -229,20 +230,20 @@ func (r *Round) holdAttempt(c *Call, s *step, held []record.HeldLimit, until int
 	if slices.ContainsFunc(held, func(l record.HeldLimit) bool { return l.Units > 0 }) {
 		return held
 	}
-	return append(held[:min(len(held), policy.MaxLimits-1)], r.hold(c, s.key, &oneAttempt, 1, until))
+	return append(held[:min(len(held), policy.MaxLimits-1)], r.hold(c, &s.account, &oneAttempt, 1, until))
 }
 
 // attemptWait returns the time until the key's open attempt expires, or 0 if it has none.
 func (r *Round) attemptWait(s *step) int64 {
-	until := r.held(s.key, oneAttempt.HeldIdent()).Until
+	until := r.counters.Held(s.CounterKey, oneAttempt.HeldIdent()).Until
 	for i := range s.limits {
-		until = max(until, r.held(s.key, s.limits[i].HeldIdent()).Until)
+		until = max(until, r.counters.Held(s.CounterKey, s.limits[i].HeldIdent()).Until)
 	}
-	return max(0, until-r.now)
+	return max(0, until-r.tx.Now)
 }
 
 func (r *Round) penalty(k txn.Key, ident []byte) policy.Penalty {
-	p, _ := load(r, &r.tx, k, ident, record.DecodePenalty)
+	p, _ := state.Load(&r.tx, k, ident, record.DecodePenalty)
 	return policy.Penalty(p)
 }
 
@@ -252,26 +253,32 @@ func (r *Round) blockIfExhausted(c *Call, a *account, t *policy.Terms, left int6
 	if t.Block == nil || left >= max(1, t.Cost) {
 		return
 	}
-	if p := r.penalty(a.key, record.BlockSubkey); p.Until <= r.now {
-		p = p.Next(t.Block, r.now)
-		r.putBeside(c, a.key, record.BlockSubkey, record.Penalty(p).Append(r.next[:0]), p.Until+t.Forget)
-		r.emitAbout(c, a, Event{Type: EventBlock, Value: p.Count, Detail: "for " + algo.FormatDuration(p.Until-r.now)})
+	if p := r.penalty(a.CounterKey, record.BlockSubkey); p.Until <= r.tx.Now {
+		p = p.Next(t.Block, r.tx.Now)
+		r.putPenalty(c, a, record.BlockSubkey, p, p.Until+t.Forget)
+		r.emitAbout(c, a, Event{Type: EventBlock, Value: p.Count, Detail: "for " + algo.FormatDuration(p.Until-r.tx.Now)})
 	}
 }
 
-func (r *Round) startGap(c *Call, k txn.Key, t *policy.Terms) {
+func (r *Round) startGap(c *Call, a *account, t *policy.Terms) {
 	if t.Gaps != nil {
-		p := r.penalty(k, record.GapSubkey).Next(t.Gaps, r.now)
-		r.putBeside(c, k, record.GapSubkey, record.Penalty(p).Append(r.next[:0]), max(p.Until, r.now+t.Forget))
+		p := r.penalty(a.CounterKey, record.GapSubkey).Next(t.Gaps, r.tx.Now)
+		r.putPenalty(c, a, record.GapSubkey, p, max(p.Until, r.tx.Now+t.Forget))
+	}
+}
+
+func (r *Round) putPenalty(c *Call, a *account, subkey []byte, p policy.Penalty, expiry int64) {
+	if c.Status == OK {
+		c.failOn(r.tx.StoreBeside(r.classFor(c, a.optional), a.CounterKey, subkey, record.Penalty(p).Append(r.tx.Scratch[:0]), expiry))
 	}
 }
 
 func (r *Round) outcomes(k txn.Key) []policy.Outcomes {
-	history, _ := load(r, &r.tx, k, record.RatioSubkey, record.DecodeOutcomes)
+	history, _ := state.Load(&r.tx, k, record.RatioSubkey, record.DecodeOutcomes)
 	return history
 }
 
 func (r *Round) recordOutcome(c *Call, k txn.Key, ratio policy.Ratio, failed bool) {
-	history := ratio.Record(r.outcomes(k), failed, r.now)
-	r.put(c, k, record.RatioSubkey, record.Outcomes(history).Append(r.next[:0]), history[len(history)-1].Expiry)
+	history := ratio.Record(r.outcomes(k), failed, r.tx.Now)
+	r.put(c, k, record.RatioSubkey, record.Outcomes(history).Append(r.tx.Scratch[:0]), history[len(history)-1].Expiry)
 }

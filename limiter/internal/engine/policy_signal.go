@@ -17,7 +17,7 @@ func (r *Round) signal(c *Call, args [][]byte) Reply {
 	if !policy.ValidName(string(args[0])) {
 		err = fmt.Errorf("%.64q is not a valid name for a signal; %s", args[0], policy.NameRule)
 	} else if _, at := r.load(args[0]); at == 0 && s.Load >= 0 {
-		if r.signals++; r.tab.Count(record.SignalSubkey)+r.signals > MaxSignals {
+		if r.signals++; r.tx.Table.Count(record.SignalSubkey)+r.signals > MaxSignals {
 			err = fmt.Errorf("there are already %d signals; each expires an hour after its last report", MaxSignals)
 		}
 	}
@@ -26,12 +26,12 @@ func (r *Round) signal(c *Call, args [][]byte) Reply {
 		return Reply{}
 	}
 	adaptive := r.usableDocument(c).Adaptive[string(args[0])]
-	expiry := r.now + policy.SignalTTL
+	expiry := r.tx.Now + policy.SignalTTL
 	if s.Load >= 0 {
-		r.put(c, r.tx.Key(record.SystemSpace, args[0]), record.SignalSubkey, record.Signal{Load: s.Load, At: r.now}.Append(nil), expiry)
+		r.put(c, r.tx.Key(record.SystemSpace, args[0]), record.SignalSubkey, record.Signal{Load: s.Load, At: r.tx.Now}.Append(nil), expiry)
 	}
 	for _, rule := range adaptive {
-		l := rule.Adaptive.Adjust(r.level(rule), s, r.now)
+		l := rule.Adaptive.Adjust(r.level(rule), s, r.tx.Now)
 		r.put(c, r.tx.Key(record.SystemSpace, rule.OwnScope), record.LevelSubkey, record.Level{Written: rule.Limits[0].PerPeriod(), Level: l}.Append(nil), expiry)
 	}
 	return Reply{Type: ReplyStatus, Text: "OK"}
@@ -39,14 +39,14 @@ func (r *Round) signal(c *Call, args [][]byte) Reply {
 
 // load returns a signal's latest load and the time of its report, which is 0 without one.
 func (r *Round) load(name []byte) (millionths, at int64) {
-	s, _ := load(r, r.system, r.system.Key(record.SystemSpace, name), record.SignalSubkey, record.DecodeSignal)
+	s, _ := loadSystem(r, r.system.Key(record.SystemSpace, name), record.SignalSubkey, record.DecodeSignal)
 	return s.Load, s.At
 }
 
 // level returns the state of an adaptive rule. It starts again from the rule's limit when
 // that is edited.
 func (r *Round) level(rule *policy.Rule) policy.Level {
-	l, _ := load(r, r.system, r.system.Key(record.SystemSpace, rule.OwnScope), record.LevelSubkey, record.DecodeLevel)
+	l, _ := loadSystem(r, r.system.Key(record.SystemSpace, rule.OwnScope), record.LevelSubkey, record.DecodeLevel)
 	if start := rule.Limits[0].PerPeriod(); l.Written != start {
 		return policy.Level{Limit: start}
 	}

@@ -10,6 +10,7 @@ import (
 	"limitd/internal/policy"
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 )
 
 // A key's profile is the tier and the anchor of its last call. Listings and administration have no
@@ -59,8 +60,8 @@ func (r *Round) anchored(s *step, limits []algo.Limit) []algo.Limit {
 	from := len(r.overridden)
 	for _, l := range limits {
 		if (l.Monthly() || l.Yearly()) && !l.Cyclic() {
-			r.next = l.AppendCycle(r.next[:0], month, day)
-			if cycle, err := r.e.limits.Parse(r.next); err == nil {
+			r.tx.Scratch = l.AppendCycle(r.tx.Scratch[:0], month, day)
+			if cycle, err := r.e.limits.Parse(r.tx.Scratch); err == nil {
 				l = cycle
 			}
 		}
@@ -81,7 +82,7 @@ func (r *Round) lastingProfileKey(rule *policy.Rule, key []byte) txn.Key {
 // firstProfile returns the first profile that one of the keys has.
 func (r *Round) firstProfile(keys ...txn.Key) policy.Profile {
 	for _, k := range keys {
-		if p, expiry := load(r, &r.tx, k, profileSubkey(k), record.DecodeProfile); expiry != 0 {
+		if p, expiry := state.Load(&r.tx, k, profileSubkey(k), record.DecodeProfile); expiry != 0 {
 			p.Tier = slices.Clone(p.Tier)
 			return policy.Profile(p)
 		}
@@ -126,26 +127,27 @@ func (r *Round) noteProfile(c *Call, s *step, until int64) {
 	if s.Rule.Budget != "" && s.Rule.TierBy == "" { // another rule of the budget may have tiers
 		p.Tier = r.profile(s.Rule, s.Key).Tier
 	}
-	r.optional = s.Mode != policy.Enforce && s.Rule.Keep == 0
-	r.putProfile(c, s.Rule, s.key, p, until)
-	r.optional = false
+	r.putProfile(c, r.classFor(c, s.Mode != policy.Enforce && s.Rule.Keep == 0), s.Rule, s.CounterKey, p, until)
 }
 
 // extendProfile keeps a key's profile, if it has one, after its other records have changed.
 func (r *Round) extendProfile(c *Call, rule *policy.Rule, key []byte, until int64) {
 	if rule.Profiled() {
-		r.putProfile(c, rule, r.tx.Key(record.PolicySpace, key), r.profile(rule, key), until)
+		r.putProfile(c, r.classOf(c), rule, r.tx.Key(record.PolicySpace, key), r.profile(rule, key), until)
 	}
 }
 
 // putProfile does not fail the call.
-func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profile, until int64) {
-	if c.Status != OK || r.share > 0 || r.turn.Version < fsm.VersionOperations {
+func (r *Round) putProfile(c *Call, class state.Class, rule *policy.Rule, k txn.Key, p policy.Profile, until int64) {
+	if c.Status != OK || r.share > 0 || r.tx.Turn.Version < fsm.VersionOperations {
 		return
 	}
 	here, elsewhere := k, r.lastingProfileKey(rule, k.Name)
-	granted := r.grantsLast(elsewhere.Name)
-	lasting := r.hasLedger() && (rule.Keep > 0 || granted > 0 || rule.Budget != "" && r.hasProfile(elsewhere)) // another rule may rely on that one
+	var granted int64
+	if r.grants > 0 || r.tx.MayHave(record.CreditSpace) {
+		granted = r.ledger.GrantsLast(elsewhere.Name)
+	}
+	lasting := r.tx.HasLedger() && (rule.Keep > 0 || granted > 0 || rule.Budget != "" && r.hasProfile(elsewhere)) // another rule may rely on that one
 	if lasting {
 		here, elsewhere = elsewhere, here
 	}
@@ -153,19 +155,19 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 	if len(p.Tier) == 0 && p.Day == 0 && !r.hasProfile(here) && !r.hasProfile(elsewhere) {
 		return
 	}
-	until = max(until, granted, r.now+int64(time.Minute))
+	until = max(until, granted, r.tx.Now+int64(time.Minute))
 	r.tx.Range(k, func(subkey []byte, v txn.Value) {
 		if subkey[0] != record.ProfileSubkey[0] {
 			until = max(until, v.Expiry)
 		}
 	})
-	r.next = record.Profile(p).Append(r.next[:0])
+	r.tx.Scratch = record.Profile(p).Append(r.tx.Scratch[:0])
 	stored, expiry, _ := r.tx.Get(here, profileSubkey(here))
-	if bytes.Equal(stored, r.next) && expiry >= until && (expiry != forever || until == forever) {
+	if bytes.Equal(stored, r.tx.Scratch) && expiry >= until && (expiry != forever || until == forever) {
 		return
 	}
 	if until != forever { // longer than is needed, so that few charges have to extend it
-		until += min(until-r.now, int64(24*time.Hour))
+		until += min(until-r.tx.Now, int64(24*time.Hour))
 	}
 	if lasting { // earlier totals may be kept for longer, and a hold may end later
 		r.tx.Range(here, func(_ []byte, v txn.Value) {
@@ -174,13 +176,15 @@ func (r *Round) putProfile(c *Call, rule *policy.Rule, k txn.Key, p policy.Profi
 			}
 		})
 	}
+	var err error
 	if granted > 0 {
-		r.putUnbounded(c, here, profileSubkey(here), r.next, until)
+		err = r.tx.StoreUnbounded(here, profileSubkey(here), r.tx.Scratch, until)
 	} else {
-		r.putBeside(c, here, profileSubkey(here), r.next, until)
+		err = r.tx.StoreBeside(class, here, profileSubkey(here), r.tx.Scratch, until)
 	}
-	r.removeProfile(c, elsewhere)
-	c.fail(OK, "")
+	if err == nil && r.hasProfile(elsewhere) {
+		_ = r.tx.Remove(elsewhere, profileSubkey(elsewhere)) // a stale copy only takes memory
+	}
 }
 
 func profileSubkey(k txn.Key) []byte {
@@ -193,10 +197,4 @@ func profileSubkey(k txn.Key) []byte {
 func (r *Round) hasProfile(k txn.Key) bool {
 	_, _, found := r.tx.Get(k, profileSubkey(k))
 	return found
-}
-
-func (r *Round) removeProfile(c *Call, k txn.Key) {
-	if r.hasProfile(k) {
-		r.remove(c, k, profileSubkey(k))
-	}
 }

@@ -37,7 +37,7 @@ func (r *Round) publish(kind pubsub.Kind, channel, message []byte) Reply {
 	if len(message) > data.MaxString {
 		return data.Error(fmt.Sprintf("ERR a message has at most %d bytes, not %d", data.MaxString, len(message)))
 	}
-	if text := r.allocate(0, checkReserve); text != "" {
+	if text := r.tx.RoomForData(0); text != "" {
 		return data.Error(text)
 	}
 	if err := r.tx.Publish(uint8(kind), channel, message); err != nil {

@@ -30,7 +30,7 @@ func (g *goldenRun) do(c Call) {
 		c.Body.Actor = "ops"
 	}
 	g.begin(g.now)
-	g.r.turn.Version = g.level
+	g.r.tx.Turn.Version = g.level
 	g.decide(&c)
 	if c.Status != OK || c.Op == Command && c.Body.Reply.Type == ReplyError {
 		g.t.Fatalf("call %d: %s %+v", g.entry.Index, c.ErrorText(), c.Body)
@@ -53,7 +53,7 @@ func (g *goldenRun) dump() string {
 	for ns := range 256 {
 		for cursor := uint64(0); ; {
 			cursor = r.scan(uint8(ns), cursor, 1000, func(key []byte) {
-				r.tab.Records(r.tab.Hash(uint8(ns), key), uint8(ns), key, func(x fsm.Record) {
+				r.tx.Table.Records(r.tx.Table.Hash(uint8(ns), key), uint8(ns), key, func(x fsm.Record) {
 					lines = append(lines, fmt.Sprintf("%03d %+q %x %x\n", ns, key, x.Ident, x.State))
 				})
 			})
@@ -100,7 +100,7 @@ func (g *goldenRun) storeEveryRecord() {
 
 	g.begin(g.now)
 	g.r.Sign(Receipt{Run: 0x0102030405060708, Round: 300})
-	g.apply(g.r.turn, g.r.tx.Effects())
+	g.apply(g.r.tx.Turn, g.r.tx.Effects())
 }
 
 // storeLedgerRecords stores each record that level 5 has added or changed.

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"limitd/algo"
 	"limitd/internal/store/data"
-	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
@@ -56,59 +54,19 @@ func RefundOf(reply Reply) Refund {
 
 // noteSpending begins a call, which may be refundable.
 func (r *Round) noteSpending(refundable bool) {
-	r.refundable, r.spent = refundable && r.share == 0 && r.hasLedger(), r.spent[:0]
+	r.refundable, r.spent = refundable && r.share == 0 && r.tx.HasLedger(), r.spent[:0]
 }
 
-// tagFor returns the tag with which a counter tracks a charge for its refund, or 0.
-func (r *Round) tagFor(cost int64) uint64 {
-	if !r.refundable || cost <= 0 {
-		return 0
-	}
-	return r.newTag()
-}
-
-func (r *Round) spending(a *account) *record.Spent {
-	if a.spent == nil {
-		a.spent = &record.Spent{Key: a.key.Name}
-	}
-	return a.spent
-}
-
-// noteCounted notes the charge of a counter, if it was made.
-func (r *Round) noteCounted(a *account, x record.Counted, v *algo.Verdict) {
-	if r.refundable && x.Units > 0 && v.Allowed && x.Receipt.Tag != 0 {
-		spent := r.spending(a)
-		spent.Counters = append(spent.Counters, x)
-	}
-}
-
-// keepSpent adds the charge of an account to what the call stores for a refund. Its grants stay for
-// as long as they can get their units back.
+// keepSpent adds the charge of an account to what the call stores for a refund.
 func (r *Round) keepSpent(c *Call, a *account, units int64) {
-	if a.spent == nil {
+	if c.Status != OK {
 		return
 	}
-	a.spent.Units = units
-	r.spent = append(r.spent, *a.spent)
-	until := creditsReturnUntil(a.spent)
-	if until == a.spent.CreditPeriod || a.spent.Grants == nil {
-		return
+	spent, err := r.ledger.Finish(&a.Account, units)
+	c.failOn(err)
+	if spent != nil {
+		r.spent = append(r.spent, *spent)
 	}
-	for _, g := range r.grantsOf(a.key.Name) {
-		if g.Refundable < until && slices.ContainsFunc(a.spent.Grants, func(p record.Paid) bool { return p.ID == g.id }) {
-			g.Refundable = until
-			r.putGrant(c, a.key.Name, &g)
-		}
-	}
-}
-
-// creditsReturnUntil is the date on which the last period that has counted a charge ends.
-func creditsReturnUntil(x *record.Spent) int64 {
-	until := max(x.CreditPeriod, x.CountedUntil)
-	for _, p := range x.Totals {
-		until = max(until, p.End)
-	}
-	return until
 }
 
 func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
@@ -129,13 +87,17 @@ func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
 	answer := Refund{Refunded: true}
 	cancelled := r.forgetHold(c, hold, id, stored.Digest)
 	for i := range slices.Backward(stored.Spent) {
-		answer.Units = max(answer.Units, r.undo(c, &stored.Spent[i]))
+		units, err := r.ledger.Refund(&stored.Spent[i])
+		if err != nil {
+			return Reply{}, err
+		}
+		answer.Units = max(answer.Units, units)
 	}
 	if !mutant.On("check-refunded-twice") {
 		stored.Check = record.Check{Digest: stored.Digest, Refundable: true, Refunded: true}
 	}
 	if stored.key.NS == record.PolicySpace+record.HoldSpace { // it lasts like a hold that has ended
-		stored.expiry = r.now + int64(r.e.cfg.IDTTL)
+		stored.expiry = r.tx.Now + int64(r.e.cfg.IDTTL)
 	}
 	r.putUnbounded(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
 	if answer.Units == 0 && !cancelled {
@@ -172,56 +134,4 @@ func (r *Round) forgetHold(c *Call, name, id []byte, digest [16]byte) bool {
 	}
 	c.Status = cancel.Status
 	return cancel.N == 1
-}
-
-// undo refunds the charge of one rule, and returns the units that came back.
-func (r *Round) undo(c *Call, x *record.Spent) (units int64) {
-	k, date := r.tx.Key(record.PolicySpace, x.Key), r.now+r.offset
-	excess := r.excessSince(k, x)
-	covered := sumPaid(excess.covered)
-	var allowance int64
-	for i := range x.Counters {
-		counted := &x.Counters[i]
-		if counted.Credited {
-			counted.Units, counted.Receipt.End = counted.Units-covered, counted.Receipt.End-covered
-		}
-		n := r.undoCounter(c, k, &counted.Limit, counted.Units, counted.Receipt)
-		excess.absorb(counted, counted.Units)
-		units = max(units, n)
-		if counted.Credited {
-			allowance = max(allowance, n)
-		}
-	}
-	credits := covered + sumPaid(x.Grants) // that the totals have for this call
-	if date < creditsReturnUntil(x) {
-		units = max(units, allowance+r.returnCredits(c, k, x, &excess))
-	}
-	if excess.expiry != 0 {
-		r.putUnbounded(c, k, record.ExcessSubkey, excess.Append(nil), excess.expiry)
-	}
-	totals := r.tx.Key(record.TotalSpace, x.TotalKey)
-	for _, p := range x.Totals {
-		if t := r.postedTotal(totals, &p); date < t.End {
-			p.End = t.End
-			units = max(units, min(t.Units, p.Units))
-			t.add(-p.Units, -credits)
-			r.putUnbounded(c, totals, p.Append(nil), t.Append(nil), t.expiry)
-		}
-	}
-	return min(x.Units, units)
-}
-
-// undoCounter returns up to the last units of a tracked charge to its counter, and says how many came back.
-func (r *Round) undoCounter(c *Call, k txn.Key, l *algo.Limit, units int64, receipt algo.Receipt) (returned int64) {
-	var e algo.Effect
-	var size int
-	counter := recording(l)
-	r.view(k, l, func(s algo.State) {
-		size = s.Len()
-		_, e, returned = counter.Undo(s, &algo.Request{Now: r.now, Offset: r.offset, Cost: -units}, receipt, r.next)
-	})
-	if returned > 0 && !r.failed(c) {
-		c.Status = r.store(k, r.identOf(k, l), &e, size)
-	}
-	return returned
 }

@@ -88,7 +88,7 @@ func (l ledgerRun) creditsLeft() (left int64) {
 
 func (l ledgerRun) rows() []Usage {
 	doc, _ := l.r.e.Policies()
-	rows, _, err := l.r.e.Usage(doc.Policies["p"], UsageQuery{Period: testDay, Attrs: checkCall(0, "user=a").Body.Check.Items[0].Attrs}, l.r.now)
+	rows, _, err := l.r.e.Usage(doc.Policies["p"], UsageQuery{Period: testDay, Attrs: checkCall(0, "user=a").Body.Check.Items[0].Attrs}, l.r.tx.Now)
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -50,7 +50,7 @@ func (r *Round) checkRegionally(c *Call, b *Backlog) bool {
 		return false
 	}
 	r.peekCheck(c)
-	if c.Status != OK || r.unreadable != nil || r.metHold || r.anySpent(c) {
+	if c.Status != OK || r.tx.Err() != nil || r.counters.MetHold() || r.anySpent(c) {
 		c.fail(OK, "") // an error may come from an old document
 		return false
 	}
@@ -61,7 +61,7 @@ func (r *Round) checkRegionally(c *Call, b *Backlog) bool {
 		}
 		return c.cause == causeMargin && r.stands(&c.Verdict, false)
 	}
-	if slices.ContainsFunc(r.steps, r.needsLeader) && !mutant.On("regional-any-rule") || r.unreadable != nil {
+	if slices.ContainsFunc(r.steps, r.needsLeader) && !mutant.On("regional-any-rule") || r.tx.Err() != nil {
 		return false
 	}
 	b.mu.Lock()
@@ -74,10 +74,10 @@ func (r *Round) needsLeader(s step) bool {
 	if !s.Rule.Reportable() || slices.ContainsFunc(s.limits, func(l algo.Limit) bool { return !policy.Reportable(&l) }) {
 		return true
 	}
-	if s.credited == nil {
+	if s.Credited == nil {
 		return false
 	}
-	credits, untouched := r.untouchedCredits(&s.account)
+	credits, untouched := r.ledger.UntouchedCredits(&s.Account)
 	return credits > 0 || !untouched
 }
 
@@ -85,17 +85,17 @@ func (r *Round) needsLeader(s step) bool {
 func (r *Round) admitRegionally(c *Call, b *Backlog) Cause {
 	// The units that confirm removes must be in the table, and in a window that is not after the call's.
 	b.confirm(r.e.f.Applied())
-	r.now = max(r.now, r.e.f.Time())
-	if b.stale() && !mutant.On("regional-age-unbounded") || r.tab != r.e.f.Table() {
+	r.tx.Now = max(r.tx.Now, r.e.f.Time())
+	if b.stale() && !mutant.On("regional-age-unbounded") || r.tx.Table != r.e.f.Table() {
 		return causeStale
 	}
 	cfg, hasID := &r.e.cfg, len(c.ID) > 0
 	if b.full() || cfg.DiskLow != nil && cfg.DiskLow() || hasID && r.e.IDs(c.Owner)+len(b.reports) >= cfg.MaxIDs ||
-		cfg.MaxMemory > 0 && r.tab.Used()+int64(b.bytes) >= cfg.MaxMemory-MemoryReserve(cfg.MaxMemory) {
+		cfg.MaxMemory > 0 && r.tx.Table.Used()+int64(b.bytes) >= cfg.MaxMemory-MemoryReserve(cfg.MaxMemory) {
 		return causeFull
 	}
 	if hasID {
-		c.place(r.tab)
+		c.place(r.tx.Table)
 		_, stored := r.findCheck(c, c.idKey())
 		if stored || b.latest[idName(c)] != 0 {
 			return causeID
@@ -108,10 +108,10 @@ func (r *Round) admitRegionally(c *Call, b *Backlog) Cause {
 			return cause
 		}
 	}
-	if r.metHold || r.unreadable != nil {
+	if r.counters.MetHold() || r.tx.Err() != nil {
 		return causeKind
 	}
-	c.At = r.now
+	c.At = r.tx.Now
 	r.summarise(c, func(s *step) *Result { return &s.after })
 	b.admissions++
 	x := r.reportOf(c)
@@ -149,8 +149,8 @@ func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Ca
 		}
 		var v algo.Verdict
 		var e algo.Effect
-		r.view(s.key, l, func(state algo.State) {
-			l.Apply(&v, &e, state, &algo.Request{Now: r.now, Offset: r.offset, Cost: s.Cost + own}, r.next)
+		r.counters.View(s.CounterKey, l, func(state algo.State) {
+			l.Apply(&v, &e, state, &algo.Request{Now: r.tx.Now, Offset: r.tx.Offset, Cost: s.Cost + own}, r.tx.Scratch)
 		})
 		// Unconfirmed units may have refilled, so only the leader can tell whether a flag is due.
 		if !v.Allowed || s.Mode == policy.Enforce && v.Remaining < share && !mutant.On("regional-no-margin") {
@@ -159,7 +159,7 @@ func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Ca
 		if l.Algorithm == algo.Log && l.Burst > int64(r.e.cfg.MaxLogEntries) && e.Entries+len(b.reports) > r.e.cfg.MaxLogEntries {
 			return causeFull
 		}
-		r.held(s.key, l.HeldIdent()) // sets metHold
+		r.counters.Held(s.CounterKey, l.HeldIdent()) // sets metHold
 		r.note(&s.after, s, l, &v)
 		u.charges = append(u.charges, counted{counter, s.Cost})
 	}
@@ -170,8 +170,8 @@ func (r *Round) admitStep(s *step, percent int64, b *Backlog, u *unconfirmed) Ca
 func (r *Round) reportOf(c *Call) *record.Report {
 	k := c.Body.Check
 	x := &record.Report{Owner: uint64(c.Owner), IDTTL: int64(r.e.IDTTL(c)), Refundable: k.planned.Refunds && len(c.ID) > 0}
-	x.Until, x.Policy = r.now, k.Policy
-	r.turn.Version = fsm.VersionLedger // which a regional policy needs
+	x.Until, x.Policy = r.tx.Now, k.Policy
+	r.tx.Turn.Version = fsm.VersionLedger // which a regional policy needs
 	usesID := x.Refundable
 	for i := range r.steps {
 		s := &r.steps[i]
@@ -179,7 +179,7 @@ func (r *Round) reportOf(c *Call) *record.Report {
 		for j, l := range slices.Concat(s.limits, s.counting) {
 			held := record.HeldLimit{Limit: l, Units: s.Cost, Counting: j >= len(s.limits)}
 			if l.Algorithm == algo.Fixed {
-				held.Epoch = uint64(r.period(s.key, &l).End - r.offset)
+				held.Epoch = uint64(r.counters.Period(s.CounterKey, &l).End - r.tx.Offset)
 			}
 			if s.before.Allowed {
 				cl.Limits = append(cl.Limits, held)

@@ -9,6 +9,7 @@ import (
 	"limitd/algo"
 	"limitd/internal/policy"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 	"limitd/mutant"
 )
 
@@ -29,7 +30,7 @@ func (r *Round) report(c *Call, args [][]byte) (Reply, error) {
 		return Reply{}, err
 	}
 	k := r.tx.Key(record.SystemSpace, args[0])
-	stored, _ := load(r, &r.tx, k, record.ReportedSubkey, record.DecodeReported)
+	stored, _ := state.Load(&r.tx, k, record.ReportedSubkey, record.DecodeReported)
 	done := max(uint64(stored), acked)
 	if mutant.On("report-recorded-twice") {
 		done = min(done, before)
@@ -46,7 +47,7 @@ func (r *Round) report(c *Call, args [][]byte) (Reply, error) {
 		c.fail(call.Status, call.Detail)
 		done++
 	}
-	r.put(c, k, record.ReportedSubkey, record.Reported(done).Append(r.next[:0]), r.now+reportedTTL)
+	r.put(c, k, record.ReportedSubkey, record.Reported(done).Append(r.tx.Scratch[:0]), r.tx.Now+reportedTTL)
 	return Reply{Type: ReplyInt, Int: int64(done)}, nil
 }
 
@@ -54,7 +55,7 @@ func (r *Round) report(c *Call, args [][]byte) (Reply, error) {
 // subject to the bounds on memory and disk.
 func (r *Round) record(x *record.Report) *Call {
 	c := &Call{Op: Settle, Owner: Owner(x.Owner), NS: x.IDNS, ID: x.ID, Body: &Body{}}
-	c.place(r.tab)
+	c.place(r.tx.Table)
 	remember := false
 	if len(x.ID) > 0 {
 		stored, taken := r.findCheck(c, c.idKey())
@@ -72,15 +73,14 @@ func (r *Round) record(x *record.Report) *Call {
 	if remember {
 		r.ids[c.Owner]++
 		stored := record.Check{Digest: x.Digest, Refundable: r.refundable, Spent: r.spent, Answer: x.Answer}
-		r.put(c, c.idKey(), c.Owner.ident(), stored.Append(nil), r.now+x.IDTTL)
+		r.put(c, c.idKey(), c.Owner.ident(), stored.Append(nil), r.tx.Now+x.IDTTL)
 	}
 	return c
 }
 
 // recordClaim charges the counters now, except for windows that have ended, and the totals of the time of the admission.
 func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
-	a := account{key: r.tx.Key(h.ns, cl.Key), quiet: true}
-	r.openAccount(&a, r.ruleOf(h, cl), enforcedLimits(cl), !cl.Optional)
+	a := r.accountOfClaim(h, cl)
 	ended := func(l record.HeldLimit) bool { return r.windowEnded(&a, &l, h.Until) }
 	late := slices.ContainsFunc(cl.Limits, ended)
 	cl.Limits = slices.DeleteFunc(cl.Limits, ended)
@@ -89,63 +89,32 @@ func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	}
 	for i := 0; i < len(cl.Limits) && c.Status == OK; i++ {
 		l := &cl.Limits[i]
-		if l.Algorithm == algo.Log && r.logIsFull(&a, &l.Limit) { // it denies anyway
+		if l.Algorithm == algo.Log && r.counters.LogIsFull(a.CounterKey, &l.Limit) { // it denies anyway
 			cl.Limits, i = slices.Delete(cl.Limits, i, i+1), i-1
 		}
 	}
-	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, cl.Units, announces(a.rule, h, cl)) }) {
-		a.discard()
+	if !r.optionally(c, cl.Optional, func() { r.commitCounters(c, &a, cl, cl.Units) }) {
+		a.Discard()
 	}
 	bill := r.billOfClaim(h, cl, a.rule)
-	for i := range bill.Periods {
-		r.postLate(c, &a, &record.Bill{Key: bill.Key, Keep: bill.Keep, Periods: bill.Periods[i : i+1]}, cl.Units, h.Until)
-	}
+	c.failOn(r.ledger.PostLate(&a.Account, &bill, cl.Units, h.Until, r.postOptions(c)))
 	r.keepSpent(c, &a, cl.Units)
-	if a.rule != nil && late && (r.hasProfile(a.key) || r.hasProfile(r.lastingProfileKey(a.rule, cl.Key))) {
-		r.extendProfile(c, a.rule, cl.Key, a.keptUntil)
+	if a.rule != nil && late && (r.hasProfile(a.CounterKey) || r.hasProfile(r.lastingProfileKey(a.rule, cl.Key))) {
+		r.extendProfile(c, a.rule, cl.Key, a.KeptUntil())
 	} else if a.rule != nil && a.rule.TierBy == cl.Origin.TierBy {
 		call := &policy.Step{Rule: a.rule, Key: cl.Key, Mode: a.rule.Mode, Profile: policy.Profile(cl.Origin.Profile)}
-		r.noteProfile(c, &step{Step: call, account: a}, a.keptUntil)
+		r.noteProfile(c, &step{Step: call, account: a}, a.KeptUntil())
 	}
 }
 
 // windowEnded reports whether a key's counter has left the window in which a node admitted a call at a time.
 func (r *Round) windowEnded(a *account, l *record.HeldLimit, at int64) bool {
-	over := l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.now
+	over := l.Algorithm == algo.Fixed && int64(l.Epoch) <= r.tx.Now
 	if !over || !l.Cyclic() {
 		return over
 	}
 	// The node may not have known a period that another billing day had opened. Start alone
 	// cannot tell, because it is an estimate after a change of the day.
-	open := r.period(a.key, &l.Limit)
-	return open.Start > at+r.offset || open.End >= l.EndAfter(int64(l.Epoch)+r.offset)
-}
-
-// postLate adds units to the one total of a bill as of an earlier time. If a billing period has begun
-// since that a new total would overlap, they go to that period.
-func (r *Round) postLate(c *Call, a *account, bill *record.Bill, units, at int64) {
-	now, l := r.now, &bill.Periods[0].Limit
-	r.backdated = true
-	defer func() { r.now, r.backdated = now, false }()
-	if !mutant.On("report-billed-on-arrival") {
-		r.now = min(now, at)
-	}
-	if l.Cyclic() {
-		own := r.openTotal(r.tx.Key(record.TotalSpace, bill.Key), l, false)
-		totals := r.totalsUnder(bill.Key, l)
-		i := slices.IndexFunc(totals, func(t total) bool { return t.Start > r.now+r.offset && t.Start < own.End })
-		if i >= 0 && !own.stored() {
-			r.now = min(now, totals[i].Start-r.offset)
-		}
-	}
-	r.post(c, a, bill, units)
-}
-
-// logIsFull reports whether another entry would exceed Config.MaxLogEntries.
-func (r *Round) logIsFull(a *account, l *algo.Limit) bool {
-	var e algo.Effect
-	r.view(a.key, l, func(s algo.State) {
-		l.Force(&algo.Verdict{}, &e, s, algo.Request{Now: r.now, Offset: r.offset, Cost: 1, Tag: 1}, r.next)
-	})
-	return e.Entries > r.e.cfg.MaxLogEntries
+	open := r.counters.Period(a.CounterKey, &l.Limit)
+	return open.Start > at+r.tx.Offset || open.End >= l.EndAfter(int64(l.Epoch)+r.tx.Offset)
 }

@@ -7,7 +7,10 @@ import (
 	"limitd/fsm"
 	"limitd/internal/store/data"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/counter"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
+	"limitd/limiter/internal/state"
 )
 
 const (
@@ -21,47 +24,30 @@ const (
 type Round struct {
 	e      *Engine
 	number uint64 // for Origin.Round
-	tx     txn.Txn
-	tab    *fsm.Table
-	turn   fsm.Turn
-	now    int64
-	offset int64 // of the calendar
-	inExec bool  // the calls of an Exec are being decided
-	must   bool  // propose even without effects
+	inExec bool   // the calls of an Exec are being decided
+	must   bool   // propose even without effects
 
-	backdated bool // now is the time of a regional admission, and later periods may have totals
+	tx       state.Tx
+	counters counter.Counters
+	ledger   ledger.Ledger
 
-	timing  Timing // of the present call
-	barrier bool   // a call has administered or flushed: no later one is answered early
-
-	final  []fsm.Effect  // table-wide effects that follow those of tx and end the round
-	ids    map[Owner]int // idempotency keys added by this round
-	tags   uint64        // charges tracked by this round
-	seq    int           // calls decided
-	listed int           // records decoded for List, and similar work
-
+	final []fsm.Effect  // table-wide effects that follow those of tx and end the round
+	ids   map[Owner]int // idempotency keys added by this round
+	holds map[Owner]int // holds added by this round
+	seq   int           // calls decided
 	tallies
-	unreadable error // of a record that the present call has read
 
-	leading  bool // of a read-only round: this node leads
-	optional bool // the present writes are those of a shadow or flag rule
-
-	holds   map[Owner]int // holds added by this round
-	metHold bool          // a decision has read live holds
-	tree    heldTree
+	leading bool // of a read-only round: this node leads
 
 	policyState
 
 	db      *data.DB
 	scripts *scripts
 	replied int // bytes of replies in the present batch
-
-	next []byte // room for a decision's new state
 }
 
 // tallies counts what a round has written, where the table cannot say so yet.
 type tallies struct {
-	added                            int64 // bytes of records
 	overrides, signals, bans, grants int
 	unrecorded                       int64 // units of the present call that no total could take
 }
@@ -82,19 +68,29 @@ type policyState struct {
 	steps      []step
 	overridden []algo.Limit // memory of the steps' overridden and anchored limits
 
-	subkey     []byte               // memory for that of a total
 	billed     []record.BilledLimit // memory for the periods of a bill
 	refundable bool                 // the present call notes in spent what a refund needs
 	spent      []record.Spent
 }
 
 func (p *policyState) reset(tx *txn.Txn) {
-	*p = policyState{system: tx, steps: p.steps[:0], overridden: p.overridden[:0], banKey: p.banKey, subkey: p.subkey, billed: p.billed}
+	*p = policyState{system: tx, steps: p.steps[:0], overridden: p.overridden[:0], banKey: p.banKey, billed: p.billed}
 }
 
 // NewRound returns a round, which can be begun any number of times.
 func (e *Engine) NewRound() *Round {
-	return &Round{e: e, db: &data.DB{}, scripts: &scripts{}, ids: map[Owner]int{}, holds: map[Owner]int{}, next: make([]byte, 0, 512)}
+	r := e.newRound(512)
+	r.db, r.scripts = &data.DB{}, &scripts{}
+	r.ids, r.holds = map[Owner]int{}, map[Owner]int{}
+	return r
+}
+
+// newRound returns a round that can only read, with that many bytes of scratch space.
+func (e *Engine) newRound(scratch int) *Round {
+	r := &Round{e: e, tx: state.Tx{Config: &e.bounds, Scratch: make([]byte, 0, scratch)}}
+	r.counters = counter.New(&r.tx)
+	r.ledger = ledger.New(&r.tx, &r.counters)
+	return r
 }
 
 // Batch is what a sequence of calls carries from one round to the next.
@@ -131,13 +127,13 @@ func (r *Round) Begin(turn fsm.Turn, number uint64) {
 // Decide answers the next call of a batch, on the state that the round's earlier calls have
 // left. The answer holds once the round's entry is applied; see also [Changes].
 func (r *Round) Decide(b *Batch, c *Call) {
-	if b.tab != r.tab { // a snapshot has replaced the table
-		c.place(r.tab)
+	if b.tab != r.tx.Table { // a snapshot has replaced the table
+		c.place(r.tx.Table)
 	}
 	r.replied = b.replied
 	r.chooseTiming(c)
 	r.decide(c)
-	b.replied, c.timing = r.replied, r.timing
+	b.replied, c.timing = r.replied, r.tx.Timing
 	r.countUnrecorded()
 }
 
@@ -158,28 +154,21 @@ func (r *Round) NeedsEntry() bool { return r.must || len(r.final) > 0 || r.tx.Si
 // Entry returns the round's effects as a log entry, in new memory. No entry may be in flight.
 func (r *Round) Entry() []byte {
 	r.tx.Seal()
-	return fsm.AppendEntry(make([]byte, 0, r.tx.Size()+64), r.turn, append(r.tx.Effects(), r.final...))
+	return fsm.AppendEntry(make([]byte, 0, r.tx.Size()+64), r.tx.Turn, append(r.tx.Effects(), r.final...))
 }
 
 // begin starts a round that writes.
 func (r *Round) begin(f *fsm.FSM, turn fsm.Turn) {
-	r.tab, r.turn, r.now, r.offset = f.Table(), turn, turn.At, f.State().Offset
-	r.must, r.final, r.tallies, r.tags, r.seq, r.listed = false, nil, tallies{}, 0, 0, 0
-	r.timing, r.barrier = AfterCommit, false
+	r.tx.Begin(f, turn)
+	r.counters.Reset()
+	r.must, r.final, r.tallies, r.seq = false, nil, tallies{}, 0
 	clear(r.ids)
 	clear(r.holds)
-	r.policyState.reset(&r.tx)
-	r.tx.Begin(r.tab, r.now)
+	r.policyState.reset(&r.tx.Txn)
 }
 
-// legacy reports whether some member may not read the record formats of entry version 3.
-func (r *Round) legacy() bool { return r.turn.Version < fsm.VersionTxn }
-
-// hasLedger reports whether all members read the record formats of entry version 5.
-func (r *Round) hasLedger() bool { return r.turn.Version >= fsm.VersionLedger }
-
 // work estimates the processing that the round has done, in the units of [txn.Txn.Work].
-func (r *Round) work() int { return r.tx.Work() + 16*r.listed }
+func (r *Round) work() int { return r.tx.Work() + 16*r.tx.Listed }
 
 // Full reports whether further calls should wait for the next round.
 func (r *Round) Full() bool { return r.filled(1) }
@@ -197,12 +186,15 @@ func (r *Round) decide(c *Call) {
 	switch {
 	case c.undecodable:
 		c.Status = Unsupported
-	case r.turn.Version < fsm.ReadsEntry && Level(c) > max(1, r.turn.Version) && !c.blocked():
+	case r.tx.Turn.Version < fsm.ReadsEntry && Level(c) > max(1, r.tx.Turn.Version) && !c.blocked():
 		c.Status = NeedsUpgrade
 	default:
+		writes := r.tx.Writes()
 		operations[c.Op].exec(r, c)
-		r.failed(c)
-		r.unreadable = nil
+		if !r.failed(c) && r.tx.Writes() != writes {
+			c.changes = true
+		}
+		r.tx.EndCall()
 	}
 }
 
@@ -210,13 +202,13 @@ func (r *Round) decide(c *Call) {
 func (r *Round) agreed(c *Call) {
 	if c.Status == OK {
 		r.must, c.changes = true, true
-		r.synchronously()
+		r.tx.Synchronously()
 	}
 }
 
 // savepoint is all that a round has to restore when it discards writes.
 type savepoint struct {
-	tx    txn.Savepoint
+	tx    state.Savepoint
 	final int
 	tallies
 }
@@ -244,87 +236,66 @@ func (r *Round) atomically(c *Call, fn func()) {
 	r.tx.Release()
 }
 
-// statusOf maps the result of a write.
-func statusOf(err error) Status {
-	switch err {
-	case nil:
-		return OK
-	case txn.ErrTooLarge:
-		return TooLarge
-	}
-	return TryAgain // the table changed under the round: this node no longer leads
-}
-
 // forever is the expiry of a record that does not expire.
 const forever = record.Forever
 
-// load reads a record. Its value is zero if it is absent, and then the expiry is 0. Slices in the
-// value are valid until the transaction is used again.
-func load[T any](r *Round, tx *txn.Txn, k txn.Key, subkey []byte, decode func([]byte) (T, error)) (v T, expiry int64) {
-	b, expiry, found := tx.Get(k, subkey)
+// loadSystem is [state.Load] for a record that r.system reads.
+func loadSystem[T any](r *Round, k txn.Key, subkey []byte, decode func([]byte) (T, error)) (v T, expiry int64) {
+	b, expiry, found := r.system.Get(k, subkey)
 	if !found {
 		return v, 0
 	}
 	v, err := decode(b)
-	r.decoded(err)
+	r.tx.Decoded(err)
 	return v, expiry
-}
-
-// decoded takes the error of a decoder. It fails the present call before that can write again.
-func (r *Round) decoded(err error) {
-	if err != nil {
-		r.unreadable = err
-	}
 }
 
 // failed reports whether the call has failed, or has met a record that cannot be decoded.
 func (r *Round) failed(c *Call) bool {
-	if r.unreadable != nil && c.Status == OK {
-		c.fail(Unsupported, "ERR "+r.unreadable.Error()+"; nothing was changed. Run the same limitd release on all members")
-	}
+	c.failOn(r.tx.Err())
 	return c.Status != OK
+}
+
+// classOf says how much memory the writes of a call may use.
+func (r *Round) classOf(c *Call) state.Class {
+	switch {
+	case c.Op == Settle, r.share > 0: // the counters of on_error = "local" have their own bound
+		return state.Unbounded
+	case c.Op == Command:
+		return state.Admin
+	case c.Op == Check:
+		return state.Enforced
+	}
+	return state.Ordinary
+}
+
+// classFor is classOf for the counters of a rule, which is optional if it is not enforced.
+func (r *Round) classFor(c *Call, optional bool) state.Class {
+	class := r.classOf(c)
+	if optional && class == state.Enforced {
+		return state.Ordinary
+	}
+	return class
 }
 
 // put writes a record within the bounds on memory and disk. It does nothing if c has
 // failed, and fails c if it cannot write.
-func (r *Round) put(c *Call, k txn.Key, ident, value []byte, expiry int64) {
-	if r.failed(c) {
-		return
-	}
-	size := 0
-	r.tx.View(k, ident, func(v txn.Value) { size = v.Len() })
-	grown, isNew := len(value)-size, size == 0 && expiry > r.now
-	if isNew {
-		grown += len(ident)
-	}
-	if c.Status = r.room(c, k, grown, isNew); c.Status == OK {
-		c.Status, c.changes = statusOf(r.tx.Put(k, ident, value, expiry)), true
+func (r *Round) put(c *Call, k txn.Key, subkey, value []byte, expiry int64) {
+	if c.Status == OK {
+		c.failOn(r.tx.Store(r.classOf(c), k, subkey, value, expiry))
 	}
 }
 
-// putUnbounded is put without the bounds. It is for a small record that exists, or that belongs to
-// one that does: refusing it would stop counting for a caller who is already known.
-func (r *Round) putUnbounded(c *Call, k txn.Key, ident, value []byte, expiry int64) {
-	if !r.failed(c) {
-		c.Status, c.changes = statusOf(r.tx.Put(k, ident, value, expiry)), true
-	}
-}
-
-// putBeside is put, without the bounds if the key already has a record.
-func (r *Round) putBeside(c *Call, k txn.Key, ident, value []byte, expiry int64) {
-	if r.failed(c) {
-		return
-	}
-	r.put(c, k, ident, value, expiry)
-	if c.Status == OOM && r.records(k) > 0 {
-		c.fail(OK, "")
-		r.putUnbounded(c, k, ident, value, expiry)
+// putUnbounded is put without the bounds.
+func (r *Round) putUnbounded(c *Call, k txn.Key, subkey, value []byte, expiry int64) {
+	if c.Status == OK {
+		c.failOn(r.tx.StoreUnbounded(k, subkey, value, expiry))
 	}
 }
 
 // remove is put for deleting.
-func (r *Round) remove(c *Call, k txn.Key, ident []byte) {
+func (r *Round) remove(c *Call, k txn.Key, subkey []byte) {
 	if c.Status == OK {
-		c.Status, c.changes = statusOf(r.tx.Delete(k, ident)), true
+		c.failOn(r.tx.Remove(k, subkey))
 	}
 }

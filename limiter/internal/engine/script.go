@@ -120,7 +120,7 @@ func (r *Round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
 	if s.vm == nil {
 		s.vm = script.New()
 	}
-	if !p.finishes && s.paidUpAt-r.now >= runawayBurst*runawayCost {
+	if !p.finishes && s.paidUpAt-r.tx.Now >= runawayBurst*runawayCost {
 		steps = quickSteps
 	}
 	s.host.r, s.host.outer, s.host.readOnly = r, c, p.ReadOnly || c.command().readOnly
@@ -137,7 +137,7 @@ func (r *Round) runScript(c *Call, p *program, keys, args [][]byte) Reply {
 	case result.OverBudget && steps == quickSteps:
 		return data.Error("BUSY script stopped early because scripts keep exceeding their budget; nothing was written, retry later")
 	case result.OverBudget:
-		s.paidUpAt = max(s.paidUpAt, r.now) + runawayCost*int64(max(1, result.Steps/script.MaxSteps))
+		s.paidUpAt = max(s.paidUpAt, r.tx.Now) + runawayCost*int64(max(1, result.Steps/script.MaxSteps))
 		r.tx.AddWork(roundWork)
 	}
 	return result.Reply
@@ -188,7 +188,7 @@ func (r *Round) cacheScript(c *Call, cache scriptCache, sha, source []byte) {
 		r.remove(c, r.tx.Key(record.SystemSpace, all[:shaLength]), cache.ident)
 	}
 	if r.put(c, k, cache.ident, source, forever); c.Status == OK {
-		c.Status = statusOf(r.tx.Splice(list, cache.ident, evicted, 0, sha, forever))
+		c.failOn(r.tx.Splice(list, cache.ident, evicted, 0, sha, forever))
 	}
 }
 

@@ -48,8 +48,8 @@ func (h *scriptHost) run(args [][]byte) Reply {
 	r, c := h.r, &h.call
 	switch {
 	case string(args[0]) == "time" && len(args) == 1:
-		h.micros = max(h.micros+1, r.now/1e3)
-		us := h.micros + r.offset/1e3
+		h.micros = max(h.micros+1, r.tx.Now/1e3)
+		us := h.micros + r.tx.Offset/1e3
 		return data.Array(data.Bulk(strconv.FormatInt(us/1e6, 10)), data.Bulk(strconv.FormatInt(us%1e6, 10)))
 	case string(args[0]) == "ping" && len(args) == 1:
 		return data.Status("PONG")
@@ -62,13 +62,13 @@ func (h *scriptHost) run(args [][]byte) Reply {
 	if text := h.forbidden(c); text != "" {
 		return data.Error(text)
 	}
-	if c.Op == Take && limitLevel(&c.Limit) > r.turn.Version || c.Op == Command && c.command().since > r.turn.Version {
+	if c.Op == Take && limitLevel(&c.Limit) > r.tx.Turn.Version || c.Op == Command && c.command().since > r.tx.Turn.Version {
 		return data.Error(NeedsUpgrade.Error())
 	}
 	if c.Op == Command {
 		r.runCommand(c, false)
 	} else {
-		c.place(r.tab)
+		c.place(r.tx.Table)
 		operations[c.Op].exec(r, c)
 	}
 	if c.Status != OK {

@@ -40,11 +40,11 @@ func (r *Round) scanKeys(c *Call, args [][]byte) Reply {
 	if options.Pattern != nil && !options.Counted {
 		count = matchScanCount
 	}
-	level := r.turn.Version
-	keys, next := r.tab.ScanRedis(c.NS, cursor, count, r.now, level)
+	level := r.tx.Turn.Version
+	keys, next := r.tx.Table.ScanRedis(c.NS, cursor, count, r.tx.Now, level)
 	written := r.tx.Written(c.NS)
 	for _, key := range written {
-		if place := r.tab.Cursor(c.NS, key); place >= fsm.PlaceOf(cursor, level) && (next == 0 || place < fsm.PlaceOf(next, level)) {
+		if place := r.tx.Table.Cursor(c.NS, key); place >= fsm.PlaceOf(cursor, level) && (next == 0 || place < fsm.PlaceOf(next, level)) {
 			keys = append(keys, key)
 		}
 	}
@@ -60,7 +60,7 @@ func (r *Round) scanKeys(c *Call, args [][]byte) Reply {
 	found := data.Array()
 	for _, key := range slices.CompactFunc(keys, bytes.Equal) {
 		probe := Call{NS: c.NS, Key: key}
-		probe.place(r.tab)
+		probe.place(r.tx.Table)
 		r.typeOf(&probe)
 		if probe.N != int64(data.None) && (options.Type == nil || data.Is(options.Type, TypeName(probe.N))) {
 			found.Items = append(found.Items, data.Bulk(key))

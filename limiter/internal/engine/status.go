@@ -1,9 +1,13 @@
 package engine
 
 import (
+	"errors"
 	"strings"
 
 	"limitd/internal/store/data"
+	"limitd/internal/store/txn"
+	"limitd/limiter/internal/counter"
+	"limitd/limiter/internal/state"
 	"limitd/mutant"
 )
 
@@ -84,4 +88,41 @@ func (s Status) Error() string {
 		return statusText[s]
 	}
 	return "ERR unknown status"
+}
+
+// failOn fails a call with an error, unless that is nil or the call has failed already.
+func (c *Call) failOn(err error) {
+	if err != nil && c.Status == OK {
+		c.fail(statusOf(err))
+	}
+}
+
+// statusOf returns the status and the detail for an error. One that no lower package names is about the call's arguments.
+func statusOf(err error) (Status, string) {
+	switch err.(type) {
+	case state.NoRoom:
+		return OOM, err.Error()
+	case state.Unreadable:
+		return Unsupported, "ERR " + err.Error() + "; nothing was changed. Run the same limitd release on all members"
+	}
+	for _, known := range errorStatuses {
+		if errors.Is(err, known.err) {
+			return known.status, ""
+		}
+	}
+	return Invalid, "ERR " + err.Error()
+}
+
+var errorStatuses = []struct {
+	err    error
+	status Status
+}{
+	{txn.ErrTooLarge, TooLarge},
+	{txn.ErrRange, TryAgain}, // the table changed under the round: this node no longer leads
+	{txn.ErrReadOnly, TryAgain},
+	{state.ErrKeyFull, KeyFull},
+	{state.ErrWrongType, WrongType},
+	{counter.ErrLogFull, LogFull},
+	{counter.ErrUpgrading, Upgrading},
+	{counter.ErrHoldsFull, HoldsFull},
 }

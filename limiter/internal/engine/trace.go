@@ -20,7 +20,7 @@ type Origin struct {
 // trace notes where a call of a round is decided.
 func (r *Round) trace(c *Call) {
 	if c.Traced {
-		c.Origin = &Origin{Base: r.turn.Base, Term: r.turn.Term, Round: r.number, Seq: uint64(r.seq), Node: r.e.cfg.Node}
+		c.Origin = &Origin{Base: r.tx.Turn.Base, Term: r.tx.Turn.Term, Round: r.number, Seq: uint64(r.seq), Node: r.e.cfg.Node}
 	}
 }
 

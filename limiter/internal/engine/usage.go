@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/internal/policy"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
 )
 
@@ -25,11 +26,11 @@ const (
 // scan calls fn for about count keys of a namespace from the cursor on, and returns the next cursor.
 func (r *Round) scan(ns uint8, cursor uint64, count int, fn func(key []byte)) uint64 {
 	for n := 0; n < pageScans && count > 0; n++ {
-		if r.tab.Len(ns) == 0 {
+		if r.tx.Table.Len(ns) == 0 {
 			return 0
 		}
 		var keys [][]byte
-		keys, cursor = r.tab.Scan(ns, cursor, min(count, 256), r.now)
+		keys, cursor = r.tx.Table.Scan(ns, cursor, min(count, 256), r.tx.Now)
 		for _, key := range keys {
 			fn(key)
 		}
@@ -78,7 +79,7 @@ const (
 
 // phase is added to a cursor for each namespace that a listing has finished. In a listing of totals,
 // which has one namespace, it says that an earlier page has found some.
-const phase = 1 << 40
+const phase = ledger.Phase
 
 // currentSpaces are the namespaces in which a key of the present period can have records.
 var currentSpaces = [...]uint8{record.PolicySpace, record.CreditSpace, record.TotalSpace}
@@ -160,7 +161,7 @@ func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage,
 	if !q.current() && next == 0 && !l.keeps && !l.found { // totals outlast the removal of keep
 		err = cmp.Or(err, errNoKeep)
 	}
-	return l.rows, next, cmp.Or(err, l.unreadable)
+	return l.rows, next, cmp.Or(err, l.tx.Err())
 }
 
 func (l *listing) ofCaller() (err error) {
@@ -196,7 +197,7 @@ func (l *listing) ofPresent(count int) (next uint64) {
 	for i := first; i <= last; i++ {
 		ns, cursor := currentSpaces[i], max(l.q.Cursor, i*phase)-i*phase
 		next = l.scan(ns, cursor, count, func(key []byte) {
-			has := func(ns uint8) bool { return l.records(l.tx.Key(ns, key)) > 0 }
+			has := func(ns uint8) bool { return l.tx.Records(l.tx.Key(ns, key)) > 0 }
 			if ns == record.CreditSpace || !has(record.CreditSpace) && (ns == record.PolicySpace || !has(record.PolicySpace)) {
 				l.visit(key)
 			}
@@ -215,7 +216,7 @@ func (l *listing) visit(key []byte) {
 	}
 	if l.q.current() {
 		shared := budgetKey(rule, key)
-		listedWithTotals := rule.Keep > 0 && !bytes.Equal(shared, key) && l.records(l.tx.Key(record.TotalSpace, shared)) > 0
+		listedWithTotals := rule.Keep > 0 && !bytes.Equal(shared, key) && l.tx.Records(l.tx.Key(record.TotalSpace, shared)) > 0
 		if listedWithTotals || !rule.Fits(key) {
 			return
 		}
@@ -231,8 +232,11 @@ func (l *listing) add(rule *policy.Rule, key []byte) {
 		all = l.closedUsage(rule, key)
 	}
 	if l.q.State == stateCredited && !slices.ContainsFunc(all, func(u Usage) bool { return u.Credits > 0 }) {
-		idle := balance{grants: l.grantsOf(key)} // no limit in force takes them
-		all = []Usage{{Credits: idle.credits(l.now), State: stateOK}}
+		idle := Usage{State: stateOK} // no limit in force takes its credits
+		for _, g := range l.ledger.Grants(key) {
+			idle.Credits += g.Usable(l.tx.Now)
+		}
+		all = []Usage{idle}
 	}
 	for _, u := range all {
 		u.complete(rule, key)

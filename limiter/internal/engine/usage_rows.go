@@ -7,6 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
 )
 
@@ -21,14 +22,14 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	}
 	s := r.lookUp(rule, key)
 	if s.banned { // what it has used is under the limits that the override hides
-		s.limits, s.credited = s.own, nil
+		s.limits, s.Credited = s.own, nil
 		r.openAccount(&s.account, rule, s.limits, true)
 	}
 	base := Usage{State: stateOK}
-	if until := r.penalty(s.key, record.BlockSubkey).Until; s.banned && s.overrideUntil == forever {
+	if until := r.penalty(s.CounterKey, record.BlockSubkey).Until; s.banned && s.overrideUntil == forever {
 		base.State = stateBlocked
-	} else if until = max(until*int64(oneIf(rule.Block != nil)), s.overrideUntil*int64(oneIf(s.banned))); until > r.now {
-		base.State, base.BlockedUntil = stateBlocked, optionalDate(until+r.offset)
+	} else if until = max(until*int64(oneIf(rule.Block != nil)), s.overrideUntil*int64(oneIf(s.banned))); until > r.tx.Now {
+		base.State, base.BlockedUntil = stateBlocked, optionalDate(until+r.tx.Offset)
 	}
 	limits := slices.Concat(s.limits, s.counting)
 	counted := len(limits)
@@ -41,7 +42,7 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 		l, u := &limits[i], base
 		r.counterUsage(&u, s, l)
 		if rule.Keep > 0 && l.Dated() {
-			u.addTotal(r.openTotal(totals, l, true), !enforced || i >= counted)
+			u.addTotal(r.ledger.Open(totals.Name, l), !enforced || i >= counted)
 		}
 		if i >= len(s.limits) {
 			u.unlimited(l)
@@ -57,20 +58,21 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 }
 
 func (r *Round) counterUsage(u *Usage, s *step, l *algo.Limit) {
-	u.Limit, u.Capacity, u.Held = l.String(), l.Burst, r.held(s.key, l.HeldIdent()).Units
+	u.Limit, u.Capacity, u.Held = l.String(), l.Burst, r.counters.Held(s.CounterKey, l.HeldIdent()).Units
 	if l.Algorithm != algo.Fixed {
-		r.view(s.key, l, func(state algo.State) { u.Used = l.Refundable(state, r.now, r.offset) })
+		u.Used = r.counters.Refundable(s.CounterKey, l)
 		return
 	}
-	p, b := r.period(s.key, l), r.balance(&s.account, l)
-	u.Used, u.Credits, u.CreditsUsed = p.Used+b.spent(), b.credits(r.now), b.spent()
+	p := r.counters.Period(s.CounterKey, l)
+	u.Credits, u.CreditsUsed = r.ledger.Credits(&s.Account, l)
+	u.Used = p.Used + u.CreditsUsed
 	u.PeriodStart, u.PeriodEnd = optionalDate(p.Start), optionalDate(p.End)
 }
 
 // addTotal completes the row of a counter from the total of its period, which also knows the credits
 // that were spent under an override. The counter is incomplete if no enforced limit has charged it.
-func (u *Usage) addTotal(t total, incomplete bool) {
-	if !t.stored() || t.MarksOnly || t.Tentative && !incomplete {
+func (u *Usage) addTotal(t ledger.Total, incomplete bool) {
+	if !t.Stored() || t.MarksOnly || t.Tentative && !incomplete {
 		return
 	}
 	credits := max(u.CreditsUsed, t.Credits)
@@ -87,22 +89,22 @@ func (u *Usage) unlimited(l *algo.Limit) {
 
 // closedUsage returns a key's totals for the previous period, or that of a date.
 func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
-	for _, s := range l.totalsOf(key) {
-		selected, at := l.previous(&s), int64(math.MinInt64)
+	for _, s := range l.ledger.Totals(key) {
+		selected, at := l.ledger.Previous(&s), int64(math.MinInt64)
 		if l.q.Period != "previous" {
 			selected = nil
-			_, day, err := l.dayOf(l.q.Period, s.limit)
-			l.decoded(err)
+			_, day, err := l.ledger.DayOf(l.q.Period, s.Limit)
+			l.tx.Decoded(err)
 			at = day
 		}
-		for i := range s.totals {
-			t := &s.totals[i]
+		for i := range s.Totals {
+			t := &s.Totals[i]
 			// For a rule with notify alone, 0.3.0 stored totals that end with their period.
-			if t.MarksOnly || rule.Keep == 0 && t.Legacy && t.expiry <= t.End-l.offset {
+			if t.MarksOnly || rule.Keep == 0 && t.Legacy && t.Expiry <= t.End-l.tx.Offset {
 				continue
 			}
 			l.found = true
-			if t == selected || t.contains(at) {
+			if t == selected || t.Contains(at) {
 				rows = append(rows, l.totalUsage(rule, t))
 			}
 		}
@@ -111,12 +113,12 @@ func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	return rows
 }
 
-func (r *Round) totalUsage(rule *policy.Rule, t *total) Usage {
+func (r *Round) totalUsage(rule *policy.Rule, t *ledger.Total) Usage {
 	u := Usage{
 		Limit: t.Limit, Used: t.Units, CreditsUsed: t.Credits, PeriodStart: optionalDate(t.Start), PeriodEnd: optionalDate(t.End), State: stateOK,
 	}
 	l, err := r.e.limits.Parse([]byte(t.Limit))
-	r.decoded(err)
+	r.tx.Decoded(err)
 	u.Capacity = l.Burst
 	hasMarker := func(l algo.Limit) bool { return l.Burst == record.LegacyUnlimited }
 	if t.Unlimited || t.Legacy && hasMarker(l) && !slices.ContainsFunc(slices.Concat(rule.LimitSets()...), hasMarker) {

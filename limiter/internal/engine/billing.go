@@ -2,17 +2,19 @@ package engine
 
 import (
 	"bytes"
+	"maps"
 	"slices"
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/counter"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
 	"limitd/mutant"
 )
 
-// The ledger is the totals of the rules with keep. A call adds to it where it is admitted, committed,
-// refunded or adjusted, whatever limits it has met: a rule's mode, the caller's tier and an override
-// decide only which periods it has. docs/billing.md states the invariants.
+// This file decides what a check posts to the ledger. A call is posted where it is admitted or committed,
+// whatever limits it has met: a rule's mode, the caller's tier and an override decide only which periods it has.
 
 // periodsOf returns the limits whose calendar periods a step's totals have. Others may be among them.
 func (r *Round) periodsOf(s *step) []algo.Limit {
@@ -38,13 +40,13 @@ func (r *Round) billOf(s *step) record.Bill {
 			continue
 		}
 		billed := record.BilledLimit{Limit: l, Unlimited: true}
-		if i := slices.IndexFunc(inForce, func(other algo.Limit) bool { return sameCounter(l, other) }); i >= 0 {
+		if i := slices.IndexFunc(inForce, func(other algo.Limit) bool { return counter.Same(l, other) }); i >= 0 {
 			billed = record.BilledLimit{Limit: inForce[i]}
 		}
 		r.billed = append(r.billed, billed)
 	}
 	bill := record.Bill{Key: s.Key, Keep: s.Rule.Keep, Periods: r.billed}
-	if r.hasLedger() { // before, no total can be tentative, so a budget's trial has its own
+	if r.tx.HasLedger() { // before, no total can be tentative, so a budget's trial has its own
 		bill.Key = budgetKey(s.Rule, s.Key)
 	}
 	return bill
@@ -53,7 +55,16 @@ func (r *Round) billOf(s *step) record.Bill {
 // bills reports whether a step adds to totals. A rule with a budget that is not enforced is often a
 // trial of another rule of that budget, and then leaves the call to that one.
 func (r *Round) bills(s *step) bool {
-	if s.Rule.Keep == 0 || s.peek || s.repeated || r.share > 0 || s.Mode == policy.Flag && mutant.On("total-skips-flag") {
+	if s.Rule.Keep == 0 {
+		return false
+	}
+	if s.peek || s.repeated {
+		return false
+	}
+	if r.share > 0 { // on_error answers without the cluster's records
+		return false
+	}
+	if mutant.On("total-skips-flag") && s.Mode == policy.Flag {
 		return false
 	}
 	earlier := true
@@ -134,7 +145,7 @@ func (r *Round) book(c *Call, digest [16]byte, need idNeed) {
 		if (s.due == 0 && s.heldUntil == 0) || !r.bills(s) {
 			continue
 		}
-		due, need = due+min(max(0, s.due), maxTotal-due), max(need, idWanted)
+		due, need = due+min(max(0, s.due), ledger.MaxTotal-due), max(need, idWanted)
 		if s.Mode == policy.Enforce && c.Verdict.Allowed {
 			need = idRequired
 		}
@@ -150,8 +161,8 @@ func (r *Round) book(c *Call, digest [16]byte, need idNeed) {
 	for i := range r.steps {
 		if s := &r.steps[i]; s.heldUntil != 0 {
 			r.noteProfile(c, s, s.heldUntil+int64(r.e.cfg.IDTTL))
-		} else if s.due > 0 && (s.keptUntil != 0 || s.before.Allowed || s.Rule.Charge.Spent()) {
-			r.noteProfile(c, s, s.keptUntil)
+		} else if s.due > 0 && (s.KeptUntil() != 0 || s.before.Allowed || s.Rule.Charge.Spent()) {
+			r.noteProfile(c, s, s.KeptUntil())
 		}
 	}
 }
@@ -182,49 +193,42 @@ func (r *Round) postStep(c *Call, s *step) {
 		lost = !r.attempt(c, func() { r.post(c, &s.account, &one, s.due) }) || lost
 	}
 	if lost {
-		r.unrecorded += min(max(0, s.due), maxTotal-r.unrecorded)
+		r.unrecorded += min(max(0, s.due), ledger.MaxTotal-r.unrecorded)
 	}
 }
 
-// post adds units to each total of a bill, or takes them off the totals that exist.
+// postOptions are those for totals, which have the reserve of an enforced rule whatever their rule's mode.
+func (r *Round) postOptions(c *Call) ledger.Options {
+	return ledger.Options{Class: r.classOf(c), Refundable: r.refundable}
+}
+
 func (r *Round) post(c *Call, a *account, bill *record.Bill, units int64) {
-	if len(bill.Periods) == 0 {
+	if c.Status == OK {
+		c.failOn(r.ledger.Post(&a.Account, bill, units, r.postOptions(c)))
+	}
+}
+
+// extendTotals makes the entry that replaces the document extend the stored totals of each rule whose
+// keep rises, their profiles and the IDs of their adjustments.
+func (r *Round) extendTotals(before, after *policy.Document) {
+	if !r.tx.HasLedger() || mutant.On("keep-not-extended") {
 		return
 	}
-	k := r.tx.Key(record.TotalSpace, bill.Key)
-	trial := !bytes.Equal(a.key.Name, bill.Key)
-	for i := range bill.Periods {
-		l := &bill.Periods[i]
-		var t total
-		if trial || units < 0 {
-			t = r.openTotal(k, &l.Limit, true)
-		} else {
-			t = r.confirmedTotal(c, k, &l.Limit)
-		}
-		if units < 0 && (!t.stored() || t.MarksOnly) {
+	had, has := before.Retention(), after.Retention()
+	for _, scope := range slices.Sorted(maps.Keys(has)) {
+		if has[scope] <= had[scope] {
 			continue
 		}
-		before := t.Units
-		t.add(units, a.paid)
-		if units > 0 && (!trial || t.Tentative) { // the limit also says when the next period ends
-			t.setLimit(l)
+		totals, ids := r.ledger.Extend([]byte(scope), has[scope])
+		r.final = append(r.final, totals)
+		if rule := after.ProfiledRule(scope); rule != nil {
+			start, end, _ := rule.Longest[0].CalendarWindow(r.tx.Date())
+			open := 2 * (end - start) // a period is at most that long, after a change of the billing day
+			profiles := totals
+			profiles.Ident = record.LastingProfileSubkey[:1]
+			profiles.Expiry = r.tx.Now + open + has[scope]
+			r.final = append(r.final, profiles)
 		}
-		t.MarksOnly = false
-		if r.refundable && units > 0 && t.Epoch == 0 {
-			t.Epoch = r.newTag()
-		}
-		r.putTotal(c, k, &l.Limit, &t, bill.Keep)
-		if c.Status != OK {
-			return
-		}
-		a.keptUntil = max(a.keptUntil, t.expiry)
-		period := record.Period{Kind: record.OfTotal, End: t.End, Limit: l.Ident()}
-		if a.overran {
-			r.changeOverrun(c, a, func(o *record.Overrun) { o.Totals, o.Until = append(o.Totals, period), max(o.Until, period.End) })
-		}
-		if r.refundable && units > 0 {
-			spent := r.spending(a)
-			spent.TotalKey, spent.Totals = bill.Key, append(spent.Totals, record.Posted{Period: period, Epoch: t.Epoch, Units: t.Units - before})
-		}
+		r.final = append(r.final, ids)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
 )
 
@@ -40,7 +41,7 @@ func (l ledgerRun) fill() { l.r.e.cfg.MaxMemory = 1 }
 func (l ledgerRun) totals(period string) (all []int64) {
 	doc, _ := l.r.e.Policies()
 	for q := (UsageQuery{Period: period}); ; {
-		rows, next, err := l.r.e.Usage(doc.Policies["p"], q, l.r.now)
+		rows, next, err := l.r.e.Usage(doc.Policies["p"], q, l.r.tx.Now)
 		if err != nil {
 			l.t.Fatal(err)
 		}
@@ -108,7 +109,7 @@ func TestAPurgeFreesFullMemoryInBoundedSteps(t *testing.T) {
 			if reply := l.command(testStart, CommandPurge, "p", "", "", all.Cursor, confirm, ""); json.Unmarshal([]byte(reply.Text), &step) != nil {
 				t.Fatal(reply.Text)
 			}
-			if all.Add(step); step.Totals+step.Counters > purgeRecords+8 || steps > 1000 {
+			if all.Add(step); step.Totals+step.Counters > ledger.PurgeRecords+8 || steps > 1000 {
 				t.Fatalf("step %d took %+v", steps, step)
 			}
 			if all.Cursor == 0 {

@@ -1,0 +1,33 @@
+package state
+
+import "limitd/internal/store/txn"
+
+// Timing says when the answer of a decided call may leave.
+type Timing uint8
+
+const (
+	AfterCommit Timing = iota // the call is synchronous
+	Early                     // at once
+	OverAmount                // after the commit, because too much of a limit is uncommitted
+)
+
+// uncommittedShare is the part of a limit that may be uncommitted, unless it is a single charge.
+const uncommittedShare = 100
+
+// Synchronously makes the answer of the present call wait for the commit.
+func (tx *Tx) Synchronously() { tx.Timing = AfterCommit }
+
+// CountUncommitted counts a charge of an asynchronous call against the bound on the uncommitted
+// units of a limit of that size.
+func (tx *Tx) CountUncommitted(k txn.Key, subkey []byte, cost, size int64) {
+	if tx.Timing == AfterCommit {
+		return
+	}
+	if cost < 0 {
+		tx.Synchronously()
+		return
+	}
+	if before := tx.Tally(k, subkey, cost); before > 0 && cost > size/uncommittedShare-before {
+		tx.Timing = OverAmount
+	}
+}
