@@ -7,7 +7,7 @@ import (
 
 // The newest versions of the entry that this build and the next one read.
 const (
-	thisEntry = 5
+	thisEntry = 6
 	nextEntry = 6
 )
 

@@ -45,6 +45,10 @@ const VersionShortCursors = VersionLedger
 // VersionBulk is the feature level of ZUNION, and of commands with more than 65,536 arguments.
 const VersionBulk = VersionLedger
 
+// VersionBill has the layout of [VersionLedger]. It is the feature level of policies with bill, of
+// totals that store the capacity of their mark, and of the count of purges.
+const VersionBill = 6
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

@@ -2,4 +2,4 @@
 
 package fsm
 
-const newestEntry = VersionLedger
+const newestEntry = VersionBill

@@ -48,6 +48,8 @@ var Names = []string{
 	"total-stops-when-full",
 	"keep-not-extended",
 	"check-refunded-twice",
+	"bill-ignored",
+	"unbilled-period-forgotten",
 	"sync-denial-early",
 	"transfer-drops-round",
 	"stop-unannounced",

@@ -135,6 +135,7 @@ type purged struct {
 	Grants    int64    `json:"grants"`
 	Credits   int64    `json:"credits"`
 	Overrides int64    `json:"overrides"`
+	Events    int64    `json:"events"`
 	Budgets   []string `json:"budgets"`
 	Warning   string   `json:"warning"`
 }
@@ -145,6 +146,7 @@ func (p *purged) add(step object) {
 	p.Grants += step.number("grants")
 	p.Credits += min(step.number("credits"), 1<<62-p.Credits)
 	p.Overrides += step.number("overrides")
+	p.Events += step.number("events")
 	warning, _ := step.get("warning").(string)
 	p.Warning = cmp.Or(p.Warning, warning)
 	budgets, _ := step.get("budgets").([]any)
@@ -155,11 +157,14 @@ func (p *purged) add(step object) {
 	}
 }
 
-func (p purged) empty() bool { return p.Counters+p.Totals+p.Grants+p.Overrides == 0 }
+func (p purged) empty() bool { return p.Counters+p.Totals+p.Grants+p.Overrides+p.Events == 0 }
 
 func (p purged) String() string {
 	text := fmt.Sprintf("the counters of %s, %s, %s with %s, and %s", numberOf(p.Counters, "key"), numberOf(p.Totals, "total"),
 		numberOf(p.Grants, "grant"), numberOf(p.Credits, "unspent credit"), numberOf(p.Overrides, "override"))
+	if p.Events > 0 {
+		text += ", and the keys and notes of " + numberOf(p.Events, "event")
+	}
 	if len(p.Budgets) > 0 {
 		text += "; this includes what any policy has used of these budgets: " + strings.Join(p.Budgets, ", ")
 	}

@@ -28,8 +28,11 @@ type Billing struct {
 	Notify     []int64 // shares of a limit in percent, ascending
 	NotifyLeft []int64 // units of the allowance plus credits, descending
 
-	// Longest is the calendar limit with the longest period, if the rule has one. It gives the
-	// period of a tier without any.
+	// Bill is empty, or has one limit with the period of all totals. Its size means nothing.
+	Bill []algo.Limit
+
+	// Longest is the calendar limit with the longest period, or else Bill. Without Bill, it gives
+	// the period of a tier that has no calendar limit.
 	Longest []algo.Limit
 
 	// OwnProfile marks a shadow or flag rule that reads a caller's tier or billing day differently from
@@ -37,7 +40,7 @@ type Billing struct {
 	OwnProfile bool
 
 	anchorAttr int
-	yearly     bool // the anchor needs a month too
+	yearly     bool // the anchor of some caller needs a month too
 }
 
 // Metered reports whether the rule's calendar limits count on under any override.
@@ -170,6 +173,13 @@ func (c *compiler) billing(r *Rule, n node) {
 			r.Longest = limits[i : i+1 : i+1]
 		}
 	}
+	hasQuota := r.Longest != nil
+	c.bill(r, n.get("bill"), limits)
+	if !hasQuota {
+		r.Longest = r.Bill
+	}
+	notifiable := slices.ContainsFunc(limits, func(l algo.Limit) bool { return l.Dated() && l.Burst > 0 })
+	limits = slices.Concat(limits, r.Bill)
 	has := func(is func(algo.Limit) bool) bool { return slices.ContainsFunc(limits, is) }
 	dated, low := r.Longest != nil, c.notifyLeft(r, n.get("notify_left"))
 	r.yearly = has(algo.Limit.Yearly)
@@ -183,12 +193,12 @@ func (c *compiler) billing(r *Rule, n node) {
 	case anchor.present() && len(r.by) == 0:
 		anchor.fail("all callers share this rule's counter; add by, or write day= in the limit")
 	case keep.present() && !dated:
-		keep.fail(`has no effect without a calendar limit, like "fixed:1000/month"`)
-	case notify.present() && !has(func(l algo.Limit) bool { return l.Dated() && l.Burst > 0 }):
+		keep.fail(`has no effect without a calendar limit, like "fixed:1000/month", or bill = "month"`)
+	case notify.present() && !notifiable:
 		notify.fail(`has no effect without a calendar limit above 0, like "fixed:1000/month"`)
-	case low.present() && !dated && !r.TakesCredits():
+	case low.present() && !hasQuota && !r.TakesCredits():
 		low.fail(`has no effect without a fixed limit, like "fixed:1000/month"`)
-	case r.Keep > MaxKeptPeriods*day && has(func(l algo.Limit) bool { return l.Period() == "day" }):
+	case r.Keep > MaxKeptPeriods*day && slices.ContainsFunc(r.Billed(limits), func(l algo.Limit) bool { return l.Period() == "day" }):
 		keep.fail("would retain more than %d daily periods; use at most %[1]dd", MaxKeptPeriods)
 	}
 }
@@ -294,6 +304,7 @@ func (p *Policy) ProfileOf(r *Rule, attrs []Attr, known Profile) (Profile, error
 	if r.Anchor == "" {
 		return s.Profile, nil
 	}
+	s.Limits = r.LimitsOf(s.Tier)
 	_, err := pl.anchor(&s, &Request{Explain: true})
 	return s.Profile, err
 }
@@ -308,7 +319,8 @@ func (pl *Plan) anchor(s *Step, q *Request) (absent []field, err error) {
 	if text == "" {
 		return []field{{attr: r.anchorAttr}}, nil
 	}
-	if n, err := strconv.ParseUint(text, 10, 8); err == nil && n >= 1 && n <= 31 && !r.yearly {
+	needsDate := r.yearly && r.needsDate(s.Limits)
+	if n, err := strconv.ParseUint(text, 10, 8); err == nil && n >= 1 && n <= 31 && !needsDate {
 		s.Month, s.Day = time.January, int(n)
 		return nil, nil
 	}
@@ -321,7 +333,7 @@ func (pl *Plan) anchor(s *Step, q *Request) (absent []field, err error) {
 		return nil, nil
 	}
 	want := "a day from 1 to 31, or a date like 2027-01-31"
-	if r.yearly {
+	if needsDate {
 		want = "a date like 2027-01-31, which a yearly limit needs"
 	}
 	return nil, fmt.Errorf("attribute %s: the value is not %s", r.Anchor, want)

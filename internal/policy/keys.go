@@ -99,6 +99,7 @@ var ruleKeys = defineKeys([]string{"name"}, []keyDefinition{
 	{"replaces", oneOrMore(nameValue, MaxRules), "Rules that are skipped when this one applies and is enforced."},
 	{"anchor", nameValue, "The attribute that holds each caller's billing day."},
 	{"keep", durationValue, "Records totals, and retains each for this long after its period."},
+	{"bill", schema.String, `The one period of the totals, whatever a caller's limits, such as "month" or "month,tz=Europe/Berlin". It needs keep.`},
 	{"notify", oneOrMore(integerFrom(1).With("maximum", maxShare), MaxNotify), "Shares of a calendar limit, in percent, at which to raise an event."},
 	{"notify_left", oneOrMore(integerFrom(0).With("maximum", int64(maxMark)), MaxNotify), "Units left of the allowance plus credits at which to raise an event."},
 })

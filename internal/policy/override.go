@@ -164,9 +164,8 @@ func (r *Rule) ChangesPeriod(next *Policy) bool {
 		return slices.ContainsFunc(want, func(id algo.Identity) bool { return !slices.Contains(have, id) })
 	}
 	for _, heir := range next.heirs(r) {
-		tiers := slices.AppendSeq([]string{""}, maps.Keys(r.tiers))
-		for _, tier := range slices.AppendSeq(tiers, maps.Keys(heir.tiers)) {
-			old, now := r.calendars(tier), heir.calendars(tier)
+		for _, tier := range r.tierNames() { // a new tier has no counters to lose
+			old, now := r.calendars(r.LimitsOf([]byte(tier))), heir.calendars(heir.LimitsOf([]byte(tier)))
 			if lacksOneOf(old, now) && lacksOneOf(now, old) {
 				return true
 			}
@@ -175,9 +174,9 @@ func (r *Rule) ChangesPeriod(next *Policy) bool {
 	return false
 }
 
-// calendars returns the identities of the counters of a tier's calendar limits.
-func (r *Rule) calendars(tier string) (all []algo.Identity) {
-	for _, l := range r.LimitsOf([]byte(tier)) {
+// calendars returns the identities of the counters of the calendar limits among the rule's limits.
+func (r *Rule) calendars(limits []algo.Limit) (all []algo.Identity) {
+	for _, l := range limits {
 		if id, err := algo.ReadIdent(l.Ident()); err == nil && l.Dated() {
 			id.Cycle = id.Cycle || r.Anchor != "" && (l.Monthly() || l.Yearly())
 			all = append(all, id)

@@ -241,6 +241,7 @@ func (c *compiler) budget(r *Rule, n node) {
 				n.get("budget").fail("rule %s counts this budget with another anchor, keep, notify or notify_left; give both the same", first.Name)
 			}
 		}
+		checkBudgetBill(r, others, n.get("budget"))
 		c.doc.Budgets[r.Budget] = append(others, r)
 	}
 	r.ScopeHash = siphash.Hash(0, 0, r.Scope)

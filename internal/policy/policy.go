@@ -43,6 +43,7 @@ type Document struct {
 	UsesAlways  bool // a rule has charge = "always", which older releases cannot read
 	NeedsLevel4 bool // it has another key or limit that they cannot read
 	NeedsLevel5 bool // it has refunds, regional, notify_left or path:lower
+	NeedsLevel6 bool // it has bill
 	HasRegional bool
 	Unsafe      Problems // settings that [Load] has dropped, because they would switch limits off
 	Warnings    Problems // valid settings that limit less than they seem to

@@ -19,8 +19,9 @@ type Selection struct {
 	Caller  string   // the values as a printed key, or ""
 	Unknown string   // a sentence on a name that the document lacks, or ""
 
-	prefixes [][]byte
-	values   []wanted
+	prefixes    [][]byte
+	values      []wanted
+	wholePolicy bool
 }
 
 // wanted is an attribute of a selected key. It has the value as the policy reads it now, or as it was printed.
@@ -45,6 +46,7 @@ func (d *Document) Select(name, rule string, attrs []Attr) (*Selection, error) {
 			p = d.Policies[rules[0].Policy]
 		}
 	case rule == "":
+		s.wholePolicy = true
 		s.prefixes = append(s.prefixes, appendField(nil, []byte(name)))
 	default:
 		s.prefixes = append(s.prefixes, scope(name, rule))
@@ -128,6 +130,25 @@ func (s *Selection) Selects(key []byte) bool {
 			}
 		}
 		return true
+	})
+}
+
+// SelectsPrinted is Selects for the names and the printed key of an event. A selection of a caller under a
+// whole policy also has the events of their bans under all policies.
+func (s *Selection) SelectsPrinted(policy, rule, key string) bool {
+	named := scope(policy, strings.TrimPrefix(rule, BudgetPrefix))
+	inScope := slices.ContainsFunc(s.prefixes, func(prefix []byte) bool { return bytes.HasPrefix(named, prefix) })
+	if policy == AllPolicies {
+		inScope = s.wholePolicy && s.values != nil
+	}
+	if !inScope || key == "" {
+		return false
+	}
+	attrs := SplitKey(key)
+	return !slices.ContainsFunc(s.values, func(w wanted) bool {
+		return !slices.ContainsFunc(attrs, func(a Attr) bool {
+			return string(a.Name) == w.name && (string(a.Value) == Quote([]byte(w.canonical)) || string(a.Value) == Quote([]byte(w.printed)))
+		})
 	})
 }
 

@@ -77,14 +77,14 @@ func (s *Service) Purge(u *auth.User, q PurgeRequest) (all limiter.Purged, err e
 			break
 		}
 	}
-	if removed := all.Counters+all.Totals+all.Grants+all.Overrides > 0; q.Confirm && (removed || err != nil || q.Cursor == 0) {
+	if removed := all.Counters+all.Totals+all.Grants+all.Overrides+all.Events > 0; q.Confirm && (removed || err != nil || q.Cursor == 0) {
 		s.Audit(u, "purge", UnchangedIf(!removed, safeError(err)), s.auditedPurge(q, all, err)...)
 	}
 	return all, err
 }
 
 func (s *Service) auditedPurge(q PurgeRequest, done limiter.Purged, failure error) []any {
-	details := []any{"counters", done.Counters, "totals", done.Totals, "grants", done.Grants, "credits", done.Credits, "overrides", done.Overrides}
+	details := []any{"counters", done.Counters, "totals", done.Totals, "grants", done.Grants, "credits", done.Credits, "overrides", done.Overrides, "events", done.Events}
 	doc, _ := s.Policies()
 	// Only values that have matched a key are known not to be secrets.
 	matched := done.Counters+done.Totals+done.Grants+done.Overrides > 0

@@ -24,9 +24,16 @@ type losses struct {
 	removed                 []string // policies
 	restarted               []string // rules whose calendar counters start from zero
 	unrecorded              []string // rules that lose keep
+	rebilled                []rebilled
 	overrides, bans, totals map[string]int64
 	rekeyed                 map[string]int64   // callers whose totals stay under a key that the rule no longer has
 	stranded, disabled      map[string]credits // the second under a rule of which some tiers cease to take them
+}
+
+// rebilled is a rule whose totals get other periods.
+type rebilled struct {
+	policy.Rebilling
+	place string
 }
 
 // credits is what some callers have left.
@@ -54,6 +61,9 @@ func (s *Service) countLosses(current, next *policy.Document) *losses {
 		for _, r := range p.Rules {
 			if r.LosesKeep(heir) {
 				l.unrecorded = append(l.unrecorded, placeOf(name, r.Name))
+			}
+			if change, ok := r.Rebills(heir); ok {
+				l.rebilled = append(l.rebilled, rebilled{change, placeOf(name, r.Name)})
 			}
 			if r.ChangesPeriod(heir) {
 				l.restarted = append(l.restarted, placeOf(name, r.Name))
@@ -237,6 +247,14 @@ func (l *losses) report(r *Review, done bool) {
 	})
 	for _, place := range l.unrecorded {
 		hidden = append(hidden, fmt.Sprintf("%s recording the totals of %s, because it removes keep; the stored ones stay", this("stop", "stopped"), place))
+	}
+	for _, x := range l.rebilled {
+		why := fmt.Sprintf("a tier without a calendar limit follows the rule's longest period; set bill = %q to keep its totals as they are", x.From)
+		if x.ByBill {
+			why = "it changes bill; the stored totals stay, and may overlap the new ones, so check the next invoices"
+		}
+		hidden = append(hidden, fmt.Sprintf("%s the totals of tier %s in %s from each %s to each %s, because %s",
+			this("move", "moved"), cmp.Or(x.Tier, "default"), x.place, x.From, x.To, why))
 	}
 	r.add(WarnTotals, append(hidden, rekeyed...))
 	var restarted []string

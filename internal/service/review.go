@@ -36,7 +36,7 @@ const (
 	WarnOverrides  = "overrides"  // they are lifted
 	WarnBans       = "bans"       // they are stranded
 	WarnCredits    = "credits"    // they are stranded, or a tier ceases to take them
-	WarnTotals     = "totals"     // they are hidden, or stay under an old key
+	WarnTotals     = "totals"     // they are hidden, stay under an old key, or get other periods
 	WarnPeriods    = "periods"    // calendar counters start from zero
 	WarnIncomplete = "incomplete" // there may be more than the others say
 )

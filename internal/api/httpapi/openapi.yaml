@@ -1276,7 +1276,7 @@ components:
       type: object
       description: One step. Repeat the request with its cursor until that is 0, and add up the counts.
       additionalProperties: false
-      required: [cursor, removed, counters, totals, grants, credits, overrides, budgets, warning]
+      required: [cursor, removed, counters, totals, grants, credits, overrides, events, budgets, warning]
       properties:
         cursor: {$ref: '#/components/schemas/Cursor'}
         removed: {type: boolean, description: "False if the request was not confirmed."}
@@ -1285,6 +1285,7 @@ components:
         grants: {type: integer, format: int64}
         credits: {type: integer, format: int64, description: "The unspent units of those grants."}
         overrides: {type: integer, format: int64}
+        events: {type: integer, format: int64, description: "Events that lose their key and note."}
         budgets: {type: array, items: {type: string}}
         warning: {type: string, description: "Says that the policy, the rule or an attribute is not in the current document."}
     RuleHoldQuery:

@@ -57,3 +57,14 @@ func (c *Counter[Tag]) Each(fn func(tag Tag, key []byte, count int64)) {
 		}
 	}
 }
+
+// Delete forgets the keys for which gone reports true.
+func (c *Counter[Tag]) Delete(gone func(key []byte) bool) {
+	for set := range sets {
+		for i, key := range c.keys[set] {
+			if key != nil && gone(key) {
+				c.hashes[set][i], c.counts[set][i], c.keys[set][i] = 0, 0, nil
+			}
+		}
+	}
+}

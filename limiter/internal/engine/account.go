@@ -51,8 +51,11 @@ func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, forc
 	if err != nil || !v.Allowed {
 		return after.Left
 	}
+	if cost > 0 {
+		r.notePeriod(c, a, l)
+	}
 	if raises && a.rule.Notify != nil && l.Dated() {
-		r.announceShares(c, a, l, r.counters.Period(a.CounterKey, l).Used+after.CreditsSpent)
+		r.announceShares(c, a, l, r.counters.Period(a.CounterKey, l).Used+after.CreditsSpent, cost)
 	}
 	if watched {
 		r.announceLow(c, a, l, before, after.Left)
@@ -63,4 +66,7 @@ func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, forc
 // count records a cost on a limit that an override has removed.
 func (r *Round) count(c *Call, a *account, l *algo.Limit, cost int64) {
 	c.failOn(r.ledger.Count(&a.Account, l, cost, r.chargeOptions(c, a)))
+	if cost > 0 {
+		r.notePeriod(c, a, l)
+	}
 }

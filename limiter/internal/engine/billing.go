@@ -16,12 +16,33 @@ import (
 // This file decides what a check posts to the ledger. A call is posted where it is admitted or committed,
 // whatever limits it has met: a rule's mode, the caller's tier and an override decide only which periods it has.
 
-// periodsOf returns the limits whose calendar periods a step's totals have. Others may be among them.
-func (r *Round) periodsOf(s *step) []algo.Limit {
+// quotaPeriods returns the limits whose periods an override adopts. Limits without a calendar may be among them.
+func (r *Round) quotaPeriods(s *step) []algo.Limit {
 	if slices.ContainsFunc(s.own, func(l algo.Limit) bool { return l.Dated() }) {
 		return s.own
 	}
 	return r.anchored(s, s.Rule.Longest)
+}
+
+// periodsOf returns the limits whose calendar periods a step's totals have. Others may be among them.
+func (r *Round) periodsOf(s *step) []algo.Limit {
+	if s.Rule.Bill != nil && !mutant.On("bill-ignored") {
+		return r.anchored(s, s.Rule.Bill)
+	}
+	return r.quotaPeriods(s)
+}
+
+// notePeriod follows a charge to a billing cycle that is not the rule's bill, and so has no total to continue from.
+func (r *Round) notePeriod(c *Call, a *account, l *algo.Limit) {
+	if a.rule == nil || a.rule.Bill == nil || !l.Cyclic() {
+		return
+	}
+	if sameUnit(*l, a.rule.Bill[0]) {
+		return
+	}
+	if c.Status == OK && !mutant.On("unbilled-period-forgotten") {
+		c.failOn(r.ledger.NotePeriod(a.CounterKey.Name, l))
+	}
 }
 
 // billOf returns the totals that a step adds to. They are valid until the next call.
@@ -173,7 +194,7 @@ func (r *Round) postAll(c *Call, digest [16]byte) {
 		if s.due != 0 && r.bills(s) {
 			r.postStep(c, s)
 		}
-		r.keepSpent(c, &s.account, s.due)
+		r.keepSpent(&s.account, s.due)
 	}
 	if (len(c.ID) > 0 || r.refundable) && c.Status == OK {
 		r.rememberCheck(c, digest)
@@ -222,7 +243,7 @@ func (r *Round) extendTotals(before, after *policy.Document) {
 		totals, ids := r.ledger.Extend([]byte(scope), has[scope])
 		r.final = append(r.final, totals)
 		if rule := after.ProfiledRule(scope); rule != nil {
-			start, end, _ := rule.Longest[0].CalendarWindow(r.tx.Date())
+			start, end, _ := rule.Billed(nil)[0].CalendarWindow(r.tx.Date())
 			open := 2 * (end - start) // a period is at most that long, after a change of the billing day
 			profiles := totals
 			profiles.Ident = record.LastingProfileSubkey[:1]

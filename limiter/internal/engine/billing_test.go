@@ -36,7 +36,7 @@ func (l ledgerRun) check(cost int64, attrs, id string) Call {
 }
 
 // fill makes the bound on memory less than what is used.
-func (l ledgerRun) fill() { l.r.e.cfg.MaxMemory = 1 }
+func (l ledgerRun) fill() { l.r.e.bounds.MaxMemory = 1 }
 
 func (l ledgerRun) totals(period string) (all []int64) {
 	doc, _ := l.r.e.Policies()

@@ -170,6 +170,9 @@ func validateCommand(c *Call, maxHold int64) error {
 }
 
 func commandLevel(c *Call) uint8 {
+	if doc := c.Body.document; doc != nil && doc.NeedsLevel6 {
+		return fsm.VersionBill
+	}
 	if doc := c.Body.document; doc != nil && doc.NeedsLevel5 || c.namesLiteral() {
 		return fsm.VersionLedger
 	}

@@ -74,7 +74,7 @@ func (r *Round) commitClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	bill := r.billOfClaim(h, cl, a.rule)
 	r.post(c, &a, &bill, units)
 	if cl.Charge != policy.ChargeFailure { // a refund undoes no failure
-		r.keepSpent(c, &a, units)
+		r.keepSpent(&a, units)
 	}
 	if a.rule != nil {
 		r.extendProfile(c, a.rule, cl.Key, a.KeptUntil())
@@ -106,7 +106,7 @@ func (r *Round) commitCounters(c *Call, a *account, cl *record.Claim, units int6
 		q.Overrun = q.Overrun || units > cl.Limits[i].Units && !cl.Optional
 	}
 	if events != nil {
-		r.announce(c, events)
+		r.announce(c, events, units)
 	}
 	r.blockIfExhausted(c, a, &cl.Terms, left)
 	if cl.Charge == policy.ChargeFailure && q.Outcome == Failure {

@@ -6,6 +6,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
 )
 
@@ -46,14 +47,14 @@ func (r *Round) gaugeFor(rule *policy.Rule, cl *record.Claim) *gauge {
 	return g
 }
 
-// announce raises the events for what has been charged since gaugeFor.
-func (r *Round) announce(c *Call, g *gauge) {
+// announce raises the events for the units that have been charged since gaugeFor.
+func (r *Round) announce(c *Call, g *gauge, units int64) {
 	a := &g.account
 	for i := range g.limits {
 		l := &g.limits[i]
 		if a.rule.Notify != nil && l.Dated() {
 			_, spent := r.ledger.Credits(&a.Account, l)
-			r.announceShares(c, a, l, r.counters.Period(a.CounterKey, l).Used+spent)
+			r.announceShares(c, a, l, r.counters.Period(a.CounterKey, l).Used+spent, units)
 		}
 		if a.marks(l) {
 			r.announceLow(c, a, l, g.before[i], r.unspent(a, l))
@@ -61,24 +62,37 @@ func (r *Round) announce(c *Call, g *gauge) {
 	}
 }
 
-// announceShares raises an event for each share of a limit that used has reached for the first time
-// in the period.
-func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used int64) {
-	shares := a.rule.Notify // ascending
-	reached := 0
-	for reached < len(shares) && reaches(used, l.Burst, shares[reached]) {
-		reached++
-	}
-	if reached == 0 || c.Status != OK {
+// announceShares raises an event for each share of a limit that used, which includes cost, has
+// reached and the period's mark has not.
+func (r *Round) announceShares(c *Call, a *account, l *algo.Limit, used, cost int64) {
+	shares := a.rule.Notify
+	reached := ledger.Shares{After: highestShare(shares, used, l.Burst)}
+	if reached.After == 0 || c.Status != OK {
 		return
 	}
-	before, err := r.ledger.RaiseMark(a.CounterKey.Name, l, shares[reached-1], a.rule.Keep)
+	reached.Before = highestShare(shares, max(0, used-cost), l.Burst)
+	keep := a.rule.Keep
+	if a.rule.Bill != nil && !sameUnit(*l, a.rule.Bill[0]) { // the limit has no totals
+		keep = 0
+	}
+	mark, err := r.ledger.RaiseMark(a.CounterKey.Name, l, reached, keep)
 	c.failOn(err)
-	for _, share := range shares[:reached] {
-		if share > before {
+	for _, share := range shares {
+		if mark < share && share <= reached.After {
 			r.emitAbout(c, a, Event{Type: EventThreshold, Value: share, Detail: fmt.Sprintf("%d%% of %s, %d used", share, l, used)})
 		}
 	}
+}
+
+// highestShare returns the highest of some ascending percentages of a capacity that used has reached, or 0.
+func highestShare(shares []int64, used, capacity int64) (highest int64) {
+	for _, share := range shares {
+		if !reaches(used, capacity, share) {
+			break
+		}
+		highest = share
+	}
+	return highest
 }
 
 // announceLow raises an event for each mark that a charge has taken the balance down to.

@@ -105,6 +105,7 @@ func (r *Round) rememberCheck(c *Call, digest [16]byte) {
 	}
 	r.tx.Scratch = checkAnswer.append(stored.Append(r.tx.Scratch[:0]), c) // the answer ends the record
 	r.put(c, k, checkSubkey(c, k), r.tx.Scratch, expiry)
+	r.keepRefundable(c, stored.Spent, expiry)
 }
 
 // keepCheckOfHold gives a check that is stored beside its hold the hold's new expiry.
@@ -113,8 +114,9 @@ func (r *Round) keepCheckOfHold(c *Call, h *holdRecord, expiry int64) {
 		return
 	}
 	k := r.holdKey(c, h.ns)
-	if b, _, found := r.tx.Get(k, checkSubkey(c, k)); found {
-		r.putUnbounded(c, k, checkSubkey(c, k), slices.Clone(b), expiry)
+	if stored, _ := r.findCheck(c, k); stored != nil {
+		r.putUnbounded(c, k, checkSubkey(c, k), stored.Append(nil), expiry)
+		r.keepRefundable(c, stored.Spent, expiry)
 	}
 }
 
@@ -139,4 +141,7 @@ func (r *Round) checkOf(c *Call, h *holdRecord) *storedCheck {
 func (r *Round) markCommitted(c *Call, stored *storedCheck) {
 	stored.Answer, stored.Spent = append(stored.Answer, record.HoldCommitted), append(stored.Spent, r.spent...)
 	r.put(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
+	if stored.key.NS != record.PolicySpace+record.HoldSpace { // otherwise keepCheckOfHold follows, with a new expiry
+		r.keepRefundable(c, r.spent, stored.expiry)
+	}
 }

@@ -68,7 +68,7 @@ func (r *Round) adoptPeriods(limits, own []algo.Limit) []algo.Limit {
 		if at < 0 {
 			at = slices.IndexFunc(limits, func(l algo.Limit) bool { return sameUnit(l, own[i]) && !sharesCounter(own, l) })
 		}
-		if at >= 0 && !samePeriods(limits[at], own[i]) {
+		if at >= 0 && !policy.SamePeriods(limits[at], own[i]) {
 			limits[at] = r.resized(&own[i], limits[at].Burst)
 		}
 	}
@@ -82,13 +82,6 @@ func (r *Round) adoptPeriods(limits, own []algo.Limit) []algo.Limit {
 }
 
 func sameUnit(a, b algo.Limit) bool { return a.Dated() && b.Dated() && a.Period() == b.Period() }
-
-// samePeriods compares two calendar limits without their sizes.
-func samePeriods(a, b algo.Limit) bool {
-	month, day := a.CycleStart()
-	otherMonth, otherDay := b.CycleStart()
-	return counter.Same(a, b) && month == otherMonth && day == otherDay
-}
 
 // keepCounting returns the caller's calendar limits that the step's override has removed.
 func (r *Round) keepCounting(s *step) []algo.Limit {
@@ -203,7 +196,7 @@ func ignoredPeriod(s *step) string {
 	own := slices.Concat(s.Rule.LimitSets()...)
 	for _, l := range s.limits {
 		sameUnit := func(other algo.Limit) bool { return sameUnit(l, other) }
-		agrees := func(other algo.Limit) bool { return sameUnit(other) && samePeriods(l, other) }
+		agrees := func(other algo.Limit) bool { return sameUnit(other) && policy.SamePeriods(l, other) }
 		if !s.banned && strings.Contains(l.String(), ",") && slices.ContainsFunc(own, sameUnit) && !slices.ContainsFunc(own, agrees) {
 			return "an override changes the capacity, not the period, so " + l.String() + " renews when the rule's own limit does"
 		}

@@ -43,7 +43,10 @@ func (r *Round) resolve(s *step) {
 	s.limits, s.optional = s.own, s.Mode != policy.Enforce
 	switch overridden := r.override(s); {
 	case overridden && !s.banned:
-		s.limits = r.adoptPeriods(r.anchored(s, s.limits), r.periodsOf(s))
+		s.limits = r.adoptPeriods(r.anchored(s, s.limits), r.quotaPeriods(s))
+		if bill := r.anchored(s, s.Rule.Bill); len(bill) > 0 && sharesCounter(s.limits, bill[0]) {
+			s.limits = r.adoptPeriods(s.limits, bill) // its day must not move the period of the totals
+		}
 		if r.share == 0 && (s.unlimited || s.Rule.Metered()) {
 			s.counting = r.keepCounting(s)
 		}

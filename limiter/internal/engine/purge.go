@@ -24,6 +24,7 @@ type Purged struct {
 	Grants    int64    `json:"grants"`
 	Credits   int64    `json:"credits"` // unspent, in those grants
 	Overrides int64    `json:"overrides"`
+	Events    int64    `json:"events"`  // that lose their key and note
 	Budgets   []string `json:"budgets"` // that are included
 	Warning   string   `json:"warning"` // that a name is not in the document, and so may be a slip
 }
@@ -32,6 +33,7 @@ type Purged struct {
 func (p *Purged) Add(next Purged) {
 	p.Cursor, p.Removed, p.Budgets, p.Warning = next.Cursor, next.Removed, next.Budgets, next.Warning
 	p.Counters, p.Totals, p.Grants, p.Overrides = p.Counters+next.Counters, p.Totals+next.Totals, p.Grants+next.Grants, p.Overrides+next.Overrides
+	p.Events += next.Events
 	p.Credits += min(next.Credits, ledger.MaxTotal-p.Credits)
 }
 
@@ -45,7 +47,7 @@ func (r *Round) purge(c *Call, args [][]byte) (Reply, error) {
 		return Reply{}, err
 	}
 	cursor, err := strconv.ParseUint(string(args[3]), 10, 64)
-	if err != nil || cursor == announced || cursor&^announced >= ledger.PurgeCursors {
+	if err != nil || cursor == announced || cursor&^announced >= ledger.PurgeCursors+eventSlots {
 		return Reply{}, errors.New("the cursor is not from this purge")
 	}
 	selection, err := r.usableDocument(c).Select(name, rule, attrs)
@@ -58,17 +60,13 @@ func (r *Round) purge(c *Call, args [][]byte) (Reply, error) {
 		q.Before = max(1, min(ledger.Nanoseconds(start), r.tx.Date()))
 	}
 	writes := r.tx.Writes()
-	counts, next, err := r.ledger.PurgeStep(q, cursor&^announced)
+	p, err := r.purgeStep(c, q, selection, cursor&^announced)
 	if err != nil {
 		return Reply{}, err
 	}
-	p := Purged{
-		Cursor: next, Removed: q.Remove, Budgets: selection.Budgets, Warning: selection.Unknown,
-		Counters: counts.Counters, Totals: counts.Totals, Grants: counts.Grants, Credits: counts.Credits, Overrides: counts.Overrides,
-	}
 	if r.tx.Writes() != writes && cursor&announced == 0 {
 		cursor |= announced
-		e := Event{Type: EventPurge, Policy: name, Rule: rule, Key: selection.Caller, Note: note, Detail: "counters, totals, credits and overrides"}
+		e := Event{Type: EventPurge, Policy: name, Rule: rule, Note: note, Detail: "counters, totals, credits and overrides"}
 		if budget, ok := strings.CutPrefix(name, policy.BudgetPrefix); ok {
 			e.Policy, e.Rule = "", name
 			if rules := r.document().Budgets[budget]; rules != nil {
@@ -76,12 +74,37 @@ func (r *Round) purge(c *Call, args [][]byte) (Reply, error) {
 			}
 		}
 		if day != "" {
-			e.Detail = "totals before " + day
+			e.Key, e.Detail = selection.Caller, "totals before "+day
+		} else if selection.Caller != "" {
+			e.Detail += " of one caller"
 		}
 		r.emit(c, e)
+	}
+	if q.Remove && q.Before == 0 {
+		r.countPurge(c)
 	}
 	if p.Cursor != 0 {
 		p.Cursor |= cursor & announced
 	}
 	return jsonReply(p), nil
+}
+
+// purgeStep continues with the ledger, and then, from the cursor ledger.PurgeCursors on, with the events.
+func (r *Round) purgeStep(c *Call, q ledger.Purge, selection *policy.Selection, cursor uint64) (Purged, error) {
+	p := Purged{Removed: q.Remove, Budgets: selection.Budgets, Warning: selection.Unknown}
+	if cursor < ledger.PurgeCursors {
+		counts, next, err := r.ledger.PurgeStep(q, cursor)
+		p.Cursor = next
+		p.Counters, p.Totals, p.Grants, p.Credits, p.Overrides = counts.Counters, counts.Totals, counts.Grants, counts.Credits, counts.Overrides
+		if err != nil || next != 0 || q.Before != 0 {
+			return p, err
+		}
+		cursor = ledger.PurgeCursors
+	}
+	var slot uint64
+	p.Events, slot = r.eraseEvents(c, selection, cursor-ledger.PurgeCursors, q.Remove)
+	if slot != 0 {
+		p.Cursor = ledger.PurgeCursors + slot
+	}
+	return p, nil
 }

@@ -58,14 +58,16 @@ func (r *Round) noteSpending(refundable bool) {
 }
 
 // keepSpent adds the charge of an account to what the call stores for a refund.
-func (r *Round) keepSpent(c *Call, a *account, units int64) {
-	if c.Status != OK {
-		return
-	}
-	spent, err := r.ledger.Finish(&a.Account, units)
-	c.failOn(err)
-	if spent != nil {
+func (r *Round) keepSpent(a *account, units int64) {
+	if spent := a.Finish(units); spent != nil {
 		r.spent = append(r.spent, *spent)
+	}
+}
+
+// keepRefundable goes with each write of a check that stores charges, and that expires at until.
+func (r *Round) keepRefundable(c *Call, charges []record.Spent, until int64) {
+	for i := 0; i < len(charges) && c.Status == OK; i++ {
+		c.failOn(r.ledger.KeepRefundable(&charges[i], until))
 	}
 }
 
@@ -101,7 +103,7 @@ func (r *Round) refundCheck(c *Call, args [][]byte) (Reply, error) {
 	}
 	r.putUnbounded(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
 	if answer.Units == 0 && !cancelled {
-		answer.Warning = "nothing came back: the check charged nothing that can be refunded, its periods or grants have ended, or the caller was reset or purged"
+		answer.Warning = "nothing came back: the check charged nothing that can be refunded, its windows and grants have ended without a total, or the caller was reset or purged"
 	}
 	return answer.reply(), nil
 }

@@ -74,6 +74,7 @@ func (r *Round) record(x *record.Report) *Call {
 		r.ids[c.Owner]++
 		stored := record.Check{Digest: x.Digest, Refundable: r.refundable, Spent: r.spent, Answer: x.Answer}
 		r.put(c, c.idKey(), c.Owner.ident(), stored.Append(nil), r.tx.Now+x.IDTTL)
+		r.keepRefundable(c, r.spent, r.tx.Now+x.IDTTL)
 	}
 	return c
 }
@@ -98,7 +99,7 @@ func (r *Round) recordClaim(c *Call, h *holdRecord, cl *record.Claim) {
 	}
 	bill := r.billOfClaim(h, cl, a.rule)
 	c.failOn(r.ledger.PostLate(&a.Account, &bill, cl.Units, h.Until, r.postOptions(c)))
-	r.keepSpent(c, &a, cl.Units)
+	r.keepSpent(&a, cl.Units)
 	if a.rule != nil && late && (r.hasProfile(a.CounterKey) || r.hasProfile(r.lastingProfileKey(a.rule, cl.Key))) {
 		r.extendProfile(c, a.rule, cl.Key, a.KeptUntil())
 	} else if a.rule != nil && a.rule.TierBy == cl.Origin.TierBy {

@@ -33,7 +33,8 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	}
 	limits := slices.Concat(s.limits, s.counting)
 	counted := len(limits)
-	for _, l := range r.periodsOf(s) {
+	billed := r.periodsOf(s)
+	for _, l := range billed {
 		if rule.Keep > 0 && l.Dated() && !sharesCounter(limits, l) {
 			limits = append(limits, l)
 		}
@@ -41,7 +42,7 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	for i := range limits {
 		l, u := &limits[i], base
 		r.counterUsage(&u, s, l)
-		if rule.Keep > 0 && l.Dated() {
+		if rule.Keep > 0 && l.Dated() && (rule.Bill == nil || sharesCounter(billed, *l)) {
 			u.addTotal(r.ledger.Open(totals.Name, l), !enforced || i >= counted)
 		}
 		if i >= len(s.limits) {

@@ -131,7 +131,7 @@ func (l *Ledger) Count(a *Account, limit *algo.Limit, cost int64, o Options) err
 	if !mutant.On("paid-twice") {
 		cost -= a.paid
 	}
-	if a.spent != nil && a.spent.CreditPeriod != 0 {
+	if a.spent != nil && a.spent.CreditPeriod != 0 { // 0.4.0 may refund it
 		a.spent.CountedUntil = max(a.spent.CountedUntil, l.counters.Period(a.CounterKey, limit).End)
 	}
 	if cost == 0 {

@@ -58,6 +58,10 @@ func (l *Ledger) Adjust(q *Adjustment) (changed []Total, keptUntil int64, _ erro
 			return nil, 0, fmt.Errorf("the total of the %s from %s is %d, so it cannot be lowered by %d; nothing was changed. Give the day of the charge as the period, and the caller's tier if it has changed",
 				t.limit.Period(), dayText(t.Start), t.Units, -q.Units)
 		}
+		if q.Units < 0 && t.Units+q.Units < t.Credits {
+			return nil, 0, fmt.Errorf("credits have paid for %d of the %d units of the %s from %s, so it can be lowered by at most %d; nothing was changed. Refund the check, or grant the credits again",
+				t.Credits, t.Units, t.limit.Period(), dayText(t.Start), max(0, t.Units-t.Credits))
+		}
 		t.add(q.Units, 0)
 		if err := l.putTotal(state.Admin, l.totalKey(q.Key), &t.limit, &t.Total, q.Rule.Keep); err != nil {
 			return nil, 0, err

@@ -16,13 +16,15 @@
 //     The first charge to the counter confirms it: it gets the counter's end and limit but keeps
 //     its start, so its period can be unusually short or long.
 //   - A mark is the highest share of a limit that has had its event. It is stored in the period's
-//     total, which is MarksOnly and not listed if nothing is posted to it.
+//     total, which is MarksOnly and not listed if nothing is posted to it. Under a rule with bill,
+//     such totals also keep the periods of the other billing cycles.
 //
 // # Invariants
 //
 // Package jepsen/ledger checks these against a model.
 //
-//   - A total is the units posted, less refunds, plus adjustments, and never below 0.
+//   - A total is the units posted, less refunds, plus adjustments, and never below 0. Credits have
+//     paid for no more than that.
 //   - The periods of one limit never overlap. Those of a billing cycle follow from the last total,
 //     not from the counter, which a reset removes.
 //   - A unit is paid by the allowance or by a grant, never by both. The counter holds only what the

@@ -9,37 +9,45 @@ import (
 )
 
 // Finish ends a charge of some units, and returns what [Ledger.Refund] needs to undo it, or nil if it
-// was not refundable. Its grants stay for as long as they can get their units back.
-func (l *Ledger) Finish(a *Account, units int64) (*record.Spent, error) {
-	x := a.spent
-	if x == nil {
-		return nil, nil
+// was not refundable. Pass that to KeepRefundable.
+func (a *Account) Finish(units int64) *record.Spent {
+	if a.spent != nil {
+		a.spent.Units = units
 	}
-	x.Units = units
-	until := creditsReturnUntil(x)
-	if until == x.CreditPeriod || x.Grants == nil {
-		return x, nil
-	}
-	for _, g := range l.Grants(x.Key) {
-		paid := slices.ContainsFunc(x.Grants, func(p record.Paid) bool { return p.ID == g.ID })
-		if !paid || g.Refundable >= until {
-			continue
-		}
-		g.Refundable = until
-		if err := l.putGrant(x.Key, &g, false); err != nil {
-			return nil, err
-		}
-	}
-	return x, nil
+	return a.spent
 }
 
-// creditsReturnUntil is the date on which the last period that has counted a charge ends.
-func creditsReturnUntil(x *record.Spent) int64 {
-	until := max(x.CreditPeriod, x.CountedUntil)
-	for _, p := range x.Totals {
-		until = max(until, p.End)
+// KeepRefundable keeps the grants and the overrun of a charge until a time, so that a refund finds
+// them after their period has ended.
+func (l *Ledger) KeepRefundable(x *record.Spent, until int64) error {
+	date := until + l.tx.Offset
+	paid := x.Grants
+	if x.Overran {
+		k := l.tx.Key(record.PolicySpace, x.Key)
+		if e := l.excessOf(k); e.Epoch == x.ExcessEpoch && int(x.ExcessIndex) < len(e.Calls) {
+			own := &e.Calls[x.ExcessIndex]
+			own.Until = max(own.Until, date)
+			e.expiry = max(e.expiry, until)
+			if err := l.putExcess(k, &e); err != nil {
+				return err
+			}
+			paid = slices.Concat(paid, own.Covered)
+		}
 	}
-	return until
+	if paid == nil {
+		return nil
+	}
+	for _, g := range l.Grants(x.Key) {
+		hasPaid := slices.ContainsFunc(paid, func(p record.Paid) bool { return p.ID == g.ID })
+		if !hasPaid || g.Refundable >= date {
+			continue
+		}
+		g.Refundable = date
+		if err := l.putGrant(x.Key, &g, false); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Refund undoes the charge of one rule, whatever the document says by now. It returns the most units
@@ -65,13 +73,11 @@ func (l *Ledger) Refund(x *record.Spent) (units int64, _ error) {
 			allowance = max(allowance, returned)
 		}
 	}
-	if l.tx.Date() < creditsReturnUntil(x) {
-		credits, err := l.returnCredits(k, x, &later)
-		if err != nil {
-			return 0, err
-		}
-		units = max(units, allowance+credits)
+	credits, err := l.returnCredits(k, x, &later)
+	if err != nil {
+		return 0, err
 	}
+	units = max(units, allowance+credits)
 	if err := l.putExcess(k, &later.excess); err != nil {
 		return 0, err
 	}
@@ -95,8 +101,12 @@ func (l *Ledger) undoCounter(k txn.Key, x *record.Counted, units int64) (int64, 
 // returnCredits gives the credits of a refunded call back to their grants, except those that pay for
 // later overruns. It returns how many have done either.
 func (l *Ledger) returnCredits(k txn.Key, x *record.Spent, later *laterExcess) (returned int64, _ error) {
+	paid := slices.Concat(x.Grants, later.covered)
+	if paid == nil {
+		return 0, nil
+	}
 	grants := l.Grants(x.Key)
-	for _, p := range slices.Concat(x.Grants, later.covered) {
+	for _, p := range paid {
 		i := slices.IndexFunc(grants, func(g Grant) bool { return g.ID == p.ID })
 		if i < 0 { // it was purged
 			continue
@@ -125,13 +135,13 @@ func (l *Ledger) returnCredits(k txn.Key, x *record.Spent, later *laterExcess) (
 	return returned, nil
 }
 
-// unpost takes a charge, of which credits have paid for some, off its totals. It returns the most
+// unpost takes a charge, of which credits have paid for some, off its totals, open or closed. It returns the most
 // that one of them has fallen.
 func (l *Ledger) unpost(x *record.Spent, credits int64) (units int64, _ error) {
 	k := l.totalKey(x.TotalKey)
 	for _, p := range x.Totals {
 		t := l.postedTotal(k, &p)
-		if t.End <= l.tx.Date() {
+		if !t.Stored() {
 			continue
 		}
 		units = max(units, min(t.Units, p.Units))

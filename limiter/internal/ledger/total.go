@@ -26,7 +26,7 @@ func (t *Total) Contains(date int64) bool { return t.Start <= date && date < t.E
 // add adds units, of which credits have paid for some. Either may be negative.
 func (t *Total) add(units, credits int64) {
 	t.Units = max(0, t.Units+min(units, MaxTotal-t.Units))
-	t.Credits = max(0, t.Credits+credits)
+	t.Credits = min(max(0, t.Credits+credits), t.Units) // a refund may meet a total that was adjusted
 }
 
 func (t *Total) setLimit(l *record.BilledLimit) {
@@ -185,25 +185,4 @@ func (l *Ledger) keepPeriod(k txn.Key, limit *algo.Limit, t *Total, keep int64) 
 		}
 	}
 	return l.tx.StoreUnbounded(k, subkey, value, t.End-l.tx.Offset+limit.Lingers())
-}
-
-// RaiseMark notes that a key has used a share of a calendar limit, and returns the highest share that
-// the period had before. The mark is stored even if the rule has no keep.
-func (l *Ledger) RaiseMark(key []byte, limit *algo.Limit, share, keep int64) (before int64, _ error) {
-	k := l.totalKey(key)
-	t, err := l.confirmedTotal(k, limit, false)
-	before = t.Notified
-	if err != nil || share <= before {
-		return before, err
-	}
-	t.Notified = share
-	if !t.Stored() {
-		t.Limit = limit.String()
-		t.MarksOnly = true
-		t.Expiry = t.End - l.tx.Offset
-	}
-	if err := l.rewriteTotal(k, limit, &t); err != nil {
-		return before, err
-	}
-	return before, l.keepPeriod(k, limit, &t, keep) // or it would depend on a trial's keep whether the quota follows it
 }

@@ -21,6 +21,8 @@ type Total struct {
 	MarksOnly bool   // it counts no units, and is stored for Notified
 	Epoch     uint64 // tells it from a purged one; 0 until a charge can be refunded
 	Tentative bool   // no charge to the key's counter has confirmed its period
+
+	NotifiedOf int64 // the capacity that Notified is a share of; 0: unknown, as before feature level 6
 }
 
 // LegacyUnlimited is the size that stands for [Total.Unlimited] and [HeldLimit.Counting] before
@@ -33,7 +35,11 @@ func (t *Total) Append(dst []byte) []byte {
 	if t.Legacy {
 		return dst
 	}
-	return binary.AppendUvarint(appendBools(dst, t.Unlimited, t.MarksOnly, t.Tentative), t.Epoch)
+	dst = binary.AppendUvarint(appendBools(dst, t.Unlimited, t.MarksOnly, t.Tentative), t.Epoch)
+	if t.NotifiedOf != 0 {
+		dst = appendVarints(dst, t.NotifiedOf)
+	}
+	return dst
 }
 
 // DecodeTotal reads what Append wrote.
@@ -56,6 +62,9 @@ func decodeTotal(b []byte) (t Total, limit []byte, err error) {
 	t.Legacy = !in.more()
 	if !t.Legacy {
 		t.Unlimited, t.MarksOnly, t.Tentative, t.Epoch = in.bool(), in.bool(), in.bool(), in.uvarint()
+	}
+	if in.more() {
+		t.NotifiedOf = in.varint()
 	}
 	return t, limit, in.done("total")
 }

@@ -58,3 +58,16 @@ func DecodeEvent(b []byte) (Event, error) {
 	}
 	return e, in.done("event")
 }
+
+// Purges counts the steps of all purges of callers.
+type Purges uint64
+
+// Append encodes the record.
+func (n Purges) Append(dst []byte) []byte { return appendUint64(dst, uint64(n)) }
+
+// DecodePurges reads what Append wrote.
+func DecodePurges(b []byte) (Purges, error) {
+	in := reader{b: b}
+	n := Purges(in.uint64())
+	return n, in.done("count of purges")
+}

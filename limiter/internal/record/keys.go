@@ -53,6 +53,7 @@ var (
 
 	EventSubkey   = []byte{1} // EventSpace: Event, or under the empty key Feed
 	CursorSubkey  = []byte{2} // EventSpace: the cursor of the webhook that the key names
+	PurgesSubkey  = []byte{3} // EventSpace: Purges, under the empty key
 	GrantIDSubkey = []byte{2} // CreditSpace: UsedID
 	ShapesSubkey  = []byte{2} // BanSpace: BanShapes
 

@@ -1,0 +1,57 @@
+package ledger
+
+import (
+	"limitd/algo"
+	"limitd/fsm"
+	"limitd/internal/store/txn"
+)
+
+// Shares are the highest that a key's usage has reached of a limit, in percent. 0 stands for none.
+type Shares struct{ Before, After int64 }
+
+// RaiseMark notes the shares around a charge to a calendar limit. It returns the period's mark up to that
+// charge: only higher shares are due an event. The mark is stored even if the rule has no keep.
+//
+// A reset or a refund does not lower the mark. A higher capacity lowers it to what was used of that.
+func (l *Ledger) RaiseMark(key []byte, limit *algo.Limit, reached Shares, keep int64) (mark int64, _ error) {
+	k := l.totalKey(key)
+	t, err := l.confirmedTotal(k, limit, false)
+	mark = t.Notified
+	raisedCapacity := t.NotifiedOf != 0 && limit.Burst > t.NotifiedOf
+	if raisedCapacity {
+		mark = min(mark, reached.Before)
+	}
+	if err != nil || (reached.After <= mark && !raisedCapacity) {
+		return mark, err
+	}
+	t.Notified = max(mark, reached.After)
+	if l.tx.Turn.Version >= fsm.VersionBill {
+		t.NotifiedOf = limit.Burst
+	}
+	// Without keep here, it would depend on a trial's keep whether the quota follows the period.
+	return mark, l.putUnlisted(k, limit, &t, keep)
+}
+
+// NotePeriod stores the present period of a billing cycle that has no totals, because its rule bills by
+// another period. The counter then continues from it after a reset, as it would from a total.
+func (l *Ledger) NotePeriod(key []byte, limit *algo.Limit) error {
+	k := l.totalKey(key)
+	t, err := l.confirmedTotal(k, limit, false)
+	if err != nil || t.Stored() {
+		return err
+	}
+	return l.putUnlisted(k, limit, &t, 0)
+}
+
+// putUnlisted stores a total that nothing was posted to. If it is new, it is not listed and ends with its period.
+func (l *Ledger) putUnlisted(k txn.Key, limit *algo.Limit, t *Total, keep int64) error {
+	if !t.Stored() {
+		t.Limit = limit.String()
+		t.MarksOnly = true
+		t.Expiry = t.End - l.tx.Offset
+	}
+	if err := l.rewriteTotal(k, limit, t); err != nil {
+		return err
+	}
+	return l.keepPeriod(k, limit, t, keep)
+}
