@@ -135,3 +135,39 @@ func TestNoRoomForAnIDDoesNotSwitchTheLimitOff(t *testing.T) {
 		}
 	}
 }
+
+func TestDegradedUnitsOfARuleWithKeepAreUnrecorded(t *testing.T) {
+	// The calls cost 30, 300 twice under one ID, 2,000 (above the limit) and 600. Only local remembers IDs.
+	for _, c := range []struct {
+		onError, keys string
+		want          uint64
+	}{
+		{"closed", `keep = "9d"`, 0},
+		{"open", `notify = [80]`, 0},
+		{"open", `keep = "9d"`, 30 + 300 + 300 + 600},
+		{"open", `keep = "9d", mode = "shadow"`, 30 + 300 + 300 + 2000 + 600},
+		{"local", `keep = "9d"`, 30 + 300}, // a node has a third of the limit
+		{"local", `keep = "9d", charge = "always", max_cost = 700`, 30 + 300 + 700 + 600},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFake()
+			f.version.Store(fsm.ReadsEntry)
+			l := f.limiter(t, func(c *Config) { c.Voters = func() int { return 3 } })
+			ask(l, setCall(fmt.Sprintf(`policy.p = {on_error=%q, rule=[{name="r", by="u", limits="fixed:1000/month", %s}]}`, c.onError, c.keys)))
+			ask(l, checkCall(1, "u=a"))
+			f.leading.Store(false)
+			f.touch.Store(false)
+			peek := checkCall(7, "u=a")
+			peek.Peek = true
+			ask(l, peek)
+			for _, cost := range []int64{30, 300, 300, 2000, 600} {
+				call := checkCall(cost, "u=a")
+				call.ID = fmt.Append(nil, cost)
+				ask(l, call)
+			}
+			if got := l.Stats().Unrecorded; got != c.want {
+				t.Errorf("%s, %s: %d units are unrecorded, want %d", c.onError, c.keys, got, c.want)
+			}
+		})
+	}
+}

@@ -18,7 +18,7 @@ type Stats struct {
 	Rounds, RoundCalls                        uint64
 	Overruns, LateCommits                     uint64 // commits above the held amount, and after expiry
 	Leases, LeasedUnits                       uint64 // grants, without repeats
-	Unrecorded                                uint64 // units that this node, as the leader, had no room to add to a total
+	Unrecorded                                uint64 // units that no total had room for, or that on_error answered
 	Waiters                                   int    // calls that are waiting for admission now
 	Async                                     AsyncStats
 	Regional                                  RegionalStats

@@ -184,7 +184,7 @@ groups:
         expr: sum by (namespace, job) (increase(limitd_unrecorded_units_total[15m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: Admitted units are missing from the totals, because the leader had no room for them.
+          summary: Admitted units are missing from the totals, because the leader had no room for them or on_error admitted them.
           runbook_url: docs/troubleshooting.md#units-are-missing-from-totals
       - alert: LimitdRegionalUnconfirmed
         expr: limitd_regional_unconfirmed_age_seconds > 10

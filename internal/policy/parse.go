@@ -123,6 +123,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	c.checkReplaces(items)
 	c.warnOfUnbilled(items)
 	c.checkDeclarations(n.get("attributes"))
+	reviewOnError(p, n.get("on_error").into(&c.doc.Warnings))
 	reviewRegional(p, n.get("regional").into(&c.doc.Warnings))
 	return p
 }

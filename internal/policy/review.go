@@ -93,3 +93,12 @@ func (c *compiler) warnOfLookalike(at node, text string) {
 		at.into(&c.doc.Warnings).fail("%s", why)
 	}
 }
+
+// reviewOnError warns of each rule with keep whose calls a node may admit without the cluster.
+func reviewOnError(p *Policy, at node) {
+	for _, r := range p.Rules {
+		if r.Keep > 0 && p.OnError != FailClosed {
+			at.fail(`the calls that this admits are left out of the totals of rule %s, and count only in limitd_unrecorded_units_total; to bill every call, use "closed"`, r.Name)
+		}
+	}
+}

@@ -52,3 +52,16 @@ func TestWhichChangesLiftAnOverride(t *testing.T) {
 		t.Error("removing the policy lifts nothing")
 	}
 }
+
+func TestOnErrorWarnsOfCallsThatNoTotalGets(t *testing.T) {
+	for _, c := range []struct {
+		onError, keys string
+		warns         bool
+	}{{"local", `keep = "9d"`, true}, {"open", `keep = "9d"`, true}, {"closed", `keep = "9d"`, false}, {"local", `notify = [80]`, false}} {
+		warnings := compile(t, "[policy.p]\non_error = %q\nrule = [{name = 'r', limits = 'fixed:9/day', %s}]", c.onError, c.keys).Warnings
+		warns := len(warnings) == 1 && warnings[0].Line == 2 && strings.Contains(warnings[0].Text(), "left out of the totals of rule r")
+		if warns != c.warns || len(warnings) > 0 && !warns {
+			t.Errorf("%s, %s: %v", c.onError, c.keys, warnings)
+		}
+	}
+}

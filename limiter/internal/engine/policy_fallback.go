@@ -62,6 +62,7 @@ func (e *Engine) Degrade(c *Call, o Outage) (cancel *Call) {
 	if c.Status != OK {
 		return nil
 	}
+	defer e.countDegraded(c, applied) // once the answer is final
 	applied.summarise(c, (*step).firmDenial)
 	denied := !k.Allowed
 	if p.OnError == policy.FailLocal && !denied {
