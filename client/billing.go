@@ -40,7 +40,7 @@ func (c *Client) refundPolicy(ctx context.Context, r *Request, charge ...any) (R
 type Grant struct {
 	Units int64
 	TTL   time.Duration // 0: they never expire
-	ID    string        // such as a payment's; the same ID never grants twice. The default is random.
+	ID    string        // such as a payment's; the same ID never grants twice. If it is empty, each call grants.
 	Note  string
 }
 
@@ -98,6 +98,10 @@ type UsageQuery struct {
 	State        string // such as "exhausted", "blocked" or "credited"
 	Over         int64  // percent of the capacity
 	Period       string // "previous", or a date such as "2027-01-31"
+
+	// In place of Period, two dates such as "2027-04-01" select the totals whose period ended in
+	// that half-open range, in UTC.
+	EndedFrom, EndedBefore string
 }
 
 // Usage is what one key has used of one limit. See docs/billing.md.
@@ -114,6 +118,7 @@ type Usage struct {
 // Usage returns all rows that match.
 func (c *Client) Usage(ctx context.Context, q UsageQuery) ([]Usage, error) {
 	op := about(Caller{Policy: q.Policy, Attrs: q.Attrs}, "RL.USAGE").option("RULE", q.Rule).option("STATE", q.State).option("PERIOD", q.Period)
+	op = op.option("ENDEDFROM", q.EndedFrom).option("ENDEDBEFORE", q.EndedBefore)
 	if q.Over != 0 {
 		op = op.with("OVER", q.Over)
 	}

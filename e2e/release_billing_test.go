@@ -206,3 +206,24 @@ func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 			RL.USAGE api customer=acme PERIOD 2031-04-20 -> * used 1210 held 0 credits * credits_used 210 *`)
 	})
 }
+
+// A release that does not know the range must refuse it, whether it answers or only leads.
+func TestReleaseNeverIgnoresARangeOfEndDates(t *testing.T) {
+	forEachReleaseSince(t, billingEntry, func(t *testing.T, rel release) {
+		c := rel.start(t, 3, "")
+		eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == rel.entry })
+		c.leader().r.replies("1", "RL.POLICY SET", billingPolicies)
+		day := func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) }
+		refused := func(nd *node, want string) {
+			eventually(t, 20*time.Second, nd.id+" says "+want, func() bool {
+				out, problem, code := limitd(t, "usage", "api", "--ended-from", day(2), "--ended-before", day(1), "--addr", nd.resp)
+				return code == 2 && out == "" && strings.Contains(problem, want)
+			})
+		}
+		refused(c.leader(), "does not know --ended-from")
+		follower := c.others(c.leader())[0]
+		follower.kill()
+		c.start(follower)
+		refused(follower, "finish the upgrade")
+	})
+}

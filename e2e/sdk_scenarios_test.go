@@ -104,7 +104,8 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 	var running sync.WaitGroup // they mostly wait, so -parallel need not limit them
 	for _, raw := range scenarios {
 		run := &scenarioRun{cluster: c, driver: "http://" + address, key: "k" + strings.ToLower(rand.Text())}
-		in := json.NewDecoder(bytes.NewReader(bytes.ReplaceAll(raw, []byte("$K"), []byte(run.key))))
+		day := func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) }
+		in := json.NewDecoder(strings.NewReader(strings.NewReplacer("$K", run.key, "$YESTERDAY", day(1), "$LAST_WEEK", day(7)).Replace(string(raw))))
 		in.DisallowUnknownFields()
 		if err := in.Decode(&run.sdkScenario); err != nil {
 			t.Fatal(err)

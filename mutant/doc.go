@@ -47,6 +47,7 @@
 //	total-stops-when-full        a stored total cannot grow when memory is full            billing: Full memory
 //	keep-not-extended            raising keep leaves the stored totals as they are         billing: Retention
 //	check-refunded-twice         a check can be refunded again                             billing: refunds
+//	export-skips-first-day       an export leaves out periods that end as its range begins billing: Exports
 //	event-not-stored             every fifth event is not stored                           P2
 //	sync-denial-early            synchronous denials and reads are answered early          uncommitted state is shown
 //	transfer-drops-round         a transfer drops the open round                           loss without a failure

@@ -48,6 +48,7 @@ var Names = []string{
 	"total-stops-when-full",
 	"keep-not-extended",
 	"check-refunded-twice",
+	"export-skips-first-day",
 	"sync-denial-early",
 	"transfer-drops-round",
 	"stop-unannounced",

@@ -39,7 +39,7 @@ type operands struct {
 	words   []string
 	attrs   []policy.Attr
 	options map[string]string
-	err     error // of the first bad number
+	err     error // of an empty option, or of the first bad number
 }
 
 const lists = MayRead | auth.MayAct
@@ -70,7 +70,7 @@ func operationCommands() []*command {
 			operation{"rl.holds|listkey", []string{"key"}, false, []string{cursor}, MayLimit | MayRead, "Returns the next cursor and a page of a key's live holds.", holdsListKey},
 			operation{"rl.holds|cancelkey", []string{"key"}, false, []string{"!ID token", note}, MayLimit | MaySupport, "Cancels a hold on a key.", holdsCancelKey},
 		),
-		operation{"rl.usage", []string{"policy"}, true, []string{"RULE rule", "STATE state", "OVER percent", "PERIOD period", cursor, "COUNT count"}, lists,
+		operation{"rl.usage", []string{"policy"}, true, []string{"RULE rule", "STATE state", "OVER percent", "PERIOD period", "ENDEDFROM date", "ENDEDBEFORE date", cursor, "COUNT count"}, lists,
 			"Returns the next cursor and a page of what callers have used.", usage}.command(),
 		operation{"rl.events", nil, true, []string{"POLICY policy", "AFTER id", "SINCE duration", "COUNT count", "LAST count", "WAIT duration"}, lists,
 			"Returns the next events.", events}.command(),
@@ -108,6 +108,9 @@ func (op operation) command() *command {
 		if !ok {
 			return nil, errUsage
 		}
+		if q.err != nil {
+			return nil, q.err
+		}
 		return op.run(c, dst, q)
 	}, cmd)
 }
@@ -131,8 +134,12 @@ func (op *operation) read(args [][]byte) (q *operands, ok bool) {
 			continue
 		}
 		token := strings.ToUpper(string(args[0]))
-		if _, twice := q.options[token]; !op.hasOption(token) || twice || len(args) < 2 || len(args[1]) == 0 && token != "NOTE" {
+		if _, twice := q.options[token]; !op.hasOption(token) || twice || len(args) < 2 {
 			return nil, false
+		}
+		if len(args[1]) == 0 && token != "NOTE" { // an unset variable must not select the default
+			q.err = fmt.Errorf("%s is empty; give it a value", token)
+			return q, true
 		}
 		q.options[token], args = string(args[1]), args[2:]
 	}
@@ -247,7 +254,7 @@ func holdsCancelKey(c *client, dst []byte, q *operands) ([]byte, error) {
 func usage(c *client, dst []byte, q *operands) ([]byte, error) {
 	query := limiter.UsageQuery{
 		Rule: q.options["RULE"], Attrs: q.attrs, State: strings.ToLower(q.options["STATE"]), Period: strings.ToLower(q.options["PERIOD"]),
-		Over: q.number("OVER"), Count: int(q.number("COUNT")),
+		EndedFrom: q.options["ENDEDFROM"], EndedBefore: q.options["ENDEDBEFORE"], Over: q.number("OVER"), Count: int(q.number("COUNT")),
 	}
 	return paged(c, dst, q, func(cursor uint64) ([]limiter.Usage, uint64, error) {
 		query.Cursor = cursor

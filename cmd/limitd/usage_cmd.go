@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
+	"limitd/internal/client"
 	"limitd/limiter"
 )
 
@@ -28,23 +30,36 @@ func newUsage() *cobra.Command {
 		Use: "usage POLICY [RULE] [NAME=VALUE...]", Short: "List what callers have used",
 		Example: `  limitd usage api --over 80
   limitd usage login --state blocked
-  limitd usage api quota --period previous --format csv > invoice.csv`,
+  limitd usage api quota --ended-from 2027-04-01 --ended-before 2027-05-01 --format csv > invoice.csv`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(1), attributesFrom(2))),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			call := []any{"RL.USAGE", args[0]}
 			if len(args) > 1 && attributesFrom(1)(cmd, args) != nil {
 				call = append(call, "RULE")
 			}
-			call = withFlags(cmd, words(args[1:], call...), "state", "STATE", "over", "OVER", "period", "PERIOD")
-			return c.printUsage(cmd, append(call, "COUNT", limiter.MaxUsagePage, "CURSOR"), format)
+			call = withFlags(cmd, words(args[1:], call...), "state", "STATE", "over", "OVER", "period", "PERIOD", "ended-from", "ENDEDFROM", "ended-before", "ENDEDBEFORE")
+			err := c.printUsage(cmd, append(call, "COUNT", limiter.MaxUsagePage, "CURSOR"), format)
+			if cmd.Flags().Changed("ended-from") && knowsNoRange(err) {
+				return errors.New("the node's release does not know --ended-from and --ended-before: upgrade it")
+			}
+			return err
 		},
 	}
 	c.flags(cmd)
 	cmd.Flags().String("state", "all", "`STATE` of the rows: blocked, exhausted, credited or all")
 	cmd.Flags().Int("over", 0, "list only keys that have used at least this `PERCENT` of a limit")
 	cmd.Flags().String("period", "current", "`PERIOD`: current, previous, or the one that a date such as 2027-01-31 lies in")
+	cmd.Flags().String("ended-from", "", "list the totals of periods that ended on this `DATE` or later, in UTC")
+	cmd.Flags().String("ended-before", "", "the first `DATE` after the range of --ended-from; today at the latest")
+	cmd.MarkFlagsRequiredTogether("ended-from", "ended-before")
 	cmd.Flags().StringVar(&format, "format", "table", "`FORMAT`: table, csv or jsonl")
 	return cmd
+}
+
+// knowsNoRange reports whether a node has answered with a syntax of RL.USAGE that lacks the range.
+func knowsNoRange(err error) bool {
+	text, _ := client.ErrorReply(err)
+	return strings.HasPrefix(text, "ERR use RL.USAGE") && !strings.Contains(text, "ENDEDFROM")
 }
 
 func (c *remote) printUsage(cmd *cobra.Command, call []any, format string) error {

@@ -65,11 +65,26 @@ func (s *Service) Bans(u *auth.User, name string, cursor uint64) ([]limiter.Ban,
 // Usage returns a page of a policy's usage, and the next cursor, as Scan does.
 func (s *Service) Usage(u *auth.User, name string, q limiter.UsageQuery) ([]limiter.Usage, uint64, error) {
 	p, err := s.listedPolicy(u, name)
+	if err == nil && q.Ranged() {
+		p, err = s.exportedPolicy(u, name)
+	}
 	if err != nil {
 		return nil, 0, err
 	}
 	rows, next, err := s.full.Usage(p, q)
 	return append([]limiter.Usage{}, rows...), next, err
+}
+
+// exportedPolicy is listedPolicy for a listing that must not miss even the last moment's changes.
+func (s *Service) exportedPolicy(u *auth.User, name string) (*policy.Policy, error) {
+	switch status := s.full.CatchUp(); status {
+	case limiter.OK:
+		return s.listedPolicy(u, name)
+	case limiter.TryAgain:
+		return nil, &CallError{status, "TRYAGAIN this node could not catch up with a leader, so its export could be incomplete; retry, or ask another node"}
+	default:
+		return nil, &CallError{status, "ERR the leader's release cannot list totals by the end of their period; finish the upgrade"}
+	}
 }
 
 // maxLookupRows bounds each list of a [Lookup].

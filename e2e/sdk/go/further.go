@@ -12,7 +12,9 @@ import (
 type further struct {
 	Rule, Name, ID, Note, State, Period, URL string
 	Units, Over, To                          int64
-	ForMS                                    int64 `json:"for_ms"`
+	ForMS                                    int64  `json:"for_ms"`
+	EndedFrom                                string `json:"ended_from"`
+	EndedBefore                              string `json:"ended_before"`
 	Values                                   map[string]float64
 	Override                                 []string
 }
@@ -85,7 +87,10 @@ func (c *call) perform() (any, error) {
 	case "revoke_credits":
 		return count(limits.RevokeCredits(ctx, who, c.ID, c.Note))
 	case "usage":
-		return rows(limits.Usage(ctx, client.UsageQuery{Policy: c.Policy, Rule: c.Rule, Attrs: c.Attributes, State: c.State, Over: c.Over, Period: c.Period}))
+		return rows(limits.Usage(ctx, client.UsageQuery{
+			Policy: c.Policy, Rule: c.Rule, Attrs: c.Attributes, State: c.State, Over: c.Over,
+			Period: c.Period, EndedFrom: c.EndedFrom, EndedBefore: c.EndedBefore,
+		}))
 	case "set_override":
 		return warning(limits.SetOverride(ctx, who, c.Override, ttl, c.Note))
 	case "delete_override":

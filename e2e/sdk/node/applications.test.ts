@@ -299,6 +299,7 @@ for (const [transport, options] of Object.entries({ addrs: {}, urls: { urls: nod
       assert.deepEqual(await limitd.refund({ ...caller, cost: 5, hold: `r${user}` }), { refunded: true, units: 5, warning: "" });
       const grant = await limitd.grantCredits({ ...quota, units: 7, ttlMs: 60_000, note: "a gift" });
       assert.equal((await limitd.grantCredits({ ...quota, units: 7, id: grant.id })).granted, false);
+      await assert.rejects(limitd.grantCredits({ ...quota, units: 7, id: "" }), /id must be text/);
       const { granted, warning, ...credit } = grant;
       assert.deepEqual([granted, warning, credit.expiresInMs, await limitd.listCredits(quota), await left(caller)], [true, "", 60_000, [credit], 77]);
       const rows = await all(limitd.usage({ ...quota, over: 20 }));

@@ -67,6 +67,8 @@ interface FurtherStep extends Step {
   state?: "ok";
   over?: number;
   period?: string;
+  ended_from?: string;
+  ended_before?: string;
   override: string[];
 }
 
@@ -188,7 +190,7 @@ function further(step: FurtherStep): Promise<object> | undefined {
     grant_credits: () => limitd.grantCredits({ ...caller, units: step.units, id, ttlMs, note }),
     list_credits: () => limitd.listCredits(caller).then((rows) => ({ rows })),
     revoke_credits: () => countOf(limitd.revokeCredits({ ...caller, id })),
-    usage: () => rowsOf(limitd.usage({ ...caller, state: step.state, over: step.over, period: step.period })),
+    usage: () => rowsOf(limitd.usage({ ...caller, state: step.state, over: step.over, period: step.period, endedFrom: step.ended_from, endedBefore: step.ended_before })),
     set_override: () => limitd.setOverride({ ...caller, limits: step.override, ttlMs: ttlMs ?? "forever" }),
     delete_override: () => countOf(limitd.deleteOverride(caller)),
     list_overrides: () => rowsOf(limitd.listOverrides({ policy })),

@@ -12,7 +12,7 @@ import uuid
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime, date, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from unittest import mock
@@ -143,6 +143,15 @@ def test_listings_follow_cursors(limitd_node: Node) -> None:
         tasks.close()
 
 
+def test_an_export_takes_dates(limitd_node: Node) -> None:
+    limitd_node.load(Path(__file__).with_name("policies.toml"))
+    limits, first = limitd_node.client, limitd_node.now().date()
+    limits.check("api", {"user": "ann"}, cost=7)
+    limitd_node.advance(35 * 86400)
+    limits.check("api", {"user": "ann"})
+    assert [row.used for row in limits.usage("api", ended_from=first, ended_before=limitd_node.now().date())] == [7]
+
+
 def test_bad_arguments(limits: Any, key: str) -> None:
     for call in [
         lambda: limits.take_all([]),
@@ -157,6 +166,13 @@ def test_bad_arguments(limits: Any, key: str) -> None:
         lambda: limits.ban("api", {"user": key}, ttl=0),
         lambda: limits.ban("api", {"user": key}, note="n" * 100_000),
         lambda: limits.revoke_credits("api", "quota", {"user": key}, None),
+        lambda: limits.usage("api", ended_from="", ended_before=""),
+        lambda: limits.usage("api", ended_from=datetime(2027, 4, 1, 12, tzinfo=UTC), ended_before="2027-05-01"),
+        lambda: limits.grant_credits("api", "quota", {"user": key}, 5, id=""),
+        lambda: limits.refund(key, "1/s", id=""),
+        lambda: limits.take(key, "1/s", id=""),
+        lambda: limits.check("api", {"user": key}, id=""),
+        lambda: limitd.Call(key, "1/s", id=""),
     ]:
         with pytest.raises(limitd.InvalidCall):
             call()

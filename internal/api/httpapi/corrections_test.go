@@ -119,3 +119,26 @@ func TestEmptyFieldsOfCorrectionsAreRefused(t *testing.T) {
 	a.send(billed+"usage", plainAnn+presentTotal).want(200, `"used":9`)
 	a.send(billed+"reset", plainAnn+`,"rule":""}`).want(200, `"reset":1`) // as in 0.3.0
 }
+
+func TestUsageByTheEndOfThePeriod(t *testing.T) {
+	a := newAPI(t, billedPolicy)
+	a.send("/v1/check/billed", plainAnn+`,"cost":9}`).want(200)
+	a.send(billed+"adjust", plainAnn+`,"rule":"quota","units":4,"id":"t","period":"2027-01-15"}`).want(200)
+	const february = `{"ended_from":"2027-02-01","ended_before":"2027-03-01"`
+	a.send(billed+"usage", february+`}`).want(200, `"used":4`, `!"used":9`)
+	a.send(billed+"usage", february+`,"period":"previous"}`).want(400, "cannot be used with a range")
+	a.send(billed+"usage", `{"ended_from":"2027-02-01"}`).want(400, "needs both")
+	a.send(billed+"usage", `{"ended_from":"","ended_before":""}`).want(400, `ended_from\" is empty or null`)
+	a.send(billed+"usage", `{"ended_from":null,"ended_before":null}`).want(400, `ended_from\" is empty or null`)
+	a.send(billed+"usage", `{"ended_from":20270201}`).want(400, "must be a string")
+}
+
+func TestAnEmptyIDIsRefused(t *testing.T) {
+	a := newAPI(t, billedPolicy)
+	const units = plainAnn + `,"rule":"quota","units":5`
+	for route, body := range map[string]string{billed + "credits": units, billed + "adjust": units, "/v1/check/billed": plainAnn} {
+		a.send(route, body+`,"id":""}`).want(400)
+		a.send(route, body+`}`, "Idempotency-Key: ").want(400, "ID must have 1 to")
+	}
+	a.send(billed+"usage", `{}`).want(200, `"usage":[]`)
+}

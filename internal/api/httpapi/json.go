@@ -56,10 +56,23 @@ func readJSON(w http.ResponseWriter, r *http.Request, v any) error {
 		return err
 	case e.Err == json.ErrUnknownName:
 		return fmt.Errorf("unknown %s", fieldName(e.JSONPointer))
-	case e.Err == errScalar:
-		return fmt.Errorf("%s %w", fieldName(e.JSONPointer), errScalar)
+	case e.Err == errScalar, e.Err == errEmpty:
+		return fmt.Errorf("%s %w", fieldName(e.JSONPointer), e.Err)
 	}
 	return fmt.Errorf("%s must be %s", fieldName(e.JSONPointer), cmp.Or(kindNames[e.GoType.Kind()], "an object"))
+}
+
+var errEmpty = errors.New("is empty or null; give it a value, or leave it out")
+
+// nonEmpty is an optional string that refuses "" and null.
+type nonEmpty string
+
+func (s *nonEmpty) UnmarshalJSON(text []byte) error {
+	err := json.Unmarshal(text, (*string)(s))
+	if err == nil && *s == "" {
+		return errEmpty
+	}
+	return err
 }
 
 // noEmptyFields, embedded in a body, makes readJSON refuse null, "" and {} everywhere but in the note.
@@ -76,7 +89,7 @@ func (noEmptyFields) checkText(text []byte) error {
 		kind, at := token.Kind(), d.StackPointer()
 		empty := kind == 'n' || kind == '"' && token.String() == "" || kind == '{' && d.PeekKind() == '}'
 		if empty && at != "" && at != "/note" {
-			return fmt.Errorf("%s is empty or null; give it a value, or leave it out", fieldName(at))
+			return fmt.Errorf("%s %w", fieldName(at), errEmpty)
 		}
 	}
 }

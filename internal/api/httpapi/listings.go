@@ -65,6 +65,9 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, u *auth.User) err
 		Period string `json:"period"`
 		Cursor string `json:"cursor"`
 		Count  int64  `json:"count"`
+
+		EndedFrom   nonEmpty `json:"ended_from"`
+		EndedBefore nonEmpty `json:"ended_before"`
 	}
 	who, err := q.who(w, r, &q)
 	cursor, badCursor := parseCursor(q.Cursor)
@@ -73,6 +76,7 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, u *auth.User) err
 	}
 	rows, next, err := s.cfg.Service.Usage(u, who.Policy, limiter.UsageQuery{
 		Rule: q.Rule, Attrs: who.Attrs, State: q.State, Over: q.Over, Period: q.Period, Cursor: cursor, Count: int(q.Count),
+		EndedFrom: string(q.EndedFrom), EndedBefore: string(q.EndedBefore),
 	})
 	return answer(w, page("usage", rows, next), err)
 }

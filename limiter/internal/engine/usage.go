@@ -49,6 +49,9 @@ type UsageQuery struct {
 	Period string        // current, previous, or a date like 2027-01-31
 	Cursor uint64
 	Count  int // about how many keys to look at; 0: 1,000
+
+	// In place of Period, two dates select the totals whose period ended in that half-open range, in UTC.
+	EndedFrom, EndedBefore string
 }
 
 // Usage is what one key has used of one limit. Times that do not apply are nil.
@@ -85,7 +88,7 @@ var currentSpaces = [...]uint8{record.PolicySpace, record.CreditSpace, record.To
 
 var errNoKeep = errors.New(`closed periods are retained only for a rule with keep, such as keep = "400d"`)
 
-func (q *UsageQuery) current() bool { return q.Period == "" || q.Period == "current" }
+func (q *UsageQuery) current() bool { return !q.Ranged() && (q.Period == "" || q.Period == "current") }
 
 func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 	if rules = p.Rules; q.Rule != "" {
@@ -105,7 +108,7 @@ func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 	case q.Cursor >= uint64(len(currentSpaces))*phase:
 		return nil, errors.New("the cursor is not from this listing")
 	case q.current():
-	case q.Period != "previous" && notDate != nil:
+	case !q.Ranged() && q.Period != "previous" && notDate != nil:
 		return nil, errors.New("the period must be current, previous, or a date like 2027-01-31")
 	case q.State == stateBlocked || q.State == stateCredited:
 		return nil, errors.New("blocks and credits are listed only for the current period")
@@ -135,6 +138,7 @@ type listing struct {
 	rules  []*policy.Rule
 	keeps  bool // one of the rules has keep
 	found  bool // one of them has a total
+	ended  dateRange
 	rows   []Usage
 }
 
@@ -145,6 +149,11 @@ func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage,
 		return nil, 0, err
 	}
 	l := listing{Round: e.reader(now), q: &q, policy: p, rules: rules, found: q.Cursor >= phase}
+	if q.Ranged() {
+		if l.ended, err = q.completeRange(rules, e.f.Time()+l.offset, now+l.offset); err != nil {
+			return nil, 0, err
+		}
+	}
 	l.keeps = slices.ContainsFunc(rules, func(r *policy.Rule) bool { return r.Keep > 0 })
 	switch count := cmp.Or(q.Count, pageKeys); {
 	case q.Attrs != nil:

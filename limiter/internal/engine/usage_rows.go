@@ -85,12 +85,14 @@ func (u *Usage) unlimited(l *algo.Limit) {
 	u.Limit, u.Capacity = unlimitedText+"/"+l.Period(), Unlimited
 }
 
-// closedUsage returns a key's totals for the previous period, or that of a date.
+// closedUsage returns a key's totals for the previous period, that of a date, or those that ended in a range.
 func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	for _, s := range l.totalsOf(key) {
-		selected, at := l.previous(&s), int64(math.MinInt64)
-		if l.q.Period != "previous" {
-			selected = nil
+		var selected *total
+		at := int64(math.MinInt64)
+		if l.q.Period == "previous" {
+			selected = l.previous(&s)
+		} else if !l.q.Ranged() {
 			_, day, err := l.dayOf(l.q.Period, s.limit)
 			l.decoded(err)
 			at = day
@@ -102,7 +104,7 @@ func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 				continue
 			}
 			l.found = true
-			if t == selected || t.contains(at) {
+			if t == selected || t.contains(at) || l.ended.has(t.End) {
 				rows = append(rows, l.totalUsage(rule, t))
 			}
 		}

@@ -34,6 +34,9 @@ interface UsageQuery extends Abortable {
   over?: number;
   /** Lists totals: `previous`, or a date such as `2027-01-31`. */
   period?: string;
+  /** With `endedBefore`, lists the totals whose period ended in that half-open range. Both are dates in UTC, such as `2027-04-01`. */
+  endedFrom?: string;
+  endedBefore?: string;
 }
 
 type Options = Record<string, string | number | undefined>;
@@ -64,7 +67,7 @@ const route = (policy: string, rest: string) => `/v1/policies/${encodeURICompone
 
 /** RESP's form of options that HTTP has as fields. */
 const words = (options: Options): string[] =>
-  Object.entries(options).flatMap(([field, value]) => (value === undefined ? [] : [field.toUpperCase(), String(value)]));
+  Object.entries(options).flatMap(([field, value]) => (value === undefined ? [] : [field.replaceAll("_", "").toUpperCase(), String(value)]));
 
 /** A NUL before a value keeps an administrative command from reading it as quoted, shortened or several attributes. */
 const literal = ([field, value]: [string, string]) => `${field}=${value.startsWith("\0") || /^"| .*=|#[\da-f]{32}$/s.test(value) ? "\0" : ""}${value}`;
@@ -174,9 +177,11 @@ export class Operations {
 
   /** Yields a row for each caller and limit. It fetches pages as they are needed. */
   async *usage(query: UsageQuery): AsyncGenerator<Usage, void> {
-    const { policy, attributes, rule, state, over, period } = only(query, "policy", "attributes", "rule", "state", "over", "period");
+    const { policy, attributes, rule, state, over, period, endedFrom, endedBefore } =
+      only(query, "policy", "attributes", "rule", "state", "over", "period", "endedFrom", "endedBefore");
     const options = {
       rule: optional(name, "rule", rule), state: optional(text, "state", state), over: optional(count, "over", over), period: optional(text, "period", period),
+      ended_from: optional(text, "endedFrom", endedFrom), ended_before: optional(text, "endedBefore", endedBefore),
     };
     yield* this.#list(query, "usage", (cursor) => about(attributes, ["RL.USAGE", policy], route(policy, "usage"), {}, { ...options, cursor, count: USAGE_PAGE }));
   }

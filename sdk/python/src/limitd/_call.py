@@ -19,6 +19,18 @@ Limits = Sequence[tuple[str, str] | tuple[str, str, int]]
 """Each is a key, its limit and optionally its own cost."""
 
 
+class _NoID(str):
+    """The default of an ID. It equals "", but a caller's own "" is usually a missing value, and is refused."""
+
+
+NO_ID: str = _NoID()
+
+
+def validate_id(id: str) -> None:
+    if id == "" and not isinstance(id, _NoID):
+        raise InvalidCall('the id is "", so a repeat would take effect twice; pass an ID, or leave it out')
+
+
 class CallOptions(TypedDict, total=False):
     """The optional fields of a Call."""
 
@@ -40,12 +52,15 @@ class Call:
     cost: int = 1
     max_wait: float = 0
     """Seconds to wait for admission."""
-    id: str = ""
+    id: str = NO_ID
     """The idempotency key, or the name of a hold; random by default. A call that repeats an ID is free."""
     fallback_key: str = ""
     """What a LocalLimit counts by. The default is the key, or the policy with all attributes."""
     limits: Limits = ()
     """Up to 32 limits that are charged together or not at all."""
+
+    def __post_init__(self) -> None:
+        validate_id(self.id)
 
 
 @dataclass(frozen=True)

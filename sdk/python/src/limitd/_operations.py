@@ -5,12 +5,13 @@ import os
 import re
 from collections.abc import Sequence
 from dataclasses import replace
-from datetime import date
+from datetime import date, datetime
 from typing import Any
 
 from ._admit import Admission
 from ._base import BaseClient
 from ._call import (
+    NO_ID,
     Attributes,
     Call,
     Command,
@@ -23,6 +24,7 @@ from ._call import (
     validate,
     validate_attributes,
     validate_cost,
+    validate_id,
     validate_size,
 )
 from ._cluster import Request
@@ -45,6 +47,13 @@ def caller(attributes: Attributes | None) -> list[str]:
 def optional(**values: str | int | None) -> Command:
     """The options that are set, each after its name."""
     return [word for name, value in values.items() if value not in (None, "") for word in (name, str(value))]
+
+
+def day_of(name: str, day: str | date | None) -> str | None:
+    """A date of a range. The day of a datetime depends on its zone, and its time would be ignored."""
+    if day == "" or isinstance(day, datetime):
+        raise InvalidCall(f'{name} is {day!r}; pass a date, or text like "2027-04-01"')
+    return None if day is None else str(day)
 
 
 def lifetime(ttl: float) -> str:
@@ -78,7 +87,7 @@ class Operations(BaseClient):
         policy: str = "",
         attributes: Attributes | None = None,
         cost: int = 1,
-        id: str = "",
+        id: str = NO_ID,
     ) -> Refund:
         """Return cost units to a key, or undo a policy's check or reserve, given its attributes, cost and ID.
 
@@ -145,10 +154,11 @@ class Operations(BaseClient):
         units: int,
         *,
         ttl: float = math.inf,
-        id: str = "",
+        id: str = NO_ID,
         note: str = "",
     ) -> Grant:
         """Give a caller units beyond their allowance. Pass the payment's ID: the same ID never grants twice."""
+        validate_id(id)
         options = optional(TTL=lifetime(ttl), ID=id or os.urandom(16).hex(), NOTE=note)
         reply = await send(self, ["RL.CREDIT", "ADD", policy, rule, *caller(attributes), "UNITS", units, *options])
         grant = parse_row(Grant, reply)
@@ -173,12 +183,21 @@ class Operations(BaseClient):
         state: str = "",
         over: int | None = None,
         period: str | date = "",
+        ended_from: str | date | None = None,
+        ended_before: str | date | None = None,
     ) -> list[Usage]:
-        """What one caller or all have used. over is a percentage, and period is "previous" or a date."""
+        """What one caller or all have used. over is a percentage, and period is "previous" or a date.
+
+        In place of period, ended_from and ended_before list the totals whose period ended in that half-open
+        range of days, in UTC.
+        """
         if any(value in (None, "") for value in (attributes or {}).values()):  # it would list other callers
             raise InvalidKey("an attribute has no value; to list all callers, pass no attributes")
         day = f"{period:%Y-%m-%d}" if isinstance(period, date) else period
         options = optional(RULE=rule, STATE=state, OVER=over, PERIOD=day, COUNT=PAGE_KEYS)
+        options += optional(
+            ENDEDFROM=day_of("ended_from", ended_from), ENDEDBEFORE=day_of("ended_before", ended_before)
+        )
         return await listing(self, Usage, ["RL.USAGE", policy, *caller(attributes), *options, "CURSOR"])
 
     async def set_override(

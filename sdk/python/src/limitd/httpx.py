@@ -17,7 +17,7 @@ import httpx
 
 from . import _pauses
 from ._async import AsyncClient
-from ._call import Call, Decision, algorithm, pairs, parts
+from ._call import NO_ID, Call, Decision, algorithm, pairs, parts
 from ._errors import Denied, Error
 from ._public import as_decision, charge, require_client, settings_of
 from ._settings import Log
@@ -92,7 +92,7 @@ class _Pacer(ABC):
         call = self._describe if isinstance(self._describe, Call) else self._describe(request)
         if call is None:
             return await self._send(request)
-        call, tries = replace(call, id="", max_wait=call.max_wait or _MAX_WAIT), 0  # each try is charged
+        call, tries = replace(call, id=NO_ID, max_wait=call.max_wait or _MAX_WAIT), 0  # each try is charged
         while True:
             await self._wait_for_turn(call)
             response, tries = await self._send(request), tries + 1
