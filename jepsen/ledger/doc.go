@@ -15,5 +15,6 @@
 //	admin.go     the steps of an operator
 //	memory.go    full memory
 //	audit.go     the comparison
+//	export.go    a billing system, whose exports must add up
 //	run.go       the loop, the clock and the connections
 package ledger

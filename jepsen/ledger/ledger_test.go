@@ -56,6 +56,7 @@ var kinds = []string{
 	"adjustment of a period that is not kept", "purge", "purge before a date", "reset", "flush",
 	"rollback", "keep raised", "keep lowered", "keep removed", "total past its keep", "event low", "event threshold",
 	"no memory, on_error closed", "no memory, on_error open", "stored total grows at full memory", "units unrecorded",
+	"exported day", "exported month", "exported year", "export too late", "export repeated after a correction",
 }
 
 // maxSeeds bounds the default run, which goes on until it has reached all kinds. The number of seeds varies a

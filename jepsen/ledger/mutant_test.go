@@ -12,13 +12,14 @@ import (
 // Each defect must be reported by the check of its invariant, in a seed that passes without it.
 func TestDefectsBreakTheirInvariant(t *testing.T) {
 	for defect, check := range map[string]string{
-		"total-skips-flag":      Conservation,
-		"total-under-override":  OneRow,
-		"period-forgotten":      Periods,
-		"paid-twice":            WhoPaid,
-		"total-stops-when-full": FullMemory,
-		"keep-not-extended":     Retention,
-		"check-refunded-twice":  Refund,
+		"total-skips-flag":       Conservation,
+		"total-under-override":   OneRow,
+		"period-forgotten":       Periods,
+		"paid-twice":             WhoPaid,
+		"total-stops-when-full":  FullMemory,
+		"keep-not-extended":      Retention,
+		"check-refunded-twice":   Refund,
+		"export-skips-first-day": Exports,
 	} {
 		t.Run(defect, func(t *testing.T) {
 			defer mutant.Choose("")

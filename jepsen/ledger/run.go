@@ -100,6 +100,7 @@ func Run(cfg Config) (covered map[string]int, err error) {
 		r.callers = append(r.callers, caller{name, r.pickPlan(), pickDate(r.rng)})
 	}
 	r.apply(newDocument(r.rng, cfg.Seed))
+	billing := newBillingSystem(cfg.Seed, start)
 	for r.step < cfg.Steps && r.failure == nil {
 		r.step++
 		r.refunding, r.anyEvents = false, false
@@ -109,6 +110,7 @@ func Run(cfg Config) (covered map[string]int, err error) {
 		}
 		r.tick()
 		r.audit()
+		billing.export(r)
 	}
 	if r.failure != nil {
 		return r.covered, r.failure
