@@ -5,7 +5,7 @@ import os
 import random
 from typing import Any
 
-from ._call import Call, Decision, command, millis, parse_decision, validate, with_id
+from ._call import NO_ID, Call, Decision, command, millis, parse_decision, validate, with_id
 from ._cluster import Cluster, Request
 from ._errors import Error, Refused, ReplyError, Unavailable
 
@@ -63,7 +63,7 @@ class Admission:
     async def peek(self) -> Decision:
         """Ask without charging, and without the fallback."""
         self._command, self._new_id = [*command(self.call), "PEEK"], False
-        return parse_decision(with_id(self.call, ""), False, await self._send(math.inf))
+        return parse_decision(with_id(self.call, NO_ID), False, await self._send(math.inf))
 
     async def ask(self) -> Decision:
         cluster, call, fallback = self._cluster, self.call, self._cluster.settings.fallback
