@@ -50,6 +50,7 @@ var Names = []string{
 	"check-refunded-twice",
 	"bill-ignored",
 	"unbilled-period-forgotten",
+	"export-skips-first-day",
 	"sync-denial-early",
 	"transfer-drops-round",
 	"stop-unannounced",

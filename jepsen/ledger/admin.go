@@ -160,6 +160,11 @@ func (r *run) adjust() {
 			r.expectError(Conservation, p, "a total would fall below 0")
 			return
 		}
+		if units < 0 && total.used+units < total.credits {
+			r.cover("adjustment below the credits")
+			r.expectError(WhoPaid, p, "credits would have paid for more than the total")
+			return
+		}
 	}
 	if r.noRoom(p) {
 		return
@@ -262,7 +267,11 @@ func (r *run) edit() {
 	i := r.rng.IntN(len(r.doc.rules))
 	t := r.doc.rules[i].terms
 	d := r.doc.withTerms(t)
-	switch r.rng.IntN(8) {
+	switch r.rng.IntN(9) {
+	case 8:
+		t.bill = !t.bill
+		r.coverIf(t.bill, "bill added")
+		r.coverIf(!t.bill, "bill removed")
 	case 0, 1:
 		if !t.budget || d.rules[i].policy == "web" {
 			d.rules[i].mode = pickMode(r.rng)

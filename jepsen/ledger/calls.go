@@ -2,6 +2,7 @@ package ledger
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 )
@@ -222,19 +223,32 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	for _, l := range inForce.fixed() {
 		balances, used = append(balances, inForce.balance(l)), append(used, a.used(l.period))
 	}
-	r.learnPeriods(m.rule, m.caller, rows, r.now, false)
+	present := r.termsNamed(m.terms.name) // a hold may be older
+	cyclic := m.terms.anchored || m.terms.dated
+	noted := present.bill && cyclic && m.counted && counted > 0 && slices.Contains(m.counters(), yearly)
+	periods := rows
+	if noted {
+		periods = append(slices.Clone(rows), yearly)
+	}
+	r.learnPeriods(m.rule, m.caller, periods, r.now, false)
 	if !m.trial() {
-		r.confirmPeriods(m, rows)
+		r.confirmPeriods(m, periods)
+	}
+	if noted {
+		r.cover("yearly cycle billed by month")
+		a.notePeriod(yearly, m.terms.cycleOf(m.caller), r.now)
 	}
 	e := m.charge(r.now, units, counted, rows)
 	c.entries = append(c.entries, e)
 	a.last, a.certain = m.caller, a.asked == m.caller && (m.counted && m.totalled || a.certain)
-	present := r.termsNamed(m.terms.name) // a hold may be older
 	for _, t := range e.totals {
 		t.extend(max(present.keep, m.terms.keep))
 		r.coverIf(!t.equal(t.cycle.around(t.period, r.now)), "period of a changed billing day")
 	}
 	for i, l := range inForce.fixed() {
+		if t := a.totalAt(l.period, r.now); t != nil { // a higher capacity lets a share be raised again
+			maps.DeleteFunc(t.raised, func(_, capacity int64) bool { return l.units > capacity })
+		}
 		if inForce.enforced && m.counted && present.notify {
 			r.expectEvents(inForce, l, balances[i], used[i])
 		}
@@ -247,6 +261,8 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	r.cover("charge " + m.terms.charge)
 	r.cover(fmt.Sprintf("mode %s, enforced %t", m.mode, m.enforced))
 	r.cover(fmt.Sprint("rows ", rows))
+	r.coverIf(m.terms.bill && len(m.fixed()) > 1, "two limits, one bill")
+	r.coverIf(m.terms.bill && m.capacity(monthly) < 0, "bill without a limit of its period")
 	r.coverIf(!m.enforced && !m.counted && !m.terms.budget, "counted beyond an unenforced limit")
 	r.coverIf(len(m.terms.tier(m.caller)) == 0, "tier without limits")
 	r.coverIf(m.terms.budget && m.policy == "web", "shared budget")
@@ -422,7 +438,9 @@ func (r *run) refund() {
 		if e.terms.charge == "failure" { // a refund undoes no failure
 			continue
 		}
-		open := e.refund(r.now)
+		e.refund()
+		open := slices.ContainsFunc(e.totals, func(t *total) bool { return t.has(r.now) })
+		r.coverIf(!open && len(e.paid) > 0, "refund of credits after the period's end")
 		r.coverIf(!open, "refund after the period's end")
 		r.coverIf(open && len(e.paid) > 0, "refund of credits")
 		r.coverIf(open && slices.ContainsFunc(e.totals, func(t *total) bool { return !t.has(r.now) }), "refund to one period of two")

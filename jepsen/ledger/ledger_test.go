@@ -54,8 +54,11 @@ var kinds = []string{
 	"paid by credits", "paid by credits under a daily override", "grant repeated", "grant revoked", "grant expired",
 	"adjustment creates a total", "adjustment of a closed period", "adjustment repeated", "adjustment below 0",
 	"adjustment of a period that is not kept", "purge", "purge before a date", "reset", "flush",
+	"bill added", "bill removed", "two limits, one bill", "bill without a limit of its period", "yearly cycle billed by month",
+	"adjustment below the credits", "refund of credits after the period's end",
 	"rollback", "keep raised", "keep lowered", "keep removed", "total past its keep", "event low", "event threshold",
 	"no memory, on_error closed", "no memory, on_error open", "stored total grows at full memory", "units unrecorded",
+	"exported day", "exported month", "exported year", "export too late", "export repeated after a correction",
 }
 
 // maxSeeds bounds the default run, which goes on until it has reached all kinds. The number of seeds varies a

@@ -69,6 +69,7 @@ var commands = map[string]*command{
 	CommandEvents:         {since: fsm.VersionOperations, args: 4, readOnly: true, run: fallible((*Round).events)},
 	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*Round).resetCaller)},
 	CommandCommitted:      {since: fsm.VersionAsync, args: 2, readOnly: true, run: (*Round).committed},
+	CommandCatchUp:        {since: fsm.VersionTxn, routine: true, run: func(*Round, *Call, [][]byte) Reply { return Reply{} }},
 	commandAbandon:        {since: fsm.VersionTxn, args: 2, routine: true, run: (*Round).abandonHold},
 	commandReport:         {since: fsm.VersionLedger, args: 3, routine: true, run: fallible((*Round).report)},
 	CommandRefund:         {since: fsm.VersionLedger, args: 4, frees: true, routine: true, run: fallible((*Round).refundCheck)},

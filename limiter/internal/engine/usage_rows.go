@@ -42,8 +42,13 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	for i := range limits {
 		l, u := &limits[i], base
 		r.counterUsage(&u, s, l)
-		if rule.Keep > 0 && l.Dated() && (rule.Bill == nil || sharesCounter(billed, *l)) {
-			u.addTotal(r.ledger.Open(totals.Name, l), !enforced || i >= counted)
+		if rule.Keep > 0 && l.Dated() {
+			t := r.ledger.Open(totals.Name, l)
+			if rule.Bill == nil || sharesCounter(billed, *l) {
+				u.addTotal(t, !enforced || i >= counted)
+			} else if t.Stored() && !t.Tentative { // it knows the start of a period after a new billing day
+				u.PeriodStart, u.PeriodEnd = optionalDate(t.Start), optionalDate(t.End)
+			}
 		}
 		if i >= len(s.limits) {
 			u.unlimited(l)
@@ -88,12 +93,14 @@ func (u *Usage) unlimited(l *algo.Limit) {
 	u.Limit, u.Capacity = unlimitedText+"/"+l.Period(), Unlimited
 }
 
-// closedUsage returns a key's totals for the previous period, or that of a date.
+// closedUsage returns a key's totals for the previous period, that of a date, or those that ended in a range.
 func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	for _, s := range l.ledger.Totals(key) {
-		selected, at := l.ledger.Previous(&s), int64(math.MinInt64)
-		if l.q.Period != "previous" {
-			selected = nil
+		var selected *ledger.Total
+		at := int64(math.MinInt64)
+		if l.q.Period == "previous" {
+			selected = l.ledger.Previous(&s)
+		} else if !l.q.Ranged() {
 			_, day, err := l.ledger.DayOf(l.q.Period, s.Limit)
 			l.tx.Decoded(err)
 			at = day
@@ -105,7 +112,7 @@ func (l *listing) closedUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 				continue
 			}
 			l.found = true
-			if t == selected || t.Contains(at) {
+			if t == selected || t.Contains(at) || l.ended.has(t.End) {
 				rows = append(rows, l.totalUsage(rule, t))
 			}
 		}
