@@ -104,7 +104,7 @@ type UsageQuery struct {
 	EndedFrom, EndedBefore string
 }
 
-// Usage is what one key has used of one limit. See docs/billing.md.
+// Usage is what one key has used of one limit. See docs/billing-reference.md.
 type Usage struct {
 	Policy, Rule, Key, Limit string
 	Capacity                 int64 // without credits; -1 if unlimited

@@ -171,3 +171,28 @@ func TestDegradedUnitsOfARuleWithKeepAreUnrecorded(t *testing.T) {
 		})
 	}
 }
+
+// A grant can be rewritten when nothing else can be stored, so the ID must decide whether it is.
+func TestARetryWithoutRoomSpendsNoCreditsAgain(t *testing.T) {
+	for _, onError := range []string{"closed", "open", "local"} {
+		synctest.Test(t, func(t *testing.T) {
+			var low atomic.Bool
+			f := newFake()
+			f.version.Store(fsm.VersionBill)
+			l := f.limiter(t, func(c *Config) { c.DiskLow = low.Load })
+			ask(l, setCall(fmt.Sprintf(`policy.p = {on_error=%q, rule=[{name="r", by="u", limits="fixed:1/1h"}]}`, onError)))
+			ask(l, commandCall(CommandCreditAdd, "p", "r", 10, "", "", "", "u=a"))
+			ask(l, checkCall(1, "u=a"))
+			var last Call
+			for _, isLow := range []bool{true, true, false} {
+				low.Store(isLow)
+				last = checkCall(1, "u=a")
+				last.ID = []byte("once")
+				last = ask(l, last)
+			}
+			if last.Status != OK || last.Verdict.Remaining != 9 {
+				t.Errorf("on_error = %s: %v, with %d of 10 credits left", onError, last.Status, last.Verdict.Remaining)
+			}
+		})
+	}
+}

@@ -17,6 +17,7 @@ type mixLedger struct {
 	limit   int
 	calls   []*billedCall
 	total   int
+	charged int // the total without adjustments
 	used    int // in window
 	window  time.Duration
 	purges  int
@@ -43,6 +44,7 @@ durability = %q
 rule = [
   { name = "rate", by = "user", limits = "fixed:%d/1m", charge = "commit" },
   { name = "bill", by = "user", limits = "fixed:1/year", charge = "commit", mode = "flag", keep = "9d" },
+  { name = "monthly", by = "user", limits = ["fixed:1000000/day", "fixed:1000000/year,month=6"], charge = "commit", keep = "9d", bill = "month" },
 ]
 `, map[bool]string{false: "sync", true: "async"}[async], m.limit)
 }
@@ -84,7 +86,7 @@ func (m *mix) bill() {
 				m.failf("the commit failed")
 			}
 		}
-		l.used, l.total = l.used+call.cost, l.total+call.cost
+		l.used, l.total, l.charged = l.used+call.cost, l.total+call.cost, l.charged+call.cost
 	}
 	m.checkLedger()
 }
@@ -101,6 +103,9 @@ func (m *mix) refund(call *billedCall) {
 	}
 	call.admitted, call.refunded = false, true
 	m.seen[map[bool]string{false: "refunded", true: "refunded at full memory"}[m.full]]++
+	if call.purges == l.purges {
+		l.charged -= call.cost
+	}
 	switch {
 	case call.purges != l.purges:
 	case call.at/mixWindow == l.window:
@@ -120,7 +125,7 @@ func (m *mix) correct() {
 		}
 		m.confirm()
 		if field(m.do(scriptUsers["support"], "RL.PURGE", "abilled", "user=ann", "CONFIRM", "yes"), "removed") == 1 {
-			l.total, l.used, l.purges = 0, 0, l.purges+1
+			l.total, l.charged, l.used, l.purges = 0, 0, 0, l.purges+1
 			m.seen["purged"]++
 		}
 	} else {
@@ -145,6 +150,10 @@ func (m *mix) checkLedger() {
 	l := &m.ledger
 	if got := max(0, field(m.do(scriptUsers["helpdesk"], "RL.USAGE", "abilled", "user=ann", "RULE", "bill", "PERIOD", "2027-03-01"), "used")); got != l.total {
 		m.failf("the total is %d, but should be %d", got, l.total)
+	}
+	rows := m.do(scriptUsers["helpdesk"], "RL.USAGE", "abilled", "user=ann", "RULE", "monthly", "PERIOD", "2027-03-01")
+	if got := max(0, field(rows, "used")); got != l.charged || strings.Count(strings.Join(rows, " "), "period_end") > 1 {
+		m.failf("the totals under bill are %s, but should be one of %d", rows, l.charged)
 	}
 	peek := strings.Fields(m.send(0, 0, mixBiller, "RL.CHECK", "abilled", "user=ann", "PEEK"))
 	if want := strconv.Itoa(max(0, l.limit-l.used)); l.window == m.now/mixWindow && peek[2] != want {

@@ -158,20 +158,25 @@ func (r *Rule) LosesKeep(next *Policy) bool {
 }
 
 // ChangesPeriod reports whether the next version of the policy, which may be nil, replaces a calendar
-// limit of some tier with one that has other counters.
-func (r *Rule) ChangesPeriod(next *Policy) bool {
+// limit of some tier with one that has other counters. If it does so only by adding a tier, whose
+// callers have had the default's limits, it returns that tier's name.
+func (r *Rule) ChangesPeriod(next *Policy) (newTier string, changes bool) {
 	lacksOneOf := func(have, want []algo.Identity) bool {
 		return slices.ContainsFunc(want, func(id algo.Identity) bool { return !slices.Contains(have, id) })
 	}
 	for _, heir := range next.heirs(r) {
-		for _, tier := range r.tierNames() { // a new tier has no counters to lose
+		for _, tier := range slices.Concat(r.tierNames(), heir.tierNames()) {
 			old, now := r.calendars(r.LimitsOf([]byte(tier))), heir.calendars(heir.LimitsOf([]byte(tier)))
-			if lacksOneOf(old, now) && lacksOneOf(now, old) {
-				return true
+			if !lacksOneOf(old, now) || !lacksOneOf(now, old) {
+				continue
 			}
+			if slices.Contains(r.tierNames(), tier) {
+				return "", true
+			}
+			newTier, changes = tier, true
 		}
 	}
-	return false
+	return newTier, changes
 }
 
 // calendars returns the identities of the counters of the calendar limits among the rule's limits.

@@ -23,6 +23,7 @@ type losses struct {
 
 	removed                 []string // policies
 	restarted               []string // rules whose calendar counters start from zero
+	newTiers                []string // that have other periods than the default
 	unrecorded              []string // rules that lose keep
 	rebilled                []rebilled
 	overrides, bans, totals map[string]int64
@@ -65,7 +66,9 @@ func (s *Service) countLosses(current, next *policy.Document) *losses {
 			if change, ok := r.Rebills(heir); ok {
 				l.rebilled = append(l.rebilled, rebilled{change, placeOf(name, r.Name)})
 			}
-			if r.ChangesPeriod(heir) {
+			if tier, ok := r.ChangesPeriod(heir); tier != "" {
+				l.newTiers = append(l.newTiers, fmt.Sprintf("%s of %s", tier, placeOf(name, r.Name)))
+			} else if ok {
 				l.restarted = append(l.restarted, placeOf(name, r.Name))
 			}
 		}
@@ -261,6 +264,9 @@ func (l *losses) report(r *Review, done bool) {
 	for _, place := range l.restarted {
 		restarted = append(restarted, fmt.Sprintf("%s calendar counters of %s from zero, because it adds or removes anchor or day=, or changes a limit's period, zone, hour or weekday",
 			this("start", "started"), place))
+	}
+	for _, tier := range l.newTiers {
+		restarted = append(restarted, fmt.Sprintf("the new tier %s has other periods than the default tier, so any caller who already names it starts from zero; other callers are not affected", tier))
 	}
 	r.add(WarnPeriods, restarted)
 	if l.incomplete != nil {

@@ -72,7 +72,7 @@ func TestReview(t *testing.T) {
 		{`"fixed:99/month"`, `"fixed:99/month", "10/1s"`},
 		{`"fixed:99/month"`, `"fixed:99/month", "fixed:5/day"`,
 			"credits: this would disable credits for tier pro of rule q of policy api, because they need exactly one fixed limit; the rule has 12 credits of 2 callers"},
-		{`["fixed:9/month"]`, `[], gold = ["fixed:1/day"], trial = ["1/1s"]`, "credits: this would disable credits for tiers default, trial of rule q", "periods: this would start calendar counters of rule q of policy api from zero"},
+		{`["fixed:9/month"]`, `[], gold = ["fixed:1/day"], trial = ["1/1s"]`, "credits: this would disable credits for tiers default, trial of rule q", "periods: the new tier gold of rule q of policy api has other periods"},
 		{`/month"]`, `/month", "fixed:5/day"]`, stranded},
 		{`name = "q"`, `name = "quota"`, lifted, stranded, hidden},
 		{`by = "c"`, `by = "d"`, lifted, "bans: this would strand 1 ban on c under policy api", stranded,
@@ -168,6 +168,40 @@ func TestReviewOfPeriods(t *testing.T) {
 			if err != nil || warned != c.restarts {
 				t.Errorf("from %s to %s: %v, %v", change[0], change[1], r.Warnings, err)
 			}
+		}
+	}
+}
+
+func TestReviewOfBilledPeriods(t *testing.T) {
+	s := New(Config{MaxKey: 100}, testnode.New(t, nil).Follower, nil)
+	rule := func(keys string) []byte {
+		return []byte(`policy.p.rule = [{name = "q", by = "c", keep = "400d", tier_by = "plan", ` + keys + `}]`)
+	}
+	const (
+		monthly = `tiers = {payg = [], default = ["fixed:9/month"]}`
+		annual  = `tiers = {payg = [], default = ["fixed:9/month"], annual = ["fixed:99/year"]}`
+		bill    = `, bill = "month"`
+	)
+	for _, c := range []struct{ from, to, want string }{
+		{monthly, annual, `tier payg in rule q of policy p from each month to each year, because a tier without a calendar limit follows the rule's longest period; set bill = "month"`},
+		{monthly + bill, annual + bill, ""},
+		{monthly, annual + bill, ""},
+		{monthly, monthly + bill, ""},
+		{annual, annual + bill, "tier annual in rule q of policy p from each year to each month, because it changes bill; the stored totals stay, and may overlap"},
+		{annual + bill, annual, "from each month to each year, because it changes bill"},
+	} {
+		if _, err := s.SetPolicies(auth.Anyone, rule(c.from), AnyVersion, ""); err != nil {
+			t.Fatal(err)
+		}
+		r, err := s.ReviewPolicies(auth.Anyone, rule(c.to))
+		got := ""
+		for _, w := range r.Warnings {
+			if w.Type == WarnTotals || strings.Contains(fmt.Sprint(w), "start calendar counters") {
+				got += fmt.Sprint(w)
+			}
+		}
+		if err != nil || !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("from %s to %s: %q, %v", c.from, c.to, got, err)
 		}
 	}
 }

@@ -330,7 +330,7 @@ func (r *run) expectEvents(m match, l limit, balance, used int64) {
 	// The first charge of a period cannot have raised a share before.
 	t := m.account.totalAt(l.period, r.now)
 	for _, share := range shares {
-		if t != nil && l.units > 0 && t.charges == 1 && used == 0 && m.account.used(l.period)*100 >= share*l.units && slices.Contains(m.terms.rows(m.caller), l.period) {
+		if t != nil && l.units > 0 && t.charges == 1 && !t.has(m.account.marked) && used == 0 && m.account.used(l.period)*100 >= share*l.units && slices.Contains(m.terms.rows(m.caller), l.period) {
 			r.expected = append(r.expected, event{"threshold", m.policy, m.name, m.caller.key(), share})
 		}
 	}
@@ -355,6 +355,7 @@ func (r *run) auditEvents() {
 		}
 		t := a.totalAt(periodOf(item.field("detail").String()), r.now)
 		if t == nil {
+			a.marked = r.now
 			continue
 		}
 		if _, twice := t.raised[e.value]; twice {

@@ -18,6 +18,8 @@ type account struct {
 	past   []*total          // no longer kept, or unlisted
 	chosen map[period]window // by the cluster, where the manual allows two
 
+	marked time.Time // of the last share that was raised in a period without a total
+
 	asked   caller // of the last admission, unless a later call had others
 	last    caller // of the last charge
 	certain bool   // no call has had other attributes since that was admitted

@@ -226,6 +226,10 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	present := r.termsNamed(m.terms.name) // a hold may be older
 	cyclic := m.terms.anchored || m.terms.dated
 	noted := present.bill && cyclic && m.counted && counted > 0 && slices.Contains(m.counters(), yearly)
+	if noted && r.full { // a charge that cannot refuse its call may have found no room for the counter
+		r.must(r.cluster.Settle())
+		noted = slices.ContainsFunc(r.usage(m.rule, m.caller.key()), func(w row) bool { return w.period == yearly && w.used > 0 })
+	}
 	periods := rows
 	if noted {
 		periods = append(slices.Clone(rows), yearly)

@@ -1,4 +1,4 @@
-// Package ledger checks the invariants of docs/billing.md on three nodes, over months of cluster time.
+// Package ledger checks the invariants of docs/billing-reference.md on three nodes, over months of cluster time.
 //
 // A seed chooses the policies and a sequence of steps: checks, holds, refunds, credits, overrides,
 // adjustments, purges, policy edits, idle time, leader changes and full memory. Each step is sent

@@ -40,13 +40,14 @@ func corrections(a *apiFixture) {
 	a.send(billed+"adjust", adjustment+`}`, "Idempotency-Key: t1").want(200, `"adjusted":false`)
 	a.send(billed+"usage", quotedAnn+presentTotal).want(200, `"used":26`)
 
+	a.send("/v1/events", quotedAnn+`}`).want(200, `"type":"adjust"`, `"note":"twice"`)
 	a.send(billed+"purge", quotedAnn+`}`).want(200, `"removed":false`, `"totals":1`, `"cursor":"0"`)
 	a.send(billed+"purge", quotedAnn+`,"confirm":true,"before":"2027-03-01"}`).want(200, `"totals":0`)
 	a.send(billed+"purge", quotedAnn+`,"confirm":true,"cursor":"0"}`).want(200, `"removed":true`, `"counters":1`, `"totals":1`)
 	a.send(billed+"usage", quotedAnn+presentTotal).want(200, `"usage":[]`)
 	a.send(billed+"usage", plainAnn+presentTotal).want(200, `"used":7`)
 	a.send("/v1/policies/biled/purge", `{"confirm":true}`).want(200, `"totals":0`, `"warning":"`, `!"warning":""`)
-	a.send("/v1/events", quotedAnn+`}`).want(200, `"type":"adjust"`, `"note":"twice"`, `"type":"purge"`)
+	a.send("/v1/events", quotedAnn+`}`).want(200, `"events":[]`)
 }
 
 func TestBadCorrectionsChangeNothing(t *testing.T) {

@@ -106,13 +106,13 @@ func banIdent(scope []byte, t *policy.Target) []byte {
 
 // knownUnbanned reports whether the check's local pass found no ban, and none has been added since.
 func (r *Round) knownUnbanned(k *PolicyCheck, p *policy.Policy) bool {
-	return k.unbannedAt != 0 && k.planned == p && r.tx.MayHave(record.BanSpace) && r.shapeRecord().Changed < k.unbannedAt
+	return k.unbannedAt != 0 && k.planned == p && r.mayHaveBans() && r.shapeRecord().Changed < k.unbannedAt
 }
 
 // findBans sets the ban of each item, and reports whether any has one.
 func (r *Round) findBans(p *policy.Policy, items []Item) (banned bool) {
 	var shapes []record.BanShape
-	if r.tx.MayHave(record.BanSpace) {
+	if r.mayHaveBans() {
 		shapes = r.banShapes()
 	}
 	for i := range items {
@@ -267,3 +267,6 @@ func (e *Engine) BansOn(attrs []policy.Attr, now int64) (list []Ban) {
 	}
 	return list
 }
+
+// mayHaveBans looks at the applied state, because the round of on_error = "local" has a table of its own.
+func (r *Round) mayHaveBans() bool { return r.tx.Barrier || r.e.f.Table().Len(record.BanSpace) > 0 }

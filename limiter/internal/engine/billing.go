@@ -155,7 +155,7 @@ const (
 )
 
 // book adds the units that are due to the totals, and stores the call's ID with them: without it, a
-// retry would be billed again. Only an admission under an enforced rule can fail for lack of room.
+// retry would be billed again, or spend credits again. Only an admission under an enforced rule can fail for lack of room.
 func (r *Round) book(c *Call, digest [16]byte, need idNeed) {
 	if c.Status != OK {
 		return
@@ -163,6 +163,9 @@ func (r *Round) book(c *Call, digest [16]byte, need idNeed) {
 	var due int64
 	for i := range r.steps {
 		s := &r.steps[i]
+		if s.SpentCredits() && c.Verdict.Allowed {
+			need = idRequired
+		}
 		if (s.due == 0 && s.heldUntil == 0) || !r.bills(s) {
 			continue
 		}

@@ -44,11 +44,10 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 		r.counterUsage(&u, s, l)
 		if rule.Keep > 0 && l.Dated() {
 			t := r.ledger.Open(totals.Name, l)
-			if rule.Bill == nil || sharesCounter(billed, *l) {
-				u.addTotal(t, !enforced || i >= counted)
-			} else if t.Stored() && !t.Tentative { // it knows the start of a period after a new billing day
-				u.PeriodStart, u.PeriodEnd = optionalDate(t.Start), optionalDate(t.End)
+			if rule.Bill != nil && !sharesCounter(billed, *l) {
+				t.MarksOnly = true // it may be from before bill, and then lacks the later units
 			}
+			u.addTotal(t, !enforced || i >= counted)
 		}
 		if i >= len(s.limits) {
 			u.unlimited(l)
@@ -78,15 +77,18 @@ func (r *Round) counterUsage(u *Usage, s *step, l *algo.Limit) {
 // addTotal completes the row of a counter from the total of its period, which also knows the credits
 // that were spent under an override. The counter is incomplete if no enforced limit has charged it.
 func (u *Usage) addTotal(t ledger.Total, incomplete bool) {
-	if !t.Stored() || t.MarksOnly || t.Tentative && !incomplete {
+	if !t.Stored() || (t.Tentative && !incomplete) {
 		return
 	}
-	credits := max(u.CreditsUsed, t.Credits)
-	u.Used, u.CreditsUsed = u.Used-u.CreditsUsed+credits, credits
-	if incomplete {
-		u.Used = t.Units
-	}
 	u.PeriodStart, u.PeriodEnd = optionalDate(t.Start), optionalDate(t.End)
+	switch {
+	case t.MarksOnly:
+	case incomplete:
+		u.Used, u.CreditsUsed = t.Units, t.Credits
+	case t.Credits > u.CreditsUsed:
+		u.Used += t.Credits - u.CreditsUsed
+		u.CreditsUsed = t.Credits
+	}
 }
 
 func (u *Usage) unlimited(l *algo.Limit) {

@@ -33,6 +33,9 @@ func (a *Account) Discard() { a.outcome = outcome{} }
 // KeptUntil is the latest expiry of the totals that the charge has added to, or 0.
 func (a *Account) KeptUntil() int64 { return a.keptUntil }
 
+// SpentCredits reports whether credits have paid for some of the charge.
+func (a *Account) SpentCredits() bool { return a.paid > 0 }
+
 // TakesCredits reports whether the key's credits add to a limit.
 func (a *Account) TakesCredits(limit *algo.Limit) bool {
 	return a.Credited != nil && bytes.Equal(limit.Ident(), a.Credited)

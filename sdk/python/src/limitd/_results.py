@@ -43,7 +43,7 @@ class Grant(Credit):
 
 @dataclass(frozen=True)
 class Usage:
-    """What one key has used of one limit. docs/billing.md explains the fields."""
+    """What one key has used of one limit. docs/billing-reference.md explains the fields."""
 
     policy: str
     rule: str
