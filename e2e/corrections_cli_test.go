@@ -44,7 +44,7 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 	expect(2, "adjust api q c=a --units -27 --id t3", "cannot be lowered")
 
 	expect(0, "credit add api q c=a --units 8", "granted")
-	const ofA = "the counters of 1 key, 1 total, 1 grant with 8 unspent credits, and 0 overrides"
+	const ofA = "the counters of 1 key, 1 total, 1 grant with 8 unspent credits, and 0 overrides, and the keys and notes of 3 events"
 	expect(2, "purge api c=a", "^would remove "+ofA+"\n.*nothing was removed; add --yes")
 	expect(2, "purge api q --json", `"removed": false.*"totals": 2`)
 	expect(2, "purge api  --yes", "is empty")

@@ -8,7 +8,7 @@ import (
 // The newest versions of the entry that this build and the next one read.
 const (
 	thisEntry = 6
-	nextEntry = 6
+	nextEntry = thisEntry + 1
 )
 
 // startBuild starts a node with another build of limitd.

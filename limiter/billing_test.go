@@ -214,3 +214,14 @@ func TestOperationsNeedAllMembersUpgraded(t *testing.T) {
 		t.Errorf("a block wrote %d records and %d of events; want a counter and the block", tab.Len(48), tab.Len(250))
 	}
 }
+
+func TestBillWaitsForItsFeatureLevel(t *testing.T) {
+	for level, accepted := range map[int32]bool{fsm.VersionLedger: false, fsm.VersionBill: true} {
+		f := newFake()
+		f.version.Store(level)
+		c := ask(f.limiter(t, nil), setCall(`policy.p.rule = [{name="r", by="u", limits="9/1s", keep="9d", bill="month"}]`))
+		if (c.Status == OK) != accepted {
+			t.Errorf("at level %d: %v", level, c.Status)
+		}
+	}
+}

@@ -75,27 +75,32 @@ func (b *Billing) needsDate(limits []algo.Limit) bool {
 // Rebilling is a tier whose totals get other periods, although its limits may not.
 type Rebilling struct {
 	Tier     string // "": the default
-	From, To string // the units of the periods, such as "day and month"
-	ByBill   bool   // bill is added, changed or removed; otherwise the tier follows another longest period
+	From, To string // the periods as bill writes them, such as "day and month,tz=Europe/Berlin"
+	By       string // the key that is added, changed or removed; "": the tier follows another longest period
 }
 
-// Rebills returns a tier whose totals get other periods under the next version of the policy, which may be nil.
-func (r *Rule) Rebills(next *Policy) (Rebilling, bool) {
+// Rebills returns the tiers whose totals get other periods under the next version of the policy, which may be nil.
+func (r *Rule) Rebills(next *Policy) (all []Rebilling) {
 	for _, heir := range next.heirs(r) {
 		if r.Keep == 0 || heir.Keep == 0 {
 			continue
 		}
-		byBill := !slices.EqualFunc(r.Bill, heir.Bill, SamePeriods)
+		by := ""
+		if !slices.EqualFunc(r.Bill, heir.Bill, SamePeriods) {
+			by = "bill"
+		} else if (r.Anchor == "") != (heir.Anchor == "") {
+			by = "anchor"
+		}
 		for _, tier := range r.tierNames() {
 			old, now := r.LimitsOf([]byte(tier)), heir.LimitsOf([]byte(tier))
-			follows := r.Bill == nil && !slices.ContainsFunc(slices.Concat(old, now), dated)
+			followsLongest := r.Bill == nil && !slices.ContainsFunc(slices.Concat(old, now), dated)
 			from, to := r.Billed(old), heir.Billed(now)
-			if (byBill || follows) && !slices.Equal(r.calendars(from), heir.calendars(to)) {
-				return Rebilling{Tier: tier, From: unitsOf(from), To: unitsOf(to), ByBill: byBill}, true
+			if (by == "bill" || r.Bill != nil || followsLongest) && !slices.Equal(r.calendars(from), heir.calendars(to)) {
+				all = append(all, Rebilling{Tier: tier, From: periodsOf(from), To: periodsOf(to), By: by})
 			}
 		}
 	}
-	return Rebilling{}, false
+	return all
 }
 
 // tierNames begins with "", for the default.
@@ -103,12 +108,12 @@ func (r *Rule) tierNames() []string {
 	return append([]string{""}, slices.Sorted(maps.Keys(r.tiers))...)
 }
 
-func unitsOf(limits []algo.Limit) string {
-	var units []string
+func periodsOf(limits []algo.Limit) string {
+	var periods []string
 	for _, l := range limits {
-		if l.Dated() {
-			units = append(units, l.Period())
+		if _, period, _ := strings.Cut(l.String(), "/"); l.Dated() {
+			periods = append(periods, period)
 		}
 	}
-	return strings.Join(units, " and ")
+	return strings.Join(periods, " and ")
 }

@@ -63,7 +63,7 @@ func (s *Service) countLosses(current, next *policy.Document) *losses {
 			if r.LosesKeep(heir) {
 				l.unrecorded = append(l.unrecorded, placeOf(name, r.Name))
 			}
-			if change, ok := r.Rebills(heir); ok {
+			for _, change := range r.Rebills(heir) {
 				l.rebilled = append(l.rebilled, rebilled{change, placeOf(name, r.Name)})
 			}
 			if tier, ok := r.ChangesPeriod(heir); tier != "" {
@@ -253,11 +253,15 @@ func (l *losses) report(r *Review, done bool) {
 	}
 	for _, x := range l.rebilled {
 		why := fmt.Sprintf("a tier without a calendar limit follows the rule's longest period; set bill = %q to keep its totals as they are", x.From)
-		if x.ByBill {
-			why = "it changes bill; the stored totals stay, and may overlap the new ones, so check the next invoices"
+		if x.By != "" {
+			why = "it changes " + x.By + "; the stored totals stay, and may overlap the new ones, so check the next invoices"
 		}
-		hidden = append(hidden, fmt.Sprintf("%s the totals of tier %s in %s from each %s to each %s, because %s",
-			this("move", "moved"), cmp.Or(x.Tier, "default"), x.place, x.From, x.To, why))
+		to := "each " + x.To
+		if x.To == x.From {
+			to = "periods with other start days"
+		}
+		hidden = append(hidden, fmt.Sprintf("%s the totals of tier %s in %s from each %s to %s, because %s",
+			this("move", "moved"), cmp.Or(x.Tier, "default"), x.place, x.From, to, why))
 	}
 	r.add(WarnTotals, append(hidden, rekeyed...))
 	var restarted []string

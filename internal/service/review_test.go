@@ -181,6 +181,8 @@ func TestReviewOfBilledPeriods(t *testing.T) {
 		monthly = `tiers = {payg = [], default = ["fixed:9/month"]}`
 		annual  = `tiers = {payg = [], default = ["fixed:9/month"], annual = ["fixed:99/year"]}`
 		bill    = `, bill = "month"`
+		berlin  = `tiers = {payg = [], default = ["fixed:9/month,tz=Europe/Berlin"]`
+		rate    = `tiers = {default = ["9/1s"]}`
 	)
 	for _, c := range []struct{ from, to, want string }{
 		{monthly, annual, `tier payg in rule q of policy p from each month to each year, because a tier without a calendar limit follows the rule's longest period; set bill = "month"`},
@@ -188,6 +190,10 @@ func TestReviewOfBilledPeriods(t *testing.T) {
 		{monthly, annual + bill, ""},
 		{monthly, monthly + bill, ""},
 		{annual, annual + bill, "tier annual in rule q of policy p from each year to each month, because it changes bill; the stored totals stay, and may overlap"},
+		{annual, annual + bill, "tier payg in rule q of policy p from each year to each month"},
+		{berlin + "}", berlin + `, annual = ["fixed:99/year"]}`, `set bill = "month,tz=Europe/Berlin"`},
+		{berlin + "}", berlin + `, annual = ["fixed:99/year"]}, bill = "month,tz=Europe/Berlin"`, ""},
+		{rate + bill, rate + bill + `, anchor = "since"`, "from each month to periods with other start days, because it changes anchor"},
 		{annual + bill, annual, "from each month to each year, because it changes bill"},
 	} {
 		if _, err := s.SetPolicies(auth.Anyone, rule(c.from), AnyVersion, ""); err != nil {
