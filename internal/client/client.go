@@ -74,6 +74,9 @@ type session struct {
 	host  string
 	conn  net.Conn
 	redis *redis.Client
+
+	loggedIn bool
+	loginErr error // the library closes the connection after it, so later calls repeat it
 }
 
 func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error) {
@@ -94,7 +97,8 @@ func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error)
 	if err != nil {
 		return nil, fmt.Errorf("%w to %s: %w", ErrConnect, e.host, osutil.Cause(err))
 	}
-	return &session{e.host, conn, redis.NewClient(&redis.Options{
+	s := &session{host: e.host, conn: conn}
+	s.redis = redis.NewClient(&redis.Options{
 		Addr:            e.host,
 		Dialer:          func(context.Context, string, string) (net.Conn, error) { return &firstReply{Conn: conn}, nil },
 		Username:        e.user,
@@ -105,7 +109,12 @@ func dial(ctx context.Context, e endpoint, config *tls.Config) (*session, error)
 		MaxRetries:      -1,
 		ReadTimeout:     -1,
 		WriteTimeout:    -1,
-	})}, nil
+		OnConnect: func(context.Context, *redis.Conn) error {
+			s.loggedIn = true
+			return nil
+		},
+	})
+	return s, nil
 }
 
 func (s *session) close() {
@@ -114,12 +123,19 @@ func (s *session) close() {
 }
 
 func (s *session) call(ctx context.Context, timeout time.Duration, args ...any) (any, error) {
+	if s.loginErr != nil {
+		return nil, s.loginErr
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { s.conn.Close() })() // reads ignore ctx
 	reply, err := s.redis.Do(ctx, args...).Result()
 	if err != nil && err != redis.Nil {
-		return nil, describe(ctx, s.host, err)
+		err = describe(ctx, s.host, err)
+		if !s.loggedIn {
+			s.loginErr = err
+		}
+		return nil, err
 	}
 	return reply, nil
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/tidwall/redcon"
 )
 
 func TestConnectionErrors(t *testing.T) {
@@ -36,6 +38,31 @@ func TestConnectionErrors(t *testing.T) {
 		_, err = Client{Addr: addr}.Call(t.Context(), timeout, "PING")
 		if err == nil || !strings.HasPrefix(err.Error(), addr+": "+want) || errors.Is(err, ErrConnect) {
 			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestARefusedLoginIsReportedWithSeveralAddresses(t *testing.T) {
+	for command, refusal := range map[string]string{"auth": "WRONGPASS invalid password", "select": "ERR DB index is out of range"} {
+		ln, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ln.Close()
+		go redcon.Serve(ln, func(c redcon.Conn, cmd redcon.Command) {
+			switch strings.ToLower(string(cmd.Args[0])) {
+			case "hello":
+				c.WriteError("ERR unknown command")
+			case command:
+				c.WriteError(refusal)
+			default:
+				c.WriteString("OK")
+			}
+		}, nil, nil)
+		url := "redis://:secret@" + ln.Addr().String() + "/3"
+		_, err = Client{Addr: url + "," + url}.Call(t.Context(), Timeout, "PING")
+		if reply, _ := ErrorReply(err); reply != refusal || strings.Contains(err.Error(), "invalid reply") {
+			t.Errorf("a refused %s gives %v", command, err)
 		}
 	}
 }
