@@ -7,8 +7,8 @@ import (
 
 // The newest versions of the entry that this build and the next one read.
 const (
-	thisEntry = 5
-	nextEntry = 6
+	thisEntry = 6
+	nextEntry = thisEntry + 1
 )
 
 // startBuild starts a node with another build of limitd.

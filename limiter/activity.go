@@ -53,6 +53,7 @@ type activity struct {
 	doc      *policy.Document // what policies was last pruned for
 	window   int64
 	denied   [2]*deniedKeys // of this window and the previous one; may be nil
+	purges   uint64         // what denied was last cleared for
 
 	baseline [2]map[string]*PolicyStats // policies at the start of those windows
 	timeline timeline

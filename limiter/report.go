@@ -117,10 +117,30 @@ func (l *Limiter) report(q ReportQuery) NodeReport {
 		n.History, n.Policies = l.activity.timeline.history(l.second(0), q.Until), l.activity.recent(l.now())
 		maps.DeleteFunc(n.Policies, func(name string, _ PolicyStats) bool { return !matches(q.Policies, []byte(name)) })
 	}
+	l.forgetPurged()
 	n.Top = mostDenied(slices.DeleteFunc(l.activity.deniedKeys(q.NS, l.now()), func(d DeniedKey) bool {
 		return d.Policy == "" && !matches(q.Keys, d.Key) || d.Policy != "" && !matches(q.Policies, []byte(d.Policy))
 	}))
 	return n
+}
+
+// forgetPurged drops, once after each purge, the denied keys of rules that have no records. The nodes
+// cannot be told which keys those are, because that would store them again.
+func (l *Limiter) forgetPurged() {
+	a, purges := &l.activity, l.engine.Purges()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if purges == a.purges {
+		return
+	}
+	a.purges = purges
+	gone := func(key []byte) bool { return !l.engine.Counts(key, l.f.Time()) }
+	for _, keys := range a.denied {
+		if keys != nil {
+			keys.enforced.Delete(gone)
+			keys.shadow.Delete(gone)
+		}
+	}
 }
 
 func (a *activity) deniedKeys(ns uint8, now int64) (all []DeniedKey) {

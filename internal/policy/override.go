@@ -158,26 +158,30 @@ func (r *Rule) LosesKeep(next *Policy) bool {
 }
 
 // ChangesPeriod reports whether the next version of the policy, which may be nil, replaces a calendar
-// limit of some tier with one that has other counters.
-func (r *Rule) ChangesPeriod(next *Policy) bool {
+// limit of some tier with one that has other counters. If it does so only by adding a tier, whose
+// callers have had the default's limits, it returns that tier's name.
+func (r *Rule) ChangesPeriod(next *Policy) (newTier string, changes bool) {
 	lacksOneOf := func(have, want []algo.Identity) bool {
 		return slices.ContainsFunc(want, func(id algo.Identity) bool { return !slices.Contains(have, id) })
 	}
 	for _, heir := range next.heirs(r) {
-		tiers := slices.AppendSeq([]string{""}, maps.Keys(r.tiers))
-		for _, tier := range slices.AppendSeq(tiers, maps.Keys(heir.tiers)) {
-			old, now := r.calendars(tier), heir.calendars(tier)
-			if lacksOneOf(old, now) && lacksOneOf(now, old) {
-				return true
+		for _, tier := range slices.Concat(r.tierNames(), heir.tierNames()) {
+			old, now := r.calendars(r.LimitsOf([]byte(tier))), heir.calendars(heir.LimitsOf([]byte(tier)))
+			if !lacksOneOf(old, now) || !lacksOneOf(now, old) {
+				continue
 			}
+			if slices.Contains(r.tierNames(), tier) {
+				return "", true
+			}
+			newTier, changes = tier, true
 		}
 	}
-	return false
+	return newTier, changes
 }
 
-// calendars returns the identities of the counters of a tier's calendar limits.
-func (r *Rule) calendars(tier string) (all []algo.Identity) {
-	for _, l := range r.LimitsOf([]byte(tier)) {
+// calendars returns the identities of the counters of the calendar limits among the rule's limits.
+func (r *Rule) calendars(limits []algo.Limit) (all []algo.Identity) {
+	for _, l := range limits {
 		if id, err := algo.ReadIdent(l.Ident()); err == nil && l.Dated() {
 			id.Cycle = id.Cycle || r.Anchor != "" && (l.Monthly() || l.Yearly())
 			all = append(all, id)

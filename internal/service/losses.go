@@ -23,10 +23,18 @@ type losses struct {
 
 	removed                 []string // policies
 	restarted               []string // rules whose calendar counters start from zero
+	newTiers                []string // that have other periods than the default
 	unrecorded              []string // rules that lose keep
+	rebilled                []rebilled
 	overrides, bans, totals map[string]int64
 	rekeyed                 map[string]int64   // callers whose totals stay under a key that the rule no longer has
 	stranded, disabled      map[string]credits // the second under a rule of which some tiers cease to take them
+}
+
+// rebilled is a rule whose totals get other periods.
+type rebilled struct {
+	policy.Rebilling
+	place string
 }
 
 // credits is what some callers have left.
@@ -55,7 +63,12 @@ func (s *Service) countLosses(current, next *policy.Document) *losses {
 			if r.LosesKeep(heir) {
 				l.unrecorded = append(l.unrecorded, placeOf(name, r.Name))
 			}
-			if r.ChangesPeriod(heir) {
+			for _, change := range r.Rebills(heir) {
+				l.rebilled = append(l.rebilled, rebilled{change, placeOf(name, r.Name)})
+			}
+			if tier, ok := r.ChangesPeriod(heir); tier != "" {
+				l.newTiers = append(l.newTiers, fmt.Sprintf("%s of %s", tier, placeOf(name, r.Name)))
+			} else if ok {
 				l.restarted = append(l.restarted, placeOf(name, r.Name))
 			}
 		}
@@ -238,11 +251,26 @@ func (l *losses) report(r *Review, done bool) {
 	for _, place := range l.unrecorded {
 		hidden = append(hidden, fmt.Sprintf("%s recording the totals of %s, because it removes keep; the stored ones stay", this("stop", "stopped"), place))
 	}
+	for _, x := range l.rebilled {
+		why := fmt.Sprintf("a tier without a calendar limit follows the rule's longest period; set bill = %q to keep its totals as they are", x.From)
+		if x.By != "" {
+			why = "it changes " + x.By + "; the stored totals stay, and may overlap the new ones, so check the next invoices"
+		}
+		to := "each " + x.To
+		if x.To == x.From {
+			to = "periods with other start days"
+		}
+		hidden = append(hidden, fmt.Sprintf("%s the totals of tier %s in %s from each %s to %s, because %s",
+			this("move", "moved"), cmp.Or(x.Tier, "default"), x.place, x.From, to, why))
+	}
 	r.add(WarnTotals, append(hidden, rekeyed...))
 	var restarted []string
 	for _, place := range l.restarted {
 		restarted = append(restarted, fmt.Sprintf("%s calendar counters of %s from zero, because it adds or removes anchor or day=, or changes a limit's period, zone, hour or weekday",
 			this("start", "started"), place))
+	}
+	for _, tier := range l.newTiers {
+		restarted = append(restarted, fmt.Sprintf("the new tier %s has other periods than the default tier, so any caller who already names it starts from zero; other callers are not affected", tier))
 	}
 	r.add(WarnPeriods, restarted)
 	if l.incomplete != nil {

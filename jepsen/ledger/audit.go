@@ -50,6 +50,14 @@ func (r *run) usage(rule rule, options string) (rows []row) {
 	}
 }
 
+// periodsOn lists a caller's totals of a day. Under bill, only the counters show the other periods.
+func (r *run) periodsOn(rule rule, c caller, at time.Time) (rows []row) {
+	if r.termsNamed(rule.terms.name).bill && at.Equal(r.now) {
+		rows = slices.DeleteFunc(r.usage(rule, c.key()), func(w row) bool { return w.period == monthly })
+	}
+	return append(rows, r.usage(rule, fmt.Sprint(c.key(), " PERIOD ", at.In(rule.terms.cycle.zone).Format(time.DateOnly)))...)
+}
+
 // confirmPeriods asks which period a charge to the quota has given its total, beside or in place of a tentative one.
 func (r *run) confirmPeriods(m match, periods []period) {
 	a := m.account
@@ -60,7 +68,7 @@ func (r *run) confirmPeriods(m match, periods []period) {
 		}
 		r.must(r.cluster.Settle())
 		a.chosen[p] = allowed[0]
-		for _, row := range r.usage(m.rule, fmt.Sprint(m.caller.key(), " PERIOD ", r.now.In(m.terms.cycle.zone).Format(time.DateOnly))) {
+		for _, row := range r.periodsOn(m.rule, m.caller, r.now) {
 			if row.period == p && slices.ContainsFunc(allowed, row.equal) {
 				a.chosen[p] = row.window
 			}
@@ -82,7 +90,7 @@ func (r *run) learnPeriods(rule rule, c caller, periods []period, at time.Time, 
 			continue
 		}
 		r.must(r.cluster.Settle())
-		for _, row := range r.usage(rule, fmt.Sprint(c.key(), " PERIOD ", at.In(rule.terms.cycle.zone).Format(time.DateOnly))) {
+		for _, row := range r.periodsOn(rule, c, at) {
 			if row.period == p && slices.ContainsFunc(allowed, row.equal) {
 				a.chosen[p] = row.window
 			}
@@ -253,7 +261,7 @@ func (r *run) auditCounters(rule rule) {
 			}
 			w := row{window: counter.window, key: c.key(), period: l.period, capacity: l.units, used: counter.used + counter.credits, credits: counter.credits}
 			total := a.totalAt(l.period, r.now)
-			if total != nil && !enforced {
+			if total != nil && !enforced && (!rule.terms.bill || l.period == monthly) {
 				w.used, w.credits = total.used, total.credits
 			}
 			// The credits that were spent before a reset are still listed.
@@ -322,7 +330,7 @@ func (r *run) expectEvents(m match, l limit, balance, used int64) {
 	// The first charge of a period cannot have raised a share before.
 	t := m.account.totalAt(l.period, r.now)
 	for _, share := range shares {
-		if t != nil && l.units > 0 && t.charges == 1 && used == 0 && m.account.used(l.period)*100 >= share*l.units && slices.Contains(m.terms.rows(m.caller), l.period) {
+		if t != nil && l.units > 0 && t.charges == 1 && !t.has(m.account.marked) && used == 0 && m.account.used(l.period)*100 >= share*l.units && slices.Contains(m.terms.rows(m.caller), l.period) {
 			r.expected = append(r.expected, event{"threshold", m.policy, m.name, m.caller.key(), share})
 		}
 	}
@@ -347,12 +355,19 @@ func (r *run) auditEvents() {
 		}
 		t := a.totalAt(periodOf(item.field("detail").String()), r.now)
 		if t == nil {
+			a.marked = r.now
 			continue
 		}
-		if slices.Contains(t.raised, e.value) {
+		if _, twice := t.raised[e.value]; twice {
 			r.fail(Events, "%v was raised twice in %s", e, t.window)
 		}
-		t.raised = append(t.raised, e.value)
+		var share, capacity int64
+		_, err := fmt.Sscanf(item.field("detail").String(), "%d%% of fixed:%d/", &share, &capacity)
+		r.must(err)
+		if t.raised == nil {
+			t.raised = map[int64]int64{}
+		}
+		t.raised[e.value] = capacity
 	}
 	if len(r.expected) > 0 && !r.anyEvents {
 		r.fail(Events, "%v was not raised", r.expected[0])

@@ -15,8 +15,10 @@ type account struct {
 	override *override
 	held     []*hold
 
-	past   []*total          // no longer kept
+	past   []*total          // no longer kept, or unlisted
 	chosen map[period]window // by the cluster, where the manual allows two
+
+	marked time.Time // of the last share that was raised in a period without a total
 
 	asked   caller // of the last admission, unless a later call had others
 	last    caller // of the last charge
@@ -41,8 +43,9 @@ type total struct {
 	charges       int   // 0 if only adjustments made it
 	until         time.Time
 	purged        bool
-	tentative     bool    // no charge to the quota has added to it
-	raised        []int64 // shares of notify
+	tentative     bool            // no charge to the quota has added to it
+	unlisted      bool            // it is only the period of a cycle that is not billed
+	raised        map[int64]int64 // the capacity at which each share of notify was raised
 }
 
 type grant struct {
@@ -121,6 +124,25 @@ func (a *account) totalAt(p period, at time.Time) *total {
 	return nil
 }
 
+func (a *account) unlistedAt(p period, at time.Time) *total {
+	for _, t := range a.past {
+		if t.unlisted && t.period == p && t.has(at) {
+			return t
+		}
+	}
+	return nil
+}
+
+// notePeriod fixes the present period of a cycle that is charged, but not billed.
+func (a *account) notePeriod(p period, c cycle, at time.Time) {
+	if t := a.totalAt(p, at); t != nil {
+		t.tentative = false
+	} else if a.unlistedAt(p, at) == nil {
+		a.past = append(a.past, &total{window: a.window(p, c, at), period: p, first: c, cycle: c, charges: 1, unlisted: true})
+		delete(a.chosen, p)
+	}
+}
+
 // window returns the period that has a moment.
 func (a *account) window(p period, c cycle, at time.Time) window {
 	if a.totalAt(p, at) == nil && a.chosen[p].has(at) {
@@ -135,6 +157,9 @@ func (a *account) windows(p period, c cycle, at time.Time, adjusted bool) []wind
 	stored := a.totalAt(p, at)
 	if stored != nil {
 		return []window{stored.window}
+	}
+	if noted := a.unlistedAt(p, at); noted != nil {
+		return []window{noted.window}
 	}
 	var before *total
 	after := never
@@ -174,7 +199,7 @@ func (a *account) windows(p period, c cycle, at time.Time, adjusted bool) []wind
 func (a *account) quotaWindows(p period, c cycle, at time.Time) (all []window) {
 	tentative := func(t *total) bool { return t.period == p && t.tentative }
 	stored, known := a.totalAt(p, at), slices.Concat(a.past, a.totals)
-	if stored != nil && !stored.tentative || !slices.ContainsFunc(known, tentative) {
+	if a.unlistedAt(p, at) != nil || stored != nil && !stored.tentative || !slices.ContainsFunc(known, tentative) {
 		return nil
 	}
 	confirmed := account{past: slices.DeleteFunc(slices.Clone(known), tentative)}
@@ -198,7 +223,7 @@ func (a *account) openTotal(p period, c cycle, at time.Time, keep time.Duration)
 	t := a.totalAt(p, at)
 	if t == nil {
 		w := a.window(p, c, at)
-		t = &total{window: w, period: p, first: c, cycle: c, until: w.end.Add(keep), tentative: true}
+		t = &total{window: w, period: p, first: c, cycle: c, until: w.end.Add(keep), tentative: a.unlistedAt(p, at) == nil}
 		a.totals = append(a.totals, t)
 		delete(a.chosen, p)
 	}
@@ -356,48 +381,44 @@ func (m match) charge(now time.Time, units, counted int64, rows []period) *entry
 	return e
 }
 
-// shift changes the open counters and totals of a charge, and reports whether it has any.
-func (e *entry) shift(now time.Time, units, allowance, credits int64) (open bool) {
+// shift changes the open counters of a charge, and its totals that are still kept.
+func (e *entry) shift(units, allowance, credits int64) {
 	for p, c := range e.counters {
 		if e.account.counters[p] == c {
-			c.used, c.credits, open = c.used+allowance, c.credits+credits, true
+			c.used, c.credits = c.used+allowance, c.credits+credits
 		}
 	}
 	for _, t := range e.totals {
-		if t.has(now) && slices.Contains(e.account.totals, t) {
-			t.used, t.credits, open = max(0, t.used+units), t.credits+credits, true
+		if slices.Contains(e.account.totals, t) {
+			t.used = max(0, t.used+units)
+			t.credits = min(max(0, t.credits+credits), t.used)
 		}
 	}
-	return open
 }
 
-// refund takes a charge back from the periods that are still open, and reports whether there was one.
-func (e *entry) refund(now time.Time) (open bool) {
+// refund takes a charge back.
+func (e *entry) refund() {
 	var credits int64
 	for _, p := range e.paid {
 		credits += p.units
 	}
-	open = e.shift(now, -e.units, -e.allowance, -credits)
+	e.shift(-e.units, -e.allowance, -credits)
 	e.excess, e.allowance = 0, 0
-	if !open {
-		return false
-	}
 	// The grants that a charge would spend first pay for the excess.
 	slices.SortFunc(e.paid, func(p, q payment) int {
 		return cmp.Or(p.grant.expires.Compare(q.grant.expires), slices.Index(e.account.grants, p.grant)-slices.Index(e.account.grants, q.grant))
 	})
 	for _, p := range e.paid {
-		back := p.units - e.payExcess(now, p)
+		back := p.units - e.payExcess(p)
 		p.grant.spent -= back
 		if p.grant.over {
 			p.grant.expired += back
 		}
 	}
-	return true
 }
 
 // payExcess lets refunded credits pay for what later calls were forced past the limit, and returns how many did.
-func (e *entry) payExcess(now time.Time, p payment) (paid int64) {
+func (e *entry) payExcess(p payment) (paid int64) {
 	all := e.account.credited
 	for _, other := range all[slices.Index(all, e)+1:] {
 		if other.excess == 0 || !slices.Contains(other.live, p.grant) {
@@ -409,12 +430,7 @@ func (e *entry) payExcess(now time.Time, p payment) (paid int64) {
 		}
 		other.excess, other.allowance, paid = other.excess-n, other.allowance-n, paid+n
 		other.paid = append(other.paid, payment{p.grant, n})
-		other.shift(now, 0, -n, n)
-		for _, t := range other.totals {
-			if !t.has(now) {
-				t.credits += n
-			}
-		}
+		other.shift(0, -n, n)
 	}
 	return paid
 }

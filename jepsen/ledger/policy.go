@@ -33,6 +33,7 @@ type terms struct {
 	maxCost  int64
 	keep     time.Duration
 	notify   bool
+	bill     bool // by month
 }
 
 var (
@@ -52,6 +53,9 @@ func (t terms) tier(c caller) []limit {
 
 // rows returns the periods in whose totals a caller's units are.
 func (t terms) rows(c caller) (rows []period) {
+	if t.bill {
+		return []period{monthly}
+	}
 	for _, l := range t.tier(c) {
 		if l.period != bucket {
 			rows = append(rows, l.period)
@@ -124,6 +128,7 @@ func (r rule) toml() string {
 	add(t.anchored, `anchor = "since"`)
 	add(t.maxCost > 0, "max_cost = %d", t.maxCost)
 	add(t.keep > 0, `keep = "%dd"`, t.keep/oneDay)
+	add(t.keep > 0 && t.bill, "bill = %q", strings.TrimPrefix(t.text(limit{1, monthly}, true), "fixed:1/"))
 	add(t.notify, "notify = [%d, %d], notify_left = [%d, %d]", shares[0], shares[1], marks[0], marks[1])
 	return "{ " + strings.Join(keys, ", ") + " }"
 }
@@ -239,6 +244,7 @@ func newTerms(rng *rand.Rand, name string, shape uint64, tiered, huge bool) term
 		anchored: shape%4 < 2, dated: shape%4 == 2,
 		cycle: cycle{time.January, 1, pick(rng, time.UTC, time.UTC, dhaka)},
 	}
+	t.bill = shape%11 < 5
 	t.pickCycle(rng)
 	t.pickCharge(rng)
 	t.pickLimits(rng, huge)

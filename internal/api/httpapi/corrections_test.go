@@ -40,13 +40,14 @@ func corrections(a *apiFixture) {
 	a.send(billed+"adjust", adjustment+`}`, "Idempotency-Key: t1").want(200, `"adjusted":false`)
 	a.send(billed+"usage", quotedAnn+presentTotal).want(200, `"used":26`)
 
+	a.send("/v1/events", quotedAnn+`}`).want(200, `"type":"adjust"`, `"note":"twice"`)
 	a.send(billed+"purge", quotedAnn+`}`).want(200, `"removed":false`, `"totals":1`, `"cursor":"0"`)
 	a.send(billed+"purge", quotedAnn+`,"confirm":true,"before":"2027-03-01"}`).want(200, `"totals":0`)
 	a.send(billed+"purge", quotedAnn+`,"confirm":true,"cursor":"0"}`).want(200, `"removed":true`, `"counters":1`, `"totals":1`)
 	a.send(billed+"usage", quotedAnn+presentTotal).want(200, `"usage":[]`)
 	a.send(billed+"usage", plainAnn+presentTotal).want(200, `"used":7`)
 	a.send("/v1/policies/biled/purge", `{"confirm":true}`).want(200, `"totals":0`, `"warning":"`, `!"warning":""`)
-	a.send("/v1/events", quotedAnn+`}`).want(200, `"type":"adjust"`, `"note":"twice"`, `"type":"purge"`)
+	a.send("/v1/events", quotedAnn+`}`).want(200, `"events":[]`)
 }
 
 func TestBadCorrectionsChangeNothing(t *testing.T) {
@@ -118,4 +119,27 @@ func TestEmptyFieldsOfCorrectionsAreRefused(t *testing.T) {
 	a.send(billed+"purge", `{"note":""}`).want(200, `"totals":1`)
 	a.send(billed+"usage", plainAnn+presentTotal).want(200, `"used":9`)
 	a.send(billed+"reset", plainAnn+`,"rule":""}`).want(200, `"reset":1`) // as in 0.3.0
+}
+
+func TestUsageByTheEndOfThePeriod(t *testing.T) {
+	a := newAPI(t, billedPolicy)
+	a.send("/v1/check/billed", plainAnn+`,"cost":9}`).want(200)
+	a.send(billed+"adjust", plainAnn+`,"rule":"quota","units":4,"id":"t","period":"2027-01-15"}`).want(200)
+	const february = `{"ended_from":"2027-02-01","ended_before":"2027-03-01"`
+	a.send(billed+"usage", february+`}`).want(200, `"used":4`, `!"used":9`)
+	a.send(billed+"usage", february+`,"period":"previous"}`).want(400, "cannot be used with a range")
+	a.send(billed+"usage", `{"ended_from":"2027-02-01"}`).want(400, "needs both")
+	a.send(billed+"usage", `{"ended_from":"","ended_before":""}`).want(400, `ended_from\" is empty or null`)
+	a.send(billed+"usage", `{"ended_from":null,"ended_before":null}`).want(400, `ended_from\" is empty or null`)
+	a.send(billed+"usage", `{"ended_from":20270201}`).want(400, "must be a string")
+}
+
+func TestAnEmptyIDIsRefused(t *testing.T) {
+	a := newAPI(t, billedPolicy)
+	const units = plainAnn + `,"rule":"quota","units":5`
+	for route, body := range map[string]string{billed + "credits": units, billed + "adjust": units, "/v1/check/billed": plainAnn} {
+		a.send(route, body+`,"id":""}`).want(400)
+		a.send(route, body+`}`, "Idempotency-Key: ").want(400, "ID must have 1 to")
+	}
+	a.send(billed+"usage", `{}`).want(200, `"usage":[]`)
 }

@@ -1202,6 +1202,8 @@ components:
         state: {type: string, enum: [all, blocked, exhausted, credited]}
         over: {type: integer, minimum: 0, maximum: 1000, description: "The least share of the limit, in percent."}
         period: {type: string, description: "current, previous, or a date like 2027-01-31."}
+        ended_from: {type: string, format: date, description: "With ended_before and without period: lists the totals whose period ended on this day or later, in UTC."}
+        ended_before: {type: string, format: date, description: "The first day after that range. It must have begun in UTC."}
         cursor: {$ref: '#/components/schemas/Cursor'}
         count: {type: integer, minimum: 1, maximum: 10000, default: 1000, description: "About how many keys to look at."}
     UsageRow:
@@ -1276,7 +1278,7 @@ components:
       type: object
       description: One step. Repeat the request with its cursor until that is 0, and add up the counts.
       additionalProperties: false
-      required: [cursor, removed, counters, totals, grants, credits, overrides, budgets, warning]
+      required: [cursor, removed, counters, totals, grants, credits, overrides, events, budgets, warning]
       properties:
         cursor: {$ref: '#/components/schemas/Cursor'}
         removed: {type: boolean, description: "False if the request was not confirmed."}
@@ -1285,6 +1287,7 @@ components:
         grants: {type: integer, format: int64}
         credits: {type: integer, format: int64, description: "The unspent units of those grants."}
         overrides: {type: integer, format: int64}
+        events: {type: integer, format: int64, description: "Events that lose their key and note."}
         budgets: {type: array, items: {type: string}}
         warning: {type: string, description: "Says that the policy, the rule or an attribute is not in the current document."}
     RuleHoldQuery:

@@ -69,6 +69,7 @@ var commands = map[string]*command{
 	CommandEvents:         {since: fsm.VersionOperations, args: 4, readOnly: true, run: fallible((*Round).events)},
 	CommandPolicyReset:    {since: fsm.VersionTxn, args: 2, frees: true, run: onPolicy(1, (*Round).resetCaller)},
 	CommandCommitted:      {since: fsm.VersionAsync, args: 2, readOnly: true, run: (*Round).committed},
+	CommandCatchUp:        {since: fsm.VersionTxn, routine: true, run: func(*Round, *Call, [][]byte) Reply { return Reply{} }},
 	commandAbandon:        {since: fsm.VersionTxn, args: 2, routine: true, run: (*Round).abandonHold},
 	commandReport:         {since: fsm.VersionLedger, args: 3, routine: true, run: fallible((*Round).report)},
 	CommandRefund:         {since: fsm.VersionLedger, args: 4, frees: true, routine: true, run: fallible((*Round).refundCheck)},
@@ -81,9 +82,7 @@ var commands = map[string]*command{
 func fallible(run func(*Round, *Call, [][]byte) (Reply, error)) func(*Round, *Call, [][]byte) Reply {
 	return func(r *Round, c *Call, args [][]byte) Reply {
 		reply, err := run(r, c, args)
-		if err != nil {
-			c.fail(Invalid, "ERR "+err.Error())
-		}
+		c.failOn(err)
 		return reply
 	}
 }
@@ -137,7 +136,7 @@ func (r *Round) runCommand(c *Call, boundReply bool) {
 	r.tx.Release()
 	if c.changes = !cmd.readOnly && r.tx.Writes() != writes; !cmd.readOnly && cmd.needs == 0 {
 		r.agreed(c)
-		r.barrier = r.barrier || !cmd.routine
+		r.tx.Barrier = r.tx.Barrier || !cmd.routine
 	}
 }
 
@@ -172,6 +171,9 @@ func validateCommand(c *Call, maxHold int64) error {
 }
 
 func commandLevel(c *Call) uint8 {
+	if doc := c.Body.document; doc != nil && doc.NeedsLevel6 {
+		return fsm.VersionBill
+	}
 	if doc := c.Body.document; doc != nil && doc.NeedsLevel5 || c.namesLiteral() {
 		return fsm.VersionLedger
 	}

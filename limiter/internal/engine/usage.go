@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"limitd/internal/policy"
+	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
 )
 
@@ -25,11 +26,11 @@ const (
 // scan calls fn for about count keys of a namespace from the cursor on, and returns the next cursor.
 func (r *Round) scan(ns uint8, cursor uint64, count int, fn func(key []byte)) uint64 {
 	for n := 0; n < pageScans && count > 0; n++ {
-		if r.tab.Len(ns) == 0 {
+		if r.tx.Table.Len(ns) == 0 {
 			return 0
 		}
 		var keys [][]byte
-		keys, cursor = r.tab.Scan(ns, cursor, min(count, 256), r.now)
+		keys, cursor = r.tx.Table.Scan(ns, cursor, min(count, 256), r.tx.Now)
 		for _, key := range keys {
 			fn(key)
 		}
@@ -49,6 +50,9 @@ type UsageQuery struct {
 	Period string        // current, previous, or a date like 2027-01-31
 	Cursor uint64
 	Count  int // about how many keys to look at; 0: 1,000
+
+	// In place of Period, two dates select the totals whose period ended in that half-open range, in UTC.
+	EndedFrom, EndedBefore string
 }
 
 // Usage is what one key has used of one limit. Times that do not apply are nil.
@@ -78,14 +82,14 @@ const (
 
 // phase is added to a cursor for each namespace that a listing has finished. In a listing of totals,
 // which has one namespace, it says that an earlier page has found some.
-const phase = 1 << 40
+const phase = ledger.Phase
 
 // currentSpaces are the namespaces in which a key of the present period can have records.
 var currentSpaces = [...]uint8{record.PolicySpace, record.CreditSpace, record.TotalSpace}
 
 var errNoKeep = errors.New(`closed periods are retained only for a rule with keep, such as keep = "400d"`)
 
-func (q *UsageQuery) current() bool { return q.Period == "" || q.Period == "current" }
+func (q *UsageQuery) current() bool { return !q.Ranged() && (q.Period == "" || q.Period == "current") }
 
 func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 	if rules = p.Rules; q.Rule != "" {
@@ -105,7 +109,7 @@ func (q *UsageQuery) check(p *policy.Policy) (rules []*policy.Rule, err error) {
 	case q.Cursor >= uint64(len(currentSpaces))*phase:
 		return nil, errors.New("the cursor is not from this listing")
 	case q.current():
-	case q.Period != "previous" && notDate != nil:
+	case !q.Ranged() && q.Period != "previous" && notDate != nil:
 		return nil, errors.New("the period must be current, previous, or a date like 2027-01-31")
 	case q.State == stateBlocked || q.State == stateCredited:
 		return nil, errors.New("blocks and credits are listed only for the current period")
@@ -135,6 +139,7 @@ type listing struct {
 	rules  []*policy.Rule
 	keeps  bool // one of the rules has keep
 	found  bool // one of them has a total
+	ended  dateRange
 	rows   []Usage
 }
 
@@ -145,6 +150,11 @@ func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage,
 		return nil, 0, err
 	}
 	l := listing{Round: e.reader(now), q: &q, policy: p, rules: rules, found: q.Cursor >= phase}
+	if q.Ranged() {
+		if l.ended, err = q.completeRange(rules, e.f.Time()+l.tx.Offset, now+l.tx.Offset); err != nil {
+			return nil, 0, err
+		}
+	}
 	l.keeps = slices.ContainsFunc(rules, func(r *policy.Rule) bool { return r.Keep > 0 })
 	switch count := cmp.Or(q.Count, pageKeys); {
 	case q.Attrs != nil:
@@ -160,7 +170,7 @@ func (e *Engine) Usage(p *policy.Policy, q UsageQuery, now int64) (rows []Usage,
 	if !q.current() && next == 0 && !l.keeps && !l.found { // totals outlast the removal of keep
 		err = cmp.Or(err, errNoKeep)
 	}
-	return l.rows, next, cmp.Or(err, l.unreadable)
+	return l.rows, next, cmp.Or(err, l.tx.Err())
 }
 
 func (l *listing) ofCaller() (err error) {
@@ -196,7 +206,7 @@ func (l *listing) ofPresent(count int) (next uint64) {
 	for i := first; i <= last; i++ {
 		ns, cursor := currentSpaces[i], max(l.q.Cursor, i*phase)-i*phase
 		next = l.scan(ns, cursor, count, func(key []byte) {
-			has := func(ns uint8) bool { return l.records(l.tx.Key(ns, key)) > 0 }
+			has := func(ns uint8) bool { return l.tx.Records(l.tx.Key(ns, key)) > 0 }
 			if ns == record.CreditSpace || !has(record.CreditSpace) && (ns == record.PolicySpace || !has(record.PolicySpace)) {
 				l.visit(key)
 			}
@@ -215,7 +225,7 @@ func (l *listing) visit(key []byte) {
 	}
 	if l.q.current() {
 		shared := budgetKey(rule, key)
-		listedWithTotals := rule.Keep > 0 && !bytes.Equal(shared, key) && l.records(l.tx.Key(record.TotalSpace, shared)) > 0
+		listedWithTotals := rule.Keep > 0 && !bytes.Equal(shared, key) && l.tx.Records(l.tx.Key(record.TotalSpace, shared)) > 0
 		if listedWithTotals || !rule.Fits(key) {
 			return
 		}
@@ -231,8 +241,11 @@ func (l *listing) add(rule *policy.Rule, key []byte) {
 		all = l.closedUsage(rule, key)
 	}
 	if l.q.State == stateCredited && !slices.ContainsFunc(all, func(u Usage) bool { return u.Credits > 0 }) {
-		idle := balance{grants: l.grantsOf(key)} // no limit in force takes them
-		all = []Usage{{Credits: idle.credits(l.now), State: stateOK}}
+		idle := Usage{State: stateOK} // no limit in force takes its credits
+		for _, g := range l.ledger.Grants(key) {
+			idle.Credits += g.Usable(l.tx.Now)
+		}
+		all = []Usage{idle}
 	}
 	for _, u := range all {
 		u.complete(rule, key)
