@@ -24,16 +24,6 @@ func Load(file string) (Config, error) {
 	return Parse(file, doc)
 }
 
-// CheckSyntax reports the errors that a file has whatever the flags, variables and other files
-// are: invalid TOML, unknown keys and wrong types.
-func CheckSyntax(file string) error {
-	doc, err := readFile(file)
-	if err == nil {
-		_, _, err = decode(file, doc)
-	}
-	return err
-}
-
 func readFile(file string) ([]byte, error) {
 	doc, err := osutil.ReadLimited(file, 64<<20)
 	if err != nil {
