@@ -105,7 +105,8 @@ func (f recoverFlags) run(cmd *cobra.Command) (err error) {
 	}
 	var members formerMembers
 	r, err := cluster.RecoverIf(f.dataDir, self.Member(), func(s cluster.Survey) error {
-		if members = ask(s); f.force {
+		members = ask(s)
+		if f.force {
 			return nil
 		}
 		return members.objection()

@@ -64,7 +64,8 @@ func (r *Round) chooseTiming(c *Call) {
 	if c.Op == Check || c.Op == Exec {
 		doc = r.document()
 	}
-	if r.tx.Timing = AfterCommit; r.tx.Turn.Version >= fsm.VersionAsync && !r.tx.Barrier && c.asynchronous(c.Async, doc) {
+	r.tx.Timing = AfterCommit
+	if r.tx.Turn.Version >= fsm.VersionAsync && !r.tx.Barrier && c.asynchronous(c.Async, doc) {
 		r.tx.Timing = Early
 	}
 }

@@ -146,7 +146,8 @@ func (r *Round) findBan(it *Item, p *policy.Policy, shape *policy.Shape, value [
 		ban, err := record.DecodeBan(v.Head)
 		r.tx.Decoded(err)
 		x := Result{Reason: policy.Banned, Key: policy.BanKey(string(ban.Text))}
-		if x.RetryAfter, x.ResetAfter = v.Expiry-r.tx.Now, v.Expiry-r.tx.Now; v.Expiry == forever {
+		x.RetryAfter, x.ResetAfter = v.Expiry-r.tx.Now, v.Expiry-r.tx.Now
+		if v.Expiry == forever {
 			x.RetryAfter, x.ResetAfter = algo.Never, 0
 		}
 		it.ban.merge(&x)

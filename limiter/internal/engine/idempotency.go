@@ -114,7 +114,8 @@ func (r *Round) remember(c *Call, ch *charge) {
 		return
 	}
 	if ch.expiry == 0 {
-		if c.Status = r.countID(c, ch.owner); c.Status != OK {
+		c.Status = r.countID(c, ch.owner)
+		if c.Status != OK {
 			return
 		}
 	}

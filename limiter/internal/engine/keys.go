@@ -51,7 +51,8 @@ func (r *Round) reset(c *Call) {
 			}
 		})
 	})
-	if c.changes = r.tx.Writes() != writes; r.tx.Timing == AfterCommit {
+	c.changes = r.tx.Writes() != writes
+	if r.tx.Timing == AfterCommit {
 		r.agreed(c)
 	}
 }

@@ -167,7 +167,8 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 		l, v := &s.limits[i], algo.Verdict{}
 		cost := s.CostFor(l)
 		if later || h != nil && passed && l.Algorithm == algo.Concurrent {
-			if v = r.ledger.Peek(&s.Account, l, cost); v.Allowed {
+			v = r.ledger.Peek(&s.Account, l, cost)
+			if v.Allowed {
 				limits, v.Remaining = append(limits, r.hold(c, &s.account, l, cost, h.Until)), v.Remaining-cost
 			}
 		} else {
