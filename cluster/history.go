@@ -25,9 +25,8 @@ import (
 var ErrSuperseded = datadir.ErrSuperseded
 
 const (
-	// askTimeout allows for a lost SYN, or for the four round trips of a new connection to a distant
-	// peer. A machine that drops packets delays a start by this much, unless a leader is reported.
-	askTimeout = 2500 * time.Millisecond
+	// synRetry is when Linux repeats a SYN that was lost.
+	synRetry = time.Second
 	// Once Raft runs, the verdict must come before an election does, so the other nodes get only
 	// this long after a successor has answered.
 	verdictWait = 200 * time.Millisecond
@@ -35,6 +34,13 @@ const (
 	// side, which may be serving and between two leaders.
 	electionsAwaited = 4
 )
+
+// askTimeout allows for a lost SYN and the round trips of a new connection. The heartbeat timeout says
+// how distant peers may be. A machine that drops packets delays a start by this much, unless a
+// leader is reported.
+func askTimeout(heartbeat time.Duration) time.Duration {
+	return synRetry + heartbeat*3/2
+}
 
 // history looks for rivals.
 type history struct {
@@ -66,7 +72,8 @@ type sighting struct {
 
 // checkAtStart runs before Raft does, and returns an ErrSuperseded if it must not.
 func (h *history) checkAtStart() error {
-	seen := h.look(askTimeout)
+	patience := askTimeout(h.cfg.Heartbeat)
+	seen := h.look(patience)
 	successor := seen.successor
 	deadline := time.Now().Add(electionsAwaited * h.cfg.Election)
 	for successor != "" && seen.own && !h.safe && time.Now().Before(deadline) {
@@ -75,7 +82,7 @@ func (h *history) checkAtStart() error {
 			return errStopped
 		case <-time.After(pollEvery):
 		}
-		seen = h.look(askTimeout)
+		seen = h.look(patience)
 	}
 	return h.judge(successor)
 }
@@ -122,7 +129,7 @@ func (h *history) look(patience time.Duration) (seen sighting) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	names, addrs := h.places()
-	answers := askAsStranger(ctx, h.peers.port, addrs)
+	answers := askAsStranger(ctx, h.peers.port, addrs, askTimeout(h.cfg.Heartbeat))
 	var verdictDue <-chan time.Time
 	for range addrs {
 		var s *peerStatus
@@ -240,12 +247,12 @@ func (h *history) learnSource() {
 }
 
 // askAsStranger asks all addresses at once, and delivers one answer for each.
-func askAsStranger(ctx context.Context, port peer.Stranger, addrs []string) <-chan bootAnswer {
+func askAsStranger(ctx context.Context, port peer.Stranger, addrs []string, timeout time.Duration) <-chan bootAnswer {
 	answers := make(chan bootAnswer, len(addrs))
 	for _, addr := range addrs {
 		go func() {
 			a := bootAnswer{member: Member{Peer: addr}}
-			s, err := statusReply(port.AskAsStranger(ctx, addr, peer.KindStatus, askTimeout))
+			s, err := statusReply(port.AskAsStranger(ctx, addr, peer.KindStatus, timeout))
 			if a.err = err; err == nil {
 				a.status = &s
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/peer"
@@ -33,7 +34,7 @@ func AskFormerMembers(ctx context.Context, s Survey, cfg Config) []FormerMember 
 		names[addr] = datadir.NodeID(raftID)
 	}
 	port := peer.NewStranger(peer.Config{RaftID: s.RaftID, TLS: cfg.TLS, Insecure: true, Network: cfg.Network})
-	answers := askAsStranger(ctx, port, slices.Collect(maps.Keys(names)))
+	answers := askAsStranger(ctx, port, slices.Collect(maps.Keys(names)), askTimeout(time.Second)) // the default heartbeat
 	var members []FormerMember
 	for range names {
 		a := <-answers

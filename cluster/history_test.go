@@ -177,13 +177,39 @@ func TestNodeThatWaitsForItsFirstLeaderIsSupersededLater(t *testing.T) {
 }
 
 func TestSuccessorThatIsSlowToAnswerSupersedes(t *testing.T) {
-	forEachFork(t, 3, func(t *testing.T, c *testCluster, fork func(*testNode)) {
+	for name, tc := range map[string]struct{ heartbeat, delay time.Duration }{
+		"a lost SYN":           {testHeartbeat, 1100 * time.Millisecond},
+		"the default timeouts": {time.Second, 2400 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forEachFork(t, 3, func(t *testing.T, c *testCluster, fork func(*testNode)) {
+				c.stop()
+				successor, former := c.nodes[0], c.nodes[1:]
+				fork(successor)
+				c.start(successor)
+				slowTo(successor, tc.delay, former...)
+				for _, tn := range former {
+					tn.cfg.Heartbeat, tn.cfg.Election = tc.heartbeat, tc.heartbeat
+				}
+				startTogether(t, former)()
+			})
+		})
+	}
+}
+
+func TestDeadMachineDelaysAFullRestartLessWithShorterTimeouts(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startTestCluster(t, 3)
+		put(t, c.leader(), "k")
 		c.stop()
-		successor, former := c.nodes[0], c.nodes[1:]
-		fork(successor)
-		c.start(successor)
-		slowTo(successor, 2*time.Second, former...)
-		startTogether(t, former)()
+		dead, restarted := c.nodes[0], c.nodes[1]
+		slowTo(dead, dropped, restarted)
+		began := time.Now()
+		c.start(restarted)
+		if took := time.Since(began); took > 1500*time.Millisecond {
+			t.Errorf("the start took %s", took)
+		}
 	})
 }
 
@@ -214,7 +240,7 @@ func TestDeadMachineDoesNotDelayARestartBesideALeader(t *testing.T) {
 		restarted.Close()
 		slowTo(dead, dropped, restarted)
 		began := time.Now()
-		if c.start(restarted); time.Since(began) >= askTimeout {
+		if c.start(restarted); time.Since(began) >= synRetry {
 			t.Errorf("the start took %s", time.Since(began))
 		}
 	})
