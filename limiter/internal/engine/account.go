@@ -52,7 +52,7 @@ func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, forc
 		return after.Left
 	}
 	if cost > 0 {
-		r.notePeriod(c, a, l)
+		r.notePeriod(c, a, l, false)
 	}
 	if raises && a.rule.Notify != nil && l.Dated() {
 		r.announceShares(c, a, l, r.counters.Period(a.CounterKey, l).Used+after.CreditsSpent, cost)
@@ -67,6 +67,6 @@ func (r *Round) chargeLimit(c *Call, a *account, l *algo.Limit, cost int64, forc
 func (r *Round) count(c *Call, a *account, l *algo.Limit, cost int64) {
 	c.failOn(r.ledger.Count(&a.Account, l, cost, r.chargeOptions(c, a)))
 	if cost > 0 {
-		r.notePeriod(c, a, l)
+		r.notePeriod(c, a, l, true)
 	}
 }

@@ -33,7 +33,8 @@ func (r *Round) periodsOf(s *step) []algo.Limit {
 }
 
 // notePeriod follows a charge to a billing cycle that is not the rule's bill, and so has no total to continue from.
-func (r *Round) notePeriod(c *Call, a *account, l *algo.Limit) {
+// overridden says that an override has removed the limit.
+func (r *Round) notePeriod(c *Call, a *account, l *algo.Limit, overridden bool) {
 	if a.rule == nil || a.rule.Bill == nil || !l.Cyclic() {
 		return
 	}
@@ -41,7 +42,7 @@ func (r *Round) notePeriod(c *Call, a *account, l *algo.Limit) {
 		return
 	}
 	if c.Status == OK && !mutant.On("unbilled-period-forgotten") {
-		c.failOn(r.ledger.NotePeriod(a.CounterKey.Name, l))
+		c.failOn(r.ledger.NotePeriod(a.CounterKey.Name, &record.BilledLimit{Limit: *l, Unlimited: overridden}))
 	}
 }
 

@@ -46,6 +46,9 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 			t := r.ledger.Open(totals.Name, l)
 			if rule.Bill != nil && !sharesCounter(billed, *l) {
 				t.MarksOnly = true // it may be from before bill, and then lacks the later units
+				if !enforced {
+					u.addCredits(r.spentWhileEnforced(s, l))
+				}
 			}
 			u.addTotal(t, !enforced || i >= counted)
 		}
@@ -74,6 +77,21 @@ func (r *Round) counterUsage(u *Usage, s *step, l *algo.Limit) {
 	u.PeriodStart, u.PeriodEnd = optionalDate(p.Start), optionalDate(p.End)
 }
 
+// spentWhileEnforced returns the credits that the present period of a limit has spent, under a rule that spends none now.
+func (r *Round) spentWhileEnforced(s *step, l *algo.Limit) int64 {
+	a := accountOf(s.CounterKey)
+	r.openAccount(&a, s.Rule, s.limits, true)
+	_, spent := r.ledger.Credits(&a.Account, l)
+	return spent
+}
+
+// addCredits raises the credits that a row has used to at least spent.
+func (u *Usage) addCredits(spent int64) {
+	missing := max(0, spent-u.CreditsUsed)
+	u.Used += missing
+	u.CreditsUsed += missing
+}
+
 // addTotal completes the row of a counter from the total of its period, which also knows the credits
 // that were spent under an override. The counter is incomplete if no enforced limit has charged it.
 func (u *Usage) addTotal(t ledger.Total, incomplete bool) {
@@ -85,9 +103,8 @@ func (u *Usage) addTotal(t ledger.Total, incomplete bool) {
 	case t.MarksOnly:
 	case incomplete:
 		u.Used, u.CreditsUsed = t.Units, t.Credits
-	case t.Credits > u.CreditsUsed:
-		u.Used += t.Credits - u.CreditsUsed
-		u.CreditsUsed = t.Credits
+	default:
+		u.addCredits(t.Credits)
 	}
 }
 

@@ -17,7 +17,8 @@
 //     its start, so its period can be unusually short or long.
 //   - A mark is the highest share of a limit that has had its event. It is stored in the period's
 //     total, which is MarksOnly and not listed if nothing is posted to it. Under a rule with bill,
-//     such totals also keep the periods of the other billing cycles.
+//     such totals also keep the periods of the other billing cycles. They expire with their period
+//     unless keep rises, which extends them like any total.
 //
 // # Invariants
 //

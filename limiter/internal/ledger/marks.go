@@ -4,6 +4,7 @@ import (
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/store/txn"
+	"limitd/limiter/internal/record"
 )
 
 // Shares are the highest that a key's usage has reached of a limit, in percent. 0 stands for none.
@@ -15,7 +16,7 @@ type Shares struct{ Before, After int64 }
 // A reset or a refund does not lower the mark. A higher capacity lowers it to what was used of that.
 func (l *Ledger) RaiseMark(key []byte, limit *algo.Limit, reached Shares, keep int64) (mark int64, _ error) {
 	k := l.totalKey(key)
-	t, err := l.confirmedTotal(k, limit, false)
+	t, err := l.confirmedTotal(k, &record.BilledLimit{Limit: *limit}, false)
 	mark = t.Notified
 	raisedCapacity := t.NotifiedOf != 0 && limit.Burst > t.NotifiedOf
 	if raisedCapacity {
@@ -34,13 +35,24 @@ func (l *Ledger) RaiseMark(key []byte, limit *algo.Limit, reached Shares, keep i
 
 // NotePeriod stores the present period of a billing cycle that has no totals, because its rule bills by
 // another period. The counter then continues from it after a reset, as it would from a total.
-func (l *Ledger) NotePeriod(key []byte, limit *algo.Limit) error {
+//
+// The record follows the limit of the last charge. If bill is removed, a trial can make it a listed
+// total, and leaves that limit as it is.
+func (l *Ledger) NotePeriod(key []byte, limit *record.BilledLimit) error {
 	k := l.totalKey(key)
 	t, err := l.confirmedTotal(k, limit, false)
-	if err != nil || t.Stored() {
+	if err != nil {
 		return err
 	}
-	return l.putUnlisted(k, limit, &t, 0)
+	if t.Stored() && !t.MarksOnly { // a total from before bill, which lacks this charge
+		return nil
+	}
+	if t.Limit == limit.String() && t.Unlimited == limit.Unlimited {
+		return nil
+	}
+	t.Limit = limit.String()
+	t.Unlimited = limit.Unlimited
+	return l.putUnlisted(k, &limit.Limit, &t, 0)
 }
 
 // putUnlisted stores a total that nothing was posted to. If it is new, it is not listed and ends with its period.

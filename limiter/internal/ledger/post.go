@@ -61,7 +61,7 @@ func (l *Ledger) postTo(a *Account, bill *record.Bill, period *record.BilledLimi
 	var t Total
 	if trial || units < 0 {
 		t = l.openTotal(k, &period.Limit, opening{tentative: true, late: late})
-	} else if t, err = l.confirmedTotal(k, &period.Limit, late); err != nil {
+	} else if t, err = l.confirmedTotal(k, period, late); err != nil {
 		return err
 	}
 	if counts := t.Stored() && !t.MarksOnly; units < 0 && !counts {

@@ -98,7 +98,8 @@ func (l *Ledger) openTotal(k txn.Key, limit *algo.Limit, o opening) Total {
 }
 
 // confirmedTotal is openTotal for a charge to the key's counter. It moves a tentative total to the counter's period.
-func (l *Ledger) confirmedTotal(k txn.Key, limit *algo.Limit, late bool) (Total, error) {
+func (l *Ledger) confirmedTotal(k txn.Key, billed *record.BilledLimit, late bool) (Total, error) {
+	limit := &billed.Limit
 	t := l.openTotal(k, limit, opening{late: late})
 	if !t.Tentative {
 		return t, nil
@@ -113,7 +114,7 @@ func (l *Ledger) confirmedTotal(k txn.Key, limit *algo.Limit, late bool) (Total,
 		}
 	}
 	t.Tentative = false
-	t.setLimit(&record.BilledLimit{Limit: *limit})
+	t.setLimit(billed)
 	end := l.counters.Period(l.tx.Key(record.PolicySpace, k.Name), limit).End
 	followed := late && slices.ContainsFunc(l.totalsUnder(k.Name, limit), func(later Total) bool { return later.End > t.End })
 	if limit.Cyclic() && !followed && !l.totalEnding(k, end, limit).Stored() {
