@@ -171,8 +171,12 @@ func (r *run) adjust() {
 	}
 	r.expectInt(Conservation, p.field("adjusted"), 1)
 	for _, period := range rows {
-		r.coverIf(!stored(period), "adjustment creates a total")
+		created := !stored(period)
+		r.coverIf(created, "adjustment creates a total")
 		total := a.openTotal(period, t.cycleOf(c), at, t.keep)
+		if created {
+			total.cycle, total.capacity = t.cycleOf(c), newMatch(rule, c, a, true).capacity(period)
+		}
 		total.used += units
 		r.coverIf(!total.has(r.now), "adjustment of a closed period")
 	}
@@ -209,7 +213,9 @@ func (r *run) purge() {
 		}
 		r.dropped = append(r.dropped, a.dropTotals(ended)...)
 		for _, t := range a.past {
-			t.purged = t.purged || ended(t)
+			if ended(t) {
+				t.purged, t.unlisted = true, false
+			}
 		}
 		if before == never {
 			clear(a.counters)
@@ -311,13 +317,27 @@ func (r *run) adopt(d document, p reply) {
 	r.doc, r.versions = d, append(r.versions, d)
 	r.must(p.err)
 	for i, rule := range old.rules {
-		r.coverIf(d.rules[i].terms.keep > rule.terms.keep, "keep raised")
+		if d.rules[i].terms.keep > rule.terms.keep {
+			r.cover("keep raised")
+			r.extendUnlisted(d.rules[i].terms)
+		}
 		r.coverIf(d.rules[i].terms.keep < rule.terms.keep, "keep lowered")
 		r.coverIf(d.rules[i].terms.cycle != rule.terms.cycle, "day= changed")
 	}
 	for key, a := range r.accounts {
 		for _, t := range a.totals {
 			t.extend(r.termsNamed(key.terms).keep)
+		}
+	}
+}
+
+// extendUnlisted applies a keep that has risen to the unlisted periods, which may yet become totals.
+func (r *run) extendUnlisted(raised terms) {
+	for key, a := range r.accounts {
+		for _, t := range a.past {
+			if key.terms == raised.name && t.unlisted {
+				t.extend(raised.keep)
+			}
 		}
 	}
 }

@@ -260,12 +260,20 @@ func (r *run) auditCounters(rule rule) {
 				continue
 			}
 			w := row{window: counter.window, key: c.key(), period: l.period, capacity: l.units, used: counter.used + counter.credits, credits: counter.credits}
-			total := a.totalAt(l.period, r.now)
-			if total != nil && !enforced && (!rule.terms.bill || l.period == monthly) {
+			total, billed := a.totalAt(l.period, r.now), !rule.terms.bill || l.period == monthly
+			if total != nil && !enforced && billed {
 				w.used, w.credits = total.used, total.credits
 			}
+			// A row without a total need only have the credits that were all spent on its own limit.
+			if !billed && (counter.mixed || len(newMatch(rule, a.last, a, enforced).fixed()) > 1) {
+				w.used, w.credits = counter.used, 0
+			}
+			r.coverIf(!billed && !enforced && w.credits > 0, "credits listed without a total or enforcement")
 			// The credits that were spent before a reset are still listed.
 			agrees := func(g row) bool {
+				if !billed && g.credits < w.credits {
+					return false
+				}
 				return g.samePeriod(w) && g.capacity == w.capacity && g.used-g.credits == w.used-w.credits
 			}
 			if w.used > 0 && !slices.ContainsFunc(got, agrees) {
@@ -353,7 +361,12 @@ func (r *run) auditEvents() {
 		if e.kind != "threshold" || a == nil {
 			continue
 		}
-		t := a.totalAt(periodOf(item.field("detail").String()), r.now)
+		var share, capacity int64
+		_, err := fmt.Sscanf(item.field("detail").String(), "%d%% of fixed:%d/", &share, &capacity)
+		r.must(err)
+		marked := periodOf(item.field("detail").String())
+		r.noteMark(r.termsNamed(e.rule), a, marked, capacity)
+		t := a.totalAt(marked, r.now)
 		if t == nil {
 			a.marked = r.now
 			continue
@@ -361,16 +374,25 @@ func (r *run) auditEvents() {
 		if _, twice := t.raised[e.value]; twice {
 			r.fail(Events, "%v was raised twice in %s", e, t.window)
 		}
-		var share, capacity int64
-		_, err := fmt.Sscanf(item.field("detail").String(), "%d%% of fixed:%d/", &share, &capacity)
-		r.must(err)
 		if t.raised == nil {
 			t.raised = map[int64]int64{}
 		}
 		t.raised[e.value] = capacity
+		for share, earlier := range t.raised { // a return to the earlier capacity is a rise too
+			t.raised[share] = min(earlier, capacity)
+		}
 	}
 	if len(r.expected) > 0 && !r.anyEvents {
 		r.fail(Events, "%v was not raised", r.expected[0])
 	}
 	r.expected = nil
+}
+
+// noteMark records the capacity of a period's first share, which a trial's later charges leave in the
+// total. Each charge has done that for a billing cycle.
+func (r *run) noteMark(t terms, a *account, p period, capacity int64) {
+	cyclic := p != daily && (t.anchored || t.dated)
+	if !cyclic && a.unlistedAt(p, r.now) == nil {
+		a.notePeriod(p, t.cycle, capacity, r.now)
+	}
 }

@@ -30,6 +30,7 @@ type counter struct {
 	window
 	used    int64 // paid by the allowance, or beyond it
 	credits int64 // paid by grants
+	mixed   bool  // grants have paid for a limit of another period since it began
 	entries []*entry
 }
 
@@ -44,8 +45,8 @@ type total struct {
 	until         time.Time
 	purged        bool
 	tentative     bool            // no charge to the quota has added to it
-	unlisted      bool            // it is only the period of a cycle that is not billed
-	raised        map[int64]int64 // the capacity at which each share of notify was raised
+	unlisted      bool            // it has only the period and the capacity of a limit that is not billed
+	raised        map[int64]int64 // the lowest capacity of an event since each share of notify was raised
 }
 
 type grant struct {
@@ -83,6 +84,11 @@ func (a *account) expire(now time.Time) (dropped []*total) {
 		a.override = nil
 	}
 	a.held = slices.DeleteFunc(a.held, func(h *hold) bool { return now.After(h.expires) })
+	for _, t := range a.past {
+		if now.After(t.until) {
+			t.unlisted = false // like a total that is no longer kept, it cannot be adjusted
+		}
+	}
 	return a.dropTotals(func(t *total) bool { return now.After(t.until) })
 }
 
@@ -133,14 +139,22 @@ func (a *account) unlistedAt(p period, at time.Time) *total {
 	return nil
 }
 
-// notePeriod fixes the present period of a cycle that is charged, but not billed.
-func (a *account) notePeriod(p period, c cycle, at time.Time) {
-	if t := a.totalAt(p, at); t != nil {
-		t.tentative = false
-	} else if a.unlistedAt(p, at) == nil {
-		a.past = append(a.past, &total{window: a.window(p, c, at), period: p, first: c, cycle: c, charges: 1, unlisted: true})
+// notePeriod fixes the present period of a limit that is charged, but not billed.
+func (a *account) notePeriod(p period, c cycle, capacity int64, at time.Time) {
+	t := a.totalAt(p, at)
+	if t != nil && !t.tentative {
+		return
+	}
+	if t == nil {
+		t = a.unlistedAt(p, at)
+	}
+	if t == nil {
+		w := a.window(p, c, at)
+		t = &total{window: w, period: p, first: c, charges: 1, until: w.end, unlisted: true}
+		a.past = append(a.past, t)
 		delete(a.chosen, p)
 	}
+	t.cycle, t.capacity, t.tentative = c, capacity, false
 }
 
 // window returns the period that has a moment.
@@ -223,7 +237,13 @@ func (a *account) openTotal(p period, c cycle, at time.Time, keep time.Duration)
 	t := a.totalAt(p, at)
 	if t == nil {
 		w := a.window(p, c, at)
-		t = &total{window: w, period: p, first: c, cycle: c, until: w.end.Add(keep), tentative: a.unlistedAt(p, at) == nil}
+		t = &total{window: w, period: p, first: c, cycle: c, until: w.end.Add(keep), tentative: true}
+		noted := a.unlistedAt(p, at)
+		if noted != nil {
+			t.first, t.cycle, t.capacity, t.tentative = noted.first, noted.cycle, noted.capacity, false
+			t.extend(noted.until.Sub(noted.end))
+			noted.unlisted = false
+		}
 		a.totals = append(a.totals, t)
 		delete(a.chosen, p)
 	}
@@ -368,6 +388,11 @@ func (m match) charge(now time.Time, units, counted int64, rows []period) *entry
 		a.counters[p].entries = append(a.counters[p].entries, e)
 		a.counters[p].used += e.allowance
 		a.counters[p].credits += credits
+	}
+	for p, c := range a.counters {
+		if credits > 0 && p != m.fixed()[0].period {
+			c.mixed = true
+		}
 	}
 	for _, p := range rows {
 		t := a.openTotal(p, cycle, now, m.terms.keep)

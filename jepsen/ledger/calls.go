@@ -240,7 +240,7 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	}
 	if noted {
 		r.cover("yearly cycle billed by month")
-		a.notePeriod(yearly, m.terms.cycleOf(m.caller), r.now)
+		a.notePeriod(yearly, m.terms.cycleOf(m.caller), m.capacity(yearly), r.now)
 	}
 	e := m.charge(r.now, units, counted, rows)
 	c.entries = append(c.entries, e)
