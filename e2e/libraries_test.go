@@ -75,6 +75,7 @@ func TestLibrariesAnswerAsOnRedis(t *testing.T) {
 		{nodeWithLibraries(t), "libraries/node/libraries.mjs"}, {needPython(t), "libraries/python_limits.py"},
 		{testenv.Program(t, "ruby"), "libraries/rack_attack.rb"}, {goDriver},
 		{testenv.Program(t, "python3-limits"), "libraries/python_limits.py"}, {testenv.Program(t, "python3-limits"), "libraries/python_flask.py"},
+		javaProgram(t, "jvm/drivers", "Libraries"),
 	}
 	if out, err := exec.Command("go", "-C", "libraries/go", "build", "-o", goDriver).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

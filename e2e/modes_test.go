@@ -78,8 +78,11 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 			return strconv.Itoa(n)
 		}
 	}
-	for _, argv := range [][]string{{nodeWithLibraries(t), "libraries/node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "libraries/python_modes.py"}} {
+	for _, argv := range [][]string{{nodeWithLibraries(t), "libraries/node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "libraries/python_modes.py"}, javaProgram(t, "jvm/drivers", "Modes")} {
 		d := startLineDriver(t, append(argv, ca.CertFile, password, portOf(shard[seed]), portOf(sentinel[seed]))...)
+		if slices.Contains(d.names, "redis-py/cluster") {
+			routesKeylessCommands(t, d)
+		}
 		for _, name := range d.names {
 			hit[name] = func() string { return d.ask(name, "hit", name) }
 		}
@@ -125,4 +128,21 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	}
 	switched(second)
 	count("3", 0)
+}
+
+func routesKeylessCommands(t *testing.T, d *lineDriver) {
+	for _, step := range [][2]string{
+		{`RL.POLICY,SET,policy.p.rule=[]`, "1"},
+		{"RL.CHECK,p,HOLD,a,1m", "[1, "},
+		{"RL.RESERVE,b,1m,1,k,5/1h", "[1, "},
+		{"RL.RENEW,a,1m", "1"},
+		{"RL.COMMIT,a", "1"},
+		{"RL.CANCEL,b", "1"},
+		{"RL.USAGE,p", "["},
+		{"RL.BAN,LIST", "["},
+	} {
+		if got := d.ask("redis-py/cluster", "call", step[0]); !strings.HasPrefix(got, step[1]) {
+			t.Errorf("%s: %s", step[0], got)
+		}
+	}
 }

@@ -55,7 +55,7 @@ var redisInsight = []asked{
 		`\r\ncluster_enabled:0\r\n(?s:.*)# Keyspace\r\ndb0:keys=\d+,expires=\d+,avg_ttl=\d+\r\n\r\n`},
 	{"SENTINEL MASTERS", `-ERR unknown command 'SENTINEL'(?s:.*)`},
 	{"CLUSTER INFO", `-ERR This instance has cluster support disabled\r\n`},
-	{"MODULE LIST", `\*0\r\n`},
+	{"MODULE LIST", `\*1\r\n(?s:.*)redis-cell(?s:.*)\*0\r\n`},
 	{"COMMAND INFO ft.info json.get ts.info", `\*3\r\n\$-1\r\n\$-1\r\n\$-1\r\n`},
 	{"CONFIG GET databases", `\*2\r\n\$9\r\ndatabases\r\n\$2\r\n16\r\n`},
 	{"DBSIZE", `:2\d\r\n`},

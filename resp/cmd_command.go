@@ -12,6 +12,9 @@ import (
 
 // commandAll is COMMAND: one entry per command.
 func commandAll(c *client, dst []byte, _ [][]byte) []byte {
+	if c.mode == Cluster {
+		return append(dst, c.srv.table.rendered(c.p()).routable...)
+	}
 	return append(dst, c.srv.table.rendered(c.p()).entries...)
 }
 
@@ -20,19 +23,34 @@ func commandAll(c *client, dst []byte, _ [][]byte) []byte {
 type rendered struct {
 	once          sync.Once
 	entries, docs []byte
+	routable      []byte // the entries for cluster clients
 }
 
 func (t *table) rendered(p proto) *rendered {
 	r := &t.told[p-2]
 	r.once.Do(func() {
 		r.entries = redcon.AppendArray(nil, len(t.list))
+		r.routable = redcon.AppendArray(nil, len(t.list))
 		r.docs = p.mapOf(nil, len(t.list))
 		for _, cmd := range t.list {
 			r.entries = cmd.entry(r.entries, p)
+			r.routable = cmd.toldIn(Cluster).entry(r.routable, p)
 			r.docs = cmd.docs(r.docs, p)
 		}
 	})
 	return r
+}
+
+// toldIn returns a command as COMMAND describes it in a mode. Cluster clients refuse to send a command
+// that they do not know unless it has a key. Every slot has the same master, so any argument will do.
+func (cmd *command) toldIn(mode Mode) *command {
+	keyless := cmd.lastKey == 0 && cmd.keysOf == nil
+	if mode != Cluster || !strings.HasPrefix(cmd.name, "rl.") || !keyless || cmd.arity == 1 {
+		return cmd
+	}
+	routable := *cmd
+	routable.lastKey = 1
+	return &routable
 }
 
 func commandCount(c *client, dst []byte, _ [][]byte) []byte {
@@ -47,7 +65,7 @@ func commandInfo(c *client, dst []byte, args [][]byte) []byte {
 	dst = redcon.AppendArray(dst, len(args)-2)
 	for _, name := range args[2:] {
 		if cmd := c.srv.table.findFull(name); cmd != nil {
-			dst = cmd.entry(dst, c.p())
+			dst = cmd.toldIn(c.mode).entry(dst, c.p())
 		} else {
 			dst = c.p().null(dst)
 		}

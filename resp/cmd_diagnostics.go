@@ -46,8 +46,8 @@ func diagnosticCommands() []*command {
 			ofKey("idletime", objectIdleTime, "Returns 0, null if the key holds no state on this node."),
 			ofKey("refcount", objectRefCount, "Returns 1, null if the key holds no state on this node."),
 		}},
-		{name: "module", arity: -2, summary: "Accepted; there are no modules.", later: []string{"load", "loadex", "unload"}, subs: []*command{
-			{name: "module|list", arity: 2, run: noElements, flags: "admin noscript", summary: "Returns an empty list."},
+		{name: "module", arity: -2, summary: "Tells which module's commands are built in.", later: []string{"load", "loadex", "unload"}, subs: []*command{
+			{name: "module|list", arity: 2, run: moduleList, flags: "admin noscript", summary: "Lists redis-cell, whose command is built in."},
 		}},
 		{name: "acl", arity: -2, summary: "Tells who the connection is.",
 			later: []string{"cat", "deluser", "dryrun", "genpass", "getuser", "list", "load", "log", "save", "setuser", "users"}, subs: []*command{
@@ -163,4 +163,12 @@ var unsupported = map[string]string{
 	"replicaof":    "ERR REPLICAOF is not supported by limitd: RL.CLUSTER JOIN adds a node, RL.CLUSTER REMOVE removes one",
 	"slaveof":      "ERR SLAVEOF is not supported by limitd: RL.CLUSTER JOIN adds a node, RL.CLUSTER REMOVE removes one",
 	"failover":     "ERR FAILOVER is not supported by limitd: RL.CLUSTER TRANSFER transfers leadership",
+}
+
+// moduleList names redis-cell, because some of its wrappers refuse to start otherwise.
+func moduleList(c *client, dst []byte, _ [][]byte) []byte {
+	dst = c.p().mapOf(redcon.AppendArray(dst, 1), 4)
+	dst = appendIntPair(appendPair(dst, "name", "redis-cell"), "ver", 1)
+	dst = appendPair(dst, "path", "")
+	return redcon.AppendArray(redcon.AppendBulkString(dst, "args"), 0)
 }

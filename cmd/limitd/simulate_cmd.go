@@ -97,7 +97,7 @@ rule would deny, and suggests limits. See docs/simulate.md.`,
 	c.Flags().StringVar(&opts.Time, "time-column", "", "`COLUMN` with the time: a name, or a position from 1")
 	c.Flags().StringVar(&opts.Cost, "cost-column", "", "`COLUMN` with the cost, or none to charge 1 per call")
 	c.Flags().StringVar(&opts.Key, "key-column", "", "`COLUMN` with the key, or none to replay all calls on one key")
-	c.Flags().StringVar(&opts.Unit, "time-unit", "", "`UNIT` of numeric times: s, ms, us or ns (default: from the column's name or the number's size)")
+	c.Flags().StringVar(&opts.Unit, "time-unit", "", "`UNIT` of numeric times: s, ms, us, ns, or day for a spreadsheet's dates (default: from the column's name or the number's size)")
 	c.Flags().StringVar(&zone, "time-zone", "", "`ZONE` of times without an offset (default UTC)")
 	c.Flags().StringVar(&opts.DateOrder, "date-order", "", "`ORDER` of dates like 03/04/2026: dmy or mdy")
 	c.Flags().IntVar(&opts.Reorder, "reorder", calltrace.DefaultReorder, "sort rows that are up to this many `ROWS` late; 0 requires a sorted file")

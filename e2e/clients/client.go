@@ -27,11 +27,18 @@ func clients() []*client {
 	node := func(driver, library string) []string {
 		return []string{"node", "e2e/clients/node/" + driver + ".mjs", library}
 	}
+	java := func(library string) []string {
+		return []string{"java", "-XX:TieredStopAtLevel=1", "-cp", "e2e/jvm/drivers/target/classes:e2e/jvm/drivers/target/dependency/*", "Clients", library}
+	}
 	return []*client{
 		{name: "redis-cli", driver: []string{"e2e/clients/debian/redis-cli.sh"}, blindPipe: true},
 		{name: "redis-cli -3", driver: []string{"e2e/clients/debian/redis-cli.sh", "-3"}, blindPipe: true},
 		{name: "redis-benchmark", generator: true},
 		{name: "redis-py", driver: []string{"/usr/bin/python3", "e2e/clients/debian/redis-py.py"}},
+		{name: "redis-py 8", driver: []string{"env", "PYTHONPATH=e2e/clients/python/target", "/usr/bin/python3", "e2e/clients/debian/redis-py.py"}},
+		{name: "Jedis", driver: java("jedis")},
+		{name: "Lettuce", driver: java("lettuce")},
+		{name: "redis-rs", driver: []string{"e2e/clients/rust/target/debug/redis-rs"}},
 		{name: "go-redis", driver: []string{"bin/goredis"}},
 		{name: "rueidis", driver: []string{"bin/rueidis"}},
 		{name: "redigo", driver: []string{"bin/redigo"}},
@@ -51,7 +58,7 @@ func clients() []*client {
 	}
 }
 
-// build makes limitd, if it is ours that runs, the drivers that are compiled, and the packages of Node.js.
+// build makes limitd, if it is ours that runs, the drivers that are compiled, and the packages that Debian lacks.
 func build(ctx context.Context, dir string, ours bool) error {
 	bin := filepath.Join(dir, "bin")
 	if err := os.Mkdir(bin, 0o700); err != nil {
@@ -60,6 +67,9 @@ func build(ctx context.Context, dir string, ours bool) error {
 	steps := [][]string{
 		{"go", "build", "-C", "e2e/clients/go", "-o", bin + "/", "./..."},
 		{"cc", "-O1", "-Wall", "-Wextra", "-o", filepath.Join(bin, "hiredis"), "e2e/clients/debian/hiredis.c", "-lhiredis"},
+		{"mvn", "-B", "-q", "-f", "e2e/jvm/drivers/pom.xml"},
+		{"cargo", "build", "-q", "--locked", "--manifest-path", "e2e/clients/rust/Cargo.toml"},
+		{"python3-sdk", "-m", "pip", "install", "-q", "--upgrade", "--no-deps", "--target", "e2e/clients/python/target", "redis==8.2.1"},
 		{"npm", "ci", "--prefix", "e2e/clients/node", "--no-audit", "--no-fund", "--loglevel=error"},
 	}
 	if ours {

@@ -13,8 +13,11 @@ clients = {
 
 print(*clients, flush=True)
 for line in sys.stdin:
-    name, _, key = line.split()
+    name, operation, key = line.split()
     try:
-        print(clients[name].eval("return redis.call('incr', KEYS[1])", 1, key), flush=True)
+        if operation == "call":  # the key is a command, with commas for spaces
+            print(repr(clients[name].execute_command(*key.split(","))), flush=True)
+        else:
+            print(clients[name].eval("return redis.call('incr', KEYS[1])", 1, key), flush=True)
     except redis.RedisError as err:
         print("error", repr(err), flush=True)

@@ -37,7 +37,7 @@ func defineKeys(required []string, all []keyDefinition) (k keys) {
 
 // oneOrMore describes what [node.items] reads.
 func oneOrMore(item schema.Schema, most int) schema.Schema {
-	return schema.AnyOf(schema.Array(item).With("maxItems", most), item)
+	return schema.OneOrMore(item).With("maxItems", most)
 }
 
 func integerFrom(least int) schema.Schema { return schema.Integer.With("minimum", least) }

@@ -34,6 +34,16 @@ func AnyOf(all ...Schema) Schema { return Schema{"anyOf": all} }
 // Array is a list of items.
 func Array(item Schema) Schema { return Schema{"type": "array", "items": item} }
 
+// OneOrMore is an item, or a list of them. It uses no anyOf, for which editors report every alternative
+// instead of the fault. So the item must have only keywords that apply to its own types, unlike enum.
+func OneOrMore(item Schema) Schema {
+	types, several := item["type"].([]string)
+	if !several {
+		types = []string{item["type"].(string)}
+	}
+	return item.With("type", append([]string{"array"}, types...)).With("items", item)
+}
+
 // Map is a table whose keys the user chooses.
 func Map(value Schema) Schema { return Schema{"type": "object", "additionalProperties": value} }
 

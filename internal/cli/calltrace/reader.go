@@ -44,7 +44,7 @@ type Call struct {
 // Options override what the reader detects. The zero value is valid.
 type Options struct {
 	Time, Cost, Key string         // --time-column and so on: a name, or a position from 1
-	Unit            string         // --time-unit of numeric times: s, ms, us or ns
+	Unit            string         // --time-unit of numeric times: s, ms, us, ns or day
 	DateOrder       string         // --date-order of dates like 03/04/2026: dmy or mdy
 	Zone            *time.Location // --time-zone of times without an offset; nil: UTC
 	Reorder         int            // --reorder: how many rows late a row may be
@@ -93,8 +93,8 @@ type Reader struct {
 // NewReader checks the options and detects the format. name is used in messages.
 func NewReader(name string, in io.Reader, o Options) (*Reader, error) {
 	switch {
-	case o.Unit != "" && unitDigits[o.Unit] == 0:
-		return nil, fmt.Errorf("--time-unit must be s, ms, us or ns, not %q", o.Unit)
+	case o.Unit != "" && o.Unit != dayUnit && unitDigits[o.Unit] == 0:
+		return nil, fmt.Errorf("--time-unit must be s, ms, us, ns or day, not %q", o.Unit)
 	case o.DateOrder != "" && o.DateOrder != "dmy" && o.DateOrder != "mdy":
 		return nil, fmt.Errorf("--date-order must be dmy or mdy, not %q", o.DateOrder)
 	case o.Reorder < 0 || o.Reorder > MaxReorder:

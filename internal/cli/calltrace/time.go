@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -55,8 +56,14 @@ func (p *timeParser) parse(s string) (int64, error) {
 
 func (p *timeParser) number(whole, fraction string) (int64, error) {
 	unit := p.unit
+	if unit == dayUnit {
+		return p.dayNumber(whole, fraction)
+	}
 	if unit == "" {
 		unit = cmp.Or(unitOfDigits[len(whole)], "s")
+		if p.inferred == "" && len(whole) == len(firstDay) && whole >= firstDay && whole < lastDay {
+			p.warn("reading times as seconds, but %s may be a spreadsheet's day number; if so, pass --time-unit day", whole)
+		}
 		if p.inferred = cmp.Or(p.inferred, unit); unit != p.inferred {
 			return 0, fmt.Errorf("apparently in %s, but earlier times were read as %s; set --time-unit", unit, p.inferred)
 		}
@@ -74,6 +81,30 @@ func (p *timeParser) number(whole, fraction string) (int64, error) {
 		ns = min(ns+1, endOfTime*1e9-1)
 	}
 	return ns, nil
+}
+
+// Spreadsheets store a time as the days since 30 December 1899, without a zone.
+const (
+	dayUnit  = "day"
+	firstDay = "36526" // 2000
+	lastDay  = "54789" // 2050
+)
+
+func (p *timeParser) dayNumber(whole, fraction string) (int64, error) {
+	days, err := strconv.ParseInt("0"+whole, 10, 32)
+	if err != nil {
+		return 0, errRange
+	}
+	share, _ := strconv.ParseFloat("0."+fraction, 64)
+	ms := int(math.Round(share * 86_400_000))
+	t := time.Date(1899, 12, 30+int(days), 0, 0, ms/1000, ms%1000*1e6, cmp.Or(p.zone, time.UTC))
+	if t.Unix() < 0 || t.Unix() >= endOfTime {
+		return 0, errRange
+	}
+	if p.zone == nil {
+		p.warn("reading times without an offset as UTC; change this with --time-zone")
+	}
+	return t.UnixNano(), nil
 }
 
 // timeOfDay reports whether s starts with hours and a colon, and so needs a date.

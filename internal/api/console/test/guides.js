@@ -84,6 +84,15 @@ export function guideSteps(node) {
       assert.equal(await stored(), theirs.replace('"2h"', '"3h"'));
     },
 
+    async searchForAPlainKey() {
+      await api(node, "take", { key: "user:42", limit: "1/1h" });
+      await press("/");
+      await search("user:42");
+      await see("#result", "gcra 1h");
+      await click("Close");
+      await see("#matches .entry", "a plain key");
+    },
+
     async search() {
       await become("sam");
       await press("/");

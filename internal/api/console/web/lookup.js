@@ -18,7 +18,10 @@ export function setPolicies(list) {
   showFields(entered());
 }
 
-/** Resolves when the lookup is closed. @param {DeniedKey} [denied] */
+/** Reports whether a plain key has usage in the chosen database. A user who may not look finds none. @param {string} key */
+export const hasPlainKey = (key) => call("lookup", { body: { key, db: Number(db.value) } }).then((found) => found.records.length > 0, () => false);
+
+/** Resolves when the lookup is closed. @param {Pick<DeniedKey, "policy" | "key"> & Partial<DeniedKey>} [denied] */
 export function openLookup(denied) {
   if (denied) select.value = denied.policy;
   showFields(denied ? (denied.attributes ?? { key: denied.key }) : {});

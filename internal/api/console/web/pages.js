@@ -4,6 +4,7 @@ import { closeCaller, openCaller } from "./caller.js";
 import { showDocument } from "./document.js";
 import { callerHash } from "./entries.js";
 import { showLists } from "./lists.js";
+import { hasPlainKey, openLookup } from "./lookup.js";
 import { gaps, isBare, keyOf, quoted, results } from "./search.js";
 import { button, byId, control, el, notice, offer, show } from "./ui.js";
 
@@ -69,11 +70,14 @@ async function searchFor(value, current) {
   if (location.hash !== "#callers") history.pushState(null, "", "#callers");
   place.replaceChildren(el("p", "empty", "Searching…"));
   try {
-    const found = await call("search", { body: { value } });
+    const [found, plain] = await Promise.all([call("search", { body: { value } }), hasPlainKey(value)]);
     if (turn !== searches) return;
     const [only, second] = found.matches;
-    if (only && !second) open(keyOf(only, value), true);
-    place.replaceChildren(...(only && !second ? gaps(found) : results(found, value, open)).filter(Boolean));
+    const single = only && !second && !plain;
+    if (single) open(keyOf(only, value), true);
+    const openPlain = plain ? () => void openLookup({ policy: "", key: value }) : undefined;
+    place.replaceChildren(...(single ? gaps(found) : results(found, value, open, openPlain)).filter(Boolean));
+    if (!only) openPlain?.();
   } catch (error) {
     if (turn === searches) place.replaceChildren(notice("bad", describe(error)));
   }

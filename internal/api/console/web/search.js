@@ -35,9 +35,11 @@ function matchEntry(m, open) {
   return entry([button(m.key, "key", open), summary], denial ? badge("denied", "bad") : badge("in use"));
 }
 
-/** @param {Search} found @param {string} value @param {(key: string, linkable: boolean) => void} open @returns {Content[]} */
-export function results(found, value, open) {
+/** @param {Search} found @param {string} value @param {(key: string, linkable: boolean) => void} open
+ * @param {() => void} [openPlain] if the value is also a plain key @returns {Content[]} */
+export function results(found, value, open, openPlain) {
   const matches = found.matches.map((m) => matchEntry(m, () => open(keyOf(m, value), true)));
+  if (openPlain) matches.push(entry([button(value, "key", openPlain), details("a plain key, as of CL.THROTTLE or RL.TAKE")], badge("in use")));
   const idle = found.idle.map((name) => Object.assign(button(name, "", () => open(`${name}=${value}`, false)), { ariaLabel: `Open as ${name}` }));
   const nothing = idle.length ? "No usage, ban or override was found for this value." : "This value fits no attribute of the policies that you may use.";
   return [

@@ -1,0 +1,159 @@
+//go:build libraries
+
+package e2e
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"limitd/internal/testutil/testenv"
+)
+
+var maven struct {
+	sync.Mutex
+	built map[string]bool
+}
+
+// javaProgram builds a Maven project once, and returns the command that runs one of its classes.
+func javaProgram(t *testing.T, dir, class string) []string {
+	t.Helper()
+	maven.Lock()
+	defer maven.Unlock()
+	dir, _ = filepath.Abs(dir)
+	if !maven.built[dir] {
+		if out, err := exec.Command(testenv.Program(t, "mvn"), "-B", "-q", "-f", dir+"/pom.xml").CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		if maven.built == nil {
+			maven.built = map[string]bool{}
+		}
+		maven.built[dir] = true
+	}
+	return []string{testenv.Program(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", dir + "/target/classes:" + dir + "/target/dependency/*", class}
+}
+
+// startSpring runs a Spring Boot application until its health check has reached its store, and returns its URL.
+func startSpring(t *testing.T, argv []string, properties ...string) string {
+	address := addr(reservePorts(t, 1)[0])
+	for _, p := range append(properties, "server.port="+portOf(address)) {
+		argv = append(argv, "--"+p)
+	}
+	p := launchBinary(t, argv[0], nil, t.TempDir(), "spring", argv[1:]...)
+	eventually(t, 3*time.Minute, "the application is healthy", func() bool {
+		if !p.running() {
+			t.Fatal("the application has ended")
+		}
+		status, body := fetch("http://" + address + "/actuator/health")
+		return status == 200 && strings.Contains(body, `"redis":{"status":"UP"`)
+	})
+	return "http://" + address
+}
+
+// gatewayCounts are the answers of Spring Cloud Gateway.
+type gatewayCounts struct{ checked, unchecked, denied atomic.Int64 }
+
+// exhaust sends 8 callers' requests, about 400 a second, until 100 are denied. It calls halfway once 300 are admitted.
+func (n *gatewayCounts) exhaust(t *testing.T, site string, halfway func()) {
+	var callers sync.WaitGroup
+	deadline := time.Now().Add(3 * time.Minute)
+	for range 8 {
+		callers.Go(func() {
+			for n.denied.Load() < 100 && time.Now().Before(deadline) {
+				res, err := http.Get(site + "/api/a?user=ann")
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				io.Copy(io.Discard, res.Body)
+				res.Body.Close()
+				switch {
+				case res.StatusCode == http.StatusTooManyRequests:
+					n.denied.Add(1)
+				case res.StatusCode != http.StatusOK:
+					t.Errorf("got %s", res.Status)
+				case res.Header.Get("X-RateLimit-Remaining") == "-1":
+					n.unchecked.Add(1)
+				case n.checked.Add(1) == 300:
+					halfway()
+				}
+				time.Sleep(20 * time.Millisecond)
+			}
+		})
+	}
+	callers.Wait()
+}
+
+// One application keeps its limit of 1,000 on Redis, and on limitd with the manual's properties while the leader is killed.
+func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
+	program := javaProgram(t, "jvm/gateway", "gateway.Gateway")
+	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer app.Close()
+
+	t.Run("Redis", func(t *testing.T) {
+		port := portOf(addr(reservePorts(t, 1)[0]))
+		launchBinary(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", port, "--save", "")
+		var n gatewayCounts
+		n.exhaust(t, startSpring(t, program, "app="+app.URL, "spring.data.redis.port="+port), func() {})
+		if n.checked.Load() != 1000 || n.unchecked.Load() != 0 {
+			t.Errorf("%d were admitted, and %d unchecked", n.checked.Load(), n.unchecked.Load())
+		}
+	})
+
+	t.Run("limitd", func(t *testing.T) {
+		c := newCluster(t, 3, "")
+		properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(readText(t, "../docs/migrate.md"))[1]
+		for i, port := range reservePorts(t, 3) {
+			c.nodes[i].args = append(c.nodes[i].args, "--sentinel-listen", addr(port))
+			properties = strings.Replace(properties, addr(26381+i), addr(port), 1)
+		}
+		c.startAll()
+		site := startSpring(t, program, append(strings.Fields(properties), "app="+app.URL)...)
+		var n gatewayCounts
+		n.exhaust(t, site, c.leader().kill)
+		checked, unchecked := n.checked.Load(), n.unchecked.Load()
+		t.Logf("%d admitted by the limit, and %d unchecked", checked, unchecked)
+		// A call that failed may have been charged, and Lettuce may have sent each open call twice.
+		if checked > 1000 || checked < 1000-unchecked-8 || n.denied.Load() < 100 {
+			t.Errorf("%d were admitted, %d unchecked and %d denied", checked, unchecked, n.denied.Load())
+		}
+	})
+}
+
+func TestLibrariesSpringExample(t *testing.T) {
+	program := javaProgram(t, "../examples/spring", "example.Login")
+	c := startPatientCluster(t, 1)
+	document := readText(t, "../examples/policies/01-login.toml")
+	eventually(t, time.Minute, "the policy is applied", func() bool { return c.nodes[0].r.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
+	site := startSpring(t, program, "spring.data.redis.port="+portOf(c.nodes[0].resp))
+	login := func(want int, user, password string) {
+		t.Helper()
+		res, err := http.PostForm(site+"/login", url.Values{"user": {user}, "password": {password}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		if res.StatusCode != want || want == 429 && res.Header.Get("Retry-After") == "" {
+			t.Errorf("%q, %s: got %s %v, want %d", user, password, res.Status, res.Header, want)
+		}
+	}
+	for range 6 {
+		login(200, "ann", "change-me")
+	}
+	for range 5 {
+		login(401, "ann", "wrong")
+	}
+	login(429, "Ann", "change-me")
+	login(401, "bob device=known", "change-me")
+	c.nodes[0].kill()
+	login(503, "ann", "change-me")
+}
