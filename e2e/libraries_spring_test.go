@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -65,7 +66,7 @@ type gatewayCounts struct{ checked, unchecked, denied atomic.Int64 }
 // exhaust sends 8 callers' requests, about 400 a second, until 100 are denied. It calls halfway once 300 are admitted.
 func (n *gatewayCounts) exhaust(t *testing.T, site string, halfway func()) {
 	var callers sync.WaitGroup
-	deadline := time.Now().Add(3 * time.Minute)
+	deadline := time.Now().Add(90 * time.Second)
 	for range 8 {
 		callers.Go(func() {
 			for n.denied.Load() < 100 && time.Now().Before(deadline) {
@@ -93,7 +94,7 @@ func (n *gatewayCounts) exhaust(t *testing.T, site string, halfway func()) {
 	callers.Wait()
 }
 
-// One application keeps its limit of 1,000 on Redis, and on limitd with the manual's properties while the leader is killed.
+// One application keeps its limit of 1,000 on Redis, and on limitd with the manual's properties while the leader is lost.
 func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 	program := javaProgram(t, "jvm/gateway", "gateway.Gateway")
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
@@ -109,24 +110,28 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 		}
 	})
 
-	t.Run("limitd", func(t *testing.T) {
-		c := newCluster(t, 3, "")
-		properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(readText(t, "../docs/migrate.md"))[1]
-		for i, port := range reservePorts(t, 3) {
-			c.nodes[i].args = append(c.nodes[i].args, "--sentinel-listen", addr(port))
-			properties = strings.Replace(properties, addr(26381+i), addr(port), 1)
-		}
-		c.startAll()
-		site := startSpring(t, program, append(strings.Fields(properties), "app="+app.URL)...)
-		var n gatewayCounts
-		n.exhaust(t, site, c.leader().kill)
-		checked, unchecked := n.checked.Load(), n.unchecked.Load()
-		t.Logf("%d admitted by the limit, and %d unchecked", checked, unchecked)
-		// A call that failed may have been charged, and Lettuce may have sent each open call twice.
-		if checked > 1000 || checked < 1000-unchecked-8 || n.denied.Load() < 100 {
-			t.Errorf("%d were admitted, %d unchecked and %d denied", checked, unchecked, n.denied.Load())
-		}
-	})
+	// A stopped process closes no connection, like a lost machine.
+	for _, fault := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
+		t.Run(fault.String(), func(t *testing.T) {
+			c := newCluster(t, 3, "")
+			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(readText(t, "../docs/migrate.md"))[1]
+			for i, port := range reservePorts(t, 3) {
+				c.nodes[i].args = append(c.nodes[i].args, "--sentinel-listen", addr(port))
+				properties = strings.Replace(properties, addr(26381+i), addr(port), 1)
+			}
+			c.startAll()
+			site := startSpring(t, program, append(strings.Fields(properties), "app="+app.URL)...)
+			leader := c.leader().cmd.Process
+			var n gatewayCounts
+			n.exhaust(t, site, func() { leader.Signal(fault) })
+			checked, unchecked := n.checked.Load(), n.unchecked.Load()
+			t.Logf("%d admitted by the limit, and %d unchecked", checked, unchecked)
+			// A call that failed may have been charged, and Lettuce may have sent each open call twice.
+			if checked > 1000 || checked < 1000-unchecked-8 || n.denied.Load() < 100 {
+				t.Errorf("%d were admitted, %d unchecked and %d denied", checked, unchecked, n.denied.Load())
+			}
+		})
+	}
 }
 
 func TestLibrariesSpringExample(t *testing.T) {

@@ -4,9 +4,12 @@ package e2e
 
 import (
 	"fmt"
+	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -16,8 +19,8 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// Cluster and Sentinel clients, each given one follower's address, count exactly over TLS
-// through a kill of the leader and a transfer of leadership.
+// Cluster clients that are given one follower's address, and Sentinel clients, count exactly over TLS
+// through a kill of the leader and transfers of leadership, and recover from a leader that falls silent.
 func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	const password = "modes"
 	ctx, ca := t.Context(), testcert.NewCA(t.TempDir(), "ca")
@@ -62,12 +65,16 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 		}
 	}
 
+	var sentinels, sentinelPorts []string
+	for _, nd := range c.nodes {
+		sentinels, sentinelPorts = append(sentinels, sentinel[nd]), append(sentinelPorts, portOf(sentinel[nd]))
+	}
 	hit := map[string]func() string{}
 	for name, r := range map[string]redis.UniversalClient{
 		"go-redis/cluster": redis.NewClusterClient(&redis.ClusterOptions{
 			Addrs: []string{shard[seed]}, Password: password, TLSConfig: ca.Trust(), ClusterStateReloadInterval: time.Second}),
 		"go-redis/sentinel": redis.NewFailoverClient(&redis.FailoverOptions{
-			MasterName: "mymaster", SentinelAddrs: []string{sentinel[seed]}, Password: password, SentinelPassword: password, TLSConfig: ca.Trust()}),
+			MasterName: "mymaster", SentinelAddrs: sentinels, Password: password, SentinelPassword: password, TLSConfig: ca.Trust()}),
 	} {
 		defer r.Close()
 		hit[name] = func() string {
@@ -79,7 +86,7 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 		}
 	}
 	for _, argv := range [][]string{{nodeWithLibraries(t), "libraries/node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "libraries/python_modes.py"}, javaProgram(t, "jvm/drivers", "Modes")} {
-		d := startLineDriver(t, append(argv, ca.CertFile, password, portOf(shard[seed]), portOf(sentinel[seed]))...)
+		d := startLineDriver(t, append(argv, ca.CertFile, password, portOf(shard[seed]), strings.Join(sentinelPorts, ","))...)
 		if slices.Contains(d.names, "redis-py/cluster") {
 			routesKeylessCommands(t, d)
 		}
@@ -123,11 +130,30 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	first.kill()
 	second := switched(first)
 	count("2", 30*time.Second)
-	if err := seed.r.Do(ctx, "RL.CLUSTER", "TRANSFER").Err(); err != nil {
-		t.Fatal(err)
+	transfer := func(from *node) *node {
+		t.Helper()
+		if err := seed.r.Do(ctx, "RL.CLUSTER", "TRANSFER").Err(); err != nil {
+			t.Fatal(err)
+		}
+		return switched(from)
 	}
-	switched(second)
+	third := transfer(second)
 	count("3", 0)
+	transfer(third) // back, so that every client is connected to the leader, whether it has followed or not
+	count("4", 0)
+
+	// A stopped process closes no connection, like a lost machine. A client may resend a call that has timed out.
+	c.start(first)
+	c.awaitCaughtUp(first)
+	second.cmd.Process.Signal(syscall.SIGSTOP)
+	stopped := time.Now()
+	for _, name := range slices.Sorted(maps.Keys(hit)) {
+		eventually(t, 2*time.Minute, name+" finds the new leader", func() bool {
+			n, _ := strconv.Atoi(hit[name]())
+			return n >= 5
+		})
+		t.Logf("%s works after %v", name, time.Since(stopped).Round(time.Second))
+	}
 }
 
 func routesKeylessCommands(t *testing.T, d *lineDriver) {
@@ -145,4 +171,39 @@ func routesKeylessCommands(t *testing.T, d *lineDriver) {
 			t.Errorf("%s: %s", step[0], got)
 		}
 	}
+}
+
+// The manual's HAProxy moves a client with one address off a node that is killed, and off one that falls silent.
+func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
+	c := startPatientCluster(t, 3)
+	front := addr(reservePorts(t, 1)[0])
+	config := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindStringSubmatch(readText(t, "../docs/clients.md"))[1]
+	config = strings.NewReplacer(addr(6380), front, addr(6381), c.nodes[0].resp, addr(6382), c.nodes[1].resp, addr(6383), c.nodes[2].resp).Replace(config)
+	launchBinary(t, testenv.Program(t, "haproxy"), nil, t.TempDir(), "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
+	r := redis.NewClient(&redis.Options{Addr: front, PoolSize: 1, MaxRetries: -1, ReadTimeout: 2 * time.Second})
+	defer r.Close()
+	take := func(id string, remaining int64) (through *node) {
+		t.Helper()
+		var reply []int64
+		eventually(t, time.Minute, "the call is answered", func() bool {
+			reply, _ = r.Do(t.Context(), "RL.TAKE", "k", "log:5/1h", "ID", id).Int64Slice()
+			server := r.Info(t.Context(), "server").Val()
+			i := slices.IndexFunc(c.nodes, func(nd *node) bool { return strings.Contains(server, "tcp_port:"+portOf(nd.resp)+"\r") })
+			if i >= 0 {
+				through = c.nodes[i]
+			}
+			return reply != nil && i >= 0
+		})
+		if reply[2] != remaining {
+			t.Fatalf("%s: %v, want %d left", id, reply, remaining)
+		}
+		return through
+	}
+	killed := take("a", 4)
+	killed.kill()
+	silent := take("b", 3)
+	c.start(killed)
+	c.awaitCaughtUp(killed)
+	silent.cmd.Process.Signal(syscall.SIGSTOP)
+	take("c", 2)
 }

@@ -34,4 +34,9 @@ jobs:
         run: |
           .ci/setup /opt/limitd-tools
           echo /opt/limitd-tools/env/bin >> "$GITHUB_PATH"
+      - name: Install what only the nightly suites need
+        run: |
+          apt-get install -y --no-install-recommends default-jdk-headless maven
+          micromamba create -q -y -p /opt/rust -c conda-forge rust
+          echo /opt/rust/bin >> "$GITHUB_PATH"
       - run: make nightly

@@ -3,12 +3,15 @@ import sys
 from typing import Any
 
 import redis
+from redis.backoff import NoBackoff
+from redis.retry import Retry
 
-ca, password, cluster_port, sentinel_port = sys.argv[1:]
+ca, password, cluster_port, sentinel_ports = sys.argv[1:]
 login: dict[str, Any] = {"ssl": True, "ssl_ca_certs": ca, "password": password, "socket_timeout": 5}
+sentinels = [("127.0.0.1", int(port)) for port in sentinel_ports.split(",")]
 clients = {
     "redis-py/cluster": redis.RedisCluster("127.0.0.1", int(cluster_port), **login),
-    "redis-py/sentinel": redis.Sentinel([("127.0.0.1", int(sentinel_port))], sentinel_kwargs=login, **login).master_for("mymaster"),
+    "redis-py/sentinel": redis.Sentinel(sentinels, sentinel_kwargs={**login, "retry": Retry(NoBackoff(), 0)}, **login).master_for("mymaster"),
 }
 
 print(*clients, flush=True)
@@ -19,5 +22,5 @@ for line in sys.stdin:
             print(repr(clients[name].execute_command(*key.split(","))), flush=True)
         else:
             print(clients[name].eval("return redis.call('incr', KEYS[1])", 1, key), flush=True)
-    except redis.RedisError as err:
+    except (redis.RedisError, redis.exceptions.RedisClusterException) as err:
         print("error", repr(err), flush=True)

@@ -5,6 +5,7 @@ import io.lettuce.core.api.sync.RedisScriptingCommands;
 import io.lettuce.core.cluster.ClusterClientOptions;
 import io.lettuce.core.cluster.ClusterTopologyRefreshOptions;
 import io.lettuce.core.cluster.RedisClusterClient;
+import io.lettuce.core.masterreplica.MasterReplica;
 import java.io.OutputStream;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -13,9 +14,10 @@ import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import java.util.TreeMap;
 import java.util.function.BinaryOperator;
+import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.redisson.Redisson;
 import org.redisson.api.RScript;
 import org.redisson.client.codec.StringCodec;
@@ -60,17 +62,19 @@ public final class Modes {
     trust(Path.of(args[0]));
     String password = args[1];
     int cluster = Integer.parseInt(args[2]);
-    int sentinel = Integer.parseInt(args[3]);
+    List<Integer> sentinels = Stream.of(args[3].split(",")).map(Integer::valueOf).toList();
     Map<String, BinaryOperator<String>> clients = new TreeMap<>();
 
     var login = DefaultJedisClientConfig.builder().password(password).sslOptions(SslOptions.defaults()).timeoutMillis((int) TIMEOUT.toMillis()).build();
     clients.put("Jedis/sentinel", counting(RedisSentinelClient.builder().masterName("mymaster")
-        .sentinels(Set.of(new HostAndPort(HOST, sentinel))).clientConfig(login).sentinelClientConfig(login).build()));
+        .sentinels(sentinels.stream().map(port -> new HostAndPort(HOST, port)).collect(Collectors.toSet())).clientConfig(login).sentinelClientConfig(login).build()));
 
-    RedisURI sentinelUri = RedisURI.Builder.redis(HOST, sentinel).withSsl(true).withPassword(password.toCharArray()).build();
-    RedisURI master = RedisURI.builder().withSentinel(sentinelUri).withSentinelMasterId("mymaster")
-        .withSsl(true).withPassword(password.toCharArray()).withTimeout(TIMEOUT).build();
-    clients.put("Lettuce/sentinel", counting(RedisClient.create(master).connect().sync()));
+    RedisURI master = RedisURI.Builder.redis(HOST).withSsl(true).withPassword(password.toCharArray()).withTimeout(TIMEOUT).build();
+    master.setSentinelMasterId("mymaster");
+    for (int port : sentinels) {
+      master.getSentinels().add(RedisURI.Builder.redis(HOST, port).withSsl(true).withPassword(password.toCharArray()).withTimeout(TIMEOUT).build());
+    }
+    clients.put("Lettuce/sentinel", counting(MasterReplica.connect(RedisClient.create(), io.lettuce.core.codec.StringCodec.UTF8, master).sync()));
 
     RedisClusterClient shard = RedisClusterClient.create(
         RedisURI.Builder.redis(HOST, cluster).withSsl(true).withPassword(password.toCharArray()).withTimeout(TIMEOUT).build());
@@ -79,7 +83,8 @@ public final class Modes {
     clients.put("Lettuce/cluster", counting(shard.connect().sync()));
 
     Config redisson = new Config().setPassword(password);
-    redisson.useSentinelServers().setMasterName("mymaster").addSentinelAddress("rediss://" + HOST + ":" + sentinel).setSentinelPassword(password);
+    redisson.useSentinelServers().setMasterName("mymaster").setSentinelPassword(password)
+        .addSentinelAddress(sentinels.stream().map(port -> "rediss://" + HOST + ":" + port).toArray(String[]::new));
     clients.put("Redisson/sentinel", counting(redisson));
     Lines.serve(clients);
   }
