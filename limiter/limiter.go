@@ -157,7 +157,8 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[engine.Contested]map[engine.Obstacle]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
-	l.stopped.Add(4)
+	l.stopped.Add(5)
+	go l.watchHolds()
 	go l.watchDocument()
 	go l.runAbandons()
 	go l.runRounds()

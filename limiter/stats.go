@@ -17,6 +17,7 @@ type Stats struct {
 	TableBytes                                int64
 	Rounds, RoundCalls                        uint64
 	Overruns, LateCommits                     uint64 // commits above the held amount, and after expiry
+	ChargedOnExpiry                           uint64 // holds that this node, as the leader, committed because nobody settled them
 	Leases, LeasedUnits                       uint64 // grants, without repeats
 	Unrecorded                                uint64 // units that no total had room for, or that on_error answered
 	Waiters                                   int    // calls that are waiting for admission now
@@ -28,6 +29,7 @@ type counters struct {
 	allowed, denied, deniedLocal atomic.Uint64
 	others                       atomic.Uint64 // answers that neither allow nor deny
 	degraded                     atomic.Uint64 // answers by on_error
+	chargedOnExpiry              atomic.Uint64
 	status                       [engine.Statuses]atomic.Uint64
 	rounds, roundCalls           atomic.Uint64
 	ops                          engine.Counters
@@ -81,7 +83,7 @@ func (l *Limiter) Stats() Stats {
 		Allowed: s.allowed.Load(), Denied: s.denied.Load(), DeniedLocal: s.deniedLocal.Load(),
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),
-		Keys: uint64(keys), TableBytes: tab.Bytes(),
+		Keys: uint64(keys), TableBytes: tab.Bytes(), ChargedOnExpiry: s.chargedOnExpiry.Load(),
 		Rounds: s.rounds.Load(), RoundCalls: s.roundCalls.Load(), Async: l.asyncStats(), Regional: l.regionalStats(),
 	}
 }

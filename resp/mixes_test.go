@@ -45,6 +45,7 @@ func TestMixesOfFeatures(t *testing.T) {
 					mixSteps[m.rnd.IntN(len(mixSteps))](m)
 					m.checkBooks()
 				}
+				m.checkJobs()
 				seen["answered early"] += int(m.clusters[1].Leader.Stats().Async.Calls)
 				seen["admitted regionally"] += int(m.clusters[1].Follower.Stats().Regional.Admitted)
 			})
@@ -54,6 +55,7 @@ func TestMixesOfFeatures(t *testing.T) {
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst",
 		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed", "admitted regionally",
+		"charged on expiry", "charged on expiry at full memory", "charged on expiry after an edit", "job committed late",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -64,7 +66,7 @@ func TestMixesOfFeatures(t *testing.T) {
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
 	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate},
-	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).provide},
+	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).provide, (*mix).startJob, (*mix).endJob},
 )
 
 const mixWindow = time.Minute
@@ -117,6 +119,7 @@ type mix struct {
 	doubtful  map[string]int  // units that degraded calls may have been charged
 	ledger    mixLedger
 	provider  mixProvider
+	jobs      mixJobs
 }
 
 type mixOverride struct {
@@ -196,6 +199,7 @@ func (m *mix) edit() {
 		return
 	}
 	m.limit, m.atCommit = 3+m.rnd.IntN(6), m.rnd.IntN(3) > 0
+	m.jobs.onExpiry = oneOf(m, "charge", "charge", "free")
 	head := fmt.Sprintf("[policy.api]\non_error = %q\nattributes = {key = \"secret\", email = \"email\"}\n", oneOf(m, "closed", "open", "local"))
 	rule := func(name, by, rest string) string {
 		return fmt.Sprintf("[[policy.api.rule]]\nname = %q\nby = %q\n%s\n", name, by, strings.ReplaceAll(rest, "; ", "\n"))
@@ -220,7 +224,7 @@ func (m *mix) edit() {
 			`limits = "fixed:2/1m"; charge = "commit"; cost = "tokens"`, `limits = "log:2/1h"; charge = "failure"`))
 	}
 	for i, text := range []string{plain, shadowed} {
-		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text+pacedPolicy+m.billedPolicy(i == 1 && m.async))); err != nil {
+		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text+pacedPolicy+m.jobsPolicy(i == 1 && m.async)+m.billedPolicy(i == 1 && m.async))); err != nil {
 			m.failf("%s\n%v", text, err)
 		}
 	}

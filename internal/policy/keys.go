@@ -62,6 +62,7 @@ var documentKeys = defineKeys(nil, []keyDefinition{
 
 var policyKeys = defineKeys([]string{"rule"}, []keyDefinition{
 	{"on_error", schema.Enum(onErrorNames...), "What a check does without a quorum. Default: closed."},
+	{"on_expiry", schema.Enum(onExpiryNames...), "Whether a hold that is never settled costs nothing, or its estimate. Default: free."},
 	{"durability", schema.Enum(durabilityNames...), "Whether a check waits for its commit. Default: that of the user."},
 	{"headers", schema.Enum(headerNames...), "The rate limit headers of HTTP responses. Default: all."},
 	{"attributes", schema.Map(typeValue), "The type of each attribute that is not text."},

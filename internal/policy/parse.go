@@ -79,12 +79,15 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	p := &Policy{
 		Name: name, index: map[string]int{},
 		OnError:  OnError(n.get("on_error").choice(onErrorNames)),
+		OnExpiry: OnExpiry(n.get("on_expiry").choice(onExpiryNames)),
 		Headers:  Headers(n.get("headers").choice(headerNames)),
 		Refunds:  n.get("refunds").boolean(),
 		Regional: regional(n.get("regional")),
 	}
 	c.doc.NeedsLevel5 = c.doc.NeedsLevel5 || n.get("refunds").present() || p.Regional > 0
+	c.doc.NeedsLevel6 = c.doc.NeedsLevel6 || n.get("on_expiry").present()
 	c.doc.HasRegional = c.doc.HasRegional || p.Regional > 0
+	c.doc.ChargesHolds = c.doc.ChargesHolds || p.OnExpiry == ExpiryCharges
 	if d := n.get("durability"); d.present() {
 		p.Durability, c.doc.NeedsLevel4 = Sync+Durability(d.choice(durabilityNames)), true
 	}
@@ -124,6 +127,7 @@ func (c *compiler) compilePolicy(name string, n node) *Policy {
 	c.warnOfUnbilled(items)
 	c.checkDeclarations(n.get("attributes"))
 	reviewOnError(p, n.get("on_error").into(&c.doc.Warnings))
+	reviewOnExpiry(p, n.get("on_expiry").into(&c.doc.Warnings))
 	reviewRegional(p, n.get("regional").into(&c.doc.Warnings))
 	return p
 }

@@ -40,13 +40,14 @@ type Document struct {
 
 	byScope map[string]*Rule // see RuleOf
 
-	UsesAlways  bool // a rule has charge = "always", which older releases cannot read
-	NeedsLevel4 bool // it has another key or limit that they cannot read
-	NeedsLevel5 bool // it has refunds, regional, notify_left or path:lower
-	NeedsLevel6 bool // it has bill
-	HasRegional bool
-	Unsafe      Problems // settings that [Load] has dropped, because they would switch limits off
-	Warnings    Problems // valid settings that limit less than they seem to
+	UsesAlways   bool // a rule has charge = "always", which older releases cannot read
+	NeedsLevel4  bool // it has another key or limit that they cannot read
+	NeedsLevel5  bool // it has refunds, regional, notify_left or path:lower
+	NeedsLevel6  bool // it has bill or on_expiry
+	HasRegional  bool
+	ChargesHolds bool     // a policy has on_expiry = "charge"
+	Unsafe       Problems // settings that [Load] has dropped, because they would switch limits off
+	Warnings     Problems // valid settings that limit less than they seem to
 }
 
 // Names returns the names of the policies, sorted.
@@ -70,6 +71,7 @@ func (d *Document) Sharing(policy, rule string) []string {
 type Policy struct {
 	Name           string
 	OnError        OnError
+	OnExpiry       OnExpiry
 	Durability     Durability
 	Headers        Headers
 	Refunds        bool              // a check with an ID stores what a refund needs
@@ -187,6 +189,14 @@ const (
 	Async
 )
 
+// OnExpiry says what becomes of a hold that nobody settles.
+type OnExpiry uint8
+
+const (
+	ExpiryFrees OnExpiry = iota
+	ExpiryCharges
+)
+
 const (
 	FailClosed OnError = iota
 	FailOpen
@@ -232,12 +242,13 @@ const (
 )
 
 var (
-	onErrorNames = []string{"closed", "open", "local"}
-	headerNames  = []string{"all", "retry-after", "none"}
-	chargeNames  = []string{"now", "commit", "failure", "force", "always"}
-	modeNames    = []string{"enforce", "shadow", "flag"}
-	reasonNames  = []string{"rate", "quota", "budget", "overload", "blocked", "ok", "exempt", "degraded", "banned"}
-	missingNames = []string{"error", "skip", "shared"}
+	onErrorNames  = []string{"closed", "open", "local"}
+	onExpiryNames = []string{"free", "charge"}
+	headerNames   = []string{"all", "retry-after", "none"}
+	chargeNames   = []string{"now", "commit", "failure", "force", "always"}
+	modeNames     = []string{"enforce", "shadow", "flag"}
+	reasonNames   = []string{"rate", "quota", "budget", "overload", "blocked", "ok", "exempt", "degraded", "banned"}
+	missingNames  = []string{"error", "skip", "shared"}
 
 	durabilityNames = []string{"sync", "async"}
 )

@@ -102,3 +102,11 @@ func reviewOnError(p *Policy, at node) {
 		}
 	}
 }
+
+// reviewOnExpiry warns if an unsettled hold would have nothing to charge.
+func reviewOnExpiry(p *Policy, at node) {
+	awaitsCommit := func(r *Rule) bool { return r.Charge.Deferred() || r.Ratio.Window > 0 }
+	if p.OnExpiry == ExpiryCharges && !slices.ContainsFunc(p.Rules, awaitsCommit) {
+		at.fail(`this has no effect, because no rule has charge = "commit", charge = "failure" or failure_ratio`)
+	}
+}

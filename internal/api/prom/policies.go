@@ -16,6 +16,7 @@ func (c collector) policies(s scrape) {
 	s.gauge("waiters", "Calls that are blocked by WAIT.", float64(st.Waiters))
 	s.counter("hold_overruns_total", "Commits that charged more than was held.", st.Overruns)
 	s.counter("hold_late_commits_total", "Commits of holds that had expired.", st.LateCommits)
+	s.counter("holds_charged_on_expiry_total", "Holds that nobody settled, and that this node committed at their estimate.", st.ChargedOnExpiry)
 	s.counter("unrecorded_units_total", "Units that are missing from totals, because the leader had no room for them or on_error answered their calls.", st.Unrecorded)
 	s.counter("quota_leases_total", "Quota leases granted, without repeats.", st.Leases)
 	s.counter("quota_leased_units_total", "Units in those leases, including any that were returned later.", st.LeasedUnits)

@@ -71,6 +71,7 @@ var commands = map[string]*command{
 	CommandCommitted:      {since: fsm.VersionAsync, args: 2, readOnly: true, run: (*Round).committed},
 	CommandCatchUp:        {since: fsm.VersionTxn, routine: true, run: func(*Round, *Call, [][]byte) Reply { return Reply{} }},
 	commandAbandon:        {since: fsm.VersionTxn, args: 2, routine: true, run: (*Round).abandonHold},
+	commandChargeHold:     {since: fsm.VersionBill, args: 2, routine: true, run: fallible((*Round).chargeHold)},
 	commandReport:         {since: fsm.VersionLedger, args: 3, routine: true, run: fallible((*Round).report)},
 	CommandRefund:         {since: fsm.VersionLedger, args: 4, frees: true, routine: true, run: fallible((*Round).refundCheck)},
 	CommandAdjust:         {since: fsm.VersionLedger, args: 6, run: onKey(4, (*Round).adjust)},

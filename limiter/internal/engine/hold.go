@@ -59,7 +59,7 @@ func (c *Call) Reserves() bool { return c.Op != Settle && c.namesHold() }
 
 func (c *Call) namesHold() bool { return c.Body != nil && len(c.Body.Hold.Name) > 0 }
 
-// holdRecord is a stored hold. It is kept for IDTTL after it expires or is settled.
+// holdRecord is a stored hold. It is kept for IDTTL after it expires or is settled; see also hold_expiry.go.
 type holdRecord struct {
 	record.Hold
 	ns uint8 // of its claims
@@ -169,8 +169,12 @@ func (r *Round) putHold(c *Call, h *holdRecord) {
 			h.Digest = [16]byte{}
 		}
 	}
+	expiry := h.Until + int64(r.e.cfg.IDTTL)
+	if h.Charges && !h.Settled {
+		expiry = forever
+	}
 	r.tx.Scratch = h.Append(r.tx.Scratch[:0])
-	r.put(c, r.holdKey(c, h.ns), record.HoldSubkey(uint64(c.Owner)), r.tx.Scratch, h.Until+int64(r.e.cfg.IDTTL))
+	r.put(c, r.holdKey(c, h.ns), record.HoldSubkey(uint64(c.Owner)), r.tx.Scratch, expiry)
 }
 
 // readHold takes a hold that it cannot decode for a settled one, so that its name stays in use.

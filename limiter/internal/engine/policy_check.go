@@ -91,6 +91,7 @@ func (r *Round) admit(c *Call, reserves bool, digest [16]byte) {
 	var h *holdRecord
 	if reserves {
 		h = r.newHold(c, record.PolicySpace, digest)
+		h.Charges = c.Body.Check.planned.OnExpiry == policy.ExpiryCharges
 	}
 	r.atomically(c, func() {
 		charged := r.chargeCheck(c, h)

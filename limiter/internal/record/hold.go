@@ -12,6 +12,7 @@ import (
 type Hold struct {
 	Settled bool
 	Legacy  bool     // it has the layout from before feature level 5, without Bill and Counting
+	Charges bool     // on_expiry = "charge": it is stored until it is settled; never with Legacy
 	Digest  [16]byte // of the call that reserved
 	Until   int64
 	Answer  []byte // to that call, as in a forwarded reply
@@ -68,6 +69,7 @@ const (
 	holdSettled = 0
 	holdV1      = 1
 	holdV2      = 2
+	holdCharges = 3 // with the layout of holdV2
 )
 
 // Append encodes the record.
@@ -79,6 +81,8 @@ func (h *Hold) Append(dst []byte) []byte {
 		return append(dst, holdSettled)
 	case h.Legacy:
 		dst = append(dst, holdV1)
+	case h.Charges:
+		dst = append(dst, holdCharges)
 	default:
 		dst = append(dst, holdV2)
 	}
@@ -124,7 +128,7 @@ func (cl *Claim) append(dst []byte, legacy bool) []byte {
 func DecodeHold(b []byte, parse ParseLimit) (h Hold, err error) {
 	in := reader{b: b}
 	version := in.byte()
-	if version > holdV2 {
+	if version > holdCharges {
 		in.fail()
 	}
 	if version == holdSettled {
@@ -138,6 +142,7 @@ func DecodeHold(b []byte, parse ParseLimit) (h Hold, err error) {
 		return h, in.done("hold")
 	}
 	h.Legacy = version == holdV1
+	h.Charges = version == holdCharges
 	copy(h.Digest[:], in.bytes())
 	h.Until, h.Answer = in.varint(), in.bytes()
 	h.Claims = make([]Claim, in.count())
