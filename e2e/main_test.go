@@ -20,6 +20,9 @@ var tools struct {
 	limitd string // the binary under test
 }
 
+// isolatedEnv names the binary under test, in a process that runs one test in its own network namespace.
+const isolatedEnv = "LIMITD_TEST_ISOLATED"
+
 func TestMain(m *testing.M) {
 	logging.Disable()
 	flag.Parse()
@@ -49,7 +52,10 @@ func TestMain(m *testing.M) {
 
 func prepare(dir string) (err error) {
 	tools.dir = dir
-	tools.limitd, err = build("")
+	tools.limitd = os.Getenv(isolatedEnv)
+	if tools.limitd == "" {
+		tools.limitd, err = build("")
+	}
 	return errors.Join(err, logRaces(dir))
 }
 

@@ -12,21 +12,24 @@ var (
 	missingText   = regexp.MustCompile(`^(?:ERR )?attribute ([^:]+) is missing: rule (\S+) needs it`)
 )
 
-// HoldFault explains the error of a gateway's check if a rule needs a hold, and otherwise returns "".
-func HoldFault(err error) string {
+// RuleThatNeedsHold returns the rule that an error of a check without a hold blames, or "".
+func RuleThatNeedsHold(err error) string {
 	m := needsHoldText.FindStringSubmatch(err.Error())
 	if m == nil {
 		return ""
 	}
-	return "rule " + m[1] + " counts failures or concurrent calls, which a gateway cannot report; use an SDK's middleware with settle"
+	return m[1]
 }
 
 // ForwardAuthFault explains the error of a forward-auth check if no request could satisfy
 // the rule, and otherwise returns "".
 func (p *Policy) ForwardAuthFault(err error) string {
+	if rule := RuleThatNeedsHold(err); rule != "" {
+		return "rule " + rule + " counts failures or concurrent calls, which a gateway cannot report; use an SDK's middleware with settle"
+	}
 	m := missingText.FindStringSubmatch(err.Error())
 	if m == nil {
-		return HoldFault(err)
+		return ""
 	}
 	supplied := func(name string) bool {
 		return slices.Contains([]string{"ip", "method", "host", "path"}, name) || p.RequestHeaders[name] != "" || p.RequestQuery[name] != ""

@@ -14,9 +14,8 @@ import (
 	core "github.com/envoyproxy/go-control-plane/envoy/config/core/v3"
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"limitd/algo"
@@ -28,48 +27,97 @@ import (
 	"limitd/limiter"
 )
 
-// ShouldRateLimit checks the descriptors under the policy that the domain names.
+// ShouldRateLimit checks the descriptors under the policy that the domain names, or settles a hold.
 func (s *Server) ShouldRateLimit(ctx context.Context, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	u, err := s.authenticate(ctx)
 	if err != nil {
 		return nil, s.statusOf(err)
 	}
 	began := time.Now()
-	reply, err := s.decide(u, q)
+	reply, err := s.answer(ctx, u, q)
 	s.stats.Add(1, 1, time.Since(began))
-	if failed, ok := errors.AsType[*service.CallError](err); ok && failed.Status == limiter.NoPolicy {
-		// Like envoyproxy/ratelimit, so that a gateway can be set up before its limits.
-		s.cfg.Service.Metrics.CountError([]byte("NODOMAIN"))
-		reply = &rls.RateLimitResponse{OverallCode: rls.RateLimitResponse_OK}
-		for range q.Descriptors {
-			reply.Statuses = append(reply.Statuses, &rls.RateLimitResponse_DescriptorStatus{Code: rls.RateLimitResponse_OK})
-		}
-	} else if err != nil {
+	if err != nil {
 		return nil, s.statusOf(err)
 	}
 	return reply, nil
 }
 
-func (s *Server) decide(u *auth.User, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
+func (s *Server) answer(ctx context.Context, u *auth.User, q *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	if q.Domain == "" || len(q.Descriptors) == 0 || len(q.Descriptors) > limiter.MaxParts {
 		return nil, fmt.Errorf("a request needs a domain and 1 to %d descriptors", limiter.MaxParts)
 	}
+	if hasEntry(q, settleEntry, costEntry) {
+		return allOK(q), s.settle(u, q)
+	}
+	reserves := hasEntry(q, holdEntry)
+	reply, err := s.check(ctx, u, q, reserves)
+	failed, isCallError := errors.AsType[*service.CallError](err)
+	if !isCallError || failed.Status != limiter.NoPolicy || reserves {
+		return reply, err
+	}
+	if err := strayEntry(q, nil); err != nil {
+		return nil, err
+	}
+	// Like envoyproxy/ratelimit, so that a gateway can be set up before its limits.
+	s.cfg.Service.Metrics.CountError([]byte("NODOMAIN"))
+	return allOK(q), nil
+}
+
+func allOK(q *rls.RateLimitRequest) *rls.RateLimitResponse {
+	reply := &rls.RateLimitResponse{OverallCode: rls.RateLimitResponse_OK}
+	for range q.Descriptors {
+		reply.Statuses = append(reply.Statuses, &rls.RateLimitResponse_DescriptorStatus{Code: rls.RateLimitResponse_OK})
+	}
+	return reply
+}
+
+func (s *Server) check(ctx context.Context, u *auth.User, q *rls.RateLimitRequest, reserves bool) (*rls.RateLimitResponse, error) {
 	p, err := s.cfg.Service.GatewayPolicy(u, envoyconf.Name(q.Domain))
 	if err != nil {
 		return nil, err
 	}
+	if err := strayEntry(q, p); err != nil {
+		return nil, err
+	}
+	var hold limiter.Hold
+	if reserves {
+		hold, err = s.takeHold(q)
+		if err != nil {
+			return nil, err
+		}
+	}
 	chunk, call := service.NewCall(limiter.Check)
 	defer service.Recycle(chunk)
 	call.Body = chunk.NewCheck([]byte(p.Name))
+	call.Body.Hold = hold
 	k := call.Body.Check
 	for i, d := range q.Descriptors {
 		if err := describe(k.AddItem(int64(max(1, q.HitsAddend))), d, p); err != nil {
 			return nil, fmt.Errorf("descriptor %d: %w", i, err)
 		}
 	}
-	if err := s.cfg.Service.Decide(u, chunk, 0, nil); err != nil {
+	err = s.cfg.Service.Decide(u, chunk, 0, nil)
+	if reserves {
+		s.abandonIfUnheard(ctx, u, hold.Name, k, err)
+	}
+	if err != nil {
 		return nil, err
 	}
+	reply := s.replyTo(k)
+	switch {
+	case reserves && granted(k):
+		reply.DynamicMetadata = metadataOf("hold", string(hold.Name))
+	case !k.Allowed && k.Rule != "":
+		reply.DynamicMetadata = metadataOf("rule", k.Rule)
+	}
+	return reply, nil
+}
+
+func metadataOf(key, value string) *structpb.Struct {
+	return &structpb.Struct{Fields: map[string]*structpb.Value{key: structpb.NewStringValue(value)}}
+}
+
+func (s *Server) replyTo(k *limiter.PolicyCheck) *rls.RateLimitResponse {
 	reply := &rls.RateLimitResponse{OverallCode: codeOf(&k.Result)}
 	for i := range k.Items {
 		reply.Statuses = append(reply.Statuses, descriptorStatus(&k.Items[i].Result))
@@ -80,7 +128,7 @@ func (s *Server) decide(u *auth.User, q *rls.RateLimitRequest) (*rls.RateLimitRe
 	if flags := k.Flags(); k.Allowed && flags != nil {
 		reply.RequestHeadersToAdd = []*core.HeaderValue{{Key: rateheader.Flags, Value: strings.Join(flags, ",")}}
 	}
-	return reply, nil
+	return reply
 }
 
 // describe fills an item from a descriptor.
@@ -183,26 +231,3 @@ func currentLimit(r *limiter.Result) *rls.RateLimitResponse_RateLimit {
 }
 
 func clamp(n int64) uint32 { return uint32(min(n, math.MaxUint32)) }
-
-// statusOf counts an error and gives it a gRPC code. Unavailable is safe to retry.
-func (s *Server) statusOf(err error) error {
-	code, prefix := codes.InvalidArgument, "ERR"
-	switch failed, ok := errors.AsType[*service.CallError](err); {
-	case err == auth.ErrNoAuth:
-		code, prefix = codes.Unauthenticated, "NOAUTH"
-	case err == auth.ErrCommand || err == auth.ErrPolicy:
-		code, prefix = codes.PermissionDenied, "NOPERM"
-	case policy.HoldFault(err) != "":
-		code, err = codes.FailedPrecondition, errors.New(policy.HoldFault(err))
-	case !ok || failed.Status == limiter.Invalid:
-	case failed.Status == limiter.InDoubt:
-		code, prefix = codes.DeadlineExceeded, "INDOUBT"
-	case failed.Status.Code() == "err":
-		code = codes.FailedPrecondition
-	default:
-		code, prefix = codes.Unavailable, strings.ToUpper(failed.Status.Code())
-	}
-	s.cfg.Service.Metrics.CountError([]byte(prefix))
-	s.cfg.Service.Refusals.Note(err.Error(), "grpc")
-	return status.Error(code, err.Error())
-}

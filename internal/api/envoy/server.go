@@ -6,13 +6,16 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log/slog"
 	"net"
 	"net/netip"
 	"strings"
+	"sync"
 	"time"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"golang.org/x/net/netutil"
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/encoding"
@@ -49,18 +52,26 @@ type Config struct {
 	Ready    func() error // why the node cannot get a call admitted, or nil
 	TLS      *tls.Config  // nil: plaintext
 	Dialects rateheader.Dialects
+	Log      *slog.Logger // may be nil
 }
 
 // Server serves gRPC.
 type Server struct {
-	cfg   Config
-	grpc  *grpc.Server
-	stats *metrics.Command
+	cfg    Config
+	grpc   *grpc.Server
+	stats  *metrics.Command
+	logged map[string]*rate.Sometimes // by error code
+
+	retrySlots chan struct{} // one for each settlement that waits for the cluster
+	retrying   sync.WaitGroup
+	stopped    context.Context
+	stop       context.CancelFunc
 }
 
 // New returns a server that is not listening yet.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, stats: cfg.Service.Metrics.Command("grpc.ratelimit")}
+	s := &Server{cfg: cfg, stats: cfg.Service.Metrics.Command("grpc.ratelimit"), logged: logLimits(), retrySlots: make(chan struct{}, maxRetrying)}
+	s.stopped, s.stop = context.WithCancel(context.Background())
 	options := []grpc.ServerOption{
 		grpc.MaxConcurrentStreams(maxStreams), grpc.MaxRecvMsgSize(maxMessageBytes), grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.ConnectionTimeout(handshakeTimeout), grpc.NumStreamWorkers(workers), grpc.StaticConnWindowSize(connWindow),
@@ -86,14 +97,16 @@ func (s *Server) Serve(ln net.Listener) error {
 	return nil
 }
 
-// Drain stops accepting and gives running calls up to d. A nil server is already stopped.
+// Drain stops accepting and gives running calls and settlements up to d. A nil server is already stopped.
 func (s *Server) Drain(d time.Duration) {
 	if s == nil {
 		return
 	}
+	defer s.stop()
 	done := make(chan struct{})
 	go func() {
 		s.grpc.GracefulStop()
+		s.retrying.Wait()
 		close(done)
 	}()
 	select {

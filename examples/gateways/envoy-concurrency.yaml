@@ -1,0 +1,75 @@
+# Two requests at a time for each client of an application on port 3000, with the policy "permits" of envoy-holds.toml.
+static_resources:
+  listeners:
+    - address:
+        socket_address: { address: 127.0.0.1, port_value: 8080 }
+      filter_chains:
+        - filters:
+            - name: envoy.filters.network.http_connection_manager
+              typed_config:
+                "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+                stat_prefix: edge
+                use_remote_address: true
+                xff_num_trusted_hops: 0 # the number of HTTP load balancers in front
+                route_config:
+                  virtual_hosts:
+                    - name: app
+                      domains: ["*"]
+                      routes:
+                        - match: { prefix: / }
+                          route:
+                            cluster: app
+                            timeout: 0s
+                            max_stream_duration: { max_stream_duration: 50s } # below limitd.hold
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                              rate_limits:
+                                - actions: # reserve
+                                    - generic_key: { descriptor_key: limitd.hold, descriptor_value: 1m }
+                                    - remote_address: {}
+                                - apply_on_stream_done: true # settle
+                                  hits_addend: { format: "%RESPONSE_CODE%" }
+                                  actions:
+                                    - metadata:
+                                        descriptor_key: limitd.settle
+                                        metadata_key: { key: envoy.filters.http.ratelimit, path: [{ key: hold }] }
+                http_filters:
+                  - name: envoy.filters.http.ratelimit
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
+                      domain: permits
+                      timeout: 1.5s # above limits.request_timeout
+                      failure_mode_deny: true
+                      status_on_error: { code: ServiceUnavailable }
+                      rate_limit_service:
+                        transport_api_version: V3
+                        grpc_service:
+                          envoy_grpc: { cluster_name: limitd }
+                          initial_metadata:
+                            - { key: authorization, value: "Bearer gateway:change-me" }
+                  - name: envoy.filters.http.router
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+    - name: app
+      load_assignment:
+        cluster_name: app
+        endpoints:
+          - lb_endpoints:
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 3000 } } }
+    - name: limitd
+      connect_timeout: 0.5s
+      typed_extension_protocol_options:
+        envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+          "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+          explicit_http_config: { http2_protocol_options: {} }
+      health_checks:
+        - { timeout: 1s, interval: 1s, no_traffic_interval: 1s, unhealthy_threshold: 1, healthy_threshold: 1, grpc_health_check: {} }
+      load_assignment:
+        cluster_name: limitd
+        endpoints:
+          - lb_endpoints: # one for each node
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9381 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9382 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9383 } } }

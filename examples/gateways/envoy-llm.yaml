@@ -1,0 +1,119 @@
+# A token budget for an OpenAI-style API on port 3000, with the policy "tokens" of envoy-holds.toml.
+static_resources:
+  listeners:
+    - address:
+        socket_address: { address: 127.0.0.1, port_value: 8080 }
+      filter_chains:
+        - filters:
+            - name: envoy.filters.network.http_connection_manager
+              typed_config:
+                "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+                stat_prefix: edge
+                use_remote_address: true
+                xff_num_trusted_hops: 0 # the number of HTTP load balancers in front
+                access_log:
+                  - name: envoy.access_loggers.stdout
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.access_loggers.stream.v3.StdoutAccessLog
+                      log_format:
+                        json_format:
+                          tenant: "%REQ(x-tenant)%"
+                          status: "%RESPONSE_CODE%"
+                          tokens: "%DYNAMIC_METADATA(llm:tokens)%"
+                          denied_by: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:rule)%"
+                route_config:
+                  virtual_hosts:
+                    - name: app
+                      domains: ["*"]
+                      routes:
+                        - match: { path: /v1/chat/completions }
+                          route:
+                            cluster: app
+                            timeout: 0s
+                            max_stream_duration: { max_stream_duration: 540s } # below limitd.hold
+                          request_headers_to_remove: [accept-encoding] # the usage must be readable
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                              rate_limits:
+                                - actions: # reserve
+                                    - generic_key: { descriptor_key: limitd.hold, descriptor_value: 10m }
+                                    - generic_key: { descriptor_key: tokens, descriptor_value: "8000" }
+                                    - request_headers: { header_name: x-tenant, descriptor_key: tenant, skip_if_absent: true }
+                                - apply_on_stream_done: true # settle
+                                  hits_addend: { format: "%RESPONSE_CODE%" }
+                                  actions:
+                                    - metadata:
+                                        descriptor_key: limitd.settle
+                                        metadata_key: { key: envoy.filters.http.ratelimit, path: [{ key: hold }] }
+                                    - generic_key: { descriptor_key: limitd.ok, descriptor_value: 200-299 }
+                                    - generic_key: { descriptor_key: limitd.free, descriptor_value: "400-503,529" }
+                                - apply_on_stream_done: true # the actual cost, if the response has stated it
+                                  hits_addend: { format: "%DYNAMIC_METADATA(llm:tokens)%" }
+                                  actions:
+                                    - generic_key: { descriptor_key: limitd.cost, descriptor_value: tokens }
+                http_filters:
+                  # Any filter will do that authenticates the caller and replaces x-tenant.
+                  - name: envoy.filters.http.api_key_auth
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.api_key_auth.v3.ApiKeyAuth
+                      credentials: [{ client: acme, key: acme-change-me }]
+                      key_sources: [{ header: authorization }]
+                      forwarding: { header: x-tenant, hide_credentials: true }
+                  - name: envoy.filters.http.ratelimit
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
+                      domain: tokens
+                      timeout: 1.5s # above limits.request_timeout
+                      failure_mode_deny: true
+                      status_on_error: { code: ServiceUnavailable }
+                      rate_limit_service:
+                        transport_api_version: V3
+                        grpc_service:
+                          envoy_grpc: { cluster_name: limitd }
+                          initial_metadata:
+                            - { key: authorization, value: "Bearer gateway:change-me" }
+                  - name: envoy.filters.http.json_to_metadata
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.json_to_metadata.v3.JsonToMetadata
+                      response_rules:
+                        rules:
+                          - selectors: [{ key: usage }, { key: total_tokens }]
+                            on_present: { metadata_namespace: llm, key: tokens, type: NUMBER }
+                  - name: envoy.filters.http.sse_to_metadata
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.sse_to_metadata.v3.SseToMetadata
+                      response_rules:
+                        content_parser:
+                          name: envoy.content_parsers.json
+                          typed_config:
+                            "@type": type.googleapis.com/envoy.extensions.content_parsers.json.v3.JsonContentParser
+                            rules:
+                              - rule:
+                                  selectors: [{ key: usage }, { key: total_tokens }]
+                                  on_present: { metadata_namespace: llm, key: tokens, type: NUMBER }
+                  - name: envoy.filters.http.router
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+    - name: app
+      load_assignment:
+        cluster_name: app
+        endpoints:
+          - lb_endpoints:
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 3000 } } }
+    - name: limitd
+      connect_timeout: 0.5s
+      typed_extension_protocol_options:
+        envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+          "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+          explicit_http_config: { http2_protocol_options: {} }
+      health_checks:
+        - { timeout: 1s, interval: 1s, no_traffic_interval: 1s, unhealthy_threshold: 1, healthy_threshold: 1, grpc_health_check: {} }
+      load_assignment:
+        cluster_name: limitd
+        endpoints:
+          - lb_endpoints: # one for each node
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9381 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9382 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9383 } } }

@@ -1,0 +1,100 @@
+# A lockout after failed logins, with the policy "logins" of envoy-holds.toml. The application on port 3000
+# takes {"username": ..., "password": ...} at /login, and answers 200 only if the password is right.
+static_resources:
+  listeners:
+    - address:
+        socket_address: { address: 127.0.0.1, port_value: 8080 }
+      filter_chains:
+        - filters:
+            - name: envoy.filters.network.http_connection_manager
+              typed_config:
+                "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+                stat_prefix: edge
+                use_remote_address: true
+                xff_num_trusted_hops: 0 # the number of HTTP load balancers in front
+                normalize_path: true
+                merge_slashes: true
+                path_with_escaped_slashes_action: REJECT_REQUEST
+                route_config:
+                  virtual_hosts:
+                    - name: app
+                      domains: ["*"]
+                      routes:
+                        - match:
+                            # Every spelling of the login, and nothing else: a 200 here clears the user's failures.
+                            safe_regex: { regex: "(?i)/login/?(;[^/]*)?" }
+                            headers: [{ name: ":method", string_match: { safe_regex: { regex: GET|HEAD|OPTIONS } }, invert_match: true }]
+                          route:
+                            cluster: app
+                            max_stream_duration: { max_stream_duration: 20s } # below limitd.hold
+                          typed_per_filter_config:
+                            envoy.filters.http.ratelimit:
+                              "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimitPerRoute
+                              rate_limits:
+                                - actions: # reserve
+                                    - generic_key: { descriptor_key: limitd.hold, descriptor_value: 30s }
+                                    - remote_address: {}
+                                    - metadata:
+                                        descriptor_key: user
+                                        metadata_key: { key: login, path: [{ key: user }] }
+                                        skip_if_absent: true # otherwise a request without a name is not checked
+                                - apply_on_stream_done: true # settle
+                                  hits_addend: { format: "%RESPONSE_CODE%" }
+                                  actions:
+                                    - metadata:
+                                        descriptor_key: limitd.settle
+                                        metadata_key: { key: envoy.filters.http.ratelimit, path: [{ key: hold }] }
+                                    - generic_key: { descriptor_key: limitd.ok, descriptor_value: "200" }
+                        - match: { prefix: / }
+                          route: { cluster: app }
+                          typed_per_filter_config:
+                            envoy.filters.http.json_to_metadata:
+                              "@type": type.googleapis.com/envoy.config.route.v3.FilterConfig
+                              disabled: true
+                http_filters:
+                  - name: envoy.filters.http.json_to_metadata
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.json_to_metadata.v3.JsonToMetadata
+                      request_rules:
+                        allow_content_types_regex: { regex: "application/json(;.*)?" }
+                        rules:
+                          - selectors: [{ key: username }]
+                            on_present: { metadata_namespace: login, key: user, type: STRING }
+                  - name: envoy.filters.http.ratelimit
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.ratelimit.v3.RateLimit
+                      domain: logins
+                      timeout: 1.5s # above limits.request_timeout
+                      failure_mode_deny: true
+                      status_on_error: { code: ServiceUnavailable }
+                      rate_limit_service:
+                        transport_api_version: V3
+                        grpc_service:
+                          envoy_grpc: { cluster_name: limitd }
+                          initial_metadata:
+                            - { key: authorization, value: "Bearer gateway:change-me" }
+                  - name: envoy.filters.http.router
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+  clusters:
+    - name: app
+      load_assignment:
+        cluster_name: app
+        endpoints:
+          - lb_endpoints:
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 3000 } } }
+    - name: limitd
+      connect_timeout: 0.5s
+      typed_extension_protocol_options:
+        envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
+          "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
+          explicit_http_config: { http2_protocol_options: {} }
+      health_checks:
+        - { timeout: 1s, interval: 1s, no_traffic_interval: 1s, unhealthy_threshold: 1, healthy_threshold: 1, grpc_health_check: {} }
+      load_assignment:
+        cluster_name: limitd
+        endpoints:
+          - lb_endpoints: # one for each node
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9381 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9382 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9383 } } }

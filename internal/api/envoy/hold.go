@@ -1,0 +1,108 @@
+package envoy
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
+	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
+
+	"limitd/internal/auth"
+	"limitd/internal/policy"
+	"limitd/internal/service"
+	"limitd/limiter"
+)
+
+// Envoy calls twice for a hold. The first call reserves, and returns the hold's name as dynamic
+// metadata. The second comes when the stream is done, and settles. These entries tell the calls apart.
+const (
+	entryPrefix = "limitd."
+	holdEntry   = "limitd.hold"   // a ttl
+	settleEntry = "limitd.settle" // a hold's name; hits_addend is the response's status
+	okEntry     = "limitd.ok"     // statuses that commit with the outcome ok
+	freeEntry   = "limitd.free"   // statuses that cancel
+	costEntry   = "limitd.cost"   // an attribute; hits_addend is its actual value
+)
+
+// holdError is a fault that has its own code in limitd_errors_total.
+type holdError struct {
+	code string
+	error
+}
+
+func (e holdError) Unwrap() error { return e.error }
+
+func badEntry(format string, args ...any) error {
+	return holdError{"HOLDENTRY", fmt.Errorf(format, args...)}
+}
+
+// hasEntry reports whether any descriptor has one of the keys.
+func hasEntry(q *rls.RateLimitRequest, keys ...string) bool {
+	for _, d := range q.Descriptors {
+		for _, e := range d.Entries {
+			if slices.Contains(keys, e.Key) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// strayEntry refuses a misspelt or misplaced entry, which would turn a hold into a plain check.
+// A policy may use other names with the prefix as attributes. p may be nil.
+func strayEntry(q *rls.RateLimitRequest, p *policy.Policy) error {
+	for _, d := range q.Descriptors {
+		for _, e := range d.Entries {
+			switch {
+			case !strings.HasPrefix(e.Key, entryPrefix) || e.Key == holdEntry:
+			case e.Key == okEntry || e.Key == freeEntry:
+				return badEntry("%s belongs in the descriptor that has %s", e.Key, settleEntry)
+			case p == nil || p.TypeOf(e.Key) == "":
+				return badEntry("unknown entry %.64q; use %s, %s, %s, %s or %s", e.Key, holdEntry, settleEntry, okEntry, freeEntry, costEntry)
+			}
+		}
+	}
+	return nil
+}
+
+// takeHold removes limitd.hold from a request, and returns the hold that it asks for. Its name is
+// random, so that a caller can neither forge nor share one.
+func (s *Server) takeHold(q *rls.RateLimitRequest) (limiter.Hold, error) {
+	if len(q.Descriptors) != 1 {
+		return limiter.Hold{}, badEntry("a request with %s must have one descriptor with all attributes, not %d", holdEntry, len(q.Descriptors))
+	}
+	d := q.Descriptors[0]
+	isHold := func(e *common.RateLimitDescriptor_Entry) bool { return e.Key == holdEntry }
+	i := slices.IndexFunc(d.Entries, isHold)
+	text := d.Entries[i].Value
+	d.Entries = slices.Delete(d.Entries, i, i+1)
+	ttl, err := time.ParseDuration(text)
+	switch longest := s.cfg.Service.MaxHold(); {
+	case slices.ContainsFunc(d.Entries, isHold):
+		return limiter.Hold{}, badEntry("%s is given twice", holdEntry)
+	case err != nil || ttl < time.Millisecond || ttl > longest:
+		return limiter.Hold{}, badEntry("%s is %.64q; write a ttl such as 10m, from 1ms to limits.max_hold (%v)", holdEntry, text, longest)
+	case d.IsNegativeHits || d.HitsAddend != nil && d.HitsAddend.Value == 0:
+		return limiter.Hold{}, badEntry("a descriptor with %s needs a positive hits_addend, or none", holdEntry)
+	}
+	return limiter.Hold{Name: []byte("envoy-" + rand.Text()), TTL: int64(ttl)}, nil
+}
+
+// abandonIfUnheard gives up a hold whose name Envoy will not learn, and so cannot settle.
+// err is the result of its check.
+func (s *Server) abandonIfUnheard(ctx context.Context, u *auth.User, name []byte, k *limiter.PolicyCheck, err error) {
+	failed, isCallError := errors.AsType[*service.CallError](err)
+	inDoubt := isCallError && failed.Status == limiter.InDoubt
+	cancelled := err == nil && granted(k) && ctx.Err() != nil
+	if inDoubt || cancelled {
+		s.settleLater(u, limiter.Hold{Name: name, Action: limiter.Abandon})
+	}
+}
+
+// granted reports whether a check that asked for a hold has got it.
+func granted(k *limiter.PolicyCheck) bool { return k.Allowed && k.Reason != policy.Degraded }
