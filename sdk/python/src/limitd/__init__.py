@@ -4,7 +4,7 @@
     if limits.take("user:42", "100/min").allowed: ...
 
 The web adapters are in limitd.flask, limitd.django, limitd.fastapi and limitd.asgi. limitd.httpx paces outgoing
-requests, and limitd.testing starts a node for an application's tests.
+requests, limitd.litellm is a callback for LiteLLM's proxy, and limitd.testing starts a node for an application's tests.
 """
 
 from ._async import AsyncClient, AsyncHold, AsyncPermit
