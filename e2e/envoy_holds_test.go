@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -46,7 +47,7 @@ func post(ctx context.Context, path, body string, headers ...string) (*http.Resp
 	for pair := range slices.Chunk(headers, 2) {
 		q.Header.Set(pair[0], pair[1])
 	}
-	return (&http.Transport{DisableKeepAlives: true}).RoundTrip(q)
+	return (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(q)
 }
 
 // wantStatus posts a request and reads all of its response.
@@ -97,7 +98,7 @@ func completions(t *testing.T, hanging *atomic.Int64) http.HandlerFunc {
 		case "silence":
 			hang()
 		case "plain":
-			w.Header().Set("Content-Type", "application/json")
+			w.Header().Set("Content-Type", "application/json; charset=utf-8")
 			io.WriteString(w, `{"choices": [], "usage": {"total_tokens": 100}}`)
 		default:
 			w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
@@ -121,7 +122,7 @@ func awaitBill(t *testing.T, c *cluster, want int) {
 	var rows string
 	if !poll(time.Minute, func() bool {
 		rows = fmt.Sprint(c.leader().r.Do(t.Context(), "RL.USAGE", "tokens", "tenant=acme", "RULE", "budget").Val())
-		return strings.Contains(rows, fmt.Sprintf("used %d held 0 ", want)) || strings.Contains(rows, fmt.Sprintf("used:%d", want)) && strings.Contains(rows, "held:0 ")
+		return strings.Count(rows, fmt.Sprintf("used %d held 0 ", want)) == 2 // the counter and the total
 	}) {
 		t.Fatalf("the usage is %s, want %d used", rows, want)
 	}
@@ -218,7 +219,9 @@ func TestDeployEnvoyLockout(t *testing.T) {
 			}
 		})
 		c, _ := startHoldExample(t, "envoy-login.yaml")
-		login := func(user, password string) string { return fmt.Sprintf(`{"username": %q, "password": %q}`, user, password) }
+		login := func(user, password string) string {
+			return fmt.Sprintf(`{"username": %q, "password": %q}`, user, password)
+		}
 		ann := []any{"logins", "user=ann", "remote_address=192.0.2.1"}
 		for range 4 {
 			wantStatus(t, 401, "/login", login("ann", "wrong"))
@@ -251,5 +254,33 @@ func TestDeployEnvoyRefusesAMisspeltHold(t *testing.T) {
 		eventually(t, time.Minute, "a node names the entry", func() bool {
 			return slices.ContainsFunc(c.nodes, func(nd *node) bool { return strings.Contains(nd.out.String(), "limitd.hodl") })
 		})
+	})
+}
+
+// The guide's commands, and its descriptors for a route of one's own.
+func TestDeployEnvoyHoldsPage(t *testing.T) {
+	inOwnNetwork(t, func(t *testing.T) {
+		serveApp(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			io.WriteString(w, `{"usage": {"total_tokens": 4321}}`)
+		})
+		page := readText(t, "../docs/envoy-holds.md")
+		command := func(prefix string) string {
+			return regexp.MustCompile(`(?m)^    (` + prefix + `(.*\\\n)*.*)`).FindStringSubmatch(page)[1]
+		}
+		launch(t, "..", "dev", strings.Fields(command("limitd dev"))[1:]...)
+		awaitAnswer(t, "127.0.0.1:6381")
+		startEnvoy(t, readText(t, "../"+strings.TrimPrefix(command("envoy -c"), "envoy -c ")))
+		toolOutput(t, ".", "sh", "-c", command("curl")+" --fail --noproxy '*'")
+		eventually(t, time.Minute, "the usage is listed", func() bool {
+			listing, _, _ := limitd(t, strings.Fields(command("limitd usage"))[1:]...)
+			return strings.Contains(strings.ReplaceAll(listing, ",", ""), "4321")
+		})
+
+		example := strings.Join(strings.Fields(regexp.MustCompile(` #.*`).ReplaceAllString(readText(t, "../examples/gateways/envoy-concurrency.yaml"), "")), " ")
+		own := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(page)[1]
+		if !strings.Contains(example, strings.Join(strings.Fields(own), " ")) {
+			t.Error("the guide's descriptors are not those of envoy-concurrency.yaml")
+		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -59,11 +60,12 @@ func startEnvoy(t *testing.T, config string) *process {
 	}
 	p := launchBinary(t, "setpriv", nil, "/", "envoy", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs", "--reset-env",
 		testenv.Program(t, "envoy"), "--disable-hot-restart", "--concurrency", "1", "--file-flush-interval-msec", "50", "--config-yaml", config)
+	listener := "127.0.0.1:" + regexp.MustCompile(`port_value: (\d+)`).FindStringSubmatch(config)[1]
 	eventually(t, time.Minute, "Envoy listens", func() bool {
 		if !p.running() {
 			t.Fatal("Envoy has ended")
 		}
-		conn, err := net.Dial("tcp", envoyAddr)
+		conn, err := net.Dial("tcp", listener)
 		if err == nil {
 			conn.Close()
 		}

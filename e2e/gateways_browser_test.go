@@ -35,8 +35,9 @@ fetch("/report", { method: "POST", body: lines.join("") });
 </script>`
 )
 
-func TestDeployGatewaysInABrowser(t *testing.T) {
-	t.Parallel()
+func TestDeployGatewaysInABrowser(t *testing.T) { inOwnNetwork(t, testGatewaysInABrowser) }
+
+func testGatewaysInABrowser(t *testing.T) {
 	chromium, c := testenv.Program(t, "chromium"), newCluster(t, 1, gatewaySettings)
 	nd, mux, report := c.nodes[0], http.NewServeMux(), make(chan string, 1)
 	node := strings.TrimPrefix(c.withHTTP()[nd], "http://")
@@ -58,10 +59,10 @@ func TestDeployGatewaysInABrowser(t *testing.T) {
 
 	edits := []string{
 		":3000", ":" + portOf(app.URL), "https://www.example.com", site.URL, "limitd.default.svc.cluster.local:8380", node,
-		"127.0.0.1:8381", node, "127.0.0.1:8382", node, "127.0.0.1:8383", node,
+		"# allowed_headers", "allowed_headers", "127.0.0.1:8381", node, "127.0.0.1:8382", node, "127.0.0.1:8383", node,
 	}
 	var list, want string
-	for _, name := range []string{"nginx", "ingress", "caddy", "traefik"} {
+	for _, name := range []string{"nginx", "ingress", "caddy", "traefik", "envoy"} {
 		g := startGateway(t, name, net.IP{127, 0, 0, 1}, edits...)
 		list += fmt.Sprintf("[%q, %q],", name, g.addr)
 		want += fmt.Sprintf("%[1]s: 200\n%[1]s: 200\n%[1]s: 429 with Retry-After\n", name)

@@ -74,8 +74,9 @@ func (g *gateway) behindBalancer() {
 
 // Each proxy runs between a load balancer and a node with TLS and passwords, configured as
 // docs/gateways.md says.
-func TestDeployGatewaysInProduction(t *testing.T) {
-	t.Parallel()
+func TestDeployGatewaysInProduction(t *testing.T) { inOwnNetwork(t, testGatewaysInProduction) }
+
+func testGatewaysInProduction(t *testing.T) {
 	dir, ports := t.TempDir(), reservePorts(t, 3)
 	ca := testcert.NewCA(dir, "ca")
 	ca.Issue("node", time.Now().Add(time.Hour), "n1.limitd.test", "127.0.0.1")
@@ -110,10 +111,13 @@ func TestDeployGatewaysInProduction(t *testing.T) {
 	for _, example := range []string{"127.0.0.1:8381", "127.0.0.1:8382", "127.0.0.1:8383"} {
 		edits = append(edits, "http://"+example, "https://"+node, example, node)
 	}
-	for i, name := range []string{"nginx", "ingress", "caddy", "traefik"} {
+	for i, name := range []string{"nginx", "ingress", "caddy", "traefik", "envoy"} {
 		t.Run(name, func(t *testing.T) {
 			g := startGateway(t, name, net.IP{127, 0, byte(i), 2}, edits...)
 			g.resistsForgery()
+			if name == "envoy" { // it counts hops, and so cannot serve clients both ways
+				g = startGateway(t, name, g.client, append(edits, "xff_num_trusted_hops: 0", "xff_num_trusted_hops: 1")...)
+			}
 			g.behindBalancer()
 			for range 2 { // each client has its own count
 				g.client[3]++
@@ -132,6 +136,9 @@ func (g *gateway) resistsForgery() {
 		"X-Original-URL: http://other.example/assets/a", "X-Original-Method: GET", "X-Original-URI: /assets/a",
 	}
 	hiding := append([]string{"Connection: Limitd-Flags, X-Forwarded-For, X-Forwarded-Uri, X-Original-URL"}, forged...)
+	if g.name == "envoy" { // it refuses a request that names X-Forwarded-For there
+		hiding[0] = strings.Replace(hiding[0], " X-Forwarded-For,", "", 1)
+	}
 	g.wantDenied(402, "POST /quota", forged...)
 	for i, want := range []string{"", "", "busy", "busy", "busy"} {
 		if res, body := g.send("GET /", [][]string{forged, hiding}[i%2]...); body != "app flags="+want || res.Header["Limitd-Flags"] != nil {

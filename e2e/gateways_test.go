@@ -53,8 +53,11 @@ func startGateway(t *testing.T, name string, client net.IP, addresses ...string)
 	if name == "ingress" {
 		program = "nginx"
 	}
-	file := map[string]string{"nginx": "nginx.conf", "caddy": "Caddyfile", "traefik": "traefik-dynamic.yaml"}[program]
+	file := map[string]string{"nginx": "nginx.conf", "caddy": "Caddyfile", "traefik": "traefik-dynamic.yaml", "envoy": "envoy-ext-authz.yaml"}[program]
 	text := readText(t, "../examples/gateways/"+file)
+	if name == "envoy" {
+		return &gateway{t, name, startExtAuthz(t, text, edit), client}
+	}
 	if name == "ingress" {
 		text = ingressConfig(t)
 	}
@@ -135,7 +138,9 @@ func (g *gateway) exhaust() {
 	}
 }
 
-func TestDeployGateways(t *testing.T) {
+func TestDeployGateways(t *testing.T) { inOwnNetwork(t, testGateways) }
+
+func testGateways(t *testing.T) {
 	c := newCluster(t, 3, gatewaySettings)
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -151,10 +156,14 @@ func TestDeployGateways(t *testing.T) {
 	document := strings.Replace(readText(t, "../examples/gateways/policy.toml"), "5/1m", "5/1h", 1) + gatewayRules
 	eventually(t, time.Minute, "the policy is applied", func() bool { return c.nodes[0].r.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
 	var gateways []*gateway
-	for i, name := range []string{"nginx", "nginx-open", "caddy", "traefik"} {
+	for i, name := range []string{"nginx", "nginx-open", "caddy", "traefik", "envoy"} {
 		g := startGateway(t, name, net.IP{127, 0, byte(i), 2}, addresses...)
 		g.wantDenied(402, "POST //%71uota/")
-		g.wantDenied(503, "GET /budget")
+		if name == "envoy" { // it would take a 503 for a failed check
+			g.wantDenied(429, "GET /budget")
+		} else {
+			g.wantDenied(503, "GET /budget")
+		}
 		g.exhaust()
 		gateways = append(gateways, g)
 	}
@@ -183,7 +192,9 @@ func TestDeployGateways(t *testing.T) {
 			}
 			return res.StatusCode != http.StatusBadGateway
 		})
-		g.wantDenied(503, "GET /")
+		if g.name != "envoy" { // it replaces limitd's answer with its own
+			g.wantDenied(503, "GET /")
+		}
 	}
 
 	rest[1].kill()

@@ -215,6 +215,17 @@ func TestOperationsNeedAllMembersUpgraded(t *testing.T) {
 	}
 }
 
+func TestOnExpiryWaitsForItsFeatureLevel(t *testing.T) {
+	for level, accepted := range map[int32]bool{fsm.VersionLedger: false, fsm.VersionBill: true} {
+		f := newFake()
+		f.version.Store(level)
+		c := ask(f.limiter(t, nil), setCall(`policy.p = {on_expiry = "free", rule = []}`))
+		if (c.Status == OK) != accepted {
+			t.Errorf("at level %d: %v", level, c.Status)
+		}
+	}
+}
+
 func TestBillWaitsForItsFeatureLevel(t *testing.T) {
 	for level, accepted := range map[int32]bool{fsm.VersionLedger: false, fsm.VersionBill: true} {
 		f := newFake()

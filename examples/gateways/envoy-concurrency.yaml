@@ -48,6 +48,14 @@ static_resources:
                           envoy_grpc: { cluster_name: limitd }
                           initial_metadata:
                             - { key: authorization, value: "Bearer gateway:change-me" }
+                          retry_policy: # a node that is down has charged nothing, so ask another
+                            retry_on: connect-failure
+                            num_retries: 2
+                            retry_back_off: { base_interval: 0.01s }
+                            host_selection_retry_max_attempts: 5
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config: { "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate }
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router

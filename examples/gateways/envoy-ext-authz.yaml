@@ -1,5 +1,4 @@
 # Limits an application on port 3000 with the policy "web", through Envoy's HTTP ext_authz.
-# This has not been run in Envoy: see docs/gateways.md.
 static_resources:
   listeners:
     - address:
@@ -46,6 +45,14 @@ static_resources:
                       http_service:
                         server_uri: { uri: "http://limitd", cluster: limitd, timeout: 3s }
                         path_prefix: /v1/auth/web/envoy
+                        retry_policy: # a node that is down has charged nothing, so ask another
+                          retry_on: connect-failure
+                          num_retries: 2
+                          retry_back_off: { base_interval: 0.01s }
+                          host_selection_retry_max_attempts: 5
+                          retry_host_predicate:
+                            - name: envoy.retry_host_predicates.previous_hosts
+                              typed_config: { "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate }
                         authorization_request:
                           headers_to_add:
                             - { key: limitd-authorization, value: "Bearer gateway:change-me" }
@@ -66,7 +73,7 @@ static_resources:
     - name: limitd
       connect_timeout: 0.5s
       health_checks:
-        - { timeout: 2s, interval: 2s, unhealthy_threshold: 2, healthy_threshold: 1, http_health_check: { path: /healthz } }
+        - { timeout: 2s, interval: 2s, no_traffic_interval: 2s, unhealthy_threshold: 2, healthy_threshold: 1, http_health_check: { path: /healthz } }
       # For nodes with TLS, uncomment the marked lines.
       #tls transport_socket:
       #tls   name: envoy.transport_sockets.tls

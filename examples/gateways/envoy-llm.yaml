@@ -73,10 +73,19 @@ static_resources:
                           envoy_grpc: { cluster_name: limitd }
                           initial_metadata:
                             - { key: authorization, value: "Bearer gateway:change-me" }
+                          retry_policy: # a node that is down has charged nothing, so ask another
+                            retry_on: connect-failure
+                            num_retries: 2
+                            retry_back_off: { base_interval: 0.01s }
+                            host_selection_retry_max_attempts: 5
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config: { "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate }
                   - name: envoy.filters.http.json_to_metadata
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.json_to_metadata.v3.JsonToMetadata
                       response_rules:
+                        allow_content_types_regex: { regex: "application/json(;.*)?" }
                         rules:
                           - selectors: [{ key: usage }, { key: total_tokens }]
                             on_present: { metadata_namespace: llm, key: tokens, type: NUMBER }

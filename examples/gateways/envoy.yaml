@@ -1,5 +1,4 @@
 # Limits an application on port 3000 with the domain of ratelimit.yaml.
-# This has not been run in Envoy: see docs/envoy.md.
 static_resources:
   listeners:
     - address:
@@ -59,6 +58,14 @@ static_resources:
                           envoy_grpc: { cluster_name: limitd }
                           initial_metadata:
                             - { key: authorization, value: "Bearer gateway:change-me" }
+                          retry_policy: # a node that is down has charged nothing, so ask another
+                            retry_on: connect-failure
+                            num_retries: 2
+                            retry_back_off: { base_interval: 0.01s }
+                            host_selection_retry_max_attempts: 5
+                            retry_host_predicate:
+                              - name: envoy.retry_host_predicates.previous_hosts
+                                typed_config: { "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate }
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -76,9 +83,11 @@ static_resources:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions
           explicit_http_config: { http2_protocol_options: {} }
       health_checks:
-        - { timeout: 2s, interval: 2s, unhealthy_threshold: 2, healthy_threshold: 1, grpc_health_check: {} }
+        - { timeout: 2s, interval: 2s, no_traffic_interval: 2s, unhealthy_threshold: 2, healthy_threshold: 1, grpc_health_check: {} }
       load_assignment:
         cluster_name: limitd
         endpoints:
           - lb_endpoints: # one for each node
-              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9380 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9381 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9382 } } }
+              - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 9383 } } }

@@ -65,3 +65,12 @@ func TestOnErrorWarnsOfCallsThatNoTotalGets(t *testing.T) {
 		}
 	}
 }
+
+func TestOnExpiryWarnsIfNothingWaitsForACommit(t *testing.T) {
+	for keys, warns := range map[string]bool{`limits = "9/1s"`: true, `limits = "concurrent:1"`: true, `limits = "9/1s", charge = "failure"`: false} {
+		warnings := compile(t, "[policy.p]\non_expiry = 'charge'\nrule = [{name = 'r', %s}]", keys).Warnings
+		if (len(warnings) == 1 && warnings[0].Line == 2) != warns {
+			t.Errorf("%s: %v", keys, warnings)
+		}
+	}
+}
