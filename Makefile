@@ -8,7 +8,7 @@ NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-.PHONY: run build install dist dist-node dist-python test lint compat jepsen kubernetes nightly bench
+.PHONY: run build install dist dist-node dist-python test lint compat jepsen kubernetes completions nightly bench
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -46,7 +46,7 @@ test:
 	@RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6 ./...
 
 # Single suites of .ci/suites, and the suites that are too long or too random for .ci/run.
-lint compat jepsen kubernetes nightly:
+lint compat jepsen kubernetes completions nightly:
 	@.ci/suites $@
 
 # All rows, into bench/RESULTS.md, on an otherwise idle machine. The loads are a quarter as long as those of

@@ -1,0 +1,436 @@
+//go:build completions
+
+package e2e
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+// Each answer of the routeProvider has 1 input and 76 output tokens, which cost 1 and 2 microdollars each.
+const (
+	routeTokens = 77
+	routeCost   = 153
+)
+
+// routeProvider answers each API that the callback can estimate. Words in the prompt choose a fault.
+type routeProvider struct {
+	mu      sync.Mutex
+	bodies  []string
+	release chan struct{} // ends the requests that say STALL
+}
+
+func (p *routeProvider) received() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return slices.Clone(p.bodies)
+}
+
+func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	data, _ := io.ReadAll(r.Body)
+	body := string(data)
+	var q struct{ Stream bool }
+	json.Unmarshal(data, &q)
+	repeated := slices.Contains(p.received(), body)
+	p.mu.Lock()
+	p.bodies = append(p.bodies, body)
+	p.mu.Unlock()
+	if strings.Contains(body, "STALL") {
+		select {
+		case <-p.release:
+		case <-r.Context().Done():
+		}
+	}
+	if strings.Contains(body, "FAIL") && !(strings.Contains(body, "ONCE") && repeated) {
+		http.Error(w, "{}", http.StatusInternalServerError)
+		return
+	}
+
+	const (
+		chunk    = `{"id":"c","object":"chat.completion.chunk","created":1,"model":"m","choices":`
+		message  = `{"id":"c","type":"message","role":"assistant","model":"m","content":[{"type":"text","text":"word"}],"stop_reason":"end_turn","usage":{"input_tokens":1,"output_tokens":76}}`
+		response = `{"id":"r","object":"response","created_at":1,"model":"m","status":"completed","output":[],"usage":{"input_tokens":1,"output_tokens":76,"total_tokens":77}}`
+	)
+	document := completionDocument("word", routeTokens)
+	events := []string{chunk + `[{"index":0,"delta":{"content":"word"},"finish_reason":"stop"}]}`, chunk + `[],` + completionUsage(routeTokens) + `}`, "[DONE]"}
+	switch r.URL.Path {
+	case "/completions":
+		document = `{"id":"c","object":"text_completion","created":1,"model":"m","choices":[{"index":0,"text":"word","finish_reason":"stop"}],` + completionUsage(routeTokens) + `}`
+	case "/embeddings":
+		document = `{"object":"list","model":"m","data":[{"object":"embedding","index":0,"embedding":[0.1]}],"usage":{"prompt_tokens":77,"total_tokens":77}}`
+	case "/responses":
+		document = response
+		events = []string{`{"type":"response.completed","sequence_number":0,"response":` + response + `}`}
+	case "/v1/messages":
+		document = message
+		events = []string{
+			`{"type":"message_start","message":` + message + `}`,
+			`{"type":"message_delta","delta":{"stop_reason":"end_turn"},"usage":{"output_tokens":76}}`,
+			`{"type":"message_stop"}`,
+		}
+	}
+	if !q.Stream {
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, document)
+		return
+	}
+	w.Header().Set("Content-Type", "text/event-stream")
+	for _, event := range events {
+		var typed struct{ Type string }
+		if json.Unmarshal([]byte(event), &typed) == nil && typed.Type != "" {
+			fmt.Fprintf(w, "event: %s\n", typed.Type)
+		}
+		fmt.Fprintf(w, "data: %s\n\n", event)
+	}
+}
+
+// callbackRig is the real proxy between a node and a routeProvider.
+type callbackRig struct {
+	url         string
+	providerURL string
+	provider    *routeProvider
+	cluster     *cluster
+}
+
+const callbackUsers = `requirepass = "admin"
+[[user]]
+name = "litellm"
+password = "secret"
+commands = ["limit"]
+policies = ["litellm"]
+`
+
+func newCallbackRig(t *testing.T) *callbackRig {
+	g := &callbackRig{provider: &routeProvider{release: make(chan struct{})}, cluster: newCluster(t, 1, callbackUsers+patientLimits)}
+	server := httptest.NewServer(g.provider)
+	t.Cleanup(server.Close)
+	g.providerURL = server.URL
+	g.startNode(t)
+	return g
+}
+
+func (g *callbackRig) startNode(t *testing.T) {
+	g.cluster.start(g.cluster.nodes[0])
+	eventually(t, time.Minute, "the node has a leader", func() bool {
+		_, code := g.cli(t, "cluster", "wait", "n1")
+		return code == 0
+	})
+}
+
+func (g *callbackRig) env() []string {
+	return []string{"LIMITD_ADDR=" + g.cluster.nodes[0].resp, "LIMITD_USER=litellm", "OPENAI_BASE_URL=" + g.providerURL, "OPENAI_API_KEY=mock"}
+}
+
+func (g *callbackRig) cli(t *testing.T, args ...string) (string, int) {
+	stdout, stderr, code := limitd(t, append(args, "--addr", g.cluster.nodes[0].resp, "--password", "admin")...)
+	return stdout + stderr, code
+}
+
+func (g *callbackRig) apply(t *testing.T, policy string) {
+	t.Helper()
+	out, code := g.cli(t, "policy", "apply", file(t, "policy.toml", policy))
+	if code != 0 {
+		t.Fatal(out)
+	}
+}
+
+type proxyAnswer struct {
+	status int
+	header http.Header
+	body   string
+}
+
+// post sends the fields of a JSON object. headers are names and values.
+func (g *callbackRig) post(t *testing.T, key, route, fields string, headers ...string) proxyAnswer {
+	req, _ := http.NewRequestWithContext(t.Context(), "POST", g.url+"/v1/"+route, strings.NewReader("{"+fields+"}"))
+	req.Header.Set("Authorization", "Bearer "+key)
+	req.Header.Set("Content-Type", "application/json")
+	for pair := range slices.Chunk(headers, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
+	res, err := (&http.Client{Timeout: time.Minute}).Do(req)
+	if err != nil {
+		t.Error(err)
+		return proxyAnswer{}
+	}
+	defer res.Body.Close()
+	body, _ := io.ReadAll(res.Body)
+	return proxyAnswer{res.StatusCode, res.Header, string(body)}
+}
+
+func (a proxyAnswer) want(t *testing.T, status int, text string) {
+	t.Helper()
+	if a.status != status || !strings.Contains(a.body, text) {
+		t.Fatalf("got %d %s, want %d with %q", a.status, a.body, status, text)
+	}
+}
+
+func (a proxyAnswer) wantDenial(t *testing.T, rule string) {
+	t.Helper()
+	a.want(t, 429, "limit")
+	wait, _ := strconv.Atoi(a.header.Get("Retry-After"))
+	if wait < 1 || !strings.Contains(a.header.Get("RateLimit"), rule) {
+		t.Errorf("want Retry-After and the rule %s in %v", rule, a.header)
+	}
+}
+
+// wantRefusal sends a request that must not reach the provider.
+func (g *callbackRig) wantRefusal(t *testing.T, key, route, fields string, status int, text string) {
+	t.Helper()
+	before := len(g.provider.received())
+	g.post(t, key, route, fields).want(t, status, text)
+	if len(g.provider.received()) != before {
+		t.Errorf("the provider got %s", fields)
+	}
+}
+
+// awaitUsage waits until a rule has used and held these units for a caller.
+func (g *callbackRig) awaitUsage(t *testing.T, rule, caller string, used, held int) {
+	t.Helper()
+	var out string
+	ok := poll(20*time.Second, func() bool {
+		var code int
+		var row struct{ Used, Held int }
+		out, code = g.cli(t, "usage", "litellm", rule, caller, "--format", "jsonl")
+		json.Unmarshal([]byte(out), &row) // there is no row if nothing was used
+		return code == 0 && row.Used == used && row.Held == held
+	})
+	if !ok {
+		t.Fatalf("want %d used and %d held under %s for %s, got %s", used, held, rule, caller, out)
+	}
+}
+
+// chatFields asks for a completion. With a prompt of up to 4 bytes, 2 tokens are estimated for it.
+func chatFields(model, prompt, more string) string {
+	return fmt.Sprintf(`"model":%q,"messages":[{"role":"user","content":%q}]`, model, prompt) + strings.TrimSuffix(","+more, ",")
+}
+
+const chatRoute = "chat/completions"
+
+// The files of docs/litellm.md work as they are, and the proxy admits nothing while it cannot check.
+func TestLiteLLMExample(t *testing.T) {
+	g := newCallbackRig(t)
+	var proxy *process
+	g.url, proxy = startLiteLLM(t, readText(t, "../examples/gateways/litellm.yaml"), append(g.env(), "LIMITD_PASSWORD_FILE="+file(t, "password", "secret\n"))...)
+	hello := chatFields("gpt-4o-mini", "hi", "")
+
+	g.wantRefusal(t, litellmMasterKey, chatRoute, hello, 503, "could not be checked") // no policy
+	eventually(t, 20*time.Second, "the proxy logs the cause", func() bool { return strings.Contains(proxy.out.String(), "rate limit call failed") })
+	g.apply(t, readText(t, "../examples/gateways/litellm-policy.toml"))
+	g.post(t, litellmMasterKey, chatRoute, hello).want(t, 200, "word")
+	g.awaitUsage(t, "user-spend", "user=default_user_id", 46, 0) // at LiteLLM's price for the model
+	g.post(t, litellmMasterKey, chatRoute, chatFields("gpt-4o-mini", "hi", `"n":20`)).wantDenial(t, "key-tokens")
+
+	g.cluster.nodes[0].kill()
+	g.wantRefusal(t, litellmMasterKey, chatRoute, hello, 503, "could not be checked")
+
+	config := readText(t, g.cluster.file)
+	restart := func(password string) {
+		if err := os.WriteFile(g.cluster.file, []byte(strings.Replace(config, "secret", password, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		g.startNode(t)
+	}
+	restart("another")
+	g.wantRefusal(t, litellmMasterKey, chatRoute, hello, 503, "could not be checked")
+	g.cluster.nodes[0].kill()
+	restart("secret")
+	eventually(t, time.Minute, "the proxy logs in again", func() bool { return g.post(t, litellmMasterKey, chatRoute, hello).status == 200 })
+}
+
+func TestLiteLLMDoesNotStartWithoutAnAddress(t *testing.T) {
+	_, p := launchLiteLLM(t, "litellm_settings: { callbacks: limitd.litellm.budgets }")
+	code := p.wait(3 * time.Minute)
+	if code == 0 || !strings.Contains(p.out.String(), "LIMITD_ADDR is not set") {
+		t.Errorf("the proxy ended with code %d, and without naming the variable", code)
+	}
+}
+
+const callbackPolicy = `[policy.litellm]
+on_expiry = "charge"
+rule = [
+	{ name = "tokens", by = "key_alias", limits = "log:100000/1h", cost = "tokens", charge = "commit" },
+	{ name = "spend", by = "key_alias", unless = { key_alias = "tokens-only" }, limits = "log:1000000/1h", cost = "microdollars", charge = "commit" },
+	{ name = "key", by = "key", when = { key_alias = "small-*" }, limits = "log:150/1h", cost = "tokens", charge = "commit" },
+	{ name = "user", by = "user", missing = "skip", limits = "log:150/1h", cost = "tokens", charge = "commit" },
+	{ name = "team", by = "team", missing = "skip", limits = "log:300/1h", cost = "microdollars", charge = "commit", reason = "quota" },
+	{ name = "permits", when = { key_alias = "same-id" }, limits = "concurrent:2" }]
+exempt = { key_alias = "exempt", call = "image_generation" }`
+
+// The proxy names a subclass that defines no hook, so each of these cases also shows that it still limits.
+const callbackConfig = `
+model_list:
+  - { model_name: m, litellm_params: &m { model: openai/m, api_base: "URL", api_key: mock, input_cost_per_token: 0.000001, output_cost_per_token: 0.000002 } }
+  - { model_name: limited, litellm_params: *m }
+  - { model_name: known, litellm_params: { <<: *m, model: openai/known }, model_info: { max_output_tokens: 500 } }
+  - { model_name: claude, litellm_params: { <<: *m, model: anthropic/m } }
+  - { model_name: free, litellm_params: { <<: *m, model: openai/free, input_cost_per_token: 0, output_cost_per_token: 0 } }
+  - { model_name: unpriced, litellm_params: { model: openai/unpriced, api_base: "URL", api_key: mock } }
+  - { model_name: mixed, litellm_params: *m }
+  - { model_name: mixed, litellm_params: { model: openai/unpriced, api_base: "URL", api_key: mock } }
+litellm_settings: { callbacks: [hooks.subclass, hooks.guardrail] }
+router_settings: { num_retries: 0, disable_cooldowns: true, fallbacks: [{ limited: [m] }] }
+general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
+`
+
+func TestLiteLLMCallback(t *testing.T) {
+	g := newCallbackRig(t)
+	g.apply(t, callbackPolicy)
+	g.url, _ = startLiteLLM(t, strings.ReplaceAll(callbackConfig, "URL", g.providerURL), append(g.env(), "LIMITD_PASSWORD=secret")...)
+	const hundred = `"max_tokens":100`
+	hello := chatFields("m", "hi", hundred)
+
+	t.Run("budgets", func(t *testing.T) {
+		hashed := fmt.Sprintf("key=%x", sha256.Sum256([]byte("small-1")))
+		for _, c := range []struct {
+			rule, first, caller, denied, admitted string
+			used                                  int
+		}{
+			{"key", "small-1", hashed, "small-1", "small-2", routeTokens},
+			{"user", "a/ann", "user=ann", "b/ann", "b/bob", routeTokens},
+			{"team", "c/cy/red", "team=red", "d/di/red", "d/di/blue", routeCost},
+		} {
+			g.post(t, c.first, chatRoute, hello).want(t, 200, "word")
+			g.awaitUsage(t, c.rule, c.caller, c.used, 0)
+			g.post(t, c.denied, chatRoute, hello).wantDenial(t, c.rule)
+			g.post(t, c.admitted, chatRoute, hello).want(t, 200, "word")
+		}
+		out, code := g.cli(t, "ban", "add", "litellm", "user=eve", "--for", "1h")
+		if code != 0 {
+			t.Fatal(out)
+		}
+		g.wantRefusal(t, "e/eve", chatRoute, hello, 403, "banned")
+	})
+
+	t.Run("routes", func(t *testing.T) {
+		for i, c := range []struct {
+			route, fields string
+			cost          int
+		}{
+			{chatRoute, hello, routeCost},
+			{chatRoute, hello + `,"stream":true`, routeCost},
+			{chatRoute, hello + `,"stream":true,"stream_options":{"include_usage":false}`, routeCost},
+			{chatRoute, hello + `,"no-log":true`, routeCost},
+			{chatRoute, chatFields("free", "hi", hundred), 0},
+			{"completions", `"model":"m","prompt":"hi",` + hundred, routeCost},
+			{"embeddings", `"model":"m","input":"hi"`, routeTokens},
+			{"messages", chatFields("claude", "hi", hundred), routeCost},
+			{"messages", chatFields("claude", "hi", hundred+`,"stream":true`), routeCost},
+			{"responses", `"model":"m","input":"hi","max_output_tokens":100`, routeCost},
+			{"responses", `"model":"m","input":"hi","max_output_tokens":100,"stream":true`, routeCost},
+		} {
+			t.Run(c.route, func(t *testing.T) {
+				key := fmt.Sprint("route-", i)
+				g.post(t, key, c.route, c.fields).want(t, 200, "")
+				g.awaitUsage(t, "tokens", "key_alias="+key, routeTokens, 0)
+				g.awaitUsage(t, "spend", "key_alias="+key, c.cost, 0)
+				large := strings.Replace(c.fields, `"hi"`, strconv.Quote(strings.Repeat("word", 200)), 1)
+				g.post(t, "small-route", c.route, large).wantDenial(t, "key")
+			})
+		}
+	})
+
+	t.Run("nothing is added", func(t *testing.T) {
+		g.post(t, "plain", chatRoute, hello).want(t, 200, "word")
+		bodies := g.provider.received()
+		var sent map[string]any
+		json.Unmarshal([]byte(bodies[len(bodies)-1]), &sent)
+		if len(sent) != 3 {
+			t.Errorf("the provider got %v, want only model, messages and max_tokens", sent)
+		}
+	})
+
+	t.Run("without an estimate", func(t *testing.T) {
+		const image = `"model":"m","prompt":"a cat"`
+		g.wantRefusal(t, "k", chatRoute, chatFields("unpriced", "hi", hundred), 400, "has no price")
+		g.wantRefusal(t, "k", chatRoute, chatFields("mixed", "hi", hundred), 400, "has no price")
+		g.wantRefusal(t, "k", chatRoute, chatFields("m", "hi", ""), 400, "set max_tokens")
+		g.wantRefusal(t, "k", chatRoute, chatFields("m", "hi", `"max_tokens":-1`), 400, "set max_tokens")
+		g.wantRefusal(t, "k", chatRoute, chatFields("m,known", "hi", hundred), 400, "model_list")
+		g.wantRefusal(t, "k", "images/generations", image, 400, "image_generation cannot be estimated")
+		g.wantRefusal(t, "k", "audio/speech", `"model":"m","input":"hi","voice":"alloy"`, 400, "cannot be estimated")
+
+		g.post(t, "tokens-only", chatRoute, chatFields("unpriced", "hi", hundred)).want(t, 200, "word")
+		g.awaitUsage(t, "tokens", "key_alias=tokens-only", routeTokens, 0)
+		before := len(g.provider.received())
+		g.post(t, "exempt", "images/generations", image)
+		if len(g.provider.received()) == before {
+			t.Error("an exempt call did not reach the provider")
+		}
+	})
+
+	// A request that times out pays its estimate, which shows what that is.
+	t.Run("estimates", func(t *testing.T) {
+		picture := `{"type":"image_url","image_url":{"url":"data:image/png;base64,` + strings.Repeat("A", 1<<20) + `"}}`
+		for i, c := range []struct {
+			fields         string
+			prompt, output int
+		}{
+			{chatFields("m", "STALL", hundred), 3, 100},
+			{chatFields("known", "STALL", ""), 3, 500},
+			{chatFields("m", "STALL", hundred+`,"n":3`), 3, 300},
+			{chatFields("m", "STALL", hundred+`,"extra_body":{"max_tokens":200}`), 3, 200},
+			{`"model":"m","messages":[{"role":"user","content":[{"type":"text","text":"STALL"},` + picture + `]}],` + hundred, 1506, 100},
+		} {
+			key := fmt.Sprint("estimate-", i)
+			g.post(t, key, chatRoute, c.fields+`,"timeout":1`).want(t, 408, "")
+			g.awaitUsage(t, "tokens", "key_alias="+key, c.prompt+c.output, 0)
+			g.awaitUsage(t, "spend", "key_alias="+key, c.prompt+2*c.output, 0)
+		}
+	})
+
+	t.Run("failures", func(t *testing.T) {
+		for _, c := range []struct {
+			key, fields    string
+			status, tokens int
+		}{
+			{"refused", chatFields("m", "FAIL", hundred), 500, 0},
+			{"retried", chatFields("m", "FAIL ONCE", hundred+`,"num_retries":1`), 200, routeTokens},
+			{"nested", hello, 200, routeTokens},
+			{"rejected-before", hello, 400, 0},
+		} {
+			g.post(t, c.key, chatRoute, c.fields).want(t, c.status, "")
+			g.awaitUsage(t, "tokens", "key_alias="+c.key, c.tokens, 0)
+		}
+
+		// Either hook can come first, so it pays the provider's figure or its estimate.
+		g.post(t, "rejected-after", chatRoute, chatFields("m", "hi", `"max_tokens":75`)).want(t, 400, "a bad answer")
+		g.awaitUsage(t, "tokens", "key_alias=rejected-after", routeTokens, 0)
+	})
+
+	t.Run("fallback after LiteLLM's own limit", func(t *testing.T) {
+		for range 3 {
+			g.post(t, "fallback", chatRoute, chatFields("limited", "hi", hundred)).want(t, 200, "word")
+		}
+		g.awaitUsage(t, "tokens", "key_alias=fallback", 3*routeTokens, 0)
+	})
+
+	t.Run("a caller's call ID names no hold", func(t *testing.T) {
+		send := func(prompt string) proxyAnswer {
+			return g.post(t, "same-id", chatRoute, chatFields("m", prompt, hundred+`,"litellm_call_id":"mine"`), "X-Litellm-Call-Id", "mine")
+		}
+		var running sync.WaitGroup
+		defer running.Wait()
+		release := sync.OnceFunc(func() { close(g.provider.release) })
+		defer release()
+		running.Go(func() { send("STALL") })
+		g.awaitUsage(t, "tokens", "key_alias=same-id", 0, 103)
+		send("FAIL").want(t, 500, "") // which cancels only its own hold
+		running.Go(func() { send("STALL") })
+		g.awaitUsage(t, "tokens", "key_alias=same-id", 0, 206)
+		send("hi").wantDenial(t, "permits")
+		release()
+		g.awaitUsage(t, "tokens", "key_alias=same-id", 2*routeTokens, 0)
+	})
+}

@@ -1,0 +1,92 @@
+//go:build completions
+
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"limitd/internal/testutil/testenv"
+)
+
+const litellmMasterKey = "sk-a-master-key-for-a-test-on-loopback"
+
+// litellmOffline keeps the proxy from fetching or reporting anything.
+var litellmOffline = []string{
+	"LITELLM_LOCAL_MODEL_COST_MAP=True", "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS=True", "LITELLM_LOCAL_AUTOROUTER_PRESETS=True",
+	"LITELLM_LOCAL_BLOG_POSTS=True", "LITELLM_LOCAL_POLICY_TEMPLATES=True", "LITELLM_TELEMETRY_DISABLED=true", "HF_HUB_OFFLINE=1",
+	"LITELLM_MODE=PRODUCTION", // reads no .env file
+}
+
+// launchLiteLLM runs the real proxy. It gets nothing of the user's environment, such as a provider's key.
+func launchLiteLLM(t *testing.T, config string, env ...string) (url string, p *process) {
+	testenv.Program(t, "micromamba")
+	setup := exec.Command("../.ci/setup-litellm")
+	setup.Stderr = os.Stderr
+	bin, err := setup.Output()
+	if err != nil {
+		t.Fatalf(".ci/setup-litellm: %v", err)
+	}
+	source, _ := filepath.Abs("../sdk/python/src")
+	hooks, _ := filepath.Abs("testdata/litellm")
+	dir, port := t.TempDir(), reservePorts(t, 1)[0]
+	args := []string{"-i", "HOME=" + dir, "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=" + source + ":" + hooks, "LITELLM_MASTER_KEY=" + litellmMasterKey}
+	args = append(append(args, litellmOffline...), env...)
+	args = append(args, filepath.Join(strings.TrimSpace(string(bin)), "litellm"),
+		"--config", file(t, "litellm.yaml", config), "--host", "127.0.0.1", "--port", fmt.Sprint(port))
+	return "http://" + addr(port), launchBinary(t, "env", nil, dir, "litellm", args...)
+}
+
+func startLiteLLM(t *testing.T, config string, env ...string) (url string, p *process) {
+	url, p = launchLiteLLM(t, config, env...)
+	eventually(t, 3*time.Minute, "LiteLLM listens", func() bool {
+		if !p.running() {
+			t.Fatal("LiteLLM has ended")
+		}
+		status, _ := fetch(url + "/health/liveliness")
+		return status == 200
+	})
+	return url, p
+}
+
+type litellmGateway struct{}
+
+func (litellmGateway) start(t *testing.T, c *cluster, provider string) (string, *process) {
+	c.startAll()
+	var addrs []string
+	for _, nd := range c.nodes {
+		addrs = append(addrs, nd.resp)
+	}
+	config := fmt.Sprintf(`
+model_list: [{ model_name: m, litellm_params: { model: openai/gpt-4o-mini, api_base: %q, api_key: mock } }]
+litellm_settings: { callbacks: limitd.litellm.budgets }
+router_settings: { num_retries: 0, disable_cooldowns: true }
+general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
+`, provider)
+	return startLiteLLM(t, config, "LIMITD_ADDR="+strings.Join(addrs, ","), "LIMITD_POLICY=llm",
+		"LIMITD_USER=gateway", "LIMITD_PASSWORD=change-me", fmt.Sprint("LIMITD_HOLD_SECONDS=", completionTTL.Seconds()))
+}
+
+func (litellmGateway) identify(h http.Header, tenant string) {
+	h.Set("Authorization", "Bearer "+tenant)
+	h.Set("X-Litellm-Call-Id", "the-same-for-all")
+}
+
+func (litellmGateway) terms() gatewayTerms {
+	return gatewayTerms{
+		tenantAttribute: "key_alias",
+		estimate:        1004, // max_tokens, and 4 for the 16 bytes of the role and the prompt
+		countsWords:     true,
+		retries:         true,
+	}
+}
+
+func TestCompletionsThroughLiteLLM(t *testing.T) { testCompletions(t, litellmGateway{}) }
+
+func TestCompletionsThroughLiteLLMNeedOnExpiry(t *testing.T) { testAuditCanFail(t, litellmGateway{}) }
