@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -153,7 +154,7 @@ type proxyAnswer struct {
 
 // post sends the fields of a JSON object. headers are names and values.
 func (g *callbackRig) post(t *testing.T, key, route, fields string, headers ...string) proxyAnswer {
-	req, _ := http.NewRequestWithContext(t.Context(), "POST", g.url+"/v1/"+route, strings.NewReader("{"+fields+"}"))
+	req, _ := http.NewRequestWithContext(t.Context(), "POST", g.url+path.Join("/v1", route), strings.NewReader("{"+fields+"}"))
 	req.Header.Set("Authorization", "Bearer "+key)
 	req.Header.Set("Content-Type", "application/json")
 	for pair := range slices.Chunk(headers, 2) {
@@ -360,6 +361,12 @@ func TestLiteLLMCallback(t *testing.T) {
 		g.wantRefusal(t, "k", chatRoute, chatFields("m,known", "hi", hundred), 400, "model_list")
 		g.wantRefusal(t, "k", "images/generations", image, 400, "image_generation cannot be estimated")
 		g.wantRefusal(t, "k", "audio/speech", `"model":"m","input":"hi","voice":"alloy"`, 400, "cannot be estimated")
+		g.wantRefusal(t, "k", "../openai/v1/chat/completions", hello, 400, "pass_through_endpoint cannot be estimated")
+		for _, fields := range []string{hello, hello + `,"stream":true`} {
+			// After a large body, a server can start the connection's next request in this one's context.
+			g.post(t, "large", chatRoute, hello+strings.Repeat(" ", 4<<20)).want(t, 200, "word")
+			g.wantRefusal(t, "k", "../queue/chat/completions", fields+`,"priority":0`, 400, "cannot be rate limited")
+		}
 
 		g.post(t, "tokens-only", chatRoute, chatFields("unpriced", "hi", hundred)).want(t, 200, "word")
 		g.awaitUsage(t, "tokens", "key_alias=tokens-only", routeTokens, 0)
@@ -407,6 +414,20 @@ func TestLiteLLMCallback(t *testing.T) {
 		// Either hook can come first, so it pays the provider's figure or its estimate.
 		g.post(t, "rejected-after", chatRoute, chatFields("m", "hi", `"max_tokens":75`)).want(t, 400, "a bad answer")
 		g.awaitUsage(t, "tokens", "key_alias=rejected-after", routeTokens, 0)
+	})
+
+	t.Run("health checks are not refused", func(t *testing.T) {
+		before := len(g.provider.received())
+		req, _ := http.NewRequestWithContext(t.Context(), "GET", g.url+"/health?model=known", nil)
+		req.Header.Set("Authorization", "Bearer k")
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		res.Body.Close()
+		if len(g.provider.received()) == before {
+			t.Errorf("the check did not reach the provider: %s", res.Status)
+		}
 	})
 
 	t.Run("fallback after LiteLLM's own limit", func(t *testing.T) {

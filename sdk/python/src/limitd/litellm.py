@@ -180,6 +180,12 @@ class Budgets(CustomLogger):
             await asyncio.sleep(hold.decision.delay)
         return None
 
+    async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> dict[str, Any] | None:
+        """Refuse a caller's request that has skipped the pre-call hook, as those of /queue/chat/completions do."""
+        if kwargs.get("proxy_server_request") and not any(owner is self for owner, _ in _requests.get()):
+            raise ProxyException("this route cannot be rate limited", _ERROR_TYPES[400], None, 400)
+        return None
+
     async def async_log_success_event(
         self, kwargs: dict[str, Any], response_obj: Any, start_time: Any, end_time: Any
     ) -> None:
