@@ -50,6 +50,16 @@ func post(ctx context.Context, path, body string, headers ...string) (*http.Resp
 	return (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(q)
 }
 
+// keepOpen posts a request that the provider does not finish, and that must be admitted.
+func keepOpen(ctx context.Context, t *testing.T, path, body string, headers ...string) {
+	go func() {
+		res, err := post(ctx, path, body, headers...)
+		if ctx.Err() == nil && (err != nil || res.StatusCode != http.StatusOK) {
+			t.Errorf("%s: got %v, %v", body, res, err)
+		}
+	}()
+}
+
 // wantStatus posts a request and reads all of its response.
 func wantStatus(t *testing.T, want int, path, body string, headers ...string) http.Header {
 	t.Helper()
@@ -143,7 +153,7 @@ func TestDeployEnvoyTokenBudget(t *testing.T) {
 
 		// Two estimates fit the budget, and a third does not. One client leaves before the headers, and one after.
 		ctx, hangUp := context.WithCancel(t.Context())
-		go post(ctx, chatPath, "silence", acme...)
+		keepOpen(ctx, t, chatPath, "silence", acme...)
 		res, err := post(ctx, chatPath, "endless", acme...)
 		if err != nil {
 			t.Fatal(err)
@@ -195,7 +205,7 @@ func TestDeployEnvoyConcurrency(t *testing.T) {
 		for round := range int64(2) {
 			ctx, hangUp := context.WithCancel(t.Context())
 			for _, how := range []string{"silence", "endless"} {
-				go post(ctx, "/", how)
+				keepOpen(ctx, t, "/", how)
 			}
 			eventually(t, time.Minute, "two requests are open", func() bool { return hanging.Load() == 2*(round+1) })
 			for range 20 { // a denial frees nothing

@@ -133,7 +133,7 @@ rate_limits:
     apply_on_stream_done: true
     hits_addend: { number: 1, is_negative_hits: true }`))
 		for range 2 {
-			go post(t.Context(), chatPath, "silence", acme...)
+			keepOpen(t.Context(), t, chatPath, "silence", acme...)
 		}
 		eventually(t, time.Minute, "two requests are open", func() bool { return hanging.Load() == 2 })
 		wantStatus(t, 429, chatPath, "silence", acme...)
