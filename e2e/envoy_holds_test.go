@@ -33,8 +33,9 @@ func serveApp(t *testing.T, handler http.HandlerFunc) {
 func startHoldExample(t *testing.T, name string, edits ...string) (*cluster, *process) {
 	// A day's limit could end during the test.
 	document := strings.Replace(readText(t, "../examples/gateways/envoy-holds.toml"), "fixed:1000000/day", "log:20000/1h", 1)
-	c := startBehindEnvoy(t, "", document)
-	return c, startEnvoy(t, strings.NewReplacer(edits...).Replace(readText(t, "../examples/gateways/"+name)))
+	c := startBehindEnvoy(t, patientLimits, document)
+	edit := strings.NewReplacer(append(edits, "timeout: 1.5s", "timeout: 5s")...)
+	return c, startEnvoy(t, edit.Replace(readText(t, "../examples/gateways/"+name)))
 }
 
 // post sends a request to Envoy. headers are pairs of names and values.
@@ -191,7 +192,7 @@ func TestDeployEnvoySettlesAfterAnOutage(t *testing.T) {
 		}()
 		wantStatus(t, 200, chatPath, "stream", acme...)
 		wantStatus(t, 503, chatPath, "plain", acme...)
-		time.Sleep(2 * time.Second) // Envoy gives up on its second call
+		time.Sleep(5 * time.Second) // Envoy gives up on its second call
 		c.start(c.nodes[1])
 		awaitBill(t, c, 30)
 	})

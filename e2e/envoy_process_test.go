@@ -99,5 +99,8 @@ func startBehindEnvoy(t *testing.T, settings, document string) *cluster {
 	}) {
 		t.Fatalf("apply the policy: %v", err)
 	}
+	for _, nd := range c.nodes { // a follower that has applied nothing answers a check with LOADING
+		c.awaitCaughtUp(nd)
+	}
 	return c
 }

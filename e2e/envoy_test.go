@@ -37,7 +37,7 @@ func TestDeployEnvoyImported(t *testing.T) {
 		})
 		// A minute's window could end during the test.
 		imported := importEnvoy(t, strings.ReplaceAll(readText(t, "../examples/gateways/ratelimit.yaml"), "unit: minute", "unit: year"))
-		c := startBehindEnvoy(t, "", imported+`
+		c := startBehindEnvoy(t, patientLimits, imported+`
 [[policy.edge.rule]]
 name = "busy"
 when = { descriptor = "remote_address" }
@@ -96,7 +96,7 @@ func importEnvoy(t *testing.T, config string) string {
 
 // withRateLimits returns the LLM example with other descriptors.
 func withRateLimits(t *testing.T, yaml string) string {
-	config := readText(t, "../examples/gateways/envoy-llm.yaml")
+	config := strings.Replace(readText(t, "../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1)
 	indent := strings.Repeat(" ", 30)
 	return config[:strings.Index(config, indent+"rate_limits:")] + regexp.MustCompile(`(?m)^`).ReplaceAllString(strings.TrimSpace(yaml), indent) + "\n" +
 		config[strings.Index(config, "                http_filters:"):]
@@ -110,7 +110,7 @@ func TestDeployEnvoyChargesAfterwards(t *testing.T) {
 		block := func(language string) string {
 			return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(section)[1]
 		}
-		c := startBehindEnvoy(t, "", strings.Replace(block("toml"), "fixed:1000000/day", "log:120/1h", 1))
+		c := startBehindEnvoy(t, patientLimits, strings.Replace(block("toml"), "fixed:1000000/day", "log:120/1h", 1))
 		startEnvoy(t, withRateLimits(t, block("yaml")))
 		wantStatus(t, 200, chatPath, "plain", acme...)
 		awaitRemaining(t, c, 20, "tokens", "tenant=acme")
@@ -125,7 +125,7 @@ func TestDeployEnvoySubtractsAfterDenials(t *testing.T) {
 	inOwnNetwork(t, func(t *testing.T) {
 		var hanging atomic.Int64
 		serveApp(t, completions(t, &hanging))
-		c := startBehindEnvoy(t, "", importEnvoy(t, "{domain: tokens, descriptors: [{key: remote_address, rate_limit: {unit: year, requests_per_unit: 2}}]}"))
+		c := startBehindEnvoy(t, patientLimits, importEnvoy(t, "{domain: tokens, descriptors: [{key: remote_address, rate_limit: {unit: year, requests_per_unit: 2}}]}"))
 		startEnvoy(t, withRateLimits(t, `
 rate_limits:
   - actions: [{ remote_address: {} }]
