@@ -33,8 +33,9 @@ func serveApp(t *testing.T, handler http.HandlerFunc) {
 func startHoldExample(t *testing.T, name string, edits ...string) (*cluster, *process) {
 	// A day's limit could end during the test.
 	document := strings.Replace(readText(t, "../examples/gateways/envoy-holds.toml"), "fixed:1000000/day", "log:20000/1h", 1)
-	c := startBehindEnvoy(t, "", document)
-	return c, startEnvoy(t, strings.NewReplacer(edits...).Replace(readText(t, "../examples/gateways/"+name)))
+	c := startBehindEnvoy(t, patientLimits, document)
+	edit := strings.NewReplacer(append(edits, "timeout: 1.5s", "timeout: 5s")...)
+	return c, startEnvoy(t, edit.Replace(readText(t, "../examples/gateways/"+name)))
 }
 
 // post sends a request to Envoy. headers are pairs of names and values.
@@ -48,6 +49,16 @@ func post(ctx context.Context, path, body string, headers ...string) (*http.Resp
 		q.Header.Set(pair[0], pair[1])
 	}
 	return (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(q)
+}
+
+// keepOpen posts a request that the provider does not finish, and that must be admitted.
+func keepOpen(ctx context.Context, t *testing.T, path, body string, headers ...string) {
+	go func() {
+		res, err := post(ctx, path, body, headers...)
+		if ctx.Err() == nil && (err != nil || res.StatusCode != http.StatusOK) {
+			t.Errorf("%s: got %v, %v", body, res, err)
+		}
+	}()
 }
 
 // wantStatus posts a request and reads all of its response.
@@ -143,7 +154,7 @@ func TestDeployEnvoyTokenBudget(t *testing.T) {
 
 		// Two estimates fit the budget, and a third does not. One client leaves before the headers, and one after.
 		ctx, hangUp := context.WithCancel(t.Context())
-		go post(ctx, chatPath, "silence", acme...)
+		keepOpen(ctx, t, chatPath, "silence", acme...)
 		res, err := post(ctx, chatPath, "endless", acme...)
 		if err != nil {
 			t.Fatal(err)
@@ -181,7 +192,7 @@ func TestDeployEnvoySettlesAfterAnOutage(t *testing.T) {
 		}()
 		wantStatus(t, 200, chatPath, "stream", acme...)
 		wantStatus(t, 503, chatPath, "plain", acme...)
-		time.Sleep(2 * time.Second) // Envoy gives up on its second call
+		time.Sleep(5 * time.Second) // Envoy gives up on its second call
 		c.start(c.nodes[1])
 		awaitBill(t, c, 30)
 	})
@@ -195,7 +206,7 @@ func TestDeployEnvoyConcurrency(t *testing.T) {
 		for round := range int64(2) {
 			ctx, hangUp := context.WithCancel(t.Context())
 			for _, how := range []string{"silence", "endless"} {
-				go post(ctx, "/", how)
+				keepOpen(ctx, t, "/", how)
 			}
 			eventually(t, time.Minute, "two requests are open", func() bool { return hanging.Load() == 2*(round+1) })
 			for range 20 { // a denial frees nothing
