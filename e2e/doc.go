@@ -10,6 +10,7 @@
 //	deploy     packages, the deployment guide, gateways, the Helm chart's output and alerts
 //	libraries  unmodified rate-limit libraries
 //	streams    the LLM examples, with hang-ups and an outage
+//	completions  with streams: completions through LiteLLM and Envoy, and their bills
 //	churn      random membership changes while nodes are killed
 //
 // The folder kubernetes runs the chart, with a harness of its own.

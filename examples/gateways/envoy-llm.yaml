@@ -47,7 +47,8 @@ static_resources:
                                         descriptor_key: limitd.settle
                                         metadata_key: { key: envoy.filters.http.ratelimit, path: [{ key: hold }] }
                                     - generic_key: { descriptor_key: limitd.ok, descriptor_value: 200-299 }
-                                    - generic_key: { descriptor_key: limitd.free, descriptor_value: "400-503,529" }
+                                    # Not 502 or 504, which Envoy answers when a completion breaks off or takes too long.
+                                    - generic_key: { descriptor_key: limitd.free, descriptor_value: "400-501,503,529" }
                                 - apply_on_stream_done: true # the actual cost, if the response has stated it
                                   hits_addend: { format: "%DYNAMIC_METADATA(llm:tokens)%" }
                                   actions:
