@@ -92,7 +92,7 @@ func (c *Client) reserve(ctx context.Context, r Request, m mode, renews bool) (_
 		return h, nil
 	}
 	if r.ID == "" {
-		c.abandon(h.ID, h.ttl)
+		c.abandon(h.ID)
 	}
 	return nil, err
 }
@@ -252,7 +252,7 @@ func (h *Hold) settlementOf(commit []any) (*settlement, bool) {
 	}
 	s := &settlement{args: commit}
 	if commit == nil {
-		s.args, s.until = []any{"RL.CANCEL", h.ID}, h.c.now().Add(h.ttl)
+		s.args = []any{"RL.CANCEL", h.ID}
 	} else {
 		s.instead, s.subject = []any{"RL.COMMIT", h.ID}, h.request.subject()
 		if h.request.Policy != "" && slices.Contains(commit[2:], "fail") {

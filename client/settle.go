@@ -19,12 +19,11 @@ const (
 
 var errQueueFull = fmt.Errorf("%d settlements are already waiting for the cluster", maxQueued)
 
-// settlement is a commit or a cancel.
+// settlement is a commit or a cancel. A cancel matters after the ttl too, under on_expiry = "charge".
 type settlement struct {
 	args    []any
-	instead []any     // what to send if the node calls args invalid; nil: nothing
-	subject string    // for the log
-	until   time.Time // when a cancel has no effect any more
+	instead []any  // what to send if the node calls args invalid; nil: nothing
+	subject string // for the log
 	done    atomic.Bool
 }
 
@@ -135,7 +134,7 @@ func (c *Client) sendSettlements() {
 
 func (c *Client) sendUntilAnswered(s *settlement) error {
 	args, instead := s.args, s.instead
-	for !s.done.Load() && (s.commits() || c.now().Before(s.until)) {
+	for !s.done.Load() {
 		if c.open.Err() != nil {
 			return ErrClosed
 		}
@@ -157,8 +156,8 @@ func (c *Client) sendUntilAnswered(s *settlement) error {
 }
 
 // abandon makes sure that a reserve whose answer the caller did not get holds nothing.
-func (c *Client) abandon(name string, ttl time.Duration) {
-	s := &settlement{args: []any{"RL.CANCEL", name, "ABANDON"}, instead: []any{"RL.CANCEL", name}, until: c.now().Add(max(ttl, c.opts.Timeout))}
+func (c *Client) abandon(name string) {
+	s := &settlement{args: []any{"RL.CANCEL", name, "ABANDON"}, instead: []any{"RL.CANCEL", name}}
 	c.settler.begin(s)
 	c.settleLater(s)
 }

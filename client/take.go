@@ -58,7 +58,7 @@ func (c *Client) admit(ctx context.Context, r Request, m mode) (d Decision, sent
 	if generated && m.hold > 0 {
 		defer func() {
 			if held := err == nil && d.Allowed && d.stored(); !held && (*m.doubt || d.Reason == ReasonDegraded) {
-				c.abandon(r.ID, m.hold)
+				c.abandon(r.ID)
 			}
 		}()
 	}

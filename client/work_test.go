@@ -157,7 +157,7 @@ func TestCommitsDisplaceCancelsFromAFullQueue(t *testing.T) {
 	c := must(New(Options{Addrs: []string{"127.0.0.1:0"}, CloseTimeout: 1, AttemptTimeout: 1}))
 	defer c.Close()
 	c.settler.senders = maxSettlers // so that none starts
-	c.abandon("cancelled", time.Hour)
+	c.abandon("cancelled")
 	for range maxQueued + 1 {
 		s := &settlement{args: []any{"RL.COMMIT", "h"}}
 		c.settler.begin(s)
@@ -165,6 +165,17 @@ func TestCommitsDisplaceCancelsFromAFullQueue(t *testing.T) {
 	}
 	equal(t, commitStats(c), Stats{PendingCommits: maxQueued, LostCommits: 1})
 	equal(t, len(c.settler.cancels), 0)
+}
+
+// Under on_expiry = "charge", a cancel that arrives after the ttl still saves the estimate.
+func TestACancelOutlastsTheTTL(t *testing.T) {
+	r := newRig(t, Options{}).awake()
+	must(r.do(t.Context(), false, "RL.RESERVE", "h", "1s", 1, "k", "log:100/1h"))
+	r.settler.senders = maxSettlers // so that none starts
+	r.abandon("h")
+	r.cluster.Advance(30 * time.Second)
+	r.sendSettlements()
+	equal(t, must(r.do(t.Context(), false, "RL.COMMIT", "h")), any(int64(0)))
 }
 
 func TestCloseCommitsWorkThatIsStillRunning(t *testing.T) {

@@ -47,7 +47,7 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	p.bodies = append(p.bodies, body)
 	p.mu.Unlock()
-	if strings.Contains(body, "STALL") {
+	if strings.Contains(body, "STALL") && !(strings.Contains(body, "THEN") && repeated) {
 		select {
 		case <-p.release:
 		case <-r.Context().Done():
@@ -404,6 +404,7 @@ func TestLiteLLMCallback(t *testing.T) {
 		}{
 			{"refused", chatFields("m", "FAIL", hundred), 500, 0},
 			{"retried", chatFields("m", "FAIL ONCE", hundred+`,"num_retries":1`), 200, routeTokens},
+			{"timed-out-first", chatFields("m", "STALL THEN FAIL", hundred+`,"timeout":1,"num_retries":1`), 500, 105},
 			{"nested", hello, 200, routeTokens},
 			{"rejected-before", hello, 400, 0},
 		} {

@@ -110,7 +110,7 @@ func completions(t *testing.T, hanging *atomic.Int64) http.HandlerFunc {
 			hang()
 		case "plain":
 			w.Header().Set("Content-Type", "application/json; charset=utf-8")
-			io.WriteString(w, `{"choices": [], "usage": {"total_tokens": 100}}`)
+			io.WriteString(w, `{"choices": ["`+strings.Repeat("a", 2<<20)+`"], "usage": {"total_tokens": 100}}`)
 		default:
 			w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
 			io.WriteString(w, "data: {\"choices\": [], \"usage\": null}\n\n")
@@ -292,6 +292,29 @@ func TestDeployEnvoyHoldsPage(t *testing.T) {
 		own := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(page)[1]
 		if !strings.Contains(example, strings.Join(strings.Fields(own), " ")) {
 			t.Error("the guide's descriptors are not those of envoy-concurrency.yaml")
+		}
+	})
+}
+
+// The guide's way to have two filters that hold, here with two policies on one route.
+func TestDeployEnvoyTwoFilters(t *testing.T) {
+	inOwnNetwork(t, func(t *testing.T) {
+		serveApp(t, completions(t, nil))
+		between := func(from, to string) string {
+			text := readText(t, "../examples/gateways/envoy-concurrency.yaml")
+			text = text[strings.Index(text, from):]
+			return text[:strings.Index(text, to)]
+		}
+		second := strings.NewReplacer("envoy.filters.http.ratelimit:", "permits:", "name: envoy.filters.http.ratelimit", "name: permits",
+			"key: envoy.filters.http.ratelimit,", "key: permits,", "domain: permits", "domain: permits\n                      metadata_namespace: permits")
+		const perRoute, router = "                            envoy.filters.http.ratelimit:\n", "                  - name: envoy.filters.http.router\n"
+		c, _ := startHoldExample(t, "envoy-llm.yaml",
+			perRoute, second.Replace(between(perRoute, "                http_filters:"))+perRoute,
+			router, second.Replace(between("                  - name: envoy.filters.http.ratelimit\n", router))+router)
+		for i := range 3 {
+			wantStatus(t, 200, chatPath, "stream", acme...)
+			awaitBill(t, c, 30*(i+1))
+			awaitRemaining(t, c, 2, "permits", "remote_address=127.0.0.1")
 		}
 	})
 }

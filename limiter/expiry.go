@@ -16,7 +16,7 @@ const (
 func (l *Limiter) watchHolds() {
 	defer l.stopped.Done()
 	var scan holdScan
-	for pause := expiryPause; ; {
+	for pause := time.Duration(0); ; {
 		select {
 		case <-l.stop:
 			return
@@ -36,10 +36,9 @@ type holdScan struct {
 	since  int64 // the cluster time from which this node has led
 	cursor uint64
 
-	// No further scan is needed after one that found nothing, until the document changes or unless it
-	// has on_expiry = "charge".
-	version int64 // of the document when the last scan began
-	needed  bool
+	// Scans rest while there can be no such hold: the last scan found none, and its document makes none.
+	version int64 // of that document
+	needed  bool  // the scan found one, or the document makes them
 }
 
 // step charges one page, and returns how long to wait before the next.

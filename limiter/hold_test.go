@@ -171,3 +171,28 @@ func TestSmallCostsDoNotStarveALargeOneOfPermits(t *testing.T) {
 		}
 	}
 }
+
+// A hold can be settled, and its name used again, between the leader's scan and its command.
+func TestExpiryJudgesEachHoldAgain(t *testing.T) {
+	f := newFake()
+	f.version.Store(fsm.VersionBill)
+	l := f.limiter(t, nil)
+	ask(l, setCall(`policy.p = {on_expiry = "charge", rule = [{name = "r", limits = "log:9/1d", charge = "commit"}]}`))
+	var chunk Chunk
+	body := chunk.NewCheck([]byte("p"))
+	body.Check.AddItem(1)
+	body.Hold = Hold{Name: []byte("h"), TTL: int64(time.Minute)}
+	ask(l, Call{Op: Check, Body: body})
+	var calls []Call
+	for cursor := uint64(0); calls == nil; {
+		page := l.engine.DueHolds(cursor, testStart+int64(time.Hour))
+		calls, cursor = page.Calls, page.Cursor
+		if calls == nil && cursor == 0 {
+			t.Fatal("the scan finds no hold")
+		}
+	}
+	l.chargeHolds(calls)
+	if l.Stats().ChargedOnExpiry != 0 || ask(l, settleCall("h", Cancel, 0)).N != 1 {
+		t.Error("a live hold was charged")
+	}
+}

@@ -26,11 +26,10 @@ RL.CHECK a PEEK -> 1 10000 10000 *
 @ 1ms
 scan
 RL.CHECK a PEEK -> 1 10000 9993 *
-RL.COMMIT h COST 1 -> 0 ; RL.CANCEL h -> 0
+RL.COMMIT h COST 50 -> ERR unknown hold* ; RL.CANCEL h -> 0
 @ 1h
 scan
 RL.CHECK a PEEK -> 1 10000 9993 *
-RL.COMMIT h -> ERR *
 RL.CHECK a HOLD h 10s -> 1 *`,
 		"a late commit, a late cancellation and a refund come first": `
 RL.CHECK a COST 7 HOLD c 10s -> 1 * ; RL.CHECK a COST 70 HOLD x 10s -> 1 * ; RL.CHECK a COST 700 HOLD r 10s -> 1 *
@@ -53,9 +52,22 @@ RL.CHECK a PEEK -> 1 10000 9993 *`,
 RL.CHECK a COST 7 ID i IDTTL 1h HOLD h 10s -> 1 *
 @ 70s
 scan
-RL.CHECK a COST 7 ID i IDTTL 1h HOLD h 10s -> 1 10000 9993 *
 RL.CHECK a COST 7 ID i IDTTL 1h HOLD h 10s REFUND -> refunded 1 units 7 *
 RL.CHECK a PEEK -> 1 10000 10000 *`,
+		"a retry is a new attempt, with a hold of its own": `
+RL.CHECK a COST 7 ID i IDTTL 1h HOLD h 10s -> 1 *
+@ 70s
+scan
+RL.CHECK a COST 7 ID i IDTTL 1h HOLD h 10s -> 1 10000 9986 *
+RL.COMMIT h COST 50 -> 1
+RL.CHECK a PEEK -> 1 10000 9943 *`,
+		"a retry cannot add to a total that has had its ID": `
+| policy.a = { on_expiry = "charge", rule = [{ name = "r", limits = "fixed:100/month", charge = "commit", keep = "9d" }] }
+RL.CHECK a COST 7 ID i IDTTL 1h HOLD h 10s -> 1 *
+@ 70s
+scan
+RL.CHECK a COST 7 ID i IDTTL 1h HOLD h 10s -> ERR this ID may have been billed*
+RL.USAGE a -> * used 7 held 0 *`,
 		"it passes the limit, and needs several pages": `
 600x RL.CHECK a COST 10 HOLD h{i} 10s -> 1 *
 @ 10s
@@ -90,7 +102,7 @@ RL.CHECK a PEEK -> 1 10000 9973 *`,
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newScripted(t, false)
-				for part := range strings.SplitSeq("\nscan"+expiryPolicy+script[1:], "\nscan") {
+				for part := range strings.SplitSeq("\nscan"+expiryPolicy+"RL.POLICY LIST -> *"+script, "\nscan") {
 					s.run(part)
 					time.Sleep(2 * time.Second)
 					synctest.Wait()

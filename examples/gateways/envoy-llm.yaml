@@ -3,6 +3,7 @@ static_resources:
   listeners:
     - address:
         socket_address: { address: 127.0.0.1, port_value: 8080 }
+      per_connection_buffer_limit_bytes: 16777216 # a longer response that is not streamed fails, and is free
       filter_chains:
         - filters:
             - name: envoy.filters.network.http_connection_manager

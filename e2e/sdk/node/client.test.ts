@@ -338,6 +338,23 @@ test("a renewal whose login is refused is repeated until the ttl has passed", as
   }
 });
 
+test("a cancel outlasts the ttl", async (t) => {
+  const back = new AbortController();
+  const cancelled = new AbortController();
+  const { url } = await mock(t, (res, req) => {
+    if (!req.url?.endsWith("/cancel")) return says(200, anything)(res);
+    if (!back.signal.aborted) return problem(401, "unauthorized")(res);
+    cancelled.abort();
+    return says(200, anything)(res);
+  });
+  const limitd = new Limitd({ urls: [url], ...patient, onError() {} });
+  await assert.rejects(limitd.reserve({ key: "k", limit: "5/min", ttlMs: 60_000 }, () => Promise.reject(new Error("it never began"))), /never began/);
+  const clock = performance.now.bind(performance);
+  t.mock.method(performance, "now", () => clock() + 3_600_000);
+  back.abort();
+  await once(cancelled.signal, "abort", { signal: AbortSignal.timeout(60_000) });
+});
+
 test("a signal ends a wait, and a stored denial is not waited for", async (t) => {
   const denied = { ...admission, allowed: false, retry_after_ms: 600_000, reason: "rate" };
   const limitd = new Limitd({ urls: [(await mock(t, says(429, denied))).url], ...patient });

@@ -223,6 +223,15 @@ class Failures(unittest.TestCase):
         self.assertEqual(io.sent[-1], ["RL.COMMIT", "h", "COST", "7"])
         self.assertEqual(io.stats(), limitd.Stats(0, 0))
 
+    def test_a_cancel_outlasts_the_ttl(self) -> None:
+        io = ScriptedIO(lambda _: 0)
+        state = io.hold(policy="p")._state
+        state.choose(commit=False)
+        state.queue()
+        io.time += 3600
+        io.send_backlog()
+        self.assertEqual(io.sent, [["RL.CANCEL", "h"]])
+
     def test_a_full_backlog_drops_cancels_and_then_counts_commits(self) -> None:
         io, most = ScriptedIO(lambda _: 1), _backlog.MAX_ENTRIES
         with self.assertLogs("limitd") as logs:

@@ -12,6 +12,7 @@ import (
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 
+	"limitd/internal/api/envoyconf"
 	"limitd/internal/auth"
 	"limitd/internal/policy"
 	"limitd/internal/service"
@@ -90,8 +91,12 @@ func (s *Server) takeHold(q *rls.RateLimitRequest) (limiter.Hold, error) {
 	case d.IsNegativeHits || d.HitsAddend != nil && d.HitsAddend.Value == 0:
 		return limiter.Hold{}, badEntry("a descriptor with %s needs a positive hits_addend, or none", holdEntry)
 	}
-	return limiter.Hold{Name: []byte("envoy-" + rand.Text()), TTL: int64(ttl)}, nil
+	return limiter.Hold{Name: []byte(namePrefix(q) + rand.Text()), TTL: int64(ttl)}, nil
 }
+
+// namePrefix begins the names of a domain's holds. Rate limit filters share their metadata by default,
+// so a second one would replace the first one's name.
+func namePrefix(q *rls.RateLimitRequest) string { return "envoy/" + envoyconf.Name(q.Domain) + "/" }
 
 // abandonIfUnheard gives up a hold whose name Envoy will not learn, and so cannot settle.
 // err is the result of its check.

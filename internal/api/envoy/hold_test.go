@@ -166,6 +166,8 @@ func TestBadReservesAdmitNothing(t *testing.T) {
 			{"llm", "limitd.hold=1s,tokens=1", "attribute user"},
 			{"llm", "user=ann,tokens=1", "rule failures counts failures or concurrent calls, so its descriptor needs limitd.hold"},
 			{"prepaid", "tokens=1,limitd.hodl=1s", "limitd.hodl"},
+			{"llm", "limitd.setle=a,limitd.ok=200,HITS=200|limitd.cost=tokens,HITS=1", "limitd.setle"},
+			{"llm", "limitd.settle=envoy/open/a,HITS=200", "metadata_namespace"},
 			{"unknown", reserve100, "unknown"},
 			{"unknown", "limitd.hodl=1s", "limitd.hodl"},
 		} {
@@ -173,7 +175,7 @@ func TestBadReservesAdmitNothing(t *testing.T) {
 				g.t.Errorf("%s: the error is %v; want one with %q", tc[1], err, tc[2])
 			}
 		}
-		g.wantErrors("HOLDENTRY", 9)
+		g.wantErrors("HOLDENTRY", 11)
 		g.wantBooks(0, 0)
 		if _, err := g.call(g.t.Context(), "named", "limitd.tenant=a"); err != nil {
 			g.t.Errorf("an attribute of the policy is refused: %v", err)
@@ -267,7 +269,7 @@ func TestSettlementsThatWaitAreBoundedAndLostOnesCounted(t *testing.T) {
 		g.server.retrySlots = make(chan struct{}, 2)
 		g.cluster.Down.Store(true)
 		for range 3 {
-			g.call(g.t.Context(), "llm", "limitd.settle=a,HITS=200")
+			g.call(g.t.Context(), "llm", "limitd.settle=envoy/llm/a,HITS=200")
 		}
 		g.wantErrors("HOLDLOST", 1)
 		g.server.Drain(time.Second)

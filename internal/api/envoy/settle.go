@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
@@ -28,6 +29,9 @@ func (s *Server) settle(u *auth.User, q *rls.RateLimitRequest) error {
 	h, fault := readSettlement(q)
 	if h.Name == nil {
 		return fault
+	}
+	if !strings.HasPrefix(string(h.Name), namePrefix(q)) {
+		return badEntry("%s names no hold of the domain %.64q; give each rate limit filter its own metadata_namespace", settleEntry, q.Domain)
 	}
 	err := s.trySettle(u, &h)
 	if undecided(err) {
@@ -57,11 +61,14 @@ func (s *Server) send(u *auth.User, h limiter.Hold) error {
 
 // ignoredCost names a cost that a commit accepts although no rule waits for it.
 func (s *Server) ignoredCost(u *auth.User, domain string, costs []limiter.ActualCost) error {
+	if costs == nil {
+		return nil
+	}
+	p, err := s.cfg.Service.GatewayPolicy(u, envoyconf.Name(domain))
+	if err != nil {
+		return err
+	}
 	for _, cost := range costs {
-		p, err := s.cfg.Service.GatewayPolicy(u, envoyconf.Name(domain))
-		if err != nil {
-			return err
-		}
 		awaits := func(r *policy.Rule) bool { return r.Charge == policy.ChargeCommit && r.CostAttribute == cost.For }
 		if !slices.ContainsFunc(p.Rules, awaits) {
 			return holdError{"HOLDCOST", fmt.Errorf(`%s has no effect: no rule of policy %s has cost = %q and charge = "commit"`, costEntry, p.Name, cost.For)}

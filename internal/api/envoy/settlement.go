@@ -28,7 +28,8 @@ func readSettlement(q *rls.RateLimitRequest) (h limiter.Hold, fault error) {
 		case valuesOf(d, costEntry) != nil:
 			err = readCost(&h, d)
 		default:
-			err = badEntry("a request with %s or %s checks nothing; move its other descriptors to another rate limit filter", settleEntry, costEntry)
+			err = cmp.Or(strayEntry(&rls.RateLimitRequest{Descriptors: []*common.RateLimitDescriptor{d}}, nil),
+				badEntry("a request with %s or %s checks nothing; move its other descriptors to another rate limit filter", settleEntry, costEntry))
 		}
 		fault = cmp.Or(fault, err)
 	}

@@ -11,8 +11,17 @@ import (
 	"limitd/limiter/internal/record"
 )
 
-// commit charges the claims of a hold.
+// commit charges the claims of a hold, and notes that in the check that made it.
 func (r *Round) commit(c *Call, h *holdRecord) {
+	stored := r.checkOf(c, h)
+	r.chargeClaims(c, h, stored)
+	if stored != nil {
+		r.markCommitted(c, stored)
+	}
+}
+
+// chargeClaims leaves what a refund needs in r.spent. stored may be nil.
+func (r *Round) chargeClaims(c *Call, h *holdRecord, stored *storedCheck) {
 	meant := func(cl *record.Claim) bool {
 		rule := r.ruleOf(h, cl)
 		return rule != nil && rule.Mode == policy.Enforce
@@ -21,13 +30,9 @@ func (r *Round) commit(c *Call, h *holdRecord) {
 		c.fail(Invalid, "ERR "+err.Error()+"; the hold is unchanged")
 	}
 	r.restoreProfiles(c, h)
-	stored := r.checkOf(c, h)
 	r.noteSpending(stored != nil && stored.Refundable)
 	for i := 0; i < len(h.Claims) && c.Status == OK; i++ {
 		r.commitClaim(c, h, &h.Claims[i])
-	}
-	if stored != nil {
-		r.markCommitted(c, stored)
 	}
 }
 

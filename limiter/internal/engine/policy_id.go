@@ -139,7 +139,13 @@ func (r *Round) checkOf(c *Call, h *holdRecord) *storedCheck {
 // markCommitted lets retries of the check that made a hold get its answer for as long as its ID
 // lasts, which can be much longer than the hold is remembered. A refund then includes the commit.
 func (r *Round) markCommitted(c *Call, stored *storedCheck) {
-	stored.Answer, stored.Spent = append(stored.Answer, record.HoldCommitted), append(stored.Spent, r.spent...)
+	stored.Answer = append(stored.Answer, record.HoldCommitted)
+	r.addSpending(c, stored)
+}
+
+// addSpending stores a check again, with what its hold has just been charged.
+func (r *Round) addSpending(c *Call, stored *storedCheck) {
+	stored.Spent = append(stored.Spent, r.spent...)
 	r.put(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
 	if stored.key.NS != record.PolicySpace+record.HoldSpace { // otherwise keepCheckOfHold follows, with a new expiry
 		r.keepRefundable(c, r.spent, stored.expiry)

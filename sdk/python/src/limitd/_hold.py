@@ -181,7 +181,7 @@ class HoldState:
             self._settlement = Settlement(["RL.COMMIT", call.id, *self._figures, *outcome], plain, about)
         else:
             cancel: Command = ["RL.CANCEL", call.id]
-            self._settlement = Settlement(cancel, cancel, until=self.io.now() + self._ttl)
+            self._settlement = Settlement(cancel, cancel)
 
     def queue(self) -> None:
         """Leave the settlement to the backlog. Any thread may call this."""
@@ -355,7 +355,7 @@ async def _reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> H
         # A name of the caller's is theirs to repeat.
         if not held and not call.id and (granted or admission.request.in_doubt):
             cancel: Command = ["RL.CANCEL", admission.call.id]
-            backlog.add(Settlement([*cancel, "ABANDON"], cancel, until=cluster.io.now() + ttl))
+            backlog.add(Settlement([*cancel, "ABANDON"], cancel))
         backlog.in_flight.discard(admission)
 
 

@@ -66,6 +66,8 @@ class _Request:
     log: Any
     """LiteLLM's record of the call, which it drops from the request before the failure hook. Some routes have none."""
     settled: bool = False
+    worked: bool = False
+    """An attempt that failed may have cost something, whatever becomes of its retries."""
 
     def detail(self, name: str) -> Any:
         return self.log.model_call_details.get(name) if self.log else None
@@ -77,7 +79,7 @@ class _Request:
         """Whether the request failed before the provider did any work."""
         if not self.was_sent():
             return True
-        if self.detail("completion_start_time") or self.detail("response_cost"):
+        if self.worked or self.detail("completion_start_time") or self.detail("response_cost"):
             return False
         if isinstance(error, HTTPException | ProxyException):  # the proxy ended it, for a guardrail or a hang-up
             return False
@@ -198,6 +200,13 @@ class Budgets(CustomLogger):
         hung_up = (kwargs.get("metadata") or {}).get("client_disconnected") is True
         request.settle("fail" if hung_up else "ok")
 
+    async def async_log_failure_event(
+        self, kwargs: dict[str, Any], response_obj: Any, start_time: Any, end_time: Any
+    ) -> None:
+        request = self._find(kwargs.get("litellm_call_id"))
+        if request and not request.was_free(kwargs["exception"]):
+            request.worked = True
+
     async def async_post_call_failure_hook(
         self,
         request_data: dict[str, Any],
@@ -205,7 +214,7 @@ class Budgets(CustomLogger):
         user_api_key_dict: UserAPIKeyAuth,
         traceback_str: str | None = None,
     ) -> HTTPException | None:
-        # Not async_log_failure_event, which comes after the first attempt, while a retry may yet succeed.
+        # Not in async_log_failure_event, which comes after the first attempt, while a retry may yet succeed.
         request = self._find(request_data.get("litellm_call_id"))
         if request:
             request.settle("free" if request.was_free(original_exception) else "fail")
