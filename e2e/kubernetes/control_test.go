@@ -45,6 +45,7 @@ func configureControlPlane() error {
 	if err != nil {
 		return err
 	}
+	markUsed(briefTTL)
 	zone := func(domain, ttl string) string {
 		return fmt.Sprintf("%s {\nbind %s\nkubernetes %[1]s {\nkubeconfig %[3]s\n%[4]s\n}\ncache 30\n}\n", domain, controlIP, state("kubeconfig"), ttl)
 	}

@@ -34,6 +34,16 @@ var guide = sync.OnceValues(func() (blocks []block, err error) {
 
 var usedBlocks sync.Map
 
+// markUsed records the blocks that are, unchanged, part of a script that succeeded or of a file that was loaded.
+func markUsed(text string) {
+	blocks, _ := guide()
+	for _, b := range blocks {
+		if strings.Contains(text, b.text) {
+			usedBlocks.Store(b, true)
+		}
+	}
+}
+
 // guideText returns the only block of a section that has this language and contains the words.
 func guideText(section, language string, words ...string) (string, error) {
 	blocks, err := guide()
@@ -49,7 +59,6 @@ func guideText(section, language string, words ...string) (string, error) {
 	if len(found) != 1 {
 		return "", fmt.Errorf("docs/kubernetes.md has %d %s blocks with %q under %q", len(found), language, words, section)
 	}
-	usedBlocks.Store(found[0], true)
 	return found[0].text, nil
 }
 

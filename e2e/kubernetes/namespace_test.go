@@ -78,9 +78,10 @@ func (ns *namespace) try(script string) (string, error) {
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		err = fmt.Errorf("%s: %w\n%s", script, err, out)
+		return strings.TrimSpace(string(out)), fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
-	return strings.TrimSpace(string(out)), err
+	markUsed(script)
+	return strings.TrimSpace(string(out)), nil
 }
 
 func (ns *namespace) sh(script string) string {
