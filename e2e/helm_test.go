@@ -22,7 +22,7 @@ func TestDeployHelmRenders(t *testing.T) {
 		"--set-json image.tag=20261226": `:20261226"`,
 		"--set serviceMonitor.enabled=true,tlsSecret=tls": `(?s)kind: ServiceMonitor.*scheme: https`,
 		"--set serviceAccount.name=own":                   `(?s)kind: StatefulSet.*serviceAccountName: "own".*kind: Job.*serviceAccountName: "own"`,
-		"--set podAnnotations.b=c":                        `(?s)kind: Job.*annotations: \{"b":"c"\}`,
+		"--set upgradeCheck.podAnnotations.b=c":           `(?s)kind: Job.*annotations: \{"b":"c"\}`,
 		"--set podSecurityContext=null":                   `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccomp`,
 		// OpenShift assigns these.
 		"--set podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null": `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":\{"type":"RuntimeDefault"\}\}`,
@@ -30,6 +30,18 @@ func TestDeployHelmRenders(t *testing.T) {
 		text := toolOutput(t, ".", "helm", strings.Fields("template a "+chartDir+" "+args)...)
 		if !regexp.MustCompile(want).MatchString(text) {
 			t.Errorf("helm template %s: want %q in:\n%s", args, want, text)
+		}
+	}
+}
+
+// An injected sidecar could keep a Job from finishing.
+func TestDeployHelmAnnotatesOnlyTheNodes(t *testing.T) {
+	t.Parallel()
+	const values = "podAnnotations.inject=sidecar,policy=p,backup.enabled=true,backup.existingClaim=b"
+	text := toolOutput(t, ".", "helm", "template", "a", chartDir, "--set", values)
+	for object := range strings.SplitSeq(text, "\n---\n") {
+		if strings.Contains(object, "sidecar") != strings.Contains(object, "kind: StatefulSet") {
+			t.Errorf("want podAnnotations in the StatefulSet and nowhere else:\n%s", object)
 		}
 	}
 }

@@ -62,7 +62,7 @@ antiAffinity: required
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-podAnnotations: {} # also for the pod of upgradeCheck
+podAnnotations: {} # not for the pods of the Jobs, which a sidecar could keep from finishing
 podLabels: {} # also for the pods of the Jobs
 clusterDomain: cluster.local
 
@@ -84,6 +84,7 @@ serviceAccount:
 upgradeCheck:
   enabled: true
   timeoutSeconds: 180 # includes pulling the image
+  podAnnotations: {} # such as those that inject the files that config refers to
 
 # For the Jobs of upgradeCheck and policy.
 jobResources:

@@ -13,7 +13,7 @@ ttlSecondsAfterFinished: 3600
 template:
   metadata:
     labels: {{- include "limitd.podLabels" (list . "limitd-check") | nindent 6 }}
-    {{- with .Values.podAnnotations }}
+    {{- with (.Values.upgradeCheck).podAnnotations }}
     annotations: {{ toJson . }}
     {{- end }}
   spec:
