@@ -24,6 +24,8 @@ func TestDeployHelmRenders(t *testing.T) {
 		"--set serviceAccount.name=own":                   `(?s)kind: StatefulSet.*serviceAccountName: "own".*kind: Job.*serviceAccountName: "own"`,
 		"--set upgradeCheck.podAnnotations.b=c":           `(?s)kind: Job.*annotations: \{"b":"c"\}`,
 		"--set podSecurityContext=null":                   `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccomp`,
+		// Argo CD would replace a Secret that is a hook.
+		"--show-only templates/secret.yaml": `Prune=false\n(#.*\n)*type: limitd/`,
 		// OpenShift assigns these.
 		"--set podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null": `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":\{"type":"RuntimeDefault"\}\}`,
 	} {

@@ -152,6 +152,10 @@ func TestInstallOnOldVolumes(t *testing.T) {
 	t.Parallel()
 	ns := newNamespace(t)
 	ns.sh(install + " --set replicas=2\nkubectl wait --for=create pvc/data-limitd-1\nhelm uninstall limitd")
+	keys := ns.field("secret limitd", ".data")
 	ns.refused(install+" --set replicas=1", "data-limitd-1 is left from a larger cluster")
 	ns.sh(install + " --set replicas=2")
+	if ns.field("secret limitd", ".data") != keys {
+		t.Error("the second install did not keep the Secret")
+	}
 }

@@ -73,7 +73,12 @@ func TestUpgrade(t *testing.T) {
 	load := ns.startLoad("limitd", nil)
 
 	pods := ns.field("pods "+nodes, "..metadata.uid")
+	keys := ns.field("secret limitd", ".data")
 	ns.want(ns.sh(upgrade+" --wait"), "the configuration is valid")
+	ns.sh("helm rollback limitd --wait\n" + upgrade + " --wait")
+	if ns.field("secret limitd", ".data") != keys {
+		t.Fatal("the new chart did not keep the Secret")
+	}
 	if ns.field("pods "+nodes, "..metadata.uid") != pods {
 		t.Error("the new chart restarted the pods, with the same image and values")
 	}

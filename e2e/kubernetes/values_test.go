@@ -93,6 +93,18 @@ func TestChangedLogin(t *testing.T) {
 	ns.refused(withOld, "WRONGPASS")
 	load.check("removal of the old password", maxGap)
 
+	// Revision 1 is from before the new password, and before this first step of a rotation.
+	ns.sh(`kubectl patch secret limitd --patch '{"stringData": {"cluster-secret": "` + ns.secret("limitd", "cluster-secret") + `\n'$(limitd secret new)'"}}'`)
+	keys := ns.field("secret limitd", ".data")
+	for _, flags := range []string{"", " --force-conflicts"} {
+		ns.sh("helm rollback limitd 1 --wait" + flags)
+		if ns.field("secret limitd", ".data") != keys {
+			t.Fatalf("helm rollback%s changed the Secret", flags)
+		}
+	}
+	ns.awaitVoters(3)
+	load.check("rollback across a change of the keys", maxGap)
+
 	testcert.NewCA(ns.dir, "ca").Issue("tls", time.Now().Add(time.Hour), "*.limitd-peers."+ns.name+".svc.cluster.local")
 	ns.follow("Secrets and TLS", "create secret")
 	ns.refused(upgrade+" --set tlsSecret=limitd-tls", "does not use TLS", skipCheck)

@@ -15,6 +15,11 @@
 {{ .Values.existingSecret | default (include "limitd.name" .) }}
 {{- end -}}
 
+{{/* Empty if the chart is rendered without access to the cluster, as by helm template and Argo CD. */}}
+{{- define "limitd.online" -}}
+{{- if lookup "v1" "Secret" .Release.Namespace "" }}true{{ end -}}
+{{- end -}}
+
 {{- define "limitd.labels" -}}
 app.kubernetes.io/name: limitd
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

@@ -5,8 +5,7 @@ helm rollback would bring it back.
 {{- if (.Values.idle).volume }}
 {{- $name := include "limitd.name" . }}
 {{- $volume := .Values.idle.volume }}
-{{- /* Only helm template has no access to the cluster. */}}
-{{- if lookup "v1" "Secret" .Release.Namespace "" }}
+{{- if include "limitd.online" . }}
 {{- fail "idle.volume is only for helm template: see \"Restore\" in docs/kubernetes.md" }}
 {{- end }}
 {{- if not (regexMatch (printf "^(scratch|new|data-%s-[0-9])$" $name) $volume) }}
