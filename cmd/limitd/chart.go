@@ -25,6 +25,12 @@ import (
 // chartSurveyTimeout leaves the check time to pass with a warning before its Job's deadline.
 const chartSurveyTimeout = time.Minute
 
+// afterRefusal covers both commands, because Helm does not tell a hook which one runs it. Helm leaves
+// a refused rollback in the status pending-rollback.
+const afterRefusal = "Nothing was changed. To skip this check, add --set upgradeCheck.enabled=false to an upgrade, " +
+	"or run `helm rollback RELEASE REVISION --no-hooks`.\n" +
+	"After a refused rollback, Helm allows no upgrade until you roll back to the revision that `helm history` shows as deployed"
+
 // missingInput matches the text of a configuration's errors, which do not wrap their causes.
 var missingInput = regexp.MustCompile("no such file or directory|the variable is not set")
 
@@ -45,7 +51,7 @@ func withChartCheck(serve *cobra.Command) *cobra.Command {
 			err = checkChartCluster(cmd, plan)
 		}
 		if err != nil {
-			return fmt.Errorf("%w\nNothing was changed. To skip this check, add --set upgradeCheck.enabled=false", err)
+			return fmt.Errorf("%w\n%s", err, afterRefusal)
 		}
 		return nil
 	}

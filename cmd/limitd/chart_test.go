@@ -28,7 +28,7 @@ func TestChartCheckOfTheSettings(t *testing.T) {
 		{"first install before its variables", "", strings.Replace(absentFile, "passwords_file", "password_env", 1), "", exitOK, []string{"warning: the pods will not start"}},
 		{"first install with a wrong value", "", "log.level = 'loud'", "", exitError, []string{"loud", skip}},
 		{"invalid policy", "", "", "nonsense", exitError, []string{"not a valid policy document", skip}},
-		{"upgrade without a file", "limitd-0.invalid", absentFile, "", exitError, []string{"absent", skip}},
+		{"upgrade without a file", "limitd-0.invalid", absentFile, "", exitError, []string{"absent", skip, "--no-hooks"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()

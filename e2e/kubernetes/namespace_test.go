@@ -154,6 +154,18 @@ func (ns *namespace) refused(script string, patterns ...string) string {
 	return out
 }
 
+// deployedRevision returns the revision that helm history marks as deployed.
+func (ns *namespace) deployedRevision() string {
+	ns.t.Helper()
+	return ns.sh(`helm history limitd | awk -F '\t' '$3 ~ /^deployed/ { print $1 }'`)
+}
+
+// rollBack returns the guide's command for a rollback.
+func (ns *namespace) rollBack(revision string) string {
+	ns.t.Helper()
+	return "REVISION=" + revision + "\n" + ns.block("Roll back", "sh")
+}
+
 // awaitVoters waits until the first n pods are ready, caught up, and the only voters.
 func (ns *namespace) awaitVoters(n int) {
 	ns.t.Helper()

@@ -12,6 +12,7 @@ import (
 
 const (
 	skipCheck = `--set upgradeCheck\.enabled=false`
+	skipHooks = "helm rollback RELEASE REVISION --no-hooks"
 	wrongTag  = " --set image.tag=typo,upgradeCheck.timeoutSeconds=15"
 	backups   = " --set backup.enabled=true,backup.existingClaim=limitd-backups,backup.keep=1"
 	typo      = " --set config=log.levle=1"
@@ -108,6 +109,29 @@ func TestUpgrade(t *testing.T) {
 	load.check("repair of an unchecked upgrade", maxGap)
 }
 
+func TestRollback(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.follow("Install", "helm install")
+	load := ns.startLoad("limitd", nil)
+
+	ns.refused(upgrade+typo, "levle")
+	ns.sh(upgrade)
+	ns.refused("helm rollback limitd", "levle", skipHooks, "shows as deployed") // to the refused revision
+	ns.refused(upgrade, "another operation")
+	ns.want(ns.sh(ns.rollBack(ns.deployedRevision())), "the cluster can take this upgrade")
+	load.check("rollback to refused values", maxGap)
+
+	good := ns.deployedRevision()
+	ns.sh(upgrade + wrongTag + ",upgradeCheck.enabled=false")
+	ns.await("kubectl get pod limitd-2", "ErrImage|ImagePull")
+	unchecked := ns.deployedRevision()
+	ns.want(ns.sh(ns.rollBack(good)), "the cluster can take this upgrade")
+	ns.awaitVoters(3)
+	ns.refused(ns.rollBack(unchecked), "limitd-check")
+	load.check("repair by a rollback", maxGap)
+}
+
 func TestFailedInstall(t *testing.T) {
 	t.Parallel()
 	ns := newNamespace(t)
@@ -135,6 +159,8 @@ func TestScale(t *testing.T) {
 	ns.awaitVoters(5)
 	load.check("from 1 to 5 pods", outage)
 
+	ns.refused("helm rollback limitd", "still members: limitd-1, limitd-2, limitd-3, limitd-4", skipHooks)
+	ns.sh(ns.rollBack(ns.deployedRevision()))
 	ns.refused(upgrade+" --set replicas=3", "still members: limitd-3, limitd-4", "cluster remove", skipCheck)
 	ns.follow("Scale", "cluster remove")
 	ns.awaitVoters(3)

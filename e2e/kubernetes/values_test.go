@@ -78,6 +78,8 @@ func TestChangedLogin(t *testing.T) {
 	}
 	replace("unknown-to-the-pods")
 	ns.refused(upgrade+restartPods, "WRONGPASS", "Secrets and TLS", skipCheck)
+	ns.refused(ns.rollBack("1"), "WRONGPASS", skipHooks)
+	ns.sh("helm rollback limitd 1 --no-hooks")
 	replace(old)
 	ns.await("kubectl exec limitd-0 -- limitd cluster wait --timeout 10s", "")
 

@@ -80,9 +80,9 @@ serviceAccount:
   name: "" # default: the StatefulSet's name with create, and otherwise the namespace's default
   annotations: {}
 
-# A Job that refuses a harmful install or upgrade. See docs/kubernetes.md.
+# A Job that refuses a harmful install, upgrade or rollback. See docs/kubernetes.md.
 upgradeCheck:
-  enabled: true
+  enabled: true # a rollback is checked regardless, unless it has --no-hooks
   timeoutSeconds: 180 # includes pulling the image
   podAnnotations: {} # such as those that inject the files that config refers to
 

@@ -15,7 +15,7 @@ import (
 // EnvName is set only in the chart's check.
 const EnvName = "LIMITD_CHART_NAME"
 
-// Plan is an install or upgrade of the chart.
+// Plan is an install, upgrade or rollback of the chart.
 type Plan struct {
 	Name       string   // of the StatefulSet, whose pods are NAME-0, NAME-1 and so on
 	Replicas   int      // afterwards

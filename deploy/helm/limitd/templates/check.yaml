@@ -75,7 +75,13 @@ template:
       {{- end }}
 {{- end }}
 
-{{- if ne (.Values.upgradeCheck).enabled false }}
+{{- /*
+A rollback runs the hooks that were stored with its target, so a revision that skips the check still
+needs that hook. Without cluster access there is no revision, and kubectl apply would run any hook.
+*/}}
+{{- $enabled := ne (.Values.upgradeCheck).enabled false }}
+{{- if or $enabled (include "limitd.online" .) }}
+{{- $events := ternary "pre-install,pre-upgrade,pre-rollback" "pre-rollback" $enabled }}
 {{- $job := include "limitd.checkJob" . }}
 apiVersion: v1
 kind: ConfigMap
@@ -83,7 +89,7 @@ metadata:
   name: {{ include "limitd.name" . }}-check
   {{- include "limitd.metadata" . | nindent 2 }}
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: {{ $events }}
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data:
@@ -101,7 +107,7 @@ metadata:
   name: {{ include "limitd.name" . }}-check-{{ sha256sum $job | trunc 8 }}
   {{- include "limitd.metadata" . | nindent 2 }}
   annotations:
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: {{ $events }}
     helm.sh/hook-output-log-policy: hook-succeeded,hook-failed
 spec: {{- $job | nindent 2 }}
 {{- end }}
