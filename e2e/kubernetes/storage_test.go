@@ -8,9 +8,11 @@ import (
 	"testing"
 )
 
-// withIdle puts the guide's function idle before a script.
-func (ns *namespace) withIdle(script string) string {
-	return ns.block("Start an idle pod", "sh") + script
+const notDeployed = "The last revision is not deployed"
+
+// withFunctions puts the guide's functions deployed and idle before a script.
+func (ns *namespace) withFunctions(script string) string {
+	return ns.block("Check the release", "sh") + ns.block("Start an idle pod", "sh") + script
 }
 
 // interrupt runs a block of the guide, and makes it fail at a command.
@@ -52,7 +54,11 @@ func TestVolumes(t *testing.T) {
 	pods := ns.field("pods "+nodes, "..metadata.uid")
 	ns.refused(upgrade+" --set storage.size=20Gi", "Grow the volumes")
 	ns.sh(upgrade + " --set storage.size=10240Mi") // the same size
-	ns.follow("Grow the volumes")
+	grow := ns.withFunctions(ns.block("Grow the volumes", "sh"))
+	ns.refused(upgrade+typo, "levle")
+	ns.refused(grow, notDeployed)
+	ns.sh(ns.rollBack(ns.deployedRevision()))
+	ns.sh(grow)
 	ns.want(ns.field("statefulset,pvc", "..spec.resources.requests.storage"), `^(20Gi ?){4}$`)
 	if ns.field("pods "+nodes, "..metadata.uid") != pods {
 		t.Error("growing the volumes restarted the pods")
@@ -70,8 +76,8 @@ func TestVolumes(t *testing.T) {
 	load.check("replacement of a volume", maxGap)
 
 	const members = "kubectl exec limitd-1 -- limitd cluster nodes"
-	stop := ns.withIdle(ns.block("Recover from a lost quorum", "sh", "delete statefulset"))
-	recovery := ns.withIdle(ns.block("Recover from a lost quorum", "sh", "limitd recover"))
+	stop := ns.withFunctions(ns.block("Recover from a lost quorum", "sh", "delete statefulset"))
+	recovery := ns.withFunctions(ns.block("Recover from a lost quorum", "sh", "limitd recover"))
 	ns.refused(stop, "Quorum: yes")
 	reconnect := ns.cutOff("limitd-1")
 	ns.await(members, "Quorum: no")
@@ -89,6 +95,9 @@ func TestVolumes(t *testing.T) {
 	ns.await(members, "Keep the data of limitd-1: .*limitd recover")
 	// The survivor stays in the Service, so that on_error can answer. The empty pods do not enter it.
 	ns.want(ns.sh("kubectl get pods "+nodes), `limitd-0 +0/1`, `limitd-1 +1/1`, `limitd-2 +0/1`)
+	ns.refused(upgrade+typo, "levle")
+	ns.refused(stop, notDeployed)
+	ns.want(ns.sh(ns.rollBack(ns.deployedRevision())), "warning: .*quorum") // the check does not block the repair
 	ns.sh(stop)
 	ns.sh(recovery)
 	ns.refused(recovery, "already the only voter")
@@ -103,7 +112,7 @@ func TestRestore(t *testing.T) {
 	ns.follow("Install", "helm install")
 	load := ns.startLoad("limitd", nil)
 	script := func(source string) string {
-		return ns.withIdle(ns.block("Restore", "sh", source) + ns.block("Restore", "sh", "delete pvc"))
+		return ns.withFunctions(ns.block("Restore", "sh", source) + ns.block("Restore", "sh", "delete pvc"))
 	}
 	restore := func(step string, allowLoss, run func()) {
 		const cluster = "kubectl exec limitd-0 -- limitd cluster status | grep cluster_id"
@@ -124,11 +133,23 @@ func TestRestore(t *testing.T) {
 	allowLoss := load.mark()
 	load.check("a restore of a damaged backup", maxGap) // a follower has the marked calls by now
 	ns.follow("Back up", "snapshot save")
+
+	// With this upgrade's values, the restore's new claim would never be bound.
+	ns.refused(upgrade+" --set storage.className=absent", "Forbidden")
+	ns.refused(fromWorkstation, notDeployed)
+	ns.sh(ns.rollBack(ns.deployedRevision()))
+
 	restore("workstation's backup", allowLoss, func() {
 		ns.interrupt(fromWorkstation, "kubectl delete pod limitd-idle &&")
 		ns.refused(ns.block("Back up", "sh", "snapshot save"), "not found") // and keeps the backup
-		ns.sh(fromWorkstation)
+
+		// Helm is killed in the last command, once it has started the pods.
+		const last = upgrade + " --wait"
+		ns.sh(strings.Replace(fromWorkstation, last, "{ "+last+" & kubectl wait --for=create --timeout=2m statefulset/limitd; kill -KILL $!; }", 1))
 	})
+	ns.refused(fromWorkstation, "pending-upgrade", notDeployed)
+	ns.sh(ns.rollBack(ns.deployedRevision()))
+	load.check("a repeated restore after an interrupted one", maxGap)
 
 	// No revision of the release stops the cluster.
 	ns.refused(upgrade+" --set idle.volume=scratch", "only for helm template")

@@ -84,7 +84,7 @@ func TestUpgrade(t *testing.T) {
 		t.Error("the new chart restarted the pods, with the same image and values")
 	}
 	ns.follow("Back up", "snapshot save")
-	restore := ns.withIdle(ns.block("Restore", "sh", "<limitd.backup") + ns.block("Restore", "sh", "delete pvc"))
+	restore := ns.withFunctions(ns.block("Restore", "sh", "<limitd.backup") + ns.block("Restore", "sh", "delete pvc"))
 	ns.refused(strings.Replace(restore, "--timeout 3m", "--timeout 8s", 1), "timed out")
 	ns.await("kubectl describe pod limitd-idle", `unknown command "idle"`)
 	load.check("new chart with the released image", maxGap)
