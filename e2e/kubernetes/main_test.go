@@ -13,6 +13,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -66,7 +67,8 @@ func missingPrerequisite() func(*testing.T) {
 	}
 	// Nothing can be installed to fix the kernel, so this is a skip even with LIMITD_TEST_REQUIRE_ALL.
 	if err := checkKernel(); err != nil {
-		return func(t *testing.T) { t.Skipf("NOT TESTED: this kernel cannot run the nodes: %v", err) }
+		reason := strings.Join(strings.Fields(err.Error()), " ") // the run's summary shows one line
+		return func(t *testing.T) { t.Skipf("NOT TESTED: this kernel cannot run the nodes: %s", reason) }
 	}
 	for _, program := range []string{"micromamba", "apt-get", "ip", "git", "make"} {
 		if _, err := exec.LookPath(program); err != nil {
