@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -75,6 +76,8 @@ func TestUpgrade(t *testing.T) {
 
 	pods := ns.field("pods "+nodes, "..metadata.uid")
 	keys := ns.field("secret limitd", ".data")
+	ns.sh("kubectl annotate secret limitd helm.sh/resource-policy-") // as kubectl replace does
+	ns.sh(regexp.MustCompile(`kubectl .*=keep`).FindString(ns.refused(upgrade, "could delete the Secret")))
 	ns.want(ns.sh(upgrade+" --wait"), "the configuration is valid")
 	ns.sh("helm rollback limitd --wait\n" + upgrade + " --wait")
 	if ns.field("secret limitd", ".data") != keys {
@@ -114,6 +117,12 @@ func TestRollback(t *testing.T) {
 	ns := newNamespace(t)
 	ns.follow("Install", "helm install")
 	load := ns.startLoad("limitd", nil)
+
+	ns.sh(upgrade + " --dry-run=client")
+	const move = `kubectl patch secret limitd --type json --patch '[{"op": "move", "from": "/data/%s", "path": "/data/%s"}]'`
+	ns.sh(fmt.Sprintf(move, "metrics-password", "other"))
+	ns.refused(upgrade, "has no key metrics-password")
+	ns.sh(fmt.Sprintf(move, "other", "metrics-password"))
 
 	ns.refused(upgrade+typo, "levle")
 	ns.sh(upgrade)

@@ -15,7 +15,8 @@
 {{ .Values.existingSecret | default (include "limitd.name" .) }}
 {{- end -}}
 
-{{/* Empty if the chart is rendered without access to the cluster, as by helm template and Argo CD. */}}
+{{/* Empty if the chart is rendered without access to the cluster, as by helm template and Argo CD.
+With access, even a list without items is a map that is not empty. */}}
 {{- define "limitd.online" -}}
 {{- if lookup "v1" "Secret" .Release.Namespace "" }}true{{ end -}}
 {{- end -}}

@@ -3,7 +3,20 @@ The Secret is created once, by a hook. If it were part of the release, each revi
 keys of its time, and a rollback would put them back.
 */}}
 {{- $name := include "limitd.name" . }}
-{{- if not (or .Values.existingSecret (lookup "v1" "Secret" .Release.Namespace $name)) }}
+{{- $keys := list "cluster-secret" "password" "metrics-password" }}
+{{- $installed := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- if .Values.existingSecret }}
+{{- else if $installed }}
+{{- /* Earlier charts had the Secret in the release, so Helm deletes it now unless it is marked. */}}
+{{- if and .Release.IsUpgrade (ne (get ($installed.metadata.annotations | default dict) "helm.sh/resource-policy") "keep") }}
+{{- fail (printf "Helm could delete the Secret %s. First run: kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" $name .Release.Namespace $name) }}
+{{- end }}
+{{- range $keys }}
+{{- if not (get ($installed.data | default dict) .) }}
+{{- fail (printf "the Secret %s has no key %s, so no pod could start. Add it first" $name .) }}
+{{- end }}
+{{- end }}
+{{- else if or .Release.IsInstall (include "limitd.online" .) }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -22,7 +35,7 @@ metadata:
 type: limitd/set-existingSecret-to-keep-the-installed-keys-{{ randAlphaNum 8 }}
 {{- end }}
 data:
-  {{- range list "cluster-secret" "password" "metrics-password" }}
+  {{- range $keys }}
   {{ . }}: {{ randAlphaNum 64 | b64enc | quote }}
   {{- end }}
 {{- end }}
