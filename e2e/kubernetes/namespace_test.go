@@ -78,9 +78,10 @@ func (ns *namespace) try(script string) (string, error) {
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		err = fmt.Errorf("%s: %w\n%s", script, err, out)
+		return strings.TrimSpace(string(out)), fmt.Errorf("%s: %w\n%s", script, err, out)
 	}
-	return strings.TrimSpace(string(out)), err
+	markUsed(script)
+	return strings.TrimSpace(string(out)), nil
 }
 
 func (ns *namespace) sh(script string) string {
@@ -151,6 +152,18 @@ func (ns *namespace) refused(script string, patterns ...string) string {
 		ns.t.Fatalf("%s failed, but changed\n%s\nto\n%s", script, before, after)
 	}
 	return out
+}
+
+// deployedRevision returns the revision that helm history marks as deployed.
+func (ns *namespace) deployedRevision() string {
+	ns.t.Helper()
+	return ns.sh(`helm history limitd | awk -F '\t' '$3 ~ /^deployed/ { print $1 }'`)
+}
+
+// rollBack returns the guide's command for a rollback.
+func (ns *namespace) rollBack(revision string) string {
+	ns.t.Helper()
+	return "REVISION=" + revision + "\n" + ns.block("Roll back", "sh")
 }
 
 // awaitVoters waits until the first n pods are ready, caught up, and the only voters.

@@ -3,6 +3,7 @@
 package kubernetes
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 const (
 	skipCheck = `--set upgradeCheck\.enabled=false`
+	skipHooks = "helm rollback RELEASE REVISION --no-hooks"
 	wrongTag  = " --set image.tag=typo,upgradeCheck.timeoutSeconds=15"
 	backups   = " --set backup.enabled=true,backup.existingClaim=limitd-backups,backup.keep=1"
 	typo      = " --set config=log.levle=1"
@@ -73,12 +75,19 @@ func TestUpgrade(t *testing.T) {
 	load := ns.startLoad("limitd", nil)
 
 	pods := ns.field("pods "+nodes, "..metadata.uid")
+	keys := ns.field("secret limitd", ".data")
+	ns.sh("kubectl annotate secret limitd helm.sh/resource-policy-") // as kubectl replace does
+	ns.sh(regexp.MustCompile(`kubectl .*=keep`).FindString(ns.refused(upgrade, "could delete the Secret")))
 	ns.want(ns.sh(upgrade+" --wait"), "the configuration is valid")
+	ns.sh("helm rollback limitd --wait\n" + upgrade + " --wait")
+	if ns.field("secret limitd", ".data") != keys {
+		t.Fatal("the new chart did not keep the Secret")
+	}
 	if ns.field("pods "+nodes, "..metadata.uid") != pods {
 		t.Error("the new chart restarted the pods, with the same image and values")
 	}
 	ns.follow("Back up", "snapshot save")
-	restore := ns.withIdle(ns.block("Restore", "sh", "<limitd.backup") + ns.block("Restore", "sh", "delete pvc"))
+	restore := ns.withFunctions(ns.block("Restore", "sh", "<limitd.backup") + ns.block("Restore", "sh", "delete pvc"))
 	ns.refused(strings.Replace(restore, "--timeout 3m", "--timeout 8s", 1), "timed out")
 	ns.await("kubectl describe pod limitd-idle", `unknown command "idle"`)
 	load.check("new chart with the released image", maxGap)
@@ -101,6 +110,35 @@ func TestUpgrade(t *testing.T) {
 	ns.want(ns.sh(upgrade+" --set image.tag="+upgradedTag+",upgradeCheck.enabled=true,upgradeCheck.timeoutSeconds=180 --wait"), "can take this upgrade")
 	ns.awaitVoters(3)
 	load.check("repair of an unchecked upgrade", maxGap)
+}
+
+func TestRollback(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.follow("Install", "helm install")
+	load := ns.startLoad("limitd", nil)
+
+	ns.sh(upgrade + " --dry-run=client")
+	const move = `kubectl patch secret limitd --type json --patch '[{"op": "move", "from": "/data/%s", "path": "/data/%s"}]'`
+	ns.sh(fmt.Sprintf(move, "metrics-password", "other"))
+	ns.refused(upgrade, "has no key metrics-password")
+	ns.sh(fmt.Sprintf(move, "other", "metrics-password"))
+
+	ns.refused(upgrade+typo, "levle")
+	ns.sh(upgrade)
+	ns.refused("helm rollback limitd", "levle", skipHooks, "shows as deployed") // to the refused revision
+	ns.refused(upgrade, "another operation")
+	ns.want(ns.sh(ns.rollBack(ns.deployedRevision())), "the cluster can take this upgrade")
+	load.check("rollback to refused values", maxGap)
+
+	good := ns.deployedRevision()
+	ns.sh(upgrade + wrongTag + ",upgradeCheck.enabled=false")
+	ns.await("kubectl get pod limitd-2", "ErrImage|ImagePull")
+	unchecked := ns.deployedRevision()
+	ns.want(ns.sh(ns.rollBack(good)), "the cluster can take this upgrade")
+	ns.awaitVoters(3)
+	ns.refused(ns.rollBack(unchecked), "limitd-check")
+	load.check("repair by a rollback", maxGap)
 }
 
 func TestFailedInstall(t *testing.T) {
@@ -130,6 +168,8 @@ func TestScale(t *testing.T) {
 	ns.awaitVoters(5)
 	load.check("from 1 to 5 pods", outage)
 
+	ns.refused("helm rollback limitd", "still members: limitd-1, limitd-2, limitd-3, limitd-4", skipHooks)
+	ns.sh(ns.rollBack(ns.deployedRevision()))
 	ns.refused(upgrade+" --set replicas=3", "still members: limitd-3, limitd-4", "cluster remove", skipCheck)
 	ns.follow("Scale", "cluster remove")
 	ns.awaitVoters(3)
