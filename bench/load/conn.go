@@ -12,8 +12,9 @@ import (
 
 // conn is one connection and what it counted.
 type conn struct {
-	nc net.Conn
-	r  *bufio.Reader
+	nc   net.Conn
+	r    *bufio.Reader
+	read func(*bufio.Reader) (first int64, failed string, err error)
 	tally
 	refused bool // a reply to the latest pipeline was an error
 }
@@ -24,7 +25,7 @@ func dial(ctx context.Context, addr string) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &conn{nc: nc, r: bufio.NewReaderSize(nc, 16<<10)}, nil
+	return &conn{nc: nc, r: bufio.NewReaderSize(nc, 16<<10), read: readReply}, nil
 }
 
 func (c *conn) login(password string) error {
@@ -110,9 +111,9 @@ const patience = 30 * time.Second
 
 // receive takes one reply, to a command that was due then; false if there will be none.
 func (c *conn) receive(due time.Time) bool {
-	first, failed, err := readReply(c.r)
+	first, failed, err := c.read(c.r)
 	for range c.replies - 1 {
-		_, failed2, err2 := readReply(c.r)
+		_, failed2, err2 := c.read(c.r)
 		if err == nil {
 			err = err2
 		}

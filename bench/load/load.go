@@ -1,5 +1,5 @@
-// Package load drives servers that speak RESP2 and measures them: each connection as
-// fast as it is answered, with any number of commands in a row, or all together at a
+// Package load drives servers that speak RESP2 or HTTP/1.1 and measures them: each connection
+// as fast as it is answered, with any number of commands in a row, or all together at a
 // fixed rate of arrivals.
 //
 // At a fixed rate the load is open: a command is due at its moment whether or not
@@ -29,6 +29,7 @@ type Plan struct {
 	Backoff  time.Duration // without Rate: a connection pauses for half to one and a half times this after an error
 	Warmup   time.Duration // sent and not measured
 	Time     time.Duration // measured
+	HTTP     bool          // the commands are HTTP/1.1 requests: 200 allows, 429 denies, and any other status is an error
 
 	// Next appends a command to b. It is called by one goroutine for each connection.
 	Next func(b []byte, rnd *rand.Rand) []byte
@@ -121,6 +122,9 @@ func Run(ctx context.Context, p Plan) (*Result, error) {
 			return nil, err
 		}
 		conns[i] = c
+		if p.HTTP {
+			c.read = readResponse
+		}
 		if err := c.login(p.Password); err != nil {
 			return nil, err
 		}

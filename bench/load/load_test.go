@@ -82,6 +82,17 @@ func TestRepliesAreCounted(t *testing.T) {
 	}
 }
 
+func TestHTTPResponsesAreCounted(t *testing.T) {
+	s := &server{reply: func(i int) string {
+		status := []string{"200 OK", "429 Too Many Requests", "200 OK", "500 Internal Server Error"}[i%4]
+		return "HTTP/1.1 " + status + "\r\nContent-Length: 2\r\n\r\nhi"
+	}}
+	r := run(t, Plan{Addrs: []string{s.listen(t)}, Conns: 1, Pipeline: 8, Time: 100 * time.Millisecond, Next: line, HTTP: true})
+	if s.lines < 8 || r.Allowed != int64(s.lines)/2 || r.Denied != int64(s.lines)/4 || r.Codes["500"] != int64(s.lines)/4 {
+		t.Errorf("%d lines: %+v", s.lines, r)
+	}
+}
+
 // A call that is two commands is answered with the second one.
 func TestSeveralRepliesOfOneCall(t *testing.T) {
 	s := &server{reply: func(i int) string { return []string{yes, ":1\r\n", no, "-ERR x\r\n"}[i%4] }}

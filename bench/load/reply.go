@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 )
 
 // readReply takes one RESP2 reply. first is its first integer, 0 if it has none; failed
@@ -13,6 +15,24 @@ func readReply(r *bufio.Reader) (first int64, failed string, err error) {
 	var p parse
 	err = p.value(r)
 	return p.first, p.failed, err
+}
+
+// readResponse takes one HTTP response. As in a reply to CL.THROTTLE, first is 1 for a denial.
+func readResponse(r *bufio.Reader) (first int64, failed string, err error) {
+	response, err := http.ReadResponse(r, nil)
+	if err != nil {
+		return 0, "", err
+	}
+	defer response.Body.Close()
+	switch response.StatusCode {
+	case http.StatusOK:
+	case http.StatusTooManyRequests:
+		first = 1
+	default:
+		failed = response.Status
+	}
+	_, err = io.Copy(io.Discard, response.Body)
+	return first, failed, err
 }
 
 type parse struct {

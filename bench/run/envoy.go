@@ -3,99 +3,196 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
+	"fmt"
+	"time"
 
+	"limitd/bench/load"
+	"limitd/client"
 	"limitd/internal/api/envoyconf"
 	"limitd/proc"
 	"limitd/proc/nodes"
 )
 
-// withGRPC runs measure on three more nodes that have the limits of ratelimitConfig, a gRPC
-// listener and more flags. addr is the leader's listener.
-func (e *env) withGRPC(ctx context.Context, more []string, measure func(addr string, procs []*proc.Process, leader *nodes.Node) error) (err error) {
-	addrs, noPorts := proc.FreeAddrs(3)
-	dir, noDir := os.MkdirTemp(e.dir, "gateway")
-	domains, unread := envoyconf.Read([]byte(ratelimitConfig))
-	document, _, err := envoyconf.Convert(domains)
-	if err := errors.Join(noPorts, noDir, unread, err); err != nil {
-		return err
+// envoyRow compares HTTP requests through an Envoy that asks limitd with those through an Envoy
+// that asks envoyproxy/ratelimit. With holds, the other Envoy has no rate limit filter.
+type envoyRow struct{ Async, Holds bool }
+
+// holdsPolicy has the limit of ratelimitConfig, and charges it like a token budget.
+const holdsPolicy = `[policy.bench]
+headers = "retry-after"
+on_expiry = "charge"
+rule = [{name = "admitted", by = "admitted", limits = "fixed:1000000/year", charge = "commit"}]
+`
+
+// pacedLoad is far below what a gateway can serve, so that its latency is not mostly queueing.
+var pacedLoad = load.Plan{Rate: 200, Warmup: loadWarmup / 2, Time: 4 * time.Second}
+
+func (r envoyRow) result() *result {
+	res := &result{unit: "requests/s", ratio: true, free: true, other: "ratelimit"}
+	switch {
+	case r.Holds:
+		res.name = "through Envoy, holds, 50 callers, all admitted / no rate limit filter"
+		res.other = "no filter"
+	case r.Async:
+		res.name = "through Envoy, asynchronous, 50 callers, all admitted / envoyproxy/ratelimit"
+		res.free = false
+		res.bound = 1
+		res.stretch = 1.3
+	default:
+		res.name = "through Envoy, synchronous, 50 callers, all admitted / envoyproxy/ratelimit"
 	}
-	index := map[string]int{"n1": 0, "n2": 1, "n3": 2}
-	c, err := nodes.New(nodes.Config{Dir: dir, Program: e.cluster.Program, Args: func(n *nodes.Node) []string { return append([]string{"--grpc-listen", addrs[index[n.ID]]}, more...) }})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, c.Stop()) }()
-	leader, err := c.Start(ctx)
-	if err != nil {
-		return err
-	}
-	err = proc.Await(ctx, "the policies are refused", readyPatience, func(ctx context.Context) error {
-		return leader.Client.Do(ctx, "RL.POLICY", "SET", document).Err()
-	})
-	if err != nil {
-		return err
-	}
-	return measure(addrs[index[leader.ID]], c.Procs(), leader)
+	return res
 }
 
-// pairs measures both sides in turn, with the CPU time of their servers.
-func (e *env) pairs(res *result, procs [2][]*proc.Process, run func(side int) (float64, error)) error {
-	for range e.rounds {
-		var rate, cost [2]float64
-		for side := range 2 {
-			cpu, err := cpuOf(procs[side], func() (err error) {
-				rate[side], err = run(side)
-				return err
-			})
-			if err != nil {
-				return err
-			}
-			cost[side] = e.perCall(cpu, rate[side])
-		}
-		res.add(rate[:]...)
-		res.note("server CPU time per call: about %.0f and %.0f µs", cost[0], cost[1])
+func (r envoyRow) measure(ctx context.Context, e *env) (*result, error) {
+	res := r.result()
+	if err := canIsolate(ctx); err != nil {
+		return res.lacks(err)
 	}
-	return nil
-}
-
-// envoyMode compares gRPC admissions at the leader, in one durability mode, with envoyproxy/ratelimit.
-func envoyMode(async bool, start starter) func(context.Context, *env) (*result, error) {
-	return func(ctx context.Context, e *env) (res *result, err error) {
-		mode, flags := "synchronous", []string(nil)
-		if async {
-			mode, flags = "asynchronous", asyncFlags
-		}
-		res = &result{name: "Envoy's API, " + mode + ", 50 callers, all admitted / envoyproxy/ratelimit", unit: "calls/s", ratio: true, free: true, other: "ratelimit"}
-		theirs, err := start(ctx, e)
+	job := isolatedJob{Row: r, Dir: e.dir, Limitd: e.cluster.Program, Rounds: e.rounds, Scale: e.scale}
+	if !r.Holds {
+		var err error
+		job.Ratelimit, err = e.tool(ctx, "ratelimit", "peers/ratelimit", "github.com/envoyproxy/ratelimit/src/service_cmd")
 		if err != nil {
 			return res.lacks(err)
 		}
-		defer func() { err = errors.Join(err, theirs.stop()) }()
-		return res, e.withGRPC(ctx, flags, func(addr string, procs []*proc.Process, leader *nodes.Node) error {
-			sides := [2]string{addr, theirs.addr}
-			var p99 [2][]float64
-			err := e.pairs(res, [2][]*proc.Process{procs, theirs.procs}, func(side int) (_ float64, err error) {
-				var counts *counted
-				run := func() (err error) {
-					counts, err = e.drivePeer(ctx, sides[side])
-					return err
-				}
-				if async && side == 0 {
-					_, err = answeredEarly(ctx, leader, run)
-				} else {
-					err = run()
-				}
-				if err != nil {
-					return 0, err
-				}
-				p99[side] = append(p99[side], micro(counts.P99)/1000)
-				return counts.Rate, counts.check()
-			})
-			if err == nil {
-				res.note("p99 in ms, where Envoy's default timeout is 20: limitd %.1f (rounds: %.1f), ratelimit %.1f", median(p99[0]), p99[0], median(p99[1]))
-			}
-			return err
-		})
 	}
+	return res, job.run(ctx, res)
+}
+
+// policy is limitd's document for the row.
+func (r envoyRow) policy() (string, error) {
+	if r.Holds {
+		return holdsPolicy, nil
+	}
+	domains, err := envoyconf.Read([]byte(ratelimitConfig))
+	if err != nil {
+		return "", err
+	}
+	document, _, err := envoyconf.Convert(domains)
+	return string(document), err
+}
+
+// measure starts three nodes with gRPC listeners and the row's policy, and compares them with the other side.
+func (job isolatedJob) measure(ctx context.Context, res *result) error {
+	e := &env{dir: job.Dir, scale: job.Scale}
+	document, err := job.Row.policy()
+	if err != nil {
+		return err
+	}
+	addrs, err := proc.FreeAddrs(3)
+	if err != nil {
+		return err
+	}
+	index := map[string]int{"n1": 0, "n2": 1, "n3": 2}
+	cfg := nodes.Config{Program: job.Limitd, Args: func(n *nodes.Node) []string {
+		args := []string{"--grpc-listen", addrs[index[n.ID]]}
+		if job.Row.Async {
+			args = append(args, asyncFlags...)
+		}
+		return args
+	}}
+	return e.onNewCluster(ctx, cfg, func(e *env, leader *nodes.Node) error {
+		err := proc.Await(ctx, "the policy is refused", readyPatience, func(ctx context.Context) error {
+			return leader.Client.Do(ctx, "RL.POLICY", "SET", document).Err()
+		})
+		if err != nil {
+			return err
+		}
+		ours := &rateLimiter{addrs: addrs, procs: e.cluster.Procs(), charged: func(ctx context.Context) (int64, error) {
+			return settledUnits(ctx, leader)
+		}}
+		compare := func() error { return job.compare(ctx, e, ours, res) }
+		if !job.Row.Async {
+			return compare()
+		}
+		early, err := answeredEarly(ctx, leader, compare)
+		res.note("%d calls answered early", early)
+		return err
+	})
+}
+
+// settledUnits sums the counters of the policy. A live hold is an error.
+func settledUnits(ctx context.Context, leader *nodes.Node) (int64, error) {
+	c, err := client.New(client.Options{Addrs: []string{leader.Addr}})
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	rows, err := c.Usage(ctx, client.UsageQuery{Policy: "bench"})
+	if err != nil {
+		return 0, err
+	}
+	var used, held int64
+	for _, row := range rows {
+		used += row.Used
+		held += row.Held
+	}
+	if held > 0 {
+		return 0, fmt.Errorf("%d holds were not settled", held)
+	}
+	return used, nil
+}
+
+// compare starts a gateway for each side, and loads them in turn.
+func (job isolatedJob) compare(ctx context.Context, e *env, limitd *rateLimiter, res *result) (err error) {
+	var other *rateLimiter
+	if !job.Row.Holds {
+		other, err = startRatelimit(ctx, job.Dir, job.Ratelimit)
+		if err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, proc.StopAll(other.procs...)) }()
+	}
+	ours, err := startGateway(ctx, job.Dir, limitd, job.Row.Holds)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, ours.stop()) }()
+	theirs, err := startGateway(ctx, job.Dir, other, false)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, theirs.stop()) }()
+
+	for range job.Rounds {
+		a, b, err := driveBoth(ctx, ours, theirs, e.plan(load.Plan{}))
+		if err != nil {
+			return err
+		}
+		res.add(a.Rate(), b.Rate())
+		res.note("p50 %v and %v; p99 %v and %v; CPU time per request: limiter %.0f and %.0f µs, Envoy %.0f and %.0f µs",
+			a.Quantile(0.5), b.Quantile(0.5), a.Quantile(0.99), b.Quantile(0.99), a.limiterCPU, b.limiterCPU, a.envoyCPU, b.envoyCPU)
+	}
+	if job.Row.Holds {
+		if err := noteAddedLatency(ctx, ours, theirs, job.Rounds, res); err != nil {
+			return err
+		}
+	}
+	res.note("limitd charged each of its %d requests once, and no hold was left", ours.served.Load())
+	return nil
+}
+
+func driveBoth(ctx context.Context, ours, theirs *gateway, p load.Plan) (a, b traffic, err error) {
+	a, err = ours.drive(ctx, p)
+	if err != nil {
+		return a, b, err
+	}
+	b, err = theirs.drive(ctx, p)
+	return a, b, err
+}
+
+// noteAddedLatency reports how much longer a request of pacedLoad takes through ours.
+func noteAddedLatency(ctx context.Context, ours, theirs *gateway, rounds int, res *result) error {
+	var p50, p99 []float64
+	for range rounds {
+		a, b, err := driveBoth(ctx, ours, theirs, pacedLoad)
+		if err != nil {
+			return err
+		}
+		p50 = append(p50, micro(a.Quantile(0.5)-b.Quantile(0.5))/1000)
+		p99 = append(p99, micro(a.Quantile(0.99)-b.Quantile(0.99))/1000)
+	}
+	res.note("added latency at %.0f requests/s, in ms: p50 %.1f (rounds: %.1f), p99 %.1f (rounds: %.1f)", pacedLoad.Rate, median(p50), p50, median(p99), p99)
+	return nil
 }

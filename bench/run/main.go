@@ -58,8 +58,9 @@ var serverRows = []row{
 	{"async-script", false, asyncCallers{conns: 50, script: true, bound: 0.55, stretch: 0.8}.measure},
 	{"connections-1-durable", false, connections(1, true)},
 	{"connections-50-durable", false, connections(50, true)},
-	{"envoy-sync", false, envoyMode(false, startRatelimit)},
-	{"envoy-async", false, envoyMode(true, startRatelimit)},
+	{"envoy-sync", false, envoyRow{}.measure},
+	{"envoy-async", false, envoyRow{Async: true}.measure},
+	{"envoy-holds", false, envoyRow{Holds: true}.measure},
 	{"failover", true, afterKills(failover)},
 	{"failover-errors", false, afterKills(failoverErrors)},
 	{"failover-silent", false, silentFailover},
@@ -131,6 +132,9 @@ func main() {
 }
 
 func run(ctx context.Context) (err error) {
+	if job := os.Getenv(isolatedEnv); job != "" {
+		return runIsolated(ctx, job)
+	}
 	var e env
 	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, sdk or all: "+rowNames())
 	program := flag.String("limitd", "", "measure this `PROGRAM` instead of building ./cmd/limitd")

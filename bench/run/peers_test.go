@@ -9,16 +9,11 @@ import (
 
 // A row that lacks its program is neither passed nor missed, and each place says so.
 func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
-	absent := func(context.Context, *env) (*peer, error) {
-		return nil, installed("no-such-program-of-limitd", "apt-get install it")
-	}
+	t.Setenv("PATH", t.TempDir())
 	e := &env{}
 	for _, r := range []row{
-		{"bound", false, func(ctx context.Context, e *env) (*result, error) {
-			_, err := absent(ctx, e)
-			return (&result{name: "a ratio", ratio: true, bound: 4, stretch: 8}).lacks(err)
-		}},
-		{"free", false, envoyMode(false, absent)},
+		{"bound", false, envoyRow{Async: true}.measure},
+		{"free", false, envoyRow{}.measure},
 	} {
 		res, err := r.measure(t.Context(), e)
 		if err != nil {
@@ -30,11 +25,11 @@ func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
 		var out strings.Builder
 		res.print(&out)
 		for what, text := range map[string]string{"report": out.String(), "results": res.markdown()} {
-			if !strings.Contains(text, "NOT MEASURED: no-such-program-of-limitd is not there: apt-get install it") || strings.Contains(text, "pass") {
+			if !strings.Contains(text, "NOT MEASURED: envoy is not there: see docs/envoy.md") || strings.Contains(text, "pass") {
 				t.Errorf("%s: %s say %q", r.name, what, text)
 			}
 		}
-		if want := "at least 4 (stretch 8) | **not measured** |"; r.name == "bound" && !strings.HasSuffix(res.markdown(), want) {
+		if want := "at least 1 (stretch 1.3) | **not measured** |"; r.name == "bound" && !strings.HasSuffix(res.markdown(), want) {
 			t.Errorf("results say %q, not %q", res.markdown(), want)
 		}
 		if err := e.measure(t.Context(), []row{r}, ""); !errors.Is(err, errUnmeasured) || errors.Is(err, errMissed) {
@@ -46,10 +41,9 @@ func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
 // What fails for another reason than an absent program is an error, not a row that is skipped.
 func TestAPeerThatFailsIsNoRowThatIsSkipped(t *testing.T) {
 	broken := errors.New("it has died")
-	e := &env{}
-	measure := envoyMode(false, func(context.Context, *env) (*peer, error) { return nil, broken })
-	if res, err := measure(t.Context(), e); !errors.Is(err, broken) || res != nil {
-		t.Errorf("measure = %v, %v", res, err)
+	res, err := new(result).lacks(broken)
+	if !errors.Is(err, broken) || res != nil {
+		t.Errorf("lacks = %v, %v", res, err)
 	}
 }
 
@@ -63,11 +57,15 @@ func TestVerdictNamesWhatWasMissedAndWhatWasNotMeasured(t *testing.T) {
 	}
 }
 
-// A peer that decides otherwise than the row says must not become a figure.
-func TestComparisonsCheckWhatThePeerDid(t *testing.T) {
-	for n, good := range map[counted]bool{{Allowed: 9}: true, {Allowed: 9, Denied: 1}: false, {Denied: 9}: false, {}: false} {
-		if err := n.check(); (err == nil) != good {
-			t.Errorf("%+v: %v", n, err)
+// A gateway that forwards requests without counting them must not become a figure.
+func TestEachRequestMustBeChargedOnce(t *testing.T) {
+	for charged, good := range map[int64]bool{0: false, 8: false, 9: true, 10: false} {
+		g := &gateway{limiter: &rateLimiter{charged: func(context.Context) (int64, error) { return charged, nil }}}
+		g.served.Store(9)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // one try
+		if err := g.awaitCharges(ctx); (err == nil) != good {
+			t.Errorf("%d of 9 requests were charged: %v", charged, err)
 		}
 	}
 }

@@ -22,32 +22,22 @@ descriptors:
 
 // startRatelimit starts envoyproxy/ratelimit and the Redis that it counts in, which keeps
 // nothing on disk.
-func startRatelimit(ctx context.Context, e *env) (_ *peer, err error) {
-	if err := installed("redis-server", "apt-get install redis-server"); err != nil {
-		return nil, err
-	}
-	program, err := e.tool(ctx, "ratelimit", "peers/ratelimit", "github.com/envoyproxy/ratelimit/src/service_cmd")
-	if err != nil {
-		return nil, err
-	}
-	if _, err := e.loader(ctx); err != nil { // now, so that no round includes its build
-		return nil, err
-	}
+func startRatelimit(ctx context.Context, parent, program string) (_ *rateLimiter, err error) {
 	addrs, err := proc.FreeAddrs(4)
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp(e.dir, "ratelimit-")
+	dir, err := os.MkdirTemp(parent, "ratelimit-")
 	if err != nil {
 		return nil, err
 	}
 	if err := writeLimits(dir); err != nil {
 		return nil, err
 	}
-	p := &peer{addr: addrs[0]}
+	p := &rateLimiter{addrs: addrs[:1], charged: func(ctx context.Context) (int64, error) { return sumOfKeys(ctx, addrs[1]) }}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, p.stop())
+			err = errors.Join(err, proc.StopAll(p.procs...))
 		}
 	}()
 	port := make([]string, len(addrs))
@@ -84,7 +74,7 @@ func writeLimits(root string) error {
 }
 
 // startRedis starts the Redis that ratelimit counts in.
-func (p *peer) startRedis(ctx context.Context, dir, addr string) error {
+func (p *rateLimiter) startRedis(ctx context.Context, dir, addr string) error {
 	server, err := startServer(dir, addr)
 	if err != nil {
 		return err
@@ -93,6 +83,16 @@ func (p *peer) startRedis(ctx context.Context, dir, addr string) error {
 	client := newClient(addr)
 	defer client.Close()
 	return proc.Await(ctx, "the redis-server of ratelimit does not answer", readyPatience, func(ctx context.Context) error { return client.Ping(ctx).Err() }, server)
+}
+
+// sumOfKeys adds up all values of a Redis.
+func sumOfKeys(ctx context.Context, addr string) (int64, error) {
+	client := newClient(addr)
+	defer client.Close()
+	const script = `local sum = 0
+for _, key in ipairs(redis.call("KEYS", "*")) do sum = sum + redis.call("GET", key) end
+return sum`
+	return client.Eval(ctx, script, nil).Int64()
 }
 
 // healthy fails unless url answers with status 200.
