@@ -15,7 +15,10 @@ import (
 
 // envoyRow compares HTTP requests through an Envoy that asks limitd with those through an Envoy
 // that asks envoyproxy/ratelimit. With holds, the other Envoy has no rate limit filter.
-type envoyRow struct{ Async, Holds bool }
+type envoyRow struct {
+	Async, Holds bool
+	LeaderOnly   bool // otherwise Envoy asks all nodes in turn
+}
 
 // holdsPolicy has the limit of ratelimitConfig, and charges it like a token budget.
 const holdsPolicy = `[policy.bench]
@@ -33,6 +36,8 @@ func (r envoyRow) result() *result {
 	case r.Holds:
 		res.name = "through Envoy, holds, 50 callers, all admitted / no rate limit filter"
 		res.other = "no filter"
+	case r.LeaderOnly:
+		res.name = "through Envoy, asynchronous, at the leader, 50 callers, all admitted / envoyproxy/ratelimit"
 	case r.Async:
 		res.name = "through Envoy, asynchronous, 50 callers, all admitted / envoyproxy/ratelimit"
 		res.free = false
@@ -102,6 +107,9 @@ func (job isolatedJob) measure(ctx context.Context, res *result) error {
 		ours := &rateLimiter{addrs: addrs, procs: e.cluster.Procs(), charged: func(ctx context.Context) (int64, error) {
 			return settledUnits(ctx, leader)
 		}}
+		if job.Row.LeaderOnly {
+			ours.addrs = []string{addrs[index[leader.ID]]}
+		}
 		compare := func() error { return job.compare(ctx, e, ours, res) }
 		if !job.Row.Async {
 			return compare()
@@ -169,7 +177,7 @@ func (job isolatedJob) compare(ctx context.Context, e *env, limitd *rateLimiter,
 			return err
 		}
 	}
-	res.note("limitd charged each of its %d requests once, and no hold was left", ours.served.Load())
+	res.note("limitd charged one unit for each of its %d requests", ours.served.Load())
 	return nil
 }
 

@@ -60,6 +60,7 @@ var serverRows = []row{
 	{"connections-50-durable", false, connections(50, true)},
 	{"envoy-sync", false, envoyRow{}.measure},
 	{"envoy-async", false, envoyRow{Async: true}.measure},
+	{"envoy-async-leader", false, envoyRow{Async: true, LeaderOnly: true}.measure},
 	{"envoy-holds", false, envoyRow{Holds: true}.measure},
 	{"failover", true, afterKills(failover)},
 	{"failover-errors", false, afterKills(failoverErrors)},
