@@ -13,7 +13,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -225,7 +227,9 @@ func TestDeployEnvoyLockout(t *testing.T) {
 		serveApp(t, func(w http.ResponseWriter, r *http.Request) {
 			var login struct{ Password string }
 			json.NewDecoder(r.Body).Decode(&login)
-			if login.Password != "right" && r.URL.Path != "/login/forgot" {
+			if login.Password == "outage" {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			} else if login.Password != "right" && r.URL.Path != "/login/forgot" {
 				w.WriteHeader(http.StatusUnauthorized)
 			}
 		})
@@ -240,8 +244,18 @@ func TestDeployEnvoyLockout(t *testing.T) {
 		wantStatus(t, 200, "/login", login("ann", "right"))
 		awaitRemaining(t, c, 5, ann...)
 
-		for _, path := range []string{"/login", "/LOGIN/", "//login?a=1", "/a/../%6cogin", "/login;a=1"} {
+		for _, path := range []string{"/login", "/login?a=1", "//login", "/a/../%6cogin", "/login"} {
 			wantStatus(t, 401, path, login("Ann", "wrong"), "Content-Type", "application/json; charset=utf-8")
+		}
+		for _, path := range []string{"/LOGIN", "/login/", "/login;a=1", "/login.json"} {
+			wantStatus(t, 404, path, login("ann", "right"))
+		}
+		if status, _ := fetch("http://" + envoyAddr + "/login"); status != 404 {
+			t.Errorf("GET /login: %d", status)
+		}
+		for range 6 {
+			wantStatus(t, 503, "/login", login("bob", "outage"))
+			awaitRemaining(t, c, 5, "logins", "user=bob", "remote_address=192.0.2.1")
 		}
 		wantStatus(t, 200, "/login/forgot", login("ann", ""))
 		if header := wantStatus(t, 429, "/login", login("ann", "right")); header.Get("Retry-After") == "" || header.Get("RateLimit") != "" {
@@ -316,5 +330,67 @@ func TestDeployEnvoyTwoFilters(t *testing.T) {
 			awaitBill(t, c, 30*(i+1))
 			awaitRemaining(t, c, 2, "permits", "remote_address=127.0.0.1")
 		}
+	})
+}
+
+// Planned changes under parallel load refuse no request and lose no settlement.
+func TestDeployEnvoyThroughTransfersAndARollingRestart(t *testing.T) {
+	inOwnNetwork(t, func(t *testing.T) {
+		provider := completions(t, nil)
+		serveApp(t, func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(10 * time.Millisecond)
+			provider(w, r)
+		})
+		document := strings.NewReplacer("fixed:1000000/day", "sliding:1000000000/30d", "concurrent:20", "concurrent:1000").Replace(readText(t, "../examples/gateways/envoy-holds.toml"))
+		c := startBehindEnvoy(t, patientLimits, document)
+		startEnvoy(t, strings.Replace(readText(t, "../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1))
+		var served, refused atomic.Int64
+		var callers sync.WaitGroup
+		ctx, stop := context.WithCancel(t.Context())
+		for range 12 {
+			callers.Go(func() {
+				for ctx.Err() == nil {
+					res, err := post(t.Context(), chatPath, "stream", acme...)
+					if err != nil {
+						t.Error(err)
+						return
+					}
+					io.Copy(io.Discard, res.Body)
+					res.Body.Close()
+					if res.StatusCode == http.StatusOK {
+						served.Add(1)
+					} else {
+						refused.Add(1)
+					}
+				}
+			})
+		}
+		progress := func() {
+			from := served.Load()
+			eventually(t, time.Minute, "requests are served", func() bool { return served.Load() > from+100 })
+		}
+		for range 6 {
+			progress()
+			if err := c.leader().r.Do(t.Context(), "RL.CLUSTER", "TRANSFER").Err(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		slow := c.others(c.leader())[0].cmd.Process // within the filter's timeout
+		slow.Signal(syscall.SIGSTOP)
+		time.Sleep(400 * time.Millisecond)
+		slow.Signal(syscall.SIGCONT)
+		for _, nd := range c.nodes {
+			progress()
+			nd.terminate()
+			progress()
+			c.start(nd)
+			c.awaitCaughtUp(nd)
+		}
+		stop()
+		callers.Wait()
+		if refused.Load() > 0 {
+			t.Errorf("%d requests were refused, and %d served", refused.Load(), served.Load())
+		}
+		awaitBill(t, c, 30*int(served.Load()))
 	})
 }

@@ -48,7 +48,7 @@ static_resources:
                         retry_policy: # a node that is down has charged nothing, so ask another
                           retry_on: connect-failure
                           num_retries: 2
-                          retry_back_off: { base_interval: 0.01s }
+                          retry_back_off: { base_interval: 0.01s, max_interval: 10s } # Envoy also ends each try after max_interval
                           host_selection_retry_max_attempts: 5
                           retry_host_predicate:
                             - name: envoy.retry_host_predicates.previous_hosts
@@ -72,6 +72,7 @@ static_resources:
               - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 3000 } } }
     - name: limitd
       connect_timeout: 0.5s
+      circuit_breakers: { thresholds: [{ max_retries: 1024 }] } # the default of 3 loses calls when a node stops
       health_checks:
         - { timeout: 2s, interval: 2s, no_traffic_interval: 2s, unhealthy_threshold: 2, healthy_threshold: 1, http_health_check: { path: /healthz } }
       # For nodes with TLS, uncomment the marked lines.

@@ -1,5 +1,5 @@
 # A lockout after failed logins, with the policy "logins" of envoy-holds.toml. The application on port 3000
-# takes {"username": ..., "password": ...} at /login, and answers 200 only if the password is right.
+# takes {"username": ..., "password": ...} at POST /login, and answers 200 only if the password is right.
 static_resources:
   listeners:
     - address:
@@ -20,10 +20,9 @@ static_resources:
                     - name: app
                       domains: ["*"]
                       routes:
-                        - match:
-                            # Every spelling of the login, and nothing else: a 200 here clears the user's failures.
-                            safe_regex: { regex: "(?i)/login/?(;[^/]*)?" }
-                            headers: [{ name: ":method", string_match: { safe_regex: { regex: GET|HEAD|OPTIONS } }, invert_match: true }]
+                        - match: # the login and nothing else, because a 200 here clears the user's failures
+                            path: /login
+                            headers: [{ name: ":method", string_match: { exact: POST } }]
                           route:
                             cluster: app
                             max_stream_duration: { max_stream_duration: 20s } # below limitd.hold
@@ -45,6 +44,10 @@ static_resources:
                                         descriptor_key: limitd.settle
                                         metadata_key: { key: envoy.filters.http.ratelimit, path: [{ key: hold }] }
                                     - generic_key: { descriptor_key: limitd.ok, descriptor_value: "200" }
+                                    - generic_key: { descriptor_key: limitd.free, descriptor_value: "503" } # the application is down
+                        - match: # other methods and spellings, which the application might take for a login too
+                            safe_regex: { regex: "(?i)/login/?([;.][^/]*)?" }
+                          direct_response: { status: 404 }
                         - match: { prefix: / }
                           route: { cluster: app }
                           typed_per_filter_config:
@@ -73,10 +76,10 @@ static_resources:
                           envoy_grpc: { cluster_name: limitd }
                           initial_metadata:
                             - { key: authorization, value: "Bearer gateway:change-me" }
-                          retry_policy: # a node that is down has charged nothing, so ask another
-                            retry_on: connect-failure
+                          retry_policy: # nothing was charged in these cases, so ask another node
+                            retry_on: connect-failure,refused-stream,reset-before-request,unavailable
                             num_retries: 2
-                            retry_back_off: { base_interval: 0.01s }
+                            retry_back_off: { base_interval: 0.01s, max_interval: 10s } # Envoy also ends each try after max_interval
                             host_selection_retry_max_attempts: 5
                             retry_host_predicate:
                               - name: envoy.retry_host_predicates.previous_hosts
@@ -93,6 +96,7 @@ static_resources:
               - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 3000 } } }
     - name: limitd
       connect_timeout: 0.5s
+      circuit_breakers: { thresholds: [{ max_retries: 1024 }] } # the default of 3 loses calls when a node stops
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

@@ -58,10 +58,10 @@ static_resources:
                           envoy_grpc: { cluster_name: limitd }
                           initial_metadata:
                             - { key: authorization, value: "Bearer gateway:change-me" }
-                          retry_policy: # a node that is down has charged nothing, so ask another
-                            retry_on: connect-failure
+                          retry_policy: # nothing was charged in these cases, so ask another node
+                            retry_on: connect-failure,refused-stream,reset-before-request,unavailable
                             num_retries: 2
-                            retry_back_off: { base_interval: 0.01s }
+                            retry_back_off: { base_interval: 0.01s, max_interval: 10s } # Envoy also ends each try after max_interval
                             host_selection_retry_max_attempts: 5
                             retry_host_predicate:
                               - name: envoy.retry_host_predicates.previous_hosts
@@ -78,6 +78,7 @@ static_resources:
               - endpoint: { address: { socket_address: { address: 127.0.0.1, port_value: 3000 } } }
     - name: limitd
       connect_timeout: 0.5s
+      circuit_breakers: { thresholds: [{ max_retries: 1024 }] } # the default of 3 loses calls when a node stops
       typed_extension_protocol_options:
         envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
           "@type": type.googleapis.com/envoy.extensions.upstreams.http.v3.HttpProtocolOptions

@@ -113,7 +113,7 @@ func TestSettlements(t *testing.T) {
 		code, names      string // of the error
 	}{
 		{text: statuses + ",HITS=200|limitd.cost=tokens,HITS=30", tokens: 30},
-		{text: "limitd.cost=tokens,HITS=0|" + statuses + ",HITS=304"},
+		{text: "limitd.cost=tokens,HITS=0|" + statuses + ",HITS=304", tokens: 100},
 		{text: statuses + ",HITS=299|limitd.cost=tokens,HITS=5000", tokens: 5000},
 		{text: statuses + ",HITS=200", tokens: 100},
 		{text: statuses + ",HITS=429|limitd.cost=tokens,HITS=30"},

@@ -129,6 +129,8 @@ func readCost(h *limiter.Hold, d *common.RateLimitDescriptor) error {
 	if slices.ContainsFunc(h.Costs, func(c limiter.ActualCost) bool { return c.For == name }) {
 		return badEntry("%s = %s is given twice", costEntry, name)
 	}
-	h.Costs = append(h.Costs, limiter.ActualCost{For: name, Units: int64(min(d.HitsAddend.Value, math.MaxInt64))})
+	if d.HitsAddend.Value > 0 { // some providers state 0 in every chunk but the last
+		h.Costs = append(h.Costs, limiter.ActualCost{For: name, Units: int64(min(d.HitsAddend.Value, math.MaxInt64))})
+	}
 	return nil
 }
