@@ -62,7 +62,7 @@ antiAffinity: required
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-podAnnotations: {} # also for the pod of upgradeCheck
+podAnnotations: {} # not for the pods of the Jobs, which a sidecar could keep from finishing
 podLabels: {} # also for the pods of the Jobs
 clusterDomain: cluster.local
 
@@ -80,10 +80,11 @@ serviceAccount:
   name: "" # default: the StatefulSet's name with create, and otherwise the namespace's default
   annotations: {}
 
-# A Job that refuses a harmful install or upgrade. See docs/kubernetes.md.
+# A Job that refuses a harmful install, upgrade or rollback. See docs/kubernetes.md.
 upgradeCheck:
-  enabled: true
+  enabled: true # a rollback is checked regardless, unless it has --no-hooks
   timeoutSeconds: 180 # includes pulling the image
+  podAnnotations: {} # such as those that inject the files that config refers to
 
 # For the Jobs of upgradeCheck and policy.
 jobResources:

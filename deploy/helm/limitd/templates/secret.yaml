@@ -1,22 +1,41 @@
-{{- if not .Values.existingSecret }}
-{{- $old := lookup "v1" "Secret" .Release.Namespace (include "limitd.name" .) }}
+{{- /*
+The Secret is created once, by a hook. If it were part of the release, each revision would store the
+keys of its time, and a rollback would put them back.
+*/}}
+{{- $name := include "limitd.name" . }}
+{{- $keys := list "cluster-secret" "password" "metrics-password" }}
+{{- $installed := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- if .Values.existingSecret }}
+{{- else if $installed }}
+{{- /* Earlier charts had the Secret in the release, so Helm deletes it now unless it is marked. */}}
+{{- if and .Release.IsUpgrade (ne (get ($installed.metadata.annotations | default dict) "helm.sh/resource-policy") "keep") }}
+{{- fail (printf "Helm could delete the Secret %s. First run: kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" $name .Release.Namespace $name) }}
+{{- end }}
+{{- range $keys }}
+{{- if not (get ($installed.data | default dict) .) }}
+{{- fail (printf "the Secret %s has no key %s, so no pod could start. Add it first" $name .) }}
+{{- end }}
+{{- end }}
+{{- else if or .Release.IsInstall (include "limitd.online" .) }}
 apiVersion: v1
 kind: Secret
 metadata:
-  name: {{ include "limitd.name" . }}
+  name: {{ $name }}
   {{- include "limitd.metadata" . | nindent 2 }}
   annotations: # keep it, like the volumes
     helm.sh/resource-policy: keep
     argocd.argoproj.io/sync-options: Prune=false
-{{- if $old }}
-type: {{ $old.type | quote }}
-{{- else if not (lookup "v1" "Secret" .Release.Namespace "") }}
+{{- if include "limitd.online" . }}
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-weight: "1" # after the check
+{{- else }}
 # Rendered without cluster access, so these keys may not be the installed ones. A Secret's type is
-# immutable, so a random one makes Kubernetes refuse to overwrite them.
+# immutable, so a random one makes Kubernetes refuse to overwrite them. It is not a hook here,
+# because Argo CD would delete and create it on each sync.
 type: limitd/set-existingSecret-to-keep-the-installed-keys-{{ randAlphaNum 8 }}
 {{- end }}
 data:
-  {{- range list "cluster-secret" "password" "metrics-password" }}
-  {{ . }}: {{ get ($old.data | default dict) . | default (randAlphaNum 64 | b64enc) | quote }}
+  {{- range $keys }}
+  {{ . }}: {{ randAlphaNum 64 | b64enc | quote }}
   {{- end }}
 {{- end }}
