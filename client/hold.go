@@ -253,6 +253,11 @@ func (h *Hold) settlementOf(commit []any) (*settlement, bool) {
 	s := &settlement{args: commit}
 	if commit == nil {
 		s.args = []any{"RL.CANCEL", h.ID}
+		// Under on_expiry = "charge", a cancel matters after the ttl too. But by then, a caller's
+		// own name may be a later attempt's.
+		if h.request.ID != "" {
+			s.until = h.c.now().Add(h.ttl)
+		}
 	} else {
 		s.instead, s.subject = []any{"RL.COMMIT", h.ID}, h.request.subject()
 		if h.request.Policy != "" && slices.Contains(commit[2:], "fail") {

@@ -19,11 +19,12 @@ const (
 
 var errQueueFull = fmt.Errorf("%d settlements are already waiting for the cluster", maxQueued)
 
-// settlement is a commit or a cancel. A cancel matters after the ttl too, under on_expiry = "charge".
+// settlement is a commit or a cancel.
 type settlement struct {
 	args    []any
-	instead []any  // what to send if the node calls args invalid; nil: nothing
-	subject string // for the log
+	instead []any     // what to send if the node calls args invalid; nil: nothing
+	subject string    // for the log
+	until   time.Time // when to give up; zero: never
 	done    atomic.Bool
 }
 
@@ -134,7 +135,7 @@ func (c *Client) sendSettlements() {
 
 func (c *Client) sendUntilAnswered(s *settlement) error {
 	args, instead := s.args, s.instead
-	for !s.done.Load() {
+	for !s.done.Load() && (s.until.IsZero() || c.now().Before(s.until)) {
 		if c.open.Err() != nil {
 			return ErrClosed
 		}

@@ -168,14 +168,15 @@ func TestCommitsDisplaceCancelsFromAFullQueue(t *testing.T) {
 }
 
 // Under on_expiry = "charge", a cancel that arrives after the ttl still saves the estimate.
-func TestACancelOutlastsTheTTL(t *testing.T) {
+func TestACancelOutlastsTheTTLUnlessTheCallerNamedTheHold(t *testing.T) {
 	r := newRig(t, Options{}).awake()
-	must(r.do(t.Context(), false, "RL.RESERVE", "h", "1s", 1, "k", "log:100/1h"))
-	r.settler.senders = maxSettlers // so that none starts
-	r.abandon("h")
-	r.cluster.Advance(30 * time.Second)
-	r.sendSettlements()
-	equal(t, must(r.do(t.Context(), false, "RL.COMMIT", "h")), any(int64(0)))
+	for name, commits := range map[string]int64{"": 0, "own": 1} {
+		h := must(r.Reserve(t.Context(), Request{Key: "k", Limit: "log:100/1h", ID: name}, time.Second))
+		cancel, _ := h.settlementOf(nil)
+		r.cluster.Advance(30 * time.Second)
+		is(t, r.sendUntilAnswered(cancel), nil)
+		equal(t, must(r.do(t.Context(), false, "RL.COMMIT", h.ID)), any(commits))
+	}
 }
 
 func TestCloseCommitsWorkThatIsStillRunning(t *testing.T) {

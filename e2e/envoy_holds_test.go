@@ -247,11 +247,15 @@ func TestDeployEnvoyLockout(t *testing.T) {
 		for _, path := range []string{"/login", "/login?a=1", "//login", "/a/../%6cogin", "/login"} {
 			wantStatus(t, 401, path, login("Ann", "wrong"), "Content-Type", "application/json; charset=utf-8")
 		}
-		for _, path := range []string{"/LOGIN", "/login/", "/login;a=1", "/login.json"} {
+		for _, path := range []string{"/LOGIN", "/login/", "/login;a=1", "/login.json", "/login.json/", "/login;a=1/", "/;a/login"} {
 			wantStatus(t, 404, path, login("ann", "right"))
 		}
 		if status, _ := fetch("http://" + envoyAddr + "/login"); status != 404 {
 			t.Errorf("GET /login: %d", status)
+		}
+		preflight, _ := (&gateway{t, "envoy", envoyAddr, net.IP{127, 0, 0, 1}}).send("OPTIONS /login")
+		if preflight.StatusCode != 401 {
+			t.Errorf("a preflight did not reach the application: %s", preflight.Status)
 		}
 		for range 6 {
 			wantStatus(t, 503, "/login", login("bob", "outage"))

@@ -12,7 +12,7 @@ const (
 	expiryRest = 30
 )
 
-// watchHolds commits the holds that nobody has settled under on_expiry = "charge", until Close.
+// watchHolds charges the holds that nobody has settled under on_expiry = "charge", until Close.
 func (l *Limiter) watchHolds() {
 	defer l.stopped.Done()
 	var scan holdScan
@@ -68,7 +68,7 @@ func (s *holdScan) step(l *Limiter, now int64) time.Duration {
 	return rest
 }
 
-// chargeHolds leaves a hold that it cannot commit to the next scan.
+// chargeHolds leaves a hold that it cannot charge to the next scan.
 func (l *Limiter) chargeHolds(calls []Call) {
 	l.answer(&Chunk{Calls: calls})
 	for _, c := range calls {

@@ -44,9 +44,10 @@ static_resources:
                                         descriptor_key: limitd.settle
                                         metadata_key: { key: envoy.filters.http.ratelimit, path: [{ key: hold }] }
                                     - generic_key: { descriptor_key: limitd.ok, descriptor_value: "200" }
-                                    - generic_key: { descriptor_key: limitd.free, descriptor_value: "503" } # the application is down
+                                    - generic_key: { descriptor_key: limitd.free, descriptor_value: "503" } # the application is down, or drops the connection
                         - match: # other methods and spellings, which the application might take for a login too
-                            safe_regex: { regex: "(?i)/login/?([;.][^/]*)?" }
+                            safe_regex: { regex: "(?i)(/;[^/]*)*/login([;.][^/]*)?/?(;[^/]*)?" }
+                            headers: [{ name: ":method", string_match: { exact: OPTIONS }, invert_match: true }] # a browser's preflight
                           direct_response: { status: 404 }
                         - match: { prefix: / }
                           route: { cluster: app }

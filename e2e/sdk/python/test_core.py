@@ -223,11 +223,13 @@ class Failures(unittest.TestCase):
         self.assertEqual(io.sent[-1], ["RL.COMMIT", "h", "COST", "7"])
         self.assertEqual(io.stats(), limitd.Stats(0, 0))
 
-    def test_a_cancel_outlasts_the_ttl(self) -> None:
+    def test_a_cancel_outlasts_the_ttl_unless_the_caller_named_the_hold(self) -> None:
         io = ScriptedIO(lambda _: 0)
-        state = io.hold(policy="p")._state
-        state.choose(commit=False)
-        state.queue()
+        for name in "h", "own":
+            state = io.hold(policy="p", name=name)._state
+            state.named = name == "own"
+            state.choose(commit=False)
+            state.queue()
         io.time += 3600
         io.send_backlog()
         self.assertEqual(io.sent, [["RL.CANCEL", "h"]])

@@ -27,6 +27,11 @@ on_error = "open"
 rule = [{ name = "permits", limits = "concurrent:1" }]
 [policy.prepaid]
 rule = [{ name = "tokens", limits = "log:1000/1d", cost = "tokens" }]
+[policy.split]
+rule = [
+  { name = "in", limits = "log:1000/1d", cost = "in", charge = "commit" },
+  { name = "out", limits = "log:100/1d", cost = "out", charge = "commit" },
+]
 [policy.named]
 rule = [{ name = "r", by = "limitd.tenant", limits = "1/1d" }]`
 
@@ -190,6 +195,16 @@ func TestCostOfARuleThatChargesAtOnceIsAnError(t *testing.T) {
 			g.t.Errorf("the error is %v", err)
 		}
 		g.wantErrors("HOLDCOST", 1)
+	})
+}
+
+func TestOneOfSeveralCostsCanBeZero(t *testing.T) {
+	withGateway(t, func(g *gateway) {
+		for range 2 { // the second fits only if the first has paid no output
+			name := g.reserve("split", "limitd.hold=1m,in=100,out=100")
+			_, err := g.call(g.t.Context(), "split", "limitd.settle="+name+",HITS=200|limitd.cost=in,HITS=12|limitd.cost=out,HITS=0")
+			must(g.t, err)
+		}
 	})
 }
 

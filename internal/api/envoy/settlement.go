@@ -33,6 +33,9 @@ func readSettlement(q *rls.RateLimitRequest) (h limiter.Hold, fault error) {
 		}
 		fault = cmp.Or(fault, err)
 	}
+	if !slices.ContainsFunc(h.Costs, func(c limiter.ActualCost) bool { return c.Units > 0 }) {
+		h.Costs = nil // some providers state a usage of 0 in every chunk but the last
+	}
 	if h.Action == limiter.Cancel {
 		h.Outcome, h.Costs = limiter.NoOutcome, nil
 	}
@@ -129,8 +132,6 @@ func readCost(h *limiter.Hold, d *common.RateLimitDescriptor) error {
 	if slices.ContainsFunc(h.Costs, func(c limiter.ActualCost) bool { return c.For == name }) {
 		return badEntry("%s = %s is given twice", costEntry, name)
 	}
-	if d.HitsAddend.Value > 0 { // some providers state 0 in every chunk but the last
-		h.Costs = append(h.Costs, limiter.ActualCost{For: name, Units: int64(min(d.HitsAddend.Value, math.MaxInt64))})
-	}
+	h.Costs = append(h.Costs, limiter.ActualCost{For: name, Units: int64(min(d.HitsAddend.Value, math.MaxInt64))})
 	return nil
 }

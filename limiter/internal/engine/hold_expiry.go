@@ -21,7 +21,7 @@ const dueHoldsPage = 256
 
 // DueHolds is a page of a scan for holds that are charged on expiry.
 type DueHolds struct {
-	Calls     []Call // that commit the due ones
+	Calls     []Call // that charge the due ones
 	Unsettled int    // includes those that are not due yet
 	Cursor    uint64 // from which to continue; 0 at the end
 }
@@ -57,7 +57,10 @@ func (r *Round) chargeHold(c *Call, args [][]byte) (Reply, error) {
 	owner := binary.LittleEndian.Uint64(args[0])
 	commit := &Call{Op: Settle, NS: record.PolicySpace, Owner: Owner(owner), Body: &Body{Hold: Hold{Name: args[1], Outcome: Failure}}}
 	h := r.findHold(commit)
-	if h == nil || !r.due(h) || r.document().Err == errCompiling { // its rules say what is recorded
+	if h == nil || !r.due(h) { // it has been settled since the scan
+		return Reply{Type: ReplyInt}, nil
+	}
+	if r.document().Err == errCompiling { // its rules say what is recorded, so leave it to the next scan
 		return Reply{Type: ReplyInt}, nil
 	}
 	stored := r.checkOf(commit, h)

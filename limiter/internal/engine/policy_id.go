@@ -147,7 +147,7 @@ func (r *Round) markCommitted(c *Call, stored *storedCheck) {
 func (r *Round) addSpending(c *Call, stored *storedCheck) {
 	stored.Spent = append(stored.Spent, r.spent...)
 	r.put(c, stored.key, checkSubkey(c, stored.key), stored.Append(nil), stored.expiry)
-	if stored.key.NS != record.PolicySpace+record.HoldSpace { // otherwise keepCheckOfHold follows, with a new expiry
+	if stored.key.NS != record.PolicySpace+record.HoldSpace { // otherwise it ends with its hold; see keepCheckOfHold
 		r.keepRefundable(c, r.spent, stored.expiry)
 	}
 }

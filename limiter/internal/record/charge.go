@@ -90,7 +90,7 @@ type Check struct {
 	Refundable bool // its policy had refunds = true
 	Refunded   bool
 	Spent      []Spent
-	Billed     [][]byte // if it has a hold: the keys of the totals that it has added to without waiting for the commit
+	Billed     [][]byte // if it has a hold: the keys of the totals that it has added to without a commit, at once or on expiry
 
 	// Answer is as in a forwarded reply, which only the call can delimit. [HoldCommitted] follows it
 	// once the check's hold is committed.

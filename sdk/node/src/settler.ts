@@ -4,7 +4,7 @@ import { type Cluster, isRefusal } from "./cluster.js";
 import type { Counts, Settings } from "./decider.js";
 import { codeOf, LimitdError, messageOf, UnavailableError } from "./errors.js";
 import type { HoldMessage, Report } from "./link.js";
-import { unref } from "./time.js";
+import { now, unref } from "./time.js";
 
 export interface Stats extends Counts {
   /** Commits that got no answer, and are being retried in the background. */
@@ -22,13 +22,16 @@ interface Entry {
   message: HoldMessage;
   /** For the log. It has no attributes that are text, which may be secrets. */
   label: string;
+  /** When to stop trying. */
+  expires: number;
 }
 
-function entryOf({ key, limit, limits, policy, cost }: Question, message: HoldMessage, numbers?: object): Entry {
-  if (message.op !== "commit") return { message, label: "" };
+function entryOf({ key, limit, limits, policy, cost, ttlMs, generatedId }: Question, message: HoldMessage, numbers?: object): Entry {
+  // Under on_expiry = "charge", a cancel matters after the ttl too. But by then, a caller's own name may be a later attempt's.
+  if (message.op !== "commit") return { message, label: "", expires: generatedId ? Infinity : now() + ttlMs };
   const keys = limits ? { limits: limits.map((item) => ({ ...item, key: item.key.slice(0, 256) })) } : { key: key.slice(0, 256), limit };
   const target = policy === undefined ? keys : { policy, attributes: numbers };
-  return { message, label: JSON.stringify({ hold: message.hold, ...target, estimate: cost, report: message.report }) };
+  return { message, label: JSON.stringify({ hold: message.hold, ...target, estimate: cost, report: message.report }), expires: Infinity };
 }
 
 const unanswered = (error: unknown) => (error instanceof UnavailableError && error.code !== "oom") || isRefusal(error) || codeOf(error) === "unexpected_response";
@@ -145,7 +148,8 @@ export class Settler {
       for (const entries of [this.#commits, this.#cancels]) {
         for (const entry of entries) {
           if (batch.length === (failures > 0 ? 1 : BATCH)) break;
-          batch.push(entry);
+          if (entry.expires < now()) entries.delete(entry);
+          else batch.push(entry);
         }
       }
       const answered = await Promise.all(batch.map((entry) => this.#retry(entry)));

@@ -51,6 +51,7 @@ class Settlement:
     plain: Command
     """What to send if the cluster refuses the command: the estimate, or a cancel without ABANDON."""
     about: str = ""
+    until: float = math.inf
     refusal: ReplyError | None = field(default=None, init=False)
     """Of the command, once plain has replaced it."""
     lost: bool = field(default=False, init=False)
@@ -243,7 +244,8 @@ class Backlog:
     async def _send(self, entry: Settlement, timeout: float) -> bool:
         """Return whether the entry is done with."""
         try:
-            await entry.send(self._cluster, timeout)
+            if (left := entry.until - self._cluster.io.now()) > 0:
+                await entry.send(self._cluster, min(timeout, left))
             self.remove(entry)
             if entry.refusal and entry.commits:
                 log = logging.getLogger("limitd")

@@ -52,6 +52,7 @@ class HoldState:
     def __init__(self, client: BaseClient, call: Call, decision: Decision, ttl: float, since: float) -> None:
         self.client, self.decision, self.io = client, decision, client._cluster().io
         self.began = False  # whether its stream has produced an item
+        self.named = False  # by the caller
         self.in_middleware = False
         self.unread_since = math.inf  # while the body of its response waits for the server
         self.outer: HoldState | None = None  # of the same web request
@@ -181,7 +182,9 @@ class HoldState:
             self._settlement = Settlement(["RL.COMMIT", call.id, *self._figures, *outcome], plain, about)
         else:
             cancel: Command = ["RL.CANCEL", call.id]
-            self._settlement = Settlement(cancel, cancel)
+            # Under on_expiry = "charge", a cancel matters after the ttl too. But by then, a caller's own name may be a
+            # later attempt's.
+            self._settlement = Settlement(cancel, cancel, until=self.io.now() + self._ttl if self.named else math.inf)
 
     def queue(self) -> None:
         """Leave the settlement to the backlog. Any thread may call this."""
@@ -344,6 +347,7 @@ async def _reserve(client: BaseClient, call: Call, ttl: float, renew: bool) -> H
         if not decision.allowed:
             raise Denied(decision)
         state = HoldState(client, admission.call, decision, ttl, since)
+        state.named = bool(call.id)
         if renew or call.max_wait:
             await state.confirm(strict=renew)
         if renew:
