@@ -41,7 +41,10 @@ func (p *routeProvider) received() []string {
 func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	data, _ := io.ReadAll(r.Body)
 	body := string(data)
-	var q struct{ Stream bool }
+	var q struct {
+		Model  string
+		Stream bool
+	}
 	json.Unmarshal(data, &q)
 	repeated := slices.Contains(p.received(), body)
 	p.mu.Lock()
@@ -52,6 +55,10 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case <-p.release:
 		case <-r.Context().Done():
 		}
+	}
+	if strings.Contains(body, "FALL BACK") && q.Model == "m" {
+		http.Error(w, "{}", http.StatusInternalServerError)
+		return
 	}
 	if strings.Contains(body, "FAIL") && !(strings.Contains(body, "ONCE") && repeated) {
 		http.Error(w, "{}", http.StatusInternalServerError)
@@ -274,6 +281,11 @@ const callbackConfig = `
 model_list:
   - { model_name: m, litellm_params: &m { model: openai/m, api_base: "URL", api_key: mock, input_cost_per_token: 0.000001, output_cost_per_token: 0.000002 } }
   - { model_name: limited, litellm_params: *m }
+  - { model_name: retried, litellm_params: { <<: *m, num_retries: 1 } }
+  - { model_name: to-unpriced, litellm_params: *m }
+  - { model_name: to-wildcard, litellm_params: *m }
+  - { model_name: to-free, litellm_params: *m }
+  - { model_name: "openai/*", litellm_params: { model: "openai/*", api_base: "URL", api_key: mock } }
   - { model_name: known, litellm_params: { <<: *m, model: openai/known }, model_info: { max_output_tokens: 500 } }
   - { model_name: claude, litellm_params: { <<: *m, model: anthropic/m } }
   - { model_name: free, litellm_params: { <<: *m, model: openai/free, input_cost_per_token: 0, output_cost_per_token: 0 } }
@@ -281,7 +293,10 @@ model_list:
   - { model_name: mixed, litellm_params: *m }
   - { model_name: mixed, litellm_params: { model: openai/unpriced, api_base: "URL", api_key: mock } }
 litellm_settings: { callbacks: [hooks.subclass, hooks.guardrail] }
-router_settings: { num_retries: 0, disable_cooldowns: true, fallbacks: [{ limited: [m] }] }
+router_settings:
+  num_retries: 0
+  disable_cooldowns: true
+  fallbacks: [{ limited: [m] }, { to-unpriced: [unpriced] }, { to-wildcard: [openai/unknown] }, { to-free: [free] }]
 general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
 `
 
@@ -358,7 +373,7 @@ func TestLiteLLMCallback(t *testing.T) {
 		g.wantRefusal(t, "k", chatRoute, chatFields("mixed", "hi", hundred), 400, "has no price")
 		g.wantRefusal(t, "k", chatRoute, chatFields("m", "hi", ""), 400, "set max_tokens")
 		g.wantRefusal(t, "k", chatRoute, chatFields("m", "hi", `"max_tokens":-1`), 400, "set max_tokens")
-		g.wantRefusal(t, "k", chatRoute, chatFields("m,known", "hi", hundred), 400, "model_list")
+		g.wantRefusal(t, "k", chatRoute, chatFields("unlisted", "hi", hundred), 400, "model_list")
 		g.wantRefusal(t, "k", "images/generations", image, 400, "image_generation cannot be estimated")
 		g.wantRefusal(t, "k", "audio/speech", `"model":"m","input":"hi","voice":"alloy"`, 400, "cannot be estimated")
 		g.wantRefusal(t, "k", "../openai/v1/chat/completions", hello, 400, "pass_through_endpoint cannot be estimated")
@@ -403,8 +418,8 @@ func TestLiteLLMCallback(t *testing.T) {
 			status, tokens int
 		}{
 			{"refused", chatFields("m", "FAIL", hundred), 500, 0},
-			{"retried", chatFields("m", "FAIL ONCE", hundred+`,"num_retries":1`), 200, routeTokens},
-			{"timed-out-first", chatFields("m", "STALL THEN FAIL", hundred+`,"timeout":1,"num_retries":1`), 500, 105},
+			{"retried", chatFields("retried", "FAIL ONCE", hundred), 200, routeTokens},
+			{"timed-out-first", chatFields("retried", "STALL THEN FAIL", hundred+`,"timeout":1`), 500, 105},
 			{"nested", hello, 200, routeTokens},
 			{"rejected-before", hello, 400, 0},
 		} {
@@ -415,6 +430,53 @@ func TestLiteLLMCallback(t *testing.T) {
 		// Either hook can come first, so it pays the provider's figure or its estimate.
 		g.post(t, "rejected-after", chatRoute, chatFields("m", "hi", `"max_tokens":75`)).want(t, 400, "a bad answer")
 		g.awaitUsage(t, "tokens", "key_alias=rejected-after", routeTokens, 0)
+	})
+
+	t.Run("a caller's routing", func(t *testing.T) {
+		for _, option := range []string{
+			`"fallbacks":[{"model":"unpriced","timeout":30}]`,
+			`"context_window_fallbacks":[{"m":["unpriced"]}]`,
+			`"context_window_fallback_dict":{"m":"unpriced"}`,
+			`"content_policy_fallbacks":[{"m":["unpriced"]}]`,
+			`"router_settings_override":{"num_retries":4}`,
+			`"num_retries":4`,
+			`"num_retries":"4"`,
+			`"max_retries":4`,
+			`"retry_policy":{"TimeoutErrorRetries":4}`,
+			`"model_group_retry_policy":{"m":{"TimeoutErrorRetries":4}}`,
+			`"deployment_id":"another"`,
+		} {
+			name := strings.Split(option, `"`)[1]
+			for _, route := range []string{chatRoute, "completions", "embeddings", "messages", "responses"} {
+				g.wantRefusal(t, "router", route, hello+`,"prompt":"hi","input":"hi",`+option, 400, "cannot set "+name)
+			}
+		}
+		g.post(t, "router", chatRoute, hello, "X-Litellm-Num-Retries", "4").want(t, 400, "cannot set num_retries")
+		g.wantRefusal(t, "router", chatRoute, chatFields("openai/gpt-4o-mini,unpriced", "hi", hundred), 400, "a list of models")
+		g.wantRefusal(t, "router", "../openai/deployments/m,unpriced/chat/completions", hello, 400, "a list of models")
+		g.post(t, "router", chatRoute, hello+`,"num_retries":0,"fallbacks":[]`).want(t, 200, "word")
+		g.awaitUsage(t, "tokens", "key_alias=router", routeTokens, 0)
+
+		before := len(g.provider.received())
+		g.post(t, "null", chatRoute, chatFields("m", "FAIL", hundred+`,"num_retries":null,"max_retries":null`)).want(t, 500, "")
+		attempts := len(g.provider.received()) - before
+		if attempts != 1 {
+			t.Errorf("the provider got %d attempts, want 1", attempts)
+		}
+	})
+
+	t.Run("the operator's fallbacks", func(t *testing.T) {
+		const estimate = 4 + 2*100
+		for model, cost := range map[string]int{"to-unpriced": estimate, "to-wildcard": estimate, "to-free": 0} {
+			for _, stream := range []bool{false, true} {
+				key := fmt.Sprint(model, "-", stream)
+				g.post(t, key, chatRoute, chatFields(model, "FALL BACK", fmt.Sprint(hundred, `,"stream":`, stream))).want(t, 200, "word")
+				g.awaitUsage(t, "tokens", "key_alias="+key, routeTokens, 0)
+				g.awaitUsage(t, "spend", "key_alias="+key, cost, 0)
+			}
+		}
+		g.post(t, "own-settings", chatRoute, chatFields("m", "FALL BACK", hundred)).want(t, 200, "word")
+		g.awaitUsage(t, "spend", "key_alias=own-settings", estimate, 0)
 	})
 
 	t.Run("health checks are not refused", func(t *testing.T) {

@@ -15,7 +15,10 @@ async def auth(request: Request, api_key: str) -> UserAPIKeyAuth:
     name, user, team = [*api_key.split("/"), None, None][:3]
     # The proxy's own limiter refuses the second request of such a key.
     limits = {"model_rpm_limit": {"limited": 1}} if name == "fallback" else {}
-    return UserAPIKeyAuth(api_key=api_key, key_alias=name, user_id=user, team_id=team, metadata=limits)
+    routing = {"fallbacks": [{"m": ["unpriced"]}]} if name == "own-settings" else None
+    return UserAPIKeyAuth(
+        api_key=api_key, key_alias=name, user_id=user, team_id=team, metadata=limits, router_settings=routing
+    )
 
 
 class Inherited(Budgets):

@@ -41,6 +41,12 @@ _OUTPUT_FIELDS = "max_tokens", "max_completion_tokens", "max_output_tokens"
 # The size of an encoded image, sound or file says little about its tokens.
 _MEDIA_FIELDS = {"image_url", "input_audio", "file_data", "source"}
 _MEDIA_TOKENS = 1500
+# With these, a caller could have another model or more attempts than the hold pays for.
+_ROUTING_FIELDS = (
+    *("fallbacks", "context_window_fallbacks", "context_window_fallback_dict", "content_policy_fallbacks"),
+    *("num_retries", "max_retries", "retry_policy", "model_group_retry_policy"),
+    *("router_settings_override", "user_config", "model_list", "deployment_id"),
+)
 _ERROR_TYPES = {400: "invalid_request_error", 403: "permission_error", 429: "rate_limit_error"}
 
 
@@ -164,6 +170,10 @@ class Budgets(CustomLogger):
         self, user_api_key_dict: UserAPIKeyAuth, cache: Any, data: dict[str, Any], call_type: str
     ) -> Exception | str | dict[str, Any] | None:
         self._cancel_earlier_attempt(user_api_key_dict, call_type)
+        option = _routing_option(data)
+        if option:
+            message = f"a rate limited request cannot set {option}; only the proxy's configuration can"
+            raise ProxyException(message, _ERROR_TYPES[400], None, 400)
         estimate = self.estimate(user_api_key_dict, data, call_type)
         attributes = {
             **self.attributes(user_api_key_dict, data, call_type),
@@ -194,7 +204,7 @@ class Budgets(CustomLogger):
         request = self._find(kwargs.get("litellm_call_id"))
         if not request:
             return
-        costs = _reported_costs(kwargs, request.estimate)
+        costs = _reported_costs(kwargs, request)
         if costs:
             request.hold.report(None, costs, None)
         hung_up = (kwargs.get("metadata") or {}).get("client_disconnected") is True
@@ -273,6 +283,18 @@ def _client_from(env: Mapping[str, str]) -> AsyncClient:
     return AsyncClient(env["LIMITD_ADDR"], username=env.get("LIMITD_USER") or None, password=password, tls=tls)
 
 
+def _routing_option(data: Mapping[str, Any]) -> str | None:
+    """The first of the caller's own options that chooses other models or more attempts."""
+    if "," in str(data.get("model")):
+        return "a list of models"
+    # This copy has the caller's body and x-litellm-num-retries, without the settings of its key, its team or a hook.
+    received = data.get("proxy_server_request")
+    body = received.get("body") if isinstance(received, Mapping) else None
+    if not isinstance(body, Mapping):
+        body = data
+    return next((name for name in _ROUTING_FIELDS if body.get(name)), None)
+
+
 def _deployments(model: object, team: str | None) -> list[tuple[Mapping[str, Any], Mapping[str, Any]]]:
     """The parameters and the prices of each deployment that may serve a model."""
     from litellm.proxy.proxy_server import llm_router  # the proxy sets it after it has loaded its callbacks
@@ -345,13 +367,18 @@ def _caused_by(error: BaseException | None, name: str) -> bool:
     return False
 
 
-def _reported_costs(details: Mapping[str, Any], estimate: Estimate) -> dict[str, int]:
+def _reported_costs(details: Mapping[str, Any], request: _Request) -> dict[str, int]:
     """What LiteLLM has counted, or nothing if the estimate stands."""
-    tokens = (details.get("standard_logging_object") or {}).get("total_tokens") or 0
+    record = details.get("standard_logging_object") or {}
+    tokens = record.get("total_tokens") or 0
     dollars = details.get("response_cost")
-    if not tokens and not dollars and not details.get("cache_hit"):  # such as a response that runs in the background
-        return {}
-    cost = estimate.microdollars if dollars is None else _microdollars(dollars)
+    if not dollars and not details.get("cache_hit"):
+        if not tokens:  # such as a response that runs in the background
+            return {}
+        served = _deployments(record.get("model_group"), request.caller.team_id)
+        if not served or any(info.get("input_cost_per_token") is None for _, info in served):
+            dollars = None  # LiteLLM reports 0 for a fallback that has no price
+    cost = request.estimate.microdollars if dollars is None else _microdollars(dollars)
     return {"tokens": tokens} if cost is None else {"tokens": tokens, "microdollars": cost}
 
 
