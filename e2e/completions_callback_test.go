@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"bufio"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -71,14 +73,22 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		response = `{"id":"r","object":"response","created_at":1,"model":"m","status":"completed","output":[],"usage":{"input_tokens":1,"output_tokens":76,"total_tokens":77}}`
 	)
 	document := completionDocument("word", routeTokens)
+	word := chunk + `[{"index":0,"text":"word","delta":{"content":"word"}}]}`
+	failure := `{"error":{"type":"server_error","message":"overloaded"}}`
 	events := []string{chunk + `[{"index":0,"delta":{"content":"word"},"finish_reason":"stop"}]}`, chunk + `[],` + completionUsage(routeTokens) + `}`, "[DONE]"}
 	switch r.URL.Path {
 	case "/completions":
 		document = `{"id":"c","object":"text_completion","created":1,"model":"m","choices":[{"index":0,"text":"word","finish_reason":"stop"}],` + completionUsage(routeTokens) + `}`
+		events[0] = chunk + `[{"index":0,"text":"word","finish_reason":"stop"}]}`
+		if !strings.Contains(body, `"include_usage":true`) {
+			events = slices.Delete(events, 1, 2)
+		}
 	case "/embeddings":
 		document = `{"object":"list","model":"m","data":[{"object":"embedding","index":0,"embedding":[0.1]}],"usage":{"prompt_tokens":77,"total_tokens":77}}`
 	case "/responses":
 		document = response
+		word = `{"type":"response.output_text.delta","item_id":"i","output_index":0,"content_index":0,"delta":"word"}`
+		failure = `{"type":"error","error":{"type":"overloaded_error","message":"overloaded"}}`
 		events = []string{`{"type":"response.completed","sequence_number":0,"response":` + response + `}`}
 	case "/v1/messages":
 		document = message
@@ -94,12 +104,36 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
-	for _, event := range events {
+	send := func(event string) {
 		var typed struct{ Type string }
 		if json.Unmarshal([]byte(event), &typed) == nil && typed.Type != "" {
 			fmt.Fprintf(w, "event: %s\n", typed.Type)
 		}
 		fmt.Fprintf(w, "data: %s\n\n", event)
+		http.NewResponseController(w).Flush()
+	}
+	if strings.Contains(body, "EARLY") {
+		http.NewResponseController(w).Flush()
+		time.Sleep(3 * time.Second) // for the client to leave
+		return
+	}
+	if strings.Contains(body, "MIDWAY") {
+		time.Sleep(500 * time.Millisecond) // for the proxy's first keepalive
+		for range 3 {
+			send(word)
+			time.Sleep(100 * time.Millisecond)
+		}
+		switch {
+		case strings.Contains(body, "BREAK"):
+			panic(http.ErrAbortHandler)
+		case strings.Contains(body, "ERROR"):
+			events = []string{failure}
+		default:
+			time.Sleep(7 * time.Second) // longer than the callback waits after a response
+		}
+	}
+	for _, event := range events {
+		send(event)
 	}
 }
 
@@ -159,11 +193,16 @@ type proxyAnswer struct {
 	body   string
 }
 
-// post sends the fields of a JSON object. headers are names and values.
-func (g *callbackRig) post(t *testing.T, key, route, fields string, headers ...string) proxyAnswer {
-	req, _ := http.NewRequestWithContext(t.Context(), "POST", g.url+path.Join("/v1", route), strings.NewReader("{"+fields+"}"))
+func (g *callbackRig) request(ctx context.Context, key, route, fields string) *http.Request {
+	req, _ := http.NewRequestWithContext(ctx, "POST", g.url+path.Join("/v1", route), strings.NewReader("{"+fields+"}"))
 	req.Header.Set("Authorization", "Bearer "+key)
 	req.Header.Set("Content-Type", "application/json")
+	return req
+}
+
+// post sends the fields of a JSON object. headers are names and values.
+func (g *callbackRig) post(t *testing.T, key, route, fields string, headers ...string) proxyAnswer {
+	req := g.request(t.Context(), key, route, fields)
 	for pair := range slices.Chunk(headers, 2) {
 		req.Header.Set(pair[0], pair[1])
 	}
@@ -273,6 +312,7 @@ rule = [
 	{ name = "key", by = "key", when = { key_alias = "small-*" }, limits = "log:150/1h", cost = "tokens", charge = "commit" },
 	{ name = "user", by = "user", missing = "skip", limits = "log:150/1h", cost = "tokens", charge = "commit" },
 	{ name = "team", by = "team", missing = "skip", limits = "log:300/1h", cost = "microdollars", charge = "commit", reason = "quota" },
+	{ name = "failures", by = "key_alias", when = { key_alias = "stream-*" }, limits = "log:10/1h", charge = "failure" },
 	{ name = "permits", when = { key_alias = "same-id" }, limits = "concurrent:2" }]
 exempt = { key_alias = "exempt", call = "image_generation" }`
 
@@ -340,6 +380,7 @@ func TestLiteLLMCallback(t *testing.T) {
 			{chatRoute, hello + `,"no-log":true`, routeCost},
 			{chatRoute, chatFields("free", "hi", hundred), 0},
 			{"completions", `"model":"m","prompt":"hi",` + hundred, routeCost},
+			{"completions", `"model":"m","prompt":"hi","stream":true,"stream_options":{"include_usage":true},` + hundred, routeCost},
 			{"embeddings", `"model":"m","input":"hi"`, routeTokens},
 			{"messages", chatFields("claude", "hi", hundred), routeCost},
 			{"messages", chatFields("claude", "hi", hundred+`,"stream":true`), routeCost},
@@ -432,6 +473,13 @@ func TestLiteLLMCallback(t *testing.T) {
 		g.awaitUsage(t, "tokens", "key_alias=rejected-after", routeTokens, 0)
 	})
 
+	t.Run("streams", g.testStreams)
+
+	t.Run("a text stream without usage", func(t *testing.T) {
+		g.post(t, "no-usage", "completions", `"model":"m","prompt":"hi","stream":true,`+hundred).want(t, 200, "word")
+		g.awaitUsage(t, "tokens", "key_alias=no-usage", 101, 0)
+	})
+
 	t.Run("a caller's routing", func(t *testing.T) {
 		for _, option := range []string{
 			`"fallbacks":[{"model":"unpriced","timeout":30}]`,
@@ -517,4 +565,64 @@ func TestLiteLLMCallback(t *testing.T) {
 		release()
 		g.awaitUsage(t, "tokens", "key_alias=same-id", 2*routeTokens, 0)
 	})
+}
+
+// With keepalives, LiteLLM runs the pre-call hook in a task that ends before the stream does.
+func TestLiteLLMCallbackWithKeepalives(t *testing.T) {
+	g := newCallbackRig(t)
+	g.apply(t, callbackPolicy)
+	config := strings.NewReplacer(
+		"URL", g.providerURL,
+		"litellm_settings: {", "litellm_settings: { sse_keepalive_ping_interval_seconds: 0.2,",
+		"general_settings: {", "general_settings: { always_include_stream_usage: true,",
+	).Replace(callbackConfig)
+	g.url, _ = startLiteLLM(t, config, append(g.env(), "LIMITD_PASSWORD=secret")...)
+	g.testStreams(t)
+
+	g.post(t, "usage", "completions", `"model":"m","prompt":"hi","stream":true,"max_tokens":100`).want(t, 200, "word")
+	g.awaitUsage(t, "tokens", "key_alias=usage", routeTokens, 0)
+}
+
+// testStreams ends streams in the ways after which LiteLLM may call no hook. Their holds would last 15 minutes.
+func (g *callbackRig) testStreams(t *testing.T) {
+	const stream = `"max_tokens":100,"stream":true`
+	var running sync.WaitGroup
+	running.Go(func() { g.post(t, "stream-long", chatRoute, chatFields("m", "MIDWAY", stream)) })
+	running.Go(func() { g.post(t, "stream-break", "messages", chatFields("m", "MIDWAY BREAK", stream)) })
+	running.Go(func() { g.post(t, "stream-error", "messages", chatFields("m", "MIDWAY ERROR", stream)) })
+	running.Go(func() { g.hangUp(t, "stream-left", "completions", `"model":"m","prompt":"MIDWAY LEAVE",`+stream, 2) })
+	running.Go(func() { g.hangUp(t, "stream-early", chatRoute, chatFields("m", "EARLY", stream), 0) })
+	running.Wait()
+
+	g.awaitUsage(t, "tokens", "key_alias=stream-long", routeTokens, 0)
+	g.awaitUsage(t, "failures", "key_alias=stream-long", 0, 0)
+	for key, estimate := range map[string]int{"stream-break": 104, "stream-error": 104, "stream-left": 103, "stream-early": 103} {
+		g.awaitUsage(t, "tokens", "key_alias="+key, estimate, 0)
+		g.awaitUsage(t, "failures", "key_alias="+key, 1, 0)
+	}
+}
+
+// hangUp leaves a stream after some words, or with none as soon as the provider has a prompt that says EARLY.
+func (g *callbackRig) hangUp(t *testing.T, key, route, fields string, words int) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if words == 0 {
+		go func() {
+			poll(time.Minute, func() bool { return strings.Contains(strings.Join(g.provider.received(), ""), "EARLY") })
+			cancel()
+		}()
+	}
+	res, err := http.DefaultClient.Do(g.request(ctx, key, route, fields))
+	if err != nil {
+		return
+	}
+	defer res.Body.Close()
+	for lines := bufio.NewScanner(res.Body); lines.Scan(); {
+		if strings.Contains(lines.Text(), "word") {
+			words--
+			if words <= 0 {
+				return
+			}
+		}
+	}
 }

@@ -391,11 +391,11 @@ func (r *completionRun) mayBeLost(a *attempt) bool {
 	if a.orphaned {
 		return true
 	}
-	if a.hungUp && !strings.Contains(a.body, "word ") { // Envoy may not have the hold's name yet, and LiteLLM may call no hook
-		return true
-	}
 	if r.gateway.terms().retries {
 		return false
+	}
+	if a.hungUp && !strings.Contains(a.body, "word ") { // Envoy may not have the hold's name yet
+		return true
 	}
 	return a.ended.After(r.killedAt.Add(-2*time.Second)) && a.began.Before(r.killedAt.Add(10*time.Second))
 }

@@ -3,8 +3,8 @@
     litellm_settings:
       callbacks: limitd.litellm.budgets
 
-Each request reserves its estimate under a policy, and commits what LiteLLM reports. Holds are never renewed, because
-LiteLLM calls no hook after some hang-ups. The policy's on_expiry = "charge" bills those.
+Each request reserves its estimate under a policy, and commits what LiteLLM reports. LiteLLM calls no hook after some
+failures of a stream, so a hold that outlasts its HTTP request pays its estimate. Holds are never renewed.
 """
 
 import asyncio
@@ -15,13 +15,14 @@ import os
 import ssl
 from collections.abc import Mapping
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Self
 
 from fastapi import HTTPException
 from litellm.integrations.custom_logger import CustomLogger
 from litellm.proxy._types import ProxyException, UserAPIKeyAuth
+from starlette.types import Receive, Scope, Send
 
 from ._async import AsyncClient
 from ._call import Attributes, Call, encode
@@ -34,6 +35,8 @@ __all__ = ["Budgets", "Estimate"]
 DEFAULT_POLICY = "litellm"
 DEFAULT_TTL = 900
 
+# How many seconds LiteLLM has to report a request after its response has ended.
+_GRACE = 5
 _COMPLETIONS = {"acompletion", "atext_completion", "anthropic_messages", "aresponses"}
 _EMBEDDINGS = {"aembedding"}
 _PROMPT_FIELDS = "messages", "prompt", "input", "system", "instructions", "tools", "functions"
@@ -71,6 +74,7 @@ class _Request:
     call_type: str
     log: Any
     """LiteLLM's record of the call, which it drops from the request before the failure hook. Some routes have none."""
+    task: object = field(default_factory=asyncio.current_task)
     settled: bool = False
     worked: bool = False
     """An attempt that failed may have cost something, whatever becomes of its retries."""
@@ -95,6 +99,8 @@ class _Request:
 
     def settle(self, result: str) -> None:
         """Send ok, fail or free in the background: LiteLLM closes the provider's stream only after its hooks."""
+        if self.settled:
+            return
         self.settled = True
         self.hold.resolve(result)
         self.hold.queue()
@@ -102,7 +108,30 @@ class _Request:
 
 # The holds of one HTTP request. LiteLLM runs its hooks in copies of that request's context, so nothing is added to the
 # request's data, where it could reach the provider, and a caller's own call ID cannot name another request's hold.
-_requests: ContextVar[tuple[tuple["Budgets", _Request], ...]] = ContextVar("limitd_requests", default=())
+_requests: ContextVar[list[tuple["Budgets", _Request]]] = ContextVar("limitd_requests")
+
+
+@functools.cache
+def _watch_requests() -> None:
+    """Give each HTTP request its list of holds, and settle those that LiteLLM leaves open.
+
+    The task of the pre-call hook will not do: with SSE keepalives, it ends before the stream begins.
+    """
+    from litellm.proxy.proxy_server import app
+
+    route = app.router.middleware_stack
+
+    async def watch(scope: Scope, receive: Receive, send: Send) -> None:
+        requests: list[tuple[Budgets, _Request]] = []
+        _requests.set(requests)
+        try:
+            await route(scope, receive, send)
+        finally:
+            for _, request in requests:
+                if not request.settled:
+                    asyncio.get_running_loop().call_later(_GRACE, request.settle, "fail")
+
+    app.router.middleware_stack = watch  # add_middleware refuses, because the proxy has started
 
 
 class Budgets(CustomLogger):
@@ -119,6 +148,7 @@ class Budgets(CustomLogger):
         self.client = client
         self.policy = policy
         self.ttl = ttl
+        _watch_requests()
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
@@ -153,7 +183,7 @@ class Budgets(CustomLogger):
         deployments = _deployments(data.get("model"), caller.team_id)
         if not deployments:
             return Estimate(problem="the model is not in the proxy's model_list")
-        prompt = sum(_count_tokens(data.get(field)) for field in _PROMPT_FIELDS)
+        prompt = sum(_count_tokens(data.get(name)) for name in _PROMPT_FIELDS)
         tokens, prices = 0, []
         for params, info in deployments:
             output = 0 if call_type in _EMBEDDINGS else _output_tokens(data, params, info)
@@ -187,14 +217,16 @@ class Budgets(CustomLogger):
         log = data.get("litellm_logging_obj")
         log = log if hasattr(log, "model_call_details") else None  # on some routes, the caller can set this key
         request = _Request(hold, estimate, data.get("litellm_call_id"), user_api_key_dict, call_type, log)
-        _requests.set((*(entry for entry in _requests.get() if not entry[1].settled), (self, request)))
+        requests = _requests.get([])
+        requests[:] = [*(entry for entry in requests if not entry[1].settled), (self, request)]
+        _requests.set(requests)
         if hold.decision.delay:
             await asyncio.sleep(hold.decision.delay)
         return None
 
     async def async_pre_call_deployment_hook(self, kwargs: dict[str, Any], call_type: Any) -> dict[str, Any] | None:
         """Refuse a caller's request that has skipped the pre-call hook, as those of /queue/chat/completions do."""
-        if kwargs.get("proxy_server_request") and not any(owner is self for owner, _ in _requests.get()):
+        if kwargs.get("proxy_server_request") and not any(owner is self for owner, _ in _requests.get([])):
             raise ProxyException("this route cannot be rate limited", _ERROR_TYPES[400], None, 400)
         return None
 
@@ -231,7 +263,7 @@ class Budgets(CustomLogger):
         return None
 
     def _open_requests(self) -> list[_Request]:
-        return [request for owner, request in reversed(_requests.get()) if owner is self and not request.settled]
+        return [request for owner, request in reversed(_requests.get([])) if owner is self and not request.settled]
 
     def _find(self, call_id: object) -> _Request | None:
         """The ID tells a request from the calls that LiteLLM makes for it, such as a guardrail's."""
@@ -240,6 +272,8 @@ class Budgets(CustomLogger):
     def _cancel_earlier_attempt(self, caller: UserAPIKeyAuth, call_type: str) -> None:
         """If one of its own limits refuses a request, LiteLLM starts over with a fallback model, and calls no hook."""
         for request in self._open_requests():
+            if request.task is not asyncio.current_task():  # a parallel call of the same HTTP request
+                continue
             if request.caller is caller and request.call_type == call_type and not request.was_sent():
                 request.settle("free")
 
