@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"bufio"
+	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -41,7 +43,10 @@ func (p *routeProvider) received() []string {
 func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	data, _ := io.ReadAll(r.Body)
 	body := string(data)
-	var q struct{ Stream bool }
+	var q struct {
+		Model  string
+		Stream bool
+	}
 	json.Unmarshal(data, &q)
 	repeated := slices.Contains(p.received(), body)
 	p.mu.Lock()
@@ -52,6 +57,10 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case <-p.release:
 		case <-r.Context().Done():
 		}
+	}
+	if strings.Contains(body, "FALL BACK") && q.Model == "m" {
+		http.Error(w, "{}", http.StatusInternalServerError)
+		return
 	}
 	if strings.Contains(body, "FAIL") && !(strings.Contains(body, "ONCE") && repeated) {
 		http.Error(w, "{}", http.StatusInternalServerError)
@@ -64,14 +73,22 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		response = `{"id":"r","object":"response","created_at":1,"model":"m","status":"completed","output":[],"usage":{"input_tokens":1,"output_tokens":76,"total_tokens":77}}`
 	)
 	document := completionDocument("word", routeTokens)
+	word := chunk + `[{"index":0,"text":"word","delta":{"content":"word"}}]}`
+	failure := `{"error":{"type":"server_error","message":"overloaded"}}`
 	events := []string{chunk + `[{"index":0,"delta":{"content":"word"},"finish_reason":"stop"}]}`, chunk + `[],` + completionUsage(routeTokens) + `}`, "[DONE]"}
 	switch r.URL.Path {
 	case "/completions":
 		document = `{"id":"c","object":"text_completion","created":1,"model":"m","choices":[{"index":0,"text":"word","finish_reason":"stop"}],` + completionUsage(routeTokens) + `}`
+		events[0] = chunk + `[{"index":0,"text":"word","finish_reason":"stop"}]}`
+		if !strings.Contains(body, `"include_usage":true`) {
+			events = slices.Delete(events, 1, 2)
+		}
 	case "/embeddings":
 		document = `{"object":"list","model":"m","data":[{"object":"embedding","index":0,"embedding":[0.1]}],"usage":{"prompt_tokens":77,"total_tokens":77}}`
 	case "/responses":
 		document = response
+		word = `{"type":"response.output_text.delta","item_id":"i","output_index":0,"content_index":0,"delta":"word"}`
+		failure = `{"type":"error","error":{"type":"overloaded_error","message":"overloaded"}}`
 		events = []string{`{"type":"response.completed","sequence_number":0,"response":` + response + `}`}
 	case "/v1/messages":
 		document = message
@@ -87,12 +104,36 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/event-stream")
-	for _, event := range events {
+	send := func(event string) {
 		var typed struct{ Type string }
 		if json.Unmarshal([]byte(event), &typed) == nil && typed.Type != "" {
 			fmt.Fprintf(w, "event: %s\n", typed.Type)
 		}
 		fmt.Fprintf(w, "data: %s\n\n", event)
+		http.NewResponseController(w).Flush()
+	}
+	if strings.Contains(body, "EARLY") {
+		http.NewResponseController(w).Flush()
+		time.Sleep(3 * time.Second) // for the client to leave
+		return
+	}
+	if strings.Contains(body, "MIDWAY") {
+		time.Sleep(500 * time.Millisecond) // for the proxy's first keepalive
+		for range 3 {
+			send(word)
+			time.Sleep(100 * time.Millisecond)
+		}
+		switch {
+		case strings.Contains(body, "BREAK"):
+			panic(http.ErrAbortHandler)
+		case strings.Contains(body, "ERROR"):
+			events = []string{failure}
+		default:
+			time.Sleep(7 * time.Second) // longer than the callback waits after a response
+		}
+	}
+	for _, event := range events {
+		send(event)
 	}
 }
 
@@ -152,11 +193,16 @@ type proxyAnswer struct {
 	body   string
 }
 
-// post sends the fields of a JSON object. headers are names and values.
-func (g *callbackRig) post(t *testing.T, key, route, fields string, headers ...string) proxyAnswer {
-	req, _ := http.NewRequestWithContext(t.Context(), "POST", g.url+path.Join("/v1", route), strings.NewReader("{"+fields+"}"))
+func (g *callbackRig) request(ctx context.Context, key, route, fields string) *http.Request {
+	req, _ := http.NewRequestWithContext(ctx, "POST", g.url+path.Join("/v1", route), strings.NewReader("{"+fields+"}"))
 	req.Header.Set("Authorization", "Bearer "+key)
 	req.Header.Set("Content-Type", "application/json")
+	return req
+}
+
+// post sends the fields of a JSON object. headers are names and values.
+func (g *callbackRig) post(t *testing.T, key, route, fields string, headers ...string) proxyAnswer {
+	req := g.request(t.Context(), key, route, fields)
 	for pair := range slices.Chunk(headers, 2) {
 		req.Header.Set(pair[0], pair[1])
 	}
@@ -266,6 +312,7 @@ rule = [
 	{ name = "key", by = "key", when = { key_alias = "small-*" }, limits = "log:150/1h", cost = "tokens", charge = "commit" },
 	{ name = "user", by = "user", missing = "skip", limits = "log:150/1h", cost = "tokens", charge = "commit" },
 	{ name = "team", by = "team", missing = "skip", limits = "log:300/1h", cost = "microdollars", charge = "commit", reason = "quota" },
+	{ name = "failures", by = "key_alias", when = { key_alias = "stream-*" }, limits = "log:10/1h", charge = "failure" },
 	{ name = "permits", when = { key_alias = "same-id" }, limits = "concurrent:2" }]
 exempt = { key_alias = "exempt", call = "image_generation" }`
 
@@ -274,6 +321,11 @@ const callbackConfig = `
 model_list:
   - { model_name: m, litellm_params: &m { model: openai/m, api_base: "URL", api_key: mock, input_cost_per_token: 0.000001, output_cost_per_token: 0.000002 } }
   - { model_name: limited, litellm_params: *m }
+  - { model_name: retried, litellm_params: { <<: *m, num_retries: 1 } }
+  - { model_name: to-unpriced, litellm_params: *m }
+  - { model_name: to-wildcard, litellm_params: *m }
+  - { model_name: to-free, litellm_params: *m }
+  - { model_name: "openai/*", litellm_params: { model: "openai/*", api_base: "URL", api_key: mock } }
   - { model_name: known, litellm_params: { <<: *m, model: openai/known }, model_info: { max_output_tokens: 500 } }
   - { model_name: claude, litellm_params: { <<: *m, model: anthropic/m } }
   - { model_name: free, litellm_params: { <<: *m, model: openai/free, input_cost_per_token: 0, output_cost_per_token: 0 } }
@@ -281,7 +333,10 @@ model_list:
   - { model_name: mixed, litellm_params: *m }
   - { model_name: mixed, litellm_params: { model: openai/unpriced, api_base: "URL", api_key: mock } }
 litellm_settings: { callbacks: [hooks.subclass, hooks.guardrail] }
-router_settings: { num_retries: 0, disable_cooldowns: true, fallbacks: [{ limited: [m] }] }
+router_settings:
+  num_retries: 0
+  disable_cooldowns: true
+  fallbacks: [{ limited: [m] }, { to-unpriced: [unpriced] }, { to-wildcard: [openai/unknown] }, { to-free: [free] }]
 general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
 `
 
@@ -325,6 +380,7 @@ func TestLiteLLMCallback(t *testing.T) {
 			{chatRoute, hello + `,"no-log":true`, routeCost},
 			{chatRoute, chatFields("free", "hi", hundred), 0},
 			{"completions", `"model":"m","prompt":"hi",` + hundred, routeCost},
+			{"completions", `"model":"m","prompt":"hi","stream":true,"stream_options":{"include_usage":true},` + hundred, routeCost},
 			{"embeddings", `"model":"m","input":"hi"`, routeTokens},
 			{"messages", chatFields("claude", "hi", hundred), routeCost},
 			{"messages", chatFields("claude", "hi", hundred+`,"stream":true`), routeCost},
@@ -358,7 +414,7 @@ func TestLiteLLMCallback(t *testing.T) {
 		g.wantRefusal(t, "k", chatRoute, chatFields("mixed", "hi", hundred), 400, "has no price")
 		g.wantRefusal(t, "k", chatRoute, chatFields("m", "hi", ""), 400, "set max_tokens")
 		g.wantRefusal(t, "k", chatRoute, chatFields("m", "hi", `"max_tokens":-1`), 400, "set max_tokens")
-		g.wantRefusal(t, "k", chatRoute, chatFields("m,known", "hi", hundred), 400, "model_list")
+		g.wantRefusal(t, "k", chatRoute, chatFields("unlisted", "hi", hundred), 400, "model_list")
 		g.wantRefusal(t, "k", "images/generations", image, 400, "image_generation cannot be estimated")
 		g.wantRefusal(t, "k", "audio/speech", `"model":"m","input":"hi","voice":"alloy"`, 400, "cannot be estimated")
 		g.wantRefusal(t, "k", "../openai/v1/chat/completions", hello, 400, "pass_through_endpoint cannot be estimated")
@@ -403,8 +459,8 @@ func TestLiteLLMCallback(t *testing.T) {
 			status, tokens int
 		}{
 			{"refused", chatFields("m", "FAIL", hundred), 500, 0},
-			{"retried", chatFields("m", "FAIL ONCE", hundred+`,"num_retries":1`), 200, routeTokens},
-			{"timed-out-first", chatFields("m", "STALL THEN FAIL", hundred+`,"timeout":1,"num_retries":1`), 500, 105},
+			{"retried", chatFields("retried", "FAIL ONCE", hundred), 200, routeTokens},
+			{"timed-out-first", chatFields("retried", "STALL THEN FAIL", hundred+`,"timeout":1`), 500, 105},
 			{"nested", hello, 200, routeTokens},
 			{"rejected-before", hello, 400, 0},
 		} {
@@ -415,6 +471,60 @@ func TestLiteLLMCallback(t *testing.T) {
 		// Either hook can come first, so it pays the provider's figure or its estimate.
 		g.post(t, "rejected-after", chatRoute, chatFields("m", "hi", `"max_tokens":75`)).want(t, 400, "a bad answer")
 		g.awaitUsage(t, "tokens", "key_alias=rejected-after", routeTokens, 0)
+	})
+
+	t.Run("streams", g.testStreams)
+
+	t.Run("a text stream without usage", func(t *testing.T) {
+		g.post(t, "no-usage", "completions", `"model":"m","prompt":"hi","stream":true,`+hundred).want(t, 200, "word")
+		g.awaitUsage(t, "tokens", "key_alias=no-usage", 101, 0)
+	})
+
+	t.Run("a caller's routing", func(t *testing.T) {
+		for _, option := range []string{
+			`"fallbacks":[{"model":"unpriced","timeout":30}]`,
+			`"context_window_fallbacks":[{"m":["unpriced"]}]`,
+			`"context_window_fallback_dict":{"m":"unpriced"}`,
+			`"content_policy_fallbacks":[{"m":["unpriced"]}]`,
+			`"router_settings_override":{"num_retries":4}`,
+			`"num_retries":4`,
+			`"num_retries":"4"`,
+			`"max_retries":4`,
+			`"retry_policy":{"TimeoutErrorRetries":4}`,
+			`"model_group_retry_policy":{"m":{"TimeoutErrorRetries":4}}`,
+			`"deployment_id":"another"`,
+		} {
+			name := strings.Split(option, `"`)[1]
+			for _, route := range []string{chatRoute, "completions", "embeddings", "messages", "responses"} {
+				g.wantRefusal(t, "router", route, hello+`,"prompt":"hi","input":"hi",`+option, 400, "cannot set "+name)
+			}
+		}
+		g.post(t, "router", chatRoute, hello, "X-Litellm-Num-Retries", "4").want(t, 400, "cannot set num_retries")
+		g.wantRefusal(t, "router", chatRoute, chatFields("openai/gpt-4o-mini,unpriced", "hi", hundred), 400, "a list of models")
+		g.wantRefusal(t, "router", "../openai/deployments/m,unpriced/chat/completions", hello, 400, "a list of models")
+		g.post(t, "router", chatRoute, hello+`,"num_retries":0,"fallbacks":[]`).want(t, 200, "word")
+		g.awaitUsage(t, "tokens", "key_alias=router", routeTokens, 0)
+
+		before := len(g.provider.received())
+		g.post(t, "null", chatRoute, chatFields("m", "FAIL", hundred+`,"num_retries":null,"max_retries":null`)).want(t, 500, "")
+		attempts := len(g.provider.received()) - before
+		if attempts != 1 {
+			t.Errorf("the provider got %d attempts, want 1", attempts)
+		}
+	})
+
+	t.Run("the operator's fallbacks", func(t *testing.T) {
+		const estimate = 4 + 2*100
+		for model, cost := range map[string]int{"to-unpriced": estimate, "to-wildcard": estimate, "to-free": 0} {
+			for _, stream := range []bool{false, true} {
+				key := fmt.Sprint(model, "-", stream)
+				g.post(t, key, chatRoute, chatFields(model, "FALL BACK", fmt.Sprint(hundred, `,"stream":`, stream))).want(t, 200, "word")
+				g.awaitUsage(t, "tokens", "key_alias="+key, routeTokens, 0)
+				g.awaitUsage(t, "spend", "key_alias="+key, cost, 0)
+			}
+		}
+		g.post(t, "own-settings", chatRoute, chatFields("m", "FALL BACK", hundred)).want(t, 200, "word")
+		g.awaitUsage(t, "spend", "key_alias=own-settings", estimate, 0)
 	})
 
 	t.Run("health checks are not refused", func(t *testing.T) {
@@ -455,4 +565,64 @@ func TestLiteLLMCallback(t *testing.T) {
 		release()
 		g.awaitUsage(t, "tokens", "key_alias=same-id", 2*routeTokens, 0)
 	})
+}
+
+// With keepalives, LiteLLM runs the pre-call hook in a task that ends before the stream does.
+func TestLiteLLMCallbackWithKeepalives(t *testing.T) {
+	g := newCallbackRig(t)
+	g.apply(t, callbackPolicy)
+	config := strings.NewReplacer(
+		"URL", g.providerURL,
+		"litellm_settings: {", "litellm_settings: { sse_keepalive_ping_interval_seconds: 0.2,",
+		"general_settings: {", "general_settings: { always_include_stream_usage: true,",
+	).Replace(callbackConfig)
+	g.url, _ = startLiteLLM(t, config, append(g.env(), "LIMITD_PASSWORD=secret")...)
+	g.testStreams(t)
+
+	g.post(t, "usage", "completions", `"model":"m","prompt":"hi","stream":true,"max_tokens":100`).want(t, 200, "word")
+	g.awaitUsage(t, "tokens", "key_alias=usage", routeTokens, 0)
+}
+
+// testStreams ends streams in the ways after which LiteLLM may call no hook. Their holds would last 15 minutes.
+func (g *callbackRig) testStreams(t *testing.T) {
+	const stream = `"max_tokens":100,"stream":true`
+	var running sync.WaitGroup
+	running.Go(func() { g.post(t, "stream-long", chatRoute, chatFields("m", "MIDWAY", stream)) })
+	running.Go(func() { g.post(t, "stream-break", "messages", chatFields("m", "MIDWAY BREAK", stream)) })
+	running.Go(func() { g.post(t, "stream-error", "messages", chatFields("m", "MIDWAY ERROR", stream)) })
+	running.Go(func() { g.hangUp(t, "stream-left", "completions", `"model":"m","prompt":"MIDWAY LEAVE",`+stream, 2) })
+	running.Go(func() { g.hangUp(t, "stream-early", chatRoute, chatFields("m", "EARLY", stream), 0) })
+	running.Wait()
+
+	g.awaitUsage(t, "tokens", "key_alias=stream-long", routeTokens, 0)
+	g.awaitUsage(t, "failures", "key_alias=stream-long", 0, 0)
+	for key, estimate := range map[string]int{"stream-break": 104, "stream-error": 104, "stream-left": 103, "stream-early": 103} {
+		g.awaitUsage(t, "tokens", "key_alias="+key, estimate, 0)
+		g.awaitUsage(t, "failures", "key_alias="+key, 1, 0)
+	}
+}
+
+// hangUp leaves a stream after some words, or with none as soon as the provider has a prompt that says EARLY.
+func (g *callbackRig) hangUp(t *testing.T, key, route, fields string, words int) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if words == 0 {
+		go func() {
+			poll(time.Minute, func() bool { return strings.Contains(strings.Join(g.provider.received(), ""), "EARLY") })
+			cancel()
+		}()
+	}
+	res, err := http.DefaultClient.Do(g.request(ctx, key, route, fields))
+	if err != nil {
+		return
+	}
+	defer res.Body.Close()
+	for lines := bufio.NewScanner(res.Body); lines.Scan(); {
+		if strings.Contains(lines.Text(), "word") {
+			words--
+			if words <= 0 {
+				return
+			}
+		}
+	}
 }
