@@ -40,7 +40,7 @@ func TestPagesRun(t *testing.T) {
 	for _, s := range all {
 		run := languages[s.language]
 		if run == nil {
-			if s.language != "redis" { // TestPagesAskACluster
+			if s.language != "redis" && s.language != "properties" { // TestPagesAskACluster, and the Spring test of the libraries
 				t.Errorf("docs/%s has a block of %q under %q, which no test runs", s.page, s.language, s.heading)
 			}
 			continue

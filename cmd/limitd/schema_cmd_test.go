@@ -64,9 +64,9 @@ func tomlExamples(t *testing.T) (policies, configs []string) {
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
-		case d.Name() == "node_modules" || d.Name() == ".git" && d.IsDir():
+		case d.IsDir() && slices.Contains([]string{"node_modules", "target", ".git"}, d.Name()):
 			return fs.SkipDir
-		case filepath.Ext(path) == ".toml" && d.Name() != "pyproject.toml":
+		case filepath.Ext(path) == ".toml" && d.Name() != "pyproject.toml" && d.Name() != "Cargo.toml":
 			add(readFile(t, path))
 		case filepath.Ext(path) == ".md":
 			for _, m := range inPage.FindAllStringSubmatch(readFile(t, path), -1) {
