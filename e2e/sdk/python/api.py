@@ -41,7 +41,7 @@ def describe(name: str, value: object) -> None:
 for name in limitd.__all__:
     describe(f"limitd.{name}", getattr(limitd, name))
 for found in pkgutil.iter_modules(limitd.__path__):
-    if not found.name.startswith("_"):
+    if not found.name.startswith("_") and found.name != "litellm":  # it imports only beside LiteLLM
         module = importlib.import_module(f"limitd.{found.name}")
         for name, value in vars(module).items():
             if not name.startswith("_") and getattr(value, "__module__", None) == module.__name__:
