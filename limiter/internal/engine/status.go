@@ -65,7 +65,7 @@ var statusText = [Statuses]string{
 	NoPolicy:     "ERR unknown policy; not charged",
 	Conflict:     "ERR the policy version is not the expected one; nothing was changed",
 	HoldTaken:    "ERR hold name is in use by a different call, or by a hold that ended within limits.id_ttl; nothing was reserved. Give each attempt its own name",
-	HoldUnknown:  "ERR unknown hold: this user never reserved it, or it ended more than limits.id_ttl ago; not charged",
+	HoldUnknown:  "ERR unknown hold: this user never reserved it, or it ended more than limits.id_ttl ago; this commit is not charged",
 	HoldsFull:    "OOM the limit already has 100000 live holds; nothing was reserved. Settle holds, or give them a shorter ttl",
 	WrongType:    data.WrongType,
 	Forbidden:    "NOPERM this user has no permissions to access the keys or the policy of the hold; it can only be cancelled",
