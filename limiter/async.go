@@ -11,7 +11,7 @@ import (
 	"limitd/mutant"
 )
 
-// An asynchronous call is decided into the open round on its caller's goroutine, and answered
+// An asynchronous call is decided into the open round, by its caller or from the backlog, and answered
 // before that round is committed. The engine says which calls qualify and bounds their amount.
 // This file adds the bounds in time, and keeps account of what is not committed yet.
 
@@ -73,15 +73,8 @@ func (l *Limiter) asyncStats() AsyncStats {
 }
 
 // decideAtOnce decides an asynchronous task into the open round, and reports whether it has.
+// It is called with l.deciding held, and releases it.
 func (l *Limiter) decideAtOnce(t *task) bool {
-	if l.open.Load() == nil || !l.engine.Asynchronous(t.calls) {
-		return false
-	}
-	if !t.forwarded() {
-		l.deciding.Lock()
-	} else if !l.deciding.TryLock() {
-		return false
-	}
 	rd, now := l.open.Load(), l.now()
 	if rd == nil || rd.HalfFull() || now >= t.startBy || !l.sched.admitsAtOnce(t, now, cmp.Or(l.cfg.RoundTime, l.cfg.RequestTimeout)) {
 		l.deciding.Unlock()

@@ -170,14 +170,21 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 	return t.next, OK
 }
 
-// submit has a task decided: on this goroutine if it is asynchronous and a round is open, and
-// otherwise from the queue. Unless it returns OK, the task will not be settled.
+// submit has a task decided. An asynchronous one goes into the open round, on this goroutine or
+// from the backlog, and the others are queued. Unless it returns OK, the task will not be settled.
 func (l *Limiter) submit(t *task) Status {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
 	t.queued, t.kindOfNext = l.now(), 0
 	t.startBy = t.deadline - (t.deadline-t.queued)/4
-	if l.decideAtOnce(t) {
-		return OK
+	if l.open.Load() == nil || !l.engine.Asynchronous(t.calls) {
+		return l.q.push(t)
+	}
+	if l.deciding.TryLock() {
+		if l.decideAtOnce(t) {
+			return OK
+		}
+	} else if !t.forwarded() {
+		return l.backlog.push(t)
 	}
 	return l.q.push(t)
 }

@@ -117,6 +117,7 @@ type Limiter struct {
 	async    asyncState
 	open     atomic.Pointer[round] // changes only under deciding; nil: calls must queue
 	pending  pendingTasks
+	backlog  queue // asynchronous tasks that found deciding locked
 
 	docs     documents
 	lastSeen lastSeen
@@ -155,13 +156,15 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	bounds.Refusals = l.Refusals
 	l.engine = engine.New(bounds, f, &l.docs)
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
+	l.backlog.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[engine.Contested]map[engine.Obstacle]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
-	l.stopped.Add(5)
+	l.stopped.Add(6)
 	go l.watchHolds()
 	go l.watchDocument()
 	go l.runAbandons()
 	go l.runRounds()
+	go l.runBacklog()
 	go l.runDeadlines()
 	l.startReports()
 	return l
@@ -174,6 +177,7 @@ func (l *Limiter) Close() {
 	l.endReports()
 	l.awaitNonVoters()
 	l.q.close()
+	l.backlog.close()
 	close(l.stop)
 	l.stopped.Wait()
 }

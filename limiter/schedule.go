@@ -79,7 +79,7 @@ func (s *scheduler) noteWait(t *task, now int64) {
 	}
 }
 
-// admitsAtOnce reports whether a task may be decided without queueing. Callers get the lock in
+// admitsAtOnce reports whether a task may be decided without queueing. The backlog is decided in
 // order of arrival, so once that takes longer than a round, all but the cheapest must queue.
 // So must all but the cheapest from another node.
 func (s *scheduler) admitsAtOnce(t *task, now int64, roundTime time.Duration) bool {

@@ -115,6 +115,6 @@ func cpuOf(procs []*proc.Process, f func() error) (used time.Duration, err error
 // perCall is the part of a processor time in µs that one call had, if the warm-up went at
 // the rate that was measured.
 func (e *env) perCall(cpu time.Duration, rate float64) float64 {
-	span := e.plan(load.Plan{})
+	span := e.short(load.Plan{})
 	return micro(cpu) / (rate * (span.Warmup + span.Time).Seconds())
 }

@@ -57,6 +57,18 @@ func (e *env) plan(p load.Plan) load.Plan {
 	return p
 }
 
+// shortRounds is how many short rounds replace one of full length, in the rows that use [env.short].
+const shortRounds = 5
+
+// short is a load for one short round. The machine's speed changes within seconds, so the two
+// sides of a ratio are compared best when they alternate quickly.
+func (e *env) short(p load.Plan) load.Plan {
+	full := e.plan(p)
+	p.Warmup = loadWarmup / 2
+	p.Time = max(time.Second/2, full.Time/shortRounds)
+	return p
+}
+
 // drive runs a load that must be answered without an error, all calls allowed or none.
 func drive(ctx context.Context, p load.Plan, allowed bool) (*load.Result, error) {
 	r, err := load.Run(ctx, p)

@@ -55,7 +55,7 @@ var serverRows = []row{
 	{"async-1", false, asyncCallers{conns: 1, bound: 1, stretch: 1.2}.measure},
 	{"async-50", false, asyncCallers{conns: 50, bound: 0.8, stretch: 1}.measure},
 	{"async-follower", false, asyncCallers{conns: 50, follower: true, bound: 0.4, stretch: 0.6}.measure},
-	{"async-script", false, asyncCallers{conns: 50, script: true, bound: 0.55, stretch: 0.8}.measure},
+	{"async-script", false, asyncCallers{conns: 50, script: true, bound: 0.7, stretch: 0.9}.measure},
 	{"connections-1-durable", false, connections(1, true)},
 	{"connections-50-durable", false, connections(50, true)},
 	{"envoy-sync", false, envoyRow{}.measure},

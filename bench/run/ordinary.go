@@ -66,16 +66,22 @@ func (a asyncCallers) measure(ctx context.Context, e *env) (*result, error) {
 	}
 	cfg := nodes.Config{Program: e.cluster.Program, Args: func(*nodes.Node) []string { return asyncFlags }}
 	return res, e.withClusters(ctx, []nodes.Config{cfg}, func(clusters []*nodes.Cluster) error {
-		for range e.rounds {
-			if err := a.round(ctx, e, clusters[0], res); err != nil {
+		var ours, theirs serverRuns
+		for range e.rounds * shortRounds {
+			if err := a.round(ctx, e, clusters[0], &ours, &theirs); err != nil {
 				return err
 			}
 		}
+		for i := range ours.rates {
+			res.add(ours.rates[i], theirs.rates[i])
+		}
+		res.note("limitd: %v", ours)
+		res.note("Redis: %v", theirs)
 		return nil
 	})
 }
 
-func (a asyncCallers) round(ctx context.Context, e *env, c *nodes.Cluster, res *result) error {
+func (a asyncCallers) round(ctx context.Context, e *env, c *nodes.Cluster, ours, theirs *serverRuns) error {
 	leader, err := c.AwaitReady(ctx)
 	if err != nil {
 		return err
@@ -90,34 +96,37 @@ func (a asyncCallers) round(ctx context.Context, e *env, c *nodes.Cluster, res *
 	} else if err := leader.Client.ScriptLoad(ctx, bench.GCRA).Err(); err != nil {
 		return err
 	}
-	run := func(addr string, call command, procs ...*proc.Process) (r *load.Result, cost float64, err error) {
+	run := func(all *serverRuns, addr string, call command, procs ...*proc.Process) error {
+		var r *load.Result
 		cpu, err := cpuOf(procs, func() (err error) {
-			r, err = drive(ctx, e.plan(load.Plan{Addrs: []string{addr}, Conns: a.conns, Next: call.next()}), true)
+			r, err = drive(ctx, e.short(load.Plan{Addrs: []string{addr}, Conns: a.conns, Next: call.next()}), true)
 			return err
 		})
-		if err != nil {
-			return nil, 0, err
+		if err == nil {
+			all.add(r, e.perCall(cpu, r.Rate()))
 		}
-		return r, e.perCall(cpu, r.Rate()), nil
-	}
-	var mine *load.Result
-	var myCost float64
-	early, err := answeredEarly(ctx, leader, func() (err error) {
-		mine, myCost, err = run(asked.Addr, call, c.Procs()...)
 		return err
-	})
-	if err != nil {
+	}
+	if _, err := answeredEarly(ctx, leader, func() error { return run(ours, asked.Addr, call, c.Procs()...) }); err != nil {
 		return err
 	}
 	if now, err := c.Leader(ctx); err != nil || now != leader {
 		return errors.Join(fmt.Errorf("%s led when the load began, but not when it ended", leader.ID), err)
 	}
-	base, baseCost, err := run(e.baseline.addr, script, e.baseline.proc)
-	if err != nil {
-		return err
-	}
-	res.add(mine.Rate(), base.Rate())
-	res.note("p50 and p99: limitd %v and %v, Redis %v and %v; server CPU time per call: about %.0f and %.0f µs; %d calls answered early",
-		mine.Quantile(0.5), mine.Quantile(0.99), base.Quantile(0.5), base.Quantile(0.99), myCost, baseCost, early)
-	return nil
+	return run(theirs, e.baseline.addr, script, e.baseline.proc)
+}
+
+// serverRuns are the rounds of one side: calls per second, and latency and CPU time in µs.
+type serverRuns struct{ rates, p50, p99, costs []float64 }
+
+func (s *serverRuns) add(r *load.Result, cost float64) {
+	s.rates = append(s.rates, r.Rate())
+	s.p50 = append(s.p50, micro(r.Quantile(0.5)))
+	s.p99 = append(s.p99, micro(r.Quantile(0.99)))
+	s.costs = append(s.costs, cost)
+}
+
+func (s serverRuns) String() string {
+	return fmt.Sprintf("p50 %.0f µs, p99 %.0f µs, server CPU time per call about %.0f µs (medians of %d rounds)",
+		median(s.p50), median(s.p99), median(s.costs), len(s.rates))
 }

@@ -97,11 +97,6 @@ func (r *result) markdown() string {
 		}
 		return line
 	}
-	figures := r.figures()
-	spread := fmt.Sprintf("%.*f to %.*f", r.places(), slices.Min(figures), r.places(), slices.Max(figures))
-	if len(figures) == 1 {
-		spread = "one run"
-	}
 	ours, against, unit := "", "", r.unit
 	if r.ratio {
 		var a, b []float64
@@ -113,7 +108,7 @@ func (r *result) markdown() string {
 			against += ", " + strings.TrimSuffix(r.other, ",")
 		}
 	}
-	line := fmt.Sprintf("| %s | %s | %s | **%s** (%s) |", r.name, ours, against, strings.TrimSpace(fmt.Sprintf("%.*f %s", r.places(), r.value(), unit)), spread)
+	line := fmt.Sprintf("| %s | %s | %s | **%s** (%s) |", r.name, ours, against, strings.TrimSpace(fmt.Sprintf("%.*f %s", r.places(), r.value(), unit)), r.spread())
 	if r.free {
 		return line
 	}
@@ -125,6 +120,22 @@ func (r *result) markdown() string {
 		verdict = "pass, stretch too"
 	}
 	return fmt.Sprintf("%s %s | %s |", line, r.required(), verdict)
+}
+
+// manyRounds is the number of rounds from which the extremes say little, and are left out.
+const manyRounds = 15
+
+// spread is the range of the figures, or of their middle half if there are many.
+func (r *result) spread() string {
+	figures := slices.Sorted(slices.Values(r.figures()))
+	n, label := len(figures), ""
+	if n == 1 {
+		return "one run"
+	}
+	if n >= manyRounds && !r.worst {
+		figures, label = figures[n/4:n-n/4], "middle half "
+	}
+	return fmt.Sprintf("%s%.*f to %.*f", label, r.places(), figures[0], r.places(), figures[len(figures)-1])
 }
 
 // relation is that of the figure to its bound.

@@ -68,3 +68,16 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 		seen[r.name] = true
 	}
 }
+
+func TestManyRoundsShowTheirMiddleHalf(t *testing.T) {
+	r := &result{ratio: true}
+	for i := range 25 {
+		r.add(float64(25-i), 10)
+		if want := "2.10 to 2.50"; i == 4 && r.spread() != want {
+			t.Errorf("5 rounds: %q, want %q", r.spread(), want)
+		}
+	}
+	if want := "middle half 0.70 to 1.90"; r.spread() != want {
+		t.Errorf("25 rounds: %q, want %q", r.spread(), want)
+	}
+}

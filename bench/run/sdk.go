@@ -86,14 +86,14 @@ func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) 
 	if err := e.baseline.client.FlushAll(ctx).Err(); err != nil {
 		return nil, err
 	}
-	span := e.plan(load.Plan{})
+	span := e.short(load.Plan{})
 	run := func(server, addrs string, all *sdkRuns) error {
 		return all.add(ctx, slices.Concat(command, words(fmt.Sprintln(server, addrs, callers, span.Warmup.Seconds(), span.Time.Seconds()))))
 	}
 	var async, library, synchronous sdkRuns
 	configs := []nodes.Config{{Program: e.cluster.Program, Args: func(*nodes.Node) []string { return asyncFlags }}}
 	err = e.withClusters(ctx, configs, func(clusters []*nodes.Cluster) error {
-		for i := range e.rounds {
+		for i := range e.rounds * shortRounds {
 			leader, err := clusters[0].AwaitReady(ctx)
 			if err != nil {
 				return err

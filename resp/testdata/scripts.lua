@@ -55,6 +55,11 @@ return (
 #!lua flags=no-writes¶return redis.call('incr','k')
 #!lua flags=what¶return 1
 local n=0 local redis={call=function(x) n=x end} redis.call(7) return n
+local call=redis.call local again=call call('set','k',1) again('incr','k') return call('get','k')
+local n,call=0,redis.call call=function(...) n=select('#',...) end call(1,unpack({2,3})) return n
+local n,call=0,redis.call do local call=setmetatable({},{__call=function(_,x) n=x end}) call(5) end return n
+local call=redis.call return {tostring(pcall(function() call('nosuch') end)), tostring(pcall(function() call=nil call() end))}
+local r={} for _,n in ipairs({1e14,1798151050123456,-2^53,99999999999999984,1e17}) do redis.call('set','k',n) r[#r+1]=redis.call('get','k') end return r
 local function f() tonumber=nil end f()
 return {struct.pack('Bc0I', 3, 'abc', 7), struct.unpack('Bc0I', struct.pack('Bc0I', 3, 'abc', 7))}
 return {struct.pack('>!4bi3hd s c2x<f', -1, -2, 513, 0.1, 'text', 'abc', 1.5), struct.size('!bdh'), struct.size('>!2bi8xc5')}

@@ -63,7 +63,7 @@ func floatOr(b []byte, problem string) float64 {
 // FormatFloat is C's %g with 14 or more significant digits.
 func FormatFloat(x float64, digits int) string {
 	switch {
-	case x == math.Trunc(x) && x != 0 && math.Abs(x) < 1e14:
+	case x == math.Trunc(x) && x != 0 && math.Abs(x) < math.Pow10(min(digits, 17)):
 		return strconv.FormatInt(int64(x), 10)
 	case math.IsInf(x, 0) || math.IsNaN(x):
 		name := strings.ToLower(strings.TrimLeft(strconv.FormatFloat(x, 'g', 1, 64), "+-"))

@@ -19,6 +19,11 @@ const errReadOnly = "Attempt to modify a readonly table"
 // operators are the functions that rewrite.go calls. A script cannot shadow their names.
 var operators = library{
 	"(call)": func(vm *VM, L *lua.LState) int {
+		if fn, _ := L.Get(1).(*lua.LFunction); fn != vm.redisCall {
+			L.Call(L.GetTop()-1, 0)
+			return 0
+		}
+		L.Remove(1)
 		vm.command(L, onlyRaises)
 		return 0
 	},

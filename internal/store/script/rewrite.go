@@ -19,7 +19,7 @@ import (
 //	a % b              (mod): a - floor(a/b)*b, which rounds differently from fmod
 //	for i = a, b       (for): accepts numeric strings
 //	010                decimal, not octal
-//	redis.call(...)    (call), as a statement: does not convert the reply
+//	redis.call(...)    (call), as a statement, also under a local name: does not convert the reply
 
 // Bounds that keep compilation, which is quadratic in both, within milliseconds.
 const (
@@ -31,15 +31,14 @@ type rewriter struct {
 	depth int
 	names map[string]bool
 
-	ignoredCalls []*ast.FuncCallExpr // redis.call as a statement
-	shadowsRedis bool
+	aliases map[string]bool // local variables that were declared as redis.call
 }
 
-func (w *rewriter) declare(names ...string) {
-	w.shadowsRedis = w.shadowsRedis || slices.Contains(names, "redis")
-}
-
-func isRedisCall(fn ast.Expr) bool {
+// isRedisCall reports whether fn is likely to be redis.call. (call) checks that when it runs.
+func (w *rewriter) isRedisCall(fn ast.Expr) bool {
+	if name, ok := fn.(*ast.IdentExpr); ok {
+		return w.aliases[name.Value]
+	}
 	field, ok := fn.(*ast.AttrGetExpr)
 	if !ok {
 		return false
@@ -50,12 +49,8 @@ func isRedisCall(fn ast.Expr) bool {
 }
 
 func rewrite(chunk []ast.Stmt) []ast.Stmt {
-	w := rewriter{names: map[string]bool{}}
-	if w.block(chunk); !w.shadowsRedis {
-		for _, call := range w.ignoredCalls {
-			call.Func = at(call.Func, &ast.IdentExpr{Value: "(call)"})
-		}
-	}
+	w := rewriter{names: map[string]bool{}, aliases: map[string]bool{}}
+	w.block(chunk)
 	return chunk
 }
 
@@ -124,7 +119,11 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 		}
 		return w.stmt(at(s, &ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{s.Func}}))
 	case *ast.LocalAssignStmt:
-		w.declare(s.Names...)
+		for i := range min(len(s.Names), len(s.Exprs)) {
+			if w.isRedisCall(s.Exprs[i]) {
+				w.aliases[s.Names[i]] = true
+			}
+		}
 		// gopher-lua takes "local f = function" for "local function f", which alone has a last line.
 		if w.exprs(s.Exprs); len(s.Exprs) == 1 && s.LastLine() == 0 {
 			if _, ok := s.Exprs[0].(*ast.FunctionExpr); ok {
@@ -132,10 +131,11 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 			}
 		}
 	case *ast.FuncCallStmt:
-		if call, ok := s.Expr.(*ast.FuncCallExpr); ok && isRedisCall(call.Func) {
-			w.ignoredCalls = append(w.ignoredCalls, call)
-		}
 		w.each(&s.Expr)
+		if call, ok := s.Expr.(*ast.FuncCallExpr); ok && w.isRedisCall(call.Func) {
+			call.Args = slices.Insert(call.Args, 0, call.Func)
+			call.Func = at(call.Func, &ast.IdentExpr{Value: "(call)"})
+		}
 	case *ast.ReturnStmt:
 		w.exprs(s.Exprs)
 	case *ast.DoBlockStmt:
@@ -151,7 +151,6 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 		w.block(s.Then)
 		w.block(s.Else)
 	case *ast.NumberForStmt:
-		w.declare(s.Name)
 		for _, bound := range []*ast.Expr{&s.Init, &s.Limit, &s.Step} {
 			if w.each(bound); *bound != nil {
 				*bound = operator(s, "(for)", *bound)
@@ -159,7 +158,6 @@ func (w *rewriter) stmt(s ast.Stmt) ast.Stmt {
 		}
 		w.block(s.Stmts)
 	case *ast.GenericForStmt:
-		w.declare(s.Names...)
 		w.exprs(s.Exprs)
 		w.block(s.Stmts)
 		// Through three temporaries, because gopher-lua does not clear those that are not given.
@@ -242,7 +240,6 @@ func (w *rewriter) expr(e ast.Expr) ast.Expr {
 		w.each(&e.Func, &e.Receiver)
 		w.exprs(e.Args)
 	case *ast.FunctionExpr:
-		w.declare(e.ParList.Names...)
 		w.block(e.Stmts)
 	case *ast.StringConcatOpExpr:
 		w.each(&e.Lhs, &e.Rhs)

@@ -47,10 +47,15 @@ type VM struct {
 	globals, env *lua.LTable // env is an empty view of globals that refuses assignment
 	frozen       map[*lua.LTable]bool
 	null         *lua.LUserData // cjson.null
+	redisCall    *lua.LFunction
 	random       rand.PCG
 	raised       string // where an error value without a position was last raised
 
 	patterns map[patternKey]matcher // compiled during this run
+
+	entry *lua.LFunction // runMain, for a protected call
+	main  lua.LFunction  // the script of this run
+	reply data.Reply     // and what it has returned
 
 	recent [16]lua.LValue // short ARGV of the last runs, which mostly repeat
 
@@ -89,6 +94,8 @@ func New() *VM {
 	methods := vm.load(stringArithmetic())
 	methods.RawSetString("__index", vm.globals.RawGetString("string"))
 	L.SetMetatable(lua.LString(""), methods)
+	vm.redisCall = vm.globals.RawGetString("redis").(*lua.LTable).RawGetString("call").(*lua.LFunction)
+	vm.entry = L.NewFunction(vm.runMain)
 	return vm
 }
 
@@ -124,18 +131,14 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 	vm.globals.RawSetString("KEYS", vm.stringList(L, keys, nil))
 	vm.globals.RawSetString("ARGV", vm.stringList(L, args, vm.recent[:]))
 	clear(vm.patterns)
-	L.Push(L.NewFunction(func(L *lua.LState) int {
-		main := &lua.LFunction{Env: vm.globals, Proto: p.proto}
-		if p.assignsGlobal { // the view costs two more lookups for each global
-			main.Env = vm.env
-		}
-		L.Push(main)
-		L.Call(0, 1)
-		vm.spend(0)
-		r.Reply = vm.toReply(L, L.Get(-1), 0)
-		return 0
-	}))
+	vm.main = lua.LFunction{Env: vm.globals, Proto: p.proto}
+	if p.assignsGlobal { // the view costs two more lookups for each global
+		vm.main.Env = vm.env
+	}
+	L.Push(vm.entry)
 	err := L.PCall(0, 0, nil)
+	r.Reply = vm.reply
+	vm.reply = data.Reply{}
 	switch r.Failed, r.OverBudget, r.Steps = err != nil, vm.exceeded != "", vm.total(); {
 	case r.OverBudget:
 		r.Reply = data.Error("ERR script exceeded its budget of " + vm.exceeded + "; nothing was written. script: " + p.sha)
@@ -143,6 +146,14 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 		r.Reply = vm.failure(p, errorValue(err))
 	}
 	return r
+}
+
+func (vm *VM) runMain(L *lua.LState) int {
+	L.Push(&vm.main)
+	L.Call(0, 1)
+	vm.spend(0)
+	vm.reply = vm.toReply(L, L.Get(-1), 0)
+	return 0
 }
 
 // stringList makes a table of strings. It reuses those in recent, which saves two allocations each.

@@ -1,0 +1,38 @@
+package limiter
+
+// The backlog holds asynchronous tasks whose callers found the open round locked. One goroutine
+// decides them in order of arrival. If each caller waited for the lock instead, the round would
+// stand still whenever its next holder was not running yet.
+
+// runBacklog decides the backlog until Close. A task that cannot be decided at once moves to the queue.
+func (l *Limiter) runBacklog() {
+	defer l.stopped.Done()
+	var tasks []*task
+	for {
+		select {
+		case <-l.stop:
+			for _, t := range l.backlog.takeAll() {
+				t.fail(TryAgain, TryAgain)
+			}
+			return
+		case <-l.backlog.wake:
+		}
+		for l.backlog.len() > 0 {
+			tasks = l.backlog.take(tasks[:0], roundCalls)
+			for _, t := range tasks {
+				l.decideFromBacklog(t)
+			}
+			clear(tasks)
+		}
+	}
+}
+
+func (l *Limiter) decideFromBacklog(t *task) {
+	l.deciding.Lock()
+	if l.decideAtOnce(t) {
+		return
+	}
+	if refusal := l.q.push(t); refusal != OK {
+		t.fail(refusal, refusal)
+	}
+}
