@@ -91,7 +91,7 @@ func (ct *clusterTime) noteJump(applied, base int64) {
 	date := func(at int64) time.Time { return time.Unix(0, at+offset).UTC() }
 	ct.log.Log(context.Background(), level,
 		"cluster time jumped forward to the voters' wall clocks; unless the cluster was down that long, limits, bans and credits have expired early",
-		"jump", jump.Round(time.Second), "from", date(applied), "to", date(base), "see", "docs/operate.md#clocks-and-dates")
+		"jump", jump.Round(time.Second), "from", date(applied), "to", date(base), "see", "docs/clocks.md")
 }
 
 // errNoMajority: too few voters told their clocks.

@@ -42,15 +42,20 @@ func throttleReplies(out string) (replies []reply) {
 // atMS is what a time of the cluster looks like, in ms, or a wait that is running out.
 var atMS = regexp.MustCompile(`\b1[0-9]{12}\b|\b(in|for) [0-9.]+ s\b`)
 
-// typePage types the blocks of a page that ask, and counts the commands. In their output,
-// an ellipsis stands for any text.
+// typePage types the blocks of a page that ask, and counts the commands.
 func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
 	eventually(t, 2*time.Minute, "no day ends during the page", func() bool { return time.Now().Unix()%86400 < 86400-60 })
 	text, err := os.ReadFile("../docs/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for block := range strings.SplitSeq(string(text), "\n```redis\n") {
+	return typeBlocks(t, c.withPorts(string(text)), c.nodes[0].resp, bin)
+}
+
+// typeBlocks is typePage for some text and the node at an address. In the output of a command,
+// an ellipsis stands for any text.
+func typeBlocks(t *testing.T, text, address, bin string) (asked int) {
+	for block := range strings.SplitSeq(text, "\n```redis\n") {
 		block, _, _ = strings.Cut(block, "\n```")
 		if !strings.HasPrefix(block, "$ ") {
 			continue
@@ -60,9 +65,9 @@ func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
 			if input, rest, ok := strings.Cut(step, "\nEND\n"); ok {
 				line, want = input+"\nEND", rest
 			}
-			cmd := exec.Command("sh", "-c", strings.ReplaceAll(c.withPorts(line), "bin/limitd", tools.limitd))
+			cmd := exec.Command("sh", "-c", strings.ReplaceAll(line, "bin/limitd", tools.limitd))
 			cmd.Dir = ".."
-			cmd.Env = append(os.Environ(), "LIMITD_ADDR="+c.nodes[0].resp, "PATH="+bin+":"+os.Getenv("PATH"))
+			cmd.Env = append(os.Environ(), "LIMITD_ADDR="+address, "PATH="+bin+":"+os.Getenv("PATH"))
 			out, err := cmd.CombinedOutput()
 			got := atMS.ReplaceAllString(strings.TrimSpace(strings.ReplaceAll(string(out), "\r", "")), "T")
 			pattern := strings.ReplaceAll(regexp.QuoteMeta(atMS.ReplaceAllString(want, "T")), "…", ".*")

@@ -44,6 +44,7 @@ func TestDeployPage(t *testing.T) {
 	d.password.Store(d.file("etc/passwords"))
 	load := d.startLoad("maintenance")
 
+	d.beginGuide()
 	load.progress()
 	d.checkLoopsStop()
 	load.progress()
@@ -79,6 +80,7 @@ func TestDeployPage(t *testing.T) {
 	load.progress()
 	before := load.admitted.Load()
 	d.shell("until limitd cluster transfer n1; do sleep 1; done") // so n1 has all of those
+	d.beginGuide()
 	d.section("Back up")
 	d.section("Schedule backups")
 	// The backup to restore is one that the unit takes while the first of its addresses is down.
@@ -107,13 +109,21 @@ for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
 	for _, r := range throttleReplies(d.bash.out.String()) {
 		left = append(left, r[2])
 	}
-	if fmt.Sprint(left) != "[15 14 13 12]" {
+	if fmt.Sprint(left) != "[15 14 13]" {
 		t.Errorf("redis-cli saw %v units left", left)
 	}
 	if rest := shellBlocks(d.page); len(rest) > 0 {
 		t.Errorf("these blocks were not run: %q", rest)
 	}
 	t.Logf("%d admissions before the backup, all restored", total)
+}
+
+// beginGuide forgets the functions, variables and configuration that earlier pages have left, as
+// if another operator took over, and runs the first section of the next page.
+func (d *deployment) beginGuide() {
+	d.shell("unset -f $(compgen -A function); unset hosts LIMITD_ADDR LIMITD_CACERT LIMITD_PASSWORD REDISCLI_AUTH; mv etc etc.before")
+	d.section("Before you begin")
+	d.shell("diff -r etc.before etc; rm -r etc.before")
 }
 
 // checkLoopsStop pastes the procedures that stop every node into a shell that goes on after an
@@ -200,7 +210,7 @@ type deployment struct {
 
 func newDeployment(t *testing.T) *deployment {
 	d := &deployment{lan: newLAN(t)}
-	for _, page := range []string{"deploy", "operate", "sizing", "backup"} {
+	for _, page := range []string{"deploy", "operate", "clocks", "sizing", "backup"} {
 		d.page += readText(t, "../docs/"+page+".md")
 	}
 	for _, program := range []string{"bash", "curl", "nginx", "dpkg", "openssl", "redis-cli", "runuser", "setpriv"} {
@@ -210,6 +220,7 @@ func newDeployment(t *testing.T) *deployment {
 		d.hub.write(script, readText(t, "testdata/deploy/"+script))
 	}
 	d.hub.sh(`cp "$1" limitd.deb; dpkg-deb -x limitd.deb package`, distFile(t, ".deb"))
+	d.hub.write("admin.sh", readText(t, "../examples/admin.sh"))
 	if err := os.CopyFS(d.hub.dir+"/gateways", os.DirFS("../examples/gateways")); err != nil {
 		t.Fatal(err)
 	}

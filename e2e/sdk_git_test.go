@@ -4,21 +4,39 @@ package e2e
 
 import (
 	"encoding/json"
-	"os"
+	"fmt"
 	"path/filepath"
 	"reflect"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"limitd/internal/testutil/testenv"
 )
 
-// gitURL commits the files that an install from Git needs, and returns the URL of that repository.
-func gitURL(t *testing.T) string {
-	repo := t.TempDir()
-	toolOutput(t, "..", "sh", "-ec", `tar -c --exclude node_modules .gitignore package.json LICENSE README.md sdk | tar -x -C "$0"
-		cd "$0"; git init -q; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test; git tag v1`, repo)
-	return "git+file://" + repo
+// eachInstall runs each command of the pages that begins with prefix, in a new directory beside a
+// repository that has only the branch main, and then calls check there.
+func eachInstall(t *testing.T, prefix string, pages []string, setup string, check func(t *testing.T, app string)) {
+	var first []string
+	for i, page := range pages {
+		commands := regexp.MustCompile(`(?m)^    `+prefix+` .*$`).FindAllString(readText(t, "../"+page), -1)
+		if i == 0 {
+			first = commands
+		}
+		if len(commands) < 2 || !slices.Equal(commands, first) {
+			t.Fatalf("%s installs with %q, and %s with %q", page, commands, pages[0], first)
+		}
+	}
+	for _, command := range first {
+		root := t.TempDir()
+		toolOutput(t, "..", "sh", "-ec", `mkdir "$0/limitd" "$0/app"
+			tar -c --exclude node_modules --exclude dist .gitignore package.json LICENSE README.md sdk | tar -x -C "$0/limitd"
+			cd "$0/limitd"; git init -qb main; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test`, root)
+		app := filepath.Join(root, "app")
+		toolOutput(t, app, "sh", "-ec", setup+"\n"+strings.Replace(command, "https://HOST/OWNER/limitd.git", "file://"+root+"/limitd", 1))
+		check(t, app)
+	}
 }
 
 func TestSDKNodeInstallsFromGit(t *testing.T) {
@@ -35,27 +53,28 @@ func TestSDKNodeInstallsFromGit(t *testing.T) {
 		}
 	}
 
-	app := t.TempDir()
-	writeNodeFile(t, app, "package.json", `{"type": "module"}`)
-	toolOutput(t, app, "npm", "install", "--prefer-offline", "--no-audit", gitURL(t)+"#v1")
-	writeNodeFile(t, app, "main.js", `import "limitd";
-		import { startLimitd } from "limitd/testing";
-		const node = await startLimitd();
-		console.log("left:" + (await node.client.take("k", "5/min")).remaining);
-		await node.stop();`)
-	if out := toolOutput(t, app, "env", "LIMITD_BIN="+tools.limitd, "node", "main.js"); !strings.Contains(out, "left:4") {
-		t.Errorf("the program printed %q", out)
-	}
-	if _, err := os.Stat(filepath.Join(app, "node_modules/limitd/sdk/node/dist/index.d.ts")); err != nil {
-		t.Error(err)
-	}
+	const setup = `echo '{"type": "module"}' > package.json; export npm_config_prefer_offline=true npm_config_audit=false`
+	eachInstall(t, "npm install", []string{"docs/node.md", "sdk/node/README.md"}, setup, func(t *testing.T, app string) {
+		writeNodeFile(t, app, "main.js", `import "limitd";
+			import { startLimitd } from "limitd/testing";
+			const node = await startLimitd();
+			console.log("left:" + (await node.client.take("k", "5/min")).remaining);
+			await node.stop();`)
+		if out := toolOutput(t, app, "env", "LIMITD_BIN="+tools.limitd, "node", "main.js"); !strings.Contains(out, "left:4") {
+			t.Errorf("the program printed %q", out)
+		}
+		toolOutput(t, app, "sh", "-c", "test -e node_modules/limitd/dist/index.d.ts || test -e node_modules/limitd/sdk/node/dist/index.d.ts")
+	})
 }
 
 func TestSDKPythonInstallsFromGit(t *testing.T) {
 	t.Parallel()
-	python, app := testenv.Program(t, "python3-sdk"), t.TempDir()
-	toolOutput(t, app, python, "-m", "pip", "install", "--no-index", "--no-build-isolation", "--target", app, "limitd @ "+gitURL(t)+"@v1#subdirectory=sdk/python")
-	if out := toolOutput(t, app, python, "-c", "import limitd; print(limitd.__file__)"); !strings.Contains(out, app) {
-		t.Errorf("Python imports %s", out)
-	}
+	python := testenv.Program(t, "python3-sdk")
+	// pip takes the build tools from this Python, and leaves it unchanged.
+	setup := fmt.Sprintf(`pip() { %q -m pip "$@" --no-index --no-build-isolation --target .; }`, python)
+	eachInstall(t, "pip install", []string{"docs/python.md", "sdk/python/README.md"}, setup, func(t *testing.T, app string) {
+		if out := toolOutput(t, app, python, "-c", "import limitd; print(limitd.__file__)"); !strings.Contains(out, app) {
+			t.Errorf("Python imports %s", out)
+		}
+	})
 }

@@ -1,0 +1,72 @@
+# shellcheck shell=bash disable=SC2029,SC2154
+# Functions that manage a packaged cluster over SSH as root. Set hosts to the nodes' DNS names, and
+# source this file in Bash. They use etc, your copy of /etc/limitd, in the current directory.
+# Each stops at the first failure, so that a mistake cannot take down a second node.
+
+# connect points limitd and redis-cli at the cluster. If you have no etc, it copies it from a node.
+connect() {
+  local h copy password
+  for h in $hosts; do
+    [ ! -e etc ] || break
+    copy=$(mktemp -d etc.XXXXXX) || return
+    if ssh "root@$h" 'tar -c -C /etc/limitd .' | tar -x -C "$copy" --no-same-owner && [ -e "$copy/passwords" ]; then
+      chmod 700 "$copy"
+      mv "$copy" etc
+    else
+      rm -r "$copy"
+    fi
+  done
+  password=$(tail -n 1 etc/passwords) || return
+  export LIMITD_ADDR=${hosts// /:6380,}:6380 LIMITD_CACERT=ca.crt LIMITD_PASSWORD=$password REDISCLI_AUTH=$password
+}
+
+# push HOST copies etc to one machine.
+push() {
+  tar -c -C etc . | ssh "root@$1" 'cd /etc/limitd && tar -x --no-same-owner && chgrp -R limitd . && chmod -R g+rX .'
+}
+
+# deploy HOST installs limitd.deb and etc on a machine, and starts its node.
+deploy() {
+  ssh "root@$1" 'cat > limitd.deb && dpkg -i limitd.deb' <limitd.deb &&
+    push "$1" && ssh "root@$1" systemctl enable --now limitd
+}
+
+push_all() {
+  local h
+  for h in $hosts; do push "$h" || return; done
+}
+
+# on_all COMMAND runs a command on every machine.
+on_all() {
+  local h
+  for h in $hosts; do ssh "root@$h" "$1" || return; done
+}
+
+# check_all checks the configuration that every node would start with.
+check_all() {
+  on_all 'set -a && . /etc/limitd/limitd.env && runuser -u limitd -- limitd serve --check'
+}
+
+# reload copies etc to every machine, checks it, and has the nodes load it.
+reload() {
+  push_all && check_all && on_all 'systemctl reload limitd'
+}
+
+# one_by_one COMMAND runs a command on each machine, and waits for a healthy cluster before and after each.
+one_by_one() {
+  local h
+  check_all && limitd cluster wait || return
+  for h in $hosts; do ssh "root@$h" "$1" && limitd cluster wait || return; done
+}
+
+newcert() {
+  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes "$@"
+}
+
+# issue writes a certificate for all hosts into etc. It is signed with ca.crt and ca.key, and lasts a year.
+issue() {
+  newcert -CA ca.crt -CAkey ca.key -days 365 -subj /CN=limitd -keyout tls.key.new -out tls.crt.new \
+    -addext basicConstraints=CA:FALSE -addext extendedKeyUsage=serverAuth \
+    -addext "subjectAltName=DNS:${hosts// /,DNS:}" &&
+    mv tls.key.new etc/tls.key && mv tls.crt.new etc/tls.crt
+}
