@@ -156,6 +156,7 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	for _, block := range blocks[1:] {
 		script.code += block.code
 	}
+	script.code += `console.log((await (await import("prom-client")).register.metrics()).match(/.*"allowed".*/)[0]); // limitd_sdk_calls_total{result="allowed"} 6` + "\n"
 	script.code += "console.log(await new Limitd({ urls: ['http://127.0.0.1:8381'], password: 'wrong' }).take('k', '1/s').catch((e) => e.code)); // unauthorized\n"
 	a.write("page.js", script.code, "")
 	if got := strings.Split(strings.TrimSpace(toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "node", "page.js")), "\n"); !slices.Equal(got, script.prints()) {
