@@ -73,10 +73,10 @@ func TestLocalServesMetrics(t *testing.T) {
 		awaitHTTP(t, url+"/metrics", 200, "\nlimitd_"+want+"\n")
 	}
 	_, body := fetch(url + "/metrics")
-	page := readText(t, "../docs/monitoring.md")
+	page := readText(t, "../docs/metrics.md")
 	for _, m := range regexp.MustCompile(`# TYPE (limitd_\w+)`).FindAllStringSubmatch(body, -1) {
 		if !strings.Contains(page, "`"+m[1]+"`") {
-			t.Errorf("docs/monitoring.md lacks %s", m[1])
+			t.Errorf("docs/metrics.md lacks %s", m[1])
 		}
 	}
 	p.terminate()

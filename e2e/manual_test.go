@@ -114,3 +114,35 @@ func TestTheLLMPageShowsTheExamples(t *testing.T) {
 		}
 	}
 }
+
+// A page with code in an SDK's language needs a test that runs it, and code outside a fence would escape that test.
+func TestEveryPageWithCodeHasItsTest(t *testing.T) {
+	testOf := map[string]string{
+		"docs/clients.md":      "TestPagesRun",
+		"docs/errors.md":       "TestPagesRun",
+		"docs/go-client.md":    "TestManualQuotesTheExamples",
+		"docs/litellm.md":      "LITELLM",
+		"docs/llm.md":          "TestTheLLMPageShowsTheExamples",
+		"docs/migrate.md":      "TestPagesRun",
+		"docs/node.md":         "testNodeExamples",
+		"docs/python.md":       "test_manual",
+		"docs/tutorial.md":     "TestSDKTutorial",
+		"docs/upstash.md":      "UPSTASH",
+		"sdk/node/README.md":   "testNodeExamples",
+		"sdk/python/README.md": "test_manual",
+	}
+	fenced := regexp.MustCompile("(?ms)^```(\\w*)\n.*?^```$")
+	indented := regexp.MustCompile(`(?m)^    .*\b(limitd|limits|client)\.\w+\(.*`)
+	for _, path := range projectFiles(t, ".md") {
+		page, text := strings.TrimPrefix(path, "../"), readText(t, path)
+		hasCode := slices.ContainsFunc(fenced.FindAllStringSubmatch(text, -1), func(block []string) bool {
+			return slices.Contains([]string{"go", "js", "javascript", "py", "python", "ts", "typescript"}, block[1])
+		})
+		if hasCode != (testOf[page] != "") {
+			t.Errorf("%s: has code: %v; its test: %q", page, hasCode, testOf[page])
+		}
+		if line := indented.FindString(fenced.ReplaceAllString(text, "")); line != "" {
+			t.Errorf("%s has code outside a fence: %s", page, line)
+		}
+	}
+}

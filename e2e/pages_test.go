@@ -45,7 +45,7 @@ func TestPagesOnCallersAskANode(t *testing.T) {
 	for _, guide := range []struct {
 		page  string
 		least int
-	}{{"logins.md", 7}, {"billing.md", 6}, {"corrections.md", 9}, {"llm.md", 6}, {"bans.md", 5}, {"events.md", 2}, {"policies.md", 12}, {"holds.md", 12}} {
+	}{{"logins.md", 7}, {"billing.md", 6}, {"corrections.md", 9}, {"llm.md", 6}, {"bans.md", 5}, {"events.md", 4}, {"policies.md", 12}, {"holds.md", 12}} {
 		if asked := c.typePage(t, guide.page, bin); asked < guide.least {
 			t.Errorf("docs/%s asks a cluster %d times, not %d", guide.page, asked, guide.least)
 		}
