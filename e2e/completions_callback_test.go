@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -48,6 +50,22 @@ func TestLiteLLMExample(t *testing.T) {
 	g.cluster.nodes[0].kill()
 	restart("secret")
 	eventually(t, time.Minute, "the proxy logs in again", func() bool { return g.post(t, litellmMasterKey, chatRoute, hello).status == 200 })
+}
+
+func TestLiteLLMSubclassOfTheManual(t *testing.T) {
+	g := newCallbackRig(t)
+	g.apply(t, `policy.litellm.rule = [{ name = "trial", by = "key", when = { plan = "trial" }, limits = "log:1/1h" }]`)
+	blocks := snippets(t, "litellm.md")
+	tiers := file(t, "tiers.py", blocks[slices.IndexFunc(blocks, func(s snippet) bool { return s.language == "python" })].code)
+	source, _ := filepath.Abs("../sdk/python/src")
+	hooks, _ := filepath.Abs("testdata/litellm")
+	config := strings.NewReplacer("URL", g.providerURL, "hooks.subclass, hooks.guardrail", "tiers.budgets").Replace(callbackConfig)
+	g.url, _ = startLiteLLM(t, config, append(g.env(), "LIMITD_PASSWORD=secret", "PYTHONPATH="+source+":"+hooks+":"+filepath.Dir(tiers))...)
+	hello := chatFields("m", "hi", `"max_tokens":100`)
+	for _, key := range []string{"trial", "no-plan", "no-plan"} {
+		g.post(t, key, chatRoute, hello).want(t, 200, "word")
+	}
+	g.post(t, "trial", chatRoute, hello).wantDenial(t, "trial")
 }
 
 func TestLiteLLMDoesNotStartWithoutAnAddress(t *testing.T) {

@@ -89,6 +89,12 @@ func TestLibrariesUpstash(t *testing.T) {
 	c.awaitDecides(follower)
 	run("dan", "peek=1 hit=allow,0 hit=deny,0 reset=ok hit=allow,2")
 
+	example := snippets(t, "upstash.md")[1].code + "console.log(success, (await Redis.fromEnv().keys('*user:42*')).length);"
+	if got := toolOutput(t, "libraries/upstash", "env", "UPSTASH_REDIS_REST_URL="+urls[follower]+"/upstash", "UPSTASH_REDIS_REST_TOKEN=token",
+		"node", "--input-type=module", "-e", example); got != "true 1\n" {
+		t.Errorf("the example of docs/upstash.md printed %q", got)
+	}
+
 	for _, d := range []*lineDriver{driver, start(urls[follower]+"/upstash", "none")} {
 		if got, want := d.ask("fixedWindow", "multi", fmt.Sprintf("%p", d)), `[0,1,{"név":"é"}]`; got != want {
 			t.Errorf("a transaction returned %s, want %s", got, want)

@@ -13,11 +13,11 @@ from limitd.litellm import Budgets
 async def auth(request: Request, api_key: str) -> UserAPIKeyAuth:
     """Stands in for the proxy's database. A key is NAME, NAME/USER or NAME/USER/TEAM, and its alias is NAME."""
     name, user, team = [*api_key.split("/"), None, None][:3]
-    # The proxy's own limiter refuses the second request of such a key.
-    limits = {"model_rpm_limit": {"limited": 1}} if name == "fallback" else {}
+    # The proxy's own limiter refuses the second request of the key "fallback".
+    metadata = {"fallback": {"model_rpm_limit": {"limited": 1}}, "trial": {"plan": "trial"}}.get(name, {})
     routing = {"fallbacks": [{"m": ["unpriced"]}]} if name == "own-settings" else None
     return UserAPIKeyAuth(
-        api_key=api_key, key_alias=name, user_id=user, team_id=team, metadata=limits, router_settings=routing
+        api_key=api_key, key_alias=name, user_id=user, team_id=team, metadata=metadata, router_settings=routing
     )
 
 
