@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -28,23 +27,21 @@ type Hold struct {
 	ttl       time.Duration // with sent, constant once work is set
 	sent      time.Time     // no later than the start of the ttl
 	impatient bool          // its request has a fallback
-	lost      atomic.Bool
-	overdue   atomic.Bool // it was lost, and committed before its work had ended
-	served    bool        // the middleware has taken it
-	judged    bool        // by MiddlewareOptions.Settle
-	outer     *Hold       // of the same HTTP request
+	served    bool          // the middleware has taken it
+	judged    bool          // by MiddlewareOptions.Settle
+	outer     *Hold         // of the same HTTP request
 
 	sending sync.Mutex // held during settle
 
-	mu      sync.Mutex
-	work    context.Context // nil until the hold is renewed
-	end     func()          // ends that, and the renewals
-	report  report
-	stream  *stream
-	first   *settlement // later ones repeat it
-	catchUp func()      // ends work if its parent has ended, which a goroutine can see first
-	queued  bool        // first is being retried in the background
-	refused bool        // first is a commit with invalid options, so the estimate replaces Cancel
+	mu       sync.Mutex
+	state    holdState
+	work     context.Context // nil until the hold is renewed
+	end      func()          // ends that, and the renewals
+	report   report
+	stream   *stream
+	first    *settlement // later ones repeat it
+	delivery delivery    // of first
+	catchUp  func()      // ends work if its parent has ended, which a goroutine can see first
 }
 
 // Reserve holds the request's cost for ttl. A denial is a *DeniedError. If ctx ends first, or no answer
@@ -141,14 +138,13 @@ func Outcome(ok bool) CommitOption {
 // Report sets what a commit charges. Its costs replace the estimate or earlier costs, and its outcome an earlier outcome.
 // It returns ErrHoldEnded once the hold has been committed or cancelled, or ErrHoldLost if its loss caused that.
 func (h *Hold) Report(options ...CommitOption) error {
-	ended, _ := h.ended()
-	r := h.share(options, ended)
+	r := h.share(options, h.currentState().ended())
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.first != nil && h.overdue.Load() {
+	if h.state == holdOverdue {
 		return ErrHoldLost
 	}
-	if h.first != nil {
+	if h.state.ended() {
 		return ErrHoldEnded
 	}
 	h.report = r.over(h.report)
@@ -181,7 +177,7 @@ func (r report) over(earlier report) report {
 func (h *Hold) ended() (ended, refused bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.first != nil, h.refused
+	return h.state.ended(), h.delivery == deliveryRefused
 }
 
 func (h *Hold) reported() report {
@@ -194,7 +190,7 @@ func (h *Hold) reported() report {
 // the background, and so does any further Commit or Cancel. If the cluster refuses the options, the work was
 // still done, so a later Cancel commits the estimate.
 func (h *Hold) Commit(ctx context.Context, options ...CommitOption) error {
-	if h.overdue.Load() {
+	if h.currentState() == holdOverdue {
 		return ErrHoldLost
 	}
 	return h.settle(context.WithoutCancel(ctx), h.commitOf(options, false))
@@ -203,7 +199,7 @@ func (h *Hold) Commit(ctx context.Context, options ...CommitOption) error {
 // Cancel ends the hold and charges nothing. It returns an error and has no effect while the hold has a [Hold.Stream].
 func (h *Hold) Cancel(ctx context.Context) error {
 	h.mu.Lock()
-	streaming := h.stream != nil && h.first == nil
+	streaming := h.stream != nil && !h.state.ended()
 	h.mu.Unlock()
 	if streaming {
 		return errors.New("limitd: the hold's stream will settle it, so it is not cancelled")
@@ -240,13 +236,14 @@ func (h *Hold) commitWith(last report, interrupted bool) []any {
 func (h *Hold) settlementOf(commit []any) (*settlement, bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.state = h.state.end()
 	h.end()
-	if h.first != nil && (h.queued || h.first.done.Load()) {
+	if h.first != nil && (h.delivery == deliveryQueued || h.first.done.Load()) {
 		return h.first, false
 	}
 	if commit == nil && h.first != nil && h.first.commits() {
 		commit = h.first.args
-		if h.refused {
+		if h.delivery == deliveryRefused {
 			commit = h.first.instead
 		}
 	}
@@ -287,11 +284,11 @@ func (h *Hold) settle(ctx context.Context, commit []any) error {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.queued, h.refused = unanswered(err), invalid(err) && s.commits() && len(s.args) > len(s.instead)
-	switch {
-	case h.queued:
+	h.delivery = deliveryAfter(s, err)
+	switch h.delivery {
+	case deliveryQueued:
 		h.c.settleLater(s)
-	case h.refused:
+	case deliveryRefused:
 		h.c.settler.end(s, nil)
 	default:
 		s.done.Store(true)
@@ -371,7 +368,9 @@ func (h *Hold) startRenewing(ctx context.Context, bound bool) context.Context {
 	if h.stored() {
 		go func() {
 			err := h.keep(renewing, h.ttl)
-			h.lost.Store(errors.Is(err, ErrHoldLost))
+			if errors.Is(err, ErrHoldLost) {
+				h.lose()
+			}
 			stop(err)
 			h.hurryIfLost()
 			h.commitIfOverdue(renewing)

@@ -53,14 +53,10 @@ func asSetupError(err error) error {
 	return err
 }
 
-// failIfLost keeps Settle from judging a handler that the loss of this hold may have stopped before its answer.
+// failIfLost counts a failure on all holds of the request, because the loss may have stopped the handler before its answer.
 func (h *Hold) failIfLost() {
-	switch {
-	case !h.lost.Load() || h.reported().outcome != "":
-	case h.judged:
+	if h.currentState().lost() && h.reported().outcome == "" {
 		h.Report(Outcome(false))
-	case h.outer != nil:
-		h.outer.Report(Outcome(false))
 	}
 }
 

@@ -58,8 +58,8 @@ func TestStatsLeaveOutCancelledCalls(t *testing.T) {
 
 // The loss ends the handler's context, so its implicit 200 says nothing about the outcome.
 func TestALostHoldIsNoSuccess(t *testing.T) {
-	for _, nested := range []bool{false, true} {
-		t.Run(fmt.Sprint("nested=", nested), func(t *testing.T) {
+	for _, kind := range []string{"with Settle", "without Settle", "nested"} {
+		t.Run(kind, func(t *testing.T) {
 			r, q := newRig(t, Options{}), Request{Policy: "guess", Attrs: Attrs{"user": "ann"}}
 			must(r.do(t.Context(), false, "RL.POLICY", "SET",
 				`policy.guess.rule = [{ name = "r", by = "user", limits = "log:3/1h", charge = "failure", reset_on_success = true }]`))
@@ -76,14 +76,15 @@ func TestALostHoldIsNoSuccess(t *testing.T) {
 				close(running)
 				<-req.Context().Done()
 			})
-			ttl := 3 * time.Second
-			if nested {
-				handler = r.Middleware(ByIP("slots", "concurrent:1", 0), MiddlewareOptions{PermitTTL: ttl})(handler)
-				ttl = time.Hour
+			o := MiddlewareOptions{PermitTTL: 3 * time.Second, Settle: func(int) Settlement { return SettleOK }}
+			switch kind {
+			case "without Settle":
+				o.Settle = nil
+			case "nested":
+				handler = r.Middleware(ByIP("slots", "concurrent:1", 0), MiddlewareOptions{PermitTTL: o.PermitTTL})(handler)
+				o.PermitTTL = time.Hour
 			}
-			r.Middleware(func(*http.Request) Request { return q }, MiddlewareOptions{
-				PermitTTL: ttl, Settle: func(int) Settlement { return SettleOK },
-			})(handler).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/", nil))
+			r.Middleware(func(*http.Request) Request { return q }, o)(handler).ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", "/", nil))
 			r.expectLeft(q, 2)
 		})
 	}

@@ -33,7 +33,7 @@ func (h *Hold) Stream(source io.ReadCloser) io.ReadCloser {
 	switch {
 	case h.stream != nil:
 		s.err = errSecondStream
-	case h.first != nil:
+	case h.state.ended():
 		s.err = ErrHoldEnded
 	default:
 		h.stream = s
@@ -54,7 +54,8 @@ func (h *Hold) Stream(source io.ReadCloser) io.ReadCloser {
 }
 
 func (h *Hold) hurryIfLost() {
-	if s := h.streamed(); s != nil && h.lost.Load() {
+	s := h.streamed()
+	if s != nil && h.currentState().lost() {
 		time.AfterFunc(lostCloseTime, s.hurry)
 	}
 }

@@ -56,7 +56,7 @@ func TestEverySourceWithEveryEnding(t *testing.T) {
 			{name: "end"},
 			{name: "consumer stops", outcome: " OUTCOME fail", err: context.Canceled},
 			{name: "consumer cancelled", outcome: " OUTCOME fail", err: context.Canceled},
-			{name: "hold lost", err: ErrHoldLost},
+			{name: "hold lost", outcome: " OUTCOME fail", err: ErrHoldLost},
 			{name: "client closed", outcome: " OUTCOME fail", err: ErrClosed},
 		} {
 			t.Run(kind+"/"+e.name, func(t *testing.T) { testStreamEnding(t, kind, e) })

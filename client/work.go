@@ -8,8 +8,8 @@ import (
 )
 
 // Do runs work under a hold, which it renews meanwhile and settles afterwards. A denial is a *DeniedError.
-// The work's context ends with ctx, or with the cause ErrHoldLost. Work that goes on for 30 s after that
-// loss is committed as cancelled.
+// The work's context ends with ctx, or with the cause ErrHoldLost. Either counts as a failure, unless the work
+// reports an [Outcome]. A lost hold is committed after 30 s, even if its work goes on.
 //
 // Do commits the last [Hold.Report], or else the estimate, also if ctx has ended. It cancels the hold only if
 // work fails for another reason and has reported nothing. If work calls [Hold.Stream] and returns nil, the
@@ -41,11 +41,10 @@ const lostWorkTime = 30 * time.Second
 
 // commitIfOverdue commits a lost hold of Do or the middleware as cancelled, unless settled ends in time.
 func (h *Hold) commitIfOverdue(settled context.Context) {
-	if !h.lost.Load() || !h.c.settler.isWorking(h) || h.c.sleep(settled, lostWorkTime) != nil {
+	if h.currentState() != holdLost || !h.c.settler.isWorking(h) || h.c.sleep(settled, lostWorkTime) != nil {
 		return
 	}
-	if ended, _ := h.ended(); !ended && h.streamed() == nil {
-		h.overdue.Store(true)
+	if h.timeOut() {
 		h.settleQuietly(h.commitOf(nil, true)) // which logs a lost commit
 	}
 }
@@ -56,17 +55,19 @@ func (h *Hold) finish(ctx context.Context, failure error, begun bool) error {
 	cause := context.Cause(ctx)
 	interrupted := cause != nil || errors.Is(failure, context.Canceled) || errors.Is(failure, context.DeadlineExceeded)
 	h.mu.Lock()
-	explicit, reported := h.first != nil, h.report.costs != nil || h.report.outcome != ""
+	state := h.state
+	reported := h.report.costs != nil || h.report.outcome != ""
 	h.mu.Unlock()
-	if explicit && h.overdue.Load() {
+	if state == holdOverdue {
+		h.settleQuietly(h.commitOf(nil, true)) // in case commitIfOverdue has yet to send it
 		return cause
 	}
-	if explicit { // the work has settled it; after invalid options, this commits the estimate
+	if state.ended() { // the work has settled it; after invalid options, this commits the estimate
 		return h.settleQuietly(nil)
 	}
 	var args []any
 	if failure == nil || interrupted || begun || reported || h.served {
-		args = h.commitOf(nil, interrupted && !errors.Is(cause, ErrHoldLost))
+		args = h.commitOf(nil, interrupted)
 	}
 	err := h.settleQuietly(args)
 	if errors.Is(cause, ErrHoldLost) {
@@ -78,13 +79,13 @@ func (h *Hold) finish(ctx context.Context, failure error, begun bool) error {
 // settleQuietly is settle for a caller who cannot try again.
 func (h *Hold) settleQuietly(commit []any) error {
 	ctx := context.Background()
-	if h.impatient || h.lost.Load() {
+	if h.impatient || h.currentState().lost() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, h.c.opts.FallbackTimeout)
 		defer cancel()
 	}
 	h.mu.Lock()
-	retrying := h.first != nil && h.queued
+	retrying := h.delivery == deliveryQueued
 	h.mu.Unlock()
 	if retrying {
 		return nil
