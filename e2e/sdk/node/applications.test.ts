@@ -230,6 +230,17 @@ test("a late report of success does not reach the outer hold", async () => {
   assert.equal(await charged(login), 1);
 });
 
+test("the loss of an inner hold fails the outer one", async () => {
+  const [login, job, { limitd }] = [newCaller("login"), newKey(), client()];
+  const inner = limitd.protect(() => job, async (request) => {
+    await limitd.reset({ key: job.key });
+    await until(() => holdOf(request)?.signal.aborted);
+    return new Response(null);
+  }, { settle: byStatus, ttlMs: 3000 });
+  await limitd.protect(() => login, inner, { settle: byStatus })(new Request("http://127.0.0.1/"));
+  assert.equal(await charged(login), 1);
+});
+
 test("express: a pipelined request whose connection closes gives up its hold", async (t) => {
   const [call, holds] = [newCaller("login"), [] as Hold[]];
   const app = await serve(t, "express", call, { settle: byStatus }, (hold) => new Promise(() => holds.push(hold)));

@@ -24,7 +24,7 @@ ENDINGS: dict[str, tuple[list[str], Any]] = {  # the outcome, and the reader's e
     "end": ([], None),
     "consumer stops": (FAILED, None),
     "consumer cancelled": (FAILED, None),
-    "hold lost": ([], limitd.HoldLost),
+    "hold lost": (FAILED, limitd.HoldLost),
     "client closed": (FAILED, limitd.Closed),
 }
 

@@ -73,6 +73,20 @@ def test_a_response_counts_as_a_failure_in_time(node: Node, user: str) -> None:
     assert charged(node, "login", user) == [(1, 0)]
 
 
+def test_the_loss_of_an_inner_hold_fails_the_outer_one(node: Node, user: str) -> None:
+    app = flask.Flask(__name__)
+
+    @app.get("/")
+    @rate_limit(node.client, lambda _: limitd.Call(policy="login", attributes={"user": user}), settle=lambda _: "ok")
+    @rate_limit(node.client, lambda _: limitd.Call(policy="jobs", attributes={"user": user}), settle=lambda _: "ok")
+    def view() -> str:
+        lose(flask.request.environ["limitd.hold"])
+        return "done"
+
+    assert app.test_client().get("/").text == "done"
+    eventually(lambda: charged(node, "login", user) == [(1, 0)])
+
+
 def test_the_log_hashes_text_attributes(node: Node, user: str, caplog: pytest.LogCaptureFixture) -> None:
     with limitd.Client(node.addr) as limits:
         hold = limits.reserve(policy="paid", attributes={"user": user})

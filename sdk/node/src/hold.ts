@@ -39,6 +39,11 @@ const REFUSED_RETRY_MS = 250;
 export const TTL_MS = 60_000;
 const HOLD_FIELDS = new Set([...CALL_FIELDS, "ttlMs"]);
 
+const lostHolds = new WeakSet<Hold>();
+
+/** A hold's signal cannot tell this if the call's own signal has aborted first. */
+export const isLost = (hold: Hold): boolean => lostHolds.has(hold);
+
 export function checkReport({ cost, costs, outcome, ...unknown }: Report): void {
   if (Object.keys(unknown).length > 0 || (outcome !== undefined && outcome !== "ok" && outcome !== "fail")) {
     throw new LimitdError("invalid_request", 'a report has only cost, costs, and an outcome of "ok" or "fail"');
@@ -101,8 +106,8 @@ class Permit implements Owner {
       if (mayBeOld) await this.#renew(this.holds.decider.settings.timeoutMs, signal);
       signal?.throwIfAborted();
       if (this.holds.decider.cluster.closed) throw closedError();
-    } catch (error) { // the work has not begun
-      if (this.#stored) this.holds.settler.sendLater(this.question, { op: "cancel", hold: this.question.id });
+    } catch (error) { // the work has not begun, but another process may be working under a caller's own name
+      if (this.#stored && this.question.generatedId) this.holds.settler.sendLater(this.question, { op: "cancel", hold: this.question.id });
       this.onSettled();
       throw error;
     }
@@ -251,6 +256,7 @@ class Permit implements Owner {
     renew().catch((error: unknown) => {
       if (signal.aborted) return;
       this.#lost = error instanceof HoldLostError ? error : new HoldLostError(error);
+      lostHolds.add(this.hold);
       this.#stop(this.#lost);
       this.#hurryIfLost();
       sleep(LOST_WORK_MS, signal).then(() => this.#commitOverdue(), () => {});

@@ -1,6 +1,6 @@
 import type { Limitd } from "./client.js";
 import { LimitdError } from "./errors.js";
-import { checkReport, FREE, type Hold, type HoldCall, TTL_MS } from "./hold.js";
+import { checkReport, FREE, type Hold, type HoldCall, isLost, TTL_MS } from "./hold.js";
 import type { Report } from "./link.js";
 import { tieTo } from "./stream.js";
 import { sleep } from "./time.js";
@@ -109,6 +109,8 @@ export class Ticket {
   async #conclude(settle: Settle): Promise<void> {
     const status = await this.#ended;
     this.#concluded = true;
+    // The loss may have stopped the handler before its answer, so the status says nothing.
+    if (isLost(this.granted) && !this.#reportedOutcome) this.#noteOutcome("fail");
     const outcome = this.#reportedOutcome ?? (status === undefined ? "fail" : this.#outcomeOf(settle, status));
     if (outcome === "free") throw FREE;
     if (this.call.policy !== undefined) this.granted.report({ outcome });

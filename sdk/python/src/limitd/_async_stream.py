@@ -80,7 +80,7 @@ class AsyncTie(BaseTie, Generic[T]):
         self.give_up()
 
     def _interrupt(self, cause: Error) -> None:
-        self._stop(self.cause_of(cause), cause)
+        self._stop(GeneratorExit(), cause)
 
     def _stop(self, cause: BaseException | None, error: BaseException | None = None) -> None:
         self.begin_end(cause, error)

@@ -105,9 +105,13 @@ class HoldState:
 
     @property
     def lost(self) -> bool:
-        if self._kept and self._stored and self.io.now() >= self._valid_until:
+        if self._expired():
             self._lose(Unavailable("no renewal was confirmed within the ttl"))
         return self._loss is not None
+
+    def _expired(self) -> bool:
+        """Whether the renewals have let the ttl pass, which they may not have noticed yet."""
+        return self._kept and self._stored and not self._ended.is_set() and self.io.now() >= self._valid_until
 
     async def wait_lost(self, timeout: float) -> bool:
         await self._ended.wait(timeout)
@@ -160,6 +164,7 @@ class HoldState:
 
     def conclude(self, error: BaseException | None) -> None:
         """Choose the settlement for work that has ended, unless there is one. What was reported has been spent."""
+        self._fail_if_lost()
         if error and is_cancellation(error):
             self._outcome = self._outcome or ("fail" if self.decision.policy else "")
             self.choose(commit=True)
@@ -168,9 +173,15 @@ class HoldState:
 
     def resolve(self, result: str) -> None:
         """Choose the settlement for ok, fail or free, unless there is one. A reported outcome wins."""
+        self._fail_if_lost()
         if self.decision.policy and not self._outcome and result != "free":
             self._outcome = result
         self.choose(commit=result != "free" or bool(self._outcome))
+
+    def _fail_if_lost(self) -> None:
+        """The loss may have stopped the work, so how that ended says nothing. Unlike lost, any thread may call this."""
+        if not self._outcome and (self._loss or self._expired()):
+            self._note(self._figures, "fail")
 
     def choose(self, commit: bool) -> None:
         if self._settlement:
@@ -289,14 +300,22 @@ class HoldState:
     async def _keep(self) -> None:
         try:
             await self._renew_until_end()
-            if self._loss and not self._stream and not self._settlement:
+            if self._loss and not self._settlement:
                 await self._work_ended.wait(LOST_WORK_TIME)
-                if not self._settlement and self in self.client._backlog().blocks:
-                    self._overdue = True
-                    self.give_up()
+                self._commit_overdue()
         finally:
             if not self._stream:
                 self._lose(Closed("the client is closed, or its event loop has ended"))
+
+    def _commit_overdue(self) -> None:
+        if self._settlement:
+            return
+        if self._stream:  # a thread that waits for its source cannot be interrupted
+            self._overdue = True
+            self._stream.give_up()
+        elif self in self.client._backlog().blocks:
+            self._overdue = True
+            self.give_up()
 
     async def _renew_until_end(self) -> None:
         due, closed_by = self._valid_until - self._ttl * 2 / 3, math.inf

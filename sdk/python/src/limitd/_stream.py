@@ -35,10 +35,6 @@ class BaseTie:
         self.ending, self.cause, self.error = True, cause, error
         return True
 
-    def cause_of(self, interruption: Error) -> BaseException | None:
-        """A lost hold says nothing about the outcome. Any other interruption is a cancellation."""
-        return None if self.state.lost and not self.backlog.draining else GeneratorExit()
-
     def note(self, error: Exception) -> None:
         """An error while ending goes to a consumer that has read to the end, and otherwise to the log."""
         if self.cause or self.error:
@@ -77,8 +73,7 @@ class Tie(BaseTie, Generic[T]):
 
     def next(self) -> T:
         if self.state.lost:
-            loss = self.state.loss()
-            self.end(self.cause_of(loss), loss)
+            self.end(GeneratorExit(), self.state.loss())
         with self._lock:
             if self._reading:
                 raise InvalidCall("the stream is already being read")
@@ -111,7 +106,7 @@ class Tie(BaseTie, Generic[T]):
         self._finish()
 
     def interrupt(self, cause: Error) -> None:
-        self.end(self.cause_of(cause), cause, wait=False)  # a slow source must hold up neither close nor the renewals
+        self.end(GeneratorExit(), cause, wait=False)  # a slow source must hold up neither close nor the renewals
 
     async def fail(self, error: BaseException) -> None:
         self.end(error)
