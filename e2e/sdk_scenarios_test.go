@@ -27,6 +27,7 @@ const scenarioPolicies = `
 policy.sdk.rule = [{ name = "hour", by = "user", limits = "log:1/1h", reason = "quota" }]
 policy.tokens.rule = [{ name = "hour", by = "user", limits = "log:100/1h", cost = "tokens", charge = "commit" }]
 policy.failures.rule = [{ name = "hour", by = "user", limits = "log:5/1h", charge = "failure" }]
+policy.endings.rule = [{ name = "tokens", by = "user", limits = "log:1000/1h", cost = "tokens", charge = "commit" }, { name = "failures", by = "user", limits = "log:9/1h", charge = "failure" }]
 policy.hidden = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h" }] }
 policy.silent = { headers = "none", rule = [{ name = "hour", by = "user", limits = "log:1/1h" }] }
 policy.guesses.rule = [{ name = "hour", by = "user", limits = "log:2/1h", charge = "failure" }]
@@ -50,6 +51,7 @@ keys = ["allowed:*"]
 
 type sdkScenario struct {
 	Name   string
+	Row    string // of the table "How a hold ends"
 	Locked bool
 	Client map[string]any
 	Steps  []sdkStep

@@ -33,6 +33,8 @@ type call struct {
 	Client                       settings
 	Op, Key, Limit, Policy, Gate string
 	Work, Stream                 string
+	ReportFirst                  bool `json:"report_first"`
+	AfterLoss                    bool `json:"after_loss"`
 	Workers, Jobs                int64
 	Attributes                   client.Attrs
 	Cost, Actual                 int64
@@ -145,7 +147,13 @@ func (c *call) passGate() {
 }
 
 func (c *call) work(ctx context.Context, hold *client.Hold) error {
+	if c.ReportFirst {
+		c.report(hold)
+	}
 	c.passGate()
+	if c.AfterLoss {
+		<-ctx.Done()
+	}
 	var costs []client.CommitOption
 	for name, n := range c.Actuals {
 		costs = append(costs, client.CostOf(name, n))
@@ -165,6 +173,15 @@ func (c *call) work(ctx context.Context, hold *client.Hold) error {
 	return nil
 }
 
+func (c *call) report(hold *client.Hold) {
+	for name, n := range c.Actuals {
+		hold.Report(client.CostOf(name, n))
+	}
+	if c.Outcome != "" {
+		hold.Report(client.Outcome(c.Outcome == "ok"))
+	}
+}
+
 // source has three items of one byte.
 type source struct {
 	call *call
@@ -177,6 +194,10 @@ func (s *source) Read([]byte) (int, error) {
 	switch {
 	case s.call.Stream == "fail_first" || s.call.Stream == "fail" && s.read == 2:
 		return 0, errRaised
+	case s.call.Stream == "block" && s.read == 2:
+		s.call.passGate()
+	case s.read == 3 && s.call.Actuals != nil:
+		s.call.report(s.hold)
 	case s.read == 3:
 		return 1, s.hold.Report(client.Cost(s.call.Actual))
 	case s.read > 3:
@@ -192,7 +213,9 @@ func (c *call) consume(stream io.ReadCloser) error {
 	if _, err := stream.Read(make([]byte, 1)); err != nil {
 		return err
 	}
-	c.passGate()
+	if c.Stream != "block" {
+		c.passGate()
+	}
 	if c.Stream == "drop" {
 		return stream.Close()
 	}
@@ -262,6 +285,7 @@ func answer(d client.Decision, err error) map[string]any {
 
 func (c *call) middlewareOptions() (o client.MiddlewareOptions) {
 	if c.Settle != nil {
+		o.PermitTTL = millis(c.TTLMS)
 		o.Settle = func(status int) client.Settlement {
 			if c.Settle[status] == "" {
 				panic(errRaised)

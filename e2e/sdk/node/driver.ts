@@ -41,7 +41,9 @@ interface Step {
   ttl_ms?: number;
   gate?: string;
   work?: "commit" | "raise" | "await_loss" | "await_abort" | "late_report" | "stream";
-  stream?: "end" | "drop" | "fail" | "fail_first";
+  stream?: "end" | "drop" | "fail" | "fail_first" | "block";
+  report_first?: boolean;
+  after_loss?: boolean;
   workers?: number;
   jobs?: number;
   actual?: number;
@@ -92,7 +94,7 @@ function clientOf({ client }: Step): Limitd {
 }
 
 function callOf(step: Step, address?: (proxies: number) => string): HoldCall {
-  const options = { cost: step.cost, maxWaitMs: step.max_wait_ms, ttlMs: step.ttl_ms };
+  const options = { cost: step.cost, maxWaitMs: step.max_wait_ms, ttlMs: step.settle ? undefined : step.ttl_ms };
   if (step.limits) return { ...options, limits: step.limits };
   if (step.policy !== undefined) return { ...options, policy: step.policy, attributes: step.attributes };
   return { ...options, key: step.key + (step.proxies === undefined ? "" : address?.(step.proxies)), limit: step.limit };
@@ -112,10 +114,17 @@ async function passGate({ gate }: Step): Promise<void> {
 
 const report = (step: Step, hold: Hold) => hold.report({ cost: step.actual, costs: step.actuals });
 
-async function work(step: Step, hold: Hold): Promise<Hold> {
+/** What comes before the `work` of a call or a handler. */
+async function prepare(step: Step, hold: Hold | undefined): Promise<void> {
+  if (step.report_first) hold?.report({ costs: step.actuals, outcome: step.outcome });
   await passGate(step);
+  if (step.after_loss && hold && !hold.signal.aborted) await once(hold.signal, "abort");
+}
+
+async function work(step: Step, hold: Hold): Promise<Hold> {
+  await prepare(step, hold);
   if (step.work?.startsWith("await_") && !hold.signal.aborted) await once(hold.signal, "abort");
-  hold.signal.throwIfAborted();
+  if (!step.after_loss) hold.signal.throwIfAborted();
   if (step.work === "raise") throw raised;
   if (step.work === "commit") report(step, hold);
   return hold;
@@ -125,6 +134,7 @@ async function* source(step: Step, hold: Hold): AsyncGenerator<number> {
   if (step.stream === "fail_first") throw raised;
   yield 1;
   if (step.stream === "fail") throw raised;
+  if (step.stream === "block") await passGate(step);
   yield 2;
   report(step, hold);
   yield 3;
@@ -132,7 +142,7 @@ async function* source(step: Step, hold: Hold): AsyncGenerator<number> {
 
 async function consume(step: Step, items: AsyncIterable<number>): Promise<void> {
   for await (const item of items) {
-    if (item === 1) await passGate(step);
+    if (item === 1 && step.stream !== "block") await passGate(step);
     if (step.stream === "drop") break;
   }
 }
@@ -231,13 +241,13 @@ function kindOf(error: unknown): string {
 type Env = { Bindings: HttpBindings };
 const stepOf = (header?: string | null): Step => JSON.parse(header ?? "");
 
-function optionsOf({ settle }: Step): MiddlewareOptions<unknown> {
-  return settle ? { settle: (status) => settle[status] ?? assert.fail(`no entry for ${status}`) } : {};
+function optionsOf({ settle, ttl_ms: ttlMs }: Step): MiddlewareOptions<unknown> {
+  return settle ? { ttlMs, settle: (status) => settle[status] ?? assert.fail(`no entry for ${status}`) } : {};
 }
 
 /** The handler behind the middleware. It returns the status. */
 async function handle(step: Step, hold: Hold | undefined): Promise<number> {
-  await passGate(step);
+  await prepare(step, hold);
   if (step.work === "raise") throw raised;
   if (hold && step.work === "commit") report(step, hold);
   if (step.outcome) hold?.report({ outcome: step.outcome });

@@ -77,7 +77,8 @@ def refund_arguments(call: JSON, decision: limitd.Decision) -> JSON:
 
 
 def options(call: JSON) -> JSON:
-    return {"settle": lambda status: call["settle"][str(status)]} if "settle" in call else {}
+    ttl = times(call).get("ttl")
+    return {"settle": lambda status: call["settle"][str(status)], "ttl": ttl} if "settle" in call else {}
 
 
 def method(limits: Any, call: JSON) -> Any:
@@ -104,7 +105,11 @@ def report(call: JSON, hold: Any) -> None:
 
 
 def work(call: JSON, hold: Any) -> None:
+    if call.get("report_first"):
+        hold.report(costs=call.get("actuals"), ok={"ok": True, "fail": False}.get(call.get("outcome", "")))
     gate(call)
+    while call.get("after_loss") and not hold.lost:
+        time.sleep(0.01)
     if call.get("work") == "raise":
         raise Raised
     if call.get("work") == "commit":
@@ -123,13 +128,17 @@ def source(call: JSON, hold: Any) -> Iterator[int]:
     for item in range(3):
         if item == {"fail_first": 0, "fail": 1}.get(call.get("stream")):
             raise Raised
+        if item == 1 and call.get("stream") == "block":
+            gate(call)
         if item == 2:
             report(call, hold)
         yield item
 
 
 async def async_source(call: JSON, hold: Any) -> AsyncIterator[int]:
-    for item in source(call, hold):
+    for item in source(call | {"stream": "end"} if call.get("stream") == "block" else call, hold):
+        if item == 1 and call.get("stream") == "block":
+            await asyncio.to_thread(gate, call)
         yield item
 
 
@@ -183,6 +192,7 @@ ERRORS = {
     limitd.Unavailable: "unavailable",
     limitd.InvalidCall: "invalid",
     limitd.ReplyError: "invalid",
+    limitd.Closed: "invalid",
     TypeError: "invalid",  # an unknown keyword
 }
 
@@ -236,7 +246,8 @@ def serve_sync() -> None:
             report(call, hold)
         if call.get("work") == "stream":
             next(stream)
-            gate(call)
+            if call.get("stream") != "block":
+                gate(call)
             stream.close() if call.get("stream") == "drop" else list(stream)
         return finish(call, hold.decision)
 
@@ -317,7 +328,8 @@ def serve_asyncio() -> None:
         if call.get("work") == "stream":
             async with aclosing(stream):
                 await anext(stream)
-                await asyncio.wrap_future(gates.submit(gate, call))
+                if call.get("stream") != "block":
+                    await asyncio.wrap_future(gates.submit(gate, call))
                 if call.get("stream") != "drop":
                     [item async for item in stream]
         return await finish(call, hold.decision)

@@ -1,0 +1,46 @@
+//go:build sdk
+
+package e2e
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// holdTable returns the rows of "How a hold ends", without the table's heading and outer bars.
+func holdTable(t *testing.T) []string {
+	_, section, _ := strings.Cut(readText(t, "../docs/llm.md"), "\n## How a hold ends\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	var rows []string
+	for line := range strings.Lines(section) {
+		if strings.HasPrefix(line, "| ") {
+			rows = append(rows, strings.Trim(line, "| \n"))
+		}
+	}
+	if len(rows) < 2 {
+		t.Fatal(`docs/llm.md has no table under "How a hold ends"`)
+	}
+	return rows[1:]
+}
+
+func TestSDKScenariosPlayEachRowOfTheHoldTable(t *testing.T) {
+	rows := holdTable(t)
+	played := map[string]bool{}
+	for _, raw := range readScenarios(t, "..") {
+		var scenario sdkScenario
+		if err := json.Unmarshal(raw, &scenario); err != nil {
+			t.Fatal(err)
+		}
+		played[scenario.Row] = true
+		if scenario.Row != "" && !slices.Contains(rows, scenario.Row) {
+			t.Errorf("the scenario %q plays a row that docs/llm.md lacks: %s", scenario.Name, scenario.Row)
+		}
+	}
+	for _, row := range rows {
+		if !played[row] {
+			t.Errorf("no scenario in sdk/scenarios.json has this row of docs/llm.md: %s", row)
+		}
+	}
+}
