@@ -2,7 +2,9 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
 )
@@ -76,4 +78,48 @@ func TestAPauseThatIsNotSharedStillStopsThisProcess(t *testing.T) {
 	is(t, err, nil)
 	_, err = sendOnce(t.Context(), r.Client, second, func() string { return "" })
 	equal(t, denial(t, err).RetryAfter, 30*time.Second)
+}
+
+// answering is a provider that gives one answer to every request.
+type answering struct {
+	status, requests int
+	retryAfter       string
+}
+
+func (p *answering) RoundTrip(*http.Request) (*http.Response, error) {
+	p.requests++
+	return &http.Response{StatusCode: p.status, Header: http.Header{"Retry-After": {p.retryAfter}}, Body: http.NoBody}, nil
+}
+
+func TestPauseReadsAnotherProvidersSignal(t *testing.T) {
+	r := newRig(t, Options{})
+	pause := func(res *http.Response) (time.Duration, bool) { return 20 * time.Second, res.StatusCode != 429 }
+	for status, want := range map[int]struct {
+		requests int
+		pause    time.Duration
+	}{420: {2, 20 * time.Second}, 200: {1, 20 * time.Second}, 500: {1, 20 * time.Second}, 429: {2, 30 * time.Second}} {
+		q, provider := Request{Key: strconv.Itoa(status), Limit: "60/1m"}, &answering{status: status, retryAfter: "30"}
+		paced := &Transport{Client: r.Client, Base: provider, MaxTries: 2, Pause: pause, Describe: func(*http.Request) Request { return q }}
+		res := must(paced.RoundTrip(must(http.NewRequest("POST", "http://127.0.0.1/", nil))))
+		equal(t, provider.requests, want.requests)
+		equal(t, res.Header.Get("X-Should-Retry"), "")
+		equal(t, must(r.Peek(t.Context(), q)).RetryAfter, want.pause)
+	}
+}
+
+func TestTransportInsideALibraryThatRetries(t *testing.T) {
+	r, q := newRig(t, Options{}), Request{Key: "k", Limit: "60/1m"}
+	send := func(retries string, provider *answering) string {
+		out := must(http.NewRequest("POST", "http://127.0.0.1/", nil))
+		out.Header.Set("X-Stainless-Retry-Count", retries)
+		res := must((&Transport{Client: r.Client, Base: provider, Describe: func(*http.Request) Request { return q }}).RoundTrip(out))
+		return fmt.Sprint(res.StatusCode, "|", provider.requests, "|", res.Header.Get("X-Should-Retry"), "|", res.Header.Get("Retry-After"))
+	}
+	equal(t, send("0", &answering{status: 500}), "500|1||")
+	equal(t, send("0", &answering{status: 429}), "429|5|false|")
+	equal(t, send("1", &answering{status: 429}), "429|1||")
+	equal(t, send("4", &answering{status: 429}), "429|1|false|")
+	equal(t, send("0", &answering{status: 429, retryAfter: "900"}), "429|1|false|900")
+	q.MaxWait = time.Second
+	equal(t, send("0", &answering{status: 200}), "429|0|false|900")
 }

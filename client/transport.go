@@ -2,13 +2,12 @@ package client
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"net/http"
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 )
 
@@ -21,9 +20,10 @@ func Backoff(n int, retryAfter time.Duration) time.Duration {
 // Transport is an [http.RoundTripper] that calls [Client.Wait] before it sends a request, so that
 // all processes together keep to a provider's limit.
 //
-// If the provider still answers 429, or 503 with Retry-After, the transport first pauses the request's gcra and token
-// limits with [Client.Drain], for at most an hour. The request is then sent again after [Backoff], provided that its body
-// can be replayed and, after a 503, that it is idempotent. Each try is charged.
+// If the provider still asks for a pause, the transport first pauses the request's gcra and token limits with
+// [Client.Drain], for at most an hour. The request is then sent again after [Backoff], provided that its body can be
+// replayed, the provider has not forbidden it and, after a 5xx other than 529, it is idempotent.
+// Each try is charged. docs/providers.md lists the signals, and what differs inside OpenAI's and Anthropic's clients.
 type Transport struct {
 	Client   *Client
 	Describe func(*http.Request) Request // what to charge; its ID is ignored
@@ -31,6 +31,10 @@ type Transport struct {
 	Base          http.RoundTripper // default: http.DefaultTransport
 	MaxTries      int               // default: 5
 	MaxRetryAfter time.Duration     // a response that asks for more is returned; default: 1 minute
+
+	// Pause reads another provider's signal. If asked is false, the usual signals apply. A response below
+	// 400 pauses the limit, but is not sent again. If Pause reads the body, it must replace it.
+	Pause func(*http.Response) (pause time.Duration, asked bool)
 
 	// OnError is told of a pause that could not be shared. The default logs one in 10 s with slog.
 	OnError func(*http.Request, error)
@@ -42,26 +46,37 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if charge.ID = ""; base == nil {
 		base = http.DefaultTransport
 	}
+	earlier, inLibrary := libraryRetries(r)
 	for try := 0; ; try++ {
 		if err := t.Client.awaitTurn(ctx, charge); err != nil {
 			if r.Body != nil {
 				r.Body.Close()
 			}
+			if denied, ok := errors.AsType[*DeniedError](err); ok && inLibrary {
+				return denialResponse(r, denied), nil
+			}
 			return nil, err
 		}
 		res, err := base.RoundTrip(r)
-		if err != nil || !asksForPause(res) {
+		if err != nil {
 			return res, err
 		}
-		asked := retryAfter(res.Header, t.Client.now())
-		if err := t.Client.sharePause(ctx, &charge, asked); err != nil {
-			t.report(r, fmt.Errorf("limitd: a provider's pause was not shared with other workers: %w", err))
+		pause, asked := t.pauseOf(res)
+		if asked {
+			if err := t.Client.sharePause(ctx, &charge, pause); err != nil {
+				t.report(r, fmt.Errorf("limitd: a provider's pause was not shared with other workers: %w", err))
+			}
 		}
-		if try+1 >= cmp.Or(t.MaxTries, 5) || !retryable(r, res) {
+		if res.StatusCode < http.StatusBadRequest {
 			return res, nil
 		}
-		wait := Backoff(try, asked)
-		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < wait || asked > cmp.Or(t.MaxRetryAfter, time.Minute) {
+		wait := Backoff(try, pause)
+		final := earlier+try+1 >= cmp.Or(t.MaxTries, 5) || (asked && t.tooLong(ctx, pause, wait))
+		// Either the transport or the library repeats a call. If both did, their tries would multiply.
+		if final || !asked || earlier > 0 || !retryable(r, res) {
+			if inLibrary && (final || try > 0) {
+				forbidRetry(res)
+			}
 			return res, nil
 		}
 		res.Body.Close()
@@ -84,29 +99,31 @@ func (t *Transport) report(r *http.Request, err error) {
 	}
 }
 
-func asksForPause(res *http.Response) bool {
-	return res.StatusCode == http.StatusTooManyRequests || res.StatusCode == http.StatusServiceUnavailable && res.Header.Get("Retry-After") != ""
+func (t *Transport) pauseOf(res *http.Response) (pause time.Duration, asked bool) {
+	if t.Pause != nil {
+		if pause, asked := t.Pause(res); asked {
+			return max(0, pause), true
+		}
+	}
+	return pauseOf(res, t.Client.now())
+}
+
+// tooLong reports whether the caller would rather have the refusal than wait.
+func (t *Transport) tooLong(ctx context.Context, pause, wait time.Duration) bool {
+	if pause > cmp.Or(t.MaxRetryAfter, time.Minute) {
+		return true
+	}
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) < wait
 }
 
 func retryable(r *http.Request, res *http.Response) bool {
 	if r.Body != nil && r.Body != http.NoBody && r.GetBody == nil {
 		return false
 	}
+	if forbidsRetry(res.Header) {
+		return false
+	}
 	idempotent := slices.Contains([]string{"", "GET", "HEAD", "OPTIONS", "PUT", "DELETE"}, r.Method) || r.Header.Get("Idempotency-Key") != ""
-	return res.StatusCode == http.StatusTooManyRequests || idempotent
-}
-
-var decimal = regexp.MustCompile(`^\d+(\.\d+)?$`)
-
-// retryAfter reads seconds or a date. A date is measured by the server's clock if it sent that.
-func retryAfter(h http.Header, now time.Time) time.Duration {
-	if decimal.MatchString(h.Get("Retry-After")) {
-		n, _ := strconv.ParseFloat(h.Get("Retry-After"), 64) // infinite if it is too large
-		return time.Duration(math.Ceil(min(n, math.MaxInt32)*1000)) * time.Millisecond
-	}
-	if sent, err := http.ParseTime(h.Get("Date")); err == nil {
-		now = sent
-	}
-	at, _ := http.ParseTime(h.Get("Retry-After"))
-	return max(0, at.Sub(now))
+	return idempotent || !mayHaveActed(res.StatusCode)
 }

@@ -377,6 +377,20 @@ test("fetch shares a pause even if it does not retry", async (t) => {
   }
 });
 
+test("fetch takes another provider's signal from a function", async (t) => {
+  const pauseMs = async ({ status }: Response) => (status === 429 ? undefined : 90_000);
+  for (const [status, wantMs] of [[420, 90_000], [200, 90_000], [429, 120_000]] as const) {
+    const [{ url, calls }, call] = [await provider(t, [status, { "Retry-After": "120" }]), { ...newKey(), limit: "10/1s" }];
+    const response = await client().limitd.fetch(() => call, { pauseMs })(url);
+    assert.deepEqual([response.status, response.headers.get("X-Should-Retry"), calls.length], [status, null, 1]);
+    assert.equal((await node.client.peek(call)).retryAfterMs, wantMs);
+  }
+  const { url, calls } = await provider(t);
+  assert.equal((await client().limitd.fetch(() => newKey(), { pauseMs: () => 0 })(url)).status, 200);
+  assert.equal(calls.length, 1);
+  await assert.rejects(client().limitd.fetch(() => newKey(), { pauseMs: () => NaN })(url), { code: "invalid_request" });
+});
+
 test("fetch shares a pause after its caller has gone", async () => {
   const [stop, call] = [new AbortController(), { ...newKey(), limit: "10/1s" }];
   const send = async () => (stop.abort(), new Response(null, { status: 429, headers: { "Retry-After": "9" } }));

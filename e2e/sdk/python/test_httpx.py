@@ -52,7 +52,7 @@ def send(request: pytest.FixtureRequest, node: Node) -> Iterator[Send]:
             transport = AsyncTransport(limits, lambda _: call, transport=provider, **options)
             return await httpx.AsyncClient(transport=transport).request(method, URL)
 
-    with mock.patch("limitd.httpx.random") as random:
+    with mock.patch("limitd._pacer.random") as random:
         random.uniform.return_value = 0
         yield blocking if request.param == "sync" else lambda *args, **kwargs: asyncio.run(waiting(*args, **kwargs))
 
@@ -81,6 +81,19 @@ def test_a_returned_refusal_is_shared(
         send(Call(key, LIMIT, max_wait=0.01), provider)
     node.client.reset(key)  # the cluster's word counts, once it knows of the pause
     assert send(call, Provider(200)).status_code == 200
+
+
+@pytest.mark.parametrize(("status", "tries", "pause"), [(420, 1, 20), (200, 5, 20), (429, 1, 30)])
+def test_a_function_reads_another_signal(send: Send, node: Node, key: str, status: int, tries: int, pause: int) -> None:
+    provider, call = Provider(status, retry_after="30"), Call(key, LIMIT)
+    response = send(call, provider, max_tries=tries, pause=lambda r: None if r.status_code == 429 else 20)
+    assert (response.status_code, len(provider.times), response.headers.get("X-Should-Retry")) == (status, 1, None)
+    assert pause - 9 < node.client.peek(key, LIMIT).retry_after <= pause + 0.001
+
+
+def test_a_function_must_return_seconds(send: Send, key: str) -> None:
+    with pytest.raises(TypeError, match="pause must return"):
+        send(Call(key, LIMIT), Provider(200), pause=lambda _: "30")
 
 
 def test_other_answers_pass(send: Send, node: Node, key: str) -> None:

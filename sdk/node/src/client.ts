@@ -156,7 +156,7 @@ export class Limitd extends Operations {
     this.#decider.cluster.disconnect();
   }
 
-  /** Returns a `fetch` that waits for a turn before each try, and shares a provider's `Retry-After` with all workers. */
+  /** Returns a `fetch` that waits for a turn before each try, and shares a provider's pause with all workers. */
   fetch(describe: Describe<[Request]>, options: FetchOptions = {}): (input: string | URL | Request, init?: RequestInit) => Promise<Response> {
     return this.#provider.wrap(describe, options);
   }

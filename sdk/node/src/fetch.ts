@@ -3,6 +3,7 @@ import { charge } from "./charge.js";
 import type { Limitd } from "./client.js";
 import { DeniedError, LimitdError, messageOf } from "./errors.js";
 import type { Describe } from "./middleware.js";
+import { denialResponse, forbidsRetry, libraryRetries, mayHaveActed, pauseMsOf, withoutRetry } from "./refusal.js";
 import { MAX_MS, now, sleep } from "./time.js";
 
 export interface FetchOptions {
@@ -12,9 +13,14 @@ export interface FetchOptions {
   maxTries?: number;
   /** A response that asks for a longer pause is returned. Default: 60 s. */
   maxRetryAfterMs?: number;
+  /**
+   * Reads another provider's signal: the pause that a response asks for, or undefined to leave it to the usual signals.
+   * A response below 400 pauses the limit, but is not sent again. To read the body, clone the response.
+   */
+  pauseMs?: (response: Response) => number | undefined | Promise<number | undefined>;
 }
 
-const OPTIONS = new Set(["fetch", "maxTries", "maxRetryAfterMs"]);
+const OPTIONS = new Set(["fetch", "maxTries", "maxRetryAfterMs", "pauseMs"]);
 /** Each try is a charge of its own, so a call has no `id`. */
 const FIELDS = new Set([...CALL_FIELDS].filter((field) => field !== "id"));
 const WAIT_MS = 600_000;
@@ -22,15 +28,20 @@ const MAX_PAUSE_MS = 3_600_000;
 const MAX_PAUSES = 10_000;
 const WARN_MS = 10_000;
 
-/** Reads seconds or a date, which is measured by the server's clock if it sent that. It is 0 without a usable value. */
-function retryAfterMs({ headers }: Response): number {
-  const value = headers.get("Retry-After") ?? "";
-  if (/^\d+(\.\d+)?$/.test(value)) return Math.ceil(Number(value) * 1000);
-  const at = /^[a-z]{3}.*:/i.test(value) ? Date.parse(value.endsWith("GMT") ? value : `${value} GMT`) : NaN;
-  return Math.max(0, at - (Date.parse(headers.get("Date") ?? "") || Date.now())) || 0;
+async function askedPause(response: Response, pauseMs: FetchOptions["pauseMs"]): Promise<number | undefined> {
+  try {
+    const ms = (await pauseMs?.(response)) ?? pauseMsOf(response);
+    if (ms === undefined) return undefined;
+    if (typeof ms !== "number" || Number.isNaN(ms)) throw new LimitdError("invalid_request", `pauseMs must return a number or undefined, not ${String(ms)}`);
+    return Math.max(0, Math.ceil(ms));
+  } catch (error) {
+    response.body?.cancel().catch(() => {});
+    throw error;
+  }
 }
 
 const isIdempotent = ({ method, headers }: Request) => /^(GET|HEAD|OPTIONS|PUT|DELETE)$/.test(method) || headers.has("Idempotency-Key");
+const mayRepeat = (request: Request, response: Response) => !forbidsRetry(response) && (isIdempotent(request) || !mayHaveActed(response));
 const isStream = (body: unknown) => typeof Object(body).getReader === "function" || Symbol.asyncIterator in Object(body);
 const drainable = (call: Call) => limitsIn(call).filter(({ limit }) => !/^\s*(fixed|sliding|log|leaky|concurrent)/i.test(limit));
 
@@ -47,8 +58,9 @@ export class Provider {
   constructor(readonly client: Limitd, readonly warn: (error: unknown) => void) {}
 
   wrap(describe: Describe<[Request]>, options: FetchOptions): NonNullable<FetchOptions["fetch"]> {
-    const { fetch: send = (...args: Parameters<typeof fetch>) => fetch(...args), maxTries = 5, maxRetryAfterMs = 60_000 } = checkOptions(options, OPTIONS);
+    const { fetch: send = (...args: Parameters<typeof fetch>) => fetch(...args), maxTries = 5, maxRetryAfterMs = 60_000, pauseMs } = checkOptions(options, OPTIONS);
     if (typeof describe !== "function" || typeof send !== "function") throw new LimitdError("invalid_request", "describe and the option fetch must be functions");
+    if (pauseMs !== undefined && typeof pauseMs !== "function") throw new LimitdError("invalid_request", "the option pauseMs must be a function");
     wholeNumber("maxTries", maxTries, 1, 1000);
     wholeNumber("maxRetryAfterMs", maxRetryAfterMs, 0, MAX_PAUSE_MS);
     return async (input, init) => {
@@ -56,14 +68,25 @@ export class Provider {
       const replayable = !request.body || (init?.body !== undefined && init.body !== null && !isStream(init.body));
       const call = checkOptions(await describe(request), FIELDS);
       const signal = call.signal ? AbortSignal.any([call.signal, request.signal]) : request.signal;
+      const earlier = libraryRetries(request);
+      const inLibrary = earlier !== undefined;
       for (let tries = 1; ; tries++) {
-        await this.#turn(call, signal);
+        try {
+          await this.#turn(call, signal);
+        } catch (error) {
+          if (inLibrary && error instanceof DeniedError) return denialResponse(error);
+          throw error;
+        }
         const response = await (replayable ? send(input, init) : send(request));
-        if (response.status !== 429 && !(response.status === 503 && response.headers.has("Retry-After"))) return response;
-        const askedMs = retryAfterMs(response);
-        const retryAt = now() + askedMs + Math.random() * Math.min(60_000, 500 * 2 ** tries);
-        await this.#pause(call, Math.min(askedMs, MAX_PAUSE_MS));
-        if (tries >= maxTries || !replayable || askedMs > maxRetryAfterMs || (response.status === 503 && !isIdempotent(request))) return response;
+        const askedMs = await askedPause(response, pauseMs);
+        const retryAt = now() + (askedMs ?? 0) + Math.random() * Math.min(60_000, 500 * 2 ** tries);
+        if (askedMs !== undefined) await this.#pause(call, Math.min(askedMs, MAX_PAUSE_MS));
+        if (response.status < 400) return response;
+        const final = (earlier ?? 0) + tries >= maxTries || (askedMs ?? 0) > maxRetryAfterMs;
+        // Either the wrapper or the library repeats a call. If both did, their tries would multiply.
+        if (final || askedMs === undefined || earlier || !replayable || !mayRepeat(request, response)) {
+          return inLibrary && (final || tries > 1) ? withoutRetry(response) : response;
+        }
         response.body?.cancel().catch(() => {});
         while (now() < retryAt) await sleep(retryAt - now(), signal);
       }
