@@ -256,7 +256,9 @@ func (c *Client) attempt(ctx context.Context, deadline time.Time, node uint32, a
 		defer cancel()
 	}
 	name, cmd := newCommand(try, args)
-	g.run(try, cmd, with)
+	if !c.nodes[node].runAlone(try, with, func() { p.Process(try, cmd) }) {
+		g.run(try, cmd, with)
+	}
 	reply, err = c.result(p.Client, cmd)
 	if _, replied := errors.AsType[*Error](err); err != nil && !replied && p != c.nodes[node].pool.Load() {
 		err = errReplaced

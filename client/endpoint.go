@@ -13,6 +13,8 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 )
 
+const defaultPoolSize = 100
+
 // endpoint is the client's side of one node.
 type endpoint struct {
 	opts   *Options
@@ -22,11 +24,13 @@ type endpoint struct {
 	pool   atomic.Pointer[pool]
 	cohort atomic.Pointer[cohort]
 	lines  lines
+	lanes  *lanes
 	ping   *redis.Client // has its own connection, because waiting calls can fill the pool
 
-	leads    atomic.Pointer[leadership] // nil unless the node's last report said that it leads
-	nonvoter atomic.Pointer[time.Time]  // when its last report said that it cannot lead, or nil
-	checking atomic.Bool                // see watchCall
+	leads         atomic.Pointer[leadership] // nil unless the node's last report said that it leads
+	nonvoter      atomic.Pointer[time.Time]  // when its last report said that it cannot lead, or nil
+	batchesChecks atomic.Bool                // it has had a check that may be batched, so its role matters
+	checking      atomic.Bool                // see watchCall
 
 	mu     sync.Mutex // orders abandon and close
 	closed bool
@@ -39,14 +43,14 @@ type pool struct {
 }
 
 func newEndpoint(o *Options, addr string, l *logins) *endpoint {
-	e := &endpoint{opts: o, addr: addr, logins: l}
+	e := &endpoint{opts: o, addr: addr, logins: l, lanes: newLanes(cmp.Or(o.PoolSize, defaultPoolSize))}
 	e.ping = e.connect(1, o.AttemptTimeout)
 	e.pool.Store(e.newPool())
 	return e
 }
 
 func (e *endpoint) newPool() *pool {
-	return &pool{e.connect(cmp.Or(e.opts.PoolSize, 100), e.opts.AttemptTimeout), make(chan struct{})}
+	return &pool{e.connect(cmp.Or(e.opts.PoolSize, defaultPoolSize), e.opts.AttemptTimeout), make(chan struct{})}
 }
 
 // connect returns a pool of connections. With a readTimeout of -1, only the context bounds a read.

@@ -20,7 +20,10 @@ func (c *Client) followsLeader() bool { return len(c.nodes) > 1 && !c.opts.Disab
 // Any node answers correctly, so no call waits for this or fails because of it.
 func (c *Client) refresh(node uint32) {
 	follow := c.followsLeader()
-	if !follow && node == 0 && c.opts.DisableAutoID || c.refreshing.Load() || c.refreshing.Swap(true) {
+	if !follow && node == 0 && c.opts.DisableAutoID && !c.nodes[node].batchesChecks.Load() {
+		return
+	}
+	if c.refreshing.Load() || c.refreshing.Swap(true) {
 		return
 	}
 	go func() {
@@ -79,7 +82,7 @@ func (c *Client) findLeader(ctx context.Context, view map[string]string) (leader
 }
 
 // info returns the fields of a node's INFO raft and INFO ids, or none if it does not answer.
-// It also notes whether the node leads.
+// It also notes whether the node votes and leads.
 func (c *Client) info(ctx context.Context, node uint32) map[string]string {
 	e, began := c.nodes[node], time.Now()
 	text, err := e.pool.Load().Info(ctx, "raft", "ids").Result()
@@ -87,6 +90,9 @@ func (c *Client) info(ctx context.Context, node uint32) map[string]string {
 	for line := range strings.Lines(text) {
 		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		fields[name] = value
+	}
+	if err == nil {
+		e.noteVoting(fields)
 	}
 	if err == nil && c.followsLeader() {
 		e.noteRole(fields, time.Since(began))

@@ -26,13 +26,17 @@ type leadership struct {
 	patience    time.Duration // how long a call or PING may take before it counts as late
 }
 
-// noteRole records whether a node leads, from its INFO and the time that this took.
-func (e *endpoint) noteRole(info map[string]string, roundTrip time.Duration) {
+// noteVoting records whether a node is a non-voter, from its INFO.
+func (e *endpoint) noteVoting(info map[string]string) {
 	if info["raft_role"] == "nonvoter" {
 		e.nonvoter.Store(new(time.Now()))
 	} else {
 		e.nonvoter.Store(nil)
 	}
+}
+
+// noteRole records whether a node leads, from its INFO and the time that this took.
+func (e *endpoint) noteRole(info map[string]string, roundTrip time.Duration) {
 	if info["raft_role"] != "leader" {
 		e.leads.Store(nil)
 		return

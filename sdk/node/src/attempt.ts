@@ -57,6 +57,10 @@ export class Attempt implements Try {
     if (waitMs > 0) this.due = Math.min(this.due, began + HEARTBEAT_MS);
   }
 
+  get spanMs(): number {
+    return this.#end() - this.began;
+  }
+
   overdue(): Error | undefined {
     const { cluster, peer, began, waitMs } = this;
     const time = now();

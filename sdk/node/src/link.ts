@@ -69,6 +69,8 @@ export interface Try {
   readonly first: boolean;
   /** How long the node may wait for admission. */
   readonly waitMs: number;
+  /** How long it may take in all, if that is known. */
+  readonly spanMs?: number;
   readonly signal?: AbortSignal;
   /** Set by the link once the node may have the message. */
   sent: boolean;

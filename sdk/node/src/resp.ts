@@ -2,6 +2,7 @@ import { node } from "#node";
 import { checkOptions, type Decision, details, type Question, type Reason } from "./call.js";
 import { type Address, Connection, type Decode } from "./connection.js";
 import { LimitdError, messageOf } from "./errors.js";
+import { Lanes } from "./lanes.js";
 import { type Answer, type HoldMessage, type Link, type LinkSettings, LOGIN_MS, type Message, OLD_NODE_MS } from "./link.js";
 import type { Role, TlsOptions, Try } from "./link.js";
 import { now } from "./time.js";
@@ -110,6 +111,7 @@ class RespLink implements Link {
   #shared?: Connection;
   readonly #waiting = new Set<Connection>();
   #spare: Connection[] = [];
+  readonly #lanes = new Lanes(() => new Connection(this.#address, this.#settings));
   #refreshAt = -Infinity;
   /** The lifetime of automatic IDs, or 0 for `limits.id_ttl`. */
   #idTtlMs = 0;
@@ -130,7 +132,7 @@ class RespLink implements Link {
     }
     // A repeat asks for the full lifetime, because the first copy may be waiting in a paused node.
     const short = attempt.first && attempt.waitMs === 0 && message.generatedId && message.ttlMs === 0 && !message.peek;
-    const ask = (old: boolean) => this.#ask(questionArgs(message, attempt.waitMs, short ? this.#idTtlMs : 0, old), attempt, decoderOf(message));
+    const ask = (old: boolean) => this.#ask(questionArgs(message, attempt.waitMs, short ? this.#idTtlMs : 0, old), attempt, message);
     if (attempt.began < this.#oldUntil) return ask(true);
     return ask(false).catch((error: unknown) => {
       if (!/^unknown option.*(WITHHEADERS|NEWID)/i.test(messageOf(error))) throw error;
@@ -157,10 +159,11 @@ class RespLink implements Link {
 
   loginPending(attempt: Try): boolean {
     if (!this.#settings.login || attempt.sent) return false;
-    return this.#shared?.state === "login" || [...this.#waiting].some(({ state }) => state === "login");
+    return this.#shared?.state === "login" || [...this.#waiting, ...this.#lanes.all].some(({ state }) => state === "login");
   }
 
   disconnect(): void {
+    this.#lanes.close();
     for (const connection of [this.#shared, ...this.#waiting, ...this.#spare]) connection?.close();
   }
 
@@ -180,8 +183,13 @@ class RespLink implements Link {
     return this.#shared;
   }
 
-  #ask(args: string[], attempt: Try, decode: Decode<Decision>): Promise<Decision> {
-    return attempt.waitMs > 0 ? this.#wait(args, attempt, decode) : this.#connection().request(args, attempt, decode);
+  #ask(args: string[], attempt: Try, question: Question): Promise<Decision> {
+    const decode = decoderOf(question);
+    if (attempt.waitMs > 0) return this.#wait(args, attempt, decode);
+    const { policy, ttlMs, peek } = question;
+    const mayBeRegional = policy !== undefined && ttlMs === 0 && !peek;
+    if (this.nonvoterAt === undefined || !mayBeRegional) return this.#connection().request(args, attempt, decode);
+    return this.#lanes.run(policy, attempt, (lane) => (lane ?? this.#connection()).request(args, attempt, decode));
   }
 
   async #wait(args: string[], attempt: Try, decode: Decode<Decision>): Promise<Decision> {
