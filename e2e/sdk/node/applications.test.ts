@@ -377,11 +377,12 @@ test("fetch shares a pause even if it does not retry", async (t) => {
   }
 });
 
+const longPauseUnless429 = async ({ status }: Response) => (status === 429 ? undefined : 90_000);
+
 test("fetch takes another provider's signal from a function", async (t) => {
-  const pauseMs = async ({ status }: Response) => (status === 429 ? undefined : 90_000);
   for (const [status, wantMs] of [[420, 90_000], [200, 90_000], [429, 120_000]] as const) {
     const [{ url, calls }, call] = [await provider(t, [status, { "Retry-After": "120" }]), { ...newKey(), limit: "10/1s" }];
-    const response = await client().limitd.fetch(() => call, { pauseMs })(url);
+    const response = await client().limitd.fetch(() => call, { pauseMs: longPauseUnless429 })(url);
     assert.deepEqual([response.status, response.headers.get("X-Should-Retry"), calls.length], [status, null, 1]);
     assert.equal((await node.client.peek(call)).retryAfterMs, wantMs);
   }
