@@ -33,6 +33,20 @@ type MiddlewareOptions struct {
 	RetryAfterOnly bool
 	// OnError receives errors. The default logs one in 10 s with slog.
 	OnError func(*http.Request, error)
+	// OnRefusal answers a request that was denied or could not be checked, in place of the problem document.
+	// Retry-After and the rate limit headers are already set, but the status is not. If it writes nothing,
+	// the problem document is sent. The handler never runs.
+	OnRefusal func(http.ResponseWriter, *http.Request, Refusal)
+}
+
+// Refusal describes the answer to a request that the middleware does not admit.
+type Refusal struct {
+	// Status is 429, 402, 403 or 503 for a denial, and 400, 500 or 503 for an error.
+	Status int
+	// Message may be shown to the caller.
+	Message string
+	// RetryAfter is the value of the header Retry-After, or 0 if there is none.
+	RetryAfter time.Duration
 }
 
 type (
@@ -152,16 +166,16 @@ func (o *MiddlewareOptions) serve(c *Client, request Request, next http.Handler,
 	case m.failsOpen(ctx, err):
 		next.ServeHTTP(w, r)
 	case errors.Is(err, ErrSetup):
-		problem{Code: "setup_error", Message: "the rate limit is set up wrongly"}.write(w, http.StatusInternalServerError)
+		o.refuse(w, r, http.StatusInternalServerError, problem{Code: "setup_error", Message: "the rate limit is set up wrongly"})
 	case badInput(err):
-		problem{Code: "invalid_request", Message: "the request lacks a valid value for its rate limit"}.write(w, http.StatusBadRequest)
+		o.refuse(w, r, http.StatusBadRequest, problem{Code: "invalid_request", Message: "the request lacks a valid value for its rate limit"})
 	case err != nil:
-		problem{Code: "unavailable", Message: "the rate limit could not be checked", RetryAfter: 1}.write(w, http.StatusServiceUnavailable)
+		o.refuse(w, r, http.StatusServiceUnavailable, problem{Code: "unavailable", Message: "the rate limit could not be checked", RetryAfter: 1})
 	case d.Allowed:
 		o.setHeaders(w.Header(), d, seconds(request.untilMore(d)))
 		next.ServeHTTP(w, r.WithContext(context.WithValue(ctx, decisionKey{}, d)))
 	default:
-		o.deny(w, request.Policy, d)
+		o.deny(w, r, request.Policy, d)
 	}
 	if watched != nil {
 		watched.returned = true
@@ -192,11 +206,11 @@ func badInput(err error) bool {
 	return err == errTooLarge || err == errEmptyKey || ok && (strings.HasPrefix(e.Message, "attribute ") || strings.HasPrefix(e.Message, "key is too long"))
 }
 
-func (o *MiddlewareOptions) deny(w http.ResponseWriter, policy string, d Decision) {
+func (o *MiddlewareOptions) deny(w http.ResponseWriter, r *http.Request, policy string, d Decision) {
 	status, p := http.StatusTooManyRequests, problem{Code: "rate_limit_exceeded", RetryAfter: max(1, seconds(d.RetryAfter))}
 	switch d.Reason {
 	case ReasonBanned:
-		(&problem{Code: "banned", Message: "banned"}).write(w, http.StatusForbidden)
+		o.refuse(w, r, http.StatusForbidden, problem{Code: "banned", Message: "banned"})
 		return
 	case ReasonQuota:
 		status, p.Code = http.StatusPaymentRequired, "quota_exceeded"
@@ -215,7 +229,7 @@ func (o *MiddlewareOptions) deny(w http.ResponseWriter, policy string, d Decisio
 	if d.headers == "none" {
 		p.Message, p.RetryAfter = "limit exceeded", 0
 	}
-	p.write(w, status)
+	o.refuse(w, r, status, p)
 }
 
 // hides reports whether the response must not reveal limits or rules.
@@ -247,12 +261,19 @@ type problem struct {
 	Scope      string `json:"scope,omitzero"`
 }
 
-func (p problem) write(w http.ResponseWriter, status int) {
-	w.Header().Set("Content-Type", "application/problem+json")
+func (o *MiddlewareOptions) refuse(w http.ResponseWriter, r *http.Request, status int, p problem) {
 	w.Header().Set("Cache-Control", "no-store")
 	if p.RetryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.FormatInt(p.RetryAfter, 10))
 	}
+	if o.OnRefusal != nil {
+		own := &watchedResponse{ResponseWriter: w, request: r.Context()}
+		o.OnRefusal(own, r, Refusal{Status: status, Message: p.Message, RetryAfter: time.Duration(p.RetryAfter) * time.Second})
+		if own.status != 0 {
+			return
+		}
+	}
+	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
 	json.NewEncoder(w).Encode(map[string]any{"title": http.StatusText(status), "status": status, "detail": p.Message, "error": p})
 }

@@ -9,7 +9,7 @@ import { type HoldCall, Holds, type Work } from "./hold.js";
 import { HttpLink } from "./http.js";
 import type { Link, TlsOptions } from "./link.js";
 import * as middleware from "./middleware.js";
-import type { Describe, ExpressMiddleware, Handler, HonoContext, HonoMiddleware, Host, MiddlewareOptions } from "./middleware.js";
+import type { Describe, ExpressMiddleware, ExpressOptions, Handler, HandlerOptions, HonoContext, HonoMiddleware, Host, NodeResponse } from "./middleware.js";
 import { Operations } from "./operations.js";
 import { respLinks } from "./resp.js";
 import { CLOSE_MS, Settler, type Stats } from "./settler.js";
@@ -162,18 +162,20 @@ export class Limitd extends Operations {
   }
 
   /** Middleware for Express. Handlers find the decision in `res.locals.limitd`. */
-  express<Req extends NodeRequest>(describe: Describe<[Req]>, options: MiddlewareOptions<Req> = {}): ExpressMiddleware<Req> {
+  express<Req extends NodeRequest, Res extends NodeResponse = NodeResponse>(
+    describe: Describe<[Req]>, options: ExpressOptions<Req, Res> = {},
+  ): ExpressMiddleware<Req, Res> {
     return middleware.express(this.#host, describe, options);
   }
 
   /** Middleware for Hono. */
-  hono<Context extends HonoContext>(describe: Describe<[Context]>, options: MiddlewareOptions<Context> = {}): HonoMiddleware<Context> {
+  hono<Context extends HonoContext>(describe: Describe<[Context]>, options: HandlerOptions<Context> = {}): HonoMiddleware<Context> {
     return middleware.hono(this.#host, describe, options);
   }
 
   /** Limits a function from a Fetch request to a response, such as a Next.js route or an edge function. */
   protect<Req extends Request, Rest extends unknown[] = []>(
-    describe: Describe<[Req, ...Rest]>, handler: Handler<[Req, ...Rest]>, options: MiddlewareOptions<Req> = {},
+    describe: Describe<[Req, ...Rest]>, handler: Handler<[Req, ...Rest]>, options: HandlerOptions<Req> = {},
   ): (request: Req, ...rest: Rest) => Promise<Response> {
     return middleware.protect<[Req, ...Rest]>(this.#host, describe, handler, options);
   }

@@ -5,7 +5,7 @@ import type { Limitd } from "./client.js";
 import type { Decider } from "./decider.js";
 import { DeniedError, LimitdError } from "./errors.js";
 import type { Hold } from "./hold.js";
-import { denial, failure, type HeaderValues, limitHeaders, moreIn, type Refusal, responseOf, type ResponseOptions } from "./response.js";
+import { denial, failure, type HeaderValues, limitHeaders, moreIn, type Refusal, responseOf, type ResponseOptions, sharedHeaders } from "./response.js";
 import { type Settle, Ticket } from "./settle.js";
 import { MAX_MS, sleep } from "./time.js";
 
@@ -14,11 +14,28 @@ export type Describe<Args extends unknown[]> = (...args: Args) => Call | Promise
 
 export interface MiddlewareOptions<Req> extends ResponseOptions {
   /** Exempts the requests for which it returns true, such as health checks. */
-  skip?: (request: Req) => boolean;
+  skip?: (request: Req) => boolean | Promise<boolean>;
   /** Holds the cost until the response has ended, and then says by its status how it counts. A hang-up is `fail`. */
   settle?: Settle;
   /** With `settle`: how long the hold outlasts a crash of this process. Default: 60 s. */
   ttlMs?: number;
+}
+
+export interface ExpressOptions<Req, Res = NodeResponse> extends MiddlewareOptions<Req> {
+  /**
+   * Answers a request that was denied or could not be checked, and must end the response. Its status, Retry-After and
+   * rate limit headers are already set. An error goes to Express's error handlers.
+   */
+  onRefusal?: (request: Req, response: Res, refusal: Refusal) => unknown;
+}
+
+/** The options of `hono` and `protect`. */
+export interface HandlerOptions<Req> extends MiddlewareOptions<Req> {
+  /**
+   * Returns the answer to a request that was denied or could not be checked, or undefined for the problem document.
+   * The middleware adds Retry-After and the rate limit headers.
+   */
+  onRefusal?: (request: Req, refusal: Refusal) => Response | undefined | Promise<Response | undefined>;
 }
 
 interface Emitter {
@@ -35,7 +52,7 @@ export interface NodeResponse extends Emitter {
   end(body: string): unknown;
 }
 
-export type ExpressMiddleware<Req> = (request: Req, response: NodeResponse, next: (error?: unknown) => void) => void;
+export type ExpressMiddleware<Req, Res = NodeResponse> = (request: Req, response: Res, next: (error?: unknown) => void) => void;
 
 /** The parts of Hono's context that the middleware uses. */
 export interface HonoContext {
@@ -56,7 +73,7 @@ export interface Host {
   warn(error: unknown): void;
 }
 
-const OPTIONS = new Set(["retryAfterOnly", "skip", "settle", "ttlMs"]);
+const OPTIONS = new Set(["retryAfterOnly", "skip", "settle", "ttlMs", "onRefusal"]);
 const tickets = new WeakMap<object, Ticket>();
 
 /**
@@ -72,15 +89,19 @@ function attach(request: object, ticket: Ticket): void {
   tickets.set(request, ticket).set(raw, ticket);
 }
 
-function checkSetup<Req>(options: MiddlewareOptions<Req>): void {
-  const { settle, ttlMs } = checkOptions(options, OPTIONS);
+function checkSetup<Req>(options: MiddlewareOptions<Req> & { onRefusal?: unknown }): void {
+  const { settle, ttlMs, onRefusal } = checkOptions(options, OPTIONS);
+  if (onRefusal !== undefined && typeof onRefusal !== "function") throw new LimitdError("invalid_request", "onRefusal must be a function");
   if (settle !== undefined && typeof settle !== "function") throw new LimitdError("invalid_request", "settle must be a function of the response's status");
+  if (settle?.constructor.name === "AsyncFunction") {
+    throw new LimitdError("invalid_request", "settle cannot be async; to decide in the handler, report the outcome on holdOf(request)");
+  }
   if (ttlMs === undefined) return;
   if (!settle) throw new LimitdError("invalid_request", "ttlMs needs settle, without which the middleware takes no hold");
   wholeNumber("ttlMs", ttlMs, 1, MAX_MS);
 }
 
-const ADD_SETTLE = "so the middleware needs the option settle, such as settle: (status) => (status === 200 ? \"ok\" : \"fail\")";
+const ADD_SETTLE = "so the middleware needs the option settle, such as settle: () => \"fail\" with a handler that reports each success on holdOf(request)";
 const REMOVE_SETTLE = "a leaky limit takes no holds, so remove the middleware's option settle or use another algorithm";
 
 /** A limit that cannot work is refused here, because in an outage a fallback would hide the cluster's refusal. */
@@ -104,13 +125,13 @@ interface Admission {
 }
 
 /** The answer to a client that has hung up before it was admitted. Only logs see it. */
-const GONE: Refusal = { status: 499, headers: {}, body: "" };
+const GONE: Refusal = { status: 499 as Refusal["status"], headers: {}, body: "", message: "", retryAfterMs: 0 };
 
 /** `gone` returns a signal that aborts when the client hangs up. */
 async function judge<Args extends [object, ...unknown[]]>(
   host: Host, describe: Describe<Args>, options: MiddlewareOptions<Args[0]>, args: Args, gone: () => AbortSignal,
 ): Promise<Refusal | Admission> {
-  if (options.skip?.(args[0]) === true) return { headers: {} }; // a promise must not exempt everything
+  if (options.skip && (await options.skip(args[0])) === true) return { headers: {} };
   const { settle, ttlMs } = options;
   const settling = settle && { settle, gone: gone() };
   const call = await describe(...args);
@@ -157,21 +178,46 @@ function watch(request: object, response: NodeResponse): { gone: AbortSignal; en
   return { gone: hangUp.signal, ended };
 }
 
-export function express<Req extends NodeRequest>(host: Host, describe: Describe<[Req]>, options: MiddlewareOptions<Req>): ExpressMiddleware<Req> {
+async function sendRefusal<Req, Res extends NodeResponse>(request: Req, response: Res, refusal: Refusal, { onRefusal }: ExpressOptions<Req, Res>): Promise<void> {
+  response.statusCode = refusal.status;
+  if (!onRefusal || refusal === GONE) {
+    for (const [name, value] of Object.entries(refusal.headers)) response.setHeader(name, value);
+    response.end(refusal.body);
+    return;
+  }
+  for (const [name, value] of sharedHeaders(refusal)) response.setHeader(name, value);
+  const result = await onRefusal(request, response, refusal);
+  if (result instanceof Response) throw new LimitdError("invalid_request", "in Express, onRefusal must send its answer with res, not return a Response");
+}
+
+async function refusalResponse<Req>(request: Req, refusal: Refusal, { onRefusal }: HandlerOptions<Req>): Promise<Response> {
+  const own = refusal === GONE ? undefined : await onRefusal?.(request, refusal);
+  if (own === undefined) return responseOf(refusal);
+  // Not instanceof, because @hono/node-server replaces the global class.
+  if (typeof own?.headers?.has !== "function") throw new LimitdError("invalid_request", "onRefusal must return a Response, or undefined for the default");
+  const response = new Response(own.body, own); // the headers of a redirect are immutable
+  for (const [name, value] of sharedHeaders(refusal)) {
+    if (!response.headers.has(name)) response.headers.set(name, value);
+  }
+  return response;
+}
+
+export function express<Req extends NodeRequest, Res extends NodeResponse>(
+  host: Host, describe: Describe<[Req]>, options: ExpressOptions<Req, Res>,
+): ExpressMiddleware<Req, Res> {
   checkSetup(options);
-  async function admits(request: Req, response: NodeResponse): Promise<boolean> {
+  async function admits(request: Req, response: Res): Promise<boolean> {
     let watched: ReturnType<typeof watch> | undefined;
     const verdict = await judge(host, describe, options, [request], () => {
       watched = watch(request, response);
       return watched.gone;
     });
     if ("ticket" in verdict) void watched?.ended.then((status) => verdict.ticket?.end(status));
-    for (const [name, value] of Object.entries(verdict.headers)) response.setHeader(name, value);
     if ("status" in verdict) {
-      response.statusCode = verdict.status;
-      response.end(verdict.body);
+      await sendRefusal(request, response, verdict, options);
       return false;
     }
+    for (const [name, value] of Object.entries(verdict.headers)) response.setHeader(name, value);
     if (response.locals) response.locals.limitd = verdict.decision;
     return true;
   }
@@ -184,11 +230,11 @@ export function express<Req extends NodeRequest>(host: Host, describe: Describe<
   };
 }
 
-export function hono<Context extends HonoContext>(host: Host, describe: Describe<[Context]>, options: MiddlewareOptions<Context>): HonoMiddleware<Context> {
+export function hono<Context extends HonoContext>(host: Host, describe: Describe<[Context]>, options: HandlerOptions<Context>): HonoMiddleware<Context> {
   checkSetup(options);
   return async (context, next) => {
     const verdict = await judge(host, describe, options, [context], () => context.req.raw.signal);
-    if ("status" in verdict) return responseOf(verdict);
+    if ("status" in verdict) return refusalResponse(context, verdict, options);
     try {
       await next();
       for (const [name, value] of Object.entries(verdict.headers)) context.header(name, value);
@@ -207,13 +253,13 @@ export function hono<Context extends HonoContext>(host: Host, describe: Describe
 }
 
 export function protect<Args extends [Request, ...unknown[]]>(
-  host: Host, describe: Describe<Args>, handler: Handler<Args>, options: MiddlewareOptions<Args[0]>,
+  host: Host, describe: Describe<Args>, handler: Handler<Args>, options: HandlerOptions<Args[0]>,
 ): (...args: Args) => Promise<Response> {
   checkSetup(options);
   return async (...args) => {
     const [request] = args;
     const verdict = await judge(host, describe, options, args, () => request.signal);
-    if ("status" in verdict) return responseOf(verdict);
+    if ("status" in verdict) return refusalResponse(request, verdict, options);
     try {
       let response = await handler(...args);
       if (response.status >= 200) { // an upgrade cannot be copied

@@ -10,9 +10,14 @@ export type HeaderValues = Record<string, string>;
 
 /** A response that refuses a request. */
 export interface Refusal {
-  status: number;
+  status: Status;
   headers: HeaderValues;
+  /** A problem document in JSON. */
   body: string;
+  /** It may be shown to the caller. */
+  message: string;
+  /** The value of the header Retry-After, or 0 if there is none. */
+  retryAfterMs: number;
 }
 
 const TITLES = {
@@ -62,7 +67,8 @@ interface Problem {
 function refuse(status: Status, error: Problem, limits: HeaderValues = {}): Refusal {
   const headers: HeaderValues = { ...limits, "Content-Type": "application/problem+json", "Cache-Control": "no-store" };
   if (error.retry_after) headers["Retry-After"] = String(error.retry_after);
-  return { status, headers, body: JSON.stringify({ title: TITLES[status], status, detail: error.message, error }) };
+  const body = JSON.stringify({ title: TITLES[status], status, detail: error.message, error });
+  return { status, headers, body, message: error.message, retryAfterMs: (error.retry_after ?? 0) * 1000 };
 }
 
 export function denial(decision: Decision, options: ResponseOptions): Refusal {
@@ -86,9 +92,12 @@ export function failure(error: LimitdError): Refusal {
 
 export const responseOf = ({ body, status, headers }: Refusal): Response => new Response(body, { status, headers });
 
+/** The headers of a refusal that also suit the application's own answer. */
+export const sharedHeaders = ({ headers }: Refusal): [string, string][] => Object.entries(headers).filter(([name]) => name !== "Content-Type");
+
 /** The response that the middleware would send for an error of this package. Any other error is thrown again. */
 export function errorResponse(error: unknown, options: ResponseOptions = {}): Response {
   if (!(error instanceof LimitdError)) throw error;
-  checkOptions(options, new Set(["retryAfterOnly", "skip", "settle", "ttlMs"])); // the middleware's options may be passed as they are
+  checkOptions(options, new Set(["retryAfterOnly", "skip", "settle", "ttlMs", "onRefusal"])); // the middleware's options may be passed as they are
   return responseOf(error instanceof DeniedError ? denial(error.decision, options) : failure(error));
 }

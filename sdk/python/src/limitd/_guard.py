@@ -5,7 +5,7 @@ import inspect
 import math
 import re
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Generic, TypedDict, TypeVar
 
@@ -21,7 +21,9 @@ from ._settle import Settle, Ticket
 from ._sync import Client
 
 R = TypeVar("R")  # the framework's request
-Limit = str | Callable[[R], Call | None]
+Describe = Callable[[R], Call | Awaitable[Call | None] | None]
+Limit = str | Describe[R]
+OnRefusal = Callable[[Any, Refusal], Any]
 Headers = dict[str, str]
 Entry = tuple[Headers | Refusal, Ticket | None]
 """The headers for an admitted request's response, with its hold under settle; or the refusal."""
@@ -42,6 +44,9 @@ class GuardOptions(TypedDict, total=False):
     """Hold the cost until the response has ended, and then ask this function of its status: "ok", "fail" or "free"."""
     ttl: float | None
     """With settle, the ttl of the hold, which is renewed while the request runs. The default is 60 s."""
+    on_refusal: OnRefusal | None
+    """Answers a request that was denied or could not be checked. It gets the request and the Refusal, and returns the
+    framework's response, or None for the problem document. The adapter adds Retry-After and the rate limit headers."""
 
 
 class Guard(Generic[R]):
@@ -57,10 +62,13 @@ class Guard(Generic[R]):
         retry_after_only: bool = False,
         settle: Settle | None = None,
         ttl: float | None = None,
+        on_refusal: OnRefusal | None = None,
     ) -> None:
         require_client(client)
         if settle is not None and (not callable(settle) or inspect.iscoroutinefunction(settle)):
             raise TypeError('settle needs a plain function from a status to "ok", "fail" or "free"')
+        if on_refusal is not None and not callable(on_refusal):
+            raise TypeError("on_refusal needs a function from the request and the refusal to a response")
         if ttl is not None and not (settle and 0.001 <= ttl < math.inf):
             raise ValueError(f"ttl is {ttl!r}; it needs settle, and at least 0.001 seconds")
         if not isinstance(proxies, int) or proxies < 0:
@@ -69,10 +77,11 @@ class Guard(Generic[R]):
             raise ValueError("name and proxies apply to a limit string; in a function, use ip_key(request, proxies)")
         self._client, self._retry_after_only = client, retry_after_only
         self._settle, self._ttl, self._settings = settle, ttl or 60, settings_of(client)
+        self._on_refusal = on_refusal
         self._log = Log()  # of its own, so that an outage does not hide a mistake in the setup
         if isinstance(limit, str):
             self._check_setup(Call(limit=limit))
-        self._describe: Callable[[R], Call | None] = (
+        self._describe: Describe[R] = (
             (lambda request: Call(f"{name or view_name(request)}:{ip_key(request, proxies)}", limit))
             if isinstance(limit, str)
             else limit
@@ -81,9 +90,28 @@ class Guard(Generic[R]):
     def require_sync(self) -> None:
         if isinstance(self._client, AsyncClient):
             raise TypeError("this view needs a limitd.Client, not an AsyncClient")
+        if inspect.iscoroutinefunction(self._describe):
+            raise TypeError(needs_plain("the limit"))
+        if inspect.iscoroutinefunction(self._on_refusal):
+            raise TypeError(needs_plain("on_refusal"))
+
+    def own_answer(self, request: R, refusal: Refusal) -> Any:
+        """The application's response to a refusal, or None for the default."""
+        answer = self._on_refusal(request, refusal) if self._on_refusal else None
+        if inspect.isawaitable(answer):
+            discard(answer)
+            raise TypeError(needs_plain("on_refusal"))
+        return answer
+
+    async def own_answer_async(self, request: R, refusal: Refusal) -> Any:
+        answer = self._on_refusal(request, refusal) if self._on_refusal else None
+        return await answer if inspect.isawaitable(answer) else answer
 
     def enter(self, request: R) -> Entry:
         call = self._describe(request)
+        if inspect.isawaitable(call):
+            discard(call)
+            return self.refuse(SetupError(needs_plain("the limit"))), None
         if call is None:
             return {}, None
         try:
@@ -98,7 +126,8 @@ class Guard(Generic[R]):
         return self._answer(call, decision), ticket
 
     async def enter_async(self, request: R) -> Entry:
-        call = self._describe(request)
+        described = self._describe(request)
+        call = await described if inspect.isawaitable(described) else described
         if call is None:
             return {}, None
         try:
@@ -172,6 +201,16 @@ class Guard(Generic[R]):
         else:
             interval = refill_interval(call.limit)
         return limit_headers(decision, until_more(decision, interval))
+
+
+def needs_plain(what: str) -> str:
+    return f"{what} must be a plain function here; only FastAPI, ASGI and Django's async views await one"
+
+
+def discard(pending: Awaitable[Any]) -> None:
+    """Spares the log a warning that a coroutine was never awaited."""
+    if inspect.iscoroutine(pending):
+        pending.close()
 
 
 @contextmanager

@@ -23,6 +23,16 @@ class Refusal:
     body: bytes
     message: str
 
+    @property
+    def retry_after(self) -> int:
+        """The seconds in the header Retry-After, or 0 if there is none."""
+        return int(self.headers.get("Retry-After", 0))
+
+
+def shared_headers(refusal: Refusal) -> dict[str, str]:
+    """The headers of a refusal that also suit the application's own answer."""
+    return {name: value for name, value in refusal.headers.items() if name != "Content-Type"}
+
 
 def refusal(cause: Decision | Error, *, retry_after_only: bool = False) -> Refusal:
     """The response to a denial or an error. retry_after_only hides limits and rule names, as a policy can."""

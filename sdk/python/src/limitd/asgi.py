@@ -33,10 +33,23 @@ def _encode(headers: Headers) -> list[tuple[bytes, bytes]]:
     return [(name.lower().encode(), value.encode()) for name, value in headers.items()]
 
 
+def _adding(headers: Headers, send: Send) -> Send:
+    async def send_with_headers(message: Message) -> None:
+        if message["type"] == "http.response.start":
+            own = list(message.get("headers", []))
+            names = {name.lower() for name, _ in own}  # a route's own limit says more
+            message = {**message, "headers": own + [h for h in _encode(headers) if h[0] not in names]}
+        await send(message)
+
+    return send_with_headers
+
+
 class RateLimitMiddleware:
     """Limits HTTP requests and WebSocket handshakes.
 
     limit applies to each address, or is a function from the scope to a Call, or to None for no limit.
+    on_refusal gets the scope, and returns an ASGI application such as Starlette's HTMLResponse; a refused WebSocket is
+    closed without it. Both functions may be async.
     """
 
     def __init__(
@@ -48,23 +61,20 @@ class RateLimitMiddleware:
         if scope["type"] not in ("http", "websocket"):
             return await self._app(scope, receive, send)
         result, ticket = await self._guard.enter_async(scope)
-        if not isinstance(result, _http.Refusal):
-
-            async def send_with_headers(message: Message) -> None:
-                if message["type"] == "http.response.start":
-                    own = list(message.get("headers", []))
-                    names = {name.lower() for name, _ in own}  # a route's own limit says more
-                    message = {**message, "headers": own + [h for h in _encode(result) if h[0] not in names]}
-                await send(message)
-
-            if ticket:
-                ticket.attach(scope)
-                await Watch(scope, receive, send_with_headers, [ticket]).run(self._app)
-            else:
-                await self._app(scope, receive, send_with_headers)
-        elif scope["type"] == "websocket":
-            await send({"type": "websocket.close"})
+        if isinstance(result, _http.Refusal):
+            await self._refuse(result, scope, receive, send)
+        elif ticket:
+            ticket.attach(scope)
+            await Watch(scope, receive, _adding(result, send), [ticket]).run(self._app)
         else:
-            headers = _encode(result.headers | {"Content-Length": str(len(result.body))})
-            await send({"type": "http.response.start", "status": result.status, "headers": headers})
-            await send({"type": "http.response.body", "body": result.body})
+            await self._app(scope, receive, _adding(result, send))
+
+    async def _refuse(self, refusal: _http.Refusal, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "websocket":
+            return await send({"type": "websocket.close"})
+        own: App | None = await self._guard.own_answer_async(scope, refusal)
+        if own is not None:
+            return await own(scope, receive, _adding(_http.shared_headers(refusal), send))
+        headers = _encode(refusal.headers | {"Content-Length": str(len(refusal.body))})
+        await send({"type": "http.response.start", "status": refusal.status, "headers": headers})
+        await send({"type": "http.response.body", "body": refusal.body})

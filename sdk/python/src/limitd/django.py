@@ -57,7 +57,9 @@ def _view_name(request: HttpRequest) -> str:
     return str(request.resolver_match.view_name) if request.resolver_match else "http"
 
 
-def _refuse(refusal: _http.Refusal) -> HttpResponse:
+def _refuse(refusal: _http.Refusal, own: HttpResponse | None) -> HttpResponse:
+    if own is not None:
+        return _add(_http.shared_headers(refusal), own)
     return HttpResponse(refusal.body, status=refusal.status, headers=refusal.headers)
 
 
@@ -73,6 +75,7 @@ def rate_limit(
     """Decorates a view function, or the result of as_view(). An AsyncClient needs an async view.
 
     limit applies to each address, or is a function from the request to a Call, or to None for no limit.
+    That function and on_refusal may be async if the view is.
     """
     guard = Guard(client, limit, ip_key, _view_name, **options)
 
@@ -80,7 +83,7 @@ def rate_limit(
         async def limited_async(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
             result, ticket = await guard.enter_async(request)
             if isinstance(result, _http.Refusal):
-                return _refuse(result)
+                return _refuse(result, await guard.own_answer_async(request, result))
             if not ticket:
                 return _add(result, await view(request, *args, **kwargs))
             ticket.attach(request.META, getattr(request, "scope", None))
@@ -96,7 +99,7 @@ def rate_limit(
         def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> HttpResponse:
             result, ticket = guard.enter(request)
             if isinstance(result, _http.Refusal):
-                return _refuse(result)
+                return _refuse(result, guard.own_answer(request, result))
             if not ticket:
                 return _add(result, view(request, *args, **kwargs))
             ticket.attach(request.META, getattr(request, "scope", None))

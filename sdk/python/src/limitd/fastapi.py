@@ -10,7 +10,7 @@ from ._asgi_watch import TICKETS, App, Receive, Scope, Send, Watch
 from ._async import AsyncClient
 from ._errors import Error, SetupError
 from ._guard import Guard, GuardOptions, Limit
-from ._http import Refusal, refusal
+from ._http import Refusal, refusal, shared_headers
 from ._settle import HOLD
 from ._sync import Client
 
@@ -20,6 +20,14 @@ __all__ = ["handle_errors", "hold_of", "ip_key", "rate_limit", "remote_ip"]
 class _Refused(HTTPException):
     def __init__(self, response: Refusal) -> None:
         super().__init__(response.status, response.message, response.headers)
+        self.response = response
+
+
+class _Answered(Exception):
+    """Carries the response of on_refusal. It is no HTTPException, which a handler for its status would take."""
+
+    def __init__(self, response: Response) -> None:
+        super().__init__("on_refusal needs limitd.fastapi.handle_errors(app)")
         self.response = response
 
 
@@ -56,20 +64,32 @@ def _view_name(request: Request) -> str:
     return f"{view.__module__}.{getattr(view, '__qualname__', type(view).__name__)}"
 
 
+def _refusing(refusal: Refusal, own: object) -> Exception:
+    """The exception with which the dependency ends the request."""
+    if own is None:
+        return _Refused(refusal)
+    if not isinstance(own, Response):
+        return TypeError(f"on_refusal returned {own!r:.64}; return a Response, or None for the default")
+    for name, value in shared_headers(refusal).items():
+        own.headers.setdefault(name, value)
+    return _Answered(own)
+
+
 def rate_limit(client: Client | AsyncClient, limit: Limit[Request], **options: Unpack[GuardOptions]) -> Any:
     """An entry for the dependencies of a route, router or application.
 
     limit applies to each address, or is a function from the request to a Call, or to None for no limit.
-    settle needs handle_errors(app).
+    That function and on_refusal may be async. settle and on_refusal need handle_errors(app).
     """
     guard = Guard(client, limit, ip_key, _view_name, **options)
 
     async def dependency(request: Request, response: Response) -> None:
-        if options.get("settle") and TICKETS not in request.scope:
-            raise _Refused(guard.refuse(SetupError("settle needs limitd.fastapi.handle_errors(app)")))
+        for option in "settle", "on_refusal":
+            if options.get(option) and TICKETS not in request.scope:
+                raise _Refused(guard.refuse(SetupError(f"{option} needs limitd.fastapi.handle_errors(app)")))
         result, ticket = await guard.enter_async(request)
         if isinstance(result, Refusal):
-            raise _Refused(result)
+            raise _refusing(result, await guard.own_answer_async(request, result))
         if ticket:
             ticket.attach(request.scope)
             request.scope[TICKETS].append(ticket)
@@ -88,6 +108,10 @@ def handle_errors(app: FastAPI, *, retry_after_only: bool = False) -> None:
         response = error.response if isinstance(error, _Refused) else refusal(error, retry_after_only=retry_after_only)
         return Response(response.body, response.status, response.headers)
 
+    async def pass_on(_: Request, answered: Any) -> Any:
+        return answered.response
+
+    app.add_exception_handler(_Answered, pass_on)
     app.add_exception_handler(_Refused, respond)
     app.add_exception_handler(Error, respond)
     with suppress(RuntimeError):  # the application has started; a dependency with settle says what is missing

@@ -3,9 +3,10 @@
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import wraps
-from typing import Any, Unpack
+from typing import Any, NoReturn, Unpack
 
 import flask
+from werkzeug.exceptions import HTTPException
 from werkzeug.wsgi import ClosingIterator
 
 from . import _http
@@ -14,7 +15,7 @@ from ._hold import is_cancellation
 from ._settle import HOLD, Body, Ticket, has_body, status_unless_gone
 from ._sync import Client
 
-__all__ = ["hold_of", "ip_key", "rate_limit", "remote_ip"]
+__all__ = ["hold_of", "ip_key", "raise_refusal", "rate_limit", "remote_ip"]
 
 _TICKETS = "limitd.tickets"  # in the environ: those whose views have ended
 
@@ -32,6 +33,28 @@ def ip_key(request: flask.Request, proxies: int = 0) -> str:
 def hold_of(request: flask.Request) -> Any:
     """The hold that settle has taken for the request, to report its cost or outcome. None if it is exempt."""
     return request.environ.get(HOLD)
+
+
+def raise_refusal(request: flask.Request, refusal: _http.Refusal) -> NoReturn:
+    """Pass this as on_refusal to let the application's errorhandler answer, such as errorhandler(429)."""
+    if refusal.status in flask.current_app.aborter.mapping:
+        flask.abort(refusal.status, description=refusal.message)
+    error = HTTPException(refusal.message)  # Werkzeug has no class for 402
+    error.code = refusal.status
+    raise error
+
+
+def _refuse(guard: Guard[flask.Request], refusal: _http.Refusal) -> flask.Response:
+    @flask.after_this_request  # so that the response of an error handler gets them too
+    def add_headers(response: flask.Response) -> flask.Response:
+        for name, value in _http.shared_headers(refusal).items():
+            response.headers.setdefault(name, value)
+        return response
+
+    answer = guard.own_answer(flask.request, refusal)
+    if answer is None:
+        return flask.Response(refusal.body, refusal.status, refusal.headers)
+    return flask.make_response(answer)
 
 
 def _on_response(_: object, response: flask.Response, **__: object) -> None:
@@ -84,7 +107,7 @@ def rate_limit(
         def limited(*args: Any, **kwargs: Any) -> flask.Response:
             result, ticket = guard.enter(flask.request)
             if isinstance(result, _http.Refusal):
-                return flask.Response(result.body, result.status, result.headers)
+                return _refuse(guard, result)
             with _holding(ticket) if ticket else nullcontext():
                 response = flask.make_response(flask.current_app.ensure_sync(view)(*args, **kwargs))
             for name, value in result.items():
