@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,6 +41,11 @@ func TestSDKNode(t *testing.T) {
 			toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "node", "dist/"+name+".test.js")
 		})
 	}
+	t.Run("refusals", func(t *testing.T) {
+		t.Parallel()
+		checkout, _ := filepath.Abs("..")
+		toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "CHECKOUT="+checkout, "node", "dist/refusals.test.js")
+	})
 	t.Run("provider", func(t *testing.T) {
 		t.Parallel()
 		testWorkersShareAProvider(t, dir)

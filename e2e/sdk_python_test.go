@@ -97,13 +97,19 @@ policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user
 		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp, "CHECKOUT=" + checkout, "LIMITD_BIN=" + tools.limitd}, "-m", "unittest", "test_web")
 	})
 	pytest := func(t *testing.T, tests ...string) {
-		env := []string{"LIMITD_BIN=" + tools.limitd, "PYTHONDONTWRITEBYTECODE=1"}
+		checkout, _ := filepath.Abs("..")
+		env := []string{"LIMITD_BIN=" + tools.limitd, "CHECKOUT=" + checkout, "PYTHONDONTWRITEBYTECODE=1"}
 		runPython(t, current, dir, env, append([]string{"-m", "pytest", "-q", "-p", "no:cacheprovider"}, tests...)...)
 	}
 	start("settle", func(t *testing.T) { pytest(t, "test_settle.py") })
 	start("calls", func(t *testing.T) { pytest(t, "test_calls.py", "test_httpx.py", "test_lost.py") })
 	start("accounts", func(t *testing.T) {
 		example, _ := filepath.Abs("../examples/python/accounts")
+		pytest(t, example)
+	})
+	start("refusals", func(t *testing.T) { pytest(t, "test_refusals.py", "test_recipes.py") })
+	start("django-login", func(t *testing.T) {
+		example, _ := filepath.Abs("../examples/python/django_login")
 		pytest(t, example)
 	})
 	start("streams", func(t *testing.T) {

@@ -3,8 +3,8 @@
 //   npm install && npm run build && node dist/login.js
 //   curl -i 127.0.0.1:3000/login -d user=ann -d password=wrong
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
-import express, { type Request, type RequestHandler } from "express";
-import { clientIp, Limitd } from "limitd";
+import express, { type Request, type RequestHandler, type Response } from "express";
+import { clientIp, holdOf, Limitd } from "limitd";
 
 const limitd = new Limitd({ addrs: ["127.0.0.1:6381", "127.0.0.1:6382", "127.0.0.1:6383"] });
 
@@ -27,10 +27,11 @@ const validForm: RequestHandler = (req, res, next) => {
   else res.status(400).send("Enter a user and a password.");
 };
 
-// Each attempt is held until its response has ended, so parallel guesses get no extra tries. A hang-up is a failure.
+// Each attempt is held until its response has ended, so parallel guesses get no extra tries.
+// It is a failure unless the handler reports a success, whatever the status.
 const countFailures = limitd.express(
   (req: Request) => ({ policy: "login", attributes: { user: req.body.user, ip: clientIp(req), device: deviceOf(req.body.user, req.get("Cookie")) } }),
-  { settle: (status) => (status === 200 ? "ok" : "fail") },
+  { settle: () => "fail", onRefusal: (_req, res: Response, refusal) => res.send(`<p>Cannot log in: ${refusal.message}.</p>`) },
 );
 
 const app = express();
@@ -41,6 +42,7 @@ app.post("/login", express.urlencoded(), validForm, countFailures, (req, res, ne
   const { user, password } = req.body;
   passwordMatches(user, password).then((ok) => {
     if (!ok) return res.status(401).send("Wrong user or password.");
+    holdOf(req)?.report({ outcome: "ok" });
     res.cookie("device", deviceToken(user), { httpOnly: true, sameSite: "strict", secure: req.secure, maxAge: 365 * 86_400_000 });
     return res.send("Welcome.");
   }, next);

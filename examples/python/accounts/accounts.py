@@ -15,7 +15,7 @@ import os
 from flask import Flask, Request, abort, request, session
 
 import limitd
-from limitd.flask import rate_limit
+from limitd.flask import hold_of, rate_limit
 
 PASSWORDS = {"ann": "correct horse"}  # a real application stores hashes
 
@@ -34,11 +34,12 @@ def create_app(limits: limitd.Client | None = None) -> Flask:
     app.secret_key = os.urandom(32)
 
     @app.post("/login")
-    @rate_limit(limits, attempt, settle=lambda status: "ok" if status == 200 else "fail")
+    @rate_limit(limits, attempt, settle=lambda _: "fail")  # unless the view reports a success
     def login() -> str:
         user, password = request.form["user"], request.form["password"]
         if user not in PASSWORDS or not hmac.compare_digest(password.encode(), PASSWORDS[user].encode()):
             abort(401)
+        hold_of(request).report(ok=True)
         session["user"] = user
         return "welcome\n"
 
