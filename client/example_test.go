@@ -81,21 +81,21 @@ func ExampleClient_Middleware() {
 }
 
 func ExampleSettlement() {
-	login := limits.Middleware(client.ByIP("login", "log:5/15m", 0), client.MiddlewareOptions{
+	signups := limits.Middleware(client.ByIP("signup", "log:3/1d", 0), client.MiddlewareOptions{
 		Settle: func(status int) client.Settlement {
-			if status == http.StatusOK {
+			if status == http.StatusUnprocessableEntity {
 				return client.SettleFree
 			}
-			return client.SettleFail
+			return client.SettleOK
 		},
 	})
 
-	for _, status := range []int{401, 401, 401, 401, 200, 200, 401, 200} {
+	for _, status := range []int{201, 422, 422, 201, 201, 201} {
 		w := httptest.NewRecorder()
-		login(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })).ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
+		signups(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })).ServeHTTP(w, httptest.NewRequest("POST", "/", nil))
 		fmt.Print(w.Code, " ")
 	}
-	// Output: 401 401 401 401 200 200 401 429
+	// Output: 201 422 422 201 201 429
 }
 
 func ExampleClient_Stats() {
