@@ -63,7 +63,7 @@ type sdkStep struct {
 	During, Meanwhile          []sdkStep
 	Times                      int
 	Left, Used, Command        []any
-	Provider                   [][]int
+	Provider                   [][]any
 	Fault, Text, Until, Driver string
 	Seen                       *struct {
 		Text     string
@@ -260,8 +260,8 @@ func (r *scenarioRun) used(t *testing.T, policy, user, want any) error {
 	return nil
 }
 
-// scriptedProvider gives each answer once: a status, and optionally Retry-After.
-func scriptedProvider(t *testing.T, answers [][]int) (url string, stop func()) {
+// scriptedProvider gives each answer once: a status, and optionally Retry-After or an object of headers.
+func scriptedProvider(t *testing.T, answers [][]any) (url string, stop func()) {
 	var mu sync.Mutex
 	var resume time.Time
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -271,11 +271,18 @@ func scriptedProvider(t *testing.T, answers [][]int) (url string, stop func()) {
 			t.Error("the provider got a request too many, or one during its pause")
 			return
 		}
-		if len(answers[0]) > 1 {
-			w.Header().Set("Retry-After", fmt.Sprint(answers[0][1]))
-			resume = time.Now().Add(time.Duration(answers[0][1]) * time.Second)
+		switch last := answers[0][len(answers[0])-1].(type) {
+		case map[string]any:
+			for name, value := range last {
+				w.Header().Set(name, fmt.Sprint(value))
+			}
+		case float64:
+			if len(answers[0]) > 1 {
+				w.Header().Set("Retry-After", fmt.Sprint(last))
+				resume = time.Now().Add(time.Duration(last) * time.Second)
+			}
 		}
-		w.WriteHeader(answers[0][0])
+		w.WriteHeader(int(answers[0][0].(float64)))
 		answers = answers[1:]
 	}))
 	return server.URL, func() {
