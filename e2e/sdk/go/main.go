@@ -46,7 +46,7 @@ type call struct {
 	Refund                       bool
 	Settle                       map[int]client.Settlement
 	Status                       int
-	Outcome                      string
+	Outcome, Refusal             string
 	further
 }
 
@@ -293,7 +293,19 @@ func (c *call) middlewareOptions() (o client.MiddlewareOptions) {
 			return c.Settle[status]
 		}
 	}
+	if c.Refusal != "" {
+		o.OnRefusal = c.refuse
+	}
 	return o
+}
+
+func (c *call) refuse(w http.ResponseWriter, _ *http.Request, refusal client.Refusal) {
+	if c.Refusal == "raise" {
+		panic(errRaised)
+	}
+	w.Header().Set("Content-Type", "text/html")
+	w.WriteHeader(refusal.Status)
+	io.WriteString(w, "refused")
 }
 
 // ServeHTTP is the handler behind the middleware.
@@ -352,6 +364,11 @@ func main() {
 			}
 			return c.request()
 		}, c.middlewareOptions())
+		defer func() { // a panic of OnRefusal
+			if recover() != nil {
+				w.WriteHeader(http.StatusInternalServerError)
+			}
+		}()
 		limited(&c).ServeHTTP(w, r)
 	})
 	log.Fatal(http.ListenAndServe("127.0.0.1:"+os.Getenv("PORT"), nil))

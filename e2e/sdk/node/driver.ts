@@ -9,7 +9,7 @@ import { getRequestListener, type HttpBindings } from "@hono/node-server";
 import express, { type ErrorRequestHandler } from "express";
 import { type Context, Hono } from "hono";
 import { type Attributes, type Decision, DeniedError, type Hold, type HoldCall, HoldLostError } from "limitd";
-import { holdOf, ipKey, type Limit, Limitd, LimitdError, LocalLimit, type MiddlewareOptions, UnavailableError } from "limitd";
+import { holdOf, ipKey, type Limit, Limitd, LimitdError, LocalLimit, type MiddlewareOptions, type Refusal, UnavailableError } from "limitd";
 
 interface Settings {
   name: string;
@@ -53,6 +53,8 @@ interface Step {
   settle?: Record<string, "ok" | "fail" | "free">;
   outcome?: "ok" | "fail";
   status?: number;
+  refusal?: "page" | "raise";
+  async?: boolean;
 }
 
 interface FurtherStep extends Step {
@@ -245,6 +247,18 @@ function optionsOf({ settle, ttl_ms: ttlMs }: Step): MiddlewareOptions<unknown> 
   return settle ? { ttlMs, settle: (status) => settle[status] ?? assert.fail(`no entry for ${status}`) } : {};
 }
 
+const described = (step: Step, call: HoldCall) => (step.async ? sleep(1, call) : call);
+
+function page(step: Step): string {
+  if (step.refusal === "raise") throw raised;
+  return "refused";
+}
+
+function fetchOptionsOf(step: Step) {
+  const onRefusal = (_request: unknown, { status }: Refusal) => new Response(page(step), { status, headers: { "Content-Type": "text/html" } });
+  return { ...optionsOf(step), onRefusal: step.refusal && onRefusal };
+}
+
 /** The handler behind the middleware. It returns the status. */
 async function handle(step: Step, hold: Hold | undefined): Promise<number> {
   await prepare(step, hold);
@@ -256,14 +270,14 @@ async function handle(step: Step, hold: Hold | undefined): Promise<number> {
 
 const hono = new Hono<Env>().onError((_error, context) => context.text("", 500)).get("/app", (context, next) => {
   const step = stepOf(context.req.header("X-Call"));
-  const describe = (c: Context<Env>) => callOf(step, (n) => ipKey(c.req.raw, n));
-  return clientOf(step).hono(describe, optionsOf(step))(context, next);
+  const describe = (c: Context<Env>) => described(step, callOf(step, (n) => ipKey(c.req.raw, n)));
+  return clientOf(step).hono(describe, fetchOptionsOf(step))(context, next);
 }, async (context) => new Response("ok", { status: await handle(stepOf(context.req.header("X-Call")), holdOf(context)) }));
 
 const plain = getRequestListener((request, env) => {
   const step = stepOf(request.headers.get("X-Call"));
-  const describe = (r: Request) => callOf(step, (n) => ipKey(r, n, env.incoming.socket.remoteAddress));
-  return clientOf(step).protect(describe, async () => new Response("ok", { status: await handle(step, holdOf(request)) }), optionsOf(step))(request);
+  const describe = (r: Request) => described(step, callOf(step, (n) => ipKey(r, n, env.incoming.socket.remoteAddress)));
+  return clientOf(step).protect(describe, async () => new Response("ok", { status: await handle(step, holdOf(request)) }), fetchOptionsOf(step))(request);
 });
 
 const app = express();
@@ -285,7 +299,8 @@ app.post("/close", express.json(), (req, res, next) => {
 if (process.argv[2] === "express") {
   app.get("/app", (req, res, next) => {
     const step = stepOf(req.get("X-Call"));
-    clientOf(step).express((r) => callOf(step, (n) => ipKey(r, n)), optionsOf(step))(req, res, next);
+    const options = { ...optionsOf(step), onRefusal: step.refusal && (() => res.send(page(step))) };
+    clientOf(step).express((r) => described(step, callOf(step, (n) => ipKey(r, n))), options)(req, res, next);
   }, (req, res, next) => {
     handle(stepOf(req.get("X-Call")), holdOf(req)).then((status) => res.status(status).send("ok"), next);
   });

@@ -81,6 +81,15 @@ def options(call: JSON) -> JSON:
     return {"settle": lambda status: call["settle"][str(status)], "ttl": ttl} if "settle" in call else {}
 
 
+def on_refusal(call: JSON, html: Callable[[str, int], Any]) -> JSON:
+    def respond(_: Any, refusal: limitd.Refusal) -> Any:
+        if call["refusal"] == "raise":
+            raise Raised
+        return html("refused", refusal.status)
+
+    return {"on_refusal": respond} if "refusal" in call else {}
+
+
 def method(limits: Any, call: JSON) -> Any:
     take = "check" if "policy" in call else "take_all" if "limits" in call else "take"
     return getattr(limits, take if call["op"] == "take" else call["op"])
@@ -266,7 +275,8 @@ def serve_sync() -> None:
     @app.get("/app")
     def limited() -> flask.Response:
         call = json.loads(flask.request.headers["X-Call"])
-        limit = rate_limit(client(limitd.Client, call), describe(call, ip_key), **options(call))
+        given = options(call) | on_refusal(call, flask.Response)
+        limit = rate_limit(client(limitd.Client, call), describe(call, ip_key), **given)
         return limit(lambda: ("ok", handle(call, hold_of(flask.request))))()
 
     app.register_error_handler(Raised, lambda _: ("raised", 500))
@@ -279,7 +289,7 @@ def serve_asyncio() -> None:
     import anyio
     import uvicorn
     from starlette.requests import Request
-    from starlette.responses import JSONResponse, Response
+    from starlette.responses import HTMLResponse, JSONResponse, Response
 
     from limitd.asgi import RateLimitMiddleware, hold_of, ip_key
 
@@ -362,9 +372,12 @@ def serve_asyncio() -> None:
                 status = await asyncio.wrap_future(gates.submit(handle, call, hold_of(scope)))
                 await Response("ok", status)(scope, receive, send)
 
-            respond = RateLimitMiddleware(
-                handler, client(limitd.AsyncClient, call), describe(call, ip_key), **options(call)
-            )
+            async def describe_later(scope: Any) -> limitd.Call:
+                return describe(call, ip_key)(scope)
+
+            limit = describe_later if call.get("async") else describe(call, ip_key)
+            given = options(call) | on_refusal(call, HTMLResponse)
+            respond = RateLimitMiddleware(handler, client(limitd.AsyncClient, call), limit, **given)
         try:
             await respond(scope, receive, send)
         except Raised:
