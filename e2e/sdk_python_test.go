@@ -89,7 +89,8 @@ func TestSDKPython(t *testing.T) {
 	start("web", func(t *testing.T) {
 		nd := startPatientCluster(t, 1).leader()
 		policy := `policy.api.rule = [{ name = "minute", by = "user", limits = "100/min" }]
-policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user", limits = "log:1/1h" }] }`
+policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user", limits = "log:1/1h" }] }
+` + readText(t, "../examples/policies/18-edge-chat.toml")
 		if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
 			t.Fatal(err)
 		}

@@ -142,7 +142,7 @@ class Examples(unittest.TestCase):
     def test_manual(self) -> None:
         text = (CHECKOUT / "docs/python.md").read_text() + (CHECKOUT / "sdk/python/README.md").read_text()
         blocks = re.findall(r"```python\n(.*?)```", re.sub(r"127.0.0.1:6381,[^\"]*", ADDR, text), re.DOTALL)
-        self.assertEqual(len(blocks), 11)
+        self.assertEqual(len(blocks), 10)
         for block in blocks:
             names: dict[str, Any] = {"__name__": "manual", "limits": limits}
             with contextlib.redirect_stdout(io.StringIO()) as out:
