@@ -85,7 +85,7 @@ func checkChartCluster(cmd *cobra.Command, plan rollout.Plan) error {
 	defer cancel()
 	if err := checkChartLogin(ctx, plan.Installed); err != nil {
 		return fmt.Errorf("a pod is running, but the check cannot ask it: %w\n"+
-			"To change the password or tlsSecret, follow \"Secrets and TLS\" in docs/kubernetes.md", err)
+			"To change the password or tlsSecret, follow docs/kubernetes-secrets.md", err)
 	}
 	members, unasked := chartMembers(ctx, plan.Installed)
 	if err := plan.Check(members); err != nil {

@@ -1,4 +1,4 @@
-// Package kubernetes tests the Helm chart and docs/kubernetes.md on real Kubernetes, with the build
+// Package kubernetes tests the Helm chart and its guides on real Kubernetes, with the build
 // tag kubernetes. It needs root, Debian 12, micromamba, Git history and cgroup v1.
 //
 // The test binary runs in three roles:

@@ -11,13 +11,20 @@ import (
 	"sync"
 )
 
-// block is a fenced block of docs/kubernetes.md.
+// block is a fenced block of docs/kubernetes*.md.
 type block struct{ section, language, text string }
 
 var guide = sync.OnceValues(func() (blocks []block, err error) {
-	page, err := os.ReadFile("../../docs/kubernetes.md")
+	var pages string
+	for _, name := range []string{"kubernetes.md", "kubernetes-secrets.md", "kubernetes-volumes.md"} {
+		page, err := os.ReadFile("../../docs/" + name)
+		if err != nil {
+			return nil, err
+		}
+		pages += string(page)
+	}
 	fenced := regexp.MustCompile("(?ms)^```(\\w*)\n(.*?)^```$")
-	for _, section := range regexp.MustCompile(`(?m)^##+ `).Split(string(page), -1) {
+	for _, section := range regexp.MustCompile(`(?m)^##+ `).Split(pages, -1) {
 		title, _, _ := strings.Cut(section, "\n")
 		for _, m := range fenced.FindAllStringSubmatch(section, -1) {
 			blocks = append(blocks, block{title, m[1], m[2]})
@@ -25,11 +32,11 @@ var guide = sync.OnceValues(func() (blocks []block, err error) {
 		// The tests have no Docker engine or registry. Other commands must not hide from them.
 		for _, line := range regexp.MustCompile(`(?m)^    \S.*`).FindAllString(fenced.ReplaceAllString(section, ""), -1) {
 			if !strings.HasPrefix(line, "    docker ") {
-				return nil, fmt.Errorf("docs/kubernetes.md has a command outside a fenced block: %s", line)
+				return nil, fmt.Errorf("docs/kubernetes*.md has a command outside a fenced block: %s", line)
 			}
 		}
 	}
-	return blocks, err
+	return blocks, nil
 })
 
 var usedBlocks sync.Map
@@ -57,7 +64,7 @@ func guideText(section, language string, words ...string) (string, error) {
 		}
 	}
 	if len(found) != 1 {
-		return "", fmt.Errorf("docs/kubernetes.md has %d %s blocks with %q under %q", len(found), language, words, section)
+		return "", fmt.Errorf("docs/kubernetes*.md has %d %s blocks with %q under %q", len(found), language, words, section)
 	}
 	return found[0].text, nil
 }
@@ -70,7 +77,7 @@ func reportUnusedCommands() (code int) {
 	blocks, _ := guide()
 	for _, b := range blocks {
 		if _, used := usedBlocks.Load(b); !used {
-			fmt.Printf("FAIL: no test ran this block of docs/kubernetes.md, under %q:\n%s", b.section, b.text)
+			fmt.Printf("FAIL: no test ran this block of docs/kubernetes*.md, under %q:\n%s", b.section, b.text)
 			code = 1
 		}
 	}

@@ -32,7 +32,7 @@ func TestTLS(t *testing.T) {
 	trust.ServerName = "limitd." + ns.name + ".svc"
 	issue := func(validity time.Duration) *testcert.Cert {
 		cert := ca.Issue("tls", time.Now().Add(validity), trust.ServerName, "*.limitd-peers."+ns.name+".svc.cluster.local")
-		ns.follow("Secrets and TLS", "create secret")
+		ns.follow("Client TLS", "create secret")
 		return cert
 	}
 	issue(time.Hour)
@@ -77,7 +77,7 @@ func TestChangedLogin(t *testing.T) {
 		ns.sh(`kubectl patch secret limitd --patch '{"stringData": {"password": "` + password + `"}}'`)
 	}
 	replace("unknown-to-the-pods")
-	ns.refused(upgrade+restartPods, "WRONGPASS", "Secrets and TLS", skipCheck)
+	ns.refused(upgrade+restartPods, "WRONGPASS", "kubernetes-secrets.md", skipCheck)
 	ns.refused(ns.rollBack("1"), "WRONGPASS", skipHooks)
 	ns.sh("helm rollback limitd 1 --no-hooks")
 	replace(old)
@@ -108,9 +108,9 @@ func TestChangedLogin(t *testing.T) {
 	load.check("rollback across a change of the keys", maxGap)
 
 	testcert.NewCA(ns.dir, "ca").Issue("tls", time.Now().Add(time.Hour), "*.limitd-peers."+ns.name+".svc.cluster.local")
-	ns.follow("Secrets and TLS", "create secret")
+	ns.follow("Client TLS", "create secret")
 	ns.refused(upgrade+" --set tlsSecret=limitd-tls", "does not use TLS", skipCheck)
-	ns.want(ns.follow("Secrets and TLS", "upgradeCheck"), "the cluster can take this upgrade")
+	ns.want(ns.follow("Client TLS", "upgradeCheck"), "the cluster can take this upgrade")
 }
 
 // checkPorts calls the Service's other ports.

@@ -44,7 +44,7 @@ service:
   type: ClusterIP
   annotations: {}
 
-# To change the size of an installed release, see docs/kubernetes.md.
+# To change the size of an installed release, see docs/kubernetes-volumes.md.
 storage:
   size: 10Gi
   className: ""
@@ -91,12 +91,12 @@ jobResources:
   requests: {cpu: 100m, memory: 128Mi}
   limits: {memory: 512Mi}
 
-# The pod for a restore or recovery, which only helm template renders. See docs/kubernetes.md.
+# The pod for a restore or recovery, which only helm template renders. See docs/kubernetes-volumes.md.
 idle:
   volume: "" # scratch: a temporary one; new: a new claim for the first pod; or the name of a pod's claim
   backups: false # mounts backup.existingClaim
 
-# Scheduled backups. See docs/kubernetes.md.
+# Scheduled backups. See docs/kubernetes-volumes.md.
 backup:
   enabled: false
   existingClaim: "" # a PersistentVolumeClaim with space for keep + 1 backups

@@ -6,7 +6,7 @@ helm rollback would bring it back.
 {{- $name := include "limitd.name" . }}
 {{- $volume := .Values.idle.volume }}
 {{- if include "limitd.online" . }}
-{{- fail "idle.volume is only for helm template: see \"Restore\" in docs/kubernetes.md" }}
+{{- fail "idle.volume is only for helm template: see \"Restore\" in docs/kubernetes-volumes.md" }}
 {{- end }}
 {{- if not (regexMatch (printf "^(scratch|new|data-%s-[0-9])$" $name) $volume) }}
 {{- fail (printf "idle.volume is %q: expected scratch, new, or a claim such as data-%s-0" $volume $name) }}

@@ -5,7 +5,7 @@
 {{- $installed := include "limitd.bytes" $size }}
 {{- $wanted := include "limitd.bytes" $.Values.storage.size }}
 {{- if and $installed $wanted (ne $installed $wanted) }}
-{{- fail (printf "storage.size is %s, but the StatefulSet has %s and cannot change it: follow \"Grow the volumes\" in docs/kubernetes.md, or set storage.size=%s" $.Values.storage.size $size $size) }}
+{{- fail (printf "storage.size is %s, but the StatefulSet has %s and cannot change it: follow \"Grow the volumes\" in docs/kubernetes-volumes.md, or set storage.size=%s" $.Values.storage.size $size $size) }}
 {{- end }}
 {{- end }}
 {{- /* After an uninstall, only the volumes show that the cluster has more members. */}}
