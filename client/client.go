@@ -256,7 +256,12 @@ func (c *Client) attempt(ctx context.Context, deadline time.Time, node uint32, a
 		defer cancel()
 	}
 	name, cmd := newCommand(try, args)
-	if !c.nodes[node].runAlone(try, with, func() { p.Process(try, cmd) }) {
+	send := func() bool {
+		p.Process(try, cmd)
+		return name.written
+	}
+	if !c.nodes[node].runAlone(try, with, send) {
+		cmd.SetErr(nil) // of a lane that could not be opened
 		g.run(try, cmd, with)
 	}
 	reply, err = c.result(p.Client, cmd)

@@ -173,8 +173,8 @@ func (r report) over(earlier report) report {
 	return report{r.costs, cmp.Or(r.outcome, earlier.outcome)}
 }
 
-// ended reports whether the hold has been committed or cancelled, and whether another commit can still replace a refused one.
-func (h *Hold) ended() (ended, refused bool) {
+// settlement reports whether the hold has been committed or cancelled, and whether another commit can still replace a refused one.
+func (h *Hold) settlement() (ended, refused bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.state.ended(), h.delivery == deliveryRefused
@@ -210,7 +210,7 @@ func (h *Hold) Cancel(ctx context.Context) error {
 // commitOf returns the command that commits the hold. Interrupted work without an outcome has failed,
 // and so has work that commits before Settle can judge it.
 func (h *Hold) commitOf(options []CommitOption, interrupted bool) []any {
-	ended, refused := h.ended()
+	ended, refused := h.settlement()
 	r := h.share(options, ended && !refused)
 	if h.judged && !ended { // keep the outcome, in case the cluster refuses this commit
 		outcome := cmp.Or(r.outcome, h.reported().outcome, SettleFail)

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,6 +13,8 @@ const (
 	// An answer within localAnswer did not come from a distant leader.
 	localAnswer = 20 * time.Millisecond
 	minCrowded  = time.Second
+	// After a lane could not be opened, as at the node's limit on connections, none is used for this long.
+	laneSuspension = 10 * time.Second
 )
 
 // lanes bound the checks that go to a non-voter alone, each on a connection of its own. The node forwards
@@ -22,6 +25,7 @@ const (
 type lanes struct {
 	busy    chan struct{}
 	crowded sync.Map // from the policy to the time.Time since when
+	refused atomic.Pointer[time.Time]
 }
 
 // newLanes leaves a third of the pool to batches and other calls.
@@ -29,8 +33,9 @@ func newLanes(poolSize int) *lanes {
 	return &lanes{busy: make(chan struct{}, min(maxLanes, max(1, poolSize*2/3)))}
 }
 
-// runAlone sends a check to a non-voter in a lane. It reports false for other calls, and if there is no lane.
-func (e *endpoint) runAlone(ctx context.Context, with sharing, send func()) bool {
+// runAlone sends a check to a non-voter in a lane. It reports false for other calls, and if there is no lane
+// or the check could not be sent in it.
+func (e *endpoint) runAlone(ctx context.Context, with sharing, send func() (sent bool)) bool {
 	if !with.allowed || with.policy == "" {
 		return false
 	}
@@ -41,8 +46,14 @@ func (e *endpoint) runAlone(ctx context.Context, with sharing, send func()) bool
 		return false
 	}
 	defer e.lanes.leave(with.policy, time.Now())
-	send()
-	return true
+	if at := e.lanes.refused.Load(); at != nil && time.Since(*at) < laneSuspension {
+		return false
+	}
+	if send() || ctx.Err() != nil {
+		return true
+	}
+	e.lanes.refused.Store(new(time.Now()))
+	return false
 }
 
 // enter waits for at most a quarter of the try's time.

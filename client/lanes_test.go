@@ -33,3 +33,23 @@ func TestACrowdedPolicyWaitsForALaneAgainAfterALocalAnswer(t *testing.T) {
 		equal(t, waited("p", time.Minute), maxLaneWait)
 	})
 }
+
+func TestALaneThatCannotBeOpenedSuspendsAllLanes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := &endpoint{lanes: newLanes(3)}
+		e.nonvoter.Store(new(time.Now()))
+		tries := 0
+		run := func(opens bool) bool {
+			return e.runAlone(t.Context(), sharing{allowed: true, policy: "p"}, func() bool {
+				tries++
+				return opens
+			})
+		}
+		equal(t, run(true), true)
+		equal(t, run(false), false)
+		equal(t, run(true), false)
+		equal(t, tries, 2)
+		time.Sleep(laneSuspension)
+		equal(t, run(true), true)
+	})
+}

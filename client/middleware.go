@@ -267,15 +267,37 @@ func (o *MiddlewareOptions) refuse(w http.ResponseWriter, r *http.Request, statu
 		w.Header().Set("Retry-After", strconv.FormatInt(p.RetryAfter, 10))
 	}
 	if o.OnRefusal != nil {
-		own := &watchedResponse{ResponseWriter: w, request: r.Context()}
+		own := &refusalWriter{ResponseWriter: w, status: status}
 		o.OnRefusal(own, r, Refusal{Status: status, Message: p.Message, RetryAfter: time.Duration(p.RetryAfter) * time.Second})
-		if own.status != 0 {
+		if own.begun {
 			return
 		}
 	}
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(status)
 	json.NewEncoder(w).Encode(map[string]any{"title": http.StatusText(status), "status": status, "detail": p.Message, "error": p})
+}
+
+// refusalWriter replaces status 200, so that a refusal does not pass for a success.
+type refusalWriter struct {
+	http.ResponseWriter
+	status int
+	begun  bool
+}
+
+func (w *refusalWriter) WriteHeader(status int) {
+	if status == http.StatusOK {
+		status = w.status
+	}
+	w.begun = true
+	w.ResponseWriter.WriteHeader(status)
+}
+
+func (w *refusalWriter) Write(p []byte) (int, error) {
+	if !w.begun {
+		w.WriteHeader(w.status)
+	}
+	return w.ResponseWriter.Write(p)
 }
 
 // RemoteIP returns the caller's address, for an attribute of type ip. Behind n proxies that append

@@ -32,19 +32,20 @@ var (
 func pauseOf(res *http.Response, now time.Time) (pause time.Duration, asked bool) {
 	switch res.StatusCode {
 	case http.StatusTooManyRequests, statusOverloaded:
-		pause, _ = statedPause(res.Header, now)
+		pause, _ = statedPause(res, now)
 		return pause, true
 	case http.StatusServiceUnavailable:
-		pause, asked = statedPause(res.Header, now)
+		pause, asked = statedPause(res, now)
 		return pause, asked || res.Header.Get("Retry-After") != ""
 	case http.StatusForbidden:
-		return statedPause(res.Header, now)
+		return statedPause(res, now)
 	}
 	return 0, false
 }
 
 // statedPause reads the first header that gives a time. A date is measured by the server's clock if it sent that.
-func statedPause(h http.Header, now time.Time) (pause time.Duration, stated bool) {
+func statedPause(res *http.Response, now time.Time) (pause time.Duration, stated bool) {
+	h := res.Header
 	if sent, err := http.ParseTime(h.Get("Date")); err == nil {
 		now = sent
 	}
@@ -69,8 +70,11 @@ func statedPause(h http.Header, now time.Time) (pause time.Duration, stated bool
 	}
 	for _, prefix := range []string{"X-RateLimit-", "RateLimit-"} {
 		reset, ok := decimalOf(h.Get(prefix + "Reset"))
-		left := h.Get(prefix + "Remaining")
-		if !ok || (left != "" && left != "0") { // GitHub sends the reset with every response
+		usedUp := res.StatusCode == http.StatusTooManyRequests
+		if left, ok := decimalOf(h.Get(prefix + "Remaining")); ok {
+			usedUp = left < 1
+		}
+		if !ok || !usedUp { // GitHub sends the reset with every response
 			continue
 		}
 		switch {

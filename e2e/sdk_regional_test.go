@@ -92,6 +92,15 @@ func TestSDKRegionalCallsStayLocal(t *testing.T) {
 	})
 }
 
+// The connections that keep checks apart must not use up those that a node allows.
+func TestSDKRegionalConnectionsAreGivenBack(t *testing.T) {
+	t.Parallel()
+	app := nodeApp(t)
+	far := startRegion(t, "--config", file(t, "c.toml", "resp.max_clients_per_ip = 20"))
+	writeNodeFile(t, app, "lanes.mjs", readText(t, "sdk/node/lanes.mjs"))
+	toolOutput(t, app, "node", "lanes.mjs", far.resp)
+}
+
 const regionDistance = 150 * time.Millisecond
 
 // checkPipelined times 2000 checks that all need the leader. One at a time on 64 connections, they would take 32 round trips.
@@ -107,10 +116,10 @@ func checkPipelined(t *testing.T, burst func() time.Duration) {
 }
 
 // startRegion returns a non-voter that admits locally and knows of the user with credits.
-func startRegion(t *testing.T) *node {
+func startRegion(t *testing.T, flags ...string) *node {
 	c := startPatientCluster(t, 1)
 	leader := c.leader()
-	far := c.newcomer("far", leader, "--non-voter", "--simulate-distance", regionDistance.String())
+	far := c.newcomer("far", leader, append(flags, "--non-voter", "--simulate-distance", regionDistance.String())...)
 	c.startBuild(tools.limitd, far)
 	c.awaitDecides(far)
 	eventually(t, time.Minute, "the policies are applied", func() bool {

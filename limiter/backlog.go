@@ -1,8 +1,10 @@
 package limiter
 
 // The backlog holds asynchronous tasks whose callers found the open round locked. One goroutine
-// decides them in order of arrival. If each caller waited for the lock instead, the round would
-// stand still whenever its next holder was not running yet.
+// decides them in the order in which they joined it; a later caller that finds the round unlocked may
+// go first. If each caller waited for the lock instead, the round would stand still whenever its next
+// holder was not running yet. It has the same bounds as the queue, and nothing to do with the
+// backlog of regional reports.
 
 // runBacklog decides the backlog until Close. A task that cannot be decided at once moves to the queue.
 func (l *Limiter) runBacklog() {

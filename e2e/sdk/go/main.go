@@ -299,12 +299,11 @@ func (c *call) middlewareOptions() (o client.MiddlewareOptions) {
 	return o
 }
 
-func (c *call) refuse(w http.ResponseWriter, _ *http.Request, refusal client.Refusal) {
+func (c *call) refuse(w http.ResponseWriter, _ *http.Request, _ client.Refusal) {
 	if c.Refusal == "raise" {
 		panic(errRaised)
 	}
 	w.Header().Set("Content-Type", "text/html")
-	w.WriteHeader(refusal.Status)
 	io.WriteString(w, "refused")
 }
 

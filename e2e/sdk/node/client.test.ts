@@ -309,9 +309,13 @@ test("work that was done is charged", async (t) => {
 });
 
 test("a permit that the cluster has dropped aborts its work", async (t) => {
-  const { url, posts } = await mock(t, says(200, { ...anything, renewed: false }));
+  let begun = false; // a slow admission is renewed before the work begins
+  const { url, posts } = await mock(t, (res) => says(200, { ...anything, renewed: !begun })(res));
   const limitd = new Limitd({ urls: [url], ...patient });
-  const permit = limitd.acquire({ policy: "p", attributes: {}, id: "h", ttlMs: 300 }, (hold) => once(hold.signal, "abort"));
+  const permit = limitd.acquire({ policy: "p", attributes: {}, id: "h", ttlMs: 300 }, (hold) => {
+    begun = true;
+    return once(hold.signal, "abort");
+  });
   await assert.rejects(permit, { name: "HoldLostError" });
   await limitd.close(); // if the renewal timed out instead, the commit is sent in the background
   assert.deepEqual(posts.find(([path]) => path.endsWith("/commit")), ["/v1/holds/h/commit", { outcome: "fail" }]);

@@ -9,7 +9,7 @@ import { getRequestListener, type HttpBindings } from "@hono/node-server";
 import express, { type ErrorRequestHandler } from "express";
 import { type Context, Hono } from "hono";
 import { type Attributes, type Decision, DeniedError, type Hold, type HoldCall, HoldLostError } from "limitd";
-import { holdOf, ipKey, type Limit, Limitd, LimitdError, LocalLimit, type MiddlewareOptions, type Refusal, UnavailableError } from "limitd";
+import { holdOf, ipKey, type Limit, Limitd, LimitdError, LocalLimit, type MiddlewareOptions, UnavailableError } from "limitd";
 
 interface Settings {
   name: string;
@@ -255,7 +255,7 @@ function page(step: Step): string {
 }
 
 function fetchOptionsOf(step: Step) {
-  const onRefusal = (_request: unknown, { status }: Refusal) => new Response(page(step), { status, headers: { "Content-Type": "text/html" } });
+  const onRefusal = () => new Response(page(step), { headers: { "Content-Type": "text/html" } });
   return { ...optionsOf(step), onRefusal: step.refusal && onRefusal };
 }
 

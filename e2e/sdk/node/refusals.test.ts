@@ -46,7 +46,7 @@ const visits: Record<string, (t: TestContext, call: Call, options: object) => Pr
 const html = (refusal: Refusal) => `wait ${refusal.retryAfterMs}`;
 const pages: Record<string, (...args: never[]) => unknown> = {
   express: (_req: express.Request, res: express.Response, refusal: Refusal) => res.send(html(refusal)),
-  hono: (c: Context, refusal: Refusal) => c.html(html(refusal), refusal.status),
+  hono: (c: Context, refusal: Refusal) => c.html(html(refusal)),
   protect: (_request: Request, refusal: Refusal) => new Response(html(refusal), { status: refusal.status, headers: { "Content-Type": "text/html" } }),
 };
 
@@ -73,10 +73,6 @@ for (const [name, visit] of Object.entries(visits)) {
     const skips = [async () => true, async () => false, async () => "yes", async () => assert.fail("broken")];
     const responses = await Promise.all(skips.map(async (skip) => visit(t, await spent(), { skip })));
     assert.deepEqual(responses.map(({ status }) => status), [200, 429, 429, 500]);
-  });
-
-  test(`${name}: an async settle is refused`, async (t) => {
-    await assert.rejects(async () => visit(t, await spent(), { settle: async () => "ok" }), /settle cannot be async/);
   });
 }
 

@@ -82,10 +82,10 @@ def options(call: JSON) -> JSON:
 
 
 def on_refusal(call: JSON, html: Callable[[str, int], Any]) -> JSON:
-    def respond(_: Any, refusal: limitd.Refusal) -> Any:
+    def respond(*_: Any) -> Any:
         if call["refusal"] == "raise":
             raise Raised
-        return html("refused", refusal.status)
+        return html("refused", 200)
 
     return {"on_refusal": respond} if "refusal" in call else {}
 

@@ -48,6 +48,10 @@ def log_in(request: pytest.FixtureRequest) -> Iterator[LogIn]:
             return meaning(response, is_form)
 
         yield post
+        for body in () if is_form else ("", "[]", "null", "{"):
+            content = {"data" if is_flask else "content": body}
+            response = browser.post("/api/login", headers={"Content-Type": "application/json"}, **content)
+            assert response.status_code == 400, body
 
 
 def test_only_wrong_passwords_count(log_in: LogIn) -> None:

@@ -33,7 +33,7 @@ export interface ExpressOptions<Req, Res = NodeResponse> extends MiddlewareOptio
 export interface HandlerOptions<Req> extends MiddlewareOptions<Req> {
   /**
    * Returns the answer to a request that was denied or could not be checked, or undefined for the problem document.
-   * The middleware adds Retry-After and the rate limit headers.
+   * The middleware adds Retry-After and the rate limit headers, and replaces status 200 with that of the refusal.
    */
   onRefusal?: (request: Req, refusal: Refusal) => Response | undefined | Promise<Response | undefined>;
 }
@@ -93,9 +93,6 @@ function checkSetup<Req>(options: MiddlewareOptions<Req> & { onRefusal?: unknown
   const { settle, ttlMs, onRefusal } = checkOptions(options, OPTIONS);
   if (onRefusal !== undefined && typeof onRefusal !== "function") throw new LimitdError("invalid_request", "onRefusal must be a function");
   if (settle !== undefined && typeof settle !== "function") throw new LimitdError("invalid_request", "settle must be a function of the response's status");
-  if (settle?.constructor.name === "AsyncFunction") {
-    throw new LimitdError("invalid_request", "settle cannot be async; to decide in the handler, report the outcome on holdOf(request)");
-  }
   if (ttlMs === undefined) return;
   if (!settle) throw new LimitdError("invalid_request", "ttlMs needs settle, without which the middleware takes no hold");
   wholeNumber("ttlMs", ttlMs, 1, MAX_MS);
@@ -195,7 +192,8 @@ async function refusalResponse<Req>(request: Req, refusal: Refusal, { onRefusal 
   if (own === undefined) return responseOf(refusal);
   // Not instanceof, because @hono/node-server replaces the global class.
   if (typeof own?.headers?.has !== "function") throw new LimitdError("invalid_request", "onRefusal must return a Response, or undefined for the default");
-  const response = new Response(own.body, own); // the headers of a redirect are immutable
+  const status = own.status === 200 ? refusal.status : own.status;
+  const response = new Response(own.body, { status, headers: own.headers }); // the headers of a redirect are immutable
   for (const [name, value] of sharedHeaders(refusal)) {
     if (!response.headers.has(name)) response.headers.set(name, value);
   }

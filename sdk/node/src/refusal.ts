@@ -23,26 +23,29 @@ function rateLimitMs(headers: Headers): number | undefined {
   return waits.length > 0 ? Math.max(...waits.map(Number)) * 1000 : undefined;
 }
 
-function resetMs(headers: Headers, prefix: string, sentAt: number): number | undefined {
+function resetMs({ status, headers }: Response, prefix: string, sentAt: number): number | undefined {
   const reset = decimal(headers.get(`${prefix}Reset`));
-  const left = headers.get(`${prefix}Remaining`) || "0";
-  if (reset === undefined || left !== "0") return undefined; // GitHub sends the reset with every response
+  const left = decimal(headers.get(`${prefix}Remaining`));
+  const usedUp = left === undefined ? status === 429 : left < 1;
+  if (reset === undefined || !usedUp) return undefined; // GitHub sends the reset with every response
   if (reset >= UNIX_MS) return reset - sentAt;
   return reset >= UNIX_SECONDS ? reset * 1000 - sentAt : reset * 1000;
 }
 
 /** Reads the first header that gives a time. A date is measured by the server's clock if it sent that. */
-function statedMs(headers: Headers): number | undefined {
+function statedMs(response: Response): number | undefined {
+  const { headers } = response;
   const sentAt = Date.parse(headers.get("Date") ?? "") || Date.now();
   return decimal(headers.get("Retry-After-Ms")) ?? retryAfterMs(headers, sentAt) ?? rateLimitMs(headers) ??
-    resetMs(headers, "X-RateLimit-", sentAt) ?? resetMs(headers, "RateLimit-", sentAt);
+    resetMs(response, "X-RateLimit-", sentAt) ?? resetMs(response, "RateLimit-", sentAt);
 }
 
 /** The pause that a response asks for, if any. It is negative for a time that has passed. */
-export function pauseMsOf({ status, headers }: Response): number | undefined {
-  if (status === 429 || status === OVERLOADED) return statedMs(headers) ?? 0;
-  if (status === 503 && headers.has("Retry-After")) return statedMs(headers) ?? 0;
-  return status === 503 || status === 403 ? statedMs(headers) : undefined;
+export function pauseMsOf(response: Response): number | undefined {
+  const { status, headers } = response;
+  if (status === 429 || status === OVERLOADED) return statedMs(response) ?? 0;
+  if (status === 503 && headers.has("Retry-After")) return statedMs(response) ?? 0;
+  return status === 503 || status === 403 ? statedMs(response) : undefined;
 }
 
 /** Whether the provider may have acted on a request that it refused. */

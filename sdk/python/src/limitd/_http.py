@@ -29,6 +29,11 @@ class Refusal:
         return int(self.headers.get("Retry-After", 0))
 
 
+def own_status(refusal: Refusal, status: int) -> int:
+    """The status of the application's answer to a refusal, which must not pass for a success."""
+    return refusal.status if status == 200 else status
+
+
 def shared_headers(refusal: Refusal) -> dict[str, str]:
     """The headers of a refusal that also suit the application's own answer."""
     return {name: value for name, value in refusal.headers.items() if name != "Content-Type"}

@@ -45,24 +45,25 @@ def _rate_limit(headers: Headers) -> float | None:
     return max((float(wait[1]) for wait in waits if wait), default=None)
 
 
-def _reset(headers: Headers, prefix: str, sent_at: float) -> float | None:
+def _reset(status: int, headers: Headers, prefix: str, sent_at: float) -> float | None:
     reset = _decimal(headers.get(prefix + "Reset", ""))
-    left = headers.get(prefix + "Remaining") or "0"
-    if reset is None or left != "0":  # GitHub sends the reset with every response
+    left = _decimal(headers.get(prefix + "Remaining", ""))
+    used_up = status == 429 if left is None else left < 1
+    if reset is None or not used_up:  # GitHub sends the reset with every response
         return None
     if reset >= UNIX_MS:
         return reset / 1000 - sent_at
     return reset - sent_at if reset >= UNIX_SECONDS else reset
 
 
-def _stated(headers: Headers) -> float | None:
+def _stated(status: int, headers: Headers) -> float | None:
     """Reads the first header that gives a time. A date is measured by the provider's clock if it sent that."""
     sent_at = _timestamp(headers.get("Date", "")) or time.time()
     times = (
         _retry_after(headers, sent_at),
         _rate_limit(headers),
-        _reset(headers, "X-RateLimit-", sent_at),
-        _reset(headers, "RateLimit-", sent_at),
+        _reset(status, headers, "X-RateLimit-", sent_at),
+        _reset(status, headers, "RateLimit-", sent_at),
     )
     return next((seconds for seconds in times if seconds is not None), None)
 
@@ -70,10 +71,10 @@ def _stated(headers: Headers) -> float | None:
 def pause_of(status: int, headers: Headers) -> float | None:
     """The seconds that a response asks for, if any. They are negative for a time that has passed."""
     if status in (429, OVERLOADED):
-        return _stated(headers) or 0
+        return _stated(status, headers) or 0
     if status == 503 and headers.get("Retry-After"):
-        return _stated(headers) or 0
-    return _stated(headers) if status in (403, 503) else None
+        return _stated(status, headers) or 0
+    return _stated(status, headers) if status in (403, 503) else None
 
 
 def may_have_acted(status: int) -> bool:

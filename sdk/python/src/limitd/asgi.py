@@ -72,9 +72,15 @@ class RateLimitMiddleware:
     async def _refuse(self, refusal: _http.Refusal, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "websocket":
             return await send({"type": "websocket.close"})
+
+        async def send_own(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                message = {**message, "status": _http.own_status(refusal, message["status"])}
+            await send(message)
+
         own: App | None = await self._guard.own_answer_async(scope, refusal)
         if own is not None:
-            return await own(scope, receive, _adding(_http.shared_headers(refusal), send))
+            return await own(scope, receive, _adding(_http.shared_headers(refusal), send_own))
         headers = _encode(refusal.headers | {"Content-Length": str(len(refusal.body))})
         await send({"type": "http.response.start", "status": refusal.status, "headers": headers})
         await send({"type": "http.response.body", "body": refusal.body})

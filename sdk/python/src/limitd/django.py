@@ -59,6 +59,7 @@ def _view_name(request: HttpRequest) -> str:
 
 def _refuse(refusal: _http.Refusal, own: HttpResponse | None) -> HttpResponse:
     if own is not None:
+        own.status_code = _http.own_status(refusal, own.status_code)
         return _add(_http.shared_headers(refusal), own)
     return HttpResponse(refusal.body, status=refusal.status, headers=refusal.headers)
 

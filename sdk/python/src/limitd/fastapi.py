@@ -10,7 +10,7 @@ from ._asgi_watch import TICKETS, App, Receive, Scope, Send, Watch
 from ._async import AsyncClient
 from ._errors import Error, SetupError
 from ._guard import Guard, GuardOptions, Limit
-from ._http import Refusal, refusal, shared_headers
+from ._http import Refusal, own_status, refusal, shared_headers
 from ._settle import HOLD
 from ._sync import Client
 
@@ -72,6 +72,7 @@ def _refusing(refusal: Refusal, own: object) -> Exception:
         return TypeError(f"on_refusal returned {own!r:.64}; return a Response, or None for the default")
     for name, value in shared_headers(refusal).items():
         own.headers.setdefault(name, value)
+    own.status_code = own_status(refusal, own.status_code)
     return _Answered(own)
 
 

@@ -46,15 +46,16 @@ def raise_refusal(request: flask.Request, refusal: _http.Refusal) -> NoReturn:
 
 def _refuse(guard: Guard[flask.Request], refusal: _http.Refusal) -> flask.Response:
     @flask.after_this_request  # so that the response of an error handler gets them too
-    def add_headers(response: flask.Response) -> flask.Response:
+    def complete(response: flask.Response) -> flask.Response:
         for name, value in _http.shared_headers(refusal).items():
             response.headers.setdefault(name, value)
+        response.status_code = _http.own_status(refusal, response.status_code)
         return response
 
     answer = guard.own_answer(flask.request, refusal)
     if answer is None:
         return flask.Response(refusal.body, refusal.status, refusal.headers)
-    return flask.make_response(answer)
+    return complete(flask.make_response(answer))  # before an outer limit sees its status
 
 
 def _on_response(_: object, response: flask.Response, **__: object) -> None:
