@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -16,6 +17,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"limitd/internal/testutil/testenv"
 )
@@ -63,35 +66,38 @@ func startSpring(t *testing.T, argv []string, properties ...string) string {
 // gatewayCounts are the answers of Spring Cloud Gateway.
 type gatewayCounts struct{ checked, unchecked, denied atomic.Int64 }
 
-// exhaust sends 8 callers' requests, about 400 a second, until 100 are denied. It calls halfway once 300 are admitted.
+// exhaust sends 100 requests a second until 100 are denied, without waiting for answers, as separate users would.
+// It calls halfway once 300 are admitted.
 func (n *gatewayCounts) exhaust(t *testing.T, site string, halfway func()) {
-	var callers sync.WaitGroup
-	deadline := time.Now().Add(90 * time.Second)
-	for range 8 {
-		callers.Go(func() {
-			for n.denied.Load() < 100 && time.Now().Before(deadline) {
-				res, err := http.Get(site + "/api/a?user=ann")
-				if err != nil {
-					t.Error(err)
-					return
-				}
-				io.Copy(io.Discard, res.Body)
-				res.Body.Close()
-				switch {
-				case res.StatusCode == http.StatusTooManyRequests:
-					n.denied.Add(1)
-				case res.StatusCode != http.StatusOK:
-					t.Errorf("got %s", res.Status)
-				case res.Header.Get("X-RateLimit-Remaining") == "-1":
-					n.unchecked.Add(1)
-				case n.checked.Add(1) == 300:
-					halfway()
-				}
-				time.Sleep(20 * time.Millisecond)
-			}
-		})
+	request := func() {
+		res, err := http.Get(site + "/api/a?user=ann")
+		if err != nil {
+			t.Error(err)
+			return
+		}
+		io.Copy(io.Discard, res.Body)
+		res.Body.Close()
+		switch {
+		case res.StatusCode == http.StatusTooManyRequests:
+			n.denied.Add(1)
+		case res.StatusCode != http.StatusOK:
+			t.Errorf("got %s", res.Status)
+		case res.Header.Get("X-RateLimit-Remaining") == "-1":
+			n.unchecked.Add(1)
+		case n.checked.Add(1) == 300:
+			halfway()
+		}
 	}
-	callers.Wait()
+	for range 100 { // one at a time, until the JVM is warm
+		request()
+	}
+	var requests sync.WaitGroup
+	tick := time.Tick(10 * time.Millisecond)
+	for sent := 0; n.denied.Load() < 100 && sent < 5000; sent++ {
+		<-tick
+		requests.Go(request)
+	}
+	requests.Wait()
 }
 
 // One application keeps its limit of 1,000 on Redis, and on limitd with the manual's properties while the leader is lost.
@@ -113,21 +119,34 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 	// A stopped process closes no connection, like a lost machine.
 	for _, fault := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		t.Run(fault.String(), func(t *testing.T) {
-			c := newCluster(t, 3, "")
-			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(readText(t, "../docs/migrate.md"))[1]
-			for i, port := range reservePorts(t, 3) {
-				c.nodes[i].args = append(c.nodes[i].args, "--sentinel-listen", addr(port))
-				properties = strings.Replace(properties, addr(26381+i), addr(port), 1)
+			const password = "spring"
+			c := newCluster(t, 3, "requirepass = '"+password+"'")
+			for _, nd := range c.nodes {
+				nd.r = client{t, redis.NewClient(&redis.Options{Addr: nd.resp, Password: password, MaxRetries: -1})}
+				defer nd.r.Close()
 			}
 			c.startAll()
+			front := startManualsBalancer(t, c, password)
+			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(readText(t, "../docs/migrate.md"))[1]
+			properties = strings.NewReplacer("6380", portOf(front), "PASSWORD", password).Replace(properties)
 			site := startSpring(t, program, append(strings.Fields(properties), "app="+app.URL)...)
-			leader := c.leader().cmd.Process
+			var leader *os.Process
+			eventually(t, time.Minute, "the gateway's node leads, which is the worst case", func() bool {
+				for _, nd := range c.nodes {
+					if strings.Contains(nd.r.ClientList(t.Context()).Val(), "Lettuce") {
+						limitd(t, "cluster", "transfer", nd.id, "--addr", "redis://default:"+password+"@"+nd.resp)
+						leader = nd.cmd.Process
+						return c.leader() == nd
+					}
+				}
+				return false
+			})
 			var n gatewayCounts
 			n.exhaust(t, site, func() { leader.Signal(fault) })
 			checked, unchecked := n.checked.Load(), n.unchecked.Load()
 			t.Logf("%d admitted by the limit, and %d unchecked", checked, unchecked)
-			// A call that failed may have been charged, and Lettuce may have sent each open call twice.
-			if checked > 1000 || checked < 1000-unchecked-8 || n.denied.Load() < 100 {
+			// A call that failed may have been charged, and Lettuce sends the calls again that were open at the fault.
+			if checked > 1000 || checked < 950-unchecked || n.denied.Load() < 100 {
 				t.Errorf("%d were admitted, %d unchecked and %d denied", checked, unchecked, n.denied.Load())
 			}
 		})

@@ -173,13 +173,22 @@ func routesKeylessCommands(t *testing.T, d *lineDriver) {
 	}
 }
 
-// The manual's HAProxy moves a client with one address off a node that is killed, and off one that falls silent.
-func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
-	c := startPatientCluster(t, 3)
+// startManualsBalancer runs the HAProxy of docs/clients.md in front of three nodes, and returns its address.
+func startManualsBalancer(t *testing.T, c *cluster, password string) string {
 	front := addr(reservePorts(t, 1)[0])
 	config := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindStringSubmatch(readText(t, "../docs/clients.md"))[1]
 	config = strings.NewReplacer(addr(6380), front, addr(6381), c.nodes[0].resp, addr(6382), c.nodes[1].resp, addr(6383), c.nodes[2].resp).Replace(config)
+	if password != "" {
+		config = strings.NewReplacer("# tcp-check", "tcp-check", "PASSWORD", password).Replace(config)
+	}
 	launchBinary(t, testenv.Program(t, "haproxy"), nil, t.TempDir(), "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
+	return front
+}
+
+// The manual's HAProxy moves a client with one address off a node that is killed, and off one that falls silent.
+func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
+	c := startPatientCluster(t, 3)
+	front := startManualsBalancer(t, c, "")
 	r := redis.NewClient(&redis.Options{Addr: front, PoolSize: 1, MaxRetries: -1, ReadTimeout: 2 * time.Second})
 	defer r.Close()
 	take := func(id string, remaining int64) (through *node) {

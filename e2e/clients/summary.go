@@ -44,7 +44,7 @@ func (m *matrix) summary() string {
 		listItem("Failed", failed) +
 		listItem("Connected with RESP3", resp3) +
 		listItem("Resend a call by default", resends) +
-		listItem("No user names", noUser) +
+		listItem("Can send a password, but no user name", noUser) +
 		listItem("Not run through failures", noFaults) +
 		listItem("Median time with errors after a leader kill", slow)
 }

@@ -20,7 +20,7 @@ func TestTheSummaryNamesTheExceptions(t *testing.T) {
 - **Failed:** bad.
 - **Connected with RESP3:** good.
 - **Resend a call by default:** good.
-- **No user names:** old.
+- **Can send a password, but no user name:** old.
 - **Not run through failures:** load.
 - **Median time with errors after a leader kill:** good (1.5 s).
 `
