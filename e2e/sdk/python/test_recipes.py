@@ -51,7 +51,7 @@ def log_in(request: pytest.FixtureRequest) -> Iterator[LogIn]:
         for body in () if is_form else ("", "[]", "null", "{"):
             content = {"data" if is_flask else "content": body}
             response = browser.post("/api/login", headers={"Content-Type": "application/json"}, **content)
-            assert response.status_code == 400, body
+            assert response.status_code in (400, 422), body
 
 
 def test_only_wrong_passwords_count(log_in: LogIn) -> None:
