@@ -158,7 +158,7 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	if !strings.Contains(a.read("../sdk/node/README.md"), blocks[0].code) {
 		t.Error("sdk/node/README.md does not have the first example of docs/node.md")
 	}
-	script := snippet{code: fmt.Sprintf("import { Limitd } from 'limitd';\nconst limitd = new Limitd({ addrs: [%q] });\n", a.addrs[1])}
+	script := snippet{code: fmt.Sprintf("import { ipKey, Limitd } from 'limitd';\nconst limitd = new Limitd({ addrs: [%q] });\n", a.addrs[1])}
 	for _, block := range blocks[1:] {
 		script.code += block.code
 	}
