@@ -123,12 +123,16 @@ for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
 func (d *deployment) beginGuide() {
 	d.shell("unset -f $(compgen -A function); unset hosts LIMITD_ADDR LIMITD_CACERT LIMITD_PASSWORD REDISCLI_AUTH; mv etc etc.before")
 	d.section("Before you begin")
-	d.shell("diff -r etc.before etc; rm -r etc.before")
+	d.shell("diff -r -x backup.env etc.before etc; rm -r etc.before") // the package installs that file
 }
 
 // checkLoopsStop pastes the procedures that stop every node into a shell that goes on after an
 // error, as an operator's does, while something is wrong.
 func (d *deployment) checkLoopsStop() {
+	d.shell(`cp etc/tls.crt good.crt; echo broken > etc/tls.crt
+if reload; then false; fi
+ssh root@n2.limitd.test cat /etc/limitd/tls.crt | cmp - good.crt
+mv good.crt etc/tls.crt; reload`)
 	mustFail := func(running string, titles ...string) {
 		for _, title := range titles {
 			_, body, _ := strings.Cut(d.page, "\n## "+title+"\n")

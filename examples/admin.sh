@@ -31,9 +31,15 @@ deploy() {
     push "$1" && ssh "root@$1" systemctl enable --now limitd
 }
 
+# check HOST checks the configuration that a node would start with.
+check() {
+  ssh "root@$1" 'set -a && . /etc/limitd/limitd.env && runuser -u limitd -- limitd serve --check'
+}
+
+# push_all copies etc to each machine and checks it there, so that a bad file reaches only the first.
 push_all() {
   local h
-  for h in $hosts; do push "$h" || return; done
+  for h in $hosts; do push "$h" && check "$h" || return; done
 }
 
 # on_all COMMAND runs a command on every machine.
@@ -42,14 +48,14 @@ on_all() {
   for h in $hosts; do ssh "root@$h" "$1" || return; done
 }
 
-# check_all checks the configuration that every node would start with.
 check_all() {
-  on_all 'set -a && . /etc/limitd/limitd.env && runuser -u limitd -- limitd serve --check'
+  local h
+  for h in $hosts; do check "$h" || return; done
 }
 
 # reload copies etc to every machine, checks it, and has the nodes load it.
 reload() {
-  push_all && check_all && on_all 'systemctl reload limitd'
+  push_all && on_all 'systemctl reload limitd'
 }
 
 # one_by_one COMMAND runs a command on each machine, and waits for a healthy cluster before and after each.
