@@ -16,7 +16,7 @@ await serve({
   'ioredis/cluster': counter(new Cluster([{ host, port: Number(clusterPort) }], { redisOptions: login })),
   'ioredis/sentinel': counter(new Redis({
     ...login, name: 'mymaster', sentinels: sentinelPorts.split(',').map((port) => ({ host, port: Number(port) })),
-    failoverDetector: true, sentinelCommandTimeout: 2000,
+    sentinelCommandTimeout: 2000,
     sentinelPassword: password, sentinelTLS: login.tls, enableTLSForSentinelMode: true,
   })),
 });
