@@ -28,14 +28,14 @@ type mockAnswer struct {
 	header, value string
 }
 
-// mockProvider gives its answers in turn, and repeats the last.
-type mockProvider struct {
+// pageProvider gives its answers in turn, and repeats the last.
+type pageProvider struct {
 	mu       sync.Mutex
 	answers  []mockAnswer
 	requests int
 }
 
-func (p *mockProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *pageProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	io.Copy(io.Discard, r.Body)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -54,7 +54,7 @@ func (p *mockProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // restart sets the answers, and returns the number of requests since the last ones.
-func (p *mockProvider) restart(answers []mockAnswer) (requests int) {
+func (p *pageProvider) restart(answers []mockAnswer) (requests int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	requests, p.requests = p.requests, 0
@@ -131,7 +131,7 @@ func providerKey(code string) string {
 
 func testProviderSnippet(t *testing.T, app, program string, s snippet) {
 	program = testenv.Program(t, program)
-	nd, provider := startPatientCluster(t, 1).leader(), &mockProvider{}
+	nd, provider := startPatientCluster(t, 1).leader(), &pageProvider{}
 	web := httptest.NewServer(provider)
 	defer web.Close()
 	code := strings.NewReplacer("127.0.0.1:6381", nd.resp, "http://127.0.0.1:8381", web.URL,

@@ -28,12 +28,12 @@ async function spent(): Promise<Call> {
 }
 
 const serverError = () => new Response(null, { status: 500 });
+const onError: ErrorRequestHandler = (_error, _req, res, _next) => res.sendStatus(500);
 const served = () => new Response("served");
 
 /** Each sends one request through a middleware, whose handler answers 200. */
 const visits: Record<string, (t: TestContext, call: Call, options: object) => Promise<Response>> = {
   async express(t, call, options) {
-    const onError: ErrorRequestHandler = (_error, _req, res, _next) => res.sendStatus(500);
     const app = express().get("/", limitd.express(() => call, options)).get("/", (_req, res) => res.send("served")).use(onError);
     return fetch(await listen(t, app));
   },

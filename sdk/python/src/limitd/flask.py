@@ -45,13 +45,13 @@ def raise_refusal(request: flask.Request, refusal: _http.Refusal) -> NoReturn:
 
 
 def _refuse(guard: Guard[flask.Request], refusal: _http.Refusal) -> flask.Response:
-    @flask.after_this_request  # so that the response of an error handler gets them too
     def complete(response: flask.Response) -> flask.Response:
         for name, value in _http.shared_headers(refusal).items():
             response.headers.setdefault(name, value)
         response.status_code = _http.own_status(refusal, response.status_code)
         return response
 
+    flask.after_this_request(complete)  # for the response of an error handler
     answer = guard.own_answer(flask.request, refusal)
     if answer is None:
         return flask.Response(refusal.body, refusal.status, refusal.headers)
