@@ -53,7 +53,9 @@ func refuses(t *testing.T, n *testNode, words ...string) {
 	opened, err := Open(n.cfg, nil)
 	if err == nil {
 		err = opened.Start()
-		opened.Close()
+		if closeErr := opened.Close(); closeErr != nil {
+			t.Errorf("another error would be printed after the advice: %v", closeErr)
+		}
 	}
 	if err == nil {
 		t.Fatal("it was taken for whole")

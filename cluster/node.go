@@ -17,6 +17,7 @@ import (
 	"limitd/cluster/internal/peer"
 	"limitd/cluster/internal/recovery"
 	"limitd/fsm"
+	"limitd/snapshot"
 )
 
 // Node is one member of the cluster. It is safe for concurrent use.
@@ -308,6 +309,9 @@ func (n *Node) settle() error {
 	var err error
 	if s := n.replica.snapshots(); s != nil && n.disk.Failed() == nil && !n.life.isHalted() {
 		err = s.SaveLocal()
+	}
+	if errors.Is(err, snapshot.ErrClosed) { // by a start that found it damaged, whose advice must be the last line
+		err = nil
 	}
 	return errors.Join(err, n.closeStores())
 }
