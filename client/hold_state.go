@@ -1,6 +1,6 @@
 package client
 
-// holdState is where a hold is in the table "How a hold ends" of docs/llm.md. A hold that is
+// holdState is where a hold is in the table "How a hold ends" of docs/sdk-reference.md. A hold that is
 // streaming has one of these states too, and a stream that will settle it.
 //
 //	holdHeld ──lose──▶ holdLost ──timeOut──▶ holdOverdue

@@ -105,6 +105,20 @@ func TestManualMapMatchesTheTree(t *testing.T) {
 	}
 }
 
+// Without --merge, a pasted command would remove the reader's other policies.
+func TestPastedCommandsKeepOtherPolicies(t *testing.T) {
+	replacing := regexp.MustCompile(`limitd policy apply [\w./-]+\.toml.*`)
+	for _, suffix := range []string{".md", ".py", ".ts", ".toml", ".yaml", ".java"} {
+		for _, path := range projectFiles(t, suffix) {
+			for _, command := range replacing.FindAllString(readText(t, path), -1) {
+				if !strings.Contains(command, "--merge") {
+					t.Errorf("%s: %s lacks --merge", path, command)
+				}
+			}
+		}
+	}
+}
+
 func TestTheLLMPageShowsTheExamples(t *testing.T) {
 	page := readText(t, "../docs/llm.md")
 	for _, file := range []string{"python/llm_proxy.py", "node/llm-openai.ts"} {

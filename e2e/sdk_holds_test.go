@@ -11,7 +11,7 @@ import (
 
 // holdTable returns the rows of "How a hold ends", without the table's heading and outer bars.
 func holdTable(t *testing.T) []string {
-	_, section, _ := strings.Cut(readText(t, "../docs/llm.md"), "\n## How a hold ends\n")
+	_, section, _ := strings.Cut(readText(t, "../docs/sdk-reference.md"), "\n## How a hold ends\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var rows []string
 	for line := range strings.Lines(section) {
@@ -20,7 +20,7 @@ func holdTable(t *testing.T) []string {
 		}
 	}
 	if len(rows) < 2 {
-		t.Fatal(`docs/llm.md has no table under "How a hold ends"`)
+		t.Fatal(`docs/sdk-reference.md has no table under "How a hold ends"`)
 	}
 	return rows[1:]
 }
@@ -35,12 +35,12 @@ func TestSDKScenariosPlayEachRowOfTheHoldTable(t *testing.T) {
 		}
 		played[scenario.Row] = true
 		if scenario.Row != "" && !slices.Contains(rows, scenario.Row) {
-			t.Errorf("the scenario %q plays a row that docs/llm.md lacks: %s", scenario.Name, scenario.Row)
+			t.Errorf("the scenario %q plays a row that docs/sdk-reference.md lacks: %s", scenario.Name, scenario.Row)
 		}
 	}
 	for _, row := range rows {
 		if !played[row] {
-			t.Errorf("no scenario in sdk/scenarios.json has this row of docs/llm.md: %s", row)
+			t.Errorf("no scenario in sdk/scenarios.json has this row of docs/sdk-reference.md: %s", row)
 		}
 	}
 }

@@ -63,7 +63,7 @@ node then drains its connections and stops. A second signal stops it immediately
 	c.Flags().StringVar(&f.source.File, "config", "", "configuration `FILE` (TOML) of the cluster")
 	c.Flags().StringVar(&f.source.Node, "node", "", "`ID` of this node (without --config: kept in the data directory)")
 	c.Flags().StringVar(&f.join.Member, "join", "", "join a cluster through a member's client `ADDRESS`, if the data directory is empty")
-	c.Flags().BoolVar(&f.join.NonVoter, "non-voter", false, "with --join, remain a non-voter until promoted")
+	c.Flags().BoolVar(&f.join.NonVoter, "non-voter", false, "with --join or --peers, remain a non-voter until promoted")
 	c.Flags().BoolVar(&f.check, "check", false, "validate the settings, passwords and certificates, and exit")
 	for _, s := range config.Flags {
 		if s.IsBool() {

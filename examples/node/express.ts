@@ -1,5 +1,6 @@
 // An Express endpoint that allows each address 5 requests a minute. With `make run` going:
-//   npm install && npm run build && node dist/express.js
+//   npm run setup
+//   npm run build && node dist/express.js
 //   curl -i 127.0.0.1:3000/hello
 import express from "express";
 import { ipKey, Limitd } from "limitd";

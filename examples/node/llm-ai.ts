@@ -1,6 +1,7 @@
 // A streaming LLM endpoint with Hono and Vercel's ai package. With `make run` going, and Node 22:
-//   ../../bin/limitd policy apply ../policies/10-llm.toml
-//   npm ci && OPENAI_API_KEY=... CUSTOMERS='{"key-1":"acme"}' node --experimental-strip-types llm-ai.ts
+//   ../../bin/limitd policy apply --merge ../policies/10-llm.toml
+//   npm run setup
+//   OPENAI_API_KEY=... CUSTOMERS='{"key-1":"acme"}' node --experimental-strip-types llm-ai.ts
 //   curl -N 127.0.0.1:3000/chat -H 'Authorization: Bearer key-1' --json '{"prompt": "Hello", "max_tokens": 100}'
 import type { Server } from "node:http";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";

@@ -1,6 +1,7 @@
 // A login form that counts only failed attempts, and does not reveal its limits. With `make run` going:
-//   ../../bin/limitd policy apply ../policies/01-login.toml
-//   npm install && npm run build && node dist/login.js
+//   ../../bin/limitd policy apply --merge ../policies/01-login.toml
+//   npm run setup
+//   npm run build && node dist/login.js
 //   curl -i 127.0.0.1:3000/login -d user=ann -d password=wrong
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import express, { type Request, type RequestHandler, type Response } from "express";

@@ -1,5 +1,6 @@
 // Tests of reports.ts that pass half an hour and a month's end without waiting:
-//   npm install && LIMITD_BIN=../../bin/limitd npm test
+//   npm run setup
+//   LIMITD_BIN=../../bin/limitd npm test
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";

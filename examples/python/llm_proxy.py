@@ -2,7 +2,7 @@
 
 Start a cluster with `make run`. Then, in the checkout:
 
-    bin/limitd policy apply examples/policies/10-llm.toml
+    bin/limitd policy apply --merge examples/policies/10-llm.toml
     pip install ./sdk/python fastapi uvicorn openai
     export OPENAI_BASE_URL=http://127.0.0.1:8080/v1 OPENAI_API_KEY=... CUSTOMERS='{"secret-1": "acme"}'
     python examples/python/llm_proxy.py
