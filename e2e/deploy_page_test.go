@@ -142,7 +142,8 @@ if . %q; then false; fi
 test "$(pids)" = "$before"`, running, d.hub.write("pasted.sh", shellBlocks(body)[0])))
 		}
 	}
-	mustFail("n1 n2 n3", "Restore") // there is no backup
+	mustFail("n1 n2 n3", "Remove a node") // n4 is not a member
+	mustFail("n1 n2 n3", "Restore")       // there is no backup
 	d.shell(`limitd snapshot save --output backup.snapshot
 ssh root@n3.limitd.test 'echo "[limitz]" >> /etc/limitd/limitd.toml'`)
 	mustFail("n1 n2 n3", "Restart and stop", "Log stores", "Restore")
