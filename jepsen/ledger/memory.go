@@ -144,17 +144,26 @@ func (l *losses) rows(c *call, m match, units int64, optional bool) []period {
 	return grown
 }
 
-// spends reports whether a denial under charge = "always" has spent credits. At full memory it need not.
+// spends reports whether a denial under charge = "always" was charged to the allowance and the credits. At
+// full memory it need not be.
 func (l *losses) spends(m match) bool {
-	if !l.r.full || !m.credited {
+	unsure := slices.ContainsFunc(l.unsure, func(other match) bool { return other.account == m.account })
+	if !m.credited || !unsure {
 		return m.credited
 	}
 	l.r.must(l.r.cluster.Settle())
+	if m.account.credits() == 0 {
+		// Only the counter shows the charge. It matters all the same, because refunded credits pay for its excess.
+		p := m.fixed()[0].period
+		return slices.ContainsFunc(l.r.usage(m.rule, m.caller.key()), func(w row) bool {
+			return w.period == p && w.used-w.credits > m.account.used(p)
+		})
+	}
 	var left int64
 	for _, units := range l.r.creditsLeft(m) {
 		left += units
 	}
-	return left != m.account.credits() || !slices.ContainsFunc(l.unsure, func(other match) bool { return other.account == m.account })
+	return left != m.account.credits()
 }
 
 // finish checks the count of lost units, and clears what the model cannot know: counters, the ID and the hold.
