@@ -42,13 +42,13 @@ func (r *Round) currentUsage(rule *policy.Rule, key []byte) (rows []Usage) {
 	for i := range limits {
 		l, u := &limits[i], base
 		r.counterUsage(&u, s, l)
+		if !enforced {
+			u.addCredits(r.spentWhileEnforced(s, l))
+		}
 		if rule.Keep > 0 && l.Dated() {
 			t := r.ledger.Open(totals.Name, l)
 			if rule.Bill != nil && !sharesCounter(billed, *l) {
 				t.MarksOnly = true // it may be from before bill, and then lacks the later units
-				if !enforced {
-					u.addCredits(r.spentWhileEnforced(s, l))
-				}
 			}
 			u.addTotal(t, !enforced || i >= counted)
 		}
