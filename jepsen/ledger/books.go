@@ -200,6 +200,10 @@ func (a *account) windows(p period, c cycle, at time.Time, adjusted bool) []wind
 	} else if before != nil && (before.cycle.after(p, before.end).has(at) || before.first.after(p, before.end).has(at)) {
 		all = append(all, window{before.end, regular.end}) // the new day has passed once, but not the old one
 	}
+	// A hold from before bill was removed opens a counter without a total. The total may follow that counter.
+	if open := a.counters[p]; open != nil && open.has(at) && !slices.ContainsFunc(all, open.equal) {
+		all = append(all, open.window)
+	}
 	for i := range all {
 		if all[i].end.After(after) {
 			all[i].end = after
