@@ -160,7 +160,7 @@ func (r *Round) chargeStep(c *Call, s *step, h *holdRecord) {
 	var limits []record.HeldLimit
 	if passed {
 		s.after = unlimited
-	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 {
+	} else if t.Charge == policy.ChargeAlways && s.Cost > 0 && !s.banned {
 		r.recordStep(c, s)
 	}
 	for i := 0; i < len(s.limits) && c.Status == OK; i++ {
