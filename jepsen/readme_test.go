@@ -2,9 +2,7 @@
 package jepsen_test
 
 import (
-	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,9 +11,9 @@ import (
 	"limitd/jepsen/nemesis"
 )
 
-// A nemesis, a check or a mutant without a row is one that nobody can read about; a
+// A nemesis or a check without a row is one that nobody can read about; a
 // row without its code tells of what is not done.
-func TestTheReadmeHasARowForEachNemesisCheckAndMutant(t *testing.T) {
+func TestTheReadmeHasARowForEachNemesisAndCheck(t *testing.T) {
 	b, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +31,6 @@ func TestTheReadmeHasARowForEachNemesisCheckAndMutant(t *testing.T) {
 	same(t, rows(text, "## Regional faults"), inCode(t, "regional/faults.go", `(?m)^\t\{"([a-z-]+)", func`))
 	same(t, rows(text, "## Recovery checks"), inCode(t, "check/recovery.go", checkRow))
 	same(t, rows(text, "## Recovery faults"), inCode(t, "nemesis/recovery.go", `(?m)^\t\{"([a-z-]+)", Recovery`))
-	same(t, slices.Concat(rows(text, "## Self-test"), rows(text, "## The ledger model")), mutants(t))
 }
 
 var quoted = regexp.MustCompile("`([a-z-]+)`")
@@ -60,21 +57,6 @@ func inCode(t *testing.T, file, pattern string) (names []string) {
 	}
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(b), -1) {
 		names = append(names, m[1])
-	}
-	return names
-}
-
-// mutants are the defects that some line of limitd asks for.
-func mutants(t *testing.T) (names []string) {
-	t.Helper()
-	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go") && !strings.HasPrefix(path, "../jepsen") {
-			names = append(names, inCode(t, path, `mutant\.On\("([a-z-]+)"\)`)...)
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 	return names
 }

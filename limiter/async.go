@@ -8,7 +8,6 @@ import (
 
 	"limitd/fsm"
 	"limitd/limiter/internal/engine"
-	"limitd/mutant"
 )
 
 // An asynchronous call is decided into the open round, by its caller or from the backlog, and answered
@@ -108,10 +107,6 @@ func (l *Limiter) dispatch(rd *round, t *task) (early bool) {
 		t.next = t.upTo
 		return true
 	}
-	if mutant.On("async-fails-at-bound") && engine.TimingOf(&t.calls[t.next]) == engine.OverAmount {
-		t.fail(TryAgain, InDoubt)
-		return false
-	}
 	rd.waiting++
 	l.pending.add(t, rd.number)
 	return false
@@ -123,7 +118,7 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 	overAmount := false
 	for i := t.next; i < t.upTo; i++ {
 		timing := engine.TimingOf(&t.calls[i])
-		calls += oneIf(timing != engine.AfterCommit || mutant.On("sync-denial-early") && !engine.Changes(&t.calls[i]))
+		calls += oneIf(timing != engine.AfterCommit)
 		writes += oneIf(engine.Changes(&t.calls[i]))
 		overAmount = overAmount || timing == engine.OverAmount
 	}
@@ -133,13 +128,13 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 	a := &l.async
 	a.seen = true
 	switch {
-	case overAmount && !mutant.On("async-amount-unbounded"):
+	case overAmount:
 		a.amount.Add(calls)
 	case calls < uint64(len(t.calls)-t.next):
 		a.batch.Add(calls)
-	case l.lagging(rd) && !mutant.On("async-lag-unbounded"):
+	case l.lagging(rd):
 		a.lag.Add(calls)
-	case !l.failover.ConfirmLeader(0) && !mutant.On("async-without-lease"), l.losingQuorum():
+	case !l.failover.ConfirmLeader(0), l.losingQuorum():
 		a.lease.Add(calls)
 	case writes > 0 && !l.issueReceipt(rd, t, writes):
 		a.batch.Add(calls)

@@ -6,7 +6,6 @@ import (
 
 	"limitd/fsm"
 	"limitd/limiter/internal/engine"
-	"limitd/mutant"
 )
 
 // failoverRouter is implemented by a [Router] whose leader can be replaced while Touch
@@ -78,7 +77,7 @@ func (l *Limiter) confirmLeader(deadline int64) bool {
 // A non-voter that is cut off does not wait, because that may last for hours.
 func (l *Limiter) awaitLeader(calls []Call, since, deadline int64) bool {
 	remote, ok := l.r.(remoteRouter)
-	if ok && remote.CutOff() && !mutant.On("cut-off-waits") {
+	if ok && remote.CutOff() {
 		return false
 	}
 	wait := time.Duration(min(since+int64(l.cfg.LeaderWait), deadline) - l.now())

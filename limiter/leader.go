@@ -7,7 +7,6 @@ import (
 
 	"limitd/fsm"
 	"limitd/limiter/internal/engine"
-	"limitd/mutant"
 	"limitd/trace"
 )
 
@@ -218,9 +217,6 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 		l.deciding.Lock() // out of touch: only a committed entry shows that the state was current
 	}
 	entry := rd.Entry()
-	if mutant.On("transfer-drops-round") && !l.mayContinue() || mutant.On("async-round-kept") && rd.number%16 == 0 {
-		entry = fsm.AppendEntry(nil, fsm.Turn{Term: rd.Turn().Term, At: rd.Turn().At}, nil) // void
-	}
 	l.traceRound(rd, entry)
 	continuer, stacked := l.p.(continuer)
 	if stacked = stacked && l.async.seen && rd.Stackable() && l.mayContinue(); stacked {
@@ -230,9 +226,6 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 	l.async.below = rd
 	l.deciding.Unlock()
 
-	if mutant.On("ack-before-commit") {
-		l.finish(rd, l.f.Applied()+1)
-	}
 	var index uint64
 	var outcome fsm.Outcome
 	var turn fsm.Turn

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"limitd/limiter/internal/engine"
-	"limitd/mutant"
 )
 
 // maxReceipts bounds the leaderships that a connection's unconfirmed writes can span.
@@ -51,10 +50,10 @@ func (r *Receipts) noteReports(calls []Call) {
 // be. It forgets them once the leader has answered, so a loss is reported once.
 func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 	end := l.now() + int64(d)
-	if !mutant.On("wait-skips-reports") && !l.awaitReport(r.report, d) {
+	if !l.awaitReport(r.report, d) {
 		return false
 	}
-	if len(r.latest) == 0 || mutant.On("wait-does-not-wait") {
+	if len(r.latest) == 0 {
 		committed := !r.dropped
 		r.dropped = false
 		return committed
@@ -69,7 +68,7 @@ func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 	for l.now() < end {
 		l.agree(&chunk, chunk.Calls, min(end, l.now()+int64(l.cfg.RequestTimeout)))
 		if c.Status == OK {
-			committed := (c.Body.Reply.Int == 1 || mutant.On("wait-hides-loss")) && !r.dropped
+			committed := c.Body.Reply.Int == 1 && !r.dropped
 			*r = Receipts{}
 			return committed
 		}

@@ -9,7 +9,6 @@ import (
 	"golang.org/x/time/rate"
 
 	"limitd/limiter/internal/engine"
-	"limitd/mutant"
 )
 
 // A non-voter sends the reports of its local admissions to the leader in numbered batches, several
@@ -159,7 +158,7 @@ func (l *Limiter) followReports(calls []Call) Status {
 	}
 	_, leased := l.r.Touch()
 	number := l.engine.Forwarding(l.reports.Backlog, calls, leased)
-	if number == 0 || l.reports.Acknowledged(number) || mutant.On("report-overtaken") {
+	if number == 0 || l.reports.Acknowledged(number) {
 		return OK
 	}
 	if l.r.(remoteRouter).CutOff() {
@@ -173,7 +172,7 @@ func (l *Limiter) followReports(calls []Call) Status {
 
 // endReports ends local admissions, and waits for the leader to take their reports.
 func (l *Limiter) endReports() {
-	if l.reports.Backlog == nil || mutant.On("stop-drops-reports") || l.awaitReport(l.reports.Close(), reportsOnStop) || l.cfg.Log == nil {
+	if l.reports.Backlog == nil || l.awaitReport(l.reports.Close(), reportsOnStop) || l.cfg.Log == nil {
 		return
 	}
 	checks, units := l.reports.Unacknowledged()

@@ -6,7 +6,6 @@ import (
 	"limitd/algo"
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
-	"limitd/mutant"
 )
 
 // A billing cycle is a monthly or yearly limit with a start day. Each of its periods depends on the
@@ -17,9 +16,6 @@ import (
 // of the date, not all have. Its End is 0 if there is none. k is in TotalSpace, and tentative says
 // whether tentative totals count.
 func (c *Counters) LastPeriod(k txn.Key, l *algo.Limit, tentative bool) (last record.Period) {
-	if mutant.On("period-forgotten") {
-		return last
-	}
 	c.tx.Range(k, func(subkey []byte, v txn.Value) {
 		p, ok := record.DecodePeriod(subkey)
 		if !ok || !bytes.Equal(p.Limit, l.Ident()) {

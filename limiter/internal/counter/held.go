@@ -7,7 +7,6 @@ import (
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
 	"limitd/limiter/internal/state"
-	"limitd/mutant"
 )
 
 // Expiry is not an event, so the units held on a limit cannot be a single counter. They are
@@ -89,9 +88,6 @@ func (c *Counters) Held(k txn.Key, subkey []byte) record.Span {
 	}
 	if first.Len() > 0 {
 		sum.Until = first.At(0).Until
-	}
-	if mutant.On("hold-not-counted") {
-		sum.Units = max(0, sum.Units-1)
 	}
 	return sum
 }

@@ -7,7 +7,6 @@ import (
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/counter"
 	"limitd/limiter/internal/record"
-	"limitd/mutant"
 )
 
 // Account is one key of a rule during one charge.
@@ -131,9 +130,7 @@ func (l *Ledger) chargeCounter(a *Account, limit *algo.Limit, cost int64, force 
 // Count records a cost on a limit that an override has removed. Call it after the limits in force,
 // because what credits have paid for uses up no allowance.
 func (l *Ledger) Count(a *Account, limit *algo.Limit, cost int64, o Options) error {
-	if !mutant.On("paid-twice") {
-		cost -= a.paid
-	}
+	cost -= a.paid
 	if a.spent != nil && a.spent.CreditPeriod != 0 { // 0.4.0 may refund it
 		a.spent.CountedUntil = max(a.spent.CountedUntil, l.counters.Period(a.CounterKey, limit).End)
 	}

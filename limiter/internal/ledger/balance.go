@@ -7,7 +7,6 @@ import (
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/counter"
 	"limitd/limiter/internal/record"
-	"limitd/mutant"
 )
 
 // balance is a fixed limit together with the grants of its key.
@@ -161,9 +160,7 @@ func (l *Ledger) pay(a *Account, g *Grant, units int64) error {
 	if units == 0 {
 		return nil
 	}
-	if !mutant.On("credit-not-spent") {
-		g.Left -= units
-	}
+	g.Left -= units
 	g.Spent += units
 	a.paid += units
 	return l.putGrant(a.CounterKey.Name, g, false)

@@ -8,7 +8,6 @@ import (
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
 	"limitd/limiter/internal/state"
-	"limitd/mutant"
 )
 
 // Grant is a [record.Grant] with what its subkey and the table say about it. It is stored
@@ -101,9 +100,6 @@ func (l *Ledger) putGrant(key []byte, g *Grant, revoked bool) error {
 		return err
 	}
 
-	if mutant.On("credit-id-not-kept") {
-		return nil
-	}
 	k := l.grantIDKey(key, g.ID)
 	idExpiry := expiry + min(usedIDTTL, record.Forever-expiry)
 	id, storedExpiry := state.Load(tx, k, record.GrantIDSubkey, record.DecodeUsedID)

@@ -6,7 +6,6 @@ import (
 
 	"limitd/fsm"
 	"limitd/limiter/internal/record"
-	"limitd/mutant"
 )
 
 // Post adds units to each total of a bill, or takes negative ones off the totals that exist. Call it
@@ -24,9 +23,6 @@ func (l *Ledger) Post(a *Account, bill *record.Bill, units int64, o Options) err
 func (l *Ledger) PostLate(a *Account, bill *record.Bill, units, at int64, o Options) error {
 	now := l.tx.Now
 	defer func() { l.tx.Now = now }()
-	if mutant.On("report-billed-on-arrival") {
-		at = now
-	}
 	for i := range bill.Periods {
 		period := &bill.Periods[i]
 		l.tx.Now = min(now, at)

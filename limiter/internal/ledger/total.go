@@ -8,7 +8,6 @@ import (
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/record"
 	"limitd/limiter/internal/state"
-	"limitd/mutant"
 )
 
 // Total is a [record.Total] with its expiry, which is 0 until it is stored.
@@ -153,12 +152,9 @@ func (l *Ledger) rewriteTotal(k txn.Key, limit *algo.Limit, t *Total) error {
 
 // putTotal stores a total for at least keep after its period. Only a new one can lack room.
 func (l *Ledger) putTotal(class state.Class, k txn.Key, limit *algo.Limit, t *Total, keep int64) (err error) {
-	bounded := !t.Stored()
-	if mutant.On("total-stops-when-full") {
-		bounded = true
-	}
+	isNew := !t.Stored()
 	t.Expiry = max(t.Expiry, t.End-l.tx.Offset+keep)
-	if bounded {
+	if isNew {
 		err = l.tx.Store(class, k, l.totalSubkey(record.OfTotal, t.End, limit), l.encodeTotal(t, limit), t.Expiry)
 	} else {
 		err = l.rewriteTotal(k, limit, t)
