@@ -6,13 +6,14 @@
 //
 // A line is steps separated by " ; ". "20x " before a line repeats it, with {i} counting from 1. A
 // step is a verb of verbs.go, or Redis commands separated by " & ", which are sent as a pipeline.
-// $id stands for the last ID in a reply.
+// $id and $cursor stand for the last ID and the last cursor in a reply.
 //
 // Cluster time moves only by the verb "@". The nodes' timers run in virtual time, and each step
 // waits until all goroutines are idle.
 package driver
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -83,7 +84,7 @@ type player struct {
 
 	via    int // the index of the server that is called
 	user   string
-	lastID string
+	found  map[string]string // the values of $id and $cursor
 	calls  int
 	buffer [16 << 10]byte
 }
@@ -91,7 +92,7 @@ type player struct {
 // Play plays one seed and returns the number of its calls. It must run in a bubble of testing/synctest.
 func Play(seed uint64, scenarios []Scenario, w io.Writer) (calls int) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	p := &player{rng: rng, grammar: newGrammar(rng), user: auth.DefaultUser}
+	p := &player{rng: rng, grammar: newGrammar(rng), user: auth.DefaultUser, found: map[string]string{}}
 	p.cluster = &cluster{fsm: fsm.New(nil), out: &transcript{w: w}}
 	p.configure()
 	p.out.begin(fmt.Sprintf("seed %d (async %v, max_ids %d, max_records_per_key %d, max_log_entries %d)",
@@ -102,8 +103,10 @@ func Play(seed uint64, scenarios []Scenario, w io.Writer) (calls int) {
 	if seed%2 == 0 {
 		p.playScenario(scenarios[seed/2%uint64(len(scenarios))])
 	} else {
-		p.play(p.grammar.expand("<start>"))
-		for p.calls < callsPerSeed {
+		for line := range strings.SplitSeq(p.grammar.expand("<start>"), ` \n `) {
+			p.play(line)
+		}
+		for end := p.calls + callsPerSeed; p.calls < end; {
 			p.play(p.grammar.expand("<line>"))
 		}
 	}
@@ -212,13 +215,16 @@ func (p *player) play(line string) {
 		}
 		for step := range strings.SplitSeq(each, " ; ") {
 			if step = strings.TrimSpace(step); step != "" {
-				p.step(strings.ReplaceAll(step, "$id", strconv.Quote(p.lastID)))
+				p.step(step)
 			}
 		}
 	}
 }
 
 func (p *player) step(text string) {
+	for name := range variables {
+		text = strings.ReplaceAll(text, name, cmp.Or(p.found[name], "0"))
+	}
 	name, rest, _ := strings.Cut(text, " ")
 	verb := verbs[name]
 	switch {
@@ -282,7 +288,11 @@ func (p *player) mutate(args []string, oneIn int) []string {
 	return args
 }
 
-var idInReply = regexp.MustCompile(`\nid\r\n\$\d+\r\n([^\r]+)`)
+// variables find their values in replies.
+var variables = map[string]*regexp.Regexp{
+	"$id":     regexp.MustCompile(`\nid\r\n\$\d+\r\n(\w+)`),
+	"$cursor": regexp.MustCompile(`(?:^\*2|\ncursor)\r\n(?:\$\d+\r\n|:)(\d+)`),
+}
 
 // send returns the replies to a pipeline, on the present user's connection to the present node.
 func (p *player) send(pipeline ...[]string) (replies []byte) {
@@ -316,8 +326,10 @@ func (p *player) send(pipeline ...[]string) (replies []byte) {
 		conn.Close()
 		delete(s.conns, p.user)
 	}
-	if id := idInReply.FindSubmatch(replies); id != nil {
-		p.lastID = string(id[1])
+	for name, pattern := range variables {
+		if match := pattern.FindSubmatch(replies); match != nil {
+			p.found[name] = string(match[1])
+		}
 	}
 	return replies
 }
