@@ -10,7 +10,7 @@ import (
 
 	"limitd/internal/base/topk"
 	"limitd/internal/policy"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 )
 
 // PolicyStats counts the checks of one policy that clients sent to a node. Peeks count only
@@ -142,9 +142,9 @@ func (a *activity) count(calls []Call, took time.Duration) {
 			a.countCheck(c, took)
 		case c.Status != OK:
 		case c.Op == Exec:
-			a.count(engine.SubCalls(c), took)
+			a.count(call.SubCalls(c), took)
 		case c.Decides() && !c.Verdict.Allowed && !c.ReadOnly() && c.Cost >= 0:
-			key, _ := engine.Denier(c)
+			key, _ := call.Denier(c)
 			a.keys().plain.Add(maphash.Bytes(topSeed, key)+uint64(c.NS), c.NS, key)
 		}
 	}

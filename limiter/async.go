@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"limitd/fsm"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/state"
 )
 
 // An asynchronous call is decided into the open round, by its caller or from the backlog, and answered
@@ -42,7 +43,7 @@ func (s AsyncStats) Waited() uint64 {
 type asyncState struct {
 	seen  bool   // an asynchronous call has been decided here
 	below *round // the round in flight
-	run   uint64 // see engine.Receipt; 0: the next receipt starts one
+	run   uint64 // see call.Receipt; 0: the next receipt starts one
 	term  uint64 // of run
 
 	// These may be read without the lock.
@@ -117,10 +118,10 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 	var calls, writes uint64
 	overAmount := false
 	for i := t.next; i < t.upTo; i++ {
-		timing := engine.TimingOf(&t.calls[i])
-		calls += oneIf(timing != engine.AfterCommit)
-		writes += oneIf(engine.Changes(&t.calls[i]))
-		overAmount = overAmount || timing == engine.OverAmount
+		timing := call.MetaOf(&t.calls[i]).Timing
+		calls += oneIf(timing != state.AfterCommit)
+		writes += oneIf(call.Changes(&t.calls[i]))
+		overAmount = overAmount || timing == state.OverAmount
 	}
 	if calls == 0 {
 		return false
@@ -170,7 +171,7 @@ func (l *Limiter) issueReceipt(rd *round, t *task, writes uint64) bool {
 	if a.run == 0 || a.term != turn.Term {
 		a.run, a.term = (rand.Uint64()|1)<<8|turn.Term&0xff, turn.Term
 	}
-	receipt := engine.Receipt{Run: a.run, Round: rd.number}
+	receipt := call.Receipt{Run: a.run, Round: rd.number}
 	if rd.early.calls == 0 {
 		if !rd.Sign(receipt) {
 			return false

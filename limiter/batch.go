@@ -3,6 +3,7 @@ package limiter
 import (
 	"slices"
 
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
 )
 
@@ -28,7 +29,7 @@ const partsKept = 256
 func (c *Chunk) Reset() {
 	c.Calls, c.Receipts = c.Calls[:0], nil
 	for _, b := range c.bodies {
-		engine.Release(b)
+		call.Release(b)
 	}
 	c.bodies = slices.Delete(c.bodies, 0, len(c.bodies))
 	clear(c.parts)
@@ -60,13 +61,13 @@ func (c *Chunk) Add() *Call {
 
 // NewCommand returns the body of a Command. It is valid until the chunk is reset.
 func (c *Chunk) NewCommand(name []byte, args ...[]byte) *Body {
-	b := engine.NewCommand()
+	b := call.NewCommand()
 	b.Args, c.bodies = append(append(b.Args, name), args...), append(c.bodies, b)
 	return b
 }
 
 // NewCheck returns the body of a Check, without items. It is valid until the chunk is reset.
 func (c *Chunk) NewCheck(policy []byte) *Body {
-	c.bodies = append(c.bodies, engine.NewCheck(policy))
+	c.bodies = append(c.bodies, call.NewCheck(policy))
 	return c.bodies[len(c.bodies)-1]
 }

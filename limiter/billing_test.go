@@ -12,7 +12,7 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/policy"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/event"
 )
 
 // billed is a leader at feature level 4 with one policy, p.
@@ -141,7 +141,7 @@ func TestCreditsFollowAModel(t *testing.T) {
 }
 
 func TestBlocksDoNotPushOutOtherEvents(t *testing.T) {
-	const blocks = engine.KeptEvents + 500
+	const blocks = event.Kept + 500
 	b := newBilled(t, "limits = 'fixed:1/1h'\nblock = '1h'")
 	b.run(CommandBan, "p", "", "", "user=eve")
 	var chunk Chunk
@@ -152,7 +152,7 @@ func TestBlocksDoNotPushOutOtherEvents(t *testing.T) {
 	b.run(CommandUnban, "p", "", "user=eve")
 
 	all, missed := b.events(1)
-	if len(all) != 2+engine.KeptEvents || all[0].Type != "ban" || all[len(all)-1].Type != "unban" || !slices.Equal(missed, []string{"block"}) {
+	if len(all) != 2+event.Kept || all[0].Type != "ban" || all[len(all)-1].Type != "unban" || !slices.Equal(missed, []string{"block"}) {
 		t.Fatalf("%d events, missed %v", len(all), missed)
 	}
 	for i, e := range all[1:] {

@@ -4,14 +4,16 @@ import (
 	"time"
 
 	"limitd/internal/auth"
-	"limitd/limiter/internal/engine"
+	"limitd/internal/request"
+	"limitd/limiter/internal/call"
 )
 
 // CatchUp waits until this node has applied every change that any node had answered before the call.
 // It costs one log entry. It returns OK, TryAgain, or NeedsUpgrade if the leader is too old.
 func (l *Limiter) CatchUp() Status {
 	deadline := l.now() + int64(l.cfg.RequestTimeout)
-	chunk := Chunk{Calls: []Call{{Op: Command, Body: &Body{Args: [][]byte{[]byte(engine.CommandCatchUp)}, User: auth.Anyone}}}}
+	chunk := Chunk{Calls: []Call{call.ForRequest(&request.CatchUp{})}}
+	chunk.Calls[0].Body.User = auth.Anyone
 	l.negotiate(&chunk, chunk.Calls)
 	switch chunk.Calls[0].Status {
 	case OK:

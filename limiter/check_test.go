@@ -7,7 +7,7 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/policy"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 )
 
 func setCall(text string) Call {
@@ -16,7 +16,7 @@ func setCall(text string) Call {
 
 // checkCall checks policy p, with one item for each list of attributes.
 func checkCall(cost int64, items ...string) Call {
-	c := Call{Op: Check, Body: engine.NewCheck([]byte("p"))}
+	c := Call{Op: Check, Body: call.NewCheck([]byte("p"))}
 	for _, item := range items {
 		it := c.Body.Check.AddItem(cost)
 		for arg := range strings.FieldsSeq(item) {

@@ -105,7 +105,7 @@ func throttle(t testing.TB, maxBurst, count, period int64) algo.Limit {
 	return l
 }
 
-func take(c *Chunk, key string, limit algo.Limit, cost int64) {
+func addTake(c *Chunk, key string, limit algo.Limit, cost int64) {
 	*c.Add() = Call{Op: Take, Key: []byte(key), Limit: limit, Cost: cost}
 }
 

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
 )
 
@@ -12,7 +13,7 @@ import (
 func (l *Limiter) degrade(calls []Call) {
 	for i := range calls {
 		c := &calls[i]
-		if c.Op != Check || !engine.Undecided(c.Status) {
+		if c.Op != Check || !call.Undecided(c.Status) {
 			continue
 		}
 		remote, ok := l.r.(remoteRouter)
@@ -81,6 +82,6 @@ func (l *Limiter) runAbandons() {
 			chunk.Calls = append(chunk.Calls, *<-l.orphans)
 		}
 		l.answer(&chunk)
-		chunk.Calls = slices.DeleteFunc(chunk.Calls, func(c Call) bool { return !engine.Undecided(c.Status) })
+		chunk.Calls = slices.DeleteFunc(chunk.Calls, func(c Call) bool { return !call.Undecided(c.Status) })
 	}
 }

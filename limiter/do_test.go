@@ -262,7 +262,7 @@ func TestConcurrentCallersNeverExceedTheLimit(t *testing.T) {
 			for range 10 {
 				c.Reset()
 				for range 10 {
-					take(&c, "hot", limit, 1)
+					addTake(&c, "hot", limit, 1)
 				}
 				l.Do(&c)
 				for i := range c.Calls {
@@ -334,7 +334,7 @@ func TestOneHotKeyIsOneEffect(t *testing.T) {
 	l := f.limiter(t, nil)
 	var c Chunk
 	for range 5000 {
-		take(&c, "hot", throttle(t, 9999, 1, 86400), 1)
+		addTake(&c, "hot", throttle(t, 9999, 1, 86400), 1)
 	}
 	l.Do(&c)
 	_, log := f.f.Pending()
@@ -349,10 +349,10 @@ func TestAChunkLargerThanARoundIsDecidedInSeveral(t *testing.T) {
 	var c Chunk
 	limit := throttle(t, 0, 1, 86400)
 	for i := range 2000 {
-		take(&c, fmt.Sprintf("%01000d", i), limit, 1)
+		addTake(&c, fmt.Sprintf("%01000d", i), limit, 1)
 	}
 	for i := range 2000 {
-		take(&c, fmt.Sprintf("%01000d", i), limit, 1)
+		addTake(&c, fmt.Sprintf("%01000d", i), limit, 1)
 	}
 	l.Do(&c)
 	for i := range c.Calls {
@@ -415,7 +415,7 @@ func TestLocalDenialDoesNotAllocate(t *testing.T) {
 	ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1})
 	var c Chunk
 	for range 64 {
-		take(&c, "k", limit, 1)
+		addTake(&c, "k", limit, 1)
 	}
 	if n := testing.AllocsPerRun(100, func() { l.Do(&c) }); n != 0 {
 		t.Fatalf("%v allocations for 64 denials", n)
@@ -450,7 +450,7 @@ func BenchmarkDoDeny(b *testing.B) {
 	limit := throttle(b, 0, 1, 86400)
 	var c Chunk
 	for i := range 1000 {
-		take(&c, fmt.Sprintf("key:%020d", i), limit, 1)
+		addTake(&c, fmt.Sprintf("key:%020d", i), limit, 1)
 	}
 	l.Do(&c)
 	b.ReportAllocs()

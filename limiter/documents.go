@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"limitd/internal/policy"
-	"limitd/limiter/internal/engine"
 )
 
 // keptDocuments bounds the compiled documents beside the current one.
 const keptDocuments = 3
 
-// documents is the engine's Compiler. Each compilation has a goroutine of its own.
+// documents is the node's document.Compiler. Each compilation has a goroutine of its own.
 type documents struct {
-	current atomic.Pointer[engine.Document]
+	current atomic.Pointer[policy.Compiled]
 
 	mu     sync.Mutex
 	recent []*compilation // newest first
@@ -26,25 +25,25 @@ type documents struct {
 
 // compilation is a document of which only the hash is set until done is closed.
 type compilation struct {
-	*engine.Document
+	*policy.Compiled
 	began time.Time
 	done  chan struct{}
 }
 
-func (d *documents) Current() *engine.Document { return d.current.Load() }
+func (d *documents) Current() *policy.Compiled { return d.current.Load() }
 
 // Use keeps the document before, because a round reads a new version before the applied state has it.
-func (d *documents) Use(doc *engine.Document) {
+func (d *documents) Use(doc *policy.Compiled) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if before := d.current.Swap(doc); before != nil {
-		job := &compilation{Document: before, done: make(chan struct{})}
+		job := &compilation{Compiled: before, done: make(chan struct{})}
 		close(job.done)
 		d.keepLocked(job)
 	}
 }
 
-func (d *documents) Compiled(sum [sha256.Size]byte, text func() []byte, patience time.Duration) *engine.Document {
+func (d *documents) Compiled(sum [sha256.Size]byte, text func() []byte, patience time.Duration) *policy.Compiled {
 	if doc := d.current.Load(); doc != nil && doc.Sum == sum {
 		return doc
 	}
@@ -57,7 +56,7 @@ func (d *documents) Compiled(sum [sha256.Size]byte, text func() []byte, patience
 	if job.Sum != sum || !job.await(patience) { // the text may have been replaced meanwhile
 		return nil
 	}
-	return job.Document
+	return job.Compiled
 }
 
 func (d *documents) findLocked(sum [sha256.Size]byte) *compilation {
@@ -80,7 +79,7 @@ func (d *documents) start(text []byte) *compilation {
 	if job := d.findLocked(sum); job != nil {
 		return job
 	}
-	job, load := &compilation{&engine.Document{Sum: sum}, time.Now(), make(chan struct{})}, policy.Load
+	job, load := &compilation{&policy.Compiled{Sum: sum}, time.Now(), make(chan struct{})}, policy.Load
 	if d.load != nil {
 		load = d.load
 	}
@@ -91,7 +90,7 @@ func (d *documents) start(text []byte) *compilation {
 		if err != nil {
 			doc = &policy.Document{}
 		}
-		job.Document.Document, job.Err = doc, err
+		job.Document, job.Err = doc, err
 	}()
 	return job
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"limitd/fsm"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 )
 
 // failoverRouter is implemented by a [Router] whose leader can be replaced while Touch
@@ -106,13 +106,13 @@ func (l *Limiter) awaitLeader(calls []Call, since, deadline int64) bool {
 func (l *Limiter) resend(chunk *Chunk, calls []Call, lost string, deadline int64) {
 	// A later write other than a charge may have undone a call or removed its ID.
 	first := len(calls)
-	for first > 0 && (calls[first-1].ReadOnly() || calls[first-1].Decides() && !engine.Frees(&calls[first-1])) {
+	for first > 0 && (calls[first-1].ReadOnly() || calls[first-1].Decides() && !call.Frees(&calls[first-1])) {
 		first--
 	}
 	var again []Call
 	var places []int
 	for i := first; i < len(calls); i++ {
-		if c := &calls[i]; c.Status == InDoubt && len(c.ID) > 0 && l.engine.IDTTL(c) >= 2*l.cfg.RequestTimeout {
+		if c := &calls[i]; c.Status == InDoubt && len(c.ID) > 0 && call.IDTTL(c, l.cfg.IDTTL) >= 2*l.cfg.RequestTimeout {
 			again, places = append(again, *c), append(places, i)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"limitd/fsm"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 )
 
 // versioned is implemented by a [Router] that knows the newest entry version that all
@@ -28,7 +28,7 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 		return
 	}
 	version, first := l.entryVersion(), 0
-	for version < fsm.ReadsEntry && first < len(calls) && engine.Level(&calls[first]) <= version {
+	for version < fsm.ReadsEntry && first < len(calls) && call.Level(&calls[first]) <= version {
 		first++
 	}
 	if version >= fsm.ReadsEntry || first == len(calls) {
@@ -46,7 +46,7 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 	var places []int
 	for i := range calls {
 		switch c := &calls[i]; {
-		case engine.Level(c) <= version:
+		case call.Level(c) <= version:
 			known, places = append(known, *c), append(places, i)
 		case l.engine.DenyZeroLimit(c, l.looksAt()): // an error would make callers that fail open admit it
 		default:
@@ -119,14 +119,14 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 		n, s = l.decideHere(c, calls, deadline)
 		return n, s, false
 	}
-	c.frame = engine.AppendRequest(c.frame[:0], engine.FrameVersion(l.entryVersion()), calls)
+	c.frame = call.AppendRequest(c.frame[:0], call.FrameVersion(l.entryVersion()), calls)
 	for len(c.frame) > maxForwarded {
 		if len(calls) == 1 {
 			calls[0].Status, calls[0].Detail = TooLarge, tooLargeToForward
 			return 1, OK, false
 		}
 		calls = calls[:len(calls)/2]
-		c.frame = engine.AppendRequest(c.frame[:0], engine.FrameVersion(l.entryVersion()), calls)
+		c.frame = call.AppendRequest(c.frame[:0], call.FrameVersion(l.entryVersion()), calls)
 	}
 	reply, leader, o := l.failover.ForwardExcept(except, c.frame, time.Duration(deadline-l.now()))
 	switch o {
@@ -158,7 +158,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 		t = &task{done: make(chan struct{}, 1)}
 		c.task = t
 	}
-	t.calls, t.next, t.deadline, t.at = calls, 0, deadline, engine.Position{}
+	t.calls, t.next, t.deadline, t.at = calls, 0, deadline, call.Position{}
 	l.engine.CompileFor(calls)
 	if s := l.submit(t); s != OK {
 		return 0, s
@@ -223,12 +223,12 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 		t = &remoteTask{}
 		t.reply = func(*task) { l.answerRemote(t) }
 	}
-	calls, err := l.engine.ReadRequest(t.calls[:0], payload)
+	calls, err := call.ReadRequest(t.calls[:0], payload, &l.engine.Limits)
 	if err != nil || len(calls) == 0 {
 		reply(nil)
 		return
 	}
-	t.calls, t.next, t.at, t.answer = calls, 0, engine.Position{}, reply
+	t.calls, t.next, t.at, t.answer = calls, 0, call.Position{}, reply
 	t.version = payload[0]
 	t.deadline = l.now() + int64(timeout-timeout/8) // a reply after the sender's timeout leaves every call in doubt
 	if !l.engine.MayCompile(calls) {
@@ -244,7 +244,7 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 func (l *Limiter) queueRemote(t *remoteTask) {
 	if s := l.submit(&t.task); s != OK {
 		failAll(t.calls, s)
-		t.answer(engine.AppendReply(nil, t.version, t.at, t.calls))
+		t.answer(call.AppendReply(nil, t.version, t.at, t.calls))
 		l.remote.Put(t)
 	}
 }
@@ -253,10 +253,10 @@ func (l *Limiter) queueRemote(t *remoteTask) {
 func (l *Limiter) answerRemote(t *remoteTask) {
 	var frame []byte
 	if t.next > 0 {
-		frame = engine.AppendReply(nil, t.version, t.at, t.calls[:t.next])
+		frame = call.AppendReply(nil, t.version, t.at, t.calls[:t.next])
 	}
 	for i := range t.calls {
-		engine.Release(t.calls[i].Body)
+		call.Release(t.calls[i].Body)
 	}
 	answer := t.answer
 	t.answer = nil
@@ -267,14 +267,14 @@ func (l *Limiter) answerRemote(t *remoteTask) {
 // takeReply reads the leader's answers into calls and returns how many were
 // answered. A status other than OK is the answer for the others.
 func (l *Limiter) takeReply(chunk *Chunk, calls []Call, reply []byte) (int, Status) {
-	n, at, err := engine.ReadReply(calls, reply)
+	n, at, err := call.ReadReply(calls, reply)
 	if err != nil {
 		return 0, InDoubt
 	}
 	chunk.Receipts.add(at.Receipt)
 	chunk.index = max(chunk.index, at.Index)
 	for i := range calls[:n] {
-		if c := &calls[i]; c.Status == OK && engine.Frees(c) {
+		if c := &calls[i]; c.Status == OK && call.Frees(c) {
 			l.raiseFence(at.Index)
 			break
 		}

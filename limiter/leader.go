@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
 	"limitd/trace"
 )
@@ -321,7 +322,7 @@ func (l *Limiter) finish(rd *round, index uint64) {
 	for _, t := range l.pending.take(rd.number) {
 		if index > 0 {
 			t.at.Index = index
-			engine.TraceEntry(t.calls[t.next:t.upTo], index)
+			call.TraceEntry(t.calls[t.next:t.upTo], index)
 		}
 		t.next = t.upTo
 		if t.next < len(t.calls) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"limitd/fsm"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 )
 
 func short(c *Config) { c.RequestTimeout, c.LeaderWait = 100*time.Millisecond, 30*time.Millisecond }
@@ -37,9 +37,9 @@ func TestAnUnknownOutcomeIsInDoubtOnlyForWhatWasProposed(t *testing.T) {
 	proposals := 0
 	f.commit = func(func() uint64) (uint64, fsm.Outcome) { proposals++; return 0, fsm.Unknown }
 	var c Chunk
-	take(&c, "fresh", limit, 1)
-	take(&c, "full", limit, 1)
-	take(&c, "fresh", limit, 1)
+	addTake(&c, "fresh", limit, 1)
+	addTake(&c, "full", limit, 1)
+	addTake(&c, "fresh", limit, 1)
 	*c.Add() = Call{Op: Reset, Key: []byte("x")}
 	*c.Add() = Call{Op: TTL, Key: []byte("full")}
 	l.Do(&c)
@@ -109,7 +109,7 @@ func TestWhatWaitsBehindAStuckBatchGoesToTheNextLeader(t *testing.T) {
 	waits, refused := make(chan Call, 1), make(chan []byte, 1)
 	go func() { waits <- ask(l, Call{Op: Take, Key: []byte("waits"), Limit: limit, Cost: 1}) }()
 	eventually(t, "a call waits", func() bool { return l.q.len() == 1 })
-	l.Serve(engine.AppendRequest(nil, 1, []Call{{Op: Take, Key: []byte("remote"), Limit: limit, Cost: 1}}), time.Minute, func(reply []byte) { refused <- reply })
+	l.Serve(call.AppendRequest(nil, 1, []Call{{Op: Take, Key: []byte("remote"), Limit: limit, Cost: 1}}), time.Minute, func(reply []byte) { refused <- reply })
 	eventually(t, "another node's call waits", func() bool { return l.q.len() == 2 })
 	f.leading.Store(false)
 	select {
@@ -194,8 +194,8 @@ func TestABrokenForwardIsInDoubtAndNeverSentAgain(t *testing.T) {
 	l := f.limiter(t, nil)
 	var c Chunk
 	limit := throttle(t, 9, 1, 60)
-	take(&c, "k", limit, 1)
-	take(&c, "k", limit, 0)
+	addTake(&c, "k", limit, 1)
+	addTake(&c, "k", limit, 0)
 	*c.Add() = Call{Op: TTL, Key: []byte("k")}
 	l.Do(&c)
 	for i, w := range []Status{InDoubt, TryAgain, TryAgain} {
@@ -253,8 +253,8 @@ func TestAFullQueueIsBusy(t *testing.T) {
 	go one()
 	eventually(t, "one task waits", func() bool { return l.q.len() == 1 })
 	var c Chunk
-	take(&c, "k", limit, 1)
-	take(&c, "k", limit, 1)
+	addTake(&c, "k", limit, 1)
+	addTake(&c, "k", limit, 1)
 	l.Do(&c)
 	if c.Calls[0].Status != Busy || c.Calls[1].Status != Busy {
 		t.Errorf("%v %v, want Busy", c.Calls[0].Status, c.Calls[1].Status)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"limitd/fsm"
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 )
 
 // Three seconds of work arrive at once, and an entry takes 20 ms.
@@ -59,8 +59,8 @@ func TestOverloadIsRefusedAndNotLeftInDoubt(t *testing.T) {
 // serveInTime has calls decided as a follower would, which waits for a second.
 func serveInTime(t *testing.T, l *Limiter, calls []Call) {
 	replies := make(chan []byte, 1)
-	l.Serve(engine.AppendRequest(nil, engine.FrameVersion(fsm.ReadsEntry), calls), time.Second, func(b []byte) { replies <- b })
-	if n, _, err := engine.ReadReply(calls, <-replies); err != nil || n != len(calls) {
+	l.Serve(call.AppendRequest(nil, call.FrameVersion(fsm.ReadsEntry), calls), time.Second, func(b []byte) { replies <- b })
+	if n, _, err := call.ReadReply(calls, <-replies); err != nil || n != len(calls) {
 		t.Errorf("%d of %d calls were answered: %v", n, len(calls), err)
 	}
 }
@@ -89,7 +89,7 @@ func TestAPeersReaderDoesNotDecideExpensiveCalls(t *testing.T) {
 		if g.l.open.Load() == nil {
 			t.Fatal("no round is open")
 		}
-		g.l.Serve(engine.AppendRequest(nil, engine.FrameVersion(fsm.VersionAsync), calls), time.Second, func([]byte) {})
+		g.l.Serve(call.AppendRequest(nil, call.FrameVersion(fsm.VersionAsync), calls), time.Second, func([]byte) {})
 		if took := time.Since(began); took != 0 {
 			t.Errorf("the reader was held up for %v", took)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
 )
 
@@ -15,16 +16,16 @@ type task struct {
 	calls    []Call
 	batch    engine.Batch
 	bytes    int64
-	deadline int64           // by Limiter.now
-	startBy  int64           // no call is begun later, so that its commit and its reply have time
-	next     int             // calls[:next] are answered; a long chunk takes several rounds
-	upTo     int             // calls[next:upTo] are in the round that decides or is proposed
-	at       engine.Position // of the effects of these calls
-	awaits   uint64          // the number of the round whose entry it waits for
-	round    uint64          // the last round it was part of, for pacing
-	queued   int64           // when it began to wait for its next round, by Limiter.now
-	slow     bool            // calls[next] is predicted to be slow
-	rank     int64           // see scheduler.rank
+	deadline int64         // by Limiter.now
+	startBy  int64         // no call is begun later, so that its commit and its reply have time
+	next     int           // calls[:next] are answered; a long chunk takes several rounds
+	upTo     int           // calls[next:upTo] are in the round that decides or is proposed
+	at       call.Position // of the effects of these calls
+	awaits   uint64        // the number of the round whose entry it waits for
+	round    uint64        // the last round it was part of, for pacing
+	queued   int64         // when it began to wait for its next round, by Limiter.now
+	slow     bool          // calls[next] is predicted to be slow
+	rank     int64         // see scheduler.rank
 
 	kind       kind
 	kindOfNext int // kind is that of calls[kindOfNext-1]; 0: not known
@@ -46,7 +47,7 @@ func (t *task) settle() {
 // range that depend on its entry get inFlight instead.
 func (t *task) fail(s, inFlight Status) {
 	for i := t.next; i < len(t.calls); i++ {
-		if i < t.upTo && engine.Changes(&t.calls[i]) {
+		if i < t.upTo && call.Changes(&t.calls[i]) {
 			fail(&t.calls[i], inFlight)
 		} else {
 			fail(&t.calls[i], s)

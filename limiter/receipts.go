@@ -2,10 +2,10 @@ package limiter
 
 import (
 	"slices"
-	"strconv"
 	"time"
 
-	"limitd/limiter/internal/engine"
+	"limitd/internal/request"
+	"limitd/limiter/internal/call"
 )
 
 // maxReceipts bounds the leaderships that a connection's unconfirmed writes can span.
@@ -14,16 +14,16 @@ const maxReceipts = 64
 // Receipts stand for the writes of one connection that were answered early and have not been
 // confirmed. The zero value has none.
 type Receipts struct {
-	latest  []engine.Receipt // of each run
-	dropped bool             // some cannot be confirmed: there were too many, or a write was in doubt
-	report  uint64           // the last of its regional admissions
+	latest  []call.Receipt // of each run
+	dropped bool           // some cannot be confirmed: there were too many, or a write was in doubt
+	report  uint64         // the last of its regional admissions
 }
 
-func (r *Receipts) add(x engine.Receipt) {
-	if r == nil || x == (engine.Receipt{}) {
+func (r *Receipts) add(x call.Receipt) {
+	if r == nil || x == (call.Receipt{}) {
 		return
 	}
-	switch i := slices.IndexFunc(r.latest, func(y engine.Receipt) bool { return y.Run == x.Run }); {
+	switch i := slices.IndexFunc(r.latest, func(y call.Receipt) bool { return y.Run == x.Run }); {
 	case i >= 0:
 		r.latest[i].Round = max(r.latest[i].Round, x.Round)
 	case len(r.latest) < maxReceipts:
@@ -42,7 +42,7 @@ func (r *Receipts) noteDoubts(calls []Call) {
 
 func (r *Receipts) noteReports(calls []Call) {
 	for i := 0; r != nil && i < len(calls); i++ {
-		r.report = max(r.report, engine.ReportOf(&calls[i]))
+		r.report = max(r.report, call.MetaOf(&calls[i]).Report)
 	}
 }
 
@@ -58,13 +58,8 @@ func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 		r.dropped = false
 		return committed
 	}
-	var chunk Chunk
-	defer chunk.Reset()
-	c := chunk.Add()
-	c.Op, c.Body = Command, chunk.NewCommand([]byte(engine.CommandCommitted))
-	for _, x := range r.latest {
-		c.Body.Args = append(c.Body.Args, strconv.AppendUint(nil, x.Run, 10), strconv.AppendUint(nil, x.Round, 10))
-	}
+	chunk := Chunk{Calls: []Call{call.ForRequest(&request.Committed{Receipts: r.latest})}}
+	c := &chunk.Calls[0]
 	for l.now() < end {
 		l.agree(&chunk, chunk.Calls, min(end, l.now()+int64(l.cfg.RequestTimeout)))
 		if c.Status == OK {

@@ -6,9 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/regional"
 
-	"limitd/limiter/internal/engine"
+	"golang.org/x/time/rate"
 )
 
 // A non-voter sends the reports of its local admissions to the leader in numbered batches, several
@@ -21,13 +22,13 @@ const (
 )
 
 // RegionalStats describe the checks of regional policies at a non-voter.
-type RegionalStats = engine.RegionalStats
+type RegionalStats = regional.RegionalStats
 
 // ForwardCauses names the elements of [RegionalStats.Forwarded].
-var ForwardCauses = engine.CauseNames
+var ForwardCauses = regional.CauseNames
 
 type reporter struct {
-	*engine.Backlog
+	*regional.Backlog
 	added   chan struct{}
 	refused rate.Sometimes
 
@@ -44,7 +45,7 @@ func (l *Limiter) startReports() {
 	r := &l.reports
 	r.added, r.acked = make(chan struct{}, 1), make(chan struct{})
 	r.refused.Interval = time.Minute
-	r.Backlog = engine.NewBacklog(engine.BacklogConfig{
+	r.Backlog = regional.NewBacklog(regional.BacklogConfig{
 		Stream: fmt.Sprintf("%s %016x", l.cfg.Node, rand.Uint64()), MaxAge: l.cfg.MaxReportAge, NonVoter: remote.NonVoter, Now: l.now,
 		Paused: l.losingQuorum,
 		Added: func() {
@@ -110,7 +111,7 @@ func (l *Limiter) sendReports(calls []Call, last uint64) bool {
 		c := &calls[i]
 		if c.Status == OK {
 			recorded = max(recorded, uint64(c.Body.Reply.Int))
-		} else if !engine.Undecided(c.Status) && l.cfg.Log != nil {
+		} else if !call.Undecided(c.Status) && l.cfg.Log != nil {
 			r.refused.Do(func() { l.cfg.Log.Error("the leader refuses this node's regional reports", "error", c.ErrorText()) })
 		}
 	}
@@ -157,7 +158,7 @@ func (l *Limiter) followReports(calls []Call) Status {
 		return OK
 	}
 	_, leased := l.r.Touch()
-	number := l.engine.Forwarding(l.reports.Backlog, calls, leased)
+	number := l.reports.Forwarding(calls, l.docs.Current(), leased)
 	if number == 0 || l.reports.Acknowledged(number) {
 		return OK
 	}

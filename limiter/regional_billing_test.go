@@ -4,8 +4,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"limitd/limiter/internal/engine"
 )
 
 func TestARegionalCheckAfterItsRefundIsCharged(t *testing.T) {
@@ -14,7 +12,7 @@ func TestARegionalCheckAfterItsRefundIsCharged(t *testing.T) {
 		refund := func() {
 			check := checkCall(2, "u=a")
 			check.ID = []byte("x")
-			call, _ := engine.RefundCall(&check)
+			call, _ := RefundCall(&check)
 			call = ask(w.nodes[0].Limiter, call)
 			if call.Status != OK || w.used("2027-03-01") != 0 {
 				t.Fatalf("%v, and %d units are left", call.Status, w.used("2027-03-01"))

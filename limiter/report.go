@@ -127,7 +127,7 @@ func (l *Limiter) report(q ReportQuery) NodeReport {
 // forgetPurged drops, once after each purge, the denied keys of rules that have no records. The nodes
 // cannot be told which keys those are, because that would store them again.
 func (l *Limiter) forgetPurged() {
-	a, purges := &l.activity, l.engine.Purges()
+	a, purges := &l.activity, l.engine.Events().Purges()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if purges == a.purges {

@@ -4,7 +4,7 @@ package limiter
 
 // TotalKeys returns a page of the keys that have totals, and the next cursor, as Scan does.
 func (l *Limiter) TotalKeys(cursor uint64) ([][]byte, uint64) {
-	return l.engine.TotalKeys(cursor, l.listsAt())
+	return l.listing().TotalKeys(cursor)
 }
 
 // ListedVersion is the version of the document once this node has applied the changes that it has answered.

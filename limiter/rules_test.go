@@ -15,17 +15,17 @@ import (
 
 const rulePeriod = int64(12 * time.Second) // every limit below divides it
 
-// event is something that happened to a key. A refund by ID is not an event: it lowers
+// keyEvent is something that happened to a key. A refund by ID is not an event: it lowers
 // the units of the charge, as if they had never been taken.
-type event struct {
+type keyEvent struct {
 	at, units int64 // negative units: a plain refund
 	limit     int64
 	slot      int64 // leaky: when the caller was told to act
 }
 
 // usedOfBucket is the usage that a call under limit sees after the events.
-func usedOfBucket(events []*event, now, limit int64) *big.Rat {
-	used, last := new(big.Rat), &event{}
+func usedOfBucket(events []*keyEvent, now, limit int64) *big.Rat {
+	used, last := new(big.Rat), &keyEvent{}
 	level := func(at, rate int64) *big.Rat {
 		refilled := func(rate int64) *big.Rat {
 			return new(big.Rat).Sub(used, big.NewRat((at-last.at)*rate, rulePeriod))
@@ -45,8 +45,8 @@ func usedOfBucket(events []*event, now, limit int64) *big.Rat {
 }
 
 // usedOfCounter is the same for fixed, sliding and log.
-func usedOfCounter(algorithm string, events []*event, now int64) *big.Rat {
-	var charges []event
+func usedOfCounter(algorithm string, events []*keyEvent, now int64) *big.Rat {
+	var charges []keyEvent
 	for _, e := range events {
 		for i, back := len(charges)-1, -e.units; i >= 0 && back > 0; i-- {
 			n := min(back, charges[i].units)
@@ -72,7 +72,7 @@ func usedOfCounter(algorithm string, events []*event, now int64) *big.Rat {
 type ticket struct {
 	call     Call
 	answer   algo.Verdict
-	event    *event // nil: denied or fully refunded
+	event    *keyEvent // nil: denied or fully refunded
 	refunded bool
 }
 
@@ -85,7 +85,7 @@ type history struct {
 	key       []byte
 	algorithm string
 	limits    []int64
-	events    []*event
+	events    []*keyEvent
 	tickets   []*ticket
 	exact     bool // nothing was refunded by ID, so there must be exactly as much room as expected
 }
@@ -112,7 +112,7 @@ func (h *history) take(k *ticket) {
 	case got.Repeated != (k.event != nil), got.Repeated && got.Verdict != k.answer:
 		h.t.Fatalf("%s: retry of %+v answered %+v, repeated %v", h.key, k, got.Verdict, got.Repeated)
 	case !got.Repeated && got.Verdict.Allowed:
-		k.event = &event{got.At, got.Cost, got.Limit.PerPeriod(), got.At + got.Verdict.Delay}
+		k.event = &keyEvent{got.At, got.Cost, got.Limit.PerPeriod(), got.At + got.Verdict.Delay}
 		k.answer, k.refunded, h.events = got.Verdict, false, append(h.events, k.event)
 	}
 }
@@ -153,7 +153,7 @@ func (h *history) step(byID bool) {
 		h.events = nil
 	case x < 36 && h.algorithm != "leaky": // a plain refund cannot know whose slot it frees
 		c := h.ask(h.call(-1 - h.rng.Int64N(12)))
-		h.events = append(h.events, &event{at: c.At, units: c.Cost})
+		h.events = append(h.events, &keyEvent{at: c.At, units: c.Cost})
 	case x < 55 && old != nil:
 		h.take(old)
 	case x < 115 && old != nil && byID && (old.event != nil || old.refunded):

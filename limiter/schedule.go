@@ -5,7 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/regional"
 )
 
 // The leader decides one call at a time and cannot interrupt it, and replies leave only when
@@ -100,7 +101,7 @@ func (s *scheduler) rank(tasks []*task) {
 	}
 	for _, t := range tasks {
 		cost := int64(s.predict(t.nextKind())) * int64(len(t.calls)-t.next)
-		if engine.IsReport(&t.calls[0]) { // one that overtakes another has to be sent again
+		if regional.IsReport(&t.calls[0]) { // one that overtakes another has to be sent again
 			cost = 0
 		}
 		t.rank = t.queued/4 + cost*perOwner[t.owner()]*int64(len(perOwner))
@@ -146,7 +147,7 @@ type kind struct {
 	which uint64 // the algorithm, policy, command or script; 0 stands for those not seen yet
 }
 
-func kindOf(c *Call) kind { return kind{c.Owner, c.Op, engine.Variant(c)<<1 | 1} }
+func kindOf(c *Call) kind { return kind{c.Owner, c.Op, call.Variant(c)<<1 | 1} }
 
 // nextKind is the kind of calls[next]. It is remembered, because under overload each round asks for it.
 func (t *task) nextKind() kind {

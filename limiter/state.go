@@ -5,6 +5,8 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/listing"
+	"limitd/limiter/internal/take"
 )
 
 // Size is the number of records of a namespace on this node, expired ones
@@ -26,18 +28,20 @@ func (l *Limiter) looksAt() int64 {
 }
 
 // Memory is about the bytes that a key takes in the table of this node; 0 if it holds no state.
-func (l *Limiter) Memory(ns uint8, key []byte) int64 { return l.engine.Memory(ns, key, l.looksAt()) }
+func (l *Limiter) Memory(ns uint8, key []byte) int64 {
+	return take.Memory(l.f.Table(), ns, key, l.looksAt())
+}
 
 // TypeOf is the reply of TYPE from this node's state.
 func (l *Limiter) TypeOf(ns uint8, key []byte) string { return l.engine.TypeOf(ns, key, l.looksAt()) }
 
 // Budgets returns, from this node's state, the budgets that all callers share.
-func (l *Limiter) Budgets() []BudgetState { return l.engine.Budgets(l.looksAt()) }
+func (l *Limiter) Budgets() []BudgetState { return l.engine.Listing(l.looksAt()).Budgets() }
 
 // Overrides returns up to about 1,000 overrides of a policy from this node's state, and the
 // next cursor, as Scan does. If p is nil, it lists those of all policies.
 func (l *Limiter) Overrides(p *policy.Policy, cursor uint64) ([]Override, uint64) {
-	return l.engine.Overrides(p, cursor, l.listsAt())
+	return l.listing().Overrides(p, cursor)
 }
 
 // listsAt is looksAt for a listing. It first waits a moment until this node has applied the
@@ -49,39 +53,41 @@ func (l *Limiter) listsAt() int64 {
 	return l.looksAt()
 }
 
+func (l *Limiter) listing() *listing.Lister { return l.engine.Listing(l.listsAt()) }
+
 // OverridesOn returns one caller's overrides under a policy.
 func (l *Limiter) OverridesOn(p *policy.Policy, attrs []policy.Attr) []Override {
-	return l.engine.OverridesOn(p, attrs, l.listsAt())
+	return l.listing().OverridesOn(p, attrs)
 }
 
 // Bans returns a page of the bans of all policies, and the next cursor, as Scan does.
-func (l *Limiter) Bans(cursor uint64) ([]Ban, uint64) { return l.engine.Bans(cursor, l.listsAt()) }
+func (l *Limiter) Bans(cursor uint64) ([]Ban, uint64) { return l.listing().Bans(cursor) }
 
 // BansOn returns the bans of all policies that match one of the attributes.
-func (l *Limiter) BansOn(attrs []policy.Attr) []Ban { return l.engine.BansOn(attrs, l.listsAt()) }
+func (l *Limiter) BansOn(attrs []policy.Attr) []Ban { return l.listing().BansOn(attrs) }
 
 // Usage returns a page of a policy's usage, and the next cursor, as Scan does.
 func (l *Limiter) Usage(p *policy.Policy, q UsageQuery) ([]Usage, uint64, error) {
-	return l.engine.Usage(p, q, l.listsAt())
+	return l.listing().Usage(p, q, l.f.Time())
 }
 
 // Denying returns, from this node's state, the rules of a policy that deny a caller's cheapest call.
 func (l *Limiter) Denying(p *policy.Policy, attrs []policy.Attr) ([]Outlook, error) {
-	return l.engine.Denying(p, attrs, l.listsAt())
+	return l.listing().Denying(p, attrs)
 }
 
 // Holds returns a page of the live holds on a key of ns, and the next cursor, as Scan does.
 func (l *Limiter) Holds(ns uint8, key []byte, cursor uint64) ([]LiveHold, uint64) {
-	return l.engine.Holds(ns, key, cursor, l.listsAt())
+	return l.listing().Holds(ns, key, cursor)
 }
 
 // HoldsOfRule is Holds for a key from [policy.Policy.KeyOf].
 func (l *Limiter) HoldsOfRule(key []byte, cursor uint64) ([]LiveHold, uint64) {
-	return l.engine.HoldsOfRule(key, cursor, l.listsAt())
+	return l.listing().HoldsOfRule(key, cursor)
 }
 
 // LastEvent is the ID of the newest event that this node has applied.
-func (l *Limiter) LastEvent() int64 { return l.engine.LastEvent() }
+func (l *Limiter) LastEvent() int64 { return l.engine.Events().Last() }
 
 // Current reports whether this node has a read lease, so that its listings are recent.
 func (l *Limiter) Current() bool {
@@ -105,4 +111,4 @@ func (l *Limiter) CheckDocument(text []byte) error { return l.engine.CheckDocume
 func (l *Limiter) CheckProposal(c *Call) error { return l.engine.CheckProposal(c) }
 
 // Parse reads a limit expression, from memory if it was read before.
-func (l *Limiter) Parse(expr []byte) (algo.Limit, error) { return l.engine.Parse(expr) }
+func (l *Limiter) Parse(expr []byte) (algo.Limit, error) { return l.engine.Limits.Parse(expr) }

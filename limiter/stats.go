@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 )
 
 // Stats are counters since the start of this node. Calls are counted on the node
@@ -30,9 +30,9 @@ type counters struct {
 	others                       atomic.Uint64 // answers that neither allow nor deny
 	degraded                     atomic.Uint64 // answers by on_error
 	chargedOnExpiry              atomic.Uint64
-	status                       [engine.Statuses]atomic.Uint64
+	status                       [call.Statuses]atomic.Uint64
 	rounds, roundCalls           atomic.Uint64
-	ops                          engine.Counters
+	ops                          call.Counters
 }
 
 // count adds the answers of a chunk, and reports whether it has denials and checks.
@@ -44,7 +44,7 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 		case c.Status != OK:
 			s.status[c.Status].Add(1)
 		case c.Op == Exec:
-			d, k := s.count(engine.SubCalls(c))
+			d, k := s.count(call.SubCalls(c))
 			denials, checks = denials || d, checks || k
 		case !c.Decides():
 			others++
@@ -54,7 +54,7 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 			s.ops.Count(c)
 		default:
 			denied++
-			local += oneIf(engine.TakeLocalDenial(c))
+			local += oneIf(call.TakeLocalDenial(c))
 		}
 	}
 	if allowed > 0 {

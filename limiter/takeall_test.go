@@ -167,7 +167,7 @@ func TestLocalDenialsOfEveryAlgorithmDoNotAllocate(t *testing.T) {
 		ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1})
 		var c Chunk
 		for range 64 {
-			take(&c, "k", limit, 1)
+			addTake(&c, "k", limit, 1)
 		}
 		if n := testing.AllocsPerRun(100, func() { l.Do(&c) }); n != 0 {
 			t.Errorf("%s: %v allocations for 64 denials", text, n)

@@ -1,7 +1,7 @@
 package limiter
 
 import (
-	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/call"
 	"limitd/trace"
 )
 
@@ -13,7 +13,7 @@ func (l *Limiter) traceTask(rd *round, t *task, early bool) {
 	}
 	turn, from := rd.Turn(), len(rd.traced)
 	for i := t.next; i < t.upTo; i++ {
-		rd.traced = engine.AppendTraced(rd.traced, &t.calls[i], max(1, turn.Version))
+		rd.traced = call.AppendTraced(rd.traced, &t.calls[i], max(1, turn.Version))
 	}
 	calls := rd.traced[from:]
 	for i := range calls {
@@ -62,9 +62,9 @@ func (l *Limiter) traceLocal(calls []Call, now int64, index, upto uint64, leadin
 	row := trace.Row{Kind: trace.Local, At: now, Index: index, Upto: upto, Leading: leading}
 	for i := range calls {
 		if calls[i].Tag != 0 {
-			row.Calls = engine.AppendTraced(row.Calls, &calls[i], 0)
+			row.Calls = call.AppendTraced(row.Calls, &calls[i], 0)
 		}
-		if engine.ReportOf(&calls[i]) > 0 {
+		if call.MetaOf(&calls[i]).Report > 0 {
 			row.Stream = l.reports.Stream()
 		}
 	}

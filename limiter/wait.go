@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"limitd/internal/syntax"
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
 )
 
@@ -65,7 +66,7 @@ type waiter struct {
 // ask decides the call, and returns what it can wait for.
 func (w *waiter) ask() (engine.Obstacle, bool) {
 	c, began := &w.chunk.Calls[0], w.l.now()
-	engine.TakeLocalDenial(c)
+	call.TakeLocalDenial(c)
 	w.l.answer(w.chunk)
 	if !w.asked {
 		w.asked, w.took = true, w.l.now()-began

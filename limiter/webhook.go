@@ -2,14 +2,15 @@ package limiter
 
 import (
 	"encoding/json"
-	"strconv"
 	"time"
 
-	"limitd/limiter/internal/engine"
+	"limitd/internal/request"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/event"
 )
 
 // MaxWebhooks is how many cursors one call can open or save.
-const MaxWebhooks = engine.MaxWebhooks
+const MaxWebhooks = request.MaxWebhooks
 
 // WebhookCursor is how far a webhook has come in the feed.
 type WebhookCursor struct {
@@ -30,11 +31,11 @@ func (l *Limiter) OpenCursors(starts []WebhookStart) ([]WebhookCursor, error) {
 	if !ok {
 		return nil, TryAgain
 	}
-	args := []string{engine.CommandOpenCursors}
+	var q request.OpenCursors
 	for _, s := range starts {
-		args = append(args, s.Name, strconv.FormatInt(now-int64(time.Since(s.Loaded)), 10))
+		q.Cursors = append(q.Cursors, request.Cursor{Webhook: s.Name, Position: now - int64(time.Since(s.Loaded))})
 	}
-	reply, err := l.ownCommand(args...)
+	reply, err := l.ownCommand(&q)
 	if err != nil {
 		return nil, err
 	}
@@ -50,17 +51,17 @@ func (l *Limiter) OpenCursors(starts []WebhookStart) ([]WebhookCursor, error) {
 
 // SaveCursors moves opened cursors forward, in one write.
 func (l *Limiter) SaveCursors(cursors []WebhookCursor) error {
-	args := []string{engine.CommandSaveCursors}
+	var q request.SaveCursors
 	for _, c := range cursors {
-		args = append(args, c.Name, strconv.FormatInt(c.After, 10))
+		q.Cursors = append(q.Cursors, request.Cursor{Webhook: c.Name, Position: c.After})
 	}
-	_, err := l.ownCommand(args...)
+	_, err := l.ownCommand(&q)
 	return err
 }
 
 // EventsAfter returns up to count committed events, of all types and policies.
 func (l *Limiter) EventsAfter(id int64, count int) (page EventPage, err error) {
-	reply, err := l.ownCommand(CommandEvents, strconv.FormatInt(id, 10), "", strconv.Itoa(count), "")
+	reply, err := l.ownCommand(&request.Events{After: id, Count: int64(count)})
 	if err == nil {
 		err = json.Unmarshal([]byte(reply.Text), &page)
 	}
@@ -68,22 +69,18 @@ func (l *Limiter) EventsAfter(id int64, count int) (page EventPage, err error) {
 }
 
 // EventClass returns the class in which events of a type are retained.
-func EventClass(eventType string) string { return engine.EventClass(eventType) }
+func EventClass(eventType string) string { return event.Class(eventType) }
 
 // Date is the cluster's date as this node knows it.
 func (l *Limiter) Date() time.Time { return time.Unix(0, l.looksAt()+l.f.State().Offset) }
 
 // ownCommand runs a command for the node itself, which needs no permission and is not audited.
-func (l *Limiter) ownCommand(args ...string) (Reply, error) {
-	body := &Body{}
-	for _, arg := range args {
-		body.Args = append(body.Args, []byte(arg))
-	}
-	chunk := Chunk{Calls: []Call{{Op: Command, Body: body}}}
+func (l *Limiter) ownCommand(q request.Request) (Reply, error) {
+	chunk := Chunk{Calls: []Call{call.ForRequest(q)}}
 	l.Do(&chunk)
-	status := chunk.Calls[0].Status
-	if status != OK {
-		return Reply{}, status
+	c := &chunk.Calls[0]
+	if c.Status != OK {
+		return Reply{}, c.Status
 	}
-	return body.Reply, nil
+	return c.Body.Reply, nil
 }

@@ -42,6 +42,10 @@ func SamePeriods(a, b algo.Limit) bool {
 	return bytes.Equal(a.Ident(), b.Ident()) && month == otherMonth && day == otherDay
 }
 
+// SameUnit reports whether two limits follow the calendar and have the same period, such as a
+// month. Their periods may begin on different days.
+func SameUnit(a, b algo.Limit) bool { return a.Dated() && b.Dated() && a.Period() == b.Period() }
+
 // checkBudgetBill refuses rules that would add to different totals of one budget.
 func checkBudgetBill(r *Rule, others []*Rule, n node) {
 	for _, other := range others {

@@ -1,8 +1,10 @@
 package policy
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"strings"
 )
 
@@ -98,3 +100,15 @@ func (p *Policy) Describe(args [][]byte) string {
 	}
 	return FormatKey(key)
 }
+
+// BudgetKey returns the key that the rule counts under when it is enforced. A rule with a budget
+// counts under a key of its own while it is not.
+func (r *Rule) BudgetKey(key []byte) []byte {
+	if r.Budget == "" || !bytes.HasPrefix(key, r.OwnScope) {
+		return key
+	}
+	return slices.Concat(r.Scope, key[len(r.OwnScope):])
+}
+
+// OwnKey is the inverse of BudgetKey.
+func (r *Rule) OwnKey(key []byte) []byte { return slices.Concat(r.OwnScope, key[len(r.Scope):]) }

@@ -9,6 +9,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/base/logging"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/limiter"
 )
 
@@ -66,26 +67,29 @@ func (s *Service) auditCalls(u *auth.User, calls []limiter.Call, outer limiter.S
 	}
 }
 
+// auditCommand logs the commands that a front end may send in a batch. The methods of Service log the others.
 func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 	args := c.Body.Args
 	if len(args) > 0 && string(args[0]) == limiter.CommandScriptFlush {
 		s.Audit(u, "script flush", err)
 	}
-	if len(args) < 2 {
+	if c.Needs() != 0 { // it is not administration
+		return
+	}
+	q, malformed := request.Decode(args)
+	if malformed != nil {
 		return
 	}
 	onCaller := UnchangedIf(countsNothing(c.Body.Reply), withoutArguments(c, err))
-	switch name := string(args[0]); {
-	case name == limiter.CommandCalendar:
-		s.Audit(u, "cluster calendar", err, "offset_ms", string(args[len(args)-1]))
-	case name == limiter.CommandOverride && len(args) >= 5:
-		s.Audit(u, "policy override", onCaller, append(s.auditedCaller(args[1], args[2], args[5:]), auditedLimits(args[4], args[3])...)...)
-	case name == limiter.CommandNotedOverride && len(args) >= 6:
-		s.Audit(u, "policy override", onCaller, append(s.auditedCaller(args[1], args[2], args[6:]), auditedLimits(args[4], args[3])...)...)
-	case name == limiter.CommandNotedReset && len(args) >= 4:
-		s.Audit(u, "policy reset", onCaller, s.auditedCaller(args[1], args[2], args[4:])...)
-	case name == limiter.CommandPolicyReset && len(args) >= 3:
-		s.Audit(u, "policy reset", onCaller, s.auditedCaller(args[1], args[2], args[3:])...)
+	switch q := q.(type) {
+	case *request.SetCalendar:
+		if n := len(q.OffsetMS); n > 0 {
+			s.Audit(u, "cluster calendar", err, "offset_ms", string(q.OffsetMS[n-1]))
+		}
+	case *request.Override:
+		s.Audit(u, "policy override", onCaller, append(s.auditedCaller(q.Caller), auditedLimits(q.Limits, q.TTL)...)...)
+	case *request.Reset:
+		s.Audit(u, "policy reset", onCaller, s.auditedCaller(q.Caller)...)
 	}
 }
 
@@ -94,29 +98,30 @@ func (s *Service) auditCommand(u *auth.User, c *limiter.Call, err error) {
 const notUnderstood = "?"
 
 // auditedCaller names a caller by normalised attributes, so that secrets appear as hashes.
-func (s *Service) auditedCaller(name, rule []byte, attrs [][]byte) []any {
+func (s *Service) auditedCaller(who request.Caller) []any {
 	doc, _ := s.Policies()
-	p := doc.Policies[string(name)]
+	p := doc.Policies[who.Policy]
 	if p == nil {
 		return []any{"policy", notUnderstood, "rule", notUnderstood}
 	}
-	if _, err := p.Rule(string(rule)); err != nil && len(rule) > 0 {
-		rule = []byte(notUnderstood)
+	rule := who.Rule
+	if _, err := p.Rule(rule); err != nil && rule != "" {
+		rule = notUnderstood
 	}
-	return []any{"policy", p.Name, "rule", string(rule), "caller", p.Describe(attrs)}
+	return []any{"policy", p.Name, "rule", rule, "caller", p.Describe(who.Attrs)}
 }
 
-func auditedLimits(limits, ttl []byte) []any {
-	all := strings.Split(string(limits), ";")
+func auditedLimits(limits, ttl string) []any {
+	all := strings.Split(limits, request.LimitSeparator)
 	for i, text := range all {
 		if _, err := algo.Parse(text); err != nil && text != "" && text != Unlimited {
 			all[i] = notUnderstood
 		}
 	}
-	if _, err := algo.ParseDuration(string(ttl), policy.MaxDuration); err != nil && len(ttl) > 0 {
-		ttl = []byte(notUnderstood)
+	if _, err := algo.ParseDuration(ttl, policy.MaxDuration); err != nil && ttl != "" {
+		ttl = notUnderstood
 	}
-	return []any{"limits", strings.Join(all, ";"), "ttl", string(ttl)}
+	return []any{"limits", strings.Join(all, request.LimitSeparator), "ttl", ttl}
 }
 
 // withoutArguments replaces an error that may repeat arguments, as those of an older leader do.

@@ -5,6 +5,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/limiter"
 )
 
@@ -35,44 +36,62 @@ func (s *Service) authorize(u *auth.User, c *limiter.Call) error {
 // needs access to every policy that it affects.
 func (s *Service) authorizeCommand(u *auth.User, args [][]byte) error {
 	const anyUse = auth.MayLimit | auth.MayRead | auth.MayPolicy
-	args = append(slices.Clip(args), nil, nil, nil)
 	doc, _ := s.Policies()
-	switch string(args[0]) {
-	case limiter.CommandPolicySet, limiter.CommandPolicyRollback:
+	actOn := func(who request.Caller) error {
+		return authorizePolicies(u, auth.MayAct, doc.Sharing(who.Policy, who.Rule)...)
+	}
+	q, _ := request.Decode(args) // the leader refuses a malformed one
+	switch q := q.(type) {
+	case *request.SetPolicies, *request.RollBack:
 		return authorizeDocument(u, auth.MayPolicy)
-	case limiter.CommandPolicyGet, limiter.CommandPolicyHistory:
+	case *request.GetPolicies, *request.PolicyHistory:
 		return authorizeDocument(u, auth.MayRead|auth.MayPolicy)
-	case limiter.CommandPolicyList:
+	case *request.ListPolicies:
 		return u.Authorize(anyUse)
-	case limiter.CommandExplain:
-		return authorizePolicies(u, anyUse, string(args[1]))
-	case limiter.CommandOverride, limiter.CommandNotedOverride, limiter.CommandPolicyReset, limiter.CommandNotedReset,
-		limiter.CommandCreditAdd, limiter.CommandCreditRevoke, limiter.CommandCancelOfRule, limiter.CommandAdjust:
-		return authorizePolicies(u, auth.MayAct, doc.Sharing(string(args[1]), string(args[2]))...)
-	case limiter.CommandRefund:
-		return authorizePolicies(u, auth.MayLimit, string(args[1]))
-	case limiter.CommandPurge:
-		return authorizePurge(u, doc, string(args[1]), string(args[2]))
-	case limiter.CommandBan, limiter.CommandUnban:
-		if string(args[1]) == policy.AllPolicies {
-			return authorizeDocument(u, auth.MayAct)
-		}
-		return authorizePolicies(u, auth.MayAct, string(args[1]))
-	case limiter.CommandCancelOfKey:
-		return u.Authorize(auth.MayLimit|auth.MaySupport, args[1])
-	case limiter.CommandCreditList:
-		return authorizePolicies(u, mayList, string(args[1]))
-	case limiter.CommandEvents: // Events drops what u may not see
+	case *request.Explain:
+		return authorizePolicies(u, anyUse, q.Policy)
+	case *request.Override:
+		return actOn(q.Caller)
+	case *request.Reset:
+		return actOn(q.Caller)
+	case *request.AddCredit:
+		return actOn(q.Caller)
+	case *request.RevokeCredit:
+		return actOn(q.Caller)
+	case *request.CancelOfRule:
+		return actOn(q.Caller)
+	case *request.Adjust:
+		return actOn(q.Caller)
+	case *request.Refund:
+		return authorizePolicies(u, auth.MayLimit, q.Policy)
+	case *request.Purge:
+		return authorizePurge(u, doc, q.Policy, q.Rule)
+	case *request.Ban:
+		return authorizeBan(u, q.Policy)
+	case *request.Unban:
+		return authorizeBan(u, q.Policy)
+	case *request.CancelOfKey:
+		return u.Authorize(auth.MayLimit|auth.MaySupport, q.Key)
+	case *request.ListCredits:
+		return authorizePolicies(u, mayList, q.Policy)
+	case *request.Events: // Events drops what u may not see
 		return u.Authorize(mayList)
-	case limiter.CommandSignal:
-		if users := doc.Signals[string(args[1])]; users != nil {
+	case *request.Signal:
+		if users := doc.Signals[q.Name]; users != nil {
 			return authorizePolicies(u, auth.MayPolicy, users...)
 		}
 		return authorizeDocument(u, auth.MayPolicy)
-	case limiter.CommandCalendarOffset:
+	case *request.GetCalendar:
 		return u.Authorize(auth.MayAdmin)
 	}
 	return u.AuthorizeAll(auth.MayAdmin)
+}
+
+func authorizeBan(u *auth.User, scope string) error {
+	if scope == policy.AllPolicies {
+		return authorizeDocument(u, auth.MayAct)
+	}
+	return authorizePolicies(u, auth.MayAct, scope)
 }
 
 func authorizePolicies(u *auth.User, need auth.Permission, names ...string) error {

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/limiter"
 )
 
@@ -24,8 +24,8 @@ type Caller struct {
 	Attrs        []policy.Attr // those of the rule's by; they may be a printed key
 }
 
-func (who Caller) call(name string, args ...string) limiter.Call {
-	return command(name, who.Attrs, append([]string{who.Policy, who.Rule}, args...)...)
+func (who Caller) request() request.Caller {
+	return request.Caller{Policy: who.Policy, Rule: who.Rule, Attrs: request.AttrsOf(who.Attrs)}
 }
 
 // IsForever reports whether a ttl is the word for no expiry.
@@ -52,8 +52,7 @@ func (s *Service) auditAction(u *auth.User, action string, who Caller, outcome e
 	if understood := outcome == nil || outcome == errUnchanged || failed != nil && failed.Status == limiter.IDTaken; !understood {
 		details = nil // see notUnderstood
 	}
-	attrs := command("", who.Attrs).Body.Args[1:]
-	s.Audit(u, action, safeError(outcome), append(s.auditedCaller([]byte(who.Policy), []byte(who.Rule), attrs), details...)...)
+	s.Audit(u, action, safeError(outcome), append(s.auditedCaller(who.request()), details...)...)
 }
 
 // safeError replaces an error that may repeat arguments.
@@ -68,7 +67,7 @@ func safeError(err error) error {
 // what it has stored: one ban for each type that the policies give the attribute.
 func (s *Service) Ban(u *auth.User, name string, value policy.Attr, ttl, note string) (added limiter.Banned, err error) {
 	ttl = lifetime(ttl)
-	reply, err := s.Run(u, command(limiter.CommandBan, []policy.Attr{value}, name, ttl, note))
+	reply, err := s.Run(u, command(&request.Ban{Policy: name, TTL: ttl, Note: note, Attrs: request.AttrsOf([]policy.Attr{value})}))
 	if err == nil {
 		err = json.Unmarshal([]byte(reply.Text), &added)
 	}
@@ -83,7 +82,7 @@ func (s *Service) Ban(u *auth.User, name string, value policy.Attr, ttl, note st
 
 // Unban removes the bans of a value, and returns their number.
 func (s *Service) Unban(u *auth.User, name string, value policy.Attr, note string) (int64, error) {
-	reply, err := s.Run(u, command(limiter.CommandUnban, []policy.Attr{value}, name, note))
+	reply, err := s.Run(u, command(&request.Unban{Policy: name, Note: note, Attrs: request.AttrsOf([]policy.Attr{value})}))
 	details := []any{"removed", reply.Int}
 	doc, _ := s.Policies()
 	if err == nil && (name == policy.AllPolicies || doc.Policies[name] != nil) {
@@ -99,24 +98,21 @@ func (s *Service) Unban(u *auth.User, name string, value policy.Attr, note strin
 }
 
 // Unlimited in place of an override's limits lifts the rule's limits.
-const Unlimited = "unlimited"
+const Unlimited = request.Unlimited
 
 // NotedOverrideCall is OverrideCall with a note. It also accepts [Unlimited] and limits without a
 // ttl, and its reply says which limits it drops. It needs feature level 4.
 func NotedOverrideCall(who Caller, limits []string, ttl, note string) limiter.Call {
-	joined := strings.Join(limits, ";")
+	joined := strings.Join(limits, request.LimitSeparator)
 	if joined != "" { // the lack of both would delete the override
 		ttl = lifetime(ttl)
 	}
-	return who.call(limiter.CommandNotedOverride, ttl, joined, note)
+	return command(&request.Override{Caller: who.request(), TTL: ttl, Limits: joined, Noted: true, Note: note})
 }
 
 // NotedResetCall is ResetCall with a note. With one, it needs feature level 4.
 func NotedResetCall(who Caller, note string) limiter.Call {
-	if note == "" {
-		return ResetCall(who.Policy, who.Rule, who.Attrs)
-	}
-	return who.call(limiter.CommandNotedReset, note)
+	return command(&request.Reset{Caller: who.request(), Noted: note != "", Note: note})
 }
 
 // Override sets a caller's limits, or without limits and ttl deletes the override. Below feature
@@ -131,16 +127,17 @@ func (s *Service) Override(u *auth.User, who Caller, limits []string, ttl, note 
 }
 
 // OverrideWarning turns the reply of an override into a sentence on what it fails to do or drops, or "".
-func OverrideWarning(reply string) string {
+func OverrideWarning(text string) string {
 	var all []string
-	reply, caution, cautioned := strings.Cut(reply, limiter.Caution)
-	if cautioned {
-		all = append(all, caution)
+	reply := request.ParseOverrideReply(text)
+	if reply.Caution != "" {
+		all = append(all, reply.Caution)
 	}
-	if _, why, found := strings.Cut(reply, limiter.NoEffect); found {
-		all = append(all, "the override has no effect while "+why)
-	} else if _, limits, found := strings.Cut(reply, limiter.Drops); found {
-		all = append(all, "the override drops "+limits)
+	if reply.NoEffectWhile != "" {
+		all = append(all, "the override has no effect while "+reply.NoEffectWhile)
+	}
+	if reply.Drops != "" {
+		all = append(all, "the override drops "+reply.Drops)
 	}
 	return strings.Join(all, "; ")
 }
@@ -148,7 +145,7 @@ func OverrideWarning(reply string) string {
 // AddCredit grants units. The same id never grants twice; if it is empty, one is made up.
 func (s *Service) AddCredit(u *auth.User, who Caller, units int64, ttl, id, note string) (g limiter.Grant, err error) {
 	ttl = lifetime(ttl)
-	reply, err := s.Run(u, who.call(limiter.CommandCreditAdd, strconv.FormatInt(units, 10), ttl, id, note))
+	reply, err := s.Run(u, command(&request.AddCredit{Caller: who.request(), Units: units, TTL: ttl, ID: id, Note: note}))
 	if err == nil {
 		err = json.Unmarshal([]byte(reply.Text), &g)
 	}
@@ -158,25 +155,25 @@ func (s *Service) AddCredit(u *auth.User, who Caller, units int64, ttl, id, note
 
 // RevokeCredit takes back what is left of a grant, and returns those units.
 func (s *Service) RevokeCredit(u *auth.User, who Caller, id, note string) (int64, error) {
-	reply, err := s.Run(u, who.call(limiter.CommandCreditRevoke, id, note))
+	reply, err := s.Run(u, command(&request.RevokeCredit{Caller: who.request(), ID: id, Note: note}))
 	s.auditAction(u, "credit revoke", who, UnchangedIf(reply.Int == 0, err), "id", id, "units", reply.Int)
 	return reply.Int, err
 }
 
 // Credits lists a caller's grants in the order in which they are spent.
 func (s *Service) Credits(u *auth.User, who Caller) ([]limiter.Credit, error) {
-	return runJSON[limiter.Credit](s, u, who.call(limiter.CommandCreditList))
+	return runJSON[limiter.Credit](s, u, command(&request.ListCredits{Caller: who.request()}))
 }
 
 // CancelHold cancels a hold that Holds has listed, whichever user made it, and reports whether it was live.
 func (s *Service) CancelHold(u *auth.User, who Caller, id, note string) (bool, error) {
-	reply, err := s.act(u, "hold cancel", who, who.call(limiter.CommandCancelOfRule, id, note), "id", id)
+	reply, err := s.act(u, "hold cancel", who, command(&request.CancelOfRule{Caller: who.request(), ID: id, Note: note}), "id", id)
 	return reply.Int == 1, err
 }
 
 // CancelHoldOfKey is CancelHold for a hold that HoldsOfKey has listed.
 func (s *Service) CancelHoldOfKey(u *auth.User, ns uint8, key []byte, id, note string) (bool, error) {
-	call := command(limiter.CommandCancelOfKey, nil, string(key), id, note)
+	call := command(&request.CancelOfKey{Key: key, ID: id, Note: note})
 	call.NS = ns
 	reply, err := s.Run(u, call)
 	details := []any{"db", ns, "key", policy.Quote(key)}

@@ -2,12 +2,12 @@ package service
 
 import (
 	"encoding/json"
-	"strconv"
 	"strings"
 	"time"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/limiter"
 )
 
@@ -32,12 +32,12 @@ func (s *Service) Refund(u *auth.User, check *limiter.Call) (limiter.Refund, err
 // Adjust adds units, which may be negative, to a caller's totals of a day such as 2027-01-31, or of
 // the present if period is empty. The same id never adjusts twice.
 func (s *Service) Adjust(u *auth.User, who Caller, units int64, id, period, note string) (a limiter.Adjustment, err error) {
-	call := who.call(limiter.CommandAdjust, strconv.FormatInt(units, 10), id, period, note)
-	reply, err := s.Run(u, call)
+	q := request.Adjust{Caller: who.request(), Units: units, ID: id, Day: period, Note: note}
+	reply, err := s.Run(u, command(&q))
 	if err == nil {
 		err = json.Unmarshal([]byte(reply.Text), &a)
 	}
-	details := s.auditedCaller([]byte(who.Policy), []byte(who.Rule), call.Body.Args[len(call.Body.Args)-len(who.Attrs):])
+	details := s.auditedCaller(q.Caller)
 	if err == nil {
 		details = append(details, "id", id, "units", units, "period", period)
 	}
@@ -61,12 +61,11 @@ const purgeTime = 250 * time.Millisecond
 // Purge removes a part of what is stored about callers. Repeat it with the cursor of its answer until
 // that is 0. A step that fails may have followed others that took effect.
 func (s *Service) Purge(u *auth.User, q PurgeRequest) (all limiter.Purged, err error) {
-	confirm := map[bool]string{false: "0", true: "1"}[q.Confirm]
 	all.Cursor = q.Cursor
 	for began := time.Now(); err == nil; {
 		var reply limiter.Reply
 		var step limiter.Purged
-		reply, err = s.Run(u, q.call(limiter.CommandPurge, q.Before, strconv.FormatUint(all.Cursor, 10), confirm, q.Note))
+		reply, err = s.Run(u, command(&request.Purge{Caller: q.request(), Before: q.Before, Cursor: all.Cursor, Remove: q.Confirm, Note: q.Note}))
 		if err == nil {
 			err = json.Unmarshal([]byte(reply.Text), &step)
 		}

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/limiter"
 )
 
@@ -188,7 +188,7 @@ func (s *Service) readEvents(u *auth.User, q *EventQuery, all *limiter.EventPage
 	if q.Last {
 		count = limiter.MaxEventPage
 	}
-	reply, err := s.Run(u, command(limiter.CommandEvents, q.Attrs, strconv.FormatInt(all.Next, 10), q.Since, strconv.FormatInt(count, 10), q.Policy))
+	reply, err := s.Run(u, command(&request.Events{After: all.Next, Since: q.Since, Count: count, Policy: q.Policy, Attrs: request.AttrsOf(q.Attrs)}))
 	var page limiter.EventPage
 	if err == nil {
 		err = json.Unmarshal([]byte(reply.Text), &page)

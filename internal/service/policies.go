@@ -1,6 +1,7 @@
 package service
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/limiter"
 )
 
@@ -58,32 +60,26 @@ func (s *Service) Wait(u *auth.User, chunk *limiter.Chunk, d time.Duration, canc
 	return revoked
 }
 
-func command(name string, attrs []policy.Attr, args ...string) limiter.Call {
-	body := &limiter.Body{Args: [][]byte{[]byte(name)}}
-	for _, arg := range args {
-		body.Args = append(body.Args, []byte(arg))
-	}
-	for _, a := range attrs {
-		body.Args = append(body.Args, slices.Concat(a.Name, []byte("="), a.Value))
-	}
-	return limiter.Call{Op: limiter.Command, Body: body}
+// command returns the call of an administrative command.
+func command(q request.Request) limiter.Call {
+	return limiter.Call{Op: limiter.Command, Body: &limiter.Body{Args: request.Encode(q)}}
 }
 
 // OverrideCall replaces a rule's limits for one caller. Without limits and ttl it deletes
 // the override.
 func OverrideCall(name, rule string, attrs []policy.Attr, limits []string, ttl string) limiter.Call {
-	return command(limiter.CommandOverride, attrs, name, rule, ttl, strings.Join(limits, ";"))
+	return command(&request.Override{Caller: Caller{name, rule, attrs}.request(), TTL: ttl, Limits: strings.Join(limits, request.LimitSeparator)})
 }
 
 // ResetCall clears one caller's counters and blocks under a rule, or under all rules that
 // count that caller alone if rule is empty.
 func ResetCall(name, rule string, attrs []policy.Attr) limiter.Call {
-	return command(limiter.CommandPolicyReset, attrs, name, rule)
+	return command(&request.Reset{Caller: Caller{name, rule, attrs}.request()})
 }
 
 // SignalCall reports p99_ms, errors or load.
 func SignalCall(name string, values []policy.Attr) limiter.Call {
-	return command(limiter.CommandSignal, values, name)
+	return command(&request.Signal{Name: name, Values: request.AttrsOf(values)})
 }
 
 // Run answers one command. If the limiter fails it, the error is a [*CallError].
@@ -138,7 +134,7 @@ func (s *Service) SetPolicies(u *auth.User, text []byte, ifVersion int64, messag
 	if err := cmp.Or(authorizeDocument(u, auth.MayPolicy), CheckMessage(message)); err != nil {
 		return 0, err
 	}
-	call := command(limiter.CommandPolicySet, nil, string(text), u.Name, versionArg(ifVersion), message)
+	call := command(&request.SetPolicies{Text: bytes.Clone(text), User: u.Name, IfVersion: versionArg(ifVersion), Message: message})
 	if s.full != nil {
 		if err := s.full.CheckProposal(&call); err != nil {
 			return 0, err
@@ -163,14 +159,14 @@ func (s *Service) RollBack(u *auth.User, version int64) (int64, error) {
 	if err := authorizeDocument(u, auth.MayPolicy); err != nil {
 		return 0, err
 	}
-	call := command(limiter.CommandPolicyRollback, nil, strconv.FormatInt(version, 10), u.Name)
+	call := command(&request.RollBack{Version: strconv.FormatInt(version, 10), User: u.Name})
 	return s.replaceDocument(u, "policy rollback", call, "to", version)
 }
 
 // PolicyDocument returns the text and number of a version. The number is 0 if no document
 // has been applied.
 func (s *Service) PolicyDocument(u *auth.User, version int64) (string, int64, error) {
-	reply, err := s.Run(u, command(limiter.CommandPolicyGet, nil, versionArg(version)))
+	reply, err := s.Run(u, command(&request.GetPolicies{Version: versionArg(version)}))
 	if len(reply.Items) != 2 {
 		return "", 0, err
 	}
@@ -179,13 +175,13 @@ func (s *Service) PolicyDocument(u *auth.User, version int64) (string, int64, er
 
 // PolicyNames lists the policies that u may use.
 func (s *Service) PolicyNames(u *auth.User) ([]string, error) {
-	names, err := runJSON[string](s, u, command(limiter.CommandPolicyList, nil))
+	names, err := runJSON[string](s, u, command(&request.ListPolicies{}))
 	return slices.DeleteFunc(names, func(name string) bool { return !u.MayUsePolicy(name) }), err
 }
 
 // PolicyHistory lists the stored versions, newest first.
 func (s *Service) PolicyHistory(u *auth.User) ([]limiter.PolicyVersion, error) {
-	return runJSON[limiter.PolicyVersion](s, u, command(limiter.CommandPolicyHistory, nil))
+	return runJSON[limiter.PolicyVersion](s, u, command(&request.PolicyHistory{}))
 }
 
 // Explain says how each rule of a policy treats a call. It charges nothing.
@@ -193,5 +189,6 @@ func (s *Service) Explain(u *auth.User, name string, attrs []policy.Attr, cost i
 	if err := policy.CheckAttrs(attrs); err != nil {
 		return nil, err
 	}
-	return runJSON[limiter.RuleState](s, u, command(limiter.CommandExplain, policy.WithBanValues(attrs), name, strconv.FormatInt(cost, 10)))
+	q := request.Explain{Policy: name, Cost: strconv.FormatInt(cost, 10), Attrs: request.AttrsOf(policy.WithBanValues(attrs))}
+	return runJSON[limiter.RuleState](s, u, command(&q))
 }

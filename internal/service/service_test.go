@@ -7,6 +7,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/auth"
+	"limitd/internal/request"
 	"limitd/internal/service/admin"
 	"limitd/limiter"
 )
@@ -96,7 +97,8 @@ func TestARestrictedAdminCannotActOnEverything(t *testing.T) {
 	_, open := s.OpenBackup(u)
 	errs := []error{save, open}
 	for _, c := range []limiter.Call{
-		{Op: limiter.Flush}, {Op: limiter.FlushAll}, command(limiter.CommandScriptFlush, nil), command(limiter.CommandCalendar, nil, "1"),
+		{Op: limiter.Flush}, {Op: limiter.FlushAll}, command(&request.SetCalendar{OffsetMS: [][]byte{[]byte("1")}}),
+		{Op: limiter.Command, Body: &limiter.Body{Args: [][]byte{[]byte(limiter.CommandScriptFlush)}}},
 	} {
 		errs = append(errs, s.Do(u, &limiter.Chunk{Calls: []limiter.Call{c}}))
 	}

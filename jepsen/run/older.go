@@ -165,7 +165,7 @@ func sameFrames(dir, commit string) error {
 		return err
 	}
 	changed, err := git(dir, "diff", "--name-only", commit, "HEAD", "--",
-		":(top,glob)limiter/internal/engine/frame*.go", ":(top,exclude,glob)**/*_test.go")
+		":(top,glob)limiter/internal/*/frame*.go", ":(top,exclude,glob)**/*_test.go")
 	if changed != "" {
 		return fmt.Errorf("limitd of %.10s has today's feature level, but may forward calls differently", commit)
 	}

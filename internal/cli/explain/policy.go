@@ -11,6 +11,7 @@ import (
 
 	"limitd/internal/cli/calltrace"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/limiter"
 )
 
@@ -100,7 +101,7 @@ func errorText(c *limiter.Call) string {
 func (r *PolicyReplay) call(row calltrace.Call, gateway bool) (limiter.Call, error) {
 	if r.calls++; r.calls == 1 {
 		r.first = row
-		set := limiter.Call{Op: limiter.Command, Body: &limiter.Body{Args: [][]byte{[]byte(limiter.CommandPolicySet), r.opts.Text, nil, nil}}}
+		set := limiter.Call{Op: limiter.Command, Body: &limiter.Body{Args: request.Encode(&request.SetPolicies{Text: r.opts.Text})}}
 		if err := r.do(row.At, &set); err != nil {
 			return set, err
 		}

@@ -43,6 +43,11 @@ func (c *Counters) Stack(below *Counters) { c.holding = below.holding }
 // Same reports whether two limits share a counter.
 func Same(a, b algo.Limit) bool { return bytes.Equal(a.Ident(), b.Ident()) }
 
+// Among reports whether l shares its counter with one of the limits.
+func Among(limits []algo.Limit, l algo.Limit) bool {
+	return slices.ContainsFunc(limits, func(other algo.Limit) bool { return Same(other, l) })
+}
+
 // Recording returns a limit that records what is forced past l. A fixed limit of 0 alone would not.
 func Recording(l *algo.Limit) algo.Limit {
 	counter := *l

@@ -3,6 +3,9 @@ package engine
 import (
 	"fmt"
 	"testing"
+
+	"limitd/internal/request"
+	"limitd/limiter/internal/call"
 )
 
 // BenchmarkCheckWithBansAndCredits admits callers who have a grant, and carry banned attributes
@@ -17,23 +20,23 @@ func BenchmarkCheckWithBansAndCredits(b *testing.B) {
 			o.Do(testStart, &set)
 			for i := range n {
 				for _, args := range [][]any{
-					{CommandBan, "p", "", "", fmt.Sprint("user=banned-", i)},
-					{CommandBan, "p", "", "", fmt.Sprintf("ip=%d.%d.%d.0/%d", 1+i%90, i>>8, i&255, 12+i%21)},
-					{CommandCreditAdd, "p", "user", 1000, "", "", "", fmt.Sprint("user=", i)},
+					{request.NameBan, "p", "", "", fmt.Sprint("user=banned-", i)},
+					{request.NameBan, "p", "", "", fmt.Sprintf("ip=%d.%d.%d.0/%d", 1+i%90, i>>8, i&255, 12+i%21)},
+					{request.NameAddCredit, "p", "user", 1000, "", "", "", fmt.Sprint("user=", i)},
 				} {
-					if reply := o.command(testStart, args...); reply.Type == ReplyError {
+					if reply := o.command(testStart, args...); reply.Type == call.ReplyError {
 						b.Fatal(reply.Text)
 					}
 				}
 			}
-			calls := make([]Call, callers)
+			calls := make([]call.Call, callers)
 			for i := range calls {
 				calls[i] = checkCall(1, fmt.Sprintf("user=%d org=%d ip=100.64.%d.%d", i, i%100, i>>8, i&255))
 			}
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				c := &calls[i%callers]
-				if o.Do(testStart, c); !c.Verdict.Allowed || c.Status != OK {
+				if o.Do(testStart, c); !c.Verdict.Allowed || c.Status != call.OK {
 					b.Fatal(c.Status, c.ErrorText())
 				}
 			}

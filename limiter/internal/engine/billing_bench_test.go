@@ -3,6 +3,8 @@ package engine
 import (
 	"fmt"
 	"testing"
+
+	"limitd/limiter/internal/call"
 )
 
 // BenchmarkCheckWithKeep admits callers whose calls are added to totals.
@@ -15,14 +17,14 @@ func BenchmarkCheckWithKeep(b *testing.B) {
 		b.Run(row.name, func(b *testing.B) {
 			o, set := offline(0), setCall(`policy.p.rule = [{name = "r", by = "user", keep = "400d", `+row.rule+`}]`)
 			o.Do(testStart, &set)
-			calls := make([]Call, callers)
+			calls := make([]call.Call, callers)
 			for i := range calls {
 				calls[i] = checkCall(1, fmt.Sprint("user=", i, row.attrs))
 			}
 			b.ReportAllocs()
 			for i := 0; b.Loop(); i++ {
 				c := &calls[i%callers]
-				if o.Do(testStart, c); !c.Verdict.Allowed || c.Status != OK {
+				if o.Do(testStart, c); !c.Verdict.Allowed || c.Status != call.OK {
 					b.Fatal(c.Status, c.ErrorText())
 				}
 			}

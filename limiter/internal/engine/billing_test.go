@@ -10,7 +10,11 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/policy"
+	"limitd/internal/request"
+	"limitd/limiter/internal/admin"
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/ledger"
+	"limitd/limiter/internal/listing"
 	"limitd/limiter/internal/record"
 )
 
@@ -22,13 +26,13 @@ type ledgerRun struct {
 
 func newLedgerRun(t *testing.T, maxMemory int64, document string) ledgerRun {
 	l, set := ledgerRun{offline(maxMemory), t}, setCall("[policy.p]\n"+document)
-	if l.Do(testStart, &set); set.Status != OK {
+	if l.Do(testStart, &set); set.Status != call.OK {
 		t.Fatal(set.ErrorText())
 	}
 	return l
 }
 
-func (l ledgerRun) check(cost int64, attrs, id string) Call {
+func (l ledgerRun) check(cost int64, attrs, id string) call.Call {
 	c := checkCall(cost, attrs)
 	c.ID = []byte(id)
 	l.Do(testStart, &c)
@@ -40,8 +44,8 @@ func (l ledgerRun) fill() { l.r.e.bounds.MaxMemory = 1 }
 
 func (l ledgerRun) totals(period string) (all []int64) {
 	doc, _ := l.r.e.Policies()
-	for q := (UsageQuery{Period: period}); ; {
-		rows, next, err := l.r.e.Usage(doc.Policies["p"], q, l.r.tx.Now)
+	for q := (listing.UsageQuery{Period: period}); ; {
+		rows, next, err := l.r.e.Listing(l.r.tx.Now).Usage(doc.Policies["p"], q, l.f.Time())
 		if err != nil {
 			l.t.Fatal(err)
 		}
@@ -59,13 +63,13 @@ const testDay = "2023-11-14"
 func TestAKnownKeyIsLimitedAndBilledAtFullMemory(t *testing.T) {
 	for _, keys := range []string{`notify = [80]`, `keep = "9d"`, `keep = "9d", notify = [80], notify_left = [5], block = "1h", gaps = "1ms"`} {
 		l := newLedgerRun(t, 0, `on_error = "open"`+"\n"+`rule = [{ name = "q", by = "user", limits = "fixed:100/month", `+keys+` }]`)
-		l.command(testStart, CommandCreditAdd, "p", "q", 200, "", "g", "", "user=a")
+		l.command(testStart, request.NameAddCredit, "p", "q", 200, "", "g", "", "user=a")
 		l.check(1, "user=a", "")
 		l.fill()
 		admitted := 1
 		for i := range int64(500) {
 			c := checkCall(1, "user=a")
-			if l.Do(testStart+(i+1)*1e6, &c); c.Status != OK {
+			if l.Do(testStart+(i+1)*1e6, &c); c.Status != call.OK {
 				t.Fatalf("%s: call %d: %s", keys, i, c.ErrorText())
 			}
 			admitted += int(oneIf(c.Verdict.Allowed))
@@ -77,17 +81,17 @@ func TestAKnownKeyIsLimitedAndBilledAtFullMemory(t *testing.T) {
 }
 
 func TestUnitsWithoutRoomAreRefusedOrCounted(t *testing.T) {
-	for mode, want := range map[string]Status{"enforce": OOM, "flag": OK} {
+	for mode, want := range map[string]call.Status{"enforce": call.OOM, "flag": call.OK} {
 		l := newLedgerRun(t, 0, fmt.Sprintf("on_error = \"open\"\nrule = [{ name = 'q', by = 'user', limits = 'fixed:100/month', keep = '9d', mode = %q }]", mode))
 		l.check(1, "user=known", "")
 		l.fill()
-		for _, c := range []Call{l.check(2, "user=new", ""), l.check(4, "user=known", "id")} {
+		for _, c := range []call.Call{l.check(2, "user=new", ""), l.check(4, "user=known", "id")} {
 			if c.Status != want {
 				t.Errorf("%s: %v, want %v", mode, c.Status, want)
 			}
 		}
 		l.check(8, "user=known", "")
-		if lost := l.r.e.Unrecorded(); fmt.Sprint(l.totals(testDay)) != "[9]" || lost != 6*uint64(oneIf(want == OK)) {
+		if lost := l.r.e.Unrecorded(); fmt.Sprint(l.totals(testDay)) != "[9]" || lost != 6*uint64(oneIf(want == call.OK)) {
 			t.Errorf("%s: the totals are %v, and %d units were lost", mode, l.totals(testDay), lost)
 		}
 	}
@@ -103,10 +107,10 @@ func TestAPurgeFreesFullMemoryInBoundedSteps(t *testing.T) {
 	l.Do(testStart, &set)
 	l.fill()
 	for _, confirm := range []int{0, 1} {
-		var all Purged
+		var all admin.Purged
 		for steps := 1; ; steps++ {
-			var step Purged
-			if reply := l.command(testStart, CommandPurge, "p", "", "", all.Cursor, confirm, ""); json.Unmarshal([]byte(reply.Text), &step) != nil {
+			var step admin.Purged
+			if reply := l.command(testStart, request.NamePurge, "p", "", "", all.Cursor, confirm, ""); json.Unmarshal([]byte(reply.Text), &step) != nil {
 				t.Fatal(reply.Text)
 			}
 			if all.Add(step); step.Totals+step.Counters > ledger.PurgeRecords+8 || steps > 1000 {
@@ -121,7 +125,7 @@ func TestAPurgeFreesFullMemoryInBoundedSteps(t *testing.T) {
 			t.Errorf("confirm %d: counted %+v, and %d records are left", confirm, all, left)
 		}
 	}
-	if events := l.r.e.LastEvent(); events != 3 {
+	if events := l.r.e.Events().Last(); events != 3 {
 		t.Errorf("there are %d events, want two of the document and one of the purge", events)
 	}
 }
@@ -129,7 +133,7 @@ func TestAPurgeFreesFullMemoryInBoundedSteps(t *testing.T) {
 func TestAPurgeOfOldTotalsLeavesNothingOfAOneOffCaller(t *testing.T) {
 	l := newLedgerRun(t, 0, `rule = [{ name = "q", by = "user", limits = "fixed:100/month", anchor = "since", keep = "400d" }]`)
 	l.check(1, "user=a since=3", "")
-	l.command(testStart+int64(99*24*time.Hour), CommandPurge, "p", "", "2024-01-01", 0, 1, "")
+	l.command(testStart+int64(99*24*time.Hour), request.NamePurge, "p", "", "2024-01-01", 0, 1, "")
 	if left := l.f.Table().Len(record.TotalSpace); left != 0 {
 		t.Errorf("%d records are left", left)
 	}
@@ -137,12 +141,12 @@ func TestAPurgeOfOldTotalsLeavesNothingOfAOneOffCaller(t *testing.T) {
 
 func TestANegativeCostReturnsCreditsUnderAnUnlimitedOverride(t *testing.T) {
 	l := newLedgerRun(t, 0, `rule = [{ name = "q", by = "user", limits = "fixed:100/month", keep = "9d" }]`)
-	l.command(testStart, CommandCreditAdd, "p", "q", 50, "", "g", "", "user=a")
+	l.command(testStart, request.NameAddCredit, "p", "q", 50, "", "g", "", "user=a")
 	l.check(130, "user=a", "")
-	l.command(testStart, CommandNotedOverride, "p", "q", "", "unlimited", "", "user=a")
+	l.command(testStart, request.NameNotedOverride, "p", "q", "", "unlimited", "", "user=a")
 	l.check(-40, "user=a", "")
-	l.command(testStart, CommandNotedOverride, "p", "q", "", "", "", "user=a")
-	grants := l.command(testStart, CommandCreditList, "p", "q", "user=a").Text
+	l.command(testStart, request.NameNotedOverride, "p", "q", "", "", "", "user=a")
+	grants := l.command(testStart, request.NameListCredits, "p", "q", "user=a").Text
 	if c := l.check(0, "user=a", ""); c.Verdict.Remaining != 60 || !strings.Contains(grants, `"remaining":50`) || fmt.Sprint(l.totals(testDay)) != "[90]" {
 		t.Errorf("%d units are left, the totals are %v and the grants %s", c.Verdict.Remaining, l.totals(testDay), grants)
 	}
@@ -153,8 +157,8 @@ func TestARefundableHoldUsesNoID(t *testing.T) {
 	l.r.e.cfg.MaxIDs = 1
 	l.check(1, "", "id")
 	c := checkCall(1, "")
-	c.Body.Hold = Hold{Name: []byte("h"), TTL: 1e9}
-	if l.Do(testStart, &c); c.Status != OK || l.r.e.IDs(0) != 1 {
+	c.Body.Hold = call.Hold{Name: []byte("h"), TTL: 1e9}
+	if l.Do(testStart, &c); c.Status != call.OK || l.r.e.IDs(0) != 1 {
 		t.Errorf("%s, with %d IDs", c.ErrorText(), l.r.e.IDs(0))
 	}
 }
@@ -181,20 +185,20 @@ func TestHoldsAreBilledBelowLevel5(t *testing.T) {
 rule = [{ name = "q", by = "user", tier_by = "plan", tiers = { all = [], default = ["fixed:5/month"] }, keep = "9d", charge = "commit", mode = "flag" }]`))
 	g.check(7, "user=a", "", "over")
 	g.check(9, "user=b plan=all", "", "unlimited")
-	g.do(settleCall("over", Commit, 0))
+	g.do(settleCall("over", call.Commit, 0))
 	g.level = fsm.VersionLedger
-	g.do(settleCall("unlimited", Commit, 0))
+	g.do(settleCall("unlimited", call.Commit, 0))
 	if got := fmt.Sprint((ledgerRun{g.Offline, t}).totals(testDay)); got != "[7 9]" && got != "[9 7]" {
 		t.Errorf("the totals are %s", got)
 	}
-	for _, c := range []Call{
-		commandCall(CommandAdjust, "p", "q", 1, "id", "", "", "user=a"), commandCall(CommandPurge, "p", "", "", 0, 1, ""),
-		commandCall(CommandRefund, "p", "", "id", ""), setCall("[policy.p]\nrefunds = true\nrule = []"),
-		commandCall(CommandBan, "p", "", "", "user="+string(policy.Literal(policy.Attr{Value: []byte(`"Ann Lee"`)}).Value)),
+	for _, c := range []call.Call{
+		commandCall(request.NameAdjust, "p", "q", 1, "id", "", "", "user=a"), commandCall(request.NamePurge, "p", "", "", 0, 1, ""),
+		commandCall(request.NameRefund, "p", "", "id", ""), setCall("[policy.p]\nrefunds = true\nrule = []"),
+		commandCall(request.NameBan, "p", "", "", "user="+string(policy.Literal(policy.Attr{Value: []byte(`"Ann Lee"`)}).Value)),
 	} {
-		g.r.e.CompileFor([]Call{c})
-		if Level(&c) != fsm.VersionLedger {
-			t.Errorf("%s needs level %d", c.Body.Args[0], Level(&c))
+		g.r.e.CompileFor([]call.Call{c})
+		if call.Level(&c) != fsm.VersionLedger {
+			t.Errorf("%s needs level %d", c.Body.Args[0], call.Level(&c))
 		}
 	}
 }
@@ -212,7 +216,7 @@ func TestAHoldFromBelowLevel5IsBilledUnderItsOwnLimits(t *testing.T) {
 		g.check(7, "user=a plan=pro", "", "h")
 		g.check(1, "user=a", "", "")
 		g.level = fsm.VersionLedger
-		g.do(settleCall("h", Commit, 0))
+		g.do(settleCall("h", call.Commit, 0))
 		totals := (ledgerRun{g.Offline, t}).totals(testDay)
 		slices.Sort(totals)
 		if fmt.Sprint(totals) != want {
@@ -226,7 +230,7 @@ func TestAnUnreadableTotalIsNotOverwritten(t *testing.T) {
 	month := parsed(t, "fixed:100/month")
 	_, end, _ := month.CalendarWindow(testStart)
 	subkey := record.Period{Kind: record.OfTotal, End: end, Limit: month.Ident()}.Append(nil)
-	l.apply(l.turn(testStart), []fsm.Effect{{Op: fsm.OpReplace, NS: record.TotalSpace, Key: []byte("\x01p\x01q"), Ident: subkey, State: []byte{1}, Expiry: forever}})
+	l.apply(l.turn(testStart), []fsm.Effect{{Op: fsm.OpReplace, NS: record.TotalSpace, Key: []byte("\x01p\x01q"), Ident: subkey, State: []byte{1}, Expiry: record.Forever}})
 	before := l.entry.Index
 	if c := l.check(1, "", ""); !strings.HasPrefix(c.ErrorText(), "ERR unreadable record: total") || l.entry.Index != before {
 		t.Errorf("the check got %q, and wrote %d entries", c.ErrorText(), l.entry.Index-before)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"limitd/internal/store/data"
+	"limitd/limiter/internal/call"
 )
 
 func TestASlidingLogReplicatesOnlyItsChange(t *testing.T) {
@@ -18,7 +19,7 @@ func TestASlidingLogReplicatesOnlyItsChange(t *testing.T) {
 	for i := range members + measured {
 		now += 1e6
 		want = append(want, fmt.Sprintf("%016x", rnd.Uint64()))
-		c := Call{Op: Exec, Body: &Body{Calls: []Call{
+		c := call.Call{Op: call.Exec, Body: &call.Body{Calls: []call.Call{
 			commandCall("zremrangebyscore", "z", "-inf", i-members), commandCall("zadd", "z", i, want[i]), commandCall("pexpire", "z", members),
 		}}}
 		if o.Do(now, &c); i >= members {
@@ -26,7 +27,7 @@ func TestASlidingLogReplicatesOnlyItsChange(t *testing.T) {
 		}
 	}
 	got := o.command(now, "zrange", "z", 0, -1).Items
-	if !slices.EqualFunc(got, want[measured:], func(r Reply, s string) bool { return r.Text == s }) {
+	if !slices.EqualFunc(got, want[measured:], func(r call.Reply, s string) bool { return r.Text == s }) {
 		t.Errorf("the log has %d members, or others than the last %d", len(got), members)
 	}
 	if t.Log(written/measured, "bytes per call"); written/measured > 16*members/50 {
@@ -42,9 +43,10 @@ func TestASlidingLogReplicatesOnlyItsChange(t *testing.T) {
 func TestDataAtTheBounds(t *testing.T) {
 	o, large := offline(4<<20), strings.Repeat("x", data.MaxElement)
 	o.r.e.cfg.MaxKey = 8
+	o.r = o.r.e.NewRound()
 	want := func(text string, args ...any) {
 		t.Helper()
-		if r := o.command(testStart, args...); !strings.HasPrefix(r.Text, text) || text == "" && r.Type == ReplyError {
+		if r := o.command(testStart, args...); !strings.HasPrefix(r.Text, text) || text == "" && r.Type == call.ReplyError {
 			t.Errorf("%.20v: %.100s; want %q", args, r.Text, text)
 		}
 	}
@@ -58,11 +60,11 @@ func TestDataAtTheBounds(t *testing.T) {
 	want("OOM the leader is at limits.max_memory", "rpush", "l", large)
 	want("OOM the leader is at limits.max_memory", "set", "n", large)
 	want("ERR the replies", "lrange", "l", 0, -1)
-	o.r.e.cfg.MaxMemory = 1
+	o.r.e.bounds.MaxMemory = 1
 	want("", "eval", "return redis.call('incr','n')", 0)
 	want("OK", "ltrim", "l", 0, 0)
-	o.r.e.cfg.NoScripts, o.r.e.cfg.MaxMemory = true, 0
-	want(scriptsOff, "eval", "return 1", 0)
+	o.r.e.cfg.NoScripts, o.r.e.bounds.MaxMemory = true, 0
+	want(errScriptsOff.Text, "eval", "return 1", 0)
 	want("ERR a hash, list or sorted set has at most", append([]any{"rpush", "l"}, slices.Repeat([]any{1}, data.MaxLength)...)...)
 }
 

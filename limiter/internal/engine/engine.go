@@ -1,5 +1,6 @@
-// Package engine decides calls. It starts no goroutine and reads no clock: callers pass in the
-// cluster time, and carry the results to the other nodes.
+// Package engine gives each call to the package that decides it, and collects the results into
+// rounds. It starts no goroutine and reads no clock: its callers pass in the cluster time, and
+// carry the results to the other nodes.
 //
 // An [Engine] reads the applied state of one node and never changes it. There are three ways to
 // get an answer:
@@ -9,20 +10,27 @@
 //   - [Engine.AnswerLocally] gives the answers that need no write, such as most denials.
 //   - [Engine.Degrade] answers a check that the cluster could not decide.
 //
-// Packages state, counter and ledger do the reading and writing. They return errors, which this
-// package turns into the [Status] of a call.
+// The packages that decide return errors, and only this one sets the status of a call from them.
+// dispatch.go shows which package has each operation and command.
 //
-// The operation table in ops.go describes each kind of call, and ../../FORMAT.md its encoding.
+// # Terms
+//
+//   - The applied state is the table after the last log entry that this node has applied.
+//   - An effect is a change to stored records. A round's writes become its effects.
+//   - An early answer leaves before the entry of its round is committed; see async.go.
+//   - An obstacle is the limit that has denied a call which is willing to wait.
 package engine
 
 import (
 	"sync/atomic"
 	"time"
 
-	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/base/pubsub"
 	"limitd/internal/base/refusal"
+	"limitd/limiter/internal/ban"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/document"
 	"limitd/limiter/internal/state"
 )
 
@@ -46,32 +54,27 @@ type Config struct {
 
 // Engine is safe for concurrent use.
 type Engine struct {
+	Limits call.Limits // the node's cache of limit expressions
+
 	cfg      Config
 	bounds   state.Config
 	f        *fsm.FSM
-	docs     Compiler
-	limits   Limits
+	compiler document.Compiler
+	shapes   ban.ShapeCache
 	fallback fallback
-	shapes   atomic.Pointer[shapeCache]
 
 	unrecorded atomic.Uint64
 }
 
-// Unrecorded is how many units this node, as the leader, could not add to a total for lack of room.
-func (e *Engine) Unrecorded() uint64 { return e.unrecorded.Load() }
-
 // New returns an engine over the applied state of f.
-func New(cfg Config, f *fsm.FSM, docs Compiler) *Engine {
-	e := &Engine{cfg: cfg, f: f, docs: docs}
+func New(cfg Config, f *fsm.FSM, compiler document.Compiler) *Engine {
+	e := &Engine{cfg: cfg, f: f, compiler: compiler}
 	e.bounds = state.Config{
 		Node: cfg.Node, MaxMemory: cfg.MaxMemory, MaxLogEntries: cfg.MaxLogEntries, MaxRecordsPerKey: cfg.MaxRecordsPerKey,
-		DiskLow: cfg.DiskLow, OwnDiskLow: cfg.OwnDiskLow, Parse: e.limits.Parse,
+		MaxIDs: cfg.MaxIDs, IDTTL: cfg.IDTTL, DiskLow: cfg.DiskLow, OwnDiskLow: cfg.OwnDiskLow, Parse: e.Limits.Parse,
 	}
 	return e
 }
 
-// MemoryReserve returns how many bytes of a memory limit only policy checks and administration can use.
-func MemoryReserve(limit int64) int64 { return state.MemoryReserve(limit) }
-
-// Parse reads a limit expression, from memory if it was read before.
-func (e *Engine) Parse(expr []byte) (algo.Limit, error) { return e.limits.Parse(expr) }
+// Unrecorded is how many units this node could not add to a total, for lack of room or of a cluster.
+func (e *Engine) Unrecorded() uint64 { return e.unrecorded.Load() }

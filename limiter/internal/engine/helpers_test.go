@@ -10,19 +10,21 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/internal/request"
 	"limitd/internal/store/data"
+	"limitd/limiter/internal/call"
 )
 
 // inline is a Compiler that works on its caller's goroutine.
-type inline struct{ last, current *Document }
+type inline struct{ last, current *policy.Compiled }
 
-func (d *inline) Use(doc *Document)  { d.current = doc }
-func (d *inline) Current() *Document { return d.current }
+func (d *inline) Use(doc *policy.Compiled)  { d.current = doc }
+func (d *inline) Current() *policy.Compiled { return d.current }
 
-func (d *inline) Compiled(sum [sha256.Size]byte, text func() []byte, _ time.Duration) *Document {
+func (d *inline) Compiled(sum [sha256.Size]byte, text func() []byte, _ time.Duration) *policy.Compiled {
 	if d.last == nil || d.last.Sum != sum {
 		doc, err := policy.Load(text())
-		d.last = &Document{cmp.Or(doc, noDocument.Document), sum, err}
+		d.last = &policy.Compiled{Document: cmp.Or(doc, &policy.Document{}), Sum: sum, Err: err}
 	}
 	return d.last
 }
@@ -30,8 +32,6 @@ func (d *inline) Compiled(sum [sha256.Size]byte, text func() []byte, _ time.Dura
 func offline(maxMemory int64) *Offline {
 	return NewOffline(Config{MaxMemory: maxMemory, MaxLogEntries: 100_000, MaxIDs: 1_000_000, MaxRecordsPerKey: 1024, IDTTL: time.Minute}, &inline{})
 }
-
-func readRequest(b []byte) ([]Call, error) { return new(Engine).ReadRequest(nil, b) }
 
 const testStart = int64(1_700_000_000_000_000_000)
 
@@ -43,13 +43,13 @@ func throttle(t testing.TB, maxBurst, count, period int64) algo.Limit {
 	return l
 }
 
-func setCall(text string) Call {
-	return Call{Op: Command, Body: &Body{Args: [][]byte{[]byte(CommandPolicySet), []byte(text), nil, nil}}}
+func setCall(text string) call.Call {
+	return call.Call{Op: call.Command, Body: &call.Body{Args: [][]byte{[]byte(request.NameSetPolicies), []byte(text), nil, nil}}}
 }
 
 // checkCall checks policy p, with one item for each list of attributes.
-func checkCall(cost int64, items ...string) Call {
-	c := Call{Op: Check, Body: NewCheck([]byte("p"))}
+func checkCall(cost int64, items ...string) call.Call {
+	c := call.Call{Op: call.Check, Body: call.NewCheck([]byte("p"))}
 	for _, item := range items {
 		it := c.Body.Check.AddItem(cost)
 		for arg := range strings.FieldsSeq(item) {
@@ -60,12 +60,12 @@ func checkCall(cost int64, items ...string) Call {
 	return c
 }
 
-func reserveCall(name string, l algo.Limit, cost int64, ttl time.Duration) Call {
-	return Call{Op: TakeAll, Parts: []Part{{Key: []byte("k"), Limit: l, Cost: cost}}, Body: &Body{Hold: Hold{Name: []byte(name), TTL: int64(ttl)}}}
+func reserveCall(name string, l algo.Limit, cost int64, ttl time.Duration) call.Call {
+	return call.Call{Op: call.TakeAll, Parts: []call.Part{{Key: []byte("k"), Limit: l, Cost: cost}}, Body: &call.Body{Hold: call.Hold{Name: []byte(name), TTL: int64(ttl)}}}
 }
 
-func settleCall(name string, a Action, ttl time.Duration) Call {
-	return Call{Op: Settle, Body: &Body{Hold: Hold{Name: []byte(name), Action: a, TTL: int64(ttl)}}}
+func settleCall(name string, a call.Action, ttl time.Duration) call.Call {
+	return call.Call{Op: call.Settle, Body: &call.Body{Hold: call.Hold{Name: []byte(name), Action: a, TTL: int64(ttl)}}}
 }
 
 func parsed(t testing.TB, text string) algo.Limit {
@@ -76,22 +76,29 @@ func parsed(t testing.TB, text string) algo.Limit {
 	return l
 }
 
-func commandCall(args ...any) Call {
-	c := Call{Op: Command, Body: &Body{}}
+func commandCall(args ...any) call.Call {
+	c := call.Call{Op: call.Command, Body: &call.Body{}}
 	for _, arg := range args {
 		c.Body.Args = append(c.Body.Args, fmt.Append(nil, arg))
 	}
 	return c
 }
 
-func (o *Offline) command(now int64, args ...any) Reply {
+func (o *Offline) command(now int64, args ...any) call.Reply {
 	c := commandCall(args...)
-	if o.Do(now, &c); c.Status != OK {
+	if o.Do(now, &c); c.Status != call.OK {
 		return data.Error(c.ErrorText())
 	}
 	return c.Body.Reply
 }
 
-func leaseCall(t testing.TB) Call {
-	return Call{Op: Lease, Key: []byte("k"), Limit: parsed(t, "log:10/1h"), Cost: 1, ID: []byte("a"), Body: &Body{Lease: LeaseTerms{Max: 7}}}
+func leaseCall(t testing.TB) call.Call {
+	return call.Call{Op: call.Lease, Key: []byte("k"), Limit: parsed(t, "log:10/1h"), Cost: 1, ID: []byte("a"), Body: &call.Body{Lease: call.LeaseTerms{Max: 7}}}
+}
+
+func oneIf(b bool) byte {
+	if b {
+		return 1
+	}
+	return 0
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/counter"
 	"limitd/limiter/internal/record"
 	"limitd/limiter/internal/state"
@@ -37,16 +38,16 @@ func TestHeldUnitsMatchAListOfHolds(t *testing.T) {
 			} else {
 				denials++
 			}
-			if c.Status != OK || c.Verdict.Allowed != fits || c.Parts[0].Verdict.Remaining != capacity-held {
+			if c.Status != call.OK || c.Verdict.Allowed != fits || c.Parts[0].Verdict.Remaining != capacity-held {
 				t.Fatalf("step %d: %v %+v with %d held", i, c.Status, c.Parts[0].Verdict, held)
 			}
 		} else {
-			h, action := &live[rnd.IntN(len(live))], Action(rnd.IntN(3))
+			h, action := &live[rnd.IntN(len(live))], call.Action(rnd.IntN(3))
 			c := settleCall(fmt.Sprint(h.name), action, ttl)
-			if o.Do(now, &c); c.Status != OK || c.N != 1 {
+			if o.Do(now, &c); c.Status != call.OK || c.N != 1 {
 				t.Fatalf("step %d: action %d: %v, %d", i, action, c.Status, c.N)
 			}
-			h.until = now + int64(ttl)*int64(oneIf(action == Renew))
+			h.until = now + int64(ttl)*int64(oneIf(action == call.Renew))
 		}
 		root, _ := state.Load(&o.r.tx, o.r.tx.Key(0, []byte("k")), limit.HeldIdent(), record.DecodeHeld)
 		mostPages = max(mostPages, root.Pages.Len())
@@ -67,7 +68,7 @@ func BenchmarkReserve(b *testing.B) {
 			reserve := func() {
 				n++
 				c := reserveCall(strconv.FormatInt(n, 10), limit, 1, time.Duration(live)*time.Millisecond)
-				if o.Do(testStart+n*1e6, &c); !c.Verdict.Allowed || c.Status != OK {
+				if o.Do(testStart+n*1e6, &c); !c.Verdict.Allowed || c.Status != call.OK {
 					b.Fatal(c.Status)
 				}
 			}

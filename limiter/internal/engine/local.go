@@ -1,136 +1,131 @@
 package engine
 
 import (
-	"time"
-
-	"limitd/algo"
-	"limitd/fsm"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/regional"
 )
-
-// followerMargin: a follower's time is a lower bound, so a wait shorter than
-// this is left to the leader, who knows it exactly.
-const followerMargin = int64(20 * time.Millisecond)
-
-// stateRoom is the room for a state, and for a decision's new state, that needs
-// no allocation.
-const stateRoom = 64
 
 // View is what a node knows about its own state.
 type View struct {
-	Now     int64 // a cluster time that is not ahead
+	Now     int64 // a cluster time that is not ahead of the leader's
 	Leading bool
-	Current bool     // it leads, and its applied state reflects every answered call
-	Backlog *Backlog // for the checks that a non-voter admits; may be nil
+	Current bool              // it leads, and its applied state reflects every answered call
+	Backlog *regional.Backlog // for the checks that a non-voter admits; may be nil
 }
 
 // Reader is the memory for local answers. The zero value is ready for one goroutine at a time.
-type Reader struct{ r *Round }
+type Reader struct{ local *localDeciders }
 
-// AnswerLocally answers the calls at the front that need no round, and returns their number.
-// A denial stays true whatever is in flight, since that can only consume. The leader answers
-// reads too, and a non-voter admits the checks of regional policies.
-func (e *Engine) AnswerLocally(in *Reader, calls []Call, v View) int {
-	if in.r == nil || in.r.e != e {
-		in.r = e.newRound(stateRoom)
+// localDeciders decide in a read-only transaction.
+type localDeciders struct {
+	deciders
+	admitter regional.Admitter
+	e        *Engine
+}
+
+// localScratch is the scratch space of a Reader, which is enough for the state of most limits.
+const localScratch = 64
+
+func (e *Engine) newLocalDeciders() *localDeciders {
+	d := &localDeciders{e: e}
+	d.connect(e, localScratch)
+	d.admitter = regional.Admitter{Parts: d.parts(), Checker: &d.checker, Replica: e.f}
+	return d
+}
+
+// AnswerLocally answers calls from the applied state, in order, until one needs a round. It returns
+// how many it has answered. The node must have a read lease.
+//
+// Any node can deny: an entry that it has not applied yet can only have used up more. (After a
+// refund, the caller waits until its node has applied that.) The leader answers reads too, and a
+// non-voter admits the checks of regional policies.
+func (e *Engine) AnswerLocally(in *Reader, calls []call.Call, v View) int {
+	if in.local == nil || in.local.e != e {
+		in.local = e.newLocalDeciders()
 	}
-	r, offset := in.r, int64(0)
-	if dated(calls) {
+	d := in.local
+	var offset int64
+	if anyDated(calls) { // reading the calendar's offset has a cost, and most calls do not need it
 		offset = e.f.State().Offset
 	}
-	r.leading = v.Leading
-	appliedAt := e.f.Time() // before the table, which may be replaced
-	r.beginReadOnly(e.f.Table(), v.Now, offset)
-	r.appliedAt = appliedAt
-	defer r.beginReadOnly(nil, 0, 0) // an idle reader must not keep a replaced table alive
-	i := 0
-	for ; i < len(calls); i++ {
+	appliedAt := e.f.Time() // read before the table, so that the table has everything up to this time
+	d.beginReadOnly(e.f.Table(), v.Now, offset, appliedAt)
+	defer d.beginReadOnly(nil, 0, 0, 0) // an idle reader must not keep a replaced table alive
+	for i := range calls {
 		c := &calls[i]
-		if r.regional(c, &v) {
-			if !r.checkRegionally(c, v.Backlog) {
-				break
-			}
-			c.deniedLocally = !c.Verdict.Allowed
-			continue
+		if !d.answer(c, &v) {
+			return i
 		}
-		if len(c.ID) > 0 && !c.NewID || c.Force || c.namesHold() {
-			break // whether it was charged before is known for certain in a round
-		}
-		if v.Leading && !v.Current && c.ReadOnly() {
-			break // a successor may have answered calls already
-		}
-		local := operations[c.Op].local
-		if local == nil || !local(r, c) {
-			break
-		}
-		if r.tx.Err() != nil {
-			break // a round reports it
-		}
-		if r.counters.MetHold() {
-			break // holds end all the time and span several records, so only a round sees them whole
-		}
-		if c.Traced {
-			c.Origin = &Origin{Node: e.cfg.Node}
-		}
-		c.deniedLocally = !c.Verdict.Allowed
+		call.MetaOf(c).DeniedLocally = !c.Verdict.Allowed
 	}
-	return i
+	return len(calls)
+}
+
+func anyDated(calls []call.Call) bool {
+	for i := range calls {
+		if call.Dated(&calls[i]) {
+			return true
+		}
+	}
+	return false
+}
+
+// answer reports whether it could answer a call without a round.
+func (d *localDeciders) answer(c *call.Call, v *View) bool {
+	if v.Backlog != nil && !v.Leading && d.admitter.Applies(c, v.Backlog) {
+		return d.admitter.Check(c, v.Backlog)
+	}
+	if len(c.ID) > 0 && !c.NewID {
+		return false // only a round knows for certain whether the ID was charged before
+	}
+	if c.Force || call.NamesHold(c) {
+		return false // the first always writes, and the second may repeat an earlier call
+	}
+	if v.Leading && !v.Current && c.ReadOnly() {
+		return false // the read could miss a call that has been answered
+	}
+	if !d.decideLocally(c, v.Leading) {
+		return false
+	}
+	if d.tx.Err() != nil {
+		return false // a round reports the record that could not be decoded
+	}
+	if d.counters.MetHold() {
+		return false // holds end all the time and span several records, so only a round sees them whole
+	}
+	if c.Traced {
+		c.Origin = &call.Origin{Node: d.e.cfg.Node}
+	}
+	return true
+}
+
+// decideLocally is dispatch for a read-only transaction. It reports whether the answer stands.
+func (d *deciders) decideLocally(c *call.Call, leading bool) bool {
+	switch c.Op {
+	case call.Take:
+		return d.taker.TakeLocally(c, leading)
+	case call.TakeAll:
+		return d.taker.TakeAllLocally(c, leading)
+	case call.Lease:
+		return d.taker.LeaseLocally(c, leading)
+	case call.Check:
+		return d.checker.CheckLocally(c, leading)
+	case call.Exists, call.Type, call.TTL, call.List:
+		if leading {
+			call.Place(c, d.tx.Table)
+			call.SetError(c, d.taker.Read(c))
+		}
+		return leading
+	}
+	return false
 }
 
 // DenyZeroLimit answers a call on a zero limit, which depends on no state, and reports
 // whether it is one.
-func (e *Engine) DenyZeroLimit(c *Call, now int64) bool {
-	if !c.blocked() {
+func (e *Engine) DenyZeroLimit(c *call.Call, now int64) bool {
+	if !call.OnZeroLimit(c) {
 		return false
 	}
-	r := e.reader(now)
-	c.Status, r.leading = OK, true
-	return operations[c.Op].local(r, c)
-}
-
-// reader returns a new read-only round on the applied state.
-func (e *Engine) reader(now int64) *Round {
-	r := e.newRound(0)
-	r.beginReadOnly(e.f.Table(), now, e.f.State().Offset)
-	return r
-}
-
-func (r *Round) beginReadOnly(tab *fsm.Table, now, offset int64) {
-	r.tx.BeginReadOnly(tab, now, offset)
-	r.counters.Reset()
-	r.policyState.reset(&r.tx.Txn)
-}
-
-// stands reports whether a verdict that was reached without writing is the answer. A
-// follower's time is a lower bound, so it leaves peeks to the leader, and denials that are
-// over in a moment.
-func (r *Round) stands(v *algo.Verdict, peek bool) bool {
-	if r.leading {
-		return peek || !v.Allowed
-	}
-	return !peek && !v.Allowed && (v.RetryAfter == algo.Never || v.RetryAfter >= followerMargin)
-}
-
-// readLocally is the local column of the operations that only read.
-func (r *Round) readLocally(c *Call) bool {
-	if r.leading {
-		c.place(r.tx.Table)
-		operations[c.Op].exec(r, c)
-	}
-	return r.leading
-}
-
-// dated says that a call asks for a calendar window.
-func dated(calls []Call) bool {
-	for i := range calls {
-		call := &calls[i]
-		if call.Limit.Dated() || operations[call.Op].dated {
-			return true
-		}
-		for j := range call.Parts {
-			if call.Parts[j].Limit.Dated() {
-				return true
-			}
-		}
-	}
-	return false
+	c.Status = call.OK
+	return e.read(now).decideLocally(c, true)
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"limitd/limiter/internal/call"
 )
 
 // FuzzPolicy runs calls under any document that compiles. None may panic, and no denial or
@@ -20,16 +22,16 @@ func FuzzPolicy(f *testing.F) {
 		o.Do(testStart, &set)
 		for name := range o.r.e.RecentPolicies().Policies {
 			for i := range 6 {
-				c, commit := checkCall(cost, attrs), settleCall(fmt.Sprint(name, i), Commit, 0)
+				c, commit := checkCall(cost, attrs), settleCall(fmt.Sprint(name, i), call.Commit, 0)
 				if c.Body.Check.Policy = []byte(name); i%3 > 0 {
-					c.Body.Hold = Hold{Name: commit.Body.Hold.Name, TTL: 1e9}
+					c.Body.Hold = call.Hold{Name: commit.Body.Hold.Name, TTL: 1e9}
 				}
 				if before := o.entry.Index; c.CheckOptions(1e9) == nil {
-					if o.Do(testStart, &c); (c.Status != OK || !c.MayHaveChanged()) && o.entry.Index != before {
+					if o.Do(testStart, &c); (c.Status != call.OK || !c.MayHaveChanged()) && o.entry.Index != before {
 						t.Fatalf("%s: %v, %+v wrote an entry", name, c.Status, c.Verdict)
 					}
 				}
-				commit.Body.Hold.Outcome = Outcome(i % 3)
+				commit.Body.Hold.Outcome = call.Outcome(i % 3)
 				o.Do(testStart, &commit)
 			}
 		}

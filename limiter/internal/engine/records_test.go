@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"limitd/fsm"
+	"limitd/internal/request"
+	"limitd/limiter/internal/call"
 )
 
 var update = flag.Bool("update", false, "write the golden records of the newest feature level")
@@ -23,16 +25,16 @@ type goldenRun struct {
 	now   int64
 }
 
-func (g *goldenRun) do(c Call) {
+func (g *goldenRun) do(c call.Call) {
 	g.t.Helper()
 	g.now += int64(time.Second)
-	if c.Owner = OwnerOf("app"); c.Op == Command {
+	if c.Owner = call.OwnerOf("app"); c.Op == call.Command {
 		c.Body.Actor = "ops"
 	}
 	g.begin(g.now)
 	g.r.tx.Turn.Version = g.level
 	g.decide(&c)
-	if c.Status != OK || c.Op == Command && c.Body.Reply.Type == ReplyError {
+	if c.Status != call.OK || c.Op == call.Command && c.Body.Reply.Type == call.ReplyError {
 		g.t.Fatalf("call %d: %s %+v", g.entry.Index, c.ErrorText(), c.Body)
 	}
 }
@@ -41,7 +43,7 @@ func (g *goldenRun) check(cost int64, attrs, id, hold string) {
 	g.t.Helper()
 	c := checkCall(cost, attrs)
 	if c.ID = []byte(id); hold != "" {
-		c.Body.Hold = Hold{Name: []byte(hold), TTL: int64(time.Hour)}
+		c.Body.Hold = call.Hold{Name: []byte(hold), TTL: int64(time.Hour)}
 	}
 	g.do(c)
 }
@@ -49,10 +51,10 @@ func (g *goldenRun) check(cost int64, attrs, id, hold string) {
 // dump returns a line for each record: namespace, key, subkey and state.
 func (g *goldenRun) dump() string {
 	var lines []string
-	r := g.r.e.reader(g.now)
+	r := g.r.e.read(g.now)
 	for ns := range 256 {
 		for cursor := uint64(0); ; {
-			cursor = r.scan(uint8(ns), cursor, 1000, func(key []byte) {
+			cursor = r.tx.Scan(uint8(ns), cursor, 1000, func(key []byte) {
 				r.tx.Table.Records(r.tx.Table.Hash(uint8(ns), key), uint8(ns), key, func(x fsm.Record) {
 					lines = append(lines, fmt.Sprintf("%03d %+q %x %x\n", ns, key, x.Ident, x.State))
 				})
@@ -77,45 +79,45 @@ rule = [
 
 // storeEveryRecord stores each kind of record that 0.3.0 has.
 func (g *goldenRun) storeEveryRecord() {
-	g.do(commandCall(CommandPolicySet, goldenDocument, "ops", "", "first"))
-	g.do(commandCall(CommandCreditAdd, "p", "quota", 50, "90d", "inv-1", "bought", "user=ann"))
-	g.do(commandCall(CommandCreditAdd, "p", "quota", 7, "", "inv-2", "", "user=ann"))
-	g.do(commandCall(CommandCreditRevoke, "p", "quota", "inv-2", "mistake", "user=ann"))
+	g.do(commandCall(request.NameSetPolicies, goldenDocument, "ops", "", "first"))
+	g.do(commandCall(request.NameAddCredit, "p", "quota", 50, "90d", "inv-1", "bought", "user=ann"))
+	g.do(commandCall(request.NameAddCredit, "p", "quota", 7, "", "inv-2", "", "user=ann"))
+	g.do(commandCall(request.NameRevokeCredit, "p", "quota", "inv-2", "mistake", "user=ann"))
 	g.check(120, "user=ann plan=pro since=2023-04-06", "check-1", "")
-	g.do(commandCall(CommandNotedOverride, "p", "llm", "1d", "fixed:70/day;9/1s", "trial", "team=blue"))
+	g.do(commandCall(request.NameNotedOverride, "p", "llm", "1d", "fixed:70/day;9/1s", "trial", "team=blue"))
 	g.check(1, "ip=192.0.2.1", "check-2", "failed")
-	commit := settleCall("failed", Commit, 0)
-	commit.Body.Hold.Outcome = Failure
+	commit := settleCall("failed", call.Commit, 0)
+	commit.Body.Hold.Outcome = call.Failure
 	g.do(commit)
 	g.check(1, "ip=192.0.2.2 team=red tokens=33", "check-3", "open")
-	g.do(commandCall(CommandBan, "p", "1h", "abuse", "ip=198.51.100.0/24"))
-	g.do(commandCall(CommandBan, "*", "", "", "phone=01712345678"))
-	g.do(commandCall(CommandSignal, "backend", "load=0.25", "p99_ms=10"))
-	g.do(commandCall(CommandScriptLoad, "return 1"))
-	g.do(commandCall(CommandEval, "return 2", 0))
-	g.do(Call{Op: Take, Key: []byte("t"), Limit: parsed(g.t, "10/1h"), Cost: 5, ID: []byte("take-1")})
-	g.do(Call{Op: Take, Key: []byte("t"), Limit: parsed(g.t, "10/1h"), Cost: -2, ID: []byte("take-1")})
+	g.do(commandCall(request.NameBan, "p", "1h", "abuse", "ip=198.51.100.0/24"))
+	g.do(commandCall(request.NameBan, "*", "", "", "phone=01712345678"))
+	g.do(commandCall(request.NameSignal, "backend", "load=0.25", "p99_ms=10"))
+	g.do(commandCall(call.CommandScriptLoad, "return 1"))
+	g.do(commandCall(call.CommandEval, "return 2", 0))
+	g.do(call.Call{Op: call.Take, Key: []byte("t"), Limit: parsed(g.t, "10/1h"), Cost: 5, ID: []byte("take-1")})
+	g.do(call.Call{Op: call.Take, Key: []byte("t"), Limit: parsed(g.t, "10/1h"), Cost: -2, ID: []byte("take-1")})
 	g.do(leaseCall(g.t))
 	g.do(reserveCall("plain", parsed(g.t, "concurrent:3"), 2, time.Hour))
 
 	g.begin(g.now)
-	g.r.Sign(Receipt{Run: 0x0102030405060708, Round: 300})
+	g.r.Sign(call.Receipt{Run: 0x0102030405060708, Round: 300})
 	g.apply(g.r.tx.Turn, g.r.tx.Effects())
 }
 
 // storeLedgerRecords stores each record that level 5 has added or changed.
 func (g *goldenRun) storeLedgerRecords() {
-	g.do(commandCall(CommandPolicySet, `[policy.p]
+	g.do(commandCall(request.NameSetPolicies, `[policy.p]
 refunds = true
 rule = [{ name = "q", by = "user", limits = "fixed:10/month", anchor = "since", keep = "9d", charge = "commit" }]`, "ops", ""))
-	g.do(commandCall(CommandCreditAdd, "p", "q", 5, "", "inv-1", "", "user=ann"))
+	g.do(commandCall(request.NameAddCredit, "p", "q", 5, "", "inv-1", "", "user=ann"))
 	g.check(12, "user=ann since=6", "check-1", "")
 	g.check(1, "user=ann since=6", "check-2", "over")
-	commit := settleCall("over", Commit, 0)
-	commit.Body.Hold.Costs = []ActualCost{{For: CostOfCall, Units: 7}}
+	commit := settleCall("over", call.Commit, 0)
+	commit.Body.Hold.Costs = []call.ActualCost{{For: call.CostOfCall, Units: 7}}
 	g.do(commit)
-	g.do(commandCall(CommandAdjust, "p", "q", -1, "ticket-1", "", "", "user=ann"))
-	g.do(commandCall(CommandNotedOverride, "p", "q", "", "unlimited", "", "user=bob"))
+	g.do(commandCall(request.NameAdjust, "p", "q", -1, "ticket-1", "", "", "user=ann"))
+	g.do(commandCall(request.NameNotedOverride, "p", "q", "", "unlimited", "", "user=bob"))
 	g.check(3, "user=bob since=6", "", "")
 	g.check(4, "user=bob since=6", "", "open")
 }

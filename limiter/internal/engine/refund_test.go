@@ -5,6 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+
+	"limitd/internal/request"
+	"limitd/limiter/internal/admin"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/check"
+	"limitd/limiter/internal/listing"
 )
 
 // A history of forced calls is replayed without the calls that it has refunded. It must have no more
@@ -18,7 +24,7 @@ rule = [{ name = "q", by = "user", tier_by = "plan", charge = "force", keep = "9
 		rnd, mixed, daily := rand.New(rand.NewPCG(seed, 37)), seed%2 == 0, seed%4 == 0
 		run := newLedgerRun(t, 0, document)
 		var history []func(ledgerRun)
-		var calls []Call // of the history; a step that is no check has none
+		var calls []call.Call // of the history; a step that is no check has none
 		var log []string
 		var granted int64
 		for i := range 20 {
@@ -26,17 +32,17 @@ rule = [{ name = "q", by = "user", tier_by = "plan", charge = "force", keep = "9
 			if mixed {
 				plan = plans[rnd.IntN(3+int(oneIf(daily)))]
 			}
-			step, call := func(ledgerRun) {}, Call{}
+			step, call := func(ledgerRun) {}, call.Call{}
 			kind, earlier := rnd.IntN(10), rnd.IntN(i+1)
 			switch {
 			case kind < 2:
 				granted, log = granted+units, append(log, fmt.Sprint("grant ", units))
-				step = func(l ledgerRun) { l.command(testStart, CommandCreditAdd, "p", "q", units, "", id, "", "user=a") }
+				step = func(l ledgerRun) { l.command(testStart, request.NameAddCredit, "p", "q", units, "", id, "", "user=a") }
 			case kind == 2 && mixed:
 				log = append(log, "reset")
-				step = func(l ledgerRun) { l.command(testStart, CommandPolicyReset, "p", "q", "user=a") }
+				step = func(l ledgerRun) { l.command(testStart, request.NameReset, "p", "q", "user=a") }
 			case kind < 6 && earlier < i && calls[earlier].Body != nil:
-				refund, _ := RefundCall(&calls[earlier])
+				refund, _ := check.RefundCall(&calls[earlier])
 				run.Do(testStart, &refund)
 				history[earlier], log = func(ledgerRun) {}, append(log, fmt.Sprint("refund ", earlier))
 			default:
@@ -65,19 +71,19 @@ rule = [{ name = "q", by = "user", tier_by = "plan", charge = "force", keep = "9
 
 func TestRefundedCreditsDoNotPayForExcessThatWasReturned(t *testing.T) {
 	l := newLedgerRun(t, 0, "refunds = true\n"+`rule = [{ name = "q", by = "user", limits = "fixed:0/month", charge = "force", keep = "9d" }]`)
-	l.command(testStart, CommandCreditAdd, "p", "q", 50, "", "g", "", "user=a")
+	l.command(testStart, request.NameAddCredit, "p", "q", 50, "", "g", "", "user=a")
 	first := l.check(50, "user=a", "x")
 	l.check(50, "user=a", "")
 	l.check(-50, "user=a", "")
-	refund, _ := RefundCall(&first)
+	refund, _ := check.RefundCall(&first)
 	if l.Do(testStart, &refund); l.creditsLeft() != 50 || l.creditsBilled() != 0 {
 		t.Errorf("%d credits are left, and the totals have %d", l.creditsLeft(), l.creditsBilled())
 	}
 }
 
 func (l ledgerRun) creditsLeft() (left int64) {
-	var grants []Credit
-	if err := json.Unmarshal([]byte(l.command(testStart, CommandCreditList, "p", "q", "user=a").Text), &grants); err != nil {
+	var grants []admin.Credit
+	if err := json.Unmarshal([]byte(l.command(testStart, request.NameListCredits, "p", "q", "user=a").Text), &grants); err != nil {
 		l.t.Fatal(err)
 	}
 	for _, g := range grants {
@@ -86,9 +92,9 @@ func (l ledgerRun) creditsLeft() (left int64) {
 	return left
 }
 
-func (l ledgerRun) rows() []Usage {
+func (l ledgerRun) rows() []listing.Usage {
 	doc, _ := l.r.e.Policies()
-	rows, _, err := l.r.e.Usage(doc.Policies["p"], UsageQuery{Period: testDay, Attrs: checkCall(0, "user=a").Body.Check.Items[0].Attrs}, l.r.tx.Now)
+	rows, _, err := l.r.e.Listing(l.r.tx.Now).Usage(doc.Policies["p"], listing.UsageQuery{Period: testDay, Attrs: checkCall(0, "user=a").Body.Check.Items[0].Attrs}, l.f.Time())
 	if err != nil {
 		l.t.Fatal(err)
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"limitd/internal/store/data"
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/state"
 )
 
 // fill makes the key k a collection of n entries. entry returns the arguments that add one.
@@ -15,7 +17,7 @@ func fill(t *testing.T, command string, n int, entry func(i int) []any) *Offline
 	for i := range n {
 		args = append(args, entry(i)...)
 	}
-	if r := o.command(testStart, args...); r.Type == ReplyError {
+	if r := o.command(testStart, args...); r.Type == call.ReplyError {
 		t.Fatal(r.Text)
 	}
 	return o
@@ -77,12 +79,12 @@ func TestAScriptCanUseTheLargestCollection(t *testing.T) {
 
 func TestATransactionCanTrimTheLongestSortedSet(t *testing.T) {
 	o := fill(t, "zadd", data.MaxLength, func(i int) []any { return []any{i, scattered(i) + strings.Repeat("x", 60)} })
-	calls := []Call{commandCall("zremrangebyscore", "k", 0, data.MaxLength-11), commandCall("zcard", "k")}
-	c := Call{Op: Exec, Body: &Body{Calls: calls}}
-	if o.Do(testStart, &c); c.Status != OK || calls[1].Body.Reply.Int != 10 {
+	calls := []call.Call{commandCall("zremrangebyscore", "k", 0, data.MaxLength-11), commandCall("zcard", "k")}
+	c := call.Call{Op: call.Exec, Body: &call.Body{Calls: calls}}
+	if o.Do(testStart, &c); c.Status != call.OK || calls[1].Body.Reply.Int != 10 {
 		t.Errorf("%s, and %d members are left", c.ErrorText(), calls[1].Body.Reply.Int)
 	}
-	if o.r.work() <= execWork {
-		t.Errorf("the trim did only %d of work, which any transaction may", o.r.work())
+	if o.r.tx.TotalWork() <= state.CallWork {
+		t.Errorf("the trim did only %d of work, which any transaction may", o.r.tx.TotalWork())
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"limitd/fsm"
+	"limitd/internal/request"
+	"limitd/limiter/internal/call"
 )
 
 func TestCursorsOnlyMoveForwardEvenAtFullMemory(t *testing.T) {
@@ -16,15 +18,15 @@ func TestCursorsOnlyMoveForwardEvenAtFullMemory(t *testing.T) {
 		{[]any{"other", 7, "a", 5}, 5},
 		{[]any{"a", 4}, 5},
 	} {
-		if reply := o.command(testStart, append([]any{CommandSaveCursors}, step.args...)...); reply.Type != ReplyStatus {
+		if reply := o.command(testStart, append([]any{request.NameSaveCursors}, step.args...)...); reply.Type != call.ReplyStatus {
 			t.Fatalf("save %v: %+v", step.args, reply)
 		}
-		if reply := o.command(testStart, CommandOpenCursors, "a", 0); len(reply.Items) != 1 || reply.Items[0].Int != step.want {
+		if reply := o.command(testStart, request.NameOpenCursors, "a", 0); len(reply.Items) != 1 || reply.Items[0].Int != step.want {
 			t.Fatalf("after %v: %+v, want %d", step.args, reply, step.want)
 		}
 	}
 	for _, args := range [][]any{{"a", 6, "b"}, {"a", 6, "", 1}, {"a", "x"}} {
-		if reply := o.command(testStart, append([]any{CommandSaveCursors}, args...)...); reply.Type != ReplyError {
+		if reply := o.command(testStart, append([]any{request.NameSaveCursors}, args...)...); reply.Type != call.ReplyError {
 			t.Errorf("save %v: %+v", args, reply)
 		}
 	}
@@ -32,13 +34,13 @@ func TestCursorsOnlyMoveForwardEvenAtFullMemory(t *testing.T) {
 
 func TestACursorsWriteNeedsItsLevelAndIsNoBarrier(t *testing.T) {
 	e := New(Config{}, fsm.New(nil), &inline{})
-	for version, want := range map[uint8]Status{fsm.VersionLedger - 1: NeedsUpgrade, fsm.VersionLedger: OK} {
-		r, calls := e.NewRound(), []Call{commandCall(CommandOpenCursors, "a", 0), commandCall(CommandSaveCursors, "a", 1)}
+	for version, want := range map[uint8]call.Status{fsm.VersionLedger - 1: call.NeedsUpgrade, fsm.VersionLedger: call.OK} {
+		r, calls := e.NewRound(), []call.Call{commandCall(request.NameOpenCursors, "a", 0), commandCall(request.NameSaveCursors, "a", 1)}
 		batch, _ := e.Prepare(calls)
 		r.Begin(fsm.Turn{At: testStart, Version: version}, 1)
 		for i := range calls {
 			r.Decide(&batch, &calls[i])
-			if calls[i].Status != want || r.NeedsEntry() != (want == OK) || !r.Stackable() {
+			if calls[i].Status != want || r.NeedsEntry() != (want == call.OK) || !r.Stackable() {
 				t.Errorf("level %d, call %d: %v, entry %v, stackable %v", version, i, calls[i].Status, r.NeedsEntry(), r.Stackable())
 			}
 		}

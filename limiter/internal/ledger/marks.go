@@ -1,6 +1,8 @@
 package ledger
 
 import (
+	"math/bits"
+
 	"limitd/algo"
 	"limitd/fsm"
 	"limitd/internal/store/txn"
@@ -9,6 +11,16 @@ import (
 
 // Shares are the highest that a key's usage has reached of a limit, in percent. 0 stands for none.
 type Shares struct{ Before, After int64 }
+
+// Reaches reports whether used is at least a percentage of a limit above 0.
+func Reaches(used, limit, percent int64) bool {
+	if limit <= 0 {
+		return false
+	}
+	usedHigh, usedLow := bits.Mul64(uint64(used), 100)
+	high, low := bits.Mul64(uint64(limit), uint64(percent))
+	return usedHigh > high || (usedHigh == high && usedLow >= low)
+}
 
 // RaiseMark notes the shares around a charge to a calendar limit. It returns the period's mark up to that
 // charge: only higher shares are due an event. The mark is stored even if the rule has no keep.

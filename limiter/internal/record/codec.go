@@ -122,6 +122,10 @@ func appendBytes[T string | []byte](dst []byte, b T) []byte {
 	return append(appendCount(dst, len(b)), b...)
 }
 
+// AppendBytes appends a field with its length, as records have it. It also serves to build keys and
+// hashes from several fields.
+func AppendBytes(dst, b []byte) []byte { return appendBytes(dst, b) }
+
 func appendUint64(dst []byte, n uint64) []byte { return binary.LittleEndian.AppendUint64(dst, n) }
 
 func appendBools(dst []byte, all ...bool) []byte {

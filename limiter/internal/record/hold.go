@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"time"
 
 	"limitd/algo"
@@ -180,4 +181,28 @@ func (cl *Claim) read(in *reader, parse ParseLimit, legacy bool) {
 	}
 	cl.Origin = Origin{Rule: in.string(), TierBy: in.string()}
 	cl.Origin.Profile = Profile{Month: time.Month(in.byte()), Day: int(in.byte()), Tier: in.bytes()}
+}
+
+// UnitsOn returns the most that the hold has reserved of one limit of a key, and whether it names the key.
+func (h *Hold) UnitsOn(key []byte) (units int64, found bool) {
+	for _, cl := range h.Claims {
+		if !bytes.Equal(cl.Key, key) {
+			continue
+		}
+		for i := range cl.Limits {
+			units = max(units, cl.Limits[i].Units)
+			found = true
+		}
+	}
+	return units, found
+}
+
+// EnforcedLimits returns the limits of the claim that no override had replaced.
+func (cl *Claim) EnforcedLimits() (limits []algo.Limit) {
+	for _, l := range cl.Limits {
+		if !l.Counting {
+			limits = append(limits, l.Limit)
+		}
+	}
+	return limits
 }

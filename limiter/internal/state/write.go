@@ -3,6 +3,7 @@ package state
 import (
 	"errors"
 
+	"limitd/internal/store/data"
 	"limitd/internal/store/txn"
 )
 
@@ -50,17 +51,24 @@ func (tx *Tx) Remove(k txn.Key, subkey []byte) error {
 	return tx.Delete(k, subkey)
 }
 
-// Savepoint is a point to which a transaction can be rolled back.
-type Savepoint struct {
-	writes txn.Savepoint
-	added  int64
+// RunData runs a Redis data command in a namespace, within the bounds on memory and disk.
+func (tx *Tx) RunData(ns uint8, cmd *data.Command, args [][]byte) data.Reply {
+	if tx.db == nil {
+		tx.db = &data.DB{Host: (*dataHost)(tx), Tx: &tx.Txn}
+	}
+	tx.db.NS = ns
+	tx.db.Offset = tx.Offset
+	tx.db.ResetLimit = false
+	reply := tx.db.Run(cmd, args)
+	if tx.db.ResetLimit {
+		tx.Synchronously()
+	}
+	return reply
 }
 
-// Savepoint opens one. End it with Release or Rollback, innermost first.
-func (tx *Tx) Savepoint() Savepoint { return Savepoint{tx.Txn.Savepoint(), tx.added} }
+// dataHost is a transaction as data commands see it.
+type dataHost Tx
 
-// Rollback discards the writes since sp, and frees their memory.
-func (tx *Tx) Rollback(sp Savepoint) {
-	tx.Txn.Rollback(sp.writes)
-	tx.added = sp.added
-}
+func (h *dataHost) Stamp() uint64 { return (*Tx)(h).NewTag() }
+
+func (h *dataHost) Room(bytes int) string { return (*Tx)(h).RoomForData(bytes) }

@@ -36,6 +36,8 @@ func New(t testing.TB) *DB {
 	cfg := &state.Config{
 		Node:          "n1",
 		MaxLogEntries: 100_000,
+		MaxIDs:        100_000,
+		IDTTL:         time.Minute,
 		Parse:         func(expr []byte) (algo.Limit, error) { return algo.Parse(string(expr)) },
 	}
 	db := &DB{FSM: fsm.New(nil), Tx: &state.Tx{Config: cfg}, t: t}
