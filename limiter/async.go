@@ -96,8 +96,8 @@ func (l *Limiter) decideAtOnce(t *task) bool {
 	return decided
 }
 
-// dispatch takes a task whose calls the round has just decided. It reports true if they are
-// answered early, and the caller settles it. Otherwise the task waits for the round's entry.
+// dispatch decides when a task gets the answers that the round has just given it. If it reports true,
+// they leave early, and the caller settles the task. Otherwise the task waits for the round's entry.
 func (l *Limiter) dispatch(rd *round, t *task) (early bool) {
 	if rd.firstWrite == 0 && rd.NeedsEntry() {
 		rd.firstWrite = rd.Turn().At
@@ -183,9 +183,9 @@ func (l *Limiter) issueReceipt(rd *round, t *task, writes uint64) bool {
 	return true
 }
 
-// landed is called with the outcome of rd's entry. above, the round that was open meanwhile, may
-// be nil. landed reports whether that goes on, at the next turn. It is discarded unless the entry
-// was applied and the leadership continues, and closed if it is unused.
+// landed updates the asynchronous state with the outcome of rd's entry. above is the round that was open
+// meanwhile, or nil. landed reports whether that round goes on, with next as its header. It is discarded
+// unless the entry was applied and this node still leads, and closed if it has no calls.
 func (l *Limiter) landed(rd, above *round, outcome fsm.Outcome, next fsm.Turn) (continued bool) {
 	var lost earlyWrites
 	if outcome != fsm.Applied {

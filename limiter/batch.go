@@ -7,8 +7,8 @@ import (
 	"limitd/limiter/internal/engine"
 )
 
-// Chunk is what one read of a connection yields: calls that are decided in order
-// and answered in order. It belongs to one connection and is used again and again.
+// Chunk is a batch: the calls from one read of a connection, which are decided and answered in
+// order. It belongs to that connection, which reuses its memory.
 type Chunk struct {
 	Calls    []Call
 	Receipts *Receipts // collects those of early answers, if it is set; Reset clears the field

@@ -18,11 +18,11 @@ func (l *Limiter) entryVersion() uint8 {
 	return 1
 }
 
-// negotiate has the leader decide the calls that all members understand, and answers the
-// others here. An older leader would refuse the whole batch for one such call.
+// negotiate has the leader decide the calls that the cluster's feature level supports. It refuses
+// the others here, because an older leader would refuse the whole batch for one such call.
 func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 	deadline := l.now() + int64(l.cfg.RequestTimeout)
-	behind := l.followReports(calls)
+	behind := l.followReports(calls) // on a regional node, a call must not overtake earlier admissions
 	if behind != OK {
 		failAll(calls, behind)
 		return
@@ -68,14 +68,14 @@ const (
 	retryPauseMax = 40 * time.Millisecond
 )
 
-// agree has the calls decided by the leader, wherever that is. Calls that are
-// certainly undecided are routed again until their time is over; calls that may
-// have been proposed are left to resend.
+// agree submits calls to the leader, here or on another node, and waits for their answers. Calls that
+// are certainly undecided are routed again until the deadline. Those that may have been proposed
+// are sent again only if that is safe; see resend.
 func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
 	l.agreeExcept("", c, calls, deadline)
 }
 
-// agreeExcept is agree with any leader but except.
+// agreeExcept is agree, but does not send to the leader named by except, unless that is empty.
 func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline int64) {
 	noLeader := int64(0) // since when no leader was found
 	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
@@ -111,9 +111,9 @@ const maxForwarded = 4<<20 - 13
 
 const tooLargeToForward = "ERR the transaction is too large to forward, with the user's key patterns for each script; nothing was changed. Split it, or send it to the leader"
 
-// route sends the calls to where the leader is, once. It returns how many were
-// answered, those at the front; the others are certainly not charged. A status
-// other than OK is the answer for those. refused says that no leader took them.
+// route makes one attempt to have the leader decide the calls. The first n then have their answers.
+// If s is OK, the others are certainly not charged and may be routed again. Otherwise s is their
+// status. refused says that no leader took the calls.
 func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (n int, s Status, refused bool) {
 	if l.r.Leading() {
 		n, s = l.decideHere(c, calls, deadline)
@@ -136,6 +136,7 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 	case fsm.Refused:
 		return 0, OK, true
 	}
+	// The reply was lost, so the leader may have charged any call that can write.
 	for i := range calls {
 		if calls[i].ReadOnly() {
 			fail(&calls[i], TryAgain)
@@ -149,9 +150,7 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 	return len(calls), OK, false
 }
 
-// decideHere queues the calls for a round of this node and waits. It returns how
-// many were answered; the others are certainly not charged. A status other than
-// OK is the answer for those; OK says: route them again.
+// decideHere is route on the leader: it submits the calls for a round, and waits.
 func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Status) {
 	t := c.task
 	if t == nil {
@@ -170,8 +169,11 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 	return t.next, OK
 }
 
-// submit has a task decided. An asynchronous one goes into the open round, on this goroutine or
-// from the backlog, and the others are queued. Unless it returns OK, the task will not be settled.
+// submit hands a task to the rounds, which signal its owner when it is finished. If the result is not
+// OK, the task was refused and nobody is signalled.
+//
+// A task normally joins the queue. An asynchronous one is decided into the open round, if there is
+// one: on this goroutine if no other is deciding, and otherwise by the goroutine of the backlog.
 func (l *Limiter) submit(t *task) Status {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
 	t.queued, t.kindOfNext = l.now(), 0
@@ -204,11 +206,9 @@ type remoteTask struct {
 	version uint8 // of the request, and so of the reply
 }
 
-// Serve is the handler for payloads that Forward sent on another node. It calls
-// reply once, perhaps on another goroutine: with the answers of the calls that
-// were decided (those at the front, if not all), or nil if none was: this node
-// does not lead, and the calls are certainly not charged. payload is the
-// limiter's until then.
+// Serve decides the calls that another node has forwarded. It calls reply once, perhaps on another
+// goroutine, with the answers of the first calls or of all. A nil reply says that no call was
+// decided or charged, for example because this node does not lead. payload must stay valid until then.
 func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte)) {
 	if len(payload) > 0 && payload[0] == frameReport {
 		go l.serveReport(payload[1:], reply)
@@ -249,7 +249,7 @@ func (l *Limiter) queueRemote(t *remoteTask) {
 	}
 }
 
-// answerRemote sends what was decided.
+// answerRemote replies to the forwarding node with the calls that were decided.
 func (l *Limiter) answerRemote(t *remoteTask) {
 	var frame []byte
 	if t.next > 0 {
@@ -264,8 +264,8 @@ func (l *Limiter) answerRemote(t *remoteTask) {
 	answer(frame)
 }
 
-// takeReply reads the leader's answers into calls and returns how many were
-// answered. A status other than OK is the answer for the others.
+// takeReply reads the leader's answers into the first calls, and returns their number. If the reply
+// cannot be read, the status is InDoubt.
 func (l *Limiter) takeReply(chunk *Chunk, calls []Call, reply []byte) (int, Status) {
 	n, at, err := call.ReadReply(calls, reply)
 	if err != nil {
@@ -282,7 +282,8 @@ func (l *Limiter) takeReply(chunk *Chunk, calls []Call, reply []byte) (int, Stat
 	return n, OK
 }
 
-// raiseFence holds local denials back until index is applied here.
+// raiseFence stops local denials until this node has applied the entry with an index. That entry
+// returns capacity, so a denial from an older state could be wrong.
 func (l *Limiter) raiseFence(index uint64) {
 	for {
 		old := l.fence.Load()

@@ -13,12 +13,12 @@ import (
 
 const (
 	roundCalls = 8192 // most calls of one round
-	// deadlineStep is how often deadlines are looked at.
+	// deadlineStep is how often runDeadlines looks for tasks whose time is over.
 	deadlineStep = 10 * time.Millisecond
 )
 
-// round is an engine round on its way to the log. The goroutine of the rounds opens it and
-// proposes it. In between, whoever holds Limiter.deciding may decide calls into it.
+// round is an engine round on its way to the log. The goroutine of runRounds opens it and
+// proposes it. In between, any goroutine that holds Limiter.deciding may decide calls into it.
 type round struct {
 	*engine.Round
 	number  uint64
@@ -26,12 +26,12 @@ type round struct {
 	waiting int   // tasks that wait for its entry
 	traced  []trace.Call
 
-	firstWrite int64 // cluster time; 0: it has none
+	firstWrite int64 // the cluster time of its first write; 0: it has none
 	shown      bool  // an early answer has seen or made one of its writes
 	early      earlyWrites
 }
 
-// runRounds decides what waits, one round after the other, until Close.
+// runRounds decides the queued tasks, one round after the other, until Close.
 func (l *Limiter) runRounds() {
 	defer l.stopped.Done()
 	defer close(l.roundsOver)
@@ -57,9 +57,11 @@ func (l *Limiter) runRounds() {
 	}
 }
 
-// runTurn proposes one round, and further ones for as long as asynchronous calls arrive while
-// an entry is in flight. It keeps the turn meanwhile, so no other entry can come between them
-// and a leadership transfer waits for the last.
+// runTurn decides and proposes one round, with the proposal lock held. turn is the header of its entry.
+//
+// If asynchronous calls are decided into spare while that entry is in flight, spare is proposed next,
+// and so on. The lock is kept meanwhile, so no other entry can come between these rounds, and a
+// leadership transfer waits for the last.
 func (l *Limiter) runTurn(turn fsm.Turn, rd, spare *round) {
 	l.deciding.Lock()
 	l.openRound(rd)
@@ -93,7 +95,9 @@ func (l *Limiter) openRound(rd *round) {
 	l.open.Store(rd)
 }
 
-// keepOpen returns when the round has to be proposed. It is called, and returns, with l.deciding held.
+// keepOpen lets a round collect further calls until it has to be proposed. It returns at once if a
+// task waits for its entry, as every synchronous call does. resume is when the scheduler will let paused
+// tasks go on. l.deciding is held before and after.
 func (l *Limiter) keepOpen(rd *round, resume int64) {
 	for rd.waiting == 0 && !rd.HalfFull() && l.now() < rd.due && l.mayContinue() {
 		until := rd.due
@@ -126,7 +130,8 @@ func (l *Limiter) mayContinue() bool {
 	}
 }
 
-// decideQueued decides tasks from the queue. It returns when to look at those that are left.
+// decideQueued takes tasks from the queue and decides them into rd. If the scheduler has paused all of
+// them, it returns the time at which to try again.
 func (l *Limiter) decideQueued(rd *round) (resume int64) {
 	tasks, resume := l.nextTasks(l.taken[:0])
 	if len(tasks) == 0 {
@@ -204,8 +209,9 @@ func (l *Limiter) sleepUntil(until int64) {
 	}
 }
 
-// closeRound releases l.deciding, proposes what rd has changed and answers its tasks. It reports
-// whether it has kept the turn, for calls that were decided into next meanwhile.
+// closeRound releases l.deciding, proposes the entry of rd, waits until that is applied, and answers the
+// round's tasks. Meanwhile asynchronous calls may be decided into next. If any were, closeRound keeps
+// the proposal lock and reports true.
 func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 	l.open.Store(nil)
 	l.stats.rounds.Add(1)
@@ -215,7 +221,7 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 		if l.endWithoutEntry(rd) {
 			return false
 		}
-		l.deciding.Lock() // out of touch: only a committed entry shows that the state was current
+		l.deciding.Lock() // without a read lease, only a committed entry shows that the round's state was current
 	}
 	entry := rd.Entry()
 	l.traceRound(rd, entry)
@@ -256,8 +262,8 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 	return continued
 }
 
-// endWithoutEntry answers the tasks of a round that has written nothing, unless another leader
-// may have.
+// endWithoutEntry answers the tasks of a round that has written nothing, without proposing an entry. It
+// reports false if this node cannot confirm that it still leads, because its state may then be stale.
 func (l *Limiter) endWithoutEntry(rd *round) bool {
 	if rd.waiting > 0 {
 		if _, ok := l.r.Touch(); !ok || !l.r.Leading() || !l.confirmLeader(l.pending.firstDeadline()) {
@@ -294,6 +300,7 @@ func (l *Limiter) decideTasks(r *engine.Round, tasks []*task, now int64) (begun 
 				l.sched.ran(k, began, now)
 				continue
 			}
+			// Reading the clock would cost as much as such a call, so a run of them is timed as a whole.
 			n := 1
 			for ; n < simpleRun && t.upTo+1 < len(t.calls) && !r.Full() && kindOf(&t.calls[t.upTo+1]) == k; n++ {
 				t.upTo++
@@ -316,7 +323,8 @@ func (l *Limiter) decideTasks(r *engine.Round, tasks []*task, now int64) (begun 
 	return begun
 }
 
-// finish answers what the round decided. Tasks with calls left go back to the queue.
+// finish answers the calls that a round has decided, once the entry with an index is applied. The
+// index is 0 if it needed none. Tasks with calls left go back to the queue.
 func (l *Limiter) finish(rd *round, index uint64) {
 	var more []*task
 	for _, t := range l.pending.take(rd.number) {
@@ -334,17 +342,16 @@ func (l *Limiter) finish(rd *round, index uint64) {
 	l.q.putBack(more)
 }
 
-// giveBack returns the tasks of a round that certainly has no effect.
+// giveBack returns the tasks of a round whose entry was rejected, so that they are routed again.
 func (l *Limiter) giveBack(rd *round) {
 	for _, t := range l.pending.take(rd.number) {
 		t.giveBack()
 	}
 }
 
-// runDeadlines answers tasks that are over their deadline: those that wait are
-// certainly not charged, those that are proposed are in doubt. What waits on a node
-// that has ceased to lead, perhaps behind a batch that is stuck, has another leader
-// to go to.
+// runDeadlines fails the tasks whose time is over. Those in the queue are certainly not charged, and
+// those whose entry was proposed are in doubt. If this node no longer leads, it also returns the queued
+// tasks to their owners, who route them to the new leader.
 func (l *Limiter) runDeadlines() {
 	defer l.stopped.Done()
 	tick := time.NewTicker(deadlineStep)
@@ -373,7 +380,7 @@ func (l *Limiter) runDeadlines() {
 	}
 }
 
-// abandonAll ends what waits at Close.
+// abandonAll fails the tasks that are still queued at Close.
 func (l *Limiter) abandonAll() {
 	for _, t := range l.q.takeAll() {
 		t.fail(TryAgain, TryAgain)

@@ -13,30 +13,29 @@ import (
 	"limitd/trace"
 )
 
-// Proposer is the agreement that the limiter needs: one batch at a time.
+// Proposer replicates one log entry at a time.
 type Proposer interface {
-	// Begin waits until no batch is in flight and takes the turn; an error says
-	// that this node cannot decide now.
+	// Begin waits until no entry is in flight, takes the proposal lock, and returns the header of
+	// the next entry. An error says that this node cannot decide now.
 	Begin() (fsm.Turn, error)
-	// Commit proposes the entry and returns, ending the turn, when the entry is
-	// applied here or has failed.
+	// Commit proposes the entry, waits until it is applied here or has failed, and releases the lock.
 	Commit(entry []byte) (index uint64, o fsm.Outcome)
-	// Abort ends the turn; nothing is proposed.
+	// Abort releases the lock without proposing anything.
 	Abort()
 }
 
-// Router tells where a call goes.
+// Router says which node leads, and carries calls to it.
 type Router interface {
-	// Leading says that this node leads and may decide.
+	// Leading reports whether this node is the leader and may decide.
 	Leading() bool
-	// Touch returns a cluster time (ns) that is not ahead, and whether denials
-	// (on the leader: reads too) may be answered from applied state now.
+	// Touch returns a lower bound of cluster time, in ns, and whether this node has a read lease.
+	// With one, it may answer denials from its applied state. The leader may answer reads too.
 	Touch() (now int64, ok bool)
 	// AwaitLeader waits until a leader is known, here or elsewhere.
 	AwaitLeader(d time.Duration) bool
-	// Forward sends payload to the leader's handler. Applied: reply is the
-	// answer. Refused: certainly no leader took it. Unknown: neither is known.
-	// payload is the caller's again when Forward returns.
+	// Forward sends payload to the leader's [Limiter.Serve]. The outcome is Applied if reply is the
+	// answer, Refused if certainly no leader took the payload, and otherwise Unknown. The caller may
+	// reuse payload afterwards.
 	Forward(payload []byte, timeout time.Duration) (reply []byte, o fsm.Outcome)
 }
 
@@ -185,17 +184,19 @@ func (l *Limiter) Close() {
 // Broker delivers the messages of committed entries to the subscribers of this node.
 func (l *Limiter) Broker() *pubsub.Broker { return l.broker }
 
-// now is the limiter's own clock for deadlines, ns since New.
+// now is the limiter's own clock for deadlines, in ns since New. It is not cluster time.
 func (l *Limiter) now() int64 { return int64(time.Since(l.start)) }
 
-// Do answers all calls of the chunk, in order. It returns within the request
-// timeout (and the few milliseconds that deadlines are checked in).
+// Do answers all calls of a batch, in order. It returns within the request timeout, plus at most
+// deadlineStep.
 func (l *Limiter) Do(c *Chunk) {
 	began := l.now()
 	l.answer(c)
 	l.count(c.Calls, began)
 }
 
+// answer gives local answers where it can, and has the leader decide the other calls. A check that
+// is still undecided then gets the answer that its policy names in on_error.
 func (l *Limiter) answer(c *Chunk) {
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		failAll(c.Calls, Loading)
@@ -206,10 +207,12 @@ func (l *Limiter) answer(c *Chunk) {
 	l.degrade(c.Calls)
 }
 
-// answerLocally answers the calls at the front that need no round, if this node has a read
-// lease, and returns their number.
+// answerLocally answers the first calls of a batch, until one needs a round, and returns their
+// number. It answers none without a read lease.
 func (l *Limiter) answerLocally(c *Chunk) int {
-	ahead := l.async.ahead.Load() // of the applied state, by calls that were answered early
+	// Early answers may have put the leader ahead of its applied state. Asynchronous calls are then
+	// decided in the open round, which has those writes.
+	ahead := l.async.ahead.Load()
 	if ahead && l.engine.Asynchronous(c.Calls) {
 		return 0
 	}
@@ -221,7 +224,7 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 	view.Current = view.Leading && !ahead && l.failover.ConfirmLeader(0)
 	index := l.f.Applied()
 	if !view.Current && l.fence.Load() > index {
-		return 0 // this node freed capacity and has not applied that yet
+		return 0 // a refund or reset through this node is not applied here yet, so a denial could be wrong
 	}
 	n := l.engine.AnswerLocally(&c.local, c.Calls, view)
 	c.Receipts.noteReports(c.Calls[:n])

@@ -10,16 +10,17 @@ import (
 	"limitd/limiter/internal/engine"
 )
 
-// task is a chunk's calls on their way through the leader. Only whoever has taken it from the
-// queue, or from the pending tasks, may write its answers.
+// task is one batch of calls while the leader queues, decides and replicates it. Its owner is the
+// goroutine or the node that waits for the answers. Only the goroutine that has taken the task from the
+// queue, or from the pending tasks, may write them.
 type task struct {
 	calls    []Call
 	batch    engine.Batch
 	bytes    int64
 	deadline int64         // by Limiter.now
 	startBy  int64         // no call is begun later, so that its commit and its reply have time
-	next     int           // calls[:next] are answered; a long chunk takes several rounds
-	upTo     int           // calls[next:upTo] are in the round that decides or is proposed
+	next     int           // calls[:next] are answered; a long batch takes several rounds
+	upTo     int           // calls[next:upTo] are decided in a round whose entry is not applied yet
 	at       call.Position // of the effects of these calls
 	awaits   uint64        // the number of the round whose entry it waits for
 	round    uint64        // the last round it was part of, for pacing
@@ -30,11 +31,11 @@ type task struct {
 	kind       kind
 	kindOfNext int // kind is that of calls[kindOfNext-1]; 0: not known
 
-	done  chan struct{} // local: signalled when settled
-	reply func(*task)   // from another node: called when settled
+	done  chan struct{} // signals an owner on this node
+	reply func(*task)   // answers an owner on another node
 }
 
-// settle answers the owner.
+// settle returns the task to its owner, with the answers of calls[:next].
 func (t *task) settle() {
 	if t.reply != nil {
 		t.reply(t)
@@ -43,8 +44,8 @@ func (t *task) settle() {
 	t.done <- struct{}{}
 }
 
-// fail ends the task with s for what is not answered yet: calls of the proposed
-// range that depend on its entry get inFlight instead.
+// fail gives the unanswered calls the status s, and settles the task. A call whose writes are in an
+// entry that may still commit gets the status inFlight instead.
 func (t *task) fail(s, inFlight Status) {
 	for i := t.next; i < len(t.calls); i++ {
 		if i < t.upTo && call.Changes(&t.calls[i]) {
@@ -57,16 +58,16 @@ func (t *task) fail(s, inFlight Status) {
 	t.settle()
 }
 
-// giveBack settles a task whose remaining calls certainly have no effect.
+// giveBack settles a task whose unanswered calls certainly had no effect, so that its owner routes them again.
 func (t *task) giveBack() { t.settle() }
 
-// forwarded reports whether the task is from another node. Its submitter then reads that node's connection, and
-// must not be held up: what waits in a socket is unseen by the scheduler.
+// forwarded reports whether the task is from another node. The goroutine that submits it also reads that
+// node's connection, and must not be held up: the scheduler cannot see calls that wait in a socket.
 func (t *task) forwarded() bool { return t.reply != nil }
 
 func (t *task) owner() Owner { return t.calls[0].Owner }
 
-// queue is what waits for a round, bounded by requests and bytes.
+// queue holds the tasks that wait for a round. It is bounded by their calls and their bytes.
 type queue struct {
 	mu       sync.Mutex
 	tasks    []*task
@@ -85,8 +86,8 @@ func (q *queue) init(maxCalls int, maxBytes int64) {
 	q.want = 1
 }
 
-// push adds a task; Busy if there is no room for it, TryAgain after close. To make room, it
-// may refuse tasks that are already waiting.
+// push adds a task. It returns Busy if there is no room for it, and TryAgain after close. To make
+// room, it may refuse tasks that are already waiting.
 func (q *queue) push(t *task) Status {
 	evicted, s := q.add(t)
 	for _, other := range evicted {
