@@ -4,8 +4,7 @@
 // cluster time and a cost it says yes or no, with the reason (how long to wait,
 // what is left), and what the decision changes. Nothing here reads a clock,
 // does I/O, starts a goroutine or allocates on the way of a decision; the same
-// arguments always give the same answer. algo imports nothing of limitd, except the
-// switches of package mutant, which are off but in the builds that have them.
+// arguments always give the same answer. algo imports nothing of limitd.
 //
 // A limit expression such as "log:3/10m" becomes a [Limit] by [Parse], the
 // arguments of CL.THROTTLE by [NewThrottle]. Both refuse whatever could overflow

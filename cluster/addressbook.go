@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/peer"
-	"limitd/mutant"
 )
 
 // A member's address can be changed only through a quorum. So that one forms after a majority has
@@ -56,9 +55,6 @@ func (rp *replica) route(id raft.ServerID, registered raft.ServerAddress) raft.S
 
 // findMoved takes the answers of a poll, and looks for the members that were not among them.
 func (pv *peerView) findMoved(answers []bootAnswer) {
-	if mutant.On("moved-members-unsought") {
-		return
-	}
 	rp := pv.replica
 	others := slices.DeleteFunc(slices.Clone(rp.configuration().Servers), func(s raft.Server) bool { return s.ID == rp.serverID() })
 	answered := map[string]*peerStatus{pv.cfg.self().Peer: nil} // by address

@@ -14,7 +14,6 @@ import (
 
 	"limitd/cluster/internal/peer"
 	"limitd/fsm"
-	"limitd/mutant"
 )
 
 // clusterTime keeps cluster time on leaders and followers and carries it across failovers.
@@ -50,9 +49,6 @@ func (c *leaderClock) at(boot, applied int64) (now int64, bounded bool) {
 // far that it is not believed, cluster time goes on from where it was: in steps of
 // maxLead it would fill every bucket once a step. The caller holds the turn.
 func (ct *clusterTime) batchTime(l *leadership, applied int64) int64 {
-	if mutant.On("no-clamp-of-t") {
-		return ct.clock.Wall()
-	}
 	boot := ct.clock.Boot()
 	now, bounded := l.clock.Load().at(boot, applied)
 	if bounded {

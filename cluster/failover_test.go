@@ -166,8 +166,8 @@ func startPatientCluster(t *testing.T, n int, change ...func(*Config)) (*patient
 
 // falseAlarm deposes a running leader behind a firewall. It reports whether that leader
 // would still answer a peek after its successor has committed a write. The clock advances
-// by the exclusive lease if outwait is set, and otherwise not at all.
-func falseAlarm(t *testing.T, outwait bool) (stale bool) {
+// only while the successor waits for the exclusive lease to end.
+func falseAlarm(t *testing.T) (stale bool) {
 	c, old := startPatientCluster(t, 3)
 	c.clock.stop()
 	eventually(t, "the exclusive lease", func() bool { return old.ConfirmLeader(0) })
@@ -181,16 +181,12 @@ func falseAlarm(t *testing.T, outwait bool) (stale bool) {
 		}
 		return false
 	})
-	if outwait {
-		time.Sleep(2 * exclusiveWait) // gives a defect time to show
-		if next.Leading() || !old.ConfirmLeader(0) {
-			t.Fatal("the lease changed hands while the clock stood still")
-		}
+	time.Sleep(2 * exclusiveWait) // gives a defect time to show
+	if next.Leading() || !old.ConfirmLeader(0) {
+		t.Fatal("the lease changed hands while the clock stood still")
 	}
 	eventually(t, "the successor to decide", func() bool {
-		if outwait {
-			c.clock.stopped.Add(int64(time.Millisecond))
-		}
+		c.clock.stopped.Add(int64(time.Millisecond))
 		return next.Leading()
 	})
 	stale = old.ConfirmLeader(0)
@@ -207,7 +203,7 @@ func falseAlarm(t *testing.T, outwait bool) (stale bool) {
 func TestFalseAlarmAllowsNoStalePeek(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
-		if falseAlarm(t, true) {
+		if falseAlarm(t) {
 			t.Error("the deposed leader still answers peeks")
 		}
 	})

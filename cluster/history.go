@@ -10,7 +10,6 @@ import (
 
 	"limitd/cluster/internal/datadir"
 	"limitd/cluster/internal/peer"
-	"limitd/mutant"
 )
 
 // A recovery or a restore forks a cluster's history. The handshake keeps the two sides apart, but
@@ -110,9 +109,6 @@ func (h *history) watch() {
 }
 
 func (h *history) judge(successor string) error {
-	if mutant.On("superseded-node-serves") {
-		return nil
-	}
 	if successor == "" || h.safe || h.hasLeader() {
 		return nil
 	}

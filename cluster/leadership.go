@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/fsm"
-	"limitd/mutant"
 )
 
 // leaderState records whether this node may decide as leader.
@@ -76,9 +75,6 @@ func (pr *proposer) watchLeadership(notes <-chan bool) {
 // terms before is applied, cluster time has a clock, the cluster has an id.
 func (pr *proposer) takeOver(ctx context.Context) {
 	for {
-		if mutant.On("void-batch-applied") {
-			pr.leadAtOnce(ctx)
-		}
 		l, err := pr.prepare(ctx)
 		if err == nil && pr.lead.publish(ctx, l) {
 			pr.log.Info("became leader", "term", l.term, "cluster_time", time.Unix(0, l.clock.Load().base).UTC())
@@ -170,21 +166,4 @@ func (ls *leaderState) revoke(cancel func()) {
 	defer ls.mu.Unlock()
 	cancel()
 	ls.current.Store(nil)
-}
-
-// leadAtOnce is part of a known defect (package mutant): it opens a won leadership
-// before the entries of the terms before are applied, so that batches are decided on a
-// state that is about to change. The guard makes them void.
-func (pr *proposer) leadAtOnce(ctx context.Context) {
-	if pr.replica.clusterID() == [16]byte{} {
-		return // the first batch ever has nothing to come after
-	}
-	term := pr.replica.raft.Load().CurrentTerm()
-	clock, err := pr.time.electClock(ctx)
-	if err != nil {
-		return
-	}
-	l := &leadership{term: term, since: pr.clock.Boot()}
-	l.clock.Store(clock)
-	pr.lead.publish(ctx, l)
 }

@@ -125,6 +125,44 @@ func TestOneBatchAtATime(t *testing.T) {
 	})
 }
 
+// Calls that were decided while an entry was in flight depend on that entry.
+func TestNoTurnContinuesAboveARejectedEntry(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		l := startTestCluster(t, 1).leader()
+		first, err := l.Begin()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Abort()
+		index, o, next := l.CommitAndContinue(putEntry(first, "a"))
+		if o != fsm.Applied || next.Base != index {
+			t.Fatalf("entry %d is %s, and the next turn is %+v", index, o, next)
+		}
+		_, o, next = l.CommitAndContinue(putEntry(first, "on the old state"))
+		if o != fsm.Void {
+			t.Fatalf("an entry that was decided on an old state is %s", o)
+		}
+		if next != (fsm.Turn{}) {
+			t.Errorf("the turn continues above a rejected entry: %+v", next)
+		}
+	})
+}
+
+// The leader must not answer early when it is about to lose the quorum that would commit the call.
+func TestLeaderLearnsThatItsQuorumStops(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c, l := startPatientCluster(t, 3)
+		for _, f := range c.others(l) {
+			f.AnnounceStop()
+		}
+		if !l.LosingQuorum() {
+			t.Error("the leader does not know that both followers stop")
+		}
+	})
+}
+
 func TestRestartKeepsStateAndIdentity(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/clock"
-	"limitd/mutant"
 )
 
 // readLease decides from Raft's traffic whether the local state is recent enough to
@@ -36,9 +35,6 @@ func (rl *readLease) touch() (now int64, ok bool) {
 		return now, rl.leaderInTouch(l, boot)
 	}
 	now, ok = rl.time.followerTime(boot)
-	if mutant.On("denial-out-of-touch") {
-		return now, rl.replica.fsm.Halted() == nil
-	}
 	return now, ok && rl.followerInTouch(boot)
 }
 

@@ -4,8 +4,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"limitd/mutant"
 )
 
 // An early election (failover.go) can replace a leader whose read lease is still valid.
@@ -35,7 +33,7 @@ func (rl *readLease) confirm(wait time.Duration) bool {
 		lease = 0 // the successor may run a release that does not wait
 	}
 	for boot := asked; rl.lead.current.Load() == l && rl.leaderInTouch(l, boot); boot = rl.clock.Boot() {
-		if rl.acks.fresh(l.term, asked, int64(lease)) || mutant.On("peek-on-read-lease") {
+		if rl.acks.fresh(l.term, asked, int64(lease)) {
 			return true
 		}
 		if boot-asked >= int64(wait) {
@@ -52,7 +50,7 @@ func (rl *readLease) confirm(wait time.Duration) bool {
 // A transfer is no exception. The order can arrive after its sender has given up, restarted
 // or been elected again.
 func (rl *readLease) outwait(won int64) bool {
-	if rl.replica.voters() == 1 || mutant.On("lease-not-outwaited") {
+	if rl.replica.voters() == 1 {
 		return true
 	}
 	for {

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/cluster/internal/peer"
-	"limitd/mutant"
 )
 
 // notice is what a node tells others before a planned interruption (peer.KindNotice).
@@ -63,7 +62,7 @@ func (nt *notices) expectHandOver() {
 
 // announceStop implements [Node.AnnounceStop].
 func (nt *notices) announceStop() {
-	if !nt.replica.votes() || mutant.On("stop-unannounced") {
+	if !nt.replica.votes() {
 		return
 	}
 	var told raft.ServerID

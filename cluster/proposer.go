@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"limitd/fsm"
-	"limitd/mutant"
 )
 
 // proposer commits one batch at a time, starting with the first batch of each leadership.
@@ -69,7 +68,7 @@ func (pr *proposer) commit(entry []byte) (uint64, fsm.Outcome) {
 // commitAndContinue implements [Node.CommitAndContinue].
 func (pr *proposer) commitAndContinue(entry []byte) (index uint64, o fsm.Outcome, next fsm.Turn) {
 	index, o = pr.propose(pr.turnTerm, entry)
-	if l := pr.lead.current.Load(); (o == fsm.Applied || mutant.On("async-round-kept")) && l != nil && l.term == pr.turnTerm {
+	if l := pr.lead.current.Load(); o == fsm.Applied && l != nil && l.term == pr.turnTerm {
 		next = pr.turnOf(l)
 	}
 	return index, o, next

@@ -12,7 +12,6 @@ import (
 
 	"limitd/cluster/internal/clock"
 	"limitd/cluster/internal/datadir"
-	"limitd/mutant"
 )
 
 // transfers moves leadership to another voter (Raft thesis, 3.10).
@@ -60,7 +59,7 @@ func (tr *transfers) handOver(id string) error {
 	tr.notices.announceHandOver()
 	tr.lead.transferring.Store(true)
 	defer tr.lead.news.announce()
-	defer func() { tr.lead.transferring.Store(err != nil && mutant.On("transfer-without-guard")) }()
+	defer tr.lead.transferring.Store(false)
 	ctx, cancel := tr.awake.Timeout(tr.transferTime())
 	defer cancel()
 	select { // what is in flight shall be answered by this node
@@ -185,8 +184,6 @@ func (tr *transfers) successorSince(id string, since int64) (raft.Server, error)
 		switch {
 		case s.Suffrage != raft.Voter:
 			err = fmt.Errorf("%s is not a voter", name)
-		case mutant.On("transfer-without-guard"):
-			best = s
 		case !ok || ack.sent < since:
 			err = fmt.Errorf("%s does not answer", name)
 		case ack.match+closeEnough < last:

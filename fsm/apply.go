@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-
-	"limitd/mutant"
 )
 
 // maxStep is how far an entry may move cluster time. A clock that claims more is broken.
@@ -52,17 +50,11 @@ func (f *FSM) applyEntry(l *raft.Log) Result {
 	if e.Base > next.Last {
 		return f.halt("entry %d of the log depends on entry %d, which this node has not applied (last applied: %d); %w", l.Index, e.Base, next.Last, ErrUntrusted)
 	}
-	stale := (e.Base < next.Last || e.Term != l.Term) && !mutant.On("void-batch-applied")
+	stale := e.Base < next.Last || e.Term != l.Term
 	if stale || tooFarAhead(e.At, next.T) || !next.set(&e) {
 		return f.void(l.Index)
 	}
 	next.Last, next.Chain, next.T = l.Index, link(next.Chain, l.Index, l.Data), max(next.T, e.At)
-	if mutant.On("local-clock-in-apply") {
-		next.T = max(next.T, time.Now().UnixNano())
-	}
-	if mutant.On("no-clamp-of-t") {
-		next.T = e.At
-	}
 
 	t := f.Table()
 	if next.ClusterID != f.state.ClusterID && t.empty() {

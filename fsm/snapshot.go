@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"limitd/mutant"
 	"limitd/snapshot"
 )
 
@@ -45,9 +44,6 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	}
 	t := f.Table()
 	f.running = &stateSnapshot{fsm: f, table: t, header: f.state.Header, records: t.wiped.take(), logBytes: f.logBytes.Swap(0), begun: time.Now()}
-	if mutant.On("last-not-in-snapshot") {
-		f.running.header.Last = 0
-	}
 	t.begin()
 	return f.running, nil
 }

@@ -60,7 +60,7 @@ func (c *fakeCluster) Commit(entry []byte) (uint64, fsm.Outcome) {
 	apply := func() uint64 {
 		c.index++
 		if r := c.f.Apply(&raft.Log{Index: c.index, Term: 1, Data: entry}).(fsm.Result); r.Err != nil || r.Outcome != fsm.Applied {
-			panic(r)
+			panic(fmt.Sprintf("entry %d is %s, error %v", c.index, r.Outcome, r.Err))
 		}
 		return c.index
 	}

@@ -18,8 +18,8 @@
 // one that was scribbled on), and [CheckBolt] walks the pages before bbolt sees them. Damage is an error that wraps [ErrDamaged] and
 // names the file and the key; a damaged record is never served.
 //
-// The formats of the file and of the stream are described in FORMAT.md. The package imports nothing of limitd, except internal/base/osutil and the
-// switches of package mutant, and logs nothing.
+// The formats of the file and of the stream are described in FORMAT.md. The package imports nothing of limitd, except internal/base/osutil,
+// and logs nothing.
 package snapshot
 
 import (

@@ -113,14 +113,14 @@ func TestALibraryThatIsNotAsItWasIsRefused(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Dir(filepath.Join(src, c.file)), 0o700))
 		must(t, os.WriteFile(filepath.Join(src, c.file), []byte(c.line), 0o600))
 	}
-	if _, err := writeOverlay(src, dir); err != nil {
+	if _, err := writeOverlay(src, dir, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range changes {
 		for _, text := range []string{"", c.line + c.line} {
 			file := filepath.Join(src, c.file)
 			must(t, os.WriteFile(file, []byte(text), 0o600))
-			if _, err := writeOverlay(src, dir); err == nil || !strings.Contains(err.Error(), file) {
+			if _, err := writeOverlay(src, dir, nil); err == nil || !strings.Contains(err.Error(), file) {
 				t.Errorf("%s with the line %d times: %v", c.file, strings.Count(text, c.line), err)
 			}
 			must(t, os.WriteFile(file, []byte(c.line), 0o600))

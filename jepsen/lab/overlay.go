@@ -3,6 +3,7 @@ package lab
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -89,13 +90,19 @@ var labRoutes = func() map[string]string {
 // are absolute. Where the sources lie makes no difference to the binary, so that those
 // that are unpacked again, elsewhere, are not compiled again.
 func BuildWithClock(out, module, pkg, tags, dir string) error {
+	return BuildPatched(out, module, pkg, tags, dir, nil)
+}
+
+// BuildPatched is BuildWithClock with further files replaced. patched has the path of each
+// replacement by that of its original.
+func BuildPatched(out, module, pkg, tags, dir string, patched map[string]string) error {
 	env := exec.Command("go", "env", "GOROOT")
 	env.Dir = module
 	root, err := env.Output()
 	if err != nil {
 		return fmt.Errorf("go env GOROOT: %w", err)
 	}
-	overlay, err := writeOverlay(filepath.Join(strings.TrimSpace(string(root)), "src"), dir)
+	overlay, err := writeOverlay(filepath.Join(strings.TrimSpace(string(root)), "src"), dir, patched)
 	if err != nil {
 		return err
 	}
@@ -109,8 +116,9 @@ func BuildWithClock(out, module, pkg, tags, dir string) error {
 
 // writeOverlay changes the library whose sources lie in src, and returns the file for
 // go build's -overlay. A library that is not as it was is refused rather than guessed at.
-func writeOverlay(src, dir string) (overlay string, err error) {
+func writeOverlay(src, dir string, patched map[string]string) (overlay string, err error) {
 	replace := map[string]string{}
+	maps.Copy(replace, patched)
 	write := func(name, text string) {
 		file := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
 		replace[filepath.Join(src, name)] = file

@@ -1,4 +1,4 @@
-//go:build slow || mutant
+//go:build slow
 
 package ledger
 

@@ -173,8 +173,8 @@ func sameFrames(dir, commit string) error {
 }
 
 // buildOlder builds limitd of a commit, from a copy of its files, which it takes away
-// again. Build tags are for the newer binary alone: so a known defect comes with the
-// upgrade, and the tag nextformat makes two formats of one commit.
+// again. Build tags are for the newer binary alone, so that the tag nextformat makes
+// two formats of one commit.
 func buildOlder(dir, commit string) (binary string, err error) {
 	if dir, err = filepath.Abs(dir); err != nil {
 		return "", err

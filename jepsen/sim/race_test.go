@@ -1,4 +1,4 @@
-//go:build race && (slow || mutant)
+//go:build race && slow
 
 package sim
 

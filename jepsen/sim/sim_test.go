@@ -1,4 +1,4 @@
-//go:build slow || mutant
+//go:build slow
 
 package sim
 
@@ -30,15 +30,14 @@ var (
 	diaries = flag.String("diary", "", "write what the nodes of a seed that fails have logged to this file")
 	remote  = flag.String("regional", "", "run the regional workload, with these faults of its own or all")
 	keep    = flag.Bool("keep-going", false, "run all seeds, though one has failed")
+
+	oracleOnly = flag.Bool("oracle-only", false, "leave out the workloads of package invariant")
 )
 
 // inChild says that this process is one seed. A bubble leaves its channels behind in
 // the pools of the packages, so a process has one bubble; and a panic, or a lock that is
 // held while virtual time should go by, ends one seed and not all.
 const inChild = "LIMITD_SIM_SEED"
-
-// oracleOnly sets Config.OracleOnly in such a process.
-const oracleOnly = "LIMITD_SIM_ORACLE_ONLY"
 
 // childEnv is what else the environment of such a process has.
 var childEnv []string
@@ -94,7 +93,7 @@ func TestSeeds(t *testing.T) {
 				sum.add(r)
 				if err != nil {
 					stop = !*keep
-					t.Errorf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -regional=%s -diary FILE", seed, err, tagged, seed, *minutes, *remote)
+					t.Errorf("FAIL seed %d:\n%v\nagain: go test%s ./jepsen/sim -run TestSeeds -seeds 1 -seed %d -minutes %v -regional=%s -oracle-only=%v -diary FILE", seed, err, tagged, seed, *minutes, *remote, *oracleOnly)
 				}
 				mu.Unlock()
 			}
@@ -111,7 +110,7 @@ func TestSeeds(t *testing.T) {
 // ends, since that panics if goroutines are left.
 func runHere(t *testing.T, seed uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR"), Regional: *remote, OracleOnly: os.Getenv(oracleOnly) != ""})
+		r := Run(Config{Seed: seed, Length: time.Duration(*minutes * float64(time.Minute)), Dir: os.Getenv("LIMITD_SIM_DIR"), Regional: *remote, OracleOnly: *oracleOnly})
 		if *diaries != "" && len(r.Violations) > 0 {
 			if err := os.WriteFile(*diaries, []byte(r.Diary), 0o600); err != nil {
 				t.Error(err)
@@ -141,7 +140,7 @@ func runChild(seed uint64) (Result, error) {
 	defer os.RemoveAll(dir)
 	ctx, cancel := context.WithTimeout(context.Background(), childTime())
 	defer cancel()
-	args := []string{"-test.run", "^TestSeeds$", "-test.timeout", "0", "-minutes", fmt.Sprint(*minutes), "-regional", *remote}
+	args := []string{"-test.run", "^TestSeeds$", "-test.timeout", "0", "-minutes", fmt.Sprint(*minutes), "-regional", *remote, fmt.Sprint("-oracle-only=", *oracleOnly)}
 	if *diaries != "" {
 		args = append(args, "-diary", *diaries)
 	}

@@ -18,7 +18,6 @@ import (
 
 	"limitd/internal/base/boltfile"
 	"limitd/internal/base/osutil"
-	"limitd/mutant"
 	"limitd/snapshot"
 )
 
@@ -59,7 +58,7 @@ func boltOptions(readOnly bool) *bbolt.Options {
 }
 
 func (b *boltStore) open(path string, readOnly bool) error {
-	db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: boltOptions(readOnly), NoSync: mutant.On("nosync")})
+	db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: boltOptions(readOnly)})
 	if err != nil {
 		return err
 	}
@@ -203,7 +202,7 @@ func (b *boltStore) DeleteRange(lo, hi uint64) error {
 		return err
 	}
 	snapshot.Failpoint("bolt.deleting")
-	return b.commit(*b.tally.Load(), false, func() error { return b.db.DeleteRange(lo, hi) })
+	return b.commit(*b.tally.Load(), func() error { return b.db.DeleteRange(lo, hi) })
 }
 
 func (b *boltStore) stableRecord() (record, error) {
@@ -233,17 +232,17 @@ func (b *boltStore) SetValues(values Values) error {
 func (b *boltStore) writeValues(all Values) error {
 	t := *b.tally.Load()
 	t.stableTx, t.pending = b.txID+1, 0
-	return b.commit(t, false, func() error { return b.db.Set(tallyKey, record{t, all}.encode()) })
+	return b.commit(t, func() error { return b.db.Set(tallyKey, record{t, all}.encode()) })
 }
 
 func (b *boltStore) writeLogs(t tally, rows []*raft.Log) error {
 	t.logTx = b.txID + 1
 	last := &raft.Log{Index: tallyIndex, Type: raft.LogNoop, Data: record{tally: t}.encode()}
-	return b.commit(t, len(rows) > 0, func() error { return b.db.StoreLogs(append(rows, last)) })
+	return b.commit(t, func() error { return b.db.StoreLogs(append(rows, last)) })
 }
 
 // commit runs one transaction, after which t describes the file.
-func (b *boltStore) commit(t tally, appends bool, tx func() error) error {
+func (b *boltStore) commit(t tally, tx func() error) error {
 	if b.err == nil {
 		b.err = tx()
 	}
@@ -252,8 +251,5 @@ func (b *boltStore) commit(t tally, appends bool, tx func() error) error {
 	}
 	b.txID++
 	b.tally.Store(&t)
-	if mutant.On("nosync") && (!appends || b.txID%32 == 0) {
-		return b.db.Sync()
-	}
 	return nil
 }

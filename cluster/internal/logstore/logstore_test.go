@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -253,5 +256,24 @@ func TestStableValueThatCannotBeTrusted(t *testing.T) {
 	}
 	if _, err := openValue([]byte("LastVoteTerm"), sealed); err == nil {
 		t.Error("the value of one key was taken for another's")
+	}
+}
+
+// Only a power cut shows a missing sync, so this test looks at how both stores write.
+func TestAppendsAreSynced(t *testing.T) {
+	s := openTestLog(t, t.TempDir(), func(error) {})
+	mustStore(t, s, entries(1, 1))
+	db := reflect.ValueOf(s.Backend.(*boltLog).writer.db).Elem().FieldByName("conn").Elem()
+	if db.FieldByName("NoSync").Bool() {
+		t.Error("raft.db is not synced")
+	}
+
+	f, err := os.Create(filepath.Join(t.TempDir(), "segment"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	f.Close() // so that a sync fails
+	if err := (walFile{File: f}).Sync(); err == nil {
+		t.Error("a segment is not synced")
 	}
 }

@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/internal/base/osutil"
-	"limitd/mutant"
 )
 
 // walFiles are the files of the segments as raft-wal uses them. A failure of what it
@@ -110,9 +109,6 @@ func (f walFile) WriteAt(b []byte, at int64) (int, error) {
 // Sync implements types.WritableFile: file and size have been synced when the file was
 // made.
 func (f walFile) Sync() error {
-	if mutant.On("nosync") {
-		return nil
-	}
 	for {
 		err := osutil.SyncData(f.File)
 		if err != unix.EINTR {

@@ -3,8 +3,6 @@ package data
 import (
 	"slices"
 	"strconv"
-
-	"limitd/mutant"
 )
 
 func get(db *DB, args [][]byte) Reply {
@@ -129,9 +127,6 @@ func incr(sign int64) func(*DB, [][]byte) Reply {
 		failIf(sign < 0 && by == -1<<63, "ERR decrement would overflow")
 		v := db.open(args[0], String)
 		n := add(integer(v.number()), sign*by)
-		if mutant.On("incr-not-stored") && n%4 == 0 {
-			return Int(n)
-		}
 		v.setString(strconv.AppendInt(make([]byte, 0, 20), n, 10), v.expiry)
 		return Int(n)
 	}

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"limitd/jepsen/check"
@@ -157,7 +156,6 @@ func self(args ...string) (int, error) {
 	}
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "LIMITD_MUTANT=") })
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		return unknown, err
 	}

@@ -11,8 +11,10 @@ import (
 	"strings"
 	"time"
 
+	planted "limitd/internal/testutil/defect"
 	"limitd/jepsen/check"
 	"limitd/jepsen/history"
+	"limitd/jepsen/lab"
 	"limitd/jepsen/regional"
 	"limitd/jepsen/run"
 )
@@ -26,7 +28,7 @@ type defect struct {
 	seeds   int // tried one after the other
 }
 
-// defects are those of package mutant that real processes show.
+// defects are the patches in mutant/ that real processes show.
 var defects = []defect{
 	{"ack-before-commit", []string{"durability"}, "kill-leader,isolate-leader", 20 * time.Second, 3},
 	{"nosync", []string{"durability"}, "power-all,power-majority", 20 * time.Second, 3},
@@ -85,7 +87,7 @@ func selftestVerb(args []string) (int, error) {
 	f := flag.NewFlagSet("selftest", flag.ContinueOnError)
 	dir := f.String("dir", "", "directory for the runs; default: a new one")
 	only := f.String("mutant", "", "names, separated by commas; default: all")
-	binary := f.String("binary", "", "limitd, built by jepsen with the tag mutant; default: build it")
+	binary := f.String("binary", "", "limitd, built by jepsen, for the runs without a defect; default: build it")
 	if err := flags(f, args, 0); err != nil {
 		return unknown, err
 	}
@@ -99,7 +101,7 @@ func selftestVerb(args []string) (int, error) {
 		return unknown, err
 	}
 	if *binary == "" {
-		if *binary, err = run.Build(*dir, "mutant"); err != nil {
+		if *binary, err = run.Build(*dir, ""); err != nil {
 			return unknown, err
 		}
 	}
@@ -135,9 +137,13 @@ func selftestVerb(args []string) (int, error) {
 // find runs the defect until its checks report it, and then the same seed without it,
 // unless that was done for another one.
 func (d defect) find(dir, binary string, clean map[string]bool) (string, error) {
+	patched, err := d.build(filepath.Join(dir, d.name))
+	if err != nil {
+		return "", err
+	}
 	seen := map[string]bool{}
 	for seed := 1; seed <= d.seeds; seed++ {
-		v, err := d.run(filepath.Join(dir, fmt.Sprintf("%s-%s-%d", d.name, d.checks[0], seed)), binary, seed, d.name)
+		v, err := d.run(filepath.Join(dir, fmt.Sprintf("%s-%s-%d", d.name, d.checks[0], seed)), patched, seed)
 		if err != nil {
 			return "", err
 		}
@@ -156,7 +162,7 @@ func (d defect) find(dir, binary string, clean map[string]bool) (string, error) 
 			return says, nil
 		}
 		at := filepath.Join(dir, fmt.Sprintf("%s-%s-%d-clean", d.name, d.checks[0], seed))
-		v, err = d.run(at, binary, seed, "")
+		v, err = d.run(at, binary, seed)
 		if err != nil {
 			return "", err
 		}
@@ -169,8 +175,29 @@ func (d defect) find(dir, binary string, clean map[string]bool) (string, error) 
 	return fmt.Sprintf("%-28s MISSED in %d seeds: want %v, reported by %v", d.name, d.seeds, d.checks, slices.Sorted(maps.Keys(seen))), nil
 }
 
+// build builds limitd with the defect into dir.
+func (d defect) build(dir string) (binary string, err error) {
+	root, err := planted.Root()
+	if err != nil {
+		return "", err
+	}
+	patch, err := planted.Load(root, d.name)
+	if err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return "", err
+	}
+	files, err := patch.Overlay(dir)
+	if err != nil {
+		return "", err
+	}
+	binary = filepath.Join(dir, "limitd")
+	return binary, lab.BuildPatched(binary, "", "limitd/cmd/limitd", "", dir, files)
+}
+
 // run makes one run and returns its verdict.
-func (d defect) run(dir, binary string, seed int, mutant string) (check.Verdict, error) {
+func (d defect) run(dir, binary string, seed int) (check.Verdict, error) {
 	profile := "selftest"
 	if strings.HasPrefix(d.checks[0], "regional-") {
 		profile = "regional"
@@ -179,9 +206,6 @@ func (d defect) run(dir, binary string, seed int, mutant string) (check.Verdict,
 		profile = "ci-recovery"
 	}
 	args := []string{"run", "-dir", dir, "-binary", binary, "-profile", profile, "-seed", fmt.Sprint(seed), "-nemesis", d.nemesis, "-time", d.time.String()}
-	if mutant != "" {
-		args = append(args, "-env", "LIMITD_MUTANT="+mutant)
-	}
 	if _, err := child(dir, args...); err != nil {
 		return check.Verdict{}, err
 	}
