@@ -45,7 +45,7 @@ func (hs *Holds) Settle(c *call.Call) error {
 		}
 		return err
 	})
-	if err == nil && done {
+	if done {
 		c.N = 1
 	}
 	return err

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,24 +11,11 @@ import (
 	"limitd/internal/request"
 	"limitd/internal/store/data"
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/check/checktest"
 )
 
-// inline is a Compiler that works on its caller's goroutine.
-type inline struct{ last, current *policy.Compiled }
-
-func (d *inline) Use(doc *policy.Compiled)  { d.current = doc }
-func (d *inline) Current() *policy.Compiled { return d.current }
-
-func (d *inline) Compiled(sum [sha256.Size]byte, text func() []byte, _ time.Duration) *policy.Compiled {
-	if d.last == nil || d.last.Sum != sum {
-		doc, err := policy.Load(text())
-		d.last = &policy.Compiled{Document: cmp.Or(doc, &policy.Document{}), Sum: sum, Err: err}
-	}
-	return d.last
-}
-
 func offline(maxMemory int64) *Offline {
-	return NewOffline(Config{MaxMemory: maxMemory, MaxLogEntries: 100_000, MaxIDs: 1_000_000, MaxRecordsPerKey: 1024, IDTTL: time.Minute}, &inline{})
+	return NewOffline(Config{MaxMemory: maxMemory, MaxLogEntries: 100_000, MaxIDs: 1_000_000, MaxRecordsPerKey: 1024, IDTTL: time.Minute}, &checktest.Compiler{})
 }
 
 const testStart = int64(1_700_000_000_000_000_000)

@@ -6,6 +6,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/request"
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/check/checktest"
 )
 
 func TestCursorsOnlyMoveForwardEvenAtFullMemory(t *testing.T) {
@@ -33,7 +34,7 @@ func TestCursorsOnlyMoveForwardEvenAtFullMemory(t *testing.T) {
 }
 
 func TestACursorsWriteNeedsItsLevelAndIsNoBarrier(t *testing.T) {
-	e := New(Config{}, fsm.New(nil), &inline{})
+	e := New(Config{}, fsm.New(nil), &checktest.Compiler{})
 	for version, want := range map[uint8]call.Status{fsm.VersionLedger - 1: call.NeedsUpgrade, fsm.VersionLedger: call.OK} {
 		r, calls := e.NewRound(), []call.Call{commandCall(request.NameOpenCursors, "a", 0), commandCall(request.NameSaveCursors, "a", 1)}
 		batch, _ := e.Prepare(calls)
