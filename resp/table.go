@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -133,6 +134,7 @@ func newTable(traced bool) *table {
 // complete sets what follows from the rest.
 func (cmd *command) complete() {
 	cmd.upper = strings.ToUpper(cmd.name)
+	cmd.since = cmp.Or(addedIn[cmd.name], cmd.since)
 	cmd.needs, cmd.noAuth = needsOf(cmd), cmd.has("no_auth")
 }
 
