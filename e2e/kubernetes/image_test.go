@@ -18,7 +18,7 @@ const (
 )
 
 // The tags of this tree's image: the one that the guide installs, and the one that it upgrades to.
-const installedTag, upgradedTag = "0.4.0", "0.4.1"
+const installedTag, upgradedTag = "0.6.0", "0.6.1"
 
 // sources returns the tree of each image.
 func sources() map[string]string {
