@@ -18,19 +18,28 @@ import (
 // Every exported identifier of the release still exists with its type, and no exported
 // interface has gained a method. A type may have moved behind an alias.
 func TestReleaseExportedNamesRemain(t *testing.T) {
-	forEachRelease(t, func(t *testing.T, rel release) {
-		packages := []string{"algo", "cluster", "fsm", "limiter", "resp", "snapshot", "trace"}
-		if rel.hasFeatures() {
-			packages = append(packages, "client", "examples/policies")
-		}
-		now := exportedAPI(t, packages, "go", "-C", "..", "list")
+	t.Parallel()
+	now := exportedAPI(t, releases[len(releases)-1].publicPackages(), "go", "-C", "..", "list")
+	runReleases(t, 0, func(t *testing.T, rel release) {
 		// With the settings of release.build, so that nothing is compiled again.
-		for _, line := range exportedAPI(t, packages, "go", "-C", rel.src, "list", "-trimpath") {
+		for _, line := range exportedAPI(t, rel.publicPackages(), "go", "-C", rel.src, "list", "-trimpath") {
 			if !slices.Contains(now, line) {
 				t.Errorf("removed or changed: %s", line)
 			}
 		}
 	})
+}
+
+// publicPackages are the packages of the release that other modules may import.
+func (r release) publicPackages() []string {
+	packages := []string{"algo", "cluster", "fsm", "limiter", "mutant", "resp", "snapshot", "trace"}
+	if r.hasFeatures() {
+		packages = append(packages, "client", "examples/policies")
+	}
+	if r.entry >= correctionsEntry {
+		packages = append(packages, "client/limitdtest")
+	}
+	return packages
 }
 
 // exportedAPI lists the exported names of packages, which a go list command finds.

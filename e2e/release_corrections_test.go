@@ -33,20 +33,23 @@ func (c client) scriptFor(prefix, lines string) {
 	c.script(strings.ReplaceAll(lines, "@", prefix))
 }
 
+// moveCalendarTo sets the date to noon on the 20th of a month in 2031.
+func (c client) moveCalendarTo(month time.Month) {
+	c.t.Helper()
+	noon := time.Date(2031, month, 20, 12, 0, 0, 0, time.UTC)
+	c.replies("", fmt.Sprint("RL.CLUSTER CALENDAR ", time.Until(noon).Milliseconds()))
+}
+
 // writePeriods sets the policies, closes a billing period, and leaves the calendar at noon of
 // 20 April 2031. The function that it returns checks the periods and goes on with them.
 func writePeriods(old client) (check func(client)) {
 	old.t.Helper()
-	moveTo := func(month time.Month) {
-		noon := time.Date(2031, month, 20, 12, 0, 0, 0, time.UTC)
-		old.replies("", fmt.Sprint("RL.CLUSTER CALENDAR ", time.Until(noon).Milliseconds()))
-	}
 	old.replies("1", "RL.POLICY SET", correctionPolicies)
-	moveTo(time.March)
+	old.moveCalendarTo(time.March)
 	old.script(`
 		RL.CHECK api customer=acme plan=pro since=15 COST 300 ID march -> [1 500 200 *
 		RL.CHECK brief customer=acme since=15 COST 7 ID brief -> [1 *`)
-	moveTo(time.April)
+	old.moveCalendarTo(time.April)
 	old.script(`
 		RL.ADJUST api quota customer=acme UNITS -50 ID closed PERIOD 2031-03-20 -> [adjusted 1 * used 250 *
 		RL.POLICY RESET brief quota customer=acme -> *`)

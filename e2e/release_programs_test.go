@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -50,7 +52,9 @@ func TestReleaseProgramsKeepWorking(t *testing.T) {
 		compareReplies(t, a.r, b.r)
 		wantKept(t, "command", `([\w.|-]+)`, a.r.text("COMMAND LIST"), b.r.text("COMMAND LIST"))
 		wantKept(t, "INFO field", `(?m)^(\w+):`, a.r.text("INFO default"), b.r.text("INFO default"))
+		wantSince(t, rel, a.r, b.r)
 		compareFlags(t, rel.bin)
+		compareOutput(t, rel, a, b)
 		if _, stderr, code := limitd(t, "config", "check", filepath.Join(rel.src, "cluster.example.toml")); code != 0 {
 			t.Errorf("the release's example configuration: %s", stderr)
 		}
@@ -67,6 +71,13 @@ func TestReleaseProgramsKeepWorking(t *testing.T) {
 			document += readText(t, file) + "\n"
 		}
 		b.r.replies("1", "RL.POLICY SET", document)
+		if rel.entry < correctionsEntry {
+			return
+		}
+		for _, kind := range []string{"config", "policy"} {
+			schema := func(bin string) string { return toolOutput(t, ".", bin, kind, "schema") }
+			wantKept(t, kind+" key", `"([a-z0-9_]+)": \{`, schema(rel.bin), schema(tools.limitd))
+		}
 	})
 }
 
@@ -105,12 +116,85 @@ func compareReplies(t *testing.T, old, now client) {
 	}
 }
 
+// wantSince checks that COMMAND DOCS dates a command after the release exactly if the release lacks it.
+func wantSince(t *testing.T, rel release, old, now client) {
+	docs := now.text("COMMAND DOCS")
+	released := strings.Fields(strings.Trim(old.text("COMMAND LIST"), "[]"))
+	for name := range strings.FieldsSeq(strings.Trim(now.text("COMMAND LIST"), "[]")) {
+		match := regexp.MustCompile(`[ \[]` + regexp.QuoteMeta(name) + ` \[summary .*? since (\d\.\d\.\d) `).FindStringSubmatch(docs)
+		if match == nil {
+			t.Errorf("COMMAND DOCS has no version for %s", name)
+		} else if since, has := match[1], slices.Contains(released, name); has != (since <= rel.version) {
+			t.Errorf("%s is documented since %s; release %s has it: %v", name, since, rel.version, has)
+		}
+	}
+}
+
+// compareOutput runs subcommands of each build against its own node. They must end with the same exit
+// code, and this build's JSON must have every field of the release's, with the same type.
+func compareOutput(t *testing.T, rel release, old, now *node) {
+	commands := []string{
+		"version --json", "cluster status --json --addr @", "cluster nodes --json --addr @",
+		"take output 1/1d --json --addr @", "take output 1/1d --json --addr @", "take output often --addr @",
+		"throttle output 9 1 3600 --json --addr @", "nonsense",
+	}
+	if rel.hasFeatures() {
+		commands = append(commands, "health --addr @")
+	}
+	for _, command := range commands {
+		run := func(bin string, nd *node) (fields []string, code int) {
+			cmd := exec.Command(bin, strings.Fields(strings.ReplaceAll(command, "@", nd.resp))...)
+			out, _ := cmd.Output() // the exit code is compared
+			var value any
+			if json.Unmarshal(out, &value) != nil {
+				return nil, cmd.ProcessState.ExitCode()
+			}
+			return jsonFields("", value), cmd.ProcessState.ExitCode()
+		}
+		before, wantCode := run(rel.bin, old)
+		after, code := run(tools.limitd, now)
+		if code != wantCode {
+			t.Errorf("limitd %s exits with %d, but the release with %d", command, code, wantCode)
+		}
+		if strings.Contains(command, "--json") && len(before) == 0 {
+			t.Errorf("limitd %s: the release prints no JSON", command)
+		}
+		for _, field := range before {
+			if !slices.Contains(after, field) {
+				t.Errorf("limitd %s no longer prints %s", command, field)
+			}
+		}
+	}
+}
+
+// jsonFields lists the path and type of each number, string and Boolean in a decoded JSON value.
+func jsonFields(path string, value any) (fields []string) {
+	switch value := value.(type) {
+	case nil:
+	case map[string]any:
+		for name, member := range value {
+			fields = append(fields, jsonFields(path+"."+name, member)...)
+		}
+	case []any:
+		for _, element := range value {
+			fields = append(fields, jsonFields(path+"[]", element)...)
+		}
+	default:
+		fields = append(fields, fmt.Sprintf("%s (%T)", path, value))
+	}
+	return fields
+}
+
+var helpTexts sync.Map // by command line; every release is compared with the same help of this build
+
 // compareFlags compares the help of a subcommand, and of all below it.
 func compareFlags(t *testing.T, released string, path ...string) {
 	help := func(bin string) string {
-		out, err := exec.Command(bin, append(slices.Clone(path), "--help")...).Output()
+		cmd := exec.Command(bin, append(slices.Clone(path), "--help")...)
+		output, _ := helpTexts.LoadOrStore(cmd.String(), sync.OnceValues(cmd.Output))
+		out, err := output.(func() ([]byte, error))()
 		if err != nil {
-			t.Errorf("%s %v --help: %v", bin, path, err)
+			t.Errorf("%s: %v", cmd, err)
 		}
 		return string(out)
 	}

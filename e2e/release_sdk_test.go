@@ -18,12 +18,18 @@ import (
 // packages still have its public API.
 
 func TestReleasePythonSDK(t *testing.T) {
-	forEachReleaseSince(t, billingEntry, func(t *testing.T, rel release) {
-		python := testenv.Program(t, "python3-sdk")
-		api := func(checkout string) string {
-			return toolOutput(t, ".", "env", "PYTHONPATH="+checkout+"/sdk/python/src", python, "-B", "sdk/python/api.py")
+	t.Parallel()
+	python := testenv.Program(t, "python3-sdk")
+	api := func(t *testing.T, checkout string) string {
+		return toolOutput(t, ".", "env", "PYTHONPATH="+checkout+"/sdk/python/src", python, "-B", "sdk/python/api.py")
+	}
+	now := api(t, "..")
+	runReleases(t, billingEntry, func(t *testing.T, rel release) {
+		known := []string{"limitd.Client.take takes key at 1"}
+		if rel.entry >= expiryEntry {
+			known = append(known, "limitd.litellm.Budgets.estimate takes caller at 1", "limitd.litellm.budgets")
 		}
-		wantLinesKept(t, "limitd.Client.take takes key at 1", api(rel.src), api(".."))
+		wantLinesKept(t, known, api(t, rel.src), now)
 		playScenarios(t, rel.scenarios(t), rel.src, "env", "PYTHONPATH=sdk/python/src", python, "e2e/sdk/python/driver.py", "sync")
 	})
 }
@@ -39,7 +45,11 @@ func TestReleaseNodeSDK(t *testing.T) {
 		if err := os.Symlink(modules, filepath.Join(released, "node_modules")); err != nil && !os.IsExist(err) {
 			t.Fatal(err)
 		}
-		wantLinesKept(t, "Limitd.take takes 2", api(t, released), now)
+		known := []string{"Limitd.take takes 2"}
+		if rel.entry >= correctionsEntry {
+			known = append(known, "typeof testing.startLimitd takes 1")
+		}
+		wantLinesKept(t, known, api(t, released), now)
 
 		testNodeLive(t, installed, rel.bin) // today's package against the release's node
 
@@ -50,12 +60,14 @@ func TestReleaseNodeSDK(t *testing.T) {
 	})
 }
 
-// wantLinesKept checks that now has every released line. known is one that must be among them.
-func wantLinesKept(t *testing.T, known, released, now string) {
+// wantLinesKept checks that now has every released line. The known lines must be among them.
+func wantLinesKept(t *testing.T, known []string, released, now string) {
 	t.Helper()
 	before, after := strings.Split(released, "\n"), strings.Split(now, "\n")
-	if !slices.Contains(before, known) {
-		t.Errorf("the release's API lacks %q:\n%s", known, released)
+	for _, line := range known {
+		if !slices.Contains(before, line) {
+			t.Errorf("the release's API lacks %q:\n%s", line, released)
+		}
 	}
 	for _, line := range before {
 		if !slices.Contains(after, line) {
@@ -72,5 +84,13 @@ func (r release) scenarios(t *testing.T) []json.RawMessage {
 	if len(all) < 10 {
 		t.Fatalf("only %d scenarios are left", len(all))
 	}
-	return all
+	if r.entry < expiryEntry {
+		return all
+	}
+
+	// To save time, a release from 0.5.0 on plays only the scenarios that it added or changed. The
+	// others are played by an older SDK here, and by today's in the suite sdk.
+	previous := releases[slices.IndexFunc(releases, func(o release) bool { return o.commit == r.commit })-1]
+	played := toolOutput(t, "..", "git", "show", previous.commit+":sdk/scenarios.json")
+	return slices.DeleteFunc(all, func(s json.RawMessage) bool { return strings.Contains(played, string(s)) })
 }

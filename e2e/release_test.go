@@ -20,15 +20,25 @@ import (
 // release is a released commit, whose programs, data and nodes this build must work with.
 type release struct {
 	commit   string
+	version  string // its name in the changelog
 	entry    int64  // the newest entry version that it reads
 	src, bin string // set by forEachRelease
 }
 
 var releases = []release{
-	{commit: "f8d3a70", entry: 2}, // 0.1.0
-	{commit: "ff920a1", entry: 3}, // 0.2.0
-	{commit: "597e73e", entry: 4}, // 0.3.0
-	{commit: "4f0d017", entry: 5}, // 0.4.0
+	{commit: "f8d3a70", version: "0.1.0", entry: 2},
+	{commit: "ff920a1", version: "0.2.0", entry: 3},
+	{commit: "597e73e", version: "0.3.0", entry: 4},
+	{commit: "4f0d017", version: "0.4.0", entry: 5},
+	{commit: "2d817c0", version: "0.5.0", entry: 6},
+}
+
+// reportedVersion is the version that the release's binary prints.
+func (r release) reportedVersion() string {
+	if r.version == "0.5.0" { // it was released without a new number
+		return "0.4.0"
+	}
+	return r.version
 }
 
 // hasFeatures reports whether the release has policies, holds, data commands and HTTP.
@@ -95,6 +105,14 @@ func (r release) start(t *testing.T, nodes int, settings string) *cluster {
 	}
 	c.awaitAllDecide()
 	return c
+}
+
+// restore has the release restore a backup into a node's data directory.
+func (r release) restore(c *cluster, nd *node, backup string) {
+	c.t.Helper()
+	if out, err := exec.Command(r.bin, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file).CombinedOutput(); err != nil {
+		c.t.Fatalf("%v\n%s", err, out)
+	}
 }
 
 // write stores every kind of record that the release has, and returns the check for them.
@@ -209,9 +227,7 @@ func TestReleaseDataAndBackupOpen(t *testing.T) {
 		// Rollback: the release restores the backup from before the upgrade.
 		c = newCluster(t, 1, settings+"\n"+patientLimits)
 		nd = c.nodes[0]
-		if out, err := exec.Command(rel.bin, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file).CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+		rel.restore(c, nd, backup)
 		c.startBuild(rel.bin, nd)
 		c.awaitDecides(nd)
 		for _, limit := range slowLimits() {

@@ -4,7 +4,9 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -117,9 +119,10 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 	}
 
 	progress()
-	for _, nd := range []*node{first, second} {
+	for i, nd := range []*node{first, second} {
 		restart(nd, tools.limitd)
 		eventually(t, 10*time.Second, nd.id+" has heard of all nodes", nd.r.hasHeardAll)
+		c.wantVersions(rel, c.nodes[:i+1])
 		for _, leader := range []*node{nd, last} {
 			c.makeLeader(leader)
 			progress()
@@ -194,6 +197,38 @@ func upgradeFromRelease(t *testing.T, rel release, settings string) {
 		t.Errorf("unexpected replies to CL.THROTTLE: %v", all)
 	}
 	checkCount(t, last.r, "cell", cellLimit, all)
+}
+
+// wantVersions checks that "cluster nodes" tells the upgraded nodes from those of the release.
+func (c *cluster) wantVersions(rel release, upgraded []*node) {
+	c.t.Helper()
+	var build struct{ Version string }
+	out, _, _ := limitd(c.t, "version", "--json")
+	if err := json.Unmarshal([]byte(out), &build); err != nil {
+		c.t.Fatalf("limitd version --json: %v\n%s", err, out)
+	}
+	if build.Version == rel.version || build.Version == rel.reportedVersion() {
+		c.t.Fatalf("this build has the version %s, like the release %s; give it the next one", build.Version, rel.commit)
+	}
+	want := map[string]string{}
+	for _, nd := range c.nodes {
+		want[nd.id] = rel.reportedVersion()
+	}
+	for _, nd := range upgraded {
+		want[nd.id] = build.Version
+	}
+	eventually(c.t, 20*time.Second, fmt.Sprint("cluster nodes shows the versions ", want), func() bool {
+		var rows []struct{ ID, Version string }
+		out, _, _ := limitd(c.t, "cluster", "nodes", "--json", "--addr", upgraded[0].resp)
+		if json.Unmarshal([]byte(out), &rows) != nil {
+			return false
+		}
+		got := map[string]string{}
+		for _, row := range rows {
+			got[row.ID] = row.Version
+		}
+		return maps.Equal(got, want)
+	})
 }
 
 // checkNewFeatures sends the features of entry version 3 in one pipeline with

@@ -1,11 +1,15 @@
 // Prints the public API of the package in a directory, one fact per line. A later release must keep every line.
+import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 
 const dir = resolve(process.argv[2]);
 const ts = createRequire(`${dir}/`)("typescript");
 const { config } = ts.readConfigFile(`${dir}/tsconfig.json`, (path) => ts.sys.readFile(path));
-const program = ts.createProgram([`${dir}/src/index.ts`], ts.parseJsonConfigFileContent(config, ts.sys, dir).options);
+// The package's entry points, by the prefix of their names. Releases before 0.4.0 have no limitd/testing.
+const entries = Object.entries({ "": `${dir}/src/index.ts`, "testing.": `${dir}/src/testing.ts` }).filter(([, file]) => existsSync(file));
+const files = entries.map(([, file]) => file);
+const program = ts.createProgram(files, ts.parseJsonConfigFileContent(config, ts.sys, dir).options);
 const checker = program.getTypeChecker();
 
 function isPublic(member) {
@@ -34,10 +38,12 @@ function describe(name, type) {
   }
 }
 
-const index = checker.getSymbolAtLocation(program.getSourceFile(`${dir}/src/index.ts`));
-for (const exported of checker.getExportsOfModule(index)) {
-  const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
-  console.log(exported.name);
-  if (symbol.flags & ts.SymbolFlags.Type) describe(exported.name, checker.getDeclaredTypeOfSymbol(symbol));
-  if (symbol.flags & ts.SymbolFlags.Value) describe(`typeof ${exported.name}`, checker.getTypeOfSymbol(symbol));
+for (const [prefix, file] of entries) {
+  for (const exported of checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)))) {
+    const name = prefix + exported.name;
+    const symbol = exported.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(exported) : exported;
+    console.log(name);
+    if (symbol.flags & ts.SymbolFlags.Type) describe(name, checker.getDeclaredTypeOfSymbol(symbol));
+    if (symbol.flags & ts.SymbolFlags.Value) describe(`typeof ${name}`, checker.getTypeOfSymbol(symbol));
+  }
 }

@@ -3,7 +3,10 @@
 import importlib
 import inspect
 import pkgutil
+import sys
 from collections.abc import Callable
+from types import ModuleType
+from unittest import mock
 
 import limitd
 
@@ -34,15 +37,29 @@ def describe(name: str, value: object) -> None:
         for member in {*dir(value), *getattr(value, "__annotations__", ())}:
             if not member.startswith("_"):
                 print(f"{name}.{member}")
-                if inspect.isfunction(getattr(value, member, None)):
-                    describe_call(f"{name}.{member}", getattr(value, member))
+                found = getattr(value, member, None)
+                if inspect.isfunction(found) or inspect.ismethod(found):
+                    describe_call(f"{name}.{member}", found)
 
+
+def describe_budgets(module: ModuleType) -> None:
+    """LiteLLM's configuration names limitd.litellm.budgets, which is made from the environment on first use."""
+    with mock.patch.object(module.Budgets, "from_env"):
+        if hasattr(module, "budgets"):
+            print("limitd.litellm.budgets")
+
+
+# limitd.litellm imports these. LiteLLM is too large to install for the sake of three names.
+sys.modules["litellm.integrations.custom_logger"] = mock.Mock(CustomLogger=type("CustomLogger", (), {}))
+sys.modules["litellm.proxy._types"] = mock.Mock(ProxyException=Exception, UserAPIKeyAuth=object)
 
 for name in limitd.__all__:
     describe(f"limitd.{name}", getattr(limitd, name))
 for found in pkgutil.iter_modules(limitd.__path__):
-    if not found.name.startswith("_") and found.name != "litellm":  # it imports only beside LiteLLM
+    if not found.name.startswith("_"):
         module = importlib.import_module(f"limitd.{found.name}")
         for name, value in vars(module).items():
             if not name.startswith("_") and getattr(value, "__module__", None) == module.__name__:
                 describe(f"{module.__name__}.{name}", value)
+        if found.name == "litellm":
+            describe_budgets(module)
