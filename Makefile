@@ -8,7 +8,7 @@ NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-.PHONY: run build install dist dist-node dist-python test lint compat jepsen kubernetes completions nightly bench
+.PHONY: run build install dist dist-node dist-python test lint compat jepsen kubernetes completions nightly bench bench-previous
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -55,3 +55,11 @@ BENCHSCALE ?= 0.25
 BENCHFLAGS ?=
 bench:
 	$(GO) run ./bench/run -rows all -scale $(BENCHSCALE) -brief -results bench/RESULTS.md $(BENCHFLAGS)
+
+# The rows that compare this tree with the commit PREVIOUS, which is the last release.
+PREVIOUS ?= 2d817c0
+bench-previous:
+	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
+	git archive -o "$$dir/source.tar" $(PREVIOUS) && tar -xf "$$dir/source.tar" -C "$$dir" && \
+	$(GO) build -C "$$dir" -buildvcs=false -o previous ./cmd/limitd && \
+	$(GO) run ./bench/run -rows previous-admitted,previous-denied,previous-check -previous "$$dir/previous" $(BENCHFLAGS)
