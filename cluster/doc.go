@@ -1,5 +1,5 @@
 // Package cluster runs one node of a limitd cluster on hashicorp/raft.
-// ARCHITECTURE.md explains the design, and FORMAT.md the disk and wire formats.
+// ARCHITECTURE.md has the central ideas, and FORMAT.md the disk and wire formats.
 //
 // [Open] checks the data directory and [Node.Start] joins the cluster. The leader
 // replicates one batch at a time with [Node.Begin] and [Node.Commit]. Other nodes
@@ -31,6 +31,156 @@
 // The packages under internal provide the clocks, the peer port, the data directory,
 // the log store and offline recovery. None of them imports this package.
 //
+// # Proposing entries
+//
+// A decision is valid only on the state that it was made on, so only one entry is in flight.
+// Begin takes the proposal lock, which the code calls the turn, and Commit releases it once the
+// entry is applied or has failed (proposer.go). A new leader waits for a Raft barrier before it
+// decides, so that it has applied all earlier entries (leadership.go).
+//
+// The leader and its followers sync an entry at the same time. Raft itself replicates an entry
+// only after the leader's StoreLogs has returned. So the transport sends the same AppendEntries
+// request just before that write, to each voter that is idle and has the previous entry. When Raft
+// makes the request, the transport returns the follower's reply (transport_early.go).
+//
+// StoreLogs still returns only after the sync, so the leader commits nothing, and records no log
+// position, that is not on its own disk. A follower has at most one such request in flight, and
+// the read lease counts from when the request really left. A leader that crashes before its sync
+// may be one entry behind its followers. It cannot lead that term again, so the next leader commits
+// or discards the entry like any other.
+//
+// # Read lease
+//
+// A node that has the read lease may answer denials from its own state. The code also calls such a
+// node "in touch" (lease.go).
+//
+//   - The leader has the lease while a quorum has acknowledged requests that it sent less than one
+//     heartbeat timeout ago.
+//   - A follower has it while it has applied the commit index of a leader's request that is as
+//     recent. Contact alone is not enough, because TCP delivers old requests after a partition. A
+//     request is known to be recent if it followed a recent reply on its connection.
+//   - A restarted node grants no vote for one heartbeat timeout, since a lease may still count on it.
+//
+// # Early elections
+//
+// An early election replaces a dead leader before Raft's heartbeat timeout (failover.go). A follower
+// whose leader has closed all Raft connections redials it. If that is refused, the follower holds
+// calls back and asks the voters what they see. If a quorum has lost the leader, they stand for
+// election one after another, longest log first, as if the leader had transferred leadership.
+//
+// A lost machine closes no connection. So each follower also measures the leader's silence, and
+// asks the voters in the same way after Config.SilenceTimeout (silence.go).
+//
+//   - Any Raft request is a sign of life. Those stop while a disk is slow, so a follower that misses
+//     them pings the leader. Pings have their own connection, and the goroutine that reads it
+//     answers them.
+//   - The follower checks twelve times in each timeout. If a check is late, the follower itself was
+//     paused, and that time does not count.
+//   - If the suspected leader answers again without having restarted, the alarm was false, and the
+//     follower doubles its timeout for a while.
+//   - When the leader changes and the old one answers no ping, the follower ends the calls that wait
+//     for its reply or for a connection to it. They would otherwise wait for their timeout.
+//
+// # Exclusive lease
+//
+// A firewall or a pause can cause an early election while the old leader runs and has its read
+// lease. Denials may be that stale, but reads may not. Safety therefore rests on three rules, which
+// apply to every election (lease_exclusive.go):
+//
+//   - Reads, answers before the commit, and rounds without effects need the exclusive lease. The
+//     leader has it while a quorum has acknowledged requests sent in the last 75 ms. Without it,
+//     those calls wait for the next acknowledgements.
+//   - A new leader decides nothing for that long. This includes a transfer, whose request can arrive
+//     after its sender has given up, restarted or been elected again.
+//   - A leader without a read lease sends no commit index, so it cannot renew a follower's lease.
+//
+// Below feature level 3, a member may run a release that does not wait. There are no early
+// elections then, and the leader confirms each read with new acknowledgements.
+//
+// # Cluster time
+//
+// Cluster time starts at the median of the voters' wall clocks. It then advances by the leader's
+// boot clock, CLOCK_BOOTTIME, which nobody can set (clustertime.go).
+//
+//   - When an entry arrives, a node records a clock sample, which the code calls a receipt: the
+//     entry's time and its own boot clock. A new leader continues from its newest sample, so a
+//     failover loses one network delay and never gains time.
+//   - Samples are stored with the snapshot, and are valid for one boot and time namespace. A leader
+//     without one asks the voters for theirs. If none has one, it falls back to their wall clocks,
+//     as docs/clocks.md describes.
+//   - A follower knows only a lower bound: the time of the last entry that it received before the
+//     entry was committed, plus the time since then, less 0.1% for drift.
+//   - An idle leader writes an empty entry every 5 s, and when a follower returns. This refreshes
+//     the samples and tests the disk.
+//
+// The date, which calendar limits use, is cluster time plus a replicated offset.
+//
+// # Membership
+//
+// A Raft ID is the node's name plus a random part that is created with its data directory. Both
+// ends of a peer connection check it, along with the cluster's ID and its generation, which each
+// recovery raises. A wiped node therefore cannot vote as its former self. A node with an empty log
+// does not start Raft until it is known to be a member (membership_bootstrap.go).
+//
+// A node joins as a non-voter, because an empty voter would already count towards the quorum. It
+// stores whether it is to become a voter, so that any later leader can promote it and a demoted
+// node stays demoted (membership_intent.go). The leader makes one change at a time, and only if a
+// quorum would remain reachable.
+//
+// Raft does not notify a removed follower. So a node asks its peers, and stops when one that it
+// knows shows a newer committed configuration without it (membership_removal.go).
+//
+// With Config.AutoJoin, which --peers sets, an empty node that finds a cluster asks the leader over
+// the peer port to add it. If it has a member's name, the leader removes that member first, but
+// only after finding the empty node at the member's address (membership_auto.go).
+//
+// Changing a member's address needs a quorum, which is lacking after most members have moved. So a
+// node that misses a member also looks for its Raft ID at the configured addresses, and uses the one
+// where it answers. The member sees that in the node's status, and registers its new address. Raft's
+// connections are pooled by member and address, and the handshake checks the member, so nodes can
+// exchange addresses safely (addressbook.go).
+//
+// # Leadership transfers
+//
+// The leader first waits for a new acknowledgement from the successor, and keeps deciding meanwhile.
+// It then tells all members to hold their calls, stops deciding, lets the successor catch up, and
+// sends it Raft's TimeoutNow request. If the successor falls silent or starts no election, the
+// leader resumes (transfer.go).
+//
+// Raft runs on connections that the leader dials, but calls are forwarded on those that followers
+// dial. So each node's status lists the members that it cannot dial. The leader transfers leadership
+// if, in two polls in a row, at least two voters list it and the rest are no quorum. The successor
+// must have links in both directions to a quorum, so that it has no reason to hand over again
+// (reachability.go).
+//
+// # After a recovery or restore
+//
+// Former members cannot write to a recovered cluster, because it has a later generation. But they
+// could elect a leader of their own. So a starting node first asks the members' addresses, in a
+// call that names no cluster (history.go).
+//
+// The node is superseded, and stops for good, if it finds a later generation or a cluster that was
+// restored from its own. That does not apply if a peer from its own side has a leader, or has had
+// one during the conflict. The node keeps asking until it hears of such a leader. After that it
+// only reports the conflict, because the recovery may be the mistake.
+//
+// # Upgrades
+//
+// Members report the newest entry version that they read. The leader adopts a version when all
+// members read it, and from version 3 on never goes back. This is the feature level, which also
+// decides which record layouts, forwarded frames and operations may be used. A node that meets a
+// newer format than it reads stops (versions.go).
+//
+// # Failures
+//
+// Packages return errors instead of exiting. After a failed sync, a corrupt entry or divergence,
+// this one calls Config.Fatal, and the process exits with code 3 without writing again. A leader
+// with a stalled write stops sending heartbeats and transfers leadership. It still answers pings,
+// so it does not count as silent (health.go).
+//
+// The log must continue the snapshot. A log from another history is deleted, and one with a gap is
+// refused (continuity.go). Package logstore detects files that are corrupt or out of date.
+//
 // # Pitfalls of hashicorp/raft
 //
 // The library is used unmodified. Check these workarounds when upgrading it:
@@ -42,8 +192,8 @@
 //   - The heartbeat fast path changes the term outside the main loop. We disable it, so
 //     the heartbeat timeout must exceed the slowest healthy write (transport.go).
 //   - Pipelined replication can hang permanently after a failed append. We send one
-//     request per follower at a time (transport.go), and make those to a non-voter longer, so
-//     that a distant one keeps up (transport_extend.go).
+//     request per follower at a time (transport.go). Its 8 entries are too few at a distance,
+//     so we make the requests to a non-voter longer (transport_extend.go).
 //   - The leader syncs an entry before it replicates it. We send the request ahead and
 //     give Raft the reply when it asks (transport_early.go).
 //   - Replication backs off for up to 10 s, even after the follower is back. We report

@@ -21,6 +21,12 @@
 // answered in place, or reads the node's state (INFO, SCAN, RL.CLUSTER) after the gathered calls
 // are answered, so that a client sees its own writes.
 //
+// A command that differs from the previous one only in its key is not parsed again
+// (pipeline_repeat.go). A batch ends after 256 KiB, so that it fits into a forwarded frame.
+//
+// Data commands and scripts go to the leader unparsed, as one generic operation. WATCH gets a
+// fingerprint of a key from the leader, and EXEC sends it back, so the leader keeps no sessions.
+//
 // The port is open to whoever can reach it, so [Config] bounds every size and count. The parser
 // refuses what is out of bounds before it allocates, does not recurse, and takes linear time
 // however the input is cut. A panic closes only its connection. An idle connection holds no

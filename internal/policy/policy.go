@@ -5,6 +5,9 @@
 // is then read-only and shared. [Plan.Make] normalises attributes and matches rules. Package
 // limiter decides a plan against the replicated state, with the arithmetic of [Penalty],
 // [Ratio], [Adaptive] and [Shed]. docs/policy-reference.md describes the document.
+//
+// go-toml parses the document, but toml.go builds the tree, because the library's Unmarshal takes
+// quadratic time on large tables.
 package policy
 
 import (

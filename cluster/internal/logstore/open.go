@@ -1,6 +1,12 @@
-// Package logstore is a node's Raft log and stable store, with two backends: a
-// raft-boltdb file, or raft-wal segments. It detects corrupt files and stale copies before Raft
-// sees them. cluster/FORMAT.md describes the files.
+// Package logstore is a node's Raft log and stable store. The log is in raft-wal segments by
+// default, or else in a raft-boltdb file. The stable store, which has the term and the vote, is
+// always in raft-boltdb. cluster/FORMAT.md describes the files.
+//
+// Raft trusts its stores, so this package detects corrupt files and stale copies before Raft sees
+// them. Every entry has a checksum, and a bbolt file also stores the sum of its checksums, which
+// reveals a stale page. snapshot.db records the log's end, the term, the vote and the number of
+// restarts, which reveals a stale log file. A node that may have forgotten what it acknowledged
+// refuses to start.
 package logstore
 
 import (

@@ -1,5 +1,9 @@
 // Package recovery implements the offline commands on the data directory of a stopped
 // node: inspect, recover, restore and log migration.
+//
+// A recovery builds the directory's new state beside the old one, with the whole log applied, one
+// voter, a new Raft ID and the next generation. The peer handshake checks the generation, so former
+// members cannot write to the recovered node, even as a majority.
 package recovery
 
 import (

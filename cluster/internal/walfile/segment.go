@@ -1,5 +1,8 @@
-// Package walfile is the only code that knows raft-wal's segment layout. It verifies
-// segments before raft-wal opens them, and tells a torn write from corruption.
+// Package walfile is the only code that knows raft-wal's segment layout.
+//
+// raft-wal treats a bad end of the log as an interrupted write and drops it, even if it was
+// acknowledged. So this package verifies segments before raft-wal opens them, and tells a torn
+// write from corruption. Its tests fail if the library's format changes.
 package walfile
 
 import (

@@ -1,5 +1,10 @@
 // Package envoy is the gRPC front end of a node: Envoy's rate limit service v3, with health
 // checks and reflection.
+//
+// Envoy calls twice for a hold: to reserve it, and to settle it when the response is done. The
+// package names each hold at random, so that a caller can neither forge nor share one (hold.go).
+// Envoy never repeats its second call, so the node repeats a settlement until the cluster has
+// decided it (settle.go).
 package envoy
 
 import (

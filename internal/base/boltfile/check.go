@@ -1,5 +1,9 @@
-// Package boltfile is the only code that knows bbolt's page layout. It verifies a file
-// before bbolt opens it, and builds a file from sorted records without transactions.
+// Package boltfile is the only code that knows bbolt's page layout. Its tests fail if the library's
+// format changes.
+//
+// bbolt checks only its two meta pages and can crash on other corruption, so this package verifies
+// a file before bbolt opens it. It also builds a file from sorted records page by page, for large
+// snapshots, because bbolt's transactions are slower and allocate memory for each record.
 package boltfile
 
 import (

@@ -1,10 +1,13 @@
 // Package script runs Redis Lua scripts on gopher-lua, with Redis's results and in bounded
-// time and memory.
+// time and memory. Only the leader runs a script. Its effects are replicated, so followers never
+// run Lua.
 //
 // gopher-lua supplies the parser, compiler and virtual machine. Its standard library is not
 // loaded: it formats and parses numbers differently from Lua 5.1, and its patterns and string
-// functions cannot be interrupted. rewrite.go corrects the language itself. Globals and
-// libraries are read-only, so one [VM] runs script after script without sharing state.
+// functions cannot be interrupted. This package has its own, in which every loop counts against
+// the script's budget of steps. rewrite.go changes the syntax tree where the language itself would
+// give other results than in Redis. Globals and libraries are read-only, so one [VM] runs script
+// after script without sharing state.
 package script
 
 import (

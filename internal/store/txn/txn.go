@@ -5,8 +5,13 @@
 // net change, one effect per record, for the leader to propose as one entry. The table
 // itself is never modified.
 //
-// A transaction can stay open while time advances, and can begin before the previous one has
-// been applied; see stack.go.
+// For asynchronous calls, a transaction can stay open while time advances, and can begin before
+// the previous one has been applied (stack.go). It then reads the previous one's writes, while
+// that entry may be applied to the table shard by shard. This matters for a splice, an effect that
+// removes bytes from the ends of a value and appends others, because it must be seen exactly once.
+// Each shard records the last entry that changed it, which tells whether the table shows the splice
+// already. If the value that a splice builds on expires before the entry's time, the splice is
+// proposed as a replacement of the whole value.
 //
 // Writes copy their arguments and check every size that the entry format bounds, so the
 // effects can always be encoded. A write that fails changes nothing. A Txn is reused from

@@ -1,5 +1,9 @@
 // Package counter peeks at, charges and refunds one limit of one key, with the units that holds
 // have set aside on it. Package algo has the arithmetic, and this one the records.
+//
+// A hold reserves units until it is settled or expires. Nothing is written when it expires, so the
+// units held on a limit cannot be one number. They are a two-level tree ordered by expiry, and a
+// decision sums the part that is still live (held.go).
 package counter
 
 import (

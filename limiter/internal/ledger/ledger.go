@@ -1,6 +1,9 @@
 // Package ledger keeps what callers are billed for: periods, totals, credits and overruns. It knows
 // no calls. The engine decides what to post, and rolls the transaction back after an error.
 //
+// Every charge of a rule's limit goes through its account, which widens the rule's one fixed limit
+// by the key's credits. Totals are stored apart from the counters, but change in the same entry.
+//
 // # Terms
 //
 //   - An account is one key of a rule during one charge.

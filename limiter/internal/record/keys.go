@@ -4,6 +4,11 @@
 // The package is pure. Byte slices in a decoded record alias its input. Times are in ns: a date is
 // cluster time plus the calendar offset, and any other time is cluster time. ../../FORMAT.md describes
 // the layouts, and testdata has the bytes that each feature level writes.
+//
+// A record is found by its namespace, key and subkey. The subkey of a limit's record encodes the
+// algorithm and the period. Namespaces 0 to 15 hold the clients' keys, and 16 to 31 their
+// idempotency keys. Holds and policies use higher ones. Bans, credits, totals and events are in
+// namespaces that FLUSHALL keeps.
 package record
 
 import (

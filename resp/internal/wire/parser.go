@@ -1,4 +1,7 @@
 // Package wire parses RESP requests within fixed bounds, and reads and writes integers.
+//
+// redcon encodes the replies, but its parser has no size limits, and in v1.6.4 one unauthenticated
+// request can crash it or make it spin. Tests compare this parser with redcon's on valid input.
 package wire
 
 import (
