@@ -45,9 +45,10 @@ func (c *leaderClock) at(boot, applied int64) (now int64, bounded bool) {
 	return boundBase(c.base+max(boot-c.boot, 0), applied)
 }
 
-// batchTime is the time of a batch of leadership l. When the boot clock has run so
-// far that it is not believed, cluster time goes on from where it was: in steps of
-// maxLead it would fill every bucket once a step. The caller holds the turn.
+// batchTime returns the cluster time for the next entry of leadership l. If the boot clock has
+// jumped by more than maxLead, the jump is ignored and the clock restarts from the applied time.
+// Catching up in steps of maxLead would refill every limit at each step. The caller holds the
+// proposal lock.
 func (ct *clusterTime) batchTime(l *leadership, applied int64) int64 {
 	boot := ct.clock.Boot()
 	now, bounded := l.clock.Load().at(boot, applied)

@@ -26,7 +26,7 @@ type leaderState struct {
 	news         broadcast // the leader may have changed, here or elsewhere
 }
 
-// leadership is one reign of this node, published when it may decide.
+// leadership is one term in which this node leads. It is published once the node is ready to decide.
 type leadership struct {
 	term  uint64
 	clock atomic.Pointer[leaderClock]
@@ -36,9 +36,9 @@ type leadership struct {
 // leading implements [Node.Leading].
 func (ls *leaderState) leading() bool { return ls.reign() != nil }
 
-// reign is the leadership under which this node may decide now, nil if there is
-// none. Raft steps down a moment before it says so, and not at all while it waits for
-// the disk.
+// reign returns the current leadership if this node may decide now, and otherwise nil. It checks
+// Raft's state too, because Raft steps down a moment before it reports that. It also checks for a
+// stalled write, because Raft does not step down while it waits for the disk.
 func (ls *leaderState) reign() *leadership {
 	l := ls.current.Load()
 	if l == nil || ls.transferring.Load() || ls.replica.raft.Load().State() != raft.Leader || ls.replica.stuck(ls.clock.Boot()) {

@@ -10,43 +10,40 @@ import (
 	"limitd/internal/base/peertls"
 )
 
-// Touch returns a cluster time (ns) that is not ahead of the leader's, and
-// whether a denial may be answered now from the state applied here. Denials stay
-// true while nothing gives capacity back, so what matters is that a reset made
-// elsewhere is not missed for long: in touch, it is missed for less than two
-// heartbeat timeouts. Reads also need [Node.ConfirmLeader].
+// Touch returns a cluster time in ns that is not ahead of the leader's, and whether this node has
+// the read lease, which lets it answer denials from its own state. A denial stays correct until
+// something frees capacity, such as a reset through another node. The lease ensures that this node
+// misses such a change for less than two heartbeat timeouts. Reads also need [Node.ConfirmLeader].
 //
-// A leader is in touch while a quorum has acknowledged requests that it sent less
-// than a heartbeat timeout ago. A follower is in touch while the newest commit
-// index that it has applied was sent less than a heartbeat timeout ago, by a
-// leader that knew all that was committed before it. It also needs to know the
-// time, which comes with an entry (clustertime.go).
+// A leader has the lease while a quorum has acknowledged requests that it sent less than a heartbeat
+// timeout ago. A follower has it while it has applied a commit index that was sent less than a
+// heartbeat timeout ago, by a leader that knew all that was committed before its term. A follower
+// must also know the cluster time, which it learns from an entry (clustertime.go).
 //
-// It is called for each chunk of requests: it takes no lock and allocates
-// nothing.
+// Touch is called for each batch of calls, so it takes no lock and allocates nothing.
 func (n *Node) Touch() (now int64, ok bool) { return n.lease.touch() }
 
 // Leading says that this node leads and may decide.
 func (n *Node) Leading() bool { return n.lead.leading() }
 
-// Begin waits until no batch is in flight and takes the turn to decide on the
-// applied state. An error says that this node cannot decide now; then there is no
-// turn to end. Commit or Abort ends the turn.
+// Begin waits until no entry is in flight, takes the proposal lock, and returns the header of the
+// next entry. The caller then decides on the applied state, and releases the lock with Commit or
+// Abort. An error means that this node cannot decide now, and that the lock was not taken.
 func (n *Node) Begin() (fsm.Turn, error) { return n.proposer.begin() }
 
-// Commit proposes the entry and returns, ending the turn, when it is applied here
-// or has failed. The entry belongs to raft from now on. The index is the entry's,
-// if it was applied.
+// Commit proposes the entry, waits until it is applied here or has failed, and releases the proposal
+// lock. It returns the entry's index if it was applied. Raft keeps entry, so the caller must not
+// change it afterwards.
 func (n *Node) Commit(entry []byte) (uint64, fsm.Outcome) { return n.proposer.commit(entry) }
 
-// CommitAndContinue is Commit, except that the caller keeps the turn, whatever the outcome.
-// next is what the following batch is decided on. It is zero if the entry was not applied or
-// the leadership has ended. A leadership transfer waits until the turn is given up.
+// CommitAndContinue is Commit, except that the caller keeps the proposal lock, whatever the outcome.
+// next is the header of the following entry. It is zero if this entry was not applied or the
+// leadership has ended. A leadership transfer waits until the lock is released.
 func (n *Node) CommitAndContinue(entry []byte) (index uint64, o fsm.Outcome, next fsm.Turn) {
 	return n.proposer.commitAndContinue(entry)
 }
 
-// Abort ends the turn; nothing is proposed.
+// Abort releases the proposal lock without proposing anything.
 func (n *Node) Abort() { n.proposer.endTurn() }
 
 // EntryVersion returns the entry version that all members are known to read, which
@@ -83,11 +80,11 @@ func (n *Node) FoundingWait() time.Duration {
 	return n.cfg.FoundingWait
 }
 
-// Forward sends payload to the leader's handler.
+// Forward sends payload to the leader's handler. The outcome is one of these:
 //
-//	Applied: the reply is its answer
-//	Refused: certainly no leader took it
-//	Unknown: neither is known
+//	Applied  the leader has answered, and its reply is returned
+//	Refused  it is certain that no leader received the payload
+//	Unknown  a leader may have received it
 func (n *Node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
 	reply, _, o := n.ForwardExcept("", payload, timeout)
 	return reply, o

@@ -23,8 +23,8 @@ type proposer struct {
 	time    *clusterTime
 	lease   *readLease
 
-	turn      chan struct{} // holds one token while a batch is decided and in flight
-	turnTerm  uint64        // of the turn
+	turn      chan struct{} // the proposal lock: holds one token while an entry is decided and in flight
+	turnTerm  uint64        // the Raft term in which the lock was taken
 	committed atomic.Int64  // boot clock of the newest batch that took effect here
 }
 
@@ -52,7 +52,7 @@ func (pr *proposer) begin() (fsm.Turn, error) {
 	return pr.turnOf(l), nil
 }
 
-// turnOf is what a batch of leadership l is decided on. Nothing may be in flight.
+// turnOf returns the header of the next entry under leadership l. No entry may be in flight.
 func (pr *proposer) turnOf(l *leadership) fsm.Turn {
 	pr.formats.adoptLevel()
 	s := pr.replica.fsm.State()
@@ -76,9 +76,9 @@ func (pr *proposer) commitAndContinue(entry []byte) (index uint64, o fsm.Outcome
 
 func (pr *proposer) endTurn() { <-pr.turn }
 
-// propose puts the entry into the log and waits. The caller holds the turn, and
-// keeps it until raft has said what became of the entry: a batch that is decided
-// while another one's outcome is open would be decided on a guess.
+// propose hands the entry to Raft and waits for its outcome. The caller holds the proposal lock
+// throughout, because the next entry cannot be decided until it is known whether this one has
+// changed the state.
 func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
 	r := pr.replica.raft.Load()
 	if r.CurrentTerm() != term {
@@ -108,8 +108,8 @@ func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
 	return f.Index(), res.Outcome
 }
 
-// outcomeOf says what an error of raft's Apply leaves open. Only these three are
-// certain not to have put the entry into the log.
+// outcomeOf returns the outcome of an entry for which Raft's Apply has failed. Only these three
+// errors guarantee that the entry is not in the log.
 func outcomeOf(err error) fsm.Outcome {
 	for _, certain := range []error{raft.ErrNotLeader, raft.ErrEnqueueTimeout, raft.ErrLeadershipTransferInProgress} {
 		if errors.Is(err, certain) {

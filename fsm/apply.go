@@ -12,17 +12,20 @@ import (
 // maxStep is how far an entry may move cluster time. A clock that claims more is broken.
 const maxStep = 400 * 24 * time.Hour
 
-// Apply applies a committed entry and returns a [Result]. All of the entry takes
-// effect, or nothing of it.
+// Apply applies a committed entry and returns a [Result]. Either all of the entry takes
+// effect, or none of it does.
 //
-// The entry is void, on every node alike, if it was decided before the last
-// batch that took effect, in another term than the one it was appended in (the
-// proposer lost the lead and won it again in between), if it is more than 400
-// days ahead of cluster time, if it sets a cluster id that is set, or if it has a
-// splice that is impossible (see [Effect]).
+// Every node rejects the entry as [Void] in these cases:
 //
-// It halts the machine if it cannot be read or was decided on a state that this
-// node should have and has not.
+//   - Another entry has taken effect since this one was decided.
+//   - It was appended in a later term than it was decided in, because its proposer lost the
+//     leadership and won it again in between.
+//   - It is more than 400 days ahead of cluster time.
+//   - It sets the cluster's ID, which is set already.
+//   - It has a splice that is impossible (see [Effect]).
+//
+// Apply halts the machine if the entry cannot be read, or if its base index names an entry that
+// has not taken effect on this node.
 func (f *FSM) Apply(l *raft.Log) any {
 	r := f.applyEntry(l)
 	if f.trace != nil {
@@ -77,7 +80,8 @@ func tooFarAhead(at, now int64) bool {
 	return now != 0 && at > now && uint64(at)-uint64(now) > uint64(maxStep)
 }
 
-// set takes over the cluster id and offset that the entry sets; false if the id is set already.
+// set copies the cluster ID and the calendar offset into s, if the entry sets them. It returns
+// false if the entry sets an ID and s has one already.
 func (s *State) set(e *entry) bool {
 	if !e.settings {
 		return true
@@ -120,7 +124,7 @@ func (f *FSM) advance(index uint64, next State) {
 	f.applied.Store(index)
 }
 
-// void notes an entry, or another index, that changes nothing.
+// void advances the applied index past a rejected entry or a configuration, and changes nothing else.
 func (f *FSM) void(index uint64) Result {
 	f.advance(index, State{Header: f.state.Header})
 	return Result{Outcome: Void}

@@ -81,10 +81,10 @@ func (b *batch) load(t *Table, e *entry) {
 
 func (b *batch) ofShard(i int) []op { return b.sorted[b.start[i]:b.start[i+1]] }
 
-// possible says that no splice drops and cuts more than there is or makes too much. It
-// looks at all of them before anything is changed. In equal states the leader
-// would not have made such a splice, and a node that is the only one to find the
-// batch void diverges visibly: the next batch was decided on it.
+// possible reports whether every splice of the entry can be applied: none removes more bytes than
+// its record has, or makes the record too large. It runs before anything is changed. The leader
+// makes no such splice from a state that equals this node's. If only this node rejects the entry,
+// it has diverged, and the next entry's base index halts it.
 func (b *batch) possible(t *Table, e *entry, now int64) bool {
 	if !b.splices {
 		return true

@@ -53,11 +53,11 @@ type Effect struct {
 	Expiry int64  // cluster time from which the record means the same as no record, ns
 }
 
-// Turn is what a batch is decided on.
+// Turn is the header of an entry. It names the state and the time that the entry was decided on.
 type Turn struct {
-	Base uint64 // index of the last batch that took effect
-	Term uint64 // raft term of the proposer, an assertion
-	At   int64  // cluster time of the batch, ns
+	Base uint64 // the base index: that of the last entry that had taken effect
+	Term uint64 // the proposer's Raft term; an entry that is appended in another term is void
+	At   int64  // cluster time of the entry, ns
 
 	Version uint8 // of the entry, at most ReadsEntry; 0 means 1
 }

@@ -12,9 +12,9 @@ import (
 // throttleUsage is redis-cell's usage line.
 const throttleUsage = "ERR Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]"
 
-// throttle is CL.THROTTLE key max_burst count period [quantity]. The checks come
-// in redis-cell's order: how many arguments, each as an integer from left to
-// right, what they mean. The key's length is checked first of the arguments.
+// throttle gathers the call of CL.THROTTLE key max_burst count period [quantity]. It reports errors
+// in redis-cell's order: the number of arguments, then each integer's syntax from left to right, and
+// then their values. The key's length is checked before the integers.
 func throttle(c *client, args [][]byte) error {
 	if len(args) > 6 {
 		return errors.New(throttleUsage[len("ERR "):])

@@ -18,11 +18,10 @@ import (
 
 // conn is one connection and its goroutine.
 //
-// While it waits for its client it holds no buffers but what was half sent. The read
-// is tried first, with a scratch of the pool; if there is nothing, the scratch goes
-// back and the goroutine parks in the poller. So thousands of idle connections cost little
-// more than their goroutines, and a busy one makes no more system calls than a
-// plain Read.
+// While it waits for its client, it keeps no buffer except for an incomplete command. It
+// tries each read at once, with a scratch from the pool. If no input is there, it returns the
+// scratch and waits in Go's network poller. So thousands of idle connections cost little more
+// than their goroutines, and a busy one makes no more system calls than a plain Read.
 type conn struct {
 	client
 	nc  net.Conn
@@ -73,7 +72,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	return c
 }
 
-// serve answers the client until one side has had enough.
+// serve answers the client until either side ends the connection, and then cleans up.
 func (c *conn) serve() {
 	defer c.srv.remove(c)
 	err := c.run()
@@ -111,8 +110,8 @@ type panicError struct{ value any }
 
 func (e panicError) Error() string { return "panic" }
 
-// run reads and answers until an error. A panic is the end of this connection
-// only; what was answered before it is written.
+// run reads and answers commands until an error occurs. A panic ends only this connection,
+// and the replies that were ready before it are still written.
 func (c *conn) run() (err error) {
 	defer func() {
 		if v := recover(); v != nil {
@@ -150,7 +149,7 @@ func (c *conn) run() (err error) {
 	}
 }
 
-// read waits for bytes and adds them to the window.
+// read waits for input, and appends it to the unparsed bytes in the scratch.
 func (c *conn) read() error {
 	c.setDeadline()
 	if c.srv.draining.Load() && c.over() { // after the deadline, which Drain may have set
@@ -186,7 +185,7 @@ func (c *conn) read() error {
 	return c.readErr
 }
 
-// tryRead reads what is there; false if there is nothing yet.
+// tryRead reads from the socket without blocking. It returns false if no input has arrived yet.
 func (c *conn) tryRead(fd uintptr) bool {
 	room := c.room()
 	if room == nil {
@@ -215,8 +214,8 @@ func (c *conn) tryRead(fd uintptr) bool {
 	}
 }
 
-// room takes a scratch if there is none, and returns where to read; nil if there is
-// no memory for more of a half-sent command.
+// room returns the buffer to read into, and first takes a scratch from the pool if the connection
+// has none. It returns nil if an incomplete command needs more memory than is available.
 func (c *conn) room() []byte {
 	if c.s == nil {
 		c.s = c.srv.pool.get()

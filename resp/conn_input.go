@@ -25,13 +25,12 @@ const chunkSize = 256 << 10
 // leave as well.
 const slowMax = 16
 
-// scratch is what a connection needs while it works on a chunk: its memory is
-// that of the chunk, and goes back to a pool while the connection waits for the
-// next. Between chunks all is empty but the window, which may hold the beginning
-// of a command.
+// scratch holds the buffers that a connection needs while it works on a chunk, which is one batch
+// of commands. It goes back to a pool while the connection waits for input. Between chunks, only
+// the read buffer has content, which may be the beginning of a command.
 type scratch struct {
 	in    []byte // read buffer
-	r, w  int    // the window: in[r:w] is read and not yet taken
+	r, w  int    // in[r:w], the window, has been read but not yet parsed
 	spare []byte // its own buffer, while in is that of a large half-sent command
 
 	parser   wire.Parser
@@ -70,8 +69,9 @@ func (s *scratch) keys(keys [][]byte) [][]byte {
 	return s.more[from:len(s.more):len(s.more)]
 }
 
-// room makes room to read into: it moves the window to the front, and grows the
-// buffer when a command fills it, up to max bytes and if mem has as much; nil if not.
+// room returns the free part of the read buffer, after moving the unparsed bytes to its front.
+// If one command fills the buffer, room grows it up to max bytes. It returns nil if the memory
+// budget mem does not allow that.
 func (s *scratch) room(max int, mem *share) []byte {
 	if s.r > 0 {
 		left := s.in[s.r:s.w]

@@ -10,9 +10,10 @@ import (
 	"limitd/resp/internal/wire"
 )
 
-// Replies leave in the order of the commands. While no call is gathered a reply
-// is rendered behind the others. From the first gathered call on, the replies to
-// come are a list: calls, which are rendered once answered, and literals.
+// Replies leave in the order of the commands. To gather a call is to add it to the batch that settle
+// later passes to the limiter. Until a call has been gathered, each reply goes straight into the
+// output. After that, the replies wait in a list of pending ones. Each is either a call, which is
+// rendered once it is answered, or a literal, which is a reply that is rendered already.
 
 // form is how a reply is rendered. A command with a reply of its own declares one.
 type form struct {
@@ -45,8 +46,8 @@ type pending struct {
 	end  int    // of a literal: where it ends in literals; it begins where the one before ends
 }
 
-// call gathers a call of the limiter in the present namespace, to be answered in
-// the form r.
+// call adds an empty call in the connection's namespace to the batch, for the caller to fill in.
+// Its answer will be rendered in the form r.
 func (c *client) call(r *form) *limiter.Call {
 	if c.mute || c.skip {
 		r = unheard
@@ -124,11 +125,12 @@ func (c *client) fail(text string) {
 	c.reply(redcon.AppendError(c.begin(), text))
 }
 
-// settle lets the gathered calls be answered and brings all replies into order.
-// It reports whether all calls succeeded.
+// settle passes the gathered calls to the service, waits for their answers, and appends all pending
+// replies to the output in order. It reports whether all calls succeeded.
 func (c *client) settle() bool { return c.settleWithin(0) }
 
-// settleWithin is settle. Unless wait is 0, there is one call, which may wait that long.
+// settleWithin is settle with a time to wait for admission. If wait is not 0, the batch must have
+// exactly one call.
 func (c *client) settleWithin(wait time.Duration) bool {
 	s := c.s
 	if len(s.pending) == 0 {
@@ -152,8 +154,7 @@ func (c *client) settleWithin(wait time.Duration) bool {
 	return !r.failed
 }
 
-// flush counts what was done and writes the replies. After an error the client
-// is beyond help.
+// flush updates the statistics and writes the replies. A failed write ends the connection.
 func (c *client) flush() error {
 	c.stats.bytesOut = uint64(len(c.s.out))
 	c.count()

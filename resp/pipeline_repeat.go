@@ -8,25 +8,25 @@ import (
 	"limitd/resp/internal/wire"
 )
 
-// repeat is the latest call for one key under one limit, by its bytes. Most clients send the
-// same again and again and only the key is another: what begins and ends as it did means the
-// same, so nothing but the key is read. Any other command is parsed.
+// repeat remembers the bytes and the meaning of the latest command that was for one key and one
+// limit. Most clients send the same command many times, with only the key changed. A command whose
+// bytes before and after the key are the same needs no parsing, because only its key is new.
 type repeat struct {
 	cmd   *command // nil: there is none
 	form  *form
 	limit algo.Limit
 	cost  int64
 	peek  bool
-	ends  [repeatBytes]byte // what stands before the length of the key, and then what stands behind the key
-	head  int               // length of the former
-	both  int               // of both
+	ends  [repeatBytes]byte // the bytes before the key's length, followed by those after the key
+	head  int               // length of the first part of ends
+	both  int               // length of both parts
 }
 
-// repeatBytes is for what is as long as RL.TAKE with a limit of several options.
+// repeatBytes is enough for an RL.TAKE whose limit has several options.
 const repeatBytes = 128
 
-// again takes the command at the front of b if it is a repetition, and gathers its call. It
-// returns the bytes taken, 0: it must be parsed.
+// again gathers the call of the command at the front of b, if that repeats the remembered command
+// with any key. It returns the number of bytes consumed, or 0 if the command must be parsed.
 func (c *client) again(b []byte) int {
 	r := &c.s.repeat
 	if r.cmd == nil || r.cmd != c.stats.command || !c.plain() || !bytes.HasPrefix(b, r.ends[:r.head]) {
@@ -43,14 +43,15 @@ func (c *client) again(b []byte) int {
 	return end + r.both - r.head
 }
 
-// plain says that nothing is special about the session's next command: it may be sent, is
-// answered, nobody is told of it, and it begins where the parser is.
+// plain reports whether the next command needs none of exec's checks. That holds if the user has no
+// restrictions, the session is not in a transaction, muted, tracking or subscribed, and the parser is
+// not in the middle of a command.
 func (c *client) plain() bool {
 	return c.free && !c.tx.open && !c.mute && !c.skip && !c.skipNext && !c.track.on && !c.subs.only && c.s.parser.Idle()
 }
 
-// remember notes the command that was just executed, if it was gathered as a call that again
-// can take. raw are its bytes, and args point into them.
+// remember stores the command that exec has just handled, if it is simple enough for again to
+// repeat. raw has the command's bytes, and args point into raw.
 func (c *client) remember(raw []byte, args [][]byte) {
 	s := c.s
 	if len(args) < 3 || raw[0] != '*' || len(s.pending) == 0 || len(s.chunk.Calls) == 0 {
@@ -60,7 +61,7 @@ func (c *client) remember(raw []byte, args [][]byte) {
 	if call.Op != limiter.Take || form != verdict && form != taken || call.ID != nil || call.Traced || call.Force || call.CountRefund || len(call.Key) == 0 || len(args[1]) == 0 || &call.Key[0] != &args[1][0] {
 		return
 	}
-	// Lengths are written in one way only, so their own lengths tell where the key is.
+	// The parser accepts only one spelling of each length, so the key's offset can be computed.
 	head := lineLength(len(args)) + lineLength(len(args[0])) + len(args[0]) + len("\r\n$")
 	key := head - 1 + lineLength(len(call.Key))
 	tail := raw[key+len(call.Key):]

@@ -304,10 +304,10 @@ func (b *backoff) next(now time.Time) (d time.Duration, say bool) {
 	return b.delay, say
 }
 
-// turn keeps clients that ask for much from the others: a chunk that has made many
-// replies goes on only in its turn, and half of the processors at most work on such
-// chunks. Otherwise a few dozen of them would keep all processors busy, and a client
-// that asks for one thing would wait until each has had its time slice.
+// turn is a connection's place in a semaphore for expensive batches. A batch that has produced much
+// output, or run many slow commands, continues only while it has a place, and there are places for
+// half of the processors. Otherwise a few dozen such clients would keep all processors busy, and a
+// client with one command would wait until each had had its time slice.
 type turn struct{ of *Server }
 
 func (t *turn) begin(s *Server) {

@@ -106,10 +106,9 @@ func (c *client) reset() {
 	c.setName("")
 }
 
-// answer takes the whole commands from the front of b, at most one chunk of
-// them, answers them in order and writes the replies. It returns the bytes
-// taken, and whether b may hold further whole commands. The error ends the
-// connection; everything before it was answered.
+// answer runs the complete commands at the front of b, up to one batch of them, and writes their
+// replies in order. It returns the number of bytes consumed, and whether b may hold further complete
+// commands. An error ends the connection, but the commands before it have been answered.
 func (c *client) answer(b []byte) (n int, more bool, err error) {
 	c.stats.began = time.Since(c.srv.started)
 	c.slow, c.carried = 0, 0
@@ -173,7 +172,8 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 // COMMAND DOCS and WATCH, do much for each argument.
 const maxLocalArgs = 1024
 
-// exec executes one command or gathers it.
+// exec handles one command. If the command needs the limiter, exec only gathers its call into the
+// batch, and settle answers it later. Any other command runs at once.
 func (c *client) exec(args [][]byte) {
 	c.skip, c.skipNext = c.skipNext, false
 	cmd := c.lookup(args)
@@ -214,7 +214,7 @@ func (c *client) exec(args [][]byte) {
 	}
 }
 
-// stop ends the counting of calls of the command before; what comes is of cmd, nil: of none.
+// stop records the previous command's statistics, and starts counting for cmd, which may be nil.
 func (c *client) stop(cmd *command) {
 	c.countCalls()
 	c.stats.command = cmd
