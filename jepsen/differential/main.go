@@ -123,7 +123,7 @@ func play(ctx context.Context, tree, inputTree string, flags ...string) io.ReadC
 		fmt.Sprint("-seed=", *seed), fmt.Sprint("-calls=", *calls), "-print")
 	cmd.Args = append(cmd.Args, flags...)
 	cmd.Dir = filepath.Join(inputTree, driverDir)
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400")
+	cmd.Env = append(os.Environ(), "GOMAXPROCS=1", "GOGC=400", "GOMEMLIMIT=500MiB")
 	r, w := io.Pipe()
 	cmd.Stdout = w
 	cmd.Stderr = os.Stderr

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -31,6 +32,9 @@ func TestTranscript(t *testing.T) {
 	played := 0
 	for seed := *firstSeed; played < *calls; seed++ {
 		synctest.Test(t, func(*testing.T) { played += Play(seed, scenarios, w) })
+		// A sync.Pool keeps its stopped node alive for two collections. Left to itself, the collector
+		// counts those as live and runs ever more rarely, until the heap has gigabytes.
+		runtime.GC()
 	}
 	fmt.Fprintf(w, "end %d\n\n", played)
 	if *toStdout {
