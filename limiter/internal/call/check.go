@@ -151,7 +151,10 @@ func (k *PolicyCheck) Flags() (names []string) {
 func (k *PolicyCheck) AddItem(cost int64) *Item {
 	k.Items = slices.Grow(k.Items, 1)[:len(k.Items)+1]
 	it := &k.Items[len(k.Items)-1]
-	it.Attrs, it.Cost, it.Peek, it.OwnLimit = it.Attrs[:0], cost, false, ""
+	it.Attrs = it.Attrs[:0]
+	it.Cost = cost
+	it.Peek = false
+	it.OwnLimit = ""
 	return it
 }
 

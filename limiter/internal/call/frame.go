@@ -74,7 +74,8 @@ func appendCalls(dst []byte, version uint8, calls []Call) []byte {
 		if version == frameV1 {
 			dst = append(dst, byte(c.Op)|flags, c.NS)
 		} else {
-			flags |= frameCountRefund*oneIf(c.CountRefund) | frameForce*oneIf(c.Force) | frameOptions*oneIf(NamesHold(c) || c.Body != nil && c.Body.IDTTL != 0)
+			hasOptions := NamesHold(c) || (c.Body != nil && c.Body.IDTTL != 0)
+			flags |= frameCountRefund*oneIf(c.CountRefund) | frameForce*oneIf(c.Force) | frameOptions*oneIf(hasOptions)
 			flags |= frameAsync * oneIf(c.Async && version >= frameV3)
 			dst = append(dst, 0, byte(c.Op), flags, c.NS)
 		}
@@ -82,7 +83,8 @@ func appendCalls(dst []byte, version uint8, calls []Call) []byte {
 			dst = binary.AppendUvarint(dst, c.Tag)
 		}
 		if len(c.ID) > 0 {
-			if dst = appendBytes(dst, c.ID); version > frameV1 {
+			dst = appendBytes(dst, c.ID)
+			if version > frameV1 {
 				dst = binary.AppendUvarint(dst, uint64(c.Owner))
 			}
 		}
@@ -105,13 +107,15 @@ func appendCalls(dst []byte, version uint8, calls []Call) []byte {
 // node does not understand is marked [Meta.Undecodable] and does not affect the others.
 func ReadRequest(dst []Call, b []byte, limits *Limits) ([]Call, error) {
 	r := frameReader{b: b, limits: limits}
-	if r.version = r.byte(); r.version < frameV1 || r.version > frameV3 {
+	r.version = r.byte()
+	if r.version < frameV1 || r.version > frameV3 {
 		return nil, fmt.Errorf("request of version %d, this node reads up to %d", r.version, frameV3)
 	}
 	if r.version >= frameV3 {
 		r.readSender()
 	}
-	if dst = r.calls(dst); r.bad || len(r.b) > 0 {
+	dst = r.calls(dst)
+	if r.bad || len(r.b) > 0 {
 		return nil, errFrame
 	}
 	return dst, nil
@@ -121,16 +125,21 @@ func (r *frameReader) calls(dst []Call) []Call {
 	for n := r.count(maxFrameCalls); n > 0 && !r.bad; n-- {
 		dst = append(dst, Call{Owner: r.owner})
 		c := &dst[len(dst)-1]
-		if r.unknown = false; r.version == frameV1 {
+		r.unknown = false
+		if r.version == frameV1 {
 			if !r.call(c) {
 				// Its length is unknown. The sender forwards the unanswered rest again.
-				r.b, r.unknown, n = nil, true, 1
+				r.b = nil
+				r.unknown = true
+				n = 1
 			}
 		} else if body := r.bytes(len(r.b)); !r.bad {
 			rest := r.b
 			r.b = body
 			known := r.call(c)
-			r.b, r.bad, r.unknown = rest, false, !known || r.unknown || r.bad || len(r.b) > 0
+			r.unknown = !known || r.unknown || r.bad || len(r.b) > 0
+			r.b = rest
+			r.bad = false // a damaged call does not damage the frame
 		}
 		if r.unknown {
 			*c = Call{Op: Type, meta: Meta{Undecodable: true}}
@@ -148,16 +157,22 @@ func (r *frameReader) call(c *Call) bool {
 		flags = r.byte()
 	}
 	c.Op, c.NS = Op(op), r.byte()
-	if !c.Op.Known() || flags&^frameFlagsV2 != 0 || r.version == frameV1 && operations[op].since >= fsm.VersionTxn {
+	if !c.Op.Known() || flags&^frameFlagsV2 != 0 {
 		return false
 	}
-	c.Traced, c.Force, c.CountRefund = flags&frameTraced != 0, flags&frameForce != 0, flags&frameCountRefund != 0
+	if r.version == frameV1 && operations[op].since >= fsm.VersionTxn {
+		return false
+	}
+	c.Traced = flags&frameTraced != 0
+	c.Force = flags&frameForce != 0
+	c.CountRefund = flags&frameCountRefund != 0
 	c.Async = flags&frameAsync != 0
 	if flags&frameTagged != 0 {
 		c.Tag = r.uvarint()
 	}
 	if flags&frameID != 0 {
-		if c.ID = r.bytes(MaxID); len(c.ID) == 0 || !c.Decides() {
+		c.ID = r.bytes(MaxID)
+		if len(c.ID) == 0 || !c.Decides() {
 			r.fail()
 		}
 		if r.version > frameV1 {
@@ -168,9 +183,15 @@ func (r *frameReader) call(c *Call) bool {
 	operations[op].args.read(r, c)
 	if flags&frameOptions != 0 {
 		b := c.body()
-		c.Owner, b.IDTTL, b.Hold.TTL, b.Hold.Name = Owner(r.varint()), r.varint(), r.varint(), r.key()
+		c.Owner = Owner(r.varint())
+		b.IDTTL = r.varint()
+		b.Hold.TTL = r.varint()
+		b.Hold.Name = r.key()
 	}
-	r.unknown = r.unknown || c.NS >= Namespaces || c.Limit.Algorithm != algo.Throttle && c.CheckOptions(policy.MaxDuration) != nil
+	r.unknown = r.unknown || c.NS >= Namespaces
+	if !r.unknown && c.Limit.Algorithm != algo.Throttle { // takeArgs has validated CL.THROTTLE
+		r.unknown = c.CheckOptions(policy.MaxDuration) != nil
+	}
 	return true
 }
 
@@ -198,13 +219,15 @@ func AppendReply(dst []byte, version uint8, at Position, calls []Call) []byte {
 func appendAnswers(dst []byte, version uint8, calls []Call) []byte {
 	for i := range calls {
 		c := &calls[i]
-		if dst = append(dst, byte(c.Status.in(version))); c.Status != OK {
+		dst = append(dst, byte(c.Status.in(version)))
+		if c.Status != OK {
 			if version > frameV1 {
 				dst = appendString(dst, c.Detail)
 			}
 			continue
 		}
-		if dst = operations[c.Op].answer.append(dst, c); c.Traced {
+		dst = operations[c.Op].answer.append(dst, c)
+		if c.Traced {
 			dst = appendOrigin(dst, c)
 		}
 	}
@@ -226,14 +249,17 @@ func (s Status) in(version uint8) Status {
 // answered, and where their effects are.
 func ReadReply(calls []Call, b []byte) (n int, at Position, err error) {
 	r := frameReader{b: b}
-	if r.version = r.byte(); r.version < frameV1 || r.version > frameV3 {
+	r.version = r.byte()
+	if r.version < frameV1 || r.version > frameV3 {
 		return 0, at, fmt.Errorf("reply of version %d, this node reads up to %d", r.version, frameV3)
 	}
-	if at.Index = r.uvarint(); r.version >= frameV3 {
+	at.Index = r.uvarint()
+	if r.version >= frameV3 {
 		at.Receipt = Receipt{Run: r.uvarint(), Round: r.uvarint()}
 	}
 	n = r.count(len(calls))
-	if r.answers(calls[:n]); r.bad || len(r.b) > 0 {
+	r.answers(calls[:n])
+	if r.bad || len(r.b) > 0 {
 		return 0, Position{}, errFrame
 	}
 	return n, at, nil
@@ -242,16 +268,19 @@ func ReadReply(calls []Call, b []byte) (n int, at Position, err error) {
 func (r *frameReader) answers(calls []Call) {
 	for i := 0; i < len(calls) && !r.bad; i++ {
 		c := &calls[i]
-		if c.Status = Status(r.byte()); c.Status >= Statuses {
+		c.Status = Status(r.byte())
+		if c.Status >= Statuses {
 			r.fail()
 		}
-		if c.Detail = ""; c.Status != OK {
+		c.Detail = ""
+		if c.Status != OK {
 			if r.version > frameV1 {
 				c.Detail = string(r.bytes(len(r.b)))
 			}
 			continue
 		}
-		if operations[c.Op].answer.read(r, c); c.Traced {
+		operations[c.Op].answer.read(r, c)
+		if c.Traced {
 			r.origin(c)
 		}
 	}

@@ -61,7 +61,8 @@ var partArgs = codec{
 	},
 	func(r *frameReader, c *Call) {
 		c.Peek = r.byte() == 1
-		if c.Parts = make([]Part, r.count(MaxParts)); len(c.Parts) == 0 {
+		c.Parts = make([]Part, r.count(MaxParts))
+		if len(c.Parts) == 0 {
 			r.fail()
 		}
 		for i := range c.Parts {
@@ -129,7 +130,9 @@ var listAnswer = codec{
 		c.Parts = make([]Part, r.count(len(r.b)))
 		for i := range c.Parts {
 			p := &c.Parts[i]
-			p.Ident, p.N, p.Verdict.ResetAfter = r.key(), r.varint(), r.varint()
+			p.Ident = r.key()
+			p.N = r.varint()
+			p.Verdict.ResetAfter = r.varint()
 		}
 	},
 }
@@ -153,7 +156,8 @@ func (r *frameReader) list(most int) (list [][]byte) {
 var commandArgs = codec{
 	func(dst []byte, c *Call) []byte {
 		u := c.Body.User
-		if dst = append(appendList(dst, c.Body.Args), oneIf(u != nil)); u == nil {
+		dst = append(appendList(dst, c.Body.Args), oneIf(u != nil))
+		if u == nil {
 			return dst
 		}
 		dst = append(binary.AppendUvarint(dst, uint64(c.Owner)), byte(u.May), oneIf(u.Scoped()))
@@ -169,7 +173,9 @@ var commandArgs = codec{
 			return
 		}
 		u := &auth.User{}
-		c.Body.User, c.Owner, u.May = u, Owner(r.uvarint()), auth.Permission(r.byte())
+		c.Body.User = u
+		c.Owner = Owner(r.uvarint())
+		u.May = auth.Permission(r.byte())
 		scoped, keys := r.byte() == 1, r.patterns()
 		if scoped || len(keys) > 0 {
 			u.Keys = keys
@@ -183,7 +189,8 @@ var commandAnswer = codec{
 }
 
 func appendTyped(dst []byte, v *Reply) []byte {
-	switch dst = append(dst, byte(v.Type)); {
+	dst = append(dst, byte(v.Type))
+	switch {
 	case v.Type == ReplyInt:
 		dst = binary.AppendVarint(dst, v.Int)
 	case v.HasItems():
@@ -198,7 +205,8 @@ func appendTyped(dst []byte, v *Reply) []byte {
 }
 
 func (r *frameReader) reply(depth int) (v Reply) {
-	switch v.Type = data.ReplyType(r.byte()); {
+	v.Type = data.ReplyType(r.byte())
+	switch {
 	case v.Type > data.ReplySet || depth > data.MaxDepth:
 		r.fail()
 	case v.Type == ReplyInt:
@@ -241,7 +249,10 @@ var leaseAnswer = codec{
 	},
 	func(r *frameReader, c *Call) {
 		r.verdict(&c.Verdict)
-		c.At, c.N, c.Body.Lease.Valid, c.Repeated = r.varint(), r.varint(), r.varint(), r.byte() == 1
+		c.At = r.varint()
+		c.N = r.varint()
+		c.Body.Lease.Valid = r.varint()
+		c.Repeated = r.byte() == 1
 	},
 }
 
@@ -279,7 +290,10 @@ var settleAnswer = codec{
 		return append(appendVarints(dst, c.N, c.At), oneIf(c.Body.Hold.Overrun), oneIf(c.Body.Hold.Late))
 	},
 	func(r *frameReader, c *Call) {
-		c.N, c.At, c.Body.Hold.Overrun, c.Body.Hold.Late = r.varint(), r.varint(), r.byte() == 1, r.byte() == 1
+		c.N = r.varint()
+		c.At = r.varint()
+		c.Body.Hold.Overrun = r.byte() == 1
+		c.Body.Hold.Late = r.byte() == 1
 	},
 }
 
@@ -333,14 +347,21 @@ var checkAnswer = codec{
 	},
 	func(r *frameReader, c *Call) {
 		k := c.Body.Check
-		c.At, k.Version, k.Hits = r.varint(), r.varint(), k.Hits[:0]
+		c.At = r.varint()
+		k.Version = r.varint()
+		k.Hits = k.Hits[:0]
 		headers := r.byte()
 		k.Headers, k.Recorded = policy.Headers(headers&^recordedFlag), headers&recordedFlag != 0
 		for i := range k.Items {
 			x := &k.Items[i].Result
 			r.verdict(&x.Verdict)
-			x.Delay, x.Quota, x.Window, x.Interval = r.varint(), r.varint(), r.varint(), r.varint()
-			x.Reason, x.Rule, x.Key = policy.Reason(r.byte()), string(r.key()), r.key()
+			x.Delay = r.varint()
+			x.Quota = r.varint()
+			x.Window = r.varint()
+			x.Interval = r.varint()
+			x.Reason = policy.Reason(r.byte())
+			x.Rule = string(r.key())
+			x.Key = r.key()
 		}
 		for range r.count(len(r.b)) {
 			k.Hits = append(k.Hits, Hit{string(r.key()), policy.Mode(r.byte()), r.key()})

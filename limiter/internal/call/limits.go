@@ -34,7 +34,8 @@ func (l *Limits) Parse(text []byte) (algo.Limit, error) {
 		}
 		var err error
 		// Not under the lock: a time zone may be read from disk.
-		if limit, err = algo.Parse(string(text)); err != nil {
+		limit, err = algo.Parse(string(text))
+		if err != nil {
 			return algo.Limit{}, err
 		}
 	}

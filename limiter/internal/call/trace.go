@@ -61,7 +61,10 @@ func AppendTraced(dst []trace.Call, c *Call, version uint8) []trace.Call {
 		add(&x, c)
 	}
 	if len(c.ID) > 0 {
-		x.ID, x.Repeated, x.Version, x.Paid = trace.Key(c.ID), c.Repeated, version, c.meta.Paid
+		x.ID = trace.Key(c.ID)
+		x.Repeated = c.Repeated
+		x.Version = version
+		x.Paid = c.meta.Paid
 	}
 	for _, k := range c.More {
 		x.More = append(x.More, trace.Key(k))
@@ -71,8 +74,16 @@ func AppendTraced(dst []trace.Call, c *Call, version uint8) []trace.Call {
 
 func traceTake(x *trace.Call, c *Call) {
 	v := &c.Verdict
-	x.Algorithm, x.Interval, x.Burst, x.Cost = uint8(c.Limit.Algorithm), c.Limit.Interval, c.Limit.Burst, c.Cost
-	x.Allowed, x.Remaining, x.Retry, x.Reset, x.Delay, x.Peek = v.Allowed, v.Remaining, v.RetryAfter, v.ResetAfter, v.Delay, c.Peek
+	x.Algorithm = uint8(c.Limit.Algorithm)
+	x.Interval = c.Limit.Interval
+	x.Burst = c.Limit.Burst
+	x.Cost = c.Cost
+	x.Allowed = v.Allowed
+	x.Remaining = v.Remaining
+	x.Retry = v.RetryAfter
+	x.Reset = v.ResetAfter
+	x.Delay = v.Delay
+	x.Peek = c.Peek
 	if c.Limit.Algorithm != algo.Throttle {
 		x.Limit = c.Limit.String()
 	}
@@ -82,14 +93,19 @@ func traceCheck(x *trace.Call, c *Call) {
 	if c.Status != OK {
 		return
 	}
-	x.Allowed, x.Remaining, x.Policy, x.Report = c.Verdict.Allowed, c.Verdict.Remaining, uint64(c.Body.Check.Version), c.meta.Report
+	x.Allowed = c.Verdict.Allowed
+	x.Remaining = c.Verdict.Remaining
+	x.Policy = uint64(c.Body.Check.Version)
+	x.Report = c.meta.Report
 	if c.meta.Report > 0 {
 		x.At = c.At
 	}
 }
 
 func traceParts(x *trace.Call, c *Call) {
-	x.Allowed, x.Retry, x.Peek = c.Verdict.Allowed, c.Verdict.RetryAfter, c.Peek
+	x.Allowed = c.Verdict.Allowed
+	x.Retry = c.Verdict.RetryAfter
+	x.Peek = c.Peek
 	for i := range c.Parts {
 		p := &c.Parts[i]
 		v := &p.Verdict

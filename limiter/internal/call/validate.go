@@ -18,7 +18,7 @@ var ErrMalformed = errors.New("malformed call")
 // CheckOptions validates a call's arguments, except its namespace and the length of its keys.
 // maxHold bounds the ttl of a hold and IDTTL, in ns.
 func (c *Call) CheckOptions(maxHold int64) error {
-	if !c.Op.Known() || len(c.ID) > 0 && !c.Decides() {
+	if !c.Op.Known() || (len(c.ID) > 0 && !c.Decides()) {
 		return ErrMalformed
 	}
 	if len(c.ID) > 0 {
@@ -32,10 +32,10 @@ func (c *Call) CheckOptions(maxHold int64) error {
 // validateOptions checks how a call uses holds, FORCE and IDTTL.
 func validateOptions(c *Call, maxHold int64) error {
 	switch b := c.Body; {
-	case c.Force && (c.Peek || c.Cost < 0 || NamesHold(c) || c.Op != Take && c.Op != TakeAll):
+	case c.Force && (c.Peek || c.Cost < 0 || NamesHold(c)), c.Force && c.Op != Take && c.Op != TakeAll:
 		return errors.New("FORCE cannot be used with PEEK, a refund, a hold or a policy")
 	case b == nil:
-	case len(b.Hold.Name) > MaxID || b.Hold.TTL != 0 && !NamesHold(c):
+	case len(b.Hold.Name) > MaxID, b.Hold.TTL != 0 && !NamesHold(c):
 		return errHoldName
 	case b.IDTTL != 0 && len(c.ID) == 0:
 		return errors.New("IDTTL needs ID")

@@ -20,14 +20,6 @@ func offline(maxMemory int64) *Offline {
 
 const testStart = int64(1_700_000_000_000_000_000)
 
-func throttle(t testing.TB, maxBurst, count, period int64) algo.Limit {
-	l, err := algo.NewThrottle(maxBurst, count, period)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return l
-}
-
 func setCall(text string) call.Call {
 	return call.Call{Op: call.Command, Body: &call.Body{Args: [][]byte{[]byte(request.NameSetPolicies), []byte(text), nil, nil}}}
 }

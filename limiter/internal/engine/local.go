@@ -53,6 +53,7 @@ func (e *Engine) AnswerLocally(in *Reader, calls []call.Call, v View) int {
 	defer d.beginReadOnly(nil, 0, 0, 0) // an idle reader must not keep a replaced table alive
 	for i := range calls {
 		c := &calls[i]
+		call.SetError(c, nil) // it may have failed in an earlier attempt
 		if !d.answer(c, &v) {
 			return i
 		}

@@ -112,7 +112,9 @@ func (u *Usage) exhausted() bool {
 }
 
 func (u *Usage) complete(rule *policy.Rule, key []byte) {
-	u.Policy, u.Rule, u.Key = rule.Policy, rule.Name, policy.FormatKey(key)
+	u.Policy = rule.Policy
+	u.Rule = rule.Name
+	u.Key = policy.FormatKey(key)
 	if u.exhausted() && u.State == stateOK {
 		u.State = stateExhausted
 	}
