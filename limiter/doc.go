@@ -1,5 +1,6 @@
 // Package limiter routes calls to the leader and batches them into Raft entries. What a call
-// means is decided in limiter/internal/engine, whose types this package re-exports.
+// means is decided in limiter/internal/engine and the packages beside it, whose types this package
+// re-exports.
 //
 // A connection hands over a batch of calls, to be decided and answered in order.
 // [Limiter.Do] takes it through three stages:

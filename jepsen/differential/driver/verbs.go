@@ -143,7 +143,8 @@ func (p *player) do(args []string, decide func(*limiter.Chunk) error) {
 	}
 	p.out.add("reply", "%+v at %d n %d repeated %v changed %v %q", c.Verdict, c.At, c.N, c.Repeated, c.MayHaveChanged(), fmt.Sprintf("%+v", c.Body.Reply))
 	if k := c.Body.Check; k != nil {
-		p.out.add("reply", "%s", asJSON([]any{k.Result, k.Version, k.Headers, k.Hits, k.Recorded}))
+		hits := append([]limiter.Hit{}, k.Hits...) // whether an empty list is nil depends on a pool
+		p.out.add("reply", "%s", asJSON([]any{k.Result, k.Version, k.Headers, hits, k.Recorded}))
 		for _, item := range k.Items {
 			p.out.add("reply", "%s", asJSON(item.Result))
 		}
