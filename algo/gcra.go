@@ -17,8 +17,8 @@ import (
 //	allowed = debt + T*cost <= tau     equal is allowed
 //	tat'    = base + T*cost            only if allowed and cost is not 0
 //
-// A tat says nothing of the parameters it was made with, so a call may bring
-// others than the call before: the debt stays, its price changes. If they
+// The state does not record its limit. If a call brings another, the debt stays
+// the same as a time, but stands for a different number of units. If the limit
 // shrank, the debt may exceed tau; then nothing is left, and even a peek is
 // denied until it has run down to tau. That is the rule for CL.THROTTLE and leaky;
 // gcra and token carry units over instead (bucket.go).
@@ -94,8 +94,8 @@ func (l Limit) leaky(v *Verdict, e *Effect, state []byte, now, cost int64, buf [
 }
 
 // refund is the time that units given back take off the debt: at most all of
-// it, a full bucket. A refund is always allowed and always an effect, so that
-// its answer is an agreed one; with tat = expiry = now the record reads as
+// it, a full bucket. A refund is always allowed and always has an effect, so
+// its answer waits for a commit. With tat = expiry = now, the record reads as
 // absent.
 func (l Limit) refund(debt int64, units uint64) int64 {
 	hi, back := bits.Mul64(uint64(l.Interval), units)

@@ -2,7 +2,7 @@
 // ARCHITECTURE.md has the central ideas, and FORMAT.md the disk and wire formats.
 //
 // [Open] checks the data directory and [Node.Start] joins the cluster. The leader
-// replicates one batch at a time with [Node.Begin] and [Node.Commit]. Other nodes
+// replicates one entry at a time with [Node.Begin] and [Node.Commit]. Other nodes
 // send it their writes with [Node.Forward]. [Node.Touch] reports the cluster time and
 // whether the read lease is valid. A node that cannot continue safely calls
 // Config.Fatal.

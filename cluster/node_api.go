@@ -15,10 +15,9 @@ import (
 // something frees capacity, such as a reset through another node. The lease ensures that this node
 // misses such a change for less than two heartbeat timeouts. Reads also need [Node.ConfirmLeader].
 //
-// A leader has the lease while a quorum has acknowledged requests that it sent less than a heartbeat
-// timeout ago. A follower has it while it has applied a commit index that was sent less than a
-// heartbeat timeout ago, by a leader that knew all that was committed before its term. A follower
-// must also know the cluster time, which it learns from an entry (clustertime.go).
+// The package comment says when a node has the lease. For a follower, the commit index must also come
+// from a leader that knew all that was committed before its term, and the follower must know the
+// cluster time, which it learns from an entry (clustertime.go).
 //
 // Touch is called for each batch of calls, so it takes no lock and allocates nothing.
 func (n *Node) Touch() (now int64, ok bool) { return n.lease.touch() }
@@ -138,7 +137,7 @@ func (n *Node) NonVoter() bool {
 }
 
 // LosingQuorum reports whether a voter that the quorum needs has announced its stop. No call may
-// be answered before its commit then, and the turn must not be kept.
+// be answered before its commit then, and the proposal lock must not be kept.
 func (n *Node) LosingQuorum() bool { return n.notices.within(&n.notices.quorumUntil) }
 
 // AnnounceStop tells the leader that this node is about to close. If the quorum needs this node,

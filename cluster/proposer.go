@@ -11,7 +11,7 @@ import (
 	"limitd/fsm"
 )
 
-// proposer commits one batch at a time, starting with the first batch of each leadership.
+// proposer commits one entry at a time, starting with the first entry of each leadership.
 type proposer struct {
 	cfg     *Config
 	clock   Clock
@@ -25,7 +25,7 @@ type proposer struct {
 
 	turn      chan struct{} // the proposal lock: holds one token while an entry is decided and in flight
 	turnTerm  uint64        // the Raft term in which the lock was taken
-	committed atomic.Int64  // boot clock of the newest batch that took effect here
+	committed atomic.Int64  // boot clock of the newest entry that took effect here
 }
 
 // errNotLeading says that this node cannot decide now.
@@ -120,15 +120,14 @@ func outcomeOf(err error) fsm.Outcome {
 }
 
 const (
-	// tickEvery is how often an idle leader proposes a batch without effects: it
-	// keeps the receipts fresh that the next leader's clock will start from, tells
-	// followers the time, and tries the way of a write.
+	// tickEvery is how often an idle leader proposes an empty entry. That refreshes the clock samples
+	// that the next leader will start from, tells followers the time, and tests the disk.
 	tickEvery = 5 * time.Second
-	// writesDead is the time of how many of them a leader goes on without a success.
+	// writesDead is how many such intervals a leader may go without a commit.
 	writesDead = 6
 )
 
-// tick proposes an empty batch if nothing was committed for a while, or since a follower came
+// tick proposes an empty entry if nothing was committed for a while, or since a follower came
 // back, which learns the time from it. A new feature level is announced the same way.
 func (pr *proposer) tick() {
 	l := pr.lead.reign()

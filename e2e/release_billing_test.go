@@ -209,10 +209,9 @@ func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 
 // A release that does not know the range must refuse it, whether it answers or only leads.
 func TestReleaseNeverIgnoresARangeOfEndDates(t *testing.T) {
-	forEachReleaseSince(t, billingEntry, func(t *testing.T, rel release) {
-		if rel.entry >= expiryEntry {
-			return // it knows the range
-		}
+	t.Parallel()
+	lacksRange := func(rel release) bool { return rel.entry >= billingEntry && rel.entry < expiryEntry }
+	runReleasesIf(t, lacksRange, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
 		eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == rel.entry })
 		c.leader().r.replies("1", "RL.POLICY SET", billingPolicies)

@@ -121,13 +121,19 @@ func wantSince(t *testing.T, rel release, old, now client) {
 	docs := now.text("COMMAND DOCS")
 	released := strings.Fields(strings.Trim(old.text("COMMAND LIST"), "[]"))
 	for name := range strings.FieldsSeq(strings.Trim(now.text("COMMAND LIST"), "[]")) {
-		match := regexp.MustCompile(`[ \[]` + regexp.QuoteMeta(name) + ` \[summary .*? since (\d\.\d\.\d) `).FindStringSubmatch(docs)
+		match := regexp.MustCompile(`[ \[]` + regexp.QuoteMeta(name) + ` \[summary .*? since (\d+\.\d+\.\d+) `).FindStringSubmatch(docs)
 		if match == nil {
 			t.Errorf("COMMAND DOCS has no version for %s", name)
-		} else if since, has := match[1], slices.Contains(released, name); has != (since <= rel.version) {
+		} else if since, has := match[1], slices.Contains(released, name); has != (slices.Compare(versionNumbers(since), versionNumbers(rel.version)) <= 0) {
 			t.Errorf("%s is documented since %s; release %s has it: %v", name, since, rel.version, has)
 		}
 	}
+}
+
+func versionNumbers(version string) []int {
+	numbers := make([]int, 3)
+	fmt.Sscanf(version, "%d.%d.%d", &numbers[0], &numbers[1], &numbers[2])
+	return numbers
 }
 
 // compareOutput runs subcommands of each build against its own node. They must end with the same exit

@@ -81,16 +81,18 @@ func wantLinesKept(t *testing.T, known []string, released, now string) {
 func (r release) scenarios(t *testing.T) []json.RawMessage {
 	slow := regexp.MustCompile(`"fault": "kill"|"ttl_ms": \d{1,4}\b`)
 	all := slices.DeleteFunc(readScenarios(t, r.src), func(s json.RawMessage) bool { return slow.Match(s) })
-	if len(all) < 10 {
+	const least = 10
+	if len(all) < least {
 		t.Fatalf("only %d scenarios are left", len(all))
 	}
 	if r.entry < expiryEntry {
 		return all
 	}
 
-	// To save time, a release from 0.5.0 on plays only the scenarios that it added or changed. The
-	// others are played by an older SDK here, and by today's in the suite sdk.
+	// To save time, a release from 0.5.0 on plays only its first scenarios and those that it added or
+	// changed. The others are played by an older SDK here, and by today's in the suite sdk.
 	previous := releases[slices.IndexFunc(releases, func(o release) bool { return o.commit == r.commit })-1]
 	played := toolOutput(t, "..", "git", "show", previous.commit+":sdk/scenarios.json")
-	return slices.DeleteFunc(all, func(s json.RawMessage) bool { return strings.Contains(played, string(s)) })
+	changed := slices.DeleteFunc(all[least:], func(s json.RawMessage) bool { return strings.Contains(played, string(s)) })
+	return slices.Concat(all[:least], changed)
 }

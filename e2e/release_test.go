@@ -74,8 +74,12 @@ func forEachReleaseSince(t *testing.T, entry int64, test func(*testing.T, releas
 
 // runReleases is forEachReleaseSince for a test that is parallel already, and has prepared what its subtests share.
 func runReleases(t *testing.T, entry int64, test func(*testing.T, release)) {
+	runReleasesIf(t, func(rel release) bool { return rel.entry >= entry }, test)
+}
+
+func runReleasesIf(t *testing.T, selected func(release) bool, test func(*testing.T, release)) {
 	for _, rel := range releases {
-		if rel.entry < entry {
+		if !selected(rel) {
 			continue
 		}
 		t.Run(rel.commit, func(t *testing.T) {

@@ -6,7 +6,8 @@
 // [Limiter.Do] takes it through three stages:
 //
 //  1. Calls at the front that the applied state already denies are answered locally, while the
-//     node has a read lease. The leader answers reads that way too.
+//     node has a read lease. The leader answers reads that way too, while it also has the
+//     exclusive lease: proof that no other node leads.
 //  2. The rest goes to the leader in one piece: into the queue here, or as one frame to the
 //     leader's node (forward.go).
 //  3. The leader decides the waiting calls in a round and proposes their effects as one entry
@@ -26,6 +27,8 @@
 //   - A round is one pass in which the leader decides tasks in one transaction.
 //   - An entry is in flight from when it is proposed until it is applied or has failed.
 //   - The proposal lock, called the turn in the code, allows one entry in flight.
+//   - The fence is the index of the last entry that returned capacity through this node. The node
+//     denies nothing locally until it has applied that entry.
 //   - An early answer is one that is sent before the call's entry is committed.
 //
 // Some exported names differ from the terms of ARCHITECTURE.md:
@@ -35,6 +38,14 @@
 //	Router.Touch  the read lease
 //	fsm.Void      a rejected entry
 //	Ident         a subkey
+//
+// A few words mean different things in different packages:
+//
+//   - A receipt names the round of an early answer here. In algo it identifies a charge for its refund.
+//   - The backlog is the asynchronous tasks that wait for the open round here. In package regional it
+//     is the unconfirmed reports.
+//   - To settle a task is to return it with its answers. To settle a hold is to commit or cancel it.
+//   - A call's tag names it in traces. A charge's tag names it in a counter.
 //
 // # Rounds
 //
@@ -74,7 +85,8 @@
 //
 // A round that has only early answers stays open for Config.AsyncFlush, which is 10 ms by default.
 // A caller locks it and decides into it on its own goroutine, at the present cluster time. If the
-// lock is taken, the task joins a backlog that one goroutine decides in order (backlog.go).
+// lock is taken, the task joins a backlog that one goroutine decides in order (backlog.go). A
+// forwarded task joins the queue instead.
 //
 // The round is proposed sooner if a call has to wait for it. That is a synchronous call, which
 // comes through the queue, or an asynchronous one that has reached a bound of guarantee P8 in

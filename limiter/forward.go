@@ -169,11 +169,12 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 	return t.next, OK
 }
 
-// submit hands a task to the rounds, which signal its owner when it is finished. If the result is not
+// submit hands a task to the rounds, which signal its submitter when it is finished. If the result is not
 // OK, the task was refused and nobody is signalled.
 //
 // A task normally joins the queue. An asynchronous one is decided into the open round, if there is
-// one: on this goroutine if no other is deciding, and otherwise by the goroutine of the backlog.
+// one: on this goroutine if no other is deciding, and otherwise by the goroutine of the backlog. It joins
+// the queue after all if decideAtOnce declines it, or if it was forwarded and another goroutine is deciding.
 func (l *Limiter) submit(t *task) Status {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
 	t.queued, t.kindOfNext = l.now(), 0

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	roundCalls = 8192 // most calls of one round
+	// roundCalls is the most calls that a round takes from the queue at once, unless tasks were left over.
+	roundCalls = 8192
 	// deadlineStep is how often runDeadlines looks for tasks whose time is over.
 	deadlineStep = 10 * time.Millisecond
 )
@@ -88,7 +89,7 @@ func (l *Limiter) runTurn(turn fsm.Turn, rd, spare *round) {
 	}
 }
 
-// openRound makes rd the round that calls are decided into. The caller begins it.
+// openRound makes rd the round that calls are decided into. The caller then calls Begin or BeginAbove.
 func (l *Limiter) openRound(rd *round) {
 	l.round++
 	*rd = round{Round: rd.Round, number: l.round, due: l.now() + int64(l.cfg.AsyncFlush)}
@@ -172,7 +173,7 @@ func (l *Limiter) nextTasks(dst []*task) (_ []*task, resume int64) {
 		most = math.MaxInt
 	}
 	tasks := slices.DeleteFunc(l.q.take(dst, most), func(t *task) bool {
-		late := t.startBy <= now // runDeadlines does not see a task that goes from round to round
+		late := t.startBy <= now // checked here too, because runDeadlines sees only the tasks that are queued at its tick
 		if late {
 			t.fail(TryAgain, TryAgain)
 		}
@@ -351,7 +352,7 @@ func (l *Limiter) giveBack(rd *round) {
 
 // runDeadlines fails the tasks whose time is over. Those in the queue are certainly not charged, and
 // those whose entry was proposed are in doubt. If this node no longer leads, it also returns the queued
-// tasks to their owners, who route them to the new leader.
+// tasks to their submitters, who route them to the new leader.
 func (l *Limiter) runDeadlines() {
 	defer l.stopped.Done()
 	tick := time.NewTicker(deadlineStep)

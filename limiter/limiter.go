@@ -29,7 +29,7 @@ type Router interface {
 	// Leading reports whether this node is the leader and may decide.
 	Leading() bool
 	// Touch returns a lower bound of cluster time, in ns, and whether this node has a read lease.
-	// With one, it may answer denials from its applied state. The leader may answer reads too.
+	// With one, it may answer denials from its applied state. Reads also need the leader's exclusive lease.
 	Touch() (now int64, ok bool)
 	// AwaitLeader waits until a leader is known, here or elsewhere.
 	AwaitLeader(d time.Duration) bool
@@ -41,7 +41,7 @@ type Router interface {
 
 // Config of a limiter.
 type Config struct {
-	Node             string          // this node's id, which answers with TRACE name
+	Node             string          // this node's ID, shown in replies to TRACE
 	RequestTimeout   time.Duration   // bound on the time of one Do; 1 s
 	LeaderWait       time.Duration   // how long a call waits for a leader; 200 ms
 	RoundTime        time.Duration   // a round begins no call after this long; 0: no bound, and calls are taken in order of arrival
@@ -132,7 +132,7 @@ type Limiter struct {
 
 	pace       pacer   // this and the next two belong to the goroutine of the rounds
 	taken      []*task // memory of the tasks that it decides
-	began      int64   // when it last did
+	began      int64   // when it last began to decide queued tasks
 	stop       chan struct{}
 	roundsOver chan struct{}
 	stopped    sync.WaitGroup

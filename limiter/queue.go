@@ -10,9 +10,9 @@ import (
 	"limitd/limiter/internal/engine"
 )
 
-// task is one batch of calls while the leader queues, decides and replicates it. Its owner is the
+// task is one batch of calls while the leader queues, decides and replicates it. Its submitter is the
 // goroutine or the node that waits for the answers. Only the goroutine that has taken the task from the
-// queue, or from the pending tasks, may write them.
+// queue, or from the pending tasks, may write the answers.
 type task struct {
 	calls    []Call
 	batch    engine.Batch
@@ -31,11 +31,11 @@ type task struct {
 	kind       kind
 	kindOfNext int // kind is that of calls[kindOfNext-1]; 0: not known
 
-	done  chan struct{} // signals an owner on this node
-	reply func(*task)   // answers an owner on another node
+	done  chan struct{} // signals a submitter on this node
+	reply func(*task)   // answers a submitter on another node
 }
 
-// settle returns the task to its owner, with the answers of calls[:next].
+// settle returns the task to its submitter, with the answers of calls[:next].
 func (t *task) settle() {
 	if t.reply != nil {
 		t.reply(t)
@@ -58,7 +58,7 @@ func (t *task) fail(s, inFlight Status) {
 	t.settle()
 }
 
-// giveBack settles a task whose unanswered calls certainly had no effect, so that its owner routes them again.
+// giveBack settles a task whose unanswered calls certainly had no effect, so that its submitter routes them again.
 func (t *task) giveBack() { t.settle() }
 
 // forwarded reports whether the task is from another node. The goroutine that submits it also reads that
@@ -233,7 +233,7 @@ func (q *queue) drop(n int) {
 }
 
 // pendingTasks are decided and wait for the entry of their round. They are kept here so that
-// their owners can be told at their deadline, whatever the entry does.
+// their submitters can be told at their deadline, whatever the entry does.
 type pendingTasks struct {
 	mu    sync.Mutex
 	tasks []*task

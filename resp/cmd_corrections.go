@@ -17,9 +17,9 @@ import (
 func correctionCommands() []*command {
 	return []*command{
 		operation{"rl.adjust", []string{"policy", "rule"}, true, []string{"!UNITS units", "!ID token", "PERIOD date", "NOTE text"}, auth.MayAct,
-			"Adds units to a caller's total, or takes them off.", adjust}.command(),
+			"Adds units to a caller's total, or takes them off.", adjust}.command().addedIn("0.4.0"),
 		operation{"rl.purge", []string{"policy", "?rule"}, true, []string{"BEFORE date", "CONFIRM yes", "CURSOR cursor", "NOTE text"}, auth.MayPolicy,
-			"Counts or removes the counters, totals, credits and overrides of a caller, a rule or a policy.", purge}.command(),
+			"Counts or removes the counters, totals, credits and overrides of a caller, a rule or a policy.", purge}.command().addedIn("0.4.0"),
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 
 func drainCommands() []*command {
 	return limitGroup([]*command{{
-		name: "rl.drain", arity: -3, ask: drain, flags: "write denyoom fast", lastKey: 1,
+		name: "rl.drain", since: "0.4.0", arity: -3, ask: drain, flags: "write denyoom fast", lastKey: 1,
 		args: slices.Concat(keyLimit, []argument{
 			{name: "n", kind: "integer", token: "TO", optional: true},
 			{name: "duration", kind: "string", token: "FOR", optional: true},

@@ -17,7 +17,7 @@ func durabilityCommands() []*command {
 	return []*command{
 		{name: "wait", arity: 3, run: wait, settles: true, flags: "blocking", args: args[1:],
 			summary: "Returns how many other nodes are certain to hold what was answered on this connection."},
-		{name: "waitaof", arity: 4, run: waitAOF, settles: true, flags: "blocking", args: args,
+		{name: "waitaof", since: "0.3.0", arity: 4, run: waitAOF, settles: true, flags: "blocking", args: args,
 			summary: "Returns whether the leader, and how many other nodes, are certain to have on disk what was answered on this connection."},
 	}
 }

@@ -49,11 +49,11 @@ type queued struct {
 func transactionCommands() []*command {
 	const flags = "noscript loading stale"
 	return grouped("transactions", []*command{
-		{name: "multi", arity: 1, run: multi, inMulti: immediate, flags: flags + " fast", summary: "Starts a transaction."},
-		{name: "exec", arity: 1, ask: execQueued, inMulti: immediate, flags: flags, summary: "Runs the queued commands atomically."},
+		{name: "multi", since: "0.2.0", arity: 1, run: multi, inMulti: immediate, flags: flags + " fast", summary: "Starts a transaction."},
+		{name: "exec", since: "0.2.0", arity: 1, ask: execQueued, inMulti: immediate, flags: flags, summary: "Runs the queued commands atomically."},
 		watchCommand(),
-		{name: "unwatch", arity: 1, run: unwatch, flags: flags + " fast", summary: "Forgets the watched keys."},
-		{name: "discard", arity: 1, run: discard, inMulti: immediate, flags: flags + " fast", summary: "Discards the queued commands."},
+		{name: "unwatch", since: "0.2.0", arity: 1, run: unwatch, flags: flags + " fast", summary: "Forgets the watched keys."},
+		{name: "discard", since: "0.2.0", arity: 1, run: discard, inMulti: immediate, flags: flags + " fast", summary: "Discards the queued commands."},
 	})
 }
 
@@ -227,7 +227,7 @@ type watching struct {
 
 func watchCommand() *command {
 	cmd := blocking(watchKeys, &command{
-		name: "watch", arity: -2, needs: MayLimit | MayData, lastKey: -1, flags: "noscript fast", args: keyArgs,
+		name: "watch", since: "0.2.0", arity: -2, needs: MayLimit | MayData, lastKey: -1, flags: "noscript fast", args: keyArgs,
 		summary: "Makes the next EXEC fail if one of the keys has changed.",
 	})
 	cmd.inMulti = immediate

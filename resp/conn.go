@@ -29,18 +29,18 @@ type conn struct {
 	ob  outbox
 	tls *tlsLayer // nil: plaintext
 
-	early []byte // input that was read during a WAIT
-	half  half
-	in    share     // of the budget: half, or what a command has outgrown the read size by
-	whole time.Time // until when a large half-sent command must be whole
+	early []byte    // input that was read during a WAIT
+	half  half      // an incomplete command, kept while the scratch is in the pool
+	in    share     // this connection's part of the memory budget for incomplete commands
+	whole time.Time // the deadline for the rest of a large incomplete command
 	timed bool      // there is a deadline
 
 	try     func(fd uintptr) bool // c.tryRead
 	n       int                   // what it read
 	readErr error
 
-	until time.Time // while the server drains: read no longer
-	last  bool      // what was read is the last
+	until time.Time // while the server drains: when to stop reading
+	last  bool      // no further read follows
 
 	killed atomic.Bool // by CLIENT KILL, which counts it once
 }
@@ -152,7 +152,7 @@ func (c *conn) run() (err error) {
 // read waits for input, and appends it to the unparsed bytes in the scratch.
 func (c *conn) read() error {
 	c.setDeadline()
-	if c.srv.draining.Load() && c.over() { // after the deadline, which Drain may have set
+	if c.srv.draining.Load() && c.over() { // checked after setDeadline, which may have overwritten Drain's deadline
 		return errDraining
 	}
 	c.n, c.readErr = 0, nil

@@ -14,15 +14,14 @@ const readSize = 16 << 10
 // keepSize is the size above which a buffer is not kept for the next chunk.
 const keepSize = 64 << 10
 
-// flushSize is the size above which replies leave before their chunk is done with.
+// Replies are written before their batch ends once they exceed flushSize bytes.
 const flushSize = 64 << 10
 
 // chunkSize is the size of commands above which a chunk ends. With one more command or
 // transaction of the largest size, it must fit the 4 MiB that a follower can forward at once.
 const chunkSize = 256 << 10
 
-// slowMax is the number of commands that read state or the cluster after which replies
-// leave as well.
+// Replies are also written after more than slowMax commands that read state or the cluster.
 const slowMax = 16
 
 // scratch holds the buffers that a connection needs while it works on a chunk, which is one batch
@@ -120,7 +119,7 @@ func (p *pool) get() *scratch {
 	return newScratch(p.bounds)
 }
 
-// put takes a scratch back, without what an unusual chunk has made large.
+// put returns a scratch to the pool, and drops buffers that have grown large.
 func (p *pool) put(s *scratch) {
 	s.r, s.w = 0, 0
 	s.parser.Begin()
@@ -156,8 +155,7 @@ func (p *pool) put(s *scratch) {
 // largeHalf is the length above which a half-sent command keeps its read buffer.
 const largeHalf = 4 << 10
 
-// wholeWithin is how long a half-sent command may stay large: it is memory that
-// others could use, and no client takes so long.
+// wholeWithin is how long a client may take to finish a large command, which uses shared memory meanwhile.
 const wholeWithin = 60 * time.Second
 
 // half is a command of which more must come, while its connection waits. It takes
@@ -168,7 +166,7 @@ type half struct {
 	parser wire.Parser
 }
 
-// park puts what the window holds into h, and leaves the scratch as a new one is.
+// park moves the unparsed bytes and the parser's state into h, and resets the scratch.
 func (s *scratch) park(h *half) {
 	window := s.in[s.r:s.w]
 	h.own = len(window) > largeHalf
@@ -184,7 +182,7 @@ func (s *scratch) park(h *half) {
 	s.parser.Begin()
 }
 
-// resume brings the window back.
+// resume undoes park.
 func (s *scratch) resume(h *half) {
 	s.parser.CopyFrom(&h.parser)
 	h.parser.Shrink()
@@ -197,8 +195,8 @@ func (s *scratch) resume(h *half) {
 	h.in = nil
 }
 
-// park gives the scratch back while the connection waits for its client. False: what
-// is half sent is more than there is room for.
+// park returns the scratch to the pool while the connection waits for its client. It reports false if
+// the incomplete command exceeds the memory budget.
 func (c *conn) park() bool {
 	s := c.s
 	if s.r < s.w {

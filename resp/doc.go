@@ -5,7 +5,7 @@
 // One goroutine serves one connection. The commands of one read are parsed in place, their calls
 // form one batch (a [limiter.Chunk]), and all replies leave in one write, in order:
 //
-//	read ─▶ parser ─▶ client.exec ─▶ gathered calls ─▶ Limiter.Do ─▶ replies ─▶ write
+//	read ─▶ parser ─▶ client.exec ─▶ gathered calls ─▶ Service.Do ─▶ replies ─▶ write
 //	                       └────────▶ in place (PING, HELLO, COMMAND, …) ──┘
 //
 // The files follow that path:

@@ -23,10 +23,10 @@ type form struct {
 // The forms that the renderer handles itself.
 var (
 	literal   = &form{} // rendered already
-	unheard   = &form{} // not at all
+	unheard   = &form{} // no reply is sent, after CLIENT REPLY OFF or SKIP
 	typed     = &form{} // as the limiter.Reply says
 	published = &form{} // as typed, but a number is that of the receivers on this node
-	executed  = &form{} // as EXEC: the next end replies are those of the transaction
+	executed  = &form{} // EXEC's array; the next pending.end replies are its elements
 	deferred  = &form{} // by running the command scratch.deferred[end]
 )
 
@@ -92,8 +92,8 @@ func generic(name string) func(*client, [][]byte) error {
 	}
 }
 
-// begin returns where a reply is to be appended: behind the replies, or, while
-// calls before it are unanswered, beside them. The result goes to reply.
+// begin returns the buffer for a reply: the output, or literals while earlier calls are unanswered.
+// Append the reply, and pass the result to reply.
 func (c *client) begin() []byte {
 	if len(c.s.pending) == 0 {
 		return c.s.out
@@ -101,7 +101,7 @@ func (c *client) begin() []byte {
 	return c.s.literals
 }
 
-// reply takes over dst, which is what begin returned with a reply appended.
+// reply stores dst, which is begin's buffer with one reply appended.
 func (c *client) reply(dst []byte) {
 	at := &c.s.literals
 	if len(c.s.pending) == 0 {

@@ -42,9 +42,9 @@ type client struct {
 	db      atomic.Uint32           // namespace, 0 to 15
 	used    atomic.Int64            // when its last chunk was answered, ns since the start of the server
 	command atomic.Pointer[command] // the latest
-	who     atomic.Pointer[User]    // nil: has not said so
+	who     atomic.Pointer[User]    // nil: not logged in
 	tracks  atomic.Bool             // CLIENT TRACKING is on
-	queuing atomic.Int32            // in a transaction: 1 + its commands
+	queuing atomic.Int32            // 0 outside MULTI; otherwise 1 + the queued commands
 	mu      sync.Mutex
 	name    string // under mu, as the next two
 	libName string
@@ -81,8 +81,7 @@ type client struct {
 
 func (c *client) p() proto { return proto(c.proto.Load()) }
 
-// start makes a new client what it is before it says anything: the default user if
-// nobody needs a password, else nobody.
+// start sets up a new client, and logs it in as the default user if no password is required.
 func (c *client) start() {
 	if c.srv.svc.Users.Open() {
 		c.become(auth.Anyone)

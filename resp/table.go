@@ -134,7 +134,6 @@ func newTable(traced bool) *table {
 // complete sets what follows from the rest.
 func (cmd *command) complete() {
 	cmd.upper = strings.ToUpper(cmd.name)
-	cmd.since = cmp.Or(addedIn[cmd.name], cmd.since)
 	cmd.needs, cmd.noAuth = needsOf(cmd), cmd.has("no_auth")
 }
 
@@ -160,17 +159,23 @@ func (cmd *command) keys(args [][]byte) (keys [][]byte) {
 	return keys
 }
 
-// grouped sets the group, and that the command is one of Redis.
+// addedIn sets the first release that has a command, where that is later than the default of its group.
+func (cmd *command) addedIn(release string) *command {
+	cmd.since = release
+	return cmd
+}
+
+// grouped sets the group of Redis commands.
 func grouped(group string, list []*command) []*command {
 	for _, cmd := range list {
-		cmd.group, cmd.since = group, "0.1.0"
+		cmd.group, cmd.since = group, cmp.Or(cmd.since, "0.1.0")
 	}
 	return list
 }
 
 func limitGroup(list []*command) []*command {
 	for _, cmd := range list {
-		cmd.group, cmd.since = "limit", "0.2.0"
+		cmd.group, cmd.since = "limit", cmp.Or(cmd.since, "0.2.0")
 	}
 	return list
 }

@@ -1,7 +1,9 @@
 // Package request has one struct for each administrative command of the limiter, and for each
 // command that nodes send to the leader for themselves.
 //
-// Such a command travels as a list of arguments whose first is its name; see limiter/FORMAT.md.
+// Such a command travels as a list of arguments whose first is its name. Each struct's
+// layout method gives their order, which is released and may not change.
+//
 // The service encodes a struct to that list. It decodes the list again to authorize and audit the
 // command, and so does the leader to run it. Only this package knows the order of the arguments.
 //

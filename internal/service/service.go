@@ -52,8 +52,8 @@ type Service struct {
 	maxKey  int
 	maxHold time.Duration
 	async   bool
-	full    *limiter.Limiter // limiter, unless that is another implementation
-	silent  *pubsub.Broker   // stands in for that of full
+	full    *limiter.Limiter // limiter as its concrete type; nil for another implementation
+	silent  *pubsub.Broker   // the broker to use if full is nil
 	log     *slog.Logger
 
 	downloads atomic.Int32 // open backups

@@ -134,7 +134,11 @@ var commands = map[string]*CommandInfo{
 
 func init() {
 	for _, name := range request.Names() {
-		commands[name].Typed = true
+		row, ok := commands[name]
+		if !ok {
+			panic("call: the command " + name + " has no row in commands")
+		}
+		row.Typed = true
 	}
 	for _, cmd := range data.Commands {
 		commands[cmd.Name] = &CommandInfo{

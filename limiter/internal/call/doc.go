@@ -15,7 +15,8 @@
 //   - An [Owner] stands for the user whose IDs and holds a call uses.
 //   - A part is one limit of a call that charges several. An item is one set of attributes of a
 //     policy check.
-//   - The level of a call is the feature level that the cluster needs for it.
+//   - The level of a call is the feature level that the cluster needs for it. The code also calls a
+//     feature level an entry version.
 //   - A frame is a batch of calls, or of their answers, on its way between two nodes.
 //
 // The encodings of arguments and answers are also stored, in holds and under IDs, so no byte of

@@ -105,7 +105,7 @@ func init() {
 		},
 		Settle: {
 			name: "settle", since: fsm.VersionTxn, validate: validateSettle, count: countSettle,
-			// Calls that meet a hold go to the leader, so releasing one needs no fence.
+			// No node denies locally where it meets a hold, so only a success, which may reset limits, counts.
 			frees: func(c *Call) bool { return c.Body.Hold.Outcome == Success },
 			level: func(c *Call) uint8 { return fsm.VersionLedger * oneIf(c.Body.Hold.Action == Abandon) },
 			args:  settleArgs, answer: settleAnswer,

@@ -22,5 +22,7 @@
 //     that hold is forgotten without a commit.
 //   - To book a call is to post its units to the totals and to store its ID, together. That happens
 //     where it is admitted or committed. Units that find no room are counted as unrecorded.
+//   - A commit overruns if it charges more than was held. Package ledger uses the word for a charge
+//     that is forced past the allowance and the credits.
 //   - A check is overdrawn if its steps share a counter, and fit one by one but not together.
 package check

@@ -41,7 +41,7 @@ func (c *Counters) Reset() {
 	c.metHold = false
 }
 
-// Stack follows [state.Tx.Stack].
+// Stack takes over the state of the round below. Call it after [state.Tx.Stack].
 func (c *Counters) Stack(below *Counters) { c.holding = below.holding }
 
 // Same reports whether two limits share a counter.
@@ -52,7 +52,7 @@ func Among(limits []algo.Limit, l algo.Limit) bool {
 	return slices.ContainsFunc(limits, func(other algo.Limit) bool { return Same(other, l) })
 }
 
-// Recording returns a limit that records what is forced past l. A fixed limit of 0 alone would not.
+// Recording returns l, with a fixed limit of 0 raised to 1 so that forced charges are stored.
 func Recording(l *algo.Limit) algo.Limit {
 	counter := *l
 	if l.Algorithm == algo.Fixed {
@@ -61,7 +61,7 @@ func Recording(l *algo.Limit) algo.Limit {
 	return counter
 }
 
-// subkey returns that of a limit's record. A calendar record that an older release
+// subkey returns the subkey of a limit's record. A calendar record that an older release
 // stored under an irregular zone name stays in use until its window ends.
 func (c *Counters) subkey(k txn.Key, l *algo.Limit) []byte {
 	if !l.Dated() {
@@ -234,7 +234,7 @@ func (c *Counters) LogIsFull(k txn.Key, l *algo.Limit) bool {
 }
 
 // growth is the bytes that an effect adds to a state of size bytes. Only logs grow without
-// bound, so an existing counter of another algorithm counts on when memory is full.
+// bound, so an existing counter of another algorithm keeps working when memory is full.
 func growth(l *algo.Limit, e *algo.Effect, size int) int {
 	switch {
 	case size == 0:
@@ -247,8 +247,8 @@ func growth(l *algo.Limit, e *algo.Effect, size int) int {
 	return len(e.State) - e.Drop - e.Cut
 }
 
-// wholeState is the largest state, in bytes, that is written again as a whole while not
-// all members are known to read an effect that cuts it.
+// Below fsm.VersionCut, cutting the end of a log rewrites the whole record. wholeState is the largest
+// state, in bytes, for which that is allowed.
 const wholeState = 4096 * algo.LogEntry
 
 // store writes the effect of a decision on a state of size bytes.

@@ -9,8 +9,8 @@ import (
 	"limitd/limiter/internal/state"
 )
 
-// Expiry is not an event, so the units held on a limit cannot be a single counter. They are
-// a two-level tree ordered by expiry. The root, a record of the limit's key, holds the
+// Nothing is written when a hold expires, so the units held on a limit cannot be a single counter.
+// They are a two-level tree ordered by expiry. The root, a record of the limit's key, holds the
 // latest spans and the total of each page of earlier ones. Reading the live total, or
 // changing one hold, touches the root and about one page.
 
@@ -31,7 +31,8 @@ type heldTree struct {
 	page, root  []byte // buffers
 }
 
-// MayHold reports whether a namespace may have held units. It spares other users the lookup.
+// MayHold reports whether a namespace may have held units. It lets calls skip the lookup where no
+// holds are used.
 func (c *Counters) MayHold(ns uint8) bool {
 	return c.holding || c.tx.Table.Len(ns+record.HoldSpace) > 0
 }

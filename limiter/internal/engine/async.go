@@ -13,8 +13,8 @@ import (
 // qualify, and lets a round stay open above the one in flight. The bounds that need a clock
 // are in package limiter.
 
-// Asynchronous reports whether all the calls are expected to be. Only such calls may be decided
-// in a round above another. The round may still delay an answer; see [call.Meta.Timing].
+// Asynchronous reports whether all the calls ask for an early answer and can have one. Only such
+// calls may be decided in a round above another. The round may still delay an answer; see [call.Meta.Timing].
 func (e *Engine) Asynchronous(calls []call.Call) bool {
 	doc := e.compiler.Current()
 	for i := range calls {

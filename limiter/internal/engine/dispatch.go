@@ -18,7 +18,7 @@ func (r *Round) dispatch(c *call.Call) error {
 	case call.Take:
 		return r.taker.Take(c)
 	case call.TakeAll:
-		if c.Reserves() {
+		if c.Reserves() && !c.Peek {
 			return r.holds.Reserve(c)
 		}
 		return r.taker.TakeAll(c)

@@ -10,7 +10,7 @@
 //   - [Engine.AnswerLocally] gives the answers that need no write, such as most denials.
 //   - [Engine.Degrade] answers a check that the cluster could not decide.
 //
-// The packages that decide return errors, and only this one sets the status of a call from them.
+// The packages that decide return errors, and this one sets the status of a call from them.
 // dispatch.go shows which package has each operation and command.
 //
 // # Terms

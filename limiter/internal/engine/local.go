@@ -9,11 +9,11 @@ import (
 type View struct {
 	Now     int64 // a cluster time that is not ahead of the leader's
 	Leading bool
-	Current bool              // it leads, and its applied state reflects every answered call
+	Current bool              // it leads with the exclusive lease, and has applied every answered call
 	Backlog *regional.Backlog // for the checks that a non-voter admits; may be nil
 }
 
-// Reader is the memory for local answers. The zero value is ready for one goroutine at a time.
+// Reader holds the buffers that AnswerLocally reuses. The zero value is ready for one goroutine at a time.
 type Reader struct{ local *localDeciders }
 
 // localDeciders decide in a read-only transaction.
@@ -36,9 +36,11 @@ func (e *Engine) newLocalDeciders() *localDeciders {
 // AnswerLocally answers calls from the applied state, in order, until one needs a round. It returns
 // how many it has answered. The node must have a read lease.
 //
-// Any node can deny: an entry that it has not applied yet can only have used up more. (After a
-// refund, the caller waits until its node has applied that.) The leader answers reads too, and a
-// non-voter admits the checks of regional policies.
+// Any node can deny, because later charges only use up more. It can miss a refund or a reset through
+// another node, for as long as the read lease allows. After one through this node, package limiter
+// does not call AnswerLocally until that is applied here.
+//
+// The leader also answers reads if v.Current is set, and a non-voter admits the checks of regional policies.
 func (e *Engine) AnswerLocally(in *Reader, calls []call.Call, v View) int {
 	if in.local == nil || in.local.e != e {
 		in.local = e.newLocalDeciders()
@@ -80,7 +82,7 @@ func (d *localDeciders) answer(c *call.Call, v *View) bool {
 		return false // only a round knows for certain whether the ID was charged before
 	}
 	if c.Force || call.NamesHold(c) {
-		return false // the first always writes, and the second may repeat an earlier call
+		return false // a forced call always writes, and a call with a hold may be a repeat
 	}
 	if v.Leading && !v.Current && c.ReadOnly() {
 		return false // the read could miss a call that has been answered

@@ -10,7 +10,7 @@ import (
 
 // A round is full when it reaches one of these bounds, or [state.RoundWork].
 const (
-	roundCalls = 32768     // counting those inside transactions
+	roundMost  = 32768     // calls, counting those inside transactions
 	roundBytes = 256 << 10 // of effects
 )
 
@@ -36,7 +36,7 @@ func (e *Engine) NewRound() *Round {
 	return r
 }
 
-// Batch is what the calls of one connection carry from round to round, if one is not enough for them.
+// Batch is the state of one batch that lasts across rounds.
 type Batch struct {
 	table   *fsm.Table // for which their keys are hashed
 	replied int        // see Round.replied
@@ -148,7 +148,7 @@ func (r *Round) Full() bool { return r.filled(1) }
 // filled reports whether the round has used at least 1/n of one of its bounds. After an effect on
 // the whole table it is always full, because later calls would not see that effect.
 func (r *Round) filled(n int) bool {
-	return n*r.tx.Size() >= roundBytes || n*r.tx.TotalWork() >= state.RoundWork || n*r.calls >= roundCalls ||
+	return n*r.tx.Size() >= roundBytes || n*r.tx.TotalWork() >= state.RoundWork || n*r.calls >= roundMost ||
 		n*r.tx.Exposed() >= txn.MaxSize/2 || len(r.tx.Final) > 0
 }
 

@@ -5,6 +5,8 @@
 //
 //   - A step is one rule applied to one key. To resolve it is to find the limits in force, to peek
 //     is to decide it without a write, and to charge is to record its cost.
+//   - A budget is a counter that several rules share. A rule's rollout is the part of its keys for which
+//     it is enforced. Package ledger defines the terms of billing, such as total and trial.
 //   - A rule is optional for a key if it is not enforced there: a shadow or flag rule, or a key
 //     outside its rollout. It never denies, raises no events, and may not use reserved memory.
 //   - An override replaces a rule's limits for one key. The calendar limits that it removes go on

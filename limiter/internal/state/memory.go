@@ -37,7 +37,8 @@ const (
 	Unbounded
 )
 
-// NoRoom is the error, with its prefix, of a write that memory or the disks have no room for.
+// NoRoom is the OOM error of a write that memory or the disks have no room for. Its text goes to the
+// client as it is.
 type NoRoom string
 
 func (e NoRoom) Error() string { return string(e) }

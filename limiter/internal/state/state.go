@@ -11,6 +11,7 @@
 //   - A transaction is stacked on another if it sees that one's writes before they are applied.
 //   - A barrier is a call that changes more than records, such as a flush or administration.
 //     Nothing is stacked on its transaction.
+//   - The entry version is the cluster's feature level: the newest format that all members read.
 //   - Work is an estimate of processing time. It bounds a round without a clock.
 //   - A [Fallback] decides checks on one node's private table while the cluster cannot.
 package state
@@ -39,13 +40,13 @@ type Config struct {
 	Parse record.ParseLimit
 }
 
-// Tx is a transaction. It can be begun any number of times. The writes of the embedded Txn
-// ignore the bounds and the unreadable records.
+// Tx is a transaction. It can be begun any number of times. Writing through the embedded Txn
+// skips the checks of memory, disk and unreadable records.
 type Tx struct {
 	txn.Txn
 	Config   *Config
 	Table    *fsm.Table
-	Turn     fsm.Turn // the header of its entry; zero if it is read-only
+	Turn     fsm.Turn // the header of its entry; if it is read-only, only a regional admission sets Version
 	Now      int64    // cluster time
 	Offset   int64    // of the calendar
 	Fallback Fallback
@@ -60,7 +61,8 @@ type Tx struct {
 	Final   []fsm.Effect // effects on the whole table; they follow the writes, and end the round
 	Pending Pending
 
-	NewIDs, NewHolds PerOwner // which the table does not count yet
+	// The IDs and holds that the transaction has added. A rollback does not lower them.
+	NewIDs, NewHolds PerOwner
 
 	added      int64  // bytes of records, which the table does not count yet
 	tags       uint64 // handed out
@@ -229,7 +231,7 @@ type Unreadable struct{ error }
 
 func (u Unreadable) Unwrap() error { return u.error }
 
-// Decoded takes the error of a decoder, which may be nil.
+// Decoded notes a decoder's error, which fails the present call. It ignores nil.
 func (tx *Tx) Decoded(err error) {
 	if err != nil {
 		tx.unreadable = Unreadable{err}

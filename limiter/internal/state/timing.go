@@ -11,7 +11,7 @@ const (
 	OverAmount                // after the commit, because too much of a limit is uncommitted
 )
 
-// uncommittedShare is the part of a limit that may be uncommitted, unless it is a single charge.
+// At most 1/uncommittedShare of a limit may be uncommitted, or one charge if that is more.
 const uncommittedShare = 100
 
 // Synchronously makes the answer of the present call wait for the commit.

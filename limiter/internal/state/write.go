@@ -25,7 +25,8 @@ func (tx *Tx) Store(class Class, k txn.Key, subkey, value []byte, expiry int64) 
 	return tx.Put(k, subkey, value, expiry)
 }
 
-// StoreUnbounded is Store without the bounds. It is for a small record that exists, or that belongs to
+// StoreUnbounded is Store without the bounds, and unlike the class Unbounded it does not count the
+// bytes either. It is for a small record that exists, or that belongs to
 // one that does: refusing it would stop counting for a caller who is already known.
 func (tx *Tx) StoreUnbounded(k txn.Key, subkey, value []byte, expiry int64) error {
 	if tx.unreadable != nil {

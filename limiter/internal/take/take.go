@@ -5,6 +5,7 @@
 // # Terms
 //
 //   - To take is to charge a cost to a limit if the limit admits it. A negative cost is a refund.
+//   - A verdict is the answer: allowed or denied, with what is left and how long to wait.
 //   - To peek is to decide without charging.
 //   - A part is one limit of a call. All parts are charged, or none is.
 //   - A stored charge is what a call with an ID has paid, and its answer; see id.go.
@@ -29,7 +30,7 @@ type Taker struct {
 func New(tx *state.Tx, counters *counter.Counters) Taker { return Taker{tx: tx, counters: counters} }
 
 // Take decides a call on one limit, and sets its verdict. A denial is not an error: an error says
-// that the result could not be stored.
+// that the result could not be stored, or that the call's ID belongs to another call or to none.
 func (t *Taker) Take(c *call.Call) error {
 	c.At = t.tx.Now
 	c.N = 0
