@@ -32,7 +32,7 @@ func policyCommands() []*command {
 			summary: "Replaces the policy document and returns its version.",
 		}),
 		blocking(policyReview, &command{
-			name: "rl.policy|review", arity: -3, needs: reads, flags: "readonly",
+			name: "rl.policy|review", since: "0.4.0", arity: -3, needs: reads, flags: "readonly",
 			args: []argument{{name: "change", kind: "oneof", oneOf: []argument{
 				{name: "document", kind: "string"}, {name: "version", kind: "integer", token: "VERSION"},
 			}}},

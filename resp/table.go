@@ -114,7 +114,7 @@ func newTable(traced bool) *table {
 		t.byName[cmd.name] = cmd
 		cmd.complete()
 		for _, sub := range cmd.subs {
-			sub.group, sub.since = cmd.group, cmd.since
+			sub.group, sub.since = cmd.group, cmp.Or(sub.since, cmd.since)
 			sub.complete()
 		}
 		if cmd.subs != nil {
