@@ -81,7 +81,7 @@ func (d *Defect) parse(text string) error {
 	d.Package, d.Test, d.Flags = detector[0], detector[1], detector[2:]
 	if seeds := m.Header.Get("Seeds"); seeds != "" {
 		if _, err := fmt.Sscanf(seeds, "%d-%d", &d.FirstSeed, &d.LastSeed); err != nil || d.FirstSeed < 1 || d.LastSeed < d.FirstSeed {
-			return fmt.Errorf("the field Seeds is %q, want a range such as 1-20", seeds)
+			return fmt.Errorf("the field Seeds is %q, want a range such as 1-60", seeds)
 		}
 	}
 	if d.Failure, err = regexp.Compile(m.Header.Get("Failure")); err != nil {
