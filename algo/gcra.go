@@ -21,7 +21,7 @@ import (
 // the same as a time, but stands for a different number of units. If the limit
 // shrank, the debt may exceed tau; then nothing is left, and even a peek is
 // denied until it has run down to tau. That is the rule for CL.THROTTLE and leaky;
-// gcra and token carry units over instead (bucket.go).
+// the limit expressions "gcra" and "token" carry units over instead (bucket.go).
 //
 // Why nothing wraps. The constructor keeps tau <= 2^62, and a charge is tried
 // only with cost <= Burst, so T*cost <= tau. The sums are written as differences

@@ -61,7 +61,7 @@ func (l Limit) Check() error {
 // A cost above the capacity is no error here; it is denied with [Never].
 func (l Limit) CheckCost(cost int64) error {
 	if l.Algorithm != Throttle {
-		return nil // what is too much is denied for ever, or gives all back
+		return nil // other algorithms deny too large a charge, and too large a refund returns everything
 	}
 	units := uint64(cost)
 	if cost < 0 {
@@ -75,7 +75,7 @@ func (l Limit) CheckCost(cost int64) error {
 }
 
 // CeilSeconds turns a duration in ns into whole seconds, rounded up, so that
-// who waits as long has waited long enough, and a wait is never said to be 0.
+// a client that waits for the result does not retry too early.
 func CeilSeconds(ns int64) int64 {
 	s := ns / 1e9
 	if ns%1e9 > 0 {

@@ -82,7 +82,7 @@ func (n *Node) FoundingWait() time.Duration {
 // Forward sends payload to the leader's handler. The outcome is one of these:
 //
 //	Applied  the leader has answered, and its reply is returned
-//	Refused  it is certain that no leader received the payload
+//	Refused  the payload certainly had no effect: no leader received it, or the leader declined it
 //	Unknown  a leader may have received it
 func (n *Node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
 	reply, _, o := n.ForwardExcept("", payload, timeout)

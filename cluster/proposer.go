@@ -25,7 +25,7 @@ type proposer struct {
 
 	turn      chan struct{} // the proposal lock: holds one token while an entry is decided and in flight
 	turnTerm  uint64        // the Raft term in which the lock was taken
-	committed atomic.Int64  // boot clock of the newest entry that took effect here
+	committed atomic.Int64  // when an entry that this node proposed was last applied, by the boot clock
 }
 
 // errNotLeading says that this node cannot decide now.

@@ -192,7 +192,7 @@ func (l *Limiter) nextTasks(dst []*task) (_ []*task, resume int64) {
 	return tasks[:n], resume
 }
 
-// awaitTasks returns at resume, or when a task arrives.
+// awaitTasks waits until resume, or until a task arrives. It returns at once if the queue is empty.
 func (l *Limiter) awaitTasks(resume int64) {
 	if l.q.len() > 0 {
 		l.sleepUntil(resume)
@@ -211,8 +211,8 @@ func (l *Limiter) sleepUntil(until int64) {
 }
 
 // closeRound releases l.deciding, proposes the entry of rd, waits until that is applied, and answers the
-// round's tasks. Meanwhile asynchronous calls may be decided into next. If any were, closeRound keeps
-// the proposal lock and reports true.
+// round's tasks. Meanwhile asynchronous calls may be decided into next. If any were, the entry was
+// applied and this node still leads, closeRound keeps the proposal lock and reports true.
 func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 	l.open.Store(nil)
 	l.stats.rounds.Add(1)

@@ -56,7 +56,7 @@ type Config struct {
 	MaxRecordsPerKey int             // limits of one key; 1024; 0: no bound
 	MaxKey           int             // bytes of a key that a script uses; 0: no bound
 	NoScripts        bool            // refuse to run scripts
-	IDTTL            time.Duration   // for how long, in cluster time; 60 s
+	IDTTL            time.Duration   // how long an ID is remembered, in cluster time; 60 s
 	DiskLow          func() bool     // free disk is below the floor: charges are refused; may be nil
 	OwnDiskLow       func() bool     // the disk that is low is this node's; may be nil
 	Voters           func() int      // for on_error = "local"; nil: 1
@@ -107,7 +107,7 @@ type Limiter struct {
 
 	start time.Time
 	q     queue
-	fence atomic.Uint64 // local denials wait until this index is applied here
+	fence atomic.Uint64 // until this index is applied here, calls go to the leader instead of being denied locally
 	stats counters
 
 	deciding sync.Mutex // guards the open round and the following three
@@ -187,8 +187,8 @@ func (l *Limiter) Broker() *pubsub.Broker { return l.broker }
 // now is the limiter's own clock for deadlines, in ns since New. It is not cluster time.
 func (l *Limiter) now() int64 { return int64(time.Since(l.start)) }
 
-// Do answers all calls of a batch, in order. It returns within the request timeout, plus at most
-// deadlineStep.
+// Do answers all calls of a batch, in order. It returns within about the request timeout, unless it
+// has to wait for a policy document to compile.
 func (l *Limiter) Do(c *Chunk) {
 	began := l.now()
 	l.answer(c)

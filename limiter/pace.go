@@ -14,7 +14,7 @@ type pacer struct {
 	prev   int    // tasks in the last round
 	calls  int    // calls of the last round
 	last   int64  // ns the last proposed round took
-	idle   int    // rounds since that had nothing to write
+	idle   int    // rounds without an entry since the last proposed one
 	timer  *time.Timer
 }
 

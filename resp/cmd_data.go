@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/tidwall/redcon"
@@ -69,7 +70,7 @@ func scriptCommands() []*command {
 		}},
 	}
 	for _, cmd := range list {
-		cmd.group, cmd.since = "scripting", "0.2.0"
+		cmd.group, cmd.since = "scripting", cmp.Or(cmd.since, "0.2.0")
 	}
 	return list
 }

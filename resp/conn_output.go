@@ -32,7 +32,7 @@ type outbox struct {
 	writing bool  // there is a goroutine
 	err     error
 
-	try func(fd uintptr) bool // o.tryWrite, of now
+	try func(fd uintptr) bool // o.tryWrite, which writes the bytes in now
 	now []byte
 }
 

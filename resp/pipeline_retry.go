@@ -15,11 +15,12 @@ import (
 // The protocol does not mark the end of a pipeline. It is taken to continue for as long as
 // more input has arrived by the time a reply is made.
 
-// batch is what a connection knows about the pipeline that it is answering.
+// batch is what a connection knows about the pipeline that it is answering. Despite its name, it is
+// not the batch of calls, which is scratch.chunk. One pipeline can span several of those.
 type batch struct {
 	changed bool        // an answered call changed state or is in doubt
 	unread  int         // bytes that were read and not executed yet
-	more    bool        // a transaction is about to be gathered
+	more    bool        // a transaction, or a call with WAIT, is about to be gathered
 	filled  bool        // the last read filled its buffer
 	arrived func() bool // reports whether input waits in the socket; may be nil
 }

@@ -173,6 +173,7 @@ const maxLocalArgs = 1024
 
 // exec handles one command. If the command needs the limiter, exec only gathers its call into the
 // batch, and settle answers it later. Any other command runs at once.
+// Inside MULTI, most commands are only queued.
 func (c *client) exec(args [][]byte) {
 	c.skip, c.skipNext = c.skipNext, false
 	cmd := c.lookup(args)

@@ -46,7 +46,7 @@ type Call struct {
 	Status   Status       // OK, or why there is no answer
 	Detail   string       // a more specific text for Status; see ErrorText
 	Verdict  algo.Verdict // for a TakeAll, it has only Allowed and the longest RetryAfter
-	At       int64        // cluster time of the decision, in ns
+	At       int64        // cluster time of the decision, in ns; a forwarded CL.THROTTLE does not get it
 	Origin   *Origin      // if Traced
 	Repeated bool         // the answer is that of an earlier call with this ID
 	N        int64        // the numeric answer; see Op. TakeAll: the part with the longest wait, or -1

@@ -131,8 +131,8 @@ type Charge struct {
 	Class state.Class
 }
 
-// Charge decides a cost on a limit and its holds, stores the result and sets v. left is what
-// remains when holds are not counted.
+// Charge decides a cost on a limit and its holds, stores the result and sets v. If the cost is
+// admitted, left is what remains when holds are not counted.
 func (c *Counters) Charge(k txn.Key, l *algo.Limit, q Charge, v *algo.Verdict) (_ algo.Receipt, left int64, _ error) {
 	held := c.Held(k, l.HeldIdent()).Units
 	if held > 0 && q.Cost > 0 && !q.Force {

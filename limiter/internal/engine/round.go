@@ -38,7 +38,7 @@ func (e *Engine) NewRound() *Round {
 
 // Batch is the state of one batch that lasts across rounds.
 type Batch struct {
-	table   *fsm.Table // for which their keys are hashed
+	table   *fsm.Table // the table for which Prepare hashed the calls' keys
 	replied int        // see Round.replied
 }
 

@@ -30,7 +30,8 @@ type Taker struct {
 func New(tx *state.Tx, counters *counter.Counters) Taker { return Taker{tx: tx, counters: counters} }
 
 // Take decides a call on one limit, and sets its verdict. A denial is not an error: an error says
-// that the result could not be stored, or that the call's ID belongs to another call or to none.
+// that the result could not be stored, that the call's ID belongs to another call, or that a refund
+// names an unknown ID.
 func (t *Taker) Take(c *call.Call) error {
 	c.At = t.tx.Now
 	c.N = 0
