@@ -116,12 +116,18 @@ func SetError(c *Call, err error) {
 		c.Detail = ""
 		return
 	}
-	c.Status, c.Detail = statusOf(err)
+	c.Status, c.Detail = describe(err)
 }
 
-// statusOf returns the status and the detail for an error. An error that it does not know is
+// StatusOf returns the status for an error that is not nil.
+func StatusOf(err error) Status {
+	status, _ := describe(err)
+	return status
+}
+
+// describe returns the status and the detail for an error. An error that it does not know is
 // about the call's arguments.
-func statusOf(err error) (Status, string) {
+func describe(err error) (Status, string) {
 	switch err := err.(type) {
 	case Status:
 		return err, ""

@@ -139,7 +139,7 @@ func (hs *Holds) forgetHold(n holdName, ns uint8, id []byte, digest [16]byte) (l
 	if h == nil || h.ns != record.PolicySpace || h.Digest != digest || !bytes.Equal(h.ID, id) {
 		return false, nil
 	}
-	live, err = hs.cancel(h)
+	live, err = hs.cancelForCommand(h)
 	if err != nil {
 		return false, err
 	}

@@ -2,6 +2,7 @@ package check
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"limitd/internal/auth"
@@ -82,6 +83,15 @@ func (hs *Holds) cancel(h *storedHold) (live bool, _ error) {
 	return live, hs.markSettled(h)
 }
 
+// cancelForCommand is cancel as a step of a command, whose error is only the general one of its status.
+func (hs *Holds) cancelForCommand(h *storedHold) (bool, error) {
+	live, err := hs.cancel(h)
+	if err = cmp.Or(err, hs.tx.Err()); err != nil {
+		return false, call.StatusOf(err)
+	}
+	return live, nil
+}
+
 // release frees the units that a live hold has set aside.
 func (hs *Holds) release(h *storedHold) error {
 	return hs.eachHeld(h, func(k txn.Key, l *record.HeldLimit) error { return hs.counters.Release(k, l, h.Until) })
@@ -152,7 +162,7 @@ func (hs *Holds) CancelOnKey(owner call.Owner, name []byte, db, ns uint8, key []
 	if _, named := h.UnitsOn(key); !named {
 		return false, nil
 	}
-	return hs.cancel(h)
+	return hs.cancelForCommand(h)
 }
 
 // AbandonCall returns the call that cancels the hold which a check may yet create.
@@ -173,7 +183,7 @@ func (hs *Holds) Abandon(owner call.Owner, q *request.AbandonHold) (err error) {
 		return hs.markSettled(&storedHold{holdName: name, ns: record.PolicySpace})
 	}
 	if bytes.Equal(h.Digest[:], q.Digest) {
-		_, err = hs.cancel(h)
+		_, err = hs.cancelForCommand(h)
 	}
 	return err
 }
