@@ -1,4 +1,4 @@
-// Differential checks that a refactoring changes no behaviour:
+// Command differential checks that a refactoring changes no behaviour:
 //
 //	go run ./jepsen/differential -against main
 //

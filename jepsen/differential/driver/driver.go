@@ -214,7 +214,8 @@ func (p *player) play(line string) {
 			each = strings.NewReplacer("{i}", strconv.Itoa(i), "{iiii}", fmt.Sprintf("%04d", i), "{ip}", fmt.Sprintf("100.%d.%d.1", 64+i/256, i%256)).Replace(line)
 		}
 		for step := range strings.SplitSeq(each, " ; ") {
-			if step = strings.TrimSpace(step); step != "" {
+			step = strings.TrimSpace(step)
+			if step != "" {
 				p.step(step)
 			}
 		}
