@@ -56,9 +56,9 @@ func TestTutorialKeepsACount(t *testing.T) {
 		}
 	}
 	toolOutput(t, dir, "sh", "-c", strings.Replace(indented(4), "PID", strconv.Itoa(printedPIDs(t, local.out.String())[leader]), 1))
-	// A call that meets the leader in its last moment is rightly in doubt; a person's next call comes later.
+	// On a busy machine, an election can outlast the time for which a call waits.
 	eventually(t, 20*time.Second, "a new leader", func() bool {
-		return n4.contact(fmt.Sprint("n", leader+1)) >= 100*time.Millisecond && n4.Do(t.Context(), "RL.TAKE", "probe", "1000/s").Err() == nil
+		return n4.info()["raft_leader_id"] != fmt.Sprint("n", leader+1) && n4.Do(t.Context(), "RL.TAKE", "probe", "1000/s").Err() == nil
 	})
 	ask(after)
 
