@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"limitd/algo"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // yes answers every call at once, so that what is measured is the wire.

@@ -11,8 +11,8 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/service/admin"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 func clusterCommands() []*command {

@@ -10,8 +10,8 @@ import (
 	"limitd/internal/policy"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 var (

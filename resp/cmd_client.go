@@ -11,7 +11,7 @@ import (
 
 	"limitd/internal/service"
 	"limitd/internal/syntax"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // clientCommands are CLIENT and its subcommands.

@@ -7,7 +7,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/base/glob"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // commandAll is COMMAND: one entry per command.

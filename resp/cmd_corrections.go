@@ -8,8 +8,8 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // The commands that take back a wrong charge, and erase a caller.

@@ -8,8 +8,8 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/store/data"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // The leader parses and runs data commands and scripts; this front end only passes them on.

@@ -6,7 +6,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/syntax"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // diagnosticCommands are those that people and tools look at a server with.

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 func drainCommands() []*command {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // maxConfirm is the longest that WAIT and WAITAOF block, also if their timeout is 0.

@@ -6,8 +6,8 @@ import (
 
 	"limitd/internal/policy"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 func holdCommands() []*command {

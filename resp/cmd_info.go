@@ -12,8 +12,8 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/service/metrics"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // section is a part of INFO.
@@ -110,7 +110,7 @@ func infoMemory(s *Server, w *infoWriter) {
 	w.field("used_memory_peak", m.Peak)
 	w.field("used_memory_peak_human", human(m.Peak))
 	w.field("go_heap_allocs", m.Allocs)
-	w.field("mem_clients_normal", s.buffers.used.Load())
+	w.field("mem_clients_normal", s.buffers.Used())
 	w.field("maxmemory", s.cfg.MaxMemory)
 	w.field("maxmemory_human", human(s.cfg.MaxMemory))
 	w.field("maxmemory_policy", "noeviction")

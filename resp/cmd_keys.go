@@ -6,8 +6,8 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/store/data"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 var (

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 func leaseCommands() []*command {

@@ -16,8 +16,8 @@ import (
 	"limitd/internal/policy"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // The commands for bans, credits, usage, holds and events. Each is some leading words, then

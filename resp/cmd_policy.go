@@ -12,7 +12,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/service"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 var (

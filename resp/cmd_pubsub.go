@@ -72,7 +72,7 @@ func (c *client) confirmation(dst []byte, verb string, kind int, name []byte) []
 // per name. Names beyond the bounds are refused all together.
 func subscribe(kind int) func(*client, []byte, [][]byte) []byte {
 	return func(c *client, dst []byte, args [][]byte) []byte {
-		c.subs.mem.of = &c.srv.subscribed
+		c.subs.mem.Of = &c.srv.subscribed
 		if text := c.subs.reserve(kind, args[1:]); text != "" {
 			return redcon.AppendError(dst, text)
 		}

@@ -6,8 +6,8 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/base/glob"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 func serverCommands() []*command {

@@ -6,8 +6,8 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 func sessionCommands() []*command {

@@ -12,8 +12,8 @@ import (
 	"limitd/algo"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 var (

@@ -5,8 +5,8 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // throttleUsage is redis-cell's usage line.

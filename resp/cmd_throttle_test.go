@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 func TestThrottleReply(t *testing.T) {

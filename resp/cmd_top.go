@@ -8,8 +8,8 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // top is RL.TOP [policy] [COUNT n].

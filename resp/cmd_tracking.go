@@ -7,7 +7,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/syntax"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // What a key holds changes with the clock, so nothing that is read here can be cached

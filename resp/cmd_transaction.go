@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/base/buffers"
 	"limitd/limiter"
 )
 
@@ -36,7 +37,7 @@ type transaction struct {
 	running bool // EXEC is gathering its commands
 	queue   []queued
 	bytes   int
-	mem     share // of resp.max_buffers
+	mem     buffers.Share // of resp.max_buffers
 }
 
 type queued struct {
@@ -61,7 +62,7 @@ func multi(c *client, dst []byte, _ [][]byte) []byte {
 	if c.tx.open {
 		return redcon.AppendError(dst, "ERR MULTI calls can not be nested")
 	}
-	c.tx = transaction{open: true, mem: share{of: &c.srv.buffers}}
+	c.tx = transaction{open: true, mem: buffers.Share{Of: &c.srv.buffers}}
 	for _, k := range c.watching.keys {
 		c.tx.bytes += len(k.key)
 	}
@@ -78,7 +79,7 @@ func discard(c *client, dst []byte, _ [][]byte) []byte {
 }
 
 func (c *client) endTransaction() {
-	c.tx.mem.hold(0)
+	c.tx.mem.Hold(0)
 	c.tx, c.watching = transaction{}, watching{}
 	c.queuing.Store(0)
 }
@@ -101,7 +102,7 @@ func (c *client) enqueue(cmd *command, args [][]byte) {
 	case tx.bytes+size > most:
 		c.reject(cmd, fmt.Sprintf("ERR a transaction holds at most %d bytes (resp.max_request_bytes)", most))
 		return
-	case !tx.mem.hold(tx.mem.held + size + 24*len(args) + 48):
+	case !tx.mem.Hold(tx.mem.Held() + size + 24*len(args) + 48):
 		c.reject(cmd, "OOM queued commands and buffers of all connections have reached resp.max_buffers")
 		return
 	default:

@@ -54,7 +54,7 @@ func TestTransactionBounds(t *testing.T) {
 	} {
 		s := newSession(t, tc.cfg)
 		out, _ := s.feed(script("MULTI;" + tc.queue + "EXEC"))
-		if !strings.Contains(out, tc.want) || !strings.Contains(out, "-EXECABORT") || len(s.limiter.chunks()) > 0 || s.srv.buffers.used.Load() != 0 {
+		if !strings.Contains(out, tc.want) || !strings.Contains(out, "-EXECABORT") || len(s.limiter.chunks()) > 0 || s.srv.buffers.Used() != 0 {
 			t.Errorf("want %s, got ...%q", tc.want, out[max(0, len(out)-200):])
 		}
 	}
@@ -63,7 +63,7 @@ func TestTransactionBounds(t *testing.T) {
 	c.Write(script("MULTI;DEL k"))
 	expect(t, c, "+OK\r\n+QUEUED\r\n")
 	c.Close()
-	eventually(t, "a closed connection releases its queue", func() bool { return srv.buffers.used.Load() == 0 })
+	eventually(t, "a closed connection releases its queue", func() bool { return srv.buffers.Used() == 0 })
 }
 
 func TestResendPrefixOnlyIfNothingWasCharged(t *testing.T) {

@@ -11,7 +11,8 @@ import (
 	"syscall"
 	"time"
 
-	"limitd/resp/internal/wire"
+	"limitd/internal/base/buffers"
+	"limitd/internal/wire"
 
 	"github.com/tidwall/redcon"
 )
@@ -26,14 +27,14 @@ type conn struct {
 	client
 	nc  net.Conn
 	rc  syscall.RawConn // nil: not a socket
-	ob  outbox
+	ob  buffers.Outbox
 	tls *tlsLayer // nil: plaintext
 
-	early []byte    // input that was read during a WAIT
-	half  half      // an incomplete command, kept while the scratch is in the pool
-	in    share     // this connection's part of the memory budget for incomplete commands
-	whole time.Time // the deadline for the rest of a large incomplete command
-	timed bool      // there is a deadline
+	early []byte        // input that was read during a WAIT
+	half  half          // an incomplete command, kept while the scratch is in the pool
+	in    buffers.Share // this connection's part of the memory budget for incomplete commands
+	whole time.Time     // the deadline for the rest of a large incomplete command
+	timed bool          // there is a deadline
 
 	try     func(fd uintptr) bool // c.tryRead
 	n       int                   // what it read
@@ -63,8 +64,8 @@ func newConn(s *Server, nc net.Conn) *conn {
 		c.rc, _ = sc.SyscallConn()
 	}
 	c.client.start()
-	c.in.of, c.ob.held.of = &s.buffers, &s.buffers
-	c.ob.init(nc, c.rc, s.cfg.WriteTimeout, s.cfg.OutputBuffer)
+	c.in.Of = &s.buffers
+	c.ob.Init(nc, &s.buffers, s.cfg.WriteTimeout, s.cfg.OutputBuffer)
 	c.try, c.batch.arrived, c.watch = c.tryRead, c.inputArrived, c.watchClose
 	if s.cfg.TLS != nil {
 		c.useTLS(s.cfg.TLS)
@@ -76,7 +77,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 func (c *conn) serve() {
 	defer c.srv.remove(c)
 	err := c.run()
-	c.in.hold(0)
+	c.in.Hold(0)
 	c.endSubscriptions()
 	c.inbox.resume()
 	c.endTransaction()
@@ -92,7 +93,7 @@ func (c *conn) serve() {
 	case err == errQuit, err == errDraining, err == errGuessing, err == errHandshake, errors.As(err, new(wire.ProtocolError)), errors.As(err, new(panicError)):
 		c.finishOutput()
 		linger(c.nc)
-	case err == errBuffers:
+	case err == buffers.ErrFull:
 		c.srv.svc.Refusals.Note(err.Error(), c.addr)
 		c.out.Write(redcon.AppendError(nil, "ERR "+err.Error()))
 		linger(c.nc)
@@ -168,7 +169,7 @@ func (c *conn) read() error {
 	} else if room := c.room(); room != nil {
 		c.n, c.readErr = c.nc.Read(room)
 	} else {
-		c.readErr = errBuffers
+		c.readErr = buffers.ErrFull
 	}
 	if c.n > 0 {
 		if c.srv.draining.Load() {
@@ -189,7 +190,7 @@ func (c *conn) read() error {
 func (c *conn) tryRead(fd uintptr) bool {
 	room := c.room()
 	if room == nil {
-		c.readErr = errBuffers
+		c.readErr = buffers.ErrFull
 		return true
 	}
 	for {
@@ -199,7 +200,7 @@ func (c *conn) tryRead(fd uintptr) bool {
 			continue
 		case err == syscall.EAGAIN:
 			if !c.park() {
-				c.readErr = errBuffers
+				c.readErr = buffers.ErrFull
 				return true
 			}
 			return false

@@ -4,8 +4,9 @@ import (
 	"sync"
 	"time"
 
+	"limitd/internal/base/buffers"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // readSize is what one read takes at most: a few hundred commands of a pipeline.
@@ -71,7 +72,7 @@ func (s *scratch) keys(keys [][]byte) [][]byte {
 // room returns the free part of the read buffer, after moving the unparsed bytes to its front.
 // If one command fills the buffer, room grows it up to max bytes. It returns nil if the memory
 // budget mem does not allow that.
-func (s *scratch) room(max int, mem *share) []byte {
+func (s *scratch) room(max int, mem *buffers.Share) []byte {
 	if s.r > 0 {
 		left := s.in[s.r:s.w]
 		if len(s.in) > readSize && len(left) < readSize {
@@ -85,7 +86,7 @@ func (s *scratch) room(max int, mem *share) []byte {
 	}
 	if s.w == len(s.in) {
 		size := min(2*len(s.in), max)
-		if !mem.hold(s.parser.Memory(size)) {
+		if !mem.Hold(s.parser.Memory(size)) {
 			return nil
 		}
 		in := make([]byte, size)
@@ -95,7 +96,7 @@ func (s *scratch) room(max int, mem *share) []byte {
 		}
 		s.in = in
 	} else if len(s.in) == readSize {
-		mem.hold(0)
+		mem.Hold(0)
 	}
 	return s.in[s.w:]
 }
@@ -204,7 +205,7 @@ func (c *conn) park() bool {
 	}
 	c.srv.pool.put(s)
 	c.s = nil
-	return c.in.hold(c.half.parser.Memory(cap(c.half.in)))
+	return c.in.Hold(c.half.parser.Memory(cap(c.half.in)))
 }
 
 // setDeadline sets until when the next bytes must come.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/base/buffers"
 )
 
 // Half-sent commands of any length cost what was sent of them, and are answered when
@@ -21,14 +23,14 @@ func TestHalfSentCommands(t *testing.T) {
 			c := dial(t, addr)
 			c.Write(b[:at])
 			expect(t, c, "+PONG\r\n")
-			eventually(t, "it waits for more", func() bool { return s.buffers.used.Load() == 0 == (at <= 14) })
-			held := s.buffers.used.Load()
+			eventually(t, "it waits for more", func() bool { return s.buffers.Used() == 0 == (at <= 14) })
+			held := s.buffers.Used()
 			if most := int64(max(readSize, 2*at) + 128); held > most {
 				t.Errorf("%d bytes of a command of %d cost %d", at, len(b), held)
 			}
 			c.Write(b[at:])
 			expect(t, c, fmt.Sprintf("$%d\r\n%s\r\n", size, msg))
-			eventually(t, "nothing is held", func() bool { return s.buffers.used.Load() == 0 })
+			eventually(t, "nothing is held", func() bool { return s.buffers.Used() == 0 })
 			c.Close()
 		}
 	}
@@ -56,15 +58,15 @@ func TestBuffersOfAllConnectionsAreBounded(t *testing.T) {
 	b := commandBytes("ECHO", strings.Repeat("x", 60<<10))
 	first := dial(t, addr)
 	first.Write(b[:40<<10])
-	eventually(t, "it waits", func() bool { return s.buffers.used.Load() > 40<<10 })
+	eventually(t, "it waits", func() bool { return s.buffers.Used() > 40<<10 })
 	second := dial(t, addr)
 	second.Write(b[:40<<10])
-	expectClosed(t, second, "-ERR "+errBuffers.Error()+"\r\n")
+	expectClosed(t, second, "-ERR "+buffers.ErrFull.Error()+"\r\n")
 	works.Write(take("a"))
 	expect(t, works, allowed)
 	first.Write(b[40<<10:])
 	expect(t, first, string(bytes.Replace(b, []byte("*2\r\n$4\r\nECHO\r\n"), nil, 1)))
-	eventually(t, "nothing is held", func() bool { return s.buffers.used.Load() == 0 })
+	eventually(t, "nothing is held", func() bool { return s.buffers.Used() == 0 })
 }
 
 // Replies that nobody reads count as well.
@@ -78,7 +80,7 @@ func TestUnreadRepliesAreBounded(t *testing.T) {
 		t.Error("took everything")
 	}
 	eventually(t, "it is closed", func() bool { return s.connected() == 0 })
-	eventually(t, "nothing is held", func() bool { return s.buffers.used.Load() == 0 })
+	eventually(t, "nothing is held", func() bool { return s.buffers.Used() == 0 })
 }
 
 // A large command has a time to be whole; a small one, and one after another, have not.

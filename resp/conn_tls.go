@@ -8,6 +8,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"limitd/internal/base/buffers"
 )
 
 // TLS sits between a session and its socket, instead of wrapping the listener. The socket
@@ -22,7 +24,7 @@ var errHandshake = errors.New("TLS handshake failed")
 type tlsLayer struct {
 	net.Conn
 	rc      syscall.RawConn
-	out     *outbox
+	out     *buffers.Outbox
 	session *tls.Conn
 	records recordCursor
 
@@ -85,14 +87,14 @@ func (c *conn) readTLS() (int, error) {
 		}
 	}
 	if c.s != nil && !c.park() {
-		return 0, errBuffers
+		return 0, buffers.ErrFull
 	}
 	if n, err := t.session.Read(t.first[:]); n == 0 {
 		return 0, err
 	}
 	room := c.room()
 	if len(room) == 0 {
-		return 0, errBuffers
+		return 0, buffers.ErrFull
 	}
 	room[0] = t.first[0]
 	return 1 + t.fill(room[1:]), nil
@@ -119,7 +121,7 @@ func (c *conn) finishOutput() {
 	if c.tls != nil {
 		c.tls.session.CloseWrite()
 	}
-	c.ob.wait()
+	c.ob.Wait()
 }
 
 // recordCursor follows the boundaries of TLS records, because crypto/tls does not say

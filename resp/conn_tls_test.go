@@ -57,7 +57,7 @@ func TestTLSPipelines(t *testing.T) {
 			t.Errorf("size %d: %d bytes, %v; want %d", size, len(got), err, len(want))
 		}
 	}
-	eventually(t, "buffers are returned", func() bool { return s.connected() == 0 && s.buffers.used.Load() == 0 })
+	eventually(t, "buffers are returned", func() bool { return s.connected() == 0 && s.buffers.Used() == 0 })
 }
 
 // The rest of a pipeline may be in the socket, or in a whole or partial record inside crypto/tls.

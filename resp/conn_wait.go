@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"limitd/internal/base/buffers"
 	"limitd/internal/syntax"
 )
 
@@ -72,7 +73,7 @@ func (c *conn) readEarly() (int, error) {
 		c.early = nil
 	}
 	if n == 0 {
-		return 0, errBuffers
+		return 0, buffers.ErrFull
 	}
 	return n, nil
 }

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"limitd/resp/internal/wiretest"
+	"limitd/internal/testutil/wiretest"
 )
 
 // password is that of the default user of both, where they want one.

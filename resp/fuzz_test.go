@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"limitd/internal/service"
-	"limitd/resp/internal/wire"
-	"limitd/resp/internal/wiretest"
+	"limitd/internal/testutil/wiretest"
+	"limitd/internal/wire"
 )
 
 // What anybody may send: any bytes, in any pieces. The replies do not depend on the
@@ -295,7 +295,7 @@ func FuzzConnection(f *testing.F) {
 			t.Fatalf("%q (%d): the connection is not gone", input, how)
 		}
 		eventually(t, "nothing is left behind", func() bool {
-			return s.buffers.used.Load() == 0 && s.connected() == 0 && len(s.turns) == 0
+			return s.buffers.Used() == 0 && s.connected() == 0 && len(s.turns) == 0
 		})
 	})
 }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"limitd/resp/internal/wiretest"
+	"limitd/internal/testutil/wiretest"
 )
 
 // The cases of the differential test: written ones, and ones that are drawn from a

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 var update = flag.Bool("update", false, "write the replies into the golden files")

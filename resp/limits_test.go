@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/internal/base/buffers"
 	"limitd/internal/store/data"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
@@ -98,7 +99,7 @@ func TestSubscriptionsAreBounded(t *testing.T) {
 	}
 	s.do("UNSUBSCRIBE")
 	other.do("RESET")
-	if used := s.srv.subscribed.used.Load(); used != 0 {
+	if used := s.srv.subscribed.Used(); used != 0 {
 		t.Errorf("%d bytes are still held", used)
 	}
 }
@@ -108,8 +109,8 @@ func TestArgumentsCountTowardsTheBuffers(t *testing.T) {
 	srv, addr := listen(t, Config{MaxBuffers: 2 << 20}, newFakeLimiter())
 	c := dial(t, addr)
 	go c.Write(commandBytes(with("DEL", make([]string, 50_000)...)...))
-	expect(t, c, "-ERR "+errBuffers.Error())
-	eventually(t, "the memory is released", func() bool { return srv.buffers.used.Load() == 0 })
+	expect(t, c, "-ERR "+buffers.ErrFull.Error())
+	eventually(t, "the memory is released", func() bool { return srv.buffers.Used() == 0 })
 }
 
 // Refusals are recognised by their text, so each is provoked for real, on a follower.

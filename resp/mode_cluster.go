@@ -10,7 +10,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/syntax"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 const slots = 16384

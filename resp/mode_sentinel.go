@@ -12,7 +12,7 @@ import (
 	"limitd/internal/base/glob"
 	"limitd/internal/base/pubsub"
 	"limitd/internal/syntax"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // sentinelShares are the other commands of a Sentinel listener. SENTINEL needs a port of its

@@ -6,8 +6,8 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/store/data"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // Replies leave in the order of the commands. To gather a call is to add it to the batch that settle

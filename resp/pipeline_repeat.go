@@ -4,8 +4,8 @@ import (
 	"bytes"
 
 	"limitd/algo"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // repeat remembers the bytes and the meaning of the latest command that was for one key and one

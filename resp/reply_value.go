@@ -7,7 +7,7 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // appendValue renders what the HTTP API returns as JSON: a struct as a map with the same names, a

@@ -10,7 +10,8 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/resp/internal/wire"
+	"limitd/internal/base/buffers"
+	"limitd/internal/wire"
 )
 
 // Request holds commands that another front end has received. They run in database 0, in
@@ -30,7 +31,7 @@ func (s *Server) MaxRequestBytes() int { return s.cfg.MaxRequestBytes }
 
 // Buffer returns a function that sets how much of resp.max_buffers its caller holds, and reports
 // whether there is that much. The caller must end with 0.
-func (s *Server) Buffer() (hold func(bytes int) bool) { return (&share{of: &s.buffers}).hold }
+func (s *Server) Buffer() (hold func(bytes int) bool) { return (&buffers.Share{Of: &s.buffers}).Hold }
 
 // Refused logs the error of a request that has failed as a whole, if a limit is the cause.
 func (s *Server) Refused(text, client string) { s.svc.Refusals.Note(text, client) }
@@ -48,8 +49,8 @@ func (s *Server) Execute(req Request, deliver func(replies []byte)) error {
 	if len(req.Commands) > s.cfg.MaxPipeline {
 		return fmt.Errorf("ERR a request holds at most %d commands (resp.max_pipeline)", s.cfg.MaxPipeline)
 	}
-	out := &replyBuffer{limit: s.cfg.OutputBuffer, mem: share{of: &s.buffers}}
-	defer out.mem.hold(0)
+	out := &replyBuffer{limit: s.cfg.OutputBuffer, mem: buffers.Share{Of: &s.buffers}}
+	defer out.mem.Hold(0)
 	c := &client{srv: s, out: out, s: s.pool.get(), addr: req.Addr, since: time.Now(), watch: req.Watch}
 	if a, err := netip.ParseAddrPort(req.Addr); err == nil {
 		c.ip = a.Addr().Unmap()
@@ -174,12 +175,12 @@ var errReplies = errors.New("INDOUBT the replies exceed resp.output_buffer or re
 type replyBuffer struct {
 	replies []byte
 	limit   int
-	mem     share
+	mem     buffers.Share
 }
 
 func (b *replyBuffer) Write(p []byte) (int, error) {
 	// A small reply is never refused, as on a connection whose client reads it.
-	if size := len(b.replies) + len(p); size > b.limit || size > flushSize && !b.mem.hold(size) {
+	if size := len(b.replies) + len(p); size > b.limit || size > flushSize && !b.mem.Hold(size) {
 		return 0, errReplies
 	}
 	b.replies = append(b.replies, p...)

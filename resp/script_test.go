@@ -18,8 +18,8 @@ import (
 	"limitd/internal/base/glob"
 	"limitd/internal/service"
 	"limitd/internal/testutil/testnode"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 // A script in testdata/scripts runs against the real limiter, once through the leader and

@@ -17,8 +17,9 @@ import (
 
 	"github.com/tidwall/redcon"
 
+	"limitd/internal/base/buffers"
 	"limitd/internal/service"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // keepAlive finds peers that are gone without a word within two minutes.
@@ -32,9 +33,9 @@ type Server struct {
 
 	table      *table
 	pool       pool
-	buffers    budget
-	subscribed budget        // the memory of subscriptions, apart, so that they cannot starve commands
-	turns      chan struct{} // taken by those whose chunk is much work
+	buffers    buffers.Budget
+	subscribed buffers.Budget // the memory of subscriptions, apart, so that they cannot starve commands
+	turns      chan struct{}  // taken by those whose chunk is much work
 	started    time.Time
 	runID      string
 
@@ -79,8 +80,8 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 		handshakeTimeout: handshakeTimeout,
 		lastCall:         lastCall,
 		wholeWithin:      wholeWithin,
-		buffers:          budget{max: cfg.MaxBuffers},
-		subscribed:       budget{max: cfg.MaxBuffers / 2},
+		buffers:          buffers.Budget{Max: cfg.MaxBuffers},
+		subscribed:       buffers.Budget{Max: cfg.MaxBuffers / 2},
 		turns:            make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		runID:            hex.EncodeToString(id[:]),
 		listeners:        map[net.Listener]Mode{},

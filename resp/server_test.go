@@ -12,8 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"limitd/internal/base/buffers"
+	"limitd/internal/wire"
 	"limitd/proc"
-	"limitd/resp/internal/wire"
 )
 
 func TestServesManyClients(t *testing.T) {
@@ -147,17 +148,17 @@ func TestLargeCommands(t *testing.T) {
 // The read buffer of a large command is not kept.
 func TestLargeBuffersAreGivenBack(t *testing.T) {
 	s := newScratch(wire.Bounds{Args: 1024, ArgBytes: 1 << 20, RequestBytes: 1 << 20})
-	mem := &share{of: &budget{max: 1 << 20}}
+	mem := &buffers.Share{Of: &buffers.Budget{Max: 1 << 20}}
 	s.w = copy(s.room(1<<20, mem), "x")
 	for s.w < 300<<10 {
 		s.w += len(s.room(1<<20, mem))
 	}
-	if len(s.in) != 512<<10 || mem.held != 512<<10 {
-		t.Fatalf("grown to %d, and %d are held", len(s.in), mem.held)
+	if len(s.in) != 512<<10 || mem.Held() != 512<<10 {
+		t.Fatalf("grown to %d, and %d are held", len(s.in), mem.Held())
 	}
 	s.r = s.w - 100
-	if s.room(1<<20, mem); len(s.in) != readSize || s.w != 100 || s.r != 0 || mem.held != 0 {
-		t.Errorf("buffer of %d, window %d:%d, and %d are held", len(s.in), s.r, s.w, mem.held)
+	if s.room(1<<20, mem); len(s.in) != readSize || s.w != 100 || s.r != 0 || mem.Held() != 0 {
+		t.Errorf("buffer of %d, window %d:%d, and %d are held", len(s.in), s.r, s.w, mem.Held())
 	}
 }
 

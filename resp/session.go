@@ -14,8 +14,8 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"limitd/internal/auth"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // guarded is a server for the default user, whose password is sekret, an

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/internal/wire"
 	"limitd/limiter"
-	"limitd/resp/internal/wire"
 )
 
 const allowed = "*5\r\n:0\r\n:1\r\n:0\r\n:-1\r\n:10\r\n"

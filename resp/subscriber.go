@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"limitd/internal/base/buffers"
 	"limitd/internal/base/pubsub"
 )
 
@@ -20,7 +21,7 @@ type inbox struct {
 
 	mu      sync.Mutex
 	queue   []delivery
-	mem     share // of resp.max_buffers: the queue and the message being written
+	mem     buffers.Share // of resp.max_buffers: the queue and the message being written
 	writing bool
 	closed  bool
 }
@@ -54,10 +55,10 @@ func (c *client) Receive(through pubsub.Subscription, m *pubsub.Message) {
 	in := &c.inbox
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.mem.of = &c.srv.buffers
+	in.mem.Of = &c.srv.buffers
 	switch {
 	case in.closed:
-	case in.mem.held > c.srv.cfg.OutputBuffer || !in.mem.hold(in.mem.held+m.Size()):
+	case in.mem.Held() > c.srv.cfg.OutputBuffer || !in.mem.Hold(in.mem.Held()+m.Size()):
 		in.closed = true
 		c.srv.svc.Refusals.Note(errSlowSubscriber.Error(), c.addr)
 		if c.hangUp != nil {
@@ -87,9 +88,9 @@ func (c *client) writeMessages() {
 		c.writeBatch(batch)
 		clear(batch)
 		in.mu.Lock()
-		in.mem.hold(in.mem.held - size)
+		in.mem.Hold(in.mem.Held() - size)
 	}
-	in.mem.hold(0)
+	in.mem.Hold(0)
 	in.queue, in.writing = nil, false
 }
 

@@ -113,9 +113,9 @@ func TestASlowSubscriberIsDisconnected(t *testing.T) {
 		}
 	}
 	expect(t, reader, messageOn("c", text))
-	for deadline := time.Now().Add(time.Minute); srv.buffers.used.Load() != 0 || srv.Connections() != 1; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); srv.buffers.Used() != 0 || srv.Connections() != 1; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("%d connections hold %d bytes", srv.Connections(), srv.buffers.used.Load())
+			t.Fatalf("%d connections hold %d bytes", srv.Connections(), srv.buffers.Used())
 		}
 	}
 }

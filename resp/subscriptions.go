@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"limitd/internal/base/buffers"
 	"limitd/internal/base/pubsub"
 )
 
@@ -32,9 +33,9 @@ type subscriptions struct {
 	names [3]map[string]int // by kind; the values give the order of subscribing
 	most  [3]int            // names that each map has held at once
 	added int
-	bytes [3]int // of the names
-	mem   share  // of Server.subscribed
-	only  bool   // there are any: in RESP2 little else is allowed
+	bytes [3]int        // of the names
+	mem   buffers.Share // of Server.subscribed
+	only  bool          // there are any: in RESP2 little else is allowed
 }
 
 func (s *subscriptions) has(kind int, name string) bool {
@@ -88,7 +89,7 @@ func (s *subscriptions) reserve(kind int, names [][]byte) string {
 // hold sets the connection's share to what its subscriptions take, and more bytes.
 func (s *subscriptions) hold(more int) bool {
 	size := more + s.all()*subscriptionOverhead + s.bytes[toChannel] + s.bytes[toPattern] + s.bytes[toShard]
-	return s.mem.hold(max(0, size-ownSubscriptionBytes))
+	return s.mem.Hold(max(0, size-ownSubscriptionBytes))
 }
 
 // add adds a name for which there is room, and reports whether it is new.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"limitd/internal/service/metrics"
-	"limitd/resp/internal/wire"
+	"limitd/internal/wire"
 )
 
 // command is one row of the command table: how it is executed, and what COMMAND

@@ -20,7 +20,7 @@ func TestNobodyWaitsForAClientThatDoesNotRead(t *testing.T) {
 		deaf.(*net.TCPConn).SetReadBuffer(4 << 10)
 		deaf.Write(ask)
 	}
-	eventually(t, "they wait to be read", func() bool { return s.buffers.used.Load() > 3<<20 && len(s.turns) == 0 })
+	eventually(t, "they wait to be read", func() bool { return s.buffers.Used() > 3<<20 && len(s.turns) == 0 })
 	c := dial(t, addr)
 	go c.Write(ask)
 	if n, err := io.CopyN(io.Discard, c, int64(500*docs)); err != nil {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"limitd/resp/internal/wiretest"
+	"limitd/internal/testutil/wiretest"
 
 	"github.com/tidwall/redcon"
 	"pgregory.net/rapid"

@@ -1,10 +1,8 @@
-package resp
+package buffers
 
 import (
-	"errors"
 	"net"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -13,12 +11,12 @@ import (
 // client that reads on is not cut, one that does not read is.
 const writeSize = 256 << 10
 
-// outbox takes the replies of a connection. Nearly always they leave at once, in
+// Outbox takes the replies of a connection. Nearly always they leave at once, in
 // one system call. What the client does not take is queued and written by a
 // goroutine that lives as long as the queue, while the connection reads on: many
 // clients write a whole pipeline before they read the first reply, and would
 // otherwise wait for us while we wait for them. Above limit bytes Write waits.
-type outbox struct {
+type Outbox struct {
 	nc      net.Conn
 	rc      syscall.RawConn // nil: not a socket
 	timeout time.Duration
@@ -27,7 +25,7 @@ type outbox struct {
 	mu      sync.Mutex
 	change  sync.Cond // of anything below
 	queue   []byte
-	held    share // of the budget: queue and leaving
+	held    Share // of the budget: queue and leaving
 	leaving int   // bytes that the goroutine has taken from the queue and not written
 	writing bool  // there is a goroutine
 	err     error
@@ -36,14 +34,19 @@ type outbox struct {
 	now []byte
 }
 
-func (o *outbox) init(nc net.Conn, rc syscall.RawConn, timeout time.Duration, limit int) {
-	o.nc, o.rc, o.timeout, o.limit = nc, rc, timeout, limit
+// Init prepares the outbox of a connection. A client that takes nothing for timeout is disconnected.
+func (o *Outbox) Init(nc net.Conn, budget *Budget, timeout time.Duration, limit int) {
+	o.nc, o.timeout, o.limit = nc, timeout, limit
+	o.held.Of = budget
+	if sc, ok := nc.(syscall.Conn); ok {
+		o.rc, _ = sc.SyscallConn()
+	}
 	o.change.L = &o.mu
 	o.try = o.tryWrite
 }
 
 // Write writes or queues b. An error is that of a write before it, or its own.
-func (o *outbox) Write(b []byte) (int, error) {
+func (o *Outbox) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	rest := b
@@ -56,8 +59,8 @@ func (o *outbox) Write(b []byte) (int, error) {
 	}
 	if o.err == nil {
 		o.queue = append(o.queue, rest...)
-		if !o.held.hold(cap(o.queue) + o.leaving) {
-			o.err = errBuffers
+		if !o.held.Hold(cap(o.queue) + o.leaving) {
+			o.err = ErrFull
 		}
 	}
 	for o.err == nil && len(o.queue)+o.leaving > o.limit {
@@ -67,7 +70,7 @@ func (o *outbox) Write(b []byte) (int, error) {
 }
 
 // tryNow writes what can be written without waiting and returns the rest.
-func (o *outbox) tryNow(b []byte) (rest []byte) {
+func (o *Outbox) tryNow(b []byte) (rest []byte) {
 	if o.rc == nil {
 		return b
 	}
@@ -79,7 +82,7 @@ func (o *outbox) tryNow(b []byte) (rest []byte) {
 	return rest
 }
 
-func (o *outbox) tryWrite(fd uintptr) bool {
+func (o *Outbox) tryWrite(fd uintptr) bool {
 	for len(o.now) > 0 {
 		n, err := syscall.Write(int(fd), o.now)
 		switch {
@@ -98,7 +101,7 @@ func (o *outbox) tryWrite(fd uintptr) bool {
 
 // run writes the queue until it is empty, or until the client has taken nothing
 // for the timeout: then the connection is closed.
-func (o *outbox) run() {
+func (o *Outbox) run() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for len(o.queue) > 0 && o.err == nil {
@@ -115,7 +118,7 @@ func (o *outbox) run() {
 			if o.err == nil {
 				o.err = err
 			}
-			o.held.hold(cap(o.queue) + o.leaving)
+			o.held.Hold(cap(o.queue) + o.leaving)
 			o.change.Broadcast()
 		}
 	}
@@ -123,56 +126,17 @@ func (o *outbox) run() {
 		o.queue, o.leaving = nil, 0
 		o.nc.Close()
 	}
-	o.held.hold(0)
+	o.held.Hold(0)
 	o.nc.SetWriteDeadline(time.Time{})
 	o.writing = false
 	o.change.Broadcast()
 }
 
-// wait returns when nothing is queued any more.
-func (o *outbox) wait() {
+// Wait returns when nothing is queued any more.
+func (o *Outbox) Wait() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for o.writing {
 		o.change.Wait()
 	}
-}
-
-// errBuffers ends a connection that needs more memory for what it has half sent, or
-// has not read, than there is for all connections together.
-var errBuffers = errors.New("partial commands and unread replies of all connections reach resp.max_buffers")
-
-// budget is the memory of what waits for clients: commands of which more must come,
-// and replies that are not read. What a connection works on is not in it.
-type budget struct {
-	max  int64
-	used atomic.Int64
-}
-
-// take changes what is used by n bytes; false, and nothing has changed, if that is
-// more than there is.
-func (b *budget) take(n int) bool {
-	if b.used.Add(int64(n)) > b.max && n > 0 {
-		b.used.Add(-int64(n))
-		return false
-	}
-	return true
-}
-
-// share is the part of a budget that one holder has.
-type share struct {
-	of   *budget
-	held int
-}
-
-// hold makes the share n bytes; false, and it is what it was, if there is not as much.
-func (s *share) hold(n int) bool {
-	if n == s.held {
-		return true
-	}
-	if !s.of.take(n - s.held) {
-		return false
-	}
-	s.held = n
-	return true
 }
