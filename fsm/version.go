@@ -49,6 +49,10 @@ const VersionBulk = VersionLedger
 // totals that store the capacity of their mark, and of the count of purges.
 const VersionBill = 6
 
+// VersionBatches has the layout of [VersionLedger]. It is the feature level of numbered batches, and of
+// the records that make them take effect once.
+const VersionBatches = 7
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

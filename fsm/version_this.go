@@ -2,4 +2,4 @@
 
 package fsm
 
-const newestEntry = VersionBill
+const newestEntry = VersionBatches

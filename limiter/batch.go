@@ -12,12 +12,13 @@ import (
 type Chunk struct {
 	Calls    []Call
 	Receipts *Receipts // collects those of early answers, if it is set; Reset clears the field
+	Attempt  *Attempt  // set if the client numbers its batches; Reset clears the field
 
 	parts  []Part  // memory of the calls' Parts
 	bodies []*Body // to return to the pool
 
 	task  *task  // kept from one Do to the next, for its channel
-	frame []byte // memory of the request to the leader
+	frame []byte // room for the header of a numbered batch, and then the request to the leader
 	local engine.Reader
 	index uint64 // of the newest entry with effects of its calls
 }
@@ -27,7 +28,7 @@ const partsKept = 256
 
 // Reset empties the chunk and keeps its memory.
 func (c *Chunk) Reset() {
-	c.Calls, c.Receipts = c.Calls[:0], nil
+	c.Calls, c.Receipts, c.Attempt = c.Calls[:0], nil, nil
 	for _, b := range c.bodies {
 		call.Release(b)
 	}
@@ -37,6 +38,12 @@ func (c *Chunk) Reset() {
 		c.parts = nil
 	}
 }
+
+// request returns what Limiter.encode has written, without room for a header.
+func (c *Chunk) request() []byte { return c.frame[call.BatchHeaderSize:] }
+
+// retried reports whether the client will send the batch again, and so never sees these answers.
+func (c *Chunk) retried() bool { return c.Attempt != nil && c.Attempt.Retry }
 
 // NewParts returns n zeroed parts for a call, in the chunk's memory.
 func (c *Chunk) NewParts(n int) []Part {

@@ -14,9 +14,12 @@
 //     (leader.go). The answers leave when it is applied.
 //
 // Every answer says whether the call may have been charged ([Status]). A call that is certainly
-// undecided is tried again until its time is over. If a follower loses the leader's reply, it
-// resends only the charges that have an ID, which is an idempotency key. It sends them only to the
-// next leader, so that the first copy cannot take effect afterwards (failover.go).
+// undecided is tried again until its time is over. A follower numbers the batches that it forwards, and
+// the leader stores their answers. If a reply is lost, the follower can therefore send the whole batch
+// again, and it takes effect once (numbered.go). limitd proxy does the same through [Attempt].
+//
+// Below feature level 7, a follower resends only the charges that have an ID, which is an idempotency
+// key. It sends them only to the next leader, so that the first copy cannot take effect afterwards (failover.go).
 //
 // The package needs only a [Proposer] and a [Router] of the cluster. FORMAT.md describes the
 // frames between nodes and the stored records.

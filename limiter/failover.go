@@ -1,7 +1,7 @@
 package limiter
 
 import (
-	"slices"
+	"cmp"
 	"time"
 
 	"limitd/fsm"
@@ -71,34 +71,67 @@ func (l *Limiter) confirmLeader(deadline int64) bool {
 	return l.failover.ConfirmLeader(min(l.cfg.RequestTimeout, time.Duration(deadline-l.now())))
 }
 
-// awaitLeader waits for a leader on behalf of calls that have had none since the given time.
-// During a fast failover, calls with an ID wait beyond LeaderWait: a client that times out
-// meanwhile can safely send them again. During a transfer all calls do, but leave time to be decided.
+// Calls that found the leader gone or not yet ready wait a moment before they
+// are routed again; longer each time, since there may be many of them.
+const (
+	retryPause    = 5 * time.Millisecond
+	retryPauseMax = 40 * time.Millisecond
+)
+
+// retries is the state of the attempts to have one batch decided. Its times are those of Limiter.now.
+type retries struct {
+	deadline int64
+	patient  bool  // wait for a leader until the deadline, because only an answer can end a doubt
+	noLeader int64 // since when no leader was found; 0: one took the last attempt
+	pause    time.Duration
+}
+
+// awaitRetry waits before the next attempt. The last one began at begun, and refused says that no
+// leader took it. If there is to be no further attempt, awaitRetry returns the status of the calls.
+func (l *Limiter) awaitRetry(r *retries, begun int64, refused bool) Status {
+	if !refused {
+		r.noLeader = 0
+	} else {
+		r.noLeader = cmp.Or(r.noLeader, begun)
+		if !l.awaitLeader(r) {
+			return ClusterDown
+		}
+	}
+	r.pause = min(max(2*r.pause, retryPause), retryPauseMax)
+	time.Sleep(r.pause)
+	if l.now() >= r.deadline {
+		return TryAgain
+	}
+	return OK
+}
+
+// awaitLeader waits for a leader, normally for Config.LeaderWait in all. During a fast failover, calls
+// wait until their deadline. During a transfer they wait longer too, but leave time to be decided.
 // A non-voter that is cut off does not wait, because that may last for hours.
-func (l *Limiter) awaitLeader(calls []Call, since, deadline int64) bool {
+func (l *Limiter) awaitLeader(r *retries) bool {
 	remote, ok := l.r.(remoteRouter)
 	if ok && remote.CutOff() {
 		return false
 	}
-	wait := time.Duration(min(since+int64(l.cfg.LeaderWait), deadline) - l.now())
+	wait := time.Duration(min(r.noLeader+int64(l.cfg.LeaderWait), r.deadline) - l.now())
 	if wait > 0 && l.r.AwaitLeader(wait) {
 		return true
 	}
 	if l.planned != nil && l.planned.HandingOver() {
-		wait = time.Duration(deadline-l.now()) - l.cfg.RequestTimeout/4
+		wait = time.Duration(r.deadline-l.now()) - l.cfg.RequestTimeout/4
 		if wait > 0 && l.r.AwaitLeader(wait) {
 			return true
 		}
 	}
-	if !l.failover.FailingOver() || slices.ContainsFunc(calls, func(c Call) bool { return len(c.ID) == 0 }) {
+	if !r.patient && !l.failover.FailingOver() {
 		return false
 	}
-	wait = time.Duration(deadline - l.now())
+	wait = time.Duration(r.deadline - l.now())
 	return wait > 0 && l.r.AwaitLeader(wait)
 }
 
 // resend sends calls that are in doubt at the leader lost to its successor, in order and
-// once, if their ID makes that safe.
+// once, if their ID makes that safe. From fsm.VersionBatches on, forwardOnce resends all calls instead.
 //
 // The same leader is never asked again, because the first copy could still be decided after
 // the second was answered. Once a successor decides, the first copy has taken effect or

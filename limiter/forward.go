@@ -61,74 +61,76 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 	}
 }
 
-// Calls that found the leader gone or not yet ready wait a moment before they
-// are routed again; longer each time, since there may be many of them.
-const (
-	retryPause    = 5 * time.Millisecond
-	retryPauseMax = 40 * time.Millisecond
-)
-
 // agree submits calls to the leader, here or on another node, and waits for their answers. Calls that
 // are certainly undecided are routed again until the deadline. Those that may have been proposed
-// are sent again only if that is safe; see resend.
+// are sent again only if that is safe; see forwardOnce and resend.
 func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
+	if c.Attempt != nil && c.Attempt.Number != 0 && mayWrite(calls) {
+		l.agreeAttempt(c, calls, deadline)
+		return
+	}
 	l.agreeExcept("", c, calls, deadline)
 }
 
 // agreeExcept is agree, but does not send to the leader named by except, unless that is empty.
 func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline int64) {
-	noLeader := int64(0) // since when no leader was found
-	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
+	retry := retries{deadline: deadline}
+	for {
 		begun := l.now()
 		if begun >= deadline {
 			failAll(calls, TryAgain)
 			return
 		}
 		n, s, refused := l.route(except, c, calls, deadline)
-		if calls = calls[n:]; s != OK {
-			failAll(calls, s)
+		calls = calls[n:]
+		if s == OK && len(calls) > 0 {
+			s = l.awaitRetry(&retry, begun, refused)
 		}
 		if s != OK || len(calls) == 0 {
+			failAll(calls, s)
 			return
 		}
-		if !refused {
-			noLeader = 0
-		} else {
-			if noLeader == 0 {
-				noLeader = begun
-			}
-			if !l.awaitLeader(calls, noLeader, deadline) {
-				failAll(calls, ClusterDown)
-				return
-			}
-		}
-		time.Sleep(pause)
 	}
 }
 
 // maxForwarded is the largest request of the peer protocol (cluster/FORMAT.md).
 const maxForwarded = 4<<20 - 13
 
+// encode writes a request for the leader into c.frame, and returns how many of the first calls fit into it.
+func (l *Limiter) encode(c *Chunk, calls []Call) (n int) {
+	for n = len(calls); n > 0; n /= 2 {
+		c.frame = append(c.frame[:0], make([]byte, call.BatchHeaderSize)...)
+		c.frame = call.AppendRequest(c.frame, call.FrameVersion(l.entryVersion()), calls[:n])
+		if len(c.frame) <= maxForwarded {
+			break
+		}
+	}
+	return n
+}
+
 const tooLargeToForward = "ERR the transaction is too large to forward, with the user's key patterns for each script; nothing was changed. Split it, or send it to the leader"
+
+func refuseTooLarge(c *Call) { c.Status, c.Detail = TooLarge, tooLargeToForward }
 
 // route makes one attempt to have the leader decide the calls. The first n then have their answers.
 // If s is OK, the others are certainly not charged and may be routed again. Otherwise s is their
 // status. refused says that no leader took the calls.
 func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (n int, s Status, refused bool) {
 	if l.r.Leading() {
-		n, s = l.decideHere(c, calls, deadline)
+		n, s = l.decideHere(c, &call.BatchID{}, calls, deadline)
 		return n, s, false
 	}
-	c.frame = call.AppendRequest(c.frame[:0], call.FrameVersion(l.entryVersion()), calls)
-	for len(c.frame) > maxForwarded {
-		if len(calls) == 1 {
-			calls[0].Status, calls[0].Detail = TooLarge, tooLargeToForward
-			return 1, OK, false
-		}
-		calls = calls[:len(calls)/2]
-		c.frame = call.AppendRequest(c.frame[:0], call.FrameVersion(l.entryVersion()), calls)
+	fit := l.encode(c, calls)
+	if fit == 0 {
+		refuseTooLarge(&calls[0])
+		return 1, OK, false
 	}
-	reply, leader, o := l.failover.ForwardExcept(except, c.frame, time.Duration(deadline-l.now()))
+	calls = calls[:fit]
+	if except == "" && l.entryVersion() >= fsm.VersionBatches {
+		n, refused = l.forwardOnce(c, calls, deadline)
+		return n, OK, refused
+	}
+	reply, leader, o := l.failover.ForwardExcept(except, c.request(), time.Duration(deadline-l.now()))
 	switch o {
 	case fsm.Applied:
 		n, s = l.takeReply(c, calls, reply)
@@ -151,13 +153,14 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 }
 
 // decideHere is route on the leader: it submits the calls for a round, and waits.
-func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Status) {
+func (l *Limiter) decideHere(c *Chunk, id *call.BatchID, calls []Call, deadline int64) (int, Status) {
 	t := c.task
 	if t == nil {
 		t = &task{done: make(chan struct{}, 1)}
 		c.task = t
 	}
 	t.calls, t.next, t.deadline, t.at = calls, 0, deadline, call.Position{}
+	t.id = *id
 	l.engine.CompileFor(calls)
 	if s := l.submit(t); s != OK {
 		return 0, s
@@ -177,6 +180,7 @@ func (l *Limiter) decideHere(c *Chunk, calls []Call, deadline int64) (int, Statu
 // the queue after all if decideAtOnce declines it, or if it was forwarded and another goroutine is deciding.
 func (l *Limiter) submit(t *task) Status {
 	t.batch, t.bytes = l.engine.Prepare(t.calls)
+	t.batch.ID = t.id
 	t.queued, t.kindOfNext = l.now(), 0
 	t.startBy = t.deadline - (t.deadline-t.queued)/4
 	if l.open.Load() == nil || !l.engine.Asynchronous(t.calls) {
@@ -224,6 +228,7 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 		t = &remoteTask{}
 		t.reply = func(*task) { l.answerRemote(t) }
 	}
+	t.id, payload = call.CutBatchHeader(payload)
 	calls, err := call.ReadRequest(t.calls[:0], payload, &l.engine.Limits)
 	if err != nil || len(calls) == 0 {
 		reply(nil)

@@ -25,7 +25,8 @@ type round struct {
 	number  uint64
 	due     int64 // by Limiter.now: when it is to be proposed at the latest
 	waiting int   // tasks that wait for its entry
-	traced  []trace.Call
+
+	traced, recalled []trace.Call
 
 	firstWrite int64 // the cluster time of its first write; 0: it has none
 	shown      bool  // an early answer has seen or made one of its writes
@@ -285,6 +286,10 @@ func (l *Limiter) endWithoutEntry(rd *round) bool {
 func (l *Limiter) decideTasks(r *engine.Round, tasks []*task, now int64) (begun int) {
 	timed, end := l.cfg.RoundTime > 0, now+int64(l.cfg.RoundTime)
 	for i, t := range tasks {
+		numbered := t.id.Number != 0
+		if numbered && !r.Full() {
+			t.upTo = r.Recall(&t.batch, t.calls, t.upTo)
+		}
 		for ; t.upTo < len(t.calls) && !r.Full(); t.upTo++ {
 			c := &t.calls[t.upTo]
 			if !timed {
@@ -316,6 +321,9 @@ func (l *Limiter) decideTasks(r *engine.Round, tasks []*task, now int64) (begun 
 			l.sched.crowded = true
 		}
 		if t.upTo > t.next {
+			if numbered {
+				r.Remember(&t.batch, t.calls, t.next, t.upTo)
+			}
 			t.queued = now
 			tasks[begun], tasks[i] = t, tasks[begun]
 			begun++

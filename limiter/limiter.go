@@ -9,6 +9,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/base/pubsub"
 	"limitd/internal/base/refusal"
+	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
 	"limitd/trace"
 )
@@ -108,6 +109,7 @@ type Limiter struct {
 	start time.Time
 	q     queue
 	fence atomic.Uint64 // until this index is applied here, calls go to the leader instead of being denied locally
+	slots freeSlots
 	stats counters
 
 	deciding sync.Mutex // guards the open round and the following three
@@ -192,24 +194,35 @@ func (l *Limiter) now() int64 { return int64(time.Since(l.start)) }
 func (l *Limiter) Do(c *Chunk) {
 	began := l.now()
 	l.answer(c)
-	l.count(c.Calls, began)
+	if !c.retried() {
+		l.count(c.Calls, began)
+	}
 }
 
 // answer gives local answers where it can, and has the leader decide the other calls. A check that
 // is still undecided then gets the answer that its policy names in on_error.
 func (l *Limiter) answer(c *Chunk) {
+	n := 0
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		failAll(c.Calls, Loading)
-	} else if n := l.answerLocally(c); n < len(c.Calls) {
+	} else if n = l.answerLocally(c); n < len(c.Calls) {
 		l.negotiate(c, c.Calls[n:])
-		c.Receipts.noteDoubts(c.Calls[n:])
 	}
-	l.degrade(c.Calls)
+	if c.Attempt != nil {
+		c.Attempt.conclude(c.Calls)
+	}
+	c.Receipts.noteDoubts(c.Calls[n:])
+	if !c.retried() {
+		l.degrade(c.Calls)
+	}
 }
 
 // answerLocally answers the first calls of a batch, until one needs a round, and returns their
 // number. It answers none without a read lease.
 func (l *Limiter) answerLocally(c *Chunk) int {
+	if c.Attempt != nil && c.Attempt.Again {
+		return 0 // the first copy may have taken the very units that are missing now
+	}
 	// Early answers may have put the leader ahead of its applied state. Asynchronous calls are then
 	// decided in the open round, which has those writes.
 	ahead := l.async.ahead.Load()
@@ -220,13 +233,22 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 	if !leased {
 		return 0
 	}
-	view := engine.View{Now: now, Leading: l.r.Leading(), Backlog: l.reports.Backlog}
+	view := engine.View{Now: now, Leading: l.r.Leading()}
+	if c.Attempt == nil { // a regional admission leaves no record, so a resend would be charged twice
+		view.Backlog = l.reports.Backlog
+	}
 	view.Current = view.Leading && !ahead && l.failover.ConfirmLeader(0)
 	index := l.f.Applied()
 	if !view.Current && l.fence.Load() > index {
 		return 0 // a refund or reset through this node is not applied here yet, so a denial could be wrong
 	}
 	n := l.engine.AnswerLocally(&c.local, c.Calls, view)
+	if c.Attempt != nil && n < len(c.Calls) { // the leader's record must have the answers of all calls
+		for i := range n {
+			call.TakeLocalDenial(&c.Calls[i])
+		}
+		return 0
+	}
 	c.Receipts.noteReports(c.Calls[:n])
 	if l.cfg.Trace != nil && n > 0 {
 		l.traceLocal(c.Calls[:n], now, index, l.f.Applied(), view.Leading)

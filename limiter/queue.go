@@ -15,6 +15,7 @@ import (
 // queue, or from the pending tasks, may write the answers.
 type task struct {
 	calls    []Call
+	id       call.BatchID // zero unless the batch is numbered
 	batch    engine.Batch
 	bytes    int64
 	deadline int64         // by Limiter.now

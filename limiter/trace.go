@@ -13,7 +13,11 @@ func (l *Limiter) traceTask(rd *round, t *task, early bool) {
 	}
 	turn, from := rd.Turn(), len(rd.traced)
 	for i := t.next; i < t.upTo; i++ {
-		rd.traced = call.AppendTraced(rd.traced, &t.calls[i], max(1, turn.Version))
+		list := &rd.traced
+		if call.MetaOf(&t.calls[i]).Recalled {
+			list = &rd.recalled
+		}
+		*list = call.AppendTraced(*list, &t.calls[i], max(1, turn.Version))
 	}
 	calls := rd.traced[from:]
 	for i := range calls {
@@ -43,6 +47,7 @@ func (l *Limiter) traceRound(rd *round, entry []byte) {
 	}
 	turn := rd.Turn()
 	row := trace.Row{Kind: trace.Round, Term: turn.Term, Round: rd.number, Base: turn.Base, At: turn.At, Calls: callsAt(turn.At, rd.traced)}
+	row.Recalled = rd.recalled
 	if entry != nil {
 		row.Digest = trace.Digest(entry)
 	}

@@ -48,7 +48,9 @@ func (l *Limiter) WaitWhile(chunk *Chunk, d time.Duration, cancel <-chan struct{
 	if !w.asked && c.Status == OK {
 		c.Status = TryAgain // it has no denial to return
 	}
-	l.count(chunk.Calls, l.now()-w.took)
+	if !chunk.retried() {
+		l.count(chunk.Calls, l.now()-w.took)
+	}
 }
 
 // waiter is a call during [Limiter.WaitWhile].

@@ -38,16 +38,17 @@ type Row struct {
 
 	Outcome string `json:"outcome,omitempty"` // Outcome: applied, void, refused, unknown, none (nothing was proposed), discarded (the round below it failed); Applied: applied or void
 
-	Index     uint64   `json:"index,omitempty"`   // Outcome: the entry's, if applied; Applied: the entry's; Restored: of the snapshot; Local: applied when the first of the calls was looked at
-	Upto      uint64   `json:"upto,omitempty"`    // Local: applied after the last of them. Each was answered from the state after an entry of Index to Upto + 1, the one that was being applied
-	Last      uint64   `json:"last,omitempty"`    // Applied, Restored: the last batch that took effect
-	T         int64    `json:"t,omitempty"`       // Applied, Restored: cluster time, ns
-	Chain     string   `json:"chain,omitempty"`   // Applied, Restored: the chain hash, 16 hex digits
-	ClusterID string   `json:"cluster,omitempty"` // Restored
-	Leading   bool     `json:"leading,omitempty"` // Local: the node led
-	Stream    string   `json:"stream,omitempty"`  // Local: the name of the process's regional reports, if a call has one
-	Calls     []Call   `json:"calls,omitempty"`   // Round: all, in the order decided; Local: those that carry a tag
-	Effects   []Effect `json:"effects,omitempty"` // Applied
+	Index     uint64   `json:"index,omitempty"`    // Outcome: the entry's, if applied; Applied: the entry's; Restored: of the snapshot; Local: applied when the first of the calls was looked at
+	Upto      uint64   `json:"upto,omitempty"`     // Local: applied after the last of them. Each was answered from the state after an entry of Index to Upto + 1, the one that was being applied
+	Last      uint64   `json:"last,omitempty"`     // Applied, Restored: the last batch that took effect
+	T         int64    `json:"t,omitempty"`        // Applied, Restored: cluster time, ns
+	Chain     string   `json:"chain,omitempty"`    // Applied, Restored: the chain hash, 16 hex digits
+	ClusterID string   `json:"cluster,omitempty"`  // Restored
+	Leading   bool     `json:"leading,omitempty"`  // Local: the node led
+	Stream    string   `json:"stream,omitempty"`   // Local: the name of the process's regional reports, if a call has one
+	Calls     []Call   `json:"calls,omitempty"`    // Round: all, in the order decided; Local: those that carry a tag
+	Recalled  []Call   `json:"recalled,omitempty"` // Round: those of numbered batches that their slot's record has answered or refused
+	Effects   []Effect `json:"effects,omitempty"`  // Applied
 }
 
 // Call is one call and its answer, exactly.

@@ -53,6 +53,12 @@ func (t *Txn) Put(k Key, ident, value []byte, expiry int64) error {
 	return nil
 }
 
+// PutBeyondMaxSize is Put for a record that must accompany earlier writes, even if those have filled the
+// transaction. The caller bounds its size, and must write nothing else once the transaction is full.
+func (t *Txn) PutBeyondMaxSize(k Key, ident, value []byte, expiry int64) {
+	t.apply(t.set.findOrAdd(k, ident), change{op: fsm.OpReplace, value: t.set.copy(value), expiry: expiry})
+}
+
 // Splice removes drop bytes from the front of a record and cut bytes from its end, and
 // appends tail. An absent record counts as empty. The stored value is not copied, and the
 // splices of one record add up to one effect.

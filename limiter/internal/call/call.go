@@ -64,6 +64,7 @@ type Meta struct {
 	Timing        state.Timing // when its answer may leave, once a round has decided it
 	ForwardCause  uint8        // why a non-voter did not admit it; a regional.Cause
 	DeniedLocally bool         // from this node's own state; see TakeLocalDenial
+	Recalled      bool         // the record of its batch's slot has answered it, and no round has decided it again
 	Undecodable   bool         // another node forwarded it, and this one does not understand it
 }
 

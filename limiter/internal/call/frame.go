@@ -19,6 +19,7 @@ const (
 	frameV1 = 1
 	frameV2 = 2 // calls have a length, so that an unknown one can be skipped
 	frameV3 = 3 // a request names its sender, and a reply has a receipt
+	frameV4 = 4 // only for requests: the header of a numbered batch, and then a request of version 3
 )
 
 // Flags of a call. In version 1 the first three share a byte with the op.

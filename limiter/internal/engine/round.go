@@ -5,6 +5,7 @@ import (
 	"limitd/internal/store/txn"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/scripting"
+	"limitd/limiter/internal/slot"
 	"limitd/limiter/internal/state"
 )
 
@@ -19,6 +20,7 @@ const (
 type Round struct {
 	deciders
 	scripts scripting.Runner
+	slots   slot.Records
 	e       *Engine
 
 	number  uint64 // names the round in traces
@@ -33,13 +35,16 @@ func (e *Engine) NewRound() *Round {
 	r.connect(e, 512)
 	cfg := scripting.Config{MaxKey: e.cfg.MaxKey, Subscribers: e.cfg.Subscribers, Unsupported: e.cfg.Unsupported, Refusals: e.cfg.Refusals}
 	r.scripts = scripting.New(cfg, &r.tx, &r.taker)
+	r.slots = slot.New(&r.tx)
 	return r
 }
 
 // Batch is the state of one batch that lasts across rounds.
 type Batch struct {
-	table   *fsm.Table // the table for which Prepare hashed the calls' keys
-	replied int        // see Round.replied
+	ID      call.BatchID // zero unless it is numbered; see Round.Recall
+	refused bool         // its slot's record forbids to decide it
+	table   *fsm.Table   // the table for which Prepare hashed the calls' keys
+	replied int          // see Round.replied
 }
 
 // Prepare does what needs no round, so that it can run on the caller's goroutine: it hashes
@@ -50,6 +55,7 @@ func (e *Engine) Prepare(calls []call.Call) (b Batch, bytes int64) {
 		c := &calls[i]
 		c.Status = call.OK
 		call.MetaOf(c).Changes = false
+		call.MetaOf(c).Recalled = false
 		call.Place(c, b.table)
 		bytes += call.Size(c)
 		if c.Op != call.Check {
@@ -83,6 +89,9 @@ func (r *Round) Decide(b *Batch, c *call.Call) {
 	}
 	r.replied = b.replied
 	r.chooseTiming(c)
+	if b.ID.Again { // its record must be committed before the answer, to stop a late first copy
+		r.tx.Synchronously()
+	}
 	r.decide(c)
 	b.replied = r.replied
 	call.MetaOf(c).Timing = r.tx.Timing

@@ -33,7 +33,7 @@ const (
 	CreditSpace   = 252
 	BanSpace      = 253
 	OverrideSpace = 254
-	SystemSpace   = 255 // policy documents, scripts, signals, adapted limits and receipts
+	SystemSpace   = 255 // policy documents, scripts, signals, adapted limits, receipts and batch slots
 )
 
 // Subkeys of the records that belong to no limit. They must not be modified.

@@ -88,6 +88,10 @@ func (tx *Tx) RoomForData(bytes int) string {
 	return ""
 }
 
+// RoomForAnswers is Room for the stored answers of a numbered batch. They may use the reserve of
+// policy checks, because checks are resent too.
+func (tx *Tx) RoomForAnswers(bytes int) bool { return tx.allocate(int64(bytes), adminReserve) == nil }
+
 // roomInKey checks that a key can take another limit.
 func (tx *Tx) roomInKey(k txn.Key) error {
 	records, isData := 0, false
