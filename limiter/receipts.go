@@ -1,6 +1,7 @@
 package limiter
 
 import (
+	"encoding/binary"
 	"slices"
 	"time"
 
@@ -31,6 +32,28 @@ func (r *Receipts) add(x call.Receipt) {
 	default:
 		r.dropped = true
 	}
+}
+
+// Append encodes the receipts, so that another node can confirm them. It cannot confirm regional admissions.
+func (r *Receipts) Append(dst []byte) []byte {
+	dst = append(dst, byte(oneIf(r.dropped || r.report != 0)))
+	for _, x := range r.latest {
+		dst = binary.LittleEndian.AppendUint64(dst, x.Run)
+		dst = binary.LittleEndian.AppendUint64(dst, x.Round)
+	}
+	return dst
+}
+
+// ReadReceipts decodes what [Receipts.Append] has written.
+func ReadReceipts(b []byte) (r Receipts, ok bool) {
+	if len(b)%16 != 1 {
+		return r, false
+	}
+	r.dropped = b[0] != 0
+	for x := range slices.Chunk(b[1:], 16) {
+		r.add(call.Receipt{Run: binary.LittleEndian.Uint64(x), Round: binary.LittleEndian.Uint64(x[8:])})
+	}
+	return r, true
 }
 
 // noteDoubts records the calls that may or may not have taken effect. They have no receipt.

@@ -185,7 +185,7 @@ func clientTrackingInfo(c *client, dst []byte, _ [][]byte) []byte {
 // command that CLIENT CACHING YES was for, whatever it is.
 func (c *client) invalidate(cmd *command, args [][]byte) {
 	t := &c.track
-	if cmd.isOf("client") {
+	if cmd.isOf("client") || cmd.name == "rl.resume" {
 		return // the command that CLIENT CACHING is for is yet to come
 	}
 	may := cmd.reads

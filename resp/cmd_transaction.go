@@ -32,12 +32,13 @@ const (
 
 // transaction is a connection's state between MULTI and EXEC.
 type transaction struct {
-	open    bool
-	failed  bool // a command could not be queued, so EXEC aborts
-	running bool // EXEC is gathering its commands
-	queue   []queued
-	bytes   int
-	mem     buffers.Share // of resp.max_buffers
+	open      bool
+	failed    bool // a command could not be queued, so EXEC aborts
+	running   bool // EXEC is gathering its commands
+	queue     []queued
+	bytes     int
+	described int           // how many of queue the proxy has been told
+	mem       buffers.Share // of resp.max_buffers
 }
 
 type queued struct {

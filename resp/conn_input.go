@@ -43,6 +43,7 @@ type scratch struct {
 	deferred []queued
 	literals []byte // replies that wait for the calls before them
 	out      []byte
+	session  []byte // memory of describeSession
 }
 
 // settled forgets what was answered.

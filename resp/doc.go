@@ -14,6 +14,7 @@
 //	conn*.go      one socket: input, output, TLS and blocking
 //	session*.go   a client's state, login and permissions
 //	pipeline*.go  gathering calls into a batch, and rendering its replies in order
+//	proxied*.go   the batches and sessions of limitd proxy
 //	table.go      the command table, whose rows are in cmd_*.go
 //	mode*.go      the listeners for Redis Cluster and Sentinel clients
 //

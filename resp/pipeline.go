@@ -138,13 +138,7 @@ func (c *client) settleWithin(wait time.Duration) bool {
 	}
 	r := renderer{c: c}
 	if len(s.chunk.Calls) > 0 {
-		c.turn.end()
-		s.chunk.Receipts = &c.receipts
-		if wait > 0 {
-			r.refused = c.wait(wait)
-		} else {
-			r.refused = c.srv.svc.Do(c.user(), &s.chunk)
-		}
+		r.refused = c.submit(wait)
 		if r.refused == nil {
 			c.batch.note(s.chunk.Calls)
 		}
@@ -154,8 +148,26 @@ func (c *client) settleWithin(wait time.Duration) bool {
 	return !r.failed
 }
 
+// submit has the gathered calls answered, or returns why none of them was run.
+func (c *client) submit(wait time.Duration) error {
+	c.turn.end()
+	c.s.chunk.Receipts = &c.receipts
+	if c.proxied.running {
+		if err := c.numberCalls(wait > 0); err != nil {
+			return err
+		}
+	}
+	if wait > 0 {
+		return c.wait(wait)
+	}
+	return c.srv.svc.Do(c.user(), &c.s.chunk)
+}
+
 // flush updates the statistics and writes the replies. A failed write ends the connection.
 func (c *client) flush() error {
+	if c.proxied.running {
+		return nil // the replies of an RL.BATCH leave together
+	}
 	c.stats.bytesOut = uint64(len(c.s.out))
 	c.count()
 	defer c.inbox.resume()

@@ -12,6 +12,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/auth"
+	"limitd/internal/proxy/link"
 	"limitd/internal/service"
 	"limitd/internal/syntax"
 	"limitd/internal/wire"
@@ -68,6 +69,7 @@ type client struct {
 	watching watching
 	tx       transaction
 	batch    batch
+	proxied  proxied
 	track    tracking
 	subs     subscriptions
 	inbox    inbox
@@ -93,6 +95,7 @@ func (c *client) start() {
 // reset returns the session to its beginning, as RESET does.
 func (c *client) reset() {
 	c.start()
+	c.noteLogin(c.user(), nil, nil)
 	c.proto.Store(2)
 	c.db.Store(0)
 	c.mute, c.skipNext = false, false
@@ -142,8 +145,12 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 			continue
 		}
 		c.batch.unread = len(b) - n
-		c.exec(args)
-		c.remember(b[n-taken:n], args)
+		if link.IsRequest(args) && !c.subs.only {
+			c.runBatch(args)
+		} else {
+			c.exec(args)
+			c.remember(b[n-taken:n], args)
+		}
 		if len(c.s.out)+len(c.s.literals) > min(flushSize, c.srv.cfg.OutputBuffer) || c.slow > slowMax {
 			c.settle()
 			c.turn.end()

@@ -109,6 +109,8 @@ func refusal(err error) string {
 	switch err {
 	case auth.ErrNoAuth:
 		return errNoAuth
+	case errNotRepeated:
+		return err.Error()
 	case auth.ErrCommand, auth.ErrKey, auth.ErrPolicy, auth.ErrRestricted:
 		return "NOPERM " + err.Error()
 	}
@@ -154,9 +156,13 @@ func (c *client) login(name, password []byte) *User {
 	if u == nil && !c.srv.svc.Users.Open() {
 		c.settle()
 		c.turn.end()
+		c.announceWait()
 		if c.flush() == nil && !c.srv.svc.Users.Failures.Wait(c.ip) {
 			c.quit = errGuessing
 		}
+	}
+	if u != nil {
+		c.noteLogin(u, name, password)
 	}
 	return u
 }

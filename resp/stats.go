@@ -87,6 +87,9 @@ func (s *calls) count(d time.Duration) {
 
 // erred counts an error reply of cmd; nil: of no command.
 func (c *client) erred(cmd *command, reply []byte) {
+	if c.proxied.running && c.proxied.attempt.Retry {
+		return // the client will not see it
+	}
 	c.stats.errors++
 	c.srv.svc.Metrics.CountError(reply[1:bytes.IndexAny(reply, " \r")])
 	c.srv.svc.Refusals.Note(string(reply[1:bytes.IndexByte(reply, '\r')]), c.addr)

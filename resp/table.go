@@ -104,7 +104,7 @@ func (t *table) findIn(mode Mode, name []byte) *command {
 // newTable makes the table; traced says that RL.TRACE is in it.
 func newTable(traced bool) *table {
 	t := &table{byName: map[string]*command{}}
-	for _, list := range [][]*command{limitCommands(), holdCommands(), leaseCommands(), drainCommands(), checkCommands(), policyCommands(), operationCommands(), keyCommands(), dataCommands(), scriptCommands(), sessionCommands(), transactionCommands(), clientCommands(), pubsubCommands(), serverCommands(), diagnosticCommands(), clusterCommands()} {
+	for _, list := range [][]*command{limitCommands(), holdCommands(), leaseCommands(), drainCommands(), checkCommands(), policyCommands(), operationCommands(), keyCommands(), dataCommands(), scriptCommands(), sessionCommands(), proxyCommands(), transactionCommands(), clientCommands(), pubsubCommands(), serverCommands(), diagnosticCommands(), clusterCommands()} {
 		t.list = append(t.list, list...)
 	}
 	if traced {

@@ -21,6 +21,10 @@ func (c *remote) flags(cmd *cobra.Command) {
 	cmd.PersistentFlags().StringVar(&c.User, "user", "", "`NAME` to log in with (default: $"+client.EnvUser+")")
 	cmd.PersistentFlags().StringVar(&c.Password, "password", "", "`PASSWORD` to log in with (default: $"+client.EnvPassword+", which is not visible in the process list)")
 	cmd.PersistentFlags().StringVar(&c.PasswordFile, "password-file", "", "`FILE` whose first line is the password (default: $LIMITD_PASSWORD_FILE)")
+	c.tlsFlags(cmd)
+}
+
+func (c *remote) tlsFlags(cmd *cobra.Command) {
 	cmd.PersistentFlags().BoolVar(&c.TLS, "tls", false, "connect with TLS; implied by --cacert, --cert and --sni (default: $LIMITD_TLS)")
 	cmd.PersistentFlags().StringVar(&c.CACert, "cacert", "", "CA `FILE` that verifies the node (default: $LIMITD_CACERT, or the system's CAs)")
 	cmd.PersistentFlags().StringVar(&c.Cert, "cert", "", "client certificate `FILE` (default: $LIMITD_CERT)")

@@ -87,6 +87,36 @@ func Hosts(list string) (hosts []string, err error) {
 	return hosts, err
 }
 
+// Target is the address of a node, or a name for several.
+type Target struct {
+	Host string      // host:port
+	TLS  *tls.Config // nil: plaintext
+}
+
+// Targets returns the addresses for a program that does not log in itself. It refuses a URL with
+// credentials or a database, which would have no effect.
+func (c Client) Targets() (targets []Target, err error) {
+	all, err := parseAddresses(cmp.Or(c.Addr, os.Getenv(EnvAddr)))
+	if err != nil {
+		return nil, err
+	}
+	config, secure, err := c.TLSConfig()
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range all {
+		if e.user != "" || e.password != "" || e.db != 0 {
+			return nil, fmt.Errorf("the address of %s has a login or a database: give those to the application's client instead", e.host)
+		}
+		target := Target{Host: e.host}
+		if e.tls || secure {
+			target.TLS = config
+		}
+		targets = append(targets, target)
+	}
+	return targets, nil
+}
+
 var userInfo = regexp.MustCompile(`://.*@`)
 
 // Redact hides the credentials of URLs in a text.

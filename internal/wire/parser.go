@@ -53,13 +53,15 @@ type Parser struct {
 	spans []span // arguments so far
 
 	document bool // the command has a policy document, which the configured bounds do not limit
+	wrapper  bool // it wraps other commands, to each of which the bounds apply later
 
 	Strict bool // the client has not said who it is: less is accepted
 }
 
 // Begin makes the parser ready for a new command.
 func (p *Parser) Begin() {
-	p.at, p.left, p.bulk, p.document = 0, 0, -1, false
+	p.at, p.left, p.bulk = 0, 0, -1
+	p.document, p.wrapper = false, false
 	p.spans = p.spans[:0]
 }
 
@@ -137,6 +139,10 @@ func (p *Parser) Next(b []byte, args [][]byte) ([][]byte, int, error) {
 				if p.document = true; n > MaxDocument {
 					return args, 0, ProtocolError(fmt.Sprintf("invalid bulk length: a policy document has at most %d bytes", MaxDocument))
 				}
+			case n > 1<<8 && p.atWrapped(b):
+				if p.wrapper = true; end+n+2 > p.MaxRequest() {
+					return args, 0, p.tooLarge()
+				}
 			case n > p.ArgBytes:
 				return args, 0, ProtocolError(fmt.Sprintf("invalid bulk length: more than resp.max_arg_bytes = %d", p.ArgBytes))
 			case end+n+2 > p.MaxRequest():
@@ -166,15 +172,36 @@ func (p *Parser) Next(b []byte, args [][]byte) ([][]byte, int, error) {
 // MaxDocument bounds the document of RL.POLICY SET.
 const MaxDocument = policy.MaxDocument
 
+// wrapperBytes is what a command of limitd proxy may have beyond the largest command or transaction: a
+// session with its watched keys.
+const wrapperBytes = 5 << 20
+
+func (p *Parser) argIs(b []byte, i int, name string) bool {
+	return Is(b[p.spans[i].off:][:p.spans[i].len], name)
+}
+
 func (p *Parser) atDocument(b []byte) bool {
-	is := func(i int, name string) bool { return Is(b[p.spans[i].off:][:p.spans[i].len], name) }
-	return len(p.spans) == 2 && is(0, "rl.policy") && is(1, "set")
+	return len(p.spans) == 2 && p.argIs(b, 0, "rl.policy") && p.argIs(b, 1, "set")
+}
+
+// atWrapped reports whether the next argument has the commands or the session of a client of limitd proxy.
+func (p *Parser) atWrapped(b []byte) bool {
+	switch len(p.spans) {
+	case 1, 2:
+		return p.argIs(b, 0, "rl.resume")
+	case 4:
+		return p.argIs(b, 0, "rl.batch")
+	}
+	return false
 }
 
 // MaxRequest is the most bytes that the present command may have.
 func (p *Parser) MaxRequest() int {
 	if p.document {
 		return MaxDocument + 1<<10
+	}
+	if p.wrapper {
+		return max(p.RequestBytes, MaxDocument) + wrapperBytes
 	}
 	return p.RequestBytes
 }

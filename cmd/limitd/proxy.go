@@ -1,0 +1,182 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/net/netutil"
+
+	"limitd/internal/base/logging"
+	"limitd/internal/base/osutil"
+	"limitd/internal/client"
+	"limitd/internal/config"
+	"limitd/internal/proxy"
+)
+
+type proxyFlags struct {
+	remote
+	cfg                    proxy.Config
+	listen, httpListen     string
+	maxRequest, maxBuffers string
+	logFormat              string
+	insecure               bool
+}
+
+func newProxy() *cobra.Command {
+	f := proxyFlags{cfg: proxy.DefaultConfig()}
+	cmd := &cobra.Command{
+		Use:   "proxy",
+		Short: "Give a Redis client one address that survives the failure of a node",
+		Long: `Run beside an application, and pass its Redis commands to the cluster. When a node fails, the
+proxy sends the unanswered commands to another, and each takes effect once. The client sees only a pause.
+
+Clients log in as they would at a node; the proxy has no password of its own. A name in --addr may
+stand for several nodes.`,
+		Example: `  limitd proxy --addr n1,n2,n3
+  limitd proxy --addr limitd.internal --cacert ca.pem --listen unix:/run/limitd-proxy/redis.sock`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&f.Addr, "addr", "", "`ADDRESSES` of all nodes: HOST[:PORT], redis:// or rediss://, separated by commas (default: $LIMITD_ADDR)")
+	flags.StringVar(&f.listen, "listen", "127.0.0.1:6380", "`ADDRESS` for clients: HOST:PORT or unix:PATH")
+	flags.BoolVar(&f.insecure, "insecure", false, "allow --listen beyond loopback, although clients connect without TLS")
+	flags.StringVar(&f.httpListen, "http-listen", "", "`ADDRESS` for /healthz, /readyz and /metrics")
+	flags.DurationVar(&f.cfg.Timeout, "timeout", f.cfg.Timeout, "`DURATION` for which a command is resent, not counting its own wait; keep it below the client's timeout")
+	flags.IntVar(&f.cfg.MaxClients, "max-clients", f.cfg.MaxClients, "`NUMBER` of client connections")
+	flags.StringVar(&f.maxRequest, "max-request-bytes", "3MiB", "`SIZE` of one command")
+	flags.StringVar(&f.maxBuffers, "max-buffers", "256MiB", "`SIZE` of the large commands and replies of all connections together")
+	flags.StringVar(&f.logFormat, "log-format", "text", "`FORMAT` of the log: text or json")
+	f.tlsFlags(cmd)
+	return cmd
+}
+
+// check validates the flags, and completes f.cfg.
+func (f *proxyFlags) check() error {
+	var request, buffers config.Size
+	switch {
+	case f.Addr == "" && os.Getenv(client.EnvAddr) == "":
+		return errors.New("--addr is required: give the client addresses of all nodes, or a name that resolves to them")
+	case f.cfg.Timeout < 500*time.Millisecond || f.cfg.Timeout > 5*time.Minute:
+		return fmt.Errorf("--timeout %v: expected 500ms to 5m", f.cfg.Timeout)
+	case f.cfg.MaxClients < 1 || f.cfg.MaxClients > 100_000:
+		return fmt.Errorf("--max-clients %d: expected 1 to 100000", f.cfg.MaxClients)
+	case request.UnmarshalText([]byte(f.maxRequest)) != nil || request < 64<<10 || request > 1<<30:
+		return fmt.Errorf("--max-request-bytes %.32q: expected 64KiB to 1GiB", f.maxRequest)
+	case buffers.UnmarshalText([]byte(f.maxBuffers)) != nil || buffers < 4*request:
+		return fmt.Errorf("--max-buffers %.32q: expected a size of at least 4 times --max-request-bytes", f.maxBuffers)
+	case f.logFormat != "text" && f.logFormat != "json":
+		return fmt.Errorf("--log-format %.32q: expected text or json", f.logFormat)
+	}
+	f.cfg.MaxRequestBytes, f.cfg.MaxBuffers = int(request), int64(buffers)
+	f.cfg.Targets = f.Targets
+	targets, err := f.Targets()
+	for _, target := range targets {
+		if _, err := config.CheckAddress(target.Host); err != nil {
+			return fmt.Errorf("--addr: %w", err)
+		}
+		if target.Host == f.listen {
+			return fmt.Errorf("--addr %s is the proxy's own address: give it another with --listen", target.Host)
+		}
+	}
+	return err
+}
+
+func (f *proxyFlags) run(cmd *cobra.Command) error {
+	if err := f.check(); err != nil {
+		return err
+	}
+	log := logging.New(cmd.ErrOrStderr(), f.logFormat, slog.LevelInfo)
+	f.cfg.Log = log
+	f.cfg.MaxClients = fitDescriptors(f.cfg.MaxClients, log)
+	p, err := proxy.New(f.cfg)
+	if err != nil {
+		return err
+	}
+	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
+	ln, err := f.listener()
+	if err != nil {
+		return fmt.Errorf("--listen %s: %w", f.listen, osutil.Cause(err))
+	}
+	defer ln.Close()
+	if f.httpListen != "" {
+		httpLn, err := net.Listen("tcp", f.httpListen)
+		if err != nil {
+			return fmt.Errorf("--http-listen %s: %w", f.httpListen, osutil.Cause(err))
+		}
+		server := &http.Server{Handler: p.Handler(), ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+		defer server.Close()
+		go server.Serve(netutil.LimitListener(httpLn, maxProxyHTTP))
+	}
+	log.Info("proxying", "listen", f.listen, "max_clients", f.cfg.MaxClients, "version", version)
+	p.Serve(ctx, ln)
+	log.Info("stopped")
+	return nil
+}
+
+const (
+	maxProxyHTTP = 32
+	// ownDescriptors are for the probes, HTTP, name lookups and sessions that are moving.
+	ownDescriptors = 160
+)
+
+// fitDescriptors lowers the bound on clients to what the limit on open files allows. Each client needs
+// two, and one that has taken the last would keep the others from moving.
+func fitDescriptors(maxClients int, log *slog.Logger) int {
+	var limit syscall.Rlimit
+	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) != nil || limit.Cur >= uint64(2*maxClients+ownDescriptors) {
+		return maxClients
+	}
+	fits := max(1, (int(limit.Cur)-ownDescriptors)/2)
+	log.Warn("the limit on open files allows fewer clients than --max-clients", "open_files", limit.Cur, "max_clients", fits)
+	return fits
+}
+
+func (f *proxyFlags) listener() (net.Listener, error) {
+	if path, ok := strings.CutPrefix(f.listen, "unix:"); ok {
+		return listenUnix(path)
+	}
+	loopback, err := config.CheckAddress(f.listen)
+	if err != nil {
+		return nil, err
+	}
+	if !loopback && !f.insecure {
+		return nil, errors.New("other machines can reach it, and clients send their passwords to it without TLS: use 127.0.0.1, or pass --insecure on a trusted network")
+	}
+	return net.Listen("tcp", f.listen)
+}
+
+// listenUnix listens on a socket file that every local user may use, as they may use a loopback port. It
+// replaces the socket of a proxy that was killed.
+func listenUnix(path string) (net.Listener, error) {
+	if path == "" {
+		return nil, errors.New("expected a path after unix:")
+	}
+	if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSocket != 0 {
+		conn, err := net.Dial("unix", path)
+		if err == nil {
+			conn.Close()
+		} else if errors.Is(err, syscall.ECONNREFUSED) {
+			os.Remove(path)
+		}
+	}
+	ln, err := net.Listen("unix", path)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.Chmod(path, 0o666); err != nil {
+		ln.Close()
+		return nil, err
+	}
+	return ln, nil
+}

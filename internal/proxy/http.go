@@ -1,0 +1,69 @@
+package proxy
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+)
+
+// stats count from the start of the proxy.
+type stats struct {
+	batches, resends, moves atomic.Uint64
+	inDoubt, unsent         atomic.Uint64 // commands that the proxy itself has failed
+	refused                 atomic.Uint64 // clients
+	relayed                 atomic.Int64  // sessions, now
+}
+
+// Handler serves /healthz, /readyz and /metrics.
+func (p *Proxy) Handler() http.Handler {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
+		if len(p.nodes.view().led) == 0 {
+			http.Error(w, "no node that answers knows a leader", http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "ready")
+	})
+	mux.Handle("GET /metrics", promhttp.HandlerFor(p.registry(), promhttp.HandlerOpts{}))
+	return mux
+}
+
+func (p *Proxy) registry() *prometheus.Registry {
+	r := prometheus.NewRegistry()
+	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	gauge := func(name, help string, value func() int) {
+		opts := prometheus.GaugeOpts{Name: "limitd_proxy_" + name, Help: help}
+		r.MustRegister(prometheus.NewGaugeFunc(opts, func() float64 { return float64(value()) }))
+	}
+	counter := func(name, help string, labels prometheus.Labels, value *atomic.Uint64) {
+		opts := prometheus.CounterOpts{Name: "limitd_proxy_" + name, Help: help, ConstLabels: labels}
+		r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(value.Load()) }))
+	}
+	gauge("clients", "Open client connections.", p.clients)
+	gauge("relayed_clients", "Connections that are only relayed, and close when their node fails.", func() int { return int(p.stats.relayed.Load()) })
+	gauge("buffer_bytes", "Memory that counts against --max-buffers.", func() int { return int(p.buffers.Used()) })
+	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int {
+		v := p.nodes.view()
+		return len(v.led) + len(v.leaderless)
+	})
+	gauge("can_resend", "1 if a node knows a leader and takes numbered batches.", func() int {
+		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered }) {
+			return 1
+		}
+		return 0
+	})
+	counter("batches_total", "Batches that a node has answered.", nil, &p.stats.batches)
+	counter("resends_total", "Batches that were sent again, after a copy may have taken effect.", nil, &p.stats.resends)
+	counter("moves_total", "Sessions that were restored on a new connection to a node.", nil, &p.stats.moves)
+	counter("refused_clients_total", "Connections that were refused at --max-clients.", nil, &p.stats.refused)
+	const failed = "Commands that the proxy has failed because no node answered."
+	counter("failed_commands_total", failed, prometheus.Labels{"charged": "perhaps"}, &p.stats.inDoubt)
+	counter("failed_commands_total", failed, prometheus.Labels{"charged": "no"}, &p.stats.unsent)
+	return r
+}

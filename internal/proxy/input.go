@@ -1,0 +1,131 @@
+package proxy
+
+import (
+	"slices"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/proxy/link"
+	"limitd/internal/wire"
+)
+
+const (
+	firstBuffer = 2 << 10
+	// maxArgs bounds the arguments of a command. A node applies its own, usually lower, bound.
+	maxArgs = 1 << 20
+)
+
+// input is what a client has sent and has had no reply to: whole commands, and then perhaps part of one.
+type input struct {
+	buf    []byte
+	sizes  []int // of the whole commands
+	whole  int   // their sum
+	err    error // the parser has refused what follows them
+	filled bool  // the last read may have left input in the socket
+	parser wire.Parser
+	args   [][]byte
+}
+
+func newInput(maxRequest int) input {
+	in := input{parser: wire.Parser{Bounds: wire.Bounds{Args: maxArgs, ArgBytes: maxRequest, RequestBytes: maxRequest}}}
+	in.parser.Begin()
+	return in
+}
+
+// nextSize is the capacity that the buffer needs for another read.
+func (in *input) nextSize() int {
+	if len(in.buf) < cap(in.buf) {
+		return cap(in.buf)
+	}
+	return max(firstBuffer, len(in.buf)+1, min(2*len(in.buf), in.parser.MaxRequest()))
+}
+
+// room returns the free part of the buffer, after it has grown that to nextSize.
+func (in *input) room() []byte {
+	in.resize(in.nextSize())
+	return in.buf[len(in.buf):cap(in.buf)]
+}
+
+func (in *input) resize(size int) {
+	if size != cap(in.buf) {
+		in.buf = append(make([]byte, 0, size), in.buf...)
+	}
+}
+
+// add takes n bytes that were read into room, and finds the commands that they complete.
+func (in *input) add(n int) {
+	in.buf = in.buf[:len(in.buf)+n]
+	in.filled = len(in.buf) == cap(in.buf)
+	if in.filled && cap(in.buf) < link.MaxBatch {
+		defer in.resize(link.MaxBatch) // this client sends pipelines
+	}
+	for in.err == nil && in.whole < len(in.buf) {
+		inline := in.buf[in.whole] != '*'
+		args, size, err := in.parser.Next(in.buf[in.whole:], in.args[:0])
+		if err == wire.ErrIncomplete {
+			break
+		}
+		if in.err = err; err != nil {
+			break
+		}
+		if inline || len(args) == 0 {
+			size = in.rewrite(size, args)
+		}
+		if size > 0 {
+			in.sizes = append(in.sizes, size)
+			in.whole += size
+		}
+		if in.args = args; cap(args) > 64 {
+			in.args = nil
+			in.parser.Shrink()
+		}
+	}
+}
+
+// rewrite replaces the next command with its encoding as an array, and returns its new size. The parser
+// has changed the bytes of an inline command. An empty command, which gets no reply, is removed.
+func (in *input) rewrite(size int, args [][]byte) int {
+	var array []byte
+	if len(args) > 0 {
+		array = redcon.AppendArray(nil, len(args))
+	}
+	for _, arg := range args {
+		array = redcon.AppendBulk(array, arg)
+	}
+	in.buf = slices.Replace(in.buf, in.whole, in.whole+size, array...)
+	return len(array)
+}
+
+// batch returns the first commands: as many as a batch may have, but at least one.
+func (in *input) batch() []byte {
+	n := in.sizes[0]
+	for _, size := range in.sizes[1:] {
+		if n+size > link.MaxBatch {
+			break
+		}
+		n += size
+	}
+	return in.buf[:n]
+}
+
+// count returns how many commands the first n bytes are, or false if they end inside one.
+func (in *input) count(n int) (commands int, ok bool) {
+	for ; n > 0 && commands < len(in.sizes); commands++ {
+		n -= in.sizes[commands]
+	}
+	return commands, n == 0
+}
+
+// drop removes the commands in the first n bytes, and gives up the memory of a large one.
+func (in *input) drop(n int) {
+	commands, _ := in.count(n)
+	in.sizes = slices.Delete(in.sizes, 0, commands)
+	in.buf = in.buf[:copy(in.buf, in.buf[n:])]
+	in.whole -= n
+	if cap(in.buf) > link.MaxBatch && len(in.buf) < link.MaxBatch {
+		in.resize(link.MaxBatch)
+	}
+}
+
+// memory is about what the input takes with a buffer of that size.
+func (in *input) memory(size int) int { return in.parser.Memory(size) }

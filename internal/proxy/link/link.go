@@ -1,0 +1,163 @@
+// Package link is the protocol between limitd proxy and a node. It consists of three commands on the
+// client port, which FORMAT.md describes:
+//
+//	RL.PROBE    asks for the node's role
+//	RL.BATCH    runs a client's commands as a numbered batch
+//	RL.RESUME   restores a client's session on a new connection
+//
+// The proxy does not interpret commands or replies. With each reply, the node describes the session in
+// bytes that only nodes read, and the proxy hands those to the next node.
+package link
+
+import (
+	"errors"
+	"strconv"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/wire"
+)
+
+// MaxBatch is the most bytes of commands that the proxy puts into a batch, unless it has only one
+// command. A client that has not logged in may send no longer argument.
+const MaxBatch = wire.StrictArgBytes
+
+// Flags tell a node how to treat a batch.
+type Flags uint8
+
+const (
+	// Again says that an earlier copy of the batch may have taken effect.
+	Again Flags = 1 << iota
+	// Last says that the proxy will not try again, so the node must answer even without a leader.
+	Last
+	// Piped says that the client's pipeline has further commands before or after the batch.
+	Piped
+
+	allFlags = Again | Last | Piped
+)
+
+// Request is RL.BATCH slot number flags commands.
+type Request struct {
+	Slot     [16]byte
+	Number   uint64
+	Flags    Flags
+	Commands []byte // whole commands, in RESP
+}
+
+// Append encodes the command.
+func (q *Request) Append(dst []byte) []byte {
+	var digits [20]byte
+	dst = append(dst, "*5\r\n$8\r\nRL.BATCH\r\n"...)
+	dst = redcon.AppendBulk(dst, q.Slot[:])
+	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], q.Number, 10))
+	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], uint64(q.Flags), 10))
+	return redcon.AppendBulk(dst, q.Commands)
+}
+
+// IsRequest reports whether a command has the name and the arity of RL.BATCH.
+func IsRequest(args [][]byte) bool { return len(args) == 5 && wire.Is(args[0], "rl.batch") }
+
+var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a positive number, flags from 0 to 7, and commands")
+
+// ParseRequest reads a command for which [IsRequest] holds. Commands aliases its argument.
+func ParseRequest(args [][]byte) (q Request, err error) {
+	number, isNumber := wire.ParseInt(args[2])
+	flags, isFlags := wire.ParseInt(args[3])
+	if len(args[1]) != len(q.Slot) || !isNumber || number < 1 || !isFlags || flags&^int64(allFlags) != 0 || len(args[4]) == 0 {
+		return q, errRequest
+	}
+	return Request{Slot: [16]byte(args[1]), Number: uint64(number), Flags: Flags(flags), Commands: args[4]}, nil
+}
+
+// Outcome is what has become of a batch.
+type Outcome int
+
+const (
+	// Answered: the first commands have their replies.
+	Answered Outcome = iota
+	// Decided is Answered by the leader under the batch's number, so no other copy can take effect.
+	Decided
+	// Closing is Answered, and the node closes the connection, as after QUIT.
+	Closing
+	// Undecided: this copy had no effect, and must be sent again on a new connection.
+	Undecided
+	// InDoubt is Undecided, but some copy may have taken effect.
+	InDoubt
+	// Relay: nothing was run, because the first command ties the connection to this node.
+	Relay
+
+	outcomes
+)
+
+// Waiting precedes the reply to a batch that may take long by its nature, such as a call with WAIT.
+const Waiting = "+WAITING\r\n"
+
+// Reply is the reply to RL.BATCH. The fields after Outcome count only if that is Answered, Decided or Closing.
+type Reply struct {
+	Outcome Outcome
+	Taken   int // bytes of the commands that were run
+
+	Login      []byte // the command that repeats the client's login; empty: none; nil: unchanged
+	Session    []byte // for RL.RESUME; empty if there is nothing to restore
+	KeepsQueue bool   // Queue continues that of the previous reply
+	Queue      []byte // for RL.RESUME: the commands of an open transaction
+
+	Replies []byte // for the client
+}
+
+// AppendHead encodes the reply up to the first byte of Replies, which the caller adds, followed by CRLF.
+func (r *Reply) AppendHead(dst []byte) []byte {
+	dst = append(dst, "*7\r\n"...)
+	dst = wire.AppendInt(dst, int64(r.Outcome))
+	dst = wire.AppendInt(dst, int64(r.Taken))
+	if r.Login == nil {
+		dst = redcon.AppendNull(dst)
+	} else {
+		dst = redcon.AppendBulk(dst, r.Login)
+	}
+	dst = redcon.AppendBulk(dst, r.Session)
+	dst = appendBool(dst, r.KeepsQueue)
+	dst = redcon.AppendBulk(dst, r.Queue)
+	dst = strconv.AppendInt(append(dst, '$'), int64(len(r.Replies)), 10)
+	return append(dst, "\r\n"...)
+}
+
+// AppendResume encodes RL.RESUME session queue.
+func AppendResume(dst, session, queue []byte) []byte {
+	dst = append(dst, "*3\r\n$9\r\nRL.RESUME\r\n"...)
+	return redcon.AppendBulk(redcon.AppendBulk(dst, session), queue)
+}
+
+// Probe is the command RL.PROBE.
+const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
+
+// Role is what a node can do for a client.
+type Role int
+
+const (
+	Leaderless Role = iota // it knows no leader, or is still loading
+	Follower
+	Leader
+)
+
+// Status is the reply to RL.PROBE.
+type Status struct {
+	Role     Role
+	Term     uint64
+	Numbered bool // the cluster's feature level has numbered batches
+}
+
+// Append encodes the reply.
+func (s Status) Append(dst []byte) []byte {
+	dst = append(dst, "*3\r\n"...)
+	dst = wire.AppendInt(dst, int64(s.Role))
+	dst = wire.AppendInt(dst, int64(s.Term))
+	return appendBool(dst, s.Numbered)
+}
+
+func appendBool(dst []byte, b bool) []byte {
+	if b {
+		return append(dst, ":1\r\n"...)
+	}
+	return append(dst, ":0\r\n"...)
+}

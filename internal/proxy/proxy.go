@@ -1,0 +1,164 @@
+// Package proxy is limitd proxy. It runs beside an application and gives its Redis client one address,
+// behind which the failure of a node is only a pause.
+//
+// Each client connection is a session, with its own connection to a node and its own batch slot. A session
+// sends the whole commands that it has read as one numbered batch, and passes the replies on. If the node
+// fails, the session connects to another, restores its state there, and sends the same batch again. The
+// leader's record of the slot makes the batch take effect once; see limiter/internal/slot.
+//
+//	nodes.go     finds the nodes, and knows which are up and which one leads
+//	probe.go     asks a node ten times a second
+//	input.go     reads a client's commands
+//	session.go   answers a client, and keeps its state
+//	deliver.go   sends a batch until it is answered or the timeout is over
+//	upstream.go  one connection to a node
+//	relay.go     connections that cannot move, such as a subscriber's
+//
+// The proxy knows no command and no reply. Package link has its protocol with the nodes.
+//
+// # Terms
+//
+//   - A node is up while it answers the proxy's probes.
+//   - To give a node up is to close all connections to it, so that their sessions move.
+//   - A batch is in doubt once a copy of it may have taken effect. Only an answer ends the doubt.
+//   - An outage is a time in which no node that is up knows a leader.
+package proxy
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"limitd/internal/base/buffers"
+	"limitd/internal/client"
+)
+
+// Config configures a proxy.
+type Config struct {
+	// Targets returns the nodes' addresses. It is called again from time to time, to reload certificates.
+	Targets func() ([]client.Target, error)
+	// Lookup resolves a host name; nil: the system's resolver.
+	Lookup func(ctx context.Context, host string) ([]string, error)
+
+	Timeout         time.Duration // for the answer of a batch, not counting a command's own wait
+	MaxClients      int
+	MaxRequestBytes int   // of one command
+	MaxBuffers      int64 // bytes of large commands, large replies and unread replies of all sessions
+	Log             *slog.Logger
+}
+
+// DefaultConfig returns the values to start from. The bounds on sizes are a node's.
+func DefaultConfig() Config {
+	return Config{Timeout: 2500 * time.Millisecond, MaxClients: 4096, MaxRequestBytes: 3 << 20, MaxBuffers: 256 << 20, Log: slog.Default()}
+}
+
+// Proxy serves Redis clients.
+type Proxy struct {
+	cfg     Config
+	nodes   *nodes
+	buffers buffers.Budget
+	stats   stats
+
+	stopping atomic.Bool
+	running  sync.WaitGroup // sessions
+
+	// Events that may be frequent are logged only now and then.
+	logFailure, logRefusal rate.Sometimes
+
+	mu        sync.Mutex
+	sessions  map[*session]struct{}
+	freeSlots []slot // of closed sessions; reusing them keeps the leader's records few
+}
+
+// New returns a proxy, or the error of cfg.Targets.
+func New(cfg Config) (*Proxy, error) {
+	targets, err := cfg.Targets()
+	if err != nil {
+		return nil, err
+	}
+	p := &Proxy{cfg: cfg, sessions: map[*session]struct{}{}}
+	p.nodes = newNodes(&p.cfg, targets)
+	p.buffers.Max = cfg.MaxBuffers
+	p.logFailure.Interval = 10 * time.Second
+	p.logRefusal.Interval = 10 * time.Second
+	return p, nil
+}
+
+// Serve accepts clients until ctx ends. It then answers the commands that it has read, for at most the
+// timeout, and closes all connections and the listener.
+func (p *Proxy) Serve(ctx context.Context, ln net.Listener) {
+	watching, stopWatching := context.WithCancel(context.Background())
+	var watcher sync.WaitGroup
+	watcher.Go(func() { p.nodes.run(watching) })
+	defer watcher.Wait()
+	defer stopWatching()
+	defer context.AfterFunc(ctx, func() { ln.Close() })()
+
+	for {
+		conn, err := ln.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			break
+		}
+		if err != nil { // such as too many open files
+			p.logRefusal.Do(func() { p.cfg.Log.Error("cannot accept a client", "error", err) })
+			time.Sleep(50 * time.Millisecond)
+			continue
+		}
+		p.admit(conn)
+	}
+
+	p.stopping.Store(true)
+	p.eachClient(func(c net.Conn) { c.SetReadDeadline(time.Now()) })
+	late := time.AfterFunc(p.cfg.Timeout, func() {
+		stopWatching()
+		p.eachClient(func(c net.Conn) { c.Close() })
+	})
+	defer late.Stop()
+	p.running.Wait()
+}
+
+func (p *Proxy) eachClient(do func(net.Conn)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for s := range p.sessions {
+		do(s.conn)
+	}
+}
+
+// admit starts the session of a new client, or refuses it.
+func (p *Proxy) admit(conn net.Conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.sessions) >= p.cfg.MaxClients {
+		p.stats.refused.Add(1)
+		p.logRefusal.Do(func() { p.cfg.Log.Warn("refused a client", "max_clients", p.cfg.MaxClients) })
+		conn.Write([]byte("-ERR max number of clients reached (limitd proxy --max-clients)\r\n")) // a new socket does not block
+		conn.Close()
+		return
+	}
+	s := newSession(p, conn)
+	if n := len(p.freeSlots); n > 0 {
+		s.slot, p.freeSlots = p.freeSlots[n-1], p.freeSlots[:n-1]
+	}
+	p.sessions[s] = struct{}{}
+	p.running.Go(func() {
+		s.serve()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		delete(p.sessions, s)
+		s.slot.number++
+		p.freeSlots = append(p.freeSlots, s.slot)
+	})
+}
+
+func (p *Proxy) clients() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.sessions)
+}

@@ -1,0 +1,249 @@
+package proxy
+
+import (
+	"crypto/rand"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/base/buffers"
+	"limitd/internal/proxy/link"
+	"limitd/internal/wire"
+)
+
+// The bounds of one session. They are a node's defaults.
+const (
+	writeTimeout = 5 * time.Second // for which a client may take none of its replies
+	outputBuffer = 8 << 20         // unread replies, above which no further command is sent
+	wholeWithin  = time.Minute     // for the rest of a large command
+
+	// ownMemory is what a session may hold without counting against Config.MaxBuffers.
+	ownMemory = 64 << 10
+)
+
+// slot is a batch slot and the number of its present batch.
+type slot struct {
+	name   [16]byte
+	number uint64
+}
+
+// sessionState is what the last node has said of a session; see link.Reply.
+type sessionState struct{ login, session, queue []byte }
+
+// session is one client's connection and its goroutine.
+type session struct {
+	p    *Proxy
+	conn net.Conn
+	in   input
+	out  buffers.Outbox
+	mem  buffers.Share
+
+	slot  slot
+	state sessionState
+	doubt int  // the first bytes of the input, of which a copy under the present number may have taken effect
+	begun bool // a batch has been answered
+	piped bool // the last replies were written while more of the client's pipeline was there
+
+	up        *upstream // nil: none
+	stayUntil time.Time // after a failed move to the leader, when to try again
+
+	request []byte     // memory of the next RL.BATCH
+	reply   link.Reply // memory of its reply
+}
+
+func newSession(p *Proxy, conn net.Conn) *session {
+	s := &session{p: p, conn: conn, in: newInput(p.cfg.MaxRequestBytes), slot: slot{number: 1}}
+	rand.Read(s.slot.name[:])
+	s.mem.Of = &p.buffers
+	s.out.Init(conn, &p.buffers, writeTimeout, outputBuffer)
+	return s
+}
+
+// errClosed ends a session whose client has had all its replies.
+var errClosed = errors.New("closed")
+
+// serve answers the client until either side ends the connection.
+func (s *session) serve() {
+	var err error
+	for err == nil {
+		switch {
+		case len(s.in.sizes) > 0:
+			err = s.answerBatch()
+		case s.in.err != nil:
+			err = s.in.err
+		default:
+			err = s.awaitInput()
+		}
+	}
+	s.disconnect()
+	if _, refused := err.(wire.ProtocolError); refused {
+		s.out.Write(redcon.AppendError(nil, "ERR "+err.Error()))
+	} else if err == errBuffers {
+		s.out.Write(redcon.AppendError(nil, err.Error()))
+	}
+	s.mem.Hold(0)
+	s.out.Wait()
+	linger(s.conn)
+}
+
+// lingerTime is how long a client has to read the last replies.
+const lingerTime = 100 * time.Millisecond
+
+// linger closes a connection. Closing it with unread input would reset it, and discard the last replies.
+func linger(conn net.Conn) {
+	defer conn.Close()
+	if c, ok := conn.(interface{ CloseWrite() error }); ok && c.CloseWrite() == nil {
+		conn.SetReadDeadline(time.Now().Add(lingerTime))
+		io.Copy(io.Discard, conn)
+	}
+}
+
+// awaitInput waits until the client sends more.
+func (s *session) awaitInput() error {
+	if len(s.in.buf) >= link.MaxBatch { // the command holds shared memory
+		return s.readUntil(time.Now().Add(wholeWithin))
+	}
+	if s.p.stopping.Load() {
+		return errClosed
+	}
+	return s.read()
+}
+
+var errBuffers = errors.New("ERR the buffers of all connections have reached limitd proxy --max-buffers")
+
+func (s *session) read() error {
+	if !s.hold(s.in.nextSize() - cap(s.in.buf)) {
+		return errBuffers
+	}
+	n, err := s.conn.Read(s.in.room())
+	s.in.add(n)
+	return err
+}
+
+func (s *session) readUntil(deadline time.Time) error {
+	s.conn.SetReadDeadline(deadline)
+	defer s.conn.SetReadDeadline(time.Time{})
+	return s.read()
+}
+
+// hold counts the session's memory, with that many more bytes, and reports whether there is room for it.
+func (s *session) hold(more int) bool {
+	size := s.in.memory(cap(s.in.buf)) + cap(s.request) + cap(s.state.session) + cap(s.state.queue)
+	size += cap(s.reply.Replies) + cap(s.reply.Session) + cap(s.reply.Queue)
+	return s.mem.Hold(max(0, size+more-ownMemory))
+}
+
+// answerBatch has the first commands answered, and writes their replies.
+func (s *session) answerBatch() error {
+	err := s.deliver()
+	if err == errRelay {
+		return s.relay()
+	}
+	if err != nil {
+		s.fail(err)
+		return errClosed
+	}
+
+	r := &s.reply
+	s.keepState(r)
+	s.piped = len(s.in.buf) > r.Taken || s.in.filled
+	s.in.drop(r.Taken)
+	s.begun = true
+	// Another node may have ended the first copy at a later command. So the rest stays in doubt, under
+	// the same number, until the leader has recorded a batch with that number.
+	s.doubt = max(0, s.doubt-r.Taken)
+	if r.Outcome == link.Decided {
+		s.doubt = 0
+	}
+	if s.doubt == 0 {
+		s.slot.number++
+	}
+	s.p.stats.batches.Add(1)
+
+	_, err = s.out.Write(r.Replies)
+	if err == nil && r.Outcome == link.Closing {
+		err = errClosed
+	}
+	s.dropLargeBuffers()
+	return err
+}
+
+// keepState copies the description of the session from a reply.
+func (s *session) keepState(r *link.Reply) {
+	if r.Login != nil {
+		s.state.login = r.Login
+	}
+	s.state.session = append(s.state.session[:0], r.Session...)
+	if !r.KeepsQueue {
+		s.state.queue = nil
+	}
+	s.state.queue = append(s.state.queue, r.Queue...)
+}
+
+func (s *session) dropLargeBuffers() {
+	const large = link.MaxBatch + 1<<10
+	for _, b := range [...]*[]byte{&s.request, &s.reply.Replies, &s.reply.Session, &s.reply.Queue} {
+		if cap(*b) > large {
+			*b = nil
+		}
+	}
+	s.hold(0)
+}
+
+// fail answers all commands that have arrived with errors, because no node has answered the first of them.
+// The session must then end: nobody knows what has become of its transaction, its watches or its settings.
+func (s *session) fail(cause error) {
+	s.p.logFailure.Do(func() { s.p.cfg.Log.Error("no node has answered a client; closing its connection", "error", cause) })
+	if isFinal(cause) && s.doubt == 0 {
+		s.out.Write(redcon.AppendError(nil, cause.Error())) // as a node does before it closes a connection
+		s.p.stats.unsent.Add(1)
+		return
+	}
+
+	// Some clients send a whole pipeline again after CLUSTERDOWN; see resp/pipeline_retry.go.
+	unsent := "CLUSTERDOWN no node has answered the proxy; certainly not charged, retry shortly: " + cause.Error()
+	if s.pipelineContinues(s.in.whole) || s.doubt > 0 {
+		unsent = "BUSY retry this command alone, because others in its pipeline may be charged: " + unsent
+	}
+	inDoubt, _ := s.in.count(s.doubt)
+	for end := time.Now().Add(lingerTime); len(s.in.sizes) > 0; inDoubt = 0 {
+		var replies []byte
+		for i := range s.in.sizes {
+			if i < inDoubt {
+				replies = redcon.AppendError(replies, "INDOUBT no node has answered the proxy; perhaps charged, do not retry blindly: "+cause.Error())
+			} else {
+				replies = redcon.AppendError(replies, unsent)
+			}
+		}
+		s.p.stats.inDoubt.Add(uint64(inDoubt))
+		s.p.stats.unsent.Add(uint64(len(s.in.sizes) - inDoubt))
+		s.in.drop(s.in.whole)
+		if time.Now().Before(end) {
+			s.readArrived()
+		}
+		s.out.Write(replies)
+	}
+}
+
+// readArrived reads what the client has already sent.
+func (s *session) readArrived() {
+	if s.in.err == nil {
+		s.readUntil(time.Now().Add(time.Millisecond))
+	}
+}
+
+// pipelineContinues reports whether the client's pipeline has more than the first n bytes of the input.
+func (s *session) pipelineContinues(n int) bool {
+	if !s.piped && len(s.in.buf) == n {
+		s.readArrived()
+	}
+	return s.piped || len(s.in.buf) > n
+}
+
+func hasCode(reply link.ErrorReply, code string) bool {
+	return strings.HasPrefix(string(reply), code+" ")
+}

@@ -1,0 +1,261 @@
+package resp
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/fsm"
+	"limitd/internal/proxy/link"
+	"limitd/internal/wire"
+	"limitd/limiter"
+)
+
+// limitd proxy wraps a client's commands in RL.BATCH; see package link. The node runs as many of them as
+// make one batch of calls, under the proxy's number, and the proxy sends the rest afterwards.
+//
+// A command that would make the node submit calls or write replies before the batch ends must run alone.
+
+// proxied is the state of a connection while it runs an RL.BATCH.
+type proxied struct {
+	running   bool
+	attempt   limiter.Attempt
+	submitted bool // the attempt has gone to the limiter
+
+	login     []byte // see link.Reply
+	loginUser *User  // whom login names
+}
+
+func proxyCommands() []*command {
+	const flags = "noscript loading stale"
+	text := func(name string) argument { return argument{name: name, kind: "string"} }
+	return grouped("connection", []*command{
+		{name: "rl.probe", since: "0.6.0", arity: 1, run: probe, inMulti: barred, flags: flags + " fast no_auth",
+			summary: "Tells limitd proxy the node's role."},
+		{name: "rl.batch", since: "0.6.0", arity: 5, run: refuseNested, inMulti: barred, flags: flags + " no_auth",
+			args:    []argument{text("slot"), {name: "number", kind: "integer"}, {name: "flags", kind: "integer"}, text("commands")},
+			summary: "Runs commands for limitd proxy, so that they take effect once."},
+		{name: "rl.resume", since: "0.6.0", arity: 3, run: resume, settles: true, inMulti: barred, flags: flags,
+			args:    []argument{text("session"), text("queue")},
+			summary: "Restores the session of a client of limitd proxy."},
+	})
+}
+
+func refuseNested(_ *client, dst []byte, _ [][]byte) []byte {
+	return redcon.AppendError(dst, "ERR this command is for limitd proxy, and cannot be sent through one")
+}
+
+func probe(c *client, dst []byte, args [][]byte) []byte {
+	if c.proxied.running {
+		return refuseNested(c, dst, args)
+	}
+	st := c.srv.svc.Status()
+	status := link.Status{Term: st.Term, Numbered: st.WritesEntry >= fsm.VersionBatches}
+	switch {
+	case st.Loading:
+	case st.Role == "leader":
+		status.Role = link.Leader
+	case st.LeaderID != "" && (st.Role == "follower" || st.Role == "nonvoter"):
+		status.Role = link.Follower
+	}
+	return status.Append(dst)
+}
+
+// runBatch is RL.BATCH. It does not go through exec, so that it leaves no mark on the client's session.
+func (c *client) runBatch(args [][]byte) {
+	c.settle()
+	q, err := link.ParseRequest(args)
+	if err != nil {
+		c.s.out = redcon.AppendError(c.s.out, "ERR "+err.Error())
+		return
+	}
+	if len(c.s.out) > 0 {
+		c.flush() // the output must have only the batch's replies
+	}
+	c.proxied = proxied{running: true, attempt: limiter.Attempt{
+		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
+	}}
+	c.batch.changed = q.Flags&link.Piped != 0
+	var reply link.Reply
+	reply.Taken, reply.Outcome = c.runCommands(q.Commands)
+	c.settle()
+	c.proxied.running = false
+
+	switch a := &c.proxied.attempt; {
+	case a.Retry && a.Again:
+		reply.Outcome = link.InDoubt
+	case a.Retry:
+		reply.Outcome = link.Undecided
+	case c.quit != nil:
+		reply.Outcome = link.Closing
+	case a.Decided:
+		reply.Outcome = link.Decided
+	}
+	if c.proxied.loginUser == c.user() {
+		reply.Login = c.proxied.login
+	}
+	c.proxied.login = nil
+	c.describeSession(&reply)
+
+	s := c.s
+	reply.Replies = s.out
+	head := reply.AppendHead(s.literals[:0])
+	s.out = append(slices.Insert(s.out, 0, head...), "\r\n"...)
+	s.literals = head[:0]
+}
+
+// runCommands runs the first commands of b, and returns their length. Their calls may be left gathered.
+func (c *client) runCommands(b []byte) (n int, _ link.Outcome) {
+	for count := 0; n < len(b) && c.quit == nil && !c.batchIsFull(count, n); count++ {
+		if taken := c.again(b[n:]); taken > 0 {
+			n += taken
+			continue
+		}
+		args, taken, err := c.s.parser.Next(b[n:], c.s.args[:0])
+		c.s.args = args[:0]
+		if err != nil || len(args) == 0 {
+			c.refuseInput(err)
+			break
+		}
+		cmd := c.srv.table.resolve(args)
+		alone := cmd != nil && c.runsAlone(cmd, args)
+		if alone && n > 0 {
+			break
+		}
+		if alone && cmd.tiesToNode() {
+			return 0, link.Relay
+		}
+		n += taken
+		c.noteUnread(len(b) - n)
+		if alone {
+			c.runAlone(cmd, args)
+			break
+		}
+		c.exec(args)
+		c.remember(b[n-taken:n], args)
+	}
+	if c.quit == wire.ErrHTTP {
+		c.quit = errQuit // without a reply, the proxy would send the batch again
+	}
+	c.noteUnread(len(b) - n)
+	return n, link.Answered
+}
+
+// batchIsFull reports whether a batch must end after that many commands and bytes.
+func (c *client) batchIsFull(commands, bytes int) bool {
+	if commands == 0 {
+		return false
+	}
+	replies := len(c.s.out) + len(c.s.literals)
+	return commands == c.srv.cfg.MaxPipeline || bytes+c.carried > chunkSize || replies > min(flushSize, c.srv.cfg.OutputBuffer)
+}
+
+// refuseInput ends the connection for a command that the parser has refused, or that is empty.
+func (c *client) refuseInput(err error) {
+	if _, ok := err.(wire.ProtocolError); !ok {
+		err = wire.ProtocolError("RL.BATCH takes only whole commands")
+	}
+	c.s.parser.Begin()
+	c.stop(nil)
+	c.reply(redcon.AppendError(c.begin(), "ERR "+err.Error()))
+	c.quit = err
+}
+
+// noteUnread tells pipeline_retry.go how much of the client's pipeline follows. That matters only
+// if the client will see the errors.
+func (c *client) noteUnread(n int) {
+	c.batch.unread = n * oneIf(c.proxied.attempt.Last)
+}
+
+// runsAlone reports whether a command needs a batch of its own. It may say so of a command that does not.
+func (c *client) runsAlone(cmd *command, args [][]byte) bool {
+	switch {
+	case c.tx.open && cmd.name == "exec":
+		return slices.ContainsFunc(c.tx.queue, func(q queued) bool { return q.cmd.ask == nil })
+	case c.tx.open && cmd.inMulti != immediate:
+		return false // it is only queued
+	case cmd.ask != nil:
+		return slices.ContainsFunc(args[1:], func(arg []byte) bool { return wire.Is(arg, "wait") })
+	}
+	return cmd.settles || cmd.noAuth || cmd.tiesToNode()
+}
+
+// tiesToNode reports whether a command begins something that cannot move to another node.
+func (cmd *command) tiesToNode() bool {
+	switch cmd.name {
+	case "subscribe", "psubscribe", "ssubscribe", "rl.snapshot|open":
+		return true
+	}
+	return false
+}
+
+var errNotRepeated = errors.New("INDOUBT a node failed during this command, which cannot be repeated safely; it may have taken effect")
+
+// runAlone runs a command that is the whole batch.
+func (c *client) runAlone(cmd *command, args [][]byte) {
+	a := &c.proxied.attempt
+	if cmd.ask != nil { // its calls have the batch's number
+		c.exec(args)
+		return
+	}
+	administers := cmd.needs == MayAdmin || cmd.needs == MayPolicy || cmd.has("write")
+	if administers && a.Again {
+		c.skip, c.skipNext = c.skipNext, false
+		c.stop(cmd)
+		c.fail(errNotRepeated.Error())
+		return
+	}
+	if cmd.has("blocking") || (cmd.settles && cmd.inMulti == barred) {
+		c.announceWait()
+	}
+	c.exec(args)
+	// Such a command submits its own calls, so only its reply tells whether a leader has decided them.
+	for _, prefix := range []string{"-TRYAGAIN", "-CLUSTERDOWN", "-LOADING"} {
+		a.Retry = a.Retry || (!a.Last && bytes.HasPrefix(c.s.out, []byte(prefix)))
+	}
+}
+
+// announceWait tells the proxy, if the client is behind one, that its timeout does not apply to this batch.
+func (c *client) announceWait() {
+	if !c.proxied.running {
+		return
+	}
+	if _, err := c.out.Write([]byte(link.Waiting)); err != nil {
+		c.quit = err
+	}
+}
+
+// numberCalls gives the gathered calls the proxy's number, before they are submitted. It returns an
+// error if they must not be, because they might take effect twice.
+func (c *client) numberCalls(waits bool) error {
+	p, chunk := &c.proxied, &c.s.chunk
+	if p.submitted {
+		panic("RL.BATCH submits calls twice under one number")
+	}
+	p.submitted = true
+	chunk.Attempt = &p.attempt
+	if !waits {
+		return nil
+	}
+	// A call that waits is decided many times, so only its own ID or hold can make a repeat safe.
+	p.attempt.Number = 0
+	if call := &chunk.Calls[0]; p.attempt.Again && len(call.ID) == 0 && !call.Reserves() {
+		return errNotRepeated
+	}
+	c.announceWait()
+	return nil
+}
+
+// noteLogin records the credentials that have identified u, so that the proxy can repeat them.
+// Without a name, it records that the session needs none.
+func (c *client) noteLogin(u *User, name, password []byte) {
+	if !c.proxied.running {
+		return
+	}
+	c.proxied.loginUser, c.proxied.login = u, []byte{}
+	if name != nil {
+		c.proxied.login = appendCommand(nil, [][]byte{[]byte("AUTH"), name, password})
+	}
+}

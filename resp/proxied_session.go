@@ -1,0 +1,197 @@
+package resp
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/proxy/link"
+	"limitd/limiter"
+)
+
+// A session moves between nodes as two strings, which the proxy keeps: its settings, and the queue of
+// its open transaction. Both come back from a client, so resume checks them as it would check commands.
+// internal/proxy/link/FORMAT.md has the layouts.
+
+const (
+	sessionVersion = 1
+	maxFingerprint = 64
+)
+
+// switches lists the session's boolean settings, in the order of their bits.
+func (c *client) switches() [11]*bool {
+	t := &c.track
+	return [...]*bool{
+		&c.mute, &c.skipNext, &c.tx.open, &c.tx.failed, &c.watching.failed,
+		&t.on, &t.bcast, &t.optIn, &t.optOut, &t.noLoop, &t.caching,
+	}
+}
+
+// describeSession adds the session to the reply of a batch, with the commands that were queued since the last one.
+func (c *client) describeSession(reply *link.Reply) {
+	if c.user() == nil {
+		return // a client cannot change anything before it has logged in
+	}
+	b := c.appendSession(c.s.session[:0])
+	size := len(b)
+	for _, q := range c.tx.queue[c.tx.described:] {
+		b = binary.AppendUvarint(b, q.tag)
+		b = appendList(b, q.args)
+	}
+	reply.Session, reply.Queue = b[:size], b[size:]
+	reply.KeepsQueue = c.tx.described > 0
+	c.tx.described = len(c.tx.queue)
+	if cap(b) <= keepSize {
+		c.s.session = b
+	}
+}
+
+func (c *client) appendSession(dst []byte) []byte {
+	var bits uint64
+	for i, on := range c.switches() {
+		bits |= uint64(oneIf(*on)) << i
+	}
+	dst = append(dst, sessionVersion, byte(c.proto.Load()), byte(c.db.Load()))
+	dst = binary.AppendUvarint(dst, bits)
+	dst = binary.AppendUvarint(dst, c.tag)
+	for _, name := range [...]string{c.name, c.libName, c.libVer} { // only this goroutine writes them
+		dst = appendField(dst, name)
+	}
+	dst = appendList(dst, c.track.prefixes)
+	dst = binary.AppendUvarint(dst, uint64(len(c.watching.keys)))
+	for _, k := range c.watching.keys {
+		dst = appendField(appendField(append(dst, k.db), k.key), k.fingerprint)
+	}
+	return c.receipts.Append(dst)
+}
+
+// resume is RL.RESUME session queue.
+func resume(c *client, dst []byte, args [][]byte) []byte {
+	if c.proxied.running {
+		return refuseNested(c, dst, args)
+	}
+	if err := c.restoreSession(args[1], args[2]); err != nil {
+		c.mute, c.quit = false, errQuit // the session is restored only in part
+		return redcon.AppendError(dst, "ERR cannot resume the session: "+err.Error())
+	}
+	c.aloud = c.mute
+	return redcon.AppendOK(dst)
+}
+
+var errSession = errors.New("it is damaged, or from a later release")
+
+func (c *client) restoreSession(session, queue []byte) error {
+	in := fields{b: session}
+	version, protocol, db := in.number(255), in.number(3), in.number(limiter.Namespaces-1)
+	bits, tag := in.number(1<<len(c.switches())-1), in.number(1<<64-1)
+	names := [...][]byte{in.field(), in.field(), in.field()}
+	prefixes := in.list(maxPrefixes)
+	var watched []watchedKey
+	for range in.number(maxWatched) {
+		watched = append(watched, watchedKey{uint8(in.number(limiter.Namespaces - 1)), bytes.Clone(in.field()), bytes.Clone(in.field())})
+	}
+	receipts, ok := limiter.ReadReceipts(in.b)
+	if in.bad || !ok || version != sessionVersion || protocol < 2 || new(tracking).collision(prefixes) != "" {
+		return errSession
+	}
+	for _, name := range names {
+		if badName(name) != "" {
+			return errSession
+		}
+	}
+	for _, k := range watched {
+		if c.srv.svc.CheckKeys(k.key) != nil || len(k.fingerprint) > maxFingerprint {
+			return errSession
+		}
+	}
+
+	c.proto.Store(uint32(protocol))
+	c.db.Store(uint32(db))
+	c.mu.Lock()
+	c.name, c.libName, c.libVer = string(names[0]), string(names[1]), string(names[2])
+	c.mu.Unlock()
+	c.receipts = receipts
+	c.watching = watching{keys: watched}
+	c.track = tracking{}
+	for _, prefix := range prefixes {
+		c.track.prefixes = append(c.track.prefixes, bytes.Clone(prefix))
+	}
+	failed, err := c.restoreQueue(queue)
+	for i, on := range c.switches() {
+		*on = bits&(1<<i) != 0
+	}
+	c.tx.failed = c.tx.failed || failed
+	if !c.tx.open {
+		c.tx.mem.Hold(0)
+		c.tx = transaction{}
+		c.queuing.Store(0)
+	}
+	c.tag = tag
+	c.tracks.Store(c.track.on)
+	return err
+}
+
+// restoreQueue opens a transaction and queues the commands. It reports whether this node has refused any.
+func (c *client) restoreQueue(queue []byte) (failed bool, _ error) {
+	multi(c, nil, nil)
+	c.mute = true // the client has had its replies
+	in := fields{b: queue}
+	for len(in.b) > 0 {
+		c.tag = in.number(1<<64 - 1)
+		args := in.list(c.srv.cfg.MaxArgs)
+		if cmd := c.srv.table.resolve(args); in.bad || len(args) == 0 || (cmd != nil && cmd.inMulti == immediate) {
+			return true, errSession
+		}
+		c.exec(args)
+	}
+	c.tx.described = len(c.tx.queue)
+	return c.tx.failed, nil
+}
+
+func appendField[T string | []byte](dst []byte, b T) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
+}
+
+func appendList(dst []byte, list [][]byte) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(list)))
+	for _, b := range list {
+		dst = appendField(dst, b)
+	}
+	return dst
+}
+
+// fields reads varints and strings. After the first fault, bad is set and everything reads as zero.
+type fields struct {
+	b   []byte
+	bad bool
+}
+
+func (f *fields) number(most uint64) uint64 {
+	v, n := binary.Uvarint(f.b)
+	if n <= 0 || v > most {
+		f.b, f.bad = nil, true
+		return 0
+	}
+	f.b = f.b[n:]
+	return v
+}
+
+func (f *fields) field() []byte {
+	n := f.number(1 << 31)
+	if n > uint64(len(f.b)) {
+		f.b, f.bad = nil, true
+		return nil
+	}
+	v := f.b[:n:n]
+	f.b = f.b[n:]
+	return v
+}
+
+func (f *fields) list(most int) (list [][]byte) {
+	for n := f.number(uint64(most)); n > 0 && !f.bad; n-- {
+		list = append(list, f.field())
+	}
+	return list
+}
