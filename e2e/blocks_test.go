@@ -49,7 +49,11 @@ func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return typeBlocks(t, c.withPorts(string(text)), c.nodes[0].resp, bin)
+	adapted := c.withPorts(string(text))
+	if strings.Contains(adapted, "$ redis-cli -p 6380 ") {
+		adapted = strings.ReplaceAll(adapted, "-p 6380 ", "-p "+portOf(c.startManualsProxy(t))+" ")
+	}
+	return typeBlocks(t, adapted, c.nodes[0].resp, bin)
 }
 
 // typeBlocks is typePage for some text and the node at an address. In the output of a command,
@@ -86,11 +90,28 @@ func (c *cluster) withPorts(text string) string {
 	return strings.NewReplacer("6381", portOf(c.nodes[0].resp), "6382", portOf(c.nodes[1%len(c.nodes)].resp), "6383", portOf(c.nodes[2%len(c.nodes)].resp)).Replace(text)
 }
 
+// startManualsProxy runs the limitd proxy of docs/clients.md in front of three nodes, and returns its address.
+func (c *cluster) startManualsProxy(t *testing.T) string {
+	command := regexp.MustCompile(`(?m)^    bin/limitd (proxy .*)$`).FindStringSubmatch(readText(t, "../docs/clients.md"))[1]
+	return launchProxyCommand(t, c.withPorts(command))
+}
+
+// launchProxyCommand runs limitd with the words of command on a free port, and returns the address once the
+// proxy can resend.
+func launchProxyCommand(t *testing.T, command string) string {
+	ports := reservePorts(t, 2)
+	launch(t, t.TempDir(), "proxy", append(strings.Fields(command), "--listen", addr(ports[0]), "--http-listen", addr(ports[1]))...)
+	eventually(t, time.Minute, "the proxy can resend", func() bool {
+		_, metrics := fetch("http://" + addr(ports[1]) + "/metrics")
+		return strings.Contains(metrics, "\nlimitd_proxy_can_resend 1\n")
+	})
+	return addr(ports[0])
+}
+
 // snippet is a block of a page in a programming language. What it prints stands in
 // comments behind what prints it.
 type snippet struct {
 	page, heading, language, code string
-	firstIsDown                   bool // it is for the day on which the first node does not answer
 
 	program func(*testing.T) *exec.Cmd // of Go; nil: there is none
 }
@@ -114,7 +135,6 @@ func snippets(t *testing.T, page string) (found []snippet) {
 		switch {
 		case open && line == "```":
 			found, open = append(found, at), false
-			at.firstIsDown = false
 		case open:
 			at.code += line + "\n"
 		case m != nil:
@@ -122,8 +142,6 @@ func snippets(t *testing.T, page string) (found []snippet) {
 			at.page, at.language, at.code = page, m[1], ""
 		case strings.HasPrefix(line, "#"):
 			at.heading = strings.TrimLeft(line, "# ")
-		case line == "<!-- 6381 is down -->":
-			at.firstIsDown = true
 		}
 	}
 	return found

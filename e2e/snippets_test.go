@@ -9,7 +9,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -24,16 +23,14 @@ func TestPagesRun(t *testing.T) {
 	c := startPatientCluster(t, 3)
 
 	var all []snippet
-	for _, page := range []string{"clients.md", "errors.md", "security.md", "migrate.md"} {
+	for _, page := range []string{"clients.md", "clients-reference.md", "errors.md", "security.md", "migrate.md"} {
 		all = append(all, snippets(t, page)...)
 	}
-	slices.SortStableFunc(all, func(a, b snippet) int { return oneIf(a.firstIsDown) - oneIf(b.firstIsDown) })
-	proxy := newLossy(t, c.nodes[0].resp, "user:42")
+	node := newLossy(t, c.nodes[0].resp, "user:42")
+	proxy := launchProxyCommand(t, "proxy --timeout 20s --addr "+node.address)
+	ports := strings.NewReplacer("6380", portOf(proxy), "6381", portOf(node.address))
 	for i := range all {
-		if !all[i].firstIsDown {
-			all[i].code = strings.ReplaceAll(all[i].code, "6381", portOf(proxy.address))
-		}
-		all[i].code = c.withPorts(all[i].code)
+		all[i].code = ports.Replace(all[i].code)
 	}
 	buildGo(t, all)
 	ran := map[string]int{}
@@ -46,11 +43,6 @@ func TestPagesRun(t *testing.T) {
 			continue
 		}
 		t.Run(s.page+"/"+s.heading+"/"+s.language, func(t *testing.T) {
-			if s.firstIsDown && c.nodes[0].running() {
-				c.nodes[0].kill()
-				c.awaitDecides(c.nodes[1])
-				c.awaitDecides(c.nodes[2])
-			}
 			want := strings.Join(s.prints(), "\n")
 			if want == "" && s.language != "toml" && s.language != "haproxy" {
 				t.Fatal("it prints nothing, so nothing is seen of it")
@@ -65,11 +57,11 @@ func TestPagesRun(t *testing.T) {
 			}
 			ran[s.language]++
 			if s.isCall() {
-				c.losesOne(t, &s, run(t, &s), proxy)
+				c.losesOne(t, &s, run(t, &s), node)
 			}
 		})
 	}
-	for language, least := range map[string]int{"python": 4, "go": 3, "toml": 1} {
+	for language, least := range map[string]int{"python": 3, "go": 3, "toml": 1} {
 		if ran[language] < least && (language != "python" || findPython() != "") {
 			t.Errorf("%d snippets of %s ran, not %d", ran[language], language, least)
 		}
@@ -79,11 +71,11 @@ func TestPagesRun(t *testing.T) {
 
 // isCall says that the snippet is how one of the clients makes its call.
 func (s *snippet) isCall() bool {
-	return s.page == "clients.md" && !s.firstIsDown && strings.Contains(s.code, "user:42")
+	return strings.HasPrefix(s.page, "clients") && strings.Contains(s.code, "user:42")
 }
 
-// losesOne runs the snippet once more, and loses the reply to its call. The settings of
-// the page are such that it is not made again: it is charged once.
+// losesOne runs the snippet once more, and loses the reply to its call. It is charged once:
+// a direct client does not send it again, and a client of limitd proxy still gets its answer.
 func (c *cluster) losesOne(t *testing.T, s *snippet, cmds []*exec.Cmd, p *lossy) {
 	for _, cmd := range cmds {
 		c.flush(c.nodes[2])
@@ -96,6 +88,9 @@ func (c *cluster) losesOne(t *testing.T, s *snippet, cmds []*exec.Cmd, p *lossy)
 		if !p.disarm() {
 			t.Errorf("no reply was lost:\n%s", s.code)
 		}
+		if want := strings.Join(s.prints(), "\n"); s.page == "clients.md" && strings.TrimSpace(string(out)) != want {
+			t.Errorf("with a lost reply it prints\n%s\nwant\n%s", out, want)
+		}
 		used := 2*int64(16) - c.nodes[2].r.mustThrottle("user:42", 15, 16, 86400, 0)[2]
 		v, peeked := c.nodes[2].r.Do(context.Background(), "RL.PEEK", "user:42", "16/1d").Int64Slice()
 		if peeked != nil {
@@ -105,13 +100,6 @@ func (c *cluster) losesOne(t *testing.T, s *snippet, cmds []*exec.Cmd, p *lossy)
 			t.Errorf("a call whose reply was lost is charged %d times, with what the page sets:\n%s\n%s%v", used, s.code, out, err)
 		}
 	}
-}
-
-func oneIf(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // languages make the commands that run a snippet, one for each version of its library.
