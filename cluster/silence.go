@@ -59,6 +59,11 @@ func (d *detector) run() {
 
 func (d *detector) check(now int64) {
 	d.follow(now)
+	// No timeout would have outwaited a suspect that stays away, so that alarm was not false. Its return
+	// shows only at the next poll.
+	if d.suspect != nil && time.Duration(now-d.suspect.heard) > d.backoff.longest()+checkEvery {
+		d.suspect = nil
+	}
 	if d.leader != nil {
 		d.checkLeader(now)
 	}

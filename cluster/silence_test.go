@@ -179,12 +179,28 @@ func TestSilentLeaderThatReturnsCausesBackoffUnlessItRestarted(t *testing.T) {
 	})
 }
 
+func TestLeaderThatStaysAwayCausesNoBackoff(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c := startWatchedCluster(t)
+		alone := c.followers[0]
+		c.drop(c.old, alone)
+		c.runUntil("a suspicion", func() bool { return c.suspects(alone) })
+		c.run(4*testSilence + 2*checkEvery)
+		c.deliver()
+		c.runUntil("the end of the suspicion", func() bool { return !c.suspects(alone) })
+		if got := c.detectors[alone].backoff.timeout(); got != testSilence {
+			t.Errorf("the timeout is %v", got)
+		}
+	})
+}
+
 func TestSilenceOnOneFlappingLinkBacksOffAndCausesNoElection(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {
 		c := startWatchedCluster(t)
 		alone := c.followers[0]
-		for _, timeout := range []time.Duration{testSilence, 2 * testSilence, 4 * testSilence} {
+		for _, timeout := range []time.Duration{testSilence, 2 * testSilence} {
 			c.drop(c.old, alone)
 			took := c.runUntil("a suspicion", func() bool { return c.suspects(alone) })
 			if took < timeout-testSilence/2 { // the silence may have begun before the drop

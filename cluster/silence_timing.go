@@ -8,7 +8,7 @@ import (
 const (
 	silenceChecks = 12 // in one Config.SilenceTimeout
 
-	maxDoublings = 3           // of the silence timeout
+	maxDoublings = 2           // of the silence timeout; with more, an election would outlast the proxy's timeout
 	backoffCalm  = time.Minute // without a long silence, for each halving
 )
 
@@ -50,6 +50,9 @@ type silenceBackoff struct {
 }
 
 func (b *silenceBackoff) timeout() time.Duration { return b.base << b.doublings.Load() }
+
+// longest is the timeout after any number of false alarms.
+func (b *silenceBackoff) longest() time.Duration { return b.base << maxDoublings }
 
 func (b *silenceBackoff) raise(now int64) {
 	b.doublings.Store(min(b.doublings.Load()+1, maxDoublings))

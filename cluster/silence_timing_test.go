@@ -30,14 +30,14 @@ func TestSilenceCountsOnlyTimeInWhichTheObserverRan(t *testing.T) {
 func TestSilenceBackoffRisesAndRelaxes(t *testing.T) {
 	b := silenceBackoff{base: time.Second}
 	var now int64
-	for _, want := range []time.Duration{2, 4, 8, 8} {
+	for _, want := range []time.Duration{2, 4, 4} {
 		if b.raise(now); b.timeout() != want*time.Second {
 			t.Fatalf("raised to %v, want %d s", b.timeout(), want)
 		}
 	}
 	// Pauses of 1.5 s recur. The timeout settles just above them, and falls when they end.
 	for _, minute := range []struct{ silence, want time.Duration }{
-		{1500 * time.Millisecond, 4}, {1500 * time.Millisecond, 2}, {1500 * time.Millisecond, 2}, {0, 1}, {0, 1},
+		{1500 * time.Millisecond, 2}, {1500 * time.Millisecond, 2}, {0, 1}, {0, 1},
 	} {
 		before := b.timeout()
 		if b.relax(now + int64(backoffCalm) - 1); b.timeout() != before && minute.silence > 0 {

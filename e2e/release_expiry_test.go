@@ -146,18 +146,6 @@ func TestReleaseBillsAndHoldsSurviveRollingUpgrade(t *testing.T) {
 		checkBills(c.leader().r)
 		wantChargedOnExpiry(c.leader().r, "old", "new")
 		c.awaitSameHash(c.nodes...)
-
-		if rel.entry == thisEntry { // the level has not risen, so the manual allows a rollback in place
-			for _, nd := range c.nodes {
-				nd.terminate()
-				c.startBuild(rel.bin, nd)
-				c.awaitDecides(nd)
-			}
-			c.leader().r.script(`
-				RL.USAGE llm customer=new PERIOD 2031-04-20 -> * used 534 *
-				RL.USAGE api customer=yearly PERIOD 2031-04-20 -> * used 42 *`)
-			c.awaitSameHash(c.nodes...)
-		}
 	})
 }
 

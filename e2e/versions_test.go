@@ -7,7 +7,7 @@ import (
 
 // The newest versions of the entry that this build and the next one read.
 const (
-	thisEntry = 6
+	thisEntry = 7
 	nextEntry = thisEntry + 1
 )
 

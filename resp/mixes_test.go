@@ -56,6 +56,7 @@ func TestMixesOfFeatures(t *testing.T) {
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst",
 		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed", "admitted regionally",
 		"charged on expiry", "charged on expiry at full memory", "charged on expiry after an edit", "job committed late",
+		"resent by the follower", "resent by the proxy", "resent at full memory", "resent in a later window", "resent without a quorum",
 	} {
 		if seen[situation] == 0 {
 			t.Errorf("no seed met the situation %q", situation)
@@ -66,7 +67,7 @@ func TestMixesOfFeatures(t *testing.T) {
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
 	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate},
-	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).provide, (*mix).startJob, (*mix).endJob},
+	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).provide, (*mix).startJob, (*mix).endJob, (*mix).edge, (*mix).loseReplies, (*mix).proxy},
 )
 
 const mixWindow = time.Minute
@@ -120,6 +121,7 @@ type mix struct {
 	ledger    mixLedger
 	provider  mixProvider
 	jobs      mixJobs
+	proxied   mixProxy
 }
 
 type mixOverride struct {
@@ -165,6 +167,9 @@ func oneOf[T any](m *mix, all ...T) T { return all[m.rnd.IntN(len(all))] }
 func (m *mix) send(cluster, node int, u *User, command ...string) string {
 	s := m.nodes[cluster][node]
 	s.become(u)
+	if m.proxied.on && command[0] != "WAITAOF" {
+		return m.sendBatch(cluster, node, u, command)
+	}
 	_, reply := redcon.ReadNextRESP([]byte(s.do(command...)))
 	return flatten(reply, true)
 }
@@ -178,10 +183,19 @@ func (m *mix) do(u *User, command ...string) []string {
 	}
 	plain, shadowed := m.send(0, node, u, command...), m.send(1, node, u, command...)
 	m.log = append(m.log, fmt.Sprintf("%v, node %d: %s -> %s", m.now, node, strings.Join(command, " "), plain))
-	if plain != shadowed {
+	if withoutEstimates(plain) != withoutEstimates(shadowed) {
 		m.failf("in the twin the reply is %s", shadowed)
 	}
 	return strings.Fields(plain)
+}
+
+// withoutEstimates removes the waits of a degraded answer. They follow the node's own clock, which the pauses
+// between resends move.
+func withoutEstimates(reply string) string {
+	if words := strings.Fields(reply); slices.Contains(words, "degraded") {
+		return strings.Join(slices.Delete(words, 3, 5), " ")
+	}
+	return reply
 }
 
 // confirm waits for the twin's early answers to be committed.
@@ -224,7 +238,7 @@ func (m *mix) edit() {
 			`limits = "fixed:2/1m"; charge = "commit"; cost = "tokens"`, `limits = "log:2/1h"; charge = "failure"`))
 	}
 	for i, text := range []string{plain, shadowed} {
-		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text+pacedPolicy+m.jobsPolicy(i == 1 && m.async)+m.billedPolicy(i == 1 && m.async))); err != nil {
+		if _, err := strconv.Atoi(m.send(i, 0, scriptUsers["deploy"], "RL.POLICY", "SET", text+pacedPolicy+edgePolicy(i == 1)+m.jobsPolicy(i == 1 && m.async)+m.billedPolicy(i == 1 && m.async))); err != nil {
 			m.failf("%s\n%v", text, err)
 		}
 	}
@@ -408,6 +422,9 @@ func (m *mix) requestInDoubt() {
 	}
 	switch {
 	case !lost:
+		return
+	case outcome != "INDOUBT" && outcome != "degraded":
+		m.seen["resent by the follower"]++
 		return
 	case outcome == "INDOUBT" && (w.hold != "" || w.idTTL > 0):
 		m.check(w)

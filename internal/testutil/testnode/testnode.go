@@ -22,9 +22,10 @@ var Start = time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
 type Cluster struct {
 	Leader, Follower *limiter.Limiter
 	FSM              *fsm.FSM
-	Down             atomic.Bool // there is no quorum
-	InDoubt          atomic.Bool // the next entry takes effect, but the leader does not learn that
-	Remote           atomic.Bool // the follower has no vote
+	Down             atomic.Bool  // there is no quorum
+	InDoubt          atomic.Bool  // the next entry takes effect, but the leader does not learn that
+	LostReplies      atomic.Int32 // how many of the leader's next replies do not reach the follower
+	Remote           atomic.Bool  // the follower has no vote
 
 	elapsed atomic.Int64
 }
@@ -91,10 +92,14 @@ func (n node) CommitAndContinue(entry []byte) (uint64, fsm.Outcome, fsm.Turn) {
 }
 
 func (n node) Forward(payload []byte, timeout time.Duration) ([]byte, fsm.Outcome) {
-	if reply := n.call(n.Leader, payload, timeout); reply != nil {
-		return reply, fsm.Applied
+	reply := n.call(n.Leader, payload, timeout)
+	if reply == nil {
+		return nil, fsm.Refused
 	}
-	return nil, fsm.Refused
+	if lost := n.LostReplies.Load(); lost > 0 && n.LostReplies.CompareAndSwap(lost, lost-1) {
+		return nil, fsm.Unknown
+	}
+	return reply, fsm.Applied
 }
 
 func (n node) Broadcast(payload []byte, timeout time.Duration) map[string][]byte {

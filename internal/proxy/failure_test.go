@@ -1,0 +1,207 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"limitd/fsm"
+	"limitd/internal/client"
+	"limitd/resp"
+)
+
+func shortTimeout(cfg *Config, _ *resp.Config) { cfg.Timeout = 1500 * time.Millisecond }
+
+func TestSessionLeavesASilentNodeAndReturnsToTheLeader(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	c.do("INCR k", ":1")
+	r.nodes[0].silent.Store(true)
+	c.do("INCR k", ":2")
+	r.nodes[0].silent.Store(false)
+	r.eventually("the leader gets the batches", func() bool {
+		before := r.nodes[0].batches.Load()
+		c.do("PING", "+PONG")
+		return r.nodes[0].batches.Load() > before
+	})
+}
+
+func TestDeposedLeaderIsGivenUp(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	c.do("RL.TAKE k 1/1d", "* :1")
+	c.send("RL.TAKE k 1/1d WAIT 50s ID a")
+	r.eventually("the call waits on the old leader", func() bool { return r.Leader.Stats().Waiters == 1 })
+	r.nodes[1].term.Store(2)
+	r.nodes[1].role.Store("leader")
+	r.eventually("the call has moved", func() bool { return r.Leader.Stats().Waiters == 0 && r.Follower.Stats().Waiters == 1 })
+	r.dial(r.nodes[0].direct).do("DEL k", ":1")
+	c.expect("* :1")
+}
+
+func TestWaitOutlastsTheTimeoutAndEndsWithItsClient(t *testing.T) {
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout = time.Second })
+	c := r.dial(r.addr)
+	c.send("RL.TAKE k 1/1d", "RL.TAKE k 1/1d WAIT 1500ms")
+	c.expect("* :1")
+	c.send("PING")
+	c.expect("* :0", "+PONG")
+
+	c.send("RL.TAKE k 1/1d WAIT 50s")
+	r.eventually("the call waits", func() bool { return r.Leader.Stats().Waiters == 1 })
+	c.Conn.(*net.TCPConn).CloseWrite()
+	c.expect("* :0", "EOF")
+}
+
+func TestCallWaitsForALeader(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	c.do("INCR k", ":1")
+	r.fate.Store(new(func([]byte) fate {
+		r.fate.Store(nil)
+		r.Down.Store(true)
+		return arrives
+	}))
+	c.send("INCR k", "WATCH k")
+	r.await("the outage is known", func(v *view) bool { return len(v.led) == 0 })
+	r.Down.Store(false)
+	c.expect(":2", "+OK")
+}
+
+func TestWithoutAQuorumANodeAnswers(t *testing.T) {
+	r := newRig(t, shortTimeout)
+	c := r.dial(r.addr)
+	c.Write([]byte("*3\r\n$9\r\nRL.POLICY\r\n$3\r\nSET\r\n$69\r\n[policy.p]\non_error='open'\nrule=[{name='r',by='user',limits='1/1d'}]\n\r\n"))
+	c.expect(":1")
+	r.Down.Store(true)
+	r.await("the outage is known", func(v *view) bool { return len(v.led) == 0 })
+	c.do("INCR k", "-CLUSTERDOWN")
+	c.send("RL.CHECK p user=a")
+	if got := c.reply(); !strings.HasPrefix(got, "* :1") || !strings.Contains(got, "degraded") {
+		t.Errorf("on_error was not applied: %s", got)
+	}
+	c.send("INCR k", "TIME") // two batches, of which a client must not repeat both
+	c.expect("-BUSY retry this command alone", "* ")
+	r.lose(replyLost, "INCR")
+	c.do("INCR k", "-INDOUBT")
+
+	r.Down.Store(false)
+	r.await("the outage is over", func(v *view) bool { return v.leader != nil })
+	c.do("WAIT 1 0", ":0") // the write in doubt has moved along with the session
+	c.do("INCR k", ":1")
+}
+
+func TestWithoutANodeTheProxyAnswersAndCloses(t *testing.T) {
+	r := newRig(t, shortTimeout)
+	sent, unsent, pipeline := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
+	r.fate.Store(new(func([]byte) fate {
+		r.nodes[0].silent.Store(true)
+		r.nodes[1].silent.Store(true)
+		return arrives
+	}))
+	sent.send("INCR k", "INCR k")
+	sent.expect("-INDOUBT no node has answered", "-INDOUBT", "EOF")
+	r.await("both nodes are down", func(v *view) bool { return len(v.led) == 0 })
+	unsent.send("INCR k")
+	unsent.expect("-CLUSTERDOWN no node has answered", "EOF")
+	pipeline.Write(append(encode("INCR k"), "*1\r\n"...))
+	pipeline.expect("-BUSY retry this command alone", "EOF")
+
+	for path, want := range map[string]string{
+		"/healthz": "ok", "/readyz": "no node", "/metrics": `limitd_proxy_failed_commands_total{charged="perhaps"} 2`,
+	} {
+		w := httptest.NewRecorder()
+		r.proxy.Handler().ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		if !strings.Contains(w.Body.String(), want) || (w.Code == http.StatusOK) == (path == "/readyz") {
+			t.Errorf("%s: %d %s", path, w.Code, w.Body)
+		}
+	}
+}
+
+func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	c.send("CLIENT ID")
+	r.dial(r.nodes[0].direct).do("CLIENT KILL ID "+c.reply()[1:], ":1")
+	r.eventually("the relay has closed it", func() bool { return r.nodes[0].server.Connections() == 2 })
+	time.Sleep(idleAfter)
+	c.do("RL.TAKE k 1/1d WAIT 1s", "* :1")
+}
+
+func TestSubscriberIsRelayedUntilItsNodeFails(t *testing.T) {
+	r := newRig(t, withUsers)
+	c, publisher := r.dial(r.addr), r.dial(r.addr)
+	c.send("AUTH secret", "INCR k", "SUBSCRIBE news", "PING")
+	c.expect("+OK", ":1", "* subscribe news :1", "* pong")
+	publisher.send("AUTH secret", "PUBLISH news hello")
+	c.expect("* message news hello")
+	r.nodes[0].silent.Store(true)
+	c.expect("EOF")
+}
+
+func TestOlderClusterIsRelayed(t *testing.T) {
+	r := newRig(t, nil)
+	for _, n := range r.nodes {
+		n.level.Store(fsm.VersionBatches - 1)
+	}
+	r.await("the level is known", func(v *view) bool { return len(v.led) == 2 && !v.led[0].numbered && !v.led[1].numbered })
+	r.dial(r.addr).do("INCR k", ":1")
+	if n := r.nodes[0].batches.Load() + r.nodes[1].batches.Load(); n != 0 {
+		t.Errorf("%d batches were numbered", n)
+	}
+}
+
+func TestNamesAreResolvedAgain(t *testing.T) {
+	r := newRig(t, nil)
+	_, port, _ := net.SplitHostPort(r.nodes[0].addr)
+	var answer atomic.Pointer[[]string]
+	cfg := r.proxy.cfg
+	cfg.Targets = func() ([]client.Target, error) { return []client.Target{{Host: "limitd.test:" + port}}, nil }
+	cfg.Lookup = func(context.Context, string) ([]string, error) {
+		if ips := answer.Load(); ips != nil {
+			return *ips, nil
+		}
+		return nil, errors.New("no such host")
+	}
+	targets, _ := cfg.Targets()
+	ns := newNodes(&cfg, targets)
+	go ns.run(t.Context())
+	failed := func() bool { return ns.view().err != nil && ns.view().err.Error() == "no such host" }
+	r.eventually("the lookup fails", failed)
+
+	answer.Store(&[]string{"127.0.0.1", "127.0.0.2"}) // nothing listens at the second
+	r.eventually("the node is found", func() bool { return ns.view().leader != nil })
+
+	answer.Store(nil)
+	r.eventually("the name is gone", func() bool {
+		ns.mu.Lock()
+		defer ns.mu.Unlock()
+		return ns.lookupErr != nil && len(ns.byAddr) == 2
+	})
+	r.eventually("the node is still used", func() bool { return ns.view().leader != nil })
+
+	answer.Store(&[]string{"127.0.0.1"})
+	r.eventually("the dead address is forgotten", func() bool { return ns.view().err == nil })
+}
+
+func TestStopAnswersWhatWasRead(t *testing.T) {
+	r := newRig(t, nil)
+	idle, busy := r.dial(r.addr), r.dial(r.addr)
+	idle.do("PING", "+PONG")
+	stopped := make(chan struct{})
+	r.fate.Store(new(func([]byte) fate {
+		r.fate.Store(nil)
+		go func() { r.stop(); close(stopped) }()
+		idle.expect("EOF")
+		return replyLost
+	}))
+	busy.send("INCR k")
+	busy.expect(":1", "EOF")
+	<-stopped
+}

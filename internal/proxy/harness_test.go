@@ -1,0 +1,280 @@
+package proxy
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"net"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/fsm"
+	"limitd/internal/client"
+	"limitd/internal/proxy/link"
+	"limitd/internal/service/admin"
+	"limitd/internal/testutil/testnode"
+	"limitd/limiter"
+	"limitd/resp"
+)
+
+// patience bounds every wait of a test.
+const patience = time.Minute
+
+// fate is what the network does to a batch.
+type fate int
+
+const (
+	arrives     fate = iota
+	requestLost      // the connection breaks before the node has it
+	replyLost        // the connection breaks when the node replies
+)
+
+// rig is a proxy in front of two real nodes without Raft. The first one leads.
+type rig struct {
+	*testnode.Cluster
+	t     *testing.T
+	nodes [2]*rigNode
+	proxy *Proxy
+	addr  string
+	stop  func()
+
+	fate atomic.Pointer[func(request []byte) fate] // nil: everything arrives
+}
+
+// rigNode is a node's client port, and a relay in front of it that can fail.
+type rigNode struct {
+	admin.Admin
+	rig    *rig
+	server *resp.Server
+	direct string // the node itself
+	addr   string // the relay
+
+	role    atomic.Value // string
+	term    atomic.Uint64
+	level   atomic.Uint32
+	silent  atomic.Bool // the relay drops everything
+	batches atomic.Int64
+	behind  atomic.Value // string: where the relay leads
+}
+
+func (n *rigNode) Status() admin.Status {
+	st := admin.Status{Role: n.role.Load().(string), Term: n.term.Load(), LeaderID: "n1", Voters: 3, WritesEntry: uint8(n.level.Load())}
+	if n.rig.Down.Load() {
+		st.Role, st.LeaderID = "candidate", ""
+	}
+	return st
+}
+
+func listen(t *testing.T) net.Listener {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { ln.Close() })
+	return ln
+}
+
+// newRig starts the nodes and the proxy. configure may be nil.
+func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
+	r := &rig{Cluster: testnode.New(t, nil), t: t}
+	quiet := slog.New(slog.DiscardHandler)
+	cfg, nodeCfg := DefaultConfig(), resp.Config{Logger: quiet}
+	var targets []client.Target
+	cfg.Timeout, cfg.Log = patience, quiet
+	cfg.Targets = func() ([]client.Target, error) { return targets, nil }
+	if configure != nil {
+		configure(&cfg, &nodeCfg)
+	}
+	for i, l := range []*limiter.Limiter{r.Leader, r.Follower} {
+		direct, relay := listen(t), listen(t)
+		n := &rigNode{rig: r, direct: direct.Addr().String(), addr: relay.Addr().String()}
+		n.role.Store([]string{"leader", "follower"}[i])
+		n.term.Store(1)
+		n.behind.Store(n.direct)
+		n.level.Store(fsm.ReadsEntry)
+		n.server = resp.NewServer(nodeCfg, l, n)
+		t.Cleanup(func() { n.server.Close() })
+		go n.server.Serve(direct)
+		go n.accept(relay)
+		r.nodes[i], targets = n, append(targets, client.Target{Host: n.addr})
+	}
+
+	var err error
+	if r.proxy, err = New(cfg); err != nil {
+		t.Fatal(err)
+	}
+	ln := listen(t)
+	r.addr = ln.Addr().String()
+	ctx, cancel := context.WithCancel(context.Background())
+	var serving sync.WaitGroup
+	serving.Go(func() { r.proxy.Serve(ctx, ln) })
+	r.stop = func() { cancel(); serving.Wait() }
+	t.Cleanup(r.stop)
+	r.await("both nodes are up", func(v *view) bool { return len(v.led) == 2 })
+	return r
+}
+
+// reconfigureFollower gives the follower's new connections other settings.
+func (r *rig) reconfigureFollower(cfg resp.Config) {
+	server, ln := resp.NewServer(cfg, r.Follower, r.nodes[1]), listen(r.t)
+	r.t.Cleanup(func() { server.Close() })
+	go server.Serve(ln)
+	r.nodes[1].behind.Store(ln.Addr().String())
+}
+
+func (n *rigNode) accept(ln net.Listener) {
+	for {
+		from, err := ln.Accept()
+		if err != nil {
+			return
+		}
+		go n.relay(from.(*net.TCPConn))
+	}
+}
+
+func (n *rigNode) relay(from *net.TCPConn) {
+	defer from.Close()
+	to, err := net.Dial("tcp", n.behind.Load().(string))
+	if err != nil {
+		return
+	}
+	defer to.Close()
+	var loseReply atomic.Bool
+	go func() {
+		defer to.(*net.TCPConn).CloseWrite()
+		for b := make([]byte, 64<<10); ; {
+			size, err := from.Read(b)
+			if err != nil {
+				return
+			}
+			if bytes.HasPrefix(b[:size], []byte("*5\r\n$8\r\nRL.BATCH")) {
+				n.batches.Add(1)
+				if decide := n.rig.fate.Load(); decide != nil {
+					f := (*decide)(b[:size])
+					if f == requestLost {
+						return
+					}
+					loseReply.Store(f == replyLost)
+				}
+			}
+			if !n.silent.Load() {
+				to.Write(b[:size])
+			}
+		}
+	}()
+	for b := make([]byte, 64<<10); ; {
+		size, err := to.Read(b)
+		if err != nil || (loseReply.Load() && string(b[:size]) != link.Waiting) {
+			return
+		}
+		if !n.silent.Load() {
+			from.Write(b[:size])
+		}
+	}
+}
+
+// lose gives the next batch that contains a text its fate.
+func (r *rig) lose(f fate, text string) {
+	var done atomic.Bool
+	r.fate.Store(new(func(request []byte) fate {
+		if bytes.Contains(request, []byte(text)) && !done.Swap(true) {
+			return f
+		}
+		return arrives
+	}))
+}
+
+func (r *rig) eventually(what string, holds func() bool) {
+	r.t.Helper()
+	for deadline := time.Now().Add(patience); !holds(); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			r.t.Fatalf("not within %v: %s", patience, what)
+		}
+	}
+}
+
+func (r *rig) await(what string, holds func(*view) bool) {
+	r.t.Helper()
+	r.eventually(what, func() bool { return holds(r.proxy.nodes.view()) })
+}
+
+// conn is a client.
+type conn struct {
+	net.Conn
+	t  *testing.T
+	in *bufio.Reader
+}
+
+func (r *rig) dial(addr string) *conn {
+	c, err := net.Dial("tcp", addr)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	c.SetDeadline(time.Now().Add(2 * patience))
+	r.t.Cleanup(func() { c.Close() })
+	return &conn{c, r.t, bufio.NewReader(c)}
+}
+
+// encode turns commands, whose arguments are separated by spaces, into RESP.
+func encode(commands ...string) (b []byte) {
+	for _, command := range commands {
+		args := strings.Split(command, " ")
+		b = redcon.AppendArray(b, len(args))
+		for _, arg := range args {
+			b = redcon.AppendBulkString(b, arg)
+		}
+	}
+	return b
+}
+
+func (c *conn) send(commands ...string) { c.Write(encode(commands...)) }
+
+// reply reads one reply, and returns its values separated by spaces. It returns "EOF" if the connection has ended.
+func (c *conn) reply() string {
+	line, err := c.in.ReadString('\n')
+	if err != nil {
+		return "EOF"
+	}
+	kind, text := line[0], line[1:len(line)-2]
+	n, _ := strconv.Atoi(text)
+	switch {
+	case (kind == '$' || kind == '=') && n >= 0:
+		b := make([]byte, n+2)
+		io.ReadFull(c.in, b)
+		return string(b[:n])
+	case strings.IndexByte("*~>%", kind) >= 0 && n >= 0:
+		if kind == '%' {
+			n *= 2
+		}
+		items := []string{string(kind)}
+		for range n {
+			items = append(items, c.reply())
+		}
+		return strings.Join(items, " ")
+	}
+	return string(kind) + text
+}
+
+// expect reads a reply for each prefix.
+func (c *conn) expect(prefixes ...string) {
+	c.t.Helper()
+	for _, prefix := range prefixes {
+		if got := c.reply(); !strings.HasPrefix(got, prefix) {
+			c.t.Fatalf("got %.200q, want %.200q", got, prefix)
+		}
+	}
+}
+
+func (c *conn) do(command, prefix string) {
+	c.t.Helper()
+	c.send(command)
+	c.expect(prefix)
+}
