@@ -9,6 +9,7 @@
 // in another order are a difference too.
 //
 // The working tree's driver runs on both sides, so it may use only names that both trees export.
+// It plays the feature levels that both have.
 package main
 
 import (
@@ -22,6 +23,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -71,13 +73,18 @@ func run() error {
 		return err
 	}
 
-	began := time.Now()
-	before, after := play(ctx, oldTree, newTree), play(ctx, newTree, newTree, runFlags...)
+	level, err := commonLevel(ctx, oldTree, newTree)
+	if err != nil {
+		return err
+	}
+
+	began, atLevel := time.Now(), fmt.Sprint("-level=", level)
+	before, after := play(ctx, oldTree, newTree, atLevel), play(ctx, newTree, newTree, append(runFlags, atLevel)...)
 	defer before.Close()
 	defer after.Close()
 	n, err := compare(before, after, *history)
 	if err == nil {
-		fmt.Printf("no difference from %s in %d calls (%s)\n", *against, n, time.Since(began).Round(time.Second))
+		fmt.Printf("no difference from %s in %d calls up to feature level %d (%s)\n", *against, n, level, time.Since(began).Round(time.Second))
 	}
 	return err
 }
@@ -115,6 +122,21 @@ func build(ctx context.Context, tree string, flags ...string) error {
 		return fmt.Errorf("build the driver in the %s tree: %w\n%s", filepath.Base(tree), err, out)
 	}
 	return nil
+}
+
+// commonLevel returns the highest feature level that the drivers of all trees have.
+func commonLevel(ctx context.Context, trees ...string) (int, error) {
+	levels := make([]int, len(trees))
+	for i, tree := range trees {
+		out, err := exec.CommandContext(ctx, filepath.Join(tree, "driver.test"), "-test.run=^TestTranscript$", "-show-level").Output()
+		if err == nil {
+			_, err = fmt.Sscan(string(out), &levels[i])
+		}
+		if err != nil {
+			return 0, fmt.Errorf("ask the %s tree for its feature level: %w", filepath.Base(tree), err)
+		}
+	}
+	return slices.Min(levels), nil
 }
 
 // play starts the driver of a tree on the scripts of inputTree, and returns its transcript.

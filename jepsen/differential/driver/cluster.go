@@ -13,6 +13,9 @@ import (
 	"limitd/limiter"
 )
 
+// Level is the highest feature level that is played. The verb "level" counts down from it.
+var Level int64 = fsm.ReadsEntry
+
 // cluster is a leader and a follower over one state machine, like that of package testnode. It also
 // records what the nodes propose and send, and has feature levels, latency and more faults.
 type cluster struct {

@@ -155,7 +155,7 @@ func (p *player) configure() {
 	p.async = p.rng.IntN(3) == 0
 	p.syncTime = pick[time.Duration](p.rng, 100_003, 3_000_017)
 	p.now.Store(testnode.Start.UnixNano())
-	p.level.Store(fsm.ReadsEntry)
+	p.level.Store(Level)
 	p.offline = limiter.NewOffline(cfg)
 }
 

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/cryptotest"
 	"testing/synctest"
 )
 
@@ -15,11 +16,19 @@ var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
 	calls     = flag.Int("calls", 8000, "play whole seeds until there were this many calls")
 	toStdout  = flag.Bool("print", false, "print the transcript instead of checking it")
+	showLevel = flag.Bool("show-level", false, "only print the feature level")
 )
+
+func init() { flag.Int64Var(&Level, "level", Level, "the highest feature level") }
 
 // TestTranscript is the program that jepsen/differential runs, with -print. Without that flag, it
 // checks that the calls still reach what they are meant to.
 func TestTranscript(t *testing.T) {
+	if *showLevel {
+		fmt.Println(Level)
+		return
+	}
+	cryptotest.SetGlobalRandom(t, 1) // for the names of batch slots
 	scenarios, err := LoadScenarios("../../..")
 	if err != nil {
 		t.Fatal(err)

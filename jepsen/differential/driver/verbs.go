@@ -31,7 +31,7 @@ var verbs = map[string]func(p *player, args []string){
 	"remote": func(p *player, args []string) { p.remote.Store(args[0] == "on") },
 	"disk":   func(p *player, args []string) { p.diskFills.Store(number(args[0])) },
 	"damage": func(p *player, args []string) { p.damage.Store(number(args[0])) },
-	"level":  func(p *player, args []string) { p.flush(); p.level.Store(fsm.ReadsEntry - number(args[0])) },
+	"level":  func(p *player, args []string) { p.flush(); p.level.Store(max(1, Level-number(args[0]))) },
 
 	"fill":    func(p *player, args []string) { p.fill(number(args[0]), number(args[1])) },
 	"free":    func(p *player, _ []string) { p.free() },
