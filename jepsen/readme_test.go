@@ -26,7 +26,8 @@ func TestTheReadmeHasARowForEachNemesisAndCheck(t *testing.T) {
 	same(t, rows(text, "## Nemeses"), nemeses)
 	const checkRow = `(?m)^\t\{"([a-z-]+)", "`
 	same(t, rows(text, "## Checks"), slices.Concat(
-		inCode(t, "check/run.go", checkRow), inCode(t, "check/async.go", checkRow), inCode(t, "invariant/invariant.go", checkRow)))
+		inCode(t, "check/run.go", checkRow), inCode(t, "check/async.go", checkRow), inCode(t, "invariant/invariant.go", checkRow),
+		inCode(t, "check/proxy.go", checkRow)))
 	same(t, rows(text, "## Regional checks"), inCode(t, "regional/check.go", checkRow))
 	same(t, rows(text, "## Regional faults"), inCode(t, "regional/faults.go", `(?m)^\t\{"([a-z-]+)", func`))
 	same(t, rows(text, "## Recovery checks"), inCode(t, "check/recovery.go", checkRow))

@@ -59,7 +59,7 @@ func checkSyncReplies(e *evidence, r *result) {
 	committed := e.committedBy()
 	for _, d := range e.agreed() {
 		x := e.upTo(d.at())
-		if d.call.Early || d.op == nil || d.op.typ != history.OK || d.op.lost || x == nil {
+		if d.call.Early || d.surplus || d.op == nil || d.op.typ != history.OK || d.op.lost || x == nil {
 			continue
 		}
 		if early := committed[x.Chain] - d.op.to(); early > 0 {

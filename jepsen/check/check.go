@@ -18,7 +18,8 @@
 // of_limits, of_several (answered under limit expressions, under several at once), with_id,
 // lists, of_calendars, turned_over (calendar windows that ended between two charges),
 // answered_alone, denied_alone, keys, rounds, entries, void, starts, restored, installed,
-// leader_changes, early (answers before the commit) and lost (charges among them). A recovery
+// leader_changes, early (answers before the commit) and lost (charges among them). A run with
+// limitd proxy has resends, late_copies and recalled (calls that a slot's record answered). A recovery
 // run also has contested (faults during which two clusters would have exceeded a limit).
 package check
 

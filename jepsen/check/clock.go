@@ -36,7 +36,8 @@ func newClock(e *evidence) clock {
 	for _, d := range slices.Concat(e.decisions, e.early) {
 		// The round's row can follow an early reply, and an early row can follow another leader's.
 		late := d.call.Early && d.row.Kind == trace.Round || d.row.Kind == trace.Early && !d.only
-		if d.op == nil || d.op.typ != history.OK || late {
+		resent := d.surplus || len(e.byDecided[d.call.Tag]) > 1 // and so can the row of any other copy
+		if d.op == nil || d.op.typ != history.OK || late || resent {
 			continue
 		}
 		s, ok := c.boot[d.row.Node]

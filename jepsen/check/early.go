@@ -30,7 +30,9 @@ func (e *evidence) joinEarly() {
 		}
 		waited := slices.ContainsFunc(e.byDecided[d.call.Tag], func(x *decision) bool { return !x.call.Early })
 		d.only = len(byTag[d.call.Tag]) == 1 && !waited
-		if d.lost && o.invoke.Async && d.told(o) {
+		// The resend of a lost write can get the same answer, and it waits for its commit.
+		resent := slices.ContainsFunc(e.byDecided[d.call.Tag], func(x *decision) bool { return x.changes() && x.told(o) })
+		if d.lost && o.invoke.Async && d.told(o) && !resent {
 			o.lost = true
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"limitd/internal/base/osutil"
 	"limitd/jepsen/check/model"
 	"limitd/jepsen/history"
+	"limitd/jepsen/invariant"
 	"limitd/trace"
 )
 
@@ -23,6 +24,8 @@ type evidence struct {
 	ops    []*op // in the order of their invocations
 	byTag  map[uint64]*op
 	health []history.Health
+
+	invariants []invariant.Op
 
 	nodes     []*nodeTrace
 	rounds    []*round // by term and round
@@ -110,9 +113,10 @@ type decision struct {
 	parts []part // limits that a take or a takeall names, and what was found for each
 	made  int64  // cluster time of the decision that the answer is of
 
-	listed []model.Listed // of a list in a round: what the model says
-	lost   bool           // answered early, and not among the agreed decisions
-	only   bool           // nothing else was decided about the operation
+	listed  []model.Listed // of a list in a round: what the model says
+	lost    bool           // answered early, and not among the agreed decisions
+	only    bool           // nothing else was decided about the operation
+	surplus bool           // see markSurplus
 }
 
 // part is one limit of a call: what was asked of it, and of a decision what was found.
@@ -181,6 +185,7 @@ func (e *evidence) join() {
 	e.joinEntries()
 	e.joinDecisions()
 	e.joinEarly()
+	e.markSurplus()
 	e.clock = newClock(e)
 }
 

@@ -64,7 +64,7 @@ func (e *evidence) exactOperations(k key) []porcupine.Operation {
 		}
 		d.only = len(e.byDecided[d.op.invoke.Tag]) == 1 && !d.op.lost
 		o := porcupine.Operation{Input: d, Call: d.op.from(), Return: d.op.to(), Metadata: d.op}
-		if at, ok := e.clock.harness(d.row); ok && d.op.typ != history.OK {
+		if at, ok := e.clock.harness(d.row); ok && (d.op.typ != history.OK || d.surplus) {
 			o.Return = max(at.hi, o.Call)
 		}
 		all = append(all, o)

@@ -58,6 +58,12 @@ func (e *evidence) figures() map[string]int64 {
 		f["allowed_percent"], f["denied_percent"] = 100*f["admitted"]/n, 100*f["denied"]/n
 	}
 	f["turned_over"] = e.turnedOver()
+	if p := e.run.Proxy; p != nil {
+		f["resends"], f["late_copies"], f["recalled"] = p.Resends, p.Late, 0
+		for _, x := range e.rounds {
+			f["recalled"] += int64(len(x.row.Recalled))
+		}
+	}
 	if e.run.Recovery {
 		f["contested"] = e.contested()
 	}

@@ -15,8 +15,8 @@ import (
 //
 // and every tag in a trace is an operation's, on the key that it named. So each
 // operation in doubt is settled: it has its entry, or it never had an effect. Forked
-// entries count, since they took effect on some node. A call with an ID that was resent to
-// the next leader counts once if a flush in between removed its first charge and the ID.
+// entries count, since they took effect on some node. Without numbered batches, a call with an ID
+// that was resent to the next leader counts once if a flush in between removed its first charge and the ID.
 //
 // It trusts that nodes write down each round before they propose it.
 func checkInDoubt(e *evidence, r *result) {
@@ -37,7 +37,7 @@ func checkInDoubt(e *evidence, r *result) {
 			d := decision{call: c}
 			d.readParts()
 			if c.Tag != 0 && c.Status == "ok" && d.changes() && effective[x.row.Digest] {
-				if first := charged[c.Tag]; c.ID != "" && len(first) == 1 && first[0].Term < x.row.Term && flushesBefore[c.Tag] < flushes[c.NS] {
+				if first := charged[c.Tag]; !e.numbered() && c.ID != "" && len(first) == 1 && first[0].Term < x.row.Term && flushesBefore[c.Tag] < flushes[c.NS] {
 					charged[c.Tag] = nil
 				}
 				if c.Op == "flush" {

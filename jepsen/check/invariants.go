@@ -10,19 +10,21 @@ import (
 )
 
 // invariantChecks returns the checks of package invariant, if the run has its workloads.
-func invariantChecks(dir string) (all []check, err error) {
-	var ops []invariant.Op
-	if err = history.ReadJSON(dir, invariant.File, &ops); errors.Is(err, fs.ErrNotExist) {
+func (e *evidence) invariantChecks() (all []check, err error) {
+	if err = history.ReadJSON(e.dir, invariant.File, &e.invariants); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	for _, c := range invariant.Checkers {
 		all = append(all, check{c.Name, c.Promise, c.Says, func(_ *evidence, r *result) {
-			found := c.Check(ops)
+			found := c.Check(e.invariants)
 			r.Checked = found.Checked
 			for _, v := range found.Violations {
 				r.bad(Example{Says: v})
 			}
 		}})
+	}
+	if e.numbered() {
+		all = append(all, proxyChecks...)
 	}
 	return all, err
 }

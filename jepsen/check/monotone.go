@@ -87,7 +87,7 @@ func (e *evidence) rowsAt(term uint64) []string {
 func (e *evidence) realTime(r *result, how string, rank func(*decision) int64) {
 	var begun, ended []*decision
 	for _, d := range e.agreed() {
-		if d.op != nil && d.op.typ == history.OK {
+		if d.op != nil && d.op.typ == history.OK && !d.surplus {
 			begun = append(begun, d)
 		}
 	}

@@ -22,7 +22,7 @@ var checks = []check{
 	{"durability", "P2", "what was acknowledged took effect, and every node has it at the end", checkDurability},
 	{"all-or-none", "P4", "of a call that names several limits all are charged or none, in one entry", checkAllOrNone},
 	{"ids", "P7", "what is asked under one ID, however often, is charged once and given back once", checkIDs},
-	{"in-doubt", "P7", "what failed was not charged, and what is in doubt was charged at most once", checkInDoubt},
+	{"in-doubt", "P7, P10", "what failed was not charged, and what is in doubt was charged at most once", checkInDoubt},
 	{"monotone", "P5", "decisions never go back in time, and cluster time moves by elapsed time alone", checkMonotone},
 	{"witness", "P1, P3, P6", "in the order of their rounds, all decisions are what the rules say, and clients were told them", checkWitness},
 	{"over-admission", "P1", "per key and limit, no interval of cluster time admits more than the limit says, refunds netted, resets excepted", checkOverAdmission},
@@ -85,7 +85,7 @@ func Run(dir string) (Verdict, error) {
 	if err != nil {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}
-	more, err := invariantChecks(dir)
+	more, err := e.invariantChecks()
 	if err != nil {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}

@@ -19,7 +19,7 @@ import (
 //	(term, round) grows along that order, and one node leads a term
 //	a round is decided on the entry before it
 //	an operation that ended before another began comes before it
-//	a client was told what was decided: its reply is that of one decision about its tag
+//	a client was told what was decided: its reply is that of one decision about its tag, and of the one that took effect if any did
 //	an RL.LIST says of each record what the model says for its place in that order; of a leader alone, for some state of each record that it can have read
 //
 // So the order is a witness that all of it is linearizable. It trusts the traces for
@@ -183,7 +183,7 @@ func (w *witness) replies() {
 		}
 		w.r.Checked++
 		ok := false
-		for _, d := range w.e.byDecided[o.invoke.Tag] {
+		for _, d := range w.e.answerable(o) {
 			ok = ok || w.explains(d, o)
 		}
 		switch {

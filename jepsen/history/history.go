@@ -98,6 +98,15 @@ type Run struct {
 
 	MaxAsyncLagNS int64 `json:"max_async_lag_ns,omitempty"` // of the nodes
 	Recovery      bool  `json:"recovery,omitempty"`         // the cluster was recovered or restored
+
+	Proxy *Proxy `json:"proxy,omitempty"` // nil: no client was behind limitd proxy
+}
+
+// Proxy is what limitd proxy did in a run.
+type Proxy struct {
+	Resends int64 `json:"resends"`           // of batches that may have taken effect
+	Late    int64 `json:"late"`              // first copies that the run delayed
+	Relayed bool  `json:"relayed,omitempty"` // an older binary founded the cluster, so the proxy could not always resend
 }
 
 // The orderly faults during which no majority runs.

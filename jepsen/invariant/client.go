@@ -22,6 +22,11 @@ type Clients struct {
 	Now   func() int64                       // ns since the run began
 	Pause time.Duration                      // the longest between two turns of a client
 
+	// Proxy and AsyncProxy are Dial and Async through a proxy. Sessions use them always, and other clients sometimes.
+	Proxy, AsyncProxy func(*rand.Rand) (net.Conn, error)
+	Sessions          int           // of which every third is asynchronous
+	Spread            time.Duration // the longest pause before a command of a session
+
 	Ops []Op // may be read when no method runs
 
 	mu       sync.Mutex
@@ -44,6 +49,9 @@ func (all *Clients) Run(ctx context.Context) {
 				c.move()
 			}
 		})
+	}
+	for i := range all.Sessions {
+		running.Go(func() { all.runSession(ctx, i, i%3 == 2) })
 	}
 	running.Wait()
 }
@@ -72,6 +80,12 @@ type client struct {
 	session workload.Session
 	reader  reader
 	async   bool // an operation is ok only once WAITAOF has confirmed it
+
+	sent int64 // when the last command was sent; 0: the run ended first
+
+	// These are set for a session.
+	dial   func(*rand.Rand) (net.Conn, error)
+	spread time.Duration
 }
 
 func (all *Clients) client(ctx context.Context, i int) *client {
@@ -124,14 +138,12 @@ func (c *client) unique() string { return strconv.FormatInt(1e6+c.all.sequence.A
 // send runs commands of which only the last can change state, and returns its reply.
 func (c *client) send(cmds ...[]string) (reply any, t history.Type, err error) {
 	if err := c.ctx.Err(); err != nil {
+		c.sent = 0
 		return nil, history.Fail, err
 	}
 	if c.conn == nil {
-		dial := c.all.Dial
-		if c.async {
-			dial = c.all.Async
-		}
-		conn, err := dial(c.rng)
+		c.sent = c.all.Now()
+		conn, err := c.connect()
 		if err != nil {
 			return nil, history.Fail, err
 		}
@@ -139,6 +151,10 @@ func (c *client) send(cmds ...[]string) (reply any, t history.Type, err error) {
 		cmds = append([][]string{{"SELECT", strconv.Itoa(database)}}, cmds...)
 	}
 	for i, cmd := range cmds {
+		if c.spread > 0 {
+			c.pause(c.spread)
+		}
+		c.sent = c.all.Now()
 		if reply, t, err = c.session.Do(cmd...); err != nil {
 			if c.move(); i < len(cmds)-1 {
 				t = history.Fail
@@ -147,6 +163,21 @@ func (c *client) send(cmds ...[]string) (reply any, t history.Type, err error) {
 		}
 	}
 	return reply, t, err
+}
+
+// connect dials a random node, or one time in four the proxy.
+func (c *client) connect() (net.Conn, error) {
+	if c.dial != nil {
+		return c.dial(c.rng)
+	}
+	direct, proxied := c.all.Dial, c.all.Proxy
+	if c.async {
+		direct, proxied = c.all.Async, c.all.AsyncProxy
+	}
+	if c.rng.IntN(4) == 0 {
+		return proxied(c.rng)
+	}
+	return direct(c.rng)
 }
 
 // do sends and records an operation whose reply has at least so many numbers.
@@ -158,6 +189,7 @@ func (c *client) do(f, name string, least int, cmds ...[]string) Op {
 func (c *client) record(f, name string, least int, values func(any) []int64, cmds ...[]string) Op {
 	o := Op{F: f, Name: name, From: c.all.sequence.Add(1)}
 	reply, t, err := c.send(cmds...)
+	o.Sent = c.sent
 	switch o.Type, o.Values = t, values(reply); {
 	case err != nil:
 		o.Error = err.Error()

@@ -32,7 +32,8 @@ type Op struct {
 	Type   history.Type `json:"type"`
 	From   int64        `json:"from"`             // the invocation's place among all invocations and completions
 	To     int64        `json:"to"`               // the completion's
-	Time   int64        `json:"time"`             // of the completion, for people
+	Sent   int64        `json:"sent,omitempty"`   // when its last command was sent
+	Time   int64        `json:"time"`             // of the completion
 	Values []int64      `json:"values,omitempty"` // the numbers in the reply
 	Error  string       `json:"error,omitempty"`
 }
@@ -77,6 +78,7 @@ var Checkers = []Checker{
 	{"leases", "P1, P2", "leased units are charged once and returned once, and a repeat does not extend them", checkLeases},
 	{"credits", "P1, P2", "an ID grants credits once, and they are neither overspent nor lost", checkCredits},
 	{"events", "P2", "a reader that resumes from an ID sees each event once", checkEvents},
+	{"exactly-once", "P10", "a command through the proxy takes effect once, EXEC ignores no change, and WAITAOF confirms no lost write", checkExactlyOnce},
 }
 
 // workloads each take one turn, and report whether it ran to its end.

@@ -81,6 +81,17 @@ func TestCheckers(t *testing.T) {
 		"events r ok 1 0 0 1 0;events r ok 1 0 0 1 0":                     "events",
 		"events r ok 1 0 0 1 0;events r ok 0 0 3":                         "events",
 		"ban 7 info;events r ok 1 0 0 1 7;events s ok 1 0 0 1 0":          "events",
+
+		"once-incr k ok 1;once-multi k ok 8 2;once-changed k fail;once-unchanged k ok 9 3": "",
+		"once-incr k ok 1;once-incr k ok 3":                                                "exactly-once",
+		"once-incr k ok 1;once-multi k ok 7 1":                                             "exactly-once",
+		"once-incr k ok 1;once-changed k ok 8 2":                                           "exactly-once",
+		"once-first k ok 1;once-second k ok 0;once-free k ok 1":                            "",
+		"once-first k ok 0":                                                                "exactly-once",
+		"once-first k ok 1;once-second k ok 0;once-free k ok 0":                            "exactly-once",
+		"once-early k ok 1;once-wait k ok 0 0;once-count k ok 0":                           "",
+		"once-early k ok 1;once-wait k ok 1 1;once-count k ok 0":                           "exactly-once",
+		"once-early k ok 1;once-wait k ok 0 0;once-count k ok 2":                           "exactly-once",
 	} {
 		got := ""
 		for _, c := range Checkers {

@@ -27,6 +27,7 @@ type Options struct {
 	Rate    float64           `json:"rate"` // operations per second
 	TLS     bool              `json:"tls,omitempty"`
 	InOrder bool              `json:"in_order,omitempty"` // the first periods have one nemesis each, as listed
+	First   string            `json:"first,omitempty"`    // a nemesis that has the first period to itself
 	Slow    bool              `json:"slow,omitempty"`
 	Proxy   bool              `json:"proxy,omitempty"`
 	Store   string            `json:"log_store,omitempty"` // raft.log_store of the nodes; empty: the default

@@ -32,7 +32,7 @@ var profiles = map[string]Options{
 	"ci-recovery": {Nemeses: "all", Time: 5 * time.Second, Nodes: 3, Workers: 6, Rate: 300, Recovery: true},
 
 	// What `make jepsen` runs: each kind of fault, mixed with its kin.
-	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true,
+	"ci-network": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400, TLS: true, First: "kill-leader",
 		Nemeses: "isolate-leader,halves,bridge,mute,peers-only,clients-only,sever,kill-leader,kill-after-ack,kill-majority,pause,stop,transfer,transfer-storm"},
 	"ci-machines": {Time: 18 * time.Second, Nodes: 3, Workers: 12, Rate: 400,
 		Nemeses: "power-one,power-all,kill-all,lag,clock-leader,clock-all,clock-strobe,remove-leader,replace,demote,remove-partitioned"},
@@ -40,6 +40,8 @@ var profiles = map[string]Options{
 		Nemeses: "disk-full-leader,disk-stall-leader,disk-stall-follower,disk-slow-leader,disk-error-follower,damage-flip,damage-old,hostile-bytes,slow-cpu,power-majority"},
 	"ci-transfers": {Time: 13 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
 		Nemeses: "transfer-hung,undialable-leader,mute,deaf"},
+	"ci-failover": {Time: 20 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
+		Nemeses: "kill-leader,isolate-leader,pause,clients-only,peers-only"},
 	"ci-orderly": {Time: 10 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
 		Nemeses: "transfer,rolling-restart"},
 	"ci-operations": {Time: 20 * time.Second, Nodes: 3, Workers: 12, Rate: 400, InOrder: true,
@@ -47,7 +49,7 @@ var profiles = map[string]Options{
 }
 
 // CI are the profiles of `make jepsen`.
-var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-orderly", "ci-operations", "ci-regional", "ci-recovery"}
+var CI = []string{"ci-network", "ci-machines", "ci-disks", "ci-transfers", "ci-failover", "ci-orderly", "ci-operations", "ci-regional", "ci-recovery"}
 
 // Profile returns the options with this name.
 func Profile(name string) (Options, error) {

@@ -74,7 +74,8 @@ type runner struct {
 	env *nemesis.Env
 
 	machine machine
-	ahead   time.Duration // of the nodes' wall clocks
+	ahead   time.Duration  // of the nodes' wall clocks
+	proxied *history.Proxy // nil: the run has no proxy
 }
 
 // Run makes a run in o.Dir. The process must be inside a lab's namespaces, but for
@@ -146,6 +147,9 @@ func Run(o Options) (err error) {
 		meta.Gates["early"] = 1 // an upgrade can last until the clients stop
 	}
 	meta.Unsettled, err = r.act(first, can)
+	if meta.Proxy = r.proxied; r.proxied != nil && !older {
+		meta.Gates["resends"], meta.Gates["late_copies"], meta.Gates["recalled"] = 1, 1, 1
+	}
 	meta.Members, meta.Duration = r.env.Roster.List(), r.rec.Now()
 	meta.Unsettled = append(meta.Unsettled, r.stopAll()...)
 	return errors.Join(err, r.rec.Close(), history.WriteJSON(o.Dir, history.RunFile, meta))
@@ -220,12 +224,19 @@ func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettl
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
+	older := first != nil
+	proxy, err := r.startProxy(!older)
+	if err != nil {
+		return nil, err
+	}
 	w := workload.New(c)
 	watching, stop := context.WithCancel(context.Background())
 	asking, silence := context.WithCancel(context.Background())
 	var clients, watchers sync.WaitGroup
 	clients.Go(func() { w.Run(asking) })
 	invariants := &invariant.Clients{Seed: r.o.Seed, Dial: r.anyMember(c.Dial), Async: r.anyMember(c.Async), Now: r.rec.Now, Pause: 200 * time.Millisecond}
+	invariants.Proxy, invariants.AsyncProxy = proxy.dialer("default"), proxy.dialer(workload.AsyncUser)
+	invariants.Sessions, invariants.Spread = 6, 40*time.Millisecond
 	clients.Go(func() { invariants.Run(asking) })
 	watchers.Go(func() { r.watchHealth(watching) })
 	watchers.Go(func() { w.Watch(watching) })
@@ -253,6 +264,12 @@ func (r *runner) act(first *nemesis.Nemesis, nemeses []nemesis.Nemesis) (unsettl
 	stop()
 	watchers.Wait()
 	unsettled = append(r.env.Complaints(), r.olderStill()...)
+	did, unwell := proxy.stop()
+	if unwell != nil {
+		unsettled = append(unsettled, "limitd proxy: "+unwell.Error())
+	}
+	did.Relayed = older
+	r.proxied = &did
 	if says != nil {
 		unsettled = append(unsettled, says.Error())
 	}

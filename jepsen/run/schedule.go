@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"limitd/jepsen/history"
@@ -101,6 +102,8 @@ func (r *runner) harass(ctx context.Context, first *nemesis.Nemesis, all []nemes
 		plan := draw(random, all)
 		if stream == faultStreams && first != nil {
 			plan.begin(*first)
+		} else if i := slices.IndexFunc(all, func(n nemesis.Nemesis) bool { return n.Name == r.o.First }); stream == faultStreams && i >= 0 {
+			plan = alone(all[i])
 		}
 		if period := int((stream - faultStreams) / faultsMost); r.o.InOrder && period < len(all) {
 			plan = alone(all[period])

@@ -20,12 +20,13 @@ type key struct {
 }
 
 // clients are those of the cluster: each asks one node after the other, and asks
-// nothing twice but what has an ID.
+// nothing twice but what has an ID. Some number and resend their batches instead, as limitd proxy does.
 type clients struct {
 	w       *world
 	keys    []key
 	tags    atomic.Uint64
 	hurry   atomic.Bool // they think less
+	calm    atomic.Bool // there has been no fault, so every call must be answered
 	done    chan struct{}
 	running sync.WaitGroup
 
@@ -37,6 +38,7 @@ type clients struct {
 const (
 	clientCount  = 5
 	asyncClients = 2                      // of those
+	proxyClients = 2                      // in addition, of which one is asynchronous
 	think        = 800 * time.Millisecond // on average, between two chunks of a client
 )
 
@@ -61,8 +63,21 @@ func (c *clients) start(w *world) {
 	c.w, c.done, c.served = w, make(chan struct{}), time.Now()
 	for i := range clientCount {
 		rng := rand.New(rand.NewPCG(w.seed, streamClients+uint64(i)))
-		c.running.Go(func() { c.run(rng, i < asyncClients) })
+		c.running.Go(func() { c.run(rng, i < asyncClients, false) })
 	}
+	for i := range proxyClients {
+		rng := rand.New(rand.NewPCG(w.seed, streamClients+clientCount+uint64(i)))
+		c.running.Go(func() { c.run(rng, i == 0, true) })
+	}
+}
+
+// expectAnswers lets the clients hurry for a time without faults. Lost replies and late copies must cause no error.
+func (c *clients) expectAnswers(d time.Duration) {
+	c.calm.Store(true)
+	c.hurry.Store(true)
+	time.Sleep(d)
+	c.hurry.Store(false)
+	c.calm.Store(false)
 }
 
 func (c *clients) stop() {
@@ -70,9 +85,13 @@ func (c *clients) stop() {
 	c.running.Wait()
 }
 
-func (c *clients) run(rng *rand.Rand, async bool) {
+func (c *clients) run(rng *rand.Rand, async, proxied bool) {
 	var chunk limiter.Chunk
 	var ids named
+	var batch limiter.Attempt
+	if proxied {
+		batch.Slot = newSlot(rng)
+	}
 	for {
 		pause := time.Duration(rng.ExpFloat64() * float64(think))
 		if c.hurry.Load() || rng.IntN(3) == 0 {
@@ -83,8 +102,8 @@ func (c *clients) run(rng *rand.Rand, async bool) {
 			return
 		case <-time.After(pause):
 		}
-		p := c.w.machines[rng.IntN(len(c.w.machines))].up()
-		if p == nil || p.frozen() {
+		p := c.w.anyProcess(rng)
+		if p == nil {
 			continue
 		}
 		chunk.Reset()
@@ -97,6 +116,11 @@ func (c *clients) run(rng *rand.Rand, async bool) {
 		}
 		for i := range chunk.Calls {
 			chunk.Calls[i].Async = async
+		}
+		if proxied {
+			batch.Number++
+			c.askAsProxy(rng, batch, chunk.Calls)
+			continue
 		}
 		c.ask(p, &chunk)
 		c.again(p, &chunk)
@@ -129,12 +153,13 @@ func (c *clients) draw(rng *rand.Rand, call *limiter.Call) {
 }
 
 // transact sends calls as one transaction, as MULTI and EXEC do.
-func (c *clients) transact(p *process, calls []limiter.Call) {
+func (c *clients) transact(p *process, chunk *limiter.Chunk) {
+	calls := chunk.Calls
 	exec := []limiter.Call{{Op: limiter.Exec, Async: calls[0].Async, Body: &limiter.Body{Calls: calls}}}
-	p.limiter.Do(&limiter.Chunk{Calls: exec})
+	p.limiter.Do(&limiter.Chunk{Calls: exec, Attempt: chunk.Attempt})
 	c.w.count("transactions", 1)
 	for i := 0; i < len(calls) && exec[0].Status != limiter.OK; i++ {
-		calls[i].Status = exec[0].Status
+		calls[i].Status, calls[i].Detail = exec[0].Status, exec[0].Detail
 	}
 }
 
@@ -143,18 +168,39 @@ const slack = 100 * time.Millisecond
 
 // ask has a chunk answered, and has the oracle judge what it is told.
 func (c *clients) ask(p *process, chunk *limiter.Chunk) {
+	begun, led := time.Now(), p.node.Leading()
+	c.submit(p, chunk)
+	early := time.Since(begun) < limiter.DefaultConfig().RequestTimeout && !led && !p.ending.Load()
+	for i := range chunk.Calls {
+		if call := &chunk.Calls[i]; early && call.Status == limiter.InDoubt && !c.w.oracle.decidedBy(p, call.Tag) {
+			c.w.fail("%s leaves the forwarded call %d in doubt after only %s", p.name, call.Tag, time.Since(begun))
+		}
+	}
+	c.tell(p, chunk.Calls)
+}
+
+// submit has a chunk answered.
+func (c *clients) submit(p *process, chunk *limiter.Chunk) {
 	begun := time.Now()
 	if len(chunk.Calls) > 1 && chunk.Calls[0].Tag%2 == 0 {
-		c.transact(p, chunk.Calls)
+		c.transact(p, chunk)
 	} else {
 		p.limiter.Do(chunk)
 	}
 	if took := time.Since(begun); took > limiter.DefaultConfig().RequestTimeout+slack && !p.ending.Load() {
 		c.w.fail("%s took %s for an answer", p.name, took)
 	}
+}
+
+// tell has the oracle judge the answers.
+func (c *clients) tell(p *process, calls []limiter.Call) {
 	served := false
-	for i := range chunk.Calls {
-		a := toldOf(&chunk.Calls[i])
+	for i := range calls {
+		call := &calls[i]
+		if call.Status == limiter.InDoubt && call.Detail != "" || open(call.Status) && c.calm.Load() {
+			c.w.fail("%s does not answer call %d, although it could: %v %s", p.name, call.Tag, call.Status, call.Detail)
+		}
+		a := toldOf(call)
 		served = served || a.status == "ok"
 		if p.ending.Load() { // whether the answer came out, nobody knows
 			a.status = "info"

@@ -40,7 +40,12 @@
 // Some clients make asynchronous calls. An early answer need not be in effect; the bounds on
 // what may be lost are judged in real runs.
 //
-// The workloads and checkers of package invariant run too, through RESP (invariants.go).
+// Followers resend what they forward, and some clients resend as limitd proxy does. Some of their
+// replies are dropped, and some first copies arrive after the resend (resend.go). Only one copy may take
+// effect, and the client must be told its answer (oracle_once.go).
+//
+// The workloads and checkers of package invariant run too, through RESP (invariants.go). Their
+// sessions move from node to node, and the leader is killed between their commands (proxy.go).
 //
 // A [Cluster] is the same nodes without the nemesis and the oracle, for a test that sends its own
 // commands and moves the clocks by months.

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -21,6 +22,10 @@ func (w *world) startInvariants() (finish func()) {
 	clients := &invariant.Clients{Seed: w.seed, Pause: 8 * time.Second, Now: func() int64 { return int64(time.Since(begun)) }}
 	clients.Dial = func(rng *rand.Rand) (net.Conn, error) { return w.dial(rng, false) }
 	clients.Async = func(rng *rand.Rand) (net.Conn, error) { return w.dial(rng, true) }
+	clients.Proxy = func(rng *rand.Rand) (net.Conn, error) { return w.dialProxy(rng, false) }
+	clients.AsyncProxy = func(rng *rand.Rand) (net.Conn, error) { return w.dialProxy(rng, true) }
+	clients.Sessions, clients.Spread = 3, 800*time.Millisecond
+	w.faults = slices.Concat(w.faults, w.momentFaults())
 	ctx, stop := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() { clients.Run(ctx) })
@@ -45,8 +50,8 @@ var errGone = errors.New("the process is not running")
 
 // dial connects to the RESP front end of a random machine.
 func (w *world) dial(rng *rand.Rand, async bool) (net.Conn, error) {
-	p := w.machines[rng.IntN(len(w.machines))].up()
-	if p == nil || p.frozen() {
+	p := w.anyProcess(rng)
+	if p == nil {
 		return nil, errGone
 	}
 	return p.dial(async), nil

@@ -28,6 +28,8 @@ type oracle struct {
 	ends    map[model.Record]int64 // of the newest calendar window that was charged
 	refused map[uint64]string      // tags of calls that were certainly not charged, and what they were told
 	doubt   map[uint64]bool        // tags of calls of which nobody knew
+	changed map[uint64]*trace.Call // by tag: the decision that has changed state
+	answers map[uint64]*trace.Call // by tag: what the client was told
 	leaders map[uint64]string      // by term
 	ahead   int64                  // cluster time less true time, of the newest batch
 	most    int64                  // and of the first one: no batch is further ahead
@@ -81,6 +83,7 @@ func newOracle(w *world) *oracle {
 	return &oracle{
 		w: w, at: map[uint64]int{}, ends: map[model.Record]int64{}, records: map[model.Record]*history{}, kinds: map[string][]model.Identity{}, ids: map[model.ID][]charged{}, rounds: map[string]*round{}, tags: map[uint64][]decision{},
 		refused: map[uint64]string{}, doubt: map[uint64]bool{}, leaders: map[uint64]string{},
+		changed: map[uint64]*trace.Call{}, answers: map[uint64]*trace.Call{},
 	}
 }
 
@@ -91,6 +94,7 @@ func (o *oracle) row(p *process, r *trace.Row) {
 	switch r.Kind {
 	case trace.Round:
 		o.decided(p, r)
+		o.recalled(p, r)
 	case trace.Early:
 		o.answeredEarly(r)
 	case trace.Outcome:
@@ -225,6 +229,9 @@ func (o *oracle) takeEffect(p *process, r *trace.Row, x *round) {
 		o.inTrueTime(&x.Calls[i], x.given[i], x.decided.UnixNano()-before, r.Index)
 		if tag := x.Calls[i].Tag; x.changes[i] && o.refused[tag] != "" {
 			o.fail("call %d took effect with entry %d; its client was told: %s", tag, r.Index, o.refused[tag])
+		}
+		if x.changes[i] {
+			o.changedOnce(&x.Calls[i], r.Index)
 		}
 	}
 	for rec, s := range x.after {

@@ -99,6 +99,8 @@ func (o *oracle) told(a *ask) {
 
 func (o *oracle) toldOK(a *ask) {
 	o.w.count("answered", 1)
+	o.answers[a.tag] = &a.answer
+	o.toldItsEffect(a.tag)
 	for _, d := range o.tags[a.tag] {
 		if d.call.Status != "ok" || !sameAnswer(&d.call, &a.answer) || d.list != nil && !d.list(a.list) {
 			continue

@@ -117,7 +117,11 @@ func (p *process) open() (err error) {
 	node.FSM().Trace(p.trace)
 	lc := w.limits
 	lc.Trace, lc.Loading = p.trace, p.loading.Load
-	lim := limiter.New(lc, node.FSM(), node, node)
+	var router limiter.Router = node
+	if w.lossy {
+		router = lossyRouter{node, w}
+	}
+	lim := limiter.New(lc, node.FSM(), node, router)
 	node.SetHandler(lim.Serve)
 	p.m.mu.Lock()
 	p.node, p.limiter = node, lim

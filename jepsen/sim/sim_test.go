@@ -104,6 +104,26 @@ func TestSeeds(t *testing.T) {
 	if sum.seeds > 0 && (sum.Counts["answered"] == 0 || sum.Counts["entries"] == 0) && sum.Counts["regional admitted_locally"] == 0 {
 		t.Error("nothing was decided")
 	}
+	for _, name := range required(float64(sum.seeds) * *minutes) {
+		if sum.Counts[name] == 0 && !t.Failed() {
+			t.Errorf("the runs say too little about P10: there were no %s", name)
+		}
+	}
+}
+
+// required are the counts that runs with so many minutes of faults in all must have.
+func required(minutes float64) []string {
+	if *remote != "" {
+		return nil
+	}
+	names := []string{countResent, countLate, countForwardLost, countForwardLate, countRecalled}
+	if minutes >= 20 && !*oracleOnly {
+		names = append(names, countRecalledLater)
+		for _, m := range moments {
+			names = append(names, m.count())
+		}
+	}
+	return names
 }
 
 // runHere runs a seed in a bubble of this process. The result is told before the bubble

@@ -62,6 +62,9 @@ type world struct {
 	clients  clients
 	diary    diary
 
+	lossy   bool                        // nodes forward through a lossyRouter
+	reached [len(moments)]chan struct{} // a session is at that moment
+
 	images  atomic.Int64
 	leapt   atomic.Int64 // ns that the machines' clocks have skipped
 	over    atomic.Bool  // nothing is started any more
@@ -140,6 +143,7 @@ func Run(cfg Config) Result {
 		return runRegional(cfg)
 	}
 	w := newWorld(cfg)
+	w.lossy = true
 	w.begin()
 	begun := time.Now()
 	if err := os.MkdirAll(w.dir, 0o700); err != nil {
@@ -153,6 +157,7 @@ func Run(cfg Config) Result {
 	}
 	w.awaitService("at the start")
 	w.clients.start(w)
+	w.clients.expectAnswers(3 * time.Second)
 	finishInvariants := func() {}
 	if !cfg.OracleOnly {
 		finishInvariants = w.startInvariants()
