@@ -70,6 +70,9 @@ var defects = []defect{
 	{"async-fails-at-bound", []string{"async-bound"}, "none", 6 * time.Second, 1},
 	{"wait-does-not-wait", []string{"async-wait"}, "none", 6 * time.Second, 1},
 	{"wait-hides-loss", []string{"async-wait"}, "reject-leader,kill-leader", 15 * time.Second, 3},
+	{"slot-record-late", []string{"in-doubt"}, "kill-leader,kill-after-ack", 20 * time.Second, 4},
+	{"resend-denied-locally", []string{"exactly-once"}, "none", 6 * time.Second, 2},
+	{"resend-stores-nothing", []string{"exactly-once"}, "none", 20 * time.Second, 4},
 }
 
 // allDefects adds those of package regional. Each run has a cut, so that every checker has work.
