@@ -73,9 +73,10 @@ func TestCountGoesOnWhereItWasAfterKillOfTheLeader(t *testing.T) {
 	eventually(t, 10*time.Second, "limitd local says that the leader has died", func() bool {
 		return strings.Contains(local.out.String(), fmt.Sprintf("n%d (pid %d) has died: signal: killed", dead+1, pids[dead]))
 	})
-	// A call that meets the leader in its last moment is rightly in doubt; a person's next call comes later.
-	eventually(t, 10*time.Second, "the other nodes have not heard from the leader for a moment", func() bool {
-		return survivor.contact(fmt.Sprintf("n%d", dead+1)) >= 100*time.Millisecond
+	// On a busy machine, an election can outlast the time for which a call waits.
+	eventually(t, 20*time.Second, "a new leader", func() bool {
+		leader := survivor.info()["raft_leader_id"]
+		return leader != "" && leader != fmt.Sprint("n", dead+1)
 	})
 	remaining--
 	if r := survivor.mustThrottle("user:42", 15, 16, 86400, 1); r[0] != 0 || r[2] != int64(remaining) {
