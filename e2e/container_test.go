@@ -9,9 +9,12 @@ import (
 	"maps"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/internal/testutil/testenv"
 )
 
 // container imitates a container of the image: a host of the test network, with a root
@@ -90,6 +93,7 @@ func TestDeployImage(t *testing.T) {
 	c.charge(1)
 }
 
+// The nodes of the Compose file form a cluster, and the sidecar's application keeps counting when the leader is killed.
 func TestDeployCompose(t *testing.T) {
 	t.Parallel()
 	l := newLAN(t)
@@ -99,19 +103,24 @@ func TestDeployCompose(t *testing.T) {
 			Environment      map[string]string
 			Secrets, Volumes []struct{ Source, Target string }
 			Healthcheck      struct{ Test []string }
+			NetworkMode      string `json:"network_mode"`
 		}
 	}
-	text := toolOutput(t, "../deploy", "docker-compose", "config", "--format", "json")
-	if err := json.Unmarshal([]byte(text), &file); err != nil || len(file.Services) != 3 {
+	text := toolOutput(t, "../deploy", "docker-compose", "-f", "compose.yaml", "-f", "sidecar/compose.yaml", "config", "--format", "json")
+	if err := json.Unmarshal([]byte(text), &file); err != nil || len(file.Services) != 5 {
 		t.Fatalf("%v\n%s", err, text)
 	}
+	app, proxy := file.Services["app"], file.Services["proxy"]
+	delete(file.Services, "app")
+	delete(file.Services, "proxy")
+	secret := func(name string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(name))) }
 	volumes := t.TempDir()
 	var all []*container
 	for name, s := range file.Services {
 		c := newContainer(l, name)
 		maps.Copy(c.env, s.Environment)
-		for _, secret := range s.Secrets {
-			c.addFile(secret.Target, fmt.Sprintf("%x", sha256.Sum256([]byte(secret.Source))))
+		for _, file := range s.Secrets {
+			c.addFile(file.Target, secret(file.Source))
 		}
 		for _, v := range s.Volumes {
 			c.addVolume(v.Target, filepath.Join(volumes, v.Source))
@@ -122,5 +131,33 @@ func TestDeployCompose(t *testing.T) {
 	for i, c := range all {
 		c.await(strings.Join(file.Services[c.name].Healthcheck.Test[1:], " "), "ready")
 		c.charge(i + 1)
+	}
+
+	// The application's image is not available, so its command runs this machine's redis-cli, in the proxy's network.
+	if proxy.NetworkMode != "service:app" {
+		t.Fatalf("the proxy has the network %q", proxy.NetworkMode)
+	}
+	sidecar := newContainer(l, "app")
+	sidecar.main = sidecar.start(nil, sidecar.command(append(dockerfile(t, "ENTRYPOINT"), proxy.Command...)...)...)
+	sidecar.main.awaitLog("proxying")
+	password := sidecar.write("password", secret(app.Secrets[0].Source))
+	script := strings.NewReplacer("$$", "$", app.Secrets[0].Target, password).Replace(app.Command[2])
+	testenv.Program(t, "redis-cli")
+	calls := sidecar.start(nil, app.Command[0], app.Command[1], script)
+	calls.awaitLog("[0,1000,998,")
+	leader := slices.IndexFunc(all, func(c *container) bool {
+		out, _ := c.run(nil, c.command("limitd", "cluster", "nodes")...)
+		return regexp.MustCompile(`(?m)^` + c.name + ` .* leader `).MatchString(out)
+	})
+	if leader < 0 {
+		t.Fatal("no node leads")
+	}
+	all[leader].main.kill()
+	replies := strings.Count(calls.out.String(), "\n") + 3
+	eventually(t, time.Minute, "three more calls", func() bool { return strings.Count(calls.out.String(), "\n") >= replies })
+	for i, line := range strings.Split(calls.out.String(), "\n")[:replies] {
+		if want := fmt.Sprintf("[0,1000,%d,", 999-i); !strings.HasPrefix(line, want) {
+			t.Errorf("call %d got %s, want %s", i, line, want)
+		}
 	}
 }

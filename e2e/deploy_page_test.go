@@ -33,9 +33,11 @@ func TestDeployPage(t *testing.T) {
 	d.section("Create the configuration")
 	d.section("Start the cluster")
 	d.section("Connect an application")
+	d.machine("app.limitd.test")
+	d.section("Run the proxy")
 	d.machine("gw.limitd.test")
 	d.section("Put a gateway in front")
-	for _, want := range []string{`--user app RL.TAKE .*\n1\n100\n99\n`, `(HTTP/1.1 502 .*\n){5}HTTP/1.1 429 `} {
+	for _, want := range []string{`--user app RL.TAKE .*\n1\n100\n99\n`, `RL.TAKE user:8 .*\n(\+.*\n)*1\n100\n99\n`, `(HTTP/1.1 502 .*\n){5}HTTP/1.1 429 `} {
 		if !regexp.MustCompile(want).MatchString(d.bash.out.String()) {
 			t.Errorf("the output lacks %s", want)
 		}
@@ -123,7 +125,7 @@ for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
 func (d *deployment) beginGuide() {
 	d.shell("unset -f $(compgen -A function); unset hosts LIMITD_ADDR LIMITD_CACERT LIMITD_PASSWORD REDISCLI_AUTH; mv etc etc.before")
 	d.section("Before you begin")
-	d.shell("diff -r -x backup.env etc.before etc; rm -r etc.before") // the package installs that file
+	d.shell("diff -r -x backup.env -x proxy.env etc.before etc; rm -r etc.before") // the package installs that file
 }
 
 // checkLoopsStop pastes the procedures that stop every node into a shell that goes on after an

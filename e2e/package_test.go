@@ -56,14 +56,16 @@ func TestDeployPackages(t *testing.T) {
 		}
 	}
 	const unit, env = "/usr/lib/systemd/system/limitd.service", "/etc/limitd/limitd.env"
+	const proxy = "/usr/lib/systemd/system/limitd-proxy.service"
 	rpm := toolOutput(t, root, "rpm", "--dbpath", t.TempDir(), "-qp", "--scripts", "--qf", "[%{FILEMODES:octal} %{FILENAMES} %{FILEFLAGS:fflags}\n]", distFile(t, ".rpm"))
-	for _, want := range []string{"755 /usr/bin/limitd", "644 " + unit, "600 " + env + " cn", "600 /etc/limitd/backup.env cn", "useradd"} {
+	for _, want := range []string{"755 /usr/bin/limitd", "644 " + unit, "600 " + env + " cn", "600 /etc/limitd/backup.env cn",
+		"644 " + proxy, "600 /etc/limitd/proxy.env cn", "useradd"} {
 		if !strings.Contains(rpm, want) {
 			t.Errorf("the .rpm lacks %q:\n%s", want, rpm)
 		}
 	}
 	const backup = "/usr/lib/systemd/system/limitd-backup"
-	for _, service := range []string{root + unit, root + backup + ".service"} {
+	for _, service := range []string{root + unit, root + proxy, root + backup + ".service"} {
 		// systemd-analyze wants the program to exist.
 		if err := os.WriteFile(service, []byte(strings.ReplaceAll(readText(t, service), "=/usr/bin/limitd", "="+root+"/usr/bin/limitd")), 0o644); err != nil {
 			t.Fatal(err)

@@ -28,7 +28,7 @@ const (
 	outage = 10 * time.Minute
 )
 
-// caller charges one key through the Service, a call at a time, and checks every count.
+// caller charges one key, a call at a time, and checks every count.
 type caller struct {
 	key       string
 	options   redis.Options
@@ -105,8 +105,14 @@ type load struct {
 // startLoad runs until the test ends. trust is nil without TLS.
 func (ns *namespace) startLoad(secret string, trust *tls.Config) *load {
 	ns.t.Helper()
+	return ns.startLoadAt(ns.field("service limitd", ".spec.clusterIP")+":6380", secret, trust)
+}
+
+// startLoadAt is startLoad with another address than the Service's.
+func (ns *namespace) startLoadAt(address, secret string, trust *tls.Config) *load {
+	ns.t.Helper()
 	options := redis.Options{
-		Addr:            ns.field("service limitd", ".spec.clusterIP") + ":6380",
+		Addr:            address,
 		Password:        ns.secret(secret, "password"),
 		TLSConfig:       trust,
 		MaxRetries:      -1,
