@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -100,7 +99,7 @@ func (n *gatewayCounts) exhaust(t *testing.T, site string, halfway func()) {
 	requests.Wait()
 }
 
-// One application keeps its limit of 1,000 on Redis, and on limitd with the manual's properties while the leader is lost.
+// One application keeps its limit of 1,000 on Redis, and through limitd proxy with the manual's properties while the leader is lost.
 func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 	program := javaProgram(t, "jvm/gateway", "gateway.Gateway")
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
@@ -126,28 +125,15 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 				defer nd.r.Close()
 			}
 			c.startAll()
-			front := startManualsBalancer(t, c, password)
+			front := c.startManualsProxy(t)
 			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(readText(t, "../docs/migrate.md"))[1]
 			properties = strings.NewReplacer("6380", portOf(front), "PASSWORD", password).Replace(properties)
 			site := startSpring(t, program, append(strings.Fields(properties), "app="+app.URL)...)
-			var leader *os.Process
-			eventually(t, time.Minute, "the gateway's node leads, which is the worst case", func() bool {
-				for _, nd := range c.nodes {
-					if strings.Contains(nd.r.ClientList(t.Context()).Val(), "Lettuce") {
-						limitd(t, "cluster", "transfer", nd.id, "--addr", "redis://default:"+password+"@"+nd.resp)
-						leader = nd.cmd.Process
-						return c.leader() == nd
-					}
-				}
-				return false
-			})
+			leader := c.leader()
 			var n gatewayCounts
-			n.exhaust(t, site, func() { leader.Signal(fault) })
-			checked, unchecked := n.checked.Load(), n.unchecked.Load()
-			t.Logf("%d admitted by the limit, and %d unchecked", checked, unchecked)
-			// A call that failed may have been charged, and Lettuce sends the calls again that were open at the fault.
-			if checked > 1000 || checked < 950-unchecked || n.denied.Load() < 100 {
-				t.Errorf("%d were admitted, %d unchecked and %d denied", checked, unchecked, n.denied.Load())
+			n.exhaust(t, site, func() { leader.cmd.Process.Signal(fault) })
+			if n.checked.Load() != 1000 || n.unchecked.Load() != 0 || n.denied.Load() < 100 {
+				t.Errorf("%d were admitted, %d unchecked and %d denied", n.checked.Load(), n.unchecked.Load(), n.denied.Load())
 			}
 		})
 	}

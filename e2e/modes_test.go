@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -148,7 +149,7 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	second.cmd.Process.Signal(syscall.SIGSTOP)
 	stopped := time.Now()
 	// If the silent node is its sentinel, go-redis 9.23 runs out of time to dial before it gives that
-	// sentinel up. The manual recommends a load balancer for it.
+	// sentinel up. The manual says so.
 	delete(hit, "go-redis/sentinel")
 	for _, name := range slices.Sorted(maps.Keys(hit)) {
 		eventually(t, 2*time.Minute, name+" finds the new leader", func() bool {
@@ -176,23 +177,63 @@ func routesKeylessCommands(t *testing.T, d *lineDriver) {
 	}
 }
 
+// Redisson, with its default settings for a single server, gets no error and is charged once for each call
+// through limitd proxy, while one leader is killed and the next falls silent.
+func TestLibrariesRedissonThroughTheProxy(t *testing.T) {
+	program := javaProgram(t, "jvm/drivers", "Libraries")
+	c := newCluster(t, 3, "")
+	c.startAll()
+	d := startLineDriver(t, append(program, portOf(c.startManualsProxy(t)))...)
+	keys := 0
+	exhaust := func(n int) {
+		for range n {
+			keys++
+			for _, want := range []string{"allow 2", "allow 1", "allow 0", "deny 0"} {
+				if got := d.ask("Redisson", "hit", fmt.Sprint("key", keys)); got != want {
+					t.Fatalf("key %d: %s, want %s", keys, got, want)
+				}
+			}
+		}
+	}
+	exhaust(10)
+	for _, fault := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
+		leader := c.leader()
+		var signalled atomic.Bool
+		time.AfterFunc(100*time.Millisecond, func() { // so that a call is under way
+			leader.cmd.Process.Signal(fault)
+			signalled.Store(true)
+		})
+		for !signalled.Load() {
+			exhaust(1)
+		}
+		exhaust(10)
+		leader.kill()
+		c.start(leader)
+		c.awaitCaughtUp(leader)
+	}
+}
+
 // startManualsBalancer runs the HAProxy of docs/clients.md in front of three nodes, and returns its address.
 func startManualsBalancer(t *testing.T, c *cluster, password string) string {
 	front := addr(reservePorts(t, 1)[0])
 	config := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindStringSubmatch(readText(t, "../docs/clients.md"))[1]
 	config = strings.NewReplacer(addr(6380), front, addr(6381), c.nodes[0].resp, addr(6382), c.nodes[1].resp, addr(6383), c.nodes[2].resp).Replace(config)
-	if password != "" {
-		config = strings.NewReplacer("# tcp-check", "tcp-check", "PASSWORD", password).Replace(config)
-	}
+	config = strings.NewReplacer("# tcp-check", "tcp-check", "PASSWORD", password).Replace(config)
 	launchBinary(t, testenv.Program(t, "haproxy"), nil, t.TempDir(), "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
 	return front
 }
 
 // The manual's HAProxy moves a client with one address off a node that is killed, and off one that falls silent.
 func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
-	c := startPatientCluster(t, 3)
-	front := startManualsBalancer(t, c, "")
-	r := redis.NewClient(&redis.Options{Addr: front, PoolSize: 1, MaxRetries: -1, ReadTimeout: 2 * time.Second})
+	const password = "balanced"
+	c := newCluster(t, 3, "requirepass = '"+password+"'\n"+patientLimits)
+	for _, nd := range c.nodes {
+		nd.r = client{t, redis.NewClient(&redis.Options{Addr: nd.resp, Password: password, MaxRetries: -1})}
+		defer nd.r.Close()
+	}
+	c.startAll()
+	front := startManualsBalancer(t, c, password)
+	r := redis.NewClient(&redis.Options{Addr: front, Password: password, PoolSize: 1, MaxRetries: -1, ReadTimeout: 2 * time.Second})
 	defer r.Close()
 	take := func(id string, remaining int64) (through *node) {
 		t.Helper()
@@ -213,6 +254,15 @@ func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
 	}
 	killed := take("a", 4)
 	killed.kill()
+	// HAProxy has not yet marked the node down, and offers it every third connection. Without
+	// "option redispatch 1", it holds such a connection for as long as the client waits here.
+	for range 3 {
+		fresh := redis.NewClient(&redis.Options{Addr: front, Password: password, MaxRetries: -1, ReadTimeout: 2 * time.Second})
+		defer fresh.Close()
+		if err := fresh.Ping(t.Context()).Err(); err != nil {
+			t.Errorf("a new connection after the kill: %v", err)
+		}
+	}
 	silent := take("b", 3)
 	c.start(killed)
 	c.awaitCaughtUp(killed)

@@ -20,8 +20,11 @@ func TestTutorialKeepsACount(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Dir(testenv.Program(t, "redis-cli"))
 	dir, port := t.TempDir(), reserveLocal(t, 4)
-	adapt := strings.NewReplacer("6381", strconv.Itoa(port), "6384", strconv.Itoa(port+3), "7384", strconv.Itoa(port+1003),
-		"limitd-local", "lab")
+	proxy := addr(reservePorts(t, 1)[0])
+	// On a busy machine, an election can outlast the proxy's default timeout.
+	adapt := strings.NewReplacer("limitd proxy ", "limitd proxy --timeout 20s --listen "+proxy+" ", "6380", portOf(proxy),
+		"6381", strconv.Itoa(port), "6382", strconv.Itoa(port+1), "6383", strconv.Itoa(port+2), "6384", strconv.Itoa(port+3),
+		"7384", strconv.Itoa(port+1003), "limitd-local", "lab")
 	page := adapt.Replace(readText(t, "../docs/tutorial.md"))
 	step := func(n int) string {
 		_, rest, _ := strings.Cut(page, fmt.Sprintf("\n### %d. ", n))
@@ -36,19 +39,21 @@ func TestTutorialKeepsACount(t *testing.T) {
 		return strings.Replace(line[1], "bin/limitd", tools.limitd, 1)
 	}
 	ask := func(text string) {
-		if typeBlocks(t, text, addr(port), bin) == 0 {
+		// By default, a subcommand tries the proxy's port first.
+		if typeBlocks(t, text, proxy+","+addr(port), bin) == 0 {
 			t.Fatalf("nothing is asked in:\n%s", text)
 		}
 	}
 
 	local := startLocal(t, dir, port, 3)
+	launchBinary(t, "sh", nil, dir, "proxy", "-c", "exec "+strings.TrimSuffix(indented(2), "&"))
+	awaitAnswer(t, proxy)
 	ask(step(2))
 	fourth := launchBinary(t, "sh", nil, dir, "n4", "-c", "exec "+indented(3))
 	ask(step(3))
 
 	before, after, _ := strings.Cut(step(4), "kill -9")
 	ask(before)
-	n4 := dial(t, addr(port+3))
 	var leader int
 	for i := range 3 {
 		if dial(t, addr(port+i)).info()["raft_role"] == "leader" {
@@ -56,10 +61,6 @@ func TestTutorialKeepsACount(t *testing.T) {
 		}
 	}
 	toolOutput(t, dir, "sh", "-c", strings.Replace(indented(4), "PID", strconv.Itoa(printedPIDs(t, local.out.String())[leader]), 1))
-	// On a busy machine, an election can outlast the time for which a call waits.
-	eventually(t, 20*time.Second, "a new leader", func() bool {
-		return n4.info()["raft_leader_id"] != fmt.Sprint("n", leader+1) && n4.Do(t.Context(), "RL.TAKE", "probe", "1000/s").Err() == nil
-	})
 	ask(after)
 
 	ask(step(5))
