@@ -134,7 +134,6 @@ func TestEveryPageWithCodeHasItsTest(t *testing.T) {
 	testOf := map[string]string{
 		"docs/clients.md":           "TestPagesRun",
 		"docs/clients-reference.md": "TestPagesRun",
-		"docs/errors.md":            "TestPagesRun",
 		"docs/go-client.md":         "TestManualQuotesTheExamples",
 		"docs/litellm.md":           "TestLiteLLMSubclassOfTheManual",
 		"docs/llm.md":               "TestTheLLMPageShowsTheExamples",

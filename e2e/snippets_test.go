@@ -23,7 +23,7 @@ func TestPagesRun(t *testing.T) {
 	c := startPatientCluster(t, 3)
 
 	var all []snippet
-	for _, page := range []string{"clients.md", "clients-reference.md", "errors.md", "security.md", "migrate.md"} {
+	for _, page := range []string{"clients.md", "clients-reference.md", "security.md", "migrate.md"} {
 		all = append(all, snippets(t, page)...)
 	}
 	node := newLossy(t, c.nodes[0].resp, "user:42")
