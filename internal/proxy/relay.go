@@ -16,22 +16,19 @@ func (s *session) relay() error {
 	go func() {
 		defer close(sent)
 		if _, err := up.conn.Write(s.in.buf); err == nil && !s.p.stopping.Load() {
-			io.CopyBuffer(struct{ io.Writer }{up.conn}, struct{ io.Reader }{s.conn}, make([]byte, firstBuffer))
+			pass(up.conn, s.conn)
 		}
 		up.closeWrite() // the node answers what it has, and then closes
 	}()
-	for {
-		if _, err := up.in.Peek(1); err != nil {
-			break
-		}
-		replies, _ := up.in.Peek(up.in.Buffered())
-		if _, err := s.out.Write(replies); err != nil {
-			break
-		}
-		up.in.Discard(len(replies))
-	}
+	pass(&s.out, up.in)
 	s.disconnect()
 	s.conn.SetReadDeadline(time.Now())
 	<-sent
 	return errClosed
+}
+
+// pass copies until an error or the end of the input. It hides the methods with which io.Copy would
+// choose another buffer, because a subscriber keeps it for as long as it is connected.
+func pass(to io.Writer, from io.Reader) {
+	io.CopyBuffer(struct{ io.Writer }{to}, struct{ io.Reader }{from}, make([]byte, 4<<10))
 }

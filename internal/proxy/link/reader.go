@@ -34,7 +34,7 @@ type Reader struct {
 }
 
 // NewReader returns a reader with a small buffer, which suits most replies.
-func NewReader(r io.Reader) *Reader { return &Reader{Reader: bufio.NewReaderSize(r, 4<<10)} }
+func NewReader(r io.Reader) *Reader { return &Reader{Reader: bufio.NewReaderSize(r, 1<<10)} }
 
 // line returns the next line, without its type and CRLF.
 func (r *Reader) line(kind byte) []byte {
