@@ -165,6 +165,9 @@ func changeCommand(op ChangeOp) func(*client, []byte, [][]byte) []byte {
 		if wrong != "" {
 			return redcon.AppendError(dst, wrong)
 		}
+		if op == ChangeLeave && c.proxied.running {
+			return redcon.AppendError(dst, "ERR this address is that of limitd proxy, which chooses the node itself; nothing was changed. Give the address of the node that is to leave")
+		}
 		err := c.srv.svc.Change(c.user(), ch)
 		switch {
 		case err == nil:

@@ -37,6 +37,12 @@ func TestProxyCommandsDoNotNest(t *testing.T) {
 	}
 }
 
+// A proxy and a node have the same default port.
+func TestLeaveDoesNotRemoveWhicheverNodeAnswers(t *testing.T) {
+	r := newRig(t, nil)
+	r.dial(r.addr).do("RL.CLUSTER LEAVE", "-ERR this address is that of limitd proxy")
+}
+
 func TestClientsAreBoundedAndShareSlots(t *testing.T) {
 	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.MaxClients = 1 })
 	for range 3 {
