@@ -54,10 +54,10 @@ func (s *session) watch() bool {
 	return s.elsewhere("once-incr", s.counter, "INCR").ok() && s.add("once-changed").Error == ""
 }
 
-// elsewhere sends a command on a new connection to the proxy, which has another slot.
+// elsewhere sends a command at once, on a new connection to the proxy, which has another slot.
 func (s *session) elsewhere(f, key, verb string) Op {
 	other := *s.client
-	other.conn = nil
+	other.conn, other.spread = nil, 0
 	defer other.move()
 	return other.do(f, key, 1, []string{verb, key})
 }
@@ -71,7 +71,7 @@ func (s *session) take() bool {
 		return false
 	}
 	s.pause(4 * s.spread)
-	return s.do("once-free", key, 1, command("RL.PEEK %s 1/1h", key)).ok()
+	return s.do("once-free", key, 1, command("RL.PEEK %s 1/1h COST 1", key)).ok()
 }
 
 // writeAndWait makes asynchronous increments of a new key, asks for their confirmation, and counts them.
