@@ -58,8 +58,9 @@ bench:
 
 # The rows that compare this tree with the commit PREVIOUS, which is the last release.
 PREVIOUS ?= 2d817c0
+PREVIOUSROWS ?= previous-admitted,previous-denied,previous-check,previous-sync-50,previous-async-50,previous-async-follower
 bench-previous:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	git archive -o "$$dir/source.tar" $(PREVIOUS) && tar -xf "$$dir/source.tar" -C "$$dir" && \
 	$(GO) build -C "$$dir" -buildvcs=false -o previous ./cmd/limitd && \
-	$(GO) run ./bench/run -rows previous-admitted,previous-denied,previous-check -previous "$$dir/previous" $(BENCHFLAGS)
+	$(GO) run ./bench/run -rows $(PREVIOUSROWS) -previous "$$dir/previous" $(BENCHFLAGS)

@@ -64,7 +64,7 @@ func (a asyncCallers) measure(ctx context.Context, e *env) (*result, error) {
 	if err := e.baseline.client.FlushAll(ctx).Err(); err != nil {
 		return nil, err
 	}
-	cfg := nodes.Config{Program: e.cluster.Program, Args: func(*nodes.Node) []string { return asyncFlags }}
+	_, cfg := durability(e.cluster.Program, true)
 	return res, e.withClusters(ctx, []nodes.Config{cfg}, func(clusters []*nodes.Cluster) error {
 		var ours, theirs serverRuns
 		for range e.rounds * shortRounds {
@@ -97,15 +97,7 @@ func (a asyncCallers) round(ctx context.Context, e *env, c *nodes.Cluster, ours,
 		return err
 	}
 	run := func(all *serverRuns, addr string, call command, procs ...*proc.Process) error {
-		var r *load.Result
-		cpu, err := cpuOf(procs, func() (err error) {
-			r, err = drive(ctx, e.short(load.Plan{Addrs: []string{addr}, Conns: a.conns, Next: call.next()}), true)
-			return err
-		})
-		if err == nil {
-			all.add(r, e.perCall(cpu, r.Rate()))
-		}
-		return err
+		return all.measure(ctx, e, load.Plan{Addrs: []string{addr}, Conns: a.conns, Next: call.next()}, procs...)
 	}
 	if _, err := answeredEarly(ctx, leader, func() error { return run(ours, asked.Addr, call, c.Procs()...) }); err != nil {
 		return err
