@@ -22,6 +22,7 @@ const (
 	restart   cell = "restart of its node"
 	transfer  cell = "leader transfer"
 	kill      cell = "leader kill"
+	proxied   cell = "through the proxy"
 )
 
 // row is what came of one client.
@@ -53,6 +54,8 @@ type matrix struct {
 	rows     []*row
 	note     func(string)
 	clusters int
+	pauses   []faultPause // through the proxy
+	proxyErr error        // a failure that is no single client's
 }
 
 func newMatrix(o options, dir string, chosen []*client, note func(string)) *matrix {
@@ -64,7 +67,25 @@ func newMatrix(o options, dir string, chosen []*client, note func(string)) *matr
 }
 
 func (m *matrix) run(ctx context.Context) error {
-	err := m.on(ctx, patient, func(c cluster) error {
+	if m.path != "proxy" {
+		if err := m.direct(ctx); err != nil {
+			return err
+		}
+	}
+	if m.path == "direct" {
+		return nil
+	}
+	program, err := inGroups(m.dir, m.limitd)
+	if err != nil {
+		return err
+	}
+	m.note(string(proxied))
+	return m.on(ctx, program, passwords, func(c cluster) error { return m.throughProxy(ctx, c) })
+}
+
+// direct runs the cells in which the clients connect to a node.
+func (m *matrix) direct(ctx context.Context) error {
+	err := m.on(ctx, m.limitd, patient, func(c cluster) error {
 		at := c.Nodes[0]
 		m.note("connecting without a password")
 		m.each(ctx, connects, func(r *row) error { return m.connect(ctx, r, at, login{}) })
@@ -79,7 +100,7 @@ func (m *matrix) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = m.on(ctx, passwords+patient, func(c cluster) error {
+	err = m.on(ctx, m.limitd, passwords+patient, func(c cluster) error {
 		m.note("connecting with a password")
 		m.each(ctx, connects, func(r *row) error { return m.authenticate(ctx, r, c.Nodes[0]) })
 		return nil
@@ -87,7 +108,7 @@ func (m *matrix) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return m.on(ctx, passwords, func(c cluster) error {
+	return m.on(ctx, m.limitd, passwords, func(c cluster) error {
 		m.note("restart")
 		if err := m.restart(ctx, c); err != nil {
 			return fmt.Errorf("%s: %w", restart, err)
@@ -105,9 +126,9 @@ func (m *matrix) run(ctx context.Context) error {
 }
 
 // on runs f on a fresh cluster with these settings.
-func (m *matrix) on(ctx context.Context, settings string, f func(cluster) error) (err error) {
+func (m *matrix) on(ctx context.Context, program, settings string, f func(cluster) error) (err error) {
 	m.clusters++
-	config := nodes.Config{Dir: filepath.Join(m.dir, fmt.Sprint("cluster", m.clusters)), Program: m.limitd, Settings: settings}
+	config := nodes.Config{Dir: filepath.Join(m.dir, fmt.Sprint("cluster", m.clusters)), Program: program, Settings: settings}
 	if strings.Contains(settings, passwords) {
 		config.Password = byPassword.password
 	}
@@ -149,11 +170,14 @@ func (m *matrix) each(ctx context.Context, at cell, do func(*row) error) {
 func (m *matrix) failures() []string {
 	var list []string
 	for _, r := range m.rows {
-		for _, at := range []cell{connects, calls, pipeline, lostReply, restart, transfer, kill} {
+		for _, at := range []cell{connects, calls, pipeline, lostReply, restart, transfer, kill, proxied} {
 			if err := r.failed[at]; err != nil {
 				list = append(list, fmt.Sprintf("%s, %s: %v", r.client.name, at, err))
 			}
 		}
+	}
+	if m.proxyErr != nil {
+		list = append(list, fmt.Sprint("the proxy: ", m.proxyErr))
 	}
 	return list
 }

@@ -49,11 +49,20 @@ func (t *tally) exactly(limit int) error {
 	return nil
 }
 
+// withoutDoubt is the rule for a fault that the client's node survives. That node resends, so it
+// may refuse a call but leaves none in doubt.
+func (t *tally) withoutDoubt(limit int) error {
+	if t.unsure > 0 {
+		return fmt.Errorf("no call may end in doubt while the client's node runs: %s", t)
+	}
+	return t.exactly(limit)
+}
+
 // mostUnsure is the share of a limit that may be charged unseen: with more, the
 // rule says nothing any more. A fault breaks a few calls, not many.
 const mostUnsure = 4
 
-// within is the rule of plain calls across a fault: none too many, and none lost
+// within is the rule of plain calls across a restart of their node: none too many, and none lost
 // of which the client was not told. hidden is how many the client may have repeated without telling.
 func (t *tally) within(limit, hidden int) error {
 	switch least := limit - t.unsure - hidden; {

@@ -30,6 +30,18 @@ func TestCallsThatWereChargedUnseenAreTheOnlyOnesThatMayMiss(t *testing.T) {
 	}
 }
 
+func TestASurvivingNodeMayRefuseButLeavesNoDoubt(t *testing.T) {
+	for counts, want := range map[tally]bool{
+		{allowed: 100, refused: 3}: true,
+		{allowed: 100, unsure: 1}:  false,
+		{allowed: 99}:              false,
+	} {
+		if err := counts.withoutDoubt(100); (err == nil) != want {
+			t.Errorf("%s: withoutDoubt says %v", counts, err)
+		}
+	}
+}
+
 func TestErrorsAreCertainOnlyIfTheySaySo(t *testing.T) {
 	for text, want := range map[string]bool{
 		"CLUSTERDOWN no leader is known or reachable; certainly not charged, retry shortly":              true,

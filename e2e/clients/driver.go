@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -49,8 +50,8 @@ func (a answer) number(i int) int {
 	return n
 }
 
-// startDriver starts a client's driver for a node at addr.
-func startDriver(c *client, dir, addr string, as login) (*driver, error) {
+// startDriver starts a client's driver for a node at addr, with env added to its environment.
+func startDriver(c *client, dir, addr string, as login, env ...string) (*driver, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, err
@@ -64,6 +65,7 @@ func startDriver(c *client, dir, addr string, as login) (*driver, error) {
 	}
 	argv = append(argv, host, port, as.user, as.password)
 	d := &driver{cmd: exec.Command(argv[0], argv[1:]...), lines: make(chan string, 1), said: &tail{}, patience: time.Minute}
+	d.cmd.Env = append(os.Environ(), env...)
 	d.cmd.Stderr = d.said
 	d.cmd.WaitDelay = time.Second // what it has started may have its stderr
 	stdout, err := d.cmd.StdoutPipe()

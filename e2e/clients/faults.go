@@ -140,7 +140,7 @@ func (g *gang) round(ctx context.Context, n int, breaks func(began *atomic.Int64
 		return err
 	}
 	for _, s := range g.sessions {
-		wg.Go(func() { s.row.fail(g.cell, s.finish(ctx, g.at)) })
+		wg.Go(func() { s.row.fail(g.cell, s.finish(ctx, g.at, g.cell)) })
 	}
 	wg.Wait()
 	return nil

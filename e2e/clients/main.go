@@ -5,7 +5,8 @@
 // A cell is one client at one task (cells.go). A limit of L is asked
 // 3·L times, and a cell is green only if the client itself counted what it should:
 // exactly L without a fault, and across a fault what count.go says. Afterwards the
-// server must have nothing left, so that the count is of all there was.
+// server must have nothing left, so that the count is of all there was. Through `limitd proxy`,
+// every call must be admitted and charged once, whichever node fails (proxy.go).
 //
 // e2e/clients/README.md tells how the clients are driven, and how to add one.
 package main
@@ -32,6 +33,7 @@ const runPatience = 20 * time.Minute
 
 type options struct {
 	only      string
+	path      string
 	kills     int
 	limit     int
 	pipelined int
@@ -47,6 +49,7 @@ func main() {
 	logging.Disable() // go-redis reports each dial to a node that is down, and here nodes are killed
 	var o options
 	flag.StringVar(&o.only, "only", "", "comma-separated names of the `CLIENTS` to run; all without it")
+	flag.StringVar(&o.path, "path", "", "run only the scenarios of one `PATH` to the nodes: direct, or proxy, which needs root")
 	flag.IntVar(&o.kills, "kills", 5, "kills of the leader")
 	flag.IntVar(&o.limit, "limit", 100, "the limit that each key has")
 	flag.IntVar(&o.pipelined, "pipelined", 1000, "calls in a pipeline")
@@ -77,8 +80,17 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
-	if o.write != "" && o.only != "" {
-		return errors.New("-write needs all clients: leave -only away")
+	if o.write != "" && (o.only != "" || o.path != "") {
+		return errors.New("-write needs all clients and scenarios: omit -only and -path")
+	}
+	if o.path != "" && o.path != "direct" && o.path != "proxy" {
+		return fmt.Errorf("-path %q: expected direct or proxy", o.path)
+	}
+	if dir := os.Getenv(builtEnv); dir != "" {
+		if err := setUpNetwork(ctx); err != nil {
+			return err
+		}
+		return test(ctx, o, dir, chosen)
 	}
 	dir, err := os.MkdirTemp("", "limitd-clients-")
 	if err != nil {
@@ -91,12 +103,20 @@ func run(ctx context.Context, o options) (err error) {
 			err = errors.Join(err, os.RemoveAll(dir))
 		}
 	}()
-	began := time.Now()
-	note := func(what string) { fmt.Printf("%5.0fs  %s\n", time.Since(began).Seconds(), what) }
-	note("building")
+	fmt.Println("building")
 	if err := build(ctx, dir, o.limitd == ""); err != nil {
 		return err
 	}
+	if o.path == "direct" {
+		return test(ctx, o, dir, chosen)
+	}
+	return runIsolated(ctx, dir)
+}
+
+// test runs the scenarios with the programs that were built in dir.
+func test(ctx context.Context, o options, dir string, chosen []*client) error {
+	began := time.Now()
+	note := func(what string) { fmt.Printf("%5.0fs  %s\n", time.Since(began).Seconds(), what) }
 	if o.limitd == "" {
 		o.limitd = filepath.Join(dir, "bin", "limitd")
 	}

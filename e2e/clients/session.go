@@ -105,7 +105,7 @@ func (s *session) time(began int64, ok bool) {
 }
 
 // finish makes the rest of the 3·limit calls of each key, and judges.
-func (s *session) finish(ctx context.Context, at *nodes.Node) error {
+func (s *session) finish(ctx context.Context, at *nodes.Node, what cell) error {
 	for _, t := range []*tally{&s.plain, &s.byID} {
 		for deadline := time.Now().Add(recovery); t.answered() < 3*s.m.limit && s.usable() && ctx.Err() == nil; {
 			if _, err := s.ask(t); err != nil {
@@ -122,15 +122,19 @@ func (s *session) finish(ctx context.Context, at *nodes.Node) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	hidden := 0
-	if s.row.resends {
-		hidden = 1
+	plain, byID := s.plain.withoutDoubt(s.m.limit), s.byID.withoutDoubt(s.m.limit)
+	if what == restart { // the only fault that breaks the client's connection
+		hidden := 0
+		if s.row.resends {
+			hidden = 1
+		}
+		plain, byID = s.plain.within(s.m.limit, hidden), s.byID.exactly(s.m.limit)
 	}
-	if err := s.plain.within(s.m.limit, hidden); err != nil {
-		return fmt.Errorf("CL.THROTTLE: %w%s", err, s.driver.said)
+	if plain != nil {
+		return fmt.Errorf("CL.THROTTLE: %w%s", plain, s.driver.said)
 	}
-	if err := s.byID.exactly(s.m.limit); err != nil {
-		return fmt.Errorf("RL.TAKE with an ID: %w%s", err, s.driver.said)
+	if byID != nil {
+		return fmt.Errorf("RL.TAKE with an ID: %w%s", byID, s.driver.said)
 	}
 	return s.m.exhausted(ctx, at, s.keys)
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 )
 
 const (
@@ -16,7 +17,7 @@ const (
 
 // summary lists the clients that passed, and what sets some of them apart, in Markdown.
 func (m *matrix) summary() string {
-	var passed, failed, resp3, resends, noUser, noFaults, slow []string
+	var passed, failed, resp3, resends, noUser, slow, pauses []string
 	for _, r := range m.rows {
 		name := r.client.name
 		if len(r.failed) > 0 {
@@ -33,20 +34,35 @@ func (m *matrix) summary() string {
 		if r.client.noUser {
 			noUser = append(noUser, name)
 		}
-		if r.client.generator {
-			noFaults = append(noFaults, name)
-		}
 		if seconds := median(r.seconds); seconds >= 0.05 {
 			slow = append(slow, fmt.Sprintf("%s (%.1f s)", name, seconds))
 		}
+	}
+	for _, p := range m.pauses {
+		pauses = append(pauses, fmt.Sprintf("%s (%.2f s)", p.fault, p.took.Seconds()))
 	}
 	return listItem("Passed", passed) +
 		listItem("Failed", failed) +
 		listItem("Connected with RESP3", resp3) +
 		listItem("Resend a call by default", resends) +
 		listItem("Can send a password, but no user name", noUser) +
-		listItem("Not run through failures", noFaults) +
-		listItem("Median time with errors after a leader kill", slow)
+		listItem("Median time with errors after a leader kill, without the proxy", slow) +
+		listItem("Longest call through the proxy, when a node is", pauses)
+}
+
+// faultPause is the longest call during any fault of one kind, or after its repair.
+type faultPause struct {
+	fault string
+	took  time.Duration
+}
+
+func (m *matrix) notePause(fault string, took time.Duration) {
+	i := slices.IndexFunc(m.pauses, func(p faultPause) bool { return p.fault == fault })
+	if i < 0 {
+		m.pauses = append(m.pauses, faultPause{fault, took})
+		return
+	}
+	m.pauses[i].took = max(m.pauses[i].took, took)
 }
 
 // listItem is a wrapped item of a Markdown list, or nothing if there are no entries.

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestTheSummaryNamesTheExceptions(t *testing.T) {
@@ -16,13 +17,16 @@ func TestTheSummaryNamesTheExceptions(t *testing.T) {
 		{client: &client{name: "load", generator: true}, version: "3.0", resp: "2"},
 		{client: &client{name: "old", noUser: true}, version: "4.0", resp: "2", seconds: []float64{0, 2, 0}},
 	}}
+	m.notePause("killed", 250*time.Millisecond)
+	m.notePause("killed", 10*time.Millisecond)
+	m.notePause("stopped", 400*time.Millisecond)
 	want := `- **Passed:** good (1.0), load (3.0), old (4.0).
 - **Failed:** bad.
 - **Connected with RESP3:** good.
 - **Resend a call by default:** good.
 - **Can send a password, but no user name:** old.
-- **Not run through failures:** load.
-- **Median time with errors after a leader kill:** good (1.5 s).
+- **Median time with errors after a leader kill, without the proxy:** good (1.5 s).
+- **Longest call through the proxy, when a node is:** killed (0.25 s), stopped (0.40 s).
 `
 	if got := m.summary(); got != want {
 		t.Errorf("got\n%s", got)

@@ -8,9 +8,13 @@ function connect(): Redis
 {
     global $host, $port, $user, $password;
     $client = new Redis();
-    // If the connection ends between a write and its read, phpredis reconnects and waits
-    // there for the reply, until the read timeout.
-    $client->connect($host, (int) $port, 10.0, null, 0, 10.0);
+    if (getenv('CLIENT_DEFAULTS')) {
+        $client->connect($host, (int) $port);
+    } else {
+        // If the connection ends between a write and its read, phpredis reconnects and waits
+        // there for the reply, until the read timeout.
+        $client->connect($host, (int) $port, 10.0, null, 0, 10.0);
+    }
     if ($password !== '') {
         $client->auth($user === '' ? $password : [$user, $password]);
     }

@@ -10,7 +10,7 @@ my $client;
 
 sub connected {
     return $client //= Redis->new(
-        server => "$host:$port", reconnect => 10, every => 100_000,
+        server => "$host:$port", ($ENV{CLIENT_DEFAULTS} ? () : (reconnect => 10, every => 100_000)),
         ($user ne '' ? (username => $user) : ()), ($password ne '' ? (password => $password) : ()),
     );
 }
