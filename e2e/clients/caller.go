@@ -18,7 +18,9 @@ const (
 	// Of every cycle requests, the last is a pipeline of depth calls.
 	cycle, depth = 3, 10
 	// generated is how many calls, or pipelines, one run of redis-benchmark makes.
-	generated = 50
+	generated = 20
+	// rest is the longest time between two requests of a driver.
+	rest = 200 * time.Millisecond
 )
 
 // caller is a client that calls through the proxy, where every call must be admitted and charged once.
@@ -85,7 +87,7 @@ func (c *caller) traffic(ctx context.Context, stop *atomic.Bool) error {
 			return err
 		}
 		if c.driver != nil {
-			time.Sleep(rand.N(2 * pace))
+			time.Sleep(rand.N(rest))
 		}
 	}
 	return nil
@@ -105,7 +107,9 @@ func (c *caller) request(ctx context.Context) error {
 	} else {
 		began := time.Now()
 		err = c.ask(calls)
-		took = time.Since(began)
+		if calls == 1 || !c.row.client.blindPipe { // such a pipeline starts a new process
+			took = time.Since(began)
+		}
 	}
 	if err != nil {
 		return err

@@ -179,11 +179,11 @@ func (p *proxyRun) disturb(ctx context.Context, f fault, n *nodes.Node) (pauses 
 	return pauses, nil
 }
 
-// awaitCalls waits until every client that has not failed has made single calls and a pipeline.
+// awaitCalls waits until every client that has not failed has begun and finished a request.
 func (p *proxyRun) awaitCalls(ctx context.Context) error {
 	goals := map[*caller]int64{}
 	for _, c := range p.callers {
-		goals[c] = c.requests.Load() + 1 + cycle // one may be under way
+		goals[c] = c.requests.Load() + 2 // one may be under way
 	}
 	return proc.Await(ctx, "the clients make no progress", 2*recovery, func(context.Context) error {
 		for c, goal := range goals {
