@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -152,6 +153,8 @@ func (p *proxyRun) disturb(ctx context.Context, f fault, n *nodes.Node) (pauses 
 	others := &nodes.Cluster{Nodes: slices.DeleteFunc(slices.Clone(p.c.Nodes), func(o *nodes.Node) bool { return o == n })}
 	before := func() error { return nil }
 	during := func() error {
+		// The slowest client has just been answered. The fault should meet its next request.
+		time.Sleep(rest/2 + rand.N(rest))
 		if err := f.begin(n); err != nil {
 			return err
 		}
