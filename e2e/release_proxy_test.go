@@ -15,7 +15,7 @@ func TestReleaseBehindTheProxy(t *testing.T) {
 		nd, ports := c.nodes[0], reservePorts(t, 2)
 		metrics := "http://" + addr(ports[1]) + "/metrics"
 		proxy := launch(t, c.dir, "proxy", "proxy", "--addr", nd.resp, "--listen", addr(ports[0]), "--http-listen", addr(ports[1]), "--timeout", "30s")
-		eventually(t, 20*time.Second, "the proxy's warning", func() bool { return strings.Contains(proxy.out.String(), "only relays and cannot resend") })
+		eventually(t, 20*time.Second, "the proxy's warning", func() bool { return strings.Contains(proxy.out.String(), "cannot resend") })
 		dial(t, addr(ports[0])).mustThrottle("k", 9, 1, 3600, 1)
 		awaitHTTP(t, metrics, 200, "limitd_proxy_relayed_clients 1")
 

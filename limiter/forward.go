@@ -65,7 +65,7 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 // are certainly undecided are routed again until the deadline. Those that may have been proposed
 // are sent again only if that is safe; see forwardOnce and resend.
 func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
-	if c.Attempt != nil && c.Attempt.Number != 0 && mayWrite(calls) {
+	if c.Attempt != nil && mayWrite(calls) {
 		l.agreeAttempt(c, calls, deadline)
 		return
 	}

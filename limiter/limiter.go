@@ -202,6 +202,9 @@ func (l *Limiter) Do(c *Chunk) {
 // answer gives local answers where it can, and has the leader decide the other calls. A check that
 // is still undecided then gets the answer that its policy names in on_error.
 func (l *Limiter) answer(c *Chunk) {
+	if c.Attempt != nil {
+		c.Attempt.Decided = false // a call that waits is answered several times
+	}
 	n := 0
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		failAll(c.Calls, Loading)
@@ -220,7 +223,7 @@ func (l *Limiter) answer(c *Chunk) {
 // answerLocally answers the first calls of a batch, until one needs a round, and returns their
 // number. It answers none without a read lease.
 func (l *Limiter) answerLocally(c *Chunk) int {
-	if c.Attempt != nil && c.Attempt.Again {
+	if c.Attempt.resent() {
 		return 0 // the first copy may have taken the very units that are missing now
 	}
 	// Early answers may have put the leader ahead of its applied state. Asynchronous calls are then

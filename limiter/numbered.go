@@ -18,15 +18,19 @@ type Slot = call.Slot
 // Attempt describes a batch that its client numbers and resends itself, as limitd proxy does.
 type Attempt struct {
 	Slot   Slot
-	Number uint64 // 0 for a call that waits for admission, which is decided many times
+	Number uint64 // 0 below fsm.VersionBatches; a resend of writes then fails
 	Length int    // of what the client has sent; it tells equal calls at different places of a pipeline apart
 	Again  bool   // an earlier copy may have taken effect; Do also sets it if this one may have
 	Last   bool   // no further copy follows, so a policy's on_error applies
 
-	// Do sets these.
-	Decided bool // the leader has answered under this number, so no other copy can take effect
-	Retry   bool // the answers do not count: the client must send the batch again
+	// Do and Wait set these.
+	Decided  bool // the leader has answered under this number, so no other copy can take effect
+	Retry    bool // the answers do not count: the client must send the batch again
+	Renumber bool // with Retry: nothing was charged, and the next copy needs a new number
 }
+
+// resent reports whether the batch is a client's resend. a may be nil.
+func (a *Attempt) resent() bool { return a != nil && a.Again }
 
 // conclude sets the result of an attempt from the answers of its calls.
 func (a *Attempt) conclude(calls []Call) {
@@ -115,9 +119,22 @@ func (l *Limiter) forwardOnce(c *Chunk, calls []Call, deadline int64) (n int, re
 	return n, refused
 }
 
+const notNumbered = "INDOUBT a node failed during this call, which cannot be resent until all members are upgraded; perhaps charged, do not retry blindly"
+
 // agreeAttempt is agree for a batch that has its client's number. Unlike a follower's batch, it cannot be
 // split, because another node must be able to send the same calls.
 func (l *Limiter) agreeAttempt(c *Chunk, calls []Call, deadline int64) {
+	a := c.Attempt
+	if a.Number == 0 && a.Again {
+		for i := range calls {
+			calls[i].Status, calls[i].Detail = InDoubt, notNumbered
+		}
+		return
+	}
+	if a.Number == 0 {
+		l.agreeExcept("", c, calls, deadline)
+		return
+	}
 	if l.entryVersion() < fsm.VersionBatches {
 		failAll(calls, Loading) // the client has seen the level elsewhere, so this node is behind
 		return
@@ -128,7 +145,6 @@ func (l *Limiter) agreeAttempt(c *Chunk, calls []Call, deadline int64) {
 		}
 		return
 	}
-	a := c.Attempt
 	id := call.BatchID{Owner: calls[0].Owner, Slot: a.Slot, Number: a.Number, Again: a.Again}
 	id.Digest = call.RequestDigest(c.request(), a.Length)
 	a.Decided = l.deliver(c, &id, calls, &retries{deadline: deadline})
@@ -183,8 +199,18 @@ func (l *Limiter) sendCopy(c *Chunk, id *call.BatchID, calls []Call, deadline in
 	}
 	failAll(calls[n:], rest)
 
-	for n = len(calls); n > 0 && call.Unanswered(&calls[n-1]); n-- {
-		id.Again = id.Again || calls[n-1].Status == InDoubt
+	n = answered(calls)
+	for i := n; i < len(calls); i++ {
+		id.Again = id.Again || calls[i].Status == InDoubt
 	}
 	return n, refused
+}
+
+// answered returns the number of calls before those at the end that have no answer.
+func answered(calls []Call) int {
+	n := len(calls)
+	for n > 0 && call.Unanswered(&calls[n-1]) {
+		n--
+	}
+	return n
 }

@@ -224,3 +224,22 @@ func TestReceiptsSurviveTheirEncoding(t *testing.T) {
 		t.Error("a lost write is confirmed")
 	}
 }
+
+func TestDeniedResendOfAWaitNeedsANewNumber(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testnode.New(t, nil)
+		wait := func(a *limiter.Attempt) bool {
+			chunk := &limiter.Chunk{Calls: []limiter.Call{take("k", 10)}, Attempt: a}
+			c.Follower.Wait(chunk, time.Minute, nil)
+			return chunk.Calls[0].Verdict.Allowed
+		}
+		want(t, told(c.Leader, nil, take("k", 1)), "9")
+		time.AfterFunc(time.Second, func() { c.Advance(24 * time.Hour) })
+		if a := again(1); wait(a) || !a.Retry || !a.Renumber {
+			t.Errorf("the resend: %+v", a)
+		}
+		if a := first(2); !wait(a) || a.Retry {
+			t.Errorf("under the next number: %+v", a)
+		}
+	})
+}

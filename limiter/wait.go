@@ -73,7 +73,13 @@ func (w *waiter) ask() (engine.Obstacle, bool) {
 	if !w.asked {
 		w.asked, w.took = true, w.l.now()-began
 	}
-	return w.l.engine.Obstacle(c)
+	obstacle, waits := w.l.engine.Obstacle(c)
+	if a := w.chunk.Attempt; waits && a.resent() { // its slot has recorded this denial, and would repeat it
+		a.Renumber = a.Decided && !a.Last
+		a.Retry = a.Retry || a.Renumber
+		return obstacle, false
+	}
+	return obstacle, waits
 }
 
 // yield lets those who wait for the keys of a reserve ask before it, until one of each line is denied.
@@ -81,7 +87,7 @@ func (w *waiter) ask() (engine.Obstacle, bool) {
 // keys go strictly in order, so that small costs cannot starve a large one; yield returns that line.
 func (w *waiter) yield(bound time.Duration) (engine.Obstacle, bool) {
 	c := &w.chunk.Calls[0]
-	if !c.Reserves() || w.l.waiters.empty() {
+	if !c.Reserves() || w.chunk.Attempt.resent() || w.l.waiters.empty() {
 		return engine.Obstacle{}, false
 	}
 	over := time.NewTimer(bound)

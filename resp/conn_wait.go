@@ -31,7 +31,9 @@ func (c *client) wait(d time.Duration) error {
 	if c.watch != nil {
 		defer c.watch(gone)()
 	}
+	c.announceWait()
 	err := c.srv.svc.Wait(c.user(), &c.s.chunk, d, gone)
+	c.moveWait()
 	c.stats.began = time.Since(c.srv.started) // waiting is not latency
 	return err
 }

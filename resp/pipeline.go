@@ -153,9 +153,7 @@ func (c *client) submit(wait time.Duration) error {
 	c.turn.end()
 	c.s.chunk.Receipts = &c.receipts
 	if c.proxied.running {
-		if err := c.numberCalls(wait > 0); err != nil {
-			return err
-		}
+		c.numberCalls()
 	}
 	if wait > 0 {
 		return c.wait(wait)

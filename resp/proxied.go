@@ -2,7 +2,6 @@ package resp
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 
 	"github.com/tidwall/redcon"
@@ -84,6 +83,8 @@ func (c *client) runBatch(args [][]byte) {
 	c.proxied.running = false
 
 	switch a := &c.proxied.attempt; {
+	case a.Renumber:
+		reply.Outcome = link.Renumber
 	case a.Retry && a.Again:
 		reply.Outcome = link.InDoubt
 	case a.Retry:
@@ -191,7 +192,13 @@ func (cmd *command) tiesToNode() bool {
 	return false
 }
 
-var errNotRepeated = errors.New("INDOUBT a node failed during this command, which cannot be repeated safely; it may have taken effect")
+// mayTakeLong reports whether a command that the node runs itself can outlast a call: WAIT, and those that
+// are too slow for a transaction, such as listings and changes of the membership.
+func (cmd *command) mayTakeLong() bool {
+	return cmd.has("blocking") || (cmd.settles && cmd.inMulti == barred)
+}
+
+const errNotRepeated = "INDOUBT a node failed during this command, which cannot be repeated safely; it may have taken effect"
 
 // runAlone runs a command that is the whole batch.
 func (c *client) runAlone(cmd *command, args [][]byte) {
@@ -204,10 +211,10 @@ func (c *client) runAlone(cmd *command, args [][]byte) {
 	if administers && a.Again {
 		c.skip, c.skipNext = c.skipNext, false
 		c.stop(cmd)
-		c.fail(errNotRepeated.Error())
+		c.fail(errNotRepeated)
 		return
 	}
-	if cmd.has("blocking") || (cmd.settles && cmd.inMulti == barred) {
+	if cmd.mayTakeLong() {
 		c.announceWait()
 	}
 	c.exec(args)
@@ -227,25 +234,23 @@ func (c *client) announceWait() {
 	}
 }
 
-// numberCalls gives the gathered calls the proxy's number, before they are submitted. It returns an
-// error if they must not be, because they might take effect twice.
-func (c *client) numberCalls(waits bool) error {
-	p, chunk := &c.proxied, &c.s.chunk
-	if p.submitted {
+// numberCalls gives the gathered calls the proxy's number, before they are submitted.
+func (c *client) numberCalls() {
+	if c.proxied.submitted {
 		panic("RL.BATCH submits calls twice under one number")
 	}
-	p.submitted = true
-	chunk.Attempt = &p.attempt
-	if !waits {
-		return nil
+	c.proxied.submitted = true
+	c.s.chunk.Attempt = &c.proxied.attempt
+}
+
+// moveWait is called after a call has waited for admission. If this node has cut the wait short because
+// it is stopping, the proxy is told to wait on at another.
+func (c *client) moveWait() {
+	call, a := &c.s.chunk.Calls[0], &c.proxied.attempt
+	denied := call.Status == limiter.TryAgain || (call.Status == limiter.OK && !call.Verdict.Allowed)
+	if c.proxied.running && c.srv.draining.Load() && denied && !a.Last {
+		a.Retry = true
 	}
-	// A call that waits is decided many times, so only its own ID or hold can make a repeat safe.
-	p.attempt.Number = 0
-	if call := &chunk.Calls[0]; p.attempt.Again && len(call.ID) == 0 && !call.Reserves() {
-		return errNotRepeated
-	}
-	c.announceWait()
-	return nil
 }
 
 // noteLogin records the credentials that have identified u, so that the proxy can repeat them.

@@ -80,7 +80,10 @@ func resume(c *client, dst []byte, args [][]byte) []byte {
 	return redcon.AppendOK(dst)
 }
 
-var errSession = errors.New("it is damaged, or from a later release")
+var (
+	errSession = errors.New("it is damaged, or from a later release")
+	errQueue   = errors.New("this node refuses a command of its transaction")
+)
 
 func (c *client) restoreSession(session, queue []byte) error {
 	in := fields{b: session}
@@ -122,7 +125,9 @@ func (c *client) restoreSession(session, queue []byte) error {
 	for i, on := range c.switches() {
 		*on = bits&(1<<i) != 0
 	}
-	c.tx.failed = c.tx.failed || failed
+	if err == nil && failed && !c.tx.failed { // EXEC would abort, although another node may have run it
+		err = errQueue
+	}
 	if !c.tx.open {
 		c.tx.mem.Hold(0)
 		c.tx = transaction{}

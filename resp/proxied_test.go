@@ -23,7 +23,7 @@ const testSlot = "0123456789abcdef"
 func TestBatchRefusesBadArguments(t *testing.T) {
 	s := newSession(t, Config{})
 	for _, args := range [][]string{
-		{"short", "1", "0", "PING\r\n"}, {testSlot, "0", "0", "PING\r\n"}, {testSlot, "x", "0", "PING\r\n"},
+		{"short", "1", "0", "PING\r\n"}, {testSlot, "-1", "0", "PING\r\n"}, {testSlot, "x", "0", "PING\r\n"},
 		{testSlot, "1", "8", "PING\r\n"}, {testSlot, "1", "-1", "PING\r\n"}, {testSlot, "1", "0", ""},
 	} {
 		if got := s.do(append([]string{"RL.BATCH"}, args...)...); !strings.HasPrefix(got, "-ERR RL.BATCH takes a slot") {
@@ -67,8 +67,7 @@ func TestSessionFormat(t *testing.T) {
 func TestResumedQueueNeedsPermissions(t *testing.T) {
 	s := newSession(t, Config{})
 	s.become(&User{Name: "app", May: MayLimit})
-	s.do("RL.RESUME", fromHex(goldenSession), fromHex(goldenQueue))
-	if got := s.do("EXEC"); !strings.HasPrefix(got, "-EXECABORT") {
+	if got := s.do("RL.RESUME", fromHex(goldenSession), fromHex(goldenQueue)); !strings.Contains(got, errQueue.Error()) || s.quit == nil {
 		t.Errorf("got %q", got)
 	}
 }

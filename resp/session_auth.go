@@ -109,8 +109,6 @@ func refusal(err error) string {
 	switch err {
 	case auth.ErrNoAuth:
 		return errNoAuth
-	case errNotRepeated:
-		return err.Error()
 	case auth.ErrCommand, auth.ErrKey, auth.ErrPolicy, auth.ErrRestricted:
 		return "NOPERM " + err.Error()
 	}

@@ -19,6 +19,9 @@ const (
 	retryPause    = 5 * time.Millisecond
 	retryPauseMax = 50 * time.Millisecond
 
+	// maxWaits bounds how often a command's own wait postpones the deadline, in case it always fails slowly.
+	maxWaits = 8
+
 	// stayFor is how long a session stays with a follower after the leader has refused it.
 	stayFor = 10 * time.Second
 )
@@ -26,6 +29,8 @@ const (
 var (
 	errRelay     = errors.New("the connection must be relayed")
 	errUndecided = errors.New("no leader has decided the batch")
+	errInDoubt   = errors.New("no leader has confirmed the batch")
+	errRenumber  = errors.New("the call is still denied")
 	errTaken     = errors.New("invalid reply: the node has not run whole commands")
 )
 
@@ -33,7 +38,7 @@ var (
 type delivery struct {
 	size     int // of the batch, which is the same in every copy
 	deadline time.Time
-	waited   bool  // a command's own wait has postponed the deadline
+	waits    int   // how often a command's own wait has postponed the deadline
 	failed   *node // of the last attempt
 }
 
@@ -85,7 +90,7 @@ func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 		if end := v.outage.Add(s.p.cfg.Timeout); len(v.led) == 0 && end.Before(until) {
 			until = end
 		}
-		left := until.Sub(now) - min(lastAttempts, s.p.cfg.Timeout/2)
+		left := s.beforeLastAttempts(until).Sub(now)
 		if len(v.led) > 0 || left <= 0 {
 			return v, left <= 0
 		}
@@ -94,6 +99,10 @@ func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 		case <-time.After(left):
 		}
 	}
+}
+
+func (s *session) beforeLastAttempts(deadline time.Time) time.Time {
+	return deadline.Add(-min(lastAttempts, s.p.cfg.Timeout/2))
 }
 
 // connect makes sure that the session has a connection to the best node.
@@ -106,7 +115,8 @@ func (s *session) connect(v *view, d *delivery) error {
 	if len(candidates) == 0 {
 		candidates = v.leaderless
 	}
-	if s.up != nil && slices.ContainsFunc(candidates, func(p peer) bool { return p.node == s.up.peer.node }) {
+	if i := slices.IndexFunc(candidates, func(p peer) bool { return s.up != nil && p.node == s.up.peer.node }); i >= 0 {
+		s.up.peer.numbered = candidates[i].numbered
 		if v.leader != nil && v.leader.node != s.up.peer.node && now.After(s.stayUntil) {
 			// The leader saves a hop, but this node still works.
 			if s.moveTo(*v.leader, now.Add(silence)) != nil {
@@ -162,15 +172,22 @@ func (s *session) disconnect() {
 func (s *session) attempt(d *delivery, last bool) error {
 	up := s.up
 	d.failed = up.peer.node
-	if !up.peer.numbered && !s.begun && s.doubt == 0 {
+	if up.peer.older && !s.begun && s.doubt == 0 {
 		return errRelay
 	}
 	q := link.Request{Slot: s.slot.name, Number: s.slot.number}
 	if s.doubt > 0 {
 		q.Flags |= link.Again
 		s.p.stats.resends.Add(1)
+	} else {
+		s.unnumbered = !up.peer.numbered
 	}
+	if s.unnumbered {
+		q.Number = 0
+	}
+	deadline := s.beforeLastAttempts(d.deadline)
 	if last {
+		deadline = d.deadline
 		q.Flags |= link.Last
 		if s.pipelineContinues(d.size) {
 			q.Flags |= link.Piped
@@ -183,7 +200,7 @@ func (s *session) attempt(d *delivery, last bool) error {
 	s.request = q.Append(s.request[:0])
 
 	up.used = time.Now()
-	up.conn.SetDeadline(d.deadline)
+	up.conn.SetDeadline(deadline)
 	up.conn.Write(s.request) // after an error, there may still be a refusal to read
 	err := up.in.Reply(&s.reply, s.hold)
 	if err == link.ErrWaiting {
@@ -195,12 +212,15 @@ func (s *session) attempt(d *delivery, last bool) error {
 	if err == nil {
 		err = s.checkReply(d.size)
 	}
-	if err == nil || err == errRelay || (err == errUndecided && s.reply.Outcome == link.Undecided) {
-		return err
-	}
-	s.doubt = d.size
-	if err == link.ErrNoRoom {
-		return errBuffers
+	switch err {
+	case nil, errRelay, errUndecided:
+	case errRenumber:
+		s.doubt, d.failed = 0, nil
+		s.slot.number++
+	case link.ErrNoRoom:
+		s.doubt, err = d.size, errBuffers
+	default:
+		s.doubt = d.size
 	}
 	return err
 }
@@ -210,8 +230,12 @@ func (s *session) checkReply(size int) error {
 	switch r := &s.reply; r.Outcome {
 	case link.Relay:
 		return errRelay
-	case link.Undecided, link.InDoubt:
+	case link.Undecided:
 		return errUndecided
+	case link.InDoubt:
+		return errInDoubt
+	case link.Renumber:
+		return errRenumber
 	case link.Closing: // after a refusal of the first command, nothing is taken
 	default:
 		if r.Taken == 0 {
@@ -256,8 +280,9 @@ func (s *session) awaitReply(d *delivery) error {
 		s.in.add(n)
 		early = early[n:]
 	}
-	if !d.waited {
-		d.waited, d.deadline = true, time.Now().Add(s.p.cfg.Timeout)
+	if d.waits < maxWaits {
+		d.waits++
+		d.deadline = d.deadline.Add(time.Since(up.used))
 	}
 	return err
 }

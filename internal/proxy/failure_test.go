@@ -32,33 +32,6 @@ func TestSessionLeavesASilentNodeAndReturnsToTheLeader(t *testing.T) {
 	})
 }
 
-func TestDeposedLeaderIsGivenUp(t *testing.T) {
-	r := newRig(t, nil)
-	c := r.dial(r.addr)
-	c.do("RL.TAKE k 1/1d", "* :1")
-	c.send("RL.TAKE k 1/1d WAIT 50s ID a")
-	r.eventually("the call waits on the old leader", func() bool { return r.Leader.Stats().Waiters == 1 })
-	r.nodes[1].term.Store(2)
-	r.nodes[1].role.Store("leader")
-	r.eventually("the call has moved", func() bool { return r.Leader.Stats().Waiters == 0 && r.Follower.Stats().Waiters == 1 })
-	r.dial(r.nodes[0].direct).do("DEL k", ":1")
-	c.expect("* :1")
-}
-
-func TestWaitOutlastsTheTimeoutAndEndsWithItsClient(t *testing.T) {
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout = time.Second })
-	c := r.dial(r.addr)
-	c.send("RL.TAKE k 1/1d", "RL.TAKE k 1/1d WAIT 1500ms")
-	c.expect("* :1")
-	c.send("PING")
-	c.expect("* :0", "+PONG")
-
-	c.send("RL.TAKE k 1/1d WAIT 50s")
-	r.eventually("the call waits", func() bool { return r.Leader.Stats().Waiters == 1 })
-	c.Conn.(*net.TCPConn).CloseWrite()
-	c.expect("* :0", "EOF")
-}
-
 func TestCallWaitsForALeader(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
@@ -131,7 +104,7 @@ func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {
 	r.dial(r.nodes[0].direct).do("CLIENT KILL ID "+c.reply()[1:], ":1")
 	r.eventually("the relay has closed it", func() bool { return r.nodes[0].server.Connections() == 2 })
 	time.Sleep(idleAfter)
-	c.do("RL.TAKE k 1/1d WAIT 1s", "* :1")
+	c.do("CLIENT KILL ID 999", ":0") // a command that is never repeated
 }
 
 func TestSubscriberIsRelayedUntilItsNodeFails(t *testing.T) {
@@ -145,16 +118,30 @@ func TestSubscriberIsRelayedUntilItsNodeFails(t *testing.T) {
 	c.expect("EOF")
 }
 
-func TestOlderClusterIsRelayed(t *testing.T) {
+func TestSessionFromBeforeTheUpgradeIsResentAfterIt(t *testing.T) {
 	r := newRig(t, nil)
-	for _, n := range r.nodes {
-		n.level.Store(fsm.VersionBatches - 1)
+	setLevel := func(level uint32) {
+		for _, n := range r.nodes {
+			n.level.Store(level)
+		}
+		want := level >= fsm.VersionBatches
+		r.await("the level is known", func(v *view) bool { return len(v.led) == 2 && v.led[0].numbered == want && v.led[1].numbered == want })
 	}
-	r.await("the level is known", func(v *view) bool { return len(v.led) == 2 && !v.led[0].numbered && !v.led[1].numbered })
-	r.dial(r.addr).do("INCR k", ":1")
-	if n := r.nodes[0].batches.Load() + r.nodes[1].batches.Load(); n != 0 {
-		t.Errorf("%d batches were numbered", n)
-	}
+	setLevel(fsm.VersionBatches - 1)
+	c := r.dial(r.addr)
+	c.do("INCR k", ":1")
+	r.lose(replyLost, "GET")
+	c.do("GET k", "1")
+
+	// The level rises between a copy that left no record and its resend.
+	r.fate.Store(new(func([]byte) fate {
+		r.fate.Store(nil)
+		setLevel(fsm.VersionBatches)
+		return replyLost
+	}))
+	c.do("INCR k", "-INDOUBT")
+	r.lose(replyLost, "INCR")
+	c.do("INCR k", ":3")
 }
 
 func TestNamesAreResolvedAgain(t *testing.T) {

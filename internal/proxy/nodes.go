@@ -49,6 +49,7 @@ type peer struct {
 	*node
 	life     *life
 	numbered bool // it takes numbered batches
+	older    bool // it takes no batches at all
 }
 
 // view is what is known of the nodes at one moment. It is not modified.
@@ -67,11 +68,11 @@ type nodes struct {
 	targets []client.Target
 	current atomic.Pointer[view]
 
-	mu          sync.Mutex
-	byAddr      map[string]*node
-	leaderSince time.Time // when the current view's leader was first seen to lead
-	lookupErr   error
-	relaying    bool // it has been logged that batches cannot be resent
+	mu           sync.Mutex
+	byAddr       map[string]*node
+	leaderSince  time.Time // when the current view's leader was first seen to lead
+	lookupErr    error
+	cannotResend bool // has been logged
 }
 
 var errNotProbed = errors.New("no answer yet")
@@ -233,7 +234,7 @@ func (ns *nodes) publish() {
 	v := &view{err: ns.lookupErr, outdated: make(chan struct{})}
 	for _, addr := range slices.Sorted(maps.Keys(ns.byAddr)) {
 		n := ns.byAddr[addr]
-		p := peer{node: n, life: n.life, numbered: n.status.Numbered}
+		p := peer{node: n, life: n.life, numbered: n.status.Numbered, older: n.status.Older}
 		switch {
 		case n.err != nil:
 			v.err = fmt.Errorf("%s: %w", addr, n.err)
@@ -246,6 +247,9 @@ func (ns *nodes) publish() {
 			}
 		}
 	}
+	if upgraded := slices.DeleteFunc(slices.Clone(v.led), func(p peer) bool { return p.older }); len(upgraded) > 0 {
+		v.led = upgraded // a relayed connection could not outlive its node
+	}
 	if len(v.led) == 0 {
 		v.outage = old.outage
 		if v.outage.IsZero() {
@@ -255,11 +259,11 @@ func (ns *nodes) publish() {
 	if v.leader != nil && (old.leader == nil || old.leader.node != v.leader.node) {
 		ns.noteLeader(v.leader.node)
 	}
-	relaying := len(v.led) > 0 && !slices.ContainsFunc(v.led, func(p peer) bool { return p.numbered })
-	if relaying && !ns.relaying {
-		ns.cfg.Log.Warn("the cluster is below feature level 7, so the proxy only relays and cannot resend; upgrade all nodes")
+	cannotResend := len(v.led) > 0 && !slices.ContainsFunc(v.led, func(p peer) bool { return p.numbered })
+	if cannotResend && !ns.cannotResend {
+		ns.cfg.Log.Warn("the cluster is below feature level 7, so the proxy cannot resend; start or upgrade all members")
 	}
-	ns.relaying = relaying || (ns.relaying && len(v.led) == 0)
+	ns.cannotResend = cannotResend || (ns.cannotResend && len(v.led) == 0)
 	ns.current.Store(v)
 	close(old.outdated)
 }

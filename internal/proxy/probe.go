@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"strings"
 	"time"
 
 	"limitd/internal/proxy/link"
@@ -58,9 +57,6 @@ func (u *upstream) probe() (link.Status, error) {
 		u.conn.SetDeadline(time.Now().Add(10 * time.Millisecond))
 	}
 	status, err := u.in.Status()
-	if reply, ok := err.(link.ErrorReply); ok && strings.HasPrefix(string(reply), "ERR unknown command") {
-		return link.Status{Role: link.Follower}, nil // an older release, which forwards whatever it gets
-	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = errSilent
 	}

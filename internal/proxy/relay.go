@@ -6,7 +6,7 @@ import (
 )
 
 // relay copies bytes between the client and its node, until either closes the connection or the node is
-// given up. It is for a subscriber and a backup, and for a cluster that cannot number batches.
+// given up. It is for a subscriber and a backup, and for nodes of a release without RL.BATCH.
 func (s *session) relay() error {
 	s.p.stats.relayed.Add(1)
 	defer s.p.stats.relayed.Add(-1)

@@ -42,11 +42,14 @@ type session struct {
 	out  buffers.Outbox
 	mem  buffers.Share
 
-	slot  slot
-	state sessionState
-	doubt int  // the first bytes of the input, of which a copy under the present number may have taken effect
-	begun bool // a batch has been answered
-	piped bool // the last replies were written while more of the client's pipeline was there
+	wholeBy time.Time // the deadline for the rest of a large command
+
+	slot       slot
+	state      sessionState
+	doubt      int  // the first bytes of the input, of which a copy under the present number may have taken effect
+	unnumbered bool // those copies had no number, because the cluster could not take one
+	begun      bool // a batch has been answered
+	piped      bool // the last replies were written while more of the client's pipeline was there
 
 	up        *upstream // nil: none
 	stayUntil time.Time // after a failed move to the leader, when to try again
@@ -105,7 +108,10 @@ func linger(conn net.Conn) {
 // awaitInput waits until the client sends more.
 func (s *session) awaitInput() error {
 	if len(s.in.buf) >= link.MaxBatch { // the command holds shared memory
-		return s.readUntil(time.Now().Add(wholeWithin))
+		if s.wholeBy.IsZero() {
+			s.wholeBy = time.Now().Add(wholeWithin)
+		}
+		return s.readUntil(s.wholeBy)
 	}
 	if s.p.stopping.Load() {
 		return errClosed
@@ -153,6 +159,7 @@ func (s *session) answerBatch() error {
 	s.piped = len(s.in.buf) > r.Taken || s.in.filled
 	s.in.drop(r.Taken)
 	s.begun = true
+	s.wholeBy = time.Time{}
 	// Another node may have ended the first copy at a later command. So the rest stays in doubt, under
 	// the same number, until the leader has recorded a batch with that number.
 	s.doubt = max(0, s.doubt-r.Taken)

@@ -149,13 +149,9 @@ func TestNodesThatDisagreeAboutABatchChargeOnce(t *testing.T) {
 	c.do("INCR k", ":3")
 }
 
-func TestRepeatsThatCannotBeSafe(t *testing.T) {
+func TestAdministrativeChangeIsNotRepeated(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
-	r.lose(replyLost, "RL.TAKE")
-	c.do("RL.TAKE k 5/1d WAIT 1s", "-INDOUBT a node failed")
-	r.lose(replyLost, "RL.TAKE")
-	c.do("RL.TAKE k 5/1d WAIT 1s ID a", "* :1 :5 :3")
 	r.lose(replyLost, "RL.BAN")
 	c.do("RL.BAN ADD * user=a", "-INDOUBT a node failed")
 	r.lose(replyLost, "RL.BAN")

@@ -39,7 +39,7 @@ const (
 // Request is RL.BATCH slot number flags commands.
 type Request struct {
 	Slot     [16]byte
-	Number   uint64
+	Number   uint64 // 0 for a cluster that cannot number batches yet
 	Flags    Flags
 	Commands []byte // whole commands, in RESP
 }
@@ -57,13 +57,13 @@ func (q *Request) Append(dst []byte) []byte {
 // IsRequest reports whether a command has the name and the arity of RL.BATCH.
 func IsRequest(args [][]byte) bool { return len(args) == 5 && wire.Is(args[0], "rl.batch") }
 
-var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a positive number, flags from 0 to 7, and commands")
+var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a number, flags from 0 to 7, and commands")
 
 // ParseRequest reads a command for which [IsRequest] holds. Commands aliases its argument.
 func ParseRequest(args [][]byte) (q Request, err error) {
 	number, isNumber := wire.ParseInt(args[2])
 	flags, isFlags := wire.ParseInt(args[3])
-	if len(args[1]) != len(q.Slot) || !isNumber || number < 1 || !isFlags || flags&^int64(allFlags) != 0 || len(args[4]) == 0 {
+	if len(args[1]) != len(q.Slot) || !isNumber || number < 0 || !isFlags || flags&^int64(allFlags) != 0 || len(args[4]) == 0 {
 		return q, errRequest
 	}
 	return Request{Slot: [16]byte(args[1]), Number: uint64(number), Flags: Flags(flags), Commands: args[4]}, nil
@@ -85,6 +85,8 @@ const (
 	InDoubt
 	// Relay: nothing was run, because the first command ties the connection to this node.
 	Relay
+	// Renumber: no copy has had or will have an effect, and the batch must be sent under the next number.
+	Renumber
 
 	outcomes
 )
@@ -145,6 +147,7 @@ type Status struct {
 	Role     Role
 	Term     uint64
 	Numbered bool // the cluster's feature level has numbered batches
+	Older    bool // the node is of a release that does not know this protocol
 }
 
 // Append encodes the reply.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 
 	"limitd/internal/wire"
 )
@@ -107,6 +108,9 @@ func (r *Reader) Status() (s Status, err error) {
 	s.Role = Role(r.number(':', 0, int64(Leader)))
 	s.Term = uint64(r.number(':', 0, 1<<62))
 	s.Numbered = r.number(':', 0, 1) == 1
+	if reply, ok := r.err.(ErrorReply); ok && strings.HasPrefix(string(reply), "ERR unknown command") {
+		return Status{Role: Follower, Older: true}, nil // it forwards whatever it gets
+	}
 	return s, r.err
 }
 

@@ -67,8 +67,8 @@ func ReadAnswers(calls []Call, b []byte) error {
 	return nil
 }
 
-// Unanswered reports whether a call has failed only because no leader decided it in time, so that
-// another copy of its batch could still get an answer. A doubt with its own text is final.
+// Unanswered reports whether a call has failed because no leader has decided it, so that another copy of
+// its batch could still get an answer. A doubt with its own text comes from the slot's record, and is final.
 func Unanswered(c *Call) bool {
 	switch c.Status {
 	case TryAgain, ClusterDown, Loading, Busy:

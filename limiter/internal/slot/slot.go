@@ -14,6 +14,9 @@
 // always writes one. Otherwise a first copy that is still in transit could be admitted after the
 // client was told of a denial.
 //
+// A call that waits for admission is therefore decided many times under one number, until it is admitted
+// or resent. If the resend is denied, the call goes on waiting under the next number.
+//
 // # Terms
 //
 //   - A copy is one transmission of a batch.

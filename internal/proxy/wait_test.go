@@ -1,0 +1,74 @@
+package proxy
+
+import (
+	"bytes"
+	"net"
+	"testing"
+	"time"
+
+	"limitd/resp"
+)
+
+// awaitWaiters waits until that many calls wait for admission on the leader and on the follower.
+func (r *rig) awaitWaiters(leader, follower int) {
+	r.t.Helper()
+	r.eventually("the waiting calls", func() bool { return r.Leader.Stats().Waiters == leader && r.Follower.Stats().Waiters == follower })
+}
+
+func TestWaitIsChargedOnce(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	r.lose(replyLost, "RL.TAKE")
+	c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :1")
+	c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :0")
+}
+
+func TestLateCopyOfADeniedWaitIsNotAdmitted(t *testing.T) {
+	r := newRig(t, nil)
+	c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
+	c.do("RL.TAKE k 1/1d", "* :1")
+	first := make(chan []byte, 1)
+	r.fate.Store(new(func(request []byte) fate {
+		r.fate.Store(nil)
+		first <- bytes.Clone(request)
+		return requestLost
+	}))
+	c.do("RL.TAKE k 1/1d WAIT 20ms", "* :0")
+
+	direct.do("DEL k", ":1")
+	direct.Write(<-first)
+	direct.expect("+WAITING", "* ")
+	direct.do("EXISTS k", ":0")
+}
+
+func TestWaitMovesWithEachFailure(t *testing.T) {
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.Timeout = 3 * time.Second })
+	c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
+	c.do("RL.TAKE k 1/1d", "* :1")
+	c.send("RL.TAKE k 1/1d WAIT 50s")
+	r.awaitWaiters(1, 0)
+
+	// The old leader still answers probes, and does not know that it is deposed.
+	r.nodes[1].term.Store(2)
+	r.nodes[1].role.Store("leader")
+	r.awaitWaiters(0, 1)
+	r.nodes[0].role.Store("follower")
+	r.await("both nodes are up", func(v *view) bool { return len(v.led) == 2 })
+
+	time.Sleep(r.proxy.cfg.Timeout) // the wait must not count
+	r.nodes[1].server.Drain(patience)
+	r.awaitWaiters(1, 0)
+	direct.do("DEL k", ":1")
+	c.expect("* :1")
+}
+
+func TestWaitEndsWithItsClient(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	c.send("RL.TAKE k 1/1d", "RL.TAKE k 1/1d WAIT 50s")
+	c.expect("* :1")
+	r.awaitWaiters(1, 0)
+	c.send("PING")
+	c.Conn.(*net.TCPConn).CloseWrite()
+	c.expect("* :0", "+PONG", "EOF")
+}
