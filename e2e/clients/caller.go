@@ -111,14 +111,14 @@ func (c *caller) request(ctx context.Context) error {
 			took = time.Since(began)
 		}
 	}
+	c.mu.Lock()
+	c.longest = max(c.longest, took)
+	c.mu.Unlock()
 	if err != nil {
 		return err
 	}
 	c.admitted += calls
 	c.total += calls
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.longest = max(c.longest, took)
 	c.requests.Add(1)
 	return nil
 }
