@@ -18,7 +18,11 @@ const (
 
 	canvassEvery  = 5 * time.Millisecond  // first pause between status requests to one voter
 	stragglerWait = 25 * time.Millisecond // for voters beyond the quorum, who may be better candidates
-	campaignRest  = 10                    // heartbeat timeouts between two early elections of one node
+
+	// A node starts one early election in campaignRest heartbeat timeouts, so that a flapping firewall cannot
+	// cause one after another. The burst is for real failures that follow each other, as in a careless restart.
+	campaignRest  = 10
+	campaignBurst = 3
 )
 
 // failover starts an election early when a quorum of voters takes the leader for dead: it has
@@ -41,7 +45,7 @@ type failover struct {
 	campaigns        atomic.Uint64 // elections that this node has started because the leader refused connections
 	silenceCampaigns atomic.Uint64 // and because it was silent
 	stoodIn          atomic.Uint64 // the term that the latest early election ended
-	restUntil        atomic.Int64  // boot clock; no early election is started before
+	restedAt         atomic.Int64  // boot clock; when it will have its whole burst of early elections again
 	dueUntil         atomic.Int64  // boot clock; a new leader is expected until then
 }
 
@@ -193,7 +197,7 @@ func (fo *failover) canvass(term uint64, gone func() bool, stood func()) {
 		}
 		if wait, ok := b.turn(fo.replica.raftID, fo.cfg.Heartbeat/4); ok && time.Since(began) >= confirmedAfter+wait {
 			fo.stoodIn.Store(term)
-			fo.restUntil.Store(fo.clock.Boot() + campaignRest*int64(fo.cfg.Heartbeat))
+			fo.countCampaign(fo.clock.Boot())
 			fo.replica.trans.campaign()
 			stood()
 		}
@@ -208,8 +212,17 @@ func (fo *failover) report() *leaderLoss {
 	}
 	return &leaderLoss{
 		Term: term, LastIndex: fo.replica.raft.Load().LastIndex(),
-		Resting: fo.clock.Boot() < fo.restUntil.Load(), Standing: fo.stoodIn.Load() == term,
+		Resting: fo.resting(fo.clock.Boot()), Standing: fo.stoodIn.Load() == term,
 	}
+}
+
+func (fo *failover) countCampaign(now int64) {
+	fo.restedAt.Store(max(now, fo.restedAt.Load()) + campaignRest*int64(fo.cfg.Heartbeat))
+}
+
+// resting reports whether this node has used up its early elections.
+func (fo *failover) resting(now int64) bool {
+	return fo.restedAt.Load()-now > (campaignBurst-1)*campaignRest*int64(fo.cfg.Heartbeat)
 }
 
 func (fo *failover) expectLeader() { fo.dueUntil.Store(fo.clock.Boot() + int64(fo.cfg.Heartbeat)) }

@@ -194,10 +194,24 @@ func falseAlarm(t *testing.T) (stale bool) {
 	if _, ok := old.Touch(); !ok || !old.Leading() || has(old, "after") {
 		t.Fatal("the old leader has noticed the election")
 	}
-	if n := next.Status().FastElections; n != 1 || !next.FailingOver() || next.failover.restUntil.Load() <= c.clock.Boot() {
-		t.Errorf("after %d early elections: failing over %v, rests until %d", n, next.FailingOver(), next.failover.restUntil.Load())
+	if n := next.Status().FastElections; n != 1 || !next.FailingOver() || next.failover.restedAt.Load() <= c.clock.Boot() {
+		t.Errorf("after %d early elections: failing over %v, rests until %d", n, next.FailingOver(), next.failover.restedAt.Load())
 	}
 	return stale
+}
+
+func TestEarlyElectionsAreLimitedAfterABurst(t *testing.T) {
+	fo := &failover{cfg: &Config{Heartbeat: time.Second}}
+	var stood []int
+	for second := range 25 {
+		if now := int64(second) * int64(time.Second); !fo.resting(now) {
+			fo.countCampaign(now)
+			stood = append(stood, second)
+		}
+	}
+	if want := []int{0, 1, 2, 10, 20}; !slices.Equal(stood, want) {
+		t.Errorf("it stood at %v s, want %v", stood, want)
+	}
 }
 
 func TestFalseAlarmAllowsNoStalePeek(t *testing.T) {
