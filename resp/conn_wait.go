@@ -31,6 +31,9 @@ func (c *client) wait(d time.Duration) error {
 	if c.watch != nil {
 		defer c.watch(gone)()
 	}
+	if c.proxied.running {
+		d = max(d-c.proxied.waited, time.Millisecond)
+	}
 	c.announceWait()
 	err := c.srv.svc.Wait(c.user(), &c.s.chunk, d, gone)
 	c.moveWait()

@@ -3,6 +3,7 @@ package resp
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -21,7 +22,8 @@ import (
 type proxied struct {
 	running   bool
 	attempt   limiter.Attempt
-	submitted bool // the attempt has gone to the limiter
+	waited    time.Duration // see link.Request
+	submitted bool          // the attempt has gone to the limiter
 
 	login     []byte // see link.Reply
 	loginUser *User  // whom login names
@@ -30,11 +32,12 @@ type proxied struct {
 func proxyCommands() []*command {
 	const flags = "noscript loading stale"
 	text := func(name string) argument { return argument{name: name, kind: "string"} }
+	integer := func(name string) argument { return argument{name: name, kind: "integer"} }
 	return grouped("connection", []*command{
 		{name: "rl.probe", since: "0.6.0", arity: 1, run: probe, inMulti: barred, flags: flags + " fast no_auth",
 			summary: "Tells limitd proxy the node's role."},
-		{name: "rl.batch", since: "0.6.0", arity: 5, run: refuseNested, inMulti: barred, flags: flags + " no_auth",
-			args:    []argument{text("slot"), {name: "number", kind: "integer"}, {name: "flags", kind: "integer"}, text("commands")},
+		{name: "rl.batch", since: "0.6.0", arity: 6, run: refuseNested, inMulti: barred, flags: flags + " no_auth",
+			args:    []argument{text("slot"), integer("number"), integer("flags"), integer("waited"), text("commands")},
 			summary: "Runs commands for limitd proxy, so that they take effect once."},
 		{name: "rl.resume", since: "0.6.0", arity: 3, run: resume, settles: true, inMulti: barred, flags: flags,
 			args:    []argument{text("session"), text("queue")},
@@ -73,7 +76,7 @@ func (c *client) runBatch(args [][]byte) {
 	if len(c.s.out) > 0 {
 		c.flush() // the output must have only the batch's replies
 	}
-	c.proxied = proxied{running: true, attempt: limiter.Attempt{
+	c.proxied = proxied{running: true, waited: q.Waited, attempt: limiter.Attempt{
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
 	}}
 	c.batch.changed = q.Flags&link.Piped != 0

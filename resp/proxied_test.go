@@ -23,14 +23,14 @@ const testSlot = "0123456789abcdef"
 func TestBatchRefusesBadArguments(t *testing.T) {
 	s := newSession(t, Config{})
 	for _, args := range [][]string{
-		{"short", "1", "0", "PING\r\n"}, {testSlot, "-1", "0", "PING\r\n"}, {testSlot, "x", "0", "PING\r\n"},
-		{testSlot, "1", "8", "PING\r\n"}, {testSlot, "1", "-1", "PING\r\n"}, {testSlot, "1", "0", ""},
+		{"short", "1", "0", "0", "PING\r\n"}, {testSlot, "-1", "0", "0", "PING\r\n"}, {testSlot, "x", "0", "0", "PING\r\n"},
+		{testSlot, "1", "8", "0", "PING\r\n"}, {testSlot, "1", "0", "-1", "PING\r\n"}, {testSlot, "1", "0", "0", ""},
 	} {
 		if got := s.do(append([]string{"RL.BATCH"}, args...)...); !strings.HasPrefix(got, "-ERR RL.BATCH takes a slot") {
 			t.Errorf("%q: %q", args, got)
 		}
 	}
-	reply := readBatchReply(t, s.do("RL.BATCH", testSlot, "1", "0", "PING\r\n*1\r\n$4\r\nPI"))
+	reply := readBatchReply(t, s.do("RL.BATCH", testSlot, "1", "0", "0", "PING\r\n*1\r\n$4\r\nPI"))
 	if want := "+PONG\r\n-ERR Protocol error: RL.BATCH takes only whole commands\r\n"; reply.Outcome != link.Closing || string(reply.Replies) != want {
 		t.Errorf("part of a command: %d, %q", reply.Outcome, reply.Replies)
 	}

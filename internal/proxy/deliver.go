@@ -38,8 +38,9 @@ var (
 type delivery struct {
 	size     int // of the batch, which is the same in every copy
 	deadline time.Time
-	waits    int   // how often a command's own wait has postponed the deadline
-	failed   *node // of the last attempt
+	waits    int           // how often a command's own wait has postponed the deadline
+	waited   time.Duration // by how much
+	failed   *node         // of the last attempt
 }
 
 // deliver sends the first commands until a node answers them, and leaves its answer in s.reply.
@@ -55,6 +56,9 @@ func (s *session) deliver() error {
 		err := s.connect(v, &d)
 		if err == nil {
 			err = s.attempt(&d, last)
+		}
+		if err == nil && last {
+			s.p.stats.timeouts.Add(1)
 		}
 		if err == nil || err == errRelay {
 			return err
@@ -175,7 +179,7 @@ func (s *session) attempt(d *delivery, last bool) error {
 	if up.peer.older && !s.begun && s.doubt == 0 {
 		return errRelay
 	}
-	q := link.Request{Slot: s.slot.name, Number: s.slot.number}
+	q := link.Request{Slot: s.slot.name, Number: s.slot.number, Waited: d.waited}
 	if s.doubt > 0 {
 		q.Flags |= link.Again
 		s.p.stats.resends.Add(1)
@@ -281,8 +285,10 @@ func (s *session) awaitReply(d *delivery) error {
 		early = early[n:]
 	}
 	if d.waits < maxWaits {
+		took := time.Since(up.used)
 		d.waits++
-		d.deadline = d.deadline.Add(time.Since(up.used))
+		d.waited += took
+		d.deadline = d.deadline.Add(took)
 	}
 	return err
 }

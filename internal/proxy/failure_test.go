@@ -64,6 +64,9 @@ func TestWithoutAQuorumANodeAnswers(t *testing.T) {
 	r.lose(replyLost, "INCR")
 	c.do("INCR k", "-INDOUBT")
 
+	if n := r.proxy.stats.timeouts.Load(); n != 5 {
+		t.Errorf("%d batches count as timeouts", n)
+	}
 	r.Down.Store(false)
 	r.await("the outage is over", func(v *view) bool { return v.leader != nil })
 	c.do("WAIT 1 0", ":0") // the write in doubt has moved along with the session
@@ -175,6 +178,25 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 
 	answer.Store(&[]string{"127.0.0.1"})
 	r.eventually("the dead address is forgotten", func() bool { return ns.view().err == nil })
+}
+
+func TestNodeThatRefusesNewConnectionsIsReportedAndStillUsed(t *testing.T) {
+	r := newRig(t, nil)
+	cfg := r.proxy.cfg
+	cfg.Targets = func() ([]client.Target, error) { return []client.Target{{Host: r.nodes[1].addr}}, nil }
+	ns := newNodes(&cfg, nil)
+	ns.redialEvery = 0
+	go ns.run(t.Context())
+	accepts := func(want bool) func() bool {
+		return func() bool { led := ns.view().led; return len(led) == 1 && led[0].accepts == want }
+	}
+	r.eventually("the node is found", accepts(true))
+	closed := listen(t)
+	closed.Close()
+	r.nodes[1].behind.Store(closed.Addr().String())
+	r.eventually("the refusal is known", accepts(false))
+	r.nodes[1].behind.Store(r.nodes[1].direct)
+	r.eventually("the node accepts again", accepts(true))
 }
 
 func TestStopAnswersWhatWasRead(t *testing.T) {

@@ -155,7 +155,7 @@ func (n *rigNode) relay(from *net.TCPConn) {
 			if err != nil {
 				return
 			}
-			if bytes.HasPrefix(b[:size], []byte("*5\r\n$8\r\nRL.BATCH")) {
+			if bytes.HasPrefix(b[:size], []byte("*6\r\n$8\r\nRL.BATCH")) {
 				n.batches.Add(1)
 				if decide := n.rig.fate.Load(); decide != nil {
 					f := (*decide)(b[:size])

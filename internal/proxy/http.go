@@ -14,6 +14,7 @@ import (
 // stats count from the start of the proxy.
 type stats struct {
 	batches, resends, moves atomic.Uint64
+	timeouts                atomic.Uint64 // batches that a node has answered in the last attempts
 	inDoubt, unsent         atomic.Uint64 // commands that the proxy itself has failed
 	refused                 atomic.Uint64 // clients
 	relayed                 atomic.Int64  // sessions, now
@@ -24,8 +25,8 @@ func (p *Proxy) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if len(p.nodes.view().led) == 0 {
-			http.Error(w, "no node that answers knows a leader", http.StatusServiceUnavailable)
+		if !slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.accepts }) {
+			http.Error(w, "no node that accepts connections knows a leader", http.StatusServiceUnavailable)
 			return
 		}
 		fmt.Fprintln(w, "ready")
@@ -52,14 +53,15 @@ func (p *Proxy) registry() *prometheus.Registry {
 		v := p.nodes.view()
 		return len(v.led) + len(v.leaderless)
 	})
-	gauge("can_resend", "1 if a node knows a leader and takes numbered batches.", func() int {
-		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered }) {
+	gauge("can_resend", "1 if a node accepts connections, knows a leader and takes numbered batches.", func() int {
+		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered && n.accepts }) {
 			return 1
 		}
 		return 0
 	})
 	counter("batches_total", "Batches that a node has answered.", nil, &p.stats.batches)
 	counter("resends_total", "Batches that were sent again, after a copy may have taken effect.", nil, &p.stats.resends)
+	counter("timeouts_total", "Batches that no leader decided in time, so that a node answered them as it could.", nil, &p.stats.timeouts)
 	counter("moves_total", "Sessions that were restored on a new connection to a node.", nil, &p.stats.moves)
 	counter("refused_clients_total", "Connections that were refused at --max-clients.", nil, &p.stats.refused)
 	const failed = "Commands that the proxy has failed because no node answered."

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/base/osutil"
 	"limitd/internal/client"
 	"limitd/internal/proxy/link"
 )
@@ -32,10 +33,11 @@ type node struct {
 	stop context.CancelFunc         // ends the probes
 
 	// These are guarded by nodes.mu.
-	status link.Status
-	err    error     // of the last probe; nil while the node is up
-	heard  time.Time // when the last probe that it has answered was sent
-	life   *life
+	status  link.Status
+	err     error     // of the last probe; nil while the node is up
+	heard   time.Time // when the last probe that it has answered was sent
+	life    *life
+	refuses bool // it is up, but the last new connection to it has failed
 }
 
 // life is the time until a node is given up. Every connection to the node belongs to one.
@@ -49,6 +51,7 @@ type peer struct {
 	*node
 	life     *life
 	numbered bool // it takes numbered batches
+	accepts  bool // a new connection is likely to work
 	older    bool // it takes no batches at all
 }
 
@@ -68,6 +71,8 @@ type nodes struct {
 	targets []client.Target
 	current atomic.Pointer[view]
 
+	redialEvery time.Duration
+
 	mu           sync.Mutex
 	byAddr       map[string]*node
 	leaderSince  time.Time // when the current view's leader was first seen to lead
@@ -78,7 +83,7 @@ type nodes struct {
 var errNotProbed = errors.New("no answer yet")
 
 func newNodes(cfg *Config, targets []client.Target) *nodes {
-	ns := &nodes{cfg: cfg, targets: targets, byAddr: map[string]*node{}}
+	ns := &nodes{cfg: cfg, targets: targets, byAddr: map[string]*node{}, redialEvery: redialEvery}
 	ns.current.Store(&view{outage: time.Now(), err: errNotProbed, outdated: make(chan struct{})})
 	return ns
 }
@@ -195,11 +200,16 @@ func (ns *nodes) note(ctx context.Context, n *node, sent time.Time, status link.
 	if err == nil && deposed {
 		err = errDeposed
 	}
-	changed := status != n.status || (err == nil) != (n.err == nil) || n.err == errNotProbed
-	if changed {
-		ns.logChange(n, err)
+	err = osutil.Cause(err) // without the port of this attempt
+	healthChanged := fmt.Sprint(err) != fmt.Sprint(n.err)
+	if healthChanged && err != nil {
+		ns.cfg.Log.Warn("node is down", "node", n.addr, "error", err)
+	} else if healthChanged {
+		ns.cfg.Log.Info("node is up", "node", n.addr)
 	}
+	changed := healthChanged || status != n.status
 	n.status, n.err = status, err
+	n.refuses = n.refuses && err == nil
 	switch {
 	case err == nil:
 		n.heard = sent
@@ -219,13 +229,20 @@ func (ns *nodes) note(ctx context.Context, n *node, sent time.Time, status link.
 
 var errDeposed = errors.New("another node has replaced it as the leader, and it has not noticed")
 
-func (ns *nodes) logChange(n *node, err error) {
-	switch {
-	case err != nil && (n.err == nil || n.err == errNotProbed):
-		ns.cfg.Log.Warn("node is down", "node", n.addr, "error", err)
-	case err == nil && n.err != nil:
-		ns.cfg.Log.Info("node is up", "node", n.addr)
+// noteRedial records whether a node that is up has accepted a new connection.
+func (ns *nodes) noteRedial(n *node, err error) {
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	if n.refuses == (err != nil) {
+		return
 	}
+	n.refuses = err != nil
+	if n.refuses {
+		ns.cfg.Log.Error("cannot open a new connection to a node; its open ones still work", "node", n.addr, "error", err)
+	} else {
+		ns.cfg.Log.Info("node accepts connections again", "node", n.addr)
+	}
+	ns.publish()
 }
 
 // publish makes a new view.
@@ -234,7 +251,7 @@ func (ns *nodes) publish() {
 	v := &view{err: ns.lookupErr, outdated: make(chan struct{})}
 	for _, addr := range slices.Sorted(maps.Keys(ns.byAddr)) {
 		n := ns.byAddr[addr]
-		p := peer{node: n, life: n.life, numbered: n.status.Numbered, older: n.status.Older}
+		p := peer{node: n, life: n.life, numbered: n.status.Numbered, older: n.status.Older, accepts: !n.refuses}
 		switch {
 		case n.err != nil:
 			v.err = fmt.Errorf("%s: %w", addr, n.err)
@@ -254,6 +271,7 @@ func (ns *nodes) publish() {
 		v.outage = old.outage
 		if v.outage.IsZero() {
 			v.outage = time.Now()
+			ns.cfg.Log.Warn("no node that is up knows a leader")
 		}
 	}
 	if v.leader != nil && (old.leader == nil || old.leader.node != v.leader.node) {

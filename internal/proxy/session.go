@@ -204,7 +204,11 @@ func (s *session) dropLargeBuffers() {
 // fail answers all commands that have arrived with errors, because no node has answered the first of them.
 // The session must then end: nobody knows what has become of its transaction, its watches or its settings.
 func (s *session) fail(cause error) {
-	s.p.logFailure.Do(func() { s.p.cfg.Log.Error("no node has answered a client; closing its connection", "error", cause) })
+	event := "no node has answered a client; closing its connection"
+	if errors.As(cause, new(loginError)) {
+		event = "a client's password has been removed since its login; closing its connection"
+	}
+	s.p.logFailure.Do(func() { s.p.cfg.Log.Error(event, "client", s.conn.RemoteAddr(), "error", cause) })
 	if isFinal(cause) && s.doubt == 0 {
 		s.out.Write(redcon.AppendError(nil, cause.Error())) // as a node does before it closes a connection
 		s.p.stats.unsent.Add(1)

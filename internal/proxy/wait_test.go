@@ -3,9 +3,12 @@ package proxy
 import (
 	"bytes"
 	"net"
+	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"limitd/internal/proxy/link"
 	"limitd/resp"
 )
 
@@ -60,6 +63,29 @@ func TestWaitMovesWithEachFailure(t *testing.T) {
 	r.awaitWaiters(1, 0)
 	direct.do("DEL k", ":1")
 	c.expect("* :1")
+}
+
+func TestMovedWaitGoesOnWithWhatIsLeft(t *testing.T) {
+	r := newRig(t, nil)
+	c := r.dial(r.addr)
+	c.do("RL.TAKE k 1/1d", "* :1")
+	requests := make(chan string, 10)
+	r.fate.Store(new(func(request []byte) fate {
+		requests <- string(request)
+		if len(requests) == 1 {
+			return replyLost
+		}
+		return arrives
+	}))
+	c.do("RL.TAKE k 1/1d WAIT 300ms", "* :0")
+	<-requests
+	if waited, _ := strconv.Atoi(strings.Split(<-requests, "\r\n")[10]); waited < 300 {
+		t.Errorf("the resend has waited for %d ms", waited)
+	}
+
+	direct := r.dial(r.nodes[0].direct)
+	direct.Write((&link.Request{Number: 1, Waited: time.Hour, Commands: encode("RL.TAKE k 1/1d WAIT 5m")}).Append(nil))
+	direct.expect("+WAITING", "* ")
 }
 
 func TestWaitEndsWithItsClient(t *testing.T) {

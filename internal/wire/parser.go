@@ -189,7 +189,7 @@ func (p *Parser) atWrapped(b []byte) bool {
 	switch len(p.spans) {
 	case 1, 2:
 		return p.argIs(b, 0, "rl.resume")
-	case 4:
+	case 5:
 		return p.argIs(b, 0, "rl.batch")
 	}
 	return false

@@ -99,7 +99,7 @@ func (p *proxy) relay(conn net.Conn, dial func() (net.Conn, error), breaking boo
 		if err != nil {
 			return
 		}
-		broken := breaking && bytes.HasPrefix(b[:n], []byte("*5\r\n$8\r\nRL.BATCH\r\n")) && rand.IntN(breakOneIn) == 0
+		broken := breaking && bytes.HasPrefix(b[:n], []byte("*6\r\n$8\r\nRL.BATCH\r\n")) && rand.IntN(breakOneIn) == 0
 		if broken {
 			conn.Close()
 		}

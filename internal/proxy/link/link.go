@@ -11,7 +11,9 @@ package link
 
 import (
 	"errors"
+	"math"
 	"strconv"
+	"time"
 
 	"github.com/tidwall/redcon"
 
@@ -36,37 +38,47 @@ const (
 	allFlags = Again | Last | Piped
 )
 
-// Request is RL.BATCH slot number flags commands.
+// Request is RL.BATCH slot number flags waited commands.
 type Request struct {
 	Slot     [16]byte
 	Number   uint64 // 0 for a cluster that cannot number batches yet
 	Flags    Flags
-	Commands []byte // whole commands, in RESP
+	Waited   time.Duration // for which earlier copies have waited for admission; in whole ms
+	Commands []byte        // whole commands, in RESP
 }
 
 // Append encodes the command.
 func (q *Request) Append(dst []byte) []byte {
 	var digits [20]byte
-	dst = append(dst, "*5\r\n$8\r\nRL.BATCH\r\n"...)
+	dst = append(dst, "*6\r\n$8\r\nRL.BATCH\r\n"...)
 	dst = redcon.AppendBulk(dst, q.Slot[:])
 	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], q.Number, 10))
 	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], uint64(q.Flags), 10))
+	dst = redcon.AppendBulk(dst, strconv.AppendInt(digits[:0], q.Waited.Milliseconds(), 10))
 	return redcon.AppendBulk(dst, q.Commands)
 }
 
 // IsRequest reports whether a command has the name and the arity of RL.BATCH.
-func IsRequest(args [][]byte) bool { return len(args) == 5 && wire.Is(args[0], "rl.batch") }
+func IsRequest(args [][]byte) bool { return len(args) == 6 && wire.Is(args[0], "rl.batch") }
 
-var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a number, flags from 0 to 7, and commands")
+var errRequest = errors.New("RL.BATCH takes a slot of 16 bytes, a number, flags from 0 to 7, the milliseconds waited, and commands")
 
 // ParseRequest reads a command for which [IsRequest] holds. Commands aliases its argument.
 func ParseRequest(args [][]byte) (q Request, err error) {
 	number, isNumber := wire.ParseInt(args[2])
 	flags, isFlags := wire.ParseInt(args[3])
-	if len(args[1]) != len(q.Slot) || !isNumber || number < 0 || !isFlags || flags&^int64(allFlags) != 0 || len(args[4]) == 0 {
-		return q, errRequest
+	waited, isWaited := wire.ParseInt(args[4])
+	switch {
+	case len(args[1]) != len(q.Slot), len(args[5]) == 0:
+	case !isNumber, number < 0:
+	case !isFlags, flags&^int64(allFlags) != 0:
+	case !isWaited, waited < 0, waited > math.MaxUint32:
+	default:
+		q = Request{Slot: [16]byte(args[1]), Number: uint64(number), Flags: Flags(flags), Commands: args[5]}
+		q.Waited = time.Duration(waited) * time.Millisecond
+		return q, nil
 	}
-	return Request{Slot: [16]byte(args[1]), Number: uint64(number), Flags: Flags(flags), Commands: args[4]}, nil
+	return q, errRequest
 }
 
 // Outcome is what has become of a batch.
