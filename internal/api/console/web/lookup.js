@@ -13,9 +13,11 @@ let latest = 0; // replies to earlier lookups are dropped
 
 /** @param {Session["policies"]} list */
 export function setPolicies(list) {
+  const answered = dialog.open && result.hasChildNodes();
   policies = list;
   offer(select, "None (plain key)", list);
   showFields(entered());
+  if (answered) void lookUp(subject()); // showFields has cleared the result
 }
 
 /** Reports whether a plain key has usage in the chosen database. A user who may not look finds none. @param {string} key */
