@@ -91,6 +91,7 @@ func newNode(cfg Config) *Node {
 	n.detector = &detector{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
 		lease: n.lease, failover: n.failover, backoff: silenceBackoff{base: cfg.SilenceTimeout},
+		pollNow: make(chan struct{}, 1),
 	}
 	n.proposer = &proposer{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica,

@@ -72,7 +72,7 @@ func (n *Node) proposeTicks() {
 }
 
 // poll asks the other nodes for their status every second, and at once when there
-// is a configuration without this node.
+// is a configuration without this node, or a leader that it has not asked yet.
 func (n *Node) poll() {
 	t := time.NewTicker(checkEvery)
 	defer t.Stop()
@@ -87,6 +87,7 @@ func (n *Node) poll() {
 		case <-n.life.stopping:
 			return
 		case <-news:
+		case <-n.detector.pollNow:
 		case <-t.C:
 		}
 		if n.replica.raft.Load() == nil {

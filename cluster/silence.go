@@ -23,13 +23,16 @@ type detector struct {
 	lease    *readLease
 	failover *failover
 
+	pollNow chan struct{} // asks for a poll ahead of time
+
 	backoff silenceBackoff
 	longest atomic.Int64 // ns: the longest silence that a leader has ended itself
 
 	// These belong to the goroutine of run.
-	leader  *watchedLeader
-	former  *watchedLeader // replaced; calls may still wait for it
-	suspect *polledPeer    // the last status of a leader that was suspected and has not been heard since
+	leader   *watchedLeader
+	former   *watchedLeader // replaced; calls may still wait for it
+	polledIn uint64         // the last term in which it has used pollNow
+	suspect  *polledPeer    // the last status of a leader that was suspected and has not been heard since
 }
 
 // watchedLeader is the leader of one term, as a follower observes it.
@@ -89,6 +92,14 @@ func (d *detector) follow(now int64) {
 	addr, id := r.LeaderWithID()
 	if r.CurrentTerm() != term {
 		return
+	}
+	// A node that has just started must not be blind to silence until its first regular poll.
+	if _, polled := d.peers.polledMember(id); id != "" && !polled && r.State() == raft.Follower && d.polledIn != term {
+		d.polledIn = term
+		select {
+		case d.pollNow <- struct{}{}:
+		default:
+		}
 	}
 	watch := id != "" && r.State() == raft.Follower && d.enabled(id)
 	if l := d.leader; l != nil && (!watch || l.id != id || l.term != term) {

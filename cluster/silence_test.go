@@ -179,6 +179,22 @@ func TestSilentLeaderThatReturnsCausesBackoffUnlessItRestarted(t *testing.T) {
 	})
 }
 
+func TestRestartedFollowerWatchesItsLeaderAtOnce(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		c, leader := startPatientCluster(t, 3, func(c *Config) { c.SilenceTimeout = 300 * time.Millisecond })
+		id, restarted := leader.replica.serverID(), c.others(leader)[0]
+		restarted.Close()
+		c.start(restarted)
+		eventually(t, "its leader", func() bool { return restarted.AwaitLeader(0) })
+		began := time.Now()
+		eventually(t, "the detector", func() bool { return restarted.detector.enabled(id) })
+		if took := time.Since(began); took > checkEvery/4 {
+			t.Errorf("it could not detect silence for %v", took)
+		}
+	})
+}
+
 func TestLeaderThatStaysAwayCausesNoBackoff(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {

@@ -116,6 +116,7 @@ limits = "concurrent:2"
 	}
 
 	// These take one address, or inherit the flag and call no node.
+	ran += "proxy\n" // it chooses among the nodes itself, which e2e/clients tests
 	ran += "cluster leave\npolicy check\npolicy import\npolicy schema\nsnapshot inspect\nsnapshot restore\n"
 	for _, name := range subcommandsWithAddr(t) {
 		if !regexp.MustCompile(`(?m)^` + name + `\b`).MatchString(ran) {

@@ -65,11 +65,14 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 // are certainly undecided are routed again until the deadline. Those that may have been proposed
 // are sent again only if that is safe; see forwardOnce and resend.
 func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
-	if c.Attempt != nil && mayWrite(calls) {
+	switch {
+	case c.Attempt == nil || !mayWrite(calls):
+		l.agreeExcept("", c, calls, deadline)
+	case c.Attempt.Number == 0:
+		l.agreeUnnumbered(c, calls, deadline)
+	default:
 		l.agreeAttempt(c, calls, deadline)
-		return
 	}
-	l.agreeExcept("", c, calls, deadline)
 }
 
 // agreeExcept is agree, but does not send to the leader named by except, unless that is empty.

@@ -24,7 +24,7 @@ type Attempt struct {
 	Last   bool   // no further copy follows, so a policy's on_error applies
 
 	// Do and Wait set these.
-	Decided  bool // the leader has answered under this number, so no other copy can take effect
+	Decided  bool // the leader has answered under this number, or without one has changed something: the answers are final
 	Retry    bool // the answers do not count: the client must send the batch again
 	Renumber bool // with Retry: nothing was charged, and the next copy needs a new number
 }
@@ -121,20 +121,26 @@ func (l *Limiter) forwardOnce(c *Chunk, calls []Call, deadline int64) (n int, re
 
 const notNumbered = "INDOUBT a node failed during this call, which cannot be resent until all members are upgraded; perhaps charged, do not retry blindly"
 
-// agreeAttempt is agree for a batch that has its client's number. Unlike a follower's batch, it cannot be
-// split, because another node must be able to send the same calls.
-func (l *Limiter) agreeAttempt(c *Chunk, calls []Call, deadline int64) {
+// agreeUnnumbered is agreeAttempt below fsm.VersionBatches. No record would stop another copy, so the
+// client may send one only if this one has certainly changed nothing.
+func (l *Limiter) agreeUnnumbered(c *Chunk, calls []Call, deadline int64) {
 	a := c.Attempt
-	if a.Number == 0 && a.Again {
+	if a.Again {
 		for i := range calls {
 			calls[i].Status, calls[i].Detail = InDoubt, notNumbered
 		}
 		return
 	}
-	if a.Number == 0 {
-		l.agreeExcept("", c, calls, deadline)
-		return
+	l.agreeExcept("", c, calls, deadline)
+	for i := range calls {
+		a.Decided = a.Decided || calls[i].MayHaveChanged()
 	}
+}
+
+// agreeAttempt is agree for a batch that has its client's number. Unlike a follower's batch, it cannot be
+// split, because another node must be able to send the same calls.
+func (l *Limiter) agreeAttempt(c *Chunk, calls []Call, deadline int64) {
+	a := c.Attempt
 	if l.entryVersion() < fsm.VersionBatches {
 		failAll(calls, Loading) // the client has seen the level elsewhere, so this node is behind
 		return

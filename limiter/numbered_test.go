@@ -167,6 +167,25 @@ func TestCopiesOfALongBatchShareItsRounds(t *testing.T) {
 	}
 }
 
+func TestBatchThatRanInPartIsNeverSentAsNew(t *testing.T) {
+	for number := range uint64(2) {
+		c := testnode.New(t, nil)
+		var calls []limiter.Call
+		for i := range 100 { // for several rounds
+			calls = append(calls, command("incr", strconv.Itoa(i)+strings.Repeat("x", 8<<10)))
+		}
+		c.LastEntry.Store(true)
+		a := first(number)
+		got := told(c.Leader, a, calls...)
+		if numbered := number > 0; a.Retry != numbered || a.Again != numbered {
+			t.Errorf("number %d: %+v after %q", number, a, got)
+		}
+		if number == 0 && (!strings.HasPrefix(got, "1 ") || !strings.HasSuffix(got, "clusterdown")) {
+			t.Errorf("without a number: %q", got)
+		}
+	}
+}
+
 func TestLargeAnswersAreNotStored(t *testing.T) {
 	c := testnode.New(t, nil)
 	told(c.Leader, nil, command("set", "big", strings.Repeat("x", 40_000)))

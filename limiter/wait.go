@@ -74,7 +74,9 @@ func (w *waiter) ask() (engine.Obstacle, bool) {
 		w.asked, w.took = true, w.l.now()-began
 	}
 	obstacle, waits := w.l.engine.Obstacle(c)
-	if a := w.chunk.Attempt; waits && a.resent() { // its slot has recorded this denial, and would repeat it
+	// The slot has recorded the denial of a resend, and would repeat it. So the wait can go on only under
+	// another number, and the denial stands if the client has no time for that.
+	if a := w.chunk.Attempt; waits && a.resent() {
 		a.Renumber = a.Decided && !a.Last
 		a.Retry = a.Retry || a.Renumber
 		return obstacle, false

@@ -250,8 +250,8 @@ func (c *client) numberCalls() {
 // it is stopping, the proxy is told to wait on at another.
 func (c *client) moveWait() {
 	call, a := &c.s.chunk.Calls[0], &c.proxied.attempt
-	denied := call.Status == limiter.TryAgain || (call.Status == limiter.OK && !call.Verdict.Allowed)
-	if c.proxied.running && c.srv.draining.Load() && denied && !a.Last {
+	uncharged := call.Status == limiter.TryAgain || (call.Status == limiter.OK && !call.MayHaveChanged())
+	if c.proxied.running && c.srv.draining.Load() && uncharged && !a.Last {
 		a.Retry = true
 	}
 }

@@ -39,8 +39,21 @@ type delivery struct {
 	size     int // of the batch, which is the same in every copy
 	deadline time.Time
 	waits    int           // how often a command's own wait has postponed the deadline
-	waited   time.Duration // by how much
+	waited   time.Duration // in all
 	failed   *node         // of the last attempt
+}
+
+// notCounting postpones the deadline by a command's own wait. After a wait of more than the timeout, the next
+// failure is a new one, and has the whole timeout again.
+func (d *delivery) notCounting(wait, timeout time.Duration) {
+	d.waited += wait
+	switch {
+	case wait > timeout:
+		d.deadline, d.waits = time.Now().Add(timeout), 0
+	case d.waits < maxWaits:
+		d.deadline = d.deadline.Add(wait)
+		d.waits++
+	}
 }
 
 // deliver sends the first commands until a node answers them, and leaves its answer in s.reply.
@@ -90,6 +103,9 @@ func isFinal(err error) bool {
 func (s *session) awaitLeader(d *delivery, now time.Time) (v *view, last bool) {
 	for ; ; now = time.Now() {
 		v = s.p.nodes.view()
+		if !s.begun && s.doubt == 0 {
+			v = v.forNewSessions()
+		}
 		until := d.deadline
 		if end := v.outage.Add(s.p.cfg.Timeout); len(v.led) == 0 && end.Before(until) {
 			until = end
@@ -176,7 +192,7 @@ func (s *session) disconnect() {
 func (s *session) attempt(d *delivery, last bool) error {
 	up := s.up
 	d.failed = up.peer.node
-	if up.peer.older && !s.begun && s.doubt == 0 {
+	if up.peer.older {
 		return errRelay
 	}
 	q := link.Request{Slot: s.slot.name, Number: s.slot.number, Waited: d.waited}
@@ -284,11 +300,6 @@ func (s *session) awaitReply(d *delivery) error {
 		s.in.add(n)
 		early = early[n:]
 	}
-	if d.waits < maxWaits {
-		took := time.Since(up.used)
-		d.waits++
-		d.waited += took
-		d.deadline = d.deadline.Add(took)
-	}
+	d.notCounting(time.Since(up.used), s.p.cfg.Timeout)
 	return err
 }

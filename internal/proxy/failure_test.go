@@ -147,6 +147,20 @@ func TestSessionFromBeforeTheUpgradeIsResentAfterIt(t *testing.T) {
 	c.do("INCR k", ":3")
 }
 
+func TestOnlyNewSessionsAreRelayedToAnOlderNode(t *testing.T) {
+	r := newRig(t, shortTimeout)
+	r.reconfigureFollower(resp.Config{}, resp.Sentinel) // this mode does not know RL.PROBE either
+	r.nodes[1].server.Close()
+	r.await("the older node is known", func(v *view) bool { return len(v.older) == 1 })
+	begun := r.dial(r.addr)
+	begun.do("INCR k", ":1")
+
+	r.Down.Store(true)
+	r.await("the outage is known", func(v *view) bool { return len(v.led) == 0 })
+	begun.do("INCR k", "-CLUSTERDOWN no leader is known")
+	r.dial(r.addr).do("ROLE", "* sentinel")
+}
+
 func TestNamesAreResolvedAgain(t *testing.T) {
 	r := newRig(t, nil)
 	_, port, _ := net.SplitHostPort(r.nodes[0].addr)
@@ -188,7 +202,7 @@ func TestNodeThatRefusesNewConnectionsIsReportedAndStillUsed(t *testing.T) {
 	ns.redialEvery = 0
 	go ns.run(t.Context())
 	accepts := func(want bool) func() bool {
-		return func() bool { led := ns.view().led; return len(led) == 1 && led[0].accepts == want }
+		return func() bool { led := ns.view().led; return len(led) == 1 && led[0].refuses != want }
 	}
 	r.eventually("the node is found", accepts(true))
 	closed := listen(t)

@@ -73,6 +73,8 @@ func (n *rigNode) Status() admin.Status {
 	return st
 }
 
+func (n *rigNode) Nodes() []admin.NodeInfo { return nil }
+
 func listen(t *testing.T) net.Listener {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -123,10 +125,10 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 }
 
 // reconfigureFollower gives the follower's new connections other settings.
-func (r *rig) reconfigureFollower(cfg resp.Config) {
+func (r *rig) reconfigureFollower(cfg resp.Config, mode resp.Mode) {
 	server, ln := resp.NewServer(cfg, r.Follower, r.nodes[1]), listen(r.t)
 	r.t.Cleanup(func() { server.Close() })
-	go server.Serve(ln)
+	go server.ServeMode(ln, mode)
 	r.nodes[1].behind.Store(ln.Addr().String())
 }
 

@@ -25,7 +25,7 @@ func (p *Proxy) Handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		if !slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.accepts }) {
+		if !slices.ContainsFunc(p.nodes.view().forNewSessions().led, func(n peer) bool { return !n.refuses }) {
 			http.Error(w, "no node that accepts connections knows a leader", http.StatusServiceUnavailable)
 			return
 		}
@@ -51,10 +51,10 @@ func (p *Proxy) registry() *prometheus.Registry {
 	gauge("buffer_bytes", "Memory that counts against --max-buffers.", func() int { return int(p.buffers.Used()) })
 	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int {
 		v := p.nodes.view()
-		return len(v.led) + len(v.leaderless)
+		return len(v.led) + len(v.leaderless) + len(v.older)
 	})
 	gauge("can_resend", "1 if a node accepts connections, knows a leader and takes numbered batches.", func() int {
-		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered && n.accepts }) {
+		if slices.ContainsFunc(p.nodes.view().led, func(n peer) bool { return n.numbered && !n.refuses }) {
 			return 1
 		}
 		return 0

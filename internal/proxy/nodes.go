@@ -51,7 +51,7 @@ type peer struct {
 	*node
 	life     *life
 	numbered bool // it takes numbered batches
-	accepts  bool // a new connection is likely to work
+	refuses  bool // see node
 	older    bool // it takes no batches at all
 }
 
@@ -60,9 +60,21 @@ type view struct {
 	leader     *peer  // nil if none of the nodes leads
 	led        []peer // the leader, and the followers that know one
 	leaderless []peer
+	older      []peer        // nodes of a release without RL.BATCH
 	outage     time.Time     // since when led is empty
 	err        error         // why some node is down
 	outdated   chan struct{} // closed when there is a newer view
+}
+
+// forNewSessions returns the view for a session that has no state yet. Only that can be relayed to an
+// older node, and only as the last choice, because the connection then ends with that node.
+func (v *view) forNewSessions() *view {
+	if len(v.led) > 0 || len(v.older) == 0 {
+		return v
+	}
+	relaying := *v
+	relaying.led = v.older
+	return &relaying
 }
 
 // nodes watches the nodes of the cluster.
@@ -251,10 +263,12 @@ func (ns *nodes) publish() {
 	v := &view{err: ns.lookupErr, outdated: make(chan struct{})}
 	for _, addr := range slices.Sorted(maps.Keys(ns.byAddr)) {
 		n := ns.byAddr[addr]
-		p := peer{node: n, life: n.life, numbered: n.status.Numbered, older: n.status.Older, accepts: !n.refuses}
+		p := peer{node: n, life: n.life, numbered: n.status.Numbered, older: n.status.Older, refuses: n.refuses}
 		switch {
 		case n.err != nil:
 			v.err = fmt.Errorf("%s: %w", addr, n.err)
+		case p.older:
+			v.older = append(v.older, p)
 		case n.status.Role == link.Leaderless:
 			v.leaderless = append(v.leaderless, p)
 		default:
@@ -264,24 +278,24 @@ func (ns *nodes) publish() {
 			}
 		}
 	}
-	if upgraded := slices.DeleteFunc(slices.Clone(v.led), func(p peer) bool { return p.older }); len(upgraded) > 0 {
-		v.led = upgraded // a relayed connection could not outlive its node
-	}
 	if len(v.led) == 0 {
 		v.outage = old.outage
 		if v.outage.IsZero() {
 			v.outage = time.Now()
-			ns.cfg.Log.Warn("no node that is up knows a leader")
 		}
+	}
+	usable := v.forNewSessions().led
+	if len(usable) == 0 && len(old.forNewSessions().led) > 0 {
+		ns.cfg.Log.Warn("no node that is up knows a leader")
 	}
 	if v.leader != nil && (old.leader == nil || old.leader.node != v.leader.node) {
 		ns.noteLeader(v.leader.node)
 	}
-	cannotResend := len(v.led) > 0 && !slices.ContainsFunc(v.led, func(p peer) bool { return p.numbered })
+	cannotResend := len(usable) > 0 && !slices.ContainsFunc(usable, func(p peer) bool { return p.numbered })
 	if cannotResend && !ns.cannotResend {
 		ns.cfg.Log.Warn("the cluster is below feature level 7, so the proxy cannot resend; start or upgrade all members")
 	}
-	ns.cannotResend = cannotResend || (ns.cannotResend && len(v.led) == 0)
+	ns.cannotResend = cannotResend || (ns.cannotResend && len(usable) == 0)
 	ns.current.Store(v)
 	close(old.outdated)
 }

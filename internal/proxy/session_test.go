@@ -140,7 +140,7 @@ func TestLargeTransactionMoves(t *testing.T) {
 // A node with a shorter resp.max_pipeline ends the resend earlier than the first copy ended.
 func TestNodesThatDisagreeAboutABatchChargeOnce(t *testing.T) {
 	r := newRig(t, nil)
-	r.reconfigureFollower(resp.Config{MaxPipeline: 1})
+	r.reconfigureFollower(resp.Config{MaxPipeline: 1}, resp.Standalone)
 
 	c := r.dial(r.addr)
 	r.lose(replyLost, "INCR")
@@ -160,7 +160,7 @@ func TestAdministrativeChangeIsNotRepeated(t *testing.T) {
 
 func TestRemovedPasswordEndsAMovingSession(t *testing.T) {
 	r := newRig(t, withUsers)
-	r.reconfigureFollower(resp.Config{Users: []resp.User{{Name: "default", Password: sha256.Sum256([]byte("new"))}}})
+	r.reconfigureFollower(resp.Config{Users: []resp.User{{Name: "default", Password: sha256.Sum256([]byte("new"))}}}, resp.Standalone)
 
 	c := r.dial(r.addr)
 	c.do("AUTH secret", "+OK")

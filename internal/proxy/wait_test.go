@@ -88,6 +88,21 @@ func TestMovedWaitGoesOnWithWhatIsLeft(t *testing.T) {
 	direct.expect("+WAITING", "* ")
 }
 
+func TestLongWaitRenewsTheTimeout(t *testing.T) {
+	spent := time.Now()
+	d := delivery{deadline: spent}
+	for range 2 * maxWaits {
+		d.notCounting(time.Second, time.Minute)
+	}
+	if got := d.deadline.Sub(spent); got != maxWaits*time.Second {
+		t.Errorf("short waits have postponed the deadline by %v", got)
+	}
+	d.notCounting(time.Hour, time.Minute)
+	if d.deadline.Before(spent.Add(time.Minute)) || d.waited != time.Hour+2*maxWaits*time.Second {
+		t.Errorf("after a long wait: %+v", d)
+	}
+}
+
 func TestWaitEndsWithItsClient(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)

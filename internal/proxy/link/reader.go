@@ -109,7 +109,7 @@ func (r *Reader) Status() (s Status, err error) {
 	s.Term = uint64(r.number(':', 0, 1<<62))
 	s.Numbered = r.number(':', 0, 1) == 1
 	if reply, ok := r.err.(ErrorReply); ok && strings.HasPrefix(string(reply), "ERR unknown command") {
-		return Status{Role: Follower, Older: true}, nil // it forwards whatever it gets
+		return Status{Older: true}, nil
 	}
 	return s, r.err
 }

@@ -24,6 +24,7 @@ type Cluster struct {
 	FSM              *fsm.FSM
 	Down             atomic.Bool  // there is no quorum
 	InDoubt          atomic.Bool  // the next entry takes effect, but the leader does not learn that
+	LastEntry        atomic.Bool  // the quorum is lost once the next entry is committed
 	LostReplies      atomic.Int32 // how many of the leader's next replies do not reach the follower
 	Remote           atomic.Bool  // the follower has no vote
 
@@ -77,6 +78,9 @@ func (n node) Begin() (fsm.Turn, error) {
 func (n node) Commit(entry []byte) (uint64, fsm.Outcome) {
 	index := n.FSM.Applied() + 1
 	outcome := n.FSM.Apply(&raft.Log{Index: index, Data: entry}).(fsm.Result).Outcome
+	if n.LastEntry.Swap(false) {
+		n.Down.Store(true)
+	}
 	if n.InDoubt.Swap(false) {
 		return 0, fsm.Unknown
 	}
@@ -85,7 +89,7 @@ func (n node) Commit(entry []byte) (uint64, fsm.Outcome) {
 
 func (n node) CommitAndContinue(entry []byte) (uint64, fsm.Outcome, fsm.Turn) {
 	index, outcome := n.Commit(entry)
-	if outcome != fsm.Applied {
+	if outcome != fsm.Applied || n.Down.Load() {
 		return index, outcome, fsm.Turn{}
 	}
 	return index, outcome, fsm.Turn{Base: index, At: n.Now(), Version: fsm.ReadsEntry}
