@@ -160,7 +160,7 @@ func (f *proxyFlags) listener() (net.Listener, error) {
 // replaces the socket of a proxy that was killed.
 func listenUnix(path string) (net.Listener, error) {
 	if path == "" {
-		return nil, errors.New("expected a path after unix:")
+		return nil, errors.New("expected a path, as in unix:/run/limitd-proxy/redis.sock")
 	}
 	if info, err := os.Lstat(path); err == nil && info.Mode()&os.ModeSocket != 0 {
 		conn, err := net.Dial("unix", path)
