@@ -208,8 +208,11 @@ func (l *Limiter) answer(c *Chunk) {
 	n := 0
 	if l.cfg.Loading != nil && l.cfg.Loading() {
 		failAll(c.Calls, Loading)
-	} else if n = l.answerLocally(c); n < len(c.Calls) {
-		l.negotiate(c, c.Calls[n:])
+	} else {
+		n = l.answerLocally(c)
+		if n < len(c.Calls) {
+			l.negotiate(c, c.Calls[n:])
+		}
 	}
 	if c.Attempt != nil {
 		c.Attempt.conclude(c.Calls)

@@ -184,7 +184,8 @@ func (l *Limiter) sendCopy(c *Chunk, id *call.BatchID, calls []Call, deadline in
 	rest := TryAgain
 	if l.r.Leading() {
 		var s Status
-		if n, s = l.decideHere(c, id, calls, deadline); s != OK {
+		n, s = l.decideHere(c, id, calls, deadline)
+		if s != OK {
 			rest = s
 		}
 	} else {

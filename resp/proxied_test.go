@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/testutil/testnode"
 )
 
 // The tests of package proxy run whole sessions through RL.BATCH. These are about its arguments and formats.
@@ -33,6 +34,25 @@ func TestBatchRefusesBadArguments(t *testing.T) {
 	reply := readBatchReply(t, s.do("RL.BATCH", testSlot, "1", "0", "0", "PING\r\n*1\r\n$4\r\nPI"))
 	if want := "+PONG\r\n-ERR Protocol error: RL.BATCH takes only whole commands\r\n"; reply.Outcome != link.Closing || string(reply.Replies) != want {
 		t.Errorf("part of a command: %d, %q", reply.Outcome, reply.Replies)
+	}
+}
+
+// Without a number, no record would keep the next node from charging the denial again.
+func TestStoppingNodeMovesOnlyAnUnchargedWait(t *testing.T) {
+	for charge, want := range map[string]link.Outcome{"": link.Undecided, `, charge = "always"`: link.Decided} {
+		s := &session{}
+		s.use(NewServer(Config{Logger: quiet()}, testnode.New(t, nil).Leader, newFakeAdmin()))
+		s.become(scriptUsers["deploy"])
+		if got := s.do("RL.POLICY", "SET", `policy.p.rule = [{name = "r", by = "user", limits = "1/1d"`+charge+`}]`); got != ":1\r\n" {
+			t.Fatal(got)
+		}
+		s.start()
+		s.do("RL.CHECK", "p", "user=ann")
+		s.srv.draining.Store(true)
+		out := s.do("RL.BATCH", testSlot, "0", "0", "0", string(commandBytes("RL.CHECK", "p", "user=ann", "WAIT", "1ms")))
+		if got := readBatchReply(t, strings.TrimPrefix(out, link.Waiting)).Outcome; got != want {
+			t.Errorf("rule with %q: outcome %d, want %d", charge, got, want)
+		}
 	}
 }
 

@@ -65,7 +65,8 @@ func (in *input) add(n int) {
 		if err == wire.ErrIncomplete {
 			break
 		}
-		if in.err = err; err != nil {
+		if err != nil {
+			in.err = err
 			break
 		}
 		if inline || len(args) == 0 {
@@ -75,7 +76,8 @@ func (in *input) add(n int) {
 			in.sizes = append(in.sizes, size)
 			in.whole += size
 		}
-		if in.args = args; cap(args) > 64 {
+		in.args = args
+		if cap(args) > 64 {
 			in.args = nil
 			in.parser.Shrink()
 		}

@@ -140,7 +140,8 @@ func (p *Parser) Next(b []byte, args [][]byte) ([][]byte, int, error) {
 					return args, 0, ProtocolError(fmt.Sprintf("invalid bulk length: a policy document has at most %d bytes", MaxDocument))
 				}
 			case n > 1<<8 && p.atWrapped(b):
-				if p.wrapper = true; end+n+2 > p.MaxRequest() {
+				p.wrapper = true
+				if end+n+2 > p.MaxRequest() {
 					return args, 0, p.tooLarge()
 				}
 			case n > p.ArgBytes:

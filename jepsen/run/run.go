@@ -147,7 +147,8 @@ func Run(o Options) (err error) {
 		meta.Gates["early"] = 1 // an upgrade can last until the clients stop
 	}
 	meta.Unsettled, err = r.act(first, can)
-	if meta.Proxy = r.proxied; r.proxied != nil && !older {
+	meta.Proxy = r.proxied
+	if r.proxied != nil && !older {
 		meta.Gates["resends"], meta.Gates["late_copies"], meta.Gates["recalled"] = 1, 1, 1
 	}
 	meta.Members, meta.Duration = r.env.Roster.List(), r.rec.Now()
