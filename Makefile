@@ -8,7 +8,7 @@ NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-.PHONY: run build install dist dist-node dist-python test lint compat jepsen kubernetes completions nightly bench bench-previous
+.PHONY: run build install dist dist-node dist-python test lint compat jepsen kubernetes completions nightly previous bench bench-previous
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -49,18 +49,22 @@ test:
 lint compat jepsen kubernetes completions nightly:
 	@.ci/suites $@
 
-# All rows, into bench/RESULTS.md, on an otherwise idle machine. The loads are a quarter as long as those of
-# single rows; BENCHSCALE=1 gives their full length. BENCHFLAGS names programs for further rows (bench/README.md).
-BENCHSCALE ?= 0.25
-BENCHFLAGS ?=
-bench:
-	$(GO) run ./bench/run -rows all -scale $(BENCHSCALE) -brief -results bench/RESULTS.md $(BENCHFLAGS)
-
-# The rows that compare this tree with the commit PREVIOUS, which is the last release.
+# The binary of the commit PREVIOUS, which is the last release.
 PREVIOUS ?= 2d817c0
-PREVIOUSROWS ?= previous-admitted,previous-denied,previous-check,previous-sync-50,previous-async-50,previous-async-follower
-bench-previous:
+PREVIOUSBIN = bin/limitd-$(PREVIOUS)
+previous:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \
 	git archive -o "$$dir/source.tar" $(PREVIOUS) && tar -xf "$$dir/source.tar" -C "$$dir" && \
-	$(GO) build -C "$$dir" -buildvcs=false -o previous ./cmd/limitd && \
-	$(GO) run ./bench/run -rows $(PREVIOUSROWS) -previous "$$dir/previous" $(BENCHFLAGS)
+	$(GO) build -C "$$dir" -buildvcs=false -trimpath -o "$(CURDIR)/$(PREVIOUSBIN)" ./cmd/limitd
+
+# All rows, into bench/RESULTS.md, on an otherwise idle machine. The loads are a quarter as long as those of
+# single rows; BENCHSCALE=1 gives their full length. BENCHFLAGS has further flags of bench/run.
+BENCHSCALE ?= 0.25
+BENCHFLAGS ?=
+bench: previous
+	$(GO) run ./bench/run -rows all -scale $(BENCHSCALE) -brief -previous $(PREVIOUSBIN) -results bench/RESULTS.md $(BENCHFLAGS)
+
+# Only the rows that compare this tree with PREVIOUS.
+PREVIOUSROWS ?= previous
+bench-previous: previous
+	$(GO) run ./bench/run -rows $(PREVIOUSROWS) -previous $(PREVIOUSBIN) $(BENCHFLAGS)

@@ -140,12 +140,14 @@ type tally struct {
 	replies                 int
 	latency                 *latencies
 	allowed, denied, errors int64
+	warmupCalls             int64
 	firstError              string
 	codes                   map[string]int64
 }
 
 func (t *tally) count(due, now time.Time, first int64, failed string) {
 	if due.Before(t.from) {
+		t.warmupCalls++
 		return
 	}
 	switch {

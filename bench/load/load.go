@@ -44,6 +44,7 @@ type Plan struct {
 // Result is what a run measured, after its warm-up.
 type Result struct {
 	Allowed, Denied, Errors int64
+	WarmupCalls             int64            // answered, but in none of the other figures
 	Codes                   map[string]int64 // of the errors, by their first word
 	FirstError              string
 	Took                    time.Duration
@@ -161,6 +162,7 @@ func Run(ctx context.Context, p Plan) (*Result, error) {
 	for _, cn := range conns {
 		t := &cn.tally
 		r.Allowed += t.allowed
+		r.WarmupCalls += t.warmupCalls
 		r.Denied += t.denied
 		r.Errors += t.errors
 		if r.FirstError == "" {

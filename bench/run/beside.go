@@ -11,7 +11,7 @@ import (
 // againstPrevious compares a load with the same load on the binary that -previous names.
 func againstPrevious(r rates) func(context.Context, *env) (*result, error) {
 	return func(ctx context.Context, e *env) (*result, error) {
-		res := e.previousResult(r.name)
+		res := e.previousResult(r.name + ", pipelined")
 		if res.missing != "" {
 			return res, nil
 		}
@@ -20,7 +20,7 @@ func againstPrevious(r rates) func(context.Context, *env) (*result, error) {
 }
 
 func (e *env) previousResult(name string) *result {
-	res := &result{name: name + " / the previous limitd", unit: "calls/s", ratio: true, bound: 0.9, stretch: 1.1, other: "previous"}
+	res := &result{name: name, unit: "calls/s", ratio: true, bound: 0.95, other: "previous"}
 	if e.previous == "" {
 		res.missing = "name another limitd binary with -previous"
 	}
@@ -64,7 +64,12 @@ func (e *env) withClusters(ctx context.Context, configs []nodes.Config, measure 
 			return err
 		}
 		clusters = append(clusters, c)
-		if _, err := c.Start(ctx); err != nil {
+		if err := c.Launch(); err != nil {
+			return err
+		}
+	}
+	for _, c := range clusters {
+		if _, err := c.AwaitReady(ctx); err != nil {
 			return err
 		}
 	}

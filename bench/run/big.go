@@ -43,7 +43,7 @@ func (e *env) fill(ctx context.Context) error {
 
 // memoryTable is what the table of a node takes for one of many keys.
 func memoryTable(ctx context.Context, e *env) (*result, error) {
-	return e.perNode(ctx, "memory of a live key of 24 bytes in the table (the worst node)", "bytes", 64, 56, func(n *nodes.Node) (float64, error) {
+	return e.perNode(ctx, "table space for a key of 24 bytes", "bytes", 64, 56, func(n *nodes.Node) (float64, error) {
 		fields, err := n.Info(ctx)
 		if err != nil {
 			return 0, err
@@ -78,7 +78,7 @@ func memoryProcess(ctx context.Context, e *env) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	res := &result{name: fmt.Sprintf("RssAnon of a node with %d live keys, just charged or saving (the worst node)", e.bigKeys), unit: "MB", bound: 1200, worst: true}
+	res := &result{name: fmt.Sprintf("a node with %s keys", thousands(float64(e.bigKeys))), unit: "MB", bound: 1200, digits: -1, worst: true}
 	for i, n := range e.cluster.Nodes {
 		res.add(max(charged[i], most[i]))
 		res.note("%s: %.0f MB when they were just charged, at most %.0f MB while all nodes saved", n.ID, charged[i], most[i])
@@ -160,7 +160,7 @@ func pausesOfAdmissions(ctx context.Context, e *env) (*result, error) {
 		return nil, err
 	}
 	c := command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: workloadKeys}
-	res := &result{name: "p99.9 of an admission with many live keys and a snapshot running", unit: "ms", bound: 100, stretch: 50}
+	res := &result{name: "p99.9 during a large snapshot", unit: "ms", bound: 100, stretch: 50}
 	for range e.rounds {
 		leader, err := e.cluster.AwaitReady(ctx)
 		if err != nil {
@@ -222,7 +222,7 @@ func restartBig(ctx context.Context, e *env) (*result, error) {
 		return nil, err
 	}
 	n := e.cluster.Other(leader)
-	res := &result{name: fmt.Sprintf("restart with %d live keys: first answer (SIGTERM, then kill -9)", e.bigKeys), unit: "s", bound: 15, stretch: 8, worst: true}
+	res := &result{name: fmt.Sprintf("restart with %s keys", thousands(float64(e.bigKeys))), unit: "s", bound: 15, stretch: 8, worst: true}
 	for _, end := range []func() error{n.Stop, n.Kill} {
 		if _, err := e.cluster.AwaitReady(ctx); err != nil {
 			return nil, err

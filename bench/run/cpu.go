@@ -7,34 +7,20 @@ import (
 	"strings"
 	"time"
 
-	"limitd/bench/load"
+	"golang.org/x/sys/unix"
+
 	"limitd/proc"
 )
 
-// clockTick is the unit of CPU times in /proc, which Linux fixes for programs at 1/100 s.
-const clockTick = 10 * time.Millisecond
-
-// cpuTime is the processor time that the process has used, in user and system mode.
+// cpuTime is the processor time that the process has used, in user and system mode. It reads the
+// process's CPU clock, because the 10 ms ticks of /proc are too coarse for a short round.
 func cpuTime(p *proc.Process) (time.Duration, error) {
-	file := fmt.Sprintf("/proc/%d/stat", p.PID())
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return 0, err
+	clock := int32(^p.PID()<<3 | 2) // as clock_getcpuclockid(3) computes it
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		return 0, fmt.Errorf("CPU time of process %d: %w", p.PID(), err)
 	}
-	_, rest, _ := strings.Cut(string(text), ") ") // the name in parentheses may hold blanks
-	fields := strings.Fields(rest)
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("%s: %q", file, text)
-	}
-	var ticks int64
-	for _, f := range fields[11:13] { // utime, stime
-		n, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("%s: %w", file, err)
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * clockTick, nil
+	return time.Duration(used.Nano()), nil
 }
 
 // processors is the time of all processors since the boot, in ticks.
@@ -113,11 +99,4 @@ func cpuOf(procs []*proc.Process, f func() error) (used time.Duration, err error
 		used += after
 	}
 	return used, nil
-}
-
-// perCall is the part of a processor time in µs that one call had, if the warm-up went at
-// the rate that was measured.
-func (e *env) perCall(cpu time.Duration, rate float64) float64 {
-	span := e.short(load.Plan{})
-	return micro(cpu) / (rate * (span.Warmup + span.Time).Seconds())
 }

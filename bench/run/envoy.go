@@ -34,17 +34,17 @@ func (r envoyRow) result() *result {
 	res := &result{unit: "requests/s", ratio: true, free: true, other: "ratelimit"}
 	switch {
 	case r.Holds:
-		res.name = "through Envoy, holds, 50 callers, all admitted / no rate limit filter"
+		res.name = "holds"
 		res.other = "no filter"
 	case r.LeaderOnly:
-		res.name = "through Envoy, asynchronous, at the leader, 50 callers, all admitted / envoyproxy/ratelimit"
+		res.name = "async, at the leader"
 	case r.Async:
-		res.name = "through Envoy, asynchronous, 50 callers, all admitted / envoyproxy/ratelimit"
+		res.name = "async"
 		res.free = false
 		res.bound = 1
 		res.stretch = 1.3
 	default:
-		res.name = "through Envoy, synchronous, 50 callers, all admitted / envoyproxy/ratelimit"
+		res.name = "sync"
 	}
 	return res
 }
@@ -163,15 +163,22 @@ func (job isolatedJob) compare(ctx context.Context, e *env, limitd *rateLimiter,
 	}
 	defer func() { err = errors.Join(err, theirs.stop()) }()
 
+	var ourCPU, theirCPU, envoyCPU []float64
 	for range job.Rounds {
 		a, b, err := driveBoth(ctx, ours, theirs, e.plan(load.Plan{}))
 		if err != nil {
 			return err
 		}
 		res.add(a.Rate(), b.Rate())
+		ourCPU = append(ourCPU, a.limiterCPU)
+		theirCPU = append(theirCPU, b.limiterCPU)
+		envoyCPU = append(envoyCPU, a.envoyCPU)
 		res.note("p50 %v and %v; p99 %v and %v; CPU time per request: limiter %.0f and %.0f µs, Envoy %.0f and %.0f µs",
 			a.Quantile(0.5), b.Quantile(0.5), a.Quantile(0.99), b.Quantile(0.99), a.limiterCPU, b.limiterCPU, a.envoyCPU, b.envoyCPU)
 	}
+	res.detail("CPU, all nodes", "%.0f µs", median(ourCPU))
+	res.detail("CPU, other limiter", "%.0f µs", median(theirCPU))
+	res.detail("CPU, Envoy", "%.0f µs", median(envoyCPU))
 	if job.Row.Holds {
 		if err := noteAddedLatency(ctx, ours, theirs, job.Rounds, res); err != nil {
 			return err
@@ -201,6 +208,7 @@ func noteAddedLatency(ctx context.Context, ours, theirs *gateway, rounds int, re
 		p50 = append(p50, micro(a.Quantile(0.5)-b.Quantile(0.5))/1000)
 		p99 = append(p99, micro(a.Quantile(0.99)-b.Quantile(0.99))/1000)
 	}
-	res.note("added latency at %.0f requests/s, in ms: p50 %.1f (rounds: %.1f), p99 %.1f (rounds: %.1f)", pacedLoad.Rate, median(p50), p50, median(p99), p99)
+	res.note("added latency of each round, in ms: p50 %.1f, p99 %.1f", p50, p99)
+	res.remark = fmt.Sprintf("at %.0f requests/s, holds add %.1f ms to p50 and %.1f ms to p99.", pacedLoad.Rate, median(p50), median(p99))
 	return nil
 }

@@ -178,11 +178,11 @@ func afterKills(report func(*failovers) *result) func(context.Context, *env) (*r
 }
 
 func failover(killed *failovers) *result {
-	return killed.report(&result{name: "failover after kill -9 of the leader", bound: failoverMost})
+	return killed.report(&result{name: "pause after kill -9 of the leader", bound: failoverMost})
 }
 
 func failoverErrors(killed *failovers) *result {
-	res := &result{name: "errors for calls with an ID at surviving nodes, over all leader kills", unit: "errors", digits: -1}
+	res := &result{name: "failed calls with an ID", unit: "errors", digits: -1}
 	res.add(float64(killed.failed))
 	return res
 }
@@ -193,7 +193,7 @@ func silentFailover(ctx context.Context, e *env) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	return stopped.report(&result{name: "failover after a silent failure (SIGSTOP) of the leader", free: true}), nil
+	return stopped.report(&result{name: "pause after SIGSTOP of the leader", free: true}), nil
 }
 
 // admit is one call that is admitted if anything is.

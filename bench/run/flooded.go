@@ -33,7 +33,7 @@ func (f flooded) measure(ctx context.Context, e *env) (*result, error) {
 	if f.follower {
 		where = "a follower"
 	}
-	res := &result{name: fmt.Sprintf("a flood at %s, %s: successful calls / peak", where, mode), unit: "calls/s", ratio: true, bound: 0.8, other: "peak"}
+	res := &result{name: fmt.Sprintf("%s flood at %s", mode, where), unit: "calls/s", ratio: true, bound: 0.8, other: "peak"}
 	cfg := nodes.Config{Program: e.cluster.Program, Settings: floodUsers, Password: floodSecret, Args: func(*nodes.Node) []string { return []string{"--durability", mode} }}
 	return res, e.withClusters(ctx, []nodes.Config{cfg}, func(clusters []*nodes.Cluster) error {
 		var calls, inDoubt int64

@@ -29,6 +29,8 @@ type isolatedJob struct {
 type isolatedResult struct {
 	Samples [][]float64
 	Notes   []string
+	Details []detail
+	Remark  string
 }
 
 // isolation are the arguments of unshare, before a command. The first process of a PID namespace
@@ -93,6 +95,8 @@ func (job isolatedJob) run(ctx context.Context, res *result) error {
 	}
 	res.samples = measured.Samples
 	res.notes = measured.Notes
+	res.details = measured.Details
+	res.remark = measured.Remark
 	return nil
 }
 
@@ -106,5 +110,5 @@ func runIsolated(ctx context.Context, encoded string) error {
 	if err := job.measure(ctx, &res); err != nil {
 		return err
 	}
-	return json.NewEncoder(os.Stdout).Encode(isolatedResult{res.samples, res.notes})
+	return json.NewEncoder(os.Stdout).Encode(isolatedResult{res.samples, res.notes, res.details, res.remark})
 }

@@ -29,13 +29,13 @@ type joined struct {
 
 // join is the time in which a new node gets its vote.
 func join(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: fmt.Sprintf("time for a new node to become a voter, with %d live keys and load", e.keys), unit: "s", bound: joinMost}
+	res := &result{name: fmt.Sprintf("a new voter with %s keys", thousands(float64(e.keys))), unit: "s", bound: joinMost}
 	return res, e.eachJoin(ctx, func(j joined) { res.add(j.took.Seconds()) })
 }
 
 // joinDenials is what a join costs the denials of other clients.
 func joinDenials(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: "denials of other clients while a node joins: p99 over p99 before", unit: "×", bound: joinDenialsMost}
+	res := &result{name: "growth of denial p99 during a join", unit: "×", bound: joinDenialsMost}
 	return res, e.eachJoin(ctx, func(j joined) {
 		res.add(j.during.Seconds() / j.before.Seconds())
 		res.note("p99 before %s, during the join %s", j.before.Round(time.Microsecond), j.during.Round(time.Microsecond))

@@ -60,12 +60,14 @@ func (e *env) plan(p load.Plan) load.Plan {
 // shortRounds is how many short rounds replace one of full length, in the rows that use [env.short].
 const shortRounds = 5
 
+const shortestRound = 400 * time.Millisecond
+
 // short is a load for one short round. The machine's speed changes within seconds, so the two
 // sides of a ratio are compared best when they alternate quickly.
 func (e *env) short(p load.Plan) load.Plan {
 	full := e.plan(p)
-	p.Warmup = loadWarmup / 2
-	p.Time = max(time.Second/2, full.Time/shortRounds)
+	p.Warmup = loadWarmup / 10
+	p.Time = max(shortestRound, full.Time/shortRounds)
 	return p
 }
 
@@ -77,7 +79,7 @@ func drive(ctx context.Context, p load.Plan, allowed bool) (*load.Result, error)
 		return nil, err
 	case r.Errors > 0:
 		return nil, fmt.Errorf("%d of the calls at %v failed: %s", r.Errors, p.Addrs, r.FirstError)
-	case r.Allowed+r.Denied == 0 && p.Time >= time.Second/2: // one slow sync can fill a shorter load
+	case r.Allowed+r.Denied == 0 && p.Time >= shortestRound: // one slow sync can fill a shorter load
 		return nil, fmt.Errorf("no call at %v was answered within %v", p.Addrs, p.Time)
 	case allowed && r.Denied > 0, !allowed && r.Allowed > 0:
 		return nil, fmt.Errorf("%d calls at %v were allowed and %d denied", r.Allowed, p.Addrs, r.Denied)

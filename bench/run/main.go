@@ -35,8 +35,10 @@ import (
 type row struct {
 	name    string
 	smoke   bool // one of those that are measured if none are named
-	measure func(context.Context, *env) (*result, error)
+	measure measurement
 }
+
+type measurement func(context.Context, *env) (*result, error)
 
 // rows are in the order of measurement. bigRows come last, because their keys would slow the others.
 var rows = slices.Concat(serverRows, sdkRows(), bigRows)
@@ -48,21 +50,29 @@ var serverRows = []row{
 	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
 	{"previous-denied", false, againstPrevious(deniedAtLeader)},
 	{"previous-check", false, checkAgainstPrevious},
-	{"previous-sync-50", false, previousCallers{bound: 0.97}.measure},
-	{"previous-async-50", false, previousCallers{async: true, bound: 0.97}.measure},
-	{"previous-async-follower", false, previousCallers{async: true, follower: true, bound: 0.9}.measure},
+	{"previous-sync-1", false, sync1.previousRate(0.95)},
+	{"previous-sync-50", false, sync50.previousRate(0.97)},
+	{"previous-async-1", false, async1.previousRate(0.95)},
+	{"previous-async-50", false, async50.previousRate(0.97)},
+	{"previous-async-follower", false, asyncFollower.previousRate(0.95)},
+	{"previous-script", false, asyncScript.previousRate(0.95)},
+	{"previous-cpu-script", false, asyncScript.previousCPU(0.75)},
+	{"previous-cpu-async", false, async50.previousCPU(0.85)},
+	{"previous-cpu-sync", false, sync1.previousCPU(0.85)},
+	{"previous-cpu-idle", false, idleCPU},
 	{"policy-check", false, policyCheck},
 	{"regional-latency", false, regionalLatency},
-	{"connections-1", false, connections(1, false)},
-	{"connections-50", false, connections(50, false)},
-	{"async-1", false, asyncCallers{conns: 1, bound: 1, stretch: 1.2}.measure},
-	{"async-50", false, asyncCallers{conns: 50, bound: 0.8, stretch: 1}.measure},
-	{"async-follower", false, asyncCallers{conns: 50, follower: true, bound: 0.4, stretch: 0.6}.measure},
-	{"async-script", false, asyncCallers{conns: 50, script: true, bound: 0.7, stretch: 0.9}.measure},
-	{"connections-1-durable", false, connections(1, true)},
-	{"connections-50-durable", false, connections(50, true)},
-	{"proxy-sync", false, againstHAProxy(false)},
-	{"proxy-async", false, againstHAProxy(true)},
+	{"connections-1-durable", false, sync1.againstTrio(1, 1.3)},
+	{"connections-50-durable", false, sync50.againstTrio(1.7, 2)},
+	{"connections-1", false, sync1.againstBaseline(0, 0)},
+	{"connections-50", false, sync50.againstBaseline(0, 0)},
+	{"async-1", false, async1.againstBaseline(1, 1.2)},
+	{"async-50", false, async50.againstBaseline(1.4, 1.6)},
+	{"async-follower", false, asyncFollower.againstBaseline(0.4, 0.6)},
+	{"async-script", false, asyncScript.againstBaseline(1, 1.3)},
+	{"async-script-pipelined", false, pipelinedScript.againstBaseline(1.2, 2)},
+	{"proxy-sync", false, againstHAProxy(sync50)},
+	{"proxy-async", false, againstHAProxy(async50)},
 	{"proxy-memory", false, proxyMemory},
 	{"envoy-sync", false, envoyRow{}.measure},
 	{"envoy-async", false, envoyRow{Async: true}.measure},
@@ -98,11 +108,14 @@ type env struct {
 	killErr             error
 	brief               bool
 	dir                 string
-	loadBefore          string
-	bigKeys             int             // live keys of the rows about many keys
-	filled              bool            // they are there
-	tools               map[string]bool // programs below bench that were built
-	previous            string          // another limitd to compare with
+	origin              string // the commit and the machine
+	began               time.Time
+	processors          processors               // at the start
+	bigKeys             int                      // live keys of the rows about many keys
+	filled              bool                     // they are there
+	tools               map[string]bool          // programs below bench that were built
+	previous            string                   // another limitd to compare with
+	compared            map[workload]*comparison // with it, so far
 }
 
 // scaled shortens a load, but not below what redis-benchmark can time.
@@ -142,8 +155,8 @@ func run(ctx context.Context) (err error) {
 	if job := os.Getenv(isolatedEnv); job != "" {
 		return runIsolated(ctx, job)
 	}
-	var e env
-	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, sdk or all: "+rowNames())
+	e := env{compared: map[workload]*comparison{}}
+	names := flag.String("rows", "smoke", "comma-separated `ROWS` to measure, or smoke, all, or a prefix such as sdk or previous-cpu: "+rowNames())
 	program := flag.String("limitd", "", "measure this `PROGRAM` instead of building ./cmd/limitd")
 	profiles := flag.String("profiles", "", "measure nothing, and write profiles of the nodes under each workload into this `DIRECTORY`")
 	file := flag.String("results", "", "write the figures to this `FILE`")
@@ -208,8 +221,10 @@ func run(ctx context.Context) (err error) {
 // measure prints each row as soon as it is there, so that a failure loses no figure.
 func (e *env) measure(ctx context.Context, chosen []row, file string) error {
 	fmt.Printf("limitd: 3 nodes, default configuration; baseline: bench/gcra.lua on redis-server without persistence\n")
-	e.loadBefore = loadAverage()
-	fmt.Printf("%d CPUs, load before the start %s\n", runtime.NumCPU(), e.loadBefore)
+	e.origin = origin()
+	e.began = time.Now()
+	e.processors = readProcessors()
+	fmt.Println(e.origin)
 	var missed, unmeasured []string
 	var results []*result
 	for _, r := range chosen {
@@ -217,7 +232,7 @@ func (e *env) measure(ctx context.Context, chosen []row, file string) error {
 		res, err := e.measureRow(ctx, r)
 		if err != nil && ctx.Err() == nil {
 			// One row that cannot be measured keeps no other one from it.
-			res = &result{name: r.name, missing: err.Error()}
+			res = &result{name: r.name, missing: err.Error(), free: true} // its target is unknown
 			err = e.replaceCluster(ctx)
 		}
 		if err != nil {
@@ -293,27 +308,31 @@ func (e *env) lacking() (prefixes []string) {
 	return prefixes
 }
 
-// choose finds the rows of that names. All rows are those that can be measured: not those
-// that begin like one of lacking.
+// choose finds the rows with those names. A name that no row has selects the rows that begin with it
+// and a hyphen. "all" leaves out those that begin like one of lacking.
 func choose(names string, lacking ...string) ([]row, error) {
 	lacks := func(r row) bool {
 		return slices.ContainsFunc(lacking, func(prefix string) bool { return strings.HasPrefix(r.name, prefix) })
 	}
 	var chosen []row
 	for name := range strings.SplitSeq(names, ",") {
-		if name == "smoke" || name == "sdk" || name == "all" {
-			for _, r := range rows {
-				if name == "smoke" && r.smoke || name == "sdk" && strings.HasPrefix(r.name, "sdk-") || name == "all" && !lacks(r) {
-					chosen = append(chosen, r)
-				}
-			}
-			continue
+		matches := func(r row) bool { return r.name == name }
+		switch {
+		case name == "smoke":
+			matches = func(r row) bool { return r.smoke }
+		case name == "all":
+			matches = func(r row) bool { return !lacks(r) }
+		case !slices.ContainsFunc(rows, matches):
+			matches = func(r row) bool { return strings.HasPrefix(r.name, name+"-") }
 		}
-		i := slices.IndexFunc(rows, func(r row) bool { return r.name == name })
-		if i < 0 {
+		if !slices.ContainsFunc(rows, matches) {
 			return nil, fmt.Errorf("-rows: no row %q, there are %s", name, rowNames())
 		}
-		chosen = append(chosen, rows[i])
+		for _, r := range rows {
+			if matches(r) {
+				chosen = append(chosen, r)
+			}
+		}
 	}
 	return chosen, nil
 }

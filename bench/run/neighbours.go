@@ -22,9 +22,9 @@ type neighbour struct {
 }
 
 var (
-	scriptFlood = neighbour{name: "one connection pipelines 150 scripts that compare long strings", conns: 1, pipeline: 150,
+	scriptFlood = neighbour{name: "slow scripts", conns: 1, pipeline: 150,
 		command: []any{"EVAL", "local a=string.rep('x',100000) local n=0 for i=1,150 do if a<a then n=n+1 end end return n", 0}}
-	keysFlood = neighbour{name: "60 connections run KEYS over 90,000 keys", conns: 60, pipeline: 1, command: []any{"KEYS", "*"}, keys: 90_000}
+	keysFlood = neighbour{name: "KEYS", conns: 60, pipeline: 1, command: []any{"KEYS", "*"}, keys: 90_000}
 )
 
 // measure compares the p99 of a light caller beside the flood with its normal one. Any error
@@ -43,7 +43,7 @@ func (n neighbour) measureAt(ctx context.Context, e *env, leader *nodes.Node) (*
 	if err := repeat(ctx, leader.Client, n.keys, func(i int) string { return fmt.Sprintf("SET key:%d 1", i) }); err != nil {
 		return nil, err
 	}
-	res := &result{name: n.name + ": a light caller's p99 / normal", unit: "µs", ratio: true, less: true, bound: 10, other: "normal"}
+	res := &result{name: "p99 beside " + n.name, unit: "µs", ratio: true, less: true, bound: 10, other: "normal"}
 	for range e.rounds {
 		normal, err := e.lightCaller(ctx, leader)
 		if err != nil {

@@ -24,13 +24,13 @@ func TestARowThatIsNotMeasuredHasNotPassed(t *testing.T) {
 		}
 		var out strings.Builder
 		res.print(&out)
-		for what, text := range map[string]string{"report": out.String(), "results": res.markdown()} {
-			if !strings.Contains(text, "NOT MEASURED: envoy is not there: see docs/envoy.md") || strings.Contains(text, "pass") {
+		for what, text := range map[string]string{"report": out.String(), "results": res.markdown(true)} {
+			if !strings.Contains(text, "NOT MEASURED: envoy is not there: see docs/envoy.md") || strings.Contains(text, "yes") {
 				t.Errorf("%s: %s say %q", r.name, what, text)
 			}
 		}
-		if want := "at least 1 (stretch 1.3) | **not measured** |"; r.name == "bound" && !strings.HasSuffix(res.markdown(), want) {
-			t.Errorf("results say %q, not %q", res.markdown(), want)
+		if want := "≥ 1 (stretch 1.3) | **not measured** |\n"; r.name == "bound" && !strings.HasSuffix(res.markdown(true), want) {
+			t.Errorf("results say %q, not %q", res.markdown(true), want)
 		}
 		if err := e.measure(t.Context(), []row{r}, ""); !errors.Is(err, errUnmeasured) || errors.Is(err, errMissed) {
 			t.Errorf("%s: the run ends with %v", r.name, err)

@@ -50,11 +50,11 @@ func policyCheck(ctx context.Context, e *env) (*result, error) {
 	plain := side{next: callers(func(user, org, ip, net string) []string {
 		return []string{"RL.TAKEALL", "4", user, roomyLimit, org, roomyLimit, ip, roomyLimit, net, roomyLimit}
 	})}
-	return e.pair(ctx, &result{name: "RL.CHECK of four limits / RL.TAKEALL", bound: 0.7, other: "RL.TAKEALL"}, checks(), plain)
+	return e.pair(ctx, &result{name: "RL.CHECK of four limits", bound: 0.7, other: "RL.TAKEALL"}, checks(), plain)
 }
 
 func checkAgainstPrevious(ctx context.Context, e *env) (*result, error) {
-	res := e.previousResult("RL.CHECK of four limits")
+	res := e.previousResult("RL.CHECK, pipelined")
 	if res.missing != "" {
 		return res, nil
 	}

@@ -82,19 +82,21 @@ func haproxyCommand(c *nodes.Cluster, listen string) ([]string, error) {
 }
 
 // againstHAProxy compares `limitd proxy` with the manual's HAProxy, in front of the same nodes.
-func againstHAProxy(async bool) func(context.Context, *env) (*result, error) {
+func againstHAProxy(w workload) measurement {
 	return func(ctx context.Context, e *env) (*result, error) {
-		mode, cfg := durability(e.cluster.Program, async)
-		name := fmt.Sprintf("through limitd proxy, %s, %s, unpipelined / through HAProxy", mode, connectionCount(routeCallers))
-		res := &result{name: name, unit: "calls/s", ratio: true, bound: 0.9, other: "HAProxy"}
+		res := &result{name: w.String(), unit: "calls/s", ratio: true, bound: 0.9, other: "HAProxy"}
 		if err := installed("haproxy", "apt-get install haproxy"); err != nil {
 			return res.lacks(err)
 		}
-		return res, e.withClusters(ctx, []nodes.Config{cfg}, func(clusters []*nodes.Cluster) error {
+		return res, e.withClusters(ctx, []nodes.Config{w.config(e.cluster.Program)}, func(clusters []*nodes.Cluster) error {
 			c := clusters[0]
 			return withFront(ctx, c, "proxy", proxyCommand, func(ours *front) error {
 				return withFront(ctx, c, "haproxy", haproxyCommand, func(theirs *front) error {
-					return e.alternate(ctx, res, route{cluster: c, async: async, front: ours}, route{cluster: c, async: async, front: theirs})
+					rounds, err := e.alternate(ctx, e.toCluster(w, c, ours), e.toCluster(w, c, theirs))
+					if err == nil {
+						rounds.reportRates(res)
+					}
+					return err
 				})
 			})
 		})
@@ -105,7 +107,7 @@ const idleConnections = 1000
 
 // proxyMemory starts a new proxy in each round.
 func proxyMemory(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: fmt.Sprintf("resident memory of limitd proxy with %d idle connections", idleConnections), unit: "MB", bound: 50, worst: true, digits: 1}
+	res := &result{name: fmt.Sprintf("the proxy with %d idle connections", idleConnections), unit: "MB", bound: 50, worst: true, digits: 1}
 	for range e.rounds {
 		if err := withFront(ctx, e.cluster, "proxy", proxyCommand, func(f *front) error { return f.idleMemory(ctx, res) }); err != nil {
 			return nil, err
@@ -144,6 +146,9 @@ func (f *front) idleMemory(ctx context.Context, res *result) error {
 		return err
 	}
 	res.add(float64(resident) / 1e6)
+	if float64(resident)/1e6 == res.value() { // the worst round so far
+		res.remark = fmt.Sprintf("%.1f MB are the proxy's own (RssAnon), and the rest is shared pages of its file.", float64(anonymous)/1e6)
+	}
 	res.note("%.1f MB without connections; with them, RssAnon is %.1f MB", float64(empty)/1e6, float64(anonymous)/1e6)
 	return nil
 }

@@ -24,21 +24,21 @@ type rates struct {
 
 var (
 	admittedAtLeader = rates{
-		name: "all admitted, at the leader", minimum: 2.5, stretch: 3.2, keys: 100_000, ours: 1_500_000, baseline: 500_000,
+		name: "admissions", minimum: 2.5, stretch: 3.2, keys: 100_000, ours: 1_500_000, baseline: 500_000,
 		args: "1000000 1000 3600 1", admitted: true,
 	}
 	deniedAtLeader = rates{
-		name: "all denied, at the leader", minimum: 8, stretch: 10, keys: 1000, ours: 4_000_000, baseline: 600_000,
+		name: "denials", minimum: 8, stretch: 10, keys: 1000, ours: 4_000_000, baseline: 600_000,
 		args: "0 1 86400 1",
 	}
 	deniedAtFollower = rates{
-		name: "all denied, at a follower", minimum: 8, stretch: 10, keys: 1000, ours: 4_000_000, baseline: 600_000,
+		name: "denials at a follower", minimum: 8, stretch: 10, keys: 1000, ours: 4_000_000, baseline: 600_000,
 		args: "0 1 86400 1", follower: true,
 	}
 )
 
 func (r rates) measure(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: r.name, unit: "calls/s", bound: r.minimum, stretch: r.stretch, ratio: true}
+	res := &result{name: r.name, unit: "calls/s", bound: r.minimum, stretch: r.stretch, ratio: true, other: "Redis"}
 	return res, r.compare(ctx, e, res)
 }
 

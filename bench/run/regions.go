@@ -119,14 +119,18 @@ func (r *regions) visits(ctx context.Context, at []*redis.Client, policy string,
 func (e *env) visitCount() int { return max(20, int(1000*e.scale)) }
 
 func regionalLatency(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: "regional visits: median latency / without regional", unit: "µs", ratio: true, less: true, bound: 0.03, stretch: 0.01, other: "without regional"}
+	res := &result{name: "p50 in distant regions", unit: "µs", ratio: true, less: true, bound: 0.03, stretch: 0.01, other: "without regional"}
+	var homes, at80s, at160s []float64
 	return res, e.withRegions(ctx, func(r *regions) error {
 		near, errNear := r.visits(ctx, r.remote, "near", e.visitCount())
 		at80, err80 := r.visits(ctx, r.remote[:1], "exact", e.visitCount()/2)
 		at160, err160 := r.visits(ctx, r.remote[1:], "exact", e.visitCount()/2)
 		home, errHome := r.visits(ctx, []*redis.Client{r.home}, "exact", e.visitCount()/2)
 		res.add(1000*median(near), 1000*median(append(at80[:len(at80):len(at80)], at160...)))
-		res.note("without regional: %.1f ms at the leader, %.0f ms at 80 ms, %.0f ms at 160 ms", median(home), median(at80), median(at160))
+		homes = append(homes, home...)
+		at80s = append(at80s, at80...)
+		at160s = append(at160s, at160...)
+		res.remark = fmt.Sprintf("without `regional`, p50 is %.1f ms at the leader, %.0f ms at a distance of 80 ms, and %.0f ms at 160 ms.", median(homes), median(at80s), median(at160s))
 		return errors.Join(errNear, err80, err160, errHome)
 	})
 }

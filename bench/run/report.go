@@ -23,8 +23,17 @@ type result struct {
 	digits  int         // of values that are no ratios; 0: 2, -1: none
 	other   string      // what the second of a pair is of; "": the baseline
 	samples [][]float64 // one value, or a pair
-	notes   []string
+	notes   []string    // only for standard output
+	details []detail
+	remark  string // a sentence below the tables of the page
 	missing string // why nothing was measured: neither passed nor missed
+}
+
+// detail is a further figure of a row. All rows of a topic that have details have the same columns.
+type detail struct{ Column, Value string }
+
+func (r *result) detail(column, format string, args ...any) {
+	r.details = append(r.details, detail{column, fmt.Sprintf(format, args...)})
 }
 
 func (r *result) add(values ...float64) { r.samples = append(r.samples, values) }
@@ -96,7 +105,7 @@ func median(values []float64) float64 {
 }
 
 func (r *result) print(w io.Writer) {
-	fmt.Fprintf(w, "\n%s\n", r.name)
+	fmt.Fprintf(w, "\n%s: %s\n", r.row, r.name)
 	if r.missing != "" {
 		fmt.Fprintf(w, "  NOT MEASURED: %s\n", r.missing)
 		return
@@ -120,6 +129,12 @@ func (r *result) print(w io.Writer) {
 	tab.Flush()
 	for _, n := range r.notes {
 		fmt.Fprintf(w, "  %s\n", n)
+	}
+	for _, d := range r.details {
+		fmt.Fprintf(w, "  %s: %s\n", d.Column, d.Value)
+	}
+	if r.remark != "" {
+		fmt.Fprintf(w, "  %s\n", r.remark)
 	}
 	if r.free {
 		fmt.Fprintf(w, "  result: %.*f\n", r.places(), r.value())

@@ -7,60 +7,103 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 )
 
-// mainRows open the page: they are what a user asks first.
-var mainRows = strings.Fields(`connections-1 connections-50 async-1 async-50 async-follower async-script
-	admitted denied failover failover-silent`)
+// topic is a section of the page. A row belongs to the first topic that has a prefix of its name.
+type topic struct{ title, prefixes, intro string }
 
-const targetColumns = "| row | limitd | against | figure (spread) | required | |\n|---|---|---|---|---|---|\n"
+var topics = []topic{
+	{"Against Redis", "connections- async-", "Redis runs the GCRA script without persistence. Durable Redis syncs each write and waits for a\nreplica. limitd serves `CL.THROTTLE`, or the same script."},
+	{"Pipelined calls", "admitted denied policy-", "The nodes are synchronous."},
+	{"Failures and large states", "failover stability join memory- proxy-memory pauses- restart-", ""},
+	{"SDKs", "sdk-", "The nodes are asynchronous. Each library uses a Redis without persistence."},
+	{"The proxy", "proxy-", "The CPU time of all nodes includes that of the proxy, on both sides."},
+	{"Envoy", "envoy-", "Fifty callers send HTTP requests through Envoy."},
+	{"Overload and distance", "neighbour- flooded- regional-", ""},
+	{"Against the previous release", "previous-", ""},
+}
+
+// topicOf returns an index of topics, or -1.
+func topicOf(row string) int {
+	return slices.IndexFunc(topics, func(t topic) bool {
+		return slices.ContainsFunc(words(t.prefixes), func(prefix string) bool { return strings.HasPrefix(row, prefix) })
+	})
+}
+
+const pageHead = `# Results
+
+%s
+The run took %.0f minutes, with %.1f%% of CPU steal time:
+
+    %s
+
+[README.md](README.md) describes the rows. A ratio is the median of the rounds' ratios. The spread is the
+range of the rounds, or of their middle half if there are %d or more. CPU times are per call, and
+those of the other side add up all its servers.
+`
 
 // writeResults writes what was measured as a page.
 func (e *env) writeResults(file string, results []*result) error {
-	var b strings.Builder
-	fmt.Fprintf(&b, "# Results\n\nWritten by `%s`; [README.md](README.md) describes the rows.\nAn unnamed baseline is the GCRA script on Redis without persistence. A ratio is the median of the rounds' ratios.\n\n%s\n", invocation(), e.where())
-	var main, further, free string
-	for _, row := range mainRows {
-		if i := slices.IndexFunc(results, func(r *result) bool { return r.row == row }); i >= 0 {
-			main += results[i].markdown() + "\n"
+	page := fmt.Sprintf(pageHead, e.origin, time.Since(e.began).Minutes(), 100*readProcessors().stolen(e.processors), invocation(), manyRounds)
+	for i, t := range topics {
+		own := slices.DeleteFunc(slices.Clone(results), func(r *result) bool { return topicOf(r.row) != i })
+		if len(own) > 0 {
+			page += t.section(own)
 		}
 	}
-	for _, r := range results {
-		switch {
-		case slices.Contains(mainRows, r.row):
-		case !r.free:
-			further += r.markdown() + "\n"
-		default:
-			free += r.markdown() + "\n"
-		}
-	}
-	table := func(title, columns, lines string) {
-		if lines != "" {
-			fmt.Fprintf(&b, "\n## %s\n\n%s%s", title, columns, lines)
-		}
-	}
-	table("Main rows", targetColumns, main)
-	table("Further rows with a target", targetColumns, further)
-	table("Rows without a target", "| row | limitd | against | figure (spread) |\n|---|---|---|---|\n", free)
-	fmt.Fprintf(&b, "\n## Details\n")
-	for _, r := range results {
-		if len(r.notes) > 0 {
-			fmt.Fprintf(&b, "\n%s:\n\n", r.name)
-			for _, n := range r.notes {
-				fmt.Fprintf(&b, "- %s\n", n)
-			}
-		}
-	}
-	return os.WriteFile(file, []byte(b.String()), 0o644)
+	return os.WriteFile(file, []byte(page), 0o644)
 }
+
+// section has a table of the rows' figures, one of their details, and their remarks.
+func (t topic) section(results []*result) string {
+	sides := slices.ContainsFunc(results, func(r *result) bool { return r.ratio })
+	figures := tableHead("Row", "Measures", "Result", "Spread", "Target", "Met")
+	if sides {
+		figures = tableHead("Row", "Load", "limitd", "Other side", "Ratio", "Spread", "Target", "Met")
+	}
+	var details, remarks string
+	for _, r := range results {
+		figures += r.markdown(sides)
+		if r.remark != "" {
+			remarks += fmt.Sprintf("`%s`: %s\n", r.row, r.remark)
+		}
+		if len(r.details) == 0 {
+			continue
+		}
+		columns := []string{"Row"}
+		values := []string{"`" + r.row + "`"}
+		for _, d := range r.details {
+			columns = append(columns, d.Column)
+			values = append(values, d.Value)
+		}
+		if details == "" {
+			details = tableHead(columns...)
+		}
+		details += tableLine(values...)
+	}
+	var text string
+	for _, block := range []string{"## " + t.title, t.intro, figures, details, remarks} {
+		if block != "" {
+			text += "\n" + strings.TrimSpace(block) + "\n"
+		}
+	}
+	return text
+}
+
+func tableHead(columns ...string) string {
+	return tableLine(columns...) + strings.Repeat("|---", len(columns)) + "|\n"
+}
+
+func tableLine(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
 // invocation is how this run was called.
 func invocation() string {
 	return strings.Join(append([]string{"go run ./bench/run"}, os.Args[1:]...), " ")
 }
 
-// where names the machine and the commit.
-func (e *env) where() string {
+// origin names the machine and the commit.
+func origin() string {
 	commit, err := exec.Command("git", "rev-parse", "--short", "HEAD").Output()
 	if err != nil {
 		commit = []byte("unknown")
@@ -84,69 +127,80 @@ func (e *env) where() string {
 	if words := strings.Fields(string(version)); len(words) >= 3 {
 		redis = strings.Join(words[:3], " ")
 	}
-	return fmt.Sprintf("Commit %s, %d × %s, %s of memory, %s, %s. Load average at the start: %s.",
-		strings.TrimSpace(string(commit)), runtime.NumCPU(), model, memory, runtime.Version(), redis, e.loadBefore)
+	return fmt.Sprintf("Commit %s, %d × %s, %s of memory, %s, %s.\nLoad average at the start: %s.",
+		strings.TrimSpace(string(commit)), runtime.NumCPU(), model, memory, runtime.Version(), redis, loadAverage())
 }
 
-// markdown is the result as a line of the table.
-func (r *result) markdown() string {
+// markdown is the result as a line of a table, with or without columns for the two sides.
+func (r *result) markdown(sides bool) string {
+	cells := []string{"`" + r.row + "`", r.name}
+	if sides {
+		cells = append(cells, r.side(0, r.unit), r.side(1, "("+r.other+")"))
+	}
 	if r.missing != "" {
-		line := fmt.Sprintf("| %s | | | NOT MEASURED: %s |", r.name, strings.NewReplacer("|", "\\|", "\n", " ").Replace(r.missing))
-		if !r.free {
-			line += fmt.Sprintf(" %s | **not measured** |", r.required())
-		}
-		return line
+		reason := strings.NewReplacer("|", "\\|", "\n", " ").Replace(r.missing)
+		return tableLine(append(cells, "NOT MEASURED: "+reason, "", r.required(), "**not measured**")...)
 	}
-	ours, against, unit := "", "", r.unit
+	unit := r.unit
 	if r.ratio {
-		var a, b []float64
-		for _, s := range r.samples {
-			a, b = append(a, s[0]), append(b, s[1])
-		}
-		ours, against, unit = fmt.Sprintf("%s %s", thousands(median(a)), r.unit), fmt.Sprintf("%s %s", thousands(median(b)), r.unit), "×"
-		if r.other != "" {
-			against += ", " + strings.TrimSuffix(r.other, ",")
-		}
+		unit = "×"
 	}
-	line := fmt.Sprintf("| %s | %s | %s | **%s** (%s) |", r.name, ours, against, strings.TrimSpace(fmt.Sprintf("%.*f %s", r.places(), r.value(), unit)), r.spread())
-	if r.free {
-		return line
+	figure := fmt.Sprintf("**%.*f %s**", r.places(), r.value(), unit)
+	return tableLine(append(cells, figure, r.spread(), r.required(), r.met())...)
+}
+
+// side is the median of one side of a ratio.
+func (r *result) side(i int, label string) string {
+	if !r.ratio || r.missing != "" {
+		return ""
 	}
-	verdict := "pass"
+	var values []float64
+	for _, s := range r.samples {
+		values = append(values, s[i])
+	}
+	return thousands(median(values)) + " " + label
+}
+
+func (r *result) met() string {
 	switch {
+	case r.free:
+		return ""
 	case !r.ok():
-		verdict = "**missed**"
-	case r.stretch != 0 && (r.value() >= r.stretch) == (r.relation() == "at least"):
-		verdict = "pass, stretch too"
+		return "**no**"
+	case r.stretch != 0 && (r.value() >= r.stretch) == (r.relation() == "≥"):
+		return "stretch"
 	}
-	return fmt.Sprintf("%s %s | %s |", line, r.required(), verdict)
+	return "yes"
 }
 
 // manyRounds is the number of rounds from which the extremes say little, and are left out.
-const manyRounds = 15
+const manyRounds = 10
 
 // spread is the range of the figures, or of their middle half if there are many.
 func (r *result) spread() string {
 	figures := slices.Sorted(slices.Values(r.figures()))
-	n, label := len(figures), ""
+	n := len(figures)
 	if n == 1 {
 		return "one run"
 	}
 	if n >= manyRounds && !r.worst {
-		figures, label = figures[n/4:n-n/4], "middle half "
+		figures = figures[n/4 : n-n/4]
 	}
-	return fmt.Sprintf("%s%.*f to %.*f", label, r.places(), figures[0], r.places(), figures[len(figures)-1])
+	return fmt.Sprintf("%.*f to %.*f", r.places(), figures[0], r.places(), figures[len(figures)-1])
 }
 
 // relation is that of the figure to its bound.
 func (r *result) relation() string {
 	if r.ratio && !r.less {
-		return "at least"
+		return "≥"
 	}
-	return "at most"
+	return "≤"
 }
 
 func (r *result) required() string {
+	if r.free {
+		return ""
+	}
 	want := fmt.Sprintf("%s %g", r.relation(), r.bound)
 	if r.stretch != 0 {
 		want += fmt.Sprintf(" (stretch %g)", r.stretch)

@@ -9,13 +9,17 @@ import (
 )
 
 func TestResultsPage(t *testing.T) {
-	kept := &result{name: "kept", unit: "calls/s", ratio: true, bound: 2, stretch: 2.5}
-	kept.add(285102, 100000)
-	kept.add(250000, 100000)
+	kept := &result{row: "async-50", name: "kept", unit: "calls/s", ratio: true, bound: 2, stretch: 2.5, other: "Redis"}
+	rounds := comparison{
+		ours:   serverRuns{rates: []float64{285102, 250000}, p50: []float64{100}, p99: []float64{200}, leaderCPU: []float64{10, 12}, totalCPU: []float64{15, 17}},
+		theirs: serverRuns{rates: []float64{100000, 100000}, p50: []float64{300}, p99: []float64{400}, leaderCPU: []float64{20}, totalCPU: []float64{30}},
+	}
+	rounds.reportRates(kept)
 	missed := &result{row: "failover", name: "missed", unit: "ms", bound: 5}
 	missed.add(7)
-	missed.note("why")
-	free := &result{name: "free", unit: "calls/s", free: true, digits: -1}
+	missed.note("a single round")
+	missed.remark = "why"
+	free := &result{row: "join", name: "free", unit: "calls/s", free: true, digits: -1}
 	free.add(1234.4)
 	file := filepath.Join(t.TempDir(), "RESULTS.md")
 	if err := (&env{}).writeResults(file, []*result{kept, missed, free}); err != nil {
@@ -25,11 +29,14 @@ func TestResultsPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if strings.Contains(string(text), "a single round") {
+		t.Errorf("the page has a note:\n%s", text)
+	}
 	for _, want := range []string{
-		"| kept | 267,551 calls/s | 100,000 calls/s | **2.68 ×** (2.50 to 2.85) | at least 2 (stretch 2.5) | pass, stretch too |",
-		"| missed |  |  | **7.00 ms** (one run) | at most 5 | **missed** |\n\n## Further rows",
-		"| free |  |  | **1234 calls/s** (one run) |",
-		"missed:\n\n- why",
+		"| `async-50` | kept | 267,551 calls/s | 100,000 (Redis) | **2.68 ×** | 2.50 to 2.85 | ≥ 2 (stretch 2.5) | stretch |\n\n| Row | CPU, leader | CPU, all nodes | CPU, other side |",
+		"| `async-50` | 11.0 µs | 16.0 µs | 30.0 µs | 0.10 / 0.20 ms | 0.30 / 0.40 ms |\n\n## Failures",
+		"| `failover` | missed | **7.00 ms** | one run | ≤ 5 | **no** |",
+		"| `join` | free | **1234 calls/s** | one run |  |  |\n\n`failover`: why",
 	} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("%q is missing in:\n%s", want, text)
@@ -57,13 +64,16 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 	if _, err := choose("smok"); err == nil {
 		t.Error("a row that does not exist is chosen")
 	}
-	if _, err := choose(strings.Join(mainRows, ",")); err != nil {
-		t.Error(err)
+	if got, err := choose("previous-cpu,async-script"); err != nil || len(got) != 5 {
+		t.Errorf("a prefix, and a name that is a prefix too: %v, %v", got, err)
 	}
 	seen := map[string]bool{}
 	for _, r := range rows {
 		if seen[r.name] || strings.ContainsAny(r.name, " ,") {
 			t.Errorf("row %q is there twice, or cannot be named", r.name)
+		}
+		if topicOf(r.name) < 0 {
+			t.Errorf("row %q is in no section of the page", r.name)
 		}
 		seen[r.name] = true
 	}
@@ -77,7 +87,7 @@ func TestManyRoundsShowTheirMiddleHalf(t *testing.T) {
 			t.Errorf("5 rounds: %q, want %q", r.spread(), want)
 		}
 	}
-	if want := "middle half 0.70 to 1.90"; r.spread() != want {
+	if want := "0.70 to 1.90"; r.spread() != want {
 		t.Errorf("25 rounds: %q, want %q", r.spread(), want)
 	}
 }

@@ -4,111 +4,192 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"time"
 
+	"limitd/bench"
 	"limitd/bench/load"
 	"limitd/proc"
 	"limitd/proc/nodes"
 )
 
-// routeCallers is the number of connections in the rows that compare two routes.
-const routeCallers = 50
-
-// route is a way for unpipelined calls to reach a cluster: through a proxy, a follower, or at the leader.
-type route struct {
-	cluster  *nodes.Cluster
+// workload is a load of admissions, and the durability of the nodes that serve it.
+type workload struct {
+	conns    int
+	pipeline int // 0: one call at a time
 	async    bool
-	front    *front // nil: none
-	follower bool
+	follower bool // ask a follower, not the leader
+	script   bool // limitd runs the baseline's script, not CL.THROTTLE
 }
 
-// durability returns the name and the configuration of nodes that are asynchronous or not.
-func durability(program string, async bool) (string, nodes.Config) {
-	if async {
-		return "asynchronous", nodes.Config{Program: program, Args: func(*nodes.Node) []string { return asyncFlags }}
+func (w workload) String() string {
+	name := "sync"
+	if w.async {
+		name = "async"
 	}
-	return "synchronous", nodes.Config{Program: program}
+	if w.script {
+		name += " script"
+	}
+	if w.follower {
+		name += " at a follower"
+	}
+	if w.pipeline > 0 {
+		return name + ", pipelined"
+	}
+	return name + ", " + callerCount(w.conns)
 }
 
-// alternate adds short rounds on two routes to res. They take turns at going first.
-func (e *env) alternate(ctx context.Context, res *result, ours, theirs route) error {
+func callerCount(n int) string {
+	if n == 1 {
+		return "1 caller"
+	}
+	return fmt.Sprint(n, " callers")
+}
+
+func (w workload) config(program string) nodes.Config {
+	if w.async {
+		return nodes.Config{Program: program, Args: func(*nodes.Node) []string { return asyncFlags }}
+	}
+	return nodes.Config{Program: program}
+}
+
+// plan sends the workload to addr. call is the words before the key.
+func (w workload) plan(addr string, call ...string) load.Plan {
+	next := command{before: call, after: words(withRoom), keys: workloadKeys}.next()
+	return load.Plan{Addrs: []string{addr}, Conns: w.conns, Pipeline: w.pipeline, Next: next}
+}
+
+// route runs one short round of a workload on one side of a comparison.
+type route func(context.Context, *serverRuns) error
+
+// alternate runs short rounds on two routes, after one that warms them up. They take turns at going first.
+func (e *env) alternate(ctx context.Context, ours, theirs route) (*comparison, error) {
+	if err := errors.Join(ours(ctx, &serverRuns{}), theirs(ctx, &serverRuns{})); err != nil {
+		return nil, err
+	}
 	routes := [2]route{ours, theirs}
 	var runs [2]serverRuns
 	for round := range e.rounds * shortRounds {
 		for _, i := range []int{round % 2, 1 - round%2} {
-			if err := routes[i].round(ctx, e, &runs[i]); err != nil {
+			if err := routes[i](ctx, &runs[i]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return &comparison{runs[0], runs[1]}, nil
+}
+
+// toRedis is the route to Redis servers, the first of which is the primary.
+func (e *env) toRedis(p load.Plan, servers ...*proc.Process) route {
+	return func(ctx context.Context, runs *serverRuns) error {
+		return runs.measure(ctx, e.short(p), servers[0], servers)
+	}
+}
+
+// toCluster is the route to a cluster. proxy may be nil.
+func (e *env) toCluster(w workload, c *nodes.Cluster, proxy *front) route {
+	return func(ctx context.Context, runs *serverRuns) error {
+		leader, err := c.AwaitReady(ctx)
+		if err != nil {
+			return err
+		}
+		addr := leader.Addr
+		servers := c.Procs()
+		if proxy != nil {
+			addr = proxy.addr
+			servers = append(servers, proxy.proc)
+		} else if w.follower {
+			addr = c.Other(leader).Addr
+		}
+		call := []string{"CL.THROTTLE"}
+		if w.script {
+			call = e.baseline.call()
+			if err := leader.Client.ScriptLoad(ctx, bench.GCRA).Err(); err != nil {
 				return err
 			}
 		}
-		res.add(runs[0].rates[round], runs[1].rates[round])
+		run := func() error { return runs.measure(ctx, e.short(w.plan(addr, call...)), leader.Proc, servers) }
+		if w.async {
+			_, err = answeredEarly(ctx, leader, run)
+		} else {
+			err = run()
+		}
+		if err != nil {
+			return err
+		}
+		if now, err := c.Leader(ctx); err != nil || now != leader {
+			return errors.Join(fmt.Errorf("%s led when the load began, but not when it ended", leader.ID), err)
+		}
+		return nil
 	}
-	res.note("limitd: %v", runs[0])
-	res.note("%s: %v", res.other, runs[1])
-	return nil
 }
 
-func (r route) round(ctx context.Context, e *env, runs *serverRuns) error {
-	leader, err := r.cluster.AwaitReady(ctx)
+var asyncFlags = []string{"--durability", "async"}
+
+// answeredEarly runs a load, and fails unless the leader answered calls before their commit meanwhile.
+func answeredEarly(ctx context.Context, leader *nodes.Node, run func() error) (calls int64, err error) {
+	count := func() (int64, error) {
+		fields, err := leader.Info(ctx)
+		if err != nil {
+			return 0, err
+		}
+		n, err := strconv.ParseInt(fields["async_calls"], 10, 64)
+		if err != nil {
+			return 0, fmt.Errorf("%s: INFO says async_calls:%q", leader.ID, fields["async_calls"])
+		}
+		return n, nil
+	}
+	before, err := count()
 	if err != nil {
-		return err
+		return 0, err
 	}
-	addr, procs := leader.Addr, r.cluster.Procs()
-	if r.front != nil {
-		addr, procs = r.front.addr, append(procs, r.front.proc)
-	} else if r.follower {
-		addr = r.cluster.Other(leader).Addr
+	if err := run(); err != nil {
+		return 0, err
 	}
-	call := command{before: []string{"CL.THROTTLE"}, after: words(withRoom), keys: workloadKeys}
-	run := func() error {
-		return runs.measure(ctx, e, load.Plan{Addrs: []string{addr}, Conns: routeCallers, Next: call.next()}, procs...)
+	after, err := count()
+	if err == nil && after <= before {
+		err = fmt.Errorf("%s answered no call before its commit: async_calls stayed at %d", leader.ID, after)
 	}
-	if r.async {
-		_, err = answeredEarly(ctx, leader, run)
-	} else {
-		err = run()
-	}
-	if err != nil {
-		return err
-	}
-	if now, err := r.cluster.Leader(ctx); err != nil || now != leader {
-		return errors.Join(fmt.Errorf("%s led when the load began, but not when it ended", leader.ID), err)
-	}
-	return nil
+	return after - before, err
 }
 
-// measure adds a short round of admissions, with the CPU time of some processes.
-func (s *serverRuns) measure(ctx context.Context, e *env, p load.Plan, procs ...*proc.Process) error {
+// serverRuns are the rounds of one side: calls per second, and latency and CPU time per call in µs.
+type serverRuns struct{ rates, p50, p99, leaderCPU, totalCPU []float64 }
+
+// measure adds a round of admissions. The leader is one of the servers.
+func (s *serverRuns) measure(ctx context.Context, p load.Plan, leader *proc.Process, servers []*proc.Process) error {
 	var r *load.Result
-	cpu, err := cpuOf(procs, func() (err error) {
-		r, err = drive(ctx, e.short(p), true)
+	var leaderCPU time.Duration
+	totalCPU, err := cpuOf(servers, func() (err error) {
+		leaderCPU, err = cpuOf([]*proc.Process{leader}, func() (err error) {
+			r, err = drive(ctx, p, true)
+			return err
+		})
 		return err
 	})
-	if err == nil {
-		s.add(r, e.perCall(cpu, r.Rate()))
+	if err != nil {
+		return err
 	}
-	return err
+	calls := float64(r.WarmupCalls + r.Allowed)
+	s.rates = append(s.rates, r.Rate())
+	s.p50 = append(s.p50, micro(r.Quantile(0.5)))
+	s.p99 = append(s.p99, micro(r.Quantile(0.99)))
+	s.leaderCPU = append(s.leaderCPU, micro(leaderCPU)/calls)
+	s.totalCPU = append(s.totalCPU, micro(totalCPU)/calls)
+	return nil
 }
 
-// previousCallers compares unpipelined admissions with those on the binary that -previous names.
-type previousCallers struct {
-	async, follower bool
-	bound           float64
-}
+// comparison is the rounds of both sides.
+type comparison struct{ ours, theirs serverRuns }
 
-func (p previousCallers) measure(ctx context.Context, e *env) (*result, error) {
-	mode, ours := durability(e.cluster.Program, p.async)
-	_, theirs := durability(e.previous, p.async)
-	where := "at the leader"
-	if p.follower {
-		where = "through a follower"
+// reportRates adds the rates to res, with CPU time and latency as details.
+func (c *comparison) reportRates(res *result) {
+	for i := range c.ours.rates {
+		res.add(c.ours.rates[i], c.theirs.rates[i])
 	}
-	res := e.previousResult(fmt.Sprintf("%s, %s, %s, unpipelined", mode, where, connectionCount(routeCallers)))
-	res.bound, res.stretch = p.bound, 0
-	if res.missing != "" {
-		return res, nil
-	}
-	return res, e.withClusters(ctx, []nodes.Config{ours, theirs}, func(c []*nodes.Cluster) error {
-		return e.alternate(ctx, res,
-			route{cluster: c[0], async: p.async, follower: p.follower},
-			route{cluster: c[1], async: p.async, follower: p.follower})
-	})
+	res.detail("CPU, leader", "%.1f µs", median(c.ours.leaderCPU))
+	res.detail("CPU, all nodes", "%.1f µs", median(c.ours.totalCPU))
+	res.detail("CPU, other side", "%.1f µs", median(c.theirs.totalCPU))
+	res.detail("p50 / p99", "%.2f / %.2f ms", median(c.ours.p50)/1000, median(c.ours.p99)/1000)
+	res.detail("p50 / p99, other side", "%.2f / %.2f ms", median(c.theirs.p50)/1000, median(c.theirs.p99)/1000)
 }

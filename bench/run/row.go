@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime/debug"
+	"strings"
 	"time"
 )
 
@@ -17,8 +18,12 @@ func briefRounds(name string) int {
 	switch name {
 	case "admitted", "denied", "denied-follower", "previous-admitted", "previous-denied":
 		return 5 // short and noisy
-	case "pauses-admitted":
+	case "pauses-admitted", "regional-latency", "connections-1", "connections-50":
 		return 1
+	}
+	switch group, _, _ := strings.Cut(name, "-"); group {
+	case "sdk", "proxy", "flooded":
+		return 2
 	}
 	return 3
 }

@@ -26,10 +26,10 @@ type sdk struct {
 
 func sdkRows() (all []row) {
 	for _, s := range []sdk{
-		{"node", "Node SDK", "rate-limiter-flexible", 1.3, nodeCallers},
-		{"python-threads", "Python SDK, threads", "limits", 1.2, pythonCallers("threads")},
-		{"python-asyncio", "Python SDK, asyncio", "limits", 1.2, pythonCallers("asyncio")},
-		{"go", "Go client", "redis_rate", 1.3, goCallers},
+		{"node", "Node", "rate-limiter-flexible", 1.3, nodeCallers},
+		{"python-threads", "Python threads", "limits", 1.2, pythonCallers("threads")},
+		{"python-asyncio", "Python asyncio", "limits", 1.2, pythonCallers("asyncio")},
+		{"go", "Go", "redis_rate", 1.3, goCallers},
 	} {
 		for _, callers := range []int{1, 50} {
 			all = append(all, row{fmt.Sprintf("sdk-%s-%d", s.row, callers), false, func(ctx context.Context, e *env) (*result, error) {
@@ -76,8 +76,7 @@ func nodeCallers(ctx context.Context, e *env) ([]string, error) {
 }
 
 func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) {
-	who := strings.Replace(connectionCount(callers), "connection", "caller", 1)
-	res := &result{name: fmt.Sprintf("%s, %s, asynchronous / %s on Redis without persistence", s.name, who, s.library),
+	res := &result{name: s.name + ", " + callerCount(callers),
 		unit: "calls/s", ratio: true, bound: 0.9, stretch: s.stretch, other: s.library}
 	command, err := s.command(ctx, e)
 	if err != nil {
@@ -87,11 +86,14 @@ func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) 
 		return nil, err
 	}
 	span := e.short(load.Plan{})
+	if s.row == "node" {
+		span.Warmup = loadWarmup / 2 // for its JIT compiler
+	}
 	run := func(server, addrs string, all *sdkRuns) error {
 		return all.add(ctx, slices.Concat(command, words(fmt.Sprintln(server, addrs, callers, span.Warmup.Seconds(), span.Time.Seconds()))))
 	}
 	var async, library, synchronous sdkRuns
-	configs := []nodes.Config{{Program: e.cluster.Program, Args: func(*nodes.Node) []string { return asyncFlags }}}
+	configs := []nodes.Config{async50.config(e.cluster.Program)}
 	err = e.withClusters(ctx, configs, func(clusters []*nodes.Cluster) error {
 		for i := range e.rounds * shortRounds {
 			leader, err := clusters[0].AwaitReady(ctx)
@@ -104,18 +106,22 @@ func (s sdk) measure(ctx context.Context, e *env, callers int) (*result, error) 
 			if err := run("redis", e.baseline.addr, &library); err != nil {
 				return err
 			}
+			res.add(async.rates[i], library.rates[i])
+			if i%shortRounds != 0 {
+				continue
+			}
 			if err := run("limitd", addrsOf(e.cluster), &synchronous); err != nil {
 				return err
 			}
-			res.add(async.rates[i], library.rates[i])
 		}
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	res.note("synchronous: %s calls/s, %.2f × the library", thousands(median(synchronous.rates)), median(synchronous.rates)/median(library.rates))
-	res.note("the caller's CPU time per call: %.0f µs, and %.0f µs with the library", median(async.costs), median(library.costs))
+	res.detail("Synchronous", "%s calls/s (%.2f ×)", thousands(median(synchronous.rates)), median(synchronous.rates)/median(library.rates))
+	res.detail("Caller's CPU", "%.0f µs", median(async.costs))
+	res.detail("Caller's CPU, other side", "%.0f µs", median(library.costs))
 	return res, nil
 }
 

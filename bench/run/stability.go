@@ -25,7 +25,7 @@ const stabilityKeys = 2_000_000
 
 // stability counts the elections under a load that saturates the machine.
 func stability(ctx context.Context, e *env) (*result, error) {
-	res := &result{name: fmt.Sprintf("elections in %v of saturating load with snapshots", *stabilityTime), unit: "elections", digits: -1}
+	res := &result{name: fmt.Sprintf("%v of saturating load", *stabilityTime), unit: "elections", digits: -1}
 	cfg := nodes.Config{Program: e.cluster.Program, Args: func(*nodes.Node) []string { return strings.Fields(*stabilityArgs) }}
 	return res, e.withClusters(ctx, []nodes.Config{cfg}, func(clusters []*nodes.Cluster) error {
 		c := clusters[0]
