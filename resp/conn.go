@@ -8,10 +8,10 @@ import (
 	"os"
 	"runtime/debug"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"limitd/internal/base/buffers"
+	"limitd/internal/base/socket"
 	"limitd/internal/wire"
 
 	"github.com/tidwall/redcon"
@@ -25,20 +25,16 @@ import (
 // than their goroutines, and a busy one makes no more system calls than a plain Read.
 type conn struct {
 	client
-	nc  net.Conn
-	rc  syscall.RawConn // nil: not a socket
-	ob  buffers.Outbox
-	tls *tlsLayer // nil: plaintext
+	nc   net.Conn
+	sock *socket.Conn // nc, or nil if that is not a socket
+	ob   buffers.Outbox
+	tls  *tlsLayer // nil: plaintext
 
 	early []byte        // input that was read during a WAIT
 	half  half          // an incomplete command, kept while the scratch is in the pool
 	in    buffers.Share // this connection's part of the memory budget for incomplete commands
 	whole time.Time     // the deadline for the rest of a large incomplete command
 	timed bool          // there is a deadline
-
-	try     func(fd uintptr) bool // c.tryRead
-	n       int                   // what it read
-	readErr error
 
 	until time.Time // while the server drains: when to stop reading
 	last  bool      // no further read follows
@@ -47,7 +43,12 @@ type conn struct {
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
+	if t, ok := nc.(*net.TCPConn); ok {
+		t.SetKeepAliveConfig(keepAlive)
+	}
+	nc = socket.Wrap(nc)
 	c := &conn{nc: nc}
+	c.sock, _ = nc.(*socket.Conn)
 	c.client.srv = s
 	c.client.out, c.hangUp = &c.ob, nc.Close
 	c.since = time.Now()
@@ -57,16 +58,11 @@ func newConn(s *Server, nc net.Conn) *conn {
 	if a, err := netip.ParseAddrPort(c.addr); err == nil {
 		c.ip = a.Addr().Unmap()
 	}
-	if t, ok := nc.(*net.TCPConn); ok {
-		t.SetKeepAliveConfig(keepAlive)
-	}
-	if sc, ok := nc.(syscall.Conn); ok {
-		c.rc, _ = sc.SyscallConn()
-	}
 	c.client.start()
 	c.in.Of = &s.buffers
 	c.ob.Init(nc, &s.buffers, s.cfg.WriteTimeout, s.cfg.OutputBuffer)
-	c.try, c.batch.arrived, c.watch = c.tryRead, c.inputArrived, c.watchClose
+	c.batch.arrived = c.inputArrived
+	c.watch = c.watchClose
 	if s.cfg.TLS != nil {
 		c.useTLS(s.cfg.TLS)
 	}
@@ -156,63 +152,55 @@ func (c *conn) read() error {
 	if c.srv.draining.Load() && c.over() { // checked after setDeadline, which may have overwritten Drain's deadline
 		return errDraining
 	}
-	c.n, c.readErr = 0, nil
 	early := len(c.early) > 0
-	if early {
-		c.n, c.readErr = c.readEarly()
-	} else if c.tls != nil {
-		c.n, c.readErr = c.readTLS()
-	} else if c.rc != nil {
-		if err := c.rc.Read(c.try); err != nil {
-			c.readErr = err
-		}
-	} else if room := c.room(); room != nil {
-		c.n, c.readErr = c.nc.Read(room)
-	} else {
-		c.readErr = buffers.ErrFull
-	}
-	if c.n > 0 {
+	n, err := c.receive()
+	if n > 0 {
 		if c.srv.draining.Load() {
 			c.seal()
 		}
-		c.s.w += c.n
+		c.s.w += n
 		c.batch.filled = c.s.w == len(c.s.in) || early || c.tls != nil // TLS splits even a short pipeline into several writes
-		c.srv.svc.Metrics.BytesIn.Add(uint64(c.n))
+		c.srv.svc.Metrics.BytesIn.Add(uint64(n))
 		return nil
 	}
-	if errors.Is(c.readErr, os.ErrDeadlineExceeded) && c.srv.draining.Load() {
+	if errors.Is(err, os.ErrDeadlineExceeded) && c.srv.draining.Load() {
 		return errDraining
 	}
-	return c.readErr
+	return err
 }
 
-// tryRead reads from the socket without blocking. It returns false if no input has arrived yet.
-func (c *conn) tryRead(fd uintptr) bool {
+// receive reads into the scratch from wherever the next input is.
+func (c *conn) receive() (int, error) {
+	switch {
+	case len(c.early) > 0:
+		return c.readEarly()
+	case c.tls != nil:
+		return c.readTLS()
+	case c.sock != nil:
+		return c.sock.ReadLent(c)
+	}
+	room, err := c.Lend()
+	if err != nil {
+		return 0, err
+	}
+	return c.nc.Read(room)
+}
+
+// Lend implements socket.Lender.
+func (c *conn) Lend() ([]byte, error) {
 	room := c.room()
 	if room == nil {
-		c.readErr = buffers.ErrFull
-		return true
+		return nil, buffers.ErrFull
 	}
-	for {
-		n, err := syscall.Read(int(fd), room)
-		switch {
-		case err == syscall.EINTR:
-			continue
-		case err == syscall.EAGAIN:
-			if !c.park() {
-				c.readErr = buffers.ErrFull
-				return true
-			}
-			return false
-		case err != nil:
-			c.readErr = os.NewSyscallError("read", err)
-		case n == 0:
-			c.readErr = io.EOF
-		default:
-			c.n = n
-		}
-		return true
+	return room, nil
+}
+
+// Reclaim implements socket.Lender.
+func (c *conn) Reclaim() error {
+	if !c.park() {
+		return buffers.ErrFull
 	}
+	return nil
 }
 
 // room returns the buffer to read into, and first takes a scratch from the pool if the connection

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"limitd/internal/base/buffers"
+	"limitd/internal/base/socket"
 )
 
 // TLS sits between a session and its socket, instead of wrapping the listener. The socket
@@ -23,7 +24,7 @@ var errHandshake = errors.New("TLS handshake failed")
 // tlsLayer is the TLS state of a connection. It is also the net.Conn under the session.
 type tlsLayer struct {
 	net.Conn
-	rc      syscall.RawConn
+	sock    *socket.Conn
 	out     *buffers.Outbox
 	session *tls.Conn
 	records recordCursor
@@ -34,7 +35,7 @@ type tlsLayer struct {
 }
 
 func (c *conn) useTLS(config *tls.Config) {
-	c.tls = &tlsLayer{Conn: c.nc, rc: c.rc, out: &c.ob}
+	c.tls = &tlsLayer{Conn: c.nc, sock: c.sock, out: &c.ob}
 	c.tls.session = tls.Server(c.tls, config)
 	c.out = c.tls.session
 }
@@ -57,13 +58,10 @@ func (t *tlsLayer) Read(b []byte) (n int, err error) {
 
 // readNow returns 0 on any error. The next blocking read finds a closed connection.
 func (t *tlsLayer) readNow(b []byte) (n int) {
-	if t.rc != nil {
-		t.rc.Read(func(fd uintptr) bool {
-			n, _ = syscall.Read(int(fd), b)
-			return true
-		})
+	if t.sock != nil {
+		n, _ = t.sock.TryRead(b)
 	}
-	return max(n, 0)
+	return n
 }
 
 // fill decrypts the input that has arrived. The session repeats any error at its next read.

@@ -1,11 +1,6 @@
 package resp
 
-import (
-	"golang.org/x/sys/unix"
-
-	"limitd/internal/base/osutil"
-	"limitd/limiter"
-)
+import "limitd/limiter"
 
 // Some clients, such as go-redis, send a whole pipeline again when a reply begins with
 // TRYAGAIN, CLUSTERDOWN or LOADING. That would charge its other calls twice. These errors
@@ -56,13 +51,11 @@ func (c *conn) inputArrived() bool {
 	if len(c.early) > 0 {
 		return true
 	}
-	if c.tls != nil && (c.tls.buffered || c.rc == nil) {
+	if c.tls != nil && (c.tls.buffered || c.sock == nil) {
 		return c.tls.buffered
 	}
-	if c.rc == nil {
+	if c.sock == nil {
 		return c.batch.filled
 	}
-	n := 0
-	c.rc.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), osutil.UnreadBytes) })
-	return n > 0
+	return c.sock.Unread() > 0
 }

@@ -1,11 +1,6 @@
 package resp
 
-import (
-	"syscall"
-	"time"
-
-	"limitd/internal/base/osutil"
-)
+import "time"
 
 // lastCall is for how long a connection is still read while the server drains. It is
 // longer than what a busy client takes to its next request, which may be on its way.
@@ -54,8 +49,8 @@ func (c *conn) over() bool {
 // request, must not look in between.
 func (c *conn) seal() {
 	c.last = true
-	if c.rc != nil {
-		c.rc.Control(func(fd uintptr) { syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, osutil.TCPCork, 1) })
+	if c.sock != nil {
+		c.sock.Cork()
 	}
 }
 

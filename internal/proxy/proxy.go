@@ -36,6 +36,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"limitd/internal/base/buffers"
+	"limitd/internal/base/socket"
 	"limitd/internal/client"
 )
 
@@ -110,7 +111,7 @@ func (p *Proxy) Serve(ctx context.Context, ln net.Listener) {
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
-		p.admit(conn)
+		p.admit(socket.Wrap(conn))
 	}
 
 	p.stopping.Store(true)

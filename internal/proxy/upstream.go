@@ -4,9 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
-	"syscall"
 	"time"
 
+	"limitd/internal/base/socket"
 	"limitd/internal/proxy/link"
 )
 
@@ -16,7 +16,7 @@ const dialTimeout = time.Second
 // upstream is a connection to a node.
 type upstream struct {
 	conn   net.Conn
-	socket *net.TCPConn // conn without TLS
+	socket *socket.Conn // conn without TLS
 	in     *link.Reader
 	unbind func() bool
 
@@ -32,7 +32,8 @@ func dial(ctx context.Context, n *node, deadline time.Time) (*upstream, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &upstream{conn: conn, socket: conn.(*net.TCPConn), used: time.Now()}
+	conn = socket.Wrap(conn)
+	u := &upstream{conn: conn, socket: conn.(*socket.Conn), used: time.Now()}
 	if config := n.tls.Load(); config != nil {
 		secure := tls.Client(conn, config)
 		if err := secure.HandshakeContext(dialing); err != nil {
@@ -69,14 +70,8 @@ func (u *upstream) usable(now time.Time) bool {
 	if now.Sub(u.used) < idleAfter {
 		return true
 	}
-	raw, err := u.socket.SyscallConn()
-	if err != nil {
-		return false
-	}
 	// Between batches a node sends nothing, unless it closes the connection.
-	var peekErr error
-	err = raw.Control(func(fd uintptr) { _, _, peekErr = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK) })
-	return err == nil && peekErr == syscall.EAGAIN
+	return u.socket.Quiet()
 }
 
 // loginError is a node's refusal to repeat a login that another node has accepted.

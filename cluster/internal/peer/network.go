@@ -12,6 +12,7 @@ import (
 
 	"limitd/internal/base/osutil"
 	"limitd/internal/base/resolve"
+	"limitd/internal/base/socket"
 )
 
 // Network carries the connections between nodes: the machine's, or a simulated one.
@@ -56,7 +57,7 @@ func (m machineNetwork) Dial(ctx context.Context, addr string, deadline time.Tim
 		return nil, err
 	}
 	setUserTimeout(conn)
-	return conn, nil
+	return socket.Wrap(conn), nil
 }
 
 // machineListener accepts connections that end when their peer is silent.
@@ -67,7 +68,7 @@ func (l machineListener) Accept() (net.Conn, error) {
 	if err == nil {
 		setUserTimeout(conn)
 	}
-	return conn, err
+	return socket.Wrap(conn), err
 }
 
 // guard refuses addresses beyond loopback without TLS or peers.insecure. It sees the

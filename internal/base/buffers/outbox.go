@@ -3,8 +3,9 @@ package buffers
 import (
 	"net"
 	"sync"
-	"syscall"
 	"time"
+
+	"limitd/internal/base/socket"
 )
 
 // writeSize is what must be taken by a client within the write timeout: a slow
@@ -18,7 +19,7 @@ const writeSize = 256 << 10
 // otherwise wait for us while we wait for them. Above limit bytes Write waits.
 type Outbox struct {
 	nc      net.Conn
-	rc      syscall.RawConn // nil: not a socket
+	sock    *socket.Conn // nc, or nil if that is not a socket
 	timeout time.Duration
 	limit   int
 
@@ -29,20 +30,15 @@ type Outbox struct {
 	leaving int   // bytes that the goroutine has taken from the queue and not written
 	writing bool  // there is a goroutine
 	err     error
-
-	try func(fd uintptr) bool // o.tryWrite, which writes the bytes in now
-	now []byte
 }
 
 // Init prepares the outbox of a connection. A client that takes nothing for timeout is disconnected.
+// Replies leave at once only if nc comes from socket.Wrap.
 func (o *Outbox) Init(nc net.Conn, budget *Budget, timeout time.Duration, limit int) {
 	o.nc, o.timeout, o.limit = nc, timeout, limit
 	o.held.Of = budget
-	if sc, ok := nc.(syscall.Conn); ok {
-		o.rc, _ = sc.SyscallConn()
-	}
+	o.sock, _ = nc.(*socket.Conn)
 	o.change.L = &o.mu
-	o.try = o.tryWrite
 }
 
 // Write writes or queues b. An error is that of a write before it, or its own.
@@ -71,32 +67,12 @@ func (o *Outbox) Write(b []byte) (int, error) {
 
 // tryNow writes what can be written without waiting and returns the rest.
 func (o *Outbox) tryNow(b []byte) (rest []byte) {
-	if o.rc == nil {
+	if o.sock == nil {
 		return b
 	}
-	o.now = b
-	if err := o.rc.Write(o.try); err != nil {
-		o.err = err
-	}
-	rest, o.now = o.now, nil
-	return rest
-}
-
-func (o *Outbox) tryWrite(fd uintptr) bool {
-	for len(o.now) > 0 {
-		n, err := syscall.Write(int(fd), o.now)
-		switch {
-		case err == syscall.EINTR:
-			continue
-		case err == syscall.EAGAIN:
-			return true
-		case err != nil:
-			o.err = err
-			return true
-		}
-		o.now = o.now[n:]
-	}
-	return true
+	n, err := o.sock.TryWrite(b)
+	o.err = err
+	return b[n:]
 }
 
 // run writes the queue until it is empty, or until the client has taken nothing
