@@ -19,9 +19,13 @@ type lifecycle struct {
 	stopping   chan struct{}
 	halted     chan struct{} // closed when the node must not go on
 	haltOnce   sync.Once
+	ended      chan struct{} // closed after stopping or halted
+	endOnce    sync.Once
 	retiring   atomic.Bool // an orderly stop has begun; see Node.Retire
 	overdue    atomic.Bool // see votes.Member
 }
+
+func (lc *lifecycle) end() { lc.endOnce.Do(func() { close(lc.ended) }) }
 
 // timeout returns a context that also ends when the node stops.
 func (lc *lifecycle) timeout(d time.Duration) (context.Context, context.CancelFunc) {
@@ -61,7 +65,7 @@ func (lc *lifecycle) await(ctx context.Context, f raft.Future) error {
 	go func() { done <- f.Error() }()
 	select {
 	case err := <-done:
-		if err == raft.ErrRaftShutdown && lc.isStopping() {
+		if err == raft.ErrRaftShutdown && (lc.isStopping() || lc.isHalted()) {
 			return errClosed
 		}
 		return err
@@ -74,13 +78,13 @@ func (lc *lifecycle) await(ctx context.Context, f raft.Future) error {
 	}
 }
 
-// releaseAtStop makes f.Error return when the node stops. Raft abandons futures that are
+// releaseAtStop makes f.Error return when the node stops or halts. Raft abandons futures that are
 // still queued at shutdown, which would leak their waiters. They have an exported field for
 // this, but their types are private. It reports whether f has the field.
 func (lc *lifecycle) releaseAtStop(f raft.Future) bool {
 	field := reflect.Indirect(reflect.ValueOf(f)).FieldByName("ShutdownCh")
 	if field.CanSet() {
-		field.Set(reflect.ValueOf(lc.stopping))
+		field.Set(reflect.ValueOf(lc.ended))
 	}
 	return field.CanSet()
 }

@@ -65,7 +65,7 @@ func newNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, clock: cfg.Clock, log: cfg.Logger, startedAt: cfg.Clock.Wall(), startedBoot: cfg.Clock.Boot()}
 	n.awake = clock.NewAwake(n.clock, cfg.Heartbeat)
 	n.disk = logstore.NewDisk(n.clock, n.fatal)
-	n.life = &lifecycle{fatal: n.fatal, stopping: make(chan struct{}), halted: make(chan struct{})}
+	n.life = &lifecycle{fatal: n.fatal, stopping: make(chan struct{}), halted: make(chan struct{}), ended: make(chan struct{})}
 	n.replica = &replica{cfg: &n.cfg, disk: n.disk}
 	n.lead = &leaderState{clock: n.clock, life: n.life, replica: n.replica}
 	n.peers = &peerView{
@@ -92,7 +92,7 @@ func newNode(cfg Config) *Node {
 	}
 	n.detector = &detector{
 		cfg: &n.cfg, clock: n.clock, log: n.log, life: n.life, replica: n.replica, peers: n.peers,
-		lease: n.lease, failover: n.failover, backoff: silenceBackoff{base: cfg.SilenceTimeout},
+		lead: n.lead, lease: n.lease, failover: n.failover, backoff: silenceBackoff{base: cfg.SilenceTimeout},
 		pollNow: make(chan struct{}, 1),
 	}
 	n.proposer = &proposer{
@@ -281,6 +281,7 @@ func (n *Node) answerForward(payload []byte, timeout time.Duration, reply func([
 func (n *Node) fatal(err error) {
 	n.life.haltOnce.Do(func() {
 		close(n.life.halted)
+		n.life.end()
 		n.lead.revoke(func() {})
 		err = n.mend(err)
 		n.log.Error("fatal error; stopping node", "error", err)
@@ -296,6 +297,7 @@ func (n *Node) fatal(err error) {
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		close(n.life.stopping)
+		n.life.end()
 		if r := n.replica.raft.Load(); r != nil {
 			n.stopRaft(r)
 		}

@@ -99,17 +99,9 @@ func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
 	}
 	f := r.Apply(entry, pr.cfg.Heartbeat)
 	pr.life.releaseAtStop(f)
-	done := make(chan error, 1)
-	go func() { done <- f.Error() }()
-	select {
-	case err := <-done:
-		if err != nil {
-			return 0, outcomeOf(err)
-		}
-	case <-pr.life.stopping: // raft does not answer all futures when it shuts down
-		return 0, fsm.Unknown
-	case <-pr.life.halted:
-		return 0, fsm.Unknown
+	err := f.Error()
+	if err != nil {
+		return 0, outcomeOf(err)
 	}
 	res, ok := f.Response().(fsm.Result)
 	if !ok || res.Err != nil {

@@ -20,6 +20,7 @@ type detector struct {
 	life     *lifecycle
 	replica  *replica
 	peers    *peerView
+	lead     *leaderState
 	lease    *readLease
 	failover *failover
 
@@ -47,8 +48,10 @@ type watchedLeader struct {
 	answered atomic.Int64 // boot clock of the latest answer to a ping
 }
 
+// run checks at regular intervals until the node stops. A leader rests until the leadership changes.
 func (d *detector) run() {
-	t := time.NewTicker(d.cfg.SilenceTimeout / silenceChecks)
+	every := d.cfg.SilenceTimeout / silenceChecks
+	t := time.NewTicker(every)
 	defer t.Stop()
 	for {
 		select {
@@ -57,7 +60,30 @@ func (d *detector) run() {
 		case <-d.life.stopping:
 			return
 		}
+		news := d.lead.news.next() // before mayRest, so that no change falls in between
+		if !d.mayRest() {
+			continue
+		}
+		select {
+		case <-news:
+			t.Reset(every)
+		case <-d.life.stopping:
+			return
+		}
 	}
+}
+
+// mayRest reports whether this node leads, and has nothing left to do about earlier leaders.
+func (d *detector) mayRest() bool {
+	if d.leader != nil || d.former != nil || d.suspect != nil || d.backoff.doublings.Load() > 0 {
+		return false
+	}
+	r := d.replica.raft.Load()
+	if r == nil {
+		return false
+	}
+	_, id := r.LeaderWithID() // Raft announces a change of this before it changes its State
+	return id == d.replica.serverID()
 }
 
 func (d *detector) check(now int64) {

@@ -330,3 +330,23 @@ func TestTransferIsNotSilence(t *testing.T) {
 		}
 	})
 }
+
+// A leader's detector rests. The early election needs both followers to notice the silence.
+func TestFormerLeaderWatchesItsSuccessor(t *testing.T) {
+	t.Parallel()
+	virtual(t, func(t *testing.T) {
+		const timeout = 300 * time.Millisecond
+		c, former := startPatientCluster(t, 3, func(c *Config) { c.SilenceTimeout = timeout })
+		t.Cleanup(c.deliver)
+		time.Sleep(3 * checkEvery)
+		next := c.others(former)[0]
+		next.replica.trans.campaign()
+		eventually(t, "the successor", next.Leading)
+		term := next.Status().Term
+		c.drop(next, c.others(next)...)
+		time.Sleep(timeout + timeout/2)
+		if former.Status().Term == term {
+			t.Errorf("no election after a silence of %v", timeout+timeout/2)
+		}
+	})
+}
