@@ -120,8 +120,7 @@ func (f *FSM) advance(index uint64, next State) {
 	f.points.pass(index, next.Chain)
 	f.state = next
 	f.mu.Unlock()
-	f.now.Store(next.T)
-	f.applied.Store(index)
+	f.publish(next.T, index)
 }
 
 // void advances the applied index past a rejected entry or a configuration, and changes nothing else.

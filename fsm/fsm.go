@@ -36,6 +36,7 @@ type FSM struct {
 	saves   Saves
 
 	onMessage []MessageFunc // under mu
+	onAdvance []func()      // under mu
 
 	batch     batch // raft's goroutine only
 	portion   int   // records of a snapshot that go to its sink at once
@@ -63,6 +64,26 @@ func New(_ *snapshot.Store) *FSM {
 
 // OnApplied sets what is called with the index after each Apply, StoreConfiguration and Restore, on raft's goroutine. It is set before raft starts.
 func (f *FSM) OnApplied(fn func(index uint64)) { f.onApplied = fn }
+
+// OnAdvance adds a function that is called after an entry or a snapshot has raised the applied index.
+// Unlike OnApplied, it may be added at any time. It runs on raft's goroutine, and must not block.
+func (f *FSM) OnAdvance(fn func()) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.onAdvance = append(f.onAdvance, fn)
+}
+
+// publish makes the time and the index of a new state visible, and tells the listeners.
+func (f *FSM) publish(now int64, index uint64) {
+	f.now.Store(now)
+	f.applied.Store(index)
+	f.mu.Lock()
+	listeners := f.onAdvance
+	f.mu.Unlock()
+	for _, fn := range listeners {
+		fn()
+	}
+}
 
 // SetPortion sets the number of changed records from which a snapshot goes to the
 // store in portions. It is for tests, and set before raft starts.

@@ -56,7 +56,6 @@ func (f *FSM) load(r *snapshot.Reader, m snapshot.Meta) error {
 	f.logBytes.Store(0)
 	f.table.Store(t)
 	f.mu.Unlock()
-	f.now.Store(m.T)
-	f.applied.Store(m.Index)
+	f.publish(m.T, m.Index)
 	return nil
 }

@@ -217,3 +217,25 @@ func TestEveryByteOfTheStateIsInTheStream(t *testing.T) {
 		}
 	}
 }
+
+func TestListenersSeeEachNewState(t *testing.T) {
+	s := openStore(t, t.TempDir())
+	seen := ""
+	listening := func() *FSM {
+		f := New(s)
+		f.OnAdvance(func() { seen += get(f, 0, "k") })
+		return f
+	}
+	f := listening()
+	apply(t, f, 1, 5, replace("k", "a", 100))
+	apply(t, f, 2, 5, replace("k", "b", 100))
+	if err := persist(t, f, s, 2); err != nil {
+		t.Fatal(err)
+	}
+	if err := listening().Restore(open(t, s)); err != nil {
+		t.Fatal(err)
+	}
+	if seen != "abb" {
+		t.Errorf("two entries and their snapshot showed %q", seen)
+	}
+}

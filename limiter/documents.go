@@ -111,21 +111,15 @@ func (job *compilation) await(patience time.Duration) bool {
 	}
 }
 
-// watchStep is how often a node looks whether it has applied a new document.
+// watchStep is how soon after applying an entry a node looks for a new document.
 const watchStep = 50 * time.Millisecond
 
 // watchDocument compiles each document that this node applies, so that neither its next check
 // nor its election finds that still to do.
 func (l *Limiter) watchDocument() {
 	defer l.stopped.Done()
-	tick := time.NewTicker(watchStep)
-	defer tick.Stop()
-	for {
-		select {
-		case <-l.stop:
-			return
-		case <-tick.C:
-			l.engine.StartCompiling()
-		}
-	}
+	look := newChore()
+	l.f.OnAdvance(look.request)
+	look.request() // the state may have a document already
+	look.run(watchStep, l.stop, l.engine.StartCompiling)
 }

@@ -14,7 +14,7 @@ import (
 const (
 	// roundCalls is the most calls that a round takes from the queue at once, unless tasks were left over.
 	roundCalls = 8192
-	// deadlineStep is how often runDeadlines looks for tasks whose time is over.
+	// deadlineStep is how often runDeadlines looks for tasks whose time is over, while any wait.
 	deadlineStep = 10 * time.Millisecond
 )
 
@@ -358,35 +358,29 @@ func (l *Limiter) giveBack(rd *round) {
 	}
 }
 
-// runDeadlines fails the tasks whose time is over. Those in the queue are certainly not charged, and
-// those whose entry was proposed are in doubt. If this node no longer leads, it also returns the queued
-// tasks to their submitters, who route them to the new leader.
+// runDeadlines watches the queued and pending tasks, until no round can be in flight any more.
 func (l *Limiter) runDeadlines() {
 	defer l.stopped.Done()
-	tick := time.NewTicker(deadlineStep)
-	defer tick.Stop()
-	var late []*task
-	for {
-		select {
-		case <-l.roundsOver: // until then a round may be in flight
-			return
-		case <-tick.C:
-		}
-		now := l.now()
-		late = l.q.expired(now, late[:0])
-		for _, t := range late {
-			t.fail(TryAgain, TryAgain)
-		}
-		clear(late)
-		if l.q.len() > 0 && !l.r.Leading() {
-			for _, t := range l.q.takeAll() {
-				t.giveBack()
-			}
-		}
-		for _, t := range l.pending.expired(now) {
-			t.fail(TryAgain, InDoubt)
+	l.deadlines.run(deadlineStep, l.roundsOver, l.expireTasks)
+}
+
+// expireTasks fails the tasks whose time is over. Those in the queue are certainly not charged, and
+// those whose entry was proposed are in doubt. If this node no longer leads, it also returns the queued
+// tasks to their submitters, who route them to the new leader. It reports whether tasks still wait.
+func (l *Limiter) expireTasks() (left bool) {
+	now := l.now()
+	for _, t := range l.q.expired(now) {
+		t.fail(TryAgain, TryAgain)
+	}
+	if l.q.len() > 0 && !l.r.Leading() {
+		for _, t := range l.q.takeAll() {
+			t.giveBack()
 		}
 	}
+	for _, t := range l.pending.expired(now) {
+		t.fail(TryAgain, InDoubt)
+	}
+	return l.q.len() > 0 || l.pending.len() > 0
 }
 
 // abandonAll fails the tasks that are still queued at Close.

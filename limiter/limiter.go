@@ -120,6 +120,8 @@ type Limiter struct {
 	pending  pendingTasks
 	backlog  queue // asynchronous tasks that found deciding locked
 
+	deadlines chore // of the tasks in q and pending
+
 	docs     documents
 	lastSeen lastSeen
 	orphans  chan *Call // cancellations of holds that nobody else will settle
@@ -156,6 +158,9 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l.Refusals = refusal.NewLog(cfg.Log)
 	bounds.Refusals = l.Refusals
 	l.engine = engine.New(bounds, f, &l.docs)
+	l.deadlines = newChore()
+	l.q.deadlines = l.deadlines
+	l.pending.deadlines = l.deadlines
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.backlog.init(cfg.MaxQueue, cfg.MaxQueueBytes)
 	l.waiters.lines, l.activity.policies = map[engine.Contested]map[engine.Obstacle]*line{}, map[string]*PolicyStats{}

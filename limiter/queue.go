@@ -79,6 +79,8 @@ type queue struct {
 	closed   bool
 	want     int           // wake the rounds when so many tasks wait
 	wake     chan struct{} // capacity 1
+
+	deadlines chore // requested whenever a task enters; may be nil
 }
 
 func (q *queue) init(maxCalls int, maxBytes int64) {
@@ -106,6 +108,7 @@ func (q *queue) add(t *task) (evicted []*task, _ Status) {
 	t.upTo = t.next
 	q.tasks = append(q.tasks, t)
 	q.count(t, 1)
+	q.deadlines.request()
 	for q.calls > q.maxCalls || q.bytes > q.maxBytes {
 		i := q.greediest()
 		victim := q.tasks[i]
@@ -185,10 +188,11 @@ func (q *queue) putBack(ts []*task) {
 		q.count(t, 1)
 	}
 	q.tasks = slices.Insert(q.tasks, 0, ts...)
+	q.deadlines.request()
 }
 
 // expired takes out the tasks that it is too late to begin.
-func (q *queue) expired(now int64, dst []*task) []*task {
+func (q *queue) expired(now int64) (late []*task) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	kept := q.tasks[:0]
@@ -198,11 +202,11 @@ func (q *queue) expired(now int64, dst []*task) []*task {
 			continue
 		}
 		q.count(t, -1)
-		dst = append(dst, t)
+		late = append(late, t)
 	}
 	clear(q.tasks[len(kept):])
 	q.tasks = kept
-	return dst
+	return late
 }
 
 // takeAll empties the queue.
@@ -239,12 +243,21 @@ type pendingTasks struct {
 	mu    sync.Mutex
 	tasks []*task
 	taken []*task // memory of take's result
+
+	deadlines chore // requested whenever a task enters
 }
 
 func (p *pendingTasks) add(t *task, round uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t.awaits, p.tasks = round, append(p.tasks, t)
+	p.deadlines.request()
+}
+
+func (p *pendingTasks) len() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.tasks)
 }
 
 // take removes the tasks of a round. It is for the goroutine of the rounds, and its result is

@@ -28,8 +28,12 @@ func (e *Engine) RecentPolicies() *policy.Document {
 	return doc.Document
 }
 
-// StartCompiling has the applied document compiled, without waiting for it.
-func (e *Engine) StartCompiling() { e.appliedDocument(0) }
+// StartCompiling has the applied document compiled, without waiting for it. The first call
+// after the compilation puts the document in use.
+func (e *Engine) StartCompiling() (unfinished bool) {
+	doc, _ := e.appliedDocument(0)
+	return doc.Err == document.ErrCompiling
+}
 
 func (e *Engine) appliedDocument(patience time.Duration) (*policy.Compiled, int64) {
 	if doc, version := document.Cached(e.f.Table(), e.compiler); doc != nil {
@@ -75,11 +79,7 @@ func (e *Engine) MayCompile(calls []call.Call) bool {
 		}
 		reads = reads || call.ReadsDocument(&calls[i])
 	}
-	if !reads {
-		return false
-	}
-	doc, _ := e.appliedDocument(0)
-	return doc.Err == document.ErrCompiling
+	return reads && e.StartCompiling()
 }
 
 // CompileFor waits until the policy documents that the calls need in their round are compiled.
