@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"limitd/internal/store/data"
+	"limitd/internal/testutil/luagen"
 	"limitd/internal/testutil/testenv"
 	"limitd/internal/testutil/testnode"
 )
@@ -231,5 +232,14 @@ func TestScriptsAnswerAsRedisDoes(t *testing.T) {
 			}
 		}
 		w.compare(commands)
+	}
+}
+
+func TestGeneratedControlFlowAnswersAsOnRedis(t *testing.T) {
+	w := newTwins(t, redisServer(t))
+	for seed := *firstSeed; seed < *firstSeed+*dataSeeds; seed++ {
+		for i := range uint64(100) {
+			w.compare([][]string{{"EVAL", fmt.Sprintf("-- luagen.Script(%d)\n", 100*seed+i) + luagen.Script(100*seed+i), "0"}})
+		}
 	}
 }

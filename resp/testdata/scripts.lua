@@ -81,3 +81,11 @@ redis.call('set', 'a', 1) redis.call('sadd', 'b', 1) return redis.call('SCAN', '
 return {redis.pcall('scan', 'x'), redis.pcall('scan', 0, 'count', 0), redis.pcall('scan', 0, 'match'), redis.pcall('scan')}
 return {redis.call('publish', 'c', 'm'), redis.pcall('publish', 'c')}
 #!lua flags=no-writes¶return redis.pcall('publish', 'c', 'm')
+local n=1 local function f() n=n+1 return 10 end return {n+f(), n%f(), n..f(), (n)*f(), n<f()-4}
+return {({'a',[1]='b'})[1], ({[1]='b','a'})[1], ({[1]='b',nil})[1] or 0, ({0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0,[1]='b'})[1]}
+local fs,n={},0 repeat local x=n fs[#fs+1]=function() x=x+1 return x end n=n+1 until (function() return x>1 end)() return {fs[1](),fs[1](),fs[3]()}
+local r={} for i=0.1,2,0.7 do r[#r+1]=('%.17g'):format(i) end for i=1,0/0 do r[1]=0 end return r
+local nan=0/0 return {nan<=nan, nan>=1, nan==nan, nan~=nan, (pcall(rawset,{},nan,1)), (pcall(next,{a=1},'b')), 'a'<='a', 'b'<='a'}
+local m={__le=function() return 1 end} local a,b=setmetatable({},m),setmetatable({},m) return {a<=b, a>=b, (pcall(function() return a<b end))}
+local t=setmetatable({},{__metatable='no'}) return {getmetatable(t), (pcall(setmetatable,t,{})), getmetatable(1) or 0}
+local math,KEYS={floor=function() return 7 end},{'own'} return {math.floor(1), KEYS[1], _G.KEYS[1], _G.math.floor(1.5)}

@@ -1,12 +1,10 @@
 package script
 
 import (
-	"context"
 	"fmt"
 	"runtime"
 	"time"
 
-	lua "github.com/yuin/gopher-lua"
 	"golang.org/x/sys/unix"
 
 	"limitd/internal/store/data"
@@ -14,7 +12,7 @@ import (
 
 // Budgets of one run.
 const (
-	MaxSteps    = 1_000_000 // instructions, and equivalent work in builtins and commands
+	MaxSteps    = 1_000_000 // statements, calls and passes of loops, and equivalent work in builtins and commands
 	MaxMemory   = 32 << 20  // bytes allocated for strings and tables
 	MaxCommands = 20_000
 	MaxString   = 1 << 20
@@ -22,15 +20,13 @@ const (
 	MaxTime     = 50 * time.Millisecond
 )
 
-// The clock counts what steps miss, such as comparing or hashing long strings. It is read
-// every clockSteps, or after as many steps as could go through clockBytes of the longest
-// value. After its first clockTick, a script is charged its thread's processor time, so
-// that a busy machine does not fail it.
+// The clock counts what steps miss, and is read every clockSteps. After its first clockTick, a
+// script is charged its thread's processor time, so that a busy machine does not fail it.
 const (
-	clockSteps = 32
-	clockBytes = 1 << 20
-	clockTick  = time.Millisecond
-	stepTime   = MaxTime * slowdown / MaxSteps
+	clockSteps   = 256
+	bytesPerStep = 1024
+	clockTick    = time.Millisecond
+	stepTime     = MaxTime * slowdown / MaxSteps
 )
 
 // One command on a large collection can cost more than the whole budget, and a sliding log
@@ -46,21 +42,20 @@ type cost struct {
 	time          time.Duration
 }
 
-// budget is the context of the Lua states, which ask it before every instruction.
+// budget is what a run has used.
 type budget struct {
-	context.Context
 	limit, steps             int
-	nextCheck, checkEvery    int
+	exerted                  int // the part of steps that does not count against limit
+	nextCheck                int
 	memory, commands         int
 	spent, read, threadStart time.Duration
 	exempt                   [exemptCommands]cost
-	exceeded                 string // which budget
 }
 
 var epoch = time.Now()
 
 func (b *budget) begin(steps int) {
-	*b = budget{Context: context.Background(), limit: steps, nextCheck: clockSteps, checkEvery: clockSteps, read: time.Since(epoch)}
+	*b = budget{limit: steps, nextCheck: clockSteps, read: time.Since(epoch)}
 }
 
 func (b *budget) end() {
@@ -76,11 +71,6 @@ func threadTime() time.Duration {
 		return time.Since(epoch)
 	}
 	return time.Duration(1 + ts.Nano())
-}
-
-func (b *budget) Done() <-chan struct{} {
-	b.spend(1)
-	return nil
 }
 
 func (b *budget) spend(steps int) {
@@ -108,19 +98,24 @@ func (b *budget) spendCommand(c cost) {
 
 // total is the work of the run in steps, with the exempt commands and what only the clock saw.
 func (b *budget) total() int {
-	steps := b.steps
+	steps := b.steps - b.exerted + min(b.exerted, int(clockTick/stepTime)) // beyond a tick, the clock knows better
 	for _, c := range b.exempt {
 		steps += c.steps
 	}
 	return max(steps, int(b.spent/stepTime))
 }
 
-// noteScan is called with the size of what a later instruction may go through uncounted: a
-// string, or the unset end of an array.
-func (b *budget) noteScan(length int) {
-	if length*b.checkEvery > clockBytes {
-		b.checkEvery = max(1, clockBytes/length)
-		b.nextCheck = min(b.nextCheck, b.steps+b.checkEvery)
+// exert counts work that is limited only by time, such as that of a long expression. Like steps, it
+// brings the next reading of the clock nearer, and is part of the total.
+func (b *budget) exert(steps int) {
+	b.exerted += steps
+	b.spend(steps)
+}
+
+// scan counts going through that many bytes, to compare, hash or copy them.
+func (b *budget) scan(bytes int) {
+	if bytes >= bytesPerStep {
+		b.exert(bytes / bytesPerStep)
 	}
 }
 
@@ -135,27 +130,24 @@ func (b *budget) readClock() {
 }
 
 func (b *budget) check() {
-	b.nextCheck = b.steps + b.checkEvery
+	b.nextCheck = b.steps + clockSteps
 	b.readClock()
 	spent := b.spent
 	for _, c := range b.exempt {
 		spent -= c.time
 	}
 	switch {
-	case b.exceeded != "":
-		b.stop("%s", b.exceeded)
-	case b.steps > b.limit:
+	case b.steps-b.exerted > b.limit:
 		b.stop("%d instructions", b.limit)
 	case spent > time.Duration(b.limit)*stepTime:
 		b.stop("%v", MaxTime)
 	}
 }
 
-// stop ends the script. pcall cannot catch that for long: the next instruction stops again.
-func (b *budget) stop(format string, limit any) {
-	b.exceeded, b.nextCheck = fmt.Sprintf(format, limit), 0
-	panic(&lua.ApiError{Object: lua.LNil, StackTrace: "none"}) // building one can be slow
-}
+// overBudget is the panic that ends a script. It names the budget.
+type overBudget string
+
+func (b *budget) stop(format string, limit any) { panic(overBudget(fmt.Sprintf(format, limit))) }
 
 func (b *budget) alloc(bytes int) {
 	if b.memory += bytes; b.memory > MaxMemory {
@@ -169,6 +161,5 @@ func (b *budget) allocString(added, length int) {
 	if length > MaxString {
 		b.stop("%d bytes in a string", MaxString)
 	}
-	b.noteScan(length)
 	b.alloc(added + 16)
 }

@@ -6,10 +6,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
+	"github.com/yuin/gopher-lua/ast"
 	"github.com/yuin/gopher-lua/parse"
 )
 
@@ -22,9 +21,8 @@ const chunkName = "user_script"
 type Program struct {
 	ReadOnly bool // it declares the flag no-writes
 
-	sha           string
-	proto         *lua.FunctionProto
-	assignsGlobal bool
+	sha  string
+	main function
 }
 
 // SHA returns the name of a script: its SHA-1 in hexadecimal.
@@ -51,20 +49,12 @@ func Compile(source []byte) (p *Program, err error) {
 		}
 	}
 	chunk, err := parse.Parse(bytes.NewReader(source), chunkName)
-	if err == nil {
-		p.proto, err = lua.Compile(rewrite(chunk), chunkName)
-	}
 	if err != nil {
 		panic(err)
 	}
-	p.assignsGlobal = assignsGlobal(p.proto)
+	c := compiler{visible: map[string]*variable{}, names: map[any]bool{}}
+	p.main.proto, _ = c.prototype(&ast.FunctionExpr{ParList: &ast.ParList{HasVargs: true}, Stmts: chunk})
 	return p, nil
-}
-
-func assignsGlobal(f *lua.FunctionProto) bool {
-	const opcodeShift = 26
-	return slices.ContainsFunc(f.Code, func(instruction uint32) bool { return int(instruction>>opcodeShift) == lua.OP_SETGLOBAL }) ||
-		slices.ContainsFunc(f.FunctionPrototypes, assignsGlobal)
 }
 
 func (p *Program) readShebang(words []string) error {

@@ -3,138 +3,119 @@ package script
 import (
 	"strconv"
 	"strings"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 // maxResults bounds unpack and string.byte, as Lua's C stack does.
 const maxResults = 8000
 
-func baseLibrary() library {
-	return library{
-		"assert": assert, "error": raiseValue, "pcall": pcall, "xpcall": xpcall, "next": next, "select": choose,
-		"unpack": unpack, "tonumber": tonumber, "tostring": tostring, "setmetatable": setmetatable,
-		"type":         func(_ *VM, L *lua.LState) int { return results(L, lua.LString(L.CheckAny(1).Type().String())) },
-		"getmetatable": func(_ *VM, L *lua.LState) int { return results(L, L.GetMetatable(L.CheckAny(1))) },
-		"rawequal":     func(_ *VM, L *lua.LState) int { return results(L, lua.LBool(L.CheckAny(1) == L.CheckAny(2))) },
-		"rawget":       func(vm *VM, L *lua.LState) int { return results(L, vm.contents(L).RawGet(L.CheckAny(2))) },
-		"rawset": func(vm *VM, L *lua.LState) int {
-			vm.rawSet(L, L.CheckTable(1), L.CheckAny(2), L.CheckAny(3))
-			return results(L, L.Get(1))
-		},
-		"pairs": func(vm *VM, L *lua.LState) int {
-			return results(L, vm.globals.RawGetString("next"), L.CheckTable(1), lua.LNil)
-		},
-		"ipairs": func(vm *VM, L *lua.LState) int {
-			return results(L, vm.globals.RawGetString("(ipairs)"), L.CheckTable(1), lua.LNumber(0))
-		},
-		"(ipairs)": func(_ *VM, L *lua.LState) int {
-			i := intArg(L, 2) + 1
-			if v := L.CheckTable(1).RawGetInt(i); v != lua.LNil {
-				return results(L, lua.LNumber(i), v)
-			}
-			return 0
-		},
-	}
+var baseLibrary = library{
+	"assert": assert, "error": raiseValue, "pcall": pcall, "xpcall": xpcall, "select": choose, "unpack": unpack,
+	"tonumber": tonumber, "tostring": tostring, "getmetatable": getmetatable, "setmetatable": setmetatable,
+	"type":   func(c call) []value { return c.result(str(c.anyArg(1).kind.String())) },
+	"pairs":  func(c call) []value { return c.results(nextEntry.value(), c.tableArg(1).value(), value{}) },
+	"ipairs": func(c call) []value { return c.results(nextElement.value(), c.tableArg(1).value(), number(0)) },
+	"rawget": func(c call) []value { return c.result(c.rawGet(c.tableArg(1), c.anyArg(2))) },
+	"rawset": func(c call) []value {
+		c.rawSet(c.tableArg(1), c.anyArg(2), c.anyArg(3))
+		return c.args[:1]
+	},
+	"rawequal": func(c call) []value {
+		c.scan(int(c.arg(1).length))
+		return c.result(boolean(c.anyArg(1).same(c.anyArg(2))))
+	},
 }
 
-// contents is the first argument, or the globals if that is their view.
-func (vm *VM) contents(L *lua.LState) *lua.LTable {
-	if t := L.CheckTable(1); t != vm.env {
-		return t
+// nextElement is the iterator of ipairs.
+var nextElement = &function{name: "ipairs", builtin: func(c call) []value {
+	key := number(c.intArg(2) + 1)
+	if v := c.tableArg(1).get(key); !v.isNil() {
+		return c.results(key, v)
 	}
-	return vm.globals
+	return nil
+}}
+
+// nextEntry is next, the iterator of pairs.
+var nextEntry = &function{name: "next", builtin: func(c call) []value {
+	if key, v := c.next(c.tableArg(1), c.arg(2)); !key.isNil() {
+		return c.results(key, v)
+	}
+	return c.result(value{})
+}}
+
+func assert(c call) []value {
+	if !c.anyArg(1).isTrue() {
+		message := "assertion failed!"
+		if !c.arg(2).isNil() {
+			message = c.stringArg(2)
+		}
+		c.raise("%.1024s", message)
+	}
+	return c.args
 }
 
-// next reads the clock each time, because the table skips any number of deleted keys.
-func (vm *VM) next(t *lua.LTable, after lua.LValue) (key, value lua.LValue) {
-	vm.check()
-	return t.Next(after)
+func raiseValue(c call) []value {
+	if text, ok := c.arg(1).toString(); ok && c.optionalInt(2, 1) > 0 && c.line > 0 {
+		c.raise("%.1024s", text)
+	}
+	panic(thrown{c.arg(1)})
 }
 
-func next(vm *VM, L *lua.LState) int {
-	if key, value := vm.next(vm.contents(L), L.Get(2)); key != lua.LNil {
-		return results(L, key, value)
+func pcall(c call) []value {
+	fn := c.anyArg(1)
+	results, cause := c.protected(fn, c.args[1:])
+	if results != nil {
+		return results
 	}
-	return results(L, lua.LNil)
+	if text, ok := stringField(cause, "err"); ok { // as in Redis
+		cause = str(text)
+	}
+	return c.results(boolean(false), cause)
 }
 
-func assert(_ *VM, L *lua.LState) int {
-	if lua.LVIsFalse(L.CheckAny(1)) {
-		raise(L, "%.1024s", L.OptString(2, "assertion failed!"))
+func xpcall(c call) []value {
+	handler := c.anyArg(2)
+	results, cause := c.protected(c.arg(1), nil)
+	if results != nil {
+		return results
 	}
-	return L.GetTop()
+	return c.results(boolean(false), c.callBack(handler, cause))
 }
 
-func raiseValue(vm *VM, L *lua.LState) int {
-	if text, ok := toString(L.Get(1)); ok && optionalInt(L, 2, 1) > 0 && position.MatchString(L.Where(1)) {
-		raise(L, "%.1024s", text)
+func choose(c call) []value {
+	if c.arg(1).str() == "#" {
+		return c.result(number(len(c.args) - 1))
 	}
-	return vm.throw(L, L.Get(1))
-}
-
-func (vm *VM) throw(L *lua.LState, v lua.LValue) int {
-	vm.raised = L.Where(1)
-	L.Error(v, 0)
-	return 0
-}
-
-func pcall(vm *VM, L *lua.LState) int {
-	L.CheckAny(1)
-	n, cause := vm.protected(L)
-	if cause == nil {
-		return n
-	}
-	if text, ok := field(cause, "err"); ok { // as in Redis
-		cause = lua.LString(text)
-	}
-	return results(L, lua.LFalse, cause)
-}
-
-func xpcall(vm *VM, L *lua.LState) int {
-	handler := L.CheckAny(2)
-	L.SetTop(1)
-	n, cause := vm.protected(L)
-	if cause == nil {
-		return n
-	}
-	return results(L, lua.LFalse, call(L, handler, cause))
-}
-
-func choose(_ *VM, L *lua.LState) int {
-	if L.Get(1) == lua.LString("#") {
-		return results(L, lua.LNumber(L.GetTop()-1))
-	}
-	i := intArg(L, 1)
+	i := c.intArg(1)
 	if i < 0 {
-		i += L.GetTop()
+		i += len(c.args)
 	}
 	if i < 1 {
-		L.ArgError(1, "index out of range")
+		c.argError(1, "index out of range")
 	}
-	return max(0, L.GetTop()-i)
+	return c.args[min(i, len(c.args)):]
 }
 
-func unpack(vm *VM, L *lua.LState) int {
-	t := L.CheckTable(1)
-	first, last := optionalInt(L, 2, 1), optionalInt(L, 3, t.Len())
+func unpack(c call) []value {
+	t := c.tableArg(1)
+	first, last := c.optionalInt(2, 1), c.optionalInt(3, len(t.elements))
 	if last-first >= maxResults {
-		raise(L, "too many results to unpack")
+		c.raise("too many results to unpack")
 	}
+	from := c.top
 	for i := first; i <= last; i++ {
-		vm.spend(1)
-		L.Push(element(t, i))
+		c.spend(1)
+		c.push(t.get(number(i)))
 	}
-	return max(0, last-first+1)
+	return c.pop(from)
 }
 
-func tonumber(_ *VM, L *lua.LState) int {
-	L.CheckAny(1)
-	x, ok := toNumber(L, 1)
-	if base := optionalInt(L, 2, 10); base < 2 || base > 36 {
-		L.ArgError(2, "base out of range")
+func tonumber(c call) []value {
+	c.anyArg(1)
+	x, ok := c.toNumber(c.arg(1))
+	if base := c.optionalInt(2, 10); base < 2 || base > 36 {
+		c.argError(2, "base out of range")
 	} else if base != 10 {
-		text := strings.TrimSpace(stringArg(L, 1))
+		text := strings.TrimSpace(c.stringArg(1))
 		if base == 16 {
 			text = strings.TrimPrefix(strings.TrimPrefix(text, "0x"), "0X")
 		}
@@ -142,26 +123,37 @@ func tonumber(_ *VM, L *lua.LState) int {
 		x, ok = float64(n), err == nil || n > 0 // too large a number saturates
 	}
 	if !ok {
-		return results(L, lua.LNil)
+		return c.result(value{})
 	}
-	return results(L, lua.LNumber(x))
+	return c.result(number(x))
 }
 
-func tostring(_ *VM, L *lua.LState) int {
-	if fn := L.GetMetaField(L.CheckAny(1), "__tostring"); fn != lua.LNil {
-		return results(L, call(L, fn, L.Get(1)))
+func tostring(c call) []value {
+	if fn := c.metamethod(c.anyArg(1), "__tostring"); !fn.isNil() {
+		return c.result(c.callBack(fn, c.arg(1)))
 	}
-	return results(L, lua.LString(display(L.Get(1))))
+	return c.result(str(c.display(c.arg(1))))
 }
 
-func setmetatable(vm *VM, L *lua.LState) int {
-	t := L.CheckTable(1)
-	if L.CheckTypes(2, lua.LTNil, lua.LTTable); vm.frozen[t] {
-		raise(L, errReadOnly)
+func getmetatable(c call) []value {
+	meta := c.metatable(c.anyArg(1))
+	if meta == nil {
+		return c.result(value{})
 	}
-	if L.GetMetaField(t, "__metatable") != lua.LNil {
-		raise(L, "cannot change a protected metatable")
+	if shown := meta.get(str("__metatable")); !shown.isNil() {
+		return c.result(shown)
 	}
-	t.Metatable = L.Get(2)
-	return results(L, t)
+	return c.result(meta.value())
+}
+
+func setmetatable(c call) []value {
+	t, meta := c.tableArg(1), c.argOfKind(2, kindNil, kindTable)
+	if t.readOnly {
+		c.raise(errReadOnly)
+	}
+	if !c.metamethod(t.value(), "__metatable").isNil() {
+		c.raise("cannot change a protected metatable")
+	}
+	t.meta = meta.table()
+	return c.args[:1]
 }

@@ -6,25 +6,23 @@ import (
 	"math"
 	"regexp"
 	"strings"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 const maxJSONDepth = 1000
 
 var jsonLibrary = library{
-	"encode": func(vm *VM, L *lua.LState) int {
-		out := builder{vm: vm}
-		vm.encode(L, &out, L.CheckAny(1), 1)
-		return results(L, out.value())
+	"encode": func(c call) []value {
+		out := builder{vm: c.VM}
+		c.encode(&out, c.anyArg(1), 1)
+		return c.result(out.value())
 	},
-	"decode": func(vm *VM, L *lua.LState) int {
-		text := stringArg(L, 1)
-		vm.alloc(len(text))
-		if vm.spend(len(text) / 2); !json.Valid([]byte(text)) {
-			raise(L, "Expected value but found invalid JSON")
+	"decode": func(c call) []value {
+		text := c.stringArg(1)
+		c.alloc(len(text))
+		if c.spend(len(text) / 2); !json.Valid([]byte(text)) {
+			c.raise("Expected value but found invalid JSON")
 		}
-		return results(L, (&jsonReader{vm, L, text}).value())
+		return c.result((&jsonReader{c.VM, text}).value())
 	},
 }
 
@@ -36,60 +34,60 @@ var jsonEscaper = func() *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }()
 
-func (vm *VM) encode(L *lua.LState, out *builder, v lua.LValue, depth int) {
-	switch v := v.(type) {
-	case lua.LString:
-		out.add(`"` + jsonEscaper.Replace(string(v)) + `"`)
-	case lua.LNumber:
-		if math.IsInf(float64(v), 0) || math.IsNaN(float64(v)) {
-			raise(L, "Cannot serialise number: must not be NaN or Inf")
+func (vm *VM) encode(out *builder, v value, depth int) {
+	switch v.kind {
+	case kindString:
+		out.add(`"` + jsonEscaper.Replace(v.str()) + `"`)
+	case kindNumber:
+		if math.IsInf(v.number, 0) || math.IsNaN(v.number) {
+			vm.raise("Cannot serialise number: must not be NaN or Inf")
 		}
-		out.add(display(v))
-	case lua.LBool:
-		out.add(v.String())
-	case *lua.LTable:
+		out.add(vm.display(v))
+	case kindFalse, kindTrue:
+		out.add(vm.display(v))
+	case kindTable:
 		if depth > maxJSONDepth {
-			raise(L, "Cannot serialise, excessive nesting (%d)", depth)
+			vm.raise("Cannot serialise, excessive nesting (%d)", depth)
 		}
-		vm.encodeTable(L, out, v, depth+1)
-	case *lua.LFunction:
-		raise(L, "Cannot serialise function: type not supported")
+		vm.encodeTable(out, v.table(), depth+1)
+	case kindFunction:
+		vm.raise("Cannot serialise function: type not supported")
 	default:
 		out.add("null")
 	}
 }
 
 // encodeTable writes an array if all keys are positive integers, and otherwise an object.
-func (vm *VM) encodeTable(L *lua.LState, out *builder, t *lua.LTable, depth int) {
-	var keys []lua.LValue
+func (vm *VM) encodeTable(out *builder, t *table, depth int) {
+	var keys []value
 	isArray, last := true, 0.0
-	for key, _ := vm.next(t, lua.LNil); key != lua.LNil; key, _ = vm.next(t, key) {
+	for key, _ := vm.next(t, value{}); !key.isNil(); key, _ = vm.next(t, key) {
 		vm.spend(4)
-		n, _ := key.(lua.LNumber)
-		keys, last = append(keys, key), max(last, float64(n))
-		isArray = isArray && n >= 1 && float64(n) == math.Floor(float64(n))
+		n := key.number
+		keys, last = append(keys, key), max(last, n)
+		isArray = isArray && n >= 1 && n == math.Floor(n)
 	}
 	if isArray && last > 0 {
 		if last > float64(max(10, 2*len(keys))) {
-			raise(L, "Cannot serialise table: excessively sparse array")
+			vm.raise("Cannot serialise table: excessively sparse array")
 		}
 		for i, before := 1, "["; i <= int(last); i, before = i+1, "," {
 			out.add(before)
-			vm.encode(L, out, element(t, i), depth)
+			vm.encode(out, t.get(number(i)), depth)
 		}
 		out.add("]")
 		return
 	}
 	out.add("{")
 	for i, key := range keys {
-		name, ok := toString(key)
+		name, ok := key.toString()
 		if !ok {
-			raise(L, "Cannot serialise %s: table key must be a number or string", key.Type())
+			vm.raise("Cannot serialise %s: table key must be a number or string", key.kind)
 		}
 		out.add(","[:min(i, 1)])
-		vm.encode(L, out, lua.LString(name), depth)
+		vm.encode(out, str(name), depth)
 		out.add(":")
-		vm.encode(L, out, t.RawGet(key), depth)
+		vm.encode(out, t.get(key), depth)
 	}
 	out.add("}")
 }
@@ -98,7 +96,6 @@ func (vm *VM) encodeTable(L *lua.LState, out *builder, t *lua.LTable, depth int)
 // cjson keeps.
 type jsonReader struct {
 	vm   *VM
-	L    *lua.LState
 	rest string
 }
 
@@ -123,34 +120,34 @@ func (r *jsonReader) token() (token string) {
 }
 
 // value returns nil at the end of an array or object.
-func (r *jsonReader) value() lua.LValue {
+func (r *jsonReader) value() value {
 	r.vm.spend(4)
 	switch token := r.token(); token[0] {
 	case ']', '}':
-		return nil
+		return value{}
 	case 'n':
-		return r.vm.null
+		return value{kind: kindNull}
 	case 't', 'f':
-		return lua.LBool(token == "true")
+		return boolean(token == "true")
 	case '"':
 		r.vm.spend(16 * strings.Count(token, `\`))
-		return lua.LString(jsonEscapes.ReplaceAllStringFunc(token[1:len(token)-1], func(escaped string) (text string) {
+		return str(jsonEscapes.ReplaceAllStringFunc(token[1:len(token)-1], func(escaped string) (text string) {
 			json.Unmarshal([]byte(`"`+escaped+`"`), &text) // it is valid
 			return text
 		}))
 	case '[', '{':
 		r.vm.alloc(tableBytes)
-		t := r.L.CreateTable(0, 1)
-		for v := r.value(); v != nil; v = r.value() {
+		t := r.vm.newTable(0, 0)
+		for v := r.value(); !v.isNil(); v = r.value() {
 			if token == "[" {
-				r.vm.rawSet(r.L, t, lua.LNumber(t.Len()+1), v)
+				r.vm.rawSet(t, number(len(t.elements)+1), v)
 			} else {
-				r.vm.rawSet(r.L, t, v, r.value())
+				r.vm.rawSet(t, v, r.value())
 			}
 		}
-		return t
+		return t.value()
 	default:
 		x, _ := parseNumber(token)
-		return lua.LNumber(x)
+		return number(x)
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"math"
 	"math/bits"
 	"math/rand/v2"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 func mathLibrary() library {
@@ -16,17 +14,17 @@ func mathLibrary() library {
 		"min":    extreme(-1),
 		"max":    extreme(1),
 		"random": random,
-		"randomseed": func(vm *VM, L *lua.LState) int {
-			vm.random.Seed(uint64(truncate(numberArg(L, 1))), 0)
-			return 0
+		"randomseed": func(c call) []value {
+			c.random.Seed(uint64(truncate(c.numberArg(1))), 0)
+			return nil
 		},
-		"modf": func(_ *VM, L *lua.LState) int {
-			whole, fraction := math.Modf(numberArg(L, 1))
-			return results(L, lua.LNumber(whole), lua.LNumber(fraction))
+		"modf": func(c call) []value {
+			whole, fraction := math.Modf(c.numberArg(1))
+			return c.results(number(whole), number(fraction))
 		},
-		"frexp": func(_ *VM, L *lua.LState) int {
-			fraction, exponent := math.Frexp(numberArg(L, 1))
-			return results(L, lua.LNumber(fraction), lua.LNumber(exponent))
+		"frexp": func(c call) []value {
+			fraction, exponent := math.Frexp(c.numberArg(1))
+			return c.results(number(fraction), number(exponent))
 		},
 	}
 	for name, fn := range map[string]func(float64) float64{
@@ -49,39 +47,39 @@ func log10(x float64) float64 {
 	return y
 }
 
-func unary(fn func(float64) float64) func(*VM, *lua.LState) int {
-	return func(_ *VM, L *lua.LState) int { return results(L, lua.LNumber(fn(numberArg(L, 1)))) }
+func unary(fn func(float64) float64) builtin {
+	return func(c call) []value { return c.result(number(fn(c.numberArg(1)))) }
 }
 
-func binary(fn func(a, b float64) float64) func(*VM, *lua.LState) int {
-	return func(_ *VM, L *lua.LState) int { return results(L, lua.LNumber(fn(numberArg(L, 1), numberArg(L, 2)))) }
+func binary(fn func(a, b float64) float64) builtin {
+	return func(c call) []value { return c.result(number(fn(c.numberArg(1), c.numberArg(2)))) }
 }
 
-func extreme(sign float64) func(*VM, *lua.LState) int {
-	return func(_ *VM, L *lua.LState) int {
-		best := numberArg(L, 1)
-		for i := 2; i <= L.GetTop(); i++ {
-			if x := numberArg(L, i); sign*x > sign*best {
+func extreme(sign float64) builtin {
+	return func(c call) []value {
+		best := c.numberArg(1)
+		for i := 2; i <= len(c.args); i++ {
+			if x := c.numberArg(i); sign*x > sign*best {
 				best = x
 			}
 		}
-		return results(L, lua.LNumber(best))
+		return c.result(number(best))
 	}
 }
 
-func random(vm *VM, L *lua.LState) int {
-	r, low := rand.New(&vm.random), 1
-	if L.GetTop() == 0 {
-		return results(L, lua.LNumber(r.Float64()))
+func random(c call) []value {
+	r, low := rand.New(&c.random), 1
+	if len(c.args) == 0 {
+		return c.result(number(r.Float64()))
 	}
-	if L.GetTop() > 1 {
-		low = intArg(L, 1)
+	if len(c.args) > 1 {
+		low = c.intArg(1)
 	}
-	high := intArg(L, L.GetTop())
+	high := c.intArg(len(c.args))
 	if low > high {
-		L.ArgError(L.GetTop(), "interval is empty")
+		c.argError(len(c.args), "interval is empty")
 	}
-	return results(L, lua.LNumber(low+r.IntN(high-low+1)))
+	return c.result(number(low + r.IntN(high-low+1)))
 }
 
 // bitLibrary is LuaBitOp, on 32-bit integers.
@@ -97,23 +95,23 @@ var bitLibrary = library{
 	"tobit":   unary(func(x float64) float64 { return float64(int32(toBits(x))) }),
 	"bnot":    unary(func(x float64) float64 { return float64(int32(^toBits(x))) }),
 	"bswap":   unary(func(x float64) float64 { return float64(int32(bits.ReverseBytes32(toBits(x)))) }),
-	"tohex": func(_ *VM, L *lua.LState) int {
-		format, digits := "%08x", optionalInt(L, 2, 8)
+	"tohex": func(c call) []value {
+		format, digits := "%08x", c.optionalInt(2, 8)
 		if digits < 0 {
 			format, digits = "%08X", -digits
 		}
-		return results(L, lua.LString(fmt.Sprintf(format, toBits(numberArg(L, 1)))[8-min(8, digits):]))
+		return c.result(str(fmt.Sprintf(format, toBits(c.numberArg(1)))[8-min(8, digits):]))
 	},
 }
 
 func toBits(x float64) uint32 { return uint32(truncate(math.RoundToEven(x))) }
 
-func bitwise(fn func(a, b uint32) uint32) func(*VM, *lua.LState) int {
-	return func(_ *VM, L *lua.LState) int {
-		x := toBits(numberArg(L, 1))
-		for i := 2; i <= L.GetTop(); i++ {
-			x = fn(x, toBits(numberArg(L, i)))
+func bitwise(fn func(a, b uint32) uint32) builtin {
+	return func(c call) []value {
+		x := toBits(c.numberArg(1))
+		for i := 2; i <= len(c.args); i++ {
+			x = fn(x, toBits(c.numberArg(i)))
 		}
-		return results(L, lua.LNumber(int32(x)))
+		return c.result(number(int32(x)))
 	}
 }

@@ -3,40 +3,44 @@ package script
 import (
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
-
 	"limitd/internal/store/data"
 )
 
+var (
+	redisCall = &function{name: "call", builtin: func(c call) []value { return c.result(c.command(c.args, raisesError)) }}
+
+	// redisCallWithoutReply replaces redisCall in a statement, where a large reply would be converted for nothing.
+	redisCallWithoutReply = &function{name: "call", builtin: func(c call) []value { return c.result(c.command(c.args, onlyRaises)) }}
+)
+
 var redisLibrary = library{
-	"call":         func(vm *VM, L *lua.LState) int { return results(L, vm.command(L, raisesError)) },
-	"pcall":        func(vm *VM, L *lua.LState) int { return results(L, vm.command(L, returnsError)) },
-	"status_reply": func(vm *VM, L *lua.LState) int { return results(L, vm.wrap(L, "ok", stringArg(L, 1))) },
-	"error_reply": func(vm *VM, L *lua.LState) int {
-		text := strings.TrimPrefix(stringArg(L, 1), "-")
-		if vm.alloc(len(text)); !strings.Contains(text, " ") {
+	"pcall":        func(c call) []value { return c.result(c.command(c.args, returnsError)) },
+	"status_reply": func(c call) []value { return c.result(c.wrap("ok", c.stringArg(1))) },
+	"error_reply": func(c call) []value {
+		text := strings.TrimPrefix(c.stringArg(1), "-")
+		if c.alloc(len(text)); !strings.Contains(text, " ") {
 			text = "ERR " + text
 		}
-		return results(L, vm.wrap(L, "err", text))
+		return c.result(c.wrap("err", text))
 	},
-	"sha1hex": func(vm *VM, L *lua.LState) int {
-		text := stringArg(L, 1)
-		vm.spend(16 + len(text)/16)
-		return results(L, lua.LString(SHA([]byte(text))))
+	"sha1hex": func(c call) []value {
+		text := c.stringArg(1)
+		c.spend(16 + len(text)/16)
+		return c.result(str(SHA([]byte(text))))
 	},
-	"replicate_commands": func(_ *VM, L *lua.LState) int { return results(L, lua.LTrue) }, // effects always are
+	"replicate_commands": func(c call) []value { return c.result(boolean(true)) }, // effects always are
 	"set_repl":           only(3, "limitd replicates every write: only redis.REPL_ALL is supported"),
 	"setresp":            only(2, "scripts on limitd see only RESP2 replies"),
-	"log":                func(*VM, *lua.LState) int { return 0 }, // a script must not be able to flood the log
+	"log":                func(call) []value { return nil }, // a script must not be able to flood the log
 }
 
 // only makes a setter that accepts nothing but the default.
-func only(value float64, problem string) func(*VM, *lua.LState) int {
-	return func(_ *VM, L *lua.LState) int {
-		if x, _ := toNumber(L, 1); x != value {
-			raise(L, "%s", problem)
+func only(allowed float64, problem string) builtin {
+	return func(c call) []value {
+		if x, _ := c.toNumber(c.arg(1)); x != allowed {
+			c.raise("%s", problem)
 		}
-		return 0
+		return nil
 	}
 }
 
@@ -49,120 +53,120 @@ const (
 	onlyRaises                   // redis.call as a statement
 )
 
-// command runs the command that is on the stack, and charges it together with its reply.
-func (vm *VM) command(L *lua.LState, use replyUse) (value lua.LValue) {
-	reply, steps := vm.callHost(L)
+// command runs a command, and charges it together with its reply.
+func (vm *VM) command(args []value, use replyUse) (v value) {
+	reply, steps := vm.callHost(args)
 	failed, c := reply.Type == data.ReplyError, cost{steps: steps}
 	if failed || use != onlyRaises {
-		value = vm.fromReply(L, &reply, &c)
+		v = vm.fromReply(&reply, &c)
 	}
 	vm.spendCommand(c)
 	if failed && use != returnsError {
-		vm.throw(L, value)
+		panic(thrown{v})
 	}
-	return value
+	return v
 }
 
-func (vm *VM) callHost(L *lua.LState) (reply data.Reply, steps int) {
+func (vm *VM) callHost(args []value) (reply data.Reply, steps int) {
 	if vm.commands++; vm.commands > MaxCommands {
 		vm.stop("%d commands", MaxCommands)
 	}
-	if L.GetTop() == 0 {
+	if len(args) == 0 {
 		return data.Error("ERR Please specify at least one argument for this redis lib call"), 0
 	}
-	if vm.args, vm.text = vm.args[:0], vm.text[:0]; cap(vm.text) > MaxString {
-		vm.args, vm.text = nil, nil
+	if vm.words, vm.text = vm.words[:0], vm.text[:0]; cap(vm.text) > MaxString {
+		vm.words, vm.text = nil, nil
 	}
-	for i := 1; i <= L.GetTop(); i++ {
+	for _, v := range args {
 		from := len(vm.text)
-		switch v := L.Get(i).(type) {
-		case lua.LString:
-			vm.alloc(len(v))
-			vm.text = append(vm.text, v...)
-		case lua.LNumber:
-			vm.text = append(vm.text, data.FormatFloat(float64(v), 17)...)
+		switch v.kind {
+		case kindString:
+			vm.alloc(int(v.length))
+			vm.text = append(vm.text, v.str()...)
+		case kindNumber:
+			vm.text = appendNumber(vm.text, v.number, 17)
 		default:
 			return data.Error("ERR Lua redis lib command arguments must be strings or integers"), 0
 		}
-		vm.args = append(vm.args, vm.text[from:len(vm.text):len(vm.text)])
+		vm.words = append(vm.words, vm.text[from:len(vm.text):len(vm.text)])
 	}
-	reply, steps = vm.host.Call(vm.args)
-	return reply, steps + 4*len(vm.args)
+	reply, steps = vm.host.Call(vm.words)
+	return reply, steps + 4*len(vm.words)
 }
 
-func (vm *VM) wrap(L *lua.LState, name, text string) *lua.LTable {
+func (vm *VM) wrap(name, text string) value {
 	vm.alloc(tableBytes)
-	t := L.CreateTable(0, 1)
-	t.RawSetString(name, lua.LString(text))
-	return t
+	t := vm.newTable(0, 1)
+	t.set(str(name), str(text))
+	return t.value()
 }
 
 // fromReply converts a reply, and adds the cost of that to c.
-func (vm *VM) fromReply(L *lua.LState, r *data.Reply, c *cost) lua.LValue {
+func (vm *VM) fromReply(r *data.Reply, c *cost) value {
 	c.memory += elementBytes + len(r.Text)
-	vm.noteScan(len(r.Text))
 	switch r.Type {
 	case data.ReplyNull, data.ReplyNullArray:
-		return lua.LFalse
+		return boolean(false)
 	case data.ReplyInt:
-		return lua.LNumber(r.Int)
+		return number(r.Int)
 	case data.ReplyBulk, data.ReplyDouble:
-		return lua.LString(r.Text)
+		return str(r.Text)
 	case data.ReplyStatus:
-		return vm.wrap(L, "ok", r.Text)
+		return vm.wrap("ok", r.Text)
 	case data.ReplyError:
-		return vm.wrap(L, "err", r.Text)
+		return vm.wrap("err", r.Text)
 	}
 	if len(r.Items) > MaxArray {
 		vm.stop("%d elements in a table", MaxArray)
 	}
 	c.steps += 4 * len(r.Items)
-	t := L.CreateTable(len(r.Items), 0)
+	t := vm.newTable(len(r.Items), 0)
 	for i := range r.Items {
-		t.Append(vm.fromReply(L, &r.Items[i], c))
+		t.elements = append(t.elements, vm.fromReply(&r.Items[i], c))
 	}
-	return t
+	return t.value()
 }
 
-func (vm *VM) toReply(L *lua.LState, v lua.LValue, depth int) (r data.Reply) {
+func (vm *VM) toReply(v value, depth int) (r data.Reply) {
 	if depth > data.MaxDepth {
-		raise(L, "the reply is nested more than %d deep", data.MaxDepth)
+		vm.raise("the reply is nested more than %d deep", data.MaxDepth)
 	}
-	switch v := v.(type) {
-	case lua.LString:
-		r = data.Bulk(string(v))
-	case lua.LNumber:
-		r = data.Int(truncate(float64(v)))
-	case lua.LBool:
-		if v {
-			r = data.Int(1)
-		}
-	case *lua.LTable:
-		r = vm.tableReply(L, v, depth+1)
+	switch v.kind {
+	case kindString:
+		r = data.Bulk(v.str())
+	case kindNumber:
+		r = data.Int(truncate(v.number))
+	case kindTrue:
+		r = data.Int(1)
+	case kindTable:
+		r = vm.tableReply(v.table(), depth+1)
 	}
 	vm.alloc(128 + len(r.Text))
 	return r
 }
 
-func (vm *VM) tableReply(L *lua.LState, t *lua.LTable, depth int) data.Reply {
-	if text, ok := field(t, "err"); ok {
+func (vm *VM) tableReply(t *table, depth int) data.Reply {
+	if text, ok := stringField(t.value(), "err"); ok {
 		return data.Error(text)
 	}
-	if text, ok := field(t, "ok"); ok {
+	if text, ok := stringField(t.value(), "ok"); ok {
 		return data.Status(text)
 	}
-	if x, ok := t.RawGetString("double").(lua.LNumber); ok {
-		return data.Reply{Type: data.ReplyDouble, Text: data.FormatFloat(float64(x), 17)}
+	if x := t.get(str("double")); x.kind == kindNumber {
+		return data.Reply{Type: data.ReplyDouble, Text: data.FormatFloat(x.number, 17)}
 	}
-	items := make([]data.Reply, 0, min(8, t.Len()))
-	if m, ok := t.RawGetString("map").(*lua.LTable); ok {
-		for key, v := vm.next(m, lua.LNil); key != lua.LNil; key, v = vm.next(m, key) {
-			items = append(items, vm.toReply(L, key, depth), vm.toReply(L, v, depth))
+	items := make([]data.Reply, 0, min(8, len(t.elements)))
+	if m := t.get(str("map")).table(); m != nil {
+		for key, v := vm.next(m, value{}); !key.isNil(); key, v = vm.next(m, key) {
+			items = append(items, vm.toReply(key, depth), vm.toReply(v, depth))
 		}
 		return data.Reply{Type: data.ReplyMap, Items: items}
 	}
-	for i := 1; t.RawGetInt(i) != lua.LNil; i++ {
-		items = append(items, vm.toReply(L, t.RawGetInt(i), depth))
+	for _, v := range t.elements {
+		if v.isNil() {
+			break
+		}
+		items = append(items, vm.toReply(v, depth))
 	}
 	return data.Array(items...)
 }

@@ -9,44 +9,43 @@ import (
 	"strconv"
 	"strings"
 
-	lua "github.com/yuin/gopher-lua"
-
 	"limitd/internal/store/data"
 )
 
 var stringLibrary = library{
 	"format": format, "find": find, "match": match, "gmatch": gmatch, "gsub": gsub,
 	"lower": changeCase('A'), "upper": changeCase('a'), "reverse": editBytes(slices.Reverse[[]byte]),
-	"len": func(_ *VM, L *lua.LState) int { return results(L, lua.LNumber(len(stringArg(L, 1)))) },
-	"sub": func(_ *VM, L *lua.LState) int {
-		return results(L, lua.LString(substring(stringArg(L, 1), intArg(L, 2), optionalInt(L, 3, -1))))
+	"len": func(c call) []value { return c.result(number(len(c.stringArg(1)))) },
+	"sub": func(c call) []value {
+		return c.result(str(substring(c.stringArg(1), c.intArg(2), c.optionalInt(3, -1))))
 	},
-	"rep": func(vm *VM, L *lua.LState) int {
-		s, n := stringArg(L, 1), max(0, intArg(L, 2))
-		vm.allocString(n*len(s), n*len(s))
-		return results(L, lua.LString(strings.Repeat(s, n)))
+	"rep": func(c call) []value {
+		s, n := c.stringArg(1), max(0, c.intArg(2))
+		c.allocString(n*len(s), n*len(s))
+		return c.result(str(strings.Repeat(s, n)))
 	},
-	"byte": func(vm *VM, L *lua.LState) int {
-		first := optionalInt(L, 2, 1)
-		s := substring(stringArg(L, 1), first, optionalInt(L, 3, first))
-		if vm.spend(len(s)); len(s) > maxResults {
-			raise(L, "string slice too long")
+	"byte": func(c call) []value {
+		first := c.optionalInt(2, 1)
+		s := substring(c.stringArg(1), first, c.optionalInt(3, first))
+		if c.spend(len(s)); len(s) > maxResults {
+			c.raise("string slice too long")
 		}
-		for _, c := range []byte(s) {
-			L.Push(lua.LNumber(c))
+		from := c.top
+		for _, b := range []byte(s) {
+			c.push(number(int(b)))
 		}
-		return len(s)
+		return c.pop(from)
 	},
-	"char": func(vm *VM, L *lua.LState) int {
-		vm.alloc(L.GetTop())
-		b := make([]byte, L.GetTop())
+	"char": func(c call) []value {
+		c.alloc(len(c.args))
+		b := make([]byte, len(c.args))
 		for i := range b {
-			c := intArg(L, i+1)
-			if b[i] = byte(c); int(b[i]) != c {
-				L.ArgError(i+1, "invalid value")
+			code := c.intArg(i + 1)
+			if b[i] = byte(code); int(b[i]) != code {
+				c.argError(i+1, "invalid value")
 			}
 		}
-		return results(L, lua.LString(b))
+		return c.result(str(string(b)))
 	},
 }
 
@@ -63,17 +62,17 @@ func substring(s string, first, last int) string {
 	return s[min(max(1, absolute(first, s))-1, last):last]
 }
 
-func editBytes(edit func([]byte)) func(*VM, *lua.LState) int {
-	return func(vm *VM, L *lua.LState) int {
-		b := []byte(stringArg(L, 1))
-		vm.alloc(2 * len(b))
+func editBytes(edit func([]byte)) builtin {
+	return func(c call) []value {
+		b := []byte(c.stringArg(1))
+		c.alloc(2 * len(b))
 		edit(b)
-		return results(L, lua.LString(b))
+		return c.result(str(string(b)))
 	}
 }
 
 // changeCase flips the 26 letters from first on.
-func changeCase(first byte) func(*VM, *lua.LState) int {
+func changeCase(first byte) builtin {
 	return editBytes(func(b []byte) {
 		for i, c := range b {
 			if c-first < 26 {
@@ -88,45 +87,45 @@ var (
 	quoter    = strings.NewReplacer(`"`, `\"`, `\`, `\\`, "\n", "\\\n", "\r", `\r`, "\x00", `\000`)
 )
 
-func format(vm *VM, L *lua.LState) int {
-	out, rest := builder{vm: vm}, stringArg(L, 1)
+func format(c call) []value {
+	out, rest := builder{vm: c.VM}, c.stringArg(1)
 	for arg := 2; ; {
 		text, after, more := strings.Cut(rest, "%")
 		if out.add(text); !more {
-			return results(L, out.value())
+			return c.result(out.value())
 		}
-		vm.spend(16)
+		c.spend(16)
 		m := directive.FindStringSubmatch(after[:min(len(after), 12)])
 		if m == nil {
-			return raise(L, "invalid option '%%%.1s' to 'format'", after)
+			c.raise("invalid option '%%%.1s' to 'format'", after)
 		}
 		if rest = after[len(m[0]):]; m[4] == "%" {
 			out.add("%")
 			continue
 		}
-		out.add(formatOne(L, arg, m[1], m[2], m[3], m[4]))
+		out.add(formatOne(c, arg, m[1], m[2], m[3], m[4]))
 		arg++
 	}
 }
 
 // formatOne is C's sprintf for one directive.
-func formatOne(L *lua.LState, arg int, flags, width, precision, verb string) (text string) {
+func formatOne(c call, arg int, flags, width, precision, verb string) (text string) {
 	switch verb {
 	case "d", "i":
-		return fmt.Sprintf("%"+flags+width+precision+"d", truncate(numberArg(L, arg)))
+		return fmt.Sprintf("%"+flags+width+precision+"d", truncate(c.numberArg(arg)))
 	case "o", "u", "x", "X":
-		return fmt.Sprintf("%"+flags+width+precision+strings.Replace(verb, "u", "d", 1), uint64(truncate(numberArg(L, arg))))
+		return fmt.Sprintf("%"+flags+width+precision+strings.Replace(verb, "u", "d", 1), uint64(truncate(c.numberArg(arg))))
 	case "q":
-		return `"` + quoter.Replace(stringArg(L, arg)) + `"`
+		return `"` + quoter.Replace(c.stringArg(arg)) + `"`
 	case "c":
-		text = string([]byte{byte(intArg(L, arg))})
+		text = string([]byte{byte(c.intArg(arg))})
 	case "s":
-		if text = stringArg(L, arg); precision != "" {
+		if text = c.stringArg(arg); precision != "" {
 			most, _ := strconv.Atoi(precision[1:])
 			text = text[:min(len(text), most)]
 		}
 	default:
-		x := numberArg(L, arg)
+		x := c.numberArg(arg)
 		if !math.IsInf(x, 0) && !math.IsNaN(x) {
 			return fmt.Sprintf("%"+flags+width+cmp.Or(precision, ".6")+verb, x)
 		}
@@ -141,79 +140,81 @@ func formatOne(L *lua.LState, arg int, flags, width, precision, verb string) (te
 }
 
 // start is the offset from which find and match search.
-func start(L *lua.LState, s string) int {
-	return min(max(1, absolute(optionalInt(L, 3, 1), s))-1, len(s))
+func start(c call, s string) int {
+	return min(max(1, absolute(c.optionalInt(3, 1), s))-1, len(s))
 }
 
-func find(vm *VM, L *lua.LState) int {
-	s, pattern := stringArg(L, 1), stringArg(L, 2)
-	from := start(L, s)
-	if L.ToBool(4) || !strings.ContainsAny(pattern, "^$*+?.([%-") {
+func find(c call) []value {
+	s, pattern := c.stringArg(1), c.stringArg(2)
+	from := start(c, s)
+	if c.arg(4).isTrue() || !strings.ContainsAny(pattern, "^$*+?.([%-") {
 		before, _, found := strings.Cut(s[from:], pattern)
-		if vm.spend(len(before) / 32); found {
-			return results(L, lua.LNumber(from+len(before)+1), lua.LNumber(from+len(before)+len(pattern)))
+		if c.spend(len(before) / 32); found {
+			return c.results(number(from+len(before)+1), number(from+len(before)+len(pattern)))
 		}
-	} else if m := newMatcher(vm, L, true); m.search(from) {
-		return results(L, lua.LNumber(m.from+1), lua.LNumber(m.to)) + results(L, m.values()[:len(m.captures)]...)
+	} else if m := newMatcher(c, true); m.search(from) {
+		return append(c.results(number(m.from+1), number(m.to)), m.values()[:len(m.captures)]...)
 	}
-	return results(L, lua.LNil)
+	return c.result(value{})
 }
 
-func match(vm *VM, L *lua.LState) int {
-	if m := newMatcher(vm, L, true); m.search(start(L, m.subject)) {
-		return results(L, m.values()...)
+func match(c call) []value {
+	if m := newMatcher(c, true); m.search(start(c, m.subject)) {
+		return m.values()
 	}
-	return results(L, lua.LNil)
+	return c.result(value{})
 }
 
-func gmatch(vm *VM, L *lua.LState) int {
-	m, from := newMatcher(vm, L, false), 0
-	return results(L, L.NewFunction(func(L *lua.LState) int {
+func gmatch(c call) []value {
+	m, from := newMatcher(c, false), 0
+	iterator := &function{name: "gmatch", builtin: func(call) []value {
 		if !m.search(from) {
-			return 0
+			return nil
 		}
 		from = max(m.to, m.from+1)
-		return results(L, m.values()...)
-	}))
+		return m.values()
+	}}
+	return c.result(iterator.value())
 }
 
-func gsub(vm *VM, L *lua.LState) int {
-	m, out, count, copied := newMatcher(vm, L, true), builder{vm: vm}, 0, 0
-	most := optionalInt(L, 4, math.MaxInt)
-	if L.CheckTypes(3, lua.LTString, lua.LTNumber, lua.LTTable, lua.LTFunction); m.anchored {
+func gsub(c call) []value {
+	m, out, count, copied := newMatcher(c, true), builder{vm: c.VM}, 0, 0
+	most := c.optionalInt(4, math.MaxInt)
+	c.argOfKind(3, kindString, kindNumber, kindTable, kindFunction)
+	if m.anchored {
 		most = min(most, 1)
 	}
 	for from := 0; count < most && m.search(from); count++ {
 		out.add(m.subject[copied:m.from])
-		replace(L, &out, m)
+		replace(c, &out, m)
 		copied, from = m.to, max(m.to, m.from+1)
 	}
 	out.add(m.subject[copied:])
-	return results(L, out.value(), lua.LNumber(count))
+	return c.results(out.value(), number(count))
 }
 
 // replace adds the replacement of a match.
-func replace(L *lua.LState, out *builder, m *matcher) {
-	var v lua.LValue
-	switch with := L.Get(3).(type) {
-	case *lua.LFunction:
-		v = call(L, with, m.values()...)
-	case *lua.LTable:
-		v = L.GetTable(with, m.values()[0])
+func replace(c call, out *builder, m *matcher) {
+	var v value
+	switch with := c.arg(3); with.kind {
+	case kindFunction:
+		v = c.callBack(with, m.values()...)
+	case kindTable:
+		v = c.index(with, m.values()[0], c.line)
 	default:
-		expand(L, out, m, display(with))
+		expand(c, out, m, c.display(with))
 		return
 	}
-	text, ok := toString(v)
-	if lua.LVIsFalse(v) {
+	text, ok := v.toString()
+	if !v.isTrue() {
 		text = m.whole()
 	} else if !ok {
-		raise(L, "invalid replacement value (a %s)", v.Type())
+		c.raise("invalid replacement value (a %s)", v.kind)
 	}
 	out.add(text)
 }
 
-func expand(L *lua.LState, out *builder, m *matcher, template string) {
+func expand(c call, out *builder, m *matcher, template string) {
 	for {
 		text, rest, _ := strings.Cut(template, "%")
 		if out.add(text); rest == "" {
@@ -225,9 +226,9 @@ func expand(L *lua.LState, out *builder, m *matcher, template string) {
 		case n == 0:
 			out.add(m.whole())
 		case n > max(1, len(m.captures)):
-			raise(L, "invalid capture index")
+			c.raise("invalid capture index")
 		default:
-			out.add(display(m.values()[n-1]))
+			out.add(c.display(m.values()[n-1]))
 		}
 		template = rest[1:]
 	}

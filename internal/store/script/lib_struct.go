@@ -5,8 +5,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 // The struct library converts between numbers and the bytes of C types, as Redis does on x86-64.
@@ -16,7 +14,7 @@ const maxIntegerBytes = 32
 
 // structFormat reads a format string, one field at a time.
 type structFormat struct {
-	L         *lua.LState
+	call
 	rest      string
 	bigEndian bool
 	align     int
@@ -25,10 +23,10 @@ type structFormat struct {
 	size int
 }
 
-func (vm *VM) structFormat(L *lua.LState) *structFormat {
-	text, _, _ := strings.Cut(stringArg(L, 1), "\x00")
-	vm.spend(len(text))
-	return &structFormat{L: L, rest: text, align: 1}
+func newStructFormat(c call) *structFormat {
+	text, _, _ := strings.Cut(c.stringArg(1), "\x00")
+	c.spend(len(text))
+	return &structFormat{call: c, rest: text, align: 1}
 }
 
 var fieldSizes = map[byte]int{'b': 1, 'B': 1, 'h': 2, 'H': 2, 'l': 8, 'L': 8, 'T': 8, 'f': 4, 'd': 8, 'x': 1, 's': 0}
@@ -43,20 +41,20 @@ func (f *structFormat) next() bool {
 			f.bigEndian = f.code == '>'
 		case '!':
 			if f.align = f.number(8); f.align == 0 || f.align&(f.align-1) != 0 {
-				raise(f.L, "alignment %d is not a power of 2", f.align)
+				f.raise("alignment %d is not a power of 2", f.align)
 			}
 		case 'c':
 			f.size = f.number(1)
 			return true
 		case 'i', 'I':
 			if f.size = f.number(4); f.size > maxIntegerBytes {
-				raise(f.L, "integral size %d is larger than limit of %d", f.size, maxIntegerBytes)
+				f.raise("integral size %d is larger than limit of %d", f.size, maxIntegerBytes)
 			}
 			return true
 		default:
 			size, known := fieldSizes[f.code]
 			if !known {
-				f.L.ArgError(1, "invalid format option '"+string(f.code)+"'")
+				f.argError(1, "invalid format option '"+string(f.code)+"'")
 			}
 			f.size = size
 			return true
@@ -72,7 +70,7 @@ func (f *structFormat) number(otherwise int) (n int) {
 	}
 	for ; f.rest != "" && f.rest[0]-'0' <= 9; f.rest = f.rest[1:] {
 		if n = 10*n + int(f.rest[0]-'0'); n > math.MaxInt32 {
-			raise(f.L, "integral size overflow")
+			f.raise("integral size overflow")
 		}
 	}
 	return n
@@ -128,54 +126,54 @@ func (f *structFormat) decode(field string) float64 {
 	return float64(bits)
 }
 
-func structPack(vm *VM, L *lua.LState) int {
-	out, arg := builder{vm: vm}, 2
-	for f := vm.structFormat(L); f.next(); {
+func structPack(c call) []value {
+	out, arg := builder{vm: c.VM}, 2
+	for f := newStructFormat(c); f.next(); {
 		out.add(strings.Repeat("\x00", f.padding(out.b.Len())))
 		switch f.code {
 		case 'x':
 			out.add("\x00")
 			continue
 		case 's':
-			out.add(stringArg(L, arg))
+			out.add(c.stringArg(arg))
 			out.add("\x00")
 		case 'c':
-			text := stringArg(L, arg)
+			text := c.stringArg(arg)
 			if len(text) < f.size {
-				L.ArgError(arg, "string too short")
+				c.argError(arg, "string too short")
 			}
 			if f.size > 0 {
 				text = text[:f.size]
 			}
 			out.add(text)
 		default:
-			out.add(f.encode(numberArg(L, arg)))
+			out.add(f.encode(c.numberArg(arg)))
 		}
 		arg++
 	}
-	return results(L, out.value())
+	return c.result(out.value())
 }
 
-func structUnpack(vm *VM, L *lua.LState) int {
-	f, text, at := vm.structFormat(L), stringArg(L, 2), optionalInt(L, 3, 1)-1
+func structUnpack(c call) []value {
+	f, text, at := newStructFormat(c), c.stringArg(2), c.optionalInt(3, 1)-1
 	if at < 0 {
-		L.ArgError(3, "offset must be 1 or greater")
+		c.argError(3, "offset must be 1 or greater")
 	}
-	var values []lua.LValue
+	var values []value
 	for f.next() {
 		at += f.padding(at)
 		if f.code == 'c' && f.size == 0 { // the previous value is the length
 			length, ok := 0.0, len(values) > 0
 			if ok {
-				length, ok = parseNumber(display(values[len(values)-1]))
+				length, ok = parseNumber(c.display(values[len(values)-1]))
 			}
 			if !ok {
-				raise(L, "format 'c0' needs a previous size")
+				c.raise("format 'c0' needs a previous size")
 			}
 			f.size, values = int(truncate(length)), values[:len(values)-1]
 		}
 		if f.size < 0 || f.size > len(text)-at {
-			L.ArgError(2, "data string too short")
+			c.argError(2, "data string too short")
 		}
 		field := text[at : at+f.size]
 		switch f.code {
@@ -183,28 +181,28 @@ func structUnpack(vm *VM, L *lua.LState) int {
 		case 's':
 			var ended bool
 			if field, _, ended = strings.Cut(text[at:], "\x00"); !ended {
-				raise(L, "unfinished string in data")
+				c.raise("unfinished string in data")
 			}
 			at++
 			fallthrough
 		case 'c':
-			vm.allocString(len(field), len(field))
-			values = append(values, lua.LString(field))
+			c.allocString(len(field), len(field))
+			values = append(values, str(field))
 		default:
-			values = append(values, lua.LNumber(f.decode(field)))
+			values = append(values, number(f.decode(field)))
 		}
 		at += len(field)
 	}
-	return results(L, append(values, lua.LNumber(at+1))...)
+	return append(values, number(at+1))
 }
 
-func structSize(vm *VM, L *lua.LState) int {
+func structSize(c call) []value {
 	size := 0
-	for f := vm.structFormat(L); f.next(); {
+	for f := newStructFormat(c); f.next(); {
 		if f.code == 's' || f.code == 'c' && f.size == 0 {
-			L.ArgError(1, "options 's' and 'c0' have no fixed size")
+			c.argError(1, "options 's' and 'c0' have no fixed size")
 		}
 		size += f.padding(size) + f.size
 	}
-	return results(L, lua.LNumber(size))
+	return c.result(number(size))
 }

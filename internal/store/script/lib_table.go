@@ -1,92 +1,84 @@
 package script
 
 import (
+	"slices"
 	"sort"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 var tableLibrary = library{
 	"insert": tableInsert, "remove": tableRemove, "concat": tableConcat, "sort": tableSort,
-	"getn": func(_ *VM, L *lua.LState) int { return results(L, lua.LNumber(L.CheckTable(1).Len())) },
-	"maxn": func(vm *VM, L *lua.LState) int {
-		var most lua.LNumber
-		L.CheckTable(1).ForEach(func(key, _ lua.LValue) {
-			vm.spend(1)
-			n, _ := key.(lua.LNumber)
-			most = max(most, n)
-		})
-		return results(L, most)
+	"getn": func(c call) []value { return c.result(number(len(c.tableArg(1).elements))) },
+	"maxn": func(c call) []value {
+		t, most := c.tableArg(1), 0.0
+		for key, _ := c.next(t, value{}); !key.isNil(); key, _ = c.next(t, key) {
+			c.spend(1)
+			most = max(most, key.number)
+		}
+		return c.result(number(most))
 	},
 }
 
-func element(t *lua.LTable, i int) lua.LValue {
-	if i >= 1 && i <= MaxArray {
-		return t.RawGetInt(i)
-	}
-	return t.RawGetH(lua.LNumber(i))
-}
-
-func tableInsert(vm *VM, L *lua.LState) int {
-	t := L.CheckTable(1)
-	i := t.Len() + 1
+func tableInsert(c call) []value {
+	t := c.tableArg(1)
+	i := len(t.elements) + 1
 	place := i
-	if L.GetTop() == 3 {
-		place = intArg(L, 2)
-	} else if L.GetTop() != 2 {
-		raise(L, "wrong number of arguments to 'insert'")
+	if len(c.args) == 3 {
+		place = c.intArg(2)
+	} else if len(c.args) != 2 {
+		c.raise("wrong number of arguments to 'insert'")
 	}
 	for ; i > place; i-- {
-		vm.rawSet(L, t, lua.LNumber(i), element(t, i-1))
+		c.rawSet(t, number(i), t.get(number(i-1)))
 	}
-	vm.rawSet(L, t, lua.LNumber(place), L.Get(-1))
-	return 0
+	c.rawSet(t, number(place), c.arg(len(c.args)))
+	return nil
 }
 
 // tableRemove needs no check for read-only tables, which have no elements.
-func tableRemove(vm *VM, L *lua.LState) int {
-	t := L.CheckTable(1)
-	n := t.Len()
-	place := optionalInt(L, 2, n)
+func tableRemove(c call) []value {
+	t := c.tableArg(1)
+	n := len(t.elements)
+	place := c.optionalInt(2, n)
 	if place < 1 || place > n {
-		return 0
+		return nil
 	}
-	vm.spend((n - place) / 16)
-	return results(L, t.Remove(place))
+	c.spend((n - place) / 16)
+	removed := t.elements[place-1]
+	t.elements = slices.Delete(t.elements, place-1, place)
+	t.trim()
+	return c.result(removed)
 }
 
-func tableConcat(vm *VM, L *lua.LState) int {
-	t, separator, out := L.CheckTable(1), "", builder{vm: vm}
-	if L.Get(2) != lua.LNil {
-		separator = stringArg(L, 2)
+func tableConcat(c call) []value {
+	t, separator, out := c.tableArg(1), "", builder{vm: c.VM}
+	if !c.arg(2).isNil() {
+		separator = c.stringArg(2)
 	}
-	for i, last := optionalInt(L, 3, 1), optionalInt(L, 4, t.Len()); i <= last; i++ {
-		text, ok := toString(element(t, i))
+	for i, last := c.optionalInt(3, 1), c.optionalInt(4, len(t.elements)); i <= last; i++ {
+		text, ok := t.get(number(i)).toString()
 		if !ok {
-			raise(L, "invalid value (%s) at index %d in table for 'concat'", element(t, i).Type(), i)
+			c.raise("invalid value (%s) at index %d in table for 'concat'", t.get(number(i)).kind, i)
 		}
 		if out.add(text); i < last {
 			out.add(separator)
 		}
 	}
-	return results(L, out.value())
+	return c.result(out.value())
 }
 
-func tableSort(vm *VM, L *lua.LState) int {
-	t, less := L.CheckTable(1), L.OptFunction(2, nil)
-	vm.alloc(elementBytes * t.Len())
-	items := make([]lua.LValue, t.Len())
-	for i := range items {
-		items[i] = t.RawGetInt(i + 1)
-	}
+func tableSort(c call) []value {
+	t, less := c.tableArg(1), c.argOfKind(2, kindFunction, kindNil)
+	c.alloc(elementBytes * len(t.elements))
+	items := slices.Clone(t.elements) // less may change the table
 	sort.Slice(items, func(i, j int) bool {
-		if vm.spend(2); less == nil {
-			return L.LessThan(items[i], items[j])
+		c.spend(2)
+		if less.isNil() {
+			return c.less(items[i], items[j], c.line)
 		}
-		return lua.LVAsBool(call(L, less, items[i], items[j]))
+		return c.callBack(less, items[i], items[j]).isTrue()
 	})
 	for i, item := range items {
-		t.RawSetInt(i+1, item)
+		t.setElement(i+1, item)
 	}
-	return 0
+	return nil
 }

@@ -2,142 +2,225 @@ package script
 
 import (
 	"math"
-
-	lua "github.com/yuin/gopher-lua"
+	"slices"
 )
 
-// What gopher-lua allocates, roughly, in bytes.
-const (
-	tableBytes   = 512
-	elementBytes = 80 // with the copies that growing makes
-	gapBytes     = 24 // an unset element below a set one
-	fieldBytes   = 128
-)
+// The operators, with their conversions and metamethods. line is for error messages.
 
-const errReadOnly = "Attempt to modify a readonly table"
-
-// operators are the functions that rewrite.go calls. A script cannot shadow their names.
-var operators = library{
-	"(call)": func(vm *VM, L *lua.LState) int {
-		if fn, _ := L.Get(1).(*lua.LFunction); fn != vm.redisCall {
-			L.Call(L.GetTop()-1, 0)
-			return 0
-		}
-		L.Remove(1)
-		vm.command(L, onlyRaises)
-		return 0
-	},
-	"(set)": func(vm *VM, L *lua.LState) int {
-		vm.assign(L, L.Get(1), L.Get(2), L.Get(3))
-		return 0
-	},
-	"(table)": func(vm *VM, L *lua.LState) int {
-		vm.alloc(tableBytes + elementBytes*L.CheckTable(1).Len())
-		return 1
-	},
-	"(key)": func(vm *VM, L *lua.LState) int {
-		if n, _ := L.CheckAny(1).(lua.LNumber); n > 0 && n <= MaxArray {
-			vm.noteScan(gapBytes * int(n))
-			vm.alloc(elementBytes + gapBytes*int(n))
-		}
-		return 1
-	},
-	"(concat)": func(vm *VM, L *lua.LState) int {
-		a, okA := toString(L.Get(1))
-		b, okB := toString(L.Get(2))
-		if !okA || !okB {
-			return metamethod(L, "__concat", "concatenate", okA)
-		}
-		vm.allocString(len(a)+len(b), len(a)+len(b))
-		return results(L, lua.LString(a+b))
-	},
-	"(mod)": arithmetic("__mod", func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }),
-	"(for)": func(_ *VM, L *lua.LState) int {
-		x, ok := toNumber(L, 1)
-		if !ok {
-			raise(L, "'for' initial value, limit and step must be numbers")
-		}
-		return results(L, lua.LNumber(x))
-	},
+func (vm *VM) metatable(v value) *table {
+	switch v.kind {
+	case kindTable:
+		return v.table().meta
+	case kindString:
+		return vm.stringMeta
+	}
+	return nil
 }
 
-// stringArithmetic is in the metatable of strings, which gopher-lua consults before it would
-// convert "010" as an octal number.
-func stringArithmetic() library {
-	lib := library{"__unm": unary(func(x float64) float64 { return -x })}
-	for event, fn := range map[string]func(a, b float64) float64{
-		"__add": func(a, b float64) float64 { return a + b },
-		"__sub": func(a, b float64) float64 { return a - b },
-		"__mul": func(a, b float64) float64 { return a * b },
-		"__div": func(a, b float64) float64 { return a / b },
-		"__pow": math.Pow,
-	} {
-		lib[event] = arithmetic(event, fn)
+// metamethod is nil if v has none for the event.
+func (vm *VM) metamethod(v value, event string) value {
+	if meta := vm.metatable(v); meta != nil {
+		return meta.get(str(event))
 	}
-	return lib
+	return value{}
 }
 
-func arithmetic(event string, fn func(a, b float64) float64) func(*VM, *lua.LState) int {
-	return func(_ *VM, L *lua.LState) int {
-		a, okA := toNumber(L, 1)
-		b, okB := toNumber(L, 2)
-		if !okA || !okB {
-			return metamethod(L, event, "perform arithmetic on", okA)
+// maxInherited bounds a chain of __index tables.
+const maxInherited = 100
+
+// index is object[key].
+func (vm *VM) index(object, key value, line int) value {
+	vm.line = line
+	for range maxInherited {
+		t := object.table()
+		if t != nil {
+			if v := vm.rawGet(t, key); !v.isNil() {
+				return v
+			}
 		}
-		return results(L, lua.LNumber(fn(a, b)))
-	}
-}
-
-// metamethod leaves an operation to an operand that is a table, or fails.
-func metamethod(L *lua.LState, event, verb string, firstIsValid bool) int {
-	a, b := L.Get(1), L.Get(2)
-	for _, v := range []lua.LValue{a, b} {
-		if fn := L.GetMetaField(v, event); v.Type() == lua.LTTable && fn != lua.LNil {
-			return results(L, call(L, fn, a, b))
+		handler := vm.metamethod(object, "__index")
+		switch {
+		case handler.kind == kindFunction:
+			return vm.callBack(handler, object, key)
+		case !handler.isNil():
+			vm.exert(1)
+			object = handler
+		case t != nil:
+			return value{}
+		default:
+			vm.raise("attempt to index a %s value with key '%.64s'", object.kind, vm.display(key))
 		}
 	}
-	if firstIsValid {
-		a = b
-	}
-	return raise(L, "attempt to %s a %s value", verb, a.Type())
+	vm.raise("loop in gettable")
+	return value{}
 }
 
-// assign is target[key] = value. It follows __newindex itself, which could lead to a library.
-func (vm *VM) assign(L *lua.LState, target, key, value lua.LValue) {
+// assign is object[key] = v.
+func (vm *VM) assign(object, key, v value, line int) {
+	vm.line = line
 	for ; ; vm.spend(4) {
-		t, ok := target.(*lua.LTable)
-		if !ok {
-			raise(L, "attempt to index a %s value", target.Type())
+		t := object.table()
+		if t == nil {
+			vm.raise("attempt to index a %s value", object.kind)
 		}
-		if target = L.GetMetaField(t, "__newindex"); target == lua.LNil || t.RawGet(key) != lua.LNil {
-			vm.rawSet(L, t, key, value)
+		handler := vm.metamethod(object, "__newindex")
+		if handler.isNil() || !vm.rawGet(t, key).isNil() {
+			vm.rawSet(t, key, v)
 			return
 		}
-		if target.Type() == lua.LTFunction {
-			call(L, target, t, key, value)
+		if handler.kind == kindFunction {
+			vm.callBack(handler, object, key, v)
 			return
 		}
+		object = handler
 	}
 }
 
-// rawSet is the only way in which a script changes a table.
-func (vm *VM) rawSet(L *lua.LState, t *lua.LTable, key, value lua.LValue) {
-	vm.spend(2)
-	switch n, _ := key.(lua.LNumber); {
-	case vm.frozen[t]:
-		raise(L, errReadOnly)
-	case t.RawGet(key) != lua.LNil:
-		if value == lua.LNil && n >= 1 && n <= MaxArray {
-			vm.noteScan(gapBytes * int(n))
-		}
-	case value == lua.LNil && key != lua.LNil:
-		return
-	case n == MaxArray+1 && t.RawGetInt(MaxArray) != lua.LNil:
-		vm.stop("%d elements in a table", MaxArray)
-	case n >= 1 && n <= MaxArray: // the array is filled up to the index
-		vm.alloc(elementBytes + gapBytes*max(0, int(n)-t.Len()-1))
-	default:
-		vm.alloc(fieldBytes)
+// operator is an arithmetic operator.
+type operator struct {
+	event string
+	apply func(a, b float64) float64
+}
+
+var (
+	negation  = &operator{"__unm", func(a, _ float64) float64 { return -a }}
+	operators = map[string]*operator{
+		"+": {"__add", func(a, b float64) float64 { return a + b }},
+		"-": {"__sub", func(a, b float64) float64 { return a - b }},
+		"*": {"__mul", func(a, b float64) float64 { return a * b }},
+		"/": {"__div", func(a, b float64) float64 { return a / b }},
+		"^": {"__pow", math.Pow},
+		"%": {"__mod", func(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) }},
 	}
-	L.RawSet(t, key, value)
+)
+
+func (vm *VM) arithmetic(op *operator, a, b value, line int) value {
+	x, okA := vm.toNumber(a)
+	y, okB := vm.toNumber(b)
+	if okA && okB {
+		return number(op.apply(x, y))
+	}
+	vm.line = line
+	return vm.delegate(a, b, op.event, "perform arithmetic on", okA)
+}
+
+// delegate leaves an operation to the metamethod of an operand, or fails.
+func (vm *VM) delegate(a, b value, event, verb string, firstIsValid bool) value {
+	handler := vm.metamethod(a, event)
+	if handler.isNil() {
+		handler = vm.metamethod(b, event)
+	}
+	if handler.isNil() {
+		culprit := a
+		if firstIsValid {
+			culprit = b
+		}
+		vm.raise("attempt to %s a %s value", verb, culprit.kind)
+	}
+	return vm.callBack(handler, a, b)
+}
+
+func isText(v value) bool { return v.kind == kindString || v.kind == kindNumber }
+
+// concat is a .. b .. c, which groups from the right.
+func (vm *VM) concat(parts []value, line int) value {
+	if !slices.ContainsFunc(parts, func(v value) bool { return !isText(v) }) {
+		return vm.join(parts...)
+	}
+	vm.line = line
+	right := parts[len(parts)-1]
+	for _, left := range slices.Backward(parts[:len(parts)-1]) {
+		if isText(left) && isText(right) {
+			right = vm.join(left, right)
+		} else {
+			right = vm.delegate(left, right, "__concat", "concatenate", isText(left))
+		}
+	}
+	return right
+}
+
+// join concatenates strings and numbers.
+func (vm *VM) join(parts ...value) value {
+	vm.text = vm.text[:0]
+	for _, v := range parts {
+		if v.kind == kindNumber {
+			vm.text = appendNumber(vm.text, v.number, 14)
+		} else {
+			vm.text = append(vm.text, v.str()...)
+		}
+		if len(vm.text) > MaxString {
+			break // allocString refuses it
+		}
+	}
+	vm.spend(len(parts))
+	vm.allocString(len(vm.text), len(vm.text))
+	return str(string(vm.text))
+}
+
+// length is #v. Unlike Lua 5.1, it obeys a table's __len, as every release has.
+func (vm *VM) length(v value, line int) value {
+	if v.kind == kindString {
+		return number(int(v.length))
+	}
+	vm.line = line
+	if v.kind != kindTable {
+		vm.raise("attempt to get length of a %s value", v.kind)
+	}
+	if handler := vm.metamethod(v, "__len"); handler.kind == kindFunction {
+		return vm.callBack(handler, v)
+	}
+	return number(len(v.table().elements))
+}
+
+// equal is a == b.
+func (vm *VM) equal(a, b value, line int) bool {
+	vm.scan(int(min(a.length, b.length)))
+	if a.same(b) {
+		return true
+	}
+	if a.kind != kindTable {
+		return false
+	}
+	equal, _ := vm.compareBy("__eq", a, b, line)
+	return equal
+}
+
+// less is a < b.
+func (vm *VM) less(a, b value, line int) bool {
+	if a.kind == kindNumber && b.kind == kindNumber {
+		return a.number < b.number
+	}
+	if a.kind == kindString && b.kind == kindString {
+		vm.scan(int(min(a.length, b.length)))
+		return a.str() < b.str()
+	}
+	less, ok := vm.compareBy("__lt", a, b, line)
+	if !ok {
+		vm.raise("attempt to compare %s with %s", a.kind, b.kind)
+	}
+	return less
+}
+
+// lessOrEqual is a <= b.
+func (vm *VM) lessOrEqual(a, b value, line int) bool {
+	if a.kind == kindNumber && b.kind == kindNumber {
+		return a.number <= b.number
+	}
+	if a.kind != b.kind {
+		return vm.less(a, b, line) // fails, and names the operands in their order
+	}
+	if result, ok := vm.compareBy("__le", a, b, line); ok {
+		return result
+	}
+	return !vm.less(b, a, line)
+}
+
+// compareBy calls the metamethod for a comparison, if both operands have the same one.
+func (vm *VM) compareBy(event string, a, b value, line int) (result, ok bool) {
+	vm.line = line
+	handler := vm.metamethod(a, event)
+	if handler.kind != kindFunction || !handler.same(vm.metamethod(b, event)) {
+		return false, false
+	}
+	return vm.callBack(handler, a, b).isTrue(), true
 }

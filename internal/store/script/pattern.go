@@ -3,8 +3,6 @@ package script
 import (
 	"slices"
 	"strings"
-
-	lua "github.com/yuin/gopher-lua"
 )
 
 // Lua patterns (reference manual 5.4.1), compiled to a list of items and matched by
@@ -76,15 +74,15 @@ type matcher struct {
 }
 
 // newMatcher takes the subject and the pattern from the first two arguments.
-func newMatcher(vm *VM, L *lua.LState, mayAnchor bool) *matcher {
-	key := patternKey{stringArg(L, 2), mayAnchor}
-	m, ok := vm.patterns[key]
+func newMatcher(c call, mayAnchor bool) *matcher {
+	key := patternKey{c.stringArg(2), mayAnchor}
+	m, ok := c.patterns[key]
 	if !ok {
-		if m = compilePattern(vm, L, key.text, mayAnchor); len(vm.patterns) < 8 {
-			vm.patterns[key] = m
+		if m = compilePattern(c, key.text, mayAnchor); len(c.patterns) < 8 {
+			c.patterns[key] = m
 		}
 	}
-	m.subject, m.captures = stringArg(L, 1), slices.Clone(m.captures)
+	m.subject, m.captures = c.stringArg(1), slices.Clone(m.captures)
 	return &m
 }
 
@@ -93,15 +91,15 @@ type patternKey struct {
 	mayAnchor bool
 }
 
-func compilePattern(vm *VM, L *lua.LState, p string, mayAnchor bool) matcher {
-	m := matcher{vm: vm}
+func compilePattern(c call, p string, mayAnchor bool) matcher {
+	m := matcher{vm: c.VM}
 	require := func(ok bool, problem string) {
 		if !ok {
-			raise(L, "malformed pattern (%s)", problem)
+			c.raise("malformed pattern (%s)", problem)
 		}
 	}
 	require(len(p) <= maxPattern, "more than 4096 bytes")
-	if vm.alloc(64 * len(p)); mayAnchor {
+	if c.alloc(64 * len(p)); mayAnchor {
 		p, m.anchored = strings.CutPrefix(p, "^")
 	}
 	var open []int
@@ -264,16 +262,16 @@ func (m *matcher) balanced(s string, open, shut byte) int {
 func (m *matcher) whole() string { return m.subject[m.from:m.to] }
 
 // values are the captures of the last match, or the whole match if there are none.
-func (m *matcher) values() (all []lua.LValue) {
+func (m *matcher) values() (all []value) {
 	for _, c := range m.captures {
 		if c.position {
-			all = append(all, lua.LNumber(c.from+1))
+			all = append(all, number(c.from+1))
 		} else {
-			all = append(all, lua.LString(m.subject[c.from:c.to]))
+			all = append(all, str(m.subject[c.from:c.to]))
 		}
 	}
 	if all == nil {
-		all = append(all, lua.LString(m.whole()))
+		all = append(all, str(m.whole()))
 	}
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"limitd/internal/store/data"
+	"limitd/internal/testutil/luagen"
 )
 
 // Package resp compares the language and its libraries with redis-server.
@@ -50,6 +51,16 @@ var runaways = []string{
 	"local s,t=(' '):rep(1e6)..1,{} for i=1,7000 do t[i]=s end return math.max(unpack(t))",
 	"local s,t=('x'):rep(6e4),{} for i=1,3000 do local k=s:sub(i) t[k]=1 t[k]=nil end while not next(t) do end",
 	"local t={} t[199999]=1 t[199999]=nil while #t==0 do end",
+	"local t={[199999]=1} while next(t) do end",
+	"local t={} while true do t[199999]=1 t[199999]=nil end",
+	"for i=1,1,0 do end",
+	"repeat until false",
+	"for _ in type,1 do end",
+	"local f while true do local g=f f=function() return g end end",
+	"local function f(...) return f(...) end f(unpack({},1,8000))",
+	"local a,b=('x'):rep(1e6),('x'):rep(1e6) return {" + strings.Repeat("a==b,", 13000) + "}",
+	"local a=('x'):rep(1e6) return a" + strings.Repeat("..a", 20000),
+	"local a=1 while type(" + strings.Repeat("a^a,", 16000) + "a) do end",
 }
 
 const probe = "local n=0 local function f() n=n+1 end pcall(f) f() return table.concat({n,('x'):upper(),#KEYS,math.floor(math.pi)})"
@@ -154,7 +165,7 @@ func TestCompilationIsBounded(t *testing.T) {
 	}
 }
 
-// FuzzScript: no script crashes the process or affects the next.
+// FuzzScript: no script makes the compiler or the VM panic, or affects the next.
 func FuzzScript(f *testing.F) {
 	text, err := os.ReadFile("../../../resp/testdata/scripts.lua")
 	if err != nil {
@@ -163,12 +174,23 @@ func FuzzScript(f *testing.F) {
 	for line := range strings.Lines(string(text)) {
 		f.Add(line)
 	}
+	for seed := range uint64(10) {
+		f.Add(luagen.Script(seed))
+	}
 	vm := New()
 	f.Fuzz(func(t *testing.T, source string) {
-		if p, err := Compile([]byte(source)); err == nil {
-			if vm.Run(p, nil, nil, nullHost{}, 20_000); run(t, vm, probe).Text != "2X03" {
-				t.Fatal("the script changed the VM")
+		p, err := Compile([]byte(source))
+		if err != nil {
+			if strings.Contains(err.Error(), "runtime error") || strings.Contains(err.Error(), "*ast.") {
+				t.Fatal(err)
 			}
+			return
+		}
+		if r := vm.Run(p, nil, nil, nullHost{}, 20_000); strings.HasPrefix(r.Text, errInternal) {
+			t.Fatal(r.Text)
+		}
+		if run(t, vm, probe).Text != "2X03" {
+			t.Fatal("the script changed the VM")
 		}
 	})
 }
