@@ -40,7 +40,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       # The preStop hook, and 30 s to hand over the vote and stop.
-      terminationGracePeriodSeconds: 65
+      terminationGracePeriodSeconds: 90
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -71,10 +71,10 @@ spec:
           livenessProbe:
             httpGet: {path: /healthz, port: 8380}
             timeoutSeconds: 5
-          # Serve until proxies have found the replacement. CoreDNS caches a name for up to 30 s.
+          # Serve until proxies have found the replacement: 30 s for it to start, and 30 s for CoreDNS's cache.
           lifecycle:
             preStop:
-              sleep: {seconds: 35}
+              sleep: {seconds: 60}
           resources:
             requests: {cpu: 250m, memory: 1Gi, ephemeral-storage: 4Gi}
             limits: {memory: 1Gi}
