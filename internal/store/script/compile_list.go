@@ -125,7 +125,11 @@ const elementsAtOnce = 50
 func (k *constructor) build(vm *VM) value {
 	elements := len(k.entries) - k.keyed
 	vm.alloc(max(tableBytes, 2*valueBytes*k.keyed) + elementBytes*elements)
-	t := vm.newTable(elements, k.keyed)
+	room := elements
+	if k.rest != nil {
+		room++ // most calls have one result
+	}
+	t := vm.newTable(room, k.keyed)
 	from, stored := vm.top, 0
 	store := func(values []value) {
 		for _, v := range values {

@@ -9,18 +9,20 @@ import (
 
 // Bounds on a script, which keep its compilation short and Go's stack small.
 const (
-	maxNesting = 200
-	maxNames   = 2000 // distinct names and literals
-	maxLocals  = 200  // of a function at one time, as in Lua
+	maxNesting  = 200
+	maxNames    = 2000   // distinct names and literals
+	maxLocals   = 200    // of a function at one time, as in Lua
+	maxUpvalues = 50_000 // upvalues of all functions together
 )
 
 // compiler compiles a script in one pass. It refuses a script with a panic.
 type compiler struct {
-	fn      *scope
-	visible map[string]*variable
-	names   map[any]bool
-	depth   int // of nesting
-	nodes   int // in the statement that is being compiled, without its inner statements
+	fn       *scope
+	visible  map[string]*variable
+	names    map[any]bool
+	upvalues int // of the functions so far
+	depth    int // of nesting
+	nodes    int // in the statement that is being compiled, without its inner statements
 }
 
 // scope is a function that is being compiled.
@@ -153,6 +155,10 @@ const (
 
 func (c *compiler) function(e *ast.FunctionExpr) expression {
 	proto, captures := c.prototype(e)
+	c.upvalues += len(captures)
+	if c.upvalues > maxUpvalues {
+		refuse(e, "a script has at most %d upvalues", maxUpvalues)
+	}
 	c.nodes += nodesPerStep * len(captures)
 	return func(vm *VM) value {
 		vm.alloc(functionBytes + captureBytes*len(captures))

@@ -93,7 +93,13 @@ func TestNestingCountsAgainstTheStack(t *testing.T) {
 }
 
 func TestCompilerRefuses(t *testing.T) {
+	names := "v"
+	for i := range 150 {
+		names += fmt.Sprint(",v", i)
+	}
+	nest := "v=" + strings.Repeat("function() return ", 90) + names + strings.Repeat(" end ", 90)
 	for source, want := range map[string]string{
+		"local " + names + " " + strings.Repeat(nest, 4): "at most 50000 upvalues",
 		"break": "no loop to break",
 		"while 1 do local function f() break end end":                      "no loop to break",
 		"return function() return ... end":                                 "outside a vararg function",

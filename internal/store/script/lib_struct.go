@@ -159,18 +159,18 @@ func structUnpack(c call) []value {
 	if at < 0 {
 		c.argError(3, "offset must be 1 or greater")
 	}
-	var values []value
+	from := c.top
 	for f.next() {
 		at += f.padding(at)
 		if f.code == 'c' && f.size == 0 { // the previous value is the length
-			length, ok := 0.0, len(values) > 0
+			length, ok := 0.0, c.top > from
 			if ok {
-				length, ok = parseNumber(c.display(values[len(values)-1]))
+				length, ok = parseNumber(c.display(c.pop(c.top - 1)[0]))
 			}
 			if !ok {
 				c.raise("format 'c0' needs a previous size")
 			}
-			f.size, values = int(truncate(length)), values[:len(values)-1]
+			f.size = int(truncate(length))
 		}
 		if f.size < 0 || f.size > len(text)-at {
 			c.argError(2, "data string too short")
@@ -187,13 +187,14 @@ func structUnpack(c call) []value {
 			fallthrough
 		case 'c':
 			c.allocString(len(field), len(field))
-			values = append(values, str(field))
+			c.push(str(field))
 		default:
-			values = append(values, number(f.decode(field)))
+			c.push(number(f.decode(field)))
 		}
 		at += len(field)
 	}
-	return append(values, number(at+1))
+	c.push(number(at + 1))
+	return c.pop(from)
 }
 
 func structSize(c call) []value {

@@ -194,3 +194,18 @@ func FuzzScript(f *testing.F) {
 		}
 	})
 }
+
+// One statement can run for a second, so the clock must be read inside it.
+func TestALongStatementIsInterrupted(t *testing.T) {
+	for _, operation := range []string{"-tiny", "a==b", "a<b", "t[a]"} {
+		p, err := Compile([]byte("local tiny,a,b,t=ARGV[1],ARGV[2],ARGV[3],{[ARGV[3]]=1} type(" + strings.Repeat(operation+",", 10000) + "redis.call(1))"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		var host hostOfCosts
+		args := [][]byte{[]byte("5e-324"), make([]byte, MaxString), make([]byte, MaxString)}
+		if r := New().Run(p, nil, args, &host, 1000); !r.OverBudget || host.calls > 0 {
+			t.Errorf("%s ran to its end: %+v", operation, r)
+		}
+	}
+}

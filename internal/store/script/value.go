@@ -124,6 +124,7 @@ func appendNumber(b []byte, x float64, digits int) []byte {
 func (vm *VM) toNumber(v value) (float64, bool) {
 	if v.kind == kindString {
 		vm.spend(int(v.length) / 16)
+		vm.exert(1) // "5e-324" takes many microseconds, and one statement can convert thousands
 		return parseNumber(v.str())
 	}
 	return v.number, v.kind == kindNumber

@@ -25,7 +25,8 @@ import (
 
 // Host runs the commands of a script.
 type Host interface {
-	// Call returns a command's reply, and its cost in steps. It must not keep args.
+	// Call returns a command's reply, and its cost in steps. It must not keep args. The reply's
+	// items are read before the next call, so it may reuse them.
 	Call(args [][]byte) (reply data.Reply, steps int)
 }
 

@@ -25,6 +25,7 @@ type host struct {
 
 	inner call.Call // memory for the present command
 	body  call.Body
+	time  [2]call.Reply
 }
 
 var (
@@ -53,7 +54,9 @@ func (h *host) run(args [][]byte) call.Reply {
 	case string(args[0]) == "time" && len(args) == 1:
 		h.micros = max(h.micros+1, tx.Now/1e3)
 		us := h.micros + tx.Offset/1e3
-		return data.Array(data.Bulk(strconv.FormatInt(us/1e6, 10)), data.Bulk(strconv.FormatInt(us%1e6, 10)))
+		h.time[0] = data.Bulk(strconv.FormatInt(us/1e6, 10))
+		h.time[1] = data.Bulk(strconv.FormatInt(us%1e6, 10))
+		return data.Array(h.time[:]...)
 	case string(args[0]) == "ping" && len(args) == 1:
 		return data.Status("PONG")
 	}
