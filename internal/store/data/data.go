@@ -50,7 +50,8 @@ const (
 type Host interface {
 	// Stamp returns a number that it has never returned before.
 	Stamp() uint64
-	// Room returns the error reply for a write that adds that many bytes, or "".
+	// Room returns the error reply for a write that adds that many bytes, or "". A negative
+	// number returns bytes that were granted and not used.
 	Room(bytes int) string
 }
 
@@ -67,6 +68,8 @@ type DB struct {
 	visited int // records of the keys that the command has opened
 	cmd     *Command
 	v       value // the open key
+	streak  streak
+	digits  [20]byte // a buffer
 }
 
 // Command is a row of [Commands].
@@ -98,12 +101,13 @@ func (c *Command) Accepts(n int) bool { return n+1 == c.Arity || c.Arity < 0 && 
 // Run runs a command. After an error reply, the caller must roll back its writes.
 func (db *DB) Run(cmd *Command, args [][]byte) (reply Reply) {
 	defer func() {
-		switch cause := recover().(type) {
-		case nil:
-		case failure:
-			reply = Error(string(cause))
-		default: // a new leader can change the table under a round, whose entry is then rejected
-			reply = Error(fmt.Sprintf("ERR cannot read the value: %v", cause))
+		cause := recover()
+		if cause == nil {
+			return
+		}
+		reply = errorFor(cause)
+		if db.streak.open && db.v.changed { // a page was unreadable, and half of the change cannot be undone
+			db.streak.failure = reply
 		}
 	}()
 	db.cmd, db.visited = cmd, 0
@@ -111,6 +115,15 @@ func (db *DB) Run(cmd *Command, args [][]byte) (reply Reply) {
 		db.failArity()
 	}
 	return cmd.run(db, args)
+}
+
+// errorFor returns the reply for a panic.
+func errorFor(cause any) Reply {
+	if text, ok := cause.(failure); ok {
+		return Error(string(text))
+	}
+	// A new leader can change the table under a round, whose entry is then rejected.
+	return Error(fmt.Sprintf("ERR cannot read the value: %v", cause))
 }
 
 // failure is an error reply. Commands raise it with fail, and Run returns it.

@@ -11,13 +11,13 @@ import (
 // order of insertion, and scripts rely on that.
 
 func (v *value) field(name []byte) ([]byte, bool) {
-	_, stored, found := v.find(name)
+	stored, found := v.get(name)
 	_, size := binary.Uvarint(stored)
 	return stored[size:], found
 }
 
 func (v *value) setField(name, text []byte) {
-	_, stored, found := v.find(bounded(name, MaxMember, "a field"))
+	stored, found := v.get(bounded(name, MaxMember, "a field"))
 	sequence, _ := binary.Uvarint(stored)
 	if !found {
 		v.sequence++
@@ -121,7 +121,7 @@ func (db *DB) updateField(key, name []byte, next func(old []byte) []byte) []byte
 func hincrby(db *DB, args [][]byte) Reply {
 	by := integer(args[2])
 	return Int(integer(db.updateField(args[0], args[1], func(old []byte) []byte {
-		return strconv.AppendInt(nil, add(integerOr(old, "ERR hash value is not an integer"), by), 10)
+		return strconv.AppendInt(db.digits[:0], add(integerOr(old, "ERR hash value is not an integer"), by), 10)
 	})))
 }
 

@@ -54,7 +54,24 @@ func ParseFloat(s string) (float64, error) {
 	return x, err
 }
 
+// shortDecimal reads 1 to 18 digits, such as a timestamp, faster than strconv.
+func shortDecimal(b []byte) (n int64, ok bool) {
+	if len(b) == 0 || len(b) > 18 {
+		return 0, false
+	}
+	for _, c := range b {
+		if c < '0' || c > '9' {
+			return 0, false
+		}
+		n = 10*n + int64(c-'0')
+	}
+	return n, true
+}
+
 func floatOr(b []byte, problem string) float64 {
+	if n, ok := shortDecimal(b); ok {
+		return float64(n)
+	}
 	x, err := ParseFloat(string(b))
 	failIf(err != nil || math.IsNaN(x), problem)
 	return x

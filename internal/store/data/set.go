@@ -17,7 +17,7 @@ const (
 )
 
 func (v *value) has(member []byte) bool {
-	_, _, found := v.find(member)
+	_, found := v.get(member)
 	return found
 }
 

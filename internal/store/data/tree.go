@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"slices"
+	"sort"
 )
 
 // tree is an ordered map with access by rank: a B+tree whose inner entries hold a child's
@@ -17,6 +18,9 @@ type tree struct {
 
 	loaded   []*page // by this command; those beyond its length are for reuse
 	byNumber map[uint64]*page
+
+	paths  [2]path
+	recent int // the index of the one used last
 }
 
 type pageStore interface {
@@ -28,6 +32,9 @@ type page struct {
 	node   []byte // entries: a key and a value, each with a uvarint length
 	number uint64
 	dirty  bool
+
+	// Successive keys are often neighbours, so seek resumes where it last ended.
+	finger int // the start of an entry, or 0
 }
 
 // nodeSize is the size above which a node is split.
@@ -38,7 +45,8 @@ func (t *tree) reset(store pageStore) {
 		t.loaded, t.byNumber = nil, map[uint64]*page{}
 	}
 	clear(t.byNumber)
-	*t = tree{store: store, root: page{node: t.root.node[:0]}, loaded: t.loaded[:0], byNumber: t.byNumber}
+	*t = tree{store: store, root: page{node: t.root.node[:0]}, loaded: t.loaded[:0], byNumber: t.byNumber, paths: t.paths}
+	t.forgetPaths()
 }
 
 // entry is an entry of a node, and its place in it.
@@ -47,25 +55,36 @@ type entry struct {
 	start, end int
 }
 
-func (p *page) at(start int) (e entry) {
-	n, size := binary.Uvarint(p.node[start:])
-	e.key, e.end = p.node[start+size:][:n], start+size+int(n)
-	n, size = binary.Uvarint(p.node[e.end:])
-	e.value, e.start, e.end = p.node[e.end+size:][:n], start, e.end+size+int(n)
-	return e
+func (p *page) at(start int) entry {
+	key, next := p.field(start)
+	value, end := p.field(next)
+	return entry{key, value, start, end}
 }
 
-func (e entry) count() int { return int(binary.LittleEndian.Uint32(e.value)) }
+// field returns a key or value, and where it ends. No length takes more than three bytes.
+func (p *page) field(at int) ([]byte, int) {
+	n := 0
+	for shift := uint(0); ; shift += 7 {
+		b := p.node[at]
+		at++
+		n |= int(b&0x7f) << (shift & 31)
+		if b < 0x80 {
+			return p.node[at : at+n], at + n
+		}
+	}
+}
 
-func (e entry) setCount(n int) { binary.LittleEndian.PutUint32(e.value, uint32(n)) }
+func (e *entry) count() int { return int(binary.LittleEndian.Uint32(e.value)) }
 
-func (e entry) child() uint64 {
+func (e *entry) setCount(n int) { binary.LittleEndian.PutUint32(e.value, uint32(n)) }
+
+func (e *entry) child() uint64 {
 	n, _ := binary.Uvarint(e.value[4:])
 	return n
 }
 
 // weight is the number of leaf entries that an entry at a height stands for.
-func (e entry) weight(height int64) int {
+func (e *entry) weight(height int64) int {
 	if height == 0 {
 		return 1
 	}
@@ -77,10 +96,17 @@ func (p *page) replace(start, end int, key, value []byte) {
 	b := append(binary.AppendUvarint(make([]byte, 0, 128), uint64(len(key))), key...)
 	b = append(binary.AppendUvarint(b, uint64(len(value))), value...)
 	p.node, p.dirty = slices.Replace(p.node, start, end, b...), true
+	p.finger = min(p.finger, start)
+}
+
+// erase removes the entries from start to end.
+func (p *page) erase(start, end int) {
+	p.node = append(p.node[:start], p.node[end:]...)
+	p.finger = 0
 }
 
 func (p *page) link(at int, key []byte, child *page, count int) {
-	p.replace(at, at, key, binary.AppendUvarint(binary.LittleEndian.AppendUint32(nil, uint32(count)), child.number))
+	p.replace(at, at, key, binary.AppendUvarint(binary.LittleEndian.AppendUint32(make([]byte, 0, 16), uint32(count)), child.number))
 }
 
 func (t *tree) slot(number uint64) *page {
@@ -89,7 +115,7 @@ func (t *tree) slot(number uint64) *page {
 		t.loaded[n] = &page{}
 	}
 	p := t.loaded[n]
-	*p, t.byNumber[number] = page{node: p.node[:0], number: number}, p
+	*p = page{node: p.node[:0], number: number}
 	return p
 }
 
@@ -98,6 +124,7 @@ func (t *tree) page(number uint64) *page {
 	if p == nil {
 		p = t.slot(number)
 		p.node = t.store.readPage(number, p.node)
+		t.byNumber[number] = p
 	}
 	return p
 }
@@ -105,7 +132,8 @@ func (t *tree) page(number uint64) *page {
 func (t *tree) newPage(node []byte) *page {
 	t.lastPage++
 	p := t.slot(uint64(t.lastPage))
-	p.node, p.dirty = append(p.node, node...), true
+	t.byNumber[p.number] = p
+	p.node, p.dirty = append(slices.Grow(p.node, nodeSize+nodeSize/8), node...), true
 	return p
 }
 
@@ -114,48 +142,104 @@ func (t *tree) free(p *page) {
 	t.store.deletePage(p.number)
 }
 
-// branch returns the entry of an inner node that covers key, and the count before it. The
-// first entry covers all smaller keys too.
-func (p *page) branch(key []byte) (e entry, before int) {
-	for e = p.at(0); e.end < len(p.node); {
-		next := p.at(e.end)
-		if bytes.Compare(next.key, key) > 0 {
+// seek returns the last entry whose key is at most key, or else the first. In an inner node, that
+// is the entry that covers key. The node must not be empty.
+func (p *page) seek(key []byte) entry {
+	start := p.finger
+	found, at := p.field(start)
+	if start > 0 && bytes.Compare(found, key) > 0 {
+		start = 0
+		found, at = p.field(0)
+	}
+	value, end := p.field(at)
+	for end < len(p.node) {
+		next, at := p.field(end)
+		if bytes.Compare(next, key) > 0 {
 			break
 		}
-		e, before = next, before+e.count()
+		start = end
+		found = next
+		value, end = p.field(at)
 	}
-	return e, before
+	p.finger = start
+	return entry{found, value, start, end}
 }
 
 // search returns the entry of a leaf with the key, or an empty one at its place.
-func (p *page) search(key []byte) (e entry, before int) {
-	for ; e.end < len(p.node); before++ {
-		next := p.at(e.end)
-		if order := bytes.Compare(next.key, key); order == 0 {
-			return next, before
-		} else if order > 0 {
-			break
-		}
-		e.start, e.end = next.end, next.end
+func (p *page) search(key []byte) entry {
+	if len(p.node) == 0 {
+		return entry{}
 	}
-	return e, before
+	e := p.seek(key)
+	switch bytes.Compare(e.key, key) {
+	case 0:
+		return e
+	case -1:
+		return entry{start: e.end, end: e.end}
+	}
+	return entry{}
 }
 
-// find returns the number of smaller keys, and the key's value until the next change.
-func (t *tree) find(key []byte) (rank int, value []byte, found bool) {
-	p := &t.root
-	for range t.height {
-		e, before := p.branch(key)
-		p, rank = t.page(e.child()), rank+before
+// countBefore is the number of leaf entries that the node has before an offset.
+func (p *page) countBefore(end int, height int64) (n int) {
+	for at := 0; at < end; {
+		e := p.at(at)
+		n += e.weight(height)
+		at = e.end
 	}
-	e, before := p.search(key)
-	return rank + before, e.value, e.end > e.start
+	return n
+}
+
+// get returns a key's value until the next change.
+func (t *tree) get(key []byte) (value []byte, found bool) {
+	e := t.pathTo(key).leaf.search(key)
+	return e.value, e.end > e.start
+}
+
+// smaller returns the number of smaller keys.
+func (t *tree) smaller(key []byte) (n int) {
+	way := t.pathTo(key)
+	for _, s := range way.steps {
+		n += s.page.countBefore(s.start, 1)
+	}
+	return n + way.leaf.countBefore(way.leaf.search(key).start, 0)
 }
 
 // put sets a key. Its arguments must not point into the tree.
 func (t *tree) put(key, value []byte) {
 	t.changed = true
-	t.putIn(&t.root, t.height, key, value)
+	way := t.pathTo(key)
+	p := way.leaf
+	e := p.search(key)
+	size := len(p.node)
+	p.replace(e.start, e.end, key, value)
+	t.bytes += int64(len(p.node) - size)
+	if e.start == e.end {
+		t.count++
+		for i := range way.steps {
+			s := &way.steps[i]
+			s.setCount(s.count() + 1)
+			s.page.dirty = true
+		}
+	}
+	if len(p.node) > nodeSize {
+		t.splitUp(p, way.steps)
+	}
+}
+
+// splitUp splits a leaf, and then each node above it that becomes too large.
+func (t *tree) splitUp(p *page, steps []step) {
+	t.forgetPaths()
+	for height := range t.height {
+		right, moved := t.split(p, height)
+		if right == nil {
+			return
+		}
+		parent := &steps[t.height-1-height]
+		parent.setCount(parent.count() - moved)
+		p = parent.page
+		p.link(parent.end, right.at(0).key, right, moved)
+	}
 	if right, moved := t.split(&t.root, t.height); right != nil {
 		left := t.newPage(t.root.node)
 		t.root.node = t.root.node[:0]
@@ -165,51 +249,29 @@ func (t *tree) put(key, value []byte) {
 	}
 }
 
-func (t *tree) putIn(p *page, height int64, key, value []byte) {
-	if height == 0 {
-		e, _ := p.search(key)
-		if e.start == e.end {
-			t.count++
-		}
-		size := len(p.node)
-		p.replace(e.start, e.end, key, value)
-		t.bytes += int64(len(p.node) - size)
-		return
-	}
-	e, _ := p.branch(key)
-	child, before := t.page(e.child()), t.count
-	t.putIn(child, height-1, key, value)
-	right, moved := t.split(child, height-1)
-	e.setCount(e.count() + int(t.count-before) - moved)
-	if p.dirty = p.dirty || t.count != before; right != nil {
-		p.link(e.end, right.at(0).key, right, moved)
-	}
-}
-
 // split moves the later half of a large node to a new page, and returns that and its count.
 func (t *tree) split(p *page, height int64) (right *page, moved int) {
 	if len(p.node) <= nodeSize {
 		return nil, 0
 	}
-	var all []entry
-	for at := 0; at < len(p.node); at = all[len(all)-1].end {
-		all = append(all, p.at(at))
-	}
-	if len(all) < 2 || height > 0 && len(all) < 8 { // long keys must not make the tree deep
+	entries := p.countBefore(len(p.node), 0)
+	if entries < 2 || (height > 0 && entries < 8) { // long keys must not make the tree deep
 		return nil, 0
 	}
-	all = all[len(all)/2:]
-	for _, e := range all {
-		moved += e.weight(height)
+	middle := 0
+	for range entries / 2 {
+		middle = p.at(middle).end
 	}
-	right = t.newPage(p.node[all[0].start:])
-	p.node, p.dirty = p.node[:all[0].start], true
-	return right, moved
+	right = t.newPage(p.node[middle:])
+	p.erase(middle, len(p.node))
+	p.dirty = true
+	return right, right.countBefore(len(right.node), height)
 }
 
 // load fills an empty tree with sorted, distinct keys and empty values. It builds one level after
 // the other, which is several times faster than a put for each key.
 func (t *tree) load(keys []string) {
+	t.forgetPaths()
 	var level []byte // the entries of a level, as one node
 	for _, key := range keys {
 		level = append(append(binary.AppendUvarint(level, uint64(len(key))), key...), 0)
@@ -250,9 +312,10 @@ func (p *page) fill(start int, height int64) (_, end, count int) {
 
 // remove deletes a key and reports whether it was there.
 func (t *tree) remove(key []byte) bool {
-	rank, _, found := t.find(key)
+	_, found := t.get(key)
 	if found {
-		t.cut(rank, rank+1)
+		t.removeIn(&t.root, t.height, [][]byte{key})
+		t.shrink(1)
 	}
 	return found
 }
@@ -280,23 +343,24 @@ func (t *tree) removeIn(p *page, height int64, keys [][]byte) {
 	p.dirty = true
 	if height == 0 {
 		for _, key := range keys {
-			e, _ := p.search(key)
+			e := p.search(key)
 			t.bytes -= int64(e.end - e.start)
-			p.node = slices.Delete(p.node, e.start, e.end)
+			p.erase(e.start, e.end)
 		}
 		return
 	}
 	for len(keys) > 0 {
-		e, _ := p.branch(keys[0])
+		e := p.seek(keys[0])
 		child, n := t.page(e.child()), len(keys)
 		if e.end < len(p.node) {
-			n, _ = slices.BinarySearchFunc(keys, p.at(e.end).key, bytes.Compare)
+			next := p.at(e.end).key
+			n = sort.Search(n, func(i int) bool { return bytes.Compare(keys[i], next) >= 0 })
 		}
 		t.removeIn(child, height-1, keys[:n])
 		e.setCount(e.count() - n)
 		if e.count() == 0 {
 			t.free(child)
-			p.node = slices.Delete(p.node, e.start, e.end)
+			p.erase(e.start, e.end)
 		}
 		keys = keys[n:]
 	}
@@ -304,12 +368,15 @@ func (t *tree) removeIn(p *page, height int64, keys [][]byte) {
 
 // shrink accounts for removed entries, and drops roots that have one child.
 func (t *tree) shrink(removed int) {
+	t.forgetPaths()
 	if t.changed, t.count = true, t.count-int64(removed); t.count == 0 {
 		t.height = 0
 	}
 	for ; t.height > 0 && t.root.at(0).end == len(t.root.node); t.height-- {
-		only := t.page(t.root.at(0).child())
+		e := t.root.at(0)
+		only := t.page(e.child())
 		t.root.node = append(t.root.node[:0], only.node...)
+		t.root.finger = 0
 		t.free(only)
 	}
 }
@@ -333,7 +400,7 @@ func (t *tree) cutIn(p *page, height int64, from, to int) {
 		default:
 			t.bytes -= int64(e.end - e.start)
 		}
-		p.node = slices.Delete(p.node, e.start, e.end)
+		p.erase(e.start, e.end)
 	}
 }
 
@@ -358,7 +425,8 @@ func (t *tree) eachIn(p *page, height int64, from, to int, fn func(key, value []
 // eachPage calls fn for the pages below an inner node, without reading the leaves.
 func (t *tree) eachPage(p *page, height int64, fn func(number uint64)) {
 	for at := 0; at < len(p.node); at = p.at(at).end {
-		child := p.at(at).child()
+		e := p.at(at)
+		child := e.child()
 		if fn(child); height > 1 {
 			t.eachPage(t.page(child), height-1, fn)
 		}

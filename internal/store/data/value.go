@@ -23,6 +23,7 @@ type value struct {
 	pagesExpiry int64
 	sequence    int64 // of a hash: the number of fields ever added
 	bytesBefore int64
+	touched     int // bytes of pages read, and of entries that a streak has added
 
 	head, encoded []byte // buffers
 }
@@ -34,11 +35,17 @@ const headPrefix = 9
 const maxVisited = 1 << 20
 
 // lookup opens a key of any type. The result is valid until the next call.
-func (db *DB) lookup(name []byte) *value { return db.read(&db.v, name) }
+func (db *DB) lookup(name []byte) *value {
+	if db.streak.open {
+		return &db.v
+	}
+	return db.read(&db.v, name)
+}
 
 func (db *DB) read(v *value, name []byte) *value {
 	v.db, v.key, v.stored, v.expiry, v.text = db, db.Tx.Key(db.NS, name), None, Forever, nil
 	v.id, v.pagesExpiry, v.sequence = 0, 0, 0
+	v.touched = 0
 	v.tree.reset(v)
 	db.Tx.Range(v.key, func(ident []byte, x txn.Value) {
 		db.visited++
@@ -145,6 +152,9 @@ func (v *value) save() {
 	switch {
 	case !v.changed:
 		return
+	case v.db.streak.open:
+		v.db.streak.postpone(v)
+		return
 	case v.count == 0:
 		v.delete()
 		return
@@ -156,6 +166,11 @@ func (v *value) save() {
 		fail(fmt.Sprintf("ERR %s has at most %d entries and %d bytes", what, MaxLength, MaxBytes))
 	}
 	v.grow(int(v.bytes - v.bytesBefore))
+	v.write()
+}
+
+// write stores the changed pages and the head.
+func (v *value) write() {
 	retime := v.height > 0 && !v.pagesExpireInTime()
 	if retime {
 		v.pagesExpiry = v.expiry + v.slack()
@@ -195,6 +210,7 @@ func (v *value) pageKey(number uint64) txn.Key {
 func (v *value) readPage(number uint64, dst []byte) []byte {
 	v.db.Tx.View(v.pageKey(number), ident, func(x txn.Value) { dst = append(append(dst, x.Head...), x.Tail...) })
 	v.db.Tx.AddWork(len(dst) / 64)
+	v.touched += len(dst)
 	failIf(len(dst) == 0, "ERR cannot read the value: a page is missing")
 	return dst
 }
@@ -205,6 +221,10 @@ func (v *value) deletePage(number uint64) { must(v.db.Tx.Delete(v.pageKey(number
 func (v *value) writePage(p *page) {
 	k := v.pageKey(p.number)
 	old, _, _ := v.db.Tx.Get(k, ident)
+	if len(old) == 0 {
+		must(v.db.Tx.Put(k, ident, p.node, v.pagesExpiry))
+		return
+	}
 	if bytes.HasSuffix(old, p.node) {
 		must(v.db.Tx.Splice(k, ident, len(old)-len(p.node), 0, nil, v.pagesExpiry))
 		return

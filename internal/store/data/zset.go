@@ -31,7 +31,7 @@ func scoreKey(score uint64, member []byte) []byte {
 }
 
 func (v *value) score(member []byte) (float64, bool) {
-	if _, b, found := v.find(memberKey(member)); found {
+	if b, found := v.get(memberKey(member)); found {
 		return scoreOf(b), true
 	}
 	return 0, false
@@ -39,8 +39,7 @@ func (v *value) score(member []byte) (float64, bool) {
 
 // rank is the number of members before a score and member.
 func (v *value) rank(score uint64, member []byte) int {
-	rank, _, _ := v.find(scoreKey(score, member))
-	return rank - v.len()
+	return v.smaller(scoreKey(score, member)) - v.len()
 }
 
 func zadd(db *DB, args [][]byte) Reply {
@@ -53,7 +52,7 @@ func zadd(db *DB, args [][]byte) Reply {
 	failIf(nx && xx, "ERR XX and NX options at the same time are not compatible")
 	failIf(nx && (gt || lt) || gt && lt, "ERR GT, LT, and/or NX options at the same time are not compatible")
 	failIf(incr && len(pairs) > 2, "ERR INCR option supports a single increment-element pair")
-	var scores []float64
+	scores := make([]float64, 0, 8)
 	for pair := range slices.Chunk(pairs, 2) {
 		scores = append(scores, floatOr(pair[0], errFloat))
 	}
