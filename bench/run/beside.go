@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
 	"limitd/proc/nodes"
@@ -55,7 +56,7 @@ func (e *env) withClusters(ctx context.Context, configs []nodes.Config, measure 
 	var clusters []*nodes.Cluster
 	defer func() {
 		for _, c := range clusters {
-			err = errors.Join(err, c.Stop())
+			err = errors.Join(err, discard(c))
 		}
 	}()
 	for _, cfg := range configs {
@@ -76,6 +77,18 @@ func (e *env) withClusters(ctx context.Context, configs []nodes.Config, measure 
 	return measure(clusters)
 }
 
+// discard kills the nodes, which is seconds faster than stopping them. A node that has died is an error.
+func discard(c *nodes.Cluster) (err error) {
+	for _, n := range c.Nodes {
+		if n.Running() {
+			err = errors.Join(err, n.Kill())
+		} else {
+			err = errors.Join(err, fmt.Errorf("%s does not run; -keep preserves its log", n.ID))
+		}
+	}
+	return err
+}
+
 // newCluster configures a cluster in a directory of its own.
 func (e *env) newCluster(cfg nodes.Config) (_ *nodes.Cluster, err error) {
 	if cfg.Dir, err = os.MkdirTemp(e.dir, "cluster"); err != nil {
@@ -90,7 +103,7 @@ func (e *env) onNewCluster(ctx context.Context, cfg nodes.Config, fn func(other 
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.Stop()) }()
+	defer func() { err = errors.Join(err, discard(c)) }()
 	if _, err := c.Start(ctx); err != nil {
 		return err
 	}

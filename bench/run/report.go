@@ -92,6 +92,9 @@ func (r *result) ok() bool {
 }
 
 func (r *result) places() int {
+	if r.ratio && r.value() < 0.1 {
+		return 3
+	}
 	if r.digits == 0 || r.ratio {
 		return 2
 	}

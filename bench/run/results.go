@@ -34,7 +34,7 @@ func topicOf(row string) int {
 const pageHead = `# Results
 
 %s
-The run took %.0f minutes, with %.1f%% of CPU steal time:
+The run took %.0f min, with %.1f%% of CPU steal time:
 
     %s
 
