@@ -56,3 +56,25 @@ func TestLibrariesAtScale(t *testing.T) {
 		}
 	})
 }
+
+// pyrate-limiter's script runs one ZADD for each unit of weight.
+func TestPyrateLimiterTakesLargeWeights(t *testing.T) {
+	python := testenv.Program(t, "python3-limits")
+	c := newCluster(t, 3, patientLimits)
+	c.startAll()
+	follower := c.others(c.leader())[0]
+	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.SAdd(t.Context(), "ready", 1).Err() == nil })
+	d := startLineDriver(t, python, "libraries/python_pyrate.py", portOf(follower.resp))
+	step := func(operation, number, want string) {
+		t.Helper()
+		if got := d.ask("pyrate-limiter", operation, number); got != want {
+			t.Fatalf("%s %s: result and count %s, want %s", operation, number, got, want)
+		}
+	}
+	for i := 1; i <= 12; i++ {
+		step("put", "8000", fmt.Sprint("True ", 8000*i))
+	}
+	step("put", "1", "False 96000")
+	step("leak", "11", "88000 8000")
+	step("put", "8000", "True 16000")
+}

@@ -41,6 +41,7 @@ func (h *host) Call(args [][]byte) (reply call.Reply, steps int) {
 		}
 	}
 	before := h.r.tx.TotalWork()
+	h.r.tx.BeforeScriptCommand(h.outer.NS, args)
 	reply = h.run(args)
 	if log := h.r.cfg.Refusals; log != nil && reply.Type == call.ReplyError {
 		log.Note(reply.Text, "script")

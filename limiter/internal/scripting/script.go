@@ -91,6 +91,10 @@ func (r *Runner) runScript(c *call.Call, p *program, keys, args [][]byte) call.R
 	s.host.readOnly = p.ReadOnly || call.CommandOf(c).ReadOnly
 	sp := r.tx.Savepoint()
 	result := s.vm.Run(p.Program, keys, args, &s.host, steps)
+	if failure := r.tx.AfterScript(); failure.Type == call.ReplyError {
+		result.Failed = true
+		result.Reply = failure
+	}
 	if result.Failed {
 		r.tx.Rollback(sp)
 	} else {

@@ -67,6 +67,26 @@ func (tx *Tx) RunData(ns uint8, cmd *data.Command, args [][]byte) data.Reply {
 	return reply
 }
 
+// BeforeScriptCommand is [data.DB.BeforeCommand] in a namespace.
+func (tx *Tx) BeforeScriptCommand(ns uint8, args [][]byte) {
+	if tx.db == nil {
+		return
+	}
+	if tx.unreadable != nil {
+		args = nil // the command will be rolled back, so it must not join a streak
+	}
+	tx.db.NS = ns
+	tx.db.BeforeCommand(args)
+}
+
+// AfterScript is [data.DB.AfterScript].
+func (tx *Tx) AfterScript() data.Reply {
+	if tx.db == nil {
+		return data.Reply{}
+	}
+	return tx.db.AfterScript()
+}
+
 // dataHost is a transaction as data commands see it.
 type dataHost Tx
 
