@@ -226,9 +226,12 @@ func (m *mix) fault() {
 }
 
 // rotate shifts a set to its previous window and announces that, as a library's script does. It
-// must happen entirely or not at all, and change no answer to a check.
+// must happen entirely or not at all, and change no answer to a check. Its loops give the set pages
+// for a moment, whose writes are postponed.
 func (m *mix) rotate() {
-	const script = `redis.call('sadd', 'this', ARGV[1]) redis.call('rename', 'this', 'last') redis.call('publish', 'c', 'm') return 'done'`
+	const script = `local function each(command) for i = 1, 60 do redis.call(command, 'this', ('x'):rep(40) .. i) end end
+		each('sadd') redis.call('sadd', 'this', ARGV[1]) each('srem')
+		redis.call('rename', 'this', 'last') redis.call('publish', 'c', 'm') return 'done'`
 	member := fmt.Sprint("m", len(m.log))
 	done := m.do(auth.Anyone, "EVAL", script, "0", member)[0] == "done"
 	if m.confirm(); m.down {
@@ -236,6 +239,9 @@ func (m *mix) rotate() {
 	}
 	if m.do(auth.Anyone, "EXISTS", "this")[0] != "0" || (m.do(auth.Anyone, "SISMEMBER", "last", member)[0] == "1") != done {
 		m.failf("the script ran in part")
+	}
+	if done && m.do(auth.Anyone, "SCARD", "last")[0] != "1" {
+		m.failf("the script's loops left members")
 	}
 	if slices.Contains(m.do(auth.Anyone, "ZUNION", "2", "this", "last"), member) != done {
 		m.failf("ZUNION disagrees with the script")
