@@ -104,7 +104,7 @@ func invocation() string {
 
 // origin names the machine and the commit.
 func origin() string {
-	commit, err := exec.Command("git", "rev-parse", "--short", "HEAD").Output()
+	commit, err := exec.Command("git", "describe", "--always", "--dirty").Output()
 	if err != nil {
 		commit = []byte("unknown")
 	}
@@ -210,6 +210,9 @@ func (r *result) required() string {
 
 // thousands writes a number for people: 285,102.
 func thousands(v float64) string {
+	if v < 100 {
+		return fmt.Sprintf("%.3g", v)
+	}
 	s := fmt.Sprintf("%.0f", v)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "," + s[i:]

@@ -7,6 +7,7 @@ import (
 )
 
 // Commands is the command table. Syntax has the arguments after the first key.
+// The commands that [streakGrowth] lists must check their arguments before their first change.
 var Commands = slices.Concat(
 	group("string", []row{
 		{"get", 2, Reads, get, "", "Returns a string."},

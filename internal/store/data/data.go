@@ -50,9 +50,10 @@ const (
 type Host interface {
 	// Stamp returns a number that it has never returned before.
 	Stamp() uint64
-	// Room returns the error reply for a write that adds that many bytes, or "". A negative
-	// number returns bytes that were granted and not used.
+	// Room returns the error reply for a write that adds that many bytes, or "".
 	Room(bytes int) string
+	// ReturnRoom takes back bytes that were granted and not used.
+	ReturnRoom(bytes int)
 }
 
 // DB runs commands on one namespace. It keeps its memory between commands and is not safe

@@ -74,14 +74,14 @@ func streakGrowth(args [][]byte) (growth int, ok bool) {
 func (db *DB) joinStreak(growth int) bool {
 	s := &db.streak
 	v := &db.v
-	if v.height == 0 || v.len() <= maxStreakArgs { // it has no pages, or could become empty
-		return false
-	}
-	if !s.open {
+	// v is usually what the previous command has left, which spares small collections a second lookup.
+	if !s.open && v.suitsStreak() {
 		db.visited = 0
 		db.inStreak(func() { db.lookup(s.key) })
 		s.open = true
-		return db.joinStreak(growth) // the previous command may have been refused before it opened this key
+	}
+	if !v.suitsStreak() {
+		return false
 	}
 	if v.len()+maxStreakArgs > MaxLength || v.bytes+int64(growth) > MaxBytes {
 		return false
@@ -95,9 +95,12 @@ func (db *DB) joinStreak(growth int) bool {
 		}
 		s.reserved = max(s.reserved, growth)
 	}
-	db.Tx.AddWork(1 + len(v.root.node)/256 + 3*int(v.height))
+	db.Tx.AddWork(1 + len(v.root.node)/256 + 3*int(v.height)) // the search, whose pages are charged only when first read
 	return true
 }
+
+// suitsStreak reports whether the collection has pages, and one command of a streak cannot empty it.
+func (v *value) suitsStreak() bool { return v.height > 0 && v.len() > maxStreakArgs }
 
 // postpone takes the place of save for a command of the streak.
 func (s *streak) postpone(v *value) {
@@ -117,7 +120,7 @@ func (db *DB) endStreak() {
 	if s.unsaved {
 		db.inStreak(db.v.write)
 	}
-	db.Room(-s.reserved)
+	db.ReturnRoom(s.reserved)
 	s.open = false
 	s.unsaved = false
 	s.reserved = 0

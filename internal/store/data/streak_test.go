@@ -33,6 +33,8 @@ func (s *session) Stamp() uint64 {
 	return s.stamp
 }
 
+func (s *session) ReturnRoom(bytes int) { s.free += bytes }
+
 func (s *session) Room(bytes int) string {
 	if bytes > s.free {
 		return "OOM"

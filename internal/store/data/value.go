@@ -34,7 +34,8 @@ const headPrefix = 9
 // maxVisited bounds the records that a command reads to open its keys. The key of a limit can have many.
 const maxVisited = 1 << 20
 
-// lookup opens a key of any type. The result is valid until the next call.
+// lookup opens a key of any type. The result is valid until the next call. During a [streak], all
+// commands name the key that is already open.
 func (db *DB) lookup(name []byte) *value {
 	if db.streak.open {
 		return &db.v

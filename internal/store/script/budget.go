@@ -42,7 +42,8 @@ type cost struct {
 	time          time.Duration
 }
 
-// budget is what a run has used.
+// budget is what a run has used. spend counts the steps that the manual calls instructions. exert
+// and scan count estimates of other work, which make the clock be read, but never fail a script themselves.
 type budget struct {
 	limit, steps             int
 	exerted                  int // the part of steps that does not count against limit
@@ -98,7 +99,8 @@ func (b *budget) spendCommand(c cost) {
 
 // total is the work of the run in steps, with the exempt commands and what only the clock saw.
 func (b *budget) total() int {
-	steps := b.steps - b.exerted + min(b.exerted, int(clockTick/stepTime)) // beyond a tick, the clock knows better
+	unclocked := min(b.exerted, int(clockTick/stepTime)) // estimates stand in only for the first tick
+	steps := b.steps - b.exerted + unclocked
 	for _, c := range b.exempt {
 		steps += c.steps
 	}

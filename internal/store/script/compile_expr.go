@@ -135,7 +135,7 @@ func (c *compiler) arithmetic(e *ast.ArithmeticOpExpr) expression {
 	return func(vm *VM) value {
 		a, b := left(vm), right(vm)
 		if a.kind == kindNumber && b.kind == kindNumber {
-			// Adding 0 turns -0 into 0, as every release has. INCRBY would refuse "-0" for cost * -1.
+			// Adding 0 turns -0 into 0, as 0.5.0 did with variables. INCRBY would refuse "-0" for cost * -1.
 			return number(op.apply(a.number, b.number) + 0)
 		}
 		return vm.arithmetic(op, a, b, line)

@@ -93,3 +93,5 @@ type dataHost Tx
 func (h *dataHost) Stamp() uint64 { return (*Tx)(h).NewTag() }
 
 func (h *dataHost) Room(bytes int) string { return (*Tx)(h).RoomForData(bytes) }
+
+func (h *dataHost) ReturnRoom(bytes int) { h.added -= int64(bytes) }
