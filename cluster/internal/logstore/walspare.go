@@ -16,6 +16,7 @@ const (
 	walSpareName = "spare"   // in the directory of a wal
 	firstSegment = 1 << 20   // size of a segment that is made while an append waits for it
 	zerosAtOnce  = 128 << 10 // written beside the appends; more of them make an append's sync wait
+	zerosPiece   = 32 << 10  // in one system call
 	zerosAhead   = 2         // bytes of zeros for each byte that is appended
 )
 
@@ -82,14 +83,16 @@ func (s *walSpare) more() (err error) {
 			return err
 		}
 	}
-	n, err := s.f.WriteAt(make([]byte, min(zerosAtOnce, s.size-s.at)), s.at)
+	n := min(zerosAtOnce, s.size-s.at)
+	err = writeZeros(s.f, s.at, n)
 	if err != nil {
 		return err
 	}
-	if s.at += int64(n); s.at == s.size {
+	s.at += n
+	if s.at == s.size {
 		return s.f.Sync()
 	}
-	err = osutil.StartWriteback(s.f, s.at-int64(n), int64(n))
+	err = osutil.StartWriteback(s.f, s.at-n, n)
 	if errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EOPNOTSUPP) {
 		err = nil
 	}
@@ -146,13 +149,26 @@ func createSegment(path string, size int64) (*os.File, error) {
 	return f, nil
 }
 
+// writeZeros writes n zeros in small pieces. Linux caches a large write as one unit, a folio, and
+// each later append and sync within it would visit all of its blocks.
+func writeZeros(f *os.File, at, n int64) error {
+	zeros := make([]byte, zerosPiece)
+	for end := at + n; at < end; at += zerosPiece {
+		_, err := f.WriteAt(zeros[:min(zerosPiece, end-at)], at)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // zeroSegment makes the file of a segment, of zeros that are on the disk.
 func zeroSegment(path string, size int64) error {
 	f, err := createSegment(path, size)
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(make([]byte, size), 0)
+	err = writeZeros(f, 0, size)
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		os.Remove(path)
 		return fmt.Errorf("make %s: %w", path, err)
