@@ -105,7 +105,7 @@ func newTransport(cfg transportConfig, stream raft.StreamLayer, logger hclog.Log
 		in:              make(chan raft.RPC, waitingRPCs),
 		done:            make(chan struct{}),
 	}
-	t.early = earlyAppends{clock: cfg.clock, maxAge: cfg.heartbeat / 10, send: t.appendEntries}
+	t.early = earlyAppends{clock: cfg.clock, maxAge: cfg.heartbeat / 10, send: t.appendEntries, senders: newWorkers(t.done)}
 	go t.receive()
 	return t
 }

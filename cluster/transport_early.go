@@ -23,6 +23,8 @@ type earlyAppends struct {
 	maxAge time.Duration // of a reply for Raft, which takes it as proof of contact
 	send   func(raft.ServerID, raft.ServerAddress, *raft.AppendEntriesRequest, *raft.AppendEntriesResponse) error
 
+	senders workers
+
 	mu        sync.Mutex
 	term      uint64
 	followers map[raft.ServerID]*followerProgress // in term
@@ -77,11 +79,11 @@ func (ea *earlyAppends) start(entry raft.Log, commit uint64, members []raft.Serv
 			Entries: []*raft.Log{&entry}, LeaderCommitIndex: commit,
 		}}
 		f.early = e
-		go func() {
+		ea.senders.run(func() {
 			e.err = ea.send(s.ID, e.target, &e.req, &e.resp)
 			e.ended = ea.clock.Boot()
 			close(e.done)
-		}()
+		})
 	}
 }
 

@@ -32,6 +32,7 @@ func acceptAppend(resp *raft.AppendEntriesResponse) error { resp.Success = true;
 func newEarlyLink(t *testing.T) *earlyLink {
 	l := &earlyLink{t: t, to: raft.Server{ID: "f", Address: "a"}, answer: acceptAppend}
 	l.clock, l.maxAge = &l.moved, time.Hour
+	l.senders = newWorkers(t.Context().Done())
 	l.send = func(_ raft.ServerID, _ raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 		l.wire.Lock()
 		l.sent = append(l.sent, fmt.Sprintf("%d+%d", req.PrevLogEntry, len(req.Entries)))
