@@ -6,6 +6,7 @@ import (
 
 	"limitd/internal/api/envoy"
 	"limitd/internal/base/osutil"
+	"limitd/internal/base/socket"
 )
 
 // serveGRPC starts Envoy's rate limit service, if the node has an address for it.
@@ -24,7 +25,7 @@ func (s *server) serveGRPC(o Options) error {
 func (s *server) acceptGRPC(ln net.Listener, o Options) {
 	s.grpc = envoy.New(envoy.Config{Service: s.svc, Ready: s.ready, TLS: s.tls.Config("h2"), Dialects: o.Config.HTTP.Dialects(), Log: s.log, MaxConns: s.caps.grpc})
 	go func() {
-		if err := s.grpc.Serve(ln); err != nil {
+		if err := s.grpc.Serve(socket.Listener{Listener: ln}); err != nil {
 			s.failed <- fmt.Errorf("accept gRPC clients on %s: %w", ln.Addr(), err)
 		}
 	}()

@@ -4,6 +4,12 @@
 // thread, which then polls every 20 µs and hands the caller's processor to another thread. A call on a
 // non-blocking socket needs none of this, so on Linux it is made raw: without telling the scheduler.
 // Waiting, deadlines and closing are still those of package net, and so are the errors.
+//
+// The monitor also preempts goroutines. After an idle period it starts only with the next timer or
+// ordinary system call, so the first preemption can come that much later.
+//
+// Every read asks the kernel before it waits, although that often finds nothing. Go's poller forgets
+// earlier events when a read begins, and even TCP_INQ does not show a reset that came with the last data.
 package socket
 
 import (
