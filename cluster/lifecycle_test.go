@@ -2,7 +2,7 @@ package cluster
 
 import "testing"
 
-// This fails if hashicorp/raft removes the field that releaseAtStop sets.
+// This fails if hashicorp/raft removes the field that releaseAtStop sets. Barrier and Apply return the same type.
 func TestRaftFuturesCanBeReleased(t *testing.T) {
 	t.Parallel()
 	virtual(t, func(t *testing.T) {

@@ -98,7 +98,7 @@ func (pr *proposer) propose(term uint64, entry []byte) (uint64, fsm.Outcome) {
 		return 0, fsm.Refused // decided under another leadership
 	}
 	f := r.Apply(entry, pr.cfg.Heartbeat)
-	pr.life.releaseAtStop(f)
+	pr.life.releaseAtStop(f) // or else Error could wait for ever after a shutdown
 	err := f.Error()
 	if err != nil {
 		return 0, outcomeOf(err)
