@@ -34,6 +34,10 @@ type oracle struct {
 	ahead   int64                  // cluster time less true time, of the newest batch
 	most    int64                  // and of the first one: no batch is further ahead
 	started bool                   // ahead is known
+
+	// Cluster time begins at the wall clock of the first leader, which may fail before its first batch.
+	firstTerm  uint64
+	firstAhead int64
 }
 
 // entry is an entry of the log as the first node that applied it told.
@@ -188,6 +192,9 @@ func (o *oracle) apply(p *process, r *trace.Row) {
 	var before trace.Row
 	if n := len(o.applied); n > 0 {
 		before = o.applied[n-1].Row
+	} else {
+		o.firstTerm = r.Term
+		o.firstAhead = p.m.clock.Wall() - time.Now().UnixNano()
 	}
 	if r.Index < before.Index {
 		o.fail("%s applies entry %d, which those that are at %d have not applied", p.name, r.Index, before.Index)
@@ -257,6 +264,8 @@ func (x *round) refunds(id model.ID) bool {
 func (o *oracle) compareTime(p *process, x *round) {
 	ahead := x.At - x.decided.UnixNano()
 	switch {
+	case !o.started && x.Term > o.firstTerm:
+		o.most = max(ahead, o.firstAhead)
 	case !o.started, ahead > o.most && o.w.rebooted():
 		o.most = ahead
 	case ahead > o.most:
