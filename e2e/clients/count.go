@@ -35,9 +35,10 @@ func (t *tally) fail(text string) {
 
 // certain says that a call which ended in this error has not been charged:
 // limitd says so in its text, and where there was no connection nothing was sent.
-// eredis says no_connection then.
+// eredis says no_connection then, and Jedis "Failed to connect to".
 func certain(text string) bool {
-	return strings.Contains(text, "not charged") || strings.Contains(strings.ToLower(text), "refused") || text == "no_connection"
+	return strings.Contains(text, "not charged") || strings.Contains(strings.ToLower(text), "refused") || text == "no_connection" ||
+		strings.Contains(text, "JedisConnectionException: Failed to connect to ")
 }
 
 // exactly is the rule without a fault, and for calls that are repeated under

@@ -48,6 +48,8 @@ func TestErrorsAreCertainOnlyIfTheySaySo(t *testing.T) {
 		"Error 111 connecting to 127.0.0.1:6380. Connection refused.":                                    true,
 		"Redis::CannotConnectError Error connecting to Redis on 127.0.0.1:6380 (Errno::ECONNREFUSED)":    true,
 		"redis error: INDOUBT proposed but not confirmed in time; perhaps charged, do not retry blindly": false,
+		"JedisConnectionException: Failed to connect to 127.0.0.1:6380.":                                 true,
+		"JedisConnectionException: Unexpected end of stream.":                                            false,
 		"EOF":             false,
 		"Connection lost": false,
 	} {
