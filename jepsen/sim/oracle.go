@@ -35,7 +35,7 @@ type oracle struct {
 	most    int64                  // and of the first one: no batch is further ahead
 	started bool                   // ahead is known
 
-	// Cluster time begins at the wall clock of the first leader, which may fail before its first batch.
+	// The first entry bounds cluster time if its leader fails before the first batch.
 	firstTerm  uint64
 	firstAhead int64
 }
@@ -194,7 +194,8 @@ func (o *oracle) apply(p *process, r *trace.Row) {
 		before = o.applied[n-1].Row
 	} else {
 		o.firstTerm = r.Term
-		o.firstAhead = p.m.clock.Wall() - time.Now().UnixNano()
+		const commitDelay = 100 * time.Millisecond // at most, since the entry got its time
+		o.firstAhead = r.At - time.Now().Add(-commitDelay).UnixNano()
 	}
 	if r.Index < before.Index {
 		o.fail("%s applies entry %d, which those that are at %d have not applied", p.name, r.Index, before.Index)

@@ -80,7 +80,7 @@ func (db *DB) joinStreak(growth int) bool {
 		db.inStreak(func() { db.lookup(s.key) })
 		s.open = true
 	}
-	if !v.suitsStreak() {
+	if !v.suitsStreak() { // it has shrunk, or the previous command was refused before it opened this key
 		return false
 	}
 	if v.len()+maxStreakArgs > MaxLength || v.bytes+int64(growth) > MaxBytes {

@@ -120,6 +120,21 @@ func TestAStreakEndsAtTheLimitsOfACollection(t *testing.T) {
 	}
 }
 
+func TestAStreakEndsAtTheBytesOfACollection(t *testing.T) {
+	s := newSession(true, 2*MaxBytes)
+	push := "rpush k " + strings.Repeat("x", 1000)
+	for range 2 * maxStreakArgs {
+		s.do(push)
+	}
+	s.db.v.bytes = MaxBytes - 5500 // a real list of that size would take several transactions
+	s.db.v.bytesBefore = s.db.v.bytes
+	for i := range 8 {
+		if r := s.do(push); (r.Type == ReplyError) != (i >= 5) {
+			t.Fatalf("push %d: %+v", i, r)
+		}
+	}
+}
+
 func TestAStreakWritesEachPageAboutOnce(t *testing.T) {
 	for _, commands := range collections {
 		s := newSession(true, MaxBytes)

@@ -71,6 +71,17 @@ func TestAScriptSeesAndUndoesItsLoops(t *testing.T) {
 	}
 }
 
+// Each pass reserves 2 kB for a member that is already there.
+func TestALoopReturnsTheMemoryThatItHasNotUsed(t *testing.T) {
+	const source = `local member = ('x'):rep(1000)
+		for i = 1, 100 do redis.call('sadd', 'k', 'member'..i) end
+		for i = 1, 300 do redis.call('sadd', 'k', member) redis.call('sadd', 'k', member) redis.call('ping') end
+		return redis.call('set', 'large', member:rep(60))`
+	if r := offline(512<<10).command(testStart, "eval", source, 0); r.Text != "OK" {
+		t.Errorf("%+v", r)
+	}
+}
+
 func BenchmarkWeightedLog(b *testing.B) {
 	for name, source := range weightedLogs {
 		for _, weight := range []int{1000, 8000} {
