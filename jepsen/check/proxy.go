@@ -39,6 +39,9 @@ func checkProxyAnswers(e *evidence, r *result) {
 			continue
 		}
 		failed++
+		if e.sentInOutage(o) {
+			continue
+		}
 		served, steps := e.servedSteps(o.Time-electedBefore, o.Time-serviceStep)
 		if o.Time-o.Sent < proxyPatience && served > 0 || served == steps && e.steadyMajority(o.Time-electedBefore, o.Time) {
 			r.bad(Example{Says: fmt.Sprintf("%v failed after %v, although the cluster served: %s", o, time.Duration(o.Time-o.Sent), o.Error)})
@@ -46,6 +49,13 @@ func checkProxyAnswers(e *evidence, r *result) {
 	}
 	r.figure("unanswered", failed)
 	r.figure("longest_pause_ns", longest)
+}
+
+// sentInOutage reports whether an operation got the quick error of a long outage. The node that was asked
+// may still have been waiting for a leader when the outage ended.
+func (e *evidence) sentInOutage(o invariant.Op) bool {
+	served, _ := e.servedSteps(o.Sent-proxyPatience, o.Sent)
+	return served == 0 && o.Time-o.Sent <= 2*serviceStep
 }
 
 // unanswered reports whether an operation ended without a leader's answer. A refusal for a full disk is one.

@@ -21,6 +21,9 @@ func TestOnlyAnOutageExcusesAnErrorOfTheProxy(t *testing.T) {
 		"elected in time":          {"CLUSTERDOWN x", 2500, 2500, 1700, 1},
 		"elected too late":         {"INDOUBT x", 2500, 2500, 600, 0},
 		"quickly in a long outage": {"CLUSTERDOWN x", 200, 4000, -1000, 0},
+		"as a long outage ends":    {"CLUSTERDOWN x", 410, 4000, 350, 0},
+		"as a short outage ends":   {"CLUSTERDOWN x", 410, 1000, 350, 1},
+		"after a long outage":      {"CLUSTERDOWN x", 200, 4000, 600, 1},
 		"a leader's refusal":       {"OOM x", 5, 0, 0, 0},
 	} {
 		node := history.NodeHealth{Voter: true, Up: true, Disk: true, Client: true}
