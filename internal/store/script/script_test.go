@@ -58,7 +58,7 @@ var runaways = []string{
 	"for _ in type,1 do end",
 	"local f while true do local g=f f=function() return g end end",
 	"local function f(...) return f(...) end f(unpack({},1,8000))",
-	"local a,b=('x'):rep(1e6),('x'):rep(1e6) return {" + strings.Repeat("a==b,", 13000) + "}",
+	"local a,b=('x'):rep(1e6),('x'):rep(1e6) while {" + strings.Repeat("a==b,", 13000) + "} do end",
 	"local a=('x'):rep(1e6) return a" + strings.Repeat("..a", 20000),
 	"local a=1 while type(" + strings.Repeat("a^a,", 16000) + "a) do end",
 }
