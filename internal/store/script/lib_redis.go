@@ -74,7 +74,9 @@ func (vm *VM) callHost(args []value) (reply data.Reply, steps int) {
 	if len(args) == 0 {
 		return data.Error("ERR Please specify at least one argument for this redis lib call"), 0
 	}
-	if vm.words, vm.text = vm.words[:0], vm.text[:0]; cap(vm.text) > MaxString {
+	vm.words = vm.words[:0]
+	vm.text = vm.text[:0]
+	if cap(vm.text) > MaxString {
 		vm.words, vm.text = nil, nil
 	}
 	for _, v := range args {

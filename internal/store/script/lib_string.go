@@ -41,7 +41,8 @@ var stringLibrary = library{
 		b := make([]byte, len(c.args))
 		for i := range b {
 			code := c.intArg(i + 1)
-			if b[i] = byte(code); int(b[i]) != code {
+			b[i] = byte(code)
+			if int(b[i]) != code {
 				c.argError(i+1, "invalid value")
 			}
 		}
@@ -120,7 +121,8 @@ func formatOne(c call, arg int, flags, width, precision, verb string) (text stri
 	case "c":
 		text = string([]byte{byte(c.intArg(arg))})
 	case "s":
-		if text = c.stringArg(arg); precision != "" {
+		text = c.stringArg(arg)
+		if precision != "" {
 			most, _ := strconv.Atoi(precision[1:])
 			text = text[:min(len(text), most)]
 		}

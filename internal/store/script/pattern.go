@@ -78,7 +78,8 @@ func newMatcher(c call, mayAnchor bool) *matcher {
 	key := patternKey{c.stringArg(2), mayAnchor}
 	m, ok := c.patterns[key]
 	if !ok {
-		if m = compilePattern(c, key.text, mayAnchor); len(c.patterns) < 8 {
+		m = compilePattern(c, key.text, mayAnchor)
+		if len(c.patterns) < 8 {
 			c.patterns[key] = m
 		}
 	}
