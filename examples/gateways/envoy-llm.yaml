@@ -69,6 +69,8 @@ static_resources:
                       timeout: 1.5s # above limits.request_timeout
                       failure_mode_deny: true
                       status_on_error: { code: ServiceUnavailable }
+                      response_headers_to_add: # or a client may sleep for hours; Envoy leaves out an empty header
+                        - header: { key: x-should-retry, value: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:should_retry)%" }
                       rate_limit_service:
                         transport_api_version: V3
                         grpc_service:

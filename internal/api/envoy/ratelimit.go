@@ -107,10 +107,26 @@ func (s *Server) check(ctx context.Context, u *auth.User, q *rls.RateLimitReques
 	switch {
 	case reserves && granted(k):
 		reply.DynamicMetadata = metadataOf("hold", string(hold.Name))
-	case !k.Allowed && k.Rule != "":
-		reply.DynamicMetadata = metadataOf("rule", k.Rule)
+	case !k.Allowed:
+		reply.DynamicMetadata = denialMetadata(&k.Result)
 	}
 	return reply, nil
+}
+
+// longestRetry is the longest wait that a client should sleep through.
+const longestRetry = time.Minute
+
+// denialMetadata has the rule for Envoy's access log, and the value for the header x-should-retry.
+// Envoy could not derive that from Retry-After, which is finite for a request that can never fit.
+func denialMetadata(r *limiter.Result) *structpb.Struct {
+	fields := map[string]*structpb.Value{}
+	if r.Rule != "" {
+		fields["rule"] = structpb.NewStringValue(r.Rule)
+	}
+	if r.RetryAfter == algo.Never || r.RetryAfter > int64(longestRetry) {
+		fields["should_retry"] = structpb.NewStringValue("false")
+	}
+	return &structpb.Struct{Fields: fields}
 }
 
 func metadataOf(key, value string) *structpb.Struct {
