@@ -56,6 +56,9 @@ const VersionBatches = 7
 // VersionSpares is the feature level from which the leader can keep a number of voters.
 const VersionSpares = VersionBatches
 
+// VersionLastingHolds is the first version in which a hold can keep its units after its expiry.
+const VersionLastingHolds = VersionBatches
+
 // ErrVersion is for an entry that is whole and that this limitd does not read.
 var ErrVersion = errors.New("unknown entry version")
 

@@ -67,6 +67,7 @@ func (m *mix) endJob() {
 	if m.do(mixApp, "RL.CANCEL", j.name)[0] != "0" {
 		m.failf("a user cancelled the hold of another")
 	}
+	m.checkHeld(j)
 	j.settled = true
 	if m.rnd.IntN(2) == 0 {
 		m.do(mixWorker, "RL.CANCEL", j.name)
@@ -77,6 +78,22 @@ func (m *mix) endJob() {
 	if m.now >= j.due-time.Minute {
 		m.seen["job committed late"]++
 	}
+}
+
+// checkHeld compares the units of a job that is neither settled nor due with what its on_expiry promises.
+func (m *mix) checkHeld(j *job) {
+	want := jobEstimate
+	if m.now >= j.due-time.Minute && j.onExpiry == "free" {
+		want = 0
+	}
+	got := m.heldBy(j)
+	if got != want {
+		m.failf("%s holds %d, and should hold %d", j.name, got, want)
+	}
+}
+
+func (m *mix) heldBy(j *job) int {
+	return max(0, field(m.do(auth.Anyone, "RL.USAGE", "jobs", "user="+j.name, "RULE", "tokens"), "held"))
 }
 
 // checkJobs ends a run. Each job has paid once: what it reported, or else its estimate.
@@ -102,6 +119,9 @@ func (m *mix) checkJobs() {
 			if m.jobs.onExpiry == "free" {
 				m.seen["charged on expiry after an edit"]++
 			}
+		}
+		if m.heldBy(j) != 0 {
+			m.failf("%s still holds units", j.name)
 		}
 		reply := m.do(auth.Anyone, "RL.USAGE", "jobs", "user="+j.name, "RULE", "tokens", "PERIOD", "2027-03-01")
 		if got := max(0, field(reply, "used")); got != want {

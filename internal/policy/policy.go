@@ -167,6 +167,9 @@ type Terms struct {
 	Ratio          Ratio // Window is 0 without failure_ratio
 }
 
+// OneAttempt reports whether a key may have only one open attempt, because its failure would start a gap.
+func (t *Terms) OneAttempt() bool { return t.Gaps != nil && t.Charge == ChargeFailure }
+
 // The values of these types are stored or sent between nodes: never renumber.
 type (
 	// OnError says what a node does when the cluster cannot decide.

@@ -83,6 +83,11 @@ func (g *gateway) reserve(domain, text string) string {
 // wantBooks compares what ann has been charged, with nothing held.
 func (g *gateway) wantBooks(tokens, failures int64) {
 	g.t.Helper()
+	g.wantBooksAndHeld(tokens, failures, 0)
+}
+
+func (g *gateway) wantBooksAndHeld(tokens, failures, held int64) {
+	g.t.Helper()
 	rows, _, err := g.svc.Usage(auth.Anyone, "llm", limiter.UsageQuery{})
 	must(g.t, err)
 	used := map[string]int64{}
@@ -90,8 +95,8 @@ func (g *gateway) wantBooks(tokens, failures int64) {
 		used[row.Rule] += row.Used
 		used["held"] += row.Held
 	}
-	if used["tokens"] != tokens || used["failures"] != failures || used["held"] != 0 {
-		g.t.Errorf("the books have %v, want %d tokens and %d failures", used, tokens, failures)
+	if used["tokens"] != tokens || used["failures"] != failures || used["held"] != held {
+		g.t.Errorf("the books have %v, want %d tokens, %d failures and %d held", used, tokens, failures, held)
 	}
 }
 
@@ -272,7 +277,7 @@ func TestSettlementOutlastsAnOutageAndALostOnePaysItsEstimate(t *testing.T) {
 		g.pass(10 * time.Minute)
 		g.cluster.Down.Store(false)
 		g.pass(9 * time.Second)
-		g.wantBooks(130, 0)
+		g.wantBooksAndHeld(130, 0, 101)
 		g.wantErrors("HOLDCOST", 1)
 		g.pass(4 * time.Second)
 		g.wantBooks(230, 1)

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"limitd/fsm"
 	"limitd/internal/policy"
 	"limitd/limiter/internal/ban"
 	"limitd/limiter/internal/call"
@@ -202,6 +203,7 @@ func (k *Checker) admit(c *call.Call, reserves bool, digest [16]byte) error {
 	if reserves {
 		h = k.newHold(c, record.PolicySpace, digest)
 		h.Charges = p.OnExpiry == policy.ExpiryCharges
+		h.Lasting = h.Charges && k.tx.Turn.Version >= fsm.VersionLastingHolds
 	}
 	err := k.tx.Atomically(func() error {
 		charged, err := k.chargeSteps(c, h)

@@ -13,9 +13,6 @@ import (
 // commit ends a hold, charges its claims, and notes that in the check that made it.
 func (hs *Holds) commit(h *storedHold, q *call.Hold) error {
 	q.Late = h.Until <= hs.tx.Now
-	if err := hs.release(h); err != nil {
-		return err
-	}
 	stored := hs.checkOf(h)
 	if err := hs.chargeClaims(h, q, stored); err != nil {
 		return err
@@ -31,7 +28,8 @@ func (hs *Holds) commit(h *storedHold, q *call.Hold) error {
 	return hs.markSettled(h)
 }
 
-// chargeClaims leaves what a refund needs in hs.spent. stored is the check that made the hold, or nil.
+// chargeClaims replaces the held units with a charge, and leaves what a refund needs in hs.spent. stored is
+// the check that made the hold, or nil.
 // The work is done, so neither the limits nor the bounds on memory and disk can refuse it.
 func (hs *Holds) chargeClaims(h *storedHold, q *call.Hold, stored *storedCheck) error {
 	outsideRollout := func(cl *record.Claim) bool {
@@ -40,6 +38,10 @@ func (hs *Holds) chargeClaims(h *storedHold, q *call.Hold, stored *storedCheck) 
 	}
 	if err := h.setCosts(q.Costs, outsideRollout); err != nil {
 		return fmt.Errorf("%w; the hold is unchanged", err)
+	}
+	err := hs.release(h)
+	if err != nil {
+		return err
 	}
 	hs.restoreProfiles(h)
 	hs.beginSpending(hs.tx, state.Unbounded, stored != nil && stored.Refundable)

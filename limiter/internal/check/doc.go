@@ -16,7 +16,8 @@
 //     claim has all that is needed to charge it.
 //   - A hold is live until it expires or is settled. It is then kept for limits.id_ttl, so that its
 //     name stays in use and a late commit is still charged. Under on_expiry = "charge" it is kept
-//     until it is settled, and the leader charges it when it is due.
+//     until it is settled, and the leader charges it when it is due. From feature level 7 such a hold is
+//     lasting: its units stay set aside until then.
 //   - A stored check is the answer of a check under its ID, with what a refund needs. Until its hold
 //     is committed, it has not paid in full, so the hold decides what a retry gets. It has lapsed if
 //     that hold is forgotten without a commit.

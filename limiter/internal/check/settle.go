@@ -71,12 +71,12 @@ func (h *storedHold) permits(u *auth.User) bool {
 	return !slices.ContainsFunc(h.Claims, func(cl record.Claim) bool { return !u.MayUse(cl.Key) })
 }
 
-// cancel ends a hold without a charge, unless it is settled. It reports whether the hold was live.
+// cancel ends a hold without a charge, unless it is settled. It reports whether the hold was live or lasting.
 func (hs *Holds) cancel(h *storedHold) (live bool, _ error) {
 	if h.Settled {
 		return false, nil
 	}
-	live = h.Until > hs.tx.Now
+	live = h.Lasting || h.Until > hs.tx.Now
 	if err := hs.release(h); err != nil {
 		return false, err
 	}
@@ -92,9 +92,9 @@ func (hs *Holds) cancelForCommand(h *storedHold) (bool, error) {
 	return live, nil
 }
 
-// release frees the units that a live hold has set aside.
+// release frees the units that a hold still has.
 func (hs *Holds) release(h *storedHold) error {
-	return hs.eachHeld(h, func(k txn.Key, l *record.HeldLimit) error { return hs.counters.Release(k, l, h.Until) })
+	return hs.eachHeld(h, hs.counters.Release)
 }
 
 func (hs *Holds) markSettled(h *storedHold) error {
@@ -103,17 +103,17 @@ func (hs *Holds) markSettled(h *storedHold) error {
 	return hs.updateHold(h)
 }
 
-// eachHeld calls fn for each limit on which a live hold has set units aside, until fn fails.
-func (hs *Holds) eachHeld(h *storedHold, fn func(txn.Key, *record.HeldLimit) error) error {
-	if h.Until <= hs.tx.Now {
-		return nil
-	}
+// eachHeld calls fn for each limit on which a hold has units that have not expired, until fn fails.
+func (hs *Holds) eachHeld(h *storedHold, fn func(k txn.Key, l *record.HeldLimit, until int64) error) error {
 	for _, cl := range h.Claims {
 		for i := range cl.Limits {
-			if cl.Limits[i].Units == 0 {
+			l := &cl.Limits[i]
+			until := h.HeldUntil(&cl.Terms, &l.Limit)
+			if l.Units == 0 || until <= hs.tx.Now {
 				continue
 			}
-			if err := fn(hs.tx.Key(h.ns, cl.Key), &cl.Limits[i]); err != nil {
+			err := fn(hs.tx.Key(h.ns, cl.Key), l, until)
+			if err != nil {
 				return err
 			}
 		}
@@ -121,10 +121,10 @@ func (hs *Holds) eachHeld(h *storedHold, fn func(txn.Key, *record.HeldLimit) err
 	return nil
 }
 
-// intact reports whether a hold still has all of its units. It loses them when it expires or its key is reset.
+// intact reports whether a hold is live and has all of its units. It loses them when its key is reset.
 func (hs *Holds) intact(h *storedHold) bool {
 	intact := h.Until > hs.tx.Now
-	_ = hs.eachHeld(h, func(k txn.Key, l *record.HeldLimit) error {
+	_ = hs.eachHeld(h, func(k txn.Key, l *record.HeldLimit, _ int64) error {
 		intact = intact && hs.counters.StillHeld(k, l)
 		return nil
 	})
@@ -136,7 +136,12 @@ func (hs *Holds) renew(h *storedHold, until int64) (bool, error) {
 	if !hs.intact(h) {
 		return false, nil
 	}
-	err := hs.eachHeld(h, func(k txn.Key, l *record.HeldLimit) error { return hs.counters.Renew(k, l, h.Until, until) })
+	err := hs.eachHeld(h, func(k txn.Key, l *record.HeldLimit, from int64) error {
+		if from == record.Forever {
+			return nil
+		}
+		return hs.counters.Renew(k, l, from, until)
+	})
 	if err != nil {
 		return false, err
 	}
@@ -152,14 +157,15 @@ func (hs *Holds) renew(h *storedHold, until int64) (bool, error) {
 	return true, nil
 }
 
-// CancelOnKey cancels an owner's live hold if it names a key of a namespace, and reports whether it
+// CancelOnKey cancels an owner's hold if it applies to a key of a namespace, and reports whether it
 // has. db is the database in which a plain hold of that name is looked for first.
 func (hs *Holds) CancelOnKey(owner call.Owner, name []byte, db, ns uint8, key []byte) (bool, error) {
 	h := hs.findHold(holdName{owner: owner, name: name}, db)
-	if h == nil || h.ns != ns || h.Until <= hs.tx.Now {
+	if h == nil || h.ns != ns {
 		return false, nil
 	}
-	if _, named := h.UnitsOn(key); !named {
+	_, applies := h.UnitsOn(key, hs.tx.Now)
+	if !applies {
 		return false, nil
 	}
 	return hs.cancelForCommand(h)

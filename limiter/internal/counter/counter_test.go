@@ -118,9 +118,12 @@ func TestHeldUnitsAreUnavailableUntilReleasedOrExpired(t *testing.T) {
 	f.after(20 * time.Second)
 	f.wantRemaining(10)
 	v, _ := f.charge(counter.Charge{Cost: 11})
-	f.wantDenial(v, 40*time.Second)
+	f.wantDenial(v, time.Second)
+	f.after(39700 * time.Millisecond)
+	v, _ = f.charge(counter.Charge{Cost: 11})
+	f.wantDenial(v, 300*time.Millisecond)
 
-	f.after(40 * time.Second)
+	f.after(300 * time.Millisecond)
 	f.wantRemaining(70)
 	if err := f.counters.Release(f.key, &held, until); err != nil {
 		t.Fatal(err)

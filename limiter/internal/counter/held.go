@@ -2,6 +2,7 @@ package counter
 
 import (
 	"errors"
+	"time"
 
 	"limitd/algo"
 	"limitd/internal/store/txn"
@@ -193,6 +194,12 @@ func (c *Counters) writePage(class state.Class, until int64, s record.Spans) err
 	return c.tx.Store(class, c.pageKey(until), record.PageSubkey, s, until)
 }
 
+// WaitForHold returns how long a caller should wait for units that are held until a time. It is at most a second,
+// because most holds are settled long before they expire, and clients sleep for as long as they are told.
+func (c *Counters) WaitForHold(until int64) int64 {
+	return min(max(0, until-c.tx.Now), int64(time.Second))
+}
+
 // withHolds corrects a verdict on cost, made without holds, for the held units.
 func (c *Counters) withHolds(v *algo.Verdict, l *algo.Limit, s algo.State, cost int64, held record.Span) {
 	v.Remaining = max(0, v.Remaining-held.Units)
@@ -205,7 +212,7 @@ func (c *Counters) withHolds(v *algo.Verdict, l *algo.Limit, s algo.State, cost 
 	if all.Allowed {
 		return
 	}
-	wait := held.Until - c.tx.Now
+	wait := c.WaitForHold(held.Until)
 	if all.RetryAfter != algo.Never {
 		wait = min(wait, all.RetryAfter)
 	}

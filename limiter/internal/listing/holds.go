@@ -19,7 +19,7 @@ type LiveHold struct {
 	Name        string     `json:"name"`
 	User        string     `json:"user"` // the service fills it in from Owner
 	Units       int64      `json:"units"`
-	ExpiresInMS int64      `json:"expires_in_ms"`
+	ExpiresInMS int64      `json:"expires_in_ms"` // 0 while it waits to be charged
 	Owner       call.Owner `json:"-"`
 }
 
@@ -28,7 +28,7 @@ func (ls *Lister) HoldsOfRule(key []byte, cursor uint64) ([]LiveHold, uint64) {
 	return ls.Holds(record.PolicySpace, key, cursor)
 }
 
-// Holds returns a page of the live holds on a key, and the next cursor.
+// Holds returns a page of the holds that count against a key, and the next cursor.
 func (ls *Lister) Holds(ns uint8, key []byte, cursor uint64) (list []LiveHold, next uint64) {
 	next = ls.tx.ScanRecords(ns+record.HoldSpace, cursor, MaxUsagePage, func(name []byte, r fsm.Record) {
 		owner, isHold := record.OwnerOfHold(r.Ident)
@@ -36,12 +36,13 @@ func (ls *Lister) Holds(ns uint8, key []byte, cursor uint64) (list []LiveHold, n
 			return
 		}
 		h, err := record.DecodeHold(r.State, ls.tx.Config.Parse)
-		if err != nil || h.Settled || h.Until <= ls.tx.Now {
+		if err != nil || h.Settled {
 			return
 		}
-		if units, named := h.UnitsOn(key); named {
+		units, applies := h.UnitsOn(key, ls.tx.Now)
+		if applies {
 			list = append(list, LiveHold{
-				ID: holdID(owner, name), Name: policy.Quote(name), Units: units, ExpiresInMS: state.Millis(h.Until - ls.tx.Now), Owner: call.Owner(owner),
+				ID: holdID(owner, name), Name: policy.Quote(name), Units: units, ExpiresInMS: state.Millis(max(0, h.Until-ls.tx.Now)), Owner: call.Owner(owner),
 			})
 		}
 	})

@@ -254,6 +254,7 @@ func TestLayoutsByHand(t *testing.T) {
 		{Total{Start: 1, End: 2, MarksOnly: true, Epoch: 7}, "\x02\x04\x00\x00\x00\x00\x00\x01\x00\x07"},
 		{Total{Start: 1, End: 2, Notified: 3, NotifiedOf: 64}, "\x02\x04\x00\x00\x06\x00\x00\x00\x00\x00\x80\x01"},
 		{Hold{Charges: true, Digest: [16]byte([]byte("0123456789abcdef")), Until: 1, Answer: []byte("a"), Claims: []Claim{}}, "\x03\x100123456789abcdef\x02\x01a\x00"},
+		{Hold{Charges: true, Lasting: true, Digest: [16]byte([]byte("0123456789abcdef")), Until: 1, Answer: []byte("a"), Claims: []Claim{}}, "\x04\x100123456789abcdef\x02\x01a\x00"},
 		{Purges(5), "\x05\x00\x00\x00\x00\x00\x00\x00"},
 		{Total{Start: 1, End: 2, Epoch: 7, Tentative: true}, "\x02\x04\x00\x00\x00\x00\x00\x00\x01\x07"},
 		{Excess{Epoch: 1, Calls: []Overrun{{At: 2, Period: 3, Until: 7, Units: 4, Debt: 6, Counters: []Counted{{Limit: month}}, Covered: []Paid{{ID: "g", Units: 5}}}}}, "\x01\x00\x00\x00\x00\x00\x00\x00\x04\x06\x0e\x08\x0c\x01\x0dfixed:9/month\x00" + strings.Repeat("\x00", 13) + "\x01\x01g\x0a\x00"},

@@ -14,6 +14,7 @@ type Hold struct {
 	Settled bool
 	Legacy  bool     // it has the layout from before feature level 5, without Bill and Counting
 	Charges bool     // on_expiry = "charge": it is stored until it is settled; never with Legacy
+	Lasting bool     // its units do not expire, see HeldUntil; only with Charges, and from feature level 7
 	Digest  [16]byte // of the call that reserved
 	Until   int64
 	Answer  []byte // to that call, as in a forwarded reply
@@ -71,6 +72,7 @@ const (
 	holdV1      = 1
 	holdV2      = 2
 	holdCharges = 3 // with the layout of holdV2
+	holdLasting = 4 // likewise
 )
 
 // Append encodes the record.
@@ -82,6 +84,8 @@ func (h *Hold) Append(dst []byte) []byte {
 		return append(dst, holdSettled)
 	case h.Legacy:
 		dst = append(dst, holdV1)
+	case h.Lasting:
+		dst = append(dst, holdLasting)
 	case h.Charges:
 		dst = append(dst, holdCharges)
 	default:
@@ -129,7 +133,7 @@ func (cl *Claim) append(dst []byte, legacy bool) []byte {
 func DecodeHold(b []byte, parse ParseLimit) (h Hold, err error) {
 	in := reader{b: b}
 	version := in.byte()
-	if version > holdCharges {
+	if version > holdLasting {
 		in.fail()
 	}
 	if version == holdSettled {
@@ -143,7 +147,8 @@ func DecodeHold(b []byte, parse ParseLimit) (h Hold, err error) {
 		return h, in.done("hold")
 	}
 	h.Legacy = version == holdV1
-	h.Charges = version == holdCharges
+	h.Charges = version >= holdCharges
+	h.Lasting = version == holdLasting
 	copy(h.Digest[:], in.bytes())
 	h.Until, h.Answer = in.varint(), in.bytes()
 	h.Claims = make([]Claim, in.count())
@@ -183,15 +188,30 @@ func (cl *Claim) read(in *reader, parse ParseLimit, legacy bool) {
 	cl.Origin.Profile = Profile{Month: time.Month(in.byte()), Day: int(in.byte()), Tier: in.bytes()}
 }
 
-// UnitsOn returns the most that the hold has reserved of one limit of a key, and whether it names the key.
-func (h *Hold) UnitsOn(key []byte) (units int64, found bool) {
+// HeldUntil returns when a limit stops counting the hold's units, unless the hold is settled first.
+// t are the terms of the limit's rule.
+//
+// The units of a lasting hold will be charged, and the charge can be late by any time, so they never expire.
+// Its permits do, except one that stands for an open attempt.
+func (h *Hold) HeldUntil(t *policy.Terms, l *algo.Limit) int64 {
+	isPermit := l.Algorithm == algo.Concurrent && !t.OneAttempt()
+	if !h.Lasting || isPermit {
+		return h.Until
+	}
+	return Forever
+}
+
+// UnitsOn returns the most that the hold has of one limit of a key, and whether it still applies to that key.
+func (h *Hold) UnitsOn(key []byte, now int64) (units int64, found bool) {
 	for _, cl := range h.Claims {
 		if !bytes.Equal(cl.Key, key) {
 			continue
 		}
-		for i := range cl.Limits {
-			units = max(units, cl.Limits[i].Units)
-			found = true
+		for _, l := range cl.Limits {
+			if h.HeldUntil(&cl.Terms, &l.Limit) > now {
+				units = max(units, l.Units)
+				found = true
+			}
 		}
 	}
 	return units, found

@@ -84,7 +84,7 @@ func (r *Rules) count(a *Account, l *algo.Limit, cost int64, o ledger.Options) e
 	return r.notePeriod(a, l, true)
 }
 
-// hold sets units aside, until a time, on a limit of an account that has room for them.
-func (r *Rules) hold(a *Account, l *algo.Limit, units, until int64, o ledger.Options) (record.HeldLimit, error) {
-	return r.counters.Hold(classFor(o.Class, a.optional), a.CounterKey, l, units, until)
+// hold sets units aside for h, on a limit of a step that has room for them.
+func (r *Rules) hold(s *Step, l *algo.Limit, units int64, h *record.Hold, o ledger.Options) (record.HeldLimit, error) {
+	return r.counters.Hold(classFor(o.Class, s.optional), s.CounterKey, l, units, h.HeldUntil(&s.Rule.Terms, l))
 }

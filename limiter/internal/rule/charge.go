@@ -25,7 +25,7 @@ func (r *Rules) Charge(s *Step, h *record.Hold, o ledger.Options) (deferred bool
 	var claimed []record.HeldLimit
 	switch {
 	case deferred:
-		claimed, err = r.reserve(s, h.Until, o)
+		claimed, err = r.reserve(s, h, o)
 	case s.Before.Allowed:
 		claimed, err = r.chargeNow(s, h, o)
 	default:
@@ -45,18 +45,18 @@ func (r *Rules) Charge(s *Step, h *record.Hold, o ledger.Options) (deferred bool
 	return deferred, nil
 }
 
-// reserve sets a step's cost aside on all of its limits, until a time.
-func (r *Rules) reserve(s *Step, until int64, o ledger.Options) (claimed []record.HeldLimit, _ error) {
+// reserve sets a step's cost aside on all of its limits.
+func (r *Rules) reserve(s *Step, h *record.Hold, o ledger.Options) (claimed []record.HeldLimit, _ error) {
 	s.After = call.NoLimit
 	for i := range s.InForce {
-		held, err := r.reserveLimit(s, &s.InForce[i], until, o)
+		held, err := r.reserveLimit(s, &s.InForce[i], h, o)
 		if err != nil {
 			return nil, err
 		}
 		claimed = append(claimed, held)
 	}
 	for i := range s.Counting {
-		held, err := r.hold(&s.Account, &s.Counting[i], s.Cost, until, o)
+		held, err := r.hold(s, &s.Counting[i], s.Cost, h, o)
 		if err != nil {
 			return nil, err
 		}
@@ -64,8 +64,8 @@ func (r *Rules) reserve(s *Step, until int64, o ledger.Options) (claimed []recor
 		claimed = append(claimed, held)
 	}
 	terms := &s.Rule.Terms
-	if hasOneAttempt(terms) { // its gap starts only if the attempt fails
-		return r.holdAttempt(s, claimed, until, o)
+	if terms.OneAttempt() { // its gap starts only if the attempt fails
+		return r.holdAttempt(s, claimed, h, o)
 	}
 	if s.Cost > 0 {
 		return claimed, r.startGap(&s.Account, terms, o)
@@ -74,7 +74,7 @@ func (r *Rules) reserve(s *Step, until int64, o ledger.Options) (claimed []recor
 }
 
 // reserveLimit sets a step's cost aside on one limit, if it still fits.
-func (r *Rules) reserveLimit(s *Step, l *algo.Limit, until int64, o ledger.Options) (record.HeldLimit, error) {
+func (r *Rules) reserveLimit(s *Step, l *algo.Limit, h *record.Hold, o ledger.Options) (record.HeldLimit, error) {
 	cost := s.CostFor(l)
 	v := r.ledger.Peek(&s.Account.Account, l, cost)
 	if !v.Allowed {
@@ -83,7 +83,7 @@ func (r *Rules) reserveLimit(s *Step, l *algo.Limit, until int64, o ledger.Optio
 	}
 	v.Remaining -= cost
 	s.Merge(&s.After, l, &v, r.tx.Date())
-	return r.hold(&s.Account, l, cost, until, o)
+	return r.hold(s, l, cost, h, o)
 }
 
 // chargeNow charges a step's cost at once. With a hold, it returns the limits that the settlement
@@ -94,7 +94,7 @@ func (r *Rules) chargeNow(s *Step, h *record.Hold, o ledger.Options) (claimed []
 	for i := range s.InForce {
 		l := &s.InForce[i]
 		if h != nil && l.Algorithm == algo.Concurrent {
-			permits, err := r.reserveLimit(s, l, h.Until, o)
+			permits, err := r.reserveLimit(s, l, h, o)
 			if err != nil {
 				return nil, err
 			}

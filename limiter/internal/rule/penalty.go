@@ -51,32 +51,29 @@ func (r *Rules) putPenalty(a *Account, subkey []byte, p policy.Penalty, expiry i
 	return r.tx.StoreBeside(classFor(o.Class, a.optional), a.CounterKey, subkey, value, expiry)
 }
 
-// Gaps after failures allow one open attempt at a time, because it may fail. An attempt
-// that holds nothing on the rule's limits holds a permit of this one.
+// Under a rule that allows one open attempt, an attempt that holds nothing on the rule's limits holds a permit of this one.
 var oneAttempt, _ = algo.Parse("concurrent:1")
 
-func hasOneAttempt(t *policy.Terms) bool { return t.Gaps != nil && t.Charge == policy.ChargeFailure }
-
 // holdAttempt adds that permit to what a step holds, if it is needed.
-func (r *Rules) holdAttempt(s *Step, held []record.HeldLimit, until int64, o ledger.Options) ([]record.HeldLimit, error) {
+func (r *Rules) holdAttempt(s *Step, held []record.HeldLimit, h *record.Hold, o ledger.Options) ([]record.HeldLimit, error) {
 	if slices.ContainsFunc(held, func(l record.HeldLimit) bool { return l.Units > 0 }) {
 		return held, nil
 	}
-	permit, err := r.hold(&s.Account, &oneAttempt, 1, until, o)
+	permit, err := r.hold(s, &oneAttempt, 1, h, o)
 	return append(held[:min(len(held), policy.MaxLimits-1)], permit), err
 }
 
-// attemptWait returns the time until the key's open attempt expires. It is 0 if the key has none,
+// attemptWait returns how long to wait for the key's open attempt. It is 0 if the key has none,
 // or if the rule allows several.
 func (r *Rules) attemptWait(s *Step) int64 {
-	if !hasOneAttempt(&s.Rule.Terms) {
+	if !s.Rule.OneAttempt() {
 		return 0
 	}
 	until := r.counters.Held(s.CounterKey, oneAttempt.HeldIdent()).Until
 	for i := range s.InForce {
 		until = max(until, r.counters.Held(s.CounterKey, s.InForce[i].HeldIdent()).Until)
 	}
-	return max(0, until-r.tx.Now)
+	return r.counters.WaitForHold(until)
 }
 
 // outcomes returns the key's recent successes and failures, for a rule with a failure ratio.
