@@ -86,7 +86,12 @@ commands = ["limit"]
 // settings follows envoyUser, so it must begin with a table.
 func startBehindEnvoy(t *testing.T, settings, document string) *cluster {
 	t.Helper()
-	c := newCluster(t, 3, envoyUser+settings)
+	return startForEnvoy(t, newCluster(t, 3, envoyUser+settings), document)
+}
+
+// startForEnvoy is startBehindEnvoy for a cluster that the test has prepared.
+func startForEnvoy(t *testing.T, c *cluster, document string) *cluster {
+	t.Helper()
 	for i, nd := range c.nodes {
 		nd.args = append(nd.args, "--grpc-listen", addr(9381+i))
 		nd.r.Options().Password = "admin"

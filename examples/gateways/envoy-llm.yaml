@@ -1,4 +1,4 @@
-# A token budget for an OpenAI-style API on port 3000, with the policy "tokens" of envoy-holds.toml.
+# A token budget for an API like OpenAI's or Anthropic's on port 3000, with the policy "tokens" of envoy-holds.toml.
 static_resources:
   listeners:
     - address:
@@ -20,14 +20,19 @@ static_resources:
                         json_format:
                           tenant: "%REQ(x-tenant)%"
                           status: "%RESPONSE_CODE%"
-                          tokens: "%DYNAMIC_METADATA(llm:tokens)%"
+                          # The route charges this too: OpenAI's total, or the sum of Anthropic's parts once the output is known.
+                          tokens: &tokens >-
+                            %TYPED_CEL(int(has(metadata.filter_metadata.llm.tokens) ? metadata.filter_metadata.llm.tokens :
+                            metadata.filter_metadata.llm.input + metadata.filter_metadata.llm.output +
+                            (has(metadata.filter_metadata.llm.cache_write) ? metadata.filter_metadata.llm.cache_write : 0.0) +
+                            (has(metadata.filter_metadata.llm.cache_read) ? metadata.filter_metadata.llm.cache_read : 0.0)))%
                           denied_by: "%DYNAMIC_METADATA(envoy.filters.http.ratelimit:rule)%"
                 route_config:
                   virtual_hosts:
                     - name: app
                       domains: ["*"]
                       routes:
-                        - match: { path: /v1/chat/completions }
+                        - match: { safe_regex: { regex: "/v1/(chat/completions|responses|messages)" } }
                           route:
                             cluster: app
                             timeout: 0s
@@ -51,7 +56,7 @@ static_resources:
                                     # Not 502 or 504, which Envoy answers when a completion breaks off or takes too long.
                                     - generic_key: { descriptor_key: limitd.free, descriptor_value: "400-501,503,529" }
                                 - apply_on_stream_done: true # the actual cost, if the response has stated it
-                                  hits_addend: { format: "%DYNAMIC_METADATA(llm:tokens)%" }
+                                  hits_addend: { format: *tokens }
                                   actions:
                                     - generic_key: { descriptor_key: limitd.cost, descriptor_value: tokens }
                 http_filters:
@@ -60,7 +65,7 @@ static_resources:
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.api_key_auth.v3.ApiKeyAuth
                       credentials: [{ client: acme, key: acme-change-me }]
-                      key_sources: [{ header: authorization }]
+                      key_sources: [{ header: authorization }, { header: x-api-key }]
                       forwarding: { header: x-tenant, hide_credentials: true }
                   - name: envoy.filters.http.ratelimit
                     typed_config:
@@ -91,20 +96,31 @@ static_resources:
                       response_rules:
                         allow_content_types_regex: { regex: "application/json(;.*)?" }
                         rules:
-                          - selectors: [{ key: usage }, { key: total_tokens }]
-                            on_present: { metadata_namespace: llm, key: tokens, type: NUMBER }
+                          - { selectors: [{ key: usage }, { key: total_tokens }], on_present: { metadata_namespace: llm, key: tokens, type: NUMBER } }
+                          - { selectors: [{ key: usage }, { key: output_tokens }], on_present: { metadata_namespace: llm, key: output, type: NUMBER } }
+                          - { selectors: [{ key: usage }, { key: input_tokens }], on_present: { metadata_namespace: llm, key: input, type: NUMBER } }
+                          - { selectors: [{ key: usage }, { key: cache_creation_input_tokens }], on_present: { metadata_namespace: llm, key: cache_write, type: NUMBER } }
+                          - { selectors: [{ key: usage }, { key: cache_read_input_tokens }], on_present: { metadata_namespace: llm, key: cache_read, type: NUMBER } }
                   - name: envoy.filters.http.sse_to_metadata
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.sse_to_metadata.v3.SseToMetadata
                       response_rules:
+                        max_event_size: 10485760 # the last event of /v1/responses repeats the whole output
                         content_parser:
                           name: envoy.content_parsers.json
                           typed_config:
                             "@type": type.googleapis.com/envoy.extensions.content_parsers.json.v3.JsonContentParser
                             rules:
-                              - rule:
-                                  selectors: [{ key: usage }, { key: total_tokens }]
-                                  on_present: { metadata_namespace: llm, key: tokens, type: NUMBER }
+                              - rule: { selectors: [{ key: response }, { key: usage }, { key: total_tokens }], on_present: { metadata_namespace: llm, key: tokens, type: NUMBER } }
+                              - rule: { selectors: [{ key: usage }, { key: total_tokens }], on_present: { metadata_namespace: llm, key: tokens, type: NUMBER } }
+                              - rule: { selectors: [{ key: usage }, { key: output_tokens }], on_present: { metadata_namespace: llm, key: output, type: NUMBER } }
+                              - rule: { selectors: [{ key: usage }, { key: input_tokens }], on_present: { metadata_namespace: llm, key: input, type: NUMBER } }
+                              - rule: { selectors: [{ key: usage }, { key: cache_creation_input_tokens }], on_present: { metadata_namespace: llm, key: cache_write, type: NUMBER } }
+                              - rule: { selectors: [{ key: usage }, { key: cache_read_input_tokens }], on_present: { metadata_namespace: llm, key: cache_read, type: NUMBER } }
+                              # Anthropic's first event. Its output_tokens is not final, and would make a hang-up cheap.
+                              - rule: { selectors: [{ key: message }, { key: usage }, { key: input_tokens }], on_present: { metadata_namespace: llm, key: input, type: NUMBER } }
+                              - rule: { selectors: [{ key: message }, { key: usage }, { key: cache_creation_input_tokens }], on_present: { metadata_namespace: llm, key: cache_write, type: NUMBER } }
+                              - rule: { selectors: [{ key: message }, { key: usage }, { key: cache_read_input_tokens }], on_present: { metadata_namespace: llm, key: cache_read, type: NUMBER } }
                   - name: envoy.filters.http.router
                     typed_config:
                       "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
@@ -124,6 +140,17 @@ static_resources:
           explicit_http_config: { http2_protocol_options: {} }
       health_checks:
         - { timeout: 1s, interval: 1s, no_traffic_interval: 1s, unhealthy_threshold: 1, healthy_threshold: 1, grpc_health_check: {} }
+      # For nodes with TLS, uncomment the marked lines.
+      #tls transport_socket:
+      #tls   name: envoy.transport_sockets.tls
+      #tls   typed_config:
+      #tls     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+      #tls     common_tls_context:
+      #tls       alpn_protocols: [h2] # or every health check fails
+      #tls       tls_params: { tls_maximum_protocol_version: TLSv1_3 }
+      #tls       validation_context:
+      #tls         trusted_ca: { filename: /etc/limitd/ca.crt }
+      #tls         match_typed_subject_alt_names: [{ san_type: DNS, matcher: { suffix: .limitd.test } }]
       load_assignment:
         cluster_name: limitd
         endpoints:

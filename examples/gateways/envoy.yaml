@@ -85,6 +85,17 @@ static_resources:
           explicit_http_config: { http2_protocol_options: {} }
       health_checks:
         - { timeout: 2s, interval: 2s, no_traffic_interval: 2s, unhealthy_threshold: 2, healthy_threshold: 1, grpc_health_check: {} }
+      # For nodes with TLS, uncomment the marked lines.
+      #tls transport_socket:
+      #tls   name: envoy.transport_sockets.tls
+      #tls   typed_config:
+      #tls     "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+      #tls     common_tls_context:
+      #tls       alpn_protocols: [h2] # or every health check fails
+      #tls       tls_params: { tls_maximum_protocol_version: TLSv1_3 }
+      #tls       validation_context:
+      #tls         trusted_ca: { filename: /etc/limitd/ca.crt }
+      #tls         match_typed_subject_alt_names: [{ san_type: DNS, matcher: { suffix: .limitd.test } }]
       load_assignment:
         cluster_name: limitd
         endpoints:
