@@ -8,6 +8,7 @@
 //	sdk        the scenarios of sdk/README.md on each SDK
 //	compat     every release, built from Git history
 //	deploy     packages, the deployment guide, gateways, the Helm chart's output and alerts
+//	reference  with deploy: envoyproxy/ratelimit with limitd as its Redis
 //	libraries  unmodified rate-limit libraries
 //	streams    the LLM examples, with hang-ups and an outage
 //	completions  with streams: completions through LiteLLM and Envoy, and their bills
