@@ -189,5 +189,6 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	a.cookie = "device=" + strings.Repeat("0", 64)
 	a.want(login, right, 429)
 	a.cookie = known
+	a.want(login, wrong, 429) // Ann could be another account than ann
 	a.want(login, right, 200) // the strangers have not locked the owner out
 }

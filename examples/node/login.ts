@@ -12,10 +12,10 @@ const limitd = new Limitd({ addrs: ["127.0.0.1:6381", "127.0.0.1:6382", "127.0.0
 // Replace this with a look-up of the user's password hash.
 const passwordMatches = async (user: string, password: string) => user === "ann" && password === "correct horse";
 
-// A browser in which the user has logged in keeps a signed cookie. It is exempt from the lock on the
-// user name, so strangers cannot lock the owner out. Give all your processes the same secret.
+// A browser in which the user has logged in keeps a cookie that is signed for that exact name. It is exempt
+// from the lock on the name, so strangers cannot lock the owner out. Give all your processes the same secret.
 const secret = process.env.DEVICE_SECRET || randomBytes(32);
-const deviceToken = (user: string) => createHmac("sha256", secret).update(user.toLowerCase()).digest("hex");
+const deviceToken = (user: string) => createHmac("sha256", secret).update(user).digest("hex");
 
 function deviceOf(user: string, cookies = ""): "known" | "new" {
   const token = /(?:^|; )device=([\da-f]{64})(?:;|$)/.exec(cookies)?.[1];

@@ -1,6 +1,9 @@
 package integration
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -14,17 +17,30 @@ import (
 	"limitd/client"
 )
 
-func passwordMatches(user, password string) bool { return user == "ann" && password == "right" }
+var deviceSecret = []byte("only for this test")
+
+func passwordMatches(_, password string) bool { return password == "right" }
 
 // loginRecipes has the Go code of docs/login-recipes.md.
 func loginRecipes(limits *client.Client) http.Handler {
 	mux := http.NewServeMux()
 
+	deviceToken := func(user string) string {
+		mac := hmac.New(sha256.New, deviceSecret)
+		mac.Write([]byte(user))
+		return hex.EncodeToString(mac.Sum(nil))
+	}
 	attempt := func(r *http.Request, user string) client.Request {
-		return client.Request{Policy: "login", Attrs: client.Attrs{"user": user, "ip": client.RemoteIP(r, 0).String()}}
+		attrs := client.Attrs{"user": user, "ip": client.RemoteIP(r, 0).String(), "device": "new"}
+		cookie, err := r.Cookie("device")
+		if err == nil && hmac.Equal([]byte(cookie.Value), []byte(deviceToken(user))) {
+			attrs["device"] = "known"
+		}
+		return client.Request{Policy: "login", Attrs: attrs}
 	}
 	fail := func(int) client.Settlement { return client.SettleFail }
-	succeed := func(r *http.Request) {
+	succeed := func(w http.ResponseWriter, r *http.Request, user string) {
+		http.SetCookie(w, &http.Cookie{Name: "device", Value: deviceToken(user), Path: "/", MaxAge: 365 * 86400, Secure: true, HttpOnly: true})
 		if permit, ok := client.PermitFrom(r.Context()); ok {
 			permit.Report(client.Outcome(true))
 		}
@@ -43,7 +59,7 @@ func loginRecipes(limits *client.Client) http.Handler {
 				w.WriteHeader(http.StatusUnauthorized)
 				return
 			}
-			succeed(r)
+			succeed(w, r, body.User)
 		})).ServeHTTP(w, r)
 	})
 
@@ -61,7 +77,7 @@ func loginRecipes(limits *client.Client) http.Handler {
 			http.Redirect(w, r, "/login?failed", http.StatusSeeOther)
 			return
 		}
-		succeed(r)
+		succeed(w, r, r.PostFormValue("user"))
 		http.Redirect(w, r, "/", http.StatusSeeOther)
 	})))
 
@@ -100,6 +116,32 @@ func TestLoginRecipesCountOnlyWrongPasswords(t *testing.T) {
 			expect(5, "guess", tc.wrong)
 			expect(7, "guess", tc.refused)
 			expect(1, "right", tc.refused)
+		})
+	}
+}
+
+func TestLoginRecipesExemptOnlyTheOwnersCookie(t *testing.T) {
+	for path, body := range map[string]string{"/api/login": `{"user": %q, "password": %q}`, "/login": "user=%s&password=%s"} {
+		t.Run(path, func(t *testing.T) {
+			app := loginRecipes(newRig(t, client.Options{}).Client)
+			logIn := func(user, password, device string) *http.Response {
+				w := httptest.NewRecorder()
+				r := httptest.NewRequest("POST", path, strings.NewReader(fmt.Sprintf(body, user, password)))
+				r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+				r.Header.Set("Cookie", "device="+device)
+				app.ServeHTTP(w, r)
+				return w.Result()
+			}
+			cookieOf := func(user string) string { return logIn(user, "right", "").Cookies()[0].Value }
+			owner := cookieOf("ann")
+			others := []string{cookieOf("eve"), cookieOf("Ann"), "known", owner[1:], ""}
+			for _, device := range others {
+				equal(t, len(logIn("ann", "guess", device).Cookies()), 0)
+			}
+			for _, device := range others {
+				equal(t, logIn("ann", "right", device).StatusCode, 429)
+			}
+			equal(t, len(logIn("ann", "right", owner).Cookies()), 1)
 		})
 	}
 }

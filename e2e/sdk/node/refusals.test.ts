@@ -92,7 +92,7 @@ assert.deepEqual(unrun, []);
 /** Runs a recipe as a module, and returns its application. */
 async function load(name: string, recipe: string): Promise<RequestListener> {
   const [app, file] = [express(), new URL(`recipe-${name}.js`, import.meta.url)];
-  Object.assign(globalThis, { app, limitd, passwordMatches: async (_user: string, password: string) => password === "right" });
+  Object.assign(globalThis, { app, limitd, deviceSecret: crypto.randomUUID(), passwordMatches: async (_user: string, password: string) => password === "right" });
   writeFileSync(file, shared + recipe);
   await import(file.href);
   return app;
@@ -121,5 +121,23 @@ for (const { name, code, path, type, right, wrong, locked } of recipes) {
     await expect(1, { user: name, password: "right" }, locked);
     await expect(1, { password: "right" }, "400");
     await expect(1, { user: [name, name], password: "right" }, "400");
+  });
+
+  test(`the ${name} recipe exempts only the owner's cookie`, async (t) => {
+    await node.advance(86_400_000);
+    const url = await listen(t, await load(`${name}-cookie`, code));
+    async function logIn(user: string, password: string, cookie = ""): Promise<{ answer: string; cookie?: string }> {
+      const fields = { user: `${user}-${name}`, password };
+      const body = name === "api" ? JSON.stringify(fields) : new URLSearchParams(fields);
+      const { status, headers } = await fetch(url + path, { method: "POST", body, headers: { "Content-Type": type, cookie }, redirect: "manual" });
+      await node.advance(0); // waits for the commit
+      return { answer: headers.get("Location") ?? String(status), cookie: headers.get("Set-Cookie")?.split(";")[0] };
+    }
+    const [owner, ...others] = await Promise.all(["ann", "eve", "Ann"].map(async (user) => (await logIn(user, "right")).cookie));
+    others.push("device=known", owner?.slice(0, -1), "");
+    const tryOthers = (password: string) => Promise.all(others.map((cookie) => logIn("ann", password, cookie)));
+    assert.deepEqual(await tryOthers("guess"), others.map(() => ({ answer: wrong, cookie: undefined })));
+    assert.deepEqual(await tryOthers("right"), others.map(() => ({ answer: "429", cookie: undefined })));
+    assert.equal((await logIn("ann", "right", owner)).answer, right);
   });
 }

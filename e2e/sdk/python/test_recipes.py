@@ -15,11 +15,11 @@ from limitd.testing import Node
 
 CHECKOUT = Path(os.environ["CHECKOUT"])
 PAGE = (CHECKOUT / "docs/login-recipes.md").read_text()
-DJANGO, FLASK_API, FLASK_FORM, FASTAPI_API, FASTAPI_FORM = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-RECIPES = {"flask-api": FLASK_API, "flask-form": FLASK_FORM, "fastapi-api": FASTAPI_API, "fastapi-form": FASTAPI_FORM}
+DJANGO, SHARED, *BLOCKS = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+RECIPES = dict(zip(["flask-api", "flask-form", "fastapi-api", "fastapi-form"], BLOCKS, strict=True))
 
-LogIn = Callable[[str | None, str], str]
-"""Takes a user and a password, and returns "right", "wrong" or "locked", or else the status."""
+LogIn = Callable[..., str]
+"""Takes a user, a password and optionally a cookie. Returns "right", "wrong" or "locked", or else the status."""
 
 
 def meaning(response: Any, is_form: bool) -> str:
@@ -33,18 +33,30 @@ def meaning(response: Any, is_form: bool) -> str:
     return known.get(answer, answer)
 
 
+@pytest.fixture
+def cookies() -> list[str]:
+    """The cookies that the application has set."""
+    return []
+
+
 @pytest.fixture(params=RECIPES)
-def log_in(request: pytest.FixtureRequest) -> Iterator[LogIn]:
+def log_in(request: pytest.FixtureRequest, cookies: list[str]) -> Iterator[LogIn]:
     is_flask, is_form = request.param.startswith("flask"), request.param.endswith("form")
     with Node(CHECKOUT / "examples/policies/01-login.toml") as node:
         app: Any = flask.Flask("app") if is_flask else fastapi.FastAPI()
         names = {"app": app, "limits": node.client, "password_matches": lambda _, password: password == "right"}
-        exec(RECIPES[request.param], names)
-        browser = app.test_client() if is_flask else TestClient(app, client=("192.0.2.1", 1), follow_redirects=False)
+        exec(SHARED + RECIPES[request.param], names | {"DEVICE_SECRET": os.urandom(32)})
+        if is_flask:
+            browser = app.test_client(use_cookies=False)
+        else:
+            browser = TestClient(app, client=("192.0.2.1", 1), follow_redirects=False)
 
-        def post(user: str | None, password: str) -> str:
+        def post(user: str | None, password: str, cookie: str = "") -> str:
             fields = {"user": user, "password": password}
-            response = browser.post("/login", data=fields) if is_form else browser.post("/api/login", json=fields)
+            content = {"data" if is_form else "json": fields}
+            response = browser.post("/login" if is_form else "/api/login", headers={"Cookie": cookie}, **content)
+            if "Set-Cookie" in response.headers:
+                cookies.append(response.headers["Set-Cookie"].partition(";")[0])
             return meaning(response, is_form)
 
         yield post
@@ -60,6 +72,16 @@ def test_only_wrong_passwords_count(log_in: LogIn) -> None:
     assert [log_in("ann", "guess") for _ in range(12)] == ["wrong"] * 5 + ["locked"] * 7
     assert [log_in("ann", "right"), log_in("bob", "right")] == ["locked", "right"]
     assert log_in(None, "right") == "400"
+
+
+def test_only_the_owners_cookie_passes_the_lock(log_in: LogIn, cookies: list[str]) -> None:
+    assert [log_in(user, "right") for user in ("ann", "eve", "Ann")] == ["right"] * 3
+    owner, *others = cookies
+    others += ["device=known", owner[:-1], r'device="\351"']
+    assert [log_in("ann", "guess", cookie) for cookie in others] == ["wrong"] * 5
+    assert [log_in("ann", "right", cookie) for cookie in others] == ["locked"] * 5
+    assert len(cookies) == 3
+    assert log_in("ann", "right", owner) == "right"
 
 
 def test_the_django_recipe_is_the_example() -> None:

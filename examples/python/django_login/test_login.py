@@ -32,8 +32,11 @@ def forget_earlier_tests(node: Node) -> None:
     node.advance(7 * 86400)
 
 
-def log_in(password: str = "correct horse", username: str = "ann") -> Any:
-    return Client().post("/login/", {"username": username, "password": password})
+def log_in(password: str = "correct horse", username: str = "ann", device: str = "") -> Any:
+    browser = Client()
+    if device:
+        browser.cookies["device"] = device
+    return browser.post("/login/", {"username": username, "password": password})
 
 
 def test_wrong_passwords_lock_the_name_for_30_minutes(node: Node) -> None:
@@ -65,3 +68,13 @@ def test_other_spellings_share_the_tries() -> None:
     spellings = [" ann", "ann\t", "\N{FULLWIDTH LATIN SMALL LETTER A}nn", "a\N{SUPERSCRIPT LATIN SMALL LETTER N}n"]
     assert [log_in(username=name).status_code for name in spellings] == [302] * 4
     assert [log_in("wrong", name).status_code for name in spellings * 2] == [200] * 5 + [429] * 3
+
+
+def test_only_the_owners_cookie_passes_the_lock() -> None:
+    for name in ("eve", "Ann"):
+        get_user_model().objects.create_user(name, password="correct horse")
+    owner, *others = [log_in(username=name).cookies["device"].value for name in ("ann", "eve", "Ann")]
+    others += ["known", owner[:-1], ""]
+    assert not any("device" in log_in("wrong", device=device).cookies for device in others)
+    assert [log_in(device=device).status_code for device in others] == [429] * 5
+    assert log_in(device=owner).status_code == 302

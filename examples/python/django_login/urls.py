@@ -17,7 +17,8 @@ limits = limitd.Client(os.environ.get("LIMITD_ADDR", "127.0.0.1:6380"))
 def attempt(request: HttpRequest) -> limitd.Call:
     # Clean the name as the form does, or each other spelling of it would get its own tries.
     user = UsernameField().to_python(request.POST.get("username"))
-    return limitd.Call(policy="login", attributes={"user": user, "ip": remote_ip(request)})
+    device = request.get_signed_cookie("device", default="new", salt=user)
+    return limitd.Call(policy="login", attributes={"user": user, "ip": remote_ip(request), "device": device})
 
 
 def refused(request: HttpRequest, refusal: limitd.Refusal) -> HttpResponse:
@@ -28,7 +29,10 @@ def refused(request: HttpRequest, refusal: limitd.Refusal) -> HttpResponse:
 class LimitedLoginView(LoginView):
     def form_valid(self, form: AuthenticationForm) -> HttpResponse:
         hold_of(self.request).report(ok=True)
-        return super().form_valid(form)
+        response = super().form_valid(form)
+        user = form.cleaned_data["username"]  # as the salt, it makes the cookie valid for this name alone
+        response.set_signed_cookie("device", "known", salt=user, max_age=365 * 86400, secure=True, httponly=True)
+        return response
 
 
 urlpatterns = [
