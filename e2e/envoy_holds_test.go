@@ -166,8 +166,9 @@ func TestDeployEnvoyTokenBudget(t *testing.T) {
 			t.Fatalf("the stream is held back: %q, %v", line, err)
 		}
 		eventually(t, time.Minute, "both have reached the provider", func() bool { return hanging.Load() == 2 })
-		if wait := wantStatus(t, 429, chatPath, "plain", acme...).Get("Retry-After"); wait == "" {
-			t.Error("a denial has no Retry-After")
+		denial := wantStatus(t, 429, chatPath, "plain", acme...)
+		if denial.Get("Retry-After") != "1" || denial.Get("X-Should-Retry") != "" {
+			t.Errorf("a wait for held tokens has the headers %v", denial)
 		}
 		envoy.awaitLog(`"denied_by":"budget"`)
 		hangUp()

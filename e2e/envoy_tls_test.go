@@ -65,8 +65,10 @@ func TestDeployEnvoyTLS(t *testing.T) {
 		misnamed.kill()
 
 		startEnvoy(t, config)
-		wantStatus(t, 200, chatPath, "stream", acme...)
-		awaitBill(t, c, 30)
+		for range 10 { // connects Envoy to every node
+			wantStatus(t, 200, chatPath, "stream", acme...)
+		}
+		awaitBill(t, c, 300)
 
 		// The follower's connections stay open, so only a health check can tell.
 		c.others(c.leader())[0].cmd.Process.Signal(syscall.SIGSTOP)
