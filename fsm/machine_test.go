@@ -295,6 +295,32 @@ func (w *world) install(t *rapid.T) {
 	w.restore()
 }
 
+// checkCensus compares the running counts of a namespace with its records.
+func (w *world) checkCensus(ns uint8) {
+	t := w.f.Table()
+	var want Census
+	var expiring, millis int64
+	for key := range 26 {
+		key := fmt.Append(nil, "key", key)
+		records := 0
+		t.Records(t.Hash(ns, key), ns, key, func(r Record) {
+			records++
+			if r.Expiry == 1<<63-1 {
+				want.Permanent++
+			} else {
+				expiring++
+				millis += r.Expiry / 1e6
+			}
+		})
+		want.Keys += min(1, records)
+	}
+	want.MeanExpiry = millis / max(1, expiring) * 1e6
+	got := t.Census(ns)
+	if got != want {
+		w.t.Fatalf("Census(%d) is %+v, want %+v", ns, got, want)
+	}
+}
+
 // check compares what readers see with the model.
 func (w *world) check() {
 	m := w.at[w.f.Applied()]
@@ -329,6 +355,7 @@ func (w *world) check() {
 		if t.Len(ns) != seen[ns] {
 			w.t.Fatalf("Len(%d) is %d of %d", ns, t.Len(ns), seen[ns])
 		}
+		w.checkCensus(ns)
 		keys := 0
 		for cursor, calls := uint64(0), 0; ; calls++ {
 			some, next := t.Scan(ns, cursor, 3, m.state.T)

@@ -36,6 +36,7 @@ func (s *shard) overwrite(b block, prefix []byte, expiry int64) block {
 		return s.put(s.nameOf(b), state[:], stateIsExpiry(state[:], expiry), expiry)
 	}
 	s.keep(b)
+	s.countNewExpiry(b, expiry)
 	copy(b.state(), prefix)
 	b.setExpiry(expiry)
 	return b

@@ -18,6 +18,8 @@ type shard struct {
 	pending int  // blocks that bear the other mark
 	aside   copies
 
+	tallies [censusSpaces]tally
+
 	decidedOn uint64 // 1 + the base index of the last entry that changed it
 
 	touched      uint32 // by warm, which would be optimized away without
@@ -65,8 +67,10 @@ func (s *shard) put(n name, state []byte, same bool, expiry int64) block {
 		}
 	}
 	if b.is(flagTomb) {
-		s.table.records[n.ns].Add(1)
-		s.table.counts.add(n.ident, 1)
+		s.countRecord(n, 1)
+		s.countExpiry(n.ns, expiry, 1)
+	} else {
+		s.countNewExpiry(b, expiry)
 	}
 	b.setState(state, same, expiry)
 	return b
@@ -110,6 +114,7 @@ func (s *shard) splice(n name, drop, cut int, tail []byte, expiry, now int64) bl
 		return s.put(n, tail, false, expiry)
 	}
 	s.keep(b)
+	s.countNewExpiry(b, expiry)
 	old := b.state()
 	kept := len(old) - drop - cut
 	length := kept + len(tail)
@@ -151,12 +156,13 @@ func (s *shard) remove(n name) {
 // bury turns a live block into a tombstone.
 func (s *shard) bury(b block) {
 	s.keep(b)
-	s.table.records[b[blkNS]].Add(-1)
-	s.table.counts.add(b.ident(), -1)
 	b.set(flagTomb | flagSame)
+	n := s.nameOf(b)
+	s.countRecord(n, -1)
+	s.countExpiry(n.ns, b.expiry(), -1)
 	s.mark(b)
 	if size := b.size(); !s.fits(b, size) {
-		_, x := s.find(s.nameOf(b))
+		_, x := s.find(n)
 		s.move(x, size)
 	}
 }

@@ -90,4 +90,5 @@ func (s *shard) reset() {
 	s.table.dirty.Add(-int64(s.dirty))
 	s.dirty, s.index, s.arena = 0, index{}, arena{open: -1}
 	s.buckets, s.bucketBytes = nil, 0
+	clear(s.tallies[:])
 }

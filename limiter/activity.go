@@ -11,6 +11,7 @@ import (
 	"limitd/internal/base/topk"
 	"limitd/internal/policy"
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/traffic"
 )
 
 // PolicyStats counts the checks of one policy that clients sent to a node. Peeks count only
@@ -44,7 +45,7 @@ var LatencyBounds = [...]time.Duration{100e3, 1e6, 2.5e6, 5e6, 10e6, 25e6, 100e6
 
 // TopWindow is how often the counts of denied keys turn over. A report covers the current
 // window and the one before.
-const TopWindow = 5 * time.Minute
+const TopWindow = traffic.Window
 
 // activity holds a node's counts by policy, rule and key.
 type activity struct {
@@ -76,6 +77,7 @@ var topSeed = maphash.MakeSeed()
 func (l *Limiter) count(calls []Call, began int64) {
 	l.activity.timeline.mark(l.second(began), &l.stats)
 	denials, checks := l.stats.count(calls)
+	l.keyTraffic.Record(calls, denials, began)
 	if !denials && !checks {
 		return
 	}

@@ -10,13 +10,25 @@ import (
 	"limitd/limiter/internal/document"
 	"limitd/limiter/internal/engine"
 	"limitd/limiter/internal/event"
+	"limitd/limiter/internal/keyspace"
 	"limitd/limiter/internal/listing"
 	"limitd/limiter/internal/scripting"
 	"limitd/limiter/internal/state"
 	"limitd/limiter/internal/take"
+	"limitd/limiter/internal/traffic"
 )
 
 // The names in this file are defined and documented in the packages that they refer to.
+
+// Plain keys and their traffic.
+type (
+	Key      = listing.Key
+	KeyValue = listing.Value
+	KeyLimit = listing.KeyLimit
+	Prefix   = keyspace.Prefix
+	KeyCalls = traffic.KeyCalls
+	Script   = traffic.Script
+)
 
 // Calls and their answers.
 type (

@@ -11,6 +11,7 @@ import (
 	"limitd/internal/base/refusal"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/traffic"
 	"limitd/trace"
 )
 
@@ -129,6 +130,10 @@ type Limiter struct {
 	reports  reporter
 	activity activity
 
+	keyTraffic    traffic.Keys
+	scriptTraffic traffic.Scripts
+	walking       chan struct{} // a semaphore; see walk
+
 	broker      *pubsub.Broker
 	unsupported unsupportedCommands
 
@@ -157,6 +162,8 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	bounds.Subscribers, bounds.Unsupported = l.broker.Subscribers, l.noteUnsupported
 	l.Refusals = refusal.NewLog(cfg.Log)
 	bounds.Refusals = l.Refusals
+	bounds.Observer = scriptObserver{l}
+	l.walking = make(chan struct{}, 1)
 	l.engine = engine.New(bounds, f, &l.docs)
 	l.deadlines = newChore()
 	l.q.deadlines = l.deadlines

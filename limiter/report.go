@@ -20,16 +20,19 @@ type ReportQuery struct {
 	NS       uint8    // of plain keys
 	Keys     []string // globs of the plain keys to include
 	Policies []string // globs of the policies to include
-	Counters bool     // include the history and the counters of the policies
+	Counters bool     // include the history, the counters of the policies, the busiest keys and the scripts
+	About    [][]byte `json:",omitempty"` // if set, the report has only the traffic of these plain keys
 	Until    int64    // set by Report
 }
 
 // Report is the activity of the whole cluster.
 type Report struct {
-	Nodes       map[string]NodeReport // by ID; without Top
+	Nodes       map[string]NodeReport // by ID; without Top, Busiest and Scripts
 	Unreachable []string
 	Until       int64       // the Unix second at which each History ends
 	Top         []DeniedKey // most denied first
+	Busiest     []KeyCalls  // of all namespaces, most calls first
+	Scripts     []Script    // most time first
 }
 
 // NodeReport is the activity of one node. Allowed and Denied run from the node's start.
@@ -41,6 +44,9 @@ type NodeReport struct {
 	History  History                `json:"history"`
 	Top      []DeniedKey            `json:"top,omitempty"`
 	Vitals   *Vitals                `json:"vitals,omitempty"` // nil from an older release
+	Busiest  []KeyCalls             `json:"busiest,omitempty"`
+	Scripts  []Script               `json:"scripts,omitempty"`
+	About    []KeyReport            `json:"about,omitempty"`
 }
 
 // DeniedKey is a key and a lower bound on its recent denials.
@@ -70,11 +76,13 @@ type broadcaster interface {
 const frameReport = 0x80
 
 // Report asks every member. It needs no leader.
-func (l *Limiter) Report(q ReportQuery) Report {
+func (l *Limiter) Report(q ReportQuery) Report { return l.gather(q, l.cfg.RequestTimeout) }
+
+func (l *Limiter) gather(q ReportQuery, timeout time.Duration) Report {
 	q.Until = l.second(l.now())
 	all := Report{Until: q.Until, Nodes: map[string]NodeReport{l.cfg.Node: l.report(q)}, Unreachable: []string{}}
 	if b, ok := l.r.(broadcaster); ok {
-		for id, reply := range b.Broadcast(append([]byte{frameReport}, encode(q)...), l.cfg.RequestTimeout) {
+		for id, reply := range b.Broadcast(append([]byte{frameReport}, encode(q)...), timeout) {
 			if n := (NodeReport{}); json.Unmarshal(reply, &n) == nil {
 				all.Nodes[id] = n
 			} else {
@@ -84,10 +92,16 @@ func (l *Limiter) Report(q ReportQuery) Report {
 	}
 	for id, n := range all.Nodes {
 		all.Top, n.Top = append(all.Top, n.Top...), nil
+		all.Busiest = append(all.Busiest, n.Busiest...)
+		all.Scripts = append(all.Scripts, n.Scripts...)
+		n.Busiest = nil
+		n.Scripts = nil
 		all.Nodes[id] = n
 	}
 	slices.Sort(all.Unreachable)
 	all.Top = mostDenied(all.Top)
+	all.Busiest = busiest(all.Busiest)
+	all.Scripts = costliest(all.Scripts)
 	return all
 }
 
@@ -107,12 +121,17 @@ func (l *Limiter) serveReport(query []byte, reply func([]byte)) {
 }
 
 func (l *Limiter) report(q ReportQuery) NodeReport {
+	if q.About != nil {
+		return NodeReport{About: l.reportOnKeys(q.NS, q.About)}
+	}
 	matches := func(globs []string, s []byte) bool {
 		return slices.ContainsFunc(globs, func(g string) bool { return glob.Match([]byte(g), s) })
 	}
 	n := NodeReport{Started: l.start.UnixMilli(), Allowed: l.stats.allowed.Load(), Denied: l.stats.denied.Load()}
 	if q.Counters {
 		n.Vitals = l.vitals()
+		n.Busiest = l.BusiestKeys(func(key []byte) bool { return matches(q.Keys, key) })
+		n.Scripts = l.Scripts()
 		l.activity.timeline.mark(l.second(l.now()), &l.stats)
 		n.History, n.Policies = l.activity.timeline.history(l.second(0), q.Until), l.activity.recent(l.now())
 		maps.DeleteFunc(n.Policies, func(name string, _ PolicyStats) bool { return !matches(q.Policies, []byte(name)) })
@@ -166,18 +185,24 @@ func (a *activity) deniedKeys(ns uint8, now int64) (all []DeniedKey) {
 }
 
 // mostDenied adds up equal keys and returns the MaxTop with the highest counts.
-func mostDenied(all []DeniedKey) (top []DeniedKey) {
+func mostDenied(all []DeniedKey) []DeniedKey {
 	byName := func(a, b DeniedKey) int {
 		return cmp.Or(cmp.Compare(a.Policy, b.Policy), cmp.Compare(a.Rule, b.Rule), cmp.Compare(a.Mode, b.Mode), bytes.Compare(a.Key, b.Key))
 	}
+	return topOf(all, byName, func(sum *DeniedKey, d DeniedKey) { sum.Count += d.Count }, func(d DeniedKey) int64 { return d.Count })
+}
+
+// topOf adds up the elements that have the same name, and returns the MaxTop heaviest.
+func topOf[T any](all []T, byName func(a, b T) int, add func(sum *T, x T), weight func(T) int64) (top []T) {
 	slices.SortFunc(all, byName)
-	for _, d := range all {
-		if n := len(top); n > 0 && byName(top[n-1], d) == 0 {
-			top[n-1].Count += d.Count
+	for _, x := range all {
+		last := len(top) - 1
+		if last >= 0 && byName(top[last], x) == 0 {
+			add(&top[last], x)
 		} else {
-			top = append(top, d)
+			top = append(top, x)
 		}
 	}
-	slices.SortStableFunc(top, func(a, b DeniedKey) int { return cmp.Compare(b.Count, a.Count) })
+	slices.SortStableFunc(top, func(a, b T) int { return cmp.Compare(weight(b), weight(a)) })
 	return top[:min(len(top), MaxTop)]
 }

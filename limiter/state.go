@@ -50,7 +50,8 @@ func (l *Limiter) Overrides(p *policy.Policy, cursor uint64) ([]Override, uint64
 // listsAt is looksAt for a listing. It first waits a moment until this node has applied the
 // administration that it has answered.
 func (l *Limiter) listsAt() int64 {
-	for end := l.now() + int64(l.cfg.LeaderWait); l.fence.Load() > l.f.Applied() && l.now() < end; {
+	fence := l.fence.Load() // scripts raise it all the time
+	for end := l.now() + int64(l.cfg.LeaderWait); fence > l.f.Applied() && l.now() < end; {
 		time.Sleep(time.Millisecond)
 	}
 	return l.looksAt()

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/traffic"
 )
 
 // Stats are counters since the start of this node. Calls are counted on the node
@@ -28,6 +29,7 @@ type Stats struct {
 type counters struct {
 	allowed, denied, deniedLocal atomic.Uint64
 	others                       atomic.Uint64 // answers that neither allow nor deny
+	commands                     atomic.Uint64 // scripts and data commands that have run
 	degraded                     atomic.Uint64 // answers by on_error
 	chargedOnExpiry              atomic.Uint64
 	status                       [call.Statuses]atomic.Uint64
@@ -37,7 +39,7 @@ type counters struct {
 
 // count adds the answers of a chunk, and reports whether it has denials and checks.
 func (s *counters) count(calls []Call) (denials, checks bool) {
-	var allowed, denied, local, others uint64
+	var allowed, denied, local, others, commands uint64
 	for i := range calls {
 		c := &calls[i]
 		switch checks = checks || c.Op == Check; {
@@ -47,7 +49,8 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 			d, k := s.count(call.SubCalls(c))
 			denials, checks = denials || d, checks || k
 		case !c.Decides():
-			others++
+			others += oneIf(c.Op != Command || c.Body.Reply.Type != ReplyError)
+			commands += oneIf(traffic.IsCommand(c))
 			s.ops.Count(c)
 		case c.Verdict.Allowed:
 			allowed++
@@ -62,6 +65,9 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 	}
 	if others > 0 {
 		s.others.Add(others)
+	}
+	if commands > 0 {
+		s.commands.Add(commands)
 	}
 	if denied > 0 {
 		s.denied.Add(denied)
@@ -103,14 +109,18 @@ const HistorySeconds = 900
 type History struct {
 	Allowed []uint64 `json:"allowed"`
 	Denied  []uint64 `json:"denied"`
+
+	Commands []uint64 `json:"commands"` // scripts and data commands; nil from an older release
 }
 
 // timeline notes the node's counters at the first call of each second, so it needs no timer.
 type timeline struct {
 	second atomic.Int64 // of the last mark
 	mu     sync.Mutex
-	marks  [HistorySeconds + 4]struct{ allowed, denied uint64 }
+	marks  [HistorySeconds + 4]timelineMark
 }
+
+type timelineMark struct{ allowed, denied, commands uint64 }
 
 // second converts a value of l.now to Unix time, unaffected by later steps of the wall clock.
 func (l *Limiter) second(now int64) int64 { return (l.start.UnixNano() + now) / 1e9 }
@@ -121,9 +131,10 @@ func (t *timeline) mark(second int64, c *counters) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	size, allowed, denied := int64(len(t.marks)), c.allowed.Load(), c.denied.Load()
+	size := int64(len(t.marks))
+	mark := timelineMark{allowed: c.allowed.Load(), denied: c.denied.Load(), commands: c.commands.Load()}
 	for s := max(t.second.Load(), second-size) + 1; s <= second; s++ {
-		t.marks[s%size].allowed, t.marks[s%size].denied = allowed, denied
+		t.marks[s%size] = mark
 		t.second.Store(s)
 	}
 }
@@ -140,6 +151,7 @@ func (t *timeline) history(started, until int64) (h History) {
 	for s := max(started, until-HistorySeconds); s < until; s++ {
 		from, to := t.marks[s%size], t.marks[(s+1)%size]
 		h.Allowed, h.Denied = append(h.Allowed, to.allowed-from.allowed), append(h.Denied, to.denied-from.denied)
+		h.Commands = append(h.Commands, to.commands-from.commands)
 	}
 	return h
 }

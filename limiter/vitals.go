@@ -3,15 +3,22 @@ package limiter
 // Vitals are a node's resources, and its front ends' counters since it started.
 type Vitals struct {
 	Errors   map[string]uint64 `json:"errors"`  // error replies, by prefix
-	Latency  []uint64          `json:"latency"` // element i counts the decisions that took at most 2^i µs
+	Latency  []uint64          `json:"latency"` // element i counts the calls that took at most 2^i µs
 	RSS      int64             `json:"rss_bytes"`
 	Table    int64             `json:"table_bytes"`
 	MaxTable int64             `json:"max_table_bytes"` // 0: no bound
 	DiskFree int64             `json:"disk_free_bytes"`
 	LagMS    int64             `json:"lag_ms"` // at most how old its state is; -1: unknown
 
-	Answers  *Answers        `json:"answers,omitempty"` // nil from an older release
-	Webhooks []WebhookVitals `json:"webhooks,omitempty"`
+	Commands map[string]CommandVitals `json:"commands,omitempty"` // those in Latency that have been used
+	Answers  *Answers                 `json:"answers,omitempty"`  // nil from an older release
+	Webhooks []WebhookVitals          `json:"webhooks,omitempty"`
+}
+
+// CommandVitals count the calls of one command.
+type CommandVitals struct {
+	Errors  uint64   `json:"errors"`
+	Latency []uint64 `json:"latency"` // as in Vitals, so the last element counts all calls
 }
 
 // Answers count the calls of any kind that the limiter has answered without an error.

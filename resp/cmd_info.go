@@ -13,7 +13,6 @@ import (
 	"limitd/fsm"
 	"limitd/internal/service/metrics"
 	"limitd/internal/wire"
-	"limitd/limiter"
 )
 
 // section is a part of INFO.
@@ -252,12 +251,10 @@ func infoCluster(_ *Server, w *infoWriter) {
 	w.field("cluster_enabled", oneIf(w.client.mode == Cluster))
 }
 
-// infoKeyspace has a line for each namespace that is not empty. Every record expires.
+// infoKeyspace has a line for each namespace that is not empty.
 func infoKeyspace(s *Server, w *infoWriter) {
-	for ns := range uint8(limiter.Namespaces) {
-		if n := s.svc.Size(ns); n > 0 && !w.client.user().Scoped() {
-			w.field(fmt.Sprintf("db%d", ns), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=0", n, n))
-		}
+	for _, db := range s.svc.Databases(w.client.user()) {
+		w.field(fmt.Sprintf("db%d", db.DB), fmt.Sprintf("keys=%d,expires=%d,avg_ttl=%d", db.Keys, db.Keys-db.Permanent, db.MeanTTLMS))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"limitd/internal/auth"
 	"limitd/internal/policy"
 	"limitd/internal/service/metrics"
+	"limitd/internal/store/data"
 	"limitd/limiter"
 )
 
@@ -30,12 +31,23 @@ type Overview struct {
 	Policies      []PolicyOverview      `json:"policies"` // most denials first
 	Keys          []KeyOverview         `json:"keys"`
 	Budgets       []limiter.BudgetState `json:"budgets"`
+	Busiest       []BusyKey             `json:"busiest_keys"`
+	Scripts       []limiter.Script      `json:"scripts"` // most time first
+	Databases     []limiter.Database    `json:"databases"`
 }
 
-// Rates are decisions per second over the last rateSeconds.
+// BusyKey is about how many calls have named a plain key. Its text has passed through policy.Quote.
+type BusyKey struct {
+	DB    uint8  `json:"db"`
+	Key   string `json:"key"`
+	Calls int64  `json:"calls"`
+}
+
+// Rates are calls per second over the last rateSeconds.
 type Rates struct {
-	Allowed float64 `json:"allowed_per_second"`
-	Denied  float64 `json:"denied_per_second"`
+	Allowed  float64 `json:"allowed_per_second"`
+	Denied   float64 `json:"denied_per_second"`
+	Commands float64 `json:"commands_per_second"` // scripts and data commands, which are neither
 }
 
 // NodeOverview is one member.
@@ -81,6 +93,10 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 	o := Overview{
 		Time: report.Until, Node: status.ID, PolicyVersion: version, Nodes: []NodeOverview{},
 		Policies: sumPolicies(report), Keys: describeKeys(doc, report.Top), Budgets: s.Budgets(u),
+		Busiest: []BusyKey{}, Scripts: append([]limiter.Script{}, report.Scripts...), Databases: s.Databases(u),
+	}
+	for _, k := range report.Busiest[:min(len(report.Busiest), overviewKeys)] {
+		o.Busiest = append(o.Busiest, BusyKey{DB: k.NS, Key: policy.Quote(k.Key), Calls: k.Calls})
 	}
 	if problem := status.NotReady(); problem != nil {
 		o.Problem = problem.Error()
@@ -95,7 +111,8 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 		if n.Vitals != nil && authorizeDocument(u, auth.MayRead) != nil {
 			n.Vitals.Webhooks = nil // one may serve any policy
 		}
-		rates := Rates{rate(n.History.Allowed), rate(n.History.Denied)}
+		rates := Rates{rate(n.History.Allowed), rate(n.History.Denied), rate(n.History.Commands)}
+		o.Commands += rates.Commands
 		o.Allowed, o.Denied = o.Allowed+rates.Allowed, o.Denied+rates.Denied
 		if reachable || (m.Role != "none" && m.Role != "spare") {
 			o.Nodes = append(o.Nodes, NodeOverview{rates, m.ID, m.Role, m.Resp, m.Version, m.Applied, reachable, n.Started, n.History, n.Vitals, m.DiskLow})
@@ -104,10 +121,15 @@ func (s *Service) Overview(u *auth.User, name string, ns uint8) (Overview, error
 	return o, err
 }
 
-// deciding lists the commands whose latency the overview shows, by their names in the metrics.
-var deciding = []string{
+// trafficCommands lists, by their names in the metrics, the commands that the overview shows besides the data commands.
+var trafficCommands = []string{
 	"rl.take", "rl.takeall", "rl.check", "rl.reserve", "rl.lease", "cl.throttle",
 	"http.take", "http.check", "http.lease", "http.auth", "grpc.ratelimit",
+	"eval", "evalsha", "eval_ro", "evalsha_ro", "exec", "del", "unlink", "exists", "type", "ttl", "pttl",
+}
+
+func isTraffic(command string) bool {
+	return slices.Contains(trafficCommands, command) || slices.ContainsFunc(data.Commands, func(c *data.Command) bool { return c.Name == command })
 }
 
 // ReportWebhooks makes this node's part of an overview include what read returns.
@@ -117,7 +139,7 @@ func (s *Service) ReportWebhooks(read func() []limiter.WebhookVitals) { s.webhoo
 func (s *Service) vitals() limiter.Vitals {
 	status := s.Status()
 	v := limiter.Vitals{
-		Errors: map[string]uint64{}, Latency: make([]uint64, metrics.LatencyBuckets),
+		Errors: map[string]uint64{}, Latency: make([]uint64, metrics.LatencyBuckets), Commands: map[string]limiter.CommandVitals{},
 		RSS: metrics.ReadMemory().RSS, DiskFree: status.DiskFree, LagMS: status.Lag.Milliseconds(),
 	}
 	if read := s.webhooks.Load(); read != nil {
@@ -125,8 +147,9 @@ func (s *Service) vitals() limiter.Vitals {
 	}
 	maps.Copy(v.Errors, s.Metrics.ErrorCodes())
 	for name, c := range s.Metrics.AllCommands() {
-		if slices.Contains(deciding, name) {
-			upTo, _ := c.Spread()
+		upTo, calls := c.Spread()
+		if calls > 0 && isTraffic(name) {
+			v.Commands[name] = limiter.CommandVitals{Errors: c.Errors.Load(), Latency: upTo[:]}
 			for i, n := range upTo {
 				v.Latency[i] += n
 			}
@@ -141,6 +164,7 @@ type Abilities struct {
 	ActOnAll     bool `json:"act_on_all"` // ban under all policies
 	ReadDocument bool `json:"read_document"`
 	EditDocument bool `json:"edit_document"`
+	DeleteKeys   bool `json:"delete_keys"`
 }
 
 // AbilitiesOf returns what u may do.
@@ -150,6 +174,7 @@ func AbilitiesOf(u *auth.User) Abilities {
 		ActOnAll:     authorizeDocument(u, auth.MayAct) == nil,
 		ReadDocument: authorizeDocument(u, auth.MayRead|auth.MayPolicy) == nil,
 		EditDocument: authorizeDocument(u, auth.MayPolicy) == nil,
+		DeleteKeys:   u.Authorize(auth.MayLimit|auth.MayData) == nil,
 	}
 }
 

@@ -90,6 +90,20 @@ func (s *Service) Report(u *auth.User, name string, ns uint8, count int64, count
 		q.Keys, q.Policies = []string{"*"}, []string{"*"}
 	}
 	r = s.full.Report(q)
+	r.Scripts = visibleScripts(u, r.Scripts)
 	r.Top = r.Top[:min(len(r.Top), int(count))]
 	return r, nil
+}
+
+// visibleScripts returns what u may know about scripts. They serve all keys, and their source can hold values.
+func visibleScripts(u *auth.User, scripts []limiter.Script) []limiter.Script {
+	if u.Scoped() {
+		return nil
+	}
+	if u.Authorize(auth.MayData) != nil {
+		for i := range scripts {
+			scripts[i].Excerpt = ""
+		}
+	}
+	return scripts
 }

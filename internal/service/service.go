@@ -113,10 +113,6 @@ func (s *Service) Confirm(r *limiter.Receipts, d time.Duration) bool {
 // Parse reads a limit expression.
 func (s *Service) Parse(expr []byte) (algo.Limit, error) { return s.limiter.Parse(expr) }
 
-// Size is the number of records in a namespace on this node. Like Stats and Status, it
-// names no key and needs no permission.
-func (s *Service) Size(ns uint8) int { return s.limiter.Size(ns) }
-
 // Stats returns the limiter's counters.
 func (s *Service) Stats() limiter.Stats { return s.limiter.Stats() }
 
@@ -151,7 +147,7 @@ func (s *Service) Scan(u *auth.User, ns uint8, cursor uint64, count int64) ([][]
 // user, it scans the namespace.
 func (s *Service) Count(u *auth.User, ns uint8) (n int, err error) {
 	if !u.Scoped() {
-		return s.Size(ns), nil
+		return s.database(ns).Keys, nil
 	}
 	for cursor := uint64(0); ; {
 		keys, next, err := s.Scan(u, ns, cursor, maxScan)

@@ -1,7 +1,8 @@
 // The replies of internal/api/httpapi/console*.go and of the routes under /v1.
 
-interface Rates { allowed_per_second: number; denied_per_second: number }
+interface Rates { allowed_per_second: number; denied_per_second: number; commands_per_second: number }
 interface Counts { allowed: number; denied: number }
+interface Second extends Counts { commands: number }
 interface Usage { limit: string; capacity: number; remaining: number; held: number; reset_after_ms: number }
 
 interface Overview extends Rates {
@@ -14,6 +15,9 @@ interface Overview extends Rates {
   policies: PolicyCounts[];
   keys: DeniedKey[];
   budgets: (Usage & { budget: string })[];
+  busiest_keys: { db: number; key: string; calls: number }[];
+  scripts: Script[];
+  databases: { db: number; keys: number; keys_without_ttl: number }[];
 }
 
 interface Member extends Rates {
@@ -24,7 +28,7 @@ interface Member extends Rates {
   applied: number;
   reachable: boolean;
   started_ms: number;
-  history?: { allowed: number[]; denied: number[] };
+  history?: { allowed: number[]; denied: number[]; commands: number[] };
   vitals?: Vitals;
   disk_low: boolean;
 }
@@ -33,6 +37,7 @@ interface Vitals {
   errors: Record<string, number>;
   answers?: { all: number; degraded: number };
   latency: number[];
+  commands?: Record<string, { errors: number; latency: number[] }>;
   rss_bytes: number;
   table_bytes: number;
   max_table_bytes: number;
@@ -55,11 +60,27 @@ interface Session {
   user: string;
   policy_version: number;
   policies: { name: string; attributes: { name: string; type: string }[]; keyed_by: string[] }[];
-  may: { act: boolean; act_on_all: boolean; read_document: boolean; edit_document: boolean };
+  may: { act: boolean; act_on_all: boolean; read_document: boolean; edit_document: boolean; delete_keys: boolean };
 }
 
-interface Subject { policy?: string; rule?: string; attributes?: Record<string, string>; key?: string; db?: number }
-interface KeyRecord { algorithm: string; period: string; held: boolean; usage: number; expires_ms: number }
+interface Subject { policy: string; rule?: string; attributes: Record<string, string> }
+
+interface Script { sha: string; excerpt: string; calls: number; errors: number; time_ns: number }
+interface CommandRates { name: string; calls: number; errors: number; p99: number | undefined }
+interface KeysQuery { db: number; text: string; without_ttl: boolean; cursor: number }
+interface KeyPage { keys: PlainKey[]; cursor: number; missing_nodes?: string[] }
+interface KeyLimit { limit: string; used: number; held: number; clears_in_ms: number; capacity: number; remaining: number }
+interface Prefix { prefix: string; keys: number; bytes: number; keys_without_ttl: number; bytes_without_ttl: number; example: string }
+
+interface PlainKey {
+  key: string;
+  type: string;
+  ttl_ms: number;
+  bytes: number;
+  value: { length: number; entries?: { name?: string; value: string }[]; limits?: KeyLimit[] } | null;
+  calls: number;
+  denied_since: string | null;
+}
 
 interface RuleState {
   rule: string;
@@ -139,8 +160,11 @@ type Offer = (text: string, subject: string, action: () => Action) => Content;
 interface Routes {
   overview: Overview;
   session: Session;
-  lookup: { rules: RuleState[]; records: KeyRecord[]; may_reset: boolean };
+  lookup: { rules: RuleState[]; may_reset: boolean };
   reset: { reset: number };
+  keys: KeyPage;
+  busiest: KeyPage;
+  prefixes: { prefixes: Prefix[]; crowded: boolean; cursor: number };
   caller: Caller;
   search: Search;
   "statement/{policy}": Statement;

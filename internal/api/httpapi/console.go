@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"limitd/algo"
 	"limitd/internal/api/console"
 	"limitd/internal/auth"
 	"limitd/internal/policy"
@@ -26,6 +24,9 @@ func (s *Server) consoleRoutes(mux *http.ServeMux) {
 	mux.Handle("GET /console/api/session", s.consoleAPI(s.consoleSession))
 	mux.Handle("POST /console/api/lookup", s.consoleAPI(s.consoleLookup))
 	mux.Handle("POST /console/api/reset", s.consoleAPI(s.consoleReset))
+	mux.Handle("POST /console/api/keys", keysRoute(s, s.consoleKeys))
+	mux.Handle("POST /console/api/busiest", keysRoute(s, s.consoleBusiest))
+	mux.Handle("POST /console/api/prefixes", keysRoute(s, s.consolePrefixes))
 	mux.Handle("POST /console/api/caller", s.consoleAPI(s.consoleCaller))
 	mux.Handle("POST /console/api/search", s.consoleAPI(s.consoleSearch))
 	mux.Handle("POST /console/api/statement/{policy}", s.consoleAPI(s.consoleStatement))
@@ -93,13 +94,9 @@ func readSubject(w http.ResponseWriter, r *http.Request) (q subject, attrs []pol
 	return q, attrs, cmp.Or(err, policy.CheckAttrs(attrs))
 }
 
-func (q *subject) call(op limiter.Op) limiter.Call {
-	return limiter.Call{Op: op, NS: q.DB, Key: policy.Unquote(q.Key)}
-}
-
 func (q *subject) reset(attrs []policy.Attr) limiter.Call {
 	if q.Policy == "" {
-		return q.call(limiter.Reset)
+		return limiter.Call{Op: limiter.Reset, NS: q.DB, Key: policy.Unquote(q.Key)}
 	}
 	return service.ResetCall(q.Policy, q.Rule, attrs)
 }
@@ -109,31 +106,8 @@ func (s *Server) consoleLookup(w http.ResponseWriter, r *http.Request, u *auth.U
 	if err != nil {
 		return err
 	}
-	var rules []limiter.RuleState
-	var records []object
-	if q.Policy != "" {
-		rules, err = s.cfg.Service.Explain(u, q.Policy, attrs, 1)
-	} else {
-		records, err = s.keyRecords(u, q.call(limiter.List))
-	}
-	return answer(w, object{"rules": rules, "records": records, "may_reset": s.cfg.Service.Verify(u, new(q.reset(attrs))) == nil}, err)
-}
-
-func (s *Server) keyRecords(u *auth.User, list limiter.Call) (records []object, err error) {
-	chunk := limiter.Chunk{Calls: []limiter.Call{list}}
-	if err := s.cfg.Service.Decide(u, &chunk, 0, nil); err != nil {
-		return nil, err
-	}
-	for _, p := range chunk.Calls[0].Parts {
-		ident, held := bytes.CutPrefix(p.Ident, []byte{algo.HeldKind})
-		if id, err := algo.ReadIdent(ident); err == nil {
-			records = append(records, object{
-				"algorithm": id.Algorithm.Name(), "period": id.String(), "held": held,
-				"usage": p.N, "expires_ms": limiter.Millis(p.Verdict.ResetAfter),
-			})
-		}
-	}
-	return records, nil
+	rules, err := s.cfg.Service.Explain(u, q.Policy, attrs, 1)
+	return answer(w, object{"rules": rules, "may_reset": s.cfg.Service.Verify(u, new(q.reset(attrs))) == nil}, err)
 }
 
 func (s *Server) consoleReset(w http.ResponseWriter, r *http.Request, u *auth.User) error {

@@ -23,28 +23,44 @@ type Counter[Tag any] struct {
 }
 
 // Add counts one occurrence. The hash identifies key and tag, and must be unpredictable.
-func (c *Counter[Tag]) Add(hash uint64, tag Tag, key []byte) {
-	set, free := hash%sets, -1
+func (c *Counter[Tag]) Add(hash uint64, tag Tag, key []byte) { c.AddMany(hash, tag, key, 1) }
+
+// AddMany counts n occurrences.
+func (c *Counter[Tag]) AddMany(hash uint64, tag Tag, key []byte, n int64) {
+	set, least := hash%sets, 0
 	counts := &c.counts[set]
 	for i, h := range &c.hashes[set] {
 		if h == hash {
-			counts[i]++
+			counts[i] += n
 			return
 		}
-		if counts[i] == 0 {
-			free = i
+		if counts[i] <= counts[least] {
+			least = i
 		}
 	}
-	switch {
-	case len(key) > MaxKey:
-	case free >= 0:
-		counts[free], c.hashes[set][free], c.tags[set][free] = 1, hash, tag
-		c.keys[set][free] = append(c.keys[set][free][:0], key...)
-	default:
-		for i := range counts {
-			counts[i]--
+	if len(key) > MaxKey {
+		return
+	}
+	cancelled := min(n, counts[least])
+	for i := range counts {
+		counts[i] -= cancelled
+	}
+	if n > cancelled {
+		counts[least] = n - cancelled
+		c.hashes[set][least] = hash
+		c.tags[set][least] = tag
+		c.keys[set][least] = append(c.keys[set][least][:0], key...)
+	}
+}
+
+// Count returns that of the key with a hash.
+func (c *Counter[Tag]) Count(hash uint64) int64 {
+	for i, h := range &c.hashes[hash%sets] {
+		if h == hash {
+			return c.counts[hash%sets][i]
 		}
 	}
+	return 0
 }
 
 // Each calls fn for every counted key. The key is valid during the call.

@@ -19,6 +19,7 @@ package script
 import (
 	"math/rand/v2"
 	"strings"
+	"time"
 
 	"limitd/internal/store/data"
 )
@@ -35,7 +36,8 @@ type Result struct {
 	data.Reply
 	Failed     bool // it raised an error, as opposed to returning one
 	OverBudget bool
-	Steps      int // all its work; can exceed the budget
+	Steps      int           // all its work; can exceed the budget
+	Time       time.Duration // that has elapsed
 }
 
 // VM runs one script at a time.
@@ -89,6 +91,7 @@ func New() *VM {
 // Run runs a script for at most that many steps.
 func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Result) {
 	vm.begin(steps)
+	began := vm.read
 	defer func() {
 		if cause := recover(); cause != nil {
 			r.Reply = vm.failure(p, cause)
@@ -97,6 +100,7 @@ func (vm *VM) Run(p *Program, keys, args [][]byte, host Host, steps int) (r Resu
 		}
 		r.Steps = vm.total()
 		vm.reset()
+		r.Time = time.Since(epoch) - began
 	}()
 	vm.host = host
 	vm.seed = rand.Uint64()

@@ -31,6 +31,7 @@ import (
 	"limitd/limiter/internal/ban"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/document"
+	"limitd/limiter/internal/scripting"
 	"limitd/limiter/internal/state"
 )
 
@@ -50,6 +51,7 @@ type Config struct {
 	Subscribers func(kind pubsub.Kind, channel string) int // on this node; may be nil
 	Unsupported func(command []byte)                       // is told when a script calls one; may be nil
 	Refusals    *refusal.Log                               // is told of errors that a script could swallow; may be nil
+	Observer    scripting.Observer                         // may be nil
 }
 
 // Engine is safe for concurrent use.

@@ -33,7 +33,7 @@ type Round struct {
 func (e *Engine) NewRound() *Round {
 	r := &Round{e: e}
 	r.connect(e, 512)
-	cfg := scripting.Config{MaxKey: e.cfg.MaxKey, Subscribers: e.cfg.Subscribers, Unsupported: e.cfg.Unsupported, Refusals: e.cfg.Refusals}
+	cfg := scripting.Config{MaxKey: e.cfg.MaxKey, Subscribers: e.cfg.Subscribers, Unsupported: e.cfg.Unsupported, Refusals: e.cfg.Refusals, Observer: e.cfg.Observer}
 	r.scripts = scripting.New(cfg, &r.tx, &r.taker)
 	r.slots = slot.New(&r.tx)
 	return r

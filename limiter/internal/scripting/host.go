@@ -73,6 +73,9 @@ func (h *host) run(args [][]byte) call.Reply {
 	if c.Status != call.OK {
 		return data.Error(c.ErrorText())
 	}
+	if c.Op == call.Take && h.r.cfg.Observer != nil {
+		h.r.cfg.Observer.Decided(c)
+	}
 	return replyOf(c)
 }
 

@@ -25,6 +25,8 @@ type scripts struct {
 
 type program struct {
 	*script.Program
+	sha      []byte
+	excerpt  string
 	finishes bool // by its last run
 }
 
@@ -100,6 +102,9 @@ func (r *Runner) runScript(c *call.Call, p *program, keys, args [][]byte) call.R
 	} else {
 		r.tx.Release()
 	}
+	if r.cfg.Observer != nil {
+		r.cfg.Observer.Ran(p.sha, p.excerpt, result.Time, result.Type == call.ReplyError)
+	}
 	p.finishes = !result.OverBudget
 	r.tx.AddWork(result.Steps / 4)
 	switch {
@@ -131,6 +136,6 @@ func (r *Runner) compiled(sha, source []byte) (*program, error) {
 		s.programs = map[string]*program{}
 		s.bytes = 0
 	}
-	s.programs[string(sha)] = &program{Program: p}
+	s.programs[string(sha)] = &program{Program: p, sha: bytes.Clone(sha), excerpt: excerptOf(source)}
 	return s.programs[string(sha)], nil
 }

@@ -27,6 +27,7 @@ type Config struct {
 	Subscribers func(kind pubsub.Kind, channel string) int // on this node; may be nil
 	Unsupported func(command []byte)                       // is told when a script calls one; may be nil
 	Refusals    *refusal.Log                               // is told of errors that a script could swallow; may be nil
+	Observer    Observer                                   // may be nil
 }
 
 // Runner runs commands in a transaction.

@@ -108,7 +108,7 @@ func (t *Taker) Read(c *call.Call) error {
 	case call.Type:
 		c.N = t.TypeOf(call.KeyOf(c))
 	case call.TTL:
-		c.N = t.ttl(call.KeyOf(c))
+		c.N = t.TTL(call.KeyOf(c))
 	case call.List:
 		return t.list(c)
 	}
@@ -150,9 +150,9 @@ func TypeName(n int64) string {
 // noExpiry is the TTL of data that does not expire.
 const noExpiry = -1
 
-// ttl returns call.NoKey, noExpiry, or the ns that a limit has left. For data it returns call.NoKey
+// TTL returns call.NoKey, noExpiry, or the ns that a limit has left. For data it returns call.NoKey
 // minus those ns, because replies round the two differently. [TTLMillis] and [TTLSeconds] read it.
-func (t *Taker) ttl(k txn.Key) int64 {
+func (t *Taker) TTL(k txn.Key) int64 {
 	n := int64(call.NoKey)
 	t.tx.Range(k, func(subkey []byte, v txn.Value) {
 		switch left := v.Expiry - t.tx.Now; {

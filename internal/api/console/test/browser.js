@@ -190,7 +190,7 @@ const steps = {
     await page.goto(nodes[0]);
     await see("#health", "Healthy");
     await see("#reading", "No calls");
-    await see("#policies", "No policies yet");
+    assert.deepEqual(await page.locator("#dashboard h2:visible").allTextContents(), ["Nodes"]);
     await inspect("empty");
   },
 
@@ -264,6 +264,7 @@ const steps = {
     await see("#result", "Limited by rule user");
     await press("Tab", "Tab", "Tab", "Tab", "Tab", "Enter");
     await see("#confirm", markup);
+    await inspect("confirm");
     await press("Enter"); // the default is Cancel
     assert.equal(await check(nodes[0], { user: markup }), false);
     await see("#result button:focus", "Reset");
@@ -282,12 +283,11 @@ const steps = {
     await press("Escape");
     await page.getByRole("link", { name: "Overview" }).click();
 
-    await page.getByRole("button", { name: String.raw`"\"line\nbreak\u202ew` }).click();
-    await see("#result", "1 used");
-    await click("Reset key");
-    await inspect("confirm");
-    await click("Reset");
-    await see("#result", "no usage");
+    await page.locator("#keys").getByRole("button", { name: String.raw`"\"line\nbreak\u202ew` }).click();
+    await see("#key-list", /denied since.*0 of 1 left/);
+    await act(/^Delete /, {}, "The key was deleted");
+    await see("#key-more", "No key matches");
+    await page.getByRole("link", { name: "Overview" }).click();
     assert.equal(await take(nodes[0], awkward), true);
     await click("Close");
   },

@@ -87,10 +87,10 @@ export function guideSteps(node) {
     async searchForAPlainKey() {
       await api(node, "take", { key: "user:42", limit: "1/1h" });
       await press("/");
-      await search("user:42");
-      await see("#result", "gcra 1h");
-      await click("Close");
-      await see("#matches .entry", "a plain key");
+      await search("42");
+      await click("user:42");
+      await see("#key-list", /exhausted.*gcra 1h/);
+      await page.getByRole("link", { name: "Callers" }).click();
     },
 
     async search() {

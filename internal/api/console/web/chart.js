@@ -18,16 +18,22 @@ const clock = (second) => new Date(second * 1000).toLocaleTimeString("en-GB");
 /** @param {string} name */
 const line = (name) => ({ stroke: color(name), fill: color(name, 10), width: 1.75, points: { show: false } });
 
+/** @param {number[]} counts */
+function summary([allowed = 0, denied = 0, commands = 0]) {
+  const decisions = allowed + denied > 0 ? `${count(allowed)} allowed and ${count(denied)} denied` : "";
+  return [decisions, commands ? `${count(commands)} scripts and data commands` : ""].filter(Boolean).join(", and ") || "No calls";
+}
+
 /** Describes the second under the pointer, or else the whole chart. @param {import("uplot")} u */
 function caption({ data, cursor: { idx } }) {
-  const [time, allowed, denied] = data.map((values) => values[idx ?? -1]);
-  const [, allAllowed = 0, allDenied = 0] = data.map((values) => Array.from(values, Number).reduce((a, b) => a + b, 0));
-  if (time != null && allowed != null && denied != null) {
-    show("reading", `${count(allowed)} allowed and ${count(denied)} denied at ${clock(time)}`);
-  } else if (allAllowed + allDenied > 0) {
-    show("reading", `${count(allAllowed)} allowed and ${count(allDenied)} denied in this period, across the cluster`);
+  const [time, ...counts] = data.map((values) => values[idx ?? -1]);
+  const [, ...sums] = data.map((values) => Array.from(values, Number).reduce((a, b) => a + b, 0));
+  if (time != null && counts[0] != null) {
+    show("reading", `${summary(counts.map(Number))} at ${clock(time)}`);
+  } else if (sums.some(Boolean)) {
+    show("reading", `${summary(sums)} in this period, across the cluster`);
   } else {
-    show("reading", "No calls in this period. Send one with: limitd take user:42 5/1m");
+    show("reading", "No calls in this period. Point your Redis library at this cluster, or send one with: limitd take user:42 5/1m");
   }
 }
 
@@ -39,13 +45,14 @@ export function draw(data) {
     legend: { show: false },
     cursor: { y: false, drag: { x: false } },
     scales: { y: { range: (_u, _min, max) => [0, Math.max(5, max * 1.1)] } },
-    series: [{}, line("accent"), line("bad")],
+    series: [{}, line("accent"), line("bad"), line("good")],
     axes: [
       { ...axis, size: 28, space: 90, grid: { show: false }, values: (_u, ticks) => ticks.map(clock) },
       { ...axis, size: 40, grid: { stroke: color("line"), width: 1 }, values: (_u, ticks) => ticks.map(compact) },
     ],
     hooks: { setCursor: [caption], draw: [caption] },
   }, data, box);
+  for (const i of [1, 2, 3]) plot.setSeries(i, { show: i === 1 || Array.from(data[i] ?? []).some(Boolean) });
   plot.setData(data);
 }
 

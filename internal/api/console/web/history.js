@@ -1,8 +1,8 @@
 const keepSeconds = 900;
 
-/** Decisions by second and process, so that the past stays when a node restarts or is unreachable. */
+/** Calls by second and process, so that the past stays when a node restarts or is unreachable. */
 export class Timeline {
-  /** @type {Map<number, Map<string, Counts>>} */
+  /** @type {Map<number, Map<string, Second>>} */
   #seconds = new Map();
   #end = 0;
 
@@ -13,7 +13,7 @@ export class Timeline {
       history?.allowed.forEach((allowed, i) => {
         const second = time - history.allowed.length + i;
         const processes = this.#seconds.get(second) ?? new Map();
-        this.#seconds.set(second, processes.set(`${id} ${started_ms}`, { allowed, denied: history.denied[i] ?? 0 }));
+        this.#seconds.set(second, processes.set(`${id} ${started_ms}`, { allowed, denied: history.denied[i] ?? 0, commands: history.commands[i] ?? 0 }));
       });
     }
     for (const second of this.#seconds.keys()) {
@@ -22,14 +22,14 @@ export class Timeline {
   }
 
   /**
-   * Returns times, allowed and denied for up to span seconds. A second that no node reported is null.
-   * @param {number} span @returns {[number[], (number | null)[], (number | null)[]]}
+   * Returns times, allowed, denied and commands for up to span seconds. A second that no node reported is null.
+   * @param {number} span @returns {[number[], ...(number | null)[][]]}
    */
   series(span) {
     const from = Math.max(this.#end - span, Math.min(this.#end - 60, ...this.#seconds.keys()));
     const times = Array.from({ length: this.#end - from }, (_, i) => from + i);
-    /** @param {keyof Counts} field */
+    /** @param {keyof Second} field */
     const sums = (field) => times.map((t) => this.#seconds.get(t)).map((s) => (s ? [...s.values()].reduce((n, c) => n + c[field], 0) : null));
-    return [times, sums("allowed"), sums("denied")];
+    return [times, sums("allowed"), sums("denied"), sums("commands")];
   }
 }

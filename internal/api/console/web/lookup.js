@@ -1,10 +1,9 @@
 import { call, describe } from "./api.js";
 import { callerHash } from "./entries.js";
-import { badge, button, byId, control, count, duration, el, notice, offer, row, show, table, usage } from "./ui.js";
+import { badge, button, byId, control, duration, el, notice, show, usage } from "./ui.js";
 
 const dialog = control("lookup", HTMLDialogElement);
 const select = control("policy", HTMLSelectElement);
-const db = control("db", HTMLSelectElement);
 const result = byId("result");
 
 /** @type {Session["policies"]} */
@@ -15,18 +14,15 @@ let latest = 0; // replies to earlier lookups are dropped
 export function setPolicies(list) {
   const answered = dialog.open && result.hasChildNodes();
   policies = list;
-  offer(select, "None (plain key)", list);
+  select.replaceChildren(...list.map((p) => new Option(p.name, p.name, false, p.name === select.value)));
   showFields(entered());
   if (answered) void lookUp(subject()); // showFields has cleared the result
 }
 
-/** Reports whether a plain key has usage in the chosen database. A user who may not look finds none. @param {string} key */
-export const hasPlainKey = (key) => call("lookup", { body: { key, db: Number(db.value) } }).then((found) => found.records.length > 0, () => false);
-
-/** Resolves when the lookup is closed. @param {Pick<DeniedKey, "policy" | "key"> & Partial<DeniedKey>} [denied] */
+/** Resolves when the lookup is closed. @param {DeniedKey} [denied] */
 export function openLookup(denied) {
   if (denied) select.value = denied.policy;
-  showFields(denied ? (denied.attributes ?? { key: denied.key }) : {});
+  showFields(denied?.attributes ?? {});
   if (denied) void lookUp(subject());
   return modal(dialog);
 }
@@ -45,7 +41,7 @@ function modal(box) {
 const entered = () => Object.fromEntries([...dialog.querySelectorAll("input")].map((i) => [i.dataset.name ?? "", i.value]));
 
 /** @returns {Subject} */
-const subject = () => (select.value ? { policy: select.value, attributes: entered() } : { key: entered().key, db: Number(db.value) });
+const subject = () => ({ policy: select.value, attributes: entered() });
 
 function clear() {
   latest++;
@@ -55,11 +51,10 @@ function clear() {
 /** @param {Record<string, string>} values */
 function showFields(values) {
   const policy = policies.find((p) => p.name === select.value);
-  byId("fields").replaceChildren(...(policy?.attributes ?? [{ name: "key", type: "text" }]).map(({ name, type }) => {
+  byId("fields").replaceChildren(...(policy?.attributes ?? []).map(({ name, type }) => {
     const input = Object.assign(el("input", ""), {
       type: type === "secret" ? "password" : "text",
       value: Object.hasOwn(values, name) ? values[name] : "",
-      required: !policy,
       autocomplete: "off",
       autocapitalize: "none",
       spellcheck: false,
@@ -67,7 +62,6 @@ function showFields(values) {
     input.dataset.name = name;
     return el("label", "", name, input);
   }));
-  show("hint", policy ? "Nothing is charged. Blank attributes can change which rules and tiers apply." : `In database ${db.value}. Nothing is charged.`);
   clear();
 }
 
@@ -80,20 +74,9 @@ async function lookUp(body, ...preface) {
 }
 
 /** @param {Subject} who @param {Routes["lookup"]} found */
-function explain(who, { rules, records, may_reset }) {
+function explain(who, { rules, may_reset }) {
   const footer = may_reset ? "" : el("small", "", "Your user may not reset this usage.");
-  if (who.policy) return [verdict(rules), ...rules.map((r) => ruleCard(r, who, may_reset)), footer];
-  return [
-    table(["Limit", "Usage", "Clears in"], records.map(recordRow), "This key has no usage under any limit."),
-    may_reset && records.length ? button("Reset key", "", () => reset(who, `This deletes the key ${who.key} with all its usage.`)) : footer,
-  ];
-}
-
-/** @param {KeyRecord} r */
-function recordRow(r) {
-  const inUnits = r.held || ["fixed", "sliding", "log"].includes(r.algorithm);
-  const used = inUnits ? `${count(r.usage)} ${r.held ? "held" : "used"}` : "refilling";
-  return row("", el("code", "", `${r.algorithm} ${r.period}`), used, duration(r.expires_ms));
+  return [verdict(rules), ...rules.map((r) => ruleCard(r, who, may_reset)), footer];
 }
 
 /** @param {RuleState} r */

@@ -1,5 +1,6 @@
 import { call, describe, login, Refusal, signIn, signOut } from "./api.js";
 import { draw, repaint } from "./chart.js";
+import { database, showDatabases } from "./database.js";
 import { Timeline } from "./history.js";
 import { openLookup, setPolicies } from "./lookup.js";
 import { focusSearch, setSession } from "./pages.js";
@@ -8,7 +9,6 @@ import { byId, control, offer, show } from "./ui.js";
 
 const refreshMS = 2000;
 const filter = control("filter", HTMLSelectElement);
-const db = control("db", HTMLSelectElement);
 const range = control("range", HTMLSelectElement);
 const theme = control("theme", HTMLSelectElement);
 const password = control("password", HTMLInputElement);
@@ -24,7 +24,8 @@ async function refresh() {
   const turn = ++latest;
   setPaused(false);
   try {
-    const overview = await call("overview", { query: { policy: filter.value, db: db.value } });
+    const overview = await call("overview", { query: { policy: filter.value, db: database.value } });
+    showDatabases(overview);
     if (session?.policy_version !== overview.policy_version) {
       session = await call("session");
       offer(filter, "All", session.policies);
@@ -67,6 +68,7 @@ function setPaused(on) {
 /** @param {boolean} on */
 function setSignedIn(on) {
   byId("pause").hidden = byId("open-search").hidden = !on;
+  database.hidden = !on;
   byId("login").hidden = on;
   byId("sign-out").hidden = !login();
 }
@@ -103,7 +105,7 @@ byId("pause").addEventListener("click", () => (paused ? refresh() : setPaused(tr
 byId("open-search").addEventListener("click", focusSearch);
 byId("open-lookup").addEventListener("click", () => openLookup());
 filter.addEventListener("change", refresh);
-db.addEventListener("change", refresh);
+database.addEventListener("change", refresh);
 range.addEventListener("change", () => draw(timeline.series(Number(range.value))));
 theme.addEventListener("change", applyTheme);
 document.addEventListener("visibilitychange", () => !document.hidden && !paused && byId("login").hidden && refresh());
@@ -114,7 +116,6 @@ document.addEventListener("keydown", (event) => {
   focusSearch();
 });
 
-db.append(...Array.from({ length: 16 }, (_, n) => new Option(`DB ${n}`, String(n))));
 theme.value = localStorage.getItem("limitd.theme") ?? theme.value;
 applyTheme();
 void refresh();

@@ -3,9 +3,10 @@ import { call, describe } from "./api.js";
 import { closeCaller, openCaller } from "./caller.js";
 import { showDocument } from "./document.js";
 import { callerHash } from "./entries.js";
+import { closeKeys, showKeys } from "./keys.js";
 import { showLists } from "./lists.js";
-import { hasPlainKey, openLookup } from "./lookup.js";
-import { gaps, isBare, keyOf, quoted, results } from "./search.js";
+import { closeMemory, showMemory } from "./memory.js";
+import { gaps, isBare, keyOf, plainKeys, quoted, results } from "./search.js";
 import { button, byId, control, el, notice, offer, show } from "./ui.js";
 
 const search = control("search", HTMLInputElement);
@@ -19,6 +20,7 @@ let searches = 0; // replies to earlier searches are dropped
 export function setSession(next) {
   const signedIn = Boolean(session);
   session = next;
+  byId("callers-link").hidden = !next?.policies.length;
   offer(control("list-filter", HTMLSelectElement), "All policies", next?.policies ?? []);
   const names = [...new Set(next?.policies.flatMap((p) => p.keyed_by))].slice(0, maxSuggestions);
   byId("suggestions").replaceChildren(...names.map((name) => button(`${name}=`, "key", () => {
@@ -28,13 +30,16 @@ export function setSession(next) {
   if (!signedIn || !next) route();
 }
 
+/** Goes to the search for callers or, where plain keys are the subject, to that for keys. */
 export function focusSearch() {
-  if (byId("callers").hidden) {
-    history.pushState(null, "", "#callers");
+  const forKeys = !session?.policies.length || ["#keys", "#memory"].includes(location.hash);
+  const field = forKeys ? control("key-search", HTMLInputElement) : search;
+  if (!field.checkVisibility()) {
+    history.pushState(null, "", forKeys ? "#keys" : "#callers");
     route();
   }
-  search.select();
-  search.focus();
+  field.select();
+  field.focus();
 }
 
 /** Unlike decodeURIComponent, this accepts a damaged link. @param {string} text */
@@ -70,33 +75,37 @@ async function searchFor(value, current) {
   if (location.hash !== "#callers") history.pushState(null, "", "#callers");
   place.replaceChildren(el("p", "empty", "Searching…"));
   try {
-    const [found, plain] = await Promise.all([call("search", { body: { value } }), hasPlainKey(value)]);
+    const [found, plain] = await Promise.all([call("search", { body: { value } }), plainKeys(value)]);
     if (turn !== searches) return;
     const [only, second] = found.matches;
-    const single = only && !second && !plain;
+    const single = only && !second;
     if (single) open(keyOf(only, value), true);
-    const openPlain = plain ? () => void openLookup({ policy: "", key: value }) : undefined;
-    place.replaceChildren(...(single ? gaps(found) : results(found, value, open, openPlain)).filter(Boolean));
-    if (!only) openPlain?.();
+    place.replaceChildren(...[plain, ...(single ? gaps(found) : results(found, value, open))].filter(Boolean));
   } catch (error) {
     if (turn === searches) place.replaceChildren(notice("bad", describe(error)));
   }
 }
 
 function route() {
-  const [, name = "", key = ""] = /^#(callers?|policies)(?:\/(.*))?$/.exec(location.hash) ?? [];
+  const [, name = "", key = ""] = /^#(callers?|policies|keys|memory)(?:\/(.*))?$/.exec(location.hash) ?? [];
   const page = name === "caller" ? "callers" : name;
   byId("pages").hidden = !session;
   byId("dashboard").hidden = !session || page !== "";
   byId("callers").hidden = !session || page !== "callers";
   byId("policy-page").hidden = !session || page !== "policies";
+  byId("key-page").hidden = !session || page !== "keys";
+  byId("memory-page").hidden = !session || page !== "memory";
   byId("lists").hidden = key !== "";
   for (const link of byId("pages").querySelectorAll("a")) link.ariaCurrent = link.hash.slice(1) === page ? "page" : null;
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   search.value = "";
   clear();
+  closeMemory();
+  if (byId("key-page").hidden) closeKeys();
   if (!session) return;
   if (page === "policies") void showDocument(session);
+  else if (page === "keys") showKeys(session);
+  else if (page === "memory") showMemory();
   else if (key) void lookUp(decode(key), session, "replaceState");
   else if (page === "callers") showLists(session);
 }

@@ -1,7 +1,9 @@
 import { badge, bar, button, byId, bytes, count, duration, el, percent, refocus, row, show, table, usage } from "./ui.js";
 import { callerLink } from "./entries.js";
 import { health, isUndecided } from "./health.js";
+import { openKeys } from "./keys.js";
 import { openLookup } from "./lookup.js";
+import { busiestTable, commandTable, databaseTable, latency, perSecond, scriptTable } from "./traffic.js";
 import { Gauges } from "./vitals.js";
 import { webhookTable } from "./webhooks.js";
 
@@ -29,30 +31,34 @@ export function render(o) {
   show("error-codes", errors?.size ? `Recent errors: ${[...errors.keys()].toSorted().join(", ")}` : "");
   show("via", `Seen from ${o.node}`);
 
-  // A restarted node may not know the policies until it has a quorum.
-  const noChecks = o.policy_version || o.problem ? "No policy was checked recently." : "No policies yet. Add some with: limitd policy apply FILE";
+  const hasPolicies = o.policy_version > 0;
+  const hasCommands = o.nodes.some((n) => n.history?.commands.some(Boolean));
+  const decides = hasPolicies || o.nodes.some((n) => n.history?.allowed.some(Boolean) || n.history?.denied.some(Boolean));
+  show("command-rate", count(o.commands_per_second));
+  byId("command-figure").hidden = !hasCommands;
+  // A library decides in its own script, and "0 denied" would be wrong.
+  for (const figure of document.querySelectorAll(".decisions")) figure.toggleAttribute("hidden", hasCommands && !decides);
+
   const most = o.keys[0]?.denied ?? 1;
-  panel("nodes", table(["Node", "Calls/s"], o.nodes.map((n) => nodeRow(n, o.time)), "This node has not joined a cluster."));
-  panel("policies", table(["Policy and rule", "Checks", "Denied", "Share"], o.policies.flatMap(policyRows), noChecks));
-  panel("keys", table(["Key", "Denials"], o.keys.map((k) => keyRow(k, most)), "Nobody was denied recently."));
-  panel("shadow", table(["Rule", "Would deny", "Share"], o.policies.flatMap(shadowRows), "No such rule would have denied a call."));
-  panel("budgets", ...(o.budgets.length ? o.budgets.map((b) => usage(b, b.budget)) : [el("p", "empty", "No policy has a shared budget.")]));
+  const shadow = o.policies.flatMap(shadowRows);
   const webhooks = webhookTable(o.nodes);
-  byId("webhook-card").hidden = !webhooks;
-  if (webhooks) panel("webhooks", webhooks);
+  panel("nodes", true, table(["Node", "Calls/s"], o.nodes.map((n) => nodeRow(n, o.time)), "This node has not joined a cluster."));
+  panel("policies", hasPolicies, table(["Policy and rule", "Checks", "Denied", "Share"], o.policies.flatMap(policyRows), "No policy was checked recently."));
+  panel("keys", hasPolicies || o.keys.length > 0, table(["Key", "Denials"], o.keys.map((k) => keyRow(k, most)), "Nobody was denied recently."));
+  panel("shadow", shadow.length > 0, table(["Rule", "Would deny", "Share"], shadow, ""));
+  panel("budgets", o.budgets.length > 0, ...o.budgets.map((b) => usage(b, b.budget)));
+  panel("webhooks", Boolean(webhooks), webhooks || "");
+  panel("busiest", o.busiest_keys.length > 0, busiestTable(o.busiest_keys));
+  panel("scripts", o.scripts.length > 0, scriptTable(o.scripts));
+  panel("commands", hasCommands || decides, commandTable(gauges.commands(o.nodes)));
+  panel("databases", o.databases.length > 0, databaseTable(o.databases));
 }
 
 /** Reports whether calls went undecided. Other errors are the clients' own. @param {Map<string, number> | undefined} errors */
 const failing = (errors) => [...(errors?.keys() ?? [])].some(isUndecided);
 
 /** @param {Map<string, number>} errors */
-function errorRate(errors) {
-  const sum = [...errors.values()].reduce((a, b) => a + b, 0);
-  return sum > 0 && sum < 0.1 ? "<0.1" : count(sum);
-}
-
-/** @param {number | undefined} ms */
-const latency = (ms) => (ms === undefined ? "–" : `≤${count(Math.max(0.1, ms))} ms`);
+const errorRate = (errors) => perSecond([...errors.values()].reduce((a, b) => a + b, 0));
 
 /** @param {Member} n */
 function vitalLines(n) {
@@ -63,8 +69,10 @@ function vitalLines(n) {
   return [el("small", "", `Memory ${bytes(rss_bytes)}${share}`), el("small", "", `Disk ${bytes(disk_free_bytes)} free${lag}`)];
 }
 
-/** Updates a panel, unless the user is clicking in it or has selected its text. @param {string} id @param {Node[]} content */
-function panel(id, ...content) {
+/** Updates a panel, unless the user is clicking in it or has selected its text.
+ * @param {string} id @param {boolean} visible @param {Content[]} content */
+function panel(id, visible, ...content) {
+  byId(id).closest("section")?.toggleAttribute("hidden", !visible);
   const selection = getSelection();
   const selected = selection?.type === "Range" && byId(id).contains(selection.anchorNode);
   if (!selected && !byId(id).matches(":active")) show(id, ...content);
@@ -81,7 +89,7 @@ function nodeRow(n, now) {
     n.disk_low ? badge("disk low", "bad") : "",
     el("small", "", `${n.address} · ${n.version} · up ${duration(now * 1000 - n.started_ms)}`),
     ...vitalLines(n),
-  ], [count(n.allowed_per_second + n.denied_per_second), el("small", "", latency(p99)), errors?.size ? el("small", failing(errors) ? "alarm" : "", `${errorRate(errors)} errors/s`) : ""]);
+  ], [count(n.allowed_per_second + n.denied_per_second + n.commands_per_second), el("small", "", latency(p99)), errors?.size ? el("small", failing(errors) ? "alarm" : "", `${errorRate(errors)} errors/s`) : ""]);
 }
 
 /** @param {PolicyCounts} p */
@@ -111,7 +119,7 @@ function keyRow(k, most) {
   const id = JSON.stringify([k.policy, k.rule, k.mode, k.key]);
   const text = k.policy && k.key === "*" ? "all callers" : k.key;
   const linked = !k.policy || k.attributes;
-  const open = () => openLookup(k).then(() => refocus(byId("keys"), id));
+  const open = () => (k.policy ? openLookup(k).then(() => refocus(byId("keys"), id)) : openKeys(k.key));
   const key = linked ? button(text, "key", open) : el("span", "key", text);
   key.dataset.id = id;
   key.title = linked ? text : `${text}\nNo present rule has this key.`;

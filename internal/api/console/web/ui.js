@@ -98,7 +98,10 @@ export const count = (n) => (n >= 1e6 ? compact(n) : n.toLocaleString("en", { ma
 export const exact = (n) => n.toLocaleString("en");
 
 /** @param {number} n */
-export const bytes = (n) => (n >= 2 ** 30 ? `${count(n / 2 ** 30)} GiB` : `${count(n / 2 ** 20)} MiB`);
+export function bytes(n) {
+  const power = Math.min(3, Math.floor(Math.log2(Math.max(1, n)) / 10));
+  return `${count(n / 1024 ** power)} ${["B", "KiB", "MiB", "GiB"][power]}`;
+}
 
 /** @param {string} time */
 export const date = (time) => new Date(time).toLocaleString("en-GB", { day: "numeric", month: "short", year: "numeric", hour: "2-digit", minute: "2-digit", timeZoneName: "short" });

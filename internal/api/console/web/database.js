@@ -1,0 +1,28 @@
+// The database whose plain keys the pages show.
+import { compact, control } from "./ui.js";
+
+export const database = control("db", HTMLSelectElement);
+database.append(...Array.from({ length: 16 }, (_, n) => new Option(`DB ${n}`, String(n))));
+
+export const chosenDB = () => Number(database.value);
+
+let settled = false; // the user has chosen one, or keys have been seen
+database.addEventListener("change", () => (settled = true));
+
+/** Marks the databases that have keys, and moves to the first of them once. @param {Overview} o */
+export function showDatabases({ databases, busiest_keys }) {
+  for (const option of database.options) {
+    const keys = databases.find((d) => d.db === option.index)?.keys;
+    const text = keys ? `DB ${option.index} (${compact(keys)})` : `DB ${option.index}`;
+    if (option.text !== text) option.text = text;
+  }
+  const used = databases[0] ?? busiest_keys[0]; // a restricted user gets only the latter
+  if (settled || !used) return;
+  settled = true;
+  if (used.db === chosenDB()) return;
+  database.value = String(used.db);
+  database.dispatchEvent(new Event("change"));
+}
+
+/** Says how far a walk over the keys has come. A cursor is a place among 2^40. @param {number} cursor */
+export const progress = (cursor) => `${Math.floor((100 * cursor) / 2 ** 40)}%`;
