@@ -80,6 +80,7 @@ limits = "concurrent:2"
 		{line: "ban remove api u=eve"},
 		{line: "events", want: "eve"},
 		{line: "top --once", want: "api"},
+		{line: "keys absent", want: "No key matches"},
 		{line: "purge api u=ann --yes", want: "removed"},
 		{line: "take k 5/1d --json", want: `"remaining": 4`},
 		{line: "throttle t 4 1 86400 --json", want: `"remaining": 4`},

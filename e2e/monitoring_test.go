@@ -58,7 +58,7 @@ tls = {cert = %[1]q, key = %[2]q}
 peers = {ca = %[1]q, cert = %[1]q, key = %[2]q}
 user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key)+newReceiver(t, nil).table("billing"))
 	rules, _ := filepath.Abs(monitoringDir)
-	local := []string{"/usr/share/limitd", rules, "/etc/prometheus/limitd-ca.pem", cert, "/etc/prometheus", c.dir, "15s", "1s"}
+	local := []string{"/usr/share/limitd", rules, "/etc/prometheus/limitd-ca.pem", cert, "/etc/prometheus", c.dir, "15s", "1s", "# params", "params"}
 	for nd, url := range c.withHTTP() {
 		local = append(local, nd.id+".example.com:8380", strings.TrimPrefix(url, "http://"))
 		c.start(nd)
@@ -83,6 +83,8 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key)+n
 	}
 	policies := file(t, "policies.toml", clusterPolicies)
 	eventually(t, time.Minute, "the policies are applied", func() bool { return run("policy", "apply", policies) })
+	script := []string{"-u", "rediss://default:admin@" + c.nodes[0].resp, "--cacert", cert, "EVAL", "return redis.call('incr', 'n') and 'ran'", "0"}
+	eventually(t, time.Minute, "a script runs", func() bool { return strings.Contains(toolOutput(t, c.dir, "redis-cli", script...), "ran") })
 	await := func(queries ...string) {
 		t.Helper()
 		for _, q := range queries {

@@ -120,7 +120,7 @@ func costliest(all []Script) []Script {
 	return topOf(all,
 		func(a, b Script) int { return cmp.Compare(a.SHA, b.SHA) },
 		func(sum *Script, s Script) { sum.Add(s.Runs) },
-		func(s Script) int64 { return int64(s.Time) })
+		func(s Script) int64 { return s.Nanos })
 }
 
 // BusiestKeys returns the visible keys that this node's clients have named most often, in all namespaces.

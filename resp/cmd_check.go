@@ -23,7 +23,7 @@ const usesPolicies = MayLimit | MayRead | MayPolicy
 
 func checkCommands() []*command {
 	hold := argument{name: "hold", kind: "block", token: "HOLD", optional: true, oneOf: []argument{{name: "name", kind: "string"}, {name: "ttl", kind: "string"}}}
-	return limitGroup([]*command{
+	return limitGroup(append(keySearchCommands(), []*command{
 		{
 			name: "rl.check", arity: -2, ask: check, needs: MayLimit | MayRead, flags: "write denyoom fast",
 			args: []argument{policyArg, attrsArg, costArg, peekArg, idArg, newIDArg, idTTLArg, hold, waitArg, {name: "refund", kind: "pure-token", token: "REFUND", optional: true},
@@ -47,7 +47,7 @@ func checkCommands() []*command {
 			args:    []argument{{name: "policy", kind: "string", optional: true}, {name: "n", kind: "integer", token: "COUNT", optional: true}},
 			summary: "Returns the keys that all nodes have denied most in the last 5 to 10 minutes.",
 		}),
-	})
+	}...))
 }
 
 // blocking completes a command that calls the service itself, after the calls before it.

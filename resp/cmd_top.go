@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -50,6 +49,5 @@ func overview(c *client, dst []byte, args [][]byte) ([]byte, error) {
 	for i := range o.Nodes {
 		o.Nodes[i].History = limiter.History{}
 	}
-	text, err := json.Marshal(o)
-	return redcon.AppendBulk(dst, text), err
+	return appendAsJSON(dst, o, nil)
 }

@@ -161,7 +161,7 @@ func (s *scripted) step(line string) {
 		for _, arg := range args {
 			words = append(words, string(arg))
 		}
-		if s.follower || verb == "SCAN" || verb == "DBSIZE" || verb == "MEMORY" || verb == "RL.USAGE" { // these answer from committed state
+		if s.follower || slices.Contains(readCommitted, verb) {
 			s.commit()
 		}
 		before := s.cluster.FSM.Applied()
@@ -177,6 +177,9 @@ func (s *scripted) step(line string) {
 		}
 	}
 }
+
+// readCommitted lists the commands that answer from committed state.
+var readCommitted = []string{"SCAN", "DBSIZE", "MEMORY", "INFO", "RL.USAGE", "RL.KEYS", "RL.PREFIXES"}
 
 // commit waits for the calls that were answered early.
 func (s *scripted) commit() {

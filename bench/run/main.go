@@ -86,6 +86,7 @@ var serverRows = []row{
 	{"join-denials", true, joinDenials},
 	{"neighbour-script", false, scriptFlood.measure},
 	{"neighbour-keys", false, keysFlood.measure},
+	{"neighbour-search", false, keySearch.measure},
 	{"flooded-sync-leader", false, flooded{}.measure},
 	{"flooded-async-follower", false, flooded{async: true, follower: true}.measure},
 }

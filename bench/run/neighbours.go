@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -18,13 +20,16 @@ type neighbour struct {
 	name            string
 	conns, pipeline int
 	command         []any
-	keys            int // stored beforehand
+	keys            int     // stored beforehand
+	bound           float64 // on the ratio
+	walks           bool    // the command takes the cursor of its last reply
 }
 
 var (
-	scriptFlood = neighbour{name: "slow scripts", conns: 1, pipeline: 150,
+	scriptFlood = neighbour{name: "slow scripts", conns: 1, pipeline: 150, bound: 10,
 		command: []any{"EVAL", "local a=string.rep('x',100000) local n=0 for i=1,150 do if a<a then n=n+1 end end return n", 0}}
-	keysFlood = neighbour{name: "KEYS", conns: 60, pipeline: 1, command: []any{"KEYS", "*"}, keys: 90_000}
+	keysFlood = neighbour{name: "KEYS", conns: 60, pipeline: 1, command: []any{"KEYS", "*"}, keys: 90_000, bound: 10}
+	keySearch = neighbour{name: "a search of keys", conns: 1, pipeline: 1, command: []any{"RL.KEYS", "*:4242?"}, keys: 1_000_000, bound: 2, walks: true}
 )
 
 // measure compares the p99 of a light caller beside the flood with its normal one. Any error
@@ -43,7 +48,7 @@ func (n neighbour) measureAt(ctx context.Context, e *env, leader *nodes.Node) (*
 	if err := repeat(ctx, leader.Client, n.keys, func(i int) string { return fmt.Sprintf("SET key:%d 1", i) }); err != nil {
 		return nil, err
 	}
-	res := &result{name: "p99 beside " + n.name, unit: "µs", ratio: true, less: true, bound: 10, other: "normal"}
+	res := &result{name: "p99 beside " + n.name, unit: "µs", ratio: true, less: true, bound: n.bound, other: "normal"}
 	for range e.rounds {
 		normal, err := e.lightCaller(ctx, leader)
 		if err != nil {
@@ -78,16 +83,20 @@ func (n neighbour) start(ctx context.Context, at *nodes.Node) (stop func() int64
 	var wg sync.WaitGroup
 	for range n.conns {
 		wg.Go(func() {
+			command := n.command
 			for ctx.Err() == nil {
 				pipe := client.Pipeline()
 				for range n.pipeline {
-					pipe.Do(ctx, n.command...)
+					pipe.Do(ctx, command...)
 				}
 				replies, _ := pipe.Exec(ctx) // most calls time out
 				for _, reply := range replies {
 					if reply.Err() == nil {
 						answered.Add(1)
 					}
+				}
+				if n.walks {
+					command = slices.Concat(n.command, []any{"CURSOR", cursorOf(replies[0])})
 				}
 			}
 		})
@@ -98,4 +107,12 @@ func (n neighbour) start(ctx context.Context, at *nodes.Node) (stop func() int64
 		client.Close()
 		return answered.Load()
 	}
+}
+
+// cursorOf reads that of a reply of RL.KEYS. After an error, the search begins again.
+func cursorOf(reply redis.Cmder) uint64 {
+	var step struct{ Cursor uint64 }
+	text, _ := reply.(*redis.Cmd).Text()
+	_ = json.Unmarshal([]byte(text), &step)
+	return step.Cursor
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 
@@ -72,6 +73,15 @@ func (c *remote) report(cmd *cobra.Command, field, format string, args ...any) e
 		return err
 	}
 	return c.print(cmd, object{{field, reply}}, fmt.Sprintf(format, reply))
+}
+
+// callJSON calls a command that replies with JSON, and decodes that into v.
+func (c *remote) callJSON(cmd *cobra.Command, v any, args ...any) error {
+	reply, err := c.Call(cmd.Context(), client.Timeout, args...)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(fmt.Append(nil, reply), v)
 }
 
 // print writes text, or v with --json.

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,9 +13,6 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
-
-	"limitd/internal/client"
-	"limitd/internal/service"
 )
 
 func newTop() *cobra.Command {
@@ -28,8 +24,8 @@ func newTop() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "top [POLICY]",
-		Short: "Show the cluster's rates, policies and most-denied keys",
-		Long: `Show the cluster's rates, nodes, policies, most-denied keys and budgets.
+		Short: "Show the cluster's rates, policies, top keys and scripts",
+		Long: `Show the cluster's rates, nodes, policies, most-denied keys, budgets, commands, busiest keys and scripts.
 In a terminal it refreshes until Ctrl-C. Otherwise it prints once.`,
 		Example: "  limitd top\n  limitd top login --once --rows 20",
 		Args:    withUsage(cobra.MaximumNArgs(1)),
@@ -38,40 +34,47 @@ In a terminal it refreshes until Ctrl-C. Otherwise it prints once.`,
 				return errors.New("--rows must be 1 to 100, and --interval at least 1s")
 			}
 			c.InConflict = true
-			read := func() (o service.Overview, err error) {
-				reply, err := c.Call(cmd.Context(), client.Timeout, words(args, "RL.OVERVIEW")...)
-				if err == nil {
-					err = json.Unmarshal(fmt.Append(nil, reply), &o)
-				}
-				return o, err
+			read := func() (s topSample, err error) {
+				err = c.callJSON(cmd, &s.Overview, words(args, "RL.OVERVIEW")...)
+				s.at = time.Now()
+				return s, err
 			}
-			o, err := read()
+			before, err := read()
 			if err != nil {
 				return err
 			}
-			terminal, _ := cmd.OutOrStdout().(*os.File)
-			if once || c.json || terminal == nil || !isatty.IsTerminal(terminal.Fd()) {
-				return c.print(cmd, o, formatTop(o, rows)+"\n")
+			if c.json {
+				return printJSON(cmd.OutOrStdout(), before.Overview)
 			}
-			for ; ; o, err = read() {
-				text := formatTop(o, rows)
-				if err != nil {
-					text = "No answer; retrying.\n" + err.Error()
-				}
-				if err := redraw(terminal, text); err != nil {
-					return err
-				}
+			terminal, _ := cmd.OutOrStdout().(*os.File)
+			once = once || terminal == nil || !isatty.IsTerminal(terminal.Fd())
+			for pause := time.Second; ; pause = interval { // the rates of commands need two samples
 				select {
 				case <-cmd.Context().Done():
 					return nil
-				case <-time.After(interval):
+				case <-time.After(pause):
+				}
+				now, err := read()
+				switch {
+				case once && err != nil:
+					return err
+				case once:
+					return c.print(cmd, nil, formatTop(before, now, rows)+"\n")
+				case err != nil:
+					err = redraw(terminal, "No answer; retrying.\n"+err.Error())
+				default:
+					err = redraw(terminal, formatTop(before, now, rows))
+					before = now
+				}
+				if err != nil {
+					return err
 				}
 			}
 		},
 	}
 	c.flags(cmd)
 	cmd.Flags().BoolVar(&once, "once", false, "print once, also in a terminal")
-	cmd.Flags().IntVar(&rows, "rows", 5, "`NUMBER` of policies, keys and budgets to show")
+	cmd.Flags().IntVar(&rows, "rows", 5, "`NUMBER` of rows in each table")
 	cmd.Flags().DurationVar(&interval, "interval", 2*time.Second, "`DURATION` between refreshes")
 	return cmd
 }
@@ -87,7 +90,7 @@ func redraw(terminal *os.File, text string) error {
 	return err
 }
 
-func formatTop(o service.Overview, rows int) string {
+func formatTop(before, o topSample, rows int) string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	heading := func(row int, text string) {
@@ -95,7 +98,7 @@ func formatTop(o service.Overview, rows int) string {
 			fmt.Fprintf(w, "\n%s\n", text)
 		}
 	}
-	fmt.Fprintf(w, "%.1f allowed/s, %.1f denied/s (%s). Counts cover the last 5 to 10 minutes.\n", o.Allowed, o.Denied, denialShare(o.Allowed, o.Denied))
+	fmt.Fprintf(w, "%.1f allowed/s, %.1f denied/s (%s), %.1f scripts and data commands/s. Counts cover the last 5 to 10 minutes.\n", o.Allowed, o.Denied, denialShare(o.Allowed, o.Denied), o.Commands)
 	if o.Conflicts != nil {
 		fmt.Fprintf(w, "CONFLICT: nodes with another history are running (%s); see `limitd cluster nodes`\n", strings.Join(o.Conflicts, ", "))
 	}
@@ -103,10 +106,10 @@ func formatTop(o service.Overview, rows int) string {
 		fmt.Fprintf(w, "%s is NOT READY: %s\n", o.Node, o.Problem)
 	}
 	for i, n := range o.Nodes {
-		if heading(i, "NODE\tROLE\tALLOWED/S\tDENIED/S"); n.Reachable {
-			fmt.Fprintf(w, "%s\t%s\t%.1f\t%.1f\n", n.ID, n.Role, n.Allowed, n.Denied)
+		if heading(i, "NODE\tROLE\tALLOWED/S\tDENIED/S\tSCRIPTS+DATA/S"); n.Reachable {
+			fmt.Fprintf(w, "%s\t%s\t%.1f\t%.1f\t%.1f\n", n.ID, n.Role, n.Allowed, n.Denied, n.Commands)
 		} else {
-			fmt.Fprintf(w, "%s\tunreachable\t-\t-\n", n.ID)
+			fmt.Fprintf(w, "%s\tunreachable\t-\t-\t-\n", n.ID)
 		}
 	}
 	for i, p := range o.Policies[:min(rows, len(o.Policies))] {
@@ -126,6 +129,7 @@ func formatTop(o service.Overview, rows int) string {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\n", x.Budget, x.Limit, x.Remaining, x.Held)
 	}
 	w.Flush()
+	writeTraffic(&b, before, o, rows)
 	return strings.TrimSuffix(b.String(), "\n")
 }
 

@@ -95,6 +95,17 @@ func (s *Service) Report(u *auth.User, name string, ns uint8, count int64, count
 	return r, nil
 }
 
+// OwnTraffic returns what u may see of this node's scripts, and of its count busiest keys.
+func (s *Service) OwnTraffic(u *auth.User, count int) (keys []limiter.KeyCalls, scripts []limiter.Script) {
+	if s.full == nil || u.Authorize(auth.MayRead) != nil {
+		return nil, nil
+	}
+	if count > 0 {
+		keys = s.full.BusiestKeys(u.MayUse)
+	}
+	return keys[:min(len(keys), count)], visibleScripts(u, s.full.Scripts())
+}
+
 // visibleScripts returns what u may know about scripts. They serve all keys, and their source can hold values.
 func visibleScripts(u *auth.User, scripts []limiter.Script) []limiter.Script {
 	if u.Scoped() {

@@ -71,7 +71,7 @@ groups:
       - alert: LimitdSlowRequests
         expr: >-
           histogram_quantile(0.99, sum without (command)
-          (rate(limitd_request_duration_seconds_bucket{command=~"cl.throttle|rl.take|rl.takeall|rl.check|http.take|http.check|http.auth|grpc.ratelimit"}[5m]))) > 0.25
+          (rate(limitd_request_duration_seconds_bucket{command=~"cl.throttle|rl.take|rl.takeall|rl.check|http.take|http.check|http.auth|grpc.ratelimit|eval.*|exec|incr.*"}[5m]))) > 0.25
         for: 10m
         labels: {severity: warning}
         annotations:

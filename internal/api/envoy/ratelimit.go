@@ -37,6 +37,7 @@ func (s *Server) ShouldRateLimit(ctx context.Context, q *rls.RateLimitRequest) (
 	reply, err := s.answer(ctx, u, q)
 	s.stats.Add(1, 1, time.Since(began))
 	if err != nil {
+		s.stats.Errors.Add(1)
 		return nil, s.statusOf(err)
 	}
 	return reply, nil

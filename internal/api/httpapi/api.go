@@ -98,6 +98,7 @@ func (s *Server) handler(e endpoint) userHandler {
 	return func(w http.ResponseWriter, r *http.Request, u *auth.User) {
 		began := time.Now()
 		if err := e.checked(w, r, u); err != nil {
+			stats.Errors.Add(1)
 			s.fail(w, err)
 		}
 		if w.Header()[waitedHeader] == nil { // waiting is not latency

@@ -206,6 +206,7 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 	each(403, "password_required")
 	a.send("GET /v1/auth/chat", "", proxied("192.0.2.1", "/")...).want(500, "password_required")
 	a.send("GET /metrics", "", "Host: n1.example").want(200)
+	a.send("GET /metrics?keys=5", "", "Host: n1.example").want(403)
 	a.send("GET /healthz", "", "Host: n1.example").want(200)
 
 	const app = "Authorization: Bearer app:pw"

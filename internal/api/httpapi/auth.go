@@ -28,8 +28,10 @@ func (s *Server) require(need auth.Permission, next userHandler) http.Handler {
 // protect keeps other web sites out, and other machines too while there is no password.
 func (s *Server) protect(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// Scrapers on other machines keep working without a password.
-		if err := s.checkExposure(r); err != nil && (err != errExposed || r.URL.Path != "/metrics") {
+		// Scrapers on other machines keep working without a password, unless they ask for keys.
+		public := r.URL.Path == "/metrics" && !r.URL.Query().Has("keys")
+		err := s.checkExposure(r)
+		if err != nil && (err != errExposed || !public) {
 			s.fail(w, err)
 		} else if crossSite(r) {
 			s.fail(w, errCrossSite)

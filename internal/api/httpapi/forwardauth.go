@@ -41,6 +41,7 @@ func (s *Server) forwardAuth(kind proxyKind) http.Handler {
 			err = s.pace(w, r, u, delay)
 		}
 		if err != nil {
+			stats.Errors.Add(1)
 			// The end user may see this answer.
 			w.Header().Del(rateheader.Flags)
 			if kind.nginx { // for its access log, as it discards the body

@@ -33,11 +33,19 @@ func TestListingsShowARestrictedUserOnlyItsOwn(t *testing.T) {
 		auth.User{Name: "keys", May: auth.MayAll, Keys: []string{"other:*"}},
 	)
 	as := func(user string) string { return "Authorization: Bearer " + user + ":pw" }
-	for _, path := range []string{"/metrics", "/v1/top", "/v1/budgets", "/v1/policies", "/console/api/overview", "/console/api/session"} {
+	for _, path := range []string{"/metrics", "/metrics?keys=9", "/v1/top", "/v1/budgets", "/v1/policies", "/console/api/overview", "/console/api/session"} {
 		a.send("GET "+path, "", as("all")).want(200, "acme", "zenith")
 		a.send("GET "+path, "", as("tenant")).want(200, "acme", "!zenith")
 		a.send("GET "+path, "", as("keys")).want(200, "!acme", "!zenith")
 	}
+	for _, path := range []string{"/console/api/keys", "/console/api/busiest", "/console/api/prefixes"} {
+		a.send(path, `{}`, as("all")).want(200, "acme", "zenith")
+		a.send(path, `{}`, as("tenant")).want(200, "acme", "!zenith")
+		a.send(path, `{"db":16}`, as("all")).want(400, "0 to 15")
+	}
+	a.send("/v1/take", `{}`, as("tenant")).want(400)
+	a.send("GET /metrics", "", as("all")).want(200, "!acme:key", `limitd_request_errors_total{command="http.take"} 1`)
+	a.send("GET /metrics?keys=9", "", as("tenant")).want(200, `key="acme:key"} 2`)
 	for _, path := range []string{"/v1/policies/document", "/v1/policies/history", "/v1/policies/zenith/overrides", "/v1/top?policy=zenith"} {
 		a.send("GET "+path, "", as("tenant")).want(403)
 	}

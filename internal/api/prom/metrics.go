@@ -14,6 +14,7 @@ func (c collector) requests(s scrape) {
 	for name, cmd := range m.AllCommands() {
 		if upTo, calls := cmd.Spread(); calls > 0 {
 			s.histogram("request_duration_seconds", "Time from reading a request to its reply.", upTo[:], float64(cmd.WaitedMicros.Load())/1e6, "command", name)
+			s.counter("request_errors_total", "Error replies by command.", cmd.Errors.Load(), "command", name)
 		}
 	}
 	// These start at zero, because rate() misses the increase that creates a series.

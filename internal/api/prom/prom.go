@@ -48,15 +48,21 @@ func Handler(n Node) func(http.ResponseWriter, *http.Request, *auth.User) {
 			http.Error(w, fmt.Sprintf("Limit of concurrent requests reached (%d), try again later.", maxScrapes), http.StatusServiceUnavailable)
 			return
 		}
+		busiest, err := keysAskedFor(r)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
 		node := prometheus.NewRegistry()
-		node.MustRegister(collector{n, u})
+		node.MustRegister(collector{n, u, busiest})
 		promhttp.HandlerFor(prometheus.Gatherers{node, process}, promhttp.HandlerOpts{}).ServeHTTP(w, r)
 	}
 }
 
 type collector struct {
 	Node
-	user *auth.User
+	user    *auth.User
+	busiest int // keys to export
 }
 
 // Describe sends nothing, because some metrics exist only at times.
@@ -65,6 +71,7 @@ func (collector) Describe(chan<- *prometheus.Desc) {}
 func (c collector) Collect(ch chan<- prometheus.Metric) {
 	c.requests(ch)
 	c.limiter(ch)
+	c.keysAndScripts(ch)
 	c.policies(ch)
 	c.node(ch)
 	c.cluster(ch)
@@ -76,6 +83,11 @@ type scrape chan<- prometheus.Metric
 
 func (s scrape) counter(name, help string, v uint64, labels ...string) {
 	s <- prometheus.MustNewConstMetric(describe(name, help, labels), prometheus.CounterValue, float64(v))
+}
+
+// seconds is counter for a duration.
+func (s scrape) seconds(name, help string, nanos int64, labels ...string) {
+	s <- prometheus.MustNewConstMetric(describe(name, help, labels), prometheus.CounterValue, float64(nanos)/1e9)
 }
 
 func (s scrape) gauge(name, help string, v float64, labels ...string) {

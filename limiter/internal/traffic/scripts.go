@@ -14,16 +14,16 @@ const (
 
 // Runs counts those of a script.
 type Runs struct {
-	Calls  uint64        `json:"calls"`
-	Errors uint64        `json:"errors"`
-	Time   time.Duration `json:"time_ns"`
+	Calls  uint64 `json:"calls"`
+	Errors uint64 `json:"errors"`
+	Nanos  int64  `json:"time_ns"`
 }
 
 // Add adds other runs.
 func (r *Runs) Add(other Runs) {
 	r.Calls += other.Calls
 	r.Errors += other.Errors
-	r.Time += other.Time
+	r.Nanos += other.Nanos
 }
 
 // Script is what the runs of one script have cost.
@@ -49,7 +49,7 @@ type scriptRuns struct {
 
 // Record notes one run.
 func (s *Scripts) Record(sha []byte, excerpt string, took time.Duration, failed bool, now int64) {
-	run := Runs{Calls: 1, Time: took}
+	run := Runs{Calls: 1, Nanos: int64(took)}
 	if failed {
 		run.Errors = 1
 	}

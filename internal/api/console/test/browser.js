@@ -289,7 +289,6 @@ const steps = {
     await see("#key-more", "No key matches");
     await page.getByRole("link", { name: "Overview" }).click();
     assert.equal(await take(nodes[0], awkward), true);
-    await click("Close");
   },
 
   async failures() {
