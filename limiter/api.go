@@ -30,6 +30,9 @@ type (
 	Script   = traffic.Script
 )
 
+// ProbeKey is the key that readiness checks read.
+const ProbeKey = traffic.ProbeKey
+
 // Calls and their answers.
 type (
 	Call        = call.Call

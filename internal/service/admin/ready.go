@@ -1,9 +1,13 @@
 package admin
 
-import "errors"
+import (
+	"errors"
+
+	"limitd/limiter"
+)
 
 // ProbeKey is the key that readiness checks read.
-const ProbeKey = "limitd:ready"
+const ProbeKey = limiter.ProbeKey
 
 // NotReady returns what in the status keeps calls from being admitted, or nil.
 func (s Status) NotReady() error {

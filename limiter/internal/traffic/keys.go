@@ -119,10 +119,15 @@ func (k *Keys) count(c *call.Call, weight int64) {
 	}
 }
 
+// ProbeKey is the key that readiness checks read. They are not traffic.
+const ProbeKey = "limitd:ready"
+
 // IsCommand reports whether a call is a script, a data command, or a Redis command on whole keys.
 func IsCommand(c *call.Call) bool {
 	switch c.Op {
-	case call.Reset, call.Exists, call.Type, call.TTL:
+	case call.Exists:
+		return string(c.Key) != ProbeKey
+	case call.Reset, call.Type, call.TTL:
 		return true
 	case call.Command:
 		cmd := call.CommandOf(c)

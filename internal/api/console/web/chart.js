@@ -52,7 +52,8 @@ export function draw(data) {
     ],
     hooks: { setCursor: [caption], draw: [caption] },
   }, data, box);
-  for (const i of [1, 2, 3]) plot.setSeries(i, { show: i === 1 || Array.from(data[i] ?? []).some(Boolean) });
+  const used = [1, 2, 3].filter((i) => Array.from(data[i] ?? []).some(Boolean));
+  for (const i of [1, 2, 3]) plot.setSeries(i, { show: used.includes(i) || used.length === 0 });
   plot.setData(data);
 }
 

@@ -18,13 +18,14 @@ export class Gauges {
   #samples = new Map();
 
   /** @param {Overview} overview */
-  add({ time, nodes }) {
+  add({ nodes }) {
+    const time = performance.now() / 1000; // that of the overview is in whole seconds
     for (const { id, started_ms, vitals } of nodes) {
       const process = `${id} ${started_ms}`;
       if (vitals) this.#samples.set(process, [...(this.#samples.get(process) ?? []), { time, vitals }]);
     }
     for (const [process, samples] of this.#samples) {
-      const recent = samples.filter((s) => s.time >= time - windowSeconds && s.time <= time);
+      const recent = samples.filter((s) => s.time >= time - windowSeconds);
       if (recent.length) this.#samples.set(process, recent);
       else this.#samples.delete(process);
     }
@@ -78,7 +79,7 @@ export class Gauges {
     return nodes.flatMap(({ id, started_ms }) => {
       const samples = this.#samples.get(`${id} ${started_ms}`) ?? [];
       const [first, last] = [samples[0], samples.at(-1)];
-      return first && last && first.time !== last.time ? [{ first, last }] : [];
+      return first && last && last.time - first.time >= 1 ? [{ first, last }] : [];
     });
   }
 }
