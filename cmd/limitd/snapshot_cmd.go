@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -89,12 +88,13 @@ func newSnapshotInspect(c *remote) *cobra.Command {
 		Use:   "inspect FILE",
 		Short: "Verify a snapshot file and summarize its contents",
 		Long: `Verify a snapshot file and summarize its contents. No server is needed.
+With -, it reads standard input.
 
 Snapshots of one cluster with the same last_batch have the same sha256.`,
 		Example: "  limitd snapshot inspect limitd-data/backups/FILE",
 		Args:    withUsage(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ps, err := inspectSnapshot(args[0])
+			ps, err := inspectSnapshot(cmd, args[0])
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[0], osutil.Cause(err))
 			}
@@ -107,8 +107,8 @@ Snapshots of one cluster with the same last_batch have the same sha256.`,
 }
 
 // inspectSnapshot reads a stream to its end; damage anywhere in it is an error.
-func inspectSnapshot(file string) ([]pair, error) {
-	f, err := os.Open(file)
+func inspectSnapshot(cmd *cobra.Command, file string) ([]pair, error) {
+	f, _, err := openInput(cmd, file)
 	if err != nil {
 		return nil, err
 	}

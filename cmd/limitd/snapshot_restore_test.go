@@ -28,3 +28,25 @@ func TestRestoreFromStandardInput(t *testing.T) {
 		t.Errorf("a second restore: %v", err)
 	}
 }
+
+func TestInspectFromStandardInput(t *testing.T) {
+	inspect := func(file, input string) (string, error) {
+		var out strings.Builder
+		root := newRoot()
+		root.SetArgs([]string{"snapshot", "inspect", file})
+		root.SetIn(strings.NewReader(input))
+		root.SetOut(&out)
+		err := root.Execute()
+		return out.String(), err
+	}
+	backup := readFile(t, goldenState)
+	want, _ := inspect(goldenState, "")
+	got, err := inspect("-", backup)
+	if err != nil || got != want {
+		t.Errorf("got %q (%v), want %q", got, err, want)
+	}
+	_, err = inspect("-", backup[:len(backup)-1])
+	if err == nil {
+		t.Error("a truncated backup passes")
+	}
+}

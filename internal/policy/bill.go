@@ -2,6 +2,7 @@ package policy
 
 import (
 	"bytes"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -17,9 +18,14 @@ func (c *compiler) bill(r *Rule, n node, limits []algo.Limit) {
 	c.doc.NeedsLevel6 = true
 	before := len(*n.problems)
 	text := n.text()
+	unit, _, _ := strings.Cut(text, ",")
+	bare, unitErr := algo.Parse("fixed:1/" + unit)
 	period, err := algo.Parse("fixed:1/" + text)
+	invalid, _ := errors.AsType[*algo.ExprError](err)
 	switch {
 	case len(*n.problems) > before:
+	case invalid != nil && unitErr == nil && bare.Dated(): // an option is wrong
+		n.fail("%s", invalid.Msg)
 	case err != nil || !period.Dated():
 		n.fail(`%.64q is not a calendar period; write day, week, month or year, with the options of a limit, such as "month,tz=Europe/Berlin"`, text)
 	case r.Keep == 0:

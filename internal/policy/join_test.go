@@ -49,8 +49,11 @@ func TestJoinNamesFileAndLine(t *testing.T) {
 	const good = "\n\n[policy.z]\nrule = []\n"
 	half := "policy.%s.rule = []\nlists.%[1]s = '" + strings.Repeat("x", MaxDocument/2) + "'"
 	for want, files := range map[string][]File{
-		"b:3: policy.a.rule[0].limit: unknown key":            named(good, "[[policy.a.rule]]\nname = 'r'\nlimit = '1/1s'"),
-		"b:5: lists.l[1]: must be text":                       named("policy.a = { rule = [], exempt.u = '@l' }", "\n[lists]\nl = [\n'a',\n1.5]"),
+		"b:3: policy.a.rule[0].limit: unknown key":                                              named(good, "[[policy.a.rule]]\nname = 'r'\nlimit = '1/1s'"),
+		"b:5: lists.l[1]: must be text":                                                         named("policy.a = { rule = [], exempt.u = '@l' }", "\n[lists]\nl = [\n'a',\n1.5]"),
+		`a:3: policy.a.rule[0].on_expiry: unknown key "on_expiry" here; it belongs to a policy`: named("[[policy.a.rule]]\nname = 'r'\non_expiry = 'charge'\nlimits = '1/1s'"),
+		`a:1: policy.a.keep: unknown key "keep" here; it belongs to a rule`:                     named("policy.a = { keep = '9d', rule = [] }"),
+
 		"b:2: invalid TOML":                                   named(good, "\n[policy.a"),
 		"b:3: policy.z: is already defined at a:3":            named(good, good),
 		"c:2: lists.l: is already defined at b:1":             named(good, "lists.l = 'a'", "[lists]\nl = 'b'"),

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"slices"
 
 	"limitd/internal/base/schema"
 )
@@ -33,6 +34,18 @@ func defineKeys(required []string, all []keyDefinition) (k keys) {
 		k.schema = k.schema.With("required", required)
 	}
 	return k
+}
+
+// placeOf says where a key of a policy or of a rule is written, or returns "". In TOML, a line
+// that is added at the end of a policy becomes part of its last rule.
+func placeOf(name string) string {
+	switch {
+	case slices.Contains(policyKeys.names, name):
+		return "to a policy, so put it under [policy.NAME], above the rules"
+	case slices.Contains(ruleKeys.names, name):
+		return "to a rule, so put it under [[policy.NAME.rule]]"
+	}
+	return ""
 }
 
 // oneOrMore describes what [node.items] reads.

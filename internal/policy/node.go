@@ -68,9 +68,15 @@ func (n node) entries() iter.Seq2[string, node] {
 
 // allow reports the keys of a table that are not listed.
 func (n node) allow(known keys) {
-	for key, child := range n.entries() {
-		if !slices.Contains(known.names, key) {
-			child.unknown("key", key, known.names)
+	for name, child := range n.entries() {
+		if slices.Contains(known.names, name) {
+			continue
+		}
+		place := placeOf(name)
+		if place == "" {
+			child.unknown("key", name, known.names)
+		} else {
+			child.fail("unknown key %q here; it belongs %s", name, place)
 		}
 	}
 }

@@ -24,6 +24,8 @@ func TestMessages(t *testing.T) {
 		{"", "domain is missing"},
 		{"domain: d\n---\n", "rule = []"},
 		{"domain: d\ndescriptors: 3", "line 2: unexpected int"},
+		{"domain: d\ndescriptors:\n\t- key: a", "line 3 is indented with a tab"},
+		{"kind: Service\n---\nkind: ConfigMap\ndata:\n \ta: b", "line 5 is indented with a tab"},
 		{tree("{key: a, ratelimit: {}}"), `line 2: unknown key "ratelimit"`},
 		{tree("{key: a, rate_limit: {unit: minutes}}"), `descriptor "a": unit "minutes"`},
 		{tree("{key: a, rate_limit: {unit: day, requests_per_unit: 1.000}}"), `line 2: "1.000"`},

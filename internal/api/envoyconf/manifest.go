@@ -46,7 +46,7 @@ func readManifest(text []byte) ([]Domain, error) {
 		case err == io.EOF:
 			return domains, nil
 		case err != nil:
-			return nil, reword(err)
+			return nil, reword(err, text)
 		case o == nil:
 			continue
 		case o.Kind == "":

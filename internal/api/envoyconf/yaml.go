@@ -59,13 +59,18 @@ func (c *count) UnmarshalYAML(n *yaml.Node) error {
 var (
 	unknownField = regexp.MustCompile(`field (.*) not found in type .*`)
 	wrongType    = regexp.MustCompile(`cannot unmarshal !!(.*) into .*`)
+	indentingTab = regexp.MustCompile(`(?m)^[ -]*\t`)
 )
 
 // reword puts the YAML library's errors in terms of the file.
-func reword(err error) error {
+func reword(err error, text []byte) error {
 	if e, ok := errors.AsType[*yaml.TypeError](err); ok {
 		message := unknownField.ReplaceAllString(e.Errors[0], `unknown key "$1"`)
 		return fmt.Errorf("%.200s", wrongType.ReplaceAllString(message, "unexpected $1"))
+	}
+	tab := indentingTab.FindIndex(text)
+	if tab != nil {
+		return fmt.Errorf("line %d is indented with a tab, and YAML allows only spaces (%w)", 1+bytes.Count(text[:tab[0]], []byte("\n")), err)
 	}
 	return err
 }
@@ -91,7 +96,7 @@ func readDomains(text []byte) (domains []Domain, err error) {
 		case err == io.EOF && domains != nil:
 			return domains, nil
 		case err != nil && err != io.EOF:
-			return nil, reword(err)
+			return nil, reword(err, text)
 		case err == io.EOF || d != nil && d.Domain == "":
 			return nil, errors.New("the key domain is missing")
 		case d != nil:
