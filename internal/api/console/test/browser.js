@@ -190,7 +190,7 @@ const steps = {
     await page.goto(nodes[0]);
     await see("#health", "Healthy");
     await see("#reading", "No calls");
-    assert.deepEqual(await page.locator("#dashboard h2:visible").allTextContents(), ["Nodes"]);
+    assert.deepEqual(await page.locator("#dashboard h2:visible").allTextContents(), ["Nodes", "Webhooks"]);
     await inspect("empty");
   },
 
