@@ -73,7 +73,17 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	word := chunk + `[{"index":0,"text":"word","delta":{"content":"word"}}]}`
 	failure := `{"error":{"type":"server_error","message":"overloaded"}}`
 	events := []string{chunk + `[{"index":0,"delta":{"content":"word"},"finish_reason":"stop"}]}`, chunk + `[],` + completionUsage(routeTokens) + `}`, "[DONE]"}
+	var opening []string // the events before the first word
 	switch r.URL.Path {
+	case "/moderations":
+		document = `{"id":"c","model":"m","results":[{"flagged":false,"categories":{},"category_scores":{},"category_applied_input_types":{}}]}`
+	case "/responses/r", "/responses/r/cancel":
+		document = response
+		if r.Method == "DELETE" {
+			document = `{"id":"r","object":"response","deleted":true}`
+		}
+	case "/responses/r/input_items":
+		document = `{"object":"list","data":[]}`
 	case "/completions":
 		document = `{"id":"c","object":"text_completion","created":1,"model":"m","choices":[{"index":0,"text":"word","finish_reason":"stop"}],` + completionUsage(routeTokens) + `}`
 		events[0] = chunk + `[{"index":0,"text":"word","finish_reason":"stop"}]}`
@@ -84,11 +94,18 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		document = `{"object":"list","model":"m","data":[{"object":"embedding","index":0,"embedding":[0.1]}],"usage":{"prompt_tokens":77,"total_tokens":77}}`
 	case "/responses":
 		document = response
+		opening = []string{`{"type":"response.created","response":{"id":"r","object":"response","created_at":1,"model":"m","status":"in_progress","output":[]}}`}
 		word = `{"type":"response.output_text.delta","item_id":"i","output_index":0,"content_index":0,"delta":"word"}`
 		failure = `{"type":"error","error":{"type":"overloaded_error","message":"overloaded"}}`
 		events = []string{`{"type":"response.completed","sequence_number":0,"response":` + response + `}`}
 	case "/v1/messages":
 		document = message
+		opening = []string{
+			`{"type":"message_start","message":{"id":"c","type":"message","role":"assistant","model":"m","content":[],"usage":{"input_tokens":20,"output_tokens":1}}}`,
+			`{"type":"content_block_start","index":0,"content_block":{"type":"text","text":""}}`,
+		}
+		word = `{"type":"content_block_delta","index":0,"delta":{"type":"text_delta","text":"word"}}`
+		failure = `{"type":"error","error":{"type":"overloaded_error","message":"Overloaded"}}`
 		events = []string{
 			`{"type":"message_start","message":` + message + `}`,
 			`{"type":"message_delta","delta":{"stop_reason":"end_turn"},"usage":{"output_tokens":76}}`,
@@ -116,17 +133,21 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if strings.Contains(body, "MIDWAY") {
 		time.Sleep(500 * time.Millisecond) // for the proxy's first keepalive
+		for _, event := range opening {
+			send(event)
+		}
 		for range 3 {
 			send(word)
 			time.Sleep(100 * time.Millisecond)
 		}
 		switch {
 		case strings.Contains(body, "BREAK"):
+			time.Sleep(3 * time.Second) // an error discards what the proxy has not read yet
 			panic(http.ErrAbortHandler)
 		case strings.Contains(body, "ERROR"):
 			events = []string{failure}
 		default:
-			time.Sleep(7 * time.Second) // longer than the callback waits after a response
+			time.Sleep(7 * time.Second) // for the client to leave, or to time out
 		}
 	}
 	for _, event := range events {
@@ -168,7 +189,7 @@ func (g *callbackRig) startNode(t *testing.T) {
 }
 
 func (g *callbackRig) env() []string {
-	return []string{"LIMITD_ADDR=" + g.cluster.nodes[0].resp, "LIMITD_USER=litellm", "OPENAI_BASE_URL=" + g.providerURL, "OPENAI_API_KEY=mock"}
+	return []string{"LIMITD_ADDR=" + g.cluster.nodes[0].resp, "LIMITD_USER=litellm", "OPENAI_BASE_URL=" + g.providerURL, "OPENAI_API_KEY=mock", shortLoggingTimeout}
 }
 
 func (g *callbackRig) cli(t *testing.T, args ...string) (string, int) {

@@ -34,6 +34,7 @@ func TestLiteLLMExample(t *testing.T) {
 	g.post(t, litellmMasterKey, chatRoute, hello).want(t, 200, "word")
 	g.awaitUsage(t, "user-spend", "user=default_user_id", 46, 0) // at LiteLLM's price for the model
 	g.post(t, litellmMasterKey, chatRoute, chatFields("gpt-4o-mini", "hi", `"n":20`)).wantDenial(t, "key-tokens")
+	g.testFreeCalls(t)
 
 	g.cluster.nodes[0].kill()
 	g.wantRefusal(t, litellmMasterKey, chatRoute, hello, 503, "could not be checked")
@@ -68,11 +69,16 @@ func TestLiteLLMSubclassOfTheManual(t *testing.T) {
 	g.post(t, "trial", chatRoute, hello).wantDenial(t, "trial")
 }
 
-func TestLiteLLMDoesNotStartWithoutAnAddress(t *testing.T) {
-	_, p := launchLiteLLM(t, "litellm_settings: { callbacks: limitd.litellm.budgets }")
-	code := p.wait(3 * time.Minute)
-	if code == 0 || !strings.Contains(p.out.String(), "LIMITD_ADDR is not set") {
-		t.Errorf("the proxy ended with code %d, and without naming the variable", code)
+func TestLiteLLMDoesNotStartWithBadSettings(t *testing.T) {
+	for want, env := range map[string][]string{
+		"LIMITD_ADDR is not set":       nil,
+		"LIMITD_HANG_UP_PAYS is 'all'": {"LIMITD_ADDR=" + addr(reservePorts(t, 1)[0]), "LIMITD_HANG_UP_PAYS=all"},
+	} {
+		_, p := launchLiteLLM(t, "litellm_settings: { callbacks: limitd.litellm.budgets }", env...)
+		code := p.wait(3 * time.Minute)
+		if code == 0 || !strings.Contains(p.out.String(), want) {
+			t.Errorf("the proxy ended with code %d, want a failure with %q", code, want)
+		}
 	}
 }
 
@@ -85,6 +91,7 @@ rule = [
 	{ name = "user", by = "user", missing = "skip", limits = "log:150/1h", cost = "tokens", charge = "commit" },
 	{ name = "team", by = "team", missing = "skip", limits = "log:300/1h", cost = "microdollars", charge = "commit", reason = "quota" },
 	{ name = "failures", by = "key_alias", when = { key_alias = "stream-*" }, limits = "log:10/1h", charge = "failure" },
+	{ name = "one-permit", when = { key_alias = "queued" }, by = "key_alias", limits = "concurrent:1" },
 	{ name = "permits", when = { key_alias = "same-id" }, limits = "concurrent:2" }]
 exempt = { key_alias = "exempt", call = "image_generation" }`
 
@@ -246,6 +253,16 @@ func TestLiteLLMCallback(t *testing.T) {
 	})
 
 	t.Run("streams", g.testStreams)
+	t.Run("streams that end early", func(t *testing.T) { g.testCutStreams(t, false) })
+
+	t.Run("a caller cannot report its own usage", func(t *testing.T) {
+		const own = `,"stream":true,"cache_hit":true,"response_cost":0.000001,"combined_usage_object":{"total_tokens":1},` +
+			`"standard_logging_object":{"status":"success","prompt_tokens":1,"total_tokens":1}`
+		for _, model := range []string{"m", "claude"} {
+			g.hangUp(t, "own-usage-"+model, "completions", longFields("completions", model, "MIDWAY LEAVE")+own, 3)
+			g.awaitBill(t, "own-usage-"+model, 3, 32000)
+		}
+	})
 
 	t.Run("a text stream without usage", func(t *testing.T) {
 		g.post(t, "no-usage", "completions", `"model":"m","prompt":"hi","stream":true,`+hundred).want(t, 200, "word")
@@ -368,8 +385,8 @@ func (g *callbackRig) testStreams(t *testing.T) {
 
 	g.awaitUsage(t, "tokens", "key_alias=stream-long", routeTokens, 0)
 	g.awaitUsage(t, "failures", "key_alias=stream-long", 0, 0)
-	for key, estimate := range map[string]int{"stream-break": 104, "stream-error": 104, "stream-left": 103, "stream-early": 103} {
-		g.awaitUsage(t, "tokens", "key_alias="+key, estimate, 0)
+	for key, tokens := range map[string]int{"stream-break": 7, "stream-error": 7, "stream-left": 103, "stream-early": 103} {
+		g.awaitUsage(t, "tokens", "key_alias="+key, tokens, 0)
 		g.awaitUsage(t, "failures", "key_alias="+key, 1, 0)
 	}
 }

@@ -17,6 +17,9 @@ import (
 
 const litellmMasterKey = "sk-a-master-key-for-a-test-on-loopback"
 
+// shortLoggingTimeout replaces the 20 s for which the callback awaits a report. It is below completionIDTTL.
+const shortLoggingTimeout = "LOGGING_WORKER_MAX_TIME_PER_COROUTINE=4"
+
 // litellmOffline keeps the proxy from fetching or reporting anything.
 var litellmOffline = []string{
 	"LITELLM_LOCAL_MODEL_COST_MAP=True", "LITELLM_LOCAL_ANTHROPIC_BETA_HEADERS=True", "LITELLM_LOCAL_AUTOROUTER_PRESETS=True",
@@ -24,8 +27,8 @@ var litellmOffline = []string{
 	"LITELLM_MODE=PRODUCTION", // reads no .env file
 }
 
-// launchLiteLLM runs the real proxy. It gets nothing of the user's environment, such as a provider's key.
-func launchLiteLLM(t *testing.T, config string, env ...string) (url string, p *process) {
+// litellmProgram installs LiteLLM if need be, and returns the path of a program in its environment.
+func litellmProgram(t *testing.T, name string) string {
 	testenv.Program(t, "micromamba")
 	setup := exec.Command("../.ci/setup-litellm")
 	setup.Stderr = os.Stderr
@@ -33,12 +36,17 @@ func launchLiteLLM(t *testing.T, config string, env ...string) (url string, p *p
 	if err != nil {
 		t.Fatalf(".ci/setup-litellm: %v", err)
 	}
+	return filepath.Join(strings.TrimSpace(string(bin)), name)
+}
+
+// launchLiteLLM runs the real proxy. It gets nothing of the user's environment, such as a provider's key.
+func launchLiteLLM(t *testing.T, config string, env ...string) (url string, p *process) {
 	source, _ := filepath.Abs("../sdk/python/src")
 	hooks, _ := filepath.Abs("testdata/litellm")
 	dir, port := t.TempDir(), reservePorts(t, 1)[0]
 	args := []string{"-i", "HOME=" + dir, "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=" + source + ":" + hooks, "LITELLM_MASTER_KEY=" + litellmMasterKey}
 	args = append(append(args, litellmOffline...), env...)
-	args = append(args, filepath.Join(strings.TrimSpace(string(bin)), "litellm"),
+	args = append(args, litellmProgram(t, "litellm"),
 		"--config", file(t, "litellm.yaml", config), "--host", "127.0.0.1", "--port", fmt.Sprint(port))
 	return "http://" + addr(port), launchBinary(t, "env", nil, dir, "litellm", args...)
 }
@@ -69,7 +77,7 @@ litellm_settings: { callbacks: limitd.litellm.budgets }
 router_settings: { num_retries: 0, disable_cooldowns: true }
 general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
 `, provider)
-	return startLiteLLM(t, config, "LIMITD_ADDR="+strings.Join(addrs, ","), "LIMITD_POLICY=llm",
+	return startLiteLLM(t, config, "LIMITD_ADDR="+strings.Join(addrs, ","), "LIMITD_POLICY=llm", shortLoggingTimeout,
 		"LIMITD_USER=gateway", "LIMITD_PASSWORD=change-me", fmt.Sprint("LIMITD_HOLD_SECONDS=", completionTTL.Seconds()))
 }
 

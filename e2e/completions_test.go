@@ -61,7 +61,7 @@ type completionGateway interface {
 type gatewayTerms struct {
 	tenantAttribute string
 	estimate        int
-	countsWords     bool // it reports what it has read of a stream whose client left
+	countsWords     bool // it reports what it has read of a stream that ended early
 	retries         bool // it repeats a settlement at another node
 }
 
@@ -115,12 +115,17 @@ type completionRun struct {
 	counted  int       // holds that the nodes say they charged on expiry
 }
 
-func startCompletionRun(t *testing.T, gateway completionGateway, onExpiry string) *completionRun {
-	r := &completionRun{t: t, gateway: gateway, provider: newCompletionProvider()}
-	r.cluster = newCluster(t, 3, fmt.Sprintf("%s%sid_ttl = '%v'\n", envoyUser, patientLimits, completionIDTTL))
-	for _, nd := range r.cluster.nodes {
+func newCompletionCluster(t *testing.T) *cluster {
+	c := newCluster(t, 3, fmt.Sprintf("%s%sid_ttl = '%v'\n", envoyUser, patientLimits, completionIDTTL))
+	for _, nd := range c.nodes {
 		nd.r.Options().Password = "admin"
 	}
+	return c
+}
+
+func startCompletionRun(t *testing.T, gateway completionGateway, onExpiry string) *completionRun {
+	r := &completionRun{t: t, gateway: gateway, provider: newCompletionProvider()}
+	r.cluster = newCompletionCluster(t)
 	r.metrics = r.cluster.withHTTP()
 	server := httptest.NewServer(r.provider)
 	t.Cleanup(server.Close)
@@ -379,6 +384,9 @@ func (a *attempt) bills(terms gatewayTerms) (kind string, allowed []int) {
 	case a.failure == failMidway && a.hungUp:
 		return "left, and broken off by the provider", cutOff
 	case a.failure == failMidway:
+		if terms.countsWords && a.streamed {
+			return "broken off by the provider", cutOff[1:] // not the estimate
+		}
 		return "broken off by the provider", []int{terms.estimate}
 	case a.hungUp:
 		return "left during the completion", append(cutOff, a.actual)

@@ -1,5 +1,6 @@
-"""The parts of a proxy that the tests configure: its keys, a subclass of the callback, and a guardrail."""
+"""The parts of a proxy that the tests configure: its keys, a subclass of the callback, a guardrail and a logger."""
 
+import asyncio
 from typing import Any
 
 import litellm
@@ -39,5 +40,17 @@ class Guardrail(CustomLogger):
             raise litellm.BadRequestError("a bad answer", "m", "openai")
 
 
+class SlowLogger(CustomLogger):
+    """Takes 6 s for the keys whose alias begins with "slow", and longer than LiteLLM allows for "stuck"."""
+
+    async def async_log_success_event(self, kwargs: Any, response_obj: Any, start_time: Any, end_time: Any) -> None:
+        alias = kwargs["standard_logging_object"]["metadata"]["user_api_key_alias"] or ""
+        if alias.startswith("slow"):
+            await asyncio.sleep(6)
+        if alias.startswith("stuck"):
+            await asyncio.sleep(600)
+
+
+slow_logger = SlowLogger()
 subclass = Inherited.from_env()
 guardrail = Guardrail()

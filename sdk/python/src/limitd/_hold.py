@@ -203,6 +203,12 @@ class HoldState:
             self._sent = True
             self.client._backlog().add(self._settlement)
 
+    def expire(self) -> None:
+        """Free the permits in the background. The hold can still be settled for limits.id_ttl."""
+        if self._stored:
+            renew: Command = ["RL.RENEW", self.decision.id, millis(0.001)]
+            self.client._backlog().add(Settlement(renew, renew, until=self._valid_until))
+
     def mark_ended(self) -> None:
         """Wake wait_lost and the renewals."""
         with suppress(RuntimeError):  # its event loop has ended

@@ -3,8 +3,7 @@
     litellm_settings:
       callbacks: limitd.litellm.budgets
 
-Each request reserves its estimate under a policy, and commits what LiteLLM reports. LiteLLM calls no hook after some
-failures of a stream, so a hold that outlasts its HTTP request pays its estimate. Holds are never renewed.
+Each request reserves its estimate under a policy, and commits what LiteLLM reports. Holds are never extended.
 """
 
 import asyncio
@@ -12,10 +11,12 @@ import functools
 import hashlib
 import math
 import os
+import re
 import ssl
+from collections import Counter
 from collections.abc import Mapping
 from contextvars import ContextVar
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Self
 
@@ -27,23 +28,25 @@ from starlette.types import Receive, Scope, Send
 from ._async import AsyncClient
 from ._call import Attributes, Call, encode
 from ._errors import Denied, Error
-from ._hold import HoldState, reserve
+from ._hold import reserve
 from ._http import refusal
+from ._litellm_estimate import deployments_of, output_tokens, price_of, prompt_tokens
+from ._litellm_request import Request
 
 __all__ = ["Budgets", "Estimate"]
 
 DEFAULT_POLICY = "litellm"
 DEFAULT_TTL = 900
 
-# How many seconds LiteLLM has to report a request after its response has ended.
-_GRACE = 5
+# A client should not sleep through a wait of more seconds than this.
+_LONGEST_RETRY = 60
 _COMPLETIONS = {"acompletion", "atext_completion", "anthropic_messages", "aresponses"}
 _EMBEDDINGS = {"aembedding"}
-_PROMPT_FIELDS = "messages", "prompt", "input", "system", "instructions", "tools", "functions"
-_OUTPUT_FIELDS = "max_tokens", "max_completion_tokens", "max_output_tokens"
-# The size of an encoded image, sound or file says little about its tokens.
-_MEDIA_FIELDS = {"image_url", "input_audio", "file_data", "source"}
-_MEDIA_TOKENS = 1500
+# Moderations, and the calls that fetch, list, cancel or delete what another call has made.
+_FREE_CALLS = re.compile(
+    r"a?moderation|a(get|retrieve|list|cancel|delete)_\w+"
+    r"|a(file|video|vector_store|vector_store_file)_(retrieve|content|status|list|delete|get_character)"
+)
 # With these, a caller could have another model or more attempts than the hold pays for.
 _ROUTING_FIELDS = (
     *("fallbacks", "context_window_fallbacks", "context_window_fallback_dict", "content_policy_fallbacks"),
@@ -63,52 +66,9 @@ class Estimate:
     """Why a figure is not known, for the caller."""
 
 
-@dataclass
-class _Request:
-    """An admitted request."""
-
-    hold: HoldState
-    estimate: Estimate
-    call_id: object
-    caller: UserAPIKeyAuth
-    call_type: str
-    log: Any
-    """LiteLLM's record of the call, which it drops from the request before the failure hook. Some routes have none."""
-    task: object = field(default_factory=asyncio.current_task)
-    settled: bool = False
-    worked: bool = False
-    """An attempt that failed may have cost something, whatever becomes of its retries."""
-
-    def detail(self, name: str) -> Any:
-        return self.log.model_call_details.get(name) if self.log else None
-
-    def was_sent(self) -> bool:
-        return not self.log or self.detail("api_call_start_time") is not None
-
-    def was_free(self, error: Exception) -> bool:
-        """Whether the request failed before the provider did any work."""
-        if not self.was_sent():
-            return True
-        if self.worked or self.detail("completion_start_time") or self.detail("response_cost"):
-            return False
-        if isinstance(error, HTTPException | ProxyException):  # the proxy ended it, for a guardrail or a hang-up
-            return False
-        if _caused_by(error, "ClientPayloadError"):  # the answer broke off, which LiteLLM reports like a refusal
-            return False
-        return getattr(error, "status_code", None) not in (200, 408)  # an unreadable answer, or a timeout
-
-    def settle(self, result: str) -> None:
-        """Send ok, fail or free in the background: LiteLLM closes the provider's stream only after its hooks."""
-        if self.settled:
-            return
-        self.settled = True
-        self.hold.resolve(result)
-        self.hold.queue()
-
-
 # The holds of one HTTP request. LiteLLM runs its hooks in copies of that request's context, so nothing is added to the
 # request's data, where it could reach the provider, and a caller's own call ID cannot name another request's hold.
-_requests: ContextVar[list[tuple["Budgets", _Request]]] = ContextVar("limitd_requests")
+_requests: ContextVar[list[tuple["Budgets", Request]]] = ContextVar("limitd_requests")
 
 
 @functools.cache
@@ -122,22 +82,31 @@ def _watch_requests() -> None:
     route = app.router.middleware_stack
 
     async def watch(scope: Scope, receive: Receive, send: Send) -> None:
-        requests: list[tuple[Budgets, _Request]] = []
+        requests: list[tuple[Budgets, Request]] = []
         _requests.set(requests)
         try:
             await route(scope, receive, send)
         finally:
             for _, request in requests:
-                if not request.settled:
-                    asyncio.get_running_loop().call_later(_GRACE, request.settle, "fail")
+                request.response_ended()
 
     app.router.middleware_stack = watch  # add_middleware refuses, because the proxy has started
 
 
 class Budgets(CustomLogger):
-    """A callback that checks each request against a policy. ttl must exceed the longest request, in seconds."""
+    """A callback that checks each request against a policy. ttl must exceed the longest request, in seconds.
 
-    def __init__(self, client: AsyncClient, policy: str = DEFAULT_POLICY, ttl: float = DEFAULT_TTL) -> None:
+    hang_up_pays is "usage", for what LiteLLM has counted until then, or "estimate", for at least the estimate.
+    """
+
+    def __init__(
+        self,
+        client: AsyncClient,
+        policy: str = DEFAULT_POLICY,
+        ttl: float = DEFAULT_TTL,
+        *,
+        hang_up_pays: str = "usage",
+    ) -> None:
         if not isinstance(client, AsyncClient):
             raise TypeError(f"the client is a {type(client).__name__}; pass a limitd.AsyncClient")
         if not policy:
@@ -148,6 +117,9 @@ class Budgets(CustomLogger):
         self.client = client
         self.policy = policy
         self.ttl = ttl
+        self.hang_up_pays = _hang_up_choice("hang_up_pays", hang_up_pays)
+        self.estimates_paid: Counter[str] = Counter()
+        """How many requests have paid their estimate in this process, by reason."""
         _watch_requests()
 
     def __init_subclass__(cls) -> None:
@@ -156,11 +128,15 @@ class Budgets(CustomLogger):
 
     @classmethod
     def from_env(cls) -> Self:
-        """Configure it from LIMITD_POLICY, LIMITD_HOLD_SECONDS and the variables of limitd's command line."""
+        """Configure it from LIMITD_POLICY, LIMITD_HOLD_SECONDS, LIMITD_HANG_UP_PAYS and the variables of the CLI."""
         ttl = os.environ.get("LIMITD_HOLD_SECONDS") or str(DEFAULT_TTL)
         if not ttl.isdecimal():
             raise ValueError(f"LIMITD_HOLD_SECONDS is {ttl!r}; set a whole number of seconds")
-        return cls(_client_from(os.environ), os.environ.get("LIMITD_POLICY") or DEFAULT_POLICY, int(ttl))
+        budgets = cls(_client_from(os.environ), os.environ.get("LIMITD_POLICY") or DEFAULT_POLICY, int(ttl))
+        choice = os.environ.get("LIMITD_HANG_UP_PAYS")
+        if choice:  # not passed to the constructor, because a subclass's may take only three arguments
+            budgets.hang_up_pays = _hang_up_choice("LIMITD_HANG_UP_PAYS", choice)
+        return budgets
 
     def attributes(self, caller: UserAPIKeyAuth, data: Mapping[str, Any], call_type: str) -> Attributes:
         """The attributes of the check, without its costs. Override it to add your own."""
@@ -178,19 +154,21 @@ class Budgets(CustomLogger):
 
     def estimate(self, caller: UserAPIKeyAuth, data: Mapping[str, Any], call_type: str) -> Estimate:
         """The request's cost on the dearest deployment of its model. Override it to admit other kinds of call."""
+        if _FREE_CALLS.fullmatch(call_type):
+            return Estimate(0, 0)
         if call_type not in _COMPLETIONS | _EMBEDDINGS:
             return Estimate(problem=f"the cost of a call of the type {call_type} cannot be estimated")
-        deployments = _deployments(data.get("model"), caller.team_id)
+        deployments = deployments_of(data.get("model"), caller.team_id)
         if not deployments:
             return Estimate(problem="the model is not in the proxy's model_list")
-        prompt = sum(_count_tokens(data.get(name)) for name in _PROMPT_FIELDS)
+        prompt = prompt_tokens(data)
         tokens, prices = 0, []
         for params, info in deployments:
-            output = 0 if call_type in _EMBEDDINGS else _output_tokens(data, params, info)
+            output = 0 if call_type in _EMBEDDINGS else output_tokens(data, params, info)
             if output is None:
                 return Estimate(problem="the model's longest answer is not known; set max_tokens")
             tokens = max(tokens, prompt + output)
-            prices.append(_price(info, prompt, output))
+            prices.append(price_of(info, prompt, output))
         known = [price for price in prices if price is not None]
         if len(known) < len(prices):
             return Estimate(tokens, problem="the model has no price")
@@ -205,10 +183,12 @@ class Budgets(CustomLogger):
             message = f"a rate limited request cannot set {option}; only the proxy's configuration can"
             raise ProxyException(message, _ERROR_TYPES[400], None, 400)
         estimate = self.estimate(user_api_key_dict, data, call_type)
+        costs = {"tokens": estimate.tokens, "microdollars": estimate.microdollars}
+        costs_nothing = bool(_FREE_CALLS.fullmatch(call_type)) and estimate == Estimate(0, 0)
         attributes = {
+            "no_cost": "true" if costs_nothing else None,  # an overdrawn budget denies even a cost of 0
             **self.attributes(user_api_key_dict, data, call_type),
-            "tokens": estimate.tokens,
-            "microdollars": estimate.microdollars,
+            **costs,
         }
         try:
             hold = await reserve(self.client, Call(policy=self.policy, attributes=attributes), self.ttl, renew=False)
@@ -216,7 +196,18 @@ class Budgets(CustomLogger):
             raise self._refuse(error, estimate) from None
         log = data.get("litellm_logging_obj")
         log = log if hasattr(log, "model_call_details") else None  # on some routes, the caller can set this key
-        request = _Request(hold, estimate, data.get("litellm_call_id"), user_api_key_dict, call_type, log)
+        request = Request(
+            hold=hold,
+            estimate={name: n for name, n in costs.items() if n is not None},
+            prompt_tokens=prompt_tokens(data),
+            costs_nothing=costs_nothing,
+            hang_up_pays_estimate=self.hang_up_pays == "estimate",
+            estimates_paid=self.estimates_paid,
+            call_id=data.get("litellm_call_id"),
+            caller=user_api_key_dict,
+            call_type=call_type,
+            log=log,
+        )
         requests = _requests.get([])
         requests[:] = [*(entry for entry in requests if not entry[1].settled), (self, request)]
         _requests.set(requests)
@@ -230,17 +221,20 @@ class Budgets(CustomLogger):
             raise ProxyException("this route cannot be rate limited", _ERROR_TYPES[400], None, 400)
         return None
 
+    async def async_post_call_streaming_deployment_hook(
+        self, request_data: dict[str, Any], response_chunk: Any, call_type: Any
+    ) -> Any:
+        request = self._find((request_data.get("litellm_params") or {}).get("litellm_call_id"))
+        if request:
+            request.count(response_chunk)
+        return None
+
     async def async_log_success_event(
         self, kwargs: dict[str, Any], response_obj: Any, start_time: Any, end_time: Any
     ) -> None:
         request = self._find(kwargs.get("litellm_call_id"))
-        if not request:
-            return
-        costs = _reported_costs(kwargs, request)
-        if costs:
-            request.hold.report(None, costs, None)
-        hung_up = (kwargs.get("metadata") or {}).get("client_disconnected") is True
-        request.settle("fail" if hung_up else "ok")
+        if request:
+            request.succeed(kwargs)
 
     async def async_log_failure_event(
         self, kwargs: dict[str, Any], response_obj: Any, start_time: Any, end_time: Any
@@ -259,13 +253,13 @@ class Budgets(CustomLogger):
         # Not in async_log_failure_event, which comes after the first attempt, while a retry may yet succeed.
         request = self._find(request_data.get("litellm_call_id"))
         if request:
-            request.settle("free" if request.was_free(original_exception) else "fail")
+            request.fail(original_exception)
         return None
 
-    def _open_requests(self) -> list[_Request]:
+    def _open_requests(self) -> list[Request]:
         return [request for owner, request in reversed(_requests.get([])) if owner is self and not request.settled]
 
-    def _find(self, call_id: object) -> _Request | None:
+    def _find(self, call_id: object) -> Request | None:
         """The ID tells a request from the calls that LiteLLM makes for it, such as a guardrail's."""
         return next((request for request in self._open_requests() if request.call_id == call_id), None)
 
@@ -287,6 +281,8 @@ class Budgets(CustomLogger):
         if status == 400 and estimate.problem:
             message += f": {estimate.problem}"
         headers = {name: value for name, value in answer.headers.items() if name != "Content-Type"}
+        if isinstance(error, Denied) and error.decision.retry_after > _LONGEST_RETRY:
+            headers["x-should-retry"] = "false"  # or OpenAI's client for Node sleeps until a daily quota returns
         # Some routes drop the headers of an HTTPException.
         refused: Exception = ProxyException(message, _ERROR_TYPES.get(status, "api_error"), None, status, headers)
         return refused
@@ -300,6 +296,12 @@ def _enable_hooks(cls: type[Budgets]) -> None:
 
 
 _enable_hooks(Budgets)
+
+
+def _hang_up_choice(setting: str, value: str) -> str:
+    if value not in ("usage", "estimate"):
+        raise ValueError(f"{setting} is {value!r}; set it to usage or estimate")
+    return value
 
 
 def _client_from(env: Mapping[str, str]) -> AsyncClient:
@@ -327,93 +329,6 @@ def _routing_option(data: Mapping[str, Any]) -> str | None:
     if not isinstance(body, Mapping):
         body = data
     return next((name for name in _ROUTING_FIELDS if body.get(name)), None)
-
-
-def _deployments(model: object, team: str | None) -> list[tuple[Mapping[str, Any], Mapping[str, Any]]]:
-    """The parameters and the prices of each deployment that may serve a model."""
-    from litellm.proxy.proxy_server import llm_router  # the proxy sets it after it has loaded its callbacks
-
-    if llm_router is None or not isinstance(model, str):
-        return []
-    found: list[tuple[Mapping[str, Any], Mapping[str, Any]]] = []
-    for deployment in llm_router.get_model_list(model, team) or []:
-        params = deployment["litellm_params"]
-        info = llm_router.get_deployment_model_info(deployment["model_info"]["id"], params["model"])
-        found.append((params, info or {}))
-    return found
-
-
-def _count_tokens(prompt: object) -> int:
-    """One for every four bytes of text. A tokenizer would block the event loop, or download its vocabulary."""
-    size, unread = 0, [prompt]
-    while unread:
-        part = unread.pop()
-        if isinstance(part, str):
-            size += len(encode(part))
-        elif isinstance(part, int):  # a prompt can be a list of tokens
-            size += 4
-        elif isinstance(part, list):
-            unread += part
-        elif isinstance(part, dict):
-            size += 4 * _MEDIA_TOKENS * len(_MEDIA_FIELDS & part.keys())
-            unread += [value for name, value in part.items() if name not in _MEDIA_FIELDS]
-    return math.ceil(size / 4)
-
-
-def _largest(fields: Mapping[str, Any], *names: str) -> int | None:
-    """The largest positive number of these fields. What is in extra_body reaches the provider too."""
-    extra = fields.get("extra_body")
-    sources = [fields, extra] if isinstance(extra, Mapping) else [fields]
-    values: list[int] = [source[name] for source in sources for name in names if source.get(name) is not None]
-    if not all(type(value) is int and 0 < value < 1 << 31 for value in values):
-        return None  # some providers take -1 or "1000"
-    return max(values, default=None)
-
-
-def _output_tokens(data: Mapping[str, Any], params: Mapping[str, Any], info: Mapping[str, Any]) -> int | None:
-    longest: int | None = _largest({**params, **data}, *_OUTPUT_FIELDS) or info.get("max_output_tokens")
-    if not longest:
-        return None
-    answers = _largest({**params, **data}, "n", "best_of") or 1
-    prompts = data.get("prompt")
-    if isinstance(prompts, list):  # each prompt of a text completion has its own answers
-        answers *= max(1, sum(not isinstance(prompt, int) for prompt in prompts))
-    return longest * answers
-
-
-def _price(info: Mapping[str, Any], prompt: int, output: int) -> int | None:
-    per_input = info.get("input_cost_per_token")
-    per_output = info.get("output_cost_per_token") if output else 0
-    if per_input is None or per_output is None:
-        return None
-    return _microdollars(prompt * float(per_input) + output * float(per_output))
-
-
-def _microdollars(dollars: float) -> int:
-    return math.ceil(round(dollars * 1e6, 6))
-
-
-def _caused_by(error: BaseException | None, name: str) -> bool:
-    for _ in range(20):  # a chain can be a cycle
-        if error is None or type(error).__name__ == name:
-            return error is not None
-        error = error.__cause__ or error.__context__
-    return False
-
-
-def _reported_costs(details: Mapping[str, Any], request: _Request) -> dict[str, int]:
-    """What LiteLLM has counted, or nothing if the estimate stands."""
-    record = details.get("standard_logging_object") or {}
-    tokens = record.get("total_tokens") or 0
-    dollars = details.get("response_cost")
-    if not dollars and not details.get("cache_hit"):
-        if not tokens:  # such as a response that runs in the background
-            return {}
-        served = _deployments(record.get("model_group"), request.caller.team_id)
-        if not served or any(info.get("input_cost_per_token") is None for _, info in served):
-            dollars = None  # LiteLLM reports 0 for a fallback that has no price
-    cost = request.estimate.microdollars if dollars is None else _microdollars(dollars)
-    return {"tokens": tokens} if cost is None else {"tokens": tokens, "microdollars": cost}
 
 
 @functools.cache
