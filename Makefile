@@ -41,6 +41,11 @@ dist-python:
 	@if $(PYTHON) -c 'import hatchling, build.env' 2>/dev/null; then $(PYTHON) -m build --wheel --no-isolation --outdir "$(DIST)" sdk/python; \
 	else echo "skipped the Python wheel: $(PYTHON) needs the packages build and hatchling"; fi
 
+# The manual as a site that works offline, in site/. It fails on a broken link.
+.PHONY: docs
+docs:
+	@bin=$$(.ci/setup-docs) && PATH="$$bin:$$PATH" python3 docs/site/build.py
+
 # The tests that need only Go, with fixed seeds. Packages that have not changed are not run again.
 test:
 	@RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6 ./...

@@ -26,7 +26,7 @@ func projectFiles(t *testing.T, suffix string) (paths []string) {
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
-		case d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || path != ".." && d.Name()[0] == '.'):
+		case d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || path == "../site" || path != ".." && d.Name()[0] == '.'):
 			return fs.SkipDir
 		case strings.HasSuffix(path, suffix):
 			paths = append(paths, path)

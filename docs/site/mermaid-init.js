@@ -1,0 +1,1 @@
+mermaid.initialize({ startOnLoad: true, theme: "neutral", sequence: { mirrorActors: false } });
