@@ -1,5 +1,5 @@
 # Limits the Service "app" with the policy "web", on limitd's Helm chart in the namespace "default".
-# ingress-nginx is retired, and this has not been run in it: see docs/gateways-reference.md.
+# ingress-nginx is retired, and this has not been run in it: see docs/gateways.md.
 apiVersion: v1
 kind: ConfigMap
 metadata:
