@@ -30,11 +30,27 @@ func (c *compiler) review(r *Rule, n node) {
 	if len(r.by) == 0 && r.rollout > 0 && !r.rolledOut(r.Scope) {
 		n.get("rollout").fail("the rule has one key, which is outside the rollout, so it limits no call; add by, or remove rollout")
 	}
+	reviewTotals(r, n.get("keep"))
 	for _, all := range r.when {
 		for _, m := range all {
 			if !slices.ContainsFunc(m.sets, c.policy.attrs[m.attr].canMatch) {
 				n.get("when").fail("no value of %s can match; give it a pattern, and begin a path with / and a phone number with +", c.policy.attrs[m.attr].name)
 			}
+		}
+	}
+}
+
+// reviewTotals warns if a caller's units would be in several totals. Tiers that each have one period
+// are safe, even if their periods differ.
+func reviewTotals(r *Rule, at node) {
+	if r.Keep == 0 || r.Bill != nil {
+		return
+	}
+	for _, tier := range r.tierNames() {
+		limits := r.LimitsOf([]byte(tier))
+		if len(r.calendars(limits)) > 1 {
+			at.fail(`each unit is in the totals of %s, so an export counts it more than once; add bill with the period that you invoice, such as bill = %q`, periodsOf(limits), periodsOf(r.Longest))
+			return
 		}
 	}
 }

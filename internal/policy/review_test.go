@@ -74,3 +74,27 @@ func TestOnExpiryWarnsIfNothingWaitsForACommit(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepWarnsOfUnitsInSeveralTotals(t *testing.T) {
+	const both = `["fixed:300/day", "fixed:5000/month"]`
+	for _, c := range []struct{ keys, advice string }{
+		{`keep = "9d", limits = ` + both, `bill = "month"`},
+		{`keep = "9d", tier_by = "t", tiers = {default = [], a = ` + both + `}`, `bill = "month"`},
+		{`keep = "9d", limits = ["fixed:9/month,tz=Asia/Tokyo", "fixed:3/day"]`, `bill = "month,tz=Asia/Tokyo"`},
+		{`keep = "9d", tier_by = "t", tiers = {default = "fixed:3/day", a = "fixed:9/month"}`, ""},
+		{`keep = "9d", limits = ["5/1s", "fixed:9/1m", "fixed:99/month"]`, ""},
+		{`notify = [80], limits = ` + both, ""},
+	} {
+		const rule = "policy.p.rule = [{name = 'r', %s}]"
+		warnings := compile(t, rule, c.keys).Warnings
+		if c.advice != "" {
+			if len(warnings) != 1 || !strings.Contains(warnings[0].Text(), c.advice) {
+				t.Errorf("%s: %v, want the advice %s", c.keys, warnings, c.advice)
+			}
+			warnings = compile(t, rule, c.keys+", "+c.advice).Warnings
+		}
+		if len(warnings) > 0 {
+			t.Errorf("%s %s: %v", c.keys, c.advice, warnings)
+		}
+	}
+}
