@@ -102,6 +102,8 @@ type UsageQuery struct {
 	// In place of Period, two dates such as "2027-04-01" select the totals whose period ended in
 	// that half-open range, in UTC.
 	EndedFrom, EndedBefore string
+	// In place of those, Ended selects every kept total whose period has ended. Invoice from these.
+	Ended bool
 }
 
 // Usage is what one key has used of one limit. See docs/billing-reference.md.
@@ -119,6 +121,9 @@ type Usage struct {
 func (c *Client) Usage(ctx context.Context, q UsageQuery) ([]Usage, error) {
 	op := about(Caller{Policy: q.Policy, Attrs: q.Attrs}, "RL.USAGE").option("RULE", q.Rule).option("STATE", q.State).option("PERIOD", q.Period)
 	op = op.option("ENDEDFROM", q.EndedFrom).option("ENDEDBEFORE", q.EndedBefore)
+	if q.Ended {
+		op = op.with("ENDED", "yes")
+	}
 	if q.Over != 0 {
 		op = op.with("OVER", q.Over)
 	}

@@ -229,3 +229,33 @@ func TestReleaseNeverIgnoresARangeOfEndDates(t *testing.T) {
 		refused(follower, "finish the upgrade")
 	})
 }
+
+// A release refuses --ended. An upgraded follower answers it, if its leader can confirm that it has caught up.
+func TestReleaseNeverIgnoresEnded(t *testing.T) {
+	t.Parallel()
+	lacksEnded := func(rel release) bool { return rel.entry >= expiryEntry-1 && rel.entry <= expiryEntry }
+	runReleasesIf(t, lacksEnded, func(t *testing.T, rel release) {
+		c := rel.start(t, 3, "")
+		eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == rel.entry })
+		old := c.leader()
+		old.r.replies("1", "RL.POLICY SET", billingPolicies)
+		old.r.moveCalendarTo(time.March)
+		old.r.script("RL.CHECK api customer=acme since=15 COST 77 ID march -> [1 *")
+		old.r.moveCalendarTo(time.April)
+		answers := func(nd *node, wantCode int, want string) {
+			eventually(t, 20*time.Second, nd.id+" says "+want, func() bool {
+				out, problem, code := limitd(t, "usage", "api", "--ended", "--format", "csv", "--addr", nd.resp)
+				return code == wantCode && strings.Contains(out+problem, want)
+			})
+		}
+		answers(old, 2, "does not know --ended:")
+		follower := c.others(old)[0]
+		follower.kill()
+		c.start(follower)
+		if rel.entry < expiryEntry {
+			answers(follower, 2, "finish the upgrade")
+			return
+		}
+		answers(follower, 0, ",77,0,0,0,2031-03-15T00:00:00Z,2031-04-15T00:00:00Z,")
+	})
+}

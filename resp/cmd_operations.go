@@ -70,7 +70,7 @@ func operationCommands() []*command {
 			operation{"rl.holds|listkey", []string{"key"}, false, []string{cursor}, MayLimit | MayRead, "Returns the next cursor and a page of a key's live holds.", holdsListKey},
 			operation{"rl.holds|cancelkey", []string{"key"}, false, []string{"!ID token", note}, MayLimit | MaySupport, "Cancels a hold on a key.", holdsCancelKey},
 		).addedIn("0.3.0"),
-		operation{"rl.usage", []string{"policy"}, true, []string{"RULE rule", "STATE state", "OVER percent", "PERIOD period", "ENDEDFROM date", "ENDEDBEFORE date", cursor, "COUNT count"}, lists,
+		operation{"rl.usage", []string{"policy"}, true, []string{"RULE rule", "STATE state", "OVER percent", "PERIOD period", "ENDED yes", "ENDEDFROM date", "ENDEDBEFORE date", cursor, "COUNT count"}, lists,
 			"Returns the next cursor and a page of what callers have used.", usage}.command().addedIn("0.3.0"),
 		operation{"rl.events", nil, true, []string{"POLICY policy", "AFTER id", "SINCE duration", "COUNT count", "LAST count", "WAIT duration"}, lists,
 			"Returns the next events.", events}.command().addedIn("0.3.0"),
@@ -252,9 +252,13 @@ func holdsCancelKey(c *client, dst []byte, q *operands) ([]byte, error) {
 }
 
 func usage(c *client, dst []byte, q *operands) ([]byte, error) {
+	answer, ended := q.options["ENDED"]
+	if ended && !strings.EqualFold(answer, "yes") {
+		return nil, fmt.Errorf("ENDED is %.32q; write ENDED yes, or leave it out", answer)
+	}
 	query := limiter.UsageQuery{
 		Rule: q.options["RULE"], Attrs: q.attrs, State: strings.ToLower(q.options["STATE"]), Period: strings.ToLower(q.options["PERIOD"]),
-		EndedFrom: q.options["ENDEDFROM"], EndedBefore: q.options["ENDEDBEFORE"], Over: q.number("OVER"), Count: int(q.number("COUNT")),
+		Ended: ended, EndedFrom: q.options["ENDEDFROM"], EndedBefore: q.options["ENDEDBEFORE"], Over: q.number("OVER"), Count: int(q.number("COUNT")),
 	}
 	return paged(c, dst, q, func(cursor uint64) ([]limiter.Usage, uint64, error) {
 		query.Cursor = cursor

@@ -21,6 +21,7 @@ type mixLedger struct {
 	used    int // in window
 	window  time.Duration
 	purges  int
+	ended   int // the total of February under rule monthly
 	tickets map[string]bool
 }
 
@@ -126,6 +127,7 @@ func (m *mix) correct() {
 		m.confirm()
 		if field(m.do(scriptUsers["support"], "RL.PURGE", "abilled", "user=ann", "CONFIRM", "yes"), "removed") == 1 {
 			l.total, l.charged, l.used, l.purges = 0, 0, 0, l.purges+1
+			l.ended = 0
 			m.seen["purged"]++
 		}
 	} else {
@@ -141,6 +143,29 @@ func (m *mix) correct() {
 		}
 	}
 	m.checkLedger()
+}
+
+// export may adjust the month that ended this morning. Any node must list it at once, and no open period.
+func (m *mix) export() {
+	l := &m.ledger
+	helpdesk := scriptUsers["helpdesk"]
+	if m.rnd.IntN(2) == 0 {
+		reply := m.do(helpdesk, "RL.ADJUST", "abilled", "monthly", "user=ann", "UNITS", "7", "ID", fmt.Sprint("late", len(m.log)), "PERIOD", "2027-02-10")
+		l.ended += 7 * oneIf(field(reply, "adjusted") == 1)
+	}
+	rows := m.do(helpdesk, "RL.USAGE", "abilled", "ENDED", "yes", "COUNT", "10000")
+	if m.down {
+		if rows[0] != "TRYAGAIN" {
+			m.failf("an export without a quorum was not refused")
+		}
+		m.seen["export refused"]++
+		return
+	}
+	listed := strings.Count(strings.Join(rows, " "), "period_end")
+	if rows[0] != "0" || listed != oneIf(l.ended > 0) || max(0, field(rows, "used")) != l.ended {
+		m.failf("the export should have only February, with %d units", l.ended)
+	}
+	m.seen["exported beside an open period"] += oneIf(l.ended > 0 && l.charged > 0)
 }
 
 func (m *mix) checkLedger() {

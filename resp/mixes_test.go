@@ -52,6 +52,7 @@ func TestMixesOfFeatures(t *testing.T) {
 	}
 	for _, situation := range []string{
 		"admitted", "denied", "replayed", "retried after its hold ended", "late commit", "banned", "banned without a quorum",
+		"exported beside an open period", "export refused",
 		"degraded", "in doubt", "revoked", "admitted at full memory", "low disk", "held across a window", "answered early", "paid with credits", "delayed after a burst", "found a denied key",
 		"refunded", "refunded at full memory", "retried after a refund", "refunded after its window", "adjusted", "purged", "paused", "resumed", "admitted regionally",
 		"charged on expiry", "charged on expiry at full memory", "charged on expiry after an edit", "job committed late",
@@ -66,7 +67,7 @@ func TestMixesOfFeatures(t *testing.T) {
 var mixSteps = slices.Concat(
 	slices.Repeat([]func(*mix){(*mix).request, (*mix).request, (*mix).retry, (*mix).settle}, 4),
 	[]func(*mix){(*mix).pass, (*mix).pass, (*mix).edit, (*mix).override, (*mix).ban, (*mix).credit, (*mix).fault, (*mix).requestInDoubt, (*mix).settleRevoked, (*mix).paced, (*mix).rotate, (*mix).viewKeys},
-	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).provide, (*mix).startJob, (*mix).endJob, (*mix).edge, (*mix).loseReplies, (*mix).proxy},
+	[]func(*mix){(*mix).bill, (*mix).bill, (*mix).bill, (*mix).correct, (*mix).export, (*mix).provide, (*mix).startJob, (*mix).endJob, (*mix).edge, (*mix).loseReplies, (*mix).proxy},
 )
 
 const mixWindow = time.Minute

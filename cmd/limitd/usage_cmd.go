@@ -26,11 +26,12 @@ const maxTableRows = 100_000
 func newUsage() *cobra.Command {
 	c := &remote{}
 	var format string
+	var ended bool
 	cmd := &cobra.Command{
 		Use: "usage POLICY [RULE] [NAME=VALUE...]", Short: "List what callers have used",
 		Example: `  limitd usage api --over 80
   limitd usage login --state blocked
-  limitd usage api quota --ended-from 2027-04-01 --ended-before 2027-05-01 --format csv > invoice.csv`,
+  limitd usage api quota --ended --format csv > invoice.csv`,
 		Args: withUsage(cobra.MatchAll(cobra.MinimumNArgs(1), attributesFrom(2))),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			call := []any{"RL.USAGE", args[0]}
@@ -38,8 +39,14 @@ func newUsage() *cobra.Command {
 				call = append(call, "RULE")
 			}
 			call = withFlags(cmd, words(args[1:], call...), "state", "STATE", "over", "OVER", "period", "PERIOD", "ended-from", "ENDEDFROM", "ended-before", "ENDEDBEFORE")
+			if ended {
+				call = append(call, "ENDED", "yes")
+			}
 			err := c.printUsage(cmd, append(call, "COUNT", limiter.MaxUsagePage, "CURSOR"), format)
-			if cmd.Flags().Changed("ended-from") && knowsNoRange(err) {
+			if ended && lacksOption(err, "ENDED") {
+				return errors.New("the node's release does not know --ended: upgrade it")
+			}
+			if cmd.Flags().Changed("ended-from") && lacksOption(err, "ENDEDFROM") {
 				return errors.New("the node's release does not know --ended-from and --ended-before: upgrade it")
 			}
 			return err
@@ -49,6 +56,7 @@ func newUsage() *cobra.Command {
 	cmd.Flags().String("state", "all", "`STATE` of the rows: blocked, exhausted, credited or all")
 	cmd.Flags().Int("over", 0, "list only keys that have used at least this `PERCENT` of a limit")
 	cmd.Flags().String("period", "current", "`PERIOD`: current, previous, or the one that a date such as 2027-01-31 lies in")
+	cmd.Flags().BoolVar(&ended, "ended", false, "list every kept total whose period has ended")
 	cmd.Flags().String("ended-from", "", "list the totals of periods that ended on this `DATE` or later, in UTC")
 	cmd.Flags().String("ended-before", "", "the first `DATE` after the range of --ended-from; today at the latest")
 	cmd.MarkFlagsRequiredTogether("ended-from", "ended-before")
@@ -56,10 +64,10 @@ func newUsage() *cobra.Command {
 	return cmd
 }
 
-// knowsNoRange reports whether a node has answered with a syntax of RL.USAGE that lacks the range.
-func knowsNoRange(err error) bool {
+// lacksOption reports whether a node has answered with a syntax of RL.USAGE that lacks an option.
+func lacksOption(err error, name string) bool {
 	text, _ := client.ErrorReply(err)
-	return strings.HasPrefix(text, "ERR use RL.USAGE") && !strings.Contains(text, "ENDEDFROM")
+	return strings.HasPrefix(text, "ERR use RL.USAGE") && !strings.Contains(text, "["+name+" ")
 }
 
 func (c *remote) printUsage(cmd *cobra.Command, call []any, format string) error {

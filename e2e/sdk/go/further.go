@@ -12,7 +12,8 @@ import (
 type further struct {
 	Rule, Name, ID, Note, State, Period, URL string
 	Units, Over, To                          int64
-	ForMS                                    int64  `json:"for_ms"`
+	ForMS                                    int64 `json:"for_ms"`
+	Ended                                    bool
 	EndedFrom                                string `json:"ended_from"`
 	EndedBefore                              string `json:"ended_before"`
 	Values                                   map[string]float64
@@ -89,7 +90,7 @@ func (c *call) perform() (any, error) {
 	case "usage":
 		return rows(limits.Usage(ctx, client.UsageQuery{
 			Policy: c.Policy, Rule: c.Rule, Attrs: c.Attributes, State: c.State, Over: c.Over,
-			Period: c.Period, EndedFrom: c.EndedFrom, EndedBefore: c.EndedBefore,
+			Period: c.Period, Ended: c.Ended, EndedFrom: c.EndedFrom, EndedBefore: c.EndedBefore,
 		}))
 	case "set_override":
 		return warning(limits.SetOverride(ctx, who, c.Override, ttl, c.Note))

@@ -71,6 +71,7 @@ interface FurtherStep extends Step {
   state?: "ok";
   over?: number;
   period?: string;
+  ended?: boolean;
   ended_from?: string;
   ended_before?: string;
   override: string[];
@@ -202,7 +203,7 @@ function further(step: FurtherStep): Promise<object> | undefined {
     grant_credits: () => limitd.grantCredits({ ...caller, units: step.units, id, ttlMs, note }),
     list_credits: () => limitd.listCredits(caller).then((rows) => ({ rows })),
     revoke_credits: () => countOf(limitd.revokeCredits({ ...caller, id })),
-    usage: () => rowsOf(limitd.usage({ ...caller, state: step.state, over: step.over, period: step.period, endedFrom: step.ended_from, endedBefore: step.ended_before })),
+    usage: () => rowsOf(limitd.usage({ ...caller, state: step.state, over: step.over, period: step.period, ended: step.ended, endedFrom: step.ended_from, endedBefore: step.ended_before })),
     set_override: () => limitd.setOverride({ ...caller, limits: step.override, ttlMs: ttlMs ?? "forever" }),
     delete_override: () => countOf(limitd.deleteOverride(caller)),
     list_overrides: () => rowsOf(limitd.listOverrides({ policy })),

@@ -27,7 +27,7 @@ from limitd.httpx import AsyncTransport, Transport
 JSON = dict[str, Any]
 PORT = int(os.environ["PORT"])
 ARGUMENTS = "key", "limit", "policy", "attributes", "cost", "rule", "name", "to", "units", "id", "note"
-ARGUMENTS += "state", "over", "period", "ended_from", "ended_before"
+ARGUMENTS += "state", "over", "period", "ended", "ended_from", "ended_before"
 HOLDS = "reserve", "acquire"
 NO_ROOTS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # loading certificates would block the event loop
 clients: dict[str, Any] = {}

@@ -150,6 +150,7 @@ def test_an_export_takes_dates(limitd_node: Node) -> None:
     limitd_node.advance(35 * 86400)
     limits.check("api", {"user": "ann"})
     assert [row.used for row in limits.usage("api", ended_from=first, ended_before=limitd_node.now().date())] == [7]
+    assert [row.used for row in limits.usage("api", ended=True)] == [7]
 
 
 def test_bad_arguments(limits: Any, key: str) -> None:
@@ -166,6 +167,7 @@ def test_bad_arguments(limits: Any, key: str) -> None:
         lambda: limits.ban("api", {"user": key}, ttl=0),
         lambda: limits.ban("api", {"user": key}, note="n" * 100_000),
         lambda: limits.revoke_credits("api", "quota", {"user": key}, None),
+        lambda: limits.usage("api", ended="2027-04-01"),
         lambda: limits.usage("api", ended_from="", ended_before=""),
         lambda: limits.usage("api", ended_from=datetime(2027, 4, 1, 12, tzinfo=UTC), ended_before="2027-05-01"),
         lambda: limits.grant_credits("api", "quota", {"user": key}, 5, id=""),

@@ -125,6 +125,11 @@ func TestUsageByTheEndOfThePeriod(t *testing.T) {
 	a := newAPI(t, billedPolicy)
 	a.send("/v1/check/billed", plainAnn+`,"cost":9}`).want(200)
 	a.send(billed+"adjust", plainAnn+`,"rule":"quota","units":4,"id":"t","period":"2027-01-15"}`).want(200)
+	a.send(billed+"usage", `{"ended":true}`).want(200, `"used":4`, `!"used":9`)
+	a.send(billed+"usage", `{"ended":false}`).want(200, `!"used":4`, `"used":9`)
+	a.send(billed+"usage", `{"ended":true,"period":"previous"}`).want(400, "ended cannot be used with")
+	a.send(billed+"usage", `{"ended":null}`).want(400, `ended\" is empty or null`)
+	a.send(billed+"usage", `{"ended":"yes"}`).want(400, "true or false")
 	const february = `{"ended_from":"2027-02-01","ended_before":"2027-03-01"`
 	a.send(billed+"usage", february+`}`).want(200, `"used":4`, `!"used":9`)
 	a.send(billed+"usage", february+`,"period":"previous"}`).want(400, "cannot be used with a range")

@@ -75,6 +75,16 @@ func (s *nonEmpty) UnmarshalJSON(text []byte) error {
 	return err
 }
 
+// nonNull is an optional boolean that refuses null.
+type nonNull bool
+
+func (b *nonNull) UnmarshalJSON(text []byte) error {
+	if string(text) == "null" {
+		return errEmpty
+	}
+	return json.Unmarshal(text, (*bool)(b))
+}
+
 // noEmptyFields, embedded in a body, makes readJSON refuse null, "" and {} everywhere but in the note.
 // A client's undefined variable would otherwise select the default: all callers, or another period.
 type noEmptyFields struct{}

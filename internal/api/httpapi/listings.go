@@ -66,6 +66,7 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, u *auth.User) err
 		Cursor string `json:"cursor"`
 		Count  int64  `json:"count"`
 
+		Ended       nonNull  `json:"ended"`
 		EndedFrom   nonEmpty `json:"ended_from"`
 		EndedBefore nonEmpty `json:"ended_before"`
 	}
@@ -76,7 +77,7 @@ func (s *Server) usage(w http.ResponseWriter, r *http.Request, u *auth.User) err
 	}
 	rows, next, err := s.cfg.Service.Usage(u, who.Policy, limiter.UsageQuery{
 		Rule: q.Rule, Attrs: who.Attrs, State: q.State, Over: q.Over, Period: q.Period, Cursor: cursor, Count: int(q.Count),
-		EndedFrom: string(q.EndedFrom), EndedBefore: string(q.EndedBefore),
+		Ended: bool(q.Ended), EndedFrom: string(q.EndedFrom), EndedBefore: string(q.EndedBefore),
 	})
 	return answer(w, page("usage", rows, next), err)
 }

@@ -1202,6 +1202,7 @@ components:
         state: {type: string, enum: [all, blocked, exhausted, credited]}
         over: {type: integer, minimum: 0, maximum: 1000, description: "The least share of the limit, in percent."}
         period: {type: string, description: "current, previous, or a date like 2027-01-31."}
+        ended: {type: boolean, description: "Without period, ended_from and ended_before: lists every kept total whose period has ended."}
         ended_from: {type: string, format: date, description: "With ended_before and without period: lists the totals whose period ended on this day or later, in UTC."}
         ended_before: {type: string, format: date, description: "The first day after that range. It must have begun in UTC."}
         cursor: {$ref: '#/components/schemas/Cursor'}

@@ -25,6 +25,8 @@ type UsageQuery struct {
 
 	// In place of Period, two dates select the totals whose period ended in that half-open range, in UTC.
 	EndedFrom, EndedBefore string
+	// In place of those, Ended selects every kept total whose period has ended.
+	Ended bool
 }
 
 // Usage is what one key has used of one limit. Times that do not apply are nil.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"limitd/internal/policy"
@@ -12,7 +13,7 @@ import (
 )
 
 // Ranged reports whether the query selects totals by the end of their period.
-func (q *UsageQuery) Ranged() bool { return q.EndedFrom != "" || q.EndedBefore != "" }
+func (q *UsageQuery) Ranged() bool { return q.Ended || q.EndedFrom != "" || q.EndedBefore != "" }
 
 // dateRange is a half-open range of dates, in ns. Its zero value is empty.
 type dateRange struct{ from, before int64 }
@@ -48,9 +49,20 @@ func startOfDay(name, text string) (int64, error) {
 	return ledger.Nanoseconds(day), nil
 }
 
+// endedBy returns the range of all periods that had ended by a date.
+func (q *UsageQuery) endedBy(date int64) (dateRange, error) {
+	if q.Period != "" || q.EndedFrom != "" || q.EndedBefore != "" {
+		return dateRange{}, errors.New("ended cannot be used with a period or a range of end dates; give only one of them")
+	}
+	return dateRange{math.MinInt64, date + 1}, nil
+}
+
 // completeRange returns the range of a query, unless totals in it could be missing. applied is the date
 // of the last entry that this node has applied, and now is the date by which totals expire.
 func (q *UsageQuery) completeRange(rules []*policy.Rule, applied, now int64) (dateRange, error) {
+	if q.Ended {
+		return q.endedBy(applied)
+	}
 	ended, err := q.parseRange()
 	if err != nil {
 		return ended, err

@@ -34,12 +34,14 @@ interface UsageQuery extends Abortable {
   over?: number;
   /** Lists totals: `previous`, or a date such as `2027-01-31`. */
   period?: string;
+  /** Lists every kept total whose period has ended. Invoice from these. */
+  ended?: boolean;
   /** With `endedBefore`, lists the totals whose period ended in that half-open range. Both are dates in UTC, such as `2027-04-01`. */
   endedFrom?: string;
   endedBefore?: string;
 }
 
-type Options = Record<string, string | number | undefined>;
+type Options = Record<string, string | number | true | undefined>;
 type Draft = Pick<Command, "args" | "path" | "body">;
 
 /** The keys in a page of usage. Their rows must fit into one reply. */
@@ -67,7 +69,7 @@ const route = (policy: string, rest: string) => `/v1/policies/${encodeURICompone
 
 /** RESP's form of options that HTTP has as fields. */
 const words = (options: Options): string[] =>
-  Object.entries(options).flatMap(([field, value]) => (value === undefined ? [] : [field.replaceAll("_", "").toUpperCase(), String(value)]));
+  Object.entries(options).flatMap(([field, value]) => (value === undefined ? [] : [field.replaceAll("_", "").toUpperCase(), value === true ? "yes" : String(value)]));
 
 /** A NUL before a value keeps an administrative command from reading it as quoted, shortened or several attributes. */
 const literal = ([field, value]: [string, string]) => `${field}=${value.startsWith("\0") || /^"| .*=|#[\da-f]{32}$/s.test(value) ? "\0" : ""}${value}`;
@@ -177,11 +179,12 @@ export class Operations {
 
   /** Yields a row for each caller and limit. It fetches pages as they are needed. */
   async *usage(query: UsageQuery): AsyncGenerator<Usage, void> {
-    const { policy, attributes, rule, state, over, period, endedFrom, endedBefore } =
-      only(query, "policy", "attributes", "rule", "state", "over", "period", "endedFrom", "endedBefore");
+    const { policy, attributes, rule, state, over, period, ended = false, endedFrom, endedBefore } =
+      only(query, "policy", "attributes", "rule", "state", "over", "period", "ended", "endedFrom", "endedBefore");
+    if (typeof ended !== "boolean") throw new LimitdError("invalid_request", "ended must be true or false");
     const options = {
       rule: optional(name, "rule", rule), state: optional(text, "state", state), over: optional(count, "over", over), period: optional(text, "period", period),
-      ended_from: optional(text, "endedFrom", endedFrom), ended_before: optional(text, "endedBefore", endedBefore),
+      ended: ended || undefined, ended_from: optional(text, "endedFrom", endedFrom), ended_before: optional(text, "endedBefore", endedBefore),
     };
     yield* this.#list(query, "usage", (cursor) => about(attributes, ["RL.USAGE", policy], route(policy, "usage"), {}, { ...options, cursor, count: USAGE_PAGE }));
   }

@@ -183,18 +183,21 @@ class Operations(BaseClient):
         state: str = "",
         over: int | None = None,
         period: str | date = "",
+        ended: bool = False,
         ended_from: str | date | None = None,
         ended_before: str | date | None = None,
     ) -> list[Usage]:
         """What one caller or all have used. over is a percentage, and period is "previous" or a date.
 
-        In place of period, ended_from and ended_before list the totals whose period ended in that half-open
-        range of days, in UTC.
+        In place of period, ended=True lists every kept total whose period has ended. Invoice from these.
+        ended_from and ended_before list only those that ended in that half-open range of days, in UTC.
         """
+        if not isinstance(ended, bool):
+            raise InvalidCall(f"ended is {ended!r}; pass True or False")
         if any(value in (None, "") for value in (attributes or {}).values()):  # it would list other callers
             raise InvalidKey("an attribute has no value; to list all callers, pass no attributes")
         day = f"{period:%Y-%m-%d}" if isinstance(period, date) else period
-        options = optional(RULE=rule, STATE=state, OVER=over, PERIOD=day, COUNT=PAGE_KEYS)
+        options = optional(RULE=rule, STATE=state, OVER=over, PERIOD=day, ENDED="yes" if ended else "", COUNT=PAGE_KEYS)
         options += optional(
             ENDEDFROM=day_of("ended_from", ended_from), ENDEDBEFORE=day_of("ended_before", ended_before)
         )
