@@ -144,7 +144,8 @@ func (r *run) adjust() {
 		rows = slices.DeleteFunc(slices.Clone(t.periods), func(p period) bool { return !stored(p) })
 	}
 	p := r.do("%s", command)
-	r.learnPeriods(rule, c, rows, at, true)
+	r.learnPeriods(rule, c, rows, at, byAdjustment)
+	defer clear(a.chosen)
 	rows = slices.DeleteFunc(rows, func(p period) bool {
 		return !stored(p) && r.now.After(a.window(p, t.cycleOf(c), at).end.Add(t.keep))
 	})

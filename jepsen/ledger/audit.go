@@ -50,54 +50,6 @@ func (r *run) usage(rule rule, options string) (rows []row) {
 	}
 }
 
-// periodsOn lists a caller's totals of a day. Under bill, only the counters show the other periods.
-func (r *run) periodsOn(rule rule, c caller, at time.Time) (rows []row) {
-	if r.termsNamed(rule.terms.name).bill && at.Equal(r.now) {
-		rows = slices.DeleteFunc(r.usage(rule, c.key()), func(w row) bool { return w.period == monthly })
-	}
-	return append(rows, r.usage(rule, fmt.Sprint(c.key(), " PERIOD ", at.In(rule.terms.cycle.zone).Format(time.DateOnly)))...)
-}
-
-// confirmPeriods asks which period a charge to the quota has given its total, beside or in place of a tentative one.
-func (r *run) confirmPeriods(m match, periods []period) {
-	a := m.account
-	for _, p := range periods {
-		allowed := a.quotaWindows(p, m.terms.cycleOf(m.caller), r.now)
-		if allowed == nil {
-			continue
-		}
-		r.must(r.cluster.Settle())
-		a.chosen[p] = allowed[0]
-		for _, row := range r.periodsOn(m.rule, m.caller, r.now) {
-			if row.period == p && slices.ContainsFunc(allowed, row.equal) {
-				a.chosen[p] = row.window
-			}
-		}
-		if t := a.totalAt(p, r.now); t != nil {
-			w := a.chosen[p]
-			t.window, t.until = w, t.until.Add(max(0, w.end.Sub(t.end)))
-			delete(a.chosen, p)
-		}
-	}
-}
-
-// learnPeriods asks which period a new total has got, where the manual allows two.
-func (r *run) learnPeriods(rule rule, c caller, periods []period, at time.Time, adjusted bool) {
-	a := r.account(rule.terms, c)
-	for _, p := range periods {
-		allowed := a.windows(p, rule.terms.cycleOf(c), at, adjusted)
-		if len(allowed) == 1 {
-			continue
-		}
-		r.must(r.cluster.Settle())
-		for _, row := range r.periodsOn(rule, c, at) {
-			if row.period == p && slices.ContainsFunc(allowed, row.equal) {
-				a.chosen[p] = row.window
-			}
-		}
-	}
-}
-
 // audit compares all that the cluster shows with the books.
 func (r *run) audit() {
 	for _, rule := range r.doc.rules {
@@ -230,7 +182,7 @@ func (r *run) auditPrevious(rule rule) {
 		}
 		// An adjustment can create a total that ends a little before the present one starts.
 		present := a.totalAt(t.period, r.now)
-		may = may || t.charges == 0 && present != nil && t.cycle.after(t.period, t.end).has(present.start)
+		may = may || t.charges == 0 && present != nil && !t.idleUntil(present.start, t.cycle)
 		w := t.row(key)
 		i := slices.IndexFunc(got, w.samePeriod)
 		switch {

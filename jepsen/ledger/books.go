@@ -16,7 +16,7 @@ type account struct {
 	held     []*hold
 
 	past   []*total          // no longer kept, or unlisted
-	chosen map[period]window // by the cluster, where the manual allows two
+	chosen map[period]window // that the present command has opened
 
 	marked time.Time // of the last share that was raised in a period without a total
 
@@ -152,88 +152,8 @@ func (a *account) notePeriod(p period, c cycle, capacity int64, at time.Time) {
 		w := a.window(p, c, at)
 		t = &total{window: w, period: p, first: c, charges: 1, until: w.end, unlisted: true}
 		a.past = append(a.past, t)
-		delete(a.chosen, p)
 	}
 	t.cycle, t.capacity, t.tentative = c, capacity, false
-}
-
-// window returns the period that has a moment.
-func (a *account) window(p period, c cycle, at time.Time) window {
-	if a.totalAt(p, at) == nil && a.chosen[p].has(at) {
-		return a.chosen[p]
-	}
-	return a.windows(p, c, at, false)[0]
-}
-
-// windows returns the periods that the manual allows for a charge or an adjustment. None overlaps
-// an earlier total.
-func (a *account) windows(p period, c cycle, at time.Time, adjusted bool) []window {
-	stored := a.totalAt(p, at)
-	if stored != nil {
-		return []window{stored.window}
-	}
-	if noted := a.unlistedAt(p, at); noted != nil {
-		return []window{noted.window}
-	}
-	var before *total
-	after := never
-	for _, t := range slices.Concat(a.past, a.totals) {
-		if t.period == p && !t.purged && t.start.After(at) && t.start.Before(after) {
-			after = t.start
-		}
-		if t.period == p && !t.end.After(at) && (before == nil || !t.end.Before(before.end)) {
-			before = t
-		}
-	}
-	regular := c.around(p, at)
-	all := []window{regular}
-	if before != nil && c.after(p, before.end).has(at) {
-		next, idle := c.after(p, before.end), !before.cycle.after(p, before.end).has(at)
-		switch free := !regular.overlaps(before.window); {
-		// The manual does not say whether a purged or only adjusted period counts, nor by which of two
-		// billing days a caller has been idle for a whole period.
-		case before.purged || free && (adjusted || before.charges == 0 || idle == before.first.after(p, before.end).has(at)):
-			all = append(all, next)
-		case !idle || !free:
-			all = []window{next}
-		}
-	} else if before != nil && (before.cycle.after(p, before.end).has(at) || before.first.after(p, before.end).has(at)) {
-		all = append(all, window{before.end, regular.end}) // the new day has passed once, but not the old one
-	}
-	// A hold from before bill was removed opens a counter without a total. The total may follow that counter.
-	if open := a.counters[p]; open != nil && open.has(at) && !slices.ContainsFunc(all, open.equal) {
-		all = append(all, open.window)
-	}
-	for i := range all {
-		if all[i].end.After(after) {
-			all[i].end = after
-		}
-	}
-	return all
-}
-
-// quotaWindows returns the periods that the manual allows for the total of a charge to the quota, or
-// nil if no tentative total can matter. The quota follows none of those.
-func (a *account) quotaWindows(p period, c cycle, at time.Time) (all []window) {
-	tentative := func(t *total) bool { return t.period == p && t.tentative }
-	stored, known := a.totalAt(p, at), slices.Concat(a.past, a.totals)
-	if a.unlistedAt(p, at) != nil || stored != nil && !stored.tentative || !slices.ContainsFunc(known, tentative) {
-		return nil
-	}
-	confirmed := account{past: slices.DeleteFunc(slices.Clone(known), tentative)}
-	quotas := confirmed.windows(p, c, at, false)
-	if open := a.counters[p]; open != nil {
-		quotas = []window{open.window}
-	}
-	for _, quota := range quotas {
-		for _, w := range a.windows(p, c, at, false) {
-			all = append(all, window{w.start, quota.end})
-		}
-		if stored == nil && !slices.ContainsFunc(a.totals, func(t *total) bool { return t.period == p && t.overlaps(quota) }) {
-			all = append(all, quota)
-		}
-	}
-	return all
 }
 
 // openTotal returns the total that has a moment, and creates it if need be.
@@ -249,7 +169,6 @@ func (a *account) openTotal(p period, c cycle, at time.Time, keep time.Duration)
 			noted.unlisted = false
 		}
 		a.totals = append(a.totals, t)
-		delete(a.chosen, p)
 	}
 	return t
 }

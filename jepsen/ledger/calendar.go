@@ -17,6 +17,14 @@ const (
 	bucket  period = "" // of a gcra limit that refills between two steps
 )
 
+func (p period) shortest() time.Duration {
+	return map[period]time.Duration{daily: 1, monthly: 28, yearly: 365}[p] * oneDay
+}
+
+func (p period) longest() time.Duration {
+	return map[period]time.Duration{daily: 1, monthly: 31, yearly: 366}[p] * oneDay
+}
+
 // periodOf reads the period of a limit as the cluster prints it.
 func periodOf(limit string) period {
 	for _, p := range []period{daily, monthly, yearly} {
@@ -72,10 +80,4 @@ func (c cycle) around(p period, t time.Time) window {
 		n = -1
 	}
 	return window{c.boundary(p, t, n), c.boundary(p, t, n+1)}
-}
-
-// after returns the period that follows one which ended at end, perhaps under another cycle.
-func (c cycle) after(p period, end time.Time) window {
-	shortest := map[period]time.Duration{daily: oneDay, monthly: 28 * oneDay, yearly: 365 * oneDay}[p]
-	return window{end, c.around(p, end.Add(shortest-time.Second)).end}
 }

@@ -230,14 +230,20 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 		r.must(r.cluster.Settle())
 		noted = slices.ContainsFunc(r.usage(m.rule, m.caller.key()), func(w row) bool { return w.period == yearly && w.used > 0 })
 	}
-	periods := rows
-	if noted {
-		periods = append(slices.Clone(rows), yearly)
+	periods := slices.Clone(rows)
+	for _, p := range m.counters() {
+		opens := m.counted && counted > 0 && a.counters[p] == nil
+		if opens || (noted && p == yearly) {
+			periods = append(periods, p)
+		}
 	}
-	r.learnPeriods(m.rule, m.caller, periods, r.now, false)
-	if !m.trial() {
-		r.confirmPeriods(m, periods)
+	slices.Sort(periods)
+	why := byQuota
+	if m.trial() {
+		why = byTrial
 	}
+	r.learnPeriods(m.rule, m.caller, slices.Compact(periods), r.now, why)
+	defer clear(a.chosen)
 	if noted {
 		r.cover("yearly cycle billed by month")
 		a.notePeriod(yearly, m.terms.cycleOf(m.caller), m.capacity(yearly), r.now)

@@ -8,7 +8,8 @@
 // The model is written from the manual. It must not import the engine, its records or package algo,
 // because it would then share their mistakes.
 //
-//	calendar.go  billing periods
+//	calendar.go  regular billing periods
+//	periods.go   the properties of periods after a change of the billing day
 //	policy.go    policy documents
 //	books.go     the model of one key: counters, totals and grants
 //	calls.go     the steps of an application

@@ -57,6 +57,29 @@ func (b *billingSystem) export(r *run) {
 			b.rules[rule.terms.name] = &invoices{next: b.began, rows: map[lineID]int64{}, owed: map[owedID]int64{}}
 		}
 		b.rules[rule.terms.name].export(r, rule)
+		r.auditEnded(rule)
+	}
+}
+
+// auditEnded checks that ENDED lists each kept total whose period has ended, once, and nothing else.
+func (r *run) auditEnded(rule rule) {
+	got := r.usage(rule, "ENDED yes")
+	r.eachTotal(rule.terms, func(key string, _ *account, t *total) {
+		if t.end.After(r.now) {
+			return
+		}
+		want := t.row(key)
+		i := slices.IndexFunc(got, want.samePeriod)
+		if i < 0 || got[i].used != want.used || got[i].credits != want.credits {
+			r.fail(Exports, "%s %s: the ended periods lack %s: %s", rule.policy, rule.name, want, got)
+			return
+		}
+		got = slices.Delete(got, i, i+1)
+		r.cover("export of all ended periods")
+		r.coverIf(!t.end.Before(r.now.Truncate(oneDay)), "export of a period that ended today")
+	})
+	if len(got) > 0 {
+		r.fail(Exports, "%s %s: the ended periods should not have %s", rule.policy, rule.name, got[0])
 	}
 }
 

@@ -46,6 +46,7 @@ var kinds = []string{
 	"rows [month]", "rows [year]", "rows [day month]", "rows [month year]", "beside a bucket", "tier without limits", "shared budget",
 	"limit of 10^13", "zero limit exceeded", "zero override", "unlimited override", "override of a month with day=",
 	"previous day", "previous month", "previous year", "day= changed", "new anchor with a reset", "period of a changed billing day",
+	"period checked by its properties", "export of all ended periods", "export of a period that ended today",
 	"cancel", "commit above the hold", "commit below the hold", "commit after the expiry", "commit too late",
 	"commit in a later period", "commit after a policy edit",
 	"repeat", "repeat under an unenforced rule", "repeat after a refund", "repeat after the hold has expired",
