@@ -274,7 +274,9 @@ func (r *run) edit() {
 	i := r.rng.IntN(len(r.doc.rules))
 	t := r.doc.rules[i].terms
 	d := r.doc.withTerms(t)
-	switch r.rng.IntN(9) {
+	switch r.rng.IntN(10) {
+	case 9:
+		d.onExpiry = pick(r.rng, "free", "charge")
 	case 8:
 		t.bill = !t.bill
 		r.coverIf(t.bill, "bill added")
@@ -355,6 +357,10 @@ func (r *run) rollback() {
 // removeKeep lets time pass without keep. It then sets the shortest one, so that the totals can be listed.
 func (r *run) removeKeep() {
 	r.cover("keep removed")
+	for _, h := range r.unsettled() { // the audit after their charge needs keep
+		r.must(r.do("RL.CANCEL %s", h.call.holdName).err)
+		h.release()
+	}
 	t := pick(r.rng, r.doc.rules...).terms
 	t.keep = 0
 	r.apply(r.doc.withTerms(t))

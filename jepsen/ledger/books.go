@@ -83,7 +83,7 @@ func (a *account) expire(now time.Time) (dropped []*total) {
 	if a.override != nil && now.After(a.override.expires) {
 		a.override = nil
 	}
-	a.held = slices.DeleteFunc(a.held, func(h *hold) bool { return now.After(h.expires) })
+	a.held = slices.DeleteFunc(a.held, func(h *hold) bool { return now.After(h.expires) && !h.chargedOnExpiry })
 	for _, t := range a.past {
 		if now.After(t.until) {
 			t.unlisted = false // like a total that is no longer kept, it cannot be adjusted

@@ -35,24 +35,6 @@ func (c *call) String() string {
 	return s
 }
 
-type hold struct {
-	call      *call
-	cost      int64
-	matches   []match // the rules that charge at the commit
-	made      time.Time
-	expires   time.Time
-	version   int
-	settled   bool
-	committed bool
-}
-
-func (h *hold) release() {
-	h.settled = true
-	for _, m := range h.matches {
-		m.account.held = slices.DeleteFunc(m.account.held, func(other *hold) bool { return other == h })
-	}
-}
-
 // matches returns the rules of a policy as they apply to a caller now.
 func (r *run) matches(policy string, c caller) (all []match) {
 	for _, rule := range r.doc.rulesOf(policy) {
@@ -137,6 +119,9 @@ func (r *run) sendCheck(c *call) reply {
 
 // decide sends a check that the cluster does not remember, and enters it in the books.
 func (r *run) decide(c *call) {
+	if r.doc.onExpiry == "charge" {
+		c.holdTTL = r.spaced(c.holdTTL)
+	}
 	matches := r.matches(c.policy, c.caller)
 	admit := !slices.ContainsFunc(matches, func(m match) bool { return m.enforced && !m.allows(c.cost) })
 	for _, m := range matches {
@@ -158,6 +143,7 @@ func (r *run) decide(c *call) {
 	c.first = p
 	if admit && c.holdName != "" {
 		c.hold = &hold{call: c, cost: c.cost, made: r.now, expires: r.now.Add(c.holdTTL), version: len(r.versions)}
+		c.hold.chargedOnExpiry = r.doc.onExpiry == "charge"
 		r.holds = append(r.holds, c.hold)
 	}
 	remaining := int64(-1)
@@ -326,6 +312,10 @@ func (r *run) repeat() {
 		r.calls = slices.DeleteFunc(r.calls, func(other *call) bool { return other == c })
 		r.holds = slices.DeleteFunc(r.holds, func(other *hold) bool { return other == h })
 		r.decide(&call{policy: c.policy, caller: c.caller, cost: c.cost, id: c.id, ttl: c.ttl, holdName: c.holdName, holdTTL: c.holdTTL})
+	case !expired && h != nil && h.lapsed:
+		if len(c.entries) > 0 || r.now.After(h.due().Add(idTTL)) {
+			r.repeatLapsed(c)
+		}
 	case !expired && h != nil && !h.settled && r.now.After(h.expires.Add(2*idTTL)):
 		r.repeatLapsed(c)
 	case !expired && (h == nil || h.committed || !h.settled && r.now.Before(h.expires)):
@@ -346,6 +336,7 @@ func (r *run) repeatLapsed(c *call) {
 	}
 	if slices.ContainsFunc(c.entries, func(e *entry) bool { return e.enforced }) {
 		r.cover("repeat after the hold has expired")
+		r.coverIf(c.hold.lapsed && len(c.hold.matches) > 0, "repeat after the charge on expiry")
 		if p := r.sendCheck(c); p.err == nil && p.at(0).int() != 0 {
 			r.fail(Conservation, "the reply is %s, although the ID has been billed", p)
 		}
@@ -356,68 +347,6 @@ func (r *run) repeatLapsed(c *call) {
 	r.calls = slices.DeleteFunc(r.calls, func(other *call) bool { return other == c })
 	r.holds = slices.DeleteFunc(r.holds, func(other *hold) bool { return other == c.hold })
 	r.decide(c)
-}
-
-// settle commits or cancels a hold.
-func (r *run) settle() {
-	if len(r.holds) == 0 {
-		return
-	}
-	i := r.rng.IntN(len(r.holds))
-	h := r.holds[i]
-	wait := h.expires.Add(20 * time.Second).Sub(r.now)
-	if wait > 10*time.Second && wait < oneDay && r.chance(5) {
-		r.leap(wait)
-	}
-	r.holds = slices.Delete(r.holds, i, i+1)
-	name, live := h.call.holdName, r.now.Before(h.expires)
-	switch {
-	case h.settled: // by a refund
-		if r.do("RL.COMMIT %s", name).int() != 0 {
-			r.fail(Refund, "the hold of a refunded check was committed")
-		}
-	case r.now.After(h.expires.Add(idTTL)):
-		r.cover("commit too late")
-		r.expectError(Conservation, r.do("RL.COMMIT %s", name), "the hold has expired")
-		if slices.Contains(r.calls, h.call) && r.now.Before(h.call.expires) {
-			r.repeatLapsed(h.call)
-		}
-	case live && r.chance(6):
-		r.cover("cancel")
-		r.expectInt(Replies, r.do("RL.CANCEL %s", name), 1)
-		h.release()
-	default:
-		r.coverIf(!live, "commit after the expiry")
-		r.commit(h)
-	}
-}
-
-func (r *run) commit(h *hold) {
-	cost, outcome := h.cost, pick(r.rng, "ok", "fail", "fail")
-	command := "RL.COMMIT " + h.call.holdName
-	if len(h.matches) > 0 && !slices.ContainsFunc(h.matches, func(m match) bool { return m.terms.charge != "commit" }) && !r.chance(3) {
-		cost = pick(r.rng, 1+cost/3, cost+r.rng.Int64N(300), cost+3000)
-		command += fmt.Sprint(" COST ", cost)
-	}
-	command += " OUTCOME " + outcome
-	lost := r.watchMemory()
-	r.expectInt(Replies, r.do("%s", command), 1)
-	h.release()
-	h.committed = true
-	for _, m := range h.matches {
-		if m.terms.charge == "failure" && outcome == "ok" {
-			continue
-		}
-		r.charge(h.call, m, cost, cost, lost.rows(nil, m, cost, !m.enforced))
-		r.coverIf(cost > h.cost, "commit above the hold")
-		r.coverIf(cost < h.cost, "commit below the hold")
-		r.coverIf(h.version != len(r.versions), "commit after a policy edit")
-		r.coverIf(!m.account.window(monthly, m.terms.cycleOf(m.caller), r.now).has(h.made), "commit in a later period")
-	}
-	if r.chance(6) {
-		r.expectInt(Conservation, r.do("%s", command), 0)
-	}
-	lost.finish(nil)
 }
 
 func (r *run) refund() {

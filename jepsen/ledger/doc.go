@@ -13,6 +13,8 @@
 //	policy.go    policy documents
 //	books.go     the model of one key: counters, totals and grants
 //	calls.go     the steps of an application
+//	holds.go     commits and cancellations
+//	expiry.go    holds that are charged on expiry
 //	admin.go     the steps of an operator
 //	memory.go    full memory
 //	audit.go     the comparison

@@ -49,6 +49,8 @@ var kinds = []string{
 	"period checked by its properties", "export of all ended periods", "export of a period that ended today",
 	"cancel", "commit above the hold", "commit below the hold", "commit after the expiry", "commit too late",
 	"commit in a later period", "commit after a policy edit",
+	"charged on expiry", "charged on expiry at full memory", "charged on expiry after on_expiry was removed", "charged on expiry a period late",
+	"commit before the charge on expiry", "cancel before the charge on expiry", "commit after the charge on expiry", "repeat after the charge on expiry",
 	"repeat", "repeat under an unenforced rule", "repeat after a refund", "repeat after the hold has expired",
 	"second refund", "refund of a hold", "refund of a commit", "refund of credits", "refund after a reset",
 	"refund after the period's end", "refund to one period of two", "refund of an unknown ID",

@@ -135,9 +135,10 @@ func (r rule) toml() string {
 
 // document is a version of the policies. It is never changed in place.
 type document struct {
-	rules   []rule
-	onError string
-	huge    bool // it has a limit of 10^13, and so no bucket, which such costs would leave in debt
+	rules    []rule
+	onError  string
+	onExpiry string
+	huge     bool // it has a limit of 10^13, and so no bucket, which such costs would leave in debt
 }
 
 // crowdPolicy is for the callers that fill the memory.
@@ -159,7 +160,7 @@ func (d document) rulesOf(policy string) []rule {
 func (d document) toml() string {
 	var b strings.Builder
 	for _, policy := range d.policies() {
-		fmt.Fprintf(&b, "[policy.%s]\nrefunds = true\non_error = %q\nrule = [\n", policy, d.onError)
+		fmt.Fprintf(&b, "[policy.%s]\nrefunds = true\non_error = %q\non_expiry = %q\nrule = [\n", policy, d.onError, d.onExpiry)
 		for _, r := range d.rulesOf(policy) {
 			fmt.Fprintf(&b, "  %s,\n", r.toml())
 		}
@@ -252,7 +253,10 @@ func newTerms(rng *rand.Rand, name string, shape uint64, tiered, huge bool) term
 }
 
 func newDocument(rng *rand.Rand, seed uint64) document {
-	d := document{onError: pick(rng, "closed", "open"), huge: seed%7 == 3}
+	d := document{onError: pick(rng, "closed", "open"), huge: seed%7 == 3, onExpiry: "free"}
+	if seed%13 >= 6 {
+		d.onExpiry = "charge"
+	}
 	quota := newTerms(rng, "quota", seed, true, d.huge)
 	switch seed % 5 {
 	case 0, 2:

@@ -204,9 +204,14 @@ const (
 func (r *run) tick() {
 	time.Sleep(20 * time.Millisecond)
 	r.must(r.cluster.Settle())
-	for r.now = r.cluster.Now(); r.failure == nil && r.nearDeadline(); r.now = r.cluster.Now() {
-		r.must(r.cluster.Leap(marginBefore + marginAfter))
+	for r.now = r.cluster.Now(); r.failure == nil && r.nearDeadline(r.now); r.now = r.cluster.Now() {
+		r.advance(marginBefore + marginAfter)
 	}
+	r.expire()
+}
+
+// expire drops what has ended from the books.
+func (r *run) expire() {
 	for _, a := range r.accounts {
 		dropped := a.expire(r.now)
 		r.coverIf(len(dropped) > 0, "total past its keep")
@@ -215,13 +220,13 @@ func (r *run) tick() {
 	r.calls = slices.DeleteFunc(r.calls, func(c *call) bool { return r.now.After(c.expires.Add(time.Hour)) })
 }
 
-func (r *run) nearDeadline() bool {
-	deadlines := []time.Time{r.now.Round(time.Hour)} // all periods and totals end on the hour
+func (r *run) nearDeadline(at time.Time) bool {
+	deadlines := []time.Time{at.Round(time.Hour)} // all periods and totals end on the hour
 	for _, c := range r.calls {
 		deadlines = append(deadlines, c.expires)
 	}
 	for _, h := range r.holds {
-		deadlines = append(deadlines, h.expires, h.expires.Add(idTTL))
+		deadlines = append(deadlines, h.expires, h.due())
 	}
 	for _, a := range r.accounts {
 		for _, g := range a.grants {
@@ -231,7 +236,7 @@ func (r *run) nearDeadline() bool {
 			deadlines = append(deadlines, a.override.expires)
 		}
 	}
-	return slices.ContainsFunc(deadlines, window{r.now.Add(-marginAfter), r.now.Add(marginBefore)}.has)
+	return slices.ContainsFunc(deadlines, window{at.Add(-marginAfter), at.Add(marginBefore)}.has)
 }
 
 // idle moves the clocks by seconds to more than a year, or to just before or after a period's end.
@@ -249,7 +254,7 @@ func (r *run) idle() {
 
 func (r *run) leap(d time.Duration) {
 	r.log("idle for %s", d.Round(time.Second))
-	r.must(r.cluster.Leap(d))
+	r.advance(d)
 	r.tick()
 }
 
