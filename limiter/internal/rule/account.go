@@ -66,7 +66,7 @@ func (r *Rules) chargeLimit(a *Account, l *algo.Limit, cost int64, force bool, o
 	}
 	err = r.notePeriod(a, l, false)
 	if err == nil && raises && a.watchesShares(l) {
-		err = r.announceShares(a, l, r.counters.Period(a.CounterKey, l).Used+after.CreditsSpent, cost)
+		err = r.announceShares(a, l, l, r.counters.Period(a.CounterKey, l).Used+after.CreditsSpent, cost)
 	}
 	if err == nil && watched {
 		err = r.announceLow(a, l, before, after.Left)

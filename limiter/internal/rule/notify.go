@@ -5,6 +5,7 @@ import (
 
 	"limitd/algo"
 	"limitd/internal/policy"
+	"limitd/limiter/internal/counter"
 	"limitd/limiter/internal/event"
 	"limitd/limiter/internal/ledger"
 	"limitd/limiter/internal/record"
@@ -38,8 +39,8 @@ func (r *Rules) unspent(a *Account, l *algo.Limit) int64 {
 }
 
 // announceShares raises an event for each share of a limit that used, which includes cost, has
-// reached and the period's mark has not.
-func (r *Rules) announceShares(a *Account, l *algo.Limit, used, cost int64) error {
+// reached and the period's mark has not. charged is the limit on the billing day of that charge.
+func (r *Rules) announceShares(a *Account, l, charged *algo.Limit, used, cost int64) error {
 	shares := a.rule.Notify
 	reached := ledger.Shares{After: highestShare(shares, used, l.Burst)}
 	if reached.After == 0 {
@@ -50,7 +51,7 @@ func (r *Rules) announceShares(a *Account, l *algo.Limit, used, cost int64) erro
 	if a.rule.Bill != nil && !policy.SameUnit(*l, a.rule.Bill[0]) { // the limit has no totals
 		keep = 0
 	}
-	mark, err := r.ledger.RaiseMark(a.CounterKey.Name, l, reached, keep)
+	mark, err := r.ledger.RaiseMark(a.CounterKey.Name, charged, reached, keep)
 	if err != nil {
 		return err
 	}
@@ -98,6 +99,7 @@ func (r *Rules) announceLow(a *Account, l *algo.Limit, before, after int64) erro
 // override or an edit may have changed them since, and a warning has to be true when it is sent.
 type gauge struct {
 	*Step
+	claim  *record.Claim
 	before []int64 // what was unspent of each limit
 }
 
@@ -106,7 +108,7 @@ func (r *Rules) gaugeFor(rule *policy.Rule, cl *record.Claim) *gauge {
 	if rule.Notify == nil && rule.NotifyLeft == nil {
 		return nil
 	}
-	g := &gauge{Step: r.stepOfClaim(rule, cl)}
+	g := &gauge{Step: r.stepOfClaim(rule, cl), claim: cl}
 	r.LookBehindZero(g.Step)
 	g.before = make([]int64, len(g.InForce))
 	for i := range g.InForce {
@@ -124,7 +126,7 @@ func (r *Rules) announceGauge(g *gauge, units int64) error {
 		l := &g.InForce[i]
 		if a.watchesShares(l) {
 			_, spent := r.ledger.Credits(&a.Account, l)
-			if err := r.announceShares(a, l, r.counters.Period(a.CounterKey, l).Used+spent, units); err != nil {
+			if err := r.announceShares(a, l, r.onAdmittedDay(g.claim, l), r.counters.Period(a.CounterKey, l).Used+spent, units); err != nil {
 				return err
 			}
 		}
@@ -135,4 +137,16 @@ func (r *Rules) announceGauge(g *gauge, units int64) error {
 		}
 	}
 	return nil
+}
+
+// onAdmittedDay returns a limit with the billing day under which a claim was admitted. A mark can be the
+// first record of a period, which the claim's total then takes over.
+func (r *Rules) onAdmittedDay(cl *record.Claim, l *algo.Limit) *algo.Limit {
+	for i := range cl.Limits {
+		admitted := &cl.Limits[i].Limit
+		if counter.Same(*admitted, *l) && !policy.SamePeriods(*admitted, *l) {
+			return new(r.resized(admitted, l.Burst))
+		}
+	}
+	return l
 }
