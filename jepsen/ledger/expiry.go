@@ -61,7 +61,12 @@ func (r *run) chargeOnExpiry(h *hold, at time.Time) {
 	r.must(r.cluster.Leap(max(0, at.Sub(r.cluster.Now()))))
 	r.now = r.cluster.Now()
 	r.expire()
-	r.awaitCharge(h)
+	// Nothing shows the end of a hold without units. Waiting for it is slow, so most get no late commit.
+	if len(h.matches) > 0 || r.step%16 == 0 {
+		r.awaitCharge(h)
+	} else {
+		r.holds = slices.DeleteFunc(r.holds, func(other *hold) bool { return other == h })
+	}
 	r.log("%s is charged on expiry", h.call)
 	r.enterCommit(h, h.cost, "fail", lost)
 	h.lapsed = true
@@ -84,7 +89,7 @@ func (r *run) awaitCharge(h *hold) {
 		})
 	}
 	deadline := time.Now().Add(chargeDelay)
-	for len(h.matches) > 0 && time.Now().Before(deadline) && !slices.ContainsFunc(h.matches, changed) {
+	for time.Now().Before(deadline) && !slices.ContainsFunc(h.matches, changed) {
 		time.Sleep(250 * time.Millisecond)
 	}
 	r.must(r.cluster.Settle())
