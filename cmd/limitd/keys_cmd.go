@@ -31,7 +31,8 @@ func newKeys() *cobra.Command {
 		Use:   "keys PATTERN | --by-prefix [PREFIX]",
 		Short: "Find keys with their values, or sum their memory by prefix",
 		Long: `Find the keys of Redis libraries, CL.THROTTLE and RL.TAKE, with their types, TTLs, sizes and values.
-PATTERN is any part of a name, or a glob pattern. For another database, use --addr redis://HOST:PORT/N.`,
+PATTERN is any part of a name, or a glob pattern for the whole name.
+For another database, use --addr redis://HOST:PORT/N.`,
 		Example: "  limitd keys 203.0.113.7\n  limitd keys 'user:*' --no-ttl\n  limitd keys --by-prefix",
 		Args:    withUsage(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -89,7 +90,7 @@ func firstRows[T any](cmd *cobra.Command, all []T, rows int) []T {
 
 func formatRows[T any](heading string, rows []T, format func(T) string) string {
 	if len(rows) == 0 {
-		return "No key matches.\n"
+		return "No key matches in this database.\n"
 	}
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -146,5 +147,5 @@ func formatKeyLimit(l limiter.KeyLimit) string {
 	case l.Used >= 0:
 		return fmt.Sprintf("%d used or held", l.Used+l.Held)
 	}
-	return fmt.Sprintf("full again in %v", wholeSeconds(l.ClearsInMS))
+	return fmt.Sprintf("size unknown until its next call, full again in %v", wholeSeconds(l.ClearsInMS))
 }

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"limitd/internal/auth"
 	"limitd/limiter"
@@ -19,7 +20,7 @@ type KeyPage struct {
 }
 
 // mayWalk checks a request to list the keys of ns by a part of their names.
-func (s *Service) mayWalk(u *auth.User, ns uint8, text []byte) error {
+func (s *Service) mayWalk(u *auth.User, ns uint8, texts ...[]byte) error {
 	err := u.Authorize(auth.MayRead | auth.MayData)
 	switch {
 	case err != nil:
@@ -27,7 +28,7 @@ func (s *Service) mayWalk(u *auth.User, ns uint8, text []byte) error {
 	case ns >= limiter.Namespaces:
 		return errNamespace
 	}
-	return cmp.Or(s.CheckKeys(text), s.current())
+	return cmp.Or(s.CheckKeys(texts...), s.current())
 }
 
 // SearchKeys makes one step of a search among the plain keys that u may use.
@@ -47,7 +48,7 @@ func (s *Service) SearchKeys(u *auth.User, q limiter.KeySearch) (KeyPage, error)
 
 // BusiestKeys describes the existing keys of ns that have had the most calls, at all nodes.
 func (s *Service) BusiestKeys(u *auth.User, ns uint8) (KeyPage, error) {
-	err := s.mayWalk(u, ns, nil)
+	err := s.mayWalk(u, ns)
 	if err != nil {
 		return KeyPage{}, err
 	}
@@ -59,6 +60,18 @@ func (s *Service) BusiestKeys(u *auth.User, ns uint8) (KeyPage, error) {
 		}
 	}
 	return s.keyPage(u, ns, names), err
+}
+
+// DescribeKeys describes those of the named keys that exist, and that u may use.
+func (s *Service) DescribeKeys(u *auth.User, ns uint8, names [][]byte) (KeyPage, error) {
+	err := s.mayWalk(u, ns, names...)
+	if err != nil {
+		return KeyPage{}, err
+	}
+	if len(names) > MaxKeysPerStep {
+		return KeyPage{}, fmt.Errorf("name at most %d keys", MaxKeysPerStep)
+	}
+	return s.keyPage(u, ns, slices.DeleteFunc(names, func(name []byte) bool { return !u.MayUse(name) })), nil
 }
 
 // keyPage describes keys that u may use. It has a value only if u could read that with a command.

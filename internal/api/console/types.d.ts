@@ -164,6 +164,7 @@ interface Routes {
   reset: { reset: number };
   keys: KeyPage;
   busiest: KeyPage;
+  describe: KeyPage;
   prefixes: { prefixes: Prefix[]; crowded: boolean; cursor: number };
   caller: Caller;
   search: Search;

@@ -26,6 +26,7 @@ func (s *Server) consoleRoutes(mux *http.ServeMux) {
 	mux.Handle("POST /console/api/reset", s.consoleAPI(s.consoleReset))
 	mux.Handle("POST /console/api/keys", keysRoute(s, s.consoleKeys))
 	mux.Handle("POST /console/api/busiest", keysRoute(s, s.consoleBusiest))
+	mux.Handle("POST /console/api/describe", keysRoute(s, s.consoleDescribe))
 	mux.Handle("POST /console/api/prefixes", keysRoute(s, s.consolePrefixes))
 	mux.Handle("POST /console/api/caller", s.consoleAPI(s.consoleCaller))
 	mux.Handle("POST /console/api/search", s.consoleAPI(s.consoleSearch))

@@ -9,12 +9,13 @@ import (
 	"limitd/limiter"
 )
 
-// keysQuery is in a request's body, because a key may be a secret. Text may be quoted, to name any bytes.
+// keysQuery is in a request's body, because a key may be a secret. Text and Names may be quoted, to name any bytes.
 type keysQuery struct {
-	DB         uint8  `json:"db"`
-	Text       string `json:"text"`
-	WithoutTTL bool   `json:"without_ttl"`
-	Cursor     uint64 `json:"cursor"`
+	DB         uint8    `json:"db"`
+	Text       string   `json:"text"`
+	Names      []string `json:"names"`
+	WithoutTTL bool     `json:"without_ttl"`
+	Cursor     uint64   `json:"cursor"`
 }
 
 // keysRoute serves one of the console's listings of keys.
@@ -37,6 +38,14 @@ func (s *Server) consoleKeys(u *auth.User, q keysQuery) (service.KeyPage, error)
 
 func (s *Server) consoleBusiest(u *auth.User, q keysQuery) (service.KeyPage, error) {
 	return s.cfg.Service.BusiestKeys(u, q.DB)
+}
+
+func (s *Server) consoleDescribe(u *auth.User, q keysQuery) (service.KeyPage, error) {
+	var names [][]byte
+	for _, name := range q.Names {
+		names = append(names, policy.Unquote(name))
+	}
+	return s.cfg.Service.DescribeKeys(u, q.DB, names)
 }
 
 func (s *Server) consolePrefixes(u *auth.User, q keysQuery) (limiter.PrefixPage, error) {

@@ -43,6 +43,7 @@ func TestListingsShowARestrictedUserOnlyItsOwn(t *testing.T) {
 		a.send(path, `{}`, as("tenant")).want(200, "acme", "!zenith")
 		a.send(path, `{"db":16}`, as("all")).want(400, "0 to 15")
 	}
+	a.send("/console/api/describe", `{"names":["acme:key","zenith:key"]}`, as("tenant")).want(200, "acme", "!zenith")
 	a.send("/v1/take", `{}`, as("tenant")).want(400)
 	a.send("GET /metrics", "", as("all")).want(200, "!acme:key", `limitd_request_errors_total{command="http.take"} 1`)
 	a.send("GET /metrics?keys=9", "", as("tenant")).want(200, `key="acme:key"} 2`)

@@ -286,7 +286,7 @@ const steps = {
     await page.locator("#keys").getByRole("button", { name: String.raw`"\"line\nbreak\u202ew` }).click();
     await see("#key-list", /denied since.*0 of 1 left/);
     await act(/^Delete /, {}, "The key was deleted");
-    await see("#key-more", "No key matches");
+    await see("#key-list", "gone");
     await page.getByRole("link", { name: "Overview" }).click();
     assert.equal(await take(nodes[0], awkward), true);
   },

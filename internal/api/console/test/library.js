@@ -24,9 +24,11 @@ async function reset() {
   await inspectBoth("busiest");
   await press("/");
   await page.keyboard.type("113.7\n");
-  await see("#key-count", "1 key in DB 2");
+  await see("#key-count", "1 key listed from DB 2");
   assert.doesNotMatch(page.url(), /113/);
   await act(`Delete ${limited}`, {}, "The key was deleted");
+  const value = await page.innerText("#key-list .value");
+  await see("#key-list .value", new RegExp(`^(?!${value}$)\\d+$`)); // the page follows the client's further calls
 }
 
 async function leak() {
@@ -48,7 +50,7 @@ async function binary() {
   assert.equal(await page.locator("main img").count(), 0);
   await inspectBoth("binary");
   await act(/^Delete /, {}, "The key was deleted");
-  await see("#key-more", "No key matches");
+  await see("#key-list", "gone");
 }
 
 try {

@@ -6,6 +6,18 @@ database.append(...Array.from({ length: 16 }, (_, n) => new Option(`DB ${n}`, St
 
 export const chosenDB = () => Number(database.value);
 
+/** @type {number[]} */
+let inUse = [];
+
+/** Returns the databases with keys, besides the chosen one. */
+export const otherDBs = () => inUse.filter((db) => db !== chosenDB());
+
+/** @param {number} db */
+export function chooseDB(db) {
+  database.value = String(db);
+  database.dispatchEvent(new Event("change"));
+}
+
 let settled = false; // the user has chosen one, or keys have been seen
 database.addEventListener("change", () => (settled = true));
 
@@ -16,12 +28,11 @@ export function showDatabases({ databases, busiest_keys }) {
     const text = keys ? `DB ${option.index} (${compact(keys)})` : `DB ${option.index}`;
     if (option.text !== text) option.text = text;
   }
-  const used = databases[0] ?? busiest_keys[0]; // a restricted user gets only the latter
-  if (settled || !used) return;
+  inUse = [...new Set([...databases, ...busiest_keys].map((x) => x.db))]; // a restricted user gets only the latter
+  const [first] = inUse;
+  if (settled || first === undefined) return;
   settled = true;
-  if (used.db === chosenDB()) return;
-  database.value = String(used.db);
-  database.dispatchEvent(new Event("change"));
+  if (first !== chosenDB()) chooseDB(first);
 }
 
 /** Says how far a walk over the keys has come. A cursor is a place among 2^40. @param {number} cursor */

@@ -16,7 +16,7 @@ function limitLine(l) {
     l.held ? `${exact(l.held)} held` : "",
     `full again in ${duration(l.clears_in_ms)}`,
   ];
-  const meter = known ? bar(1 - l.remaining / Math.max(1, l.capacity), l.remaining > 0 ? "accent" : "bad") : "";
+  const meter = known ? bar(1 - l.remaining / Math.max(1, l.capacity), l.remaining > 0 ? "accent" : "bad") : details("Its next call will tell how much is left.");
   return el("div", "", code(l.limit), ` ${parts.filter(Boolean).join(", ")}`, meter);
 }
 
@@ -43,9 +43,31 @@ function standing({ denied_since, value }) {
   return limits.length && limits.every((l) => l.remaining > 0) ? badge("not denied", "good") : "";
 }
 
-/** @param {PlainKey} k @param {Content} control */
-export function keyEntry(k, control) {
+/** @param {string} key @param {PlainKey | undefined} k @returns {Content[]} */
+function heading(key, k) {
+  const name = [el("code", "name", key), " "];
+  if (!k) return [...name, badge("gone"), details("deleted or expired")];
   const expires = k.ttl_ms >= 0;
   const about = details(k.type, bytes(k.bytes), expires ? `expires in ${duration(k.ttl_ms)}` : "", k.calls ? counted(k.calls, "recent call") : "");
-  return entry([el("code", "name", k.key), " ", expires ? standing(k) : badge("no TTL", "warn"), about], el("div", "value", ...valueOf(k)), control);
+  return [...name, expires ? standing(k) : badge("no TTL", "warn"), about];
+}
+
+/** @param {PlainKey} k @param {Content} control */
+export function keyEntry(k, control) {
+  const row = entry(heading(k.key, k), el("div", "value", ...valueOf(k)), control);
+  row.dataset.key = k.key;
+  return row;
+}
+
+/** Shows a key's present state, unless the user is clicking in its row or has selected its text.
+ * @param {HTMLElement} row @param {PlainKey | undefined} k */
+export function updateEntry(row, k) {
+  const selection = getSelection();
+  if (row.matches(":active") || (selection?.type === "Range" && row.contains(selection.anchorNode))) return;
+  const open = row.querySelector("details")?.open;
+  const focused = row.querySelector("summary:focus");
+  row.children[0]?.replaceChildren(...heading(row.dataset.key ?? "", k));
+  row.children[1]?.replaceChildren(...(k ? valueOf(k) : []));
+  if (open !== undefined) row.querySelector("details")?.toggleAttribute("open", open);
+  if (focused) row.querySelector("summary")?.focus({ preventScroll: true });
 }

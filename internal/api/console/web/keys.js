@@ -1,8 +1,8 @@
 // The page of plain keys. What is searched for may be a secret, so it stays out of the URL.
 import { confirmAction } from "./action.js";
 import { call, describe } from "./api.js";
-import { chosenDB, database, progress } from "./database.js";
-import { counted, keyEntry } from "./keyentry.js";
+import { chooseDB, chosenDB, database, otherDBs, progress } from "./database.js";
+import { counted, keyEntry, updateEntry } from "./keyentry.js";
 import { button, byId, code, control, el, notice, show } from "./ui.js";
 
 const text = control("key-search", HTMLInputElement);
@@ -28,6 +28,7 @@ export const keyLink = (key, db) => Object.assign(button(key, "key", () => openK
 /** @param {Session} session */
 export function showKeys(session) {
   mayDelete = session.may.delete_keys;
+  byId("key-access").hidden = mayDelete;
   restart();
 }
 
@@ -40,7 +41,36 @@ export function closeKeys() {
 function restart() {
   list.replaceChildren();
   show("key-note");
+  byId("key-databases").replaceChildren(...otherDBs().map((db) => button(`Look in DB ${db} too`, "link", () => chooseDB(db))));
   void extend({ db: chosenDB(), text: text.value.trim(), without_ttl: withoutTTL.checked, cursor: 0 }, []);
+}
+
+/** Updates the keys that are on the screen. They keep their order, so that no button moves to another key. */
+export async function refreshKeys() {
+  const turn = latest;
+  const onScreen = [...list.children].filter((row) => row instanceof HTMLElement).filter((row) => {
+    const { top, bottom } = row.getBoundingClientRect();
+    return bottom > 0 && top < innerHeight;
+  }).slice(0, keysPerPage);
+  if (onScreen.length === 0) return;
+  try {
+    const page = await call("describe", { body: { db: chosenDB(), names: onScreen.map((row) => row.dataset.key) } });
+    if (turn !== latest) return;
+    noteMissing(page);
+    for (const row of onScreen) updateEntry(row, page.keys.find((k) => k.key === row.dataset.key));
+  } catch (error) {
+    if (turn === latest) show("key-note", `These values are out of date: ${describe(error)}`);
+  }
+}
+
+/** @param {KeyPage} page */
+const noteMissing = ({ missing_nodes }) => show("key-note", missing_nodes ? `No report from ${missing_nodes.join(", ")}, so calls and denials may be missing.` : "");
+
+/** Ranks a match, so that the keys of client 42 come before those of client 420. @param {string} key @param {string} search */
+function closeness(key, search) {
+  if (key === search) return 2;
+  const literal = search.replace(/\W/g, "\\$&");
+  return Number(search !== "" && new RegExp(`(?<![a-z0-9])${literal}(?![a-z0-9])`, "i").test(key));
 }
 
 /** @param {PlainKey} a @param {PlainKey} b */
@@ -61,9 +91,9 @@ async function extend(query, found) {
       if (turn !== latest) return;
       query.cursor = step.cursor;
       found.push(...step.keys);
-      if (step.missing_nodes) show("key-note", `No report from ${step.missing_nodes.join(", ")}, so calls and denials may be missing.`);
+      noteMissing(step);
       if (step.keys.length) drawKeys(query, found);
-      show("key-count", `${counted(found.length, "key")} in ${query.cursor ? `the first ${progress(query.cursor)} of ` : ""}DB ${query.db}`);
+      show("key-count", `${counted(found.length, "key")} listed from ${query.cursor ? `the first ${progress(query.cursor)} of ` : ""}DB ${query.db}`);
     } while (query.cursor && found.length < enough);
     byId("key-more").replaceChildren(footer(query, found, searching));
   } catch (error) {
@@ -75,13 +105,14 @@ async function extend(query, found) {
 
 /** @param {KeysQuery} query @param {PlainKey[]} found */
 function drawKeys(query, found) {
-  const sorted = found.toSorted((a, b) => Number(b.key === query.text) - Number(a.key === query.text) || byInterest(a, b));
+  const sorted = found.toSorted((a, b) => closeness(b.key, query.text) - closeness(a.key, query.text) || byInterest(a, b));
   list.replaceChildren(...sorted.map((k) => keyEntry(k, mayDelete ? deleteButton(k.key, query.db) : "")));
 }
 
 /** @param {KeysQuery} query @param {PlainKey[]} found @param {boolean} searching @returns {Content} */
 function footer(query, found, searching) {
-  if (found.length === 0) return el("p", "empty", searching ? "No key matches." : "No key was used recently. Search for * to list all keys.");
+  const hint = /^[^*].*[*?]/.test(query.text) ? " A pattern must match the whole name, so try a * at its start." : "";
+  if (found.length === 0) return el("p", "empty", searching ? `No key matches in DB ${query.db}.${hint}` : "No key was used recently. Search for * to list all keys.");
   if (!query.cursor) return "";
   if (found.length >= maxKeys) return el("p", "empty", "More keys match. Narrow the search.");
   return button("Search further", "", () => void extend(query, found));
@@ -101,7 +132,7 @@ function deleteButton(key, db) {
       return { done: reset ? "The key was deleted. It returns with its client's next call." : "The key was already gone." };
     },
   };
-  const ask = () => confirmAction(action, () => !byId("key-page").hidden && restart());
+  const ask = () => confirmAction(action, refreshKeys);
   return Object.assign(button("Delete", "", ask), { ariaLabel: `Delete ${key}` });
 }
 

@@ -2,6 +2,7 @@ import { call, describe, login, Refusal, signIn, signOut } from "./api.js";
 import { draw, repaint } from "./chart.js";
 import { database, showDatabases } from "./database.js";
 import { Timeline } from "./history.js";
+import { refreshKeys } from "./keys.js";
 import { openLookup, setPolicies } from "./lookup.js";
 import { focusSearch, setSession } from "./pages.js";
 import { render, showHealth } from "./panels.js";
@@ -39,6 +40,7 @@ async function refresh() {
     timeline.add(overview);
     draw(timeline.series(Number(range.value)));
     render(overview);
+    void refreshKeys();
   } catch (error) {
     if (turn !== latest) return;
     const code = error instanceof Refusal ? error.code : "";

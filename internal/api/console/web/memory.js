@@ -61,15 +61,15 @@ async function measure(next) {
   }
 }
 
-/** @param {Prefix[]} all @param {{db: number, text: string, cursor: number}} query */
-function draw(all, { db, text, cursor }) {
+/** @param {Prefix[]} all @param {{db: number, cursor: number}} query */
+function draw(all, { db, cursor }) {
   /** @param {"keys" | "bytes" | "keys_without_ttl"} field */
   const total = (field) => all.reduce((sum, p) => sum + p[field], 0);
   const size = total("bytes");
   const where = cursor ? `the first ${progress(cursor)} of DB ${db}` : `DB ${db}`;
   show("memory-sum", `${counted(total("keys"), "key")} and ${bytes(size)} in ${where}; ${counted(total("keys_without_ttl"), "key")} without a TTL`);
   const sorted = all.toSorted((a, b) => b.bytes_without_ttl - a.bytes_without_ttl || b.bytes - a.bytes);
-  const rows = sorted.slice(0, maxRows).map((p) => prefixRow(p, text, size));
+  const rows = sorted.slice(0, maxRows).map((p) => prefixRow(p, size));
   const more = all.length > maxRows ? el("p", "empty", `${counted(all.length - maxRows, "more prefix is", "more prefixes are")} not shown.`) : "";
   byId("prefixes").replaceChildren(table(["Prefix", "Memory", "No TTL"], rows, "No keys."), more);
 }
@@ -80,10 +80,12 @@ function patternOf(prefix) {
   return `${prefix.slice(0, -1).replace(/\\.|[*?[]/g, (s) => (s.length === 1 || s === "\\\\" ? `\\\\${s}` : s))}*"`;
 }
 
-/** @param {Prefix} p @param {string} under @param {number} size of all rows */
-function prefixRow(p, under, size) {
+/** @param {Prefix} p @param {number} size of all rows */
+function prefixRow(p, size) {
   /** @param {number} n @param {boolean} permanent */
-  const link = (n, permanent) => button(counted(n, "key"), "link", () => openKeys(patternOf(p.prefix || under), { permanent }));
+  const link = (n, permanent) => (p.prefix
+    ? button(counted(n, "key"), "link", () => openKeys(patternOf(p.prefix), { permanent }))
+    : el("small", "", counted(n, "key"))); // no pattern matches only these
   const name = p.prefix ? button(p.prefix, "key", () => void measure([...trail, p.prefix])) : "Other keys";
   return row("",
     [name, el("small", "", "such as ", code(p.example)), bar(p.bytes / size, p.keys_without_ttl ? "warn" : "accent")],
