@@ -15,7 +15,7 @@ type Census struct {
 	MeanExpiry int64 // of the other records; 0 if there are none
 }
 
-// Census returns that of one of the first 16 namespaces, without reading its records.
+// Census counts the keys of one of the first 16 namespaces, without reading its records.
 func (t *Table) Census(ns uint8) (c Census) {
 	if t.Len(ns) == 0 {
 		return c
@@ -45,7 +45,7 @@ type tally struct {
 }
 
 // countRecord adds a record to the table's counts, or removes it if delta is -1. Its block must be a tombstone
-// at that moment. The caller counts its expiry.
+// at that moment, so that hasKey finds only the key's other records. The caller counts its expiry.
 func (s *shard) countRecord(n name, delta int) {
 	s.table.records[n.ns].Add(int64(delta))
 	s.table.counts.add(n.ident, delta)

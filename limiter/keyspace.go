@@ -7,9 +7,10 @@ import (
 	"limitd/limiter/internal/keyspace"
 )
 
-// A walk over the keys must not slow calls down. A node reads one page at a time, and then rests
+// A walk over the keys must not slow calls down. A node works on one walk for at most walkTurn, and then rests
 // for walkRest times as long. A step of a walk ends after walkStep.
 const (
+	walkTurn = time.Millisecond
 	walkRest = 4
 	walkStep = 500 * time.Millisecond
 )
@@ -18,21 +19,30 @@ const (
 // false, the next step begins with that key.
 func (l *Limiter) walk(ns uint8, cursor uint64, visit func(*keyspace.Entry) bool) uint64 {
 	var w keyspace.Walker
-	l.listsAt() // so that a key which was deleted through this node is gone
-	for end := l.now() + int64(walkStep); ; {
+	at := l.listsAt()
+	turn := func() (next uint64, stopped bool) {
 		l.walking <- struct{}{}
 		began := l.now()
-		page, next := w.Page(l.f.Table(), ns, cursor, l.looksAt())
-		visited := 0
-		for visited < len(page) && visit(&page[visited]) {
-			visited++
+		defer func() {
+			time.Sleep(walkRest * time.Duration(l.now()-began))
+			<-l.walking
+		}()
+		page, next := w.Page(l.f.Table(), ns, cursor, at)
+		end := l.now() + int64(walkTurn)
+		for i := range page {
+			e := &page[i]
+			if i > 0 && e.Place != page[i-1].Place && l.now() > end {
+				return e.Place, false
+			}
+			if !visit(e) {
+				return e.Place, true
+			}
 		}
-		time.Sleep(walkRest * time.Duration(l.now()-began))
-		<-l.walking
-		if visited < len(page) {
-			return page[visited].Place
-		}
-		if next == 0 || l.now() >= end {
+		return next, false
+	}
+	for end := l.now() + int64(walkStep); ; {
+		next, stopped := turn()
+		if stopped || next == 0 || l.now() >= end {
 			return next
 		}
 		cursor = next
@@ -62,7 +72,7 @@ func (l *Limiter) SearchKeys(q KeySearch, visible func(key []byte) bool) (names 
 		if q.Permanent && !e.Permanent {
 			return true
 		}
-		if !keyspace.Matches(q.Text, e.Name) || bytes.Equal(q.Text, e.Name) || !visible(e.Name) {
+		if !visible(e.Name) || !keyspace.Matches(q.Text, e.Name) || bytes.Equal(q.Text, e.Name) {
 			return true
 		}
 		if len(names) >= q.Count && e.Place != place {

@@ -21,6 +21,7 @@ type ReportQuery struct {
 	Keys     []string // globs of the plain keys to include
 	Policies []string // globs of the policies to include
 	Counters bool     // include the history, the counters of the policies, the busiest keys and the scripts
+	Stored   bool     `json:",omitempty"` // the report has only the busiest keys that exist in NS
 	About    [][]byte `json:",omitempty"` // if set, the report has only the traffic of these plain keys
 	Until    int64    // set by Report
 }
@@ -127,10 +128,15 @@ func (l *Limiter) report(q ReportQuery) NodeReport {
 	matches := func(globs []string, s []byte) bool {
 		return slices.ContainsFunc(globs, func(g string) bool { return glob.Match([]byte(g), s) })
 	}
+	visible := func(key []byte) bool { return matches(q.Keys, key) }
+	if q.Stored {
+		gone := func(k KeyCalls) bool { return k.NS != q.NS || !visible(k.Key) || l.Memory(k.NS, k.Key) == 0 }
+		return NodeReport{Busiest: busiest(slices.DeleteFunc(l.keyTraffic.Counted(l.now()), gone))}
+	}
 	n := NodeReport{Started: l.start.UnixMilli(), Allowed: l.stats.allowed.Load(), Denied: l.stats.denied.Load()}
 	if q.Counters {
 		n.Vitals = l.vitals()
-		n.Busiest = l.BusiestKeys(func(key []byte) bool { return matches(q.Keys, key) })
+		n.Busiest = l.BusiestKeys(visible)
 		n.Scripts = l.Scripts()
 		l.activity.timeline.mark(l.second(l.now()), &l.stats)
 		n.History, n.Policies = l.activity.timeline.history(l.second(0), q.Until), l.activity.recent(l.now())

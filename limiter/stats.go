@@ -49,7 +49,7 @@ func (s *counters) count(calls []Call) (denials, checks bool) {
 			d, k := s.count(call.SubCalls(c))
 			denials, checks = denials || d, checks || k
 		case !c.Decides():
-			others += oneIf(c.Op != Command || c.Body.Reply.Type != ReplyError)
+			others += oneIf(c.Op != Command || c.Body.Reply.Type != ReplyError) // the front end counts errors
 			commands += oneIf(traffic.IsCommand(c))
 			s.ops.Count(c)
 		case c.Verdict.Allowed:

@@ -75,15 +75,15 @@ func (c *keysCommand) search(cmd *cobra.Command, pattern string) error {
 		slices.Sort(found.Missing)
 		cmd.PrintErrf("warning: no report from %s, so calls and denials may be missing\n", strings.Join(slices.Compact(found.Missing), ", "))
 	}
-	keys := firstRows(cmd, found.Keys, c.rows)
+	keys := firstRows(cmd, found.Keys, c.rows, "these are the first keys found, and others may be busier")
 	slices.SortFunc(keys, func(a, b limiter.Key) int { return cmp.Or(cmp.Compare(b.Calls, a.Calls), cmp.Compare(a.Key, b.Key)) })
 	return c.print(cmd, keys, formatRows("KEY\tTYPE\tTTL\tBYTES\tCALLS\tVALUE", keys, formatKey))
 }
 
 // firstRows cuts a list, and says so.
-func firstRows[T any](cmd *cobra.Command, all []T, rows int) []T {
+func firstRows[T any](cmd *cobra.Command, all []T, rows int, omitted string) []T {
 	if len(all) > rows {
-		cmd.PrintErrf("warning: there are more than these %d; narrow the search, or raise --rows\n", rows)
+		warn(cmd, omitted+"; narrow the search, or raise --rows")
 	}
 	return all[:min(len(all), rows)]
 }

@@ -37,7 +37,7 @@ func (c *keysCommand) sumPrefixes(cmd *cobra.Command, under string) error {
 	slices.SortFunc(all, func(a, b limiter.Prefix) int {
 		return cmp.Or(cmp.Compare(b.PermanentBytes, a.PermanentBytes), cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Prefix, b.Prefix))
 	})
-	all = firstRows(cmd, all, c.rows)
+	all = firstRows(cmd, all, c.rows, "there are more prefixes")
 	return c.print(cmd, all, formatRows("PREFIX\tKEYS\tBYTES\tNO-TTL KEYS\tNO-TTL BYTES\tEXAMPLE", all, func(p limiter.Prefix) string {
 		return fmt.Sprintf("%s\t%d\t%d\t%d\t%d\t%s", cmp.Or(p.Prefix, "(other)"), p.Keys, p.Bytes, p.PermanentKeys, p.PermanentBytes, p.Example)
 	}))

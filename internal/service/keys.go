@@ -52,14 +52,16 @@ func (s *Service) BusiestKeys(u *auth.User, ns uint8) (KeyPage, error) {
 	if err != nil {
 		return KeyPage{}, err
 	}
-	report, err := s.Report(u, "", ns, 1, true)
-	var names [][]byte
-	for _, k := range report.Busiest {
-		if k.NS == ns && len(names) < MaxKeysPerStep && s.full.Memory(ns, k.Key) > 0 {
-			names = append(names, k.Key)
-		}
+	q := limiter.ReportQuery{NS: ns, Keys: u.Keys, Stored: true}
+	if !u.Scoped() {
+		q.Keys = []string{"*"}
 	}
-	return s.keyPage(u, ns, names), err
+	busiest := s.full.Report(q).Busiest
+	var names [][]byte
+	for _, k := range busiest[:min(len(busiest), MaxKeysPerStep)] {
+		names = append(names, k.Key)
+	}
+	return s.DescribeKeys(u, ns, names)
 }
 
 // DescribeKeys describes those of the named keys that exist, and that u may use.

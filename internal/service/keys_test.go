@@ -85,3 +85,23 @@ func TestAValueCanBeShownWhileItChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestAQuietDatabaseHasItsOwnBusiestKeys(t *testing.T) {
+	s := New(Config{MaxKey: 100}, testnode.New(t, nil).Leader, nil)
+	limit, _ := s.Parse([]byte("9/1h"))
+	var calls []limiter.Call
+	for i := range 2 * (limiter.MaxTop + 100) {
+		calls = append(calls, limiter.Call{Key: fmt.Append(nil, i/2), Limit: limit, Cost: 1})
+	}
+	for i := range 5 { // one alone could fall into a full set of the counter
+		calls = append(calls, limiter.Call{NS: 1, Key: fmt.Append(nil, i), Limit: limit, Cost: 1})
+	}
+	err := s.Do(auth.Anyone, &limiter.Chunk{Calls: calls})
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := s.BusiestKeys(auth.Anyone, 1)
+	if err != nil || len(page.Keys) == 0 {
+		t.Errorf("the busiest keys are %v (%v)", page.Keys, err)
+	}
+}

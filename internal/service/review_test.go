@@ -65,15 +65,16 @@ func TestReview(t *testing.T) {
 	const (
 		lifted   = "overrides: this would lift 1 override of rule q of policy api"
 		stranded = "credits: this would strand 12 credits of 2 callers under rule q of policy api"
+		twice    = "document: line 4: policy.api.rule[0].keep: each unit is in the totals of month and day"
 		hidden   = "totals: this would hide the totals of 2 callers under rule q of policy api"
 	)
 	for _, c := range [][]string{
 		{"fixed:99/", "fixed:200/"},
 		{`"fixed:99/month"`, `"fixed:99/month", "10/1s"`},
-		{`"fixed:99/month"`, `"fixed:99/month", "fixed:5/day"`,
+		{`"fixed:99/month"`, `"fixed:99/month", "fixed:5/day"`, twice,
 			"credits: this would disable credits for tier pro of rule q of policy api, because they need exactly one fixed limit; the rule has 12 credits of 2 callers"},
 		{`["fixed:9/month"]`, `[], gold = ["fixed:1/day"], trial = ["1/1s"]`, "credits: this would disable credits for tiers default, trial of rule q", "periods: the new tier gold of rule q of policy api has other periods"},
-		{`/month"]`, `/month", "fixed:5/day"]`, stranded},
+		{`/month"]`, `/month", "fixed:5/day"]`, twice, stranded},
 		{`name = "q"`, `name = "quota"`, lifted, stranded, hidden},
 		{`by = "c"`, `by = "d"`, lifted, "bans: this would strand 1 ban on c under policy api", stranded,
 			"totals: this would leave the totals of 2 callers under their old keys in rule q of policy api", "totals: this would leave the totals of 2 callers under their old keys in rule shared"},

@@ -53,7 +53,7 @@ func (c *Counter[Tag]) AddMany(hash uint64, tag Tag, key []byte, n int64) {
 	}
 }
 
-// Count returns that of the key with a hash.
+// Count returns the count of the key with a hash.
 func (c *Counter[Tag]) Count(hash uint64) int64 {
 	for i, h := range &c.hashes[hash%sets] {
 		if h == hash {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"slices"
+	"unicode"
 
 	"limitd/internal/policy"
 )
@@ -80,8 +81,12 @@ func firstPart(name []byte) []byte {
 }
 
 // looksLikeID reports whether a part is probably a number, an address or a hash. Those would
-// give each caller a prefix. Names such as "v2:" and "2fa:" are not.
+// give each caller a prefix. Names such as "2fa:", "sha256:" and "app2024:" are not.
 func looksLikeID(part []byte) bool {
+	afterWord := bytes.TrimLeftFunc(part, unicode.IsLetter)
+	if len(afterWord) < len(part) && len(afterWord) <= len("2024:") && unicode.IsDigit(rune(afterWord[0])) {
+		return false
+	}
 	digits := 0
 	for _, c := range part {
 		if '0' <= c && c <= '9' {

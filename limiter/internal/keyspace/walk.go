@@ -45,7 +45,7 @@ func (w *Walker) Page(table *fsm.Table, ns uint8, cursor uint64, now int64) ([]E
 	return w.entries, next
 }
 
-// entry returns that of a key, which an earlier record may have made.
+// entry returns a key's entry, which an earlier record may have made.
 func (w *Walker) entry(key []byte, place uint64) *Entry {
 	for i := len(w.entries) - 1; i >= 0 && w.entries[i].Place == place; i-- {
 		if bytes.Equal(w.entries[i].Name, key) {
@@ -58,6 +58,11 @@ func (w *Walker) entry(key []byte, place uint64) *Entry {
 	return &w.entries[len(w.entries)-1]
 }
 
+// maxPattern bounds the work for one key. A longer text is taken literally.
+const maxPattern = 256
+
 // Matches reports whether a key contains text, or matches it as a glob pattern. Keys often have
 // a URL in them, so a ? or a [ must not hide a key from a search for its own name.
-func Matches(text, key []byte) bool { return bytes.Contains(key, text) || glob.Match(text, key) }
+func Matches(text, key []byte) bool {
+	return bytes.Contains(key, text) || (len(text) <= maxPattern && glob.Match(text, key))
+}

@@ -54,11 +54,12 @@ func (k *Keys) Record(calls []call.Call, denials bool, now int64) {
 	k.turnOver(now)
 	for i := first; i < len(calls); i += step {
 		k.count(&calls[i], int64(step))
-		if !denials {
-			k.noteLimits(&calls[i], now)
-		}
 	}
-	for i := 0; denials && i < len(calls); i++ {
+	if denials {
+		first = 0
+		step = 1
+	}
+	for i := first; i < len(calls); i += step {
 		k.noteLimits(&calls[i], now)
 	}
 }
@@ -77,7 +78,7 @@ func (k *Keys) sample(n int, now int64) (first, step int) {
 	return 0, 1
 }
 
-func (k *Keys) turnOver(now int64) { turnOver(&k.calls, advance(&k.window, now)) }
+func (k *Keys) turnOver(now int64) { shift(&k.calls, advance(&k.window, now)) }
 
 // advance moves to the window of a time, and returns how many windows have begun.
 func advance(window *int64, now int64) int64 {
@@ -86,8 +87,8 @@ func advance(window *int64, now int64) int64 {
 	return begun
 }
 
-// turnOver shifts the counts of the present and the previous window.
-func turnOver[T any](counts *[2]T, begun int64) {
+// shift makes the counts of the present window those of the previous one, once for each window that has begun.
+func shift[T any](counts *[2]T, begun int64) {
 	for range min(begun, 2) {
 		*counts = [2]T{1: counts[0]}
 	}

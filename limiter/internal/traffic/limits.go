@@ -93,7 +93,7 @@ func (k *Keys) noteLimit(hash uint64, limit *algo.Limit, cost int64, v *algo.Ver
 	l.deniedUntil = now + max(0, v.RetryAfter) + denialsLinger
 }
 
-// entry finds that of a key's limit, or else clears the one whose last call or run of denials is oldest.
+// entry finds the entry for a key's limit, or else clears the one whose last call or run of denials is oldest.
 func (c *limitCache) entry(hash uint64, limit *algo.Limit) *LastLimit {
 	set := &c[hash%limitSets]
 	oldest := &set[0]
@@ -114,7 +114,7 @@ func (c *limitCache) entry(hash uint64, limit *algo.Limit) *LastLimit {
 	return oldest
 }
 
-// Limits returns those that this node remembers of a key.
+// Limits returns the limits that this node remembers of a key.
 func (k *Keys) Limits(ns uint8, key []byte) (found []LastLimit) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

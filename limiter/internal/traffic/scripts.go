@@ -85,7 +85,7 @@ func (s *Scripts) turnOver(now int64) {
 		return
 	}
 	for sha, counts := range s.bySHA {
-		turnOver(&counts.windows, begun)
+		shift(&counts.windows, begun)
 		if counts.windows[1].Calls == 0 {
 			delete(s.bySHA, sha)
 		}
