@@ -5,7 +5,6 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -15,8 +14,7 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// eachInstall runs each command of the pages that begins with prefix, in a new directory beside a
-// repository that has only the branch main, and then calls check there.
+// eachInstall runs each command of the pages that begins with prefix, and calls check in its directory.
 func eachInstall(t *testing.T, prefix string, pages []string, setup string, check func(t *testing.T, app string)) {
 	var first []string
 	for i, page := range pages {
@@ -29,13 +27,7 @@ func eachInstall(t *testing.T, prefix string, pages []string, setup string, chec
 		}
 	}
 	for _, command := range first {
-		root := t.TempDir()
-		toolOutput(t, "..", "sh", "-ec", `mkdir "$0/limitd" "$0/app"
-			tar -c --exclude node_modules --exclude dist .gitignore package.json LICENSE README.md sdk | tar -x -C "$0/limitd"
-			cd "$0/limitd"; git init -qb main; git add .; git -c user.name=test -c user.email=test@example.com commit -qm test`, root)
-		app := filepath.Join(root, "app")
-		toolOutput(t, app, "sh", "-ec", setup+"\n"+strings.Replace(command, "https://HOST/OWNER/limitd.git", "file://"+root+"/limitd", 1))
-		check(t, app)
+		check(t, installBesideClone(t, setup+"\n"+command))
 	}
 }
 
@@ -54,7 +46,7 @@ func TestSDKNodeInstallsFromGit(t *testing.T) {
 	}
 
 	const setup = `echo '{"type": "module"}' > package.json; export npm_config_prefer_offline=true npm_config_audit=false`
-	eachInstall(t, "npm install", []string{"docs/node.md", "sdk/node/README.md"}, setup, func(t *testing.T, app string) {
+	eachInstall(t, "npm", []string{"docs/node.md", "sdk/node/README.md"}, setup, func(t *testing.T, app string) {
 		writeNodeFile(t, app, "main.js", `import "limitd";
 			import { startLimitd } from "limitd/testing";
 			const node = await startLimitd();
