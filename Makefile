@@ -3,12 +3,14 @@
 GO          ?= go
 PREFIX      ?= /usr/local
 DIST        ?= dist
+# The repository from which the packaged chart takes the image.
+IMAGE       ?= limitd
 PYTHON      ?= $(shell command -v python3-sdk || echo python3)
 NPM         ?= npm
 PLATFORMS   ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 NFPM        ?= GOGC=400 CGO_ENABLED=0 $(GO) run -trimpath github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.48.0
 
-.PHONY: run build install dist dist-node dist-python test lint compat jepsen kubernetes completions nightly previous bench bench-previous
+.PHONY: run build install dist dist-packages dist-image dist-chart dist-node dist-python test lint compat jepsen kubernetes completions nightly previous bench bench-previous
 
 # Three nodes on this machine, until Ctrl-C.
 run: build
@@ -26,20 +28,24 @@ install:
 	mkdir -p "$(BINDIR)"
 	install -m 0755 bin/limitd "$(BINDIR)/limitd"
 
-# Archives, Linux packages and checksums for PLATFORMS, in DIST.
-dist: dist-node dist-python
-	NFPM='$(NFPM)' RELEASE_BUILD='$(RELEASE_BUILD)' deploy/dist.sh "$(DIST)" $(PLATFORMS)
+# All files of a release and their checksums, in DIST. Each part also builds alone.
+dist: dist-chart dist-node dist-python dist-image dist-packages
+	$(DIST_SH) checksums
 
-# The npm tarball of sdk/node, in DIST. npm fetches the TypeScript compiler if it is not installed.
+DIST_SH = DIST="$(DIST)" PLATFORMS='$(PLATFORMS)' IMAGE='$(IMAGE)' NFPM='$(NFPM)' RELEASE_BUILD='$(RELEASE_BUILD)' deploy/dist.sh
+
+# The archives and Linux packages need only Go. The image needs Buildah, and the chart Helm.
+dist-packages dist-image dist-chart:
+	$(DIST_SH) $(@:dist-%=%)
+
+# The npm tarball of sdk/node. npm fetches the TypeScript compiler if it is not installed.
 dist-node:
-	@if $(NPM) --version >/dev/null 2>&1; then mkdir -p "$(DIST)" && out=$$(cd "$(DIST)" && pwd) && cd sdk/node && rm -rf dist && \
-	$(NPM) run --silent prepare && $(NPM) pack --ignore-scripts --loglevel=warn --pack-destination "$$out"; \
-	else echo "skipped the npm tarball: it needs Node.js and npm"; fi
+	mkdir -p "$(DIST)" && out=$$(cd "$(DIST)" && pwd) && cd sdk/node && rm -rf dist && \
+	$(NPM) run --silent prepare && $(NPM) pack --ignore-scripts --loglevel=warn --pack-destination "$$out"
 
-# The wheel of sdk/python, in DIST.
+# The wheel of sdk/python. pip fetches hatchling.
 dist-python:
-	@if $(PYTHON) -c 'import hatchling, build.env' 2>/dev/null; then $(PYTHON) -m build --wheel --no-isolation --outdir "$(DIST)" sdk/python; \
-	else echo "skipped the Python wheel: $(PYTHON) needs the packages build and hatchling"; fi
+	$(PYTHON) -m pip wheel --quiet --no-deps --wheel-dir "$(DIST)" ./sdk/python
 
 # The manual as a site that works offline, in site/. It fails on a broken link.
 .PHONY: docs

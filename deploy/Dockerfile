@@ -7,6 +7,7 @@ COPY . .
 ARG TARGETARCH
 RUN GOARCH=$TARGETARCH make install DESTDIR=/out PREFIX=/usr && mkdir -m 1777 /out/tmp && mkdir -p /state/data
 
+# `make dist` builds only this stage, from files that dist.sh lays out like those above.
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/ /

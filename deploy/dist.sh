@@ -1,46 +1,112 @@
 #!/bin/sh
-# Usage: dist.sh DIRECTORY OS/ARCH...
-# Writes release archives, Linux packages and checksums. `make dist` sets NFPM and RELEASE_BUILD.
+# Usage: dist.sh packages|image|chart|checksums
+# Writes one part of a release into DIST. The Makefile sets the variables.
+# shellcheck disable=SC2086 # RELEASE_BUILD, NFPM and owner hold several words
 set -eu
 umask 022
-dist=$1
-shift
-[ $# -gt 0 ] || set -- ''
-for platform; do
-	case $platform in
-	linux/amd64 | linux/arm64 | darwin/amd64 | darwin/arm64) ;;
+
+fail() {
+	echo "$1" >&2
+	exit 2
+}
+
+need() {
+	command -v "$1" >/dev/null || fail "the $2 needs $1: install it, or run make dist-packages, which needs only Go"
+}
+
+# build OS/ARCH FILE
+build() {
+	env GOOS="${1%/*}" GOARCH="${1#*/}" $RELEASE_BUILD -o "$2" ./cmd/limitd
+}
+
+packages() {
+	mkdir "$stage/deploy"
+	cp -R LICENSE README.md CHANGELOG.md cluster.example.toml docs "$stage"
+	cp -R deploy/monitoring deploy/package "$stage/deploy"
+	owner='--uid 0 --gid 0' # BSD tar
+	if tar --version | grep -q GNU; then owner='--owner=0 --group=0'; fi
+
+	for platform in $PLATFORMS; do
+		os=${platform%/*}
+		arch=${platform#*/}
+		name=${prefix}_${os}_$arch
+		build "$platform" "$stage/limitd"
+		(cd "$stage" && tar $owner --numeric-owner -czf - -- *) >"$name.tar.gz"
+		echo "created archive: $name.tar.gz"
+		[ "$os" = linux ] || continue
+		for format in deb rpm; do
+			env VERSION="$version" ARCH="$arch" STAGE="$stage" \
+				$NFPM package --config deploy/package/nfpm.yaml --packager $format --target "$name.$format"
+		done
+	done
+}
+
+# staged_buildah leaves the user's own images alone.
+staged_buildah() {
+	buildah --root "$stage/storage" --runroot "$stage/run" --storage-driver vfs "$@"
+}
+
+# image builds the Dockerfile's last stage, which needs no base image and no emulator.
+image() {
+	case $PLATFORMS in
+	*linux/*) need buildah image ;;
 	*)
-		echo "PLATFORMS: '$platform' is not linux/amd64, linux/arm64, darwin/amd64 or darwin/arm64" >&2
-		exit 2
+		echo "no image: PLATFORMS has no Linux platform"
+		return
 		;;
 	esac
-done
+	roots=${CA_BUNDLE:-/etc/ssl/certs/ca-certificates.crt}
+	[ -s "$roots" ] || fail "$roots has no root certificates for the image: set CA_BUNDLE to a file that does"
+	files=$stage/build
+	mkdir -p "$files/etc/ssl/certs" "$files/out/usr/bin" "$files/state/data"
+	mkdir -m 1777 "$files/out/tmp"
+	cat "$roots" >"$files/etc/ssl/certs/ca-certificates.crt"
+	sed -n '/^FROM scratch$/,$p' deploy/Dockerfile >"$files/Dockerfile"
+	# Without root, only Buildah can delete its layers.
+	trap 'staged_buildah rmi --all --force >/dev/null || true; rm -rf "$stage"' EXIT
+	for platform in $PLATFORMS; do
+		[ "${platform%/*}" = linux ] || continue
+		build "$platform" "$files/out/usr/bin/limitd"
+		staged_buildah build --quiet --pull-never --isolation chroot --platform "$platform" --manifest localhost/limitd \
+			--timestamp "${SOURCE_DATE_EPOCH:-0}" --build-context build="$files" "$files"
+	done
+	staged_buildah manifest push --quiet --all --format oci localhost/limitd "oci-archive:$stage/image.tar:$version"
+	mv "$stage/image.tar" "${prefix}_image.tar"
+	echo "created image: ${prefix}_image.tar"
+}
 
+chart() {
+	need helm chart
+	echo "$IMAGE" | grep -Eqx '([a-z0-9.-]+:[0-9]+/)?[a-z0-9][a-z0-9._/-]*' ||
+		fail "IMAGE: '$IMAGE' is not a repository in lower case and without a tag, such as registry.example.com/limitd"
+	cp -R deploy/helm/limitd "$stage"
+	sed "s|^  repository: limitd\$|  repository: $IMAGE|" deploy/helm/limitd/values.yaml >"$stage/limitd/values.yaml"
+	helm package "$stage/limitd" --destination "$stage" >/dev/null
+	mv "$stage/limitd-$version.tgz" "${prefix}_chart.tgz" # the npm tarball has the name that Helm gives
+	echo "created chart: ${prefix}_chart.tgz"
+}
+
+checksums() {
+	sha256=sha256sum
+	command -v $sha256 >/dev/null || sha256='shasum -a 256'
+	cd "$DIST"
+	$sha256 limitd[_-]"$version"[_.-]* >SHA256SUMS
+}
+
+for platform in ${PLATFORMS:-""}; do
+	case $platform in
+	linux/amd64 | linux/arm64 | darwin/amd64 | darwin/arm64) ;;
+	*) fail "PLATFORMS: '$platform' is not linux/amd64, linux/arm64, darwin/amd64 or darwin/arm64" ;;
+	esac
+done
 version=$(sed -n 's/^const version = "\(.*\)"$/\1/p' cmd/limitd/version.go)
 : "${version:?not found in cmd/limitd/version.go}"
+prefix=$DIST/limitd_$version
 stage=$(mktemp -d)
 trap 'rm -rf "$stage"' EXIT
-mkdir -p "$dist" "$stage/deploy"
-cp -R LICENSE README.md CHANGELOG.md cluster.example.toml docs "$stage"
-cp -R deploy/monitoring deploy/package "$stage/deploy"
+mkdir -p "$DIST"
 
-owner='--uid 0 --gid 0' # BSD tar
-if tar --version | grep -q GNU; then owner='--owner=0 --group=0'; fi
-
-for platform; do
-	os=${platform%/*} arch=${platform#*/}
-	name=$dist/limitd_${version}_${os}_$arch
-	env GOOS="$os" GOARCH="$arch" $RELEASE_BUILD -o "$stage/limitd" ./cmd/limitd
-	(cd "$stage" && tar $owner --numeric-owner -czf - -- *) >"$name.tar.gz"
-	echo "created archive: $name.tar.gz"
-	[ "$os" = linux ] || continue
-	for format in deb rpm; do
-		env VERSION="$version" ARCH="$arch" STAGE="$stage" \
-			$NFPM package --config deploy/package/nfpm.yaml --packager $format --target "$name.$format"
-	done
-done
-
-sha256=sha256sum
-command -v $sha256 >/dev/null || sha256='shasum -a 256'
-cd "$dist"
-$sha256 limitd[_-]"$version"[_.-]* >SHA256SUMS # with the SDKs, if they were built
+case ${1:-} in
+packages | image | chart | checksums) "$1" ;;
+*) fail "usage: dist.sh packages|image|chart|checksums" ;;
+esac

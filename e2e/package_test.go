@@ -11,11 +11,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"limitd/internal/testutil/testenv"
 )
 
-// TestSDKNode builds the npm tarball, so this run is that of a machine without npm.
+// TestDeployPublish runs the whole of `make dist`.
 var makeDist = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("make", "-C", "..", "dist", "NPM=false", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+filepath.Join(tools.dir, "dist")).CombinedOutput()
+	return exec.Command("make", "-C", "..", "dist-packages", "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+filepath.Join(tools.dir, "dist")).CombinedOutput()
 })
 
 // distFile returns the file with a suffix that `make dist` builds for this machine.
@@ -31,13 +33,31 @@ func distFile(t testing.TB, suffix string) string {
 	return files[0]
 }
 
+var setupDist = sync.OnceValues(func() ([]byte, error) {
+	cmd := exec.Command("../.ci/setup-dist")
+	cmd.Stderr = os.Stderr
+	return cmd.Output()
+})
+
+// distTool returns the path of a file that .ci/setup-dist fetches.
+func distTool(t *testing.T, path string) string {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		testenv.Missing(t, "needs root")
+	}
+	for _, program := range []string{"micromamba", "mmdebstrap", "npm"} {
+		testenv.Program(t, program)
+	}
+	dir, err := setupDist()
+	if err != nil {
+		t.Fatalf(".ci/setup-dist: %v", err)
+	}
+	return filepath.Join(strings.TrimSpace(string(dir)), path)
+}
+
 func TestDeployPackages(t *testing.T) {
 	t.Parallel()
 	deb, root := distFile(t, ".deb"), t.TempDir()
-	built, _ := filepath.Glob(filepath.Join(filepath.Dir(deb), "limitd*"))
-	if out := toolOutput(t, filepath.Dir(deb), "sha256sum", "-c", "SHA256SUMS"); strings.Count(out, ": OK") != len(built) {
-		t.Errorf("checksums:\n%s", out)
-	}
 	toolOutput(t, root, "dpkg-deb", "-x", deb, ".")
 	toolOutput(t, root, "tar", "-xzf", distFile(t, ".tar.gz"))
 	toolOutput(t, "..", "make", "install", "PREFIX="+root+"/a prefix")

@@ -20,7 +20,8 @@ import (
 // installWheel builds the wheel and installs it in a new directory, where the programs that run there import it.
 func installWheel(t *testing.T, python string) string {
 	dir, dist := t.TempDir(), t.TempDir()
-	toolOutput(t, "..", "make", "dist-python", "DIST="+dist, "PYTHON="+python)
+	// pip takes hatchling from this Python.
+	toolOutput(t, "..", "make", "dist-python", "DIST="+dist, "PYTHON="+python, "PIP_NO_INDEX=1", "PIP_NO_BUILD_ISOLATION=0")
 	wheels, _ := filepath.Glob(filepath.Join(dist, "*.whl"))
 	if len(wheels) != 1 {
 		t.Fatalf("make dist-python wrote %q", wheels)
@@ -29,8 +30,8 @@ func installWheel(t *testing.T, python string) string {
 	if version, _, _ = strings.Cut(version, "-"); !strings.Contains(readText(t, "../cmd/limitd/version.go"), strconv.Quote(version)) {
 		t.Errorf("the wheel has the version %s, and the server another", version)
 	}
-	if out := toolOutput(t, "..", "make", "dist-python", "DIST="+dist, "PYTHON=false"); !strings.Contains(out, "skipped the Python wheel") {
-		t.Errorf("without Python, make dist-python printed %q", out)
+	if exec.Command("make", "-C", "..", "dist-python", "DIST="+dist, "PYTHON=false").Run() == nil {
+		t.Error("make dist-python succeeds without Python")
 	}
 	toolOutput(t, dir, python, "-m", "pip", "install", "--no-index", "--no-deps", "--target", dir, wheels[0])
 	readText(t, filepath.Join(dir, "limitd", "py.typed"))

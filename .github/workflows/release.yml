@@ -1,4 +1,5 @@
-# For a tag such as v0.4.0: archives, packages, SDKs and SHA256SUMS, in a draft release.
+# For a tag such as v0.4.0: the image and the chart in the repository's registry, and the files of
+# `make dist` with SBOMs and SHA256SUMS in a draft release.
 # This file has been checked with actionlint, but has not run on GitHub.
 name: Release
 
@@ -8,6 +9,7 @@ on:
 
 permissions:
   contents: write
+  packages: write
 
 jobs:
   dist:
@@ -26,14 +28,23 @@ jobs:
           python-version: "3.13"
       - name: Check that the tag is the version
         run: grep -Fx "const version = \"${GITHUB_REF_NAME#v}\"" cmd/limitd/version.go
-      - run: python -m pip install build hatchling
-      - run: make dist
-      - name: Check the files
-        working-directory: dist
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - name: Install Buildah, Skopeo, Helm and Syft
         run: |
-          sha256sum --check SHA256SUMS
-          grep '\.whl$' SHA256SUMS
-          grep '\.tgz$' SHA256SUMS
+          sudo apt-get update
+          sudo apt-get install -y buildah skopeo
+          micromamba create -q -y -p "$RUNNER_TEMP/tools" -c conda-forge kubernetes-helm=4 syft=1
+          echo "$RUNNER_TEMP/tools/bin" >> "$GITHUB_PATH"
+      - name: Name the image
+        run: echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}" >> "$GITHUB_ENV"
+      - run: make dist IMAGE="$IMAGE"
+      - name: Publish the image and the chart
+        env:
+          REGISTRY_USER: ${{ github.actor }}
+          REGISTRY_PASSWORD: ${{ github.token }}
+        run: deploy/publish.sh dist "$IMAGE"
       - name: Create a draft release
         env:
           GH_TOKEN: ${{ github.token }}

@@ -29,9 +29,9 @@ var guide = sync.OnceValues(func() (blocks []block, err error) {
 		for _, m := range fenced.FindAllStringSubmatch(section, -1) {
 			blocks = append(blocks, block{title, m[1], m[2]})
 		}
-		// The tests have no Docker engine or registry. Other commands must not hide from them.
+		// TestDeployPublish builds and pushes the image. Other commands must not hide from the tests.
 		for _, line := range regexp.MustCompile(`(?m)^    \S.*`).FindAllString(fenced.ReplaceAllString(section, ""), -1) {
-			if !strings.HasPrefix(line, "    docker ") {
+			if line != "    make dist-image" && !strings.HasPrefix(line, "    skopeo copy ") {
 				return nil, fmt.Errorf("docs/kubernetes*.md has a command outside a fenced block: %s", line)
 			}
 		}

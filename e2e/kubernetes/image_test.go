@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"testing"
 )
 
 const (
@@ -24,12 +25,18 @@ const (
 // The tags of this tree's image: the one that the guide installs, and the one that it upgrades to.
 const installedTag, upgradedTag = "0.6.0", "0.6.1"
 
-// sources returns the tree of each image.
+// sources returns the tree of each earlier image.
 func sources() map[string]string {
-	return map[string]string{"current": "../..", released: state("source"), previousTag: state("previous")}
+	return map[string]string{released: state("source"), previousTag: state("previous")}
 }
 
-// buildStages does the work of each Dockerfile's first stage, whose base image would need a registry.
+// buildRelease builds this tree's image and chart as a release does, and the binary that the guides call.
+func buildRelease(ctx context.Context) error {
+	return run(ctx, "env", "PATH="+os.Getenv("PATH")+":"+tool("kubernetes/bin"),
+		"make", "-C", "../..", "dist-image", "dist-chart", "install", "IMAGE="+repository, "DIST="+state("dist"), "PREFIX="+state("current"))
+}
+
+// buildStages does the work of each earlier Dockerfile's first stage, whose base image would need a registry.
 func buildStages(ctx context.Context) error {
 	const export = `git -C ../.. archive --prefix="$3"/ "$1" | tar -x -C "$2"`
 	for dir, commit := range map[string]string{"source": released, "previous": previousCommit} {
@@ -72,7 +79,6 @@ func buildImages() error {
 	return errors.Join(err, runAll(
 		"mount -t tmpfs tmpfs /var/lib", // buildah's storage
 		build("pause", tool("debian/usr/bin"), pauseImage),
-		build("current", state("current"), repository+":"+installedTag),
 		build(released, state(released), repository+":"+released),
 		build(previousTag, state(previousTag), repository+":"+previousTag),
 	))
@@ -82,9 +88,21 @@ func importImages() error {
 	const ctr = "ctr --namespace=k8s.io images "
 	return runAll(
 		ctr+"import "+state("pause.tar"),
-		ctr+"import "+state("current.tar"),
+		ctr+"import --base-name="+repository+" "+state("dist", "limitd_"+installedTag+"_image.tar"),
 		ctr+"import "+state(released+".tar"),
 		ctr+"import "+state(previousTag+".tar"),
 		ctr+"tag --force "+repository+":"+installedTag+" "+repository+":"+upgradedTag,
 	)
+}
+
+// The packaged chart finds the image without any values.
+func TestPackagedChart(t *testing.T) {
+	t.Parallel()
+	ns := newNamespace(t)
+	ns.sh("helm install limitd " + state("dist", "limitd_"+installedTag+"_chart.tgz") + " --wait")
+	ns.awaitVoters(3)
+	for i := range 3 {
+		out := ns.sh(fmt.Sprintf("kubectl exec limitd-%d -- limitd take k 10/365d --json", i))
+		ns.want(out, fmt.Sprintf(`"remaining": %d\b`, 9-i))
+	}
 }

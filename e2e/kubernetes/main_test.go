@@ -70,7 +70,7 @@ func missingPrerequisite() func(*testing.T) {
 		reason := strings.Join(strings.Fields(err.Error()), " ") // the run's summary shows one line
 		return func(t *testing.T) { t.Skipf("NOT TESTED: this kernel cannot run the nodes: %s", reason) }
 	}
-	for _, program := range []string{"micromamba", "apt-get", "ip", "git", "make"} {
+	for _, program := range []string{"micromamba", "apt-get", "ip", "git", "make", "buildah"} {
 		if _, err := exec.LookPath(program); err != nil {
 			return func(t *testing.T) { testenv.Program(t, program) }
 		}
@@ -103,6 +103,9 @@ func runOnHost() (err error) {
 	os.Setenv(toolsEnv, tools)
 	os.Setenv(stateEnv, dir)
 	if err := run(ctx, "../../.ci/setup-kubernetes", tools); err != nil {
+		return err
+	}
+	if err := buildRelease(ctx); err != nil {
 		return err
 	}
 	if err := buildStages(ctx); err != nil {
@@ -138,7 +141,7 @@ func sandboxEnv() []string {
 		"TMPDIR=" + state(),
 		"KUBECONFIG=" + state("kubeconfig"),
 		"PATH=" + tool("kubernetes/bin") + ":" + tool("debian/usr/bin") + ":" + tool("debian/usr/sbin") + ":" +
-			state("current/out/usr/bin") + ":/usr/sbin:/usr/bin:/sbin:/bin",
+			state("current/bin") + ":/usr/sbin:/usr/bin:/sbin:/bin",
 		"LD_LIBRARY_PATH=" + libraries + ":" + tool("debian/lib/x86_64-linux-gnu"),
 		"XTABLES_LIBDIR=" + libraries + "/xtables",
 	}

@@ -5,7 +5,7 @@ replicas: 3
 # addresses, and set existingSecret to a copy of their Secret. See docs/regions.md.
 regionalOf: []
 
-# Build deploy/Dockerfile and push it to your registry.
+# "Install" in docs/kubernetes.md shows how to push the image to your own registry.
 image:
   repository: limitd
   tag: "" # default: the chart's appVersion
