@@ -80,6 +80,62 @@ func (g *callbackRig) testCutStreams(t *testing.T, hangUpPaysEstimate bool) (est
 	return estimated
 }
 
+// The callback would wait for a report longer than awaitBill does, so these bills must not depend on that wait.
+func TestLiteLLMProviderErrors(t *testing.T) {
+	g := newCallbackRig(t)
+	g.apply(t, callbackPolicy)
+	g.url, _ = startLiteLLM(t, strings.ReplaceAll(callbackConfig, "URL", g.providerURL),
+		append(g.env(), "LIMITD_PASSWORD=secret", "LOGGING_WORKER_MAX_TIME_PER_COROUTINE=60", "LIMITD_HANG_UP_PAYS=estimate")...)
+	var running sync.WaitGroup
+	pays := func(route, model, prompt, more string, input, output int) {
+		key := strings.NewReplacer("/", "-", " ", "-").Replace(route + " " + model + " " + prompt)
+		running.Go(func() {
+			t.Run(key, func(t *testing.T) {
+				g.post(t, key, route, longFields(route, model, prompt)+`,"stream":true`+more)
+				g.awaitBill(t, key, input, output)
+			})
+		})
+	}
+
+	// Before any output.
+	for _, c := range []struct {
+		route, model   string
+		broken, failed int // the prompt, or 0 where LiteLLM reports a refusal
+	}{
+		{chatRoute, "m", 3, 0},
+		{chatRoute, "claude", 3, 0},
+		{"completions", "m", 0, 0},
+		{"completions", "claude", 2, 0},
+		{"messages", "m", 3, 3},
+		{"messages", "claude", 3, 3},
+		{"responses", "m", 2, 2},
+		{"responses", "claude", 2, 0},
+	} {
+		pays(c.route, c.model, "ERROR", "", c.failed, 0)
+		pays(c.route, c.model, "BREAK", "", c.broken, 0)
+	}
+	pays("responses", "m", "STATUS", "", 2, 0)
+	pays("messages", "m", "STATUS", "", 3, 0)
+	pays("messages", "retried", "STATUS", "", 3, 0)
+	running.Wait()
+
+	// LiteLLM reports none of these.
+	pays("messages", "m", "MIDWAY STATUS", "", 5, 3)
+	pays("messages", "m", "MIDWAY BREAK", "", 4, 3)
+	pays("messages", "m", "MIDWAY CLOSE", "", 4, 3)
+
+	// Neither an earlier attempt's error nor the caller's timeout makes a request cheap.
+	pays("messages", "retried", "FAIL ONCE", "", 1, 76)
+	pays("messages", "m", "EARLY", `,"timeout":1`, 3, 32000)
+	pays("responses", "m", "EARLY", `,"timeout":1`, 2, 32000)
+
+	// Nor does a caller's claim that the answer was cached.
+	pays("completions", "m", "MIDWAY ERROR", `,"cache_hit":true`, 11, 3)
+	pays("completions", "claude", "MIDWAY ERROR", `,"cache_hit":true`, 20, 3)
+	pays(chatRoute, "claude", "BREAK 2", `,"cache_hit":true`, 3, 0)
+	running.Wait()
+}
+
 func TestLiteLLMHangUpPaysEstimate(t *testing.T) {
 	g := newCallbackRig(t)
 	g.apply(t, callbackPolicy)

@@ -97,6 +97,9 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		opening = []string{`{"type":"response.created","response":{"id":"r","object":"response","created_at":1,"model":"m","status":"in_progress","output":[]}}`}
 		word = `{"type":"response.output_text.delta","item_id":"i","output_index":0,"content_index":0,"delta":"word"}`
 		failure = `{"type":"error","error":{"type":"overloaded_error","message":"overloaded"}}`
+		if strings.Contains(body, "STATUS") {
+			failure = `{"type":"response.failed","response":{"id":"r","object":"response","created_at":1,"model":"m","status":"failed","output":[],"error":{"code":"server_error","message":"overloaded"}}}`
+		}
 		events = []string{`{"type":"response.completed","sequence_number":0,"response":` + response + `}`}
 	case "/v1/messages":
 		document = message
@@ -140,15 +143,18 @@ func (p *routeProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			send(word)
 			time.Sleep(100 * time.Millisecond)
 		}
-		switch {
-		case strings.Contains(body, "BREAK"):
-			time.Sleep(3 * time.Second) // an error discards what the proxy has not read yet
-			panic(http.ErrAbortHandler)
-		case strings.Contains(body, "ERROR"):
-			events = []string{failure}
-		default:
-			time.Sleep(7 * time.Second) // for the client to leave, or to time out
-		}
+	}
+	switch {
+	case strings.Contains(body, "BREAK"):
+		http.NewResponseController(w).Flush()
+		time.Sleep(3 * time.Second) // an error discards what the proxy has not read yet
+		panic(http.ErrAbortHandler)
+	case strings.Contains(body, "ERROR"), strings.Contains(body, "STATUS"):
+		events = []string{failure}
+	case strings.Contains(body, "CLOSE"):
+		events = nil
+	case strings.Contains(body, "MIDWAY"):
+		time.Sleep(7 * time.Second) // for the client to leave, or to time out
 	}
 	for _, event := range events {
 		send(event)

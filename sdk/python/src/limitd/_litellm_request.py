@@ -42,6 +42,10 @@ class Request:
     """An attempt that failed may have cost something, whatever becomes of its retries."""
     streamed_bytes: int | None = None
     """The text so far, if the provider streams the events of OpenAI's Responses API."""
+    uses_responses_api: bool = False
+    """The latest attempt calls that API of its provider, whichever route the client has called."""
+    error_event_sent: bool = False
+    """The client's stream has an error event. On /v1/messages, LiteLLM then reports a success, or nothing."""
 
     @property
     def details(self) -> Mapping[str, Any]:
@@ -60,7 +64,7 @@ class Request:
             return False
         if _caused_by(error, "ClientPayloadError"):  # the answer broke off, which LiteLLM reports like a refusal
             return False
-        return getattr(error, "status_code", None) not in (200, 408)  # an unreadable answer, or a timeout
+        return not _timed_out(error) and getattr(error, "status_code", None) != 200  # 200 is an unreadable answer
 
     def count(self, event: object) -> None:
         """LiteLLM records no usage when a stream of the Responses API breaks, so its text is counted here."""
@@ -70,8 +74,10 @@ class Request:
 
     def succeed(self, details: Mapping[str, Any]) -> None:
         """Pay for what LiteLLM logs as a success, which includes a hang-up in mid-stream."""
-        if _hung_up(details):
-            record = _record(details)
+        record = _record(details)
+        if self.error_event_sent and not record.get("total_tokens"):  # the error was the provider's first event
+            self._pay("fail", self._cut_costs(self.prompt_tokens, 0), "failure")
+        elif _hung_up(details):
             self._pay_for_hang_up(self._cut_costs(record.get("prompt_tokens", 0), record.get("completion_tokens", 0)))
         else:
             self._pay("ok", self._complete_costs(details), "no_usage")
@@ -82,6 +88,8 @@ class Request:
             self.settle("free")
         elif _hung_up(self.details) or _timed_out(error):  # a caller can choose the timeout
             self._pay_for_hang_up(costs)
+        elif not costs and self._broke_before_output():
+            self._pay("fail", self._cut_costs(self.prompt_tokens, 0), "failure")
         else:
             self._pay("fail", costs, "failure")
 
@@ -118,6 +126,22 @@ class Request:
             return
         if self.costs_nothing or _record(self.details).get("status") == "success":
             self.succeed(self.details)
+            return
+        # An exception alone may be that of an earlier attempt, while the report of its retry is on its way.
+        error = self.details.get("exception")
+        if isinstance(error, Exception) and self.error_event_sent and self.uses_responses_api:
+            self.fail(error)
+
+    def _broke_before_output(self) -> bool:
+        """Whether the provider ended a stream that had no output yet."""
+        error = self.details.get("exception")
+        if not isinstance(error, Exception) or not self.log.stream:
+            return False
+        if isinstance(error, HTTPException | ProxyException) or _timed_out(error):
+            return False
+        if self.uses_responses_api:  # where even an error event sets the start time
+            return not self.streamed_bytes
+        return not self.details.get("completion_start_time")
 
     def _give_up(self) -> None:
         self._settle_if_recorded()

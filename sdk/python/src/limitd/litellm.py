@@ -23,7 +23,7 @@ from typing import Any, Self
 from fastapi import HTTPException
 from litellm.integrations.custom_logger import CustomLogger
 from litellm.proxy._types import ProxyException, UserAPIKeyAuth
-from starlette.types import Receive, Scope, Send
+from starlette.types import Message, Receive, Scope, Send
 
 from ._async import AsyncClient
 from ._call import Attributes, Call, encode
@@ -53,6 +53,8 @@ _ROUTING_FIELDS = (
     *("num_retries", "max_retries", "retry_policy", "model_group_retry_policy"),
     *("router_settings_override", "user_config", "model_list", "deployment_id"),
 )
+# A model's text cannot imitate this, because JSON escapes line breaks.
+_ERROR_EVENT = re.compile(rb"event: ?error[\r\n]")
 _ERROR_TYPES = {400: "invalid_request_error", 403: "permission_error", 429: "rate_limit_error"}
 
 
@@ -84,8 +86,15 @@ def _watch_requests() -> None:
     async def watch(scope: Scope, receive: Receive, send: Send) -> None:
         requests: list[tuple[Budgets, Request]] = []
         _requests.set(requests)
+
+        async def note_errors(message: Message) -> None:
+            for _, request in requests:
+                if request.call_type == "anthropic_messages" and _ERROR_EVENT.search(message.get("body", b"")):
+                    request.error_event_sent = True
+            await send(message)
+
         try:
-            await route(scope, receive, send)
+            await route(scope, receive, note_errors)
         finally:
             for _, request in requests:
                 request.response_ended()
@@ -219,6 +228,9 @@ class Budgets(CustomLogger):
         """Refuse a caller's request that has skipped the pre-call hook, as those of /queue/chat/completions do."""
         if kwargs.get("proxy_server_request") and not any(owner is self for owner, _ in _requests.get([])):
             raise ProxyException("this route cannot be rate limited", _ERROR_TYPES[400], None, 400)
+        request = self._find(kwargs.get("litellm_call_id"))
+        if request:
+            request.uses_responses_api = call_type == "aresponses"
         return None
 
     async def async_post_call_streaming_deployment_hook(
