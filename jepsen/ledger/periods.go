@@ -138,7 +138,13 @@ func (o opening) tooLong(w window) bool {
 	if o.counter != nil && w.end.Equal(o.counter.end) {
 		return false
 	}
-	if slices.ContainsFunc(o.recent(), func(t *total) bool { return next.Sub(t.end) < o.period.shortest() }) {
+	postpones := func(t *total) bool {
+		if t.tentative && o.cause == byQuota {
+			return false // trials and adjustments never move the quota
+		}
+		return next.Sub(t.end) < o.period.shortest()
+	}
+	if slices.ContainsFunc(o.recent(), postpones) {
 		next = o.day.around(o.period, next).end
 	}
 	return w.end.After(next)

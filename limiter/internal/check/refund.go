@@ -130,7 +130,7 @@ func (hs *Holds) refusedRefund(policyName string, taken, same bool) error {
 	return call.Errorf(call.IDUnknown, "ERR ID is not that of a check that this user was charged for, or its IDTTL or limits.id_ttl is over; nothing was refunded")
 }
 
-// forgetHold releases the hold of a check, and frees its name for a retry. It reports whether it was live.
+// forgetHold releases the hold of a check, and frees its name for a retry. It reports whether it was live or lasting.
 func (hs *Holds) forgetHold(n holdName, ns uint8, id []byte, digest [16]byte) (live bool, err error) {
 	if len(n.name) == 0 {
 		return false, nil
