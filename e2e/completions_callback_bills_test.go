@@ -119,6 +119,10 @@ func TestLiteLLMProviderErrors(t *testing.T) {
 	pays("messages", "retried", "STATUS", "", 3, 0)
 	running.Wait()
 
+	// LiteLLM's own count of a prompt lacks the tools.
+	tools := `,"tools":[{"type":"function","function":{"name":"tool","description":"` + strings.Repeat("word", 997) + `"}}]`
+	pays(chatRoute, "m", "MIDWAY  BREAK", tools, 1005, 3)
+
 	// LiteLLM reports none of these.
 	pays("messages", "m", "MIDWAY STATUS", "", 5, 3)
 	pays("messages", "m", "MIDWAY BREAK", "", 4, 3)
@@ -225,4 +229,14 @@ func (g *callbackRig) sendFreeCalls(t *testing.T, response string) {
 		return code == 0 && strings.Count(out, `"held":`) == strings.Count(out, `"held":0`)
 	})
 	g.awaitUsage(t, "user-spend", "user=default_user_id", 2*46, 0)
+}
+
+// A prompt can ask the model to repeat itself, so the stream's end is the caller's choice.
+func TestLiteLLMAbortsALoop(t *testing.T) {
+	g := newCallbackRig(t)
+	g.apply(t, callbackPolicy)
+	g.url, _ = startLiteLLM(t, strings.ReplaceAll(callbackConfig, "URL", g.providerURL),
+		append(g.env(), "LIMITD_PASSWORD=secret", "REPEATED_STREAMING_CHUNK_LIMIT=2", "LIMITD_HANG_UP_PAYS=estimate")...)
+	g.post(t, "loop", chatRoute, longFields(chatRoute, "m", "MIDWAY WAIT")+`,"stream":true`).want(t, 200, "repeating the same chunk")
+	g.awaitBill(t, "loop", 4, 32000)
 }

@@ -40,6 +40,10 @@ def prompt_tokens(data: Mapping[str, Any]) -> int:
     return sum(_count_tokens(data.get(name)) for name in _PROMPT_FIELDS)
 
 
+def tool_tokens(data: Mapping[str, Any]) -> int:
+    return _count_tokens([data.get("tools"), data.get("functions")])
+
+
 def _count_tokens(prompt: object) -> int:
     """One for every four bytes of text. A tokenizer would block the event loop, or download its vocabulary."""
     size, unread = 0, [prompt]

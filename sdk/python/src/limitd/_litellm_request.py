@@ -28,6 +28,8 @@ class Request:
     hold: HoldState
     estimate: Mapping[str, int]
     prompt_tokens: int
+    tool_tokens: int
+    """The part of prompt_tokens that LiteLLM leaves out when it counts a prompt itself."""
     costs_nothing: bool
     hang_up_pays_estimate: bool
     estimates_paid: Counter[str]
@@ -86,7 +88,7 @@ class Request:
         costs = self._partial_costs()
         if not costs and self.was_free(error):
             self.settle("free")
-        elif _hung_up(self.details) or _timed_out(error):  # a caller can choose the timeout
+        elif _hung_up(self.details) or _ended_by_proxy(error):
             self._pay_for_hang_up(costs)
         elif not costs and self._broke_before_output():
             self._pay("fail", self._cut_costs(self.prompt_tokens, 0), "failure")
@@ -137,7 +139,7 @@ class Request:
         error = self.details.get("exception")
         if not isinstance(error, Exception) or not self.log.stream:
             return False
-        if isinstance(error, HTTPException | ProxyException) or _timed_out(error):
+        if _ended_by_proxy(error):
             return False
         if self.uses_responses_api:  # where even an error event sets the start time
             return not self.streamed_bytes
@@ -147,13 +149,13 @@ class Request:
         self._settle_if_recorded()
         if self.settled:
             return
-        if _hung_up(self.details) or _timed_out(self.details.get("exception")):
+        if _hung_up(self.details) or _ended_by_proxy(self.details.get("exception")):
             self._pay_for_hang_up(self._partial_costs())
         else:
             self._pay("fail", self._partial_costs(), "no_report")
 
     def _pay_for_hang_up(self, costs: Mapping[str, int]) -> None:
-        if self.hang_up_pays_estimate:
+        if self.hang_up_pays_estimate:  # each cost is at least its estimate, which _pay fills in and counts
             costs = {name: n for name, n in costs.items() if n > self.estimate.get(name, 0)}
         self._pay("fail", costs, "hang_up")
 
@@ -181,13 +183,15 @@ class Request:
 
     def _cut_costs(self, prompt: int, output: int) -> dict[str, int]:
         """The costs of a stream that ended early. LiteLLM prices some of these at 0, whatever their model costs."""
-        tokens = prompt + output
-        if not tokens or not self.log:
+        if not prompt + output or not self.log:
             return {}
+        uncounted = min(self.tool_tokens, max(0, self.prompt_tokens - prompt))
+        prompt += uncounted
+        tokens = prompt + output
         dollars = self.details.get("response_cost") or 0
         # After a failure, cache_hit may be a field of the caller's request.
         cached = self.details.get("cache_hit") and not self.details.get("exception")
-        if dollars or cached:
+        if cached or (dollars and not uncounted):
             return {"tokens": tokens, "microdollars": microdollars(dollars)}
         model = f"{self.details.get('custom_llm_provider')}/{self.details.get('model')}"
         price = price_of(deployment_prices(self.log.get_router_model_id(), model), prompt, output)
@@ -211,6 +215,12 @@ def _record(details: Mapping[str, Any]) -> Mapping[str, Any]:
 
 def _hung_up(details: Mapping[str, Any]) -> bool:
     return (details.get("metadata") or {}).get("client_disconnected") is True
+
+
+def _ended_by_proxy(error: BaseException | None) -> bool:
+    """A caller can bring each of these about: a timeout, a guardrail, or LiteLLM's guard against loops."""
+    loops = "The model is repeating the same chunk" in str(error)
+    return loops or _timed_out(error) or isinstance(error, HTTPException | ProxyException)
 
 
 def _timed_out(error: BaseException | None) -> bool:

@@ -30,7 +30,7 @@ from ._call import Attributes, Call, encode
 from ._errors import Denied, Error
 from ._hold import reserve
 from ._http import refusal
-from ._litellm_estimate import deployments_of, output_tokens, price_of, prompt_tokens
+from ._litellm_estimate import deployments_of, output_tokens, price_of, prompt_tokens, tool_tokens
 from ._litellm_request import Request
 
 __all__ = ["Budgets", "Estimate"]
@@ -209,6 +209,7 @@ class Budgets(CustomLogger):
             hold=hold,
             estimate={name: n for name, n in costs.items() if n is not None},
             prompt_tokens=prompt_tokens(data),
+            tool_tokens=tool_tokens(data),
             costs_nothing=costs_nothing,
             hang_up_pays_estimate=self.hang_up_pays == "estimate",
             estimates_paid=self.estimates_paid,
