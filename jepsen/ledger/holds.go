@@ -32,12 +32,15 @@ func (r *run) settle() {
 	if len(r.holds) == 0 {
 		return
 	}
-	i := r.rng.IntN(len(r.holds))
-	h := r.holds[i]
+	h := r.holds[r.rng.IntN(len(r.holds))]
 	wait := h.expires.Add(20 * time.Second).Sub(r.now)
 	if wait > 10*time.Second && wait < oneDay && r.chance(5) {
 		r.leap(wait)
 		r.audit()
+	}
+	i := slices.Index(r.holds, h) // the leap may have dropped holds
+	if i < 0 {
+		return
 	}
 	r.holds = slices.Delete(r.holds, i, i+1)
 	name, live := h.call.holdName, r.now.Before(h.expires)
