@@ -64,7 +64,7 @@ func tomlExamples(t *testing.T) (policies, configs []string) {
 	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
-		case d.IsDir() && slices.Contains([]string{"node_modules", "target", ".git"}, d.Name()):
+		case d.IsDir() && slices.Contains([]string{"node_modules", "target", "site", ".git"}, d.Name()):
 			return fs.SkipDir
 		case filepath.Ext(path) == ".toml" && d.Name() != "pyproject.toml" && d.Name() != "Cargo.toml":
 			add(readFile(t, path))
