@@ -3,6 +3,7 @@
 import asyncio
 import logging
 import math
+import re
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -19,6 +20,9 @@ from ._litellm_estimate import deployment_prices, deployments_of, microdollars, 
 _PERMIT_WAIT = 0.25
 # A hold that has given up its permit can be committed for limits.id_ttl, which is 60 s by default.
 _LONGEST_WAIT = 45
+# A model's text cannot imitate these, because JSON escapes line breaks.
+_ERROR_EVENT = re.compile(rb"event: ?error[\r\n]")
+_LAST_EVENT = re.compile(rb"event: ?(message_stop|error)[\r\n]")
 
 
 @dataclass
@@ -48,6 +52,10 @@ class Request:
     """The latest attempt calls that API of its provider, whichever route the client has called."""
     error_event_sent: bool = False
     """The client's stream has an error event. On /v1/messages, LiteLLM then reports a success, or nothing."""
+    message_open: bool | None = None
+    """The client's stream on /v1/messages has not had its last event. None before it begins."""
+    left_in_message: bool = False
+    """The client hung up meanwhile. On that route, LiteLLM can report a success before it notes the hang-up."""
 
     @property
     def details(self) -> Mapping[str, Any]:
@@ -74,12 +82,23 @@ class Request:
             text = getattr(event, "delta", None)
             self.streamed_bytes = (self.streamed_bytes or 0) + (len(encode(text)) if isinstance(text, str) else 0)
 
+    def note_sent(self, body: bytes, more: bool) -> None:
+        """Follow the response to the client."""
+        if self.call_type != "anthropic_messages":
+            return
+        if _ERROR_EVENT.search(body):
+            self.error_event_sent = True
+        if not more or _LAST_EVENT.search(body):
+            self.message_open = False
+        elif self.message_open is None:
+            self.message_open = bool(self.log and self.log.stream)
+
     def succeed(self, details: Mapping[str, Any]) -> None:
         """Pay for what LiteLLM logs as a success, which includes a hang-up in mid-stream."""
         record = _record(details)
         if self.error_event_sent and not record.get("total_tokens"):  # the error was the provider's first event
             self._pay("fail", self._cut_costs(self.prompt_tokens, 0), "failure")
-        elif _hung_up(details):
+        elif self.left_in_message or _hung_up(details):
             self._pay_for_hang_up(self._cut_costs(record.get("prompt_tokens", 0), record.get("completion_tokens", 0)))
         else:
             self._pay("ok", self._complete_costs(details), "no_usage")

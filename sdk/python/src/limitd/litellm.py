@@ -53,8 +53,6 @@ _ROUTING_FIELDS = (
     *("num_retries", "max_retries", "retry_policy", "model_group_retry_policy"),
     *("router_settings_override", "user_config", "model_list", "deployment_id"),
 )
-# A model's text cannot imitate this, because JSON escapes line breaks.
-_ERROR_EVENT = re.compile(rb"event: ?error[\r\n]")
 _ERROR_TYPES = {400: "invalid_request_error", 403: "permission_error", 429: "rate_limit_error"}
 
 
@@ -87,14 +85,21 @@ def _watch_requests() -> None:
         requests: list[tuple[Budgets, Request]] = []
         _requests.set(requests)
 
-        async def note_errors(message: Message) -> None:
+        async def watch_send(message: Message) -> None:
             for _, request in requests:
-                if request.call_type == "anthropic_messages" and _ERROR_EVENT.search(message.get("body", b"")):
-                    request.error_event_sent = True
+                if message["type"] == "http.response.body":
+                    request.note_sent(message.get("body", b""), message.get("more_body", False))
             await send(message)
 
+        async def watch_receive() -> Message:
+            message = await receive()
+            for _, request in requests:
+                if message["type"] == "http.disconnect" and request.message_open:
+                    request.left_in_message = True
+            return message
+
         try:
-            await route(scope, receive, note_errors)
+            await route(scope, watch_receive, watch_send)
         finally:
             for _, request in requests:
                 request.response_ended()
