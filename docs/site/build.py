@@ -108,6 +108,7 @@ def main() -> None:
     for page in pages:
         write(SITE / page, read(page))
     write(SITE / "llms.txt", llms_txt(contents))
+    write(SITE / "go.mod", "module site\n")  # keeps the copied Go files out of ./...
     sys.exit(subprocess.call(["lychee", "--offline", "--include-fragments", "--no-progress", *SITE.rglob("*.html")]))
 
 
