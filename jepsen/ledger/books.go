@@ -38,7 +38,7 @@ type counter struct {
 type total struct {
 	window
 	period        period
-	first, cycle  cycle // of the first and the last charge
+	first, cycle  cycle // of the charge that fixed its end, and of the last one
 	used, credits int64
 	capacity      int64 // of the last charge
 	charges       int   // 0 if only adjustments made it

@@ -241,6 +241,7 @@ func (r *run) learnPeriods(rule rule, c caller, periods []period, at time.Time, 
 		}
 		t.until = t.until.Add(max(0, w.end.Sub(t.end)))
 		t.window = w
+		t.first = rule.terms.cycleOf(c)
 	}
 }
 

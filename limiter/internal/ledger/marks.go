@@ -57,7 +57,7 @@ func (l *Ledger) NotePeriod(key []byte, limit *record.BilledLimit) error {
 		return err
 	}
 	if t.Stored() && !t.MarksOnly { // a total from before bill, which lacks this charge
-		return nil
+		return l.keepPeriod(k, &limit.Limit, &t, 0)
 	}
 	if t.Limit == limit.String() && t.Unlimited == limit.Unlimited {
 		return nil
