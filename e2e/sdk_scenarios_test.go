@@ -104,6 +104,7 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 	awaitHTTP(t, "http://"+address, 404, "")
 
 	var running sync.WaitGroup // they mostly wait, so -parallel need not limit them
+	var alone []func()
 	for _, raw := range scenarios {
 		run := &scenarioRun{cluster: c, driver: "http://" + address, key: "k" + strings.ToLower(rand.Text())}
 		day := func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) }
@@ -120,14 +121,17 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 			continue // a thread cannot be cancelled
 		}
 		play := func() { t.Run(run.Name, func(t *testing.T) { run.play(t, urls) }) }
-		if bytes.Contains(raw, []byte(`"kill"`)) {
-			running.Wait()
-			play()
+		// A new client waits only 1.5 s for a refusal, and a driver can need longer to start all scenarios.
+		if bytes.Contains(raw, []byte(`"kill"`)) || run.Client["password"] == "wrong" {
+			alone = append(alone, play)
 		} else {
 			running.Go(play)
 		}
 	}
 	running.Wait()
+	for _, play := range alone {
+		play()
+	}
 	if lines := strings.Count(driver.out.String(), "\n"); lines > 45 {
 		t.Errorf("the driver logged %d lines for a few outages", lines)
 	}

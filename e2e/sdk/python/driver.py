@@ -42,7 +42,7 @@ def client(kind: Callable[..., Any], call: JSON) -> Any:
     fallbacks = {"open": limitd.ADMIT_ALL, "local": limitd.LocalLimit(given.get("local_count", 1), 3600)}
     if given["name"] not in clients:
         options = times(given) | {"username": given.get("user"), "password": given.get("password")}
-        options |= {"tls": ssl.create_default_context() if given.get("tls") else None}
+        options |= {"tls": NO_ROOTS if given.get("tls") else None}
         options |= {"follow_leader": given.get("follow_leader", True)}
         options.pop("close_timeout", None)
         clients.setdefault(
