@@ -18,13 +18,11 @@ func (c *compiler) bill(r *Rule, n node, limits []algo.Limit) {
 	c.doc.NeedsLevel6 = true
 	before := len(*n.problems)
 	text := n.text()
-	unit, _, _ := strings.Cut(text, ",")
-	bare, unitErr := algo.Parse("fixed:1/" + unit)
 	period, err := algo.Parse("fixed:1/" + text)
 	invalid, _ := errors.AsType[*algo.ExprError](err)
 	switch {
 	case len(*n.problems) > before:
-	case invalid != nil && unitErr == nil && bare.Dated(): // an option is wrong
+	case invalid != nil && hasCalendarUnit(text): // an option is wrong
 		n.fail("%s", invalid.Msg)
 	case err != nil || !period.Dated():
 		n.fail(`%.64q is not a calendar period; write day, week, month or year, with the options of a limit, such as "month,tz=Europe/Berlin"`, text)
@@ -37,6 +35,12 @@ func (c *compiler) bill(r *Rule, n node, limits []algo.Limit) {
 			n.fail("the limit %s has other options; give bill and every limit of that unit the same zone, hour and day", limits[i])
 		}
 	}
+}
+
+func hasCalendarUnit(period string) bool {
+	unit, _, _ := strings.Cut(period, ",")
+	l, err := algo.Parse("fixed:1/" + unit)
+	return err == nil && l.Dated()
 }
 
 func dated(l algo.Limit) bool { return l.Dated() }

@@ -53,6 +53,7 @@ func TestJoinNamesFileAndLine(t *testing.T) {
 		"b:5: lists.l[1]: must be text":                                                         named("policy.a = { rule = [], exempt.u = '@l' }", "\n[lists]\nl = [\n'a',\n1.5]"),
 		`a:3: policy.a.rule[0].on_expiry: unknown key "on_expiry" here; it belongs to a policy`: named("[[policy.a.rule]]\nname = 'r'\non_expiry = 'charge'\nlimits = '1/1s'"),
 		`a:1: policy.a.keep: unknown key "keep" here; it belongs to a rule`:                     named("policy.a = { keep = '9d', rule = [] }"),
+		`a:1: rule: unknown key "rule" here; it belongs to a policy, so begin each rule with`:   named("[[rule]]\nname = 'r'"),
 
 		"b:2: invalid TOML":                                   named(good, "\n[policy.a"),
 		"b:3: policy.z: is already defined at a:3":            named(good, good),

@@ -40,6 +40,8 @@ func defineKeys(required []string, all []keyDefinition) (k keys) {
 // that is added at the end of a policy becomes part of its last rule.
 func placeOf(name string) string {
 	switch {
+	case name == "rule":
+		return "to a policy, so begin each rule with [[policy.NAME.rule]]"
 	case slices.Contains(policyKeys.names, name):
 		return "to a policy, so put it under [policy.NAME], above the rules"
 	case slices.Contains(ruleKeys.names, name):
