@@ -20,8 +20,10 @@ build() {
 }
 
 packages() {
-	mkdir "$stage/deploy"
+	mkdir "$stage/deploy" "$stage/examples"
 	cp -R LICENSE README.md CHANGELOG.md cluster.example.toml docs "$stage"
+	rm -r "$stage/docs/site"
+	cp -R examples/admin.sh examples/gateways examples/policies "$stage/examples"
 	cp -R deploy/monitoring deploy/package "$stage/deploy"
 	owner='--uid 0 --gid 0' # BSD tar
 	if tar --version | grep -q GNU; then owner='--owner=0 --group=0'; fi

@@ -37,7 +37,7 @@ func TestDeployPage(t *testing.T) {
 	d.section("Run the proxy")
 	d.machine("gw.limitd.test")
 	d.section("Put a gateway in front")
-	for _, want := range []string{`--user app RL.TAKE .*\n1\n100\n99\n`, `RL.TAKE user:8 .*\n(\+.*\n)*1\n100\n99\n`, `(HTTP/1.1 502 .*\n){5}HTTP/1.1 429 `} {
+	for _, want := range []string{`--user app RL.TAKE .*\n1\n100\n99\n`, `INCRBY user:8 .*\n(\+.*\n)*42\n`, `(HTTP/1.1 502 .*\n){5}HTTP/1.1 429 `} {
 		if !regexp.MustCompile(want).MatchString(d.bash.out.String()) {
 			t.Errorf("the output lacks %s", want)
 		}

@@ -30,7 +30,7 @@ func TestDeployWithNpm12(t *testing.T) {
 	}
 	for _, command := range commands {
 		t.Log(command)
-		app := installBesideClone(t, setup+command)
+		app := installBesideClone(t, setup+command+"\necho allow-git=root >.npmrc\nnpm ci")
 		toolOutput(t, app, node, "--input-type=module", "--eval", `import { Limitd } from "limitd"; import "limitd/testing";`)
 	}
 }

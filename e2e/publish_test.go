@@ -70,6 +70,7 @@ func TestDeployPublish(t *testing.T) {
 	if len(built) != 13 || strings.Count(sums, ": OK") != len(built) {
 		t.Errorf("the files %q have the checksums:\n%s", built, sums)
 	}
+	installAsTheGuideSays(t, dist)
 	digest := regexp.MustCompile(`@sha256:\w+`).FindString(readText(t, prefix+"_digests.txt"))
 	for arch, machine := range map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64} {
 		dir := t.TempDir()
@@ -119,5 +120,15 @@ func unpackImage(t *testing.T, dir string, machine elf.Machine) {
 	defer binary.Close()
 	if binary.Machine != machine {
 		t.Errorf("the image for %v has a binary for %v", machine, binary.Machine)
+	}
+}
+
+func installAsTheGuideSays(t *testing.T, dist string) {
+	page := readText(t, "../docs/deploy.md")
+	commands := regexp.MustCompile(`(?m)^    sha256sum .*\n(    .*\n)+`).FindString(page)
+	const download = `cp "$0"/*_linux_amd64.tar.gz "$0/SHA256SUMS" .` + "\n"
+	toolOutput(t, t.TempDir(), "sh", "-ec", download+commands+"limitd version; ls */examples/admin.sh */examples/gateways/nginx.conf", dist)
+	for _, name := range regexp.MustCompile(`limitd[_-]\d[\w.-]*\.[a-z]+`).FindAllString(page, -1) {
+		toolOutput(t, dist, "ls", name)
 	}
 }
