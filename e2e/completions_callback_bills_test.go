@@ -122,6 +122,7 @@ func TestLiteLLMProviderErrors(t *testing.T) {
 	// LiteLLM's own count of a prompt lacks the tools.
 	tools := `,"tools":[{"type":"function","function":{"name":"tool","description":"` + strings.Repeat("word", 997) + `"}}]`
 	pays(chatRoute, "m", "MIDWAY  BREAK", tools, 1005, 3)
+	pays(chatRoute, "claude", "MIDWAY  BREAK", tools, 20, 3) // this provider has counted them
 
 	// LiteLLM reports none of these.
 	pays("messages", "m", "MIDWAY STATUS", "", 5, 3)

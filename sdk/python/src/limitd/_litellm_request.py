@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from fastapi import HTTPException
+from litellm.integrations.custom_guardrail import is_guardrail_intervention
 from litellm.proxy._types import ProxyException, UserAPIKeyAuth
 
 from ._call import encode
@@ -23,6 +24,7 @@ _LONGEST_WAIT = 45
 # A model's text cannot imitate these, because JSON escapes line breaks.
 _ERROR_EVENT = re.compile(rb"event: ?error[\r\n]")
 _LAST_EVENT = re.compile(rb"event: ?(message_stop|error)[\r\n]")
+_MESSAGE_TOKENS = "input_tokens", "cache_creation_input_tokens", "cache_read_input_tokens", "output_tokens"
 
 
 @dataclass
@@ -46,6 +48,8 @@ class Request:
     settled: bool = False
     worked: bool = False
     """An attempt that failed may have cost something, whatever becomes of its retries."""
+    answer: Any = None
+    """The provider's whole answer, if it is not streamed. A guardrail may yet block it."""
     streamed_bytes: int | None = None
     """The text so far, if the provider streams the events of OpenAI's Responses API."""
     uses_responses_api: bool = False
@@ -70,7 +74,7 @@ class Request:
             return True
         if self.worked or self.details.get("completion_start_time") or self.details.get("response_cost"):
             return False
-        if isinstance(error, HTTPException | ProxyException):  # the proxy ended it, for a guardrail or a hang-up
+        if _raised_by_proxy(error):
             return False
         if _caused_by(error, "ClientPayloadError"):  # the answer broke off, which LiteLLM reports like a refusal
             return False
@@ -103,12 +107,15 @@ class Request:
         else:
             self._pay("ok", self._complete_costs(details), "no_usage")
 
-    def fail(self, error: Exception) -> None:
+    def fail(self, error: Exception, assembled: object = None) -> None:
+        """assembled is a whole stream, as LiteLLM has put it together for a guardrail."""
         costs = self._partial_costs()
-        if not costs and self.was_free(error):
+        if self.answer is not None:
+            self._pay("fail", self._answer_costs(self.answer), "failure")
+        elif not costs and self.was_free(error):
             self.settle("free")
         elif _hung_up(self.details) or _ended_by_proxy(error):
-            self._pay_for_hang_up(costs)
+            self._pay_for_hang_up(costs or self._answer_costs(assembled))
         elif not costs and self._broke_before_output():
             self._pay("fail", self._cut_costs(self.prompt_tokens, 0), "failure")
         else:
@@ -191,6 +198,18 @@ class Request:
                 *(reason, self.estimates_paid[reason], self.caller.key_alias, self.call_id, estimated),
             )
 
+    def _answer_costs(self, answer: Any) -> dict[str, int]:
+        """LiteLLM records no usage for an answer that a guardrail blocks."""
+        if isinstance(answer, dict):  # in Anthropic's format
+            usage = answer.get("usage") or {}
+            tokens = sum(usage.get(name) or 0 for name in _MESSAGE_TOKENS)
+        else:
+            tokens = getattr(getattr(answer, "usage", None), "total_tokens", 0)
+        if not tokens or not self.log:
+            return {}
+        dollars = self.log.response_cost_calculator(answer)
+        return {"tokens": tokens, "microdollars": microdollars(dollars)} if dollars else {"tokens": tokens}
+
     def _partial_costs(self) -> dict[str, int]:
         """What is known of a stream that failed."""
         usage: Any = self.details.get("combined_usage_object")
@@ -204,17 +223,19 @@ class Request:
         """The costs of a stream that ended early. LiteLLM prices some of these at 0, whatever their model costs."""
         if not prompt + output or not self.log:
             return {}
-        uncounted = min(self.tool_tokens, max(0, self.prompt_tokens - prompt))
-        prompt += uncounted
-        tokens = prompt + output
-        dollars = self.details.get("response_cost") or 0
+        provider = self.details.get("custom_llm_provider")
+        # Anthropic reports the prompt in its first event. Other counts may lack the tools, so add those up to our own.
+        tools = 0 if provider == "anthropic" else min(self.tool_tokens, max(0, self.prompt_tokens - prompt))
+        tokens = prompt + tools + output
+        price = microdollars(self.details.get("response_cost") or 0)
         # After a failure, cache_hit may be a field of the caller's request.
-        cached = self.details.get("cache_hit") and not self.details.get("exception")
-        if cached or (dollars and not uncounted):
-            return {"tokens": tokens, "microdollars": microdollars(dollars)}
-        model = f"{self.details.get('custom_llm_provider')}/{self.details.get('model')}"
-        price = price_of(deployment_prices(self.log.get_router_model_id(), model), prompt, output)
-        return {"tokens": tokens} if price is None else {"tokens": tokens, "microdollars": price}
+        from_proxy_cache = self.details.get("cache_hit") and not self.details.get("exception")
+        if from_proxy_cache or (price and not tools):
+            return {"tokens": tokens, "microdollars": price}
+        prices = deployment_prices(self.log.get_router_model_id(), f"{provider}/{self.details.get('model')}")
+        # LiteLLM's price has the discount for a cached prompt.
+        rest = price_of(prices, tools, 0) if price else price_of(prices, prompt + tools, output)
+        return {"tokens": tokens} if rest is None else {"tokens": tokens, "microdollars": price + rest}
 
     def _complete_costs(self, details: Mapping[str, Any]) -> dict[str, int]:
         tokens = _record(details).get("total_tokens") or 0
@@ -239,7 +260,14 @@ def _hung_up(details: Mapping[str, Any]) -> bool:
 def _ended_by_proxy(error: BaseException | None) -> bool:
     """A caller can bring each of these about: a timeout, a guardrail, or LiteLLM's guard against loops."""
     loops = "The model is repeating the same chunk" in str(error)
-    return loops or _timed_out(error) or isinstance(error, HTTPException | ProxyException)
+    return loops or _timed_out(error) or _raised_by_proxy(error)
+
+
+def _raised_by_proxy(error: BaseException | None) -> bool:
+    """For a guardrail or a hang-up."""
+    if isinstance(error, HTTPException | ProxyException):
+        return True
+    return isinstance(error, Exception) and bool(is_guardrail_intervention(error))
 
 
 def _timed_out(error: BaseException | None) -> bool:

@@ -237,6 +237,15 @@ class Budgets(CustomLogger):
         request = self._find(kwargs.get("litellm_call_id"))
         if request:
             request.uses_responses_api = call_type == "aresponses"
+            request.answer = None
+        return None
+
+    async def async_post_call_success_deployment_hook(
+        self, request_data: dict[str, Any], response: Any, call_type: Any
+    ) -> Any:
+        request = self._find(request_data.get("litellm_call_id"))
+        if request and not request_data.get("stream"):
+            request.answer = response
         return None
 
     async def async_post_call_streaming_deployment_hook(
@@ -271,7 +280,8 @@ class Budgets(CustomLogger):
         # Not in async_log_failure_event, which comes after the first attempt, while a retry may yet succeed.
         request = self._find(request_data.get("litellm_call_id"))
         if request:
-            request.fail(original_exception)
+            assembled = request_data.get("response")  # the caller can set this key too, but only to JSON
+            request.fail(original_exception, assembled if hasattr(assembled, "usage") else None)
         return None
 
     def _open_requests(self) -> list[Request]:
