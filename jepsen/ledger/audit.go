@@ -341,10 +341,20 @@ func (r *run) auditEvents() {
 }
 
 // noteMark records the capacity of a period's first share, which a trial's later charges leave in the
-// total. Each charge has done that for a billing cycle.
+// total. The share also fixes the period, even if its charge had no memory for a total.
 func (r *run) noteMark(t terms, a *account, p period, capacity int64) {
+	if a.unlistedAt(p, r.now) != nil {
+		return
+	}
 	cyclic := p != daily && (t.anchored || t.dated)
-	if !cyclic && a.unlistedAt(p, r.now) == nil {
+	if !cyclic {
 		a.notePeriod(p, t.cycle, capacity, r.now)
+		return
+	}
+	e := a.counted
+	if r.full && e != nil && e.counters[p] != nil {
+		a.chosen[p] = e.counters[p].window
+		a.notePeriod(p, e.terms.cycleOf(e.caller), capacity, r.now)
+		clear(a.chosen)
 	}
 }

@@ -9,6 +9,7 @@ import (
 // account is what the cluster should know of one key under a rule or a budget.
 type account struct {
 	credited []*entry // the charges that credits could pay for, in order
+	counted  *entry   // the last charge to a counter
 	counters map[period]*counter
 	totals   []*total
 	grants   []*grant // oldest first

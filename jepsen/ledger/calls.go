@@ -219,7 +219,7 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	periods := slices.Clone(rows)
 	for _, p := range m.counters() {
 		opens := m.counted && counted > 0 && a.counters[p] == nil
-		if opens || (noted && p == yearly) {
+		if (opens && !r.keptItsPeriod(m, p)) || (noted && p == yearly) {
 			periods = append(periods, p)
 		}
 	}
@@ -236,6 +236,9 @@ func (r *run) charge(c *call, m match, units, counted int64, rows []period) {
 	}
 	e := m.charge(r.now, units, counted, rows)
 	c.entries = append(c.entries, e)
+	if len(e.counters) > 0 {
+		a.counted = e
+	}
 	a.last, a.certain = m.caller, a.asked == m.caller && (m.counted && m.totalled || a.certain)
 	for _, t := range e.totals {
 		t.extend(max(present.keep, m.terms.keep))

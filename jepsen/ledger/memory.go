@@ -144,6 +144,17 @@ func (l *losses) rows(c *call, m match, units int64, optional bool) []period {
 	return grown
 }
 
+// keptItsPeriod reports whether a tentative total is where it was, after a charge that may have found no memory.
+func (r *run) keptItsPeriod(m match, p period) bool {
+	t := m.account.totalAt(p, r.now)
+	if !r.full || t == nil || !t.tentative {
+		return false
+	}
+	r.must(r.cluster.Settle())
+	listed := r.usage(m.rule, fmt.Sprint(m.caller.key(), " PERIOD ", r.today(m.terms)))
+	return slices.ContainsFunc(listed, t.row(m.caller.key()).samePeriod)
+}
+
 // spends reports whether a denial under charge = "always" was charged to the allowance and the credits. At
 // full memory it need not be.
 func (l *losses) spends(m match) bool {

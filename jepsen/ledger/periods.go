@@ -24,6 +24,7 @@ type opening struct {
 	day    cycle // that was sent
 	at     time.Time
 	cause  cause
+	now    time.Time // later than at if an adjustment names an earlier day
 
 	others   []*total // the key's other periods of that limit, kept or not
 	previous *total   // the last of them that had ended
@@ -32,7 +33,7 @@ type opening struct {
 }
 
 func (a *account) opening(p period, day cycle, at time.Time, why cause) opening {
-	o := opening{period: p, day: day, at: at, cause: why, replaced: a.totalAt(p, at)}
+	o := opening{period: p, day: day, at: at, now: at, cause: why, replaced: a.totalAt(p, at)}
 	for _, t := range slices.Concat(a.past, a.totals) {
 		if t.period != p || t.has(at) {
 			continue
@@ -71,8 +72,8 @@ func (o opening) violation(w window) string {
 		return "goes past a billing day on which it could have ended"
 	case o.besideTentative():
 		return ""
-	case w.end.Sub(w.start) < o.period.shortest() && !o.followedAt(w.end):
-		return "is too short"
+	case w.end.Sub(w.start) < o.period.shortest() && !o.followedAt(w.end) && w.end.After(o.now):
+		return "is too short" // that would grant a quota early, which a closed period cannot
 	case o.wasActive() && !w.start.Equal(o.previous.end):
 		return "leaves a gap, although the caller was not idle for a whole period"
 	case o.wasIdle() && !w.start.Equal(o.regular().start):
@@ -234,7 +235,9 @@ func (r *run) learnPeriods(rule rule, c caller, periods []period, at time.Time, 
 		if t != nil && !(t.tentative && why == byQuota) {
 			continue
 		}
-		w := r.readPeriod(rule, c, a.opening(p, rule.terms.cycleOf(c), at, why))
+		o := a.opening(p, rule.terms.cycleOf(c), at, why)
+		o.now = r.now
+		w := r.readPeriod(rule, c, o)
 		if t == nil {
 			a.chosen[p] = w
 			continue
