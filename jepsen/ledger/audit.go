@@ -221,8 +221,13 @@ func (r *run) auditCounters(rule rule) {
 				w.used, w.credits = counter.used, 0
 			}
 			r.coverIf(!billed && !enforced && w.credits > 0, "credits listed without a total or enforcement")
+			// A counter stores only its end, so nothing else may tell the start of a prolonged period.
+			estimated := a.known(l.period, r.now) == nil && w.end.Sub(w.start) > l.period.longest()
 			// The credits that were spent before a reset are still listed.
 			agrees := func(g row) bool {
+				if estimated && !g.start.Before(w.start) && g.start.Before(w.end) {
+					g.start = w.start
+				}
 				if !billed && g.credits < w.credits {
 					return false
 				}
