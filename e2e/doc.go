@@ -16,7 +16,8 @@
 //
 // The folder kubernetes runs the chart, with a harness of its own.
 //
-// Beside e2e, the tag bolt adds the tests of the bolt log store, and the tag latency makes
+// Beside e2e, the tag slow adds the longest tests, such as the tour of the console and the
+// crash points. The tag bolt adds the tests of the bolt log store, and the tag latency makes
 // an exceeded latency bound a failure (machine_test.go). With -race, the nodes are built
 // with the race detector too, and the main tests of e2e are included.
 //
