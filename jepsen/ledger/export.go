@@ -26,13 +26,13 @@ type invoices struct {
 	owed map[owedID]int64 // from the books; it outlasts purges and keep, as an invoice does
 }
 
-// lineID is what makes one row replace another: its key and its period.
+// lineID is what the guide sums an export's rows by. Each sum replaces that of an earlier export.
 type lineID struct {
 	key        string
 	start, end int64
 }
 
-// owedID also has the limit's period, so that the sums differ if rows of two limits replace each other.
+// owedID also has the limit's period, because totals of two limits can have the same dates.
 type owedID struct {
 	lineID
 	period period
@@ -112,13 +112,15 @@ func (in *invoices) export(r *run, rule rule) {
 		return
 	}
 	r.log("export %s %s %s", rule.policy, rule.name, endedIn(from, today))
+	sums := map[lineID]int64{}
 	for _, w := range r.usage(rule, endedIn(from, today)) {
 		if !(window{from, today}).has(w.end) {
 			r.fail(Exports, "%s %s: %s has %s", rule.policy, rule.name, endedIn(from, today), w)
 		}
 		r.cover("exported " + string(w.period))
-		in.rows[w.lineID()] = w.used
+		sums[w.lineID()] += w.used
 	}
+	maps.Copy(in.rows, sums)
 	in.next = today
 	in.compare(r, rule)
 }
