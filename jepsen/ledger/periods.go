@@ -136,6 +136,9 @@ func (o opening) ends() []time.Time {
 // tooLong reports whether w passes the next billing day, although that is not too soon after a period's end.
 func (o opening) tooLong(w window) bool {
 	next := o.regular().end
+	if w.has(o.now) { // the present period, which takes in the idle days before it
+		next = o.day.around(o.period, o.now).end
+	}
 	if o.counter != nil && w.end.Equal(o.counter.end) {
 		return false
 	}
