@@ -49,7 +49,8 @@ def describe_budgets(module: ModuleType) -> None:
             print("limitd.litellm.budgets")
 
 
-# limitd.litellm imports these. LiteLLM is too large to install for the sake of three names.
+# limitd.litellm imports these. LiteLLM is too large to install for the sake of four names.
+sys.modules["litellm.integrations.custom_guardrail"] = mock.Mock()
 sys.modules["litellm.integrations.custom_logger"] = mock.Mock(CustomLogger=type("CustomLogger", (), {}))
 sys.modules["litellm.proxy._types"] = mock.Mock(ProxyException=Exception, UserAPIKeyAuth=object)
 
