@@ -51,9 +51,13 @@ func (r *run) enforces(rule rule, c caller) bool {
 	return rule.mode == "enforce" || rule.mode == "rollout" && (r.account(rule.terms, c).override.zero() || r.inRollout(rule, c))
 }
 
+func rolloutKey(rule rule, c caller) string {
+	return fmt.Sprint(rule.policy, " ", rule.name, " ", c.name)
+}
+
 // inRollout asks the cluster once, because the manual only says that the hash is stable.
 func (r *run) inRollout(rule rule, c caller) bool {
-	key := fmt.Sprint(rule.policy, " ", rule.name, " ", c.name)
+	key := rolloutKey(rule, c)
 	_, known := r.rolledOut[key]
 	if !known {
 		r.rolledOut[key] = r.explain(rule, c).field("mode").String() == "enforce"
@@ -285,6 +289,11 @@ func (r *run) inForce(c *call, m match) match {
 		return m
 	}
 	now := newMatch(r.doc.rules[i], m.caller, a, r.enforces(r.doc.rules[i], m.caller))
+	if now.stopped && now.mode == "rollout" { // the block is enforced for every key, unlike the limits behind it
+		enforced, known := r.rolledOut[rolloutKey(now.rule, m.caller)]
+		now.enforced = enforced
+		r.anyEvents = r.anyEvents || !known // RL.EXPLAIN cannot tell during the block
+	}
 	if now.stopped {
 		now.limits = now.terms.tier(m.caller)
 		now.credited = now.enforced && len(now.fixed()) == 1
