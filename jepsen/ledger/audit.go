@@ -183,6 +183,7 @@ func (r *run) auditPrevious(rule rule) {
 		// An adjustment can create a total that ends a little before the present one starts.
 		present := a.totalAt(t.period, r.now)
 		may = may || t.charges == 0 && present != nil && !t.idleUntil(present.start, t.cycle)
+		may = may || a.repeatsAsPrevious(t, r.now)
 		w := t.row(key)
 		i := slices.IndexFunc(got, w.samePeriod)
 		switch {
@@ -196,6 +197,16 @@ func (r *run) auditPrevious(rule rule) {
 	if len(got) > 0 {
 		r.fail(Periods, "%s %s: the previous period should not have %s", rule.policy, rule.name, got[0])
 	}
+}
+
+// repeatsAsPrevious reports whether a total has outlived the next one, which a lowered keep allows, and
+// is the previous one by its own billing day. The manual warns that `previous` can repeat a period.
+func (a *account) repeatsAsPrevious(t *total, now time.Time) bool {
+	closedLater := func(o *total) bool { return o.period == t.period && o.end.After(t.end) && !o.has(now) }
+	if !slices.ContainsFunc(a.past, closedLater) || slices.ContainsFunc(a.totals, closedLater) {
+		return false
+	}
+	return !t.idleUntil(now, t.cycle)
 }
 
 // auditCounters checks that the listing of counters knows each caller's tier and period.
