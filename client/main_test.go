@@ -48,7 +48,7 @@ func TestMain(m *testing.M) {
 func TestManualQuotesTheExamples(t *testing.T) {
 	page, _ := os.ReadFile("../docs/go-client.md")
 	var examples []byte
-	for _, file := range []string{"example_test.go", "internal/integration/example_test.go", "../e2e/sdk_go_test.go"} {
+	for _, file := range []string{"example_test.go", "internal/integration/example_test.go", "../e2e/sdk/go_test.go"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

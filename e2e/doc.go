@@ -1,29 +1,37 @@
-// Package e2e tests the built binary from outside: real processes on loopback, real
-// clients, kill -9, damaged files, and disks that lose power, hang, fill up and fail.
+// Package e2e holds the suites that test the built binary from outside, with real processes and
+// real clients. Each folder is a package, and the harness that they share is [limitd/e2e/framework].
 //
-// Files without a build tag hold the harness, the smoke tests and the checks of the
-// manual. A build tag adds one suite to them:
+//	Folder      Build tag    Tests
+//	smoke       none         a node starts, and keeps its count through a kill
+//	manual      none         the manual's links and tables
+//	            e2e          the manual's commands and code
+//	failover    e2e          kills, pauses, restarts and upgrades under load
+//	membership  e2e          creating, growing, shrinking and recovering a cluster
+//	storage     e2e          backups, damaged files and failing disks
+//	frontend    e2e          the command line, the protocols and the console
+//	sdk         sdk          each SDK, with the scenarios of sdk/README.md
+//	compat      compat       every release, built from Git history
+//	deploy      deploy       packages, the deployment guide, the Helm chart's output and alerts
+//	gateways    deploy       Envoy and the forward-auth gateways
+//	libraries   libraries    unmodified rate-limit libraries
+//	llm         streams      the LLM examples, with hang-ups and an outage
+//	            completions  completions through LiteLLM and Envoy, and their bills
+//	churn       churn        random membership changes while nodes are killed
+//	kubernetes  kubernetes   the Helm chart on Kubernetes, with a harness of its own
 //
-//	e2e        failover, membership, disks, protocols and the command line
-//	sdk        the scenarios of sdk/README.md on each SDK
-//	compat     every release, built from Git history
-//	deploy     packages, the deployment guide, gateways, the Helm chart's output and alerts
+// The folder clients is a program that runs real Redis clients, and jvm has the Java drivers.
+//
+// Further tags extend a suite:
+//
+//	slow       with e2e: the longest tests, such as the tour of the console and the crash points
+//	bolt       with e2e: the bolt log store
 //	reference  with deploy: envoyproxy/ratelimit with limitd as its Redis
-//	libraries  unmodified rate-limit libraries
-//	streams    the LLM examples, with hang-ups and an outage
-//	completions  with streams: completions through LiteLLM and Envoy, and their bills
-//	churn      random membership changes while nodes are killed
+//	latency    an exceeded latency bound is a failure
 //
-// The folder kubernetes runs the chart, with a harness of its own.
+// With -race, the nodes are built with the race detector too, and the main tests of failover and
+// manual run without the tag e2e. With -short, a test makes fewer calls and rounds.
 //
-// Beside e2e, the tag slow adds the longest tests, such as the tour of the console and the
-// crash points. The tag bolt adds the tests of the bolt log store, and the tag latency makes
-// an exceeded latency bound a failure (machine_test.go). With -race, the nodes are built
-// with the race detector too, and the main tests of e2e are included.
-//
-// With -short a test does the same with fewer calls and rounds. Most tests wait rather than
-// work, so give -parallel two or three times the number of cores.
-//
-// Ports are reserved before a node starts ([reservePorts] says how), tests poll with
-// deadlines, and every process is ended by its pid.
+// Most tests wait rather than work, so give -parallel two or three times the number of cores. A few
+// measure time or load the machine, and so do not call t.Parallel. When you name several packages,
+// pass -p 1 so that those tests run alone.
 package e2e

@@ -1,6 +1,6 @@
 //go:build churn
 
-package e2e
+package churn
 
 import (
 	"context"
@@ -8,17 +8,19 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // ask sends RL.CLUSTER to this node.
 func (s *slot) ask(args ...any) error {
-	return s.r.WithTimeout(15*time.Second).Do(context.Background(), append([]any{"RL.CLUSTER"}, args...)...).Err()
+	return s.Client.WithTimeout(15*time.Second).Do(context.Background(), append([]any{"RL.CLUSTER"}, args...)...).Err()
 }
 
 // until asks for a change again and again until it is made, or done says that it
 // is; either may be nil.
 func (w *churn) until(what string, ask func() error, done func() bool) {
-	w.t.Helper()
+	w.T.Helper()
 	var last error
 	for deadline := time.Now().Add(patience); ; {
 		if ask != nil {
@@ -31,7 +33,7 @@ func (w *churn) until(what string, ask func() error, done func() bool) {
 			return
 		}
 		if time.Now().After(deadline) {
-			w.t.Fatalf("not within %v: %s (%v)\n%s", patience, what, last, w.picture())
+			w.T.Fatalf("not within %v: %s (%v)\n%s", patience, what, last, w.picture())
 		}
 		w.look()
 		time.Sleep(50 * time.Millisecond) // between two attempts
@@ -50,7 +52,7 @@ func (w *churn) letGo(s *slot, ask func() error, done func() bool) {
 	w.mu.Lock()
 	s.going = true
 	w.mu.Unlock()
-	w.until(s.id+" is no member", ask, done)
+	w.until(s.ID+" is no member", ask, done)
 	w.mu.Lock()
 	s.role = ""
 	w.mu.Unlock()
@@ -58,16 +60,16 @@ func (w *churn) letGo(s *slot, ask func() error, done func() bool) {
 
 // awaitEnd waits until the process of a removed node has ended with one of these codes.
 func (w *churn) awaitEnd(s *slot, codes ...int) {
-	w.t.Helper()
-	eventually(w.t, patience, s.id+" ends", func() bool {
+	w.T.Helper()
+	framework.Eventually(w.T, patience, s.ID+" ends", func() bool {
 		s.proc.Lock()
 		defer s.proc.Unlock()
-		return !s.running()
+		return !s.Running()
 	})
 	s.proc.Lock()
 	defer s.proc.Unlock()
-	if code := s.exitCode(); !slices.Contains(codes, code) {
-		w.t.Errorf("%s ended with code %d, want one of %v:\n%s", s.id, code, codes, tail(s.out.String(), 10))
+	if code := s.ExitCode(); !slices.Contains(codes, code) {
+		w.T.Errorf("%s ended with code %d, want one of %v:\n%s", s.ID, code, codes, framework.Tail(s.Out.String(), 10))
 	}
 }
 
@@ -76,21 +78,21 @@ func (w *churn) killForGood(s *slot) {
 	w.awaitTakeDown(s)
 	s.proc.Lock()
 	defer s.proc.Unlock()
-	s.kill()
+	s.Kill()
 }
 
 func (w *churn) awaitTakeDown(s *slot) {
-	w.t.Helper()
-	eventually(w.t, patience, "enough nodes are up to take "+s.id+" down", func() bool { return w.takeDown(s) })
+	w.T.Helper()
+	framework.Eventually(w.T, patience, "enough nodes are up to take "+s.ID+" down", func() bool { return w.takeDown(s) })
 }
 
 // empty makes a slot free for a new node.
 func (w *churn) empty(s *slot) {
-	w.t.Helper()
+	w.T.Helper()
 	s.proc.Lock()
 	defer s.proc.Unlock()
-	if err := os.RemoveAll(s.data); err != nil {
-		w.t.Fatal(err)
+	if err := os.RemoveAll(s.DataDir); err != nil {
+		w.T.Fatal(err)
 	}
 	w.set(s, "")
 }

@@ -1,6 +1,6 @@
 //go:build churn
 
-package e2e
+package churn
 
 import (
 	"flag"
@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 var (
@@ -31,10 +33,10 @@ func TestChurn(t *testing.T) {
 	if seed == 0 {
 		seed = rand.Uint64N(1_000_000)
 	}
-	t.Logf("again with: go test -count=1 -v -tags churn ./e2e -churn=%v -seed=%d", length, seed)
+	t.Logf("again with: go test -count=1 -v -tags churn ./e2e/churn -churn=%v -seed=%d", length, seed)
 
 	w := newChurn(t, seed)
-	tr := startTraffic(t, 3, w.pick, w.nodes...)
+	tr := framework.StartTraffic(t, 3, w.pick, w.Nodes...)
 	end := time.Now().Add(length)
 	stop, trouble := make(chan struct{}), sync.WaitGroup{}
 	trouble.Go(func() { w.makeTrouble(rand.New(rand.NewPCG(seed, 2)), stop) })
@@ -50,8 +52,8 @@ func TestChurn(t *testing.T) {
 		w.awaitAnswer(s)
 	}
 	w.awaitSameView(members)
-	tr.check(members[0].node)
-	w.awaitSameHash(nodesOf(members)...)
+	tr.Check(members[0].Node)
+	w.AwaitSameHash(nodesOf(members)...)
 	w.sameStates(members)
 	w.report(length, tr)
 }
@@ -68,7 +70,7 @@ func (w *churn) lacks(length time.Duration) string {
 }
 
 // report prints what was done, and fails if that was too little to mean anything.
-func (w *churn) report(length time.Duration, tr *traffic) {
+func (w *churn) report(length time.Duration, tr *framework.Traffic) {
 	var did []string
 	all := 0
 	for _, op := range operations {
@@ -76,25 +78,25 @@ func (w *churn) report(length time.Duration, tr *traffic) {
 		all += w.done[op.name]
 	}
 	if name := w.lacks(length); name != "" {
-		w.t.Errorf("%s was done %d times in %v", name, w.done[name], length)
+		w.T.Errorf("%s was done %d times in %v", name, w.done[name], length)
 	}
-	w.t.Logf("done, and the longest of each: %s", strings.Join(did, ", "))
+	w.T.Logf("done, and the longest of each: %s", strings.Join(did, ", "))
 	troubles := 0
 	for _, n := range w.troubled {
 		troubles += n
 	}
-	w.t.Logf("meanwhile: %v", w.troubled)
+	w.T.Logf("meanwhile: %v", w.troubled)
 	for _, why := range slices.Sorted(maps.Keys(w.refusals)) {
-		w.t.Logf("%d times asked again because: %s", w.refusals[why], why)
+		w.T.Logf("%d times asked again because: %s", w.refusals[why], why)
 	}
 	if all < int(length/(6*time.Second)) {
-		w.t.Errorf("%d operations in %v: too few", all, length)
+		w.T.Errorf("%d operations in %v: too few", all, length)
 	}
 	if troubles < int(length/(8*time.Second)) {
-		w.t.Errorf("%d kills, pauses and stops in %v: too few", troubles, length)
+		w.T.Errorf("%d kills, pauses and stops in %v: too few", troubles, length)
 	}
-	if n := tr.reached(); n < int(length/time.Second) {
-		failUnlessStalled(w.t, tr.began, "%d keys reached their limit in %v: an admission too many would not have shown", n, length)
+	if n := tr.ExhaustedKeys(); n < int(length/time.Second) {
+		framework.FailUnlessStalled(w.T, tr.Began, "%d keys reached their limit in %v: an admission too many would not have shown", n, length)
 	}
 }
 

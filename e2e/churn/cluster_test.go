@@ -1,6 +1,6 @@
 //go:build churn
 
-package e2e
+package churn
 
 import (
 	"encoding/json"
@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // patience is how long one operation may take while nodes are killed.
@@ -18,7 +20,7 @@ const patience = 60 * time.Second
 
 // slot is a place for a node: an id, ports and a directory. Nodes come and go in it.
 type slot struct {
-	*node
+	*framework.Node
 	base []string   // arguments without --join
 	proc sync.Mutex // held by who starts, stops or looks at the process
 
@@ -30,7 +32,7 @@ type slot struct {
 
 // churn is a cluster of changing members.
 type churn struct {
-	*cluster
+	*framework.Cluster
 	slots []*slot
 	rng   *rand.Rand // of the operations
 	began time.Time
@@ -45,15 +47,15 @@ type churn struct {
 // newChurn starts three nodes of a file; three more slots are free.
 func newChurn(t testing.TB, seed uint64) *churn {
 	w := &churn{
-		cluster: startCluster(t, 3), rng: rand.New(rand.NewPCG(seed, 1)), began: time.Now(),
+		Cluster: framework.StartCluster(t, 3), rng: rand.New(rand.NewPCG(seed, 1)), began: time.Now(),
 		done: map[string]int{}, took: map[string]time.Duration{}, troubled: map[string]int{}, refusals: map[string]int{},
 	}
-	for _, nd := range w.nodes {
-		w.slots = append(w.slots, &slot{node: nd, base: nd.args, role: "voter"})
+	for _, nd := range w.Nodes {
+		w.slots = append(w.slots, &slot{Node: nd, base: nd.Args, role: "voter"})
 	}
 	for i := range 3 {
-		nd := w.newcomer(fmt.Sprintf("n%d", 4+i), w.nodes[0])
-		w.slots = append(w.slots, &slot{node: nd, base: nd.args[:len(nd.args)-2]})
+		nd := w.NewJoiner(fmt.Sprintf("n%d", 4+i), w.Nodes[0])
+		w.slots = append(w.slots, &slot{Node: nd, base: nd.Args[:len(nd.Args)-2]})
 	}
 	return w
 }
@@ -72,15 +74,18 @@ func (w *churn) with(ok func(*slot) bool) []*slot {
 }
 
 func isMember(s *slot) bool { return s.role != "" }
-func isVoter(s *slot) bool  { return s.role == "voter" }
-func isFree(s *slot) bool   { return s.role == "" }
+
+func isVoter(s *slot) bool { return s.role == "voter" }
+
+func isFree(s *slot) bool { return s.role == "" }
 
 func (w *churn) members() []*slot { return w.with(isMember) }
-func (w *churn) voters() int      { return len(w.with(isVoter)) }
 
-func nodesOf(slots []*slot) (out []*node) {
+func (w *churn) voters() int { return len(w.with(isVoter)) }
+
+func nodesOf(slots []*slot) (out []*framework.Node) {
 	for _, s := range slots {
-		out = append(out, s.node)
+		out = append(out, s.Node)
 	}
 	return out
 }
@@ -130,7 +135,7 @@ func (w *churn) any(s *slot) *slot {
 // leading is the member that leads and knows that it does; nil if there is none now.
 func (w *churn) leading() *slot {
 	for _, s := range w.with(func(s *slot) bool { return s.role != "" && !s.down }) {
-		if st := s.r.status(); st["role"] == "leader" && st["ready"] == int64(1) {
+		if st := s.Client.Status(); st["role"] == "leader" && st["ready"] == int64(1) {
 			return s
 		}
 	}
@@ -141,16 +146,16 @@ func (w *churn) leading() *slot {
 func (w *churn) isForgotten(s *slot) bool {
 	up := w.with(func(o *slot) bool { return o != s && o.role != "" && !o.down })
 	return !slices.ContainsFunc(up, func(o *slot) bool {
-		members := o.r.members()
-		return members == nil || members[s.id].raftID != ""
+		members := o.Client.Members()
+		return members == nil || members[s.ID].RaftID != ""
 	})
 }
 
-// awaitAnswer waits until a member decides.
+// AwaitReady waits until a member decides.
 func (w *churn) awaitAnswer(s *slot) {
-	w.t.Helper()
-	w.until(s.id+" decides", nil, func() bool {
-		_, err := s.r.throttle("limitd:ready", 0, 1, 1, 0)
+	w.T.Helper()
+	w.until(s.ID+" decides", nil, func() bool {
+		_, err := s.Client.Throttle("limitd:ready", 0, 1, 1, 0)
 		return err == nil
 	})
 }
@@ -159,19 +164,19 @@ func (w *churn) awaitAnswer(s *slot) {
 func (w *churn) picture() string {
 	var b strings.Builder
 	for _, s := range w.members() {
-		fmt.Fprintf(&b, "%s, in the test's eyes a %s (going %v, down %v): %v\n  %v\n", s.id, s.role, s.going, s.down, s.r.members(), s.r.status())
+		fmt.Fprintf(&b, "%s, in the test's eyes a %s (going %v, down %v): %v\n  %v\n", s.ID, s.role, s.going, s.down, s.Client.Members(), s.Client.Status())
 	}
 	return b.String()
 }
 
 // awaitSameView waits until each member sees the same members in the same roles, which are the test's.
 func (w *churn) awaitSameView(members []*slot) {
-	w.t.Helper()
+	w.T.Helper()
 	for _, s := range members {
-		eventually(w.t, 20*time.Second, s.id+" sees the members that there are", func() bool {
-			got := s.r.members()
+		framework.Eventually(w.T, 20*time.Second, s.ID+" sees the members that there are", func() bool {
+			got := s.Client.Members()
 			return len(got) == len(members) && !slices.ContainsFunc(members, func(o *slot) bool {
-				return !got[o.id].is(o.role)
+				return !got[o.ID].Is(o.role)
 			})
 		})
 	}
@@ -179,22 +184,22 @@ func (w *churn) awaitSameView(members []*slot) {
 
 // sameStates saves the state of each member at the same batch, and compares the bytes.
 func (w *churn) sameStates(members []*slot) {
-	w.t.Helper()
+	w.T.Helper()
 	type saved struct {
 		Last uint64 `json:"last_batch"`
 		Sum  string `json:"sha256"`
 	}
-	eventually(w.t, 30*time.Second, "the states of all members, saved at one batch", func() bool {
+	framework.Eventually(w.T, 30*time.Second, "the states of all members, saved at one batch", func() bool {
 		var first saved
 		for i, s := range members {
-			path, stderr, code := limitd(w.t, "snapshot", "save", "--addr", s.resp)
+			path, stderr, code := framework.RunCLI(w.T, "snapshot", "save", "--addr", s.Addr)
 			if code != 0 {
-				w.t.Fatalf("snapshot save on %s: %s", s.id, stderr)
+				w.T.Fatalf("snapshot save on %s: %s", s.ID, stderr)
 			}
-			text, stderr, code := limitd(w.t, "snapshot", "inspect", "--json", strings.TrimSpace(path))
+			text, stderr, code := framework.RunCLI(w.T, "snapshot", "inspect", "--json", strings.TrimSpace(path))
 			var got saved
 			if err := json.Unmarshal([]byte(text), &got); code != 0 || err != nil || got.Sum == "" {
-				w.t.Fatalf("snapshot inspect of %s: %v\n%s%s", s.id, err, text, stderr)
+				w.T.Fatalf("snapshot inspect of %s: %v\n%s%s", s.ID, err, text, stderr)
 			}
 			if i == 0 {
 				first = got
@@ -203,7 +208,7 @@ func (w *churn) sameStates(members []*slot) {
 				return false // a tick came between
 			}
 			if got.Sum != first.Sum {
-				w.t.Fatalf("%s and %s differ in their states at batch %d", members[0].id, s.id, got.Last)
+				w.T.Fatalf("%s and %s differ in their states at batch %d", members[0].ID, s.ID, got.Last)
 			}
 		}
 		return true

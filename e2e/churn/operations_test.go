@@ -1,6 +1,6 @@
 //go:build churn
 
-package e2e
+package churn
 
 import (
 	"context"
@@ -32,15 +32,19 @@ var operations = []operation{
 	{"back up", (*churn).always, (*churn).backUp},
 }
 
-func (w *churn) always() bool        { return true }
-func (w *churn) hasRoom() bool       { return len(w.with(isFree)) > 0 && w.voters() < 5 }
-func (w *churn) hasNonVoter() bool   { return len(w.members()) > w.voters() && w.voters() < 5 }
+func (w *churn) always() bool { return true }
+
+func (w *churn) hasRoom() bool { return len(w.with(isFree)) > 0 && w.voters() < 5 }
+
+func (w *churn) hasNonVoter() bool { return len(w.members()) > w.voters() && w.voters() < 5 }
+
 func (w *churn) hasSpareVoter() bool { return w.voters() > 3 }
-func (w *churn) hasSpare() bool      { return len(w.members()) > 3 }
+
+func (w *churn) hasSpare() bool { return len(w.members()) > 3 }
 
 // step does one operation: of those that can be done, one that was done least, or any.
 func (w *churn) step() {
-	w.t.Helper()
+	w.T.Helper()
 	able := slices.DeleteFunc(slices.Clone(operations), func(op operation) bool { return !op.able(w) })
 	w.rng.Shuffle(len(able), func(i, j int) { able[i], able[j] = able[j], able[i] })
 	if w.rng.IntN(4) > 0 {
@@ -50,10 +54,11 @@ func (w *churn) step() {
 	op.do(w)
 	w.done[op.name]++
 	w.took[op.name] = max(w.took[op.name], time.Since(began))
-	w.t.Logf("%6.1fs %s in %.1fs", time.Since(w.began).Seconds(), op.name, time.Since(began).Seconds())
+	w.T.Logf("%6.1fs %s in %.1fs", time.Since(w.began).Seconds(), op.name, time.Since(began).Seconds())
 }
 
-func (w *churn) join()         { w.joinAs("voter") }
+func (w *churn) join() { w.joinAs("voter") }
+
 func (w *churn) joinNonVoter() { w.joinAs("nonvoter", "--non-voter") }
 
 // joinAs starts a node in a free slot and waits until it is what it wants to be.
@@ -64,13 +69,13 @@ func (w *churn) joinAs(role string, flags ...string) {
 
 func (w *churn) takeIn(s *slot, role string, flags ...string) {
 	s.proc.Lock()
-	s.args = append(append(slices.Clone(s.base), "--join", w.any(s).resp), flags...)
-	w.start(s.node)
+	s.Args = append(append(slices.Clone(s.base), "--join", w.any(s).Addr), flags...)
+	w.Start(s.Node)
 	s.proc.Unlock()
 	w.set(s, "nonvoter")
-	w.until(s.id+" is a "+role, nil, func() bool {
+	w.until(s.ID+" is a "+role, nil, func() bool {
 		l := w.leading()
-		return l != nil && l.r.members()[s.id].is(role) && s.r.members()[s.id].is(role)
+		return l != nil && l.Client.Members()[s.ID].Is(role) && s.Client.Members()[s.ID].Is(role)
 	})
 	w.set(s, role)
 }
@@ -84,7 +89,7 @@ func (w *churn) demote() { w.change(w.spare(isVoter), "DEMOTE", "nonvoter") }
 
 // change asks any member to give a member another role.
 func (w *churn) change(s *slot, verb, role string) {
-	w.until(verb+" "+s.id, func() error { return w.any(nil).ask(verb, s.id) }, nil)
+	w.until(verb+" "+s.ID, func() error { return w.any(nil).ask(verb, s.ID) }, nil)
 	w.set(s, role)
 }
 
@@ -108,11 +113,11 @@ func (w *churn) leave() {
 
 func (w *churn) remove() {
 	s := w.spare(isMember)
-	w.letGo(s, func() error { return w.any(s).ask("REMOVE", s.id) }, nil)
+	w.letGo(s, func() error { return w.any(s).ask("REMOVE", s.ID) }, nil)
 	w.awaitEnd(s, 3)
 	if w.rng.IntN(2) == 0 { // started again, it says the same
 		s.proc.Lock()
-		w.start(s.node)
+		w.Start(s.Node)
 		s.proc.Unlock()
 		w.awaitEnd(s, 3)
 	}
@@ -122,7 +127,7 @@ func (w *churn) remove() {
 func (w *churn) removeDead() {
 	s := w.spare(isMember)
 	w.killForGood(s)
-	w.letGo(s, func() error { return w.any(s).ask("REMOVE", s.id) }, nil)
+	w.letGo(s, func() error { return w.any(s).ask("REMOVE", s.ID) }, nil)
 	w.putUp(s)
 	w.empty(s)
 }
@@ -136,7 +141,7 @@ func (w *churn) replaceDisk() {
 		flags = []string{"--non-voter"}
 	}
 	w.killForGood(s)
-	w.letGo(s, func() error { return w.any(s).ask("REMOVE", s.id) }, nil)
+	w.letGo(s, func() error { return w.any(s).ask("REMOVE", s.ID) }, nil)
 	w.putUp(s)
 	w.empty(s)
 	w.takeIn(s, role, flags...)
@@ -145,7 +150,7 @@ func (w *churn) replaceDisk() {
 func (w *churn) transfer() {
 	ids := []string{""}
 	for _, s := range w.with(isVoter) {
-		ids = append(ids, s.id)
+		ids = append(ids, s.ID)
 	}
 	id := ids[w.rng.IntN(len(ids))]
 	w.until("TRANSFER "+id, func() error {
@@ -161,7 +166,7 @@ func (w *churn) restartAll() {
 	for _, s := range w.members() {
 		w.awaitTakeDown(s)
 		s.proc.Lock()
-		s.cmd.Process.Signal(syscall.SIGTERM)
+		s.Cmd.Process.Signal(syscall.SIGTERM)
 		w.startAgain(s)
 		s.proc.Unlock()
 		w.awaitAnswer(s)
@@ -176,11 +181,11 @@ func (w *churn) powerCut() {
 		s.proc.Lock()
 	}
 	for _, s := range all {
-		s.cmd.Process.Signal(syscall.SIGKILL)
+		s.Cmd.Process.Signal(syscall.SIGKILL)
 	}
 	for _, s := range all {
-		<-s.process.done
-		w.start(s.node)
+		<-s.Process.Done
+		w.Start(s.Node)
 		s.proc.Unlock()
 	}
 	for _, s := range all {
@@ -192,6 +197,6 @@ func (w *churn) powerCut() {
 // and not from the beginning of the log.
 func (w *churn) backUp() {
 	w.until("RL.SNAPSHOT SAVE", func() error {
-		return w.any(nil).r.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Err()
+		return w.any(nil).Client.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Err()
 	}, nil)
 }

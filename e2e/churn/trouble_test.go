@@ -1,11 +1,13 @@
 //go:build churn
 
-package e2e
+package churn
 
 import (
 	"math/rand/v2"
 	"syscall"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // trouble is what happens to a node, and how it gets over it.
@@ -20,7 +22,7 @@ var troubles = []trouble{
 	{"kill -9", false, syscall.SIGKILL, (*churn).startAgain},
 	{"kill -9 and start", true, syscall.SIGKILL, (*churn).startAgain},
 	{"SIGTERM", false, syscall.SIGTERM, (*churn).startAgain},
-	{"SIGSTOP", false, syscall.SIGSTOP, func(_ *churn, s *slot) { s.cmd.Process.Signal(syscall.SIGCONT) }},
+	{"SIGSTOP", false, syscall.SIGSTOP, func(_ *churn, s *slot) { s.Cmd.Process.Signal(syscall.SIGCONT) }},
 }
 
 // makeTrouble picks on one random member after the other until it is told to stop.
@@ -44,10 +46,10 @@ func (w *churn) makeTrouble(rng *rand.Rand, stop <-chan struct{}) {
 func (w *churn) afflict(s *slot, tr trouble, rng *rand.Rand, stop <-chan struct{}) {
 	s.proc.Lock()
 	defer s.proc.Unlock()
-	if !s.running() {
+	if !s.Running() {
 		return
 	}
-	s.cmd.Process.Signal(tr.begin) // fails if it has just ended: see startAgain
+	s.Cmd.Process.Signal(tr.begin) // fails if it has just ended: see startAgain
 	if !tr.short {
 		pause(rng, 2*time.Second, stop)
 	}
@@ -59,7 +61,7 @@ func (w *churn) afflict(s *slot, tr trouble, rng *rand.Rand, stop <-chan struct{
 // no member any more stays ended; one that had just been started may not have known
 // yet what SIGTERM means.
 func (w *churn) startAgain(s *slot) {
-	code := s.wait(20 * time.Second)
+	code := s.Wait(20 * time.Second)
 	w.mu.Lock()
 	removed := code == 3 && (s.going || s.role == "")
 	w.mu.Unlock()
@@ -67,9 +69,9 @@ func (w *churn) startAgain(s *slot) {
 		return
 	}
 	if code > 0 {
-		w.t.Errorf("%s ended with code %d:\n%s", s.id, code, tail(s.out.String(), 20))
+		w.T.Errorf("%s ended with code %d:\n%s", s.ID, code, framework.Tail(s.Out.String(), 20))
 	}
-	w.start(s.node)
+	w.Start(s.Node)
 }
 
 // pause waits for a random time; false if it is to stop.
@@ -96,8 +98,8 @@ func (w *churn) look() {
 func (w *churn) lookAt(s *slot) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if s.role != "" && !s.going && !s.down && !s.running() {
-		w.t.Errorf("%s ended by itself with code %d:\n%s", s.id, s.exitCode(), tail(s.out.String(), 20))
+	if s.role != "" && !s.going && !s.down && !s.Running() {
+		w.T.Errorf("%s ended by itself with code %d:\n%s", s.ID, s.ExitCode(), framework.Tail(s.Out.String(), 20))
 		s.down = true // said once
 	}
 }

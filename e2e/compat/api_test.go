@@ -1,6 +1,6 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"fmt"
@@ -13,13 +13,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
 // Every exported identifier of the release still exists with its type, and no exported
 // interface has gained a method. A type may have moved behind an alias.
 func TestReleaseExportedNamesRemain(t *testing.T) {
 	t.Parallel()
-	now := exportedAPI(t, releases[len(releases)-1].publicPackages(), "go", "-C", "..", "list")
+	now := exportedAPI(t, releases[len(releases)-1].publicPackages(), "go", "-C", "../..", "list")
 	runReleases(t, 0, func(t *testing.T, rel release) {
 		// With the settings of release.build, so that nothing is compiled again.
 		for _, line := range exportedAPI(t, rel.publicPackages(), "go", "-C", rel.src, "list", "-trimpath") {
@@ -49,7 +51,7 @@ func exportedAPI(t *testing.T, packages []string, goList ...string) (lines []str
 		args = append(args, "limitd/"+path)
 	}
 	exportFiles := map[string]string{}
-	for line := range strings.Lines(toolOutput(t, ".", goList[0], args...)) {
+	for line := range strings.Lines(framework.MustRun(t, ".", goList[0], args...)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exportFiles[path] = file
 	}

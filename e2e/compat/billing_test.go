@@ -1,6 +1,6 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"fmt"
@@ -10,10 +10,9 @@ import (
 	"strings"
 	"testing"
 	"time"
-)
 
-// billingEntry is the entry version that brought bans, credits, totals, events, sets and the SDKs.
-const billingEntry = 4
+	"limitd/e2e/framework"
+)
 
 const billingPolicies = `
 policy.api.rule = [{name = "quota", by = "customer", tier_by = "plan", anchor = "since", notify = [80], keep = "400d", tiers = {pro = ["fixed:5000/month", "fixed:2000/day"], default = ["fixed:1000/month"]}}]
@@ -27,17 +26,17 @@ policy.trial.rule = [{name = "watch", by = "customer", limits = "fixed:1000/mont
 type books struct {
 	t    *testing.T
 	rel  release
-	twin *node
+	twin *framework.Node
 }
 
-func (b books) run(nd *node, script string) {
+func (b books) run(nd *framework.Node, script string) {
 	b.t.Helper()
-	b.twin.r.script(script)
-	nd.r.script(script)
+	runScript(b.twin.Client, script)
+	runScript(nd.Client, script)
 }
 
 // setDate moves both calendars to noon of a day, so that no period ends by itself.
-func (b books) setDate(nd *node, day string) {
+func (b books) setDate(nd *framework.Node, day string) {
 	b.t.Helper()
 	noon, err := time.Parse(time.DateTime, day+" 12:00:00")
 	if err != nil {
@@ -47,12 +46,12 @@ func (b books) setDate(nd *node, day string) {
 }
 
 // totals lists closed and open periods with the release's command line.
-func (b books) totals(nd *node) string {
+func (b books) totals(nd *framework.Node) string {
 	b.t.Helper()
 	var rows []string
 	for _, policy := range []string{"api", "llm", "trial"} {
 		for _, period := range []string{"previous", "2031-03-20", "2031-04-20"} {
-			out, err := exec.Command(b.rel.bin, "usage", policy, "--period", period, "--format", "csv", "--addr", nd.resp).CombinedOutput()
+			out, err := exec.Command(b.rel.bin, "usage", policy, "--period", period, "--format", "csv", "--addr", nd.Addr).CombinedOutput()
 			if err != nil {
 				return fmt.Sprintf("%v: %s", err, out)
 			}
@@ -66,26 +65,26 @@ func (b books) totals(nd *node) string {
 }
 
 // wantTotals asks the nodes that are upgraded first and last.
-func (b books) wantTotals(c *cluster, when, want string) {
+func (b books) wantTotals(c *framework.Cluster, when, want string) {
 	b.t.Helper()
-	for _, nd := range slices.Compact([]*node{c.nodes[0], c.nodes[len(c.nodes)-1]}) {
-		c.awaitCaughtUp(nd)
+	for _, nd := range slices.Compact([]*framework.Node{c.Nodes[0], c.Nodes[len(c.Nodes)-1]}) {
+		c.AwaitCaughtUp(nd)
 		var got string
-		eventually(b.t, 20*time.Second, "a listing at "+nd.id, func() bool {
+		framework.Eventually(b.t, 20*time.Second, "a listing at "+nd.ID, func() bool {
 			got = b.totals(nd)
 			return !strings.Contains(got, "TRYAGAIN")
 		})
 		if got != want {
-			b.t.Fatalf("%s, %s lists\n%s\nbut the release lists\n%s", when, nd.id, got, want)
+			b.t.Fatalf("%s, %s lists\n%s\nbut the release lists\n%s", when, nd.ID, got, want)
 		}
 	}
 }
 
 // write fills a closed period and an open one.
-func (b books) write(nd *node) {
+func (b books) write(nd *framework.Node) {
 	b.t.Helper()
-	b.twin.r.replies("1", "RL.POLICY SET", billingPolicies)
-	nd.r.replies("1", "RL.POLICY SET", billingPolicies)
+	b.twin.Client.Expect("1", "RL.POLICY SET", billingPolicies)
+	nd.Client.Expect("1", "RL.POLICY SET", billingPolicies)
 	b.setDate(nd, "2031-03-20")
 	b.run(nd, `
 		RL.CHECK api customer=acme since=15 COST 300 -> [1 *
@@ -115,10 +114,10 @@ func (b books) write(nd *node) {
 }
 
 // wantRecords checks everything but the totals, and ends the live hold.
-func wantRecords(r client, events string) {
-	r.t.Helper()
-	r.replies(events[:strings.Index(events, "] next ")], "RL.EVENTS")
-	r.script(`
+func wantRecords(r framework.Client, events string) {
+	r.T.Helper()
+	r.Expect(events[:strings.Index(events, "] next ")], "RL.EVENTS")
+	runScript(r, `
 		RL.CHECK api customer=mallory since=1 -> [0 *banned
 		RL.CHECK llm customer=other ip=192.0.2.7 -> [0 *banned
 		RL.BAN LIST -> *abuse
@@ -138,11 +137,11 @@ func wantRecords(r client, events string) {
 func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 	forEachReleaseSince(t, billingEntry, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
-		b := books{t, rel, rel.start(t, 1, "").nodes[0]}
-		first, last := c.nodes[0], c.nodes[2]
-		eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == rel.entry })
-		b.write(c.leader())
-		saved, events, backup := b.totals(b.twin), c.leader().r.text("RL.EVENTS"), c.leader().r.backup()
+		b := books{t, rel, rel.start(t, 1, "").Nodes[0]}
+		first, last := c.Nodes[0], c.Nodes[2]
+		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == rel.entry })
+		b.write(c.Leader())
+		saved, events, backup := b.totals(b.twin), textReply(c.Leader().Client, "RL.EVENTS"), c.Leader().Client.Backup()
 		for _, row := range []string{"previous api,quota,customer=gone,", "2031-03-20 api,quota,customer=big,", "2031-04-20 api,quota,customer=vip,"} {
 			if !strings.Contains(saved, row) {
 				t.Fatalf("the release does not list %s:\n%s", row, saved)
@@ -150,10 +149,10 @@ func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 		}
 
 		charged := 0
-		grow := func(when string, leader *node) {
+		grow := func(when string, leader *framework.Node) {
 			t.Helper()
-			c.makeLeader(leader)
-			for _, nd := range c.nodes {
+			c.MakeLeader(leader)
+			for _, nd := range c.Nodes {
 				charged += 10
 				b.run(nd, fmt.Sprintf(`
 					RL.CHECK api customer=acme since=15 COST 10 ID a%d -> [1 *
@@ -163,16 +162,16 @@ func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 					RL.COMMIT d%[1]d COST 1 -> 1`, charged))
 			}
 			b.wantTotals(c, when, b.totals(b.twin))
-			leader.r.replies(fmt.Sprintf("* used %d held 0 credits * credits_used %d ", 1200+charged, 200+charged), "RL.USAGE api customer=acme PERIOD 2031-04-20")
+			leader.Client.Expect(fmt.Sprintf("* used %d held 0 credits * credits_used %d ", 1200+charged, 200+charged), "RL.USAGE api customer=acme PERIOD 2031-04-20")
 		}
-		upgrade := func(nd *node) {
-			nd.kill()
-			c.start(nd)
-			c.awaitAllDecide()
+		upgrade := func(nd *framework.Node) {
+			nd.Kill()
+			c.Start(nd)
+			c.AwaitAllReady()
 		}
 
-		rec := newReceiver(t, nil) // the release's nodes have read the file already
-		if err := os.WriteFile(c.file, []byte(readText(t, c.file)+rec.table("billing")), 0o600); err != nil {
+		rec := framework.NewReceiver(t, nil) // the release's nodes have read the file already
+		if err := os.WriteFile(c.ConfigFile, []byte(framework.ReadText(t, c.ConfigFile)+rec.Config("billing")), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		upgrade(first)
@@ -180,28 +179,28 @@ func TestReleaseTotalsSurviveAndGrow(t *testing.T) {
 		grow("with an upgraded leader", first)
 		grow("with the release leading", last)
 		grow("with an upgraded leader again", first)
-		c.wantLevel(first, rel.entry)
+		wantLevel(c, first, rel.entry)
 		if rel.entry < correctionsEntry {
-			eventually(t, 20*time.Second, "the webhook waits", func() bool { return strings.Contains(first.out.String(), "webhooks wait for the upgrade") })
+			framework.Eventually(t, 20*time.Second, "the webhook waits", func() bool { return strings.Contains(first.Out.String(), "webhooks wait for the upgrade") })
 		}
-		for _, nd := range c.others(first) {
+		for _, nd := range c.Others(first) {
 			upgrade(nd)
 		}
-		eventually(t, 20*time.Second, "the new level", func() bool { return c.leader().r.writesEntry() == thisEntry })
+		framework.Eventually(t, 20*time.Second, "the new level", func() bool { return c.Leader().Client.WritesEntry() == framework.ThisEntry })
 		grow("after the upgrade", first)
-		rec.await(fmt.Sprint("customer=new", charged))
-		wantRecords(b.twin.r, b.twin.r.text("RL.EVENTS"))
-		wantRecords(c.leader().r, events)
+		rec.Await(fmt.Sprint("customer=new", charged))
+		wantRecords(b.twin.Client, textReply(b.twin.Client, "RL.EVENTS"))
+		wantRecords(c.Leader().Client, events)
 
-		restored := newCluster(t, 1, patientLimits)
-		nd := restored.nodes[0]
-		if _, stderr, code := limitd(t, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", restored.file); code != 0 {
+		restored := framework.NewCluster(t, 1, framework.PatientLimits)
+		nd := restored.Nodes[0]
+		if _, stderr, code := framework.RunCLI(t, "snapshot", "restore", backup, "--data-dir", nd.DataDir, "--node", nd.ID, "--config", restored.ConfigFile); code != 0 {
 			t.Fatal(stderr)
 		}
-		restored.startAll()
+		restored.StartAll()
 		b.wantTotals(restored, "after a restore", saved)
-		wantRecords(nd.r, events)
-		nd.r.script(`
+		wantRecords(nd.Client, events)
+		runScript(nd.Client, `
 			RL.CHECK api customer=acme since=15 COST 10 -> [1 1500 290 *
 			RL.USAGE api customer=acme PERIOD 2031-04-20 -> * used 1210 held 0 credits * credits_used 210 *`)
 	})
@@ -213,19 +212,19 @@ func TestReleaseNeverIgnoresARangeOfEndDates(t *testing.T) {
 	lacksRange := func(rel release) bool { return rel.entry >= billingEntry && rel.entry < expiryEntry }
 	runReleasesIf(t, lacksRange, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
-		eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == rel.entry })
-		c.leader().r.replies("1", "RL.POLICY SET", billingPolicies)
+		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == rel.entry })
+		c.Leader().Client.Expect("1", "RL.POLICY SET", billingPolicies)
 		day := func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) }
-		refused := func(nd *node, want string) {
-			eventually(t, 20*time.Second, nd.id+" says "+want, func() bool {
-				out, problem, code := limitd(t, "usage", "api", "--ended-from", day(2), "--ended-before", day(1), "--addr", nd.resp)
+		refused := func(nd *framework.Node, want string) {
+			framework.Eventually(t, 20*time.Second, nd.ID+" says "+want, func() bool {
+				out, problem, code := framework.RunCLI(t, "usage", "api", "--ended-from", day(2), "--ended-before", day(1), "--addr", nd.Addr)
 				return code == 2 && out == "" && strings.Contains(problem, want)
 			})
 		}
-		refused(c.leader(), "does not know --ended-from")
-		follower := c.others(c.leader())[0]
-		follower.kill()
-		c.start(follower)
+		refused(c.Leader(), "does not know --ended-from")
+		follower := c.Others(c.Leader())[0]
+		follower.Kill()
+		c.Start(follower)
 		refused(follower, "finish the upgrade")
 	})
 }
@@ -236,22 +235,22 @@ func TestReleaseNeverIgnoresEnded(t *testing.T) {
 	lacksEnded := func(rel release) bool { return rel.entry >= expiryEntry-1 && rel.entry <= expiryEntry }
 	runReleasesIf(t, lacksEnded, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
-		eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == rel.entry })
-		old := c.leader()
-		old.r.replies("1", "RL.POLICY SET", billingPolicies)
-		old.r.moveCalendarTo(time.March)
-		old.r.script("RL.CHECK api customer=acme since=15 COST 77 ID march -> [1 *")
-		old.r.moveCalendarTo(time.April)
-		answers := func(nd *node, wantCode int, want string) {
-			eventually(t, 20*time.Second, nd.id+" says "+want, func() bool {
-				out, problem, code := limitd(t, "usage", "api", "--ended", "--format", "csv", "--addr", nd.resp)
+		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == rel.entry })
+		old := c.Leader()
+		old.Client.Expect("1", "RL.POLICY SET", billingPolicies)
+		moveCalendarTo(old.Client, time.March)
+		runScript(old.Client, "RL.CHECK api customer=acme since=15 COST 77 ID march -> [1 *")
+		moveCalendarTo(old.Client, time.April)
+		answers := func(nd *framework.Node, wantCode int, want string) {
+			framework.Eventually(t, 20*time.Second, nd.ID+" says "+want, func() bool {
+				out, problem, code := framework.RunCLI(t, "usage", "api", "--ended", "--format", "csv", "--addr", nd.Addr)
 				return code == wantCode && strings.Contains(out+problem, want)
 			})
 		}
 		answers(old, 2, "does not know --ended:")
-		follower := c.others(old)[0]
-		follower.kill()
-		c.start(follower)
+		follower := c.Others(old)[0]
+		follower.Kill()
+		c.Start(follower)
 		if rel.entry < expiryEntry {
 			answers(follower, 2, "finish the upgrade")
 			return

@@ -1,17 +1,13 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
-	"fmt"
-	"strings"
 	"testing"
 	"time"
-)
 
-// correctionsEntry is the entry version that brought refunds of checks, adjustments, pauses,
-// webhooks and regional policies.
-const correctionsEntry = 5
+	"limitd/e2e/framework"
+)
 
 const correctionPolicies = `
 policy.api.refunds = true
@@ -27,43 +23,30 @@ policy.edge.rule = [{name = "quota", by = "customer", limits = "fixed:100/month"
 policy.marker.rule = [{name = "once", by = "name", limits = "fixed:1/year", notify = [100]}]
 `
 
-// scriptFor is script, with a prefix in place of each @.
-func (c client) scriptFor(prefix, lines string) {
-	c.t.Helper()
-	c.script(strings.ReplaceAll(lines, "@", prefix))
-}
-
-// moveCalendarTo sets the date to noon on the 20th of a month in 2031.
-func (c client) moveCalendarTo(month time.Month) {
-	c.t.Helper()
-	noon := time.Date(2031, month, 20, 12, 0, 0, 0, time.UTC)
-	c.replies("", fmt.Sprint("RL.CLUSTER CALENDAR ", time.Until(noon).Milliseconds()))
-}
-
 // writePeriods sets the policies, closes a billing period, and leaves the calendar at noon of
 // 20 April 2031. The function that it returns checks the periods and goes on with them.
-func writePeriods(old client) (check func(client)) {
-	old.t.Helper()
-	old.replies("1", "RL.POLICY SET", correctionPolicies)
-	old.moveCalendarTo(time.March)
-	old.script(`
+func writePeriods(old framework.Client) (check func(framework.Client)) {
+	old.T.Helper()
+	old.Expect("1", "RL.POLICY SET", correctionPolicies)
+	moveCalendarTo(old, time.March)
+	runScript(old, `
 		RL.CHECK api customer=acme plan=pro since=15 COST 300 ID march -> [1 500 200 *
 		RL.CHECK brief customer=acme since=15 COST 7 ID brief -> [1 *`)
-	old.moveCalendarTo(time.April)
-	old.script(`
+	moveCalendarTo(old, time.April)
+	runScript(old, `
 		RL.ADJUST api quota customer=acme UNITS -50 ID closed PERIOD 2031-03-20 -> [adjusted 1 * used 250 *
 		RL.POLICY RESET brief quota customer=acme -> *`)
 
-	return func(r client) {
-		r.t.Helper()
+	return func(r framework.Client) {
+		r.T.Helper()
 		// The new total takes the tier and the billing day that were stored in March.
-		r.script(`
+		runScript(r, `
 			RL.ADJUST api quota customer=acme UNITS -50 ID closed PERIOD 2031-03-20 -> [adjusted 0 *
 			RL.USAGE api customer=acme PERIOD previous -> * used 250 *
 			RL.ADJUST api quota customer=acme UNITS 4 ID open -> [adjusted 1 * limit fixed:500/month,day=15 * used 4 *`)
 
 		// March's total is no longer kept, but its period still decides where the next one starts.
-		r.script(`
+		runScript(r, `
 			RL.CHECK brief customer=acme since=25 COST 3 ID later -> [1 100 97 *
 			RL.USAGE brief customer=acme PERIOD 2031-04-20 -> * used 3 * period_start 2031-04-15T00:00:00Z period_end 2031-05-25T00:00:00Z *`)
 	}
@@ -71,24 +54,24 @@ func writePeriods(old client) (check func(client)) {
 
 // writeCorrections is writeSample for the other records of correctionsEntry that need no further
 // process. It follows writePeriods.
-func writeCorrections(old client, prefix string) (check func(client)) {
-	old.t.Helper()
-	var checks []func(client)
+func writeCorrections(old framework.Client, prefix string) (check func(framework.Client)) {
+	old.T.Helper()
+	var checks []func(framework.Client)
 	for _, sample := range correctionSamples {
-		old.scriptFor(prefix, sample.write)
-		checks = append(checks, func(r client) { r.scriptFor(prefix, sample.check) })
+		runScriptFor(old, prefix, sample.write)
+		checks = append(checks, func(r framework.Client) { runScriptFor(r, prefix, sample.check) })
 	}
-	old.scriptFor(prefix, "RL.DRAIN @paused 50/1s FOR 2h -> [1 50 0 *")
+	runScriptFor(old, prefix, "RL.DRAIN @paused 50/1s FOR 2h -> [1 50 0 *")
 
-	return func(r client) {
-		r.t.Helper()
+	return func(r framework.Client) {
+		r.T.Helper()
 		for _, check := range checks {
 			check(r)
 		}
-		r.scriptFor(prefix, "RL.DRAIN @paused 50/1s FOR 1s -> [1 50 0 *") // the latest end wins
-		reply := r.ints("RL.TAKE", prefix+"paused", "50/1s")
+		runScriptFor(r, prefix, "RL.DRAIN @paused 50/1s FOR 1s -> [1 50 0 *") // the latest end wins
+		reply := r.Ints("RL.TAKE", prefix+"paused", "50/1s")
 		if wait := time.Duration(reply[3]) * time.Millisecond; reply[0] != 0 || wait < time.Hour || wait > 2*time.Hour {
-			r.t.Errorf("a call under a pause of 2 h got %v", reply)
+			r.T.Errorf("a call under a pause of 2 h got %v", reply)
 		}
 	}
 }
@@ -157,14 +140,14 @@ var correctionSamples = []struct{ write, check string }{
 }
 
 // startCorrections starts voters of the release with a webhook, and a regional node.
-func (r release) startCorrections(t *testing.T, voters int) (c *cluster, far *node, hook *webhookFeed) {
+func (r release) startCorrections(t *testing.T, voters int) (c *framework.Cluster, far *framework.Node, hook *webhookFeed) {
 	t.Helper()
 	hook = newWebhookFeed(t)
-	c = r.start(t, voters, hook.table("billing"))
-	far = c.newcomer("far", c.nodes[0], "--non-voter", "--simulate-distance", regionalDistance)
-	c.startBuild(r.bin, far)
-	c.awaitDecides(far)
-	eventually(t, 20*time.Second, "the release's level", func() bool { return c.leader().r.writesEntry() == r.entry })
+	c = r.start(t, voters, hook.Config("billing"))
+	far = c.NewJoiner("far", c.Nodes[0], "--non-voter", "--simulate-distance", regionalDistance)
+	c.StartBuild(r.bin, far)
+	c.AwaitReady(far)
+	framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return c.Leader().Client.WritesEntry() == r.entry })
 	return c, far, hook
 }
 
@@ -181,30 +164,30 @@ func TestReleaseCorrectionsOpen(t *testing.T) {
 
 func openCorrections(t *testing.T, rel release, source string) {
 	c, far, hook := rel.startCorrections(t, 1)
-	nd := c.nodes[0]
-	checks := []func(client){writePeriods(nd.r), writeCorrections(nd.r, ""), writeReports(nd.r, far.r, "")}
+	nd := c.Nodes[0]
+	checks := []func(framework.Client){writePeriods(nd.Client), writeCorrections(nd.Client, ""), writeReports(nd.Client, far.Client, "")}
 	hook.leaveBacklog(c)
 	var backup string
 	if source != "log" {
-		backup = nd.r.backup() // it takes a snapshot too
+		backup = nd.Client.Backup() // it takes a snapshot too
 	}
-	nd.kill()
+	nd.Kill()
 
 	if source == "backup" {
-		far.kill() // it is no member of the restored cluster
-		c = newCluster(t, 1, hook.table("billing")+patientLimits)
-		nd = c.nodes[0]
-		if _, stderr, code := limitd(t, "snapshot", "restore", backup, "--data-dir", nd.data, "--node", nd.id, "--config", c.file); code != 0 {
+		far.Kill() // it is no member of the restored cluster
+		c = framework.NewCluster(t, 1, hook.Config("billing")+framework.PatientLimits)
+		nd = c.Nodes[0]
+		if _, stderr, code := framework.RunCLI(t, "snapshot", "restore", backup, "--data-dir", nd.DataDir, "--node", nd.ID, "--config", c.ConfigFile); code != 0 {
 			t.Fatal(stderr)
 		}
 	}
-	c.startAll()
+	c.StartAll()
 	for _, check := range checks {
-		check(nd.r)
+		check(nd.Client)
 	}
 	hook.wantResumed(nd)
 	if source != "backup" { // the release's non-voter continues its stream of reports
-		writeReports(nd.r, far.r, "after:")(nd.r)
+		writeReports(nd.Client, far.Client, "after:")(nd.Client)
 	}
 }
 
@@ -212,29 +195,29 @@ func openCorrections(t *testing.T, rel release, source string) {
 func TestReleaseCorrectionsSurviveRollingUpgrade(t *testing.T) {
 	forEachReleaseSince(t, correctionsEntry, func(t *testing.T, rel release) {
 		c, far, hook := rel.startCorrections(t, 3)
-		first, second, last := c.nodes[0], c.nodes[1], c.nodes[2]
-		upgrade := func(nd *node) {
-			nd.terminate()
-			c.start(nd)
-			c.awaitDecides(nd)
+		first, second, last := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+		upgrade := func(nd *framework.Node) {
+			nd.Terminate()
+			c.Start(nd)
+			c.AwaitReady(nd)
 		}
 		// handOver writes under the present leader, and checks under the next one.
-		handOver := func(prefix string, next *node, meanwhile func()) {
+		handOver := func(prefix string, next *framework.Node, meanwhile func()) {
 			t.Helper()
-			leader := c.leader()
-			checks := []func(client){writeCorrections(leader.r, prefix), writeReports(leader.r, far.r, prefix)}
+			leader := c.Leader()
+			checks := []func(framework.Client){writeCorrections(leader.Client, prefix), writeReports(leader.Client, far.Client, prefix)}
 			hook.leaveBacklog(c)
 			meanwhile()
-			c.makeLeader(next)
+			c.MakeLeader(next)
 			for _, check := range checks {
-				check(next.r)
+				check(next.Client)
 			}
 			hook.wantResumed(next)
 		}
 
-		c.makeLeader(last)
-		checkPeriods := writePeriods(last.r)
-		checkOldest := writeCorrections(last.r, "oldest:")
+		c.MakeLeader(last)
+		checkPeriods := writePeriods(last.Client)
+		checkOldest := writeCorrections(last.Client, "oldest:")
 		handOver("release:", first, func() { upgrade(first) })
 		// The release's regional node reports to this build.
 		handOver("old-far:", last, func() { upgrade(far) })
@@ -244,9 +227,9 @@ func TestReleaseCorrectionsSurviveRollingUpgrade(t *testing.T) {
 			upgrade(last)
 		})
 
-		eventually(t, 20*time.Second, "this build's level", func() bool { return c.leader().r.writesEntry() == thisEntry })
-		checkPeriods(first.r) // it leads, so its listings are current
-		checkOldest(first.r)
-		c.awaitSameHash(c.nodes...)
+		framework.Eventually(t, 20*time.Second, "this build's level", func() bool { return c.Leader().Client.WritesEntry() == framework.ThisEntry })
+		checkPeriods(first.Client) // it leads, so its listings are current
+		checkOldest(first.Client)
+		c.AwaitSameHash(c.Nodes...)
 	})
 }

@@ -1,10 +1,12 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"fmt"
 	"strings"
+
+	"limitd/e2e/framework"
 )
 
 const samplePolicies = `
@@ -12,32 +14,32 @@ policy.api.rule = [{name = "r", by = "user", limits = "log:10/1d"}]
 policy.sms.rule = [{name = "r", by = "user", limits = "log:10/1d", charge = "commit"}]
 `
 
-// script runs lines of the form "command -> start of its reply".
-func (c client) script(lines string) {
-	c.t.Helper()
+// runScript runs lines of the form "command -> start of its reply".
+func runScript(c framework.Client, lines string) {
+	c.T.Helper()
 	for line := range strings.Lines(strings.TrimSpace(lines)) {
 		command, want, _ := strings.Cut(strings.TrimSpace(line), " -> ")
-		c.replies(want, command)
+		c.Expect(want, command)
 	}
 }
 
 // writeFeatures is writeSample for the records that came with entry version 3. In its
 // commands, @ stands for the prefix.
-func writeFeatures(old client, prefix string) (check func(client)) {
-	run := func(r client, script string) {
-		r.t.Helper()
-		r.script(strings.ReplaceAll(script, "@", prefix))
+func writeFeatures(old framework.Client, prefix string) (check func(framework.Client)) {
+	run := func(r framework.Client, script string) {
+		r.T.Helper()
+		runScript(r, strings.ReplaceAll(script, "@", prefix))
 	}
-	old.replies("", "RL.POLICY SET", samplePolicies)
+	old.Expect("", "RL.POLICY SET", samplePolicies)
 	members := make([]any, 0, 1000)
 	for i := range 500 {
 		members = append(members, i, fmt.Sprint("member-", i))
 	}
-	old.replies("500", "ZADD "+prefix+"zset", members...)
+	old.Expect("500", "ZADD "+prefix+"zset", members...)
 	script := "return '" + prefix + "script'"
-	sha, err := old.ScriptLoad(old.t.Context(), script).Result()
+	sha, err := old.ScriptLoad(old.T.Context(), script).Result()
 	if err != nil {
-		old.t.Fatal(err)
+		old.T.Fatal(err)
 	}
 	run(old, `
 		RL.CHECK api user=@ann ID @check -> [1 10 9 *
@@ -58,10 +60,10 @@ func writeFeatures(old client, prefix string) (check func(client)) {
 		HSET @hash b 1 a 2 -> 2
 		RPUSH @list x y z -> 3`)
 
-	return func(r client) {
-		r.t.Helper()
-		r.replies(samplePolicies, "RL.POLICY GET")
-		r.replies(prefix+"script", "EVALSHA "+sha+" 0")
+	return func(r framework.Client) {
+		r.T.Helper()
+		r.Expect(samplePolicies, "RL.POLICY GET")
+		r.Expect(prefix+"script", "EVALSHA "+sha+" 0")
 		run(r, `
 			RL.CHECK api user=@ann ID @check -> [1 10 9 *
 			RL.CHECK api user=@ann -> [1 10 8 *

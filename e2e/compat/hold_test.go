@@ -1,12 +1,14 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"fmt"
 	"os"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // With the feature level held, the previous release can be reinstalled after all nodes were upgraded.
@@ -14,72 +16,71 @@ func TestReleaseIsReinstalledWhileTheLevelIsHeld(t *testing.T) {
 	forEachReleaseSince(t, releases[len(releases)-1].entry, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
 		hold := fmt.Sprint("LIMITD_FEATURE_LEVEL=", rel.entry)
-		ledgers, stop := c.startLedgers()
+		ledgers, stop := startLedgers(c)
 		defer stop()
 		install := func(bin string, level int64, env ...string) {
 			t.Helper()
-			for _, nd := range c.nodes {
-				nd.kill()
-				nd.process = launchBinary(t, bin, env, c.dir, nd.id, nd.args...)
-				c.awaitDecides(nd)
-				c.awaitCaughtUp(nd)
+			for _, nd := range c.Nodes {
+				nd.Kill()
+				nd.Process = framework.LaunchProgram(t, bin, env, c.Dir, nd.ID, nd.Args...)
+				c.AwaitReady(nd)
+				c.AwaitCaughtUp(nd)
 			}
-			for _, nd := range c.nodes {
-				eventually(t, 20*time.Second, fmt.Sprint(nd.id, " has heard of all nodes and is at level ", level), func() bool {
-					return nd.r.hasHeardAll() && nd.r.writesEntry() == level
+			for _, nd := range c.Nodes {
+				framework.Eventually(t, 20*time.Second, fmt.Sprint(nd.ID, " has heard of all nodes and is at level ", level), func() bool {
+					return nd.Client.HasHeardAll() && nd.Client.WritesEntry() == level
 				})
 			}
 		}
 
-		install(tools.limitd, rel.entry, hold)
+		install(framework.Binary, rel.entry, hold)
 		// One directory is made by this build alone.
-		leader := c.leader()
-		follower := c.others(leader)[0]
-		follower.kill()
-		c.change(leader, "remove", follower.id)
-		if err := os.RemoveAll(follower.data); err != nil {
+		leader := c.Leader()
+		follower := c.Others(leader)[0]
+		follower.Kill()
+		c.Change(leader, "remove", follower.ID)
+		if err := os.RemoveAll(follower.DataDir); err != nil {
 			t.Fatal(err)
 		}
-		follower.process = launchBinary(t, tools.limitd, []string{hold}, c.dir, follower.id, append(follower.args, "--join", leader.resp)...)
-		c.awaitVoters(30*time.Second, c.nodes...)
-		checkFeatures := writeFeatures(follower.r, "held:")
-		follower.r.mustThrottle("cell", 9, 1, 3600, 4)
-		c.awaitSameHash(c.nodes...)
+		follower.Process = framework.LaunchProgram(t, framework.Binary, []string{hold}, c.Dir, follower.ID, append(follower.Args, "--join", leader.Addr)...)
+		c.AwaitVoters(30*time.Second, c.Nodes...)
+		checkFeatures := writeFeatures(follower.Client, "held:")
+		follower.Client.MustThrottle("cell", 9, 1, 3600, 4)
+		c.AwaitSameHash(c.Nodes...)
 		var backup string
-		for _, nd := range c.nodes {
-			backup = nd.r.backup() // also takes a snapshot
-			c.wantLevel(nd, rel.entry)
+		for _, nd := range c.Nodes {
+			backup = nd.Client.Backup() // also takes a snapshot
+			wantLevel(c, nd, rel.entry)
 		}
-		follower.r.mustThrottle("cell", 9, 1, 3600, 2)
+		follower.Client.MustThrottle("cell", 9, 1, 3600, 2)
 
 		install(rel.bin, rel.entry, hold)
-		checkFeatures(follower.r)
-		if left := follower.r.mustThrottle("cell", 9, 1, 3600, 0)[2]; left != 4 {
+		checkFeatures(follower.Client)
+		if left := follower.Client.MustThrottle("cell", 9, 1, 3600, 0)[2]; left != 4 {
 			t.Errorf("after the rollback, %d calls are left, want 4", left)
 		}
-		restored := newCluster(t, 1, patientLimits)
-		rel.restore(restored, restored.nodes[0], backup)
-		restored.startBuild(rel.bin, restored.nodes[0])
-		restored.awaitAllDecide()
-		if left := restored.nodes[0].r.mustThrottle("cell", 9, 1, 3600, 0)[2]; left != 6 {
+		restored := framework.NewCluster(t, 1, framework.PatientLimits)
+		rel.restore(restored, restored.Nodes[0], backup)
+		restored.StartBuild(rel.bin, restored.Nodes[0])
+		restored.AwaitAllReady()
+		if left := restored.Nodes[0].Client.MustThrottle("cell", 9, 1, 3600, 0)[2]; left != 6 {
 			t.Errorf("in the backup, %d calls are left, want 6", left)
 		}
 
-		install(tools.limitd, rel.entry, hold)
-		install(tools.limitd, thisEntry)
+		install(framework.Binary, rel.entry, hold)
+		install(framework.Binary, framework.ThisEntry)
 		stop()
-		follower.r.mustThrottle("cell", 9, 1, 3600, 1)
-		c.awaitCaughtUp(follower)
-		c.awaitSameHash(c.nodes...)
+		follower.Client.MustThrottle("cell", 9, 1, 3600, 1)
+		c.AwaitCaughtUp(follower)
+		c.AwaitSameHash(c.Nodes...)
 		for _, l := range ledgers {
-			follower.r.wantUsed(l.limit, l.limit, l.used)
+			wantUsed(follower.Client, l.limit, l.limit, l.used)
 		}
 
-		follower.kill()
-		for level, refusal := range map[int64]string{rel.entry: "the cluster is already at", rel.entry - 1: "expected", thisEntry + 1: "expected", 0: "expected"} {
-			launch(t, c.dir, follower.id, append(follower.args, "--feature-level", fmt.Sprint(level))...).
-				wantRefusal(fmt.Sprintf("--feature-level %d: %s", level, refusal))
+		follower.Kill()
+		for level, refusal := range map[int64]string{rel.entry: "the cluster is already at", rel.entry - 1: "expected", framework.ThisEntry + 1: "expected", 0: "expected"} {
+			wantRefusal(framework.Launch(t, c.Dir, follower.ID, append(follower.Args, "--feature-level", fmt.Sprint(level))...), fmt.Sprintf("--feature-level %d: %s", level, refusal))
 		}
-		c.startAll()
+		c.StartAll()
 	})
 }

@@ -1,6 +1,6 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"encoding/json"
@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
 // wantKept checks that everything the release has, by a pattern's first group, is still there.
@@ -39,23 +41,23 @@ func wantKept(t *testing.T, what, pattern, released, now string) {
 // What a program or a script can ask of the release, it can ask of this build.
 func TestReleaseProgramsKeepWorking(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, rel release) {
-		old, now := newCluster(t, 1, patientLimits), newCluster(t, 1, patientLimits)
-		a, b := old.nodes[0], now.nodes[0]
+		old, now := framework.NewCluster(t, 1, framework.PatientLimits), framework.NewCluster(t, 1, framework.PatientLimits)
+		a, b := old.Nodes[0], now.Nodes[0]
 		var oldURL, nowURL string
 		if rel.hasFeatures() {
-			oldURL, nowURL = old.withHTTP()[a], now.withHTTP()[b]
+			oldURL, nowURL = old.EnableHTTP()[a], now.EnableHTTP()[b]
 		}
-		old.startBuild(rel.bin, a)
-		now.startAll()
-		old.awaitAllDecide()
+		old.StartBuild(rel.bin, a)
+		now.StartAll()
+		old.AwaitAllReady()
 
-		compareReplies(t, a.r, b.r)
-		wantKept(t, "command", `([\w.|-]+)`, a.r.text("COMMAND LIST"), b.r.text("COMMAND LIST"))
-		wantKept(t, "INFO field", `(?m)^(\w+):`, a.r.text("INFO default"), b.r.text("INFO default"))
-		wantSince(t, rel, a.r, b.r)
+		compareReplies(t, a.Client, b.Client)
+		wantKept(t, "command", `([\w.|-]+)`, textReply(a.Client, "COMMAND LIST"), textReply(b.Client, "COMMAND LIST"))
+		wantKept(t, "INFO field", `(?m)^(\w+):`, textReply(a.Client, "INFO default"), textReply(b.Client, "INFO default"))
+		wantSince(t, rel, a.Client, b.Client)
 		compareFlags(t, rel.bin)
 		compareOutput(t, rel, a, b)
-		if _, stderr, code := limitd(t, "config", "check", filepath.Join(rel.src, "cluster.example.toml")); code != 0 {
+		if _, stderr, code := framework.RunCLI(t, "config", "check", filepath.Join(rel.src, "cluster.example.toml")); code != 0 {
 			t.Errorf("the release's example configuration: %s", stderr)
 		}
 		if !rel.hasFeatures() {
@@ -64,51 +66,38 @@ func TestReleaseProgramsKeepWorking(t *testing.T) {
 		wantKept(t, "metric", `# TYPE (limitd_\w+ \w+)`, httpBody(t, oldURL+"/metrics"), httpBody(t, nowURL+"/metrics"))
 		wantKept(t, "route", `(?m)^  (/\S+):`, httpBody(t, oldURL+"/v1/openapi.yaml"), httpBody(t, nowURL+"/v1/openapi.yaml"))
 		const values = "deploy/helm/limitd/values.yaml"
-		wantKept(t, "Helm value", `(?m)^( *\w+):`, readText(t, filepath.Join(rel.src, values)), readText(t, "../"+values))
+		wantKept(t, "Helm value", `(?m)^( *\w+):`, framework.ReadText(t, filepath.Join(rel.src, values)), framework.ReadText(t, "../../"+values))
 		examples, _ := filepath.Glob(filepath.Join(rel.src, "examples/policies/*.toml"))
 		var document string
 		for _, file := range examples {
-			document += readText(t, file) + "\n"
+			document += framework.ReadText(t, file) + "\n"
 		}
-		b.r.replies("1", "RL.POLICY SET", document)
+		b.Client.Expect("1", "RL.POLICY SET", document)
 		if rel.entry < correctionsEntry {
 			return
 		}
 		for _, kind := range []string{"config", "policy"} {
-			schema := func(bin string) string { return toolOutput(t, ".", bin, kind, "schema") }
-			wantKept(t, kind+" key", `"([a-z0-9_]+)": \{`, schema(rel.bin), schema(tools.limitd))
+			schema := func(bin string) string { return framework.MustRun(t, ".", bin, kind, "schema") }
+			wantKept(t, kind+" key", `"([a-z0-9_]+)": \{`, schema(rel.bin), schema(framework.Binary))
 		}
 	})
 }
 
-// text is the printed reply of a command, or the prefix of its error.
-func (c client) text(command string) string {
-	var args []any
-	for word := range strings.FieldsSeq(command) {
-		args = append(args, word)
-	}
-	reply, err := c.Do(c.t.Context(), args...).Result()
-	if err != nil {
-		return "-" + code(err)
-	}
-	return fmt.Sprint(reply)
-}
-
 // compareReplies uses calls whose replies do not depend on the time.
-func compareReplies(t *testing.T, old, now client) {
+func compareReplies(t *testing.T, old, now framework.Client) {
 	for _, command := range []string{
 		"CL.THROTTLE cell 9 1 3600 4", "CL.THROTTLE fresh 9 1 3600 11", "CL.THROTTLE cell 9 1", "CL.THROTTLE cell x 1 1",
 		"RL.TAKE k often", "RL.TAKE k 1/1s COST -1", "RL.REFUND k 1/1h 1 ID unknown", "RL.LIST absent",
 		"EXISTS cell absent", "TYPE cell", "TTL absent", "DBSIZE", "SCAN 0 COUNT 1000", "DEL cell absent", "FLUSHALL",
 		"SELECT 16", "NONSENSE", "CONFIG GET databases",
 	} {
-		if want, got := old.text(command), now.text(command); got != want {
+		if want, got := textReply(old, command), textReply(now, command); got != want {
 			t.Errorf("%s: %s, but the release replies %s", command, got, want)
 		}
 	}
 	for _, limit := range slowLimits() {
 		for _, command := range []string{"RL.TAKE", "RL.PEEK"} {
-			want, got := old.ints(command, limit, limit), now.ints(command, limit, limit)
+			want, got := old.Ints(command, limit, limit), now.Ints(command, limit, limit)
 			if len(got) != len(want) || !slices.Equal(got[:3], want[:3]) {
 				t.Errorf("%s %s: %v, but the release replies %v", command, limit, got, want)
 			}
@@ -117,10 +106,10 @@ func compareReplies(t *testing.T, old, now client) {
 }
 
 // wantSince checks that COMMAND DOCS dates a command after the release exactly if the release lacks it.
-func wantSince(t *testing.T, rel release, old, now client) {
-	docs := now.text("COMMAND DOCS")
-	released := strings.Fields(strings.Trim(old.text("COMMAND LIST"), "[]"))
-	for name := range strings.FieldsSeq(strings.Trim(now.text("COMMAND LIST"), "[]")) {
+func wantSince(t *testing.T, rel release, old, now framework.Client) {
+	docs := textReply(now, "COMMAND DOCS")
+	released := strings.Fields(strings.Trim(textReply(old, "COMMAND LIST"), "[]"))
+	for name := range strings.FieldsSeq(strings.Trim(textReply(now, "COMMAND LIST"), "[]")) {
 		match := regexp.MustCompile(`[ \[]` + regexp.QuoteMeta(name) + ` \[summary .*? since (\d+\.\d+\.\d+) `).FindStringSubmatch(docs)
 		if match == nil {
 			t.Errorf("COMMAND DOCS has no version for %s", name)
@@ -138,7 +127,7 @@ func versionNumbers(version string) []int {
 
 // compareOutput runs subcommands of each build against its own node. They must end with the same exit
 // code, and this build's JSON must have every field of the release's, with the same type.
-func compareOutput(t *testing.T, rel release, old, now *node) {
+func compareOutput(t *testing.T, rel release, old, now *framework.Node) {
 	commands := []string{
 		"version --json", "cluster status --json --addr @", "cluster nodes --json --addr @",
 		"take output 1/1d --json --addr @", "take output 1/1d --json --addr @", "take output often --addr @",
@@ -148,8 +137,8 @@ func compareOutput(t *testing.T, rel release, old, now *node) {
 		commands = append(commands, "health --addr @")
 	}
 	for _, command := range commands {
-		run := func(bin string, nd *node) (fields []string, code int) {
-			cmd := exec.Command(bin, strings.Fields(strings.ReplaceAll(command, "@", nd.resp))...)
+		run := func(bin string, nd *framework.Node) (fields []string, code int) {
+			cmd := exec.Command(bin, strings.Fields(strings.ReplaceAll(command, "@", nd.Addr))...)
 			out, _ := cmd.Output() // the exit code is compared
 			var value any
 			if json.Unmarshal(out, &value) != nil {
@@ -158,7 +147,7 @@ func compareOutput(t *testing.T, rel release, old, now *node) {
 			return jsonFields("", value), cmd.ProcessState.ExitCode()
 		}
 		before, wantCode := run(rel.bin, old)
-		after, code := run(tools.limitd, now)
+		after, code := run(framework.Binary, now)
 		if code != wantCode {
 			t.Errorf("limitd %s exits with %d, but the release with %d", command, code, wantCode)
 		}
@@ -204,7 +193,7 @@ func compareFlags(t *testing.T, released string, path ...string) {
 		}
 		return string(out)
 	}
-	before, after := help(released), help(tools.limitd)
+	before, after := help(released), help(framework.Binary)
 	wantKept(t, fmt.Sprint("flag of ", path), `(?m)^ +(?:-\w, )?(--[\w-]+)`, before, after)
 	const subcommand = `(?m)^  ([a-z-]+) +[A-Z]`
 	_, list, _ := strings.Cut(before, "\nUsage:")

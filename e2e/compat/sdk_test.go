@@ -1,6 +1,6 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"encoding/json"
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/sdktest"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -21,27 +23,29 @@ func TestReleasePythonSDK(t *testing.T) {
 	t.Parallel()
 	python := testenv.Program(t, "python3-sdk")
 	api := func(t *testing.T, checkout string) string {
-		return toolOutput(t, ".", "env", "PYTHONPATH="+checkout+"/sdk/python/src", python, "-B", "sdk/python/api.py")
+		return framework.MustRun(t, ".", "env", "PYTHONPATH="+checkout+"/sdk/python/src", python, "-B", "../sdk/python/api.py")
 	}
-	now := api(t, "..")
+	now := api(t, "../..")
 	runReleases(t, billingEntry, func(t *testing.T, rel release) {
 		known := []string{"limitd.Client.take takes key at 1"}
 		if rel.entry >= expiryEntry {
 			known = append(known, "limitd.litellm.Budgets.estimate takes caller at 1", "limitd.litellm.budgets")
 		}
 		wantLinesKept(t, known, api(t, rel.src), now)
-		playScenarios(t, rel.scenarios(t), rel.src, "env", "PYTHONPATH=sdk/python/src", python, "e2e/sdk/python/driver.py", "sync")
+		sdktest.Play(t, rel.scenarios(t), rel.src, "env", "PYTHONPATH=sdk/python/src", python, "e2e/sdk/python/driver.py", "sync")
 	})
 }
 
 func TestReleaseNodeSDK(t *testing.T) {
 	t.Parallel()
-	nodeJS := needNode(t, "sdk/node")
-	api := func(t *testing.T, dir string) string { return toolOutput(t, ".", "node", "sdk/node/api.mjs", dir) }
-	now, installed := api(t, "../sdk/node"), installTarball(t)
+	nodeJS := framework.NeedNodeJS(t, "sdk/node")
+	api := func(t *testing.T, dir string) string {
+		return framework.MustRun(t, ".", "node", "../sdk/node/api.mjs", dir)
+	}
+	now, installed := api(t, "../../sdk/node"), sdktest.InstallTarball(t)
 	runReleases(t, billingEntry, func(t *testing.T, rel release) {
 		released := filepath.Join(rel.src, "sdk/node")
-		modules, _ := filepath.Abs("../sdk/node/node_modules")
+		modules, _ := filepath.Abs("../../sdk/node/node_modules")
 		if err := os.Symlink(modules, filepath.Join(released, "node_modules")); err != nil && !os.IsExist(err) {
 			t.Fatal(err)
 		}
@@ -51,12 +55,12 @@ func TestReleaseNodeSDK(t *testing.T) {
 		}
 		wantLinesKept(t, known, api(t, released), now)
 
-		testNodeLive(t, installed, rel.bin) // today's package against the release's node
+		sdktest.RunNodeLive(t, installed, rel.bin) // today's package against the release's node
 
 		// Inside the package, the driver's import of "limitd" is the package itself.
-		writeNodeFile(t, released, "src/driver.ts", readText(t, filepath.Join(rel.src, "e2e/sdk/node/driver.ts")))
-		toolOutput(t, released, "node", filepath.Join(modules, "typescript/bin/tsc"), "--noCheck", "--declaration", "false")
-		playScenarios(t, rel.scenarios(t), released, nodeJS, "dist/driver.js", "express")
+		sdktest.WriteFile(t, released, "src/driver.ts", framework.ReadText(t, filepath.Join(rel.src, "e2e/sdk/node/driver.ts")))
+		framework.MustRun(t, released, "node", filepath.Join(modules, "typescript/bin/tsc"), "--noCheck", "--declaration", "false")
+		sdktest.Play(t, rel.scenarios(t), released, nodeJS, "dist/driver.js", "express")
 	})
 }
 
@@ -80,7 +84,7 @@ func wantLinesKept(t *testing.T, known []string, released, now string) {
 // which test the client more than the server.
 func (r release) scenarios(t *testing.T) []json.RawMessage {
 	slow := regexp.MustCompile(`"fault": "kill"|"ttl_ms": \d{1,4}\b`)
-	all := slices.DeleteFunc(readScenarios(t, r.src), func(s json.RawMessage) bool { return slow.Match(s) })
+	all := slices.DeleteFunc(sdktest.ReadScenarios(t, r.src), func(s json.RawMessage) bool { return slow.Match(s) })
 	const least = 10
 	if len(all) < least {
 		t.Fatalf("only %d scenarios are left", len(all))
@@ -92,7 +96,7 @@ func (r release) scenarios(t *testing.T) []json.RawMessage {
 	// To save time, a release from 0.5.0 on plays only its first scenarios and those that it added or
 	// changed. The others are played by an older SDK here, and by today's in the suite sdk.
 	previous := releases[slices.IndexFunc(releases, func(o release) bool { return o.commit == r.commit })-1]
-	played := toolOutput(t, "..", "git", "show", previous.commit+":sdk/scenarios.json")
+	played := framework.MustRun(t, "../..", "git", "show", previous.commit+":sdk/scenarios.json")
 	changed := slices.DeleteFunc(all[least:], func(s json.RawMessage) bool { return strings.Contains(played, string(s)) })
 	return slices.Concat(all[:least], changed)
 }

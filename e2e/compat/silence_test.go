@@ -1,12 +1,14 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // A release before 0.3.0 answers no ping. Its followers must not take that for silence.
@@ -16,22 +18,22 @@ func TestReleaseLeaderIsNotSuspected(t *testing.T) {
 			return // it answers pings
 		}
 		c := rel.start(t, 3, "")
-		old, upgraded := c.nodes[0], c.nodes[1:]
+		old, upgraded := c.Nodes[0], c.Nodes[1:]
 		for _, nd := range upgraded {
-			nd.terminate()
-			c.startBuild(tools.limitd, nd)
-			c.awaitDecides(nd)
-			eventually(t, 20*time.Second, nd.id+" has heard of all nodes", nd.r.hasHeardAll)
+			nd.Terminate()
+			c.StartBuild(framework.Binary, nd)
+			c.AwaitReady(nd)
+			framework.Eventually(t, 20*time.Second, nd.ID+" has heard of all nodes", nd.Client.HasHeardAll)
 		}
-		c.makeLeader(old)
-		if err := old.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		c.MakeLeader(old)
+		if err := old.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		defer old.cmd.Process.Signal(syscall.SIGCONT)
+		defer old.Cmd.Process.Signal(syscall.SIGCONT)
 		for _, nd := range upgraded {
-			c.awaitDecides(nd)
-			if strings.Contains(nd.out.String(), "leader is silent") {
-				t.Errorf("%s suspected a leader that runs %s", nd.id, rel.commit)
+			c.AwaitReady(nd)
+			if strings.Contains(nd.Out.String(), "leader is silent") {
+				t.Errorf("%s suspected a leader that runs %s", nd.ID, rel.commit)
 			}
 		}
 	})

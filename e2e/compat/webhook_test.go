@@ -1,23 +1,24 @@
 //go:build compat
 
-package e2e
+package compat
 
 import (
 	"fmt"
 	"net/http"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // webhookFeed is a receiver that can be down, and knows where the webhook's stored cursor is.
 type webhookFeed struct {
-	*receiver
+	*framework.Receiver
 	down    atomic.Bool
 	refused atomic.Int64
 
@@ -28,7 +29,7 @@ type webhookFeed struct {
 
 func newWebhookFeed(t *testing.T) *webhookFeed {
 	f := &webhookFeed{}
-	f.receiver = newReceiver(t, func(w http.ResponseWriter, _ *http.Request) bool {
+	f.Receiver = framework.NewReceiver(t, func(w http.ResponseWriter, _ *http.Request) bool {
 		if !f.down.Load() {
 			return false
 		}
@@ -40,56 +41,50 @@ func newWebhookFeed(t *testing.T) *webhookFeed {
 }
 
 // mark raises an event under correctionPolicies, and returns its key.
-func (f *webhookFeed) mark(nd *node) (key string) {
-	f.t.Helper()
+func (f *webhookFeed) mark(nd *framework.Node) (key string) {
+	f.T.Helper()
 	f.markers++
 	key = fmt.Sprint("name=", f.markers)
-	nd.r.replies("[1 ", fmt.Sprintf("RL.CHECK marker %s ID %[1]s", key))
+	nd.Client.Expect("[1 ", fmt.Sprintf("RL.CHECK marker %s ID %[1]s", key))
 	return key
 }
 
-func (f *webhookFeed) deliveries() []delivery {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Clone(f.accepted)
-}
-
 // leaveBacklog lets the leader deliver all events and store its cursor, and leaves one more undelivered.
-func (f *webhookFeed) leaveBacklog(c *cluster) {
-	f.t.Helper()
-	leader := c.leader()
-	delivered := f.await(f.mark(leader))
+func (f *webhookFeed) leaveBacklog(c *framework.Cluster) {
+	f.T.Helper()
+	leader := c.Leader()
+	delivered := f.Await(f.mark(leader))
 	f.cursor = delivered[len(delivered)-1].Data.ID
 	f.refused.Store(0)
 	f.down.Store(true)
 	f.mark(leader)
-	eventually(f.t, 20*time.Second, "a refused delivery", func() bool { return f.refused.Load() > 0 })
-	f.received = len(f.deliveries())
+	framework.Eventually(f.T, 20*time.Second, "a refused delivery", func() bool { return f.refused.Load() > 0 })
+	f.received = len(f.Accepted())
 
 	// The reload of a changed URL stores the cursor, and logs the one from which it starts again.
-	changed := strings.Replace(readText(f.t, c.file), f.url, f.url+"/changed", 1)
-	if err := os.WriteFile(c.file, []byte(changed), 0o600); err != nil {
-		f.t.Fatal(err)
+	changed := strings.Replace(framework.ReadText(f.T, c.ConfigFile), f.URL, f.URL+"/changed", 1)
+	if err := os.WriteFile(c.ConfigFile, []byte(changed), 0o600); err != nil {
+		f.T.Fatal(err)
 	}
-	if err := leader.cmd.Process.Signal(syscall.SIGHUP); err != nil {
-		f.t.Fatal(err)
+	if err := leader.Cmd.Process.Signal(syscall.SIGHUP); err != nil {
+		f.T.Fatal(err)
 	}
 	stored := regexp.MustCompile(fmt.Sprintf(`webhook started.* after=%d\b`, f.cursor))
-	eventually(f.t, 20*time.Second, "the cursor is stored", func() bool { return stored.MatchString(leader.out.String()) })
+	framework.Eventually(f.T, 20*time.Second, "the cursor is stored", func() bool { return stored.MatchString(leader.Out.String()) })
 }
 
 // wantResumed checks that deliveries go on right after the cursor, and leave no event out.
-func (f *webhookFeed) wantResumed(nd *node) {
-	f.t.Helper()
+func (f *webhookFeed) wantResumed(nd *framework.Node) {
+	f.T.Helper()
 	f.down.Store(false)
-	f.await(f.mark(nd))
+	f.Await(f.mark(nd))
 	next := f.cursor + 1
-	for _, d := range f.deliveries()[f.received:] {
+	for _, d := range f.Accepted()[f.received:] {
 		switch id := d.Data.ID; {
 		case id <= f.cursor:
-			f.t.Fatalf("event %d was sent again, although the stored cursor is %d", id, f.cursor)
+			f.T.Fatalf("event %d was sent again, although the stored cursor is %d", id, f.cursor)
 		case id > next:
-			f.t.Fatalf("event %d was lost: the next delivery is %d", next, id)
+			f.T.Fatalf("event %d was lost: the next delivery is %d", next, id)
 		case id == next: // a later leader may repeat the ones before
 			next++
 		}

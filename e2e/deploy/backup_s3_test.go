@@ -1,32 +1,27 @@
-//go:build linux && deploy
+//go:build deploy
 
-package e2e
+package deploy
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
-// skipTo drops the sections before a title, which another test runs.
-func (d *deployment) skipTo(title string) {
-	d.page = d.page[strings.Index(d.page, "\n## "+title+"\n"):]
-}
-
 // startS3 runs SeaweedFS on the hub's loopback, with only its S3 port on the private network.
 func (d *deployment) startS3() {
-	identities := d.hub.write("s3.json", `{"identities": [
+	identities := d.Hub.WriteFile("s3.json", `{"identities": [
 {"name": "backup", "credentials": [{"accessKey": "backup", "secretKey": "test-secret"}], "actions": ["Read", "Write", "List"]},
 {"name": "owner", "credentials": [{"accessKey": "owner", "secretKey": "test-secret"}], "actions": ["Admin"]}]}`)
-	d.hub.start(nil, testenv.Program(d.t, "weed"), "server", "-dir="+d.t.TempDir(), "-ip=127.0.0.1", "-master.telemetry=false",
+	d.Hub.Start(nil, testenv.Program(d.T, "weed"), "server", "-dir="+d.T.TempDir(), "-ip=127.0.0.1", "-master.telemetry=false",
 		"-master.volumeSizeLimitMB=8", "-volume.max=32", "-filer.localSocket=filer.sock",
-		"-s3", "-s3.ip.bind="+d.hub.ip, "-s3.port=8333", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-s3.config="+identities)
+		"-s3", "-s3.ip.bind="+d.Hub.IP, "-s3.port=8333", "-s3.port.iceberg=0", "-s3.localSocket=s3.sock", "-s3.config="+identities)
 	d.shell(fmt.Sprintf(`S3_ENDPOINT=http://%s:8333 S3_REGION=us-east-1 S3_BUCKET=backups S3_KEY_ID=backup S3_SECRET=test-secret
 owner() {
   rclone --config /dev/null --s3-provider Other --s3-endpoint $S3_ENDPOINT --s3-access-key-id owner --s3-secret-access-key test-secret "$@"
-}`, d.hub.ip))
+}`, d.Hub.IP))
 }
 
 func TestDeployBackupsInS3(t *testing.T) {
@@ -37,7 +32,7 @@ func TestDeployBackupsInS3(t *testing.T) {
 	d.section("Start the cluster")
 	d.password.Store(d.file("etc/passwords"))
 	d.shell(fmt.Sprintf("on_all 'test -e /usr/bin/rclone || ln -s %s /usr/bin/rclone'", rclone))
-	d.page = readText(t, "../docs/backup.md")
+	d.page = framework.ReadText(t, "../../docs/backup.md")
 	d.beginGuide()
 	d.startS3()
 	d.skipTo("Schedule backups")

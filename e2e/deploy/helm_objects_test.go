@@ -1,8 +1,6 @@
-//go:build linux && deploy
+//go:build deploy
 
-package e2e
-
-// How the objects that the chart renders fit together.
+package deploy
 
 import (
 	"fmt"
@@ -14,16 +12,12 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 )
 
-const (
-	chartDigest = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
-
-	// allChartObjects turns on every object that helm template can render.
-	allChartObjects = " --set policy=p,backup.enabled=true,backup.existingClaim=b,idle.volume=scratch,serviceAccount.create=true" +
-		",serviceMonitor.enabled=true,prometheusRule.enabled=true" +
-		",networkPolicy.enabled=true,networkPolicy.clients[0].podSelector.matchLabels.app=client"
-)
+// How the objects that the chart renders fit together.
 
 // chartObject has the fields that the tests read, of any kind of object or template.
 type chartObject struct {
@@ -81,7 +75,7 @@ func (o *chartObject) pod() *chartObject {
 
 func renderChart(t *testing.T, args string) (objects []chartObject) {
 	t.Helper()
-	text := toolOutput(t, ".", "helm", strings.Fields("template "+args+" "+chartDir)...)
+	text := framework.MustRun(t, ".", "helm", strings.Fields("template "+args+" "+chartDir)...)
 	for document := range strings.SplitSeq(text, "\n---\n") {
 		var o chartObject
 		if err := yaml.Unmarshal([]byte(document), &o); err != nil {
@@ -185,7 +179,7 @@ func TestDeployHelmAlertsForItsOwnRelease(t *testing.T) {
 		write(file, map[string]any{"groups": rule.Spec.Groups})
 	}
 
-	text, err := os.ReadFile(monitoringDir + "/alerts_test.yml")
+	text, err := os.ReadFile(pages.MonitoringDir + "/alerts_test.yml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -207,7 +201,7 @@ func TestDeployHelmAlertsForItsOwnRelease(t *testing.T) {
 		c["promql_expr_test"] = []any{map[string]string{"expr": "count_over_time(ALERTS[1h])", "eval_time": "40m"}}
 	}
 	write("others", map[string]any{"rule_files": []string{"other", "namesake"}, "tests": cases.Tests})
-	toolOutput(t, dir, "promtool", "test", "rules", "own", "others")
+	framework.MustRun(t, dir, "promtool", "test", "rules", "own", "others")
 
 	rules := fmt.Sprint(renderChart(t, "a"+allChartObjects+",prometheusRule.job=own,prometheusRule.disabled={LimitdSlowDisk}"))
 	if strings.Contains(rules, "LimitdSlowDisk") || !strings.Contains(rules, `job="own"}`) {

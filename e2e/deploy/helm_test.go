@@ -1,22 +1,22 @@
-//go:build linux && deploy
+//go:build deploy
 
-package e2e
-
-// What the chart renders. e2e/kubernetes runs it.
+package deploy
 
 import (
 	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
-const chartDir = "../deploy/helm/limitd"
+// What the chart renders. e2e/kubernetes runs it.
 
 func TestDeployHelmRenders(t *testing.T) {
 	t.Parallel()
-	toolOutput(t, ".", "helm", "lint", "--strict", chartDir)
-	version := strings.Fields(toolOutput(t, ".", tools.limitd, "version"))[1]
+	framework.MustRun(t, ".", "helm", "lint", "--strict", chartDir)
+	version := strings.Fields(framework.MustRun(t, ".", framework.Binary, "version"))[1]
 	for args, want := range map[string]string{
 		"":                              `image: "limitd:` + version + `"`,
 		"--set-json image.tag=20261226": `:20261226"`,
@@ -33,7 +33,7 @@ func TestDeployHelmRenders(t *testing.T) {
 		// OpenShift assigns these.
 		"--set podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null": `securityContext: \{"fsGroupChangePolicy":"OnRootMismatch","runAsNonRoot":true,"seccompProfile":\{"type":"RuntimeDefault"\}\}`,
 	} {
-		text := toolOutput(t, ".", "helm", strings.Fields("template a "+chartDir+" "+args)...)
+		text := framework.MustRun(t, ".", "helm", strings.Fields("template a "+chartDir+" "+args)...)
 		if !regexp.MustCompile(want).MatchString(text) {
 			t.Errorf("helm template %s: want %q in:\n%s", args, want, text)
 		}
@@ -44,7 +44,7 @@ func TestDeployHelmRenders(t *testing.T) {
 func TestDeployHelmAnnotatesOnlyTheNodes(t *testing.T) {
 	t.Parallel()
 	const values = "podAnnotations.inject=sidecar,policy=p,backup.enabled=true,backup.existingClaim=b"
-	text := toolOutput(t, ".", "helm", "template", "a", chartDir, "--set", values)
+	text := framework.MustRun(t, ".", "helm", "template", "a", chartDir, "--set", values)
 	for object := range strings.SplitSeq(text, "\n---\n") {
 		if strings.Contains(object, "sidecar") != strings.Contains(object, "kind: StatefulSet") {
 			t.Errorf("want podAnnotations in the StatefulSet and nowhere else:\n%s", object)
@@ -96,7 +96,7 @@ func TestDeployHelmDrainDelay(t *testing.T) {
 		"1.30.0 --set drainSeconds=0":        "",
 		"1.29.0":                             "",
 	} {
-		text := toolOutput(t, ".", "helm", strings.Fields("template limitd "+chartDir+" --kube-version "+args)...)
+		text := framework.MustRun(t, ".", "helm", strings.Fields("template limitd "+chartDir+" --kube-version "+args)...)
 		if !regexp.MustCompile(want).MatchString(text) || strings.Contains(text, "preStop") != (want != "") {
 			t.Errorf("--kube-version %s: want %q in:\n%s", args, want, text)
 		}

@@ -1,6 +1,6 @@
 //go:build deploy
 
-package e2e
+package deploy
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"testing"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/sdktest"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -23,14 +25,14 @@ func TestDeployWithNpm12(t *testing.T) {
 		npm --version | grep -q '^12[.]'
 		echo {} >package.json
 		`, distTool(t, "npm/node_modules/.bin"), filepath.Dir(node))
-	pages := readText(t, "../docs/node.md") + readText(t, "../docs/tutorial.md")
+	pages := framework.ReadText(t, "../../docs/node.md") + framework.ReadText(t, "../../docs/tutorial.md")
 	commands := regexp.MustCompile(`(?m)^ *npm (install|pack) .*`).FindAllString(pages, -1)
 	if len(commands) < 3 {
 		t.Fatalf("the manual installs with %q", commands)
 	}
 	for _, command := range commands {
 		t.Log(command)
-		app := installBesideClone(t, setup+command+"\necho allow-git=root >.npmrc\nnpm ci")
-		toolOutput(t, app, node, "--input-type=module", "--eval", `import { Limitd } from "limitd"; import "limitd/testing";`)
+		app := sdktest.InstallBesideClone(t, setup+command+"\necho allow-git=root >.npmrc\nnpm ci")
+		framework.MustRun(t, app, node, "--input-type=module", "--eval", `import { Limitd } from "limitd"; import "limitd/testing";`)
 	}
 }

@@ -1,16 +1,11 @@
-//go:build linux && deploy
+//go:build deploy
 
-package e2e
+package deploy
 
 import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"io"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -18,13 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/base/certs"
-	"limitd/internal/testutil/testenv"
 )
-
-var deployHosts = []string{"n1.limitd.test", "n2.limitd.test", "n3.limitd.test"}
 
 // TestDeployPage runs every command of the production pages, unchanged and in order.
 func TestDeployPage(t *testing.T) {
@@ -38,7 +30,7 @@ func TestDeployPage(t *testing.T) {
 	d.machine("gw.limitd.test")
 	d.section("Put a gateway in front")
 	for _, want := range []string{`--user app RL.TAKE .*\n1\n100\n99\n`, `INCRBY user:8 .*\n(\+.*\n)*42\n`, `(HTTP/1.1 502 .*\n){5}HTTP/1.1 429 `} {
-		if !regexp.MustCompile(want).MatchString(d.bash.out.String()) {
+		if !regexp.MustCompile(want).MatchString(d.bash.Out.String()) {
 			t.Errorf("the output lacks %s", want)
 		}
 	}
@@ -109,7 +101,7 @@ for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
 	d.wantUsed("maintenance", total, total)
 
 	var left []int64
-	for _, r := range throttleReplies(d.bash.out.String()) {
+	for _, r := range pages.ThrottleReplies(d.bash.Out.String()) {
 		left = append(left, r[2])
 	}
 	if fmt.Sprint(left) != "[15 14 13]" {
@@ -119,14 +111,6 @@ for h in n1 n3; do ssh root@$h.limitd.test systemctl start limitd; done`)
 		t.Errorf("these blocks were not run: %q", rest)
 	}
 	t.Logf("%d admissions before the backup, all restored", total)
-}
-
-// beginGuide forgets the functions, variables and configuration that earlier pages have left, as
-// if another operator took over, and runs the first section of the next page.
-func (d *deployment) beginGuide() {
-	d.shell("unset -f $(compgen -A function); unset hosts LIMITD_ADDR LIMITD_CACERT LIMITD_PASSWORD REDISCLI_AUTH; mv etc etc.before")
-	d.section("Before you begin")
-	d.shell("diff -r -x backup.env -x proxy.env etc.before etc; rm -r etc.before") // the package installs that file
 }
 
 // checkLoopsStop pastes the procedures that stop every node into a shell that goes on after an
@@ -142,7 +126,7 @@ mv good.crt etc/tls.crt; reload`)
 			d.shell(fmt.Sprintf(`pids() { for h in %s; do ssh root@$h.limitd.test 'kill -0 $(cat /var/lib/limitd.pid) && cat /var/lib/limitd.pid' || return; done; }
 before=$(pids)
 if . %q; then false; fi
-test "$(pids)" = "$before"`, running, d.hub.write("pasted.sh", shellBlocks(body)[0])))
+test "$(pids)" = "$before"`, running, d.Hub.WriteFile("pasted.sh", shellBlocks(body)[0])))
 		}
 	}
 	mustFail("n1 n2 n3", "Remove a node") // n4 is not a member
@@ -167,8 +151,8 @@ ssh root@n1.limitd.test 'chmod 600 /var/lib/limitd/data/LOCK && systemctl start 
 
 // checkCredentials checks that every node has taken the new credentials and refuses the rest.
 func (d *deployment) checkCredentials() {
-	t, ctx := d.t, d.t.Context()
-	renewed, err := certs.LoadPair(d.hub.dir+"/etc/tls.crt", d.hub.dir+"/etc/tls.key")
+	t, ctx := d.T, d.T.Context()
+	renewed, err := certs.LoadPair(d.Hub.Dir+"/etc/tls.crt", d.Hub.Dir+"/etc/tls.key")
 	if err != nil || d.file("etc/tls.crt") == d.file("old/tls.crt") {
 		t.Fatalf("no new certificate: %v", err)
 	}
@@ -188,169 +172,22 @@ func (d *deployment) checkCredentials() {
 			{"--tls --cacert ca.crt -a " + d.file("old/passwords"), "WRONGPASS"},
 			{"-a " + d.file("etc/passwords"), "ERR"},
 		} {
-			out, _ := d.hub.run(nil, strings.Fields("redis-cli -p 6380 -h "+host+" "+c.flags+" CL.THROTTLE user:42 15 16 86400")...)
+			out, _ := d.Hub.Run(nil, strings.Fields("redis-cli -p 6380 -h "+host+" "+c.flags+" CL.THROTTLE user:42 15 16 86400")...)
 			if !strings.Contains(strings.ToUpper(out), c.want) {
 				t.Errorf("redis-cli %s printed %q, want %s", c.flags, out, c.want)
 			}
 		}
 	}
-	outsider := d.add("n5.limitd.test")
+	outsider := d.Add("n5.limitd.test")
 	for flags, want := range map[string]string{
 		"--peer-insecure": "peer TLS is required",
-		"--cluster-secret-file " + d.hub.dir + "/old/cluster.secret": "does not match the cluster secret",
+		"--cluster-secret-file " + d.Hub.Dir + "/old/cluster.secret": "does not match the cluster secret",
 	} {
-		p := outsider.serve("--advertise n5.limitd.test --peers " + strings.Join(deployHosts, ",") + " " + flags)
-		p.awaitLog(want)
-		p.kill()
+		p := outsider.Serve("--advertise n5.limitd.test --peers " + strings.Join(deployHosts, ",") + " " + flags)
+		p.AwaitLog(want)
+		p.Kill()
 	}
 	d.shell("test $(limitd cluster nodes --json | grep -c raft_id) = 3")
-}
-
-// deployment is the operator's shell and the machines that it manages.
-type deployment struct {
-	*lan
-	page     string // what has not been run yet
-	bash     *process
-	input    io.Writer
-	steps    int
-	password atomic.Value // of the load
-}
-
-func newDeployment(t *testing.T) *deployment {
-	d := &deployment{lan: newLAN(t)}
-	for _, page := range []string{"deploy", "operate", "clocks", "sizing", "backup"} {
-		d.page += readText(t, "../docs/"+page+".md")
-	}
-	for _, program := range []string{"bash", "curl", "nginx", "dpkg", "openssl", "redis-cli", "runuser", "setpriv"} {
-		testenv.Program(t, program)
-	}
-	for _, script := range []string{"ssh", "systemctl"} {
-		d.hub.write(script, readText(t, "testdata/deploy/"+script))
-	}
-	d.hub.sh(`cp "$1" limitd.deb; dpkg-deb -x limitd.deb package`, distFile(t, ".deb"))
-	d.hub.write("admin.sh", readText(t, "../examples/admin.sh"))
-	if err := os.CopyFS(d.hub.dir+"/gateways", os.DirFS("../examples/gateways")); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range deployHosts {
-		d.machine(name)
-	}
-	// The shell is the first process of a PID namespace, so the nodes end with it.
-	cmd := exec.Command("nsenter", d.hub.enter("unshare", "-p", "-f", "--kill-child", "bash", "-e", "-x", "-o", "pipefail")...)
-	cmd.Env = []string{"LAN=" + d.hub.dir, fmt.Sprintf("PATH=%s:%[1]s/package/usr/bin:%s", d.hub.dir, os.Getenv("PATH"))}
-	d.bash = &process{t: t, name: "the shell", cmd: cmd, out: &output{}, done: make(chan struct{})}
-	cmd.Stdout, cmd.Stderr = d.bash.out, d.bash.out
-	var err error
-	if d.input, err = cmd.StdinPipe(); err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		cmd.Wait()
-		close(d.bash.done)
-	}()
-	t.Cleanup(func() {
-		d.bash.kill()
-		if t.Failed() {
-			t.Log(tail(d.bash.out.String(), 40))
-		}
-	})
-	return d
-}
-
-// machine adds a host on which a package can be installed without changing the real system.
-func (d *deployment) machine(name string) {
-	h := d.add(name)
-	h.sh(`mkdir layers; mount -t tmpfs tmpfs layers
-for dir in etc usr var/lib var/log; do
-	mkdir -m 755 -p layers/$dir/upper layers/$dir/work
-	mount -t overlay overlay -o lowerdir=/$dir,upperdir=layers/$dir/upper,workdir=layers/$dir/work /$dir
-done
-cp --remove-destination resolv.conf /etc/resolv.conf; chmod 644 /etc/resolv.conf
-mount -t tmpfs tmpfs /run`)
-	d.hub.write(name, h.pid)
-	d.t.Cleanup(func() {
-		if d.t.Failed() {
-			log, _ := h.run(nil, "tail", "-n", "25", "/var/lib/limitd.log")
-			d.t.Logf("%s logged:\n%s", name, log)
-		}
-	})
-}
-
-func (d *deployment) shell(script string) {
-	d.t.Helper()
-	d.steps++
-	fmt.Fprintf(d.input, ". %q < /dev/null\necho step %d done\n", d.hub.write("step.sh", script), d.steps)
-	d.bash.awaitLog(fmt.Sprintf("\nstep %d done\n", d.steps))
-}
-
-// section runs the next section of the page.
-func (d *deployment) section(title string) {
-	d.t.Helper()
-	skipped, rest, _ := strings.Cut(d.page, "\n## "+title+"\n")
-	body, _, _ := strings.Cut(rest, "\n## ")
-	if len(shellBlocks(skipped)) > 0 || len(shellBlocks(body)) == 0 {
-		d.t.Fatalf("%q is not the next section with commands", title)
-	}
-	d.page = rest[len(body):]
-	for _, block := range shellBlocks(body) {
-		d.shell(block)
-	}
-}
-
-func (d *deployment) file(name string) string {
-	return strings.TrimSpace(readText(d.t, filepath.Join(d.hub.dir, name)))
-}
-
-func (d *deployment) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	roots, err := certs.LoadPool(d.hub.dir + "/ca.crt")
-	if err != nil {
-		return nil, err
-	}
-	raw, err := d.dial(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	host, _, _ := net.SplitHostPort(address)
-	conn := tls.Client(raw, &tls.Config{RootCAs: roots, ServerName: host})
-	if err := conn.HandshakeContext(ctx); err != nil {
-		raw.Close()
-		return nil, err
-	}
-	return conn, nil
-}
-
-func (d *deployment) clients() (all []*redis.Client) {
-	for _, host := range deployHosts {
-		// Addr is a literal so that the library does not look the name up outside this network.
-		c := redis.NewClient(&redis.Options{
-			Addr: "127.0.0.1:1", Protocol: 2, MaxRetries: -1,
-			Dialer: func(ctx context.Context, network, _ string) (net.Conn, error) {
-				return d.dialTLS(ctx, network, host+":6380")
-			},
-			CredentialsProvider: func() (string, string) { return "", d.password.Load().(string) },
-		})
-		d.t.Cleanup(func() { c.Close() })
-		all = append(all, c)
-	}
-	return all
-}
-
-const deployLimit = "log:100000/1d" // gives nothing back during the test
-
-func (d *deployment) wantUsed(key string, least, most int64) {
-	d.t.Helper()
-	for i, c := range d.clients() {
-		eventually(d.t, time.Minute, deployHosts[i]+" to answer", func() bool {
-			r, err := c.Do(d.t.Context(), "RL.TAKE", key, deployLimit, "COST", 0).Int64Slice()
-			if err == nil && (r[1]-r[2] < least || r[1]-r[2] > most) {
-				d.t.Fatalf("%s counts %d units of %s, want %d to %d", deployHosts[i], r[1]-r[2], key, least, most)
-			}
-			return err == nil
-		})
-	}
 }
 
 // deployLoad charges one key through every node. A failed call is repeated on the next node
@@ -363,9 +200,9 @@ type deployLoad struct {
 }
 
 func (d *deployment) startLoad(key string) *deployLoad {
-	l, clients := &deployLoad{t: d.t}, d.clients()
-	ctx, cancel := context.WithTimeout(d.t.Context(), 5*time.Minute)
-	d.t.Cleanup(func() { cancel(); l.stop() })
+	l, clients := &deployLoad{t: d.T}, d.clients()
+	ctx, cancel := context.WithTimeout(d.T.Context(), 5*time.Minute)
+	d.T.Cleanup(func() { cancel(); l.stop() })
 	for w := range clients {
 		l.workers.Go(func() {
 			for n := 0; n < 30000 && !l.stopping.Load(); n++ {
@@ -386,7 +223,7 @@ func (d *deployment) startLoad(key string) *deployLoad {
 func (l *deployLoad) progress() {
 	l.t.Helper()
 	goal := l.admitted.Load() + 100
-	eventually(l.t, time.Minute, "100 more admissions", func() bool { return l.admitted.Load() >= goal })
+	framework.Eventually(l.t, time.Minute, "100 more admissions", func() bool { return l.admitted.Load() >= goal })
 }
 
 func (l *deployLoad) stop() int64 {

@@ -1,6 +1,6 @@
 //go:build deploy
 
-package e2e
+package deploy
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/base/peertls"
 	"limitd/internal/testutil/testcert"
 )
@@ -18,25 +19,25 @@ import (
 // TestDeployPeerCredentials makes each change of credentials in docs/security.md under load, by SIGHUP.
 func TestDeployPeerCredentials(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := framework.StartCluster(t, 3)
 	write := func(name, text string) string {
-		path := filepath.Join(c.dir, name)
+		path := filepath.Join(c.Dir, name)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		return path
 	}
 	key := func(name, content string) string { return fmt.Sprintf("%s = %q\n", name, write(name, content)) }
-	nodes, tr := readText(t, c.file), startTraffic(t, 2, twoKeys, c.nodes...)
+	nodes, tr := framework.ReadText(t, c.ConfigFile), framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
 	step := func(want, settings string) {
 		t.Helper()
 		write("cluster.toml", nodes+"[peers]\n"+settings)
-		for _, nd := range c.nodes {
-			before := strings.Count(nd.out.String(), want)
-			nd.cmd.Process.Signal(syscall.SIGHUP)
-			eventually(t, time.Minute, nd.id+" logs "+want, func() bool { return strings.Count(nd.out.String(), want) > before })
-			c.awaitAllDecide()
-			tr.flows("after reloading " + nd.id)
+		for _, nd := range c.Nodes {
+			before := strings.Count(nd.Out.String(), want)
+			nd.Cmd.Process.Signal(syscall.SIGHUP)
+			framework.Eventually(t, time.Minute, nd.ID+" logs "+want, func() bool { return strings.Count(nd.Out.String(), want) > before })
+			c.AwaitAllReady()
+			tr.AwaitAdmissions("after reloading " + nd.ID)
 		}
 	}
 	const ok = "reloaded configuration"
@@ -48,8 +49,8 @@ func TestDeployPeerCredentials(t *testing.T) {
 	step(ok, key("secret_file", first+"\n"+second))
 	step(ok, key("secret_file", second))
 
-	oldCA, newCA := testcert.NewCA(c.dir, "old"), testcert.NewCA(c.dir, "new")
-	oldPEM, newPEM := readText(t, oldCA.CertFile), readText(t, newCA.CertFile)
+	oldCA, newCA := testcert.NewCA(c.Dir, "old"), testcert.NewCA(c.Dir, "new")
+	oldPEM, newPEM := framework.ReadText(t, oldCA.CertFile), framework.ReadText(t, newCA.CertFile)
 	issue := func(ca *testcert.Cert, valid time.Duration) string {
 		cert := ca.Issue("node", time.Now().Add(valid), "127.0.0.1")
 		return fmt.Sprintf("cert = %q\nkey = %q\n", cert.CertFile, cert.KeyFile)
@@ -61,10 +62,10 @@ func TestDeployPeerCredentials(t *testing.T) {
 	step(ok, key("ca", oldPEM+newPEM)+issue(oldCA, time.Hour))
 	step(ok, key("ca", oldPEM+newPEM)+issue(newCA, time.Hour))
 	step(ok, key("ca", newPEM)+issue(newCA, time.Hour))
-	t.Log(tr.sum())
+	t.Log(tr.Sum())
 
 	// A restarted node has only the last credentials, so the others must have taken them too.
-	c.others(c.leader())[0].terminate()
-	c.startAll()
-	tr.check(c.leader())
+	c.Others(c.Leader())[0].Terminate()
+	c.StartAll()
+	tr.Check(c.Leader())
 }

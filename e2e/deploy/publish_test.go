@@ -1,6 +1,6 @@
-//go:build linux && deploy
+//go:build deploy
 
-package e2e
+package deploy
 
 import (
 	"debug/elf"
@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testcert"
 	"limitd/internal/testutil/testenv"
 )
@@ -24,15 +25,15 @@ func startRegistry(t *testing.T) (address, caFile string) {
 	dir := t.TempDir()
 	ca := testcert.NewCA(dir, "ca")
 	cert := ca.Issue("tls", time.Now().Add(time.Hour), "127.0.0.1")
-	address = addr(reservePorts(t, 1)[0])
-	users := file(t, "users", "owner:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n")
-	config := file(t, "registry.yaml", fmt.Sprintf(`version: 0.1
+	address = framework.Addr(framework.ReservePorts(t, 1)[0])
+	users := framework.TempFile(t, "users", "owner:$2b$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW\n")
+	config := framework.TempFile(t, "registry.yaml", fmt.Sprintf(`version: 0.1
 log: {accesslog: {disabled: true}}
 storage: {filesystem: {rootdirectory: %q}}
 auth: {htpasswd: {realm: test, path: %q}}
 http: {addr: %q, tls: {certificate: %q, key: %q}}
 `, dir, users, address, cert.CertFile, cert.KeyFile))
-	launchBinary(t, program, nil, dir, "registry", "serve", config).awaitLog("listening on")
+	framework.LaunchProgram(t, program, nil, dir, "registry", "serve", config).AwaitLog("listening on")
 	return address, ca.CertFile
 }
 
@@ -45,40 +46,40 @@ func TestDeployPublish(t *testing.T) {
 	registry, ca := startRegistry(t)
 	image := registry + "/owner/limitd"
 	dist := t.TempDir()
-	toolOutput(t, "..", "make", "dist", "DIST="+dist, "IMAGE="+image, "PLATFORMS=linux/amd64 linux/arm64")
-	version := strings.Fields(toolOutput(t, dist, tools.limitd, "version"))[1]
+	framework.MustRun(t, "../..", "make", "dist", "DIST="+dist, "IMAGE="+image, "PLATFORMS=linux/amd64 linux/arm64")
+	version := strings.Fields(framework.MustRun(t, dist, framework.Binary, "version"))[1]
 	prefix := filepath.Join(dist, "limitd_"+version)
 
 	// The clients get nothing of the user's, such as a proxy or credentials.
 	env := []string{"-i", "PATH=" + distTool(t, "syft/bin") + ":" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "SSL_CERT_FILE=" + ca,
 		"REGISTRY_USER=owner", "REGISTRY_PASSWORD=secret"}
-	client := func(argv ...string) string { return toolOutput(t, ".", "env", append(env, argv...)...) }
+	client := func(argv ...string) string { return framework.MustRun(t, ".", "env", append(env, argv...)...) }
 	refused := func(want string, argv ...string) {
 		out, err := exec.Command("env", append(env, argv...)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
 			t.Errorf("%q: %v, want %q:\n%s", argv, err, want, out)
 		}
 	}
-	const publish = "../deploy/publish.sh"
+	const publish = "../../deploy/publish.sh"
 	refused("the chart names another image", publish, dist, registry+"/other")
 	refused("invalid username/password", "REGISTRY_PASSWORD=wrong", publish, dist, image)
 	client(publish, dist, image)
 
 	// Three packages and an SBOM for each architecture, the image, the chart, their digests and two SDKs.
 	built, _ := filepath.Glob(filepath.Join(dist, "limitd*"))
-	sums := toolOutput(t, dist, "sha256sum", "-c", "SHA256SUMS")
+	sums := framework.MustRun(t, dist, "sha256sum", "-c", "SHA256SUMS")
 	if len(built) != 13 || strings.Count(sums, ": OK") != len(built) {
 		t.Errorf("the files %q have the checksums:\n%s", built, sums)
 	}
 	installAsTheGuideSays(t, dist)
-	digest := regexp.MustCompile(`@sha256:\w+`).FindString(readText(t, prefix+"_digests.txt"))
+	digest := regexp.MustCompile(`@sha256:\w+`).FindString(framework.ReadText(t, prefix+"_digests.txt"))
 	for arch, machine := range map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64} {
 		dir := t.TempDir()
 		client("skopeo", "--override-arch", arch, "copy", "--src-creds", "owner:secret", "docker://"+image+digest, "dir:"+dir)
 		unpackImage(t, dir, machine)
-		toolOutput(t, dir, "tar", "-xzf", prefix+"_linux_"+arch+".tar.gz", "limitd")
-		toolOutput(t, dir, "cmp", "limitd", "usr/bin/limitd")
-		sbom := readText(t, prefix+"_image_"+arch+".spdx.json")
+		framework.MustRun(t, dir, "tar", "-xzf", prefix+"_linux_"+arch+".tar.gz", "limitd")
+		framework.MustRun(t, dir, "cmp", "limitd", "usr/bin/limitd")
+		sbom := framework.ReadText(t, prefix+"_image_"+arch+".spdx.json")
 		for _, module := range []string{"github.com/hashicorp/raft", "stdlib"} {
 			if !strings.Contains(sbom, "pkg:golang/"+module+"@") {
 				t.Errorf("the SBOM for %s lacks %s", arch, module)
@@ -92,24 +93,24 @@ func TestDeployPublish(t *testing.T) {
 	}
 
 	// The Kubernetes guide pushes the same image by hand.
-	push := regexp.MustCompile(`skopeo copy .* docker://`).FindString(readText(t, "../docs/kubernetes.md")) + registry + "/own:1"
+	push := regexp.MustCompile(`skopeo copy .* docker://`).FindString(framework.ReadText(t, "../../docs/kubernetes.md")) + registry + "/own:1"
 	client(strings.Fields(strings.Replace(push, "dist/", dist+"/", 1) + " --dest-creds owner:secret")...)
 	client("skopeo", "inspect", "--raw", "--creds", "owner:secret", "docker://"+registry+"/own"+digest)
 
-	toolOutput(t, dist, "truncate", "--size=-1", prefix+"_image.tar")
+	framework.MustRun(t, dist, "truncate", "--size=-1", prefix+"_image.tar")
 	refused("_image.tar: FAILED", publish, dist, image)
 }
 
 // unpackImage extracts the image that Skopeo has copied to dir, and checks its files.
 func unpackImage(t *testing.T, dir string, machine elf.Machine) {
 	var manifest struct{ Layers []struct{ Digest string } }
-	if err := json.Unmarshal([]byte(readText(t, dir+"/manifest.json")), &manifest); err != nil {
+	if err := json.Unmarshal([]byte(framework.ReadText(t, dir+"/manifest.json")), &manifest); err != nil {
 		t.Fatal(err)
 	}
 	for _, layer := range manifest.Layers {
-		toolOutput(t, dir, "tar", "--numeric-owner", "-xf", strings.TrimPrefix(layer.Digest, "sha256:"))
+		framework.MustRun(t, dir, "tar", "--numeric-owner", "-xf", strings.TrimPrefix(layer.Digest, "sha256:"))
 	}
-	modes := toolOutput(t, dir, "stat", "--printf=%u:%a ", "data", "tmp", "usr/bin/limitd", "etc/ssl/certs/ca-certificates.crt")
+	modes := framework.MustRun(t, dir, "stat", "--printf=%u:%a ", "data", "tmp", "usr/bin/limitd", "etc/ssl/certs/ca-certificates.crt")
 	if modes != "65532:755 0:1777 0:755 0:644 " {
 		t.Errorf("/data, /tmp, the binary and the root certificates have the owners and modes %s", modes)
 	}
@@ -124,11 +125,11 @@ func unpackImage(t *testing.T, dir string, machine elf.Machine) {
 }
 
 func installAsTheGuideSays(t *testing.T, dist string) {
-	page := readText(t, "../docs/deploy.md")
+	page := framework.ReadText(t, "../../docs/deploy.md")
 	commands := regexp.MustCompile(`(?m)^    sha256sum .*\n(    .*\n)+`).FindString(page)
 	const download = `cp "$0"/*_linux_amd64.tar.gz "$0/SHA256SUMS" .` + "\n"
-	toolOutput(t, t.TempDir(), "sh", "-ec", download+commands+"limitd version; ls */examples/admin.sh */examples/gateways/nginx.conf", dist)
+	framework.MustRun(t, t.TempDir(), "sh", "-ec", download+commands+"limitd version; ls */examples/admin.sh */examples/gateways/nginx.conf", dist)
 	for _, name := range regexp.MustCompile(`limitd[_-]\d[\w.-]*\.[a-z]+`).FindAllString(page, -1) {
-		toolOutput(t, dist, "ls", name)
+		framework.MustRun(t, dist, "ls", name)
 	}
 }

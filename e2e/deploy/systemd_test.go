@@ -1,6 +1,6 @@
-//go:build linux && deploy
+//go:build deploy
 
-package e2e
+package deploy
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -25,7 +26,7 @@ type debian struct {
 
 func (d *debian) boot() {
 	t := d.t
-	var console output
+	var console framework.Output
 	cmd := exec.Command("unshare", "--mount", "--net", "testdata/boot.sh", d.root)
 	cmd.Stdout = &console
 	cmd.Stderr = &console
@@ -39,10 +40,10 @@ func (d *debian) boot() {
 	d.halt = func() {
 		power.Close()
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("the container: %v\n%s", err, tail(console.String(), 30))
+			t.Errorf("the container: %v\n%s", err, framework.Tail(console.String(), 30))
 		}
 	}
-	eventually(t, time.Minute, "systemd starts", func() bool {
+	framework.Eventually(t, time.Minute, "systemd starts", func() bool {
 		parent, _ := os.ReadFile(d.root + ".pid")
 		pid, err := exec.Command("pgrep", "--exact", "--parent", strings.TrimSpace(string(parent)), "systemd").Output()
 		d.init = strings.TrimSpace(string(pid))
@@ -101,7 +102,7 @@ func TestDeploySystemd(t *testing.T) {
 		t.Run(format, func(t *testing.T) {
 			t.Parallel()
 			d := &debian{t: t, root: filepath.Join(t.TempDir(), "root"), halt: func() {}}
-			toolOutput(t, ".", "sh", "-ec", `mkdir "$0"; tar -xf "$1" -C "$0" --exclude './dev/*'; cp "$2" "$0/limitd.$3"`,
+			framework.MustRun(t, ".", "sh", "-ec", `mkdir "$0"; tar -xf "$1" -C "$0" --exclude './dev/*'; cp "$2" "$0/limitd.$3"`,
 				d.root, distTool(t, "debian.tar"), distFile(t, "."+format), format)
 			t.Cleanup(func() { d.halt() })
 			d.boot()

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/e2e/framework"
 )
 
 // Each step is a command and the beginning of its reply. @ becomes the node's id.
@@ -44,11 +46,11 @@ RL.TAKE g@ fixed:5/year,tz=Europe/Berlin -> [1 5 2`
 
 func TestEveryNodeAnswersOrdinaryUse(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, "[limits]\nrequest_timeout = \"4s\"")
-	c.startAll()
-	for _, nd := range c.nodes {
-		conn := nd.r.Conn()
-		for step := range strings.SplitSeq(strings.ReplaceAll(ordinaryUse, "@", nd.id), "\n") {
+	c := framework.NewCluster(t, 3, "[limits]\nrequest_timeout = \"4s\"")
+	c.StartAll()
+	for _, nd := range c.Nodes {
+		conn := nd.Client.Conn()
+		for step := range strings.SplitSeq(strings.ReplaceAll(ordinaryUse, "@", nd.ID), "\n") {
 			command, want, _ := strings.Cut(step, " -> ")
 			var args []any
 			for word := range strings.FieldsSeq(command) {
@@ -60,30 +62,30 @@ func TestEveryNodeAnswersOrdinaryUse(t *testing.T) {
 		}
 		conn.Close()
 	}
-	c.awaitSameHash(c.nodes...)
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // go-redis resends a whole pipeline whose first reply is TRYAGAIN.
 func TestPipelineInDoubtIsNotResent(t *testing.T) {
 	t.Parallel()
-	ctx, c := context.Background(), startCluster(t, 3)
+	ctx, c := context.Background(), framework.StartCluster(t, 3)
 	// A pipeline sent after the follower has given up on the leader is not in doubt: try again.
-	eventually(t, time.Minute, "a pipeline is reported to be in doubt", func() bool {
-		c.awaitAllDecide()
-		leader := c.leader()
-		r := redis.NewClient(&redis.Options{Addr: c.others(leader)[0].resp, ReadTimeout: time.Minute})
+	framework.Eventually(t, time.Minute, "a pipeline is reported to be in doubt", func() bool {
+		c.AwaitAllReady()
+		leader := c.Leader()
+		r := redis.NewClient(&redis.Options{Addr: c.Others(leader)[0].Addr, ReadTimeout: time.Minute})
 		defer r.Close()
-		if err := leader.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		if err := leader.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		defer leader.cmd.Process.Signal(syscall.SIGCONT)
+		defer leader.Cmd.Process.Signal(syscall.SIGCONT)
 		pipe := r.Pipeline()
 		peek, take := pipe.Do(ctx, "RL.PEEK", "k", "100/1d"), pipe.Do(ctx, "RL.TAKE", "k", "100/1d")
 		pipe.Exec(ctx)
-		if take.Err() == nil || code(take.Err()) != "INDOUBT" {
+		if take.Err() == nil || framework.ErrorCode(take.Err()) != "INDOUBT" {
 			return false
 		}
-		if code(peek.Err()) != "BUSY" {
+		if framework.ErrorCode(peek.Err()) != "BUSY" {
 			t.Fatalf("beside a call in doubt: %v", peek.Err())
 		}
 		return true

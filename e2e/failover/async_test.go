@@ -1,10 +1,9 @@
 //go:build e2e || race
 
-package e2e
+package failover
 
 import (
 	"net/http"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,82 +12,60 @@ import (
 	rls "github.com/envoyproxy/go-control-plane/envoy/service/ratelimit/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"limitd/e2e/framework"
 )
-
-// Without fast failover, a busy machine does not depose a leader.
-const asyncSettings = "[raft]\nfast_failover = false\n[limits]\ndurability = 'async'\nrequest_timeout = '8s'\nleader_wait = '8s'"
-
-// earlyAnswers is how many calls the running nodes have answered before their commit.
-func (c *cluster) earlyAnswers() (n int) {
-	for _, nd := range c.nodes {
-		if nd.running() {
-			calls, _ := strconv.Atoi(nd.r.info()["async_calls"])
-			n += calls
-		}
-	}
-	return n
-}
-
-// answersEarly repeats a call until the leader answers it before its commit.
-func (c *cluster) answersEarly(what string, call func()) {
-	c.t.Helper()
-	before := c.earlyAnswers()
-	eventually(c.t, 20*time.Second, what+" is answered early", func() bool {
-		call()
-		return c.earlyAnswers() > before
-	})
-}
 
 func TestAsyncLosesNothingWithoutAFailure(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{1, 3} {
-		c := newCluster(t, size, asyncSettings)
-		c.startAll()
-		tr := startTraffic(t, 3, twoKeys, c.nodes...)
-		c.answersEarly("the traffic", func() {})
+		c := framework.NewCluster(t, size, asyncSettings)
+		c.StartAll()
+		tr := framework.StartTraffic(t, 3, framework.TwoKeys, c.Nodes...)
+		answersEarly(c, "the traffic", func() {})
 		if size > 1 {
-			conn := dial(t, c.leader().resp).Conn()
+			conn := framework.Dial(t, c.Leader().Addr).Conn()
 			defer conn.Close()
-			c.answersEarly("a write", func() { conn.Incr(t.Context(), "n") })
-			if _, stderr, code := limitd(t, "cluster", "transfer", "--addr", c.nodes[0].resp); code != 0 {
+			answersEarly(c, "a write", func() { conn.Incr(t.Context(), "n") })
+			if _, stderr, code := framework.RunCLI(t, "cluster", "transfer", "--addr", c.Nodes[0].Addr); code != 0 {
 				t.Fatal(stderr)
 			}
-			tr.flows("after the transfer")
+			tr.AwaitAdmissions("after the transfer")
 			if got, err := conn.Do(t.Context(), "WAITAOF", 1, 1, 0).Int64Slice(); err != nil || got[0] != 1 || got[1] != 1 {
 				t.Errorf("WAITAOF after a transfer: %v, %v", got, err)
 			}
 		}
-		c.leader().terminate()
-		c.startAll()
-		tr.flows("after the restart")
-		tr.check(c.nodes[0])
+		c.Leader().Terminate()
+		c.StartAll()
+		tr.AwaitAdmissions("after the restart")
+		tr.Check(c.Nodes[0])
 	}
 }
 
 func TestAsyncOverEveryProtocol(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, "[limits]\nrequest_timeout = '8s'\nleader_wait = '8s'")
-	url, grpcAddr := c.withHTTP()[c.nodes[1]], addr(reservePorts(t, 1)[0])
-	c.nodes[2].args = append(c.nodes[2].args, "--grpc-listen", grpcAddr)
-	c.startAll()
+	c := framework.NewCluster(t, 3, "[limits]\nrequest_timeout = '8s'\nleader_wait = '8s'")
+	url, grpcAddr := c.EnableHTTP()[c.Nodes[1]], framework.Addr(framework.ReservePorts(t, 1)[0])
+	c.Nodes[2].Args = append(c.Nodes[2].Args, "--grpc-listen", grpcAddr)
+	c.StartAll()
 	const document = "[policy.d]\ndurability = 'async'\n[[policy.d.rule]]\nname = 'r'\nby = 'user'\nlimits = '1000000/d'"
-	eventually(t, time.Minute, "the policy is applied", func() bool { return c.nodes[0].r.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
+	framework.Eventually(t, time.Minute, "the policy is applied", func() bool { return c.Nodes[0].Client.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
 	conn, err := grpc.NewClient(grpcAddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 
-	if c.nodes[0].r.mustThrottle("k", 1000, 1, 1, 1); c.earlyAnswers() != 0 {
+	if c.Nodes[0].Client.MustThrottle("k", 1000, 1, 1, 1); earlyAnswers(c) != 0 {
 		t.Fatal("a call outside the policy was answered early")
 	}
-	c.answersEarly("RESP", func() { c.nodes[0].r.Do(t.Context(), "RL.CHECK", "d", "user=ann") })
-	c.answersEarly("HTTP", func() {
+	answersEarly(c, "RESP", func() { c.Nodes[0].Client.Do(t.Context(), "RL.CHECK", "d", "user=ann") })
+	answersEarly(c, "HTTP", func() {
 		if res, err := http.Post(url+"/v1/check/d", "application/json", strings.NewReader(`{"attributes": {"user": "ann"}}`)); err == nil {
 			res.Body.Close()
 		}
 	})
-	c.answersEarly("gRPC", func() {
+	answersEarly(c, "gRPC", func() {
 		rls.NewRateLimitServiceClient(conn).ShouldRateLimit(t.Context(), &rls.RateLimitRequest{
 			Domain: "d", Descriptors: []*common.RateLimitDescriptor{{Entries: []*common.RateLimitDescriptor_Entry{{Key: "user", Value: "ann"}}}},
 		})
@@ -97,16 +74,16 @@ func TestAsyncOverEveryProtocol(t *testing.T) {
 
 func TestDurabilityOfAUser(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, "requirepass = 'admin-secret'\n[limits]\ndurability = 'async'\n"+
+	c := framework.NewCluster(t, 1, "requirepass = 'admin-secret'\n[limits]\ndurability = 'async'\n"+
 		"[[user]]\nname = 'bank'\npassword = 'bank-secret'\ncommands = ['limit']\ndurability = 'sync'")
-	nd := c.nodes[0]
-	nd.r.Options().Password = "admin-secret"
-	c.startAll()
-	c.answersEarly("the default user", func() { nd.r.mustThrottle("k", 1000, 1, 1, 1) })
+	nd := c.Nodes[0]
+	nd.Client.Options().Password = "admin-secret"
+	c.StartAll()
+	answersEarly(c, "the default user", func() { nd.Client.MustThrottle("k", 1000, 1, 1, 1) })
 
-	bank, before := dial(t, nd.resp), c.earlyAnswers()
+	bank, before := framework.Dial(t, nd.Addr), earlyAnswers(c)
 	bank.Options().Username, bank.Options().Password = "bank", "bank-secret"
-	if bank.mustThrottle("k", 1000, 1, 1, 1); c.earlyAnswers() != before {
+	if bank.MustThrottle("k", 1000, 1, 1, 1); earlyAnswers(c) != before {
 		t.Error("a synchronous user was answered early")
 	}
 }

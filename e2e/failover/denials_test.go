@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // TestFloodOfDenialsCostsNoDiskAndNoLeader denies at a follower as fast as it can be asked.
@@ -17,18 +19,18 @@ func TestFloodOfDenialsCostsNoDiskAndNoLeader(t *testing.T) {
 	if testing.Short() {
 		flood = 20_000
 	}
-	c := startCluster(t, 3)
-	leader := c.leader()
-	follower := c.others(leader)[0]
-	follower.r.mustThrottle("empty", 0, 1, 86400, 1)
-	eventually(t, 10*time.Second, "the follower has applied the admission and denies by itself", func() bool {
-		follower.r.mustThrottle("empty", 0, 1, 86400, 1)
-		return number(t, follower.r.info(), "denied_local") > 0
+	c := framework.StartCluster(t, 3)
+	leader := c.Leader()
+	follower := c.Others(leader)[0]
+	follower.Client.MustThrottle("empty", 0, 1, 86400, 1)
+	framework.Eventually(t, 10*time.Second, "the follower has applied the admission and denies by itself", func() bool {
+		follower.Client.MustThrottle("empty", 0, 1, 86400, 1)
+		return framework.InfoInt(t, follower.Client.InfoFields(), "denied_local") > 0
 	})
 
 	before, began := measure(t, c, leader, follower), time.Now()
 	for done := 0; done < flood; done += 500 {
-		pipe := follower.r.Pipeline()
+		pipe := follower.Client.Pipeline()
 		for range 500 {
 			pipe.Do(context.Background(), "CL.THROTTLE", "empty", 0, 1, 86400, 1)
 		}
@@ -80,18 +82,18 @@ type measured struct {
 	deniedHere     int64
 }
 
-func measure(t *testing.T, c *cluster, leader, follower *node) measured {
+func measure(t *testing.T, c *framework.Cluster, leader, follower *framework.Node) measured {
 	t.Helper()
-	l, f := leader.r.info(), follower.r.info()
+	l, f := leader.Client.InfoFields(), follower.Client.InfoFields()
 	m := measured{
-		entries:        number(t, l, "raft_commit_index"),
-		leaderDecided:  number(t, l, "allowed") + number(t, l, "denied") + number(t, l, "denied_local"),
-		leaderCommands: number(t, l, "total_commands_processed"),
-		deniedHere:     number(t, f, "denied_local"),
+		entries:        framework.InfoInt(t, l, "raft_commit_index"),
+		leaderDecided:  framework.InfoInt(t, l, "allowed") + framework.InfoInt(t, l, "denied") + framework.InfoInt(t, l, "denied_local"),
+		leaderCommands: framework.InfoInt(t, l, "total_commands_processed"),
+		deniedHere:     framework.InfoInt(t, f, "denied_local"),
 	}
-	for _, nd := range c.nodes {
-		m.syncs += number(t, nd.r.info(), "raft_log_writes")
-		m.written += storageBytes(t, nd.pid())
+	for _, nd := range c.Nodes {
+		m.syncs += framework.InfoInt(t, nd.Client.InfoFields(), "raft_log_writes")
+		m.written += storageBytes(t, nd.PID())
 	}
 	return m
 }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"syscall"
@@ -8,43 +8,44 @@ import (
 	"time"
 
 	goclient "limitd/client"
+	"limitd/e2e/framework"
 )
 
 func TestGoClientFollowsTheLeader(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	first := c.leader()
-	followers := c.others(first)
-	limits, err := goclient.New(goclient.Options{Addrs: []string{followers[0].resp, followers[1].resp, first.resp}, Timeout: 50 * time.Second})
+	c := framework.StartCluster(t, 3)
+	first := c.Leader()
+	followers := c.Others(first)
+	limits, err := goclient.New(goclient.Options{Addrs: []string{followers[0].Addr, followers[1].Addr, first.Addr}, Timeout: 50 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer limits.Close()
 	// A node counts the calls that clients send to it, not those that it is forwarded.
-	reaches := func(n *node) {
+	reaches := func(n *framework.Node) {
 		t.Helper()
-		before := number(t, n.r.info(), "allowed")
-		eventually(t, 30*time.Second, "the client calls "+n.id, func() bool {
+		before := framework.InfoInt(t, n.Client.InfoFields(), "allowed")
+		framework.Eventually(t, 30*time.Second, "the client calls "+n.ID, func() bool {
 			if _, err := limits.Take(t.Context(), goclient.Request{Key: "k", Limit: "1000000/1s"}); err != nil {
 				t.Fatal(err)
 			}
-			return number(t, n.r.info(), "allowed") > before
+			return framework.InfoInt(t, n.Client.InfoFields(), "allowed") > before
 		})
 	}
 	reaches(first)
-	c.change(first, "transfer", followers[1].id)
+	c.Change(first, "transfer", followers[1].ID)
 	reaches(followers[1])
 }
 
 func TestGoClientLeavesASilentLeader(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	leader := c.leader()
-	followers := c.others(leader)
-	c.awaitDecides(followers[0])
+	c := framework.StartCluster(t, 3)
+	leader := c.Leader()
+	followers := c.Others(leader)
+	c.AwaitReady(followers[0])
 	// A call that waited for AttemptTimeout would have no time left for another node.
 	limits, err := goclient.New(goclient.Options{
-		Addrs:   []string{followers[0].resp, followers[1].resp, leader.resp},
+		Addrs:   []string{followers[0].Addr, followers[1].Addr, leader.Addr},
 		Timeout: 50 * time.Second, AttemptTimeout: 50 * time.Second,
 	})
 	if err != nil {
@@ -60,15 +61,15 @@ func TestGoClientLeavesASilentLeader(t *testing.T) {
 			t.Fatalf("call %d left %d units: %v", calls, d.Remaining, err)
 		}
 	}
-	before := number(t, leader.r.info(), "allowed")
-	eventually(t, 30*time.Second, "the client calls the leader", func() bool {
+	before := framework.InfoInt(t, leader.Client.InfoFields(), "allowed")
+	framework.Eventually(t, 30*time.Second, "the client calls the leader", func() bool {
 		take()
-		return number(t, leader.r.info(), "allowed") > before
+		return framework.InfoInt(t, leader.Client.InfoFields(), "allowed") > before
 	})
-	if err := leader.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+	if err := leader.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	defer leader.cmd.Process.Signal(syscall.SIGCONT)
+	defer leader.Cmd.Process.Signal(syscall.SIGCONT)
 	take()
 	take()
 }

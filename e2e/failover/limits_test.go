@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -55,44 +56,44 @@ var budgets = []budget{
 // limits of every algorithm, alone and together.
 func TestBudgetsAreKeptWhileTheLeaderIsKilled(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	leader := c.leader()
-	tallies := make([]tally, len(budgets))
+	c := framework.StartCluster(t, 3)
+	leader := c.Leader()
+	tallies := make([]framework.Tally, len(budgets))
 	var done sync.WaitGroup
 	var mu sync.Mutex
 	var made int64 // calls answered, of all budgets
 	for i := range budgets {
 		b, total := &budgets[i], &tallies[i]
-		for j, nd := range c.nodes {
+		for j, nd := range c.Nodes {
 			for range 2 {
-				conn := dial(t, nd.resp)
+				conn := framework.Dial(t, nd.Addr)
 				done.Go(func() {
 					for n := range (b.calls + 5) / 6 {
 						one := oneCall(conn, b.call(n), 20*time.Second)
 						mu.Lock()
-						total.add(one)
+						total.Add(one)
 						made++
 						mu.Unlock()
-						time.Sleep(time.Duration(j+1) * pace)
+						time.Sleep(time.Duration(j+1) * framework.Pace)
 					}
 				})
 			}
 		}
 	}
-	eventually(t, 20*time.Second, "calls before the kill", func() bool { mu.Lock(); defer mu.Unlock(); return made > 60 })
-	leader.kill()
+	framework.Eventually(t, 20*time.Second, "calls before the kill", func() bool { mu.Lock(); defer mu.Unlock(); return made > 60 })
+	leader.Kill()
 	done.Wait()
-	asked := c.others(leader)[0]
-	c.awaitDecides(asked)
+	asked := c.Others(leader)[0]
+	c.AwaitReady(asked)
 	for i := range budgets {
 		b, got := budgets[i], tallies[i]
-		doubt := got.inDoubt + got.broken
-		if got.allowed > b.pass || got.allowed+doubt < b.pass || len(got.strange) > 0 {
+		doubt := got.InDoubt + got.Broken
+		if got.Allowed > b.pass || got.Allowed+doubt < b.pass || len(got.Unexpected) > 0 {
 			t.Errorf("%s: %v, want %d to pass", b.name, got, b.pass)
 		}
 		for _, l := range b.left {
-			used := l.of - remaining(asked.r, l.key, l.limit)
-			if used < got.allowed*l.each || used > (got.allowed+doubt)*l.each || used%l.each != 0 {
+			used := l.of - remaining(asked.Client, l.key, l.limit)
+			if used < got.Allowed*l.each || used > (got.Allowed+doubt)*l.each || used%l.each != 0 {
 				t.Errorf("%s: %d units of %s are used; %v", b.name, used, l.limit, got)
 			}
 		}
@@ -103,7 +104,7 @@ func TestBudgetsAreKeptWhileTheLeaderIsKilled(t *testing.T) {
 // call that one of them denies leaves the others untouched, to the unit.
 func TestOneTimePasswordsChargeAllLimitsOrNone(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := framework.StartCluster(t, 3)
 	const ids, ips, nets = 30, 6, 2
 	limits := map[string]string{"id": "log:3/1h", "ip": "log:10/1h", "net": "sliding:25/52w", "all": "60/1d"}
 	most := map[string]int64{"id": 3, "ip": 10, "net": 25, "all": 60}
@@ -112,9 +113,9 @@ func TestOneTimePasswordsChargeAllLimitsOrNone(t *testing.T) {
 	var mu sync.Mutex
 	var done sync.WaitGroup
 	denied := map[string]int{}
-	for i, nd := range c.nodes {
+	for i, nd := range c.Nodes {
 		for j := range 3 {
-			conn := dial(t, nd.resp)
+			conn := framework.Dial(t, nd.Addr)
 			done.Go(func() {
 				for n := range 40 {
 					id := (n*7 + i*13 + j*5) % ids
@@ -130,10 +131,10 @@ func TestOneTimePasswordsChargeAllLimitsOrNone(t *testing.T) {
 						if charges[k] == nil {
 							charges[k] = &charge{}
 						}
-						charges[k].sure += one.allowed
-						charges[k].doubt += one.inDoubt + one.broken
+						charges[k].sure += one.Allowed
+						charges[k].doubt += one.InDoubt + one.Broken
 					}
-					if one.denied > 0 {
+					if one.Denied > 0 {
 						denied["some"]++
 					}
 					mu.Unlock()
@@ -141,15 +142,15 @@ func TestOneTimePasswordsChargeAllLimitsOrNone(t *testing.T) {
 			})
 		}
 	}
-	eventually(t, 20*time.Second, "denials before the kill", func() bool { mu.Lock(); defer mu.Unlock(); return denied["some"] > 20 })
-	leader := c.leader()
-	leader.kill()
+	framework.Eventually(t, 20*time.Second, "denials before the kill", func() bool { mu.Lock(); defer mu.Unlock(); return denied["some"] > 20 })
+	leader := c.Leader()
+	leader.Kill()
 	done.Wait()
-	asked := c.others(leader)[0]
-	c.awaitDecides(asked)
+	asked := c.Others(leader)[0]
+	c.AwaitReady(asked)
 	for k, got := range charges {
 		kind, _, _ := strings.Cut(k, ":")
-		used := most[kind] - remaining(asked.r, k, limits[kind])
+		used := most[kind] - remaining(asked.Client, k, limits[kind])
 		if used > most[kind] || used < got.sure || used > got.sure+got.doubt {
 			t.Errorf("%s: %d units are used, %+v were charged, at most %d may be", k, used, *got, most[kind])
 		}
@@ -161,7 +162,7 @@ func TestOneTimePasswordsChargeAllLimitsOrNone(t *testing.T) {
 
 // oneCall makes a call, and again while it was certainly not charged, and says how it
 // ended.
-func oneCall(c client, command string, patience time.Duration) (got tally) {
+func oneCall(c framework.Client, command string, patience time.Duration) (got framework.Tally) {
 	var args []any
 	for _, w := range strings.Fields(command) {
 		args = append(args, w)
@@ -170,19 +171,19 @@ func oneCall(c client, command string, patience time.Duration) (got tally) {
 		v, err := c.Do(context.Background(), args...).Slice()
 		switch {
 		case err == nil && len(v) > 0 && v[0] == int64(1):
-			got.allowed++
+			got.Allowed++
 		case err == nil:
-			got.denied++
-		case code(err) == "INDOUBT":
-			got.inDoubt++
-		case notCharged(err) && time.Since(began) < patience:
+			got.Denied++
+		case framework.ErrorCode(err) == "INDOUBT":
+			got.InDoubt++
+		case framework.NotCharged(err) && time.Since(began) < patience:
 			continue
-		case neverConnected(err):
-			got.count("no connection", 1)
-		case code(err) == "":
-			got.broken++
+		case framework.NeverConnected(err):
+			got.AddRefused("no connection", 1)
+		case framework.ErrorCode(err) == "":
+			got.Broken++
 		default:
-			got.strange = append(got.strange, command+": "+err.Error())
+			got.Unexpected = append(got.Unexpected, command+": "+err.Error())
 		}
 		return got
 	}
@@ -192,26 +193,26 @@ func oneCall(c client, command string, patience time.Duration) (got tally) {
 func TestSeveralLimitsByHand(t *testing.T) {
 	t.Parallel()
 	testenv.Program(t, "redis-cli")
-	needPython(t)
-	c := startCluster(t, 3)
-	port := portOf(c.nodes[1].resp)
+	framework.NeedPython(t)
+	c := framework.StartCluster(t, 3)
+	port := framework.PortOf(c.Nodes[1].Addr)
 	words := strings.Fields("RL.TAKEALL 2 ip:1.2.3.4 log:2/10m global 100/1d")
 	for i := range 3 {
-		lines := strings.Split(redisCLI(t, port, words...), "\n")
+		lines := strings.Split(framework.RedisCLI(t, port, words...), "\n")
 		if want := map[bool][]string{true: {"1", "-1"}, false: {"0", "0"}}[i < 2]; !slices.Equal(lines[:2], want) {
 			t.Errorf("call %d: allowed, denied_by: %q, want %q", i+1, lines[:2], want)
 		}
 	}
-	if got := strings.Split(redisCLI(t, port, "RL.PEEK", "global", "100/1d"), "\n"); got[2] != "98" {
+	if got := strings.Split(framework.RedisCLI(t, port, "RL.PEEK", "global", "100/1d"), "\n"); got[2] != "98" {
 		t.Errorf("RL.PEEK global 100/1d: %q, want 98 left", got)
 	}
-	if got := python(t, portOf(c.nodes[2].resp), "RL.LIST", "ip:1.2.3.4"); !strings.Contains(got, "b'log', b'10m', 2") {
+	if got := framework.RedisPy(t, framework.PortOf(c.Nodes[2].Addr), "RL.LIST", "ip:1.2.3.4"); !strings.Contains(got, "b'log', b'10m', 2") {
 		t.Errorf("RL.LIST: %s", got)
 	}
-	if got := redisCLI(t, port, "RL.REFUND", "ip:1.2.3.4", "log:2/10m", "1"); !strings.HasPrefix(got, "1\n2\n1\n") {
+	if got := framework.RedisCLI(t, port, "RL.REFUND", "ip:1.2.3.4", "log:2/10m", "1"); !strings.HasPrefix(got, "1\n2\n1\n") {
 		t.Errorf("RL.REFUND: %q", got)
 	}
-	if got := redisCLI(t, port, "RL.TAKE", "k", "10/1x"); !strings.Contains(got, `10/1x: unknown unit "x", use ms, s, m, h, d, w`) {
+	if got := framework.RedisCLI(t, port, "RL.TAKE", "k", "10/1x"); !strings.Contains(got, `10/1x: unknown unit "x", use ms, s, m, h, d, w`) {
 		t.Errorf("a bad limit: %q", got)
 	}
 }
@@ -219,17 +220,17 @@ func TestSeveralLimitsByHand(t *testing.T) {
 func TestKeyPatternsDoNotShrinkATransaction(t *testing.T) {
 	t.Parallel()
 	patterns := strings.Repeat(`"tenant:0123456789-0123456789-0123456789-012345:*", `, 100)
-	c := newCluster(t, 3, "requirepass = 'pw'\n"+patientLimits+"\n[[user]]\nname = 'app'\npassword = 'pw'\ncommands = ['data', 'script']\nkeys = ["+patterns+"'app:*']")
-	login := func(nd *node, user string) *redis.Client {
-		r := redis.NewClient(&redis.Options{Addr: nd.resp, Username: user, Password: "pw", MaxRetries: -1, ReadTimeout: time.Minute})
+	c := framework.NewCluster(t, 3, "requirepass = 'pw'\n"+framework.PatientLimits+"\n[[user]]\nname = 'app'\npassword = 'pw'\ncommands = ['data', 'script']\nkeys = ["+patterns+"'app:*']")
+	login := func(nd *framework.Node, user string) *redis.Client {
+		r := redis.NewClient(&redis.Options{Addr: nd.Addr, Username: user, Password: "pw", MaxRetries: -1, ReadTimeout: time.Minute})
 		t.Cleanup(func() { r.Close() })
 		return r
 	}
-	for _, nd := range c.nodes {
-		nd.r.Client = login(nd, "default")
+	for _, nd := range c.Nodes {
+		nd.Client.Client = login(nd, "default")
 	}
-	c.startAll()
-	run := func(nd *node, commands int) error {
+	c.StartAll()
+	run := func(nd *framework.Node, commands int) error {
 		pipe := login(nd, "app").TxPipeline()
 		for range commands {
 			pipe.Eval(t.Context(), "return redis.call('INCR', KEYS[1])", []string{"app:n"})
@@ -237,15 +238,15 @@ func TestKeyPatternsDoNotShrinkATransaction(t *testing.T) {
 		_, err := pipe.Exec(t.Context())
 		return err
 	}
-	leader := c.leader()
-	follower := c.others(leader)[0]
+	leader := c.Leader()
+	follower := c.Others(leader)[0]
 	if err := errors.Join(run(leader, 1000), run(follower, 750)); err != nil {
 		t.Fatal(err)
 	}
 	if err := run(follower, 1000); err == nil || !strings.Contains(err.Error(), "too large to forward") {
 		t.Errorf("5 MB at a follower: %v", err)
 	}
-	if n := leader.r.Get(t.Context(), "app:n").Val(); n != "1750" {
+	if n := leader.Client.Get(t.Context(), "app:n").Val(); n != "1750" {
 		t.Errorf("the counter is %s", n)
 	}
 }

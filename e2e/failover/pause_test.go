@@ -1,12 +1,14 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"fmt"
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // TestPausedNodesComeBackWithoutHarm stops the process of a node in its tracks
@@ -18,40 +20,40 @@ func TestPausedNodesComeBackWithoutHarm(t *testing.T) {
 	if testing.Short() {
 		rounds = 2
 	}
-	c := startCluster(t, 3)
+	c := framework.StartCluster(t, 3)
 	for round := range rounds {
 		limit := int64(1_000_000)
 		if round >= rounds/2 {
 			limit = 300 // it is reached: an admission too many would show as one
 		}
 		key := fmt.Sprintf("paused:%d", round)
-		paused := c.leader()
+		paused := c.Leader()
 		if round%3 == 2 {
-			paused = c.others(paused)[0]
+			paused = c.Others(paused)[0]
 		}
-		others := c.others(paused)
-		l := startLoad(t, key, limit, 8, others[0].resp, others[1].resp)
-		beside := startLoad(t, key, limit, 2, paused.resp) // these wait with it
-		eventually(t, 20*time.Second, "answers before the pause", func() bool { return l.answers() > 100 })
-		if err := paused.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		others := c.Others(paused)
+		l := framework.StartLoad(t, key, limit, 8, others[0].Addr, others[1].Addr)
+		beside := framework.StartLoad(t, key, limit, 2, paused.Addr) // these wait with it
+		framework.Eventually(t, 20*time.Second, "answers before the pause", func() bool { return l.Decisions() > 100 })
+		if err := paused.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		before := l.answers()
-		eventually(t, 20*time.Second, "answers of the others", func() bool { return l.answers() > before+300 })
-		if err := paused.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+		before := l.Decisions()
+		framework.Eventually(t, 20*time.Second, "answers of the others", func() bool { return l.Decisions() > before+300 })
+		if err := paused.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
-		before = beside.answers()
-		eventually(t, 20*time.Second, "answers of the node that was paused", func() bool { return beside.answers() > before+50 })
-		beside.end()
-		l.end()
-		all := l.sum()
-		all.add(beside.sum())
+		before = beside.Decisions()
+		framework.Eventually(t, 20*time.Second, "answers of the node that was paused", func() bool { return beside.Decisions() > before+50 })
+		beside.Stop()
+		l.Stop()
+		all := l.Sum()
+		all.Add(beside.Sum())
 		t.Logf("round %d: %v", round, all)
-		if len(all.strange) > 0 {
+		if len(all.Unexpected) > 0 {
 			t.Errorf("round %d: %v", round, all)
 		}
-		checkCount(t, others[0].r, key, limit, all)
-		c.awaitSameHash(c.nodes...)
+		framework.CheckCount(t, others[0].Client, key, limit, all)
+		c.AwaitSameHash(c.Nodes...)
 	}
 }

@@ -1,66 +1,57 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"fmt"
 	"net"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/base/farlink"
 )
 
-// stopAll sends SIGTERM to all nodes at once.
-func (c *cluster) stopAll() {
-	var stops sync.WaitGroup
-	for _, nd := range c.nodes {
-		stops.Go(nd.terminate)
-	}
-	stops.Wait()
-}
-
 func TestStopOfAWholeAsyncClusterLosesNothing(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, asyncSettings)
-	c.startAll()
+	c := framework.NewCluster(t, 3, asyncSettings)
+	c.StartAll()
 	const limit = 1_000_000
 	for _, key := range []string{"all at once", "the followers first"} {
-		leader := c.leader()
-		l := startLoad(t, key, limit, 4, leader.resp)
-		c.answersEarly("the load", func() {})
+		leader := c.Leader()
+		l := framework.StartLoad(t, key, limit, 4, leader.Addr)
+		answersEarly(c, "the load", func() {})
 		if key == "the followers first" {
-			for _, nd := range c.others(leader) {
-				nd.terminate()
+			for _, nd := range c.Others(leader) {
+				nd.Terminate()
 			}
-			leader.terminate()
+			leader.Terminate()
 		} else {
-			c.stopAll()
+			c.StopAll()
 		}
-		all := *l.end()[leader.resp]
-		c.startAll()
-		checkCount(t, c.nodes[0].r, key, limit, all)
+		all := *l.Stop()[leader.Addr]
+		c.StartAll()
+		framework.CheckCount(t, c.Nodes[0].Client, key, limit, all)
 	}
 }
 
-// newFarCluster is newCluster with a round trip between any two nodes.
-func newFarCluster(t *testing.T, roundTrip time.Duration, settings string) *cluster {
-	c := newCluster(t, 3, settings)
-	text := readText(t, c.file)
-	for _, nd := range c.nodes {
+// newFarCluster is NewCluster with a round trip between any two nodes.
+func newFarCluster(t *testing.T, roundTrip time.Duration, settings string) *framework.Cluster {
+	c := framework.NewCluster(t, 3, settings)
+	text := framework.ReadText(t, c.ConfigFile)
+	for _, nd := range c.Nodes {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { ln.Close() })
-		go farlink.Serve(ln, nd.peer, roundTrip)
-		line := fmt.Sprintf("peer = %q\n", nd.peer)
+		go farlink.Serve(ln, nd.PeerAddr, roundTrip)
+		line := fmt.Sprintf("peer = %q\n", nd.PeerAddr)
 		text = strings.Replace(text, line, fmt.Sprintf("%speer_advertise = %q\n", line, ln.Addr()), 1)
 	}
-	if err := os.WriteFile(c.file, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(c.ConfigFile, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -69,21 +60,21 @@ func newFarCluster(t *testing.T, roundTrip time.Duration, settings string) *clus
 func TestHandOverBetweenDistantNodesRefusesNoCall(t *testing.T) {
 	t.Parallel()
 	c := newFarCluster(t, 40*time.Millisecond, "[raft]\nheartbeat = '2s'\nelection = '2s'\nsilence_timeout = '2s'\n[limits]\nrequest_timeout = '5s'")
-	c.startAll()
+	c.StartAll()
 	for _, how := range []string{"transfer", "SIGTERM"} {
-		leader := c.leader()
-		staying := c.others(leader)
-		l := startLoad(t, "wide "+how, 1_000_000, 3, staying[0].resp, staying[1].resp)
-		eventually(t, 20*time.Second, "answers", func() bool { return l.answers() > 6 })
+		leader := c.Leader()
+		staying := c.Others(leader)
+		l := framework.StartLoad(t, "wide "+how, 1_000_000, 3, staying[0].Addr, staying[1].Addr)
+		framework.Eventually(t, 20*time.Second, "answers", func() bool { return l.Decisions() > 6 })
 		if how == "SIGTERM" {
-			leader.terminate()
-		} else if _, stderr, code := limitd(t, "cluster", "transfer", "--addr", leader.resp); code != 0 {
+			leader.Terminate()
+		} else if _, stderr, code := framework.RunCLI(t, "cluster", "transfer", "--addr", leader.Addr); code != 0 {
 			t.Fatal(stderr)
 		}
-		before := l.answers()
-		eventually(t, 20*time.Second, "answers afterwards", func() bool { return l.answers() > before+12 })
-		l.end()
-		if all := l.sum(); len(all.sure) > 0 || all.inDoubt > 0 || c.leader() == leader {
+		before := l.Decisions()
+		framework.Eventually(t, 20*time.Second, "answers afterwards", func() bool { return l.Decisions() > before+12 })
+		l.Stop()
+		if all := l.Sum(); len(all.Refused) > 0 || all.InDoubt > 0 || c.Leader() == leader {
 			t.Errorf("%s: %v", how, all)
 		}
 	}

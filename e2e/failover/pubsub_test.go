@@ -1,23 +1,25 @@
 //go:build e2e || race
 
-package e2e
+package failover
 
 import (
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"limitd/e2e/framework"
 )
 
 // Every node delivers a message once, and a node that replays or catches up on its log does not repeat it.
 func TestMessagesReachEveryNodeOnce(t *testing.T) {
-	c := startPatientCluster(t, 3)
-	leader := c.leader()
-	restarted := c.others(leader)[0]
-	eventually(t, time.Minute, "the feature level", func() bool { return restarted.r.Publish(t.Context(), "news", "early").Err() == nil })
-	subscribe := func(nd *node) (s *redis.PubSub) {
-		eventually(t, time.Minute, "a subscription", func() bool {
-			s = nd.r.Subscribe(t.Context(), "news")
+	c := framework.StartPatientCluster(t, 3)
+	leader := c.Leader()
+	restarted := c.Others(leader)[0]
+	framework.Eventually(t, time.Minute, "the feature level", func() bool { return restarted.Client.Publish(t.Context(), "news", "early").Err() == nil })
+	subscribe := func(nd *framework.Node) (s *redis.PubSub) {
+		framework.Eventually(t, time.Minute, "a subscription", func() bool {
+			s = nd.Client.Subscribe(t.Context(), "news")
 			_, err := s.ReceiveTimeout(t.Context(), time.Second)
 			if err != nil {
 				s.Close()
@@ -29,7 +31,7 @@ func TestMessagesReachEveryNodeOnce(t *testing.T) {
 	}
 	publish := func(text string, subscribers ...*redis.PubSub) {
 		t.Helper()
-		if err := leader.r.Publish(t.Context(), "news", text).Err(); err != nil {
+		if err := leader.Client.Publish(t.Context(), "news", text).Err(); err != nil {
 			t.Fatal(err)
 		}
 		for i, s := range subscribers {
@@ -39,15 +41,15 @@ func TestMessagesReachEveryNodeOnce(t *testing.T) {
 			}
 		}
 	}
-	c.awaitAllDecide()
-	steady := []*redis.PubSub{subscribe(leader), subscribe(c.others(leader)[1])}
+	c.AwaitAllReady()
+	steady := []*redis.PubSub{subscribe(leader), subscribe(c.Others(leader)[1])}
 	publish("first", append(steady, subscribe(restarted))...)
-	restarted.kill()
+	restarted.Kill()
 	publish("missed", steady...)
-	c.start(restarted)
+	c.Start(restarted)
 	again := subscribe(restarted)
 	var got any
-	eventually(t, time.Minute, "a message on the restarted node", func() bool {
+	framework.Eventually(t, time.Minute, "a message on the restarted node", func() bool {
 		publish("new", steady...)
 		got, _ = again.ReceiveTimeout(t.Context(), 100*time.Millisecond)
 		return got != nil

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"os"
@@ -9,24 +9,25 @@ import (
 	"time"
 
 	goclient "limitd/client"
+	"limitd/e2e/framework"
 )
 
 func TestQuotaLeasesNeverExceedTheChargeThroughKills(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	leader := c.leader()
-	addrs := []string{leader.resp, c.others(leader)[0].resp, c.others(leader)[1].resp}
+	c := framework.StartCluster(t, 3)
+	leader := c.Leader()
+	addrs := []string{leader.Addr, c.Others(leader)[0].Addr, c.Others(leader)[1].Addr}
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	var holders []*process
+	var holders []*framework.Process
 	start := func(n int) {
 		for i := range n { // through the leader, and through a follower
-			holders = append(holders, launchBinary(t, self, []string{leaseHolderEnv + "=" + strings.Join(addrs[i%2:], ",")}, ".", "lease holder"))
+			holders = append(holders, framework.LaunchProgram(t, self, []string{leaseHolderEnv + "=" + strings.Join(addrs[i%2:], ",")}, ".", "lease holder"))
 		}
 	}
-	spentBy := func(p *process) int64 { return int64(strings.Count(p.out.String(), "#")) }
+	spentBy := func(p *framework.Process) int64 { return int64(strings.Count(p.Out.String(), "#")) }
 	limits, err := goclient.New(goclient.Options{Addrs: addrs[1:], Timeout: 50 * time.Second})
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +36,7 @@ func TestQuotaLeasesNeverExceedTheChargeThroughKills(t *testing.T) {
 	check := func() {
 		var spent int64
 		for i, p := range holders {
-			if i >= 2 && p.wait(2*time.Minute) != 0 {
+			if i >= 2 && p.Wait(2*time.Minute) != 0 {
 				t.Fatal("a holder failed")
 			}
 			spent += spentBy(p)
@@ -52,13 +53,13 @@ func TestQuotaLeasesNeverExceedTheChargeThroughKills(t *testing.T) {
 
 	start(4)
 	for _, p := range holders[:2] {
-		eventually(t, time.Minute, "a holder to spend", func() bool { return spentBy(p) >= 1000 })
-		p.cmd.Process.Kill() // on a stalled machine it may have finished
-		<-p.done
+		framework.Eventually(t, time.Minute, "a holder to spend", func() bool { return spentBy(p) >= 1000 })
+		p.Cmd.Process.Kill() // on a stalled machine it may have finished
+		<-p.Done
 	}
-	leader.kill()
+	leader.Kill()
 	check()
-	if strings.Contains(holders[2].out.String(), "{Allowed:0 ") {
+	if strings.Contains(holders[2].Out.String(), "{Allowed:0 ") {
 		t.Error("nothing was admitted from memory")
 	}
 	start(6) // more demand than is left

@@ -1,12 +1,14 @@
 //go:build e2e
 
-package e2e
+package failover
 
 import (
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 const shortRaftTimeouts = "[raft]\nheartbeat = \"500ms\"\nelection = \"500ms\"\nlease = \"500ms\"\n"
@@ -15,32 +17,32 @@ const shortRaftTimeouts = "[raft]\nheartbeat = \"500ms\"\nelection = \"500ms\"\n
 // moment at which the follower can hang, and the other reasons for a transfer.
 func TestTransferToAStoppedFollowerKeepsTheQuorum(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, shortRaftTimeouts)
-	c.startAll()
+	c := framework.NewCluster(t, 3, shortRaftTimeouts)
+	c.StartAll()
 	const key, limit = "hung", 1_000_000
-	leader := c.leader()
-	hung, other := c.others(leader)[0], c.others(leader)[1]
-	c.awaitCaughtUp(hung)
-	if err := hung.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+	leader := c.Leader()
+	hung, other := c.Others(leader)[0], c.Others(leader)[1]
+	c.AwaitCaughtUp(hung)
+	if err := hung.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	refusal := make(chan string, 1)
 	go func() {
-		_, stderr, _ := limitd(t, "cluster", "transfer", hung.id, "--addr", leader.resp)
+		_, stderr, _ := framework.RunCLI(t, "cluster", "transfer", hung.ID, "--addr", leader.Addr)
 		refusal <- stderr
 	}()
 	time.Sleep(200 * time.Millisecond) // with no new entries, the follower looks caught up
-	l := startLoad(t, key, limit, 2, leader.resp, other.resp)
-	if stderr := <-refusal; !strings.Contains(stderr, hung.id+" does not answer") {
+	l := framework.StartLoad(t, key, limit, 2, leader.Addr, other.Addr)
+	if stderr := <-refusal; !strings.Contains(stderr, hung.ID+" does not answer") {
 		t.Errorf("cluster transfer: %q", stderr)
 	}
-	before := l.answers()
-	eventually(t, 20*time.Second, "admissions", func() bool { return l.answers() > before+50 || !leader.running() })
-	l.end()
-	if !leader.running() {
-		t.Fatalf("the leader exited with code %d", leader.exitCode())
+	before := l.Decisions()
+	framework.Eventually(t, 20*time.Second, "admissions", func() bool { return l.Decisions() > before+50 || !leader.Running() })
+	l.Stop()
+	if !leader.Running() {
+		t.Fatalf("the leader exited with code %d", leader.ExitCode())
 	}
-	c.awaitDecides(other)
-	checkCount(t, other.r, key, limit, l.sum())
-	leader.terminate()
+	c.AwaitReady(other)
+	framework.CheckCount(t, other.Client, key, limit, l.Sum())
+	leader.Terminate()
 }

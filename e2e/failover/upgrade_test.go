@@ -1,6 +1,6 @@
 //go:build e2e && slow
 
-package e2e
+package failover
 
 import (
 	"context"
@@ -9,13 +9,15 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // awaitMore waits until so many more calls were decided.
-func (l *load) awaitMore(t testing.TB, n int64, when string) {
+func awaitMore(t testing.TB, l *framework.Load, n int64, when string) {
 	t.Helper()
-	before := l.answers()
-	eventually(t, 20*time.Second, "answers "+when, func() bool { return l.answers() >= before+n })
+	before := l.Decisions()
+	framework.Eventually(t, 20*time.Second, "answers "+when, func() bool { return l.Decisions() >= before+n })
 }
 
 // TestRollingUpgradeUnderLoad takes three nodes from one release to the next, under
@@ -25,105 +27,105 @@ func (l *load) awaitMore(t testing.TB, n int64, when string) {
 func TestRollingUpgradeUnderLoad(t *testing.T) {
 	t.Parallel()
 	const limit = 1_000_000
-	next := buildWith(t, "nextformat")
-	c := startCluster(t, 3)
+	next := framework.BuildWithTag(t, "nextformat")
+	c := framework.StartCluster(t, 3)
 	began := time.Now()
-	l := startLoad(t, "upgraded", limit, 4, c.nodes[0].resp, c.nodes[1].resp, c.nodes[2].resp)
-	first, last := c.nodes[0], c.nodes[2]
-	for _, nd := range c.nodes {
-		l.awaitMore(t, 200, "before "+nd.id+" is upgraded")
+	l := framework.StartLoad(t, "upgraded", limit, 4, c.Nodes[0].Addr, c.Nodes[1].Addr, c.Nodes[2].Addr)
+	first, last := c.Nodes[0], c.Nodes[2]
+	for _, nd := range c.Nodes {
+		awaitMore(t, l, 200, "before "+nd.ID+" is upgraded")
 		if nd == last {
-			c.wroteOld(l, first, last)
+			wroteOld(c, l, first, last)
 		}
-		nd.terminate()
-		l.awaitMore(t, 200, "while "+nd.id+" is upgraded")
-		c.startBuild(next, nd)
-		c.awaitDecides(nd)
+		nd.Terminate()
+		awaitMore(t, l, 200, "while "+nd.ID+" is upgraded")
+		c.StartBuild(next, nd)
+		c.AwaitReady(nd)
 	}
-	eventually(t, 10*time.Second, "the next version of the entry", func() bool { return c.leader().r.writesEntry() == nextEntry })
-	l.awaitMore(t, 200, "after the upgrade")
-	c.awaitSameHash(c.nodes...)
+	framework.Eventually(t, 10*time.Second, "the next version of the entry", func() bool { return c.Leader().Client.WritesEntry() == framework.NextEntry })
+	awaitMore(t, l, 200, "after the upgrade")
+	c.AwaitSameHash(c.Nodes...)
 
-	victim := c.others(c.leader())[0]
-	victim.terminate()
-	l.awaitMore(t, 200, "in the new format")
+	victim := c.Others(c.Leader())[0]
+	victim.Terminate()
+	awaitMore(t, l, 200, "in the new format")
 	unread := regexp.MustCompile(fmt.Sprintf(`this node has stopped itself: .*entry \d+ of the log: unknown entry version %d, this limitd reads versions up to %d: .*upgrade this node to match the others`,
-		nextEntry, thisEntry))
-	c.refusesOld(victim, unread) // by what the leader sends, or by what is in its log
-	c.refusesOld(victim, unread)
-	l.awaitMore(t, 200, "after the downgraded node has stopped")
-	for _, nd := range c.others(victim) {
-		if !nd.running() {
-			t.Errorf("%s has stopped too: %s", nd.id, tail(nd.out.String(), 5))
+		framework.NextEntry, framework.ThisEntry))
+	refusesOld(c, victim, unread) // by what the leader sends, or by what is in its log
+	refusesOld(c, victim, unread)
+	awaitMore(t, l, 200, "after the downgraded node has stopped")
+	for _, nd := range c.Others(victim) {
+		if !nd.Running() {
+			t.Errorf("%s has stopped too: %s", nd.ID, framework.Tail(nd.Out.String(), 5))
 		}
 	}
-	c.startBuild(next, victim)
-	c.awaitDecides(victim)
+	c.StartBuild(next, victim)
+	c.AwaitReady(victim)
 	if !testing.Short() {
-		c.checkSnapshotOfNextRelease(next, victim)
+		checkSnapshotOfNextRelease(c, next, victim)
 	}
 
-	l.end()
-	all := l.sum()
+	l.Stop()
+	all := l.Sum()
 	t.Log(all)
-	undoubted(t, "after an upgrade", all, began)
-	if all.broken > 0 || len(all.strange) > 0 || all.denied > 0 {
+	framework.CheckNoneInDoubt(t, "after an upgrade", all, began)
+	if all.Broken > 0 || len(all.Unexpected) > 0 || all.Denied > 0 {
 		t.Errorf("an upgrade left calls without an answer: %v", all)
 	}
-	if left := victim.r.mustThrottle("upgraded", limit-1, 1, 3600, 0)[2]; left > limit-all.allowed || left < limit-all.allowed-all.inDoubt {
-		t.Errorf("%d left, want %d: calls were charged and not answered (%v)", left, limit-all.allowed, all)
+	if left := victim.Client.MustThrottle("upgraded", limit-1, 1, 3600, 0)[2]; left > limit-all.Allowed || left < limit-all.Allowed-all.InDoubt {
+		t.Errorf("%d left, want %d: calls were charged and not answered (%v)", left, limit-all.Allowed, all)
 	}
-	c.awaitSameHash(c.nodes...)
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // wroteOld has an upgraded node lead, until it has heard what each node reads, and
 // checks that it writes what the old one reads. If it did not, the old one would stop.
-func (c *cluster) wroteOld(l *load, upgraded, old *node) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, upgraded.id+" leads", func() bool {
-		if upgraded.r.info()["raft_role"] == "leader" {
+func wroteOld(c *framework.Cluster, l *framework.Load, upgraded, old *framework.Node) {
+	c.T.Helper()
+	framework.Eventually(c.T, 20*time.Second, upgraded.ID+" leads", func() bool {
+		if upgraded.Client.InfoFields()["raft_role"] == "leader" {
 			return true
 		}
-		upgraded.r.Do(context.Background(), "RL.CLUSTER", "TRANSFER", upgraded.id)
+		upgraded.Client.Do(context.Background(), "RL.CLUSTER", "TRANSFER", upgraded.ID)
 		return false
 	})
-	eventually(c.t, 10*time.Second, upgraded.id+" has heard of all nodes", upgraded.r.hasHeardAll)
-	l.awaitMore(c.t, 500, "under an upgraded leader")
-	if v := upgraded.r.writesEntry(); v != thisEntry {
-		c.t.Errorf("the leader writes version %d while %s reads up to %d", v, old.id, thisEntry)
+	framework.Eventually(c.T, 10*time.Second, upgraded.ID+" has heard of all nodes", upgraded.Client.HasHeardAll)
+	awaitMore(c.T, l, 500, "under an upgraded leader")
+	if v := upgraded.Client.WritesEntry(); v != framework.ThisEntry {
+		c.T.Errorf("the leader writes version %d while %s reads up to %d", v, old.ID, framework.ThisEntry)
 	}
-	if !old.running() {
-		c.t.Errorf("%s has stopped: %s", old.id, tail(old.out.String(), 5))
+	if !old.Running() {
+		c.T.Errorf("%s has stopped: %s", old.ID, framework.Tail(old.Out.String(), 5))
 	}
 }
 
 // refusesOld starts a node with the release before the one that wrote its data, and wants it to stop with a message.
-func (c *cluster) refusesOld(nd *node, message *regexp.Regexp) {
-	c.t.Helper()
-	c.start(nd)
-	if code := nd.wait(20 * time.Second); code != 3 || !message.MatchString(nd.out.String()) {
-		c.t.Errorf("the downgraded %s ended with code %d; it should say %q:\n%s", nd.id, code, message, tail(nd.out.String(), 5))
+func refusesOld(c *framework.Cluster, nd *framework.Node, message *regexp.Regexp) {
+	c.T.Helper()
+	c.Start(nd)
+	if code := nd.Wait(20 * time.Second); code != 3 || !message.MatchString(nd.Out.String()) {
+		c.T.Errorf("the downgraded %s ended with code %d; it should say %q:\n%s", nd.ID, code, message, framework.Tail(nd.Out.String(), 5))
 	}
 }
 
 // checkSnapshotOfNextRelease: a snapshot that was taken since all nodes read the new
 // format, the node's own and a saved one, is refused by the old release too.
-func (c *cluster) checkSnapshotOfNextRelease(next string, nd *node) {
-	c.t.Helper()
-	eventually(c.t, 10*time.Second, nd.id+" knows what all nodes read", nd.r.hasHeardAll)
-	saved, err := nd.r.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Text()
+func checkSnapshotOfNextRelease(c *framework.Cluster, next string, nd *framework.Node) {
+	c.T.Helper()
+	framework.Eventually(c.T, 10*time.Second, nd.ID+" knows what all nodes read", nd.Client.HasHeardAll)
+	saved, err := nd.Client.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Text()
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	if out, err := exec.Command(next, "snapshot", "inspect", saved).CombinedOutput(); err != nil {
-		c.t.Errorf("the release that saved it: %v\n%s", err, out)
+		c.T.Errorf("the release that saved it: %v\n%s", err, out)
 	}
-	out, err := exec.Command(tools.limitd, "snapshot", "inspect", saved).CombinedOutput()
+	out, err := exec.Command(framework.Binary, "snapshot", "inspect", saved).CombinedOutput()
 	if err == nil || !regexp.MustCompile(`snapshot stream: unknown format version 3, this limitd reads versions up to 2`).Match(out) {
-		c.t.Errorf("the release before: %v\n%s", err, out)
+		c.T.Errorf("the release before: %v\n%s", err, out)
 	}
-	nd.terminate()
-	c.refusesOld(nd, regexp.MustCompile(`this node has stopped itself: .*snapshot\.db: unknown format version 3, this limitd reads versions up to 2`))
-	c.startBuild(next, nd)
-	c.awaitDecides(nd)
+	nd.Terminate()
+	refusesOld(c, nd, regexp.MustCompile(`this node has stopped itself: .*snapshot\.db: unknown format version 3, this limitd reads versions up to 2`))
+	c.StartBuild(next, nd)
+	c.AwaitReady(nd)
 }

@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"context"
@@ -16,59 +16,62 @@ import (
 	"limitd/internal/testutil/testenv"
 )
 
-// reply is the reply of CL.THROTTLE: limited, limit, remaining, retry_after, reset_after.
-type reply [5]int64
+// ThrottleReply is the reply of CL.THROTTLE: limited, limit, remaining, retry_after and reset_after.
+type ThrottleReply [5]int64
 
-// client is one go-redis connection that never sends a command twice.
-type client struct {
-	t testing.TB
+// Client is a go-redis client with helpers for limitd's commands.
+type Client struct {
+	T testing.TB
 	*redis.Client
 }
 
-func dial(t testing.TB, address string) client {
+// Dial returns a client that never resends a command. It connects on first use, reconnects when
+// necessary, and is closed when the test ends.
+func Dial(t testing.TB, address string) Client {
 	r := redis.NewClient(&redis.Options{
 		Addr: address, MaxRetries: -1, DialerRetries: 1, DisableIdentity: true, Protocol: 2,
 		DialTimeout: 2 * time.Second, ReadTimeout: 10 * time.Second,
 		PoolSize: 10_000, // one is in use; after this many failed dials the pool would wait a second before the next
 	})
 	t.Cleanup(func() { r.Close() })
-	return client{t, r}
+	return Client{t, r}
 }
 
-// throttle calls CL.THROTTLE.
-func (c client) throttle(key string, burst, count, period, quantity int64) (reply, error) {
+// Throttle calls CL.THROTTLE once.
+func (c Client) Throttle(key string, burst, count, period, quantity int64) (ThrottleReply, error) {
 	v, err := c.Do(context.Background(), "CL.THROTTLE", key, burst, count, period, quantity).Int64Slice()
 	if err != nil {
-		return reply{}, err
+		return ThrottleReply{}, err
 	}
-	if len(v) != len(reply{}) {
-		return reply{}, fmt.Errorf("CL.THROTTLE answered %v", v)
+	if len(v) != len(ThrottleReply{}) {
+		return ThrottleReply{}, fmt.Errorf("CL.THROTTLE answered %v", v)
 	}
-	return reply(v), nil
+	return ThrottleReply(v), nil
 }
 
-// mustThrottle calls CL.THROTTLE and repeats it while the answer is certainly "not charged".
-func (c client) mustThrottle(key string, burst, count, period, quantity int64) reply {
-	c.t.Helper()
-	var r reply
+// MustThrottle calls CL.THROTTLE, and retries after errors that guarantee that nothing was charged.
+// Any other error ends the test.
+func (c Client) MustThrottle(key string, burst, count, period, quantity int64) ThrottleReply {
+	c.T.Helper()
+	var r ThrottleReply
 	began := time.Now()
-	eventually(c.t, 20*time.Second, "an answer to CL.THROTTLE", func() bool {
+	Eventually(c.T, 20*time.Second, "an answer to CL.THROTTLE", func() bool {
 		var err error
-		r, err = c.throttle(key, burst, count, period, quantity)
-		if code(err) == "INDOUBT" {
-			failUnlessStalled(c.t, began, "the test cannot go on, because CL.THROTTLE %s is in doubt: %v", key, err)
-			c.t.SkipNow()
+		r, err = c.Throttle(key, burst, count, period, quantity)
+		if ErrorCode(err) == "INDOUBT" {
+			FailUnlessStalled(c.T, began, "the test cannot go on, because CL.THROTTLE %s is in doubt: %v", key, err)
+			c.T.SkipNow()
 		}
-		if err != nil && !notCharged(err) {
-			c.t.Fatalf("CL.THROTTLE %s: %v", key, err)
+		if err != nil && !NotCharged(err) {
+			c.T.Fatalf("CL.THROTTLE %s: %v", key, err)
 		}
 		return err == nil
 	})
 	return r
 }
 
-// info is INFO as a map; empty if the node does not answer.
-func (c client) info() map[string]string {
+// InfoFields returns the fields of INFO, or an empty map if the node does not answer.
+func (c Client) InfoFields() map[string]string {
 	text, err := c.Do(context.Background(), "INFO").Text()
 	fields := map[string]string{}
 	if err != nil {
@@ -82,26 +85,8 @@ func (c client) info() map[string]string {
 	return fields
 }
 
-// contact is how long ago this node heard from another one, by RL.CLUSTER NODES; -1 if it does not say.
-func (c client) contact(id string) time.Duration {
-	rows, err := c.Do(context.Background(), "RL.CLUSTER", "NODES").Slice()
-	if err != nil {
-		return -1
-	}
-	for _, row := range rows {
-		fields := map[any]any{}
-		for i, flat := 0, row.([]any); i+1 < len(flat); i += 2 {
-			fields[flat[i]] = flat[i+1]
-		}
-		if fields["id"] == id {
-			return time.Duration(fields["contact_ms"].(int64)) * time.Millisecond
-		}
-	}
-	return -1
-}
-
 // hashes is RL.HASH as index to hash, and the newest index.
-func (c client) hashes() (map[int64]string, int64) {
+func (c Client) hashes() (map[int64]string, int64) {
 	v, err := c.Do(context.Background(), "RL.HASH").Slice()
 	points, newest := map[int64]string{}, int64(0)
 	if err != nil {
@@ -115,9 +100,9 @@ func (c client) hashes() (map[int64]string, int64) {
 	return points, newest
 }
 
-// code is the first word of an error that the server answered; empty if the
-// error is not an answer (the connection broke).
-func code(err error) string {
+// ErrorCode returns the first word of an error reply. It returns "" for any other error, such as a
+// broken connection.
+func ErrorCode(err error) string {
 	var answered redis.Error
 	if !errors.As(err, &answered) {
 		return ""
@@ -126,17 +111,17 @@ func code(err error) string {
 	return word
 }
 
-// notCharged says that the call had certainly no effect.
-func notCharged(err error) bool {
-	switch code(err) {
+// NotCharged reports whether err guarantees that the call had no effect.
+func NotCharged(err error) bool {
+	switch ErrorCode(err) {
 	case "TRYAGAIN", "CLUSTERDOWN", "LOADING", "OOM", "BUSY":
 		return true
 	}
 	return false
 }
 
-// redisCLI asks with redis-cli.
-func redisCLI(t testing.TB, port string, args ...string) string {
+// RedisCLI sends a command with redis-cli and returns the output.
+func RedisCLI(t testing.TB, port string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(testenv.Program(t, "redis-cli"), append([]string{"-p", port}, args...)...).CombinedOutput()
 	if err != nil {
@@ -145,21 +130,22 @@ func redisCLI(t testing.TB, port string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// python asks with python3-redis; the reply comes as Python prints it.
-func python(t testing.TB, port string, args ...string) string {
+// RedisPy sends a command with redis-py and returns the reply as Python prints it.
+func RedisPy(t testing.TB, port string, args ...string) string {
 	t.Helper()
 	script := "import redis, sys; print(redis.Redis(port=int(sys.argv[1])).execute_command(*sys.argv[2:]))"
-	out, err := exec.Command(needPython(t), append([]string{"-c", script, port}, args...)...).CombinedOutput()
+	out, err := exec.Command(NeedPython(t), append([]string{"-c", script, port}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("python3-redis %v: %v\n%s", args, err, out)
 	}
 	return strings.TrimSpace(string(out))
 }
 
-// portOf is the port of an address.
-func portOf(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
+// PortOf returns the port of an address.
+func PortOf(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
 
-func number(t testing.TB, info map[string]string, name string) int64 {
+// InfoInt returns an integer from the result of [Client.InfoFields].
+func InfoInt(t testing.TB, info map[string]string, name string) int64 {
 	t.Helper()
 	v, err := strconv.ParseInt(info[name], 10, 64)
 	if err != nil {
@@ -168,75 +154,66 @@ func number(t testing.TB, info map[string]string, name string) int64 {
 	return v
 }
 
-// wantReply sends a command and checks how its reply prints.
-func wantReply(t *testing.T, r redis.UniversalClient, want string, args ...any) {
+// WantReply sends a command once, and checks that its reply prints as want. An empty want accepts any
+// reply except an error.
+func WantReply(t *testing.T, r redis.UniversalClient, want string, args ...any) {
 	t.Helper()
 	if got, err := r.Do(t.Context(), args...).Result(); err != nil || want != "" && fmt.Sprint(got) != want {
 		t.Fatalf("%.80q: %.200v, %v; want %s", fmt.Sprint(args...), got, err, want)
 	}
 }
 
-// replies sends a command that is safe to repeat until it is decided, and matches the start
-// of the printed reply or error. In want, * stands for any text.
-func (c client) replies(want, command string, more ...any) {
-	c.t.Helper()
+// Expect retries a command until it is decided, so the command must be safe to repeat. The printed
+// reply or error must start with want, in which * stands for any text.
+func (c Client) Expect(want, command string, more ...any) {
+	c.T.Helper()
 	var args []any
 	for word := range strings.FieldsSeq(command) {
 		args = append(args, word)
 	}
 	var got string
-	eventually(c.t, time.Minute, "an answer to "+command, func() bool {
-		reply, err := c.Do(c.t.Context(), append(args, more...)...).Result()
+	Eventually(c.T, time.Minute, "an answer to "+command, func() bool {
+		reply, err := c.Do(c.T.Context(), append(args, more...)...).Result()
 		if got = fmt.Sprint(reply); err != nil {
 			got = err.Error()
 		}
-		return err == nil || code(err) == "ERR" || code(err) == want
+		return err == nil || ErrorCode(err) == "ERR" || ErrorCode(err) == want
 	})
 	if got != want && !regexp.MustCompile("^"+strings.ReplaceAll(regexp.QuoteMeta(want), `\*`, ".*")).MatchString(got) {
-		c.t.Fatalf("%s: got %.200s, want %.200s", command, got, want)
+		c.T.Fatalf("%s: got %.200s, want %.200s", command, got, want)
 	}
 }
 
-// ints sends a command until it is decided and returns its reply.
-func (c client) ints(args ...any) (reply []int64) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, fmt.Sprint("an answer to ", args), func() bool {
+// Ints returns a command's reply as integers. It retries after errors that guarantee that nothing was
+// charged.
+func (c Client) Ints(args ...any) (reply []int64) {
+	c.T.Helper()
+	Eventually(c.T, 20*time.Second, fmt.Sprint("an answer to ", args), func() bool {
 		var err error
-		if reply, err = c.Do(c.t.Context(), args...).Int64Slice(); err != nil && !notCharged(err) {
-			c.t.Fatalf("%v: %v", args, err)
+		if reply, err = c.Do(c.T.Context(), args...).Int64Slice(); err != nil && !NotCharged(err) {
+			c.T.Fatalf("%v: %v", args, err)
 		}
 		return err == nil
 	})
 	return reply
 }
 
-func (c client) backup() string {
-	c.t.Helper()
-	path, err := c.Do(c.t.Context(), "RL.SNAPSHOT", "SAVE").Text()
+// Backup saves a snapshot on the node and returns its path.
+func (c Client) Backup() string {
+	c.T.Helper()
+	path, err := c.Do(c.T.Context(), "RL.SNAPSHOT", "SAVE").Text()
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	return path
 }
 
-// awaitAnswer waits until a node decides.
-func awaitAnswer(t *testing.T, address string) {
+// AwaitReady waits until the node at address can decide calls.
+func AwaitReady(t *testing.T, address string) {
 	t.Helper()
-	r := dial(t, address)
-	eventually(t, 10*time.Second, address+" answers", func() bool {
-		_, err := r.throttle("limitd:ready", 0, 1, 1, 0)
+	r := Dial(t, address)
+	Eventually(t, 10*time.Second, address+" answers", func() bool {
+		_, err := r.Throttle("limitd:ready", 0, 1, 1, 0)
 		return err == nil
 	})
-}
-
-// remaining is what RL.PEEK says is left.
-func remaining(c client, key, limit string) int64 {
-	c.t.Helper()
-	var v []int64
-	eventually(c.t, 20*time.Second, "an answer to RL.PEEK", func() bool {
-		var err error
-		v, err = c.Do(context.Background(), "RL.PEEK", key, limit).Int64Slice()
-		return err == nil && len(v) == 7
-	})
-	return v[2]
 }

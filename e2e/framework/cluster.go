@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"cmp"
@@ -9,129 +9,134 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
 
-// node is one member of a test cluster; its process changes with each start.
-type node struct {
-	*process
-	id   string
-	resp string // address for clients
-	peer string // address for other nodes
-	data string
-	args []string // of its process
-	r    client   // of this node; it connects again when it has to
+// Node is a member of a test cluster. Its Process is nil before the first start, and is replaced by
+// each start.
+type Node struct {
+	*Process
+	ID       string
+	Addr     string // address for clients
+	PeerAddr string // address for other nodes
+	DataDir  string
+	Args     []string // the arguments of the next start
+	Client   Client   // reconnects after a restart
 }
 
-// cluster is nodes of one configuration file.
-type cluster struct {
-	t     testing.TB
-	dir   string
-	file  string
-	nodes []*node
+// Cluster is a set of nodes that share a configuration file.
+type Cluster struct {
+	T          testing.TB
+	Dir        string // the nodes' working directory
+	ConfigFile string
+	Nodes      []*Node
 }
 
-// newCluster writes a configuration for n nodes with the shipped defaults; settings is added to it.
-func newCluster(t testing.TB, n int, settings string) *cluster {
+// NewCluster writes the configuration of n nodes, without starting them. The TOML in settings
+// overrides the defaults.
+func NewCluster(t testing.TB, n int, settings string) *Cluster {
 	t.Helper()
-	return newClusterIn(t, t.TempDir(), n, settings)
+	return NewClusterIn(t, t.TempDir(), n, settings)
 }
 
-// newClusterIn keeps the nodes' data in dir.
-func newClusterIn(t testing.TB, dir string, n int, settings string) *cluster {
+// NewClusterIn is like [NewCluster], but keeps the nodes' data in dir.
+func NewClusterIn(t testing.TB, dir string, n int, settings string) *Cluster {
 	t.Helper()
-	c := &cluster{t: t, dir: t.TempDir()}
-	c.file = filepath.Join(c.dir, "cluster.toml")
-	ports := reservePorts(t, 2*n)
+	c := &Cluster{T: t, Dir: t.TempDir()}
+	c.ConfigFile = filepath.Join(c.Dir, "cluster.toml")
+	ports := ReservePorts(t, 2*n)
 	var b strings.Builder
 	b.WriteString(settings + "\n")
 	for i := range n {
-		nd := &node{id: fmt.Sprintf("n%d", i+1), resp: addr(ports[2*i]), peer: addr(ports[2*i+1]), r: dial(t, addr(ports[2*i]))}
-		nd.data = filepath.Join(dir, nd.id)
-		nd.args = []string{"serve", "--config", c.file, "--node", nd.id}
-		c.nodes = append(c.nodes, nd)
-		fmt.Fprintf(&b, "[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", nd.id, nd.resp, nd.peer, nd.data)
+		nd := &Node{ID: fmt.Sprintf("n%d", i+1), Addr: Addr(ports[2*i]), PeerAddr: Addr(ports[2*i+1]), Client: Dial(t, Addr(ports[2*i]))}
+		nd.DataDir = filepath.Join(dir, nd.ID)
+		nd.Args = []string{"serve", "--config", c.ConfigFile, "--node", nd.ID}
+		c.Nodes = append(c.Nodes, nd)
+		fmt.Fprintf(&b, "[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", nd.ID, nd.Addr, nd.PeerAddr, nd.DataDir)
 	}
-	if err := os.WriteFile(c.file, []byte(b.String()), 0o600); err != nil {
+	if err := os.WriteFile(c.ConfigFile, []byte(b.String()), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return c
 }
 
-// startCluster starts n nodes and waits until each of them decides.
-func startCluster(t testing.TB, n int) *cluster {
+// StartCluster starts n nodes with the default settings, and waits until they are ready.
+func StartCluster(t testing.TB, n int) *Cluster {
 	t.Helper()
-	c := newCluster(t, n, "")
-	c.startAll()
+	c := NewCluster(t, n, "")
+	c.StartAll()
 	return c
 }
 
-// startPatientCluster is startCluster with patientLimits.
-func startPatientCluster(t testing.TB, n int) *cluster {
+// StartPatientCluster is like [StartCluster], with the timeouts of [PatientLimits].
+func StartPatientCluster(t testing.TB, n int) *Cluster {
 	t.Helper()
-	c := newCluster(t, n, patientLimits)
-	c.startAll()
+	c := NewCluster(t, n, PatientLimits)
+	c.StartAll()
 	return c
 }
 
-func (c *cluster) start(nd *node) {
-	c.t.Helper()
-	nd.process = launch(c.t, c.dir, nd.id, nd.args...)
+// Start starts a node and does not wait for it.
+func (c *Cluster) Start(nd *Node) {
+	c.T.Helper()
+	nd.Process = Launch(c.T, c.Dir, nd.ID, nd.Args...)
 }
 
-// startAll starts the nodes that do not run, and waits until all decide.
-func (c *cluster) startAll() {
-	c.t.Helper()
-	for _, nd := range c.nodes {
-		if nd.process == nil || !nd.running() {
-			c.start(nd)
+// StartAll starts the nodes that are not running, and waits until all are ready.
+func (c *Cluster) StartAll() {
+	c.T.Helper()
+	for _, nd := range c.Nodes {
+		if nd.Process == nil || !nd.Running() {
+			c.Start(nd)
 		}
 	}
-	c.awaitAllDecide()
+	c.AwaitAllReady()
 }
 
-func (c *cluster) awaitAllDecide() {
-	c.t.Helper()
-	for _, nd := range c.nodes {
-		c.awaitDecides(nd)
+// AwaitAllReady calls [Cluster.AwaitReady] for each node.
+func (c *Cluster) AwaitAllReady() {
+	c.T.Helper()
+	for _, nd := range c.Nodes {
+		c.AwaitReady(nd)
 	}
 }
 
-// awaitDecides waits until the node answers a peek, which needs a leader.
-func (c *cluster) awaitDecides(nd *node) {
-	c.t.Helper()
+// AwaitReady waits until the node answers a call that needs a leader.
+func (c *Cluster) AwaitReady(nd *Node) {
+	c.T.Helper()
 	var err error
-	eventually(c.t, 20*time.Second, nd.id+" decides", func() bool {
-		if !nd.running() {
-			c.t.Fatalf("%s has ended: %s", nd.id, tail(nd.out.String(), 20))
+	Eventually(c.T, 20*time.Second, nd.ID+" decides", func() bool {
+		if !nd.Running() {
+			c.T.Fatalf("%s has ended: %s", nd.ID, Tail(nd.Out.String(), 20))
 		}
-		_, err = nd.r.throttle("limitd:ready", 0, 1, 1, 0)
+		_, err = nd.Client.Throttle("limitd:ready", 0, 1, 1, 0)
 		return err == nil
 	})
 }
 
-// awaitCaughtUp waits until the node has applied what is committed now. A node that answers
+// AwaitCaughtUp waits until the node has applied what is committed now. A node that answers
 // calls may have applied nothing, since it can forward them.
-func (c *cluster) awaitCaughtUp(nd *node) {
-	c.t.Helper()
-	committed := number(c.t, c.leader().r.info(), "raft_commit_index")
-	eventually(c.t, 20*time.Second, nd.id+" catches up", func() bool {
-		applied, err := strconv.ParseInt(nd.r.info()["raft_applied_index"], 10, 64)
+func (c *Cluster) AwaitCaughtUp(nd *Node) {
+	c.T.Helper()
+	committed := InfoInt(c.T, c.Leader().Client.InfoFields(), "raft_commit_index")
+	Eventually(c.T, 20*time.Second, nd.ID+" catches up", func() bool {
+		applied, err := strconv.ParseInt(nd.Client.InfoFields()["raft_applied_index"], 10, 64)
 		return err == nil && applied >= committed
 	})
 }
 
-// leader waits until a running node says that it leads and is ready, and returns it.
-func (c *cluster) leader() *node {
-	c.t.Helper()
-	var found *node
-	eventually(c.t, 20*time.Second, "a leader", func() bool {
-		for _, nd := range c.nodes {
-			if !nd.running() {
+// Leader waits until a running node is the leader and is ready, and returns it.
+func (c *Cluster) Leader() *Node {
+	c.T.Helper()
+	var found *Node
+	Eventually(c.T, 20*time.Second, "a leader", func() bool {
+		for _, nd := range c.Nodes {
+			if !nd.Running() {
 				continue
 			}
-			if info := nd.r.info(); info["raft_role"] == "leader" && info["ready"] == "1" {
+			if info := nd.Client.InfoFields(); info["raft_role"] == "leader" && info["ready"] == "1" {
 				found = nd
 				return true
 			}
@@ -141,10 +146,10 @@ func (c *cluster) leader() *node {
 	return found
 }
 
-// others are the nodes except nd.
-func (c *cluster) others(nd *node) []*node {
-	var out []*node
-	for _, o := range c.nodes {
+// Others returns all nodes except nd.
+func (c *Cluster) Others(nd *Node) []*Node {
+	var out []*Node
+	for _, o := range c.Nodes {
 		if o != nd {
 			out = append(out, o)
 		}
@@ -152,21 +157,20 @@ func (c *cluster) others(nd *node) []*node {
 	return out
 }
 
-// awaitSameHash waits until the nodes agree on the chain hash at the newest index that the
-// first of them has applied by now, or under traffic at a later one. It fails if they ever differ at an
-// index that they share.
-func (c *cluster) awaitSameHash(nodes ...*node) {
-	c.t.Helper()
+// AwaitSameHash waits until the nodes report the same RL.HASH at the first node's current index, or at
+// a later one. It fails the test if their hashes differ at any index.
+func (c *Cluster) AwaitSameHash(nodes ...*Node) {
+	c.T.Helper()
 	var since int64
-	eventually(c.t, 20*time.Second, "the same RL.HASH on all nodes at a common newest index", func() bool {
-		first, newest := nodes[0].r.hashes()
+	Eventually(c.T, 20*time.Second, "the same RL.HASH on all nodes at a common newest index", func() bool {
+		first, newest := nodes[0].Client.hashes()
 		since = cmp.Or(since, newest)
 		common := slices.DeleteFunc(slices.Collect(maps.Keys(first)), func(index int64) bool { return index < since })
 		for _, nd := range nodes[1:] {
-			got, _ := nd.r.hashes()
+			got, _ := nd.Client.hashes()
 			for index, hash := range first {
 				if other, ok := got[index]; ok && other != hash {
-					c.t.Fatalf("%s and %s differ at index %d: %s, %s", nodes[0].id, nd.id, index, hash, other)
+					c.T.Fatalf("%s and %s differ at index %d: %s, %s", nodes[0].ID, nd.ID, index, hash, other)
 				}
 			}
 			common = slices.DeleteFunc(common, func(index int64) bool { return got[index] == "" })
@@ -175,10 +179,12 @@ func (c *cluster) awaitSameHash(nodes ...*node) {
 	})
 }
 
-// patientLimits keeps a slow disk from failing calls that are not retried.
-const patientLimits = "[limits]\nrequest_timeout = '4s'\nleader_wait = '3s'\n"
+// PatientLimits sets longer timeouts, so that a slow disk does not fail calls that are not retried.
+const PatientLimits = "[limits]\nrequest_timeout = '4s'\nleader_wait = '3s'\n"
 
-func forEachStore(t *testing.T, test func(t *testing.T, settings string)) {
+// ForEachStore runs a parallel subtest for each log store, and passes it the settings that select the
+// store.
+func ForEachStore(t *testing.T, test func(t *testing.T, settings string)) {
 	for _, store := range []string{"wal", "bolt"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
@@ -187,5 +193,34 @@ func forEachStore(t *testing.T, test func(t *testing.T, settings string)) {
 	}
 }
 
-// withBolt is the setting of nodes that keep their log in one bbolt file.
-const withBolt = "[raft]\nlog_store = \"bolt\"\n"
+// SamplePolicies is a policy document with a shadow rule, a budget, and the fallbacks "open" and
+// "local".
+const SamplePolicies = `
+policy.api.rule = [
+	{name = "user", by = "user", limits = "log:2/1d"},
+	{name = "trial", by = "user", limits = "log:1/1d", mode = "shadow"},
+]
+policy.sms.rule = [{name = "spend", budget = "sms", limits = "log:10/1d", charge = "commit"}]
+policy.open = {on_error = "open", rule = [{name = "all", limits = "log:1/1d"}]}
+policy.local = {on_error = "local", rule = [{name = "all", limits = "log:6/1d"}]}
+`
+
+// StopAll sends SIGTERM to all nodes at once, and waits for them to exit.
+func (c *Cluster) StopAll() {
+	var stops sync.WaitGroup
+	for _, nd := range c.Nodes {
+		stops.Go(nd.Terminate)
+	}
+	stops.Wait()
+}
+
+// AwaitFollower waits until a running node is a follower.
+func (c *Cluster) AwaitFollower(nd *Node) {
+	c.T.Helper()
+	Eventually(c.T, 20*time.Second, nd.ID+" follows", func() bool {
+		if !nd.Running() {
+			c.T.Fatalf("%s has ended: %s", nd.ID, Tail(nd.Out.String(), 3))
+		}
+		return nd.Client.InfoFields()["raft_role"] == "follower"
+	})
+}

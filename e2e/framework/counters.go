@@ -1,6 +1,4 @@
-//go:build e2e || deploy
-
-package e2e
+package framework
 
 import (
 	"fmt"
@@ -10,22 +8,24 @@ import (
 	"time"
 )
 
-// counters each make one kind of call in a loop, and fail the test at the first error.
-type counters struct {
-	t       *testing.T
-	made    []*atomic.Int64
+// Counters runs loops that each repeat one call and check its count. The first error fails the test
+// and stops all loops.
+type Counters struct {
+	T       *testing.T
+	Calls   []*atomic.Int64 // the number of calls that each loop has made
 	stopped atomic.Bool
 	running sync.WaitGroup
 }
 
-// start runs call, which must have been charged n times when it returns.
-func (cs *counters) start(name string, call func(n int64) error) {
+// Start adds a loop. It passes n = 1, 2, ... to call, which makes one charge and checks that the count
+// is n.
+func (cs *Counters) Start(name string, call func(n int64) error) {
 	made := new(atomic.Int64)
-	cs.made = append(cs.made, made)
+	cs.Calls = append(cs.Calls, made)
 	cs.running.Go(func() {
 		for n := int64(1); !cs.stopped.Load(); n++ {
 			if err := call(n); err != nil {
-				cs.t.Errorf("%s, call %d: %v", name, n, err)
+				cs.T.Errorf("%s, call %d: %v", name, n, err)
 				cs.stopped.Store(true)
 			}
 			made.Store(n)
@@ -33,21 +33,23 @@ func (cs *counters) start(name string, call func(n int64) error) {
 	})
 }
 
-// progress waits until each counter has made some more calls.
-func (cs *counters) progress() {
-	cs.t.Helper()
-	for _, made := range cs.made {
+// AwaitProgress waits until each loop has made ten more calls.
+func (cs *Counters) AwaitProgress() {
+	cs.T.Helper()
+	for _, made := range cs.Calls {
 		want := made.Load() + 10
-		eventually(cs.t, time.Minute, "further calls", func() bool { return made.Load() >= want || cs.stopped.Load() })
+		Eventually(cs.T, time.Minute, "further calls", func() bool { return made.Load() >= want || cs.stopped.Load() })
 	}
 }
 
-func (cs *counters) stop() {
+// Stop ends the loops and waits for them.
+func (cs *Counters) Stop() {
 	cs.stopped.Store(true)
 	cs.running.Wait()
 }
 
-func counted(got, want int64, err error) error {
+// CompareCount returns err if it is not nil, and otherwise an error if got differs from want.
+func CompareCount(got, want int64, err error) error {
 	if err == nil && got != want {
 		return fmt.Errorf("the count is %d", got)
 	}

@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"maps"
@@ -10,15 +10,15 @@ import (
 	"limitd/internal/base/osutil"
 )
 
-// files are the contents of a stopped node's files, by their paths in its directory;
-// one that is not there is missing.
-type files map[string][]byte
+// DataFiles holds the contents of a stopped node's files, by their paths relative to its data
+// directory.
+type DataFiles map[string][]byte
 
 // pathsOf are the paths of the files that are there, by those in dir.
 func pathsOf(t testing.TB, dir string) map[string]string {
 	t.Helper()
 	paths := map[string]string{}
-	for _, pattern := range []string{logFile, filepath.Join(walDir, "*.*"), snapshotFile, identity} {
+	for _, pattern := range []string{BoltLogFile, filepath.Join(WALDir, "*.*"), SnapshotFile, IdentityFile} {
 		found, err := osutil.Glob(filepath.Split(filepath.Join(dir, pattern)))
 		if err != nil {
 			t.Fatal(err)
@@ -30,9 +30,10 @@ func pathsOf(t testing.TB, dir string) map[string]string {
 	return paths
 }
 
-func readFiles(t testing.TB, dir string) files {
+// ReadDataFiles reads the log, the snapshot and the identity in a data directory.
+func ReadDataFiles(t testing.TB, dir string) DataFiles {
 	t.Helper()
-	fs := files{}
+	fs := DataFiles{}
 	for name, path := range pathsOf(t, dir) {
 		b, err := os.ReadFile(path)
 		if err != nil {
@@ -43,15 +44,16 @@ func readFiles(t testing.TB, dir string) files {
 	return fs
 }
 
-// in are those in a folder.
-func (fs files) in(folder string) files {
+// In returns the files that are directly in folder.
+func (fs DataFiles) In(folder string) DataFiles {
 	some := maps.Clone(fs)
 	maps.DeleteFunc(some, func(name string, _ []byte) bool { return filepath.Dir(name) != folder })
 	return some
 }
 
-// write makes the files what they were.
-func (fs files) write(t testing.TB, dir string) {
+// Restore writes the files to the data directory dir, and removes any other log, snapshot or identity
+// files.
+func (fs DataFiles) Restore(t testing.TB, dir string) {
 	t.Helper()
 	for name, path := range pathsOf(t, dir) {
 		if _, ok := fs[name]; ok {
@@ -68,11 +70,11 @@ func (fs files) write(t testing.TB, dir string) {
 	}
 }
 
-// The files of a node. The log and the stable store (terms, votes) lie in raft.wal, meta.db
-// and the segments; or, with the other log store, are two buckets of raft.db.
+// The files in a data directory. The default log store keeps its segments and the stable store (terms
+// and votes) in WALDir. The bolt store keeps both in BoltLogFile.
 const (
-	walDir       = "raft.wal"
-	logFile      = "raft.db"
-	snapshotFile = "snapshot.db"
-	identity     = "identity"
+	WALDir       = "raft.wal"
+	BoltLogFile  = "raft.db"
+	SnapshotFile = "snapshot.db"
+	IdentityFile = "identity"
 )

@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"fmt"
@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// fetch returns the status and body of a GET, or 0 and the error.
-func fetch(url string) (int, string) {
+// Fetch returns the status and body of a GET, or 0 and the error.
+func Fetch(url string) (int, string) {
 	res, err := (&http.Client{Timeout: 30 * time.Second}).Get(url)
 	if err != nil {
 		return 0, err.Error()
@@ -20,20 +20,21 @@ func fetch(url string) (int, string) {
 	return res.StatusCode, string(body)
 }
 
-func awaitHTTP(t *testing.T, url string, status int, text string) {
+// AwaitHTTP waits until a GET of url returns the status and a body that contains text.
+func AwaitHTTP(t *testing.T, url string, status int, text string) {
 	t.Helper()
-	eventually(t, time.Minute, fmt.Sprintf("%s answers %d %q", url, status, text), func() bool {
-		got, body := fetch(url)
+	Eventually(t, time.Minute, fmt.Sprintf("%s answers %d %q", url, status, text), func() bool {
+		got, body := Fetch(url)
 		return got == status && strings.Contains(body, text)
 	})
 }
 
-// withHTTP gives each node an HTTP listener and returns their URLs.
-func (c *cluster) withHTTP() map[*node]string {
-	urls := map[*node]string{}
-	for i, port := range reservePorts(c.t, len(c.nodes)) {
-		c.nodes[i].args = append(c.nodes[i].args, "--http-listen", addr(port))
-		urls[c.nodes[i]] = "http://" + addr(port)
+// EnableHTTP gives each node an HTTP listener from its next start, and returns their URLs.
+func (c *Cluster) EnableHTTP() map[*Node]string {
+	urls := map[*Node]string{}
+	for i, port := range ReservePorts(c.T, len(c.Nodes)) {
+		c.Nodes[i].Args = append(c.Nodes[i].Args, "--http-listen", Addr(port))
+		urls[c.Nodes[i]] = "http://" + Addr(port)
 	}
 	return urls
 }

@@ -1,5 +1,5 @@
 //go:build latency
 
-package e2e
+package framework
 
 func init() { boundsLatency = true }

@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"fmt"
@@ -83,10 +83,10 @@ func (m *lateness) since(began time.Time) time.Duration {
 	return lateChain * worst
 }
 
-// failUnlessStalled reports a property that holds only on a machine that keeps running: a stall
-// deposes healthy leaders and makes calls time out. After a stall the check is inconclusive.
-// The scenarios of internal/server and the tests of cluster assert these properties in virtual time.
-func failUnlessStalled(t testing.TB, began time.Time, format string, args ...any) {
+// FailUnlessStalled fails the test, unless the machine has stalled since began, which makes the check
+// inconclusive. A stall deposes healthy leaders and makes calls time out. The scenarios of
+// internal/server and the tests of cluster assert the same properties in virtual time.
+func FailUnlessStalled(t testing.TB, began time.Time, format string, args ...any) {
 	t.Helper()
 	problem := fmt.Sprintf(format, args...)
 	if late := machine.since(began); late >= lateTooFar {
@@ -99,9 +99,9 @@ func failUnlessStalled(t testing.TB, began time.Time, format string, args ...any
 // boundsLatency is set by the build tag latency, for runs on an otherwise idle machine.
 var boundsLatency bool
 
-// within checks a latency bound. It fails only with the build tag latency, and only if the
+// CheckLatency checks a latency bound. It fails only with the build tag latency, and only if the
 // machine's stalls cannot explain the excess. Any other excess is inconclusive.
-func within(t testing.TB, what string, bound, took time.Duration, began time.Time) {
+func CheckLatency(t testing.TB, what string, bound, took time.Duration, began time.Time) {
 	t.Helper()
 	if took <= bound {
 		return
@@ -115,19 +115,11 @@ func within(t testing.TB, what string, bound, took time.Duration, began time.Tim
 	testenv.Inconclusive(t, "%s", problem)
 }
 
-// undoubted checks that no call was in doubt.
-func undoubted(t testing.TB, what string, all tally, began time.Time) {
+// CheckNoneInDoubt checks that no call was answered with INDOUBT, unless the machine has stalled since
+// began.
+func CheckNoneInDoubt(t testing.TB, what string, all Tally, began time.Time) {
 	t.Helper()
-	if all.inDoubt > 0 {
-		failUnlessStalled(t, began, "%s: %d calls are in doubt: %v", what, all.inDoubt, all)
-	}
-}
-
-// decided checks that no call was refused or in doubt.
-func decided(t testing.TB, what string, all tally, began time.Time) {
-	t.Helper()
-	undoubted(t, what, all, began)
-	if len(all.sure) > 0 {
-		failUnlessStalled(t, began, "%s: calls were refused: %v", what, all)
+	if all.InDoubt > 0 {
+		FailUnlessStalled(t, began, "%s: %d calls are in doubt: %v", what, all.InDoubt, all)
 	}
 }

@@ -1,8 +1,7 @@
-package e2e
+package framework
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,47 +13,54 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 )
 
-// tools are what TestMain built.
-var tools struct {
-	dir    string // of what is built
-	limitd string // the binary under test
+// [Main] sets these before the tests run.
+var (
+	Binary   string // the path of the limitd under test
+	BuildDir string // a temporary directory for builds that the package's tests share
+)
+
+// IsolatedEnv is the environment variable that passes the path of [Binary] to a copy of the test
+// process in another network namespace.
+const IsolatedEnv = "LIMITD_TEST_ISOLATED"
+
+// Main builds limitd, runs a package's tests and exits. Call it from TestMain.
+// The run also fails if a node has reported a data race.
+func Main(m *testing.M) {
+	logging.Disable()
+	code, err := run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "e2e:", err)
+		os.Exit(1)
+	}
+	os.Exit(code)
 }
 
-// isolatedEnv names the binary under test, in a process that runs one test in its own network namespace.
-const isolatedEnv = "LIMITD_TEST_ISOLATED"
-
-func TestMain(m *testing.M) {
-	logging.Disable()
-	flag.Parse()
-	if addrs := os.Getenv(leaseHolderEnv); addrs != "" {
-		holdLeases(addrs)
-		return
+func run(m *testing.M) (code int, err error) {
+	dir, err := os.MkdirTemp("", "limitd-e2e-")
+	if err != nil {
+		return 0, err
 	}
-	os.Exit(func() int {
-		dir, err := os.MkdirTemp("", "limitd-e2e-")
-		stop := make(chan struct{})
-		defer close(stop)
-		if err == nil {
-			defer os.RemoveAll(dir)
-			err = prepare(dir)
-		}
-		if err == nil {
-			err = machine.watch(dir, stop)
-		}
-		if err != nil {
-			fmt.Fprintln(os.Stderr, "e2e:", err)
-			return 1
-		}
-		code := m.Run()
-		return max(code, min(1, printRaces(dir)))
-	}())
+	defer os.RemoveAll(dir)
+	if err := prepare(dir); err != nil {
+		return 0, err
+	}
+	stop := make(chan struct{})
+	defer close(stop)
+	if err := machine.watch(dir, stop); err != nil {
+		return 0, err
+	}
+	code = m.Run()
+	if printRaces(dir) > 0 {
+		return 1, nil
+	}
+	return code, nil
 }
 
 func prepare(dir string) (err error) {
-	tools.dir = dir
-	tools.limitd = os.Getenv(isolatedEnv)
-	if tools.limitd == "" {
-		tools.limitd, err = build("")
+	BuildDir = dir
+	Binary = os.Getenv(IsolatedEnv)
+	if Binary == "" {
+		Binary, err = build("")
 	}
 	return errors.Join(err, logRaces(dir))
 }
@@ -71,8 +77,11 @@ func build(tag string) (bin string, err error) {
 	if bin = builds.done[tag]; bin != "" {
 		return bin, nil
 	}
-	bin = filepath.Join(tools.dir, strings.TrimSuffix("limitd-"+tag, "-"))
-	if out, err := exec.Command("go", "build", "-buildvcs=false", fmt.Sprint("-race=", raceNodes), "-tags", tag, "-o", bin, "limitd/cmd/limitd").CombinedOutput(); err != nil {
+	bin = filepath.Join(BuildDir, strings.TrimSuffix("limitd-"+tag, "-"))
+	// Unlike go build, go run keeps the linked binary in the build cache, so all suites share one link.
+	// With -exec, it runs "cp BINARY bin" instead of the binary.
+	cmd := exec.Command("go", "run", "-buildvcs=false", fmt.Sprint("-race=", raceNodes), "-tags", tag, "-exec", "cp", "limitd/cmd/limitd", bin)
+	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build limitd with the tag %q: %w\n%s", tag, err, out)
 	}
 	if builds.done == nil {
@@ -82,8 +91,8 @@ func build(tag string) (bin string, err error) {
 	return bin, nil
 }
 
-// buildWith builds limitd with a build tag.
-func buildWith(t testing.TB, tag string) string {
+// BuildWithTag builds limitd with a build tag, and returns the binary's path.
+func BuildWithTag(t testing.TB, tag string) string {
 	t.Helper()
 	bin, err := build(tag)
 	if err != nil {

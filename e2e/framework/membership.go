@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"context"
@@ -9,45 +9,46 @@ import (
 	"time"
 )
 
-// newcomer is a node that no configuration file lists: what it needs to know are
-// flags, and the address of a member. It is not started.
-func (c *cluster) newcomer(id string, through *node, flags ...string) *node {
-	c.t.Helper()
-	ports := reservePorts(c.t, 2)
-	nd := &node{id: id, resp: addr(ports[0]), peer: addr(ports[1]), r: dial(c.t, addr(ports[0]))}
-	nd.data = filepath.Join(filepath.Dir(c.nodes[0].data), id)
-	nd.args = append([]string{"serve", "--node", id, "--listen", nd.resp, "--peer-listen", nd.peer, "--data-dir", nd.data, "--join", through.resp}, flags...)
-	c.nodes = append(c.nodes, nd)
+// NewJoiner adds a node that is not in the configuration file, and that will join through another
+// node. It does not start the node.
+func (c *Cluster) NewJoiner(id string, through *Node, flags ...string) *Node {
+	c.T.Helper()
+	ports := ReservePorts(c.T, 2)
+	nd := &Node{ID: id, Addr: Addr(ports[0]), PeerAddr: Addr(ports[1]), Client: Dial(c.T, Addr(ports[0]))}
+	nd.DataDir = filepath.Join(filepath.Dir(c.Nodes[0].DataDir), id)
+	nd.Args = append([]string{"serve", "--node", id, "--listen", nd.Addr, "--peer-listen", nd.PeerAddr, "--data-dir", nd.DataDir, "--join", through.Addr}, flags...)
+	c.Nodes = append(c.Nodes, nd)
 	return nd
 }
 
-// member is one row of RL.CLUSTER NODES.
-type member struct{ id, raftID, role string }
+// Member is one row of RL.CLUSTER NODES.
+type Member struct{ id, RaftID, role string }
 
-// members are the nodes as this one sees them, without those that are only listed in a file.
-func (c client) members() map[string]member {
+// Members returns the Raft members that this node knows, by ID, or nil if it does not answer. Nodes
+// that are only listed in a file are left out.
+func (c Client) Members() map[string]Member {
 	rows, err := c.Do(context.Background(), "RL.CLUSTER", "NODES").Slice()
 	if err != nil {
 		return nil
 	}
-	out := map[string]member{}
+	out := map[string]Member{}
 	for _, row := range rows {
 		fields := named(row)
-		m := member{fields["id"].(string), fields["raft_id"].(string), fields["role"].(string)}
-		if m.raftID != "" {
+		m := Member{fields["id"].(string), fields["raft_id"].(string), fields["role"].(string)}
+		if m.RaftID != "" {
 			out[m.id] = m
 		}
 	}
 	return out
 }
 
-// is says whether it is a member, and with a vote if role is voter.
-func (m member) is(role string) bool {
-	return m.raftID != "" && (m.role != "nonvoter") == (role == "voter")
+// Is reports whether m is a member with the role "voter" or "nonvoter".
+func (m Member) Is(role string) bool {
+	return m.RaftID != "" && (m.role != "nonvoter") == (role == "voter")
 }
 
-// status is RL.CLUSTER STATUS; empty if the node does not answer.
-func (c client) status() map[any]any {
+// Status returns the fields of RL.CLUSTER STATUS, or an empty map if the node does not answer.
+func (c Client) Status() map[any]any {
 	flat, _ := c.Do(context.Background(), "RL.CLUSTER", "STATUS").Result()
 	return named(flat)
 }
@@ -62,30 +63,27 @@ func named(reply any) map[any]any {
 	return fields
 }
 
-// isVoter says whether the node asked sees a member with this id as a voter.
-func (c client) isVoter(id string) bool { return c.members()[id].is("voter") }
-
-// awaitVoters waits until each of the nodes sees just these as voters.
-func (c *cluster) awaitVoters(d time.Duration, nodes ...*node) {
-	c.t.Helper()
+// AwaitVoters waits until each of the nodes that is running sees exactly these nodes as voters.
+func (c *Cluster) AwaitVoters(d time.Duration, nodes ...*Node) {
+	c.T.Helper()
 	for _, nd := range nodes {
-		if nd.running() {
-			c.awaitVotersOf(d, nd, nodes...)
+		if nd.Running() {
+			c.AwaitVotersAt(d, nd, nodes...)
 		}
 	}
 }
 
-// awaitVotersOf waits until the node asked sees just these as voters.
-func (c *cluster) awaitVotersOf(d time.Duration, asked *node, voters ...*node) {
-	c.t.Helper()
+// AwaitVotersAt waits until the node asked sees exactly these voters.
+func (c *Cluster) AwaitVotersAt(d time.Duration, asked *Node, voters ...*Node) {
+	c.T.Helper()
 	var want []string
 	for _, nd := range voters {
-		want = append(want, nd.id)
+		want = append(want, nd.ID)
 	}
 	slices.Sort(want)
-	eventually(c.t, d, fmt.Sprintf("%s sees the voters %v", asked.id, want), func() bool {
+	Eventually(c.T, d, fmt.Sprintf("%s sees the voters %v", asked.ID, want), func() bool {
 		var got []string
-		for id, m := range asked.r.members() {
+		for id, m := range asked.Client.Members() {
 			if m.role != "nonvoter" {
 				got = append(got, id)
 			}
@@ -95,61 +93,28 @@ func (c *cluster) awaitVotersOf(d time.Duration, asked *node, voters ...*node) {
 	})
 }
 
-// verb runs `limitd cluster ARGS` at the node asked.
-func (c *cluster) verb(asked *node, args ...string) (stderr string, code int) {
-	c.t.Helper()
-	_, stderr, code = limitd(c.t, append(append([]string{"cluster"}, args...), "--addr", asked.resp)...)
+// TryChange runs `limitd cluster ARGS` against a node, and returns the error output and the exit code.
+func (c *Cluster) TryChange(asked *Node, args ...string) (stderr string, code int) {
+	c.T.Helper()
+	_, stderr, code = RunCLI(c.T, append(append([]string{"cluster"}, args...), "--addr", asked.Addr)...)
 	return stderr, code
 }
 
-// change runs `limitd cluster ARGS` at the node asked, which must do it.
-func (c *cluster) change(asked *node, args ...string) {
-	c.t.Helper()
+// Change is like [Cluster.TryChange], but the command must succeed.
+func (c *Cluster) Change(asked *Node, args ...string) {
+	c.T.Helper()
 	began := time.Now()
-	if stderr, code := c.verb(asked, args...); code != 0 {
-		c.t.Fatalf("limitd cluster %s at %s: code %d after %v: %s", strings.Join(args, " "), asked.id, code, time.Since(began), stderr)
+	if stderr, code := c.TryChange(asked, args...); code != 0 {
+		c.T.Fatalf("limitd cluster %s at %s: code %d after %v: %s", strings.Join(args, " "), asked.ID, code, time.Since(began), stderr)
 	}
 }
 
-// refusesChange runs `limitd cluster ARGS` at the node asked, which must refuse it and say each of these words.
-func (c *cluster) refusesChange(asked *node, words []string, args ...string) {
-	c.t.Helper()
-	stderr, code := c.verb(asked, args...)
-	if code != 2 {
-		c.t.Fatalf("limitd cluster %s at %s: code %d, want 2: %s", strings.Join(args, " "), asked.id, code, stderr)
-	}
-	for _, w := range words {
-		if !strings.Contains(stderr, w) {
-			c.t.Errorf("limitd cluster %s at %s does not say %q: %s", strings.Join(args, " "), asked.id, w, stderr)
-		}
-	}
-}
-
-// says waits until the node has printed the words.
-func (c *cluster) says(nd *node, words string) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, fmt.Sprintf("%s says %q", nd.id, words), func() bool { return strings.Contains(nd.out.String(), words) })
-}
-
-// ends waits until the node has ended by itself with this code, saying each of these words in its last line.
-func (c *cluster) ends(nd *node, code int, words ...string) {
-	c.t.Helper()
-	if got := nd.wait(20 * time.Second); got != code {
-		c.t.Errorf("%s ended with code %d, want %d:\n%s", nd.id, got, code, tail(nd.out.String(), 10))
-	}
-	last := tail(nd.out.String(), 1)
-	for _, w := range words {
-		if !strings.Contains(last, w) {
-			c.t.Errorf("%s does not say %q in its last line:\n%s", nd.id, w, tail(nd.out.String(), 5))
-		}
-	}
-}
-
-func (c *cluster) makeLeader(nd *node) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, nd.id+" leads", func() bool {
-		nd.r.Do(c.t.Context(), "RL.CLUSTER", "TRANSFER", nd.id)
-		return nd.r.info()["raft_role"] == "leader"
+// MakeLeader transfers leadership to nd, and waits until all nodes are ready.
+func (c *Cluster) MakeLeader(nd *Node) {
+	c.T.Helper()
+	Eventually(c.T, 20*time.Second, nd.ID+" leads", func() bool {
+		nd.Client.Do(c.T.Context(), "RL.CLUSTER", "TRANSFER", nd.ID)
+		return nd.Client.InfoFields()["raft_role"] == "leader"
 	})
-	c.awaitAllDecide()
+	c.AwaitAllReady()
 }

@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"net"
@@ -8,19 +8,20 @@ import (
 	"limitd/proc/ports"
 )
 
-// reservePorts reserves n ports until the test ends.
-func reservePorts(t testing.TB, n int) []int {
+// ReservePorts reserves n loopback ports until the test ends. A node can listen on them, but the
+// kernel gives them to no other test, even in another process.
+func ReservePorts(t testing.TB, n int) []int {
 	t.Helper()
 	held := make([]int, n)
 	for i := range held {
-		held[i] = reserveOn(t, ports.Loopback)
+		held[i] = ReservePortOn(t, ports.Loopback)
 	}
 	return held
 }
 
-// reserveOn reserves a port on an address, or on all, until the test ends. A port that is
-// free on loopback's first address need not be free on all: other tests connect from others.
-func reserveOn(t testing.TB, on [4]byte) int {
+// ReservePortOn reserves a port on one address, or on ports.All, until the test ends. A port that is
+// free on 127.0.0.1 may be in use on another loopback address.
+func ReservePortOn(t testing.TB, on [4]byte) int {
 	t.Helper()
 	r, err := ports.Reserve(on, 0)
 	if err != nil {
@@ -30,9 +31,9 @@ func reserveOn(t testing.TB, on [4]byte) int {
 	return r.Port
 }
 
-// reserveLocal reserves what `limitd local` takes: n ports in a row, and each of
-// them + 1000 and + 2000. It returns the first.
-func reserveLocal(t testing.TB, n int) int {
+// ReserveLocal reserves the ports of `limitd local`: n consecutive ports, and those 1000 and 2000
+// above them. It returns the first.
+func ReserveLocal(t testing.TB, n int) int {
 	t.Helper()
 	for range 200 {
 		first, err := ports.Reserve(ports.Loopback, 0)
@@ -67,32 +68,5 @@ func reserveLocal(t testing.TB, n int) int {
 	return 0
 }
 
-func addr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
-
-func TestReservedPortCanBeListenedOn(t *testing.T) {
-	listenThrice(t, "127.0.0.1", reservePorts(t, 1)[0])
-	listenThrice(t, "0.0.0.0", reserveOn(t, ports.All))
-}
-
-func listenThrice(t *testing.T, on string, port int) {
-	for i := range 3 {
-		ln, err := net.Listen("tcp4", net.JoinHostPort(on, strconv.Itoa(port)))
-		if err != nil {
-			t.Fatalf("listen for the %d. time: %v", i+1, err)
-		}
-		if second, err := net.Listen("tcp", addr(port)); err == nil {
-			second.Close()
-			t.Fatal("two listeners on one port")
-		}
-		c, err := net.Dial("tcp", addr(port))
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.Close()
-		ln.Close()
-		if c, err := net.Dial("tcp", addr(port)); err == nil {
-			c.Close()
-			t.Fatalf("port %d answers though nobody listens", port)
-		}
-	}
-}
+// Addr returns the address of a port on 127.0.0.1.
+func Addr(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"bytes"
@@ -12,127 +12,133 @@ import (
 	"time"
 )
 
-// process is one running limitd with its output.
-type process struct {
-	t    testing.TB
-	name string
-	cmd  *exec.Cmd
-	out  *output
-	done chan struct{} // closed when it has ended
+// Process is a child process and its output.
+type Process struct {
+	T    testing.TB
+	Name string
+	Cmd  *exec.Cmd
+	Out  *Output
+	Done chan struct{} // closed when it has ended
 }
 
-// output collects what a process prints.
-type output struct {
+// Output collects what a process prints. It is safe for concurrent use.
+type Output struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (o *output) Write(p []byte) (int, error) {
+// Write appends p to the output.
+func (o *Output) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.b.Write(p)
 }
 
-func (o *output) String() string {
+// String returns the output so far.
+func (o *Output) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.b.String()
 }
 
-// launch starts limitd in dir; what is still running at the end of the test is killed.
-func launch(t testing.TB, dir, name string, args ...string) *process {
+// Launch starts limitd in dir. When the test ends, the process is killed, and after a failure its last
+// lines are logged under name.
+func Launch(t testing.TB, dir, name string, args ...string) *Process {
 	t.Helper()
-	return launchBinary(t, tools.limitd, nil, dir, name, args...)
+	return LaunchProgram(t, Binary, nil, dir, name, args...)
 }
 
-// launchBinary is launch with another build, and env besides the test's own.
-func launchBinary(t testing.TB, bin string, env []string, dir, name string, args ...string) *process {
+// LaunchProgram is like [Launch] for any program, with env added to the environment.
+func LaunchProgram(t testing.TB, bin string, env []string, dir, name string, args ...string) *Process {
 	t.Helper()
-	p := &process{t: t, name: name, cmd: exec.Command(bin, args...), out: &output{}, done: make(chan struct{})}
-	p.cmd.Env = append(os.Environ(), env...)
-	p.cmd.Dir = dir
-	p.cmd.Stdout, p.cmd.Stderr = p.out, p.out
-	if err := p.cmd.Start(); err != nil {
+	p := &Process{T: t, Name: name, Cmd: exec.Command(bin, args...), Out: &Output{}, Done: make(chan struct{})}
+	p.Cmd.Env = append(os.Environ(), env...)
+	p.Cmd.Dir = dir
+	p.Cmd.Stdout, p.Cmd.Stderr = p.Out, p.Out
+	if err := p.Cmd.Start(); err != nil {
 		t.Fatalf("start %s: %v", name, err)
 	}
 	go func() {
-		p.cmd.Wait() // how it ended is in ProcessState
-		close(p.done)
+		p.Cmd.Wait() // how it ended is in ProcessState
+		close(p.Done)
 	}()
 	t.Cleanup(func() {
-		if p.running() {
-			p.kill()
+		if p.Running() {
+			p.Kill()
 		}
 		if t.Failed() {
-			t.Logf("%s printed:\n%s", name, tail(p.out.String(), 40))
+			t.Logf("%s printed:\n%s", name, Tail(p.Out.String(), 40))
 		}
 	})
 	return p
 }
 
-func (p *process) running() bool {
+// Running reports whether the process has not exited yet.
+func (p *Process) Running() bool {
 	select {
-	case <-p.done:
+	case <-p.Done:
 		return false
 	default:
 		return true
 	}
 }
 
-func (p *process) pid() int { return p.cmd.Process.Pid }
+// PID returns the process ID.
+func (p *Process) PID() int { return p.Cmd.Process.Pid }
 
-// kill is kill -9. A process may have ended by itself a moment ago.
-func (p *process) kill() {
-	p.t.Helper()
-	if err := p.cmd.Process.Signal(os.Kill); err != nil && !errors.Is(err, os.ErrProcessDone) {
-		p.t.Errorf("kill -9 %s: %v", p.name, err)
+// Kill sends SIGKILL and waits for the process to exit. It may have exited already.
+func (p *Process) Kill() {
+	p.T.Helper()
+	if err := p.Cmd.Process.Signal(os.Kill); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		p.T.Errorf("kill -9 %s: %v", p.Name, err)
 	}
-	<-p.done
+	<-p.Done
 }
 
-// terminate sends SIGTERM and wants a clean end.
-func (p *process) terminate() {
-	p.t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		p.t.Errorf("SIGTERM to %s: %v", p.name, err)
+// Terminate sends SIGTERM, and checks that the process exits with code 0.
+func (p *Process) Terminate() {
+	p.T.Helper()
+	if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		p.T.Errorf("SIGTERM to %s: %v", p.Name, err)
 	}
-	if code := p.wait(15 * time.Second); code != 0 {
-		p.t.Errorf("%s ended with code %d after SIGTERM", p.name, code)
+	if code := p.Wait(15 * time.Second); code != 0 {
+		p.T.Errorf("%s ended with code %d after SIGTERM", p.Name, code)
 	}
 }
 
-// wait waits for the end and returns the exit code.
-func (p *process) wait(d time.Duration) int {
-	p.t.Helper()
-	eventually(p.t, d, "the end of "+p.name, func() bool { return !p.running() })
-	return p.exitCode()
+// Wait waits up to d for the process to exit, and returns its exit code.
+func (p *Process) Wait(d time.Duration) int {
+	p.T.Helper()
+	Eventually(p.T, d, "the end of "+p.Name, func() bool { return !p.Running() })
+	return p.ExitCode()
 }
 
-// exitCode of a process that has ended; -1 if a signal ended it.
-func (p *process) exitCode() int { return p.cmd.ProcessState.ExitCode() }
+// ExitCode returns the code with which the process has exited, or -1 if a signal ended it.
+func (p *Process) ExitCode() int { return p.Cmd.ProcessState.ExitCode() }
 
-// limitd runs a verb to its end.
-func limitd(t testing.TB, args ...string) (stdout, stderr string, code int) {
+// RunCLI runs a subcommand of limitd in an empty directory, and returns its output and exit code.
+func RunCLI(t testing.TB, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	var o, e bytes.Buffer
-	cmd := exec.Command(tools.limitd, args...)
+	cmd := exec.Command(Binary, args...)
 	cmd.Stdout, cmd.Stderr = &o, &e
 	cmd.Dir = t.TempDir()
 	cmd.Run() // the exit code is part of the answer
 	return o.String(), e.String(), cmd.ProcessState.ExitCode()
 }
 
-// eventually polls until ok says true; what says what was waited for.
-func eventually(t testing.TB, d time.Duration, what string, ok func() bool) {
+// Eventually is like [Poll], but ends the test at the deadline. The message describes the condition
+// with what.
+func Eventually(t testing.TB, d time.Duration, what string, ok func() bool) {
 	t.Helper()
 	began := time.Now()
-	if !poll(d, ok) {
+	if !Poll(d, ok) {
 		t.Fatalf("not within %v: %s", time.Since(began), what)
 	}
 }
 
-// poll reports whether ok became true within d. The machine's stalls extend the deadline.
-func poll(d time.Duration, ok func() bool) bool {
+// Poll reports whether ok became true within d. The machine's stalls extend the deadline.
+func Poll(d time.Duration, ok func() bool) bool {
 	began := time.Now()
 	for !ok() {
 		if time.Since(began) > d+5*machine.since(began) {
@@ -143,7 +149,21 @@ func poll(d time.Duration, ok func() bool) bool {
 	return true
 }
 
-func tail(s string, lines int) string {
+// Tail returns the last lines of s.
+func Tail(s string, lines int) string {
 	all := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	return strings.Join(all[max(0, len(all)-lines):], "\n")
+}
+
+// AwaitLog waits until the process has printed text. It fails the test if the process exits without
+// doing so.
+func (p *Process) AwaitLog(text string) {
+	p.T.Helper()
+	Eventually(p.T, 2*time.Minute, p.Name+" to print "+text, func() bool {
+		running, found := p.Running(), strings.Contains(p.Out.String(), text)
+		if !running && !found {
+			p.T.Fatalf("%s ended without printing %q", p.Name, text)
+		}
+		return found
+	})
 }

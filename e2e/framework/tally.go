@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"errors"
@@ -9,100 +9,104 @@ import (
 	"time"
 )
 
-// tally counts how calls ended.
-type tally struct {
-	allowed, denied int64
-	sure            map[string]int64 // certainly not charged, by code
-	inDoubt         int64            // -INDOUBT
-	broken          int64            // the connection broke after the call was sent: nobody knows
-	strange         []string         // anything else
-	slowest         time.Duration
+// Tally counts calls by outcome.
+type Tally struct {
+	Allowed, Denied int64
+	Refused         map[string]int64 // certainly not charged, by code
+	InDoubt         int64            // -INDOUBT
+	Broken          int64            // the connection broke after the call was sent, so the outcome is unknown
+	Unexpected      []string         // all other errors
+	Slowest         time.Duration
 }
 
-func (a *tally) add(b tally) {
-	a.allowed += b.allowed
-	a.denied += b.denied
-	a.inDoubt += b.inDoubt
-	a.broken += b.broken
-	a.strange = append(a.strange, b.strange...)
-	a.slowest = max(a.slowest, b.slowest)
-	for code, n := range b.sure {
-		a.count(code, n)
+// Add adds the counts of b.
+func (a *Tally) Add(b Tally) {
+	a.Allowed += b.Allowed
+	a.Denied += b.Denied
+	a.InDoubt += b.InDoubt
+	a.Broken += b.Broken
+	a.Unexpected = append(a.Unexpected, b.Unexpected...)
+	a.Slowest = max(a.Slowest, b.Slowest)
+	for code, n := range b.Refused {
+		a.AddRefused(code, n)
 	}
 }
 
-func (a *tally) count(code string, n int64) {
-	if a.sure == nil {
-		a.sure = map[string]int64{}
+// AddRefused counts n calls that were refused with an error code.
+func (a *Tally) AddRefused(code string, n int64) {
+	if a.Refused == nil {
+		a.Refused = map[string]int64{}
 	}
-	a.sure[code] += n
+	a.Refused[code] += n
 }
 
-func (a tally) String() string {
+// String lists the counts.
+func (a Tally) String() string {
 	return fmt.Sprintf("allowed %d, denied %d, not charged %v, in doubt %d, broken %d, slowest %v, strange %q",
-		a.allowed, a.denied, a.sure, a.inDoubt, a.broken, a.slowest, a.strange)
+		a.Allowed, a.Denied, a.Refused, a.InDoubt, a.Broken, a.Slowest, a.Unexpected)
 }
 
-// call makes one call and counts how it ended.
-func (a *tally) call(c client, key string, limit int64) (answered bool) {
+// Call charges one unit of a key's limit and counts the outcome. It reports whether the call was
+// decided.
+func (a *Tally) Call(c Client, key string, limit int64) (answered bool) {
 	began := time.Now()
-	r, err := c.throttle(key, limit-1, 1, 3600, 1) // one unit per hour: nothing comes back during a test
-	a.slowest = max(a.slowest, time.Since(began))
+	r, err := c.Throttle(key, limit-1, 1, 3600, 1) // one unit per hour: nothing comes back during a test
+	a.Slowest = max(a.Slowest, time.Since(began))
 	switch {
 	case err == nil && r[0] == 0:
-		a.allowed++
+		a.Allowed++
 	case err == nil:
-		a.denied++
-	case code(err) == "INDOUBT":
-		a.inDoubt++
-	case notCharged(err):
-		a.count(code(err), 1)
-	case neverConnected(err):
-		a.count("no connection", 1)
-	case code(err) == "":
-		a.broken++
+		a.Denied++
+	case ErrorCode(err) == "INDOUBT":
+		a.InDoubt++
+	case NotCharged(err):
+		a.AddRefused(ErrorCode(err), 1)
+	case NeverConnected(err):
+		a.AddRefused("no connection", 1)
+	case ErrorCode(err) == "":
+		a.Broken++
 	default:
-		a.strange = append(a.strange, err.Error())
+		a.Unexpected = append(a.Unexpected, err.Error())
 	}
 	return err == nil
 }
 
-// neverConnected says that the call was not sent because nobody listens there.
-func neverConnected(err error) bool {
+// NeverConnected reports whether err is a failure to connect, so that the call was not sent.
+func NeverConnected(err error) bool {
 	var op *net.OpError
 	return errors.As(err, &op) && op.Op == "dial"
 }
 
-// load is clients that call one key until they are stopped, each with a connection of its own.
-type load struct {
+// Load is a set of clients that call one key as fast as they can, each on its own connection.
+type Load struct {
 	stop  chan struct{}
 	wg    sync.WaitGroup
 	mu    sync.Mutex
-	total map[string]*tally // by the address called
+	total map[string]*Tally // by the address called
 }
 
-// startLoad starts perNode clients for each address.
-func startLoad(t testing.TB, key string, limit int64, perNode int, addresses ...string) *load {
-	l := &load{stop: make(chan struct{}), total: map[string]*tally{}}
+// StartLoad starts perNode clients for each address.
+func StartLoad(t testing.TB, key string, limit int64, perNode int, addresses ...string) *Load {
+	l := &Load{stop: make(chan struct{}), total: map[string]*Tally{}}
 	for _, address := range addresses {
-		l.total[address] = &tally{}
+		l.total[address] = &Tally{}
 	}
 	for _, address := range addresses {
 		for range perNode {
-			c := dial(t, address)
+			c := Dial(t, address)
 			l.wg.Go(func() {
 				for {
-					var one tally
-					ok := one.call(c, key, limit)
+					var one Tally
+					ok := one.Call(c, key, limit)
 					l.mu.Lock()
-					l.total[address].add(one)
+					l.total[address].Add(one)
 					l.mu.Unlock()
 					select {
 					case <-l.stop:
 						return
 					default:
 					}
-					if !ok && one.sure["no connection"] > 0 {
+					if !ok && one.Refused["no connection"] > 0 {
 						time.Sleep(5 * time.Millisecond) // nobody listens there: do not spin
 					}
 				}
@@ -112,38 +116,40 @@ func startLoad(t testing.TB, key string, limit int64, perNode int, addresses ...
 	return l
 }
 
-// answers is how many decisions were given so far.
-func (l *load) answers() int64 {
-	all := l.sum()
-	return all.allowed + all.denied
+// Decisions returns the number of calls that have been allowed or denied so far.
+func (l *Load) Decisions() int64 {
+	all := l.Sum()
+	return all.Allowed + all.Denied
 }
 
-func (l *load) sum() tally {
+// Sum returns the outcomes of all calls so far.
+func (l *Load) Sum() Tally {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	var all tally
+	var all Tally
 	for _, one := range l.total {
-		all.add(*one)
+		all.Add(*one)
 	}
 	return all
 }
 
-// end stops the clients and returns their tallies by address.
-func (l *load) end() map[string]*tally {
+// Stop stops the clients and returns their tallies by address.
+func (l *Load) Stop() map[string]*Tally {
 	close(l.stop)
 	l.wg.Wait()
 	return l.total
 }
 
-// checkCount compares what is left of the limit with how the calls ended.
-func checkCount(t testing.TB, c client, key string, limit int64, all tally) {
+// CheckCount checks that the limit was not exceeded, and that the key's remaining units match the
+// tally. A call with an unknown outcome may or may not have been charged.
+func CheckCount(t testing.TB, c Client, key string, limit int64, all Tally) {
 	t.Helper()
-	if all.allowed > limit {
-		t.Errorf("%d calls were allowed under a limit of %d", all.allowed, limit)
+	if all.Allowed > limit {
+		t.Errorf("%d calls were allowed under a limit of %d", all.Allowed, limit)
 	}
-	left := c.mustThrottle(key, limit-1, 1, 3600, 0)[2]
-	most := limit - all.allowed
-	least := max(0, most-all.inDoubt-all.broken)
+	left := c.MustThrottle(key, limit-1, 1, 3600, 0)[2]
+	most := limit - all.Allowed
+	least := max(0, most-all.InDoubt-all.Broken)
 	if left > most || left < least {
 		t.Errorf("%d left, want %d to %d (limit %d; %v)", left, least, most, limit, all)
 	}

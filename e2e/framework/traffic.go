@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"maps"
@@ -8,69 +8,67 @@ import (
 	"time"
 )
 
-// traffic is clients that call many keys through many nodes, each with a
-// connection of its own and a moment between two calls, and a tally for each key.
-type traffic struct {
+// Traffic is a set of clients that call several keys through several nodes, with a [Tally] for each
+// key. Unlike those of a [Load], they pause between calls.
+type Traffic struct {
 	t     testing.TB
-	began time.Time
-	end   func() // stops the clients
+	Began time.Time
+	Stop  func() // stops the clients
 
-	mu       sync.Mutex
-	limits   map[string]int64
-	tallies  map[string]*tally // by key
-	all      tally
-	admitted time.Time     // the newest admission
-	gap      time.Duration // the longest time without one
+	mu         sync.Mutex
+	limits     map[string]int64
+	tallies    map[string]*Tally // by key
+	all        Tally
+	admitted   time.Time     // the newest admission
+	LongestGap time.Duration // the longest time without an admission; read it after Check
 }
 
-// pace is the moment between two calls of a client: the nodes shall have
-// something to do, and time for what the test is about.
-const pace = 2 * time.Millisecond
+// Pace is a client's pause between calls. It leaves the nodes time for the work that is being tested.
+const Pace = 2 * time.Millisecond
 
-// pick chooses the next key to call, and its limit.
-type pick func(*rand.Rand) (key string, limit int64)
+// KeyPicker chooses the next key to call, and its limit.
+type KeyPicker func(*rand.Rand) (key string, limit int64)
 
-// twoKeys is a key whose limit is reached soon, so that an admission too many
-// shows as one, and one whose limit never is, so that each admission that is
-// forgotten shows in what is left.
-func twoKeys(r *rand.Rand) (string, int64) {
+// TwoKeys is a [KeyPicker]. One key soon reaches its limit, which exposes excess admissions. The other
+// never does, so its remaining units expose lost admissions.
+func TwoKeys(r *rand.Rand) (string, int64) {
 	if r.IntN(2) == 0 {
 		return "tight", 40
 	}
 	return "wide", 1_000_000
 }
 
-// startTraffic starts perNode clients for each node, and returns when calls are
-// answered. Not all nodes have to run.
-func startTraffic(t testing.TB, perNode int, next pick, nodes ...*node) *traffic {
+// StartTraffic starts perNode clients for each node, and returns after the first denial. Some of the
+// nodes may be stopped.
+func StartTraffic(t testing.TB, perNode int, next KeyPicker, nodes ...*Node) *Traffic {
 	t.Helper()
-	tr := &traffic{t: t, began: time.Now(), limits: map[string]int64{}, tallies: map[string]*tally{}, admitted: time.Now()}
+	tr := &Traffic{t: t, Began: time.Now(), limits: map[string]int64{}, tallies: map[string]*Tally{}, admitted: time.Now()}
 	stop := make(chan struct{})
 	var clients sync.WaitGroup
-	tr.end = sync.OnceFunc(func() {
+	tr.Stop = sync.OnceFunc(func() {
 		close(stop)
 		clients.Wait()
 	})
-	t.Cleanup(tr.end)
+	t.Cleanup(tr.Stop)
 	for i, nd := range nodes {
 		for j := range perNode {
-			c, rng := dial(t, nd.resp), rand.New(rand.NewPCG(uint64(i), uint64(j)))
+			c, rng := Dial(t, nd.Addr), rand.New(rand.NewPCG(uint64(i), uint64(j)))
 			clients.Go(func() { tr.client(c, next, rng, stop) })
 		}
 	}
-	eventually(t, 20*time.Second, "a limit that is reached, before anything happens", func() bool { return tr.sum().denied > 0 })
+	Eventually(t, 20*time.Second, "a limit that is reached, before anything happens", func() bool { return tr.Sum().Denied > 0 })
 	return tr
 }
 
 // client calls until it is told to stop.
-func (tr *traffic) client(c client, next pick, rng *rand.Rand, stop <-chan struct{}) {
+func (tr *Traffic) client(c Client, next KeyPicker, rng *rand.Rand, stop <-chan struct{}) {
 	for {
 		key, limit := next(rng)
-		var one tally
-		one.call(c, key, limit)
-		tr.note(key, limit, one)
-		wait := pace
-		if one.sure["no connection"] > 0 {
+		var one Tally
+		one.Call(c, key, limit)
+		tr.Record(key, limit, one)
+		wait := Pace
+		if one.Refused["no connection"] > 0 {
 			wait *= 10 // nobody listens there
 		}
 		select {
@@ -81,60 +79,69 @@ func (tr *traffic) client(c client, next pick, rng *rand.Rand, stop <-chan struc
 	}
 }
 
-func (tr *traffic) note(key string, limit int64, one tally) {
+// Record adds outcomes to the tally of a key.
+func (tr *Traffic) Record(key string, limit int64, one Tally) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	if tr.tallies[key] == nil {
-		tr.tallies[key], tr.limits[key] = &tally{}, limit
+		tr.tallies[key], tr.limits[key] = &Tally{}, limit
 	}
-	tr.tallies[key].add(one)
-	tr.all.add(one)
-	if one.allowed > 0 {
+	tr.tallies[key].Add(one)
+	tr.all.Add(one)
+	if one.Allowed > 0 {
 		now := time.Now()
-		tr.gap = max(tr.gap, now.Sub(tr.admitted))
+		tr.LongestGap = max(tr.LongestGap, now.Sub(tr.admitted))
 		tr.admitted = now
 	}
 }
 
-// sum is how all calls ended so far.
-func (tr *traffic) sum() tally {
+// Sum returns the outcomes of all calls so far.
+func (tr *Traffic) Sum() Tally {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	all := tr.all
-	all.sure = maps.Clone(all.sure)
+	all.Refused = maps.Clone(all.Refused)
 	return all
 }
 
-// flows waits until some more calls are admitted.
-func (tr *traffic) flows(when string) {
+// AwaitAdmissions waits for over 30 further admissions. A failure's message names the test's step with
+// when.
+func (tr *Traffic) AwaitAdmissions(when string) {
 	tr.t.Helper()
-	before := tr.sum().allowed
-	eventually(tr.t, 20*time.Second, "admissions "+when, func() bool { return tr.sum().allowed > before+30 })
+	before := tr.Sum().Allowed
+	Eventually(tr.t, 20*time.Second, "admissions "+when, func() bool { return tr.Sum().Allowed > before+30 })
 }
 
-// check ends the traffic and does the sum for each key at the node asked.
-func (tr *traffic) check(asked *node) {
+// Check stops the traffic, checks that there was no unexpected error, and calls [Traffic.CheckCounts].
+func (tr *Traffic) Check(asked *Node) {
 	tr.t.Helper()
-	tr.end()
-	all := tr.sum()
-	tr.gap = max(tr.gap, time.Since(tr.admitted))
-	tr.t.Logf("%d keys: %v; longest time without an admission %v", len(tr.tallies), all, tr.gap.Round(time.Millisecond))
-	if len(all.strange) > 0 {
-		tr.t.Errorf("calls were answered otherwise: %q", all.strange[:min(len(all.strange), 5)])
+	tr.Stop()
+	all := tr.Sum()
+	tr.LongestGap = max(tr.LongestGap, time.Since(tr.admitted))
+	tr.t.Logf("%d keys: %v; longest time without an admission %v", len(tr.tallies), all, tr.LongestGap.Round(time.Millisecond))
+	if len(all.Unexpected) > 0 {
+		tr.t.Errorf("calls were answered otherwise: %q", all.Unexpected[:min(len(all.Unexpected), 5)])
 	}
-	for key, one := range tr.tallies {
-		checkCount(tr.t, asked.r, key, tr.limits[key], *one)
-	}
+	tr.CheckCounts(asked)
 }
 
-// reached says how many keys have used up their limit, as far as answers tell.
-func (tr *traffic) reached() (keys int) {
+// ExhaustedKeys returns the number of keys that have reached their limit, if calls with an unknown
+// outcome count as charged.
+func (tr *Traffic) ExhaustedKeys() (keys int) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for key, one := range tr.tallies {
-		if one.allowed+one.inDoubt+one.broken >= tr.limits[key] {
+		if one.Allowed+one.InDoubt+one.Broken >= tr.limits[key] {
 			keys++
 		}
 	}
 	return keys
+}
+
+// CheckCounts runs [CheckCount] for each key against a node. The traffic must have stopped.
+func (tr *Traffic) CheckCounts(asked *Node) {
+	tr.t.Helper()
+	for key, one := range tr.tallies {
+		CheckCount(tr.t, asked.Client, key, tr.limits[key], *one)
+	}
 }

@@ -1,24 +1,25 @@
-package e2e
+package framework
 
 import (
 	"context"
 	"slices"
 )
 
-// The newest versions of the entry that this build and the next one read.
+// The newest entry versions that this build and the build with the tag nextformat can read.
 const (
-	thisEntry = 7
-	nextEntry = thisEntry + 1
+	ThisEntry = 7
+	NextEntry = ThisEntry + 1
 )
 
-// startBuild starts a node with another build of limitd.
-func (c *cluster) startBuild(bin string, nd *node) {
-	c.t.Helper()
-	nd.process = launchBinary(c.t, bin, nil, c.dir, nd.id, nd.args...)
+// StartBuild starts a node with another build of limitd.
+func (c *Cluster) StartBuild(bin string, nd *Node) {
+	c.T.Helper()
+	nd.Process = LaunchProgram(c.T, bin, nil, c.Dir, nd.ID, nd.Args...)
 }
 
-// writesEntry is the version in which the node would write entries as the leader; 0 if it does not say.
-func (c client) writesEntry() int64 {
+// WritesEntry returns the entry version that the node would write as the leader, or 0 if it reports
+// none.
+func (c Client) WritesEntry() int64 {
 	flat, _ := c.Do(context.Background(), "RL.CLUSTER", "STATUS").Slice()
 	if i := slices.Index(flat, any("writes_entry")); i >= 0 {
 		return flat[i+1].(int64)
@@ -26,8 +27,9 @@ func (c client) writesEntry() int64 {
 	return 0
 }
 
-// hasHeardAll says whether the node knows of every other one what it has applied, which is in the same status as what it reads.
-func (c client) hasHeardAll() bool {
+// HasHeardAll reports whether the node has received every member's status, and so knows which versions
+// they can read.
+func (c Client) HasHeardAll() bool {
 	rows, _ := c.Do(context.Background(), "RL.CLUSTER", "NODES").Slice()
 	for _, row := range rows {
 		flat := row.([]any)

@@ -1,4 +1,4 @@
-package e2e
+package framework
 
 import (
 	"encoding/json"
@@ -15,39 +15,41 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 )
 
-const webhookSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
+// WebhookSecret signs the deliveries to a [Receiver]. Every node inherits it as WEBHOOK_SECRET.
+const WebhookSecret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
 
-// delivery is a request whose signature the specification's library has verified.
-type delivery struct {
-	id   string
+// Delivery is a webhook request whose signature the Standard Webhooks library has verified.
+type Delivery struct {
+	ID   string `json:"-"` // the header Webhook-Id
 	Data struct {
 		ID        int64
 		Type, Key string
 	}
 }
 
-// receiver records the deliveries that it accepts.
-type receiver struct {
-	t   *testing.T
-	url string
+// Receiver is a webhook endpoint that records the deliveries that it accepts.
+type Receiver struct {
+	T   *testing.T
+	URL string
 
 	mu       sync.Mutex
-	accepted []delivery
+	accepted []Delivery
 }
 
-// newReceiver accepts a request unless refuse, which may be nil, has answered it.
-func newReceiver(t *testing.T, refuse func(http.ResponseWriter, *http.Request) bool) *receiver {
-	verifier, err := standardwebhooks.NewWebhook(webhookSecret)
+// NewReceiver starts a receiver. It accepts a request unless refuse, which may be nil, answers it and
+// returns true.
+func NewReceiver(t *testing.T, refuse func(http.ResponseWriter, *http.Request) bool) *Receiver {
+	verifier, err := standardwebhooks.NewWebhook(WebhookSecret)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec := &receiver{t: t}
+	rec := &Receiver{T: t}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
 		if err != nil { // the sender was killed
 			return
 		}
-		d := delivery{id: r.Header.Get("Webhook-Id")}
+		d := Delivery{ID: r.Header.Get("Webhook-Id")}
 		if err := verifier.Verify(body, r.Header); err != nil || json.Unmarshal(body, &d) != nil {
 			t.Errorf("%v %s: %v", r.Header, body, err)
 		}
@@ -58,18 +60,19 @@ func newReceiver(t *testing.T, refuse func(http.ResponseWriter, *http.Request) b
 		}
 	}))
 	t.Cleanup(server.Close)
-	rec.url = server.URL
+	rec.URL = server.URL
 	return rec
 }
 
-func (rec *receiver) table(name string) string {
-	return fmt.Sprintf("\n[[webhook]]\nname = %q\nurl = %q\nsecret_env = 'WEBHOOK_SECRET'\n", name, rec.url)
+// Config returns the TOML table of a webhook that posts to the receiver.
+func (rec *Receiver) Config(name string) string {
+	return fmt.Sprintf("\n[[webhook]]\nname = %q\nurl = %q\nsecret_env = 'WEBHOOK_SECRET'\n", name, rec.URL)
 }
 
-// await waits for an event on a key, and returns the deliveries so far without repeated IDs.
-func (rec *receiver) await(key string) (once []delivery) {
-	rec.t.Helper()
-	eventually(rec.t, time.Minute, "an event on "+key, func() bool {
+// Await waits for an event on a key, and returns the deliveries so far without repeated IDs.
+func (rec *Receiver) Await(key string) (once []Delivery) {
+	rec.T.Helper()
+	Eventually(rec.T, time.Minute, "an event on "+key, func() bool {
 		rec.mu.Lock()
 		defer rec.mu.Unlock()
 		once = nil
@@ -78,9 +81,16 @@ func (rec *receiver) await(key string) (once []delivery) {
 				once = append(once, d)
 			}
 		}
-		return slices.ContainsFunc(once, func(d delivery) bool { return d.Data.Key == key })
+		return slices.ContainsFunc(once, func(d Delivery) bool { return d.Data.Key == key })
 	})
 	return once
 }
 
-func init() { os.Setenv("WEBHOOK_SECRET", webhookSecret) }
+// Accepted returns the deliveries so far, including repeated ones.
+func (rec *Receiver) Accepted() []Delivery {
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
+	return slices.Clone(rec.accepted)
+}
+
+func init() { os.Setenv("WEBHOOK_SECRET", WebhookSecret) }

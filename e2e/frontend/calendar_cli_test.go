@@ -1,40 +1,42 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"encoding/json"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 func TestNewClusterHasAllFeaturesAndItsDateCanBeCorrected(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, "")
-	c.start(c.nodes[1])
+	c := framework.NewCluster(t, 3, "")
+	c.Start(c.Nodes[1])
 	var err error
-	eventually(t, 20*time.Second, "a reply before the bootstrap", func() bool {
-		err = c.nodes[1].r.Do(t.Context(), "RL.TAKE", "k", "sliding:10/1h,round=down").Err()
-		return code(err) != "" && code(err) != "LOADING"
+	framework.Eventually(t, 20*time.Second, "a reply before the bootstrap", func() bool {
+		err = c.Nodes[1].Client.Do(t.Context(), "RL.TAKE", "k", "sliding:10/1h,round=down").Err()
+		return framework.ErrorCode(err) != "" && framework.ErrorCode(err) != "LOADING"
 	})
-	if !notCharged(err) {
+	if !framework.NotCharged(err) {
 		t.Errorf("before the bootstrap: %v, want an error that clients retry", err)
 	}
-	c.start(c.nodes[0])
-	c.start(c.nodes[2])
-	c.nodes[1].r.ints("RL.TAKE", "k", "sliding:10/1h,round=down")
-	c.awaitAllDecide()
+	c.Start(c.Nodes[0])
+	c.Start(c.Nodes[2])
+	c.Nodes[1].Client.Ints("RL.TAKE", "k", "sliding:10/1h,round=down")
+	c.AwaitAllReady()
 
-	follower := c.others(c.leader())[0]
+	follower := c.Others(c.Leader())[0]
 	calendar := func(args ...string) (fields map[string]any) {
-		stdout, stderr, _ := limitd(t, append([]string{"cluster", "calendar", "--json", "--addr", follower.resp}, args...)...)
+		stdout, stderr, _ := framework.RunCLI(t, append([]string{"cluster", "calendar", "--json", "--addr", follower.Addr}, args...)...)
 		if err := json.Unmarshal([]byte(stdout), &fields); err != nil {
 			t.Fatalf("calendar %v: %v: %s", args, err, stderr)
 		}
 		return fields
 	}
 	awaitDrift := func(want time.Duration) {
-		eventually(t, 20*time.Second, "a drift of "+want.String(), func() bool {
+		framework.Eventually(t, 20*time.Second, "a drift of "+want.String(), func() bool {
 			ms, known := calendar()["drift_ms"].(float64)
 			return known && (time.Duration(ms)*time.Millisecond-want).Abs() < time.Minute
 		})

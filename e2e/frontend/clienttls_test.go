@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"crypto/tls"
@@ -15,15 +15,16 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testcert"
 )
 
 // A node with TLS, client certificates and JSON logs is used, reloaded, backed up and joined.
 func TestClientTLSAndReload(t *testing.T) {
 	t.Parallel()
-	dir, ports := t.TempDir(), reservePorts(t, 4)
+	dir, ports := t.TempDir(), framework.ReservePorts(t, 4)
 	valid, expired := time.Now().Add(time.Hour), time.Now().Add(-time.Hour)
-	ca, host := testcert.NewCA(dir, "ca"), addr(ports[0])
+	ca, host := testcert.NewCA(dir, "ca"), framework.Addr(ports[0])
 	server, app := ca.Issue("node", valid, "127.0.0.1"), ca.Issue("app", valid)
 	write := func(name, text string) {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -34,15 +35,15 @@ func TestClientTLSAndReload(t *testing.T) {
 	write("c.toml", user+"[log]\nlevel='debug'")
 	write("pw", "s3cret1\n")
 	env := strings.Fields("LIMITD_CONFIG=c.toml LIMITD_TLS_CERT=node.crt LIMITD_TLS_KEY=node.key LIMITD_TLS_CA=ca.crt LIMITD_TLS_CLIENT_CA=ca.crt LIMITD_LOG_FORMAT=json LIMITD_PORT=tcp://127.0.0.1:1")
-	p := launchBinary(t, tools.limitd, env, dir, "n1", "serve", "--node", "n1", "--listen", host, "--peer-listen", addr(ports[1]))
+	p := framework.LaunchProgram(t, framework.Binary, env, dir, "n1", "serve", "--node", "n1", "--listen", host, "--peer-listen", framework.Addr(ports[1]))
 	logged := func(text string, times int) {
 		t.Helper()
-		eventually(t, time.Minute, text, func() bool { return strings.Count(p.out.String(), text) >= times })
+		framework.Eventually(t, time.Minute, text, func() bool { return strings.Count(p.Out.String(), text) >= times })
 	}
 	reload := func(text string) {
 		t.Helper()
-		before := strings.Count(p.out.String(), text)
-		p.cmd.Process.Signal(syscall.SIGHUP)
+		before := strings.Count(p.Out.String(), text)
+		p.Cmd.Process.Signal(syscall.SIGHUP)
 		logged(text, before+1)
 	}
 	as := func(password string, c *testcert.Cert) string {
@@ -50,7 +51,7 @@ func TestClientTLSAndReload(t *testing.T) {
 	}
 	run := func(line string, wantCode int, want string) string {
 		t.Helper()
-		out, errs, code := limitd(t, strings.Fields(line)...)
+		out, errs, code := framework.RunCLI(t, strings.Fields(line)...)
 		if code != wantCode || !strings.Contains(out+errs, want) {
 			t.Fatalf("%s: exit %d, want %d and %q\n%s%s", line, code, wantCode, want, out, errs)
 		}
@@ -79,7 +80,7 @@ func TestClientTLSAndReload(t *testing.T) {
 
 	// One bad part keeps all of the old settings.
 	write("pw", "s3cret2\ns3cret3\n")
-	write("node.crt", readText(t, server.CertFile)+"-----BEGIN CERTIFICATE-----\nMII")
+	write("node.crt", framework.ReadText(t, server.CertFile)+"-----BEGIN CERTIFICATE-----\nMII")
 	reload("not a complete PEM file")
 	ca.Issue("node", expired, "127.0.0.1")
 	reload("is valid only from")
@@ -100,29 +101,29 @@ func TestClientTLSAndReload(t *testing.T) {
 	if err := conns[2].ClientKillByFilter(t.Context(), "USER", "ops").Err(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, time.Minute, "one connection", func() bool { return strings.Count(conns[2].ClientList(t.Context()).Val(), "\n") == 1 })
+	framework.Eventually(t, time.Minute, "one connection", func() bool { return strings.Count(conns[2].ClientList(t.Context()).Val(), "\n") == 1 })
 	run("snapshot save"+login, 0, "backups")
 	write("piped", run("snapshot save --output -"+login, 0, ""))
 	run("snapshot inspect --json "+dir+"/piped", 0, `"records": 1,`)
-	openTerminal(t, tools.limitd, strings.Fields("snapshot save -o "+dir+"/file"+login)...).await("(100%)")
+	openTerminal(t, framework.Binary, strings.Fields("snapshot save -o "+dir+"/file"+login)...).await("(100%)")
 	if kept, _ := os.ReadDir(dir + "/limitd-data/backups"); len(kept) != 1 {
 		t.Errorf("the node keeps %v", kept)
 	}
 	run("cluster calendar 5"+login, 0, "5")
 	conns[2].TxPipelined(t.Context(), func(tx redis.Pipeliner) error { return tx.FlushAll(t.Context()).Err() })
 
-	launchBinary(t, tools.limitd, env, dir, "n2", "serve", "--node", "n2", "--data-dir", "n2", "--listen", addr(ports[2]), "--peer-listen", addr(ports[3]), "--join", host)
+	framework.LaunchProgram(t, framework.Binary, env, dir, "n2", "serve", "--node", "n2", "--data-dir", "n2", "--listen", framework.Addr(ports[2]), "--peer-listen", framework.Addr(ports[3]), "--join", host)
 	run("cluster wait n2"+login, 0, "caught up")
 	for _, action := range []string{"client kill", "snapshot save", "snapshot download", "cluster calendar", "flushall", "cluster join"} {
 		logged(`"user":"ops","action":"`+action+`"`, 1)
 	}
 	logged(`"msg":"raft: `, 1)
-	p.kill()
-	_, afterReload, _ := strings.Cut(p.out.String(), `"action":"flushall"`)
+	p.Kill()
+	_, afterReload, _ := strings.Cut(p.Out.String(), `"action":"flushall"`)
 	if strings.Contains(afterReload, `"DEBUG"`) {
 		t.Error("the log level was not reloaded")
 	}
-	for line := range strings.Lines(p.out.String()) {
+	for line := range strings.Lines(p.Out.String()) {
 		if !json.Valid([]byte(line)) || strings.Contains(line, "s3cret") {
 			t.Errorf("log line %s", line)
 		}

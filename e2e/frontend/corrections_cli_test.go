@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"fmt"
@@ -8,19 +8,21 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 func TestCorrectionsOnTheCommandLine(t *testing.T) {
 	t.Parallel()
-	nd := startCluster(t, 1).nodes[0]
+	nd := framework.StartCluster(t, 1).Nodes[0]
 	const document = `policy.api = {refunds = true, rule = [{name = "q", by = "c", limits = "fixed:100/year", keep = "400d"}]}`
-	if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", document).Err(); err != nil {
+	if err := nd.Client.Do(t.Context(), "RL.POLICY", "SET", document).Err(); err != nil {
 		t.Fatal(err)
 	}
-	command := func(line string) []string { return strings.Split(line+" --addr "+nd.resp, " ") }
+	command := func(line string) []string { return strings.Split(line+" --addr "+nd.Addr, " ") }
 	expect := func(code int, line, pattern string) {
 		t.Helper()
-		stdout, stderr, got := limitd(t, command(line)...)
+		stdout, stderr, got := framework.RunCLI(t, command(line)...)
 		if got != code || !regexp.MustCompile("(?s)"+pattern).MatchString(stdout+stderr) {
 			t.Errorf("%s: exit code %d\n%s%swant %d and %s", line, got, stdout, stderr, code, pattern)
 		}
@@ -57,7 +59,7 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 	expect(0, "purge api typo --yes --json", `"warning": "[^"]`)
 	expect(0, "purge api --before 2020-01-01 --yes", "^nothing to remove")
 	for _, step := range [][2]string{{"\n", "nothing was removed"}, {"y\n", "removed " + ofA}} {
-		term := openTerminal(t, tools.limitd, command("purge api c=a")...)
+		term := openTerminal(t, framework.Binary, command("purge api c=a")...)
 		term.await("This removes " + ofA)
 		term.typeIn(step[0])
 		term.await(step[1])
@@ -72,16 +74,16 @@ func TestCorrectionsOnTheCommandLine(t *testing.T) {
 // Removed records take memory until a snapshot has them, and a full cluster writes too little for Raft to begin one.
 func TestAPurgeMakesRoomInAFullCluster(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, "[limits]\nmax_memory = \"16MiB\"")
-	c.startAll()
-	nd := c.nodes[0]
+	c := framework.NewCluster(t, 1, "[limits]\nmax_memory = \"16MiB\"")
+	c.StartAll()
+	nd := c.Nodes[0]
 	const document = `policy.api.rule = [{name = "q", by = ["a", "b", "c", "d"], limits = "fixed:100/year", keep = "400d"}]`
-	if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", document).Err(); err != nil {
+	if err := nd.Client.Do(t.Context(), "RL.POLICY", "SET", document).Err(); err != nil {
 		t.Fatal(err)
 	}
 	long, n := strings.Repeat("x", 120), 0
 	newCallers := func() error {
-		pipe := nd.r.Pipeline()
+		pipe := nd.Client.Pipeline()
 		for range 500 {
 			n++
 			pipe.Do(t.Context(), "RL.CHECK", "api", fmt.Sprint("a=", n, long), "b="+long, "c="+long, "d="+long)
@@ -89,9 +91,9 @@ func TestAPurgeMakesRoomInAFullCluster(t *testing.T) {
 		_, err := pipe.Exec(t.Context())
 		return err
 	}
-	eventually(t, time.Minute, "memory is full", func() bool { return code(newCallers()) == "OOM" })
-	if stdout, stderr, exit := limitd(t, "purge", "api", "--yes", "--addr", nd.resp); exit != 0 {
+	framework.Eventually(t, time.Minute, "memory is full", func() bool { return framework.ErrorCode(newCallers()) == "OOM" })
+	if stdout, stderr, exit := framework.RunCLI(t, "purge", "api", "--yes", "--addr", nd.Addr); exit != 0 {
 		t.Fatalf("exit code %d\n%s%s", exit, stdout, stderr)
 	}
-	eventually(t, time.Minute, "new callers are admitted", func() bool { return newCallers() == nil })
+	framework.Eventually(t, time.Minute, "new callers are admitted", func() bool { return newCallers() == nil })
 }

@@ -1,34 +1,16 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
-	"encoding/json"
 	"io"
 	"net/http"
 	"os"
 	"strings"
 	"testing"
-	"time"
-)
 
-// startDev returns a client and the HTTP address of `limitd dev`.
-func startDev(t *testing.T, args ...string) (client, string) {
-	dir := t.TempDir()
-	p := launch(t, dir, "dev", append([]string{"dev", "--port", "0", "--json"}, args...)...)
-	var addrs struct{ RESP, HTTP string }
-	eventually(t, 20*time.Second, "the addresses", func() bool {
-		_, text, _ := strings.Cut(p.out.String(), "{") // the log comes first
-		return json.Unmarshal([]byte("{"+text), &addrs) == nil
-	})
-	t.Cleanup(func() {
-		p.terminate()
-		if files, _ := os.ReadDir(dir); len(files) > 0 {
-			t.Errorf("limitd dev wrote %v", files)
-		}
-	})
-	return dial(t, addrs.RESP), addrs.HTTP
-}
+	"limitd/e2e/framework"
+)
 
 func TestDevMovesItsClockOnlyByHand(t *testing.T) {
 	t.Parallel()
@@ -76,7 +58,7 @@ func TestDevMovesItsClockOnlyByHand(t *testing.T) {
 	}
 	now := do("RL.TIME")[0]
 	for _, bad := range [][]any{{"ADVANCE"}, {"ADVANCE", "-1s"}, {"ADVANCE", "soon"}, {"BACK", "1s"}, {"ADVANCE", "1s", "1s"}, {"ADVANCE", "50d"}} {
-		if err := r.Do(t.Context(), append([]any{"RL.TIME"}, bad...)...).Err(); code(err) != "ERR" || do("RL.TIME")[0] != now {
+		if err := r.Do(t.Context(), append([]any{"RL.TIME"}, bad...)...).Err(); framework.ErrorCode(err) != "ERR" || do("RL.TIME")[0] != now {
 			t.Errorf("RL.TIME %v: %v", bad, err)
 		}
 	}
@@ -92,7 +74,7 @@ func TestDevMovesItsClockOnlyByHand(t *testing.T) {
 func TestOnlyAManualClockAdvances(t *testing.T) {
 	t.Parallel()
 	dev, _ := startDev(t)
-	for _, r := range []client{dev, startCluster(t, 1).nodes[0].r} {
+	for _, r := range []framework.Client{dev, framework.StartCluster(t, 1).Nodes[0].Client} {
 		if err := r.Do(t.Context(), "RL.TIME", "ADVANCE", "1s").Err(); err == nil || !strings.Contains(err.Error(), "limitd dev --clock manual") {
 			t.Errorf("got %v", err)
 		}

@@ -1,6 +1,6 @@
-//go:build linux && e2e
+//go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"os"
@@ -9,28 +9,30 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/netns"
 	"limitd/internal/testutil/testenv"
 )
 
 // TestSubcommandsPassANodeThatIsCutOff runs every subcommand that has --addr while the first
 // address leads to a node that answers clients, but cannot reach the other nodes.
 func TestSubcommandsPassANodeThatIsCutOff(t *testing.T) {
-	l, a, b, c := threeHosts(t)
+	l, a, b, c := netns.ThreeHosts(t)
 	testenv.Program(t, "redis-server")
-	d := l.add("d.test")
+	d := l.Add("d.test")
 	const flags = "--peer-insecure --peers a.test,b.test,c.test"
-	for _, h := range []*lanHost{a, b, c} {
-		h.serve(flags)
+	for _, h := range []*netns.Host{a, b, c} {
+		h.Serve(flags)
 	}
 	const list = " --addr a.test,b.test,c.test"
-	l.hub.awaitCLI("cluster wait a b c"+list, "caught up")
-	d.serve(flags + " --advertise d.test --non-voter")
-	l.hub.awaitCLI("cluster nodes"+list, `\nd .* nonvoter .* ok\n`)
-	for _, h := range []*lanHost{b, c, d} {
-		a.sh("ip route add blackhole $1", h.ip)
+	l.Hub.AwaitCLI("cluster wait a b c"+list, "caught up")
+	d.Serve(flags + " --advertise d.test --non-voter")
+	l.Hub.AwaitCLI("cluster nodes"+list, `\nd .* nonvoter .* ok\n`)
+	for _, h := range []*netns.Host{b, c, d} {
+		a.Shell("ip route add blackhole $1", h.IP)
 	}
-	l.hub.awaitCLI("health"+list, "not ready") // it is about the first node
-	l.hub.awaitCLI("cluster wait --timeout 1s --addr b.test", `: a: it is not ready\n`)
+	l.Hub.AwaitCLI("health"+list, "not ready") // it is about the first node
+	l.Hub.AwaitCLI("cluster wait --timeout 1s --addr b.test", `: a: it is not ready\n`)
 
 	const document = `[[policy.api.rule]]
 name = "quota"
@@ -42,13 +44,13 @@ keep = "90d"
 name = "running"
 limits = "concurrent:2"
 `
-	l.hub.write("one.toml", document)
-	l.hub.write("two.toml", strings.Replace(document, "100", "200", 1))
-	if err := os.Mkdir(filepath.Join(l.hub.dir, "backups"), 0o700); err != nil {
+	l.Hub.WriteFile("one.toml", document)
+	l.Hub.WriteFile("two.toml", strings.Replace(document, "100", "200", 1))
+	if err := os.Mkdir(filepath.Join(l.Hub.Dir, "backups"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	l.hub.start(nil, "redis-server", "--bind", "127.0.0.1", "--port", "6379", "--save", "").awaitLog("Ready to accept")
-	l.hub.sh("redis-cli -h 127.0.0.1 -p 6379 SET imported 1")
+	l.Hub.Start(nil, "redis-server", "--bind", "127.0.0.1", "--port", "6379", "--save", "").AwaitLog("Ready to accept")
+	l.Hub.Shell("redis-cli -h 127.0.0.1 -p 6379 SET imported 1")
 
 	ran := "health\n"
 	var found string // by the group in an earlier pattern
@@ -85,7 +87,7 @@ limits = "concurrent:2"
 		{line: "take k 5/1d --json", want: `"remaining": 4`},
 		{line: "throttle t 4 1 86400 --json", want: `"remaining": 4`},
 		{line: "import redis redis://127.0.0.1:6379 --match imported", want: "1"},
-		{line: "snapshot save", want: `^` + regexp.QuoteMeta(b.dir) + `\S+\n$`},
+		{line: "snapshot save", want: `^` + regexp.QuoteMeta(b.Dir) + `\S+\n$`},
 		{line: "snapshot save --output current.snapshot", want: `^current.snapshot\n$`},
 		{line: "snapshot confirm current.snapshot", want: "confirmed"},
 		{line: "backup --dir backups --keep 1", want: `backups/limitd-`},
@@ -100,7 +102,7 @@ limits = "concurrent:2"
 		{line: "cluster demote d", want: "is now a non-voter"},
 		{line: "cluster remove d", want: "was removed"},
 	} {
-		out, err := l.hub.cli(strings.Replace(step.line, "FOUND", found, 1) + list)
+		out, err := l.Hub.CLI(strings.Replace(step.line, "FOUND", found, 1) + list)
 		match := regexp.MustCompile(step.want).FindStringSubmatch(out)
 		if (err != nil) != step.fails || match == nil {
 			t.Errorf("limitd %s: %v, and it printed %q; want %s", step.line, err, out, step.want)
@@ -110,10 +112,10 @@ limits = "concurrent:2"
 		}
 		ran += step.line + "\n"
 	}
-	if !strings.Contains(readText(t, filepath.Join(l.hub.dir, "current.snapshot")), "imported") {
+	if !strings.Contains(framework.ReadText(t, filepath.Join(l.Hub.Dir, "current.snapshot")), "imported") {
 		t.Error("the backup lacks a key that was written after the cut")
 	}
-	out, err := l.hub.cli("snapshot save --output stale.snapshot --addr a.test")
+	out, err := l.Hub.CLI("snapshot save --output stale.snapshot --addr a.test")
 	if err != nil || !regexp.MustCompile(`warning: a.test:6380 has no leader, so the backup may lack `).MatchString(out) {
 		t.Errorf("a backup of the node that is cut off: %v: %s", err, out)
 	}
@@ -130,7 +132,7 @@ limits = "concurrent:2"
 
 // subcommandsWithAddr reads the help pages below a command.
 func subcommandsWithAddr(t *testing.T, command ...string) (names []string) {
-	help, _, _ := limitd(t, append([]string{"help"}, command...)...)
+	help, _, _ := framework.RunCLI(t, append([]string{"help"}, command...)...)
 	_, list, isGroup := strings.Cut(help, "Available Commands:\n")
 	if !isGroup && strings.Contains(help, "--addr ADDRESSES") {
 		return []string{strings.Join(command, " ")}

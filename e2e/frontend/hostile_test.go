@@ -1,6 +1,6 @@
 //go:build e2e && slow
 
-package e2e
+package frontend
 
 import (
 	"bytes"
@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -44,11 +45,11 @@ func TestHostileClients(t *testing.T) {
 	if need := uint64(idleClients + slowClients + deafClients + 1400); files.Cur < need { // with the node's reserve
 		testenv.Missing(t, "this test opens %d files, and may open %d: raise it (ulimit -n %d)", need, files.Cur, need+1000)
 	}
-	c := startPatientCluster(t, 3)
-	nd := c.leader()
+	c := framework.StartPatientCluster(t, 3)
+	nd := c.Leader()
 	ratios := map[string][]float64{}
 	for range rounds {
-		alone := latencies(t, nd.r, length/rounds)
+		alone := latencies(t, nd.Client, length/rounds)
 		beside := besideTheCrowd(t, nd, length/rounds)
 		for kind := range alone {
 			t.Logf("p99 of a call that is %s: %v alone, %v beside them", kind, alone[kind], beside[kind])
@@ -62,7 +63,7 @@ func TestHostileClients(t *testing.T) {
 		}
 		problem := fmt.Sprintf("p99 of a call that is %s is %.1f times as long beside them (%.2f)", kind, r[rounds/2], r)
 		if length >= time.Minute {
-			failUnlessStalled(t, began, "%s", problem)
+			framework.FailUnlessStalled(t, began, "%s", problem)
 		} else {
 			testenv.Inconclusive(t, "%s", problem)
 		}
@@ -70,17 +71,17 @@ func TestHostileClients(t *testing.T) {
 }
 
 // besideTheCrowd is latencies beside all of them, who cost less memory than they might.
-func besideTheCrowd(t *testing.T, nd *node, d time.Duration) map[string]time.Duration {
+func besideTheCrowd(t *testing.T, nd *framework.Node, d time.Duration) map[string]time.Duration {
 	t.Helper()
-	before := rssAnon(t, nd.pid())
-	idle, closeIdle := crowd(t, nd.resp, idleClients)
+	before := rssAnon(t, nd.PID())
+	idle, closeIdle := crowd(t, nd.Addr, idleClients)
 	defer closeIdle()
-	with := rssAnon(t, nd.pid())
+	with := rssAnon(t, nd.PID())
 	each := (with - before) / idleClients
 	if each > 8<<10 {
 		t.Errorf("an idle connection costs %d bytes", each)
 	}
-	slow, closeSlow := crowd(t, nd.resp, slowClients)
+	slow, closeSlow := crowd(t, nd.Addr, slowClients)
 	defer closeSlow()
 	ctx, stop := context.WithCancel(context.Background())
 	var hostile sync.WaitGroup
@@ -88,14 +89,14 @@ func besideTheCrowd(t *testing.T, nd *node, d time.Duration) map[string]time.Dur
 	var deaf sync.WaitGroup
 	for range deafClients {
 		deaf.Go(func() {
-			if conn := askAndNeverRead(t, nd.resp); conn != nil {
+			if conn := askAndNeverRead(t, nd.Addr); conn != nil {
 				context.AfterFunc(ctx, func() { conn.Close() })
 			}
 		})
 	}
 	deaf.Wait()
-	beside := latencies(t, nd.r, d)
-	cost := rssAnon(t, nd.pid()) - with
+	beside := latencies(t, nd.Client, d)
+	cost := rssAnon(t, nd.PID()) - with
 	stop()
 	hostile.Wait()
 	t.Logf("%d idle clients cost %d bytes each, %d slow and %d deaf ones %d MB", idleClients, each, slowClients, deafClients, cost>>20)
@@ -141,13 +142,13 @@ func ping(t testing.TB, conn net.Conn) {
 }
 
 // latencies are the p99 of a client that gets a denial and an admission in turn.
-func latencies(t testing.TB, r client, d time.Duration) map[string]time.Duration {
+func latencies(t testing.TB, r framework.Client, d time.Duration) map[string]time.Duration {
 	t.Helper()
 	kinds := map[string][]any{
 		"denied":  {"CL.THROTTLE", "denied", 0, 1, 86400},
 		"allowed": {"CL.THROTTLE", "allowed", 1_000_000, 1_000_000, 1},
 	}
-	r.mustThrottle("denied", 0, 1, 86400, 1)
+	r.MustThrottle("denied", 0, 1, 86400, 1)
 	took := map[string][]time.Duration{}
 	for began := time.Now(); time.Since(began) < d; {
 		for kind, call := range kinds {

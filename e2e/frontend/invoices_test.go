@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"encoding/csv"
@@ -12,20 +12,22 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 func TestTheGuidesExportHasTheLastMonthAndLateAdjustments(t *testing.T) {
 	t.Parallel()
-	guide, err := os.ReadFile("../docs/billing.md")
+	guide, err := os.ReadFile("../../docs/billing.md")
 	found := regexp.MustCompile(`(?s)## Export invoices.*?\$ bin/limitd ([^\n]+)`).FindSubmatch(guide)
 	if found == nil {
 		t.Fatalf("the guide has no export: %v", err)
 	}
-	example, _ := filepath.Abs("../examples/billing.toml")
+	example, _ := filepath.Abs("../../examples/billing.toml")
 	r, _ := startDev(t, "--clock", "manual", "--policy", example)
 	run := func(command string) string {
 		t.Helper()
-		out, problem, code := limitd(t, append(strings.Fields(command), "--addr", r.Options().Addr)...)
+		out, problem, code := framework.RunCLI(t, append(strings.Fields(command), "--addr", r.Options().Addr)...)
 		if code != 0 {
 			t.Fatalf("%s: %s%s", command, out, problem)
 		}
@@ -87,7 +89,7 @@ func TestCheckAndApplyWarnOfUnitsInSeveralTotals(t *testing.T) {
 	}
 	r, _ := startDev(t)
 	for _, args := range [][]string{{"policy", "check", file}, {"policy", "apply", file, "--addr", r.Options().Addr}} {
-		out, problem, code := limitd(t, args...)
+		out, problem, code := framework.RunCLI(t, args...)
 		if code != 0 || !strings.Contains(out+problem, "each unit is in the totals of day and month") {
 			t.Errorf("%s exits with %d: %s%s", args, code, out, problem)
 		}

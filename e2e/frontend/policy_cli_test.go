@@ -1,17 +1,19 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
 func TestPolicyCommandsSayWhatHasNoEffect(t *testing.T) {
 	t.Parallel()
-	nd := startCluster(t, 1).nodes[0]
+	nd := framework.StartCluster(t, 1).Nodes[0]
 	document := func(rule string) string {
 		file := filepath.Join(t.TempDir(), "policies.toml")
 		if err := os.WriteFile(file, []byte(`policy.api.rule = [{by = "u", limits = "9/1h", `+rule+`}]`), 0o600); err != nil {
@@ -31,7 +33,7 @@ func TestPolicyCommandsSayWhatHasNoEffect(t *testing.T) {
 		{"rollback 1", "version 3", "lifted 1 override of rule s of policy api"},
 		{"check " + document(`name = "r", cost = 0`), "ok", ":1: warning: policy.api.rule[0].cost"},
 	} {
-		stdout, stderr, code := limitd(t, strings.Fields("policy "+step[0]+" --addr "+nd.resp)...)
+		stdout, stderr, code := framework.RunCLI(t, strings.Fields("policy "+step[0]+" --addr "+nd.Addr)...)
 		if code != 0 || !strings.Contains(stdout, step[1]) || !strings.Contains(stderr, step[2]) || step[2] == "" && stderr != "" {
 			t.Errorf("%s: exit code %d\n%s%s", step[0], code, stdout, stderr)
 		}
@@ -40,7 +42,7 @@ func TestPolicyCommandsSayWhatHasNoEffect(t *testing.T) {
 
 func TestCommandsWarnOfBansAndCredits(t *testing.T) {
 	t.Parallel()
-	nd := startCluster(t, 1).nodes[0]
+	nd := framework.StartCluster(t, 1).Nodes[0]
 	document := func(by, limit string) string {
 		file := filepath.Join(t.TempDir(), "policies.toml")
 		text := `policy.api = {attributes = {ip = "ip"}, rule = [{name = "q", by = "` + by + `", limits = "` + limit + `"}]}`
@@ -66,7 +68,7 @@ func TestCommandsWarnOfBansAndCredits(t *testing.T) {
 		{"policy override api q cust=6.6.6.0/24 --limit 0/1d --ttl 1d", `cust is not declared as "ip"`},
 		{"policy rollback 1", "lifted 1 override", "stranded 1 ban on cust under"},
 	} {
-		_, stderr, code := limitd(t, strings.Fields(step[0]+" --addr "+nd.resp)...)
+		_, stderr, code := framework.RunCLI(t, strings.Fields(step[0]+" --addr "+nd.Addr)...)
 		ok := code == 0 && strings.Count(stderr, "\n") == len(step)-1
 		for _, warning := range step[1:] {
 			ok = ok && strings.Contains(stderr, warning)

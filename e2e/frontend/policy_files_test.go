@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"fmt"
@@ -9,11 +9,13 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
 func TestPoliciesInSeveralFiles(t *testing.T) {
 	t.Parallel()
-	nd, dir := startCluster(t, 1).nodes[0], t.TempDir()
+	nd, dir := framework.StartCluster(t, 1).Nodes[0], t.TempDir()
 	write := func(name, text string) string {
 		t.Helper()
 		path := filepath.Join(dir, name)
@@ -26,10 +28,10 @@ func TestPoliciesInSeveralFiles(t *testing.T) {
 	policy := func(name, limit string) string {
 		return fmt.Sprintf("[[policy.%s.rule]]\nname = 'r'\nby = 'user'\nlimits = '%s'\n", name, limit)
 	}
-	command := func(args ...string) []string { return append([]string{"policy", "--addr", nd.resp}, args...) }
+	command := func(args ...string) []string { return append([]string{"policy", "--addr", nd.Addr}, args...) }
 	expect := func(exit int, want string, args ...string) {
 		t.Helper()
-		stdout, stderr, code := limitd(t, command(args...)...)
+		stdout, stderr, code := framework.RunCLI(t, command(args...)...)
 		got := strings.Join(strings.Fields(strings.ReplaceAll(stdout+stderr, dir+"/", "")), " ")
 		if code != exit || !strings.Contains(got, want) {
 			t.Errorf("%v: exit %d: %.500s\nwant %d: %s", args, code, got, exit, want)
@@ -75,21 +77,21 @@ func TestPoliciesInSeveralFiles(t *testing.T) {
 	expect(2, "give files, or --from", "diff", "--to", "1")
 
 	for _, answer := range []string{"\n", "no\n", "\x04"} {
-		term := openTerminal(t, tools.limitd, command("apply", newB)...)
+		term := openTerminal(t, framework.Binary, command("apply", newB)...)
 		term.await("removes the policies [a]")
 		term.typeIn(answer)
 		term.await("nothing was changed")
 	}
-	term := openTerminal(t, tools.limitd, command("apply", newB)...)
+	term := openTerminal(t, framework.Binary, command("apply", newB)...)
 	term.await("removes the policies [a]")
 	expect(0, "version 3 is in force", "apply", "--merge", write("c.toml", policy("c", "1/1h")))
 	term.typeIn("y\n")
 	term.await("removes the policies [a c]") // the first answer did not cover c
 	term.typeIn("y\n")
 	term.await("version 4 is in force")
-	openTerminal(t, tools.limitd, command("rollback", "3")...).await("version 5 is in force")
-	openTerminal(t, tools.limitd, command("rollback", "4")...).await("removes the policies [a c]")
-	openTerminal(t, tools.limitd, command("apply", all, "--yes")...).await("version 6 is in force")
+	openTerminal(t, framework.Binary, command("rollback", "3")...).await("version 5 is in force")
+	openTerminal(t, framework.Binary, command("rollback", "4")...).await("removes the policies [a c]")
+	openTerminal(t, framework.Binary, command("apply", all, "--yes")...).await("version 6 is in force")
 	expect(0, "version 7 is in force limitd: warning: this removed the policies [a]", "apply", newB)
 
 	var teams sync.WaitGroup
@@ -98,5 +100,5 @@ func TestPoliciesInSeveralFiles(t *testing.T) {
 		teams.Go(func() { expect(0, "is in force", "apply", "--merge", file) })
 	}
 	teams.Wait()
-	nd.r.replies("[b p q r s]", "RL.POLICY LIST")
+	nd.Client.Expect("[b p q r s]", "RL.POLICY LIST")
 }

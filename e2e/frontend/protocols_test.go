@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"net/http"
@@ -16,33 +16,34 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testcert"
 )
 
 // Each protocol calls another node, over TLS, under an imported policy.
 func TestProtocolsShareOneCount(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, "[limits]\nrequest_timeout = '8s'\nleader_wait = '8s'")
-	ca := testcert.NewCA(c.dir, "ca")
+	c := framework.NewCluster(t, 3, "[limits]\nrequest_timeout = '8s'\nleader_wait = '8s'")
+	ca := testcert.NewCA(c.Dir, "ca")
 	cert := ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
-	url, grpcAddr := strings.Replace(c.withHTTP()[c.nodes[1]], "http", "https", 1), addr(reservePorts(t, 1)[0])
-	c.nodes[2].args = append(c.nodes[2].args, "--grpc-listen", grpcAddr)
-	for _, nd := range c.nodes {
-		nd.args = append(nd.args, "--tls-cert", cert.CertFile, "--tls-key", cert.KeyFile)
-		nd.r.Client = redis.NewClient(&redis.Options{Addr: nd.resp, TLSConfig: ca.Trust(), MaxRetries: -1, DialerRetries: 1, ReadTimeout: time.Minute})
-		defer nd.r.Close()
+	url, grpcAddr := strings.Replace(c.EnableHTTP()[c.Nodes[1]], "http", "https", 1), framework.Addr(framework.ReservePorts(t, 1)[0])
+	c.Nodes[2].Args = append(c.Nodes[2].Args, "--grpc-listen", grpcAddr)
+	for _, nd := range c.Nodes {
+		nd.Args = append(nd.Args, "--tls-cert", cert.CertFile, "--tls-key", cert.KeyFile)
+		nd.Client.Client = redis.NewClient(&redis.Options{Addr: nd.Addr, TLSConfig: ca.Trust(), MaxRetries: -1, DialerRetries: 1, ReadTimeout: time.Minute})
+		defer nd.Client.Close()
 	}
-	c.startAll()
+	c.StartAll()
 
-	file := filepath.Join(c.dir, "limits.yaml")
+	file := filepath.Join(c.Dir, "limits.yaml")
 	if err := os.WriteFile(file, []byte("{domain: d, descriptors: [{key: user, rate_limit: {unit: year, requests_per_unit: 3}}]}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	document, differences, code := limitd(t, "policy", "import", "--envoy", file)
+	document, differences, code := framework.RunCLI(t, "policy", "import", "--envoy", file)
 	if code != 0 || !strings.Contains(differences, "difference: a denied request") {
 		t.Fatalf("import: exit code %d: %s", code, differences)
 	}
-	eventually(t, time.Minute, "the policy is applied", func() bool { return c.nodes[0].r.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
+	framework.Eventually(t, time.Minute, "the policy is applied", func() bool { return c.Nodes[0].Client.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
 
 	conn, err := grpc.NewClient(grpcAddr, grpc.WithTransportCredentials(credentials.NewTLS(ca.Trust())))
 	if err != nil {
@@ -66,7 +67,7 @@ func TestProtocolsShareOneCount(t *testing.T) {
 			t.Fatalf("HTTP: %v, %v", res, err)
 		}
 		res.Body.Close()
-		if fields, err := c.nodes[0].r.Do(t.Context(), "RL.CHECK", "d", "descriptor=user", "user=ann").Slice(); err != nil || fields[0] != want.resp {
+		if fields, err := c.Nodes[0].Client.Do(t.Context(), "RL.CHECK", "d", "descriptor=user", "user=ann").Slice(); err != nil || fields[0] != want.resp {
 			t.Fatalf("RESP: %v, %v", fields, err)
 		}
 	}

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"fmt"
@@ -13,13 +13,15 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"limitd/e2e/framework"
 )
 
 // terminal is a program that believes that a person sits in front of it.
 type terminal struct {
 	t    testing.TB
 	keys *os.File // what the person types goes there
-	out  *output
+	out  *framework.Output
 }
 
 // openTerminal starts a program at a terminal of its own; it is killed at the end of the test.
@@ -52,7 +54,7 @@ func openTerminal(t testing.TB, name string, args ...string) *terminal {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	term := &terminal{t, keys, &output{}}
+	term := &terminal{t, keys, &framework.Output{}}
 	over := make(chan struct{})
 	go func() {
 		defer close(over)
@@ -94,5 +96,5 @@ func (term *terminal) await(text string) {
 			term.t.Logf("the screen has shown:\n%s", term.screen())
 		}
 	}()
-	eventually(term.t, 10*time.Second, fmt.Sprintf("the screen shows %q", text), func() bool { return strings.Contains(term.screen(), text) })
+	framework.Eventually(term.t, 10*time.Second, fmt.Sprintf("the screen shows %q", text), func() bool { return strings.Contains(term.screen(), text) })
 }

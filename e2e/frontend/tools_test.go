@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"fmt"
@@ -12,18 +12,19 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
 // TestTools: what people look at a Redis with looks at a node.
 func TestTools(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 1, "[resp]\nmax_clients = 500") // the default may not fit the limit on open files
-	c.startAll()
-	nd := c.nodes[0]
-	port := portOf(nd.resp)
+	c := framework.NewCluster(t, 1, "[resp]\nmax_clients = 500") // the default may not fit the limit on open files
+	c.StartAll()
+	nd := c.Nodes[0]
+	port := framework.PortOf(nd.Addr)
 	for i := range int64(20) {
-		nd.r.mustThrottle(fmt.Sprint("user:", i), 15, 16, 86400, 1)
+		nd.Client.MustThrottle(fmt.Sprint("user:", i), 15, 16, 86400, 1)
 	}
 	cli := func(t *testing.T, args ...string) string {
 		t.Helper()
@@ -46,7 +47,7 @@ func TestTools(t *testing.T) {
 		term := openTerminal(t, testenv.Program(t, "redis-cli"), "-p", port, "--stat", "-i", "0.1")
 		// keys, memory, clients, blocked, requests, connections
 		row := regexp.MustCompile(`(?m)^20 +\d+\.\d\d[KM] +\d+ +0 +\d+ \(\+\d+\) +\d+`)
-		eventually(t, 10*time.Second, "three rows", func() bool { return len(row.FindAllString(term.screen(), -1)) > 2 })
+		framework.Eventually(t, 10*time.Second, "three rows", func() bool { return len(row.FindAllString(term.screen(), -1)) > 2 })
 	})
 	t.Run("latency", func(t *testing.T) {
 		want(t, cli(t, "--latency", "--raw", "-i", "0.2"), `^\d+ \d+ \d+\.\d\d [1-9]\d*\n$`)
@@ -82,24 +83,24 @@ func TestTools(t *testing.T) {
 		term.await("1) (integer) 0\n2) (integer) 16\n3) (integer) 15\n")
 	})
 	t.Run("exporter", func(t *testing.T) { exporterScrapes(t, nd) })
-	t.Run("StackExchange.Redis", func(t *testing.T) { probe(t, nd.resp, stackExchange) })
-	t.Run("RedisInsight", func(t *testing.T) { probe(t, nd.resp, redisInsight) })
+	t.Run("StackExchange.Redis", func(t *testing.T) { probe(t, nd.Addr, stackExchange) })
+	t.Run("RedisInsight", func(t *testing.T) { probe(t, nd.Addr, redisInsight) })
 	t.Run("http", func(t *testing.T) {
-		if r, err := http.Get("http://" + nd.resp + "/"); err == nil {
+		if r, err := http.Get("http://" + nd.Addr + "/"); err == nil {
 			t.Errorf("a browser got %s", r.Status)
 		}
-		eventually(t, 10*time.Second, "the log speaks of it", func() bool { return strings.Contains(nd.out.String(), "HTTP on the RESP port") })
+		framework.Eventually(t, 10*time.Second, "the log speaks of it", func() bool { return strings.Contains(nd.Out.String(), "HTTP on the RESP port") })
 	})
 }
 
 // exporterScrapes runs the Prometheus exporter for Redis and reads what it exports.
-func exporterScrapes(t *testing.T, nd *node) {
+func exporterScrapes(t *testing.T, nd *framework.Node) {
 	path := testenv.Program(t, "prometheus-redis-exporter")
-	at := addr(reservePorts(t, 1)[0])
-	p := launchBinary(t, path, nil, t.TempDir(), "exporter", "-redis.addr", "redis://"+nd.resp, "-web.listen-address", at,
+	at := framework.Addr(framework.ReservePorts(t, 1)[0])
+	p := framework.LaunchProgram(t, path, nil, t.TempDir(), "exporter", "-redis.addr", "redis://"+nd.Addr, "-web.listen-address", at,
 		"-export-client-list", "-ping-on-connect", "-include-config-metrics", "-include-system-metrics", "-count-keys", "db0=user:*")
 	var text string
-	eventually(t, 10*time.Second, "the exporter answers", func() bool {
+	framework.Eventually(t, 10*time.Second, "the exporter answers", func() bool {
 		r, err := http.Get("http://" + at + "/metrics")
 		if err != nil {
 			return false
@@ -121,7 +122,7 @@ func exporterScrapes(t *testing.T, nd *node) {
 	if t.Failed() {
 		t.Logf("it exports:\n%s", text)
 	}
-	if log := p.out.String(); strings.Contains(log, "level=error") || strings.Contains(log, "level=warn") {
+	if log := p.Out.String(); strings.Contains(log, "level=error") || strings.Contains(log, "level=warn") {
 		t.Errorf("the exporter complains:\n%s", log)
 	}
 }

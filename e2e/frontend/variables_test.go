@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package frontend
 
 import (
 	"os"
@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/base/peertls"
 	"limitd/internal/testutil/testcert"
 )
@@ -22,7 +23,7 @@ func TestSecretsComeAsVariables(t *testing.T) {
 		}
 		return string(b)
 	}
-	c := newCluster(t, 3, patientLimits)
+	c := framework.NewCluster(t, 3, framework.PatientLimits)
 	ca := testcert.NewCA(t.TempDir(), "ca")
 	cert := ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
 	env := []string{
@@ -31,49 +32,49 @@ func TestSecretsComeAsVariables(t *testing.T) {
 		"LIMITD_CERT=" + text(cert.CertFile), "LIMITD_KEY=" + text(cert.KeyFile), "LIMITD_CACERT=" + text(ca.CertFile),
 		"LIMITD_LOG_LEVEL=debug",
 	}
-	var all []*process
-	start := func(secrets string, args ...string) *process {
-		p := launchBinary(t, tools.limitd, append(env, "LIMITD_CLUSTER_SECRET="+secrets), c.dir, args[0], args...)
+	var all []*framework.Process
+	start := func(secrets string, args ...string) *framework.Process {
+		p := framework.LaunchProgram(t, framework.Binary, append(env, "LIMITD_CLUSTER_SECRET="+secrets), c.Dir, args[0], args...)
 		all = append(all, p)
 		return p
 	}
-	awaitHealthy := func(nd *node) {
+	awaitHealthy := func(nd *framework.Node) {
 		t.Helper()
-		eventually(t, time.Minute, nd.id+" is healthy", func() bool { return start("", "health", "--addr", nd.resp).wait(time.Minute) == 0 })
+		framework.Eventually(t, time.Minute, nd.ID+" is healthy", func() bool { return start("", "health", "--addr", nd.Addr).Wait(time.Minute) == 0 })
 	}
-	awaitOutput := func(p *process, want string) {
+	awaitOutput := func(p *framework.Process, want string) {
 		t.Helper()
-		eventually(t, time.Minute, want, func() bool { return strings.Contains(p.out.String(), want) })
+		framework.Eventually(t, time.Minute, want, func() bool { return strings.Contains(p.Out.String(), want) })
 	}
 
 	old := peertls.NewSecret()
 	next := peertls.NewSecret()
 	for i, secrets := range []string{old + " " + next, next + "\n" + old, old} {
-		c.nodes[i].process = start(secrets, c.nodes[i].args...)
+		c.Nodes[i].Process = start(secrets, c.Nodes[i].Args...)
 	}
-	for _, nd := range c.nodes {
+	for _, nd := range c.Nodes {
 		awaitHealthy(nd)
 	}
-	last := c.nodes[2]
-	last.kill()
-	awaitHealthy(c.nodes[0])
-	recoverArgs := []string{"recover", "--data-dir", last.data, "--peers", c.file}
+	last := c.Nodes[2]
+	last.Kill()
+	awaitHealthy(c.Nodes[0])
+	recoverArgs := []string{"recover", "--data-dir", last.DataDir, "--peers", c.ConfigFile}
 	awaitOutput(start(next, recoverArgs...), "reports a leader")
 	awaitOutput(start("", recoverArgs...), "could not be asked")
-	last.process = start(next, last.args...)
+	last.Process = start(next, last.Args...)
 	awaitHealthy(last)
 
-	proxy := addr(reservePorts(t, 1)[0])
-	awaitOutput(start("", "proxy", "--addr", last.resp, "--listen", proxy, "--timeout", "30s"), "proxying")
+	proxy := framework.Addr(framework.ReservePorts(t, 1)[0])
+	awaitOutput(start("", "proxy", "--addr", last.Addr, "--listen", proxy, "--timeout", "30s"), "proxying")
 	for password, want := range map[string]int{"s3cret-old": 0, "": 2} {
-		if _, stderr, code := limitd(t, "take", "k", "9/1h", "--addr", proxy, "--password", password); code != want {
+		if _, stderr, code := framework.RunCLI(t, "take", "k", "9/1h", "--addr", proxy, "--password", password); code != want {
 			t.Errorf("with the password %q: code %d, %s", password, code, stderr)
 		}
 	}
 	for _, p := range all {
 		for _, private := range []string{old, next, "s3cret", "-----BEGIN"} {
-			if strings.Contains(p.out.String(), private) {
-				t.Errorf("%s printed %s", p.name, private)
+			if strings.Contains(p.Out.String(), private) {
+				t.Errorf("%s printed %s", p.Name, private)
 			}
 		}
 	}

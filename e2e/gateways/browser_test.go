@@ -1,6 +1,6 @@
 //go:build deploy
 
-package e2e
+package gateways
 
 import (
 	"fmt"
@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/envoy"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -35,15 +37,15 @@ fetch("/report", { method: "POST", body: lines.join("") });
 </script>`
 )
 
-func TestDeployGatewaysInABrowser(t *testing.T) { inOwnNetwork(t, testGatewaysInABrowser) }
+func TestDeployGatewaysInABrowser(t *testing.T) { envoy.InOwnNetwork(t, testGatewaysInABrowser) }
 
 func testGatewaysInABrowser(t *testing.T) {
-	chromium, c := testenv.Program(t, "chromium"), newCluster(t, 1, gatewaySettings)
-	nd, mux, report := c.nodes[0], http.NewServeMux(), make(chan string, 1)
-	node := strings.TrimPrefix(c.withHTTP()[nd], "http://")
-	nd.r.Options().Password = "admin"
-	c.startAll()
-	eventually(t, time.Minute, "the policy is applied", func() bool { return nd.r.Do(t.Context(), "RL.POLICY", "SET", browserPolicy).Err() == nil })
+	chromium, c := testenv.Program(t, "chromium"), framework.NewCluster(t, 1, gatewaySettings)
+	nd, mux, report := c.Nodes[0], http.NewServeMux(), make(chan string, 1)
+	node := strings.TrimPrefix(c.EnableHTTP()[nd], "http://")
+	nd.Client.Options().Password = "admin"
+	c.StartAll()
+	framework.Eventually(t, time.Minute, "the policy is applied", func() bool { return nd.Client.Do(t.Context(), "RL.POLICY", "SET", browserPolicy).Err() == nil })
 	site := httptest.NewServer(mux)
 	defer site.Close()
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -58,7 +60,7 @@ func testGatewaysInABrowser(t *testing.T) {
 	defer app.Close()
 
 	edits := []string{
-		":3000", ":" + portOf(app.URL), "https://www.example.com", site.URL, "limitd.default.svc.cluster.local:8380", node,
+		":3000", ":" + framework.PortOf(app.URL), "https://www.example.com", site.URL, "limitd.default.svc.cluster.local:8380", node,
 		"# allowed_headers", "allowed_headers", "127.0.0.1:8381", node, "127.0.0.1:8382", node, "127.0.0.1:8383", node,
 	}
 	var list, want string
@@ -83,7 +85,7 @@ func testGatewaysInABrowser(t *testing.T) {
 		report <- string(body)
 	})
 	dir := t.TempDir()
-	launchBinary(t, chromium, []string{"HOME=" + dir}, dir, "chromium", "--headless", "--no-sandbox", "--single-process", "--no-zygote", "--disable-gpu", "--no-proxy-server",
+	framework.LaunchProgram(t, chromium, []string{"HOME=" + dir}, dir, "chromium", "--headless", "--no-sandbox", "--single-process", "--no-zygote", "--disable-gpu", "--no-proxy-server",
 		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--user-data-dir="+dir, site.URL)
 	select {
 	case got := <-report:

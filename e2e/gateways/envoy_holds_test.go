@@ -1,6 +1,6 @@
 //go:build deploy
 
-package e2e
+package gateways
 
 import (
 	"bufio"
@@ -18,131 +18,22 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/envoy"
 )
 
-// serveApp serves the application of the examples.
-func serveApp(t *testing.T, handler http.HandlerFunc) {
-	ln, err := net.Listen("tcp", "127.0.0.1:3000")
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := &http.Server{Handler: handler}
-	go server.Serve(ln)
-	t.Cleanup(func() { server.Close() })
-}
-
 // startHoldExample runs a file of examples/gateways with its policies. edits are pairs of old and new text.
-func startHoldExample(t *testing.T, name string, edits ...string) (*cluster, *process) {
+func startHoldExample(t *testing.T, name string, edits ...string) (*framework.Cluster, *framework.Process) {
 	// A day's limit could end during the test.
-	document := strings.Replace(readText(t, "../examples/gateways/envoy-holds.toml"), "fixed:1000000/day", "log:20000/1h", 1)
-	c := startBehindEnvoy(t, patientLimits, document)
+	document := strings.Replace(framework.ReadText(t, "../../examples/gateways/envoy-holds.toml"), "fixed:1000000/day", "log:20000/1h", 1)
+	c := startBehindEnvoy(t, framework.PatientLimits, document)
 	edit := strings.NewReplacer(append(edits, "timeout: 1.5s", "timeout: 5s")...)
-	return c, startEnvoy(t, edit.Replace(readText(t, "../examples/gateways/"+name)))
-}
-
-// post sends a request to Envoy. headers are pairs of names and values.
-func post(ctx context.Context, path, body string, headers ...string) (*http.Response, error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+envoyAddr+path, strings.NewReader(body))
-	if err != nil {
-		return nil, err
-	}
-	q.Header.Set("Content-Type", "application/json")
-	for pair := range slices.Chunk(headers, 2) {
-		q.Header.Set(pair[0], pair[1])
-	}
-	return (&http.Transport{DisableKeepAlives: true, DisableCompression: true}).RoundTrip(q)
-}
-
-// keepOpen posts a request that the provider does not finish, and that must be admitted.
-func keepOpen(ctx context.Context, t *testing.T, path, body string, headers ...string) {
-	go func() {
-		res, err := post(ctx, path, body, headers...)
-		if ctx.Err() == nil && (err != nil || res.StatusCode != http.StatusOK) {
-			t.Errorf("%s: got %v, %v", body, res, err)
-		}
-	}()
-}
-
-// wantStatus posts a request and reads all of its response.
-func wantStatus(t *testing.T, want int, path, body string, headers ...string) http.Header {
-	t.Helper()
-	res, err := post(t.Context(), path, body, headers...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	text, _ := io.ReadAll(res.Body)
-	if res.StatusCode != want {
-		t.Fatalf("%s %s: got %s %.200s, want %d", path, body, res.Status, text, want)
-	}
-	return res.Header
-}
-
-// awaitRemaining waits until a peek finds that many units. A settlement follows its response.
-func awaitRemaining(t *testing.T, c *cluster, want int64, check ...any) {
-	t.Helper()
-	var got any
-	if !poll(time.Minute, func() bool {
-		reply, err := c.leader().r.Do(t.Context(), append(append([]any{"RL.CHECK"}, check...), "PEEK")...).Slice()
-		got = err
-		if err == nil {
-			got = reply[2]
-		}
-		return got == want
-	}) {
-		t.Fatalf("%v: %v are left, want %d", check, got, want)
-	}
-}
-
-// completions is a provider whose behaviour the request's body chooses. It counts the requests that hang.
-func completions(t *testing.T, hanging *atomic.Int64) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		how, _ := io.ReadAll(r.Body)
-		if r.Header.Get("Authorization")+r.Header.Get("Accept-Encoding") != "" {
-			t.Errorf("the provider got %v", r.Header)
-		}
-		hang := func() {
-			hanging.Add(1)
-			<-r.Context().Done()
-		}
-		switch string(how) {
-		case "error":
-			http.Error(w, "overloaded", 529)
-		case "silence":
-			hang()
-		case "plain":
-			w.Header().Set("Content-Type", "application/json; charset=utf-8")
-			io.WriteString(w, `{"choices": ["`+strings.Repeat("a", 2<<20)+`"], "usage": {"total_tokens": 100}}`)
-		default:
-			w.Header().Set("Content-Type", "text/event-stream; charset=utf-8")
-			io.WriteString(w, "data: {\"choices\": [], \"usage\": null}\n\n")
-			w.(http.Flusher).Flush()
-			if string(how) == "endless" {
-				hang()
-			}
-			io.WriteString(w, "data: {\"choices\": [], \"usage\": {\"total_tokens\": 30}}\n\ndata: [DONE]\n\n")
-		}
-	}
-}
-
-const chatPath = "/v1/chat/completions"
-
-var acme = []string{"Authorization", "Bearer acme-change-me", "X-Tenant", "forged", "X-Request-Id", "same", "Accept-Encoding", "gzip"}
-
-// awaitBill waits until a tenant's total is want, and nothing is held.
-func awaitBill(t *testing.T, c *cluster, want int) {
-	t.Helper()
-	var rows string
-	if !poll(time.Minute, func() bool {
-		rows = fmt.Sprint(c.leader().r.Do(t.Context(), "RL.USAGE", "tokens", "tenant=acme", "RULE", "budget").Val())
-		return strings.Count(rows, fmt.Sprintf("used %d held 0 ", want)) == 2 // the counter and the total
-	}) {
-		t.Fatalf("the usage is %s, want %d used", rows, want)
-	}
+	return c, envoy.Start(t, edit.Replace(framework.ReadText(t, "../../examples/gateways/"+name)))
 }
 
 func TestDeployEnvoyTokenBudget(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		var hanging atomic.Int64
 		serveApp(t, completions(t, &hanging))
 		c, envoy := startHoldExample(t, "envoy-llm.yaml")
@@ -165,12 +56,12 @@ func TestDeployEnvoyTokenBudget(t *testing.T) {
 		if line, err := bufio.NewReader(res.Body).ReadString('\n'); err != nil {
 			t.Fatalf("the stream is held back: %q, %v", line, err)
 		}
-		eventually(t, time.Minute, "both have reached the provider", func() bool { return hanging.Load() == 2 })
+		framework.Eventually(t, time.Minute, "both have reached the provider", func() bool { return hanging.Load() == 2 })
 		denial := wantStatus(t, 429, chatPath, "plain", acme...)
 		if denial.Get("Retry-After") != "1" || denial.Get("X-Should-Retry") != "" {
 			t.Errorf("a wait for held tokens has the headers %v", denial)
 		}
-		envoy.awaitLog(`"denied_by":"budget"`)
+		envoy.AwaitLog(`"denied_by":"budget"`)
 		hangUp()
 		awaitBill(t, c, 16130)
 	})
@@ -178,7 +69,7 @@ func TestDeployEnvoyTokenBudget(t *testing.T) {
 
 // A stream that ends while there is no quorum is billed at the provider's figure once there is one.
 func TestDeployEnvoySettlesAfterAnOutage(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		arrived, finish := make(chan struct{}), make(chan struct{})
 		provider := completions(t, nil)
 		serveApp(t, func(w http.ResponseWriter, r *http.Request) {
@@ -189,20 +80,20 @@ func TestDeployEnvoySettlesAfterAnOutage(t *testing.T) {
 		c, _ := startHoldExample(t, "envoy-llm.yaml", "port_value: 9382", "port_value: 9381", "port_value: 9383", "port_value: 9381")
 		go func() {
 			<-arrived
-			c.nodes[1].kill()
-			c.nodes[2].kill()
+			c.Nodes[1].Kill()
+			c.Nodes[2].Kill()
 			close(finish)
 		}()
 		wantStatus(t, 200, chatPath, "stream", acme...)
 		wantStatus(t, 503, chatPath, "plain", acme...)
 		time.Sleep(5 * time.Second) // Envoy gives up on its second call
-		c.start(c.nodes[1])
+		c.Start(c.Nodes[1])
 		awaitBill(t, c, 30)
 	})
 }
 
 func TestDeployEnvoyConcurrency(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		var hanging atomic.Int64
 		serveApp(t, completions(t, &hanging))
 		c, _ := startHoldExample(t, "envoy-concurrency.yaml")
@@ -211,7 +102,7 @@ func TestDeployEnvoyConcurrency(t *testing.T) {
 			for _, how := range []string{"silence", "endless"} {
 				keepOpen(ctx, t, "/", how)
 			}
-			eventually(t, time.Minute, "two requests are open", func() bool { return hanging.Load() == 2*(round+1) })
+			framework.Eventually(t, time.Minute, "two requests are open", func() bool { return hanging.Load() == 2*(round+1) })
 			for range 20 { // a denial frees nothing
 				wantStatus(t, 429, "/", "plain", "X-Forwarded-For", "192.0.2.1")
 			}
@@ -224,7 +115,7 @@ func TestDeployEnvoyConcurrency(t *testing.T) {
 }
 
 func TestDeployEnvoyLockout(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, func(w http.ResponseWriter, r *http.Request) {
 			var login struct{ Password string }
 			json.NewDecoder(r.Body).Decode(&login)
@@ -251,10 +142,10 @@ func TestDeployEnvoyLockout(t *testing.T) {
 		for _, path := range []string{"/LOGIN", "/login/", "/login;a=1", "/login.json", "/login.json/", "/login;a=1/", "/;a/login"} {
 			wantStatus(t, 404, path, login("ann", "right"))
 		}
-		if status, _ := fetch("http://" + envoyAddr + "/login"); status != 404 {
+		if status, _ := framework.Fetch("http://" + envoy.Addr + "/login"); status != 404 {
 			t.Errorf("GET /login: %d", status)
 		}
-		preflight, _ := (&gateway{t, "envoy", envoyAddr, net.IP{127, 0, 0, 1}}).send("OPTIONS /login")
+		preflight, _ := (&gateway{t, "envoy", envoy.Addr, net.IP{127, 0, 0, 1}}).send("OPTIONS /login")
 		if preflight.StatusCode != 401 {
 			t.Errorf("a preflight did not reach the application: %s", preflight.Status)
 		}
@@ -277,37 +168,37 @@ func TestDeployEnvoyLockout(t *testing.T) {
 }
 
 func TestDeployEnvoyRefusesAMisspeltHold(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, func(http.ResponseWriter, *http.Request) { t.Error("a request was admitted") })
 		c, _ := startHoldExample(t, "envoy-llm.yaml", "descriptor_key: limitd.hold,", "descriptor_key: limitd.hodl,")
 		wantStatus(t, 503, chatPath, "plain", acme...)
-		eventually(t, time.Minute, "a node names the entry", func() bool {
-			return slices.ContainsFunc(c.nodes, func(nd *node) bool { return strings.Contains(nd.out.String(), "limitd.hodl") })
+		framework.Eventually(t, time.Minute, "a node names the entry", func() bool {
+			return slices.ContainsFunc(c.Nodes, func(nd *framework.Node) bool { return strings.Contains(nd.Out.String(), "limitd.hodl") })
 		})
 	})
 }
 
 // The guide's commands, and its descriptors for a route of one's own.
 func TestDeployEnvoyHoldsPage(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			io.WriteString(w, `{"usage": {"total_tokens": 4321}}`)
 		})
-		page := readText(t, "../docs/envoy-holds.md")
+		page := framework.ReadText(t, "../../docs/envoy-holds.md")
 		command := func(prefix string) string {
 			return regexp.MustCompile(`(?m)^    (` + prefix + `(.*\\\n)*.*)`).FindStringSubmatch(page)[1]
 		}
-		launch(t, "..", "dev", strings.Fields(command("limitd dev"))[1:]...)
-		awaitAnswer(t, "127.0.0.1:6381")
-		startEnvoy(t, readText(t, "../"+strings.TrimPrefix(command("envoy -c"), "envoy -c ")))
-		toolOutput(t, ".", "sh", "-c", command("curl")+" --fail --noproxy '*'")
-		eventually(t, time.Minute, "the usage is listed", func() bool {
-			listing, _, _ := limitd(t, strings.Fields(command("limitd usage"))[1:]...)
+		framework.Launch(t, "../..", "dev", strings.Fields(command("limitd dev"))[1:]...)
+		framework.AwaitReady(t, "127.0.0.1:6381")
+		envoy.Start(t, framework.ReadText(t, "../../"+strings.TrimPrefix(command("envoy -c"), "envoy -c ")))
+		framework.MustRun(t, ".", "sh", "-c", command("curl")+" --fail --noproxy '*'")
+		framework.Eventually(t, time.Minute, "the usage is listed", func() bool {
+			listing, _, _ := framework.RunCLI(t, strings.Fields(command("limitd usage"))[1:]...)
 			return strings.Contains(strings.ReplaceAll(listing, ",", ""), "4321")
 		})
 
-		example := strings.Join(strings.Fields(regexp.MustCompile(` #.*`).ReplaceAllString(readText(t, "../examples/gateways/envoy-concurrency.yaml"), "")), " ")
+		example := strings.Join(strings.Fields(regexp.MustCompile(` #.*`).ReplaceAllString(framework.ReadText(t, "../../examples/gateways/envoy-concurrency.yaml"), "")), " ")
 		own := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(page)[1]
 		if !strings.Contains(example, strings.Join(strings.Fields(own), " ")) {
 			t.Error("the guide's descriptors are not those of envoy-concurrency.yaml")
@@ -317,10 +208,10 @@ func TestDeployEnvoyHoldsPage(t *testing.T) {
 
 // The guide's way to have two filters that hold, here with two policies on one route.
 func TestDeployEnvoyTwoFilters(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, completions(t, nil))
 		between := func(from, to string) string {
-			text := readText(t, "../examples/gateways/envoy-concurrency.yaml")
+			text := framework.ReadText(t, "../../examples/gateways/envoy-concurrency.yaml")
 			text = text[strings.Index(text, from):]
 			return text[:strings.Index(text, to)]
 		}
@@ -340,15 +231,15 @@ func TestDeployEnvoyTwoFilters(t *testing.T) {
 
 // Planned changes under parallel load refuse no request and lose no settlement.
 func TestDeployEnvoyThroughTransfersAndARollingRestart(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		provider := completions(t, nil)
 		serveApp(t, func(w http.ResponseWriter, r *http.Request) {
 			time.Sleep(10 * time.Millisecond)
 			provider(w, r)
 		})
-		document := strings.NewReplacer("fixed:1000000/day", "sliding:1000000000/30d", "concurrent:20", "concurrent:1000").Replace(readText(t, "../examples/gateways/envoy-holds.toml"))
-		c := startBehindEnvoy(t, patientLimits, document)
-		startEnvoy(t, strings.Replace(readText(t, "../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1))
+		document := strings.NewReplacer("fixed:1000000/day", "sliding:1000000000/30d", "concurrent:20", "concurrent:1000").Replace(framework.ReadText(t, "../../examples/gateways/envoy-holds.toml"))
+		c := startBehindEnvoy(t, framework.PatientLimits, document)
+		envoy.Start(t, strings.Replace(framework.ReadText(t, "../../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1))
 		var served, refused atomic.Int64
 		var callers sync.WaitGroup
 		ctx, stop := context.WithCancel(t.Context())
@@ -372,24 +263,24 @@ func TestDeployEnvoyThroughTransfersAndARollingRestart(t *testing.T) {
 		}
 		progress := func() {
 			from := served.Load()
-			eventually(t, time.Minute, "requests are served", func() bool { return served.Load() > from+100 })
+			framework.Eventually(t, time.Minute, "requests are served", func() bool { return served.Load() > from+100 })
 		}
 		for range 6 {
 			progress()
-			if err := c.leader().r.Do(t.Context(), "RL.CLUSTER", "TRANSFER").Err(); err != nil {
+			if err := c.Leader().Client.Do(t.Context(), "RL.CLUSTER", "TRANSFER").Err(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		slow := c.others(c.leader())[0].cmd.Process // within the filter's timeout
+		slow := c.Others(c.Leader())[0].Cmd.Process // within the filter's timeout
 		slow.Signal(syscall.SIGSTOP)
 		time.Sleep(400 * time.Millisecond)
 		slow.Signal(syscall.SIGCONT)
-		for _, nd := range c.nodes {
+		for _, nd := range c.Nodes {
 			progress()
-			nd.terminate()
+			nd.Terminate()
 			progress()
-			c.start(nd)
-			c.awaitCaughtUp(nd)
+			c.Start(nd)
+			c.AwaitCaughtUp(nd)
 		}
 		stop()
 		callers.Wait()

@@ -1,6 +1,6 @@
 //go:build deploy
 
-package e2e
+package gateways
 
 import (
 	"fmt"
@@ -8,10 +8,13 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/envoy"
 )
 
 func TestDeployEnvoyStopsFutileRetries(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, completions(t, nil))
 		cases := []struct {
 			tenant, limit string
@@ -32,9 +35,9 @@ cost = "tokens"
 `, tc.tenant, tc.limit)
 			credentials += fmt.Sprintf("{ client: %[1]s, key: %[1]s }, ", tc.tenant)
 		}
-		startBehindEnvoy(t, patientLimits, document)
+		startBehindEnvoy(t, framework.PatientLimits, document)
 		edit := strings.NewReplacer("credentials: [", "credentials: ["+credentials, "timeout: 1.5s", "timeout: 5s")
-		startEnvoy(t, edit.Replace(readText(t, "../examples/gateways/envoy-llm.yaml")))
+		envoy.Start(t, edit.Replace(framework.ReadText(t, "../../examples/gateways/envoy-llm.yaml")))
 		for _, tc := range cases {
 			expect := func(status int, want string) {
 				header := wantStatus(t, status, chatPath, "stream", "Authorization", "Bearer "+tc.tenant)
@@ -67,10 +70,10 @@ func echoProvider(t *testing.T) http.HandlerFunc {
 }
 
 func TestDeployEnvoyPaysTheUsageOfEachAPI(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, echoProvider(t))
-		c := startBehindEnvoy(t, patientLimits, strings.Replace(readText(t, "../examples/gateways/envoy-holds.toml"), "fixed:1000000/day", "sliding:1000000000/30d", 1))
-		envoy := startEnvoy(t, strings.Replace(readText(t, "../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1))
+		c := startBehindEnvoy(t, framework.PatientLimits, strings.Replace(framework.ReadText(t, "../../examples/gateways/envoy-holds.toml"), "fixed:1000000/day", "sliding:1000000000/30d", 1))
+		envoy := envoy.Start(t, strings.Replace(framework.ReadText(t, "../../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1))
 
 		event := func(kind, fields string) string {
 			return fmt.Sprintf("event: %s\ndata: {\"type\": %[1]q, %s}\n\n", kind, fields)
@@ -117,7 +120,7 @@ func TestDeployEnvoyPaysTheUsageOfEachAPI(t *testing.T) {
 			billed += tc.want
 			awaitBill(t, c, billed)
 		}
-		envoy.awaitLog(`"tokens":5678`)
+		envoy.AwaitLog(`"tokens":5678`)
 
 		// A stored response repeats its usage, which must not be paid again.
 		for _, path := range []string{responses + "/resp_1", messages + "/batches"} {

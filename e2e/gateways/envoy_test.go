@@ -1,51 +1,38 @@
 //go:build deploy
 
-package e2e
+package gateways
 
 import (
 	"fmt"
 	"net"
 	"net/http"
 	"regexp"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
-)
 
-// startExtAuthz runs the example for ext_authz, with edits that are written for host:port. It returns Envoy's address.
-func startExtAuthz(t *testing.T, config string, edit *strings.Replacer) string {
-	config = regexp.MustCompile(`127.0.0.1, port_value: (\d+)`).ReplaceAllString(config, "127.0.0.1:$1")
-	config = edit.Replace(config)
-	listener := regexp.MustCompile(`127.0.0.1:\d+`).FindString(config)
-	config = regexp.MustCompile(`address: 127.0.0.1:(\d+)`).ReplaceAllString(config, "address: 127.0.0.1, port_value: $1")
-	// Envoy's user cannot read the test's files.
-	if ca := regexp.MustCompile(`(?m)^ *trusted_ca: { (filename: (\S+))`).FindStringSubmatch(config); ca != nil {
-		config = strings.Replace(config, ca[1], "inline_string: "+strconv.Quote(readText(t, ca[2])), 1)
-	}
-	startEnvoy(t, config)
-	awaitHTTP(t, "http://"+listener+"/assets/a", 200, "app")
-	return listener
-}
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/envoy"
+)
 
 // The example for the rate limit service, with the imported configuration of envoyproxy/ratelimit.
 func TestDeployEnvoyImported(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintf(w, "app flags=%s%s", strings.Join(r.Header["Limitd-Flags"], "+"), r.Header.Get("Limitd_Flags"))
 		})
 		// A minute's window could end during the test.
-		imported := importEnvoy(t, strings.ReplaceAll(readText(t, "../examples/gateways/ratelimit.yaml"), "unit: minute", "unit: year"))
-		c := startBehindEnvoy(t, patientLimits, imported+`
+		imported := importEnvoy(t, strings.ReplaceAll(framework.ReadText(t, "../../examples/gateways/ratelimit.yaml"), "unit: minute", "unit: year"))
+		c := startBehindEnvoy(t, framework.PatientLimits, imported+`
 [[policy.edge.rule]]
 name = "busy"
 when = { descriptor = "remote_address" }
 by = "remote_address"
 limits = "log:1/1h"
 mode = "flag"`)
-		startEnvoy(t, strings.Replace(readText(t, "../examples/gateways/envoy.yaml"), "timeout: 0.25s", "timeout: 10s", 1))
-		g := &gateway{t, "envoy", envoyAddr, net.IP{127, 0, 0, 2}}
+		envoy.Start(t, strings.Replace(framework.ReadText(t, "../../examples/gateways/envoy.yaml"), "timeout: 0.25s", "timeout: 10s", 1))
+		g := &gateway{t, "envoy", envoy.Addr, net.IP{127, 0, 0, 2}}
 
 		const site = "https://www.example.com"
 		for origin, allowed := range map[string]string{site: site, "https://other.example": ""} {
@@ -75,11 +62,11 @@ mode = "flag"`)
 		}
 		logins()
 
-		c.others(c.leader())[0].kill() // before any health check has noticed
+		c.Others(c.Leader())[0].Kill() // before any health check has noticed
 		g.client[3]++
 		logins()
 
-		c.leader().kill()
+		c.Leader().Kill()
 		if res, _ := g.send("GET /"); res.StatusCode != 503 {
 			t.Errorf("without a quorum: %s", res.Status)
 		}
@@ -87,7 +74,7 @@ mode = "flag"`)
 }
 
 func importEnvoy(t *testing.T, config string) string {
-	document, stderr, code := limitd(t, "policy", "import", "--envoy", file(t, "ratelimit.yaml", config))
+	document, stderr, code := framework.RunCLI(t, "policy", "import", "--envoy", framework.TempFile(t, "ratelimit.yaml", config))
 	if code != 0 {
 		t.Fatal(stderr)
 	}
@@ -96,7 +83,7 @@ func importEnvoy(t *testing.T, config string) string {
 
 // withRateLimits returns the LLM example with other descriptors.
 func withRateLimits(t *testing.T, yaml string) string {
-	config := strings.Replace(readText(t, "../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1)
+	config := strings.Replace(framework.ReadText(t, "../../examples/gateways/envoy-llm.yaml"), "timeout: 1.5s", "timeout: 5s", 1)
 	indent := strings.Repeat(" ", 30)
 	return config[:strings.Index(config, indent+"rate_limits:")] + regexp.MustCompile(`(?m)^`).ReplaceAllString(strings.TrimSpace(yaml), indent) + "\n" +
 		config[strings.Index(config, "                http_filters:"):]
@@ -104,14 +91,14 @@ func withRateLimits(t *testing.T, yaml string) string {
 
 // The manual's recipe for a gateway that can only charge afterwards.
 func TestDeployEnvoyChargesAfterwards(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		serveApp(t, completions(t, nil))
-		_, section, _ := strings.Cut(readText(t, "../docs/envoy.md"), "\n## Charge without a hold\n")
+		_, section, _ := strings.Cut(framework.ReadText(t, "../../docs/envoy.md"), "\n## Charge without a hold\n")
 		block := func(language string) string {
 			return regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(section)[1]
 		}
-		c := startBehindEnvoy(t, patientLimits, strings.Replace(block("toml"), "fixed:1000000/day", "log:120/1h", 1))
-		startEnvoy(t, withRateLimits(t, block("yaml")))
+		c := startBehindEnvoy(t, framework.PatientLimits, strings.Replace(block("toml"), "fixed:1000000/day", "log:120/1h", 1))
+		envoy.Start(t, withRateLimits(t, block("yaml")))
 		wantStatus(t, 200, chatPath, "plain", acme...)
 		awaitRemaining(t, c, 20, "tokens", "tenant=acme")
 		wantStatus(t, 200, chatPath, "stream", acme...)
@@ -122,11 +109,11 @@ func TestDeployEnvoyChargesAfterwards(t *testing.T) {
 
 // The manual warns of Envoy's own recipe for concurrency. This fails if that warning is no longer true.
 func TestDeployEnvoySubtractsAfterDenials(t *testing.T) {
-	inOwnNetwork(t, func(t *testing.T) {
+	envoy.InOwnNetwork(t, func(t *testing.T) {
 		var hanging atomic.Int64
 		serveApp(t, completions(t, &hanging))
-		c := startBehindEnvoy(t, patientLimits, importEnvoy(t, "{domain: tokens, descriptors: [{key: remote_address, rate_limit: {unit: year, requests_per_unit: 2}}]}"))
-		startEnvoy(t, withRateLimits(t, `
+		c := startBehindEnvoy(t, framework.PatientLimits, importEnvoy(t, "{domain: tokens, descriptors: [{key: remote_address, rate_limit: {unit: year, requests_per_unit: 2}}]}"))
+		envoy.Start(t, withRateLimits(t, `
 rate_limits:
   - actions: [{ remote_address: {} }]
   - actions: [{ remote_address: {} }]
@@ -135,7 +122,7 @@ rate_limits:
 		for range 2 {
 			keepOpen(t.Context(), t, chatPath, "silence", acme...)
 		}
-		eventually(t, time.Minute, "two requests are open", func() bool { return hanging.Load() == 2 })
+		framework.Eventually(t, time.Minute, "two requests are open", func() bool { return hanging.Load() == 2 })
 		wantStatus(t, 429, chatPath, "silence", acme...)
 		awaitRemaining(t, c, 1, "tokens", "remote_address=127.0.0.1", "descriptor=remote_address")
 	})

@@ -1,6 +1,6 @@
 //go:build deploy
 
-package e2e
+package gateways
 
 import (
 	"fmt"
@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"go.yaml.in/yaml/v3"
-
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/envoy"
 	"limitd/internal/testutil/testcert"
 	"limitd/internal/testutil/testenv"
 )
@@ -38,74 +38,51 @@ listen edge
   server proxy %s source 127.0.9.1
 `
 
-// ingressConfig puts the example's annotations into an imitation of the controller's template.
-func ingressConfig(t *testing.T) string {
-	text, objects := readText(t, "testdata/gateways/ingress.conf"), yaml.NewDecoder(strings.NewReader(readText(t, "../examples/gateways/ingress-nginx.yaml")))
-	var headers struct{ Data map[string]string }
-	var ingress struct {
-		Metadata struct{ Annotations map[string]string }
-	}
-	for _, object := range []any{&headers, &ingress} {
-		if err := objects.Decode(object); err != nil {
-			t.Fatal(err)
-		}
-	}
-	lines := ""
-	for name, value := range headers.Data {
-		lines += fmt.Sprintf("proxy_set_header %s %q;\n", name, value)
-	}
-	text = strings.Replace(text, "{auth-proxy-set-headers}", lines, 1)
-	for name, value := range ingress.Metadata.Annotations {
-		text = strings.Replace(text, "{"+filepath.Base(name)+"}", value, 1)
-	}
-	return text
-}
-
 // behindBalancer puts HAProxy in front of the gateway.
 func (g *gateway) behindBalancer() {
-	dir, front := g.t.TempDir(), addr(reservePorts(g.t, 1)[0])
+	dir, front := g.t.TempDir(), framework.Addr(framework.ReservePorts(g.t, 1)[0])
 	if err := os.WriteFile(filepath.Join(dir, "haproxy.cfg"), fmt.Appendf(nil, balancerConfig, front, g.addr), 0o600); err != nil {
 		g.t.Fatal(err)
 	}
-	launchBinary(g.t, testenv.Program(g.t, "haproxy"), nil, dir, "haproxy", "-db", "-f", "haproxy.cfg")
-	awaitHTTP(g.t, "http://"+front+"/assets/a", 200, "app")
+	framework.LaunchProgram(g.t, testenv.Program(g.t, "haproxy"), nil, dir, "haproxy", "-db", "-f", "haproxy.cfg")
+	framework.AwaitHTTP(g.t, "http://"+front+"/assets/a", 200, "app")
 	g.addr = front
 }
 
 // Each proxy runs between a load balancer and a node with TLS and passwords, configured as
 // docs/gateways.md says.
-func TestDeployGatewaysInProduction(t *testing.T) { inOwnNetwork(t, testGatewaysInProduction) }
+func TestDeployGatewaysInProduction(t *testing.T) { envoy.InOwnNetwork(t, testGatewaysInProduction) }
 
 func testGatewaysInProduction(t *testing.T) {
-	dir, ports := t.TempDir(), reservePorts(t, 3)
+	dir, ports := t.TempDir(), framework.ReservePorts(t, 3)
 	ca := testcert.NewCA(dir, "ca")
 	ca.Issue("node", time.Now().Add(time.Hour), "n1.limitd.test", "127.0.0.1")
-	snippet := regexp.MustCompile(`(?s)\x60toml\n(.*?)\x60`).FindStringSubmatch(readText(t, "../docs/gateways.md"))[1]
+	snippet := regexp.MustCompile(`(?s)\x60toml\n(.*?)\x60`).FindStringSubmatch(framework.ReadText(t, "../../docs/gateways.md"))[1]
 	for name, text := range map[string]string{
 		"limitd.toml": strings.Replace(snippet, "10.0.1.0/24", "127.0.9.0/24", 1),
 		"passwords":   "admin\n",
-		"policy.toml": strings.Replace(readText(t, "../examples/gateways/policy.toml"), "5/1m", "5/1h", 1) + gatewayRules + productionRules,
+		"policy.toml": strings.Replace(framework.ReadText(t, "../../examples/gateways/policy.toml"), "5/1m", "5/1h", 1) + gatewayRules + productionRules,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, stderr, code := limitd(t, "config", "check", dir+"/limitd.toml"); code != 0 {
+	if _, stderr, code := framework.RunCLI(t, "config", "check", dir+"/limitd.toml"); code != 0 {
 		t.Fatalf("the configuration in docs/gateways.md is refused: %s", stderr)
 	}
-	launchBinary(t, tools.limitd, []string{"GATEWAY_PASSWORD=change-me"}, dir, "n1", "serve", "--config", "limitd.toml", "--node", "n1", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]),
-		"--http-listen", addr(ports[2]), "--passwords-file", "passwords", "--tls-cert", "node.crt", "--tls-key", "node.key")
-	eventually(t, time.Minute, "the policy is applied", func() bool {
-		_, _, code := limitd(t, "policy", "apply", dir+"/policy.toml", "--addr", "rediss://:admin@"+addr(ports[0]), "--cacert", ca.CertFile)
+	framework.LaunchProgram(t, framework.Binary, []string{"GATEWAY_PASSWORD=change-me"}, dir, "n1", "serve", "--config", "limitd.toml", "--node", "n1", "--listen", framework.Addr(ports[0]), "--peer-listen", framework.Addr(ports[1]),
+		"--http-listen", framework.Addr(ports[2]), "--passwords-file", "passwords", "--tls-cert", "node.crt", "--tls-key", "node.key")
+	framework.Eventually(t, time.Minute, "the policy is applied", func() bool {
+		_, _, code := framework.RunCLI(t, "policy", "apply", dir+"/policy.toml", "--addr", "rediss://:admin@"+framework.Addr(ports[0]), "--cacert", ca.CertFile)
 		return code == 0
 	})
 	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "app flags=%s%s", strings.Join(r.Header["Limitd-Flags"], "+"), r.Header.Get("Limitd_Flags"))
 	}))
 	t.Cleanup(app.Close)
-	node := addr(ports[2])
+	node := framework.Addr(ports[2])
 	edits := []string{
-		":3000", ":" + portOf(app.URL), "10.0.1.0/24", "127.0.9.0/24", "#tls ", "", "/etc/limitd/ca.crt", ca.CertFile,
+		":3000", ":" + framework.PortOf(app.URL), "10.0.1.0/24", "127.0.9.0/24", "#tls ", "", "/etc/limitd/ca.crt", ca.CertFile,
 		"http://limitd.default.svc.cluster.local:8380", "https://" + node, "http://limitd/", "https://limitd/",
 	}
 	for _, example := range []string{"127.0.0.1:8381", "127.0.0.1:8382", "127.0.0.1:8383"} {

@@ -1,6 +1,6 @@
 //go:build libraries
 
-package e2e
+package libraries
 
 import (
 	"fmt"
@@ -16,6 +16,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testcert"
 	"limitd/internal/testutil/testenv"
 )
@@ -26,23 +28,23 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	const password = "modes"
 	ctx, ca := t.Context(), testcert.NewCA(t.TempDir(), "ca")
 	cert := ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
-	c := newCluster(t, 3, fmt.Sprintf("requirepass=%q\n[tls]\ncert=%q\nkey=%q\n%s", password, cert.CertFile, cert.KeyFile, patientLimits))
+	c := framework.NewCluster(t, 3, fmt.Sprintf("requirepass=%q\n[tls]\ncert=%q\nkey=%q\n%s", password, cert.CertFile, cert.KeyFile, framework.PatientLimits))
 	connect := func(address, password string) *redis.Client {
 		r := redis.NewClient(&redis.Options{Addr: address, Password: password, TLSConfig: ca.Trust(), Protocol: 2, MaxRetries: -1, ReadTimeout: 20 * time.Second})
 		t.Cleanup(func() { r.Close() })
 		return r
 	}
-	shard, sentinel := map[*node]string{}, map[*node]string{}
-	for _, nd := range c.nodes {
-		ports := reservePorts(t, 2)
-		shard[nd], sentinel[nd], nd.r = addr(ports[0]), addr(ports[1]), client{t, connect(nd.resp, password)}
-		nd.args = append(nd.args, "--redis-cluster-listen", shard[nd], "--sentinel-listen", sentinel[nd])
+	shard, sentinel := map[*framework.Node]string{}, map[*framework.Node]string{}
+	for _, nd := range c.Nodes {
+		ports := framework.ReservePorts(t, 2)
+		shard[nd], sentinel[nd], nd.Client = framework.Addr(ports[0]), framework.Addr(ports[1]), framework.Client{T: t, Client: connect(nd.Addr, password)}
+		nd.Args = append(nd.Args, "--redis-cluster-listen", shard[nd], "--sentinel-listen", sentinel[nd])
 	}
-	c.startAll()
-	first := c.leader()
-	seed := c.others(first)[0]
+	c.StartAll()
+	first := c.Leader()
+	seed := c.Others(first)[0]
 	topology, watcher := connect(shard[seed], password), connect(sentinel[seed], password)
-	eventually(t, time.Minute, "the slots are the leader's", func() bool {
+	framework.Eventually(t, time.Minute, "the slots are the leader's", func() bool {
 		//lint:ignore SA1019 cluster clients still send this command
 		slots := topology.ClusterSlots(ctx).Val()
 		return len(slots) == 1 && len(slots[0].Nodes) == 3 && slots[0].Nodes[0].Addr == shard[first] && topology.Incr(ctx, "ready").Err() == nil
@@ -51,11 +53,11 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 		r             *redis.Client
 		command, want string
 	}{
-		{topology, "CLUSTER KEYSLOT x{123456789}", "12739"}, {topology, "CLUSTER NODES", shard[seed] + "@" + portOf(shard[seed]) + " myself,slave"},
-		{topology, "CLUSTER SHARDS", "tls-port " + portOf(shard[first])}, {topology, "SENTINEL MASTERS", "unknown command"},
-		{watcher, "SENTINEL MASTER other", "No such master"}, {watcher, "GET k", "unknown command"}, {watcher, "INFO", "address=" + first.resp + ",slaves=2,sentinels=3"},
+		{topology, "CLUSTER KEYSLOT x{123456789}", "12739"}, {topology, "CLUSTER NODES", shard[seed] + "@" + framework.PortOf(shard[seed]) + " myself,slave"},
+		{topology, "CLUSTER SHARDS", "tls-port " + framework.PortOf(shard[first])}, {topology, "SENTINEL MASTERS", "unknown command"},
+		{watcher, "SENTINEL MASTER other", "No such master"}, {watcher, "GET k", "unknown command"}, {watcher, "INFO", "address=" + first.Addr + ",slaves=2,sentinels=3"},
 		{connect(shard[seed], ""), "CLUSTER SLOTS", "NOAUTH"}, {connect(sentinel[seed], ""), "SENTINEL MASTERS", "NOAUTH"},
-		{seed.r.Client, "CLUSTER SLOTS", "cluster support disabled"},
+		{seed.Client.Client, "CLUSTER SLOTS", "cluster support disabled"},
 	} {
 		var args []any
 		for word := range strings.FieldsSeq(check.command) {
@@ -67,8 +69,8 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	}
 
 	var sentinels, sentinelPorts []string
-	for _, nd := range c.nodes {
-		sentinels, sentinelPorts = append(sentinels, sentinel[nd]), append(sentinelPorts, portOf(sentinel[nd]))
+	for _, nd := range c.Nodes {
+		sentinels, sentinelPorts = append(sentinels, sentinel[nd]), append(sentinelPorts, framework.PortOf(sentinel[nd]))
 	}
 	hit := map[string]func() string{}
 	for name, r := range map[string]redis.UniversalClient{
@@ -86,8 +88,8 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 			return strconv.Itoa(n)
 		}
 	}
-	for _, argv := range [][]string{{nodeWithLibraries(t), "libraries/node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "libraries/python_modes.py"}, javaProgram(t, "jvm/drivers", "Modes")} {
-		d := startLineDriver(t, append(argv, ca.CertFile, password, portOf(shard[seed]), strings.Join(sentinelPorts, ","))...)
+	for _, argv := range [][]string{{nodeWithLibraries(t), "node/modes.mjs"}, {testenv.Program(t, "python3-redis7"), "python_modes.py"}, javaProgram(t, "../jvm/drivers", "Modes")} {
+		d := startLineDriver(t, append(argv, ca.CertFile, password, framework.PortOf(shard[seed]), strings.Join(sentinelPorts, ","))...)
 		if slices.Contains(d.names, "redis-py/cluster") {
 			routesKeylessCommands(t, d)
 		}
@@ -112,28 +114,28 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	if _, err := news.Receive(ctx); err != nil {
 		t.Fatal(err)
 	}
-	survivors := c.others(first)
-	switched := func(from *node) *node {
+	survivors := c.Others(first)
+	switched := func(from *framework.Node) *framework.Node {
 		t.Helper()
 		message, err := news.ReceiveTimeout(ctx, time.Minute)
-		i := slices.IndexFunc(survivors, func(to *node) bool {
-			return strings.Contains(fmt.Sprint(message), strings.ReplaceAll("mymaster "+from.resp+" "+to.resp, ":", " "))
+		i := slices.IndexFunc(survivors, func(to *framework.Node) bool {
+			return strings.Contains(fmt.Sprint(message), strings.ReplaceAll("mymaster "+from.Addr+" "+to.Addr, ":", " "))
 		})
 		if i < 0 {
 			t.Fatalf("published %v, %v", message, err)
 		}
 		for _, nd := range survivors {
-			c.awaitDecides(nd)
+			c.AwaitReady(nd)
 		}
 		return survivors[i]
 	}
 	count("1", 0)
-	first.kill()
+	first.Kill()
 	second := switched(first)
 	count("2", 30*time.Second)
-	transfer := func(from *node) *node {
+	transfer := func(from *framework.Node) *framework.Node {
 		t.Helper()
-		if err := seed.r.Do(ctx, "RL.CLUSTER", "TRANSFER").Err(); err != nil {
+		if err := seed.Client.Do(ctx, "RL.CLUSTER", "TRANSFER").Err(); err != nil {
 			t.Fatal(err)
 		}
 		return switched(from)
@@ -144,15 +146,15 @@ func TestLibrariesInClusterAndSentinelMode(t *testing.T) {
 	count("4", 0)
 
 	// A stopped process closes no connection, like a lost machine. A client may resend a call that has timed out.
-	c.start(first)
-	c.awaitCaughtUp(first)
-	second.cmd.Process.Signal(syscall.SIGSTOP)
+	c.Start(first)
+	c.AwaitCaughtUp(first)
+	second.Cmd.Process.Signal(syscall.SIGSTOP)
 	stopped := time.Now()
 	// If the silent node is its sentinel, go-redis 9.23 runs out of time to dial before it gives that
 	// sentinel up. The manual says so.
 	delete(hit, "go-redis/sentinel")
 	for _, name := range slices.Sorted(maps.Keys(hit)) {
-		eventually(t, 2*time.Minute, name+" finds the new leader", func() bool {
+		framework.Eventually(t, 2*time.Minute, name+" finds the new leader", func() bool {
 			n, _ := strconv.Atoi(hit[name]())
 			return n >= 5
 		})
@@ -180,10 +182,10 @@ func routesKeylessCommands(t *testing.T, d *lineDriver) {
 // Redisson, with its default settings for a single server, gets no error and is charged once for each call
 // through limitd proxy, while one leader is killed and the next falls silent.
 func TestLibrariesRedissonThroughTheProxy(t *testing.T) {
-	program := javaProgram(t, "jvm/drivers", "Libraries")
-	c := newCluster(t, 3, "")
-	c.startAll()
-	d := startLineDriver(t, append(program, portOf(c.startManualsProxy(t)))...)
+	program := javaProgram(t, "../jvm/drivers", "Libraries")
+	c := framework.NewCluster(t, 3, "")
+	c.StartAll()
+	d := startLineDriver(t, append(program, framework.PortOf(pages.StartProxy(t, c)))...)
 	keys := 0
 	exhaust := func(n int) {
 		for range n {
@@ -197,53 +199,55 @@ func TestLibrariesRedissonThroughTheProxy(t *testing.T) {
 	}
 	exhaust(10)
 	for _, fault := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
-		leader := c.leader()
+		leader := c.Leader()
 		var signalled atomic.Bool
 		time.AfterFunc(100*time.Millisecond, func() { // so that a call is under way
-			leader.cmd.Process.Signal(fault)
+			leader.Cmd.Process.Signal(fault)
 			signalled.Store(true)
 		})
 		for !signalled.Load() {
 			exhaust(1)
 		}
 		exhaust(10)
-		leader.kill()
-		c.start(leader)
-		c.awaitCaughtUp(leader)
+		leader.Kill()
+		c.Start(leader)
+		c.AwaitCaughtUp(leader)
 	}
 }
 
 // startManualsBalancer runs the HAProxy of docs/clients.md in front of three nodes, and returns its address.
-func startManualsBalancer(t *testing.T, c *cluster, password string) string {
-	front := addr(reservePorts(t, 1)[0])
-	config := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindStringSubmatch(readText(t, "../docs/clients.md"))[1]
-	config = strings.NewReplacer(addr(6380), front, addr(6381), c.nodes[0].resp, addr(6382), c.nodes[1].resp, addr(6383), c.nodes[2].resp).Replace(config)
+func startManualsBalancer(t *testing.T, c *framework.Cluster, password string) string {
+	front := framework.Addr(framework.ReservePorts(t, 1)[0])
+	config := regexp.MustCompile("(?s)```haproxy\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../docs/clients.md"))[1]
+	config = strings.NewReplacer(framework.Addr(6380), front, framework.Addr(6381), c.Nodes[0].Addr, framework.Addr(6382), c.Nodes[1].Addr, framework.Addr(6383), c.Nodes[2].Addr).Replace(config)
 	config = strings.NewReplacer("# tcp-check", "tcp-check", "PASSWORD", password).Replace(config)
-	launchBinary(t, testenv.Program(t, "haproxy"), nil, t.TempDir(), "haproxy", "-db", "-f", file(t, "haproxy.cfg", config))
+	framework.LaunchProgram(t, testenv.Program(t, "haproxy"), nil, t.TempDir(), "haproxy", "-db", "-f", framework.TempFile(t, "haproxy.cfg", config))
 	return front
 }
 
 // The manual's HAProxy moves a client with one address off a node that is killed, and off one that falls silent.
 func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
 	const password = "balanced"
-	c := newCluster(t, 3, "requirepass = '"+password+"'\n"+patientLimits)
-	for _, nd := range c.nodes {
-		nd.r = client{t, redis.NewClient(&redis.Options{Addr: nd.resp, Password: password, MaxRetries: -1})}
-		defer nd.r.Close()
+	c := framework.NewCluster(t, 3, "requirepass = '"+password+"'\n"+framework.PatientLimits)
+	for _, nd := range c.Nodes {
+		nd.Client = framework.Client{T: t, Client: redis.NewClient(&redis.Options{Addr: nd.Addr, Password: password, MaxRetries: -1})}
+		defer nd.Client.Close()
 	}
-	c.startAll()
+	c.StartAll()
 	front := startManualsBalancer(t, c, password)
 	r := redis.NewClient(&redis.Options{Addr: front, Password: password, PoolSize: 1, MaxRetries: -1, ReadTimeout: 2 * time.Second})
 	defer r.Close()
-	take := func(id string, remaining int64) (through *node) {
+	take := func(id string, remaining int64) (through *framework.Node) {
 		t.Helper()
 		var reply []int64
-		eventually(t, time.Minute, "the call is answered", func() bool {
+		framework.Eventually(t, time.Minute, "the call is answered", func() bool {
 			reply, _ = r.Do(t.Context(), "RL.TAKE", "k", "log:5/1h", "ID", id).Int64Slice()
 			server := r.Info(t.Context(), "server").Val()
-			i := slices.IndexFunc(c.nodes, func(nd *node) bool { return strings.Contains(server, "tcp_port:"+portOf(nd.resp)+"\r") })
+			i := slices.IndexFunc(c.Nodes, func(nd *framework.Node) bool {
+				return strings.Contains(server, "tcp_port:"+framework.PortOf(nd.Addr)+"\r")
+			})
 			if i >= 0 {
-				through = c.nodes[i]
+				through = c.Nodes[i]
 			}
 			return reply != nil && i >= 0
 		})
@@ -253,7 +257,7 @@ func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
 		return through
 	}
 	killed := take("a", 4)
-	killed.kill()
+	killed.Kill()
 	// HAProxy has not yet marked the node down, and offers it every third connection. Without
 	// "option redispatch 1", it holds such a connection for as long as the client waits here.
 	for range 3 {
@@ -264,8 +268,8 @@ func TestLibrariesBehindTheManualsLoadBalancer(t *testing.T) {
 		}
 	}
 	silent := take("b", 3)
-	c.start(killed)
-	c.awaitCaughtUp(killed)
-	silent.cmd.Process.Signal(syscall.SIGSTOP)
+	c.Start(killed)
+	c.AwaitCaughtUp(killed)
+	silent.Cmd.Process.Signal(syscall.SIGSTOP)
 	take("c", 2)
 }

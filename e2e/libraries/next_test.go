@@ -1,6 +1,6 @@
 //go:build libraries
 
-package e2e
+package libraries
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -17,32 +18,32 @@ import (
 func installNext(t *testing.T) string {
 	root := t.TempDir()
 	// In a copy, because the build empties sdk/node/dist, which other tests use.
-	toolOutput(t, "..", "sh", "-ec", `tar -c --exclude node_modules --exclude dist Makefile sdk/node e2e/libraries/next | tar -x -C "$0"`, root)
-	toolOutput(t, root, "make", "dist-node", "DIST="+root)
+	framework.MustRun(t, "../..", "sh", "-ec", `tar -c --exclude node_modules --exclude dist Makefile sdk/node e2e/libraries/next | tar -x -C "$0"`, root)
+	framework.MustRun(t, root, "make", "dist-node", "DIST="+root)
 	tarballs, _ := filepath.Glob(filepath.Join(root, "*.tgz"))
 	if len(tarballs) != 1 {
 		t.Fatalf("make dist-node wrote %q", tarballs)
 	}
 	dir := filepath.Join(root, "e2e/libraries/next")
-	toolOutput(t, dir, "npm", "ci", "--no-audit", "--no-fund")
-	toolOutput(t, dir, "npm", "install", "--no-audit", "--no-fund", tarballs[0])
+	framework.MustRun(t, dir, "npm", "ci", "--no-audit", "--no-fund")
+	framework.MustRun(t, dir, "npm", "install", "--no-audit", "--no-fund", tarballs[0])
 	return dir
 }
 
 // The example runs as it is and behind a proxy, in both runtimes of Next.js.
 func TestTheEdgeExampleIsANextRoute(t *testing.T) {
 	nodeJS, dir := testenv.Program(t, "node"), installNext(t)
-	c := newCluster(t, 3, patientLimits)
-	urlOf := c.withHTTP()
-	c.startAll()
-	c.leader()
+	c := framework.NewCluster(t, 3, framework.PatientLimits)
+	urlOf := c.EnableHTTP()
+	c.StartAll()
+	c.Leader()
 
 	// A rate by the hour does not refill while the test runs.
 	pairs := []string{`"5/min"`, `"5/h"`, "{ urls:", "{ timeoutMs: 50000, urls:"}
-	for i, nd := range c.nodes {
+	for i, nd := range c.Nodes {
 		pairs = append(pairs, fmt.Sprint("http://127.0.0.1:", 8381+i), urlOf[nd])
 	}
-	example := strings.NewReplacer(pairs...).Replace(readText(t, "../examples/node/edge.ts"))
+	example := strings.NewReplacer(pairs...).Replace(framework.ReadText(t, "../../examples/node/edge.ts"))
 	proxied := strings.Replace(example, "PROXIES = 0", "PROXIES = 1", 1)
 	routes := map[string]string{"hello": example, "proxied": proxied, "edge": proxied + "export const runtime = \"edge\";\n"}
 	for name, code := range routes {
@@ -55,10 +56,10 @@ func TestTheEdgeExampleIsANextRoute(t *testing.T) {
 	}
 
 	const next, quiet = "node_modules/next/dist/bin/next", "NEXT_TELEMETRY_DISABLED=1"
-	address := addr(reservePorts(t, 1)[0])
-	toolOutput(t, dir, "env", quiet, nodeJS, next, "build")
-	server := launchBinary(t, nodeJS, []string{quiet}, dir, "Next.js", next, "start", "--hostname", "127.0.0.1", "--port", portOf(address))
-	awaitHTTP(t, "http://"+address+"/absent", 404, "")
+	address := framework.Addr(framework.ReservePorts(t, 1)[0])
+	framework.MustRun(t, dir, "env", quiet, nodeJS, next, "build")
+	server := framework.LaunchProgram(t, nodeJS, []string{quiet}, dir, "Next.js", next, "start", "--hostname", "127.0.0.1", "--port", framework.PortOf(address))
+	framework.AwaitHTTP(t, "http://"+address+"/absent", 404, "")
 
 	// Request i claims the address 198.51.100.i. If there is a proxy, it appends the real one.
 	expect := func(route, appended string, statuses ...int) {
@@ -72,7 +73,7 @@ func TestTheEdgeExampleIsANextRoute(t *testing.T) {
 			}
 			res.Body.Close()
 			if res.StatusCode != status || res.Header.Get("RateLimit") == "" {
-				t.Fatalf("/%s, request %d: %s %v, want %d\n%s", route, i+1, res.Status, res.Header, status, server.out.String())
+				t.Fatalf("/%s, request %d: %s %v, want %d\n%s", route, i+1, res.Status, res.Header, status, server.Out.String())
 			}
 		}
 	}

@@ -1,6 +1,6 @@
 //go:build libraries
 
-package e2e
+package libraries
 
 import (
 	"fmt"
@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -16,30 +17,30 @@ import (
 func TestLibrariesAtScale(t *testing.T) {
 	t.Parallel()
 	node := nodeWithLibraries(t)
-	if _, err := os.Stat("libraries/upstash/node_modules"); err != nil {
+	if _, err := os.Stat("upstash/node_modules"); err != nil {
 		testenv.Missing(t, "needs npm ci --prefix e2e/libraries/upstash")
 	}
-	c := newCluster(t, 3, patientLimits)
-	urls := c.withHTTP()
-	c.startAll()
-	follower := c.others(c.leader())[0]
-	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.Do(t.Context(), "ZUNION", 1, "ready").Err() == nil })
+	c := framework.NewCluster(t, 3, framework.PatientLimits)
+	urls := c.EnableHTTP()
+	c.StartAll()
+	follower := c.Others(c.Leader())[0]
+	framework.Eventually(t, time.Minute, "the feature level", func() bool { return follower.Client.Do(t.Context(), "ZUNION", 1, "ready").Err() == nil })
 	var pairs []any // so that clusterKeys takes several steps
 	for i := range 30_000 {
 		pairs = append(pairs, fmt.Sprint("other:", i), 1)
 	}
-	if err := follower.r.MSet(t.Context(), pairs...).Err(); err != nil {
+	if err := follower.Client.MSet(t.Context(), pairs...).Err(); err != nil {
 		t.Fatal(err)
 	}
 
 	t.Run("bottleneck", func(t *testing.T) {
-		d := startLineDriver(t, node, "libraries/node/libraries.mjs", portOf(follower.resp))
+		d := startLineDriver(t, node, "node/libraries.mjs", framework.PortOf(follower.Addr))
 		if got := d.ask("bottleneck", "group", "1000"); got != "2000,1000" {
 			t.Errorf("jobs done and keys listed: %s\n%s", got, d.log.String())
 		}
 	})
 	t.Run("upstash", func(t *testing.T) {
-		d := startLineDriver(t, node, "libraries/upstash/scale.mjs", urls[follower]+"/upstash", "token", "base64")
+		d := startLineDriver(t, node, "upstash/scale.mjs", urls[follower]+"/upstash", "token", "base64")
 		for _, step := range [][3]string{
 			{"cold", "500", "300"},
 			{"protect", "1400", `["true","denyList","true","denyList",1399]`},
@@ -49,7 +50,7 @@ func TestLibrariesAtScale(t *testing.T) {
 				t.Errorf("%s %s: %s, want %s", step[0], step[1], got, step[2])
 			}
 		}
-		reference := startLineDriver(t, node, "libraries/upstash/scale.mjs", upstashOnRedis(t), "token", "none")
+		reference := startLineDriver(t, node, "upstash/scale.mjs", upstashOnRedis(t), "token", "none")
 		want, got := reference.ask("scale", "analytics", "200"), d.ask("scale", "analytics", "200")
 		if got != want || !strings.HasPrefix(got, `[200,{"success":6,"blocked":4},`) {
 			t.Errorf("analytics\n Redis: %s\nlimitd: %s", want, got)
@@ -60,11 +61,11 @@ func TestLibrariesAtScale(t *testing.T) {
 // pyrate-limiter's script runs one ZADD for each unit of weight.
 func TestPyrateLimiterTakesLargeWeights(t *testing.T) {
 	python := testenv.Program(t, "python3-limits")
-	c := newCluster(t, 3, patientLimits)
-	c.startAll()
-	follower := c.others(c.leader())[0]
-	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.SAdd(t.Context(), "ready", 1).Err() == nil })
-	d := startLineDriver(t, python, "libraries/python_pyrate.py", portOf(follower.resp))
+	c := framework.NewCluster(t, 3, framework.PatientLimits)
+	c.StartAll()
+	follower := c.Others(c.Leader())[0]
+	framework.Eventually(t, time.Minute, "the feature level", func() bool { return follower.Client.SAdd(t.Context(), "ready", 1).Err() == nil })
+	d := startLineDriver(t, python, "python_pyrate.py", framework.PortOf(follower.Addr))
 	step := func(operation, number, want string) {
 		t.Helper()
 		if got := d.ask("pyrate-limiter", operation, number); got != want {

@@ -1,14 +1,12 @@
 //go:build libraries
 
-package e2e
+package libraries
 
 import (
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"sync"
@@ -19,44 +17,23 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testenv"
 )
 
-var maven struct {
-	sync.Mutex
-	built map[string]bool
-}
-
-// javaProgram builds a Maven project once, and returns the command that runs one of its classes.
-func javaProgram(t *testing.T, dir, class string) []string {
-	t.Helper()
-	maven.Lock()
-	defer maven.Unlock()
-	dir, _ = filepath.Abs(dir)
-	if !maven.built[dir] {
-		if out, err := exec.Command(testenv.Program(t, "mvn"), "-B", "-q", "-f", dir+"/pom.xml").CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		if maven.built == nil {
-			maven.built = map[string]bool{}
-		}
-		maven.built[dir] = true
-	}
-	return []string{testenv.Program(t, "java"), "-XX:TieredStopAtLevel=1", "-cp", dir + "/target/classes:" + dir + "/target/dependency/*", class}
-}
-
 // startSpring runs a Spring Boot application until its health check has reached its store, and returns its URL.
 func startSpring(t *testing.T, argv []string, properties ...string) string {
-	address := addr(reservePorts(t, 1)[0])
-	for _, p := range append(properties, "server.port="+portOf(address)) {
+	address := framework.Addr(framework.ReservePorts(t, 1)[0])
+	for _, p := range append(properties, "server.port="+framework.PortOf(address)) {
 		argv = append(argv, "--"+p)
 	}
-	p := launchBinary(t, argv[0], nil, t.TempDir(), "spring", argv[1:]...)
-	eventually(t, 3*time.Minute, "the application is healthy", func() bool {
-		if !p.running() {
+	p := framework.LaunchProgram(t, argv[0], nil, t.TempDir(), "spring", argv[1:]...)
+	framework.Eventually(t, 3*time.Minute, "the application is healthy", func() bool {
+		if !p.Running() {
 			t.Fatal("the application has ended")
 		}
-		status, body := fetch("http://" + address + "/actuator/health")
+		status, body := framework.Fetch("http://" + address + "/actuator/health")
 		return status == 200 && strings.Contains(body, `"redis":{"status":"UP"`)
 	})
 	return "http://" + address
@@ -101,13 +78,13 @@ func (n *gatewayCounts) exhaust(t *testing.T, site string, halfway func()) {
 
 // One application keeps its limit of 1,000 on Redis, and through limitd proxy with the manual's properties while the leader is lost.
 func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
-	program := javaProgram(t, "jvm/gateway", "gateway.Gateway")
+	program := javaProgram(t, "../jvm/gateway", "gateway.Gateway")
 	app := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer app.Close()
 
 	t.Run("Redis", func(t *testing.T) {
-		port := portOf(addr(reservePorts(t, 1)[0]))
-		launchBinary(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", port, "--save", "")
+		port := framework.PortOf(framework.Addr(framework.ReservePorts(t, 1)[0]))
+		framework.LaunchProgram(t, testenv.Program(t, "redis-server"), nil, t.TempDir(), "redis", "--bind", "127.0.0.1", "--port", port, "--save", "")
 		var n gatewayCounts
 		n.exhaust(t, startSpring(t, program, "app="+app.URL, "spring.data.redis.port="+port), func() {})
 		if n.checked.Load() != 1000 || n.unchecked.Load() != 0 {
@@ -119,19 +96,19 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 	for _, fault := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP} {
 		t.Run(fault.String(), func(t *testing.T) {
 			const password = "spring"
-			c := newCluster(t, 3, "requirepass = '"+password+"'")
-			for _, nd := range c.nodes {
-				nd.r = client{t, redis.NewClient(&redis.Options{Addr: nd.resp, Password: password, MaxRetries: -1})}
-				defer nd.r.Close()
+			c := framework.NewCluster(t, 3, "requirepass = '"+password+"'")
+			for _, nd := range c.Nodes {
+				nd.Client = framework.Client{T: t, Client: redis.NewClient(&redis.Options{Addr: nd.Addr, Password: password, MaxRetries: -1})}
+				defer nd.Client.Close()
 			}
-			c.startAll()
-			front := c.startManualsProxy(t)
-			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(readText(t, "../docs/migrate.md"))[1]
-			properties = strings.NewReplacer("6380", portOf(front), "PASSWORD", password).Replace(properties)
+			c.StartAll()
+			front := pages.StartProxy(t, c)
+			properties := regexp.MustCompile("(?s)```properties\n(.*?)```").FindStringSubmatch(framework.ReadText(t, "../../docs/migrate.md"))[1]
+			properties = strings.NewReplacer("6380", framework.PortOf(front), "PASSWORD", password).Replace(properties)
 			site := startSpring(t, program, append(strings.Fields(properties), "app="+app.URL)...)
-			leader := c.leader()
+			leader := c.Leader()
 			var n gatewayCounts
-			n.exhaust(t, site, func() { leader.cmd.Process.Signal(fault) })
+			n.exhaust(t, site, func() { leader.Cmd.Process.Signal(fault) })
 			if n.checked.Load() != 1000 || n.unchecked.Load() != 0 || n.denied.Load() < 100 {
 				t.Errorf("%d were admitted, %d unchecked and %d denied", n.checked.Load(), n.unchecked.Load(), n.denied.Load())
 			}
@@ -140,11 +117,11 @@ func TestLibrariesSpringCloudGatewayMovesByConfiguration(t *testing.T) {
 }
 
 func TestLibrariesSpringExample(t *testing.T) {
-	program := javaProgram(t, "../examples/spring", "example.Login")
-	c := startPatientCluster(t, 1)
-	document := readText(t, "../examples/policies/01-login.toml")
-	eventually(t, time.Minute, "the policy is applied", func() bool { return c.nodes[0].r.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
-	site := startSpring(t, program, "spring.data.redis.port="+portOf(c.nodes[0].resp))
+	program := javaProgram(t, "../../examples/spring", "example.Login")
+	c := framework.StartPatientCluster(t, 1)
+	document := framework.ReadText(t, "../../examples/policies/01-login.toml")
+	framework.Eventually(t, time.Minute, "the policy is applied", func() bool { return c.Nodes[0].Client.Do(t.Context(), "RL.POLICY", "SET", document).Err() == nil })
+	site := startSpring(t, program, "spring.data.redis.port="+framework.PortOf(c.Nodes[0].Addr))
 	login := func(want int, user, password string) {
 		t.Helper()
 		res, err := http.PostForm(site+"/login", url.Values{"user": {user}, "password": {password}})
@@ -164,6 +141,6 @@ func TestLibrariesSpringExample(t *testing.T) {
 	}
 	login(429, "Ann", "change-me")
 	login(401, "bob device=known", "change-me")
-	c.nodes[0].kill()
+	c.Nodes[0].Kill()
 	login(503, "ann", "change-me")
 }

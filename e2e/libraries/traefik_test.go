@@ -1,6 +1,6 @@
 //go:build libraries
 
-package e2e
+package libraries
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -31,15 +32,15 @@ redis.endpoints = [%q]
 type traefikDriver struct{ url string }
 
 func startTraefikDriver(t *testing.T, store string) traefikDriver {
-	dir, listen := t.TempDir(), addr(reservePorts(t, 1)[0])
+	dir, listen := t.TempDir(), framework.Addr(framework.ReservePorts(t, 1)[0])
 	file := filepath.Join(dir, "dynamic.toml")
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(fmt.Sprintf(traefikRedisLimit, store), "'", "`")), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	launchBinary(t, testenv.Program(t, "traefik"), []string{"HOME=" + dir}, dir, "traefik", "--entrypoints.web.address="+listen,
+	framework.LaunchProgram(t, testenv.Program(t, "traefik"), []string{"HOME=" + dir}, dir, "traefik", "--entrypoints.web.address="+listen,
 		"--providers.file.filename="+file, "--ping.manualrouting", "--ping.entrypoint=web", "--global.checknewversion=false", "--global.sendanonymoususage=false")
 	d := traefikDriver{"http://" + listen}
-	eventually(t, time.Minute, "Traefik", func() bool { return d.ask("", "hit", "ready") == "allow" })
+	framework.Eventually(t, time.Minute, "Traefik", func() bool { return d.ask("", "hit", "ready") == "allow" })
 	return d
 }
 

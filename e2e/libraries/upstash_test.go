@@ -1,68 +1,40 @@
 //go:build libraries
 
-package e2e
+package libraries
 
 import (
-	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testenv"
 )
-
-// upstashOnRedis serves /pipeline, and /multi-exec without isolation, from a real Redis, which does not know Upstash's shebang flag.
-func upstashOnRedis(t *testing.T) string {
-	reference := dial(t, launchRedis(t))
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var commands [][]any
-		if err := json.NewDecoder(r.Body).Decode(&commands); err != nil {
-			t.Error(err)
-		}
-		var replies []map[string]any
-		for _, args := range commands {
-			if args[0] == "eval" {
-				args[1] = strings.Replace(args[1].(string), " flags=allow-key-locking", "", 1)
-			}
-			if result, err := reference.Do(r.Context(), args...).Result(); err != nil && err != redis.Nil {
-				replies = append(replies, map[string]any{"error": err.Error()})
-			} else {
-				replies = append(replies, map[string]any{"result": result})
-			}
-		}
-		json.NewEncoder(w).Encode(replies)
-	}))
-	t.Cleanup(server.Close)
-	return server.URL
-}
 
 // Unmodified @upstash/ratelimit answers on a follower as its scripts do on Redis, across a
 // window boundary and a leader kill.
 func TestLibrariesUpstash(t *testing.T) {
 	t.Parallel()
-	if _, err := os.Stat("libraries/upstash/node_modules"); err != nil {
+	if _, err := os.Stat("upstash/node_modules"); err != nil {
 		testenv.Missing(t, "needs npm ci --prefix e2e/libraries/upstash")
 	}
 	start := func(url, encoding string) *lineDriver {
-		return startLineDriver(t, testenv.Program(t, "node"), "libraries/upstash/ratelimit.mjs", url, "token", encoding)
+		return startLineDriver(t, testenv.Program(t, "node"), "upstash/ratelimit.mjs", url, "token", encoding)
 	}
-	c := newCluster(t, 3, patientLimits)
-	urls := c.withHTTP()
-	c.startAll()
-	follower := c.others(c.leader())[0]
-	eventually(t, time.Minute, "the feature level", func() bool { return follower.r.Incr(t.Context(), "ready").Err() == nil })
+	c := framework.NewCluster(t, 3, framework.PatientLimits)
+	urls := c.EnableHTTP()
+	c.StartAll()
+	follower := c.Others(c.Leader())[0]
+	framework.Eventually(t, time.Minute, "the feature level", func() bool { return follower.Client.Incr(t.Context(), "ready").Err() == nil })
 	for batch := range 4 { // resetUsedTokens scans all keys
 		var pairs []any
 		for i := range 500 {
 			pairs = append(pairs, fmt.Sprint("other:", batch, ":", i), 1)
 		}
-		if err := follower.r.MSet(t.Context(), pairs...).Err(); err != nil {
+		if err := follower.Client.MSet(t.Context(), pairs...).Err(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -85,12 +57,12 @@ func TestLibrariesUpstash(t *testing.T) {
 	run("ann", "peek=3 hit=allow,2 peek=2 hit=allow,1 hit=allow,0 hit=deny,0 peek=0 reset=ok peek=3 hit=allow,2")
 	run("cat", "burst=3 later=ok peek=3|2|0 hit=allow,2|allow,1|allow,1 burst=2|1|1 hit=deny,0 later=ok")
 	run("dan", "hit=allow,2 hit=allow,1")
-	c.leader().kill()
-	c.awaitDecides(follower)
+	c.Leader().Kill()
+	c.AwaitReady(follower)
 	run("dan", "peek=1 hit=allow,0 hit=deny,0 reset=ok hit=allow,2")
 
-	example := snippets(t, "upstash.md")[1].code + "console.log(success, (await Redis.fromEnv().keys('*user:42*')).length);"
-	if got := toolOutput(t, "libraries/upstash", "env", "UPSTASH_REDIS_REST_URL="+urls[follower]+"/upstash", "UPSTASH_REDIS_REST_TOKEN=token",
+	example := pages.Snippets(t, "upstash.md")[1].Code + "console.log(success, (await Redis.fromEnv().keys('*user:42*')).length);"
+	if got := framework.MustRun(t, "upstash", "env", "UPSTASH_REDIS_REST_URL="+urls[follower]+"/upstash", "UPSTASH_REDIS_REST_TOKEN=token",
 		"node", "--input-type=module", "-e", example); got != "true 1\n" {
 		t.Errorf("the example of docs/upstash.md printed %q", got)
 	}

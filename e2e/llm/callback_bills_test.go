@@ -1,84 +1,16 @@
 //go:build completions
 
-package e2e
+package llm
 
 import (
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
-	"path"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
-
-// longFields asks a route for up to 32,000 tokens.
-func longFields(route, model, prompt string) string {
-	switch route {
-	case "completions":
-		return fmt.Sprintf(`"model":%q,"prompt":%q,"max_tokens":32000`, model, prompt)
-	case "responses":
-		return fmt.Sprintf(`"model":%q,"input":%q,"max_output_tokens":32000`, model, prompt)
-	}
-	return chatFields(model, prompt, `"max_tokens":32000`)
-}
-
-// awaitBill waits until a key has paid for these tokens, in both of its budgets.
-func (g *callbackRig) awaitBill(t *testing.T, key string, input, output int) {
-	t.Helper()
-	g.awaitUsage(t, "tokens", "key_alias="+key, input+output, 0)
-	g.awaitUsage(t, "spend", "key_alias="+key, input+2*output, 0)
-}
-
-// testCutStreams ends a stream after three words, in each way, on each route, and with both kinds of provider.
-// It returns how many have paid their estimate.
-func (g *callbackRig) testCutStreams(t *testing.T, hangUpPaysEstimate bool) (estimated int) {
-	type bill struct{ input, output int }
-	bills := map[string]bill{}
-	var running sync.WaitGroup
-	for _, c := range []struct {
-		route, model string
-		prompt       int  // as estimated
-		broken, left bill // if nothing is counted, the estimate
-	}{
-		{chatRoute, "m", 4, bill{11, 3}, bill{12, 3}},
-		{chatRoute, "claude", 4, bill{20, 3}, bill{20, 3}},
-		{"completions", "m", 3, bill{11, 3}, bill{}},
-		{"completions", "claude", 3, bill{20, 3}, bill{}},
-		{"messages", "m", 4, bill{4, 3}, bill{12, 3}},
-		{"messages", "claude", 4, bill{20, 3}, bill{20, 3}},
-		{"responses", "m", 3, bill{3, 3}, bill{1, 76}}, // LiteLLM reads on after a hang-up
-		{"responses", "claude", 3, bill{20, 3}, bill{20, 3}},
-	} {
-		for end, want := range map[string]bill{"ERROR": c.broken, "BREAK": c.broken, "WAIT": c.broken, "LEAVE": c.left} {
-			callerEnds := end == "WAIT" || end == "LEAVE"
-			if want == (bill{}) || (callerEnds && hangUpPaysEstimate) {
-				want = bill{c.prompt, 32000}
-				estimated++
-			}
-			key := strings.Join([]string{end, strings.TrimSuffix(c.route, "/completions"), c.model}, "-")
-			bills[key] = want
-			fields := longFields(c.route, c.model, "MIDWAY "+end) + `,"stream":true`
-			running.Go(func() {
-				switch end {
-				case "LEAVE":
-					g.hangUp(t, key, c.route, fields, 3)
-				case "WAIT":
-					g.post(t, key, c.route, fields+`,"timeout":4`)
-				default:
-					g.post(t, key, c.route, fields)
-				}
-			})
-		}
-		running.Wait()
-	}
-	for key, want := range bills {
-		t.Run(key, func(t *testing.T) { g.awaitBill(t, key, want.input, want.output) })
-	}
-	return estimated
-}
 
 // The callback would wait for a report longer than awaitBill does, so these bills must not depend on that wait.
 func TestLiteLLMProviderErrors(t *testing.T) {
@@ -144,7 +76,7 @@ func TestLiteLLMProviderErrors(t *testing.T) {
 func TestLiteLLMHangUpPaysEstimate(t *testing.T) {
 	g := newCallbackRig(t)
 	g.apply(t, callbackPolicy)
-	var proxy *process
+	var proxy *framework.Process
 	g.url, proxy = startLiteLLM(t, strings.ReplaceAll(callbackConfig, "URL", g.providerURL),
 		append(g.env(), "LIMITD_PASSWORD=secret", "LIMITD_HANG_UP_PAYS=estimate")...)
 
@@ -154,7 +86,7 @@ func TestLiteLLMHangUpPaysEstimate(t *testing.T) {
 	g.awaitBill(t, "above", 20, 3) // more than its estimate
 
 	estimated := g.testCutStreams(t, true)
-	log := proxy.out.String()
+	log := proxy.Out.String()
 	if strings.Count(log, "request paid its estimate") != estimated || !strings.Contains(log, fmt.Sprintf("reason=hang_up count=%d ", estimated)) {
 		t.Errorf("the log does not count %d requests that paid their estimate", estimated)
 	}
@@ -165,7 +97,7 @@ func TestLiteLLMSlowLogger(t *testing.T) {
 	g := newCallbackRig(t)
 	g.apply(t, callbackPolicy)
 	config := strings.NewReplacer("URL", g.providerURL, "callbacks: [", "callbacks: [hooks.slow_logger, ").Replace(callbackConfig)
-	var proxy *process
+	var proxy *framework.Process
 	g.url, proxy = startLiteLLM(t, config,
 		append(g.env(), "LIMITD_PASSWORD=secret", "LOGGING_WORKER_CONCURRENCY=1", "LOGGING_WORKER_MAX_TIME_PER_COROUTINE=8")...)
 	hello := longFields(chatRoute, "m", "hi")
@@ -186,50 +118,10 @@ func TestLiteLLMSlowLogger(t *testing.T) {
 
 	g.hangUp(t, "unreported", chatRoute, chatFields("m", "EARLY", `"max_tokens":100,"stream":true`), 0)
 	g.awaitBill(t, "unreported", 3, 100)
-	eventually(t, 20*time.Second, "only that request is logged", func() bool {
-		log := proxy.out.String()
+	framework.Eventually(t, 20*time.Second, "only that request is logged", func() bool {
+		log := proxy.Out.String()
 		return strings.Count(log, "request paid its estimate") == 1 && strings.Contains(log, "count=1 key_alias='unreported'")
 	})
-}
-
-// testFreeCalls runs under the example's policy, after one completion. A fetched response has its usage again.
-func (g *callbackRig) testFreeCalls(t *testing.T) {
-	created := g.post(t, litellmMasterKey, "responses", `"model":"gpt-4o-mini","input":"hi"`)
-	created.want(t, 200, "")
-	var response struct{ ID string }
-	json.Unmarshal([]byte(created.body), &response)
-	g.awaitUsage(t, "user-spend", "user=default_user_id", 2*46, 0)
-
-	policy := readText(t, "../examples/gateways/litellm-policy.toml")
-	g.apply(t, strings.Replace(policy, "fixed:10000000/day", "fixed:50/day", 1)) // which is overdrawn
-	defer g.apply(t, policy)
-	g.post(t, litellmMasterKey, chatRoute, chatFields("gpt-4o-mini", "hi", `"max_tokens":1`)).wantDenial(t, "user-spend")
-	g.sendFreeCalls(t, response.ID)
-
-	g.apply(t, strings.ReplaceAll(policy, "unless =", "# unless =")) // the budgets now see these calls
-	g.sendFreeCalls(t, response.ID)
-}
-
-func (g *callbackRig) sendFreeCalls(t *testing.T, response string) {
-	g.post(t, litellmMasterKey, "moderations", `"model":"gpt-4o-mini","input":"hi"`).want(t, 200, "flagged")
-	for _, c := range []struct{ method, suffix string }{{"GET", ""}, {"GET", "input_items"}, {"POST", "cancel"}, {"DELETE", ""}} {
-		req := g.request(t.Context(), litellmMasterKey, path.Join("responses", response, c.suffix), "")
-		req.Method = c.method
-		res, err := (&http.Client{Timeout: time.Minute}).Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, _ := io.ReadAll(res.Body)
-		res.Body.Close()
-		if res.StatusCode != 200 {
-			t.Errorf("%v: got %s %s", c, res.Status, body)
-		}
-	}
-	eventually(t, 20*time.Second, "the calls are settled", func() bool {
-		out, code := g.cli(t, "usage", "litellm", "key-requests", "--format", "jsonl")
-		return code == 0 && strings.Count(out, `"held":`) == strings.Count(out, `"held":0`)
-	})
-	g.awaitUsage(t, "user-spend", "user=default_user_id", 2*46, 0)
 }
 
 // A prompt can ask the model to repeat itself, so the stream's end is the caller's choice.

@@ -1,6 +1,6 @@
 //go:build completions
 
-package e2e
+package llm
 
 import (
 	"context"
@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // Each answer of the routeProvider has 1 input and 76 output tokens, which cost 1 and 2 microdollars each.
@@ -166,7 +168,7 @@ type callbackRig struct {
 	url         string
 	providerURL string
 	provider    *routeProvider
-	cluster     *cluster
+	cluster     *framework.Cluster
 }
 
 const callbackUsers = `requirepass = "admin"
@@ -178,7 +180,7 @@ policies = ["litellm"]
 `
 
 func newCallbackRig(t *testing.T) *callbackRig {
-	g := &callbackRig{provider: &routeProvider{release: make(chan struct{})}, cluster: newCluster(t, 1, callbackUsers+patientLimits)}
+	g := &callbackRig{provider: &routeProvider{release: make(chan struct{})}, cluster: framework.NewCluster(t, 1, callbackUsers+framework.PatientLimits)}
 	server := httptest.NewServer(g.provider)
 	t.Cleanup(server.Close)
 	g.providerURL = server.URL
@@ -187,25 +189,25 @@ func newCallbackRig(t *testing.T) *callbackRig {
 }
 
 func (g *callbackRig) startNode(t *testing.T) {
-	g.cluster.start(g.cluster.nodes[0])
-	eventually(t, time.Minute, "the node has a leader", func() bool {
+	g.cluster.Start(g.cluster.Nodes[0])
+	framework.Eventually(t, time.Minute, "the node has a leader", func() bool {
 		_, code := g.cli(t, "cluster", "wait", "n1")
 		return code == 0
 	})
 }
 
 func (g *callbackRig) env() []string {
-	return []string{"LIMITD_ADDR=" + g.cluster.nodes[0].resp, "LIMITD_USER=litellm", "OPENAI_BASE_URL=" + g.providerURL, "OPENAI_API_KEY=mock", shortLoggingTimeout}
+	return []string{"LIMITD_ADDR=" + g.cluster.Nodes[0].Addr, "LIMITD_USER=litellm", "OPENAI_BASE_URL=" + g.providerURL, "OPENAI_API_KEY=mock", shortLoggingTimeout}
 }
 
 func (g *callbackRig) cli(t *testing.T, args ...string) (string, int) {
-	stdout, stderr, code := limitd(t, append(args, "--addr", g.cluster.nodes[0].resp, "--password", "admin")...)
+	stdout, stderr, code := framework.RunCLI(t, append(args, "--addr", g.cluster.Nodes[0].Addr, "--password", "admin")...)
 	return stdout + stderr, code
 }
 
 func (g *callbackRig) apply(t *testing.T, policy string) {
 	t.Helper()
-	out, code := g.cli(t, "policy", "apply", file(t, "policy.toml", policy))
+	out, code := g.cli(t, "policy", "apply", framework.TempFile(t, "policy.toml", policy))
 	if code != 0 {
 		t.Fatal(out)
 	}
@@ -270,7 +272,7 @@ func (g *callbackRig) wantRefusal(t *testing.T, key, route, fields string, statu
 func (g *callbackRig) awaitUsage(t *testing.T, rule, caller string, used, held int) {
 	t.Helper()
 	var out string
-	ok := poll(20*time.Second, func() bool {
+	ok := framework.Poll(20*time.Second, func() bool {
 		var code int
 		var row struct{ Used, Held int }
 		out, code = g.cli(t, "usage", "litellm", rule, caller, "--format", "jsonl")

@@ -1,10 +1,8 @@
 //go:build completions
 
-package e2e
+package llm
 
 import (
-	"bufio"
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -17,48 +15,49 @@ import (
 	"sync"
 	"testing"
 	"time"
-)
 
-const chatRoute = "chat/completions"
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
+)
 
 // The files of docs/litellm.md work as they are, and the proxy admits nothing while it cannot check.
 func TestLiteLLMExample(t *testing.T) {
 	g := newCallbackRig(t)
-	var proxy *process
-	g.url, proxy = startLiteLLM(t, readText(t, "../examples/gateways/litellm.yaml"), append(g.env(), "LIMITD_PASSWORD_FILE="+file(t, "password", "secret\n"))...)
+	var proxy *framework.Process
+	g.url, proxy = startLiteLLM(t, framework.ReadText(t, "../../examples/gateways/litellm.yaml"), append(g.env(), "LIMITD_PASSWORD_FILE="+framework.TempFile(t, "password", "secret\n"))...)
 	hello := chatFields("gpt-4o-mini", "hi", "")
 
 	g.wantRefusal(t, litellmMasterKey, chatRoute, hello, 503, "could not be checked") // no policy
-	eventually(t, 20*time.Second, "the proxy logs the cause", func() bool { return strings.Contains(proxy.out.String(), "rate limit call failed") })
-	g.apply(t, readText(t, "../examples/gateways/litellm-policy.toml"))
+	framework.Eventually(t, 20*time.Second, "the proxy logs the cause", func() bool { return strings.Contains(proxy.Out.String(), "rate limit call failed") })
+	g.apply(t, framework.ReadText(t, "../../examples/gateways/litellm-policy.toml"))
 	g.post(t, litellmMasterKey, chatRoute, hello).want(t, 200, "word")
 	g.awaitUsage(t, "user-spend", "user=default_user_id", 46, 0) // at LiteLLM's price for the model
 	g.post(t, litellmMasterKey, chatRoute, chatFields("gpt-4o-mini", "hi", `"n":20`)).wantDenial(t, "key-tokens")
 	g.testFreeCalls(t)
 
-	g.cluster.nodes[0].kill()
+	g.cluster.Nodes[0].Kill()
 	g.wantRefusal(t, litellmMasterKey, chatRoute, hello, 503, "could not be checked")
 
-	config := readText(t, g.cluster.file)
+	config := framework.ReadText(t, g.cluster.ConfigFile)
 	restart := func(password string) {
-		if err := os.WriteFile(g.cluster.file, []byte(strings.Replace(config, "secret", password, 1)), 0o600); err != nil {
+		if err := os.WriteFile(g.cluster.ConfigFile, []byte(strings.Replace(config, "secret", password, 1)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		g.startNode(t)
 	}
 	restart("another")
 	g.wantRefusal(t, litellmMasterKey, chatRoute, hello, 503, "could not be checked")
-	g.cluster.nodes[0].kill()
+	g.cluster.Nodes[0].Kill()
 	restart("secret")
-	eventually(t, time.Minute, "the proxy logs in again", func() bool { return g.post(t, litellmMasterKey, chatRoute, hello).status == 200 })
+	framework.Eventually(t, time.Minute, "the proxy logs in again", func() bool { return g.post(t, litellmMasterKey, chatRoute, hello).status == 200 })
 }
 
 func TestLiteLLMSubclassOfTheManual(t *testing.T) {
 	g := newCallbackRig(t)
 	g.apply(t, `policy.litellm.rule = [{ name = "trial", by = "key", when = { plan = "trial" }, limits = "log:1/1h" }]`)
-	blocks := snippets(t, "litellm.md")
-	tiers := file(t, "tiers.py", blocks[slices.IndexFunc(blocks, func(s snippet) bool { return s.language == "python" })].code)
-	source, _ := filepath.Abs("../sdk/python/src")
+	blocks := pages.Snippets(t, "litellm.md")
+	tiers := framework.TempFile(t, "tiers.py", blocks[slices.IndexFunc(blocks, func(s pages.Snippet) bool { return s.Language == "python" })].Code)
+	source, _ := filepath.Abs("../../sdk/python/src")
 	hooks, _ := filepath.Abs("testdata/litellm")
 	config := strings.NewReplacer("URL", g.providerURL, "hooks.subclass, hooks.guardrail", "tiers.budgets").Replace(callbackConfig)
 	g.url, _ = startLiteLLM(t, config, append(g.env(), "LIMITD_PASSWORD=secret", "PYTHONPATH="+source+":"+hooks+":"+filepath.Dir(tiers))...)
@@ -72,52 +71,15 @@ func TestLiteLLMSubclassOfTheManual(t *testing.T) {
 func TestLiteLLMDoesNotStartWithBadSettings(t *testing.T) {
 	for want, env := range map[string][]string{
 		"LIMITD_ADDR is not set":       nil,
-		"LIMITD_HANG_UP_PAYS is 'all'": {"LIMITD_ADDR=" + addr(reservePorts(t, 1)[0]), "LIMITD_HANG_UP_PAYS=all"},
+		"LIMITD_HANG_UP_PAYS is 'all'": {"LIMITD_ADDR=" + framework.Addr(framework.ReservePorts(t, 1)[0]), "LIMITD_HANG_UP_PAYS=all"},
 	} {
 		_, p := launchLiteLLM(t, "litellm_settings: { callbacks: limitd.litellm.budgets }", env...)
-		code := p.wait(3 * time.Minute)
-		if code == 0 || !strings.Contains(p.out.String(), want) {
+		code := p.Wait(3 * time.Minute)
+		if code == 0 || !strings.Contains(p.Out.String(), want) {
 			t.Errorf("the proxy ended with code %d, want a failure with %q", code, want)
 		}
 	}
 }
-
-const callbackPolicy = `[policy.litellm]
-on_expiry = "charge"
-rule = [
-	{ name = "tokens", by = "key_alias", limits = "log:100000/1h", cost = "tokens", charge = "commit" },
-	{ name = "spend", by = "key_alias", unless = { key_alias = "tokens-only" }, limits = "log:1000000/1h", cost = "microdollars", charge = "commit" },
-	{ name = "key", by = "key", when = { key_alias = "small-*" }, limits = "log:150/1h", cost = "tokens", charge = "commit" },
-	{ name = "user", by = "user", missing = "skip", limits = "log:150/1h", cost = "tokens", charge = "commit" },
-	{ name = "team", by = "team", missing = "skip", limits = "log:300/1h", cost = "microdollars", charge = "commit", reason = "quota" },
-	{ name = "failures", by = "key_alias", when = { key_alias = "stream-*" }, limits = "log:10/1h", charge = "failure" },
-	{ name = "one-permit", when = { key_alias = "queued" }, by = "key_alias", limits = "concurrent:1" },
-	{ name = "permits", when = { key_alias = "same-id" }, limits = "concurrent:2" }]
-exempt = { key_alias = "exempt", call = "image_generation" }`
-
-// The proxy names a subclass that defines no hook, so each of these cases also shows that it still limits.
-const callbackConfig = `
-model_list:
-  - { model_name: m, litellm_params: &m { model: openai/m, api_base: "URL", api_key: mock, input_cost_per_token: 0.000001, output_cost_per_token: 0.000002 } }
-  - { model_name: limited, litellm_params: *m }
-  - { model_name: retried, litellm_params: { <<: *m, num_retries: 1 } }
-  - { model_name: to-unpriced, litellm_params: *m }
-  - { model_name: to-wildcard, litellm_params: *m }
-  - { model_name: to-free, litellm_params: *m }
-  - { model_name: "openai/*", litellm_params: { model: "openai/*", api_base: "URL", api_key: mock } }
-  - { model_name: known, litellm_params: { <<: *m, model: openai/known }, model_info: { max_output_tokens: 500 } }
-  - { model_name: claude, litellm_params: { <<: *m, model: anthropic/m } }
-  - { model_name: free, litellm_params: { <<: *m, model: openai/free, input_cost_per_token: 0, output_cost_per_token: 0 } }
-  - { model_name: unpriced, litellm_params: { model: openai/unpriced, api_base: "URL", api_key: mock } }
-  - { model_name: mixed, litellm_params: *m }
-  - { model_name: mixed, litellm_params: { model: openai/unpriced, api_base: "URL", api_key: mock } }
-litellm_settings: { callbacks: [hooks.subclass, hooks.guardrail] }
-router_settings:
-  num_retries: 0
-  disable_cooldowns: true
-  fallbacks: [{ limited: [m] }, { to-unpriced: [unpriced] }, { to-wildcard: [openai/unknown] }, { to-free: [free] }]
-general_settings: { custom_auth: hooks.auth, master_key: os.environ/LITELLM_MASTER_KEY }
-`
 
 func TestLiteLLMCallback(t *testing.T) {
 	g := newCallbackRig(t)
@@ -388,30 +350,5 @@ func (g *callbackRig) testStreams(t *testing.T) {
 	for key, tokens := range map[string]int{"stream-break": 7, "stream-error": 7, "stream-left": 103, "stream-early": 103} {
 		g.awaitUsage(t, "tokens", "key_alias="+key, tokens, 0)
 		g.awaitUsage(t, "failures", "key_alias="+key, 1, 0)
-	}
-}
-
-// hangUp leaves a stream after some words, or with none as soon as the provider has a prompt that says EARLY.
-func (g *callbackRig) hangUp(t *testing.T, key, route, fields string, words int) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if words == 0 {
-		go func() {
-			poll(time.Minute, func() bool { return strings.Contains(strings.Join(g.provider.received(), ""), "EARLY") })
-			cancel()
-		}()
-	}
-	res, err := http.DefaultClient.Do(g.request(ctx, key, route, fields))
-	if err != nil {
-		return
-	}
-	defer res.Body.Close()
-	for lines := bufio.NewScanner(res.Body); lines.Scan(); {
-		if strings.Contains(lines.Text(), "word") {
-			words--
-			if words <= 0 {
-				return
-			}
-		}
 	}
 }

@@ -1,6 +1,6 @@
 //go:build completions
 
-package e2e
+package llm
 
 import (
 	"fmt"
@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/envoy"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -26,7 +28,7 @@ const clientsPolicy = `[policy.llm]
 
 // testOpenAIClients shows what the real clients for Python and Node make of a gateway's denials.
 func testOpenAIClients(t *testing.T, gateway completionGateway) {
-	needNode(t, "examples/node")
+	framework.NeedNodeJS(t, "examples/node")
 	clients := map[string][]string{
 		"python": {litellmProgram(t, "python"), "burst.py"},
 		"node":   {testenv.Program(t, "node22"), "--experimental-strip-types", "burst.mts"},
@@ -42,21 +44,21 @@ func testOpenAIClients(t *testing.T, gateway completionGateway) {
 	c := newCompletionCluster(t)
 	url, _ := gateway.start(t, c, provider.URL)
 	policy := strings.ReplaceAll(clientsPolicy, "TENANT", gateway.terms().tenantAttribute)
-	err := c.leader().r.Do(t.Context(), "RL.POLICY", "SET", policy).Err()
+	err := c.Leader().Client.Do(t.Context(), "RL.POLICY", "SET", policy).Err()
 	if err != nil {
 		t.Fatal(err)
 	}
 
 	for name, command := range clients {
 		t.Run(name, func(t *testing.T) {
-			start := func(tenant string, count int) *process {
+			start := func(tenant string, count int) *framework.Process {
 				args := slices.Concat([]string{"-i"}, command, []string{url + "/v1", tenant + "-" + name, fmt.Sprint(count)})
-				return launchBinary(t, "env", nil, "testdata/litellm", name, args...)
+				return framework.LaunchProgram(t, "env", nil, "testdata/litellm", name, args...)
 			}
-			finish := func(p *process, result string, count int) string {
+			finish := func(p *framework.Process, result string, count int) string {
 				t.Helper()
-				code := p.wait(time.Minute)
-				out := p.out.String()
+				code := p.Wait(time.Minute)
+				out := p.Out.String()
 				if code != 0 || strings.Count(out, result) != count {
 					t.Fatalf("want %q %d times, got code %d and:\n%s", result, count, code, out)
 				}
@@ -75,7 +77,7 @@ func testOpenAIClients(t *testing.T, gateway completionGateway) {
 			release := sync.OnceFunc(stall.Unlock)
 			defer release()
 			burst := start("burst", 22)
-			eventually(t, time.Minute, "two requests are denied", func() bool { return strings.Count(burst.out.String(), "response 429") >= 2 })
+			framework.Eventually(t, time.Minute, "two requests are denied", func() bool { return strings.Count(burst.Out.String(), "response 429") >= 2 })
 			denied := time.Now()
 			release()
 			out := finish(burst, "completed", 22)
@@ -94,5 +96,5 @@ func TestCompletionsOfOpenAIClientsThroughLiteLLM(t *testing.T) {
 
 func TestCompletionsOfOpenAIClientsThroughEnvoy(t *testing.T) {
 	litellmProgram(t, "python") // installs the client while there is a network
-	inOwnNetwork(t, func(t *testing.T) { testOpenAIClients(t, envoyGateway{}) })
+	envoy.InOwnNetwork(t, func(t *testing.T) { testOpenAIClients(t, envoyGateway{}) })
 }

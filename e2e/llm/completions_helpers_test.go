@@ -1,8 +1,6 @@
 //go:build completions
 
-// These tests extend the mock provider of TestStreams, so build them with -tags streams,completions.
-
-package e2e
+package llm
 
 import (
 	"cmp"
@@ -22,6 +20,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/envoy"
 )
 
 var (
@@ -51,7 +52,7 @@ const (
 // completionGateway is a proxy that checks each completion against the policy llm.
 type completionGateway interface {
 	// start starts the cluster, and then the gateway in front of a provider, with holds of completionTTL.
-	start(t *testing.T, c *cluster, provider string) (url string, p *process)
+	start(t *testing.T, c *framework.Cluster, provider string) (url string, p *framework.Process)
 	// identify names the tenant in a request.
 	identify(h http.Header, tenant string)
 	terms() gatewayTerms
@@ -103,11 +104,11 @@ func planCompletion(rng *rand.Rand, n int) *completion {
 type completionRun struct {
 	t        *testing.T
 	gateway  completionGateway
-	cluster  *cluster
-	metrics  map[*node]string
+	cluster  *framework.Cluster
+	metrics  map[*framework.Node]string
 	provider *completionProvider
 	url      string
-	process  *process
+	process  *framework.Process
 
 	all      []*completion
 	ended    atomic.Int64
@@ -115,10 +116,10 @@ type completionRun struct {
 	counted  int       // holds that the nodes say they charged on expiry
 }
 
-func newCompletionCluster(t *testing.T) *cluster {
-	c := newCluster(t, 3, fmt.Sprintf("%s%sid_ttl = '%v'\n", envoyUser, patientLimits, completionIDTTL))
-	for _, nd := range c.nodes {
-		nd.r.Options().Password = "admin"
+func newCompletionCluster(t *testing.T) *framework.Cluster {
+	c := framework.NewCluster(t, 3, fmt.Sprintf("%s%sid_ttl = '%v'\n", envoy.UserSettings, framework.PatientLimits, completionIDTTL))
+	for _, nd := range c.Nodes {
+		nd.Client.Options().Password = "admin"
 	}
 	return c
 }
@@ -126,12 +127,12 @@ func newCompletionCluster(t *testing.T) *cluster {
 func startCompletionRun(t *testing.T, gateway completionGateway, onExpiry string) *completionRun {
 	r := &completionRun{t: t, gateway: gateway, provider: newCompletionProvider()}
 	r.cluster = newCompletionCluster(t)
-	r.metrics = r.cluster.withHTTP()
+	r.metrics = r.cluster.EnableHTTP()
 	server := httptest.NewServer(r.provider)
 	t.Cleanup(server.Close)
 	r.url, r.process = gateway.start(t, r.cluster, server.URL)
 	policy := fmt.Sprintf(completionPolicy, onExpiry, completionPermits, gateway.terms().tenantAttribute)
-	if err := r.cluster.leader().r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
+	if err := r.cluster.Leader().Client.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -236,8 +237,8 @@ func (r *completionRun) sendAll(ctx context.Context, planned []*completion) (wai
 
 // usage lists the rule tokens by tenant, or returns nil if the leader does not answer.
 func (r *completionRun) usage(flags ...string) map[string]tokenUsage {
-	args := []string{"usage", "llm", "tokens", "--format", "jsonl", "--addr", r.cluster.leader().resp, "--password", "admin"}
-	out, _, code := limitd(r.t, append(args, flags...)...)
+	args := []string{"usage", "llm", "tokens", "--format", "jsonl", "--addr", r.cluster.Leader().Addr, "--password", "admin"}
+	out, _, code := framework.RunCLI(r.t, append(args, flags...)...)
 	if code != 0 {
 		return nil
 	}
@@ -288,10 +289,10 @@ func (r *completionRun) awaitNoHolds() {
 }
 
 // countExpired adds a node's metric, which ends with its process.
-func (r *completionRun) countExpired(nd *node) {
-	status, body := fetch(strings.Replace(r.metrics[nd], "//", "//default:admin@", 1) + "/metrics")
+func (r *completionRun) countExpired(nd *framework.Node) {
+	status, body := framework.Fetch(strings.Replace(r.metrics[nd], "//", "//default:admin@", 1) + "/metrics")
 	if status != 200 {
-		r.t.Fatalf("the metrics of %s: %d %s", nd.id, status, body)
+		r.t.Fatalf("the metrics of %s: %d %s", nd.ID, status, body)
 	}
 	for _, sample := range regexp.MustCompile(`(?m)^limitd_holds_charged_on_expiry_total\S* (\d+)$`).FindAllStringSubmatch(body, -1) {
 		n, _ := strconv.Atoi(sample[1])
@@ -308,12 +309,12 @@ func (r *completionRun) sendWithFaults(count int) {
 	}
 	wait := r.sendAll(r.t.Context(), planned)
 	r.awaitEnded(count * 4 / 10)
-	leader := r.cluster.leader()
+	leader := r.cluster.Leader()
 	r.countExpired(leader)
 	r.killedAt = time.Now()
-	leader.kill()
+	leader.Kill()
 	r.awaitEnded(count * 6 / 10)
-	r.cluster.startAll()
+	r.cluster.StartAll()
 	r.awaitEnded(count)
 	wait()
 	r.awaitNoHolds()
@@ -333,7 +334,7 @@ func (r *completionRun) killWhenSaturated() {
 	wait := r.sendAll(ctx, planned)
 	r.watchUntil("all permits are in use", 4*completionTTL, func(bool) bool { return r.provider.running() >= completionPermits })
 	time.Sleep(time.Second) // for one too many to arrive
-	r.process.kill()
+	r.process.Kill()
 	cancel()
 	wait()
 	r.provider.locked(func() {
@@ -348,7 +349,7 @@ func (r *completionRun) finish() map[string]tokenUsage {
 	r.awaitNoHolds()
 	due := time.Now().Add(completionIDTTL + 5*time.Second)
 	r.watchUntil("expired holds are charged", time.Minute, func(bool) bool { return time.Now().After(due) })
-	for _, nd := range r.cluster.nodes {
+	for _, nd := range r.cluster.Nodes {
 		r.countExpired(nd)
 	}
 	totals := r.usage("--period", time.Now().UTC().Format(time.DateOnly))

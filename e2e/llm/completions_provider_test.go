@@ -1,6 +1,6 @@
 //go:build completions
 
-package e2e
+package llm
 
 import (
 	"encoding/json"

@@ -1,6 +1,6 @@
-//go:build streams
+//go:build streams || completions
 
-package e2e
+package llm
 
 import (
 	"encoding/json"
@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // mockProvider streams chat completions. The prompt names a stream, whose plan says what happens.
@@ -49,7 +51,7 @@ func (p *mockProvider) admit(conn net.Conn) {
 func (p *mockProvider) saturate(t *testing.T) {
 	p.stall.Lock()
 	defer p.stall.Unlock()
-	eventually(t, settleWithin, "all permits are in use", func() bool {
+	framework.Eventually(t, settleWithin, "all permits are in use", func() bool {
 		running := 0
 		p.locked(func() {
 			for conn := range p.active {

@@ -1,12 +1,11 @@
 //go:build streams
 
-package e2e
+package llm
 
 import (
 	"context"
 	"encoding/json"
 	"flag"
-	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -22,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -29,60 +29,6 @@ var (
 	streamCount = flag.Int("streams", 1000, "the number of streams of TestStreams")
 	streamSeed  = flag.Uint64("stream-seed", 1, "the seed of TestStreams; with an odd one the outage is a crash, and otherwise a freeze")
 )
-
-// Each stream has a tenant of its own, so that its charge can be told apart. All share the permits.
-const (
-	streamPermits = 8
-	streamPolicy  = `policy.llm.rule = [
-		{ name = "permits", limits = "concurrent:8" },
-		{ name = "tokens", by = "tenant", limits = "log:1000000/1h", cost = "tokens", charge = "commit" },
-		{ name = "spend", by = "tenant", limits = "log:1000000/1h", cost = "cents", charge = "commit" }]`
-	streamEstimate = 1002 // max_tokens, and 2 for the prompt
-
-	// settleWithin is longer than the outage with an election, and shorter than the ttl of a hold that has leaked.
-	settleWithin = 40 * time.Second
-)
-
-const (
-	failNever = iota
-	failAtOnce
-	failMidway
-)
-
-const (
-	hangUpNever = iota
-	hangUpSoon  // at a random time after the request
-	hangUpWhenCalled
-	hangUpAfterWords
-)
-
-// plannedStream is one request to a proxy, with what the provider and the client will do to it.
-type plannedStream struct {
-	name, proxy      string
-	words, actual    int
-	gap, soon        time.Duration
-	failure, hangUp  int
-	wordsBeforeLeave int
-
-	called    func()        // by the provider
-	delivered chan struct{} // closed when the client has data, or has left
-	calls     int           // of the provider
-
-	status  int
-	text    string
-	hungUp  bool
-	endedAt atomic.Pointer[time.Time]
-}
-
-func planStream(rng *rand.Rand, n int) *plannedStream {
-	s := &plannedStream{
-		name: fmt.Sprintf("t%06d", n), words: 1 + rng.IntN(8), actual: 10 + rng.IntN(300),
-		gap: time.Duration(rng.IntN(10)) * time.Millisecond, soon: time.Duration(rng.IntN(30_000)) * time.Microsecond,
-		failure: max(0, rng.IntN(10)-7), hangUp: max(0, rng.IntN(6)-2), delivered: make(chan struct{}),
-	}
-	s.wordsBeforeLeave = 1 + rng.IntN(s.words)
-	return s
-}
 
 // send makes the request, and repeats it while it is refused before it reaches the provider.
 func (s *plannedStream) send(t *testing.T, p *mockProvider, url string) {
@@ -151,32 +97,30 @@ func (s *plannedStream) charges() (string, []int) {
 }
 
 // startProxies runs the LLM examples, and returns their URLs.
-func startProxies(t *testing.T, env []string) (urls map[string]string, all []*process) {
+func startProxies(t *testing.T, env []string) (urls map[string]string, all []*framework.Process) {
 	python, node22 := testenv.Program(t, "python3-sdk"), testenv.Program(t, "node22")
-	needNode(t, "examples/node")
-	toolOutput(t, "../sdk/node", "npm", "run", "--silent", "prepare")
-	source, _ := filepath.Abs("../sdk/python/src")
+	framework.NeedNodeJS(t, "examples/node")
+	framework.MustRun(t, "../../sdk/node", "npm", "run", "--silent", "prepare")
+	source, _ := filepath.Abs("../../sdk/python/src")
 	urls = map[string]string{}
 	for name, command := range map[string][]string{
 		"python": {python, "-B", "python/llm_proxy.py"},
 		"openai": {node22, "--experimental-strip-types", "node/llm-openai.ts"},
 		"ai":     {node22, "--experimental-strip-types", "node/llm-ai.ts"},
 	} {
-		address := addr(reservePorts(t, 1)[0])
-		env := append(slices.Clone(env), "PORT="+portOf(address), "PYTHONPATH="+source)
-		urls[name], all = "http://"+address, append(all, launchBinary(t, command[0], env, "../examples", name, command[1:]...))
+		address := framework.Addr(framework.ReservePorts(t, 1)[0])
+		env := append(slices.Clone(env), "PORT="+framework.PortOf(address), "PYTHONPATH="+source)
+		urls[name], all = "http://"+address, append(all, framework.LaunchProgram(t, command[0], env, "../../examples", name, command[1:]...))
 	}
 	for _, url := range urls {
-		awaitHTTP(t, url, 404, "")
+		framework.AwaitHTTP(t, url, 404, "")
 	}
 	return urls, all
 }
 
-type tokenUsage struct{ used, held int }
-
 // tokensByTenant lists the rule tokens, or returns nil if the node does not answer.
-func tokensByTenant(t *testing.T, nd *node) map[string]tokenUsage {
-	out, _, code := limitd(t, "usage", "llm", "tokens", "--format", "jsonl", "--addr", nd.resp)
+func tokensByTenant(t *testing.T, nd *framework.Node) map[string]tokenUsage {
+	out, _, code := framework.RunCLI(t, "usage", "llm", "tokens", "--format", "jsonl", "--addr", nd.Addr)
 	if code != 0 {
 		return nil
 	}
@@ -194,28 +138,28 @@ func tokensByTenant(t *testing.T, nd *node) map[string]tokenUsage {
 	return all
 }
 
-func (c *cluster) outage(crash bool, d time.Duration) {
+func outage(c *framework.Cluster, crash bool, d time.Duration) {
 	signal := func(sig syscall.Signal) {
-		for _, nd := range c.nodes {
-			nd.cmd.Process.Signal(sig)
+		for _, nd := range c.Nodes {
+			nd.Cmd.Process.Signal(sig)
 		}
 	}
 	if crash {
-		for _, nd := range c.nodes {
-			nd.kill()
+		for _, nd := range c.Nodes {
+			nd.Kill()
 		}
 	} else {
 		signal(syscall.SIGSTOP)
 	}
 	time.Sleep(d)
 	signal(syscall.SIGCONT)
-	c.startAll()
+	c.StartAll()
 }
 
 // TestStreams sends streams through the LLM examples, with hang-ups, provider errors, a leader kill and an outage.
 func TestStreams(t *testing.T) {
-	c := startPatientCluster(t, 3)
-	if err := c.leader().r.Do(t.Context(), "RL.POLICY", "SET", streamPolicy).Err(); err != nil {
+	c := framework.StartPatientCluster(t, 3)
+	if err := c.Leader().Client.Do(t.Context(), "RL.POLICY", "SET", streamPolicy).Err(); err != nil {
 		t.Fatal(err)
 	}
 	provider := &mockProvider{streams: map[string]*plannedStream{}, limit: streamPermits, active: map[net.Conn]bool{}}
@@ -232,7 +176,7 @@ func TestStreams(t *testing.T) {
 	keys, _ := json.Marshal(customers)
 	urls, proxies := startProxies(t, []string{
 		"OPENAI_BASE_URL=" + server.URL, "OPENAI_API_KEY=mock", "CUSTOMERS=" + string(keys), "NO_PROXY=127.0.0.1",
-		"LIMITD_ADDR=" + strings.Join([]string{c.nodes[0].resp, c.nodes[1].resp, c.nodes[2].resp}, ","),
+		"LIMITD_ADDR=" + strings.Join([]string{c.Nodes[0].Addr, c.Nodes[1].Addr, c.Nodes[2].Addr}, ","),
 	})
 
 	var ended atomic.Int64
@@ -251,7 +195,7 @@ func TestStreams(t *testing.T) {
 	}
 	// audit fails if a stream that ended long ago still has a hold, and reports whether any has one.
 	audit := func() (held bool) {
-		usage := tokensByTenant(t, c.leader())
+		usage := tokensByTenant(t, c.Leader())
 		for name, u := range usage {
 			s := provider.streams[name]
 			if at := s.endedAt.Load(); u.held > 0 && at != nil && time.Since(*at) > settleWithin {
@@ -270,12 +214,12 @@ func TestStreams(t *testing.T) {
 		}
 	}
 	awaitEnded(30)
-	c.leader().kill()
+	c.Leader().Kill()
 	awaitEnded(45)
 	provider.saturate(t)
-	c.startAll()
+	c.StartAll()
 	awaitEnded(60)
-	c.outage(*streamSeed%2 == 1, 10*time.Second)
+	outage(c, *streamSeed%2 == 1, 10*time.Second)
 	awaitEnded(75)
 	provider.saturate(t)
 	awaitEnded(100)
@@ -283,13 +227,13 @@ func TestStreams(t *testing.T) {
 		time.Sleep(200 * time.Millisecond)
 	}
 	for _, p := range proxies {
-		p.cmd.Process.Signal(syscall.SIGTERM)
-		p.wait(time.Minute)
-		if lost := regexp.MustCompile(`(?i).*commit.* lost.*|.*lost.* commit.*`).FindString(p.out.String()); lost != "" {
-			t.Errorf("%s: %s", p.name, lost)
+		p.Cmd.Process.Signal(syscall.SIGTERM)
+		p.Wait(time.Minute)
+		if lost := regexp.MustCompile(`(?i).*commit.* lost.*|.*lost.* commit.*`).FindString(p.Out.String()); lost != "" {
+			t.Errorf("%s: %s", p.Name, lost)
 		}
 	}
-	checkStreams(t, provider, tokensByTenant(t, c.leader()))
+	checkStreams(t, provider, tokensByTenant(t, c.Leader()))
 }
 
 func checkStreams(t *testing.T, provider *mockProvider, usage map[string]tokenUsage) {

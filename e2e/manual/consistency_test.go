@@ -1,48 +1,22 @@
-package e2e
+package manual
 
 import (
 	"go/parser"
 	"go/token"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
 )
-
-func readText(t *testing.T, path string) string {
-	t.Helper()
-	b, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(b)
-}
-
-// projectFiles lists the files with a suffix, without dependencies and fixtures.
-func projectFiles(t *testing.T, suffix string) (paths []string) {
-	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-		case d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || path == "../site" || path != ".." && d.Name()[0] == '.'):
-			return fs.SkipDir
-		case strings.HasSuffix(path, suffix):
-			paths = append(paths, path)
-		}
-		return err
-	})
-	if err != nil || len(paths) == 0 {
-		t.Fatalf("no %s files: %v", suffix, err)
-	}
-	return paths
-}
 
 func TestManualLinksResolve(t *testing.T) {
 	link, punctuation := regexp.MustCompile(`\]\(([^):# ]*)(?:#([^)]*))?\)`), regexp.MustCompile(`[^\w -]`)
-	for _, page := range projectFiles(t, ".md") {
-		for _, m := range link.FindAllStringSubmatch(readText(t, page), -1) {
+	for _, page := range framework.ProjectFiles(t, ".md") {
+		for _, m := range link.FindAllStringSubmatch(framework.ReadText(t, page), -1) {
 			target := page
 			if m[1] != "" {
 				target = filepath.Join(filepath.Dir(page), m[1])
@@ -51,7 +25,7 @@ func TestManualLinksResolve(t *testing.T) {
 				title := strings.ToLower(punctuation.ReplaceAllString(strings.TrimLeft(line, "# "), ""))
 				return strings.HasPrefix(line, "#") && strings.ReplaceAll(title, " ", "-") == m[2]
 			}
-			if _, err := os.Stat(target); err != nil || m[2] != "" && !slices.ContainsFunc(strings.Split(readText(t, target), "\n"), isHeading) {
+			if _, err := os.Stat(target); err != nil || m[2] != "" && !slices.ContainsFunc(strings.Split(framework.ReadText(t, target), "\n"), isHeading) {
 				t.Errorf("%s: broken link %s", page, m[0])
 			}
 		}
@@ -60,8 +34,8 @@ func TestManualLinksResolve(t *testing.T) {
 
 // The configuration tests hold the example file to the real keys and defaults.
 func TestManualHasEveryConfigurationKey(t *testing.T) {
-	page, table := readText(t, "../docs/configuration.md"), ""
-	for line := range strings.SplitSeq(readText(t, "../cluster.example.toml"), "\n") {
+	page, table := framework.ReadText(t, "../../docs/configuration.md"), ""
+	for line := range strings.SplitSeq(framework.ReadText(t, "../../cluster.example.toml"), "\n") {
 		if strings.HasPrefix(line, "[") {
 			table = strings.Trim(line, "[]")
 		} else if key, value, ok := strings.Cut(line, " = "); ok && line[0] != '#' {
@@ -77,13 +51,13 @@ func TestManualHasEveryConfigurationKey(t *testing.T) {
 }
 
 func TestManualMapMatchesTheTree(t *testing.T) {
-	rows := regexp.MustCompile("(?m)^\\| `([a-z0-9/]+?)(/\\.\\.\\.)?` \\|").FindAllStringSubmatch(readText(t, "../ARCHITECTURE.md"), -1)
+	rows := regexp.MustCompile("(?m)^\\| `([a-z0-9/]+?)(/\\.\\.\\.)?` \\|").FindAllStringSubmatch(framework.ReadText(t, "../../ARCHITECTURE.md"), -1)
 	rowOf := func(pkg string) int {
 		return slices.IndexFunc(rows, func(m []string) bool { return pkg == m[1] || m[2] != "" && strings.HasPrefix(pkg, m[1]+"/") })
 	}
 	used := map[int]bool{}
-	for _, file := range projectFiles(t, ".go") {
-		row := rowOf(strings.TrimPrefix(filepath.Dir(file), "../"))
+	for _, file := range framework.ProjectFiles(t, ".go") {
+		row := rowOf(strings.TrimPrefix(filepath.Dir(file), "../../"))
 		if used[row] = true; row < 0 {
 			t.Errorf("ARCHITECTURE.md has no row for %s", file)
 		}
@@ -109,8 +83,8 @@ func TestManualMapMatchesTheTree(t *testing.T) {
 func TestPastedCommandsKeepOtherPolicies(t *testing.T) {
 	replacing := regexp.MustCompile(`limitd policy apply [\w./-]+\.toml.*`)
 	for _, suffix := range []string{".md", ".py", ".ts", ".toml", ".yaml", ".java"} {
-		for _, path := range projectFiles(t, suffix) {
-			for _, command := range replacing.FindAllString(readText(t, path), -1) {
+		for _, path := range framework.ProjectFiles(t, suffix) {
+			for _, command := range replacing.FindAllString(framework.ReadText(t, path), -1) {
 				if !strings.Contains(command, "--merge") {
 					t.Errorf("%s: %s lacks --merge", path, command)
 				}
@@ -120,9 +94,9 @@ func TestPastedCommandsKeepOtherPolicies(t *testing.T) {
 }
 
 func TestTheLLMPageShowsTheExamples(t *testing.T) {
-	page := readText(t, "../docs/llm.md")
+	page := framework.ReadText(t, "../../docs/llm.md")
 	for _, file := range []string{"python/llm_proxy.py", "node/llm-openai.ts"} {
-		core := regexp.MustCompile(`(?s)docs: begin\n(.*?)\n+(#|//) docs: end`).FindStringSubmatch(readText(t, "../examples/"+file))
+		core := regexp.MustCompile(`(?s)docs: begin\n(.*?)\n+(#|//) docs: end`).FindStringSubmatch(framework.ReadText(t, "../../examples/"+file))
 		if core == nil || !strings.Contains(page, core[1]) {
 			t.Errorf("docs/llm.md does not show the marked part of %s", file)
 		}
@@ -149,8 +123,8 @@ func TestEveryPageWithCodeHasItsTest(t *testing.T) {
 	}
 	fenced := regexp.MustCompile("(?ms)^```(\\w*)\n.*?^```$")
 	indented := regexp.MustCompile(`(?m)^    .*\b(limitd|limits|client)\.\w+\(.*`)
-	for _, path := range projectFiles(t, ".md") {
-		page, text := strings.TrimPrefix(path, "../"), readText(t, path)
+	for _, path := range framework.ProjectFiles(t, ".md") {
+		page, text := strings.TrimPrefix(path, "../../"), framework.ReadText(t, path)
 		hasCode := slices.ContainsFunc(fenced.FindAllStringSubmatch(text, -1), func(block []string) bool {
 			return slices.Contains([]string{"go", "js", "javascript", "py", "python", "ts", "typescript"}, block[1])
 		})

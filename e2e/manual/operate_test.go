@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package manual
 
 import (
 	"fmt"
@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -22,10 +24,10 @@ import (
 // have left. The last one finds what the backup held.
 func TestOperateFromAFile(t *testing.T) {
 	t.Parallel()
-	out := paste(t, otherPorts(t, readText(t, "testdata/operate.sh")))
+	out := paste(t, otherPorts(t, framework.ReadText(t, "testdata/operate.sh")))
 
 	var left []int64
-	for _, r := range throttleReplies(out) {
+	for _, r := range pages.ThrottleReplies(out) {
 		if r[0] != 0 || r[1] != 16 {
 			t.Errorf("CL.THROTTLE answered %v", r)
 		}
@@ -45,7 +47,7 @@ func otherPorts(t *testing.T, script string) string {
 	ports := map[string]string{}
 	return regexp.MustCompile(`\b[67]38[0-9]\b`).ReplaceAllStringFunc(script, func(port string) string {
 		if ports[port] == "" {
-			ports[port] = strconv.Itoa(reservePorts(t, 1)[0])
+			ports[port] = strconv.Itoa(framework.ReservePorts(t, 1)[0])
 		}
 		return ports[port]
 	})
@@ -59,7 +61,7 @@ func paste(t *testing.T, script string) string {
 	if err := os.Mkdir(bin, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Symlink(tools.limitd, filepath.Join(bin, "limitd")); err != nil {
+	if err := os.Symlink(framework.Binary, filepath.Join(bin, "limitd")); err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("bash", "-e", "-x", "-s")
@@ -68,7 +70,7 @@ func paste(t *testing.T, script string) string {
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+filepath.Dir(testenv.Program(t, "redis-cli"))+":"+os.Getenv("PATH"))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = 5 * time.Second // for what the script left running, which holds its output
-	var out output
+	var out framework.Output
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -81,10 +83,10 @@ func paste(t *testing.T, script string) string {
 	case err := <-ended:
 		if err != nil {
 			logs, _ := exec.Command("sh", "-c", `tail -n 15 "$0"/*/n?.log`, dir).CombinedOutput()
-			t.Fatalf("the page stops (%v) after:\n%s\n%s", err, tail(out.String(), 30), logs)
+			t.Fatalf("the page stops (%v) after:\n%s\n%s", err, framework.Tail(out.String(), 30), logs)
 		}
 	case <-time.After(3 * time.Minute):
-		t.Fatalf("the page hangs after:\n%s", tail(out.String(), 30))
+		t.Fatalf("the page hangs after:\n%s", framework.Tail(out.String(), 30))
 	}
 	return out.String()
 }

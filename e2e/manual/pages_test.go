@@ -1,10 +1,9 @@
 //go:build e2e || race
 
-package e2e
+package manual
 
 import (
 	"bufio"
-	"context"
 	"net"
 	"os"
 	"os/exec"
@@ -14,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testenv"
 	"limitd/limiter"
 )
@@ -22,15 +23,15 @@ import (
 // for times that have passed meanwhile.
 func TestPagesAskACluster(t *testing.T) {
 	t.Parallel()
-	c := startPatientCluster(t, 3)
+	c := framework.StartPatientCluster(t, 3)
 	bin := t.TempDir()
 	if err := os.Symlink(testenv.Program(t, "redis-cli"), filepath.Join(bin, "redis-cli")); err != nil {
 		t.Fatal(err)
 	}
 	for page, least := range map[string]int{"commands.md": 10, "clients.md": 2, "idempotency.md": 6, "migrate.md": 3, "data.md": 5, "holds.md": 7, "leases.md": 4, "policies.md": 12} {
 		t.Run(page, func(t *testing.T) {
-			c.flush(c.nodes[0])
-			if asked := c.typePage(t, page, bin); asked < least {
+			flush(c, c.Nodes[0])
+			if asked := pages.Run(t, c, page, bin); asked < least {
 				t.Errorf("docs/%s asks a cluster %d times, not %d", page, asked, least)
 			}
 		})
@@ -40,36 +41,30 @@ func TestPagesAskACluster(t *testing.T) {
 // A reader follows the guides in order on one cluster, so none may undo or disturb another.
 func TestPagesOnCallersAskANode(t *testing.T) {
 	t.Parallel()
-	c := startPatientCluster(t, 1)
+	c := framework.StartPatientCluster(t, 1)
 	bin := filepath.Dir(testenv.Program(t, "redis-cli"))
 	for _, guide := range []struct {
 		page  string
 		least int
 	}{{"logins.md", 7}, {"billing.md", 6}, {"corrections.md", 9}, {"llm.md", 6}, {"bans.md", 5}, {"events.md", 4}, {"policies.md", 12}, {"holds.md", 12}} {
-		if asked := c.typePage(t, guide.page, bin); asked < guide.least {
+		if asked := pages.Run(t, c, guide.page, bin); asked < guide.least {
 			t.Errorf("docs/%s asks a cluster %d times, not %d", guide.page, asked, guide.least)
 		}
 	}
 
-	diff := exec.Command(tools.limitd, "policy", "diff", "--addr", c.nodes[0].resp, "billing.toml",
+	diff := exec.Command(framework.Binary, "policy", "diff", "--addr", c.Nodes[0].Addr, "billing.toml",
 		"policies/01-login.toml", "policies/10-llm.toml", "policies/02-otp.toml", "policies/05-search.toml")
-	diff.Dir = "../examples"
+	diff.Dir = "../../examples"
 	if out, err := diff.Output(); err != nil || string(out) != "no changes\n" {
 		t.Errorf("the cluster does not have the policies of all guides: %v\n%s", err, out)
 	}
-}
-
-// flush has the cluster forget everything.
-func (c *cluster) flush(nd *node) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, "FLUSHALL", func() bool { return nd.r.FlushAll(context.Background()).Err() == nil })
 }
 
 // docs/errors.md has each error that says what became of a call, and what the wire
 // refuses, word for word.
 func TestErrorReferenceIsComplete(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/errors.md")
+	page, err := os.ReadFile("../../docs/errors.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,9 +80,9 @@ func TestErrorReferenceIsComplete(t *testing.T) {
 		}
 	}
 
-	dir, ports := t.TempDir(), reservePorts(t, 2)
-	startSingle(t, dir, ports)
-	awaitAnswer(t, addr(ports[0]))
+	dir, ports := t.TempDir(), framework.ReservePorts(t, 2)
+	framework.StartSingle(t, dir, ports)
+	framework.AwaitReady(t, framework.Addr(ports[0]))
 	key := strings.Repeat("k", 9000)
 	for _, sent := range []string{
 		"*131073\r\n",
@@ -95,7 +90,7 @@ func TestErrorReferenceIsComplete(t *testing.T) {
 		"*50\r\n" + strings.Repeat("$65536\r\n"+strings.Repeat("x", 65536)+"\r\n", 49),
 		"CL.THROTTLE " + key + " 1 1 1\r\nQUIT\r\n",
 	} {
-		conn, err := net.DialTimeout("tcp", addr(ports[0]), 5*time.Second)
+		conn, err := net.DialTimeout("tcp", framework.Addr(ports[0]), 5*time.Second)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package manual
 
 import (
 	"fmt"
@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -22,19 +23,19 @@ type goModule struct {
 	imports map[string]string // by heading; "": of all others
 }
 
-// The Go clients besides go-redis are in the module of ./clients, if it is there.
+// The Go clients besides go-redis are in the module of e2e/clients, if it is there.
 var goModules = []goModule{
-	{dir: "./clients/go", imports: map[string]string{
+	{dir: "../clients/go", imports: map[string]string{
 		"rueidis":  `"github.com/redis/rueidis"`,
 		"redigo":   `"github.com/gomodule/redigo/redis"`,
 		"radix v4": `"github.com/mediocregopher/radix/v4"`,
 	}},
-	{dir: "..", imports: map[string]string{"": `"github.com/redis/go-redis/v9"`}},
+	{dir: "../..", imports: map[string]string{"": `"github.com/redis/go-redis/v9"`}},
 }
 
 // importOf is the import of the snippet's client; empty if the module is not for it.
-func (m *goModule) importOf(s *snippet) string {
-	if own := m.imports[s.heading]; own != "" {
+func (m *goModule) importOf(s *pages.Snippet) string {
+	if own := m.imports[s.Heading]; own != "" {
 		return own
 	}
 	return m.imports[""]
@@ -42,15 +43,15 @@ func (m *goModule) importOf(s *snippet) string {
 
 // file puts the snippet into a file with a function of a name: declarations outside of
 // it, statements inside.
-func (m *goModule) file(s *snippet, function string) string {
+func (m *goModule) file(s *pages.Snippet, function string) string {
 	var imports, outside, inside strings.Builder
 	for _, std := range []string{"context", "fmt", "net", "time"} {
-		if regexp.MustCompile(`\b` + std + `\.`).MatchString(s.code) {
+		if regexp.MustCompile(`\b` + std + `\.`).MatchString(s.Code) {
 			fmt.Fprintf(&imports, "%q\n", std)
 		}
 	}
 	to := &inside
-	for line := range strings.Lines(s.code) {
+	for line := range strings.Lines(s.Code) {
 		if strings.HasPrefix(line, "func ") || strings.HasPrefix(line, "type ") {
 			to = &outside
 		}
@@ -64,13 +65,13 @@ func (m *goModule) file(s *snippet, function string) string {
 
 // program builds all snippets that are for the module. They are told apart by their
 // place among all.
-func (m *goModule) program(dir string, all []snippet) (string, error) {
+func (m *goModule) program(dir string, all []pages.Snippet) (string, error) {
 	bin := filepath.Join(dir, "snippets")
 	args := []string{"build", "-buildvcs=false", "-o", bin}
 	files := map[string]string{}
 	var calls strings.Builder
 	for i := range all {
-		if s := &all[i]; s.language == "go" && moduleOf(s) == m {
+		if s := &all[i]; s.Language == "go" && moduleOf(s) == m {
 			function := fmt.Sprint("snippet", i)
 			files[function+".go"] = m.file(s, function)
 			fmt.Fprintf(&calls, "case %q:\n%s()\n", fmt.Sprint(i), function)
@@ -91,7 +92,7 @@ func (m *goModule) program(dir string, all []snippet) (string, error) {
 	return bin, nil
 }
 
-func moduleOf(s *snippet) *goModule {
+func moduleOf(s *pages.Snippet) *goModule {
 	for i := range goModules {
 		if goModules[i].importOf(s) != "" {
 			return &goModules[i]
@@ -101,7 +102,7 @@ func moduleOf(s *snippet) *goModule {
 }
 
 // buildGo begins to build the Go snippets, and lets each know how to be run.
-func buildGo(t *testing.T, all []snippet) {
+func buildGo(t *testing.T, all []pages.Snippet) {
 	for i := range goModules {
 		m, dir := &goModules[i], t.TempDir()
 		if _, err := os.Stat(filepath.Join(m.dir, "go.mod")); err != nil {
@@ -109,8 +110,8 @@ func buildGo(t *testing.T, all []snippet) {
 		}
 		build := sync.OnceValues(func() (string, error) { return m.program(dir, all) })
 		for n := range all {
-			if s := &all[n]; s.language == "go" && moduleOf(s) == m {
-				s.program = func(t *testing.T) *exec.Cmd {
+			if s := &all[n]; s.Language == "go" && moduleOf(s) == m {
+				s.Program = func(t *testing.T) *exec.Cmd {
 					bin, err := build()
 					if err != nil {
 						t.Fatal(err)
@@ -125,9 +126,9 @@ func buildGo(t *testing.T, all []snippet) {
 	}
 }
 
-func goProgram(t *testing.T, s *snippet) []*exec.Cmd {
-	if s.program == nil {
+func goProgram(t *testing.T, s *pages.Snippet) []*exec.Cmd {
+	if s.Program == nil {
 		testenv.Missing(t, "%s is missing", moduleOf(s).dir)
 	}
-	return []*exec.Cmd{s.program(t)}
+	return []*exec.Cmd{s.Program(t)}
 }

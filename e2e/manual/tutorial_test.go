@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package manual
 
 import (
 	"fmt"
@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -19,13 +21,13 @@ import (
 func TestTutorialKeepsACount(t *testing.T) {
 	t.Parallel()
 	bin := filepath.Dir(testenv.Program(t, "redis-cli"))
-	dir, port := t.TempDir(), reserveLocal(t, 4)
-	proxy := addr(reservePorts(t, 1)[0])
+	dir, port := t.TempDir(), framework.ReserveLocal(t, 4)
+	proxy := framework.Addr(framework.ReservePorts(t, 1)[0])
 	// On a busy machine, an election can outlast the proxy's default timeout.
-	adapt := strings.NewReplacer("limitd proxy ", "limitd proxy --timeout 20s --listen "+proxy+" ", "6380", portOf(proxy),
+	adapt := strings.NewReplacer("limitd proxy ", "limitd proxy --timeout 20s --listen "+proxy+" ", "6380", framework.PortOf(proxy),
 		"6381", strconv.Itoa(port), "6382", strconv.Itoa(port+1), "6383", strconv.Itoa(port+2), "6384", strconv.Itoa(port+3),
 		"7384", strconv.Itoa(port+1003), "limitd-local", "lab")
-	page := adapt.Replace(readText(t, "../docs/tutorial.md"))
+	page := adapt.Replace(framework.ReadText(t, "../../docs/tutorial.md"))
 	step := func(n int) string {
 		_, rest, _ := strings.Cut(page, fmt.Sprintf("\n### %d. ", n))
 		text, _, _ := strings.Cut(rest, "\n##")
@@ -36,43 +38,43 @@ func TestTutorialKeepsACount(t *testing.T) {
 		if line == nil {
 			t.Fatalf("step %d has no command of its own", n)
 		}
-		return strings.Replace(line[1], "bin/limitd", tools.limitd, 1)
+		return strings.Replace(line[1], "bin/limitd", framework.Binary, 1)
 	}
 	ask := func(text string) {
 		// By default, a subcommand tries the proxy's port first.
-		if typeBlocks(t, text, proxy+","+addr(port), bin) == 0 {
+		if pages.RunBlocks(t, text, proxy+","+framework.Addr(port), bin) == 0 {
 			t.Fatalf("nothing is asked in:\n%s", text)
 		}
 	}
 
-	local := startLocal(t, dir, port, 3)
-	launchBinary(t, "sh", nil, dir, "proxy", "-c", "exec "+strings.TrimSuffix(indented(2), "&"))
-	awaitAnswer(t, proxy)
+	local := framework.StartLocal(t, dir, port, 3)
+	framework.LaunchProgram(t, "sh", nil, dir, "proxy", "-c", "exec "+strings.TrimSuffix(indented(2), "&"))
+	framework.AwaitReady(t, proxy)
 	ask(step(2))
-	fourth := launchBinary(t, "sh", nil, dir, "n4", "-c", "exec "+indented(3))
+	fourth := framework.LaunchProgram(t, "sh", nil, dir, "n4", "-c", "exec "+indented(3))
 	ask(step(3))
 
 	before, after, _ := strings.Cut(step(4), "kill -9")
 	ask(before)
 	var leader int
 	for i := range 3 {
-		if dial(t, addr(port+i)).info()["raft_role"] == "leader" {
+		if framework.Dial(t, framework.Addr(port+i)).InfoFields()["raft_role"] == "leader" {
 			leader = i
 		}
 	}
-	toolOutput(t, dir, "sh", "-c", strings.Replace(indented(4), "PID", strconv.Itoa(printedPIDs(t, local.out.String())[leader]), 1))
+	framework.MustRun(t, dir, "sh", "-c", strings.Replace(indented(4), "PID", strconv.Itoa(framework.LocalPIDs(t, local.Out.String())[leader]), 1))
 	ask(after)
 
 	ask(step(5))
-	if code := fourth.wait(30 * time.Second); code != 0 {
+	if code := fourth.Wait(30 * time.Second); code != 0 {
 		t.Errorf("the node that left ended with code %d", code)
 	}
-	toolOutput(t, dir, "sh", "-c", indented(5))
+	framework.MustRun(t, dir, "sh", "-c", indented(5))
 
-	if err := local.cmd.Process.Signal(os.Interrupt); err != nil {
+	if err := local.Cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	local.wait(30 * time.Second)
-	startLocal(t, dir, port, 3)
+	local.Wait(30 * time.Second)
+	framework.StartLocal(t, dir, port, 3)
 	ask(step(6))
 }

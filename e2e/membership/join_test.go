@@ -1,44 +1,27 @@
 //go:build e2e
 
-package e2e
+package membership
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // alone is a node that is started by flags, without an id, as a cluster of one.
-func alone(t testing.TB) *cluster {
+func alone(t testing.TB) *framework.Cluster {
 	t.Helper()
-	c := &cluster{t: t, dir: t.TempDir()}
-	ports := reservePorts(t, 2)
-	nd := &node{resp: addr(ports[0]), peer: addr(ports[1]), r: dial(t, addr(ports[0])), data: filepath.Join(c.dir, "first")}
-	nd.args = []string{"serve", "--listen", nd.resp, "--peer-listen", nd.peer, "--data-dir", nd.data}
-	c.nodes = []*node{nd}
+	c := &framework.Cluster{T: t, Dir: t.TempDir()}
+	ports := framework.ReservePorts(t, 2)
+	nd := &framework.Node{Addr: framework.Addr(ports[0]), PeerAddr: framework.Addr(ports[1]), Client: framework.Dial(t, framework.Addr(ports[0])), DataDir: filepath.Join(c.Dir, "first")}
+	nd.Args = []string{"serve", "--listen", nd.Addr, "--peer-listen", nd.PeerAddr, "--data-dir", nd.DataDir}
+	c.Nodes = []*framework.Node{nd}
 	return c
-}
-
-// list adds a node to the configuration file, and returns it; nobody has read that yet.
-func (c *cluster) list(id string) *node {
-	c.t.Helper()
-	ports := reservePorts(c.t, 2)
-	nd := &node{id: id, resp: addr(ports[0]), peer: addr(ports[1]), r: dial(c.t, addr(ports[0])), data: filepath.Join(c.dir, id)}
-	nd.args = []string{"serve", "--config", c.file, "--node", id}
-	file, err := os.OpenFile(c.file, os.O_APPEND|os.O_WRONLY, 0)
-	if err == nil {
-		_, err = fmt.Fprintf(file, "[[node]]\nid = %q\nresp = %q\npeer = %q\ndata = %q\n", nd.id, nd.resp, nd.peer, nd.data)
-		file.Close()
-	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes = append(c.nodes, nd)
-	return nd
 }
 
 // without is the arguments up to a flag.
@@ -56,88 +39,88 @@ func without(args []string, flag string) []string {
 func TestASingleNodeGrowsToThree(t *testing.T) {
 	t.Parallel()
 	c := alone(t)
-	first := c.nodes[0]
-	c.start(first)
-	c.awaitDecides(first)
-	first.id, _ = first.r.status()["id"].(string)
-	n2, n3 := c.newcomer("n2", first), c.newcomer("n3", first)
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
-	c.start(n2)
-	c.start(n3)
-	c.awaitVoters(30*time.Second, c.nodes...)
-	tr.flows("with three nodes")
+	first := c.Nodes[0]
+	c.Start(first)
+	c.AwaitReady(first)
+	first.ID, _ = first.Client.Status()["id"].(string)
+	n2, n3 := c.NewJoiner("n2", first), c.NewJoiner("n3", first)
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
+	c.Start(n2)
+	c.Start(n3)
+	c.AwaitVoters(30*time.Second, c.Nodes...)
+	tr.AwaitAdmissions("with three nodes")
 
 	// The leader that stops hands over, though its flags tell of nobody to hand over to.
-	before := tr.sum()
+	before := tr.Sum()
 	began := time.Now()
-	first.terminate()
+	first.Terminate()
 	if took := time.Since(began); took < 1500*time.Millisecond {
-		t.Errorf("it stopped after %v and did not answer until the others lead:\n%s", took, tail(first.out.String(), 5))
+		t.Errorf("it stopped after %v and did not answer until the others lead:\n%s", took, framework.Tail(first.Out.String(), 5))
 	}
-	tr.flows("without the first node")
-	after := tr.sum()
-	after.inDoubt -= before.inDoubt
-	undoubted(t, "after an orderly stop", after, began)
+	tr.AwaitAdmissions("without the first node")
+	after := tr.Sum()
+	after.InDoubt -= before.InDoubt
+	framework.CheckNoneInDoubt(t, "after an orderly stop", after, began)
 
 	// Each of them starts again from its directory, with --join or without.
-	c.start(first)
-	c.awaitDecides(first)
-	n2.terminate()
-	n2.args = without(n2.args, "--join")
-	c.start(n2)
-	c.awaitDecides(n2)
-	n3.terminate()
-	c.start(n3)
-	c.awaitDecides(n3)
-	c.awaitVoters(10*time.Second, c.nodes...)
-	tr.check(n2)
-	c.awaitSameHash(c.nodes...)
+	c.Start(first)
+	c.AwaitReady(first)
+	n2.Terminate()
+	n2.Args = without(n2.Args, "--join")
+	c.Start(n2)
+	c.AwaitReady(n2)
+	n3.Terminate()
+	c.Start(n3)
+	c.AwaitReady(n3)
+	c.AwaitVoters(10*time.Second, c.Nodes...)
+	tr.Check(n2)
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // TestAListedNodeWaitsUntilItIsTakenIn: a node that was added to the file after the
 // cluster was founded says what to type, and that is enough.
 func TestAListedNodeWaitsUntilItIsTakenIn(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
-	n4 := c.list("n4")
-	c.start(n4)
-	line := "limitd cluster join n4 " + n4.peer + " --addr "
-	c.says(n4, line)
-	if _, err := n4.r.throttle("k", 9, 1, 60, 1); code(err) != "CLUSTERDOWN" {
+	c := framework.StartCluster(t, 3)
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
+	n4 := listNode(c, "n4")
+	c.Start(n4)
+	line := "limitd cluster join n4 " + n4.PeerAddr + " --addr "
+	awaitOutput(c, n4, line)
+	if _, err := n4.Client.Throttle("k", 9, 1, 60, 1); framework.ErrorCode(err) != "CLUSTERDOWN" {
 		t.Errorf("a client of a node that waits is told %v", err)
 	}
-	if role := n4.r.status()["role"]; role != "waiting" {
+	if role := n4.Client.Status()["role"]; role != "waiting" {
 		t.Errorf("a node that waits has the role %v", role)
 	}
-	if _, ok := c.nodes[0].r.members()["n4"]; ok {
+	if _, ok := c.Nodes[0].Client.Members()["n4"]; ok {
 		t.Error("it is a member before anybody has taken it in")
 	}
 
-	_, typed, _ := strings.Cut(n4.out.String(), line)
+	_, typed, _ := strings.Cut(n4.Out.String(), line)
 	typed, _, _ = strings.Cut(typed, `"`)
-	if stdout, stderr, code := limitd(t, strings.Fields("cluster join n4 "+n4.peer+" --addr "+typed)...); code != 0 {
+	if stdout, stderr, code := framework.RunCLI(t, strings.Fields("cluster join n4 "+n4.PeerAddr+" --addr "+typed)...); code != 0 {
 		t.Fatalf("%s%s: code %d %s%s", line, typed, code, stdout, stderr)
 	}
-	c.awaitVoters(30*time.Second, c.nodes...)
-	c.change(c.nodes[1], "join", "n4", n4.peer) // done already, and no error
+	c.AwaitVoters(30*time.Second, c.Nodes...)
+	c.Change(c.Nodes[1], "join", "n4", n4.PeerAddr) // done already, and no error
 
-	n5 := c.list("n5")
-	plain := n5.args
-	n5.args = append(plain[:len(plain):len(plain)], "--join", n4.resp, "--non-voter")
-	c.start(n5)
-	c.awaitDecides(n5)
-	c.awaitVoters(10*time.Second, c.nodes[:4]...)
-	eventually(t, 10*time.Second, "n5 knows that it has no vote", func() bool { return n5.r.status()["role"] == "nonvoter" })
-	n4.terminate()
-	n5.terminate()
-	n5.args = plain
-	c.start(n4)
-	c.start(n5)
-	c.awaitDecides(n4)
-	c.awaitDecides(n5)
-	tr.check(n5)
-	c.awaitSameHash(c.nodes...)
+	n5 := listNode(c, "n5")
+	plain := n5.Args
+	n5.Args = append(plain[:len(plain):len(plain)], "--join", n4.Addr, "--non-voter")
+	c.Start(n5)
+	c.AwaitReady(n5)
+	c.AwaitVoters(10*time.Second, c.Nodes[:4]...)
+	framework.Eventually(t, 10*time.Second, "n5 knows that it has no vote", func() bool { return n5.Client.Status()["role"] == "nonvoter" })
+	n4.Terminate()
+	n5.Terminate()
+	n5.Args = plain
+	c.Start(n4)
+	c.Start(n5)
+	c.AwaitReady(n4)
+	c.AwaitReady(n5)
+	tr.Check(n5)
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // TestANodeThatJoinsThroughNobody waits, says so to its log and its clients, and
@@ -145,36 +128,36 @@ func TestAListedNodeWaitsUntilItIsTakenIn(t *testing.T) {
 func TestANodeThatJoinsThroughNobody(t *testing.T) {
 	t.Parallel()
 	c := alone(t)
-	first := c.nodes[0]
-	n2 := c.newcomer("n2", first) // which does not run
-	c.start(n2)
-	c.says(n2, "cannot join the cluster yet")
+	first := c.Nodes[0]
+	n2 := c.NewJoiner("n2", first) // which does not run
+	c.Start(n2)
+	awaitOutput(c, n2, "cannot join the cluster yet")
 	began := time.Now()
-	if _, err := n2.r.throttle("k", 9, 1, 60, 1); code(err) != "CLUSTERDOWN" {
+	if _, err := n2.Client.Throttle("k", 9, 1, 60, 1); framework.ErrorCode(err) != "CLUSTERDOWN" {
 		t.Errorf("a client is told %v", err)
 	}
-	within(t, "an answer of a node without a cluster", 2*time.Second, time.Since(began), began)
-	if role := n2.r.status()["role"]; role != "joining" {
+	framework.CheckLatency(t, "an answer of a node without a cluster", 2*time.Second, time.Since(began), began)
+	if role := n2.Client.Status()["role"]; role != "joining" {
 		t.Errorf("a node that asks to be taken in has the role %v", role)
 	}
 	began = time.Now()
-	n2.terminate()
-	within(t, "its stop", 3*time.Second, time.Since(began), began)
+	n2.Terminate()
+	framework.CheckLatency(t, "its stop", 3*time.Second, time.Since(began), began)
 
-	joining := n2.args
-	n2.args = without(joining, "--join")
-	c.start(n2)
-	c.ends(n2, 2, "--join")
-	n2.args = joining
-	c.start(n2)
-	c.says(n2, "cannot join the cluster yet")
-	c.start(first)
-	c.awaitDecides(first)
-	tr := startTraffic(t, 2, twoKeys, first, n2)
-	eventually(t, 20*time.Second, "n2 has a vote", func() bool { return first.r.isVoter("n2") })
-	c.awaitDecides(n2)
-	tr.check(n2)
-	c.awaitSameHash(first, n2)
+	joining := n2.Args
+	n2.Args = without(joining, "--join")
+	c.Start(n2)
+	awaitExit(c, n2, 2, "--join")
+	n2.Args = joining
+	c.Start(n2)
+	awaitOutput(c, n2, "cannot join the cluster yet")
+	c.Start(first)
+	c.AwaitReady(first)
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, first, n2)
+	framework.Eventually(t, 20*time.Second, "n2 has a vote", func() bool { return isVoter(first.Client, "n2") })
+	c.AwaitReady(n2)
+	tr.Check(n2)
+	c.AwaitSameHash(first, n2)
 }
 
 // TestANodeThatIsNotTakenInSaysWhy: the reason is final, so it ends with an error,
@@ -182,69 +165,75 @@ func TestANodeThatJoinsThroughNobody(t *testing.T) {
 func TestANodeThatIsNotTakenInSaysWhy(t *testing.T) {
 	t.Parallel()
 	c := alone(t)
-	first := c.nodes[0]
-	c.start(first)
-	c.awaitDecides(first)
-	first.id, _ = first.r.status()["id"].(string)
-	x := c.newcomer(first.id, first)
-	x.data = filepath.Join(c.dir, "second")
-	for i, a := range x.args {
+	first := c.Nodes[0]
+	c.Start(first)
+	c.AwaitReady(first)
+	first.ID, _ = first.Client.Status()["id"].(string)
+	x := c.NewJoiner(first.ID, first)
+	x.DataDir = filepath.Join(c.Dir, "second")
+	for i, a := range x.Args {
 		if a == "--data-dir" {
-			x.args[i+1] = x.data
+			x.Args[i+1] = x.DataDir
 		}
 	}
-	c.start(x)
-	c.ends(x, 2, "the cluster refused the join request", "limitd cluster remove "+first.id)
-	c.awaitDecides(first)
+	c.Start(x)
+	awaitExit(c, x, 2, "the cluster refused the join request", "limitd cluster remove "+first.ID)
+	c.AwaitReady(first)
 }
 
 // TestALeaderThatLeavesAnswersFirst: what its clients have sent is answered, nothing
 // is in doubt, and the code says that it went as it was asked to.
 func TestALeaderThatLeavesAnswersFirst(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	leader := c.leader()
-	stay := c.others(leader)
-	tr := startTraffic(t, 4, twoKeys, c.nodes...)
-	c.change(leader, "leave")
-	c.ends(leader, 0, "left the cluster")
-	tr.flows("after the leader left")
-	undoubted(t, "after an orderly leave", tr.sum(), tr.began)
-	c.awaitVoters(10*time.Second, stay...)
-	tr.check(stay[0])
-	c.awaitSameHash(stay...)
+	c := framework.StartCluster(t, 3)
+	leader := c.Leader()
+	stay := c.Others(leader)
+	tr := framework.StartTraffic(t, 4, framework.TwoKeys, c.Nodes...)
+	c.Change(leader, "leave")
+	awaitExit(c, leader, 0, "left the cluster")
+	tr.AwaitAdmissions("after the leader left")
+	framework.CheckNoneInDoubt(t, "after an orderly leave", tr.Sum(), tr.Began)
+	c.AwaitVoters(10*time.Second, stay...)
+	tr.Check(stay[0])
+	c.AwaitSameHash(stay...)
 }
 
 // TestTheLastOfThreeIsANodeOfItsOwn: its file still lists three, and it waits for
 // nobody, when it starts and when it stops.
 func TestTheLastOfThreeIsANodeOfItsOwn(t *testing.T) {
 	t.Parallel()
-	c := startPatientCluster(t, 3)
-	last := c.leader()
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
-	for _, goes := range c.others(last) {
-		c.change(last, "remove", goes.id)
-		c.ends(goes, 3, "removed")
+	c := framework.StartPatientCluster(t, 3)
+	last := c.Leader()
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
+	for _, goes := range c.Others(last) {
+		c.Change(last, "remove", goes.ID)
+		awaitExit(c, goes, 3, "removed")
 	}
-	tr.flows("at the only voter")
+	tr.AwaitAdmissions("at the only voter")
 
-	tr.end() // a client that is answered until the end would hide how long it waits
+	tr.Stop() // a client that is answered until the end would hide how long it waits
 	began := time.Now()
-	if err := last.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := last.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	if code := last.wait(10 * time.Second); code != 0 {
+	if code := last.Wait(10 * time.Second); code != 0 {
 		t.Errorf("code %d", code)
 	}
-	within(t, "a stop with nobody to hand over to", 1500*time.Millisecond, time.Since(began), began)
+	framework.CheckLatency(t, "a stop with nobody to hand over to", 1500*time.Millisecond, time.Since(began), began)
 	began = time.Now()
-	c.start(last)
-	eventually(t, 20*time.Second, "the first connection", func() bool {
-		_, err := last.r.throttle("limitd:ready", 0, 1, 1, 0)
-		if code(err) != "" {
-			failUnlessStalled(t, began, "it accepted a connection before it could decide: %v", err)
+	c.Start(last)
+	framework.Eventually(t, 20*time.Second, "the first connection", func() bool {
+		_, err := last.Client.Throttle("limitd:ready", 0, 1, 1, 0)
+		if framework.ErrorCode(err) != "" {
+			framework.FailUnlessStalled(t, began, "it accepted a connection before it could decide: %v", err)
 		}
 		return err == nil
 	})
-	tr.check(last)
+	tr.Check(last)
+}
+
+// awaitOutput waits until the node has printed the words.
+func awaitOutput(c *framework.Cluster, nd *framework.Node, words string) {
+	c.T.Helper()
+	framework.Eventually(c.T, 20*time.Second, fmt.Sprintf("%s says %q", nd.ID, words), func() bool { return strings.Contains(nd.Out.String(), words) })
 }

@@ -1,14 +1,17 @@
 //go:build e2e
 
-package e2e
+package membership
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // Every test of this file changes the membership while clients of all nodes call,
@@ -16,35 +19,35 @@ import (
 
 func TestGrowFromThreeToFiveAndShrinkBack(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	n4, n5 := c.newcomer("n4", c.nodes[1]), c.newcomer("n5", c.nodes[2])
-	tr := startTraffic(t, 1, twoKeys, c.nodes...)
-	c.start(n4)
-	c.awaitVoters(30*time.Second, c.nodes[:4]...)
-	c.start(n5)
-	c.awaitVoters(30*time.Second, c.nodes...)
-	c.awaitAllDecide()
-	tr.flows("with five nodes")
-	c.awaitSameHash(c.nodes...)
+	c := framework.StartCluster(t, 3)
+	n4, n5 := c.NewJoiner("n4", c.Nodes[1]), c.NewJoiner("n5", c.Nodes[2])
+	tr := framework.StartTraffic(t, 1, framework.TwoKeys, c.Nodes...)
+	c.Start(n4)
+	c.AwaitVoters(30*time.Second, c.Nodes[:4]...)
+	c.Start(n5)
+	c.AwaitVoters(30*time.Second, c.Nodes...)
+	c.AwaitAllReady()
+	tr.AwaitAdmissions("with five nodes")
+	c.AwaitSameHash(c.Nodes...)
 
 	// A follower leaves, then the leader.
-	var stay []*node
-	goes := c.others(c.leader())[0]
+	var stay []*framework.Node
+	goes := c.Others(c.Leader())[0]
 	for range 2 {
-		c.change(goes, "leave")
-		c.ends(goes, 0)
+		c.Change(goes, "leave")
+		awaitExit(c, goes, 0)
 		stay = stay[:0]
-		for _, nd := range c.nodes {
-			if nd.running() {
+		for _, nd := range c.Nodes {
+			if nd.Running() {
 				stay = append(stay, nd)
 			}
 		}
-		c.awaitVoters(20*time.Second, stay...)
-		tr.flows("after " + goes.id + " left")
-		goes = c.leader()
+		c.AwaitVoters(20*time.Second, stay...)
+		tr.AwaitAdmissions("after " + goes.ID + " left")
+		goes = c.Leader()
 	}
-	tr.check(stay[0])
-	c.awaitSameHash(stay...)
+	tr.Check(stay[0])
+	c.AwaitSameHash(stay...)
 }
 
 // TestARemovedNodeSaysSo removes the leader, and a follower, at another member.
@@ -52,24 +55,24 @@ func TestARemovedNodeSaysSo(t *testing.T) {
 	t.Parallel()
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
-			c := startCluster(t, 3)
-			goes := c.leader()
+			c := framework.StartCluster(t, 3)
+			goes := c.Leader()
 			if role == "follower" {
-				goes = c.others(goes)[0]
+				goes = c.Others(goes)[0]
 			}
-			stay := c.others(goes)
-			tr := startTraffic(t, 2, twoKeys, c.nodes...)
+			stay := c.Others(goes)
+			tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
 			began := time.Now()
-			c.change(stay[0], "remove", goes.id)
+			c.Change(stay[0], "remove", goes.ID)
 			t.Logf("removed in %v", time.Since(began))
-			c.ends(goes, 3, "removed")
-			c.awaitVoters(10*time.Second, stay...)
-			tr.flows("without " + goes.id)
+			awaitExit(c, goes, 3, "removed")
+			c.AwaitVoters(10*time.Second, stay...)
+			tr.AwaitAdmissions("without " + goes.ID)
 
-			c.start(goes) // its directory still says that it is a member
-			c.ends(goes, 3, "removed")
-			tr.check(stay[0])
-			c.awaitSameHash(stay...)
+			c.Start(goes) // its directory still says that it is a member
+			awaitExit(c, goes, 3, "removed")
+			tr.Check(stay[0])
+			c.AwaitSameHash(stay...)
 		})
 	}
 }
@@ -79,23 +82,23 @@ func TestADeadNodeIsRemovedAndStaysOut(t *testing.T) {
 	t.Parallel()
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
-			c := startCluster(t, 3)
-			dead := c.leader()
+			c := framework.StartCluster(t, 3)
+			dead := c.Leader()
 			if role == "follower" {
-				dead = c.others(dead)[0]
+				dead = c.Others(dead)[0]
 			}
-			stay := c.others(dead)
-			tr := startTraffic(t, 2, twoKeys, c.nodes...)
-			dead.kill()
-			tr.flows("with a dead node")
-			c.change(stay[1], "remove", dead.id)
-			c.change(stay[0], "remove", dead.id) // made already
-			c.awaitVoters(10*time.Second, stay...)
-			tr.flows("without the dead node")
-			c.start(dead)
-			c.ends(dead, 3, "removed")
-			tr.check(stay[0])
-			c.awaitSameHash(stay...)
+			stay := c.Others(dead)
+			tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
+			dead.Kill()
+			tr.AwaitAdmissions("with a dead node")
+			c.Change(stay[1], "remove", dead.ID)
+			c.Change(stay[0], "remove", dead.ID) // made already
+			c.AwaitVoters(10*time.Second, stay...)
+			tr.AwaitAdmissions("without the dead node")
+			c.Start(dead)
+			awaitExit(c, dead, 3, "removed")
+			tr.Check(stay[0])
+			c.AwaitSameHash(stay...)
 		})
 	}
 }
@@ -104,214 +107,214 @@ func TestADeadNodeIsRemovedAndStaysOut(t *testing.T) {
 // what it acknowledged, so its old vote must not count again.
 func TestAWipedNodeIsNoVoterUntilItHasJoined(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	wiped := c.others(c.leader())[0]
-	stay := c.others(wiped)
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
-	old := stay[0].r.members()[wiped.id].raftID
-	wiped.kill()
-	if err := os.RemoveAll(wiped.data); err != nil {
+	c := framework.StartCluster(t, 3)
+	wiped := c.Others(c.Leader())[0]
+	stay := c.Others(wiped)
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
+	old := stay[0].Client.Members()[wiped.ID].RaftID
+	wiped.Kill()
+	if err := os.RemoveAll(wiped.DataDir); err != nil {
 		t.Fatal(err)
 	}
 
-	plain := wiped.args
-	c.start(wiped)
-	c.ends(wiped, 3, "limitd cluster remove "+wiped.id, "--join")
-	wiped.args = append(plain, "--join", stay[0].resp)
-	c.start(wiped)
-	c.ends(wiped, 2, "limitd cluster remove "+wiped.id)
-	if got := stay[0].r.members()[wiped.id].raftID; got != old {
-		t.Errorf("%s is the member %q, and was %q", wiped.id, got, old)
+	plain := wiped.Args
+	c.Start(wiped)
+	awaitExit(c, wiped, 3, "limitd cluster remove "+wiped.ID, "--join")
+	wiped.Args = append(plain, "--join", stay[0].Addr)
+	c.Start(wiped)
+	awaitExit(c, wiped, 2, "limitd cluster remove "+wiped.ID)
+	if got := stay[0].Client.Members()[wiped.ID].RaftID; got != old {
+		t.Errorf("%s is the member %q, and was %q", wiped.ID, got, old)
 	}
 
-	c.change(stay[1], "remove", wiped.id)
-	c.start(wiped)
-	c.awaitVoters(30*time.Second, c.nodes...)
-	if got := stay[0].r.members()[wiped.id].raftID; got == old {
+	c.Change(stay[1], "remove", wiped.ID)
+	c.Start(wiped)
+	c.AwaitVoters(30*time.Second, c.Nodes...)
+	if got := stay[0].Client.Members()[wiped.ID].RaftID; got == old {
 		t.Errorf("the wiped node is %s again", old)
 	}
-	c.awaitDecides(wiped)
-	tr.flows("with the new disk")
+	c.AwaitReady(wiped)
+	tr.AwaitAdmissions("with the new disk")
 
 	// From now on it starts as before.
-	wiped.terminate()
-	wiped.args = plain
-	c.start(wiped)
-	c.awaitDecides(wiped)
-	c.awaitSameHash(c.nodes...)
-	tr.check(wiped)
+	wiped.Terminate()
+	wiped.Args = plain
+	c.Start(wiped)
+	c.AwaitReady(wiped)
+	c.AwaitSameHash(c.Nodes...)
+	tr.Check(wiped)
 }
 
 // TestANodeOfAnotherClusterIsRefused: it has admitted calls of its own, which fit nowhere else.
 func TestANodeOfAnotherClusterIsRefused(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
-	stranger := &cluster{t: t, dir: t.TempDir(), nodes: c.nodes}
-	x := stranger.newcomer("x", c.nodes[0])
-	joining := x.args
-	x.args = joining[:len(joining)-2] // without --join: a cluster of one
-	c.start(x)
-	c.awaitDecides(x)
-	if r := x.r.mustThrottle("tight", 39, 1, 3600, 1); r[2] != 39 {
+	c := framework.StartCluster(t, 3)
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
+	stranger := &framework.Cluster{T: t, Dir: t.TempDir(), Nodes: c.Nodes}
+	x := stranger.NewJoiner("x", c.Nodes[0])
+	joining := x.Args
+	x.Args = joining[:len(joining)-2] // without --join: a cluster of one
+	c.Start(x)
+	c.AwaitReady(x)
+	if r := x.Client.MustThrottle("tight", 39, 1, 3600, 1); r[2] != 39 {
 		t.Fatalf("it is no cluster of its own: %v", r)
 	}
 	began := time.Now()
-	c.refusesChange(c.nodes[1], []string{"cluster"}, "join", "x", x.peer)
+	refusesChange(c, c.Nodes[1], []string{"cluster"}, "join", "x", x.PeerAddr)
 	t.Logf("refused after %v", time.Since(began))
 
 	// Its data decides, not the flag.
-	x.terminate()
-	x.args = joining
-	c.start(x)
-	eventually(t, 10*time.Second, "x goes on as the cluster that it was", func() bool {
-		if !x.running() {
+	x.Terminate()
+	x.Args = joining
+	c.Start(x)
+	framework.Eventually(t, 10*time.Second, "x goes on as the cluster that it was", func() bool {
+		if !x.Running() {
 			return true // or it says that this cannot be
 		}
-		r, err := x.r.throttle("tight", 39, 1, 3600, 0)
+		r, err := x.Client.Throttle("tight", 39, 1, 3600, 0)
 		return err == nil && r[2] == 39
 	})
-	if _, ok := c.nodes[0].r.members()["x"]; ok {
-		t.Errorf("a node of another cluster is a member: %v", c.nodes[0].r.members())
+	if _, ok := c.Nodes[0].Client.Members()["x"]; ok {
+		t.Errorf("a node of another cluster is a member: %v", c.Nodes[0].Client.Members())
 	}
-	tr.check(c.nodes[2])
-	c.awaitSameHash(c.nodes...)
+	tr.Check(c.Nodes[2])
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // TestChangesThatWouldLoseTheQuorumAreRefused: one of three is dead, so both others are needed.
 func TestChangesThatWouldLoseTheQuorumAreRefused(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	dead := c.others(c.leader())[0]
-	alive := c.others(dead)
-	leader := c.leader()
+	c := framework.StartCluster(t, 3)
+	dead := c.Others(c.Leader())[0]
+	alive := c.Others(dead)
+	leader := c.Leader()
 	follower := alive[0]
 	if follower == leader {
 		follower = alive[1]
 	}
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
-	dead.kill()
-	tr.flows("with a dead node")
-	eventually(t, 10*time.Second, "the leader misses the dead node", func() bool { return leader.r.contact(dead.id) > 2*time.Second })
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
+	dead.Kill()
+	tr.AwaitAdmissions("with a dead node")
+	framework.Eventually(t, 10*time.Second, "the leader misses the dead node", func() bool { return lastContact(leader.Client, dead.ID) > 2*time.Second })
 	for _, refused := range []struct {
-		asked *node
+		asked *framework.Node
 		verb  []string
 	}{
-		{leader, []string{"remove", follower.id}},
-		{follower, []string{"remove", leader.id}},
-		{follower, []string{"demote", leader.id}},
+		{leader, []string{"remove", follower.ID}},
+		{follower, []string{"remove", leader.ID}},
+		{follower, []string{"demote", leader.ID}},
 		{follower, []string{"leave"}},
 	} {
-		c.refusesChange(refused.asked, []string{"wait for " + dead.id + " or remove " + dead.id, "FORCE"}, refused.verb...)
+		refusesChange(c, refused.asked, []string{"wait for " + dead.ID + " or remove " + dead.ID, "FORCE"}, refused.verb...)
 	}
-	c.awaitVoters(5*time.Second, alive[0], alive[1], dead)
-	tr.flows("after all that was refused")
+	c.AwaitVoters(5*time.Second, alive[0], alive[1], dead)
+	tr.AwaitAdmissions("after all that was refused")
 
 	// Forced, it is begun, and nothing is agreed until the dead node is back. Then
 	// the leader goes on with it, or another one that has not heard of it takes over.
-	c.refusesChange(leader, []string{"outcome of the change is unknown"}, "remove", follower.id, "--force")
-	c.start(dead)
-	eventually(t, 30*time.Second, follower.id+" is removed", func() bool {
-		stderr, code := c.verb(dead, "remove", follower.id)
-		return code == 0 || strings.Contains(stderr, follower.id+" is not a member")
+	refusesChange(c, leader, []string{"outcome of the change is unknown"}, "remove", follower.ID, "--force")
+	c.Start(dead)
+	framework.Eventually(t, 30*time.Second, follower.ID+" is removed", func() bool {
+		stderr, code := c.TryChange(dead, "remove", follower.ID)
+		return code == 0 || strings.Contains(stderr, follower.ID+" is not a member")
 	})
-	c.ends(follower, 3, "removed")
-	c.awaitVoters(20*time.Second, leader, dead)
-	tr.flows("with the node that was dead")
+	awaitExit(c, follower, 3, "removed")
+	c.AwaitVoters(20*time.Second, leader, dead)
+	tr.AwaitAdmissions("with the node that was dead")
 
 	// Of the last two, one that is up may go; the last one never.
-	c.change(dead, "remove", dead.id)
-	c.ends(dead, 3, "removed")
-	tr.flows("at the last voter")
+	c.Change(dead, "remove", dead.ID)
+	awaitExit(c, dead, 3, "removed")
+	tr.AwaitAdmissions("at the last voter")
 	for _, force := range []string{"", "--force"} {
-		for _, verb := range [][]string{{"remove", leader.id}, {"demote", leader.id}, {"leave"}} {
+		for _, verb := range [][]string{{"remove", leader.ID}, {"demote", leader.ID}, {"leave"}} {
 			if force != "" {
 				verb = append(verb, force)
 			}
-			c.refusesChange(leader, []string{"the only voter"}, verb...)
+			refusesChange(c, leader, []string{"the only voter"}, verb...)
 		}
 	}
-	tr.check(leader)
+	tr.Check(leader)
 }
 
 // TestANonVoterStaysOneUntilItIsPromoted: through a change of the leader, and a restart.
 func TestANonVoterStaysOneUntilItIsPromoted(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	voters := c.others(nil)
-	n4 := c.newcomer("n4", c.nodes[0], "--non-voter")
-	tr := startTraffic(t, 1, twoKeys, c.nodes...)
+	c := framework.StartCluster(t, 3)
+	voters := c.Others(nil)
+	n4 := c.NewJoiner("n4", c.Nodes[0], "--non-voter")
+	tr := framework.StartTraffic(t, 1, framework.TwoKeys, c.Nodes...)
 	stays := func(when string) {
 		t.Helper()
-		c.awaitDecides(n4)
+		c.AwaitReady(n4)
 		for began := time.Now(); time.Since(began) < 3*time.Second; { // voters are made once a second
-			for _, nd := range c.nodes {
-				if nd.r.isVoter("n4") {
-					t.Fatalf("n4 has a vote %s, says %s", when, nd.id)
+			for _, nd := range c.Nodes {
+				if isVoter(nd.Client, "n4") {
+					t.Fatalf("n4 has a vote %s, says %s", when, nd.ID)
 				}
 			}
-			tr.flows(when)
+			tr.AwaitAdmissions(when)
 		}
-		if role := n4.r.info()["raft_role"]; role != "nonvoter" {
+		if role := n4.Client.InfoFields()["raft_role"]; role != "nonvoter" {
 			t.Fatalf("n4 says %s that it is a %q", when, role)
 		}
 	}
-	c.start(n4)
+	c.Start(n4)
 	stays("though it did not want one")
-	leader := c.leader()
-	c.change(n4, "transfer")
-	eventually(t, 10*time.Second, "another leader", func() bool { return leader.r.info()["raft_role"] == "follower" })
-	n4.terminate()
-	c.start(n4)
+	leader := c.Leader()
+	c.Change(n4, "transfer")
+	framework.Eventually(t, 10*time.Second, "another leader", func() bool { return leader.Client.InfoFields()["raft_role"] == "follower" })
+	n4.Terminate()
+	c.Start(n4)
 	stays("after another leader, and a restart")
-	c.awaitSameHash(c.nodes...)
+	c.AwaitSameHash(c.Nodes...)
 
-	c.change(n4, "promote", "n4")
-	c.awaitVoters(10*time.Second, c.nodes...)
-	c.change(n4, "demote", "n4")
-	for _, nd := range c.nodes {
-		c.awaitVotersOf(10*time.Second, nd, voters...)
+	c.Change(n4, "promote", "n4")
+	c.AwaitVoters(10*time.Second, c.Nodes...)
+	c.Change(n4, "demote", "n4")
+	for _, nd := range c.Nodes {
+		c.AwaitVotersAt(10*time.Second, nd, voters...)
 	}
 	stays("after it was demoted")
-	tr.check(n4)
-	c.awaitSameHash(c.nodes...)
+	tr.Check(n4)
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // TestChangesAreAskedOfAnyNode asks the leader, a follower and a non-voter for the same.
 func TestChangesAreAskedOfAnyNode(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	voters := c.others(nil)
-	n4 := c.newcomer("n4", c.nodes[0], "--non-voter")
-	tr := startTraffic(t, 1, twoKeys, c.nodes...)
-	c.start(n4)
-	c.awaitDecides(n4)
+	c := framework.StartCluster(t, 3)
+	voters := c.Others(nil)
+	n4 := c.NewJoiner("n4", c.Nodes[0], "--non-voter")
+	tr := framework.StartTraffic(t, 1, framework.TwoKeys, c.Nodes...)
+	c.Start(n4)
+	c.AwaitReady(n4)
 	for _, role := range []string{"leader", "follower", "nonvoter"} {
-		leader := c.leader()
+		leader := c.Leader()
 		asked := leader
 		if role == "follower" {
-			asked = c.others(leader)[0]
+			asked = c.Others(leader)[0]
 		} else if role == "nonvoter" {
 			asked = n4
 		}
 		goes := leader // the one that it is hardest for, and it comes back
-		c.change(asked, "demote", goes.id)
-		eventually(t, 10*time.Second, goes.id+" has lost its vote", func() bool {
-			return goes.r.info()["raft_role"] == "nonvoter" && !asked.r.isVoter(goes.id)
+		c.Change(asked, "demote", goes.ID)
+		framework.Eventually(t, 10*time.Second, goes.ID+" has lost its vote", func() bool {
+			return goes.Client.InfoFields()["raft_role"] == "nonvoter" && !isVoter(asked.Client, goes.ID)
 		})
-		c.change(asked, "promote", goes.id)
-		c.awaitVotersOf(10*time.Second, asked, voters...)
-		eventually(t, 10*time.Second, "the leadership moves, some time after it has moved last", func() bool {
-			stderr, code := c.verb(asked, "transfer")
+		c.Change(asked, "promote", goes.ID)
+		c.AwaitVotersAt(10*time.Second, asked, voters...)
+		framework.Eventually(t, 10*time.Second, "the leadership moves, some time after it has moved last", func() bool {
+			stderr, code := c.TryChange(asked, "transfer")
 			if code != 0 && !strings.Contains(stderr, "TRYAGAIN") {
 				t.Fatalf("transfer at the %s: %s", role, stderr)
 			}
 			return code == 0
 		})
-		tr.flows(fmt.Sprintf("after the changes asked of the %s", role))
+		tr.AwaitAdmissions(fmt.Sprintf("after the changes asked of the %s", role))
 	}
-	tr.check(n4)
-	c.awaitSameHash(c.nodes...)
+	tr.Check(n4)
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // TestANodeJoinsWhileTheLeaderIsKilled: whatever was under way is taken up by the next leader.
@@ -321,55 +324,87 @@ func TestANodeJoinsWhileTheLeaderIsKilled(t *testing.T) {
 	if testing.Short() {
 		rounds = 1
 	}
-	c := startCluster(t, 3)
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
+	c := framework.StartCluster(t, 3)
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
 	for round := range rounds {
-		leader := c.leader()
-		through := c.others(leader)[0]
-		n := c.newcomer(fmt.Sprintf("n%d", 4+round), through)
-		c.start(n)
+		leader := c.Leader()
+		through := c.Others(leader)[0]
+		n := c.NewJoiner(fmt.Sprintf("n%d", 4+round), through)
+		c.Start(n)
 		switch round % 3 {
 		case 0: // it is a non-voter
-			eventually(t, 10*time.Second, n.id+" is a member", func() bool { return through.r.members()[n.id].raftID != "" })
+			framework.Eventually(t, 10*time.Second, n.ID+" is a member", func() bool { return through.Client.Members()[n.ID].RaftID != "" })
 		case 1: // it is there
-			eventually(t, 10*time.Second, n.id+" has made its directory", func() bool {
-				_, err := os.Stat(n.data)
+			framework.Eventually(t, 10*time.Second, n.ID+" has made its directory", func() bool {
+				_, err := os.Stat(n.DataDir)
 				return err == nil
 			})
 		case 2: // and dies, too
-			eventually(t, 10*time.Second, n.id+" is a member", func() bool { return through.r.members()[n.id].raftID != "" })
-			n.kill()
-			c.start(n)
+			framework.Eventually(t, 10*time.Second, n.ID+" is a member", func() bool { return through.Client.Members()[n.ID].RaftID != "" })
+			n.Kill()
+			c.Start(n)
 		}
-		leader.kill()
-		tr.flows("after the leader was killed")
-		c.start(leader)
-		c.awaitVoters(30*time.Second, c.nodes...)
-		c.change(through, "remove", n.id)
-		c.ends(n, 3, "removed")
-		c.nodes = c.nodes[:3]
+		leader.Kill()
+		tr.AwaitAdmissions("after the leader was killed")
+		c.Start(leader)
+		c.AwaitVoters(30*time.Second, c.Nodes...)
+		c.Change(through, "remove", n.ID)
+		awaitExit(c, n, 3, "removed")
+		c.Nodes = c.Nodes[:3]
 	}
-	tr.check(c.nodes[0])
-	c.awaitSameHash(c.nodes...)
+	tr.Check(c.Nodes[0])
+	c.AwaitSameHash(c.Nodes...)
 }
 
 // TestAPausedNodeThatWasRemovedLearnsIt: nobody sends it the configuration any more.
 func TestAPausedNodeThatWasRemovedLearnsIt(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	paused := c.leader()
-	stay := c.others(paused)
-	tr := startTraffic(t, 2, twoKeys, stay...)
-	if err := paused.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+	c := framework.StartCluster(t, 3)
+	paused := c.Leader()
+	stay := c.Others(paused)
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, stay...)
+	if err := paused.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	tr.flows("without the paused leader")
-	c.change(stay[0], "remove", paused.id)
-	if err := paused.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+	tr.AwaitAdmissions("without the paused leader")
+	c.Change(stay[0], "remove", paused.ID)
+	if err := paused.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	c.ends(paused, 3, "removed")
-	tr.flows("without the removed node")
-	tr.check(stay[0])
-	c.awaitSameHash(stay...)
+	awaitExit(c, paused, 3, "removed")
+	tr.AwaitAdmissions("without the removed node")
+	tr.Check(stay[0])
+	c.AwaitSameHash(stay...)
+}
+
+// lastContact is how long ago this node heard from another one, by RL.CLUSTER NODES; -1 if it does not say.
+func lastContact(c framework.Client, id string) time.Duration {
+	rows, err := c.Do(context.Background(), "RL.CLUSTER", "NODES").Slice()
+	if err != nil {
+		return -1
+	}
+	for _, row := range rows {
+		fields := map[any]any{}
+		for i, flat := 0, row.([]any); i+1 < len(flat); i += 2 {
+			fields[flat[i]] = flat[i+1]
+		}
+		if fields["id"] == id {
+			return time.Duration(fields["contact_ms"].(int64)) * time.Millisecond
+		}
+	}
+	return -1
+}
+
+// refusesChange runs `limitd cluster ARGS` at the node asked, which must refuse it and say each of these words.
+func refusesChange(c *framework.Cluster, asked *framework.Node, words []string, args ...string) {
+	c.T.Helper()
+	stderr, code := c.TryChange(asked, args...)
+	if code != 2 {
+		c.T.Fatalf("limitd cluster %s at %s: code %d, want 2: %s", strings.Join(args, " "), asked.ID, code, stderr)
+	}
+	for _, w := range words {
+		if !strings.Contains(stderr, w) {
+			c.T.Errorf("limitd cluster %s at %s does not say %q: %s", strings.Join(args, " "), asked.ID, w, stderr)
+		}
+	}
 }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package membership
 
 import (
 	"os"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 	"limitd/proc/ports"
 )
@@ -30,15 +31,15 @@ keys = ["app:*"]
 // verbs, and by a node that joins it.
 func TestPasswords(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 2, guarded)
-	for _, nd := range c.nodes {
-		nd.r = client{t, redis.NewClient(&redis.Options{Addr: nd.resp, Password: "sekret", MaxRetries: -1, DisableIdentity: true, Protocol: 2, ReadTimeout: 10 * time.Second})}
-		defer nd.r.Close()
-		c.start(nd)
+	c := framework.NewCluster(t, 2, guarded)
+	for _, nd := range c.Nodes {
+		nd.Client = framework.Client{T: t, Client: redis.NewClient(&redis.Options{Addr: nd.Addr, Password: "sekret", MaxRetries: -1, DisableIdentity: true, Protocol: 2, ReadTimeout: 10 * time.Second})}
+		defer nd.Client.Close()
+		c.Start(nd)
 	}
-	c.awaitAllDecide()
-	at := c.nodes[1]
-	_, port, _ := strings.Cut(at.resp, ":")
+	c.AwaitAllReady()
+	at := c.Nodes[1]
+	_, port, _ := strings.Cut(at.Addr, ":")
 	for _, tc := range []struct{ args, want string }{
 		{"PING", "NOAUTH Authentication required."},
 		{"CL.THROTTLE app:k 1 1 3600", "NOAUTH Authentication required."},
@@ -66,7 +67,7 @@ func TestPasswords(t *testing.T) {
 		{"LIMITD_USER=app LIMITD_PASSWORD=sekret2", "cluster nodes", 2, "NOPERM"},
 		{"LIMITD_PASSWORD=wrong", "take app:v 5/1h --user app --password sekret2", 0, "allowed: 4 of 5 left"},
 	} {
-		cmd := exec.Command(tools.limitd, append(strings.Fields(tc.args), "--addr", at.resp)...)
+		cmd := exec.Command(framework.Binary, append(strings.Fields(tc.args), "--addr", at.Addr)...)
 		cmd.Env = append(os.Environ(), strings.Fields(tc.env)...)
 		out, _ := cmd.CombinedOutput()
 		if code := cmd.ProcessState.ExitCode(); code != tc.code || !strings.Contains(string(out), tc.want) {
@@ -75,26 +76,26 @@ func TestPasswords(t *testing.T) {
 	}
 
 	// A node with the same file joins by its own; one that does not know the password is told.
-	stranger := &node{id: "n4", data: filepath.Join(c.dir, "n4")}
-	ports := reservePorts(t, 2)
-	stranger.args = []string{"serve", "--node", "n4", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]), "--data-dir", stranger.data, "--join", at.resp}
-	c.start(stranger)
-	eventually(t, 10*time.Second, "the stranger gives up", func() bool {
+	stranger := &framework.Node{ID: "n4", DataDir: filepath.Join(c.Dir, "n4")}
+	ports := framework.ReservePorts(t, 2)
+	stranger.Args = []string{"serve", "--node", "n4", "--listen", framework.Addr(ports[0]), "--peer-listen", framework.Addr(ports[1]), "--data-dir", stranger.DataDir, "--join", at.Addr}
+	c.Start(stranger)
+	framework.Eventually(t, 10*time.Second, "the stranger gives up", func() bool {
 		select {
-		case <-stranger.done:
+		case <-stranger.Done:
 			return true
 		default:
 			return false
 		}
 	})
-	if out := stranger.out.String(); !strings.Contains(out, "NOAUTH Authentication required.: configure the cluster's requirepass") {
-		t.Errorf("the stranger said:\n%s", tail(out, 5))
+	if out := stranger.Out.String(); !strings.Contains(out, "NOAUTH Authentication required.: configure the cluster's requirepass") {
+		t.Errorf("the stranger said:\n%s", framework.Tail(out, 5))
 	}
-	n3 := c.list("n3")
-	n3.args = append(n3.args, "--join", at.resp)
-	c.start(n3)
-	eventually(t, 20*time.Second, "n3 is a voter", func() bool {
-		cmd := exec.Command(tools.limitd, "cluster", "nodes", "--addr", at.resp, "--password", "sekret", "--json")
+	n3 := listNode(c, "n3")
+	n3.Args = append(n3.Args, "--join", at.Addr)
+	c.Start(n3)
+	framework.Eventually(t, 20*time.Second, "n3 is a voter", func() bool {
+		cmd := exec.Command(framework.Binary, "cluster", "nodes", "--addr", at.Addr, "--password", "sekret", "--json")
 		out, _ := cmd.CombinedOutput()
 		return strings.Count(string(out), `"voter"`) == 2
 	})
@@ -104,9 +105,9 @@ func TestPasswords(t *testing.T) {
 func TestWithoutAPasswordNoPortIsOpen(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	port := reserveOn(t, ports.All)
-	args := []string{"serve", "--listen", "0.0.0.0:" + strconv.Itoa(port), "--peer-listen", addr(reservePorts(t, 1)[0]), "--data-dir", filepath.Join(dir, "d")}
-	_, stderr, code := limitd(t, args...)
+	port := framework.ReservePortOn(t, ports.All)
+	args := []string{"serve", "--listen", "0.0.0.0:" + strconv.Itoa(port), "--peer-listen", framework.Addr(framework.ReservePorts(t, 1)[0]), "--data-dir", filepath.Join(dir, "d")}
+	_, stderr, code := framework.RunCLI(t, args...)
 	if code != 2 || !strings.Contains(stderr, "is reachable from other machines, and clients need no password: pass --requirepass-file") {
 		t.Errorf("code %d: %s", code, stderr)
 	}
@@ -114,11 +115,11 @@ func TestWithoutAPasswordNoPortIsOpen(t *testing.T) {
 	if err := os.WriteFile(file, []byte("sekret\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	launch(t, dir, "open", append(args, "--requirepass-file", file)...)
-	r := redis.NewClient(&redis.Options{Addr: addr(port), Password: "sekret", MaxRetries: -1, DisableIdentity: true, Protocol: 2})
+	framework.Launch(t, dir, "open", append(args, "--requirepass-file", file)...)
+	r := redis.NewClient(&redis.Options{Addr: framework.Addr(port), Password: "sekret", MaxRetries: -1, DisableIdentity: true, Protocol: 2})
 	defer r.Close()
-	eventually(t, 10*time.Second, "it decides", func() bool {
-		_, err := client{t, r}.throttle("k", 1, 1, 60, 1)
+	framework.Eventually(t, 10*time.Second, "it decides", func() bool {
+		_, err := framework.Client{T: t, Client: r}.Throttle("k", 1, 1, 60, 1)
 		return err == nil
 	})
 }

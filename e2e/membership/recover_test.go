@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package membership
 
 import (
 	"context"
@@ -10,53 +10,42 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
-// printed are the names and values that a verb printed, one pair a line.
-func printed(out string) map[string]string {
-	fields := map[string]string{}
-	for line := range strings.Lines(out) {
-		if name, value, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
-			fields[name] = strings.TrimSpace(value)
-		} else if name == "" {
-			break // the text begins
-		}
-	}
-	return fields
-}
-
 // recoverNode looks at the data of a stopped node, then recovers it.
-func (c *cluster) recoverNode(nd *node) map[string]string {
-	c.t.Helper()
-	args := []string{"recover", "--data-dir", nd.data, "--peers", c.file}
-	out, stderr, code := limitd(c.t, args...)
+func recoverNode(c *framework.Cluster, nd *framework.Node) map[string]string {
+	c.T.Helper()
+	args := []string{"recover", "--data-dir", nd.DataDir, "--peers", c.ConfigFile}
+	out, stderr, code := framework.RunCLI(c.T, args...)
 	looked := printed(out)
-	if code != 0 || looked["node"] != nd.id || !strings.Contains(out, "Nothing was changed.") {
-		c.t.Fatalf("limitd recover without --yes: code %d\n%s%s", code, out, stderr)
+	if code != 0 || looked["node"] != nd.ID || !strings.Contains(out, "Nothing was changed.") {
+		c.T.Fatalf("limitd recover without --yes: code %d\n%s%s", code, out, stderr)
 	}
-	out, stderr, code = limitd(c.t, append(args, "--yes")...)
+	out, stderr, code = framework.RunCLI(c.T, append(args, "--yes")...)
 	did := printed(out)
 	if code != 0 {
-		c.t.Fatalf("limitd recover --yes: code %d: %s", code, stderr)
+		c.T.Fatalf("limitd recover --yes: code %d: %s", code, stderr)
 	}
-	c.t.Logf("limitd recover printed:\n%s", out)
+	c.T.Logf("limitd recover printed:\n%s", out)
 	for name, value := range looked {
 		if did[name] != value {
-			c.t.Errorf("%s was %q, with --yes %q", name, value, did[name])
+			c.T.Errorf("%s was %q, with --yes %q", name, value, did[name])
 		}
 	}
-	for _, line := range []string{"Kept: ", "Lost: ", "limitd serve --config " + c.file + " --node " + nd.id + "\n"} {
+	for _, line := range []string{"Kept: ", "Lost: ", "limitd serve --config " + c.ConfigFile + " --node " + nd.ID + "\n"} {
 		if !strings.Contains(out, line) {
-			c.t.Errorf("limitd recover does not print %q", line)
+			c.T.Errorf("limitd recover does not print %q", line)
 		}
 	}
 	return did
 }
 
-// roles are the raft roles of the members, by id, as the node sees them.
-func (nd *node) roles() map[string]string {
+// rolesAt are the raft roles of the members, by id, as the node sees them.
+func rolesAt(nd *framework.Node) map[string]string {
 	roles := map[string]string{}
-	rows, err := nd.r.Do(context.Background(), "RL.CLUSTER", "NODES").Slice()
+	rows, err := nd.Client.Do(context.Background(), "RL.CLUSTER", "NODES").Slice()
 	if err != nil {
 		return roles
 	}
@@ -73,17 +62,17 @@ func (nd *node) roles() map[string]string {
 }
 
 // joinEmpty starts a node with an empty directory and waits until it has its vote.
-func (c *cluster) joinEmpty(nd, through *node) {
-	c.t.Helper()
-	if err := os.RemoveAll(nd.data); err != nil {
-		c.t.Fatal(err)
+func joinEmpty(c *framework.Cluster, nd, through *framework.Node) {
+	c.T.Helper()
+	if err := os.RemoveAll(nd.DataDir); err != nil {
+		c.T.Fatal(err)
 	}
-	nd.process = launch(c.t, c.dir, nd.id, append(nd.args, "--join", through.resp)...)
-	eventually(c.t, 30*time.Second, nd.id+" is a voter", func() bool {
-		if !nd.running() {
-			c.t.Fatalf("%s has ended:\n%s", nd.id, tail(nd.out.String(), 10))
+	nd.Process = framework.Launch(c.T, c.Dir, nd.ID, append(nd.Args, "--join", through.Addr)...)
+	framework.Eventually(c.T, 30*time.Second, nd.ID+" is a voter", func() bool {
+		if !nd.Running() {
+			c.T.Fatalf("%s has ended:\n%s", nd.ID, framework.Tail(nd.Out.String(), 10))
 		}
-		role := through.roles()[nd.id]
+		role := rolesAt(through)[nd.ID]
 		return role == "voter" || role == "leader"
 	})
 }
@@ -103,106 +92,106 @@ func TestASurvivorIsRecoveredAndNothingMixes(t *testing.T) {
 
 func recoverUnderLoad(t *testing.T, role string) {
 	const limit = 1_000_000
-	c := startCluster(t, 3)
-	survivor := c.leader()
+	c := framework.StartCluster(t, 3)
+	survivor := c.Leader()
 	if role == "follower" {
-		survivor = c.others(survivor)[0]
+		survivor = c.Others(survivor)[0]
 	}
-	lost := c.others(survivor)
-	all := []string{c.nodes[0].resp, c.nodes[1].resp, c.nodes[2].resp}
+	lost := c.Others(survivor)
+	all := []string{c.Nodes[0].Addr, c.Nodes[1].Addr, c.Nodes[2].Addr}
 
 	// What all three have, and what is under way when the two die.
-	l := startLoad(t, "k", limit, 2, all...)
-	eventually(t, 20*time.Second, "answers", func() bool { return l.answers() > 300 })
-	l.end()
-	before := l.sum()
-	c.awaitSameHash(c.nodes...)
-	l = startLoad(t, "k", limit, 4, all...)
-	eventually(t, 20*time.Second, "answers", func() bool { return l.answers() > 300 })
+	l := framework.StartLoad(t, "k", limit, 2, all...)
+	framework.Eventually(t, 20*time.Second, "answers", func() bool { return l.Decisions() > 300 })
+	l.Stop()
+	before := l.Sum()
+	c.AwaitSameHash(c.Nodes...)
+	l = framework.StartLoad(t, "k", limit, 4, all...)
+	framework.Eventually(t, 20*time.Second, "answers", func() bool { return l.Decisions() > 300 })
 	for _, nd := range lost {
-		nd.kill()
+		nd.Kill()
 	}
-	l.end()
-	during := l.sum()
-	survivor.kill()
-	old := map[*node]string{}
+	l.Stop()
+	during := l.Sum()
+	survivor.Kill()
+	old := map[*framework.Node]string{}
 	for _, nd := range lost {
-		old[nd] = filepath.Join(t.TempDir(), nd.id)
-		if err := os.Rename(nd.data, old[nd]); err != nil {
+		old[nd] = filepath.Join(t.TempDir(), nd.ID)
+		if err := os.Rename(nd.DataDir, old[nd]); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	did := c.recoverNode(survivor)
+	did := recoverNode(c, survivor)
 	if did["generation"] != "1" || did["new_generation"] != "2" || did["raft_id"] == did["new_raft_id"] {
 		t.Errorf("it printed %v", did)
 	}
-	c.start(survivor)
-	c.awaitDecides(survivor)
+	c.Start(survivor)
+	c.AwaitReady(survivor)
 	count := before
-	count.add(during)
-	left := survivor.r.mustThrottle("k", limit-1, 1, 3600, 0)[2]
+	count.Add(during)
+	left := survivor.Client.MustThrottle("k", limit-1, 1, 3600, 0)[2]
 	if role == "leader" { // it had all that was answered
-		checkCount(t, survivor.r, "k", limit, count)
-	} else if used := limit - left; used < before.allowed || used > count.allowed+count.inDoubt+count.broken {
-		t.Errorf("%d are used; %d were allowed when all had them, then %v", used, before.allowed, during)
+		framework.CheckCount(t, survivor.Client, "k", limit, count)
+	} else if used := limit - left; used < before.Allowed || used > count.Allowed+count.InDoubt+count.Broken {
+		t.Errorf("%d are used; %d were allowed when all had them, then %v", used, before.Allowed, during)
 	}
 
 	// The old ones come back, a majority of the old members. They stop, and the survivor counts on.
-	l = startLoad(t, "k", limit, 2, survivor.resp)
+	l = framework.StartLoad(t, "k", limit, 2, survivor.Addr)
 	for _, nd := range lost {
-		if err := os.CopyFS(nd.data, os.DirFS(old[nd])); err != nil {
+		if err := os.CopyFS(nd.DataDir, os.DirFS(old[nd])); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for range 2 { // the second start meets the file
 		for _, nd := range lost {
-			c.start(nd)
+			c.Start(nd)
 		}
 		for _, nd := range lost {
-			if code := nd.wait(20 * time.Second); code != 3 || !strings.Contains(tail(nd.out.String(), 2), "the data directory is superseded") {
-				t.Fatalf("%s ended with %d:\n%s", nd.id, code, tail(nd.out.String(), 10))
+			if code := nd.Wait(20 * time.Second); code != 3 || !strings.Contains(framework.Tail(nd.Out.String(), 2), "the data directory is superseded") {
+				t.Fatalf("%s ended with %d:\n%s", nd.ID, code, framework.Tail(nd.Out.String(), 10))
 			}
 		}
 	}
-	if _, stderr, code := limitd(t, "recover", "--data-dir", lost[0].data, "--peers", c.file, "--yes", "--force"); code != 2 || !strings.Contains(stderr, "superseded") {
+	if _, stderr, code := framework.RunCLI(t, "recover", "--data-dir", lost[0].DataDir, "--peers", c.ConfigFile, "--yes", "--force"); code != 2 || !strings.Contains(stderr, "superseded") {
 		t.Errorf("recover of a superseded node: code %d: %s", code, stderr)
 	}
-	eventually(t, 20*time.Second, "answers of the survivor", func() bool { return l.answers() > 100 })
-	l.end()
-	after := l.sum()
-	if r := survivor.r.mustThrottle("k", limit-1, 1, 3600, 0); r[2] != left-after.allowed || after.inDoubt+after.broken > 0 {
+	framework.Eventually(t, 20*time.Second, "answers of the survivor", func() bool { return l.Decisions() > 100 })
+	l.Stop()
+	after := l.Sum()
+	if r := survivor.Client.MustThrottle("k", limit-1, 1, 3600, 0); r[2] != left-after.Allowed || after.InDoubt+after.Broken > 0 {
 		t.Errorf("%d left, want %d minus what was allowed: %v", r[2], left, after)
 	}
-	if roles := survivor.roles(); len(roles) != 1 || roles[survivor.id] != "leader" {
+	if roles := rolesAt(survivor); len(roles) != 1 || roles[survivor.ID] != "leader" {
 		t.Errorf("the members are %v", roles)
 	}
 
 	// They join with nothing, under load.
-	left = survivor.r.mustThrottle("k", limit-1, 1, 3600, 0)[2]
-	l = startLoad(t, "k", limit, 1, survivor.resp)
+	left = survivor.Client.MustThrottle("k", limit-1, 1, 3600, 0)[2]
+	l = framework.StartLoad(t, "k", limit, 1, survivor.Addr)
 	for _, nd := range lost {
-		c.joinEmpty(nd, survivor)
+		joinEmpty(c, nd, survivor)
 	}
 	for _, nd := range lost {
-		c.awaitDecides(nd)
+		c.AwaitReady(nd)
 	}
-	l.end()
-	joined := l.sum()
-	if len(joined.strange) > 0 {
+	l.Stop()
+	joined := l.Sum()
+	if len(joined.Unexpected) > 0 {
 		t.Errorf("%v", joined)
 	}
-	most := left - joined.allowed
-	for _, nd := range c.nodes {
-		if r := nd.r.mustThrottle("k", limit-1, 1, 3600, 0); r[2] > most || r[2] < most-joined.inDoubt-joined.broken {
-			t.Errorf("%s: %d left, want %d: %v", nd.id, r[2], most, joined)
+	most := left - joined.Allowed
+	for _, nd := range c.Nodes {
+		if r := nd.Client.MustThrottle("k", limit-1, 1, 3600, 0); r[2] > most || r[2] < most-joined.InDoubt-joined.Broken {
+			t.Errorf("%s: %d left, want %d: %v", nd.ID, r[2], most, joined)
 		}
 	}
-	c.awaitSameHash(c.nodes...)
+	c.AwaitSameHash(c.Nodes...)
 
 	// And it is a cluster like any other: it loses one and goes on.
-	survivor.kill()
-	c.awaitDecides(lost[0])
+	survivor.Kill()
+	c.AwaitReady(lost[0])
 }
 
 // TestASavedStateBecomesANewCluster restores a saved state at the address of a node
@@ -210,60 +199,60 @@ func recoverUnderLoad(t *testing.T, role string) {
 func TestASavedStateBecomesANewCluster(t *testing.T) {
 	t.Parallel()
 	const limit = 1_000_000
-	c := startCluster(t, 3)
-	saved := make([]tally, 20) // by key
+	c := framework.StartCluster(t, 3)
+	saved := make([]framework.Tally, 20) // by key
 	for i := range 200 {
-		saved[i%20].call(c.nodes[i%3].r, fmt.Sprint("key:", i%20), limit)
+		saved[i%20].Call(c.Nodes[i%3].Client, fmt.Sprint("key:", i%20), limit)
 	}
-	leader := c.leader()
-	file, stderr, code := limitd(t, "snapshot", "save", "--addr", leader.resp)
+	leader := c.Leader()
+	file, stderr, code := framework.RunCLI(t, "snapshot", "save", "--addr", leader.Addr)
 	if code != 0 {
 		t.Fatal(stderr)
 	}
 	file = strings.TrimSpace(file)
-	l := startLoad(t, "key:0", limit, 2, c.nodes[0].resp, c.nodes[1].resp, c.nodes[2].resp)
-	eventually(t, 20*time.Second, "answers", func() bool { return l.answers() > 100 })
+	l := framework.StartLoad(t, "key:0", limit, 2, c.Nodes[0].Addr, c.Nodes[1].Addr, c.Nodes[2].Addr)
+	framework.Eventually(t, 20*time.Second, "answers", func() bool { return l.Decisions() > 100 })
 
-	place := c.others(leader)[0]
-	place.kill()
+	place := c.Others(leader)[0]
+	place.Kill()
 	fresh := *place
-	fresh.data = filepath.Join(t.TempDir(), "restored")
-	fresh.args = append(fresh.args, "--data-dir", fresh.data)
-	out, stderr, code := limitd(t, "snapshot", "restore", file, "--data-dir", fresh.data, "--node", fresh.id, "--config", c.file)
+	fresh.DataDir = filepath.Join(t.TempDir(), "restored")
+	fresh.Args = append(fresh.Args, "--data-dir", fresh.DataDir)
+	out, stderr, code := framework.RunCLI(t, "snapshot", "restore", file, "--data-dir", fresh.DataDir, "--node", fresh.ID, "--config", c.ConfigFile)
 	if code != 0 {
 		t.Fatalf("restore: %s", stderr)
 	}
-	line := fmt.Sprintf("limitd serve --config %s --node %s --data-dir %s\n", c.file, fresh.id, fresh.data)
+	line := fmt.Sprintf("limitd serve --config %s --node %s --data-dir %s\n", c.ConfigFile, fresh.ID, fresh.DataDir)
 	restored := printed(out)
-	if inspected, _, _ := limitd(t, "snapshot", "inspect", file); !strings.Contains(out, line) || restored["records"] != printed(inspected)["records"] ||
+	if inspected, _, _ := framework.RunCLI(t, "snapshot", "inspect", file); !strings.Contains(out, line) || restored["records"] != printed(inspected)["records"] ||
 		restored["cluster_id"] == printed(inspected)["cluster_id"] || restored["cluster_time"] != printed(inspected)["cluster_time"] {
 		t.Errorf("restore printed\n%sof\n%s", out, inspected)
 	}
-	c.start(&fresh)
-	c.awaitDecides(&fresh)
+	c.Start(&fresh)
+	c.AwaitReady(&fresh)
 	for i := 1; i < 20; i++ { // the load calls key:0 here too
-		checkCount(t, fresh.r, fmt.Sprint("key:", i), limit, saved[i])
+		framework.CheckCount(t, fresh.Client, fmt.Sprint("key:", i), limit, saved[i])
 	}
-	for _, nd := range append(c.others(place), &fresh) {
-		eventually(t, 20*time.Second, nd.id+" refuses a node of another cluster", func() bool {
-			return strings.Contains(nd.out.String(), "belongs to cluster "+restored["cluster_id"])
+	for _, nd := range append(c.Others(place), &fresh) {
+		framework.Eventually(t, 20*time.Second, nd.ID+" refuses a node of another cluster", func() bool {
+			return strings.Contains(nd.Out.String(), "belongs to cluster "+restored["cluster_id"])
 		})
 	}
-	before := l.answers()
-	eventually(t, 20*time.Second, "answers of the old cluster", func() bool { return l.answers() > before+100 })
-	fresh.kill()
-	all := tally{}
-	for address, one := range l.end() {
-		if address != place.resp { // there, the new cluster answered too
-			all.add(*one)
+	before := l.Decisions()
+	framework.Eventually(t, 20*time.Second, "answers of the old cluster", func() bool { return l.Decisions() > before+100 })
+	fresh.Kill()
+	all := framework.Tally{}
+	for address, one := range l.Stop() {
+		if address != place.Addr { // there, the new cluster answered too
+			all.Add(*one)
 		} else {
-			all.inDoubt += one.allowed + one.inDoubt + one.broken
-			all.sure = nil
+			all.InDoubt += one.Allowed + one.InDoubt + one.Broken
+			all.Refused = nil
 		}
 	}
-	all.add(saved[0])
-	c.start(place)
-	c.awaitDecides(place)
-	checkCount(t, leader.r, "key:0", limit, all)
-	c.awaitSameHash(c.nodes...)
+	all.Add(saved[0])
+	c.Start(place)
+	c.AwaitReady(place)
+	framework.CheckCount(t, leader.Client, "key:0", limit, all)
+	c.AwaitSameHash(c.Nodes...)
 }

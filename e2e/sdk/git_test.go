@@ -1,6 +1,6 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"encoding/json"
@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/sdktest"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -18,7 +20,7 @@ import (
 func eachInstall(t *testing.T, prefix string, pages []string, setup string, check func(t *testing.T, app string)) {
 	var first []string
 	for i, page := range pages {
-		commands := regexp.MustCompile(`(?m)^    `+prefix+` .*$`).FindAllString(readText(t, "../"+page), -1)
+		commands := regexp.MustCompile(`(?m)^    `+prefix+` .*$`).FindAllString(framework.ReadText(t, "../../"+page), -1)
 		if i == 0 {
 			first = commands
 		}
@@ -27,16 +29,16 @@ func eachInstall(t *testing.T, prefix string, pages []string, setup string, chec
 		}
 	}
 	for _, command := range first {
-		check(t, installBesideClone(t, setup+"\n"+command))
+		check(t, sdktest.InstallBesideClone(t, setup+"\n"+command))
 	}
 }
 
 func TestSDKNodeInstallsFromGit(t *testing.T) {
 	t.Parallel()
-	needNode(t, "sdk/node")
+	framework.NeedNodeJS(t, "sdk/node")
 	var root, sdk map[string]any
-	if json.Unmarshal([]byte(strings.ReplaceAll(readText(t, "../package.json"), "./sdk/node/", "./")), &root) != nil ||
-		json.Unmarshal([]byte(readText(t, "../sdk/node/package.json")), &sdk) != nil {
+	if json.Unmarshal([]byte(strings.ReplaceAll(framework.ReadText(t, "../../package.json"), "./sdk/node/", "./")), &root) != nil ||
+		json.Unmarshal([]byte(framework.ReadText(t, "../../sdk/node/package.json")), &sdk) != nil {
 		t.Fatal("a package.json is not JSON")
 	}
 	for _, key := range []string{"name", "version", "engines", "types", "exports", "sideEffects", "dependencies"} {
@@ -47,15 +49,15 @@ func TestSDKNodeInstallsFromGit(t *testing.T) {
 
 	const setup = `echo '{"type": "module"}' > package.json; export npm_config_prefer_offline=true npm_config_audit=false`
 	eachInstall(t, "npm", []string{"docs/node.md", "sdk/node/README.md"}, setup, func(t *testing.T, app string) {
-		writeNodeFile(t, app, "main.js", `import "limitd";
+		sdktest.WriteFile(t, app, "main.js", `import "limitd";
 			import { startLimitd } from "limitd/testing";
 			const node = await startLimitd();
 			console.log("left:" + (await node.client.take("k", "5/min")).remaining);
 			await node.stop();`)
-		if out := toolOutput(t, app, "env", "LIMITD_BIN="+tools.limitd, "node", "main.js"); !strings.Contains(out, "left:4") {
+		if out := framework.MustRun(t, app, "env", "LIMITD_BIN="+framework.Binary, "node", "main.js"); !strings.Contains(out, "left:4") {
 			t.Errorf("the program printed %q", out)
 		}
-		toolOutput(t, app, "sh", "-c", "test -e node_modules/limitd/dist/index.d.ts || test -e node_modules/limitd/sdk/node/dist/index.d.ts")
+		framework.MustRun(t, app, "sh", "-c", "test -e node_modules/limitd/dist/index.d.ts || test -e node_modules/limitd/sdk/node/dist/index.d.ts")
 	})
 }
 
@@ -65,7 +67,7 @@ func TestSDKPythonInstallsFromGit(t *testing.T) {
 	// pip takes the build tools from this Python, and leaves it unchanged.
 	setup := fmt.Sprintf(`pip() { %q -m pip "$@" --no-index --no-build-isolation --target .; }`, python)
 	eachInstall(t, "pip install", []string{"docs/python.md", "sdk/python/README.md"}, setup, func(t *testing.T, app string) {
-		if out := toolOutput(t, app, python, "-c", "import limitd; print(limitd.__file__)"); !strings.Contains(out, app) {
+		if out := framework.MustRun(t, app, python, "-c", "import limitd; print(limitd.__file__)"); !strings.Contains(out, app) {
 			t.Errorf("Python imports %s", out)
 		}
 	})

@@ -1,6 +1,6 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"fmt"
@@ -16,14 +16,15 @@ import (
 
 	sdk "limitd/client"
 	"limitd/client/limitdtest"
+	"limitd/e2e/framework"
 )
 
 // The driver is built as a user would build it: in a module of its own, outside the checkout.
 func TestSDKGo(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	checkout, _ := filepath.Abs("..")
-	if err := os.CopyFS(dir, os.DirFS("sdk/go")); err != nil {
+	checkout, _ := filepath.Abs("../..")
+	if err := os.CopyFS(dir, os.DirFS("go")); err != nil {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"mod", "init", "driver"}, {"mod", "edit", "-replace", "limitd=" + checkout}, {"mod", "tidy"}, {"build"}} {
@@ -41,7 +42,7 @@ func TestSDKGo(t *testing.T) {
 }
 
 func TestSDKGoTestHelper(t *testing.T) {
-	t.Setenv("LIMITD_BIN", tools.limitd)
+	t.Setenv("LIMITD_BIN", framework.Binary)
 	policyFile := filepath.Join(t.TempDir(), "policies.toml")
 	write := func(limit string) {
 		if err := os.WriteFile(policyFile, fmt.Appendf(nil, `policy.p.rule = [{ name = "r", limits = %q }]`, limit), 0o644); err != nil {
@@ -80,7 +81,7 @@ func TestSDKGoTestHelper(t *testing.T) {
 	}
 
 	write("often")
-	for program, want := range map[string]string{tools.limitd: "often", policyFile + ".absent": "LIMITD_BIN"} {
+	for program, want := range map[string]string{framework.Binary: "often", policyFile + ".absent": "LIMITD_BIN"} {
 		t.Setenv("LIMITD_BIN", program)
 		failed := fatalRecorder{t, make(chan string, 1)}
 		go func() {

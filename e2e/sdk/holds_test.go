@@ -1,17 +1,20 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/sdktest"
 )
 
 // holdTable returns the rows of "How a hold ends", without the table's heading and outer bars.
 func holdTable(t *testing.T) []string {
-	_, section, _ := strings.Cut(readText(t, "../docs/sdk-reference.md"), "\n## How a hold ends\n")
+	_, section, _ := strings.Cut(framework.ReadText(t, "../../docs/sdk-reference.md"), "\n## How a hold ends\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	var rows []string
 	for line := range strings.Lines(section) {
@@ -28,8 +31,8 @@ func holdTable(t *testing.T) []string {
 func TestSDKScenariosPlayEachRowOfTheHoldTable(t *testing.T) {
 	rows := holdTable(t)
 	played := map[string]bool{}
-	for _, raw := range readScenarios(t, "..") {
-		var scenario sdkScenario
+	for _, raw := range sdktest.ReadScenarios(t, "../..") {
+		var scenario sdktest.Scenario
 		if err := json.Unmarshal(raw, &scenario); err != nil {
 			t.Fatal(err)
 		}

@@ -1,6 +1,6 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"fmt"
@@ -15,13 +15,16 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
+	"limitd/e2e/framework/sdktest"
 	"limitd/internal/testutil/testcert"
 )
 
 func TestSDKNode(t *testing.T) {
 	t.Parallel()
-	nodeJS := needNode(t, "sdk/node")
-	dir := installTarball(t)
+	nodeJS := framework.NeedNodeJS(t, "sdk/node")
+	dir := sdktest.InstallTarball(t)
 	for middleware, transport := range map[string]string{"express": "addrs", "hono": "urls", "fetch": "addrs"} {
 		t.Run(middleware+"-"+transport, func(t *testing.T) {
 			t.Parallel()
@@ -29,22 +32,22 @@ func TestSDKNode(t *testing.T) {
 		})
 	}
 	t.Run("unit", func(t *testing.T) { // before the others, because it keeps a processor busy
-		toolOutput(t, dir, "node", "--no-warnings", "dist/client.test.js")
+		framework.MustRun(t, dir, "node", "--no-warnings", "dist/client.test.js")
 	})
 	t.Run("live", func(t *testing.T) {
 		t.Parallel()
-		testNodeLive(t, dir, tools.limitd)
+		sdktest.RunNodeLive(t, dir, framework.Binary)
 	})
 	for _, name := range []string{"applications", "reports"} { // they start their own nodes
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "node", "dist/"+name+".test.js")
+			framework.MustRun(t, dir, "env", "LIMITD_BIN="+framework.Binary, "node", "dist/"+name+".test.js")
 		})
 	}
 	t.Run("refusals", func(t *testing.T) {
 		t.Parallel()
-		checkout, _ := filepath.Abs("..")
-		toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "CHECKOUT="+checkout, "node", "dist/refusals.test.js")
+		checkout, _ := filepath.Abs("../..")
+		framework.MustRun(t, dir, "env", "LIMITD_BIN="+framework.Binary, "CHECKOUT="+checkout, "node", "dist/refusals.test.js")
 	})
 	t.Run("provider", func(t *testing.T) {
 		t.Parallel()
@@ -61,15 +64,15 @@ func TestSDKNode(t *testing.T) {
 }
 
 func testNodeTLS(t *testing.T, dir string) {
-	files, ports := t.TempDir(), reservePorts(t, 3)
+	files, ports := t.TempDir(), framework.ReservePorts(t, 3)
 	ca := testcert.NewCA(files, "ca")
 	ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
 	ca.Issue("app", time.Now().Add(time.Hour))
-	writeNodeFile(t, files, "passwords", "first\n")
-	p := launchBinary(t, tools.limitd, nil, files, "n1", "serve", "--node", "n1", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]),
-		"--http-listen", addr(ports[2]), "--passwords-file", "passwords", "--tls-cert", "node.crt", "--tls-key", "node.key", "--tls-client-ca", "ca.crt")
-	eventually(t, time.Minute, "the node serves", func() bool { return strings.Contains(p.out.String(), "msg=serving") })
-	toolOutput(t, dir, "env", "ADDR="+addr(ports[0]), "HTTP="+addr(ports[2]), "DIR="+files, fmt.Sprint("NODE_PID=", p.cmd.Process.Pid), "node", "dist/tls.test.js")
+	sdktest.WriteFile(t, files, "passwords", "first\n")
+	p := framework.LaunchProgram(t, framework.Binary, nil, files, "n1", "serve", "--node", "n1", "--listen", framework.Addr(ports[0]), "--peer-listen", framework.Addr(ports[1]),
+		"--http-listen", framework.Addr(ports[2]), "--passwords-file", "passwords", "--tls-cert", "node.crt", "--tls-key", "node.key", "--tls-client-ca", "ca.crt")
+	framework.Eventually(t, time.Minute, "the node serves", func() bool { return strings.Contains(p.Out.String(), "msg=serving") })
+	framework.MustRun(t, dir, "env", "ADDR="+framework.Addr(ports[0]), "HTTP="+framework.Addr(ports[2]), "DIR="+files, fmt.Sprint("NODE_PID=", p.Cmd.Process.Pid), "node", "dist/tls.test.js")
 }
 
 // nodeApps runs programs that were written for `limitd local` against a test cluster, as a user who may only limit.
@@ -95,14 +98,14 @@ func (a *nodeApps) write(name, code, port string) {
 	for i, u := range a.urls {
 		pairs = append(pairs, fmt.Sprint("http://127.0.0.1:", 8381+i), u, fmt.Sprint("127.0.0.1:", 6381+i), a.addrs[i])
 	}
-	writeNodeFile(a.t, a.dir, name, strings.NewReplacer(pairs...).Replace(code))
+	sdktest.WriteFile(a.t, a.dir, name, strings.NewReplacer(pairs...).Replace(code))
 }
 
 func (a *nodeApps) serve(name, code string) string {
-	address := addr(reservePorts(a.t, 1)[0])
-	a.write(name, code, portOf(address))
-	launchBinary(a.t, a.nodeJS, nil, a.dir, name, name)
-	eventually(a.t, time.Minute, name+" listens", func() bool {
+	address := framework.Addr(framework.ReservePorts(a.t, 1)[0])
+	a.write(name, code, framework.PortOf(address))
+	framework.LaunchProgram(a.t, a.nodeJS, nil, a.dir, name, name)
+	framework.Eventually(a.t, time.Minute, name+" listens", func() bool {
 		conn, err := net.Dial("tcp", address)
 		return err == nil && conn.Close() == nil
 	})
@@ -137,39 +140,39 @@ func (a *nodeApps) want(target string, form url.Values, statuses ...int) (cookie
 }
 
 func testNodeExamples(t *testing.T, nodeJS, dir string) {
-	c := newCluster(t, 3, "requirepass = 'admin'\n"+patientLimits+"[[user]]\nname = 'app'\npassword = 'pä:ss'\ncommands = ['limit']\n")
-	for _, nd := range c.nodes {
-		nd.r.Options().Password = "admin"
+	c := framework.NewCluster(t, 3, "requirepass = 'admin'\n"+framework.PatientLimits+"[[user]]\nname = 'app'\npassword = 'pä:ss'\ncommands = ['limit']\n")
+	for _, nd := range c.Nodes {
+		nd.Client.Options().Password = "admin"
 	}
-	urlOf := c.withHTTP()
-	c.startAll()
-	leader := c.leader()
+	urlOf := c.EnableHTTP()
+	c.StartAll()
+	leader := c.Leader()
 	a := &nodeApps{t: t, nodeJS: nodeJS, dir: dir}
-	for _, nd := range append([]*node{leader}, c.others(leader)...) {
-		a.urls, a.addrs = append(a.urls, urlOf[nd]), append(a.addrs, nd.resp)
+	for _, nd := range append([]*framework.Node{leader}, c.Others(leader)...) {
+		a.urls, a.addrs = append(a.urls, urlOf[nd]), append(a.addrs, nd.Addr)
 	}
-	policies := a.read("../examples/policies/01-login.toml") + a.read("../examples/policies/18-edge-chat.toml")
-	if err := leader.r.Do(t.Context(), "RL.POLICY", "SET", policies).Err(); err != nil {
+	policies := a.read("../../examples/policies/01-login.toml") + a.read("../../examples/policies/18-edge-chat.toml")
+	if err := leader.Client.Do(t.Context(), "RL.POLICY", "SET", policies).Err(); err != nil {
 		t.Fatal(err)
 	}
 
 	// The first block of the page is a server. The others run as one script.
-	blocks := snippets(t, "node.md")
-	if !strings.Contains(a.read("../sdk/node/README.md"), blocks[0].code) {
+	blocks := pages.Snippets(t, "node.md")
+	if !strings.Contains(a.read("../../sdk/node/README.md"), blocks[0].Code) {
 		t.Error("sdk/node/README.md does not have the first example of docs/node.md")
 	}
-	script := snippet{code: fmt.Sprintf("import { ipKey, Limitd } from 'limitd';\nconst limitd = new Limitd({ addrs: [%q] });\n", a.addrs[1])}
+	script := pages.Snippet{Code: fmt.Sprintf("import { ipKey, Limitd } from 'limitd';\nconst limitd = new Limitd({ addrs: [%q] });\n", a.addrs[1])}
 	for _, block := range blocks[1:] {
-		script.code += block.code
+		script.Code += block.Code
 	}
-	script.code += `console.log((await (await import("prom-client")).register.metrics()).match(/.*"allowed".*/)[0]); // limitd_sdk_calls_total{result="allowed"} 6` + "\n"
-	script.code += "console.log(await new Limitd({ urls: ['http://127.0.0.1:8381'], password: 'wrong' }).take('k', '1/s').catch((e) => e.code)); // unauthorized\n"
-	a.write("page.js", script.code, "")
-	if got := strings.Split(strings.TrimSpace(toolOutput(t, dir, "env", "LIMITD_BIN="+tools.limitd, "node", "page.js")), "\n"); !slices.Equal(got, script.prints()) {
-		t.Errorf("docs/node.md prints %q, want %q", got, script.prints())
+	script.Code += `console.log((await (await import("prom-client")).register.metrics()).match(/.*"allowed".*/)[0]); // limitd_sdk_calls_total{result="allowed"} 6` + "\n"
+	script.Code += "console.log(await new Limitd({ urls: ['http://127.0.0.1:8381'], password: 'wrong' }).take('k', '1/s').catch((e) => e.code)); // unauthorized\n"
+	a.write("page.js", script.Code, "")
+	if got := strings.Split(strings.TrimSpace(framework.MustRun(t, dir, "env", "LIMITD_BIN="+framework.Binary, "node", "page.js")), "\n"); !slices.Equal(got, script.ExpectedOutput()) {
+		t.Errorf("docs/node.md prints %q, want %q", got, script.ExpectedOutput())
 	}
 
-	page := a.serve("page-server.js", blocks[0].code) + "/hello"
+	page := a.serve("page-server.js", blocks[0].Code) + "/hello"
 	express := a.serve("express.js", a.read(dir+"/dist/express.js")) + "/hello"
 	edge := a.serve("edge.js", a.read(dir+"/dist/edge.js")+`(await import("@hono/node-server")).serve({ fetch: GET, port: 3000, hostname: "127.0.0.1" });`)
 	login := a.serve("login.js", a.read(dir+"/dist/login.js")) + "/login"
@@ -180,7 +183,7 @@ func testNodeExamples(t *testing.T, nodeJS, dir string) {
 	a.want(login, url.Values{"user": {"ann", "bob"}, "password": {"guess"}}, 400)
 	known := a.want(login, right, 200, 200, 200, 200, 200, 200)
 	a.want(login, wrong, 401, 401, 401)
-	leader.kill()
+	leader.Kill()
 	a.want(express, nil, 200, 200, 429)
 	a.want(page, nil, 429)
 	a.want(edge, nil, 200, 200, 200, 429)

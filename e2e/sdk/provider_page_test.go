@@ -1,6 +1,6 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"cmp"
@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/pages"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -94,32 +96,32 @@ func pageCases(code string) []providerCase {
 // The snippets of docs/providers.md run with only their addresses changed, to those of a node and a mock.
 func TestSDKProviderPage(t *testing.T) {
 	t.Parallel()
-	needNode(t, "examples/node")
+	framework.NeedNodeJS(t, "examples/node")
 	app := nodeApp(t)
 	for _, library := range []string{"openai", "@anthropic-ai"} {
-		installed, _ := filepath.Abs("../examples/node/node_modules/" + library)
+		installed, _ := filepath.Abs("../../examples/node/node_modules/" + library)
 		if err := os.Symlink(installed, filepath.Join(app, "node_modules", library)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	var running sync.WaitGroup // they mostly wait, so -parallel need not limit them
 	defer running.Wait()
-	start := func(name, program string, s snippet) {
+	start := func(name, program string, s pages.Snippet) {
 		running.Go(func() { t.Run(name, func(t *testing.T) { testProviderSnippet(t, app, program, s) }) })
 	}
-	all := snippets(t, "providers.md")
+	all := pages.Snippets(t, "providers.md")
 	if len(all) < 8 {
 		t.Errorf("docs/providers.md has %d snippets", len(all))
 	}
 	for _, s := range all {
-		name := s.language + "-" + providerKey(s.code)
-		if !strings.Contains(s.code, "httpx2") {
-			start(name, map[string]string{"python": "python3-sdk", "js": "node22", "go": "go"}[s.language], s)
+		name := s.Language + "-" + providerKey(s.Code)
+		if !strings.Contains(s.Code, "httpx2") {
+			start(name, map[string]string{"python": "python3-sdk", "js": "node22", "go": "go"}[s.Language], s)
 			continue
 		}
 		start(name, "python3-providers", s)
-		if strings.Contains(s.code, "import openai") {
-			s.code = strings.ReplaceAll(s.code, "httpx2", "httpx")
+		if strings.Contains(s.Code, "import openai") {
+			s.Code = strings.ReplaceAll(s.Code, "httpx2", "httpx")
 			start(name+"-httpx", "python3-sdk", s)
 		}
 	}
@@ -129,25 +131,25 @@ func providerKey(code string) string {
 	return strings.Trim(regexp.MustCompile(`"(provider|openai|anthropic)"`).FindString(code), `"`)
 }
 
-func testProviderSnippet(t *testing.T, app, program string, s snippet) {
+func testProviderSnippet(t *testing.T, app, program string, s pages.Snippet) {
 	program = testenv.Program(t, program)
-	nd, provider := startPatientCluster(t, 1).leader(), &pageProvider{}
+	nd, provider := framework.StartPatientCluster(t, 1).Leader(), &pageProvider{}
 	web := httptest.NewServer(provider)
 	defer web.Close()
-	code := strings.NewReplacer("127.0.0.1:6381", nd.resp, "http://127.0.0.1:8381", web.URL,
-		"https://api.openai.com", web.URL, "https://api.anthropic.com", web.URL).Replace(s.code)
+	code := strings.NewReplacer("127.0.0.1:6381", nd.Addr, "http://127.0.0.1:8381", web.URL,
+		"https://api.openai.com", web.URL, "https://api.anthropic.com", web.URL).Replace(s.Code)
 	if !strings.Contains(code, web.URL) || strings.Contains(code, "https://") {
 		t.Fatalf("the snippet would not call the mock:\n%s", code)
 	}
 	command := []string{program, "-B", "-c", code}
-	switch s.language {
+	switch s.Language {
 	case "js":
 		command = []string{program, "--input-type=module", "-e", code}
 	case "go":
 		command = []string{filepath.Join(t.TempDir(), "snippet")}
-		toolOutput(t, "..", "go", "build", "-o", command[0], file(t, "main.go", code))
+		framework.MustRun(t, "../..", "go", "build", "-o", command[0], framework.TempFile(t, "main.go", code))
 	}
-	source, _ := filepath.Abs("../sdk/python/src")
+	source, _ := filepath.Abs("../../sdk/python/src")
 	for _, c := range pageCases(code) {
 		provider.restart(c.answers)
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -157,14 +159,14 @@ func testProviderSnippet(t *testing.T, app, program string, s snippet) {
 		cmd.Stderr = &stderr
 		out, err := cmd.Output()
 		cancel()
-		want := regexp.MustCompile(cmp.Or(c.prints, "^"+strings.Join(s.prints(), "\n")+"$"))
+		want := regexp.MustCompile(cmp.Or(c.prints, "^"+strings.Join(s.ExpectedOutput(), "\n")+"$"))
 		requests := provider.restart(c.answers)
 		if err != nil || requests != c.requests || !want.MatchString(strings.TrimSpace(string(out))) {
 			t.Errorf("%s: %v after %d requests, want %d and %s\n%s%s", c.name, err, requests, c.requests, want, out, &stderr)
 		}
 	}
 	if strings.Contains(code, "pause=pause") {
-		reply, err := nd.r.Do(t.Context(), "RL.PEEK", "provider", "45/1s,burst=1").Int64Slice()
+		reply, err := nd.Client.Do(t.Context(), "RL.PEEK", "provider", "45/1s,burst=1").Int64Slice()
 		if err != nil || reply[3] < 5000 {
 			t.Errorf("the function's pause was not shared: %v %v", reply, err)
 		}

@@ -1,6 +1,6 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -69,18 +70,18 @@ func (p *pausingProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // a second key, so the test knows how many had been admitted when a pause reached the cluster.
 func testWorkersShareAProvider(t *testing.T, nodeDir string) {
 	const key, limit = "provider", "45/1s,burst=1"
-	python, c := testenv.Program(t, "python3-sdk"), startPatientCluster(t, 3)
+	python, c := testenv.Program(t, "python3-sdk"), framework.StartPatientCluster(t, 3)
 	p := &pausingProvider{rate: rate.NewLimiter(50, 50), served: map[string]int{}}
 	web := httptest.NewServer(p)
 	defer web.Close()
 	var addrs []string
-	for _, nd := range c.nodes {
-		addrs = append(addrs, nd.resp)
+	for _, nd := range c.Nodes {
+		addrs = append(addrs, nd.Addr)
 	}
-	source, _ := filepath.Abs("../sdk/python/src")
+	source, _ := filepath.Abs("../../sdk/python/src")
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	var running sync.WaitGroup
-	for _, program := range [][]string{{"node", nodeDir + "/dist/workers.js"}, {"PYTHONPATH=" + source, python, "-B", "sdk/python/workers.py"}} {
+	for _, program := range [][]string{{"node", nodeDir + "/dist/workers.js"}, {"PYTHONPATH=" + source, python, "-B", "python/workers.py"}} {
 		running.Go(func() {
 			out, err := exec.CommandContext(ctx, "env", append(program, strings.Join(addrs, ","), web.URL, key, limit, "10")...).CombinedOutput()
 			if err != nil {
@@ -94,13 +95,13 @@ func testWorkersShareAProvider(t *testing.T, nodeDir string) {
 		cancel()
 	}()
 	await := func(what string, ok func() bool) {
-		eventually(t, time.Minute, what, func() (done bool) {
+		framework.Eventually(t, time.Minute, what, func() (done bool) {
 			p.locked(func() { done = ok() })
 			return done
 		})
 	}
 	peek := func(key, limit string, field int) int {
-		reply, err := c.nodes[0].r.Do(t.Context(), "RL.PEEK", key, limit).Int64Slice()
+		reply, err := c.Nodes[0].Client.Do(t.Context(), "RL.PEEK", key, limit).Int64Slice()
 		if err != nil {
 			return 0
 		}
@@ -112,7 +113,7 @@ func testWorkersShareAProvider(t *testing.T, nodeDir string) {
 	for range 2 {
 		var from, admitted int
 		p.locked(func() { p.pause = true })
-		eventually(t, time.Minute, "the pause reaches the cluster", func() bool {
+		framework.Eventually(t, time.Minute, "the pause reaches the cluster", func() bool {
 			paused, left := peek(key, limit, 3) > 100, peek(key+":count", "log:1000000/1d", 2)
 			admitted = 1000000 - left
 			return paused && left > 0

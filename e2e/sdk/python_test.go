@@ -1,6 +1,6 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"net/http/httptest"
@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testcert"
 	"limitd/internal/testutil/testenv"
 )
@@ -21,21 +22,21 @@ import (
 func installWheel(t *testing.T, python string) string {
 	dir, dist := t.TempDir(), t.TempDir()
 	// pip takes hatchling from this Python.
-	toolOutput(t, "..", "make", "dist-python", "DIST="+dist, "PYTHON="+python, "PIP_NO_INDEX=1", "PIP_NO_BUILD_ISOLATION=0")
+	framework.MustRun(t, "../..", "make", "dist-python", "DIST="+dist, "PYTHON="+python, "PIP_NO_INDEX=1", "PIP_NO_BUILD_ISOLATION=0")
 	wheels, _ := filepath.Glob(filepath.Join(dist, "*.whl"))
 	if len(wheels) != 1 {
 		t.Fatalf("make dist-python wrote %q", wheels)
 	}
 	_, version, _ := strings.Cut(filepath.Base(wheels[0]), "-")
-	if version, _, _ = strings.Cut(version, "-"); !strings.Contains(readText(t, "../cmd/limitd/version.go"), strconv.Quote(version)) {
+	if version, _, _ = strings.Cut(version, "-"); !strings.Contains(framework.ReadText(t, "../../cmd/limitd/version.go"), strconv.Quote(version)) {
 		t.Errorf("the wheel has the version %s, and the server another", version)
 	}
-	if exec.Command("make", "-C", "..", "dist-python", "DIST="+dist, "PYTHON=false").Run() == nil {
+	if exec.Command("make", "-C", "../..", "dist-python", "DIST="+dist, "PYTHON=false").Run() == nil {
 		t.Error("make dist-python succeeds without Python")
 	}
-	toolOutput(t, dir, python, "-m", "pip", "install", "--no-index", "--no-deps", "--target", dir, wheels[0])
-	readText(t, filepath.Join(dir, "limitd", "py.typed"))
-	if err := os.CopyFS(dir, os.DirFS("sdk/python")); err != nil {
+	framework.MustRun(t, dir, python, "-m", "pip", "install", "--no-index", "--no-deps", "--target", dir, wheels[0])
+	framework.ReadText(t, filepath.Join(dir, "limitd", "py.typed"))
+	if err := os.CopyFS(dir, os.DirFS("python")); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -52,26 +53,26 @@ func runPython(t *testing.T, python, dir string, env []string, args ...string) {
 
 // startTLSNode returns the variables for test_client.py.
 func startTLSNode(t *testing.T) []string {
-	dir, ports := t.TempDir(), reservePorts(t, 2)
+	dir, ports := t.TempDir(), framework.ReservePorts(t, 2)
 	ca := testcert.NewCA(dir, "ca")
 	ca.Issue("node", time.Now().Add(time.Hour), "127.0.0.1")
-	config := file(t, "c.toml", "requirepass='s3cret2'\n[[user]]\nname='app'\npassword='s3cret1'\ncommands=['limit']\nkeys=['app:*']\npolicies=['*']\n")
-	policy := file(t, "p.toml", `policy.login.rule = [{ name = "guesses", by = "user", limits = "log:2/1h", charge = "failure" }]`)
+	config := framework.TempFile(t, "c.toml", "requirepass='s3cret2'\n[[user]]\nname='app'\npassword='s3cret1'\ncommands=['limit']\nkeys=['app:*']\npolicies=['*']\n")
+	policy := framework.TempFile(t, "p.toml", `policy.login.rule = [{ name = "guesses", by = "user", limits = "log:2/1h", charge = "failure" }]`)
 	env := []string{"LIMITD_CONFIG=" + config, "LIMITD_TLS_CERT=node.crt", "LIMITD_TLS_KEY=node.key"}
-	launchBinary(t, tools.limitd, env, dir, "n1", "serve", "--node", "n1", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]))
-	eventually(t, time.Minute, "the policy is applied", func() bool {
-		_, _, code := limitd(t, "policy", "apply", policy, "--addr", "rediss://default:s3cret2@"+addr(ports[0]), "--cacert", ca.CertFile)
+	framework.LaunchProgram(t, framework.Binary, env, dir, "n1", "serve", "--node", "n1", "--listen", framework.Addr(ports[0]), "--peer-listen", framework.Addr(ports[1]))
+	framework.Eventually(t, time.Minute, "the policy is applied", func() bool {
+		_, _, code := framework.RunCLI(t, "policy", "apply", policy, "--addr", "rediss://default:s3cret2@"+framework.Addr(ports[0]), "--cacert", ca.CertFile)
 		return code == 0
 	})
 	web := httptest.NewServer(nil) // answers RESP as a node's HTTP port does
 	t.Cleanup(web.Close)
-	return []string{"NODE_DIR=" + dir, "NODE_ADDR=" + addr(ports[0]), "HTTP_ADDR=" + web.Listener.Addr().String()}
+	return []string{"NODE_DIR=" + dir, "NODE_ADDR=" + framework.Addr(ports[0]), "HTTP_ADDR=" + web.Listener.Addr().String()}
 }
 
 // The wheel runs on a current Python and frameworks, and on Debian's, which are the oldest that it supports.
 func TestSDKPython(t *testing.T) {
 	t.Parallel()
-	current, debian := testenv.Program(t, "python3-sdk"), needPython(t)
+	current, debian := testenv.Program(t, "python3-sdk"), framework.NeedPython(t)
 	if exec.Command(debian, "-c", "import blinker, flask, httpx, starlette, uvicorn").Run() != nil {
 		testenv.Missing(t, "needs blinker, flask, httpx, starlette and uvicorn for %s", debian)
 	}
@@ -88,48 +89,48 @@ func TestSDKPython(t *testing.T) {
 	}
 	start("core", func(t *testing.T) { runPython(t, current, dir, nil, "-m", "unittest", "test_core") })
 	start("web", func(t *testing.T) {
-		nd := startPatientCluster(t, 1).leader()
+		nd := framework.StartPatientCluster(t, 1).Leader()
 		policy := `policy.api.rule = [{ name = "minute", by = "user", limits = "100/min" }]
 policy.login = { headers = "retry-after", rule = [{ name = "guesses", by = "user", limits = "log:1/1h" }] }
-` + readText(t, "../examples/policies/18-edge-chat.toml")
-		if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
+` + framework.ReadText(t, "../../examples/policies/18-edge-chat.toml")
+		if err := nd.Client.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
 			t.Fatal(err)
 		}
-		checkout, _ := filepath.Abs("..")
-		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp, "CHECKOUT=" + checkout, "LIMITD_BIN=" + tools.limitd}, "-m", "unittest", "test_web")
+		checkout, _ := filepath.Abs("../..")
+		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.Addr, "CHECKOUT=" + checkout, "LIMITD_BIN=" + framework.Binary}, "-m", "unittest", "test_web")
 	})
 	pytest := func(t *testing.T, tests ...string) {
-		checkout, _ := filepath.Abs("..")
-		env := []string{"LIMITD_BIN=" + tools.limitd, "CHECKOUT=" + checkout, "PYTHONDONTWRITEBYTECODE=1"}
+		checkout, _ := filepath.Abs("../..")
+		env := []string{"LIMITD_BIN=" + framework.Binary, "CHECKOUT=" + checkout, "PYTHONDONTWRITEBYTECODE=1"}
 		runPython(t, current, dir, env, append([]string{"-m", "pytest", "-q", "-p", "no:cacheprovider"}, tests...)...)
 	}
 	start("settle", func(t *testing.T) { pytest(t, "test_settle.py") })
 	start("calls", func(t *testing.T) { pytest(t, "test_calls.py", "test_httpx.py", "test_lost.py") })
 	start("accounts", func(t *testing.T) {
-		example, _ := filepath.Abs("../examples/python/accounts")
+		example, _ := filepath.Abs("../../examples/python/accounts")
 		pytest(t, example)
 	})
 	start("refusals", func(t *testing.T) { pytest(t, "test_refusals.py", "test_recipes.py") })
 	start("django-login", func(t *testing.T) {
-		example, _ := filepath.Abs("../examples/python/django_login")
+		example, _ := filepath.Abs("../../examples/python/django_login")
 		pytest(t, example)
 	})
 	start("streams", func(t *testing.T) {
-		runPython(t, current, dir, []string{"LIMITD_ADDR=" + startPatientCluster(t, 1).leader().resp}, "-m", "unittest", "test_streams")
+		runPython(t, current, dir, []string{"LIMITD_ADDR=" + framework.StartPatientCluster(t, 1).Leader().Addr}, "-m", "unittest", "test_streams")
 	})
 	start("endings", func(t *testing.T) {
-		nd := startPatientCluster(t, 1).leader()
+		nd := framework.StartPatientCluster(t, 1).Leader()
 		policy := `policy.llm.rule = [{ name = "tokens", by = "tenant", limits = "log:100/1h", cost = "tokens", charge = "commit" }]`
-		if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
+		if err := nd.Client.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
 			t.Fatal(err)
 		}
-		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.resp}, "-m", "unittest", "test_endings")
+		runPython(t, current, dir, []string{"LIMITD_ADDR=" + nd.Addr}, "-m", "unittest", "test_endings")
 	})
 	start("silent-leader", func(t *testing.T) {
-		c := startCluster(t, 3)
-		leader := c.leader()
-		addrs := []string{c.others(leader)[0].resp, c.others(leader)[1].resp, leader.resp}
-		runPython(t, current, dir, nil, "silent_leader.py", strings.Join(addrs, ","), strconv.Itoa(leader.pid()))
+		c := framework.StartCluster(t, 3)
+		leader := c.Leader()
+		addrs := []string{c.Others(leader)[0].Addr, c.Others(leader)[1].Addr, leader.Addr}
+		runPython(t, current, dir, nil, "silent_leader.py", strings.Join(addrs, ","), strconv.Itoa(leader.PID()))
 	})
 
 	for name, python := range pythons {

@@ -1,6 +1,6 @@
 //go:build sdk
 
-package e2e
+package sdk
 
 import (
 	"fmt"
@@ -14,6 +14,8 @@ import (
 	"time"
 
 	sdk "limitd/client"
+	"limitd/e2e/framework"
+	"limitd/e2e/framework/sdktest"
 )
 
 const regionalPolicies = `
@@ -27,14 +29,14 @@ type regionalCaller func(t *testing.T, addr string, gap time.Duration, users []s
 // One call in 20 spends credits, which only the leader can do. It must not take the others with it.
 func TestSDKRegionalCallsStayLocal(t *testing.T) {
 	const calls, local = 400, 380
-	source, _ := filepath.Abs("../sdk/python/src")
+	source, _ := filepath.Abs("../../sdk/python/src")
 	app := nodeApp(t)
-	writeNodeFile(t, app, "regional.mjs", readText(t, "sdk/node/regional.mjs"))
+	sdktest.WriteFile(t, app, "regional.mjs", framework.ReadText(t, "node/regional.mjs"))
 	far := startRegion(t)
 	for name, call := range map[string]regionalCaller{
 		"go":     goRegionalCaller,
 		"node":   regionalProgram(app, "node", "regional.mjs"),
-		"python": regionalProgram("sdk/python", "env", "PYTHONPATH="+source, "python3-sdk", "-B", "regional.py"),
+		"python": regionalProgram("python", "env", "PYTHONPATH="+source, "python3-sdk", "-B", "regional.py"),
 	} {
 		for _, gap := range []time.Duration{2 * time.Millisecond, 0} {
 			t.Run(fmt.Sprint(name, "-", gap), func(t *testing.T) {
@@ -46,11 +48,11 @@ func TestSDKRegionalCallsStayLocal(t *testing.T) {
 					}
 				}
 				for range 3 { // a busy machine can stall the node, which then forwards everything
-					before := number(t, far.r.info(), "regional_admitted")
-					if admitted := call(t, far.resp, gap, users); admitted != calls {
+					before := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted")
+					if admitted := call(t, far.Addr, gap, users); admitted != calls {
 						t.Fatalf("%d of %d calls were admitted", admitted, calls)
 					}
-					stayed := number(t, far.r.info(), "regional_admitted") - before
+					stayed := framework.InfoInt(t, far.Client.InfoFields(), "regional_admitted") - before
 					t.Logf("%d of %d stayed local", stayed, local)
 					if stayed > local {
 						t.Fatal("the calls with credits did not need the leader")
@@ -66,7 +68,7 @@ func TestSDKRegionalCallsStayLocal(t *testing.T) {
 
 	t.Run("go-forwarded", func(t *testing.T) {
 		checkPipelined(t, func() time.Duration {
-			limits, began := regionalClient(t, far.resp), time.Now()
+			limits, began := regionalClient(t, far.Addr), time.Now()
 			var running sync.WaitGroup
 			for i := range 2000 {
 				running.Go(func() { goCheck(t, limits, "central", strconv.Itoa(i)) })
@@ -76,14 +78,14 @@ func TestSDKRegionalCallsStayLocal(t *testing.T) {
 		})
 	})
 	t.Run("node-forwarded", func(t *testing.T) {
-		writeNodeFile(t, app, "forwarded.mjs", `import { Limitd } from "limitd";
+		sdktest.WriteFile(t, app, "forwarded.mjs", `import { Limitd } from "limitd";
 			const limitd = new Limitd({ addrs: [process.argv[2]], timeoutMs: 30000, attemptTimeoutMs: 15000 });
 			await limitd.check("central", { user: "first" });
 			const began = Date.now();
 			await Promise.all(Array.from({ length: 2000 }, (_, i) => limitd.check("central", { user: String(i) })));
 			console.log(Date.now() - began + "ms");`)
 		checkPipelined(t, func() time.Duration {
-			took, err := time.ParseDuration(strings.TrimSpace(toolOutput(t, app, "node", "forwarded.mjs", far.resp)))
+			took, err := time.ParseDuration(strings.TrimSpace(framework.MustRun(t, app, "node", "forwarded.mjs", far.Addr)))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -96,9 +98,9 @@ func TestSDKRegionalCallsStayLocal(t *testing.T) {
 func TestSDKRegionalConnectionsAreGivenBack(t *testing.T) {
 	t.Parallel()
 	app := nodeApp(t)
-	far := startRegion(t, "--config", file(t, "c.toml", "resp.max_clients_per_ip = 20"))
-	writeNodeFile(t, app, "lanes.mjs", readText(t, "sdk/node/lanes.mjs"))
-	toolOutput(t, app, "node", "lanes.mjs", far.resp)
+	far := startRegion(t, "--config", framework.TempFile(t, "c.toml", "resp.max_clients_per_ip = 20"))
+	sdktest.WriteFile(t, app, "lanes.mjs", framework.ReadText(t, "node/lanes.mjs"))
+	framework.MustRun(t, app, "node", "lanes.mjs", far.Addr)
 }
 
 const regionDistance = 150 * time.Millisecond
@@ -116,28 +118,28 @@ func checkPipelined(t *testing.T, burst func() time.Duration) {
 }
 
 // startRegion returns a non-voter that admits locally and knows of the user with credits.
-func startRegion(t *testing.T, flags ...string) *node {
-	c := startPatientCluster(t, 1)
-	leader := c.leader()
-	far := c.newcomer("far", leader, append(flags, "--non-voter", "--simulate-distance", regionDistance.String())...)
-	c.startBuild(tools.limitd, far)
-	c.awaitDecides(far)
-	eventually(t, time.Minute, "the policies are applied", func() bool {
-		return leader.r.Do(t.Context(), "RL.POLICY", "SET", regionalPolicies).Err() == nil
+func startRegion(t *testing.T, flags ...string) *framework.Node {
+	c := framework.StartPatientCluster(t, 1)
+	leader := c.Leader()
+	far := c.NewJoiner("far", leader, append(flags, "--non-voter", "--simulate-distance", regionDistance.String())...)
+	c.StartBuild(framework.Binary, far)
+	c.AwaitReady(far)
+	framework.Eventually(t, time.Minute, "the policies are applied", func() bool {
+		return leader.Client.Do(t.Context(), "RL.POLICY", "SET", regionalPolicies).Err() == nil
 	})
-	if err := far.r.Do(t.Context(), "RL.CREDIT", "ADD", "edge", "quota", "user=credited", "UNITS", 1000, "ID", "grant").Err(); err != nil {
+	if err := far.Client.Do(t.Context(), "RL.CREDIT", "ADD", "edge", "quota", "user=credited", "UNITS", 1000, "ID", "grant").Err(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, time.Minute, "a regional admission", func() bool {
-		far.r.Do(t.Context(), "RL.CHECK", "edge", "user=first")
-		return far.r.info()["regional_admitted"] != "0"
+	framework.Eventually(t, time.Minute, "a regional admission", func() bool {
+		far.Client.Do(t.Context(), "RL.CHECK", "edge", "user=first")
+		return far.Client.InfoFields()["regional_admitted"] != "0"
 	})
 	return far
 }
 
 func regionalProgram(dir, program string, args ...string) regionalCaller {
 	return func(t *testing.T, addr string, gap time.Duration, users []string) int {
-		out := toolOutput(t, dir, program, slices.Concat(args, []string{addr, fmt.Sprint(gap.Milliseconds())}, users)...)
+		out := framework.MustRun(t, dir, program, slices.Concat(args, []string{addr, fmt.Sprint(gap.Milliseconds())}, users)...)
 		admitted, _ := strconv.Atoi(strings.TrimSpace(out))
 		return admitted
 	}
@@ -177,14 +179,4 @@ func goCheck(t *testing.T, limits *sdk.Client, policy, user string) bool {
 		t.Error(err)
 	}
 	return d.Allowed
-}
-
-// nodeApp returns a new directory in which programs can import limitd. It leaves sdk/node/dist alone, which other tests use.
-func nodeApp(t *testing.T) string {
-	needNode(t, "sdk/node")
-	dir, pkg := t.TempDir(), t.TempDir()
-	toolOutput(t, "../sdk/node", "cp", "-R", "src", "package.json", "tsconfig.json", pkg)
-	toolOutput(t, "../sdk/node", "node", "node_modules/typescript/bin/tsc", "-p", pkg)
-	toolOutput(t, dir, "sh", "-ec", `mkdir node_modules && ln -s "$0" node_modules/limitd`, pkg)
-	return dir
 }

@@ -1,4 +1,4 @@
-package e2e
+package smoke
 
 import (
 	"fmt"
@@ -6,45 +6,47 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
 // TestExampleConfigurationRuns starts the nodes of cluster.example.toml as the
 // file says, on other ports.
 func TestExampleConfigurationRuns(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../cluster.example.toml")
+	text, err := os.ReadFile("../../cluster.example.toml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &cluster{t: t, dir: t.TempDir()}
-	c.file = filepath.Join(c.dir, "cluster.toml")
-	ports := reservePorts(t, 6)
+	c := &framework.Cluster{T: t, Dir: t.TempDir()}
+	c.ConfigFile = filepath.Join(c.Dir, "cluster.toml")
+	ports := framework.ReservePorts(t, 6)
 	config := string(text)
 	for i := range 3 {
 		for offset, port := range map[int]int{6381: ports[2*i], 7381: ports[2*i+1]} {
-			old := `"` + addr(offset+i) + `"`
+			old := `"` + framework.Addr(offset+i) + `"`
 			if strings.Count(config, old) != 1 {
 				t.Fatalf("%s is not in the example, or twice", old)
 			}
-			config = strings.Replace(config, old, `"`+addr(port)+`"`, 1)
+			config = strings.Replace(config, old, `"`+framework.Addr(port)+`"`, 1)
 		}
 		id := fmt.Sprintf("n%d", i+1)
-		c.nodes = append(c.nodes, &node{id: id, resp: addr(ports[2*i]), r: dial(t, addr(ports[2*i])),
-			args: []string{"serve", "--config", c.file, "--node", id}})
+		c.Nodes = append(c.Nodes, &framework.Node{ID: id, Addr: framework.Addr(ports[2*i]), Client: framework.Dial(t, framework.Addr(ports[2*i])),
+			Args: []string{"serve", "--config", c.ConfigFile, "--node", id}})
 	}
-	if err := os.WriteFile(c.file, []byte(config), 0o600); err != nil {
+	if err := os.WriteFile(c.ConfigFile, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, nd := range c.nodes {
-		c.start(nd)
+	for _, nd := range c.Nodes {
+		c.Start(nd)
 	}
-	for i, nd := range c.nodes {
-		c.awaitDecides(nd)
-		if r := nd.r.mustThrottle("user:42", 15, 16, 86400, 1); r[0] != 0 || r[2] != int64(15-i) {
-			t.Errorf("%s: %v", nd.id, r)
+	for i, nd := range c.Nodes {
+		c.AwaitReady(nd)
+		if r := nd.Client.MustThrottle("user:42", 15, 16, 86400, 1); r[0] != 0 || r[2] != int64(15-i) {
+			t.Errorf("%s: %v", nd.ID, r)
 		}
-		if _, err := os.Stat(filepath.Join(c.dir, "limitd-data", nd.id, walDir)); err != nil {
-			t.Errorf("the data of %s are not where the example says: %v", nd.id, err)
+		if _, err := os.Stat(filepath.Join(c.Dir, "limitd-data", nd.ID, framework.WALDir)); err != nil {
+			t.Errorf("the data of %s are not where the example says: %v", nd.ID, err)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package e2e
+package smoke
 
 import (
 	"context"
@@ -11,13 +11,14 @@ import (
 	"time"
 
 	goclient "limitd/client"
+	"limitd/e2e/framework"
 )
 
 func TestGoClientCountsExactlyThroughALeaderKill(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
-	leader, ctx := c.leader(), t.Context()
-	addrs := []string{leader.resp, c.others(leader)[0].resp, c.others(leader)[1].resp}
+	c := framework.StartCluster(t, 3)
+	leader, ctx := c.Leader(), t.Context()
+	addrs := []string{leader.Addr, c.Others(leader)[0].Addr, c.Others(leader)[1].Addr}
 	var allowed atomic.Int64
 	var callers sync.WaitGroup
 	var permits []*goclient.Permit
@@ -39,7 +40,7 @@ func TestGoClientCountsExactlyThroughALeaderKill(t *testing.T) {
 						t.Error(err)
 						return
 					} else if d.Allowed && allowed.Add(1) == 300 {
-						leader.kill()
+						leader.Kill()
 					}
 				}
 			})
@@ -55,38 +56,33 @@ func TestGoClientCountsExactlyThroughALeaderKill(t *testing.T) {
 	}
 }
 
-// startSingle runs `limitd serve` without a configuration file in dir.
-func startSingle(t testing.TB, dir string, ports []int) *process {
-	return launch(t, dir, "single", "serve", "--listen", addr(ports[0]), "--peer-listen", addr(ports[1]))
-}
-
 func TestServeWithoutConfigIsReadyAtOnceAndDurable(t *testing.T) {
 	t.Parallel()
-	projectFiles(t, ".go") // so that Go's test cache sees a change to the binary's source
-	dir, ports := t.TempDir(), reservePorts(t, 2)
-	r := dial(t, addr(ports[0]))
+	framework.ProjectFiles(t, ".go") // so that Go's test cache sees a change to the binary's source
+	dir, ports := t.TempDir(), framework.ReservePorts(t, 2)
+	r := framework.Dial(t, framework.Addr(ports[0]))
 	for round := range int64(3) {
 		began := time.Now()
-		p := startSingle(t, dir, ports)
-		var got reply
-		eventually(t, 10*time.Second, "the first connection", func() bool {
-			if !p.running() {
-				t.Fatalf("it has ended:\n%s", p.out)
+		p := framework.StartSingle(t, dir, ports)
+		var got framework.ThrottleReply
+		framework.Eventually(t, 10*time.Second, "the first connection", func() bool {
+			if !p.Running() {
+				t.Fatalf("it has ended:\n%s", p.Out)
 			}
 			var err error
-			got, err = r.throttle("user:42", 15, 16, 86400, 1)
-			slowStart := code(err) == "LOADING" && time.Since(began) >= 200*time.Millisecond // limits.leader_wait
-			if code(err) != "" && !slowStart {
-				failUnlessStalled(t, began, "it accepted a connection before it could decide: %v", err)
+			got, err = r.Throttle("user:42", 15, 16, 86400, 1)
+			slowStart := framework.ErrorCode(err) == "LOADING" && time.Since(began) >= 200*time.Millisecond // limits.leader_wait
+			if framework.ErrorCode(err) != "" && !slowStart {
+				framework.FailUnlessStalled(t, began, "it accepted a connection before it could decide: %v", err)
 			}
 			return err == nil
 		})
 		t.Logf("first answer after %v", time.Since(began))
-		within(t, "the first answer", 3*time.Second, time.Since(began), began)
+		framework.CheckLatency(t, "the first answer", 3*time.Second, time.Since(began), began)
 		if got[0] != 0 || got[2] != 15-round {
 			t.Fatalf("round %d: %v, want remaining %d", round, got, 15-round)
 		}
-		p.kill()
+		p.Kill()
 	}
 	id, err := os.ReadFile(filepath.Join(dir, "limitd-data", "node-id"))
 	if err != nil || !regexp.MustCompile(`^n-[0-9a-f]{6}\n$`).Match(id) {

@@ -1,9 +1,11 @@
 //go:build e2e && bolt
 
-package e2e
+package storage
 
 import (
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
 // Three nodes with bolt, killed one after the other and all at once, again and again,
@@ -14,15 +16,15 @@ func TestKilledNodesWithBolt(t *testing.T) {
 	if testing.Short() {
 		rounds = 2
 	}
-	c := newCluster(t, 3, withBolt)
-	c.endings(rounds, func(round int, answers func(int64)) {
+	c := framework.NewCluster(t, 3, withBolt)
+	endings(c, rounds, func(round int, answers func(int64)) {
 		answers(200)
-		victim := c.nodes[round%3]
-		victim.kill()
-		c.start(victim)
+		victim := c.Nodes[round%3]
+		victim.Kill()
+		c.Start(victim)
 		answers(400)
-		for _, nd := range c.nodes {
-			nd.kill()
+		for _, nd := range c.Nodes {
+			nd.Kill()
 		}
 	})
 }
@@ -31,24 +33,24 @@ func TestKilledNodesWithBolt(t *testing.T) {
 // again, it goes on.
 func TestFailedWriteWithBoltStopsTheNode(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, withBolt)
-	c.startAll()
+	c := framework.NewCluster(t, 3, withBolt)
+	c.StartAll()
 	for fault, words := range map[string][]string{
 		"fdatasync:error=EIO:when=1": {"input/output error", "dmesg"},
 		"pwrite64:error=ENOSPC":      {"no space left on device", "free disk space"},
 	} {
-		for who, pick := range c.victims() {
+		for who, pick := range pickVictims(c) {
 			t.Run(fault+" "+who, func(t *testing.T) {
 				victim := pick()
-				tr := startTraffic(t, 2, keysOf(fault+who), c.others(victim)...)
-				inject(t, victim, logFile, fault)
-				stopsItself(t, victim, append(words, logFile)...)
-				tr.flows("without the node whose disk failed")
-				c.start(victim)
-				c.awaitDecides(victim)
-				tr.flows("with it again")
-				tr.check(victim)
-				c.awaitSameHash(c.nodes...)
+				tr := framework.StartTraffic(t, 2, keysOf(fault+who), c.Others(victim)...)
+				inject(t, victim, framework.BoltLogFile, fault)
+				stopsItself(t, victim, append(words, framework.BoltLogFile)...)
+				tr.AwaitAdmissions("without the node whose disk failed")
+				c.Start(victim)
+				c.AwaitReady(victim)
+				tr.AwaitAdmissions("with it again")
+				tr.Check(victim)
+				c.AwaitSameHash(c.Nodes...)
 				soonReplaced(t, tr)
 			})
 		}

@@ -1,6 +1,6 @@
 //go:build e2e && slow
 
-package e2e
+package storage
 
 import (
 	"context"
@@ -9,19 +9,21 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // startCrashing starts a node that kills itself at a crash point.
-func (c *cluster) startCrashing(bin string, nd *node, point string) {
-	c.t.Helper()
-	nd.process = launchBinary(c.t, bin, []string{"LIMITD_FAILPOINT=" + point}, c.dir, nd.id, nd.args...)
+func startCrashing(c *framework.Cluster, bin string, nd *framework.Node, point string) {
+	c.T.Helper()
+	nd.Process = framework.LaunchProgram(c.T, bin, []string{"LIMITD_FAILPOINT=" + point}, c.Dir, nd.ID, nd.Args...)
 }
 
 // died waits until the node has killed itself.
-func died(t *testing.T, nd *node, point string) {
+func died(t *testing.T, nd *framework.Node, point string) {
 	t.Helper()
-	if code := nd.wait(20 * time.Second); code != -1 {
-		t.Fatalf("at %s %s ended with code %d, not by its crash point:\n%s", point, nd.id, code, tail(nd.out.String(), 20))
+	if code := nd.Wait(20 * time.Second); code != -1 {
+		t.Fatalf("at %s %s ended with code %d, not by its crash point:\n%s", point, nd.ID, code, framework.Tail(nd.Out.String(), 20))
 	}
 }
 
@@ -49,26 +51,26 @@ func TestACrashWhileALargeSnapshotIsWrittenLosesNothing(t *testing.T) {
 
 func crashWhileSaving(t *testing.T, points []string, args ...string) {
 	t.Helper()
-	bin := buildWith(t, "failpoint")
-	c := newCluster(t, 1, "")
-	nd := c.nodes[0]
-	nd.args = append(nd.args, args...)
+	bin := framework.BuildWithTag(t, "failpoint")
+	c := framework.NewCluster(t, 1, "")
+	nd := c.Nodes[0]
+	nd.Args = append(nd.Args, args...)
 	const limit = 1_000_000
-	var all tally
+	var all framework.Tally
 	for _, point := range points {
-		c.startCrashing(bin, nd, point)
-		c.awaitDecides(nd)
+		startCrashing(c, bin, nd, point)
+		c.AwaitReady(nd)
 		for range 50 {
-			all.call(nd.r, "k", limit)
+			all.Call(nd.Client, "k", limit)
 		}
-		if err := nd.r.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Err(); err == nil {
+		if err := nd.Client.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Err(); err == nil {
 			t.Fatalf("a snapshot was saved past the crash point %s", point)
 		}
 		died(t, nd, point)
-		c.start(nd)
-		c.awaitDecides(nd)
-		checkCount(t, nd.r, "k", limit, all)
-		nd.terminate()
+		c.Start(nd)
+		c.AwaitReady(nd)
+		framework.CheckCount(t, nd.Client, "k", limit, all)
+		nd.Terminate()
 	}
 }
 
@@ -76,57 +78,57 @@ func crashWhileSaving(t *testing.T, points []string, args ...string) {
 // gets the leader's snapshot and dies at each step of putting it in place.
 func TestACrashWhileASnapshotIsInstalledLosesNothing(t *testing.T) {
 	t.Parallel()
-	bin := buildWith(t, "failpoint")
+	bin := framework.BuildWithTag(t, "failpoint")
 	points := []string{"install.begin", "install.batch", "install.built", "install.synced", "install.swapped", "install.hooked"}
 	if testing.Short() {
 		points = []string{"install.built", "install.swapped"}
 	}
-	c := newCluster(t, 3, "")
+	c := framework.NewCluster(t, 3, "")
 	const kept = 100 // entries of the log behind a snapshot
-	for _, nd := range c.nodes {
-		nd.args = append(nd.args, "--snapshot-every", strconv.Itoa(kept))
+	for _, nd := range c.Nodes {
+		nd.Args = append(nd.Args, "--snapshot-every", strconv.Itoa(kept))
 	}
-	c.startAll()
-	leader := c.leader()
-	victim := c.others(leader)[0]
+	c.StartAll()
+	leader := c.Leader()
+	victim := c.Others(leader)[0]
 	const limit = 1_000_000
-	var all tally
-	all.call(leader.r, "k", limit)
-	c.awaitSameHash(c.nodes...)
-	victim.terminate()
+	var all framework.Tally
+	all.Call(leader.Client, "k", limit)
+	c.AwaitSameHash(c.Nodes...)
+	victim.Terminate()
 
 	// One entry per call, more of them than the log keeps behind a snapshot.
-	eventually(t, time.Minute, "entries", func() bool {
+	framework.Eventually(t, time.Minute, "entries", func() bool {
 		for range 100 {
-			all.call(leader.r, "k", limit)
+			all.Call(leader.Client, "k", limit)
 		}
-		return all.allowed > 5*kept
+		return all.Allowed > 5*kept
 	})
-	for _, nd := range c.others(victim) { // either may lead
-		if err := nd.r.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Err(); err != nil {
+	for _, nd := range c.Others(victim) { // either may lead
+		if err := nd.Client.Do(context.Background(), "RL.SNAPSHOT", "SAVE").Err(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	behind := filepath.Join(t.TempDir(), "behind")
-	if err := os.CopyFS(behind, os.DirFS(victim.data)); err != nil {
+	if err := os.CopyFS(behind, os.DirFS(victim.DataDir)); err != nil {
 		t.Fatal(err)
 	}
 	for _, point := range points {
-		if err := os.RemoveAll(victim.data); err != nil {
+		if err := os.RemoveAll(victim.DataDir); err != nil {
 			t.Fatal(err)
 		}
-		if err := os.CopyFS(victim.data, os.DirFS(behind)); err != nil {
+		if err := os.CopyFS(victim.DataDir, os.DirFS(behind)); err != nil {
 			t.Fatal(err)
 		}
-		c.startCrashing(bin, victim, point)
+		startCrashing(c, bin, victim, point)
 		died(t, victim, point)
-		c.start(victim)
-		c.awaitDecides(victim)
-		all.call(leader.r, "k", limit)
-		c.awaitSameHash(c.nodes...)
-		victim.terminate()
+		c.Start(victim)
+		c.AwaitReady(victim)
+		all.Call(leader.Client, "k", limit)
+		c.AwaitSameHash(c.Nodes...)
+		victim.Terminate()
 	}
-	c.start(victim)
-	c.awaitDecides(victim)
-	checkCount(t, victim.r, "k", limit, all)
+	c.Start(victim)
+	c.AwaitReady(victim)
+	framework.CheckCount(t, victim.Client, "k", limit, all)
 }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
 	"bytes"
@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
+
+	"limitd/e2e/framework"
 )
 
 // damage is a way in which a file comes back wrong.
@@ -29,28 +31,28 @@ type damage struct {
 func (d damage) String() string { return d.file + ": " + d.name }
 
 // on damages the file in dir.
-func (d damage) on(t testing.TB, dir string, old files) {
+func (d damage) on(t testing.TB, dir string, old framework.DataFiles) {
 	t.Helper()
-	fs := readFiles(t, dir)
+	fs := framework.ReadDataFiles(t, dir)
 	if d.of == nil {
 		maps.DeleteFunc(fs, func(name string, _ []byte) bool { return filepath.Dir(name) == d.file })
-		maps.Copy(fs, old.in(d.file))
+		maps.Copy(fs, old.In(d.file))
 	} else {
-		name := fs.named(d.file)
+		name := filesNamed(fs, d.file)
 		if b := d.of(fs[name], old[name]); b == nil {
 			delete(fs, name)
 		} else {
 			fs[name] = b
 		}
 	}
-	fs.write(t, dir)
+	fs.Restore(t, dir)
 }
 
 // damages are all kinds on all files of a node with bolt; those at a chosen place are made n times.
 func damages(t testing.TB, n int) []damage {
 	var all []damage
-	for _, file := range []string{logFile, snapshotFile, identity} {
-		log := file == logFile
+	for _, file := range []string{framework.BoltLogFile, framework.SnapshotFile, framework.IdentityFile} {
+		log := file == framework.BoltLogFile
 		all = append(all,
 			damage{file, "missing", func(_, _ []byte) []byte { return nil }, log},
 			damage{file, "empty", func(_, _ []byte) []byte { return []byte{} }, log},
@@ -60,7 +62,7 @@ func damages(t testing.TB, n int) []damage {
 		for i := range n {
 			all = append(all, damage{file, fmt.Sprintf("a flipped bit, %d", i), flipBit(rand.New(rand.NewPCG(1, uint64(i)))), false})
 		}
-		if file == identity {
+		if file == framework.IdentityFile {
 			continue
 		}
 		all = append(all,
@@ -72,7 +74,7 @@ func damages(t testing.TB, n int) []damage {
 	for _, bucket := range []struct {
 		file, name string
 		refused    bool
-	}{{logFile, "logs", true}, {logFile, "conf", true}, {snapshotFile, "records", false}} {
+	}{{framework.BoltLogFile, "logs", true}, {framework.BoltLogFile, "conf", true}, {framework.SnapshotFile, "records", false}} {
 		for i := range n {
 			rng := rand.New(rand.NewPCG(2, uint64(i)))
 			all = append(all,
@@ -97,7 +99,7 @@ func damages(t testing.TB, n int) []damage {
 		}, false})
 	}
 	return append(all,
-		damage{logFile, "the log without its end, whole otherwise", func(now, old []byte) []byte {
+		damage{framework.BoltLogFile, "the log without its end, whole otherwise", func(now, old []byte) []byte {
 			end := lastEntry(t, old)
 			return edited(t, now, func(tx *bolt.Tx) error {
 				c := tx.Bucket([]byte("logs")).Cursor()
@@ -109,7 +111,7 @@ func damages(t testing.TB, n int) []damage {
 				return nil
 			})
 		}, true},
-		damage{logFile, "the stable store of an old copy, whole otherwise", func(now, old []byte) []byte {
+		damage{framework.BoltLogFile, "the stable store of an old copy, whole otherwise", func(now, old []byte) []byte {
 			values := map[string][]byte{}
 			view(t, old, func(tx *bolt.Tx) error {
 				return tx.Bucket([]byte("conf")).ForEach(func(k, v []byte) error {

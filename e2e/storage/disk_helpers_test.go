@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
 	"bufio"
@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
@@ -111,7 +112,7 @@ func (d *disk) cut() {
 // back mounts what survived. No process may use the disk any more.
 func (d *disk) back() {
 	d.t.Helper()
-	eventually(d.t, 10*time.Second, "nobody uses the disk", func() bool { // a process that has just begun may, for a moment
+	framework.Eventually(d.t, 10*time.Second, "nobody uses the disk", func() bool { // a process that has just begun may, for a moment
 		return command("umount", d.mount) == nil
 	})
 	d.detach()
@@ -198,13 +199,13 @@ func (d *disk) free() int64 {
 	return int64(st.Bavail) * int64(st.Bsize)
 }
 
-// newClusterOnDisks is newCluster with a disk for each node.
-func newClusterOnDisks(t testing.TB, n int, settings string) (*cluster, map[*node]*disk) {
+// newClusterOnDisks is NewCluster with a disk for each node.
+func newClusterOnDisks(t testing.TB, n int, settings string) (*framework.Cluster, map[*framework.Node]*disk) {
 	t.Helper()
-	c := newCluster(t, n, settings)
-	disks := map[*node]*disk{}
-	for _, nd := range c.nodes {
-		disks[nd] = newDisk(t, nd.data)
+	c := framework.NewCluster(t, n, settings)
+	disks := map[*framework.Node]*disk{}
+	for _, nd := range c.Nodes {
+		disks[nd] = newDisk(t, nd.DataDir)
 	}
 	return c, disks
 }

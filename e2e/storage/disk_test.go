@@ -1,12 +1,14 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // TestNodeWhoseDiskFailsStopsAndSaysWhy: a node that cannot keep what it
@@ -15,45 +17,45 @@ func TestNodeWhoseDiskFailsStopsAndSaysWhy(t *testing.T) {
 	t.Parallel()
 	const limit = 1_000_000
 	d := newDisk(t, "")
-	c := newCluster(t, 3, "")
-	victim := c.nodes[0]
+	c := framework.NewCluster(t, 3, "")
+	victim := c.Nodes[0]
 	start := func() {
-		victim.process = launch(t, c.dir, victim.id, "serve", "--config", c.file, "--node", victim.id, "--data-dir", filepath.Join(d.mount, victim.id))
+		victim.Process = framework.Launch(t, c.Dir, victim.ID, "serve", "--config", c.ConfigFile, "--node", victim.ID, "--data-dir", filepath.Join(d.mount, victim.ID))
 	}
 	start()
-	for _, nd := range c.others(victim) {
-		c.start(nd)
+	for _, nd := range c.Others(victim) {
+		c.Start(nd)
 	}
-	c.awaitAllDecide()
-	var all tally
-	admitted := func(nd *node) { // a call that meets the failing leader may be in doubt
+	c.AwaitAllReady()
+	var all framework.Tally
+	admitted := func(nd *framework.Node) { // a call that meets the failing leader may be in doubt
 		t.Helper()
-		before := all.allowed
-		eventually(t, 20*time.Second, nd.id+" admits", func() bool {
-			all.call(nd.r, "k", limit)
-			return all.allowed > before
+		before := all.Allowed
+		framework.Eventually(t, 20*time.Second, nd.ID+" admits", func() bool {
+			all.Call(nd.Client, "k", limit)
+			return all.Allowed > before
 		})
 	}
-	for _, nd := range c.nodes {
+	for _, nd := range c.Nodes {
 		admitted(nd)
 	}
 
 	d.cut()
-	if code := victim.wait(20 * time.Second); code != 3 {
+	if code := victim.Wait(20 * time.Second); code != 3 {
 		t.Errorf("the node whose disk failed ended with code %d, want 3", code)
 	}
-	if last := tail(victim.out.String(), 1); !strings.HasPrefix(last, "limitd: this node has stopped itself: ") {
+	if last := framework.Tail(victim.Out.String(), 1); !strings.HasPrefix(last, "limitd: this node has stopped itself: ") {
 		t.Errorf("its last line is %q", last)
 	}
-	for _, nd := range c.others(victim) {
+	for _, nd := range c.Others(victim) {
 		admitted(nd)
 	}
 
 	d.back()
 	start()
-	c.awaitDecides(victim)
+	c.AwaitReady(victim)
 	admitted(victim)
-	c.awaitSameHash(c.nodes...)
-	checkCount(t, victim.r, "k", limit, all)
+	c.AwaitSameHash(c.Nodes...)
+	framework.CheckCount(t, victim.Client, "k", limit, all)
 	t.Log(all)
 }

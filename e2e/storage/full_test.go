@@ -1,12 +1,14 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // A floor that the disks of these tests can be filled below, and a node still runs.
@@ -20,33 +22,33 @@ const (
 func TestFullDiskOfAFollowerStopsItAlone(t *testing.T) {
 	t.Parallel()
 	c, disks := newClusterOnDisks(t, 3, withBolt+floorSetting) // a wal has room ahead, and goes on
-	c.startAll()
-	leader := c.leader()
-	term := leader.r.info()["raft_term"]
-	full := c.others(leader)[0]
-	tr := startTraffic(t, 2, twoKeys, c.others(full)...)
+	c.StartAll()
+	leader := c.Leader()
+	term := leader.Client.InfoFields()["raft_term"]
+	full := c.Others(leader)[0]
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Others(full)...)
 	disks[full].fill(belowFloor)
-	eventually(t, 10*time.Second, full.id+" says that its disk is low", func() bool { return full.r.info()["disk_low"] == "1" })
-	tr.flows("while one follower has little disk left")
+	framework.Eventually(t, 10*time.Second, full.ID+" says that its disk is low", func() bool { return full.Client.InfoFields()["disk_low"] == "1" })
+	tr.AwaitAdmissions("while one follower has little disk left")
 	disks[full].fill(0)
-	stopsItself(t, full, logFile, "no space left on device", "free disk space")
-	tr.flows("without the node whose disk is full")
-	c.start(full) // too early
-	full.wait(20 * time.Second)
-	if last := tail(full.out.String(), 1); !strings.Contains(last, "no space left on device: free disk space") {
+	stopsItself(t, full, framework.BoltLogFile, "no space left on device", "free disk space")
+	tr.AwaitAdmissions("without the node whose disk is full")
+	c.Start(full) // too early
+	full.Wait(20 * time.Second)
+	if last := framework.Tail(full.Out.String(), 1); !strings.Contains(last, "no space left on device: free disk space") {
 		t.Errorf("started while its disk is full, its last line is %q", last)
 	}
 	disks[full].drain()
-	c.start(full)
-	c.awaitDecides(full)
-	tr.flows("with it again")
-	tr.check(full)
-	c.awaitSameHash(c.nodes...)
-	if now := c.leader(); now != leader || now.r.info()["raft_term"] != term {
-		failUnlessStalled(t, tr.began, "one full follower was noticed: led by %s in term %s before, by %s in term %s after", leader.id, term, now.id, now.r.info()["raft_term"])
+	c.Start(full)
+	c.AwaitReady(full)
+	tr.AwaitAdmissions("with it again")
+	tr.Check(full)
+	c.AwaitSameHash(c.Nodes...)
+	if now := c.Leader(); now != leader || now.Client.InfoFields()["raft_term"] != term {
+		framework.FailUnlessStalled(t, tr.Began, "one full follower was noticed: led by %s in term %s before, by %s in term %s after", leader.ID, term, now.ID, now.Client.InfoFields()["raft_term"])
 	}
-	decided(t, "with one full follower", tr.sum(), tr.began)
-	within(t, "the longest time without an admission", time.Second, tr.gap, tr.began)
+	decided(t, "with one full follower", tr.Sum(), tr.Began)
+	framework.CheckLatency(t, "the longest time without an admission", time.Second, tr.LongestGap, tr.Began)
 }
 
 // TestLeaderWithALowDiskHandsOver to a node that has room: charges go on, and no node
@@ -54,20 +56,20 @@ func TestFullDiskOfAFollowerStopsItAlone(t *testing.T) {
 func TestLeaderWithALowDiskHandsOver(t *testing.T) {
 	t.Parallel()
 	c, disks := newClusterOnDisks(t, 3, floorSetting)
-	c.startAll()
-	leader := c.leader()
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
+	c.StartAll()
+	leader := c.Leader()
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
 	disks[leader].fill(belowFloor)
-	eventually(t, 20*time.Second, "another node leads", func() bool {
-		return slices.ContainsFunc(c.others(leader), func(nd *node) bool { return nd.r.info()["raft_role"] == "leader" })
+	framework.Eventually(t, 20*time.Second, "another node leads", func() bool {
+		return slices.ContainsFunc(c.Others(leader), func(nd *framework.Node) bool { return nd.Client.InfoFields()["raft_role"] == "leader" })
 	})
-	tr.flows("while the disk of one node is low, which led")
+	tr.AwaitAdmissions("while the disk of one node is low, which led")
 	disks[leader].drain()
-	tr.flows("when there is room again")
-	tr.check(leader)
-	c.awaitSameHash(c.nodes...)
-	if !leader.running() {
-		t.Errorf("%s has stopped: %s", leader.id, tail(leader.out.String(), 3))
+	tr.AwaitAdmissions("when there is room again")
+	tr.Check(leader)
+	c.AwaitSameHash(c.Nodes...)
+	if !leader.Running() {
+		t.Errorf("%s has stopped: %s", leader.ID, framework.Tail(leader.Out.String(), 3))
 	}
 }
 
@@ -76,59 +78,59 @@ func TestLeaderWithALowDiskHandsOver(t *testing.T) {
 func TestLowDisksRefuseChargesUntilThereIsRoom(t *testing.T) {
 	t.Parallel()
 	c, disks := newClusterOnDisks(t, 3, floorSetting)
-	c.startAll()
+	c.StartAll()
 	for _, tt := range []struct {
 		name string
-		low  func(leader *node) []*node
+		low  func(leader *framework.Node) []*framework.Node
 	}{
-		{"the leader's and a follower's", func(leader *node) []*node { return []*node{leader, c.others(leader)[0]} }},
-		{"the followers'", func(leader *node) []*node { return c.others(leader) }},
-		{"all", func(*node) []*node { return c.nodes }},
+		{"the leader's and a follower's", func(leader *framework.Node) []*framework.Node { return []*framework.Node{leader, c.Others(leader)[0]} }},
+		{"the followers'", func(leader *framework.Node) []*framework.Node { return c.Others(leader) }},
+		{"all", func(*framework.Node) []*framework.Node { return c.Nodes }},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			leader := c.leader()
+			leader := c.Leader()
 			low := tt.low(leader)
-			for _, nd := range c.nodes {
-				eventually(t, 20*time.Second, "a limit that is used up, at "+nd.id, func() bool {
-					r, err := nd.r.throttle("used:"+tt.name, 0, 1, 3600, 1)
+			for _, nd := range c.Nodes {
+				framework.Eventually(t, 20*time.Second, "a limit that is used up, at "+nd.ID, func() bool {
+					r, err := nd.Client.Throttle("used:"+tt.name, 0, 1, 3600, 1)
 					return err == nil && r[0] == 1
 				})
 			}
-			tr := startTraffic(t, 2, keysOf(tt.name), c.nodes...)
+			tr := framework.StartTraffic(t, 2, keysOf(tt.name), c.Nodes...)
 			for _, nd := range low {
 				disks[nd].fill(belowFloor)
 			}
-			for _, nd := range c.nodes {
-				eventually(t, 15*time.Second, nd.id+" refuses charges", func() bool {
-					_, err := nd.r.throttle("new:"+tt.name, 1_000_000, 1, 3600, 1)
-					return code(err) == "OOM"
+			for _, nd := range c.Nodes {
+				framework.Eventually(t, 15*time.Second, nd.ID+" refuses charges", func() bool {
+					_, err := nd.Client.Throttle("new:"+tt.name, 1_000_000, 1, 3600, 1)
+					return framework.ErrorCode(err) == "OOM"
 				})
 			}
-			var before tally
+			var before framework.Tally
 			for range 2 { // the first lets clients report calls that were admitted earlier
-				before = tr.sum()
-				eventually(t, 20*time.Second, "refusals", func() bool { return tr.sum().sure["OOM"] > before.sure["OOM"]+50 })
+				before = tr.Sum()
+				framework.Eventually(t, 20*time.Second, "refusals", func() bool { return tr.Sum().Refused["OOM"] > before.Refused["OOM"]+50 })
 			}
-			if after := tr.sum(); after.allowed > before.allowed {
-				t.Errorf("%d calls were charged meanwhile", after.allowed-before.allowed)
+			if after := tr.Sum(); after.Allowed > before.Allowed {
+				t.Errorf("%d calls were charged meanwhile", after.Allowed-before.Allowed)
 			}
-			for _, nd := range c.nodes {
-				if r, err := nd.r.throttle("used:"+tt.name, 0, 1, 3600, 1); err != nil || r[0] != 1 {
-					t.Errorf("%s: a call over its limit is denied as ever, and not %v, %v", nd.id, r, err)
+			for _, nd := range c.Nodes {
+				if r, err := nd.Client.Throttle("used:"+tt.name, 0, 1, 3600, 1); err != nil || r[0] != 1 {
+					t.Errorf("%s: a call over its limit is denied as ever, and not %v, %v", nd.ID, r, err)
 				}
 			}
-			if n, err := c.nodes[1].r.Del(t.Context(), "used:"+tt.name).Result(); code(err) != "INDOUBT" && (err != nil || n != 1) {
+			if n, err := c.Nodes[1].Client.Del(t.Context(), "used:"+tt.name).Result(); framework.ErrorCode(err) != "INDOUBT" && (err != nil || n != 1) {
 				t.Errorf("a reset, which makes room: %d, %v", n, err)
 			}
 			for _, nd := range low {
 				disks[nd].drain()
 			}
-			tr.flows("when there is room again")
-			tr.check(c.nodes[2])
-			c.awaitSameHash(c.nodes...)
-			for _, nd := range c.nodes {
-				if !nd.running() {
-					t.Errorf("%s has stopped: %s", nd.id, tail(nd.out.String(), 3))
+			tr.AwaitAdmissions("when there is room again")
+			tr.Check(c.Nodes[2])
+			c.AwaitSameHash(c.Nodes...)
+			for _, nd := range c.Nodes {
+				if !nd.Running() {
+					t.Errorf("%s has stopped: %s", nd.ID, framework.Tail(nd.Out.String(), 3))
 				}
 			}
 		})
@@ -140,29 +142,29 @@ func TestLowDisksRefuseChargesUntilThereIsRoom(t *testing.T) {
 func TestDisksOfAllFillUpAtOnce(t *testing.T) {
 	t.Parallel()
 	c, disks := newClusterOnDisks(t, 3, "[limits]\nmin_free_disk = \"1MiB\"")
-	c.startAll()
-	tr := startTraffic(t, 3, twoKeys, c.nodes...)
-	for _, nd := range c.nodes {
+	c.StartAll()
+	tr := framework.StartTraffic(t, 3, framework.TwoKeys, c.Nodes...)
+	for _, nd := range c.Nodes {
 		disks[nd].fill(0)
 	}
-	eventually(t, 20*time.Second, "an end of the admissions", func() bool {
-		all := tr.sum()
-		return all.sure["OOM"] > 0 || all.sure["CLUSTERDOWN"] > 0 || all.sure["no connection"] > 0
+	framework.Eventually(t, 20*time.Second, "an end of the admissions", func() bool {
+		all := tr.Sum()
+		return all.Refused["OOM"] > 0 || all.Refused["CLUSTERDOWN"] > 0 || all.Refused["no connection"] > 0
 	})
-	for _, nd := range c.nodes {
+	for _, nd := range c.Nodes {
 		disks[nd].drain()
 	}
-	before := tr.sum().allowed
-	eventually(t, 20*time.Second, "admissions when there is room again", func() bool {
-		for _, nd := range c.nodes {
-			if !nd.running() {
+	before := tr.Sum().Allowed
+	framework.Eventually(t, 20*time.Second, "admissions when there is room again", func() bool {
+		for _, nd := range c.Nodes {
+			if !nd.Running() {
 				stopsItself(t, nd, "no space left on device", "free disk space")
-				c.start(nd)
+				c.Start(nd)
 			}
 		}
-		return tr.sum().allowed > before+30
+		return tr.Sum().Allowed > before+30
 	})
-	c.startAll()
-	tr.check(c.nodes[0])
-	c.awaitSameHash(c.nodes...)
+	c.StartAll()
+	tr.Check(c.Nodes[0])
+	c.AwaitSameHash(c.Nodes...)
 }

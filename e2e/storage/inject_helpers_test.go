@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
 	"fmt"
@@ -13,17 +13,18 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
 // inject makes a system call on one file of a running node fail, until undo or
 // until the node has ended. fault is what strace(1) calls an injection:
 // "fdatasync:error=EIO:when=1" fails the first one of each thread.
-func inject(t testing.TB, nd *node, file, fault string) (undo func()) {
+func inject(t testing.TB, nd *framework.Node, file, fault string) (undo func()) {
 	t.Helper()
 	call, _, _ := strings.Cut(fault, ":")
-	cmd := exec.Command(testenv.Program(t, "strace"), "-f", "-o", "/dev/null", "-p", fmt.Sprint(nd.pid()),
-		"-P", filepath.Join(nd.data, file), "-e", "trace="+call, "-e", "inject="+fault)
+	cmd := exec.Command(testenv.Program(t, "strace"), "-f", "-o", "/dev/null", "-p", fmt.Sprint(nd.PID()),
+		"-P", filepath.Join(nd.DataDir, file), "-e", "trace="+call, "-e", "inject="+fault)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM} // then it lets the node go
 	said, err := cmd.StderrPipe()
 	if err == nil {
@@ -41,7 +42,7 @@ func inject(t testing.TB, nd *node, file, fault string) (undo func()) {
 			if strings.Contains(string(words), "Operation not permitted") {
 				testenv.Missing(t, "needs permission to trace another process: %s", words)
 			}
-			t.Fatalf("strace of %s: %s (%v)", nd.id, words, err)
+			t.Fatalf("strace of %s: %s (%v)", nd.ID, words, err)
 		}
 	}
 	go io.Copy(io.Discard, said)
@@ -65,15 +66,15 @@ func inject(t testing.TB, nd *node, file, fault string) (undo func()) {
 
 // stopsItself waits until a node has stopped by itself, and checks that its last
 // line says why.
-func stopsItself(t testing.TB, nd *node, words ...string) {
+func stopsItself(t testing.TB, nd *framework.Node, words ...string) {
 	t.Helper()
-	if code := nd.wait(20 * time.Second); code != 3 {
-		t.Errorf("%s ended with code %d, want 3", nd.id, code)
+	if code := nd.Wait(20 * time.Second); code != 3 {
+		t.Errorf("%s ended with code %d, want 3", nd.ID, code)
 	}
-	last := tail(nd.out.String(), 1)
+	last := framework.Tail(nd.Out.String(), 1)
 	for _, w := range append(words, "limitd: this node has stopped itself: ") {
 		if !strings.Contains(last, w) {
-			t.Errorf("the last line of %s does not say %q: %s", nd.id, w, last)
+			t.Errorf("the last line of %s does not say %q: %s", nd.ID, w, last)
 		}
 	}
 }

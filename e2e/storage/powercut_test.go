@@ -1,13 +1,11 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 )
 
 // TestThePowerCutOfThisTestLosesWhatWasNotSynced: a cut that lost nothing would
@@ -47,41 +45,4 @@ func TestThePowerCutOfThisTestLosesWhatWasNotSynced(t *testing.T) {
 func TestPowerCutOfAllNodesKeepsEveryAnsweredAdmission(t *testing.T) {
 	t.Parallel()
 	powerCuts(t, "")
-}
-
-func powerCuts(t *testing.T, settings string) {
-	rounds := 5
-	if testing.Short() {
-		rounds = 2
-	}
-	d := newDisk(t, "")
-	c := newClusterIn(t, d.mount, 3, settings+"[limits]\nmin_free_disk = \"16MiB\"")
-	c.endings(rounds, func(round int, answers func(int64)) {
-		answers(int64(100 + 200*round))
-		d.cut()
-		for _, nd := range c.nodes {
-			nd.kill() // one that met the dead disk may have stopped by itself
-		}
-		d.back()
-	})
-}
-
-// endings does the sum over a load on three nodes, again and again. What end does, after
-// so many answers as it waits for, ends all of them.
-func (c *cluster) endings(rounds int, end func(round int, answers func(least int64))) {
-	const limit = int64(1_000_000)
-	for round := range rounds {
-		c.startAll()
-		key := fmt.Sprintf("round:%d", round)
-		l := startLoad(c.t, key, limit, 8, c.nodes[0].resp, c.nodes[1].resp, c.nodes[2].resp)
-		end(round, func(least int64) {
-			eventually(c.t, 20*time.Second, "answers before the end", func() bool { return l.answers() > least })
-		})
-		l.end()
-		c.startAll()
-		all := l.sum()
-		c.t.Logf("round %d: %v", round, all)
-		checkCount(c.t, c.nodes[0].r, key, limit, all)
-		c.awaitSameHash(c.nodes...)
-	}
 }

@@ -1,26 +1,14 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
-)
 
-// keysOf is twoKeys under names of their own, for traffic beside other traffic.
-func keysOf(name string) pick {
-	return func(r *rand.Rand) (string, int64) {
-		key, limit := twoKeys(r)
-		return name + ":" + key, limit
-	}
-}
-
-const (
-	stall    = 5 * time.Second // shorter than raft.disk_stall
-	replaced = 4 * time.Second // a leader is, within this time
+	"limitd/e2e/framework"
 )
 
 // TestLeaderWhoseDiskStallsForSecondsIsReplaced: its heartbeats would go on, so it
@@ -32,51 +20,34 @@ func TestLeaderWhoseDiskStallsForSecondsIsReplaced(t *testing.T) {
 		rounds = 1
 	}
 	c, disks := newClusterOnDisks(t, 3, "")
-	c.startAll()
+	c.StartAll()
 	var gaps []time.Duration
 	began := time.Now()
 	for round := range rounds {
-		stalled := c.leader()
-		others := c.others(stalled)
-		tr := startTraffic(t, 3, keysOf(fmt.Sprint("others:", round)), others...)
-		beside := startTraffic(t, 2, keysOf(fmt.Sprint("stalled:", round)), stalled)
+		stalled := c.Leader()
+		others := c.Others(stalled)
+		tr := framework.StartTraffic(t, 3, keysOf(fmt.Sprint("others:", round)), others...)
+		beside := framework.StartTraffic(t, 2, keysOf(fmt.Sprint("stalled:", round)), stalled)
 		over := time.After(stall)
 		thaw := disks[stalled].freeze()
-		tr.flows("while the leader's disk stalls")
-		beside.flows("through the node whose disk stalls")
+		tr.AwaitAdmissions("while the leader's disk stalls")
+		beside.AwaitAdmissions("through the node whose disk stalls")
 		<-over
 		thaw()
-		c.awaitFollows(stalled)
-		beside.flows("through the node whose disk has stalled")
-		beside.check(others[0])
-		tr.check(stalled)
-		c.awaitSameHash(c.nodes...)
-		gaps = append(gaps, tr.gap)
-		if beside.gap >= stall {
-			failUnlessStalled(t, beside.began, "the clients of %s were served by nobody while its disk stalled", stalled.id)
+		c.AwaitFollower(stalled)
+		beside.AwaitAdmissions("through the node whose disk has stalled")
+		beside.Check(others[0])
+		tr.Check(stalled)
+		c.AwaitSameHash(c.Nodes...)
+		gaps = append(gaps, tr.LongestGap)
+		if beside.LongestGap >= stall {
+			framework.FailUnlessStalled(t, beside.Began, "the clients of %s were served by nobody while its disk stalled", stalled.ID)
 		}
 	}
 	slices.Sort(gaps)
 	median := gaps[len(gaps)/2]
 	t.Logf("the leader's disk stalls for %v: longest time without an admission: median %v of %v", stall, median, gaps)
-	within(t, "the median", replaced, median, began)
-}
-
-// soonReplaced checks that clients were not without a leader for long.
-func soonReplaced(t testing.TB, tr *traffic) {
-	t.Helper()
-	within(t, "the longest time without an admission", replaced, tr.gap, tr.began)
-}
-
-// awaitFollows waits until a running node follows.
-func (c *cluster) awaitFollows(nd *node) {
-	c.t.Helper()
-	eventually(c.t, 20*time.Second, nd.id+" follows", func() bool {
-		if !nd.running() {
-			c.t.Fatalf("%s has ended: %s", nd.id, tail(nd.out.String(), 3))
-		}
-		return nd.r.info()["raft_role"] == "follower"
-	})
+	framework.CheckLatency(t, "the median", replaced, median, began)
 }
 
 // TestFollowerWhoseDiskStallsForSecondsHoldsNobodyUp: neither the others' clients
@@ -84,30 +55,20 @@ func (c *cluster) awaitFollows(nd *node) {
 func TestFollowerWhoseDiskStallsForSecondsHoldsNobodyUp(t *testing.T) {
 	t.Parallel()
 	c, disks := newClusterOnDisks(t, 3, "")
-	c.startAll()
-	leader := c.leader()
-	stalled := c.others(leader)[0]
-	tr := startTraffic(t, 2, twoKeys, c.nodes...)
+	c.StartAll()
+	leader := c.Leader()
+	stalled := c.Others(leader)[0]
+	tr := framework.StartTraffic(t, 2, framework.TwoKeys, c.Nodes...)
 	over := time.After(stall)
 	thaw := disks[stalled].freeze()
 	<-over
 	thaw()
-	tr.flows("after the stall")
-	tr.check(stalled)
+	tr.AwaitAdmissions("after the stall")
+	tr.Check(stalled)
 	unhindered(t, tr)
-	c.awaitFollows(stalled)
-	c.awaitSameHash(c.nodes...)
-	if c.leader() != leader {
-		failUnlessStalled(t, tr.began, "%s leads now, and not %s: a follower's disk is no reason", c.leader().id, leader.id)
+	c.AwaitFollower(stalled)
+	c.AwaitSameHash(c.Nodes...)
+	if c.Leader() != leader {
+		framework.FailUnlessStalled(t, tr.Began, "%s leads now, and not %s: a follower's disk is no reason", c.Leader().ID, leader.ID)
 	}
-}
-
-// unhindered checks that clients were never held up.
-func unhindered(t testing.TB, tr *traffic) {
-	t.Helper()
-	all := tr.sum()
-	t.Logf("a follower's disk stalls: longest time without an admission %v, slowest call %v", tr.gap, all.slowest)
-	within(t, "the longest time without an admission", time.Second, tr.gap, tr.began)
-	within(t, "the slowest call", time.Second, all.slowest, tr.began)
-	decided(t, "with a follower whose disk stalls", all, tr.began)
 }

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package e2e
+package storage
 
 import (
 	"bytes"
@@ -11,14 +11,18 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
-// log is the file that a node with a wal writes its next entries to.
-func (nd *node) log(t testing.TB) string { return readFiles(t, nd.data).named(newestSegment) }
+// logPath is the file that a node with a wal writes its next entries to.
+func logPath(t testing.TB, nd *framework.Node) string {
+	return filesNamed(framework.ReadDataFiles(t, nd.DataDir), newestSegment)
+}
 
-// holding are the names of the files of a wal that hold something, the newest segment last.
-func (fs files) holding() (names []string) {
-	for name, b := range fs.in(walDir) {
+// filesHolding are the names of the files of a wal that hold something, the newest segment last.
+func filesHolding(fs framework.DataFiles) (names []string) {
+	for name, b := range fs.In(framework.WALDir) {
 		if used(b) > 0 {
 			names = append(names, name)
 		}
@@ -34,14 +38,14 @@ func (fs files) holding() (names []string) {
 
 // Files of a wal, whatever they are called.
 const (
-	metaFile      = walDir + "/meta.db"
-	oldestSegment = walDir + "/oldest"
-	newestSegment = walDir + "/newest"
+	metaFile      = framework.WALDir + "/meta.db"
+	oldestSegment = framework.WALDir + "/oldest"
+	newestSegment = framework.WALDir + "/newest"
 )
 
-// named is the file that is meant.
-func (fs files) named(file string) string {
-	names := fs.holding() // meta.db, and at least one segment
+// filesNamed is the file that is meant.
+func filesNamed(fs framework.DataFiles, file string) string {
+	names := filesHolding(fs) // meta.db, and at least one segment
 	switch file {
 	case oldestSegment:
 		return names[1]
@@ -53,17 +57,17 @@ func (fs files) named(file string) string {
 
 // walDamages are the ways in which the files of a node with a wal come back wrong; old are
 // those of before the last start. Those at a chosen place are made several times.
-func walDamages(t testing.TB, now, old files) []damage {
+func walDamages(t testing.TB, now, old framework.DataFiles) []damage {
 	n := 5
 	if testing.Short() {
 		n = 1
 	}
 	all := []damage{
-		{walDir, "an old copy of all", nil, true},
-		{walDir, "nothing at all", func(now, _ []byte) []byte { return now }, false},
+		{framework.WALDir, "an old copy of all", nil, true},
+		{framework.WALDir, "nothing at all", func(now, _ []byte) []byte { return now }, false},
 	}
 	for _, file := range []string{metaFile, oldestSegment, newestSegment} {
-		if file == oldestSegment && len(now.holding()) < 3 {
+		if file == oldestSegment && len(filesHolding(now)) < 3 {
 			continue
 		}
 		change := func(name string, refused bool, of func(now []byte) []byte) {
@@ -86,12 +90,12 @@ func walDamages(t testing.TB, now, old files) []damage {
 				return append(bytes.Clone(b[:from]), flipBit(rng)(b[from:], nil)...)
 			})
 		}
-		if name := now.named(file); old[name] != nil && !bytes.Equal(old[name], now[name]) {
+		if name := filesNamed(now, file); old[name] != nil && !bytes.Equal(old[name], now[name]) {
 			all = append(all, damage{file, "an old copy", func(_, old []byte) []byte { return old }, true})
 		}
 	}
 	for _, d := range someDamages(t, 1, 0) {
-		if d.file != logFile {
+		if d.file != framework.BoltLogFile {
 			all = append(all, d)
 		}
 	}
@@ -100,11 +104,11 @@ func walDamages(t testing.TB, now, old files) []damage {
 
 // checkRefusalOfWal wants the line that makes a node with this log store, and the files
 // as they were before the start.
-func checkRefusalOfWal(nd *node, d damage, before files) {
-	nd.t.Helper()
+func checkRefusalOfWal(nd *framework.Node, d damage, before framework.DataFiles) {
+	nd.T.Helper()
 	checkRefusal(nd, d)
-	was, is := before.in(walDir), readFiles(nd.t, nd.data).in(walDir)
+	was, is := before.In(framework.WALDir), framework.ReadDataFiles(nd.T, nd.DataDir).In(framework.WALDir)
 	if len(was) > 1 && !maps.EqualFunc(was, is, bytes.Equal) {
-		nd.t.Errorf("%v: the refused start has changed files", d)
+		nd.T.Errorf("%v: the refused start has changed files", d)
 	}
 }

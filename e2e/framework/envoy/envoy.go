@@ -1,6 +1,4 @@
-//go:build deploy || completions
-
-package e2e
+package envoy
 
 import (
 	"flag"
@@ -12,14 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
-// inOwnNetwork runs a top-level test in a process whose network namespace has only loopback. So the
+// InOwnNetwork runs a top-level test in a process whose network namespace has only loopback. So the
 // examples can keep their ports, and Envoy, which is a third party's copy, can reach nothing else.
-func inOwnNetwork(t *testing.T, test func(t *testing.T)) {
+func InOwnNetwork(t *testing.T, test func(t *testing.T)) {
 	t.Helper()
-	if os.Getenv(isolatedEnv) != "" {
+	if os.Getenv(framework.IsolatedEnv) != "" {
 		test(t)
 		return
 	}
@@ -38,7 +37,7 @@ func inOwnNetwork(t *testing.T, test func(t *testing.T)) {
 		}
 	})
 	cmd := exec.CommandContext(t.Context(), "unshare", args...)
-	cmd.Env = append(os.Environ(), isolatedEnv+"="+tools.limitd)
+	cmd.Env = append(os.Environ(), framework.IsolatedEnv+"="+framework.Binary)
 	out, err := cmd.CombinedOutput()
 	t.Logf("in its own network:\n%s", out)
 	if strings.Contains(string(out), "\n--- SKIP: "+t.Name()+" ") {
@@ -49,63 +48,58 @@ func inOwnNetwork(t *testing.T, test func(t *testing.T)) {
 	}
 }
 
-// envoyAddr is where the examples listen.
-const envoyAddr = "127.0.0.1:8080"
+// Addr is the address on which the example configurations listen.
+const Addr = "127.0.0.1:8080"
 
-// startEnvoy runs a configuration as the user nobody, and waits until it accepts connections.
-func startEnvoy(t *testing.T, config string) *process {
+// Start runs Envoy with a configuration as the user nobody, and waits until it accepts connections.
+// Call it within [InOwnNetwork].
+func Start(t *testing.T, config string) *framework.Process {
 	t.Helper()
-	if os.Getenv(isolatedEnv) == "" {
+	if os.Getenv(framework.IsolatedEnv) == "" {
 		t.Fatal("Envoy runs only within inOwnNetwork")
 	}
-	p := launchBinary(t, "setpriv", nil, "/", "envoy", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs", "--reset-env",
+	p := framework.LaunchProgram(t, "setpriv", nil, "/", "envoy", "--reuid=65534", "--regid=65534", "--clear-groups", "--no-new-privs", "--reset-env",
 		testenv.Program(t, "envoy"), "--disable-hot-restart", "--concurrency", "1", "--file-flush-interval-msec", "50", "--config-yaml", config)
 	listener := "127.0.0.1:" + regexp.MustCompile(`port_value: (\d+)`).FindStringSubmatch(config)[1]
-	eventually(t, time.Minute, "Envoy listens", func() bool {
-		if !p.running() {
+	framework.Eventually(t, time.Minute, "Envoy listens", func() bool {
+		if !p.Running() {
 			t.Fatal("Envoy has ended")
 		}
 		conn, err := net.Dial("tcp", listener)
 		if err == nil {
 			conn.Close()
 		}
-		return err == nil && strings.Contains(p.out.String(), "all dependencies initialized")
+		return err == nil && strings.Contains(p.Out.String(), "all dependencies initialized")
 	})
 	return p
 }
 
-// envoyUser is the configuration for the credentials in the examples.
-const envoyUser = `requirepass = "admin"
+// UserSettings configures limitd with the credentials that the examples use.
+const UserSettings = `requirepass = "admin"
 [[user]]
 name = "gateway"
 password = "change-me"
 commands = ["limit"]
 `
 
-// startBehindEnvoy starts three nodes on the gRPC ports of the examples, and applies a policy document.
-// settings follows envoyUser, so it must begin with a table.
-func startBehindEnvoy(t *testing.T, settings, document string) *cluster {
+// StartCluster starts c on the gRPC ports of the examples, applies a policy document, and returns c.
+// Its settings must include [UserSettings].
+func StartCluster(t *testing.T, c *framework.Cluster, document string) *framework.Cluster {
 	t.Helper()
-	return startForEnvoy(t, newCluster(t, 3, envoyUser+settings), document)
-}
-
-// startForEnvoy is startBehindEnvoy for a cluster that the test has prepared.
-func startForEnvoy(t *testing.T, c *cluster, document string) *cluster {
-	t.Helper()
-	for i, nd := range c.nodes {
-		nd.args = append(nd.args, "--grpc-listen", addr(9381+i))
-		nd.r.Options().Password = "admin"
+	for i, nd := range c.Nodes {
+		nd.Args = append(nd.Args, "--grpc-listen", framework.Addr(9381+i))
+		nd.Client.Options().Password = "admin"
 	}
-	c.startAll()
+	c.StartAll()
 	var err error
-	if !poll(time.Minute, func() bool {
-		err = c.nodes[0].r.Do(t.Context(), "RL.POLICY", "SET", document).Err()
+	if !framework.Poll(time.Minute, func() bool {
+		err = c.Nodes[0].Client.Do(t.Context(), "RL.POLICY", "SET", document).Err()
 		return err == nil
 	}) {
 		t.Fatalf("apply the policy: %v", err)
 	}
-	for _, nd := range c.nodes { // a follower that has applied nothing answers a check with LOADING
-		c.awaitCaughtUp(nd)
+	for _, nd := range c.Nodes { // a follower that has applied nothing answers a check with LOADING
+		c.AwaitCaughtUp(nd)
 	}
 	return c
 }

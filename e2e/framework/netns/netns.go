@@ -1,6 +1,4 @@
-//go:build linux && (e2e || deploy)
-
-package e2e
+package netns
 
 import (
 	"context"
@@ -20,30 +18,33 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"limitd/e2e/framework"
 	"limitd/internal/testutil/testenv"
 )
 
-// lan is a private network of hosts with a DNS server. It has no route to anywhere else.
-type lan struct {
-	t     *testing.T
-	hub   *lanHost // has the bridge and the DNS server, and serves as the operator's machine
+// LAN is a private network of hosts with a DNS server. It has no route to anywhere else.
+type LAN struct {
+	T     *testing.T
+	Hub   *Host // has the bridge and the DNS server, and serves as the operator's machine
 	hosts int
-	names sync.Map // DNS name to IP addresses, separated by spaces
+	Names sync.Map // DNS name to IP addresses, separated by spaces
 
-	dns      net.PacketConn
-	dnsFault atomic.Int32 // the response code for every query, or dropQueries; 0: none
+	DNS      net.PacketConn
+	DNSFault atomic.Int32 // the response code for every query, or DropQueries; 0: none
 }
 
-const dropQueries = -1
+// DropQueries is the value of LAN.DNSFault that leaves all queries unanswered.
+const DropQueries = -1
 
-// lanHost has its own network, mount and host name namespaces.
-type lanHost struct {
-	t             *testing.T
-	name, ip, dir string
-	pid           string // of the process that holds the namespaces
+// Host is a machine on a [LAN], with its own network, mount and host name namespaces.
+type Host struct {
+	T             *testing.T
+	Name, IP, Dir string
+	PID           string // of the process that holds the namespaces
 }
 
-func newLAN(t *testing.T) *lan {
+// NewLAN creates a network whose only host is the hub. Without root, it calls [testenv.Missing].
+func NewLAN(t *testing.T) *LAN {
 	t.Helper()
 	for _, program := range []string{"ip", "unshare", "nsenter"} {
 		testenv.Program(t, program)
@@ -51,44 +52,44 @@ func newLAN(t *testing.T) *lan {
 	if out, err := exec.Command("unshare", "-n", "-m", "-u", "true").CombinedOutput(); err != nil {
 		testenv.Missing(t, "needs root and namespaces: %s", out)
 	}
-	l := &lan{t: t}
-	l.hub = l.newHost("hub")
-	l.hub.sh("ip link add br0 address 02:00:00:00:00:01 type bridge; ip addr add $1/24 dev br0; ip link set br0 up", l.hub.ip)
-	if err := l.hub.inside(func() (err error) {
-		l.dns, err = net.ListenPacket("udp4", l.hub.ip+":53")
+	l := &LAN{T: t}
+	l.Hub = l.newHost("hub")
+	l.Hub.Shell("ip link add br0 address 02:00:00:00:00:01 type bridge; ip addr add $1/24 dev br0; ip link set br0 up", l.Hub.IP)
+	if err := l.Hub.inside(func() (err error) {
+		l.DNS, err = net.ListenPacket("udp4", l.Hub.IP+":53")
 		return err
 	}); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { l.dns.Close() })
-	go l.serveDNS(l.dns)
+	t.Cleanup(func() { l.DNS.Close() })
+	go l.serveDNS(l.DNS)
 	return l
 }
 
-func (l *lan) newHost(name string) *lanHost {
-	l.t.Helper()
+func (l *LAN) newHost(name string) *Host {
+	l.T.Helper()
 	l.hosts++
-	h := &lanHost{t: l.t, name: name, ip: fmt.Sprintf("10.77.0.%d", l.hosts), dir: l.t.TempDir()}
-	holder := launchBinary(l.t, "unshare", nil, h.dir, "host "+name, "-n", "-m", "-u", "--propagation", "private", "sh", "-c", "echo unshared; exec sleep 1200")
-	holder.awaitLog("unshared\n")
-	h.pid = strconv.Itoa(holder.pid())
+	h := &Host{T: l.T, Name: name, IP: fmt.Sprintf("10.77.0.%d", l.hosts), Dir: l.T.TempDir()}
+	holder := framework.LaunchProgram(l.T, "unshare", nil, h.Dir, "host "+name, "-n", "-m", "-u", "--propagation", "private", "sh", "-c", "echo unshared; exec sleep 1200")
+	holder.AwaitLog("unshared\n")
+	h.PID = strconv.Itoa(holder.PID())
 	label, _, _ := strings.Cut(name, ".")
-	h.sh("ip link set lo up; hostname $1; echo nameserver 10.77.0.1 > resolv.conf; mount --bind resolv.conf /etc/resolv.conf", label)
+	h.Shell("ip link set lo up; hostname $1; echo nameserver 10.77.0.1 > resolv.conf; mount --bind resolv.conf /etc/resolv.conf", label)
 	return h
 }
 
-// add connects a new host and points name at it. Its host name is the first label.
-func (l *lan) add(name string) *lanHost {
-	l.t.Helper()
+// Add connects a new host and points name at it. Its host name is the first label.
+func (l *LAN) Add(name string) *Host {
+	l.T.Helper()
 	h := l.newHost(name)
-	l.hub.sh("ip link add v$1 type veth peer name eth0 netns $1; ip link set v$1 master br0 up", h.pid)
-	h.sh("ip addr add $1/24 dev eth0; ip link set eth0 up", h.ip)
-	l.names.Store(name, h.ip)
+	l.Hub.Shell("ip link add v$1 type veth peer name eth0 netns $1; ip link set v$1 master br0 up", h.PID)
+	h.Shell("ip addr add $1/24 dev eth0; ip link set eth0 up", h.IP)
+	l.Names.Store(name, h.IP)
 	return h
 }
 
 // serveDNS answers queries for IPv4 addresses from l.names.
-func (l *lan) serveDNS(conn net.PacketConn) {
+func (l *LAN) serveDNS(conn net.PacketConn) {
 	for {
 		b := make([]byte, 2048)
 		n, from, err := conn.ReadFrom(b[:1024])
@@ -102,10 +103,10 @@ func (l *lan) serveDNS(conn net.PacketConn) {
 		}
 		b = b[:at+5]
 		copy(b[2:], []byte{0x85, 0x80, 0, 1, 0, 0, 0, 0, 0, 0}) // an authoritative reply
-		ips, known := l.names.Load(strings.Join(labels, "."))
-		fault := l.dnsFault.Load()
+		ips, known := l.Names.Load(strings.Join(labels, "."))
+		fault := l.DNSFault.Load()
 		switch {
-		case fault == dropQueries:
+		case fault == DropQueries:
 			continue
 		case fault != 0:
 			b[3] |= byte(fault)
@@ -121,14 +122,14 @@ func (l *lan) serveDNS(conn net.PacketConn) {
 	}
 }
 
-// dial connects from the hub to a name of this network.
-func (l *lan) dial(ctx context.Context, _, address string) (conn net.Conn, err error) {
+// Dial connects from the hub to a name of this network.
+func (l *LAN) Dial(ctx context.Context, _, address string) (conn net.Conn, err error) {
 	host, port, _ := net.SplitHostPort(address)
-	ip, ok := l.names.Load(host)
+	ip, ok := l.Names.Load(host)
 	if !ok {
 		return nil, fmt.Errorf("no host %s", host)
 	}
-	err = l.hub.inside(func() (err error) {
+	err = l.Hub.inside(func() (err error) {
 		conn, err = new(net.Dialer).DialContext(ctx, "tcp4", net.JoinHostPort(ip.(string), port))
 		return err
 	})
@@ -136,8 +137,8 @@ func (l *lan) dial(ctx context.Context, _, address string) (conn net.Conn, err e
 }
 
 // inside runs f on a thread in the host's network namespace.
-func (h *lanHost) inside(f func() error) error {
-	ns, err := os.Open("/proc/" + h.pid + "/ns/net")
+func (h *Host) inside(f func() error) error {
+	ns, err := os.Open("/proc/" + h.PID + "/ns/net")
 	if err != nil {
 		return err
 	}
@@ -154,95 +155,89 @@ func (h *lanHost) inside(f func() error) error {
 	return <-done
 }
 
-// enter returns the arguments with which nsenter runs argv in the host's directory.
-func (h *lanHost) enter(argv ...string) []string {
-	return append([]string{"-t", h.pid, "-n", "-m", "-u", "-w", "--"}, argv...)
+// NsenterArgs returns the arguments with which nsenter runs argv in the host's directory.
+func (h *Host) NsenterArgs(argv ...string) []string {
+	return append([]string{"-t", h.PID, "-n", "-m", "-u", "-w", "--"}, argv...)
 }
 
-// start runs a program on the host, with env added to the test's environment.
-func (h *lanHost) start(env []string, argv ...string) *process {
-	h.t.Helper()
-	return launchBinary(h.t, "nsenter", env, h.dir, h.name, h.enter(argv...)...)
+// Start runs a program on the host, with env added to the test's environment.
+func (h *Host) Start(env []string, argv ...string) *framework.Process {
+	h.T.Helper()
+	return framework.LaunchProgram(h.T, "nsenter", env, h.Dir, h.Name, h.NsenterArgs(argv...)...)
 }
 
-// run runs a program to its end and returns all its output.
-func (h *lanHost) run(env []string, argv ...string) (string, error) {
+// Run runs a program to its end and returns all its output.
+func (h *Host) Run(env []string, argv ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "nsenter", h.enter(argv...)...)
+	cmd := exec.CommandContext(ctx, "nsenter", h.NsenterArgs(argv...)...)
 	cmd.Env, cmd.WaitDelay = append(os.Environ(), env...), 5*time.Second
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
-// sh runs a script that must succeed.
-func (h *lanHost) sh(script string, args ...string) string {
-	h.t.Helper()
-	out, err := h.run(nil, append([]string{"sh", "-ec", script, "sh"}, args...)...)
+// Shell runs a script on the host and returns its output. The script must succeed.
+func (h *Host) Shell(script string, args ...string) string {
+	h.T.Helper()
+	out, err := h.Run(nil, append([]string{"sh", "-ec", script, "sh"}, args...)...)
 	if err != nil {
-		h.t.Fatalf("on %s: %s %q: %v\n%s", h.name, script, args, err, out)
+		h.T.Fatalf("on %s: %s %q: %v\n%s", h.Name, script, args, err, out)
 	}
 	return out
 }
 
-// write creates a file in the host's directory and returns its path.
-func (h *lanHost) write(name, text string) string {
-	h.t.Helper()
-	path := filepath.Join(h.dir, name)
+// WriteFile creates a file in the host's directory and returns its path.
+func (h *Host) WriteFile(name, text string) string {
+	h.T.Helper()
+	path := filepath.Join(h.Dir, name)
 	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
-		h.t.Fatal(err)
+		h.T.Fatal(err)
 	}
 	return path
 }
 
-func (p *process) awaitLog(text string) {
-	p.t.Helper()
-	eventually(p.t, 2*time.Minute, p.name+" to print "+text, func() bool {
-		running, found := p.running(), strings.Contains(p.out.String(), text)
-		if !running && !found {
-			p.t.Fatalf("%s ended without printing %q", p.name, text)
-		}
-		return found
-	})
+// PasswordEnv gives nodes and subcommands the same password.
+var PasswordEnv = []string{"LIMITD_REQUIREPASS=pw", "LIMITD_PASSWORD=pw"}
+
+// Serve starts `limitd serve` on the host, with [PasswordEnv].
+func (h *Host) Serve(flags string) *framework.Process {
+	return h.Start(PasswordEnv, append([]string{framework.Binary, "serve"}, strings.Fields(flags)...)...)
 }
 
-var lanPassword = []string{"LIMITD_REQUIREPASS=pw", "LIMITD_PASSWORD=pw"}
-
-func (h *lanHost) serve(flags string) *process {
-	return h.start(lanPassword, append([]string{tools.limitd, "serve"}, strings.Fields(flags)...)...)
+// CLI runs a subcommand of limitd on the host, with [PasswordEnv], and returns its output.
+func (h *Host) CLI(args string) (string, error) {
+	return h.Run(PasswordEnv, append([]string{framework.Binary}, strings.Fields(args)...)...)
 }
 
-func (h *lanHost) cli(args string) (string, error) {
-	return h.run(lanPassword, append([]string{tools.limitd}, strings.Fields(args)...)...)
-}
-
-// awaitCLI repeats a subcommand until its output matches pattern.
-func (h *lanHost) awaitCLI(args, pattern string) {
-	h.t.Helper()
+// AwaitCLI repeats a subcommand until its output matches pattern.
+func (h *Host) AwaitCLI(args, pattern string) {
+	h.T.Helper()
 	for end := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		out, _ := h.cli(args)
+		out, _ := h.CLI(args)
 		if regexp.MustCompile(pattern).MatchString(out) {
 			return
 		}
 		if time.Now().After(end) {
-			h.t.Fatalf("limitd %s printed %q, want %s", args, out, pattern)
+			h.T.Fatalf("limitd %s printed %q, want %s", args, out, pattern)
 		}
 	}
 }
 
-// chargeEach waits for the hosts to be voters, and charges one key through each of them.
-func (l *lan) chargeEach(left int, hosts ...*lanHost) {
-	l.t.Helper()
+// ChargeEach waits for the hosts to be voters, and charges one key through each. It checks that the
+// remaining units count down from left.
+func (l *LAN) ChargeEach(left int, hosts ...*Host) {
+	l.T.Helper()
 	for _, h := range hosts {
-		id, _, _ := strings.Cut(h.name, ".")
+		id, _, _ := strings.Cut(h.Name, ".")
 		left--
-		l.hub.awaitCLI(fmt.Sprintf("cluster wait %s --addr %s:6380", id, h.name), "caught up")
-		l.hub.awaitCLI(fmt.Sprintf("take k 100/365d --json --id call-%d --addr %s:6380", left, h.name), fmt.Sprintf(`"remaining": %d\b`, left))
+		l.Hub.AwaitCLI(fmt.Sprintf("cluster wait %s --addr %s:6380", id, h.Name), "caught up")
+		l.Hub.AwaitCLI(fmt.Sprintf("take k 100/365d --json --id call-%d --addr %s:6380", left, h.Name), fmt.Sprintf(`"remaining": %d\b`, left))
 	}
 }
 
-func threeHosts(t *testing.T) (l *lan, a, b, c *lanHost) {
+// ThreeHosts marks the test as parallel, and creates a network with a.test, b.test and c.test.
+func ThreeHosts(t *testing.T) (l *LAN, a, b, c *Host) {
 	t.Parallel()
-	l = newLAN(t)
-	return l, l.add("a.test"), l.add("b.test"), l.add("c.test")
+	l = NewLAN(t)
+	return l, l.Add("a.test"), l.Add("b.test"), l.Add("c.test")
 }

@@ -1,4 +1,4 @@
-package e2e
+package pages
 
 import (
 	"os"
@@ -8,29 +8,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
-// shellBlocks are the blocks that a reader is to paste.
-func shellBlocks(markdown string) []string {
-	var blocks []string
-	for {
-		_, rest, ok := strings.Cut(markdown, "\n```sh\n")
-		if !ok {
-			return blocks
-		}
-		block, after, _ := strings.Cut(rest, "\n```")
-		blocks, markdown = append(blocks, block), after
-	}
-}
-
-// throttleReplies finds the replies of CL.THROTTLE in what redis-cli printed.
-func throttleReplies(out string) (replies []reply) {
+// ThrottleReplies finds the replies of CL.THROTTLE in the trace of a shell script that runs redis-cli.
+func ThrottleReplies(out string) (replies []framework.ThrottleReply) {
 	lines := strings.Split(out, "\n")
 	for i, line := range lines {
 		if !strings.Contains(line, "+ redis-cli") || !strings.Contains(line, "CL.THROTTLE") || i+5 >= len(lines) {
 			continue
 		}
-		var r reply
+		var r framework.ThrottleReply
 		for j := range r {
 			r[j], _ = strconv.ParseInt(lines[i+1+j], 10, 64)
 		}
@@ -39,26 +28,27 @@ func throttleReplies(out string) (replies []reply) {
 	return replies
 }
 
-// atMS is what a time of the cluster looks like, in ms, or a wait that is running out.
-var atMS = regexp.MustCompile(`\b1[0-9]{12}\b|\b(in|for) [0-9.]+ s\b`)
+// Times matches output that differs between runs: timestamps in milliseconds, and remaining waits.
+var Times = regexp.MustCompile(`\b1[0-9]{12}\b|\b(in|for) [0-9.]+ s\b`)
 
-// typePage types the blocks of a page that ask, and counts the commands.
-func (c *cluster) typePage(t *testing.T, page, bin string) (asked int) {
-	eventually(t, 2*time.Minute, "no day ends during the page", func() bool { return time.Now().Unix()%86400 < 86400-60 })
-	text, err := os.ReadFile("../docs/" + page)
+// Run is like [RunBlocks] for a page in docs, with the cluster's ports in place of the page's.
+func Run(t *testing.T, c *framework.Cluster, page, bin string) (asked int) {
+	framework.Eventually(t, 2*time.Minute, "no day ends during the page", func() bool { return time.Now().Unix()%86400 < 86400-60 })
+	text, err := os.ReadFile("../../docs/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	adapted := c.withPorts(string(text))
+	adapted := withPorts(c, string(text))
 	if strings.Contains(adapted, "$ redis-cli -p 6380 ") {
-		adapted = strings.ReplaceAll(adapted, "-p 6380 ", "-p "+portOf(c.startManualsProxy(t))+" ")
+		adapted = strings.ReplaceAll(adapted, "-p 6380 ", "-p "+framework.PortOf(StartProxy(t, c))+" ")
 	}
-	return typeBlocks(t, adapted, c.nodes[0].resp, bin)
+	return RunBlocks(t, adapted, c.Nodes[0].Addr, bin)
 }
 
-// typeBlocks is typePage for some text and the node at an address. In the output of a command,
-// an ellipsis stands for any text.
-func typeBlocks(t *testing.T, text, address, bin string) (asked int) {
+// RunBlocks runs the commands in the redis blocks of text against address, with the directory bin
+// first in PATH, and returns their number. Each must print what the block shows, where an ellipsis
+// stands for any text.
+func RunBlocks(t *testing.T, text, address, bin string) (asked int) {
 	for block := range strings.SplitSeq(text, "\n```redis\n") {
 		block, _, _ = strings.Cut(block, "\n```")
 		if !strings.HasPrefix(block, "$ ") {
@@ -69,12 +59,12 @@ func typeBlocks(t *testing.T, text, address, bin string) (asked int) {
 			if input, rest, ok := strings.Cut(step, "\nEND\n"); ok {
 				line, want = input+"\nEND", rest
 			}
-			cmd := exec.Command("sh", "-c", strings.ReplaceAll(line, "bin/limitd", tools.limitd))
-			cmd.Dir = ".."
+			cmd := exec.Command("sh", "-c", strings.ReplaceAll(line, "bin/limitd", framework.Binary))
+			cmd.Dir = "../.."
 			cmd.Env = append(os.Environ(), "LIMITD_ADDR="+address, "PATH="+bin+":"+os.Getenv("PATH"))
 			out, err := cmd.CombinedOutput()
-			got := atMS.ReplaceAllString(strings.TrimSpace(strings.ReplaceAll(string(out), "\r", "")), "T")
-			pattern := strings.ReplaceAll(regexp.QuoteMeta(atMS.ReplaceAllString(want, "T")), "…", ".*")
+			got := Times.ReplaceAllString(strings.TrimSpace(strings.ReplaceAll(string(out), "\r", "")), "T")
+			pattern := strings.ReplaceAll(regexp.QuoteMeta(Times.ReplaceAllString(want, "T")), "…", ".*")
 			refused := strings.HasPrefix(want, "denied") || strings.HasPrefix(want, "standard input:")
 			if (err != nil) != refused || !regexp.MustCompile("(?s)^"+pattern+"$").MatchString(got) {
 				t.Errorf("$ %s\n%s\nwant\n%s\n%v", line, got, want, err)
@@ -86,34 +76,33 @@ func typeBlocks(t *testing.T, text, address, bin string) (asked int) {
 }
 
 // withPorts puts the cluster's ports in the place of those that the pages name.
-func (c *cluster) withPorts(text string) string {
-	return strings.NewReplacer("6381", portOf(c.nodes[0].resp), "6382", portOf(c.nodes[1%len(c.nodes)].resp), "6383", portOf(c.nodes[2%len(c.nodes)].resp)).Replace(text)
+func withPorts(c *framework.Cluster, text string) string {
+	return strings.NewReplacer("6381", framework.PortOf(c.Nodes[0].Addr), "6382", framework.PortOf(c.Nodes[1%len(c.Nodes)].Addr), "6383", framework.PortOf(c.Nodes[2%len(c.Nodes)].Addr)).Replace(text)
 }
 
-// startManualsProxy runs the limitd proxy of docs/clients.md in front of three nodes, and returns its address.
-func (c *cluster) startManualsProxy(t *testing.T) string {
-	command := regexp.MustCompile(`(?m)^    bin/limitd (proxy .*)$`).FindStringSubmatch(readText(t, "../docs/clients.md"))[1]
-	return launchProxyCommand(t, c.withPorts(command))
+// StartProxy runs the limitd proxy of docs/clients.md in front of three nodes, and returns its address.
+func StartProxy(t *testing.T, c *framework.Cluster) string {
+	command := regexp.MustCompile(`(?m)^    bin/limitd (proxy .*)$`).FindStringSubmatch(framework.ReadText(t, "../../docs/clients.md"))[1]
+	return StartProxyCommand(t, withPorts(c, command))
 }
 
-// launchProxyCommand runs limitd with the words of command on a free port, and returns the address once the
+// StartProxyCommand runs limitd with the words of command on a free port, and returns the address once the
 // proxy can resend.
-func launchProxyCommand(t *testing.T, command string) string {
-	ports := reservePorts(t, 2)
-	launch(t, t.TempDir(), "proxy", append(strings.Fields(command), "--listen", addr(ports[0]), "--http-listen", addr(ports[1]))...)
-	eventually(t, time.Minute, "the proxy can resend", func() bool {
-		_, metrics := fetch("http://" + addr(ports[1]) + "/metrics")
+func StartProxyCommand(t *testing.T, command string) string {
+	ports := framework.ReservePorts(t, 2)
+	framework.Launch(t, t.TempDir(), "proxy", append(strings.Fields(command), "--listen", framework.Addr(ports[0]), "--http-listen", framework.Addr(ports[1]))...)
+	framework.Eventually(t, time.Minute, "the proxy can resend", func() bool {
+		_, metrics := framework.Fetch("http://" + framework.Addr(ports[1]) + "/metrics")
 		return strings.Contains(metrics, "\nlimitd_proxy_can_resend 1\n")
 	})
-	return addr(ports[0])
+	return framework.Addr(ports[0])
 }
 
-// snippet is a block of a page in a programming language. What it prints stands in
-// comments behind what prints it.
-type snippet struct {
-	page, heading, language, code string
+// Snippet is a fenced block of code. Comments after its print statements give the expected output.
+type Snippet struct {
+	Page, Heading, Language, Code string
 
-	program func(*testing.T) *exec.Cmd // of Go; nil: there is none
+	Program func(*testing.T) *exec.Cmd // runs a Go snippet; set by the test that compiles it
 }
 
 var (
@@ -122,13 +111,13 @@ var (
 	comment  = regexp.MustCompile(`.*[;)\]}.,] *(?://|#|--|%) (.*)$`)
 )
 
-// snippets are the blocks of a page in languages, in order.
-func snippets(t *testing.T, page string) (found []snippet) {
-	text, err := os.ReadFile("../docs/" + page)
+// Snippets returns the fenced blocks of a page in docs, in order.
+func Snippets(t *testing.T, page string) (found []Snippet) {
+	text, err := os.ReadFile("../../docs/" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var at snippet
+	var at Snippet
 	var open bool
 	for line := range strings.SplitSeq(string(text), "\n") {
 		m := fence.FindStringSubmatch(line)
@@ -136,33 +125,23 @@ func snippets(t *testing.T, page string) (found []snippet) {
 		case open && line == "```":
 			found, open = append(found, at), false
 		case open:
-			at.code += line + "\n"
+			at.Code += line + "\n"
 		case m != nil:
 			open = true
-			at.page, at.language, at.code = page, m[1], ""
+			at.Page, at.Language, at.Code = page, m[1], ""
 		case strings.HasPrefix(line, "#"):
-			at.heading = strings.TrimLeft(line, "# ")
+			at.Heading = strings.TrimLeft(line, "# ")
 		}
 	}
 	return found
 }
 
-// prints is what the snippet says that it prints, line by line.
-func (s *snippet) prints() (lines []string) {
-	for line := range strings.Lines(s.code) {
+// ExpectedOutput returns the lines that the snippet prints according to its comments.
+func (s *Snippet) ExpectedOutput() (lines []string) {
+	for line := range strings.Lines(s.Code) {
 		if m := comment.FindStringSubmatch(strings.TrimSpace(line)); m != nil && printing.MatchString(line) {
 			lines = append(lines, m[1])
 		}
 	}
 	return lines
 }
-
-const clusterPolicies = `
-policy.api.rule = [
-	{name = "user", by = "user", limits = "log:2/1d"},
-	{name = "trial", by = "user", limits = "log:1/1d", mode = "shadow"},
-]
-policy.sms.rule = [{name = "spend", budget = "sms", limits = "log:10/1d", charge = "commit"}]
-policy.open = {on_error = "open", rule = [{name = "all", limits = "log:1/1d"}]}
-policy.local = {on_error = "local", rule = [{name = "all", limits = "log:6/1d"}]}
-`

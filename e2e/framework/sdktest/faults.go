@@ -1,6 +1,4 @@
-//go:build sdk || compat
-
-package e2e
+package sdktest
 
 import (
 	"bytes"
@@ -14,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"limitd/e2e/framework"
 )
 
 // links are the proxies between one client and all nodes.
@@ -29,12 +29,12 @@ type links struct {
 
 // linkRequest is one read from the client, in lower case.
 type linkRequest struct {
-	to   *node
+	to   *framework.Node
 	text []byte
 }
 
 // listen returns the address of a new proxy to a listener of a node.
-func (l *links) listen(t *testing.T, to *node, upstream string) string {
+func (l *links) listen(t *testing.T, to *framework.Node, upstream string) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ var untrustedTLS = sync.OnceValue(func() *tls.Config {
 })
 
 // seen returns the receivers of the requests that had a text, or a match of the regular expression after ~.
-func (l *links) seen(text string) (to []*node) {
+func (l *links) seen(text string) (to []*framework.Node) {
 	expression, given := strings.CutPrefix(text, "~")
 	if !given {
 		expression = regexp.QuoteMeta(strings.ToLower(text))
@@ -128,7 +128,7 @@ func (l *links) seen(text string) (to []*node) {
 }
 
 // record notes a request, and reports whether its reply is to be dropped.
-func (l *links) record(to *node, text []byte) (lose bool) {
+func (l *links) record(to *framework.Node, text []byte) (lose bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	text = bytes.ToLower(text)
@@ -139,7 +139,7 @@ func (l *links) record(to *node, text []byte) (lose bool) {
 	return lose
 }
 
-func (l *links) serve(down net.Conn, to *node, upstream string) {
+func (l *links) serve(down net.Conn, to *framework.Node, upstream string) {
 	l.mu.Lock()
 	fault := l.fault
 	l.conns = append(l.conns, down)

@@ -1,6 +1,4 @@
-//go:build sdk || compat
-
-package e2e
+package sdktest
 
 import (
 	"os"
@@ -8,19 +6,22 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"limitd/e2e/framework"
 )
 
-// installTarball packs the package, installs it in a new directory, and compiles the tests and examples against it.
-func installTarball(t *testing.T) string {
+// InstallTarball packs the Node SDK, installs it in a new directory, and compiles the tests and
+// examples against it. It returns the directory.
+func InstallTarball(t *testing.T) string {
 	root := t.TempDir()
 	dir := filepath.Join(root, "app")
 	// In a copy, because the build empties sdk/node/dist, which other tests use.
-	toolOutput(t, "..", "sh", "-ec", `tar -c --exclude node_modules --exclude dist Makefile sdk/node | tar -x -C "$0"`, root)
-	modules, _ := filepath.Abs("../sdk/node/node_modules")
+	framework.MustRun(t, "../..", "sh", "-ec", `tar -c --exclude node_modules --exclude dist Makefile sdk/node | tar -x -C "$0"`, root)
+	modules, _ := filepath.Abs("../../sdk/node/node_modules")
 	if err := os.Symlink(modules, filepath.Join(root, "sdk/node/node_modules")); err != nil {
 		t.Fatal(err)
 	}
-	toolOutput(t, root, "make", "dist-node", "DIST="+root)
+	framework.MustRun(t, root, "make", "dist-node", "DIST="+root)
 	tarballs, _ := filepath.Glob(filepath.Join(root, "*.tgz"))
 	if len(tarballs) != 1 {
 		t.Fatalf("make dist-node wrote %q", tarballs)
@@ -29,33 +30,35 @@ func installTarball(t *testing.T) string {
 	if err := os.Symlink(modules, filepath.Join(root, "node_modules")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.CopyFS(dir, os.DirFS("sdk/node")); err != nil {
+	if err := os.CopyFS(dir, os.DirFS("../sdk/node")); err != nil {
 		t.Fatal(err)
 	}
-	examples, _ := filepath.Glob("../examples/node/*.ts")
+	examples, _ := filepath.Glob("../../examples/node/*.ts")
 	examples = slices.DeleteFunc(examples, func(path string) bool { return strings.Contains(path, "/llm-") }) // they have their own packages
-	toolOutput(t, ".", "cp", append(examples, "../examples/node/tsconfig.json", "../examples/node/reports.toml", dir)...)
-	writeNodeFile(t, dir, "package.json", `{"type": "module"}`)
-	toolOutput(t, dir, "npm", "install", "--offline", "--no-audit", tarballs[0])
-	toolOutput(t, dir, "node", filepath.Join(modules, "typescript/bin/tsc"))
+	framework.MustRun(t, ".", "cp", append(examples, "../../examples/node/tsconfig.json", "../../examples/node/reports.toml", dir)...)
+	WriteFile(t, dir, "package.json", `{"type": "module"}`)
+	framework.MustRun(t, dir, "npm", "install", "--offline", "--no-audit", tarballs[0])
+	framework.MustRun(t, dir, "node", filepath.Join(modules, "typescript/bin/tsc"))
 	return dir
 }
 
-func writeNodeFile(t *testing.T, dir, name, text string) {
+// WriteFile writes a file into an application's directory.
+func WriteFile(t *testing.T, dir, name, text string) {
 	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// testNodeLive runs sdk/node/live.test.ts against one node of a build.
-func testNodeLive(t *testing.T, dir, bin string) {
-	c := newCluster(t, 1, patientLimits+"max_ids = 10000\n")
-	nd, urlOf := c.nodes[0], c.withHTTP()
-	c.startBuild(bin, nd)
-	c.awaitAllDecide()
+// RunNodeLive runs e2e/sdk/node/live.test.ts against one node of the binary bin. The directory dir
+// comes from [InstallTarball].
+func RunNodeLive(t *testing.T, dir, bin string) {
+	c := framework.NewCluster(t, 1, framework.PatientLimits+"max_ids = 10000\n")
+	nd, urlOf := c.Nodes[0], c.EnableHTTP()
+	c.StartBuild(bin, nd)
+	c.AwaitAllReady()
 	const policy = `policy.always = { headers = "retry-after", rule = [{ name = "hour", by = "user", limits = "log:1/1h", charge = "always" }] }`
-	if err := nd.r.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
+	if err := nd.Client.Do(t.Context(), "RL.POLICY", "SET", policy).Err(); err != nil {
 		t.Fatal(err)
 	}
-	toolOutput(t, dir, "env", "ADDR="+nd.resp, "URL="+urlOf[nd], "node", "dist/live.test.js")
+	framework.MustRun(t, dir, "env", "ADDR="+nd.Addr, "URL="+urlOf[nd], "node", "dist/live.test.js")
 }

@@ -1,6 +1,4 @@
-//go:build sdk || compat
-
-package e2e
+package sdktest
 
 import (
 	"bytes"
@@ -19,9 +17,9 @@ import (
 	"sync"
 	"testing"
 	"time"
-)
 
-// sdk/README.md describes the scenarios and the drivers.
+	"limitd/e2e/framework"
+)
 
 const scenarioPolicies = `
 policy.sdk.rule = [{ name = "hour", by = "user", limits = "log:1/1h", reason = "quota" }]
@@ -49,7 +47,8 @@ commands = ["limit"]
 keys = ["allowed:*"]
 `
 
-type sdkScenario struct {
+// Scenario is an element of sdk/scenarios.json.
+type Scenario struct {
 	Name   string
 	Row    string // of the table "How a hold ends"
 	Locked bool
@@ -72,7 +71,8 @@ type sdkStep struct {
 	}
 }
 
-func readScenarios(t *testing.T, checkout string) (scenarios []json.RawMessage) {
+// ReadScenarios returns the scenarios of a checkout, still encoded.
+func ReadScenarios(t *testing.T, checkout string) (scenarios []json.RawMessage) {
 	text, err := os.ReadFile(checkout + "/sdk/scenarios.json")
 	if err != nil || json.Unmarshal(text, &scenarios) != nil || len(scenarios) == 0 {
 		t.Fatalf("sdk/scenarios.json is no list of scenarios: %v", err)
@@ -80,28 +80,25 @@ func readScenarios(t *testing.T, checkout string) (scenarios []json.RawMessage) 
 	return scenarios
 }
 
-// runScenarios starts a cluster and a driver in dir, and plays all scenarios.
-func runScenarios(t *testing.T, dir string, command ...string) {
-	playScenarios(t, readScenarios(t, ".."), dir, command...)
-}
-
-func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, command ...string) {
-	c := newCluster(t, 3, patientLimits)
-	urls := c.withHTTP()
-	c.startAll()
-	if err := c.leader().r.Do(t.Context(), "RL.POLICY", "SET", scenarioPolicies).Err(); err != nil {
+// Play starts a cluster, runs command in dir as the SDK's driver, and plays each scenario as a
+// subtest.
+func Play(t *testing.T, scenarios []json.RawMessage, dir string, command ...string) {
+	c := framework.NewCluster(t, 3, framework.PatientLimits)
+	urls := c.EnableHTTP()
+	c.StartAll()
+	if err := c.Leader().Client.Do(t.Context(), "RL.POLICY", "SET", scenarioPolicies).Err(); err != nil {
 		t.Fatal(err)
 	}
-	locked := sync.OnceValues(func() (*cluster, map[*node]string) {
-		c := newCluster(t, 1, scenarioUsers+patientLimits)
-		c.nodes[0].r.Options().Password = "admin"
-		urls := c.withHTTP()
-		c.startAll()
+	locked := sync.OnceValues(func() (*framework.Cluster, map[*framework.Node]string) {
+		c := framework.NewCluster(t, 1, scenarioUsers+framework.PatientLimits)
+		c.Nodes[0].Client.Options().Password = "admin"
+		urls := c.EnableHTTP()
+		c.StartAll()
 		return c, urls
 	})
-	address := addr(reservePorts(t, 1)[0])
-	driver := launchBinary(t, command[0], []string{"PORT=" + portOf(address)}, dir, "the driver", command[1:]...)
-	awaitHTTP(t, "http://"+address, 404, "")
+	address := framework.Addr(framework.ReservePorts(t, 1)[0])
+	driver := framework.LaunchProgram(t, command[0], []string{"PORT=" + framework.PortOf(address)}, dir, "the driver", command[1:]...)
+	framework.AwaitHTTP(t, "http://"+address, 404, "")
 
 	var running sync.WaitGroup // they mostly wait, so -parallel need not limit them
 	var alone []func()
@@ -110,7 +107,7 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 		day := func(ago int) string { return time.Now().UTC().AddDate(0, 0, -ago).Format(time.DateOnly) }
 		in := json.NewDecoder(strings.NewReader(strings.NewReplacer("$K", run.key, "$YESTERDAY", day(1), "$LAST_WEEK", day(7)).Replace(string(raw))))
 		in.DisallowUnknownFields()
-		if err := in.Decode(&run.sdkScenario); err != nil {
+		if err := in.Decode(&run.Scenario); err != nil {
 			t.Fatal(err)
 		}
 		urls := urls
@@ -132,32 +129,32 @@ func playScenarios(t *testing.T, scenarios []json.RawMessage, dir string, comman
 	for _, play := range alone {
 		play()
 	}
-	if lines := strings.Count(driver.out.String(), "\n"); lines > 45 {
+	if lines := strings.Count(driver.Out.String(), "\n"); lines > 45 {
 		t.Errorf("the driver logged %d lines for a few outages", lines)
 	}
 }
 
 // scenarioRun is one scenario on one driver.
 type scenarioRun struct {
-	sdkScenario
+	Scenario
 	links
-	cluster     *cluster
-	first       *node // of the client's addresses
+	cluster     *framework.Cluster
+	first       *framework.Node // of the client's addresses
 	driver, key string
 	settings    map[string]any
 }
 
-func (r *scenarioRun) play(t *testing.T, urlOf map[*node]string) {
+func (r *scenarioRun) play(t *testing.T, urlOf map[*framework.Node]string) {
 	var addrs, urls []string
 	scheme := "http://"
 	if r.Client["tls"] == true {
 		scheme = "https://"
 	}
-	leader := r.cluster.leader()
-	nodes := append(r.cluster.others(leader), leader)
+	leader := r.cluster.Leader()
+	nodes := append(r.cluster.Others(leader), leader)
 	r.first = nodes[0]
 	for _, nd := range nodes {
-		addrs = append(addrs, r.listen(t, nd, nd.resp))
+		addrs = append(addrs, r.listen(t, nd, nd.Addr))
 		urls = append(urls, scheme+r.listen(t, nd, strings.TrimPrefix(urlOf[nd], "http://")))
 	}
 	r.settings = map[string]any{"name": r.key, "addrs": addrs, "urls": urls, "timeout_ms": 50_000}
@@ -190,7 +187,7 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 		n := len(r.seen(s.Seen.Text))
 		if s.Seen.Max > 0 && n > s.Seen.Max {
 			t.Fatalf("%d requests had %q, want at most %d", n, s.Seen.Text, s.Seen.Max)
-		} else if s.Seen.First && slices.ContainsFunc(r.seen(s.Seen.Text), func(to *node) bool { return to != r.first }) {
+		} else if s.Seen.First && slices.ContainsFunc(r.seen(s.Seen.Text), func(to *framework.Node) bool { return to != r.first }) {
 			t.Fatalf("a request with %q did not go to the first address", s.Seen.Text)
 		} else if n < s.Seen.Min {
 			return fmt.Errorf("%d requests had %q, want %d", n, s.Seen.Text, s.Seen.Min)
@@ -200,9 +197,9 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 	case s.Used != nil:
 		return r.used(t, s.Used[0], s.Used[1], s.Used[2])
 	case s.Command != nil:
-		err := r.cluster.leader().r.Do(t.Context(), s.Command...).Err()
-		for _, nd := range r.cluster.nodes {
-			r.cluster.awaitCaughtUp(nd) // a follower may deny from older state
+		err := r.cluster.Leader().Client.Do(t.Context(), s.Command...).Err()
+		for _, nd := range r.cluster.Nodes {
+			r.cluster.AwaitCaughtUp(nd) // a follower may deny from older state
 		}
 		return err
 	case s.Fault == "lose":
@@ -217,20 +214,20 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 		req.Header.Set("Content-Type", "application/json")
 		return compareAnswer(req, s.Want)
 	case s.Fault == "kill":
-		r.cluster.leader().kill()
+		r.cluster.Leader().Kill()
 	case s.Fault != "":
 		r.set(strings.TrimPrefix(s.Fault, "heal"))
 	case s.Until == "first":
-		before, denied := len(r.seen(r.key)), r.first.r.info()["denied_local"]
+		before, denied := len(r.seen(r.key)), r.first.Client.InfoFields()["denied_local"]
 		err := r.ask(t, s)
-		if !slices.Equal(r.seen(r.key)[before:], []*node{r.first}) || r.first.r.info()["denied_local"] == denied {
+		if !slices.Equal(r.seen(r.key)[before:], []*framework.Node{r.first}) || r.first.Client.InfoFields()["denied_local"] == denied {
 			return errors.New("the first address has not denied the call itself")
 		}
 		return err
 	default:
 		before := len(r.seen(r.key))
 		err := r.ask(t, s)
-		if s.Until == "leader" && !slices.Equal(r.seen(r.key)[before:], []*node{r.cluster.leader()}) {
+		if s.Until == "leader" && !slices.Equal(r.seen(r.key)[before:], []*framework.Node{r.cluster.Leader()}) {
 			return io.EOF
 		}
 		return err
@@ -239,7 +236,7 @@ func (r *scenarioRun) step(t *testing.T, s sdkStep) error {
 }
 
 func (r *scenarioRun) left(t *testing.T, key, limit, want any) error {
-	reply, err := r.cluster.leader().r.Do(t.Context(), "RL.TAKE", key, limit, "PEEK").Int64Slice()
+	reply, err := r.cluster.Leader().Client.Do(t.Context(), "RL.TAKE", key, limit, "PEEK").Int64Slice()
 	if err == nil && float64(reply[2]) != want {
 		err = fmt.Errorf("%d units of %s are left, want %v", reply[2], limit, want)
 	}
@@ -248,7 +245,7 @@ func (r *scenarioRun) left(t *testing.T, key, limit, want any) error {
 
 // used checks what a policy has charged to a user, who must hold nothing.
 func (r *scenarioRun) used(t *testing.T, policy, user, want any) error {
-	page, err := r.cluster.leader().r.Do(t.Context(), "RL.USAGE", policy, fmt.Sprint("user=", user)).Slice()
+	page, err := r.cluster.Leader().Client.Do(t.Context(), "RL.USAGE", policy, fmt.Sprint("user=", user)).Slice()
 	if err != nil {
 		return err
 	}

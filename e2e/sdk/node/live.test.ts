@@ -1,5 +1,5 @@
 // What only the Node SDK has, against a real node: kinds of streams, the end of the process, and automatic IDs.
-// It also runs against the last release. testNodeLive in e2e/sdk_install_test.go sets the variables.
+// It also runs against the last release. RunNodeLive in e2e/framework/sdktest sets the variables.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";

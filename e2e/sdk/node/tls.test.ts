@@ -1,4 +1,4 @@
-// Against a node that requires TLS, a client certificate and a password. testNodeTLS in e2e/sdk_node_test.go starts it.
+// Against a node that requires TLS, a client certificate and a password. testNodeTLS in e2e/sdk/node_test.go starts it.
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The failures of a real DNS server are in e2e/dns_test.go.
+// The failures of a real DNS server are in e2e/deploy/dns_test.go.
 func TestLastAddressIsUsedWithoutDelayingTheCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Resolver

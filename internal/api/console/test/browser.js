@@ -1,4 +1,4 @@
-// Drives the console in Chromium, for TestConsoleInChromium in e2e. That test owns the nodes and
+// Drives the console in Chromium, for TestConsoleInChromium in e2e/frontend. That test owns the nodes and
 // reads "kill N" and "start N" from standard output.
 /* oxlint-disable no-await-in-loop */
 import assert from "node:assert/strict";

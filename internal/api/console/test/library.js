@@ -1,4 +1,4 @@
-// Follows console.md for a Redis library, for TestConsoleShowsALibrary in e2e.
+// Follows console.md for a Redis library, for TestConsoleShowsALibrary in e2e/frontend.
 import assert from "node:assert/strict";
 import { act, browser, click, faults, inspectBoth, page, press, see } from "./page.js";
 

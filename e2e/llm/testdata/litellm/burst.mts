@@ -1,5 +1,5 @@
 // burst.mts URL TENANT COUNT: ask for completions at once, and print each response and each result.
-import OpenAI from "../../../examples/node/node_modules/openai/index.mjs";
+import OpenAI from "../../../../examples/node/node_modules/openai/index.mjs";
 
 const [baseURL, tenant, count] = process.argv.slice(2);
 

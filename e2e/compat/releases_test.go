@@ -1,0 +1,180 @@
+//go:build compat
+
+package compat
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"limitd/e2e/framework"
+)
+
+// release is a released commit, whose programs, data and nodes this build must work with.
+type release struct {
+	commit   string
+	version  string // its name in the changelog
+	entry    int64  // the newest entry version that it reads
+	src, bin string // set by forEachRelease
+}
+
+var releases = []release{
+	{commit: "f8d3a70", version: "0.1.0", entry: 2},
+	{commit: "ff920a1", version: "0.2.0", entry: 3},
+	{commit: "597e73e", version: "0.3.0", entry: 4},
+	{commit: "4f0d017", version: "0.4.0", entry: 5},
+	{commit: "2d817c0", version: "0.5.0", entry: 6},
+}
+
+// reportedVersion is the version that the release's binary prints.
+func (r release) reportedVersion() string {
+	if r.version == "0.5.0" { // it was released without a new number
+		return "0.4.0"
+	}
+	return r.version
+}
+
+// hasFeatures reports whether the release has policies, holds, data commands and HTTP.
+func (r release) hasFeatures() bool { return r.entry >= 3 }
+
+func (r release) build() error {
+	if err := os.Mkdir(r.src, 0o700); err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"git", "-C", "../..", "archive", "-o", r.src + ".tar", r.commit},
+		{"tar", "-xf", r.src + ".tar", "-C", r.src},
+		// With -trimpath, the build cache serves any directory, and .ci/run has compiled the dependencies.
+		{"go", "build", "-C", r.src, "-buildvcs=false", "-trimpath", "-ldflags=-s", "-o", r.bin, "./cmd/limitd"},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%v: %w\n%s", args, err, out)
+		}
+	}
+	return nil
+}
+
+var releaseBuilds sync.Map // by commit: a function that builds it once
+
+// forEachRelease runs a test for all releases, in parallel.
+func forEachRelease(t *testing.T, test func(*testing.T, release)) { forEachReleaseSince(t, 0, test) }
+
+// forEachReleaseSince leaves out the releases that do not read an entry version.
+func forEachReleaseSince(t *testing.T, entry int64, test func(*testing.T, release)) {
+	t.Parallel()
+	runReleases(t, entry, test)
+}
+
+// runReleases is forEachReleaseSince for a test that is parallel already, and has prepared what its subtests share.
+func runReleases(t *testing.T, entry int64, test func(*testing.T, release)) {
+	runReleasesIf(t, func(rel release) bool { return rel.entry >= entry }, test)
+}
+
+func runReleasesIf(t *testing.T, selected func(release) bool, test func(*testing.T, release)) {
+	for _, rel := range releases {
+		if !selected(rel) {
+			continue
+		}
+		t.Run(rel.commit, func(t *testing.T) {
+			t.Parallel()
+			rel.src, rel.bin = filepath.Join(framework.BuildDir, rel.commit), filepath.Join(framework.BuildDir, "limitd-"+rel.commit)
+			build, _ := releaseBuilds.LoadOrStore(rel.commit, sync.OnceValue(rel.build))
+			if err := build.(func() error)(); err != nil {
+				t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
+			}
+			test(t, rel)
+		})
+	}
+}
+
+// start starts a cluster of the release.
+func (r release) start(t *testing.T, nodes int, settings string) *framework.Cluster {
+	t.Helper()
+	c := framework.NewCluster(t, nodes, settings+"\n[limits]\nid_ttl = '30m'\nrequest_timeout = '4s'")
+	for _, nd := range c.Nodes {
+		c.StartBuild(r.bin, nd)
+	}
+	c.AwaitAllReady()
+	return c
+}
+
+// restore has the release restore a backup into a node's data directory.
+func (r release) restore(c *framework.Cluster, nd *framework.Node, backup string) {
+	c.T.Helper()
+	if out, err := exec.Command(r.bin, "snapshot", "restore", backup, "--data-dir", nd.DataDir, "--node", nd.ID, "--config", c.ConfigFile).CombinedOutput(); err != nil {
+		c.T.Fatalf("%v\n%s", err, out)
+	}
+}
+
+// slowLimits returns a limit of each algorithm that regains nothing during a test.
+var slowLimits = sync.OnceValue(func() []string {
+	now, hours := time.Now().Unix()/3600, int64(1000)
+	for now/hours != (now+1)/hours {
+		hours++
+	}
+	zone := "Asia/Dhaka"
+	if now%24 > 12 { // its midnight is at 18:00 UTC
+		zone = "America/Chicago"
+	}
+	return []string{
+		"gcra:1/1h,burst=50000", "token:1/1h,burst=50000", "leaky:1/1h,queue=50000", "log:50000/1d",
+		fmt.Sprintf("fixed:50000/%dh", hours), fmt.Sprintf("sliding:50000/%dh", hours), "fixed:50000/day,tz=" + zone,
+	}
+})
+
+// wantUsed checks how many units a key has used, by comparison with an unused key.
+func wantUsed(c framework.Client, key, limit string, want int64) {
+	c.T.Helper()
+	if used := c.Ints("RL.PEEK", "unused", limit)[2] - c.Ints("RL.PEEK", key, limit)[2]; used != want {
+		c.T.Errorf("%s has used %d of %s, want %d", key, used, limit, want)
+	}
+}
+
+func wantLevel(c *framework.Cluster, nd *framework.Node, want int64) {
+	c.T.Helper()
+	if got := nd.Client.WritesEntry(); got != want {
+		c.T.Errorf("%s is at feature level %d, want %d", nd.ID, got, want)
+	}
+}
+
+// wantRefusedAsNewer checks that the release refuses a stopped node's upgraded log,
+// does not call it corrupt, and changes nothing.
+func wantRefusedAsNewer(c *framework.Cluster, rel release, nd *framework.Node) {
+	c.T.Helper()
+	before := framework.ReadDataFiles(c.T, nd.DataDir)
+	c.StartBuild(rel.bin, nd)
+	wantRefusal(nd.Process, `raft log \S+: a newer limitd is needed`)
+	if out := nd.Out.String(); strings.Contains(out, "damaged") {
+		c.T.Errorf("the release reports corruption:\n%s", out)
+	}
+	if !maps.EqualFunc(before, framework.ReadDataFiles(c.T, nd.DataDir), bytes.Equal) {
+		c.T.Error("the release changed the data directory")
+	}
+}
+
+// wantRefusal waits for the process to fail with a message.
+func wantRefusal(p *framework.Process, pattern string) {
+	p.T.Helper()
+	if code := p.Wait(20 * time.Second); code == 0 || !regexp.MustCompile(pattern).MatchString(p.Out.String()) {
+		p.T.Errorf("%s ended with code %d, want a failure that says %q", p.Name, code, pattern)
+	}
+}
+
+// billingEntry is the entry version that brought bans, credits, totals, events, sets and the SDKs.
+const billingEntry = 4
+
+// correctionsEntry is the entry version that brought refunds of checks, adjustments, pauses,
+// webhooks and regional policies.
+const correctionsEntry = 5
+
+// expiryEntry is the entry version that brought the keys bill and on_expiry. Its release also
+// brought the files source and superseded.
+const expiryEntry = 6

@@ -1,0 +1,3 @@
+// Package membership tests how a cluster is created, grown, shrunk and recovered. It needs the build
+// tag e2e.
+package membership

@@ -1,0 +1,9 @@
+package smoke
+
+import (
+	"testing"
+
+	"limitd/e2e/framework"
+)
+
+func TestMain(m *testing.M) { framework.Main(m) }
