@@ -12,6 +12,7 @@ import (
 	"limitd/limiter/internal/event"
 	"limitd/limiter/internal/keyspace"
 	"limitd/limiter/internal/listing"
+	"limitd/limiter/internal/node"
 	"limitd/limiter/internal/scripting"
 	"limitd/limiter/internal/state"
 	"limitd/limiter/internal/take"
@@ -19,6 +20,14 @@ import (
 )
 
 // The names in this file are defined and documented in the packages that they refer to.
+
+// What a limiter needs of its node. [New] requires a Proposer and a Router. If they lack the other
+// methods of Cluster, it assumes that the leader never changes, so assert that a Raft node is a Cluster.
+type (
+	Proposer = node.Proposer
+	Router   = node.Router
+	Cluster  = node.Cluster
+)
 
 // Plain keys and their traffic.
 type (

@@ -15,13 +15,6 @@ import (
 // before that round is committed. The engine says which calls qualify and bounds their amount.
 // This file adds the bounds in time, and keeps account of what is not committed yet.
 
-// continuer is a [Proposer] that lets a round stay open while an entry is in flight.
-type continuer interface {
-	// CommitAndContinue is Commit that keeps the turn. next is zero unless the entry was applied
-	// and the leadership goes on.
-	CommitAndContinue(entry []byte) (index uint64, o fsm.Outcome, next fsm.Turn)
-}
-
 // AsyncStats describe the asynchronous calls that this node has decided as the leader.
 type AsyncStats struct {
 	Calls uint64        // answered before their commit
@@ -66,7 +59,7 @@ func (l *Limiter) asyncStats() AsyncStats {
 		WaitedForAmount: a.amount.Load(), WaitedForLag: a.lag.Load(), WaitedForLease: a.lease.Load(), WaitedForBatch: a.batch.Load(),
 	}
 	if since := a.since.Load(); since != 0 {
-		now, _ := l.r.Touch()
+		now, _ := l.node.Touch()
 		s.Lag = time.Duration(max(0, now-since))
 	}
 	return s
@@ -80,7 +73,7 @@ func (l *Limiter) decideAtOnce(t *task) bool {
 		l.deciding.Unlock()
 		return false
 	}
-	at, _ := l.r.Touch()
+	at, _ := l.node.Touch()
 	rd.Advance(at)
 	t.upTo = t.next
 	decided := l.decideTasks(rd.Round, []*task{t}, now) > 0
@@ -135,7 +128,7 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 		a.batch.Add(calls)
 	case l.lagging(rd):
 		a.lag.Add(calls)
-	case !l.failover.ConfirmLeader(0), l.losingQuorum():
+	case !l.node.ConfirmLeader(0), l.node.LosingQuorum():
 		a.lease.Add(calls)
 	case writes > 0 && !l.issueReceipt(rd, t, writes):
 		a.batch.Add(calls)
@@ -161,7 +154,7 @@ func (l *Limiter) oldestWrite(rd *round) int64 {
 // lagging reports whether a write has been uncommitted for too long.
 func (l *Limiter) lagging(rd *round) bool {
 	oldest := l.oldestWrite(rd)
-	now, _ := l.r.Touch()
+	now, _ := l.node.Touch()
 	return oldest != 0 && now-oldest >= int64(l.cfg.MaxAsyncLag)
 }
 

@@ -2,7 +2,6 @@ package limiter
 
 import (
 	"crypto/sha256"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,34 +11,6 @@ import (
 
 // idleTime is long enough for every chore to rest, and no multiple of a step.
 const idleTime = time.Minute + time.Millisecond
-
-func TestChoreRunsOnlyWhileThereIsWork(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newChore()
-		var runs atomic.Int32
-		go c.run(time.Second, t.Context().Done(), func() bool {
-			n := runs.Add(1)
-			if n == 2 {
-				c.request() // arrives after the work has looked
-			}
-			return n == 1
-		})
-		expect := func(after time.Duration, want int32) {
-			t.Helper()
-			time.Sleep(after)
-			synctest.Wait()
-			if runs.Load() != want {
-				t.Fatalf("%d runs, want %d", runs.Load(), want)
-			}
-		}
-		expect(idleTime, 0)
-		c.request()
-		expect(time.Second, 1)
-		expect(time.Second, 2)
-		expect(time.Second, 3)
-		expect(idleTime, 3)
-	})
-}
 
 func TestDeadlinesHoldAfterAnIdlePeriod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

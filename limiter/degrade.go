@@ -16,8 +16,7 @@ func (l *Limiter) degrade(calls []Call) {
 		if c.Op != Check || !call.Undecided(c.Status) {
 			continue
 		}
-		remote, ok := l.r.(remoteRouter)
-		if ok && remote.Starting() { // its snapshot may be old, and the cluster is probably well
+		if l.node.Starting() { // its snapshot may be old, and the cluster is probably well
 			return
 		}
 		cancel := l.engine.Degrade(c, engine.Outage{Now: l.estimateTime(), Date: l.start.UnixNano() + l.now(), Voters: l.cfg.Voters})

@@ -224,7 +224,7 @@ func TestAnswersAreThoseOfOneCallAtATime(t *testing.T) {
 				for range rapid.IntRange(1, 12).Draw(t, "chunks") {
 					model.now += int64(rapid.IntRange(0, 2_000_000_000).Draw(t, "pause"))
 					leader.clock.Store(model.now)
-					if f, ok := asked.r.(*fakeCluster); ok {
+					if f, ok := asked.node.Router.(*fakeCluster); ok {
 						f.clock.Store(model.now)
 					}
 					c.Reset()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"limitd/internal/policy"
+	"limitd/limiter/internal/chore"
 )
 
 // keptDocuments bounds the compiled documents beside the current one.
@@ -118,8 +119,8 @@ const watchStep = 50 * time.Millisecond
 // nor its election finds that still to do.
 func (l *Limiter) watchDocument() {
 	defer l.stopped.Done()
-	look := newChore()
-	l.f.OnAdvance(look.request)
-	look.request() // the state may have a document already
-	look.run(watchStep, l.stop, l.engine.StartCompiling)
+	look := chore.New()
+	l.f.OnAdvance(look.Request)
+	look.Request() // the state may have a document already
+	look.Run(watchStep, l.stop, l.engine.StartCompiling)
 }

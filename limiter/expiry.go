@@ -22,8 +22,8 @@ func (l *Limiter) watchHolds() {
 			return
 		case <-time.After(pause):
 		}
-		now, leased := l.r.Touch()
-		if leased && l.r.Leading() {
+		now, leased := l.node.Touch()
+		if leased && l.node.Leading() {
 			pause = scan.step(l, now)
 		} else {
 			scan, pause = holdScan{}, expiryPause

@@ -4,71 +4,12 @@ import (
 	"cmp"
 	"time"
 
-	"limitd/fsm"
 	"limitd/limiter/internal/call"
 )
 
-// failoverRouter is implemented by a [Router] whose leader can be replaced while Touch
-// still succeeds.
-type failoverRouter interface {
-	// ConfirmLeader reports whether no other leader had decided anything when it was
-	// called. It waits at most d to find out.
-	ConfirmLeader(d time.Duration) bool
-	// ForwardExcept is Forward that names the leader, and refuses if that is except.
-	ForwardExcept(except string, payload []byte, timeout time.Duration) (reply []byte, leader string, o fsm.Outcome)
-	// FailingOver reports whether a new leader is expected at any moment.
-	FailingOver() bool
-}
-
-// plannedRouter is implemented by a [Router] that knows of planned interruptions.
-type plannedRouter interface {
-	// HandingOver reports whether leadership is being transferred.
-	HandingOver() bool
-	// LosingQuorum reports whether a voter that the quorum needs is about to stop.
-	LosingQuorum() bool
-}
-
-// remoteRouter is implemented by a [Router] that may be a non-voter.
-type remoteRouter interface {
-	// NonVoter reports whether this node is a member without a vote.
-	NonVoter() bool
-	// CutOff reports whether this node is a non-voter that has lost its leader and its read lease.
-	CutOff() bool
-	// Starting reports whether this node is a non-voter that has just started and not yet caught up.
-	Starting() bool
-}
-
-// flushingRouter is implemented by a [Router] whose voters wait for the non-voters before they stop.
-type flushingRouter interface {
-	// AwaitNonVoters waits briefly, on a voter, until the non-voters can do without it.
-	AwaitNonVoters()
-	// OnLosingQuorum sets what a non-voter does while a voter that the quorum needs waits for it.
-	OnLosingQuorum(flush func(timeout time.Duration))
-}
-
-func (l *Limiter) losingQuorum() bool { return l.planned != nil && l.planned.LosingQuorum() }
-
-// plainRouter adapts a Router that has none of these methods.
-type plainRouter struct{ Router }
-
-func (plainRouter) ConfirmLeader(time.Duration) bool { return true }
-func (plainRouter) FailingOver() bool                { return false }
-
-func (r plainRouter) ForwardExcept(_ string, payload []byte, timeout time.Duration) ([]byte, string, fsm.Outcome) {
-	reply, o := r.Forward(payload, timeout)
-	return reply, "", o
-}
-
-func failoverOf(r Router) failoverRouter {
-	if f, ok := r.(failoverRouter); ok {
-		return f
-	}
-	return plainRouter{r}
-}
-
 // confirmLeader waits for the router's confirmation until the deadline.
 func (l *Limiter) confirmLeader(deadline int64) bool {
-	return l.failover.ConfirmLeader(min(l.cfg.RequestTimeout, time.Duration(deadline-l.now())))
+	return l.node.ConfirmLeader(min(l.cfg.RequestTimeout, time.Duration(deadline-l.now())))
 }
 
 // Calls that found the leader gone or not yet ready wait a moment before they
@@ -109,25 +50,24 @@ func (l *Limiter) awaitRetry(r *retries, begun int64, refused bool) Status {
 // wait until their deadline. During a transfer they wait longer too, but leave time to be decided.
 // A non-voter that is cut off does not wait, because that may last for hours.
 func (l *Limiter) awaitLeader(r *retries) bool {
-	remote, ok := l.r.(remoteRouter)
-	if ok && remote.CutOff() {
+	if l.node.CutOff() {
 		return false
 	}
 	wait := time.Duration(min(r.noLeader+int64(l.cfg.LeaderWait), r.deadline) - l.now())
-	if wait > 0 && l.r.AwaitLeader(wait) {
+	if wait > 0 && l.node.AwaitLeader(wait) {
 		return true
 	}
-	if l.planned != nil && l.planned.HandingOver() {
+	if l.node.HandingOver() {
 		wait = time.Duration(r.deadline-l.now()) - l.cfg.RequestTimeout/4
-		if wait > 0 && l.r.AwaitLeader(wait) {
+		if wait > 0 && l.node.AwaitLeader(wait) {
 			return true
 		}
 	}
-	if !r.patient && !l.failover.FailingOver() {
+	if !r.patient && !l.node.FailingOver() {
 		return false
 	}
 	wait = time.Duration(r.deadline - l.now())
-	return wait > 0 && l.r.AwaitLeader(wait)
+	return wait > 0 && l.node.AwaitLeader(wait)
 }
 
 // resend sends calls that are in doubt at the leader lost to its successor, in order and

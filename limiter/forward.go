@@ -7,27 +7,16 @@ import (
 	"limitd/limiter/internal/call"
 )
 
-// versioned is implemented by a [Router] that knows the newest entry version that all
-// members read. Without it, a node forwards only what every release understands.
-type versioned interface{ EntryVersion() uint8 }
-
-func (l *Limiter) entryVersion() uint8 {
-	if v, ok := l.r.(versioned); ok {
-		return max(1, v.EntryVersion())
-	}
-	return 1
-}
-
 // negotiate has the leader decide the calls that the cluster's feature level supports. It refuses
 // the others here, because an older leader would refuse the whole batch for one such call.
 func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 	deadline := l.now() + int64(l.cfg.RequestTimeout)
 	behind := l.followReports(calls) // on a regional node, a call must not overtake earlier admissions
 	if behind != OK {
-		failAll(calls, behind)
+		call.FailAll(calls, behind)
 		return
 	}
-	version, first := l.entryVersion(), 0
+	version, first := l.node.EntryVersion(), 0
 	for version < fsm.ReadsEntry && first < len(calls) && call.Level(&calls[first]) <= version {
 		first++
 	}
@@ -36,12 +25,12 @@ func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
 		return
 	}
 	refusal := NeedsUpgrade
-	if !l.r.Leading() && !l.r.AwaitLeader(l.cfg.LeaderWait) {
+	if !l.node.Leading() && !l.node.AwaitLeader(l.cfg.LeaderWait) {
 		refusal = ClusterDown // this node may simply not have heard from the others yet
-	} else if !l.r.Leading() && version == 1 && l.f.Applied() == 0 {
+	} else if !l.node.Leading() && version == 1 && l.f.Applied() == 0 {
 		refusal = Loading // a joining node knows the leader before it knows the members' versions
 	}
-	version = l.entryVersion()
+	version = l.node.EntryVersion()
 	var known []Call
 	var places []int
 	for i := range calls {
@@ -81,7 +70,7 @@ func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline in
 	for {
 		begun := l.now()
 		if begun >= deadline {
-			failAll(calls, TryAgain)
+			call.FailAll(calls, TryAgain)
 			return
 		}
 		n, s, refused := l.route(except, c, calls, deadline)
@@ -90,7 +79,7 @@ func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline in
 			s = l.awaitRetry(&retry, begun, refused)
 		}
 		if s != OK || len(calls) == 0 {
-			failAll(calls, s)
+			call.FailAll(calls, s)
 			return
 		}
 	}
@@ -103,7 +92,7 @@ const maxForwarded = 4<<20 - 13
 func (l *Limiter) encode(c *Chunk, calls []Call) (n int) {
 	for n = len(calls); n > 0; n /= 2 {
 		c.frame = append(c.frame[:0], make([]byte, call.BatchHeaderSize)...)
-		c.frame = call.AppendRequest(c.frame, call.FrameVersion(l.entryVersion()), calls[:n])
+		c.frame = call.AppendRequest(c.frame, call.FrameVersion(l.node.EntryVersion()), calls[:n])
 		if len(c.frame) <= maxForwarded {
 			break
 		}
@@ -119,7 +108,7 @@ func refuseTooLarge(c *Call) { c.Status, c.Detail = TooLarge, tooLargeToForward 
 // If s is OK, the others are certainly not charged and may be routed again. Otherwise s is their
 // status. refused says that no leader took the calls.
 func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (n int, s Status, refused bool) {
-	if l.r.Leading() {
+	if l.node.Leading() {
 		n, s = l.decideHere(c, &call.BatchID{}, calls, deadline)
 		return n, s, false
 	}
@@ -129,11 +118,11 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 		return 1, OK, false
 	}
 	calls = calls[:fit]
-	if except == "" && l.entryVersion() >= fsm.VersionBatches {
+	if except == "" && l.node.EntryVersion() >= fsm.VersionBatches {
 		n, refused = l.forwardOnce(c, calls, deadline)
 		return n, OK, refused
 	}
-	reply, leader, o := l.failover.ForwardExcept(except, c.request(), time.Duration(deadline-l.now()))
+	reply, leader, o := l.node.ForwardExcept(except, c.request(), time.Duration(deadline-l.now()))
 	switch o {
 	case fsm.Applied:
 		n, s = l.takeReply(c, calls, reply)
@@ -144,9 +133,9 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 	// The reply was lost, so the leader may have charged any call that can write.
 	for i := range calls {
 		if calls[i].ReadOnly() {
-			fail(&calls[i], TryAgain)
+			call.Fail(&calls[i], TryAgain)
 		} else {
-			fail(&calls[i], InDoubt)
+			call.Fail(&calls[i], InDoubt)
 		}
 	}
 	if except == "" && leader != "" {
@@ -199,14 +188,6 @@ func (l *Limiter) submit(t *task) Status {
 	return l.q.push(t)
 }
 
-func fail(c *Call, s Status) { c.Status, c.Detail = s, "" }
-
-func failAll(calls []Call, s Status) {
-	for i := range calls {
-		fail(&calls[i], s)
-	}
-}
-
 // remoteTask is a task that came from another node, with the memory of its calls.
 type remoteTask struct {
 	task
@@ -222,7 +203,7 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 		go l.serveReport(payload[1:], reply)
 		return
 	}
-	if !l.r.Leading() {
+	if !l.node.Leading() {
 		reply(nil)
 		return
 	}
@@ -252,7 +233,7 @@ func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte
 
 func (l *Limiter) queueRemote(t *remoteTask) {
 	if s := l.submit(&t.task); s != OK {
-		failAll(t.calls, s)
+		call.FailAll(t.calls, s)
 		t.answer(call.AppendReply(nil, t.version, t.at, t.calls))
 		l.remote.Put(t)
 	}

@@ -47,7 +47,7 @@ func (l *Limiter) runRounds() {
 		}
 		for l.q.len() > 0 {
 			l.pace.wait(&l.q)
-			turn, err := l.p.Begin()
+			turn, err := l.node.Begin()
 			if err != nil {
 				for _, t := range l.q.takeAll() {
 					t.giveBack()
@@ -72,7 +72,7 @@ func (l *Limiter) runTurn(turn fsm.Turn, rd, spare *round) {
 	if rd.Calls() == 0 {
 		l.open.Store(nil)
 		l.deciding.Unlock()
-		l.p.Abort()
+		l.node.Abort()
 		l.awaitTasks(resume)
 		return
 	}
@@ -115,7 +115,7 @@ func (l *Limiter) keepOpen(rd *round, resume int64) {
 
 // resume decides queued calls into a round that has been open for a while.
 func (l *Limiter) resume(rd *round) (resume int64) {
-	now, _ := l.r.Touch()
+	now, _ := l.node.Touch()
 	if rd.Advance(now); !l.mayContinue() {
 		return 0
 	}
@@ -128,7 +128,7 @@ func (l *Limiter) mayContinue() bool {
 	case <-l.stop:
 		return false
 	default:
-		return l.r.Leading() && !l.losingQuorum()
+		return l.node.Leading() && !l.node.LosingQuorum()
 	}
 }
 
@@ -227,8 +227,8 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 	}
 	entry := rd.Entry()
 	l.traceRound(rd, entry)
-	continuer, stacked := l.p.(continuer)
-	if stacked = stacked && l.async.seen && rd.Stackable() && l.mayContinue(); stacked {
+	stacked := l.node.Continuer != nil && l.async.seen && rd.Stackable() && l.mayContinue()
+	if stacked {
 		l.openRound(next)
 		next.BeginAbove(rd.Round, next.number)
 	}
@@ -239,9 +239,9 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 	var outcome fsm.Outcome
 	var turn fsm.Turn
 	if stacked {
-		index, outcome, turn = continuer.CommitAndContinue(entry)
+		index, outcome, turn = l.node.Continuer.CommitAndContinue(entry)
 	} else {
-		index, outcome = l.p.Commit(entry)
+		index, outcome = l.node.Commit(entry)
 		next = nil
 	}
 	l.traceOutcome(rd, index, outcome.String())
@@ -249,7 +249,7 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 		l.pace.took(l.now() - l.began)
 	}
 	if continued = l.landed(rd, next, outcome, turn); stacked && !continued {
-		l.p.Abort()
+		l.node.Abort()
 	}
 	switch outcome {
 	case fsm.Applied:
@@ -268,12 +268,12 @@ func (l *Limiter) closeRound(rd, next *round) (continued bool) {
 // reports false if this node cannot confirm that it still leads, because its state may then be stale.
 func (l *Limiter) endWithoutEntry(rd *round) bool {
 	if rd.waiting > 0 {
-		if _, ok := l.r.Touch(); !ok || !l.r.Leading() || !l.confirmLeader(l.pending.firstDeadline()) {
+		if _, ok := l.node.Touch(); !ok || !l.node.Leading() || !l.confirmLeader(l.pending.firstDeadline()) {
 			return false
 		}
 	}
 	l.async.ahead.Store(false)
-	l.p.Abort()
+	l.node.Abort()
 	l.traceRound(rd, nil)
 	l.traceOutcome(rd, 0, "none")
 	l.pace.idle++
@@ -361,7 +361,7 @@ func (l *Limiter) giveBack(rd *round) {
 // runDeadlines watches the queued and pending tasks, until no round can be in flight any more.
 func (l *Limiter) runDeadlines() {
 	defer l.stopped.Done()
-	l.deadlines.run(deadlineStep, l.roundsOver, l.expireTasks)
+	l.deadlines.Run(deadlineStep, l.roundsOver, l.expireTasks)
 }
 
 // expireTasks fails the tasks whose time is over. Those in the queue are certainly not charged, and
@@ -372,7 +372,7 @@ func (l *Limiter) expireTasks() (left bool) {
 	for _, t := range l.q.expired(now) {
 		t.fail(TryAgain, TryAgain)
 	}
-	if l.q.len() > 0 && !l.r.Leading() {
+	if l.q.len() > 0 && !l.node.Leading() {
 		for _, t := range l.q.takeAll() {
 			t.giveBack()
 		}

@@ -10,36 +10,12 @@ import (
 	"limitd/internal/base/pubsub"
 	"limitd/internal/base/refusal"
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/chore"
 	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/node"
 	"limitd/limiter/internal/traffic"
 	"limitd/trace"
 )
-
-// Proposer replicates one log entry at a time.
-type Proposer interface {
-	// Begin waits until no entry is in flight, takes the proposal lock, and returns the header of
-	// the next entry. An error says that this node cannot decide now.
-	Begin() (fsm.Turn, error)
-	// Commit proposes the entry, waits until it is applied here or has failed, and releases the lock.
-	Commit(entry []byte) (index uint64, o fsm.Outcome)
-	// Abort releases the lock without proposing anything.
-	Abort()
-}
-
-// Router says which node leads, and carries calls to it.
-type Router interface {
-	// Leading reports whether this node is the leader and may decide.
-	Leading() bool
-	// Touch returns a lower bound of cluster time, in ns, and whether this node has a read lease.
-	// With one, it may answer denials from its applied state. Reads also need the leader's exclusive lease.
-	Touch() (now int64, ok bool)
-	// AwaitLeader waits until a leader is known, here or elsewhere.
-	AwaitLeader(d time.Duration) bool
-	// Forward sends payload to the leader's [Limiter.Serve]. The outcome is Applied if reply is the
-	// answer, Refused if certainly no leader took the payload, and otherwise Unknown. The caller may
-	// reuse payload afterwards.
-	Forward(payload []byte, timeout time.Duration) (reply []byte, o fsm.Outcome)
-}
 
 // Config of a limiter.
 type Config struct {
@@ -101,11 +77,7 @@ type Limiter struct {
 	cfg    Config
 	f      *fsm.FSM
 	engine *engine.Engine
-	p      Proposer
-	r      Router
-
-	failover failoverRouter
-	planned  plannedRouter // may be nil
+	node   *node.Node
 
 	start time.Time
 	q     queue
@@ -121,7 +93,7 @@ type Limiter struct {
 	pending  pendingTasks
 	backlog  queue // asynchronous tasks that found deciding locked
 
-	deadlines chore // of the tasks in q and pending
+	deadlines chore.Chore // of the tasks in q and pending
 
 	docs     documents
 	lastSeen lastSeen
@@ -150,8 +122,7 @@ type Limiter struct {
 
 // New makes a limiter over the applied state of f and starts its rounds.
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
-	l := &Limiter{cfg: cfg, f: f, p: p, r: r, failover: failoverOf(r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
-	l.planned, _ = r.(plannedRouter)
+	l := &Limiter{cfg: cfg, f: f, node: node.Adapt(p, r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
 	l.broker, l.unsupported.counts = pubsub.New(func() (int64, bool) { return r.Touch() }), map[string]uint64{"other": 0}
 	f.OnMessage(func(m *fsm.Effect, at int64) {
 		if kind := pubsub.Kind(m.NS); kind == pubsub.Channel || kind == pubsub.Shard {
@@ -165,7 +136,7 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	bounds.Observer = scriptObserver{l}
 	l.walking = make(chan struct{}, 1)
 	l.engine = engine.New(bounds, f, &l.docs)
-	l.deadlines = newChore()
+	l.deadlines = chore.New()
 	l.q.deadlines = l.deadlines
 	l.pending.deadlines = l.deadlines
 	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
@@ -219,7 +190,7 @@ func (l *Limiter) answer(c *Chunk) {
 	}
 	n := 0
 	if l.cfg.Loading != nil && l.cfg.Loading() {
-		failAll(c.Calls, Loading)
+		call.FailAll(c.Calls, Loading)
 	} else {
 		n = l.answerLocally(c)
 		if n < len(c.Calls) {
@@ -247,15 +218,15 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 	if ahead && l.engine.Asynchronous(c.Calls) {
 		return 0
 	}
-	now, leased := l.r.Touch()
+	now, leased := l.node.Touch()
 	if !leased {
 		return 0
 	}
-	view := engine.View{Now: now, Leading: l.r.Leading()}
+	view := engine.View{Now: now, Leading: l.node.Leading()}
 	if c.Attempt == nil { // a regional admission leaves no record, so a resend would be charged twice
 		view.Backlog = l.reports.Backlog
 	}
-	view.Current = view.Leading && !ahead && l.failover.ConfirmLeader(0)
+	view.Current = view.Leading && !ahead && l.node.ConfirmLeader(0)
 	index := l.f.Applied()
 	if !view.Current && l.fence.Load() > index {
 		return 0 // a refund or reset through this node is not applied here yet, so a denial could be wrong

@@ -55,7 +55,7 @@ func (a *Attempt) conclude(calls []Call) {
 func doubtUnanswered(calls []Call) {
 	for i := range calls {
 		if c := &calls[i]; call.Unanswered(c) && !c.ReadOnly() {
-			fail(c, InDoubt)
+			call.Fail(c, InDoubt)
 		}
 	}
 }
@@ -141,8 +141,8 @@ func (l *Limiter) agreeUnnumbered(c *Chunk, calls []Call, deadline int64) {
 // split, because another node must be able to send the same calls.
 func (l *Limiter) agreeAttempt(c *Chunk, calls []Call, deadline int64) {
 	a := c.Attempt
-	if l.entryVersion() < fsm.VersionBatches {
-		failAll(calls, Loading) // the client has seen the level elsewhere, so this node is behind
+	if l.node.EntryVersion() < fsm.VersionBatches {
+		call.FailAll(calls, Loading) // the client has seen the level elsewhere, so this node is behind
 		return
 	}
 	if l.encode(c, calls) < len(calls) {
@@ -171,7 +171,7 @@ func (l *Limiter) deliver(c *Chunk, id *call.BatchID, calls []Call, retry *retri
 		}
 		id.Again = id.Again || n > 0
 		if s := l.awaitRetry(retry, begun, refused); s != OK {
-			failAll(calls[n:], s)
+			call.FailAll(calls[n:], s)
 			return false
 		}
 	}
@@ -182,7 +182,7 @@ func (l *Limiter) deliver(c *Chunk, id *call.BatchID, calls []Call, retry *retri
 // taken effect, it sets id.Again. refused says that no leader took the batch.
 func (l *Limiter) sendCopy(c *Chunk, id *call.BatchID, calls []Call, deadline int64) (n int, refused bool) {
 	rest := TryAgain
-	if l.r.Leading() {
+	if l.node.Leading() {
 		var s Status
 		n, s = l.decideHere(c, id, calls, deadline)
 		if s != OK {
@@ -194,7 +194,7 @@ func (l *Limiter) sendCopy(c *Chunk, id *call.BatchID, calls []Call, deadline in
 			frame = c.frame
 			call.PutBatchHeader(frame, id)
 		}
-		reply, outcome := l.r.Forward(frame, time.Duration(deadline-l.now()))
+		reply, outcome := l.node.Forward(frame, time.Duration(deadline-l.now()))
 		refused = outcome == fsm.Refused
 		s := InDoubt
 		if outcome == fsm.Applied {
@@ -204,7 +204,7 @@ func (l *Limiter) sendCopy(c *Chunk, id *call.BatchID, calls []Call, deadline in
 			rest = InDoubt
 		}
 	}
-	failAll(calls[n:], rest)
+	call.FailAll(calls[n:], rest)
 
 	n = answered(calls)
 	for i := n; i < len(calls); i++ {

@@ -80,7 +80,7 @@ func TestUndecodableCallFailsAlone(t *testing.T) {
 		leader := newCaller(t, nil)
 		leader.c.version.Store(version)
 		u := leader.throughFollower()
-		link := u.l.r.(*fakeCluster)
+		link := u.l.node.Router.(*fakeCluster)
 		forward := link.forward
 		link.forward = func(b []byte, d time.Duration) ([]byte, fsm.Outcome) {
 			b = bytes.ReplaceAll(b, []byte("Asia/Dhaka"), []byte("Mars/Gusev"))

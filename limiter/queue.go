@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/chore"
 	"limitd/limiter/internal/engine"
 )
 
@@ -50,9 +51,9 @@ func (t *task) settle() {
 func (t *task) fail(s, inFlight Status) {
 	for i := t.next; i < len(t.calls); i++ {
 		if i < t.upTo && call.Changes(&t.calls[i]) {
-			fail(&t.calls[i], inFlight)
+			call.Fail(&t.calls[i], inFlight)
 		} else {
-			fail(&t.calls[i], s)
+			call.Fail(&t.calls[i], s)
 		}
 	}
 	t.next = len(t.calls)
@@ -80,7 +81,7 @@ type queue struct {
 	want     int           // wake the rounds when so many tasks wait
 	wake     chan struct{} // capacity 1
 
-	deadlines chore // requested whenever a task enters; may be nil
+	deadlines chore.Chore // requested whenever a task enters; may be nil
 }
 
 func (q *queue) init(maxCalls int, maxBytes int64) {
@@ -108,7 +109,7 @@ func (q *queue) add(t *task) (evicted []*task, _ Status) {
 	t.upTo = t.next
 	q.tasks = append(q.tasks, t)
 	q.count(t, 1)
-	q.deadlines.request()
+	q.deadlines.Request()
 	for q.calls > q.maxCalls || q.bytes > q.maxBytes {
 		i := q.greediest()
 		victim := q.tasks[i]
@@ -188,7 +189,7 @@ func (q *queue) putBack(ts []*task) {
 		q.count(t, 1)
 	}
 	q.tasks = slices.Insert(q.tasks, 0, ts...)
-	q.deadlines.request()
+	q.deadlines.Request()
 }
 
 // expired takes out the tasks that it is too late to begin.
@@ -244,14 +245,14 @@ type pendingTasks struct {
 	tasks []*task
 	taken []*task // memory of take's result
 
-	deadlines chore // requested whenever a task enters
+	deadlines chore.Chore // requested whenever a task enters
 }
 
 func (p *pendingTasks) add(t *task, round uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t.awaits, p.tasks = round, append(p.tasks, t)
-	p.deadlines.request()
+	p.deadlines.Request()
 }
 
 func (p *pendingTasks) len() int {

@@ -38,16 +38,15 @@ type reporter struct {
 
 // startReports makes the backlog, if the router can be a non-voter.
 func (l *Limiter) startReports() {
-	remote, ok := l.r.(remoteRouter)
-	if !ok {
+	if !l.node.MayBeNonVoter {
 		return
 	}
 	r := &l.reports
 	r.added, r.acked = make(chan struct{}, 1), make(chan struct{})
 	r.refused.Interval = time.Minute
 	r.Backlog = regional.NewBacklog(regional.BacklogConfig{
-		Stream: fmt.Sprintf("%s %016x", l.cfg.Node, rand.Uint64()), MaxAge: l.cfg.MaxReportAge, NonVoter: remote.NonVoter, Now: l.now,
-		Paused: l.losingQuorum,
+		Stream: fmt.Sprintf("%s %016x", l.cfg.Node, rand.Uint64()), MaxAge: l.cfg.MaxReportAge, NonVoter: l.node.NonVoter, Now: l.now,
+		Paused: l.node.LosingQuorum,
 		Added: func() {
 			select {
 			case r.added <- struct{}{}:
@@ -55,9 +54,7 @@ func (l *Limiter) startReports() {
 			}
 		},
 	})
-	if f, ok := l.r.(flushingRouter); ok {
-		f.OnLosingQuorum(func(timeout time.Duration) { l.awaitReport(r.Last(), timeout) })
-	}
+	l.node.OnLosingQuorum(func(timeout time.Duration) { l.awaitReport(r.Last(), timeout) })
 	l.stopped.Go(l.runReports)
 }
 
@@ -157,12 +154,12 @@ func (l *Limiter) followReports(calls []Call) Status {
 	if l.reports.Backlog == nil {
 		return OK
 	}
-	_, leased := l.r.Touch()
+	_, leased := l.node.Touch()
 	number := l.reports.Forwarding(calls, l.docs.Current(), leased)
 	if number == 0 || l.reports.Acknowledged(number) {
 		return OK
 	}
-	if l.r.(remoteRouter).CutOff() {
+	if l.node.CutOff() {
 		return ClusterDown
 	}
 	if l.awaitReport(number, l.cfg.RequestTimeout/2) {
@@ -182,12 +179,8 @@ func (l *Limiter) endReports() {
 
 // awaitNonVoters keeps a stopping voter's rounds running while non-voters may need them.
 func (l *Limiter) awaitNonVoters() {
-	f, ok := l.r.(flushingRouter)
-	if !ok {
-		return
-	}
 	if doc := l.docs.Current(); doc != nil && doc.HasRegional {
-		f.AwaitNonVoters()
+		l.node.AwaitNonVoters()
 	}
 }
 

@@ -66,13 +66,6 @@ func (d *DeniedKey) Text() string {
 	return policy.FormatKey(d.Key)
 }
 
-// broadcaster is implemented by a [Router] that can reach all members.
-type broadcaster interface {
-	// Broadcast sends payload to the handler of each other member. It returns the replies by
-	// node ID, with nil for a member that gave none.
-	Broadcast(payload []byte, timeout time.Duration) map[string][]byte
-}
-
 // frameReport is the first byte of a request for a report. The query follows, as JSON.
 const frameReport = 0x80
 
@@ -82,13 +75,11 @@ func (l *Limiter) Report(q ReportQuery) Report { return l.gather(q, l.cfg.Reques
 func (l *Limiter) gather(q ReportQuery, timeout time.Duration) Report {
 	q.Until = l.second(l.now())
 	all := Report{Until: q.Until, Nodes: map[string]NodeReport{l.cfg.Node: l.report(q)}, Unreachable: []string{}}
-	if b, ok := l.r.(broadcaster); ok {
-		for id, reply := range b.Broadcast(append([]byte{frameReport}, encode(q)...), timeout) {
-			if n := (NodeReport{}); json.Unmarshal(reply, &n) == nil {
-				all.Nodes[id] = n
-			} else {
-				all.Unreachable = append(all.Unreachable, id)
-			}
+	for id, reply := range l.node.Broadcast(append([]byte{frameReport}, encode(q)...), timeout) {
+		if n := (NodeReport{}); json.Unmarshal(reply, &n) == nil {
+			all.Nodes[id] = n
+		} else {
+			all.Unreachable = append(all.Unreachable, id)
 		}
 	}
 	for id, n := range all.Nodes {

@@ -16,12 +16,12 @@ func (l *Limiter) Size(ns uint8) int { return l.f.Table().Len(ns) }
 // Scan returns about count keys of ns that hold state on this node, from cursor
 // on, and the next cursor; 0 ends the iteration.
 func (l *Limiter) Scan(ns uint8, cursor uint64, count int) ([][]byte, uint64) {
-	return l.f.Table().ScanRedis(ns, cursor, count, l.looksAt(), l.entryVersion())
+	return l.f.Table().ScanRedis(ns, cursor, count, l.looksAt(), l.node.EntryVersion())
 }
 
 // looksAt is the cluster time by which this node tells what it holds.
 func (l *Limiter) looksAt() int64 {
-	if now, ok := l.r.Touch(); ok {
+	if now, ok := l.node.Touch(); ok {
 		return now
 	}
 	return l.f.Time()
@@ -95,7 +95,7 @@ func (l *Limiter) LastEvent() int64 { return l.engine.Events().Last() }
 
 // Current reports whether this node has a read lease, so that its listings are recent.
 func (l *Limiter) Current() bool {
-	_, ok := l.r.Touch()
+	_, ok := l.node.Touch()
 	return ok
 }
 

@@ -101,7 +101,7 @@ func (w *waiter) yield(bound time.Duration) (engine.Obstacle, bool) {
 			return engine.Obstacle{}, false
 		}
 	}
-	now, _ := w.l.r.Touch()
+	now, _ := w.l.node.Touch()
 	return w.l.waiters.firstWithLine(w.l.engine.NeedsPermits(c, now))
 }
 

@@ -27,7 +27,7 @@ type WebhookStart struct {
 // OpenCursors returns the cursors of the webhooks, in their order. It creates a missing one
 // just before the first event since its webhook was loaded. The error is a [Status].
 func (l *Limiter) OpenCursors(starts []WebhookStart) ([]WebhookCursor, error) {
-	now, ok := l.r.Touch()
+	now, ok := l.node.Touch()
 	if !ok {
 		return nil, TryAgain
 	}

@@ -30,6 +30,9 @@ const (
 	singleReady = 5 * time.Second // a cluster of one elects itself before it accepts clients
 )
 
+// The limiter replaces an optional method that the node lacks by a default, which is unsafe with Raft.
+var _ limiter.Cluster = (*cluster.Node)(nil)
+
 // server is one running node: the rooms in the order in which they are opened.
 type server struct {
 	log     *slog.Logger

@@ -124,7 +124,7 @@ func (p *process) open() (err error) {
 	node.FSM().Trace(p.trace)
 	lc := w.limits
 	lc.Trace, lc.Loading = p.trace, p.loading.Load
-	var router limiter.Router = node
+	var router limiter.Cluster = node
 	if w.lossy {
 		router = lossyRouter{node, w}
 	}

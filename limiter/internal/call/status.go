@@ -119,6 +119,19 @@ func SetError(c *Call, err error) {
 	c.Status, c.Detail = describe(err)
 }
 
+// Fail gives a call the status s, without a more specific text.
+func Fail(c *Call, s Status) {
+	c.Status = s
+	c.Detail = ""
+}
+
+// FailAll is [Fail] for each of the calls.
+func FailAll(calls []Call, s Status) {
+	for i := range calls {
+		Fail(&calls[i], s)
+	}
+}
+
 // StatusOf returns the status for an error that is not nil.
 func StatusOf(err error) Status {
 	status, _ := describe(err)
