@@ -88,7 +88,7 @@ func (l *Limiter) count(calls []Call, began int64) {
 	a := &l.activity
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	now := l.now()
+	now := l.clock.Now()
 	if a.turnOver(now); checks {
 		a.prune(doc)
 	}

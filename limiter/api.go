@@ -13,6 +13,7 @@ import (
 	"limitd/limiter/internal/keyspace"
 	"limitd/limiter/internal/listing"
 	"limitd/limiter/internal/node"
+	"limitd/limiter/internal/rounds"
 	"limitd/limiter/internal/scripting"
 	"limitd/limiter/internal/state"
 	"limitd/limiter/internal/take"
@@ -84,6 +85,9 @@ type (
 	Adjustment    = admin.Adjustment
 	Purged        = admin.Purged
 )
+
+// AsyncStats describe the asynchronous calls that a leader has decided.
+type AsyncStats = rounds.AsyncStats
 
 // Limits is a cache of limit expressions.
 type Limits = call.Limits

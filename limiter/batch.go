@@ -5,6 +5,7 @@ import (
 
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/rounds"
 )
 
 // Chunk is a batch: the calls from one read of a connection, which are decided and answered in
@@ -17,8 +18,8 @@ type Chunk struct {
 	parts  []Part  // memory of the calls' Parts
 	bodies []*Body // to return to the pool
 
-	task  *task  // kept from one Do to the next, for its channel
-	frame []byte // room for the header of a numbered batch, and then the request to the leader
+	task  *rounds.Task // kept from one Do to the next, for its channel
+	frame []byte       // room for the header of a numbered batch, and then the request to the leader
 	local engine.Reader
 	index uint64 // of the newest entry with effects of its calls
 }

@@ -11,7 +11,7 @@ import (
 // CatchUp waits until this node has applied every change that any node had answered before the call.
 // It costs one log entry. It returns OK, TryAgain, or NeedsUpgrade if the leader is too old.
 func (l *Limiter) CatchUp() Status {
-	deadline := l.now() + int64(l.cfg.RequestTimeout)
+	deadline := l.clock.After(l.cfg.RequestTimeout)
 	chunk := Chunk{Calls: []Call{call.ForRequest(&request.CatchUp{})}}
 	chunk.Calls[0].Body.User = auth.Anyone
 	l.negotiate(&chunk, chunk.Calls)
@@ -23,7 +23,7 @@ func (l *Limiter) CatchUp() Status {
 		return TryAgain
 	}
 	for l.f.Applied() < chunk.index {
-		if l.now() >= deadline {
+		if l.clock.Now() >= deadline {
 			return TryAgain
 		}
 		time.Sleep(time.Millisecond)

@@ -19,7 +19,7 @@ func (l *Limiter) degrade(calls []Call) {
 		if l.node.Starting() { // its snapshot may be old, and the cluster is probably well
 			return
 		}
-		cancel := l.engine.Degrade(c, engine.Outage{Now: l.estimateTime(), Date: l.start.UnixNano() + l.now(), Voters: l.cfg.Voters})
+		cancel := l.engine.Degrade(c, engine.Outage{Now: l.estimateTime(), Date: l.clock.Start.UnixNano() + l.clock.Now(), Voters: l.cfg.Voters})
 		l.stats.degraded.Add(oneIf(c.Status == OK))
 		if cancel == nil {
 			continue
@@ -31,7 +31,7 @@ func (l *Limiter) degrade(calls []Call) {
 	}
 }
 
-// lastSeen is the latest cluster time that this node has seen, and when, by Limiter.now.
+// lastSeen is the latest cluster time that this node has seen, and when, by Limiter.clock.
 type lastSeen struct {
 	mu                  sync.Mutex
 	clusterTime, seenAt int64
@@ -40,7 +40,7 @@ type lastSeen struct {
 // estimateTime returns a lower bound of cluster time that keeps advancing without a leader,
 // so that bans and blocks still end.
 func (l *Limiter) estimateTime() int64 {
-	f, seen, now := &l.lastSeen, l.looksAt(), l.now()
+	f, seen, now := &l.lastSeen, l.looksAt(), l.clock.Now()
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if seen > f.clusterTime {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"limitd/fsm"
@@ -176,4 +177,31 @@ func TestStoredUnsafeDocumentsLimit(t *testing.T) {
 			t.Errorf("%s: %d of 5 admitted; applying it: %v; rolling back to it: %v", name, admitted, set.Status, rollback.Status)
 		}
 	}
+}
+
+func TestDocumentIsCompiledAfterAnIdlePeriod(t *testing.T) {
+	const idleTime = time.Minute + time.Millisecond // no multiple of watchStep
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		leader := f.limiter(t, nil)
+		follower := f.follower(t, leader)
+		_, finish, count := slowCompiler(follower)
+		time.Sleep(idleTime)
+		ask(leader, setCall(perUser(100)))
+		time.Sleep(watchStep)
+		synctest.Wait()
+		if count.Load() != 1 {
+			t.Errorf("%d compilations began within %v", count.Load(), watchStep)
+		}
+		late := f.follower(t, leader)
+		time.Sleep(idleTime)
+		close(finish)
+		time.Sleep(watchStep)
+		for name, l := range map[string]*Limiter{"applied it": follower, "started with it": late} {
+			doc := l.docs.Current()
+			if doc == nil || doc.Sum != sha256.Sum256([]byte(perUser(100))) {
+				t.Errorf("the document is not in use on the node that %s", name)
+			}
+		}
+	})
 }

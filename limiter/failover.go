@@ -7,11 +7,6 @@ import (
 	"limitd/limiter/internal/call"
 )
 
-// confirmLeader waits for the router's confirmation until the deadline.
-func (l *Limiter) confirmLeader(deadline int64) bool {
-	return l.node.ConfirmLeader(min(l.cfg.RequestTimeout, time.Duration(deadline-l.now())))
-}
-
 // Calls that found the leader gone or not yet ready wait a moment before they
 // are routed again; longer each time, since there may be many of them.
 const (
@@ -19,7 +14,7 @@ const (
 	retryPauseMax = 40 * time.Millisecond
 )
 
-// retries is the state of the attempts to have one batch decided. Its times are those of Limiter.now.
+// retries is the state of the attempts to have one batch decided. Its times are those of Limiter.clock.
 type retries struct {
 	deadline int64
 	patient  bool  // wait for a leader until the deadline, because only an answer can end a doubt
@@ -40,7 +35,7 @@ func (l *Limiter) awaitRetry(r *retries, begun int64, refused bool) Status {
 	}
 	r.pause = min(max(2*r.pause, retryPause), retryPauseMax)
 	time.Sleep(r.pause)
-	if l.now() >= r.deadline {
+	if l.clock.Now() >= r.deadline {
 		return TryAgain
 	}
 	return OK
@@ -53,12 +48,12 @@ func (l *Limiter) awaitLeader(r *retries) bool {
 	if l.node.CutOff() {
 		return false
 	}
-	wait := time.Duration(min(r.noLeader+int64(l.cfg.LeaderWait), r.deadline) - l.now())
+	wait := time.Duration(min(r.noLeader+int64(l.cfg.LeaderWait), r.deadline) - l.clock.Now())
 	if wait > 0 && l.node.AwaitLeader(wait) {
 		return true
 	}
 	if l.node.HandingOver() {
-		wait = time.Duration(r.deadline-l.now()) - l.cfg.RequestTimeout/4
+		wait = l.clock.Until(r.deadline) - l.cfg.RequestTimeout/4
 		if wait > 0 && l.node.AwaitLeader(wait) {
 			return true
 		}
@@ -66,7 +61,7 @@ func (l *Limiter) awaitLeader(r *retries) bool {
 	if !r.patient && !l.node.FailingOver() {
 		return false
 	}
-	wait = time.Duration(r.deadline - l.now())
+	wait = l.clock.Until(r.deadline)
 	return wait > 0 && l.node.AwaitLeader(wait)
 }
 

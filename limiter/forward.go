@@ -1,16 +1,15 @@
 package limiter
 
 import (
-	"time"
-
 	"limitd/fsm"
 	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/rounds"
 )
 
 // negotiate has the leader decide the calls that the cluster's feature level supports. It refuses
 // the others here, because an older leader would refuse the whole batch for one such call.
 func (l *Limiter) negotiate(chunk *Chunk, calls []Call) {
-	deadline := l.now() + int64(l.cfg.RequestTimeout)
+	deadline := l.clock.After(l.cfg.RequestTimeout)
 	behind := l.followReports(calls) // on a regional node, a call must not overtake earlier admissions
 	if behind != OK {
 		call.FailAll(calls, behind)
@@ -68,7 +67,7 @@ func (l *Limiter) agree(c *Chunk, calls []Call, deadline int64) {
 func (l *Limiter) agreeExcept(except string, c *Chunk, calls []Call, deadline int64) {
 	retry := retries{deadline: deadline}
 	for {
-		begun := l.now()
+		begun := l.clock.Now()
 		if begun >= deadline {
 			call.FailAll(calls, TryAgain)
 			return
@@ -122,7 +121,7 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 		n, refused = l.forwardOnce(c, calls, deadline)
 		return n, OK, refused
 	}
-	reply, leader, o := l.node.ForwardExcept(except, c.request(), time.Duration(deadline-l.now()))
+	reply, leader, o := l.node.ForwardExcept(except, c.request(), l.clock.Until(deadline))
 	switch o {
 	case fsm.Applied:
 		n, s = l.takeReply(c, calls, reply)
@@ -146,112 +145,13 @@ func (l *Limiter) route(except string, c *Chunk, calls []Call, deadline int64) (
 
 // decideHere is route on the leader: it submits the calls for a round, and waits.
 func (l *Limiter) decideHere(c *Chunk, id *call.BatchID, calls []Call, deadline int64) (int, Status) {
-	t := c.task
-	if t == nil {
-		t = &task{done: make(chan struct{}, 1)}
-		c.task = t
+	if c.task == nil {
+		c.task = new(rounds.Task)
 	}
-	t.calls, t.next, t.deadline, t.at = calls, 0, deadline, call.Position{}
-	t.id = *id
-	l.engine.CompileFor(calls)
-	if s := l.submit(t); s != OK {
-		return 0, s
-	}
-	<-t.done
-	t.calls = nil
-	c.Receipts.add(t.at.Receipt)
-	c.index = max(c.index, t.at.Index)
-	return t.next, OK
-}
-
-// submit hands a task to the rounds, which signal its submitter when it is finished. If the result is not
-// OK, the task was refused and nobody is signalled.
-//
-// A task normally joins the queue. An asynchronous one is decided into the open round, if there is
-// one: on this goroutine if no other is deciding, and otherwise by the goroutine of the backlog. It joins
-// the queue after all if decideAtOnce declines it, or if it was forwarded and another goroutine is deciding.
-func (l *Limiter) submit(t *task) Status {
-	t.batch, t.bytes = l.engine.Prepare(t.calls)
-	t.batch.ID = t.id
-	t.queued, t.kindOfNext = l.now(), 0
-	t.startBy = t.deadline - (t.deadline-t.queued)/4
-	if l.open.Load() == nil || !l.engine.Asynchronous(t.calls) {
-		return l.q.push(t)
-	}
-	if l.deciding.TryLock() {
-		if l.decideAtOnce(t) {
-			return OK
-		}
-	} else if !t.forwarded() {
-		return l.backlog.push(t)
-	}
-	return l.q.push(t)
-}
-
-// remoteTask is a task that came from another node, with the memory of its calls.
-type remoteTask struct {
-	task
-	answer  func([]byte)
-	version uint8 // of the request, and so of the reply
-}
-
-// Serve decides the calls that another node has forwarded. It calls reply once, perhaps on another
-// goroutine, with the answers of the first calls or of all. A nil reply says that no call was
-// decided or charged, for example because this node does not lead. payload must stay valid until then.
-func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte)) {
-	if len(payload) > 0 && payload[0] == frameReport {
-		go l.serveReport(payload[1:], reply)
-		return
-	}
-	if !l.node.Leading() {
-		reply(nil)
-		return
-	}
-	t, _ := l.remote.Get().(*remoteTask)
-	if t == nil {
-		t = &remoteTask{}
-		t.reply = func(*task) { l.answerRemote(t) }
-	}
-	t.id, payload = call.CutBatchHeader(payload)
-	calls, err := call.ReadRequest(t.calls[:0], payload, &l.engine.Limits)
-	if err != nil || len(calls) == 0 {
-		reply(nil)
-		return
-	}
-	t.calls, t.next, t.at, t.answer = calls, 0, call.Position{}, reply
-	t.version = payload[0]
-	t.deadline = l.now() + int64(timeout-timeout/8) // a reply after the sender's timeout leaves every call in doubt
-	if !l.engine.MayCompile(calls) {
-		l.queueRemote(t)
-		return
-	}
-	go func() { // the peer's other requests must not wait for this
-		l.engine.CompileFor(t.calls)
-		l.queueRemote(t)
-	}()
-}
-
-func (l *Limiter) queueRemote(t *remoteTask) {
-	if s := l.submit(&t.task); s != OK {
-		call.FailAll(t.calls, s)
-		t.answer(call.AppendReply(nil, t.version, t.at, t.calls))
-		l.remote.Put(t)
-	}
-}
-
-// answerRemote replies to the forwarding node with the calls that were decided.
-func (l *Limiter) answerRemote(t *remoteTask) {
-	var frame []byte
-	if t.next > 0 {
-		frame = call.AppendReply(nil, t.version, t.at, t.calls[:t.next])
-	}
-	for i := range t.calls {
-		call.Release(t.calls[i].Body)
-	}
-	answer := t.answer
-	t.answer = nil
-	l.remote.Put(t)
-	answer(frame)
+	n, at, s := l.rounds.Decide(c.task, id, calls, deadline)
+	c.Receipts.add(at.Receipt)
+	c.index = max(c.index, at.Index)
+	return n, s
 }
 
 // takeReply reads the leader's answers into the first calls, and returns their number. If the reply

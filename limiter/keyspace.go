@@ -22,16 +22,16 @@ func (l *Limiter) walk(ns uint8, cursor uint64, visit func(*keyspace.Entry) bool
 	at := l.listsAt()
 	turn := func() (next uint64, stopped bool) {
 		l.walking <- struct{}{}
-		began := l.now()
+		began := l.clock.Now()
 		defer func() {
-			time.Sleep(walkRest * time.Duration(l.now()-began))
+			time.Sleep(walkRest * time.Duration(l.clock.Now()-began))
 			<-l.walking
 		}()
 		page, next := w.Page(l.f.Table(), ns, cursor, at)
-		end := l.now() + int64(walkTurn)
+		end := l.clock.After(walkTurn)
 		for i := range page {
 			e := &page[i]
-			if i > 0 && e.Place != page[i-1].Place && l.now() > end {
+			if i > 0 && e.Place != page[i-1].Place && l.clock.Now() > end {
 				return e.Place, false
 			}
 			if !visit(e) {
@@ -40,9 +40,9 @@ func (l *Limiter) walk(ns uint8, cursor uint64, visit func(*keyspace.Entry) bool
 		}
 		return next, false
 	}
-	for end := l.now() + int64(walkStep); ; {
+	for end := l.clock.After(walkStep); ; {
 		next, stopped := turn()
-		if stopped || next == 0 || l.now() >= end {
+		if stopped || next == 0 || l.clock.Now() >= end {
 			return next
 		}
 		cursor = next

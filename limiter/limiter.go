@@ -1,7 +1,6 @@
 package limiter
 
 import (
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,65 +9,12 @@ import (
 	"limitd/internal/base/pubsub"
 	"limitd/internal/base/refusal"
 	"limitd/limiter/internal/call"
-	"limitd/limiter/internal/chore"
 	"limitd/limiter/internal/engine"
 	"limitd/limiter/internal/node"
+	"limitd/limiter/internal/rounds"
 	"limitd/limiter/internal/traffic"
 	"limitd/trace"
 )
-
-// Config of a limiter.
-type Config struct {
-	Node             string          // this node's ID, shown in replies to TRACE
-	RequestTimeout   time.Duration   // bound on the time of one Do; 1 s
-	LeaderWait       time.Duration   // how long a call waits for a leader; 200 ms
-	RoundTime        time.Duration   // a round begins no call after this long; 0: no bound, and calls are taken in order of arrival
-	MaxAsyncLag      time.Duration   // no call is answered early while a write has been uncommitted for this long; 100 ms
-	AsyncFlush       time.Duration   // how long a round with only early answers stays open; 10 ms
-	MaxReportAge     time.Duration   // a non-voter admits nothing while a report has been unconfirmed for this long; 1 s
-	MaxQueue         int             // requests that may wait for a round; 65536
-	MaxQueueBytes    int64           // and their bytes; 64 MiB
-	MaxMemory        int64           // bytes of table in use above which it may not grow, see MemoryReserve; 0: no bound
-	MaxLogEntries    int             // of one sliding log; 100000
-	MaxIDs           int             // charges that are remembered by an ID, for each owner; 1000000
-	MaxRecordsPerKey int             // limits of one key; 1024; 0: no bound
-	MaxKey           int             // bytes of a key that a script uses; 0: no bound
-	NoScripts        bool            // refuse to run scripts
-	IDTTL            time.Duration   // how long an ID is remembered, in cluster time; 60 s
-	DiskLow          func() bool     // free disk is below the floor: charges are refused; may be nil
-	OwnDiskLow       func() bool     // the disk that is low is this node's; may be nil
-	Voters           func() int      // for on_error = "local"; nil: 1
-	Trace            func(trace.Row) // is told of each decision; nil: nobody is
-	Log              *slog.Logger    // is told when early answers may have been lost, and of unsupported commands; may be nil
-	Loading          func() bool     // this node is still loading its state: nothing is decided or routed; may be nil
-}
-
-// ServerRoundTime is the Config.RoundTime of a limitd node.
-const ServerRoundTime = 5 * time.Millisecond
-
-// DefaultConfig returns the values to start from.
-func DefaultConfig() Config {
-	return Config{
-		RequestTimeout:   time.Second,
-		LeaderWait:       200 * time.Millisecond,
-		MaxAsyncLag:      100 * time.Millisecond,
-		AsyncFlush:       10 * time.Millisecond,
-		MaxReportAge:     time.Second,
-		MaxQueue:         65536,
-		MaxQueueBytes:    64 << 20,
-		MaxLogEntries:    100_000,
-		MaxIDs:           1_000_000,
-		MaxRecordsPerKey: 1024,
-		IDTTL:            time.Minute,
-	}
-}
-
-func (c *Config) bounds() engine.Config {
-	return engine.Config{
-		Node: c.Node, MaxMemory: c.MaxMemory, MaxLogEntries: c.MaxLogEntries, MaxIDs: c.MaxIDs, MaxRecordsPerKey: c.MaxRecordsPerKey,
-		MaxKey: c.MaxKey, NoScripts: c.NoScripts, IDTTL: c.IDTTL, DiskLow: c.DiskLow, OwnDiskLow: c.OwnDiskLow,
-	}
-}
 
 // Limiter decides calls. Its methods may be used by many goroutines at once.
 type Limiter struct {
@@ -79,21 +25,11 @@ type Limiter struct {
 	engine *engine.Engine
 	node   *node.Node
 
-	start time.Time
-	q     queue
-	fence atomic.Uint64 // until this index is applied here, calls go to the leader instead of being denied locally
-	slots freeSlots
-	stats counters
-
-	deciding sync.Mutex // guards the open round and the following three
-	round    uint64     // counts rounds
-	sched    scheduler
-	async    asyncState
-	open     atomic.Pointer[round] // changes only under deciding; nil: calls must queue
-	pending  pendingTasks
-	backlog  queue // asynchronous tasks that found deciding locked
-
-	deadlines chore.Chore // of the tasks in q and pending
+	clock  node.Clock
+	rounds *rounds.Loop
+	fence  atomic.Uint64 // until this index is applied here, calls go to the leader instead of being denied locally
+	slots  freeSlots
+	stats  counters
 
 	docs     documents
 	lastSeen lastSeen
@@ -111,18 +47,13 @@ type Limiter struct {
 
 	readVitals atomic.Pointer[func() Vitals]
 
-	pace       pacer   // this and the next two belong to the goroutine of the rounds
-	taken      []*task // memory of the tasks that it decides
-	began      int64   // when it last began to decide queued tasks
-	stop       chan struct{}
-	roundsOver chan struct{}
-	stopped    sync.WaitGroup
-	remote     sync.Pool // *remoteTask
+	stop    chan struct{}
+	stopped sync.WaitGroup
 }
 
 // New makes a limiter over the applied state of f and starts its rounds.
 func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
-	l := &Limiter{cfg: cfg, f: f, node: node.Adapt(p, r), start: time.Now(), stop: make(chan struct{}), roundsOver: make(chan struct{})}
+	l := &Limiter{cfg: cfg, f: f, node: node.Adapt(p, r), clock: node.Clock{Start: time.Now()}, stop: make(chan struct{})}
 	l.broker, l.unsupported.counts = pubsub.New(func() (int64, bool) { return r.Touch() }), map[string]uint64{"other": 0}
 	f.OnMessage(func(m *fsm.Effect, at int64) {
 		if kind := pubsub.Kind(m.NS); kind == pubsub.Channel || kind == pubsub.Shard {
@@ -136,20 +67,13 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	bounds.Observer = scriptObserver{l}
 	l.walking = make(chan struct{}, 1)
 	l.engine = engine.New(bounds, f, &l.docs)
-	l.deadlines = chore.New()
-	l.q.deadlines = l.deadlines
-	l.pending.deadlines = l.deadlines
-	l.q.init(cfg.MaxQueue, cfg.MaxQueueBytes)
-	l.backlog.init(cfg.MaxQueue, cfg.MaxQueueBytes)
+	l.rounds = rounds.New(cfg.rounds(), l.engine, l.node, l.clock)
 	l.waiters.lines, l.activity.policies = map[engine.Contested]map[engine.Obstacle]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
-	l.stopped.Add(6)
+	l.stopped.Add(3)
 	go l.watchHolds()
 	go l.watchDocument()
 	go l.runAbandons()
-	go l.runRounds()
-	go l.runBacklog()
-	go l.runDeadlines()
 	l.startReports()
 	return l
 }
@@ -160,26 +84,34 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 func (l *Limiter) Close() {
 	l.endReports()
 	l.awaitNonVoters()
-	l.q.close()
-	l.backlog.close()
+	l.rounds.Close()
 	close(l.stop)
+	l.rounds.Wait()
 	l.stopped.Wait()
 }
 
 // Broker delivers the messages of committed entries to the subscribers of this node.
 func (l *Limiter) Broker() *pubsub.Broker { return l.broker }
 
-// now is the limiter's own clock for deadlines, in ns since New. It is not cluster time.
-func (l *Limiter) now() int64 { return int64(time.Since(l.start)) }
-
 // Do answers all calls of a batch, in order. It returns within about the request timeout, unless it
 // has to wait for a policy document to compile.
 func (l *Limiter) Do(c *Chunk) {
-	began := l.now()
+	began := l.clock.Now()
 	l.answer(c)
 	if !c.retried() {
 		l.count(c.Calls, began)
 	}
+}
+
+// Serve decides the calls that another node has forwarded. It calls reply once, perhaps on another
+// goroutine, with the answers of the first calls or of all. A nil reply says that no call was
+// decided or charged, for example because this node does not lead. payload must stay valid until then.
+func (l *Limiter) Serve(payload []byte, timeout time.Duration, reply func([]byte)) {
+	if len(payload) > 0 && payload[0] == frameReport {
+		go l.serveReport(payload[1:], reply)
+		return
+	}
+	l.rounds.Serve(payload, timeout, reply)
 }
 
 // answer gives local answers where it can, and has the leader decide the other calls. A check that
@@ -214,7 +146,7 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 	}
 	// Early answers may have put the leader ahead of its applied state. Asynchronous calls are then
 	// decided in the open round, which has those writes.
-	ahead := l.async.ahead.Load()
+	ahead := l.rounds.Ahead()
 	if ahead && l.engine.Asynchronous(c.Calls) {
 		return 0
 	}
@@ -243,4 +175,21 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 		l.traceLocal(c.Calls[:n], now, index, l.f.Applied(), view.Leading)
 	}
 	return n
+}
+
+// traceLocal notes the calls with a tag that were answered locally at now, while
+// the applied index went from index to upto.
+func (l *Limiter) traceLocal(calls []Call, now int64, index, upto uint64, leading bool) {
+	row := trace.Row{Kind: trace.Local, At: now, Index: index, Upto: upto, Leading: leading}
+	for i := range calls {
+		if calls[i].Tag != 0 {
+			row.Calls = call.AppendTraced(row.Calls, &calls[i], 0)
+		}
+		if call.MetaOf(&calls[i]).Report > 0 {
+			row.Stream = l.reports.Stream()
+		}
+	}
+	if len(row.Calls) > 0 {
+		l.cfg.Trace(row)
+	}
 }

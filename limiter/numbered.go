@@ -3,7 +3,6 @@ package limiter
 import (
 	"crypto/rand"
 	"sync"
-	"time"
 
 	"limitd/fsm"
 	"limitd/limiter/internal/call"
@@ -161,7 +160,7 @@ func (l *Limiter) agreeAttempt(c *Chunk, calls []Call, deadline int64) {
 // happened. If not, the unanswered calls have the status of the last refusal.
 func (l *Limiter) deliver(c *Chunk, id *call.BatchID, calls []Call, retry *retries) bool {
 	for {
-		begun := l.now()
+		begun := l.clock.Now()
 		n, refused := l.sendCopy(c, id, calls, retry.deadline)
 		if n == len(calls) {
 			return true
@@ -194,7 +193,7 @@ func (l *Limiter) sendCopy(c *Chunk, id *call.BatchID, calls []Call, deadline in
 			frame = c.frame
 			call.PutBatchHeader(frame, id)
 		}
-		reply, outcome := l.node.Forward(frame, time.Duration(deadline-l.now()))
+		reply, outcome := l.node.Forward(frame, l.clock.Until(deadline))
 		refused = outcome == fsm.Refused
 		s := InDoubt
 		if outcome == fsm.Applied {

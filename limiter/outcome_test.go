@@ -3,6 +3,7 @@ package limiter
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"limitd/fsm"
@@ -89,37 +90,42 @@ func TestAStuckBatchIsAnsweredAtTheDeadline(t *testing.T) {
 
 // A leader whose disk hangs has a batch that does not end, and somebody else leads soon.
 func TestWhatWaitsBehindAStuckBatchGoesToTheNextLeader(t *testing.T) {
-	f := newFake()
-	l := f.limiter(t, nil)
-	limit := throttle(t, 9, 1, 60)
-	release, entered := make(chan struct{}), make(chan struct{}, 1)
-	f.commit = func(func() uint64) (uint64, fsm.Outcome) {
-		entered <- struct{}{}
-		<-release
-		return 0, fsm.Unknown
-	}
-	defer close(release)
-	go ask(l, Call{Op: Take, Key: []byte("stuck"), Limit: limit, Cost: 1})
-	<-entered
-	forwarded := make(chan struct{}, 1)
-	f.forward = func([]byte, time.Duration) ([]byte, fsm.Outcome) {
-		forwarded <- struct{}{}
-		return nil, fsm.Unknown
-	}
-	waits, refused := make(chan Call, 1), make(chan []byte, 1)
-	go func() { waits <- ask(l, Call{Op: Take, Key: []byte("waits"), Limit: limit, Cost: 1}) }()
-	eventually(t, "a call waits", func() bool { return l.q.len() == 1 })
-	l.Serve(call.AppendRequest(nil, 1, []Call{{Op: Take, Key: []byte("remote"), Limit: limit, Cost: 1}}), time.Minute, func(reply []byte) { refused <- reply })
-	eventually(t, "another node's call waits", func() bool { return l.q.len() == 2 })
-	f.leading.Store(false)
-	select {
-	case <-forwarded:
-	case c := <-waits:
-		t.Fatalf("the call that waited here was answered %v and sent to nobody", c.Status)
-	}
-	if reply := <-refused; reply != nil {
-		t.Fatalf("the call that another node sent was answered: %x", reply)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		l := f.limiter(t, nil)
+		limit := throttle(t, 9, 1, 60)
+		release, entered := make(chan struct{}), make(chan struct{}, 1)
+		f.commit = func(func() uint64) (uint64, fsm.Outcome) {
+			entered <- struct{}{}
+			<-release
+			return 0, fsm.Unknown
+		}
+		defer close(release)
+		go ask(l, Call{Op: Take, Key: []byte("stuck"), Limit: limit, Cost: 1})
+		<-entered
+		forwarded := make(chan struct{}, 1)
+		f.forward = func([]byte, time.Duration) ([]byte, fsm.Outcome) {
+			forwarded <- struct{}{}
+			return nil, fsm.Unknown
+		}
+		waits, refused := make(chan Call, 1), make(chan []byte, 1)
+		go func() { waits <- ask(l, Call{Op: Take, Key: []byte("waits"), Limit: limit, Cost: 1}) }()
+		synctest.Wait() // until a call waits
+		l.Serve(call.AppendRequest(nil, 1, []Call{{Op: Take, Key: []byte("remote"), Limit: limit, Cost: 1}}), time.Minute, func(reply []byte) { refused <- reply })
+		synctest.Wait()
+		if len(waits)+len(refused)+len(forwarded) > 0 {
+			t.Fatal("a call does not wait for the stuck batch")
+		}
+		f.leading.Store(false)
+		select {
+		case <-forwarded:
+		case c := <-waits:
+			t.Fatalf("the call that waited here was answered %v and sent to nobody", c.Status)
+		}
+		if reply := <-refused; reply != nil {
+			t.Fatalf("the call that another node sent was answered: %x", reply)
+		}
+	})
 }
 
 func TestNoLeaderIsSaidAfterLeaderWait(t *testing.T) {
@@ -237,34 +243,36 @@ func TestANodeThatIsNoLeaderSaysSoAndTheOriginTriesAgain(t *testing.T) {
 }
 
 func TestAFullQueueIsBusy(t *testing.T) {
-	f := newFake()
-	l := f.limiter(t, func(c *Config) { short(c); c.MaxQueue = 2 })
-	release, entered := make(chan struct{}), make(chan struct{}, 8)
-	f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
-		entered <- struct{}{}
-		<-release
-		return apply(), fsm.Applied
-	}
-	limit := throttle(t, 9, 1, 60)
-	done := make(chan Status, 2)
-	one := func() { done <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}).Status }
-	go one()
-	<-entered
-	go one()
-	eventually(t, "one task waits", func() bool { return l.q.len() == 1 })
-	var c Chunk
-	addTake(&c, "k", limit, 1)
-	addTake(&c, "k", limit, 1)
-	l.Do(&c)
-	if c.Calls[0].Status != Busy || c.Calls[1].Status != Busy {
-		t.Errorf("%v %v, want Busy", c.Calls[0].Status, c.Calls[1].Status)
-	}
-	close(release)
-	for range 2 {
-		if s := <-done; s != OK {
-			t.Errorf("a waiting call: %v", s)
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		l := f.limiter(t, func(c *Config) { short(c); c.MaxQueue = 2 })
+		release, entered := make(chan struct{}), make(chan struct{}, 8)
+		f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
+			entered <- struct{}{}
+			<-release
+			return apply(), fsm.Applied
 		}
-	}
+		limit := throttle(t, 9, 1, 60)
+		done := make(chan Status, 2)
+		one := func() { done <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}).Status }
+		go one()
+		<-entered
+		go one()
+		synctest.Wait() // until one task waits
+		var c Chunk
+		addTake(&c, "k", limit, 1)
+		addTake(&c, "k", limit, 1)
+		l.Do(&c)
+		if c.Calls[0].Status != Busy || c.Calls[1].Status != Busy {
+			t.Errorf("%v %v, want Busy", c.Calls[0].Status, c.Calls[1].Status)
+		}
+		close(release)
+		for range 2 {
+			if s := <-done; s != OK {
+				t.Errorf("a waiting call: %v", s)
+			}
+		}
+	})
 }
 
 func TestANodeThatIsLoadingSaysSoAndAsksNobody(t *testing.T) {
@@ -291,34 +299,36 @@ func TestANodeThatIsLoadingSaysSoAndAsksNobody(t *testing.T) {
 }
 
 func TestCloseAnswersWhatWaits(t *testing.T) {
-	f := newFake()
-	l := New(DefaultConfig(), f.f, f, f)
-	release, entered := make(chan struct{}), make(chan struct{}, 1)
-	f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
-		entered <- struct{}{}
-		<-release
-		return apply(), fsm.Applied
-	}
-	limit := throttle(t, 9, 1, 60)
-	done := make(chan Status, 2)
-	one := func() { done <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}).Status }
-	go one()
-	<-entered
-	go one()
-	eventually(t, "one task waits", func() bool { return l.q.len() == 1 })
-	f.leading.Store(false)
-	close(release)
-	l.Close()
-	got := map[Status]int{}
-	for range 2 {
-		got[<-done]++
-	}
-	if got[OK] != 1 || got[TryAgain]+got[ClusterDown] != 1 {
-		t.Fatalf("%v", got)
-	}
-	if c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}); c.Status != ClusterDown {
-		t.Fatalf("after Close: %v", c.Status)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		l := New(DefaultConfig(), f.f, f, f)
+		release, entered := make(chan struct{}), make(chan struct{}, 1)
+		f.commit = func(apply func() uint64) (uint64, fsm.Outcome) {
+			entered <- struct{}{}
+			<-release
+			return apply(), fsm.Applied
+		}
+		limit := throttle(t, 9, 1, 60)
+		done := make(chan Status, 2)
+		one := func() { done <- ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}).Status }
+		go one()
+		<-entered
+		go one()
+		synctest.Wait() // until one task waits
+		f.leading.Store(false)
+		close(release)
+		l.Close()
+		got := map[Status]int{}
+		for range 2 {
+			got[<-done]++
+		}
+		if got[OK] != 1 || got[TryAgain]+got[ClusterDown] != 1 {
+			t.Fatalf("%v", got)
+		}
+		if c := ask(l, Call{Op: Take, Key: []byte("k"), Limit: limit, Cost: 1}); c.Status != ClusterDown {
+			t.Fatalf("after Close: %v", c.Status)
+		}
+	})
 }
 
 // A follower's own denials.

@@ -86,7 +86,7 @@ func TestAPeersReaderDoesNotDecideExpensiveCalls(t *testing.T) {
 			time.Sleep(200 * time.Microsecond)
 		}
 		calls, began := []Call{asyncCommand("incr", "n")}, time.Now()
-		if g.l.open.Load() == nil {
+		if !g.l.rounds.Ahead() || g.inFlight.Load() != nil {
 			t.Fatal("no round is open")
 		}
 		g.l.Serve(call.AppendRequest(nil, call.FrameVersion(fsm.VersionAsync), calls), time.Second, func([]byte) {})

@@ -72,7 +72,7 @@ func (r *Receipts) noteReports(calls []Call) {
 // Confirm waits at most d until the writes are committed, and reports whether all are known to
 // be. It forgets them once the leader has answered, so a loss is reported once.
 func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
-	end := l.now() + int64(d)
+	end := l.clock.After(d)
 	if !l.awaitReport(r.report, d) {
 		return false
 	}
@@ -83,8 +83,8 @@ func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
 	}
 	chunk := Chunk{Calls: []Call{call.ForRequest(&request.Committed{Receipts: r.latest})}}
 	c := &chunk.Calls[0]
-	for l.now() < end {
-		l.agree(&chunk, chunk.Calls, min(end, l.now()+int64(l.cfg.RequestTimeout)))
+	for l.clock.Now() < end {
+		l.agree(&chunk, chunk.Calls, min(end, l.clock.After(l.cfg.RequestTimeout)))
 		if c.Status == OK {
 			committed := c.Body.Reply.Int == 1 && !r.dropped
 			*r = Receipts{}

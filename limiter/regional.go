@@ -45,7 +45,7 @@ func (l *Limiter) startReports() {
 	r.added, r.acked = make(chan struct{}, 1), make(chan struct{})
 	r.refused.Interval = time.Minute
 	r.Backlog = regional.NewBacklog(regional.BacklogConfig{
-		Stream: fmt.Sprintf("%s %016x", l.cfg.Node, rand.Uint64()), MaxAge: l.cfg.MaxReportAge, NonVoter: l.node.NonVoter, Now: l.now,
+		Stream: fmt.Sprintf("%s %016x", l.cfg.Node, rand.Uint64()), MaxAge: l.cfg.MaxReportAge, NonVoter: l.node.NonVoter, Now: l.clock.Now,
 		Paused: l.node.LosingQuorum,
 		Added: func() {
 			select {
@@ -103,7 +103,7 @@ func (l *Limiter) runReports() {
 // sendReports reports whether the leader has recorded the reports up to last.
 func (l *Limiter) sendReports(calls []Call, last uint64) bool {
 	chunk, r, recorded := Chunk{Calls: calls}, &l.reports, uint64(0)
-	l.agree(&chunk, calls, l.now()+int64(l.cfg.RequestTimeout))
+	l.agree(&chunk, calls, l.clock.After(l.cfg.RequestTimeout))
 	for i := range calls {
 		c := &calls[i]
 		if c.Status == OK {

@@ -73,7 +73,7 @@ const frameReport = 0x80
 func (l *Limiter) Report(q ReportQuery) Report { return l.gather(q, l.cfg.RequestTimeout) }
 
 func (l *Limiter) gather(q ReportQuery, timeout time.Duration) Report {
-	q.Until = l.second(l.now())
+	q.Until = l.second(l.clock.Now())
 	all := Report{Until: q.Until, Nodes: map[string]NodeReport{l.cfg.Node: l.report(q)}, Unreachable: []string{}}
 	for id, reply := range l.node.Broadcast(append([]byte{frameReport}, encode(q)...), timeout) {
 		if n := (NodeReport{}); json.Unmarshal(reply, &n) == nil {
@@ -122,19 +122,19 @@ func (l *Limiter) report(q ReportQuery) NodeReport {
 	visible := func(key []byte) bool { return matches(q.Keys, key) }
 	if q.Stored {
 		gone := func(k KeyCalls) bool { return k.NS != q.NS || !visible(k.Key) || l.Memory(k.NS, k.Key) == 0 }
-		return NodeReport{Busiest: busiest(slices.DeleteFunc(l.keyTraffic.Counted(l.now()), gone))}
+		return NodeReport{Busiest: busiest(slices.DeleteFunc(l.keyTraffic.Counted(l.clock.Now()), gone))}
 	}
-	n := NodeReport{Started: l.start.UnixMilli(), Allowed: l.stats.allowed.Load(), Denied: l.stats.denied.Load()}
+	n := NodeReport{Started: l.clock.Start.UnixMilli(), Allowed: l.stats.allowed.Load(), Denied: l.stats.denied.Load()}
 	if q.Counters {
 		n.Vitals = l.vitals()
 		n.Busiest = l.BusiestKeys(visible)
 		n.Scripts = l.Scripts()
-		l.activity.timeline.mark(l.second(l.now()), &l.stats)
-		n.History, n.Policies = l.activity.timeline.history(l.second(0), q.Until), l.activity.recent(l.now())
+		l.activity.timeline.mark(l.second(l.clock.Now()), &l.stats)
+		n.History, n.Policies = l.activity.timeline.history(l.second(0), q.Until), l.activity.recent(l.clock.Now())
 		maps.DeleteFunc(n.Policies, func(name string, _ PolicyStats) bool { return !matches(q.Policies, []byte(name)) })
 	}
 	l.forgetPurged()
-	n.Top = mostDenied(slices.DeleteFunc(l.activity.deniedKeys(q.NS, l.now()), func(d DeniedKey) bool {
+	n.Top = mostDenied(slices.DeleteFunc(l.activity.deniedKeys(q.NS, l.clock.Now()), func(d DeniedKey) bool {
 		return d.Policy == "" && !matches(q.Keys, d.Key) || d.Policy != "" && !matches(q.Policies, []byte(d.Policy))
 	}))
 	return n

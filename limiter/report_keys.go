@@ -91,7 +91,7 @@ func (l *Limiter) reportOnKeys(ns uint8, names [][]byte) []KeyReport {
 	if ns >= Namespaces || !l.Current() {
 		return nil
 	}
-	lister, now := l.listing(), l.now()
+	lister, now := l.listing(), l.clock.Now()
 	reports := make([]KeyReport, len(names))
 	for i, name := range names {
 		reports[i].Calls = l.keyTraffic.Calls(ns, name, now)
@@ -125,17 +125,17 @@ func costliest(all []Script) []Script {
 
 // BusiestKeys returns the visible keys that this node's clients have named most often, in all namespaces.
 func (l *Limiter) BusiestKeys(visible func(key []byte) bool) []KeyCalls {
-	return busiest(slices.DeleteFunc(l.keyTraffic.Counted(l.now()), func(k KeyCalls) bool { return !visible(k.Key) }))
+	return busiest(slices.DeleteFunc(l.keyTraffic.Counted(l.clock.Now()), func(k KeyCalls) bool { return !visible(k.Key) }))
 }
 
 // Scripts returns those that this node has recently run as the leader.
-func (l *Limiter) Scripts() []Script { return l.scriptTraffic.Recent(l.now()) }
+func (l *Limiter) Scripts() []Script { return l.scriptTraffic.Recent(l.clock.Now()) }
 
 // scriptObserver passes what scripts do to the node's traffic.
 type scriptObserver struct{ l *Limiter }
 
 func (o scriptObserver) Ran(sha []byte, excerpt string, took time.Duration, failed bool) {
-	o.l.scriptTraffic.Record(sha, excerpt, took, failed, o.l.now())
+	o.l.scriptTraffic.Record(sha, excerpt, took, failed, o.l.clock.Now())
 }
 
-func (o scriptObserver) Decided(c *call.Call) { o.l.keyTraffic.RecordInScript(c, o.l.now()) }
+func (o scriptObserver) Decided(c *call.Call) { o.l.keyTraffic.RecordInScript(c, o.l.clock.Now()) }

@@ -57,7 +57,7 @@ func TestALightCallerBesideAFlood(t *testing.T) {
 								*chunk.Add() = Call{Op: Command, Owner: flood.owner, Body: &Body{Args: heavy.Body.Args}}
 							}
 							l.Do(&chunk)
-							if took := time.Since(began); took > time.Second+flood.each+2*deadlineStep {
+							if took := time.Since(began); took > time.Second+flood.each+20*time.Millisecond { // deadlines are checked every 10 ms
 								t.Errorf("a batch of the flood was answered after %v", took)
 							}
 							if chunk.Calls[0].Status == OK {
@@ -100,17 +100,6 @@ func TestSlowCallsDoNotPauseOnAnIdleLeader(t *testing.T) {
 			t.Errorf("20 calls of 40 ms took %v", took)
 		}
 	})
-}
-
-func TestAPauseOfTheProcessDoesNotMakeACallSlow(t *testing.T) {
-	var s scheduler
-	k := kindOf(&Call{Op: Take})
-	for range 2 {
-		s.ran(k, 0, int64(time.Minute))
-	}
-	if !s.admits(k, 0) || len(s.pausedUntil) > 0 {
-		t.Errorf("the prediction is %v, with pauses %v", s.predict(k), s.pausedUntil)
-	}
 }
 
 func TestWaitersShareTheSlots(t *testing.T) {

@@ -51,7 +51,7 @@ func (l *Limiter) Overrides(p *policy.Policy, cursor uint64) ([]Override, uint64
 // administration that it has answered.
 func (l *Limiter) listsAt() int64 {
 	fence := l.fence.Load() // scripts raise it all the time
-	for end := l.now() + int64(l.cfg.LeaderWait); fence > l.f.Applied() && l.now() < end; {
+	for end := l.clock.After(l.cfg.LeaderWait); fence > l.f.Applied() && l.clock.Now() < end; {
 		time.Sleep(time.Millisecond)
 	}
 	return l.looksAt()

@@ -33,7 +33,6 @@ type counters struct {
 	degraded                     atomic.Uint64 // answers by on_error
 	chargedOnExpiry              atomic.Uint64
 	status                       [call.Statuses]atomic.Uint64
-	rounds, roundCalls           atomic.Uint64
 	ops                          call.Counters
 }
 
@@ -83,6 +82,7 @@ func (l *Limiter) Stats() Stats {
 	for ns := uint8(0); ns < Namespaces; ns++ {
 		keys += tab.Len(ns)
 	}
+	led := l.rounds.Stats()
 	return Stats{
 		Overruns: s.ops.Overruns.Load(), LateCommits: s.ops.LateCommits.Load(), Waiters: l.waiters.slots.Len(),
 		Leases: s.ops.Leases.Load(), LeasedUnits: s.ops.LeasedUnits.Load(), Unrecorded: l.engine.Unrecorded(),
@@ -90,7 +90,7 @@ func (l *Limiter) Stats() Stats {
 		Busy: s.status[Busy].Load(), TryAgain: s.status[TryAgain].Load(), InDoubt: s.status[InDoubt].Load(),
 		ClusterDown: s.status[ClusterDown].Load(), OOM: s.status[OOM].Load(),
 		Keys: uint64(keys), TableBytes: tab.Bytes(), ChargedOnExpiry: s.chargedOnExpiry.Load(),
-		Rounds: s.rounds.Load(), RoundCalls: s.roundCalls.Load(), Async: l.asyncStats(), Regional: l.regionalStats(),
+		Rounds: led.Rounds, RoundCalls: led.Calls, Async: led.Async, Regional: l.regionalStats(),
 	}
 }
 
@@ -122,8 +122,8 @@ type timeline struct {
 
 type timelineMark struct{ allowed, denied, commands uint64 }
 
-// second converts a value of l.now to Unix time, unaffected by later steps of the wall clock.
-func (l *Limiter) second(now int64) int64 { return (l.start.UnixNano() + now) / 1e9 }
+// second converts a value of l.clock.Now to Unix time, unaffected by later steps of the wall clock.
+func (l *Limiter) second(now int64) int64 { return (l.clock.Start.UnixNano() + now) / 1e9 }
 
 func (t *timeline) mark(second int64, c *counters) {
 	if second <= t.second.Load() {

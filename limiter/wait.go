@@ -49,7 +49,7 @@ func (l *Limiter) WaitWhile(chunk *Chunk, d time.Duration, cancel <-chan struct{
 		c.Status = TryAgain // it has no denial to return
 	}
 	if !chunk.retried() {
-		l.count(chunk.Calls, l.now()-w.took)
+		l.count(chunk.Calls, l.clock.Now()-w.took)
 	}
 }
 
@@ -67,11 +67,11 @@ type waiter struct {
 
 // ask decides the call, and returns what it can wait for.
 func (w *waiter) ask() (engine.Obstacle, bool) {
-	c, began := &w.chunk.Calls[0], w.l.now()
+	c, began := &w.chunk.Calls[0], w.l.clock.Now()
 	call.TakeLocalDenial(c)
 	w.l.answer(w.chunk)
 	if !w.asked {
-		w.asked, w.took = true, w.l.now()-began
+		w.asked, w.took = true, w.l.clock.Now()-began
 	}
 	obstacle, waits := w.l.engine.Obstacle(c)
 	// The slot has recorded the denial of a resend, and would repeat it. So the wait can go on only under

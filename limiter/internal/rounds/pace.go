@@ -1,4 +1,4 @@
-package limiter
+package rounds
 
 import "time"
 
@@ -6,7 +6,7 @@ import "time"
 // lately have not queued again: with many connections that send one call at a
 // time, fuller rounds raise the throughput more than the wait costs. It waits at
 // most as long as the last round took that wrote something, never more than paceMax, and
-// not at all when the last few rounds had nothing to write; chunks that are pipelined
+// not at all when the last few rounds had nothing to write; batches that are pipelined
 // fill a round by themselves.
 type pacer struct {
 	n      uint64 // rounds so far
@@ -58,7 +58,7 @@ func (p *pacer) wait(q *queue) {
 }
 
 // round notes which tasks a round took.
-func (p *pacer) round(tasks []*task) {
+func (p *pacer) round(tasks []*Task) {
 	p.n++
 	again, calls := 0, 0
 	for _, t := range tasks {

@@ -1,4 +1,6 @@
-package limiter
+package rounds
+
+import "limitd/limiter/internal/call"
 
 // The backlog holds asynchronous tasks whose callers found the open round locked. One goroutine
 // decides them in the order in which they joined it; a later caller that finds the round unlocked may
@@ -7,14 +9,13 @@ package limiter
 // backlog of regional reports.
 
 // runBacklog decides the backlog until Close. A task that cannot be decided at once moves to the queue.
-func (l *Limiter) runBacklog() {
-	defer l.stopped.Done()
-	var tasks []*task
+func (l *Loop) runBacklog() {
+	var tasks []*Task
 	for {
 		select {
 		case <-l.stop:
 			for _, t := range l.backlog.takeAll() {
-				t.fail(TryAgain, TryAgain)
+				t.fail(call.TryAgain, call.TryAgain)
 			}
 			return
 		case <-l.backlog.wake:
@@ -29,12 +30,12 @@ func (l *Limiter) runBacklog() {
 	}
 }
 
-func (l *Limiter) decideFromBacklog(t *task) {
+func (l *Loop) decideFromBacklog(t *Task) {
 	l.deciding.Lock()
 	if l.decideAtOnce(t) {
 		return
 	}
-	if refusal := l.q.push(t); refusal != OK {
+	if refusal := l.q.push(t); refusal != call.OK {
 		t.fail(refusal, refusal)
 	}
 }

@@ -1,4 +1,4 @@
-package limiter
+package rounds
 
 import (
 	"limitd/limiter/internal/call"
@@ -7,7 +7,7 @@ import (
 
 // traceTask notes the calls that a round has just decided for a task. Early answers get a row of
 // their own at once, because the process may end before the round does.
-func (l *Limiter) traceTask(rd *round, t *task, early bool) {
+func (l *Loop) traceTask(rd *round, t *Task, early bool) {
 	if l.cfg.Trace == nil {
 		return
 	}
@@ -41,7 +41,7 @@ func callsAt(at int64, calls []trace.Call) (row []trace.Call) {
 
 // traceRound notes what a round has decided, before its entry is proposed. No entry:
 // there is nothing to propose.
-func (l *Limiter) traceRound(rd *round, entry []byte) {
+func (l *Loop) traceRound(rd *round, entry []byte) {
 	if l.cfg.Trace == nil {
 		return
 	}
@@ -55,25 +55,8 @@ func (l *Limiter) traceRound(rd *round, entry []byte) {
 }
 
 // traceOutcome notes what became of the round.
-func (l *Limiter) traceOutcome(rd *round, index uint64, outcome string) {
+func (l *Loop) traceOutcome(rd *round, index uint64, outcome string) {
 	if l.cfg.Trace != nil {
 		l.cfg.Trace(trace.Row{Kind: trace.Outcome, Term: rd.Turn().Term, Round: rd.number, Index: index, Outcome: outcome})
-	}
-}
-
-// traceLocal notes the calls with a tag that were answered here alone at now, while
-// the applied index went from index to upto.
-func (l *Limiter) traceLocal(calls []Call, now int64, index, upto uint64, leading bool) {
-	row := trace.Row{Kind: trace.Local, At: now, Index: index, Upto: upto, Leading: leading}
-	for i := range calls {
-		if calls[i].Tag != 0 {
-			row.Calls = call.AppendTraced(row.Calls, &calls[i], 0)
-		}
-		if call.MetaOf(&calls[i]).Report > 0 {
-			row.Stream = l.reports.Stream()
-		}
-	}
-	if len(row.Calls) > 0 {
-		l.cfg.Trace(row)
 	}
 }

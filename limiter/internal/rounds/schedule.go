@@ -1,4 +1,4 @@
-package limiter
+package rounds
 
 import (
 	"cmp"
@@ -29,20 +29,20 @@ const (
 	contendedBy = time.Second // how long after such a wait the pauses stay in force
 )
 
-// scheduler is guarded by Limiter.deciding. Its times are those of Limiter.now.
+// scheduler is guarded by Loop.deciding. Its times are those of Loop.clock.
 type scheduler struct {
 	costs
 	crowded bool // the last round left tasks waiting
 
-	slowRound      bool            // the present round is one for slow calls
-	slowEnded      int64           // when the last slow call ended
-	contendedUntil int64           // until then, pauses apply
-	pausedUntil    map[Owner]int64 // of the users who have made slow calls
+	slowRound      bool                 // the present round is one for slow calls
+	slowEnded      int64                // when the last slow call ended
+	contendedUntil int64                // until then, pauses apply
+	pausedUntil    map[call.Owner]int64 // of the users who have made slow calls
 }
 
 // pick reorders tasks so that those for the next round come first, and returns their number.
 // If that is 0, all are paused, and the first pause ends at resume.
-func (s *scheduler) pick(tasks []*task, now int64) (n int, resume int64) {
+func (s *scheduler) pick(tasks []*Task, now int64) (n int, resume int64) {
 	quick, slow := 0, 0
 	for _, t := range tasks {
 		t.slow = s.predict(t.nextKind()) >= slowCall
@@ -74,7 +74,7 @@ func (s *scheduler) pick(tasks []*task, now int64) (n int, resume int64) {
 }
 
 // noteWait starts the pauses if a slow call has made a quick task wait.
-func (s *scheduler) noteWait(t *task, now int64) {
+func (s *scheduler) noteWait(t *Task, now int64) {
 	if !t.slow && t.queued < s.slowEnded && t.next == 0 {
 		s.contendedUntil = now + int64(contendedBy)
 	}
@@ -83,19 +83,19 @@ func (s *scheduler) noteWait(t *task, now int64) {
 // admitsAtOnce reports whether a task may be decided without queueing. The backlog is decided in
 // order of arrival, so once that takes longer than a round, all but the cheapest must queue.
 // So must all but the cheapest from another node.
-func (s *scheduler) admitsAtOnce(t *task, now int64, roundTime time.Duration) bool {
+func (s *scheduler) admitsAtOnce(t *Task, now int64, roundTime time.Duration) bool {
 	each := s.predict(kindOf(&t.calls[0]))
 	t.slow = each >= slowCall
 	s.noteWait(t, now)
 	return !t.slow && (now-t.queued < int64(roundTime) && !t.forwarded() || each*time.Duration(len(t.calls)) < cheapTask)
 }
 
-func (s *scheduler) pauseOf(o Owner) int64 { return min(s.pausedUntil[o], s.contendedUntil) }
+func (s *scheduler) pauseOf(o call.Owner) int64 { return min(s.pausedUntil[o], s.contendedUntil) }
 
 // rank sorts tasks by when they would finish under fair sharing. The time that they have waited
 // counts at a quarter, so that large ones get their turn, but a backlog of them does not hold up a small one.
-func (s *scheduler) rank(tasks []*task) {
-	perOwner := map[Owner]int64{}
+func (s *scheduler) rank(tasks []*Task) {
+	perOwner := map[call.Owner]int64{}
 	for _, t := range tasks {
 		perOwner[t.owner()]++
 	}
@@ -106,7 +106,7 @@ func (s *scheduler) rank(tasks []*task) {
 		}
 		t.rank = t.queued/4 + cost*perOwner[t.owner()]*int64(len(perOwner))
 	}
-	slices.SortStableFunc(tasks, func(a, b *task) int { return cmp.Compare(a.rank, b.rank) })
+	slices.SortStableFunc(tasks, func(a, b *Task) int { return cmp.Compare(a.rank, b.rank) })
 }
 
 // admits reports whether a call that begins at now belongs in the present round.
@@ -117,7 +117,7 @@ func (s *scheduler) admits(k kind, now int64) bool {
 // simple reports whether calls of a kind charge one limit and have been quick.
 func (s *scheduler) simple(k kind) bool {
 	mean := s.find(k)
-	return k.op == Take && mean != nil && *mean < 4*simpleCall
+	return k.op == call.Take && mean != nil && *mean < 4*simpleCall
 }
 
 // ran records a call.
@@ -132,7 +132,7 @@ func (s *scheduler) ran(k kind, began, ended int64) {
 		return
 	}
 	if s.pausedUntil == nil {
-		s.pausedUntil = map[Owner]int64{}
+		s.pausedUntil = map[call.Owner]int64{}
 	}
 	s.slowEnded, s.pausedUntil[k.owner] = ended, ended+int64(min(took*took/pauseScale, maxPause))
 }
@@ -142,15 +142,15 @@ const maxKinds = 10_000
 
 // kind groups the calls of one user that can be expected to take about the same time.
 type kind struct {
-	owner Owner
-	op    Op
+	owner call.Owner
+	op    call.Op
 	which uint64 // the algorithm, policy, command or script; 0 stands for those not seen yet
 }
 
-func kindOf(c *Call) kind { return kind{c.Owner, c.Op, call.Variant(c)<<1 | 1} }
+func kindOf(c *call.Call) kind { return kind{c.Owner, c.Op, call.Variant(c)<<1 | 1} }
 
 // nextKind is the kind of calls[next]. It is remembered, because under overload each round asks for it.
-func (t *task) nextKind() kind {
+func (t *Task) nextKind() kind {
 	if t.kindOfNext != t.next+1 {
 		t.kind, t.kindOfNext = kindOf(&t.calls[t.next]), t.next+1
 	}

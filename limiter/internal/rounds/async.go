@@ -1,4 +1,4 @@
-package limiter
+package rounds
 
 import (
 	"cmp"
@@ -34,10 +34,10 @@ func (s AsyncStats) Waited() uint64 {
 }
 
 type asyncState struct {
-	seen  bool   // an asynchronous call has been decided here
-	below *round // the round in flight
-	run   uint64 // see call.Receipt; 0: the next receipt starts one
-	term  uint64 // of run
+	seen     bool   // an asynchronous call has been decided here
+	inFlight *round // nil while no entry is in flight
+	run      uint64 // see call.Receipt; 0: the next receipt starts one
+	term     uint64 // of run
 
 	// These may be read without the lock.
 	since                     atomic.Int64 // cluster time of the oldest early write that is uncommitted; 0: none
@@ -52,7 +52,7 @@ type earlyWrites struct {
 	first, last int64 // cluster time
 }
 
-func (l *Limiter) asyncStats() AsyncStats {
+func (l *Loop) asyncStats() AsyncStats {
 	a := &l.async
 	s := AsyncStats{
 		Calls: a.calls.Load(), Lost: a.lost.Load(),
@@ -67,8 +67,8 @@ func (l *Limiter) asyncStats() AsyncStats {
 
 // decideAtOnce decides an asynchronous task into the open round, and reports whether it has.
 // It is called with l.deciding held, and releases it.
-func (l *Limiter) decideAtOnce(t *task) bool {
-	rd, now := l.open.Load(), l.now()
+func (l *Loop) decideAtOnce(t *Task) bool {
+	rd, now := l.open.Load(), l.clock.Now()
 	if rd == nil || rd.HalfFull() || now >= t.startBy || !l.sched.admitsAtOnce(t, now, cmp.Or(l.cfg.RoundTime, l.cfg.RequestTimeout)) {
 		l.deciding.Unlock()
 		return false
@@ -76,12 +76,12 @@ func (l *Limiter) decideAtOnce(t *task) bool {
 	at, _ := l.node.Touch()
 	rd.Advance(at)
 	t.upTo = t.next
-	decided := l.decideTasks(rd.Round, []*task{t}, now) > 0
-	early := decided && l.dispatch(rd, t)
+	decided := l.decideTasks(rd.Round, []*Task{t}, now) > 0
+	early := decided && l.answerOrAwaitCommit(rd, t)
 	due := !early || rd.HalfFull()
 	l.deciding.Unlock()
 	if early {
-		t.settle()
+		t.complete()
 	}
 	if due {
 		l.q.signal()
@@ -89,9 +89,9 @@ func (l *Limiter) decideAtOnce(t *task) bool {
 	return decided
 }
 
-// dispatch decides when a task gets the answers that the round has just given it. If it reports true,
-// they leave early, and the caller settles the task. Otherwise the task waits for the round's entry.
-func (l *Limiter) dispatch(rd *round, t *task) (early bool) {
+// answerOrAwaitCommit decides when a task gets the answers that the round has just given it. If it reports true,
+// they leave early, and the caller completes the task. Otherwise the task waits for the round's entry.
+func (l *Loop) answerOrAwaitCommit(rd *round, t *Task) (early bool) {
 	if rd.firstWrite == 0 && rd.NeedsEntry() {
 		rd.firstWrite = rd.Turn().At
 	}
@@ -107,13 +107,17 @@ func (l *Limiter) dispatch(rd *round, t *task) (early bool) {
 }
 
 // answerEarly checks all the conditions for an early answer, and accounts for the result.
-func (l *Limiter) answerEarly(rd *round, t *task) bool {
+func (l *Loop) answerEarly(rd *round, t *Task) bool {
 	var calls, writes uint64
 	overAmount := false
 	for i := t.next; i < t.upTo; i++ {
 		timing := call.MetaOf(&t.calls[i]).Timing
-		calls += oneIf(timing != state.AfterCommit)
-		writes += oneIf(call.Changes(&t.calls[i]))
+		if timing != state.AfterCommit {
+			calls++
+		}
+		if call.Changes(&t.calls[i]) {
+			writes++
+		}
 		overAmount = overAmount || timing == state.OverAmount
 	}
 	if calls == 0 {
@@ -144,22 +148,22 @@ func (l *Limiter) answerEarly(rd *round, t *task) bool {
 }
 
 // oldestWrite is the cluster time of the first write that is not committed, or 0.
-func (l *Limiter) oldestWrite(rd *round) int64 {
-	if below := l.async.below; below != nil {
-		return cmp.Or(below.firstWrite, rd.firstWrite)
+func (l *Loop) oldestWrite(rd *round) int64 {
+	if inFlight := l.async.inFlight; inFlight != nil {
+		return cmp.Or(inFlight.firstWrite, rd.firstWrite)
 	}
 	return rd.firstWrite
 }
 
 // lagging reports whether a write has been uncommitted for too long.
-func (l *Limiter) lagging(rd *round) bool {
+func (l *Loop) lagging(rd *round) bool {
 	oldest := l.oldestWrite(rd)
 	now, _ := l.node.Touch()
 	return oldest != 0 && now-oldest >= int64(l.cfg.MaxAsyncLag)
 }
 
 // issueReceipt records that writes of the task are answered early. It fails if the round is full.
-func (l *Limiter) issueReceipt(rd *round, t *task, writes uint64) bool {
+func (l *Loop) issueReceipt(rd *round, t *Task, writes uint64) bool {
 	a, turn := &l.async, rd.Turn()
 	if a.run == 0 || a.term != turn.Term {
 		a.run, a.term = (rand.Uint64()|1)<<8|turn.Term&0xff, turn.Term
@@ -172,14 +176,16 @@ func (l *Limiter) issueReceipt(rd *round, t *task, writes uint64) bool {
 		rd.early.first, rd.firstWrite = turn.At, cmp.Or(rd.firstWrite, turn.At)
 		a.since.CompareAndSwap(0, turn.At)
 	}
-	rd.early.calls, rd.early.last, t.at.Receipt = rd.early.calls+writes, turn.At, receipt
+	rd.early.calls += writes
+	rd.early.last = turn.At
+	t.at.Receipt = receipt
 	return true
 }
 
-// landed updates the asynchronous state with the outcome of rd's entry. above is the round that was open
-// meanwhile, or nil. landed reports whether that round goes on, with next as its header. It is discarded
+// afterCommit updates the asynchronous state with the outcome of rd's entry. next is the round that was open
+// meanwhile, or nil. afterCommit reports whether that round goes on, under the given header. It is discarded
 // unless the entry was applied and this node still leads, and closed if it has no calls.
-func (l *Limiter) landed(rd, above *round, outcome fsm.Outcome, next fsm.Turn) (continued bool) {
+func (l *Loop) afterCommit(rd, next *round, outcome fsm.Outcome, header fsm.Turn) (continued bool) {
 	var lost earlyWrites
 	if outcome != fsm.Applied {
 		lost = rd.early
@@ -187,22 +193,22 @@ func (l *Limiter) landed(rd, above *round, outcome fsm.Outcome, next fsm.Turn) (
 	used := false
 	l.deciding.Lock()
 	a := &l.async
-	a.below = nil
-	if above != nil {
-		used = above.Calls() > 0
-		continued = used && next != fsm.Turn{}
+	a.inFlight = nil
+	if next != nil {
+		used = next.Calls() > 0
+		continued = used && header != fsm.Turn{}
 	}
 	if continued {
-		above.Rebase(rd.Round, next)
-		a.since.Store(above.early.first)
+		next.Rebase(rd.Round, header)
+		a.since.Store(next.early.first)
 	} else {
 		l.open.Store(nil)
 		a.since.Store(0)
 	}
-	a.ahead.Store(continued && above.shown)
+	a.ahead.Store(continued && next.shown)
 	discarded := used && !continued
 	if discarded {
-		lost = earlyWrites{lost.calls + above.early.calls, cmp.Or(lost.first, above.early.first), max(lost.last, above.early.last)}
+		lost = earlyWrites{lost.calls + next.early.calls, cmp.Or(lost.first, next.early.first), max(lost.last, next.early.last)}
 	}
 	if lost.calls > 0 {
 		a.run = 0
@@ -210,10 +216,11 @@ func (l *Limiter) landed(rd, above *round, outcome fsm.Outcome, next fsm.Turn) (
 	l.deciding.Unlock()
 
 	if discarded {
-		l.traceOutcome(above, 0, "discarded")
-		l.giveBack(above)
+		l.traceOutcome(next, 0, "discarded")
+		l.reroute(next)
 	}
-	if a.lost.Add(lost.calls); lost.calls > 0 && l.cfg.Log != nil {
+	a.lost.Add(lost.calls)
+	if lost.calls > 0 && l.cfg.Log != nil {
 		l.cfg.Log.Warn("asynchronous calls may have been lost", "calls", lost.calls, "term", rd.Turn().Term,
 			"from", time.Unix(0, lost.first).UTC(), "span", time.Duration(lost.last-lost.first))
 	}
