@@ -10,6 +10,7 @@ import (
 	"limitd/limiter/internal/document"
 	"limitd/limiter/internal/engine"
 	"limitd/limiter/internal/event"
+	"limitd/limiter/internal/forward"
 	"limitd/limiter/internal/keyspace"
 	"limitd/limiter/internal/listing"
 	"limitd/limiter/internal/node"
@@ -84,6 +85,13 @@ type (
 	Refund        = check.Refund
 	Adjustment    = admin.Adjustment
 	Purged        = admin.Purged
+)
+
+// What a client keeps in order to resend a batch, or to confirm its early answers.
+type (
+	Slot     = call.Slot
+	Attempt  = forward.Attempt
+	Receipts = forward.Receipts
 )
 
 // AsyncStats describe the asynchronous calls that a leader has decided.
@@ -234,6 +242,9 @@ const (
 
 // NewOffline returns an empty limiter without a cluster.
 func NewOffline(cfg Config) *Offline { return engine.NewOffline(cfg.bounds(), &documents{}) }
+
+// ReadReceipts decodes what [Receipts.Append] has written.
+func ReadReceipts(b []byte) (r Receipts, ok bool) { return forward.ReadReceipts(b) }
 
 // OwnerOf returns the owner for a user's name.
 func OwnerOf(user string) Owner { return call.OwnerOf(user) }

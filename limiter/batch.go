@@ -5,7 +5,7 @@ import (
 
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
-	"limitd/limiter/internal/rounds"
+	"limitd/limiter/internal/forward"
 )
 
 // Chunk is a batch: the calls from one read of a connection, which are decided and answered in
@@ -18,10 +18,8 @@ type Chunk struct {
 	parts  []Part  // memory of the calls' Parts
 	bodies []*Body // to return to the pool
 
-	task  *rounds.Task // kept from one Do to the next, for its channel
-	frame []byte       // room for the header of a numbered batch, and then the request to the leader
+	batch forward.Batch
 	local engine.Reader
-	index uint64 // of the newest entry with effects of its calls
 }
 
 // partsKept is how many parts' memory a chunk keeps.
@@ -40,8 +38,10 @@ func (c *Chunk) Reset() {
 	}
 }
 
-// request returns what Limiter.encode has written, without room for a header.
-func (c *Chunk) request() []byte { return c.frame[call.BatchHeaderSize:] }
+// client returns the chunk's state for the sender.
+func (c *Chunk) client() forward.Client {
+	return forward.Client{Batch: &c.batch, Attempt: c.Attempt, Receipts: c.Receipts}
+}
 
 // retried reports whether the client will send the batch again, and so never sees these answers.
 func (c *Chunk) retried() bool { return c.Attempt != nil && c.Attempt.Retry }

@@ -14,7 +14,7 @@ func (l *Limiter) CatchUp() Status {
 	deadline := l.clock.After(l.cfg.RequestTimeout)
 	chunk := Chunk{Calls: []Call{call.ForRequest(&request.CatchUp{})}}
 	chunk.Calls[0].Body.User = auth.Anyone
-	l.negotiate(&chunk, chunk.Calls)
+	l.submitSupported(&chunk, chunk.Calls)
 	switch chunk.Calls[0].Status {
 	case OK:
 	case Unsupported, NeedsUpgrade:
@@ -22,7 +22,7 @@ func (l *Limiter) CatchUp() Status {
 	default:
 		return TryAgain
 	}
-	for l.f.Applied() < chunk.index {
+	for l.f.Applied() < chunk.batch.Index() {
 		if l.clock.Now() >= deadline {
 			return TryAgain
 		}

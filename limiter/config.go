@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/forward"
 	"limitd/limiter/internal/rounds"
 	"limitd/trace"
 )
@@ -67,4 +68,8 @@ func (c *Config) rounds() rounds.Config {
 		RequestTimeout: c.RequestTimeout, RoundTime: c.RoundTime, MaxAsyncLag: c.MaxAsyncLag, AsyncFlush: c.AsyncFlush,
 		MaxQueue: c.MaxQueue, MaxQueueBytes: c.MaxQueueBytes, Trace: c.Trace, Log: c.Log,
 	}
+}
+
+func (c *Config) forwarding() forward.Config {
+	return forward.Config{RequestTimeout: c.RequestTimeout, LeaderWait: c.LeaderWait, IDTTL: c.IDTTL}
 }

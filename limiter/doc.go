@@ -9,19 +9,15 @@
 //     node has a read lease. The leader answers reads that way too, while it also has the
 //     exclusive lease: proof that no other node leads.
 //  2. The rest goes to the leader in one piece: into the queue here, or as one frame to the
-//     leader's node (forward.go).
+//     leader's node (package forward).
 //  3. The leader decides the waiting calls in a round and proposes their effects as one entry
 //     (package rounds). The answers leave when it is applied.
 //
 // Every answer says whether the call may have been charged ([Status]). A call that is certainly
-// undecided is tried again until its time is over. A follower numbers the batches that it forwards, and
-// the leader stores their answers. If a reply is lost, the follower can therefore send the whole batch
-// again, and it takes effect once (numbered.go). limitd proxy does the same through [Attempt].
+// undecided is tried again until its time is over. A numbered batch is also resent after a lost reply,
+// and takes effect once.
 //
-// Below feature level 7, a follower resends only the charges that have an ID, which is an idempotency
-// key. It sends them only to the next leader, so that the first copy cannot take effect afterwards (failover.go).
-//
-// The package needs only a [Proposer] and a [Router] of the cluster. FORMAT.md describes the
+// [Cluster] is all that the package uses of Raft. FORMAT.md describes the
 // frames between nodes and the stored records.
 //
 // # Terms

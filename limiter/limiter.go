@@ -10,6 +10,7 @@ import (
 	"limitd/internal/base/refusal"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/forward"
 	"limitd/limiter/internal/node"
 	"limitd/limiter/internal/rounds"
 	"limitd/limiter/internal/traffic"
@@ -27,8 +28,7 @@ type Limiter struct {
 
 	clock  node.Clock
 	rounds *rounds.Loop
-	fence  atomic.Uint64 // until this index is applied here, calls go to the leader instead of being denied locally
-	slots  freeSlots
+	sender *forward.Sender
 	stats  counters
 
 	docs     documents
@@ -68,6 +68,7 @@ func New(cfg Config, f *fsm.FSM, p Proposer, r Router) *Limiter {
 	l.walking = make(chan struct{}, 1)
 	l.engine = engine.New(bounds, f, &l.docs)
 	l.rounds = rounds.New(cfg.rounds(), l.engine, l.node, l.clock)
+	l.sender = forward.New(cfg.forwarding(), l.rounds, l.node, l.clock)
 	l.waiters.lines, l.activity.policies = map[engine.Contested]map[engine.Obstacle]*line{}, map[string]*PolicyStats{}
 	l.orphans = make(chan *Call, maxOrphans)
 	l.stopped.Add(3)
@@ -126,13 +127,13 @@ func (l *Limiter) answer(c *Chunk) {
 	} else {
 		n = l.answerLocally(c)
 		if n < len(c.Calls) {
-			l.negotiate(c, c.Calls[n:])
+			l.submitSupported(c, c.Calls[n:])
 		}
 	}
 	if c.Attempt != nil {
-		c.Attempt.conclude(c.Calls)
+		forward.Conclude(c.Attempt, c.Calls)
 	}
-	c.Receipts.noteDoubts(c.Calls[n:])
+	forward.NoteDoubts(c.Receipts, c.Calls[n:])
 	if !c.retried() {
 		l.degrade(c.Calls)
 	}
@@ -141,7 +142,7 @@ func (l *Limiter) answer(c *Chunk) {
 // answerLocally answers the first calls of a batch, until one needs a round, and returns their
 // number. It answers none without a read lease.
 func (l *Limiter) answerLocally(c *Chunk) int {
-	if c.Attempt.resent() {
+	if forward.Resent(c.Attempt) {
 		return 0 // the first copy may have taken the very units that are missing now
 	}
 	// Early answers may have put the leader ahead of its applied state. Asynchronous calls are then
@@ -160,7 +161,7 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 	}
 	view.Current = view.Leading && !ahead && l.node.ConfirmLeader(0)
 	index := l.f.Applied()
-	if !view.Current && l.fence.Load() > index {
+	if !view.Current && l.sender.Fence() > index {
 		return 0 // a refund or reset through this node is not applied here yet, so a denial could be wrong
 	}
 	n := l.engine.AnswerLocally(&c.local, c.Calls, view)
@@ -170,7 +171,7 @@ func (l *Limiter) answerLocally(c *Chunk) int {
 		}
 		return 0
 	}
-	c.Receipts.noteReports(c.Calls[:n])
+	forward.NoteReports(c.Receipts, c.Calls[:n])
 	if l.cfg.Trace != nil && n > 0 {
 		l.traceLocal(c.Calls[:n], now, index, l.f.Applied(), view.Leading)
 	}

@@ -331,6 +331,19 @@ func TestCloseAnswersWhatWaits(t *testing.T) {
 	})
 }
 
+// resetAt has a follower forward the reset of another key, which the leader commits at an index.
+func resetAt(index uint64) func(*fakeCluster, *Limiter) {
+	return func(f *fakeCluster, l *Limiter) {
+		reset := Call{Op: Reset, Key: []byte("other")}
+		forward := f.forward
+		f.forward = func(request []byte, _ time.Duration) ([]byte, fsm.Outcome) {
+			return call.AppendReply(nil, request[0], call.Position{Index: index}, []Call{reset}), fsm.Applied
+		}
+		ask(l, reset)
+		f.forward = forward
+	}
+}
+
 // A follower's own denials.
 func TestAFollowerDeniesAloneOnlyWhenItMay(t *testing.T) {
 	limit := throttle(t, 0, 1, 60)
@@ -345,8 +358,8 @@ func TestAFollowerDeniesAloneOnlyWhenItMay(t *testing.T) {
 		{"out of touch", func(f *fakeCluster, _ *Limiter) { f.touch.Store(false) }, 1, false},
 		{"19 ms to wait", func(f *fakeCluster, _ *Limiter) { f.clock.Add(60e9 - 19e6) }, 1, false},
 		{"20 ms to wait", func(f *fakeCluster, _ *Limiter) { f.clock.Add(60e9 - 20e6) }, 1, true},
-		{"it freed and has not applied that", func(_ *fakeCluster, l *Limiter) { l.raiseFence(2) }, 1, false},
-		{"it freed and has applied that", func(_ *fakeCluster, l *Limiter) { l.raiseFence(1) }, 1, true},
+		{"it freed and has not applied that", resetAt(2), 1, false},
+		{"it freed and has applied that", resetAt(1), 1, true},
 		{"a peek", func(*fakeCluster, *Limiter) {}, 0, false},
 		{"a refund", func(*fakeCluster, *Limiter) {}, -1, false},
 	} {
@@ -385,7 +398,7 @@ func TestAForwardedResetRaisesTheFence(t *testing.T) {
 	if c := ask(l, Call{Op: Reset, Key: []byte("k")}); c.Status != OK {
 		t.Fatal(c.Status)
 	}
-	if l.fence.Load() != leader.f.Applied() || l.fence.Load() == 0 {
-		t.Fatalf("fence %d, the reset is at %d", l.fence.Load(), leader.f.Applied())
+	if l.sender.Fence() != leader.f.Applied() || l.sender.Fence() == 0 {
+		t.Fatalf("fence %d, the reset is at %d", l.sender.Fence(), leader.f.Applied())
 	}
 }

@@ -6,19 +6,21 @@ import (
 	"sync"
 	"time"
 
-	"limitd/limiter/internal/call"
-	"limitd/limiter/internal/regional"
-
 	"golang.org/x/time/rate"
+
+	"limitd/limiter/internal/call"
+	"limitd/limiter/internal/forward"
+	"limitd/limiter/internal/regional"
 )
 
 // A non-voter sends the reports of its local admissions to the leader in numbered batches, several
 // at a time. After any failure it sends all unacknowledged ones again; the leader skips what it has.
 
 const (
-	reportPause   = 5 * time.Millisecond // between requests
-	maxReporting  = 64                   // requests in flight
-	reportsOnStop = 5 * time.Second      // how long Close waits for a leader to take the backlog
+	reportPause   = 5 * time.Millisecond  // between requests
+	reportBackoff = 40 * time.Millisecond // after an error
+	maxReporting  = 64                    // requests in flight
+	reportsOnStop = 5 * time.Second       // how long Close waits for a leader to take the backlog
 )
 
 // RegionalStats describe the checks of regional policies at a non-voter.
@@ -102,8 +104,9 @@ func (l *Limiter) runReports() {
 
 // sendReports reports whether the leader has recorded the reports up to last.
 func (l *Limiter) sendReports(calls []Call, last uint64) bool {
-	chunk, r, recorded := Chunk{Calls: calls}, &l.reports, uint64(0)
-	l.agree(&chunk, calls, l.clock.After(l.cfg.RequestTimeout))
+	var batch forward.Batch
+	r, recorded := &l.reports, uint64(0)
+	l.sender.Submit(forward.Client{Batch: &batch}, calls, l.clock.After(l.cfg.RequestTimeout))
 	for i := range calls {
 		c := &calls[i]
 		if c.Status == OK {
@@ -113,9 +116,9 @@ func (l *Limiter) sendReports(calls []Call, last uint64) bool {
 		}
 	}
 	if recorded == 0 { // an error, rather than a batch out of order
-		time.Sleep(retryPauseMax)
+		time.Sleep(reportBackoff)
 	}
-	r.Acknowledge(recorded, chunk.index)
+	r.Acknowledge(recorded, batch.Index())
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	close(r.acked)

@@ -50,7 +50,7 @@ func (l *Limiter) Overrides(p *policy.Policy, cursor uint64) ([]Override, uint64
 // listsAt is looksAt for a listing. It first waits a moment until this node has applied the
 // administration that it has answered.
 func (l *Limiter) listsAt() int64 {
-	fence := l.fence.Load() // scripts raise it all the time
+	fence := l.sender.Fence() // scripts raise it all the time
 	for end := l.clock.After(l.cfg.LeaderWait); fence > l.f.Applied() && l.clock.Now() < end; {
 		time.Sleep(time.Millisecond)
 	}

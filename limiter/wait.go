@@ -7,6 +7,7 @@ import (
 	"limitd/internal/syntax"
 	"limitd/limiter/internal/call"
 	"limitd/limiter/internal/engine"
+	"limitd/limiter/internal/forward"
 )
 
 const (
@@ -76,7 +77,7 @@ func (w *waiter) ask() (engine.Obstacle, bool) {
 	obstacle, waits := w.l.engine.Obstacle(c)
 	// The slot has recorded the denial of a resend, and would repeat it. So the wait can go on only under
 	// another number, and the denial stands if the client has no time for that.
-	if a := w.chunk.Attempt; waits && a.resent() {
+	if a := w.chunk.Attempt; waits && forward.Resent(a) {
 		a.Renumber = a.Decided && !a.Last
 		a.Retry = a.Retry || a.Renumber
 		return obstacle, false
@@ -89,7 +90,7 @@ func (w *waiter) ask() (engine.Obstacle, bool) {
 // keys go strictly in order, so that small costs cannot starve a large one; yield returns that line.
 func (w *waiter) yield(bound time.Duration) (engine.Obstacle, bool) {
 	c := &w.chunk.Calls[0]
-	if !c.Reserves() || w.chunk.Attempt.resent() || w.l.waiters.empty() {
+	if !c.Reserves() || forward.Resent(w.chunk.Attempt) || w.l.waiters.empty() {
 		return engine.Obstacle{}, false
 	}
 	over := time.NewTimer(bound)

@@ -1,11 +1,9 @@
-package limiter
+package forward
 
 import (
 	"encoding/binary"
 	"slices"
-	"time"
 
-	"limitd/internal/request"
 	"limitd/limiter/internal/call"
 )
 
@@ -36,7 +34,11 @@ func (r *Receipts) add(x call.Receipt) {
 
 // Append encodes the receipts, so that another node can confirm them. It cannot confirm regional admissions.
 func (r *Receipts) Append(dst []byte) []byte {
-	dst = append(dst, byte(oneIf(r.dropped || r.report != 0)))
+	var dropped byte
+	if r.dropped || r.report != 0 {
+		dropped = 1
+	}
+	dst = append(dst, dropped)
 	for _, x := range r.latest {
 		dst = binary.LittleEndian.AppendUint64(dst, x.Run)
 		dst = binary.LittleEndian.AppendUint64(dst, x.Round)
@@ -56,45 +58,29 @@ func ReadReceipts(b []byte) (r Receipts, ok bool) {
 	return r, true
 }
 
-// noteDoubts records the calls that may or may not have taken effect. They have no receipt.
-func (r *Receipts) noteDoubts(calls []Call) {
+// NoteDoubts records the calls that may or may not have taken effect. They have no receipt. r may be nil.
+func NoteDoubts(r *Receipts, calls []call.Call) {
 	for i := 0; r != nil && i < len(calls); i++ {
-		r.dropped = r.dropped || calls[i].Status == InDoubt
+		r.dropped = r.dropped || calls[i].Status == call.InDoubt
 	}
 }
 
-func (r *Receipts) noteReports(calls []Call) {
+// NoteReports records the regional admissions among the calls. r may be nil.
+func NoteReports(r *Receipts, calls []call.Call) {
 	for i := 0; r != nil && i < len(calls); i++ {
 		r.report = max(r.report, call.MetaOf(&calls[i]).Report)
 	}
 }
 
-// Confirm waits at most d until the writes are committed, and reports whether all are known to
-// be. It forgets them once the leader has answered, so a loss is reported once.
-func (l *Limiter) Confirm(r *Receipts, d time.Duration) bool {
-	end := l.clock.After(d)
-	if !l.awaitReport(r.report, d) {
-		return false
-	}
-	if len(r.latest) == 0 {
-		committed := !r.dropped
-		r.dropped = false
-		return committed
-	}
-	chunk := Chunk{Calls: []Call{call.ForRequest(&request.Committed{Receipts: r.latest})}}
-	c := &chunk.Calls[0]
-	for l.clock.Now() < end {
-		l.agree(&chunk, chunk.Calls, min(end, l.clock.After(l.cfg.RequestTimeout)))
-		if c.Status == OK {
-			committed := c.Body.Reply.Int == 1 && !r.dropped
-			*r = Receipts{}
-			return committed
-		}
-		select {
-		case <-l.stop:
-			return false
-		case <-time.After(retryPause):
-		}
-	}
-	return false
+// LastReport is the number of the report of the connection's last regional admission, or 0.
+func LastReport(r *Receipts) uint64 { return r.report }
+
+// Unconfirmed returns the receipts that a leader has to confirm.
+func Unconfirmed(r *Receipts) []call.Receipt { return r.latest }
+
+// TakeDropped reports whether some write can never be confirmed, and then forgets that.
+func TakeDropped(r *Receipts) bool {
+	dropped := r.dropped
+	r.dropped = false
+	return dropped
 }

@@ -1,0 +1,79 @@
+package forward
+
+import (
+	"limitd/fsm"
+	"limitd/limiter/internal/call"
+)
+
+// Attempt describes a batch that its client numbers and resends itself, as limitd proxy does.
+type Attempt struct {
+	Slot   call.Slot
+	Number uint64 // 0 below fsm.VersionBatches; a resend of writes then fails
+	Length int    // of what the client has sent; it tells equal calls at different places of a pipeline apart
+	Again  bool   // an earlier copy may have taken effect; Limiter.Do also sets it if this one may have
+	Last   bool   // no further copy follows, so a policy's on_error applies
+
+	// Limiter.Do and Limiter.Wait set these.
+	Decided  bool // the leader has answered under this number, or without one has changed something: the answers are final
+	Retry    bool // the answers do not count: the client must send the batch again
+	Renumber bool // with Retry: nothing was charged, and the next copy needs a new number
+}
+
+// Resent reports whether the batch is a client's resend. a may be nil.
+func Resent(a *Attempt) bool { return a != nil && a.Again }
+
+// Conclude sets the result of an attempt from the answers of its calls.
+func Conclude(a *Attempt, calls []call.Call) {
+	if a.Again {
+		doubtUnanswered(calls)
+	}
+	unanswered := false
+	for i := range calls {
+		c := &calls[i]
+		if c.Status == call.InDoubt {
+			a.Again, a.Decided = true, false
+		}
+		if call.Unanswered(c) && c.Status != call.Busy { // another node would have the same busy leader
+			unanswered = true
+		}
+	}
+	a.Retry = unanswered && !a.Decided && !a.Last
+}
+
+// submitNumbered is Submit for a batch that has its client's number. Unlike a follower's batch, it cannot be
+// split, because another node must be able to send the same calls.
+func (s *Sender) submitNumbered(c Client, calls []call.Call, deadline int64) {
+	a := c.Attempt
+	if s.node.EntryVersion() < fsm.VersionBatches {
+		call.FailAll(calls, call.Loading) // the client has seen the level elsewhere, so this node is behind
+		return
+	}
+	if s.encode(c, calls) < len(calls) {
+		for i := range calls {
+			refuseTooLarge(&calls[i])
+		}
+		return
+	}
+	id := call.BatchID{Owner: calls[0].Owner, Slot: a.Slot, Number: a.Number, Again: a.Again}
+	id.Digest = call.RequestDigest(c.request(), a.Length)
+	a.Decided = s.deliver(c, &id, calls, &retries{deadline: deadline})
+	a.Again = id.Again
+}
+
+const notNumbered = "INDOUBT a node failed during this call, which cannot be resent until all members are upgraded; perhaps charged, do not retry blindly"
+
+// submitUnnumbered is submitNumbered below fsm.VersionBatches. No record would stop another copy, so the
+// client may send one only if this one has certainly changed nothing.
+func (s *Sender) submitUnnumbered(c Client, calls []call.Call, deadline int64) {
+	a := c.Attempt
+	if a.Again {
+		for i := range calls {
+			calls[i].Status, calls[i].Detail = call.InDoubt, notNumbered
+		}
+		return
+	}
+	s.submitAvoiding("", c, calls, deadline)
+	for i := range calls {
+		a.Decided = a.Decided || calls[i].MayHaveChanged()
+	}
+}
