@@ -1,5 +1,6 @@
 # For a tag such as v0.4.0: the image and the chart in the repository's registry, and the files of
-# `make dist` with SBOMs and SHA256SUMS in a draft release.
+# `make dist` with SBOMs and SHA256SUMS in a draft release. Nothing is published unless the tests and
+# the vulnerability check pass.
 # This file has been checked with actionlint, but has not run on GitHub.
 name: Release
 
@@ -8,11 +9,17 @@ on:
     tags: ["v*"]
 
 permissions:
-  contents: write
-  packages: write
+  contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/ci.yml
+
   dist:
+    needs: tests
+    permissions:
+      contents: write
+      packages: write
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
@@ -20,6 +27,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
+          check-latest: true
       - uses: actions/setup-node@v4
         with:
           node-version: 20
@@ -28,6 +36,10 @@ jobs:
           python-version: "3.13"
       - name: Check that the tag is the version
         run: grep -Fx "const version = \"${GITHUB_REF_NAME#v}\"" cmd/limitd/version.go
+      - name: Check for known vulnerabilities, with the Go that builds the release
+        env:
+          LIMITD_TEST_REQUIRE_ALL: "1" # a check that cannot run fails
+        run: .ci/suites vulns
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
