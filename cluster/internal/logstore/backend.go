@@ -1,27 +1,31 @@
 package logstore
 
 import (
-	"errors"
-	"fmt"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/cluster/internal/datadir"
 )
 
 // Values are keys of the stable store and their values.
 type Values map[string][]byte
 
-// source is the reading half of a Backend. It verifies what it returns.
-type source interface {
+// backendReader is the reading half of a Backend. It verifies the checksums of what it returns.
+type backendReader interface {
+	// FirstIndex returns the index of the first entry, or 0 if the log is empty.
 	FirstIndex() (uint64, error)
+	// LastIndex returns the index of the last entry, or 0 if the log is empty.
 	LastIndex() (uint64, error)
+	// GetLog reads an entry into l, or returns raft.ErrLogNotFound.
 	GetLog(index uint64, l *raft.Log) error
+	// Values returns a copy of the whole stable store.
 	Values() (Values, error)
 	Close() error
 }
 
-// Backend holds the log and the stable store on disk. Writes are durable on return.
+// Backend holds the log and the stable store on disk. A write that returns nil is durable. One that
+// returns an error may or may not have reached the disk.
 type Backend interface {
-	source
+	backendReader
 	// StoreLogs appends consecutive entries.
 	StoreLogs(logs []*raft.Log) error
 	// DeleteRange deletes entries at either end of the log.
@@ -30,37 +34,45 @@ type Backend interface {
 	SetValues(Values) error
 }
 
-// scan reads the whole log once: its entries must follow one another and match
-// their checksums.
-func (s *Store) scan() error {
-	first, err := s.Backend.FirstIndex()
-	if err != nil {
-		return Corrupt(s.Path, err)
+// createLog durably creates an empty log of the given kind in the data directory dir.
+func createLog(dir, kind string) error {
+	if kind == Wal {
+		return createWal(dir)
 	}
-	last, err := s.Backend.LastIndex()
-	if err != nil {
-		return Corrupt(s.Path, err)
-	}
-	if last == 0 {
-		return nil
-	}
-	for i := first; i <= last; i++ {
-		var l raft.Log
-		if err := s.Read(i, &l); errors.Is(err, raft.ErrLogNotFound) {
-			return Corrupt(s.Path, fmt.Errorf("entry %d is missing between %d and %d", i, first, last))
-		} else if err != nil {
-			return Corrupt(s.Path, err)
+	return createBoltFile(Path(dir, Bolt))
+}
+
+// openBackend opens and verifies the log of the given kind. It writes nothing.
+func openBackend(dir, kind string, readOnly bool) (Backend, error) {
+	path := Path(dir, kind)
+	if kind == Wal {
+		w, err := openWal(path, readOnly)
+		if err != nil {
+			return nil, err
 		}
-		s.sizes[i%MaxTrailing] = uint32(len(l.Data))
-		s.Term.Note(i, l.Term)
-		s.marks.index, s.marks.term = i, l.Term
-		switch l.Type {
-		case raft.LogCommand:
-			s.LastCommand.Store(i)
-			s.noteVersion(&l)
-		case raft.LogConfiguration:
-			s.LastConfiguration = i
-		}
+		return w, nil
 	}
-	return nil
+	b, err := openBoltLog(path, readOnly)
+	if err != nil {
+		return nil, err
+	}
+	return b, nil
+}
+
+// logMissing reports whether dir has no log of the given kind. A file of zero bytes counts as none.
+func logMissing(dir, kind string) bool {
+	if kind == Wal {
+		return !datadir.Exists(Path(dir, kind))
+	}
+	return datadir.MissingOrEmpty(Path(dir, kind))
+}
+
+// logBounds returns the first and the last index of b, which are both 0 if it has no entries.
+func logBounds(b backendReader) (first, last uint64, err error) {
+	first, err = b.FirstIndex()
+	if err != nil {
+		return 0, 0, err
+	}
+	last, err = b.LastIndex()
+	return first, last, err
 }

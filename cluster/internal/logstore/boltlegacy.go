@@ -4,25 +4,28 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
 )
 
-// legacyBolt reads a bbolt file of format 2, which predates the use of raft-boltdb.
+// legacyBolt is a backendReader for a bbolt file of format 2, which predates the use of raft-boltdb.
+// Such a file is never written: boltLog upgrades it first.
 type legacyBolt struct{ db *bbolt.DB }
 
-// verify compares the file with its tally: the last index, the number of entries, the
-// sum of their checksums and the transaction ID.
+// verify recomputes the file's tally and compares it with the stored one. In format 2, a tally is
+// the last index, the number of entries, the sum of their checksums and the transaction ID.
 func (b legacyBolt) verify(stored []byte) error {
 	return b.db.View(func(tx *bbolt.Tx) error {
 		var last, count, sum uint64
 		c := tx.Bucket(bucketLogs).Cursor()
-		for k, row := c.First(); k != nil; k, row = c.Next() {
-			last, count, sum = number(k), count+1, sum+rowSum(row)
+		for key, row := c.First(); key != nil; key, row = c.Next() {
+			last = decodeUint64(key)
+			count++
+			sum += trailingSum(row)
 		}
-		if found := appendNumbers(nil, last, count, sum, uint64(tx.ID())); !bytes.Equal(found, stored) {
+		found := appendUint64s(nil, last, count, sum, uint64(tx.ID()))
+		if !bytes.Equal(found, stored) {
 			return fmt.Errorf("%w: the tally is %x, the contents give %x", errStalePage, stored, found)
 		}
 		return nil
@@ -31,26 +34,24 @@ func (b legacyBolt) verify(stored []byte) error {
 
 func (b legacyBolt) Close() error { return b.db.Close() }
 
-// FirstIndex is the index of the first entry, 0 if there is none.
 func (b legacyBolt) FirstIndex() (uint64, error) {
-	return b.bound((*bbolt.Cursor).First)
+	return b.indexAt((*bbolt.Cursor).First)
 }
 
-// LastIndex is the index of the last entry, 0 if there is none.
 func (b legacyBolt) LastIndex() (uint64, error) {
-	return b.bound((*bbolt.Cursor).Last)
+	return b.indexAt((*bbolt.Cursor).Last)
 }
 
-func (b legacyBolt) bound(end func(*bbolt.Cursor) (key, row []byte)) (index uint64, err error) {
+// indexAt returns the index of the entry that end moves a cursor to, or 0 if the log is empty.
+func (b legacyBolt) indexAt(end func(*bbolt.Cursor) (key, row []byte)) (index uint64, err error) {
 	err = b.db.View(func(tx *bbolt.Tx) error {
 		k, _ := end(tx.Bucket(bucketLogs).Cursor())
-		index = number(k)
+		index = decodeUint64(k)
 		return nil
 	})
 	return index, err
 }
 
-// GetLog reads and checks an entry.
 func (b legacyBolt) GetLog(index uint64, l *raft.Log) error {
 	return b.db.View(func(tx *bbolt.Tx) error {
 		row := tx.Bucket(bucketLogs).Get(indexKey(index))
@@ -61,11 +62,12 @@ func (b legacyBolt) GetLog(index uint64, l *raft.Log) error {
 	})
 }
 
+// Values returns the stable store without the tally, which shares its bucket.
 func (b legacyBolt) Values() (Values, error) {
 	values := Values{}
 	err := b.db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(bucketStable).ForEach(func(k, sealed []byte) (err error) {
-			values[string(k)], err = openValue(k, bytes.Clone(sealed))
+		return tx.Bucket(bucketStable).ForEach(func(key, stored []byte) (err error) {
+			values[string(key)], err = decodeLegacyValue(key, bytes.Clone(stored))
 			return err
 		})
 	})
@@ -75,27 +77,19 @@ func (b legacyBolt) Values() (Values, error) {
 
 func indexKey(index uint64) []byte { return binary.BigEndian.AppendUint64(nil, index) }
 
-func valueSum(key, value []byte) uint32 {
-	return crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, value)
-}
-
-// openValue checks a sealed value and returns what is in it.
-func openValue(key, sealed []byte) ([]byte, error) {
-	var value []byte
-	valid := false
-	if n := len(sealed) - 4; n > 0 {
-		value = sealed[1:n]
-		valid = binary.LittleEndian.Uint32(sealed[n:]) == valueSum(key, value)
-	}
+// decodeLegacyValue verifies and returns a value of format 2, which is stored as the version byte,
+// the value, and the checksum of key and value. The result aliases stored.
+func decodeLegacyValue(key, stored []byte) ([]byte, error) {
+	sumOK := sumMatches(key, stored)
 	switch {
-	case newerRow(sealed, valid):
-		return nil, unknownRow(fmt.Sprintf("the value of %s", key), sealed[0])
-	case len(sealed) < sumLen:
+	case hasUnknownVersion(stored, sumOK):
+		return nil, rowVersionError(fmt.Sprintf("the value of %s", key), stored[0])
+	case len(stored) < valueOverhead:
 		return nil, fmt.Errorf("value of %s: no checksum", key)
-	case sealed[0] != rowVersion:
-		return nil, fmt.Errorf("value of %s: invalid version %d", key, sealed[0])
-	case !valid:
+	case stored[0] != rowVersion:
+		return nil, fmt.Errorf("value of %s: invalid version %d", key, stored[0])
+	case !sumOK:
 		return nil, fmt.Errorf("value of %s: checksum mismatch", key)
 	}
-	return value, nil
+	return valueBody(stored), nil
 }

@@ -1,7 +1,6 @@
 package logstore
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -9,108 +8,25 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
-	"go.etcd.io/bbolt"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/internal/base/boltfile"
 	"limitd/snapshot"
 )
 
-// BoltName is the file of the bolt log store.
-const BoltName = "raft.db"
-
-// The buckets of raft-boltdb, which format 2 has too.
-var bucketLogs, bucketStable = []byte("logs"), []byte("conf")
-
-// boltLog is raft.db, or the meta.db of a WAL. It stays read-only until the first write,
-// which also upgrades a file of format 2, so a node that refuses to start changes nothing.
+// boltLog is the Backend on one bbolt file: raft.db, or the meta.db of a WAL. The file stays
+// read-only until the first write, so a node that refuses to start changes nothing. That write also
+// upgrades a file of format 2.
 type boltLog struct {
 	path string
 
-	mu      sync.RWMutex // against replacing file
-	file    source
-	writer  *boltStore // the same as file, from the first write on
-	refusal error      // why there will be no writer
+	mu       sync.RWMutex  // guards the fields below; reads hold it so that file stays open
+	file     backendReader // a legacyBolt or a *boltStore
+	writer   *boltStore    // nil until the first write, then the same as file
+	writeErr error         // why writer cannot be opened: read-only, closed, or an earlier attempt failed
 }
 
-// createBoltFile creates an empty store. It is built beside path, so it is complete
-// once it has its name.
-func createBoltFile(path string) error {
-	b, err := newBoltStore(path + ".new")
-	if err == nil {
-		err = b.Close()
-	}
-	if err == nil {
-		err = os.Rename(path+".new", path)
-	}
-	if err == nil {
-		err = datadir.SyncDir(filepath.Dir(path))
-	}
-	if err != nil {
-		return fmt.Errorf("create raft log %s: %w", path, err)
-	}
-	return nil
-}
-
-// openLogFile opens and verifies the file at path.
-func openLogFile(path string, readOnly bool) (*boltLog, error) {
-	file, err := readBolt(path)
-	if err != nil {
-		return nil, Corrupt(path, err)
-	}
-	b := &boltLog{path: path, file: file}
-	if readOnly {
-		b.refusal = errors.New("the log is open read-only")
-	}
-	return b, nil
-}
-
-// readBolt opens and verifies a file of either format for reading.
-func readBolt(path string) (file source, err error) {
-	info, err := boltfile.Check(path)
-	if err != nil {
-		return nil, err
-	}
-	defer func() {
-		if r := recover(); r != nil { // bbolt panics on some corrupt files
-			err = fmt.Errorf("bbolt: %v", r)
-		}
-		if err != nil && file != nil {
-			file, err = nil, errors.Join(err, file.Close())
-		}
-	}()
-	db, err := bbolt.Open(path, 0o600, boltOptions(true))
-	if err != nil {
-		return nil, err
-	}
-	legacy := legacyBolt{db}
-	file = legacy
-	var sealed []byte
-	err = db.View(func(tx *bbolt.Tx) error {
-		if tx.Bucket(bucketLogs) == nil || tx.Bucket(bucketStable) == nil {
-			return errors.New("a bucket is missing")
-		}
-		sealed = bytes.Clone(tx.Bucket(bucketStable).Get(tallyKey))
-		return nil
-	})
-	if err != nil {
-		return file, err
-	}
-	if stored, err := openValue(tallyKey, sealed); err == nil {
-		return file, legacy.verify(stored)
-	}
-	b := &boltStore{}
-	if err := db.Close(); err != nil {
-		return nil, err
-	}
-	if err := b.open(path, true); err != nil {
-		return nil, err
-	}
-	file = b
-	return file, b.load(info)
-}
-
-// writable returns the store, reopening it for writing the first time.
+// writable returns the store, reopening it for writing on the first call. If that fails, it is not
+// tried again.
 func (b *boltLog) writable() (*boltStore, error) {
 	b.mu.RLock()
 	w := b.writer
@@ -120,21 +36,25 @@ func (b *boltLog) writable() (*boltStore, error) {
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.writer == nil && b.refusal == nil {
-		b.writer, b.refusal = b.reopen()
+	if b.writer == nil && b.writeErr == nil {
+		b.writer, b.writeErr = b.reopenForWriting()
 	}
-	return b.writer, b.refusal
+	return b.writer, b.writeErr
 }
 
-func (b *boltLog) reopen() (*boltStore, error) {
-	if _, old := b.file.(legacyBolt); old {
+// reopenForWriting upgrades the file if necessary, and replaces its read-only handle with a writable
+// one. After an error the file may be closed. The caller holds mu.
+func (b *boltLog) reopenForWriting() (*boltStore, error) {
+	if _, legacy := b.file.(legacyBolt); legacy {
 		if err := b.upgrade(); err != nil {
 			return nil, fmt.Errorf("upgrade %s to format %d: %w", b.path, boltVersion, err)
 		}
 	}
 	w := b.file.(*boltStore)
-	// Always sync: an earlier process may have died right after its rename.
-	if err := errors.Join(datadir.SyncDir(filepath.Dir(b.path)), w.Close()); err != nil {
+	// The file's name must be durable before anything is written to it. Sync even without an
+	// upgrade: an earlier process may have died right after its rename.
+	syncErr := datadir.SyncDir(filepath.Dir(b.path))
+	if err := errors.Join(syncErr, w.Close()); err != nil {
 		return nil, err
 	}
 	if err := w.open(b.path, false); err != nil {
@@ -144,28 +64,31 @@ func (b *boltLog) reopen() (*boltStore, error) {
 	return w, nil
 }
 
-// upgrade builds a copy in the current format, verifies it and renames it over the old
-// file. Until the rename, the previous release can still use the directory.
+// upgrade builds a copy in the current format, verifies it and renames it over the old file. Until
+// the rename, a release that reads only format 2 can still use the directory. The caller holds mu,
+// and syncs the directory afterwards.
 func (b *boltLog) upgrade() error {
-	next := b.path + ".new"
-	defer os.Remove(next)
-	w, err := newBoltStore(next)
+	tmp := b.path + ".new"
+	defer os.Remove(tmp)
+	w, err := newBoltStore(tmp)
 	if err != nil {
 		return err
 	}
 	snapshot.Failpoint("upgrade.created")
-	if err := errors.Join(copyAll(w, b.file, b.path), w.Close()); err != nil {
+	copyErr := copyAll(w, b.file, b.path)
+	if err := errors.Join(copyErr, w.Close()); err != nil {
 		return err
 	}
 	snapshot.Failpoint("upgrade.copied")
-	file, err := readBolt(next)
+	file, err := openBoltReader(tmp)
 	if err != nil {
-		return fmt.Errorf("verify the copy: %v", err) // not wrapped: the node's own log is intact
+		// Not wrapped, so that no caller concludes that the node's own log is corrupt.
+		return fmt.Errorf("verify the copy: %v", err)
 	}
-	if err = verifyCopy(file, b.file); err == nil {
-		err = os.Rename(next, b.path)
+	if err := verifyCopy(file, b.file); err != nil {
+		return errors.Join(err, file.Close())
 	}
-	if err != nil {
+	if err := os.Rename(tmp, b.path); err != nil {
 		return errors.Join(err, file.Close())
 	}
 	snapshot.Failpoint("upgrade.renamed")
@@ -225,6 +148,6 @@ func (b *boltLog) Values() (Values, error) {
 func (b *boltLog) Close() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.refusal = os.ErrClosed
+	b.writeErr = os.ErrClosed
 	return b.file.Close()
 }

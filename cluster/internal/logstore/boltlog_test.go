@@ -78,7 +78,7 @@ func TestPageOfAnEarlierTransactionIsNamed(t *testing.T) {
 			if err := os.WriteFile(path, aged, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			b, err := openLogFile(path, true)
+			b, err := openBoltLog(path, true)
 			if err != nil {
 				named++
 				continue
@@ -175,7 +175,7 @@ func TestContentsMustMatchTheTally(t *testing.T) {
 			return tx.Bucket(tc.bucket).Delete(tc.key)
 		})
 		editBolt(t, s.Path, func(*bbolt.Tx) error { return nil })
-		if _, err := openLogFile(s.Path, true); !errors.As(err, &datadir.UntrustedError{}) || !strings.Contains(err.Error(), tc.want) {
+		if _, err := openBoltLog(s.Path, true); !errors.As(err, &datadir.UntrustedError{}) || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("%s: %v", tc.name, err)
 		}
 	}
@@ -201,13 +201,13 @@ func TestTallyFollowsEveryWrite(t *testing.T) {
 		{func() error { return b.StoreLogs(entries(50, 51)) }, 50, 51, 2},
 	} {
 		var err error
-		b, err = openLogFile(path, false)
+		b, err = openBoltLog(path, false)
 		must(t, err)
 		must(t, errors.Join(step.write(), b.Close()))
 		if info, err := boltfile.Check(path); err != nil || info.TxID != b.writer.txID {
 			t.Fatalf("step %d: %+v, %v; counted transaction %d", i, info, err, b.writer.txID)
 		}
-		again, err := readBolt(path)
+		again, err := openBoltReader(path)
 		must(t, err)
 		first, last, err := logBounds(again)
 		must(t, errors.Join(err, again.Close()))

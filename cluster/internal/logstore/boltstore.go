@@ -1,13 +1,10 @@
 package logstore
 
 import (
-	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"maps"
+	"hash/crc32"
 	"math"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,34 +15,33 @@ import (
 
 	"limitd/internal/base/boltfile"
 	"limitd/internal/base/osutil"
-	"limitd/snapshot"
 )
 
-// tallyIndex is the log index of the log's record. It sorts last, so it shares the
-// page that an append rewrites anyway.
+// tallyIndex is the log index under which the log's tallyRecord is stored. It sorts last, so it
+// shares the page that an append rewrites anyway.
 const tallyIndex = math.MaxUint64
 
-// logMmap is address space, not memory. While the file fits, a growing log never
-// waits for its readers.
+// logMmap is the size of the file's mapping, which takes address space but no memory. While the file
+// fits, bbolt need not remap it, so a write never waits for readers.
 const logMmap = 16 << 30
 
 var (
-	// tallyKey holds the stable store's record. Format 2 reads this key first, so older
-	// releases see the version and refuse the file as newer.
+	// tallyKey holds the stable store's tallyRecord. Releases that write format 2 read this key
+	// first, so they see the version and refuse the file as newer.
 	tallyKey = []byte("Tally")
 
 	errStalePage = errors.New("a page is missing or stale")
 )
 
-// boltStore adds corruption detection to raft-boltdb: a checksum in the Extensions of
-// each entry, and a tally in each bucket.
+// boltStore is a Backend that adds corruption detection to raft-boltdb: a checksum in the Extensions
+// of each entry, and a tally in each bucket. Its writing methods are in boltwrite.go.
 type boltStore struct {
 	db    *raftboltdb.BoltStore
-	tally atomic.Pointer[tally]
+	tally atomic.Pointer[tally] // as of the last commit
 
-	mu   sync.Mutex // serializes writes
-	sums []uint32   // checksums of the entries, so that deleting need not read them
-	txID uint64     // counted here: raft-boltdb commits one transaction per call
+	mu   sync.Mutex // serializes writes and guards the fields below
+	sums []uint32   // checksums of the entries from tally.first on, so that deleting need not read them
+	txID uint64     // the last transaction; raft-boltdb hides it, but commits one per call
 	err  error      // the first failed write, after which txID is unknown
 }
 
@@ -57,82 +53,124 @@ func boltOptions(readOnly bool) *bbolt.Options {
 	return o
 }
 
+// open opens or reopens the file, without verifying it.
 func (b *boltStore) open(path string, readOnly bool) error {
 	db, err := raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: boltOptions(readOnly)})
 	if err != nil {
 		return err
 	}
-	if b.db = db; !readOnly {
-		b.txID++ // raft-boltdb ensures that its buckets exist
+	b.db = db
+	if !readOnly {
+		b.txID++ // raft-boltdb has committed a transaction to ensure that its buckets exist
 	}
 	return nil
 }
 
-// newBoltStore creates an empty store at path, replacing any file there.
+// newBoltStore creates an empty store at path, replacing any file there, and leaves it open for
+// writing. The file is synced, but its directory is not.
 func newBoltStore(path string) (*boltStore, error) {
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := removeIfExists(path); err != nil {
 		return nil, err
 	}
-	b := &boltStore{txID: 1} // of a new bbolt file
+	b := &boltStore{txID: 1} // a new bbolt file starts at transaction 1
 	if err := b.open(path, false); err != nil {
 		return nil, err
 	}
-	err := b.writeLogs(tally{}, nil)
-	if err == nil {
-		err = b.writeValues(nil)
+	if err := b.writeLogs(tally{}, nil); err != nil {
+		return nil, errors.Join(err, b.Close())
 	}
-	if err != nil {
+	if err := b.writeValues(nil); err != nil {
 		return nil, errors.Join(err, b.Close())
 	}
 	return b, nil
 }
 
-// load reads both records and every entry, and checks that they belong to the file's
-// newest transaction.
+// load initializes b from an existing file. It reads both tally records and every entry, and
+// returns an error unless they all reflect the file's newest transaction.
 func (b *boltStore) load(file boltfile.Info) error {
 	stable, err := b.stableRecord()
 	if err != nil {
 		return err
 	}
-	var l raft.Log
-	if err := b.db.GetLog(tallyIndex, &l); err != nil {
-		return fmt.Errorf("read the log's tally: %v", err)
-	}
-	log, err := decodeRecord(l.Data)
+	log, err := b.logRecord()
 	if err != nil {
-		return errors.New("the log's tally has a checksum mismatch") // the version is known by now
+		return err
 	}
-	t := log.tally
-	if stable.txID() > t.txID() {
-		t = stable.tally
+	newest := log.tally
+	if stable.txID() > newest.txID() {
+		newest = stable.tally
 	}
-	// Each open for writing commits an empty transaction, right after this check. Crashes
-	// before the first write can leave any number of them.
-	current := t.txID() <= file.TxID && (file.TxID <= t.txID()+t.pending || file.EmptyTx)
-	if !current || t.logTx != log.logTx || t.stableTx != stable.stableTx {
+	// The newer record says when the other one was written, and so reveals a stale copy of it.
+	recordsAgree := newest.logTx == log.logTx && newest.stableTx == stable.stableTx
+	if !recordsAgree || !newest.isCurrent(file) {
 		return fmt.Errorf("%w: the file is at transaction %d, the log at %d and the stable store at %d", errStalePage, file.TxID, log.logTx, stable.stableTx)
 	}
-	b.tally.Store(&t)
+	b.tally.Store(&newest)
 	b.txID = file.TxID
+	return b.loadSums(newest)
+}
+
+// isCurrent reports whether t can be the last tally that was written to the file.
+func (t tally) isCurrent(file boltfile.Info) bool {
+	if file.TxID < t.txID() {
+		return false // bbolt's meta page is older than the tally
+	}
+	if file.TxID <= t.txID()+t.deletePending {
+		return true // the last transaction wrote t, or is the deletion that t announced
+	}
+	// Each open for writing commits an empty transaction, after the file has passed this check.
+	// Crashes before the first write can leave any number of them.
+	return file.EmptyTx
+}
+
+// loadSums verifies every entry in t's range, fills b.sums, and compares their total with t.
+func (b *boltStore) loadSums(t tally) error {
+	var l raft.Log
 	for i := max(t.first, 1); i <= t.last; i++ {
-		if err := b.GetLog(i, &l); errors.Is(err, raft.ErrLogNotFound) {
+		err := b.GetLog(i, &l)
+		if errors.Is(err, raft.ErrLogNotFound) {
 			return fmt.Errorf("entry %d is missing between %d and %d", i, t.first, t.last)
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 		b.sums = append(b.sums, entrySum(&l))
 	}
-	if sum := total(b.sums); sum != t.sum {
+	sum := addSums(b.sums)
+	if sum != t.sum {
 		return fmt.Errorf("%w: the entries' checksums sum to %x, expected %x", errStalePage, sum, t.sum)
 	}
 	return nil
 }
 
-func total(sums []uint32) (n uint64) {
+func addSums(sums []uint32) (n uint64) {
 	for _, s := range sums {
 		n += uint64(s)
 	}
 	return n
+}
+
+// stableRecord reads and verifies the stable store's tally record.
+func (b *boltStore) stableRecord() (tallyRecord, error) {
+	v, err := b.db.Get(tallyKey)
+	if err != nil {
+		return tallyRecord{}, fmt.Errorf("read the stable store: %w", err)
+	}
+	return decodeTallyRecord(v)
+}
+
+// logRecord reads and verifies the log's tally record. The caller has checked the file's version
+// with stableRecord, so an unknown version here is corruption too.
+func (b *boltStore) logRecord() (tallyRecord, error) {
+	var l raft.Log
+	if err := b.db.GetLog(tallyIndex, &l); err != nil {
+		return tallyRecord{}, fmt.Errorf("read the log's tally: %v", err)
+	}
+	r, err := decodeTallyRecord(l.Data)
+	if err != nil {
+		return tallyRecord{}, errors.New("the log's tally has a checksum mismatch")
+	}
+	return r, nil
 }
 
 func (b *boltStore) Close() error                { return b.db.Close() }
@@ -140,116 +178,26 @@ func (b *boltStore) FirstIndex() (uint64, error) { return b.tally.Load().first, 
 func (b *boltStore) LastIndex() (uint64, error)  { return b.tally.Load().last, nil }
 
 func (b *boltStore) GetLog(index uint64, l *raft.Log) error {
-	if t := b.tally.Load(); index < t.first || index > t.last {
-		return raft.ErrLogNotFound
+	t := b.tally.Load()
+	if index < t.first || index > t.last {
+		return raft.ErrLogNotFound // even if an unfinished deletion has left the row
 	}
 	var row raft.Log
-	if err := b.db.GetLog(index, &row); errors.Is(err, raft.ErrLogNotFound) {
+	err := b.db.GetLog(index, &row)
+	if errors.Is(err, raft.ErrLogNotFound) {
 		return err
-	} else if err != nil {
+	}
+	if err != nil {
 		return fmt.Errorf("entry %d: %w", index, err)
 	}
 	*l = raft.Log{Index: index, Term: row.Term, Type: row.Type, Data: row.Data}
-	if len(row.Extensions) != 4 || rowSum(row.Extensions) != uint64(entrySum(l)) {
+	if len(row.Extensions) != crc32.Size || trailingSum(row.Extensions) != uint64(entrySum(l)) {
 		return fmt.Errorf("entry %d: checksum mismatch", index)
 	}
 	return nil
 }
 
-func (b *boltStore) StoreLogs(logs []*raft.Log) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	t, sums := *b.tally.Load(), b.sums
-	t.pending = 0
-	rows := make([]*raft.Log, 0, len(logs)+1)
-	for _, l := range logs {
-		if l.Index == 0 || l.Index == tallyIndex || t.last != 0 && l.Index != t.last+1 {
-			return fmt.Errorf("cannot append entry %d after entry %d", l.Index, t.last)
-		}
-		sum := entrySum(l)
-		t.first, t.last, t.sum = cmp.Or(t.first, l.Index), l.Index, t.sum+uint64(sum)
-		sums = append(sums, sum)
-		rows = append(rows, &raft.Log{Index: l.Index, Term: l.Term, Type: l.Type, Data: l.Data, Extensions: binary.LittleEndian.AppendUint32(nil, sum)})
-	}
-	b.sums = sums
-	return b.writeLogs(t, rows)
-}
-
-// DeleteRange first commits the new bounds and then deletes every row beyond them on
-// that side, including any that a crash between the two steps left earlier.
-func (b *boltStore) DeleteRange(lo, hi uint64) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	t := *b.tally.Load()
-	if lo, hi = max(lo, t.first, 1), min(hi, t.last); lo > hi || b.err != nil {
-		return b.err
-	}
-	from, to := lo-t.first, hi-t.first+1
-	t.sum -= total(b.sums[from:to])
-	switch {
-	case lo == t.first && hi == t.last:
-		t.first, t.last, b.sums = 0, 0, nil
-		lo, hi = 0, tallyIndex-1
-	case lo == t.first:
-		t.first, b.sums, lo = hi+1, b.sums[to:], 0
-	case hi == t.last:
-		t.last, b.sums, hi = lo-1, b.sums[:from], tallyIndex-1
-	default:
-		return fmt.Errorf("cannot delete entries %d to %d from the middle of the log", lo, hi)
-	}
-	t.pending = 1
-	if err := b.writeLogs(t, nil); err != nil {
-		return err
-	}
-	snapshot.Failpoint("bolt.deleting")
-	return b.commit(*b.tally.Load(), func() error { return b.db.DeleteRange(lo, hi) })
-}
-
-func (b *boltStore) stableRecord() (record, error) {
-	v, err := b.db.Get(tallyKey)
-	if err != nil {
-		return record{}, fmt.Errorf("read the stable store: %w", err)
-	}
-	return decodeRecord(v)
-}
-
 func (b *boltStore) Values() (Values, error) {
 	r, err := b.stableRecord()
 	return r.values, err
-}
-
-func (b *boltStore) SetValues(values Values) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	all, err := b.Values()
-	if err != nil {
-		return err
-	}
-	maps.Copy(all, values)
-	return b.writeValues(all)
-}
-
-func (b *boltStore) writeValues(all Values) error {
-	t := *b.tally.Load()
-	t.stableTx, t.pending = b.txID+1, 0
-	return b.commit(t, func() error { return b.db.Set(tallyKey, record{t, all}.encode()) })
-}
-
-func (b *boltStore) writeLogs(t tally, rows []*raft.Log) error {
-	t.logTx = b.txID + 1
-	last := &raft.Log{Index: tallyIndex, Type: raft.LogNoop, Data: record{tally: t}.encode()}
-	return b.commit(t, func() error { return b.db.StoreLogs(append(rows, last)) })
-}
-
-// commit runs one transaction, after which t describes the file.
-func (b *boltStore) commit(t tally, tx func() error) error {
-	if b.err == nil {
-		b.err = tx()
-	}
-	if b.err != nil {
-		return b.err
-	}
-	b.txID++
-	b.tally.Store(&t)
-	return nil
 }

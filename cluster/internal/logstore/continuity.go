@@ -1,55 +1,56 @@
 package logstore
 
-import (
-	"errors"
-
-	"github.com/hashicorp/raft"
-)
-
-// continuity is what must happen to a log so that it continues a snapshot.
+// continuity is how a log relates to a snapshot.
 type continuity uint8
 
 const (
-	continues continuity = iota // keep it
-	diverges                    // delete it: it is older than the snapshot, or another history
-	gap                         // refuse: entries between the two are gone
+	continues continuity = iota // the log can be kept
+	diverges                    // the log must be deleted: it ends before the snapshot, or is from another history
+	gap                         // entries between the snapshot and the log are lost, so the node must stop
 )
 
-// judgeLog compares the log's bounds and its term at the snapshot's index (0: it
-// has no such entry) with the snapshot. Without a snapshot, index and term are 0.
-func judgeLog(first, last, termAt, index, term uint64) continuity {
+// compareToSnapshot classifies a log with the entries first to last. logTerm is the term of its
+// entry at snapIndex, or 0 if it has none. Without a snapshot, snapIndex and snapTerm are 0.
+func compareToSnapshot(first, last, logTerm, snapIndex, snapTerm uint64) continuity {
 	switch {
-	case last == 0, first == index+1:
+	case last == 0: // the log is empty
 		return continues
-	case first > index+1:
+	case first == snapIndex+1: // the log starts right after the snapshot
+		return continues
+	case first > snapIndex+1:
 		return gap
-	case index > 0 && termAt == term:
+	case snapIndex > 0 && logTerm == snapTerm: // the log contains the snapshot's last entry
 		return continues
 	}
 	return diverges
 }
 
-// Continues reports whether the log continues the snapshot at index and term, which
-// are 0 without a snapshot. Entries missing between the two are an error.
+// Continues reports whether the log continues the snapshot at index and term, which are 0 without a
+// snapshot. If it does not, the caller calls SetBase and deletes the whole log. Entries missing
+// between the two are an error.
 func (s *Store) Continues(snapshotPath string, index, term uint64) (bool, error) {
-	e, err := s.bounds()
+	ends, err := s.cachedEnds()
 	if err != nil {
 		return false, err
 	}
-	var at raft.Log
-	if err := s.Read(index, &at); err != nil && !errors.Is(err, raft.ErrLogNotFound) {
-		return false, Corrupt(s.Path, err)
+	logTerm, err := s.termAt(index)
+	if err != nil {
+		return false, err
 	}
-	if base := s.marks.get().base; e.last == 0 && index < base {
-		return false, lostBetween(s.Path, snapshotPath, base, index)
+	// An empty log has no first index that could reveal a gap, so the base stands in for it.
+	base := s.watermark.get().base
+	if ends.last == 0 && index < base {
+		return false, gapError(s.Path, snapshotPath, base, index)
 	}
-	c := judgeLog(e.first, e.last, at.Term, index, term)
+	c := compareToSnapshot(ends.first, ends.last, logTerm, index, term)
 	if c == gap {
-		return false, lostBetween(s.Path, snapshotPath, e.first-1, index)
+		return false, gapError(s.Path, snapshotPath, ends.first-1, index)
 	}
 	return c == continues, nil
 }
 
-// SetBase records that the snapshot at index replaces the log. Deleting the entries,
-// which must follow, makes that durable.
-func (s *Store) SetBase(index uint64) { s.marks.update(func(m *Watermark) { m.base = index }) }
+// SetBase records in memory that the snapshot at index replaces the log. The caller must then delete
+// all entries with DeleteRange, which makes the base durable before it deletes any.
+func (s *Store) SetBase(index uint64) {
+	s.watermark.update(func(m *Watermark) { m.base = index })
+}

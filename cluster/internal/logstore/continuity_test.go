@@ -23,7 +23,7 @@ func TestLogMustContinueTheSnapshot(t *testing.T) {
 		{"the log has another entry there", 40, 150, 2, 100, 3, diverges},
 		{"the log starts with another entry there", 100, 150, 2, 100, 3, diverges},
 	} {
-		if got := judgeLog(tc.first, tc.last, tc.termAt, tc.index, tc.term); got != tc.want {
+		if got := compareToSnapshot(tc.first, tc.last, tc.termAt, tc.index, tc.term); got != tc.want {
 			t.Errorf("%s: %d, want %d", tc.name, got, tc.want)
 		}
 	}

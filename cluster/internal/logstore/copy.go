@@ -11,22 +11,16 @@ import (
 	"limitd/snapshot"
 )
 
-// copyBytes of entries are written at once; tests write fewer.
+// copyBytes is about how many bytes of entries copyAll writes at once. Tests lower it.
 var copyBytes = 4 << 20
 
-func logBounds(b source) (first, last uint64, err error) {
-	if first, err = b.FirstIndex(); err == nil {
-		last, err = b.LastIndex()
-	}
-	return first, last, err
-}
-
-// copyAll copies the values and entries of src, which is at path, to the empty dst.
-func copyAll(dst Backend, src source, path string) error {
-	values, err1 := src.Values()
-	first, last, err2 := logBounds(src)
-	if err := errors.Join(err1, err2); err != nil {
-		return Corrupt(path, err)
+// copyAll copies the values and entries of src to the empty dst. An error or a crash leaves a
+// partial copy, which the caller must not use. srcPath is for error messages.
+func copyAll(dst Backend, src backendReader, srcPath string) error {
+	values, valuesErr := src.Values()
+	first, last, boundsErr := logBounds(src)
+	if err := errors.Join(valuesErr, boundsErr); err != nil {
+		return Corrupt(srcPath, err)
 	}
 	if err := dst.SetValues(values); err != nil {
 		return err
@@ -36,23 +30,25 @@ func copyAll(dst Backend, src source, path string) error {
 	for i := max(first, 1); i <= last; i++ {
 		l := &raft.Log{}
 		if err := src.GetLog(i, l); err != nil {
-			return Corrupt(path, err)
+			return Corrupt(srcPath, err)
 		}
 		batch = append(batch, l)
-		if size += rowFixed + len(l.Data); size < copyBytes && i < last {
+		size += rowOverhead + len(l.Data)
+		if size < copyBytes && i < last {
 			continue
 		}
 		if err := dst.StoreLogs(batch); err != nil {
 			return err
 		}
-		batch, size = nil, 0
+		batch = nil
+		size = 0
 		snapshot.Failpoint("migrate.batch")
 	}
 	return nil
 }
 
-// verifyCopy compares every value and entry of dst with src.
-func verifyCopy(dst, src source) error {
+// verifyCopy returns an error unless dst has exactly the values and entries of src.
+func verifyCopy(dst, src backendReader) error {
 	got, err1 := dst.Values()
 	want, err2 := src.Values()
 	gotFirst, gotLast, err3 := logBounds(dst)

@@ -30,7 +30,7 @@ func writeToWal(dir string) error {
 	if err != nil {
 		return err
 	}
-	w.size = 1 << 16
+	w.segmentSize = 1 << 16
 	return errors.Join(w.SetValues(Values{"key": []byte("value")}), w.Close())
 }
 
@@ -41,7 +41,7 @@ func TestACrashOfTheFirstWriteToAWal(t *testing.T) {
 		t.Run(point, func(t *testing.T) {
 			dir := t.TempDir()
 			s, w := smallWal(t, dir)
-			w.size = 1 << 16
+			w.segmentSize = 1 << 16
 			mustStore(t, s, entries(1, 20))
 			path := segmentsOf(t, dir)[0]
 			torn := entries(21, 20+MaxAppend) // one write, of several sectors
@@ -52,7 +52,7 @@ func TestACrashOfTheFirstWriteToAWal(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			clear(b[(walfile.Written(b)/sector)*sector:])
+			clear(b[(walfile.DataEnd(b)/sector)*sector:])
 			if err := os.WriteFile(path, b, 0o600); err != nil {
 				t.Fatal(err)
 			}
@@ -67,7 +67,7 @@ func TestACrashOfTheFirstWriteToAWal(t *testing.T) {
 			}
 			for next := uint64(21); next < 100; next += 20 {
 				s, w := smallWal(t, dir)
-				w.size = 1 << 16
+				w.segmentSize = 1 << 16
 				mustStore(t, s, entries(next, next+19))
 				w.Close()
 				if err := readWal(dir, next+19); err != nil {
@@ -189,7 +189,7 @@ func TestFailpointBadCopyDoesNotReplaceTheLog(t *testing.T) {
 		dir, file := goldenDir(t, 2, Bolt)
 		snapshot.OnFailpoint = func(point string) {
 			if point == "upgrade.copied" {
-				b, err := openLogFile(file+".new", false)
+				b, err := openBoltLog(file+".new", false)
 				must(t, err)
 				must(t, errors.Join(spoil(b), b.Close()))
 			}

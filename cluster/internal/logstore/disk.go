@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"math/bits"
+	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -13,24 +13,28 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disk is what the log and the stable store share: whether a write is under way
-// and since when, how long writes take, and the first failure, after which
-// neither store is used again. On Linux a second fsync can report success for
-// pages that the first one failed to write, and a write that was given up may
-// still land later, so there is nothing to retry.
+// Disk tracks the writes of the log and the stable store: when the current one started, how long
+// they take, and the first failure.
+//
+// After a failure neither store is used again, because a retry is not safe. On Linux, a second fsync
+// can report success for pages that the first one failed to write, and an abandoned write may still
+// reach the disk later.
 type Disk struct {
 	Clock  BootClock
 	onFail func(error) // called once
 
-	Writing  atomic.Int64 // boot time at which the write under way began, or idle
-	Deleting atomic.Int64 // the same for a truncation of the log
+	Writing  atomic.Int64 // Clock's time when the current Write started, or Idle
+	Deleting atomic.Int64 // Clock's time when the current Truncate started, or Idle
 	latency  histogram
 
 	once sync.Once
-	err  atomic.Pointer[error]
+	err  atomic.Pointer[error] // the first failure
 }
 
-// Idle is the start time of a write that is not in progress.
+// BootClock is a monotonic clock in nanoseconds.
+type BootClock interface{ Boot() int64 }
+
+// Idle is the value of Disk.Writing and Disk.Deleting while no such operation is in progress.
 const Idle = math.MaxInt64
 
 // NewDisk returns a Disk that calls onFail at the first failure.
@@ -41,7 +45,7 @@ func NewDisk(c BootClock, onFail func(error)) *Disk {
 	return d
 }
 
-// Failed is the failure that ended the use of the stores. A nil Disk has none.
+// Failed returns the first failure, or nil if there was none or d is nil.
 func (d *Disk) Failed() error {
 	if d == nil {
 		return nil
@@ -52,7 +56,7 @@ func (d *Disk) Failed() error {
 	return nil
 }
 
-// fail ends the use of the stores and returns err, and what to do about it.
+// fail stops all further use of the stores. It returns err with advice for the operator.
 func (d *Disk) fail(err error) error {
 	err = WithRemedy(err)
 	d.once.Do(func() {
@@ -62,7 +66,8 @@ func (d *Disk) fail(err error) error {
 	return err
 }
 
-// WithRemedy adds what to do to an error that a disk gave.
+// WithRemedy adds advice for the operator to an error from a full or failed disk. It returns other
+// errors unchanged.
 func WithRemedy(err error) error {
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
@@ -73,15 +78,16 @@ func WithRemedy(err error) error {
 	return err
 }
 
-// failAndExit is fail for the calls whose error makes raft panic. The goroutine
-// of raft that met the failure ends here, quietly and with its deferred answers
-// (which are refusals); the node has been told to stop.
+// failAndExit calls fail, which tells the node to stop, and ends the calling goroutine. It is for
+// the methods whose errors would make Raft panic. The goroutine's deferred calls still run, so Raft
+// answers the request that it was handling with a refusal.
 func (d *Disk) failAndExit(err error) {
 	d.fail(err)
 	runtime.Goexit()
 }
 
-// Write runs one write of the log or the stable store.
+// Write runs and times f, one write to the log or the stable store. After a failure it returns that
+// failure instead. It does not record an error from f: the caller adds context and calls fail.
 func (d *Disk) Write(f func() error) error {
 	if err := d.Failed(); err != nil {
 		return err
@@ -94,7 +100,7 @@ func (d *Disk) Write(f func() error) error {
 	return err
 }
 
-// Truncate runs one step of a truncation.
+// Truncate is like Write for one step of deleting entries, but is left out of the latency figures.
 func (d *Disk) Truncate(f func() error) error {
 	if err := d.Failed(); err != nil {
 		return err
@@ -104,51 +110,16 @@ func (d *Disk) Truncate(f func() error) error {
 	return f()
 }
 
-// Stalled is for how long the write under way has been waiting, 0 if there is
-// none.
+// Stalled returns how long the current Write has been running, or 0 if there is none.
 func (d *Disk) Stalled(now int64) time.Duration {
 	return time.Duration(max(now-d.Writing.Load(), 0))
 }
 
-// histogram counts durations in buckets of powers of two of a microsecond.
-type histogram struct {
-	n   [40]atomic.Uint64
-	sum atomic.Int64 // ns
-}
-
-func (h *histogram) observe(d time.Duration) {
-	i := bits.Len64(uint64(max(d.Microseconds(), 0)))
-	h.n[min(i, len(h.n)-1)].Add(1)
-	h.sum.Add(int64(max(d, 0)))
-}
-
-// quantile is an upper bound on the q-th quantile; n is how many were counted.
-func (h *histogram) quantile(q float64) (bound time.Duration, n uint64) {
-	for i := range h.n {
-		n += h.n[i].Load()
+// removeIfExists removes a file, and returns nil if there was none.
+func removeIfExists(path string) error {
+	err := os.Remove(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
 	}
-	want := uint64(math.Ceil(q * float64(n)))
-	var seen uint64
-	for i := range h.n {
-		if seen += h.n[i].Load(); seen >= want && n > 0 {
-			return time.Duration(1<<i) * time.Microsecond, n
-		}
-	}
-	return 0, n
-}
-
-// BootClock is a monotonic clock in nanoseconds.
-type BootClock interface{ Boot() int64 }
-
-// WriteLatency returns an upper bound on the q-th quantile of write times, and the number of writes.
-func (d *Disk) WriteLatency(q float64) (time.Duration, uint64) { return d.latency.quantile(q) }
-
-// WriteTimes returns how many writes took at most 2^i µs, for each i, and their total time.
-func (d *Disk) WriteTimes() (upTo []uint64, sum time.Duration) {
-	var n uint64
-	for i := range d.latency.n {
-		n += d.latency.n[i].Load()
-		upTo = append(upTo, n)
-	}
-	return upTo, time.Duration(d.latency.sum.Load())
+	return err
 }

@@ -11,10 +11,11 @@ import (
 	"limitd/snapshot"
 )
 
+// errMissing means that the log was lost, since the identity file is created after the log.
 var errMissing = errors.New("the log is missing, but the directory has an identity file")
 
-// Corrupt is the refusal to go on with a log or a stable store that cannot be
-// trusted.
+// Corrupt explains a failure to open or read the log at path. It reports the data as untrustworthy,
+// unless the cause is another process's lock, a lack of resources or permissions, or a newer format.
 func Corrupt(path string, err error) error {
 	switch {
 	case errors.Is(err, bolterrors.ErrTimeout):
@@ -24,20 +25,19 @@ func Corrupt(path string, err error) error {
 	case errors.Is(err, datadir.ErrVersion):
 		return fmt.Errorf("raft log %s: %w", path, err)
 	}
-	if !errors.Is(err, snapshot.ErrDamaged) { // else it says so, and names the file
+	if !errors.Is(err, snapshot.ErrDamaged) { // ErrDamaged already says "corrupt" and names the file
 		err = fmt.Errorf("%s is corrupt: %w", path, err)
 	}
 	return datadir.Untrustedf("raft log %w; this node may have lost acknowledged entries or votes", err)
 }
 
-// staleLog is the same for one that is whole and older than what the node had.
-func staleLog(path, how string) error {
+// staleLogError reports a log that is intact but behind the note. how says in what respect.
+func staleLogError(path, how string) error {
 	return datadir.Untrustedf("raft log %s is an old copy: %s; acknowledged entries or votes would be lost: restore the latest copy if you have one", path, how)
 }
 
-// lostBetween is the refusal of a log that begins after entry from, and a snapshot
-// that ends at index, before it.
-func lostBetween(log, snapshot string, from, index uint64) error {
+// gapError reports that the log starts after the entry from, but the snapshot ends earlier, at index.
+func gapError(log, snapshot string, from, index uint64) error {
 	what := fmt.Sprintf("an old copy or corrupt (it ends at entry %d)", index)
 	if index == 0 {
 		what = "missing or empty"
@@ -45,8 +45,8 @@ func lostBetween(log, snapshot string, from, index uint64) error {
 	return datadir.Untrustedf("snapshot file %s is %s, but raft log %s starts after entry %d: the data in between is lost; restore the latest copy if you have one", snapshot, what, log, from)
 }
 
-// otherNode is the refusal of a file that another node, or the node that was here
-// before this one joined, has written.
-func otherNode(path, of, self string) error {
-	return datadir.Untrustedf("Raft ID mismatch: %s belongs to %s, but the %s file says %s; one of them is an old copy or from another node: restore the correct file if you have it", path, of, datadir.IdentityFile, self)
+// raftIDError reports that the file at path has another Raft ID than the identity file. It comes
+// from another node, or from the node that used this directory before this one joined.
+func raftIDError(path, owner, self string) error {
+	return datadir.Untrustedf("Raft ID mismatch: %s belongs to %s, but the %s file says %s; one of them is an old copy or from another node: restore the correct file if you have it", path, owner, datadir.IdentityFile, self)
 }

@@ -2,44 +2,42 @@ package logstore
 
 import "fmt"
 
-// logEnds are the indexes of the first and of the last entry; 0 and 0: there is none.
+// logEnds are the indexes of the first and the last entry. Both are 0 if the log is empty.
 //
-// They are kept in memory. Who reads in bbolt waits for a write that is stuck in the
-// disk, and the ends are asked for by those who must not wait: status, chores, and
-// the peer port, where everything that comes after the question would wait too.
+// Store caches them because a read in bbolt can wait for a write that is stuck on the disk. Status
+// reports and periodic tasks must not wait for that. Neither must the peer port, where one blocked
+// request would hold up those behind it.
 type logEnds struct{ first, last uint64 }
 
-// FirstIndex implements raft.LogStore.
+// FirstIndex implements raft.LogStore. It does not wait for the disk.
 func (s *Store) FirstIndex() (uint64, error) {
-	e, err := s.bounds()
+	e, err := s.cachedEnds()
 	return e.first, err
 }
 
-// LastIndex implements raft.LogStore.
+// LastIndex implements raft.LogStore. It does not wait for the disk.
 func (s *Store) LastIndex() (uint64, error) {
-	e, err := s.bounds()
+	e, err := s.cachedEnds()
 	return e.last, err
 }
 
-func (s *Store) bounds() (logEnds, error) {
+// cachedEnds returns the ends of the log, or the failure that stopped the store.
+func (s *Store) cachedEnds() (logEnds, error) {
 	if err := s.disk.Failed(); err != nil {
 		return logEnds{}, err
 	}
 	if e := s.ends.Load(); e != nil {
 		return *e, nil
 	}
-	return s.measure()
+	return s.refreshEnds()
 }
 
-// measure reads the ends, after each change of the log.
-func (s *Store) measure() (logEnds, error) {
-	s.measuring.Lock() // an older reading must not replace a newer one
-	defer s.measuring.Unlock()
-	first, err := s.Backend.FirstIndex()
-	var last uint64
-	if err == nil {
-		last, err = s.Backend.LastIndex()
-	}
+// refreshEnds reads the ends from the backend and caches them. It must be called after every change
+// to the log. An error stops the store.
+func (s *Store) refreshEnds() (logEnds, error) {
+	s.refreshMu.Lock() // an older reading must not replace a newer one
+	defer s.refreshMu.Unlock()
+	first, last, err := logBounds(s.Backend)
 	if err != nil {
 		return logEnds{}, s.disk.fail(fmt.Errorf("read log %s: %w", s.Path, err))
 	}

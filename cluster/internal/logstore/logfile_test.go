@@ -120,14 +120,14 @@ func TestLogThatLostItsTailIsNamed(t *testing.T) {
 // with what was written.
 func readAll(dir string) error {
 	path := filepath.Join(dir, BoltName)
-	bolt, err := openLogFile(path, false)
+	bolt, err := openBoltLog(path, false)
 	if err != nil {
 		return err
 	}
 	defer bolt.Close()
 	d := NewDisk(stoppedClock{}, func(error) {})
 	s := &Store{Backend: bolt, Path: path, disk: d}
-	if err := errors.Join(s.scan(), s.loadValues()); err != nil {
+	if err := errors.Join(s.scanLog(), s.loadValues()); err != nil {
 		return err
 	}
 	for _, want := range entries(1, 60) {
@@ -145,7 +145,7 @@ func TestRowsOfVersion2(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := raft.Log{Index: 258, Term: 7, Type: raft.LogCommand, Data: []byte("an entry")}
-	tally := appendNumbers(nil, 258, 1, rowSum(appendRow(nil, &e)), 9)
+	tally := appendUint64s(nil, 258, 1, trailingSum(appendRow(nil, &e)), 9)
 	got := fmt.Sprintf("entry 258 term 7 %q: %x\nCurrentTerm 7: %x\nTally: %x\n",
 		e.Data, appendRow(nil, &e), sealValue([]byte("CurrentTerm"), []byte{0, 0, 0, 0, 0, 0, 0, 7}), sealValue(tallyKey, tally))
 	if got != string(golden) {

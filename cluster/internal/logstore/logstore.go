@@ -7,20 +7,16 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"limitd/fsm"
-
 	"github.com/hashicorp/raft"
+
+	"limitd/fsm"
 )
 
-const (
-	deleteChunk = 1024  // entries deleted in one transaction, so that appends get in between
-	MaxTrailing = 10240 // most entries kept behind a snapshot
-	MinTrailing = 1024  // default for the fewest
-	MaxAppend   = 8     // entries in one write; detecting torn writes relies on it
-)
+// MaxAppend is the most entries that Store writes at once. Detecting torn writes relies on it.
+const MaxAppend = 8
 
-// Store is a node's Raft log and stable store. It stops at the first failure and
-// keeps in memory what callers need to know without waiting for the disk.
+// Store is a node's Raft log and stable store. It stops at the first failure, and keeps in memory
+// what callers need to know without waiting for the disk.
 type Store struct {
 	Kind              string // Bolt or Wal
 	Path              string
@@ -28,7 +24,7 @@ type Store struct {
 	LastConfiguration uint64 // index of the newest configuration at startup, or 0
 
 	LastCommand atomic.Uint64 // no command in the log has a higher index
-	Written     atomic.Uint64 // bytes of entries since the start
+	Written     atomic.Uint64 // bytes of entry data appended since Open
 	Term        newestTerm
 	Level       featureLevel
 
@@ -40,26 +36,27 @@ type Store struct {
 	Readable func(data []byte) error // rejects entries of unknown versions; may be nil
 
 	disk            *Disk
-	onEntry         func(at int64, term uint64)
-	onConfiguration func(index uint64, c raft.Configuration)
-	marks           marks
+	onEntry         func(at int64, term uint64)              // see Options
+	onConfiguration func(index uint64, c raft.Configuration) // see Options
+	watermark       lockedWatermark
 	versions        logVersions
 
-	// Only Raft's main loop reads and writes votes.
-	voteTerm []byte // held back until the candidate arrives
-	voted    bool   // this process has stored a vote
+	// These need no lock, because only Raft's main loop reads and writes votes.
+	pendingVoteTerm []byte // kept in memory until Raft sets the candidate
+	voted           bool   // this process has stored a vote
 
 	ends      atomic.Pointer[logEnds]
-	measuring sync.Mutex
+	refreshMu sync.Mutex // serializes refreshEnds
 
-	mu    sync.Mutex
-	sizes [MaxTrailing]uint32 // bytes of the newest entries, by index modulo length
+	sizesMu sync.Mutex
+	sizes   [MaxTrailing]uint32 // data lengths of the newest entries, at index % MaxTrailing
 }
 
 var _ raft.LogStore = (*Store)(nil)
 var _ raft.MonotonicLogStore = (*Store)(nil)
 
-// GetLog implements raft.LogStore.
+// GetLog implements raft.LogStore. The only error that it returns is raft.ErrLogNotFound. Any other
+// stops the store and ends the calling goroutine.
 func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	err := s.disk.Failed()
 	if err == nil {
@@ -71,16 +68,27 @@ func (s *Store) GetLog(index uint64, l *raft.Log) error {
 	return err
 }
 
-// Read gets and checks one entry.
+// Read reads and verifies one entry. Unlike GetLog, it leaves all errors to the caller.
 func (s *Store) Read(index uint64, l *raft.Log) error {
 	*l = raft.Log{}
 	return s.Backend.GetLog(index, l)
 }
 
+// termAt returns the term of the entry at index, or 0 if the log has no such entry.
+func (s *Store) termAt(index uint64) (uint64, error) {
+	var l raft.Log
+	err := s.Read(index, &l)
+	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
+		return l.Term, Corrupt(s.Path, err)
+	}
+	return l.Term, nil
+}
+
 // StoreLog implements raft.LogStore.
 func (s *Store) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore.
+// StoreLogs implements raft.LogStore. The entries are durable when it returns nil. A crash or an
+// error may leave a prefix of them in the log, and an error stops the store.
 func (s *Store) StoreLogs(logs []*raft.Log) error {
 	for batch := range slices.Chunk(logs, MaxAppend) {
 		err := s.storeBatch(batch)
@@ -91,6 +99,7 @@ func (s *Store) StoreLogs(logs []*raft.Log) error {
 	return nil
 }
 
+// storeBatch appends at most MaxAppend entries in one synced write.
 func (s *Store) storeBatch(logs []*raft.Log) error {
 	if err := s.checkVersions(logs); err != nil {
 		return s.disk.fail(err)
@@ -98,140 +107,61 @@ func (s *Store) storeBatch(logs []*raft.Log) error {
 	if s.BeforeAppend != nil && s.disk.Failed() == nil {
 		s.BeforeAppend(logs)
 	}
-	if err := s.disk.Write(func() error { return s.Backend.StoreLogs(logs) }); err != nil {
+	err := s.disk.Write(func() error { return s.Backend.StoreLogs(logs) })
+	if err != nil {
 		return s.disk.fail(fmt.Errorf("write log %s: %w", s.Path, err))
 	}
-	s.stored(logs)
-	_, err := s.measure()
+	s.recordAppended(logs)
+	_, err = s.refreshEnds()
 	return err
 }
 
-// stored takes note of entries that are on disk.
-func (s *Store) stored(logs []*raft.Log) {
-	s.mu.Lock()
+// recordAppended updates the state in memory and runs the callbacks for new entries. They must be
+// durable already, because the watermark may be saved as the note at any time.
+func (s *Store) recordAppended(logs []*raft.Log) {
+	s.sizesMu.Lock()
 	for _, l := range logs {
 		s.sizes[l.Index%MaxTrailing] = uint32(len(l.Data))
 		s.Written.Add(uint64(len(l.Data)))
 	}
-	s.mu.Unlock()
-	if n := len(logs); n > 0 {
-		s.marks.update(func(m *Watermark) { m.index, m.term = logs[n-1].Index, logs[n-1].Term })
+	s.sizesMu.Unlock()
+	if len(logs) > 0 {
+		last := logs[len(logs)-1]
+		s.watermark.update(func(m *Watermark) { m.setLastEntry(last) })
 	}
-	current := s.marks.get().current
+	currentTerm := s.CurrentTerm()
 	for _, l := range logs {
 		s.Term.Note(l.Index, l.Term)
-		if l.Type == raft.LogConfiguration && s.onConfiguration != nil {
-			s.onConfiguration(l.Index, raft.DecodeConfiguration(l.Data))
-		}
-		if l.Type != raft.LogCommand {
-			continue
-		}
-		s.LastCommand.Store(l.Index)
-		s.noteVersion(l)
-		// What a leader sends of an earlier term was decided at a time that nobody knows.
-		if at, ok := fsm.EntryTime(l.Data); ok && l.Term == current && s.onEntry != nil {
-			s.onEntry(at, l.Term)
-		}
-	}
-}
-
-// DeleteRange implements raft.LogStore. What it leaves when it is interrupted is
-// contiguous: a prefix goes from its low end on, a suffix from its high end.
-func (s *Store) DeleteRange(lo, hi uint64) error {
-	first, err := s.FirstIndex()
-	if err != nil {
-		return err
-	}
-	last, err := s.LastIndex()
-	if err != nil {
-		return err
-	}
-	if lo, hi = max(lo, first), min(hi, last); last == 0 || lo > hi {
-		return nil
-	}
-	step := func(a, b uint64) error {
-		if err := s.disk.Truncate(func() error { return s.Backend.DeleteRange(a, b) }); err != nil {
-			return s.disk.fail(fmt.Errorf("truncate log %s: %w", s.Path, err))
-		}
-		_, err := s.measure()
-		return err
-	}
-	chunk := deleteStep(s.Kind)
-	if hi < last {
-		for ; lo <= hi; lo += chunk {
-			if err := step(lo, min(hi, lo+chunk-1)); err != nil {
-				return err
+		switch l.Type {
+		case raft.LogConfiguration:
+			if s.onConfiguration != nil {
+				s.onConfiguration(l.Index, raft.DecodeConfiguration(l.Data))
 			}
+		case raft.LogCommand:
+			s.LastCommand.Store(l.Index)
+			s.recordVersion(l)
+			s.reportEntryTime(l, currentTerm)
 		}
-		return nil
 	}
-	if err := s.cut(lo, first); err != nil {
-		return err
-	}
-	for end := hi; end >= lo; {
-		from := lo
-		if end-lo >= chunk {
-			from = end - chunk + 1
-		}
-		if err := step(from, end); err != nil {
-			return err
-		}
-		end = from - 1
-	}
-	s.Term.cut(lo)
-	s.versions.cut(lo)
-	if s.LastCommand.Load() >= lo {
-		s.LastCommand.Store(lo - 1) // at least as high as the newest one that is left
-	}
-	return nil
 }
 
-// cut begins another incarnation of the log, before its entries from lo on are
-// deleted: it may end earlier than noted from then on.
-func (s *Store) cut(lo, first uint64) error {
-	var end raft.Log // stays zero if nothing is left, or the entry cannot be read: its reader will tell
-	if lo > first {
-		_ = s.Read(lo-1, &end)
-		end.Index = lo - 1
+// reportEntryTime passes the cluster time in a command to onEntry, which uses it as a clock sample.
+func (s *Store) reportEntryTime(l *raft.Log, currentTerm uint64) {
+	if s.onEntry == nil {
+		return
 	}
-	return s.incarnate(func(m *Watermark) { m.index, m.term = end.Index, end.Term })
+	if l.Term != currentTerm {
+		return // an earlier leader decided the entry, and nobody knows how long ago
+	}
+	at, ok := fsm.EntryTime(l.Data)
+	if ok {
+		s.onEntry(at, l.Term)
+	}
 }
 
-// incarnate counts one incarnation more, on disk first, and changes the mark with it.
-func (s *Store) incarnate(change func(*Watermark)) error {
-	next := s.marks.get()
-	next.incarnation++
-	next.raftID = s.RaftID
-	err := s.disk.Write(func() error { return s.Backend.SetValues(Values{incarnationKey: next.appendIncarnation(nil)}) })
-	if err != nil {
-		return s.disk.fail(fmt.Errorf("write %s to %s: %w", incarnationKey, s.Path, err))
-	}
-	s.marks.update(func(m *Watermark) {
-		m.incarnation, m.raftID = next.incarnation, next.raftID
-		change(m)
-	})
-	return nil
-}
-
-// IsMonotonic implements raft.MonotonicLogStore. True would make raft throw the
-// whole log away after an installed snapshot, acknowledged entries above it
-// included.
+// IsMonotonic implements raft.MonotonicLogStore. Returning true would make Raft delete the whole log
+// after installing a snapshot, including acknowledged entries that follow the snapshot.
 func (s *Store) IsMonotonic() bool { return false }
 
-// Trailing is how many of the newest entries fit into so many bytes, within the
-// bounds that a slow follower (floor) and the time of a truncation ask for.
-func (s *Store) Trailing(budget int64, floor, first, last uint64) uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	n := uint64(0)
-	for n < MaxTrailing && n < last && last-n >= first {
-		if budget -= int64(s.sizes[(last-n)%MaxTrailing]); budget < 0 {
-			break
-		}
-		n++
-	}
-	if last == 0 || n == last-first+1 {
-		return MaxTrailing // the whole log fits
-	}
-	return max(n, floor)
-}
+// Close closes the files.
+func (s *Store) Close() error { return s.Backend.Close() }

@@ -22,12 +22,12 @@ func openTestLog(t *testing.T, dir string, onFail func(error)) *Store {
 
 func openTestLogOf(t *testing.T, dir, store string, onFail func(error)) *Store {
 	t.Helper()
-	if noLog(dir, store) {
+	if logMissing(dir, store) {
 		if err := createLog(dir, store); err != nil {
 			t.Fatal(err)
 		}
 	}
-	file, err := openLogOf(dir, store, false)
+	file, err := openBackend(dir, store, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,11 +121,11 @@ func TestTruncationInStepsLeavesNoHole(t *testing.T) {
 				if got := bounds(t, s); got != want {
 					t.Errorf("interrupted %v: the log goes from %d to %d, want %d to %d", interrupted, got[0], got[1], want[0], want[1])
 				}
-				if err := s.scan(); err != nil {
+				if err := s.scanLog(); err != nil {
 					t.Errorf("interrupted %v: %v", interrupted, err)
 				}
 				s.Backend.Close()
-				if again, err := openLogFile(s.Path, false); err != nil {
+				if again, err := openBoltLog(s.Path, false); err != nil {
 					t.Errorf("interrupted %v: %v", interrupted, err)
 				} else {
 					again.Close()
@@ -152,7 +152,7 @@ func TestNewestCommandIsNeverUnderstated(t *testing.T) {
 		t.Errorf("after 7 to 10 were deleted it is %d, want 6", got)
 	}
 	s.LastCommand.Store(0)
-	if err := s.scan(); err != nil || s.LastCommand.Load() != 6 {
+	if err := s.scanLog(); err != nil || s.LastCommand.Load() != 6 {
 		t.Errorf("read again it is %d (%v), want 6", s.LastCommand.Load(), err)
 	}
 }
@@ -175,7 +175,7 @@ func TestTrailingStaysWithinItsBytes(t *testing.T) {
 	} {
 		s := &Store{}
 		for i := uint64(1); i <= tc.n; i++ {
-			s.stored([]*raft.Log{{Index: i, Data: make([]byte, tc.size)}})
+			s.recordAppended([]*raft.Log{{Index: i, Data: make([]byte, tc.size)}})
 		}
 		first := min(tc.n, 1)
 		if got := s.Trailing(tc.budget, tc.floor, first, tc.n); got != tc.want {
@@ -246,15 +246,15 @@ func TestStableValueThatCannotBeTrusted(t *testing.T) {
 		for bit := range 8 {
 			b := bytes.Clone(sealed)
 			b[i] ^= 1 << bit
-			if v, err := openValue(key, b); err == nil {
+			if v, err := decodeLegacyValue(key, b); err == nil {
 				t.Errorf("bit %d of byte %d flipped: taken for %q", bit, i, v)
 			}
 		}
-		if _, err := openValue(key, sealed[:i]); err == nil {
+		if _, err := decodeLegacyValue(key, sealed[:i]); err == nil {
 			t.Errorf("cut to %d bytes: taken for whole", i)
 		}
 	}
-	if _, err := openValue([]byte("LastVoteTerm"), sealed); err == nil {
+	if _, err := decodeLegacyValue([]byte("LastVoteTerm"), sealed); err == nil {
 		t.Error("the value of one key was taken for another's")
 	}
 }

@@ -2,31 +2,41 @@ package logstore
 
 import "sync/atomic"
 
-// newestTerm is the newest term in the log, and the first index that is known to
-// be of it. A new leader does not know yet what was committed before it, until an
-// entry of its own term is: what it says of the commit index before that may be
-// older than an answer of its predecessor.
+// newestTerm tracks the newest term in the log, and the lowest index known to have that term. It
+// holds nil while they are unknown.
+//
+// A follower needs this to judge the leader's commit index. A new leader learns what its
+// predecessors committed only when an entry of its own term commits. Until then, its commit index
+// may be below entries for which clients already have answers.
+//
+// Only one goroutine calls Note and forgetFrom. Any may call Covers.
 type newestTerm struct{ atomic.Pointer[termStart] }
 
 type termStart struct{ term, first uint64 }
 
-// Note takes down that the entry at index is of term. One goroutine calls it and cut.
+// Note records that the entry at index has the given term.
 func (t *newestTerm) Note(index, term uint64) {
-	if old := t.Load(); old != nil && (term < old.term || term == old.term && index >= old.first) {
-		return
+	known := t.Load()
+	if known != nil {
+		if term < known.term {
+			return // not the newest term
+		}
+		if term == known.term && index >= known.first {
+			return // the term is known to start no later than this
+		}
 	}
-	t.Store(&termStart{term, index})
+	t.Store(&termStart{term: term, first: index})
 }
 
-// cut takes down that the entries from lo on are gone.
-func (t *newestTerm) cut(lo uint64) {
+// forgetFrom records that the entries from lo on were deleted.
+func (t *newestTerm) forgetFrom(lo uint64) {
 	if old := t.Load(); old != nil && old.first >= lo {
 		t.Store(nil)
 	}
 }
 
-// Covers says whether commit, told by the leader of term, reaches an entry of that
-// term, and so everything that was ever committed until it was told.
+// Covers reports whether commit, a commit index sent by the leader of term, reaches an entry of that
+// term. If so, it includes everything that had been committed when it was sent.
 func (t *newestTerm) Covers(term, commit uint64) bool {
 	s := t.Load()
 	return s != nil && s.term == term && commit >= s.first

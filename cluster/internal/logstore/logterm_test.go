@@ -22,11 +22,11 @@ func TestCommitIndexCoversOnlyFromTheTermsFirstEntryOn(t *testing.T) {
 	if !n.Covers(3, 5) {
 		t.Error("the snapshot's last entry does not count")
 	}
-	n.cut(6)
+	n.forgetFrom(6)
 	if !n.Covers(3, 6) {
 		t.Error("what is left was forgotten")
 	}
-	n.cut(5)
+	n.forgetFrom(5)
 	if n.Covers(3, 9) {
 		t.Error("the entries are gone, and count")
 	}

@@ -10,50 +10,52 @@ import (
 	"limitd/snapshot"
 )
 
-// Migration says what Migrate did.
+// Migration describes what Migrate did.
 type Migration struct {
-	From    string   `json:"from"` // equal to To: the directory was of that store already
+	From    string   `json:"from"` // equal to To if the log already had that kind
 	To      string   `json:"to"`
-	First   uint64   `json:"first"` // entries copied; 0: the log is empty, or nothing was copied
-	Last    uint64   `json:"last"`
-	Values  int      `json:"values"`  // of the stable store, copied
-	Removed []string `json:"removed"` // old files, or what an interrupted run left
+	First   uint64   `json:"first"`   // first entry copied, or 0 if none was
+	Last    uint64   `json:"last"`    // last entry copied
+	Values  int      `json:"values"`  // number of stable store values copied
+	Removed []string `json:"removed"` // the old log, and leftovers of an interrupted run
 }
 
-// migrateDir is where the new log is built, in the data directory.
+// migrateDir is the subdirectory of the data directory in which the new log is built.
 const migrateDir = "log.new"
 
-// Migrate gives the log and the stable store of a stopped node to another store: it
-// copies both, compares the copy entry by entry, names the store in the directory, and
-// only then removes the old log. Until the name changes, the old log is the node's;
-// from then on the new one is. What an interrupted run left, another one removes.
-// The caller locks the directory.
+// Migrate converts the log and the stable store of a stopped node to the kind to. It copies them,
+// compares the copy entry by entry, writes KindFile, and only then removes the old log. The caller
+// locks the directory.
+//
+// Writing KindFile is the commit point: before it the node uses the old log, and after it the new
+// one. Running Migrate again removes whatever an interrupted run left.
 func Migrate(dataDir, to string) (Migration, error) {
-	made, named, err := KindOf(dataDir)
-	switch {
-	case err != nil:
+	from, recorded, err := KindOf(dataDir)
+	if err != nil {
 		return Migration{}, err
-	case made == "":
+	}
+	if from == "" {
 		return Migration{}, fmt.Errorf("data directory %s has no raft log to migrate: set raft.log_store before the first start instead", dataDir)
 	}
-	m := Migration{From: made, To: to}
-	if made == to && !named {
-		if err := writeStore(dataDir, to); err != nil {
+	m := Migration{From: from, To: to}
+	switch {
+	case from != to:
+		if err := m.migrate(dataDir); err != nil {
+			return m, fmt.Errorf("migrate the log of %s from %s to %s: %w", dataDir, from, to, err)
+		}
+	case !recorded: // the log has the right kind, and only KindFile needs repair
+		if err := writeKindFile(dataDir, to); err != nil {
 			return m, err
 		}
 	}
-	if made != to {
-		if err := m.migrate(dataDir); err != nil {
-			return m, fmt.Errorf("migrate the log of %s from %s to %s: %w", dataDir, made, to, err)
-		}
-	}
-	return m, m.clear(dataDir, to)
+	err = m.removeOtherLogs(dataDir, to)
+	return m, err
 }
 
-// clear removes what is not the log of the store.
-func (m *Migration) clear(dir, store string) error {
+// removeOtherLogs durably removes migrateDir and any log that is not of the given kind.
+func (m *Migration) removeOtherLogs(dir, kind string) error {
 	for _, path := range []string{filepath.Join(dir, migrateDir), Path(dir, Bolt), Path(dir, Wal)} {
-		if path == Path(dir, store) || !datadir.Exists(path) {
+		if path == Path(dir, kind) || !datadir.Exists(path) {
 			continue
 		}
 		if err := os.RemoveAll(path); err != nil {
@@ -65,35 +67,37 @@ func (m *Migration) clear(dir, store string) error {
 	return datadir.SyncDir(dir)
 }
 
-// migrate makes the new log, and makes it the node's.
+// migrate builds and verifies the new log, and switches KindFile to it. It leaves the old log as it is.
 func (m *Migration) migrate(dir string) error {
-	if err := m.clear(dir, m.From); err != nil {
+	if err := m.removeOtherLogs(dir, m.From); err != nil {
 		return err
 	}
-	if noLog(dir, m.From) {
+	if logMissing(dir, m.From) {
 		if hasIdentity(dir) {
 			return Corrupt(Path(dir, m.From), errMissing)
 		}
-		return writeStore(dir, m.To) // the first start had not come further
+		// The node's first start ended before it created the log, so there is nothing to copy.
+		return writeKindFile(dir, m.To)
 	}
-	old, err := openLogOf(dir, m.From, true)
+	old, err := openBackend(dir, m.From, true)
 	if err != nil {
 		return err
 	}
 	defer old.Close()
-	next := filepath.Join(dir, migrateDir)
-	if err := os.Mkdir(next, 0o700); err != nil {
+	tmp := filepath.Join(dir, migrateDir)
+	if err := os.Mkdir(tmp, 0o700); err != nil {
 		return err
 	}
-	if err := m.copyLog(old, Path(dir, m.From), next); err != nil {
+	if err := m.copyLog(old, Path(dir, m.From), tmp); err != nil {
 		return err
 	}
 	snapshot.Failpoint("migrate.copied")
-	err = os.Rename(Path(next, m.To), Path(dir, m.To))
-	if err == nil {
-		err = errors.Join(os.Remove(next), datadir.SyncDir(dir))
+	if err := os.Rename(Path(tmp, m.To), Path(dir, m.To)); err != nil {
+		return err
 	}
-	if err != nil {
+	removeErr := os.Remove(tmp)
+	syncErr := datadir.SyncDir(dir)
+	if err := errors.Join(removeErr, syncErr); err != nil {
 		return err
 	}
 	snapshot.Failpoint("migrate.renamed")
@@ -101,19 +105,19 @@ func (m *Migration) migrate(dir string) error {
 		return fmt.Errorf("%w; nothing was changed", err)
 	}
 	snapshot.Failpoint("migrate.compared")
-	if err := writeStore(dir, m.To); err != nil {
+	if err := writeKindFile(dir, m.To); err != nil {
 		return err
 	}
 	snapshot.Failpoint("migrate.named")
 	return nil
 }
 
-// copyLog makes the new log in dir, of the old one at path.
+// copyLog creates the new log in dir as a durable copy of old. path is old's, for error messages.
 func (m *Migration) copyLog(old Backend, path, dir string) error {
 	if err := createLog(dir, m.To); err != nil {
 		return err
 	}
-	next, err := openLogOf(dir, m.To, false)
+	next, err := openBackend(dir, m.To, false)
 	if err != nil {
 		return err
 	}
@@ -121,9 +125,9 @@ func (m *Migration) copyLog(old Backend, path, dir string) error {
 	return errors.Join(copyAll(next, old, path), next.Close())
 }
 
-// compare reads the new log and compares all that it holds with the old one.
+// compare reopens the new log in dir, verifies that it equals old, and sets First, Last and Values.
 func (m *Migration) compare(old Backend, dir string) error {
-	next, err := openLogOf(dir, m.To, true)
+	next, err := openBackend(dir, m.To, true)
 	if err != nil {
 		return err
 	}

@@ -1,20 +1,11 @@
-// Package logstore is a node's Raft log and stable store. The log is in raft-wal segments by
-// default, or else in a raft-boltdb file. The stable store, which has the term and the vote, is
-// always in raft-boltdb. cluster/FORMAT.md describes the files.
-//
-// Raft trusts its stores, so this package detects corrupt files and stale copies before Raft sees
-// them. Every entry has a checksum, and a bbolt file also stores the sum of its checksums, which
-// reveals a stale page. snapshot.db records the log's end, the term, the vote and the number of
-// restarts, which reveals a stale log file. A node that may have forgotten what it acknowledged
-// refuses to start.
 package logstore
 
 import (
 	"cmp"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
@@ -38,35 +29,44 @@ type Options struct {
 	OnConfiguration func(index uint64, c raft.Configuration)
 }
 
-// Open opens and verifies the log in a data directory. In a new directory it creates
-// the log and the node's identity. An existing log is not changed before the first write.
+// Open opens and verifies the log in a data directory. In a new directory it creates the log and the
+// node's identity. It may repair the identity file and KindFile, but does not change an existing log.
+//
+// Before Raft starts, the caller must compare the log with the snapshot file, using
+// [Store.CheckNote] and [Store.Continues], and then call [Store.BeginIncarnation].
 func Open(o Options) (*Store, error) {
-	found, named, err := CheckKind(o.Dir, o.Kind)
+	found, kindRecorded, err := CheckKind(o.Dir, o.Kind)
 	if err != nil {
 		return nil, err
 	}
 	kind := cmp.Or(found, o.Kind, Default)
-	if noLog(o.Dir, kind) {
+	if logMissing(o.Dir, kind) {
+		// The identity file is created after the log, so it proves that there was one.
 		if hasIdentity(o.Dir) {
 			return nil, Corrupt(Path(o.Dir, kind), errMissing)
 		}
 		if err := Init(o.Dir, kind); err != nil {
 			return nil, err
 		}
-		named = true
+		kindRecorded = true
 	}
 	s, err := openStore(o.Dir, kind, o.Disk, false)
 	if err != nil {
 		return nil, err
 	}
 	legacy := isLegacy(s.Backend)
-	s.Backend, s.Readable = o.Hook.around(s.Backend), fsm.CheckVersion
-	s.onEntry, s.onConfiguration = o.OnEntry, o.OnConfiguration
-	if err = s.loadIdentity(o); err == nil {
-		err = s.recordKind(o, named)
-	}
-	if err != nil {
+	s.Backend = o.Hook.wrap(s.Backend)
+	s.Readable = fsm.CheckVersion
+	s.onEntry = o.OnEntry
+	s.onConfiguration = o.OnConfiguration
+	if err := s.loadIdentity(o); err != nil {
 		return nil, errors.Join(err, s.Close())
+	}
+	s.warnOfUnusedLogs(o)
+	if !kindRecorded {
+		if err := s.restoreKindFile(o); err != nil {
+			return nil, errors.Join(err, s.Close())
+		}
 	}
 	if legacy {
 		o.Logger.Info("upgrading the raft log format; older releases will refuse this data directory", "path", s.Path, "format", boltVersion)
@@ -92,97 +92,81 @@ func OpenOffline(dir, kind, raftID string) (*Store, error) {
 	return s, err
 }
 
+// openStore opens an existing log, verifies all of it and builds the state in memory.
 func openStore(dir, kind string, disk *Disk, readOnly bool) (*Store, error) {
-	b, err := openLogOf(dir, kind, readOnly)
+	b, err := openBackend(dir, kind, readOnly)
 	if err != nil {
 		return nil, err
 	}
 	s := &Store{Kind: kind, Path: Path(dir, kind), Backend: b, disk: disk}
-	if err = s.loadValues(); err == nil {
-		err = s.scan()
+	if err := s.loadValues(); err != nil {
+		return nil, errors.Join(err, b.Close())
 	}
-	if err == nil {
-		_, err = s.measure()
+	if err := s.scanLog(); err != nil {
+		return nil, errors.Join(err, b.Close())
 	}
-	if err != nil {
+	if _, err := s.refreshEnds(); err != nil {
 		return nil, errors.Join(err, b.Close())
 	}
 	return s, nil
 }
 
-// Close closes the files.
-func (s *Store) Close() error { return s.Backend.Close() }
+// scanLog verifies that every entry is present and matches its checksum, and records what the store
+// keeps in memory about it. It takes no locks, because the store is not shared yet.
+func (s *Store) scanLog() error {
+	first, last, err := logBounds(s.Backend)
+	if err != nil {
+		return Corrupt(s.Path, err)
+	}
+	if last == 0 {
+		return nil
+	}
+	for i := first; i <= last; i++ {
+		var l raft.Log
+		err := s.Read(i, &l)
+		if errors.Is(err, raft.ErrLogNotFound) {
+			return Corrupt(s.Path, fmt.Errorf("entry %d is missing between %d and %d", i, first, last))
+		}
+		if err != nil {
+			return Corrupt(s.Path, err)
+		}
+		s.sizes[i%MaxTrailing] = uint32(len(l.Data))
+		s.Term.Note(i, l.Term)
+		s.watermark.setLastEntry(&l)
+		switch l.Type {
+		case raft.LogCommand:
+			s.LastCommand.Store(i)
+			s.recordVersion(&l)
+		case raft.LogConfiguration:
+			s.LastConfiguration = i
+		}
+	}
+	return nil
+}
 
-// Init creates an empty log that belongs to no node yet.
+// Init durably creates KindFile and then an empty log that belongs to no node yet.
 func Init(dir, kind string) error {
-	if err := writeStore(dir, kind); err != nil {
+	if err := writeKindFile(dir, kind); err != nil {
 		return err
 	}
 	return createLog(dir, kind)
 }
 
-// Create creates the empty log and the identity of the node that m describes.
+// Create durably creates the empty log, and then the identity file, of the node that m describes.
 func Create(dir string, m Watermark, kind string) error {
 	if err := Init(dir, kind); err != nil {
 		return err
 	}
-	b, err := openLogOf(dir, kind, false)
+	b, err := openBackend(dir, kind, false)
 	if err != nil {
 		return err
 	}
-	err = b.SetValues(Values{currentTermKey: binary.BigEndian.AppendUint64(nil, m.current), incarnationKey: m.appendIncarnation(nil)})
-	if err = errors.Join(err, b.Close()); err != nil {
+	writeErr := b.SetValues(Values{
+		currentTermKey: binary.BigEndian.AppendUint64(nil, m.currentTerm),
+		incarnationKey: m.appendIncarnation(nil),
+	})
+	if err := errors.Join(writeErr, b.Close()); err != nil {
 		return err
 	}
 	return datadir.WriteIdentity(filepath.Join(dir, datadir.IdentityFile), m.raftID)
-}
-
-func hasIdentity(dir string) bool {
-	return !datadir.MissingOrEmpty(filepath.Join(dir, datadir.IdentityFile))
-}
-
-func (s *Store) loadIdentity(o Options) (err error) {
-	if err := s.restoreIdentity(o); err != nil {
-		return err
-	}
-	if s.marks.get().index > 0 && !hasIdentity(o.Dir) {
-		return datadir.Untrustedf("data directory %s has a raft log but no %s file: restore the file if you have a copy", o.Dir, datadir.IdentityFile)
-	}
-	s.RaftID, _, err = datadir.LoadIdentity(o.Dir, o.NodeID)
-	return err
-}
-
-// restoreIdentity writes an identity file that is missing or damaged anew: a whole
-// raft.db knows whose it is.
-func (s *Store) restoreIdentity(o Options) error {
-	raftID := s.marks.get().raftID
-	if datadir.NodeID(raftID) != o.NodeID {
-		return nil // loadIdentity tells
-	}
-	path := filepath.Join(o.Dir, datadir.IdentityFile)
-	b, err := os.ReadFile(path)
-	if err == nil {
-		_, err = datadir.ParseIdentity(b)
-	}
-	if !errors.Is(err, os.ErrNotExist) && !errors.Is(err, datadir.ErrIdentity) {
-		return nil
-	}
-	o.Logger.Warn("recreating the identity file from the raft log", "file", path, "raft_id", raftID, "reason", err)
-	return datadir.WriteIdentity(path, raftID)
-}
-
-// recordKind writes KindFile unless it is valid already.
-func (s *Store) recordKind(o Options, named bool) error {
-	for _, other := range Kinds {
-		if path := Path(o.Dir, other); other != s.Kind && datadir.Exists(path) {
-			o.Logger.Warn("found an unused raft log; stop the node and run `limitd migrate-log` again to remove it", "unused", path, "store", s.Kind)
-		}
-	}
-	if named {
-		return nil
-	}
-	if path := filepath.Join(o.Dir, KindFile); datadir.Exists(path) || s.Kind == Wal {
-		o.Logger.Warn("recreating the log-store file", "file", path, "store", s.Kind)
-	}
-	return writeStore(o.Dir, s.Kind)
 }

@@ -14,11 +14,11 @@ func TestVoteIsStoredInOneWrite(t *testing.T) {
 			if err := crashed.loadValues(); err != nil {
 				t.Error(err)
 			}
-			if m := crashed.marks.get(); m.voteTerm == 0 || m.votedFor != candidates[m.voteTerm] {
+			if m := crashed.watermark.get(); m.voteTerm == 0 || m.votedFor != candidates[m.voteTerm] {
 				t.Errorf("%s: a crash leaves a vote for %q in term %d", store, m.votedFor, m.voteTerm)
 			}
 			return err
-		}).around(backend)
+		}).wrap(backend)
 		for term, candidate := range candidates {
 			s.SetUint64([]byte(voteTermKey), term)
 			s.Set([]byte(voteCandidateKey), []byte(candidate))

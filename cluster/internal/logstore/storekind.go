@@ -12,130 +12,119 @@ import (
 	"limitd/internal/base/osutil"
 )
 
-// The log and the stable store are kept by one of two stores, and a data directory
-// says by which: the file storeFile in it names the one that it was made with. A
-// directory without that file, and with raft.db, is of a limitd that knew no other.
+// The kinds of backend.
 const (
 	Bolt = "bolt" // raft.db, a bbolt file
-	Wal  = "wal"  // raft.wal, a directory with the segments of a raft-wal
-
-	KindFile    = "log-store"
-	storeHeader = "limitd-log-store 1"
+	Wal  = "wal"  // raft.wal, a directory of raft-wal segments
 )
 
-// Default keeps the log of a data directory that is made new, unless another one is asked for.
+// Default is the kind of a new data directory, unless another one is configured.
 const Default = Wal
 
-// Kinds are the values of Config.LogStore, beside the empty one.
+// Kinds are the valid values of cluster.Config.LogStore, which may also be empty.
 var Kinds = []string{Bolt, Wal}
 
-// errStore is for a file that does not name a store.
-var errStore = errors.New("corrupt log-store file")
+const (
+	// KindFile records which kind a data directory uses. Releases that had only Bolt did not write it.
+	KindFile   = "log-store"
+	kindHeader = "limitd-log-store 1"
+)
 
-// logNames are what the stores keep in a data directory.
+var errKindFile = errors.New("corrupt log-store file")
+
+// logNames maps each kind to the name of its file or directory.
 var logNames = map[string]string{Bolt: BoltName, Wal: WalName}
 
-// Path is where a store keeps the log of the directory.
-func Path(dir, store string) string { return filepath.Join(dir, logNames[store]) }
+// Path returns the path of the log of the given kind in the data directory dir.
+func Path(dir, kind string) string { return filepath.Join(dir, logNames[kind]) }
 
-func formatStore(store string) []byte { return datadir.FormatText(storeHeader, store) }
+func formatKindFile(kind string) []byte { return datadir.FormatText(kindHeader, kind) }
 
-func writeStore(dir, store string) error {
-	if err := datadir.WriteFile(filepath.Join(dir, KindFile), formatStore(store)); err != nil {
+// writeKindFile replaces KindFile atomically and durably.
+func writeKindFile(dir, kind string) error {
+	if err := datadir.WriteFile(filepath.Join(dir, KindFile), formatKindFile(kind)); err != nil {
 		return fmt.Errorf("write log-store file: %w", err)
 	}
 	return nil
 }
 
-// readStore is the store that the file names.
-func readStore(dir string) (string, error) {
+// readKindFile returns the kind in KindFile. If the file is corrupt, the error wraps errKindFile.
+func readKindFile(dir string) (string, error) {
 	path := filepath.Join(dir, KindFile)
 	b, err := os.ReadFile(path)
 	if err != nil {
 		return "", err
 	}
-	store, err := datadir.ParseText(b, storeHeader, errStore)
-	if err == nil && !slices.Contains(Kinds, store) {
-		err = fmt.Errorf("%w: unknown store %.40q", errStore, store)
+	kind, err := datadir.ParseText(b, kindHeader, errKindFile)
+	if err == nil && !slices.Contains(Kinds, kind) {
+		err = fmt.Errorf("%w: unknown store %.40q", errKindFile, kind)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
-	return store, nil
+	return kind, nil
 }
 
-// KindOf is the store that the directory was made with, "" if it was made with none
-// yet. A file that is missing or damaged is no obstacle while there is one log: named is
-// false then.
-func KindOf(dir string) (store string, named bool, err error) {
-	store, err = readStore(dir)
+// KindOf returns the kind that dir uses, or "" for a new directory. recorded reports whether it
+// comes from KindFile. If that file is missing or corrupt, the kind is that of the log that exists.
+func KindOf(dir string) (kind string, recorded bool, err error) {
+	kind, err = readKindFile(dir)
 	if err == nil {
-		return store, true, nil
+		return kind, true, nil
 	}
 	missing := errors.Is(err, fs.ErrNotExist)
-	if !missing && !errors.Is(err, errStore) {
+	corrupt := errors.Is(err, errKindFile)
+	if !missing && !corrupt {
 		return "", false, err
 	}
-	bolt, wal := datadir.Exists(Path(dir, Bolt)), datadir.Exists(Path(dir, Wal))
+	hasBolt := datadir.Exists(Path(dir, Bolt))
+	hasWal := datadir.Exists(Path(dir, Wal))
 	switch {
-	case bolt && wal && !missing:
+	case hasBolt && hasWal && corrupt:
+		// A migration was interrupted, and only KindFile knew whether it had committed.
 		return "", false, datadir.Untrustedf("%w; cannot tell whether %s or %s is the current log: restore the file if you have a copy", err, BoltName, WalName)
-	case bolt:
+	case hasBolt:
+		// A WAL beside it is taken for an uncommitted migration of a directory that predates KindFile.
 		return Bolt, false, nil
-	case wal:
+	case hasWal:
 		return Wal, false, nil
 	}
 	return "", false, nil
 }
 
-// CheckKind refuses a directory that was made with another store than the node shall
-// use; none: whatever it was made with. It is done before anything else with the directory.
-func CheckKind(dir, want string) (made string, named bool, err error) {
-	made, named, err = KindOf(dir)
-	if err == nil && made != "" && want != "" && made != want {
-		err = fmt.Errorf("data directory %[1]s uses log store %[2]q, but raft.log_store is %[3]q: remove the setting, set it to %[2]q, or convert the directory: `limitd migrate-log --data-dir %[1]s --to %[3]s`",
-			osutil.ShellQuote(dir), made, want)
-	}
-	return made, named, err
-}
-
-// createLog makes the log of a store, without entries.
-func createLog(dir, store string) error {
-	if store == Wal {
-		return createWal(dir)
-	}
-	return createBoltFile(Path(dir, Bolt))
-}
-
-// openLogOf opens the log of a store and checks that it is whole.
-func openLogOf(dir, store string, readOnly bool) (Backend, error) {
-	path := Path(dir, store)
-	if store == Wal {
-		w, err := openWal(path, readOnly)
-		if err != nil {
-			return nil, err
-		}
-		return w, nil
-	}
-	b, err := openLogFile(path, readOnly)
+// CheckKind is like KindOf, but returns an error if dir uses another kind than want. An empty want
+// accepts any kind. A node calls it before it does anything else with the directory.
+func CheckKind(dir, want string) (kind string, recorded bool, err error) {
+	kind, recorded, err = KindOf(dir)
 	if err != nil {
-		return nil, err
+		return "", false, err
 	}
-	return b, nil
+	if kind == "" {
+		return "", false, nil // a new directory can take any kind
+	}
+	if want != "" && kind != want {
+		err = fmt.Errorf("data directory %[1]s uses log store %[2]q, but raft.log_store is %[3]q: remove the setting, set it to %[2]q, or convert the directory: `limitd migrate-log --data-dir %[1]s --to %[3]s`",
+			osutil.ShellQuote(dir), kind, want)
+	}
+	return kind, recorded, err
 }
 
-// noLog says that the log of a store is not there or holds nothing.
-func noLog(dir, store string) bool {
-	if store == Wal {
-		return !datadir.Exists(Path(dir, store))
+// warnOfUnusedLogs warns about a log of another kind, which an interrupted migration leaves.
+func (s *Store) warnOfUnusedLogs(o Options) {
+	for _, kind := range Kinds {
+		path := Path(o.Dir, kind)
+		if kind != s.Kind && datadir.Exists(path) {
+			o.Logger.Warn("found an unused raft log; stop the node and run `limitd migrate-log` again to remove it", "unused", path, "store", s.Kind)
+		}
 	}
-	return datadir.MissingOrEmpty(Path(dir, store))
 }
 
-// deleteStep is how many entries a store deletes at a time.
-func deleteStep(store string) uint64 {
-	if store == Wal {
-		return 1 << 40 // all: it costs the same
+// restoreKindFile rewrites a KindFile that is missing or corrupt.
+func (s *Store) restoreKindFile(o Options) error {
+	path := filepath.Join(o.Dir, KindFile)
+	predatesKindFile := !datadir.Exists(path) && s.Kind != Wal
+	if !predatesKindFile {
+		o.Logger.Warn("recreating the log-store file", "file", path, "store", s.Kind)
 	}
-	return deleteChunk
+	return writeKindFile(o.Dir, s.Kind)
 }

@@ -12,7 +12,7 @@ func TestStoreFileOfVersion1(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := formatStore(Wal); string(got) != string(golden) {
+	if got := formatKindFile(Wal); string(got) != string(golden) {
 		t.Errorf("the file is\n%s, version 1 is\n%s", got, golden)
 	}
 	dir := t.TempDir()
@@ -25,7 +25,7 @@ func TestStoreFileOfVersion1(t *testing.T) {
 		"limitd-log-store 2\nwal\n00000000\n":             "limitd-log-store 2",
 	} {
 		write(t, path, text)
-		store, err := readStore(dir)
+		store, err := readKindFile(dir)
 		switch {
 		case want == "" && (err != nil || store != Wal):
 			t.Errorf("%q is %q, %v", text, store, err)

@@ -58,7 +58,7 @@ func wantGolden(t *testing.T, dir string, legacy bool) {
 	must(t, err)
 	defer s.Close()
 	wants(t, s, 11, 60)
-	if m := s.marks.get(); m.raftID != "n1-3f9a0c11" || m.current != 7 || m.voteTerm != 6 || m.votedFor != "127.0.0.1:7382" || isLegacy(s.Backend) != legacy {
+	if m := s.watermark.get(); m.raftID != "n1-3f9a0c11" || m.currentTerm != 7 || m.voteTerm != 6 || m.votedFor != "127.0.0.1:7382" || isLegacy(s.Backend) != legacy {
 		t.Errorf("%s: %+v, format 2: %t", s.Path, m, isLegacy(s.Backend))
 	}
 }
@@ -146,15 +146,15 @@ func TestRowsOfVersion3(t *testing.T) {
 }
 
 func FuzzRecord(f *testing.F) {
-	seed := record{tally{first: 1, last: 2}, Values{"key": []byte("value")}}.encode()
+	seed := tallyRecord{tally{first: 1, last: 2}, Values{"key": []byte("value")}}.encode()
 	f.Add(seed[:len(seed)-4])
 	f.Add(seed[:len(seed)-5])
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r, err := decodeRecord(binary.LittleEndian.AppendUint32(bytes.Clone(b), crc32.Checksum(b, castagnoli)))
+		r, err := decodeTallyRecord(binary.LittleEndian.AppendUint32(bytes.Clone(b), crc32.Checksum(b, castagnoli)))
 		if err != nil {
 			return
 		}
-		if again, err := decodeRecord(r.encode()); err != nil || !reflect.DeepEqual(r, again) {
+		if again, err := decodeTallyRecord(r.encode()); err != nil || !reflect.DeepEqual(r, again) {
 			t.Errorf("%+v came back as %+v, %v", r, again, err)
 		}
 	})

@@ -1,7 +1,6 @@
 package logstore
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,19 +13,18 @@ import (
 	"limitd/internal/base/osutil"
 )
 
-// walFiles are the files of the segments as raft-wal uses them. A failure of what it
-// does in the background, and only logs, is told.
+// walFiles is the file system through which raft-wal accesses segments.
 type walFiles struct {
-	failed  func(error)
+	onFail  func(error) // receives errors of background work, which raft-wal would only log
 	deletes *walDeletes
 	spare   *walSpare
 }
 
-// walDeletes are the removals of segments that go on beside the writes, one after the other: each takes some milliseconds,
-// and raft-wal would have the next append wait for a dozen of them.
+// walDeletes tracks the segment files that are being removed in the background. Each removal takes a
+// few milliseconds, and raft-wal would make the next append wait for a dozen of them.
 type walDeletes struct {
-	all  sync.WaitGroup
-	turn sync.Mutex
+	pending sync.WaitGroup
+	mu      sync.Mutex // lets one removal run at a time
 }
 
 var _ types.VFS = walFiles{}
@@ -40,24 +38,24 @@ func (walFiles) ListDir(dir string) (names []string, err error) {
 	return names, err
 }
 
-// Create implements types.VFS. The file is there: it was made before its name was
-// written to the meta data.
+// Create implements types.VFS. It only opens the file, which walMeta.CommitState created before it
+// listed the segment.
 func (v walFiles) Create(dir, name string, _ uint64) (types.WritableFile, error) {
 	f, err := v.OpenWriter(dir, name)
 	if err != nil {
-		v.failed(err)
+		v.onFail(err)
 	}
 	return f, err
 }
 
-// Delete implements types.VFS. The meta data does not name the segment any more: one
-// that is there after a crash is nobody's, and goes at the next start.
+// Delete implements types.VFS. It removes the file in the background. That need not be durable: the
+// segment is already unlisted, so a file that survives a crash is removed at the next start.
 func (v walFiles) Delete(dir, name string) error {
-	v.deletes.all.Go(func() {
-		v.deletes.turn.Lock()
-		defer v.deletes.turn.Unlock()
-		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
-			v.failed(err)
+	v.deletes.pending.Go(func() {
+		v.deletes.mu.Lock()
+		defer v.deletes.mu.Unlock()
+		if err := removeIfExists(filepath.Join(dir, name)); err != nil {
+			v.onFail(err)
 		}
 	})
 	return nil
@@ -77,8 +75,8 @@ func (v walFiles) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return walFile{f, v.spare}, nil
 }
 
-// walFiler makes segments with our codec: raft-wal notes its own for all, and then would
-// not open them again. And it takes them as long as they were made.
+// walFiler gives the writer of a new segment the codec ID and the size limit that are in meta.db,
+// instead of those that raft-wal assumes; see walMeta.correctInfo.
 type walFiler struct {
 	*segment.Filer
 	meta *walMeta
@@ -88,16 +86,16 @@ var _ types.SegmentFiler = walFiler{}
 
 // Create implements types.SegmentFiler.
 func (f walFiler) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
-	return f.Filer.Create(f.meta.asMade(info))
+	return f.Filer.Create(f.meta.correctInfo(info))
 }
 
-// walFile is a segment that is written.
+// walFile is a segment's file, open for writing.
 type walFile struct {
 	*os.File
-	spare *walSpare // nil: none
+	spare *walSpare // may be nil
 }
 
-// WriteAt implements types.WritableFile.
+// WriteAt implements types.WritableFile. It also lets the spare grow in proportion to the write.
 func (f walFile) WriteAt(b []byte, at int64) (int, error) {
 	n, err := f.File.WriteAt(b, at)
 	if f.spare != nil {
@@ -106,8 +104,8 @@ func (f walFile) WriteAt(b []byte, at int64) (int, error) {
 	return n, err
 }
 
-// Sync implements types.WritableFile: file and size have been synced when the file was
-// made.
+// Sync implements types.WritableFile. Syncing the data is enough, because the file's name and size
+// were synced when it was created.
 func (f walFile) Sync() error {
 	for {
 		err := osutil.SyncData(f.File)

@@ -25,7 +25,7 @@ func TestSegmentsAreRemovedBesideTheWrites(t *testing.T) {
 		mustStore(t, s, entries(i, i+2))
 	}
 	before := segmentsIn(t, dir)
-	w.deletes.turn.Lock() // a removal that takes long
+	w.deletes.mu.Lock() // a removal that takes long
 	if err := s.DeleteRange(1, 800); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestSegmentsAreRemovedBesideTheWrites(t *testing.T) {
 	if now := segmentsIn(t, dir); len(now) < len(before) {
 		t.Errorf("%d of %d segments are there, though nobody could remove one", len(now), len(before))
 	}
-	w.deletes.turn.Unlock()
+	w.deletes.mu.Unlock()
 	w.Close()
 	after := segmentsIn(t, dir)
 	if len(after) > len(before)/2 {
@@ -51,7 +51,7 @@ func TestSegmentsAreRemovedBesideTheWrites(t *testing.T) {
 	}
 	s, w = smallWal(t, dir)
 	wants(t, s, 801, 903)
-	if err := s.scan(); err != nil {
+	if err := s.scanLog(); err != nil {
 		t.Error(err)
 	}
 	mustStore(t, s, entries(904, 906))

@@ -26,7 +26,7 @@ func smallWal(t *testing.T, dir string) (*Store, *walLog) {
 	t.Helper()
 	s := openTestLogOf(t, dir, Wal, func(err error) { t.Error(err) })
 	w := s.Backend.(*walLog)
-	w.size = 4096
+	w.segmentSize = 4096
 	return s, w
 }
 
@@ -86,7 +86,7 @@ func TestWalDeletesAtBothEndsAndAll(t *testing.T) {
 		w.Close()
 		s, w = smallWal(t, dir)
 		check(t, s, first, last)
-		if err := s.scan(); err != nil {
+		if err := s.scanLog(); err != nil {
 			t.Error(err)
 		}
 	}
@@ -227,10 +227,10 @@ func readWal(dir string, last uint64) error {
 	}
 	defer w.Close()
 	s := &Store{Backend: w, Path: w.dir, disk: NewDisk(stoppedClock{}, func(error) {})}
-	if err := errors.Join(s.scan(), s.loadValues()); err != nil {
+	if err := errors.Join(s.scanLog(), s.loadValues()); err != nil {
 		return err
 	}
-	if _, end := w.bounds(); end != last {
+	if _, end := w.segmentBounds(); end != last {
 		return fmt.Errorf("TAKEN FOR WHOLE: it ends at %d instead of %d", end, last)
 	}
 	for _, want := range entries(1, last) {
@@ -317,7 +317,7 @@ func TestInterruptedWriteIsNoDamage(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s, w := smallWal(t, dir)
-	w.size = 1 << 16
+	w.segmentSize = 1 << 16
 	mustStore(t, s, entries(1, 5))
 	path := segmentsOf(t, dir)[0]
 	before, err := os.ReadFile(path)
@@ -379,7 +379,7 @@ func TestLostPageIsNotAnInterruptedWrite(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s, w := smallWal(t, dir)
-	w.size = 1 << 16
+	w.segmentSize = 1 << 16
 	for i := uint64(1); i <= 40; i++ {
 		mustStore(t, s, entries(i, i))
 	}
@@ -389,7 +389,7 @@ func TestLostPageIsNotAnInterruptedWrite(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.Close()
-	end := int(walfile.Written(whole))
+	end := int(walfile.DataEnd(whole))
 	const left = 40 // the last batch
 	for lost := 40; lost < end-left-sector; lost += 8 {
 		b := bytes.Clone(whole)

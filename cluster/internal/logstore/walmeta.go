@@ -13,67 +13,76 @@ import (
 	"golang.org/x/sys/unix"
 
 	"limitd/cluster/internal/datadir"
-	"limitd/cluster/internal/walfile"
 	"limitd/internal/base/osutil"
 	"limitd/snapshot"
 )
 
-// walMeta is the file that names the segments and holds the stable store: a boltLog
-// without entries, so that both have checksums and a tally.
+// walMeta is meta.db, which holds the list of segments and the stable store. It replaces raft-wal's
+// own metadata store with a boltLog without entries, so that both have checksums and a tally.
 type walMeta struct {
 	*boltLog
 	dir     string
-	failed  func(error)
+	onFail  func(error) // receives the errors of CommitState
 	deletes *walDeletes
 	spare   *walSpare
-	made    map[uint64]uint32 // SizeLimit of the segments that were made since the start, by ID
+
+	// sizeLimits has the SizeLimit of each listed segment that this process created, by ID. It needs
+	// no lock, because raft-wal makes one change to its segments at a time.
+	sizeLimits map[uint64]uint32
 }
 
 var _ types.MetaStore = (*walMeta)(nil)
 
-const segmentsKey = "Segments"
+const (
+	segmentsKey = "Segments" // the stable store's key for the list of segments
 
-// Load implements types.MetaStore.
+	// A segment's SizeLimit is 1/headroomDivisor below the size of its file. That leaves room for the
+	// batch that crosses the limit and for the index that seals the segment.
+	headroomDivisor = 32
+)
+
+func isSealed(s types.SegmentInfo) bool { return !s.SealTime.IsZero() }
+
+func hasSegment(st types.PersistentState, id uint64) bool {
+	return slices.ContainsFunc(st.Segments, func(s types.SegmentInfo) bool { return s.ID == id })
+}
+
+// Load implements types.MetaStore. It returns the list of segments, which is empty in a new log.
 func (m *walMeta) Load(string) (st types.PersistentState, err error) {
 	values, err := m.Values()
-	if b, ok := values[segmentsKey]; ok && err == nil {
+	if err != nil {
+		return st, err
+	}
+	if b, ok := values[segmentsKey]; ok {
 		err = json.Unmarshal(b, &st)
 	}
 	return st, err
 }
 
-// CommitState implements types.MetaStore. The file of a new segment is made before it
-// is named.
+// CommitState implements types.MetaStore. It durably replaces the list of segments. If the tail is
+// new, it creates and syncs that file first, so a listed segment that is missing or too short is
+// never the result of a crash. An error stops all later writes.
 func (m *walMeta) CommitState(st types.PersistentState) error {
 	err := m.commit(st)
 	if err != nil {
-		m.failed(err)
+		m.onFail(err)
 	}
 	return err
 }
 
 func (m *walMeta) commit(st types.PersistentState) error {
-	if n := len(st.Segments); n > 0 && st.Segments[n-1].SealTime.IsZero() {
-		tail := st.Segments[n-1]
-		path := filepath.Join(m.dir, segment.FileName(tail))
-		known, err := m.names(tail.ID)
-		if err == nil && !known {
-			var size uint32
-			size, err = m.makeSegment(path, uint32(m.spare.size))
-			m.made[tail.ID] = size - size/32 // the batch that reaches the limit, and the index behind it, find room
-		}
-		if err != nil {
+	n := len(st.Segments)
+	if n > 0 && !isSealed(st.Segments[n-1]) {
+		if err := m.ensureTailFile(st.Segments[n-1]); err != nil {
 			return err
 		}
 		snapshot.Failpoint("wal.made")
 	}
-	st.Segments = slices.Clone(st.Segments)
+	st.Segments = slices.Clone(st.Segments) // the slice belongs to the caller
 	for i := range st.Segments {
-		st.Segments[i] = m.asMade(st.Segments[i])
+		st.Segments[i] = m.correctInfo(st.Segments[i])
 	}
-	maps.DeleteFunc(m.made, func(id uint64, _ uint32) bool {
-		return !slices.ContainsFunc(st.Segments, func(s types.SegmentInfo) bool { return s.ID == id })
-	})
+	maps.DeleteFunc(m.sizeLimits, func(id uint64, _ uint32) bool { return !hasSegment(st, id) })
 	b, err := json.Marshal(st)
 	if err != nil {
 		return err
@@ -81,23 +90,39 @@ func (m *walMeta) commit(st types.PersistentState) error {
 	return m.SetValues(Values{segmentsKey: b})
 }
 
-// makeSegment makes the file of a segment, zeros as far as it is to grow, and synced: a
-// segment that the meta data names and that is not there, or shorter, was lost. It says
-// how long that is: size, or less while no spare file is ready.
-func (m *walMeta) makeSegment(path string, size uint32) (uint32, error) {
-	if m.spare.take(path) {
-		return size, datadir.SyncDir(m.dir)
+// ensureTailFile creates the tail's file and records its size limit, unless it is listed already.
+func (m *walMeta) ensureTailFile(tail types.SegmentInfo) error {
+	stored, err := m.Load(m.dir)
+	if err != nil {
+		return err
 	}
-	small := min(size, firstSegment)
-	err := zeroSegment(path, int64(small))
-	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) { // what is being removed makes room, and half a spare file
-		m.deletes.all.Wait()
-		m.spare.all.Wait()
+	if hasSegment(stored, tail.ID) {
+		return nil
+	}
+	path := filepath.Join(m.dir, segment.FileName(tail))
+	size, err := m.makeSegment(path, uint32(m.spare.size))
+	m.sizeLimits[tail.ID] = size - size/headroomDivisor
+	return err
+}
+
+// makeSegment durably creates a file of zeros at path and returns its size. It uses the spare, which
+// has fullSize, if that is ready. Otherwise it writes a small file, because appends are waiting.
+func (m *walMeta) makeSegment(path string, fullSize uint32) (uint32, error) {
+	if m.spare.take(path) {
+		return fullSize, datadir.SyncDir(m.dir)
+	}
+	small := min(fullSize, smallSegmentSize)
+	err := createZeroedSegment(path, int64(small))
+	if errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		// The disk is full. Wait for the removals in progress, which free space, and for the spare.
+		// If the spare is still incomplete then, free its space too and try again.
+		m.deletes.pending.Wait()
+		m.spare.filler.Wait()
 		if m.spare.take(path) {
-			return size, datadir.SyncDir(m.dir)
+			return fullSize, datadir.SyncDir(m.dir)
 		}
 		m.spare.discard()
-		err = zeroSegment(path, int64(small))
+		err = createZeroedSegment(path, int64(small))
 	}
 	if err != nil {
 		return 0, err
@@ -105,24 +130,15 @@ func (m *walMeta) makeSegment(path string, size uint32) (uint32, error) {
 	return small, datadir.SyncDir(m.dir)
 }
 
-// asMade is a segment as its file was made.
-func (m *walMeta) asMade(s types.SegmentInfo) types.SegmentInfo {
+// correctInfo fixes two fields in raft-wal's description of a segment. raft-wal records its built-in
+// codec for every new segment, and would then refuse to reopen it with ours. It also gives all
+// segments the same size limit, but ours depends on the file that makeSegment created.
+func (m *walMeta) correctInfo(s types.SegmentInfo) types.SegmentInfo {
 	s.Codec = walCodecID
-	if limit, ok := m.made[s.ID]; ok {
+	if limit, ok := m.sizeLimits[s.ID]; ok {
 		s.SizeLimit = limit
 	}
 	return s
-}
-
-// names says that the file names the segment.
-func (m *walMeta) names(id uint64) (bool, error) {
-	st, err := m.Load("")
-	for _, s := range st.Segments {
-		if s.ID == id {
-			return true, err
-		}
-	}
-	return false, err
 }
 
 // GetStable implements types.MetaStore.
@@ -134,39 +150,28 @@ func (m *walMeta) GetStable(key []byte) ([]byte, error) {
 // SetStable implements types.MetaStore.
 func (m *walMeta) SetStable(key, value []byte) error { return m.SetValues(Values{string(key): value}) }
 
-// removeUnnamed removes the segments that the file does not name: a crash left them. One of
-// them may have the name of the next segment that is made, and raft-wal, which lists what
-// is there before it makes that, would remove it afterwards.
-func (m *walMeta) removeUnnamed() error {
-	st, err := m.Load("")
+// removeUnlisted removes the unlisted segment files that a crash has left. It must run before
+// wal.Open, which collects the names of such files, may create a new segment, and only then removes
+// them. If the new segment had one of those names, it would be removed.
+func (m *walMeta) removeUnlisted() error {
+	st, err := m.Load(m.dir)
 	if err != nil {
 		return err
 	}
-	files, err := osutil.Glob(m.dir, "*.wal")
+	paths, err := osutil.Glob(m.dir, "*.wal")
 	if err != nil {
 		return err
 	}
-	for _, f := range files {
-		if !slices.ContainsFunc(st.Segments, func(s types.SegmentInfo) bool { return segment.FileName(s) == filepath.Base(f) }) {
-			if err := os.Remove(f); err != nil {
-				return err
-			}
+	for _, path := range paths {
+		listed := slices.ContainsFunc(st.Segments, func(s types.SegmentInfo) bool {
+			return segment.FileName(s) == filepath.Base(path)
+		})
+		if listed {
+			continue
+		}
+		if err := os.Remove(path); err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-// unnamed says that a segment holds something, though no segment is named.
-func (m *walMeta) unnamed() (string, error) {
-	files, err := osutil.Glob(m.dir, "*.wal")
-	if err != nil {
-		return "", err
-	}
-	for _, f := range files {
-		b, err := os.ReadFile(f)
-		if err != nil || walfile.Written(b) > 0 {
-			return f, err
-		}
-	}
-	return "", nil
 }

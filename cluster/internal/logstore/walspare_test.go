@@ -20,7 +20,7 @@ func TestASegmentIsMadeOfZerosThatWereWritten(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s, w := smallWal(t, dir)
-	w.size = 1 << 20
+	w.segmentSize = 1 << 20
 	next := uint64(1)
 	fill := func(until func() bool) {
 		t.Helper()
@@ -44,15 +44,15 @@ func TestASegmentIsMadeOfZerosThatWereWritten(t *testing.T) {
 		if err != nil || hole != 1<<20 {
 			t.Errorf("segment %d has a hole at %d of %d (%v)", n, hole, 1<<20, err)
 		}
-		w.spare.all.Wait()
+		w.spare.filler.Wait()
 		if datadir.Exists(filepath.Join(dir, WalName, walSpareName)) {
 			t.Fatalf("there is a spare file when segment %d was just begun", n)
 		}
 		end := next + 600
 		fill(func() bool { return next >= end })
-		w.spare.all.Wait()
-		if b, err := os.ReadFile(filepath.Join(dir, WalName, walSpareName)); err != nil || len(b) != 1<<20 || walfile.Written(b) != 0 {
-			t.Fatalf("a spare file of %d bytes, written up to %d, when more than half of segment %d is written (%v)", len(b), walfile.Written(b), n, err)
+		w.spare.filler.Wait()
+		if b, err := os.ReadFile(filepath.Join(dir, WalName, walSpareName)); err != nil || len(b) != 1<<20 || walfile.DataEnd(b) != 0 {
+			t.Fatalf("a spare file of %d bytes, written up to %d, when more than half of segment %d is written (%v)", len(b), walfile.DataEnd(b), n, err)
 		}
 	}
 	if st, err := w.meta.Load(""); err != nil || len(st.Segments) != 4 {
@@ -93,7 +93,7 @@ func TestSegmentsWithoutASpareAreSmall(t *testing.T) {
 	dir := t.TempDir()
 	obstacle := filepath.Join(dir, WalName, walSpareName, "file")
 	s, w := smallWal(t, dir)
-	w.size = 4 * firstSegment
+	w.segmentSize = 4 * smallSegmentSize
 	mustStore(t, s, entries(1, 1)) // the log removes a spare file when it is opened
 	for _, err := range []error{os.Mkdir(filepath.Dir(obstacle), 0o700), os.WriteFile(obstacle, nil, 0o600)} {
 		if err != nil {
@@ -103,12 +103,12 @@ func TestSegmentsWithoutASpareAreSmall(t *testing.T) {
 	next := uint64(2)
 	for ; len(segmentsOf(t, dir)) < 3; next++ {
 		mustStore(t, s, bigEntry(next, 50_000))
-		w.spare.all.Wait()
+		w.spare.filler.Wait()
 	}
 	next = awaitSegment(t, s, next)
 	for _, path := range segmentsOf(t, dir) {
-		if st, err := os.Stat(path); err != nil || st.Size()/100_000 != firstSegment/100_000 { // it ends with the batch that reaches the limit
-			t.Errorf("%s has %d bytes, want %d (%v)", path, st.Size(), firstSegment, err)
+		if st, err := os.Stat(path); err != nil || st.Size()/100_000 != smallSegmentSize/100_000 { // it ends with the batch that reaches the limit
+			t.Errorf("%s has %d bytes, want %d (%v)", path, st.Size(), smallSegmentSize, err)
 		}
 	}
 
@@ -128,9 +128,9 @@ func TestSegmentsWithoutASpareAreSmall(t *testing.T) {
 	if got := bounds(t, s); got != [2]uint64{1, next - 1} {
 		t.Fatalf("the log is %v, want 1 to %d", got, next-1)
 	}
-	for range 4 * firstSegment / 50_000 {
+	for range 4 * smallSegmentSize / 50_000 {
 		mustStore(t, s, bigEntry(next, 50_000))
-		w.spare.all.Wait()
+		w.spare.filler.Wait()
 		next++
 	}
 	sizes := map[int64]int{}
@@ -141,7 +141,7 @@ func TestSegmentsWithoutASpareAreSmall(t *testing.T) {
 		}
 		sizes[st.Size()/100_000]++
 	}
-	if sizes[4*firstSegment/100_000] != 1 {
+	if sizes[4*smallSegmentSize/100_000] != 1 {
 		t.Errorf("segments by size: %v, want one that was a spare file", sizes)
 	}
 	w.Close()
@@ -158,7 +158,7 @@ func awaitSegment(t *testing.T, s *Store, next uint64) uint64 {
 func openWalCopy(t *testing.T, dir string) (*Store, *walLog) {
 	t.Helper()
 	s, w := smallWal(t, dir)
-	w.size = 4 * firstSegment
+	w.segmentSize = 4 * smallSegmentSize
 	return s, w
 }
 
@@ -167,10 +167,10 @@ func TestHalfASpareIsGivenUpForASegment(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t, 6<<20)
 	s, w := smallWal(t, dir)
-	w.size = 2 * firstSegment
+	w.segmentSize = 2 * smallSegmentSize
 	mustStore(t, s, bigEntry(1, 200_000)) // begins the spare file, which has room for all of it
-	w.spare.all.Wait()
-	if st, err := os.Stat(filepath.Join(dir, WalName, walSpareName)); err != nil || st.Size() != 2*firstSegment {
+	w.spare.filler.Wait()
+	if st, err := os.Stat(filepath.Join(dir, WalName, walSpareName)); err != nil || st.Size() != 2*smallSegmentSize {
 		t.Fatal("no spare file:", err)
 	}
 	filler, err := os.Create(filepath.Join(dir, "filler"))
@@ -178,7 +178,7 @@ func TestHalfASpareIsGivenUpForASegment(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer filler.Close()
-	const left = firstSegment / 2 // for the file that names the segments
+	const left = smallSegmentSize / 2 // for the file that names the segments
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
 		t.Fatal(err)

@@ -2,31 +2,32 @@ package logstore
 
 import "github.com/hashicorp/raft"
 
-// WriteHook runs a write to the file of the log. It may wait before and after it, or
-// return an error: the disk's. The file is not locked meanwhile.
+// WriteHook wraps a write to the backend, to simulate a slow or failing disk. It may wait before and
+// after calling write, while the backend is not locked. Its error counts as the disk's.
 type WriteHook func(write func() error) error
 
-// around is the file with the hook around the writes that somebody waits for. Those
-// of a truncation are left as they are: locks are held.
-func (h WriteHook) around(f Backend) Backend {
+// wrap returns f with the hook around appends and around Raft's writes to the stable store. Deleting
+// entries bypasses the hook, because the callers hold locks. So does writing the incarnation, which
+// is part of a deletion. A nil hook returns f unchanged.
+func (h WriteHook) wrap(f Backend) Backend {
 	if h == nil {
 		return f
 	}
-	return hookedFile{f, h}
+	return hookedBackend{f, h}
 }
 
-type hookedFile struct {
+type hookedBackend struct {
 	Backend
 	hook WriteHook
 }
 
-// StoreLogs implements raft.LogStore.
-func (f hookedFile) StoreLogs(logs []*raft.Log) error {
+// StoreLogs implements Backend.
+func (f hookedBackend) StoreLogs(logs []*raft.Log) error {
 	return f.hook(func() error { return f.Backend.StoreLogs(logs) })
 }
 
 // SetValues implements Backend.
-func (f hookedFile) SetValues(values Values) error {
+func (f hookedBackend) SetValues(values Values) error {
 	if _, ok := values[incarnationKey]; ok {
 		return f.Backend.SetValues(values)
 	}

@@ -34,7 +34,7 @@ func FuzzSegment(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, sealed bool) {
 		s := Segment{SegmentInfo: info, rows: testRows}
 		if sealed {
-			s.SealTime, s.MaxIndex, s.IndexStart = time.Unix(1, 0), 7, uint64(len(whole)+walFrame)
+			s.SealTime, s.MaxIndex, s.IndexStart = time.Unix(1, 0), 7, uint64(len(whole)+frameHeaderLen)
 		}
 		if err := s.check(b); err != nil {
 			return
@@ -43,7 +43,7 @@ func FuzzSegment(f *testing.F) {
 			t.Errorf("a segment of %d entries passes for one of 3", len(s.offsets))
 		}
 		for i, at := range s.offsets {
-			if end := int64(at) + walFrame; end > int64(len(b)) || end+int64(binary.LittleEndian.Uint32(b[at+4:])) > s.End {
+			if end := int64(at) + frameHeaderLen; end > int64(len(b)) || end+int64(binary.LittleEndian.Uint32(b[at+4:])) > s.End {
 				t.Errorf("entry %d is at %d, the last batch ends at %d", i, at, s.End)
 			}
 		}

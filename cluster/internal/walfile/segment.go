@@ -1,8 +1,3 @@
-// Package walfile is the only code that knows raft-wal's segment layout.
-//
-// raft-wal treats a bad end of the log as an interrupted write and drops it, even if it was
-// acknowledged. So this package verifies segments before raft-wal opens them, and tells a torn
-// write from corruption. Its tests fail if the library's format changes.
 package walfile
 
 import (
@@ -17,38 +12,22 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// raft-wal believes what it finds: it stops reading the newest segment where a frame
-// makes no sense, checks the newest batch only, and makes a segment that is missing
-// anew. Entries that were acknowledged would be gone and nobody would know. So every
-// file is read and checked here before raft-wal gets it.
-//
-// A segment is a header and then batches: frames of entries, and a commit frame with
-// the CRC32C of all that is new since the last one. A sealed one ends with the offsets
-// of its entries in an index frame. Numbers are little endian; frames begin at
-// multiples of 8.
-const (
-	walHeader = 32
-	walFrame  = 8 // type, 3 zeros, and length of what follows, or the checksum of a batch
-
-	frameEntry, frameIndex, frameCommit = 1, 2, 3
-)
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// Segment is a segment that was read.
+// Segment is a verified segment that is open for reading.
 type Segment struct {
-	types.SegmentInfo
+	types.SegmentInfo // the metadata
+
+	Path        string
+	End         int64  // offset after the last complete batch, or 0 if there is none
+	IndexOffset uint64 // offset of the index frame's payload, or 0 if the file has none
+
 	rows    Rows
 	f       *os.File
-	Path    string
-	offsets []uint32 // of the frames of its entries, from BaseIndex on
-	End     int64    // behind the last whole batch, 0: there is none
-	rest    int64    // behind the last byte of a batch that is not whole; at most end: there is none
-	Index   uint64   // where the offsets are in the file, if it is sealed there, else 0
+	offsets []uint32 // offsets[i] is where the frame of entry BaseIndex+i starts
+	tornEnd int64    // if above End, the bytes from End to tornEnd are a torn write
 }
 
-// Open reads and checks a segment. One that has not been sealed, and was
-// written when the machine failed, may end with a part of a batch.
+// Open reads a whole segment and verifies it against its metadata. It does not change the file.
+// The tail may end with a torn write, whose entries are ignored; see [Segment.ClearTorn].
 func Open(dir string, info types.SegmentInfo, rows Rows) (*Segment, error) {
 	s := &Segment{SegmentInfo: info, rows: rows, Path: filepath.Join(dir, segment.FileName(info))}
 	b, err := os.ReadFile(s.Path)
@@ -65,130 +44,145 @@ func Open(dir string, info types.SegmentInfo, rows Rows) (*Segment, error) {
 	return s, err
 }
 
-// check compares what is in the file with what is known of it.
+// check finds the entries in b, the contents of the file, and compares them with the metadata.
 func (s *Segment) check(b []byte) error {
-	s.walk(b)
-	sealed := !s.SealTime.IsZero()
-	last := s.BaseIndex + uint64(len(s.offsets)) - 1
-	switch {
-	case s.End > 0 && !s.headed(b):
+	s.scanBatches(b)
+	// The header is written with the first batch, so an empty segment has none.
+	if s.End > 0 && !s.headerMatches(b) {
 		return errors.New("segment header mismatch")
-	case sealed && (s.Index == 0 || s.Index != s.IndexStart):
+	}
+	last := s.BaseIndex + s.Len() - 1
+	if s.SealTime.IsZero() {
+		return s.checkTail(b, last)
+	}
+	return s.checkSealed(last)
+}
+
+// checkSealed verifies a segment that the metadata records as sealed. last is the last entry found.
+func (s *Segment) checkSealed(last uint64) error {
+	// The scan reaches the index frame only if every batch before it is intact.
+	if s.IndexOffset == 0 || s.IndexOffset != s.IndexStart {
 		return fmt.Errorf("corrupt data after byte %d", s.End)
-	case sealed && s.MaxIndex > last:
+	}
+	// Entries above MaxIndex are allowed: deleting the end of the log leaves them in the file.
+	if s.MaxIndex > last {
 		return fmt.Errorf("segment ends at entry %d, expected %d", last, s.MaxIndex)
-	case sealed:
-		return nil
-	case int64(len(b)) < int64(s.SizeLimit):
-		return fmt.Errorf("segment is truncated: %d bytes, expected at least %d", len(b), s.SizeLimit)
-	case len(s.offsets) > 0 && s.MinIndex > last:
-		return fmt.Errorf("segment ends at entry %d, before its first entry %d", last, s.MinIndex)
-	case s.Index == 0:
-		s.rest = Written(b)
-		return s.rows.interrupted(b, s.End, s.rest, last)
 	}
 	return nil
 }
 
-// walk finds the whole batches at the beginning.
-func (s *Segment) walk(b []byte) {
-	var offsets []uint32 // of the batch
-	var index uint64
-	at := int64(walHeader)
-	for s.Index == 0 && at+walFrame <= int64(len(b)) {
-		n := int64(binary.LittleEndian.Uint32(b[at+4:]))
+// checkTail verifies the tail and sets tornEnd. last is the last entry found.
+func (s *Segment) checkTail(b []byte, last uint64) error {
+	// The file had its full size before the metadata listed it.
+	if int64(len(b)) < int64(s.SizeLimit) {
+		return fmt.Errorf("segment is truncated: %d bytes, expected at least %d", len(b), s.SizeLimit)
+	}
+	// Deleting the start of the log raises MinIndex, but only to an entry that exists.
+	if s.Len() > 0 && s.MinIndex > last {
+		return fmt.Errorf("segment ends at entry %d, before its first entry %d", last, s.MinIndex)
+	}
+	if s.IndexOffset != 0 {
+		// The process stopped before the metadata recorded the seal. No write follows a seal.
+		return nil
+	}
+	s.tornEnd = DataEnd(b)
+	return s.rows.checkTornWrite(b, s.End, s.tornEnd, last)
+}
+
+// scanBatches sets offsets, End and IndexOffset from the complete batches at the start of b. It
+// stops at the first incomplete batch, or after the batch that seals the segment.
+func (s *Segment) scanBatches(b []byte) {
+	// These describe the current batch, and count only once its commit frame matches.
+	var offsets []uint32
+	var indexOffset uint64
+
+	at := int64(segmentHeaderLen)
+	for s.IndexOffset == 0 && at+frameHeaderLen <= int64(len(b)) {
+		next := at + frameHeaderLen
 		switch b[at] {
 		case frameEntry:
 			offsets = append(offsets, uint32(at))
+			next += padded(payloadLen(b, at))
 		case frameIndex:
-			index = uint64(at + walFrame)
+			indexOffset = uint64(at + frameHeaderLen)
+			next += padded(payloadLen(b, at))
 		case frameCommit:
-			if crc32.Checksum(b[s.End:at], castagnoli) != uint32(n) {
+			if !commitMatches(b, s.End, at) {
 				return
 			}
-			s.offsets, offsets = append(s.offsets, offsets...), nil
-			s.Index = index
-			s.End = at + walFrame
-			n = 0
+			s.offsets = append(s.offsets, offsets...)
+			s.IndexOffset = indexOffset
+			s.End = next
+			offsets = nil
 		default:
 			return
 		}
-		at += walFrame + padded(n)
+		at = next
 	}
 }
 
-func padded(n int64) int64 { return (n + 7) &^ 7 }
-
-// headed says that the file begins with the header of this segment.
-func (s *Segment) headed(b []byte) bool {
+// headerMatches reports whether b starts with the header of this segment.
+func (s *Segment) headerMatches(b []byte) bool {
 	h := appendSegmentHeader(nil, s.SegmentInfo)
-	return string(b[:walHeader]) == string(h)
+	return string(b[:segmentHeaderLen]) == string(h)
 }
 
-func appendSegmentHeader(dst []byte, info types.SegmentInfo) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, 0x58eb6b0d) // and version 0
-	for _, n := range []uint64{info.BaseIndex, info.ID, info.Codec} {
-		dst = binary.LittleEndian.AppendUint64(dst, n)
-	}
-	return dst
-}
-
-// Read returns the row at index i, which the segment holds.
+// Read returns the row of entry i, which must be in the segment. The caller verifies the row.
 func (s *Segment) Read(i uint64) ([]byte, error) {
-	var head [walFrame]byte
+	var header [frameHeaderLen]byte
 	at := int64(s.offsets[i-s.BaseIndex])
-	if _, err := s.f.ReadAt(head[:], at); err != nil {
+	if _, err := s.f.ReadAt(header[:], at); err != nil {
 		return nil, err
 	}
-	row := make([]byte, binary.LittleEndian.Uint32(head[4:]))
-	if _, err := s.f.ReadAt(row, at+walFrame); err != nil {
+	row := make([]byte, payloadLen(header[:], 0))
+	if _, err := s.f.ReadAt(row, at+frameHeaderLen); err != nil {
 		return nil, err
 	}
 	return row, nil
 }
 
-// Len returns the number of entries, counted from BaseIndex.
+// Len returns the number of entries in the file, counted from BaseIndex. It includes deleted ones.
 func (s *Segment) Len() uint64 { return uint64(len(s.offsets)) }
 
 // Close closes the file.
 func (s *Segment) Close() error { return s.f.Close() }
 
-// ClearTorn zeroes the remains of a torn write in f, the segment's file.
+// ClearTorn overwrites a torn write with zeros and syncs f, the segment's file. It does nothing if
+// there is none. Call it before any other write, since batches must be written over zeros.
 func (s *Segment) ClearTorn(f types.WritableFile) error {
-	if s.rest <= s.End {
+	if s.tornEnd <= s.End {
 		return nil
 	}
-	if _, err := f.WriteAt(make([]byte, s.rest-s.End), s.End); err != nil {
+	if _, err := f.WriteAt(make([]byte, s.tornEnd-s.End), s.End); err != nil {
 		return err
 	}
-	s.rest = 0
+	s.tornEnd = 0
 	return f.Sync()
 }
 
-// Seal appends the index to f, the segment's file, unless it has one.
+// Seal appends the index frame to f, the segment's file, and syncs it. It does nothing if the file
+// has one already. The caller then records IndexOffset in the metadata.
 func (s *Segment) Seal(f types.WritableFile) error {
-	if s.Index != 0 {
+	if s.IndexOffset != 0 {
 		return nil
 	}
 	seal := s.appendSeal(nil)
 	if _, err := f.WriteAt(seal, s.End); err != nil {
 		return err
 	}
-	s.Index = uint64(s.End) + walFrame
+	s.IndexOffset = uint64(s.End) + frameHeaderLen
 	s.End += int64(len(seal))
 	return f.Sync()
 }
 
-// appendSeal appends the batch that seals the segment.
+// appendSeal appends the batch that seals the segment: an index frame and a commit frame.
 func (s *Segment) appendSeal(dst []byte) []byte {
-	from := len(dst)
-	dst = binary.LittleEndian.AppendUint32(append(dst, frameIndex, 0, 0, 0), uint32(4*len(s.offsets)))
-	for _, o := range s.offsets {
-		dst = binary.LittleEndian.AppendUint32(dst, o)
+	start := len(dst)
+	size := int64(indexEntryLen * len(s.offsets))
+	dst = appendFrameHeader(dst, frameIndex, uint32(size))
+	for _, offset := range s.offsets {
+		dst = binary.LittleEndian.AppendUint32(dst, offset)
 	}
-	if len(s.offsets)%2 == 1 {
-		dst = append(dst, 0, 0, 0, 0)
-	}
-	sum := crc32.Checksum(dst[from:], castagnoli)
-	return binary.LittleEndian.AppendUint32(append(dst, frameCommit, 0, 0, 0), sum)
+	dst = append(dst, make([]byte, padded(size)-size)...)
+	return appendFrameHeader(dst, frameCommit, crc32.Checksum(dst[start:], castagnoli))
 }

@@ -59,8 +59,8 @@ func TestFormatMatchesRaftWal(t *testing.T) {
 		ours, err1 := os.ReadFile(f.Name())
 		theirs, err2 := os.ReadFile(s.Path)
 		must(errors.Join(err1, err2))
-		if !bytes.Equal(ours, theirs) || s.Index != index {
-			t.Errorf("our seal, index at %d:\n%x\nraft-wal's, at %d:\n%x", s.Index, ours[:Written(ours)], index, theirs[:Written(theirs)])
+		if !bytes.Equal(ours, theirs) || s.IndexOffset != index {
+			t.Errorf("our seal, index at %d:\n%x\nraft-wal's, at %d:\n%x", s.IndexOffset, ours[:DataEnd(ours)], index, theirs[:DataEnd(theirs)])
 		}
 	}
 }

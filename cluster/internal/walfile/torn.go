@@ -4,25 +4,28 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 )
 
-// errNotTorn is for what follows the last whole batch of a segment and is no part of
-// a batch that was being written when the machine failed.
+const (
+	sectorSize      = 512      // a disk writes this many bytes completely or not at all
+	rowSearchBudget = 64 << 20 // bytes that hasRowOfLaterBatch checksums before it gives up
+)
+
+// errNotTorn means that a crash cannot explain the data after the last complete batch.
 var errNotTorn = errors.New("not a torn write")
 
-// Rows describes the payloads of entry frames.
+// Rows describes the caller's rows, so that they can be recognized in damaged data.
 type Rows struct {
-	Version  byte // first byte of every row
-	MinLen   int64
-	MaxBatch uint64 // upper bound on the entries in one write
-	Valid    func(index uint64, row []byte) bool
+	Version  byte   // first byte of every row
+	MinLen   int64  // length of the shortest row
+	MaxBatch uint64 // upper bound on the entries in one batch
+
+	// Valid reports whether row is the intact row of the entry at index.
+	Valid func(index uint64, row []byte) bool
 }
 
-const sector = 512 // a disk writes so much, or leaves it as it was
-
-// Written is behind the last byte that is not zero.
-func Written(b []byte) int64 {
+// DataEnd returns the offset after the last nonzero byte of b, or 0 if b is all zeros.
+func DataEnd(b []byte) int64 {
 	n := len(b)
 	for n > 0 && b[n-1] == 0 {
 		n--
@@ -30,67 +33,72 @@ func Written(b []byte) int64 {
 	return int64(n)
 }
 
-// interrupted wants what is between from and to to be a part of one batch that never
-// reached the disk as a whole, and so was never acknowledged. The file was zeros there
-// before, and is zeros behind to. What was whole once is damaged, and acknowledged
-// most likely.
+// checkTornWrite returns nil if b[from:to] is empty, or can be one batch that a crash cut short.
+// Such a batch was never acknowledged. Anything else was complete once, and probably acknowledged,
+// so it is reported as corrupt.
 //
-// Some sectors of an interrupted batch are still zeros: one in its midst, or all from
-// one on. A batch whose last frame is there, without a sector of zeros, was written as
-// a whole; so was each before another one. And a row that is left knows its index: if that
-// is further from last, the entry before, than a batch is long, others were between.
-func (r Rows) interrupted(b []byte, from, to int64, last uint64) error {
+// b is the whole file. Its complete batches end at offset from with the entry last, and b[to:] is
+// all zeros.
+func (r Rows) checkTornWrite(b []byte, from, to int64, last uint64) error {
 	if to <= from {
 		return nil
 	}
-	err := fmt.Errorf("corrupt data after byte %d: %w", from, errNotTorn)
-	left := b[:min((to+7)&^7, int64(len(b)))]
-	if wholeBatch(left, from) || r.farRow(left, from, last) {
-		return err
+	corrupt := fmt.Errorf("corrupt data after byte %d: %w", from, errNotTorn)
+
+	// Any trace of a later batch proves that the damaged one had been synced.
+	frames := b[:min(padded(to), int64(len(b)))]
+	if hasCompleteBatch(frames, from) || r.hasRowOfLaterBatch(frames, from, last) {
+		return corrupt
 	}
-	for at := from; at < to; {
-		next := min((at/sector+1)*sector, int64(len(b)))
-		if Written(b[at:next]) == 0 {
-			return nil
-		}
-		at = next
+	// A sector at the start or in the middle of the batch did not reach the disk.
+	if hasZeroSector(b, from, to) {
+		return nil
 	}
-	if isCommit(b, (to-1)&^7) {
-		return err
+	// No sector is missing up to the commit frame, so the batch was written in full.
+	if isFrame(b, padded(to)-frameHeaderLen, frameCommit) {
+		return corrupt
 	}
-	return r.endsEarly(b, from, min((to+sector-1)/sector*sector, int64(len(b))), err)
+	// The only explanation left is that the batch's last sectors did not reach the disk.
+	sectors := b[:min(roundUp(to, sectorSize), int64(len(b)))]
+	if r.isBatchPrefix(sectors, from) {
+		return nil
+	}
+	return corrupt
 }
 
-// wholeBatch says that a whole batch follows the damage.
-func wholeBatch(b []byte, from int64) bool {
-	begin := int64(-1)
-	for at := from; at+walFrame <= int64(len(b)); at += walFrame {
-		if !isCommit(b, at) {
+// hasCompleteBatch reports whether b[from:] has a commit frame that is followed by a complete batch.
+// Lengths cannot be trusted in damaged data, so it tries every frame boundary.
+func hasCompleteBatch(b []byte, from int64) bool {
+	start := int64(-1) // offset after the previous commit frame, once one is found
+	for at := from; at+frameHeaderLen <= int64(len(b)); at += frameAlign {
+		if !isFrame(b, at, frameCommit) {
 			continue
 		}
-		if begin >= 0 && at > begin && crc32.Checksum(b[begin:at], castagnoli) == binary.LittleEndian.Uint32(b[at+4:]) {
+		hasFrames := start >= 0 && at > start
+		if hasFrames && commitMatches(b, start, at) {
 			return true
 		}
-		begin = at + walFrame
+		start = at + frameHeaderLen
 	}
 	return false
 }
 
-// mostWork is how many bytes are summed up to find the index of a row.
-const mostWork = 64 << 20
-
-// farRow says that there is a row of an entry that cannot be of the batch after last.
-func (r Rows) farRow(b []byte, from int64, last uint64) bool {
-	work := mostWork
-	for at := (from + 7) &^ 7; at+walFrame+r.MinLen <= int64(len(b)) && work > 0; at += walFrame {
-		n, body := int64(binary.LittleEndian.Uint32(b[at+4:])), at+walFrame
-		if binary.LittleEndian.Uint32(b[at:]) != frameEntry || n < r.MinLen || body+n > int64(len(b)) || b[body] != r.Version {
+// hasRowOfLaterBatch reports whether b[from:] has an intact row whose index is too high for the
+// batch that follows the entry last. A row does not store its index, but its checksum covers it, so
+// each possible index is tried. The result is false if that exhausts rowSearchBudget.
+func (r Rows) hasRowOfLaterBatch(b []byte, from int64, last uint64) bool {
+	budget := rowSearchBudget
+	minFrameLen := frameHeaderLen + r.MinLen
+	for at := padded(from); at+minFrameLen <= int64(len(b)) && budget > 0; at += frameAlign {
+		row, ok := r.rowAt(b, at)
+		if !ok {
 			continue
 		}
-		row := b[body : body+n]
-		most := last + uint64((at-from)/(walFrame+r.MinLen)) + 1 // so many rows fit before it
-		for i := last + 1; i <= most && work > 0; i++ {
-			if work -= len(row); r.Valid(i, row) && i > last+r.MaxBatch {
+		maxRowsBefore := uint64((at - from) / minFrameLen)
+		maxIndex := last + maxRowsBefore + 1
+		for index := last + 1; index <= maxIndex && budget > 0; index++ {
+			budget -= len(row)
+			if r.Valid(index, row) && index > last+r.MaxBatch {
 				return true
 			}
 		}
@@ -98,31 +106,55 @@ func (r Rows) farRow(b []byte, from int64, last uint64) bool {
 	return false
 }
 
-func isCommit(b []byte, at int64) bool {
-	return at+walFrame <= int64(len(b)) && binary.LittleEndian.Uint32(b[at:]) == frameCommit
+// rowAt returns the row at b[at:], if that looks like an entry frame. It verifies no checksum.
+func (r Rows) rowAt(b []byte, at int64) (row []byte, ok bool) {
+	if !isFrame(b, at, frameEntry) {
+		return nil, false
+	}
+	start := at + frameHeaderLen
+	size := payloadLen(b, at)
+	if size < r.MinLen || start+size > int64(len(b)) {
+		return nil, false
+	}
+	return b[start : start+size], b[start] == r.Version
 }
 
-// endsEarly wants frames that go on behind the last sector that was written.
-func (r Rows) endsEarly(b []byte, from, end int64, err error) error {
+// hasZeroSector reports whether a sector that overlaps b[from:to] is all zeros. In the first sector
+// it ignores the bytes before from, which belong to earlier batches.
+func hasZeroSector(b []byte, from, to int64) bool {
+	for at := from; at < to; {
+		sectorEnd := min(roundUp(at+1, sectorSize), int64(len(b)))
+		if DataEnd(b[at:sectorEnd]) == 0 {
+			return true
+		}
+		at = sectorEnd
+	}
+	return false
+}
+
+// isBatchPrefix reports whether b[from:] can be the start of a batch that continues past the end of
+// b: an unbroken chain of plausible entry and index frames, with no commit frame.
+func (r Rows) isBatchPrefix(b []byte, from int64) bool {
 	at := from
 	if at == 0 {
-		at = walHeader
+		at = segmentHeaderLen // the first batch starts with the segment's header
 	}
-	for at+walFrame <= end {
-		n, body := int64(binary.LittleEndian.Uint32(b[at+4:])), at+walFrame
-		switch first := b[body:end]; b[at] {
+	for at+frameHeaderLen <= int64(len(b)) {
+		payload := b[at+frameHeaderLen:]
+		switch b[at] {
 		case frameEntry:
-			if len(first) > 0 && first[0] != r.Version {
-				return err
+			if len(payload) > 0 && payload[0] != r.Version {
+				return false
 			}
 		case frameIndex:
-			if len(first) >= 4 && binary.LittleEndian.Uint32(first) != walHeader {
-				return err
+			// An index starts with the offset of the first entry, which follows the header.
+			if len(payload) >= indexEntryLen && binary.LittleEndian.Uint32(payload) != segmentHeaderLen {
+				return false
 			}
 		default:
-			return err
+			return false
 		}
-		at = body + padded(n)
+		at += frameHeaderLen + padded(payloadLen(b, at))
 	}
-	return nil
+	return true
 }

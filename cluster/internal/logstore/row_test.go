@@ -18,8 +18,8 @@ func TestUnknownVersionIsNewerUnlessTheChecksumMatches(t *testing.T) {
 		read  func([]byte) error
 	}{
 		"row":    {appendRow(nil, entries(5, 5)[0]), func(b []byte) error { return decodeRow(5, b, &raft.Log{}) }},
-		"value":  {sealValue(key, []byte("12345678")), func(b []byte) error { _, err := openValue(key, b); return err }},
-		"record": {record{}.encode(), func(b []byte) error { _, err := decodeRecord(b); return err }},
+		"value":  {sealValue(key, []byte("12345678")), func(b []byte) error { _, err := decodeLegacyValue(key, b); return err }},
+		"record": {tallyRecord{}.encode(), func(b []byte) error { _, err := decodeTallyRecord(b); return err }},
 		"note":   {[]byte{noteVersion}, func(b []byte) error { _, err := DecodeNote(b); return err }},
 	} {
 		for version := tc.valid[0] + 1; version != 0; version++ {
@@ -45,7 +45,7 @@ func TestUnknownVersionIsNewerUnlessTheChecksumMatches(t *testing.T) {
 // sealValue is a value of the stable store with its checksum, which covers the
 // key too.
 func sealValue(key, value []byte) []byte {
-	out := make([]byte, 0, sumLen+len(value))
+	out := make([]byte, 0, valueOverhead+len(value))
 	out = append(append(out, rowVersion), value...)
 	return binary.LittleEndian.AppendUint32(out, valueSum(key, value))
 }
