@@ -44,7 +44,7 @@ func BenchmarkRestart1M(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func BenchmarkCheckBolt1M(b *testing.B) {
 func BenchmarkOpen1M(b *testing.B) {
 	s := full(b, 1_000_000)
 	for b.Loop() {
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -81,7 +81,7 @@ func BenchmarkEach1M(b *testing.B) {
 	s := full(b, 1_000_000)
 	for b.Loop() {
 		b.StopTimer()
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -95,7 +95,7 @@ func BenchmarkEach1M(b *testing.B) {
 func BenchmarkStream1M(b *testing.B) {
 	s := full(b, 1_000_000)
 	for b.Loop() {
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func BenchmarkWays(b *testing.B) {
 					b.StartTimer()
 					var err error
 					if way == "transaction" {
-						err = s.commit(&m, changed)
+						err = s.updateInPlace(&m, changed)
 					} else if err = k.spill(changed); err == nil {
 						err = s.rebuild(&m, k.runs)
 					}

@@ -2,42 +2,50 @@ package snapshot
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 
-	"limitd/internal/base/boltfile"
-
 	bolt "go.etcd.io/bbolt"
+
+	"limitd/internal/base/boltfile"
 )
 
-// builder writes a new file: its records, in name order. What a snapshot has beside them comes in bolt's own transaction, when the file
-// is open.
+// builder writes the records of a new file directly as bbolt pages, for an install or a rebuild.
+// Call put for each record in name order, and then finish, sync and open. Store.replaceFile adds the
+// metadata and the local data. After any error, call discard.
 type builder struct {
 	s     *Store
 	path  string
-	m     *fileMeta // its tally grows with the records
-	point string    // failpoint after each step
+	meta  *fileMeta // put updates its tally
+	point string    // prefix of the failpoint's name
 
 	f        *os.File
 	tree     *boltfile.Builder
-	last     []byte // the name that was put last
-	at       int64  // where the next pages go
-	unsynced int
+	lastName []byte
+	offset   int64 // where the next pages are written
+	unsynced int   // bytes written since the last sync
 }
 
-// buildSteps are the steps in which a new file is built: pages are written when there are so many bytes of them, and the file is synced
-// whenever about so many bytes have been written: little enough that an append to the log does not wait long behind them on the same disk.
-// What is left for the end is then small, and a disk that gets on shows it. A page has so many bytes of records, and room for some more.
-type buildSteps struct{ page, written, synced int }
+// buildSteps are the sizes, in bytes, by which a new file grows. Tests lower them.
+type buildSteps struct {
+	pageFill   int // records in one page; the rest is room for later updates
+	writeEvery int // finished pages to collect before a write
+
+	// syncEvery is about how much is written between syncs. It is small so that an append to the Raft
+	// log on the same disk never waits long, the final sync is short, and a slow disk shows progress.
+	syncEvery int
+}
 
 func defaultSteps() buildSteps {
-	return buildSteps{page: os.Getpagesize() * 9 / 10, written: 64 << 10, synced: 1 << 20}
+	return buildSteps{pageFill: os.Getpagesize() * 9 / 10, writeEvery: 64 << 10, syncEvery: 1 << 20}
 }
 
-// build begins a new file.
-func (s *Store) build(path, point string, m *fileMeta) (*builder, error) {
-	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+// boltMetaPages is the number of meta pages at the start of a bbolt file. They are written last.
+const boltMetaPages = 2
+
+// newBuilder creates an empty file at path, replacing any file there, and resets m's tally.
+func (s *Store) newBuilder(path, point string, m *fileMeta) (*builder, error) {
+	if err := removeIfExists(path); err != nil {
 		return nil, fmt.Errorf("create %s: %w", path, err)
 	}
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
@@ -45,76 +53,81 @@ func (s *Store) build(path, point string, m *fileMeta) (*builder, error) {
 		return nil, err
 	}
 	m.tally = tally{}
-	page := os.Getpagesize()
-	return &builder{s: s, path: path, m: m, point: point, f: f, tree: boltfile.NewBuilder(page, s.steps.page), at: int64(2 * page)}, nil
+	pageSize := os.Getpagesize()
+	return &builder{
+		s:      s,
+		path:   path,
+		meta:   m,
+		point:  point,
+		f:      f,
+		tree:   boltfile.NewBuilder(pageSize, s.steps.pageFill),
+		offset: int64(boltMetaPages * pageSize),
+	}, nil
 }
 
-// put adds a record, of which it keeps nothing: its name, and its value as appendValue makes it.
+// put adds a record, with the value and checksum from appendValue. It does not retain the slices.
 func (b *builder) put(name, value []byte, crc uint32) error {
-	if bytes.Compare(name, b.last) <= 0 {
+	if bytes.Compare(name, b.lastName) <= 0 {
 		return fmt.Errorf("%s is out of order", describe(name))
 	}
-	b.last = append(b.last[:0], name...)
-	b.m.add(crc)
+	b.lastName = append(b.lastName[:0], name...)
+	b.meta.add(crc)
 	b.tree.Put(name, value)
-	if len(b.tree.Out) < b.s.steps.written {
+	if len(b.tree.Out) < b.s.steps.writeEvery {
 		return nil
 	}
-	return b.write()
+	return b.flush()
 }
 
-// write writes the pages that are made.
-func (b *builder) write() error {
-	n, err := b.f.WriteAt(b.tree.Out, b.at)
-	b.at += int64(n)
+// flush writes the finished pages, and syncs the file if that is due.
+func (b *builder) flush() error {
+	n, err := b.f.WriteAt(b.tree.Out, b.offset)
+	b.offset += int64(n)
 	b.unsynced += n
 	b.tree.Out = b.tree.Out[:0]
 	Failpoint(b.point + ".batch")
-	if err == nil && b.unsynced >= b.s.steps.synced {
+	if err == nil && b.unsynced >= b.s.steps.syncEvery {
 		b.unsynced = 0
-		b.s.moved()
+		b.s.progress()
 		err = b.s.disk.sync(b.path, b.f)
 	}
-	b.s.moved()
+	b.s.progress()
 	return err
 }
 
-// end writes the pages that are left.
-func (b *builder) end() error {
-	metas := b.tree.End(bucketLocal, bucketMeta, bucketRecords)
-	err := b.write()
-	if err == nil {
-		_, err = b.f.WriteAt(metas, 0)
+// finish writes the remaining pages and bbolt's meta pages. They are not durable until sync.
+func (b *builder) finish() error {
+	metaPages := b.tree.End(bucketLocal, bucketMeta, bucketRecords)
+	if err := b.flush(); err != nil {
+		return err
 	}
+	_, err := b.f.WriteAt(metaPages, 0)
 	return err
 }
 
-// sync syncs what was not yet.
+// sync makes the written pages durable.
 func (b *builder) sync() error {
 	err := b.s.disk.sync(b.path, b.f)
-	b.s.moved()
+	b.s.progress()
 	return err
 }
 
-// open opens the file, which is written and synced. Its transactions are not synced until settle.
+// open hands the finished file over to bbolt. Its transactions are not synced until makeDurable.
 func (b *builder) open() (*bolt.DB, error) {
 	db, err := openBolt(b.path, b.s.mmap)
-	if err == nil {
-		db.NoSync, db.NoGrowSync = true, true
-		b.close()
+	if err != nil {
+		return nil, err
 	}
-	return db, err
-}
-
-func (b *builder) close() {
+	setSyncing(db, false)
 	_ = b.f.Close()
+	return db, nil
 }
 
-// discard removes the file, open as db unless that is nil.
+// discard closes and removes the file. db is the result of open, or nil.
 func (b *builder) discard(db *bolt.DB) {
 	if db != nil {
 		_ = db.Close()
 	}
-	b.close()
+	_ = b.f.Close()
 	_ = os.Remove(b.path)
 }

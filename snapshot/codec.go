@@ -8,29 +8,37 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Everything in this file is described in FORMAT.md; numbers are little endian.
+// This file encodes the metadata and the local data. FORMAT.md has the layouts.
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 const (
+	headerLen = 8 + 8 + 8 + 8 + 16 + 8 // the fields of Header
+
+	// The metadata before the configuration: version, index, term, configuration index, header,
+	// tally and the configuration's length.
+	metaFixed   = 1 + 8 + 8 + 8 + headerLen + 8 + 8 + confLenSize
+	confLenSize = 4
+
 	receiptVersion = 1
-
-	headerLen = 8 + 8 + 8 + 8 + 16 + 8
-	metaFixed = 1 + 8 + 8 + 8 + headerLen + 8 + 8 + 4 // up to the configuration
-	valueMin  = 4 + 1 + 8                             // checksum, flags, expiry
-
-	stateFollows  = 0 // flags of a record
-	stateIsExpiry = 1 // the state is the 8 bytes of the expiry, stored once
+	receiptFixed   = 1 + 8 + 8 // a receipt before the boot ID: version, At and Boot
 )
 
-// tally is how the meta data knows which records the file holds: how many, and the sum of their checksums. It does not depend on the
-// order in which they were written, so a transaction moves it by what it changes.
+// tally is the number of records in a file and the sum of their checksums. It does not depend on
+// their order, so a transaction can update it from just the records that it changes.
 type tally struct{ records, sum uint64 }
 
-func (t *tally) add(crc uint32) { t.records++; t.sum += uint64(crc) }
-func (t *tally) sub(crc uint32) { t.records--; t.sum -= uint64(crc) }
+func (t *tally) add(crc uint32) {
+	t.records++
+	t.sum += uint64(crc)
+}
 
-// check compares what was counted in the file at path with what its meta data says.
+func (t *tally) sub(crc uint32) {
+	t.records--
+	t.sum -= uint64(crc)
+}
+
+// check returns ErrDamaged unless t, counted from the file at path, equals the tally in its metadata.
 func (t tally) check(path string, m *fileMeta) error {
 	if t == m.tally {
 		return nil
@@ -38,12 +46,23 @@ func (t tally) check(path string, m *fileMeta) error {
 	return damaged(path, "found %d records with checksum sum %x, expected %d with %x", t.records, t.sum, m.records, m.sum)
 }
 
-// fileMeta is the meta data as the file has it.
+// fileMeta is the metadata as it is stored.
 type fileMeta struct {
 	Meta
 	tally
-	version uint8 // of the meta data; 0 means 1
+	version uint8 // format version; 0 is written as 1
 }
+
+// fields consumes fixed-size fields from a buffer whose length the caller has checked.
+type fields []byte
+
+func (f *fields) next(n int) []byte {
+	b := (*f)[:n]
+	*f = (*f)[n:]
+	return b
+}
+
+func (f *fields) uint64() uint64 { return binary.LittleEndian.Uint64(f.next(8)) }
 
 func appendHeader(dst []byte, h Header) []byte {
 	le := binary.LittleEndian
@@ -55,11 +74,15 @@ func appendHeader(dst []byte, h Header) []byte {
 	return le.AppendUint64(dst, h.Generation)
 }
 
+// decodeHeader decodes the first headerLen bytes of b.
 func decodeHeader(b []byte) (h Header) {
-	le := binary.LittleEndian
-	h.Last, h.T, h.Offset, h.Chain = le.Uint64(b), int64(le.Uint64(b[8:])), int64(le.Uint64(b[16:])), le.Uint64(b[24:])
-	copy(h.ClusterID[:], b[32:48])
-	h.Generation = le.Uint64(b[48:])
+	f := fields(b)
+	h.Last = f.uint64()
+	h.T = int64(f.uint64())
+	h.Offset = int64(f.uint64())
+	h.Chain = f.uint64()
+	copy(h.ClusterID[:], f.next(len(h.ClusterID)))
+	h.Generation = f.uint64()
 	return h
 }
 
@@ -79,29 +102,43 @@ func appendMeta(dst []byte, m fileMeta) []byte {
 	return le.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
-// decodeMeta reads the meta data. The version comes first, so that a newer file is not called damaged.
+// decodeMeta verifies and decodes the metadata of the file at path.
 func decodeMeta(path string, b []byte) (m fileMeta, err error) {
-	le := binary.LittleEndian
 	if len(b) == 0 {
 		return m, damaged(path, "metadata is missing")
 	}
-	body, ok := checkedBody(b)
-	if m.version = b[0]; !readable(m.version) && ok {
-		return m, unknown("metadata of "+path, m.version, Reads)
+	m.version = b[0]
+	body, sumOK := checkedBody(b)
+	// Every version ends with this checksum. Check the version before the layout, so that an intact
+	// file from a later release is not reported as corrupt.
+	if sumOK && !readable(m.version) {
+		return m, versionError("metadata of "+path, m.version, Reads)
 	}
-	if !ok || len(body) < metaFixed || len(body) != metaFixed+int(le.Uint32(body[metaFixed-4:])) {
+	if !sumOK || !hasMetaLength(body) {
 		return m, damaged(path, "metadata checksum mismatch")
 	}
-	m.Index, m.Term, m.ConfigurationIndex = le.Uint64(body[1:]), le.Uint64(body[9:]), le.Uint64(body[17:])
-	body = body[25:]
-	m.Header = decodeHeader(body)
-	body = body[headerLen:]
-	m.records, m.sum = le.Uint64(body), le.Uint64(body[8:])
-	err = guarded(path, func() error { // raft panics on a configuration that it cannot decode
-		m.Configuration = raft.DecodeConfiguration(body[20:])
+	f := fields(body[1:])
+	m.Index = f.uint64()
+	m.Term = f.uint64()
+	m.ConfigurationIndex = f.uint64()
+	m.Header = decodeHeader(f.next(headerLen))
+	m.records = f.uint64()
+	m.sum = f.uint64()
+	err = catchCorruption(path, func() error { // Raft panics on a configuration that it cannot decode
+		m.Configuration = raft.DecodeConfiguration(body[metaFixed:])
 		return nil
 	})
 	return m, err
+}
+
+// hasMetaLength reports whether body is exactly the fixed fields and a configuration of the length
+// that they state.
+func hasMetaLength(body []byte) bool {
+	if len(body) < metaFixed {
+		return false
+	}
+	confLen := int(binary.LittleEndian.Uint32(body[metaFixed-confLenSize:]))
+	return len(body) == metaFixed+confLen
 }
 
 func appendReceipt(dst []byte, r Receipt) []byte {
@@ -114,16 +151,21 @@ func appendReceipt(dst []byte, r Receipt) []byte {
 	return le.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
+// decodeReceipt verifies and decodes a receipt. Like decodeMeta, it checks the version first.
 func decodeReceipt(path string, b []byte) (r Receipt, err error) {
-	body, ok := checkedBody(b)
-	switch {
-	case ok && len(body) > 0 && body[0] != receiptVersion:
-		return r, unknown("clock sample of "+path, body[0], receiptVersion)
-	case !ok || len(body) < 17:
+	body, sumOK := checkedBody(b)
+	hasVersion := sumOK && len(body) > 0
+	if hasVersion && body[0] != receiptVersion {
+		return r, versionError("clock sample of "+path, body[0], receiptVersion)
+	}
+	if !sumOK || len(body) < receiptFixed {
 		return r, damaged(path, "clock sample checksum mismatch")
 	}
-	le := binary.LittleEndian
-	return Receipt{At: int64(le.Uint64(body[1:])), Boot: int64(le.Uint64(body[9:])), BootID: string(body[17:])}, nil
+	f := fields(body[1:])
+	r.At = int64(f.uint64())
+	r.Boot = int64(f.uint64())
+	r.BootID = string(body[receiptFixed:])
+	return r, nil
 }
 
 func appendNote(dst, note []byte) []byte {
@@ -132,7 +174,7 @@ func appendNote(dst, note []byte) []byte {
 	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
-// decodeNote returns a copy of the note that b holds.
+// decodeNote verifies b and returns a copy of the note in it.
 func decodeNote(path string, b []byte) ([]byte, error) {
 	note, ok := checkedBody(b)
 	if !ok || len(note) == 0 {
@@ -141,73 +183,11 @@ func decodeNote(path string, b []byte) ([]byte, error) {
 	return bytes.Clone(note), nil
 }
 
-// checkedBody cuts the checksum off the end of b and says whether it is right.
+// checkedBody returns b without its trailing checksum, and whether that checksum matches.
 func checkedBody(b []byte) ([]byte, bool) {
-	n := len(b) - 4
+	n := len(b) - crc32.Size
 	if n < 0 {
 		return nil, false
 	}
 	return b[:n], binary.LittleEndian.Uint32(b[n:]) == crc32.Checksum(b[:n], castagnoli)
-}
-
-// isExpiry reports whether the state is nothing but the expiry.
-func isExpiry(state []byte, expiry int64) bool {
-	return len(state) == 8 && int64(binary.LittleEndian.Uint64(state)) == expiry
-}
-
-// valueLen is the length of the value that appendValue appends.
-func valueLen(state []byte, expiry int64) int {
-	if isExpiry(state, expiry) {
-		return valueMin
-	}
-	return valueMin + len(state)
-}
-
-// appendValue appends the value under which the file keeps a record, and returns its checksum.
-func appendValue(dst, name, state []byte, expiry int64) ([]byte, uint32) {
-	start := len(dst)
-	dst = append(dst, 0, 0, 0, 0)
-	if isExpiry(state, expiry) {
-		dst = append(dst, stateIsExpiry)
-		dst = binary.LittleEndian.AppendUint64(dst, uint64(expiry))
-	} else {
-		dst = append(dst, stateFollows)
-		dst = binary.LittleEndian.AppendUint64(dst, uint64(expiry))
-		dst = append(dst, state...)
-	}
-	crc := valueCRC(name, dst[start+4:])
-	binary.LittleEndian.PutUint32(dst[start:], crc)
-	return dst, crc
-}
-
-// value is a record as the file has it: a state that is the expiry is nil with flags stateIsExpiry.
-type value struct {
-	flags  byte
-	expiry int64
-	state  []byte
-	crc    uint32
-}
-
-func valueCRC(name, rest []byte) uint32 {
-	return crc32.Update(crc32.Checksum(name, castagnoli), castagnoli, rest)
-}
-
-// decodeValue checks and splits the value v of name; the state aliases v.
-func decodeValue(name, v []byte) (x value, ok bool) {
-	if len(v) < valueMin {
-		return x, false
-	}
-	le := binary.LittleEndian
-	x = value{flags: v[4], expiry: int64(le.Uint64(v[5:])), crc: le.Uint32(v)}
-	if x.crc != valueCRC(name, v[4:]) {
-		return x, false
-	}
-	switch x.flags {
-	case stateFollows:
-		x.state = v[valueMin:]
-		return x, true
-	case stateIsExpiry:
-		return x, len(v) == valueMin
-	}
-	return x, false
 }

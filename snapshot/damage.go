@@ -10,16 +10,17 @@ import (
 	"limitd/internal/base/boltfile"
 )
 
-// What callers branch on. Every error that leaves the package names the file it is about.
+// Errors that callers test for with errors.Is. They are wrapped with the name of the file or the ID
+// of the snapshot.
 var (
-	ErrDamaged    = boltfile.ErrCorrupt                          // what was read is not what was written
-	ErrVersion    = boltfile.ErrVersion                          // written by another version of limitd; not damage
+	ErrDamaged    = boltfile.ErrCorrupt                          // a file or stream is corrupt
+	ErrVersion    = boltfile.ErrVersion                          // not corrupt, but from another release of limitd
 	ErrLocked     = errors.New("locked by another process")      // stop that process or use another data directory
-	ErrSuperseded = errors.New("superseded by a newer snapshot") // Commit: the file is already past this index
-	ErrStale      = errors.New("older than this node's state")   // install: refused before the rename
-	ErrNoSnapshot = errors.New("no such snapshot")               // Open, SaveTo
+	ErrSuperseded = errors.New("superseded by a newer snapshot") // from Commit: the file has a higher index
+	ErrStale      = errors.New("older than this node's state")   // an install was refused, and changed nothing
+	ErrNoSnapshot = errors.New("no such snapshot")               // from Open, OpenOffline and SaveTo
 	ErrClosed     = errors.New("closed")                         // the store or reader was closed
-	ErrExpired    = errors.New("snapshot reader expired")        // a reader that was idle or open for too long
+	ErrExpired    = errors.New("snapshot reader expired")        // a reader was idle or open for too long
 )
 
 // CheckBolt verifies the page structure of the bbolt file at path, which nobody may be writing.
@@ -30,14 +31,22 @@ func CheckBolt(path string) error {
 	return err
 }
 
+// damaged returns an error that wraps ErrDamaged and names path.
 func damaged(path, format string, args ...any) error {
 	return fmt.Errorf("%s is %w: %s", path, ErrDamaged, fmt.Sprintf(format, args...))
 }
 
-// guarded runs fn, which reads the mapped file, so that a page that cannot be read and a page that makes no sense to bbolt, which
-// panics on it, become ErrDamaged instead of ending the process.
-func guarded(path string, fn func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+// damagedRecord returns the error for a record that does not match its checksum.
+func damagedRecord(path string, name []byte) error {
+	return damaged(path, "checksum mismatch in %s", describe(name))
+}
+
+// catchCorruption runs fn and turns a panic into ErrDamaged. Code that reads the mapped file needs
+// it, because bbolt panics on a malformed page, and a page that the disk cannot read causes a memory
+// fault. Either would otherwise end the process.
+func catchCorruption(path string, fn func() error) (err error) {
+	previous := debug.SetPanicOnFault(true)
+	defer debug.SetPanicOnFault(previous)
 	defer func() {
 		if p := recover(); p != nil {
 			err = damaged(path, "%v", p)
@@ -46,8 +55,9 @@ func guarded(path string, fn func() error) (err error) {
 	return fn()
 }
 
-// SetAside renames the snapshot file of a data directory to snapshot.db.damaged-<n>, the first n that is free, and returns the new
-// path. It is for a file that OpenStore calls damaged, when the log alone can rebuild the state.
+// SetAside durably renames the snapshot file in dir to snapshot.db.damaged-<n>, with the lowest
+// unused n, and returns the new path. Use it after ErrDamaged, if the log alone can rebuild the
+// state. No store may be open on dir.
 func SetAside(dir string) (string, error) {
 	lock, err := lockDir(dir)
 	if err != nil {
@@ -57,9 +67,11 @@ func SetAside(dir string) (string, error) {
 	path := filepath.Join(dir, fileName)
 	for n := 1; ; n++ {
 		aside := fmt.Sprintf("%s.damaged-%d", path, n)
-		if _, err := os.Lstat(aside); err == nil {
-			continue
-		} else if !errors.Is(err, os.ErrNotExist) {
+		_, err := os.Lstat(aside)
+		if err == nil {
+			continue // the name is taken
+		}
+		if !errors.Is(err, os.ErrNotExist) {
 			return "", fmt.Errorf("set aside %s: %w", path, err)
 		}
 		if err := os.Rename(path, aside); err != nil {

@@ -108,7 +108,7 @@ func TestARecordDamagedUnderAReader(t *testing.T) {
 				func(r *Reader) error { _, err := io.Copy(io.Discard, r); return err },
 				func(r *Reader) error { return r.Each(func(Record) error { return nil }) },
 			} {
-				r, err := s.open()
+				r, err := s.openReader()
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -2,6 +2,6 @@
 
 package snapshot
 
-// Failpoint marks a place where a crash must do no harm. In builds with the tag `failpoint`, the process kills itself there when the
-// environment variable LIMITD_FAILPOINT names the place; in all others it is nothing.
+// Failpoint marks a place where a crash must do no harm. It does nothing in this build. With the
+// build tag failpoint, it kills the process if the environment variable LIMITD_FAILPOINT names it.
 func Failpoint(string) {}

@@ -10,8 +10,9 @@ import (
 	"syscall"
 )
 
-// Failpoint kills the process with SIGKILL when LIMITD_FAILPOINT is "name", or "name=N" and this is the Nth time that the place is
-// reached. As after a power cut, no deferred function runs and nothing is flushed. A process with OnFailpoint set lives on.
+// Failpoint marks a place where a crash must do no harm. It kills the process with SIGKILL if
+// LIMITD_FAILPOINT is "name", or is "name=N" and this is the Nth call with that name. As in a power
+// cut, no deferred function runs and nothing is flushed. If OnFailpoint is set, it is called instead.
 func Failpoint(name string) {
 	if OnFailpoint != nil {
 		OnFailpoint(name)
@@ -24,17 +25,19 @@ func Failpoint(name string) {
 	hits.Lock()
 	defer hits.Unlock()
 	hits.n++
-	if n, err := strconv.Atoi(nth); err == nil && hits.n < n {
+	n, err := strconv.Atoi(nth)
+	if err == nil && hits.n < n {
 		return
 	}
 	_ = syscall.Kill(os.Getpid(), syscall.SIGKILL)
-	select {} // the signal is on its way
+	select {} // wait for the signal
 }
 
-// OnFailpoint is called at each such place, on the goroutine that has come there: a simulation of several nodes in one process takes
-// the crash of one of them from here. It is set before the first store is opened.
+// OnFailpoint, if set, is called at every failpoint, on the goroutine that reached it. A simulation
+// of several nodes in one process uses it to crash just one. Set it before opening any store.
 var OnFailpoint func(name string)
 
+// hits counts the calls of the failpoint that LIMITD_FAILPOINT names.
 var hits struct {
 	sync.Mutex
 	n int

@@ -42,13 +42,13 @@ func goldenFile(t *testing.T, dbFile string, l local) {
 	}
 	_, err = update(written, db, func(tx *bolt.Tx) error {
 		m := fileMeta{Meta: goldenMeta}
-		w := recordWriter{path: written, b: tx.Bucket(bucketRecords), m: &m}
+		w := recordWriter{path: written, bucket: tx.Bucket(bucketRecords), meta: &m}
 		for i := range golden {
 			if err := w.put(&golden[i]); err != nil {
 				return err
 			}
 		}
-		return putSnapshot(tx, m, l)
+		return putMetaAndLocal(tx, m, l)
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -1,172 +1,208 @@
 package snapshot
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 )
 
-// Write takes the next bytes of a snapshot that the leader sends. The first call begins the install.
+// Write receives the next bytes of the leader's stream. The first call starts the install. The
+// store's snapshot does not change before Close.
 func (k *Sink) Write(p []byte) (int, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed || k.kind == kindLocal {
 		return 0, fmt.Errorf("snapshot %s: write after Commit or Close", k.ID())
 	}
-	if k.kind == kindFresh {
-		if err := k.begin(); err != nil {
+	if k.kind == kindUndecided {
+		if err := k.beginInstall(); err != nil {
 			return 0, err
 		}
 	}
 	return k.pipe.Write(p)
 }
 
-func (k *Sink) begin() error {
-	if _, err := k.s.admit(&k.meta.Meta); err != nil {
-		return fmt.Errorf("install snapshot %s: %w", k.ID(), err)
+// beginInstall starts the goroutine that builds the new file from what Write sends through k.pipe.
+// finishInstall or abortInstall must follow. The caller of all three holds k.mu.
+func (k *Sink) beginInstall() error {
+	if _, err := k.s.checkInstall(&k.meta.Meta); err != nil {
+		return k.installError(err)
 	}
-	k.s.mu.Lock()
-	busy, closed := k.s.installing != nil, k.s.closed
-	if !busy && !closed {
-		k.s.installing = k
-	}
-	k.s.mu.Unlock()
-	switch {
-	case closed:
-		return fmt.Errorf("install snapshot %s: %s is %w", k.ID(), k.s.Path(), ErrClosed)
-	case busy:
-		return fmt.Errorf("install snapshot %s: another install is running", k.ID())
+	if err := k.s.registerInstall(k); err != nil {
+		return k.installError(err)
 	}
 	k.kind = kindInstall
 	r, w := io.Pipe()
-	k.pipe, k.built = w, make(chan error, 1)
+	k.pipe = w
+	k.built = make(chan error, 1)
 	go func() {
-		err := k.build(r)
-		r.CloseWithError(err) // a writer that waits learns of it
+		err := k.buildFromStream(r)
+		r.CloseWithError(err) // a blocked or later Write returns err
 		k.built <- err
 	}()
 	return nil
 }
 
-// admit says whether a snapshot at m may be installed, and whether it is the one that the file has.
-func (s *Store) admit(m *Meta) (same bool, err error) {
+// checkInstall returns ErrStale if the snapshot m is older than the node's state, or conflicts with
+// it. Otherwise it reports whether the store already has that snapshot.
+func (s *Store) checkInstall(m *Meta) (alreadyStored bool, err error) {
 	have, _ := s.Meta()
-	if m.Index < have.Index || m.Index == have.Index && m.Term != have.Term {
+	older := m.Index < have.Index
+	conflicting := m.Index == have.Index && m.Term != have.Term
+	if older || conflicting {
 		return false, fmt.Errorf("%w: the file has %s", ErrStale, have.id())
 	}
+	// The state machine may be ahead of the file, and must not move back either.
 	if fn := s.options().Applied; fn != nil {
-		if applied := fn(); m.Index < applied {
+		applied := fn()
+		if m.Index < applied {
 			return false, fmt.Errorf("%w: index %d is applied", ErrStale, applied)
 		}
 	}
 	return m.Index == have.Index, nil
 }
 
-// build writes the records of the stream into the new file.
-func (k *Sink) build(r io.Reader) error {
-	b, err := k.s.build(k.newPath(), "install", &k.meta)
+// registerInstall records k as the running install, so that Store.Close can cancel it. There can be
+// only one, because all use the same temporary file.
+func (s *Store) registerInstall(k *Sink) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return fmt.Errorf("%s is %w", s.Path(), ErrClosed)
+	}
+	if s.installing != nil {
+		return errors.New("another install is running")
+	}
+	s.installing = k
+	return nil
+}
+
+func (s *Store) unregisterInstall(k *Sink) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.installing == k {
+		s.installing = nil
+	}
+}
+
+// buildFromStream verifies the stream and writes its records to the temporary file. It runs without
+// k.mu, and owns k.builder and the header and tally in k.meta until k.built delivers its result.
+func (k *Sink) buildFromStream(r io.Reader) error {
+	b, err := k.s.newBuilder(k.installPath(), "install", &k.meta)
 	if err != nil {
 		return err
 	}
-	k.file = b
+	k.builder = b
 	Failpoint("install.begin")
-	var value []byte
-	head := func(h Header) error {
-		if h.Last > k.meta.Index {
+	onHeader := func(h Header) error {
+		if h.Last > k.meta.Index { // a snapshot cannot include an entry after its own index
 			return fmt.Errorf("its last batch has index %d", h.Last)
 		}
 		k.meta.Header = h
 		return nil
 	}
-	_, err = ReadStream(r, head, func(rec Record) error {
+	var value []byte
+	onRecord := func(rec Record) error {
 		if err := checkRecord(rec.Name, rec.State); err != nil {
 			return err
 		}
 		var crc uint32
 		value, crc = appendValue(value[:0], rec.Name, rec.State, rec.Expiry)
 		return b.put(rec.Name, value, crc)
-	})
-	if err == nil {
-		err = b.end()
 	}
-	return err
+	if _, err := ReadStream(r, onHeader, onRecord); err != nil {
+		return err
+	}
+	return b.finish()
 }
 
-func (k *Sink) newPath() string { return filepath.Join(k.s.dir, newName) }
-
-// finish waits for the new file, and puts it in place unless the node has moved past it meanwhile.
-func (k *Sink) finish() error {
-	defer k.s.installed(k)
-	k.pipe.Close()
-	err := <-k.built
-	if err == nil {
-		Failpoint("install.built")
-		err = k.file.sync() // while others may still write
-	}
-	if err == nil {
-		k.db, err = k.file.open()
-	}
-	if err != nil {
+// finishInstall completes the new file, puts it in place and calls Options.OnInstall. If it returns
+// nil, the store has the snapshot. It never leaves the temporary file behind.
+func (k *Sink) finishInstall() error {
+	defer k.s.unregisterInstall(k)
+	if err := k.completeFile(); err != nil {
 		k.discard()
-		return fmt.Errorf("install snapshot %s: %w", k.ID(), err)
+		return k.installError(err)
 	}
-	k.s.turn.Lock() // a local snapshot between Commit and Release ends first
-	defer k.s.turn.Unlock()
-	return k.s.replace(k)
-}
-
-// replace makes the file that k built the file of the store, unless that has the same snapshot already.
-func (s *Store) replace(k *Sink) error {
-	replaced, err := s.swap(k)
-	if err == nil && replaced {
-		if fn := s.options().OnInstall; fn != nil {
-			err = fn(k.meta.Index, k.meta.Term)
-		}
-		Failpoint("install.hooked")
-	}
+	k.s.snapshotMu.Lock() // waits for a local snapshot that is between Commit and Release
+	defer k.s.snapshotMu.Unlock()
+	replaced, err := k.replaceIfNewer()
 	if err != nil {
-		return fmt.Errorf("install snapshot %s: %w", k.ID(), err)
+		return k.installError(err)
+	}
+	if !replaced {
+		return nil // the store already has this snapshot
+	}
+	if onInstall := k.s.options().OnInstall; onInstall != nil {
+		err = onInstall(k.meta.Index, k.meta.Term)
+	}
+	Failpoint("install.hooked")
+	if err != nil {
+		return k.installError(err)
 	}
 	return nil
 }
 
-func (s *Store) swap(k *Sink) (replaced bool, err error) {
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	defer k.discard() // unless it was renamed
-	same, err := s.admit(&k.meta.Meta)
-	if same || err != nil {
+// completeFile ends the stream, waits for the new file, syncs it and opens it as k.db. It holds none
+// of the store's locks, so other writes continue during the sync.
+func (k *Sink) completeFile() error {
+	k.pipe.Close()
+	err := <-k.built
+	if err != nil {
+		return err
+	}
+	Failpoint("install.built")
+	if err := k.builder.sync(); err != nil {
+		return err
+	}
+	k.db, err = k.builder.open()
+	return err
+}
+
+// replaceIfNewer makes the new file the store's file, or else discards it. The results are those of
+// Store.replaceFile. The caller holds snapshotMu.
+func (k *Sink) replaceIfNewer() (replaced bool, err error) {
+	s := k.s
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	defer k.discard()
+	// Check again, because the node may have advanced while it received the stream.
+	alreadyStored, err := s.checkInstall(&k.meta.Meta)
+	if err != nil {
 		return false, err
 	}
-	if err := s.broken(); err != nil {
+	if alreadyStored {
+		return false, nil
+	}
+	if err := s.checkNotFailed(); err != nil {
 		return false, err
 	}
-	replaced, err = s.adoptBuilt("install", k.newPath(), k.db, &k.meta)
+	replaced, err = s.replaceFile("install", k.installPath(), k.db, &k.meta)
 	if replaced {
-		k.file = nil
+		k.builder = nil // the store owns the file now, so discard must leave it alone
 	}
 	return replaced, err
 }
 
-// abandon ends an install that is not in place.
-func (k *Sink) abandon(why error) {
+// abortInstall stops the building goroutine, waits for it and removes the temporary file.
+func (k *Sink) abortInstall(why error) {
 	k.pipe.CloseWithError(why)
 	<-k.built
 	k.discard()
-	k.s.installed(k)
+	k.s.unregisterInstall(k)
 }
 
+// discard closes and removes the temporary file, if the sink still has one.
 func (k *Sink) discard() {
-	if k.file != nil {
-		k.file.discard(k.db)
-		k.file = nil
+	if k.builder != nil {
+		k.builder.discard(k.db)
+		k.builder = nil
 	}
 }
 
-func (s *Store) installed(k *Sink) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.installing == k {
-		s.installing = nil
-	}
+func (k *Sink) installPath() string { return filepath.Join(k.s.dir, installName) }
+
+func (k *Sink) installError(err error) error {
+	return fmt.Errorf("install snapshot %s: %w", k.ID(), err)
 }

@@ -24,7 +24,7 @@ func donor(t testing.TB, index uint64, records ...Record) (*raft.SnapshotMeta, [
 
 func noLeftovers(t testing.TB, s *Store) {
 	t.Helper()
-	for _, name := range []string{newName, nextName, runsName} {
+	for _, name := range []string{installName, rebuildName, runsName} {
 		if _, err := os.Stat(filepath.Join(s.dir, name)); !errors.Is(err, os.ErrNotExist) {
 			t.Fatal("left behind:", name, err)
 		}
@@ -306,7 +306,7 @@ func TestAFailingHookIsTheInstallsError(t *testing.T) {
 
 func TestInstallOfManyBatches(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
-	s.steps = buildSteps{page: 1000, written: 10000, synced: 30000}
+	s.steps = buildSteps{pageFill: 1000, writeEvery: 10000, syncEvery: 30000}
 	const n = 901
 	m, b := donor(t, 9, manyRecords(n, 1000)...)
 	if err := send(t, s, m, b); err != nil {
@@ -339,7 +339,7 @@ func TestALargeInstallMovesInSmallSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	s.steps = buildSteps{page: 3600, written: 50 * state, synced: 200 * state}
+	s.steps = buildSteps{pageFill: 3600, writeEvery: 50 * state, syncEvery: 200 * state}
 	s.SetOptions(Options{MaxFileSize: testMmap, Progress: func() { steps++; since += 50 * state }})
 	var all []Record
 	for i := range records {
@@ -357,7 +357,7 @@ func TestALargeInstallMovesInSmallSteps(t *testing.T) {
 		t.Errorf("%d syncs, the largest of about %d bytes", syncs, most)
 	}
 	steps = 0
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		t.Fatal(err)
 	}

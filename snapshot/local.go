@@ -6,14 +6,14 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// local is what the node keeps in the file for itself. It goes with each snapshot into the file, and from one file into the next, and is
-// never in a stream.
+// local is the data that the node stores for itself. It is written with every snapshot and carried
+// over to a new file, but is never part of a stream.
 type local struct {
-	receipt *Receipt // nil: none
-	note    []byte   // empty: none
+	receipt *Receipt // nil if there is none
+	note    []byte   // empty if there is none
 }
 
-// Receipt returns the newest receipt that is in the file.
+// Receipt returns the stored receipt, or false if there is none.
 func (s *Store) Receipt() (Receipt, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -23,28 +23,30 @@ func (s *Store) Receipt() (Receipt, bool) {
 	return *s.local.receipt, true
 }
 
-// Note returns the newest note that is in the file, empty if there is none.
+// Note returns a copy of the stored note, which is empty if there is none.
 func (s *Store) Note() []byte {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return bytes.Clone(s.local.note)
 }
 
-// SaveReceipt writes a receipt, and the newest note with it, in a synced transaction of its own.
+// SaveReceipt is like SaveLocal, but stores r as the receipt.
 func (s *Store) SaveReceipt(r Receipt) error { return s.saveLocal(&r) }
 
-// SaveLocal writes the newest receipt and note in a synced transaction of its own.
+// SaveLocal stores the current results of Options.Receipt and Options.Note in one synced
+// transaction. The snapshot does not change.
 func (s *Store) SaveLocal() error { return s.saveLocal(nil) }
 
-// saveLocal writes what is local, with r as the receipt unless it is nil.
+// saveLocal durably writes the newest local data, with r as the receipt unless it is nil.
 func (s *Store) saveLocal(r *Receipt) error {
-	s.writing.Lock()
-	defer s.writing.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	l := s.newestLocal()
 	if r != nil {
 		l.receipt = r
 	}
-	if err := s.write(func(tx *bolt.Tx) error { return putLocal(tx, l) }); err != nil {
+	err := s.write(func(tx *bolt.Tx) error { return putLocal(tx, l) })
+	if err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -53,11 +55,13 @@ func (s *Store) saveLocal(r *Receipt) error {
 	return nil
 }
 
-// newestLocal is what goes into the file next: what the node knows, or else what the file had. Notes are written in the order in which
-// they were asked for, so the caller holds writing.
+// newestLocal returns the local data to write next: what the node's callbacks return, or else what
+// is stored. The caller holds writeMu until it has written the result, so that an older note cannot
+// overwrite a newer one.
 func (s *Store) newestLocal() local {
 	s.mu.Lock()
-	l, o := s.local, s.o
+	l := s.local
+	o := s.opts
 	s.mu.Unlock()
 	if o.Receipt != nil {
 		if r, ok := o.Receipt(); ok {
@@ -72,6 +76,7 @@ func (s *Store) newestLocal() local {
 	return l
 }
 
+// putLocal writes the parts of l that are set.
 func putLocal(tx *bolt.Tx, l local) error {
 	b := tx.Bucket(bucketLocal)
 	if l.receipt != nil {
@@ -85,6 +90,7 @@ func putLocal(tx *bolt.Tx, l local) error {
 	return nil
 }
 
+// readLocal returns the verified local data. readMeta must have checked that the bucket exists.
 func readLocal(path string, tx *bolt.Tx) (l local, err error) {
 	b := tx.Bucket(bucketLocal)
 	if v := b.Get(keyReceipt); v != nil {

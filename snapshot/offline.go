@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"time"
 
 	bolt "go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
@@ -15,23 +14,25 @@ import (
 // FileName is the name of the snapshot file in a data directory.
 const FileName = fileName
 
-// OpenOffline opens the snapshot of a data directory that no process uses, to look into it: nothing is written, no lock, no file that
-// is missing. The reader is the caller's to close. Without a snapshot the error wraps os.ErrNotExist or ErrNoSnapshot; others wrap
-// ErrLocked, ErrDamaged or ErrVersion, or come from the system.
+// OpenOffline opens the snapshot of a stopped node for reading. It writes and creates nothing, not
+// even the lock file. The caller closes the reader.
+//
+// If there is no snapshot, the error wraps os.ErrNotExist or ErrNoSnapshot. Other errors wrap
+// ErrLocked, ErrDamaged or ErrVersion, or come from the operating system.
 func OpenOffline(dir string) (*Reader, error) {
 	s, err := openOffline(dir)
 	if err != nil {
 		return nil, err
 	}
-	r, err := s.open() // takes over the only reference, so the file is closed with it
+	r, err := s.openReader() // the reader has the only reference, so closing it closes the file
 	if err != nil {
 		return nil, fmt.Errorf("open snapshot: %w", err)
 	}
 	return r, nil
 }
 
-// ReadNote returns the note in the file of a data directory that no process uses, empty if there is none. It writes nothing; errors are
-// as of OpenOffline.
+// ReadNote returns the note of a stopped node, which is empty if there is none. It writes nothing.
+// Its errors are those of OpenOffline, except that the file need not hold a snapshot.
 func ReadNote(dir string) ([]byte, error) {
 	s, err := openOffline(dir)
 	if err != nil {
@@ -41,13 +42,15 @@ func ReadNote(dir string) ([]byte, error) {
 	return s.Note(), errors.Join(err, s.cur.db.Close())
 }
 
+// openOffline returns a minimal read-only store. It holds neither the directory's lock nor a
+// reference to its file, so the caller must close the file and not the store.
 func openOffline(dir string) (*Store, error) {
-	s := &Store{dir: dir, readers: map[*Reader]struct{}{}, readerIdle: time.Minute, readerLife: 30 * time.Minute}
+	s := &Store{dir: dir, readers: map[*Reader]struct{}{}, readerIdle: defaultReaderIdle, readerLife: defaultReaderLife}
 	if err := CheckBolt(s.Path()); err != nil {
 		return nil, err
 	}
 	var db *bolt.DB
-	err := guarded(s.Path(), func() (err error) {
+	err := catchCorruption(s.Path(), func() (err error) {
 		db, err = bolt.Open(s.Path(), 0o600, &bolt.Options{ReadOnly: true, Timeout: lockWait})
 		return err
 	})
@@ -61,8 +64,8 @@ func openOffline(dir string) (*Store, error) {
 	return s, nil
 }
 
-// CopyFile copies the snapshot file of the data directory from, which no process uses, into the directory to, and syncs the copy. It
-// takes all that is in it, receipts too.
+// CopyFile copies a stopped node's snapshot file, including the local data, from one directory to
+// another that has none. It syncs the copy but not its directory. An error may leave a partial copy.
 func CopyFile(from, to string) error {
 	src, err := os.Open(filepath.Join(from, fileName))
 	if err != nil {
@@ -74,7 +77,8 @@ func CopyFile(from, to string) error {
 		return err
 	}
 	defer dst.Close()
-	if _, err = io.Copy(dst, src); err == nil {
+	_, err = io.Copy(dst, src)
+	if err == nil {
 		err = dst.Sync()
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package snapshot
 
 import (
 	"encoding/binary"
+	"errors"
 	"io"
 	"sync"
 	"time"
@@ -10,37 +11,50 @@ import (
 	bolt "go.etcd.io/bbolt"
 )
 
-// Reader is one snapshot of the file, fixed at the moment of Open whatever is committed or installed later. It is what Store.Open
-// returns, and what a state machine finds again with FromReader behind the wrappers that raft puts around it. Either Each or Read is
-// used on one Reader. One that is idle for a minute or open for half an hour gives up with ErrExpired, because the file cannot reuse
-// pages that a reader might see.
-type Reader struct {
-	s    *Store
-	f    *file
-	meta fileMeta
-	size int64 // of the stream
-
-	mu sync.Mutex // against the watch
-	tx *bolt.Tx
-	walk
-	expiry [8]byte // the state of a record whose state is its expiry
-
-	use      int // unused, streaming or walking
-	enc      encoder
-	buf, out []byte // out is what is left of buf
-	err      error
-
-	opened, used time.Time
-	timer        *time.Timer
-}
-
+// How long a Reader may be idle, and how long it may be open.
 const (
-	unused = iota
-	streaming
-	walking
+	defaultReaderIdle = time.Minute
+	defaultReaderLife = 30 * time.Minute
 )
 
-// FromReader finds the Reader behind raft's wrappers.
+// Reader reads the snapshot that was current when [Store.Open] returned it, whatever is committed or
+// installed later. Use either Read, for the stream, or Each, for the records, but not both.
+//
+// bbolt cannot reuse pages that a reader might see. So a reader fails with ErrExpired once it has
+// been idle for a minute or open for half an hour.
+type Reader struct {
+	s    *Store
+	meta fileMeta
+	size int64 // length of the stream
+
+	mu sync.Mutex // guards the fields below against the timer and Store.Close
+	f  *file      // nil once released
+	tx *bolt.Tx
+	walk
+	mode readMode
+	err  error // why the reader has ended, or nil
+
+	expiry [expiryLen]byte // for Each: holds the state of a stateIsExpiry record
+
+	enc encoder // for Read
+	buf []byte  // the current part of the stream
+	out []byte  // the unread rest of buf
+
+	opened, used time.Time
+	timer        *time.Timer // runs checkExpiry
+}
+
+// readMode is how a Reader is consumed. Its first use decides that.
+type readMode int
+
+const (
+	modeUnused readMode = iota
+	modeStream
+	modeRecords
+)
+
+// FromReader returns the Reader inside the wrappers that Raft puts around it, or false if there is
+// none. A state machine uses it to load the records without going through the stream.
 func FromReader(rc io.ReadCloser) (*Reader, bool) {
 	for {
 		switch x := rc.(type) {
@@ -54,30 +68,49 @@ func FromReader(rc io.ReadCloser) (*Reader, bool) {
 	}
 }
 
-// Meta is the meta data of the snapshot that is read.
+// Meta returns the metadata of the reader's snapshot.
 func (r *Reader) Meta() Meta {
 	m := r.meta.Meta
 	m.Configuration = m.Configuration.Clone()
 	return m
 }
 
-// Each calls fn for each record that is alive at T, straight from the file and checked, in name order. A damaged record is an error
-// that wraps ErrDamaged and names the key, so what fn was given counts only once Each has returned nil. Slices are valid during fn.
+// lockFor locks r.mu for a read in the given mode, and resets the idle time. If the reader has ended
+// or is in the other mode, it returns an error and leaves r.mu unlocked.
+func (r *Reader) lockFor(mode readMode) error {
+	r.mu.Lock()
+	if err := r.err; err != nil {
+		r.mu.Unlock()
+		return err
+	}
+	if r.mode != modeUnused && r.mode != mode {
+		r.mu.Unlock()
+		return errors.New("snapshot reader: cannot mix Each and Read")
+	}
+	r.mode = mode
+	r.used = time.Now()
+	return nil
+}
+
+// Each calls fn for every live record, in name order. The slices point into the file and are valid
+// only during the call. A corrupt record ends the walk with an error that wraps ErrDamaged and names
+// the key, so the caller must discard what it has received unless Each returns nil.
 func (r *Reader) Each(fn func(Record) error) error { return r.EachExpired(fn, nil) }
 
-// EachExpired is Each, and calls expired with the name of each record that is in the file but not alive at T. A state machine that
-// loads the file notes those as deletions, so that a later snapshot removes them.
+// EachExpired is like Each, but also calls expired with the name of every expired record in the
+// file. A state machine records those as deletions, so that a later snapshot removes them.
 func (r *Reader) EachExpired(fn func(Record) error, expired func(name []byte) error) error {
-	if err := r.enter(walking); err != nil {
+	if err := r.lockFor(modeRecords); err != nil {
 		return err
 	}
 	defer r.mu.Unlock()
 	for {
 		e, err := r.next()
-		if e.name == nil || err != nil {
-			return r.done(err)
-		}
 		switch {
+		case err != nil:
+			return r.finish(err)
+		case e.name == nil: // no more records
+			return r.finish(nil)
 		case e.expiry > r.meta.T:
 			rec := Record{Name: e.name, State: e.state, Expiry: e.expiry}
 			if e.flags == stateIsExpiry {
@@ -89,20 +122,20 @@ func (r *Reader) EachExpired(fn func(Record) error, expired func(name []byte) er
 			err = expired(e.name)
 		}
 		if err != nil {
-			return r.done(err)
+			return r.finish(err)
 		}
 	}
 }
 
-// Read gives the next bytes of the canonical stream.
+// Read returns the next bytes of the stream.
 func (r *Reader) Read(p []byte) (int, error) {
-	if err := r.enter(streaming); err != nil {
+	if err := r.lockFor(modeStream); err != nil {
 		return 0, err
 	}
 	defer r.mu.Unlock()
 	if len(r.out) == 0 {
 		if err := r.fill(); err != nil {
-			return 0, r.done(err)
+			return 0, r.finish(err)
 		}
 	}
 	n := copy(p, r.out)
@@ -110,7 +143,8 @@ func (r *Reader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// fill encodes the next part of the stream into buf, or returns io.EOF.
+// fill encodes the next part of the stream into buf, leaving out expired records. It returns io.EOF
+// if the previous part had the trailer.
 func (r *Reader) fill() error {
 	if r.enc.ended {
 		return io.EOF
@@ -119,7 +153,7 @@ func (r *Reader) fill() error {
 	if !r.enc.begun {
 		buf = r.enc.head(buf, r.meta.Header)
 	}
-	for len(buf) < 64<<10 && !r.enc.ended {
+	for len(buf) < streamBuffer && !r.enc.ended {
 		e, err := r.next()
 		switch {
 		case err != nil:
@@ -127,9 +161,10 @@ func (r *Reader) fill() error {
 		case e.name == nil:
 			buf = r.enc.trailer(buf)
 		case e.expiry > r.meta.T:
-			buf = r.enc.value(buf, e.name, e.value)
+			buf = r.enc.record(buf, e.name, e.value)
 		}
 	}
-	r.buf, r.out = buf, buf
+	r.buf = buf
+	r.out = buf
 	return nil
 }

@@ -59,7 +59,7 @@ func TestEachAndReadDoNotMix(t *testing.T) {
 func TestEachStopsAtTheFirstError(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
 	commit(t, s, 3, 100, rec("a", "1", 200), rec("b", "1", 200))
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func TestTheReplacedFileIsClosedWithItsLastReader(t *testing.T) {
 	commit(t, s, 1, 100, rec("a", "1", 200))
 	old := s.cur
 	m, b := stream(t, s)
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestAReaderThatIsIdleOrOldGivesUp(t *testing.T) {
 	commit(t, s, 1, 100, rec("a", "1", 200))
 	read := func(r *Reader) error { _, err := r.Read(make([]byte, 4)); return err }
 	open := func() *Reader {
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -161,7 +161,7 @@ func TestAReaderThatIsIdleOrOldGivesUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, r := range []*Reader{idle, old, busy} {
-		r.watch()
+		r.checkExpiry()
 	}
 	if err := read(idle); !errors.Is(err, ErrExpired) {
 		t.Fatal("idle:", err)
@@ -181,7 +181,7 @@ func TestTheWatchRunsByItself(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
 	commit(t, s, 1, 100)
 	s.readerIdle = time.Millisecond
-	if _, err := s.open(); err != nil {
+	if _, err := s.openReader(); err != nil {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(5 * time.Second); s.cur.db.Stats().OpenTxN != 0; {
@@ -196,7 +196,7 @@ func TestCloseEndsReaders(t *testing.T) {
 	dir := t.TempDir()
 	s := openTest(t, dir, Options{})
 	commit(t, s, 1, 100, rec("a", "1", 200))
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		t.Fatal(err)
 	}

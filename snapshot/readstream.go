@@ -7,22 +7,25 @@ import (
 	"io"
 )
 
-// ReadStream reads a stream to its end and checks all of it: format, order, bounds, count and checksum. It calls head once, then rec
-// for each record in name order; slices are valid during the call. What they were given counts only once ReadStream has returned nil.
-// Errors wrap ErrDamaged, ErrVersion, or are those of r, head and rec. However long a length claims to be, no more memory is used than
-// the stream has bytes, and some.
+// ReadStream reads a stream to its end, and verifies its format, order, size limits, record count and
+// checksum. It calls head once, and then rec for each record in name order. The slices are valid
+// only during the call. The checksum comes last, so the caller must discard what it has received
+// unless ReadStream returns nil.
+//
+// Errors wrap ErrDamaged or ErrVersion, or come from r, head or rec. Memory use is bounded by the
+// bytes actually read, whatever a corrupt length field claims.
 func ReadStream(r io.Reader, head func(Header) error, rec func(Record) error) (Header, error) {
 	info, err := readStream(r, head, rec)
 	return info.Header, err
 }
 
-// Inspect checks a stream and says what it holds.
+// Inspect verifies a stream as ReadStream does, and returns a summary of it.
 func Inspect(r io.Reader) (Info, error) {
 	return readStream(r, func(Header) error { return nil }, func(Record) error { return nil })
 }
 
 func readStream(r io.Reader, head func(Header) error, rec func(Record) error) (Info, error) {
-	d := decoder{r: bufio.NewReaderSize(r, 64<<10)}
+	d := decoder{r: bufio.NewReaderSize(r, streamBuffer)}
 	h, err := d.head()
 	if err != nil {
 		return Info{}, err
@@ -38,11 +41,10 @@ func readStream(r io.Reader, head func(Header) error, rec func(Record) error) (I
 			return info, err
 		}
 		if x.Name == nil {
-			info.Records, info.Bytes, info.Checksum = d.records, d.bytes, d.crc
-			return info, nil
+			return Info{Header: h, Records: d.records, Bytes: d.bytes, Checksum: d.crc}, nil
 		}
 		if err := checkNext(&h, prev, x.Name, x.Expiry); err != nil {
-			return info, damaged("snapshot stream", "%v", err)
+			return info, damagedStream("%v", err)
 		}
 		prev = append(prev[:0], x.Name...)
 		if err := rec(x); err != nil {
@@ -52,121 +54,158 @@ func readStream(r io.Reader, head func(Header) error, rec func(Record) error) (I
 	}
 }
 
-// decoder splits a stream into its parts and keeps its checksum.
+func damagedStream(format string, args ...any) error {
+	return damaged(streamLabel, format, args...)
+}
+
+// decoder parses a stream. Its counters and checksum cover what has been read so far.
 type decoder struct {
 	r       *bufio.Reader
 	records uint64
 	bytes   int64
 	crc     uint32
-	buf     []byte // the record: name, then state
+	buf     []byte // the last field read, or the current record's name followed by its state
 }
 
-// take reads n bytes into buf[at:at+n].
-func (d *decoder) take(at, n int) ([]byte, error) {
-	for got := 0; got < n; {
-		step := min(n-got, 64<<10) // trust in a length grows with the bytes that come
-		if need := at + got + step; need > cap(d.buf) {
-			d.buf = append(d.buf[:at+got], make([]byte, step)...)
+// read reads n bytes into d.buf[at:], adds them to the checksum and returns them. It keeps d.buf[:at].
+func (d *decoder) read(at, n int) ([]byte, error) {
+	for start := at; start < at+n; {
+		// n may be corrupt, so grow the buffer only as the data arrives.
+		end := min(start+streamBuffer, at+n)
+		if end > cap(d.buf) {
+			d.buf = append(d.buf[:start], make([]byte, end-start)...)
 		}
-		d.buf = d.buf[:at+got+step]
-		m, err := io.ReadFull(d.r, d.buf[at+got:])
-		d.bytes += int64(m)
+		d.buf = d.buf[:end]
+		got, err := io.ReadFull(d.r, d.buf[start:])
+		d.bytes += int64(got)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
-			return nil, damaged("snapshot stream", "truncated: the stream ends after %d bytes", d.bytes)
+			return nil, damagedStream("truncated: the stream ends after %d bytes", d.bytes)
 		}
 		if err != nil {
 			return nil, err
 		}
-		got += step
+		start = end
 	}
 	b := d.buf[at : at+n]
 	d.crc = crc32.Update(d.crc, castagnoli, b)
 	return b, nil
 }
 
-func (d *decoder) head() (h Header, err error) {
-	b, err := d.take(0, len(streamMagic)+1)
-	switch {
-	case err != nil:
-		return h, err
-	case string(b[:len(streamMagic)]) != streamMagic:
-		return h, damaged("snapshot stream", "not a limitd snapshot: begins with %q, expected %q", b[:len(streamMagic)], streamMagic)
-	case !readable(b[len(streamMagic)]):
-		return h, unknown("snapshot stream", b[len(streamMagic)], Reads)
+// head reads the magic string, the version and the header.
+func (d *decoder) head() (Header, error) {
+	b, err := d.read(0, len(streamMagic)+1)
+	if err != nil {
+		return Header{}, err
 	}
-	if b, err = d.take(0, headerLen); err != nil {
-		return h, err
+	magic := b[:len(streamMagic)]
+	if string(magic) != streamMagic {
+		return Header{}, damagedStream("not a limitd snapshot: begins with %q, expected %q", magic, streamMagic)
+	}
+	version := b[len(streamMagic)]
+	if !readable(version) {
+		return Header{}, versionError(streamLabel, version, Reads)
+	}
+	b, err = d.read(0, headerLen)
+	if err != nil {
+		return Header{}, err
 	}
 	return decodeHeader(b), nil
 }
 
-// next returns the next record, or one without a name after the trailer.
-func (d *decoder) next() (r Record, err error) {
-	le := binary.LittleEndian
-	b, err := d.take(0, 1)
+// next returns the next record, which is valid until the next call. At the end it verifies the
+// trailer and returns a nil name.
+func (d *decoder) next() (Record, error) {
+	b, err := d.read(0, flagsSize)
+	if err != nil {
+		return Record{}, err
+	}
+	flags := b[0]
+	switch flags {
+	case stateFollows, stateIsExpiry:
+		return d.record(flags)
+	case flagTrailer:
+		return Record{}, d.trailer()
+	}
+	return Record{}, damagedStream("record %d has unknown flags %x", d.records, flags)
+}
+
+// record reads the rest of a record after its flags.
+func (d *decoder) record(flags byte) (r Record, err error) {
+	b, err := d.read(0, nameLenSize+expiryLen)
 	if err != nil {
 		return r, err
 	}
-	flags := b[0]
-	if flags == flagTrailer {
-		return r, d.trailer()
-	}
-	if flags != stateFollows && flags != stateIsExpiry {
-		return r, damaged("snapshot stream", "record %d has unknown flags %x", d.records, flags)
-	}
-	if b, err = d.take(0, recordFixed-1); err != nil {
+	nameLen := int(binary.LittleEndian.Uint16(b))
+	r.Expiry = int64(binary.LittleEndian.Uint64(b[nameLenSize:]))
+	stateLen, err := d.stateLen(flags)
+	if err != nil {
 		return r, err
 	}
-	names, states := int(le.Uint16(b)), 8
-	r.Expiry = int64(le.Uint64(b[2:]))
-	if flags == stateFollows {
-		if b, err = d.take(0, 4); err != nil {
-			return r, err
-		}
-		if n := le.Uint32(b); n > MaxState {
-			return r, damaged("snapshot stream", "record %d has a state of %d bytes, the maximum is %d", d.records, n, MaxState)
-		}
-		states = int(le.Uint32(b))
-	}
-	if _, err = d.take(0, names); err != nil {
+	name, err := d.read(0, nameLen)
+	if err != nil {
 		return r, err
 	}
-	if _, _, _, err := SplitName(d.buf[:names]); err != nil {
-		return r, damaged("snapshot stream", "%v", err)
+	if _, _, _, err := SplitName(name); err != nil {
+		return r, damagedStream("%v", err)
 	}
 	if flags == stateIsExpiry {
-		d.buf = le.AppendUint64(d.buf[:names], uint64(r.Expiry))
-	} else if _, err = d.take(names, states); err != nil {
-		return r, err
+		d.buf = binary.LittleEndian.AppendUint64(d.buf[:nameLen], uint64(r.Expiry))
+	} else {
+		_, err = d.read(nameLen, stateLen)
+		if err != nil {
+			return r, err
+		}
 	}
-	r.Name, r.State = d.buf[:names:names], d.buf[names:names+states]
+	r.Name = d.buf[:nameLen:nameLen] // the buffer may have moved since name was read
+	r.State = d.buf[nameLen : nameLen+stateLen]
 	if flags == stateFollows && isExpiry(r.State, r.Expiry) {
-		return r, damaged("snapshot stream", "%s is not canonical: its state repeats its expiry", describe(r.Name))
+		return r, damagedStream("%s is not canonical: its state repeats its expiry", describe(r.Name))
 	}
 	return r, nil
 }
 
-// trailer checks count and checksum, and that nothing follows.
+// stateLen returns the length of a record's state, which it reads unless the flags imply it.
+func (d *decoder) stateLen(flags byte) (int, error) {
+	if flags == stateIsExpiry {
+		return expiryLen, nil
+	}
+	b, err := d.read(0, stateLenSize)
+	if err != nil {
+		return 0, err
+	}
+	n := binary.LittleEndian.Uint32(b)
+	if n > MaxState {
+		return 0, damagedStream("record %d has a state of %d bytes, the maximum is %d", d.records, n, MaxState)
+	}
+	return int(n), nil
+}
+
+// trailer verifies the record count and the checksum, and that the stream ends after them.
 func (d *decoder) trailer() error {
-	b, err := d.take(0, 8)
+	b, err := d.read(0, countSize)
 	if err != nil {
 		return err
 	}
-	if n := binary.LittleEndian.Uint64(b); n != d.records {
-		return damaged("snapshot stream", "found %d records, the trailer says %d", d.records, n)
+	count := binary.LittleEndian.Uint64(b)
+	if count != d.records {
+		return damagedStream("found %d records, the trailer says %d", d.records, count)
 	}
-	crc := d.crc
-	if b, err = d.take(0, 4); err != nil {
+	computed := d.crc
+	b, err = d.read(0, crc32.Size)
+	if err != nil {
 		return err
 	}
-	if binary.LittleEndian.Uint32(b) != crc {
-		return damaged("snapshot stream", "checksum is %08x, the trailer says %08x", crc, binary.LittleEndian.Uint32(b))
+	stored := binary.LittleEndian.Uint32(b)
+	if stored != computed {
+		return damagedStream("checksum is %08x, the trailer says %08x", computed, stored)
 	}
-	d.crc = crc
-	if _, err := d.r.ReadByte(); err == nil {
-		return damaged("snapshot stream", "unexpected data after the trailer")
-	} else if err != io.EOF {
-		return err
+	d.crc = computed // the checksum does not cover itself
+	_, err = d.r.ReadByte()
+	switch err {
+	case io.EOF:
+		return nil
+	case nil:
+		return damagedStream("unexpected data after the trailer")
 	}
-	return nil
+	return err
 }

@@ -2,111 +2,102 @@ package snapshot
 
 import (
 	"errors"
-	"fmt"
 	"path/filepath"
 
 	bolt "go.etcd.io/bbolt"
 )
 
-// nextName is the file of a large local snapshot while it is built; whatever has this name at start is what a crash left.
-const nextName = "snapshot.next"
-
-// rebuild writes a local snapshot as a new file: the records of the one that is there, and those of the runs over them. Until the new
-// one is renamed over it, the old one stays as it is, and serves its readers even longer. Like an install this takes memory for a
-// few thousand records only; a transaction takes some KiB for each page that it touches, which are all when many records change.
+// rebuild writes the local snapshot m as a new file, by merging the current records with the runs.
+// Like an install, it holds only a few thousand records in memory. A transaction would hold several
+// KiB for each page that it changes, and many changes touch every page.
 //
-// The caller holds turn, so nobody else replaces the file or changes its records meanwhile. Receipts and notes go on being written.
-func (s *Store) rebuild(m *fileMeta, r *runs) error {
-	s.building.Lock()
-	defer s.building.Unlock()
-	if err := errors.Join(s.broken(), s.stopped()); err != nil {
+// The snapshot is durable if rebuild returns nil. An error before the rename removes the new file
+// and leaves the current one as it was. Open readers keep the old file either way.
+//
+// The caller holds snapshotMu, so nothing else changes the records or replaces the file. writeMu is
+// taken only for the last step, so that the local data can be saved meanwhile.
+func (s *Store) rebuild(m *fileMeta, r *runFile) error {
+	s.rebuildMu.Lock()
+	defer s.rebuildMu.Unlock()
+	if err := errors.Join(s.checkNotFailed(), s.checkNotStopping()); err != nil {
 		return err
 	}
-	f, err := s.ref()
+	old, err := s.ref()
 	if err != nil {
 		return err
 	}
-	defer s.unref(f)
-	path := filepath.Join(s.dir, nextName)
-	b, err := s.build(path, "rebuild", m)
+	defer s.unref(old)
+	path := filepath.Join(s.dir, rebuildName)
+	b, err := s.newBuilder(path, "rebuild", m)
 	if err != nil {
 		return err
 	}
 	Failpoint("rebuild.begin")
-	var db *bolt.DB
-	if err = b.fill(f, r); err == nil {
-		Failpoint("rebuild.built")
-		err = b.sync() // while receipts may still be written
+	db, err := s.buildMerged(b, old, r)
+	if err != nil {
+		b.discard(nil)
+		return err
 	}
-	if err = s.distrust(err); err == nil {
-		db, err = b.open()
-	}
-	renamed := false
-	if err == nil {
-		s.writing.Lock()
-		renamed, err = s.adoptBuilt("rebuild", path, db, m)
-		s.writing.Unlock()
-		err = s.distrust(err)
-	}
+
+	s.writeMu.Lock()
+	renamed, err := s.replaceFile("rebuild", path, db, m)
+	s.writeMu.Unlock()
+	s.stopAfterDiskError(err)
 	if !renamed {
 		b.discard(db)
 	}
 	return err
 }
 
-// fill writes the records of the file before, and those of the runs over them.
-func (b *builder) fill(old *file, r *runs) error {
-	s := b.s
+// buildMerged writes, syncs and opens the new file.
+func (s *Store) buildMerged(b *builder, old *file, r *runFile) (*bolt.DB, error) {
+	if err := s.writeMerged(b, old, r); err != nil {
+		s.stopAfterDiskError(err)
+		return nil, err
+	}
+	Failpoint("rebuild.built")
+	if err := b.sync(); err != nil {
+		s.stopAfterDiskError(err)
+		return nil, err
+	}
+	return b.open()
+}
+
+// writeMerged writes the merge of old and the runs to b, and finishes b. It gives up with ErrClosed
+// if the node is stopping.
+func (s *Store) writeMerged(b *builder, old *file, r *runFile) error {
 	tx, err := old.db.Begin(false)
 	if err != nil {
 		return err
 	}
 	defer tx.Rollback()
-	var from *merge
-	if err := guarded(s.Path(), func() error {
-		was, err := readMeta(s.Path(), tx)
+	var merged *merge
+	err = catchCorruption(s.Path(), func() error {
+		oldMeta, err := readMeta(s.Path(), tx)
 		if err != nil {
 			return err
 		}
-		base := walk{path: s.Path(), moved: s.moved, cursor: tx.Bucket(bucketRecords).Cursor()}
-		base.name, base.value = base.cursor.First()
-		from, err = newMerge(base, &was, r, b.m.T)
+		merged, err = newMerge(s.newWalk(tx), &oldMeta, r, b.meta.T)
 		return err
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	for n := 0; ; n++ {
-		e, err := from.next()
-		if err == nil && n%1024 == 0 {
-			err = s.stopped()
-		}
-		switch {
-		case err != nil:
+		e, err := merged.next()
+		if err != nil {
 			return err
-		case e.name == nil:
-			return b.end()
+		}
+		if n%recordsPerStep == 0 {
+			if err := s.checkNotStopping(); err != nil {
+				return err
+			}
+		}
+		if e.name == nil {
+			return b.finish()
 		}
 		if err := b.put(e.name, e.raw, e.crc); err != nil {
 			return err
 		}
 	}
-}
-
-// distrust remembers a disk that failed: as after a transaction that did, nothing is written any more. A full disk is none that failed.
-func (s *Store) distrust(err error) error {
-	if failedDisk(err) {
-		s.fail(err)
-	}
-	return err
-}
-
-// stopped says that work that takes long is to be given up.
-func (s *Store) stopped() error {
-	s.mu.Lock()
-	closed, stopping := s.closed, s.o.Stopping
-	s.mu.Unlock()
-	if closed || stopping != nil && stopping() {
-		return fmt.Errorf("%s is %w", s.Path(), ErrClosed)
-	}
-	return nil
 }

@@ -17,7 +17,7 @@ import (
 func TestWhatACrashLeftOfARebuildIsRemoved(t *testing.T) {
 	dir := t.TempDir()
 	openTest(t, dir, Options{}).Close()
-	for _, name := range []string{nextName, runsName} {
+	for _, name := range []string{rebuildName, runsName} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte("half of it"), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +28,7 @@ func TestWhatACrashLeftOfARebuildIsRemoved(t *testing.T) {
 func TestARebuildSyncsBeforeItRenames(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
 	commit(t, s, 5, 100, manyRecords(100, 1000)...)
-	s.steps = buildSteps{page: 400, written: 400, synced: 2000}
+	s.steps = buildSteps{pageFill: 400, writeEvery: 400, syncEvery: 2000}
 	var calls []string
 	s.disk = disk{
 		sync: func(path string, f syncer) error {
@@ -229,7 +229,7 @@ func TestAReplacedFileIsGivenBackUnlessItIsLinked(t *testing.T) {
 	if err != nil || was.Size() <= shrinkStep {
 		t.Fatal(was.Size(), err)
 	}
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		t.Fatal(err)
 	}

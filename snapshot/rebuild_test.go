@@ -61,7 +61,7 @@ func TestPortionsAreTheSameSnapshotAsOneTransaction(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.Close()
-			s.steps = buildSteps{page: rapid.IntRange(1, 1000).Draw(t, "page"), written: 2000, synced: 5000}
+			s.steps = buildSteps{pageFill: rapid.IntRange(1, 1000).Draw(t, "page"), writeEvery: 2000, syncEvery: 5000}
 			stores[i] = s
 		}
 		one, many := stores[0], stores[1]
@@ -161,7 +161,7 @@ func TestPortionsAreTheSameSnapshotAsOneTransaction(t *testing.T) {
 func same(t *rapid.T, a, b *Store) {
 	var sums [2][]byte
 	for i, s := range []*Store{a, b} {
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -181,7 +181,7 @@ func same(t *rapid.T, a, b *Store) {
 func TestManyPagesAreNotChangedInOneTransaction(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
 	commit(t, s, 1, 100, manyRecords(20000, 1000)...)
-	s.pages = 100
+	s.maxTxPages = 100
 	at := func(index uint64, records []Record) (replaced bool) {
 		t.Helper()
 		was := inode(t, s)
@@ -229,7 +229,7 @@ func TestAReaderKeepsTheFileThatWasReplaced(t *testing.T) {
 	if err := s.SaveReceipt(Receipt{At: 7}); err != nil {
 		t.Fatal(err)
 	}
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -279,7 +279,7 @@ func TestReceiptsAreWrittenDuringARebuild(t *testing.T) {
 }
 
 func inProgress(s *Store) bool {
-	_, err := os.Stat(filepath.Join(s.dir, nextName))
+	_, err := os.Stat(filepath.Join(s.dir, rebuildName))
 	return err == nil
 }
 

@@ -2,102 +2,106 @@ package snapshot
 
 import (
 	"bytes"
-	"fmt"
+	"slices"
 
 	bolt "go.etcd.io/bbolt"
 )
 
-// recordWriter brings the records of a file up to date within one transaction, and the tally of its meta data with them.
+const (
+	valueBlockSize = 256 << 10 // bytes that a recordWriter allocates for values at a time
+	deleteBatch    = 10000     // names that deletePrefix collects at a time
+)
+
+// recordWriter applies changes to the records in one write transaction, and keeps meta's tally in
+// step with them. After an error the transaction must be rolled back.
 type recordWriter struct {
-	path  string // for errors
-	b     *bolt.Bucket
-	m     *fileMeta
-	chunk []byte // bolt keeps the values until the commit, and copies the names
+	path   string // for error messages
+	bucket *bolt.Bucket
+	meta   *fileMeta
+
+	// values is the block that new values are appended to. It is never reused, because bbolt copies
+	// the names but refers to the values until the commit.
+	values []byte
 }
 
-// put writes or removes what r says; see Sink.Commit.
+// put applies one change; see Sink.Commit.
 func (w *recordWriter) put(r *Record) error {
-	if r.Deleted && len(r.Name) <= 1 {
-		return w.clear(r.Name)
+	if r.isBulkDeletion() {
+		return w.deletePrefix(r.Name)
 	}
 	if err := checkRecord(r.Name, r.State); err != nil {
 		return err
 	}
-	alive := !r.Deleted && r.Expiry > w.m.T
-	if err := w.forget(r.Name, !alive); err != nil {
+	if r.Deleted || r.Expiry <= w.meta.T {
+		return w.delete(r.Name)
+	}
+	if _, err := w.subtractStored(r.Name); err != nil {
 		return err
 	}
-	if !alive {
-		return nil
-	}
-	if n := valueLen(r.State, r.Expiry); n > cap(w.chunk)-len(w.chunk) {
-		w.chunk = make([]byte, 0, max(n, 256<<10))
-	}
-	start := len(w.chunk)
-	var crc uint32
-	w.chunk, crc = appendValue(w.chunk, r.Name, r.State, r.Expiry)
-	w.m.add(crc)
-	return w.b.Put(r.Name, w.chunk[start:len(w.chunk):len(w.chunk)])
+	value, crc := w.encode(r)
+	w.meta.add(crc)
+	return w.bucket.Put(r.Name, value)
 }
 
-// forget takes the record of that name, if there is one, out of the tally, and out of the file too if it is not written over. A damaged
-// one is not written over: the tally would go wrong, and the damage would go unnoticed.
-func (w *recordWriter) forget(name []byte, remove bool) error {
-	old := w.b.Get(name)
-	if old == nil {
-		return nil
+// encode returns r's value, in memory that stays valid until the commit, and its checksum.
+func (w *recordWriter) encode(r *Record) (value []byte, crc uint32) {
+	size := valueLen(r.State, r.Expiry)
+	if size > cap(w.values)-len(w.values) {
+		w.values = make([]byte, 0, max(size, valueBlockSize))
 	}
-	x, ok := decodeValue(name, old)
+	start := len(w.values)
+	w.values, crc = appendValue(w.values, r.Name, r.State, r.Expiry)
+	return slices.Clip(w.values[start:]), crc
+}
+
+// subtractStored takes the stored record of that name, if any, out of the tally. A corrupt record is
+// an error: replacing it would make the tally wrong and hide the corruption.
+func (w *recordWriter) subtractStored(name []byte) (found bool, err error) {
+	raw := w.bucket.Get(name)
+	if raw == nil {
+		return false, nil
+	}
+	old, ok := decodeValue(name, raw)
 	if !ok {
-		return damagedRecord(w.path, name)
+		return true, damagedRecord(w.path, name)
 	}
-	w.m.sub(x.crc)
-	if remove {
-		return w.b.Delete(name)
-	}
-	return nil
+	w.meta.sub(old.crc)
+	return true, nil
 }
 
-// clear removes every record whose name has the prefix.
-func (w *recordWriter) clear(prefix []byte) error {
+// delete removes the record of that name, if there is one.
+func (w *recordWriter) delete(name []byte) error {
+	found, err := w.subtractStored(name)
+	if err != nil || !found {
+		return err
+	}
+	return w.bucket.Delete(name)
+}
+
+// deletePrefix removes every record whose name has the prefix. A deletion invalidates bbolt's
+// cursors, so it collects each batch of names before it deletes them.
+func (w *recordWriter) deletePrefix(prefix []byte) error {
 	for {
-		// A cursor does not survive a deletion, so the names are collected first, a bounded number at a time.
-		var names [][]byte
-		c := w.b.Cursor()
-		for name, _ := c.Seek(prefix); name != nil && bytes.HasPrefix(name, prefix) && len(names) < 10000; name, _ = c.Next() {
-			names = append(names, bytes.Clone(name))
-		}
+		names := w.firstNames(prefix)
 		if len(names) == 0 {
 			return nil
 		}
 		for _, name := range names {
-			if err := w.forget(name, true); err != nil {
+			if err := w.delete(name); err != nil {
 				return err
 			}
 		}
 	}
 }
 
-// checkRecord refuses what a stream could not carry.
-func checkRecord(name, state []byte) error {
-	if _, _, _, err := SplitName(name); err != nil {
-		return err
+// firstNames returns copies of up to deleteBatch names that have the prefix.
+func (w *recordWriter) firstNames(prefix []byte) (names [][]byte) {
+	c := w.bucket.Cursor()
+	for name, _ := c.Seek(prefix); name != nil; name, _ = c.Next() {
+		if !bytes.HasPrefix(name, prefix) || len(names) == deleteBatch {
+			break
+		}
+		names = append(names, bytes.Clone(name))
 	}
-	if len(state) > MaxState {
-		return fmt.Errorf("state of %s has %d bytes, the maximum is %d", describe(name), len(state), MaxState)
-	}
-	return nil
-}
-
-// describe names a record for people: its namespace and key.
-func describe(name []byte) string {
-	ns, key, ident, err := SplitName(name)
-	if err != nil {
-		return fmt.Sprintf("record %.64x", name)
-	}
-	return fmt.Sprintf("namespace %d key %.256q record %x", ns, key, ident)
-}
-
-func damagedRecord(path string, name []byte) error {
-	return damaged(path, "checksum mismatch in %s", describe(name))
+	return names
 }

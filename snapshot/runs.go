@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -12,26 +11,27 @@ import (
 	"path/filepath"
 )
 
-// runs are the portions of a local snapshot that is too large for the memory, each in name order, until they are merged into the new
-// file. They are in a file that has lost its name as soon as it was made: a crash leaves nothing of it, and nothing needs a sync.
+// runFile holds the runs of a local snapshot, one after another, until a rebuild merges them. The
+// file is unlinked as soon as it is created. It need not survive a crash, so it is never synced.
 //
-// A record is length of the name(2) length of the value(4) name value. The value is as in the snapshot file; that of a deletion is the
-// CRC32C of the name alone.
-type runs struct {
-	path string // that it had
+// A run is a sequence of changes in name order, each encoded as:
+//
+//	len(name)(2) len(value)(4) name value
+//
+// The value is as in the snapshot file. For a deletion it is only the CRC32C of the name.
+type runFile struct {
+	path string // the file's former name, for error messages
 	f    *os.File
-	ends []int64 // where each run ends, in the file
+	ends []int64 // the offset at which each run ends
 }
 
 const (
-	runsName = "snapshot.runs"
-
-	runHead   = 2 + 4
-	runDelete = 4        // length of the value of a deletion
-	runBuffer = 64 << 10 // bytes read of a run at a time, and written
+	runHeaderLen   = nameLenSize + 4 // the two lengths
+	runDeletionLen = crc32.Size      // a deletion's value, which is shorter than any other
+	runBuffer      = 64 << 10        // bytes read or written at a time
 )
 
-func newRuns(dir string) (*runs, error) {
+func newRunFile(dir string) (*runFile, error) {
 	path := filepath.Join(dir, runsName)
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -41,131 +41,133 @@ func newRuns(dir string) (*runs, error) {
 		f.Close()
 		return nil, err
 	}
-	return &runs{path: path, f: f}, nil
+	return &runFile{path: path, f: f}, nil
 }
 
-func (r *runs) end() int64 {
+// end returns the offset after the last complete run.
+func (r *runFile) end() int64 {
 	if len(r.ends) == 0 {
 		return 0
 	}
 	return r.ends[len(r.ends)-1]
 }
 
-// add writes a run. The names of its records must ascend. After an error the run is not there.
-func (r *runs) add(records []Record, moved func()) error {
+// add writes records, whose names must strictly ascend, as a new run. After an error the run does
+// not count, and the next one overwrites it.
+func (r *runFile) add(records []Record, progress func()) error {
 	w := bufio.NewWriterSize(io.NewOffsetWriter(r.f, r.end()), runBuffer)
-	var b, prev []byte
+	var buf []byte
 	size := int64(0)
 	for i := range records {
-		x := &records[i]
-		switch {
-		case i > 0 && bytes.Compare(prev, x.Name) >= 0:
-			return fmt.Errorf("%s is out of order", describe(x.Name))
-		case x.Deleted && len(x.Name) <= 1:
-		default:
-			if err := checkRecord(x.Name, x.State); err != nil {
+		rec := &records[i]
+		if i > 0 && bytes.Compare(records[i-1].Name, rec.Name) >= 0 {
+			return fmt.Errorf("%s is out of order", describe(rec.Name))
+		}
+		if !rec.isBulkDeletion() {
+			if err := checkRecord(rec.Name, rec.State); err != nil {
 				return err
 			}
 		}
-		prev = x.Name
-		b = appendRun(b[:0], x)
-		size += int64(len(b))
-		if _, err := w.Write(b); err != nil {
-			return r.failed("write", err)
+		buf = appendRunRecord(buf[:0], rec)
+		size += int64(len(buf))
+		if _, err := w.Write(buf); err != nil {
+			return r.wrapError("write", err)
 		}
-		if i%1024 == 0 {
-			moved()
+		if i%recordsPerStep == 0 {
+			progress()
 		}
 	}
 	if err := w.Flush(); err != nil {
-		return r.failed("write", err)
+		return r.wrapError("write", err)
 	}
 	r.ends = append(r.ends, r.end()+size)
 	return nil
 }
 
-func (r *runs) failed(what string, err error) error {
-	if at := (*os.PathError)(nil); errors.As(err, &at) {
-		err = at.Err
-	}
-	return fmt.Errorf("%s %s: %w", what, r.path, err)
+func (r *runFile) wrapError(op string, err error) error {
+	return fmt.Errorf("%s %s: %w", op, r.path, withoutPath(err))
 }
 
-func appendRun(dst []byte, x *Record) []byte {
+// appendRunRecord appends one encoded change.
+func appendRunRecord(dst []byte, rec *Record) []byte {
 	le := binary.LittleEndian
-	start := len(dst)
-	dst = le.AppendUint16(dst, uint16(len(x.Name)))
-	dst = le.AppendUint32(dst, 0)
-	dst = append(dst, x.Name...)
-	if x.Deleted {
-		dst = le.AppendUint32(dst, crc32.Checksum(x.Name, castagnoli))
-	} else {
-		dst, _ = appendValue(dst, x.Name, x.State, x.Expiry)
+	dst = le.AppendUint16(dst, uint16(len(rec.Name)))
+	if rec.Deleted {
+		dst = le.AppendUint32(dst, runDeletionLen)
+		dst = append(dst, rec.Name...)
+		return le.AppendUint32(dst, crc32.Checksum(rec.Name, castagnoli))
 	}
-	le.PutUint32(dst[start+2:], uint32(len(dst)-start-runHead-len(x.Name)))
+	dst = le.AppendUint32(dst, uint32(valueLen(rec.State, rec.Expiry)))
+	dst = append(dst, rec.Name...)
+	dst, _ = appendValue(dst, rec.Name, rec.State, rec.Expiry)
 	return dst
 }
 
-// run reads one of the runs. Its record is valid until the next call of next.
-type run struct {
-	of   *runs
-	age  int // its number: of two records with one name, that of the younger run counts
+// runReader reads the changes of one run.
+type runReader struct {
+	file *runFile
+	seq  int // the run's position in the file; later runs override earlier ones
 	r    *bufio.Reader
-	left int64 // bytes of it not yet read
+	left int64 // unread bytes of the run
 
+	// The current change, which is valid until next is called again.
 	entry
 	deleted bool
-	head    [runHead]byte
-	buf     []byte
+
+	head [runHeaderLen]byte
+	buf  []byte
 }
 
-func (r *runs) open(i int) *run {
+// open returns a reader that is positioned before the first change of run i.
+func (r *runFile) open(i int) *runReader {
 	start := int64(0)
 	if i > 0 {
 		start = r.ends[i-1]
 	}
 	n := r.ends[i] - start
-	return &run{of: r, age: i, r: bufio.NewReaderSize(io.NewSectionReader(r.f, start, n), runBuffer), left: n}
+	return &runReader{file: r, seq: i, r: bufio.NewReaderSize(io.NewSectionReader(r.f, start, n), runBuffer), left: n}
 }
 
-// next reads and checks the next record; io.EOF at the end of the run.
-func (x *run) next() error {
+// next reads and verifies the next change. It returns io.EOF at the end of the run.
+func (x *runReader) next() error {
 	if x.left == 0 {
 		x.entry = entry{}
 		return io.EOF
 	}
 	if _, err := io.ReadFull(x.r, x.head[:]); err != nil {
-		return x.of.failed("read", err)
+		return x.file.wrapError("read", err)
 	}
 	le := binary.LittleEndian
-	name, size := int(le.Uint16(x.head[:])), int(le.Uint32(x.head[2:]))
-	n := name + size
-	if x.left -= int64(runHead + n); x.left < 0 {
-		return damaged(x.of.path, "record extends past the end of its run")
+	nameLen := int(le.Uint16(x.head[:]))
+	rawLen := int(le.Uint32(x.head[nameLenSize:]))
+	n := nameLen + rawLen
+	x.left -= int64(runHeaderLen + n)
+	if x.left < 0 {
+		return damaged(x.file.path, "record extends past the end of its run")
 	}
 	if n > cap(x.buf) {
-		x.buf = make([]byte, n+n/2)
+		x.buf = make([]byte, n+n/2) // with room for somewhat longer changes
 	}
 	x.buf = x.buf[:n]
 	if _, err := io.ReadFull(x.r, x.buf); err != nil {
-		return x.of.failed("read", err)
+		return x.file.wrapError("read", err)
 	}
-	x.name, x.raw, x.value = x.buf[:name:name], x.buf[name:], value{}
-	if x.deleted = size == runDelete; x.deleted {
-		if le.Uint32(x.raw) != crc32.Checksum(x.name, castagnoli) {
-			return damagedRecord(x.of.path, x.name)
-		}
-		return nil
+	x.entry = entry{name: x.buf[:nameLen:nameLen], raw: x.buf[nameLen:]}
+	x.deleted = rawLen == runDeletionLen
+	var intact bool
+	if x.deleted {
+		intact = le.Uint32(x.raw) == crc32.Checksum(x.name, castagnoli)
+	} else {
+		x.value, intact = decodeValue(x.name, x.raw)
 	}
-	var ok bool
-	if x.value, ok = decodeValue(x.name, x.raw); !ok {
-		return damagedRecord(x.of.path, x.name)
+	if !intact {
+		return damagedRecord(x.file.path, x.name)
 	}
 	return nil
 }
 
-// names calls fn with the name of each record of all runs.
-func (r *runs) names(fn func(name []byte) error) error {
+// names calls fn with the name of every change, run by run.
+func (r *runFile) names(fn func(name []byte) error) error {
 	for i := range r.ends {
 		x := r.open(i)
 		for {

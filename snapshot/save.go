@@ -7,11 +7,12 @@ import (
 	"path/filepath"
 )
 
-// SaveTo writes the stream of the newest snapshot to path and returns what it holds. The file is written beside, as path.tmp, synced,
-// read again and verified before it gets its name, so that a file under that name is whole. One that is there already is replaced.
+// SaveTo durably writes the stream of the current snapshot to path, replacing any file there, and
+// returns a summary of it. It writes path.tmp, syncs it, reads it back to verify it, and only then
+// renames it. So neither an error nor a crash leaves a partial file at path.
 func (s *Store) SaveTo(path string) (Info, error) {
-	s.saving.Lock()
-	defer s.saving.Unlock()
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
 	info, err := s.saveTo(path)
 	if err != nil {
 		return Info{}, fmt.Errorf("save snapshot to %s: %w", path, err)
@@ -20,7 +21,7 @@ func (s *Store) SaveTo(path string) (Info, error) {
 }
 
 func (s *Store) saveTo(path string) (info Info, err error) {
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		return info, err
 	}
@@ -36,49 +37,62 @@ func (s *Store) saveTo(path string) (info Info, err error) {
 			_ = os.Remove(tmp)
 		}
 	}()
-	steady := &steadily{f: f, s: s}
-	if _, err = io.Copy(steady, r); err != nil {
+	info, err = s.writeAndVerify(f, r)
+	if err != nil {
 		return info, err
 	}
-	Failpoint("save.written")
-	if err = f.Sync(); err != nil {
-		return info, err
-	}
-	Failpoint("save.synced")
-	if _, err = f.Seek(0, io.SeekStart); err != nil {
-		return info, err
-	}
-	if info, err = Inspect(steady); err != nil {
-		return info, err
-	}
-	if written := r.enc.info(r.meta.Header); info != written {
-		return info, damaged(tmp, "read back as %+v, written as %+v", info, written)
-	}
-	if err = s.disk.rename(tmp, path); err != nil {
+	if err := s.disk.rename(tmp, path); err != nil {
 		return info, err
 	}
 	Failpoint("save.renamed")
 	return info, s.disk.syncDir(filepath.Dir(path))
 }
 
-// steadily is a file that is read and written in steps, so that whoever needs the processor or the disk waits for one of them at most.
-type steadily struct {
+// writeAndVerify copies r's stream to f, syncs f, and checks that it reads back the same.
+func (s *Store) writeAndVerify(f *os.File, r *Reader) (Info, error) {
+	paced := &pacedFile{f: f, s: s}
+	if _, err := io.Copy(paced, r); err != nil {
+		return Info{}, err
+	}
+	Failpoint("save.written")
+	if err := f.Sync(); err != nil {
+		return Info{}, err
+	}
+	Failpoint("save.synced")
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return Info{}, err
+	}
+	read, err := Inspect(paced)
+	if err != nil {
+		return Info{}, err
+	}
+	written := r.enc.info(r.meta.Header)
+	if read != written {
+		return Info{}, damaged(f.Name(), "read back as %+v, written as %+v", read, written)
+	}
+	return read, nil
+}
+
+// pacedFile calls Options.Progress at every read and write, and syncs at intervals. Other work that
+// needs the CPU or the disk therefore waits for at most one such step.
+type pacedFile struct {
 	f        *os.File
 	s        *Store
 	unsynced int
 }
 
-func (x *steadily) Write(p []byte) (int, error) {
+func (x *pacedFile) Write(p []byte) (int, error) {
 	n, err := x.f.Write(p)
-	if x.unsynced += n; err == nil && x.unsynced >= x.s.steps.synced {
+	x.unsynced += n
+	if err == nil && x.unsynced >= x.s.steps.syncEvery {
 		x.unsynced = 0
 		err = x.f.Sync()
 	}
-	x.s.moved()
+	x.s.progress()
 	return n, err
 }
 
-func (x *steadily) Read(p []byte) (int, error) {
-	x.s.moved()
+func (x *pacedFile) Read(p []byte) (int, error) {
+	x.s.progress()
 	return x.f.Read(p)
 }

@@ -74,7 +74,7 @@ func contents(t testing.TB, s *Store) map[string]string {
 
 func readAll(s *Store) (map[string]string, error) {
 	got := map[string]string{}
-	r, err := s.open()
+	r, err := s.openReader()
 	if errors.Is(err, ErrNoSnapshot) {
 		return got, nil
 	}
@@ -214,7 +214,7 @@ func TestARecordThatIsNotAliveIsNeitherWrittenNorServed(t *testing.T) {
 	commit(t, s, 2, 101)
 	expect(t, contents(t, s), rec("far", "3", 900))
 	var expired []string
-	r, err := s.open()
+	r, err := s.openReader()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -375,7 +375,7 @@ func TestADirectoryThatIsNotThere(t *testing.T) {
 func TestWhatACrashLeftOfAnInstallIsRemoved(t *testing.T) {
 	dir := t.TempDir()
 	openTest(t, dir, Options{}).Close()
-	left := filepath.Join(dir, newName)
+	left := filepath.Join(dir, installName)
 	if err := os.WriteFile(left, []byte("half of it"), 0o600); err != nil {
 		t.Fatal(err)
 	}

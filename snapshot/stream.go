@@ -8,36 +8,49 @@ import (
 	"io"
 )
 
-// The stream is described in FORMAT.md.
-
+// A stream is a head, the live records in name order, and a trailer. FORMAT.md has the details.
 const (
 	streamMagic = "LIMITD"
+	flagTrailer = 0xff // starts the trailer, in place of a record's flags
 
-	headSize    = int64(len(streamMagic) + 1 + headerLen)
-	trailerSize = int64(1 + 8 + 4)
-	recordFixed = 1 + 2 + 8 // flags, length of the name, expiry
-	flagTrailer = 0xff      // in the place of a record's flags
+	// Sizes of the fields, in bytes.
+	flagsSize    = 1
+	nameLenSize  = 2
+	stateLenSize = 4
+	countSize    = 8
+
+	headSize    = int64(len(streamMagic) + 1 + headerLen) // magic, version and header
+	recordFixed = flagsSize + nameLenSize + expiryLen
+	trailerSize = int64(flagsSize + countSize + crc32.Size)
 )
 
-// streamSize is the length of the record in a stream.
+const (
+	streamBuffer = 64 << 10          // bytes read or written at a time
+	streamLabel  = "snapshot stream" // takes the place of a file name in errors
+)
+
+// streamSize returns the number of bytes that encoder.record appends for the record.
 func (x *value) streamSize(name []byte) int64 {
 	n := int64(recordFixed + len(name))
 	if x.flags == stateFollows {
-		n += 4 + int64(len(x.state))
+		n += stateLenSize + int64(len(x.state))
 	}
 	return n
 }
 
-// encoder appends the parts of a stream to byte slices and keeps its checksum.
+// encoder encodes a stream piece by piece: head once, record for each record, and then trailer. It
+// does not validate the records. Its counters and checksum cover what has been encoded so far.
 type encoder struct {
-	version      uint8 // 0 means 1
-	begun, ended bool
-	records      uint64
-	bytes        int64
-	crc          uint32
+	version uint8 // 0 is written as 1
+	begun   bool  // head was called
+	ended   bool  // trailer was called
+	records uint64
+	bytes   int64
+	crc     uint32
 }
 
-func (e *encoder) sum(dst []byte, start int) []byte {
+// account adds dst[start:] to the checksum and the byte count, and returns dst.
+func (e *encoder) account(dst []byte, start int) []byte {
 	e.crc = crc32.Update(e.crc, castagnoli, dst[start:])
 	e.bytes += int64(len(dst) - start)
 	return dst
@@ -48,10 +61,10 @@ func (e *encoder) head(dst []byte, h Header) []byte {
 	start := len(dst)
 	dst = append(dst, streamMagic...)
 	dst = append(dst, max(e.version, 1))
-	return e.sum(appendHeader(dst, h), start)
+	return e.account(appendHeader(dst, h), start)
 }
 
-func (e *encoder) value(dst, name []byte, x value) []byte {
+func (e *encoder) record(dst, name []byte, x value) []byte {
 	e.records++
 	start := len(dst)
 	dst = append(dst, x.flags)
@@ -64,7 +77,7 @@ func (e *encoder) value(dst, name []byte, x value) []byte {
 	if x.flags == stateFollows {
 		dst = append(dst, x.state...)
 	}
-	return e.sum(dst, start)
+	return e.account(dst, start)
 }
 
 func (e *encoder) trailer(dst []byte) []byte {
@@ -72,40 +85,41 @@ func (e *encoder) trailer(dst []byte) []byte {
 	start := len(dst)
 	dst = append(dst, flagTrailer)
 	dst = binary.LittleEndian.AppendUint64(dst, e.records)
-	dst = e.sum(dst, start)
-	e.bytes += 4
+	dst = e.account(dst, start)
+	e.bytes += crc32.Size // the checksum does not cover itself
 	return binary.LittleEndian.AppendUint32(dst, e.crc)
 }
 
-// Info is what Inspect and SaveTo find out about a stream. Equal states have equal checksums, on every node and in every run.
+// Info summarizes a stream. Equal states in the same format version have equal checksums, on every
+// node and in every run.
 type Info struct {
 	Header   Header
 	Records  uint64
 	Bytes    int64
-	Checksum uint32 // CRC32C of all bytes before it; the last four bytes of the stream
+	Checksum uint32 // the stream's last four bytes: the CRC32C of all bytes before them
 }
 
 func (e *encoder) info(h Header) Info {
 	return Info{Header: h, Records: e.records, Bytes: e.bytes, Checksum: e.crc}
 }
 
-// StreamWriter writes a canonical stream.
+// StreamWriter writes a stream from records that the caller supplies.
 type StreamWriter struct {
 	w    io.Writer
 	h    Header
 	enc  encoder
-	prev []byte
-	buf  []byte
+	prev []byte // name of the previous record
+	buf  []byte // encoded, but not yet written to w
 }
 
-// NewStreamWriter begins a stream of version 1 on w. Writes are buffered until Close.
+// NewStreamWriter starts a stream of version 1 on w. Output is buffered, so the caller must Close it.
 func NewStreamWriter(w io.Writer, h Header) *StreamWriter {
 	sw := &StreamWriter{w: w, h: h}
 	sw.buf = sw.enc.head(sw.buf, h)
 	return sw
 }
 
-// Put writes the next record. Names must ascend, and the record be alive at the header's T.
+// Put writes the next record. Names must strictly ascend, and r must be live at the header's T.
 func (sw *StreamWriter) Put(r Record) error {
 	if err := checkNext(&sw.h, sw.prev, r.Name, r.Expiry); err != nil {
 		return err
@@ -118,8 +132,8 @@ func (sw *StreamWriter) Put(r Record) error {
 	if isExpiry(r.State, r.Expiry) {
 		x = value{flags: stateIsExpiry, expiry: r.Expiry}
 	}
-	sw.buf = sw.enc.value(sw.buf, r.Name, x)
-	if len(sw.buf) < 64<<10 {
+	sw.buf = sw.enc.record(sw.buf, r.Name, x)
+	if len(sw.buf) < streamBuffer {
 		return nil
 	}
 	return sw.flush()
@@ -131,13 +145,14 @@ func (sw *StreamWriter) flush() error {
 	return err
 }
 
-// Close writes the trailer and what was buffered. It does not close the writer below.
+// Close writes the buffered data and the trailer. It does not sync or close the underlying writer.
 func (sw *StreamWriter) Close() (Info, error) {
 	sw.buf = sw.enc.trailer(sw.buf)
 	return sw.enc.info(sw.h), sw.flush()
 }
 
-// checkNext says whether a record may follow the one named prev (nil: none) in a stream with the header h.
+// checkNext returns an error unless a record may come next in a stream with the header h: it must be
+// live and sort after prev, which is nil for the first record.
 func checkNext(h *Header, prev, name []byte, expiry int64) error {
 	if expiry <= h.T {
 		return fmt.Errorf("%s expired at %d, cluster time is %d", describe(name), expiry, h.T)

@@ -14,14 +14,14 @@ import (
 // buildFile builds a file of records without a store.
 func buildFile(t interface{ Fatal(...any) }, path string, steps buildSteps, names, values [][]byte) {
 	s := &Store{dir: filepath.Dir(path), mmap: testMmap, steps: steps, disk: realDisk}
-	b, err := s.build(path, "test", &fileMeta{})
+	b, err := s.newBuilder(path, "test", &fileMeta{})
 	for i := 0; err == nil && i < len(names); i++ {
 		err = b.put(names[i], values[i], uint32(i))
 	}
 	if err == nil {
-		err = b.end()
+		err = b.finish()
 	}
-	b.close()
+	b.f.Close()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,8 +53,8 @@ func TestBoltReadsAndChangesTheTree(t *testing.T) {
 			want[string(name)] = value
 		}
 		steps := buildSteps{
-			page:    rapid.SampledFrom([]int{1, 100, 1000, 3686, 4096}).Draw(t, "page"),
-			written: rapid.SampledFrom([]int{1, 5000, 1 << 20}).Draw(t, "written"), synced: 8 << 20,
+			pageFill:   rapid.SampledFrom([]int{1, 100, 1000, 3686, 4096}).Draw(t, "page"),
+			writeEvery: rapid.SampledFrom([]int{1, 5000, 1 << 20}).Draw(t, "written"), syncEvery: 8 << 20,
 		}
 		buildFile(t, path, steps, names, values)
 		checkTree(t, path, want)
@@ -145,7 +145,7 @@ func checkTree(t *rapid.T, path string, want map[string][]byte) {
 func TestBuildRefusesUnorderedNames(t *testing.T) {
 	s := openTest(t, t.TempDir(), Options{})
 	for _, second := range []string{"b", "a"} {
-		b, err := s.build(filepath.Join(s.dir, nextName), "test", &fileMeta{})
+		b, err := s.newBuilder(filepath.Join(s.dir, rebuildName), "test", &fileMeta{})
 		if err != nil {
 			t.Fatal(err)
 		}

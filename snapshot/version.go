@@ -2,9 +2,9 @@ package snapshot
 
 import "fmt"
 
-// Reads is the newest version of the stream, and of the meta data of the file, that this limitd reads; the two change together. It reads
-// all from 1 on, and writes the one that it is told to ([Options].Writes, [Reader.WriteVersion]), so that nodes of two releases can be in
-// one cluster.
+// Reads is the newest format version that this release reads. The stream and the file's metadata
+// share that number. A node reads every version from 1 to Reads, and writes the one that it is told
+// to ([Options].Writes, [Reader.WriteVersion]), so that two releases can run in one cluster.
 const Reads = newestVersion
 
 // VersionRecords has the layout of version 1, and may hold the records of entry version 3.
@@ -13,23 +13,23 @@ const VersionRecords = 2
 
 func readable(version byte) bool { return version >= 1 && version <= Reads }
 
-// unknown is the error for a version that is not readable of what: a file or a part of one.
-func unknown(what string, version byte, reads int) error {
+// versionError returns an ErrVersion for what, which names a stream or a part of a file.
+func versionError(what string, version byte, reads int) error {
 	return fmt.Errorf("%s: %w %d, this limitd reads versions up to %d: upgrade limitd", what, ErrVersion, version, reads)
 }
 
-// version is the version to write in.
-func (s *Store) version() uint8 {
+// writeVersion returns the version in which to write streams and metadata.
+func (s *Store) writeVersion() uint8 {
 	if fn := s.options().Writes; fn != nil {
 		return max(fn(), 1)
 	}
 	return 1
 }
 
-// WriteVersion sets the version of the stream that Read gives, at most Reads, and returns the stream's length in bytes. It must come
-// before the first Read; without it the version is that of Options.Writes.
+// WriteVersion sets the version of the stream that Read returns, from 1 to Reads, and returns the
+// stream's length in bytes. Call it before the first Read. The default is that of Options.Writes.
 func (r *Reader) WriteVersion(version uint8) (size int64, err error) {
-	if err := r.enter(streaming); err != nil {
+	if err := r.lockFor(modeStream); err != nil {
 		return 0, err
 	}
 	defer r.mu.Unlock()

@@ -2,5 +2,6 @@
 
 package snapshot
 
-// A version that no release has, with the content of version 1: what tests take for the release after this one.
+// Tests use this build to stand in for the next release. No real release has this version, and its
+// layout is that of version 1.
 const newestVersion = 3

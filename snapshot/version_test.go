@@ -65,7 +65,7 @@ func TestStreamIsWrittenInTheVersionAskedFor(t *testing.T) {
 	commit(t, s, 5, 100, someRecords()...)
 	_, first := stream(t, s)
 	for version := uint8(1); version <= Reads; version++ {
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestStreamIsWrittenInTheVersionAskedFor(t *testing.T) {
 		r.Close()
 	}
 	for _, version := range []uint8{0, Reads + 1} {
-		r, err := s.open()
+		r, err := s.openReader()
 		if err != nil {
 			t.Fatal(err)
 		}

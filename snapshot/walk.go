@@ -1,28 +1,41 @@
 package snapshot
 
-import (
-	bolt "go.etcd.io/bbolt"
-)
+import bolt "go.etcd.io/bbolt"
 
-// walk goes through the records of a file in name order and checks each. It is as long valid as the transaction of its cursor.
+// walkBatch is how many records a walk reads at a time. They share the cost of catchCorruption and
+// of reporting progress.
+const walkBatch = 128
+
+// walk iterates over all records of a file in name order, including expired ones, and verifies each.
+// The walk and the records that it returns are valid until its transaction ends.
 type walk struct {
-	path   string
-	moved  func()
-	cursor *bolt.Cursor
-	name   []byte // where the cursor stands: the first record not yet ahead, nil at the end
-	value  []byte
-	ahead  []entry // records read and checked, not yet given
-	room   [128]entry
+	path     string // for error messages
+	progress func()
+	cursor   *bolt.Cursor
+
+	// The record at the cursor, which is not verified yet. name is nil at the end.
+	name  []byte
+	value []byte
+
+	ahead   []entry          // verified records that next has not returned yet
+	storage [walkBatch]entry // backs ahead
 }
 
-// entry is a checked record of the file.
+// entry is a verified record from the file or from a run.
 type entry struct {
 	name []byte
 	value
-	raw []byte // the value as the file has it
+	raw []byte // the encoded value
 }
 
-// next returns the next record, checked; one without a name at the end.
+// newWalk returns a walk that starts at the first record. Call it within catchCorruption.
+func (s *Store) newWalk(tx *bolt.Tx) walk {
+	w := walk{path: s.Path(), progress: s.progress, cursor: tx.Bucket(bucketRecords).Cursor()}
+	w.name, w.value = w.cursor.First()
+	return w
+}
+
+// next returns the next record, or one with a nil name at the end.
 func (w *walk) next() (e entry, err error) {
 	if len(w.ahead) == 0 && w.name != nil {
 		if err := w.fetch(); err != nil {
@@ -30,22 +43,23 @@ func (w *walk) next() (e entry, err error) {
 		}
 	}
 	if len(w.ahead) > 0 {
-		e, w.ahead = w.ahead[0], w.ahead[1:]
+		e = w.ahead[0]
+		w.ahead = w.ahead[1:]
 	}
 	return e, nil
 }
 
-// fetch reads and checks some records from the cursor on.
+// fetch refills ahead from the cursor. It returns ErrDamaged for a corrupt record.
 func (w *walk) fetch() error {
-	w.moved()
-	return guarded(w.path, func() error {
-		w.ahead = w.room[:0]
-		for w.name != nil && len(w.ahead) < len(w.room) {
+	w.progress()
+	return catchCorruption(w.path, func() error {
+		w.ahead = w.storage[:0]
+		for w.name != nil && len(w.ahead) < len(w.storage) {
 			x, ok := decodeValue(w.name, w.value)
 			if !ok {
 				return damagedRecord(w.path, w.name)
 			}
-			w.ahead = append(w.ahead, entry{w.name, x, w.value})
+			w.ahead = append(w.ahead, entry{name: w.name, value: x, raw: w.value})
 			w.name, w.value = w.cursor.Next()
 		}
 		return nil

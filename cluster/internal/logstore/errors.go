@@ -36,13 +36,13 @@ func staleLogError(path, how string) error {
 	return datadir.Untrustedf("raft log %s is an old copy: %s; acknowledged entries or votes would be lost: restore the latest copy if you have one", path, how)
 }
 
-// gapError reports that the log starts after the entry from, but the snapshot ends earlier, at index.
-func gapError(log, snapshot string, from, index uint64) error {
+// gapError reports that the log starts after logStart, but the snapshot ends earlier, at index.
+func gapError(log, snapshot string, logStart, index uint64) error {
 	what := fmt.Sprintf("an old copy or corrupt (it ends at entry %d)", index)
 	if index == 0 {
 		what = "missing or empty"
 	}
-	return datadir.Untrustedf("snapshot file %s is %s, but raft log %s starts after entry %d: the data in between is lost; restore the latest copy if you have one", snapshot, what, log, from)
+	return datadir.Untrustedf("snapshot file %s is %s, but raft log %s starts after entry %d: the data in between is lost; restore the latest copy if you have one", snapshot, what, log, logStart)
 }
 
 // raftIDError reports that the file at path has another Raft ID than the identity file. It comes
