@@ -8,16 +8,17 @@ import (
 	"strings"
 	"sync"
 	"time"
-	_ "time/tzdata" // for machines that have none
+	_ "time/tzdata" // for machines without a time zone database
 )
 
-// Calendar are windows by the date, in cluster time: each begins when the clocks of a zone
-// show the hour of a day, of the first day of a week, a month or a year, or what comes
-// after it, for the first time. (RL.CLUSTER CALENDAR, which moves the date against cluster
-// time, is none that this model knows.)
+// Calendar divides time into days, weeks, months or years. A window begins when the clocks of the
+// zone first show Hour, or a later time, on its first day. That also defines it when a change of the
+// clocks skips or repeats the hour.
+//
+// The model takes cluster time for the date. It does not know RL.CLUSTER CALENDAR, which separates them.
 type Calendar struct {
-	Unit  uint8 // an index of calendarUnits; 0: no calendar
-	First uint8 // day of a week, 0 is Sunday
+	Unit  uint8 // an index of calendarUnits; 0 means no calendar
+	First uint8 // the first day of a week; 0 is Sunday
 	Hour  uint8
 	Zone  string
 }
@@ -27,11 +28,26 @@ var (
 	weekdays      = []string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}
 )
 
-// shortestWindow is less than any calendar window has, ns: a day on which clocks change.
-const shortestWindow = int64(22 * time.Hour)
+const (
+	hoursPerDay = 24
+	daysPerWeek = 7
 
-// set an option of the expression; false: there is no such one.
-func (c *Calendar) set(name, value string) bool {
+	// shortestWindow is a lower bound for any calendar window, even a day on which the clocks change.
+	shortestWindow = int64(22 * time.Hour)
+)
+
+// defaultCalendar returns the calendar of a unit without options, or false if there is no such unit.
+func defaultCalendar(unit string) (Calendar, bool) {
+	i := slices.Index(calendarUnits, unit)
+	if i <= 0 {
+		return Calendar{}, false
+	}
+	return Calendar{Unit: uint8(i), First: uint8(time.Monday), Zone: "UTC"}, true
+}
+
+// setOption applies an option of a limit expression, and reports whether it is valid. If it is not,
+// the calendar must not be used.
+func (c *Calendar) setOption(name, value string) bool {
 	switch name {
 	case "tz":
 		c.Zone = value
@@ -39,93 +55,18 @@ func (c *Calendar) set(name, value string) bool {
 		return err == nil && value != "Local"
 	case "start":
 		day := slices.Index(weekdays, value)
-		c.First = uint8(max(day, 0))
+		c.First = uint8(day)
 		return day >= 0 && calendarUnits[c.Unit] == "week"
 	case "hour":
-		n, err := strconv.ParseUint(value, 10, 8)
-		c.Hour = uint8(n)
-		return err == nil && n < 24
+		hour, err := strconv.ParseUint(value, 10, 8)
+		c.Hour = uint8(hour)
+		return err == nil && hour < hoursPerDay
 	}
 	return false
 }
 
-// calendarOf is the calendar of a unit without options.
-func calendarOf(unit string) (c Calendar, ok bool) {
-	i := slices.Index(calendarUnits, unit)
-	return Calendar{Unit: uint8(max(i, 0)), First: uint8(time.Monday), Zone: "UTC"}, i > 0
-}
-
-// readCalendar reads one as an identity has it: unit, first day of a week, hour, zone.
-func readCalendar(b []byte) (c Calendar, err error) {
-	if len(b) < 4 {
-		return c, fmt.Errorf("%x is no calendar", b)
-	}
-	c = Calendar{b[0], b[1], b[2], string(b[3:])}
-	if _, err := time.LoadLocation(c.Zone); err != nil || c.Unit < 1 || int(c.Unit) >= len(calendarUnits) || c.First > 6 || c.Hour > 23 {
-		return c, fmt.Errorf("%x is no calendar: %v", b, err)
-	}
-	return c, nil
-}
-
-func (c Calendar) bytes() []byte { return append([]byte{c.Unit, c.First, c.Hour}, c.Zone...) }
-
-// cachedWindows has of each calendar the window that was asked for last.
-var cachedWindows sync.Map // of Calendar to [2]int64
-
-// window that t lies in, from start to before end, ns of cluster time.
-func (c Calendar) window(t int64) (start, end int64) {
-	if w, ok := cachedWindows.Load(c); ok {
-		if w := w.([2]int64); w[0] <= t && t < w[1] {
-			return w[0], w[1]
-		}
-	}
-	loc, err := time.LoadLocation(c.Zone)
-	if err != nil {
-		panic("model: a calendar that was not read: " + err.Error())
-	}
-	start = math.MinInt64
-	for k := -2; ; k++ {
-		end = c.begin(loc, t, k)
-		if end > t {
-			cachedWindows.Store(c, [2]int64{start, end})
-			return start, end
-		}
-		start = end
-	}
-}
-
-// begin of the k-th window from the one of the day that the clocks show at t.
-func (c Calendar) begin(loc *time.Location, t int64, k int) int64 {
-	y, m, d := time.Unix(0, t).In(loc).Date()
-	switch calendarUnits[c.Unit] {
-	case "day":
-		d += k
-	case "week":
-		today := time.Date(y, m, d, 0, 0, 0, 0, time.UTC).Weekday()
-		d += 7*k - (int(today)-int(c.First)+7)%7
-	case "month":
-		m, d = m+time.Month(k), 1
-	case "year":
-		y, m, d = y+k, time.January, 1
-	}
-	return firstShown(loc, time.Date(y, m, d, int(c.Hour), 0, 0, 0, time.UTC).Unix()) * 1e9
-}
-
-// firstShown is the first second at which clocks show a local time, as seconds since a
-// local 1970, or a later one: it is looked for minute by minute, since clocks change.
-func firstShown(loc *time.Location, local int64) int64 {
-	shown := func(t int64) bool {
-		_, east := time.Unix(t, 0).In(loc).Zone()
-		return t+int64(east) >= local
-	}
-	t := local - 17*3600 // no zone is as far from UTC
-	for !shown(t) {
-		t += 60
-	}
-	return first(t-60, t, shown)
-}
-
-// text as RL.LIST and expressions have it: the unit with those options that are not usual.
+// text returns the calendar as in expressions and RL.LIST: the unit, and the options that differ
+// from their defaults.
 func (c Calendar) text() string {
 	var b strings.Builder
 	b.WriteString(calendarUnits[c.Unit])
@@ -139,4 +80,94 @@ func (c Calendar) text() string {
 		fmt.Fprintf(&b, ",hour=%d", c.Hour)
 	}
 	return b.String()
+}
+
+// encode returns the calendar as a subkey has it.
+func (c Calendar) encode() []byte { return append([]byte{c.Unit, c.First, c.Hour}, c.Zone...) }
+
+// decodeCalendar is the inverse of encode.
+func decodeCalendar(b []byte) (Calendar, error) {
+	const zoneOffset = 3
+	if len(b) <= zoneOffset {
+		return Calendar{}, fmt.Errorf("%x is no calendar", b)
+	}
+	c := Calendar{Unit: b[0], First: b[1], Hour: b[2], Zone: string(b[zoneOffset:])}
+	_, err := time.LoadLocation(c.Zone)
+	validUnit := c.Unit > 0 && int(c.Unit) < len(calendarUnits)
+	validStart := c.First < daysPerWeek && c.Hour < hoursPerDay
+	if err != nil || !validUnit || !validStart {
+		return c, fmt.Errorf("%x is no calendar: %v", b, err)
+	}
+	return c, nil
+}
+
+// lastWindows maps each Calendar to its most recent cachedWindow, because the search is slow.
+var lastWindows sync.Map
+
+type cachedWindow struct{ start, end int64 }
+
+// window returns the window [start, end) that contains t.
+func (c Calendar) window(t int64) (start, end int64) {
+	if cached, ok := lastWindows.Load(c); ok {
+		w := cached.(cachedWindow)
+		if w.start <= t && t < w.end {
+			return w.start, w.end
+		}
+	}
+	loc, err := time.LoadLocation(c.Zone)
+	if err != nil { // both parsers have verified the zone
+		panic("model: a calendar that was not read: " + err.Error())
+	}
+	// Before Hour, t is not yet in the window of its own date. So start safely before that one.
+	const firstCandidate = -2
+	start = math.MinInt64
+	for k := firstCandidate; ; k++ {
+		end = c.windowStart(loc, t, k)
+		if end > t {
+			lastWindows.Store(c, cachedWindow{start, end})
+			return start, end
+		}
+		start = end
+	}
+}
+
+// windowStart returns the start of the k-th window after that of t's local date.
+func (c Calendar) windowStart(loc *time.Location, t int64, k int) int64 {
+	local := time.Unix(0, t).In(loc)
+	year, month, day := local.Date()
+	switch calendarUnits[c.Unit] {
+	case "day":
+		day += k
+	case "week":
+		daysIntoWeek := (int(local.Weekday()) - int(c.First) + daysPerWeek) % daysPerWeek
+		day += k*daysPerWeek - daysIntoWeek
+	case "month":
+		month += time.Month(k)
+		day = 1
+	case "year":
+		year += k
+		month = time.January
+		day = 1
+	}
+	reading := time.Date(year, month, day, int(c.Hour), 0, 0, 0, time.UTC).Unix()
+	return firstShown(loc, reading) * nsPerSecond
+}
+
+// firstShown returns the first Unix second at which a zone's clocks show a reading or a later one.
+// The reading is in seconds since those clocks showed 1970. They can be set back, so the search goes
+// minute by minute, and is binary only within the last minute.
+func firstShown(loc *time.Location, reading int64) int64 {
+	const (
+		minute        = 60
+		maxZoneOffset = 17 * 60 * minute // no zone is this far from UTC
+	)
+	shown := func(t int64) bool {
+		_, offset := time.Unix(t, 0).In(loc).Zone()
+		return t+int64(offset) >= reading
+	}
+	t := reading - maxZoneOffset
+	for !shown(t) {
+		t += minute
+	}
+	return earliest(t-minute, t, shown)
 }

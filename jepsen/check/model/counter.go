@@ -1,238 +1,142 @@
 package model
 
 import (
-	"fmt"
 	"math/big"
 	"slices"
 )
 
-// The counters, with W the period and windows of that length from 1970 on, or of a calendar.
+// The rules of the counters. W is the period. Windows are multiples of W since 1970, or those of a
+// calendar. The units in use are:
 //
-//	fixed    used = the units of the window of now
-//	log      used = the units that were admitted in (now-W, now]
-//	sliding  used = the units of the window of now, and those of the one before by the part of it that lies in (now-W, now]
+//	fixed    those of the current window
+//	log      those admitted in (now-W, now]
+//	sliding  those of the current window, plus those of the previous one, weighted by the share of
+//	         that window which lies in (now-W, now]
 //
-//	cost > 0: denied if used + cost > limit (equal is allowed), else kept
-//	cost = 0: denied if used > limit; nothing is stored
-//	cost < 0: units come back, the newest first: of a fixed counter those of the window, of the others those that count
+//	cost > 0  allowed and added if used + cost <= limit
+//	cost = 0  a peek: allowed if used <= limit
+//	cost < 0  a refund: removes units that have not expired, newest first
 //
-// A wait is the time until the call would pass, if there were no others. A record means
-// nothing when nothing that it keeps can count any more.
+// The wait of a denial is the time until the call would be allowed, if there were no other calls.
 //
-// A follower's now may be before the time of its state. What is kept counts then as if
-// it were a moment ago.
+// A follower's clock lags, so its state can have units from after its now. They count as if they had
+// just been admitted.
 
-// start of the window of t, also before 1970.
-func (id Identity) start(t int64) int64 {
-	if id.Calendar.Unit > 0 {
-		start, _ := id.Calendar.window(t)
-		return start
+// Window returns the window [start, end) of a counter that contains t.
+func (id Identity) Window(t int64) (start, end int64) {
+	if id.usesCalendar() {
+		return id.Calendar.window(t)
 	}
-	into := t % id.Period
-	if into < 0 {
-		into += id.Period
+	elapsed := t % id.Period
+	if elapsed < 0 { // before 1970
+		elapsed += id.Period
 	}
-	return t - into
+	start = t - elapsed
+	return start, start + id.Period
 }
 
-// end of the window of t.
-func (id Identity) end(t int64) int64 {
-	if id.Calendar.Unit > 0 {
-		_, end := id.Calendar.window(t)
-		return end
-	}
-	return id.start(t) + id.Period
-}
-
-// Window is the one of a counter that t lies in, from start to before end.
-func (id Identity) Window(t int64) (start, end int64) { return id.start(t), id.end(t) }
-
-// Shortest is how long a window of a counter is at least, ns.
+// Shortest returns a lower bound on the length of a counter's windows.
 func (id Identity) Shortest() int64 {
-	if id.Calendar.Unit > 0 {
+	if id.usesCalendar() {
 		return shortestWindow
 	}
 	return id.Period
 }
 
-// weight of a unit in sums: what counts in part is counted in whole numbers.
-func (id Identity) weight() int64 { return max(id.Period, 1) }
+// scale returns the factor by which sums of units are multiplied, so that the weighted units of a
+// sliding counter are whole numbers.
+func (id Identity) scale() int64 { return max(id.Period, 1) }
 
-// Meaning is what of the state counts at now, or can count later, in one form.
-func (id Identity) Meaning(s State, now int64) State {
-	if id.bucket() {
-		if s.debt(now).Sign() == 0 {
-			return State{}
-		}
-		return State{tat: s.tat}
-	}
-	var out State
-	for _, k := range s.kept {
-		if k.units == 0 || id.over(k) <= now {
-			continue
-		}
-		if n := len(out.kept); n > 0 && out.kept[n-1].at == k.at {
-			out.kept[n-1].units += k.units
-			continue
-		}
-		out.kept = append(out.kept, k)
-	}
-	return out
-}
-
-// over is the time from which units count no more.
-func (id Identity) over(k kept) int64 {
-	switch id.Algorithm {
-	case Sliding:
-		return k.at + 2*id.Period
-	case Log:
-		return k.at + id.Period
-	}
-	return k.at
-}
-
-// End is when a state means nothing any more; false: it means nothing at now.
-func (id Identity) End(s State, now int64) (int64, bool) {
-	s = id.Meaning(s, now)
-	if n := len(s.kept); n > 0 {
-		return id.over(s.kept[n-1]), true
-	}
-	if s.tat == nil {
-		return now, false
-	}
-	return clamp(s.tat), true
-}
-
-// Left is how long a state means something, ns from now.
-func (id Identity) Left(s State, now int64) int64 {
-	end, _ := id.End(s, now)
-	return end - now
-}
-
-// Same says that two states mean the same at now.
-func (id Identity) Same(a, b State, now int64) bool {
-	a, b = id.Meaning(a, now), id.Meaning(b, now)
-	if (a.tat == nil) != (b.tat == nil) || a.tat != nil && a.tat.Cmp(b.tat) != 0 {
-		return false
-	}
-	return slices.Equal(a.kept, b.kept)
-}
-
-// Text is what a state means at now, in words that are the same for the same.
-func (id Identity) Text(s State, now int64) string {
-	s = id.Meaning(s, now)
-	switch {
-	case s.tat != nil:
-		return "tat " + s.tat.String()
-	case s.kept != nil:
-		return fmt.Sprint(s.kept)
-	}
-	return "none"
-}
-
-// used is what counts at t, times the weight of a unit.
-func (id Identity) used(s State, t int64) *big.Int {
-	w := big.NewInt(id.weight())
+// scaledUsed returns the units in use at t, times the scale.
+func (id Identity) scaledUsed(s State, t int64) *big.Int {
 	sum := new(big.Int)
-	newest := int64(0)
-	if n := len(s.kept); n > 0 {
-		newest = s.kept[n-1].at
-	}
-	for _, k := range s.kept {
-		part := new(big.Int).Set(w)
+	for _, c := range s.counts {
+		weight := id.scale()
 		switch id.Algorithm {
 		case Fixed, Log:
-			if id.over(k) <= t {
+			if id.expiry(c) <= t {
 				continue
 			}
-		case Sliding: // a time before the newest window counts as its beginning
-			if out := max(t, newest) - k.at - id.Period; out > 0 {
-				part.Sub(w, big.NewInt(min(out, id.Period)))
+		case Sliding:
+			// The weight falls from W to 0 during the window after the count's own. A time before
+			// the newest window counts as the start of that window.
+			newest := s.counts[len(s.counts)-1].at
+			sinceWindowEnd := max(t, newest) - c.at - id.Period
+			if sinceWindowEnd > 0 {
+				weight -= min(sinceWindowEnd, id.Period)
 			}
 		}
-		sum.Add(sum, part.Mul(part, big.NewInt(k.units)))
+		sum.Add(sum, product(weight, c.units))
 	}
 	return sum
 }
 
-// count answers a call on a counter, and returns the state that it leaves.
-func (l Limit) count(s State, now, cost int64) (Answer, State) {
+// takeFromCounter decides a cost on a counter. It returns the answer and the new state.
+func (l Limit) takeFromCounter(s State, now, cost int64) (Answer, State) {
 	s = l.Meaning(s, now)
-	w := big.NewInt(l.weight())
-	top := new(big.Int).Mul(big.NewInt(l.Burst), w)
-	price := new(big.Int).Mul(big.NewInt(cost), w)
-	fits := func(t int64) bool {
-		sum := l.used(s, t)
-		return sum.Add(sum, price).Cmp(top) <= 0
+	scaledLimit := product(l.Burst, l.scale())
+	scaledCost := product(cost, l.scale())
+	fitsAt := func(t int64) bool {
+		sum := l.scaledUsed(s, t)
+		return sum.Add(sum, scaledCost).Cmp(scaledLimit) <= 0
 	}
 	a := Answer{Allowed: true}
 	switch {
 	case cost < 0:
-		s = l.giveBack(s, -cost)
+		s = removeNewest(s, -cost)
 	case cost > l.Burst:
-		a.Allowed, a.Retry = false, Never
-	case !fits(now):
-		a.Allowed, a.Retry = false, first(now, l.last(s, now), fits)-now
+		a = Answer{Allowed: false, Retry: Never}
+	case !fitsAt(now):
+		expiry, _ := l.End(s, now) // by then the counter is empty, so the cost fits
+		a = Answer{Allowed: false, Retry: earliest(now, expiry, fitsAt) - now}
 	case cost > 0:
-		s = l.keep(s, now, cost)
+		s = l.addUnits(s, now, cost)
 	}
-	if room := top.Sub(top, l.used(s, now)); room.Sign() > 0 {
-		a.Remaining = clamp(room.Quo(room, w))
+	room := new(big.Int).Sub(scaledLimit, l.scaledUsed(s, now))
+	if room.Sign() > 0 {
+		a.Remaining = clamp(room.Quo(room, big.NewInt(l.scale())))
 	}
 	a.Reset = l.Left(s, now)
 	return a, s
 }
 
-// last is a time at which nothing that is kept counts any more.
-func (id Identity) last(s State, now int64) int64 {
-	end, _ := id.End(s, now)
-	return end
-}
-
-// first is the first time in from to to at which a condition holds, that holds at to and
-// from when on it first did.
-func first(from, to int64, holds func(int64) bool) int64 {
-	for from < to {
-		if mid := from + (to-from)/2; holds(mid) {
-			to = mid
-		} else {
-			from = mid + 1
-		}
-	}
-	return from
-}
-
-// keep adds units that are admitted at now.
-func (id Identity) keep(s State, now, cost int64) State {
-	at := now
-	if n := len(s.kept); n > 0 && id.Algorithm == Log {
-		at = max(now, s.kept[n-1].at)
-	}
+// countTime returns the at of the count for units that are admitted at t.
+func (id Identity) countTime(t int64) int64 {
 	switch id.Algorithm {
 	case Fixed:
-		at = id.end(now)
+		_, end := id.Window(t)
+		return end
 	case Sliding:
-		at = id.start(now)
+		start, _ := id.Window(t)
+		return start
 	}
-	out := slices.Clone(s.kept)
-	if n := len(out); n > 0 && out[n-1].at >= at {
-		out[n-1].units += cost
-	} else {
-		out = append(out, kept{at, cost})
-	}
-	return State{kept: out}
+	return t
 }
 
-// giveBack takes units off the newest that are kept.
-func (id Identity) giveBack(s State, back int64) State {
-	out := slices.Clone(s.kept)
-	for n := len(out); n > 0 && back > 0; n-- {
-		k := &out[n-1]
-		part := min(back, k.units)
-		k.units -= part
-		if back -= part; k.units == 0 {
-			out = out[:n-1]
+// addUnits returns the state with units admitted at now. They join the newest count unless they are
+// later than it, so the counts stay in order.
+func (id Identity) addUnits(s State, now, units int64) State {
+	at := id.countTime(now)
+	counts := slices.Clone(s.counts)
+	if n := len(counts); n > 0 && counts[n-1].at >= at {
+		counts[n-1].units += units
+	} else {
+		counts = append(counts, count{at, units})
+	}
+	return State{counts: counts}
+}
+
+// removeNewest returns the state without its newest units.
+func removeNewest(s State, units int64) State {
+	counts := slices.Clone(s.counts)
+	for len(counts) > 0 && units > 0 {
+		newest := &counts[len(counts)-1]
+		removed := min(units, newest.units)
+		newest.units -= removed
+		units -= removed
+		if newest.units == 0 {
+			counts = counts[:len(counts)-1]
 		}
 	}
-	return State{kept: out}
+	return State{counts: counts}
 }

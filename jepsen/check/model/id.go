@@ -8,41 +8,65 @@ import (
 	"limitd/trace"
 )
 
-// IDs. What is charged under an ID is remembered for a time (limits.id_ttl of cluster
-// time): the same call under it is answered the same and charges nothing, another one is
-// refused. What was denied is not remembered. A refund that names the ID gives back, once
-// for each limit, at most what was charged. A retry charges a fully refunded limit again.
+// The rules of IDs. A charge with an ID is stored for limits.id_ttl, and a denial is not. Meanwhile:
+//
+//   - The same call under that ID gets the same answer, and charges nothing.
+//   - A different call under it is refused.
+//   - A refund that names it returns at most what was charged, once for each limit.
+//   - A retry charges a fully refunded limit again. Once all limits are, any call may use the ID.
 
-// ID names what was charged under a token.
+// legacyVersion is the entry version in the calls of old nodes, which do not trace it. They lack the
+// last rule above, and refund without asking how much of the charge the record still holds.
+const legacyVersion = 0
+
+// ID is an idempotency key.
 type ID struct {
 	NS    uint8 // of the call
 	Token string
 }
 
-// Charge is what is remembered.
+// Charge is what is stored under an ID.
 type Charge struct {
-	At, Over int64 // cluster time of the decision, and when it is forgotten
-	call     string
-	parts    []charged
+	At, Over int64  // when it was decided, and when the ID expires
+	call     string // see Text
+	parts    []chargedPart
 }
 
-// charged is what one limit was charged.
-type charged struct {
+// chargedPart is what one limit was charged.
+type chargedPart struct {
 	record   Record
-	cost     int64 // less what a refund asked for
-	owner    *byte // of its lot, if it is tracked
-	at       int64
-	until    int64 // from when on the charge counts no more
+	cost     int64     // less the units that its refund asked for
+	owner    *lotOwner // of its lot; nil if the charge is not tracked
+	at       int64     // when it was charged
+	expiry   int64     // that of the record right after the charge
 	refunded bool
 	answer   Answer
 }
 
 // Reopened reports whether some limit of the charge was fully refunded.
 func (ch *Charge) Reopened() bool {
-	return slices.ContainsFunc(ch.parts, func(p charged) bool { return p.refunded && p.cost == 0 })
+	return slices.ContainsFunc(ch.parts, func(p chargedPart) bool { return p.refunded && p.cost == 0 })
 }
 
-// Text tells calls under one ID apart: the command, its keys, limits and costs.
+// fullyRefunded reports whether every limit of the charge was refunded in full.
+func (ch *Charge) fullyRefunded() bool {
+	return !slices.ContainsFunc(ch.parts, func(p chargedPart) bool { return p.cost > 0 })
+}
+
+// partOn returns the index of the last part on a record, or -1 if there is none or ch is nil.
+func (ch *Charge) partOn(r Record) int {
+	if ch == nil {
+		return -1
+	}
+	for i, p := range slices.Backward(ch.parts) {
+		if p.record == r {
+			return i
+		}
+	}
+	return -1
+}
+
+// Text returns what makes two calls under one ID the same: the command, keys, limits and costs.
 func Text(c *trace.Call) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %q %s %d", c.Op, c.Key, c.Limit, c.Cost)
@@ -52,77 +76,97 @@ func Text(c *trace.Call) string {
 	return b.String()
 }
 
-// known is what is remembered at now.
-func (d *Decided) known(now int64, v View) *Charge {
-	if ch := v.Charge(ID{d.Call.NS, d.Call.ID}); ch != nil && ch.Over > now {
-		return ch
+func (d *decider) id() ID { return ID{NS: d.Call.NS, Token: d.Call.ID} }
+
+// storedCharge returns the unexpired charge of the call's ID, or nil.
+func (d *decider) storedCharge() *Charge {
+	if d.Call.ID == "" {
+		return nil
 	}
-	return nil
+	ch := d.view.Charge(d.id())
+	if ch == nil || ch.Over <= d.now {
+		return nil
+	}
+	return ch
 }
 
-// repeats answers a call whose ID is known, and says so.
-func (d *Decided) repeats(now int64, v View) bool {
-	c := &d.Call
-	ch := d.known(now, v)
+// storeCharge stores a new charge under the call's ID, if it has one.
+func (d *decider) storeCharge(parts []chargedPart) {
+	if d.Call.ID == "" {
+		return
+	}
+	ch := &Charge{At: d.now, Over: d.now + d.idTTL, call: Text(&d.Call), parts: parts}
+	d.Change.Charges = map[ID]*Charge{d.id(): ch}
+}
+
+// boundBy reports whether the stored charge determines the answer, so that the limits are not asked.
+func (d *decider) boundBy(stored *Charge) bool {
 	switch {
-	case ch == nil, c.Version > 0 && !slices.ContainsFunc(ch.parts, func(p charged) bool { return p.cost > 0 }):
+	case stored == nil:
 		return false
-	case ch.call != Text(c):
-		c.Status = "err"
-		return true
-	case c.Version > 0 && ch.Reopened():
-		return false
+	case d.Call.Version == legacyVersion:
+		return true // whatever has been refunded
+	case stored.fullyRefunded():
+		return false // the ID is free again
+	case stored.call != Text(&d.Call):
+		return true // the ID belongs to another call
 	}
-	c.Repeated, d.At = true, ch.At
-	if c.Op == "take" {
-		d.answer(ch.parts[0].answer)
-		return true
-	}
-	for i := range c.Parts {
-		setPart(&c.Parts[i], ch.parts[i].answer)
-	}
-	Conclude(c)
-	return true
+	return !stored.Reopened()
 }
 
-func (d *Decided) remember(now, idTTL int64, parts []charged) {
-	d.Change.remember(ID{d.Call.NS, d.Call.ID}, &Charge{At: now, Over: now + idTTL, call: Text(&d.Call), parts: parts})
-}
-
-// refund gives back what the call of the ID was charged for a record.
-func (d *Decided) refund(l Limit, r Record, now int64, v View) {
+// repeatOrRefuse gives the stored answer to the same call, and refuses any other.
+func (d *decider) repeatOrRefuse(stored *Charge) {
 	c := &d.Call
-	ch := d.known(now, v)
-	which := -1
-	if ch != nil {
-		for i := range ch.parts {
-			if ch.parts[i].record == r {
-				which = i
-			}
-		}
-	}
-	if which < 0 {
+	if stored.call != Text(c) {
 		c.Status = "err"
 		return
 	}
-	p := ch.parts[which]
-	s := v.State(r)
-	units := min(p.cost, -c.Cost)
-	if c.Repeated = p.refunded; !p.refunded && units > 0 && (c.Version > 0 || p.until > now) {
-		before := s
-		s = l.undo(s, now, units, &p, c.Version)
-		if d.Given = units; l.bucket() && c.Version > 0 {
-			d.Given = Ceil(before.Debt(now)-s.Debt(now), l.Interval)
-		}
-		d.Change.set(r, s)
-		next := *ch
-		next.parts = slices.Clone(ch.parts)
-		if next.parts[which].refunded = true; c.Version > 0 {
-			next.parts[which].cost -= units
-		}
-		d.Change.remember(ID{c.NS, c.ID}, &next)
+	c.Repeated = true
+	d.At = stored.At
+	if c.Op == "take" {
+		setAnswer(c, stored.parts[0].answer)
+	} else {
+		setPartAnswers(c, stored.parts)
 	}
-	a, _ := l.Take(s, now, 0)
-	a.Allowed, a.Retry, a.Delay = true, 0, 0
-	d.answer(a)
+}
+
+// refundByID decides a refund of what the stored charge, which may be nil, took from a record.
+func (d *decider) refundByID(l Limit, r Record, stored *Charge) {
+	c := &d.Call
+	i := stored.partOn(r)
+	if i < 0 {
+		c.Status = "err"
+		return
+	}
+	p := stored.parts[i]
+	units := min(p.cost, -c.Cost)
+	legacy := c.Version == legacyVersion
+	before := d.view.State(r)
+	after := before
+	switch {
+	case p.refunded:
+		c.Repeated = true
+	case units <= 0: // the part had no cost
+	case legacy && p.expiry <= d.now: // newer nodes return nothing either, but record the refund
+	default:
+		after = l.refundCharge(before, d.now, units, p, c.Version)
+		d.Change.setState(r, after)
+		d.markRefunded(stored, i, units)
+		d.Given = units
+		if l.isBucket() && !legacy { // some of the charge may have been refilled
+			d.Given = Ceil(before.Debt(d.now)-after.Debt(d.now), l.Interval)
+		}
+	}
+	setAnswer(c, l.refundAnswer(after, d.now))
+}
+
+// markRefunded stores a copy of the charge in which units of part i are refunded.
+func (d *decider) markRefunded(stored *Charge, i int, units int64) {
+	updated := *stored
+	updated.parts = slices.Clone(stored.parts)
+	updated.parts[i].refunded = true
+	if d.Call.Version != legacyVersion {
+		updated.parts[i].cost -= units
+	}
+	d.Change.Charges = map[ID]*Charge{d.id(): &updated}
 }

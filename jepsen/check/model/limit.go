@@ -1,163 +1,150 @@
 package model
 
 import (
-	"encoding/binary"
-	"encoding/hex"
+	"errors"
 	"fmt"
 	"math/big"
 	"strconv"
 	"strings"
+
+	"limitd/trace"
 )
-
-// Algorithms, numbered as in the identity of a record.
-const (
-	Throttle = 1 // CL.THROTTLE
-	GCRA     = 2
-	Token    = 3
-	Leaky    = 4
-	Fixed    = 5
-	Sliding  = 6
-	Log      = 7
-	ofID     = 255 // what was charged under an ID
-)
-
-var names = map[string]uint8{"gcra": GCRA, "token": Token, "leaky": Leaky, "fixed": Fixed, "sliding": Sliding, "log": Log}
-
-// Identity is what tells the records of a key apart: limits of one algorithm and period
-// share their state, whatever their numbers are.
-type Identity struct {
-	Algorithm uint8
-	Period    int64 // ns; 0: CL.THROTTLE's, an ID's, or a calendar's
-	Calendar  Calendar
-}
-
-// ofThrottle is the identity of CL.THROTTLE's record.
-var ofThrottle = Identity{Algorithm: Throttle}
-
-// IDs is the identity of what is remembered of a call with an ID.
-var IDs = Identity{Algorithm: ofID}
-
-// ReadIdentity reads an identity as traces have it, in hex.
-func ReadIdentity(text string) (id Identity, err error) {
-	b, err := hex.DecodeString(text)
-	if err != nil || len(b) == 0 {
-		return id, fmt.Errorf("%q is no identity", text)
-	}
-	id.Algorithm = b[0]
-	if id == IDs && len(b) == 9 { // with its owner; the users of a run do not share IDs
-		return id, nil
-	}
-	if id == ofThrottle || id == IDs {
-		if len(b) > 1 {
-			return id, fmt.Errorf("identity %q has more than one byte", text)
-		}
-		return id, nil
-	}
-	period, n := binary.Uvarint(b[1:])
-	if id.Algorithm == Fixed && n == 1 && period == 0 {
-		id.Calendar, err = readCalendar(b[2:])
-		return id, err
-	}
-	if id.Algorithm < GCRA || id.Algorithm > Log || n != len(b)-1 || period == 0 || period > 1<<62 {
-		return id, fmt.Errorf("identity %q is of no limit that this model knows", text)
-	}
-	id.Period = int64(period)
-	return id, nil
-}
-
-// bucket says that the state of such a record is a time.
-func (id Identity) bucket() bool { return id.Algorithm >= Throttle && id.Algorithm <= Leaky }
 
 // Limit is a limit under which a record is charged.
 type Limit struct {
 	Identity
-	Burst    int64 // units: of a bucket the capacity, of a counter the limit
-	Interval int64 // of a bucket: ns for one unit
+	Burst    int64 // in units: a bucket's burst, or a counter's limit
+	Interval int64 // a bucket's time per unit; 0 for a counter
 }
 
-// ThrottleLimit is the one of a CL.THROTTLE.
+// ThrottleLimit returns the limit of a CL.THROTTLE.
 func ThrottleLimit(interval, burst int64) Limit {
-	return Limit{Identity: ofThrottle, Interval: interval, Burst: burst}
+	return Limit{Identity: throttleIdentity, Interval: interval, Burst: burst}
 }
 
-// units of durations, in ns.
-var units = map[string]int64{"ms": 1e6, "s": 1e9, "m": 60e9, "h": 3600e9, "d": 86400e9, "w": 7 * 86400e9}
-
-// String is the algorithm and the period.
-func (id Identity) String() string {
-	if id.Calendar.Unit > 0 {
-		return fmt.Sprintf("algorithm %d, period %s", id.Algorithm, id.Calendar.text())
+// LimitOf returns the limit of a traced take. It is an error if the node has read other numbers from
+// the expression than the model does.
+func LimitOf(c *trace.Call) (Limit, error) {
+	if c.Algorithm == Throttle {
+		return ThrottleLimit(c.Interval, c.Burst), nil
 	}
-	return fmt.Sprintf("algorithm %d, period %d ns", id.Algorithm, id.Period)
+	l, err := ParseLimit(c.Limit)
+	if err != nil {
+		return l, err
+	}
+	if l.Algorithm != c.Algorithm || l.Burst != c.Burst || l.Interval != c.Interval {
+		return l, fmt.Errorf("limit %q is traced as algorithm %d, burst %d, interval %d", c.Limit, c.Algorithm, c.Burst, c.Interval)
+	}
+	return l, nil
 }
 
-// ParseLimit reads [algorithm:]count/period[,burst=n][,queue=n], and of calendar windows
-// fixed:count/unit[,tz=zone][,start=weekday][,hour=n].
-func ParseLimit(text string) (l Limit, err error) {
-	bad := func(what string) (Limit, error) { return Limit{}, fmt.Errorf("limit %q: %s", text, what) }
-	l.Algorithm = GCRA
-	rest := text
-	if name, after, ok := strings.Cut(rest, ":"); ok {
-		if l.Algorithm, ok = names[name]; !ok {
-			return bad("no such algorithm")
+var algorithms = map[string]uint8{"gcra": GCRA, "token": Token, "leaky": Leaky, "fixed": Fixed, "sliding": Sliding, "log": Log}
+
+// ParseLimit parses the limit expressions that the model knows:
+//
+//	[algorithm:]count/period[,burst=n][,queue=n]
+//	fixed:count/unit[,tz=zone][,start=weekday][,hour=n]
+func ParseLimit(text string) (Limit, error) {
+	l, err := parseLimit(text)
+	if err != nil {
+		return Limit{}, fmt.Errorf("limit %q: %w", text, err)
+	}
+	return l, nil
+}
+
+func parseLimit(text string) (Limit, error) {
+	name, rest, named := strings.Cut(text, ":")
+	if !named {
+		name = "gcra"
+		rest = text
+	}
+	algorithm, known := algorithms[name]
+	if !known {
+		return Limit{}, errors.New("no such algorithm")
+	}
+	fields := strings.Split(rest, ",")
+	options := fields[1:]
+	countText, period, hasPeriod := strings.Cut(fields[0], "/")
+	units, err := strconv.ParseInt(countText, 10, 64)
+	if !hasPeriod || err != nil || units < 1 {
+		return Limit{}, errors.New("no count and period")
+	}
+	calendar, isCalendar := defaultCalendar(period)
+	if isCalendar && algorithm == Fixed {
+		return calendarLimit(units, calendar, options)
+	}
+	return periodLimit(algorithm, units, parseDuration(period), options)
+}
+
+// calendarLimit returns the limit of so many units in each window of a calendar.
+func calendarLimit(units int64, calendar Calendar, options []string) (Limit, error) {
+	for _, option := range options {
+		name, value, _ := strings.Cut(option, "=")
+		valid := calendar.setOption(name, value)
+		if !valid {
+			return Limit{}, errors.New("no such option of a calendar")
 		}
-		rest = after
 	}
-	words := strings.Split(rest, ",")
-	count, period, ok := strings.Cut(words[0], "/")
-	n, err := strconv.ParseInt(count, 10, 64)
-	if !ok || err != nil || n < 1 {
-		return bad("no count and period")
+	return Limit{Identity: Identity{Algorithm: Fixed, Calendar: calendar}, Burst: units}, nil
+}
+
+// periodLimit returns the limit of so many units per period.
+func periodLimit(algorithm uint8, units, period int64, options []string) (Limit, error) {
+	if period == 0 {
+		return Limit{}, errors.New("no period that this model knows")
 	}
-	l.Burst = n
-	if l.Calendar, ok = calendarOf(period); ok && l.Algorithm == Fixed {
-		for _, w := range words[1:] {
-			if name, value, _ := strings.Cut(w, "="); !l.Calendar.set(name, value) {
-				return bad("no such option of a calendar")
-			}
-		}
-		return l, nil
+	l := Limit{Identity: Identity{Algorithm: algorithm, Period: period}, Burst: units}
+	if l.isBucket() { // rounded up, so that the rate is never more than was asked for
+		l.Interval = new(big.Int).Div(big.NewInt(period+units-1), big.NewInt(units)).Int64()
 	}
-	l.Calendar = Calendar{}
-	if l.Period = duration(period); l.Period == 0 {
-		return bad("no period that this model knows")
+	if algorithm == Leaky {
+		l.Burst = 1 // without a queue
 	}
-	if l.bucket() { // rounded up, so that the rate is never more than was asked for
-		l.Interval = new(big.Int).Div(big.NewInt(l.Period+n-1), big.NewInt(n)).Int64()
-	}
-	if l.Algorithm == Leaky {
-		l.Burst = 1
-	}
-	for _, w := range words[1:] {
-		name, value, _ := strings.Cut(w, "=")
-		v, err := strconv.ParseInt(value, 10, 64)
+	takesBurst := algorithm == GCRA || algorithm == Token
+	for _, option := range options {
+		name, value, _ := strings.Cut(option, "=")
+		n, err := strconv.ParseInt(value, 10, 64)
 		switch {
 		case err != nil:
-			return bad("an option without a number")
-		case name == "burst" && (l.Algorithm == GCRA || l.Algorithm == Token):
-			l.Burst = v
-		case name == "queue" && l.Algorithm == Leaky:
-			l.Burst = v + 1
+			return Limit{}, errors.New("an option without a number")
+		case name == "burst" && takesBurst:
+			l.Burst = n
+		case name == "queue" && algorithm == Leaky:
+			l.Burst = n + 1
 		default:
-			return bad("no such option")
+			return Limit{}, errors.New("no such option")
 		}
 	}
 	return l, nil
 }
 
-// duration reads numbers with units, as 1m30s; 0: it is none.
-func duration(text string) (sum int64) {
+var durationUnits = map[string]int64{
+	"ms": nsPerSecond / 1000,
+	"s":  nsPerSecond,
+	"m":  60 * nsPerSecond,
+	"h":  60 * 60 * nsPerSecond,
+	"d":  24 * 60 * 60 * nsPerSecond,
+	"w":  7 * 24 * 60 * 60 * nsPerSecond,
+}
+
+// parseDuration parses numbers with units, such as 1m30s. It returns 0 if the text is invalid.
+func parseDuration(text string) (sum int64) {
 	for text != "" {
-		digits := len(text) - len(strings.TrimLeft(text, "0123456789"))
-		n, err := strconv.ParseInt(text[:digits], 10, 64)
-		text = text[digits:]
-		letters := len(text) - len(strings.TrimLeft(text, "abcdefghijklmnopqrstuvwxyz"))
-		unit := units[text[:letters]]
-		text = text[letters:]
-		if err != nil || unit == 0 || n > (1<<62)/unit {
+		var digits, letters string
+		digits, text = cutLeading(text, "0123456789")
+		letters, text = cutLeading(text, "abcdefghijklmnopqrstuvwxyz")
+		n, err := strconv.ParseInt(digits, 10, 64)
+		unit, known := durationUnits[letters]
+		if err != nil || !known || n > maxPeriod/unit {
 			return 0
 		}
 		sum += n * unit
 	}
 	return sum
+}
+
+// cutLeading splits text before its first character that is not in set.
+func cutLeading(text, set string) (leading, rest string) {
+	rest = strings.TrimLeft(text, set)
+	return text[:len(text)-len(rest)], rest
 }

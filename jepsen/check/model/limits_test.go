@@ -69,7 +69,8 @@ func TestAnotherModelSaysTheSame(t *testing.T) {
 				now += r.Int64N(365 * 86400e9)
 			}
 			for i := range 60 {
-				now += []int64{0, r.Int64N(3e6), r.Int64N(12e6), l.end(now) - now - r.Int64N(2), l.end(now) - l.start(now)}[r.IntN(5)]
+				start, end := l.Window(now)
+				now += []int64{0, r.Int64N(3e6), r.Int64N(12e6), end - now - r.Int64N(2), end - start}[r.IntN(5)]
 				cost := r.Int64N(l.Burst+3) - 2
 				var a Answer
 				a, s = l.Take(s, now, cost)
@@ -114,7 +115,7 @@ func TestLimitsAreRead(t *testing.T) {
 		t.Errorf("%+v, %v", id, err)
 	}
 	const ofWeek = "0500" + "020606" + "417369612f4468616b61" // Asia/Dhaka
-	if id, err := ReadIdentity(ofWeek); err != nil || id != (Identity{Algorithm: Fixed, Calendar: Calendar{2, 6, 6, "Asia/Dhaka"}}) || hex.EncodeToString(id.bytes()) != ofWeek {
+	if id, err := ReadIdentity(ofWeek); err != nil || id != (Identity{Algorithm: Fixed, Calendar: Calendar{2, 6, 6, "Asia/Dhaka"}}) || hex.EncodeToString(id.subkey()) != ofWeek {
 		t.Errorf("%+v, %v", id, err)
 	}
 	for _, text := range []string{"", "0101", "0700" + "010100" + "555443", "0500" + "050100" + "555443", "0500" + "010100", "0500" + "010100" + "5a", "02", "08e807", "07", "0700", "ff00", "zz"} {

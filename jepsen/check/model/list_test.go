@@ -47,7 +47,7 @@ func ExampleDecide_list() {
 		l, _ := ParseLimit(limit)
 		_, m.states[Record{0, "k", l.Identity}] = l.Take(State{}, begin, int64(1+i))
 	}
-	m.states[Record{0, "k", ofThrottle}] = At(begin + 70e9)
+	m.states[Record{0, "k", throttleIdentity}] = At(begin + 70e9)
 	for _, now := range []int64{begin, begin + 60e9, begin + 90e9} {
 		d, _ := Decide(&trace.Call{Op: "list", Key: "k"}, now, 100, m)
 		for _, l := range d.List {
@@ -79,7 +79,7 @@ func TestAListIsOfSomeStates(t *testing.T) {
 		if id != kind {
 			return []State{{}}
 		}
-		return []State{{}, {kept: []kept{{1, 3}}}}
+		return []State{{}, {counts: []count{{1, 3}}}}
 	}
 	for i, c := range []struct {
 		list []Listed
