@@ -1,20 +1,23 @@
 package check
 
 import (
-	"fmt"
+	"slices"
 
 	"limitd/jepsen/check/model"
-	"limitd/trace"
 )
 
-// checkAllOrNone: in each entry that took effect, with the calls of its round,
+// checkAllOrNone verifies that a call charges all of its limits in one entry, or none. It compares
+// each entry of the lineage with the calls of its round:
 //
-//	an effect on a record is that of a call that charged it, gave back to it, reset or flushed it
-//	a call that was allowed has an effect on each record that it charges, but for those that a later call of the round gave back to or reset
-//	what the parts of one call were charged is in one entry
+//   - Every record that the entry changes was charged, refunded, reset or flushed by one of the
+//     calls. So no part of a denied call is charged.
+//   - Every record that an admitted call charges is changed by the entry. So no part is left out.
 //
-// So no part of a denied call was charged, and of an allowed one each. It needs no model.
-// It trusts that a round and its entry have one digest.
+// A correct system passes because an entry holds the net effects of its round. For the same reason,
+// the second rule skips a record that a later call of the round frees: the two may cancel out.
+//
+// It needs no model, and trusts that a round and its entry have the same digest. The amounts, the
+// records of IDs, and entries without a round are left to checkWitness.
 func checkAllOrNone(e *evidence, r *result) {
 	byRound := map[*round][]*decision{}
 	for _, d := range e.agreed() {
@@ -22,66 +25,46 @@ func checkAllOrNone(e *evidence, r *result) {
 			byRound[d.round] = append(byRound[d.round], d)
 		}
 	}
-	for _, x := range e.lineage {
-		if x.round == nil {
+	for _, ent := range e.lineage {
+		if ent.round != nil {
+			verifyAllOrNone(r, ent, byRound[ent.round])
+		}
+	}
+}
+
+func verifyAllOrNone(r *result, ent *entry, calls []*decision) {
+	changed := map[model.Record]bool{}
+	for _, effect := range ent.Effects {
+		record, ok := writtenRecord(effect)
+		if !ok || record.Kind == model.IDs {
 			continue
 		}
-		calls := byRound[x.round]
-		changed := map[model.Record]bool{}
-		for _, f := range x.Effects {
-			rec, err := recordOf(f)
-			if !touches(f) || err != nil || rec.Kind == model.IDs {
-				continue
-			}
-			r.Checked++
-			changed[rec] = true
-			if !explained(calls, rec) {
-				r.bad(Example{Says: fmt.Sprintf("entry %d changes a record of algorithm %d, and no call of its round that was allowed names it", x.Index, rec.Kind.Algorithm), Key: key{rec.NS, rec.Key}.String(), Node: x.Node, Rows: lines(x.row, x.round.row)})
-			}
+		r.Checked++
+		changed[record] = true
+		if !anyCharges(calls, record) && !anyFrees(calls, record) {
+			x := ent.example("entry %d changes a record of algorithm %d, and no call of its round that was allowed names it",
+				ent.Index, record.Kind.Algorithm)
+			r.violation(x.onKey(keyOf(record).String()).withRows(ent.round.row))
 		}
-		for i, d := range calls {
-			if !d.charges() {
-				continue
-			}
-			for j, p := range d.parts {
-				if p.cost > 0 && !d.paid(j) && !changed[p.record] && !undone(calls[i+1:], p.record) {
-					r.bad(d.example(fmt.Sprintf("call %d of the round was allowed, and entry %d does not charge %q under algorithm %d", d.seq, x.Index, p.record.Key, p.record.Kind.Algorithm)))
-				}
+	}
+	for i, d := range calls {
+		for _, p := range d.chargedParts() {
+			if !changed[p.record] && !anyFrees(calls[i+1:], p.record) {
+				r.violation(d.example("call %d of the round was allowed, and entry %d does not charge %q under algorithm %d",
+					d.pos, ent.Index, p.record.Key, p.record.Kind.Algorithm))
 			}
 		}
 	}
 }
 
-// explained says that a call changes a record.
-func explained(calls []*decision, rec model.Record) bool {
+// anyCharges reports whether one of the calls is an admission with a cost to pay on the record.
+func anyCharges(calls []*decision, record model.Record) bool {
 	for _, d := range calls {
-		if d.charges() || d.call.Op == "take" && d.call.Cost < 0 && !d.call.Repeated {
-			for j, p := range d.parts {
-				if p.cost != 0 && !d.paid(j) && p.record == rec {
-					return true
-				}
-			}
+		if !d.charges() {
+			continue
 		}
-	}
-	return undone(calls, rec)
-}
-
-// undone says that a call takes back what was charged of a record.
-func undone(calls []*decision, rec model.Record) bool {
-	for _, d := range calls {
-		switch c := d.call; c.Op {
-		case "flushall":
-			return true
-		case "flush":
-			if c.NS == rec.NS {
-				return true
-			}
-		case "reset":
-			if c.NS == rec.NS && names(c, rec.Key) {
-				return true
-			}
-		case "take":
-			if c.Cost < 0 && len(d.parts) == 1 && d.parts[0].record == rec {
+		for i, p := range d.parts {
+			if p.record == record && p.cost != 0 && !d.alreadyPaid(i) {
 				return true
 			}
 		}
@@ -89,15 +72,15 @@ func undone(calls []*decision, rec model.Record) bool {
 	return false
 }
 
-// names says that a call names a key.
-func names(c *trace.Call, k string) bool {
-	if c.Key == k {
-		return true
-	}
-	for _, m := range c.More {
-		if m == k {
-			return true
+// anyFrees reports whether one of the calls refunds, resets or flushes the record.
+func anyFrees(calls []*decision, record model.Record) bool {
+	return slices.ContainsFunc(calls, func(d *decision) bool {
+		switch {
+		case d.isRefund():
+			return len(d.parts) == 1 && d.parts[0].record == record
+		case d.isReset():
+			return slices.Contains(d.keys(), keyOf(record))
 		}
-	}
-	return false
+		return d.flushes(record.NS)
+	})
 }

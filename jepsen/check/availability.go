@@ -1,76 +1,89 @@
 package check
 
 import (
-	"fmt"
 	"math"
 	"slices"
-	"sort"
 	"strings"
-	"time"
 
 	"limitd/jepsen/history"
 )
 
 const (
-	promptly    = int64(time.Second)             // how soon a healthy cluster answers
-	graceLeast  = int64(3 * time.Second)         // after a change, before service is due
-	silence     = int64(2 * time.Second)         // without any service is none
-	silentCalls = 5                              // that many calls must have asked for it
-	bounded     = int64(2500 * time.Millisecond) // request_timeout and leader_wait, and room for a busy machine
-	noticed     = int64(250 * time.Millisecond)  // how late a line of health.jsonl may be
+	// A new healthy majority has the longer of these times to elect a leader and catch up.
+	minGrace        = 3 * second
+	graceHeartbeats = 10
+
+	// After that, it must serve this share of the calls within this time.
+	minServedPercent = 99
+	serviceDeadline  = 1 * second
+
+	// An outage is at least this many unserved calls in a row, sent over at least this long.
+	outageCalls    = 5
+	outageDuration = 2 * second
+
+	// answerDeadline covers the nodes' request_timeout and leader_wait, with room for a busy machine.
+	answerDeadline = 2500 * millisecond
 )
 
-// checkAvailability, where a healthy majority is one of voters that run, have their
-// disks and hear each other, all of them each other, and nobody else:
+// checkAvailability verifies that the cluster serves when it can, and says so when it cannot:
 //
-//	after max(3 s, 10 heartbeat timeouts) of the same healthy majority, 99 of 100 calls to its nodes are answered ok within 1 s, until it changes
-//	and there are no 2 s in which five or more calls are made and none is
-//	a call to a node that runs and is reached is answered within 2.5 s, majority or not
-//	after the last fault was healed all came back (run.json, unsettled)
+//   - Once a healthy majority has lasted for a grace period, its nodes serve 99% of their calls
+//     within 1 s, and have no outage of 2 s.
+//   - A node that runs and is reachable completes every call within 2.5 s, if only with an error,
+//     whether or not there is a majority.
+//   - After the faults were healed, all nodes came back.
 //
-// It trusts health.jsonl, what the lab did to nodes and links. Rings, bridges and other
-// shapes in which a majority is not a clique of its own are not judged.
+// A correct system passes, unless the machine is overloaded, because an election takes a few
+// heartbeat timeouts and every call has a timeout.
+//
+// It uses no traces, and trusts health.jsonl and run.json. It requires no service from rings, bridges
+// and other partial partitions, which have no healthy majority.
 func checkAvailability(e *evidence, r *result) {
 	for _, says := range e.run.Unsettled {
-		r.bad(Example{Says: "after all was healed: " + says})
+		r.violation(example("after all was healed: %s", says))
 	}
 	if len(e.health) == 0 {
-		r.open(Example{Says: "there is no health.jsonl, so nothing says when service was due"})
+		r.undecided(example("there is no health.jsonl, so nothing says when service was due"))
 		return
 	}
-	e.judgeService(r)
-	e.judgeBounded(r)
+	verifyService(e, r)
+	verifyAnswerDeadline(e, r)
 }
 
-// due is a time in which nodes owe service.
-type due struct {
+// servicePeriod says that the calls sent to some nodes during [from, to] must be served.
+type servicePeriod struct {
 	from, to int64
 	nodes    []string
 }
 
-// dues are the times of healthy majorities, less the grace.
-func (e *evidence) dues() (all []due) {
-	grace := max(graceLeast, 10*e.run.HeartbeatNS)
-	var open due
-	end := func(t int64) {
-		if open.nodes != nil && t-noticed-promptly > open.from+grace {
-			all = append(all, due{open.from + grace, t - noticed - promptly, open.nodes})
+// servicePeriods returns a period for each healthy majority that lasted long enough. It starts after
+// the grace, and ends so early that the deadline of its last call passes before the majority changes.
+func (e *evidence) servicePeriods() (periods []servicePeriod) {
+	grace := max(minGrace, graceHeartbeats*e.run.HeartbeatNS)
+	var majority []string
+	var since int64
+	endMajority := func(at int64) {
+		p := servicePeriod{from: since + grace, to: at - healthDelay - serviceDeadline, nodes: majority}
+		if majority != nil && p.from < p.to {
+			periods = append(periods, p)
 		}
 	}
 	for _, h := range e.health {
-		if nodes := majority(h); !slices.Equal(nodes, open.nodes) {
-			end(h.Time)
-			open = due{from: h.Time, nodes: nodes}
+		next := healthyMajority(h)
+		if !slices.Equal(next, majority) {
+			endMajority(h.Time)
+			majority = next
+			since = h.Time
 		}
 	}
-	end(e.lastTime())
-	return all
+	endMajority(e.lastClientEvent())
+	return periods
 }
 
-func (e *evidence) lastTime() int64 {
-	last := int64(0)
+// lastClientEvent returns the harness time of the last invocation or completion.
+func (e *evidence) lastClientEvent() (last int64) {
 	for _, o := range e.ops {
-		last = max(last, o.from())
+		last = max(last, o.start())
 		if o.done != nil {
 			last = max(last, o.done.Time)
 		}
@@ -78,129 +91,98 @@ func (e *evidence) lastTime() int64 {
 	return last
 }
 
-// majority is the healthy majority, sorted; nil: there is none. A member whose vote is
-// in doubt enlarges the quorum and does not help to form it.
-func majority(h history.Health) []string {
-	voters := 0
-	var fit []string
-	for id, n := range h.Nodes {
-		if n.Voter || n.Doubt {
-			voters++
-		}
-		if n.Voter && n.Up && n.Disk {
-			fit = append(fit, id)
-		}
-	}
-	slices.Sort(fit)
-	linked := func(a, b string) bool {
-		return slices.Contains(h.Nodes[a].Peers, b) && slices.Contains(h.Nodes[b].Peers, a)
-	}
-	for _, first := range fit {
-		var clique []string // first, and all that it hears
-		for _, b := range fit {
-			if b == first || linked(first, b) {
-				clique = append(clique, b)
-			}
-		}
-		if len(clique) <= voters/2 {
-			continue
-		}
-		for _, a := range clique {
-			for _, b := range fit {
-				if a != b && linked(a, b) != slices.Contains(clique, b) {
-					return nil
-				}
-			}
-		}
-		return clique
-	}
-	return nil
-}
-
-func (e *evidence) judgeService(r *result) {
-	asked, served := int64(0), int64(0)
-	var late []*op
-	for _, d := range e.dues() {
-		var calls []*op
-		for _, o := range e.ops {
-			if o.from() >= d.from && o.from() <= d.to && slices.Contains(d.nodes, o.invoke.Node) && e.reached(o.invoke.Node, o.from(), o.from()+promptly, false) {
-				calls = append(calls, o)
-			}
-		}
-		var silent []*op
-		for _, o := range calls {
-			asked++
-			if o.served() && o.to()-o.from() <= promptly {
-				served++
-				silent = nil
-				continue
-			}
-			late = append(late, o)
-			silent = append(silent, o)
-			if n := len(silent); n >= silentCalls && o.from()-silent[0].from() >= silence {
-				r.bad(Example{
-					Says:   fmt.Sprintf("no service from %d to %d ns of the run, %d calls, though %s were a healthy majority from %d on; the last call: %s", silent[0].from(), o.from(), n, strings.Join(d.nodes, ", "), d.from, o),
-					Node:   o.invoke.Node,
-					Events: append(silent[0].events(), o.events()...),
-				})
-				silent = nil
-			}
-		}
-	}
-	r.Checked += asked
-	r.figure("due", asked)
-	r.figure("served", served)
-	if served*100 < asked*99 && len(late) > 1 {
-		x := Example{Says: fmt.Sprintf("of %d calls to a healthy majority %d were not answered ok within a second, more than 1 in 100; the first: %s", asked, len(late), late[0])}
-		for _, o := range late[:min(len(late), examplesKept)] {
-			x.Events = append(x.Events, o.events()...)
-		}
-		r.bad(x)
-	}
-}
-
-// served says that the operation was answered. A refusal of an ID is an answer, and so is one
-// of a command that not all nodes know yet.
-func (o *op) served() bool {
-	ofLimits := o.verb == take || o.verb == takeAll
-	mayRefuse := ofLimits || o.typ == history.Fail && strings.HasPrefix(o.done.Error, "ERR unknown command 'WAITAOF'")
-	return o.typ == history.OK || o.typ == history.Fail && mayRefuse && strings.HasPrefix(o.done.Error, "ERR ")
-}
-
-// reached says that the node ran and clients reached it, all the time from one moment
-// to another; still: and nothing about it changed.
-func (e *evidence) reached(node string, from, to int64, still bool) bool {
-	i := sort.Search(len(e.health), func(i int) bool { return e.health[i].Time > from-noticed }) - 1
-	if i < 0 {
-		return false
-	}
-	was := e.health[i].Nodes[node]
-	for ; i < len(e.health) && e.health[i].Time <= to+noticed; i++ {
-		now := e.health[i].Nodes[node]
-		if !now.Up || !now.Client || still && now.Disk != was.Disk {
-			return false
-		}
-	}
-	return true
-}
-
-func (e *evidence) judgeBounded(r *result) {
-	worst := int64(0)
-	end := e.lastTime()
+// opsDue returns the operations that must be served in a period.
+func (e *evidence) opsDue(p servicePeriod) (due []*op) {
 	for _, o := range e.ops {
-		until := o.from() + bounded
-		if until > end || !e.reached(o.invoke.Node, o.from(), until, true) {
+		if o.start() < p.from || o.start() > p.to {
 			continue
+		}
+		node := o.invoke.Node
+		if slices.Contains(p.nodes, node) && e.reachable(node, o.start(), o.start()+serviceDeadline) {
+			due = append(due, o)
+		}
+	}
+	return due
+}
+
+// verifyService looks for outages in each period, and verifies the share served over all of them.
+func verifyService(e *evidence, r *result) {
+	var due int64
+	var unserved []*op
+	for _, p := range e.servicePeriods() {
+		ops := e.opsDue(p)
+		verifyNoOutage(r, p, ops)
+		due += int64(len(ops))
+		unserved = append(unserved, slices.DeleteFunc(ops, (*op).servedInTime)...)
+	}
+	served := due - int64(len(unserved))
+	r.Checked += due
+	r.setFigure("due", due)
+	r.setFigure("served", served)
+	if len(unserved) <= 1 {
+		return // one call is tolerated, even among fewer than 100
+	}
+	if served*100 < due*minServedPercent {
+		x := example("of %d calls to a healthy majority %d were not answered ok within a second, more than 1 in 100; the first: %s",
+			due, len(unserved), unserved[0])
+		r.violation(x.withOps(unserved[:min(len(unserved), maxExamples)]...))
+	}
+}
+
+func verifyNoOutage(r *result, p servicePeriod, ops []*op) {
+	var streak []*op // unserved in a row
+	for _, o := range ops {
+		if o.servedInTime() {
+			streak = nil
+			continue
+		}
+		streak = append(streak, o)
+		first := streak[0]
+		if len(streak) >= outageCalls && o.start()-first.start() >= outageDuration {
+			x := example("no service from %d to %d ns of the run, %d calls, though %s were a healthy majority from %d on; the last call: %s",
+				first.start(), o.start(), len(streak), strings.Join(p.nodes, ", "), p.from, o)
+			r.violation(x.onNode(o.invoke.Node).withOps(first, o))
+			streak = nil
+		}
+	}
+}
+
+// servedInTime reports whether the operation got a proper answer within serviceDeadline. Some errors
+// are proper answers: the refusal of an ID, and that of a command which not all nodes know yet.
+func (o *op) servedInTime() bool {
+	switch {
+	case o.end()-o.start() > serviceDeadline:
+		return false
+	case o.outcome != history.Fail:
+		return o.outcome == history.OK
+	case o.usesExpressions():
+		return strings.HasPrefix(o.done.Error, "ERR ")
+	}
+	return strings.HasPrefix(o.done.Error, "ERR unknown command 'WAITAOF'")
+}
+
+// verifyAnswerDeadline verifies that each call completes within answerDeadline, with any outcome.
+func verifyAnswerDeadline(e *evidence, r *result) {
+	var slowest int64
+	runEnd := e.lastClientEvent()
+	for _, o := range e.ops {
+		node := o.invoke.Node
+		deadline := o.start() + answerDeadline
+		if deadline > runEnd {
+			continue // the history ends too soon to tell
+		}
+		if !e.reachable(node, o.start(), deadline) || e.diskChanged(node, o.start(), deadline) {
+			continue // a fault hit the node itself
 		}
 		r.Checked++
 		took := int64(math.MaxInt64)
 		if o.done != nil {
-			took = o.done.Time - o.from()
+			took = o.done.Time - o.start()
 		}
-		worst = max(worst, took)
-		if took > bounded {
-			r.bad(Example{Says: fmt.Sprintf("%s; not answered within %d ns, though the node ran and was reached", o, bounded), Node: o.invoke.Node, Key: o.keyName(), Events: o.events()})
+		slowest = max(slowest, took)
+		if took > answerDeadline {
+			r.violation(o.example("%s; not answered within %d ns, though the node ran and was reached", o, answerDeadline))
 		}
 	}
-	r.figure("slowest_answer_ns", worst)
+	r.setFigure("slowest_answer_ns", slowest)
 }

@@ -17,7 +17,7 @@ func TestRemovalsThatAreNotDoneStillEnlargeTheQuorum(t *testing.T) {
 		h := history.Health{Nodes: map[string]history.NodeHealth{
 			"n1": {Doubt: doubts >= 1}, "n2": {Doubt: doubts >= 2}, "n3": voter("n4"), "n4": voter("n3"),
 		}}
-		if got := majority(h); !slices.Equal(got, want) {
+		if got := healthyMajority(h); !slices.Equal(got, want) {
 			t.Errorf("two voters and %d members in doubt: majority %v, want %v", doubts, got, want)
 		}
 	}

@@ -1,78 +1,148 @@
 package check
 
 import (
+	"iter"
 	"math"
 	"slices"
+	"time"
 
-	"limitd/jepsen/history"
 	"limitd/trace"
 )
 
-// span is a number that is known to lie between two others.
-type span struct{ lo, hi int64 }
+const (
+	millisecond = int64(time.Millisecond)
+	second      = int64(time.Second)
+)
 
-var anywhere = span{math.MinInt64 / 4, math.MaxInt64 / 4}
-
-func (s span) known() bool { return s.lo > anywhere.lo && s.hi < anywhere.hi }
-
-// narrow takes in that the number lies between lo and hi too.
-func (s *span) narrow(lo, hi int64) { s.lo, s.hi = max(s.lo, lo), min(s.hi, hi) }
-
-// clock relates the three times of a run: the harness's, the boot clocks of the nodes,
-// and cluster time. Nothing is assumed but that clocks of hardware run alike; the
-// offsets are found from what must have happened before what.
-type clock struct {
-	boot    map[string]span // per node: its boot clock less the harness's time
-	cluster map[uint64]span // per term: cluster time less the boot clock of the leader
-	leader  map[uint64]string
-	began   map[uint64]int64 // per term: boot clock of its leader at its first round
+// clocks relates harness time, boot time and cluster time:
+//
+//	boot time of a node  = harness time + bootOffset[node]
+//	cluster time         = boot time of the leader + terms[term].offset
+//
+// It assumes only that the hardware clocks run at the same rate. The bounds on the offsets follow
+// from which events must have happened before which.
+type clocks struct {
+	bootOffset map[string]span       // lacks a node that decided no answered operation
+	terms      map[uint64]*termClock // the terms that have a round
 }
 
-// newClock: a row about an operation that was answered was written between its
-// invocation and its completion. A round read the time of its leader after the
-// round before it had ended, and before its own row was written.
-func newClock(e *evidence) clock {
-	c := clock{map[string]span{}, map[uint64]span{}, map[uint64]string{}, map[uint64]int64{}}
+// termClock describes the clock of one Raft term.
+type termClock struct {
+	leader     string
+	firstRound int64 // the leader's boot time at its first round
+	offset     span  // cluster time minus the leader's boot time
+}
+
+func newClocks(e *evidence) clocks {
+	return clocks{bootOffset: e.bootOffsets(), terms: e.termClocks()}
+}
+
+// bootOffsets bounds each node's boot time minus harness time, from the rows that were written
+// between the start and the end of an operation.
+func (e *evidence) bootOffsets() map[string]span {
+	offsets := map[string]span{}
 	for _, d := range slices.Concat(e.decisions, e.early) {
-		// The round's row can follow an early reply, and an early row can follow another leader's.
-		late := d.call.Early && d.row.Kind == trace.Round || d.row.Kind == trace.Early && !d.only
-		resent := d.surplus || len(e.byDecided[d.call.Tag]) > 1 // and so can the row of any other copy
-		if d.op == nil || d.op.typ != history.OK || late || resent {
+		if !e.tracedBeforeReply(d) {
 			continue
 		}
-		s, ok := c.boot[d.row.Node]
+		offset, ok := offsets[d.row.Node]
 		if !ok {
-			s = anywhere
+			offset = unbounded
 		}
-		s.narrow(d.row.Boot-d.op.to(), d.row.Boot-d.op.from())
-		c.boot[d.row.Node] = s
+		offsets[d.row.Node] = offset.intersect(span{d.row.Boot - d.op.end(), d.row.Boot - d.op.start()})
 	}
-	for _, r := range e.rounds {
-		s, ok := c.cluster[r.row.Term]
-		if !ok {
-			s = anywhere
-			c.leader[r.row.Term], c.began[r.row.Term] = r.row.Node, r.row.Boot
-		}
-		s.narrow(r.row.At-r.row.Boot, anywhere.hi)
-		if r.before != nil {
-			s.narrow(anywhere.lo, r.row.At-r.before.Boot)
-		}
-		c.cluster[r.row.Term] = s
-	}
-	for _, d := range e.early {
-		if s, ok := c.cluster[d.row.Term]; ok {
-			s.narrow(d.row.At-d.row.Boot, anywhere.hi)
-			c.cluster[d.row.Term] = s
-		}
-	}
-	return c
+	return offsets
 }
 
-// harness is when a row was written, in the harness's time.
-func (c *clock) harness(r *row) (span, bool) {
-	s, ok := c.boot[r.Node]
-	if !ok || !s.known() || s.lo > s.hi {
+// tracedBeforeReply reports whether a decision's row was certainly written before its client got a
+// reply. A node traces a decision before it answers, but the reply may have come from another row.
+func (e *evidence) tracedBeforeReply(d *decision) bool {
+	switch {
+	case !d.opAnswered():
+		return false
+	case d.row.Kind == trace.Round && d.call.Early:
+		return false // the reply did not wait for the round to close
+	case d.row.Kind == trace.Early && !d.onlyCopy:
+		return false // another leader may have answered first
+	case d.surplus || len(e.decisionsByTag[d.call.Tag]) > 1:
+		return false // another copy may have been answered first
+	}
+	return true
+}
+
+// termClocks bounds each term's offset. A leader reads the time of a decision before it writes the
+// row, which gives a lower bound. It reads the time of a round after it has written the previous
+// round's outcome, which gives an upper bound.
+func (e *evidence) termClocks() map[uint64]*termClock {
+	terms := map[uint64]*termClock{}
+	for _, rd := range e.rounds {
+		term := terms[rd.row.Term]
+		if term == nil {
+			term = &termClock{leader: rd.row.Node, firstRound: rd.row.Boot, offset: unbounded}
+			terms[rd.row.Term] = term
+		}
+		term.offset = term.offset.atLeast(rd.minOffset())
+		if rd.previousOutcome != nil {
+			term.offset = term.offset.atMost(rd.maxOffset())
+		}
+	}
+	for _, d := range e.early {
+		if term := terms[d.row.Term]; term != nil {
+			term.offset = term.offset.atLeast(d.row.At - d.row.Boot)
+		}
+	}
+	return terms
+}
+
+// minOffset returns the lower bound that a round puts on its term's offset.
+func (r *round) minOffset() int64 { return r.row.At - r.row.Boot }
+
+// maxOffset returns the upper bound. The round must have a previousOutcome.
+func (r *round) maxOffset() int64 { return r.row.At - r.previousOutcome.Boot }
+
+// harnessTime returns when a row was written. It returns false if the bounds on the node's offset
+// are missing or contradict each other.
+func (c *clocks) harnessTime(r *row) (span, bool) {
+	offset, ok := c.bootOffset[r.Node]
+	if !ok || !offset.bounded() || offset.empty() {
 		return span{}, false
 	}
-	return span{r.Boot - s.hi, r.Boot - s.lo}, true
+	return span{r.Boot - offset.hi, r.Boot - offset.lo}, true
+}
+
+// estimateClusterTime converts a harness time with a node's boot offset and the highest offset of
+// any term. The result is no bound, and so must not decide a violation.
+func (c *clocks) estimateClusterTime(node string, harnessTime int64) (int64, bool) {
+	bootOffset, ok := c.bootOffset[node]
+	if !ok || !bootOffset.bounded() {
+		return 0, false
+	}
+	termOffset := int64(math.MinInt64)
+	for _, term := range c.terms {
+		if term.offset.bounded() {
+			termOffset = max(termOffset, term.offset.lo)
+		}
+	}
+	if termOffset == math.MinInt64 {
+		return 0, false
+	}
+	return harnessTime + bootOffset.lo + termOffset, true
+}
+
+// appliedRows yields each row of kind applied whose harness time is known, with that time.
+func (e *evidence) appliedRows() iter.Seq2[*row, span] {
+	return func(yield func(*row, span) bool) {
+		for _, n := range e.nodes {
+			for i := range n.rows {
+				r := &n.rows[i]
+				at, known := e.clocks.harnessTime(r)
+				if r.Kind != trace.Applied || !known {
+					continue
+				}
+				if !yield(r, at) {
+					return
+				}
+			}
+		}
+	}
 }

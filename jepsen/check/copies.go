@@ -6,40 +6,67 @@ import (
 	"limitd/jepsen/history"
 )
 
-// A follower resends a call whose reply it has lost. A copy that changes nothing leaves no record, so
-// the same call can be decided in several rounds. The first copy of a read can even be decided after
-// its client has had the answer of the second.
+// A follower resends a call if the leader's reply is lost. A copy that changes nothing leaves no
+// record that would stop another, so the same call can be decided in several rounds. The first copy
+// of a read can even be decided after its client has received the answer to the second.
 
-// markSurplus marks the decisions that change nothing and follow the one that their client was told.
-// The model still judges them, but they need not lie within their operation's time.
+// markSurplus marks the agreed decisions that change nothing and follow the copy that answered
+// their client. They must still match the model, but may lie after the end of their operation.
 func (e *evidence) markSurplus() {
-	for tag, all := range e.byDecided {
-		o := e.byTag[tag]
-		if o == nil || o.typ != history.OK || len(all) == 1 && !o.lost {
+	for tag, copies := range e.decisionsByTag {
+		o := e.opByTag[tag]
+		if o == nil || o.outcome != history.OK {
 			continue
 		}
-		told := slices.IndexFunc(all, (*decision).changes)
-		if told < 0 && !o.lost {
-			told = slices.IndexFunc(all, func(d *decision) bool { return d.told(o) })
-		}
-		if told < 0 && !o.lost {
-			continue // the witness reports it
-		}
-		for _, d := range all[told+1:] {
-			d.surplus = d.round != nil && !d.changes()
+		for _, d := range copiesAfterAnswer(o, copies) {
+			d.surplus = d.round != nil && !d.writes()
 		}
 	}
 }
 
-// answerable returns the decisions whose answer an operation may have. If a copy took effect, that is
-// the only one, apart from repeats under its ID.
-func (e *evidence) answerable(o *op) []*decision {
-	all := e.byDecided[o.invoke.Tag]
-	if !slices.ContainsFunc(all, (*decision).changes) {
-		return all
+// copiesAfterAnswer returns the copies that follow the one whose answer the client got.
+func copiesAfterAnswer(o *op, copies []*decision) []*decision {
+	write := slices.IndexFunc(copies, (*decision).writes)
+	switch {
+	case write >= 0:
+		return copies[write+1:] // a client must get the answer of the copy that took effect
+	case o.lost:
+		return copies // the answer came from a lost decision, which is not among them
+	case len(copies) == 1:
+		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(d *decision) bool { return !d.changes() && !d.call.Repeated })
+	match := slices.IndexFunc(copies, func(d *decision) bool { return d.mayHaveAnswered(o) })
+	if match < 0 {
+		return nil // checkWitness reports the reply
+	}
+	return copies[match+1:]
 }
 
-// numbered reports whether the cluster had numbered batches throughout the run.
-func (e *evidence) numbered() bool { return e.run.Proxy != nil && !e.run.Proxy.Relayed }
+// mayHaveAnswered reports whether o's reply matches the decision, as far as the trace alone shows.
+// The records of a list and the time in a repeat's reply are not traced, so any will do.
+func (d *decision) mayHaveAnswered(o *op) bool {
+	if o.verb == verbList {
+		return true
+	}
+	timePos := takeTime
+	if o.verb == verbTakeAll {
+		timePos = takeAllTime
+	}
+	assumed := *d
+	if d.call.Repeated && timePos < len(o.reply) {
+		assumed.replyTime = o.reply[timePos] * millisecond
+	}
+	return slices.Equal(assumed.expectedReply(o.verb), o.reply)
+}
+
+// permittedAnswers returns the copies whose answer the client may be given. If a copy took effect,
+// only that one and repeats under its ID are permitted.
+func (e *evidence) permittedAnswers(o *op) []*decision {
+	copies := e.decisionsByTag[o.invoke.Tag]
+	if !slices.ContainsFunc(copies, (*decision).writes) {
+		return copies
+	}
+	return slices.DeleteFunc(slices.Clone(copies), func(d *decision) bool {
+		return !d.writes() && !d.call.Repeated
+	})
+}

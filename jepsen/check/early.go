@@ -1,153 +1,91 @@
 package check
 
 import (
+	"iter"
 	"reflect"
 	"slices"
 
-	"limitd/jepsen/history"
 	"limitd/trace"
 )
 
-// joinEarly lists the early answers, and marks those that are lost and their operations.
+// An early answer is traced twice: in a row of kind early before the reply, and again in the row of
+// its round if the leader lives to close that. The first becomes a decision in evidence.early. The
+// second becomes an ordinary agreed decision with call.Early set, if the round is agreed.
+
+// joinEarly fills e.early, and marks the lost answers and the operations that received them.
 func (e *evidence) joinEarly() {
-	byTag := map[uint64][]*decision{}
-	for _, x := range e.rounds {
-		for _, r := range x.early {
-			for i := range r.Calls {
-				c := &r.Calls[i]
-				d := &decision{call: c, row: r.at(c), round: x, seq: i, op: e.byTag[c.Tag], lost: !x.keeps(c)}
-				d.made = d.row.At
-				d.readParts()
+	earlyAnswers := map[uint64]int{} // by tag
+	for _, rd := range e.rounds {
+		for _, r := range rd.earlyRows {
+			for pos := range r.Calls {
+				d := e.newDecision(r, pos)
+				d.round = rd
+				d.lost = !rd.agreed() || !rd.contains(d.call)
 				e.early = append(e.early, d)
-				byTag[c.Tag] = append(byTag[c.Tag], d)
+				earlyAnswers[d.call.Tag]++
 			}
 		}
 	}
 	for _, d := range e.early {
-		o := d.op
-		if o == nil || o.typ != history.OK {
+		if !d.opAnswered() {
 			continue
 		}
-		waited := slices.ContainsFunc(e.byDecided[d.call.Tag], func(x *decision) bool { return !x.call.Early })
-		d.only = len(byTag[d.call.Tag]) == 1 && !waited
-		// The resend of a lost write can get the same answer, and it waits for its commit.
-		resent := slices.ContainsFunc(e.byDecided[d.call.Tag], func(x *decision) bool { return x.changes() && x.told(o) })
-		if d.lost && o.invoke.Async && d.told(o) && !resent {
-			o.lost = true
+		tag := d.call.Tag
+		hasOrdinaryCopy := slices.ContainsFunc(e.decisionsByTag[tag], func(c *decision) bool { return !c.call.Early })
+		d.onlyCopy = earlyAnswers[tag] == 1 && !hasOrdinaryCopy
+		if d.lost && e.lossExcusesOp(d) {
+			d.op.lost = true
 		}
 	}
 }
 
-// agreed reports whether the round's decisions are part of the final history.
-func (r *round) agreed() bool { return r.entry != nil || r.none() }
-
-// keeps reports whether the round is agreed and has an early call as it was answered.
-func (r *round) keeps(c *trace.Call) bool {
-	return r.agreed() && slices.ContainsFunc(r.row.Calls, func(x trace.Call) bool {
-		x.At, x.Early = c.At, c.Early // the rows have different times; the witness checks the reply's
-		return reflect.DeepEqual(&x, c)
+// contains reports whether the round's row has an early call with the same arguments and answer.
+func (r *round) contains(early *trace.Call) bool {
+	return slices.ContainsFunc(r.row.Calls, func(c trace.Call) bool {
+		// These fields depend on the row that the call is in. checkWitness verifies the reply's time.
+		c.At = early.At
+		c.Early = early.Early
+		return reflect.DeepEqual(&c, early)
 	})
 }
 
-// told reports whether o's reply is that of a lost decision, as far as the trace shows without
-// a replay: it has neither the records of a list nor the time of a repeated answer.
-func (d *decision) told(o *op) bool {
-	if o.verb == list {
-		return true
+// lossExcusesOp reports whether the operation of the lost answer d counts as lost, so that the
+// general checkers leave it out.
+func (e *evidence) lossExcusesOp(d *decision) bool {
+	o := d.op
+	if !o.invoke.Async {
+		return false // a synchronous operation must never be lost
 	}
-	own := *d
-	if i := map[verb]int{take: 6, takeAll: 3}[o.verb]; d.call.Repeated && i < len(o.reply) {
-		own.made = o.reply[i] * 1e6
+	if !d.mayHaveAnswered(o) {
+		return false // the client got another answer
 	}
-	return slices.Equal(own.answer(o.verb), o.reply)
+	// The resend of a lost write can get the same answer, and it waits for its commit.
+	return !slices.ContainsFunc(e.decisionsByTag[d.call.Tag], func(resend *decision) bool {
+		return resend.writes() && resend.mayHaveAnswered(o)
+	})
 }
 
-// writes reports whether a decision was carried out and changed state.
-func (d *decision) writes() bool { return d.call.Status == "ok" && d.changes() }
-
-// lostWrites are the early answers that changed state and were lost.
-func (e *evidence) lostWrites() (all []*decision) {
-	for _, d := range e.early {
-		if d.lost && d.writes() {
-			all = append(all, d)
-		}
-	}
-	return all
-}
-
-// eachEarly calls visit for each early answer, with the earlier early writes of its process whose
-// fate the leader did not yet know when it wrote the answer's row.
-func (e *evidence) eachEarly(visit func(d *decision, pending []*decision)) {
-	writes := map[*round][]*decision{}
-	for _, d := range e.early {
-		pending := writes[d.round]
-		if below := d.round.below; below != nil && (below.ended == 0 || below.ended > d.row.Boot) {
-			pending = slices.Concat(writes[below], pending)
-		}
-		visit(d, pending)
-		if d.writes() {
-			writes[d.round] = append(writes[d.round], d)
-		}
-	}
-}
-
-// committedBy returns a lower bound of when each entry was first applied, in the harness's time.
-func (e *evidence) committedBy() map[string]int64 {
-	first := map[string]int64{} // by chain
-	for _, n := range e.nodes {
-		for i := range n.rows {
-			x := &n.rows[i]
-			at, known := e.clock.harness(x)
-			if old, seen := first[x.Chain]; known && x.Kind == trace.Applied && (!seen || at.lo < old) {
-				first[x.Chain] = at.lo
+// earlyWithPending yields each early answer with the writes that were pending at it, oldest first.
+// A write is pending if the same process has answered it early and does not yet know its outcome.
+// Only one entry is in flight, so such a write is in the answer's own round or in the previous one.
+func (e *evidence) earlyWithPending() iter.Seq2[*decision, []*decision] {
+	return func(yield func(*decision, []*decision) bool) {
+		writes := map[*round][]*decision{} // so far
+		for _, d := range e.early {
+			pending := writes[d.round]
+			previous := d.round.previous
+			if previous != nil && previous.unresolvedAt(d.row.Boot) {
+				pending = slices.Concat(writes[previous], pending)
+			}
+			if !yield(d, pending) {
+				return
+			}
+			if d.writes() {
+				writes[d.round] = append(writes[d.round], d)
 			}
 		}
 	}
-	return first
 }
 
-// How long before and after an early answer a fault can cause its loss.
-const (
-	faultBefore = 3e9
-	faultAfter  = 1e9
-)
-
-// failureNear reports whether a leader may have failed around an interval of the harness's time:
-// there was a fault other than a transfer or a restart by SIGTERM, or no healthy majority
-// for another reason.
-func (e *evidence) failureNear(from, to int64) bool {
-	from, to = from-faultBefore, to+faultAfter
-	active := 0
-	for _, x := range e.faults {
-		switch {
-		case x.Orderly || x.Time > to:
-		case x.Time >= from:
-			return true
-		case x.Phase == "start":
-			active++
-		default:
-			active--
-		}
-	}
-	for i, h := range e.health {
-		over := i+1 < len(e.health) && e.health[i+1].Time < from
-		if !over && h.Time <= to && majority(h) == nil && !e.allStopped(h.Time) {
-			return true
-		}
-	}
-	return active > 0
-}
-
-// allStopped reports whether the whole cluster had been stopped on purpose at a time of health.jsonl.
-func (e *evidence) allStopped(at int64) bool {
-	stopped := false
-	for _, x := range e.faults {
-		if x.F != history.StopAll && x.F != history.NewAddresses {
-			continue
-		}
-		if x.Phase == "start" && x.Time <= at || x.Time+faultAfter <= at {
-			stopped = x.Phase == "start"
-		}
-	}
-	return stopped
-}
+// unresolvedAt reports whether the leader did not know the round's outcome at a boot time.
+func (r *round) unresolvedAt(boot int64) bool { return r.resolvedAt == 0 || r.resolvedAt > boot }

@@ -1,101 +1,117 @@
 package check
 
 import (
-	"fmt"
 	"slices"
 
 	"limitd/jepsen/history"
 	"limitd/trace"
 )
 
-// checkInDoubt: for every operation o, with n(o) the entries anywhere that took effect
-// and in which o changes state,
+// checkInDoubt verifies that errors are truthful and that resends are safe:
 //
-//	fail: n(o) = 0        info: n(o) <= 1        ok: n(o) <= 1
+//   - An operation with the outcome fail never takes effect.
+//   - Any other operation takes effect at most once. This settles each one that is in doubt.
+//   - Every tag in a trace belongs to an operation that asked for the same thing.
 //
-// and every tag in a trace is an operation's, on the key that it named. So each
-// operation in doubt is settled: it has its entry, or it never had an effect. Forked
-// entries count, since they took effect on some node. Without numbered batches, a call with an ID
-// that was resent to the next leader counts once if a flush in between removed its first charge and the ID.
+// A correct system passes because a node reports a definite failure only if the call can no longer
+// be committed, and resends a write only if its batch number or its ID makes a second copy harmless.
 //
-// It trusts that nodes write down each round before they propose it.
+// It trusts that a leader traces each round before proposing it. Forked entries count, because they
+// took effect on some node. See writesByTag for the one second charge that is excused.
 func checkInDoubt(e *evidence, r *result) {
-	effective := map[string]bool{} // by digest
-	for _, x := range e.lineage {
-		effective[x.Digest] = true
+	for _, rd := range e.rounds {
+		verifyTags(e, r, rd.row)
 	}
-	for _, x := range e.forked {
-		effective[x.Digest] = true
+	for _, local := range e.localRows {
+		verifyTags(e, r, local.row)
 	}
-	charged := map[uint64][]*row{}
-	flushes := map[uint8]int{}        // so far, by namespace
-	flushesBefore := map[uint64]int{} // the charge of a tag
-	for _, x := range e.rounds {
-		for i := range x.row.Calls {
-			c := &x.row.Calls[i]
-			e.checkTag(x.row, c, r)
-			d := decision{call: c}
-			d.readParts()
-			if c.Tag != 0 && c.Status == "ok" && d.changes() && effective[x.row.Digest] {
-				if first := charged[c.Tag]; !e.numbered() && c.ID != "" && len(first) == 1 && first[0].Term < x.row.Term && flushesBefore[c.Tag] < flushes[c.NS] {
-					charged[c.Tag] = nil
-				}
-				if c.Op == "flush" {
-					flushes[c.NS]++
-				}
-				flushesBefore[c.Tag] = flushes[c.NS]
-				charged[c.Tag] = append(charged[c.Tag], x.row)
-			}
-		}
-	}
-	for _, l := range e.locals {
-		for i := range l.Calls {
-			e.checkTag(l.row, &l.Calls[i], r)
-		}
-	}
-	applied, never := int64(0), int64(0)
+	writes := e.writesByTag()
+	var charged, notCharged int64
 	for _, o := range e.ops {
-		rows := charged[o.invoke.Tag]
-		if o.invoke.Tag == 0 {
+		if !o.tagged() {
 			continue
 		}
 		r.Checked++
-		switch n := len(rows); {
-		case n > 1:
-			r.bad(Example{Says: fmt.Sprintf("%s; it took effect %d times", o, n), Key: o.keyName(), Node: o.invoke.Node, Events: o.events(), Rows: lines(rows...)})
-		case n > 0 && o.typ == history.Fail:
-			r.bad(Example{Says: fmt.Sprintf("%s; it took effect all the same", o), Key: o.keyName(), Node: o.invoke.Node, Events: o.events(), Rows: lines(rows...)})
-		case o.typ == history.Info && n > 0:
-			applied++
-		case o.typ == history.Info:
-			never++
+		rows := writes[o.invoke.Tag]
+		switch {
+		case len(rows) > 1:
+			r.violation(o.example("%s; it took effect %d times", o, len(rows)).withRows(rows...))
+		case o.outcome == history.Fail && len(rows) == 1:
+			r.violation(o.example("%s; it took effect all the same", o).withRows(rows...))
+		case o.outcome == history.Info && len(rows) == 1:
+			charged++
+		case o.outcome == history.Info:
+			notCharged++
 		}
 	}
-	r.figure("in_doubt_charged", applied)
-	r.figure("in_doubt_not_charged", never)
+	r.setFigure("in_doubt_charged", charged)
+	r.setFigure("in_doubt_not_charged", notCharged)
 }
 
-// checkTag compares a tagged call with its operation.
-func (e *evidence) checkTag(x *row, c *trace.Call, r *result) {
+// writesByTag returns, for each tag, the round's row for each time that the call took effect.
+//
+// A cluster without numbered batches relies on a call's ID when it resends the call to the next
+// leader. If FLUSHDB has removed the first charge and the ID meanwhile, the call is charged again.
+// Only that second charge is then listed.
+func (e *evidence) writesByTag() map[uint64][]*row {
+	tookEffect := map[string]bool{} // by digest
+	for _, ent := range slices.Concat(e.lineage, e.forked) {
+		tookEffect[ent.Digest] = true
+	}
+	writes := map[uint64][]*row{}
+	flushes := map[uint8]int{}         // by namespace: how many there have been
+	flushesAtWrite := map[uint64]int{} // by tag: that count at its last write
+	for _, rd := range e.rounds {
+		if !tookEffect[rd.row.Digest] {
+			continue
+		}
+		for i := range rd.row.Calls {
+			c := &rd.row.Calls[i]
+			parsed := parseCall(c)
+			if c.Tag == 0 || !parsed.writes() {
+				continue
+			}
+			earlier := writes[c.Tag]
+			reliesOnID := c.ID != "" && !e.alwaysNumbered()
+			resentToNewLeader := len(earlier) == 1 && earlier[0].Term < rd.row.Term
+			flushedSince := flushesAtWrite[c.Tag] < flushes[c.NS]
+			if reliesOnID && resentToNewLeader && flushedSince {
+				earlier = nil
+			}
+			writes[c.Tag] = append(earlier, rd.row)
+			if c.Op == "flush" {
+				flushes[c.NS]++
+			}
+			flushesAtWrite[c.Tag] = flushes[c.NS]
+		}
+	}
+	return writes
+}
+
+func verifyTags(e *evidence, r *result, in *row) {
+	for i := range in.Calls {
+		verifyTag(e, r, in, &in.Calls[i])
+	}
+}
+
+// verifyTag verifies that a call in a row, if it has a tag, is what a client sent under that tag.
+func verifyTag(e *evidence, r *result, in *row, c *trace.Call) {
 	if c.Tag == 0 {
 		return
 	}
-	o := e.byTag[c.Tag]
+	o := e.opByTag[c.Tag]
 	if o == nil {
-		r.bad(Example{Says: fmt.Sprintf("tag %d, which no client sent", c.Tag), Node: x.Node, Rows: lines(x)})
+		r.violation(in.example("tag %d, which no client sent", c.Tag))
 		return
 	}
-	d := decision{call: c}
-	d.readParts()
-	same := len(o.keys) == 0 || slices.Equal(o.keys, d.keys()) && o.asks(&d) && c.Peek == o.peek && c.ID == o.id
-	if !same {
-		r.bad(Example{Says: fmt.Sprintf("%s; a node decided %s %s, cost %d, under the same tag", o, c.Op, c.Key, c.Cost), Key: o.keyName(), Node: x.Node, Events: o.events(), Rows: lines(x)})
+	if len(o.keys) == 0 {
+		return // a flush or an unknown command has no arguments to compare
 	}
-}
-
-// asks says that a decision is about the same limits and costs.
-func (o *op) asks(d *decision) bool {
-	return slices.EqualFunc(o.parts, d.parts, func(a, b part) bool {
-		return a.record == b.record && a.limit == b.limit && a.cost == b.cost
-	})
+	parsed := parseCall(c)
+	sameLimits := slices.Equal(o.keys, parsed.keys()) && o.asksFor(parsed.parts)
+	sameOptions := c.Peek == o.peek && c.ID == o.token
+	if !sameLimits || !sameOptions {
+		x := o.example("%s; a node decided %s %s, cost %d, under the same tag", o, c.Op, c.Key, c.Cost)
+		r.violation(x.onNode(in.Node).withRows(in))
+	}
 }

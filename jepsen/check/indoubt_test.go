@@ -23,10 +23,10 @@ func TestOnlyAFlushExcusesASecondCharge(t *testing.T) {
 		"another namespace":     {"a", 1, 2, 1},
 		"under the same leader": {"a", 0, 1, 1},
 	} {
-		e := &evidence{byTag: map[uint64]*op{}}
+		e := &evidence{opByTag: map[uint64]*op{}}
 		for _, tag := range []uint64{1, 2} {
-			e.byTag[tag] = &op{invoke: &history.Event{Tag: tag}, typ: history.Info}
-			e.ops = append(e.ops, e.byTag[tag])
+			e.opByTag[tag] = &op{invoke: &history.Event{Tag: tag}, outcome: history.Info}
+			e.ops = append(e.ops, e.opByTag[tag])
 		}
 		commit := func(term uint64, c trace.Call) {
 			x := &row{Row: trace.Row{Term: term, Digest: strconv.Itoa(len(e.rounds)), Calls: []trace.Call{c}}}
@@ -37,8 +37,8 @@ func TestOnlyAFlushExcusesASecondCharge(t *testing.T) {
 		commit(1, trace.Call{Op: "flush", Tag: 2, Status: "ok", NS: tc.flushed})
 		commit(tc.secondTerm, charge)
 		var r result
-		if checkInDoubt(e, &r); r.found != tc.violations {
-			t.Errorf("%s: %d violations, want %d: %v", name, r.found, tc.violations, r.Examples)
+		if checkInDoubt(e, &r); r.violations != tc.violations {
+			t.Errorf("%s: %d violations, want %d: %v", name, r.violations, tc.violations, r.Examples)
 		}
 	}
 }

@@ -7,99 +7,123 @@ import (
 	"limitd/trace"
 )
 
-// genesis is the chain of a node that has applied nothing.
-var genesis = trace.Hash(0)
+// emptyChain is the chain hash of a node that has applied nothing.
+var emptyChain = trace.Hash(0)
 
-// joinEntries finds the entries that took effect. A chain hash stands for a state and
-// all that led to it, so the rows "applied" of all nodes and lives are a tree, and
-// the newest state of any node is the end of one path: the lineage, the longest of
-// them. Whatever else took effect anywhere is forked.
+// entry is a log entry that took effect on some node.
+type entry struct {
+	*row               // from the first trace that has it; checkReplicas compares the others
+	parentChain string // the chain hash before it
+	round       *round // nil if it is forked, or if no round made it, as with a clock tick or a setting
+}
+
+// joinEntries finds the lineage and the forked entries, and links the lineage to its rounds.
+//
+// Each entry leads from one chain hash to the next, so the entries of all traces form a tree. The
+// final state of each node is the end of a path from the root. The longest of these paths is the
+// lineage. In a correct run, the tree has no other branch.
 func (e *evidence) joinEntries() {
-	byChain := map[string]*entry{}
+	byChain := e.entriesByChain()
 	for _, n := range e.nodes {
-		chain := genesis
-		for i := range n.rows {
-			r := &n.rows[i]
-			switch r.Kind {
-			case trace.Start:
-				chain = genesis // or what is restored next
-			case trace.Restored:
-				chain = r.Chain
-			case trace.Applied:
-				if r.Outcome == "applied" && byChain[r.Chain] == nil {
-					byChain[r.Chain] = &entry{row: r, prev: chain}
-				}
-				chain = r.Chain
-			}
+		final := n.finalState()
+		if final == nil {
+			continue
+		}
+		path := pathTo(byChain, final.Chain)
+		if len(path) > len(e.lineage) {
+			e.lineage = path
 		}
 	}
-	for _, n := range e.nodes {
-		if last := n.last(); last != nil {
-			if path := pathTo(byChain, last.Chain); len(path) > len(e.lineage) {
-				e.lineage = path
-			}
+	inLineage := map[*entry]bool{}
+	for _, ent := range e.lineage {
+		inLineage[ent] = true
+		if rd := e.roundByDigest[ent.Digest]; rd != nil {
+			rd.entry = ent
+			ent.round = rd
 		}
 	}
-	in := map[*entry]bool{}
-	for _, x := range e.lineage {
-		in[x] = true
-		if r := e.byDigest[x.Digest]; r != nil {
-			r.entry, x.round = x, r
-		}
-	}
-	for _, x := range byChain {
-		if !in[x] {
-			e.forked = append(e.forked, x)
+	for _, ent := range byChain {
+		if !inLineage[ent] {
+			e.forked = append(e.forked, ent)
 		}
 	}
 	slices.SortFunc(e.forked, func(a, b *entry) int { return cmp.Compare(a.Index, b.Index) })
 }
 
-// pathTo is what led to the state with this chain, oldest first.
+// entriesByChain returns the entries that took effect on any node, by the chain hash after them.
+func (e *evidence) entriesByChain() map[string]*entry {
+	byChain := map[string]*entry{}
+	for _, n := range e.nodes {
+		chain := emptyChain
+		for i := range n.rows {
+			r := &n.rows[i]
+			switch r.Kind {
+			case trace.Start:
+				chain = emptyChain // until the process restores a snapshot
+			case trace.Restored:
+				chain = r.Chain
+			case trace.Applied:
+				if r.Outcome == "applied" && byChain[r.Chain] == nil {
+					byChain[r.Chain] = &entry{row: r, parentChain: chain}
+				}
+				chain = r.Chain
+			}
+		}
+	}
+	return byChain
+}
+
+// pathTo returns the entries that led to a chain hash, oldest first.
 func pathTo(byChain map[string]*entry, chain string) []*entry {
 	var path []*entry
-	for len(path) <= len(byChain) { // a circle would be a hash broken, and is cut
-		x := byChain[chain]
-		if x == nil {
+	for len(path) <= len(byChain) { // ends even if broken hashes form a cycle
+		ent := byChain[chain]
+		if ent == nil {
 			break
 		}
-		path = append(path, x)
-		chain = x.prev
+		path = append(path, ent)
+		chain = ent.parentChain
 	}
 	slices.Reverse(path)
 	return path
 }
 
-// last is the row with the node's last state; nil if it has none.
-func (n *nodeTrace) last() *row {
+// finalState returns the node's last row of an entry or a snapshot, or nil if it has none.
+func (n *nodeTrace) finalState() *row {
 	for i := len(n.rows) - 1; i >= 0; i-- {
-		if r := &n.rows[i]; r.Kind == trace.Applied || r.Kind == trace.Restored {
+		r := &n.rows[i]
+		if r.Kind == trace.Applied || r.Kind == trace.Restored {
 			return r
 		}
 	}
 	return nil
 }
 
-// upTo is the newest entry of the lineage at or below the index; nil: there is none.
-func (e *evidence) upTo(index uint64) *entry {
-	i, ok := slices.BinarySearchFunc(e.lineage, index, func(x *entry, i uint64) int { return cmp.Compare(x.Index, i) })
-	if !ok {
-		i--
-	}
-	if i < 0 {
+// entryUpTo returns the newest entry of the lineage at or below a log index, or nil. Not every index
+// is in the lineage: Raft's own entries and rejected ones are not.
+func (e *evidence) entryUpTo(index uint64) *entry {
+	n := e.countEntriesUpTo(index)
+	if n == 0 {
 		return nil
 	}
-	return e.lineage[i]
+	return e.lineage[n-1]
 }
 
-// after is the oldest entry of the lineage above the index; nil: there is none.
-func (e *evidence) after(index uint64) *entry {
-	i, ok := slices.BinarySearchFunc(e.lineage, index, func(x *entry, i uint64) int { return cmp.Compare(x.Index, i) })
-	if ok {
-		i++
-	}
-	if i == len(e.lineage) {
+// entryAfter returns the oldest entry of the lineage above a log index, or nil.
+func (e *evidence) entryAfter(index uint64) *entry {
+	n := e.countEntriesUpTo(index)
+	if n == len(e.lineage) {
 		return nil
 	}
-	return e.lineage[i]
+	return e.lineage[n]
+}
+
+func (e *evidence) countEntriesUpTo(index uint64) int {
+	n, found := slices.BinarySearchFunc(e.lineage, index, func(ent *entry, index uint64) int {
+		return cmp.Compare(ent.Index, index)
+	})
+	if found {
+		n++
+	}
+	return n
 }

@@ -5,21 +5,28 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"limitd/internal/base/osutil"
 )
 
-// alarms are what no node may print, whatever is done to it.
+// alarms mark a crash, a data race or a replica that differs from the others.
 var alarms = []string{"panic:", "fatal error:", "DATA RACE", "[signal SIG", "has diverged from the others"}
 
-// checkLogs: no line of log/*.log holds one of the alarms. It trusts that the logs are
-// whole.
+const (
+	maxLogLine = 16 << 20 // bytes; a longer line makes the result unknown
+	maxQuote   = 300      // bytes of a line in an example
+)
+
+// checkLogs verifies that no line of log/*.log contains an alarm. No fault excuses one: a node that
+// cannot go on must stop with an ordinary error. It trusts that the logs are complete.
 func checkLogs(e *evidence, r *result) {
+	// If the logs cannot be listed, nothing is checked, and so the result is unknown.
 	files, _ := osutil.Glob(filepath.Join(e.dir, "log"), "*.log")
-	for _, f := range files {
-		if err := scanLog(f, r); err != nil {
-			r.open(Example{Says: err.Error()})
+	for _, file := range files {
+		if err := scanLog(file, r); err != nil {
+			r.undecided(Example{Says: err.Error()})
 		}
 	}
 }
@@ -31,17 +38,18 @@ func scanLog(file string, r *result) error {
 	}
 	defer f.Close()
 	node := strings.TrimSuffix(filepath.Base(file), ".log")
-	in := bufio.NewScanner(f)
-	in.Buffer(nil, 1<<24)
-	for n := 1; in.Scan(); n++ {
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, maxLogLine)
+	for number := 1; lines.Scan(); number++ {
 		r.Checked++
-		for _, a := range alarms {
-			if strings.Contains(in.Text(), a) {
-				text := in.Text()
-				r.bad(Example{Says: fmt.Sprintf("%s printed: %s", node, text[:min(len(text), 300)]), Node: node, Rows: []string{fmt.Sprintf("log/%s.log:%d", node, n)}})
-				break
-			}
+		line := lines.Text()
+		if slices.ContainsFunc(alarms, func(alarm string) bool { return strings.Contains(line, alarm) }) {
+			r.violation(Example{
+				Says: fmt.Sprintf("%s printed: %s", node, line[:min(len(line), maxQuote)]),
+				Node: node,
+				Rows: []string{fmt.Sprintf("log/%s.log:%d", node, number)},
+			})
 		}
 	}
-	return in.Err()
+	return lines.Err()
 }

@@ -2,65 +2,76 @@ package check
 
 import "math"
 
-// maxTree is a row of numbers to whose tail something is added, and of whose tail the
-// greatest is asked, each in the logarithm of its length.
+// maxTree is a segment tree over a list of numbers. It can add an amount to a suffix of the list,
+// and find the maximum of a suffix.
+//
+// Each node covers a range [lo, hi) of the list. The root covers all of it, and the children of
+// node i, 2i and 2i+1, cover one half of its range each.
 type maxTree struct {
-	n    int
-	best []int64 // greatest of the node's part, without what is added above it
-	more []int64 // added to all of the part
+	size    int
+	maximum []int64 // by node: the maximum of its range, without what its ancestors have added
+	added   []int64 // by node: what was added to its whole range, and not passed on to its children
 }
 
-func newMaxTree(n int, value func(int) int64) *maxTree {
-	t := &maxTree{n: n, best: make([]int64, 4*n), more: make([]int64, 4*n)}
-	t.build(1, 0, n, value)
+const treeRoot = 1
+
+// newMaxTree returns the tree of value(0) to value(size-1).
+func newMaxTree(size int, value func(int) int64) *maxTree {
+	nodes := 4 * size // enough if size is rounded up to a power of two
+	t := &maxTree{size: size, maximum: make([]int64, nodes), added: make([]int64, nodes)}
+	if size > 0 {
+		t.build(treeRoot, 0, size, value)
+	}
 	return t
 }
 
 func (t *maxTree) build(node, lo, hi int, value func(int) int64) {
-	switch {
-	case hi-lo == 0:
-	case hi-lo == 1:
-		t.best[node] = value(lo)
-	default:
-		mid := (lo + hi) / 2
-		t.build(2*node, lo, mid, value)
-		t.build(2*node+1, mid, hi, value)
-		t.best[node] = max(t.best[2*node], t.best[2*node+1])
-	}
-}
-
-// add adds to all numbers from the first-th on.
-func (t *maxTree) add(first int, by int64) { t.addTo(1, 0, t.n, first, by) }
-
-func (t *maxTree) addTo(node, lo, hi, first int, by int64) {
-	switch {
-	case first >= hi:
-	case first <= lo:
-		t.best[node] += by
-		t.more[node] += by
-	default:
-		mid := (lo + hi) / 2
-		t.addTo(2*node, lo, mid, first, by)
-		t.addTo(2*node+1, mid, hi, first, by)
-		t.best[node] = max(t.best[2*node], t.best[2*node+1]) + t.more[node]
-	}
-}
-
-// max is the greatest number from the first-th on, and where it is.
-func (t *maxTree) max(first int) (int64, int) { return t.maxOf(1, 0, t.n, first) }
-
-func (t *maxTree) maxOf(node, lo, hi, first int) (int64, int) {
-	if first >= hi {
-		return math.MinInt64 / 2, -1
-	}
 	if hi-lo == 1 {
-		return t.best[node], lo
+		t.maximum[node] = value(lo)
+		return
 	}
 	mid := (lo + hi) / 2
-	a, i := t.maxOf(2*node, lo, mid, first)
-	b, j := t.maxOf(2*node+1, mid, hi, first)
-	if b > a {
-		a, i = b, j
+	t.build(2*node, lo, mid, value)
+	t.build(2*node+1, mid, hi, value)
+	t.maximum[node] = max(t.maximum[2*node], t.maximum[2*node+1])
+}
+
+// addFrom adds an amount to the numbers from index first on, in logarithmic time.
+func (t *maxTree) addFrom(first int, amount int64) { t.addBelow(treeRoot, 0, t.size, first, amount) }
+
+func (t *maxTree) addBelow(node, lo, hi, first int, amount int64) {
+	switch {
+	case first >= hi: // the range is before the suffix
+	case first <= lo: // the range is within the suffix
+		t.maximum[node] += amount
+		t.added[node] += amount
+	default:
+		mid := (lo + hi) / 2
+		t.addBelow(2*node, lo, mid, first, amount)
+		t.addBelow(2*node+1, mid, hi, first, amount)
+		t.maximum[node] = max(t.maximum[2*node], t.maximum[2*node+1]) + t.added[node]
 	}
-	return a + t.more[node], i
+}
+
+// maxFrom returns the largest number from index first on, and the lowest index that has it. It
+// visits every number of the suffix.
+func (t *maxTree) maxFrom(first int) (value int64, index int) {
+	return t.maxBelow(treeRoot, 0, t.size, first)
+}
+
+func (t *maxTree) maxBelow(node, lo, hi, first int) (value int64, index int) {
+	const none = math.MinInt64 / 2 // halved to leave room for what the ancestors add
+	if first >= hi {
+		return none, -1
+	}
+	if hi-lo == 1 {
+		return t.maximum[node], lo
+	}
+	mid := (lo + hi) / 2
+	left, leftIndex := t.maxBelow(2*node, lo, mid, first)
+	right, rightIndex := t.maxBelow(2*node+1, mid, hi, first)
+	if right > left {
+		return right + t.added[node], rightIndex
+	}
+	return left + t.added[node], leftIndex
 }

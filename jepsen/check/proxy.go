@@ -1,93 +1,133 @@
 package check
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"limitd/jepsen/history"
 	"limitd/jepsen/invariant"
 )
 
-var proxyChecks = []check{
+var proxyCheckers = []checker{
 	{"proxy-answers", "P10", "a client of limitd proxy gets no error if a leader can decide its call in time", checkProxyAnswers},
 }
 
 const (
-	proxyPatience = int64(2 * time.Second)         // its timeout, less the end in which any node must answer
-	electedBefore = int64(1500 * time.Millisecond) // an error; an attempt at a node that is cut off may take 1 s of it
-	serviceStep   = int64(250 * time.Millisecond)
+	// proxyRetryTime is how long the proxy must keep trying: its timeout, less the last part, in
+	// which it accepts an error from any node.
+	proxyRetryTime = 2 * second
+
+	// proxyLookback is how long the proxy may need to find a cluster that serves. An attempt at a
+	// node that is cut off can take 1 s of that.
+	proxyLookback = 1500 * millisecond
+
+	// quickErrorTime is the most that an error takes once an outage has outlasted the timeout.
+	quickErrorTime = 500 * millisecond
+
+	// serviceStep is the resolution at which the cluster's service is measured.
+	serviceStep = 250 * millisecond
 )
 
-// checkProxyAnswers: a session's command may go unanswered only if the cluster did not serve. With t the
-// time of the error, it is wrong
+// checkProxyAnswers verifies that a command sent through limitd proxy goes unanswered only during an
+// outage. It judges the sessions of package invariant, which are clients behind the proxy. The
+// clients that call nodes directly show whether the cluster served from 1.5 s to 0.25 s before the
+// error. The error is a violation if:
 //
-//	sooner than 2 s after the command, if a node that clients reach committed a direct client's charge between t - 1.5 s and t - 0.25 s
-//	at any time, if one healthy majority that clients reach did so in each quarter of a second of those
+//   - it came less than 2 s after the command, and the cluster served at some point in that time; or
+//   - one healthy majority, which clients could reach, served throughout that time.
 //
-// The first allows for the quick errors of an outage that has outlasted the timeout. It trusts health.jsonl.
+// A correct proxy passes because it resends a command to other nodes until its timeout. It gives up
+// sooner only after an outage has outlasted that timeout, and those quick errors are skipped.
+//
+// It trusts the clients and health.jsonl.
 func checkProxyAnswers(e *evidence, r *result) {
-	failed, longest := int64(0), int64(0)
+	var failed, longestPause int64
 	for _, o := range e.invariants {
 		if !o.OfSession() || o.Sent == 0 {
 			continue
 		}
 		r.Checked++
-		if !unanswered(o) {
-			longest = max(longest, o.Time-o.Sent)
+		took := o.Time - o.Sent
+		if answeredByLeader(o) {
+			longestPause = max(longestPause, took)
 			continue
 		}
 		failed++
-		if e.sentInOutage(o) {
+		if e.isQuickErrorOfOutage(o) {
 			continue
 		}
-		served, steps := e.servedSteps(o.Time-electedBefore, o.Time-serviceStep)
-		if o.Time-o.Sent < proxyPatience && served > 0 || served == steps && e.steadyMajority(o.Time-electedBefore, o.Time) {
-			r.bad(Example{Says: fmt.Sprintf("%v failed after %v, although the cluster served: %s", o, time.Duration(o.Time-o.Sent), o.Error)})
+		served, steps := e.servedSteps(o.Time-proxyLookback, o.Time-serviceStep)
+		gaveUpEarly := took < proxyRetryTime && served > 0
+		missedService := served == steps && e.steadyMajority(o.Time-proxyLookback, o.Time)
+		if gaveUpEarly || missedService {
+			r.violation(example("%v failed after %v, although the cluster served: %s", o, time.Duration(took), o.Error))
 		}
 	}
-	r.figure("unanswered", failed)
-	r.figure("longest_pause_ns", longest)
+	r.setFigure("unanswered", failed)
+	r.setFigure("longest_pause_ns", longestPause)
 }
 
-// sentInOutage reports whether an operation got the quick error of a long outage. The node that was asked
-// may still have been waiting for a leader when the outage ended.
-func (e *evidence) sentInOutage(o invariant.Op) bool {
-	served, _ := e.servedSteps(o.Sent-proxyPatience, o.Sent)
-	return served == 0 && o.Time-o.Sent <= 2*serviceStep
-}
-
-// unanswered reports whether an operation ended without a leader's answer. A refusal for a full disk is one.
-func unanswered(o invariant.Op) bool {
+// answeredByLeader reports whether an operation ended with a leader's answer. That may be an error,
+// such as the refusal of a write on a full disk.
+func answeredByLeader(o invariant.Op) bool {
+	switch {
+	case o.Error == "":
+		return true
+	case strings.HasPrefix(o.Error, "["):
+		return true // the array that EXEC replied with
+	case !errorReply.MatchString(o.Error):
+		return false // the connection broke
+	}
 	code, _, _ := strings.Cut(o.Error, " ")
-	broken := o.Error != "" && !errorReply.MatchString(o.Error) && !strings.HasPrefix(o.Error, "[") // "[" begins the reply of EXEC
-	return broken || slices.Contains([]string{"INDOUBT", "CLUSTERDOWN", "TRYAGAIN", "LOADING"}, code)
+	return !slices.Contains([]string{"INDOUBT", "CLUSTERDOWN", "TRYAGAIN", "LOADING"}, code)
 }
 
-// servedSteps divides a time into steps, and counts those in which a synchronous charge was sent and admitted.
+// isQuickErrorOfOutage reports whether an operation was sent during a long outage and failed quickly.
+// That is excused even if the outage ended meanwhile, because the node that was asked may still have
+// been waiting for a leader.
+func (e *evidence) isQuickErrorOfOutage(o invariant.Op) bool {
+	served, _ := e.servedSteps(o.Sent-proxyRetryTime, o.Sent)
+	return served == 0 && o.Time-o.Sent <= quickErrorTime
+}
+
+// servedSteps divides [from, to] into steps, and counts those in which the cluster served.
 func (e *evidence) servedSteps(from, to int64) (served, steps int) {
 	for t := from; t < to; t += serviceStep {
 		steps++
-		if slices.ContainsFunc(e.ops, func(o *op) bool {
-			within := o.from() >= t && o.to() <= t+serviceStep
-			return within && o.typ == history.OK && o.admitted() && !o.invoke.Async && e.reached(o.invoke.Node, o.from(), o.to(), false)
-		}) {
+		if e.servedWithin(t, t+serviceStep) {
 			served++
 		}
 	}
 	return served, steps
 }
 
-// steadyMajority reports whether the same healthy majority lasted for a time, and clients reached all of it.
+// servedWithin reports whether a reachable node received and admitted a charge within [from, to].
+// Only a synchronous one counts, because an asynchronous one does not prove a commit.
+func (e *evidence) servedWithin(from, to int64) bool {
+	return slices.ContainsFunc(e.ops, func(o *op) bool {
+		if o.start() < from || o.end() > to {
+			return false
+		}
+		return o.admitted() && !o.invoke.Async && e.reachable(o.invoke.Node, o.start(), o.end())
+	})
+}
+
+// steadyMajority reports whether one healthy majority lasted throughout [from, to], and clients
+// could reach all of its nodes.
 func (e *evidence) steadyMajority(from, to int64) bool {
-	var nodes []string
+	var majority []string
 	for _, h := range e.health {
-		if h.Time <= from {
-			nodes = majority(h)
-		} else if h.Time <= to && !slices.Equal(nodes, majority(h)) {
+		switch {
+		case h.Time <= from:
+			majority = healthyMajority(h)
+		case h.Time <= to && !slices.Equal(majority, healthyMajority(h)):
 			return false
 		}
 	}
-	return nodes != nil && !slices.ContainsFunc(nodes, func(n string) bool { return !e.reached(n, from+noticed, to-noticed, false) })
+	for _, node := range majority {
+		if !e.reachable(node, from+healthDelay, to-healthDelay) { // reachable widens this to [from, to]
+			return false
+		}
+	}
+	return majority != nil
 }

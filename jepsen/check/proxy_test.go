@@ -33,16 +33,16 @@ func TestOnlyAnOutageExcusesAnErrorOfTheProxy(t *testing.T) {
 		}
 		for at := int64(0); at < 2*failed; at += 20 * ms {
 			if at < failed-tc.from*ms || at > failed-tc.to*ms {
-				o := &op{typ: history.OK, invoke: &history.Event{Node: "n1", Time: at, Cmd: []string{"CL.THROTTLE", "k", "5", "1", "1"}}}
+				o := &op{outcome: history.OK, invoke: &history.Event{Node: "n1", Time: at, Cmd: []string{"CL.THROTTLE", "k", "5", "1", "1"}}}
 				o.done = &history.Event{Time: at + ms, Reply: []any{int64(0), int64(6), int64(5), int64(-1), int64(1)}}
-				o.parse()
+				o.parseCommand()
 				o.parseReply()
 				e.ops = append(e.ops, o)
 			}
 		}
 		var r result
-		if checkProxyAnswers(e, &r); r.found != tc.violations {
-			t.Errorf("%s: %d violations, want %d: %v", name, r.found, tc.violations, r.Examples)
+		if checkProxyAnswers(e, &r); r.violations != tc.violations {
+			t.Errorf("%s: %d violations, want %d: %v", name, r.violations, tc.violations, r.Examples)
 		}
 	}
 }

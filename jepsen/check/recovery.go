@@ -1,42 +1,44 @@
 package check
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"limitd/jepsen/history"
 )
 
-// recoveryChecks judge a run in which the cluster is recovered or restored. They read no traces,
-// because its nodes have several logs with the same indexes.
-var recoveryChecks = []check{
+// In a recovery run, each fault kills all nodes, and recovers or restores one as a new cluster. The
+// former members, which are the fault's targets, then return with their old data and must not serve.
+
+var recoveryOnlyCheckers = []checker{
 	{"recovery-counts", "P1, P2", "each key that does not refill shows what clients saw admitted, plus at most what is in doubt", checkRecoveryCounts},
-	{"recovery-steps", "P7", "former members refuse to start with old data; emptied, they rejoin, and all nodes serve the same state", checkUnsettled},
+	{"recovery-steps", "P7", "former members refuse to start with old data; emptied, they rejoin, and all nodes serve the same state", checkSettled},
 }
 
-// allRecoveryChecks adds the general checks that apply to such a run.
-func allRecoveryChecks() []check {
-	general := slices.DeleteFunc(slices.Clone(checks), func(c check) bool {
-		return !slices.Contains([]string{"gates", "logs", "over-admission-wall"}, c.name)
-	})
-	return append(general, recoveryChecks...)
+// recoveryCheckers returns all checkers of such a run. None of them relies on the traces, because
+// the successive clusters use the same log indexes for different entries.
+func recoveryCheckers() []checker {
+	return append(generalCheckersNamed("gates", "logs", "over-admission-wall"), recoveryOnlyCheckers...)
 }
 
-// checkUnsettled: run.json lists nothing as unsettled. It trusts the runner.
-func checkUnsettled(e *evidence, r *result) {
+// checkSettled reports each step after a fault that did not end as it should. It trusts the harness,
+// which watches those steps and lists the failures in run.json.
+func checkSettled(e *evidence, r *result) {
 	r.Checked++
 	for _, says := range e.run.Unsettled {
-		r.bad(Example{Says: says})
+		r.violation(Example{Says: says})
 	}
 }
 
-// checkRecoveryCounts: for each peek of CL.THROTTLE at a key that is never refunded or reset, and
-// that regains no unit during the run,
+// checkRecoveryCounts verifies that a recovery neither loses nor invents charges. For each peek with
+// CL.THROTTLE, in units of its key:
 //
-//	admitted before the peek began  <=  limit - remaining  <=  admitted or in doubt before it ended
+//	admitted before the peek began <= limit - remaining <= admitted or in doubt, and sent before it ended
 //
-// It trusts clients alone.
+// A correct system passes because the harness recovers from the longest log, or restores a backup
+// that it took while the clients paused.
+//
+// It trusts only the clients. It skips keys that can regain units by refill, refund or reset.
 func checkRecoveryCounts(e *evidence, r *result) {
 	byKey := map[key][]*op{}
 	for _, o := range e.ops {
@@ -44,66 +46,78 @@ func checkRecoveryCounts(e *evidence, r *result) {
 			byKey[k] = append(byKey[k], o)
 		}
 	}
+	noRefillInterval := max(2*e.run.Duration, int64(time.Hour)) // a T with which no unit returns in the run
 	for _, peek := range e.ops {
-		if _, ok := peek.answered(); !ok || peek.verb != throttle || peek.call.Cost != 0 {
+		isPeek := peek.verb == verbThrottle && peek.throttle.Cost == 0
+		if !isPeek || !peek.hasLimitReply() {
 			continue
 		}
-		if peek.call.Interval < max(2*e.run.Duration, int64(time.Hour)) {
+		if peek.throttle.Interval < noRefillInterval {
 			continue
 		}
 		ops := byKey[peek.keys[0]]
-		if slices.ContainsFunc(ops, func(o *op) bool { return o.refunds() || o.verb == reset }) {
+		if slices.ContainsFunc(ops, func(o *op) bool { return o.isRefund() || o.verb == verbReset }) {
 			continue
 		}
-		var least, most int64
-		for _, o := range ops {
-			if o.admitted() && o.to() < peek.from() {
-				least += o.call.Cost
-			}
-			if (o.admitted() || o.typ == history.Info) && o.from() < peek.to() {
-				most += o.call.Cost
-			}
-		}
 		r.Checked++
-		if used := peek.reply[1] - peek.reply[2]; used < least || used > most {
-			r.bad(Example{
-				Says: fmt.Sprintf("%s: %d units are used, but clients account for %d to %d", peek, used, least, most),
-				Key:  peek.keys[0].String(), Node: peek.invoke.Node, Events: peek.events(),
-			})
+		used := peek.reply[throttleLimit] - peek.reply[throttleRemaining]
+		want := expectedUnits(peek, ops)
+		if used < want.lo || used > want.hi {
+			r.violation(peek.example("%s: %d units are used, but clients account for %d to %d", peek, used, want.lo, want.hi))
 		}
 	}
 }
 
-// contested counts the faults during which two clusters would have exceeded a limit: the other
-// nodes admitted all units of a key, and clients also tried to charge that key at each target.
-func (e *evidence) contested() (n int64) {
+// expectedUnits returns how many units a key's operations had charged when a peek was decided.
+func expectedUnits(peek *op, ops []*op) (units span) {
+	for _, o := range ops {
+		if o.admitted() && o.end() < peek.start() {
+			units.lo += o.throttle.Cost
+		}
+		mayBeCharged := o.admitted() || o.outcome == history.Info
+		if mayBeCharged && o.start() < peek.end() {
+			units.hi += o.throttle.Cost
+		}
+	}
+	return units
+}
+
+// contestedFaults counts the faults in which a second cluster would have shown as over-admission.
+// The faults of a recovery run do not overlap, so each start is followed by its stop.
+func (e *evidence) contestedFaults() (n int64) {
 	for i := 1; i < len(e.faults); i++ {
-		start, stop := e.faults[i-1], e.faults[i]
-		if start.Phase != "start" || stop.Phase != "stop" {
-			continue
-		}
-		admitted, tried := map[key]int64{}, map[key]map[string]bool{}
-		var exhausted []key
-		for _, o := range e.ops {
-			if o.verb != throttle || o.call.Cost < 1 || o.from() < start.Time || o.from() > stop.Time {
-				continue
-			}
-			k := o.keys[0]
-			if slices.Contains(start.Targets, o.invoke.Node) {
-				if tried[k] == nil {
-					tried[k] = map[string]bool{}
-				}
-				tried[k][o.invoke.Node] = true
-			} else if o.admitted() {
-				admitted[k] += o.call.Cost
-				if admitted[k] == o.call.Burst {
-					exhausted = append(exhausted, k)
-				}
-			}
-		}
-		if slices.ContainsFunc(exhausted, func(k key) bool { return len(tried[k]) == len(start.Targets) }) {
-			n++
+		start := e.faults[i-1]
+		stop := e.faults[i]
+		if start.Phase == "start" && stop.Phase == "stop" {
+			n += oneIf(e.contested(start.Targets, start.Time, stop.Time))
 		}
 	}
 	return n
+}
+
+// contested reports whether, during [from, to], the new cluster admitted all units of some key, and
+// clients also tried to charge that key at every former member.
+func (e *evidence) contested(formerMembers []string, from, to int64) bool {
+	admitted := map[key]int64{}
+	triedAt := map[key][]string{}
+	var exhausted []key
+	for _, o := range e.ops {
+		isCharge := o.verb == verbThrottle && o.throttle.Cost > 0
+		if !isCharge || o.start() < from || o.start() > to {
+			continue
+		}
+		k := o.keys[0]
+		switch node := o.invoke.Node; {
+		case slices.Contains(formerMembers, node):
+			if !slices.Contains(triedAt[k], node) {
+				triedAt[k] = append(triedAt[k], node)
+			}
+		case o.admitted():
+			admitted[k] += o.throttle.Cost
+			if admitted[k] == o.throttle.Burst {
+				exhausted = append(exhausted, k)
+			}
+		}
+	}
+	return slices.ContainsFunc(exhausted, func(k key) bool { return len(triedAt[k]) == len(formerMembers) })
 }

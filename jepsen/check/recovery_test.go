@@ -69,7 +69,7 @@ func TestAFaultIsContestedOnlyIfTwoClustersWouldShow(t *testing.T) {
 		"not tried at n3":              {start().admitted("n1").admitted("n1").refused("n2").fault("stop"), 0},
 		"tried at n3 too late":         {start().admitted("n1").admitted("n1").refused("n2").fault("stop").refused("n3"), 0},
 	} {
-		if got := c.history.evidence(t).contested(); got != c.want {
+		if got := c.history.evidence(t).contestedFaults(); got != c.want {
 			t.Errorf("%s: %d contested, want %d", name, got, c.want)
 		}
 	}

@@ -1,94 +1,106 @@
 package check
 
 import (
-	"fmt"
 	"reflect"
 
 	"limitd/trace"
 )
 
-// checkReplicas: for every index i and all nodes and lives that have a row for it,
+// checkReplicas verifies that all nodes go through the same states:
 //
-//	(term, base, at, digest, outcome, last, T, chain, effects) are equal;
+//   - All rows about one log index, from any node and process, agree on the entry and its result.
+//   - A process applies entries in increasing order.
+//   - A restored snapshot has the state that the lineage has at its index.
+//   - An entry takes effect only if its base is the last entry that did.
+//   - No entry is forked.
 //
-// along a node's life indexes grow; an entry took effect only if base is the last
-// entry that did; and a restored state is the one that the log makes:
+// A correct system passes because Raft gives every node the same log, and applying an entry depends
+// on nothing but the state before it.
 //
-//	(last, T, chain) of a snapshot at i = (last, T, chain) after the newest entry of the lineage up to i.
-//
-// It trusts that nodes write down what they apply.
+// It trusts that nodes trace what they apply. A snapshot's records are not traced, so its chain hash
+// stands for them.
 func checkReplicas(e *evidence, r *result) {
-	first := map[uint64]*row{}
+	firstRow := map[uint64]*row{} // by log index
 	for _, n := range e.nodes {
-		at := uint64(0)
+		var index uint64 // of the process's state
 		for i := range n.rows {
-			x := &n.rows[i]
-			switch x.Kind {
+			switch current := &n.rows[i]; current.Kind {
 			case trace.Start:
-				at = 0
+				index = 0
 			case trace.Restored:
-				at = x.Index
 				r.Checked++
-				e.checkRestored(x, r)
+				verifySnapshot(e, r, current)
+				index = current.Index
 			case trace.Applied:
 				r.Checked++
-				if x.Index <= at {
-					r.bad(Example{Says: fmt.Sprintf("%s applied entry %d after it had the state at index %d", x.Node, x.Index, at), Node: x.Node, Rows: lines(x)})
+				if current.Index <= index {
+					r.violation(current.example("%s applied entry %d after it had the state at index %d", n.name, current.Index, index))
 				}
-				at = x.Index
-				if f := first[x.Index]; f == nil {
-					first[x.Index] = x
-				} else if what := differs(f, x); what != "" {
-					r.bad(Example{Says: fmt.Sprintf("entry %d: %s differs between %s and %s", x.Index, what, f, x), Node: x.Node, Rows: lines(f, x)})
+				index = current.Index
+				if firstRow[index] == nil {
+					firstRow[index] = current
+				} else {
+					verifySameEntry(r, firstRow[index], current)
 				}
 			}
 		}
 	}
-	last := uint64(0)
-	for _, x := range e.lineage {
-		if x.Base != last || x.Last != x.Index {
-			r.bad(Example{Says: fmt.Sprintf("entry %d took effect, decided on entry %d, though entry %d took effect before it; last became %d", x.Index, x.Base, last, x.Last), Node: x.Node, Rows: lines(x.row)})
-		}
-		last = x.Index
-	}
-	for _, x := range e.forked {
-		r.bad(Example{Says: fmt.Sprintf("entry %d took effect on %s, and the newest state of the cluster does not follow from it", x.Index, x.Node), Node: x.Node, Rows: lines(x.row)})
-	}
-	r.figure("hash_mismatches", r.found)
+	verifyLineage(e, r)
+	r.setFigure("hash_mismatches", r.violations)
 }
 
-// checkRestored compares a snapshot's state with what the log makes.
-func (e *evidence) checkRestored(x *row, r *result) {
-	chain, last, t := genesis, uint64(0), int64(0)
-	if of := e.upTo(x.Index); of != nil {
-		chain, last, t = of.Chain, of.Last, of.T
+// verifySnapshot compares a snapshot's chain hash, last entry and cluster time with the lineage.
+func verifySnapshot(e *evidence, r *result, got *row) {
+	want := trace.Row{Chain: emptyChain}
+	if ent := e.entryUpTo(got.Index); ent != nil {
+		want = ent.Row
 	}
-	if x.Chain != chain || x.Last != last || x.T != t {
-		r.bad(Example{
-			Says: fmt.Sprintf("%s restored a snapshot of index %d with chain %s, last %d, T %d; the log makes chain %s, last %d, T %d", x.Node, x.Index, x.Chain, x.Last, x.T, chain, last, t),
-			Node: x.Node, Rows: lines(x),
-		})
+	if got.Chain != want.Chain || got.Last != want.Last || got.T != want.T {
+		r.violation(got.example(
+			"%s restored a snapshot of index %d with chain %s, last %d, T %d; the log makes chain %s, last %d, T %d",
+			got.Node, got.Index, got.Chain, got.Last, got.T, want.Chain, want.Last, want.T))
 	}
 }
 
-// differs names a field in which two rows of one entry differ; empty: in none.
-func differs(a, b *row) string {
-	for name, same := range map[string]bool{
-		"term": a.Term == b.Term, "base": a.Base == b.Base, "at": a.At == b.At, "digest": a.Digest == b.Digest, "outcome": a.Outcome == b.Outcome,
-		"last": a.Last == b.Last, "T": a.T == b.T, "chain": a.Chain == b.Chain, "effects": reflect.DeepEqual(a.allEffects, b.allEffects),
-	} {
-		if !same {
-			return name
+// verifySameEntry reports the first field in which two rows about one log index differ.
+func verifySameEntry(r *result, a, b *row) {
+	fields := []struct {
+		name  string
+		equal bool
+	}{
+		{"term", a.Term == b.Term},
+		{"base", a.Base == b.Base},
+		{"at", a.At == b.At},
+		{"digest", a.Digest == b.Digest},
+		{"outcome", a.Outcome == b.Outcome},
+		{"last", a.Last == b.Last},
+		{"T", a.T == b.T},
+		{"chain", a.Chain == b.Chain},
+		{"effects", reflect.DeepEqual(a.allEffects, b.allEffects)},
+	}
+	for _, field := range fields {
+		if !field.equal {
+			x := example("entry %d: %s differs between %s and %s", b.Index, field.name, a, b)
+			r.violation(x.onNode(b.Node).withRows(a, b))
+			return
 		}
 	}
-	return ""
 }
 
-func lines(rows ...*row) (all []string) {
-	for _, r := range rows {
-		if r != nil {
-			all = append(all, r.String())
+// verifyLineage verifies that each entry is based on the one before it and becomes the node's last
+// entry, and that no entry took effect outside the lineage.
+func verifyLineage(e *evidence, r *result) {
+	var previous uint64
+	for _, ent := range e.lineage {
+		if ent.Base != previous || ent.Last != ent.Index {
+			r.violation(ent.example(
+				"entry %d took effect, decided on entry %d, though entry %d took effect before it; last became %d",
+				ent.Index, ent.Base, previous, ent.Last))
 		}
+		previous = ent.Index
 	}
-	return all
+	for _, ent := range e.forked {
+		r.violation(ent.example(
+			"entry %d took effect on %s, and the newest state of the cluster does not follow from it", ent.Index, ent.Node))
+	}
 }

@@ -2,20 +2,21 @@ package check
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"limitd/jepsen/history"
 )
 
-// check is one invariant.
-type check struct {
-	name, promise, says string
+// checker verifies one property of a run.
+type checker struct {
+	name, promise, says string // as in Result
 	run                 func(*evidence, *result)
 }
 
-// checks in the order in which they are worth reading: a run whose first ones fail
-// says little about the later ones.
-var checks = []check{
+// generalCheckers are in the order in which to read their results: an early failure makes the later
+// results unreliable.
+var generalCheckers = []checker{
 	{"gates", "all", "the run did enough of what it is for to be worth a verdict", checkGates},
 	{"logs", "all", "no node panicked, raced, or diverged", checkLogs},
 	{"replicas", "P5", "every node applied the same entries to the same effect at the same index, and every snapshot is the state that the log makes", checkReplicas},
@@ -33,78 +34,23 @@ var checks = []check{
 	{"availability", "P7", "with a healthy majority there is service, and without one an answer in bounded time", checkAvailability},
 }
 
-// examplesKept bounds the counter-examples of a check.
-const examplesKept = 10
-
-// result is a check at work.
-type result struct {
-	Result
-	found   int64 // counter-examples
-	unknown int64
-}
-
-// bad notes a counter-example.
-func (r *result) bad(x Example) {
-	r.found++
-	if len(r.Examples) < examplesKept {
-		r.Examples = append(r.Examples, x)
-	}
-}
-
-// open notes what could not be decided.
-func (r *result) open(x Example) {
-	r.unknown++
-	if len(r.Examples) < examplesKept {
-		r.Examples = append(r.Examples, x)
-	}
-}
-
-// figure notes a number.
-func (r *result) figure(name string, n int64) {
-	if r.Figures == nil {
-		r.Figures = map[string]int64{}
-	}
-	r.Figures[name] = n
-}
-
-// status is what was found: nothing looked at is nothing shown.
-func (r *result) status() Status {
-	switch {
-	case r.found > 0:
-		return Invalid
-	case r.unknown > 0 || r.Checked == 0:
-		return Unknown
-	}
-	return Valid
-}
-
-// Run judges the run in dir and writes verdict.json there, and porcupine's pictures of
-// keys that it refutes. An error says that the run cannot be read.
+// Run checks the run in dir. It writes verdict.json there, and a diagram of each history that
+// porcupine rejects. A violation is not an error: an error means that the run could not be read or
+// the verdict could not be written.
 func Run(dir string) (Verdict, error) {
 	e, err := load(dir)
 	if err != nil {
 		return Verdict{}, fmt.Errorf("check: %w", err)
 	}
-	more, err := e.invariantChecks()
-	if err != nil {
-		return Verdict{}, fmt.Errorf("check: %w", err)
-	}
 	v := Verdict{Status: Valid, Figures: e.figures()}
-	all, err := e.regionalChecks(v.Figures)
-	if err != nil {
-		return Verdict{}, fmt.Errorf("check: %w", err)
+	if e.regional != nil {
+		maps.Copy(v.Figures, e.regional.Figures())
 	}
-	if e.run.Recovery {
-		all = allRecoveryChecks()
-	}
-	if all == nil {
-		all = slices.Concat(checks, e.asyncChecks(), more)
-	}
-	for _, c := range all {
+	for _, c := range e.checkers() {
 		r := &result{Result: Result{Name: c.name, Promise: c.promise, Says: c.says}}
 		c.run(e, r)
 		r.Status = r.status()
-		r.figure("found", r.found)
+		r.setFigure("found", r.violations)
 		v.Checks = append(v.Checks, r.Result)
 		v.Status = worse(v.Status, r.Status)
 	}
@@ -114,11 +60,27 @@ func Run(dir string) (Verdict, error) {
 	return v, nil
 }
 
-// worse of two.
-func worse(a, b Status) Status {
-	rank := map[Status]int{Valid: 0, Unknown: 1, Invalid: 2}
-	if rank[b] > rank[a] {
-		return b
+// checkers returns the checkers that apply to the run.
+func (e *evidence) checkers() []checker {
+	if e.run.Recovery {
+		return recoveryCheckers()
 	}
-	return a
+	if e.regional != nil {
+		return regionalCheckers()
+	}
+	all := slices.Concat(generalCheckers, e.asyncCheckers())
+	if e.hasInvariants {
+		all = append(all, invariantCheckers()...)
+		if e.alwaysNumbered() { // otherwise the proxy could not always resend
+			all = append(all, proxyCheckers...)
+		}
+	}
+	return all
+}
+
+// generalCheckersNamed returns the general checkers that have one of the names.
+func generalCheckersNamed(names ...string) []checker {
+	return slices.DeleteFunc(slices.Clone(generalCheckers), func(c checker) bool {
+		return !slices.Contains(names, c.name)
+	})
 }

@@ -181,7 +181,7 @@ func (w *world) answerAll(t records, c *trace.Call, now int64) {
 }
 
 func (w *world) known(t records, id string, now int64) (m remembered, ok bool) {
-	state := t.at(recordName{idSpace, id, idIdentity}, now)
+	state := t.at(recordName{clientNamespaces, id, idIdentity}, now)
 	if state == nil {
 		return m, false
 	}
@@ -193,7 +193,7 @@ func (w *world) keepID(t records, id string, m remembered) {
 	if err != nil {
 		panic(err)
 	}
-	n := recordName{idSpace, id, idIdentity}
+	n := recordName{clientNamespaces, id, idIdentity}
 	t[n] = rec{string(b), m.At + w.run.IDTTLNS, t[n].times + 1}
 }
 
