@@ -53,8 +53,9 @@ docs:
 	@bin=$$(.ci/setup-docs) && PATH="$$bin:$$PATH" python3 docs/site/build.py
 
 # The tests that need only Go, with fixed seeds. Packages that have not changed are not run again.
+# The longest start first, so that none of them runs alone at the end.
 test:
-	@RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6 ./...
+	@RAPID_SEED=1 $(GO) run ./internal/testutil/gotest -vet=off -p 3 -parallel 6 ./cluster ./resp ./limiter ./...
 
 # Single suites of .ci/suites, and the suites that are too long or too random for .ci/run.
 lint compat jepsen kubernetes completions nightly:
