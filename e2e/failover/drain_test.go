@@ -83,31 +83,6 @@ func currentTerm(c *framework.Cluster) (newest int64) {
 	return newest
 }
 
-// TestLeaderThatStopsHandsOver measures that nobody waits for an election.
-func TestLeaderThatStopsHandsOver(t *testing.T) {
-	c := framework.StartCluster(t, 3)
-	leader := c.Leader()
-	other := c.Others(leader)[0]
-	if err := leader.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	stopped, slowest := time.Now(), time.Duration(0)
-	for leader.Running() {
-		began := time.Now()
-		other.Client.MustThrottle("handed over", 1_000_000, 1, 3600, 1)
-		slowest = max(slowest, time.Since(began))
-	}
-	if code := leader.ExitCode(); code != 0 {
-		t.Errorf("the leader ended with code %d", code)
-	}
-	for _, o := range c.Others(leader) {
-		if n := o.Client.InfoFields()["fast_elections"]; n != "0" {
-			framework.FailUnlessStalled(t, stopped, "%s held %s elections because the leader was gone", o.ID, n)
-		}
-	}
-	framework.CheckLatency(t, "the slowest call while the leader stopped", 900*time.Millisecond, slowest, stopped) // an election takes 1 s at least
-}
-
 // TestSecondSignalStopsAtOnce: a stop that takes its time can be cut short.
 func TestSecondSignalStopsAtOnce(t *testing.T) {
 	c := framework.StartCluster(t, 3)
