@@ -23,7 +23,7 @@ require (
 	github.com/redis/rueidis v1.0.80
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/spf13/cobra v1.10.2
-	github.com/spf13/pflag v1.1.0
+	github.com/spf13/pflag v1.0.10 // v1.1.0 hides strconv.ErrRange, and adds "[=true|false]" to every switch in the help
 	github.com/standard-webhooks/standard-webhooks/libraries v1.4.2
 	github.com/tidwall/redcon v1.6.4
 	github.com/yuin/gopher-lua v1.1.2
