@@ -5,17 +5,18 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 )
 
 func TestTheEngineStartsNoGoroutineAndReadsNoClock(t *testing.T) {
-	files, _ := filepath.Glob("../*/*.go") // with the packages that it uses
-	files = slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
+	// These packages run the engine. All others are part of it, and may not import them.
+	const drivers = `(chore|forward|node|rounds)`
+	files, _ := filepath.Glob("../*/*.go")
+	files = slices.DeleteFunc(files, regexp.MustCompile(`_test\.go$|^\.\./`+drivers+`/`).MatchString)
 	if len(files) == 0 {
 		t.Fatal("no source files")
 	}
-	forbidden := regexp.MustCompile(`(?m)^\s*go \w|\.Go\(|\btime\.(Now|Since|Until|Sleep|After\w*|New\w+|Tick)\(`)
+	forbidden := regexp.MustCompile(`(?m)^\s*go \w|\.Go\(|\btime\.(Now|Since|Until|Sleep|After\w*|New\w+|Tick)\(|limiter/internal/` + drivers + `"`)
 	for _, name := range files {
 		text, err := os.ReadFile(name)
 		if found := forbidden.Find(text); err != nil || found != nil {
