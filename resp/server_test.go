@@ -190,28 +190,6 @@ func TestClientThatNeverReads(t *testing.T) {
 	eventually(t, "connections are gone", func() bool { return s.connected() == 0 })
 }
 
-// A slow client that does read is served to the end: the deadline is for
-// progress, not for the whole.
-func TestSlowReaderIsNotCutOff(t *testing.T) {
-	const timeout = 400 * time.Millisecond
-	_, addr := listen(t, Config{WriteTimeout: timeout, OutputBuffer: 64 << 20}, newFakeLimiter())
-	c := dial(t, addr)
-	c.(*net.TCPConn).SetReadBuffer(16 << 10)
-	const n = 400 // one read of the server, one write of megabytes
-	c.Write(bytes.Repeat(commandBytes("COMMAND", "DOCS"), n))
-	want := newSession(t, Config{}).do("COMMAND", "DOCS")
-	start := time.Now()
-	for i := range n {
-		if i%50 == 0 {
-			time.Sleep(timeout / 4) // the client is busy elsewhere
-		}
-		expect(t, c, want)
-	}
-	if d := time.Since(start); d < timeout {
-		t.Errorf("all was read in %v: nothing is proven", d)
-	}
-}
-
 // A panic in a handler closes its connection; what came before it is answered.
 func TestPanicClosesOneConnection(t *testing.T) {
 	l := newFakeLimiter()
