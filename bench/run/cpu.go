@@ -7,21 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"limitd/proc"
 )
-
-// cpuTime is the processor time that the process has used, in user and system mode. It reads the
-// process's CPU clock, because the 10 ms ticks of /proc are too coarse for a short round.
-func cpuTime(p *proc.Process) (time.Duration, error) {
-	clock := int32(^p.PID()<<3 | 2) // as clock_getcpuclockid(3) computes it
-	var used unix.Timespec
-	if err := unix.ClockGettime(clock, &used); err != nil {
-		return 0, fmt.Errorf("CPU time of process %d: %w", p.PID(), err)
-	}
-	return time.Duration(used.Nano()), nil
-}
 
 // processors is the time of all processors since the boot, in ticks.
 type processors struct{ all, steal float64 }
@@ -82,7 +69,7 @@ func memoryOf(p *proc.Process, field string) (int64, error) {
 // cpuOf is the processor time that some processes use while f runs.
 func cpuOf(procs []*proc.Process, f func() error) (used time.Duration, err error) {
 	for _, p := range procs {
-		before, err := cpuTime(p)
+		before, err := proc.CPUTime(p.PID())
 		if err != nil {
 			return 0, err
 		}
@@ -92,7 +79,7 @@ func cpuOf(procs []*proc.Process, f func() error) (used time.Duration, err error
 		return 0, err
 	}
 	for _, p := range procs {
-		after, err := cpuTime(p)
+		after, err := proc.CPUTime(p.PID())
 		if err != nil {
 			return 0, err
 		}

@@ -20,6 +20,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"limitd/proc"
 )
 
 var (
@@ -149,9 +151,29 @@ func runHere(t *testing.T, seed uint64) {
 	})
 }
 
-// childTime is what a seed may take on a machine that does other things as well.
-func childTime() time.Duration {
-	return 2*time.Minute + time.Duration(*minutes*float64(time.Minute))
+// watchChild returns an error if a seed's process is stuck, and nil when it has ended. It judges by CPU
+// time, because the gate runs seeds at the lowest priority, where other suites can delay them for minutes.
+func watchChild(ctx context.Context, pid int) error {
+	const interval, leastProgress = time.Minute, 10 * time.Millisecond
+	budget := 2*time.Minute + time.Duration(*minutes*float64(time.Minute))
+	var before time.Duration
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(interval):
+		}
+		used, err := proc.CPUTime(pid)
+		switch {
+		case err != nil:
+			return err
+		case used > budget:
+			return fmt.Errorf("the seed is not done after %s of CPU time", used)
+		case used-before < leastProgress:
+			return fmt.Errorf("virtual time stands still: the seed has been idle for %s", interval)
+		}
+		before = used
+	}
 }
 
 // runChild runs a seed in a process of its own.
@@ -162,8 +184,8 @@ func runChild(seed uint64) (Result, error) {
 		return r, err
 	}
 	defer os.RemoveAll(dir)
-	ctx, cancel := context.WithTimeout(context.Background(), childTime())
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
 	args := []string{"-test.run", "^TestSeeds$", "-test.timeout", "0", "-minutes", fmt.Sprint(*minutes), "-regional", *remote, fmt.Sprint("-oracle-only=", *oracleOnly), fmt.Sprint("-replace=", *replace)}
 	if *diaries != "" {
 		args = append(args, "-diary", *diaries)
@@ -174,9 +196,16 @@ func runChild(seed uint64) (Result, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGQUIT) } // and its goroutines tell
 	cmd.WaitDelay = 5 * time.Second
-	out, err := cmd.CombinedOutput()
-	if ctx.Err() != nil {
-		return r, fmt.Errorf("virtual time stands still: the seed is not done after %s\n%s", childTime(), begin(out, 400))
+	var output bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &output, &output
+	if err := cmd.Start(); err != nil {
+		return r, err
+	}
+	go func() { cancel(watchChild(ctx, cmd.Process.Pid)) }()
+	err = cmd.Wait()
+	out := output.Bytes()
+	if err != nil && ctx.Err() != nil {
+		return r, fmt.Errorf("%w\n%s", context.Cause(ctx), begin(out, 400))
 	}
 	_, rest, told := bytes.Cut(out, []byte(resultLine))
 	if told {
