@@ -46,6 +46,8 @@
 // Most errors, such as a full disk, leave the previous snapshot, and the caller may try again. If
 // it is unknown what snapshot.db holds on disk, or after an I/O error in writing a local snapshot
 // or the local data, the store fails: it refuses all writes until a restart ([Store.Failed]).
+// An I/O error while bbolt grows the file is an exception, because bbolt hides its cause. No page has
+// been written at that point, so it is treated like a full disk.
 //
 // # Corruption
 //

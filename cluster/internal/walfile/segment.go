@@ -160,11 +160,12 @@ func (s *Segment) ClearTorn(f types.WritableFile) error {
 	return f.Sync()
 }
 
-// Seal appends the index frame to f, the segment's file, and syncs it. It does nothing if the file
-// has one already. The caller then records IndexOffset in the metadata.
+// Seal appends the index frame to f, the segment's file, and syncs it. The caller then records
+// IndexOffset in the metadata.
 func (s *Segment) Seal(f types.WritableFile) error {
 	if s.IndexOffset != 0 {
-		return nil
+		// The process that wrote the frame may have been killed before its sync.
+		return f.Sync()
 	}
 	seal := s.appendSeal(nil)
 	if _, err := f.WriteAt(seal, s.End); err != nil {

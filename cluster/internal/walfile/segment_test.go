@@ -64,3 +64,16 @@ func TestFormatMatchesRaftWal(t *testing.T) {
 		}
 	}
 }
+
+// failingSync is a file that can only be synced, and fails at that.
+type failingSync struct{ types.WritableFile }
+
+func (failingSync) Sync() error { return os.ErrInvalid }
+
+// Otherwise the metadata could point to an index that a power cut then loses.
+func TestSealSyncsAnExistingIndex(t *testing.T) {
+	s := Segment{IndexOffset: 64}
+	if err := s.Seal(failingSync{}); err != os.ErrInvalid {
+		t.Errorf("Seal returned %v, want the error of the sync", err)
+	}
+}
