@@ -241,11 +241,26 @@ func (p *player) step(text string) {
 			pipeline = append(pipeline, p.mutate(words(command), 40))
 		}
 		p.out.begin(fmt.Sprintf("%s via %s: %q", p.user, []string{"leader", "follower"}[p.via], pipeline))
-		p.out.add("reply", "%q", p.send(pipeline...))
+		p.out.add("reply", "%q", withoutProcessFields(p.send(pipeline...)))
 		p.calls += len(pipeline)
 	}
 	p.settle()
 	p.out.end()
+}
+
+// processField matches the fields of INFO that differ between two runs of one binary. infoLength
+// matches the length of that reply, which depends on them.
+var (
+	processField = regexp.MustCompile(`\n(process_id|run_id|used_memory\w*|used_cpu_\w+):[^\r]*`)
+	infoLength   = regexp.MustCompile(`\$\d+(\r\n# [A-Z])`)
+)
+
+// withoutProcessFields removes the values of those fields, and keeps their names.
+func withoutProcessFields(replies []byte) []byte {
+	if !processField.Match(replies) {
+		return replies
+	}
+	return infoLength.ReplaceAll(processField.ReplaceAll(replies, []byte("\n$1:")), []byte("$$$1"))
 }
 
 // racy reports whether a call can start background work, which would race with the rest of a pipeline:
