@@ -61,6 +61,11 @@ test:
 lint compat jepsen kubernetes completions nightly:
 	@.ci/suites $@
 
+# After a release: make next-version RELEASED=COMMIT NEXT=X.Y.Z
+.PHONY: next-version
+next-version:
+	@.ci/next-version $(RELEASED) $(NEXT)
+
 # The binary of the commit PREVIOUS, which is the last release.
 PREVIOUS ?= 2d817c0
 PREVIOUSBIN = bin/limitd-$(PREVIOUS)
