@@ -67,7 +67,7 @@ next-version:
 	@.ci/next-version $(RELEASED) $(NEXT)
 
 # The binary of the commit PREVIOUS, which is the last release.
-PREVIOUS ?= 2d817c0
+PREVIOUS ?= 8577cc4
 PREVIOUSBIN = bin/limitd-$(PREVIOUS)
 previous:
 	@dir=$$(mktemp -d) && trap 'rm -rf "$$dir"' EXIT && \

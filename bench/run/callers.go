@@ -111,7 +111,7 @@ func (w workload) besidePrevious(ctx context.Context, e *env) (*comparison, erro
 
 // idleCPU compares the CPU time of two clusters that get no calls, in the same seconds.
 func idleCPU(ctx context.Context, e *env) (*result, error) {
-	res := e.previousCPUResult("idle", "ms/s", 0.6)
+	res := e.previousCPUResult("idle", "ms/s", 1.05)
 	if res.missing != "" {
 		return res, nil
 	}

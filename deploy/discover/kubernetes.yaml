@@ -57,7 +57,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: limitd
-          image: registry.example.com/limitd:0.6.0
+          image: registry.example.com/limitd:0.7.0
           args: [serve, --discover=limitd-peers]
           env:
             - {name: LIMITD_NODE, valueFrom: {fieldRef: {fieldPath: metadata.name}}}

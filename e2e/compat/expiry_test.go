@@ -3,6 +3,7 @@
 package compat
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -64,7 +65,7 @@ func writeBills(old framework.Client) (check func(framework.Client)) {
 
 // writeOpenHolds follows writeBills, and leaves four holds open under on_expiry and one without it.
 // The function that it returns settles two of them, and leaves the others to wantChargedOnExpiry.
-func writeOpenHolds(old framework.Client, prefix string) (settle func(framework.Client)) {
+func (rel release) writeOpenHolds(old framework.Client, prefix string) (settle func(framework.Client)) {
 	old.T.Helper()
 	runScriptFor(old, prefix, `
 		RL.CHECK llm customer=@ COST 100 ID @committed HOLD @committed 20m -> [1 1000 900 *
@@ -72,17 +73,21 @@ func writeOpenHolds(old framework.Client, prefix string) (settle func(framework.
 		RL.CHECK llm customer=@ COST 30 ID @live HOLD @live 20m -> [1 1000 670 *
 		RL.CHECK llm customer=@ COST 4 ID @expired HOLD @expired 1ms -> [1 1000 666 *
 		RL.CHECK free customer=@ COST 50 ID @free HOLD @free 20m -> [1 1000 950 *`)
+	left := 670
+	if rel.entry >= slotsEntry { // the expired hold keeps its units until it is charged
+		left -= 4
+	}
 	framework.Eventually(old.T, 20*time.Second, "the short hold expires", func() bool {
-		return strings.HasPrefix(textReply(old, "RL.CHECK llm customer="+prefix+" PEEK"), "[1 1000 670 ")
+		return strings.HasPrefix(textReply(old, "RL.CHECK llm customer="+prefix+" PEEK"), fmt.Sprintf("[1 1000 %d ", left))
 	})
 
 	return func(r framework.Client) {
 		r.T.Helper()
-		runScriptFor(r, prefix, `
-			RL.CHECK llm customer=@ PEEK -> [1 1000 670 *
+		runScriptFor(r, prefix, fmt.Sprintf(`
+			RL.CHECK llm customer=@ PEEK -> [1 1000 %d *
 			RL.COMMIT @committed COST 500 -> 1
 			RL.CANCEL @cancelled -> 1
-			RL.CHECK llm customer=@ PEEK -> [1 1000 470 *`)
+			RL.CHECK llm customer=@ PEEK -> [1 1000 %d *`, left, left-200))
 	}
 }
 
@@ -127,12 +132,12 @@ func TestReleaseBillsAndHoldsSurviveRollingUpgrade(t *testing.T) {
 		}
 		c.MakeLeader(last)
 		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return last.Client.WritesEntry() == rel.entry })
-		checkBills, settleOld := writeBills(last.Client), writeOpenHolds(last.Client, "old")
+		checkBills, settleOld := writeBills(last.Client), rel.writeOpenHolds(last.Client, "old")
 
 		upgrade(first)
 		c.MakeLeader(first)
 		settleOld(first.Client)
-		settleNew := writeOpenHolds(first.Client, "new")
+		settleNew := rel.writeOpenHolds(first.Client, "new")
 		c.MakeLeader(last)
 		settleNew(last.Client)
 
@@ -154,7 +159,7 @@ func TestReleaseRestoredDirectoryOpens(t *testing.T) {
 		restored, superseded, unaware := c.Nodes[0], c.Nodes[1], c.Nodes[2]
 		leader := c.Leader()
 		framework.Eventually(t, 20*time.Second, "the release's level", func() bool { return leader.Client.WritesEntry() == rel.entry })
-		checkBills, settleInBackup := writeBills(leader.Client), writeOpenHolds(leader.Client, "backup")
+		checkBills, settleInBackup := writeBills(leader.Client), rel.writeOpenHolds(leader.Client, "backup")
 		backup := filepath.Join(t.TempDir(), "backup")
 		if err := os.Rename(leader.Client.Backup(), backup); err != nil { // out of the data directory
 			t.Fatal(err)
@@ -170,7 +175,7 @@ func TestReleaseRestoredDirectoryOpens(t *testing.T) {
 		rel.restore(c, restored, backup)
 		c.StartBuild(rel.bin, restored)
 		c.AwaitReady(restored)
-		settleInLog := writeOpenHolds(restored.Client, "log")
+		settleInLog := rel.writeOpenHolds(restored.Client, "log")
 		c.StartBuild(rel.bin, superseded)
 		wantSuperseded(superseded.Process)
 		restored.Kill()

@@ -11,9 +11,9 @@ import (
 	"limitd/e2e/framework"
 )
 
-// With the feature level held, the previous release can be reinstalled after all nodes were upgraded.
+// With the feature level held, each release from 0.5.0 on can be reinstalled after all nodes were upgraded.
 func TestReleaseIsReinstalledWhileTheLevelIsHeld(t *testing.T) {
-	forEachReleaseSince(t, releases[len(releases)-1].entry, func(t *testing.T, rel release) {
+	forEachReleaseSince(t, expiryEntry, func(t *testing.T, rel release) {
 		c := rel.start(t, 3, "")
 		hold := fmt.Sprint("LIMITD_FEATURE_LEVEL=", rel.entry)
 		ledgers, stop := startLedgers(c)
@@ -78,7 +78,7 @@ func TestReleaseIsReinstalledWhileTheLevelIsHeld(t *testing.T) {
 		}
 
 		follower.Kill()
-		for level, refusal := range map[int64]string{rel.entry: "the cluster is already at", rel.entry - 1: "expected", framework.ThisEntry + 1: "expected", 0: "expected"} {
+		for level, refusal := range map[int64]string{expiryEntry: "the cluster is already at", expiryEntry - 1: "expected", framework.ThisEntry + 1: "expected", 0: "expected"} {
 			wantRefusal(framework.Launch(t, c.Dir, follower.ID, append(follower.Args, "--feature-level", fmt.Sprint(level))...), fmt.Sprintf("--feature-level %d: %s", level, refusal))
 		}
 		c.StartAll()

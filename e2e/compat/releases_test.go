@@ -32,6 +32,7 @@ var releases = []release{
 	{commit: "597e73e", version: "0.3.0", entry: 4},
 	{commit: "4f0d017", version: "0.4.0", entry: 5},
 	{commit: "2d817c0", version: "0.5.0", entry: 6},
+	{commit: "8577cc4", version: "0.6.0", entry: 7},
 }
 
 // reportedVersion is the version that the release's binary prints.
@@ -178,3 +179,7 @@ const correctionsEntry = 5
 // expiryEntry is the entry version that brought the keys bill and on_expiry. Its release also
 // brought the files source and superseded.
 const expiryEntry = 6
+
+// slotsEntry is the entry version that brought batch slots, the proxy, spares, confirmed backups, and
+// holds that keep their units until they are charged.
+const slotsEntry = 7

@@ -22,7 +22,7 @@ func (c *Cluster) NewJoiner(id string, through *Node, flags ...string) *Node {
 }
 
 // Member is one row of RL.CLUSTER NODES.
-type Member struct{ id, RaftID, role string }
+type Member struct{ id, RaftID, Role string }
 
 // Members returns the Raft members that this node knows, by ID, or nil if it does not answer. Nodes
 // that are only listed in a file are left out.
@@ -44,7 +44,7 @@ func (c Client) Members() map[string]Member {
 
 // Is reports whether m is a member with the role "voter" or "nonvoter".
 func (m Member) Is(role string) bool {
-	return m.RaftID != "" && (m.role != "nonvoter") == (role == "voter")
+	return m.RaftID != "" && (m.Role != "nonvoter") == (role == "voter")
 }
 
 // Status returns the fields of RL.CLUSTER STATUS, or an empty map if the node does not answer.
@@ -84,7 +84,7 @@ func (c *Cluster) AwaitVotersAt(d time.Duration, asked *Node, voters ...*Node) {
 	Eventually(c.T, d, fmt.Sprintf("%s sees the voters %v", asked.ID, want), func() bool {
 		var got []string
 		for id, m := range asked.Client.Members() {
-			if m.role != "nonvoter" {
+			if m.Role != "nonvoter" {
 				got = append(got, id)
 			}
 		}

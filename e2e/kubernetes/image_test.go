@@ -17,13 +17,13 @@ const (
 	pauseImage = "registry.example.com/pause:1"
 	released   = "4f0d017" // the commit of the first chart, and the tag of its image
 
-	// The last release. Its source is in state("previous").
+	// The last release with a lower feature level. Its source is in state("previous").
 	previousCommit = "2d817c0"
 	previousTag    = "0.5.0"
 )
 
 // The tags of this tree's image: the one that the guide installs, and the one that it upgrades to.
-const installedTag, upgradedTag = "0.6.0", "0.6.1"
+const installedTag, upgradedTag = "0.7.0", "0.7.1"
 
 // sources returns the tree of each earlier image.
 func sources() map[string]string {
