@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"limitd/internal/base/buffers"
+	"limitd/internal/base/handshake"
 	"limitd/internal/base/socket"
 )
 
@@ -26,6 +27,7 @@ type tlsLayer struct {
 	net.Conn
 	sock    *socket.Conn
 	out     *buffers.Outbox
+	gate    *handshake.Conn
 	session *tls.Conn
 	records recordCursor
 
@@ -36,11 +38,20 @@ type tlsLayer struct {
 
 func (c *conn) useTLS(config *tls.Config) {
 	c.tls = &tlsLayer{Conn: c.nc, sock: c.sock, out: &c.ob}
-	c.tls.session = tls.Server(c.tls, config)
+	c.tls.gate = handshake.Gate(c.tls)
+	c.tls.session = tls.Server(c.tls.gate, config)
 	c.out = c.tls.session
 }
 
 func (t *tlsLayer) Write(b []byte) (int, error) { return t.out.Write(b) }
+
+// SyscallConn lets the gate see whether the client has hung up.
+func (t *tlsLayer) SyscallConn() (syscall.RawConn, error) {
+	if t.sock == nil {
+		return nil, errors.ErrUnsupported
+	}
+	return t.sock.SyscallConn()
+}
 
 // SetWriteDeadline does nothing: the outbox owns that deadline.
 func (t *tlsLayer) SetWriteDeadline(time.Time) error { return nil }
@@ -99,9 +110,11 @@ func (c *conn) readTLS() (int, error) {
 }
 
 func (c *conn) handshake() error {
-	c.timed = true // the first read clears the deadline
+	defer c.tls.gate.Done() // also after a panic
+	c.timed = true          // the first read clears the deadline
 	c.nc.SetReadDeadline(time.Now().Add(c.srv.handshakeTimeout))
 	err := c.tls.session.Handshake()
+	c.tls.gate.Done()                                                      // before logging, which can block
 	if err == nil || err == io.EOF || errors.Is(err, syscall.ECONNRESET) { // TCP probes are not logged
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"limitd/internal/base/buffers"
+	"limitd/internal/base/handshake"
 	"limitd/internal/service"
 	"limitd/internal/wire"
 )
@@ -260,7 +261,7 @@ func (s *Server) turnAway(nc net.Conn, text string) {
 		nc.SetWriteDeadline(time.Now().Add(lingerTime))
 		if s.cfg.TLS != nil {
 			nc.SetDeadline(time.Now().Add(s.handshakeTimeout))
-			nc = tls.Server(nc, s.cfg.TLS)
+			nc = tls.Server(handshake.Gate(nc), s.cfg.TLS)
 		}
 		nc.Write(redcon.AppendError(nil, text))
 		linger(nc)

@@ -33,6 +33,7 @@ import (
 
 	"limitd/internal/api/rateheader"
 	"limitd/internal/auth"
+	"limitd/internal/base/handshake"
 	"limitd/internal/service"
 	"limitd/internal/service/metrics"
 )
@@ -100,6 +101,9 @@ func New(cfg Config) *Server {
 
 // Serve accepts connections until the server is stopped, and then returns nil.
 func (s *Server) Serve(ln net.Listener) error {
+	if s.cfg.TLS != nil {
+		ln = handshake.Listener{Listener: ln}
+	}
 	if err := s.grpc.Serve(netutil.LimitListener(ln, cmp.Or(s.cfg.MaxConns, DefaultMaxConns))); !errors.Is(err, grpc.ErrServerStopped) {
 		return err
 	}

@@ -21,6 +21,7 @@ import (
 	"limitd/internal/api/rateheader"
 	"limitd/internal/api/upstash"
 	"limitd/internal/auth"
+	"limitd/internal/base/handshake"
 	"limitd/internal/base/slots"
 	"limitd/internal/service"
 )
@@ -89,7 +90,7 @@ func New(cfg Config) *Server {
 // Serve accepts connections until the server is stopped, and then returns nil.
 func (s *Server) Serve(ln net.Listener) error {
 	if s.cfg.TLS != nil {
-		ln = tls.NewListener(ln, s.cfg.TLS)
+		ln = tls.NewListener(handshake.Listener{Listener: ln}, s.cfg.TLS)
 	}
 	if err := s.http.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
 		return err
