@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -46,22 +45,7 @@ func (r release) reportedVersion() string {
 // hasFeatures reports whether the release has policies, holds, data commands and HTTP.
 func (r release) hasFeatures() bool { return r.entry >= 3 }
 
-func (r release) build() error {
-	if err := os.Mkdir(r.src, 0o700); err != nil {
-		return err
-	}
-	for _, args := range [][]string{
-		{"git", "-C", "../..", "archive", "-o", r.src + ".tar", r.commit},
-		{"tar", "-xf", r.src + ".tar", "-C", r.src},
-		// With -trimpath, the build cache serves any directory, and .ci/run has compiled the dependencies.
-		{"go", "build", "-C", r.src, "-buildvcs=false", "-trimpath", "-ldflags=-s", "-o", r.bin, "./cmd/limitd"},
-	} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			return fmt.Errorf("%v: %w\n%s", args, err, out)
-		}
-	}
-	return nil
-}
+func (r release) build() error { return framework.BuildCommit(r.commit, r.src, r.bin) }
 
 var releaseBuilds sync.Map // by commit: a function that builds it once
 

@@ -2,6 +2,9 @@ package framework
 
 import (
 	"context"
+	"fmt"
+	"os"
+	"os/exec"
 	"slices"
 )
 
@@ -10,6 +13,24 @@ const (
 	ThisEntry = 7
 	NextEntry = ThisEntry + 1
 )
+
+// BuildCommit extracts a commit from Git history into the new directory src, and builds its limitd as bin.
+func BuildCommit(commit, src, bin string) error {
+	if err := os.Mkdir(src, 0o700); err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"git", "-C", "../..", "archive", "-o", src + ".tar", commit},
+		{"tar", "-xf", src + ".tar", "-C", src},
+		// With -trimpath, the build cache serves any directory, and .ci/run has compiled the dependencies.
+		{"go", "build", "-C", src, "-buildvcs=false", "-trimpath", "-ldflags=-s", "-o", bin, "./cmd/limitd"},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%v: %w\n%s", args, err, out)
+		}
+	}
+	return nil
+}
 
 // StartBuild starts a node with another build of limitd.
 func (c *Cluster) StartBuild(bin string, nd *Node) {

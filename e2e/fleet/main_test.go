@@ -1,0 +1,22 @@
+//go:build fleet
+
+package fleet
+
+import (
+	"flag"
+	"testing"
+	"time"
+
+	"limitd/e2e/framework"
+)
+
+var (
+	clients  = flag.Int("clients", 10_000, "clients of all proxies together")
+	proxies  = flag.Int("proxies", 20, "proxies")
+	rate     = flag.Int("rate", 2000, "calls a second of all clients together")
+	settle   = flag.Duration("settle", 6*time.Second, "time under load after each fault")
+	direct   = flag.Int("direct", 4000, "TLS clients that reconnect to the leader at once")
+	requests = flag.Int("requests", 3000, "requests that each have their own connection")
+)
+
+func TestMain(m *testing.M) { framework.Main(m) }
