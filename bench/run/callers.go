@@ -12,8 +12,12 @@ import (
 var (
 	sync1           = workload{conns: 1}
 	sync50          = workload{conns: 50}
+	sync12          = workload{conns: 12}
+	syncScript      = workload{conns: 50, script: true}
 	async1          = workload{conns: 1, async: true}
 	async50         = workload{conns: 50, async: true}
+	async12         = workload{conns: 12, async: true}
+	async500        = workload{conns: 500, async: true}
 	asyncFollower   = workload{conns: 50, async: true, follower: true}
 	asyncScript     = workload{conns: 50, async: true, script: true}
 	pipelinedScript = workload{conns: 50, async: true, script: true, pipeline: 16}
@@ -27,7 +31,7 @@ func (w workload) againstBaseline(bound, stretch float64) measurement {
 			return nil, err
 		}
 		res := &result{name: w.String(), unit: "calls/s", ratio: true, free: bound == 0, bound: bound, stretch: stretch, other: "Redis"}
-		return res, w.compareRates(ctx, e, res, e.toRedis(w.plan(b.addr, b.call()...), b.proc))
+		return res, w.compare(ctx, e, res, e.toRedis(w.plan(b.addr, b.call()...), b.proc))
 	}
 }
 
@@ -38,27 +42,39 @@ func (w workload) againstTrio(bound, stretch float64) measurement {
 		if err != nil {
 			return nil, err
 		}
-		res := &result{name: w.String(), unit: "calls/s", ratio: true, bound: bound, stretch: stretch, other: "durable Redis"}
-		err = w.compareRates(ctx, e, res, e.toRedis(t.admissions(w.conns), t.procs...))
+		res := &result{name: w.String(), unit: "calls/s", ratio: true, free: bound == 0, bound: bound, stretch: stretch, other: "durable Redis"}
+		err = w.compare(ctx, e, res, e.toRedis(t.admissions(w), t.procs...))
 		return res, errors.Join(err, t.stop())
 	}
 }
 
-func (w workload) compareRates(ctx context.Context, e *env, res *result, theirs route) error {
+// compare alternates the workload between a new cluster and theirs. The figure is the rate, or the
+// median latency if the workload fixes the rate.
+func (w workload) compare(ctx context.Context, e *env, res *result, theirs route) error {
 	return e.withClusters(ctx, []nodes.Config{w.config(e.cluster.Program)}, func(c []*nodes.Cluster) error {
-		rounds, err := e.alternate(ctx, e.toCluster(w, c[0], nil), theirs)
-		if err == nil {
-			rounds.reportRates(res)
-		}
-		return err
+		return e.withRoute(ctx, w, c[0], func(ours route) error {
+			rounds, err := e.alternate(ctx, ours, theirs)
+			if err != nil {
+				return err
+			}
+			if w.rate == 0 {
+				rounds.reportRates(res)
+				return nil
+			}
+			res.unit = "µs at p50"
+			res.less = true
+			rounds.report(res, rounds.ours.p50, rounds.theirs.p50)
+			return nil
+		})
 	})
 }
 
 // previousRate compares the rate with that of the binary that -previous names.
-func (w workload) previousRate(bound float64) measurement {
+func (w workload) previousRate(bound, stretch float64) measurement {
 	return func(ctx context.Context, e *env) (*result, error) {
 		res := e.previousResult(w.String())
 		res.bound = bound
+		res.stretch = stretch
 		if res.missing != "" {
 			return res, nil
 		}
@@ -89,6 +105,23 @@ func (w workload) previousCPU(bound float64) measurement {
 	}
 }
 
+// previousLeaderCPU compares the leader's CPU time per call.
+func (w workload) previousLeaderCPU(bound, stretch float64) measurement {
+	return func(ctx context.Context, e *env) (*result, error) {
+		res := e.previousCPUResult("leader, "+w.String(), "µs/call", bound)
+		res.stretch = stretch
+		if res.missing != "" {
+			return res, nil
+		}
+		rounds, err := w.besidePrevious(ctx, e)
+		if err != nil {
+			return nil, err
+		}
+		rounds.report(res, rounds.ours.leaderCPU, rounds.theirs.leaderCPU)
+		return res, nil
+	}
+}
+
 func (e *env) previousCPUResult(name, unit string, bound float64) *result {
 	res := e.previousResult("CPU: " + name)
 	res.unit = unit
@@ -102,9 +135,13 @@ func (w workload) besidePrevious(ctx context.Context, e *env) (*comparison, erro
 	if e.compared[w] != nil {
 		return e.compared[w], nil
 	}
-	err := e.withClusters(ctx, []nodes.Config{w.config(e.cluster.Program), w.config(e.previous)}, func(c []*nodes.Cluster) (err error) {
-		e.compared[w], err = e.alternate(ctx, e.toCluster(w, c[0], nil), e.toCluster(w, c[1], nil))
-		return err
+	err := e.withClusters(ctx, []nodes.Config{w.config(e.cluster.Program), w.config(e.previous)}, func(c []*nodes.Cluster) error {
+		return e.withRoute(ctx, w, c[0], func(ours route) error {
+			return e.withRoute(ctx, w, c[1], func(theirs route) (err error) {
+				e.compared[w], err = e.alternate(ctx, ours, theirs)
+				return err
+			})
+		})
 	})
 	return e.compared[w], err
 }

@@ -50,12 +50,12 @@ var serverRows = []row{
 	{"previous-admitted", false, againstPrevious(admittedAtLeader)},
 	{"previous-denied", false, againstPrevious(deniedAtLeader)},
 	{"previous-check", false, checkAgainstPrevious},
-	{"previous-sync-1", false, sync1.previousRate(0.95)},
-	{"previous-sync-50", false, sync50.previousRate(0.97)},
-	{"previous-async-1", false, async1.previousRate(0.95)},
-	{"previous-async-50", false, async50.previousRate(0.97)},
-	{"previous-async-follower", false, asyncFollower.previousRate(0.95)},
-	{"previous-script", false, asyncScript.previousRate(0.95)},
+	{"previous-sync-1", false, sync1.previousRate(0.95, 0)},
+	{"previous-sync-50", false, sync50.previousRate(0.97, 0)},
+	{"previous-async-1", false, async1.previousRate(0.95, 0)},
+	{"previous-async-50", false, async50.previousRate(0.97, 0)},
+	{"previous-async-follower", false, asyncFollower.previousRate(0.95, 0)},
+	{"previous-script", false, asyncScript.previousRate(0.95, 0)},
 	{"previous-cpu-script", false, asyncScript.previousCPU(1.05)},
 	{"previous-cpu-async", false, async50.previousCPU(1.05)},
 	{"previous-cpu-sync", false, sync1.previousCPU(1.05)},
@@ -71,8 +71,19 @@ var serverRows = []row{
 	{"async-follower", false, asyncFollower.againstBaseline(0.4, 0.6)},
 	{"async-script", false, asyncScript.againstBaseline(1, 1.3)},
 	{"async-script-pipelined", false, pipelinedScript.againstBaseline(1.2, 2)},
-	{"proxy-sync", false, againstHAProxy(sync50)},
-	{"proxy-async", false, againstHAProxy(async50)},
+	{"proxy-script-async", false, asyncScript.proxied().againstBaseline(0, 0)},
+	{"proxy-script-sync", false, syncScript.proxied().againstBaseline(0, 0)},
+	{"proxy-script-durable", false, syncScript.proxied().againstTrio(0, 0)},
+	{"proxy-script-twemproxy", false, asyncScript.proxied().againstTwemproxy(0.75, 1)},
+	{"proxy-latency-async", false, asyncScript.proxied().at(2000).againstBaseline(0, 0)},
+	{"proxy-latency-durable", false, syncScript.proxied().at(2000).againstTrio(0, 0)},
+	{"proxy-previous-async-50", false, async50.proxied().previousRate(1.5, 2)},
+	{"proxy-previous-script", false, syncScript.proxied().previousRate(1.3, 1.6)},
+	{"proxy-previous-cpu", false, async500.proxied().previousLeaderCPU(0.5, 0.25)},
+	{"proxy-previous-sync-1", false, sync1.proxied().previousRate(0.9, 1)},
+	{"proxy-previous-sync-12", false, sync12.proxied().previousRate(0.9, 1)},
+	{"proxy-previous-async-1", false, async1.proxied().previousRate(0.9, 1)},
+	{"proxy-previous-async-12", false, async12.proxied().previousRate(0.9, 1)},
 	{"proxy-memory", false, proxyMemory},
 	{"envoy-sync", false, envoyRow{}.measure},
 	{"envoy-async", false, envoyRow{Async: true}.measure},
@@ -162,7 +173,7 @@ func run(ctx context.Context) (err error) {
 	profiles := flag.String("profiles", "", "measure nothing, and write profiles of the nodes under each workload into this `DIRECTORY`")
 	file := flag.String("results", "", "write the figures to this `FILE`")
 	keep := flag.Bool("keep", false, "keep the directory with configuration, data and logs, and print its path")
-	flag.Func("previous", "another limitd `PROGRAM`, for the rows previous-*", func(name string) (err error) {
+	flag.Func("previous", "another limitd `PROGRAM`, for the rows previous-* and proxy-previous-*", func(name string) (err error) {
 		e.previous, err = filepath.Abs(name)
 		return err
 	})
@@ -304,7 +315,7 @@ func rowNames() string {
 // lacking is what the names of rows begin with that nobody gave the program for.
 func (e *env) lacking() (prefixes []string) {
 	if e.previous == "" {
-		prefixes = append(prefixes, "previous-")
+		prefixes = append(prefixes, "previous-", "proxy-previous-")
 	}
 	return prefixes
 }

@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"time"
 
@@ -16,89 +16,82 @@ import (
 	"limitd/proc/nodes"
 )
 
-// front is a proxy in front of a cluster.
+// front is a proxy in front of a cluster or of Redis.
 type front struct {
 	addr string
 	proc *proc.Process
 }
 
-// withFront runs use while a proxy runs. command returns the program and arguments for an address.
-func withFront(ctx context.Context, c *nodes.Cluster, name string, command func(*nodes.Cluster, string) ([]string, error), use func(*front) error) (err error) {
-	addrs, err := proc.FreeAddrs(1)
+// withFront runs use while the command argv, a proxy that listens on addr, runs. Its log is in dir.
+func withFront(ctx context.Context, dir, addr string, argv []string, use func(*front) error) error {
+	p, err := proc.Start("proxy", filepath.Join(dir, "proxy.log"), nil, argv[0], argv[1:]...)
 	if err != nil {
 		return err
 	}
-	argv, err := command(c, addrs[0])
-	if err != nil {
+	defer p.Kill() // twemproxy does not exit cleanly on SIGTERM
+	// twemproxy closes a connection on HELLO, which go-redis sends first.
+	ping := func(ctx context.Context) error {
+		return exec.CommandContext(ctx, "redis-cli", "-e", "-u", "redis://"+addr, "PING").Run()
+	}
+	if err := proc.Await(ctx, argv[0]+" does not answer", nodes.Patience, ping, p); err != nil {
 		return err
 	}
-	p, err := proc.Start(name, filepath.Join(c.Dir, name+".log"), nil, argv[0], argv[1:]...)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, p.Stop()) }()
-	client := nodes.NewClient(addrs[0], "")
-	err = proc.Await(ctx, name+" does not answer", nodes.Patience, func(ctx context.Context) error { return client.Ping(ctx).Err() }, p)
-	if err := errors.Join(err, client.Close()); err != nil {
-		return err
-	}
-	return use(&front{addrs[0], p})
+	return use(&front{addr, p})
 }
 
-func proxyCommand(c *nodes.Cluster, listen string) ([]string, error) {
+// withProxy runs use while `limitd proxy`, from the same binary as the nodes, is in front of c.
+func withProxy(ctx context.Context, c *nodes.Cluster, use func(*front) error) error {
+	listen, err := proc.FreeAddrs(1)
+	if err != nil {
+		return err
+	}
 	var addrs []string
 	for _, n := range c.Nodes {
 		addrs = append(addrs, n.Addr)
 	}
-	return []string{c.Program, "proxy", "--addr", strings.Join(addrs, ","), "--listen", listen}, nil
+	argv := []string{c.Program, "proxy", "--addr", strings.Join(addrs, ","), "--listen", listen[0]}
+	return withFront(ctx, c.Dir, listen[0], argv, use)
 }
 
-// haproxyPage has the configuration of HAProxy, which listens on port 6380 for nodes on 6381 to 6383.
-const haproxyPage = "docs/clients.md"
+const twemproxyConfig = `bench:
+  listen: %s
+  redis: true
+  servers:
+    - %s:1
+`
 
-var haproxyBlock = regexp.MustCompile("(?s)```haproxy\n(.*?)```")
-
-func haproxyCommand(c *nodes.Cluster, listen string) ([]string, error) {
-	page, err := os.ReadFile(haproxyPage)
+// withTwemproxy runs use while twemproxy is in front of the baseline.
+func (e *env) withTwemproxy(ctx context.Context, use func(*front) error) error {
+	addrs, err := proc.FreeAddrs(2)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	block := haproxyBlock.FindSubmatch(page)
-	if block == nil {
-		return nil, fmt.Errorf("%s has no configuration for HAProxy", haproxyPage)
+	statsHost, statsPort, err := net.SplitHostPort(addrs[1])
+	if err != nil {
+		return err
 	}
-	config := string(block[1])
-	var pairs []string
-	for i, addr := range []string{listen, c.Nodes[0].Addr, c.Nodes[1].Addr, c.Nodes[2].Addr} {
-		example := fmt.Sprint("127.0.0.1:", 6380+i)
-		if !strings.Contains(config, example) {
-			return nil, fmt.Errorf("the configuration for HAProxy in %s lacks the address %s", haproxyPage, example)
-		}
-		pairs = append(pairs, example, addr)
+	file := filepath.Join(e.dir, "twemproxy")
+	if err := os.WriteFile(file+".yml", fmt.Appendf(nil, twemproxyConfig, addrs[0], e.baseline.addr), 0o600); err != nil {
+		return err
 	}
-	config = strings.NewReplacer(pairs...).Replace(config)
-	file := filepath.Join(c.Dir, "haproxy.cfg")
-	return []string{"haproxy", "-db", "-f", file}, os.WriteFile(file, []byte(config), 0o600)
+	argv := []string{"nutcracker", "--conf-file", file + ".yml", "--output", file + ".log", "--pid-file", file + ".pid",
+		"--stats-addr", statsHost, "--stats-port", statsPort}
+	return withFront(ctx, e.dir, addrs[0], argv, use)
 }
 
-// againstHAProxy compares `limitd proxy` with the manual's HAProxy, in front of the same nodes.
-func againstHAProxy(w workload) measurement {
+// againstTwemproxy compares the rate with that of the script on Redis behind twemproxy.
+func (w workload) againstTwemproxy(bound, stretch float64) measurement {
 	return func(ctx context.Context, e *env) (*result, error) {
-		res := &result{name: w.String(), unit: "calls/s", ratio: true, bound: 0.9, other: "HAProxy"}
-		if err := installed("haproxy", "apt-get install haproxy"); err != nil {
+		res := &result{name: w.String(), unit: "calls/s", ratio: true, bound: bound, stretch: stretch, other: "twemproxy"}
+		if err := installed("nutcracker", "apt-get install nutcracker"); err != nil {
 			return res.lacks(err)
 		}
-		return res, e.withClusters(ctx, []nodes.Config{w.config(e.cluster.Program)}, func(clusters []*nodes.Cluster) error {
-			c := clusters[0]
-			return withFront(ctx, c, "proxy", proxyCommand, func(ours *front) error {
-				return withFront(ctx, c, "haproxy", haproxyCommand, func(theirs *front) error {
-					rounds, err := e.alternate(ctx, e.toCluster(w, c, ours), e.toCluster(w, c, theirs))
-					if err == nil {
-						rounds.reportRates(res)
-					}
-					return err
-				})
-			})
+		b := e.baseline
+		if err := b.client.FlushAll(ctx).Err(); err != nil {
+			return nil, err
+		}
+		return res, e.withTwemproxy(ctx, func(f *front) error {
+			return w.compare(ctx, e, res, e.toRedis(w.plan(f.addr, b.call()...), b.proc, f.proc))
 		})
 	}
 }
@@ -109,7 +102,7 @@ const idleConnections = 1000
 func proxyMemory(ctx context.Context, e *env) (*result, error) {
 	res := &result{name: fmt.Sprintf("the proxy with %d idle connections", idleConnections), unit: "MB", bound: 50, worst: true, digits: 1}
 	for range e.rounds {
-		if err := withFront(ctx, e.cluster, "proxy", proxyCommand, func(f *front) error { return f.idleMemory(ctx, res) }); err != nil {
+		if err := withProxy(ctx, e.cluster, func(f *front) error { return f.idleMemory(ctx, res) }); err != nil {
 			return nil, err
 		}
 	}

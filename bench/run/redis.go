@@ -64,11 +64,11 @@ func startTrio(ctx context.Context, dir string) (_ *trio, err error) {
 }
 
 // admissions is a load of single calls that are all admitted, each followed by WAIT 1.
-func (t *trio) admissions(conns int) load.Plan {
+func (t *trio) admissions(w workload) load.Plan {
 	all := admittedAtLeader
 	wait := []byte("*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$4\r\n1000\r\n")
 	script := command{before: []string{"EVALSHA", t.sha, "1"}, after: words(all.args), keys: all.keys}.next()
-	return load.Plan{Addrs: []string{t.addr}, Conns: conns, Replies: 2, Next: func(b []byte, rnd *rand.Rand) []byte {
+	return load.Plan{Addrs: []string{t.addr}, Conns: w.conns, Rate: w.rate, Replies: 2, Next: func(b []byte, rnd *rand.Rand) []byte {
 		return append(script(b, rnd), wait...)
 	}}
 }

@@ -18,7 +18,7 @@ var topics = []topic{
 	{"Pipelined calls", "admitted denied policy-", "The nodes are synchronous."},
 	{"Failures and large states", "failover stability join memory- proxy-memory pauses- restart-", ""},
 	{"SDKs", "sdk-", "The nodes are asynchronous. Each library uses a Redis without persistence."},
-	{"The proxy", "proxy-", "The CPU time of all nodes includes that of the proxy, on both sides."},
+	{"The proxy", "proxy-", "limitd is called through its proxy, and Redis directly or through twemproxy. The CPU time of all\nnodes, and that of the other side, includes the side's proxy."},
 	{"Envoy", "envoy-", "Fifty callers send HTTP requests through Envoy."},
 	{"Overload and distance", "neighbour- flooded- regional-", ""},
 	{"Against the previous release", "previous-", ""},

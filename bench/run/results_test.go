@@ -49,7 +49,7 @@ func TestRowsAreChosenByNameOrSet(t *testing.T) {
 	if err != nil || len(all) != len(rows) {
 		t.Errorf("%d rows of %d, %v", len(all), len(rows), err)
 	}
-	optional := func(r row) bool { return strings.HasPrefix(r.name, "previous-") }
+	optional := func(r row) bool { return strings.Contains(r.name, "previous-") }
 	some, err := choose("all", (&env{}).lacking()...)
 	if err != nil || len(some) != len(slices.DeleteFunc(slices.Clone(rows), optional)) || slices.ContainsFunc(some, optional) {
 		t.Errorf("with what every machine has: %d rows of %d, %v", len(some), len(rows), err)

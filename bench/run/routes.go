@@ -18,8 +18,20 @@ type workload struct {
 	conns    int
 	pipeline int // 0: one call at a time
 	async    bool
-	follower bool // ask a follower, not the leader
-	script   bool // limitd runs the baseline's script, not CL.THROTTLE
+	follower bool    // ask a follower, not the leader
+	script   bool    // limitd runs the baseline's script, not CL.THROTTLE
+	proxy    bool    // call through `limitd proxy`
+	rate     float64 // calls per second in all; 0: as fast as they are answered
+}
+
+func (w workload) proxied() workload {
+	w.proxy = true
+	return w
+}
+
+func (w workload) at(rate float64) workload {
+	w.rate = rate
+	return w
 }
 
 func (w workload) String() string {
@@ -32,6 +44,9 @@ func (w workload) String() string {
 	}
 	if w.follower {
 		name += " at a follower"
+	}
+	if w.rate > 0 {
+		return name + ", " + thousands(w.rate) + " calls/s"
 	}
 	if w.pipeline > 0 {
 		return name + ", pipelined"
@@ -56,7 +71,7 @@ func (w workload) config(program string) nodes.Config {
 // plan sends the workload to addr. call is the words before the key.
 func (w workload) plan(addr string, call ...string) load.Plan {
 	next := command{before: call, after: words(withRoom), keys: workloadKeys}.next()
-	return load.Plan{Addrs: []string{addr}, Conns: w.conns, Pipeline: w.pipeline, Next: next}
+	return load.Plan{Addrs: []string{addr}, Conns: w.conns, Pipeline: w.pipeline, Rate: w.rate, Next: next}
 }
 
 // route runs one short round of a workload on one side of a comparison.
@@ -84,6 +99,14 @@ func (e *env) toRedis(p load.Plan, servers ...*proc.Process) route {
 	return func(ctx context.Context, runs *serverRuns) error {
 		return runs.measure(ctx, e.short(p), servers[0], servers)
 	}
+}
+
+// withRoute runs use with the route to c, and starts a proxy if the workload has one.
+func (e *env) withRoute(ctx context.Context, w workload, c *nodes.Cluster, use func(route) error) error {
+	if !w.proxy {
+		return use(e.toCluster(w, c, nil))
+	}
+	return withProxy(ctx, c, func(f *front) error { return use(e.toCluster(w, c, f)) })
 }
 
 // toCluster is the route to a cluster. proxy may be nil.
@@ -182,10 +205,12 @@ func (s *serverRuns) measure(ctx context.Context, p load.Plan, leader *proc.Proc
 // comparison is the rounds of both sides.
 type comparison struct{ ours, theirs serverRuns }
 
-// reportRates adds the rates to res, with CPU time and latency as details.
-func (c *comparison) reportRates(res *result) {
-	for i := range c.ours.rates {
-		res.add(c.ours.rates[i], c.theirs.rates[i])
+func (c *comparison) reportRates(res *result) { c.report(res, c.ours.rates, c.theirs.rates) }
+
+// report adds one figure of each round to res, with CPU time and latency as details.
+func (c *comparison) report(res *result, ours, theirs []float64) {
+	for i := range ours {
+		res.add(ours[i], theirs[i])
 	}
 	res.detail("CPU, leader", "%.1f µs", median(c.ours.leaderCPU))
 	res.detail("CPU, all nodes", "%.1f µs", median(c.ours.totalCPU))
