@@ -356,3 +356,58 @@ tests:
       - expr: count by (job) (ALERTS{alertname="LimitdBackupMissing",alertstate="firing"})
         eval_time: 200m
         exp_samples: [{labels: '{job="limitd-never"}', value: 1}]
+  # Proxies, up or down, raise none of the nodes' alerts.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="limitd-proxy"}', values: 1+0x40}
+      - {series: 'up{job="apps/limitd-proxy-eu"}', values: 0+0x40}
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS[30m]))
+        eval_time: 30m
+        exp_samples: []
+  # A proxy alerts on lasting errors, but not on brief or rare ones.
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_proxy_failed_commands_total{job="cut-off",charged="no"}', values: 0+9x40}
+      - {series: 'limitd_proxy_timeouts_total{job="cut-off"}', values: 0+0x40}
+      - {series: 'limitd_proxy_batches_total{job="cut-off"}', values: 0+0x40}
+      - {series: 'limitd_proxy_failed_commands_total{job="leaderless",charged="no"}', values: 0+0x40}
+      - {series: 'limitd_proxy_timeouts_total{job="leaderless"}', values: 0+6000x40}
+      - {series: 'limitd_proxy_batches_total{job="leaderless"}', values: 0+6000x40}
+      - {series: 'limitd_proxy_failed_commands_total{job="brief",charged="no"}', values: 0+0x4 900+0x40}
+      - {series: 'limitd_proxy_timeouts_total{job="brief"}', values: 0+0x4 900+0x40}
+      - {series: 'limitd_proxy_batches_total{job="brief"}', values: 0+6000x40}
+      - {series: 'limitd_proxy_failed_commands_total{job="rare",charged="no"}', values: 0+9x40}
+      - {series: 'limitd_proxy_timeouts_total{job="rare"}', values: 0+0x40}
+      - {series: 'limitd_proxy_batches_total{job="rare"}', values: 0+6000x40}
+      - {series: 'limitd_proxy_refused_clients_total{job="full"}', values: 0+9x40}
+      - {series: 'limitd_proxy_refused_clients_total{job="brief"}', values: 0+0x4 900+0x40}
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdProxyCallsFailing",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples: [{labels: '{job="cut-off"}', value: 1}, {labels: '{job="leaderless"}', value: 1}]
+      - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdProxyClientsRefused",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples: [{labels: '{job="full"}', value: 1}]
+  # Short waits for the pool are normal, and so are long ones during a failover.
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_proxy_pool_wait_seconds_total{job="slow"}', values: 0+120x40}
+      - {series: 'limitd_proxy_batches_total{job="slow"}', values: 0+6000x40}
+      - {series: 'limitd_proxy_pool_wait_seconds_total{job="bursts"}', values: 0+6x40}
+      - {series: 'limitd_proxy_batches_total{job="bursts"}', values: 0+6000x40}
+      - {series: 'limitd_proxy_pool_wait_seconds_total{job="failover"}', values: 0+0x4 900+0x40}
+      - {series: 'limitd_proxy_batches_total{job="failover"}', values: 0+6000x40}
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdProxyPoolWaits",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples: [{labels: '{job="slow"}', value: 1}]
+  # A proxy sees two clusters for a moment when its name moves.
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_proxy_clusters{job="two"}', values: 2+0x40}
+      - {series: 'limitd_proxy_clusters{job="moved"}', values: 1 1 2 1+0x40}
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdProxySeveralClusters",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples: [{labels: '{job="two"}', value: 1}]

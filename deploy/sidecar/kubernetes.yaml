@@ -29,6 +29,8 @@ spec:
           #tls   - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
           #tls volumeMounts:
           #tls   - {name: limitd-ca, mountPath: /etc/limitd/tls, readOnly: true}
+          ports:
+            - {name: limitd-metrics, containerPort: 8380}
           # /readyz would keep the application from starting while the cluster has no leader.
           startupProbe:
             httpGet: {path: /healthz, port: 8380}

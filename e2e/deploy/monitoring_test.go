@@ -26,7 +26,7 @@ func dashboardQueries(t *testing.T) (queries []string) {
 		}
 		Panels []struct{ Targets []struct{ Expr string } }
 	}
-	text := strings.NewReplacer("$job", "limitd", "$instance", ".*", "$__rate_interval", "5m").Replace(framework.ReadText(t, pages.MonitoringDir+"dashboard.json"))
+	text := strings.NewReplacer("$job", "limitd", "$proxies", "limitd-proxy", "$instance", ".*", "$__rate_interval", "5m").Replace(framework.ReadText(t, pages.MonitoringDir+"dashboard.json"))
 	if err := json.Unmarshal([]byte(text), &d); err != nil || len(d.Panels) == 0 {
 		t.Fatalf("dashboard.json: %d panels, %v", len(d.Panels), err)
 	}
@@ -58,11 +58,15 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key)+f
 		local = append(local, nd.ID+".example.com:8380", strings.TrimPrefix(url, "http://"))
 		c.Start(nd)
 	}
+	ports := framework.ReservePorts(t, 2)
+	proxy, proxyHTTP := framework.Addr(ports[0]), framework.Addr(ports[1])
+	framework.Launch(t, c.Dir, "proxy", "proxy", "--addr", c.Nodes[0].Addr, "--cacert", cert, "--listen", proxy, "--http-listen", proxyHTTP)
+	local = append(local, "app1.example.com:8379", proxyHTTP)
 	_, config, _ := strings.Cut(framework.ReadText(t, "../../docs/monitoring.md"), "```yaml\n")
 	config, _, _ = strings.Cut(config, "```")
 	config = strings.NewReplacer(local...).Replace(config) + "global: {evaluation_interval: 1s}\n"
-	if strings.Count(config, "127.0.0.1:") != 3 {
-		t.Fatalf("the targets are not the test's nodes:\n%s", config)
+	if strings.Count(config, "127.0.0.1:") != 4 {
+		t.Fatalf("the targets are not the test's nodes and proxy:\n%s", config)
 	}
 	for name, text := range map[string]string{"prometheus.yml": config, "limitd-password": "pw"} {
 		if err := os.WriteFile(filepath.Join(c.Dir, name), []byte(text), 0o600); err != nil {
@@ -96,6 +100,8 @@ user = [{name = "metrics", password = "pw", commands = ["read"]}]`, cert, key)+f
 	}
 	await("sum(limitd_ready) == 3", "sum(limitd_raft_is_leader) == 1", "limitd_raft_unreachable_members == 0",
 		"count(limitd_certificate_expiry_timestamp_seconds - time() > 86400 < 2 * 86400) == 6")
+	await("limitd_proxy_can_resend == 1")
+	framework.MustRun(t, c.Dir, "redis-cli", "-u", "redis://default:admin@"+proxy, "INCR", "n")
 	await(dashboardQueries(t)...)
 	for _, r := range pages.AlertRules(t) {
 		if strings.HasPrefix(r.Alert, "LimitdSDK") { // applications export these

@@ -1,10 +1,11 @@
 # Prometheus alert rules. Each cluster needs its own scrape job, with "limitd" in its name.
+# Proxies need another job, with "limitd-proxy" in its name.
 # Runbook links are relative to the source tree, or to /usr/share/doc/limitd.
 groups:
   - name: limitd
     rules:
       - alert: LimitdNodeDown
-        expr: up{job=~".*limitd.*"} == 0
+        expr: up{job=~".*limitd.*",job!~".*limitd-proxy.*"} == 0
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -25,7 +26,7 @@ groups:
           summary: The cluster has fewer voters than it should keep, so one more failure can lose data.
           runbook_url: docs/troubleshooting.md#a-node-is-down
       - alert: LimitdUnavailable
-        expr: max by (namespace, job) (limitd_ready or up{job=~".*limitd.*"} * 0) == 0
+        expr: max by (namespace, job) (limitd_ready or up{job=~".*limitd.*",job!~".*limitd-proxy.*"} * 0) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -221,6 +222,37 @@ groups:
         annotations:
           summary: A regional node cannot get its admissions recorded.
           runbook_url: docs/troubleshooting.md#regional-admissions-are-unconfirmed
+      - alert: LimitdProxyCallsFailing
+        expr: >-
+          sum without (charged) (rate(limitd_proxy_failed_commands_total[2m])) + rate(limitd_proxy_timeouts_total[2m])
+          > 0.01 * rate(limitd_proxy_batches_total[2m])
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: More than 1% of the proxy's requests get no decision from a leader.
+          runbook_url: docs/troubleshooting.md#calls-through-a-proxy-fail
+      - alert: LimitdProxyClientsRefused
+        expr: rate(limitd_proxy_refused_clients_total[2m]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The proxy refuses client connections.
+          runbook_url: docs/troubleshooting.md#connections-are-refused
+      # Short waits are normal in a burst, so this counts their time and not their number.
+      - alert: LimitdProxyPoolWaits
+        expr: rate(limitd_proxy_pool_wait_seconds_total[2m]) / (rate(limitd_proxy_batches_total[2m]) > 0) > 0.01
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The proxy's average request waits more than 10 ms for a connection to a node.
+          runbook_url: docs/troubleshooting.md#a-proxy-waits-for-connections
+      - alert: LimitdProxySeveralClusters
+        expr: limitd_proxy_clusters > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The proxy's addresses lead to more than one cluster, so calls may go to the wrong one.
+          runbook_url: docs/troubleshooting.md#a-proxy-sees-several-clusters
       # Applications export the limitd_sdk_ metrics; see docs/applications.md.
       - alert: LimitdSDKFallback
         expr: sum by (namespace, job) (rate(limitd_sdk_calls_total{result="fallback"}[2m])) > 0

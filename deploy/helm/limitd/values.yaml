@@ -133,7 +133,7 @@ prometheusRule:
   labels: {}
   job: "" # default: that of serviceMonitor. Your own job must also set the label namespace
   disabled: [] # names of alerts to leave out
-  applications: false # adds the alerts on the SDKs of all applications, so set it in one release only
+  applications: false # adds the alerts on the SDKs and proxies of all applications, so set it in one release only
 
 # Admits only the chart's own pods and these sources, each in the form of a NetworkPolicy's "from".
 networkPolicy:

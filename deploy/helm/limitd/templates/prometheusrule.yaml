@@ -3,6 +3,7 @@ alerts.yml is a copy of deploy/monitoring/alerts.yml, which a test compares. Wit
 in every command, and could not load a copy of this directory.
 
 Every selector gets this release's namespace and job, or each release would alert for all of them.
+SDKs and proxies run with the applications, in any namespace, so their rules stay as they are.
 */}}
 {{- $values := .Values.prometheusRule | default dict }}
 {{- if $values.enabled }}
@@ -19,8 +20,8 @@ Every selector gets this release's namespace and job, or each release would aler
 {{- range $group.rules }}
 {{- $unknown = without $unknown .alert }}
 {{- if has .alert $disabled }}
-{{- else if not (contains "limitd_sdk_" .expr) }}
-{{- $expr := replace `{job=~".*limitd.*"}` "" .expr }}
+{{- else if not (regexMatch "limitd_(sdk|proxy)_" .expr) }}
+{{- $expr := replace `{job=~".*limitd.*",job!~".*limitd-proxy.*"}` "" .expr }}
 {{- $expr = regexReplaceAll `\b(up|(?:limitd|process|go)_\w+)\b` $expr $scoped | replace "}{" "," }}
 {{- $rules = append $rules (set . "expr" $expr) }}
 {{- else if $values.applications }}
