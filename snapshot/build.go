@@ -28,7 +28,7 @@ type builder struct {
 
 // buildSteps are the sizes, in bytes, by which a new file grows. Tests lower them.
 type buildSteps struct {
-	pageFill   int // records in one page; the rest is room for later updates
+	pageFill   int // bytes of records in one page; the rest is room for later updates
 	writeEvery int // finished pages to collect before a write
 
 	// syncEvery is about how much is written between syncs. It is small so that an append to the Raft

@@ -14,8 +14,8 @@
 //   - A value is a record's state and expiry as the file stores them, with a checksum.
 //   - The tally is the number of records in the file and the sum of their checksums.
 //   - The metadata is the snapshot's [Meta] and the tally.
-//   - The local data is stored in the file but never replicated. It is the receipt, a sample of the
-//     cluster clock, and the note, the watermark by which the node detects a stale Raft log.
+//   - The local data is stored in the file but never replicated. It has two parts. The receipt is a
+//     sample of the cluster clock. The note is the watermark by which the node detects a stale Raft log.
 //   - A local snapshot is one that this node takes of its own state, by writing the changes since
 //     the previous one. A change is a new record, a deletion, or a bulk deletion, which removes a
 //     whole namespace or all records.
@@ -66,6 +66,6 @@
 //   - Store.writeMu is held for each write transaction on snapshot.db, and to replace the file.
 //   - Store.mu guards the store's fields, and is never held during I/O.
 //
-// A [Reader] needs only the last. It has its own read transaction, and a reference that keeps its
-// file open even after that has been replaced.
+// A [Reader] takes its own mutex, and then only the last of these. It has its own read transaction,
+// and a reference that keeps its file open even after that has been replaced.
 package snapshot

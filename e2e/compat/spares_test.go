@@ -31,8 +31,8 @@ func TestReleaseSparesGetVotes(t *testing.T) {
 
 		for _, nd := range c.Others(fourth) {
 			c.StartBuild(rel.bin, nd)
-			nd.AwaitLog("limitd cluster init")
 		}
+		first.AwaitLog("limitd cluster init")
 		framework.MustRun(t, ".", rel.bin, "cluster", "init", "--addr", first.Addr)
 		for _, nd := range c.Others(fourth) {
 			awaitRole(nd, "voter")

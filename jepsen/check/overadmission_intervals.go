@@ -83,7 +83,7 @@ func (u *limitUsage) sweepSteps() ([]sweepStep, bool) {
 	headroom := int64(math.MaxInt64)
 	for _, o := range u.frees { // these count if they overlap [a, b]
 		amount := u.capacity() // the most that a reset or a flush can free
-		if o.isRefund() {
+		if o.isBoundedRefund() {
 			refund := o.parts[0]
 			amount = refund.limit.Interval * -refund.cost
 		}
@@ -176,7 +176,7 @@ func (u *limitUsage) unitsFreed(a, b int64) (units int64) {
 		if o.start() > b || o.end() < a {
 			continue
 		}
-		if o.isRefund() {
+		if o.isBoundedRefund() {
 			units += -o.parts[0].cost
 		} else {
 			units += u.maxPerPeriod() // after a reset or a flush, the whole bound applies anew
@@ -184,3 +184,6 @@ func (u *limitUsage) unitsFreed(a, b int64) (units int64) {
 	}
 	return units
 }
+
+// isBoundedRefund reports whether o is a refund whose units fit an int64. One that does not counts as a reset.
+func (o *op) isBoundedRefund() bool { return o.isRefund() && o.parts[0].cost != math.MinInt64 }

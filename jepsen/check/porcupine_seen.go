@@ -73,7 +73,8 @@ var seenModel = porcupine.Model{
 }
 
 // step returns the state after an operation, and whether its reply is possible in state s. The
-// methods that it calls do the same for one kind of operation. Their debt is that after the call.
+// methods that it calls do the same for one kind of operation. Their argument debt is the
+// bucket's debt after the operation.
 func (s seenState) step(in seenInput) (next seenState, possible bool) {
 	if in.outcome != history.OK {
 		return s.inDoubt(in), true
@@ -145,7 +146,7 @@ func (s seenState) reset(in seenInput) (seenState, bool) {
 }
 
 // mayDeny reports whether a denial is possible. It may be a local answer from a stale state, so it
-// does not narrow fullAt. It only must not claim more debt than there can have been.
+// does not narrow fullAt. It is impossible only if it shows more debt than the bucket can have had.
 func (s seenState) mayDeny(in seenInput, debt span) bool {
 	if s.lastFreed >= in.start()-in.maxStaleness {
 		return true // it may show the debt from before that refund or reset
@@ -153,6 +154,8 @@ func (s seenState) mayDeny(in seenInput, debt span) bool {
 	if debt.lo == 0 {
 		return true // even a full bucket denies a cost above its burst
 	}
+	// A follower decides on its own estimate of cluster time, which may lag by as much as its state. At an
+	// earlier time, the same fullAt is a larger debt.
 	earliest := in.decided.lo - in.maxStaleness
 	return earliest+debt.lo <= s.fullAt.hi
 }
@@ -203,7 +206,7 @@ func throttleDebt(reply []int64, c model.Call) (debt span, consistent bool) {
 	}
 	capacity := c.Interval * c.Burst
 
-	// reset_after is the debt in seconds, rounded up.
+	// reset_after is the debt in seconds, rounded up. One that would overflow in nanoseconds is not used.
 	debt = span{0, plusInfinity}
 	if resetAfter := reply[throttleResetAfter]; resetAfter < plusInfinity/second {
 		debt = debt.intersect(roundsUpTo(resetAfter, second))

@@ -14,7 +14,8 @@ const (
 // unbounded is the span of a number about which nothing is known.
 var unbounded = span{minusInfinity, plusInfinity}
 
-// bounded reports whether the span has both bounds.
+// bounded reports whether the span has both bounds. Ask before any arithmetic, which can make a
+// missing bound look like a very distant one.
 func (s span) bounded() bool { return s.lo > minusInfinity && s.hi < plusInfinity }
 
 // empty reports whether the bounds contradict each other.

@@ -32,8 +32,10 @@
 //
 // # Crash safety
 //
-// A write is synced before it returns. After the first failure the store refuses all further use;
-// see [Disk]. A change that takes several steps is ordered so that a crash may follow any of them:
+// A write is synced before it returns, except a vote's term, which is written with its candidate.
+// After the first failure the store refuses all further use by Raft; see [Disk].
+//
+// A change that takes several steps is ordered so that a crash may follow any of them:
 //
 //   - A new, upgraded or migrated log is built under another name, and renamed when it is complete.
 //   - A segment's file is synced before it is listed, and is removed only after it is unlisted.

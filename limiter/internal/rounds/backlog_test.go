@@ -46,6 +46,7 @@ func TestBacklogOutlivesItsRound(t *testing.T) {
 		g.l.open.Store(nil) // as when the round is proposed
 		g.l.deciding.Unlock()
 		time.Sleep(time.Second)
+		synctest.Wait()
 		for i, task := range tasks {
 			c := &task.calls[0]
 			if len(task.done) != 1 || c.Status != call.OK || !c.Verdict.Allowed {
