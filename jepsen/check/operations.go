@@ -149,6 +149,11 @@ func (e *evidence) readOps(events []history.Event) error {
 
 // addOp adds the operation of an invocation. It is in doubt until it is completed.
 func (e *evidence) addOp(invoke *history.Event) (*op, error) {
+	for _, tag := range invoke.After {
+		if e.opByTag[tag] == nil {
+			return nil, fmt.Errorf("history: event %d waits for the tag %d, which no earlier operation has", invoke.Index, tag)
+		}
+	}
 	o := &op{invoke: invoke, outcome: history.Info}
 	o.parseCommand()
 	e.ops = append(e.ops, o)
