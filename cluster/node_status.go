@@ -34,6 +34,8 @@ type Status struct {
 	Alone       bool   // with Config.Discover: it has been the only member since it started
 	KeepsVoters int    // how many voters the leader keeps; 0: it does not
 
+	Source string // ID of the cluster from whose backup this one was restored, or ""
+
 	Lag time.Duration // at most how old the applied state is; negative: unknown
 
 	WritesEntry uint8 // newest version of the entry that all members read; a leader writes it
@@ -85,6 +87,7 @@ func (n *Node) Status() Status {
 	}
 	of := n.replica.lineage()
 	s.ClusterID, s.Generation = clusterIDText(of.Cluster), of.Generation
+	s.Source = n.history.sourceID()
 	s.WantsVote, s.Applicants = n.wantsVote(), n.members.applicants.ids(n.clock.Boot())
 	s.Conflicts = n.history.conflicts.text(n.clock.Boot())
 	if r := n.replica.raft.Load(); r != nil {

@@ -120,7 +120,9 @@ func clientSetInfo(c *client, dst []byte, args [][]byte) []byte {
 	return redcon.AppendOK(dst)
 }
 
-func clientID(c *client, dst []byte, _ [][]byte) []byte { return redcon.AppendInt(dst, c.id) }
+func clientID(c *client, dst []byte, _ [][]byte) []byte {
+	return redcon.AppendInt(dst, c.identity().id)
+}
 
 // clientReply is CLIENT REPLY ON|OFF|SKIP. Only ON is answered.
 func clientReply(c *client, dst []byte, args [][]byte) []byte {
@@ -195,7 +197,7 @@ func clientList(c *client, dst []byte, args [][]byte) []byte {
 			}
 			ids[id] = true
 		}
-		wanted = func(o *client) bool { return ids[o.id] }
+		wanted = func(o *client) bool { return ids[o.identity().id] }
 	default:
 		return redcon.AppendError(dst, errSyntax)
 	}
@@ -230,12 +232,14 @@ func (c *client) line(now time.Time) string {
 	if flags == "" {
 		flags = "N"
 	}
-	age, idle := now.Sub(c.since), now.Sub(c.srv.started.Add(time.Duration(c.used.Load())))
+	who := c.identity()
+	used := max(c.used.Load(), who.used.Load())
+	age, idle := now.Sub(who.since), now.Sub(c.srv.started.Add(time.Duration(used)))
 	n := c.subs.count
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=%d sub=%d psub=%d ssub=%d multi=%d cmd=%s user=%s redir=%d lib-name=%s lib-ver=%s resp=%d\n",
-		c.id, c.addr, c.laddr, c.name, int(age.Seconds()), int(max(0, idle).Seconds()), flags, c.db.Load(),
+		who.id, who.addr, c.laddr, c.name, int(age.Seconds()), int(max(0, idle).Seconds()), flags, c.db.Load(),
 		n(toChannel), n(toPattern), n(toShard), queued, cmd, c.userName(), redirect, c.libName, c.libVer, c.proto.Load())
 }
 
@@ -293,12 +297,16 @@ func (k *killing) read(s *Server, opts [][]byte) (text string) {
 }
 
 func (k *killing) meets(o *client, now time.Time) bool {
-	return (k.id == 0 || o.id == k.id) &&
-		(k.addr == "" || o.addr == k.addr) &&
+	if o.link.Load() != nil && k.id == 0 && k.addr == "" {
+		return false // a proxy's connection carries the calls of all users, so it must be named
+	}
+	who := o.identity()
+	return (k.id == 0 || who.id == k.id) &&
+		(k.addr == "" || who.addr == k.addr) &&
 		(k.laddr == "" || o.laddr == k.laddr) &&
 		(k.kind == "" || o.kind() == k.kind) &&
 		(k.user == "" || o.userName() == k.user) &&
-		now.Sub(o.since) >= k.age
+		now.Sub(who.since) >= k.age
 }
 
 // clientKill is CLIENT KILL addr, answered OK, or CLIENT KILL filter value …, answered
@@ -312,15 +320,15 @@ func clientKill(c *client, dst []byte, args [][]byte) []byte {
 		return redcon.AppendError(dst, text)
 	}
 	killed, now := int64(0), time.Now()
-	for _, o := range c.srv.snapshot() {
-		if !k.meets(&o.client, now) || !c.sees(&o.client) {
+	for _, o := range c.srv.clients() {
+		if !k.meets(o, now) || !c.sees(o) {
 			continue
 		}
-		if &o.client != c {
+		if o.identity() != c.identity() {
 			if o.killed.Swap(true) {
 				continue
 			}
-			o.nc.Close() // its goroutine finds out and cleans up
+			o.hangUp() // its goroutine or its proxy finds out and cleans up
 		} else if k.self {
 			c.quit = errQuit // after the reply
 		} else {

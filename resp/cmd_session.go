@@ -94,7 +94,7 @@ func hello(c *client, dst []byte, args [][]byte) []byte {
 	dst = appendPair(dst, "server", "redis")
 	dst = appendPair(dst, "version", redisVersion)
 	dst = redcon.AppendInt(redcon.AppendBulkString(dst, "proto"), int64(version))
-	dst = redcon.AppendInt(redcon.AppendBulkString(dst, "id"), c.id)
+	dst = redcon.AppendInt(redcon.AppendBulkString(dst, "id"), c.identity().id)
 	dst = appendPair(dst, "mode", c.mode.String())
 	if c.mode != Sentinel {
 		dst = appendPair(dst, "role", "master")

@@ -1,13 +1,14 @@
 package resp
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net"
 	"net/netip"
 	"os"
 	"runtime/debug"
-	"sync/atomic"
+	"slices"
 	"time"
 
 	"limitd/internal/base/buffers"
@@ -38,8 +39,6 @@ type conn struct {
 
 	until time.Time // while the server drains: when to stop reading
 	last  bool      // no further read follows
-
-	killed atomic.Bool // by CLIENT KILL, which counts it once
 }
 
 func newConn(s *Server, nc net.Conn) *conn {
@@ -78,6 +77,7 @@ func (c *conn) serve() {
 	c.inbox.resume()
 	c.endTransaction()
 	c.closeBackup()
+	c.unlink()
 	if c.s != nil {
 		c.srv.pool.put(c.s)
 		c.s = nil
@@ -216,12 +216,15 @@ func (c *conn) room() []byte {
 	return c.s.room(max(readSize, c.s.parser.MaxRequest()), &c.in)
 }
 
-// clients is the list of sessions, oldest first.
+// clients is the list of sessions, oldest first. It includes those behind proxies.
 func (s *Server) clients() []*client {
-	conns := s.snapshot()
-	list := make([]*client, len(conns))
-	for i, c := range conns {
-		list[i] = &c.client
+	list := s.proxies.appendGuests(nil)
+	for _, c := range s.snapshot() {
+		attached := c.link.Load() != nil && c.guest.Load() != nil // its guest is listed
+		if !attached {
+			list = append(list, &c.client)
+		}
 	}
+	slices.SortFunc(list, func(a, b *client) int { return cmp.Compare(a.id, b.id) })
 	return list
 }

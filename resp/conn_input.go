@@ -212,7 +212,7 @@ func (c *conn) park() bool {
 // setDeadline sets until when the next bytes must come.
 func (c *conn) setDeadline() {
 	idle, large := c.srv.cfg.IdleTimeout, c.s != nil && c.s.w-c.s.r > largeHalf
-	if c.subs.only { // as in Redis, a subscriber may stay silent
+	if c.subs.only || c.link.Load() != nil { // a subscriber may stay silent, as in Redis, and so may a proxy's warm connection
 		idle = 0
 	}
 	if !large {

@@ -2,6 +2,8 @@ package resp
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"errors"
 	"strings"
 	"time"
 
@@ -68,8 +70,41 @@ func (m *mix) proxy() {
 	m.proxied.on = false
 }
 
+// pooled runs a batch of s on a link, in a group with another client's, and gives s the resulting receipts.
+func (m *mix) pooled(s *session, u *User, q link.Request) (reply link.Reply) {
+	// The other steps of a mix set their user without a login.
+	account := *u
+	account.Password = sha256.Sum256(nil)
+	s.srv.svc.Users.Replace([]User{account})
+	defer s.srv.svc.Users.Replace(nil)
+	l := linkTo(s.srv)
+	defer l.unlink()
+	out, _ := l.feed(runBytes(
+		link.Part{Request: q, Login: commandBytes("AUTH", u.Name, ""), Session: s.appendSession(nil)},
+		link.Part{Request: link.Request{Commands: q.Commands}, ID: 1},
+	))
+	in, room := link.NewReader(strings.NewReader(out)), func(int) bool { return true }
+	var stranger link.Reply
+	if err := errors.Join(in.Reply(&reply, room), in.Reply(&stranger, room)); err != nil {
+		m.failf("RL.RUN replied %q: %v", out, err)
+	}
+	if reply.Outcome == link.WouldWait {
+		return reply
+	}
+	if err := s.restoreSession(reply.Session, nil); err != nil || !bytes.HasPrefix(stranger.Replies, []byte("-")) {
+		m.failf("RL.RUN replied %q: %v", out, err)
+	}
+	return reply
+}
+
+// batch sends one copy. Of three batches, two have a copy in each version of the protocol.
 func (m *mix) batch(s *session, u *User, q link.Request) (reply link.Reply) {
 	s.become(u)
+	if (q.Number+uint64(q.Flags&link.Again))%3 != 0 {
+		if reply = m.pooled(s, u, q); reply.Outcome != link.WouldWait {
+			return reply
+		}
+	}
 	out, _ := s.feed(q.Append(nil))
 	out = strings.TrimPrefix(out, link.Waiting)
 	if err := link.NewReader(strings.NewReader(out)).Reply(&reply, func(int) bool { return true }); err != nil {

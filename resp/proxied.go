@@ -7,23 +7,23 @@ import (
 
 	"github.com/tidwall/redcon"
 
-	"limitd/fsm"
 	"limitd/internal/proxy/link"
 	"limitd/internal/wire"
 	"limitd/limiter"
 )
 
-// limitd proxy wraps a client's commands in RL.BATCH; see package link. The node runs as many of them as
-// make one batch of calls, under the proxy's number, and the proxy sends the rest afterwards.
+// limitd proxy wraps a client's commands in RL.RUN or RL.BATCH; see package link. The node runs as many of them
+// as make one batch of calls, under the proxy's number, and the proxy sends the rest afterwards.
 //
 // A command that would make the node submit calls or write replies before the batch ends must run alone.
 
-// proxied is the state of a connection while it runs an RL.BATCH.
+// proxied is the state of a client while it runs a batch of the proxy.
 type proxied struct {
 	running   bool
 	attempt   limiter.Attempt
 	waited    time.Duration // see link.Request
 	submitted bool          // the attempt has gone to the limiter
+	wouldWait bool          // see link.WouldWait
 
 	login     []byte // see link.Reply
 	loginUser *User  // whom login names
@@ -42,27 +42,17 @@ func proxyCommands() []*command {
 		{name: "rl.resume", since: "0.6.0", arity: 3, run: resume, settles: true, inMulti: barred, flags: flags,
 			args:    []argument{text("session"), text("queue")},
 			summary: "Restores the session of a client of limitd proxy."},
+		{name: "rl.link", since: "0.7.0", arity: 4, run: linkCommand, inMulti: barred, flags: flags + " fast no_auth",
+			args:    []argument{integer("version"), text("proxy"), text("roster")},
+			summary: "Lets the clients of limitd proxy share the connection, and tells it the node's role and cluster."},
+		{name: "rl.run", since: "0.7.0", arity: 3, run: refuseNested, inMulti: barred, flags: flags + " no_auth",
+			args:    []argument{text("heads"), text("commands")},
+			summary: "Runs commands for several clients of limitd proxy, so that they take effect once."},
 	})
 }
 
 func refuseNested(_ *client, dst []byte, _ [][]byte) []byte {
 	return redcon.AppendError(dst, "ERR this command is for limitd proxy, and cannot be sent through one")
-}
-
-func probe(c *client, dst []byte, args [][]byte) []byte {
-	if c.proxied.running {
-		return refuseNested(c, dst, args)
-	}
-	st := c.srv.svc.Status()
-	status := link.Status{Term: st.Term, Numbered: st.WritesEntry >= fsm.VersionBatches}
-	switch {
-	case st.Loading, st.Alone:
-	case st.Role == "leader":
-		status.Role = link.Leader
-	case st.LeaderID != "" && (st.Role == "follower" || st.Role == "spare" || st.Role == "nonvoter"):
-		status.Role = link.Follower
-	}
-	return status.Append(dst)
 }
 
 // runBatch is RL.BATCH. It does not go through exec, so that it leaves no mark on the client's session.
@@ -76,6 +66,15 @@ func (c *client) runBatch(args [][]byte) {
 	if len(c.s.out) > 0 {
 		c.flush() // the output must have only the batch's replies
 	}
+	if g := c.guest.Load(); g != nil && g.shown.killed.Load() {
+		c.s.out = redcon.AppendError(c.s.out, errKilled.Error())
+		return
+	}
+	c.runRequest(q)
+}
+
+// runRequest runs a batch. The output must be empty, and then has the reply.
+func (c *client) runRequest(q link.Request) {
 	c.proxied = proxied{running: true, waited: q.Waited, attempt: limiter.Attempt{
 		Slot: q.Slot, Number: q.Number, Length: len(q.Commands), Again: q.Flags&link.Again != 0, Last: q.Flags&link.Last != 0,
 	}}
@@ -86,6 +85,8 @@ func (c *client) runBatch(args [][]byte) {
 	c.proxied.running = false
 
 	switch a := &c.proxied.attempt; {
+	case c.proxied.wouldWait:
+		reply.Outcome = link.WouldWait
 	case a.Renumber:
 		reply.Outcome = link.Renumber
 	case a.Retry && a.Again:
@@ -102,6 +103,7 @@ func (c *client) runBatch(args [][]byte) {
 	}
 	c.proxied.login = nil
 	c.describeSession(&reply)
+	c.updateGuest(reply.Login)
 
 	s := c.s
 	reply.Replies = s.out
@@ -130,6 +132,9 @@ func (c *client) runCommands(b []byte) (n int, _ link.Outcome) {
 		}
 		if alone && cmd.tiesToNode() {
 			return 0, link.Relay
+		}
+		if alone && c.sharing != nil && c.mayWait(cmd) {
+			return 0, link.WouldWait
 		}
 		n += taken
 		c.noteUnread(len(b) - n)
@@ -201,6 +206,14 @@ func (cmd *command) mayTakeLong() bool {
 	return cmd.has("blocking") || (cmd.settles && cmd.inMulti == barred)
 }
 
+// mayWait reports whether a command for which runsAlone holds can keep its connection for long.
+func (c *client) mayWait(cmd *command) bool {
+	if cmd.name == "exec" {
+		return slices.ContainsFunc(c.tx.queue, func(q queued) bool { return q.cmd.mayTakeLong() })
+	}
+	return cmd.ask != nil || cmd.mayTakeLong()
+}
+
 const errNotRepeated = "INDOUBT a node failed during this command, which cannot be repeated safely; it may have taken effect"
 
 // runAlone runs a command that is the whole batch.
@@ -229,7 +242,7 @@ func (c *client) runAlone(cmd *command, args [][]byte) {
 
 // announceWait tells the proxy, if the client is behind one, that its timeout does not apply to this batch.
 func (c *client) announceWait() {
-	if !c.proxied.running {
+	if !c.proxied.running || c.sharing != nil {
 		return
 	}
 	if _, err := c.out.Write([]byte(link.Waiting)); err != nil {

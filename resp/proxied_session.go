@@ -38,7 +38,7 @@ func (c *client) describeSession(reply *link.Reply) {
 	size := len(b)
 	for _, q := range c.tx.queue[c.tx.described:] {
 		b = binary.AppendUvarint(b, q.tag)
-		b = appendList(b, q.args)
+		b = link.AppendList(b, q.args)
 	}
 	reply.Session, reply.Queue = b[:size], b[size:]
 	reply.KeepsQueue = c.tx.described > 0
@@ -57,12 +57,12 @@ func (c *client) appendSession(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, bits)
 	dst = binary.AppendUvarint(dst, c.tag)
 	for _, name := range [...]string{c.name, c.libName, c.libVer} { // only this goroutine writes them
-		dst = appendField(dst, name)
+		dst = link.AppendField(dst, name)
 	}
-	dst = appendList(dst, c.track.prefixes)
+	dst = link.AppendList(dst, c.track.prefixes)
 	dst = binary.AppendUvarint(dst, uint64(len(c.watching.keys)))
 	for _, k := range c.watching.keys {
-		dst = appendField(appendField(append(dst, k.db), k.key), k.fingerprint)
+		dst = link.AppendField(link.AppendField(append(dst, k.db), k.key), k.fingerprint)
 	}
 	return c.receipts.Append(dst)
 }
@@ -74,11 +74,13 @@ func resume(c *client, dst []byte, args [][]byte) []byte {
 	}
 	if err := c.restoreSession(args[1], args[2]); err != nil {
 		c.mute, c.quit = false, errQuit // the session is restored only in part
-		return redcon.AppendError(dst, "ERR cannot resume the session: "+err.Error())
+		return redcon.AppendError(dst, errResume+err.Error())
 	}
 	c.aloud = c.mute
 	return redcon.AppendOK(dst)
 }
+
+const errResume = "ERR cannot resume the session: "
 
 var (
 	errSession = errors.New("it is damaged, or from a later release")
@@ -86,17 +88,17 @@ var (
 )
 
 func (c *client) restoreSession(session, queue []byte) error {
-	in := fields{b: session}
-	version, protocol, db := in.number(255), in.number(3), in.number(limiter.Namespaces-1)
-	bits, tag := in.number(1<<len(c.switches())-1), in.number(1<<64-1)
-	names := [...][]byte{in.field(), in.field(), in.field()}
-	prefixes := in.list(maxPrefixes)
+	in := link.Fields{Rest: session}
+	version, protocol, db := in.Number(255), in.Number(3), in.Number(limiter.Namespaces-1)
+	bits, tag := in.Number(1<<len(c.switches())-1), in.Number(1<<64-1)
+	names := [...][]byte{in.Field(), in.Field(), in.Field()}
+	prefixes := in.List(maxPrefixes)
 	var watched []watchedKey
-	for range in.number(maxWatched) {
-		watched = append(watched, watchedKey{uint8(in.number(limiter.Namespaces - 1)), bytes.Clone(in.field()), bytes.Clone(in.field())})
+	for range in.Number(maxWatched) {
+		watched = append(watched, watchedKey{uint8(in.Number(limiter.Namespaces - 1)), bytes.Clone(in.Field()), bytes.Clone(in.Field())})
 	}
-	receipts, ok := limiter.ReadReceipts(in.b)
-	if in.bad || !ok || version != sessionVersion || protocol < 2 || new(tracking).collision(prefixes) != "" {
+	receipts, ok := limiter.ReadReceipts(in.Rest)
+	if in.Bad || !ok || version != sessionVersion || protocol < 2 || new(tracking).collision(prefixes) != "" {
 		return errSession
 	}
 	for _, name := range names {
@@ -142,61 +144,15 @@ func (c *client) restoreSession(session, queue []byte) error {
 func (c *client) restoreQueue(queue []byte) (failed bool, _ error) {
 	multi(c, nil, nil)
 	c.mute = true // the client has had its replies
-	in := fields{b: queue}
-	for len(in.b) > 0 {
-		c.tag = in.number(1<<64 - 1)
-		args := in.list(c.srv.cfg.MaxArgs)
-		if cmd := c.srv.table.resolve(args); in.bad || len(args) == 0 || (cmd != nil && cmd.inMulti == immediate) {
+	in := link.Fields{Rest: queue}
+	for len(in.Rest) > 0 {
+		c.tag = in.Number(1<<64 - 1)
+		args := in.List(c.srv.cfg.MaxArgs)
+		if cmd := c.srv.table.resolve(args); in.Bad || len(args) == 0 || (cmd != nil && cmd.inMulti == immediate) {
 			return true, errSession
 		}
 		c.exec(args)
 	}
 	c.tx.described = len(c.tx.queue)
 	return c.tx.failed, nil
-}
-
-func appendField[T string | []byte](dst []byte, b T) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(b))), b...)
-}
-
-func appendList(dst []byte, list [][]byte) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(list)))
-	for _, b := range list {
-		dst = appendField(dst, b)
-	}
-	return dst
-}
-
-// fields reads varints and strings. After the first fault, bad is set and everything reads as zero.
-type fields struct {
-	b   []byte
-	bad bool
-}
-
-func (f *fields) number(most uint64) uint64 {
-	v, n := binary.Uvarint(f.b)
-	if n <= 0 || v > most {
-		f.b, f.bad = nil, true
-		return 0
-	}
-	f.b = f.b[n:]
-	return v
-}
-
-func (f *fields) field() []byte {
-	n := f.number(1 << 31)
-	if n > uint64(len(f.b)) {
-		f.b, f.bad = nil, true
-		return nil
-	}
-	v := f.b[:n:n]
-	f.b = f.b[n:]
-	return v
-}
-
-func (f *fields) list(most int) (list [][]byte) {
-	for n := f.number(uint64(most)); n > 0 && !f.bad; n-- {
-		list = append(list, f.field())
-	}
-	return list
 }

@@ -39,6 +39,8 @@ type Server struct {
 	turns      chan struct{}  // taken by those whose chunk is much work
 	started    time.Time
 	runID      string
+	lastID     atomic.Int64 // of a client
+	proxies    proxies
 
 	announcer        announcer
 	handshakeTimeout time.Duration
@@ -56,7 +58,6 @@ type Server struct {
 	listeners map[net.Listener]Mode
 	conns     map[int64]*conn
 	perIP     map[netip.Addr]int
-	lastID    int64
 	turning   int // refused connections that are being told so
 }
 
@@ -87,6 +88,7 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 		runID:            hex.EncodeToString(id[:]),
 		listeners:        map[net.Listener]Mode{},
 		conns:            map[int64]*conn{},
+		proxies:          proxies{byID: map[[16]byte]*proxyRecord{}},
 		perIP:            map[netip.Addr]int{},
 	}
 	for _, cmd := range s.table.all {
@@ -150,8 +152,7 @@ func (s *Server) admit(nc net.Conn, mode Mode) {
 	s.mu.Lock()
 	full, closed := s.full(c), s.closed
 	if full == "" && !closed {
-		s.lastID++
-		c.id = s.lastID
+		c.id = s.lastID.Add(1)
 		s.conns[c.id] = c
 		s.perIP[c.ip]++
 		s.wg.Add(1)

@@ -39,13 +39,16 @@ type client struct {
 	since       time.Time
 
 	// Written by the connection's goroutine, read by CLIENT LIST of others.
-	proto   atomic.Uint32           // 2 or 3
-	db      atomic.Uint32           // namespace, 0 to 15
-	used    atomic.Int64            // when its last chunk was answered, ns since the start of the server
-	command atomic.Pointer[command] // the latest
-	who     atomic.Pointer[User]    // nil: not logged in
-	tracks  atomic.Bool             // CLIENT TRACKING is on
-	queuing atomic.Int32            // 0 outside MULTI; otherwise 1 + the queued commands
+	proto   atomic.Uint32             // 2 or 3
+	db      atomic.Uint32             // namespace, 0 to 15
+	used    atomic.Int64              // when its last chunk was answered, ns since the start of the server
+	command atomic.Pointer[command]   // the latest
+	who     atomic.Pointer[User]      // nil: not logged in
+	tracks  atomic.Bool               // CLIENT TRACKING is on
+	queuing atomic.Int32              // 0 outside MULTI; otherwise 1 + the queued commands
+	killed  atomic.Bool               // by CLIENT KILL, which counts it once
+	link    atomic.Pointer[proxyLink] // set if the sessions of a proxy share this connection
+	guest   atomic.Pointer[guest]     // set while it acts for one such session
 	mu      sync.Mutex
 	name    string // under mu, as the next two
 	libName string
@@ -70,6 +73,7 @@ type client struct {
 	tx       transaction
 	batch    batch
 	proxied  proxied
+	sharing  *proxyLink // set if it runs a batch that must not keep this link waiting
 	track    tracking
 	subs     subscriptions
 	inbox    inbox
@@ -148,6 +152,8 @@ func (c *client) answer(b []byte) (n int, more bool, err error) {
 		c.batch.unread = len(b) - n
 		if link.IsRequest(args) && !c.subs.only {
 			c.runBatch(args)
+		} else if link.IsRun(args) && !c.subs.only {
+			c.runParts(args)
 		} else {
 			c.exec(args)
 			c.remember(b[n-taken:n], args)

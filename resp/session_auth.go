@@ -62,9 +62,9 @@ func (c *client) refreshUser() error {
 
 // DisconnectRemovedUsers closes the connections of users that the service no longer has.
 func (s *Server) DisconnectRemovedUsers() {
-	for _, c := range s.snapshot() {
+	for _, c := range s.clients() {
 		if u := c.user(); u != nil && s.svc.Users.Current(u) == nil {
-			c.nc.Close()
+			c.hangUp()
 		}
 	}
 }
@@ -150,6 +150,9 @@ func authCommand(c *client, dst []byte, args [][]byte) []byte {
 // login finds the user, or nil after the time that a failed attempt costs. Before
 // that time all replies so far have left, so begin is to be asked again.
 func (c *client) login(name, password []byte) *User {
+	if c.sharing != nil {
+		return c.loginShared(name, password)
+	}
 	u := c.srv.svc.Users.Authenticate(name, password)
 	if u == nil && !c.srv.svc.Users.Open() {
 		c.settle()

@@ -87,7 +87,7 @@ func (s *calls) count(d time.Duration) {
 
 // erred counts an error reply of cmd; nil: of no command.
 func (c *client) erred(cmd *command, reply []byte) {
-	if c.proxied.running && c.proxied.attempt.Retry {
+	if c.proxied.running && (c.proxied.attempt.Retry || c.proxied.wouldWait) {
 		return // the client will not see it
 	}
 	c.stats.errors++

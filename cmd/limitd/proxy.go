@@ -105,6 +105,15 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 	}
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
+	hangUps := make(chan os.Signal, 1)
+	signal.Notify(hangUps, syscall.SIGHUP)
+	defer close(hangUps)
+	defer signal.Stop(hangUps)
+	go func() {
+		for range hangUps {
+			p.Reload()
+		}
+	}()
 	ln, err := f.listener()
 	if err != nil {
 		return fmt.Errorf("--listen %s: %w", f.listen, osutil.Cause(err))
@@ -127,11 +136,11 @@ func (f *proxyFlags) run(cmd *cobra.Command) error {
 
 const (
 	maxProxyHTTP = 32
-	// ownDescriptors are for the probes, HTTP, name lookups and sessions that are moving.
+	// ownDescriptors are for the probes, the warm connections, HTTP, name lookups and sessions that are moving.
 	ownDescriptors = 160
 )
 
-// fitDescriptors lowers the bound on clients to what the limit on open files allows. Each client needs
+// fitDescriptors lowers the bound on clients to what the limit on open files allows. Each client may need
 // two, and one that has taken the last would keep the others from moving.
 func fitDescriptors(maxClients int, log *slog.Logger) int {
 	var limit syscall.Rlimit

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"time"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/pool"
 )
 
 const (
@@ -24,6 +24,9 @@ const (
 
 	// stayFor is how long a session stays with a follower after the leader has refused it.
 	stayFor = 10 * time.Second
+
+	// borrowTimeout is how long a session waits for a connection before it tries another node.
+	borrowTimeout = time.Second
 )
 
 var (
@@ -32,7 +35,26 @@ var (
 	errInDoubt   = errors.New("no leader has confirmed the batch")
 	errRenumber  = errors.New("the call is still denied")
 	errTaken     = errors.New("invalid reply: the node has not run whole commands")
+	errWouldWait = errors.New("the batch needs a private connection")
+	errMoved     = errors.New("the proxy has moved to another cluster since it sent the command")
 )
+
+// unsent is the error of an attempt whose batch has not left the proxy.
+type unsent struct{ error }
+
+func (e unsent) Unwrap() error { return e.error }
+
+// borrow takes a connection for an attempt with that deadline.
+func borrow(from *pool.Pool[*upstream], deadline time.Time) (*upstream, error) {
+	if latest := time.Now().Add(borrowTimeout); latest.Before(deadline) {
+		deadline = latest
+	}
+	up, err := from.Get(deadline)
+	if err != nil {
+		return nil, unsent{err}
+	}
+	return up, nil
+}
 
 // delivery is the attempts to have one batch answered.
 type delivery struct {
@@ -41,6 +63,7 @@ type delivery struct {
 	waits    int           // how often a command's own wait has postponed the deadline
 	waited   time.Duration // in all
 	failed   *node         // of the last attempt
+	mayWait  bool          // a node has said that the batch needs a private connection
 }
 
 // notCounting postpones the deadline by a command's own wait. After a wait of more than the timeout, the next
@@ -66,22 +89,23 @@ func (s *session) deliver() error {
 	lastFailures := 0
 	for pause := time.Duration(0); ; pause = min(max(2*pause, retryPause), retryPauseMax) {
 		v, last := s.awaitLeader(&d, now)
-		err := s.connect(v, &d)
+		to, err := s.choose(v, &d, now)
 		if err == nil {
-			err = s.attempt(&d, last)
+			err = s.attempt(&d, v, to, last)
 		}
 		if err == nil && last {
 			s.p.stats.timeouts.Add(1)
 		}
 		if err == nil || err == errRelay {
+			s.settleAt(to.node)
 			return err
 		}
-		s.disconnect()
 		if last {
 			lastFailures++
 		}
 		triedAll := last && lastFailures >= len(v.led)+len(v.leaderless)
-		if isFinal(err) || triedAll || time.Until(d.deadline) <= pause {
+		final := !s.staysHome(v, to, err) && isFinal(err)
+		if final || triedAll || time.Until(d.deadline) <= pause {
 			return err
 		}
 		time.Sleep(pause)
@@ -89,12 +113,39 @@ func (s *session) deliver() error {
 	}
 }
 
-// isFinal reports whether every node would fail an attempt in the same way.
+// isFinal reports whether it is of no use to try another node.
 func isFinal(err error) bool {
-	if reply, ok := err.(link.ErrorReply); ok {
-		return hasCode(reply, "ERR Protocol error:")
+	if errors.Is(err, errBuffers) || err == errMoved {
+		return true
 	}
-	return err == errBuffers || errors.As(err, new(loginError))
+	return hasCode(err, "ERR Protocol error:") || hasCode(err, "WRONGPASS") || hasCode(err, link.Killed)
+}
+
+// settleAt notes the node that has answered.
+func (s *session) settleAt(n *node) {
+	if old := s.home.Swap(n); old != nil && old != n {
+		s.p.stats.moves.Add(1)
+	}
+}
+
+// staysHome keeps a session with its last node for a while, if that is up and another has refused the
+// session. The leader would only save a hop, and it may not have the password that this node has accepted.
+func (s *session) staysHome(v *view, tried peer, err error) bool {
+	home := s.home.Load()
+	if !notRun(err) || tried.node == home || indexOf(v.candidates(), home) < 0 {
+		return false
+	}
+	s.stayUntil = time.Now().Add(stayFor)
+	return true
+}
+
+// notRun reports whether an attempt has failed before a node could run the batch.
+func notRun(err error) bool {
+	switch err.(type) {
+	case unsent, link.ErrorReply:
+		return true
+	}
+	return false
 }
 
 // awaitLeader waits until some node knows a leader, and returns the view. If there is no more time for
@@ -125,124 +176,116 @@ func (s *session) beforeLastAttempts(deadline time.Time) time.Time {
 	return deadline.Add(-min(lastAttempts, s.p.cfg.Timeout/2))
 }
 
-// connect makes sure that the session has a connection to the best node.
-func (s *session) connect(v *view, d *delivery) error {
-	now := time.Now()
-	if s.up != nil && !s.up.usable(now) {
-		s.disconnect()
+// candidates returns the nodes that can answer best.
+func (v *view) candidates() []peer {
+	if len(v.led) > 0 {
+		return v.led
 	}
-	candidates := v.led
-	if len(candidates) == 0 {
-		candidates = v.leaderless
-	}
-	if i := slices.IndexFunc(candidates, func(p peer) bool { return s.up != nil && p.node == s.up.peer.node }); i >= 0 {
-		s.up.peer.numbered = candidates[i].numbered
-		if v.leader != nil && v.leader.node != s.up.peer.node && now.After(s.stayUntil) {
-			// The leader saves a hop, but this node still works.
-			if s.moveTo(*v.leader, now.Add(silence)) != nil {
-				s.stayUntil = now.Add(stayFor)
-			}
+	return v.leaderless
+}
+
+func indexOf(peers []peer, n *node) int {
+	return slices.IndexFunc(peers, func(p peer) bool { return p.node == n })
+}
+
+// choose returns the node for the next attempt: the leader, the session's last node, or any other.
+func (s *session) choose(v *view, d *delivery, now time.Time) (peer, error) {
+	candidates := v.candidates()
+	if s.doubt > 0 && s.doubtIn.Known() {
+		// Another history may have the first copy's effect without the record of its slot.
+		if v.history != s.doubtIn {
+			return peer{}, errMoved
 		}
-		return nil
+		mayJoinAnother := func(p peer) bool { return p.linked && !p.history.Known() }
+		candidates = slices.DeleteFunc(slices.Clone(candidates), mayJoinAnother)
 	}
 	if len(candidates) == 0 {
-		return cmp.Or(v.err, errNotProbed)
+		return peer{}, cmp.Or(v.err, errNotProbed)
 	}
-
-	next := candidates[rand.IntN(len(candidates))]
-	if v.leader != nil && v.leader.node != d.failed {
-		next = *v.leader
-	} else if others := slices.DeleteFunc(slices.Clone(candidates), func(p peer) bool { return p.node == d.failed }); len(others) > 0 {
-		next = others[rand.IntN(len(others))]
+	if i := indexOf(candidates, d.failed); i >= 0 && len(candidates) > 1 {
+		candidates = slices.Delete(slices.Clone(candidates), i, i+1)
 	}
-	d.failed = next.node
-	deadline := now.Add(dialTimeout)
-	if d.deadline.Before(deadline) {
-		deadline = d.deadline
+	home := indexOf(candidates, s.home.Load())
+	staying := home >= 0 && now.Before(s.stayUntil)
+	switch {
+	case !staying && v.leader != nil && indexOf(candidates, v.leader.node) >= 0:
+		return *v.leader, nil
+	case home >= 0:
+		return candidates[home], nil
 	}
-	return s.moveTo(next, deadline)
+	return candidates[rand.IntN(len(candidates))], nil
 }
 
-// moveTo connects to a node and restores the session there. After an error, the old connection remains.
-func (s *session) moveTo(to peer, deadline time.Time) error {
-	up, err := dial(to.life, to.node, deadline)
-	if err != nil {
-		return err
+// attempt sends one copy of the batch, and reads the reply. After errRelay, s.own is ready for relaying.
+func (s *session) attempt(d *delivery, v *view, to peer, last bool) error {
+	d.failed = to.node
+	s.trying.Store(to.node)
+	deadline := d.deadline
+	if !last {
+		deadline = s.beforeLastAttempts(deadline)
 	}
-	if err := up.restore(&s.state, deadline); err != nil {
-		up.close()
-		return err
+	if to.older {
+		return s.tie(to, deadline)
 	}
-	s.disconnect()
-	up.peer, s.up = to, up
-	if s.begun {
-		s.p.stats.moves.Add(1)
+	part := s.nextCopy(d, to, last)
+	err := s.send(d, to, &part, deadline)
+	if err == errWouldWait {
+		d.mayWait = true
+		err = s.send(d, to, &part, deadline)
 	}
-	return nil
+	switch {
+	case err == nil, err == errUndecided, notRun(err):
+	case err == errRelay:
+		return s.tie(to, deadline)
+	case err == errRenumber:
+		s.doubt, d.failed = 0, nil
+		s.slot.number++
+	default:
+		s.doubt, s.doubtIn = d.size, v.history
+	}
+	if err == link.ErrNoRoom {
+		return errBuffers
+	}
+	return err
 }
 
-func (s *session) disconnect() {
-	if s.up != nil {
-		s.up.close()
-		s.up = nil
-	}
-}
-
-// attempt sends one copy of the batch, and reads the reply.
-func (s *session) attempt(d *delivery, last bool) error {
-	up := s.up
-	d.failed = up.peer.node
-	if up.peer.older {
-		return errRelay
-	}
+// nextCopy returns the batch, with the session's state from before it.
+func (s *session) nextCopy(d *delivery, to peer, last bool) link.Part {
 	q := link.Request{Slot: s.slot.name, Number: s.slot.number, Waited: d.waited}
 	if s.doubt > 0 {
 		q.Flags |= link.Again
 		s.p.stats.resends.Add(1)
 	} else {
-		s.unnumbered = !up.peer.numbered
+		s.unnumbered = !to.numbered
 	}
 	if s.unnumbered {
 		q.Number = 0
 	}
-	deadline := s.beforeLastAttempts(d.deadline)
 	if last {
-		deadline = d.deadline
 		q.Flags |= link.Last
 		if s.pipelineContinues(d.size) {
 			q.Flags |= link.Piped
 		}
 	}
-	if d.size > cap(s.request) && !s.hold(d.size) {
-		return errBuffers
-	}
 	q.Commands = s.in.buf[:d.size]
-	s.request = q.Append(s.request[:0])
+	return link.Part{Request: q, ID: s.id, Token: s.token, Port: s.port, Login: s.state.login, Session: s.state.session, Queue: s.state.queue}
+}
 
-	up.used = time.Now()
-	up.conn.SetDeadline(deadline)
-	up.conn.Write(s.request) // after an error, there may still be a refusal to read
-	err := up.in.Reply(&s.reply, s.hold)
-	if err == link.ErrWaiting {
-		err = s.awaitReply(d)
-	}
-	if _, refused := err.(link.ErrorReply); refused {
-		return err // of RL.BATCH itself, so nothing has run
-	}
-	if err == nil {
-		err = s.checkReply(d.size)
-	}
-	switch err {
-	case nil, errRelay, errUndecided:
-	case errRenumber:
-		s.doubt, d.failed = 0, nil
-		s.slot.number++
-	case link.ErrNoRoom:
-		s.doubt, err = d.size, errBuffers
+// send sends a copy on the kind of connection that it needs.
+func (s *session) send(d *delivery, to peer, part *link.Part, deadline time.Time) (err error) {
+	large := len(part.Queue) > maxSharedQueue || !new(link.Run).Fits(part)
+	switch {
+	case large || !to.linked:
+		err = s.sendAttached(d, to, part, deadline)
+	case d.mayWait:
+		err = s.sendWaiting(d, to.node, part, deadline)
 	default:
-		s.doubt = d.size
+		err = s.sendShared(to.node, part, deadline)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.checkReply(d.size)
 }
 
 // checkReply returns nil if s.reply answers the first commands of a batch of that size.
@@ -256,6 +299,10 @@ func (s *session) checkReply(size int) error {
 		return errInDoubt
 	case link.Renumber:
 		return errRenumber
+	case link.WouldWait:
+		return errWouldWait
+	case link.Refused:
+		return link.ErrorReply(r.Replies)
 	case link.Closing: // after a refusal of the first command, nothing is taken
 	default:
 		if r.Taken == 0 {
@@ -266,40 +313,4 @@ func (s *session) checkReply(size int) error {
 		return errTaken
 	}
 	return nil
-}
-
-// awaitReply reads the reply of a command that waits, for as long as its node is up. If the client hangs up
-// meanwhile, the node is told, so that it does not admit a call for nobody.
-func (s *session) awaitReply(d *delivery) error {
-	up := s.up
-	up.conn.SetDeadline(time.Time{})
-	var early []byte // what the client sends meanwhile
-	gone := make(chan bool, 1)
-	go func() {
-		var err error
-		for err == nil && len(early) < link.MaxBatch {
-			var n int
-			early = slices.Grow(early, 512)
-			n, err = s.conn.Read(early[len(early):cap(early)])
-			early = early[:len(early)+n]
-		}
-		hungUp := err != nil && (!errors.Is(err, os.ErrDeadlineExceeded) || s.p.stopping.Load())
-		if hungUp {
-			up.closeWrite()
-		}
-		gone <- hungUp
-	}()
-	err := up.in.Reply(&s.reply, s.hold)
-	s.conn.SetReadDeadline(time.Now())
-	if <-gone {
-		s.disconnect()
-	}
-	s.conn.SetReadDeadline(time.Time{})
-	for len(early) > 0 {
-		n := copy(s.in.room(), early)
-		s.in.add(n)
-		early = early[n:]
-	}
-	d.notCounting(time.Since(up.used), s.p.cfg.Timeout)
-	return err
 }

@@ -103,9 +103,13 @@ func TestWithoutANodeTheProxyAnswersAndCloses(t *testing.T) {
 func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
-	c.send("CLIENT ID")
-	r.dial(r.nodes[0].direct).do("CLIENT KILL ID "+c.reply()[1:], ":1")
-	r.eventually("the relay has closed it", func() bool { return r.nodes[0].server.Connections() == 2 })
+	c.do("PING", "+PONG")
+	r.awaitWarm()
+	direct := r.dial(r.nodes[0].direct)
+	for _, id := range direct.clientIDs("name=limitd-proxy") {
+		direct.do("CLIENT KILL ID "+id, ":")
+	}
+	r.eventually("the relay has closed them", func() bool { return r.nodes[0].closed.Load() > warmConnections })
 	time.Sleep(idleAfter)
 	c.do("CLIENT KILL ID 999", ":0") // a command that is never repeated
 }
@@ -150,8 +154,6 @@ func TestSessionFromBeforeTheUpgradeIsResentAfterIt(t *testing.T) {
 func TestOnlyNewSessionsAreRelayedToAnOlderNode(t *testing.T) {
 	r := newRig(t, shortTimeout)
 	r.reconfigureFollower(resp.Config{}, resp.Sentinel) // this mode does not know RL.PROBE either
-	r.nodes[1].server.Close()
-	r.await("the older node is known", func(v *view) bool { return len(v.older) == 1 })
 	begun := r.dial(r.addr)
 	begun.do("INCR k", ":1")
 
@@ -176,7 +178,7 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 		return nil, errors.New("no such host")
 	}
 	targets, _ := cfg.Targets()
-	ns := newNodes(&cfg, targets)
+	ns := newNodes(&cfg, targets, new(seats))
 	go ns.run(t.Context())
 	failed := func() bool { return ns.view().err != nil && ns.view().err.Error() == "no such host" }
 	r.eventually("the lookup fails", failed)
@@ -192,8 +194,8 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 	wantKnown := func(when string) {
 		ns.mu.Lock()
 		defer ns.mu.Unlock()
-		if len(ns.byAddr) != 2 {
-			t.Fatalf("%s, the proxy knows %v", when, ns.byAddr)
+		if len(ns.addresses) != 2 {
+			t.Fatalf("%s, the proxy knows %v", when, ns.addresses)
 		}
 	}
 	awaitLookups()
@@ -216,7 +218,7 @@ func TestNodeThatRefusesNewConnectionsIsReportedAndStillUsed(t *testing.T) {
 	r := newRig(t, nil)
 	cfg := r.proxy.cfg
 	cfg.Targets = func() ([]client.Target, error) { return []client.Target{{Host: r.nodes[1].addr}}, nil }
-	ns := newNodes(&cfg, nil)
+	ns := newNodes(&cfg, nil, new(seats))
 	ns.redialEvery = 0
 	go ns.run(t.Context())
 	accepts := func(want bool) func() bool {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"limitd/fsm"
 	"limitd/internal/client"
 	"limitd/internal/proxy/link"
+	"limitd/internal/service"
 	"limitd/internal/service/admin"
 	"limitd/internal/testutil/testnode"
 	"limitd/limiter"
@@ -52,21 +54,27 @@ type rig struct {
 // rigNode is a node's client port, and a relay in front of it that can fail.
 type rigNode struct {
 	admin.Admin
-	rig    *rig
-	server *resp.Server
-	direct string // the node itself
-	addr   string // the relay
+	rig     *rig
+	server  *resp.Server
+	service *service.Service
+	direct  string // the node itself
+	addr    string // the relay
 
-	role    atomic.Value // string
-	term    atomic.Uint64
-	level   atomic.Uint32
-	silent  atomic.Bool // the relay drops everything
-	batches atomic.Int64
-	behind  atomic.Value // string: where the relay leads
+	role           atomic.Value // string
+	term           atomic.Uint64
+	level          atomic.Uint32
+	silent         atomic.Bool // the relay drops everything
+	batches        atomic.Int64
+	opened, closed atomic.Int64                 // connections of the relay
+	history        atomic.Pointer[link.History] // nil: none
+	behind         atomic.Value                 // string: where the relay leads
 }
 
 func (n *rigNode) Status() admin.Status {
 	st := admin.Status{Role: n.role.Load().(string), Term: n.term.Load(), LeaderID: "n1", Voters: 3, WritesEntry: uint8(n.level.Load())}
+	if h := n.history.Load(); h != nil {
+		st.ClusterID, st.Generation = h.Cluster, h.Generation
+	}
 	if n.rig.Down.Load() {
 		st.Role, st.LeaderID = "candidate", ""
 	}
@@ -102,13 +110,19 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 		n.term.Store(1)
 		n.behind.Store(n.direct)
 		n.level.Store(fsm.ReadsEntry)
-		n.server = resp.NewServer(nodeCfg, l, n)
+		n.service = service.New(service.Config{Users: nodeCfg.Users, MaxKey: resp.DefaultConfig().MaxKey, Log: quiet}, l, n)
+		n.server = resp.NewFrontEnd(nodeCfg, n.service)
 		t.Cleanup(func() { n.server.Close() })
 		go n.server.Serve(direct)
 		go n.accept(relay)
 		r.nodes[i], targets = n, append(targets, client.Target{Host: n.addr})
 	}
+	r.startProxy(cfg)
+	return r
+}
 
+func (r *rig) startProxy(cfg Config) {
+	t := r.t
 	var err error
 	if r.proxy, err = New(cfg); err != nil {
 		t.Fatal(err)
@@ -121,15 +135,20 @@ func newRig(t *testing.T, configure func(*Config, *resp.Config)) *rig {
 	r.stop = func() { cancel(); serving.Wait() }
 	t.Cleanup(r.stop)
 	r.await("both nodes are up", func(v *view) bool { return len(v.led) == 2 })
-	return r
 }
 
-// reconfigureFollower gives the follower's new connections other settings.
+// reconfigureFollower restarts the follower with other settings.
 func (r *rig) reconfigureFollower(cfg resp.Config, mode resp.Mode) {
 	server, ln := resp.NewServer(cfg, r.Follower, r.nodes[1]), listen(r.t)
 	r.t.Cleanup(func() { server.Close() })
 	go server.ServeMode(ln, mode)
+	before := r.proxy.nodes.view().led
 	r.nodes[1].behind.Store(ln.Addr().String())
+	r.nodes[1].server.Close()
+	r.await("the new process has replaced the old one", func(v *view) bool {
+		up := slices.Concat(v.led, v.older)
+		return len(up) == 2 && slices.ContainsFunc(up, func(p peer) bool { return indexOf(before, p.node) < 0 })
+	})
 }
 
 func (n *rigNode) accept(ln net.Listener) {
@@ -143,6 +162,8 @@ func (n *rigNode) accept(ln net.Listener) {
 }
 
 func (n *rigNode) relay(from *net.TCPConn) {
+	n.opened.Add(1)
+	defer n.closed.Add(1)
 	defer from.Close()
 	to, err := net.Dial("tcp", n.behind.Load().(string))
 	if err != nil {
@@ -157,7 +178,7 @@ func (n *rigNode) relay(from *net.TCPConn) {
 			if err != nil {
 				return
 			}
-			if bytes.HasPrefix(b[:size], []byte("*6\r\n$8\r\nRL.BATCH")) {
+			if link.BeginsBatch(b[:size]) {
 				n.batches.Add(1)
 				if decide := n.rig.fate.Load(); decide != nil {
 					f := (*decide)(b[:size])
@@ -225,6 +246,17 @@ func (r *rig) dial(addr string) *conn {
 	return &conn{c, r.t, bufio.NewReader(c)}
 }
 
+// pipe connects to the proxy without a socket.
+func (r *rig) pipe() *conn {
+	c, accepted := net.Pipe()
+	r.proxy.admit(accepted)
+	c.SetDeadline(r.deadline())
+	r.t.Cleanup(func() { c.Close() })
+	return &conn{c, r.t, bufio.NewReader(c)}
+}
+
+func (r *rig) deadline() time.Time { return time.Now().Add(patience) }
+
 // encode turns commands, whose arguments are separated by spaces, into RESP.
 func encode(commands ...string) (b []byte) {
 	for _, command := range commands {
@@ -279,4 +311,21 @@ func (c *conn) do(command, prefix string) {
 	c.t.Helper()
 	c.send(command)
 	c.expect(prefix)
+}
+
+func (r *rig) awaitWarm() {
+	r.t.Helper()
+	warm := int64(len(r.nodes) * min(warmConnections, r.proxy.cfg.MaxShared))
+	r.eventually("the pools are warm", func() bool { return r.proxy.nodes.poolStats.Connections.Load() >= warm })
+}
+
+// clientIDs returns the IDs in those lines of CLIENT LIST that contain a text.
+func (c *conn) clientIDs(text string) (ids []string) {
+	c.send("CLIENT LIST")
+	for line := range strings.Lines(c.reply()) {
+		if strings.Contains(line, text) {
+			ids = append(ids, strings.TrimPrefix(strings.Fields(line)[0], "id="))
+		}
+	}
+	return ids
 }

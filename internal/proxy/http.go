@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -14,6 +15,7 @@ import (
 // stats count from the start of the proxy.
 type stats struct {
 	batches, resends, moves atomic.Uint64
+	grouped                 atomic.Uint64 // batches that have shared a request
 	timeouts                atomic.Uint64 // batches that a node has answered in the last attempts
 	inDoubt, unsent         atomic.Uint64 // commands that the proxy itself has failed
 	refused                 atomic.Uint64 // clients
@@ -46,7 +48,7 @@ func (p *Proxy) registry() *prometheus.Registry {
 		opts := prometheus.CounterOpts{Name: "limitd_proxy_" + name, Help: help, ConstLabels: labels}
 		r.MustRegister(prometheus.NewCounterFunc(opts, func() float64 { return float64(value.Load()) }))
 	}
-	gauge("clients", "Open client connections.", p.clients)
+	gauge("clients", "Open client connections.", p.seats.taken)
 	gauge("relayed_clients", "Connections that are only relayed, and close when their node fails.", func() int { return int(p.stats.relayed.Load()) })
 	gauge("buffer_bytes", "Memory that counts against --max-buffers.", func() int { return int(p.buffers.Used()) })
 	gauge("nodes_up", "Nodes that answer the proxy's probes.", func() int {
@@ -59,10 +61,17 @@ func (p *Proxy) registry() *prometheus.Registry {
 		}
 		return 0
 	})
+	gauge("clusters", "Clusters whose nodes answer. The proxy serves one of them.", func() int { return p.nodes.view().histories })
+	pools := &p.nodes.poolStats
+	gauge("pool_connections", "Connections to nodes, apart from those of the probes.", func() int { return int(pools.Connections.Load()) })
+	counter("pool_waits_total", "Requests that found no idle connection.", nil, &pools.Waits)
+	waited := prometheus.CounterOpts{Name: "limitd_proxy_pool_wait_seconds_total", Help: "Time for which requests have waited for a connection."}
+	r.MustRegister(prometheus.NewCounterFunc(waited, func() float64 { return time.Duration(pools.Waited.Load()).Seconds() }))
+	counter("grouped_batches_total", "Batches that shared a request with those of other clients.", nil, &p.stats.grouped)
 	counter("batches_total", "Batches that a node has answered.", nil, &p.stats.batches)
 	counter("resends_total", "Batches that were sent again, after a copy may have taken effect.", nil, &p.stats.resends)
 	counter("timeouts_total", "Batches that no leader decided in time, so that a node answered them as it could.", nil, &p.stats.timeouts)
-	counter("moves_total", "Sessions that were restored on a new connection to a node.", nil, &p.stats.moves)
+	counter("moves_total", "Sessions that have moved to another node.", nil, &p.stats.moves)
 	counter("refused_clients_total", "Connections that were refused at --max-clients.", nil, &p.stats.refused)
 	const failed = "Commands that the proxy has failed because no node answered."
 	counter("failed_commands_total", failed, prometheus.Labels{"charged": "perhaps"}, &p.stats.inDoubt)

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"hash/maphash"
 	"slices"
 
 	"github.com/tidwall/redcon"
@@ -18,10 +19,11 @@ const (
 // input is what a client has sent and has had no reply to: whole commands, and then perhaps part of one.
 type input struct {
 	buf    []byte
-	sizes  []int // of the whole commands
-	whole  int   // their sum
-	err    error // the parser has refused what follows them
-	filled bool  // the last read may have left input in the socket
+	sizes  []int  // of the whole commands
+	whole  int    // their sum
+	kind   uint64 // a hash of the names and scripts of the commands since the input was last empty
+	err    error  // the parser has refused what follows them
+	filled bool   // the last read may have left input in the socket
 	parser wire.Parser
 	args   [][]byte
 }
@@ -69,6 +71,7 @@ func (in *input) add(n int) {
 			in.err = err
 			break
 		}
+		in.noteKind(args)
 		if inline || len(args) == 0 {
 			size = in.rewrite(size, args)
 		}
@@ -81,6 +84,22 @@ func (in *input) add(n int) {
 			in.args = nil
 			in.parser.Shrink()
 		}
+	}
+}
+
+var hashSeed = maphash.MakeSeed()
+
+// noteKind adds a command to in.kind. All commands whose names begin with EVAL take the script first.
+func (in *input) noteKind(args [][]byte) {
+	if len(in.sizes) == 0 {
+		in.kind = 0
+	}
+	significant := min(1, len(args))
+	if len(args) > 1 && len(args[0]) >= 4 && wire.Is(args[0][:4], "eval") {
+		significant = 2
+	}
+	for _, arg := range args[:significant] {
+		in.kind = 31*in.kind + maphash.Bytes(hashSeed, arg)
 	}
 }
 

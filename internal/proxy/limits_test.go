@@ -32,7 +32,7 @@ func TestBadInputIsRefusedAsANodeRefusesIt(t *testing.T) {
 func TestProxyCommandsDoNotNest(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
-	for _, command := range []string{"RL.PROBE", "RL.BATCH 0123456789abcdef 1 0 0 PING\r\n", "RL.RESUME a b"} {
+	for _, command := range []string{"RL.PROBE", "RL.BATCH 0123456789abcdef 1 0 0 PING\r\n", "RL.RESUME a b", "RL.RUN a b", "RL.LINK 2 0123456789abcdef x"} {
 		c.do(command, "-ERR this command is for limitd proxy")
 	}
 }
@@ -50,7 +50,7 @@ func TestClientsAreBoundedAndShareSlots(t *testing.T) {
 		c.do("INCR k", ":")
 		r.dial(r.addr).expect("-ERR max number of clients reached", "EOF")
 		c.Close()
-		r.eventually("the session has ended", func() bool { return r.proxy.clients() == 0 })
+		r.eventually("the session has ended", func() bool { return r.proxy.seats.taken() == 0 })
 	}
 	r.dial(r.nodes[0].direct).do("GET k", "3")
 	if records := r.FSM.Table().Len(255); records != 1 {

@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"time"
 
@@ -12,80 +11,72 @@ import (
 
 const (
 	probeEvery = 100 * time.Millisecond
-	// redialEvery is how often a probe uses a new connection. An old one would go on working after a
-	// certificate has expired, and hide that sessions can no longer move.
-	redialEvery = 10 * time.Second
+	// rosterEvery is how often a probe tells the node which sessions still use it.
+	rosterEvery = time.Second
 	// silence is how long a node may leave a probe unanswered. It equals the default of raft.silence_timeout.
 	silence = 300 * time.Millisecond
 )
 
 var errSilent = errors.New("no answer within " + silence.String())
 
-// watch probes a node on a connection of its own, until ctx ends.
-func (ns *nodes) watch(ctx context.Context, n *node) {
-	var up *upstream
-	var dialed time.Time
+// watch probes a node until ctx ends. It uses the latest connection that has led to the node.
+func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
+	defer func() { up.Close() }()
+	var err error
+	var rostered time.Time
 	for ctx.Err() == nil {
 		var status link.Status
-		var err error
-		if up == nil {
-			dialed = time.Now()
-			up, err = dial(ctx, n, dialed.Add(dialTimeout))
-		}
+		var killed []link.SessionID
 		sent := time.Now()
-		if err == nil {
-			status, err = up.probe()
-		}
-		if err != nil && up != nil {
-			up.close()
-			up = nil
+		if err == nil || err == errSilent { // after any other error, the connection is broken
+			var roster link.Roster
+			if sent.Sub(rostered) >= rosterEvery {
+				roster, rostered = ns.seats.roster(n), sent
+			}
+			status, killed, err = up.probe(ns.proxyID, roster)
 		}
 		if ctx.Err() == nil {
-			ns.note(ctx, n, sent, status, err)
-		}
-		if err == nil && time.Since(dialed) >= ns.redialEvery {
-			dialed = time.Now()
-			up = ns.redial(ctx, n, up)
+			ns.note(n, sent, status, err)
+			ns.seats.disconnect(n, killed)
 		}
 		select {
 		case <-ctx.Done():
 		case <-n.wake:
 		case <-time.After(probeEvery):
+		case fresh := <-n.fresh:
+			up.Close()
+			up, err = fresh, nil
 		}
 	}
 }
 
-// redial returns a new connection to the node in place of old, or old if a new one does not work.
-func (ns *nodes) redial(ctx context.Context, n *node, old *upstream) *upstream {
-	up, err := dial(ctx, n, time.Now().Add(dialTimeout))
-	if err == nil {
-		if _, err = up.probe(); err != nil { // a node refuses a client's certificate only after the handshake
-			up.close()
+// probe asks for the node's status. The connection can be probed again after errSilent.
+func (u *upstream) probe(proxyID [16]byte, roster link.Roster) (link.Status, []link.SessionID, error) {
+	if u.unanswered { // that answer is out of date
+		if _, _, err := u.awaitStatus(); err != nil {
+			return link.Status{}, nil, err
 		}
 	}
-	if ctx.Err() == nil {
-		ns.noteRedial(n, err)
+	request := []byte(link.Probe)
+	if u.greeting.Linked() {
+		request = link.AppendLink(nil, proxyID, roster)
 	}
-	if err != nil {
-		return old
-	}
-	old.close()
-	return up
+	u.send(request, time.Now().Add(dialTimeout))
+	return u.awaitStatus()
 }
 
-// probe asks for the node's status.
-func (u *upstream) probe() (link.Status, error) {
-	u.conn.SetDeadline(time.Now().Add(silence))
-	if _, err := io.WriteString(u.conn, link.Probe); err != nil {
-		return link.Status{}, err
+func (u *upstream) awaitStatus() (link.Status, []link.SessionID, error) {
+	// If it was this process that was paused, the second look finds the answer.
+	u.unanswered = u.silentFor(silence) && u.silentFor(10*time.Millisecond)
+	if u.unanswered {
+		return link.Status{}, nil, errSilent
 	}
-	if _, err := u.in.Peek(1); errors.Is(err, os.ErrDeadlineExceeded) {
-		// If it was this process that was paused, the answer is already there.
-		u.conn.SetDeadline(time.Now().Add(10 * time.Millisecond))
-	}
-	status, err := u.in.Status()
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = errSilent
-	}
-	return status, err
+	u.conn.SetReadDeadline(time.Now().Add(silence))
+	return u.in.Status()
+}
+
+func (u *upstream) silentFor(d time.Duration) bool {
+	u.conn.SetReadDeadline(time.Now().Add(d))
+	_, err := u.in.Peek(1)
+	return errors.Is(err, os.ErrDeadlineExceeded)
 }

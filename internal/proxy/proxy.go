@@ -1,25 +1,39 @@
 // Package proxy is limitd proxy. It runs beside an application and gives its Redis client one address,
 // behind which the failure of a node is only a pause.
 //
-// Each client connection is a session, with its own connection to a node and its own batch slot. A session
-// sends the whole commands that it has read as one numbered batch, and passes the replies on. If the node
-// fails, the session connects to another, restores its state there, and sends the same batch again. The
-// leader's record of the slot makes the batch take effect once; see limiter/internal/slot.
+// Each client connection is a session, with its own batch slot. A session sends the whole commands that it
+// has read as one numbered batch, together with its login and its state, and passes the replies on. It
+// borrows a connection only for that time. If the node fails, the session sends the same batch to another.
+// The leader's record of the slot makes the batch take effect once; see limiter/internal/slot.
 //
-//	nodes.go     finds the nodes, and knows which are up and which one leads
-//	probe.go     asks a node ten times a second
-//	input.go     reads a client's commands
-//	session.go   answers a client, and keeps its state
-//	deliver.go   sends a batch until it is answered or the timeout is over
-//	upstream.go  one connection to a node
-//	relay.go     connections that cannot move, such as a subscriber's
+// These files find the nodes:
 //
-// The proxy knows no command and no reply. Package link has its protocol with the nodes.
+//	addresses.go  resolves the names, and dials each address to learn where it leads
+//	nodes.go      keeps each node's status and pools
+//	probe.go      asks a node ten times a second
+//	history.go    chooses the cluster to serve, if several answer
+//	view.go       publishes which nodes are up and which one leads
+//	upstream.go   one connection to a node
+//
+// These serve the clients:
+//
+//	seats.go      the open sessions and their slots
+//	input.go      reads a client's commands
+//	session.go    answers a client, and keeps its state
+//	deliver.go    sends a batch until it is answered or the timeout is over
+//	group.go      sends batches on shared connections
+//	private.go    sends those that wait or are large
+//	relay.go      connections that cannot move, such as a subscriber's
+//
+// The proxy interprets no command and no reply. Package link has its protocol with the nodes.
 //
 // # Terms
 //
 //   - A node is up while it answers the proxy's probes.
-//   - To give a node up is to close all connections to it, so that their sessions move.
+//   - Each node has two pools. The shared one lends a connection for one round trip, and the private one
+//     for as long as a session needs it.
+//   - To give a node up is to close its borrowed connections, so that their batches go elsewhere.
+//   - A history is a cluster's ID and generation. The proxy serves one.
 //   - A batch is in doubt once a copy of it may have taken effect. Only an answer ends the doubt.
 //   - An outage is a time in which no node that is up knows a leader.
 package proxy
@@ -49,6 +63,7 @@ type Config struct {
 
 	Timeout         time.Duration // for the answer of a batch, not counting a command's own wait
 	MaxClients      int
+	MaxShared       int   // connections in the shared pool of one node
 	MaxRequestBytes int   // of one command
 	MaxBuffers      int64 // bytes of large commands, large replies and unread replies of all sessions
 	Log             *slog.Logger
@@ -56,13 +71,14 @@ type Config struct {
 
 // DefaultConfig returns the values to start from. The bounds on sizes are a node's.
 func DefaultConfig() Config {
-	return Config{Timeout: 2500 * time.Millisecond, MaxClients: 4096, MaxRequestBytes: 3 << 20, MaxBuffers: 256 << 20, Log: slog.Default()}
+	return Config{Timeout: 2500 * time.Millisecond, MaxClients: 4096, MaxShared: 256, MaxRequestBytes: 3 << 20, MaxBuffers: 256 << 20, Log: slog.Default()}
 }
 
 // Proxy serves Redis clients.
 type Proxy struct {
 	cfg     Config
 	nodes   *nodes
+	seats   seats
 	buffers buffers.Budget
 	stats   stats
 
@@ -71,10 +87,6 @@ type Proxy struct {
 
 	// Events that may be frequent are logged only now and then.
 	logFailure, logRefusal rate.Sometimes
-
-	mu        sync.Mutex
-	sessions  map[*session]struct{}
-	freeSlots []slot // of closed sessions; reusing them keeps the leader's records few
 }
 
 // New returns a proxy, or the error of cfg.Targets.
@@ -83,8 +95,8 @@ func New(cfg Config) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{cfg: cfg, sessions: map[*session]struct{}{}}
-	p.nodes = newNodes(&p.cfg, targets)
+	p := &Proxy{cfg: cfg}
+	p.nodes = newNodes(&p.cfg, targets, &p.seats)
 	p.buffers.Max = cfg.MaxBuffers
 	p.logFailure.Interval = 10 * time.Second
 	p.logRefusal.Interval = 10 * time.Second
@@ -115,51 +127,30 @@ func (p *Proxy) Serve(ctx context.Context, ln net.Listener) {
 	}
 
 	p.stopping.Store(true)
-	p.eachClient(func(c net.Conn) { c.SetReadDeadline(time.Now()) })
+	p.seats.each(func(s *session) { s.conn.SetReadDeadline(time.Now()) })
 	late := time.AfterFunc(p.cfg.Timeout, func() {
 		stopWatching()
-		p.eachClient(func(c net.Conn) { c.Close() })
+		p.seats.each(func(s *session) { s.conn.Close() })
 	})
 	defer late.Stop()
 	p.running.Wait()
 }
 
-func (p *Proxy) eachClient(do func(net.Conn)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for s := range p.sessions {
-		do(s.conn)
-	}
-}
+// Reload makes the proxy read its certificates now. Open connections stay.
+func (p *Proxy) Reload() { signal(p.nodes.reloadNow) }
 
 // admit starts the session of a new client, or refuses it.
 func (p *Proxy) admit(conn net.Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.sessions) >= p.cfg.MaxClients {
+	s := newSession(p, conn)
+	if !p.seats.take(s, p.cfg.MaxClients) {
 		p.stats.refused.Add(1)
 		p.logRefusal.Do(func() { p.cfg.Log.Warn("refused a client", "max_clients", p.cfg.MaxClients) })
 		conn.Write([]byte("-ERR max number of clients reached (limitd proxy --max-clients)\r\n")) // a new socket does not block
 		conn.Close()
 		return
 	}
-	s := newSession(p, conn)
-	if n := len(p.freeSlots); n > 0 {
-		s.slot, p.freeSlots = p.freeSlots[n-1], p.freeSlots[:n-1]
-	}
-	p.sessions[s] = struct{}{}
 	p.running.Go(func() {
 		s.serve()
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.sessions, s)
-		s.slot.number++
-		p.freeSlots = append(p.freeSlots, s.slot)
+		p.seats.leave(s)
 	})
-}
-
-func (p *Proxy) clients() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.sessions)
 }

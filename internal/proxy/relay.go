@@ -3,14 +3,26 @@ package proxy
 import (
 	"io"
 	"time"
+
+	"limitd/internal/proxy/link"
 )
+
+// tie gives the session a connection for good, and then returns errRelay.
+func (s *session) tie(to peer, deadline time.Time) error {
+	if to.linked || !s.own.leadsTo(to.node) {
+		if err := s.attach(to, link.Tie, deadline); err != nil {
+			return err
+		}
+	}
+	return errRelay
+}
 
 // relay copies bytes between the client and its node, until either closes the connection or the node is
 // given up. It is for a subscriber and a backup, and for nodes of a release without RL.BATCH.
 func (s *session) relay() error {
 	s.p.stats.relayed.Add(1)
 	defer s.p.stats.relayed.Add(-1)
-	up := s.up
+	up := s.own.upstream
 	up.conn.SetDeadline(time.Time{})
 	sent := make(chan struct{})
 	go func() {
@@ -21,7 +33,7 @@ func (s *session) relay() error {
 		up.closeWrite() // the node answers what it has, and then closes
 	}()
 	pass(&s.out, up.in)
-	s.disconnect()
+	s.own.discard()
 	s.conn.SetReadDeadline(time.Now())
 	<-sent
 	return errClosed

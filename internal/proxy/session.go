@@ -3,9 +3,11 @@ package proxy
 import (
 	"crypto/rand"
 	"errors"
+	"hash/maphash"
 	"io"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidwall/redcon"
@@ -25,14 +27,11 @@ const (
 	ownMemory = 64 << 10
 )
 
-// slot is a batch slot and the number of its present batch.
-type slot struct {
-	name   [16]byte
-	number uint64
-}
-
 // sessionState is what the last node has said of a session; see link.Reply.
-type sessionState struct{ login, session, queue []byte }
+type sessionState struct {
+	login, session, queue []byte
+	loginHash             uint64
+}
 
 // session is one client's connection and its goroutine.
 type session struct {
@@ -42,25 +41,36 @@ type session struct {
 	out  buffers.Outbox
 	mem  buffers.Share
 
+	id    link.SessionID
+	token [16]byte // by which a node knows that it has checked the password
+	port  uint16   // of the client
+
 	wholeBy time.Time // the deadline for the rest of a large command
 
 	slot       slot
 	state      sessionState
-	doubt      int  // the first bytes of the input, of which a copy under the present number may have taken effect
-	unnumbered bool // those copies had no number, because the cluster could not take one
-	begun      bool // a batch has been answered
-	piped      bool // the last replies were written while more of the client's pipeline was there
+	doubt      int          // the first bytes of the input, of which a copy under the present number may have taken effect
+	doubtIn    link.History // got those copies
+	unnumbered bool         // those copies had no number, because the cluster could not take one
+	begun      bool         // a batch has been answered
+	piped      bool         // the last replies were written while more of the client's pipeline was there
 
-	up        *upstream // nil: none
+	home      atomic.Pointer[node] // has answered the last batch
+	trying    atomic.Pointer[node] // has got the latest copy
+	own       private
 	stayUntil time.Time // after a failed move to the leader, when to try again
 
-	request []byte     // memory of the next RL.BATCH
-	reply   link.Reply // memory of its reply
+	request  []byte     // memory of the next RL.BATCH
+	reply    link.Reply // memory of the next reply
+	answered chan error // the result of a batch in a group
 }
 
 func newSession(p *Proxy, conn net.Conn) *session {
-	s := &session{p: p, conn: conn, in: newInput(p.cfg.MaxRequestBytes), slot: slot{number: 1}}
-	rand.Read(s.slot.name[:])
+	s := &session{p: p, conn: conn, in: newInput(p.cfg.MaxRequestBytes), answered: make(chan error, 1)}
+	rand.Read(s.token[:])
+	if from, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
+		s.port = uint16(from.Port)
+	}
 	s.mem.Of = &p.buffers
 	s.out.Init(conn, &p.buffers, writeTimeout, outputBuffer)
 	return s
@@ -82,7 +92,7 @@ func (s *session) serve() {
 			err = s.awaitInput()
 		}
 	}
-	s.disconnect()
+	s.own.discard()
 	if _, refused := err.(wire.ProtocolError); refused {
 		s.out.Write(redcon.AppendError(nil, "ERR "+err.Error()))
 	} else if err == errBuffers {
@@ -156,6 +166,7 @@ func (s *session) answerBatch() error {
 
 	r := &s.reply
 	s.keepState(r)
+	s.releasePrivate()
 	s.piped = len(s.in.buf) > r.Taken || s.in.filled
 	s.in.drop(r.Taken)
 	s.begun = true
@@ -183,6 +194,7 @@ func (s *session) answerBatch() error {
 func (s *session) keepState(r *link.Reply) {
 	if r.Login != nil {
 		s.state.login = r.Login
+		s.state.loginHash = maphash.Bytes(hashSeed, r.Login)
 	}
 	s.state.session = append(s.state.session[:0], r.Session...)
 	if !r.KeepsQueue {
@@ -204,8 +216,11 @@ func (s *session) dropLargeBuffers() {
 // fail answers all commands that have arrived with errors, because no node has answered the first of them.
 // The session must then end: nobody knows what has become of its transaction, its watches or its settings.
 func (s *session) fail(cause error) {
+	if hasCode(cause, link.Killed) {
+		return // without a reply, as at a node
+	}
 	event := "no node has answered a client; closing its connection"
-	if errors.As(cause, new(loginError)) {
+	if hasCode(cause, "WRONGPASS") {
 		event = "a client's password has been removed since its login; closing its connection"
 	}
 	s.p.logFailure.Do(func() { s.p.cfg.Log.Error(event, "client", s.conn.RemoteAddr(), "error", cause) })
@@ -216,9 +231,9 @@ func (s *session) fail(cause error) {
 	}
 
 	// Some clients send a whole pipeline again after CLUSTERDOWN; see resp/pipeline_retry.go.
-	unsent := "CLUSTERDOWN no node has answered the proxy; certainly not charged, retry shortly: " + cause.Error()
+	notCharged := "CLUSTERDOWN no node has answered the proxy; certainly not charged, retry shortly: " + cause.Error()
 	if s.pipelineContinues(s.in.whole) || s.doubt > 0 {
-		unsent = "BUSY retry this command alone, because others in its pipeline may be charged: " + unsent
+		notCharged = "BUSY retry this command alone, because others in its pipeline may be charged: " + notCharged
 	}
 	inDoubt, _ := s.in.count(s.doubt)
 	for end := time.Now().Add(lingerTime); len(s.in.sizes) > 0; inDoubt = 0 {
@@ -227,7 +242,7 @@ func (s *session) fail(cause error) {
 			if i < inDoubt {
 				replies = redcon.AppendError(replies, "INDOUBT no node has answered the proxy; perhaps charged, do not retry blindly: "+cause.Error())
 			} else {
-				replies = redcon.AppendError(replies, unsent)
+				replies = redcon.AppendError(replies, notCharged)
 			}
 		}
 		s.p.stats.inDoubt.Add(uint64(inDoubt))
@@ -255,6 +270,8 @@ func (s *session) pipelineContinues(n int) bool {
 	return s.piped || len(s.in.buf) > n
 }
 
-func hasCode(reply link.ErrorReply, code string) bool {
-	return strings.HasPrefix(string(reply), code+" ")
+// hasCode reports whether err is a node's error with that prefix.
+func hasCode(err error, code string) bool {
+	reply, ok := errors.AsType[link.ErrorReply](err)
+	return ok && strings.HasPrefix(string(reply), code+" ")
 }

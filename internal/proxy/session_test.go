@@ -72,17 +72,22 @@ func TestClientNoticesNothing(t *testing.T) {
 					r.eventually("a batch", func() bool { return r.nodes[0].batches.Load()+r.nodes[1].batches.Load() > before })
 				}
 			})
-			if !slices.Equal(got, want) {
-				i := 0
-				for i < min(len(got), len(want))-1 && got[i] == want[i] {
-					i++
-				}
-				t.Fatalf("reply %d of %d is %.300q, want %.300q, after %.100q", i, len(want), got[i], want[i], got[max(0, i-5):i])
-			}
+			wantReplies(t, got, want)
 			if r.proxy.stats.resends.Load() < 10 || r.nodes[1].batches.Load() == 0 {
 				t.Errorf("only %d batches were resent", r.proxy.stats.resends.Load())
 			}
 		})
+	}
+}
+
+func wantReplies(t *testing.T, got, want []string) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		i := 0
+		for i < min(len(got), len(want))-1 && got[i] == want[i] {
+			i++
+		}
+		t.Errorf("reply %d of %d is %.300q, want %.300q, after %.100q", i, len(want), got[i], want[i], got[max(0, i-5):i])
 	}
 }
 

@@ -3,10 +3,11 @@ package proxy
 import (
 	"bytes"
 	"net"
-	"strconv"
-	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/tidwall/redcon"
 
 	"limitd/internal/proxy/link"
 	"limitd/resp"
@@ -18,10 +19,29 @@ func (r *rig) awaitWaiters(leader, follower int) {
 	r.eventually("the waiting calls", func() bool { return r.Leader.Stats().Waiters == leader && r.Follower.Stats().Waiters == follower })
 }
 
+// loseWaiting gives its fate to the next batch that may wait. It returns that one and those that follow.
+func (r *rig) loseWaiting(f fate) <-chan link.Request {
+	copies := make(chan link.Request, 100)
+	var done atomic.Bool
+	r.fate.Store(new(func(request []byte) fate {
+		command, _ := redcon.Parse(bytes.Clone(request))
+		parts, err := link.ParseRun(nil, command.Args)
+		if err != nil || parts[0].Mode != link.MayWait {
+			return arrives
+		}
+		copies <- parts[0].Request
+		if done.Swap(true) {
+			return arrives
+		}
+		return f
+	}))
+	return copies
+}
+
 func TestWaitIsChargedOnce(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
-	r.lose(replyLost, "RL.TAKE")
+	r.loseWaiting(replyLost)
 	c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :1")
 	c.do("RL.TAKE k 2/1d WAIT 1s", "* :1 :2 :0")
 }
@@ -30,16 +50,12 @@ func TestLateCopyOfADeniedWaitIsNotAdmitted(t *testing.T) {
 	r := newRig(t, nil)
 	c, direct := r.dial(r.addr), r.dial(r.nodes[0].direct)
 	c.do("RL.TAKE k 1/1d", "* :1")
-	first := make(chan []byte, 1)
-	r.fate.Store(new(func(request []byte) fate {
-		r.fate.Store(nil)
-		first <- bytes.Clone(request)
-		return requestLost
-	}))
+	copies := r.loseWaiting(requestLost)
 	c.do("RL.TAKE k 1/1d WAIT 20ms", "* :0")
 
 	direct.do("DEL k", ":1")
-	direct.Write(<-first)
+	first := <-copies
+	direct.Write(first.Append(nil))
 	direct.expect("+WAITING", "* ")
 	direct.do("EXISTS k", ":0")
 }
@@ -69,18 +85,11 @@ func TestMovedWaitGoesOnWithWhatIsLeft(t *testing.T) {
 	r := newRig(t, nil)
 	c := r.dial(r.addr)
 	c.do("RL.TAKE k 1/1d", "* :1")
-	requests := make(chan string, 10)
-	r.fate.Store(new(func(request []byte) fate {
-		requests <- string(request)
-		if len(requests) == 1 {
-			return replyLost
-		}
-		return arrives
-	}))
+	copies := r.loseWaiting(replyLost)
 	c.do("RL.TAKE k 1/1d WAIT 300ms", "* :0")
-	<-requests
-	if waited, _ := strconv.Atoi(strings.Split(<-requests, "\r\n")[10]); waited < 300 {
-		t.Errorf("the resend has waited for %d ms", waited)
+	<-copies
+	if waited := (<-copies).Waited; waited < 300*time.Millisecond {
+		t.Errorf("the resend has waited for %v", waited)
 	}
 
 	direct := r.dial(r.nodes[0].direct)

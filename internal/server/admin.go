@@ -28,6 +28,7 @@ func (a nodeAdmin) Status() admin.Status {
 		Role:       s.Role,
 		ClusterID:  s.ClusterID,
 		Generation: s.Generation,
+		Source:     s.Source,
 		Term:       s.Term,
 		Commit:     s.Commit,
 		Applied:    s.Applied,

@@ -189,7 +189,9 @@ func (p *Parser) atDocument(b []byte) bool {
 func (p *Parser) atWrapped(b []byte) bool {
 	switch len(p.spans) {
 	case 1, 2:
-		return p.argIs(b, 0, "rl.resume")
+		return p.argIs(b, 0, "rl.resume") || p.argIs(b, 0, "rl.run")
+	case 3:
+		return p.argIs(b, 0, "rl.link")
 	case 5:
 		return p.argIs(b, 0, "rl.batch")
 	}

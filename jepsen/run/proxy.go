@@ -1,7 +1,6 @@
 package run
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"limitd/internal/proxy/link"
 	"limitd/jepsen/history"
 	"limitd/jepsen/lab"
 	"limitd/jepsen/workload"
@@ -99,7 +99,7 @@ func (p *proxy) relay(conn net.Conn, dial func() (net.Conn, error), breaking boo
 		if err != nil {
 			return
 		}
-		broken := breaking && bytes.HasPrefix(b[:n], []byte("*6\r\n$8\r\nRL.BATCH\r\n")) && rand.IntN(breakOneIn) == 0
+		broken := breaking && link.BeginsBatch(b[:n]) && rand.IntN(breakOneIn) == 0
 		if broken {
 			conn.Close()
 		}

@@ -1,9 +1,14 @@
-// Package link is the protocol between limitd proxy and a node. It consists of three commands on the
+// Package link is the protocol between limitd proxy and a node. It consists of commands on the
 // client port, which FORMAT.md describes:
 //
+//	RL.LINK     asks for the node's role and identity, and lets sessions share the connection
+//	RL.RUN      runs numbered batches, each of which brings its session
+//
+// Version 1 has a connection for each session. Version 2 still uses its last two commands for large batches.
+//
 //	RL.PROBE    asks for the node's role
-//	RL.BATCH    runs a client's commands as a numbered batch
-//	RL.RESUME   restores a client's session on a new connection
+//	RL.RESUME   restores a client's session on the connection
+//	RL.BATCH    runs that client's commands as a numbered batch
 //
 // The proxy does not interpret commands or replies. With each reply, the node describes the session in
 // bytes that only nodes read, and the proxy hands those to the next node.
@@ -47,10 +52,12 @@ type Request struct {
 	Commands []byte        // whole commands, in RESP
 }
 
+const batchPrefix = "*6\r\n$8\r\nRL.BATCH\r\n"
+
 // Append encodes the command.
 func (q *Request) Append(dst []byte) []byte {
 	var digits [20]byte
-	dst = append(dst, "*6\r\n$8\r\nRL.BATCH\r\n"...)
+	dst = append(dst, batchPrefix...)
 	dst = redcon.AppendBulk(dst, q.Slot[:])
 	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], q.Number, 10))
 	dst = redcon.AppendBulk(dst, strconv.AppendUint(digits[:0], uint64(q.Flags), 10))
@@ -91,7 +98,7 @@ const (
 	Decided
 	// Closing is Answered, and the node closes the connection, as after QUIT.
 	Closing
-	// Undecided: this copy had no effect, and must be sent again on a new connection.
+	// Undecided: this copy had no effect, and must be sent again, with the state from before it.
 	Undecided
 	// InDoubt is Undecided, but some copy may have taken effect.
 	InDoubt
@@ -99,6 +106,10 @@ const (
 	Relay
 	// Renumber: no copy has had or will have an effect, and the batch must be sent under the next number.
 	Renumber
+	// WouldWait: nothing was run, because the batch might keep a shared connection for long.
+	WouldWait
+	// Refused: nothing was run, because the node cannot restore the session. Replies has the error's text.
+	Refused
 
 	outcomes
 )
@@ -106,7 +117,8 @@ const (
 // Waiting precedes the reply to a batch that may take long by its nature, such as a call with WAIT.
 const Waiting = "+WAITING\r\n"
 
-// Reply is the reply to RL.BATCH. The fields after Outcome count only if that is Answered, Decided or Closing.
+// Reply is the reply to RL.BATCH, or to one part of RL.RUN. The fields after Outcome count only if
+// that is Answered, Decided or Closing.
 type Reply struct {
 	Outcome Outcome
 	Taken   int // bytes of the commands that were run
@@ -140,34 +152,6 @@ func (r *Reply) AppendHead(dst []byte) []byte {
 func AppendResume(dst, session, queue []byte) []byte {
 	dst = append(dst, "*3\r\n$9\r\nRL.RESUME\r\n"...)
 	return redcon.AppendBulk(redcon.AppendBulk(dst, session), queue)
-}
-
-// Probe is the command RL.PROBE.
-const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
-
-// Role is what a node can do for a client.
-type Role int
-
-const (
-	Leaderless Role = iota // it knows no leader, or is still loading
-	Follower
-	Leader
-)
-
-// Status is the reply to RL.PROBE.
-type Status struct {
-	Role     Role
-	Term     uint64
-	Numbered bool // the cluster's feature level has numbered batches
-	Older    bool // the node is of a release that does not know this protocol
-}
-
-// Append encodes the reply.
-func (s Status) Append(dst []byte) []byte {
-	dst = append(dst, "*3\r\n"...)
-	dst = wire.AppendInt(dst, int64(s.Role))
-	dst = wire.AppendInt(dst, int64(s.Term))
-	return appendBool(dst, s.Numbered)
 }
 
 func appendBool(dst []byte, b bool) []byte {

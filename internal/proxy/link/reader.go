@@ -34,8 +34,8 @@ type Reader struct {
 	err error // the first of the present reply; later fields read as zero
 }
 
-// NewReader returns a reader with a small buffer, which suits most replies.
-func NewReader(r io.Reader) *Reader { return &Reader{Reader: bufio.NewReaderSize(r, 1<<10)} }
+// NewReader returns a reader whose buffer holds the reply to most groups.
+func NewReader(r io.Reader) *Reader { return &Reader{Reader: bufio.NewReaderSize(r, 4<<10)} }
 
 // line returns the next line, without its type and CRLF.
 func (r *Reader) line(kind byte) []byte {
@@ -87,7 +87,7 @@ func (r *Reader) bulk(dst []byte, room func(bytes int) bool) []byte {
 	return dst[:n]
 }
 
-// Reply reads the reply to RL.BATCH, and reuses the memory of reply's fields. It asks room before it allocates.
+// Reply reads the reply to a batch, and reuses the memory of reply's fields. It asks room before it allocates.
 func (r *Reader) Reply(reply *Reply, room func(bytes int) bool) error {
 	r.err = nil
 	r.number('*', 7, 7)
@@ -101,17 +101,28 @@ func (r *Reader) Reply(reply *Reply, room func(bytes int) bool) error {
 	return r.err
 }
 
-// Status reads the reply to RL.PROBE.
-func (r *Reader) Status() (s Status, err error) {
+// Status reads the reply to RL.LINK or RL.PROBE.
+func (r *Reader) Status() (s Status, killed []SessionID, err error) {
 	r.err = nil
-	r.number('*', 3, 3)
+	fields := r.number('*', 3, 9)
 	s.Role = Role(r.number(':', 0, int64(Leader)))
 	s.Term = uint64(r.number(':', 0, 1<<62))
 	s.Numbered = r.number(':', 0, 1) == 1
 	if reply, ok := r.err.(ErrorReply); ok && strings.HasPrefix(string(reply), "ERR unknown command") {
-		return Status{Older: true}, nil
+		return Status{Older: true}, nil, nil
 	}
-	return s, r.err
+	if fields == 3 {
+		return s, nil, r.err
+	}
+	room := func(bytes int) bool { return bytes <= 16*MaxKilled }
+	s.History.Generation = uint64(r.number(':', 0, 1<<62))
+	for _, text := range [...]*string{&s.History.Cluster, &s.Source, &s.Node, &s.Process} {
+		*text = string(r.bulk(nil, room))
+	}
+	for ids := (Fields{Rest: r.bulk(nil, room)}); len(ids.Rest) > 0; {
+		killed = append(killed, SessionID(ids.Number(1<<64-1)))
+	}
+	return s, killed, r.err
 }
 
 // OK reads the reply to a login or to RL.RESUME.

@@ -16,6 +16,7 @@ type Status struct {
 	Role                 string // leader, follower, candidate, spare, nonvoter; before it is a member: waiting, joining; afterwards: none
 	ClusterID            string
 	Generation           uint64
+	Source               string // ID of the cluster from whose backup this one was restored, or ""
 	Term                 uint64
 	Commit, Applied      uint64 // Raft indexes
 	Last                 uint64 // Raft index of the last batch that took effect

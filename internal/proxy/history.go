@@ -1,0 +1,120 @@
+package proxy
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"limitd/internal/proxy/link"
+)
+
+const (
+	// firstChoiceWithin is how long a new proxy waits for further addresses to answer.
+	firstChoiceWithin = 500 * time.Millisecond
+	// replacedAfter is for how long every listed address must have answered for one other history.
+	replacedAfter = 10 * time.Second
+	// abandonedAfter is for how long no listed address must have answered for the served history.
+	abandonedAfter = 30 * time.Second
+)
+
+// sighting is a history for which some node answers.
+type sighting struct {
+	link.History
+	source string   // see link.Status
+	led    bool     // one of its nodes knows a leader
+	listed int      // the listed addresses that lead to it
+	addrs  []string // of all its nodes, for the log
+}
+
+// succeeds reports whether s is a recovery or a restore of h.
+func (s sighting) succeeds(h link.History) bool {
+	if s.Cluster == h.Cluster {
+		return s.Generation > h.Generation
+	}
+	return s.source == h.Cluster
+}
+
+// survey is what the addresses lead to at one moment.
+type survey struct {
+	sightings []sighting
+	listed    int // addresses
+	untried   int // those of them that have neither answered nor failed yet
+}
+
+// of returns the sighting of a history, which it adds if necessary.
+func (s *survey) of(h link.History) *sighting {
+	i := slices.IndexFunc(s.sightings, func(x sighting) bool { return x.History == h })
+	if i < 0 {
+		i = len(s.sightings)
+		s.sightings = append(s.sightings, sighting{History: h})
+	}
+	return &s.sightings[i]
+}
+
+// since is how long a condition has held without a break.
+type since struct{ began time.Time }
+
+// lasted records whether the condition holds now, and reports whether it has for d.
+func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
+	if !holds {
+		s.began = time.Time{}
+	} else if s.began.IsZero() {
+		s.began = now
+	}
+	return holds && now.Sub(s.began) >= d
+}
+
+// chooser decides which history the proxy serves. Each history has its own counts, so proxies that
+// serve different ones would each admit the full limits. It reads no clock.
+type chooser struct {
+	served  link.History // unknown until the first choice
+	leaving bool         // if nothing changes, the proxy will move
+
+	answered, leaderless, replaced, abandoned since
+}
+
+// observe takes the present survey. If the proxy moves to another history, it returns the reason.
+func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reason string) {
+	// The order makes proxies with the same survey agree.
+	seen := slices.SortedFunc(slices.Values(s.sightings), func(a, b sighting) int {
+		return cmp.Or(b.listed-a.listed, cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(b.Generation, a.Generation))
+	})
+	if !c.served.Known() {
+		c.chooseFirst(now, seen, s)
+		return ""
+	}
+
+	own := *s.of(c.served)
+	others := slices.DeleteFunc(seen, func(x sighting) bool { return x.History == c.served || x.listed == 0 || !x.led })
+	leaderless := c.leaderless.lasted(timeout, now, !own.led)
+	replaced := c.replaced.lasted(replacedAfter, now, len(others) > 0 && others[0].listed == s.listed)
+	abandoned := c.abandoned.lasted(abandonedAfter, now, own.listed == 0)
+	successor := slices.IndexFunc(others, func(x sighting) bool { return x.succeeds(c.served) })
+	c.leaving = len(others) > 0 && own.listed == 0
+	switch {
+	case leaderless && successor >= 0:
+		*c = chooser{served: others[successor].History}
+		return "it is a recovery or restore of the previous one, which has no leader"
+	case replaced:
+		*c = chooser{served: others[0].History}
+		return "every address leads to it"
+	case abandoned && len(others) > 0:
+		*c = chooser{served: others[0].History}
+		return "no address leads to the previous one"
+	}
+	return ""
+}
+
+// chooseFirst takes the history with the most addresses. The first to answer may be a stranger at a reused address.
+func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
+	waited := c.answered.lasted(firstChoiceWithin, now, len(seen) > 0)
+	if len(seen) == 0 {
+		return
+	}
+	if 2*seen[0].listed > s.listed || s.untried == 0 || waited {
+		c.served = seen[0].History
+	}
+}
+
+// serves reports whether a node with that history may get batches. A missing history is not another one.
+func (c *chooser) serves(h link.History) bool { return !h.Known() || h == c.served }

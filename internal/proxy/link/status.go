@@ -1,0 +1,111 @@
+package link
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/internal/wire"
+)
+
+// Probe is the command RL.PROBE.
+const Probe = "*1\r\n$8\r\nRL.PROBE\r\n"
+
+// Version is the newest version of the protocol.
+const Version = 2
+
+// AppendLink encodes RL.LINK version proxy roster. The roster may be nil.
+func AppendLink(dst []byte, proxy [16]byte, roster Roster) []byte {
+	dst = append(dst, "*4\r\n$7\r\nRL.LINK\r\n"...)
+	dst = redcon.AppendBulkInt(dst, Version)
+	return redcon.AppendBulk(redcon.AppendBulk(dst, proxy[:]), roster)
+}
+
+// SessionID names a session within its proxy. Later sessions have higher IDs.
+type SessionID uint64
+
+// maxSeats is as many seats as the largest roster has bits.
+const maxSeats = 8 * MaxBatch
+
+// NewSessionID returns the ID of a proxy's nth session. Its seat is a small number that no other
+// open session of the proxy has.
+func NewSessionID(n uint64, seat int) SessionID { return SessionID(n*maxSeats + uint64(seat)) }
+
+// Seat returns the session's seat.
+func (id SessionID) Seat() int { return int(id % maxSeats) }
+
+// Roster is the set of the seats whose sessions use a node.
+type Roster []byte
+
+// NewRoster returns an empty roster for that many seats.
+func NewRoster(seats int) Roster { return make(Roster, seats/8+1) }
+
+// Add adds a seat.
+func (r Roster) Add(seat int) { r[seat/8] |= 1 << (seat % 8) }
+
+// Has reports whether the roster has a seat.
+func (r Roster) Has(seat int) bool { return seat/8 < len(r) && r[seat/8]&(1<<(seat%8)) != 0 }
+
+// Role is what a node can do for a client.
+type Role int
+
+const (
+	Leaderless Role = iota // it knows no leader, or is still loading
+	Follower
+	Leader
+)
+
+// History is one line of a cluster's state. A recovery raises the generation, and a restore makes a new ID.
+type History struct {
+	Cluster    string
+	Generation uint64
+}
+
+// Known is false for a node that has not joined, and for one of a release that does not report its history.
+func (h History) Known() bool { return h.Cluster != "" }
+
+func (h History) String() string { return fmt.Sprintf("%s/%d", h.Cluster, h.Generation) }
+
+// Status is the reply to RL.LINK or RL.PROBE.
+type Status struct {
+	Role     Role
+	Term     uint64
+	Numbered bool // the cluster's feature level has numbered batches
+	Older    bool // the node is of a release that knows neither command
+
+	// Only RL.LINK gives these.
+	Process string // differs for each node, and for each of its starts
+	Node    string // the node's ID
+	History History
+	Source  string // the cluster from whose backup this one was restored, or ""
+}
+
+// Linked reports whether the node knows RL.LINK and RL.RUN.
+func (s Status) Linked() bool { return s.Process != "" }
+
+// Append encodes the reply to RL.PROBE.
+func (s Status) Append(dst []byte) []byte { return s.appendRole(append(dst, "*3\r\n"...)) }
+
+func (s Status) appendRole(dst []byte) []byte {
+	dst = wire.AppendInt(dst, int64(s.Role))
+	dst = wire.AppendInt(dst, int64(s.Term))
+	return appendBool(dst, s.Numbered)
+}
+
+// MaxKilled is the most sessions that one reply to RL.LINK names.
+const MaxKilled = 4096
+
+// AppendLinked encodes the reply to RL.LINK, with the sessions whose clients the proxy must disconnect.
+func (s Status) AppendLinked(dst []byte, killed []SessionID) []byte {
+	dst = s.appendRole(append(dst, "*9\r\n"...))
+	dst = wire.AppendInt(dst, int64(s.History.Generation))
+	for _, text := range [...]string{s.History.Cluster, s.Source, s.Node, s.Process} {
+		dst = redcon.AppendBulkString(dst, text)
+	}
+	var ids []byte
+	for _, id := range killed {
+		ids = binary.AppendUvarint(ids, uint64(id))
+	}
+	return redcon.AppendBulk(dst, ids)
+}

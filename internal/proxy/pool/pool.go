@@ -1,0 +1,301 @@
+// Package pool lends the connections to one node.
+//
+// A borrower never dials. If no connection is idle, it takes the first that is returned or that the pool
+// has opened meanwhile. So a borrower's deadline cancels no handshake, and a burst of borrowers does
+// not become a burst of handshakes.
+package pool
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	// idleFor is how long a connection beyond the warm ones is kept unused.
+	idleFor = time.Minute
+	// checkAfter is the pause after which a connection is checked before it is lent. A request that is
+	// written to a closed one would be in doubt, although no node has seen it.
+	checkAfter = 100 * time.Millisecond
+	tidyEvery  = 5 * time.Second
+	// failurePause is the least time between a failed dial and the next.
+	failurePause = 100 * time.Millisecond
+)
+
+// Errors of [Pool.Get], besides those of Config.Dial.
+var (
+	ErrTimeout   = errors.New("no connection to the node became free in time")
+	ErrSuspended = errors.New("the node has been given up")
+)
+
+// Conn is a connection. Its methods must not block.
+type Conn interface {
+	comparable
+	Close()
+	// Open reports whether an idle connection is still open, as far as this machine knows.
+	Open() bool
+}
+
+// Config configures a pool.
+type Config[C Conn] struct {
+	Dial    func() (C, error)
+	Dialers int // how many dials may run at once
+	Warm    int // connections that are kept open
+	Max     int // connections in all
+	// LongLoans says that a borrower may keep a connection for good, so nobody can count on its return.
+	LongLoans bool
+	Stats     *Stats
+}
+
+// Stats are sums over the pools that share them.
+type Stats struct {
+	Connections atomic.Int64
+	Waits       atomic.Uint64 // borrowers that found no idle connection
+	Waited      atomic.Int64  // by them, in ns
+}
+
+// Pool is safe for concurrent use.
+type Pool[C Conn] struct {
+	cfg Config[C]
+	ctx context.Context
+
+	mu      sync.Mutex
+	active  bool
+	idle    []idleConn[C] // the most recently used is last
+	lent    map[C]struct{}
+	waiters []chan loan[C] // the oldest is first
+	dialers int            // including those that pause after their dial
+	dialErr error          // set during the pause after a failed dial
+}
+
+type idleConn[C Conn] struct {
+	conn  C
+	since time.Time
+}
+
+type loan[C Conn] struct {
+	conn C
+	err  error
+}
+
+// New returns a suspended pool. All its connections are closed when ctx ends.
+func New[C Conn](ctx context.Context, cfg Config[C]) *Pool[C] {
+	p := &Pool[C]{cfg: cfg, ctx: ctx, lent: map[C]struct{}{}}
+	go func() {
+		for ctx.Err() == nil {
+			p.pause(tidyEvery)
+			p.tidy()
+		}
+		p.Suspend()
+		p.tidy()
+	}()
+	return p
+}
+
+// Resume lets the pool dial and lend.
+func (p *Pool[C]) Resume() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.active && p.ctx.Err() == nil {
+		p.active = true
+		p.grow()
+	}
+}
+
+// Suspend closes the connections that are lent, and fails all borrowers until Resume. Idle connections
+// stay, so that a node that was only slow gets no handshakes when it returns.
+func (p *Pool[C]) Suspend() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.active = false
+	p.failWaiters(ErrSuspended)
+	for conn := range p.lent {
+		p.close(conn)
+	}
+	clear(p.lent)
+}
+
+// Get borrows a connection, which must then go to Put or Discard.
+func (p *Pool[C]) Get(deadline time.Time) (C, error) {
+	got, waiter := p.lendOrQueue()
+	if waiter == nil {
+		return got.conn, got.err
+	}
+	began := time.Now()
+	timer := time.NewTimer(deadline.Sub(began))
+	defer timer.Stop()
+	select {
+	case got = <-waiter:
+	case <-timer.C:
+		p.expire(waiter)
+		got = <-waiter
+	}
+	p.cfg.Stats.Waits.Add(1)
+	p.cfg.Stats.Waited.Add(int64(time.Since(began)))
+	return got.conn, got.err
+}
+
+func (p *Pool[C]) lendOrQueue() (_ loan[C], waiter chan loan[C]) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.active {
+		return loan[C]{err: ErrSuspended}, nil
+	}
+	for len(p.idle) > 0 {
+		last := p.idle[len(p.idle)-1]
+		p.idle = p.idle[:len(p.idle)-1]
+		if time.Since(last.since) < checkAfter || last.conn.Open() {
+			p.lent[last.conn] = struct{}{}
+			return loan[C]{conn: last.conn}, nil
+		}
+		p.close(last.conn)
+	}
+	if p.dialErr != nil && !p.expectsReturn() {
+		return loan[C]{err: p.dialErr}, nil
+	}
+	waiter = make(chan loan[C], 1)
+	p.waiters = append(p.waiters, waiter)
+	p.grow()
+	return loan[C]{}, waiter
+}
+
+// expire fails a waiter, unless it has just been answered.
+func (p *Pool[C]) expire(waiter chan loan[C]) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if i := slices.Index(p.waiters, waiter); i >= 0 {
+		p.waiters = slices.Delete(p.waiters, i, i+1)
+		waiter <- loan[C]{err: ErrTimeout}
+	}
+}
+
+// Put returns a connection on which every request has had its whole reply.
+func (p *Pool[C]) Put(conn C) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.endLoan(conn) {
+		p.offer(conn)
+	}
+}
+
+// Discard closes a borrowed connection.
+func (p *Pool[C]) Discard(conn C) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.endLoan(conn) {
+		p.close(conn)
+		p.grow()
+	}
+}
+
+// dial opens one connection. It then pauses for as long as that took, so that the pool grows more
+// slowly when the node or this machine is busy.
+func (p *Pool[C]) dial() {
+	began := time.Now()
+	conn, err := p.cfg.Dial()
+	p.noteDial(conn, err)
+	if err == nil {
+		p.pause(time.Since(began))
+	} else {
+		p.pause(failurePause)
+	}
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dialers--
+	p.dialErr = nil
+	if err == nil || len(p.waiters) > 0 { // otherwise tidy tries again
+		p.grow()
+	}
+}
+
+func (p *Pool[C]) noteDial(conn C, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.dialErr = err
+	switch {
+	case err != nil:
+		if !p.expectsReturn() {
+			p.failWaiters(err)
+		}
+	case p.ctx.Err() != nil:
+		conn.Close()
+	default:
+		p.cfg.Stats.Connections.Add(1)
+		p.offer(conn)
+	}
+}
+
+func (p *Pool[C]) pause(d time.Duration) {
+	select {
+	case <-p.ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// tidy closes the idle connections that are broken or no longer needed, and replaces the warm ones.
+func (p *Pool[C]) tidy() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	extra := len(p.idle) + len(p.lent) - p.cfg.Warm
+	p.idle = slices.DeleteFunc(p.idle, func(c idleConn[C]) bool {
+		needed := extra <= 0 || time.Since(c.since) < idleFor
+		if needed && p.ctx.Err() == nil && c.conn.Open() {
+			return false
+		}
+		p.close(c.conn)
+		extra--
+		return true
+	})
+	p.grow()
+}
+
+// The methods below need p.mu.
+
+// grow starts the dials that are needed and allowed.
+func (p *Pool[C]) grow() {
+	for p.active && p.ctx.Err() == nil && p.dialers < p.cfg.Dialers {
+		size := len(p.idle) + len(p.lent) + p.dialers
+		needed := size < p.cfg.Warm || len(p.waiters) > p.dialers
+		if !needed || size >= p.cfg.Max {
+			return
+		}
+		p.dialers++
+		go p.dial()
+	}
+}
+
+// offer gives a free connection to the oldest waiter, or keeps it.
+func (p *Pool[C]) offer(conn C) {
+	if len(p.waiters) == 0 {
+		p.idle = append(p.idle, idleConn[C]{conn, time.Now()})
+		return
+	}
+	p.lent[conn] = struct{}{}
+	p.waiters[0] <- loan[C]{conn: conn}
+	p.waiters = p.waiters[1:]
+}
+
+// endLoan returns false if Suspend has already closed the connection.
+func (p *Pool[C]) endLoan(conn C) bool {
+	_, ok := p.lent[conn]
+	delete(p.lent, conn)
+	return ok
+}
+
+func (p *Pool[C]) expectsReturn() bool { return len(p.lent) > 0 && !p.cfg.LongLoans }
+
+func (p *Pool[C]) failWaiters(err error) {
+	for _, waiter := range p.waiters {
+		waiter <- loan[C]{err: err}
+	}
+	p.waiters = nil
+}
+
+func (p *Pool[C]) close(conn C) {
+	conn.Close()
+	p.cfg.Stats.Connections.Add(-1)
+}

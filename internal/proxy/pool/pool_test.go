@@ -1,0 +1,119 @@
+package pool
+
+import (
+	"errors"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type conn struct{ closed atomic.Bool }
+
+func (c *conn) Close()     { c.closed.Store(true) }
+func (c *conn) Open() bool { return !c.closed.Load() }
+
+const handshake = 100 * time.Millisecond
+
+var errRefused = errors.New("refused")
+
+type rig struct {
+	*Pool[*conn]
+	t      *testing.T
+	stats  Stats
+	dials  atomic.Int64
+	refuse atomic.Bool
+}
+
+// withPool runs a test in virtual time, on a pool with two warm connections and at most five.
+func withPool(t *testing.T, test func(*rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &rig{t: t}
+		r.Pool = New(t.Context(), Config[*conn]{Dialers: 1, Warm: 2, Max: 5, Stats: &r.stats, Dial: func() (*conn, error) {
+			if r.refuse.Load() {
+				return nil, errRefused
+			}
+			r.dials.Add(1)
+			time.Sleep(handshake)
+			return new(conn), nil
+		}})
+		t.Cleanup(func() { r.want(time.Second, 0, r.dials.Load()) })
+		r.Resume()
+		r.want(time.Second, 2, 2)
+		test(r)
+	})
+}
+
+func (r *rig) want(after time.Duration, connections, dials int64) {
+	r.t.Helper()
+	time.Sleep(after)
+	synctest.Wait()
+	if c, d := r.stats.Connections.Load(), r.dials.Load(); c != connections || d != dials {
+		r.t.Errorf("%d connections after %d dials, want %d after %d", c, d, connections, dials)
+	}
+}
+
+func (r *rig) get(within time.Duration, want error) *conn {
+	r.t.Helper()
+	c, err := r.Get(time.Now().Add(within))
+	if err != want {
+		r.t.Errorf("Get: %v, want %v", err, want)
+	}
+	return c
+}
+
+func TestBurstGrowsThePoolSlowlyAndForAMinute(t *testing.T) {
+	withPool(t, func(r *rig) {
+		for range 20 {
+			go func() {
+				c := r.get(time.Minute, nil)
+				time.Sleep(time.Second)
+				r.Put(c)
+			}()
+		}
+		r.want(handshake*3/2, 3, 3)
+		r.want(handshake, 3, 4)
+		r.want(idleFor-time.Second, 5, 5)
+		r.want(3*tidyEvery, 2, 5)
+	})
+}
+
+func TestDeadlineCancelsNoHandshake(t *testing.T) {
+	withPool(t, func(r *rig) {
+		r.get(0, nil)
+		r.get(0, nil)
+		r.get(handshake/2, ErrTimeout)
+		r.want(handshake, 3, 3)
+		r.get(0, nil)
+	})
+}
+
+func TestSuspendClosesOnlyBusyConnections(t *testing.T) {
+	withPool(t, func(r *rig) {
+		busy := r.get(0, nil)
+		r.Suspend()
+		r.Put(busy)
+		r.get(time.Second, ErrSuspended)
+		r.want(time.Hour, 1, 2)
+		r.Resume()
+		if busy.Open() || !r.get(0, nil).Open() {
+			r.t.Error("the wrong connection was closed")
+		}
+		r.want(time.Second, 2, 3)
+	})
+}
+
+func TestFailedDialFailsOnlyThoseWhoCannotBeServed(t *testing.T) {
+	withPool(t, func(r *rig) {
+		r.refuse.Store(true)
+		first, second := r.get(0, nil), r.get(0, nil)
+		time.AfterFunc(time.Second, func() { r.Put(first) })
+		r.Discard(r.get(time.Minute, nil))
+		r.Put(second)
+		second.Close()
+		time.Sleep(checkAfter)
+		r.get(time.Minute, errRefused)
+		r.refuse.Store(false)
+		r.want(2*tidyEvery, 2, 4)
+	})
+}

@@ -1,0 +1,192 @@
+package proxy
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"limitd/internal/proxy/link"
+)
+
+// A session takes a connection from the private pool for a batch that would keep others waiting, or that
+// is too large for RL.RUN. It does so for every batch at a node of protocol version 1.
+
+const (
+	// maxSharedQueue is the size of an open transaction above which the session keeps a private
+	// connection. Otherwise the node would queue all commands again for each further one.
+	maxSharedQueue = 4 << 10
+
+	// idleAfter is the pause after which a session checks its connection before it uses it.
+	idleAfter = 100 * time.Millisecond
+)
+
+// private is a connection that one session has borrowed. The zero value is none.
+type private struct {
+	*upstream
+	node *node
+	used time.Time // when its last request began
+}
+
+func (c *private) discard() {
+	if c.upstream != nil {
+		c.node.private.Discard(c.upstream)
+	}
+	*c = private{}
+}
+
+func (c *private) giveBack() {
+	if c.upstream != nil {
+		c.node.private.Put(c.upstream)
+	}
+	*c = private{}
+}
+
+// leadsTo reports whether the connection is to n, and is still open as far as this machine knows.
+func (c *private) leadsTo(n *node) bool {
+	return c.node == n && (time.Since(c.used) < idleAfter || c.Open())
+}
+
+// sendWaiting sends a batch that may wait, and reads s.reply.
+func (s *session) sendWaiting(d *delivery, n *node, part *link.Part, deadline time.Time) error {
+	up, err := borrow(n.private, deadline)
+	if err != nil {
+		return err
+	}
+	s.own.discard()
+	s.own = private{upstream: up, node: n}
+	part.Mode = link.MayWait
+	err = s.exchange(d, runAlone(part), deadline)
+	s.own.giveBack()
+	return err
+}
+
+// sendAttached sends a batch on a connection that has the session's state, and reads s.reply.
+func (s *session) sendAttached(d *delivery, to peer, part *link.Part, deadline time.Time) error {
+	if len(part.Commands) > cap(s.request) && !s.hold(len(part.Commands)) {
+		return unsent{errBuffers}
+	}
+	if !s.own.leadsTo(to.node) {
+		if err := s.attach(to, link.Attach, deadline); err != nil {
+			return err
+		}
+	}
+	s.request = part.Request.Append(s.request[:0])
+	err := s.exchange(d, s.request, deadline)
+	switch s.reply.Outcome {
+	case link.Answered, link.Decided, link.Relay:
+	default: // the connection is closed, or no longer has the state from before the batch
+		s.own.discard()
+	}
+	return err
+}
+
+// exchange sends a request on s.own and reads s.reply. It discards the connection after an error.
+func (s *session) exchange(d *delivery, request []byte, deadline time.Time) error {
+	s.own.used = time.Now()
+	s.own.send(request, deadline)
+	err := s.own.in.Reply(&s.reply, s.hold)
+	if err == link.ErrWaiting {
+		err = s.awaitReply(d)
+	}
+	if err != nil {
+		s.own.discard()
+	}
+	return err
+}
+
+// releasePrivate returns the session's connection after a batch, unless the next batch needs it too.
+func (s *session) releasePrivate() {
+	if s.own.upstream == nil {
+		return
+	}
+	if s.own.node != s.home.Load() {
+		s.own.discard()
+	} else if s.own.greeting.Linked() && len(s.state.queue) <= maxSharedQueue {
+		s.own.giveBack()
+	}
+}
+
+// attach restores the session on a private connection, which becomes s.own. After an error, the old one remains.
+func (s *session) attach(to peer, mode link.Mode, deadline time.Time) error {
+	if s.own.node == to.node {
+		s.own.discard()
+	}
+	up, err := borrow(to.private, deadline)
+	if err != nil {
+		return err
+	}
+	err = s.logIn(up, mode, deadline)
+	if err == nil && len(s.state.session) > 0 {
+		up.send(link.AppendResume(nil, s.state.session, s.state.queue), deadline)
+		err = up.in.OK()
+	}
+	if err != nil {
+		to.private.Discard(up)
+		return unsent{err}
+	}
+	s.own.discard()
+	s.own = private{upstream: up, node: to.node, used: time.Now()}
+	return nil
+}
+
+// logIn gives a private connection the session's user.
+func (s *session) logIn(up *upstream, mode link.Mode, deadline time.Time) error {
+	if !up.greeting.Linked() {
+		if len(s.state.login) == 0 {
+			return nil
+		}
+		up.send(s.state.login, deadline)
+		return up.in.OK()
+	}
+	part := link.Part{Mode: mode, ID: s.id, Token: s.token, Port: s.port, Login: s.state.login}
+	up.send(runAlone(&part), deadline)
+	err := up.in.Reply(&s.reply, s.hold)
+	if err == nil && s.reply.Outcome == link.Refused {
+		return link.ErrorReply(s.reply.Replies)
+	}
+	return err
+}
+
+// runAlone encodes an RL.RUN of one part.
+func runAlone(part *link.Part) []byte {
+	var run link.Run
+	run.Add(part)
+	return run.Append(nil)
+}
+
+// awaitReply reads the reply of a command that waits, for as long as its node is up. If the client hangs up
+// meanwhile, the node is told, so that it does not admit a call for nobody.
+func (s *session) awaitReply(d *delivery) error {
+	up, began := s.own.upstream, s.own.used
+	up.conn.SetDeadline(time.Time{})
+	var early []byte // what the client sends meanwhile
+	gone := make(chan bool, 1)
+	go func() {
+		var err error
+		for err == nil && len(early) < link.MaxBatch {
+			var n int
+			early = slices.Grow(early, 512)
+			n, err = s.conn.Read(early[len(early):cap(early)])
+			early = early[:len(early)+n]
+		}
+		hungUp := err != nil && (!errors.Is(err, os.ErrDeadlineExceeded) || s.p.stopping.Load())
+		if hungUp {
+			up.closeWrite()
+		}
+		gone <- hungUp
+	}()
+	err := up.in.Reply(&s.reply, s.hold)
+	s.conn.SetReadDeadline(time.Now())
+	if <-gone {
+		s.own.discard()
+	}
+	s.conn.SetReadDeadline(time.Time{})
+	for len(early) > 0 {
+		n := copy(s.in.room(), early)
+		s.in.add(n)
+		early = early[n:]
+	}
+	d.notCounting(time.Since(began), s.p.cfg.Timeout)
+	return err
+}

@@ -1,0 +1,181 @@
+package proxy
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"limitd/internal/proxy/link"
+)
+
+// peer is a node that is up, as a view has it.
+type peer struct {
+	*node
+	history  link.History
+	linked   bool // sessions can share its connections
+	numbered bool // it takes numbered batches
+	older    bool // it takes no batches at all
+	refuses  bool // the last new connection to its address has failed
+}
+
+// view is what is known of the nodes at one moment. It is not modified.
+type view struct {
+	history   link.History // that is served; the view has no node of another
+	histories int          // for which some node answers
+
+	leader     *peer  // nil if none of the nodes leads
+	led        []peer // the leader, and the followers that know one
+	leaderless []peer
+	older      []peer        // nodes of a release without RL.BATCH
+	outage     time.Time     // since when led is empty
+	err        error         // why some node is down
+	outdated   chan struct{} // closed when there is a newer view
+}
+
+// forNewSessions returns the view for a session that has no state yet. Only that can be relayed to an
+// older node, and only as the last choice, because the connection then ends with that node.
+func (v *view) forNewSessions() *view {
+	if len(v.led) > 0 || len(v.older) == 0 {
+		return v
+	}
+	relaying := *v
+	relaying.led = v.older
+	return &relaying
+}
+
+func (ns *nodes) view() *view { return ns.current.Load() }
+
+var errForeign = errors.New("the node belongs to another cluster")
+
+// publish makes a new view. It and the functions below need ns.mu.
+func (ns *nodes) publish() {
+	old := ns.view()
+	v := &view{err: ns.lookupErr, outdated: make(chan struct{})}
+	v.histories = ns.chooseHistory(old.histories)
+	v.history = ns.history.served
+	for _, key := range slices.Sorted(maps.Keys(ns.byKey)) {
+		switch n := ns.byKey[key]; {
+		case n.err != nil:
+			v.err = fmt.Errorf("%s: %w", n.addr(), n.err)
+		case !ns.history.serves(n.status.History):
+			v.err = fmt.Errorf("%s: %w", n.addr(), errForeign)
+		default:
+			n.shared.Resume()
+			n.private.Resume()
+			v.add(n, old.leader)
+		}
+	}
+	for _, a := range ns.addresses {
+		if a.err != nil {
+			v.err = fmt.Errorf("%s: %w", a.addr, a.err)
+		}
+	}
+	if len(v.led) == 0 {
+		v.outage = cmp.Or(old.outage, time.Now())
+	}
+	ns.noteChanges(old, v)
+	ns.current.Store(v)
+	close(old.outdated)
+}
+
+// add adds a node that is up. before is the previous view's leader.
+func (v *view) add(n *node, before *peer) {
+	st := n.status
+	p := peer{node: n, history: st.History, linked: st.Linked(), numbered: st.Numbered, older: st.Older, refuses: n.via.Load().err != nil}
+	switch {
+	case p.older:
+		v.older = append(v.older, p)
+	case st.Role == link.Leaderless:
+		v.leaderless = append(v.leaderless, p)
+	default:
+		v.led = append(v.led, p)
+		if st.Role == link.Leader && leadsRather(n, v.leader, before) {
+			v.leader = &p
+		}
+	}
+}
+
+// leadsRather reports whether n is a better choice than the other node that claims to lead, which may be
+// nil. Equal terms mean two addresses of one older node, and the sessions then stay where they are.
+func leadsRather(n *node, other, before *peer) bool {
+	if other == nil || n.status.Term > other.status.Term {
+		return true
+	}
+	return n.status.Term == other.status.Term && before != nil && before.node == n
+}
+
+// chooseHistory updates ns.history, and returns the number of histories for which some node answers.
+func (ns *nodes) chooseHistory(before int) int {
+	s, previous := ns.survey(), ns.history.served
+	if reason := ns.history.observe(time.Now(), s, ns.cfg.Timeout); reason != "" {
+		ns.cfg.Log.Warn("moved to another cluster", "cluster", ns.history.served.String(), "previous", previous.String(), "reason", reason)
+	}
+	if len(s.sightings) > 1 && (len(s.sightings) > before || ns.history.served != previous) && ns.history.served.Known() {
+		var clusters []string
+		for _, x := range s.sightings {
+			clusters = append(clusters, fmt.Sprint(x.History, " at ", x.addrs))
+		}
+		ns.cfg.Log.Error("several clusters answer", "serving", ns.history.served.String(), "clusters", clusters)
+	}
+	return len(s.sightings)
+}
+
+func (ns *nodes) survey() (s survey) {
+	listed := map[*node]int{}
+	for _, a := range ns.addresses {
+		if !a.listed {
+			continue
+		}
+		s.listed++
+		listed[a.last]++
+		if a.err == errNotProbed || (a.last != nil && a.last.err == errNotProbed) {
+			s.untried++
+		}
+	}
+	for _, n := range ns.byKey {
+		history := n.status.History
+		if !n.status.Linked() { // its release cannot say
+			history = ns.history.served
+		}
+		if !n.answers() || !history.Known() {
+			continue
+		}
+		x := s.of(history)
+		x.source = cmp.Or(x.source, n.status.Source)
+		x.led = x.led || n.status.Role != link.Leaderless
+		x.listed += listed[n]
+		x.addrs = append(x.addrs, n.addr())
+	}
+	return s
+}
+
+// noteChanges logs how a view differs from the one before, and reacts to a new leader.
+func (ns *nodes) noteChanges(old, v *view) {
+	if old.leader != nil {
+		ns.leaderSeen = time.Now()
+	}
+	usable := v.forNewSessions().led
+	if len(usable) == 0 && len(old.forNewSessions().led) > 0 {
+		ns.cfg.Log.Warn("no node that is up knows a leader")
+	}
+	if v.leader != nil && (old.leader == nil || old.leader.node != v.leader.node) {
+		ns.noteLeader(v.leader.node)
+	}
+	cannotResend := len(usable) > 0 && !slices.ContainsFunc(usable, func(p peer) bool { return p.numbered })
+	if cannotResend && !ns.cannotResend {
+		ns.cfg.Log.Warn("the cluster is below feature level 7, so the proxy cannot resend; start or upgrade all members")
+	}
+	ns.cannotResend = cannotResend || (ns.cannotResend && len(usable) == 0)
+}
+
+// noteLeader has all nodes probed at once, to learn whether the former leader knows of the new one.
+func (ns *nodes) noteLeader(leader *node) {
+	ns.cfg.Log.Info("found the leader", "node", leader.addr(), "id", leader.status.Node, "term", leader.status.Term)
+	ns.leaderSince = time.Now()
+	for _, n := range ns.byKey {
+		signal(n.wake)
+	}
+}

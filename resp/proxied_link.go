@@ -1,0 +1,188 @@
+package resp
+
+import (
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/tidwall/redcon"
+
+	"limitd/fsm"
+	"limitd/internal/proxy/link"
+	"limitd/internal/wire"
+	"limitd/limiter"
+)
+
+// guessPause is how long a link checks no password without waiting, after a wrong one. So guessing on a
+// link is no faster than on any connection.
+const guessPause = time.Second
+
+// proxyLink is the state of a link, which is a connection that the sessions of a proxy share.
+type proxyLink struct {
+	proxy *proxyRecord
+	run   partsRun
+
+	mu        sync.Mutex
+	lastWrong time.Time // password
+}
+
+func (s *Server) proxyStatus() link.Status {
+	st := s.svc.Status()
+	status := link.Status{
+		Term: st.Term, Numbered: st.WritesEntry >= fsm.VersionBatches, Process: s.runID, Node: st.ID,
+		History: link.History{Cluster: st.ClusterID, Generation: st.Generation}, Source: st.Source,
+	}
+	switch {
+	case st.Loading, st.Alone:
+	case st.Role == "leader":
+		status.Role = link.Leader
+	case st.LeaderID != "" && (st.Role == "follower" || st.Role == "spare" || st.Role == "nonvoter"):
+		status.Role = link.Follower
+	}
+	return status
+}
+
+func probe(c *client, dst []byte, args [][]byte) []byte {
+	if c.proxied.running {
+		return refuseNested(c, dst, args)
+	}
+	return c.srv.proxyStatus().Append(dst)
+}
+
+// linkCommand is RL.LINK version proxy roster. A proxy with a later version gets the reply of this one.
+func linkCommand(c *client, dst []byte, args [][]byte) []byte {
+	if c.proxied.running || c.guest.Load() != nil {
+		return refuseNested(c, dst, args)
+	}
+	version, _ := wire.ParseInt(args[1])
+	if version < link.Version || len(args[2]) != 16 {
+		return redcon.AppendError(dst, "ERR RL.LINK takes a version from 2, a proxy's ID of 16 bytes, and a roster")
+	}
+	id, roster := [16]byte(args[2]), link.Roster(args[3])
+	if c.link.Load() == nil {
+		c.link.Store(&proxyLink{proxy: c.srv.proxies.connect(id)})
+		c.detach()
+	}
+	proxy := c.link.Load().proxy
+	if proxy.id != id {
+		return redcon.AppendError(dst, "ERR this connection belongs to another proxy")
+	}
+	if len(roster) > 0 {
+		proxy.keepOnly(func(g *guest) bool {
+			return roster.Has(g.id.Seat()) || c.stats.began-time.Duration(g.shown.used.Load()) < rosterGrace
+		})
+	}
+	return c.srv.proxyStatus().AppendLinked(dst, proxy.killedIDs())
+}
+
+// unlink ends the link, if the connection is one.
+func (c *client) unlink() {
+	if l := c.link.Swap(nil); l != nil {
+		l.proxy.disconnect()
+	}
+}
+
+// attach gives the link itself a session's login, for the modes link.Attach and link.Tie.
+func (c *client) attach(l *proxyLink, part *link.Part) error {
+	g, err := l.proxy.find(c, part)
+	if err == nil {
+		err = c.enter(g, part.Login)
+	}
+	if err != nil {
+		return err
+	}
+	c.setName("")
+	if part.Mode == link.Tie { // from now on, the connection is listed and killed in the guest's place
+		g.forget()
+		c.unlink()
+	}
+	return nil
+}
+
+// detach leaves the link without a user, and without anything of the session that was attached.
+func (c *client) detach() {
+	c.reset()
+	c.become(nil)
+	c.guest.Store(nil)
+	c.receipts = limiter.Receipts{}
+	c.skip, c.tag = false, 0
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.name, c.libName, c.libVer = "limitd-proxy", "", ""
+}
+
+var errLogin = errors.New(errWrongPass)
+
+// enter makes c act for a guest. The user follows from the login alone, because an earlier copy of the
+// batch may have left the guest with another.
+func (c *client) enter(g *guest, login []byte) error {
+	if len(login) == 0 {
+		c.start()
+	} else {
+		u := c.srv.svc.Users.Current(g.userOf(login))
+		if u == nil {
+			u = c.repeatLogin(login)
+			if u == nil {
+				return errLogin
+			}
+			g.noteLogin(login, u)
+		}
+		c.become(u)
+	}
+	c.guest.Store(g)
+	return nil
+}
+
+// repeatLogin checks the command that noteLogin has made.
+func (c *client) repeatLogin(login []byte) *User {
+	parser := wire.Parser{Bounds: c.srv.pool.bounds}
+	parser.Begin()
+	args, _, err := parser.Next(login, nil)
+	if err != nil || len(args) != 3 {
+		return nil
+	}
+	return c.login(args[1], args[2])
+}
+
+// loginShared checks a password for a batch that must not wait, as a wrong password otherwise would.
+func (c *client) loginShared(name, password []byte) *User {
+	l := c.sharing
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.lastWrong) < guessPause {
+		c.proxied.wouldWait = true
+		return nil
+	}
+	u := c.srv.svc.Users.Authenticate(name, password)
+	if u == nil {
+		l.lastWrong = time.Now()
+		return nil
+	}
+	c.noteLogin(u, name, password)
+	return u
+}
+
+// identity returns the client whose ID, addresses and age c has.
+func (c *client) identity() *client {
+	if g := c.guest.Load(); g != nil {
+		return &g.shown
+	}
+	return c
+}
+
+// updateGuest records the state of c's session, if that is a guest. Only those who have logged in take a seat.
+func (c *client) updateGuest(newLogin []byte) {
+	g := c.guest.Load()
+	if g == nil || c.proxied.wouldWait {
+		return
+	}
+	if newLogin != nil {
+		g.noteLogin(newLogin, c.user())
+	}
+	g.show(c)
+	if c.quit != nil {
+		g.forget()
+	} else if c.user() != nil {
+		g.keep()
+	}
+}
