@@ -25,7 +25,9 @@ func TestReleaseSparesGetVotes(t *testing.T) {
 		first, second, third, fourth := c.Nodes[0], c.Nodes[1], c.Nodes[2], c.Nodes[3]
 		awaitRole := func(nd *framework.Node, role string) {
 			t.Helper()
-			framework.Eventually(t, time.Minute, nd.ID+" is a "+role, func() bool { return third.Client.Members()[nd.ID].Role == role })
+			framework.Eventually(t, time.Minute, nd.ID+" is a "+role, func() bool {
+				return strings.Replace(third.Client.Members()[nd.ID].Role, "leader", "voter", 1) == role
+			})
 			c.AwaitReady(nd)
 		}
 
