@@ -11,6 +11,7 @@ import (
 
 	"limitd/internal/auth"
 	"limitd/internal/proxy/link"
+	"limitd/limiter"
 )
 
 // mixProxy plays limitd proxy in a mix.
@@ -64,6 +65,9 @@ func (m *mix) proxy() {
 		case last.at/mixWindow != m.now/mixWindow:
 			m.seen["resent in a later window"]++
 		}
+	}
+	for _, s := range m.nodes[1] {
+		s.receipts = limiter.Receipts{} // those of regional admissions cannot move, and no client of a proxy has any
 	}
 	m.proxied.on = true
 	m.requestOrSettle()

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -130,6 +131,8 @@ func TestProxyKeepsItsClientsThroughARollingUpgrade(t *testing.T) {
 		"--cacert", ca.CertFile, "--cert", own.CertFile, "--key", own.KeyFile, "--timeout", "30s")
 	framework.AwaitHTTP(t, "http://"+web+"/metrics", 200, "limitd_proxy_nodes_up 3")
 	framework.AwaitHTTP(t, "http://"+web+"/metrics", 200, "limitd_proxy_can_resend 1")
+	proxy.Cmd.Process.Signal(syscall.SIGHUP)
+	proxy.AwaitLog("reloaded the certificates")
 
 	cs := &framework.Counters{T: t}
 	defer cs.Stop()
