@@ -251,7 +251,7 @@ func (p *player) step(text string) {
 // processField matches the fields of INFO that differ between two runs of one binary. infoLength
 // matches the length of that reply, which depends on them.
 var (
-	processField = regexp.MustCompile(`\n(process_id|run_id|used_memory\w*|used_cpu_\w+):[^\r]*`)
+	processField = regexp.MustCompile(`\n(process_id|run_id|used_memory\w*|go_heap_allocs|mem_fragmentation_ratio|used_cpu_\w+):[^\r]*`)
 	infoLength   = regexp.MustCompile(`\$\d+(\r\n# [A-Z])`)
 )
 
