@@ -14,14 +14,14 @@ import (
 	"limitd/e2e/framework"
 )
 
-// beforePool is 0.6.0, the last release whose nodes know nothing of the proxy's pool.
-const beforePool = "8577cc4"
-
 // The proxies' clients see only a pause in an upgrade, and when the leader dies, hangs or steps down.
 func TestFleet(t *testing.T) {
-	old := filepath.Join(t.TempDir(), "limitd")
-	if err := framework.BuildCommit(beforePool, old+"-src", old); err != nil {
-		t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
+	old := framework.Binary
+	if *from != "" {
+		old = filepath.Join(t.TempDir(), "limitd")
+		if err := framework.BuildCommit(*from, old+"-src", old); err != nil {
+			t.Fatalf("build the release (a shallow clone needs git fetch --unshallow): %v", err)
+		}
 	}
 	c := startSecureCluster(t, old)
 	addrs := make([]string, *proxies)
@@ -46,7 +46,7 @@ func TestFleet(t *testing.T) {
 		framework.CheckLatency(t, "the longest pause of "+name, time.Second, load.report(t, name), began)
 	}
 
-	phase("the old release", func() {})
+	phase("the start", func() {})
 	phase("the upgrade", func() {
 		leader := c.Leader()
 		for _, nd := range append(c.Others(leader), leader) {
