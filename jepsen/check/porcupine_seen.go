@@ -154,8 +154,8 @@ func (s seenState) mayDeny(in seenInput, debt span) bool {
 	if debt.lo == 0 {
 		return true // even a full bucket denies a cost above its burst
 	}
-	// A follower decides on its own estimate of cluster time, which may lag by as much as its state. At an
-	// earlier time, the same fullAt is a larger debt.
+	// A follower decides on a lower bound of cluster time, and at an earlier time the same fullAt is a
+	// larger debt. No guarantee bounds that lag; see checkLocalDenials. This model assumes maxStaleness.
 	earliest := in.decided.lo - in.maxStaleness
 	return earliest+debt.lo <= s.fullAt.hi
 }

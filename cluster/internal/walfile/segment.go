@@ -160,8 +160,8 @@ func (s *Segment) ClearTorn(f types.WritableFile) error {
 	return f.Sync()
 }
 
-// Seal appends the index frame to f, the segment's file, and syncs it. The caller then records
-// IndexOffset in the metadata.
+// Seal appends the index frame to f, the segment's file, unless it has one, and syncs it. The segment
+// must not be empty. The caller then records IndexOffset in the metadata.
 func (s *Segment) Seal(f types.WritableFile) error {
 	if s.IndexOffset != 0 {
 		// The process that wrote the frame may have been killed before its sync.

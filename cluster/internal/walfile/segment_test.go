@@ -70,7 +70,7 @@ type failingSync struct{ types.WritableFile }
 
 func (failingSync) Sync() error { return os.ErrInvalid }
 
-// Otherwise the metadata could point to an index that a power cut then loses.
+// Without that sync, the metadata could point to an index that a power cut then loses.
 func TestSealSyncsAnExistingIndex(t *testing.T) {
 	s := Segment{IndexOffset: 64}
 	if err := s.Seal(failingSync{}); err != os.ErrInvalid {
