@@ -42,9 +42,12 @@ func (c *private) giveBack() {
 	*c = private{}
 }
 
-// leadsTo reports whether the connection is to n, and is still open as far as this machine knows.
-func (c *private) leadsTo(n *node) bool {
-	return c.node == n && (time.Since(c.used) < idleAfter || c.Open())
+// reuse reports whether the connection can take a request for n, and is open as far as this machine knows.
+func (c *private) reuse(n *node) bool {
+	if c.node != n || !n.private.Unpark(c.upstream) {
+		return false
+	}
+	return time.Since(c.used) < idleAfter || c.Open()
 }
 
 // sendWaiting sends a batch that may wait, and reads s.reply.
@@ -66,7 +69,7 @@ func (s *session) sendAttached(d *delivery, to peer, part *link.Part, deadline t
 	if len(part.Commands) > cap(s.request) && !s.hold(len(part.Commands)) {
 		return unsent{errBuffers}
 	}
-	if !s.own.leadsTo(to.node) {
+	if !s.own.reuse(to.node) {
 		if err := s.attach(to, link.Attach, deadline); err != nil {
 			return err
 		}
@@ -97,13 +100,14 @@ func (s *session) exchange(d *delivery, request []byte, deadline time.Time) erro
 
 // releasePrivate returns the session's connection after a batch, unless the next batch needs it too.
 func (s *session) releasePrivate() {
-	if s.own.upstream == nil {
-		return
-	}
-	if s.own.node != s.home.Load() {
+	switch {
+	case s.own.upstream == nil:
+	case s.own.node != s.home.Load():
 		s.own.discard()
-	} else if s.own.greeting.Linked() && len(s.state.queue) <= maxSharedQueue {
+	case s.own.greeting.Linked() && len(s.state.queue) <= maxSharedQueue:
 		s.own.giveBack()
+	default:
+		s.own.node.private.Park(s.own.upstream)
 	}
 }
 

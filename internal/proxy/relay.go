@@ -9,7 +9,7 @@ import (
 
 // tie gives the session a connection for good, and then returns errRelay.
 func (s *session) tie(to peer, deadline time.Time) error {
-	if to.linked || !s.own.leadsTo(to.node) {
+	if to.linked || !s.own.reuse(to.node) {
 		if err := s.attach(to, link.Tie, deadline); err != nil {
 			return err
 		}

@@ -64,8 +64,8 @@ type Pool[C Conn] struct {
 
 	mu      sync.Mutex
 	active  bool
-	idle    []idleConn[C] // the most recently used is last
-	lent    map[C]struct{}
+	idle    []idleConn[C]  // the most recently used is last
+	lent    map[C]bool     // false while parked
 	waiters []chan loan[C] // the oldest is first
 	dialers int            // including those that pause after their dial
 	dialErr error          // set during the pause after a failed dial
@@ -83,7 +83,7 @@ type loan[C Conn] struct {
 
 // New returns a suspended pool. All its connections are closed when ctx ends.
 func New[C Conn](ctx context.Context, cfg Config[C]) *Pool[C] {
-	p := &Pool[C]{cfg: cfg, ctx: ctx, lent: map[C]struct{}{}}
+	p := &Pool[C]{cfg: cfg, ctx: ctx, lent: map[C]bool{}}
 	go func() {
 		for ctx.Err() == nil {
 			p.pause(tidyEvery)
@@ -105,17 +105,38 @@ func (p *Pool[C]) Resume() {
 	}
 }
 
-// Suspend closes the connections that are lent, and fails all borrowers until Resume. Idle connections
+// Suspend closes the connections that are busy, and fails all borrowers until Resume. Idle connections
 // stay, so that a node that was only slow gets no handshakes when it returns.
 func (p *Pool[C]) Suspend() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.active = false
 	p.failWaiters(ErrSuspended)
-	for conn := range p.lent {
-		p.close(conn)
+	for conn, busy := range p.lent {
+		if busy || p.ctx.Err() != nil {
+			p.close(conn)
+			delete(p.lent, conn)
+		}
 	}
-	clear(p.lent)
+}
+
+// Park lets a borrower keep a connection between requests. It counts as idle until Unpark.
+func (p *Pool[C]) Park(conn C) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.lent[conn] {
+		p.lent[conn] = false
+	}
+}
+
+// Unpark reports whether the borrower may use the connection again.
+func (p *Pool[C]) Unpark(conn C) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, ok := p.lent[conn]; ok && p.active {
+		p.lent[conn] = true
+	}
+	return p.lent[conn]
 }
 
 // Get borrows a connection, which must then go to Put or Discard.
@@ -148,7 +169,7 @@ func (p *Pool[C]) lendOrQueue() (_ loan[C], waiter chan loan[C]) {
 		last := p.idle[len(p.idle)-1]
 		p.idle = p.idle[:len(p.idle)-1]
 		if time.Since(last.since) < checkAfter || last.conn.Open() {
-			p.lent[last.conn] = struct{}{}
+			p.lent[last.conn] = true
 			return loan[C]{conn: last.conn}, nil
 		}
 		p.close(last.conn)
@@ -274,7 +295,7 @@ func (p *Pool[C]) offer(conn C) {
 		p.idle = append(p.idle, idleConn[C]{conn, time.Now()})
 		return
 	}
-	p.lent[conn] = struct{}{}
+	p.lent[conn] = true
 	p.waiters[0] <- loan[C]{conn: conn}
 	p.waiters = p.waiters[1:]
 }

@@ -117,3 +117,20 @@ func TestFailedDialFailsOnlyThoseWhoCannotBeServed(t *testing.T) {
 		r.want(2*tidyEvery, 2, 4)
 	})
 }
+
+func TestParkedConnectionOutlastsASuspension(t *testing.T) {
+	withPool(t, func(r *rig) {
+		c := r.get(0, nil)
+		r.Park(c)
+		r.Suspend()
+		if r.Unpark(c) {
+			r.t.Error("it can be used while the pool is suspended")
+		}
+		r.Resume()
+		if !r.Unpark(c) || !c.Open() {
+			r.t.Error("it cannot be used afterwards")
+		}
+		r.Suspend()
+		r.want(0, 1, 2)
+	})
+}
