@@ -2,10 +2,12 @@ package resp
 
 import (
 	"errors"
+	"hash/maphash"
 	"sync"
 	"time"
 
 	"github.com/tidwall/redcon"
+	"golang.org/x/time/rate"
 
 	"limitd/fsm"
 	"limitd/internal/proxy/link"
@@ -13,17 +15,29 @@ import (
 	"limitd/limiter"
 )
 
-// guessPause is how long a link checks no password without waiting, after a wrong one. So guessing on a
-// link is no faster than on any connection.
-const guessPause = time.Second
+// A client has one of these roles towards limitd proxy:
+//
+//	ordinary       none of the fields below is set; it may run RL.BATCH for a proxy of 0.6.0
+//	link           link is set; it has no user, and runs RL.LINK and RL.RUN
+//	attached link  link and guest are set; it runs one session's large batches
+//	tied           guest is set; it was a link, and is now one session's connection
+//	part's client  guest is set, and sharing unless it may wait; it lasts for one part of RL.RUN
+
+const (
+	// quickGuesses is how many different wrong passwords a link refuses without a delay. It regains one a
+	// second, so guessing on a link is about as slow as on any connection.
+	quickGuesses = 4
+	maxTried     = 1024
+)
 
 // proxyLink is the state of a link, which is a connection that the sessions of a proxy share.
 type proxyLink struct {
 	proxy *proxyRecord
 	run   partsRun
 
-	mu        sync.Mutex
-	lastWrong time.Time // password
+	mu      sync.Mutex
+	guesses *rate.Limiter
+	tried   map[uint64]bool // hashes of the logins that it has checked, right or wrong
 }
 
 func (s *Server) proxyStatus() link.Status {
@@ -60,7 +74,7 @@ func linkCommand(c *client, dst []byte, args [][]byte) []byte {
 	}
 	id, roster := [16]byte(args[2]), link.Roster(args[3])
 	if c.link.Load() == nil {
-		c.link.Store(&proxyLink{proxy: c.srv.proxies.connect(id)})
+		c.link.Store(&proxyLink{proxy: c.srv.proxies.connect(id), guesses: rate.NewLimiter(1, quickGuesses), tried: map[uint64]bool{}})
 		c.detach()
 	}
 	proxy := c.link.Load().proxy
@@ -145,20 +159,27 @@ func (c *client) repeatLogin(login []byte) *User {
 }
 
 // loginShared checks a password for a batch that must not wait, as a wrong password otherwise would.
+// A repeated login is no guess, so clients with an outdated password do not hold up the others.
 func (c *client) loginShared(name, password []byte) *User {
 	l := c.sharing
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.lastWrong) < guessPause {
+	hash := maphash.Comparable(loginSeed, [2]string{string(name), string(password)})
+	guess := !l.tried[hash]
+	if guess && l.guesses.Tokens() < 1 {
 		c.proxied.wouldWait = true
 		return nil
 	}
-	u := c.srv.svc.Users.Authenticate(name, password)
-	if u == nil {
-		l.lastWrong = time.Now()
-		return nil
+	if len(l.tried) == maxTried {
+		clear(l.tried)
 	}
-	c.noteLogin(u, name, password)
+	l.tried[hash] = true
+	u := c.srv.svc.Users.Authenticate(name, password)
+	if u != nil {
+		c.noteLogin(u, name, password)
+	} else if guess {
+		l.guesses.Allow()
+	}
 	return u
 }
 

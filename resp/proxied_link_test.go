@@ -72,20 +72,27 @@ func TestLinkKeepsNoLoginOfAnAttachedSession(t *testing.T) {
 	}
 }
 
-func TestSharedLinkAllowsOneGuessInASecond(t *testing.T) {
+func TestSharedLinkSlowsOnlyGuesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := linkTo(newSession(t, Config{Users: appWithPassword("old")}).srv)
-		for range 2 {
-			if got := s.runPart(t, link.Part{}, "AUTH", "app", "guess"); got.Outcome != link.Answered || !strings.HasPrefix(string(got.Replies), "-WRONGPASS") {
-				t.Errorf("the first guess: %+v", got)
+		try := func(password string, outcome link.Outcome, prefix string) {
+			t.Helper()
+			if got := s.runPart(t, link.Part{}, "AUTH", "app", password); got.Outcome != outcome || !strings.HasPrefix(string(got.Replies), prefix) {
+				t.Errorf("%s: outcome %d, %q", password, got.Outcome, got.Replies)
 			}
-			for _, got := range []link.Reply{s.runPart(t, link.Part{}, "AUTH", "app", "old"), s.runPart(t, appPart, "PING")} {
-				if got.Outcome != link.WouldWait || strings.Contains(string(got.Replies), "+") {
-					t.Errorf("the right password after it: %+v", got)
-				}
-			}
-			time.Sleep(guessPause)
 		}
+		for i := range 10 * quickGuesses {
+			try(strings.Repeat("x", i%quickGuesses), link.Answered, "-WRONGPASS")
+		}
+		try("old", link.WouldWait, "-")
+		if got := s.runPart(t, appPart, "PING"); got.Outcome != link.WouldWait {
+			t.Errorf("a guess in a part's login: %q", got.Replies)
+		}
+		time.Sleep(time.Second)
+		try("old", link.Answered, "+OK")
+		try("y", link.Answered, "-WRONGPASS")
+		try("z", link.WouldWait, "-")
+		try("old", link.Answered, "+OK")
 	})
 }
 

@@ -50,6 +50,10 @@ func (c *client) refreshUser() error {
 	if u == c.user() {
 		return nil
 	}
+	if u == nil && c.link.Load() != nil { // the next request may be that of another session
+		c.detach()
+		return nil
+	}
 	if u == nil {
 		return errUserRemoved
 	}

@@ -192,7 +192,7 @@ func (ns *nodes) dialIsDue(a *address) bool {
 		pause = resolveSoon
 	case a.err != nil:
 		pause = resolveEvery
-	case v.leader == nil && time.Since(ns.leaderSeen) > resolveEvery: // or to the leader
+	case v.leader == nil && time.Since(ns.leaderSeen) > resolveEvery: // a load balancer may lead to a leader that is not known yet
 		pause = resolveEvery
 	}
 	return time.Since(a.dialed) >= min(pause, ns.redialEvery)

@@ -58,12 +58,12 @@ func borrow(from *pool.Pool[*upstream], deadline time.Time) (*upstream, error) {
 
 // delivery is the attempts to have one batch answered.
 type delivery struct {
-	size     int // of the batch, which is the same in every copy
-	deadline time.Time
-	waits    int           // how often a command's own wait has postponed the deadline
-	waited   time.Duration // in all
-	failed   *node         // of the last attempt
-	mayWait  bool          // a node has said that the batch needs a private connection
+	size      int // of the batch, which is the same in every copy
+	deadline  time.Time
+	waits     int           // how often a command's own wait has postponed the deadline
+	waited    time.Duration // in all
+	lastTried *node         // is avoided in the next attempt
+	mayWait   bool          // a node has said that the batch needs a private connection
 }
 
 // notCounting postpones the deadline by a command's own wait. After a wait of more than the timeout, the next
@@ -104,7 +104,11 @@ func (s *session) deliver() error {
 			lastFailures++
 		}
 		triedAll := last && lastFailures >= len(v.led)+len(v.leaderless)
-		final := !s.staysHome(v, to, err) && isFinal(err)
+		final := isFinal(err)
+		if s.canStayHome(v, to, err) {
+			s.stayUntil = time.Now().Add(stayFor)
+			final = false
+		}
 		if final || triedAll || time.Until(d.deadline) <= pause {
 			return err
 		}
@@ -128,15 +132,11 @@ func (s *session) settleAt(n *node) {
 	}
 }
 
-// staysHome keeps a session with its last node for a while, if that is up and another has refused the
-// session. The leader would only save a hop, and it may not have the password that this node has accepted.
-func (s *session) staysHome(v *view, tried peer, err error) bool {
+// canStayHome reports whether another node has refused the session while its last one is up. The leader
+// would only save a hop, and it may not have the password that the last node has accepted.
+func (s *session) canStayHome(v *view, tried peer, err error) bool {
 	home := s.home.Load()
-	if !notRun(err) || tried.node == home || indexOf(v.candidates(), home) < 0 {
-		return false
-	}
-	s.stayUntil = time.Now().Add(stayFor)
-	return true
+	return notRun(err) && tried.node != home && indexOf(v.candidates(), home) >= 0
 }
 
 // notRun reports whether an attempt has failed before a node could run the batch.
@@ -202,7 +202,7 @@ func (s *session) choose(v *view, d *delivery, now time.Time) (peer, error) {
 	if len(candidates) == 0 {
 		return peer{}, cmp.Or(v.err, errNotProbed)
 	}
-	if i := indexOf(candidates, d.failed); i >= 0 && len(candidates) > 1 {
+	if i := indexOf(candidates, d.lastTried); i >= 0 && len(candidates) > 1 {
 		candidates = slices.Delete(slices.Clone(candidates), i, i+1)
 	}
 	home := indexOf(candidates, s.home.Load())
@@ -218,7 +218,7 @@ func (s *session) choose(v *view, d *delivery, now time.Time) (peer, error) {
 
 // attempt sends one copy of the batch, and reads the reply. After errRelay, s.own is ready for relaying.
 func (s *session) attempt(d *delivery, v *view, to peer, last bool) error {
-	d.failed = to.node
+	d.lastTried = to.node
 	s.trying.Store(to.node)
 	deadline := d.deadline
 	if !last {
@@ -238,7 +238,7 @@ func (s *session) attempt(d *delivery, v *view, to peer, last bool) error {
 	case err == errRelay:
 		return s.tie(to, deadline)
 	case err == errRenumber:
-		s.doubt, d.failed = 0, nil
+		s.doubt, d.lastTried = 0, nil
 		s.slot.number++
 	default:
 		s.doubt, s.doubtIn = d.size, v.history

@@ -13,6 +13,7 @@ import (
 
 	"limitd/fsm"
 	"limitd/internal/client"
+	"limitd/internal/proxy/pool"
 	"limitd/resp"
 )
 
@@ -110,7 +111,7 @@ func TestConnectionThatTheNodeHasClosedRaisesNoDoubt(t *testing.T) {
 		direct.do("CLIENT KILL ID "+id, ":")
 	}
 	r.eventually("the relay has closed them", func() bool { return r.nodes[0].closed.Load() > warmConnections })
-	time.Sleep(idleAfter)
+	time.Sleep(pool.CheckAfter)
 	c.do("CLIENT KILL ID 999", ":0") // a command that is never repeated
 }
 

@@ -34,15 +34,25 @@ func (s sighting) succeeds(h link.History) bool {
 	return s.source == h.Cluster
 }
 
+// weight orders sightings by their addresses, and then by whether they have a leader.
+func (s sighting) weight() int {
+	if s.led {
+		return 2*s.listed + 1
+	}
+	return 2 * s.listed
+}
+
 // survey is what the addresses lead to at one moment.
 type survey struct {
 	sightings []sighting
 	listed    int // addresses
 	untried   int // those of them that have neither answered nor failed yet
+	unknown   int // those that lead to a node of 0.6.0 with a leader, which cannot tell its history
 }
 
-// of returns the sighting of a history, which it adds if necessary.
-func (s *survey) of(h link.History) *sighting {
+func (s *survey) hasMajority(x sighting) bool { return 2*x.listed > s.listed }
+
+func (s *survey) findOrAdd(h link.History) *sighting {
 	i := slices.IndexFunc(s.sightings, func(x sighting) bool { return x.History == h })
 	if i < 0 {
 		i = len(s.sightings)
@@ -68,6 +78,7 @@ func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
 // serve different ones would each admit the full limits. It reads no clock.
 type chooser struct {
 	served  link.History // unknown until the first choice
+	guessed bool         // most addresses have never led to it, and it succeeds no history that was served
 	leaving bool         // if nothing changes, the proxy will move
 
 	answered, leaderless, replaced, abandoned since
@@ -77,14 +88,20 @@ type chooser struct {
 func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reason string) {
 	// The order makes proxies with the same survey agree.
 	seen := slices.SortedFunc(slices.Values(s.sightings), func(a, b sighting) int {
-		return cmp.Or(b.listed-a.listed, cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(b.Generation, a.Generation))
+		return cmp.Or(b.weight()-a.weight(), cmp.Compare(a.Cluster, b.Cluster), cmp.Compare(b.Generation, a.Generation))
 	})
 	if !c.served.Known() {
 		c.chooseFirst(now, seen, s)
 		return ""
 	}
 
-	own := *s.of(c.served)
+	var own sighting
+	if i := slices.IndexFunc(seen, func(x sighting) bool { return x.History == c.served }); i >= 0 {
+		own = seen[i]
+	}
+	c.guessed = c.guessed && !s.hasMajority(own)
+	own.listed += s.unknown
+	own.led = own.led || s.unknown > 0
 	others := slices.DeleteFunc(seen, func(x sighting) bool { return x.History == c.served || x.listed == 0 || !x.led })
 	leaderless := c.leaderless.lasted(timeout, now, !own.led)
 	replaced := c.replaced.lasted(replacedAfter, now, len(others) > 0 && others[0].listed == s.listed)
@@ -98,8 +115,11 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	case replaced:
 		*c = chooser{served: others[0].History}
 		return "every address leads to it"
-	case abandoned && len(others) > 0:
+	case c.guessed && len(others) > 0 && s.hasMajority(others[0]):
 		*c = chooser{served: others[0].History}
+		return "most addresses lead to it, and never led to the previous one"
+	case abandoned && len(others) > 0:
+		*c = chooser{served: others[0].History, guessed: true}
 		return "no address leads to the previous one"
 	}
 	return ""
@@ -108,11 +128,12 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 // chooseFirst takes the history with the most addresses. The first to answer may be a stranger at a reused address.
 func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
 	waited := c.answered.lasted(firstChoiceWithin, now, len(seen) > 0)
-	if len(seen) == 0 {
+	if len(seen) == 0 || seen[0].listed <= s.unknown {
 		return
 	}
-	if 2*seen[0].listed > s.listed || s.untried == 0 || waited {
+	if s.hasMajority(seen[0]) || s.untried == 0 || waited {
 		c.served = seen[0].History
+		c.guessed = !s.hasMajority(seen[0])
 	}
 }
 

@@ -3,6 +3,7 @@ package proxy
 import (
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,16 +19,17 @@ var (
 )
 
 // surveyOf reads a letter for each listed address: p, c (recovered), r or s, in upper case if the node
-// knows a leader; - if it is down; ? if it is untried. Nodes after a | are not listed.
+// knows a leader; - if it is down; ? if it is untried; O for a node of 0.6.0. Nodes after a | are not listed.
 func surveyOf(text string) (s survey) {
 	listed, _, _ := strings.Cut(text, "|")
 	s.listed, s.untried = len(listed), strings.Count(listed, "?")
+	s.unknown = strings.Count(listed, "O")
 	for i, letter := range strings.ToLower(text) {
 		h, ok := map[rune]link.History{'p': production, 'c': recovered, 'r': restored, 's': staging}[letter]
 		if !ok {
 			continue
 		}
-		x := s.of(h)
+		x := s.findOrAdd(h)
 		x.led = x.led || rune(text[i]) != letter
 		if i < len(listed) {
 			x.listed++
@@ -51,6 +53,10 @@ func TestChoiceOfHistory(t *testing.T) {
 		{"a stranger answers first", "S?? SPP", production, 1},
 		{"the others never answer", "P??", production, 1},
 		{"a stranger at a reused address", "PPP PPS", staging, never},
+		{"or at two", "PPP PSS", staging, never},
+		{"a wrong guess at the start", "S?? S?? SPP", production, 2},
+		{"a stranger without a leader", "sP-", production, 0},
+		{"a stranger is upgraded first", "OOS O-S OPS PPS", staging, never},
 		{"also without a quorum", "PPP p-S", staging, never},
 		{"a recovery", "PPP p-C", recovered, 4},
 		{"a restore", "PPP --R", restored, 4},
@@ -74,6 +80,57 @@ func TestChoiceOfHistory(t *testing.T) {
 		if got != tc.second {
 			t.Errorf("%s: %v is served from second %d, want %d", tc.name, tc.want, got, tc.second)
 		}
+	}
+}
+
+func TestProxyReturnsFromAStrangerButNotFromARecovery(t *testing.T) {
+	for surveys, want := range map[string]link.History{"PPP --S --S PPS": production, "PPP --C --C PPC PPC": recovered} {
+		var c chooser
+		for minute, text := range strings.Fields(surveys) {
+			c.observe(time.Unix(int64(60*minute), 0), surveyOf(text), time.Second)
+		}
+		if c.served != want {
+			t.Errorf("after %s, %v is served", surveys, c.served)
+		}
+	}
+}
+
+// The first node stays up. The reload also shows that new targets, which carry the certificates, take effect.
+func TestProxyFollowsItsListToAnotherCluster(t *testing.T) {
+	r := newRig(t, nil)
+	r.stop()
+	var listed atomic.Int32
+	cfg := r.proxy.cfg
+	cfg.Targets = func() ([]client.Target, error) {
+		return []client.Target{{Host: r.nodes[0].addr}, {Host: r.nodes[1].addr}}[listed.Load():], nil
+	}
+	r.nodes[0].history.Store(&production)
+	r.nodes[1].history.Store(&production)
+	r.startProxy(cfg)
+	r.await("the history is chosen", func(v *view) bool { return v.history == production })
+	c, subscriber := r.dial(r.addr), r.dial(r.addr)
+	c.do("INCR k", ":1")
+	subscriber.do("SUBSCRIBE news", "* subscribe")
+
+	r.nodes[1].history.Store(&restored)
+	listed.Store(1)
+	r.proxy.Reload()
+	r.eventually("the proxy counts down", func() bool {
+		ns := r.proxy.nodes
+		ns.mu.Lock()
+		defer ns.mu.Unlock()
+		began := &ns.history.replaced.began
+		if !began.IsZero() {
+			*began = began.Add(-replacedAfter)
+		}
+		return !began.IsZero()
+	})
+	r.await("the old cluster is forgotten", func(v *view) bool { return v.history == restored && v.histories == 1 })
+	before := r.nodes[0].batches.Load()
+	c.do("INCR k", ":2")
+	subscriber.expect("EOF")
+	if r.nodes[0].batches.Load() > before {
+		t.Error("the old cluster got the batch")
 	}
 }
 
@@ -134,12 +191,30 @@ func TestOneAddressLeadsToTwoNodes(t *testing.T) {
 	c := r.dial(r.addr)
 	c.do("INCR k", ":1")
 	r.nodes[0].silent.Store(true)
-	c.do("INCR k", ":2") // within the test's patience only if the proxy knows whose connection is silent
+	c.do("INCR k", ":2")
+	r.await("only the silent node is down", func(v *view) bool { return v.leader == nil && len(v.led) == 1 })
 	before := r.nodes[0].batches.Load()
 	for range 10 {
 		c.do("PING", "+PONG")
 	}
 	if n := r.nodes[0].batches.Load() - before; n > 0 {
 		t.Errorf("the silent node got %d further batches", n)
+	}
+
+	// Whichever node the address has led to last, both clusters are reported.
+	r.nodes[1].history.Store(&production)
+	r.nodes[0].silent.Store(false)
+	r.await("both are up", func(v *view) bool { return len(v.led) == 2 })
+	r.nodes[0].history.Store(&staging)
+	r.await("both clusters are seen", func(v *view) bool { return v.histories == 2 && v.history.Known() })
+	ns := r.proxy.nodes
+	ns.mu.Lock()
+	defer ns.mu.Unlock()
+	for _, n := range ns.byKey {
+		n.via.Load().last = n
+		ns.forgetNodes()
+	}
+	if len(ns.byKey) != 2 {
+		t.Error("the other cluster was forgotten")
 	}
 }

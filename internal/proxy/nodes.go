@@ -20,10 +20,12 @@ import (
 const (
 	// forgetAfter is how long a node may be down before it is forgotten, unless a listed address last led to it.
 	forgetAfter = 2 * dialTimeout
+	// reportFor is how long a node of another cluster is watched after a load balancer has last led to it.
+	reportFor = 2 * time.Minute
 
 	warmConnections = 4
-	// privateDialers is above one, because each borrower of the private pool may need a new connection.
-	privateDialers = 8
+	// privateDialers is high, because each borrower of the private pool may need a new connection.
+	privateDialers = 128
 	// maxDetours is how often a dial is repeated when a load balancer leads to other nodes.
 	maxDetours = 8
 )
@@ -43,6 +45,7 @@ type node struct {
 	status link.Status // its last answer
 	err    error       // of the last probe; nil while the node is up
 	heard  time.Time   // when the last probe that it has answered was sent
+	dialed time.Time   // when an address last led to it
 }
 
 // nodeKey names the node that has answered on a connection. Older releases can only be known by their address.
@@ -107,6 +110,7 @@ func (ns *nodes) adopt(a *address, up *upstream) *node {
 	if n == nil {
 		return ns.add(a, up)
 	}
+	n.dialed = time.Now()
 	if a.listed {
 		n.via.Store(a)
 	}
@@ -122,7 +126,7 @@ func (ns *nodes) add(a *address, up *upstream) *node {
 	ctx, stop := context.WithCancel(ns.ctx)
 	n := &node{
 		key: nodeKey(a, up), wake: make(chan struct{}, 1), fresh: make(chan *upstream, 1), stop: stop,
-		status: up.greeting, err: errNotProbed, heard: time.Now(),
+		status: up.greeting, err: errNotProbed, heard: time.Now(), dialed: time.Now(),
 	}
 	n.via.Store(a)
 	n.groups.open = map[groupKey]*group{}
@@ -162,6 +166,9 @@ func (ns *nodes) forgetNodes() {
 	for key, n := range ns.byKey {
 		gone := n.err != nil && time.Since(n.heard) >= forgetAfter
 		foreign := ns.history.served.Known() && !ns.history.serves(n.status.History)
+		if n.via.Load().listed && time.Since(n.dialed) < reportFor {
+			foreign = false
+		}
 		if !listed[n] && (gone || foreign) {
 			n.stop()
 			delete(ns.byKey, key)

@@ -7,19 +7,15 @@ import (
 	"time"
 
 	"limitd/internal/proxy/link"
+	"limitd/internal/proxy/pool"
 )
 
 // A session takes a connection from the private pool for a batch that would keep others waiting, or that
 // is too large for RL.RUN. It does so for every batch at a node of protocol version 1.
 
-const (
-	// maxSharedQueue is the size of an open transaction above which the session keeps a private
-	// connection. Otherwise the node would queue all commands again for each further one.
-	maxSharedQueue = 4 << 10
-
-	// idleAfter is the pause after which a session checks its connection before it uses it.
-	idleAfter = 100 * time.Millisecond
-)
+// maxSharedQueue is the size of an open transaction above which the session keeps a private
+// connection. Otherwise the node would queue all commands again for each further one.
+const maxSharedQueue = 4 << 10
 
 // private is a connection that one session has borrowed. The zero value is none.
 type private struct {
@@ -47,7 +43,7 @@ func (c *private) reuse(n *node) bool {
 	if c.node != n || !n.private.Unpark(c.upstream) {
 		return false
 	}
-	return time.Since(c.used) < idleAfter || c.Open()
+	return time.Since(c.used) < pool.CheckAfter || c.Open()
 }
 
 // sendWaiting sends a batch that may wait, and reads s.reply.

@@ -21,6 +21,9 @@ func oneConnection(cfg *Config, node *resp.Config) {
 func ownCommands(rnd *rand.Rand, n int) []string {
 	keys := strings.Fields("a b al al2 at ak am ah abig")
 	commands := []string{"GET a", "ACL WHOAMI", []string{"AUTH secret", "AUTH app pw", "HELLO 3 AUTH app pw"}[n%3], fmt.Sprint("SELECT ", n%4)}
+	if n == 0 { // a node delays each further one for longer
+		commands = append(commands, "AUTH app wrong")
+	}
 	for range 60 {
 		commands = append(commands, strings.Split(vocabulary[rnd.IntN(len(vocabulary))], ";")...)
 	}
@@ -78,7 +81,8 @@ func TestSessionsShareOneConnection(t *testing.T) {
 	}
 }
 
-// sendAsGroup has the first command of each client travel in one group. The pool must have one connection.
+// sendAsGroup holds the pool's only connection until each client has sent its command. They share a
+// request unless the machine delays one of them by more than deadlineSlack.
 func (r *rig) sendAsGroup(clients []*conn, commands ...string) {
 	r.await("the leader is up", func(v *view) bool { return v.leader != nil })
 	n := r.proxy.nodes.view().leader
@@ -101,11 +105,15 @@ func TestBadPartHarmsOnlyItsClient(t *testing.T) {
 	for range 2 {
 		large.do("RPUSH large "+strings.Repeat("x", 40_000), ":")
 	}
-	plain.do("RPUSH plain a b", ":2")
-	r.lose(replyLost, "plain")
-	r.sendAsGroup([]*conn{large, invalid, plain}, "LPOP large 2", "LPOP"+strings.Repeat(" x", 20), "LPOP plain")
+	plain.do("RPUSH plain a b c", ":3")
+	r.sendAsGroup([]*conn{invalid, plain}, "LPOP"+strings.Repeat(" x", 20), "LPOP plain")
 	invalid.expect("-ERR Protocol error", "EOF")
 	plain.expect("a")
+
+	r.lose(replyLost, "large")
+	r.sendAsGroup([]*conn{large, plain}, "LPOP large 2", "LPOP plain")
+	large.expect("-INDOUBT") // its answer was too large to store
+	plain.expect("b")
 	plain.do("LLEN plain", ":1")
 }
 
@@ -196,4 +204,20 @@ func TestSessionFollowsAReloadOfTheUsers(t *testing.T) {
 
 	reload(resp.User{Name: "other"})
 	c.expect("EOF")
+}
+
+func TestRemovedUserLeavesNoBrokenConnection(t *testing.T) {
+	r := newRig(t, withUsers)
+	large := "SET a " + strings.Repeat("x", 20_000)
+	first, second := r.dial(r.addr), r.dial(r.addr)
+	first.send("AUTH app pw", large)
+	first.expect("+OK", "+OK")
+	var remaining resp.Config
+	withUsers(nil, &remaining)
+	r.nodes[0].service.Users.Replace(remaining.Users[:1])
+	second.send("AUTH secret", "RL.BAN ADD * user=a")
+	second.expect("+OK")
+	if reply := second.reply(); strings.HasPrefix(reply, "-INDOUBT") {
+		t.Error(reply)
+	}
 }

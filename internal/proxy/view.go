@@ -137,13 +137,13 @@ func (ns *nodes) survey() (s survey) {
 	}
 	for _, n := range ns.byKey {
 		history := n.status.History
-		if !n.status.Linked() { // its release cannot say
-			history = ns.history.served
+		if n.answers() && !n.status.Linked() && n.status.Role != link.Leaderless {
+			s.unknown += listed[n]
 		}
 		if !n.answers() || !history.Known() {
 			continue
 		}
-		x := s.of(history)
+		x := s.findOrAdd(history)
 		x.source = cmp.Or(x.source, n.status.Source)
 		x.led = x.led || n.status.Role != link.Leaderless
 		x.listed += listed[n]

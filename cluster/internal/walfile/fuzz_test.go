@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft-wal/types"
 )
 
-// Whatever the bytes of a segment are, it is read or named, and nothing panics.
+// Whatever the bytes of a segment are, check accepts it or returns an error, and nothing panics.
 func FuzzSegment(f *testing.F) {
 	info := types.SegmentInfo{ID: 1, BaseIndex: 5, MinIndex: 5, Codec: 1, SizeLimit: 1 << 10}
 	whole := appendSegmentHeader(nil, info)

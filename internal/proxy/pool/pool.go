@@ -17,9 +17,9 @@ import (
 const (
 	// idleFor is how long a connection beyond the warm ones is kept unused.
 	idleFor = time.Minute
-	// checkAfter is the pause after which a connection is checked before it is lent. A request that is
+	// CheckAfter is the pause after which a connection is checked before it is lent. A request that is
 	// written to a closed one would be in doubt, although no node has seen it.
-	checkAfter = 100 * time.Millisecond
+	CheckAfter = 100 * time.Millisecond
 	tidyEvery  = 5 * time.Second
 	// failurePause is the least time between a failed dial and the next.
 	failurePause = 100 * time.Millisecond
@@ -168,7 +168,7 @@ func (p *Pool[C]) lendOrQueue() (_ loan[C], waiter chan loan[C]) {
 	for len(p.idle) > 0 {
 		last := p.idle[len(p.idle)-1]
 		p.idle = p.idle[:len(p.idle)-1]
-		if time.Since(last.since) < checkAfter || last.conn.Open() {
+		if time.Since(last.since) < CheckAfter || last.conn.Open() {
 			p.lent[last.conn] = true
 			return loan[C]{conn: last.conn}, nil
 		}
@@ -218,10 +218,10 @@ func (p *Pool[C]) dial() {
 	began := time.Now()
 	conn, err := p.cfg.Dial()
 	p.noteDial(conn, err)
-	if err == nil {
-		p.pause(time.Since(began))
-	} else {
+	if err != nil {
 		p.pause(failurePause)
+	} else if !p.cfg.LongLoans { // whose waiters have nothing else to hope for
+		p.pause(time.Since(began))
 	}
 
 	p.mu.Lock()

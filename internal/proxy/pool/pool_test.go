@@ -111,7 +111,7 @@ func TestFailedDialFailsOnlyThoseWhoCannotBeServed(t *testing.T) {
 		r.Discard(r.get(time.Minute, nil))
 		r.Put(second)
 		second.Close()
-		time.Sleep(checkAfter)
+		time.Sleep(CheckAfter)
 		r.get(time.Minute, errRefused)
 		r.refuse.Store(false)
 		r.want(2*tidyEvery, 2, 4)
