@@ -85,7 +85,7 @@ func (r *partsRun) work(conn *client, l *proxyLink) {
 		}
 
 		c := spareClients.Get().(*client)
-		*c = client{srv: conn.srv, s: conn.srv.pool.get(), mode: conn.mode, addr: conn.addr, laddr: conn.laddr, ip: conn.ip}
+		*c = client{srv: conn.srv, s: conn.srv.partPool.get(), mode: conn.mode, addr: conn.addr, laddr: conn.laddr, ip: conn.ip}
 		c.proto.Store(2)
 		c.stats.began = conn.stats.began
 		if r.parts[i].Mode == link.MayWait {
@@ -100,7 +100,7 @@ func (r *partsRun) work(conn *client, l *proxyLink) {
 		r.replies[i] = append(r.replies[i][:0], c.s.out...)
 		c.count()
 		c.endTransaction()
-		conn.srv.pool.put(c.s)
+		conn.srv.partPool.put(c.s)
 		spareClients.Put(c)
 	}
 }

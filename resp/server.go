@@ -42,6 +42,10 @@ type Server struct {
 	lastID     atomic.Int64 // of a client
 	proxies    proxies
 
+	// partPool is for the parts of RL.RUN. The leader's pacer counts callers by the chunks that it sees, and
+	// would wait for too many if those of the links took turns with them.
+	partPool pool
+
 	announcer        announcer
 	handshakeTimeout time.Duration
 
@@ -91,6 +95,7 @@ func NewFrontEnd(cfg Config, svc *service.Service) *Server {
 		proxies:          proxies{byID: map[[16]byte]*proxyRecord{}},
 		perIP:            map[netip.Addr]int{},
 	}
+	s.partPool.bounds = s.pool.bounds
 	for _, cmd := range s.table.all {
 		cmd.cost = svc.Metrics.Command(cmd.name)
 	}
