@@ -256,6 +256,7 @@ func (c *client) numberCalls() {
 		panic("RL.BATCH submits calls twice under one number")
 	}
 	c.proxied.submitted = true
+	c.proxied.attempt.Followed = c.sharing != nil && c.sharing.run.unsubmitted.Add(-1) > 0
 	c.s.chunk.Attempt = &c.proxied.attempt
 }
 

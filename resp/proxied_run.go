@@ -14,11 +14,12 @@ import (
 
 // partsRun is one RL.RUN. Each part runs on a new client, so nothing passes from one session to another.
 type partsRun struct {
-	parts   []link.Part
-	replies [][]byte // one for each part
-	next    atomic.Int32
-	helpers sync.WaitGroup
-	failure atomic.Pointer[error] // ends the connection
+	parts       []link.Part
+	replies     [][]byte // one for each part
+	next        atomic.Int32
+	unsubmitted atomic.Int32 // parts whose calls have not gone to the limiter
+	helpers     sync.WaitGroup
+	failure     atomic.Pointer[error] // ends the connection
 }
 
 // runParts is RL.RUN.
@@ -48,6 +49,7 @@ func (c *client) runParts(args [][]byte) {
 
 	r.replies = slices.Grow(r.replies[:0], len(r.parts))[:len(r.parts)]
 	r.next.Store(0)
+	r.unsubmitted.Store(int32(len(r.parts)))
 	r.work(c, l)
 	r.helpers.Wait()
 	if failure := r.failure.Load(); failure != nil {

@@ -7,6 +7,8 @@ import (
 
 // Attempt describes a batch that its client numbers and resends itself, as limitd proxy does.
 type Attempt struct {
+	Followed bool // by further batches that share its reply, and so should share its round
+
 	Slot   call.Slot
 	Number uint64 // 0 below fsm.VersionBatches; a resend of writes then fails
 	Length int    // of what the client has sent; it tells equal calls at different places of a pipeline apart

@@ -98,6 +98,7 @@ func (s *Sender) decideHere(c Client, id *call.BatchID, calls []call.Call, deadl
 	if c.task == nil {
 		c.task = new(rounds.Task)
 	}
+	c.task.Followed = c.Attempt != nil && c.Attempt.Followed
 	n, at, status := s.rounds.Decide(c.task, id, calls, deadline)
 	c.notePosition(at)
 	return n, status

@@ -60,6 +60,10 @@ func (q *queue) add(t *Task) (evicted []*Task, _ call.Status) {
 		}
 		evicted = append(evicted, victim)
 	}
+	pacing := q.want > 1 // so the pacer's timer begins the round if nothing follows after all
+	if pacing && t.Followed {
+		return evicted, call.OK
+	}
 	if len(q.tasks) >= q.want {
 		q.signal()
 	}

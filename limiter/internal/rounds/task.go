@@ -12,6 +12,10 @@ import (
 // The zero value is ready for [Loop.Decide]. A connection should reuse its task, because the pacer
 // recognises connections by it.
 type Task struct {
+	// Followed says that further tasks are about to come, whose callers get their answers together with
+	// this one's. If a round began between them, the pacer would next wait for callers who cannot return.
+	Followed bool
+
 	calls    []call.Call
 	id       call.BatchID // zero unless the batch is numbered
 	batch    engine.Batch
