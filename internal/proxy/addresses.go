@@ -204,7 +204,7 @@ func (ns *nodes) noteDial(a *address, up *upstream, err error) {
 	switch {
 	case fmt.Sprint(err) == fmt.Sprint(a.err), ns.ctx.Err() != nil:
 	case err != nil && a.last.answers():
-		ns.cfg.Log.Error("cannot open a new connection to a node; its open ones still work", "node", a.addr, "error", err)
+		ns.cfg.Log.Warn("cannot open a new connection to a node; its open ones still work", "node", a.addr, "error", err)
 	case err != nil:
 		ns.cfg.Log.Warn("node is down", "node", a.addr, "error", err)
 	case a.last.answers():
