@@ -100,6 +100,16 @@ func TestRestoreAndRecoverSayWhatToTypeNext(t *testing.T) {
 	}
 }
 
+func TestRestoreCreatesTheChosenLogStore(t *testing.T) {
+	for store, name := range map[string]string{"bolt": "raft.db", "wal": "raft.wal"} {
+		data := filepath.Join(t.TempDir(), "n1")
+		_, stderr, _ := runVerb(t, "snapshot", "restore", goldenState, "--data-dir", data, "--node", "n1", "--peer-listen", mutePeer(t), "--log-store", store)
+		if _, err := os.Stat(filepath.Join(data, name)); err != nil {
+			t.Errorf("%s: %v\n%s", store, err, stderr)
+		}
+	}
+}
+
 func TestRecoverPrintsJSON(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, "elsewhere")

@@ -389,6 +389,14 @@ tests:
       - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdProxyClientsRefused",alertstate="firing"}[30m]))
         eval_time: 30m
         exp_samples: [{labels: '{job="full"}', value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: 'limitd_proxy_can_resend{job="certificate"}', values: 1 0+0x40}
+      - {series: 'limitd_proxy_can_resend{job="election"}', values: 1 0 1+0x40}
+    promql_expr_test:
+      - expr: count by (job) (max_over_time(ALERTS{alertname="LimitdProxyCannotResend",alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples: [{labels: '{job="certificate"}', value: 1}]
   # Short waits for the pool are normal, and so are long ones during a failover.
   - interval: 1m
     input_series:

@@ -113,7 +113,7 @@ func (ns *nodes) resolve(ctx context.Context) map[string]*tls.Config {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	if failure != nil && ns.lookupErr == nil && ctx.Err() == nil {
-		ns.cfg.Log.Warn("cannot refresh the nodes' addresses; keeping the known ones", "error", failure)
+		ns.cfg.Log.Warn("cannot refresh the nodes' addresses or the certificates; keeping the known ones", "error", failure)
 	}
 	ns.lookupErr = failure
 	return found

@@ -107,7 +107,9 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	replaced := c.replaced.lasted(replacedAfter, now, len(others) > 0 && others[0].listed == s.listed)
 	abandoned := c.abandoned.lasted(abandonedAfter, now, own.listed == 0)
 	successor := slices.IndexFunc(others, func(x sighting) bool { return x.succeeds(c.served) })
-	c.leaving = len(others) > 0 && own.listed == 0
+	// A stranger at a few addresses is no replacement. It would admit calls from empty counts during an outage.
+	majority := len(others) > 0 && s.hasMajority(others[0])
+	c.leaving = own.listed == 0 && (majority || successor == 0)
 	switch {
 	case leaderless && successor >= 0:
 		*c = chooser{served: others[successor].History}
@@ -115,11 +117,11 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	case replaced:
 		*c = chooser{served: others[0].History}
 		return "every address leads to it"
-	case c.guessed && len(others) > 0 && s.hasMajority(others[0]):
+	case c.guessed && majority:
 		*c = chooser{served: others[0].History}
 		return "most addresses lead to it, and never led to the previous one"
-	case abandoned && len(others) > 0:
-		*c = chooser{served: others[0].History, guessed: true}
+	case abandoned && c.leaving:
+		*c = chooser{served: others[0].History}
 		return "no address leads to the previous one"
 	}
 	return ""

@@ -58,6 +58,7 @@ func TestChoiceOfHistory(t *testing.T) {
 		{"a stranger without a leader", "sP-", production, 0},
 		{"a stranger is upgraded first", "OOS O-S OPS PPS", staging, never},
 		{"also without a quorum", "PPP p-S", staging, never},
+		{"or without any node", "PPP --S", staging, never},
 		{"a recovery", "PPP p-C", recovered, 4},
 		{"a restore", "PPP --R", restored, 4},
 		{"a restore beside a cluster that works", "PPP PPR", restored, never},
@@ -67,6 +68,7 @@ func TestChoiceOfHistory(t *testing.T) {
 		{"an earlier generation", "CCC cPP", production, never},
 		{"the name moves", "PPP RRR|PPP", restored, 11},
 		{"and flaps", "PPP RRR|P RRR|P RRP RRR|P", restored, 14},
+		{"and has two dead addresses", "PPP R--|PPP", restored, 31},
 		{"and has a dead address", "PPP RR-|PPP", restored, 31},
 	} {
 		var c chooser
@@ -84,7 +86,7 @@ func TestChoiceOfHistory(t *testing.T) {
 }
 
 func TestProxyReturnsFromAStrangerButNotFromARecovery(t *testing.T) {
-	for surveys, want := range map[string]link.History{"PPP --S --S PPS": production, "PPP --C --C PPC PPC": recovered} {
+	for surveys, want := range map[string]link.History{"--S --S PPS": production, "PPP --C --C PPC PPC": recovered} {
 		var c chooser
 		for minute, text := range strings.Fields(surveys) {
 			c.observe(time.Unix(int64(60*minute), 0), surveyOf(text), time.Second)

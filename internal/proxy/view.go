@@ -112,6 +112,9 @@ func (ns *nodes) chooseHistory(before int) int {
 	s, previous := ns.survey(), ns.history.served
 	if reason := ns.history.observe(time.Now(), s, ns.cfg.Timeout); reason != "" {
 		ns.cfg.Log.Warn("moved to another cluster", "cluster", ns.history.served.String(), "previous", previous.String(), "reason", reason)
+		for _, n := range ns.byKey {
+			n.dialed = time.Time{} // the previous cluster is reported only if an address leads to it again
+		}
 	}
 	if len(s.sightings) > 1 && (len(s.sightings) > before || ns.history.served != previous) && ns.history.served.Known() {
 		var clusters []string

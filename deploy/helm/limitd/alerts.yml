@@ -238,6 +238,14 @@ groups:
         annotations:
           summary: The proxy refuses client connections.
           runbook_url: docs/troubleshooting.md#connections-are-refused
+      # Open connections hide a bad certificate until the nodes restart.
+      - alert: LimitdProxyCannotResend
+        expr: limitd_proxy_can_resend == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The proxy cannot hide the failure of a node from its clients.
+          runbook_url: docs/troubleshooting.md#a-proxy-cannot-resend
       # Short waits are normal in a burst, so this counts their time and not their number.
       - alert: LimitdProxyPoolWaits
         expr: rate(limitd_proxy_pool_wait_seconds_total[2m]) / (rate(limitd_proxy_batches_total[2m]) > 0) > 0.01
