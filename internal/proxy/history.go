@@ -47,7 +47,7 @@ type survey struct {
 	sightings []sighting
 	listed    int // addresses
 	untried   int // those of them that have neither answered nor failed yet
-	unknown   int // those that lead to a node of 0.6.0 with a leader, which cannot tell its history
+	unknown   int // those that lead to a node of 0.6.0, which cannot tell its history
 }
 
 func (s *survey) hasMajority(x sighting) bool { return 2*x.listed > s.listed }
@@ -77,9 +77,10 @@ func (s *since) lasted(d time.Duration, now time.Time, holds bool) bool {
 // chooser decides which history the proxy serves. Each history has its own counts, so proxies that
 // serve different ones would each admit the full limits. It reads no clock.
 type chooser struct {
-	served  link.History // unknown until the first choice
-	guessed bool         // most addresses have never led to it, and it succeeds no history that was served
-	leaving bool         // if nothing changes, the proxy will move
+	served    link.History // unknown until the first choice
+	guessed   bool         // it was chosen at the start without a majority, and has had none since
+	upgrading bool         // a node of 0.6.0 has answered before the first choice
+	leaving   bool         // if nothing changes, the proxy will move
 
 	answered, leaderless, replaced, abandoned since
 }
@@ -100,6 +101,10 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 		own = seen[i]
 	}
 	c.guessed = c.guessed && !s.hasMajority(own)
+	if c.guessed && s.unknown > 0 && s.unknown >= own.listed {
+		*c = chooser{upgrading: true}
+		return "as many addresses lead to nodes of 0.6.0"
+	}
 	own.listed += s.unknown
 	own.led = own.led || s.unknown > 0
 	others := slices.DeleteFunc(seen, func(x sighting) bool { return x.History == c.served || x.listed == 0 || !x.led })
@@ -109,7 +114,8 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	successor := slices.IndexFunc(others, func(x sighting) bool { return x.succeeds(c.served) })
 	// A stranger at a few addresses is no replacement. It would admit calls from empty counts during an outage.
 	majority := len(others) > 0 && s.hasMajority(others[0])
-	c.leaving = own.listed == 0 && (majority || successor == 0)
+	outnumbered := own.led && len(others) > 0 && others[0].listed > own.listed
+	c.leaving = own.listed == 0 && (majority || successor >= 0)
 	switch {
 	case leaderless && successor >= 0:
 		*c = chooser{served: others[successor].History}
@@ -117,12 +123,15 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 	case replaced:
 		*c = chooser{served: others[0].History}
 		return "every address leads to it"
-	case c.guessed && majority:
+	case c.guessed && (majority || outnumbered):
+		*c = chooser{served: others[0].History, guessed: !majority}
+		return "more addresses lead to it, and the previous one never had a majority"
+	case abandoned && majority:
 		*c = chooser{served: others[0].History}
-		return "most addresses lead to it, and never led to the previous one"
-	case abandoned && c.leaving:
-		*c = chooser{served: others[0].History}
-		return "no address leads to the previous one"
+		return "most addresses lead to it, and none to the previous one"
+	case abandoned && successor >= 0:
+		*c = chooser{served: others[successor].History}
+		return "it is a recovery or restore of the previous one, to which no address leads"
 	}
 	return ""
 }
@@ -130,8 +139,12 @@ func (c *chooser) observe(now time.Time, s survey, timeout time.Duration) (reaso
 // chooseFirst takes the history with the most addresses. The first to answer may be a stranger at a reused address.
 func (c *chooser) chooseFirst(now time.Time, seen []sighting, s survey) {
 	waited := c.answered.lasted(firstChoiceWithin, now, len(seen) > 0)
+	c.upgrading = c.upgrading || s.unknown > 0
 	if len(seen) == 0 || seen[0].listed <= s.unknown {
 		return
+	}
+	if c.upgrading && len(seen) > 1 && seen[0].listed == seen[1].listed {
+		return // the node that is restarting will break the tie
 	}
 	if s.hasMajority(seen[0]) || s.untried == 0 || waited {
 		c.served = seen[0].History

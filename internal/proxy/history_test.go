@@ -56,9 +56,11 @@ func TestChoiceOfHistory(t *testing.T) {
 		{"or at two", "PPP PSS", staging, never},
 		{"a wrong guess at the start", "S?? S?? SPP", production, 2},
 		{"a stranger without a leader", "sP-", production, 0},
-		{"a stranger is upgraded first", "OOS O-S OPS PPS", staging, never},
+		{"a stranger is upgraded first", "OOS O-S OPS -PS PPS", staging, never},
 		{"also without a quorum", "PPP p-S", staging, never},
 		{"or without any node", "PPP --S", staging, never},
+		{"a wrong guess, and a dead address", "---S PP-S", production, 1},
+		{"the name moves to a restore and a stranger", "PPP RS-|PPP", restored, 31},
 		{"a recovery", "PPP p-C", recovered, 4},
 		{"a restore", "PPP --R", restored, 4},
 		{"a restore beside a cluster that works", "PPP PPR", restored, never},
@@ -86,7 +88,7 @@ func TestChoiceOfHistory(t *testing.T) {
 }
 
 func TestProxyReturnsFromAStrangerButNotFromARecovery(t *testing.T) {
-	for surveys, want := range map[string]link.History{"--S --S PPS": production, "PPP --C --C PPC PPC": recovered} {
+	for surveys, want := range map[string]link.History{"--S --S PPS": production, "--S OOS OOS": {}, "PPP --C --C PPC PPC": recovered} {
 		var c chooser
 		for minute, text := range strings.Fields(surveys) {
 			c.observe(time.Unix(int64(60*minute), 0), surveyOf(text), time.Second)
@@ -94,6 +96,14 @@ func TestProxyReturnsFromAStrangerButNotFromARecovery(t *testing.T) {
 		if c.served != want {
 			t.Errorf("after %s, %v is served", surveys, c.served)
 		}
+	}
+}
+
+func TestOldNodesCountDuringAnElection(t *testing.T) {
+	old := &node{status: link.Status{Role: link.Leaderless}}
+	ns := nodes{byKey: map[string]*node{"a": old}, addresses: map[string]*address{"a": {listed: true, last: old}}}
+	if got := ns.survey().unknown; got != 1 {
+		t.Errorf("%d addresses count as those of old nodes", got)
 	}
 }
 

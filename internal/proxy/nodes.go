@@ -207,7 +207,7 @@ func (ns *nodes) note(n *node, sent time.Time, status link.Status, err error) {
 		if !ns.history.serves(status.History) { // subscribers and waiting calls must leave it too
 			n.private.Suspend()
 		}
-	case err == errDeposed, time.Since(n.heard) >= silence: // a node that is stopping first gets time to answer
+	case err == errDeposed, time.Since(n.heard) >= ns.cfg.silence: // a node that is stopping first gets time to answer
 		n.giveUp()
 	}
 }

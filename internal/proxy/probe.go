@@ -13,11 +13,11 @@ const (
 	probeEvery = 100 * time.Millisecond
 	// rosterEvery is how often a probe tells the node which sessions still use it.
 	rosterEvery = time.Second
-	// silence is how long a node may leave a probe unanswered. It equals the default of raft.silence_timeout.
-	silence = 300 * time.Millisecond
+	// defaultSilence is how long a node may leave a probe unanswered. It equals the default of raft.silence_timeout.
+	defaultSilence = 300 * time.Millisecond
 )
 
-var errSilent = errors.New("no answer within " + silence.String())
+var errSilent = errors.New("no answer within " + defaultSilence.String())
 
 // watch probes a node until ctx ends. It uses the latest connection that has led to the node.
 func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
@@ -33,7 +33,7 @@ func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
 			if sent.Sub(rostered) >= rosterEvery {
 				roster, rostered = ns.seats.roster(n), sent
 			}
-			status, killed, err = up.probe(ns.proxyID, roster)
+			status, killed, err = up.probe(ns.proxyID, roster, ns.cfg.silence)
 		}
 		if ctx.Err() == nil {
 			ns.note(n, sent, status, err)
@@ -51,9 +51,9 @@ func (ns *nodes) watch(ctx context.Context, n *node, up *upstream) {
 }
 
 // probe asks for the node's status. The connection can be probed again after errSilent.
-func (u *upstream) probe(proxyID [16]byte, roster link.Roster) (link.Status, []link.SessionID, error) {
+func (u *upstream) probe(proxyID [16]byte, roster link.Roster, silence time.Duration) (link.Status, []link.SessionID, error) {
 	if u.unanswered { // that answer is out of date
-		if _, _, err := u.awaitStatus(); err != nil {
+		if _, _, err := u.awaitStatus(silence); err != nil {
 			return link.Status{}, nil, err
 		}
 	}
@@ -62,10 +62,10 @@ func (u *upstream) probe(proxyID [16]byte, roster link.Roster) (link.Status, []l
 		request = link.AppendLink(nil, proxyID, roster)
 	}
 	u.send(request, time.Now().Add(dialTimeout))
-	return u.awaitStatus()
+	return u.awaitStatus(silence)
 }
 
-func (u *upstream) awaitStatus() (link.Status, []link.SessionID, error) {
+func (u *upstream) awaitStatus(silence time.Duration) (link.Status, []link.SessionID, error) {
 	// If it was this process that was paused, the second look finds the answer.
 	u.unanswered = u.silentFor(silence) && u.silentFor(10*time.Millisecond)
 	if u.unanswered {

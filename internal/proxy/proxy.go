@@ -39,6 +39,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -67,6 +68,8 @@ type Config struct {
 	MaxRequestBytes int   // of one command
 	MaxBuffers      int64 // bytes of large commands, large replies and unread replies of all sessions
 	Log             *slog.Logger
+
+	silence time.Duration // tests lengthen it, so that a busy machine gives no node up
 }
 
 // DefaultConfig returns the values to start from. The bounds on sizes are a node's.
@@ -96,6 +99,7 @@ func New(cfg Config) (*Proxy, error) {
 		return nil, err
 	}
 	p := &Proxy{cfg: cfg}
+	p.cfg.silence = cmp.Or(cfg.silence, defaultSilence)
 	p.nodes = newNodes(&p.cfg, targets, &p.seats)
 	p.buffers.Max = cfg.MaxBuffers
 	p.logFailure.Interval = 10 * time.Second

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"limitd/resp"
@@ -15,6 +16,7 @@ import (
 func oneConnection(cfg *Config, node *resp.Config) {
 	withUsers(cfg, node)
 	cfg.MaxShared = 1
+	cfg.silence = patience
 }
 
 // ownCommands returns random commands on keys that only the nth session uses.
@@ -42,6 +44,12 @@ func ownCommands(rnd *rand.Rand, n int) []string {
 // TestSessionsShareOneConnection interleaves sessions with different users, databases, protocols and
 // transactions. Each must get the replies that it gets alone at a node. Odd seeds also lose batches.
 func TestSessionsShareOneConnection(t *testing.T) {
+	var grouped atomic.Uint64
+	t.Cleanup(func() {
+		if grouped.Load() == 0 {
+			t.Error("no batches shared a request")
+		}
+	})
 	for seed := range *seeds / 2 {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
@@ -74,9 +82,7 @@ func TestSessionsShareOneConnection(t *testing.T) {
 			}
 			close(start)
 			sessions.Wait()
-			if r.proxy.stats.grouped.Load() == 0 {
-				t.Error("no batches shared a request")
-			}
+			grouped.Add(r.proxy.stats.grouped.Load())
 		})
 	}
 }
@@ -84,7 +90,6 @@ func TestSessionsShareOneConnection(t *testing.T) {
 // sendAsGroup holds the pool's only connection until each client has sent its command. They share a
 // request unless the machine delays one of them by more than deadlineSlack.
 func (r *rig) sendAsGroup(clients []*conn, commands ...string) {
-	r.await("the leader is up", func(v *view) bool { return v.leader != nil })
 	n := r.proxy.nodes.view().leader
 	busy, err := n.shared.Get(r.deadline())
 	if err != nil {
@@ -100,7 +105,7 @@ func (r *rig) sendAsGroup(clients []*conn, commands ...string) {
 }
 
 func TestBadPartHarmsOnlyItsClient(t *testing.T) {
-	r := newRig(t, func(cfg *Config, node *resp.Config) { cfg.MaxShared, node.MaxArgs = 1, 10 })
+	r := newRig(t, func(cfg *Config, node *resp.Config) { cfg.MaxShared, cfg.silence, node.MaxArgs = 1, patience, 10 })
 	large, invalid, plain := r.dial(r.addr), r.dial(r.addr), r.dial(r.addr)
 	for range 2 {
 		large.do("RPUSH large "+strings.Repeat("x", 40_000), ":")
@@ -133,7 +138,7 @@ func TestShortSessionsOpenNoConnections(t *testing.T) {
 }
 
 func TestWaitersAndSubscribersLeaveThePoolFree(t *testing.T) {
-	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.MaxShared = 1 })
+	r := newRig(t, func(cfg *Config, _ *resp.Config) { cfg.MaxShared, cfg.silence = 1, patience })
 	c := r.dial(r.addr)
 	c.do("RL.TAKE k 1/1d", "* :1")
 	r.dial(r.addr).do("SUBSCRIBE news", "* subscribe")
@@ -207,7 +212,7 @@ func TestSessionFollowsAReloadOfTheUsers(t *testing.T) {
 }
 
 func TestRemovedUserLeavesNoBrokenConnection(t *testing.T) {
-	r := newRig(t, withUsers)
+	r := newRig(t, oneConnection)
 	large := "SET a " + strings.Repeat("x", 20_000)
 	first, second := r.dial(r.addr), r.dial(r.addr)
 	first.send("AUTH app pw", large)

@@ -140,7 +140,7 @@ func (ns *nodes) survey() (s survey) {
 	}
 	for _, n := range ns.byKey {
 		history := n.status.History
-		if n.answers() && !n.status.Linked() && n.status.Role != link.Leaderless {
+		if n.answers() && !n.status.Linked() && !n.status.Older {
 			s.unknown += listed[n]
 		}
 		if !n.answers() || !history.Known() {

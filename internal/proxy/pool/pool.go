@@ -213,14 +213,15 @@ func (p *Pool[C]) Discard(conn C) {
 }
 
 // dial opens one connection. It then pauses for as long as that took, so that the pool grows more
-// slowly when the node or this machine is busy.
+// slowly when the node or this machine is busy. With long loans it does not, because each waiter needs
+// a new connection.
 func (p *Pool[C]) dial() {
 	began := time.Now()
 	conn, err := p.cfg.Dial()
 	p.noteDial(conn, err)
 	if err != nil {
 		p.pause(failurePause)
-	} else if !p.cfg.LongLoans { // whose waiters have nothing else to hope for
+	} else if !p.cfg.LongLoans {
 		p.pause(time.Since(began))
 	}
 
