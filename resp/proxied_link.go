@@ -1,7 +1,6 @@
 package resp
 
 import (
-	"errors"
 	"hash/maphash"
 	"sync"
 	"time"
@@ -125,7 +124,7 @@ func (c *client) detach() {
 	c.name, c.libName, c.libVer = "limitd-proxy", "", ""
 }
 
-var errLogin = errors.New(errWrongPass)
+const errLogin = link.ErrorReply(errWrongPass)
 
 // enter makes c act for a guest. The user follows from the login alone, because an earlier copy of the
 // batch may have left the guest with another.
